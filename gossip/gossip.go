@@ -49,6 +49,9 @@ type Gossip struct {
 	seedMu sync.Mutex
 	seeds  []string      // Config.Join and what AddSeeds brought
 	more   chan struct{} // capacity 1: seeds were added
+	// intent has capacity 1 and is full while this node says that it joins or that it leaves. Serf lets a join that is
+	// under way end after a goodbye has begun, which takes the goodbye back.
+	intent chan struct{}
 
 	mu     sync.Mutex // guards the life of what follows
 	wire   *wire
@@ -77,6 +80,7 @@ func New(cfg Config) (*Gossip, error) {
 		names:     newNames(cfg.Logger, cfg.Lookup),
 		seeds:     slices.Clone(cfg.Join),
 		more:      make(chan struct{}, 1),
+		intent:    make(chan struct{}, 1),
 		queue:     newEventQueue(),
 		events:    make(chan Event),
 		pumped:    make(chan struct{}),
@@ -242,7 +246,11 @@ func (g *Gossip) Leave(ctx context.Context) error {
 		return err
 	}
 	left := make(chan error, 1)
-	go func() { left <- s.Leave() }()
+	go func() {
+		g.intent <- struct{}{}
+		defer func() { <-g.intent }()
+		left <- s.Leave()
+	}()
 	select {
 	case err := <-left:
 		if err != nil {

@@ -109,8 +109,7 @@ func (g *Gossip) contactSeeds(ctx context.Context) (int, error) {
 				return reached, ctx.Err()
 			}
 			tried++
-			// The library's error names the address; old user events are of no use here.
-			if _, err := g.serf.Join([]string{addr.String()}, true); err != nil {
+			if err := g.join(addr); err != nil {
 				errs = append(errs, err)
 				continue
 			}
@@ -121,6 +120,14 @@ func (g *Gossip) contactSeeds(ctx context.Context) (int, error) {
 		return 0, errors.Join(errs...)
 	}
 	return reached, nil
+}
+
+// join syncs state with one member. The library's error names the address.
+func (g *Gossip) join(addr netip.AddrPort) error {
+	g.intent <- struct{}{}
+	defer func() { <-g.intent }()
+	_, err := g.serf.Join([]string{addr.String()}, true) // old user events are of no use here
+	return err
 }
 
 // seedAddrs resolves a seed, leaving out this node itself.

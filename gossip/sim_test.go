@@ -174,3 +174,17 @@ func TestMembersMetBeforeTheClusterWasKnownAreLeftOutOnceTheyAreForeign(t *testi
 		})
 	}
 }
+
+// A contact with a seed that ended after the goodbye had begun took that back: the node was seen failed.
+func TestANodeThatLeavesWhileItContactsASeedHasLeft(t *testing.T) {
+	inPool(t, clusterA, []string{"a", "b"}, func(t *testing.T, p *simPool) {
+		time.Sleep(time.Minute)
+		p.net.SetLatency(10*time.Millisecond, 0)
+		p.nodes["b"].AddSeeds([]string{p.addr("nobody")}) // all are contacted at once, a first
+		time.Sleep(time.Millisecond)
+		if err := p.nodes["b"].Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		waitStatus(t, 5*time.Second, p.nodes["a"], "b", StatusLeft)
+	})
+}
