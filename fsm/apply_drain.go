@@ -135,56 +135,63 @@ func (t *tx) undrainWorkers(c *replogv1.Command, p *replogv1.UndrainWorkers) Res
 }
 
 // recommission takes back the executors that were to leave a worker. Of copies
-// of a command the newest beyond those wanted are ended instead: they are the
-// replacements, and keep nothing. An executor with a driver stays only where it
-// is still wanted; else its driver ends it when it is idle.
+// of a command the newest beyond those wanted and allowed are ended instead: they
+// are the replacements, and keep nothing. An executor with a driver stays only where
+// it is still wanted and allowed; else its driver ends it when it is idle.
 func (t *tx) recommission(id model.WorkerID) {
 	var copies []*model.App
+	back := make(map[model.AppID]int) // cores
 	for _, e := range t.unfinishedOn(id) {
 		a, ok := t.findApp(e.App)
 		if !ok || e.State != model.ExecutorDecommissioning {
 			continue
 		}
-		if a.Spec.Kind == model.AppKindDriver && !t.wantsBack(a, e) {
+		if a.Spec.Kind == model.AppKindDriver && (a.Live[e.Profile] >= model.Wanted(a, e.Profile) || t.overLimits(a, e.Cores)) {
 			continue
 		}
 		t.moveExecutor(a, e.ID, model.ExecutorRunning, "")
-		if a.Spec.Kind == model.AppKindCommand && !slices.ContainsFunc(copies, func(x *model.App) bool { return x.Number == a.Number }) {
+		if a.Spec.Kind == model.AppKindCommand && back[a.ID] == 0 {
 			copies = append(copies, a)
 		}
+		back[a.ID] += e.Cores
 	}
+	// All replacements go first: the room that they leave under a cap is everybody's.
 	for _, a := range copies {
-		t.trimCopies(a)
+		back[a.ID] -= t.trimCopies(a, "it replaced a copy on a worker whose drain has ended", func(now *model.App, e *model.Executor, ended int) bool {
+			return now.Live[e.Profile] > model.Wanted(now, e.Profile) || ended < back[a.ID] && t.overOwnLimit(now, 0)
+		})
+	}
+	for _, a := range slices.Backward(copies) {
+		t.trimCopies(a, "a drain has ended, and the cap of its queue or user has no room for it", func(now *model.App, _ *model.Executor, ended int) bool {
+			return ended < back[a.ID] && t.overLimits(now, 0)
+		})
 	}
 }
 
-// wantsBack reports whether an executor that is leaving would be within its
-// application's targets and limits.
-func (t *tx) wantsBack(a *model.App, e *model.Executor) bool {
-	a, ok := t.findApp(a.ID) // as the executors before this one have left it
-	if !ok || a.Live[e.Profile] >= model.Wanted(a, e.Profile) {
-		return false
-	}
+// overOwnLimit reports whether an application would pass its limit with more cores.
+func (t *tx) overOwnLimit(a *model.App, more int) bool {
 	limit := model.CoresLimit(a, *t.meta.settings)
-	return limit == 0 || model.CoresCounted(a)+e.Cores <= limit
+	return limit > 0 && model.CoresCounted(a)+more > limit
 }
 
-// trimCopies ends the newest copies beyond those wanted.
-func (t *tx) trimCopies(a *model.App) {
-	list := t.executors.collect(numKey(a.Number))
-	for _, e := range slices.Backward(list) {
-		now, ok := t.findApp(a.ID)
-		if !ok || !e.State.Live() {
-			continue
-		}
-		limit := model.CoresLimit(now, *t.meta.settings)
-		over := limit > 0 && model.CoresCounted(now) > limit
-		if over || now.Live[e.Profile] > model.Wanted(now, e.Profile) {
+// overLimits is overOwnLimit with the caps of its queue and user.
+func (t *tx) overLimits(a *model.App, more int) bool {
+	r, _ := t.checkCaps(a, more)
+	return r != model.RejectNone || t.overOwnLimit(a, more)
+}
+
+// trimCopies ends the copies that are too many, the newest first, and returns their
+// cores. tooMany is told the cores that have been ended so far.
+func (t *tx) trimCopies(a *model.App, reason string, tooMany func(now *model.App, e *model.Executor, ended int) bool) (ended int) {
+	for _, e := range slices.Backward(t.executors.collect(numKey(a.Number))) {
+		if now, ok := t.findApp(a.ID); ok && e.State.Live() && tooMany(now, e, ended) {
 			// A copy that is being ended counts against the limit until it is gone;
 			// as it leaves on our word it need not.
-			t.leave(t.moveExecutor(now, e.ID, model.ExecutorKilling, "it replaced a copy on a worker whose drain has ended"))
+			t.leave(t.moveExecutor(now, e.ID, model.ExecutorKilling, reason))
+			ended += e.Cores
 		}
 	}
+	return ended
 }
 
 // leave notes that an executor counts against no limit any more.

@@ -222,6 +222,49 @@ func TestTheEndOfADrainTakesBackWhatStillRuns(t *testing.T) {
 	}
 }
 
+// What leaves counts against no cap, so others may have taken its place there. It
+// was taken back all the same.
+func TestTheEndOfADrainPassesNoCap(t *testing.T) {
+	t.Parallel()
+	for name, value := range map[string]string{model.SettingQueues: "default,cap_cores=2", model.SettingUserCores: "2"} {
+		copies := commandSpec(2, 0, model.RestartAlways)
+		job := driverSpec()
+		job.User = copies.User
+		for left, spec := range map[model.ExecutorState]model.AppSpec{model.ExecutorKilling: copies, model.ExecutorDecommissioning: job} {
+			w := newWorld(t)
+			w.must(initCluster("c1"))
+			w.withWorkers(2, 8)
+			w.must(setting(name, value))
+			app := w.must(regApp(spec)).App
+			first, second := w.running(app, "w1"), w.running(app, "w1")
+			w.must(drain(model.Drain{}, "w1"))
+			w.running(w.must(regApp(copies)).App, "w2")
+			w.must(undrain("w1"))
+			w.checkState(app, first, model.ExecutorRunning)
+			w.checkState(app, second, left)
+		}
+	}
+}
+
+// A limit that was lowered takes nothing away, and so the end of a drain ends no
+// more than it has taken back.
+func TestTheEndOfADrainEndsNoMoreThanItTakesBack(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.must(initCluster("c1"))
+	w.withWorkers(2, 8)
+	app := w.must(regApp(commandSpec(3, 0, model.RestartAlways))).App
+	for _, worker := range []string{"w1", "w2", "w2"} {
+		w.running(app, worker)
+	}
+	w.must(setting(model.SettingDefaultCores, "1"))
+	w.must(drain(model.Drain{}, "w1"))
+	w.must(undrain("w1"))
+	if live := w.app(app).Live[0]; live != 2 {
+		t.Errorf("%d copies live, want the 2 that lived during the drain", live)
+	}
+}
+
 func TestAnExecutorThatIsLeavingFailsNobody(t *testing.T) {
 	t.Parallel()
 	for _, end := range []*replogv1.ExecutorReport{
