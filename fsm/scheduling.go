@@ -58,7 +58,7 @@ func (v *Scheduling) QueueCores(queue string) int { return v.s.heldCores(queueKe
 // UserCores are the cores that count against the cap of a user.
 func (v *Scheduling) UserCores(user string) int { return v.s.heldCores(userKey(user)) }
 
-// DueGangs visits the gangs without any executor that have waited for as long
+// DueGangs visits the gangs that have lacked executors for as long
 // as the settings say, in order of registration, until visit returns false.
 func (v *Scheduling) DueGangs(visit func(a *model.App) bool) {
 	v.ActiveApps(func(a *model.App) bool {
@@ -70,10 +70,10 @@ func (v *Scheduling) DueGangs(visit func(a *model.App) bool) {
 // gangDue is the tick from which on cores are kept for the application; 0 =
 // never.
 func gangDue(a *model.App, s *model.Settings) int64 {
-	if s.GangAfterMilli == 0 || a.State != model.AppWaiting || model.GangNeeds(a) == 0 {
+	if s.GangAfterMilli == 0 || model.GangNeeds(a) == 0 {
 		return 0
 	}
-	return a.SubmittedTick + s.GangAfterMilli
+	return model.WaitingSince(a) + s.GangAfterMilli
 }
 
 // DriverCores are the cores of the drivers that are placed, and how many all of

@@ -61,6 +61,15 @@ func GangNeeds(a *App) int {
 	return max(min(a.Spec.MinExecutors, Wanted(a, ProfileDefault))-a.Live[ProfileDefault], 0)
 }
 
+// WaitingSince is the tick from which on an application has lacked what it lacks:
+// when it was submitted, or when the last of its executors ended.
+func WaitingSince(a *App) int64 {
+	if n := len(a.Finished); n > 0 {
+		return max(a.SubmittedTick, a.Finished[n-1].StateTick)
+	}
+	return a.SubmittedTick
+}
+
 // HasLabels reports whether a worker has all of the labels, with these values.
 func HasLabels(w *Worker, labels map[string]string) bool {
 	return len(labels) == 0 || CountLabels(w, labels) == len(labels)

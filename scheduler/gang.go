@@ -20,12 +20,29 @@ type keptSlot struct {
 	cores, memory int32
 }
 
-// keep keeps what is free for the oldest gang that is due and that the workers
-// could ever hold.
+// keep keeps what is free for the oldest gang that is due, that may take it, and
+// that the workers could ever hold.
 func (ps *pass) keep() {
 	ps.view.DueGangs(func(a *model.App) bool {
-		return ps.opt.AppHeld != nil && ps.opt.AppHeld(a.ID) || !ps.keepFor(a)
+		return ps.opt.AppHeld != nil && ps.opt.AppHeld(a.ID) || !ps.withinLimits(a) || !ps.keepFor(a)
 	})
+}
+
+// withinLimits reports whether its own limit and the caps of its queue and user leave
+// room for what a gang lacks. Who waits for one of these blocks nobody.
+func (ps *pass) withinLimits(a *model.App) bool {
+	s := &ps.ix.settings
+	cores := model.GangNeeds(a) * max(a.Profiles[model.ProfileDefault].Cores, 1)
+	own, queue := model.CoresLimit(a, *s), s.Queue(a.Spec.QueueName())
+	return (own == 0 || model.CoresCounted(a)+cores <= own) &&
+		(queue.CapCores == 0 || ps.view.QueueCores(queue.Name)+cores <= queue.CapCores) &&
+		(s.UserCores == 0 || ps.userCores(a)+cores <= s.UserCores)
+}
+
+// allowance is how much more may be kept.
+type allowance struct {
+	cores     int32
+	memoryMiB int64
 }
 
 // site is a worker on which a gang might wait for cores.
@@ -35,19 +52,20 @@ type site struct {
 }
 
 // keepFor keeps what is free on the workers that are closest to holding the
-// gang, at most half of all cores. It reports false if all workers together
-// could not hold it.
+// gang, at most half of all cores and of all memory. It reports false if all
+// workers together could not hold it.
 func (ps *pass) keepFor(a *model.App) bool {
 	pool, need := ps.ix.pool, model.GangNeeds(a)
 	d := Demand{Profile: a.Profiles[model.ProfileDefault]}
 	var sites []site
-	total, whole := 0, 0
+	cores, memory, whole := 0, int64(0), 0
 	for _, at := range pool.ids {
 		s := &pool.slots[at]
 		if s.gone {
 			continue
 		}
-		total += s.worker.Offer.Cores
+		cores += s.worker.Offer.Cores
+		memory += s.worker.Offer.MemoryMiB
 		if !model.HasLabels(s.worker, a.Spec.Require) || len(a.Excluded) > 0 && ps.view.Excluded(a.ID, s.worker.ID) {
 			continue
 		}
@@ -66,14 +84,14 @@ func (ps *pass) keepFor(a *model.App) bool {
 			strings.Compare(string(pool.slots[x.at].worker.ID), string(pool.slots[y.at].worker.ID)))
 	})
 	ps.kept.app = a.ID
-	most := int32(total / 2)
+	most := allowance{int32(cores / 2), memory / 2}
 	for _, x := range sites {
-		if need <= 0 || most <= 0 {
+		if need <= 0 || most.cores <= 0 {
 			break
 		}
 		n := min(x.whole, need)
 		need -= n
-		most -= ps.keepSlot(x.at, &d.Profile, int32(n), most)
+		ps.keepSlot(x.at, &d.Profile, int32(n), &most)
 	}
 	return true
 }
@@ -87,23 +105,24 @@ func executors(f *model.Free, d *Demand) int {
 	return n
 }
 
-// keepSlot keeps what n executors need, as far as it is free, and at most so
-// many cores. It returns how many cores that are.
-func (ps *pass) keepSlot(at int32, prof *model.Profile, n, most int32) int32 {
+// keepSlot keeps what n executors need, as far as it is free and allowed, and
+// takes that off the allowance.
+func (ps *pass) keepSlot(at int32, prof *model.Profile, n int32, most *allowance) {
 	s := &ps.ix.pool.slots[at]
 	k := keptSlot{
 		at:     at,
-		cores:  max(min(s.free[dimCores], n*int32(max(prof.Cores, 1)), most), 0),
-		memory: int32(max(min(int64(s.free[dimMemory]), int64(n)*prof.MemoryMiB), 0)),
+		cores:  max(min(s.free[dimCores], n*int32(max(prof.Cores, 1)), most.cores), 0),
+		memory: int32(max(min(int64(s.free[dimMemory]), int64(n)*prof.MemoryMiB, most.memoryMiB), 0)),
 	}
 	if k.cores == 0 {
-		return 0
+		return
 	}
 	s.free[dimCores] -= k.cores
 	s.free[dimMemory] -= k.memory
 	ps.ix.pool.settle(at)
 	ps.kept.slots = append(ps.kept.slots, k)
-	return k.cores
+	most.cores -= k.cores
+	most.memoryMiB -= int64(k.memory)
 }
 
 // lend lets the gang have what is kept for it.

@@ -39,6 +39,8 @@ type Outcome struct {
 	// Executors are in the order in which executor ids are to be allotted.
 	// Secrets are left empty.
 	Executors []model.Placement
+	// KeptFor is the gang for which cores were kept from all others; "" = none.
+	KeptFor model.AppID
 }
 
 // Pass makes one pass: over the drivers that wait, then over all applications
@@ -69,7 +71,7 @@ func (ix *Index) Pass(v View, changed Changes, opt Options) Outcome {
 	if settings.GangAfterMilli > 0 {
 		ps.keep()
 	}
-	var out Outcome
+	out := Outcome{KeptFor: ps.kept.app}
 	out.Drivers = ix.pool.placeDrivers(ix.drivers, v, &settings, opt.WorkerBlocked)
 	for _, d := range out.Drivers {
 		ix.workers, ix.placed = append(ix.workers, d.Worker), append(ix.placed, d.Driver)

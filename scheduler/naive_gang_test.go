@@ -7,10 +7,10 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// naiveKept is what is kept for the oldest gang that is due and that fits into
+// naiveKept is what is kept for the oldest gang that is due, within its limits, and fits into
 // all workers if they are empty: on the workers that hold most of it now, then
 // have most free cores, then by id, what its executors there need, at most half
-// of all cores.
+// of all cores and of all memory.
 func naiveKept(c *cluster) keptFor {
 	if c.settings.GangAfterMilli == 0 {
 		return keptFor{}
@@ -20,6 +20,9 @@ func naiveKept(c *cluster) keptFor {
 			continue
 		}
 		need, prof := model.GangNeeds(a), a.Profiles[0]
+		if (&naive{c: c}).coresLeft(a) < need*max(prof.Cores, 1) {
+			continue
+		}
 		fit := func(cores int, memory int64, addrs func(string) int) int {
 			n := 0
 			for {
@@ -40,12 +43,13 @@ func naiveKept(c *cluster) keptFor {
 			now, whole int
 		}
 		var sites []site
-		total, whole := 0, 0
+		total, totalMemory, whole := 0, int64(0), 0
 		for _, w := range c.workers {
 			if !c.schedulable(w) {
 				continue
 			}
 			total += w.Offer.Cores
+			totalMemory += w.Offer.MemoryMiB
 			if c.excluded[a.ID][w.ID] || !model.HasLabels(w, a.Spec.Require) {
 				continue
 			}
@@ -64,7 +68,7 @@ func naiveKept(c *cluster) keptFor {
 		}
 		slices.SortStableFunc(sites, func(x, y site) int { return cmp.Or(y.now-x.now, y.cores-x.cores) })
 		k := keptFor{app: a.ID, cores: map[model.WorkerID]int{}, memory: map[model.WorkerID]int64{}}
-		left := total / 2
+		left, memoryLeft := total/2, totalMemory/2
 		for _, s := range sites {
 			n := min(s.whole, need)
 			if n <= 0 || left <= 0 {
@@ -72,7 +76,8 @@ func naiveKept(c *cluster) keptFor {
 			}
 			need -= n
 			if cores := min(s.cores, n*max(prof.Cores, 1), left); cores > 0 {
-				k.cores[s.w.ID], k.memory[s.w.ID] = cores, max(min(s.memory, int64(n)*prof.MemoryMiB), 0)
+				k.cores[s.w.ID], k.memory[s.w.ID] = cores, max(min(s.memory, int64(n)*prof.MemoryMiB, memoryLeft), 0)
+				memoryLeft -= k.memory[s.w.ID]
 				left -= cores
 			}
 		}

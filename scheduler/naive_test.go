@@ -153,7 +153,10 @@ func (n *naive) serve(queue string, t naiveTurn) bool {
 		n.kept = keptFor{app: kept.app}
 	}
 	defer func() { n.kept = kept }()
-	out := n.profile(t, live)
+	out := n.profile(t, live, t.app.Targets[t.profile], n.c.settings.SpreadOutApps)
+	if len(out) < need && t.app.Profiles[0].Cores == 0 {
+		out = n.profile(t, live, live+need, true)
+	}
 	if len(out) == 0 || len(out) < need {
 		return false
 	}
@@ -267,7 +270,7 @@ func naiveCoresLeft(c *cluster, a *model.App, plan []model.Placement) int {
 
 // profile is what one profile of one application gets of everything that is
 // free, executor by executor.
-func (n *naive) profile(t naiveTurn, live int) []model.Placement {
+func (n *naive) profile(t naiveTurn, live, target int, spread bool) []model.Placement {
 	c, a, id := n.c, t.app, t.profile
 	prof := a.Profiles[id]
 	size := prof.Cores
@@ -279,9 +282,8 @@ func (n *naive) profile(t naiveTurn, live int) []model.Placement {
 	if left < e {
 		return nil
 	}
-	target := math.MaxInt32
-	if t := a.Targets[id]; t >= 0 {
-		target = t
+	if target < 0 {
+		target = math.MaxInt32
 	}
 
 	var workers []*model.Worker
@@ -337,7 +339,7 @@ func (n *naive) profile(t naiveTurn, live int) []model.Placement {
 				} else {
 					execs[w.ID]++
 				}
-				if c.settings.SpreadOutApps {
+				if spread {
 					break
 				}
 			}

@@ -169,6 +169,12 @@ func (ps *pass) assign(d *Demand, w waiter, room, need int) (shares []share, did
 		excluded = func(id model.WorkerID) bool { return ps.view.Excluded(a.ID, id) }
 	}
 	shares, fits := ps.ix.pool.assign(d, room, excluded, ps.opt.WorkerBlocked)
+	if fits && need > ps.ix.pool.now.started && d.oneEach() && !d.SpreadOut {
+		// The first workers may have got all of its cores, as too few executors.
+		spread := *d
+		spread.SpreadOut, spread.Wanted = true, d.Live+need
+		return ps.assign(&spread, w, room, need)
+	}
 	switch {
 	case !fits:
 		did = servedLine

@@ -32,8 +32,8 @@ type View interface {
 	// UserCores are the cores that count against the cap of a user
 	// (model.AppUser). Nobody asks where there is none.
 	UserCores(user string) int
-	// DueGangs visits the applications that are gangs without any executor and
-	// have waited for as long as Settings.GangAfterMilli says, in order of
+	// DueGangs visits the applications that are gangs and have lacked
+	// executors for as long as Settings.GangAfterMilli says, in order of
 	// registration, until f returns false. Nobody asks where that is 0.
 	DueGangs(f func(a *model.App) bool)
 

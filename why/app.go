@@ -81,7 +81,7 @@ func (x *Explainer) App(a *model.App) model.Why {
 	}
 	out.Waiting = x.waits(a)
 	if out.Waiting {
-		out.AgeMilli = max(0, x.v.Tick()-waitingSince(a))
+		out.AgeMilli = max(0, x.v.Tick()-x.waitingSince(a))
 	}
 	if !out.Waiting {
 		return finish(out, slices.Concat(x.full(a), x.starting(a)))
@@ -134,12 +134,15 @@ func totals(a *model.App) (wanted, live int) {
 }
 
 // waitingSince is when an application began to wait for what it has not got:
-// when it was submitted, or when it last lost an executor.
-func waitingSince(a *model.App) int64 {
-	since := a.SubmittedTick
-	for _, e := range a.Finished {
-		since = max(since, e.StateTick)
-	}
+// when it was submitted, or when one of its executors last ended or began to.
+func (x *Explainer) waitingSince(a *model.App) int64 {
+	since := model.WaitingSince(a)
+	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
+		if !e.State.Live() {
+			since = max(since, e.StateTick)
+		}
+		return true
+	})
 	return since
 }
 

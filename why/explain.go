@@ -59,6 +59,7 @@ type Explainer struct {
 	apps     []*model.App                 // that wait
 	shares   map[string][]model.WhyHolder // of limits, by what they are for
 	planned  map[string]bool              // ids that a pass would place now; nil = not asked yet
+	keptFor  *model.App                   // the gang for which that pass would keep cores; nil = none
 
 	driverQueue *line // nil = not read yet
 	drivers     []*model.Driver

@@ -116,18 +116,11 @@ func (x *Explainer) next(id string, ahead, room []model.WhyReason) []model.WhyRe
 	if x.planned[id] {
 		return room
 	}
-	if x.settings.GangAfterMilli > 0 {
-		var gang *model.App
-		x.v.DueGangs(func(a *model.App) bool {
-			gang = a
-			return false
-		})
-		if gang != nil && string(gang.ID) != id {
-			return append([]model.WhyReason{{
-				Code: model.WhyWithheld, Holders: []model.WhyHolder{{ID: string(gang.ID), Name: gang.Spec.Name, User: gang.Spec.User}},
-				Text: fmt.Sprintf("what is free is kept for %s, which takes %s together", gang.ID, count(int64(model.GangNeeds(gang)), "executor")),
-			}}, ahead...)
-		}
+	if gang := x.keptFor; gang != nil && string(gang.ID) != id {
+		return append([]model.WhyReason{{
+			Code: model.WhyWithheld, Holders: []model.WhyHolder{{ID: string(gang.ID), Name: gang.Spec.Name, User: gang.Spec.User}},
+			Text: fmt.Sprintf("what is free is kept for %s, which takes %s together", gang.ID, count(int64(model.GangNeeds(gang)), "executor")),
+		}}, ahead...)
 	}
 	if len(ahead) > 0 {
 		return ahead
@@ -139,6 +132,9 @@ func (x *Explainer) next(id string, ahead, room []model.WhyReason) []model.WhyRe
 func (x *Explainer) plan() {
 	x.planned = make(map[string]bool)
 	out := scheduler.NewIndex().Pass(shown{x.v}, scheduler.Changes{}, scheduler.Options{WorkerBlocked: x.opt.WorkerBlocked})
+	if out.KeptFor != "" {
+		x.keptFor, _ = x.v.ActiveApp(out.KeptFor)
+	}
 	for _, p := range out.Drivers {
 		x.planned[string(p.Driver)] = true
 	}

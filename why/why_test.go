@@ -322,6 +322,16 @@ func TestEveryCodeOfTheClosedListIsGivenAndNoOther(t *testing.T) {
 	}
 }
 
+func TestAnApplicationWaitsFromWhenItsExecutorBeganToLeave(t *testing.T) {
+	t.Parallel()
+	s := newState()
+	s.worker("w1", 1, 8192, 0)
+	s.run(s.app("a", 1, 1, 1024), "w1", 1, model.ExecutorDecommissioning).StateTick = s.tick - 2000
+	if v := explain(t, s, "a", Options{}); !v.Waiting || v.AgeMilli != 2000 {
+		t.Errorf("waiting %t for %d ms, want for 2000", v.Waiting, v.AgeMilli)
+	}
+}
+
 // The numbers of two reasons, field by field.
 func TestNumbersHaveFieldsOfTheirOwn(t *testing.T) {
 	t.Parallel()
