@@ -77,7 +77,9 @@ func (s *Server) start(e *entry, req *StartRequest) (*Started, error) {
 	started := &Started{Proc: e.proc, MemoryLimited: e.cgroup != nil && req.MemoryLimitMiB > 0}
 	s.mu.Unlock()
 	s.log.Info("process started", "key", e.key, "pid", started.PID)
-	s.leaseChanged()
+	if req.Leased {
+		s.leaseChanged()
+	}
 	go s.supervise(e)
 	return started, nil
 }
