@@ -106,6 +106,29 @@ func TestSimSC10CommandAPIAndPageSayThatNoWorkerFitsAndWhoHoldsWhat(t *testing.T
 	})
 }
 
+// SC-11: without a cap the second application is told who has everything; with one, both run.
+func TestSimSC11TheSecondApplicationIsToldWhoHasEverythingUnlessThereIsACap(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(1)
+		m := c.Settled(20 * time.Second)
+		s := newShelf(t, c, m)
+		c.StartWorkerOn("w1", workerd.Config{Cores: 4, MemoryMiB: 8192})
+		c.AwaitWorkers(1, 10*time.Second)
+		greedy := func(name string) model.AppID { return c.Submit(testcluster.Sleepers(name, 100)) }
+		first, second := greedy("a"), greedy("b")
+		s.says(m, second, fmt.Sprintf("waiting behind %s (100 %% of cores)", first))
+		c.Kill(second)
+		c.Kill(first)
+
+		s.run("settings", "set", "default_cores=2")
+		first, second = greedy("c"), greedy("d")
+		c.Running(second, 2, 5*time.Second)
+		c.Running(first, 2, time.Second)
+		c.Kill(second)
+		c.Kill(first)
+	})
+}
+
 // UX-03: a job that cannot be placed is submitted again, rightly this time. A second after the placement nobody says of
 // it what was true of the first one, nor lists it among what waits.
 func TestSimUX03NoReasonOfAnEarlierSubmissionIsShownForOneThatRuns(t *testing.T) {
