@@ -197,6 +197,26 @@ func TestSE04SE12EveryCallerMayDoWhatThePolicySaysAndNothingElse(t *testing.T) {
 	}
 }
 
+func TestSE01NoMethodAnswersWhoHasNoCertificate(t *testing.T) {
+	t.Parallel()
+	master := newPKI(t, "prod").issue(tlsconf.RoleMaster, "m1")
+	s, _ := serve(t, ServerConfig{TLS: tlsconf.Drivers(master.Server(), attempts), Access: newPeople(t, false)}, allServices(&fakeServices{}))
+	anonymous := master.Client()
+	anonymous.GetClientCertificate = nil
+	for who, cfg := range map[string]DialConfig{
+		"without TLS":              {},
+		"with TLS":                 {TLS: anonymous},
+		"with an operator's token": {TLS: anonymous, Token: bearerFor(t, "operator")},
+	} {
+		conn := dial(t, s.Addr().String(), cfg)
+		eachMethod(func(name string, m grpc.MethodInfo) {
+			if call(t.Context(), t, conn, name, m) {
+				t.Errorf("%s answers a caller %s", name, who)
+			}
+		})
+	}
+}
+
 func TestAServerWithAMethodThatHasNoRuleDoesNotServe(t *testing.T) {
 	t.Parallel()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
@@ -437,5 +457,32 @@ func TestPagesAskForTheSameProofsAsCalls(t *testing.T) {
 	}
 	if got := strict.noted(); len(got) != 1 || got[0].Action != "http GET" || got[0].Object != "/json" {
 		t.Errorf("noted: %+v", got)
+	}
+}
+
+// A token was looked at only when a stream began, so "logs -f" outlived its revocation.
+func TestSE12AStreamSendsNothingAfterItsTokenIsRevoked(t *testing.T) {
+	t.Parallel()
+	policy := newPeople(t, true)
+	f := &fakeServices{readLog: func(_ context.Context, _ LogRequest, send func(LogChunk) error) error {
+		if err := send(LogChunk{Data: []byte("before")}); err != nil {
+			return err
+		}
+		clear(policy.tokens)
+		return send(LogChunk{Offset: 6, Data: []byte("after")})
+	}}
+	s, _ := serve(t, ServerConfig{Access: policy}, allServices(f))
+	conn := dial(t, s.Addr().String(), DialConfig{Token: bearerFor(t, "viewer")})
+	got := ""
+	req := LogRequest{Ref: model.ExecutorRef{App: "app-20261130061500-0003"}, Stream: "stdout", Follow: true}
+	err := ClusterClient(conn).ReadLog(testContext(t), req, func(c LogChunk) error {
+		got += string(c.Data)
+		return nil
+	})
+	if got != "before" || !errors.Is(err, model.ErrUnauthenticated) {
+		t.Errorf("read %q, then %v; want what came before, then a refusal", got, err)
+	}
+	if lines := policy.noted(); len(lines) != 1 || lines[0].Principal != "viewer" || lines[0].Outcome != model.AuditRefused {
+		t.Errorf("the trail has %+v, want one refusal of viewer", lines)
 	}
 }

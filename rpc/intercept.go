@@ -68,6 +68,12 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	}
 	ctx, done := s.handlerContext(ctx, m)
 	defer done()
+	if r := s.rules[info.FullMethod]; r.person != model.RoleNone {
+		ss = &personStream{ServerStream: ss, admit: func() error {
+			_, err := s.admit(ctx, info.FullMethod, r, CallerOf(ctx))
+			return err
+		}}
+	}
 	serve := func() error {
 		err := handler(srv, &serverStream{ServerStream: ss, ctx: ctx})
 		s.judged(ctx, info.FullMethod, m, nil, err)
@@ -92,6 +98,21 @@ type serverStream struct {
 
 // Context is the handler's context.
 func (s *serverStream) Context() context.Context { return s.ctx }
+
+// personStream is a stream to a person. It may stay open for days, longer than the
+// token or the attempt of a driver for which it was opened.
+type personStream struct {
+	grpc.ServerStream
+	admit func() error
+}
+
+// SendMsg sends to a caller who would still be let in.
+func (s *personStream) SendMsg(m any) error {
+	if err := s.admit(); err != nil {
+		return err
+	}
+	return s.ServerStream.SendMsg(m)
+}
 
 // handlerContext ends with the server for calls that would wait for long.
 func (s *Server) handlerContext(ctx context.Context, m method) (context.Context, func()) {

@@ -42,13 +42,19 @@ func refuse(r *http.Request) string {
 	return ""
 }
 
-// admit asks the gate before h.
-func (h *Handler) admit(next http.Handler) http.Handler {
+// askGate says why who asks may not look now; nil = they may.
+func (h *Handler) askGate(r *http.Request) error {
 	if h.cfg.Gate == nil {
-		return next
+		return nil
 	}
+	_, err := h.cfg.Gate.Admit(r, tokenOf(r))
+	return err
+}
+
+// admit asks the gate before next.
+func (h *Handler) admit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, err := h.cfg.Gate.Admit(r, tokenOf(r))
+		err := h.askGate(r)
 		if err == nil {
 			next.ServeHTTP(w, r)
 			return
@@ -122,9 +128,10 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, next, http.StatusSeeOther)
 }
 
-// ownPath is where to go after the login: a path of this server, never another host.
+// ownPath is where to go after the login: a path of this server, never another host. Browsers read a backslash as a
+// slash and pass over tabs and ends of lines.
 func ownPath(next string) string {
-	if !strings.HasPrefix(next, "/") || strings.HasPrefix(next, "//") || strings.ContainsAny(next, "\\\r\n") {
+	if !strings.HasPrefix(next, "/") || strings.HasPrefix(next, "//") || strings.ContainsAny(next, "\\\t\r\n") {
 		return "/"
 	}
 	return next

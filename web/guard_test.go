@@ -102,7 +102,7 @@ func TestABrowserLogsInWithATokenThatScriptsAndOtherSitesDoNotSee(t *testing.T) 
 	if w := ask(h, http.MethodGet, "/", func(r *http.Request) { r.AddCookie(c) }); w.Code != http.StatusOK {
 		t.Errorf("with the cookie: status %d", w.Code)
 	}
-	for _, next := range []string{"//evil.example", "https://evil.example", `/\evil.example`, "javascript:alert(1)"} {
+	for _, next := range []string{"//evil.example", "https://evil.example", `/\evil.example`, "/\t/evil.example", "javascript:alert(1)"} {
 		if _, to, _ := send("right", next); to != "/" {
 			t.Errorf("the login leads to %q for %q", to, next)
 		}

@@ -7,7 +7,8 @@ import (
 )
 
 // events is the stream that an open page follows: one "change" whenever it would look different, at most one in liveGap.
-// It carries no content: the page asks again for what it shows. A reader that does not keep up is dropped.
+// It carries no content: the page asks again for what it shows. A reader that does not keep up is dropped, and so is
+// one who would not be let in any more.
 func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 	select {
 	case h.viewers <- struct{}{}:
@@ -43,7 +44,7 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 			}
 			last = time.Now()
 		}
-		if !pause(r, wake, tick.C) {
+		if !pause(r, wake, tick.C) || h.askGate(r) != nil {
 			return
 		}
 	}

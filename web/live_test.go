@@ -77,6 +77,32 @@ func TestAViewerIsToldOfChangesAndNotOfEachOne(t *testing.T) {
 	})
 }
 
+// expiringGate admits everybody until a time.
+type expiringGate struct {
+	tokenGate
+	until time.Time
+}
+
+func (g expiringGate) Admit(r *http.Request, _ string) (string, error) {
+	if time.Now().Before(g.until) {
+		return g.tokenGate.Admit(r, "right")
+	}
+	return g.tokenGate.Admit(r, "expired")
+}
+
+func TestAViewerWhoseTokenHasEndedIsDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := handlerOf(newFake(), func(c *Config) { c.Gate = expiringGate{until: time.Now().Add(time.Minute)} })
+		viewer(t.Context(), t, h)
+		time.Sleep(59 * time.Second)
+		before := len(h.viewers)
+		time.Sleep(3 * time.Second)
+		if after := len(h.viewers); before != 1 || after != 0 {
+			t.Errorf("%d viewers before the token's end and %d after it, want 1 and 0", before, after)
+		}
+	})
+}
+
 func TestTheNumberOfViewersIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := handlerOf(newFake())
