@@ -55,6 +55,8 @@ type Client struct {
 	log    hclog.Logger
 	leader *LeaderFinder // for leader-only calls
 	reader *LeaderFinder // for reads: "leader" is the master that answered last
+	// unwatch ends what looks at TLS files; nil = nothing does. Idempotent.
+	unwatch func()
 
 	mu    sync.Mutex
 	rnd   *rand.Rand
@@ -90,6 +92,9 @@ func New(cfg Config) (*Client, error) {
 
 // Close closes every connection; calls in flight fail. Idempotent.
 func (c *Client) Close() error {
+	if c.unwatch != nil {
+		c.unwatch()
+	}
 	c.mu.Lock()
 	conns := c.conns
 	c.conns, c.closed = nil, true

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
@@ -26,6 +27,13 @@ const (
 	// undialableFor is how long a leader that could not be dialled is reached
 	// through a standby before a direct connection is tried again.
 	undialableFor = 30 * time.Second
+	// aloneWarnAfter is how long a driver is without a session until it warns, and
+	// aloneWarnEvery how often it does so then.
+	aloneWarnAfter = 10 * time.Second
+	aloneWarnEvery = time.Minute
+	// lockedOutAfter is how long a driver without a session waits for the renewal
+	// of a certificate that has ended.
+	lockedOutAfter = 2 * time.Minute
 )
 
 // DriverHandler is told what happens to an application's executors. Calls come
@@ -69,6 +77,7 @@ type DriverSession struct {
 	known      map[model.ExecutorID]model.DriverExecutor
 	undialable map[string]time.Time // leader address -> when it failed
 	connected  bool
+	warnAt     time.Time // if there is no session by then
 }
 
 // OpenDriver makes the caller's end of a driver session; Run connects it.
@@ -108,9 +117,11 @@ func (d *DriverSession) Confirm(ids ...model.ExecutorID) {
 }
 
 // Run keeps the session until the application has ended (nil), the leader
-// refuses it (model.ErrUnauthenticated, ErrNotFound, ErrEnded, ErrInvalid), or
-// ctx ends (its error). Call it once.
+// refuses it (model.ErrUnauthenticated, ErrNotFound, ErrEnded, ErrInvalid), the
+// own certificate has ended and is not renewed (ErrUnauthenticated), or ctx ends
+// (its error). Call it once.
 func (d *DriverSession) Run(ctx context.Context) error {
+	d.warnAt = time.Now().Add(aloneWarnAfter)
 	for {
 		addr := d.finder.Next()
 		err := d.tryDirect(ctx, addr)
@@ -121,6 +132,10 @@ func (d *DriverSession) Run(ctx context.Context) error {
 			return fmt.Errorf("driver session of %s: %w", d.cfg.App, ctx.Err())
 		case refused(err):
 			return fmt.Errorf("driver session of %s: %w", d.cfg.App, err)
+		}
+		if own := tlsconf.Own(d.c.cfg.TLS); own != nil && time.Since(own.NotAfter) > lockedOutAfter {
+			return fmt.Errorf("driver session of %s: %w: its certificate ended at %s: renew it in time with hearth ca renew",
+				d.cfg.App, model.ErrUnauthenticated, own.NotAfter.UTC().Format(time.RFC3339))
 		}
 		d.finder.Failed(addr, err)
 		d.noteLost(err)
@@ -137,14 +152,20 @@ func refused(err error) bool {
 			errors.Is(err, model.ErrEnded) || errors.Is(err, model.ErrInvalid) || errors.Is(err, model.ErrRefused))
 }
 
-// noteLost writes one line when a session is lost, none for each retry.
+// noteLost writes one line when a session is lost, and a warning now and then
+// while none follows.
 func (d *DriverSession) noteLost(err error) {
-	if d.connected {
+	switch now := time.Now(); {
+	case d.connected:
 		d.link(false)
+		d.warnAt = now.Add(aloneWarnAfter)
 		d.log.Info("driver session lost, looking for the leader", "err", err)
-		return
+	case now.After(d.warnAt):
+		d.warnAt = now.Add(aloneWarnEvery)
+		d.log.Warn("the driver has no session with a leader, trying on", "err", err)
+	default:
+		d.log.Trace("no driver session yet", "err", err)
 	}
-	d.log.Trace("no driver session yet", "err", err)
 }
 
 // tryDirect opens a session at addr. When that master is a standby and the

@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"os/signal"
-	"os/user"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
@@ -24,7 +23,6 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/executor"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -196,18 +194,7 @@ func (d *program) run(ctx context.Context) (int, error) {
 	for _, w := range warnings {
 		d.log.Warn(w)
 	}
-	var files tlsconf.Files
-	files.CAFile, files.CertFile, files.KeyFile = conf.TLS.Paths()
-	source, err := tlsconf.Load(files)
-	if err != nil {
-		return CodeUsage, fmt.Errorf("load TLS files: %w", err)
-	}
-	token, err := config.ReadToken(conf.TokenFile)
-	if err != nil {
-		return CodeUsage, err
-	}
-	owner, attempt := client.DriverFromEnv(d.inv.Env)
-	c, err := client.New(client.Config{Masters: conf.Masters, TLS: source.Client(), Principal: userName(), Token: token, Logger: d.log, Driver: owner, Attempt: attempt})
+	c, err := client.Open(conf, d.inv.Env, d.log, nil) //nolint:contextcheck // it lasts until Close: the application is ended after ctx
 	if err != nil {
 		return CodeUsage, err
 	}
@@ -286,7 +273,7 @@ func (d *program) describe(ctx context.Context, c *client.Client, masters []stri
 func (d *program) spec(program model.Program) model.AppSpec {
 	p := d.p
 	spec := model.AppSpec{
-		Name: p.Name, User: userName(), CoresMax: p.MaxCores,
+		Name: p.Name, User: client.UserName(), CoresMax: p.MaxCores,
 		Profile:   model.Profile{Cores: p.ExecutorCores, MemoryMiB: p.MemoryMiB, Resources: p.Resources},
 		Executors: p.Executors, Command: model.Command{Env: p.Env}, Disconnect: p.Disconnect, Program: program,
 	}
@@ -433,12 +420,3 @@ const (
 	// noticeAfter is when a user wants to know why nothing happens.
 	noticeAfter = 10 * time.Second
 )
-
-// userName is who runs the program, for display; "" if the system cannot say.
-func userName() string {
-	u, err := user.Current()
-	if err != nil {
-		return ""
-	}
-	return u.Username
-}

@@ -2,10 +2,9 @@ package cli
 
 import (
 	"context"
-	"crypto/tls"
-	"os/user"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/client"
@@ -31,7 +30,6 @@ func (f *clusterFlags) bind(cmd *cobra.Command) {
 type session struct {
 	*client.Client
 	conf config.ClientConfig
-	tls  *tls.Config
 }
 
 // connect makes a client from the command's flags and environment.
@@ -39,28 +37,24 @@ func (f *clusterFlags) connect(cmd *cobra.Command, s Streams) (*session, error) 
 	if f.timeout <= 0 {
 		return nil, usage("--timeout %s: must be more than 0", f.timeout)
 	}
-	conf, warnings, err := config.LoadClient(f.file, s.Env, cmd.Flags())
+	return openSession(cmd, s, f.file)
+}
+
+// openSession is connect for a command without --timeout; file is its --config.
+func openSession(cmd *cobra.Command, s Streams, file string) (*session, error) {
+	conf, warnings, err := config.LoadClient(file, s.Env, cmd.Flags())
 	if err != nil {
 		return nil, err
 	}
 	for _, w := range warnings {
 		cmd.PrintErrln("hearth: warning: " + w)
 	}
-	source, err := tlsSource(conf.TLS)
-	if err != nil {
-		return nil, err
-	}
-	clientTLS := source.Client()
-	token, err := config.ReadToken(conf.TokenFile)
+	log := hclog.New(&hclog.LoggerOptions{Name: "hearth", Output: s.Err, Level: hclog.Warn, DisableTime: true})
+	c, err := client.Open(conf, s.Env, log, s.dialer)
 	if err != nil {
 		return nil, &codedError{code: exitUsage, err: err}
 	}
-	driver, attempt := client.DriverFromEnv(s.Env)
-	c, err := client.New(client.Config{Masters: conf.Masters, TLS: clientTLS, Principal: userName(), Token: token, Driver: driver, Attempt: attempt, Dialer: s.dialer})
-	if err != nil {
-		return nil, err
-	}
-	return &session{Client: c, conf: conf, tls: clientTLS}, nil
+	return &session{Client: c, conf: conf}, nil
 }
 
 // bounded limits a command's context by --timeout.
@@ -75,13 +69,4 @@ func (f *clusterFlags) patient(cmd *cobra.Command) (context.Context, context.Can
 		return f.bounded(cmd)
 	}
 	return context.WithCancel(cmd.Context())
-}
-
-// userName is who runs the command, for display; "" if the system cannot say.
-func userName() string {
-	u, err := user.Current()
-	if err != nil {
-		return ""
-	}
-	return u.Username
 }

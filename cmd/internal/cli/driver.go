@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
@@ -142,7 +143,7 @@ func newDriverKill(s Streams) *cobra.Command {
 
 func reasonOr(reason string) string {
 	if reason == "" {
-		return "killed by " + orDash(userName())
+		return "killed by " + orDash(client.UserName())
 	}
 	return reason
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 )
@@ -79,7 +80,7 @@ func (f *driverFlags) spec(ctx context.Context, s Streams, argv []string) (model
 	artifacts, err := parseArtifacts(ctx, f.artifacts)
 	ps.add(err)
 	spec := model.DriverSpec{
-		Name: w.name, User: userName(), Cores: f.cores, MemoryMiB: w.memory, Resources: resources, Supervise: f.supervise,
+		Name: w.name, User: client.UserName(), Cores: f.cores, MemoryMiB: w.memory, Resources: resources, Supervise: f.supervise,
 		Command: w.command, Files: w.files, Artifacts: artifacts,
 		Disconnect: model.DisconnectPolicy(f.disconnect), MaxRuntimeMilli: f.maxRuntime.Milliseconds(),
 	}

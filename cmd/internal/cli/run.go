@@ -96,7 +96,7 @@ func (f *runFlags) options(s Streams, args []string) error {
 	if err := f.placing.Apply(&f.opts.Placing, &f.opts.Resources); err != nil {
 		errs = append(errs, err)
 	}
-	f.opts.User, f.opts.Environ = userName(), s.Env
+	f.opts.User, f.opts.Environ = client.UserName(), s.Env
 	if len(errs) > 0 {
 		return &codedError{code: run.CodeUsage, err: errors.Join(errs...)}
 	}
@@ -107,29 +107,13 @@ func (f *runFlags) run(cmd *cobra.Command, s Streams, args []string) error {
 	if err := f.options(s, args); err != nil {
 		return err
 	}
-	conf, warnings, err := config.LoadClient(f.file, s.Env, cmd.Flags())
-	if err != nil {
-		return &codedError{code: run.CodeUsage, err: err}
-	}
-	for _, w := range warnings {
-		cmd.PrintErrln("hearth: warning: " + w)
-	}
-	source, err := tlsSource(conf.TLS)
-	if err != nil {
-		return &codedError{code: run.CodeUsage, err: err}
-	}
-	token, err := config.ReadToken(conf.TokenFile)
-	if err != nil {
-		return &codedError{code: run.CodeUsage, err: err}
-	}
-	owner, attempt := client.DriverFromEnv(s.Env)
-	c, err := client.New(client.Config{Masters: conf.Masters, TLS: source.Client(), Principal: userName(), Token: token, Driver: owner, Attempt: attempt})
+	c, err := openSession(cmd, s, f.file)
 	if err != nil {
 		return &codedError{code: run.CodeUsage, err: err}
 	}
 	defer func() { _ = c.Close() }()
 	sum, code, err := run.Run(cmd.Context(), f.opts, run.Deps{
-		Client: c, Masters: conf.Masters,
+		Client: c.Client, Masters: c.conf.Masters,
 		Stdin: s.In, Stdout: s.Out, Stderr: s.Err, IsTerminal: isTerminal(s.Err),
 	})
 	switch {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 )
@@ -110,7 +111,7 @@ func (f *submitFlags) spec(cmd *cobra.Command, s Streams, argv []string) (model.
 	var resources map[string]int
 	ps.add(f.placing.Apply(&place, &resources))
 	spec := model.AppSpec{
-		Name: w.name, User: userName(), Kind: model.AppKindCommand,
+		Name: w.name, User: client.UserName(), Kind: model.AppKindCommand,
 		CoresMax: f.maxCores, Executors: f.target(cmd),
 		Profile: model.Profile{Cores: cores, MemoryMiB: w.memory, Resources: resources},
 		Command: w.command, Files: w.files, Completions: f.completions, Restart: model.Restart(f.restart),

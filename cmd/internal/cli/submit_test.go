@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -38,7 +39,7 @@ func TestSubmitDescribesWhatWasAskedFor(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := model.AppSpec{
-		Name: "n", User: userName(), Kind: model.AppKindCommand, CoresMax: 8, Executors: got.Executors,
+		Name: "n", User: client.UserName(), Kind: model.AppKindCommand, CoresMax: 8, Executors: got.Executors,
 		Profile:     model.Profile{Cores: 2, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}},
 		Command:     model.Command{Argv: []string{"prog", "--flag"}, Env: []string{"MINE=1", "A=b"}},
 		Files:       []model.File{{Name: "in", Mode: 0o600, Data: []byte("x")}},

@@ -106,7 +106,7 @@ func clusterOf(ctx context.Context, conf config.WorkerConfig, remembered []strin
 	if err != nil {
 		return "", err
 	}
-	c, err := client.New(client.Config{Masters: masters, TLS: source.Client(), Principal: userName()})
+	c, err := client.New(client.Config{Masters: masters, TLS: source.Client(), Principal: client.UserName()})
 	if err != nil {
 		return "", err
 	}
