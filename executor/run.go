@@ -24,6 +24,7 @@ type executor struct {
 	heard  func() // the driver has said something
 	// buffers are for copying the output of processes.
 	buffers sync.Pool
+	memory  memoryKills
 }
 
 // Run is the life of an executor: it registers with its driver and runs tasks

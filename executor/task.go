@@ -71,6 +71,7 @@ func (x *executor) execute(t *heldTask, dir string, res *model.TaskResult) (outp
 	}
 	exitStatus(&end, res)
 	fillOutput(output, res)
+	x.memory.explain(res)
 	return output, end.rest
 }
 

@@ -22,7 +22,7 @@ import (
 const (
 	EnvCores          = "HEARTH_CORES"
 	EnvMemoryMiB      = "HEARTH_MEMORY_MIB"
-	EnvDriverAddr     = "HEARTH_DRIVER_ADDR"
+	EnvDriverAddr     = keeper.EnvDriverAddr
 	EnvDriverCert     = "HEARTH_DRIVER_CERT" // SHA-256 of the certificate that the driver shows
 	EnvMasters        = "HEARTH_MASTERS"
 	EnvSecretFile     = "HEARTH_SECRET_FILE"

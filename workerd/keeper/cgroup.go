@@ -8,17 +8,21 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/internal/unixsocket"
 )
 
 // SupervisorCgroup is the child cgroup worker and keeper live in, beside those of the processes:
 // a cgroup that hands out a controller may hold no processes itself, and what supervises must not
-// be charged to what is supervised. A systemd unit names it in DelegateSubgroup=.
+// be charged to what is supervised. A systemd unit may name it in DelegateSubgroup=.
 const SupervisorCgroup = "hearth-supervisor"
 
 const (
@@ -226,13 +230,71 @@ type cgroup struct {
 	fd  int
 }
 
+// resume hands the memory controller out again, if it was taken away while there was no agent: a
+// service manager cannot start one in a cgroup that hands it out (ADR 0060). It reports whether it
+// was, and with it all limits.
+func (t *cgroupTree) resume(agent int) (bool, error) {
+	handed, err := os.ReadFile(filepath.Join(t.dir, cgroupSubtree))
+	if err != nil || hasWord(handed, cgroupController) {
+		return false, err
+	}
+	base := filepath.Dir(t.dir)
+	if slices.Contains(cgroupPIDs(base, 0), agent) {
+		if err := writeCgroup(filepath.Join(base, SupervisorCgroup), cgroupProcs, strconv.Itoa(agent)); err != nil {
+			return true, err
+		}
+	}
+	if err := writeCgroup(base, cgroupSubtree, "+"+cgroupController); err != nil {
+		return true, err
+	}
+	return true, writeCgroup(t.dir, cgroupSubtree, "+"+cgroupController)
+}
+
+// resumeLimits sets the limits anew if they were lost before this agent came; mu is held.
+func (s *Server) resumeLimits(a *agentConn) error {
+	conn, ok := a.c.(*net.UnixConn)
+	if s.cgroup == nil || !ok {
+		return nil
+	}
+	peer, err := unixsocket.Peer(conn)
+	if err != nil {
+		return err
+	}
+	lost, err := s.cgroup.resume(int(peer.Pid))
+	if err != nil || !lost {
+		return err
+	}
+	for _, e := range s.entries {
+		if err := s.cgroup.of(e.key).limit(e.limit); err != nil && !errors.Is(err, fs.ErrNotExist) { // else it has ended
+			s.log.Warn("process runs on without its memory limit", "key", e.key, "err", err)
+		}
+	}
+	return nil
+}
+
+// memoryLimit is what the processes of a key may use together.
+type memoryLimit struct {
+	mib int64 // 0 = no limit
+	// tasks: its children are tasks, and it tells a driver of one that was killed. So the kernel
+	// ends the largest process only.
+	tasks bool
+}
+
+func limitOf(req *StartRequest) memoryLimit {
+	hasDriver := slices.ContainsFunc(req.Env, func(kv string) bool {
+		addr, ok := strings.CutPrefix(kv, EnvDriverAddr+"=")
+		return ok && addr != ""
+	})
+	return memoryLimit{mib: req.MemoryLimitMiB, tasks: hasDriver}
+}
+
 // create makes the cgroup of key with the limit and opens it for the spawn.
-func (t *cgroupTree) create(key string, limitMiB int64) (*cgroup, error) {
+func (t *cgroupTree) create(key string, limit memoryLimit) (*cgroup, error) {
 	cg := &cgroup{dir: filepath.Join(t.dir, cgroupName(key))}
 	if err := makeCgroup(cg.dir); err != nil {
 		return nil, err
 	}
-	err := cg.limit(limitMiB)
+	err := cg.limit(limit)
 	if err == nil {
 		cg.fd, err = unix.Open(cg.dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	}
@@ -243,16 +305,19 @@ func (t *cgroupTree) create(key string, limitMiB int64) (*cgroup, error) {
 	return cg, nil
 }
 
-func (c *cgroup) limit(mib int64) error {
-	if mib == 0 {
+func (c *cgroup) limit(l memoryLimit) error {
+	if l.mib == 0 {
 		return nil
 	}
-	if err := writeCgroup(c.dir, "memory.max", strconv.FormatInt(mib<<20, 10)); err != nil {
+	if err := writeCgroup(c.dir, "memory.max", strconv.FormatInt(l.mib<<20, 10)); err != nil {
 		return err
 	}
 	// Without this the limit would only move pages to swap; absent where there is none.
 	if err := writeCgroup(c.dir, "memory.swap.max", "0"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
+	}
+	if l.tasks {
+		return nil
 	}
 	// Half a process tree is of no use to anybody: the kernel ends all of it, or nothing.
 	if err := writeCgroup(c.dir, "memory.oom.group", "1"); err != nil && !errors.Is(err, fs.ErrNotExist) {

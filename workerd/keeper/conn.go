@@ -218,6 +218,10 @@ func (s *Server) attach(a *agentConn, req *request) error {
 	s.keepTo = time.Time{}
 	s.disarmIdle()
 	info := s.info
+	if err := s.resumeLimits(a); err != nil {
+		info.MemoryLimits, info.MemoryLimitsWhy = false, err.Error()
+	}
+	s.limited.Store(info.MemoryLimits)
 	a.send(&reply{ID: req.ID, Hello: &info})
 	s.mu.Unlock()
 	if older != nil {

@@ -25,7 +25,7 @@ func fakeCgroup(t *testing.T, dir string, files ...string) {
 
 // TestPR21WhatSupervisesIsNotChargedToWhatIsSupervised: the keeper, which copies the output too, stands in a cgroup beside
 // those of the processes, not in nor above one of them, and the limit of a process is written into its own alone. That the
-// kernel then charges them apart needs a delegated cgroup v2, which the machines of the tests do not have.
+// kernel then charges them apart is shown in a virtual machine, by e2e/systemd_test.go.
 func TestPR21WhatSupervisesIsNotChargedToWhatIsSupervised(t *testing.T) {
 	base := t.TempDir()
 	fakeCgroup(t, base, cgroupProcs, cgroupSubtree)
@@ -44,7 +44,7 @@ func TestPR21WhatSupervisesIsNotChargedToWhatIsSupervised(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cg, err := tree.create(key, 256)
+	cg, err := tree.create(key, memoryLimit{mib: 256})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -107,7 +107,7 @@ func (s *Server) reserve(req *StartRequest) (*entry, error) {
 		return nil, invalid("%s: its environment names the same executor or driver as %s", req.Key, other.key)
 	}
 	e := newEntry(req.Key, id)
-	e.leased = req.Leased
+	e.leased, e.limit = req.Leased, limitOf(req)
 	s.entries[req.Key], s.byID[id] = e, e
 	s.active.Add(1)
 	return e, nil
@@ -152,8 +152,8 @@ func (s *Server) equip(e *entry, req *StartRequest) (spawnSpec, error) {
 	if spec.path, err = lookPath(req.Argv[0], req.Env, req.Dir); err != nil {
 		return spec, s.noted(e, err)
 	}
-	if s.cgroup != nil {
-		if e.cgroup, err = s.cgroup.create(e.key, req.MemoryLimitMiB); err != nil {
+	if s.limited.Load() {
+		if e.cgroup, err = s.cgroup.create(e.key, e.limit); err != nil {
 			return spec, &Error{ReasonSpawnFailed, err.Error()}
 		}
 		spec.cgroupFD = e.cgroup.fd

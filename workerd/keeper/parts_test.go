@@ -267,7 +267,7 @@ func cgroup2(t *testing.T) string {
 
 func TestACgroupHoldsAndKillsWhatIsSpawnedIntoIt(t *testing.T) {
 	tree := &cgroupTree{dir: cgroup2(t)}
-	cg, err := tree.create("app/0", 0)
+	cg, err := tree.create("app/0", memoryLimit{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -315,7 +315,7 @@ func TestTheLimitIsWrittenInBytes(t *testing.T) {
 		}
 	}
 	cg := &cgroup{dir: dir}
-	if err := cg.limit(256); err != nil {
+	if err := cg.limit(memoryLimit{mib: 256}); err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{"memory.max": "268435456", "memory.oom.group": "1"} {

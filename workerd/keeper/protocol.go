@@ -15,6 +15,9 @@ import (
 // and its answer the one chosen, so that a new agent can adopt the children of an old keeper.
 const ProtocolVersion = 1
 
+// EnvDriverAddr is set for an executor that gets tasks from a driver.
+const EnvDriverAddr = "HEARTH_DRIVER_ADDR"
+
 // Names of the variables that tie a process to its worker and key.
 const (
 	EnvWorkerID      = "HEARTH_WORKER_ID"

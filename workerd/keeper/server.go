@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -91,6 +92,7 @@ type Server struct {
 	exits   *exitStore
 	scans   *shared[[]procStat]
 	cgroup  *cgroupTree // nil when memory limits are not enforced
+	limited atomic.Bool // new processes get a cgroup of it
 	info    Info
 	devNil  *os.File
 	buffers sync.Pool // of *[copyBufferBytes]byte, for output

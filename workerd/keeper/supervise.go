@@ -15,6 +15,7 @@ type entry struct {
 	key     string
 	id      identity
 	leased  bool
+	limit   memoryLimit
 	exited  chan struct{} // closed when the main process was reaped
 	killed  chan struct{} // holds a token when killAt was set or moved forward
 	streams []*stream
@@ -248,6 +249,9 @@ func (s *Server) record(e *entry) {
 		e.cgroup.remove()
 	}
 	s.mu.Lock()
+	if e.limit.tasks && e.status.Signal() != unix.SIGKILL {
+		oom = false // it has outlived a task
+	}
 	view := e.view()
 	view.State, view.Killing, view.Stuck = StateExited, false, false
 	view.Exit = exitOf(e.status, e.reapedAt, oom, e.requested)

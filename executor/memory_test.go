@@ -1,0 +1,36 @@
+package executor
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/hearthd/hearth/model"
+)
+
+func TestEachKillAtTheMemoryLimitExplainsOneTaskThatWasKilled(t *testing.T) {
+	m := memoryKills{root: t.TempDir()}
+	if err := os.CopyFS(m.root, fstest.MapFS{
+		"proc/self/cgroup":                {Data: []byte("0::/w/x\n")},
+		"sys/fs/cgroup/w/x/memory.max":    {Data: []byte("67108864\n")},
+		"sys/fs/cgroup/w/x/memory.events": {Data: []byte("oom 5\noom_kill 2\noom_group_kill 0\n")},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	for i, tc := range []struct {
+		res  model.TaskResult
+		want bool
+	}{
+		{model.TaskResult{Outcome: model.TaskDone, ExitCode: 1}, false},
+		{model.TaskResult{Outcome: model.TaskTimedOut, Signal: 9}, false},
+		{model.TaskResult{Outcome: model.TaskDone, Signal: 9}, true},
+		{model.TaskResult{Outcome: model.TaskDone, ExitCode: 137}, true},
+		{model.TaskResult{Outcome: model.TaskDone, Signal: 9}, false},
+	} {
+		m.explain(&tc.res)
+		if got := strings.Contains(tc.res.Error, "memory limit of 64 MiB"); got != tc.want {
+			t.Errorf("task %d is told %q, want the limit named: %t", i, tc.res.Error, tc.want)
+		}
+	}
+}
