@@ -42,7 +42,7 @@ contents:
     file_info: { mode: 0640, owner: root, group: hearth }
   - dst: /var/lib/hearth-master
     type: dir
-    file_info: { mode: 0700, owner: hearth, group: hearth }
+    file_info: { mode: 0700, owner: hearth-master, group: hearth }
   - dst: /var/lib/hearth-worker
     type: dir
     file_info: { mode: 0700, owner: hearth, group: hearth }

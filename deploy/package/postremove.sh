@@ -1,5 +1,5 @@
 #!/bin/sh
-# After the files are removed. The user and the data stay: a data directory holds
+# After the files are removed. The users and the data stay: a data directory holds
 # the identity of a member and perhaps the last copy of what was acknowledged.
 set -e
 

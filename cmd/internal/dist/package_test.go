@@ -155,7 +155,7 @@ func TestTheDebIsInstalledUpgradedAndRemovedWithoutStoppingAnything(t *testing.T
 	want := `750 root:hearth /etc/hearth
 640 root:hearth /etc/hearth/master.hcl
 640 root:hearth /etc/hearth/worker.hcl
-700 hearth:hearth /var/lib/hearth-master
+700 hearth-master:hearth /var/lib/hearth-master
 700 hearth:hearth /var/lib/hearth-worker
 755 root:root /usr/bin/hearth
 644 root:root /usr/lib/systemd/system/hearth-master.service
