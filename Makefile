@@ -34,6 +34,15 @@ $(TOOLS)/%: tools/go.mod tools/go.sum
 	$(GO) -C tools build -o $@ $(TOOL_$*)
 	@touch $@
 
+# $(call need,COMMANDS,PACKAGES) installs Debian's packages if one of the commands is
+# missing, and fails with what to install where it may not.
+need = hash $(1) 2>/dev/null || \
+	if [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then \
+		apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $(2); \
+	else \
+		echo "this needs $(1): install $(2)" >&2; false; \
+	fi
+
 PROTO_TOOLS := $(TOOLS)/buf $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go-grpc
 BUF := BUF_CACHE_DIR=$(CACHE)/buf $(TOOLS)/buf
 
@@ -80,11 +89,7 @@ race: ## the tests of all packages with goroutines under the race detector (RACE
 
 .PHONY: cc
 cc: # the race detector is linked by a C compiler, which a bare machine lacks
-	@if [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then \
-		apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends gcc libc6-dev; \
-	else \
-		echo "the race detector needs a C compiler: install gcc" >&2; exit 1; \
-	fi
+	@$(call need,gcc,gcc libc6-dev)
 
 .PHONY: sim
 sim: ## virtual-time cluster scenarios (SEEDS=n); a failure prints its seed
@@ -150,12 +155,7 @@ web-test: build chromium ## the pages in a real browser (HEARTH_WEB_SHOTS=direct
 
 .PHONY: chromium
 chromium: # without it the test says so and is skipped
-	@command -v chromium >/dev/null || command -v google-chrome >/dev/null || \
-		if [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then \
-			apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends chromium; \
-		else \
-			echo "the browser test is skipped without Chromium: install chromium" >&2; \
-		fi
+	@command -v google-chrome >/dev/null || $(call need,chromium,chromium) || echo "the browser test is skipped" >&2
 
 # Longer than the runs of the same tests in e2e, and with the claims about
 # percentiles judged: meant for a machine that does nothing else.
@@ -175,12 +175,7 @@ bench-failover: build ## the same beside etcd, in turns (PAIRS=n)
 
 .PHONY: netns-tools
 netns-tools: # firewalls between masters are made with nft in network namespaces
-	@command -v ip >/dev/null && command -v nft >/dev/null && command -v ss >/dev/null || \
-		if [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then \
-			apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends iproute2 nftables; \
-		else \
-			echo "the tests with firewalls are skipped without root and the tools ip, ss and nft" >&2; \
-		fi
+	@$(call need,ip ss nft,iproute2 nftables) || echo "the tests with firewalls are skipped" >&2
 
 .PHONY: lint
 lint: $(TOOLS)/gofumpt $(TOOLS)/staticcheck $(TOOLS)/golangci-lint $(TOOLS)/buf ## formatting, vet, linters, architecture, .proto style
@@ -265,6 +260,25 @@ package-check: package ## packages are reproducible, and install, upgrade and un
 	cmp $(PACKAGE_DIR)/SHA256SUMS $(CACHE)/package-again/SHA256SUMS
 	HEARTH_PACKAGES=$(PACKAGE_DIR) $(GO) test -tags packages -count=1 ./cmd/internal/dist
 
+# The deb under a real systemd on a kernel with cgroup v2, whatever this machine has.
+VM       := $(CACHE)/vm
+VM_TESTS ?= ^TestSystemd
+
+$(VM)/root.ext4: e2e/vm/image.sh | vm-tools
+	e2e/vm/image.sh $(VM)
+
+.PHONY: vm-tools
+vm-tools:
+	@$(call need,qemu-system-x86_64 mmdebstrap mkfs.ext4,qemu-system-x86 mmdebstrap e2fsprogs)
+
+.PHONY: vm-test
+vm-test: $(VM)/root.ext4 ## units, upgrades and memory limits in an emulated Debian (VM_TESTS=regexp); needs root
+	@$(MAKE) --no-print-directory package PACKAGES_FOR=amd64 PACKAGE_DIR=$(VM)/dist >/dev/null
+	@mkdir -p $(VM)/payload && cp $(VM)/dist/*.deb $(VM)/payload/hearth.deb
+	CGO_ENABLED=0 GOARCH=amd64 $(GO) test -c -trimpath -tags e2e -o $(VM)/payload/e2e.test ./e2e
+	@echo "HEARTH_E2E_BINARY=/usr/bin/hearth ./e2e.test -test.v -test.run '$(VM_TESTS)'" >$(VM)/payload/main
+	e2e/vm/boot.sh $(VM) $(VM)/payload
+
 # --- reports -----------------------------------------------------------------
 
 .PHONY: cover
@@ -306,6 +320,7 @@ check-all: ## every check there is, which takes more than an hour
 	@$(MAKE) --no-print-directory e2e
 	@$(MAKE) --no-print-directory e2e-secure
 	@$(MAKE) --no-print-directory package-check
+	@$(MAKE) --no-print-directory vm-test
 
 # --- benchmarks beside peers ---------------------------------------------------
 # A peer that cannot be built, for want of its modules, is missing: claims about

@@ -1,0 +1,223 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/model"
+)
+
+// The tests of this file install the deb and have systemd start its units, on a
+// kernel with cgroup v2. They change the machine, so they run in one that is thrown
+// away: "make vm-test", e2e/vm.
+
+const (
+	// disposableMark is on the command line of such a machine's kernel.
+	disposableMark = "hearth.disposable"
+	// emulatedWithin bounds each wait on a processor that is emulated.
+	emulatedWithin = time.Minute
+
+	workerUnit   = "hearth-worker"
+	workerData   = "/var/lib/hearth-worker"
+	workerCgroup = "/sys/fs/cgroup/system.slice/hearth-worker.service"
+)
+
+// installScript is docs/quickstart.md for one machine.
+const installScript = `
+dpkg -i hearth.deb
+cd /etc/hearth
+hearth ca init ca
+hearth ca issue --role master --name m --san 127.0.0.1 --out master-tls
+hearth ca issue --role worker --name w --san 127.0.0.1 --out worker-tls
+hearth ca issue --role client --name me
+chown -R hearth-master: master-tls && chown -R hearth: worker-tls
+cat >master.hcl <<END
+tls { dir = "/etc/hearth/master-tls" }
+access { tokens = "required" }
+END
+cat >worker.hcl <<END
+tls { dir = "/etc/hearth/worker-tls" }
+worker { masters = ["127.0.0.1"] }
+END
+systemctl enable --now hearth-master hearth-worker
+`
+
+// removeScript leaves the machine to the next test.
+const removeScript = `
+dpkg --purge hearth
+systemctl reset-failed
+rm -rf /etc/hearth /var/lib/hearth-master /var/lib/hearth-worker
+`
+
+// installation is a master and a worker from the package.
+type installation struct{ env []string }
+
+func install(t *testing.T) installation {
+	t.Helper()
+	if line, _ := os.ReadFile("/proc/cmdline"); !slices.Contains(strings.Fields(string(line)), disposableMark) {
+		t.Skip("installs packages and starts services: make vm-test")
+	}
+	since := fmt.Sprintf("@%d", time.Now().Unix())
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(asRoot(t, "journalctl -o cat -u 'hearth-*' --since "+since+" | tail -n 40"))
+		}
+		asRoot(t, removeScript)
+	})
+	asRoot(t, installScript)
+	in := installation{[]string{
+		config.EnvMasters + "=127.0.0.1", config.EnvTLSDir + "=/etc/hearth/me",
+		config.EnvTokenFile + "=/var/lib/hearth-master/operator.token",
+	}}
+	in.awaitWorker(t)
+	return in
+}
+
+// asRoot runs a script that must succeed, and returns what it has printed.
+func asRoot(t *testing.T, script string) string {
+	t.Helper()
+	return startIn(t, "", "sh", "-ec", script).wait(t).wantCode(t, 0).stdout
+}
+
+func (in installation) run(t *testing.T, args ...string) result {
+	t.Helper()
+	return startHearth(t, in.env, "", args...).wait(t)
+}
+
+func (in installation) awaitWorker(t *testing.T) {
+	t.Helper()
+	eventually(t, emulatedWithin, "the worker is alive", func() string {
+		if r := in.run(t, "workers"); !strings.Contains(r.stdout, string(model.WorkerAlive)) {
+			return "not in: " + r.stdout + r.stderr
+		}
+		return ""
+	})
+}
+
+// awaitRunning returns the process of an executor once that runs.
+func (in installation) awaitRunning(t *testing.T, app model.AppID, id model.ExecutorID) proc {
+	t.Helper()
+	var pid int
+	eventually(t, emulatedWithin, fmt.Sprintf("executor %d runs", id), func() string {
+		var v model.AppView
+		in.run(t, "app", string(app), "-o", "json").decode(t, &v)
+		for _, e := range v.Executors {
+			if e.ID == id && e.State == model.ExecutorRunning {
+				pid = e.PID
+				return ""
+			}
+		}
+		return fmt.Sprintf("%+v", v.Executors)
+	})
+	return openProc(t, pid)
+}
+
+// touch is a command that writes to so many MiB of memory.
+func touch(mib int) string { return fmt.Sprintf("dd if=/dev/zero of=/dev/null count=1 bs=%dM", mib) }
+
+func (in installation) complete(t *testing.T, memory, script string) result {
+	t.Helper()
+	return in.run(t, "submit", "--wait", "--completions", "1", "--restart", "never", "--memory", memory, "--", "sh", "-ec", script)
+}
+
+func (in installation) wantLimitsEnforced(t *testing.T) {
+	t.Helper()
+	in.complete(t, "32m", touch(64)).wantCode(t, 128+int(syscall.SIGKILL)).wantStderr(t, "memory limit of 32 MiB")
+}
+
+func TestSystemdPR21AnExecutorHasAllOfItsMemoryAndNoMore(t *testing.T) {
+	in := install(t)
+	worker := asRoot(t, "systemctl show -p MainPID "+workerUnit)
+	in.complete(t, "256m", "head -c 20M /dev/zero; "+touch(250)).wantCode(t, 0)
+	in.wantLimitsEnforced(t)
+	if now := asRoot(t, "systemctl show -p MainPID "+workerUnit); now != worker {
+		t.Errorf("the worker did not outlive the executor: %s, was %s", now, worker)
+	}
+	if left, _ := filepath.Glob(workerCgroup + "/*/x-*"); len(left) > 0 {
+		t.Errorf("cgroups of ended executors are left: %q", left)
+	}
+}
+
+func TestSystemdATaskThatNeedsTooMuchMemoryIsToldSo(t *testing.T) {
+	in := install(t)
+	r := in.run(t, "run", "-j", "1", "--memory", "64m", "dd if=/dev/zero of=/dev/null count=1 status=none bs={}M && echo {}", ":::", "1", "128", "2")
+	r.wantCode(t, 1).wantStderr(t, "memory limit of 64 MiB")
+	if r.stdout != "1\n2\n" {
+		t.Errorf("the other tasks printed %q, want 1 and 2", r.stdout)
+	}
+}
+
+// Both units had one user, so that a submitter could read what makes an operator.
+func TestSystemdSE12ATaskCannotReadTheSecretsOfAMaster(t *testing.T) {
+	in := install(t)
+	master := strings.TrimSpace(asRoot(t, "systemctl show --value -p MainPID hearth-master"))
+	for _, file := range []string{
+		"/etc/hearth/master-tls/key.pem", "/var/lib/hearth-master/operator.token", "/proc/" + master + "/environ",
+	} {
+		in.run(t, "run", "cat", ":::", file).wantCode(t, 1).wantStderr(t, "Permission denied")
+	}
+}
+
+func TestSystemdPR09WhatHidesFromItsExecutorEndsWithIt(t *testing.T) {
+	in := install(t)
+	// While something else runs, only its cgroup says whose an orphan is.
+	in.awaitRunning(t, in.run(t, "submit", "--executors", "1", "--", "sleep", "600").app(t), 0)
+	in.complete(t, "64m", `mkfifo up; (setsid env -i HIDDEN=1 sh -c 'echo >up; exec sleep 600' >/dev/null 2>&1 &); cat up`).wantCode(t, 0)
+	if left := scan(map[string]bool{"HIDDEN=1": true}); len(left) > 0 {
+		t.Errorf("left behind: %s", list(left))
+	}
+}
+
+func TestSystemdPR19ExecutorsOutliveWhatIsPlanned(t *testing.T) {
+	in := install(t)
+	app := in.run(t, "submit", "--executors", "1", "--", "sleep", "600").app(t)
+	executor := in.awaitRunning(t, app, 0)
+	for _, script := range []string{
+		"systemctl reload " + workerUnit,
+		"systemctl reload hearth-master",
+		"systemctl restart hearth-master",
+		"dpkg -i hearth.deb",
+		"hearth worker stop --keep --window 5m --data-dir " + workerData + "; systemctl start " + workerUnit,
+		"systemctl reload " + workerUnit,
+	} {
+		t.Log(script)
+		asRoot(t, script)
+		in.awaitWorker(t)
+		in.wantLimitsEnforced(t)
+		if now := in.awaitRunning(t, app, 0); now.pid != executor.pid || !executor.alive() {
+			t.Fatalf("the executor is process %d, want %d alive", now.pid, executor.pid)
+		}
+		limit := asRoot(t, fmt.Sprintf("cat /sys/fs/cgroup$(cut -d: -f3 /proc/%d/cgroup)/memory.max", executor.pid))
+		if want := fmt.Sprintln(512 << 20); limit != want {
+			t.Fatalf("its limit is %q, want %q", limit, want)
+		}
+	}
+	asRoot(t, "systemctl stop "+workerUnit)
+	executor.awaitEnd(t, goneWithin)
+}
+
+func TestSystemdPR06AWorkerThatEndsComesBackWithNewExecutors(t *testing.T) {
+	in := install(t)
+	app := in.run(t, "submit", "--executors", "1", "--", "sleep", "600").app(t)
+	executor := in.awaitRunning(t, app, 0)
+	for i, script := range []string{
+		"systemctl kill --kill-who main -s KILL " + workerUnit,
+		"pkill -KILL -u hearth -f 'hearth.* [k]eeper'",
+		"systemctl restart " + workerUnit,
+	} {
+		t.Log(script)
+		asRoot(t, script)
+		executor.awaitEnd(t, goneWithin)
+		executor = in.awaitRunning(t, app, model.ExecutorID(i+1))
+		in.wantLimitsEnforced(t)
+	}
+}

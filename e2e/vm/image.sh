@@ -1,0 +1,34 @@
+#!/usr/bin/env bash
+# image.sh DIR makes a small Debian with systemd in DIR: kernel, initrd and root.ext4.
+# It is of this machine's release and comes from this machine's sources. Needs root.
+set -euo pipefail
+shopt -s nullglob
+out=$1
+root=$(mktemp -d)
+trap 'rm -rf --one-file-system "$root"' EXIT
+chmod 755 "$root"
+
+. /etc/os-release
+mmdebstrap --quiet --variant=essential --architectures=amd64 --aptopt='Dir::Etc::Parts "/etc/apt/apt.conf.d"' \
+	--include=systemd-sysv,udev,dbus,passwd,procps,linux-image-cloud-amd64 \
+	"$VERSION_CODENAME" "$root" /etc/apt/sources.lis[t] /etc/apt/sources.list.d/debian.source[s]
+
+# All that the machine does: what its second disk says. Its second port tells of it.
+cat >"$root/etc/systemd/system/payload.service" <<'UNIT'
+[Unit]
+SuccessAction=poweroff-force
+FailureAction=poweroff-force
+
+[Service]
+ExecStart=/bin/sh -c 'mount /dev/vdb /mnt && cd /mnt && sh ./main; echo "exit status $$?"'
+StandardOutput=tty
+TTYPath=/dev/ttyS1
+UNIT
+ln -s ../payload.service "$root/etc/systemd/system/multi-user.target.wants/"
+echo vm >"$root/etc/hostname"
+
+mkdir -p "$out"
+cp "$root"/boot/vmlinuz-* "$out/kernel"
+cp "$root"/boot/initrd.img-* "$out/initrd"
+rm -f "$out/root.ext4"
+mkfs.ext4 -q -d "$root" "$out/root.ext4" 3G
