@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"github.com/hearthd/hearth/internal/tlsconf"
 	hearthmodel "github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/web"
 )
@@ -285,6 +286,9 @@ func TestThePagesShowOutputThroughAnyMaster(t *testing.T) {
 			t.Errorf("%s: stderr: status %d: %q", m.name, status, clip(body))
 		}
 	}
+	if secure() {
+		_, c.access.tls = c.issue(t, tlsconf.RoleMaster, "visitor") // a worker shows it to nobody else
+	}
 	eventually(t, settleWithin, "the worker's own page shows it", func() string {
 		page := c.workers[0].page(t, "/")
 		for _, want := range []string{c.workers[0].ID, string(app) + "/0", "RUNNING", "with the leader at"} {
@@ -294,6 +298,27 @@ func TestThePagesShowOutputThroughAnyMaster(t *testing.T) {
 		}
 		return ""
 	})
+}
+
+// A worker showed everybody's output for any certificate: without a token, and to other workers.
+func TestSE02AWorkerIsNoWayAroundTokens(t *testing.T) {
+	t.Setenv(secureVariable, "1")
+	c := newCluster(t, size{masters: 1, workers: 1})
+	app := c.run(t, "submit", "--wait", "--completions", "1", "--memory", "64m", "--", "echo", "private").wantCode(t, 0).app(t)
+	for role, want := range map[tlsconf.Role]struct{ private, metrics int }{
+		tlsconf.RoleMaster: {http.StatusOK, http.StatusOK},
+		tlsconf.RoleClient: {http.StatusForbidden, http.StatusOK},
+		tlsconf.RoleWorker: {http.StatusForbidden, http.StatusForbidden},
+	} {
+		_, cert := c.issue(t, role, "another-"+string(role))
+		for path, status := range map[string]int{
+			"/": want.private, "/json": want.private, "/logs/" + string(app) + "/0/stdout": want.private, "/metrics": want.metrics,
+		} {
+			if got := c.fetch(t, c.workers[0].HTTP, path, cert); got != status {
+				t.Errorf("%s for a %s: status %d, want %d", path, role, got, status)
+			}
+		}
+	}
 }
 
 // Each line that a daemon writes with log.format = json is one object, from its start to its end, faults included.

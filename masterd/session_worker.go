@@ -160,6 +160,8 @@ func (s *workerSession) welcome() *model.WorkerWelcome {
 		SerfSeeds:  s.l.m.serfAddrs(),
 		BeatMilli:  s.l.m.cfg.WorkerBeat.Milliseconds(),
 		DeathMilli: s.l.m.cfg.WorkerTimeout.Milliseconds(),
+
+		TokensRequired: s.l.m.access.required,
 	}
 }
 

@@ -119,6 +119,8 @@ type WorkerWelcome struct {
 	SerfSeeds  []string // their gossip addresses
 	BeatMilli  int64    // interval of beats
 	DeathMilli int64    // worker_timeout
+	// TokensRequired says that people need a token, which a worker cannot judge.
+	TokensRequired bool
 }
 
 // ReportAck says that every report up to Seq is committed.

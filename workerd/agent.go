@@ -47,6 +47,8 @@ type agent struct {
 	adopted  []effect              // what is to be done at the start of run
 	heritage Heritage              // what the last start has left
 	foreign  model.ClusterIdentity // of masters that have refused this worker; zero if none has
+	// tokensOptional: the last leader has said that people need no token. Anybody may read it.
+	tokensOptional atomic.Bool
 
 	calls chan func()
 	// orders come from the session, in order.
@@ -298,6 +300,7 @@ func (a *agent) welcome(ctx context.Context, leader string, w *model.WorkerWelco
 		if err := a.masters.remember(w.Masters); err != nil {
 			a.log.Warn("masters not remembered for the next start", "err", err)
 		}
+		a.tokensOptional.Store(!w.TokensRequired)
 		a.metrics.welcomed()
 		a.log.Info("session open", "leader", leader, "term", w.Fence.Term, "cluster", w.Fence.Cluster.ID, "incarnation", a.id.incarnation)
 		a.changed(a.fence.cluster, a.id.incarnation)

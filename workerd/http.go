@@ -94,15 +94,16 @@ type server struct {
 
 func newWeb(log hclog.Logger, a *agent, logs *logReader, conf *tls.Config, cfg Config) *server {
 	w := &server{log: log, agent: a, logs: logs}
+	a.tokensOptional.Store(conf == nil) // until a leader says how it is
 	mux := http.NewServeMux()
 	pages := web.NewWorkerPages(func(ctx context.Context) (web.WorkerSelf, error) { return w.self(ctx, cfg.Version) }, conf != nil, log)
-	mux.Handle("GET /{$}", pages)
+	mux.Handle("GET /{$}", w.private(pages.ServeHTTP))
 	mux.Handle("GET /static/{name}", pages)
-	mux.Handle("GET /metrics", a.metrics.handler())
+	mux.Handle("GET /metrics", forViewers(a.metrics.handler().ServeHTTP, func() bool { return true }))
 	mux.HandleFunc("GET /healthz", func(rw http.ResponseWriter, _ *http.Request) { answer(rw, http.StatusOK, "ok") })
 	mux.HandleFunc("GET /readyz", w.ready)
-	mux.HandleFunc("GET /json", w.status)
-	mux.HandleFunc("GET /logs/{app}/{executor}/{stream}", w.readLog)
+	mux.HandleFunc("GET /json", w.private(w.status))
+	mux.HandleFunc("GET /logs/{app}/{executor}/{stream}", w.private(w.readLog))
 	handler := tlsconf.Still(hardened(mux), conf)
 	if !cfg.HTTPCertOptional {
 		handler = tlsconf.Demand(handler, "/healthz", "/readyz")
@@ -113,6 +114,27 @@ func newWeb(log hclog.Logger, a *agent, logs *logReader, conf *tls.Config, cfg C
 		ErrorLog:       log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	return w
+}
+
+// private is forViewers for what tells of applications. Tokens are not sent to machines that run
+// everybody's programs, so where people need one they look through a master (ADR 0028).
+func (w *server) private(next http.HandlerFunc) http.HandlerFunc {
+	return forViewers(next, w.agent.tokensOptional.Load)
+}
+
+// forViewers lets in masters, and while open says so whom a master without tokens would: no other
+// worker.
+func forViewers(next http.HandlerFunc, open func() bool) http.HandlerFunc {
+	return func(rw http.ResponseWriter, r *http.Request) {
+		switch c, err := rpc.AuthorizeHTTP(nil, r, model.RoleViewer); {
+		case err != nil:
+			answer(rw, http.StatusForbidden, err.Error())
+		case c.Machine != tlsconf.RoleMaster && !open():
+			answer(rw, http.StatusForbidden, "a worker cannot judge tokens, and no leader has told it that none is needed: see the pages of a master, or hearth logs")
+		default:
+			next(rw, r)
+		}
+	}
 }
 
 // hardened sets the headers of all answers. Nothing here changes anything: the mux knows GET only.
