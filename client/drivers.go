@@ -66,7 +66,7 @@ func (c *Client) KillDriver(ctx context.Context, id model.DriverID, reason strin
 		})
 }
 
-// KillDrivers ends every driver that the caller may end.
+// KillDrivers ends every driver; it is for operators.
 func (c *Client) KillDrivers(ctx context.Context, reason string) error {
 	return c.mutateDrivers(ctx, "kill all drivers", c.NewRequestID(),
 		func(ctx context.Context, svc rpc.DriversService, info rpc.CallInfo) error {

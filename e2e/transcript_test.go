@@ -168,6 +168,9 @@ func newMask(t *testing.T) []masking {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if secure() {
+		who.Username = "first-operator" // what the token proves, not what the command says
+	}
 	var out []masking
 	for _, m := range [][2]string{
 		{`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z`, "TIME"},

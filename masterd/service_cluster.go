@@ -48,6 +48,23 @@ func (m *Master) commit(ctx context.Context, call rpc.CallInfo, cmd *replogv1.Co
 	return res, res.Err()
 }
 
+// userOf is who is shown as having submitted something: whom a certificate or token
+// has proved, and only without either whom the caller names.
+func userOf(call rpc.CallInfo, named string) string {
+	if call.Credential != "" {
+		return call.Principal
+	}
+	return named
+}
+
+// killReason is the reason that the caller gives, or else who that is.
+func killReason(call rpc.CallInfo, given string) string {
+	if given == "" && call.Principal != "" {
+		given = "killed by " + call.Principal
+	}
+	return model.TrimReason(given)
+}
+
 // stamp says on a command whose call it stands for.
 func stamp(cmd *replogv1.Command, call rpc.CallInfo) {
 	cmd.RequestId, cmd.Base = call.RequestID, call.Base
@@ -98,14 +115,14 @@ func (s clusterService) FinishApp(ctx context.Context, call rpc.CallInfo, req rp
 // KillApp ends an application as KILLED.
 func (s clusterService) KillApp(ctx context.Context, call rpc.CallInfo, app model.AppID, reason string) error {
 	_, err := s.m.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillApp{KillApp: &replogv1.KillApp{
-		App: string(app), Reason: model.TrimReason(reason),
+		App: string(app), Reason: killReason(call, reason),
 	}}})
 	return err
 }
 
 // KillExecutors ends executors of an application.
 func (s clusterService) KillExecutors(ctx context.Context, call rpc.CallInfo, req rpc.KillExecutorsRequest) error {
-	_, err := s.m.commit(ctx, call, killExecutorsCommand(req.App, req.Executors, req.Reason))
+	_, err := s.m.commit(ctx, call, killExecutorsCommand(req.App, req.Executors, killReason(call, req.Reason)))
 	return err
 }
 

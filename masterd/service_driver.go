@@ -17,6 +17,7 @@ var _ rpc.DriversService = driversService{}
 
 // SubmitDriver commits a driver, which then waits for a worker.
 func (s driversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, spec model.DriverSpec) (rpc.SubmitDriverReply, error) {
+	spec.User = userOf(call, spec.User)
 	if err := spec.Validate(); err != nil {
 		return rpc.SubmitDriverReply{}, err
 	}
@@ -32,15 +33,15 @@ func (s driversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, spe
 // KillDriver commits the end of a driver.
 func (s driversService) KillDriver(ctx context.Context, call rpc.CallInfo, id model.DriverID, reason string) error {
 	_, err := s.m.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillDriver{KillDriver: &replogv1.KillDriver{
-		Driver: string(id), Reason: model.TrimReason(reason),
+		Driver: string(id), Reason: killReason(call, reason),
 	}}})
 	return err
 }
 
-// KillDrivers commits the end of every driver that the caller may end.
+// KillDrivers commits the end of every driver.
 func (s driversService) KillDrivers(ctx context.Context, call rpc.CallInfo, reason string) error {
 	_, err := s.m.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillDrivers{KillDrivers: &replogv1.KillDrivers{
-		Reason: model.TrimReason(reason),
+		Reason: killReason(call, reason),
 	}}})
 	return err
 }

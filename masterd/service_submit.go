@@ -56,6 +56,7 @@ func submissionCommand(call rpc.CallInfo, sub rpc.Submission) (*replogv1.Command
 	if err := model.ValidRequestID(sub.RequestID); err != nil {
 		return nil, err
 	}
+	sub.Spec.User = userOf(call, sub.Spec.User)
 	if err := sub.Spec.Validate(); err != nil {
 		return nil, fmt.Errorf("register application %q: %w", sub.Spec.Name, err)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	pb "github.com/hearthd/hearth/proto/cluster/v1"
 )
 
 // AccessPolicy is what the owner of a server knows about people. Its methods may
@@ -275,6 +276,8 @@ func actionOf(name string) string {
 // objectOf is the id of what a request is about.
 func objectOf(req any) string {
 	switch r := req.(type) {
+	case *pb.ChangeGossipKeysRequest:
+		return strings.TrimSpace(r.GetAction() + " " + r.GetId())
 	case interface{ GetApp() string }:
 		return r.GetApp()
 	case interface{ GetId() string }:

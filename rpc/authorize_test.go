@@ -98,7 +98,7 @@ Explain/Why                  m     v s o C  d
 Explain/Waiting              m     v s o C  d
 Drivers/SubmitDriver         m       s o C
 Drivers/KillDriver           m       s o C
-Drivers/KillDrivers          m       s o C
+Drivers/KillDrivers          m         o C
 Drivers/Drivers              m     v s o C  d
 Drivers/Driver               m     v s o C  d
 Drivers/WaitDriver           m     v s o C  d
@@ -484,5 +484,17 @@ func TestSE12AStreamSendsNothingAfterItsTokenIsRevoked(t *testing.T) {
 	}
 	if lines := policy.noted(); len(lines) != 1 || lines[0].Principal != "viewer" || lines[0].Outcome != model.AuditRefused {
 		t.Errorf("the trail has %+v, want one refusal of viewer", lines)
+	}
+}
+
+func TestTheTrailSaysWhatWasDoneWithAKeyOfGossipAndNotTheKey(t *testing.T) {
+	t.Parallel()
+	for want, req := range map[string]*pb.ChangeGossipKeysRequest{
+		"install":     {Action: "install", Key: "c2VjcmV0"},
+		"remove 5d41": {Action: "remove", Id: "5d41"},
+	} {
+		if got := objectOf(req); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

@@ -16,7 +16,7 @@ type DriversService interface {
 	// KillDriver ends a driver (leader-only): one that waits at once, another one
 	// once its process is gone.
 	KillDriver(ctx context.Context, call CallInfo, id model.DriverID, reason string) error
-	// KillDrivers ends every driver that the caller may end (leader-only).
+	// KillDrivers ends every driver; it is for operators (leader-only).
 	KillDrivers(ctx context.Context, call CallInfo, reason string) error
 	// Drivers lists drivers from this replica; ended ones newest first.
 	Drivers(ctx context.Context, req DriversRequest) (DriversReply, error)

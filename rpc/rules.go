@@ -27,7 +27,7 @@ type rule struct {
 	// secret of its executor. It has no certificate of the cluster.
 	proof bool
 	// noted: a call that was carried out is told to AccessPolicy.Note, because no
-	// command of the replicated log stands for it.
+	// command of the replicated log writes a line about it.
 	noted bool
 }
 
@@ -89,7 +89,7 @@ func ruleTable() map[string]rule {
 
 		pb.Drivers_SubmitDriver_FullMethodName: submitter,
 		pb.Drivers_KillDriver_FullMethodName:   submitter, // its own; the replicated state looks who submitted it
-		pb.Drivers_KillDrivers_FullMethodName:  submitter,
+		pb.Drivers_KillDrivers_FullMethodName:  changed,
 		pb.Drivers_Drivers_FullMethodName:      reader,
 		pb.Drivers_Driver_FullMethodName:       reader,
 		pb.Drivers_WaitDriver_FullMethodName:   reader,

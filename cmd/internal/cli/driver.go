@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
@@ -137,15 +136,8 @@ func newDriverKill(s Streams) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "shown with what was ended (default: who did it)")
 	return question(s, cmd, func(ctx context.Context, c *session, args []string) (any, func(io.Writer) error, error) {
-		return killAll(ctx, c, args, reasonOr(reason), findDriver)
+		return killAll(ctx, c, args, reason, findDriver)
 	})
-}
-
-func reasonOr(reason string) string {
-	if reason == "" {
-		return "killed by " + orDash(client.UserName())
-	}
-	return reason
 }
 
 // findDriver finds the driver that an id names.
@@ -169,18 +161,18 @@ func newDriverKillAll(s Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "kill-all",
 		Short: "End every driver",
-		Long: "Ends every driver that you may end: all of them for an operator, your own for a submitter.\n" +
+		Long: "Ends every driver, whoever has submitted it. It needs the role of an operator.\n" +
 			"Applications whose driver runs elsewhere are left alone. It asks first, unless --yes is given.",
 		Example: "  hearth driver kill-all --yes --reason 'the cluster moves'",
 		Args:    cobra.NoArgs,
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
-		return confirm(s, yes, "driver kill-all", "end all drivers that you may end?")
+		return confirm(s, yes, "driver kill-all", "end all drivers?")
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "shown with what was ended (default: who did it)")
 	return question(s, cmd, func(ctx context.Context, c *session, _ []string) (any, func(io.Writer) error, error) {
-		if err := c.KillDrivers(ctx, reasonOr(reason)); err != nil {
+		if err := c.KillDrivers(ctx, reason); err != nil {
 			return nil, nil, err
 		}
 		return done("ended all drivers")

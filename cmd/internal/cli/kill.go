@@ -24,7 +24,7 @@ func newKill(s Streams) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "shown with what was ended (default: who did it)")
 	return question(s, cmd, func(ctx context.Context, c *session, args []string) (any, func(io.Writer) error, error) {
-		return killAll(ctx, c, args, reasonOr(reason), findVictim)
+		return killAll(ctx, c, args, reason, findVictim)
 	})
 }
 
