@@ -139,10 +139,11 @@ fuzz: ## each fuzz target for FUZZTIME; its seeds alone run in test
 e2e: build netns-tools ## real processes, killed and paused
 	$(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) ./e2e/...
 
-# Without the tests that take long or only repeat; those say so with skipLong.
+# Without the tests that take long or only repeat; those say so with skipLong. With
+# everything on, as in e2e-secure: what each change is held to is what people run.
 .PHONY: e2e-short
-e2e-short: build ## the same, as much as fits into a few minutes
-	$(GO) test -tags e2e -short -count=1 -timeout $(E2E_SHORT_TIMEOUT) ./e2e/...
+e2e-short: build ## the same, as much as fits into a few minutes, with TLS and tokens
+	HEARTH_E2E_SECURE=1 $(GO) test -tags e2e -short -count=1 -timeout $(E2E_SHORT_TIMEOUT) ./e2e/...
 
 # Every cluster has TLS with roles, encrypted gossip and tokens.
 .PHONY: e2e-secure

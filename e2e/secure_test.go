@@ -168,3 +168,34 @@ func issueFrom(t testing.TB, authority string, role tlsconf.Role, name string, h
 	}
 	return dir, source.Client()
 }
+
+// A suite that passes with secureVariable proves something only if that turns
+// everything on.
+func TestSE13TheClustersOfTheSecureSuiteHaveEverythingOn(t *testing.T) {
+	t.Setenv(secureVariable, "1")
+	c := newCluster(t, size{workers: 1, cores: 1})
+	c.run(t, "run", "true", ":::", "1").wantCode(t, 0)
+	var keys model.GossipKeysView
+	c.run(t, "operator", "gossip", "keys", "list", "-o", "json").wantCode(t, 0).decode(t, &keys)
+	if len(keys.Keys) == 0 {
+		t.Errorf("gossip has no key: %+v", keys)
+	}
+	for _, tc := range []struct {
+		who  string
+		with access
+		want int
+	}{
+		{"without TLS", access{}, http.StatusBadRequest},
+		{"without a token", access{tls: c.access.tls}, http.StatusUnauthorized},
+		{"with both", c.access, http.StatusOK},
+	} {
+		resp, err := tc.with.get(t.Context(), c.masters[0].HTTP, "/json")
+		if err != nil {
+			t.Fatalf("%s: %v", tc.who, err)
+		}
+		_ = resp.Body.Close()
+		if resp.StatusCode != tc.want {
+			t.Errorf("%s: status %d, want %d", tc.who, resp.StatusCode, tc.want)
+		}
+	}
+}
