@@ -197,7 +197,8 @@ func Stream[A, R any](ctx context.Context, app *App, fn Func[A, R], args iter.Se
 					return
 				}
 			}
-			if fed == nil && s.drained() {
+			// The end of ctx ends the feeding too, with arguments left.
+			if fed == nil && s.drained() && ctx.Err() == nil {
 				return
 			}
 			select {
@@ -220,7 +221,7 @@ type stream[A, R any] struct {
 	opts  callOptions
 	slots chan struct{}
 	ready chan struct{} // has one value when there is something to take
-	fed   chan struct{} // closed when every argument was read
+	fed   chan struct{} // closed when no more arguments are read
 
 	mu      sync.Mutex
 	calls   map[int]*pendingCall // on the way
