@@ -36,6 +36,11 @@ type Config struct {
 	// StartFree sends a task only when there is a slot for it: what is cancelled
 	// before has never started. Otherwise short ones wait in the executors.
 	StartFree bool
+	// Pause picks the results that the consumer must see before another task is
+	// handed out: they come with Paused set, and each needs one Resume. It is called
+	// from the driver's loop, perhaps twice for a result, and must not block. nil =
+	// none.
+	Pause func(*model.TaskResult) bool
 	// MaxBatch bounds the tasks, and the results, in one message; 0 = MaxBatch.
 	// With 1 each has a message of its own, to measure what that costs.
 	MaxBatch int

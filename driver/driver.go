@@ -241,6 +241,12 @@ func (d *Driver) CancelQueued() error {
 	})
 }
 
+// Resume says that one result with Paused has been dealt with. What was submitted
+// or cancelled before counts when the next task is chosen.
+func (d *Driver) Resume() error {
+	return d.call(context.Background(), func(l *loop) { l.pauses-- })
+}
+
 // Executors lists the executors that are not lost, by id; nil once the driver
 // has ended.
 func (d *Driver) Executors(ctx context.Context) []ExecutorInfo {

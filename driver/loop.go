@@ -39,6 +39,7 @@ type loop struct {
 	lanes   []*lane   // what waits, by profile; the default one first
 	near    nearQueue // those that wait for an executor of their choice
 	running int
+	pauses  int // results for which the handing out waits (Config.Pause)
 	// ended are the results of this turn, touched the executors that have
 	// something to be told at its end.
 	ended   []Result
@@ -235,7 +236,7 @@ func (l *loop) handle(msg any) {
 // dispatch hands queued tasks out, each to the executor that has the fewest, so
 // that few tasks are spread over all.
 func (l *loop) dispatch() {
-	if l.finishing || l.waiting() == 0 || l.d.out.full() {
+	if l.finishing || l.pauses > 0 || l.waiting() == 0 || l.d.out.full() {
 		return
 	}
 	l.rules.look(l)
@@ -289,6 +290,10 @@ func (l *loop) release(t *task) {
 	if t.state == taskRunning {
 		l.running--
 	}
+	if t.pauses {
+		t.pauses = false
+		l.pauses--
+	}
 	t.at.put(t)
 }
 
@@ -308,8 +313,18 @@ func (l *loop) deliver(t *task, res *model.TaskResult) *Result {
 	}
 	r := &l.ended[n]
 	r.TaskResult, r.Tag, r.Reruns = *res, t.tag, t.reruns
+	r.Paused = l.pause(&r.TaskResult)
 	l.d.records.put(t) // it may be another task's from here on
 	return r
+}
+
+// pause stops the handing out for a result that asks for it, and reports whether it does.
+func (l *loop) pause(r *model.TaskResult) bool {
+	if l.d.cfg.Pause == nil || !l.d.cfg.Pause(r) {
+		return false
+	}
+	l.pauses++
+	return true
 }
 
 // drop gives a task a result that no executor reports.
@@ -341,6 +356,7 @@ func (l *loop) result(m *member, r *model.TaskResult) {
 	r.Executor = m.info.ID
 	long := r.StdoutBytes > int64(len(r.Stdout)) || r.StderrBytes > int64(len(r.Stderr))
 	if long && l.d.cfg.Spill != nil {
+		t.pauses = t.pauses || l.pause(r) // its slot is free before its result is delivered
 		m.toFetching(t)
 		l.running--
 		m.conn.fetch.push(fetchJob{res: *r, tag: t.tag})

@@ -49,6 +49,8 @@ type Result struct {
 	StderrFile io.WriteCloser
 	// OutputErr says why spilled output is not complete; the rest is valid.
 	OutputErr error
+	// Paused: no task is handed out before Driver.Resume; see Config.Pause.
+	Paused bool
 }
 
 // check bounds what travels; errors wrap model.ErrInvalid or ErrTooLarge.
@@ -126,6 +128,7 @@ type task struct {
 	profile   int
 	state     taskState
 	cancelled bool
+	pauses    bool // it counts in loop.pauses while its output is fetched
 	reruns    int
 	at        *member // while held
 	// prev and next are in the list of at.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hearthd/hearth/driver"
@@ -35,6 +36,7 @@ type engine struct {
 	waiting func() bool // tells the user that nothing runs yet, if so, and reports it
 	total   int         // of all tasks; -1 = not known before the end
 	sum     Summary
+	judged  *atomic.Int64 // the runner's
 
 	next    *job   // to be submitted
 	again   []*job // to be retried
@@ -123,13 +125,8 @@ func (e *engine) drive(ctx context.Context, records <-chan record, sub *submitte
 			if !ok {
 				return errDriverEnded
 			}
-			if err := e.result(&r); err != nil {
+			if err := e.judge(&r, sub); err != nil {
 				return err
-			}
-			if e.haltNow() {
-				if err := e.close(sub, e.p.Halt.When == HaltNow); err != nil {
-					return err
-				}
 			}
 		case <-notice.C:
 			if e.waiting() {
@@ -241,6 +238,23 @@ func (e *engine) close(sub *submitter, kill bool) error {
 		end = e.drv.CancelAll
 	}
 	if end() != nil {
+		return errDriverEnded
+	}
+	return nil
+}
+
+// judge takes a result, halts if the policy says so, and only then lets the driver go on.
+func (e *engine) judge(r *driver.Result, sub *submitter) error {
+	if err := e.result(r); err != nil {
+		return err
+	}
+	e.judged.Store(int64(e.sum.Failed + e.sum.Succeeded))
+	if e.haltNow() {
+		if err := e.close(sub, e.p.Halt.When == HaltNow); err != nil {
+			return err
+		}
+	}
+	if r.Paused && e.drv.Resume() != nil {
 		return errDriverEnded
 	}
 	return nil

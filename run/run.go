@@ -49,7 +49,8 @@ type runner struct {
 	in   *inputs
 	drv  *driver.Driver
 
-	ready atomic.Bool // an executor has come
+	ready  atomic.Bool  // an executor has come
+	judged atomic.Int64 // tasks that the policy has counted
 }
 
 func (r *runner) spec() model.AppSpec {
@@ -69,7 +70,8 @@ func (r *runner) run(ctx context.Context) (Summary, int, error) {
 	var err error
 	r.drv, err = driver.New(driver.Config{
 		Client: r.deps.Client, Spec: r.spec(), Listen: r.p.bind, Advertise: r.p.host,
-		CoresPerTask: r.p.Cores, MaxRunning: r.p.Jobs, StartFree: r.p.Halt.stops(), Spill: openSpill, Observer: r.observe, Logger: r.deps.Logger,
+		CoresPerTask: r.p.Cores, MaxRunning: r.p.Jobs, StartFree: r.p.Halt.stops(), Pause: r.mayHalt,
+		Spill: openSpill, Observer: r.observe, Logger: r.deps.Logger,
 	})
 	if err != nil {
 		r.in.close()
@@ -92,7 +94,7 @@ func (r *runner) run(ctx context.Context) (Summary, int, error) {
 	bar, stdout, stderr := newProgress(&r.deps)
 	defer bar.close()
 	e := &engine{
-		p: r.p, drv: r.drv, bar: bar, ended: r.deps.TaskEnded, total: r.in.total,
+		p: r.p, drv: r.drv, bar: bar, ended: r.deps.TaskEnded, total: r.in.total, judged: &r.judged,
 		print:   newPrinter(stdout, stderr, r.p.KeepOrder),
 		waiting: func() bool { return r.waiting(ctx, stderr) },
 	}
@@ -180,6 +182,17 @@ func (r *runner) driverEnded(err error) {
 	if r.deps.Logger != nil {
 		r.deps.Logger.Debug("the driver has ended", "err", err)
 	}
+}
+
+// mayHalt reports whether a result may be the one that halts the run. After the others
+// the next task need not wait for the engine.
+func (r *runner) mayHalt(res *model.TaskResult) bool {
+	h := r.p.Halt
+	if res.Outcome != model.TaskDone || res.ExitCode != 0 {
+		return h.Fail > 0 || h.FailPercent > 0
+	}
+	// A success may complete the sample of a percentage.
+	return h.Success > 0 || h.FailPercent > 0 && r.judged.Load() < minHaltSample
 }
 
 // observe passes events on and notes the first executor.

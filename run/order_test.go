@@ -1,0 +1,44 @@
+package run
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// started runs a script for each of n numbers, one at a time, and returns those for
+// which it has begun.
+func started(t *testing.T, n int, script string, o Options) []string {
+	t.Helper()
+	log := filepath.Join(t.TempDir(), "log")
+	o.Command, o.Args, o.Jobs = "echo {} >> "+log+"; "+script, [][]string{numbers(n)}, 1
+	if r := runOn(t.Context(), t, newCluster(t, 1), o, nil); r.err != nil {
+		t.Fatal(r.err)
+	}
+	b, err := os.ReadFile(log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Fields(string(b))
+}
+
+// The driver filled the slot again before the engine had seen the result.
+func TestNoTaskStartsAfterTheOneThatHaltsTheRun(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct{ halt, script, want string }{
+		{"soon,fail=1", "test {} != 2", "1 2"},
+		{"soon,fail=2", "test {} = 2", "1 2 3"},
+		{"soon,success=1", "test {} = 2", "1 2"},
+		{"soon,fail=50%", "test {} -gt 2", "1 2 3"},
+		{"soon,fail=1", "head -c 1000000 /dev/zero; test {} != 2", "1 2"},
+	} {
+		halt, err := ParseHalt(tc.halt)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(started(t, 9, tc.script, Options{Halt: halt}), " "); got != tc.want {
+			t.Errorf("%s, %s: started %s, want %s", tc.halt, tc.script, got, tc.want)
+		}
+	}
+}
