@@ -262,7 +262,7 @@ func (c *pendingCall) ended(r *Result) {
 // retryNow makes the next try, in a goroutine of its own.
 func (c *pendingCall) retryNow() {
 	c.mu.Lock()
-	c.timer = nil
+	c.timer, c.task.Again = nil, true
 	c.mu.Unlock()
 	if err := c.submit(); err != nil {
 		c.reply(nil, err)

@@ -168,7 +168,7 @@ func (d *Driver) App() model.AppID {
 
 // Submit queues a task and returns its number; tasks start in the order of
 // their submission. It blocks while MaxQueued tasks of its profile wait, until ctx
-// ends or the driver has ended.
+// ends or the driver has ended. Task.Again is the exception to both.
 func (d *Driver) Submit(ctx context.Context, t Task) (model.TaskID, error) {
 	if err := t.check(); err != nil {
 		return 0, err

@@ -337,3 +337,21 @@ func TestBadTasksAndConfigurationsAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestAnotherTryPassesAFullQueue(t *testing.T) {
+	t.Parallel()
+	r := start(t, nil)
+	addr := r.address()
+	for range MaxQueued {
+		r.submit("new")
+	}
+	id, err := r.Submit(t.Context(), Task{Argv: []string{"again"}, Again: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Executors(t.Context()) // the loop has seen it
+	r.cluster.place(0, 1)
+	if got := r.join(addr, 0).tasks(1)[0].ID; got != id {
+		t.Errorf("task %d is the first, want %d", got, id)
+	}
+}

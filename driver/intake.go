@@ -50,12 +50,16 @@ func (in *intake) lane(profile int) *intakeLane {
 // is nil if there is room for more.
 func (in *intake) put(tasks []task) (first model.TaskID, taken int, space <-chan struct{}) {
 	same := 1
-	for same < len(tasks) && tasks[same].profile == tasks[0].profile {
+	for same < len(tasks) && tasks[same].profile == tasks[0].profile && tasks[same].again == tasks[0].again {
 		same++
 	}
 	in.mu.Lock()
 	ln := in.lane(tasks[0].profile)
-	if !in.shut {
+	switch {
+	case in.shut:
+	case tasks[0].again:
+		taken = same
+	default:
 		taken = max(0, min(same, MaxQueued-ln.queued-ln.fresh))
 	}
 	ln.fresh += taken
@@ -134,7 +138,7 @@ func (d *Driver) submit(ctx context.Context, tasks []task, ids []model.TaskID) (
 			}
 		}
 		if space == nil {
-			continue // the next ones are of another profile
+			continue // the next ones are of another profile or kind
 		}
 		select {
 		case <-space:

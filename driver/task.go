@@ -31,6 +31,9 @@ type Task struct {
 	Profile int
 	// Near says where the task had better run; nil = it does not matter.
 	Near *Locality
+	// Again marks another try of a task that has had its turn. It goes before those
+	// that have not, and does not wait for room among them.
+	Again bool
 	// Tag comes back with the result.
 	Tag any
 }
@@ -128,6 +131,7 @@ type task struct {
 	profile   int
 	state     taskState
 	cancelled bool
+	again     bool
 	pauses    bool // it counts in loop.pauses while its output is fetched
 	reruns    int
 	at        *member // while held
@@ -143,7 +147,7 @@ func (rec *task) fill(t *Task) {
 	if t.Timeout > 0 && timeout == 0 {
 		timeout = 1
 	}
-	rec.tag, rec.profile = t.Tag, t.Profile
+	rec.tag, rec.profile, rec.again = t.Tag, t.Profile, t.Again
 	s := &rec.spec // of a record that is clear
 	s.Attempt, s.TimeoutMilli, s.Function, s.Argument = 1, timeout, t.Function, t.Argument
 	if t.Function == "" {
@@ -177,7 +181,11 @@ type queue struct {
 
 func (q *queue) push(t *task) {
 	t.state = taskQueued
-	q.fresh = append(q.fresh, t)
+	if t.again {
+		q.again = append(q.again, t)
+	} else {
+		q.fresh = append(q.fresh, t)
+	}
 	q.size++
 }
 

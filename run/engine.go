@@ -38,14 +38,13 @@ type engine struct {
 	sum     Summary
 	judged  *atomic.Int64 // the runner's
 
-	next    *job   // to be submitted
-	again   []*job // to be retried
-	out     int    // submitted, without a result
-	own     int    // bytes of files of tasks without a final result
-	read    bool   // all inputs are read
-	halted  bool   // the policy says so
-	closing bool   // nothing is started any more
-	code    int    // of the task that failed first
+	next    *job // to be submitted
+	out     int  // submitted, without a result
+	own     int  // bytes of files of tasks without a final result
+	read    bool // all inputs are read
+	halted  bool // the policy says so
+	closing bool // nothing is started any more
+	code    int  // of the task that failed first
 }
 
 // submission is the answer of the goroutine that submits.
@@ -125,7 +124,7 @@ func (e *engine) drive(ctx context.Context, records <-chan record, sub *submitte
 			if !ok {
 				return errDriverEnded
 			}
-			if err := e.judge(&r, sub); err != nil {
+			if err := e.judge(ctx, &r, sub); err != nil {
 				return err
 			}
 		case <-notice.C:
@@ -154,9 +153,6 @@ func (e *engine) gates(records <-chan record, sub *submitter) (in <-chan record,
 	if e.closing {
 		return nil, nil
 	}
-	if e.next == nil && len(e.again) > 0 {
-		e.next, e.again = e.again[0], e.again[1:]
-	}
 	if e.next != nil {
 		return nil, sub.jobs
 	}
@@ -168,7 +164,7 @@ func (e *engine) gates(records <-chan record, sub *submitter) (in <-chan record,
 }
 
 func (e *engine) over() bool {
-	return e.out == 0 && (e.closing || e.read && e.next == nil && len(e.again) == 0)
+	return e.out == 0 && (e.closing || e.read && e.next == nil)
 }
 
 // input makes a job of a record.
@@ -220,15 +216,12 @@ func (e *engine) close(sub *submitter, kill bool) error {
 				return err
 			}
 		}
-		for _, j := range append(e.again, e.next) {
-			if j == nil {
-				continue
-			}
-			if err := e.notDone(j); err != nil {
+		if e.next != nil {
+			if err := e.notDone(e.next); err != nil {
 				return err
 			}
 		}
-		e.again, e.next = nil, nil
+		e.next = nil
 	}
 	if e.drv.App() == "" {
 		return nil // not registered yet: it has taken nothing
@@ -244,8 +237,8 @@ func (e *engine) close(sub *submitter, kill bool) error {
 }
 
 // judge takes a result, halts if the policy says so, and only then lets the driver go on.
-func (e *engine) judge(r *driver.Result, sub *submitter) error {
-	if err := e.result(r); err != nil {
+func (e *engine) judge(ctx context.Context, r *driver.Result, sub *submitter) error {
+	if err := e.result(ctx, r); err != nil {
 		return err
 	}
 	e.judged.Store(int64(e.sum.Failed + e.sum.Succeeded))
@@ -254,7 +247,7 @@ func (e *engine) judge(r *driver.Result, sub *submitter) error {
 			return err
 		}
 	}
-	if r.Paused && e.drv.Resume() != nil {
+	if r.Paused && e.drv.Resume() != nil { //nolint:contextcheck // also after an interrupt
 		return errDriverEnded
 	}
 	return nil
@@ -270,7 +263,7 @@ func (e *engine) haltNow() bool {
 }
 
 // result takes what came of one attempt.
-func (e *engine) result(r *driver.Result) error {
+func (e *engine) result(ctx context.Context, r *driver.Result) error {
 	e.out--
 	j, ok := r.Tag.(*job)
 	if !ok {
@@ -286,7 +279,12 @@ func (e *engine) result(r *driver.Result) error {
 	if code != 0 && !e.closing && j.tries <= e.p.Retries {
 		e.sum.Retried++
 		outputOf(r).close()
-		e.again = append(e.again, j)
+		// Not by the submitter, which may be waiting for room with a later job.
+		j.task.Again = true
+		if _, err := e.drv.Submit(ctx, j.task); err != nil {
+			return errDriverEnded
+		}
+		e.out++
 		return nil
 	}
 	o := outputOf(r)

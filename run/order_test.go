@@ -42,3 +42,12 @@ func TestNoTaskStartsAfterTheOneThatHaltsTheRun(t *testing.T) {
 		}
 	}
 }
+
+// A retry was submitted like a new task, behind all that waited.
+func TestARetryGoesBeforeWhatWaits(t *testing.T) {
+	t.Parallel()
+	got := started(t, 300, "test {} != 1", Options{Retries: 2, Halt: Halt{When: HaltNow, Fail: 1}})
+	if strings.Join(got, " ") != "1 1 1" {
+		t.Errorf("%d tasks started, want the first one three times: %v", len(got), got)
+	}
+}
