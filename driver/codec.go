@@ -30,8 +30,9 @@ type Codec interface {
 // JSON is the default codec. A small message costs a tenth of what gob needs,
 // which describes and compiles its types anew for each; and what it cannot carry
 // (channels, functions, interfaces, unexported fields) is refused when the
-// function is registered instead of being lost on the way. It has no NaN and no
-// infinities: encoding one is an error. See ADR 0024.
+// function is registered instead of being lost on the way. It has no NaN, no
+// infinities and no strings that are not UTF-8: encoding one is an error.
+// See ADR 0024.
 func JSON() Codec { return jsonCodec{} }
 
 // Gob is encoding/gob, for what JSON lacks: NaN, complex numbers, map keys that
@@ -41,7 +42,29 @@ func Gob() Codec { return gobCodec{} }
 
 type jsonCodec struct{}
 
-func (jsonCodec) Marshal(v any) ([]byte, error)         { return json.Marshal(v) }
+// replacement is what encoding/json writes for a byte that is not UTF-8. The
+// character itself it does not escape.
+const replacement = `\ufffd`
+
+func (jsonCodec) Marshal(v any) ([]byte, error) {
+	data, err := json.Marshal(v)
+	if err == nil && bytes.Contains(data, []byte(replacement)) && replaced(reflect.TypeOf(v), data) {
+		return nil, fmt.Errorf("%w: a string in %T is not UTF-8, and JSON would change it: use []byte, or the codec driver.Gob", model.ErrInvalid, v)
+	}
+	return data, err
+}
+
+// replaced tells a replacement from text that only reads like one, such as JSON
+// within a string: that is still there after the way back and forth.
+func replaced(t reflect.Type, data []byte) bool {
+	back := reflect.New(t)
+	if json.Unmarshal(data, back.Interface()) != nil {
+		return true
+	}
+	again, err := json.Marshal(back.Elem().Interface())
+	return err != nil || bytes.Count(again, []byte(replacement)) < bytes.Count(data, []byte(replacement))
+}
+
 func (jsonCodec) Unmarshal(data []byte, into any) error { return json.Unmarshal(data, into) }
 
 func (jsonCodec) Check(t reflect.Type) error {

@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"math"
 	"reflect"
@@ -166,5 +167,23 @@ func BenchmarkCodecs(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+// encoding/json replaces what is not UTF-8 and says nothing.
+func TestJSONRefusesTextThatItWouldChange(t *testing.T) {
+	const bad = "caf\xe9"
+	for _, v := range []any{bad, []string{`\` + bad}, map[string]int{bad: 1}, &inner{Name: bad}} {
+		if data, err := JSON().Marshal(v); !errors.Is(err, model.ErrInvalid) {
+			t.Errorf("%#v: got %s, %v, want it refused", v, data, err)
+		}
+	}
+	for _, v := range []any{"caf\ufffd", `\ufffd`, json.RawMessage(`"\ufffd"`)} {
+		if _, err := JSON().Marshal(v); err != nil {
+			t.Errorf("%#v: %v", v, err)
+		}
+	}
+	if got := there(t, Gob(), bad); got != bad {
+		t.Errorf("gob, which the error recommends, brings %q, want %q", got, bad)
 	}
 }
