@@ -15,13 +15,14 @@ import (
 // ends are the same program, so nothing in the bytes has to describe types. Its
 // methods are called by many goroutines at once.
 //
-// Two kinds of types never meet a codec: []byte travels as it is, without being
-// copied on either end, and a type whose pointer is an encoding.BinaryMarshaler
-// and an encoding.BinaryUnmarshaler does its own encoding.
+// Two kinds of types never meet a codec: []byte travels as it is, and a type whose
+// pointer is an encoding.BinaryMarshaler and an encoding.BinaryUnmarshaler does
+// its own encoding.
 type Codec interface {
 	// Check refuses, when a function is registered, a type whose values would
 	// not come back as they were. Its error says what to change.
 	Check(t reflect.Type) error
+	// Marshal returns memory of its own: none of v, and none that it uses again.
 	Marshal(v any) ([]byte, error)
 	// Unmarshal decodes into a pointer. It must not keep data.
 	Unmarshal(data []byte, into any) error
@@ -175,11 +176,12 @@ type (
 	decoder[T any] func([]byte) (T, error)
 )
 
-// codecFor chooses how values of T travel.
+// codecFor chooses how values of T travel. What is encoded shares no memory with the
+// value: it is sent later, and again after a loss, when a buffer holds something else.
 func codecFor[T any](c Codec) (encoder[T], decoder[T], error) {
 	t := reflect.TypeFor[T]()
 	if t == reflect.TypeFor[[]byte]() {
-		return func(v T) ([]byte, error) { return any(v).([]byte), nil }, //nolint:forcetypeassert // T is []byte
+		return func(v T) ([]byte, error) { return bytes.Clone(any(v).([]byte)), nil }, //nolint:forcetypeassert // T is []byte
 			func(data []byte) (T, error) { return any(data).(T), nil }, nil //nolint:forcetypeassert // T is []byte
 	}
 	p := reflect.PointerTo(t)
@@ -198,7 +200,8 @@ func codecFor[T any](c Codec) (encoder[T], decoder[T], error) {
 }
 
 func encodeSelf[T any](v T) ([]byte, error) {
-	return any(&v).(encoding.BinaryMarshaler).MarshalBinary() //nolint:forcetypeassert // see codecFor
+	data, err := any(&v).(encoding.BinaryMarshaler).MarshalBinary() //nolint:forcetypeassert // see codecFor
+	return bytes.Clone(data), err
 }
 
 func decodeSelf[T any](data []byte) (v T, err error) {

@@ -71,18 +71,18 @@ func TestWhatACodecTakesComesBackAsItWas(t *testing.T) {
 
 type inner2 struct{ A int }
 
-func TestBytesTravelWithoutBeingCopied(t *testing.T) {
+func TestBytesAreCopiedOnceOnTheirWay(t *testing.T) {
 	v := []byte("payload")
 	enc, dec, err := codecFor[[]byte](JSON())
 	if err != nil {
 		t.Fatal(err)
 	}
 	data, err := enc(v)
-	if err != nil || &data[0] != &v[0] {
-		t.Errorf("encoding has copied: %v", err)
+	if err != nil || &data[0] == &v[0] {
+		t.Errorf("encoding has not copied: %v", err)
 	}
 	out, err := dec(data)
-	if err != nil || &out[0] != &v[0] {
+	if err != nil || &out[0] != &data[0] {
 		t.Errorf("decoding has copied: %v", err)
 	}
 }

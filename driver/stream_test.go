@@ -3,6 +3,8 @@ package driver
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strconv"
 	"testing"
 )
 
@@ -29,6 +31,34 @@ func TestACancelledStreamNeverEndsAsIfItWereComplete(t *testing.T) {
 				cancel()
 				if !errors.Is(last, context.Canceled) {
 					t.Errorf("round %d: the last reply has %v, want the cancellation", round, last)
+					break
+				}
+			}
+			return nil
+		}
+	})
+}
+
+// Bytes were sent some time after they were handed over, from their owner's memory.
+func TestBuffersMayBeUsedAgainOnceTheyAreHandedOver(t *testing.T) {
+	ran(t, []int{1}, func(p *Program) func(context.Context, *App) error {
+		var value []byte // of the one slot
+		fn := Register(p, "same", func(_ context.Context, b []byte) ([]byte, error) {
+			value = append(value[:0], b...)
+			return value, nil
+		})
+		return func(ctx context.Context, app *App) error {
+			args := func(yield func([]byte) bool) {
+				buf := make([]byte, 0, 8)
+				for i := range 2000 {
+					if !yield(fmt.Append(buf, i)) {
+						return
+					}
+				}
+			}
+			for i, r := range Stream(ctx, app, fn, args) {
+				if r.Err != nil || string(r.Value) != strconv.Itoa(i) {
+					t.Errorf("got %q, %v, want %d", r.Value, r.Err, i)
 					break
 				}
 			}
