@@ -30,6 +30,9 @@ const (
 	maxAheadBytes = 16 << 20
 	// aheadMicro is how many microseconds of work wait in an executor.
 	aheadMicro = 10_000
+	// recallMicro is how many it must have turned out to be before it is taken back:
+	// so many that a hiccup among short calls moves nothing.
+	recallMicro = 10 * aheadMicro
 	// aheadProcess is up to how many microseconds processes are short enough to be
 	// sent ahead: it is many times what a round trip takes on a busy machine.
 	aheadProcess = 100_000

@@ -228,6 +228,9 @@ func (l *loop) handle(msg any) {
 		for i := range m.up.Results {
 			l.result(e, &m.up.Results[i])
 		}
+		if !e.stalled { // else it was asked already
+			l.relieve(e, e.heard)
+		}
 	case fetchedMsg:
 		l.fetched(m)
 	}

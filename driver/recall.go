@@ -7,28 +7,41 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// rebalance asks for what waits in executors that have ended nothing for recallAfter,
-// if there is room elsewhere and nothing else to fill it. What was sent ahead, when
-// all tasks were short, must not wait for the end of a long one.
+// rebalance relieves all executors, those that say nothing among them.
 func (l *loop) rebalance(now time.Time) {
-	if l.finishing {
+	for _, m := range l.order {
+		l.relieve(m, now)
+	}
+}
+
+// relieve asks for what waits in an executor that has ended nothing for recallAfter, or
+// whose tasks have turned out slow, if there is room elsewhere and nothing else to fill
+// it. What was sent ahead, when all tasks were short, must not wait for long ones.
+func (l *loop) relieve(m *member, now time.Time) {
+	slots := max(0, m.slots-m.lingering)
+	waiting := m.busy - slots
+	if waiting <= 0 || !m.queues || m.lane.queue.size > 0 || l.finishing {
 		return
 	}
-	for _, m := range l.order {
-		waiting := m.busy - max(0, m.slots-m.lingering)
-		if waiting <= 0 || !m.queues || now.Sub(m.progress) < recallAfter || m.lane.queue.size > 0 || !l.idle(m.lane) {
-			continue
-		}
-		m.stalled = true
-		var ids []model.TaskID
-		// The last ones first: what has begun was among the first.
-		for t := m.held; t != nil && len(ids) < waiting; t = t.next {
-			if t.state == taskRunning && !t.cancelled {
-				ids = append(ids, t.spec.ID)
-			}
-		}
-		m.conn.out.put(func(o *outbox) { o.recall = ids })
+	slow := !m.stalled && float64(waiting)*m.pace > float64(slots)*recallMicro && waiting > m.ahead()
+	if !slow && now.Sub(m.progress) < recallAfter || !l.idle(m.lane) {
+		return
 	}
+	for _, o := range l.order {
+		// One that has seen only the short tasks would be sent all of them in turn.
+		if slow && o.lane == m.lane && o.pace >= 0 {
+			o.pace = max(o.pace, m.pace)
+		}
+	}
+	m.stalled = true
+	var ids []model.TaskID
+	// The last ones first: what has begun was among the first.
+	for t := m.held; t != nil && len(ids) < waiting; t = t.next {
+		if t.state == taskRunning && !t.cancelled {
+			ids = append(ids, t.spec.ID)
+		}
+	}
+	m.conn.out.put(func(o *outbox) { o.recall = ids })
 }
 
 // idle reports whether an executor of a profile has a free slot.

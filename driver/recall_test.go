@@ -2,8 +2,10 @@ package driver
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hearthd/hearth/client"
@@ -113,5 +115,64 @@ func TestCallsThatWaitBehindALongOneRunElsewhere(t *testing.T) {
 	}
 	if len(ran) != 2000 {
 		t.Errorf("%d calls ran, want 2000", len(ran))
+	}
+}
+
+// Tasks were taken back only from an executor that ended nothing, and one that works
+// through slow tasks ends something all the time.
+func TestTasksThatTurnOutSlowAreSpreadAgain(t *testing.T) {
+	for name, task := range map[string]Task{"calls": {Function: "f"}, "processes": {Argv: []string{"p"}}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { spreadAgain(t, task) })
+		})
+	}
+}
+
+func spreadAgain(t *testing.T, task Task) {
+	d, news := simDriver(t)
+	submit := func(n int) {
+		if _, err := d.SubmitAll(t.Context(), slices.Repeat([]Task{task}, n), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	told := func(p *pipe) (tasks []model.ExecTask, recall []model.TaskID) {
+		for synctest.Wait(); len(p.down) > 0; synctest.Wait() {
+			m := <-p.down
+			tasks, recall = append(tasks, m.Tasks...), append(recall, m.Recall...)
+		}
+		return tasks, recall
+	}
+	report := func(p *pipe, id model.TaskID, outcome model.TaskOutcome, micro int64) {
+		p.say(model.ExecutorUp{Results: []model.TaskResult{{ID: id, Attempt: 1, Outcome: outcome, RuntimeMicro: micro}}})
+	}
+	var pipes [2]*pipe
+	for id := range model.ExecutorID(2) {
+		news(model.DriverExecutor{ID: id, Cores: 1, State: model.ExecutorRunning, Secret: secretOf(id), Index: 1})
+		p, hello := newPipe(t.Context(), 0), helloOf(id)
+		hello.Holds, hello.Queues, pipes[id] = executor.MaxHeldTasks, true, p
+		go func() { _ = hub{d}.ExecutorSession(p.ctx, p) }()
+		p.say(model.ExecutorUp{Hello: &hello})
+	}
+	synctest.Wait()
+	submit(2)
+	slow, other := pipes[0], pipes[1]
+	first, _ := told(slow)
+	second, _ := told(other)
+	report(slow, first[0].ID, model.TaskDone, 1)
+	submit(40)
+	ahead, _ := told(slow)
+	report(other, second[0].ID, model.TaskDone, 1)
+	synctest.Wait()
+
+	report(slow, ahead[0].ID, model.TaskDone, 200_000)
+	_, recall := told(slow)
+	if len(ahead) != 40 || len(recall) != 38 {
+		t.Fatalf("%d of %d tasks are taken back, want the 38 of 40 that have not begun", len(recall), len(ahead))
+	}
+	for _, id := range recall {
+		report(slow, id, model.TaskReturned, 0)
+	}
+	if got, _ := told(other); len(got) != 1 {
+		t.Errorf("the other executor gets %d of them, want one for its slot", len(got))
 	}
 }
