@@ -68,6 +68,8 @@ const (
 	// StopTimeout bounds the end of all tasks when the executor ends; a
 	// process that SIGKILL does not end by then is named in the error.
 	StopTimeout = 10 * time.Second
+	// groupPoll is how often a group is looked at that outlives its leader in its grace.
+	groupPoll = 10 * time.Millisecond
 	// outputGrace is how long the output of an ended task is read on if
 	// somebody who got away still holds it open.
 	outputGrace = time.Second

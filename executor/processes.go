@@ -54,6 +54,7 @@ type process struct {
 	mu     sync.Mutex // guards what follows
 	reaped bool
 	told   bool // to end, before it was reaped
+	killed bool // its grace is over
 }
 
 func newProcesses(logger hclog.Logger, owner bool) (*processes, error) {
@@ -153,8 +154,37 @@ func (p *process) end(sig syscall.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.reaped {
-		p.told = true
+		p.told, p.killed = true, p.killed || sig == syscall.SIGKILL
 		_ = syscall.Kill(-p.pid, sig) // ESRCH: nobody is left
+	}
+}
+
+// inGrace reports whether the group was asked to end and still has time to.
+func (p *process) inGrace() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.told && !p.killed
+}
+
+// awaitGroup leaves the group of an ended leader the rest of its grace, if it has one:
+// the leader is often a shell, which ends at once, around the program that has to
+// clean up. Its output is taken meanwhile, or it could not finish.
+func (ps *processes) awaitGroup(p *process, out *outputs) {
+	for p.inGrace() {
+		if ps.owner && ps.noOrphans() {
+			return
+		}
+		// Twice, because one look misses the child of a member that forks and ends meanwhile.
+		member := memberOf(p.pid)
+		if member == 0 {
+			member = memberOf(p.pid)
+		}
+		if member == 0 {
+			return
+		}
+		for p.inGrace() && livesIn(member, p.pid) {
+			out.step(-1, int(groupPoll.Milliseconds()))
+		}
 	}
 }
 

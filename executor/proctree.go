@@ -8,6 +8,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"syscall"
 )
 
 // procStat is the part of /proc/PID/stat that ties a process to a task.
@@ -123,6 +124,26 @@ func childrenByScan(parent int) ([]int, error) {
 		}
 	}
 	return out, nil
+}
+
+// memberOf finds a living process of a group; 0 = none. Signal 0 would not tell: a
+// leader that is not reaped counts for it.
+func memberOf(group int) int {
+	all, _ := os.ReadDir("/proc") // what cannot be seen is not waited for
+	for _, e := range all {
+		if pid, err := strconv.Atoi(e.Name()); err == nil && livesIn(pid, group) {
+			return pid
+		}
+	}
+	return 0
+}
+
+func livesIn(pid, group int) bool {
+	if g, err := syscall.Getpgid(pid); err != nil || g != group {
+		return false
+	}
+	st, err := readStat(pid)
+	return err == nil && !st.zombie()
 }
 
 // maxTreeDepth bounds the walk down a process tree.

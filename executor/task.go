@@ -62,6 +62,7 @@ func (x *executor) execute(t *heldTask, dir string, res *model.TaskResult) (outp
 	out.started()
 	x.tasks.began(t, p)
 	out.follow(p.fd)
+	x.procs.awaitGroup(p, out)
 	res.RuntimeMicro = time.Since(began).Microseconds()
 	end := x.procs.bury(p)
 	output = out.finish()

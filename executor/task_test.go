@@ -313,3 +313,33 @@ func appendInt(b []byte, i int) []byte {
 	}
 	return append(b, byte('0'+i%10))
 }
+
+// The group was killed as soon as its leader had ended, which a shell around the real
+// program does at once. Time-outs end a task in the same way.
+func TestTheWholeGroupHasTheGraceWhenItsLeaderEndsAtOnce(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		name, grace, trap string
+		want              int64
+	}{
+		{"it cleans up and says more than a pipe holds", "1h", "head -c 1000000 /dev/zero; exit", 1000000},
+		{"it does not listen", "100ms", "", 0},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			h := newHub(t)
+			p := startExecutor(t, h, "killGrace="+tc.grace)
+			s := h.session(nil)
+			out := filepath.Join(p.dir, "pid")
+			s.shell(1, `sh -c 'trap "`+tc.trap+`" TERM; echo $$ > `+out+`; while :; do sleep 0.05; done'; true`)
+			child := pidFile(t, out)
+			s.send(model.ExecutorDown{Cancel: []model.TaskID{1}})
+			if res := s.result(); res.Outcome != model.TaskKilled || res.StdoutBytes != tc.want {
+				t.Errorf("%s with %d bytes of output, want KILLED with %d", res.Outcome, res.StdoutBytes, tc.want)
+			}
+			if alive(child) {
+				t.Error("the child lives on")
+			}
+		})
+	}
+}
