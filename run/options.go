@@ -34,7 +34,7 @@ type Options struct {
 	// with a newline.
 	NullSeparated bool
 
-	Name string // of the application; "" = the command's first word
+	Name string // of the application; "" = the command's program
 	User string
 	// Cores per task; 0 = 1. With more than one, each executor has exactly
 	// that many: pieces too small for a task would be granted otherwise.
@@ -182,21 +182,15 @@ func (o Options) prepare(ctx context.Context, d *Deps) (*plan, error) {
 	return p, nil
 }
 
+// defaultName is the program of a command. Assignments before it often hold secrets:
+// they are passed over as long as it takes no shell to tell where they end.
 func defaultName(command string) string {
-	words := strings.Fields(command)
-	if len(words) == 0 {
-		return "run"
-	}
-	name := strings.Map(func(r rune) rune {
-		if r < 0x20 || r == 0x7f || r == '\uFFFD' {
-			return -1
+	for word := range strings.FieldsFuncSeq(command, func(r rune) bool { return r == ' ' || r == '\t' || r == '\n' }) {
+		if !strings.Contains(word, "=") || strings.ContainsAny(word, "'\"`\\({;&|<>#") {
+			return model.ProgramName(word, "run")
 		}
-		return r
-	}, filepath.Base(words[0]))
-	if len(name) > model.MaxNameBytes || name == "" {
-		return "run"
 	}
-	return name
+	return "run"
 }
 
 // environment resolves --env.

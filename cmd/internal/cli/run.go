@@ -59,7 +59,7 @@ func (f *runFlags) bind(cmd *cobra.Command) {
 	fs.StringVar(&f.file, "config", "", "HCL file with a client {} block")
 	fs.StringArrayVarP(&f.opts.ArgFiles, "arg-file", "a", nil, "file with one input a line, - is standard input (repeatable)")
 	fs.BoolVarP(&f.opts.NullSeparated, "null", "0", false, "inputs of files end with NUL, not with a newline")
-	fs.StringVar(&f.opts.Name, "name", "", "name of the application (default: the command's first word)")
+	fs.StringVar(&f.opts.Name, "name", "", "name of the application (default: the command's program)")
 	fs.IntVar(&f.opts.Cores, "cores", 1, "cores of each task")
 	fs.IntVarP(&f.opts.Jobs, "jobs", "j", 0, "most tasks at once (default: as many as the cluster grants)")
 	fs.StringVar(&f.memory, "memory", "512m", "memory of each executor")

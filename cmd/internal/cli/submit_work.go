@@ -65,7 +65,7 @@ func (f *workFlags) read(s Streams, argv []string, ps *problems) work {
 	ps.add(err)
 	w := work{name: f.name, memory: memory, command: model.Command{Argv: argv, Env: env, Dir: f.chdir}, files: files}
 	if w.name == "" {
-		w.name = filepath.Base(argv[0])
+		w.name = model.ProgramName(argv[0], "command")
 	}
 	return w
 }
