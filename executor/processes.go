@@ -225,12 +225,13 @@ type burial struct {
 // bury kills what an ended leader left behind, then reaps it. Call it once.
 func (ps *processes) bury(p *process) (b burial) {
 	b.told = p.ended()
-	b.rest = !ps.owner // which has no means to know
+	// Any orphan may be this task's, whatever it looks like; and only an owner sees them.
+	// Most tasks leave none, and nobody has to wait for that to be seen.
+	b.rest = !ps.owner || !ps.noOrphans()
 	pause := time.Millisecond
-	for round := 0; ps.owner && ps.killOrphansOf(p) > 0; round++ {
+	for round := 0; ps.owner && b.rest && ps.killOrphansOf(p) > 0; round++ {
 		if round == maxBuryRounds {
 			ps.logger.Warn("a task left processes that do not end", "pid", p.pid)
-			b.rest = true
 			break
 		}
 		wait(pause)
@@ -253,12 +254,8 @@ func wait(d time.Duration) {
 }
 
 // killOrphansOf kills the orphans of one task, reaps the dead ones, and returns
-// how many were still alive. Most tasks leave none, and nobody has to wait for that
-// to be seen.
+// how many were still alive.
 func (ps *processes) killOrphansOf(p *process) int {
-	if ps.noOrphans() {
-		return 0
-	}
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if p.kin == nil {

@@ -343,3 +343,19 @@ func TestTheWholeGroupHasTheGraceWhenItsLeaderEndsAtOnce(t *testing.T) {
 		})
 	}
 }
+
+// Only orphans known to be the task's kept its directory from being used again.
+func TestADirectoryInWhichAnUnknownOrphanLivesIsNotUsedAgain(t *testing.T) {
+	t.Parallel()
+	h := newHub(t)
+	p := startExecutor(t, h, "sweep=1h")
+	s := h.session(nil)
+	await := func(name string) string { return "while [ ! -e " + p.dir + "/" + name + " ]; do sleep 0.01; done; " }
+	mark := func(name string) string { return "touch " + p.dir + "/" + name + "; " }
+	s.shell(1, "env -i setsid sh -c '"+mark("away")+await("next")+"touch leak; "+mark("tried")+"' >/dev/null 2>&1 & "+await("away"))
+	s.result()
+	s.shell(2, mark("next")+await("tried")+"ls -A")
+	if got := s.result().Stdout; len(got) > 0 {
+		t.Errorf("the next task finds %q, want nothing", got)
+	}
+}
