@@ -241,10 +241,11 @@ func (c *pendingCall) ended(r *Result) {
 	c.id = 0
 	c.tries++
 	tries, again := c.tries, false
+	var panicked error
 	err := callError(c.task.Function, r, tries)
 	if err != nil && !c.cancelled && c.retry != nil && tries < c.retry.Tries &&
 		(r.Outcome == model.TaskFailed || r.Outcome == model.TaskTimedOut) {
-		again = c.retry.If == nil || c.retry.If(err)
+		again, panicked = c.retry.wanted(err)
 	}
 	if again {
 		c.timer = time.AfterFunc(c.retry.pause(tries), c.retryNow)
@@ -252,6 +253,8 @@ func (c *pendingCall) ended(r *Result) {
 	c.mu.Unlock()
 	switch {
 	case again:
+	case panicked != nil:
+		c.reply(r, panicked)
 	case err != nil:
 		c.reply(r, err)
 	default: // a nil *CallError is no nil error

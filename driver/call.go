@@ -177,7 +177,8 @@ func Map[A, R any](ctx context.Context, app *App, fn Func[A, R], args []A, opts 
 //
 // args is read by another goroutine, at most WithAhead arguments ahead of the
 // replies that were taken; it may be endless. After an early end of the loop it is
-// asked for one more argument at most.
+// asked for one more argument at most. A panic of it is raised again in the loop's
+// goroutine, as an error with its text, or logged if the loop is over.
 func Stream[A, R any](ctx context.Context, app *App, fn Func[A, R], args iter.Seq[A], opts ...Option) iter.Seq2[int, Reply[R]] {
 	return func(yield func(int, Reply[R]) bool) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -204,6 +205,9 @@ func Stream[A, R any](ctx context.Context, app *App, fn Func[A, R], args iter.Se
 			select {
 			case <-s.ready:
 			case <-fed:
+				if s.panicked != nil {
+					return // abandon raises it
+				}
 				fed = nil
 			case <-ctx.Done():
 				yield(-1, Reply[R]{Err: fmt.Errorf("call function %q: %w", fn.name, context.Cause(ctx)), Executor: -1})
@@ -228,11 +232,35 @@ type stream[A, R any] struct {
 	replies []rawReply
 	out     int // arguments that were read and whose reply was not taken
 	over    bool
+	// panicked is what has ended the feeding; it does not change once fed is closed.
+	panicked *partPanicError
 }
 
-// feed submits the arguments, one after the other.
+// feed reads the arguments, and keeps a panic of the user's code for the loop: here it
+// would end the process without a word to the cluster.
 func (s *stream[A, R]) feed(ctx context.Context, args iter.Seq[A]) {
 	defer close(s.fed)
+	returned := false
+	defer func() {
+		if returned {
+			return
+		}
+		v := recover()
+		if v == nil {
+			v = "the arguments of a stream ended their goroutine (runtime.Goexit)"
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.panicked = caught(v); s.over {
+			s.app.log.Error("the arguments of a stream that is over have panicked", "err", s.panicked, "stack", s.panicked.stack)
+		}
+	}()
+	s.startAll(ctx, args)
+	returned = true
+}
+
+// startAll submits the arguments, one after the other.
+func (s *stream[A, R]) startAll(ctx context.Context, args iter.Seq[A]) {
 	index := 0
 	for arg := range args {
 		select {
@@ -304,7 +332,7 @@ func (s *stream[A, R]) drained() bool {
 	return s.out == 0
 }
 
-// abandon cancels what is on the way.
+// abandon cancels what is on the way, and raises the panic of the feeding.
 func (s *stream[A, R]) abandon() {
 	s.mu.Lock()
 	s.over = true
@@ -313,6 +341,10 @@ func (s *stream[A, R]) abandon() {
 		calls = append(calls, c)
 	}
 	s.calls = nil
+	panicked := s.panicked
 	s.mu.Unlock()
 	s.app.cancelCalls(calls...)
+	if panicked != nil {
+		panic(panicked)
+	}
 }

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -119,7 +118,7 @@ func (e *partPanicError) Error() string { return fmt.Sprintf("panic: %v", e.valu
 func (p *Program) runPart(ctx context.Context, app *App) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			err = &partPanicError{value: v, stack: string(debug.Stack())}
+			err = caught(v)
 		}
 	}()
 	return p.run(ctx, app)

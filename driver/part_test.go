@@ -61,3 +61,32 @@ func TestAnApplicationThatTheClusterEndedIsNoSuccess(t *testing.T) {
 		t.Errorf("the user is not told why:\n%s", out)
 	}
 }
+
+// These run on goroutines of the package, where nothing caught a panic.
+func TestAPanicInWhatAStreamCallsBackEndsTheApplication(t *testing.T) {
+	for name, tc := range map[string]struct {
+		args func(func(int) bool)
+		opt  Option
+	}{
+		"arguments": {func(func(int) bool) { panic("no such luck") }, WithAhead(1)},
+		"locality":  {counting(1), WithLocalityOf(func(int) Locality { panic("no such luck") })},
+		"retry":     {counting(1), WithRetry(Retry{Tries: 2, If: func(*CallError) bool { panic("no such luck") }})},
+	} {
+		s := newSDK(t, func(p *Program) {
+			fn := Register(p, "fail", func(context.Context, int) (int, error) { return 0, model.ErrInvalid })
+			p.Run(func(ctx context.Context, app *App) (err error) {
+				for _, r := range Stream(ctx, app, fn, tc.args, tc.opt) {
+					err = r.Err
+				}
+				return err
+			})
+		})
+		code := s.run(t.Context(), []int{1})
+		if f := locked(s.cluster, func() rpc.FinishAppRequest { return *s.finish }); code != CodeFailed || f.Reason != "panic: no such luck" {
+			t.Errorf("%s: exit code %d, the cluster was told %+v", name, code, f)
+		}
+		if out := s.stderr.String(); !strings.Contains(out, "part_test.go") {
+			t.Errorf("%s: the user is not told where:\n%s", name, out)
+		}
+	}
+}

@@ -191,7 +191,7 @@ type Retry struct {
 	Backoff    time.Duration
 	MaxBackoff time.Duration
 	// If decides whether another try makes sense; nil = always. It is called in
-	// the driver.
+	// the driver and must not block; its panic is the error of the call.
 	If func(*CallError) bool
 }
 
