@@ -42,6 +42,7 @@ const (
 // Exit codes (design 9).
 const (
 	CodeInterrupted = 130
+	CodeBrokenPipe  = 141 // what a shell reports for SIGPIPE
 	CodeUsage       = 254
 	CodeFault       = 255
 	// codeTimedOut and codeNotRun stand for tasks without an exit code of

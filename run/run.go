@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"os/signal"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/hearthd/hearth/client"
@@ -20,8 +23,8 @@ import (
 // deps.Abort is closed. The exit code is that of design 9: the number of failed
 // tasks up to MaxFailureCode (with now,fail=1 the failing task's own),
 // CodeUsage for options that make no sense, here or to the cluster (the error
-// wraps model.ErrInvalid), CodeInterrupted, or CodeFault with the error. An
-// input that blocks is not interrupted; its reader ends with it.
+// wraps model.ErrInvalid), CodeInterrupted, CodeBrokenPipe, or CodeFault with the
+// error. An input that blocks is not interrupted; its reader ends with it.
 func Run(ctx context.Context, o Options, deps Deps) (Summary, int, error) {
 	started := time.Now()
 	p, err := o.prepare(ctx, &deps)
@@ -36,6 +39,10 @@ func Run(ctx context.Context, o Options, deps Deps) (Summary, int, error) {
 		in.close()
 		return Summary{}, CodeUsage, err
 	}
+	// Otherwise a reader that leaves, as head does, ends the process before the application.
+	pipes := make(chan os.Signal, 1)
+	signal.Notify(pipes, syscall.SIGPIPE)
+	defer signal.Stop(pipes)
 	r := &runner{p: p, deps: deps, in: in}
 	sum, code, err := r.run(ctx)
 	sum.Elapsed = time.Since(started)
@@ -125,6 +132,9 @@ func (r *runner) finish(ctx context.Context, e *engine, err error, stopDriver fu
 		e.sum.NotDone = e.sum.Tasks - e.sum.Succeeded - e.sum.Failed
 		r.end(ctx, stopDriver, driverErr, stderr, model.AppFailed, "interrupted", CodeInterrupted)
 		return CodeInterrupted, nil //nolint:nilerr // the code says it
+	case errors.Is(err, syscall.EPIPE): // the reader has what it wants: nothing to tell the user
+		r.end(ctx, stopDriver, driverErr, stderr, model.AppFailed, err.Error(), CodeBrokenPipe)
+		return CodeBrokenPipe, nil
 	case err != nil:
 		e.sum.NotDone = e.sum.Tasks - e.sum.Succeeded - e.sum.Failed
 		code := CodeFault

@@ -39,7 +39,7 @@ func newRun(s Streams) *cobra.Command {
 			"Each task runs in a fresh directory and gets no environment of yours except by --env. Tasks\n" +
 			"that are lost with a worker run again elsewhere. Ctrl-C ends the application.\n\n" +
 			"The exit code is the number of failed tasks, 101 at most (with --halt now,fail=1 the code of\n" +
-			"the failing task); 130 interrupted, 254 usage, 255 cluster fault.",
+			"the failing task); 130 interrupted, 141 output closed, 254 usage, 255 cluster fault.",
 		Example: "  hearth run 'gzip -c {} > {.}.gz' ::: /data/*.txt\n" +
 			"  hearth run --cores 2 --retries 3 -k -a names.txt 'simulate --name {} --seed {#}'\n" +
 			"  seq 100 | hearth run --halt now,fail=1 --timeout 30s --transfer check ./check",
