@@ -37,6 +37,7 @@ type engine struct {
 	total   int         // of all tasks; -1 = not known before the end
 	sum     Summary
 	judged  *atomic.Int64 // the runner's
+	losses  <-chan string // as well
 
 	next    *job // to be submitted
 	out     int  // submitted, without a result
@@ -127,6 +128,8 @@ func (e *engine) drive(ctx context.Context, records <-chan record, sub *submitte
 			if err := e.judge(ctx, &r, sub); err != nil {
 				return err
 			}
+		case line := <-e.losses:
+			note(e.print.stderr, "%s", line)
 		case <-notice.C:
 			if e.waiting() {
 				notice.Reset(noticeAgain)

@@ -23,6 +23,8 @@ const (
 	// maxTransferAhead bounds the data of files of tasks that have no result
 	// yet; one task may always go.
 	maxTransferAhead = 128 << 20
+	// maxLossNotes bounds the executors of whose end the user is told.
+	maxLossNotes = 10
 	// minHaltSample is how many tasks must have ended before a percentage of
 	// failures is judged.
 	minHaltSample = 3

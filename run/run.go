@@ -43,7 +43,7 @@ func Run(ctx context.Context, o Options, deps Deps) (Summary, int, error) {
 	pipes := make(chan os.Signal, 1)
 	signal.Notify(pipes, syscall.SIGPIPE)
 	defer signal.Stop(pipes)
-	r := &runner{p: p, deps: deps, in: in}
+	r := &runner{p: p, deps: deps, in: in, losses: make(chan string, maxLossNotes)}
 	sum, code, err := r.run(ctx)
 	sum.Elapsed = time.Since(started)
 	return sum, code, err
@@ -58,6 +58,11 @@ type runner struct {
 
 	ready  atomic.Bool  // an executor has come
 	judged atomic.Int64 // tasks that the policy has counted
+
+	// losses are lines for the engine to write: the driver's loop, which counts them in
+	// lost, must not wait for standard error. There is room for all.
+	losses chan string
+	lost   int
 }
 
 func (r *runner) spec() model.AppSpec {
@@ -101,7 +106,7 @@ func (r *runner) run(ctx context.Context) (Summary, int, error) {
 	bar, stdout, stderr := newProgress(&r.deps)
 	defer bar.close()
 	e := &engine{
-		p: r.p, drv: r.drv, bar: bar, ended: r.deps.TaskEnded, total: r.in.total, judged: &r.judged,
+		p: r.p, drv: r.drv, bar: bar, ended: r.deps.TaskEnded, total: r.in.total, judged: &r.judged, losses: r.losses,
 		print:   newPrinter(stdout, stderr, r.p.KeepOrder),
 		waiting: func() bool { return r.waiting(ctx, stderr) },
 	}
@@ -113,6 +118,9 @@ func (r *runner) run(ctx context.Context) (Summary, int, error) {
 	err = e.drive(ctx, records, sub, r.deps.Abort)
 	stopInputs()
 	sub.cancel()
+	for len(r.losses) > 0 {
+		note(stderr, "%s", <-r.losses)
+	}
 	code, err := r.finish(ctx, e, err, stopDriver, driverErr, stderr)
 	sub.close()
 	e.sum.App = r.drv.App()
@@ -205,10 +213,17 @@ func (r *runner) mayHalt(res *model.TaskResult) bool {
 	return h.Success > 0 || h.FailPercent > 0 && r.judged.Load() < minHaltSample
 }
 
-// observe passes events on and notes the first executor.
+// observe passes events on and notes the first executor, and those that take tasks with them.
 func (r *runner) observe(e driver.Event) {
 	if e.Kind == driver.EventExecutorReady {
 		r.ready.Store(true)
+	}
+	if e.Kind == driver.EventExecutorEnded && e.Tasks > 0 && r.lost < maxLossNotes {
+		line := fmt.Sprintf("executor %d on %s has ended with %d of the tasks: %s", e.Executor, e.Host, e.Tasks, e.Reason)
+		if r.lost++; r.lost == maxLossNotes {
+			line += "; for further ones see hearth app " + string(e.App)
+		}
+		r.losses <- line
 	}
 	if r.deps.Observer != nil {
 		r.deps.Observer(e)

@@ -373,3 +373,33 @@ func TestOutputThatCannotBeWrittenEndsTheRun(t *testing.T) {
 type brokenPipe struct{}
 
 func (brokenPipe) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
+
+// Lost tasks run again without a result, so a run whose executors kept failing was silent.
+func TestAnExecutorThatEndsWithTasksIsToldOf(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 2)
+	o := Options{Command: "test {}$HEARTH_TASK_ATTEMPT != 11 || sleep 600", Args: [][]string{numbers(2)}}
+	r := runOn(t.Context(), t, c, o, func(d *Deps) {
+		d.TaskEnded = func(e TaskEnd) {
+			if e.Seq == 2 {
+				c.mu.Lock()
+				c.setLocked(model.DriverExecutor{ID: 0, State: model.ExecutorFailed, Reason: "out of memory"})
+				c.mu.Unlock()
+				c.launch(1)
+			}
+		}
+	})
+	if want := "hearth: executor 0 on h has ended with 1 of the tasks: FAILED: out of memory\n"; r.code != 0 || r.stderr != want {
+		t.Errorf("code %d, stderr %q, want %q", r.code, r.stderr, want)
+	}
+}
+
+func TestOnlySoManyLossesAreTold(t *testing.T) {
+	r := &runner{losses: make(chan string, 2*maxLossNotes)}
+	for range 2 * maxLossNotes {
+		r.observe(driver.Event{Kind: driver.EventExecutorEnded, Tasks: 1})
+	}
+	if got := len(r.losses); got != maxLossNotes {
+		t.Errorf("%d lines, want %d", got, maxLossNotes)
+	}
+}
