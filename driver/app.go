@@ -242,7 +242,7 @@ func (c *pendingCall) ended(r *Result) {
 	c.tries++
 	tries, again := c.tries, false
 	var panicked error
-	err := callError(c.task.Function, r, tries)
+	err := c.app.program.callError(c.task.Function, r, tries)
 	if err != nil && !c.cancelled && c.retry != nil && tries < c.retry.Tries &&
 		(r.Outcome == model.TaskFailed || r.Outcome == model.TaskTimedOut) {
 		again, panicked = c.retry.wanted(err)

@@ -2,7 +2,9 @@ package driver
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/hearthd/hearth/model"
@@ -23,6 +25,8 @@ type CallError struct {
 	Message string
 	// Stack is where the function panicked; "" = it did not.
 	Stack string
+	// Causes are those of RegisterError that were in the function's error.
+	Causes []error
 }
 
 // Error names the function, what became of it, where, and the cause. It is one
@@ -68,16 +72,22 @@ func (e *CallError) Unwrap() error {
 	return nil
 }
 
+// Is lets errors.Is find the Causes.
+func (e *CallError) Is(target error) bool {
+	return slices.ContainsFunc(e.Causes, func(c error) bool { return errors.Is(c, target) })
+}
+
 // Panicked reports whether the function panicked.
 func (e *CallError) Panicked() bool { return e.Stack != "" }
 
 // callError makes the error of a result; nil if it has a value.
-func callError(function string, r *Result, tries int) *CallError {
+func (p *Program) callError(function string, r *Result, tries int) *CallError {
 	if r.Outcome == model.TaskDone {
 		return nil
 	}
 	return &CallError{
 		Function: function, Task: r.ID, Executor: r.Executor, Host: r.Host, Outcome: r.Outcome,
 		Tries: tries, Reruns: r.Reruns, Message: r.Error, Stack: string(r.Stderr),
+		Causes: p.causesOf(string(r.Value)),
 	}
 }

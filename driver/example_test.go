@@ -65,6 +65,24 @@ func ExampleStream() {
 	// Output: 3, nothing there, 5
 }
 
+// An error that is registered is still itself when it has reached the driver.
+func ExampleRegisterError() {
+	setup := func(p *driver.Program) {
+		driver.RegisterError(p, "missing", os.ErrNotExist)
+		driver.RegisterError(p, "forbidden", os.ErrPermission)
+		read := driver.Register(p, "read", func(_ context.Context, name string) ([]byte, error) {
+			return os.ReadFile(name)
+		})
+		p.Run(func(ctx context.Context, app *driver.App) error {
+			_, err := driver.Call(ctx, app, read, "/no/such/file")
+			fmt.Println(errors.Is(err, os.ErrNotExist), errors.Is(err, os.ErrPermission))
+			return nil
+		})
+	}
+	onCluster(setup)
+	// Output: true false
+}
+
 // A call whose function fails or takes too long is tried again.
 func ExampleWithRetry() {
 	setup := func(p *driver.Program) {

@@ -67,6 +67,8 @@ const (
 	MaxPlaces = 256
 	// MaxFunctions bounds the functions of a program.
 	MaxFunctions = 4096
+	// MaxErrors bounds the registered errors of a program.
+	MaxErrors = 256
 	// DefaultAhead is how many arguments of Stream and Map are on the way at once
 	// unless WithAhead says otherwise, and MaxAhead the most that it may say.
 	DefaultAhead = 4096

@@ -49,6 +49,7 @@ type Program struct {
 	Disconnect model.DisconnectPolicy
 
 	functions map[string]registered
+	causes    []cause
 	states    int // executor-local states registered so far
 	configure func() error
 	run       func(context.Context, *App) error
@@ -167,7 +168,7 @@ func Register[A, R any](p *Program, name string, fn func(ctx context.Context, ar
 			}
 			r, err := fn(env.with(ctx), a)
 			if err != nil {
-				return nil, err
+				return nil, p.withCauses(err)
 			}
 			out, err := encodeValue(r)
 			if err != nil {

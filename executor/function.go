@@ -27,6 +27,16 @@ import (
 // of a lost executor runs again elsewhere: a function may run more than once.
 type Function func(ctx context.Context, arg []byte) ([]byte, error)
 
+// DetailError is an error of a Function that has more for the driver than its text.
+type DetailError struct {
+	Err error
+	// Detail is the Value of the FAILED result, unless it is too large for one.
+	Detail []byte
+}
+
+// Error is the text of Err.
+func (e *DetailError) Error() string { return e.Err.Error() }
+
 // runCall calls the function of a task and says what came of it, as far as
 // that is of the function's own making.
 func (x *executor) runCall(t *heldTask, res *model.TaskResult) {
@@ -53,6 +63,10 @@ func (x *executor) runCall(t *heldTask, res *model.TaskResult) {
 // failed notes the error of a function.
 func failed(res *model.TaskResult, err error) {
 	res.Outcome = model.TaskFailed
+	var d *DetailError
+	if errors.As(err, &d) && len(d.Detail) <= model.MaxTaskValue {
+		res.Value = d.Detail
+	}
 	var p *panicError
 	if !errors.As(err, &p) {
 		res.Error = errorText(err)

@@ -65,7 +65,8 @@ type TaskResult struct {
 	RuntimeMicro int64
 	Executor     ExecutorID
 	// Value is what a function returned, at most MaxTaskValue. It may share its
-	// memory with other results of the same message.
+	// memory with other results of the same message. With FAILED it is the detail
+	// of the error, if that has one.
 	Value []byte
 }
 
