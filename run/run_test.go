@@ -132,7 +132,7 @@ func TestHaltNowKillsWhatRunsAndTakesTheFailingTasksCode(t *testing.T) {
 	r := runOn(t.Context(), t, c, Options{
 		Command: "test {} = 1 && sleep 600; test {} = 2 && exit 42; echo no", Args: [][]string{numbers(50)}, Jobs: 2, Halt: halt,
 	}, nil)
-	if r.code != 42 || r.sum.Failed != 1 || r.sum.Succeeded > 2 || r.sum.NotDone < 40 {
+	if r.code != 42 || r.sum.Failed != 1 || r.sum.Succeeded != 0 || r.sum.NotDone != r.sum.Tasks-1 {
 		t.Errorf("code %d, summary %+v, stdout %q", r.code, r.sum, r.stdout)
 	}
 	if f := c.finished(); f.ExitCode != 42 || f.State != model.AppFailed {
@@ -160,7 +160,7 @@ func TestHaltSoonLetsWhatRunsEnd(t *testing.T) {
 			}
 		}
 	})
-	if r.stdout != "ended\n" || r.sum.Succeeded != 1 || r.code != r.sum.Failed || r.sum.Failed > 3 || r.sum.NotDone < 20 {
+	if r.stdout != "ended\n" || r.sum.Succeeded != 1 || r.code != r.sum.Failed || r.sum.Failed != 1 || r.sum.NotDone != r.sum.Tasks-2 {
 		t.Errorf("code %d, summary %+v, stdout %q", r.code, r.sum, r.stdout)
 	}
 }
