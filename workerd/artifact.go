@@ -26,7 +26,7 @@ import (
 // artifact returns the path of an artifact of a driver, like get: it is fetched once for each worker
 // and digest.
 func (c *programCache) artifact(ctx context.Context, a model.Artifact, fetching func()) (path string, release func(), err error) {
-	return c.want(ctx, content{name: "artifact " + a.Name, sha256: a.SHA256, within: artifactWait, late: errTooSlow, bring: func(ctx context.Context, part *os.File, f *programFlight) (string, error) {
+	return c.want(ctx, content{name: "artifact " + a.Name, sha256: a.SHA256, source: a.URL, within: artifactWait, late: errTooSlow, bring: func(ctx context.Context, part *os.File, f *programFlight) (string, error) {
 		d := &download{cache: c, artifact: a, part: part, flight: f, hash: sha256.New()}
 		if err := d.run(ctx); err != nil {
 			return "", fmt.Errorf("fetch it from %s: %w", a.URL, err)

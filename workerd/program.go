@@ -59,16 +59,6 @@ type programCache struct {
 	held    map[string]int            // launches between get and its release, by digest
 }
 
-// programFlight is one attempt to get a program.
-type programFlight struct {
-	done chan struct{}
-	err  error // read after done
-
-	mu    sync.Mutex
-	bytes int64 // of the program; 0 = not known yet
-	got   int64
-}
-
 // openProgramCache makes the directory and removes what an earlier start has left unfinished.
 func openProgramCache(dir string, budget int64, log hclog.Logger, read programSource) (*programCache, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -102,10 +92,10 @@ func (c *programCache) close() {
 
 // get returns the path of the program of an application and what says that it runs, or will not: until
 // then it is not removed. It blocks until the program is there; with ctx's end only the wait is over,
-// not the transfer. fetching is called once if it is not there yet.
+// not the transfer, unless that is in somebody's way. fetching is called once if it is not there yet.
 func (c *programCache) get(ctx context.Context, o *model.LaunchOrder, fetching func()) (path string, release func(), err error) {
 	p := o.Spec.Program
-	return c.want(ctx, content{name: p.String(), sha256: p.SHA256, bytes: p.Bytes, bring: func(ctx context.Context, part *os.File, f *programFlight) (string, error) {
+	return c.want(ctx, content{name: p.String(), sha256: p.SHA256, source: string(o.Ref.App), asker: o.Ref, bytes: p.Bytes, bring: func(ctx context.Context, part *os.File, f *programFlight) (string, error) {
 		if p.Path != "" && c.copyLocal(p, part) {
 			return p.Path, nil
 		}
@@ -120,9 +110,11 @@ func (c *programCache) get(ctx context.Context, o *model.LaunchOrder, fetching f
 type content struct {
 	name   string // in messages
 	sha256 string
-	bytes  int64         // 0 = not known before it comes
-	within time.Duration // bounds the transfer; 0 = programFetchTimeout
-	late   error         // why it is given up then; nil = context.DeadlineExceeded
+	source string            // equal for all that get it from the same place; never shown
+	asker  model.ExecutorRef // whose secret the source is shown, if any
+	bytes  int64             // 0 = not known before it comes
+	within time.Duration     // bounds the transfer; 0 = programFetchTimeout
+	late   error             // why it is given up then; nil = context.DeadlineExceeded
 	// bring writes it, with the right digest, and returns where it came from.
 	bring func(ctx context.Context, part *os.File, f *programFlight) (from string, err error)
 }
@@ -142,19 +134,14 @@ func (c *programCache) want(ctx context.Context, p content, fetching func()) (pa
 			told = true
 			fetching()
 		}
-		select {
-		case <-flight.done:
-			if flight.err != nil {
-				return "", nil, fmt.Errorf("%s: %w", p.name, flight.err)
-			}
-		case <-ctx.Done():
-			return "", nil, fmt.Errorf("%s has not come in time, %d of %d bytes are here: %w", p.name, flight.progress(), flight.size(), context.Cause(ctx))
+		if err := c.follow(ctx, p, flight); err != nil {
+			return "", nil, err
 		}
 	}
 }
 
 // board finds the program, and then holds it, or the flight that brings it, which it begins if need
-// be.
+// be. Whoever gets a flight must follow it.
 func (c *programCache) board(p content) (*programFlight, error) {
 	if err := model.ValidDigest(p.sha256); err != nil { // it becomes a file's name
 		return nil, err
@@ -162,6 +149,7 @@ func (c *programCache) board(p content) (*programFlight, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if f := c.flights[p.sha256]; f != nil {
+		f.countLocked(p, 1)
 		return f, nil
 	}
 	path := filepath.Join(c.dir, p.sha256)
@@ -185,10 +173,12 @@ func (c *programCache) board(p content) (*programFlight, error) {
 	if err := c.makeRoomLocked(p.bytes); err != nil {
 		return nil, err
 	}
-	f := &programFlight{done: make(chan struct{}), bytes: p.bytes}
+	ctx, end := context.WithCancel(c.ctx)
+	f := &programFlight{source: p.source, asker: p.asker, end: end, done: make(chan struct{}), own: 1, bytes: p.bytes}
 	c.flights[p.sha256] = f
 	c.flying.Go(func() {
-		ctx, cancel := context.WithTimeoutCause(c.ctx, cmp.Or(p.within, programFetchTimeout), p.late)
+		defer end()
+		ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(p.within, programFetchTimeout), p.late)
 		defer cancel()
 		err := c.bring(ctx, p, f)
 		c.mu.Lock()
@@ -206,19 +196,6 @@ func (c *programCache) unhold(digest string) {
 	if c.held[digest]--; c.held[digest] <= 0 {
 		delete(c.held, digest)
 	}
-}
-
-// size is how big the content is, as far as it is known.
-func (f *programFlight) size() int64 {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.bytes
-}
-
-func (f *programFlight) progress() int64 {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.got
 }
 
 // bring puts the program under its final name.
