@@ -133,6 +133,8 @@ func (d *download) attempt(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", model.ErrInvalid, err)
 	}
+	// The digest is that of the bytes as served. Left to itself net/http asks for gzip and unpacks it.
+	req.Header.Set("Accept-Encoding", "identity")
 	at := d.flight.progress()
 	if at > 0 {
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", at))

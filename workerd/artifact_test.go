@@ -4,6 +4,7 @@ package workerd
 
 import (
 	"bytes"
+	"compress/gzip"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -219,5 +220,21 @@ func TestADriverIsToldWhoItIsAndDoesNotTakeItselfForAnExecutor(t *testing.T) {
 	}
 	if want := filepath.Join(w.path, string(id), "2"); req.Dir != want || req.Key != string(id)+"/2" {
 		t.Errorf("it runs in %s as %s, want %s", req.Dir, req.Key, want)
+	}
+}
+
+// net/http unpacked what came with Content-Encoding: gzip before it was hashed.
+func TestAnArtifactIsHashedAsItIsServed(t *testing.T) {
+	var packed bytes.Buffer
+	if err := gzip.NewWriter(&packed).Close(); err != nil {
+		t.Fatal(err)
+	}
+	serve := func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Encoding", "gzip")
+		_, _ = w.Write(packed.Bytes())
+	}
+	got, err := fetchArtifact(t, testCache(t, 1<<20, nil), artifactAt(serves(t, serve), packed.Bytes()))
+	if err != nil || !bytes.Equal(got, packed.Bytes()) {
+		t.Errorf("got %q, %v, want %q", got, err, packed.Bytes())
 	}
 }

@@ -77,6 +77,8 @@ func digestOf(ctx context.Context, u *url.URL) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	// The digest is that of the bytes as served. Left to itself net/http asks for gzip and unpacks it.
+	req.Header.Set("Accept-Encoding", "identity")
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return "", err
