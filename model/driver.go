@@ -128,7 +128,7 @@ func (s DriverState) Queued() bool { return s == DriverSubmitted || s == DriverR
 // Artifact is a file that a worker fetches before it starts a driver: once for
 // each worker and digest.
 type Artifact struct {
-	URL    string // http, https, or file: a path on workers
+	URL    string // http, https, or file: a path on workers. Shown only through RedactURL
 	SHA256 string // lower-case hexadecimal
 	Name   string // relative path in the driver's directory, clean, no ".."
 	// Executable: it may be run.
@@ -140,18 +140,18 @@ func (a Artifact) ValidateURL() error {
 	u, err := url.Parse(a.URL)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: artifact %q: not a URL: %w", ErrInvalid, a.Name, err)
+		return fmt.Errorf("%w: artifact %q: not a URL: %w", ErrInvalid, a.Name, RedactURLError(err))
 	case u.Scheme == "file":
 		if u.Host != "" || !path.IsAbs(u.Path) {
-			return fmt.Errorf("%w: artifact %s: a file URL must be file:///absolute/path", ErrInvalid, a.URL)
+			return fmt.Errorf("%w: artifact %s: a file URL must be file:///absolute/path", ErrInvalid, RedactURL(a.URL))
 		}
 	case u.Scheme != "http" && u.Scheme != "https":
-		return fmt.Errorf("%w: artifact %s: the scheme must be http, https or file", ErrInvalid, u.Redacted())
+		return fmt.Errorf("%w: artifact %s: the scheme must be http, https or file", ErrInvalid, RedactURL(a.URL))
 	case u.Host == "":
-		return fmt.Errorf("%w: artifact %s: names no host", ErrInvalid, a.URL)
+		return fmt.Errorf("%w: artifact %s: names no host", ErrInvalid, RedactURL(a.URL))
 	}
 	if u.User != nil {
-		return fmt.Errorf("%w: artifact %s: a URL with a user or password would be shown to everybody who may look: serve it without, its digest protects it", ErrInvalid, u.Redacted())
+		return fmt.Errorf("%w: artifact %s: a URL with a user or password would be shown to everybody who may look: serve it without, its digest protects it", ErrInvalid, RedactURL(a.URL))
 	}
 	return nil
 }
@@ -161,7 +161,7 @@ func (a Artifact) validate() error {
 		return err
 	}
 	if err := ValidDigest(a.SHA256); err != nil {
-		return fmt.Errorf("artifact %s: %w", a.URL, err)
+		return fmt.Errorf("artifact %s: %w", RedactURL(a.URL), err)
 	}
 	return File{Name: a.Name}.validate()
 }

@@ -1,6 +1,8 @@
 package model
 
 import (
+	"errors"
+	"net/url"
 	"slices"
 	"strings"
 )
@@ -34,4 +36,28 @@ func secretName(name string) bool {
 		}
 	}
 	return false
+}
+
+// RedactURL returns a URL for showing: without its query, which is the token of
+// a presigned one, and without a password.
+func RedactURL(raw string) string {
+	raw, _, _ = strings.Cut(raw, "?")
+	u, err := url.Parse(raw)
+	if err != nil {
+		return "(not a URL)"
+	}
+	return u.Redacted()
+}
+
+// RedactURLError returns an error of net/url or net/http for showing: its cause
+// without the URL. A cause may quote one too, such as that of a bad redirect,
+// and ends where the query of that begins.
+func RedactURLError(err error) error {
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		err = e.Err
+	}
+	if text, _, cut := strings.Cut(err.Error(), "?"); cut {
+		return errors.New(text + "?" + redacted)
+	}
+	return err
 }

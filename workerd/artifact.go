@@ -29,9 +29,9 @@ func (c *programCache) artifact(ctx context.Context, a model.Artifact, fetching 
 	return c.want(ctx, content{name: "artifact " + a.Name, sha256: a.SHA256, source: a.URL, within: artifactWait, late: errTooSlow, bring: func(ctx context.Context, part *os.File, f *programFlight) (string, error) {
 		d := &download{cache: c, artifact: a, part: part, flight: f, hash: sha256.New()}
 		if err := d.run(ctx); err != nil {
-			return "", fmt.Errorf("fetch it from %s: %w", a.URL, err)
+			return "", fmt.Errorf("fetch it from %s: %w", model.RedactURL(a.URL), err)
 		}
-		return a.URL, nil
+		return model.RedactURL(a.URL), nil
 	}}, fetching)
 }
 
@@ -88,7 +88,7 @@ var errStalled = fmt.Errorf("%w: nothing has come for %s", model.ErrUnavailable,
 func (d *download) run(ctx context.Context) error {
 	u, err := url.Parse(d.artifact.URL)
 	if err != nil {
-		return fmt.Errorf("%w: %w", model.ErrInvalid, err)
+		return fmt.Errorf("%w: %w", model.ErrInvalid, model.RedactURLError(err))
 	}
 	if u.Scheme == "file" {
 		if err := d.copy(u.Path); err != nil {
@@ -112,7 +112,7 @@ func (d *download) run(ctx context.Context) error {
 		if _, again := errors.AsType[passingError](err); !again || time.Since(last) > programPatience {
 			return err
 		}
-		d.cache.log.Debug("an artifact has not come whole", "url", d.artifact.URL, "bytes", d.flight.progress(), "err", err)
+		d.cache.log.Debug("an artifact has not come whole", "url", model.RedactURL(d.artifact.URL), "bytes", d.flight.progress(), "err", err)
 		t := time.NewTimer(pause)
 		select {
 		case <-t.C:
@@ -131,10 +131,11 @@ func (d *download) attempt(ctx context.Context) error {
 	defer stalled.Stop()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, d.artifact.URL, nil)
 	if err != nil {
-		return fmt.Errorf("%w: %w", model.ErrInvalid, err)
+		return fmt.Errorf("%w: %w", model.ErrInvalid, model.RedactURLError(err))
 	}
 	// The digest is that of the bytes as served. Left to itself net/http asks for gzip and unpacks it.
 	req.Header.Set("Accept-Encoding", "identity")
+	req.Header.Set("Referer", model.RedactURL(d.artifact.URL)) // else a redirect tells the next server the query
 	at := d.flight.progress()
 	if at > 0 {
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", at))
@@ -176,7 +177,7 @@ func broken(ctx context.Context, err error) error {
 	case cause != nil:
 		return cause
 	}
-	return passingError{err}
+	return passingError{model.RedactURLError(err)}
 }
 
 // take writes what a reader has; came is called for each piece.

@@ -20,6 +20,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/hearthd/hearth/model"
 )
 
@@ -236,5 +238,43 @@ func TestAnArtifactIsHashedAsItIsServed(t *testing.T) {
 	got, err := fetchArtifact(t, testCache(t, 1<<20, nil), artifactAt(serves(t, serve), packed.Bytes()))
 	if err != nil || !bytes.Equal(got, packed.Bytes()) {
 		t.Errorf("got %q, %v, want %q", got, err, packed.Bytes())
+	}
+}
+
+// Reasons and the log had the whole URL, ours and that in the errors of net/http.
+func TestTheQueryOfAnArtifactIsShownNowhere(t *testing.T) {
+	data := []byte("artifact")
+	var asked atomic.Int32
+	url := serves(t, func(w http.ResponseWriter, r *http.Request) {
+		switch asked.Add(1) {
+		case 1:
+			http.NotFound(w, r)
+		case 2:
+			panic(http.ErrAbortHandler)
+		case 3:
+			w.Header().Set("Location", "/%zz?"+r.URL.RawQuery)
+			w.WriteHeader(http.StatusFound)
+		case 4:
+			http.Redirect(w, r, "/mirror?"+r.URL.RawQuery, http.StatusFound)
+		default:
+			if r.URL.RawQuery != "sig=sesame" || strings.Contains(r.Referer(), "sesame") {
+				t.Errorf("asked for %s, coming from %s", r.URL, r.Referer())
+			}
+			_, _ = w.Write(data)
+		}
+	})
+	var log bytes.Buffer
+	c := testCache(t, 1<<20, nil)
+	c.log = hclog.New(&hclog.LoggerOptions{Output: &log, Level: hclog.Trace})
+	for _, bad := range []string{url + "/gone", url + "/%zz", "file:///not/there"} {
+		if _, err := fetchArtifact(t, c, artifactAt(bad+"?sig=sesame", data)); err == nil || strings.Contains(err.Error(), "sesame") {
+			t.Errorf("%s: got %v", bad, err)
+		}
+	}
+	if _, err := fetchArtifact(t, c, artifactAt(url+"/job?sig=sesame", data)); err != nil {
+		t.Error(err)
+	}
+	if got := log.String(); strings.Contains(got, "sesame") || !strings.Contains(got, url+"/job") {
+		t.Errorf("the log has:\n%s", got)
 	}
 }

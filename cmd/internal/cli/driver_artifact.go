@@ -34,7 +34,7 @@ func parseArtifacts(ctx context.Context, list []string) ([]model.Artifact, error
 func parseArtifact(ctx context.Context, text string) (model.Artifact, error) {
 	u, err := url.Parse(text)
 	if err != nil {
-		return model.Artifact{}, err
+		return model.Artifact{}, fmt.Errorf("not a URL: %w", model.RedactURLError(err))
 	}
 	options, err := url.ParseQuery(u.Fragment)
 	if err != nil {
@@ -57,7 +57,7 @@ func parseArtifact(ctx context.Context, text string) (model.Artifact, error) {
 		ctx, cancel := context.WithTimeout(ctx, artifactTimeout)
 		defer cancel()
 		if a.SHA256, err = digestOf(ctx, u); err != nil {
-			return model.Artifact{}, fmt.Errorf("read %s for its digest (give #sha256=DIGEST where it cannot be read here): %w", a.URL, err)
+			return model.Artifact{}, fmt.Errorf("read %s for its digest (give #sha256=DIGEST where it cannot be read here): %w", model.RedactURL(a.URL), model.RedactURLError(err))
 		}
 	}
 	return a, nil
@@ -79,6 +79,7 @@ func digestOf(ctx context.Context, u *url.URL) (string, error) {
 	}
 	// The digest is that of the bytes as served. Left to itself net/http asks for gzip and unpacks it.
 	req.Header.Set("Accept-Encoding", "identity")
+	req.Header.Set("Referer", model.RedactURL(u.String())) // else a redirect tells the next server the query
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return "", err

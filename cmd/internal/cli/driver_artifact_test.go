@@ -7,7 +7,10 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
+
+	"github.com/hearthd/hearth/model"
 )
 
 // net/http unpacked what came with Content-Encoding: gzip before it was hashed.
@@ -25,5 +28,20 @@ func TestAnArtifactIsHashedAsItIsServed(t *testing.T) {
 	got, err := parseArtifact(t.Context(), s.URL+"/job.gz")
 	if want := fmt.Sprintf("%x", sha256.Sum256(packed.Bytes())); err != nil || got.SHA256 != want {
 		t.Errorf("got %s, %v, want %s", got.SHA256, err, want)
+	}
+}
+
+// Errors repeated the whole URL: those of the command, and those with which a master refuses.
+func TestTheQueryOfAnArtifactIsInNoError(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	defer s.Close()
+	for _, base := range []string{s.URL + "/job", "http://h/%zz", "ftp://h/job", "http:///job", "file://h/job", "http://ann:sesame@h/job", "http://ann:sesame@/job", "http://ann:sesame@h/%zz"} {
+		url := base + "?sig=sesame"
+		_, parsed := parseArtifact(t.Context(), url)
+		for _, err := range []error{parsed, (&model.DriverSpec{Artifacts: []model.Artifact{{URL: url}}}).Validate()} {
+			if err == nil || strings.Contains(err.Error(), "sesame") {
+				t.Errorf("%s: got %v", base, err)
+			}
+		}
 	}
 }
