@@ -271,7 +271,7 @@ func (s *workerSession) killStrangers(ctx context.Context, reports []model.Execu
 		} else if ok || model.IsDriver(r.Ref.App) {
 			reason = "given up by the cluster"
 		}
-		order := &model.KillOrder{Fence: s.fence(v), Ref: r.Ref, GraceMilli: model.KillGraceMilli, Reason: reason}
+		order := killOrder(v, s.fence(v), r.Ref, reason)
 		if err := s.push(ctx, model.WorkerDown{Kill: order}); err != nil {
 			return err
 		}
@@ -407,7 +407,7 @@ func (o *orders) order(e *model.Executor) {
 			}
 		case e.State == model.ExecutorKilling && o.now.Sub(had.killed) >= orderResend:
 			had.killed = o.now
-			o.list = append(o.list, model.WorkerDown{Kill: &model.KillOrder{Fence: o.fence, Ref: ref, GraceMilli: model.KillGraceMilli, Reason: e.Reason}})
+			o.list = append(o.list, model.WorkerDown{Kill: killOrder(o.v, o.fence, ref, e.Reason)})
 		}
 	})
 	s.open[ref] = had

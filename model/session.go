@@ -148,6 +148,9 @@ type KillOrder struct {
 	Ref        ExecutorRef
 	GraceMilli int64
 	Reason     string
+	// Overtime: its application or driver fails by its MaxRuntimeMilli, so the
+	// output is kept as that of a failure.
+	Overtime bool
 }
 
 // AppEndedOrder says that the application has ended and that its scratch

@@ -125,6 +125,7 @@ func workerDownToWire(m model.WorkerDown) *pb.WorkerDown {
 	case m.Kill != nil:
 		out.Kind = &pb.WorkerDown_Kill{Kill: &pb.KillOrder{
 			Fence: fenceToWire(m.Kill.Fence), Ref: refToWire(m.Kill.Ref), GraceMs: m.Kill.GraceMilli, Reason: m.Kill.Reason,
+			Overtime: m.Kill.Overtime,
 		}}
 	case m.AppEnded != nil:
 		out.Kind = &pb.WorkerDown_AppEnded{AppEnded: &pb.AppEndedOrder{
@@ -160,7 +161,7 @@ func workerDownFromWire(m *pb.WorkerDown) (model.WorkerDown, bool) {
 	case *pb.WorkerDown_Kill:
 		return model.WorkerDown{Kill: &model.KillOrder{
 			Fence: fenceFromWire(k.Kill.GetFence()), Ref: refFromWire(k.Kill.GetRef()),
-			GraceMilli: k.Kill.GetGraceMs(), Reason: k.Kill.GetReason(),
+			GraceMilli: k.Kill.GetGraceMs(), Reason: k.Kill.GetReason(), Overtime: k.Kill.GetOvertime(),
 		}}, true
 	case *pb.WorkerDown_AppEnded:
 		return model.WorkerDown{AppEnded: &model.AppEndedOrder{

@@ -350,6 +350,7 @@ func (a *agent) obey(d model.WorkerDown) {
 		}
 	case d.Kill != nil:
 		if a.admit("kill of "+d.Kill.Ref.String(), d.Kill.Fence, d.Kill.Ref) {
+			a.noteOvertime(d.Kill)
 			a.perform(a.table.killOrder(d.Kill))
 		}
 	case d.AppEnded != nil:

@@ -209,3 +209,11 @@ func (a *agent) failed(ref model.ExecutorRef) {
 		a.log.Debug("a failure is not noted", "executor", ref.String(), "err", err)
 	}
 }
+
+// noteOvertime notes the failure of a process that is killed because its time is up. Only the order
+// tells that from other kills, so it is noted now: the exit may be seen by the worker's next start.
+func (a *agent) noteOvertime(o *model.KillOrder) {
+	if e := a.table.execs[o.Ref]; o.Overtime && e != nil && e.proc != nil {
+		a.failed(o.Ref)
+	}
+}

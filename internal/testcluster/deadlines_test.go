@@ -4,11 +4,14 @@ package testcluster_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/hearthd/hearth/internal/testcluster"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/workerd"
 )
 
 // A driver has so much time from its submission on, whether it waits or runs, and
@@ -47,5 +50,30 @@ func TestSimTheTimeOfADriverIsUpUnderTheNextLeaderToo(t *testing.T) {
 		}
 		ended(t, c, runs, model.DriverFailed, 1, 124)
 		ended(t, c, waits, model.DriverFailed, 0, 124)
+	})
+}
+
+// To its worker the end by max-runtime was a kill like any other, so the output of
+// that failure could be the first to be cleaned up.
+func TestSimTheOutputOfWhatRanTooLongIsKeptAsThatOfAFailure(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		work := t.TempDir()
+		c.StartMasters(1)
+		c.StartWorkerOn("w1", workerd.Config{Cores: 8, MemoryMiB: 16 << 10, WorkDir: work})
+		c.Settled(20 * time.Second)
+		c.AwaitWorkers(1, 10*time.Second)
+		spec := driverSpec(false, "", "sleep", "forever")
+		spec.MaxRuntimeMilli = 20_000
+		app := testcluster.Sleepers("late", 1)
+		app.MaxRuntimeMilli = spec.MaxRuntimeMilli
+		lateApp, late, killed := c.Submit(app), submitDriver(t, c, spec), submitDriver(t, c, spec)
+		driverIs(c, killed, model.DriverRunning, 1, 10*time.Second)
+		killDriver(t, c, killed)
+		time.Sleep(time.Minute)
+		for id, want := range map[string]bool{string(lateApp): true, string(late): true, string(killed): false} {
+			if _, err := os.Stat(filepath.Join(work, id, ".hearth-last-failure")); (err == nil) != want {
+				t.Errorf("the note of a failure of %s: %v, want one: %t", id, err, want)
+			}
+		}
 	})
 }

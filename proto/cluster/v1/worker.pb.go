@@ -1276,11 +1276,13 @@ func (x *LaunchOrders) GetOrders() []*LaunchOrder {
 }
 
 type KillOrder struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Fence         *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
-	Ref           *ExecutorRef           `protobuf:"bytes,2,opt,name=ref,proto3" json:"ref,omitempty"`
-	GraceMs       int64                  `protobuf:"varint,3,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
-	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Fence   *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	Ref     *ExecutorRef           `protobuf:"bytes,2,opt,name=ref,proto3" json:"ref,omitempty"`
+	GraceMs int64                  `protobuf:"varint,3,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
+	Reason  string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Its application or driver fails by its max_runtime: the output is kept as that of a failure.
+	Overtime      bool `protobuf:"varint,5,opt,name=overtime,proto3" json:"overtime,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1341,6 +1343,13 @@ func (x *KillOrder) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *KillOrder) GetOvertime() bool {
+	if x != nil {
+		return x.Overtime
+	}
+	return false
 }
 
 type AppEndedOrder struct {
@@ -1821,12 +1830,13 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\fLaunchOrders\x12.\n" +
 	"\x05fence\x18\x01 \x01(\v2\x18.hearth.cluster.v1.FenceR\x05fence\x12!\n" +
 	"\fmaster_addrs\x18\x02 \x03(\tR\vmasterAddrs\x126\n" +
-	"\x06orders\x18\x03 \x03(\v2\x1e.hearth.cluster.v1.LaunchOrderR\x06orders\"\xa0\x01\n" +
+	"\x06orders\x18\x03 \x03(\v2\x1e.hearth.cluster.v1.LaunchOrderR\x06orders\"\xbc\x01\n" +
 	"\tKillOrder\x12.\n" +
 	"\x05fence\x18\x01 \x01(\v2\x18.hearth.cluster.v1.FenceR\x05fence\x120\n" +
 	"\x03ref\x18\x02 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x12\x19\n" +
 	"\bgrace_ms\x18\x03 \x01(\x03R\agraceMs\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"Q\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1a\n" +
+	"\bovertime\x18\x05 \x01(\bR\bovertime\"Q\n" +
 	"\rAppEndedOrder\x12.\n" +
 	"\x05fence\x18\x01 \x01(\v2\x18.hearth.cluster.v1.FenceR\x05fence\x12\x10\n" +
 	"\x03app\x18\x02 \x01(\tR\x03app\"Q\n" +

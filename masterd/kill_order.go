@@ -1,0 +1,23 @@
+package masterd
+
+import (
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/model"
+)
+
+func killOrder(v *fsm.View, fence model.Fence, ref model.ExecutorRef, reason string) *model.KillOrder {
+	return &model.KillOrder{Fence: fence, Ref: ref, GraceMilli: model.KillGraceMilli, Reason: reason, Overtime: ranTooLong(v, ref)}
+}
+
+// ranTooLong reports whether the owner of a process fails because its time is up.
+// Other failures are not told: the output of an executor that is only taken
+// along must not be kept in place of that of the one that has failed.
+func ranTooLong(v *fsm.View, ref model.ExecutorRef) bool {
+	if model.IsDriver(ref.App) {
+		d, ok := v.Driver(model.DriverID(ref.App))
+		return ok && d.Ref() == ref &&
+			(d.State == model.DriverKilling && d.Overtime(v.Tick()) || d.State == model.DriverFailed && d.Overtime(d.EndedTick))
+	}
+	a, ok := v.App(ref.App)
+	return ok && a.State == model.AppFailed && a.Spec.MaxRuntimeMilli > 0 && a.EndedTick-a.SubmittedTick > a.Spec.MaxRuntimeMilli
+}
