@@ -201,3 +201,19 @@ func TestTooManyReadersAreTurnedAway(t *testing.T) {
 		t.Errorf("got %v, want ErrUnavailable", err)
 	}
 }
+
+// os.Root follows links that stay below it, whatever the flags say: a process could have any file of
+// the work directory shown as its output.
+func TestALinkInPlaceOfOutputIsNotFollowedWithinTheWorkDirectoryEither(t *testing.T) {
+	w := testWorkDir(t)
+	dir, err := w.create(ref(0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(w.root.WriteFile("private", []byte("sesame\n"), 0o600), os.Symlink("../../private", dir+"/stderr")); err != nil {
+		t.Fatal(err)
+	}
+	if got := w.lastWords(ref(0)); got != "" {
+		t.Errorf("got %q, want nothing", got)
+	}
+}
