@@ -253,6 +253,9 @@ type Worker struct {
 	// ProgramCacheMiB is how much disk fetched programs and artifacts may take;
 	// 0 means DefaultProgramCacheMiB.
 	ProgramCacheMiB int64
+	// RunAs is the name of the user that executors and drivers run as; "" means
+	// the worker's own.
+	RunAs string
 }
 
 // Defaults of the disk that a worker uses.

@@ -113,6 +113,7 @@ func workerKeys(c *WorkerConfig) []key {
 		key{section: "worker", name: "work_dir", flag: "work-dir", usage: "directory of the executors' directories (default: work in the data directory)", value: stringValue(&c.Worker.WorkDir)},
 		key{section: "worker", name: "work_budget", flag: "work-budget", usage: "size of the work directory, such as 20g, from which on directories of ended applications are removed, the oldest first; 0 is no limit", value: memoryValue(&c.Worker.WorkBudgetMiB)},
 		key{section: "worker", name: "program_cache", flag: "program-cache", usage: "disk for programs and artifacts that were fetched, such as 4g", value: memoryValue(&c.Worker.ProgramCacheMiB)},
+		key{section: "worker", name: "run_as", flag: "run-as", usage: "user that a worker which is root runs executors and drivers as; needs a work directory outside the data directory; read at the start only (default: the worker's own)", value: stringValue(&c.Worker.RunAs)},
 	)
 	keys = append(keys, tlsKeys(&c.TLS)...)
 	keys = append(keys, httpKeys(&c.HTTP)...)

@@ -126,7 +126,7 @@ func TestAWorkerFileSetsEveryKey(t *testing.T) {
 		Masters: []string{"master-1:7070", "master-2:17070"}, Cores: 16, MemoryMiB: 1536,
 		Resources: model.Resources{"gpu": {"0", "1"}, "fpga": {"f1"}},
 		Labels:    map[string]string{"zone": "a", "disk": "ssd"},
-		WorkDir:   "/scratch/hearth", WorkBudgetMiB: 40 << 10, ProgramCacheMiB: 512,
+		WorkDir:   "/scratch/hearth", WorkBudgetMiB: 40 << 10, ProgramCacheMiB: 512, RunAs: "hearth-jobs",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("configuration (-want +got):\n%s", diff)

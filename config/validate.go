@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"net"
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -120,6 +121,16 @@ func (v *validator) worker(c *WorkerConfig) {
 	if len(c.Worker.Masters) == 0 && len(c.Gossip.Join) == 0 {
 		v.bad("worker.masters", "", "must name a master when gossip.join names no member")
 	}
+	if c.Worker.RunAs != "" && (c.Worker.WorkDir == "" || inside(c.DataDir, c.Worker.WorkDir)) {
+		v.bad("worker.run_as", c.Worker.RunAs, "must come with a worker.work_dir outside data_dir, which is closed to that user")
+	}
+}
+
+// inside reports whether path is dir or below it, by their names.
+func inside(dir, path string) bool {
+	dir, errDir := filepath.Abs(dir)
+	path, errPath := filepath.Abs(path)
+	return errDir == nil && errPath == nil && strings.HasPrefix(path+"/", dir+"/")
 }
 
 func (v *validator) client(c *ClientConfig) {

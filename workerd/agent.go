@@ -41,9 +41,10 @@ type agent struct {
 	// meet tells gossip where the masters are; never blocks.
 	meet func(serfSeeds []string)
 
-	keepers  *keepers              // what runs the processes
-	metrics  *metrics              // nil counts nothing
-	programs *programCache         // what applications run as their executors
+	keepers  *keepers      // what runs the processes
+	metrics  *metrics      // nil counts nothing
+	programs *programCache // what applications run as their executors
+	user     *account
 	adopted  []effect              // what is to be done at the start of run
 	heritage Heritage              // what the last start has left
 	foreign  model.ClusterIdentity // of masters that have refused this worker; zero if none has

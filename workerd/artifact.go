@@ -16,7 +16,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/hearthd/hearth/model"
@@ -235,7 +234,7 @@ func (d *download) restart() error {
 // copy takes a file of this machine. It is copied because whoever may write there must not change
 // what runs here.
 func (d *download) copy(path string) error {
-	in, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // never blocks on what is no file
+	in, err := d.cache.user.open(path)
 	if err != nil {
 		return err
 	}

@@ -41,6 +41,10 @@ type Config struct {
 	// take; 0 = the configuration's default.
 	WorkBudgetBytes   int64
 	ProgramCacheBytes int64
+	// RunAs names the user of all processes, "" means the worker's own. PrivateFiles are keys outside
+	// DataDir: the worker does not start if that user can read one.
+	RunAs        string
+	PrivateFiles []string
 	// Bind is the host to listen on, Advertise the one that others dial ("" means Bind). A port of
 	// 0 lets the kernel choose.
 	Bind      string
@@ -95,6 +99,7 @@ type Deps struct {
 
 // FromConfig takes what a worker needs out of a loaded configuration.
 func FromConfig(c config.WorkerConfig, version string) Config {
+	_, _, key := c.TLS.Paths()
 	return Config{
 		Masters:   slices.Clone(c.Worker.Masters),
 		Join:      slices.Clone(c.Gossip.Join),
@@ -108,6 +113,9 @@ func FromConfig(c config.WorkerConfig, version string) Config {
 
 		WorkBudgetBytes:   c.Worker.WorkBudgetMiB << 20,
 		ProgramCacheBytes: c.Worker.ProgramCacheMiB << 20,
+
+		RunAs:        c.Worker.RunAs,
+		PrivateFiles: slices.DeleteFunc([]string{key, c.GossipKeyFile()}, func(path string) bool { return path == "" }),
 
 		Bind:      c.Network.Bind,
 		Advertise: c.Network.Advertise,

@@ -69,6 +69,9 @@ func (a *agent) start(ctx context.Context, e effect) {
 		return
 	}
 	req, err := a.prepare(e)
+	if err == nil {
+		err = a.user.give(&req, e.program)
+	}
 	if err != nil {
 		a.startFailed(context.WithoutCancel(ctx), e.ref, err)
 		return

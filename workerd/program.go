@@ -48,6 +48,7 @@ type programCache struct {
 	log    hclog.Logger
 	read   programSource
 	http   *http.Client // for artifacts
+	user   *account     // with whose rights files of this machine are read
 	// inUse reports whether a process runs a file.
 	inUse func(fs.FileInfo) (bool, error)
 
@@ -252,7 +253,7 @@ func syncDir(dir string) error {
 // It is copied because whoever may write there must not change what runs here.
 func (c *programCache) copyLocal(p model.Program, part *os.File) bool {
 	err := func() error {
-		in, err := os.OpenFile(p.Path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // never blocks on what is no file
+		in, err := c.user.open(p.Path)
 		if err != nil {
 			return err
 		}
@@ -400,7 +401,7 @@ func (c *programCache) makeRoomLocked(need int64) error {
 }
 
 // runsProcess reports whether any process of this machine runs a file. Processes of other users
-// cannot be looked at; they do not run a file in a directory that only this user may enter.
+// can be looked at by root only, and only a worker that is root lets them run its programs.
 func runsProcess(file fs.FileInfo) (bool, error) {
 	exes, err := filepath.Glob("/proc/[0-9]*/exe")
 	if err != nil {

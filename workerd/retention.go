@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -182,11 +183,18 @@ func isOutput(name string) bool {
 	return base == "stdout" || base == "stderr"
 }
 
+// directories opens nothing else: a pipe that a process has just put in place of one would block.
+type directories struct{ root *os.Root }
+
+func (d directories) Open(name string) (fs.File, error) {
+	return d.root.OpenFile(name, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+}
+
 // size is what a directory takes on disk, as far as it can be read. Links are not followed, and a
 // file with several names counts once for each.
 func (w *workDir) size(ctx context.Context, dir string) int64 {
 	var n int64
-	_ = fs.WalkDir(w.root.FS(), dir, func(_ string, d fs.DirEntry, err error) error {
+	_ = fs.WalkDir(directories{w.root}, dir, func(_ string, d fs.DirEntry, err error) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/gossip"
+	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/lifecycle"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
@@ -80,6 +81,7 @@ func (w *Worker) Status(ctx context.Context) (Status, error) {
 
 // parts is what the steps of a start put together.
 type parts struct {
+	user     *account
 	id       *identity
 	ports    ports // of the last start, if this one was planned
 	control  net.Listener
@@ -113,6 +115,7 @@ type step struct {
 // steps in order. What is undone is undone in reverse.
 func (w *Worker) steps() []step {
 	return []step{
+		{"user", w.findUser, nil},
 		{"identity", w.openIdentity, func(p *parts) error { return p.id.close() }},
 		{"control socket", w.openControl, func(p *parts) error { return closeControl(p.control, w.cfg.DataDir) }},
 		{"fence", w.openFence, nil},
@@ -123,6 +126,7 @@ func (w *Worker) steps() []step {
 		{"gossip", w.startGossip, func(p *parts) error { return p.gossip.Close() }},
 		{"offer", w.makeOffer, nil},
 		{"programs", w.openPrograms, func(p *parts) error { p.programs.close(); return nil }},
+		{"access of the user", w.admitUser, nil},
 		{"keeper", w.startKeeper, func(p *parts) error { return p.keepers.close() }},
 	}
 }
@@ -181,14 +185,36 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	return err
 }
 
+// findUser comes before anything is written to places that the user might have a hand in.
+func (w *Worker) findUser(_ context.Context, p *parts) (err error) {
+	if p.user, err = w.cfg.account(w.deps.ExecutorExe[0]); p.user == nil {
+		return err
+	}
+	if err := errors.Join(makePassable(w.cfg.WorkDir), datadir.Prepare(w.cfg.DataDir)); err != nil {
+		return err
+	}
+	// Again: where everybody may write, the user could have made one of them first.
+	return w.cfg.CheckRunAs(w.deps.ExecutorExe[0])
+}
+
+// admitUser lets the user pass through the work directory.
+func (w *Worker) admitUser(_ context.Context, p *parts) error {
+	if p.user == nil {
+		return nil
+	}
+	w.log.Info("executors and drivers run as another user", "user", p.user.name, "uid", p.user.uid)
+	p.programs.user = p.user
+	return errors.Join(os.Chmod(p.dir.path, passMode), os.Chmod(p.programs.dir, passMode))
+}
+
 func (w *Worker) openIdentity(_ context.Context, p *parts) (err error) {
 	p.id, err = openIdentity(w.cfg.DataDir, time.Now())
 	if err != nil {
 		return err
 	}
 	w.log = w.log.With("worker", p.id.id)
-	if os.Geteuid() == 0 {
-		w.log.Warn("running as root: so will every executor")
+	if os.Geteuid() == 0 && p.user == nil {
+		w.log.Warn("running as root: so will every executor, unless worker.run_as names another user")
 	}
 	if p.ports, err = takePorts(w.cfg.DataDir); err != nil {
 		w.log.Warn("ports of the last start not known", "err", err)
@@ -343,10 +369,11 @@ func (w *Worker) startKeeper(ctx context.Context, p *parts) error {
 		table: newTable(w.log, p.journal.journal, reports), dir: p.dir, masters: p.masters, keepers: keepers,
 		contact: newContact(w.deps.SinceBoot),
 		launcher: &launcher{
-			worker: p.id.id, dir: p.dir, executor: slices.Clone(w.deps.ExecutorExe), environ: w.deps.Environ,
+			worker: p.id.id, dir: p.dir, executor: slices.Clone(w.deps.ExecutorExe), environ: p.user.environ(w.deps.Environ),
 			logURL: w.webURL(p), drivers: drivers,
 		},
 		programs: p.programs,
+		user:     p.user,
 		metrics:  newMetrics(w.cfg.Version, w.deps.Certificate),
 		cleanup:  cleanup,
 		calls:    make(chan func()),

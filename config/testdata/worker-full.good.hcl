@@ -25,4 +25,5 @@ worker {
   work_dir  = "/scratch/hearth"
   work_budget = "40g"
   program_cache = "512m"
+  run_as    = "hearth-jobs"
 }

@@ -82,7 +82,13 @@ func runWorker(cmd *cobra.Command, s Streams, file string) error {
 		return err
 	}
 	d := workerDaemon{log: log, conf: conf, tls: source, keys: keys, env: s.Env, check: func(ctx context.Context) error {
-		return next.check(ctx, func() error { _, err := load(); return err })
+		return next.check(ctx, func() error {
+			c, err := load()
+			if err != nil {
+				return err
+			}
+			return workerd.FromConfig(c, "").CheckRunAs(next.path)
+		})
 	}}
 	err = d.serve(cmd.Context(), false)
 	if errors.Is(err, workerd.ErrRestart) && cmd.Context().Err() != nil {

@@ -1,0 +1,131 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// unprivileged is a cluster whose worker runs processes as nobody.
+type unprivileged struct {
+	*cluster
+	open       string // a directory that the user can pass through
+	work, data string // the worker's
+}
+
+func TestAWorkerThatIsRootRunsEverythingAsAnotherUser(t *testing.T) {
+	skipLong(t)
+	if _, err := user.Lookup("nobody"); err != nil || os.Geteuid() != 0 {
+		t.Skip("needs root, and the user nobody")
+	}
+	open := t.TempDir()
+	binary := filepath.Join(open, "hearth")
+	copyBinary(t, binary)
+	c := unprivileged{cluster: newClusterOf(t, binary, size{masters: 1, workers: 1}), open: open, work: filepath.Join(open, "new", "work")}
+	c.data = c.dataDir(c.workers[0])
+	// Also the way to the data directory: only the worker's own care is to protect it.
+	for _, path := range []string{filepath.Dir(open), open, binary, filepath.Dir(c.dir), c.dir} {
+		if err := os.Chmod(path, 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.workers[0].proc.signal(t, syscall.SIGTERM)
+	c.workers[0].proc.awaitEnd(t, settleWithin)
+	c.workerArgs = []string{"--run-as", "nobody", "--work-dir", c.work}
+	if n := c.logLines(t, c.restart(t, c.workers[0]), "running as root"); n != 1 {
+		t.Errorf("%d warnings, want only that of the first start", n)
+	}
+	t.Run("commands and tasks", c.commands)
+	t.Run("programs and drivers", c.programs)
+	t.Run("what is the worker's stays so", c.closed)
+	t.Run("links lead the worker nowhere", c.links)
+	t.Run("a planned restart", c.restarted)
+}
+
+// script runs a shell script as an application, which must succeed, and returns its id.
+func (c unprivileged) script(t *testing.T, text string, flags ...string) string {
+	t.Helper()
+	args := append([]string{"submit", "--wait", "--completions", "1", "--restart", "never", "--memory", "64m", "--env", "DATA=" + c.data}, flags...)
+	return string(c.run(t, append(args, "--", "sh", "-exc", text)...).wantCode(t, 0).app(t))
+}
+
+func (c unprivileged) commands(t *testing.T) {
+	app := c.script(t, `test "$HOME" = ~nobody; echo >>passwd; touch new "$HEARTH_LOCAL_DIRS/new"; test -r stdout
+echo $(id -un) $USER $LOGNAME >/dev/stdout; test "$(id -G)" = "$(id -G nobody)"`, "--file", "/etc/passwd")
+	if got := c.run(t, "logs", "--stdout", app).wantCode(t, 0).stdout; !strings.Contains(got, "nobody nobody nobody\n") {
+		t.Errorf("a command wrote %q", got)
+	}
+	if got := c.run(t, "run", "--", "id", "{}", ":::", "-un").wantCode(t, 0).stdout; got != "nobody\n" {
+		t.Errorf("a task wrote %q", got)
+	}
+}
+
+func (c unprivileged) programs(t *testing.T) {
+	pi := filepath.Join(c.open, "pi")
+	if err := errors.Join(os.Rename(buildExample(t, "pi"), pi), os.Chmod(pi, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	c.startExample(t, pi, "--batches", "4", "--points", "1000").finished(t)
+	c.run(t, "driver", "submit", "--wait", "--memory", "256m", "--artifact", "file://"+pi+"#name=bin/pi", "--",
+		"sh", "-exc", `test $(id -un) = nobody; bin/pi --batches 4 --points 1000; rm bin/pi`).wantCode(t, 0)
+	cached, err := filepath.Glob(filepath.Join(c.work, "programs", "*"))
+	if err != nil || len(cached) != 1 {
+		t.Fatalf("in the cache: %q, %v", cached, err)
+	}
+	c.script(t, `test -x "$P"; test ! -w "$P"; if chmod 777 "$P" || rm -f "$P"; then exit 1; fi`, "--env", "P="+cached[0])
+}
+
+func (c unprivileged) closed(t *testing.T) {
+	c.script(t, `test -d "$DATA"; test ! -x "$DATA"; test ! -w ..; test ! -w ../..; test ! -r /proc/$PPID/environ
+test -z "$(find "$(dirname "$DATA")" -name '*key*' -readable)"`)
+	private := filepath.Join(c.data, "worker.json")
+	data, err := os.ReadFile(private)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := c.run(t, "driver", "submit", "--wait", "--memory", "64m", "--artifact", fmt.Sprintf("file://%s#sha256=%x", private, sha256.Sum256(data)), "--", "true")
+	if v := c.driver(t, strings.TrimSpace(r.stdout)); !strings.Contains(v.Reason, "permission denied") {
+		t.Errorf("a driver that wants a file of the worker's is %s (%s)", v.State, v.Reason)
+	}
+}
+
+func (c unprivileged) links(t *testing.T) {
+	app := c.script(t, `ln -s "$DATA" "$HEARTH_LOCAL_DIRS/data"; ln -sf "$DATA/worker.json" stdout; echo planted`)
+	if r := c.run(t, "logs", "--stdout", app); strings.Contains(r.stdout, "worker_id") {
+		t.Errorf("its output is %q", r.stdout)
+	}
+	eventually(t, settleWithin, "the scratch directory is removed", func() string {
+		if _, err := os.Lstat(filepath.Join(c.work, app, "scratch")); err == nil {
+			return "it is there"
+		}
+		return ""
+	})
+	if data, err := os.ReadFile(filepath.Join(c.data, "worker.json")); err != nil || strings.Contains(string(data), "planted") {
+		t.Errorf("the worker's file: %q, %v", data, err)
+	}
+}
+
+func (c unprivileged) restarted(t *testing.T) {
+	w := c.workers[0]
+	c.awaitRunning(t, c.run(t, "submit", "--detach", "--executors", "1", "--memory", "64m", "--", "sleep", "600").wantCode(t, 0).app(t), 1)
+	if err := os.Chmod(c.binary, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	c.control(t, w, "restart").wantStderr(t, "the user cannot run")
+	if err := os.Chmod(c.binary, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	c.control(t, w, "restart").wantCode(t, 0)
+	if s := c.workerStatus(t, w, 0); s.Heritage.Adopted != 1 {
+		t.Errorf("%d executors were adopted, want 1", s.Heritage.Adopted)
+	}
+	c.script(t, `test $(id -un) = nobody`)
+}
