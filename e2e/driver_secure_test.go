@@ -9,8 +9,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/demo"
+	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -76,6 +79,25 @@ func TestADriverOnASecureClusterIsLetInByItselfUntilItsAttemptIsOver(t *testing.
 	as(driverFiles(t, second.PID), "apps").wantCode(t, 0)
 	c.as(t, ann, "driver", "kill", id).wantCode(t, 0)
 	c.run(t, "driver", "wait", id).wantCode(t, 130)
+}
+
+// A driver kept the authorities of its launch, and trusted no master after an exchange.
+func TestSE09ADriverInClusterModeLearnsOfANewAuthority(t *testing.T) {
+	skipLong(t)
+	t.Setenv(secureVariable, "1")
+	c := newCluster(t, size{masters: 1, workers: 1})
+	id := strings.TrimSpace(c.run(t, "driver", "submit", "--memory", "64m", "--", "sleep", "600").wantCode(t, 0).stdout)
+	file := filepath.Join(driverFiles(t, c.runs(t, id, 1).PID), "ca.pem")
+	hearth(t, "ca", "rotate", "start", demo.TLSDir(c.dir, "authority")).wantCode(t, 0)
+	c.renew(t, time.Hour)
+	eventually(t, 2*tlsconf.WatchInterval+settleWithin, "it trusts both", func() string {
+		text, err := os.ReadFile(file)
+		if n := strings.Count(string(text), "BEGIN CERTIFICATE"); n != 2 {
+			return fmt.Sprintf("%d authorities (%v)", n, err)
+		}
+		return ""
+	})
+	c.run(t, "driver", "kill", id).wantCode(t, 0)
 }
 
 // driverRan waits until an attempt has registered what it was told to.

@@ -3,19 +3,29 @@
 package workerd
 
 import (
+	"bytes"
+	"context"
+	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 )
 
 // driverTLSDir is the directory in that of a driver with the files by which masters know it.
 const driverTLSDir = ".hearth-tls"
+
+// authoritiesFile is the one of them that says whom it trusts.
+const authoritiesFile = "ca.pem"
 
 // driverTLS is what a worker of a cluster with TLS gives its drivers (ADR 0041): the authorities that
 // are trusted, and a certificate that the driver's secret proves. The worker's own key stays with it.
@@ -61,10 +71,63 @@ func (d *driverTLS) write(dir string, o *model.LaunchOrder) (string, error) {
 	for _, f := range []struct {
 		name string
 		data []byte
-	}{{"ca.pem", d.authorities()}, {"cert.pem", cert}, {"key.pem", key}} {
+	}{{authoritiesFile, d.authorities()}, {"cert.pem", cert}, {"key.pem", key}} {
 		if err := writeNew(root, filepath.Join(driverTLSDir, f.name), f.data, 0o600); err != nil {
 			return "", err
 		}
 	}
 	return filepath.Join(dir, driverTLSDir), nil
+}
+
+// followAuthorities keeps the authorities of the drivers that run those that the worker trusts, until
+// ctx ends: a driver may outlive an exchange of them.
+func (a *agent) followAuthorities(ctx context.Context) error {
+	tick := time.NewTicker(tlsconf.WatchInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		var drivers []model.ExecutorRef
+		if a.do(ctx, func() { drivers = a.table.startedDrivers() }) != nil {
+			continue // the worker stops
+		}
+		for _, ref := range drivers {
+			if err := a.renewAuthorities(ref); err != nil && !errors.Is(err, fs.ErrNotExist) { // else it has files of its own
+				a.log.Warn("a driver's authorities are not renewed", "driver", ref.String(), "err", err)
+			}
+		}
+	}
+}
+
+// startedDrivers are the attempts of drivers that have a process.
+func (t *table) startedDrivers() (refs []model.ExecutorRef) {
+	for ref, e := range t.execs {
+		if model.IsDriver(ref.App) && e.proc != nil {
+			refs = append(refs, ref)
+		}
+	}
+	return refs
+}
+
+// renewAuthorities replaces a driver's authorities if they differ. The directory is the process's, so
+// that is done with its rights.
+func (a *agent) renewAuthorities(ref model.ExecutorRef) error {
+	rel, err := refPath(ref)
+	if err != nil {
+		return err
+	}
+	rel = filepath.Join(rel, driverTLSDir, authoritiesFile)
+	f, _, err := openRegular(a.dir.root, rel)
+	if err != nil {
+		return err
+	}
+	want := a.launcher.drivers.authorities()
+	has, err := io.ReadAll(io.LimitReader(f, int64(len(want))+1))
+	if err := errors.Join(err, f.Close()); err != nil || bytes.Equal(has, want) {
+		return err
+	}
+	return a.user.act(func() error { return atomicfile.Write(filepath.Join(a.dir.path, rel), want, 0o600) })
 }

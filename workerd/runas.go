@@ -65,6 +65,9 @@ func lookupAccount(name string, self int) (*account, error) {
 // act calls f with the account's rights to files, so that the kernel judges, with links and access
 // lists. They are those of one thread: f must start no goroutine.
 func (u *account) act(f func() error) error {
+	if u == nil {
+		return f()
+	}
 	own, err := unix.Getgroups()
 	if err != nil {
 		return fmt.Errorf("act as %s: %w", u.name, err)

@@ -174,6 +174,9 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	if w.deps.Network == nil { // else the machine is pretended
 		group.Add("host memory", w.hostMemory(&p).run, nil)
 	}
+	if p.agent.launcher.drivers != nil {
+		group.Add("authorities of drivers", p.agent.followAuthorities, nil)
+	}
 	// Last, so that it stops first: it says goodbye while everything else still works.
 	group.Add("agent", func(ctx context.Context) error { return p.agent.run(ctx, p.sessions.run) }, nil)
 	err = group.Run(ctx)
