@@ -104,14 +104,6 @@ func printStack(w io.Writer, err error) {
 	}
 }
 
-// partPanicError is a panic of the driver's part.
-type partPanicError struct {
-	value any
-	stack string
-}
-
-func (e *partPanicError) Error() string { return fmt.Sprintf("panic: %v", e.value) }
-
 // runPart runs the driver's part. Its panic becomes an error: the application and
 // its executors end with that reason, which a process that merely dies leaves the
 // cluster to find out.

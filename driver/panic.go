@@ -1,8 +1,17 @@
 package driver
 
 import (
+	"fmt"
 	"runtime/debug"
 )
+
+// partPanicError is a panic of the driver's part.
+type partPanicError struct {
+	value any
+	stack string
+}
+
+func (e *partPanicError) Error() string { return fmt.Sprintf("panic: %v", e.value) }
 
 // caught describes a recovered panic; call it where it is recovered. One that was
 // handed on from another goroutine keeps the stack of that.
