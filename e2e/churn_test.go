@@ -23,6 +23,7 @@ const (
 	churnWhole   = 72 * 1000
 	churnAtOnce  = 50
 	churnSettles = 90 * time.Second
+	churnRests   = 3 * time.Second
 )
 
 // held is what the daemons of a cluster hold, by a name for the process and the thing.
@@ -52,6 +53,29 @@ func (c *cluster) held(t testing.TB) map[string]int {
 	return out
 }
 
+// heldAtRest is held once that has not grown for a while: masters connect to each other at the ticks of their loops,
+// which a short churn does not wait for.
+func (c *cluster) heldAtRest(t testing.TB) map[string]int {
+	t.Helper()
+	least, since := c.held(t), time.Now()
+	eventually(t, churnSettles, "daemons open nothing more", func() string {
+		now := c.held(t)
+		for what, n := range now {
+			if n > least[what]+slackOf(least[what]) {
+				least, since = now, time.Now()
+			}
+			least[what] = min(least[what], n) // more is a look in the middle of something
+		}
+		if time.Since(since) < churnRests {
+			return fmt.Sprint(now)
+		}
+		return ""
+	})
+	return least
+}
+
+func slackOf(n int) int { return max(2, n/20) }
+
 // churn runs a number of executors of a program that ends at once, each in a process of its own.
 func (c *cluster) churn(t testing.TB, n int) {
 	t.Helper()
@@ -68,7 +92,7 @@ func TestPR23ExecutorsThatComeAndGoLeaveNoOpenFileAndNoGoroutine(t *testing.T) {
 	}
 	c := newCluster(t, size{workers: 2, cores: churnAtOnce})
 	c.churn(t, 2*churnAtOnce) // what is opened once is open now
-	before := c.held(t)
+	before := c.heldAtRest(t)
 	if len(before) < 2*len(c.nodes()) {
 		t.Fatalf("too little is seen of the daemons: %v", before)
 	}
@@ -79,7 +103,7 @@ func TestPR23ExecutorsThatComeAndGoLeaveNoOpenFileAndNoGoroutine(t *testing.T) {
 		after := c.held(t)
 		var wrong []string
 		for what, n := range before {
-			if slack := max(2, n/20); after[what] < n-slack || after[what] > n+slack {
+			if slack := slackOf(n); after[what] < n-slack || after[what] > n+slack {
 				wrong = append(wrong, fmt.Sprintf("%s: %d, were %d", what, after[what], n))
 			}
 		}
