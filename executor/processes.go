@@ -47,7 +47,7 @@ type process struct {
 	pid   int
 	fd    int      // refers to the process, and can be read from when the leader has ended
 	marks []string // variables that name the task, from taskMarks
-	// kin are processes seen below an orphan of this task: they belong to it
+	// kin are orphans of this task and processes seen below them: they belong to it
 	// whatever they look like later. Used by bury only.
 	kin map[int]uint64
 
@@ -254,7 +254,7 @@ func wait(d time.Duration) {
 }
 
 // killOrphansOf kills the orphans of one task, reaps the dead ones, and returns
-// how many were still alive.
+// how many are worth another look.
 func (ps *processes) killOrphansOf(p *process) int {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -277,38 +277,40 @@ func (ps *processes) sweep() int {
 }
 
 // killOrphans looks once at the direct children that list returns and that lead
-// no task. mu is held.
+// no task, and returns how many are worth another look. mu is held.
 func (ps *processes) killOrphans(list func(pid int) ([]int, error), mine func(procStat) bool, kin map[int]uint64) int {
 	children, err := list(os.Getpid())
 	if err != nil {
 		ps.logger.Error("cannot look for orphans", "err", err)
 		return 0
 	}
-	alive := 0
+	again := 0
 	for _, pid := range children {
 		if ps.leaders[pid] != nil {
 			continue
 		}
 		st, err := readStat(pid)
-		if err != nil {
+		switch {
+		case err != nil:
 			continue
-		}
-		if st.zombie() {
-			_, _ = syscall.Wait4(pid, nil, syscall.WNOHANG, nil)
-			continue
-		}
-		if !mine(st) {
-			continue
-		}
-		alive++
-		if kin != nil {
-			for _, d := range descendantsOf(pid) {
-				kin[d.pid] = d.start
+		case st.zombie(): // its children may have come here since the list was read
+			if reaped, _ := syscall.Wait4(pid, nil, syscall.WNOHANG, nil); reaped != pid {
+				continue
 			}
+		case !mine(st):
+			continue
+		default:
+			if kin != nil {
+				kin[pid] = st.start // while it dies it has no environment to be known by
+				for _, d := range descendantsOf(pid) {
+					kin[d.pid] = d.start
+				}
+			}
+			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
-		_ = syscall.Kill(pid, syscall.SIGKILL)
+		again++
 	}
-	return alive
+	return again
 }
 
 // belongs reports whether an orphan comes from a task: it is of its session or

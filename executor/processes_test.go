@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"sync"
@@ -34,6 +35,35 @@ func TestEachProcessIsStartedAndBuriedOnAThreadThatIsNotTheMainOne(t *testing.T)
 	left.Wait()
 	if len(threads) != together || threads[os.Getpid()] {
 		t.Errorf("%d calls at once ran on threads %v, want as many and not the main one, %d", together, threads, os.Getpid())
+	}
+}
+
+// The search for a task's orphans ended when a look met one in its death, without an environment, or just after
+// it. Its children came here only then, and lived on.
+func TestAnOrphanIsFollowedUntilItsChildrenHaveCome(t *testing.T) {
+	t.Parallel()
+	cmd := exec.CommandContext(t.Context(), "sleep", "1000")
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Wait() }) // it has been reaped
+	st, err := readStat(cmd.Process.Pid)
+	if err != nil {
+		t.Fatal(err)
+	}
+	task := &process{pid: -1, marks: []string{"NAME=lost"}, kin: map[int]uint64{}}
+	look := func() int {
+		return new(processes).killOrphans(func(int) ([]int, error) { return []int{st.pid}, nil }, func(procStat) bool { return true }, task.kin)
+	}
+	look()
+	if !belongs(task, st) {
+		t.Error("an orphan that was killed is not known again without its name")
+	}
+	for err = unix.EINTR; errors.Is(err, unix.EINTR); {
+		err = unix.Waitid(unix.P_PID, st.pid, nil, unix.WEXITED|unix.WNOWAIT, nil)
+	}
+	if n := look(); n != 1 {
+		t.Errorf("the look that reaps it (%v) counts %d, want 1, which asks for another", err, n)
 	}
 }
 
