@@ -174,16 +174,22 @@ func (a rigAsker) AskLeaderGone(ctx context.Context, peer model.MasterID, q Lead
 	return known.node.LeaderGone(ctx, q), nil
 }
 
-// sendTimeoutNow orders a member to time out, over a connection of a master
-// with that id, and in the name of any.
-func (f *failoverRig) sendTimeoutNow(host string, as, inTheNameOf model.MasterID, to *member) error {
+// transportOf is a transport of a master with that id, which the caller closes.
+func (f *failoverRig) transportOf(host string, as model.MasterID) *transport {
 	f.t.Helper()
 	h := f.net.Host(host)
 	l, err := h.Listen(":0")
 	if err != nil {
 		f.t.Fatalf("listen on %s: %v", host, err)
 	}
-	trans := newTransport(newHelloStream(NewStream(l, h.Dial, "", StreamTLS{}), as, ourCluster(), f.log), f.resolve, onDisk, f.log)
+	return newTransport(newHelloStream(NewStream(l, h.Dial, "", StreamTLS{}), as, ourCluster(), f.log), f.resolve, onDisk, f.log)
+}
+
+// sendTimeoutNow orders a member to time out, over a connection of a master
+// with that id, and in the name of any.
+func (f *failoverRig) sendTimeoutNow(host string, as, inTheNameOf model.MasterID, to *member) error {
+	f.t.Helper()
+	trans := f.transportOf(host, as)
 	defer func() {
 		if err := trans.Close(); err != nil {
 			f.t.Error(err)

@@ -89,6 +89,7 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 		return nil, errors.Join(err, n.trans.Close(), st.close())
 	}
 	library.Store(n.raft)
+	n.trans.library.Store(n.raft)
 	obeys := n.obeys
 	n.trans.obeys.Store(&obeys)
 	n.raft.RegisterObserver(raft.NewObserver(nil, false, n.terms.observe))

@@ -37,6 +37,8 @@ type transport struct {
 	orders chan timeoutOrder
 	quiet  chan struct{} // capacity 1; see quiesce
 	obeys  atomic.Pointer[func(sender raft.ServerID) error]
+	// library is who gets the messages; nil until it has started.
+	library atomic.Pointer[raft.Raft]
 	// written holds answers back, see aheadLog.
 	written writtenFunc
 	news    *news
@@ -185,6 +187,7 @@ func (t *transport) vetLoop() {
 				rpc.Respond(nil, err)
 				continue
 			}
+			asLeaderless(t.library.Load(), rpc.Command)
 			select {
 			case t.vetted <- rpc:
 			case <-t.done:

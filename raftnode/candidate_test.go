@@ -1,0 +1,40 @@
+package raftnode
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// It refused the only master that could win, for ever, in the name of the dead winner.
+func TestSimACandidateThatLostVotesAgainWhenTheWinnerDies(t *testing.T) {
+	simulate(t, func(t *testing.T, seed int64) {
+		r := newFailoverRig(t, seed, 3, PresetLAN)
+		defer r.stop()
+		lead := r.settle()
+		behind, ahead := r.standbys(lead)[0], r.standbys(lead)[1]
+		r.net.Partition(behind.host, lead.host)
+		r.net.Partition(behind.host, ahead.host)
+		r.propose("what one lacks")
+		term := behind.node.Term() + 1
+		if err := behind.node.trans.fire(func() error { return nil }, time.Second); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "it stands for election", time.Second, func() bool { return behind.node.Term() == term })
+
+		winner := r.transportOf("stranger", "m9")
+		beat := &raft.AppendEntriesRequest{RPCHeader: lead.node.trans.header(), Term: term}
+		err := winner.AppendEntries(raft.ServerID(behind.id), routeTo(behind.id, behind.addr), beat, &raft.AppendEntriesResponse{})
+		if err := errors.Join(err, winner.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if _, leader := behind.node.raft.LeaderWithID(); leader == "" || behind.node.raft.State() != raft.Candidate {
+			t.Fatalf("it is %s with the leader %q: the library may need asLeaderless no more", behind.node.raft.State(), leader)
+		}
+		r.crash(lead)
+		r.net.HealLink(behind.host, ahead.host)
+		r.elected([]*member{ahead}, 20*time.Second)
+	})
+}
