@@ -63,6 +63,10 @@ func (m *Master) serveHTTP(ctx context.Context) error {
 		Source: m.webSource, Cache: m.metrics.board, Metrics: m.metrics.handler(), Gate: api.WebGate{Policy: m.access},
 		Killer: api.WebKiller{Policy: m.access, Views: m.views, Conn: m.conns.Get}, Proxy: m.proxyConfig(),
 		SparkAddr: m.SparkAddr(), Secure: m.deps.ServerTLS != nil, Logger: m.log.Named("http"),
+		Profiles: &web.ProfileConfig{
+			Admit: api.WebGate{Policy: m.access}.AdmitOperator, WorkerAddr: m.webSource.WorkerHTTPAddr,
+			Dial: m.deps.dial, TLS: m.deps.ClientTLS,
+		},
 	})
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return m.serveOn(ctx, m.httpLis, handler) })

@@ -28,6 +28,8 @@ type Config struct {
 	Killer Killer
 	// Proxy is nil if the reverse proxy is disabled.
 	Proxy *ProxyConfig
+	// Profiles is nil if pprof is disabled.
+	Profiles *ProfileConfig
 	// SparkAddr is the advertised host:port of the Spark gateway, or empty if it is closed.
 	SparkAddr string
 	// Secure is set if the listener uses TLS. It affects links and cookies.
@@ -60,6 +62,7 @@ func New(cfg Config) *Handler {
 	h.registerPublic()
 	h.registerProtected()
 	h.registerKills()
+	h.registerProfiles()
 	h.mux.HandleFunc("GET /proxy/{id}/{path...}", h.proxyOnMainPort)
 	h.post("/proxy/{id}/{path...}", http.HandlerFunc(h.proxyOnMainPort))
 	return h

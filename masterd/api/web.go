@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -108,6 +109,15 @@ func (s *WebSource) OnWorker(id model.WorkerID) []model.ExecutorView {
 	return out
 }
 
+// WorkerHTTPAddr returns the HTTP address of the worker with exactly this ID.
+func (s *WebSource) WorkerHTTPAddr(id model.WorkerID) (string, error) {
+	w, ok := s.View().Worker(id)
+	if !ok {
+		return "", fmt.Errorf("%w: worker %q: use a full id from `hearth workers`", model.ErrNotFound, id)
+	}
+	return w.Offer.HTTPAddr, nil
+}
+
 // ReadLog streams the output of an executor from its worker.
 func (s *WebSource) ReadLog(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error {
 	return s.Cluster.ReadLog(ctx, req, send)
@@ -132,6 +142,12 @@ type WebGate struct{ Policy *acl.Policy }
 func (g WebGate) Admit(r *http.Request, token string) (who string, err error) {
 	c, err := auth.AuthorizeHTTP(g.Policy, withToken(r, token), model.RoleViewer)
 	return c.Principal, err
+}
+
+// AdmitOperator is like Admit, but requires the operator role.
+func (g WebGate) AdmitOperator(r *http.Request, token string) error {
+	_, err := auth.AuthorizeHTTP(g.Policy, withToken(r, token), model.RoleOperator)
+	return err
 }
 
 // withToken returns r with token, if there is one, as its bearer token.

@@ -79,6 +79,7 @@ func NewHTTPServer(cfg HTTPConfig) *HTTPServer {
 	mux.HandleFunc("GET /readyz", w.ready)
 	mux.HandleFunc("GET /json", w.private(w.status))
 	mux.HandleFunc("GET /logs/{app}/{executor}/{stream}", w.private(w.readLog))
+	mux.HandleFunc("GET "+web.PprofPath, w.forOperators(web.Pprof()))
 	handler := tlsconf.Reverify(hardened(mux), conf)
 	if !cfg.CertOptional {
 		handler = tlsconf.RequireClientCert(handler, "/healthz", "/readyz")
@@ -133,6 +134,20 @@ func forViewers(next http.HandlerFunc, open func() bool) http.HandlerFunc {
 			respond(rw, http.StatusForbidden, "workers cannot verify access tokens; use a master's web UI or `hearth logs`")
 		default:
 			next(rw, r)
+		}
+	}
+}
+
+// forOperators admits masters, and clients with a certificate unless the cluster requires tokens.
+func (w *HTTPServer) forOperators(next http.Handler) http.HandlerFunc {
+	return func(rw http.ResponseWriter, r *http.Request) {
+		switch c, err := auth.AuthorizeHTTP(nil, r, model.RoleOperator); {
+		case err != nil:
+			respond(rw, http.StatusForbidden, err.Error())
+		case c.CertRole != tlsconf.RoleMaster && !w.worker.TokensOptional():
+			respond(rw, http.StatusForbidden, "workers cannot verify access tokens; with TLS, a master relays this page at /workers/ID"+r.URL.Path)
+		default:
+			next.ServeHTTP(rw, r)
 		}
 	}
 }

@@ -1,0 +1,67 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/localcluster"
+)
+
+// runDiagnoseSection runs the shell blocks of one section of the runbook in dir.
+func runDiagnoseSection(t *testing.T, c *cluster, dir, heading string, env ...string) result {
+	t.Helper()
+	steps := blocks(t, filepath.Join("..", "..", "docs", "runbooks", "diagnose.md"), heading, "sh")
+	script := "set -euo pipefail\nPATH=" + filepath.Dir(hearthBinary) + ":$PATH\n" + strings.Join(steps, "")
+	script = strings.ReplaceAll(script, "seconds=30", "seconds=1")
+	return startWith(t, dir, "bash", c.env(c.masterList, env...), "", "-c", script).wait(t)
+}
+
+func TestRunbook_Diagnose(t *testing.T) {
+	t.Setenv(secureVariable, "1")
+	c := newCluster(t, size{workers: 1, cores: 1})
+	dir := t.TempDir()
+
+	t.Run("profiles", func(t *testing.T) {
+		master, worker := c.masters[0], c.workers[0]
+		runDiagnoseSection(t, c, dir, "## Profile a daemon", "MASTER="+master.HTTP, "WORKER="+worker.ID,
+			config.EnvTokenFile+"="+filepath.Join(localcluster.TLSDir(c.dir, "client"), "token")).wantCode(t, 0)
+		const gzip = "\x1f\x8b"
+		for name, want := range map[string]string{"master-cpu.pprof": gzip, "worker-heap.pprof": gzip, "master-stacks.txt": "goroutine "} {
+			if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || !strings.HasPrefix(string(got), want) {
+				t.Errorf("%s starts with %.40q (%v), want %q", name, got, err, want)
+			}
+		}
+
+		token := filepath.Join(dir, "ann.token")
+		c.run(t, "token", "create", "--role", "submitter", "--name", "ann", "--out", token).wantCode(t, 0)
+		submitter := access{tls: c.access.tls, token: readToken(t, token)}
+		const heap = "/debug/pprof/heap"
+		leader := c.leader(t) // it already knows the token
+		for _, tc := range []struct {
+			with       access
+			addr, path string
+			want       int
+		}{
+			{access{tls: c.access.tls}, leader.HTTP, heap, http.StatusUnauthorized},
+			{submitter, leader.HTTP, heap, http.StatusForbidden},
+			{submitter, leader.HTTP, "/workers/" + worker.ID + heap, http.StatusForbidden},
+			{c.access, worker.HTTP, heap, http.StatusForbidden},
+			{c.access, leader.HTTP, "/workers/nobody" + heap, http.StatusNotFound},
+		} {
+			resp, err := tc.with.get(t.Context(), tc.addr, tc.path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = resp.Body.Close()
+			if resp.StatusCode != tc.want {
+				t.Errorf("GET %s%s: status %d, want %d", tc.addr, tc.path, resp.StatusCode, tc.want)
+			}
+		}
+	})
+}
