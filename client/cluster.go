@@ -83,6 +83,14 @@ func (c *Client) TransferLeadership(ctx context.Context, to model.MasterID) erro
 	})
 }
 
+// FinalizeUpgrade raises the cluster's feature level to the highest that the leader supports, and
+// returns it. Older masters cannot run afterwards. It returns model.ErrRejected if a master is too
+// old or unreachable.
+func (c *Client) FinalizeUpgrade(ctx context.Context) (uint32, error) {
+	return readFrom(ctx, c, c.leader, call{what: "finalize upgrade", timeout: transferTimeout},
+		func(ctx context.Context, m rpc.MasterClient) (uint32, error) { return m.FinalizeUpgrade(ctx) })
+}
+
 // GossipMembers lists the Serf members known to the responding master.
 func (c *Client) GossipMembers(ctx context.Context) ([]model.GossipMemberView, error) {
 	return read(ctx, c, "list gossip members", func(ctx context.Context, m rpc.MasterClient) ([]model.GossipMemberView, error) {

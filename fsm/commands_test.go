@@ -126,7 +126,7 @@ func TestCommands_StableFieldNumbers(t *testing.T) {
 		got[string(kinds().Get(i).Name())] = int(kinds().Get(i).Number())
 	}
 	want := map[string]int{
-		"init_cluster": 20, "register_master": 21, "remove_master": 22, "set_settings": 23,
+		"init_cluster": 20, "register_master": 21, "remove_master": 22, "set_settings": 23, "raise_feature_level": 24,
 		"register_worker": 30, "leave_worker": 31, "mark_worker": 32,
 		"register_app": 40, "finish_app": 41, "kill_app": 42, "set_targets": 43, "note_app": 44,
 		"create_token": 45, "revoke_token": 46, "record_audit": 47,
@@ -199,6 +199,7 @@ func samples() map[string]*replogv1.Command {
 		"kill_drivers":      killDrivers(),
 		"expire_drivers":    expireDrivers("driver-20261201044000-0001"),
 	}
+	out["raise_feature_level"] = raiseLevel(2)
 	for name, c := range out {
 		env(withID(c, "req-"+name, 3))
 	}

@@ -147,6 +147,9 @@ func decodeBatch(entry []byte) ([]*replogv1.Command, error) {
 			return nil, fmt.Errorf("%w: command %d of %d has an unknown type; run the version that wrote it",
 				ErrBroken, i+1, len(b.GetCommands()))
 		}
+		if err := checkSupported(c.GetRaiseFeatureLevel().GetLevel()); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrBroken, err)
+		}
 	}
 	return b.GetCommands(), nil
 }

@@ -57,8 +57,11 @@ func readSnapshot(r io.Reader, batch uint64) (*state, error) {
 	if head.GetFormat() != snapshotFormat {
 		return nil, snapshotErrorf("unsupported format %d; this version reads format %d", head.GetFormat(), snapshotFormat)
 	}
-	if head.GetTick() < 0 || head.GetTick() > maxTick || head.GetFeatureLevel() > featureLevel {
-		return nil, snapshotErrorf("header: tick %d, feature level %d (this version supports %d)", head.GetTick(), head.GetFeatureLevel(), featureLevel)
+	if head.GetTick() < 0 || head.GetTick() > maxTick {
+		return nil, snapshotErrorf("header: invalid tick %d", head.GetTick())
+	}
+	if err := checkSupported(head.GetFeatureLevel()); err != nil {
+		return nil, snapshotErrorf("%w", err)
 	}
 	b := newBuilder(&head, batch)
 	trailer, err := b.readRecords(fr)

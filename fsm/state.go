@@ -6,9 +6,6 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// featureLevel is the level of replicated features that this version writes.
-const featureLevel = 1
-
 // meta holds the scalar state covered by the hash.
 type meta struct {
 	cluster      model.ClusterIdentity
@@ -62,7 +59,7 @@ type state struct {
 func newState() *state {
 	settings := model.DefaultSettings()
 	s := &state{
-		meta:      meta{settings: &settings, featureLevel: featureLevel, nextApp: 1},
+		meta:      meta{settings: &settings, featureLevel: BaseFeatureLevel, nextApp: 1},
 		masters:   newTable[model.Master](),
 		workers:   newTable[model.Worker](),
 		apps:      newTable[model.App](),

@@ -136,7 +136,10 @@ func (t *tx) apply(c *replogv1.Command) Result {
 	if res, done := t.deduplicate(c); done {
 		return res
 	}
-	res := t.dispatch(c)
+	res := checkLevel(c, t.meta.featureLevel)
+	if res.Rejection == model.RejectNone {
+		res = t.dispatch(c)
+	}
 	res.Index = t.index
 	if res.Rejection == model.RejectNone {
 		t.cacheResult(c.GetRequestId(), res)
@@ -173,6 +176,8 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 		return t.removeMaster(c, k.RemoveMaster)
 	case *replogv1.Command_SetSettings:
 		return t.setSettings(c, k.SetSettings)
+	case *replogv1.Command_RaiseFeatureLevel:
+		return t.raiseFeatureLevel(k.RaiseFeatureLevel)
 	case *replogv1.Command_RegisterWorker:
 		return t.registerWorker(c, k.RegisterWorker)
 	case *replogv1.Command_LeaveWorker:

@@ -20,6 +20,7 @@ import (
 type components struct {
 	verifier     *membership.Verifier
 	bootstrapper *membership.Bootstrapper
+	reconciler   *membership.Reconciler
 	announcer    *membership.Announcer
 	leader       *leader.Runner
 	monitor      *health.Monitor
@@ -71,7 +72,7 @@ func (m *Master) wireDiscovery() {
 }
 
 func (m *Master) wireLeader() {
-	reconciler := &membership.Reconciler{
+	m.reconciler = &membership.Reconciler{
 		Local: m.local, Directory: m.directory, Verifier: m.verifier, Node: m.node, View: m.fsm.View,
 		Gossip: m.goss, Conn: m.conns.Get, Seeds: m.cfg.Seeds, Log: m.log,
 	}
@@ -93,13 +94,13 @@ func (m *Master) wireLeader() {
 	m.leader = leader.NewRunner(leader.Deps{
 		ID: m.ID(), Node: m.node, View: m.fsm.View, Hub: m.hub, GRPCAddr: m.directory.GRPCAddr,
 		Metrics: m.metrics.activity, Log: m.log, Hooks: m.deps.hooks,
-		Changes: m.leaderChanged, Register: reconciler.RegisterLeader, OnLeading: m.markReady,
+		Changes: m.leaderChanged, Register: m.reconciler.RegisterLeader, OnLeading: m.markReady,
 		NewSessions: func(ctx context.Context, l session.Leader) *session.Manager {
 			return session.NewManager(ctx, sessionCfg, sessionDeps, l)
 		},
 		Loops: map[string]leader.Loop{
-			"membership":  reconciler.Run,
-			"autopilot":   reconciler.RunAutopilot,
+			"membership":  m.reconciler.Run,
+			"autopilot":   m.reconciler.RunAutopilot,
 			"first token": m.firstToken.Run,
 		},
 	})
@@ -143,6 +144,7 @@ func (m *Master) wireAPI() {
 	cluster := &api.ClusterService{
 		ID: m.ID(), Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views, Committer: committer,
 		Leader: m.leader, Hub: m.hub, Gossip: m.goss, Conn: m.conns.Get, Log: m.log,
+		RaiseFeatureLevel: m.reconciler.RaiseFeatureLevel,
 	}
 	m.services = rpc.Services{
 		Cluster: cluster,

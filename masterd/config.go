@@ -84,8 +84,9 @@ type Deps struct {
 	Disk func(what string) error
 
 	// Set only by tests.
-	hooks      leader.Hooks
-	promiseAge time.Duration // initial age of a stored bootstrap promise
+	hooks           leader.Hooks
+	promiseAge      time.Duration // initial age of a stored bootstrap promise
+	maxFeatureLevel uint32        // simulates an older version
 }
 
 func (c Config) withDefaults() Config {

@@ -52,12 +52,19 @@ type PromiseResponse struct {
 
 // PeerStatsResponse is a master's replication state.
 type PeerStatsResponse struct {
-	ID            MasterID
-	Term          uint64
-	LastIndex     uint64
-	LastTerm      uint64
-	AppliedIndex  uint64
-	LastContactMs int64 // time since the last contact with the leader; 0 on the leader
+	ID              MasterID
+	Term            uint64
+	LastIndex       uint64
+	LastTerm        uint64
+	AppliedIndex    uint64
+	LastContactMs   int64  // time since the last contact with the leader; 0 on the leader
+	MaxFeatureLevel uint32 // 0 from versions that support only level 1
+}
+
+// FeatureLevelRequest asks a master to record a feature level in its data directory.
+type FeatureLevelRequest struct {
+	Master MasterID // the intended receiver
+	Level  uint32
 }
 
 // HashReport is a master's FSM hash at one log index.

@@ -56,6 +56,7 @@ const (
 	RejectDriverEnded     Rejection = "DRIVER_ENDED"
 	RejectAttempt         Rejection = "STALE_ATTEMPT"
 	RejectGang            Rejection = "GANG"
+	RejectFeatureLevel    Rejection = "FEATURE_LEVEL"
 )
 
 // Rejections lists all rejections except RejectNone.
@@ -66,7 +67,7 @@ func Rejections() []Rejection {
 		RejectUnknownExecutor, RejectDoesNotFit, RejectOverTarget, RejectOverCores, RejectBlocked,
 		RejectTransition, RejectUnknownSetting, RejectInitialised, RejectUnknownMaster,
 		RejectMasterRemoved, RejectNotOwner, RejectCertificate, RejectUnknownToken, RejectTokenExists,
-		RejectTooMany, RejectUnknownDriver, RejectDriverEnded, RejectAttempt, RejectGang,
+		RejectTooMany, RejectUnknownDriver, RejectDriverEnded, RejectAttempt, RejectGang, RejectFeatureLevel,
 	}
 }
 
@@ -110,7 +111,7 @@ func (e *RejectedError) Unwrap() error {
 		return ErrConflict
 	case RejectTooMany:
 		return ErrTooLarge
-	case RejectNone, RejectMasterRemoved, RejectNotOwner, RejectCertificate:
+	case RejectNone, RejectMasterRemoved, RejectNotOwner, RejectCertificate, RejectFeatureLevel:
 	}
 	return ErrRejected
 }

@@ -30,6 +30,10 @@ type ClusterView struct {
 	EndedApps int          `json:"ended_apps"`
 	Alarms    []AlarmView  `json:"alarms"` // active alarms on the responding master
 	Access    Access       `json:"access"` // authentication mode of the responding master, if reported
+	// FeatureLevel is the level in use, and MaxFeatureLevel the highest that the responding master
+	// supports. A master that supports only level 1 reports neither.
+	FeatureLevel    uint32 `json:"feature_level"`
+	MaxFeatureLevel uint32 `json:"max_feature_level"`
 }
 
 // Access is the authentication that a master requires from clients.

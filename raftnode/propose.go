@@ -25,6 +25,7 @@ const commandOverhead = 16 + transport.MaxIDBytes
 // Errors:
 //   - [model.ErrNotLeader], [model.ErrUnavailable]: the command was not proposed.
 //   - [model.ErrTooLarge], [model.ErrInvalid]: the command can never be proposed.
+//   - [model.ErrRejected]: the cluster's feature level is too low; the command was not proposed.
 //   - [model.ErrOutcomeUnknown]: the command may or may not take effect.
 func (n *Node) Propose(ctx context.Context, cmd *replogv1.Command) (fsm.Result, error) {
 	results, err := n.propose(ctx, []*replogv1.Command{cmd}, proto.Size(cmd)+commandOverhead)
@@ -62,7 +63,7 @@ func (n *Node) ProposeAll(ctx context.Context, cmds []*replogv1.Command) ([]fsm.
 // next proposal, or after maxWait, and keep their order. It does not block; wait returns the
 // results.
 func (n *Node) ProposeDeferred(ctx context.Context, cmds []*replogv1.Command, maxWait time.Duration) (wait func() ([]fsm.Result, error), err error) {
-	if err := n.mayPropose(ctx); err != nil {
+	if err := n.mayPropose(ctx, cmds); err != nil {
 		return nil, err
 	}
 	size := 0
@@ -81,7 +82,7 @@ func (n *Node) ProposeDeferred(ctx context.Context, cmds []*replogv1.Command, ma
 
 // propose puts commands of the given size in one entry.
 func (n *Node) propose(ctx context.Context, cmds []*replogv1.Command, size int) ([]fsm.Result, error) {
-	if err := n.mayPropose(ctx); err != nil {
+	if err := n.mayPropose(ctx, cmds); err != nil {
 		return nil, err
 	}
 	p := newProposal(cmds, size)
@@ -111,7 +112,7 @@ func (n *Node) result(ctx context.Context, p *proposal) ([]fsm.Result, error) {
 	}
 }
 
-func (n *Node) mayPropose(ctx context.Context) error {
+func (n *Node) mayPropose(ctx context.Context, cmds []*replogv1.Command) error {
 	if err := n.failure(); err != nil {
 		return fmt.Errorf("propose: %w: this master has failed: %w", model.ErrUnavailable, err)
 	}
@@ -120,6 +121,12 @@ func (n *Node) mayPropose(ctx context.Context) error {
 	}
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("propose: %w: %w", model.ErrUnavailable, err)
+	}
+	view := n.fsm.View()
+	for _, cmd := range cmds {
+		if err := view.CheckLevel(cmd); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -89,6 +89,7 @@ Cluster/DrainWorkers         m         o C
 Cluster/UndrainWorkers       m         o C
 Cluster/SetSettings          m         o C
 Cluster/RemoveMaster         m         o C
+Cluster/FinalizeUpgrade      m         o C
 Cluster/TransferLeadership   m         o C
 Access/CreateToken           m         o C
 Access/RevokeToken           m         o C
@@ -110,6 +111,7 @@ Peer/PeerStats               m
 Peer/ReportHash              m
 Peer/LeaderGone              m
 Peer/Authenticate            m
+Peer/RequireFeatureLevel     m
 Worker/Identify              m
 Worker/ReadLog               m
 Executors/Session            m w c v s o C  d

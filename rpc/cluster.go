@@ -63,6 +63,9 @@ type ClusterService interface {
 	TransferLeadership(ctx context.Context, to model.MasterID) error
 	// RemoveMaster removes a master from the Raft configuration. Leader only.
 	RemoveMaster(ctx context.Context, call CallInfo, id model.MasterID) error
+	// FinalizeUpgrade raises the feature level and returns it. It is idempotent, and returns
+	// model.ErrRejected if a master is too old or unreachable. Leader only.
+	FinalizeUpgrade(ctx context.Context) (uint32, error)
 	// GossipMembers lists the Serf members known to this master.
 	GossipMembers(ctx context.Context) ([]model.GossipMemberView, error)
 	// GossipKeys queries the keyrings of all Serf members.
@@ -186,6 +189,11 @@ func (s *clusterServer) TransferLeadership(ctx context.Context, in *pb.TransferL
 
 func (s *clusterServer) RemoveMaster(ctx context.Context, in *pb.RemoveMasterRequest) (*pb.Empty, error) {
 	return &pb.Empty{}, s.svc.RemoveMaster(ctx, callInfo(ctx), model.MasterID(in.GetId()))
+}
+
+func (s *clusterServer) FinalizeUpgrade(ctx context.Context, _ *pb.Empty) (*pb.FinalizeUpgradeResponse, error) {
+	level, err := s.svc.FinalizeUpgrade(ctx)
+	return &pb.FinalizeUpgradeResponse{FeatureLevel: level}, err
 }
 
 func (s *clusterServer) GossipMembers(ctx context.Context, _ *pb.Empty) (*pb.GossipMembersResponse, error) {
@@ -327,6 +335,11 @@ func (c *clusterClient) TransferLeadership(ctx context.Context, to model.MasterI
 func (c *clusterClient) RemoveMaster(ctx context.Context, call CallInfo, id model.MasterID) error {
 	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.RemoveMaster, &pb.RemoveMasterRequest{Id: string(id)})
 	return err
+}
+
+func (c *clusterClient) FinalizeUpgrade(ctx context.Context) (uint32, error) {
+	out, err := callRead(ctx, c.pb.FinalizeUpgrade, &pb.Empty{})
+	return out.GetFeatureLevel(), err
 }
 
 func (c *clusterClient) GossipMembers(ctx context.Context) ([]model.GossipMemberView, error) {

@@ -141,6 +141,12 @@ func (f *fakeServices) Promise(context.Context, model.PromiseRequest) (model.Pro
 	return model.PromiseResponse{}, nil
 }
 
+func (f *fakeServices) FinalizeUpgrade(context.Context) (uint32, error) { return 2, nil }
+
+func (f *fakeServices) RequireFeatureLevel(context.Context, model.FeatureLevelRequest) error {
+	return nil
+}
+
 func (f *fakeServices) PeerStats(context.Context) (model.PeerStatsResponse, error) {
 	return model.PeerStatsResponse{ID: "fake"}, nil
 }

@@ -62,6 +62,8 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		leaderWrite = route{by: byLeader, mutating: true, needsRequestID: true}
 		// Has no request ID, so a standby never retries it.
 		leaderAction = route{by: byLeader, mutating: true}
+		// Safe to retry without a request ID.
+		leaderIdempotent = route{by: byLeader}
 	)
 	var (
 		users   = []tlsconf.Role{tlsconf.RoleClient, tlsconf.RoleMaster}
@@ -95,6 +97,7 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Cluster_DrainWorkers_FullMethodName:       {route: leaderWrite, rule: operator},
 		pb.Cluster_UndrainWorkers_FullMethodName:     {route: leaderWrite, rule: operator},
 		pb.Cluster_TransferLeadership_FullMethodName: {route: leaderAction, rule: operator, audit: true},
+		pb.Cluster_FinalizeUpgrade_FullMethodName:    {route: leaderIdempotent, rule: operator, audit: true},
 		pb.Cluster_ChangeGossipKeys_FullMethodName:   {route: localWrite, rule: operator, audit: true},
 		pb.Cluster_Staleness_FullMethodName:          {route: local, rule: anyMember},
 		pb.Cluster_Status_FullMethodName:             {route: local, rule: viewerOrMember},
@@ -132,6 +135,8 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Peer_ReportHash_FullMethodName:   {route: local, rule: master},
 		pb.Peer_LeaderGone_FullMethodName:   {route: local, rule: master},
 		pb.Peer_Authenticate_FullMethodName: {route: local, rule: master},
+
+		pb.Peer_RequireFeatureLevel_FullMethodName: {route: localWrite, rule: master},
 
 		pb.Worker_Identify_FullMethodName: {route: local, rule: master},
 		pb.Worker_ReadLog_FullMethodName:  {route: blocking, rule: master},

@@ -22,6 +22,9 @@ type PeerService interface {
 	// Authenticate returns this master's signed identity. Addresses learned from gossip are not
 	// trusted without it.
 	Authenticate(ctx context.Context, req model.AuthenticateRequest) (model.AuthenticateResponse, error)
+	// RequireFeatureLevel durably records a feature level, so that older versions refuse the
+	// master's data directory. It is idempotent.
+	RequireFeatureLevel(ctx context.Context, req model.FeatureLevelRequest) error
 }
 
 type peerServer struct {
@@ -58,6 +61,10 @@ func (s *peerServer) Authenticate(ctx context.Context, in *pb.AuthenticateReques
 	return convert.AuthenticateResponseToProto(out), err
 }
 
+func (s *peerServer) RequireFeatureLevel(ctx context.Context, in *pb.FeatureLevelRequest) (*pb.Empty, error) {
+	return &pb.Empty{}, s.svc.RequireFeatureLevel(ctx, model.FeatureLevelRequest{Master: model.MasterID(in.GetMaster()), Level: in.GetLevel()})
+}
+
 type peerClient struct{ pb pb.PeerClient }
 
 var _ PeerService = (*peerClient)(nil)
@@ -88,4 +95,9 @@ func (c *peerClient) LeaderGone(ctx context.Context, req model.LeaderGoneRequest
 func (c *peerClient) Authenticate(ctx context.Context, req model.AuthenticateRequest) (model.AuthenticateResponse, error) {
 	out, err := callRead(ctx, c.pb.Authenticate, convert.AuthenticateRequestToProto(req))
 	return convert.AuthenticateResponseFromProto(out), err
+}
+
+func (c *peerClient) RequireFeatureLevel(ctx context.Context, req model.FeatureLevelRequest) error {
+	_, err := callWrite(ctx, c.pb.RequireFeatureLevel, &pb.FeatureLevelRequest{Master: string(req.Master), Level: req.Level})
+	return err
 }

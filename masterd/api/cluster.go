@@ -32,6 +32,8 @@ type ClusterService struct {
 	Gossip    Gossip
 	Conn      func(addr string) (*rpc.Conn, error) // returns a pooled connection
 	Log       hclog.Logger
+	// RaiseFeatureLevel returns the new level. Only the leader may call it.
+	RaiseFeatureLevel func(context.Context) (uint32, error)
 }
 
 var _ rpc.ClusterService = (*ClusterService)(nil)

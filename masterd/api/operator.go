@@ -102,6 +102,14 @@ func (s *ClusterService) RemoveMaster(ctx context.Context, call rpc.CallInfo, id
 	return nil
 }
 
+// FinalizeUpgrade raises the feature level if all masters support it, and returns the new level.
+func (s *ClusterService) FinalizeUpgrade(ctx context.Context) (uint32, error) {
+	if !s.Leader.Leading() {
+		return 0, s.Leader.NotLeader()
+	}
+	return s.RaiseFeatureLevel(ctx)
+}
+
 // GossipMembers lists the gossip members known to this master.
 func (s *ClusterService) GossipMembers(context.Context) ([]model.GossipMemberView, error) {
 	var out []model.GossipMemberView

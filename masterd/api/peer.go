@@ -58,6 +58,11 @@ func (s *PeerService) Authenticate(_ context.Context, req model.AuthenticateRequ
 	return s.Local.Authenticate(req)
 }
 
+// RequireFeatureLevel records a feature level in this master's data directory.
+func (s *PeerService) RequireFeatureLevel(_ context.Context, req model.FeatureLevelRequest) error {
+	return s.Local.RequireFeatureLevel(req)
+}
+
 // noContact is the last-contact age reported by a master that has never heard from a leader.
 const noContact = 24 * time.Hour
 
@@ -74,5 +79,7 @@ func (s *PeerService) localStats() model.PeerStatsResponse {
 		LastTerm:      stats.LastTerm,
 		AppliedIndex:  stats.AppliedIndex,
 		LastContactMs: stats.LastContact.Milliseconds(),
+
+		MaxFeatureLevel: s.Local.MaxFeatureLevel,
 	}
 }

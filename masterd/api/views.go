@@ -73,6 +73,9 @@ func (vs *Views) clusterViewAt(v *fsm.View) (model.ClusterView, error) {
 		EndedApps: v.CountEnded(),
 		Alarms:    vs.Alarms.List(),
 		Access:    model.AccessOf(vs.TLS, vs.TokensRequired),
+
+		FeatureLevel:    v.FeatureLevel(),
+		MaxFeatureLevel: fsm.MaxFeatureLevel,
 	}
 	v.ActiveApps(func(a *model.App) bool {
 		cv.Apps = append(cv.Apps, appView(v, a))

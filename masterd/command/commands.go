@@ -16,6 +16,11 @@ func InitCluster(c model.ClusterIdentity, s model.Settings) *replogv1.Command {
 	}}}
 }
 
+// RaiseFeatureLevel enables the next feature level. All Raft members must have recorded it.
+func RaiseFeatureLevel(level uint32) *replogv1.Command {
+	return &replogv1.Command{Kind: &replogv1.Command_RaiseFeatureLevel{RaiseFeatureLevel: &replogv1.RaiseFeatureLevel{Level: level}}}
+}
+
 // RegisterMaster creates or updates a master's record.
 func RegisterMaster(m model.Master) *replogv1.Command {
 	return &replogv1.Command{Kind: &replogv1.Command_RegisterMaster{RegisterMaster: &replogv1.RegisterMaster{

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/model"
@@ -31,6 +32,9 @@ type identityRecord struct {
 	Promise *Promise              `json:"promise,omitempty"`
 	// Seed derives the Ed25519 key that authenticates this master to its peers.
 	Seed []byte `json:"seed"`
+	// FeatureLevel is the highest level that the Raft log may use. It is absent at level 1. Versions
+	// of level 1 reject the unknown key and print it, so the key names the fix.
+	FeatureLevel uint32 `json:"upgrade_hearth_to_feature_level,omitempty"`
 }
 
 // Identity holds a master's ID, signing key and cluster membership. It is safe for concurrent use.
@@ -76,6 +80,9 @@ func (i *Identity) load() error {
 		return fmt.Errorf("%w; restore the file from a backup, or %s", err, repair)
 	case err != nil:
 		return fmt.Errorf("master identity: %w", err)
+	case i.rec.FeatureLevel > fsm.MaxFeatureLevel:
+		return fmt.Errorf("%s: the cluster uses feature level %d, but this version supports up to %d; a finalized upgrade cannot be rolled back, so run the newer version of Hearth",
+			i.path, i.rec.FeatureLevel, fsm.MaxFeatureLevel)
 	case i.rec.ID == "" || len(i.rec.Seed) != ed25519.SeedSize:
 		return fmt.Errorf("%s must hold a master ID and a %d-byte seed; %s", i.path, ed25519.SeedSize, repair)
 	}
@@ -175,6 +182,30 @@ func (i *Identity) Join(c model.ClusterIdentity) error {
 	i.rec.Cluster = c
 	i.rec.Promise = nil
 	return i.saveLocked()
+}
+
+// FeatureLevel returns the level that a binary must support to open this data directory.
+func (i *Identity) FeatureLevel() uint32 {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return max(i.rec.FeatureLevel, fsm.BaseFeatureLevel)
+}
+
+// RequireFeatureLevel makes binaries that do not support level refuse this data directory. Call it
+// before the Raft log or a snapshot can use that level. It never lowers the level.
+func (i *Identity) RequireFeatureLevel(level uint32) error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	old := i.rec.FeatureLevel
+	if level <= max(old, fsm.BaseFeatureLevel) {
+		return nil
+	}
+	i.rec.FeatureLevel = level
+	if err := i.saveLocked(); err != nil {
+		i.rec.FeatureLevel = old
+		return err
+	}
+	return nil
 }
 
 // Close unlocks the data directory.

@@ -37,6 +37,7 @@ type Local struct {
 	Identity        *Identity
 	Record          model.Master // the entry this master should have in the replicated state
 	BootstrapExpect int
+	MaxFeatureLevel uint32 // the highest level that this master supports
 	Node            Node
 	Log             hclog.Logger
 }

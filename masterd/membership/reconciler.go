@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -30,6 +31,10 @@ type Reconciler struct {
 	Conn      func(addr string) (*rpc.Conn, error) // returns a pooled connection
 	Seeds     model.Settings                       // initial settings of a new cluster
 	Log       hclog.Logger
+
+	// admission keeps new masters out while the feature level is being raised. It guards refused.
+	admission sync.Mutex
+	refused   []model.MasterID // masters whose refusal has been logged
 }
 
 // RegisterLeader initializes the cluster if it is new and commits the local master's record.
@@ -41,6 +46,10 @@ func (rc *Reconciler) RegisterLeader(ctx context.Context) error {
 		}
 		if err := command.Commit(ctx, rc.Node, command.InitCluster(cluster, rc.Seeds)); err != nil {
 			return fmt.Errorf("initialize cluster: %w", err)
+		}
+		// A new cluster has no older version to roll back to.
+		if _, err := rc.RaiseFeatureLevel(ctx); err != nil {
+			rc.Log.Warn("new cluster stays at feature level 1 until `hearth operator upgrade finalize`", "err", err)
 		}
 	}
 	return rc.registerMaster(ctx, rc.Local.Record)
@@ -144,8 +153,9 @@ func (rc *Reconciler) addOrUpdate(ctx context.Context, rec model.Master, known m
 	s, ok := known[rec.ID]
 	switch {
 	case !ok:
-		rc.Log.Info("adding master", "master", string(rec.ID), "raft", rec.RaftAddr)
-		err = rc.Node.AddNonvoter(ctx, rec.ID, rec.RaftAddr)
+		if ok, err = rc.admit(ctx, rec); !ok {
+			return nil
+		}
 	case s.Addr != rec.RaftAddr && s.Voter:
 		rc.Log.Info("master address changed", "master", string(rec.ID), "from", s.Addr, "to", rec.RaftAddr)
 		err = rc.Node.AddVoter(ctx, rec.ID, rec.RaftAddr)

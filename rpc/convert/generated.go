@@ -426,6 +426,8 @@ func ClusterViewFromProto(source *v1.ClusterView) model.ClusterView {
 			}
 		}
 		modelClusterView.Access = model.Access((*source).Access)
+		modelClusterView.FeatureLevel = (*source).FeatureLevel
+		modelClusterView.MaxFeatureLevel = (*source).MaxFeatureLevel
 	}
 	return modelClusterView
 }
@@ -463,6 +465,8 @@ func ClusterViewToProto(source model.ClusterView) *v1.ClusterView {
 		}
 	}
 	clusterv1ClusterView.Access = string(source.Access)
+	clusterv1ClusterView.FeatureLevel = source.FeatureLevel
+	clusterv1ClusterView.MaxFeatureLevel = source.MaxFeatureLevel
 	return &clusterv1ClusterView
 }
 
@@ -1567,6 +1571,7 @@ func PeerStatsResponseFromProto(source *v1.PeerStatsResponse) model.PeerStatsRes
 		modelPeerStatsResponse.LastTerm = (*source).LastTerm
 		modelPeerStatsResponse.AppliedIndex = (*source).AppliedIndex
 		modelPeerStatsResponse.LastContactMs = (*source).LastContactMs
+		modelPeerStatsResponse.MaxFeatureLevel = (*source).MaxFeatureLevel
 	}
 	return modelPeerStatsResponse
 }
@@ -1579,6 +1584,7 @@ func PeerStatsResponseToProto(source model.PeerStatsResponse) *v1.PeerStatsRespo
 	clusterv1PeerStatsResponse.AppliedIndex = source.AppliedIndex
 	clusterv1PeerStatsResponse.LastContactMs = source.LastContactMs
 	clusterv1PeerStatsResponse.LastTerm = source.LastTerm
+	clusterv1PeerStatsResponse.MaxFeatureLevel = source.MaxFeatureLevel
 	return &clusterv1PeerStatsResponse
 }
 

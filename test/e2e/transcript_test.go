@@ -179,6 +179,7 @@ func newMask(t *testing.T) []masking {
 		{`\bmaster-[0-9a-f]{12}\b`, "MASTER"},
 		{`\bhearth-[0-9a-f]{16}\b`, "CLUSTER"},
 		{`127\.0\.0\.1:\d+`, "ADDRESS"},
+		{`(?m) (devel|v\d+\.\d+\.\d+\S*)$`, " VERSION"},
 		{`(/[^\s,:"]*)*/worker-1\b`, "WORKER_DIR"},
 		{`\b(index|term|lag) \d+`, "$1 N"},
 		{`(?m)^access: .*$`, "access: HOW"},                            // differs between secure and insecure runs

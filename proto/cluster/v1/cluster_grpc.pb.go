@@ -38,6 +38,7 @@ const (
 	Cluster_RaftServers_FullMethodName        = "/hearth.cluster.v1.Cluster/RaftServers"
 	Cluster_TransferLeadership_FullMethodName = "/hearth.cluster.v1.Cluster/TransferLeadership"
 	Cluster_RemoveMaster_FullMethodName       = "/hearth.cluster.v1.Cluster/RemoveMaster"
+	Cluster_FinalizeUpgrade_FullMethodName    = "/hearth.cluster.v1.Cluster/FinalizeUpgrade"
 	Cluster_GossipMembers_FullMethodName      = "/hearth.cluster.v1.Cluster/GossipMembers"
 	Cluster_ReadLog_FullMethodName            = "/hearth.cluster.v1.Cluster/ReadLog"
 	Cluster_RegisterApps_FullMethodName       = "/hearth.cluster.v1.Cluster/RegisterApps"
@@ -67,6 +68,8 @@ type ClusterClient interface {
 	RaftServers(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*RaftServersResponse, error)
 	TransferLeadership(ctx context.Context, in *TransferLeadershipRequest, opts ...grpc.CallOption) (*Empty, error)
 	RemoveMaster(ctx context.Context, in *RemoveMasterRequest, opts ...grpc.CallOption) (*Empty, error)
+	// Raises the feature level to the highest that the leader supports. Idempotent.
+	FinalizeUpgrade(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*FinalizeUpgradeResponse, error)
 	GossipMembers(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*GossipMembersResponse, error)
 	ReadLog(ctx context.Context, in *LogRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LogChunk], error)
 	RegisterApps(ctx context.Context, in *RegisterAppsRequest, opts ...grpc.CallOption) (*RegisterAppsResponse, error)
@@ -244,6 +247,16 @@ func (c *clusterClient) RemoveMaster(ctx context.Context, in *RemoveMasterReques
 	return out, nil
 }
 
+func (c *clusterClient) FinalizeUpgrade(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*FinalizeUpgradeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FinalizeUpgradeResponse)
+	err := c.cc.Invoke(ctx, Cluster_FinalizeUpgrade_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) GossipMembers(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*GossipMembersResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GossipMembersResponse)
@@ -343,6 +356,8 @@ type ClusterServer interface {
 	RaftServers(context.Context, *Empty) (*RaftServersResponse, error)
 	TransferLeadership(context.Context, *TransferLeadershipRequest) (*Empty, error)
 	RemoveMaster(context.Context, *RemoveMasterRequest) (*Empty, error)
+	// Raises the feature level to the highest that the leader supports. Idempotent.
+	FinalizeUpgrade(context.Context, *Empty) (*FinalizeUpgradeResponse, error)
 	GossipMembers(context.Context, *Empty) (*GossipMembersResponse, error)
 	ReadLog(*LogRequest, grpc.ServerStreamingServer[LogChunk]) error
 	RegisterApps(context.Context, *RegisterAppsRequest) (*RegisterAppsResponse, error)
@@ -407,6 +422,9 @@ func (UnimplementedClusterServer) TransferLeadership(context.Context, *TransferL
 }
 func (UnimplementedClusterServer) RemoveMaster(context.Context, *RemoveMasterRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveMaster not implemented")
+}
+func (UnimplementedClusterServer) FinalizeUpgrade(context.Context, *Empty) (*FinalizeUpgradeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FinalizeUpgrade not implemented")
 }
 func (UnimplementedClusterServer) GossipMembers(context.Context, *Empty) (*GossipMembersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GossipMembers not implemented")
@@ -738,6 +756,24 @@ func _Cluster_RemoveMaster_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_FinalizeUpgrade_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(Empty)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).FinalizeUpgrade(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_FinalizeUpgrade_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).FinalizeUpgrade(ctx, req.(*Empty))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_GossipMembers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(Empty)
 	if err := dec(in); err != nil {
@@ -927,6 +963,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveMaster",
 			Handler:    _Cluster_RemoveMaster_Handler,
+		},
+		{
+			MethodName: "FinalizeUpgrade",
+			Handler:    _Cluster_FinalizeUpgrade_Handler,
 		},
 		{
 			MethodName: "GossipMembers",

@@ -151,9 +151,11 @@ type PeerStatsResponse struct {
 	AppliedIndex  uint64                 `protobuf:"varint,4,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	LastContactMs int64                  `protobuf:"varint,5,opt,name=last_contact_ms,json=lastContactMs,proto3" json:"last_contact_ms,omitempty"`
 	// Term of the entry at last_index.
-	LastTerm      uint64 `protobuf:"varint,6,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LastTerm uint64 `protobuf:"varint,6,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
+	// Highest feature level that the master supports. Versions that support only level 1 send 0.
+	MaxFeatureLevel uint32 `protobuf:"varint,7,opt,name=max_feature_level,json=maxFeatureLevel,proto3" json:"max_feature_level,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PeerStatsResponse) Reset() {
@@ -228,6 +230,66 @@ func (x *PeerStatsResponse) GetLastTerm() uint64 {
 	return 0
 }
 
+func (x *PeerStatsResponse) GetMaxFeatureLevel() uint32 {
+	if x != nil {
+		return x.MaxFeatureLevel
+	}
+	return 0
+}
+
+type FeatureLevelRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The intended receiver.
+	Master        string `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	Level         uint32 `protobuf:"varint,2,opt,name=level,proto3" json:"level,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FeatureLevelRequest) Reset() {
+	*x = FeatureLevelRequest{}
+	mi := &file_cluster_v1_peer_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FeatureLevelRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FeatureLevelRequest) ProtoMessage() {}
+
+func (x *FeatureLevelRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_peer_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FeatureLevelRequest.ProtoReflect.Descriptor instead.
+func (*FeatureLevelRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *FeatureLevelRequest) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *FeatureLevelRequest) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
 type HashReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	From  string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
@@ -240,7 +302,7 @@ type HashReport struct {
 
 func (x *HashReport) Reset() {
 	*x = HashReport{}
-	mi := &file_cluster_v1_peer_proto_msgTypes[3]
+	mi := &file_cluster_v1_peer_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -252,7 +314,7 @@ func (x *HashReport) String() string {
 func (*HashReport) ProtoMessage() {}
 
 func (x *HashReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_peer_proto_msgTypes[3]
+	mi := &file_cluster_v1_peer_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -265,7 +327,7 @@ func (x *HashReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashReport.ProtoReflect.Descriptor instead.
 func (*HashReport) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *HashReport) GetFrom() string {
@@ -299,7 +361,7 @@ type HashComparison struct {
 
 func (x *HashComparison) Reset() {
 	*x = HashComparison{}
-	mi := &file_cluster_v1_peer_proto_msgTypes[4]
+	mi := &file_cluster_v1_peer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -311,7 +373,7 @@ func (x *HashComparison) String() string {
 func (*HashComparison) ProtoMessage() {}
 
 func (x *HashComparison) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_peer_proto_msgTypes[4]
+	mi := &file_cluster_v1_peer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -324,7 +386,7 @@ func (x *HashComparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashComparison.ProtoReflect.Descriptor instead.
 func (*HashComparison) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *HashComparison) GetDiffers() bool {
@@ -359,7 +421,7 @@ type LeaderGoneRequest struct {
 
 func (x *LeaderGoneRequest) Reset() {
 	*x = LeaderGoneRequest{}
-	mi := &file_cluster_v1_peer_proto_msgTypes[5]
+	mi := &file_cluster_v1_peer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -371,7 +433,7 @@ func (x *LeaderGoneRequest) String() string {
 func (*LeaderGoneRequest) ProtoMessage() {}
 
 func (x *LeaderGoneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_peer_proto_msgTypes[5]
+	mi := &file_cluster_v1_peer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -384,7 +446,7 @@ func (x *LeaderGoneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderGoneRequest.ProtoReflect.Descriptor instead.
 func (*LeaderGoneRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LeaderGoneRequest) GetFrom() string {
@@ -453,7 +515,7 @@ type LeaderGoneResponse struct {
 
 func (x *LeaderGoneResponse) Reset() {
 	*x = LeaderGoneResponse{}
-	mi := &file_cluster_v1_peer_proto_msgTypes[6]
+	mi := &file_cluster_v1_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -465,7 +527,7 @@ func (x *LeaderGoneResponse) String() string {
 func (*LeaderGoneResponse) ProtoMessage() {}
 
 func (x *LeaderGoneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_peer_proto_msgTypes[6]
+	mi := &file_cluster_v1_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -478,7 +540,7 @@ func (x *LeaderGoneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderGoneResponse.ProtoReflect.Descriptor instead.
 func (*LeaderGoneResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LeaderGoneResponse) GetId() string {
@@ -533,7 +595,7 @@ type AuthenticateRequest struct {
 
 func (x *AuthenticateRequest) Reset() {
 	*x = AuthenticateRequest{}
-	mi := &file_cluster_v1_peer_proto_msgTypes[7]
+	mi := &file_cluster_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -545,7 +607,7 @@ func (x *AuthenticateRequest) String() string {
 func (*AuthenticateRequest) ProtoMessage() {}
 
 func (x *AuthenticateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_peer_proto_msgTypes[7]
+	mi := &file_cluster_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -558,7 +620,7 @@ func (x *AuthenticateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthenticateRequest.ProtoReflect.Descriptor instead.
 func (*AuthenticateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AuthenticateRequest) GetNonce() []byte {
@@ -587,7 +649,7 @@ type AuthenticateResponse struct {
 
 func (x *AuthenticateResponse) Reset() {
 	*x = AuthenticateResponse{}
-	mi := &file_cluster_v1_peer_proto_msgTypes[8]
+	mi := &file_cluster_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -599,7 +661,7 @@ func (x *AuthenticateResponse) String() string {
 func (*AuthenticateResponse) ProtoMessage() {}
 
 func (x *AuthenticateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_peer_proto_msgTypes[8]
+	mi := &file_cluster_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -612,7 +674,7 @@ func (x *AuthenticateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthenticateResponse.ProtoReflect.Descriptor instead.
 func (*AuthenticateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AuthenticateResponse) GetId() string {
@@ -690,7 +752,7 @@ const file_cluster_v1_peer_proto_rawDesc = "" +
 	"\amembers\x18\x04 \x03(\tR\amembers\"C\n" +
 	"\x0fPromiseResponse\x12\x18\n" +
 	"\agranted\x18\x01 \x01(\bR\agranted\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xc0\x01\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xec\x01\n" +
 	"\x11PeerStatsResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
@@ -698,7 +760,11 @@ const file_cluster_v1_peer_proto_rawDesc = "" +
 	"last_index\x18\x03 \x01(\x04R\tlastIndex\x12#\n" +
 	"\rapplied_index\x18\x04 \x01(\x04R\fappliedIndex\x12&\n" +
 	"\x0flast_contact_ms\x18\x05 \x01(\x03R\rlastContactMs\x12\x1b\n" +
-	"\tlast_term\x18\x06 \x01(\x04R\blastTerm\"J\n" +
+	"\tlast_term\x18\x06 \x01(\x04R\blastTerm\x12*\n" +
+	"\x11max_feature_level\x18\a \x01(\rR\x0fmaxFeatureLevel\"C\n" +
+	"\x13FeatureLevelRequest\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x14\n" +
+	"\x05level\x18\x02 \x01(\rR\x05level\"J\n" +
 	"\n" +
 	"HashReport\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x14\n" +
@@ -736,7 +802,7 @@ const file_cluster_v1_peer_proto_rawDesc = "" +
 	"\x03key\x18\a \x01(\fR\x03key\x12\x1c\n" +
 	"\tsignature\x18\b \x01(\fR\tsignature\x12\x1d\n" +
 	"\n" +
-	"spark_addr\x18\t \x01(\tR\tsparkAddr2\xb1\x03\n" +
+	"spark_addr\x18\t \x01(\tR\tsparkAddr2\x8a\x04\n" +
 	"\x04Peer\x12P\n" +
 	"\aPromise\x12!.hearth.cluster.v1.PromiseRequest\x1a\".hearth.cluster.v1.PromiseResponse\x12K\n" +
 	"\tPeerStats\x12\x18.hearth.cluster.v1.Empty\x1a$.hearth.cluster.v1.PeerStatsResponse\x12N\n" +
@@ -744,7 +810,8 @@ const file_cluster_v1_peer_proto_rawDesc = "" +
 	"ReportHash\x12\x1d.hearth.cluster.v1.HashReport\x1a!.hearth.cluster.v1.HashComparison\x12Y\n" +
 	"\n" +
 	"LeaderGone\x12$.hearth.cluster.v1.LeaderGoneRequest\x1a%.hearth.cluster.v1.LeaderGoneResponse\x12_\n" +
-	"\fAuthenticate\x12&.hearth.cluster.v1.AuthenticateRequest\x1a'.hearth.cluster.v1.AuthenticateResponseB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
+	"\fAuthenticate\x12&.hearth.cluster.v1.AuthenticateRequest\x1a'.hearth.cluster.v1.AuthenticateResponse\x12W\n" +
+	"\x13RequireFeatureLevel\x12&.hearth.cluster.v1.FeatureLevelRequest\x1a\x18.hearth.cluster.v1.EmptyB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
 
 var (
 	file_cluster_v1_peer_proto_rawDescOnce sync.Once
@@ -758,36 +825,39 @@ func file_cluster_v1_peer_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_peer_proto_rawDescData
 }
 
-var file_cluster_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_cluster_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_cluster_v1_peer_proto_goTypes = []any{
 	(*PromiseRequest)(nil),       // 0: hearth.cluster.v1.PromiseRequest
 	(*PromiseResponse)(nil),      // 1: hearth.cluster.v1.PromiseResponse
 	(*PeerStatsResponse)(nil),    // 2: hearth.cluster.v1.PeerStatsResponse
-	(*HashReport)(nil),           // 3: hearth.cluster.v1.HashReport
-	(*HashComparison)(nil),       // 4: hearth.cluster.v1.HashComparison
-	(*LeaderGoneRequest)(nil),    // 5: hearth.cluster.v1.LeaderGoneRequest
-	(*LeaderGoneResponse)(nil),   // 6: hearth.cluster.v1.LeaderGoneResponse
-	(*AuthenticateRequest)(nil),  // 7: hearth.cluster.v1.AuthenticateRequest
-	(*AuthenticateResponse)(nil), // 8: hearth.cluster.v1.AuthenticateResponse
-	(*ClusterIdentity)(nil),      // 9: hearth.cluster.v1.ClusterIdentity
-	(*Empty)(nil),                // 10: hearth.cluster.v1.Empty
+	(*FeatureLevelRequest)(nil),  // 3: hearth.cluster.v1.FeatureLevelRequest
+	(*HashReport)(nil),           // 4: hearth.cluster.v1.HashReport
+	(*HashComparison)(nil),       // 5: hearth.cluster.v1.HashComparison
+	(*LeaderGoneRequest)(nil),    // 6: hearth.cluster.v1.LeaderGoneRequest
+	(*LeaderGoneResponse)(nil),   // 7: hearth.cluster.v1.LeaderGoneResponse
+	(*AuthenticateRequest)(nil),  // 8: hearth.cluster.v1.AuthenticateRequest
+	(*AuthenticateResponse)(nil), // 9: hearth.cluster.v1.AuthenticateResponse
+	(*ClusterIdentity)(nil),      // 10: hearth.cluster.v1.ClusterIdentity
+	(*Empty)(nil),                // 11: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_peer_proto_depIdxs = []int32{
-	9,  // 0: hearth.cluster.v1.PromiseRequest.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	9,  // 1: hearth.cluster.v1.LeaderGoneRequest.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	9,  // 2: hearth.cluster.v1.AuthenticateResponse.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	10, // 0: hearth.cluster.v1.PromiseRequest.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	10, // 1: hearth.cluster.v1.LeaderGoneRequest.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	10, // 2: hearth.cluster.v1.AuthenticateResponse.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
 	0,  // 3: hearth.cluster.v1.Peer.Promise:input_type -> hearth.cluster.v1.PromiseRequest
-	10, // 4: hearth.cluster.v1.Peer.PeerStats:input_type -> hearth.cluster.v1.Empty
-	3,  // 5: hearth.cluster.v1.Peer.ReportHash:input_type -> hearth.cluster.v1.HashReport
-	5,  // 6: hearth.cluster.v1.Peer.LeaderGone:input_type -> hearth.cluster.v1.LeaderGoneRequest
-	7,  // 7: hearth.cluster.v1.Peer.Authenticate:input_type -> hearth.cluster.v1.AuthenticateRequest
-	1,  // 8: hearth.cluster.v1.Peer.Promise:output_type -> hearth.cluster.v1.PromiseResponse
-	2,  // 9: hearth.cluster.v1.Peer.PeerStats:output_type -> hearth.cluster.v1.PeerStatsResponse
-	4,  // 10: hearth.cluster.v1.Peer.ReportHash:output_type -> hearth.cluster.v1.HashComparison
-	6,  // 11: hearth.cluster.v1.Peer.LeaderGone:output_type -> hearth.cluster.v1.LeaderGoneResponse
-	8,  // 12: hearth.cluster.v1.Peer.Authenticate:output_type -> hearth.cluster.v1.AuthenticateResponse
-	8,  // [8:13] is the sub-list for method output_type
-	3,  // [3:8] is the sub-list for method input_type
+	11, // 4: hearth.cluster.v1.Peer.PeerStats:input_type -> hearth.cluster.v1.Empty
+	4,  // 5: hearth.cluster.v1.Peer.ReportHash:input_type -> hearth.cluster.v1.HashReport
+	6,  // 6: hearth.cluster.v1.Peer.LeaderGone:input_type -> hearth.cluster.v1.LeaderGoneRequest
+	8,  // 7: hearth.cluster.v1.Peer.Authenticate:input_type -> hearth.cluster.v1.AuthenticateRequest
+	3,  // 8: hearth.cluster.v1.Peer.RequireFeatureLevel:input_type -> hearth.cluster.v1.FeatureLevelRequest
+	1,  // 9: hearth.cluster.v1.Peer.Promise:output_type -> hearth.cluster.v1.PromiseResponse
+	2,  // 10: hearth.cluster.v1.Peer.PeerStats:output_type -> hearth.cluster.v1.PeerStatsResponse
+	5,  // 11: hearth.cluster.v1.Peer.ReportHash:output_type -> hearth.cluster.v1.HashComparison
+	7,  // 12: hearth.cluster.v1.Peer.LeaderGone:output_type -> hearth.cluster.v1.LeaderGoneResponse
+	9,  // 13: hearth.cluster.v1.Peer.Authenticate:output_type -> hearth.cluster.v1.AuthenticateResponse
+	11, // 14: hearth.cluster.v1.Peer.RequireFeatureLevel:output_type -> hearth.cluster.v1.Empty
+	9,  // [9:15] is the sub-list for method output_type
+	3,  // [3:9] is the sub-list for method input_type
 	3,  // [3:3] is the sub-list for extension type_name
 	3,  // [3:3] is the sub-list for extension extendee
 	0,  // [0:3] is the sub-list for field type_name
@@ -805,7 +875,7 @@ func file_cluster_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_peer_proto_rawDesc), len(file_cluster_v1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

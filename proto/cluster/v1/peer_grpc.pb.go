@@ -21,11 +21,12 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Peer_Promise_FullMethodName      = "/hearth.cluster.v1.Peer/Promise"
-	Peer_PeerStats_FullMethodName    = "/hearth.cluster.v1.Peer/PeerStats"
-	Peer_ReportHash_FullMethodName   = "/hearth.cluster.v1.Peer/ReportHash"
-	Peer_LeaderGone_FullMethodName   = "/hearth.cluster.v1.Peer/LeaderGone"
-	Peer_Authenticate_FullMethodName = "/hearth.cluster.v1.Peer/Authenticate"
+	Peer_Promise_FullMethodName             = "/hearth.cluster.v1.Peer/Promise"
+	Peer_PeerStats_FullMethodName           = "/hearth.cluster.v1.Peer/PeerStats"
+	Peer_ReportHash_FullMethodName          = "/hearth.cluster.v1.Peer/ReportHash"
+	Peer_LeaderGone_FullMethodName          = "/hearth.cluster.v1.Peer/LeaderGone"
+	Peer_Authenticate_FullMethodName        = "/hearth.cluster.v1.Peer/Authenticate"
+	Peer_RequireFeatureLevel_FullMethodName = "/hearth.cluster.v1.Peer/RequireFeatureLevel"
 )
 
 // PeerClient is the client API for Peer service.
@@ -39,6 +40,8 @@ type PeerClient interface {
 	LeaderGone(ctx context.Context, in *LeaderGoneRequest, opts ...grpc.CallOption) (*LeaderGoneResponse, error)
 	// Returns the master's identity, signed with the key in its data directory.
 	Authenticate(ctx context.Context, in *AuthenticateRequest, opts ...grpc.CallOption) (*AuthenticateResponse, error)
+	// Makes the master record a feature level in its data directory, so that older versions refuse it.
+	RequireFeatureLevel(ctx context.Context, in *FeatureLevelRequest, opts ...grpc.CallOption) (*Empty, error)
 }
 
 type peerClient struct {
@@ -99,6 +102,16 @@ func (c *peerClient) Authenticate(ctx context.Context, in *AuthenticateRequest, 
 	return out, nil
 }
 
+func (c *peerClient) RequireFeatureLevel(ctx context.Context, in *FeatureLevelRequest, opts ...grpc.CallOption) (*Empty, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Empty)
+	err := c.cc.Invoke(ctx, Peer_RequireFeatureLevel_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PeerServer is the server API for Peer service.
 // All implementations must embed UnimplementedPeerServer
 // for forward compatibility.
@@ -110,6 +123,8 @@ type PeerServer interface {
 	LeaderGone(context.Context, *LeaderGoneRequest) (*LeaderGoneResponse, error)
 	// Returns the master's identity, signed with the key in its data directory.
 	Authenticate(context.Context, *AuthenticateRequest) (*AuthenticateResponse, error)
+	// Makes the master record a feature level in its data directory, so that older versions refuse it.
+	RequireFeatureLevel(context.Context, *FeatureLevelRequest) (*Empty, error)
 	mustEmbedUnimplementedPeerServer()
 }
 
@@ -134,6 +149,9 @@ func (UnimplementedPeerServer) LeaderGone(context.Context, *LeaderGoneRequest) (
 }
 func (UnimplementedPeerServer) Authenticate(context.Context, *AuthenticateRequest) (*AuthenticateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Authenticate not implemented")
+}
+func (UnimplementedPeerServer) RequireFeatureLevel(context.Context, *FeatureLevelRequest) (*Empty, error) {
+	return nil, status.Error(codes.Unimplemented, "method RequireFeatureLevel not implemented")
 }
 func (UnimplementedPeerServer) mustEmbedUnimplementedPeerServer() {}
 func (UnimplementedPeerServer) testEmbeddedByValue()              {}
@@ -246,6 +264,24 @@ func _Peer_Authenticate_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_RequireFeatureLevel_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FeatureLevelRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).RequireFeatureLevel(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_RequireFeatureLevel_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).RequireFeatureLevel(ctx, req.(*FeatureLevelRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Peer_ServiceDesc is the grpc.ServiceDesc for Peer service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -272,6 +308,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Authenticate",
 			Handler:    _Peer_Authenticate_Handler,
+		},
+		{
+			MethodName: "RequireFeatureLevel",
+			Handler:    _Peer_RequireFeatureLevel_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

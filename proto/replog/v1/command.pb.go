@@ -98,6 +98,7 @@ type Command struct {
 	//	*Command_RegisterMaster
 	//	*Command_RemoveMaster
 	//	*Command_SetSettings
+	//	*Command_RaiseFeatureLevel
 	//	*Command_RegisterWorker
 	//	*Command_LeaveWorker
 	//	*Command_MarkWorker
@@ -266,6 +267,15 @@ func (x *Command) GetSetSettings() *SetSettings {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_SetSettings); ok {
 			return x.SetSettings
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRaiseFeatureLevel() *RaiseFeatureLevel {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RaiseFeatureLevel); ok {
+			return x.RaiseFeatureLevel
 		}
 	}
 	return nil
@@ -516,6 +526,10 @@ type Command_SetSettings struct {
 	SetSettings *SetSettings `protobuf:"bytes,23,opt,name=set_settings,json=setSettings,proto3,oneof"`
 }
 
+type Command_RaiseFeatureLevel struct {
+	RaiseFeatureLevel *RaiseFeatureLevel `protobuf:"bytes,24,opt,name=raise_feature_level,json=raiseFeatureLevel,proto3,oneof"`
+}
+
 type Command_RegisterWorker struct {
 	RegisterWorker *RegisterWorker `protobuf:"bytes,30,opt,name=register_worker,json=registerWorker,proto3,oneof"`
 }
@@ -624,6 +638,8 @@ func (*Command_RemoveMaster) isCommand_Kind() {}
 
 func (*Command_SetSettings) isCommand_Kind() {}
 
+func (*Command_RaiseFeatureLevel) isCommand_Kind() {}
+
 func (*Command_RegisterWorker) isCommand_Kind() {}
 
 func (*Command_LeaveWorker) isCommand_Kind() {}
@@ -727,6 +743,51 @@ func (x *InitCluster) GetSettings() *Settings {
 	return nil
 }
 
+// Enables the commands and fields of the next feature level. The level never decreases.
+type RaiseFeatureLevel struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Level         uint32                 `protobuf:"varint,1,opt,name=level,proto3" json:"level,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RaiseFeatureLevel) Reset() {
+	*x = RaiseFeatureLevel{}
+	mi := &file_replog_v1_command_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RaiseFeatureLevel) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RaiseFeatureLevel) ProtoMessage() {}
+
+func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RaiseFeatureLevel.ProtoReflect.Descriptor instead.
+func (*RaiseFeatureLevel) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *RaiseFeatureLevel) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
 type RegisterMaster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Master        *Master                `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
@@ -736,7 +797,7 @@ type RegisterMaster struct {
 
 func (x *RegisterMaster) Reset() {
 	*x = RegisterMaster{}
-	mi := &file_replog_v1_command_proto_msgTypes[3]
+	mi := &file_replog_v1_command_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -748,7 +809,7 @@ func (x *RegisterMaster) String() string {
 func (*RegisterMaster) ProtoMessage() {}
 
 func (x *RegisterMaster) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[3]
+	mi := &file_replog_v1_command_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -761,7 +822,7 @@ func (x *RegisterMaster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterMaster.ProtoReflect.Descriptor instead.
 func (*RegisterMaster) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{3}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RegisterMaster) GetMaster() *Master {
@@ -781,7 +842,7 @@ type RemoveMaster struct {
 
 func (x *RemoveMaster) Reset() {
 	*x = RemoveMaster{}
-	mi := &file_replog_v1_command_proto_msgTypes[4]
+	mi := &file_replog_v1_command_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -793,7 +854,7 @@ func (x *RemoveMaster) String() string {
 func (*RemoveMaster) ProtoMessage() {}
 
 func (x *RemoveMaster) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[4]
+	mi := &file_replog_v1_command_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -806,7 +867,7 @@ func (x *RemoveMaster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMaster.ProtoReflect.Descriptor instead.
 func (*RemoveMaster) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{4}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RemoveMaster) GetId() string {
@@ -826,7 +887,7 @@ type SetSettings struct {
 
 func (x *SetSettings) Reset() {
 	*x = SetSettings{}
-	mi := &file_replog_v1_command_proto_msgTypes[5]
+	mi := &file_replog_v1_command_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -838,7 +899,7 @@ func (x *SetSettings) String() string {
 func (*SetSettings) ProtoMessage() {}
 
 func (x *SetSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[5]
+	mi := &file_replog_v1_command_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -851,7 +912,7 @@ func (x *SetSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettings.ProtoReflect.Descriptor instead.
 func (*SetSettings) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{5}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SetSettings) GetSettings() []*Setting {
@@ -871,7 +932,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_replog_v1_command_proto_msgTypes[6]
+	mi := &file_replog_v1_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -883,7 +944,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[6]
+	mi := &file_replog_v1_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -896,7 +957,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{6}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Setting) GetName() string {
@@ -930,7 +991,7 @@ type RegisterWorker struct {
 
 func (x *RegisterWorker) Reset() {
 	*x = RegisterWorker{}
-	mi := &file_replog_v1_command_proto_msgTypes[7]
+	mi := &file_replog_v1_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -942,7 +1003,7 @@ func (x *RegisterWorker) String() string {
 func (*RegisterWorker) ProtoMessage() {}
 
 func (x *RegisterWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[7]
+	mi := &file_replog_v1_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -955,7 +1016,7 @@ func (x *RegisterWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterWorker.ProtoReflect.Descriptor instead.
 func (*RegisterWorker) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{7}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RegisterWorker) GetId() string {
@@ -1011,7 +1072,7 @@ type LeaveWorker struct {
 
 func (x *LeaveWorker) Reset() {
 	*x = LeaveWorker{}
-	mi := &file_replog_v1_command_proto_msgTypes[8]
+	mi := &file_replog_v1_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1023,7 +1084,7 @@ func (x *LeaveWorker) String() string {
 func (*LeaveWorker) ProtoMessage() {}
 
 func (x *LeaveWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[8]
+	mi := &file_replog_v1_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1036,7 +1097,7 @@ func (x *LeaveWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveWorker.ProtoReflect.Descriptor instead.
 func (*LeaveWorker) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{8}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LeaveWorker) GetId() string {
@@ -1088,7 +1149,7 @@ type MarkWorker struct {
 
 func (x *MarkWorker) Reset() {
 	*x = MarkWorker{}
-	mi := &file_replog_v1_command_proto_msgTypes[9]
+	mi := &file_replog_v1_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1100,7 +1161,7 @@ func (x *MarkWorker) String() string {
 func (*MarkWorker) ProtoMessage() {}
 
 func (x *MarkWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[9]
+	mi := &file_replog_v1_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1113,7 +1174,7 @@ func (x *MarkWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkWorker.ProtoReflect.Descriptor instead.
 func (*MarkWorker) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{9}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *MarkWorker) GetId() string {
@@ -1201,7 +1262,7 @@ type DrainWorkers struct {
 
 func (x *DrainWorkers) Reset() {
 	*x = DrainWorkers{}
-	mi := &file_replog_v1_command_proto_msgTypes[10]
+	mi := &file_replog_v1_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1213,7 +1274,7 @@ func (x *DrainWorkers) String() string {
 func (*DrainWorkers) ProtoMessage() {}
 
 func (x *DrainWorkers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[10]
+	mi := &file_replog_v1_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1226,7 +1287,7 @@ func (x *DrainWorkers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkers.ProtoReflect.Descriptor instead.
 func (*DrainWorkers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{10}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DrainWorkers) GetWorkers() []string {
@@ -1267,7 +1328,7 @@ type UndrainWorkers struct {
 
 func (x *UndrainWorkers) Reset() {
 	*x = UndrainWorkers{}
-	mi := &file_replog_v1_command_proto_msgTypes[11]
+	mi := &file_replog_v1_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1279,7 +1340,7 @@ func (x *UndrainWorkers) String() string {
 func (*UndrainWorkers) ProtoMessage() {}
 
 func (x *UndrainWorkers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[11]
+	mi := &file_replog_v1_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1292,7 +1353,7 @@ func (x *UndrainWorkers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainWorkers.ProtoReflect.Descriptor instead.
 func (*UndrainWorkers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{11}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UndrainWorkers) GetWorkers() []string {
@@ -1316,7 +1377,7 @@ type StopDrained struct {
 
 func (x *StopDrained) Reset() {
 	*x = StopDrained{}
-	mi := &file_replog_v1_command_proto_msgTypes[12]
+	mi := &file_replog_v1_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1328,7 +1389,7 @@ func (x *StopDrained) String() string {
 func (*StopDrained) ProtoMessage() {}
 
 func (x *StopDrained) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[12]
+	mi := &file_replog_v1_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1341,7 +1402,7 @@ func (x *StopDrained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopDrained.ProtoReflect.Descriptor instead.
 func (*StopDrained) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{12}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StopDrained) GetWorker() string {
@@ -1382,7 +1443,7 @@ type ExecutorName struct {
 
 func (x *ExecutorName) Reset() {
 	*x = ExecutorName{}
-	mi := &file_replog_v1_command_proto_msgTypes[13]
+	mi := &file_replog_v1_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1394,7 +1455,7 @@ func (x *ExecutorName) String() string {
 func (*ExecutorName) ProtoMessage() {}
 
 func (x *ExecutorName) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[13]
+	mi := &file_replog_v1_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1407,7 +1468,7 @@ func (x *ExecutorName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorName.ProtoReflect.Descriptor instead.
 func (*ExecutorName) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{13}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ExecutorName) GetApp() string {
@@ -1434,7 +1495,7 @@ type RegisterApp struct {
 
 func (x *RegisterApp) Reset() {
 	*x = RegisterApp{}
-	mi := &file_replog_v1_command_proto_msgTypes[14]
+	mi := &file_replog_v1_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1507,7 @@ func (x *RegisterApp) String() string {
 func (*RegisterApp) ProtoMessage() {}
 
 func (x *RegisterApp) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[14]
+	mi := &file_replog_v1_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1520,7 @@ func (x *RegisterApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterApp.ProtoReflect.Descriptor instead.
 func (*RegisterApp) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{14}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RegisterApp) GetSpec() *AppSpec {
@@ -1490,7 +1551,7 @@ type FinishApp struct {
 
 func (x *FinishApp) Reset() {
 	*x = FinishApp{}
-	mi := &file_replog_v1_command_proto_msgTypes[15]
+	mi := &file_replog_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1502,7 +1563,7 @@ func (x *FinishApp) String() string {
 func (*FinishApp) ProtoMessage() {}
 
 func (x *FinishApp) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[15]
+	mi := &file_replog_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1515,7 +1576,7 @@ func (x *FinishApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishApp.ProtoReflect.Descriptor instead.
 func (*FinishApp) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FinishApp) GetApp() string {
@@ -1563,7 +1624,7 @@ type KillApp struct {
 
 func (x *KillApp) Reset() {
 	*x = KillApp{}
-	mi := &file_replog_v1_command_proto_msgTypes[16]
+	mi := &file_replog_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1575,7 +1636,7 @@ func (x *KillApp) String() string {
 func (*KillApp) ProtoMessage() {}
 
 func (x *KillApp) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[16]
+	mi := &file_replog_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1588,7 +1649,7 @@ func (x *KillApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillApp.ProtoReflect.Descriptor instead.
 func (*KillApp) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *KillApp) GetApp() string {
@@ -1616,7 +1677,7 @@ type NoteApp struct {
 
 func (x *NoteApp) Reset() {
 	*x = NoteApp{}
-	mi := &file_replog_v1_command_proto_msgTypes[17]
+	mi := &file_replog_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1628,7 +1689,7 @@ func (x *NoteApp) String() string {
 func (*NoteApp) ProtoMessage() {}
 
 func (x *NoteApp) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[17]
+	mi := &file_replog_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1641,7 +1702,7 @@ func (x *NoteApp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteApp.ProtoReflect.Descriptor instead.
 func (*NoteApp) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *NoteApp) GetApp() string {
@@ -1673,7 +1734,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_replog_v1_command_proto_msgTypes[18]
+	mi := &file_replog_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1685,7 +1746,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[18]
+	mi := &file_replog_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1698,7 +1759,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CreateToken) GetName() string {
@@ -1745,7 +1806,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_replog_v1_command_proto_msgTypes[19]
+	mi := &file_replog_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1757,7 +1818,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[19]
+	mi := &file_replog_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1770,7 +1831,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -1791,7 +1852,7 @@ type RecordAudit struct {
 
 func (x *RecordAudit) Reset() {
 	*x = RecordAudit{}
-	mi := &file_replog_v1_command_proto_msgTypes[20]
+	mi := &file_replog_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1803,7 +1864,7 @@ func (x *RecordAudit) String() string {
 func (*RecordAudit) ProtoMessage() {}
 
 func (x *RecordAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[20]
+	mi := &file_replog_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1816,7 +1877,7 @@ func (x *RecordAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAudit.ProtoReflect.Descriptor instead.
 func (*RecordAudit) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RecordAudit) GetLines() []*AuditLine {
@@ -1839,7 +1900,7 @@ type SetTargets struct {
 
 func (x *SetTargets) Reset() {
 	*x = SetTargets{}
-	mi := &file_replog_v1_command_proto_msgTypes[21]
+	mi := &file_replog_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1851,7 +1912,7 @@ func (x *SetTargets) String() string {
 func (*SetTargets) ProtoMessage() {}
 
 func (x *SetTargets) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[21]
+	mi := &file_replog_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1864,7 +1925,7 @@ func (x *SetTargets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTargets.ProtoReflect.Descriptor instead.
 func (*SetTargets) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetTargets) GetApp() string {
@@ -1911,7 +1972,7 @@ type PlaceExecutors struct {
 
 func (x *PlaceExecutors) Reset() {
 	*x = PlaceExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[22]
+	mi := &file_replog_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1923,7 +1984,7 @@ func (x *PlaceExecutors) String() string {
 func (*PlaceExecutors) ProtoMessage() {}
 
 func (x *PlaceExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[22]
+	mi := &file_replog_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1936,7 +1997,7 @@ func (x *PlaceExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceExecutors.ProtoReflect.Descriptor instead.
 func (*PlaceExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PlaceExecutors) GetPlacements() []*Placement {
@@ -1963,7 +2024,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_replog_v1_command_proto_msgTypes[23]
+	mi := &file_replog_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1975,7 +2036,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[23]
+	mi := &file_replog_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1988,7 +2049,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Placement) GetApp() string {
@@ -2067,7 +2128,7 @@ type KillExecutors struct {
 
 func (x *KillExecutors) Reset() {
 	*x = KillExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[24]
+	mi := &file_replog_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2079,7 +2140,7 @@ func (x *KillExecutors) String() string {
 func (*KillExecutors) ProtoMessage() {}
 
 func (x *KillExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[24]
+	mi := &file_replog_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2092,7 +2153,7 @@ func (x *KillExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutors.ProtoReflect.Descriptor instead.
 func (*KillExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *KillExecutors) GetApp() string {
@@ -2139,7 +2200,7 @@ type ExecutorReport struct {
 
 func (x *ExecutorReport) Reset() {
 	*x = ExecutorReport{}
-	mi := &file_replog_v1_command_proto_msgTypes[25]
+	mi := &file_replog_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2151,7 +2212,7 @@ func (x *ExecutorReport) String() string {
 func (*ExecutorReport) ProtoMessage() {}
 
 func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[25]
+	mi := &file_replog_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2164,7 +2225,7 @@ func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorReport.ProtoReflect.Descriptor instead.
 func (*ExecutorReport) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExecutorReport) GetApp() string {
@@ -2236,7 +2297,7 @@ type ReportExecutors struct {
 
 func (x *ReportExecutors) Reset() {
 	*x = ReportExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[26]
+	mi := &file_replog_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2248,7 +2309,7 @@ func (x *ReportExecutors) String() string {
 func (*ReportExecutors) ProtoMessage() {}
 
 func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[26]
+	mi := &file_replog_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2261,7 +2322,7 @@ func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportExecutors.ProtoReflect.Descriptor instead.
 func (*ReportExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReportExecutors) GetWorker() string {
@@ -2303,7 +2364,7 @@ type ConfirmExecutors struct {
 
 func (x *ConfirmExecutors) Reset() {
 	*x = ConfirmExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[27]
+	mi := &file_replog_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2315,7 +2376,7 @@ func (x *ConfirmExecutors) String() string {
 func (*ConfirmExecutors) ProtoMessage() {}
 
 func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[27]
+	mi := &file_replog_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2328,7 +2389,7 @@ func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmExecutors.ProtoReflect.Descriptor instead.
 func (*ConfirmExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ConfirmExecutors) GetApp() string {
@@ -2355,7 +2416,7 @@ type ExpireExecutors struct {
 
 func (x *ExpireExecutors) Reset() {
 	*x = ExpireExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[28]
+	mi := &file_replog_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2367,7 +2428,7 @@ func (x *ExpireExecutors) String() string {
 func (*ExpireExecutors) ProtoMessage() {}
 
 func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[28]
+	mi := &file_replog_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2380,7 +2441,7 @@ func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireExecutors.ProtoReflect.Descriptor instead.
 func (*ExpireExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExpireExecutors) GetExecutors() []*Expiry {
@@ -2402,7 +2463,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2475,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2488,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Expiry) GetApp() string {
@@ -2469,7 +2530,7 @@ type SettleApps struct {
 
 func (x *SettleApps) Reset() {
 	*x = SettleApps{}
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2481,7 +2542,7 @@ func (x *SettleApps) String() string {
 func (*SettleApps) ProtoMessage() {}
 
 func (x *SettleApps) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2494,7 +2555,7 @@ func (x *SettleApps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleApps.ProtoReflect.Descriptor instead.
 func (*SettleApps) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SettleApps) GetApps() []string {
@@ -2521,7 +2582,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2533,7 +2594,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2546,7 +2607,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Result) GetRejection() string {
@@ -2609,7 +2670,7 @@ type PlacementResult struct {
 
 func (x *PlacementResult) Reset() {
 	*x = PlacementResult{}
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2621,7 +2682,7 @@ func (x *PlacementResult) String() string {
 func (*PlacementResult) ProtoMessage() {}
 
 func (x *PlacementResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2634,7 +2695,7 @@ func (x *PlacementResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResult.ProtoReflect.Descriptor instead.
 func (*PlacementResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PlacementResult) GetRejection() string {
@@ -2668,7 +2729,7 @@ type PlaceDrivers struct {
 
 func (x *PlaceDrivers) Reset() {
 	*x = PlaceDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2680,7 +2741,7 @@ func (x *PlaceDrivers) String() string {
 func (*PlaceDrivers) ProtoMessage() {}
 
 func (x *PlaceDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2693,7 +2754,7 @@ func (x *PlaceDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceDrivers.ProtoReflect.Descriptor instead.
 func (*PlaceDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PlaceDrivers) GetPlacements() []*DriverPlacement {
@@ -2716,7 +2777,7 @@ type DriverPlacement struct {
 
 func (x *DriverPlacement) Reset() {
 	*x = DriverPlacement{}
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2728,7 +2789,7 @@ func (x *DriverPlacement) String() string {
 func (*DriverPlacement) ProtoMessage() {}
 
 func (x *DriverPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2741,7 +2802,7 @@ func (x *DriverPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriverPlacement.ProtoReflect.Descriptor instead.
 func (*DriverPlacement) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DriverPlacement) GetDriver() string {
@@ -2788,7 +2849,7 @@ type SubmitDriver struct {
 
 func (x *SubmitDriver) Reset() {
 	*x = SubmitDriver{}
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2800,7 +2861,7 @@ func (x *SubmitDriver) String() string {
 func (*SubmitDriver) ProtoMessage() {}
 
 func (x *SubmitDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2813,7 +2874,7 @@ func (x *SubmitDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitDriver.ProtoReflect.Descriptor instead.
 func (*SubmitDriver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SubmitDriver) GetSpec() *DriverSpec {
@@ -2833,7 +2894,7 @@ type KillDriver struct {
 
 func (x *KillDriver) Reset() {
 	*x = KillDriver{}
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2845,7 +2906,7 @@ func (x *KillDriver) String() string {
 func (*KillDriver) ProtoMessage() {}
 
 func (x *KillDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2858,7 +2919,7 @@ func (x *KillDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDriver.ProtoReflect.Descriptor instead.
 func (*KillDriver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *KillDriver) GetDriver() string {
@@ -2885,7 +2946,7 @@ type KillDrivers struct {
 
 func (x *KillDrivers) Reset() {
 	*x = KillDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2897,7 +2958,7 @@ func (x *KillDrivers) String() string {
 func (*KillDrivers) ProtoMessage() {}
 
 func (x *KillDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2910,7 +2971,7 @@ func (x *KillDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDrivers.ProtoReflect.Descriptor instead.
 func (*KillDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *KillDrivers) GetReason() string {
@@ -2930,7 +2991,7 @@ type ExpireDrivers struct {
 
 func (x *ExpireDrivers) Reset() {
 	*x = ExpireDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2942,7 +3003,7 @@ func (x *ExpireDrivers) String() string {
 func (*ExpireDrivers) ProtoMessage() {}
 
 func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2955,7 +3016,7 @@ func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireDrivers.ProtoReflect.Descriptor instead.
 func (*ExpireDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ExpireDrivers) GetDrivers() []string {
@@ -2971,7 +3032,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"\x17replog/v1/command.proto\x12\x10hearth.replog.v1\x1a\x18replog/v1/entities.proto\">\n" +
 	"\x05Batch\x125\n" +
-	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\x8c\x12\n" +
+	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xe3\x12\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
@@ -2990,7 +3051,8 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\finit_cluster\x18\x14 \x01(\v2\x1d.hearth.replog.v1.InitClusterH\x00R\vinitCluster\x12K\n" +
 	"\x0fregister_master\x18\x15 \x01(\v2 .hearth.replog.v1.RegisterMasterH\x00R\x0eregisterMaster\x12E\n" +
 	"\rremove_master\x18\x16 \x01(\v2\x1e.hearth.replog.v1.RemoveMasterH\x00R\fremoveMaster\x12B\n" +
-	"\fset_settings\x18\x17 \x01(\v2\x1d.hearth.replog.v1.SetSettingsH\x00R\vsetSettings\x12K\n" +
+	"\fset_settings\x18\x17 \x01(\v2\x1d.hearth.replog.v1.SetSettingsH\x00R\vsetSettings\x12U\n" +
+	"\x13raise_feature_level\x18\x18 \x01(\v2#.hearth.replog.v1.RaiseFeatureLevelH\x00R\x11raiseFeatureLevel\x12K\n" +
 	"\x0fregister_worker\x18\x1e \x01(\v2 .hearth.replog.v1.RegisterWorkerH\x00R\x0eregisterWorker\x12B\n" +
 	"\fleave_worker\x18\x1f \x01(\v2\x1d.hearth.replog.v1.LeaveWorkerH\x00R\vleaveWorker\x12?\n" +
 	"\vmark_worker\x18  \x01(\v2\x1c.hearth.replog.v1.MarkWorkerH\x00R\n" +
@@ -3024,7 +3086,9 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x04kindJ\x04\bA\x10FJ\x04\bI\x10d\"\x82\x01\n" +
 	"\vInitCluster\x12;\n" +
 	"\acluster\x18\x01 \x01(\v2!.hearth.replog.v1.ClusterIdentityR\acluster\x126\n" +
-	"\bsettings\x18\x02 \x01(\v2\x1a.hearth.replog.v1.SettingsR\bsettings\"B\n" +
+	"\bsettings\x18\x02 \x01(\v2\x1a.hearth.replog.v1.SettingsR\bsettings\")\n" +
+	"\x11RaiseFeatureLevel\x12\x14\n" +
+	"\x05level\x18\x01 \x01(\rR\x05level\"B\n" +
 	"\x0eRegisterMaster\x120\n" +
 	"\x06master\x18\x01 \x01(\v2\x18.hearth.replog.v1.MasterR\x06master\"\x1e\n" +
 	"\fRemoveMaster\x12\x0e\n" +
@@ -3202,113 +3266,115 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_replog_v1_command_proto_goTypes = []any{
 	(*Batch)(nil),             // 0: hearth.replog.v1.Batch
 	(*Command)(nil),           // 1: hearth.replog.v1.Command
 	(*InitCluster)(nil),       // 2: hearth.replog.v1.InitCluster
-	(*RegisterMaster)(nil),    // 3: hearth.replog.v1.RegisterMaster
-	(*RemoveMaster)(nil),      // 4: hearth.replog.v1.RemoveMaster
-	(*SetSettings)(nil),       // 5: hearth.replog.v1.SetSettings
-	(*Setting)(nil),           // 6: hearth.replog.v1.Setting
-	(*RegisterWorker)(nil),    // 7: hearth.replog.v1.RegisterWorker
-	(*LeaveWorker)(nil),       // 8: hearth.replog.v1.LeaveWorker
-	(*MarkWorker)(nil),        // 9: hearth.replog.v1.MarkWorker
-	(*DrainWorkers)(nil),      // 10: hearth.replog.v1.DrainWorkers
-	(*UndrainWorkers)(nil),    // 11: hearth.replog.v1.UndrainWorkers
-	(*StopDrained)(nil),       // 12: hearth.replog.v1.StopDrained
-	(*ExecutorName)(nil),      // 13: hearth.replog.v1.ExecutorName
-	(*RegisterApp)(nil),       // 14: hearth.replog.v1.RegisterApp
-	(*FinishApp)(nil),         // 15: hearth.replog.v1.FinishApp
-	(*KillApp)(nil),           // 16: hearth.replog.v1.KillApp
-	(*NoteApp)(nil),           // 17: hearth.replog.v1.NoteApp
-	(*CreateToken)(nil),       // 18: hearth.replog.v1.CreateToken
-	(*RevokeToken)(nil),       // 19: hearth.replog.v1.RevokeToken
-	(*RecordAudit)(nil),       // 20: hearth.replog.v1.RecordAudit
-	(*SetTargets)(nil),        // 21: hearth.replog.v1.SetTargets
-	(*PlaceExecutors)(nil),    // 22: hearth.replog.v1.PlaceExecutors
-	(*Placement)(nil),         // 23: hearth.replog.v1.Placement
-	(*KillExecutors)(nil),     // 24: hearth.replog.v1.KillExecutors
-	(*ExecutorReport)(nil),    // 25: hearth.replog.v1.ExecutorReport
-	(*ReportExecutors)(nil),   // 26: hearth.replog.v1.ReportExecutors
-	(*ConfirmExecutors)(nil),  // 27: hearth.replog.v1.ConfirmExecutors
-	(*ExpireExecutors)(nil),   // 28: hearth.replog.v1.ExpireExecutors
-	(*Expiry)(nil),            // 29: hearth.replog.v1.Expiry
-	(*SettleApps)(nil),        // 30: hearth.replog.v1.SettleApps
-	(*Result)(nil),            // 31: hearth.replog.v1.Result
-	(*PlacementResult)(nil),   // 32: hearth.replog.v1.PlacementResult
-	(*PlaceDrivers)(nil),      // 33: hearth.replog.v1.PlaceDrivers
-	(*DriverPlacement)(nil),   // 34: hearth.replog.v1.DriverPlacement
-	(*SubmitDriver)(nil),      // 35: hearth.replog.v1.SubmitDriver
-	(*KillDriver)(nil),        // 36: hearth.replog.v1.KillDriver
-	(*KillDrivers)(nil),       // 37: hearth.replog.v1.KillDrivers
-	(*ExpireDrivers)(nil),     // 38: hearth.replog.v1.ExpireDrivers
-	(*ClusterIdentity)(nil),   // 39: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),          // 40: hearth.replog.v1.Settings
-	(*Master)(nil),            // 41: hearth.replog.v1.Master
-	(*Offer)(nil),             // 42: hearth.replog.v1.Offer
-	(*AppSpec)(nil),           // 43: hearth.replog.v1.AppSpec
-	(*AuditLine)(nil),         // 44: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),      // 45: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),   // 46: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil), // 47: hearth.replog.v1.ResourceAddresses
-	(*DriverSpec)(nil),        // 48: hearth.replog.v1.DriverSpec
+	(*RaiseFeatureLevel)(nil), // 3: hearth.replog.v1.RaiseFeatureLevel
+	(*RegisterMaster)(nil),    // 4: hearth.replog.v1.RegisterMaster
+	(*RemoveMaster)(nil),      // 5: hearth.replog.v1.RemoveMaster
+	(*SetSettings)(nil),       // 6: hearth.replog.v1.SetSettings
+	(*Setting)(nil),           // 7: hearth.replog.v1.Setting
+	(*RegisterWorker)(nil),    // 8: hearth.replog.v1.RegisterWorker
+	(*LeaveWorker)(nil),       // 9: hearth.replog.v1.LeaveWorker
+	(*MarkWorker)(nil),        // 10: hearth.replog.v1.MarkWorker
+	(*DrainWorkers)(nil),      // 11: hearth.replog.v1.DrainWorkers
+	(*UndrainWorkers)(nil),    // 12: hearth.replog.v1.UndrainWorkers
+	(*StopDrained)(nil),       // 13: hearth.replog.v1.StopDrained
+	(*ExecutorName)(nil),      // 14: hearth.replog.v1.ExecutorName
+	(*RegisterApp)(nil),       // 15: hearth.replog.v1.RegisterApp
+	(*FinishApp)(nil),         // 16: hearth.replog.v1.FinishApp
+	(*KillApp)(nil),           // 17: hearth.replog.v1.KillApp
+	(*NoteApp)(nil),           // 18: hearth.replog.v1.NoteApp
+	(*CreateToken)(nil),       // 19: hearth.replog.v1.CreateToken
+	(*RevokeToken)(nil),       // 20: hearth.replog.v1.RevokeToken
+	(*RecordAudit)(nil),       // 21: hearth.replog.v1.RecordAudit
+	(*SetTargets)(nil),        // 22: hearth.replog.v1.SetTargets
+	(*PlaceExecutors)(nil),    // 23: hearth.replog.v1.PlaceExecutors
+	(*Placement)(nil),         // 24: hearth.replog.v1.Placement
+	(*KillExecutors)(nil),     // 25: hearth.replog.v1.KillExecutors
+	(*ExecutorReport)(nil),    // 26: hearth.replog.v1.ExecutorReport
+	(*ReportExecutors)(nil),   // 27: hearth.replog.v1.ReportExecutors
+	(*ConfirmExecutors)(nil),  // 28: hearth.replog.v1.ConfirmExecutors
+	(*ExpireExecutors)(nil),   // 29: hearth.replog.v1.ExpireExecutors
+	(*Expiry)(nil),            // 30: hearth.replog.v1.Expiry
+	(*SettleApps)(nil),        // 31: hearth.replog.v1.SettleApps
+	(*Result)(nil),            // 32: hearth.replog.v1.Result
+	(*PlacementResult)(nil),   // 33: hearth.replog.v1.PlacementResult
+	(*PlaceDrivers)(nil),      // 34: hearth.replog.v1.PlaceDrivers
+	(*DriverPlacement)(nil),   // 35: hearth.replog.v1.DriverPlacement
+	(*SubmitDriver)(nil),      // 36: hearth.replog.v1.SubmitDriver
+	(*KillDriver)(nil),        // 37: hearth.replog.v1.KillDriver
+	(*KillDrivers)(nil),       // 38: hearth.replog.v1.KillDrivers
+	(*ExpireDrivers)(nil),     // 39: hearth.replog.v1.ExpireDrivers
+	(*ClusterIdentity)(nil),   // 40: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),          // 41: hearth.replog.v1.Settings
+	(*Master)(nil),            // 42: hearth.replog.v1.Master
+	(*Offer)(nil),             // 43: hearth.replog.v1.Offer
+	(*AppSpec)(nil),           // 44: hearth.replog.v1.AppSpec
+	(*AuditLine)(nil),         // 45: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),      // 46: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),   // 47: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil), // 48: hearth.replog.v1.ResourceAddresses
+	(*DriverSpec)(nil),        // 49: hearth.replog.v1.DriverSpec
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
 	2,  // 1: hearth.replog.v1.Command.init_cluster:type_name -> hearth.replog.v1.InitCluster
-	3,  // 2: hearth.replog.v1.Command.register_master:type_name -> hearth.replog.v1.RegisterMaster
-	4,  // 3: hearth.replog.v1.Command.remove_master:type_name -> hearth.replog.v1.RemoveMaster
-	5,  // 4: hearth.replog.v1.Command.set_settings:type_name -> hearth.replog.v1.SetSettings
-	7,  // 5: hearth.replog.v1.Command.register_worker:type_name -> hearth.replog.v1.RegisterWorker
-	8,  // 6: hearth.replog.v1.Command.leave_worker:type_name -> hearth.replog.v1.LeaveWorker
-	9,  // 7: hearth.replog.v1.Command.mark_worker:type_name -> hearth.replog.v1.MarkWorker
-	14, // 8: hearth.replog.v1.Command.register_app:type_name -> hearth.replog.v1.RegisterApp
-	15, // 9: hearth.replog.v1.Command.finish_app:type_name -> hearth.replog.v1.FinishApp
-	16, // 10: hearth.replog.v1.Command.kill_app:type_name -> hearth.replog.v1.KillApp
-	21, // 11: hearth.replog.v1.Command.set_targets:type_name -> hearth.replog.v1.SetTargets
-	17, // 12: hearth.replog.v1.Command.note_app:type_name -> hearth.replog.v1.NoteApp
-	18, // 13: hearth.replog.v1.Command.create_token:type_name -> hearth.replog.v1.CreateToken
-	19, // 14: hearth.replog.v1.Command.revoke_token:type_name -> hearth.replog.v1.RevokeToken
-	20, // 15: hearth.replog.v1.Command.record_audit:type_name -> hearth.replog.v1.RecordAudit
-	22, // 16: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
-	24, // 17: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
-	26, // 18: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
-	27, // 19: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
-	28, // 20: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
-	30, // 21: hearth.replog.v1.Command.settle_apps:type_name -> hearth.replog.v1.SettleApps
-	33, // 22: hearth.replog.v1.Command.place_drivers:type_name -> hearth.replog.v1.PlaceDrivers
-	35, // 23: hearth.replog.v1.Command.submit_driver:type_name -> hearth.replog.v1.SubmitDriver
-	36, // 24: hearth.replog.v1.Command.kill_driver:type_name -> hearth.replog.v1.KillDriver
-	37, // 25: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
-	38, // 26: hearth.replog.v1.Command.expire_drivers:type_name -> hearth.replog.v1.ExpireDrivers
-	10, // 27: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
-	11, // 28: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
-	12, // 29: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
-	39, // 30: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	40, // 31: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
-	41, // 32: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
-	6,  // 33: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
-	42, // 34: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
-	25, // 35: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
-	13, // 36: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	43, // 37: hearth.replog.v1.RegisterApp.spec:type_name -> hearth.replog.v1.AppSpec
-	44, // 38: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
-	45, // 39: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
-	46, // 40: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	23, // 41: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
-	47, // 42: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	25, // 43: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
-	29, // 44: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
-	32, // 45: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
-	34, // 46: hearth.replog.v1.PlaceDrivers.placements:type_name -> hearth.replog.v1.DriverPlacement
-	47, // 47: hearth.replog.v1.DriverPlacement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	48, // 48: hearth.replog.v1.SubmitDriver.spec:type_name -> hearth.replog.v1.DriverSpec
-	49, // [49:49] is the sub-list for method output_type
-	49, // [49:49] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	4,  // 2: hearth.replog.v1.Command.register_master:type_name -> hearth.replog.v1.RegisterMaster
+	5,  // 3: hearth.replog.v1.Command.remove_master:type_name -> hearth.replog.v1.RemoveMaster
+	6,  // 4: hearth.replog.v1.Command.set_settings:type_name -> hearth.replog.v1.SetSettings
+	3,  // 5: hearth.replog.v1.Command.raise_feature_level:type_name -> hearth.replog.v1.RaiseFeatureLevel
+	8,  // 6: hearth.replog.v1.Command.register_worker:type_name -> hearth.replog.v1.RegisterWorker
+	9,  // 7: hearth.replog.v1.Command.leave_worker:type_name -> hearth.replog.v1.LeaveWorker
+	10, // 8: hearth.replog.v1.Command.mark_worker:type_name -> hearth.replog.v1.MarkWorker
+	15, // 9: hearth.replog.v1.Command.register_app:type_name -> hearth.replog.v1.RegisterApp
+	16, // 10: hearth.replog.v1.Command.finish_app:type_name -> hearth.replog.v1.FinishApp
+	17, // 11: hearth.replog.v1.Command.kill_app:type_name -> hearth.replog.v1.KillApp
+	22, // 12: hearth.replog.v1.Command.set_targets:type_name -> hearth.replog.v1.SetTargets
+	18, // 13: hearth.replog.v1.Command.note_app:type_name -> hearth.replog.v1.NoteApp
+	19, // 14: hearth.replog.v1.Command.create_token:type_name -> hearth.replog.v1.CreateToken
+	20, // 15: hearth.replog.v1.Command.revoke_token:type_name -> hearth.replog.v1.RevokeToken
+	21, // 16: hearth.replog.v1.Command.record_audit:type_name -> hearth.replog.v1.RecordAudit
+	23, // 17: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
+	25, // 18: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
+	27, // 19: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
+	28, // 20: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
+	29, // 21: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
+	31, // 22: hearth.replog.v1.Command.settle_apps:type_name -> hearth.replog.v1.SettleApps
+	34, // 23: hearth.replog.v1.Command.place_drivers:type_name -> hearth.replog.v1.PlaceDrivers
+	36, // 24: hearth.replog.v1.Command.submit_driver:type_name -> hearth.replog.v1.SubmitDriver
+	37, // 25: hearth.replog.v1.Command.kill_driver:type_name -> hearth.replog.v1.KillDriver
+	38, // 26: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
+	39, // 27: hearth.replog.v1.Command.expire_drivers:type_name -> hearth.replog.v1.ExpireDrivers
+	11, // 28: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
+	12, // 29: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
+	13, // 30: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
+	40, // 31: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	41, // 32: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
+	42, // 33: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
+	7,  // 34: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
+	43, // 35: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
+	26, // 36: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
+	14, // 37: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
+	44, // 38: hearth.replog.v1.RegisterApp.spec:type_name -> hearth.replog.v1.AppSpec
+	45, // 39: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
+	46, // 40: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
+	47, // 41: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	24, // 42: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
+	48, // 43: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	26, // 44: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
+	30, // 45: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
+	33, // 46: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
+	35, // 47: hearth.replog.v1.PlaceDrivers.placements:type_name -> hearth.replog.v1.DriverPlacement
+	48, // 48: hearth.replog.v1.DriverPlacement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	49, // 49: hearth.replog.v1.SubmitDriver.spec:type_name -> hearth.replog.v1.DriverSpec
+	50, // [50:50] is the sub-list for method output_type
+	50, // [50:50] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }
@@ -3322,6 +3388,7 @@ func file_replog_v1_command_proto_init() {
 		(*Command_RegisterMaster)(nil),
 		(*Command_RemoveMaster)(nil),
 		(*Command_SetSettings)(nil),
+		(*Command_RaiseFeatureLevel)(nil),
 		(*Command_RegisterWorker)(nil),
 		(*Command_LeaveWorker)(nil),
 		(*Command_MarkWorker)(nil),
@@ -3354,7 +3421,7 @@ func file_replog_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_command_proto_rawDesc), len(file_replog_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -24,7 +24,7 @@ func NewOperator(s cmdutil.Streams) *cobra.Command {
 	gossip := &cobra.Command{Use: "gossip", Short: "Inspect gossip members and manage encryption keys", Args: cobra.NoArgs, RunE: help}
 	raft.AddCommand(newRaftList(s), newRaftTransfer(s), newRaftLeave(s))
 	gossip.AddCommand(newGossipMembers(s), newGossipKeys(s))
-	cmd.AddCommand(raft, gossip)
+	cmd.AddCommand(raft, gossip, newUpgrade(s))
 	return cmd
 }
 

@@ -69,6 +69,11 @@ func checkLeader(w io.Writer, st model.Staleness) error {
 func statusTable(w io.Writer, v model.ClusterView) error {
 	_, _ = fmt.Fprintf(w, "cluster %s, epoch %d, served by %s at index %d, term %d, lag %d ms\n",
 		cmdutil.OrDash(v.Cluster), v.Epoch, v.Staleness.Master, v.Staleness.AppliedIndex, v.Staleness.Term, v.Staleness.LagMs)
+	if v.FeatureLevel < v.MaxFeatureLevel {
+		_, _ = fmt.Fprintf(w, "feature level: %d of %d; after upgrading all masters, run `hearth operator upgrade finalize`\n", v.FeatureLevel, v.MaxFeatureLevel)
+	} else {
+		_, _ = fmt.Fprintf(w, "feature level: %d\n", max(v.FeatureLevel, 1))
+	}
 	if text := v.Access.Text(); text != "" {
 		_, _ = fmt.Fprintf(w, "access: %s\n", text)
 	}
@@ -97,13 +102,13 @@ func statusTable(w io.Writer, v model.ClusterView) error {
 }
 
 func mastersTable(w io.Writer, masters []model.MasterView) error {
-	t := cmdutil.NewTable(w, "MASTER", "ROLE", "VOTER", "ALIVE", "LAST INDEX", "GRPC", "RAFT", "SERF", "HTTP")
+	t := cmdutil.NewTable(w, "MASTER", "ROLE", "VOTER", "ALIVE", "LAST INDEX", "GRPC", "RAFT", "SERF", "HTTP", "VERSION")
 	for _, m := range masters {
 		last := "" // only the leader knows its peers' indexes
 		if m.LastIndex > 0 {
 			last = fmt.Sprint(m.LastIndex)
 		}
-		t.Row(m.ID, m.Role, m.Voter, m.Alive, last, m.GRPCAddr, m.RaftAddr, m.SerfAddr, m.HTTPAddr)
+		t.Row(m.ID, m.Role, m.Voter, m.Alive, last, m.GRPCAddr, m.RaftAddr, m.SerfAddr, m.HTTPAddr, m.Version)
 	}
 	return t.Flush()
 }

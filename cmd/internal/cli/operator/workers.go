@@ -65,7 +65,7 @@ func workersTable(w io.Writer, workers []model.WorkerView) error {
 
 // wideWorkersTable prints the output of `hearth workers --wide`.
 func wideWorkersTable(w io.Writer, workers []model.WorkerView) error {
-	t := cmdutil.NewTable(w, "WORKER", "STATE", "HOST", "CORES", "TOTAL MIB", "RESERVED", "OFFERED", "GRANTED", "HOST USED", "EXECUTORS", "RESOURCES", "LABELS", "REASON")
+	t := cmdutil.NewTable(w, "WORKER", "STATE", "HOST", "CORES", "TOTAL MIB", "RESERVED", "OFFERED", "GRANTED", "HOST USED", "EXECUTORS", "RESOURCES", "LABELS", "VERSION", "REASON")
 	for _, x := range workers {
 		total, used := "", ""
 		if x.MemoryTotalMiB > 0 {
@@ -79,7 +79,7 @@ func wideWorkersTable(w io.Writer, workers []model.WorkerView) error {
 			reason = "drained " + formatDrain(*x.Drain)
 		}
 		t.Row(x.ID, x.State, x.Hostname, fmt.Sprintf("%d/%d", x.CoresUsed, x.Cores),
-			total, x.MemoryReservedMiB, x.MemoryMiB, x.MemoryUsedMiB, used, x.Executors, formatResources(x), formatLabelColumn(x.Labels), reason)
+			total, x.MemoryReservedMiB, x.MemoryMiB, x.MemoryUsedMiB, used, x.Executors, formatResources(x), formatLabelColumn(x.Labels), x.Version, reason)
 	}
 	return t.Flush()
 }

@@ -1,0 +1,111 @@
+package masterd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/masterd/command"
+	"github.com/hearthd/hearth/model"
+)
+
+// runOld makes the given masters report feature level 1 when they next start.
+func (c *simCluster) runOld(masters ...int) {
+	c.deps = func(n int, d *Deps) {
+		if slices.Contains(masters, n) {
+			d.maxFeatureLevel = fsm.BaseFeatureLevel
+		}
+	}
+}
+
+func (c *simCluster) halt(m *simMaster) {
+	m.cancel()
+	if err := <-m.done; err != nil {
+		c.t.Error(err)
+	}
+	c.ms = slices.DeleteFunc(c.ms, func(x *simMaster) bool { return x == m })
+}
+
+// wantLevel waits until every master has applied and recorded the level.
+func (c *simCluster) wantLevel(want uint32) {
+	c.t.Helper()
+	c.until("feature level", 10*time.Second, func() error {
+		for _, m := range c.ms {
+			if applied, recorded := m.View().FeatureLevel(), m.id.FeatureLevel(); applied != want || recorded != want {
+				return fmt.Errorf("%s applied level %d and recorded %d, want %d", m.host, applied, recorded, want)
+			}
+		}
+		return nil
+	})
+}
+
+func TestSimFeatureLevel_RaisedOnlyOnRequestAndWithAllMasters(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.runOld(2)
+		first, _, old := c.start(0), c.start(1), c.start(2)
+		c.settled(time.Minute)
+		c.wantLevel(1)
+		cl := c.client(c.ms...)
+		defer cl.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer cancel()
+		if err := cl.TransferLeadership(ctx, first.ID()); err != nil {
+			t.Fatal(err)
+		}
+		refused := func(fix string) {
+			t.Helper()
+			_, err := cl.FinalizeUpgrade(ctx)
+			if !errors.Is(err, model.ErrRejected) || !strings.Contains(err.Error(), string(old.ID())) || !strings.Contains(err.Error(), fix) {
+				t.Fatalf("finalize: got %v, want a rejection with %s and %q", err, old.ID(), fix)
+			}
+			c.wantLevel(1)
+		}
+		refused("supports feature level 1, not 2: upgrade it")
+		before := first.node.LastIndex()
+		err := command.Commit(ctx, first.node, command.RaiseFeatureLevel(3))
+		if !command.IsRejected(err, model.RejectFeatureLevel) || first.node.LastIndex() != before {
+			t.Fatalf("command of level 2: got %v and %d new entries, want a rejection and none", err, first.node.LastIndex()-before)
+		}
+		c.halt(old)
+		refused("hearth operator raft leave")
+
+		c.runOld()
+		c.start(2)
+		c.settled(time.Minute)
+		time.Sleep(10 * time.Second)
+		c.wantLevel(1)
+		for range 2 {
+			if level, err := cl.FinalizeUpgrade(ctx); err != nil || level != fsm.MaxFeatureLevel {
+				t.Fatalf("finalize: got %d, %v", level, err)
+			}
+		}
+		c.wantLevel(fsm.MaxFeatureLevel)
+	})
+}
+
+func TestSimFeatureLevel_OldMasterCannotJoin(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.conf = func(conf *Config) { conf.BootstrapExpect = 1 }
+		leader := c.start(0)
+		c.until("a leader", time.Minute, func() error { _, err := c.leader(); return err })
+		c.wantLevel(fsm.MaxFeatureLevel)
+		c.conf = nil
+		c.runOld(1)
+		old := c.start(1)
+		time.Sleep(10 * time.Second)
+		if servers, _ := leader.Servers(); len(servers) != 1 {
+			t.Fatalf("got members %v, want only the leader", servers)
+		}
+		c.halt(old)
+		c.runOld()
+		c.start(1)
+		c.wantLevel(fsm.MaxFeatureLevel)
+	})
+}
