@@ -54,7 +54,8 @@ const (
 	// address change, joins are silently ignored until the id can be reclaimed.
 	MasterRejoinDelay = time.Second
 	MasterRejoinFor   = 15 * time.Second
-	// RejoinInterval is the maximum backoff. Joins never stop, so that split pools merge again.
+	// RejoinInterval is the maximum backoff in a small pool. Joins never stop, so that split pools
+	// merge again.
 	RejoinInterval = 15 * time.Second
 	// MaxSeeds bounds Config.Join.
 	MaxSeeds = 64
@@ -63,6 +64,9 @@ const (
 	// MaxKeys bounds the key ring.
 	MaxKeys = 8
 )
+
+// smallPool is the size above which periodic actions slow down. See [Gossip.Pace].
+const smallPool = 16
 
 // poolLabel prefixes every packet and stream, which keeps out other memberlist-based systems.
 const poolLabel = "hearth"

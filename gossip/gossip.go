@@ -185,12 +185,19 @@ func (g *Gossip) LostEvents() uint64 { return g.queue.lost() }
 
 // Members returns all members sorted by id, including this node and failed or left ones. Members
 // that have since turned out to be in another cluster are omitted, without an event.
-func (g *Gossip) Members() []Member {
+func (g *Gossip) Members() []Member { return g.list(func(serf.Member) bool { return true }) }
+
+// Masters is like Members but returns only masters. It is much cheaper in a large pool.
+func (g *Gossip) Masters() []Member {
+	return g.list(func(m serf.Member) bool { return Role(m.Tags[keyRole]) == RoleMaster })
+}
+
+func (g *Gossip) list(want func(serf.Member) bool) []Member {
 	s, err := g.running()
 	if err != nil {
 		return nil
 	}
-	raw := s.Members()
+	raw := slices.DeleteFunc(s.Members(), func(m serf.Member) bool { return !want(m) })
 	members := make([]Member, 0, len(raw))
 	for _, r := range raw {
 		if m, ok := g.known(r); ok {
@@ -199,6 +206,20 @@ func (g *Gossip) Members() []Member {
 	}
 	slices.SortFunc(members, func(a, b Member) int { return strings.Compare(a.ID, b.ID) })
 	return members
+}
+
+// Pace returns the interval for a periodic action that costs every member, or a seed, something. It
+// is d in a small pool and then grows with the pool, so that the pool-wide rate stays constant.
+func (g *Gossip) Pace(d time.Duration) time.Duration {
+	s, err := g.running()
+	if err != nil {
+		return d
+	}
+	return pace(d, s.Memberlist().NumMembers())
+}
+
+func pace(d time.Duration, members int) time.Duration {
+	return d * time.Duration(max(members, smallPool)) / smallPool
 }
 
 // known converts a member and reports whether it is admitted.

@@ -32,6 +32,12 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 			backoff = retry.New(MasterRejoinDelay, RejoinInterval)
 			delay = backoff.Next()
 		}
+		// A join exchanges the whole member list with every seed and is broadcast to the pool. In a
+		// large pool, workers therefore join rarely, and not all at once when a master is added.
+		more := g.more
+		if paced := g.Pace(delay); paced > delay && g.cfg.Tags.Role == RoleWorker {
+			delay, more = paced, nil
+		}
 		// Jitter keeps nodes that started together from joining in lockstep.
 		timer := time.NewTimer(retry.Jitter(delay, 0.2, g.cfg.Rand.Int63n))
 		select {
@@ -39,14 +45,15 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 			timer.Stop()
 			return
 		case <-timer.C:
-		case <-g.more:
+		case <-more:
 			timer.Stop()
 			backoff.Reset()
 		}
 	}
 }
 
-// AddSeeds adds join addresses, up to MaxSeeds in total, and triggers an immediate join.
+// AddSeeds adds join addresses, up to MaxSeeds in total. It triggers an immediate join, except
+// on a worker that is already in a large pool.
 func (g *Gossip) AddSeeds(addrs []string) {
 	g.seedMu.Lock()
 	defer g.seedMu.Unlock()

@@ -24,8 +24,11 @@ const (
 	// nameRetryFirst and nameRetryLast bound the backoff after a failed lookup.
 	nameRetryFirst = time.Second
 	nameRetryLast  = 15 * time.Second
-	// nameRefresh is how long a resolved name is cached.
+	// nameRefresh is how long a resolved name is cached in a small pool. A member that restarts or
+	// recovers is looked up immediately.
 	nameRefresh = time.Minute
+	// scanPause is the pause per member after a scan, which reads the whole member list.
+	scanPause = 200 * time.Microsecond
 	// maxLookups bounds concurrent lookups.
 	maxLookups = 64
 )
@@ -109,8 +112,12 @@ func (n *resolver) unresolved() []Unresolved {
 func (g *Gossip) watchNames(ctx context.Context, s *serf.Serf) {
 	for {
 		var due <-chan time.Time // nil if no member advertises a name
-		if next, named := g.names.refresh(ctx, g.others(s)); named {
+		members := g.others(s)
+		if next, named := g.names.refresh(ctx, members); named {
 			due = time.After(max(time.Until(next), time.Millisecond))
+		}
+		if len(members) > smallPool && retry.Sleep(ctx, time.Duration(len(members))*scanPause) != nil {
+			return
 		}
 		select {
 		case <-ctx.Done():
@@ -160,7 +167,7 @@ func (n *resolver) refresh(ctx context.Context, members []located) (next time.Ti
 		free <- struct{}{}
 		lookups.Go(func() {
 			defer func() { <-free }()
-			n.resolve(ctx, m, e)
+			n.resolve(ctx, m, e, pace(nameRefresh, len(members)))
 		})
 	}
 	lookups.Wait()
@@ -207,8 +214,8 @@ func (n *resolver) entry(m located, host string) *resolverEntry {
 	return e
 }
 
-// resolve looks up one name. On failure it keeps the previous address.
-func (n *resolver) resolve(ctx context.Context, m located, e *resolverEntry) {
+// resolve looks up one name and caches it for ttl. On failure it keeps the previous address.
+func (n *resolver) resolve(ctx context.Context, m located, e *resolverEntry, ttl time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, nameTimeout)
 	defer cancel()
 	ips, err := resolve(ctx, e.host, n.lookup)
@@ -229,7 +236,7 @@ func (n *resolver) resolve(ctx context.Context, m located, e *resolverEntry) {
 	}
 	e.err, e.loggedErr, e.once = nil, "", true
 	e.backoff.Reset()
-	e.next = time.Now().Add(nameRefresh)
+	e.next = time.Now().Add(ttl)
 	e.at = netip.Addr{}
 	if !slices.Contains(ips, m.gossiped) {
 		e.at = sameFamily(ips, m.gossiped)

@@ -66,3 +66,25 @@ func TestStatsPool_PacketLossLeaksNoMemory(t *testing.T) {
 		}
 	})
 }
+
+// The output is the source of the gossip figures in docs/sizing.md.
+func TestStatsPool_TrafficPerMember(t *testing.T) {
+	const maxBytesPerSecond = 5000
+	for _, n := range []int{16, 64, 128} {
+		inBubble(t, 1, simNames(n), func(t *testing.T, p *simPool) {
+			const window = 2 * time.Minute
+			sum := startMetered(p, n)
+			time.Sleep(pace(RejoinInterval, n)) // the first joins are more frequent
+			datagrams, udp, dials, tcp := sum.datagrams.Load(), sum.datagramBytes.Load(), sum.dials.Load(), sum.streamBytes.Load()
+			time.Sleep(window)
+			datagrams, udp = sum.datagrams.Load()-datagrams, sum.datagramBytes.Load()-udp
+			dials, tcp = sum.dials.Load()-dials, sum.streamBytes.Load()-tcp
+			rate := func(total int64) float64 { return float64(total) / float64(n) / window.Seconds() }
+			t.Logf("%d members: each sends %.1f datagrams/s, %.0f B/s UDP and %.0f B/s TCP; the member list has %d B per member",
+				n, rate(datagrams), rate(udp), rate(tcp), tcp/dials/2/int64(n))
+			if got := rate(udp + tcp); got > maxBytesPerSecond {
+				t.Errorf("%d members: each sends %.0f B/s, want at most %d", n, got, maxBytesPerSecond)
+			}
+		})
+	}
+}

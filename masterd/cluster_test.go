@@ -16,7 +16,6 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/internal/tlsconf"
-	"github.com/hearthd/hearth/masterd/membership"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
@@ -314,7 +313,7 @@ func TestCluster_StoppedMasterRemainsVoter(t *testing.T) {
 	gone := ms[2]
 	gone.stop(t)
 	eventually(t, "the others see it as left", func() error {
-		for _, mb := range membership.Masters(ms[0].goss) {
+		for _, mb := range ms[0].goss.Masters() {
 			if mb.ID == string(gone.ID()) && mb.Status != gossip.StatusLeft {
 				return fmt.Errorf("status %s", mb.Status)
 			}

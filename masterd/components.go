@@ -3,7 +3,6 @@ package masterd
 import (
 	"context"
 
-	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/masterd/api"
@@ -115,7 +114,7 @@ func (m *Master) wireHealth() {
 	alarms, goss := health.NewAlarms(m.log, m.deps.Wall), m.goss
 	m.monitor = &health.Monitor{
 		ID: m.ID(), Node: m.node, Leader: m.leader, Alarms: alarms, Log: m.log,
-		Masters:    func() []gossip.Member { return membership.Masters(goss) },
+		Masters:    goss.Masters,
 		Unresolved: goss.Unresolved,
 	}
 	m.hashChecker = &health.HashChecker{

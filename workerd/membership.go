@@ -7,6 +7,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -14,6 +15,9 @@ import (
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/model"
 )
+
+// memoryTagInterval is the minimum time between broadcasts of the memory usage in a small pool.
+const memoryTagInterval = 10 * time.Second
 
 // membership connects gossip to the session. It discovers masters, reports failed ones so that the
 // session reconnects sooner, and publishes the worker's tags.
@@ -28,11 +32,15 @@ type membership struct {
 
 	tagsMu sync.Mutex
 	tags   gossip.Tags
-	dirty  chan struct{} // capacity 1: tags have changed
+	dirty  chan struct{} // capacity 1: the identity has changed
+	memory chan struct{} // capacity 1: the memory usage has changed
 }
 
 func newMembership(log hclog.Logger, g *gossip.Gossip, finder *client.LeaderFinder, suspect func(string), stays func() bool, tags gossip.Tags) *membership {
-	return &membership{log: log, gossip: g, finder: finder, suspect: suspect, restarting: stays, tags: tags, dirty: make(chan struct{}, 1)}
+	return &membership{
+		log: log, gossip: g, finder: finder, suspect: suspect, restarting: stays, tags: tags,
+		dirty: make(chan struct{}, 1), memory: make(chan struct{}, 1),
+	}
 }
 
 // setIdentity updates the cluster and incarnation tags. It never blocks.
@@ -56,7 +64,7 @@ func (m *membership) setMemoryUsed(memoryMiB int64) {
 	m.tags.MemoryUsedMiB = uint64(max(0, memoryMiB))
 	m.tagsMu.Unlock()
 	select {
-	case m.dirty <- struct{}{}:
+	case m.memory <- struct{}{}:
 	default:
 	}
 }
@@ -65,9 +73,9 @@ func (m *membership) setMemoryUsed(memoryMiB int64) {
 // are self-reported, so it accepts only the hosts in trusted, the masters' gRPC addresses.
 func (m *membership) masterHTTPAddrs(trusted []string) []string {
 	var addrs []string
-	for _, mb := range m.gossip.Members() {
+	for _, mb := range m.gossip.Masters() {
 		sameHost := func(addr string) bool { return model.SparkHost(addr) == model.SparkHost(mb.Tags.HTTPAddr) }
-		if mb.Role == gossip.RoleMaster && mb.Status == gossip.StatusAlive && slices.ContainsFunc(trusted, sameHost) {
+		if mb.Status == gossip.StatusAlive && slices.ContainsFunc(trusted, sameHost) {
 			addrs = append(addrs, mb.Tags.HTTPAddr)
 		}
 	}
@@ -118,19 +126,27 @@ func (m *membership) watch(ctx context.Context) {
 	}
 }
 
-// publishTags broadcasts tag changes. It has its own goroutine because SetTags can block.
+// publishTags broadcasts tag changes. It has its own goroutine because SetTags can block. Changes
+// of memory usage are rate-limited, or in a large pool they would crowd out failure detection.
 func (m *membership) publishTags(ctx context.Context) {
+	memory := m.memory
+	var resume <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-resume:
+			memory = m.memory
+			continue
+		case <-memory:
+			memory, resume = nil, time.After(m.gossip.Pace(memoryTagInterval))
 		case <-m.dirty:
-			m.tagsMu.Lock()
-			tags := m.tags
-			m.tagsMu.Unlock()
-			if err := m.gossip.SetTags(tags); err != nil && !errors.Is(err, gossip.ErrStopped) {
-				m.log.Warn("failed to update gossip tags", "err", err)
-			}
+		}
+		m.tagsMu.Lock()
+		tags := m.tags
+		m.tagsMu.Unlock()
+		if err := m.gossip.SetTags(tags); err != nil && !errors.Is(err, gossip.ErrStopped) {
+			m.log.Warn("failed to update gossip tags", "err", err)
 		}
 	}
 }

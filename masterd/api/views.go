@@ -91,7 +91,7 @@ func (vs *Views) masterViews(v *fsm.View) ([]model.MasterView, error) {
 		return nil, err
 	}
 	alive := make(map[string]bool)
-	for _, mb := range membership.Masters(vs.Gossip) {
+	for _, mb := range vs.Gossip.Masters() {
 		alive[mb.ID] = mb.Status == gossip.StatusAlive
 	}
 	health := make(map[model.MasterID]raftnode.ServerHealth)

@@ -82,7 +82,7 @@ func (b *Bootstrapper) Run(ctx context.Context) error {
 // initialVoters returns the sorted IDs of the initial voters, or the reason why the cluster cannot
 // be bootstrapped yet.
 func (b *Bootstrapper) initialVoters() (ids []model.MasterID, why string) {
-	for _, mb := range Masters(b.Gossip) {
+	for _, mb := range b.Gossip.Masters() {
 		if mb.Status != gossip.StatusAlive {
 			continue
 		}
@@ -113,7 +113,7 @@ func (b *Bootstrapper) followCluster() error {
 	}
 	var found gossip.Member
 	void := p.From == b.Local.Record.ID // this master proposed, but never bootstrapped
-	for _, mb := range Masters(b.Gossip) {
+	for _, mb := range b.Gossip.Masters() {
 		c := mb.Tags.Cluster
 		if mb.Status != gossip.StatusAlive || c.IsZero() || c.ID == p.Cluster.ID {
 			continue
@@ -218,7 +218,7 @@ func (b *Bootstrapper) GrantPromise(req model.PromiseRequest) (model.PromiseResp
 
 // promiseExpired reports whether the proposer has been absent from gossip for promiseExpiry.
 func (b *Bootstrapper) promiseExpired(p Promise) bool {
-	for _, mb := range Masters(b.Gossip) {
+	for _, mb := range b.Gossip.Masters() {
 		if mb.ID == string(p.From) && mb.Status == gossip.StatusAlive {
 			b.promiseSeen.Store(b.sinceStart())
 			return false

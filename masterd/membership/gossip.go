@@ -23,17 +23,7 @@ const gossipLeaveTimeout = 3 * time.Second
 // MemberLister lists the members of the gossip pool.
 type MemberLister interface {
 	Members() []gossip.Member
-}
-
-// Masters returns the gossip members that are masters, including the local one.
-func Masters(g MemberLister) []gossip.Member {
-	var out []gossip.Member
-	for _, mb := range g.Members() {
-		if mb.Role == gossip.RoleMaster {
-			out = append(out, mb)
-		}
-	}
-	return out
+	Masters() []gossip.Member
 }
 
 // Announcer runs this master's gossip agent and keeps its tags in sync with the replicated state.
@@ -82,8 +72,10 @@ func (a *Announcer) WatchEvents(ctx context.Context) error {
 			if !ok {
 				return nil
 			}
-			a.Verifier.RefreshDirectory()
-			a.Verifier.wake.Notify()
+			if ev.Member.Role == gossip.RoleMaster { // both read the whole member list
+				a.Verifier.RefreshDirectory()
+				a.Verifier.wake.Notify()
+			}
 			a.Log.Debug("gossip event", "kind", string(ev.Kind), "member", ev.Member.ID, "role", string(ev.Member.Role))
 			a.OnEvent(ev)
 		}

@@ -108,7 +108,7 @@ func (rc *Reconciler) reconcile(ctx context.Context, committed uint64) error {
 		}
 	}
 	local := rc.View().Cluster()
-	for _, mb := range Masters(rc.Gossip) {
+	for _, mb := range rc.Gossip.Masters() {
 		if mb.Status != gossip.StatusAlive || mb.Tags.RaftAddr == "" {
 			continue
 		}
@@ -185,7 +185,7 @@ func (rc *Reconciler) RunAutopilot(ctx context.Context) error {
 // knownServers lists the registered masters and their gossip status for autopilot.
 func (rc *Reconciler) knownServers() []raftnode.KnownServer {
 	alive := make(map[model.MasterID]gossip.Member)
-	for _, mb := range Masters(rc.Gossip) {
+	for _, mb := range rc.Gossip.Masters() {
 		if mb.Status == gossip.StatusAlive {
 			alive[model.MasterID(mb.ID)] = mb
 		}

@@ -121,7 +121,7 @@ func (rc *Reconciler) membersNow(committed uint64) (members, error) {
 		removed:  make(map[model.MasterID]string),
 		caughtUp: make(map[model.MasterID]bool),
 	}
-	for _, mb := range Masters(rc.Gossip) {
+	for _, mb := range rc.Gossip.Masters() {
 		if mb.Status == gossip.StatusAlive {
 			ms.alive[model.MasterID(mb.ID)] = true
 		}

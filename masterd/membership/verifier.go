@@ -146,7 +146,7 @@ func (c *Verifier) scan(ctx context.Context) time.Duration {
 func (c *Verifier) unverified() map[model.MasterID]endpoints {
 	members := c.raftMembers()
 	out := make(map[model.MasterID]endpoints)
-	for _, mb := range Masters(c.Gossip) {
+	for _, mb := range c.Gossip.Masters() {
 		claim := claimOf(mb)
 		if mb.Status != gossip.StatusAlive || claim.raft == "" || claim.grpc == "" || claim.id == c.Local.Record.ID || recorded(c.View(), claim, mb.SerfAddr, members) {
 			continue
@@ -223,7 +223,7 @@ func recorded(v *fsm.View, claim endpoints, serf string, members map[model.Maste
 func (c *Verifier) RefreshDirectory() {
 	dir := make(map[model.MasterID]endpoints)
 	view := c.View()
-	for _, mb := range Masters(c.Gossip) {
+	for _, mb := range c.Gossip.Masters() {
 		claim := claimOf(mb)
 		_, verified := c.lookup(claim)
 		rec, ok := view.Master(claim.id)
