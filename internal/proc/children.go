@@ -5,6 +5,7 @@ package proc
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -62,4 +63,28 @@ func Children(pid int) ([]int, error) {
 		return nil, err
 	}
 	return append(all, children...), nil
+}
+
+// Walk returns the descendants of a process, parents before children. Unlike Scan, its cost does not
+// depend on other processes. ok is false if the descendants have more than maxThreads threads, if
+// one has exited and may have passed on its children, or if the kernel lacks children files.
+func Walk(pid, maxThreads int) (below []Stat, ok bool) {
+	queue, err := Children(pid)
+	if err != nil {
+		return nil, false
+	}
+	for ; len(queue) > 0; queue = queue[1:] {
+		children, err := Children(queue[0])
+		if err != nil {
+			return nil, false
+		}
+		stat, err := ReadStat(queue[0])
+		// The parent check rejects a PID that was reused after it was listed.
+		related := stat.PPID == pid || slices.ContainsFunc(below, func(p Stat) bool { return p.PID == stat.PPID })
+		if maxThreads -= stat.Threads; err != nil || !related || stat.Zombie() || maxThreads < 0 {
+			return nil, false
+		}
+		below, queue = append(below, stat), append(queue, children...)
+	}
+	return below, true
 }

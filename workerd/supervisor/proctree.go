@@ -15,7 +15,8 @@ import (
 // The supervisor is a child subreaper, so every process of every entry remains its descendant.
 // Finding an entry's processes means partitioning those descendants.
 
-// descendants returns the supervisor's live descendants, parents before children.
+// descendants returns the supervisor's live descendants, parents before children. It scans every
+// process on the host.
 func (s *Server) descendants() ([]proc.Stat, error) {
 	procs, err := s.scans.get()
 	if err != nil {
@@ -51,21 +52,17 @@ func (s *Server) members(e *entry) ([]proc.Stat, error) {
 	if main, ok := s.soleProcess(e); ok {
 		return []proc.Stat{main}, nil
 	}
-	groups, err := s.groupByEntry()
+	below, err := s.descendants()
 	if err != nil {
 		return nil, err
 	}
-	return groups[e], nil
+	return s.groupByEntry(below)[e], nil
 }
 
 // groupByEntry groups the descendants by entry, with unattributed ones under nil. A process belongs to
 // its parent's entry. An orphan is attributed by earlier scans, then by process group, cgroup and
 // finally environment.
-func (s *Server) groupByEntry() (map[*entry][]proc.Stat, error) {
-	below, err := s.descendants()
-	if err != nil {
-		return nil, err
-	}
+func (s *Server) groupByEntry(below []proc.Stat) map[*entry][]proc.Stat {
 	s.mu.Lock()
 	active := make([]*entry, 0, len(s.entries))
 	mains := make(map[proc.ID]*entry, len(s.entries))
@@ -118,7 +115,7 @@ func (s *Server) groupByEntry() (map[*entry][]proc.Stat, error) {
 		}
 	}
 	s.mu.Unlock()
-	return groups, nil
+	return groups
 }
 
 func byEnviron(pid int, active []*entry) *entry {
@@ -153,14 +150,15 @@ func (s *Server) sweep(stop <-chan struct{}) {
 }
 
 func (s *Server) sweepProcesses() {
-	if s.childless() {
-		return
+	below, ok := proc.Walk(s.info.Proc.PID, maxWalkedThreads)
+	if !ok {
+		var err error
+		if below, err = s.descendants(); err != nil {
+			s.log.Warn("failed to scan processes", "err", err)
+			return
+		}
 	}
-	groups, err := s.groupByEntry()
-	if err != nil {
-		s.log.Warn("failed to scan processes", "err", err)
-		return
-	}
+	groups := s.groupByEntry(below)
 	alive := make(map[proc.ID]bool)
 	for _, procs := range groups {
 		for _, p := range procs {
@@ -187,21 +185,6 @@ func (s *Server) sweepProcesses() {
 		s.log.Warn("killing unattributed process", "pid", p.PID)
 		_ = p.Signal(unix.SIGKILL) // retried on the next sweep
 	}
-}
-
-// childless reports whether the supervisor definitely has no descendants.
-func (s *Server) childless() bool {
-	if !s.childLists {
-		return false
-	}
-	s.mu.Lock()
-	known := len(s.owned) > 0 || len(s.byPID) > 0
-	s.mu.Unlock()
-	if known {
-		return false
-	}
-	stray, err := s.strays.get()
-	return err == nil && !stray
 }
 
 func (s *Server) saveExits() {

@@ -90,6 +90,24 @@ func TestChildren_ListsDirectChildren(t *testing.T) {
 	}
 }
 
+func TestSweep_DoesNotScanTheHost(t *testing.T) {
+	parent, lone, shell, grandchild := startFamily(t)
+	s, mains := supervisorOf(t, parent, lone, shell)
+	s.entries = map[string]*entry{"lone": mains[lone], "shell": mains[shell]}
+	s.scans = newCoalescer(func() ([]proc.Stat, error) {
+		t.Error("the sweep scanned all processes")
+		return nil, nil
+	})
+	s.sweepProcesses()
+	st, err := proc.ReadStat(grandchild)
+	if err != nil || s.owned[st.ID] != mains[shell] {
+		t.Errorf("the grandchild belongs to %v (%v), want its parent's entry", s.owned[st.ID], err)
+	}
+	if _, ok := proc.Walk(parent, 2); ok {
+		t.Error("a walk limited to 2 threads visited 3")
+	}
+}
+
 func TestSoleProcess_Detection(t *testing.T) {
 	parent, lone, shell, _ := startFamily(t)
 	s, mains := supervisorOf(t, parent, lone, shell)

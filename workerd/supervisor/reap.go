@@ -13,18 +13,15 @@ import (
 )
 
 // reap is the only place that waits for children, including inherited orphans. SIGCHLDs coalesce,
-// so each one drains all zombies. The ticker covers a lost signal.
+// so each one drains all zombies.
 func (s *Server) reap(stop <-chan struct{}) {
 	sigchld := make(chan os.Signal, 1)
 	signal.Notify(sigchld, unix.SIGCHLD)
 	defer signal.Stop(sigchld)
-	tick := time.NewTicker(lastMemberPoll)
-	defer tick.Stop()
 	for {
 		s.reapAll()
 		select {
 		case <-sigchld:
-		case <-tick.C:
 		case <-stop:
 			return
 		}
