@@ -62,6 +62,9 @@ type agent struct {
 	foreign        model.ClusterIdentity // cluster of the masters that rejected this worker, if any
 	// tokensOptional is set if the last leader does not require access tokens.
 	tokensOptional atomic.Bool
+	// leased is set once this worker has started a singleton or adopted a process that may be one.
+	// Until then the supervisor needs no lease, and is not woken for every heartbeat.
+	leased atomic.Bool
 
 	calls chan func()
 	// requests queues messages from the leader.
@@ -175,7 +178,7 @@ func (a *agent) waitForJobs(sess *sync.WaitGroup) {
 
 // outgoing returns the next message for the leader, if any, and the time of the next wake-up.
 func (a *agent) outgoing(now time.Time) (*model.WorkerUp, time.Time) {
-	next := now.Add(reconcile.ResendInterval)
+	next := now.Add(idleWake)
 	sooner := func(t time.Time) {
 		if !t.IsZero() && t.Before(next) {
 			next = t

@@ -26,9 +26,7 @@ func (a *agent) startProgram(e reconcile.Effect) {
 		if !a.proceed(context.WithoutCancel(a.jobCtx), e.Ref) {
 			return
 		}
-		ctx, cancel := context.WithTimeout(a.jobCtx, supervisorCallTimeout)
-		defer cancel()
-		a.start(ctx, startJob{Effect: e, program: program})
+		a.start(a.jobCtx, startJob{Effect: e, program: program})
 	})
 }
 
@@ -116,9 +114,7 @@ func (a *agent) startArtifacts(e reconcile.Effect) {
 			a.startFailed(late, e.Ref, err)
 			return
 		}
-		ctx, cancelStart := context.WithTimeout(a.jobCtx, supervisorCallTimeout)
-		defer cancelStart()
-		a.start(ctx, startJob{Effect: e, prepared: &req})
+		a.start(a.jobCtx, startJob{Effect: e, prepared: &req})
 	})
 }
 

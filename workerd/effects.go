@@ -6,7 +6,6 @@ package workerd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/hearthd/hearth/model"
@@ -33,7 +32,7 @@ func (a *agent) perform(effects []reconcile.Effect) {
 			case e.Launch.Spec.Spark != nil:
 				a.startSparkExecutor(e)
 			default:
-				a.job(func(ctx context.Context) { a.start(ctx, startJob{Effect: e}) })
+				a.jobs.Go(func() { a.start(a.jobCtx, startJob{Effect: e}) })
 			}
 		case reconcile.EffectKill:
 			a.job(func(ctx context.Context) { a.kill(ctx, e) })
@@ -46,7 +45,6 @@ func (a *agent) perform(effects []reconcile.Effect) {
 }
 
 // job runs f in the background. The number of executors bounds the number of jobs.
-
 func (a *agent) job(f func(context.Context)) {
 	a.jobs.Go(func() {
 		ctx, cancel := context.WithTimeout(a.jobCtx, supervisorCallTimeout)
@@ -62,14 +60,15 @@ type startJob struct {
 	prepared *supervisor.StartRequest // set if the directory is already prepared
 }
 
-// start prepares and starts an executor once a start slot is free.
+// start prepares and starts an executor once a start slot is free. It has no timeout, because on
+// an overloaded host a slow start is better than another one. The leader enforces the deadline.
 func (a *agent) start(ctx context.Context, e startJob) {
 	began := time.Now()
 	select {
 	case a.slots <- struct{}{}:
 		defer func() { <-a.slots }()
 	case <-ctx.Done():
-		a.startFailed(context.WithoutCancel(ctx), e.Ref, fmt.Errorf("too many concurrent launches: %w", ctx.Err()))
+		a.startFailed(context.WithoutCancel(ctx), e.Ref, ctx.Err())
 		return
 	}
 	k := a.supervisor.get()
@@ -89,6 +88,7 @@ func (a *agent) start(ctx context.Context, e startJob) {
 		workdir.UseProgram(&req, e.program)
 	}
 	if req.Leased {
+		a.leased.Store(true)
 		if err := a.leases.Renew(ctx, k); err != nil {
 			a.startFailed(context.WithoutCancel(ctx), e.Ref, err)
 			return

@@ -26,6 +26,7 @@ const (
 	handoverTimeout       = 15 * time.Second
 	supervisorCallTimeout = 20 * time.Second
 
+	idleWake       = time.Minute // of the event loop, if nothing is due
 	supervisorPoll = 5 * time.Millisecond
 	orphanTimeout  = 20 * time.Second
 	gossipTimeout  = 3 * time.Second

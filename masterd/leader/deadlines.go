@@ -14,6 +14,9 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
+// maxExtension is the factor by which overload can extend a launch deadline.
+const maxExtension = 10
+
 // deadlines tracks pending deadlines. It is confined to one goroutine.
 type deadlines struct {
 	loopEnv
@@ -89,6 +92,18 @@ func (d *deadlines) suspended(v *fsm.View, e *model.Executor) bool {
 	return ok && spec.Disconnect.Singleton() && (unreachable || d.workers.Disconnected(e.Worker))
 }
 
+// missed reports whether e has been in its state for longer than limit ms. The time restarts when
+// the worker or the leader shows signs of overload, because a replacement would only add load. For
+// a PLACED executor it also restarts with each report of the worker, which may have a backlog.
+func (d *deadlines) missed(v *fsm.View, e *model.Executor, now, limit int64) bool {
+	age := now - max(e.StateTick, d.since)
+	quiet := min(age, d.workers.SinceOverload(e.Worker).Milliseconds())
+	if w, ok := v.Worker(e.Worker); ok && e.State == model.ExecutorPlaced {
+		quiet = min(quiet, now-w.LastContactTick)
+	}
+	return quiet > limit || age > maxExtension*limit
+}
+
 func (d *deadlines) check(ctx context.Context, v *fsm.View) error {
 	now := d.node.ClusterTick()
 	var cmds []*replogv1.Command
@@ -106,14 +121,13 @@ func (d *deadlines) check(ctx context.Context, v *fsm.View) error {
 			if d.suspended(v, e) {
 				return
 			}
-			age := now - max(e.StateTick, d.since)
 			switch {
-			case e.State == model.ExecutorPlaced && age > model.PlacedLostMs:
+			case e.State == model.ExecutorPlaced && d.missed(v, e, now, model.PlacedLostMs):
 				expired = append(expired, expiry{
 					ref: ref, change: e.ChangeIndex,
 					reason: fmt.Sprintf("worker %s did not acknowledge the launch within %d s", e.Worker, model.PlacedLostMs/1000),
 				})
-			case e.State == model.ExecutorLaunching && age > model.LaunchingMs:
+			case e.State == model.ExecutorLaunching && d.missed(v, e, now, model.LaunchingMs):
 				cmds = append(cmds, command.FailLaunch(ref, fmt.Sprintf("did not start within %d s", model.LaunchingMs/1000)))
 			}
 		})

@@ -3,6 +3,7 @@ package leader
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/masterd/command"
@@ -40,6 +41,21 @@ func TestDeadlines_LaunchWaitsForUnreachableWorker(t *testing.T) {
 	for state, want := range map[model.ExecutorState]bool{model.ExecutorLaunching: true, model.ExecutorPlaced: false} {
 		if got := d.suspended(f.View(), &model.Executor{Worker: id, State: state}); got != want {
 			t.Errorf("%s: deadline suspended = %t, want %t", state, got, want)
+		}
+	}
+}
+
+// overloaded is a workerStatus in which every worker is overloaded right now.
+type overloaded struct{ workerStatus }
+
+func (overloaded) SinceOverload(model.WorkerID) time.Duration { return 0 }
+
+func TestDeadlines_ExtensionIsBounded(t *testing.T) {
+	const limit = model.LaunchingMs
+	d := deadlines{workers: overloaded{}}
+	for age, want := range map[int64]bool{maxExtension * limit: false, maxExtension*limit + 1: true} {
+		if got := d.missed(fsm.New().View(), &model.Executor{State: model.ExecutorLaunching}, age, limit); got != want {
+			t.Errorf("after %d ms: missed = %t, want %t", age, got, want)
 		}
 	}
 }

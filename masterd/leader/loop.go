@@ -44,6 +44,7 @@ type workerStatus interface {
 	WorkerBlocked(model.WorkerID) bool
 	AnyBlocked() bool
 	Disconnected(model.WorkerID) bool
+	SinceOverload(model.WorkerID) time.Duration
 }
 
 // loopEnv holds what every loop needs to read the state and propose changes.

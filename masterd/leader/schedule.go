@@ -38,7 +38,6 @@ type planner struct {
 	// wakeAt is the cluster time in ms at which a time-based scheduling flag changes, or 0.
 	wakeAt int64
 	read   time.Time     // time of the last full pass
-	readAt uint64        // state index of that pass; 0 requests another soon
 	took   time.Duration // planning time of the last pass
 }
 
@@ -83,17 +82,16 @@ func (p *planner) pass(ctx context.Context) (time.Duration, error) {
 	view := state.At(now)
 	began := time.Now()
 	what = p.changed(view, now, what)
-	if what.All {
-		p.readAt = state.Index()
-	}
-	blocked := p.workers.AnyBlocked() // check first: a block may expire during planning
+	// Check before planning, during which a block may expire. AnyBlocked visits every worker, so an
+	// incremental pass must not call it.
+	busy := !what.All || p.workers.AnyBlocked()
 	plan, err := p.plan(view, what)
 	p.took = time.Since(began)
 	p.metrics.Planned(p.took)
 	if err != nil {
 		return 0, err
 	}
-	next := watch.Interval(p.readAt != state.Index() || blocked || p.quarantine.any())
+	next := watch.Interval(busy || p.quarantine.any())
 	if p.wakeAt > now {
 		next = min(next, time.Duration(p.wakeAt-now)*time.Millisecond)
 	}
@@ -110,7 +108,6 @@ func (p *planner) pass(ctx context.Context) (time.Duration, error) {
 	cmds := append(driverPlacements(plan.Drivers), placements(plan.Executors)...)
 	pctx, cancel := context.WithTimeout(ctx, command.Timeout)
 	defer cancel()
-	p.readAt = 0
 	results, err := p.node.ProposeAll(pctx, cmds)
 	if err != nil {
 		if errors.Is(err, model.ErrOutcomeUnknown) || errors.Is(err, model.ErrUnavailable) || ctx.Err() != nil {

@@ -6,9 +6,12 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/masterd/command"
+	"github.com/hearthd/hearth/masterd/panics"
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
@@ -27,6 +30,7 @@ const (
 	stallSettles          = 20 * time.Millisecond  // to read queued heartbeats after a stall
 	confirmChecks         = 2                      // consecutive checks required before executors are LOST
 	overdueFifths         = 2                      // a heartbeat is overdue when it is this many fifths of its interval late
+	maxMarks              = 256                    // concurrent commits of worker states
 	repeatedWarning       = time.Minute
 )
 
@@ -34,9 +38,10 @@ const (
 // which heartbeats queue up unread. A stall of any length counts as
 // stallNoticed. Safe for concurrent use.
 type runClock struct {
-	mu   sync.Mutex
-	at   time.Duration
-	last time.Time // of the last check; zero before the first
+	mu      sync.Mutex
+	at      time.Duration
+	last    time.Time // of the last check; zero before the first
+	stalled time.Time // when the last stall ended
 }
 
 func (c *runClock) now() time.Duration {
@@ -63,7 +68,18 @@ func (c *runClock) advance() (stalled time.Duration) {
 	if passed < stallNoticed {
 		return 0
 	}
+	c.stalled = c.last
 	return passed
+}
+
+// sinceStall returns the time since the last stall, including one that advance has not seen yet.
+func (c *runClock) sinceStall() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.since() >= stallNoticed {
+		return 0
+	}
+	return time.Since(c.stalled)
 }
 
 // RunLiveness checks workers and drivers and commits their state changes until ctx is canceled.
@@ -94,11 +110,7 @@ func (m *Manager) RunLiveness(ctx context.Context) error {
 		if m.serfChanged.Swap(false) || all {
 			m.recordGossip(m.Members())
 		}
-		for _, d := range m.checkWorkers(all) { //nolint:contextcheck // dial-backs end with the term
-			if err := m.markWorker(ctx, d); err != nil && ctx.Err() == nil {
-				m.Log.Warn("failed to commit worker state", "worker", string(d.worker.ID), "state", string(d.state), "err", err)
-			}
-		}
+		m.markWorkers(ctx, m.checkWorkers(all)) //nolint:contextcheck // dial-backs end with the term
 		if now := m.livenessPause(); now != pause {
 			pause = now
 			tick.Reset(pause)
@@ -158,8 +170,7 @@ func (s *workerState) findingLeader(now time.Duration) bool {
 	return s.gen == 0 && now <= reconnectGrace
 }
 
-// lastContact returns when the worker last sent a heartbeat or responded to a
-// dial-back.
+// lastContact returns when the worker last sent a heartbeat or accepted a dial-back.
 func (s *workerState) lastContact() time.Duration { return max(s.lastHeartbeat, s.probed) }
 
 // decision is a proposed worker state with the evidence for it. The FSM rejects it if it has
@@ -260,7 +271,7 @@ func (m *Manager) guardMassFailureLocked(v *fsm.View, now time.Duration, tick in
 func (m *Manager) checkWorkerLocked(v *fsm.View, s *workerState, w *model.Worker, now time.Duration) (decision, bool) {
 	d, overdue := m.evidenceLocked(s, w), m.overdueLocked(s)
 	if overdue && s.serfFailed(w) && s.probe == nil {
-		m.probeWorkerLocked(s, 0) // the stream may only be in TCP retransmission backoff
+		m.probeWorkerLocked(s, 0) // it may only be starved of CPU, or its stream in retransmission backoff
 	}
 	if expired, ok := m.timeoutLocked(v, s, d, now); ok {
 		if s.expiredChecks++; s.expiredChecks < confirmChecks {
@@ -293,7 +304,7 @@ func (m *Manager) timeoutLocked(v *fsm.View, s *workerState, d decision, now tim
 	cfg := &m.cfg
 	failed := s.serfFailed(d.worker) && now-s.serfDownAt >= refuteWait && now >= m.massUntil && !s.findingLeader(now)
 	switch {
-	case failed && now-s.lastContact() > cfg.WorkerFailedTimeout:
+	case failed && now-s.lastContact() > cfg.WorkerFailedTimeout && s.probeFailed > s.lastContact():
 		return d.withState(model.WorkerDead, "Serf reports it down and it sent no heartbeat for %s", cfg.WorkerFailedTimeout), true
 	case now-s.lastHeartbeat > cfg.WorkerUnreachableTimeout:
 		return d.withState(model.WorkerDead, "no heartbeat for %s", cfg.WorkerUnreachableTimeout), true
@@ -317,6 +328,22 @@ func (m *Manager) warnDetectorLocked(s *workerState, w *model.Worker) {
 		m.Log.Warn("Serf reports a worker down but its heartbeats arrive; check that its Serf port is open for UDP and TCP",
 			"worker", string(s.id), "serf_addr", w.Offer.SerfAddr)
 	}
+}
+
+// markWorkers commits decisions concurrently, so that they share log entries.
+func (m *Manager) markWorkers(ctx context.Context, list []decision) {
+	var g errgroup.Group
+	g.SetLimit(maxMarks)
+	for _, d := range list {
+		g.Go(func() error {
+			err := panics.Guard(m.Log, "worker state change", func() error { return m.markWorker(ctx, d) })
+			if err != nil && ctx.Err() == nil {
+				m.Log.Warn("failed to commit worker state", "worker", string(d.worker.ID), "state", string(d.state), "err", err)
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // errors are logged above
 }
 
 // markWorker commits a decision, unless it would change nothing or a heartbeat has refuted it.

@@ -123,6 +123,7 @@ func TestLiveness_SerfStatusAndHeartbeats(t *testing.T) {
 		status                               gossip.Status // reported in [from, until), alive otherwise; "" for a non-member
 		from, until                          time.Duration
 		stale, heartbeats, probes, newLeader bool
+		probeQueued                          bool
 		unreachable, dead                    time.Duration
 	}{
 		"failed":                     {status: gossip.StatusFailed, from: 2 * second, unreachable: 2 * second, dead: 4 * second},
@@ -131,6 +132,7 @@ func TestLiveness_SerfStatusAndHeartbeats(t *testing.T) {
 		"failure refuted":            {status: gossip.StatusFailed, from: 8 * second, until: 9 * second, unreachable: 3 * second, dead: time.Minute},
 		"earlier incarnation failed": {status: gossip.StatusFailed, stale: true, unreachable: 3 * second, dead: time.Minute},
 		"failed, responds to probes": {status: gossip.StatusFailed, from: 2 * second, probes: true, unreachable: 2 * second, dead: time.Minute},
+		"failed, probe is queued":    {status: gossip.StatusFailed, from: 2 * second, probeQueued: true, unreachable: 2 * second, dead: time.Minute},
 		"failed, heartbeats arrive":  {status: gossip.StatusFailed, heartbeats: true, unreachable: never, dead: never},
 		"alive":                      {status: gossip.StatusAlive, unreachable: 3 * second, dead: time.Minute},
 		"not a member":               {unreachable: 3 * second, dead: time.Minute},
@@ -161,6 +163,8 @@ func TestLiveness_SerfStatusAndHeartbeats(t *testing.T) {
 				}
 				if tc.probes {
 					s.probed = now.Truncate(second)
+				} else if !tc.probeQueued {
+					s.probeFailed = now.Truncate(second)
 				}
 				if d, ok := m.checkWorkerLocked(v, s, w, now); ok && first[d.state] == never {
 					first[d.state] = now
@@ -178,4 +182,23 @@ func TestLiveness_SerfStatusAndHeartbeats(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSinceOverload_LeaderStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newTestManager(t)
+		hello(t, m, 1)
+		if got := m.SinceOverload(workerID); got < time.Hour {
+			t.Errorf("without a stall: got %s, want a very long time", got)
+		}
+		time.Sleep(time.Minute)
+		if got := m.SinceOverload(workerID); got != 0 {
+			t.Errorf("before the liveness loop has noticed the stall: got %s, want 0", got)
+		}
+		m.clock.advance()
+		time.Sleep(livenessTick)
+		if got := m.SinceOverload(workerID); got != livenessTick {
+			t.Errorf("after the stall: got %s, want %s", got, livenessTick)
+		}
+	})
 }

@@ -23,7 +23,7 @@ const (
 	massHold         = 20 * time.Millisecond
 	massFloorWorkers = 2
 	massFloorDrivers = 1
-	maxDialBacks     = 64 // concurrent probes
+	maxDialBacks     = 256 // concurrent probes
 )
 
 // departures tracks peers that unexpectedly closed a session or refused a connection within
@@ -87,15 +87,16 @@ func (m *Manager) probeWorkerLocked(s *workerState, after time.Duration) {
 	})
 }
 
-// dialBack probes a worker once. If both ports refuse connections, its process has exited. A
-// successful Identify call shows that it is alive, but only the worker can reopen the session.
+// dialBack probes a worker once. If both ports refuse connections, its process has exited. An
+// open port shows that the host is up and the process exists. The kernel accepts the connection,
+// so that holds even if the process gets no CPU time.
 func (m *Manager) dialBack(ctx context.Context, s *workerState) error {
 	w, ok := m.View().Worker(s.id)
 	if !ok || w.State.Gone() || restarting(w, m.Node.ClusterTick()) {
 		return nil
 	}
 	m.mu.Lock()
-	dead := m.evidenceLocked(s, w)
+	dead, suspect := m.evidenceLocked(s, w), s.serfFailed(w)
 	m.mu.Unlock()
 	select {
 	case m.dials <- struct{}{}:
@@ -105,20 +106,26 @@ func (m *Manager) dialBack(ctx context.Context, s *workerState) error {
 	}
 	probeCtx, cancel := context.WithTimeout(ctx, dialBackTimeout)
 	defer cancel()
-	if m.probePort(probeCtx, w.Offer.GRPCAddr) == portRefused && m.probePort(probeCtx, w.Offer.SerfAddr) == portRefused {
-		dead = dead.withState(model.WorkerDead, "process exited: gRPC and Serf ports refuse connections")
-		dead.processGone = true
-		return m.refusedWorker(ctx, s, dead)
+	port := m.probePort(probeCtx, w.Offer.GRPCAddr)
+	if port == portRefused {
+		port = m.probePort(probeCtx, w.Offer.SerfAddr)
 	}
-	// A higher incarnation is a restarted worker. Its Hello will list the executors that survived,
-	// so there is nothing to commit here.
-	if id, err := m.identify(probeCtx, w.Offer.GRPCAddr); err == nil && id.Worker == w.ID && id.Incarnation >= w.Incarnation {
-		m.mu.Lock()
+	// The identity matters only if Serf disagrees. A new leader probes thousands of workers.
+	alive := port == portOpen && !(suspect && m.replaced(probeCtx, w))
+	m.mu.Lock()
+	if alive {
 		m.lostWorkers.remove(w.ID)
 		s.probed = m.clock.now()
-		m.mu.Unlock()
+	} else if ctx.Err() == nil {
+		s.probeFailed = m.clock.now()
 	}
-	return nil
+	m.mu.Unlock()
+	if port != portRefused {
+		return nil
+	}
+	dead = dead.withState(model.WorkerDead, "process exited: gRPC and Serf ports refuse connections")
+	dead.processGone = true
+	return m.refusedWorker(ctx, s, dead)
 }
 
 // refusedWorker marks a worker DEAD after its ports refused connections. During a mass failure it
@@ -164,10 +171,13 @@ func (m *Manager) probePort(ctx context.Context, addr string) portState {
 	return portUnknown
 }
 
-func (m *Manager) identify(ctx context.Context, addr string) (model.WorkerIdentity, error) {
-	conn, err := m.Conn(addr)
+// replaced reports whether another worker responds at w's address. A higher incarnation is the same
+// worker after a restart; its Hello will list the executors that survived.
+func (m *Manager) replaced(ctx context.Context, w *model.Worker) bool {
+	conn, err := m.Conn(w.Offer.GRPCAddr)
 	if err != nil {
-		return model.WorkerIdentity{}, err
+		return false
 	}
-	return rpc.WorkerClient(conn).Identify(ctx)
+	id, err := rpc.WorkerClient(conn).Identify(ctx)
+	return err == nil && (id.Worker != w.ID || id.Incarnation < w.Incarnation)
 }

@@ -2,8 +2,6 @@ package session
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/hearthd/hearth/fsm"
@@ -28,7 +26,9 @@ type workerState struct {
 	stopping      bool          // announced shutdown in this session
 	excludedUntil time.Time     // no placements before this time
 	warned        time.Time     // last warning that Serf and heartbeats disagree
-	probed        time.Duration // when it last responded to a dial-back
+	probed        time.Duration // when it last accepted a dial-back
+	probeFailed   time.Duration // when a dial-back last failed to connect
+	late          time.Time     // when a heartbeat or Hello last arrived overdue
 	// serfDown is the incarnation that Serf reports as failed or left, or 0.
 	serfDown   uint64
 	serfDownAt time.Duration // when serfDown last changed
@@ -111,6 +111,9 @@ func (m *Manager) attachWorker(id model.WorkerID, cancel context.CancelFunc) (de
 	s := m.workerStateLocked(id)
 	if s.session != nil {
 		s.session()
+	}
+	if m.overdueLocked(s) {
+		s.late = time.Now()
 	}
 	s.gen++
 	gen := s.gen
@@ -199,6 +202,7 @@ func (m *Manager) recordWorkerHeartbeat(id model.WorkerID, heartbeat uint64) {
 	defer m.mu.Unlock()
 	s := m.workerStateLocked(id)
 	if m.overdueLocked(s) {
+		s.late = time.Now()
 		m.Schedule.Notify() // the worker is eligible for placements again
 	}
 	s.lastHeartbeat, s.heartbeat, s.heartbeatTick = m.clock.now(), heartbeat, m.Node.ClusterTick()
@@ -233,7 +237,10 @@ func (m *Manager) Exclude(id model.WorkerID) {
 func (m *Manager) WorkerBlocked(id model.WorkerID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s := m.workers[id]
+	return m.blockedLocked(m.workers[id])
+}
+
+func (m *Manager) blockedLocked(s *workerState) bool {
 	return s == nil || s.session == nil || s.stopping || m.overdueLocked(s) || time.Now().Before(s.excludedUntil)
 }
 
@@ -241,9 +248,13 @@ func (m *Manager) WorkerBlocked(id model.WorkerID) bool {
 // some blocks expire without a notification.
 func (m *Manager) AnyBlocked() bool {
 	m.mu.Lock()
-	ids := slices.Collect(maps.Keys(m.workers))
-	m.mu.Unlock()
-	return slices.ContainsFunc(ids, m.WorkerBlocked)
+	defer m.mu.Unlock()
+	for _, s := range m.workers {
+		if m.blockedLocked(s) {
+			return true
+		}
+	}
+	return false
 }
 
 // Disconnected reports whether the worker has no session with this leader.
@@ -252,6 +263,18 @@ func (m *Manager) Disconnected(id model.WorkerID) bool {
 	defer m.mu.Unlock()
 	s := m.workers[id]
 	return s == nil || s.session == nil
+}
+
+// SinceOverload returns the time since this leader last stalled or received a late heartbeat from
+// the worker. It is very large if neither has happened.
+func (m *Manager) SinceOverload(id model.WorkerID) time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	since := m.clock.sinceStall()
+	if s := m.workers[id]; s != nil {
+		since = min(since, time.Since(s.late))
+	}
+	return since
 }
 
 // overdueLocked reports whether the worker's heartbeat is overdue.

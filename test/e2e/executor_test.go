@@ -67,7 +67,7 @@ func (d *localDriver) next(t *testing.T, kind driver.EventKind, within time.Dura
 // The paused worker stops heartbeating while its executor stays connected to the driver.
 func TestExecutor_FencedWhenWorkerIsDead(t *testing.T) {
 	testtier.Long(t)
-	c := newCluster(t, size{workers: 1})
+	c := newImpatientCluster(t, size{workers: 1})
 	d := c.localDriver(t, "link")
 	ready := d.next(t, driver.EventExecutorReady, settleWithin)
 	v := c.awaitRunning(t, d.App(), 1)

@@ -5,7 +5,9 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -20,7 +22,7 @@ import (
 const (
 	workerKills     = 5
 	replacedWithin  = 100 * time.Millisecond // from kill -9 to the committed replacement
-	workerTimeout   = 4 * time.Second        // the default
+	workerTimeout   = 8 * time.Second        // twice the default worker_failed_timeout
 	starvedFor      = time.Minute
 	starvedRuns     = 50 * time.Millisecond // 5% of each starvedCycle
 	starvedCycle    = time.Second
@@ -44,6 +46,29 @@ func replacedAfter(t *testing.T, svc rpc.ClusterService, app model.AppID, after 
 		}
 		after = v.ChangeIndex
 	}
+}
+
+// newImpatientCluster starts a cluster of one master that declares a paused worker DEAD after
+// workerTimeout instead of a minute.
+func newImpatientCluster(t *testing.T, s size) *cluster {
+	t.Helper()
+	s.masters = 1
+	c := newCluster(t, s)
+	old := c.masters[0]
+	old.proc.signal(t, syscall.SIGTERM)
+	old.proc.awaitEnd(t, settleWithin)
+	newReservation(t).keep(t, old)
+	old.flags = []string{"--worker-unreachable-timeout", workerTimeout.String()}
+	c.awaitReady(t, c.launchOnSamePorts(t, old))
+	for _, w := range c.workers {
+		eventually(t, settleWithin, w.name+" has reconnected", func() string {
+			if log, err := os.ReadFile(c.dataDir(w) + ".log"); strings.Count(string(log), "session open") < 2 {
+				return fmt.Sprint("no second session; ", err)
+			}
+			return ""
+		})
+	}
+	return c
 }
 
 // The broken session triggers a dial-back, and two refused ports confirm that the worker is dead.
@@ -80,10 +105,11 @@ func TestLiveness_KilledWorkerReplacedQuickly(t *testing.T) {
 	}
 }
 
-// A paused worker is excluded from placement after 1.5 s and replaced after worker_failed_timeout.
+// A paused worker is excluded from placement after 1.5 s. Its kernel still accepts connections, so
+// it is replaced only after worker_unreachable_timeout.
 func TestLiveness_PausedWorkerTimesOut(t *testing.T) {
 	testtier.Long(t)
-	c := newCluster(t, size{workers: 2, cores: 8})
+	c := newImpatientCluster(t, size{workers: 2, cores: 8})
 	e := newMonitor(t)
 	svc := rpc.ClusterClient(e.to(t, c.leader(t)))
 	app := c.run(t, "submit", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
@@ -107,7 +133,7 @@ func TestLiveness_PausedWorkerTimesOut(t *testing.T) {
 	took := replacedAfter(t, svc, app, v.ChangeIndex, victim.ID, 2, stopped)
 	t.Logf("replaced %s after the stop", took.Round(time.Millisecond))
 	if took < workerTimeout-beforeTimeoutBy {
-		t.Errorf("replaced after %s, want not before worker_failed_timeout (%s) without a heartbeat", took, workerTimeout)
+		t.Errorf("replaced after %s, want not before worker_unreachable_timeout (%s) without a heartbeat", took, workerTimeout)
 	}
 	victim.cont(t)
 	c.awaitRunning(t, app, 2)

@@ -73,7 +73,7 @@ func TestSubmit_ReportsWaitReason(t *testing.T) {
 	c := newCluster(t, size{workers: 1, cores: 1})
 	c.workers[0].stop(t)
 	defer c.workers[0].cont(t)
-	c.awaitWorker(t, c.workers[0], model.WorkerDead)
+	c.awaitWorker(t, c.workers[0], model.WorkerUnreachable)
 	r := c.run(t, "submit", "--timeout", "14s", "--", "true").wantCode(t, 124)
 	if r.took > 16*time.Second {
 		t.Errorf("submit gave up after %s, want 14 s", r.took)

@@ -184,7 +184,7 @@ func TestWorker_NoReplacementLoopWhileStopping(t *testing.T) {
 // resumes.
 func TestWorker_KillsStaleExecutorsAfterPause(t *testing.T) {
 	testtier.Long(t)
-	c := newCluster(t, size{workers: 2, cores: 4})
+	c := newImpatientCluster(t, size{workers: 2, cores: 4})
 	app := c.run(t, "submit", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
 	v := c.awaitRunning(t, app, 4)
 	sleeper := c.workers[0]

@@ -246,7 +246,7 @@ func (h *Host) tryConnect(remote *net.TCPAddr) (*Conn, <-chan struct{}, error) {
 		return nil, nil, errHostDown
 	}
 	target := h.targetLocked(remote.IP)
-	if target == nil || !h.n.openLocked(h.name, target.name) || !h.n.openLocked(target.name, h.name) {
+	if target == nil || !h.n.handshakesLocked(h.name, target.name) {
 		return nil, h.n.changed, nil
 	}
 	l := target.listeners[remote.Port]

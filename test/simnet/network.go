@@ -71,8 +71,9 @@ type Network struct {
 	refused     map[link]bool // links where a firewall sends resets
 	isolated    map[string]bool
 	paused      map[string]bool
-	held        []heldPacket  // for paused hosts, oldest first
-	changed     chan struct{} // closed and replaced to wake blocked dials
+	starved     map[string]bool // paused hosts whose kernel still accepts connections
+	held        []heldPacket    // for paused hosts, oldest first
+	changed     chan struct{}   // closed and replaced to wake blocked dials
 
 	condMu  sync.Mutex // guards the fields below
 	rng     *rand.Rand
@@ -98,6 +99,7 @@ func New(rng *rand.Rand) *Network {
 		refused:     make(map[link]bool),
 		isolated:    make(map[string]bool),
 		paused:      make(map[string]bool),
+		starved:     make(map[string]bool),
 		changed:     make(chan struct{}),
 		rng:         rng,
 		latency:     DefaultLatency,
@@ -214,9 +216,20 @@ func (n *Network) Pause(name string) {
 	n.paused[name] = true
 }
 
+// Starve is like Pause, except that dials to the host succeed. It simulates processes that get no
+// CPU time while their kernel still completes TCP handshakes.
+func (n *Network) Starve(name string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.paused[name], n.starved[name] = true, true
+}
+
 // Resume unpauses a host and delivers its queued traffic.
 func (n *Network) Resume(name string) {
-	n.healWhere(func() { delete(n.paused, name) })
+	n.healWhere(func() {
+		delete(n.paused, name)
+		delete(n.starved, name)
+	})
 	n.release()
 }
 
@@ -235,6 +248,7 @@ func (n *Network) Heal() {
 		clear(n.datagramCut)
 		clear(n.isolated)
 		clear(n.paused)
+		clear(n.starved)
 	})
 	n.release()
 }
@@ -330,6 +344,12 @@ func (n *Network) open(from, to string) bool {
 
 func (n *Network) openLocked(from, to string) bool {
 	return from == to || n.passableLocked(from, to) && !n.paused[from] && !n.paused[to]
+}
+
+// handshakesLocked reports whether a dial gets a response.
+func (n *Network) handshakesLocked(from, to string) bool {
+	running := !n.paused[from] && (!n.paused[to] || n.starved[to])
+	return from == to || running && n.passableLocked(from, to) && n.passableLocked(to, from)
 }
 
 // passableLocked is like openLocked but ignores pauses, which only delay packets.

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd"
 	"github.com/hearthd/hearth/workerd/supervisor"
@@ -37,6 +38,8 @@ type processes struct {
 	lease      supervisor.Lease
 	tries      int           // launches that failed with command not found
 	ends       []*time.Timer // lease expiry timers
+	startDelay time.Duration
+	renewals   int // of the lease
 }
 
 // simProcess is a simulated process. It stays in the table after exit until Forget.
@@ -244,6 +247,7 @@ func (ps *processes) renew(l supervisor.Lease) {
 	defer ps.mu.Unlock()
 	ps.dropLease()
 	ps.lease = l
+	ps.renewals++
 	now := ps.sinceBoot()
 	in := func(at time.Duration) time.Duration { return time.Duration(float64(at-now) / ps.rate) }
 	ps.ends = []*time.Timer{
@@ -376,6 +380,14 @@ func (e *supervisorConn) Err() error {
 func (e *supervisorConn) Start(ctx context.Context, req supervisor.StartRequest) (supervisor.Started, error) {
 	if err := e.check(ctx); err != nil {
 		return supervisor.Started{}, err
+	}
+	e.ps.mu.Lock()
+	delay := e.ps.startDelay
+	e.ps.mu.Unlock()
+	if delay > 0 {
+		if err := retry.Sleep(ctx, delay); err != nil {
+			return supervisor.Started{}, err
+		}
 	}
 	return e.ps.start(req)
 }

@@ -45,6 +45,20 @@ func (w *Worker) Misses() int {
 	return w.procs.tries
 }
 
+// SlowStarts makes every later process start take d, as on an overloaded host.
+func (w *Worker) SlowStarts(d time.Duration) {
+	w.procs.mu.Lock()
+	defer w.procs.mu.Unlock()
+	w.procs.startDelay = d
+}
+
+// LeaseRenewals returns how often the supervisor has received a singleton lease.
+func (w *Worker) LeaseRenewals() int {
+	w.procs.mu.Lock()
+	defer w.procs.mu.Unlock()
+	return w.procs.renewals
+}
+
 // StartWorkers starts n workers with 4 cores and 4 GiB each. It does not wait for them to register.
 func (c *Cluster) StartWorkers(n int) {
 	c.t.Helper()
