@@ -429,6 +429,10 @@ bench-tasks: build ## Benchmark: compare SDK tasks with a gRPC echo
 bench-run: build ## Benchmark: compare hearth run with GNU parallel and xargs
 	$(GO) run ./test/bench/hearth-bench run --dir $(BENCH_DIR) --pairs $(PAIRS)
 
+.PHONY: bench-scale
+bench-scale: build ## Benchmark: run 100 real and up to 5,000 simulated workers; redraws docs/images/scale.svg
+	$(GO) run ./test/bench/hearth-bench scale --dir $(BENCH_DIR) --plot docs/images/scale.svg
+
 # --- property tests -------------------------------------------
 
 STATES ?= 100000

@@ -7,10 +7,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/hearthd/hearth/internal/localcluster"
+	"github.com/hearthd/hearth/internal/retry"
 )
 
 const (
@@ -85,6 +87,18 @@ func await(ctx context.Context, p *localcluster.Process, file string) (localclus
 	return p.Await(ctx, file)
 }
 
+// poll calls done at the given interval until it returns true or an error, or ctx is done.
+func poll(ctx context.Context, interval time.Duration, done func() (bool, error)) error {
+	for {
+		if ok, err := done(); ok || err != nil {
+			return err
+		}
+		if err := retry.Sleep(ctx, interval); err != nil {
+			return err
+		}
+	}
+}
+
 // cluster is a set of local master and worker processes.
 type cluster struct {
 	exe   string
@@ -100,7 +114,7 @@ type cluster struct {
 func startMasters(ctx context.Context, exe string, env []string, dir string) (*cluster, error) {
 	c := &cluster{exe: exe, env: env, dir: dir}
 	for n := range masters {
-		args := localcluster.LoopbackArgs("--raft-port", "0", "--spark-port", "0", "--spark-rest-port", "0", "--bootstrap-expect", strconv.Itoa(masters))
+		args := masterArgs()
 		if n > 0 {
 			args = append(args, "--join", c.serf)
 		}
@@ -124,6 +138,21 @@ func startMasters(ctx context.Context, exe string, env []string, dir string) (*c
 		c.grpc = append(c.grpc, endpoints.GRPC)
 	}
 	return c, nil
+}
+
+func masterArgs() []string {
+	return localcluster.LoopbackArgs("--raft-port", "0", "--spark-port", "0", "--spark-rest-port", "0", "--bootstrap-expect", strconv.Itoa(masters))
+}
+
+// startWorker starts a worker and waits until it is ready.
+func (c *cluster) startWorker(ctx context.Context, cores int) error {
+	w, err := c.daemon(fmt.Sprintf("worker-%d", len(c.procs)-masters+1), "worker", localcluster.LoopbackArgs(
+		"--masters", strings.Join(c.grpc, ","), "--join", c.serf, "--cores", strconv.Itoa(cores), "--memory", "2g",
+	))
+	if err == nil {
+		_, err = await(ctx, w, localcluster.ReadyFile)
+	}
+	return err
 }
 
 func (c *cluster) daemon(name, role string, args []string) (*localcluster.Process, error) {

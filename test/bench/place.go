@@ -46,7 +46,7 @@ func Place(ctx context.Context, cfg PlaceConfig) (r *Report, err error) {
 	if err := CheckDurable(dir); err != nil {
 		return nil, err
 	}
-	p := &place{cfg: cfg, dir: dir, report: NewReport("place"), tally: &tally{}}
+	p := &place{cfg: cfg, dir: dir, report: NewReport("place")}
 	defer p.stop()
 	if err := p.start(ctx); err != nil {
 		return nil, err
@@ -70,8 +70,7 @@ type place struct {
 	report  *Report
 	cluster *cluster
 	client  *client.Client
-	workers []*simWorker
-	tally   *tally
+	fleet   *fleet
 	etcd    *etcd // nil if unavailable
 	apps    int   // registered so far
 }
@@ -84,19 +83,14 @@ func (p *place) start(ctx context.Context) (err error) {
 	if p.client, err = client.New(client.Config{Masters: p.cluster.grpc, Principal: "bench"}); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	p.fleet = &fleet{masters: p.cluster.grpc, started: model.ExecutorLaunching, offer: model.Offer{
+		Hostname: "simulated", GRPCAddr: "127.0.0.1:1", SerfAddr: "127.0.0.1:1", Cores: model.MaxCores, MemoryMiB: model.MaxMemoryMiB,
+	}}
+	p.fleet.start(ctx, simulatedWorkers)
+	registering, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
-	st, err := p.client.Staleness(ctx)
-	if err != nil {
-		return err
-	}
-	for n := range simulatedWorkers {
-		// The session must outlive the startup timeout.
-		w, err := startSimWorker(context.WithoutCancel(ctx), st.LeaderAddr, n+1, p.tally)
-		if err != nil {
-			return err
-		}
-		p.workers = append(p.workers, w)
+	if err := poll(registering, pollInterval, func() (bool, error) { return p.fleet.sessions.Load() >= simulatedWorkers, nil }); err != nil {
+		return fmt.Errorf("register simulated workers: %w", err)
 	}
 	if p.cfg.Etcd == "" {
 		return nil
@@ -107,9 +101,7 @@ func (p *place) start(ctx context.Context) (err error) {
 }
 
 func (p *place) stop() {
-	for _, w := range p.workers {
-		w.close()
-	}
+	p.fleet.close()
 	if p.client != nil {
 		_ = p.client.Close()
 	}
@@ -131,35 +123,13 @@ func (p *place) spec(n int) model.AppSpec {
 
 // placed waits for the expected launch requests.
 func (p *place) placed(ctx context.Context, done <-chan struct{}) error {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-done:
-			return nil
-		case <-ctx.Done():
-			return fmt.Errorf("received only %d launch requests: %w", p.tally.seen(), ctx.Err())
-		case <-tick.C:
-		}
-		for _, w := range p.workers {
-			select {
-			case err := <-w.ended:
-				w.ended <- err
-				return fmt.Errorf("leader changed during the run; retry on a less busy machine: %w", err)
-			default:
-			}
-		}
+	select {
+	case <-done:
+	case <-ctx.Done():
+		return fmt.Errorf("received only %d launch requests: %w", p.fleet.launches.seen(), ctx.Err())
 	}
-}
-
-// finish reports all placed executors as exited. It is not timed.
-func (p *place) finish(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, placeLimit)
-	defer cancel()
-	for _, w := range p.workers {
-		if err := w.finish(ctx); err != nil {
-			return err
-		}
+	if p.fleet.sessions.Load() > simulatedWorkers {
+		return errors.New("a worker reconnected during the run; retry on a less busy machine")
 	}
 	return nil
 }
@@ -215,7 +185,7 @@ func (p *place) rounds(ctx context.Context, s shape) (float64, error) {
 		for i := range specs {
 			specs[i] = p.spec(s.each)
 		}
-		done := p.tally.expect(s.apps * s.each)
+		done := p.fleet.launches.expect(s.apps * s.each)
 		begin := time.Now()
 		for _, v := range p.client.RegisterApps(ctx, specs) {
 			if v.Err != nil {
@@ -225,9 +195,9 @@ func (p *place) rounds(ctx context.Context, s shape) (float64, error) {
 		if err := p.placed(ctx, done); err != nil {
 			return 0, err
 		}
-		spent += p.tally.reached().Sub(begin)
+		spent += p.fleet.launches.reached().Sub(begin)
 		n += s.apps * s.each
-		if err := p.finish(ctx); err != nil {
+		if err := p.fleet.finish(ctx); err != nil {
 			return 0, err
 		}
 	}

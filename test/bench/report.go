@@ -29,11 +29,13 @@ type Figure struct {
 	Runs int `json:"runs"`
 }
 
-// Claim compares the ratio of Hearth's rate to a peer's with a minimum.
+// Claim compares a measurement with its target.
 type Claim struct {
 	Name string `json:"name"`
 	Interval
 	Target float64 `json:"target"`
+	// AtMost is set if the target is a maximum. Otherwise it is a minimum.
+	AtMost bool `json:"at_most,omitempty"`
 	// Missing is set if the peer is not installed. The claim then fails.
 	Missing string `json:"missing,omitempty"`
 	Met     bool   `json:"met"`
@@ -54,6 +56,11 @@ func (r *Report) Figure(name, unit string, runs []float64) {
 // AtLeast adds a claim that is met if the lower bound of v reaches target.
 func (r *Report) AtLeast(name string, v Interval, target float64) {
 	r.Claims = append(r.Claims, Claim{Name: name, Interval: v, Target: target, Met: v.Low >= target})
+}
+
+// AtMost adds a claim that is met if v does not exceed target.
+func (r *Report) AtMost(name string, v, target float64) {
+	r.Claims = append(r.Claims, Claim{Name: name, Interval: Interval{v, v, v}, Target: target, AtMost: true, Met: v <= target})
 }
 
 // PeerMissing adds a claim that fails because its peer is not installed.
@@ -95,7 +102,11 @@ func (r *Report) WriteTable(w io.Writer) error {
 		if c.Met {
 			result = "met"
 		}
-		_, _ = fmt.Fprintf(tw, "%s\t%s\t%s\t%s\tat least %s\n", c.Name, digits(c.Median), between(c.Interval), result, digits(c.Target))
+		bound := "at least"
+		if c.AtMost {
+			bound = "at most"
+		}
+		_, _ = fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s %s\n", c.Name, digits(c.Median), between(c.Interval), result, bound, digits(c.Target))
 	}
 	if err := tw.Flush(); err != nil {
 		return fmt.Errorf("write report: %w", err)
@@ -111,7 +122,12 @@ func (r *Report) WriteTable(w io.Writer) error {
 	return nil
 }
 
-func between(v Interval) string { return digits(v.Low) + " to " + digits(v.High) }
+func between(v Interval) string {
+	if v.Low == v.High {
+		return "-"
+	}
+	return digits(v.Low) + " to " + digits(v.High)
+}
 
 // digits formats v with three significant digits, or as an integer from 100 up.
 func digits(v float64) string {

@@ -59,14 +59,7 @@ func (b *shellRun) start(ctx context.Context) (err error) {
 	if b.cluster, err = startMasters(ctx, b.cfg.Exe, b.cfg.Env, b.dir); err != nil {
 		return err
 	}
-	w, err := b.cluster.daemon("worker-1", "worker", localcluster.LoopbackArgs(
-		"--masters", strings.Join(b.cluster.grpc, ","), "--join", b.cluster.serf,
-		"--cores", strconv.Itoa(b.cfg.Jobs), "--memory", "2g",
-	))
-	if err != nil {
-		return err
-	}
-	if _, err := await(ctx, w, localcluster.ReadyFile); err != nil {
+	if err := b.cluster.startWorker(ctx, b.cfg.Jobs); err != nil {
 		return err
 	}
 	var in strings.Builder

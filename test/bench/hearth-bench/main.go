@@ -1,5 +1,5 @@
 // Command hearth-bench benchmarks a hearth binary against comparable tools. Run it through
-// "make bench-place", "make bench-tasks" or "make bench-run".
+// "make bench-place", "make bench-tasks", "make bench-run" or "make bench-scale".
 package main
 
 import (
@@ -12,6 +12,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -26,7 +27,7 @@ against a peer in alternating runs. Compare the ratios: absolute rates depend
 on the machine and its load.`,
 		SilenceUsage: true,
 	}
-	root.AddCommand(newPlace(), newTasks(), newRun(), &cobra.Command{
+	root.AddCommand(newPlace(), newTasks(), newRun(), newScale(), &cobra.Command{
 		Use: "echo", Hidden: true,
 		RunE: func(cmd *cobra.Command, _ []string) error { return bench.ServeEcho(cmd.Context(), os.Stdin, os.Stdout) },
 	})
@@ -44,7 +45,6 @@ func benchmark(cmd *cobra.Command, rig *bench.Rig, run func(context.Context) (*b
 	check := fs.Bool("check", false, "exit with 1 if a target is missed")
 	fs.StringVar(&rig.Exe, "hearth", "bin/hearth", "path of the hearth binary")
 	fs.StringVar(&rig.Dir, "dir", "", "data directory on a disk (default: the temporary directory)")
-	fs.IntVar(&rig.Pairs, "pairs", 7, "number of runs per side")
 	cmd.Args = cobra.NoArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if *format != "table" && *format != "json" {
@@ -78,12 +78,18 @@ func benchmark(cmd *cobra.Command, rig *bench.Rig, run func(context.Context) (*b
 	return cmd
 }
 
+// paired is benchmark for a command that alternates with a peer.
+func paired(cmd *cobra.Command, rig *bench.Rig, run func(context.Context) (*bench.Report, error)) *cobra.Command {
+	cmd.Flags().IntVar(&rig.Pairs, "pairs", 7, "number of runs per side")
+	return benchmark(cmd, rig, run)
+}
+
 func newPlace() *cobra.Command {
 	var conf bench.PlaceConfig
 	cmd := &cobra.Command{Use: "place", Short: "Compare batched placements with etcd's single puts"}
 	cmd.Flags().StringVar(&conf.Etcd, "etcd", os.Getenv("HEARTH_BENCH_ETCD"), "path of the peers/etcd binary ($HEARTH_BENCH_ETCD)")
 	cmd.Flags().IntVar(&conf.Saturated, "saturated", 20480, "placements per run")
-	return benchmark(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) { return bench.Place(ctx, conf) })
+	return paired(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) { return bench.Place(ctx, conf) })
 }
 
 func newTasks() *cobra.Command {
@@ -91,7 +97,7 @@ func newTasks() *cobra.Command {
 	cmd := &cobra.Command{Use: "tasks", Short: "Compare batched SDK tasks with a gRPC stream echo"}
 	cmd.Flags().StringVar(&conf.Profile, "profile", "", "write a CPU profile of the driver to this file")
 	cmd.Flags().IntVar(&conf.Tasks, "tasks", 1_000_000, "tasks per run")
-	return benchmark(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) {
+	return paired(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) {
 		self, err := os.Executable()
 		if err != nil {
 			return nil, err
@@ -106,10 +112,20 @@ func newRun() *cobra.Command {
 	cmd := &cobra.Command{Use: "run", Short: "Compare shell tasks with GNU parallel and xargs"}
 	cmd.Flags().IntVar(&conf.Tasks, "tasks", 10_000, "tasks per run")
 	cmd.Flags().IntVar(&conf.Jobs, "jobs", 2, "concurrent tasks")
-	return benchmark(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) {
+	return paired(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) {
 		// A missing peer is noted in the report.
 		conf.Xargs, _ = exec.LookPath("xargs")
 		conf.Parallel, _ = exec.LookPath("parallel")
 		return bench.Run(ctx, conf)
 	})
+}
+
+func newScale() *cobra.Command {
+	var conf bench.ScaleConfig
+	cmd := &cobra.Command{Use: "scale", Short: "Measure latency, failover and idle cost as the cluster grows"}
+	cmd.Flags().IntVar(&conf.Real, "real", 100, "number of worker processes; 0 skips that cluster")
+	cmd.Flags().IntSliceVar(&conf.Simulated, "simulated", []int{50, 500, 5000}, "numbers of simulated workers; the first is the baseline")
+	cmd.Flags().DurationVar(&conf.Window, "window", 15*time.Second, "how long to observe the cluster at rest and after the leader is killed")
+	cmd.Flags().StringVar(&conf.Plot, "plot", "", "write an SVG plot of the simulated clusters to this file")
+	return benchmark(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) { return bench.Scale(ctx, conf) })
 }

@@ -1,0 +1,263 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc"
+)
+
+// These match a real worker with default settings.
+const (
+	reportLimit   = 256 // executors per report
+	welcomeWait   = 8 * time.Second
+	leaderTimeout = 3 * time.Second
+)
+
+// fleet is a set of simulated workers. Each holds a real session with the leader, reports every
+// launch and reconnects like a real worker. It starts no processes and does not gossip, so a
+// benchmark measures only the masters' work.
+type fleet struct {
+	masters []string
+	offer   model.Offer
+	started model.ExecutorState // reported for each launch
+
+	launches tally
+	sessions atomic.Int64 // opened so far
+	workers  []*simWorker
+	stop     context.CancelFunc
+	running  sync.WaitGroup
+}
+
+// start runs n workers until close is called. It does not wait for them to register.
+func (f *fleet) start(ctx context.Context, n int) {
+	ctx, f.stop = context.WithCancel(ctx)
+	for i := range n {
+		w := &simWorker{
+			fleet: f, id: model.WorkerID(fmt.Sprintf("worker-20260101000000-%08x", i+1)), incarnation: 1,
+			held: make(map[model.ExecutorRef]struct{}), wake: make(chan struct{}, 1),
+		}
+		f.workers = append(f.workers, w)
+		f.running.Go(func() { w.run(ctx) })
+	}
+}
+
+// close disconnects all workers. It accepts a nil receiver.
+func (f *fleet) close() {
+	if f != nil {
+		f.stop()
+		f.running.Wait()
+	}
+}
+
+// finish reports every executor as exited and waits until those reports are sent.
+func (f *fleet) finish(ctx context.Context) error {
+	for _, w := range f.workers {
+		w.mu.Lock()
+		for ref := range w.held {
+			w.unsent = append(w.unsent, model.ExecutorReport{Ref: ref, State: model.ExecutorExited})
+		}
+		clear(w.held)
+		w.mu.Unlock()
+		w.notify()
+		if err := poll(ctx, pollInterval, func() (bool, error) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return len(w.unsent) == 0, nil
+		}); err != nil {
+			return fmt.Errorf("report exits of %s: %w", w.id, err)
+		}
+	}
+	return nil
+}
+
+// tally counts launches across all simulated workers.
+type tally struct {
+	mu     sync.Mutex
+	count  int
+	target int
+	done   chan struct{} // closed when count reaches target
+	last   time.Time
+}
+
+// expect resets the count and returns a channel that is closed after n launches.
+func (t *tally) expect(n int) <-chan struct{} {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.count, t.target, t.done = 0, n, make(chan struct{})
+	return t.done
+}
+
+func (t *tally) add(n int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.count += n
+	if t.done != nil && t.count >= t.target {
+		t.last = time.Now()
+		close(t.done)
+		t.done = nil
+	}
+}
+
+// reached returns the time at which the target was reached.
+func (t *tally) reached() time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.last
+}
+
+func (t *tally) seen() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.count
+}
+
+// simWorker is one member of a fleet.
+type simWorker struct {
+	fleet       *fleet
+	id          model.WorkerID
+	incarnation uint64
+	wake        chan struct{} // capacity 1: a report may be due
+
+	mu         sync.Mutex
+	held       map[model.ExecutorRef]struct{} // launched and not exited
+	unsent     []model.ExecutorReport
+	seq, acked uint64
+}
+
+func (w *simWorker) notify() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run maintains a session until ctx is canceled.
+func (w *simWorker) run(ctx context.Context) {
+	finder := client.NewLeaderFinder(w.fleet.masters, nil)
+	for finder.Wait(ctx) == nil {
+		addr := finder.Next()
+		finder.Failed(addr, w.session(ctx, addr, finder))
+	}
+}
+
+// session runs one session and returns the error that closed it.
+func (w *simWorker) session(ctx context.Context, addr string, finder *client.LeaderFinder) error {
+	conn, err := rpc.Dial(addr, rpc.DialConfig{Principal: "bench"})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	var sender sync.WaitGroup
+	defer sender.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watchdog := time.AfterFunc(welcomeWait, cancel)
+	defer watchdog.Stop()
+	stream, err := rpc.OpenWorkerSession(ctx, conn)
+	if err != nil {
+		return err
+	}
+	_ = stream.Send(model.WorkerUp{Hello: w.hello()}) // Recv returns the error
+	for {
+		down, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		watchdog.Reset(leaderTimeout)
+		switch {
+		case down.Welcome != nil:
+			finder.Reached(addr)
+			w.fleet.sessions.Add(1)
+			sender.Go(func() { w.sendLoop(ctx, stream, time.Duration(down.Welcome.HeartbeatMs)*time.Millisecond) })
+		case down.Reregister != nil:
+			cancel()
+			sender.Wait()
+			w.incarnation++
+			return errors.New(down.Reregister.Reason)
+		case down.HeartbeatAck == nil:
+			w.handle(down)
+		}
+	}
+}
+
+// hello returns the first message of a session. Its inventory replaces all earlier reports.
+func (w *simWorker) hello() *model.WorkerHello {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.unsent, w.acked = nil, w.seq
+	h := &model.WorkerHello{Worker: w.id, Incarnation: w.incarnation, BootID: "simulated", Offer: w.fleet.offer, ReportSeq: w.seq}
+	for ref := range w.held {
+		h.Inventory = append(h.Inventory, w.report(ref))
+	}
+	return h
+}
+
+func (w *simWorker) report(ref model.ExecutorRef) model.ExecutorReport {
+	return model.ExecutorReport{Ref: ref, State: w.fleet.started, ExitCode: -1, PID: 1}
+}
+
+func (w *simWorker) handle(down model.WorkerDown) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case down.Launch != nil:
+		if _, again := w.held[down.Launch.Ref]; !again {
+			w.held[down.Launch.Ref] = struct{}{}
+			w.unsent = append(w.unsent, w.report(down.Launch.Ref))
+			w.fleet.launches.add(1)
+		}
+	case down.Kill != nil:
+		delete(w.held, down.Kill.Ref)
+		w.unsent = append(w.unsent, model.ExecutorReport{Ref: down.Kill.Ref, State: model.ExecutorKilled, ExitCode: -1})
+	case down.ReportAck != nil:
+		w.acked = max(w.acked, down.ReportAck.Seq)
+	}
+	if w.acked == w.seq {
+		w.notify()
+	}
+}
+
+// sendLoop sends heartbeats and reports until ctx is canceled or the stream fails.
+func (w *simWorker) sendLoop(ctx context.Context, stream rpc.WorkerSessionClient, heartbeat time.Duration) {
+	due := time.NewTicker(heartbeat)
+	defer due.Stop()
+	var number uint64
+	for {
+		var up model.WorkerUp
+		select {
+		case <-ctx.Done():
+			return
+		case <-due.C:
+			number++
+			up.Heartbeat = &model.Heartbeat{Number: number}
+		case <-w.wake:
+			if up.Report = w.nextReport(); up.Report == nil {
+				continue
+			}
+		}
+		if stream.Send(up) != nil {
+			return
+		}
+	}
+}
+
+// nextReport returns nil if there is nothing to send, or if a report is in flight.
+func (w *simWorker) nextReport() *model.WorkerReport {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	n := min(len(w.unsent), reportLimit)
+	if n == 0 || w.acked != w.seq {
+		return nil
+	}
+	w.seq++
+	r := &model.WorkerReport{Incarnation: w.incarnation, Seq: w.seq, Executors: w.unsent[:n:n]}
+	w.unsent = w.unsent[n:]
+	return r
+}
