@@ -92,12 +92,17 @@ func (m *Manager) probeWorkerLocked(s *workerState, after time.Duration) {
 // so that holds even if the process gets no CPU time.
 func (m *Manager) dialBack(ctx context.Context, s *workerState) error {
 	w, ok := m.View().Worker(s.id)
-	if !ok || w.State.Gone() || restarting(w, m.Node.ClusterTick()) {
+	if !ok || w.State.Gone() {
 		return nil
 	}
 	m.mu.Lock()
 	dead, suspect := m.evidenceLocked(s, w), s.serfFailed(w)
+	s.handedOver = s.handedOver || w.State == model.WorkerRestarting
+	dead.processGone = !s.handedOver // after a handover, executors outlive the worker process
 	m.mu.Unlock()
+	if restarting(w, m.Node.ClusterTick()) {
+		return nil
+	}
 	select {
 	case m.dials <- struct{}{}:
 		defer func() { <-m.dials }()
@@ -123,9 +128,7 @@ func (m *Manager) dialBack(ctx context.Context, s *workerState) error {
 	if port != portRefused {
 		return nil
 	}
-	dead = dead.withState(model.WorkerDead, "process exited: gRPC and Serf ports refuse connections")
-	dead.processGone = true
-	return m.refusedWorker(ctx, s, dead)
+	return m.refusedWorker(ctx, s, dead.withState(model.WorkerDead, "process exited: gRPC and Serf ports refuse connections"))
 }
 
 // refusedWorker marks a worker DEAD after its ports refused connections. During a mass failure it

@@ -24,6 +24,7 @@ type workerState struct {
 	closed        time.Duration
 	expiredChecks int           // consecutive checks that found a timeout expired
 	stopping      bool          // announced shutdown in this session
+	handedOver    bool          // went down for a planned restart and has not returned
 	excludedUntil time.Time     // no placements before this time
 	warned        time.Time     // last warning that Serf and heartbeats disagree
 	probed        time.Duration // when it last accepted a dial-back
@@ -117,7 +118,7 @@ func (m *Manager) attachWorker(id model.WorkerID, cancel context.CancelFunc) (de
 	}
 	s.gen++
 	gen := s.gen
-	s.session, s.stopping, s.expiredChecks = cancel, false, 0
+	s.session, s.stopping, s.handedOver, s.expiredChecks = cancel, false, false, 0
 	s.lastHeartbeat, s.heartbeat, s.heartbeatTick = m.clock.now(), 0, m.Node.ClusterTick()
 	m.lostWorkers.remove(id)
 	s.probe = stopped(s.probe)
