@@ -4,66 +4,136 @@ import (
 	"errors"
 	"net/url"
 	"regexp"
-	"slices"
 	"strings"
 )
 
 const redacted = "*********(redacted)"
 
+// The deny-list. It applies to a name in the form lower-case-words.
 var (
-	// assignment matches the start of NAME=value anywhere in a word, and assigned the value: either
-	// quoted, or up to the next separator of JVM options or URL parameters.
-	assignment = regexp.MustCompile(`[\w.-]+=`)
-	assigned   = regexp.MustCompile(`^("[^"]*"?|'[^']*'?|\{[^}]*\}?|[^\s;&]*)`)
-	// userinfo matches scheme://user:password@ and Oracle's jdbc:oracle:thin:user/password@.
-	userinfo = regexp.MustCompile(`(://[^\s/:@]*:|jdbc:oracle:\w+:[^\s/@]+/)[^\s/;?]+@`)
+	secretName = regexp.MustCompile(`secret|pass-?w(or)?d|pass-?phrase|credential|authorization|conn(ection)?-?str` +
+		`|(access|account|api|encryption|private|signing)-?key` +
+		`|(pass|pwd|token|dsn)\b|\b(pw|creds?|sas|jwt|psk|bearer)\b` +
+		`|(key|auth|signature|cookie|\bsig|\bpass(in|out))$`)
+	// harmlessName matches names that describe a secret without holding it, and keys of data sets.
+	harmlessName = regexp.MustCompile(`^no-|(file|path|dir|stdin|name|type|class|provider|endpoint|length|size|timeout|bypass|through)$` +
+		`|\b(sort|partition|primary|foreign|public|join|group|cache|row)-?key$`)
+	nameWord = regexp.MustCompile(`[A-Z]*[a-z]+|[A-Z]+`)
 )
 
-// Redact returns a copy of argv for display. It masks passwords in URLs, and the value in
-// NAME=value and --name value if the name suggests a secret. NAME=value may be part of a longer
-// argument, such as a JDBC URL or a list of JVM options.
+var (
+	// wholeAssignment matches an argument of the form NAME=value.
+	wholeAssignment = regexp.MustCompile(`(?s)^([\w.-]+)=(.*)`)
+	flagName        = regexp.MustCompile(`^-[\w.-]+$`)
+	longFlag        = regexp.MustCompile(`^--[a-z][\w.-]*(=|$)`)
+	shellFlag       = regexp.MustCompile(`^-[a-z]*c$`)
+	// named matches an optional opening quote, a name, and the separator that precedes its value.
+	named = regexp.MustCompile(`(["']?)([\w.-]+)(=|\\?["']?:[ \t]*|["']?,?(?:\s|\\\n)+)`)
+	// quotedOrBare matches a value: quoted, or up to the next separator of a shell, a list of JVM
+	// options or a URL's parameters.
+	quotedOrBare = regexp.MustCompile(`^("(\\.|[^"])*"?|\\".*?\\"|'[^']*'?|\{[^}]*\}?|(\\.|[^\s;&])*)`)
+	// httpHeader keeps error messages such as "invalid token: EOF" from being taken for headers.
+	httpHeader = regexp.MustCompile(`(?i)^(-H)?(x-.*|(proxy-)?authorization|cookie|api-?key|private-token)$`)
+	// userAndPassword matches the value of curl's --user, but not Docker's UID:GID.
+	userAndPassword = regexp.MustCompile(`^[^:/]+:\d*\D`)
+	// userinfo matches the credential in scheme://user:password@, https://token@, Oracle's
+	// jdbc:oracle:thin:user/password@ and MySQL's user:password@tcp(host). A password may contain a
+	// slash unless it looks like a port.
+	userinfo = regexp.MustCompile(`(://[^\s/:\[]*:)(?:[^\s/;?]+|\d*[^\s\d/;?,][^\s@]*)@|(https?://)[^\s/:?]+@` +
+		`|(jdbc:oracle:\w+:[^\s/@]+/)[^\s/;?]+@|(\w:)[^\s:]+@(tcp\()`)
+)
+
+// Redact returns a copy of argv for display. It masks the value in NAME=value and --name value if the
+// name suggests a secret, and applies RedactText to all other arguments. A deny-list is never
+// complete, so the result is still only for the owner and operators; see [Reader].
 func Redact(argv []string) []string {
-	out := slices.Clone(argv)
-	for i := range out {
-		name, _, ok := strings.Cut(argv[i], "=")
+	out := make([]string, len(argv))
+	for i, arg := range argv {
 		switch {
-		case i > 0 && !strings.Contains(argv[i-1], "=") && strings.HasPrefix(argv[i-1], "-") && secretName(argv[i-1]) && (!ok || !secretName(name)):
+		case i > 0 && flagName.MatchString(argv[i-1]) && !longFlag.MatchString(arg) && isSecret(argv[i-1], arg):
 			out[i] = redacted
-		case ok && secretName(name):
-			out[i] = redactWithin(name) + "=" + redacted
+		case i > 1 && shellFlag.MatchString(argv[i-1]) && strings.HasSuffix(argv[i-2], "sh"):
+			out[i] = RedactText(arg)
 		default:
-			out[i] = redactWithin(argv[i])
+			out[i] = redactArgument(arg)
 		}
 	}
 	return out
 }
 
-// redactWithin masks the secrets embedded in one argument.
-func redactWithin(word string) string {
-	rest := userinfo.ReplaceAllString(word, "${1}"+redacted+"@")
-	var b strings.Builder
-	for at := assignment.FindStringIndex(rest); at != nil; at = assignment.FindStringIndex(rest) {
-		name := rest[at[0]:at[1]]
-		b.WriteString(rest[:at[1]])
-		if rest = rest[at[1]:]; secretName(name) {
-			b.WriteString(redacted)
-			rest = rest[len(assigned.FindString(rest)):]
+// redactArgument masks a secret up to the end of arg, because no shell splits arg any further.
+func redactArgument(arg string) string {
+	m := wholeAssignment.FindStringSubmatch(arg)
+	if m != nil && isSecret(m[1], m[2]) {
+		return m[1] + "=" + redacted
+	}
+	if m != nil && flagName.MatchString(m[1]) { // --conf=NAME=value
+		if inner := wholeAssignment.FindStringSubmatch(m[2]); inner != nil && isSecret(inner[1], inner[2]) {
+			return m[1] + "=" + inner[1] + "=" + redacted
 		}
 	}
-	return b.String() + rest
+	return RedactText(arg)
 }
 
-func secretName(name string) bool {
-	if strings.ContainsAny(name, " \t\n") {
-		return false // a shell command, not a name
+// RedactText masks likely secrets in a shell command, a URL or a line of output: credentials in URLs,
+// and the values of assignments, flags, HTTP headers and JSON fields whose names suggest a secret.
+func RedactText(text string) string {
+	if strings.Contains(text, "@") {
+		text = userinfo.ReplaceAllString(text, "${1}${2}${3}${4}"+redacted+"@${5}")
 	}
-	name = strings.NewReplacer("-", "", "_", "", ".", "").Replace(strings.ToLower(name))
-	for _, word := range []string{"secret", "password", "passwd", "passphrase", "token", "accesskey", "accountkey", "privatekey", "apikey", "credential"} {
-		if strings.Contains(name, word) {
-			return true
+	var b strings.Builder
+	for at := named.FindStringSubmatchIndex(text); at != nil; at = named.FindStringSubmatchIndex(text) {
+		quote, name, separator := text[at[2]:at[3]], text[at[4]:at[5]], text[at[6]:at[7]]
+		b.WriteString(text[:at[1]])
+		text = text[at[1]:]
+		if !secretNamed(name) && !userFlag(name) {
+			continue
+		}
+		if value := valueAfter(quote, name, separator, text); isSecret(name, value) {
+			b.WriteString(redacted)
+			text = text[len(value):]
 		}
 	}
-	return false
+	return b.String() + text
+}
+
+// valueAfter returns the prefix of rest that is the value of name, or "" if name is just a word.
+func valueAfter(quote, name, separator, rest string) string {
+	upTo := func(ends string) string {
+		if i := strings.IndexAny(rest, ends); i >= 0 {
+			return rest[:i]
+		}
+		return rest
+	}
+	value := quotedOrBare.FindString(rest)
+	switch colon := strings.Contains(separator, ":"); {
+	case separator == "=" && quote != "" && strings.IndexAny(value, `"'\`) != 0: // 'NAME=a b'
+		return upTo(quote)
+	case separator == "=":
+		return value
+	case colon && separator[0] != ':' && strings.IndexAny(value, `"'\`) == 0: // JSON
+		return value
+	case colon && httpHeader.MatchString(name):
+		return upTo(quote + "\n")
+	case !colon && flagName.MatchString(name) && !longFlag.MatchString(value):
+		return value
+	}
+	return ""
+}
+
+// isSecret reports whether the value of a flag, variable or property should be masked.
+func isSecret(name, value string) bool {
+	if value == "" || value == "true" || value == "false" {
+		return false
+	}
+	return secretNamed(name) || userFlag(name) && userAndPassword.MatchString(value)
+}
+
+func userFlag(name string) bool { return name == "-u" || name == "--user" }
+
+func secretNamed(name string) bool {
+	name = strings.ToLower(strings.Join(nameWord.FindAllString(strings.TrimPrefix(name, "-D"), -1), "-"))
+	return secretName.MatchString(name) && !harmlessName.MatchString(name)
 }
 
 // RedactURL removes a URL's password and its query, which holds the token of a presigned URL.

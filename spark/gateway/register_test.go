@@ -74,6 +74,7 @@ func TestSpecOf_UnknownBuildNeedsVersion(t *testing.T) {
 func TestSpecOf_AcceptsAnyName(t *testing.T) {
 	for name, want := range map[string]string{
 		"":                       "(unnamed)",
+		"job.py?sig=s":           "job.py?sig=*********(redacted)",
 		"SELECT *\n\tFROM t":     "SELECT *  FROM t",
 		strings.Repeat("€", 100): strings.Repeat("€", 85),
 	} {

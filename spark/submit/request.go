@@ -61,7 +61,7 @@ func (r Request) Spec(masters []string) (model.DriverSpec, error) {
 		return model.DriverSpec{}, fmt.Errorf("%w: no master has an open Spark port; check --spark-port and --spark-secret-file on the masters", model.ErrInvalid)
 	}
 	spec := model.DriverSpec{
-		Name:  model.PrintableName(cmp.Or(r.Properties["spark.app.name"], r.MainClass, path.Base(model.RedactURL(r.Resource)))),
+		Name:  model.PrintableName(cmp.Or(model.RedactText(r.Properties["spark.app.name"]), r.MainClass, path.Base(model.RedactURL(r.Resource)))),
 		User:  model.PrintableName(r.User),
 		Spark: true,
 	}

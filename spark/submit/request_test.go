@@ -76,6 +76,14 @@ func TestSpec_Command(t *testing.T) {
 	}
 }
 
+// spark-submit names a Python application after the last segment of its URL.
+func TestSpec_RedactsName(t *testing.T) {
+	t.Parallel()
+	if got := specOf(t, jar("spark.app.name=job.py?sig=hunter2")).Name; strings.Contains(got, "hunter2") {
+		t.Errorf("name %q contains the signature", got)
+	}
+}
+
 func TestSpec_ShortensName(t *testing.T) {
 	t.Parallel()
 	if got, want := specOf(t, jar("spark.app.name=x"+strings.Repeat("é", 200))).Name, "x"+strings.Repeat("é", 127); got != want {

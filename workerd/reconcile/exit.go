@@ -61,7 +61,7 @@ func lost(ref model.ExecutorRef, reason string) model.ExecutorReport {
 func startFailure(ref model.ExecutorRef, err error) model.ExecutorReport {
 	return model.ExecutorReport{
 		Ref: ref, State: model.ExecutorFailed, Cause: model.CauseStart, ExitCode: -1,
-		Reason: clip("could not be started: " + err.Error()),
+		Reason: clip("could not be started: " + model.RedactText(err.Error())),
 	}
 }
 

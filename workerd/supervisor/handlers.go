@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/internal/proc"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/supervisor/logfile"
 )
 
@@ -206,7 +207,7 @@ func (s *Server) logStartError(e *entry, err error) error {
 	if typed, ok := errors.AsType[*Error](err); ok {
 		text = typed.Detail
 	}
-	e.streams[1].Print("could not be started: " + text + "\n")
+	e.streams[1].Print("could not be started: " + model.RedactText(text) + "\n")
 	return err
 }
 

@@ -338,7 +338,7 @@ func sanitizeLine(line string) string {
 		}
 		return r
 	}, line)
-	runes := []rune(strings.Join(model.Redact(strings.Fields(line)), " "))
+	runes := []rune(model.RedactText(strings.Join(strings.Fields(line), " ")))
 	if len(runes) > maxTailRunes {
 		runes = append(runes[:maxTailRunes-3], []rune("...")...)
 	}
