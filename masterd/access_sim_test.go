@@ -114,7 +114,7 @@ func secretIn(dir string) (model.Secret, error) {
 func TestSimFirstToken_RecreatedAfterRevocation(t *testing.T) {
 	simulateSeed(t, 1, func(t *testing.T, c *simCluster) {
 		leader, _ := startWithTokens(c)
-		if v, err := leader.views.Cluster(); err != nil || v.Access != model.AccessToken {
+		if v, err := leader.views.Cluster(model.Reader{Role: model.RoleOperator}); err != nil || v.Access != model.AccessToken {
 			t.Errorf("access mode = %q, %v, want %q", v.Access, err, model.AccessToken)
 		}
 		opens := func() (model.Secret, error) {

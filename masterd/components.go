@@ -138,7 +138,7 @@ func (m *Master) wireAPI() {
 	m.views = &api.Views{
 		ID: m.ID(), Node: m.node, View: view, Leader: m.leader, Gossip: m.goss,
 		GRPCAddr: m.directory.GRPCAddr, Alarms: m.monitor.Alarms, Unready: m.monitor.Unready,
-		TLS: m.deps.ServerTLS != nil, TokensRequired: m.cfg.TokensRequired,
+		TLS: m.deps.ServerTLS != nil, TokensRequired: m.cfg.TokensRequired, Audit: m.access.Note,
 	}
 	cluster := &api.ClusterService{
 		ID: m.ID(), Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views, Committer: committer,

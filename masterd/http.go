@@ -50,7 +50,7 @@ func (m *Master) proxyConfig() *web.ProxyConfig {
 	if !m.cfg.SparkProxy {
 		return nil
 	}
-	cfg := &web.ProxyConfig{Spec: m.webSource.ActiveSpec}
+	cfg := &web.ProxyConfig{Spec: m.webSource.SparkSpec}
 	if m.uiLis != nil {
 		_, cfg.Port, _ = net.SplitHostPort(m.uiLis.Addr().String())
 	}

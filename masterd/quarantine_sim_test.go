@@ -116,7 +116,7 @@ func (c *simCluster) recovering(every time.Duration) (stop func() time.Duration)
 // listed checks on every master whether id, and no other application, is shown as quarantined.
 func (c *simCluster) listed(id model.AppID, want bool) error {
 	for _, m := range c.ms {
-		v, err := m.views.Cluster()
+		v, err := m.views.Cluster(model.Reader{Role: model.RoleOperator})
 		if err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ func TestWorkerRestart_DeadAfterWindow(t *testing.T) {
 	if rec.State != model.WorkerRestarting {
 		t.Fatalf("worker is %s, want RESTARTING", rec.State)
 	}
-	status, err := m.views.Cluster()
+	status, err := m.views.Cluster(model.Reader{Role: model.RoleOperator})
 	if err != nil {
 		t.Fatal(err)
 	}

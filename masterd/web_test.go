@@ -108,7 +108,12 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 	}
 	standbyHas(model.AppWaiting)
 	proxy := "/proxy/" + string(app.App) + "/"
-	if code, host := s.browse(ctx, t, "vic", http.MethodGet, proxy); code != http.StatusTeapot || host == s.standby.HTTPAddr() {
+	for _, user := range []string{"anonymous", "vic", "bob"} {
+		if code, _ := s.browse(ctx, t, user, http.MethodGet, proxy); code != http.StatusForbidden {
+			t.Errorf("proxy as %s: status %d, want 403", user, code)
+		}
+	}
+	if code, host := s.browse(ctx, t, "alice", http.MethodGet, proxy); code != http.StatusTeapot || host == s.standby.HTTPAddr() {
 		t.Errorf("proxy: status %d from %s, want the driver's 418 from another port", code, host)
 	}
 	killApp, killDriver := "/app/kill/?terminate=true&id="+string(app.App), "/driver/kill/?terminate=true&id="+string(driver.Driver)

@@ -100,7 +100,7 @@ func (h *Handler) v1Worker(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 	if err != nil {
 		return err
 	}
-	executors := h.cfg.Source.OnWorker(v.ID)
+	executors := h.cfg.Source.OnWorker(readerOf(r), v.ID)
 	if executors == nil {
 		executors = []model.ExecutorView{}
 	}
@@ -118,7 +118,7 @@ func (h *Handler) v1Apps(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 }
 
 func (h *Handler) v1App(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	v, err := h.cfg.Source.App(r.PathValue("id"))
+	v, err := h.cfg.Source.App(readerOf(r), r.PathValue("id"))
 	if err != nil {
 		return err
 	}

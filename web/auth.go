@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"strings"
@@ -35,20 +36,27 @@ func (h *Handler) post(path string, next http.Handler) {
 	h.mux.Handle("POST "+path, http.NewCrossOriginProtection().Handler(next))
 }
 
-func (h *Handler) authorize(r *http.Request) error {
+func (h *Handler) authorize(r *http.Request) (model.Reader, error) {
 	if h.cfg.Gate == nil {
-		return nil
+		return model.Reader{Role: model.RoleOperator}, nil
 	}
-	_, err := h.cfg.Gate.Admit(r, tokenOf(r))
-	return err
+	return h.cfg.Gate.Admit(r, tokenOf(r))
+}
+
+type readerKey struct{}
+
+// readerOf returns the user that admit authenticated, or the zero Reader.
+func readerOf(r *http.Request) model.Reader {
+	who, _ := r.Context().Value(readerKey{}).(model.Reader)
+	return who
 }
 
 // admit wraps next with authentication. Browsers get the login form on failure.
 func (h *Handler) admit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		err := h.authorize(r)
+		who, err := h.authorize(r)
 		if err == nil {
-			next.ServeHTTP(w, r)
+			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), readerKey{}, who)))
 			return
 		}
 		code := statusOf(err)

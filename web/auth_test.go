@@ -13,16 +13,16 @@ import (
 // tokenGate admits one token.
 type tokenGate struct{}
 
-func (tokenGate) Admit(_ *http.Request, token string) (string, error) {
+func (tokenGate) Admit(_ *http.Request, token string) (model.Reader, error) {
 	switch token {
 	case "right":
-		return "ada", nil
+		return model.Reader{Principal: "ada", Role: model.RoleViewer}, nil
 	case "":
-		return "", fmt.Errorf("%w: this cluster wants a token", model.ErrUnauthenticated)
+		return model.Reader{}, fmt.Errorf("%w: this cluster wants a token", model.ErrUnauthenticated)
 	case "weak":
-		return "", fmt.Errorf("%w: this needs the role viewer", model.ErrRejected)
+		return model.Reader{}, fmt.Errorf("%w: this needs the role viewer", model.ErrRejected)
 	}
-	return "", fmt.Errorf("%w: the token is not known", model.ErrUnauthenticated)
+	return model.Reader{}, fmt.Errorf("%w: the token is not known", model.ErrUnauthenticated)
 }
 
 func (tokenGate) Login() bool { return true }
@@ -115,3 +115,12 @@ func TestLogin_CookieAndRedirect(t *testing.T) {
 type readCloser struct{ *strings.Reader }
 
 func (readCloser) Close() error { return nil }
+
+func TestSearch_CannotProbeHiddenReasons(t *testing.T) {
+	for owner, want := range map[string]string{"ada": `"matches": 1`, "bob": `"matches": 0`} {
+		s := newFake()
+		s.snap.Ended[0].User, s.snap.Ended[0].Reason = owner, "hunter2"
+		h := handlerOf(s, func(c *Config) { c.Gate = tokenGate{} })
+		wants(t, request(h, http.MethodGet, "/v1/apps?ended=1&q=hunter", bearer("right")).Body.String(), want)
+	}
+}

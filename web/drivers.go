@@ -46,11 +46,11 @@ type driverBody struct {
 
 // driver shows one driver with its attempts, the newest first, and its applications.
 func (h *Handler) driver(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	v, err := h.cfg.Source.Driver(r.PathValue("id"))
+	v, err := h.cfg.Source.Driver(readerOf(r), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	why, err := h.cfg.Source.Why(string(v.ID))
+	why, err := h.cfg.Source.Why(readerOf(r), string(v.ID))
 	if err != nil && !errors.Is(err, model.ErrNotFound) { // may have been pruned since the lookup
 		return err
 	}
@@ -83,7 +83,7 @@ func (h *Handler) v1Drivers(w http.ResponseWriter, r *http.Request, s *Snapshot)
 }
 
 func (h *Handler) v1Driver(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	v, err := h.cfg.Source.Driver(r.PathValue("id"))
+	v, err := h.cfg.Source.Driver(readerOf(r), r.PathValue("id"))
 	if err != nil {
 		return err
 	}

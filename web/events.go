@@ -46,7 +46,10 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 			}
 			last = time.Now()
 		}
-		if !pause(r, wake, tick.C) || h.authorize(r) != nil {
+		if !pause(r, wake, tick.C) {
+			return
+		}
+		if _, err := h.authorize(r); err != nil {
 			return
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hearthd/hearth/model"
 )
 
 // viewer opens an in-memory event stream.
@@ -83,7 +85,7 @@ type expiringGate struct {
 	until time.Time
 }
 
-func (g expiringGate) Admit(r *http.Request, _ string) (string, error) {
+func (g expiringGate) Admit(r *http.Request, _ string) (model.Reader, error) {
 	if time.Now().Before(g.until) {
 		return g.tokenGate.Admit(r, "right")
 	}

@@ -101,7 +101,7 @@ func fakeDriver(n int, name string, state model.DriverState, attempt int, submit
 	return d
 }
 
-func (s *fakeSource) Driver(id string) (model.DriverView, error) {
+func (s *fakeSource) Driver(_ model.Reader, id string) (model.DriverView, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range append(append([]model.DriverView{}, s.snap.Drivers...), s.snap.EndedDrivers...) {
@@ -135,7 +135,7 @@ func (s *fakeSource) change(f func(*Snapshot)) {
 	}
 }
 
-func (s *fakeSource) App(id string) (model.AppView, error) {
+func (s *fakeSource) App(_ model.Reader, id string) (model.AppView, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range append(append([]model.AppView{}, s.snap.Cluster.Apps...), s.snap.Ended...) {
@@ -154,14 +154,14 @@ func (s *fakeSource) executors(app model.AppID) []model.ExecutorView {
 	}
 }
 
-func (s *fakeSource) OnWorker(model.WorkerID) []model.ExecutorView {
+func (s *fakeSource) OnWorker(model.Reader, model.WorkerID) []model.ExecutorView {
 	if s.onWorker != nil {
 		return s.onWorker
 	}
 	return s.executors("app-20261130120000-0001")[1:]
 }
 
-func (s *fakeSource) ReadLog(_ context.Context, req model.LogRequest, send func(model.LogChunk) error) error {
+func (s *fakeSource) ReadLog(_ context.Context, _ model.Reader, req model.LogRequest, send func(model.LogChunk) error) error {
 	s.mu.Lock()
 	text := s.log
 	s.mu.Unlock()
@@ -233,7 +233,7 @@ func fakeWhy(id, name string, never bool) model.Why {
 	}
 }
 
-func (s *fakeSource) Why(id string) (model.Why, error) {
+func (s *fakeSource) Why(_ model.Reader, id string) (model.Why, error) {
 	for _, w := range s.waiting {
 		if w.ID == id {
 			return w, nil
@@ -242,6 +242,6 @@ func (s *fakeSource) Why(id string) (model.Why, error) {
 	return model.Why{}, fmt.Errorf("%w: application %q", model.ErrNotFound, id)
 }
 
-func (s *fakeSource) Waiting() model.WaitingView {
+func (s *fakeSource) Waiting(model.Reader) model.WaitingView {
 	return model.WaitingView{Version: model.ViewVersion, Staleness: s.snap.Cluster.Staleness, Waiting: append([]model.Why{}, s.waiting...)}
 }

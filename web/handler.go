@@ -89,7 +89,7 @@ func (h *Handler) registerProtected() {
 			if err != nil {
 				return err
 			}
-			return f(w, r, s)
+			return f(w, r, s.visibleTo(readerOf(r)))
 		})))
 	}
 	route("GET /{$}", h.overview)

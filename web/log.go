@@ -41,7 +41,7 @@ func (h *Handler) readLog(r *http.Request, offset, limit int64) (logPart, error)
 	ctx, cancel := context.WithTimeout(r.Context(), logTimeout)
 	defer cancel()
 	begun := false
-	err = h.cfg.Source.ReadLog(ctx, model.LogRequest{Ref: ref, Stream: part.Stream, Offset: offset}, func(c model.LogChunk) error {
+	err = h.cfg.Source.ReadLog(ctx, readerOf(r), model.LogRequest{Ref: ref, Stream: part.Stream, Offset: offset}, func(c model.LogChunk) error {
 		if !begun {
 			begun, part.From, part.To = true, c.Offset, c.Offset
 		}

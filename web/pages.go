@@ -79,7 +79,7 @@ func (h *Handler) worker(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 		return err
 	}
 	h.render(w, http.StatusOK, "worker", frame{Title: v.Hostname, Nav: "workers", Snap: s, Body: workerBody{
-		Worker: v, Fields: fieldsOf(v), Executors: executorPage(h.cfg.Source.OnWorker(v.ID), readQuery(r)),
+		Worker: v, Fields: fieldsOf(v), Executors: executorPage(h.cfg.Source.OnWorker(readerOf(r), v.ID), readQuery(r)),
 	}})
 	return nil
 }
@@ -103,11 +103,11 @@ type appBody struct {
 
 // app shows one application with its executors, the newest first.
 func (h *Handler) app(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	v, err := h.cfg.Source.App(r.PathValue("id"))
+	v, err := h.cfg.Source.App(readerOf(r), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	why, err := h.cfg.Source.Why(string(v.ID))
+	why, err := h.cfg.Source.Why(readerOf(r), string(v.ID))
 	if err != nil && !errors.Is(err, model.ErrNotFound) { // may have been pruned since the lookup
 		return err
 	}

@@ -20,8 +20,9 @@ import (
 
 // ProxyConfig enables the reverse proxy for the web UIs of Spark drivers at /proxy/APP/.
 type ProxyConfig struct {
-	// Spec returns the spec of the active application with exactly this ID.
-	Spec func(model.AppID) (model.AppSpec, bool)
+	// Spec returns the spec of the active Spark application with exactly this ID. Spark's UI shows
+	// properties and the environment, so it returns model.ErrRejected unless who may see those.
+	Spec func(who model.Reader, id model.AppID) (model.AppSpec, error)
 	// Port is the port on which [Handler.IsolatedProxy] is served. It must be set if the cluster
 	// authenticates users.
 	//
@@ -126,16 +127,17 @@ type proxyTarget struct {
 
 // proxyTarget authorizes r and finds its driver.
 func (h *Handler) proxyTarget(r *http.Request) (proxyTarget, error) {
-	if err := h.authorize(r); err != nil {
+	who, err := h.authorize(r)
+	if err != nil {
 		return proxyTarget{}, err
 	}
 	id, path := model.AppID(r.PathValue("id")), "/"+r.PathValue("path")
 	if h.cfg.Proxy.Port != "" && !readsOnly(r.Method, path) {
 		return proxyTarget{}, fmt.Errorf("%w: the reverse proxy is read-only on a cluster with TLS or tokens: use the driver's own UI, or kill the application", model.ErrRejected)
 	}
-	spec, ok := h.cfg.Proxy.Spec(id)
-	if !ok || spec.Spark == nil {
-		return proxyTarget{}, fmt.Errorf("%w: no active Spark application %q", model.ErrNotFound, trim(string(id), maxQuery))
+	spec, err := h.cfg.Proxy.Spec(who, id)
+	if err != nil {
+		return proxyTarget{}, err
 	}
 	ui := driverUI(spec.Spark.UIURL)
 	host, _, err := net.SplitHostPort(spec.DriverAddr)

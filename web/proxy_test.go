@@ -34,7 +34,12 @@ func proxyTo(t *testing.T, isolatedPort string) (*Handler, *model.AppSpec) {
 	}}
 	return handlerOf(newFake(), func(c *Config) {
 		c.Gate = tokenGate{}
-		c.Proxy = &ProxyConfig{Port: isolatedPort, Spec: func(id model.AppID) (model.AppSpec, bool) { return *spec, id == "a" }}
+		c.Proxy = &ProxyConfig{Port: isolatedPort, Spec: func(_ model.Reader, id model.AppID) (model.AppSpec, error) {
+			if id != "a" {
+				return model.AppSpec{}, model.ErrNotFound
+			}
+			return *spec, nil
+		}}
 	}), spec
 }
 
@@ -68,7 +73,6 @@ func TestProxy_OnlyToTheDriver(t *testing.T) {
 		change func(*model.AppSpec)
 		code   int
 	}{
-		"not Spark":               {func(s *model.AppSpec) { s.Spark = nil }, 404},
 		"no UI":                   {func(s *model.AppSpec) { s.Spark.UIURL = "" }, 404},
 		"other scheme":            {func(s *model.AppSpec) { s.Spark.UIURL = "file://localhost:1/etc" }, 404},
 		"the master's loopback":   {func(s *model.AppSpec) { s.Spark.PeerHost = "" }, 502},

@@ -16,7 +16,7 @@ type queueBody struct {
 
 // queue lists waiting applications and drivers with their reasons.
 func (h *Handler) queue(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	list := h.cfg.Source.Waiting().Waiting
+	list := h.cfg.Source.Waiting(readerOf(r)).Waiting
 	never := 0
 	for i := range list {
 		if list[i].Never {
@@ -29,12 +29,12 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request, s *Snapshot) err
 	return nil
 }
 
-func (h *Handler) v1Queue(w http.ResponseWriter, _ *http.Request, _ *Snapshot) error {
-	return writeJSON(w, h.cfg.Source.Waiting())
+func (h *Handler) v1Queue(w http.ResponseWriter, r *http.Request, _ *Snapshot) error {
+	return writeJSON(w, h.cfg.Source.Waiting(readerOf(r)))
 }
 
 func (h *Handler) v1Why(w http.ResponseWriter, r *http.Request, _ *Snapshot) error {
-	v, err := h.cfg.Source.Why(r.PathValue("id"))
+	v, err := h.cfg.Source.Why(readerOf(r), r.PathValue("id"))
 	if err != nil {
 		return err
 	}

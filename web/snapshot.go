@@ -39,11 +39,36 @@ func (c *SnapshotCache) Snapshot() (*Snapshot, error) {
 		return nil, fmt.Errorf("read cluster state: %w", err)
 	}
 	snap.sums = snap.sumUp()
-	snap.newest = append(newestFirst(snap.Cluster.Apps), snap.Ended...)
-	snap.newestDrivers = append(newestFirst(snap.Drivers), snap.EndedDrivers...)
+	snap.sortWork()
 	snap.sortedWorkers = degradedFirst(snap.Cluster.Workers)
 	c.snap, c.taken, c.cost = &snap, time.Now(), time.Since(began)
 	return c.snap, nil
+}
+
+func (s *Snapshot) sortWork() {
+	s.newest = append(newestFirst(s.Cluster.Apps), s.Ended...)
+	s.newestDrivers = append(newestFirst(s.Drivers), s.EndedDrivers...)
+}
+
+// visibleTo returns the snapshot without what who may not see. Handlers filter and sort the result,
+// so that a search cannot probe hidden text.
+func (s *Snapshot) visibleTo(who model.Reader) *Snapshot {
+	if who.Role == model.RoleOperator {
+		return s
+	}
+	c := *s
+	c.Cluster.Apps, c.Ended = mapped(s.Cluster.Apps, who.App), mapped(s.Ended, who.App)
+	c.Drivers, c.EndedDrivers = mapped(s.Drivers, who.Driver), mapped(s.EndedDrivers, who.Driver)
+	c.sortWork()
+	return &c
+}
+
+func mapped[T any](list []T, f func(T) T) []T {
+	out := make([]T, len(list))
+	for i := range list {
+		out[i] = f(list[i])
+	}
+	return out
 }
 
 // fingerprint changes when the applied index, leadership, master health or alarms change. It

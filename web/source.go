@@ -9,23 +9,25 @@ import (
 )
 
 // Source provides a master's state. It must be safe for concurrent use. All methods except ReadLog
-// read the local replica and do not block on I/O.
+// read the local replica and do not block on I/O. Those that take a model.Reader omit what it may not
+// see.
 type Source interface {
-	// Snapshot describes the cluster at a single Raft index.
+	// Snapshot describes the cluster at a single Raft index. It hides nothing.
 	Snapshot() (Snapshot, error)
 	// App describes one application with its executors; id may be a unique prefix. The error wraps model.ErrNotFound or
 	// model.ErrInvalid.
-	App(id string) (model.AppView, error)
+	App(who model.Reader, id string) (model.AppView, error)
 	// Driver is like App for a cluster-mode driver and its attempts.
-	Driver(id string) (model.DriverView, error)
+	Driver(who model.Reader, id string) (model.DriverView, error)
 	// Why explains why an application or driver is waiting. It resolves id like App.
-	Why(id string) (model.Why, error)
+	Why(who model.Reader, id string) (model.Why, error)
 	// Waiting lists waiting drivers and applications in scheduling order.
-	Waiting() model.WaitingView
+	Waiting(who model.Reader) model.WaitingView
 	// OnWorker lists the unfinished executors on a worker.
-	OnWorker(id model.WorkerID) []model.ExecutorView
-	// ReadLog streams the output of an executor from its worker.
-	ReadLog(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error
+	OnWorker(who model.Reader, id model.WorkerID) []model.ExecutorView
+	// ReadLog streams the output of an executor from its worker. It returns model.ErrRejected unless
+	// who may see it.
+	ReadLog(ctx context.Context, who model.Reader, req model.LogRequest, send func(model.LogChunk) error) error
 	// Unready returns the reason why the master is not ready, or "" if it is.
 	Unready() string
 	// Watch returns a channel that receives coalesced change notifications until stop is called.
@@ -59,9 +61,9 @@ type Snapshot struct {
 
 // Gate authenticates and authorizes HTTP requests.
 type Gate interface {
-	// Admit returns the principal for r's client certificate or for token, which may be empty.
+	// Admit returns the user for r's client certificate or for token, which may be empty.
 	// Errors are shown to the client; model.ErrUnauthenticated prompts for credentials.
-	Admit(r *http.Request, token string) (who string, err error)
+	Admit(r *http.Request, token string) (model.Reader, error)
 	// Login reports whether rejected browsers should be offered the token login form.
 	Login() bool
 }

@@ -170,21 +170,21 @@ func (s *ClusterService) Staleness(context.Context) (model.Staleness, error) {
 }
 
 // Status describes the cluster from the local replica.
-func (s *ClusterService) Status(context.Context) (model.ClusterView, error) {
-	return s.Views.Cluster()
+func (s *ClusterService) Status(ctx context.Context) (model.ClusterView, error) {
+	return s.Views.Cluster(readerOf(ctx))
 }
 
 // Apps lists applications from this replica.
-func (s *ClusterService) Apps(_ context.Context, req model.AppsRequest) (model.AppsResponse, error) {
-	v := s.View()
+func (s *ClusterService) Apps(ctx context.Context, req model.AppsRequest) (model.AppsResponse, error) {
+	v, who := s.View(), readerOf(ctx)
 	r := model.AppsResponse{Staleness: s.Views.staleness(v)}
 	v.ActiveApps(func(a *model.App) bool {
-		r.Apps = append(r.Apps, appView(v, a))
+		r.Apps = append(r.Apps, appView(v, a, who))
 		return true
 	})
 	if req.Ended {
 		v.EndedApps(func(a *model.App) bool {
-			r.Apps = append(r.Apps, appView(v, a))
+			r.Apps = append(r.Apps, appView(v, a, who))
 			return true
 		})
 	}
@@ -206,7 +206,7 @@ func (s *ClusterService) App(ctx context.Context, req model.AppRequest) (model.A
 	if err != nil {
 		return model.AppView{}, err
 	}
-	return appDetail(v, a), nil
+	return appDetail(v, a, readerOf(ctx)), nil
 }
 
 // findApp resolves a full ID or a unique prefix.
@@ -245,7 +245,7 @@ func (s *ClusterService) WaitApp(ctx context.Context, req model.WaitAppRequest) 
 			return model.AppView{}, fmt.Errorf("%w: application %s", model.ErrNotFound, req.App)
 		}
 		if a.State.Terminal() || a.ChangeIndex > req.After {
-			return appDetail(v, a), nil
+			return appDetail(v, a, readerOf(ctx)), nil
 		}
 		select {
 		case <-ctx.Done():
@@ -256,13 +256,17 @@ func (s *ClusterService) WaitApp(ctx context.Context, req model.WaitAppRequest) 
 }
 
 // ReadLog streams an executor's output from its worker. With Follow, it waits for the executor to
-// launch.
+// launch. Only the owner and operators may call it.
 func (s *ClusterService) ReadLog(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error {
+	return s.readLogAs(ctx, readerOf(ctx), req, send)
+}
+
+func (s *ClusterService) readLogAs(ctx context.Context, who model.Reader, req model.LogRequest, send func(model.LogChunk) error) error {
 	wake, unwatch := s.Hub.WatchApp(req.Ref.App)
 	defer unwatch()
 	for {
 		v := s.View()
-		err := s.readLog(ctx, v, req, send)
+		err := s.readLog(ctx, v, who, req, send)
 		if !errors.Is(err, model.ErrNotFound) || !unlaunched(v, req.Ref) {
 			return err
 		}
@@ -283,10 +287,13 @@ func unlaunched(v *fsm.View, ref model.ExecutorRef) bool {
 	return ok && (e.State == model.ExecutorPlaced || e.State == model.ExecutorLaunching)
 }
 
-func (s *ClusterService) readLog(ctx context.Context, v *fsm.View, req model.LogRequest, send func(model.LogChunk) error) error {
+func (s *ClusterService) readLog(ctx context.Context, v *fsm.View, who model.Reader, req model.LogRequest, send func(model.LogChunk) error) error {
 	e, ok := v.Executor(req.Ref)
 	if !ok {
 		return fmt.Errorf("%w: executor %s", model.ErrNotFound, req.Ref)
+	}
+	if err := s.Views.authorizeRead(v, who, "logs", req.Ref.App); err != nil {
+		return err
 	}
 	w, ok := v.Worker(e.Worker)
 	if !ok || w.State.Gone() {

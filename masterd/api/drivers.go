@@ -60,9 +60,9 @@ func (s *DriversService) KillDrivers(ctx context.Context, call rpc.CallInfo, rea
 }
 
 // Drivers lists drivers from this replica.
-func (s *DriversService) Drivers(_ context.Context, req model.DriversRequest) (model.DriversResponse, error) {
+func (s *DriversService) Drivers(ctx context.Context, req model.DriversRequest) (model.DriversResponse, error) {
 	v := s.View()
-	return model.DriversResponse{Staleness: s.Views.staleness(v), Drivers: driverViews(v, req.Ended)}, nil
+	return model.DriversResponse{Staleness: s.Views.staleness(v), Drivers: driverViews(v, req.Ended, readerOf(ctx))}, nil
 }
 
 // Driver describes one driver. A strong read requires the leader to confirm its quorum first.
@@ -80,7 +80,7 @@ func (s *DriversService) Driver(ctx context.Context, req model.DriverRequest) (m
 	if err != nil {
 		return model.DriverView{}, err
 	}
-	return driverDetail(v, d), nil
+	return driverDetail(v, d, readerOf(ctx)), nil
 }
 
 // WaitDriver blocks until the driver changes or terminates.
@@ -94,7 +94,7 @@ func (s *DriversService) WaitDriver(ctx context.Context, req model.WaitDriverReq
 			return model.DriverView{}, fmt.Errorf("%w: driver %s", model.ErrNotFound, req.ID)
 		}
 		if d.State.Terminal() || d.ChangeIndex > req.After {
-			return driverDetail(v, d), nil
+			return driverDetail(v, d, readerOf(ctx)), nil
 		}
 		select {
 		case <-ctx.Done():

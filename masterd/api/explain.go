@@ -18,17 +18,17 @@ type ExplainService struct {
 var _ rpc.ExplainService = (*ExplainService)(nil)
 
 // Why explains why an application or driver is waiting.
-func (s *ExplainService) Why(_ context.Context, id string) (model.Why, error) {
-	return s.Views.why(s.View(), id)
+func (s *ExplainService) Why(ctx context.Context, id string) (model.Why, error) {
+	return s.Views.why(s.View(), readerOf(ctx), id)
 }
 
 // Waiting lists the waiting applications and drivers.
-func (s *ExplainService) Waiting(context.Context) (model.WaitingView, error) {
-	return s.Views.waiting(s.View()), nil
+func (s *ExplainService) Waiting(ctx context.Context) (model.WaitingView, error) {
+	return s.Views.waiting(s.View(), readerOf(ctx)), nil
 }
 
-func (vs *Views) why(v *fsm.View, id string) (model.Why, error) {
-	out, err := vs.explain(v, id)
+func (vs *Views) why(v *fsm.View, who model.Reader, id string) (model.Why, error) {
+	out, err := vs.explain(v, who, id)
 	if err != nil {
 		return model.Why{}, err
 	}
@@ -36,23 +36,23 @@ func (vs *Views) why(v *fsm.View, id string) (model.Why, error) {
 	return out, nil
 }
 
-func (vs *Views) explain(v *fsm.View, id string) (model.Why, error) {
+func (vs *Views) explain(v *fsm.View, who model.Reader, id string) (model.Why, error) {
 	if model.IsDriver(model.AppID(id)) {
 		d, err := findDriver(v, id)
 		if err != nil {
 			return model.Why{}, err
 		}
-		return vs.explainer(v).Driver(d), nil
+		return vs.explainer(v, who).Driver(d), nil
 	}
 	a, err := findApp(v, id)
 	if err != nil {
 		return model.Why{}, err
 	}
-	return vs.explainer(v).App(a), nil
+	return vs.explainer(v, who).App(a), nil
 }
 
-func (vs *Views) waiting(v *fsm.View) model.WaitingView {
-	out := model.WaitingView{Version: model.ViewVersion, Staleness: vs.staleness(v), Waiting: vs.explainer(v).Waiting()}
+func (vs *Views) waiting(v *fsm.View, who model.Reader) model.WaitingView {
+	out := model.WaitingView{Version: model.ViewVersion, Staleness: vs.staleness(v), Waiting: vs.explainer(v, who).Waiting()}
 	for i := range out.Waiting {
 		out.Waiting[i].Version = model.ViewVersion
 	}
@@ -61,8 +61,8 @@ func (vs *Views) waiting(v *fsm.View) model.WaitingView {
 
 // explainer evaluates v at the current cluster time, which a standby estimates. Only the leader
 // knows which workers are blocked.
-func (vs *Views) explainer(v *fsm.View) *explain.Explainer {
+func (vs *Views) explainer(v *fsm.View, who model.Reader) *explain.Explainer {
 	leader, _ := vs.Node.Leader()
-	opt := explain.Options{NoLeader: leader == "", WorkerBlocked: vs.Leader.BlockedWorkers()}
+	opt := explain.Options{NoLeader: leader == "", WorkerBlocked: vs.Leader.BlockedWorkers(), Reader: who}
 	return explain.New(v.At(max(v.Tick(), vs.Node.ClusterTick())), opt)
 }

@@ -30,6 +30,7 @@ type Views struct {
 	Unready        func() string // why this master is not ready, or ""
 	TLS            bool          // clients connect over TLS
 	TokensRequired bool
+	Audit          func(model.AuditLine) // queues an audit event
 }
 
 // staleness describes which replica v comes from and how far it lags.
@@ -53,9 +54,11 @@ func (vs *Views) staleness(v *fsm.View) model.Staleness {
 }
 
 // Cluster returns the view shown by `hearth status`.
-func (vs *Views) Cluster() (model.ClusterView, error) { return vs.clusterViewAt(vs.View()) }
+func (vs *Views) Cluster(who model.Reader) (model.ClusterView, error) {
+	return vs.clusterViewAt(vs.View(), who)
+}
 
-func (vs *Views) clusterViewAt(v *fsm.View) (model.ClusterView, error) {
+func (vs *Views) clusterViewAt(v *fsm.View, who model.Reader) (model.ClusterView, error) {
 	masters, err := vs.masterViews(v)
 	if err != nil {
 		return model.ClusterView{}, err
@@ -78,7 +81,7 @@ func (vs *Views) clusterViewAt(v *fsm.View) (model.ClusterView, error) {
 		MaxFeatureLevel: fsm.MaxFeatureLevel,
 	}
 	v.ActiveApps(func(a *model.App) bool {
-		cv.Apps = append(cv.Apps, appView(v, a))
+		cv.Apps = append(cv.Apps, appView(v, a, who))
 		return true
 	})
 	return cv, nil
@@ -219,7 +222,7 @@ func labels(m map[string]string) map[string]string {
 }
 
 // appView describes an application without its executors.
-func appView(v *fsm.View, a *model.App) model.AppView {
+func appView(v *fsm.View, a *model.App, who model.Reader) model.AppView {
 	av := model.AppView{
 		Version: model.ViewVersion,
 		ID:      a.ID, Name: a.Spec.Name, User: a.Spec.User, Kind: a.Spec.Kind,
@@ -248,12 +251,12 @@ func appView(v *fsm.View, a *model.App) model.AppView {
 		}
 		return true
 	})
-	return av
+	return who.App(av)
 }
 
 // appDetail describes an application with its executors, sorted by ID.
-func appDetail(v *fsm.View, a *model.App) model.AppView {
-	av := appView(v, a)
+func appDetail(v *fsm.View, a *model.App, who model.Reader) model.AppView {
+	av := appView(v, a, who)
 	av.Executors = []model.ExecutorView{}
 	av.EndedExecutors = make(map[model.Cause]int)
 	maps.Copy(av.EndedExecutors, a.FinishedCount)
@@ -266,7 +269,7 @@ func appDetail(v *fsm.View, a *model.App) model.AppView {
 		return true
 	})
 	slices.SortFunc(av.Executors, func(a, b model.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
-	return av
+	return who.App(av)
 }
 
 func executorView(e *model.Executor) model.ExecutorView {
@@ -300,11 +303,11 @@ func drainView(v *fsm.View, w *model.Worker) *model.DrainView {
 
 // driverViews lists active drivers in submission order. If ended is set, terminated drivers follow,
 // newest first.
-func driverViews(v *fsm.View, ended bool) []model.DriverView {
+func driverViews(v *fsm.View, ended bool, who model.Reader) []model.DriverView {
 	out := []model.DriverView{}
 	place := 0
 	v.ActiveDrivers(func(d *model.Driver) bool {
-		view := driverView(v, d)
+		view := driverView(v, d, who)
 		if d.State.Queued() {
 			place++
 			view.QueuePosition = place
@@ -314,7 +317,7 @@ func driverViews(v *fsm.View, ended bool) []model.DriverView {
 	})
 	if ended {
 		v.EndedDrivers(func(d *model.Driver) bool {
-			out = append(out, driverView(v, d))
+			out = append(out, driverView(v, d, who))
 			return true
 		})
 	}
@@ -322,7 +325,7 @@ func driverViews(v *fsm.View, ended bool) []model.DriverView {
 }
 
 // driverView describes a driver without its attempts or queue position.
-func driverView(v *fsm.View, d *model.Driver) model.DriverView {
+func driverView(v *fsm.View, d *model.Driver, who model.Reader) model.DriverView {
 	view := model.DriverView{
 		Version: model.ViewVersion, ID: d.ID, Name: d.Spec.Name, User: d.Spec.User,
 		State: d.State, Active: !d.State.Terminal(), Terminal: d.State.Terminal(), Reason: d.Reason, ExitCode: d.ExitCode,
@@ -343,12 +346,12 @@ func driverView(v *fsm.View, d *model.Driver) model.DriverView {
 		view.Apps = append(view.Apps, a.ID)
 		return true
 	})
-	return view
+	return who.Driver(view)
 }
 
 // driverDetail describes a driver with its attempts and queue position.
-func driverDetail(v *fsm.View, d *model.Driver) model.DriverView {
-	view := driverView(v, d)
+func driverDetail(v *fsm.View, d *model.Driver, who model.Reader) model.DriverView {
+	view := driverView(v, d, who)
 	if d.State.Queued() {
 		v.QueuedDrivers(func(q *model.Driver) bool {
 			view.QueuePosition++
@@ -362,7 +365,7 @@ func driverDetail(v *fsm.View, d *model.Driver) model.DriverView {
 	if e, ok := v.Attempt(d); ok {
 		view.Attempts = append(view.Attempts, executorView(e))
 	}
-	return view
+	return who.Driver(view)
 }
 
 // findDriver resolves a full ID or a unique prefix.

@@ -82,7 +82,7 @@ func BenchmarkViews_LargeCluster(b *testing.B) {
 		}
 		apps := 0
 		v.ActiveApps(func(a *model.App) bool {
-			_ = appView(v, a)
+			_ = appView(v, a, model.Reader{})
 			apps++
 			return true
 		})

@@ -27,10 +27,10 @@ type WebSource struct {
 
 var _ web.Source = (*WebSource)(nil)
 
-// Snapshot describes the cluster at one index.
+// Snapshot describes the cluster at one index, as an operator sees it.
 func (s *WebSource) Snapshot() (web.Snapshot, error) {
-	v := s.View()
-	cluster, err := s.Views.clusterViewAt(v)
+	v, who := s.View(), model.Reader{Role: model.RoleOperator}
+	cluster, err := s.Views.clusterViewAt(v, who)
 	if err != nil {
 		return web.Snapshot{}, err
 	}
@@ -49,10 +49,10 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 		return true
 	}
 	v.EndedApps(func(a *model.App) bool {
-		snap.Ended = append(snap.Ended, appView(v, a))
+		snap.Ended = append(snap.Ended, appView(v, a, who))
 		return add(a)
 	})
-	for _, d := range driverViews(v, true) {
+	for _, d := range driverViews(v, true, who) {
 		if d.Terminal {
 			snap.EndedDrivers = append(snap.EndedDrivers, d)
 		} else {
@@ -70,39 +70,45 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 }
 
 // App describes one application with its executors.
-func (s *WebSource) App(id string) (model.AppView, error) {
+func (s *WebSource) App(who model.Reader, id string) (model.AppView, error) {
 	v := s.View()
 	a, err := findApp(v, id)
 	if err != nil {
 		return model.AppView{}, err
 	}
-	return appDetail(v, a), nil
+	return appDetail(v, a, who), nil
 }
 
-// ActiveSpec returns the spec of an active application. The caller must not modify it.
-func (s *WebSource) ActiveSpec(id model.AppID) (model.AppSpec, bool) {
-	a, ok := s.View().App(id)
-	if !ok || a.State.Terminal() {
-		return model.AppSpec{}, false
+// SparkSpec implements web.ProxyConfig.Spec. The caller must not modify the result.
+func (s *WebSource) SparkSpec(who model.Reader, id model.AppID) (model.AppSpec, error) {
+	v := s.View()
+	a, ok := v.App(id)
+	if !ok || a.State.Terminal() || a.Spec.Spark == nil {
+		return model.AppSpec{}, fmt.Errorf("%w: no active Spark application %.64q", model.ErrNotFound, id)
 	}
-	return a.Spec, true
+	if err := s.Views.authorizeRead(v, who, "Spark UI", id); err != nil {
+		return model.AppSpec{}, err
+	}
+	return a.Spec, nil
 }
 
 // Driver describes a cluster-mode driver with its attempts.
-func (s *WebSource) Driver(id string) (model.DriverView, error) {
+func (s *WebSource) Driver(who model.Reader, id string) (model.DriverView, error) {
 	v := s.View()
 	d, err := findDriver(v, id)
 	if err != nil {
 		return model.DriverView{}, err
 	}
-	return driverDetail(v, d), nil
+	return driverDetail(v, d, who), nil
 }
 
 // OnWorker lists a worker's unfinished executors, newest first.
-func (s *WebSource) OnWorker(id model.WorkerID) []model.ExecutorView {
-	out := []model.ExecutorView{}
-	s.View().WorkerExecutors(id, func(e *model.Executor) bool {
-		out = append(out, executorView(e))
+func (s *WebSource) OnWorker(who model.Reader, id model.WorkerID) []model.ExecutorView {
+	v, out := s.View(), []model.ExecutorView{}
+	v.WorkerExecutors(id, func(e *model.Executor) bool {
+		view := executorView(e)
+		view.Reason = who.Reason(ownerOf(v, e.App), view.Reason)
+		out = append(out, view)
 		return true
 	})
 	slices.Reverse(out)
@@ -119,8 +125,8 @@ func (s *WebSource) WorkerHTTPAddr(id model.WorkerID) (string, error) {
 }
 
 // ReadLog streams the output of an executor from its worker.
-func (s *WebSource) ReadLog(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error {
-	return s.Cluster.ReadLog(ctx, req, send)
+func (s *WebSource) ReadLog(ctx context.Context, who model.Reader, req model.LogRequest, send func(model.LogChunk) error) error {
+	return s.Cluster.readLogAs(ctx, who, req, send)
 }
 
 // Unready returns why this master is not ready, or "".
@@ -130,18 +136,22 @@ func (s *WebSource) Unready() string { return s.Views.Unready() }
 func (s *WebSource) Watch() (wake <-chan struct{}, stop func()) { return s.Hub.WatchAny() }
 
 // Why explains why an application or driver is waiting.
-func (s *WebSource) Why(id string) (model.Why, error) { return s.Views.why(s.View(), id) }
+func (s *WebSource) Why(who model.Reader, id string) (model.Why, error) {
+	return s.Views.why(s.View(), who, id)
+}
 
 // Waiting lists the waiting applications and drivers.
-func (s *WebSource) Waiting() model.WaitingView { return s.Views.waiting(s.View()) }
+func (s *WebSource) Waiting(who model.Reader) model.WaitingView {
+	return s.Views.waiting(s.View(), who)
+}
 
 // WebGate applies the gRPC access rules to the web UI.
 type WebGate struct{ Policy *acl.Policy }
 
 // Admit requires the viewer role. A token from the login cookie is treated as a bearer token.
-func (g WebGate) Admit(r *http.Request, token string) (who string, err error) {
+func (g WebGate) Admit(r *http.Request, token string) (model.Reader, error) {
 	c, err := auth.AuthorizeHTTP(g.Policy, withToken(r, token), model.RoleViewer)
-	return c.Principal, err
+	return c.Reader(), err
 }
 
 // AdmitOperator is like Admit, but requires the operator role.

@@ -76,6 +76,11 @@ type Caller struct {
 	From       string     // host
 }
 
+// Reader returns the caller as the audience of a view.
+func (c Caller) Reader() model.Reader {
+	return model.Reader{Principal: c.Principal, Role: c.Role, Credential: c.Credential, From: c.From}
+}
+
 // CredentialCertificate is the Credential of a caller authenticated by certificate.
 const CredentialCertificate = "certificate"
 

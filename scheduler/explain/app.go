@@ -64,7 +64,7 @@ func (x *Explainer) App(a *model.App) model.Why {
 	}
 	out.Wanted, out.Live = totals(a)
 	if a.State.Terminal() {
-		out.Text = fmt.Sprintf("%s: %s", a.State, cmp.Or(a.Reason, "terminated"))
+		out.Text = fmt.Sprintf("%s: %s", a.State, cmp.Or(x.opt.Reader.Reason(a.Spec.User, a.Reason), "terminated"))
 		return out
 	}
 	var reasons []model.WhyReason
@@ -160,11 +160,11 @@ func (x *Explainer) overall(a *model.App) []model.WhyReason {
 		out = append(out, model.WhyReason{Code: model.WhyNoLeader, Text: textNoLeader})
 	}
 	if a.Reason != "" { // an active application has a reason only while quarantined
-		out = append(out, model.WhyReason{Code: model.WhyQuarantine, Text: a.Reason})
+		out = append(out, model.WhyReason{Code: model.WhyQuarantine, Text: x.opt.Reader.Reason(a.Spec.User, a.Reason)})
 	}
 	if x.v.AppBlocked(a.ID) {
 		left := max(0, a.BackoffUntil-x.v.Tick())
-		out = append(out, model.WhyReason{Code: model.WhyBackoff, LeftMs: left, Text: textBackoff(a, left)})
+		out = append(out, model.WhyReason{Code: model.WhyBackoff, LeftMs: left, Text: x.textBackoff(a, left)})
 		out = append(out, x.avoided(a)...) // exclusions may outlast the backoff
 	}
 	return out
@@ -189,7 +189,7 @@ func (x *Explainer) avoided(a *model.App) []model.WhyReason {
 	return []model.WhyReason{x.excluded(a, at, len(f.eligible))}
 }
 
-func textBackoff(a *model.App, left int64) string {
+func (x *Explainer) textBackoff(a *model.App, left int64) string {
 	if n := len(a.Failures); n > 0 {
 		text := fmt.Sprintf("backing off for %s after %s within %s", seconds(left), count(int64(n), "failure"), model.FormatMs(model.FailureWindowMs))
 		for _, e := range slices.Backward(a.Finished) {
@@ -197,7 +197,7 @@ func textBackoff(a *model.App, left int64) string {
 				break // has its own reason
 			}
 			if e.Cause == model.CauseApp || e.Cause == model.CauseStart {
-				return text + "; last failure: " + textEnd(e)
+				return text + "; last failure: " + x.opt.Reader.Reason(a.Spec.User, textEnd(e))
 			}
 		}
 		return text

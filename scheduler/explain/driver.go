@@ -31,7 +31,7 @@ func (x *Explainer) Driver(d *model.Driver) model.Why {
 	}
 	switch {
 	case d.State.Terminal():
-		out.Text = fmt.Sprintf("%s: %s", d.State, cmp.Or(d.Reason, "terminated"))
+		out.Text = fmt.Sprintf("%s: %s", d.State, cmp.Or(x.opt.Reader.Reason(d.Spec.User, d.Reason), "terminated"))
 		return out
 	case d.State.Queued():
 		out.Waiting = true
@@ -78,7 +78,7 @@ func (x *Explainer) queued(d *model.Driver) []model.WhyReason {
 	if left := d.BackoffUntil - x.v.Tick(); left > 0 {
 		out = append(out, model.WhyReason{
 			Code: model.WhyBackoff, LeftMs: left,
-			Text: fmt.Sprintf("relaunching in %s: %s", seconds(left), cmp.Or(d.Reason, "previous attempt exited")),
+			Text: fmt.Sprintf("relaunching in %s: %s", seconds(left), cmp.Or(x.opt.Reader.Reason(d.Spec.User, d.Reason), "previous attempt exited")),
 		})
 	}
 	if len(out) > 0 {

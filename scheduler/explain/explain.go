@@ -36,8 +36,10 @@ type View interface {
 	QueuedDrivers(f func(*model.Driver) bool)
 }
 
-// Options holds the responding master's local, unreplicated state.
+// Options holds what is not in the replicated state.
 type Options struct {
+	// Reader determines whose failure reasons the explanations quote.
+	Reader model.Reader
 	// NoLeader is set if the cluster has no leader.
 	NoLeader bool
 	// WorkerBlocked is scheduler.Options.WorkerBlocked; nil = none.

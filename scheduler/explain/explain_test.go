@@ -272,6 +272,7 @@ var cases = []struct {
 
 func explain(t *testing.T, s *state, id string, opt Options) model.Why {
 	t.Helper()
+	opt.Reader.Role = model.RoleOperator
 	if model.IsDriver(model.AppID(id)) {
 		v, ok := Driver(s, model.DriverID(id), opt)
 		if !ok {

@@ -35,6 +35,7 @@ func (g *Gateway) submitDriver(ctx context.Context, c *conn, sender message.Addr
 		c.update(func(p *peer) { p.hangUp = submit.Unavailable(err) })
 		return dialect.SubmitDriverResponse(false, "", g.explain(c, err))
 	}
+	c.update(func(p *peer) { p.submitted = id })
 	return dialect.SubmitDriverResponse(true, string(id), text)
 }
 
@@ -69,6 +70,10 @@ func (g *Gateway) driverStatus(ctx context.Context, c *conn, id string) []byte {
 	var out message.DriverStatus
 	switch {
 	case err == nil:
+		// Without a token the call had this master's rights, which the Spark secret must not grant.
+		if p.token == "" && g.cfg.ClusterTLS && string(p.submitted) != id && status.Failure != "" {
+			status.Failure = model.Hidden
+		}
 		out = message.DriverStatus{
 			Found: true, State: status.State, Worker: string(status.Worker), WorkerHostPort: status.WorkerAddr, Exception: status.Failure,
 		}

@@ -52,6 +52,11 @@ func (f *fakeDrivers) service() submit.Service {
 // askAll sends requests on one connection and returns the fields of each response.
 func askAll(t *testing.T, s submit.Service, requests ...[]byte) []string {
 	t.Helper()
+	return askGateway(t, Config{Drivers: s}, requests...)
+}
+
+func askGateway(t *testing.T, cfg Config, requests ...[]byte) []string {
+	t.Helper()
 	in := bytes.NewBuffer(greeting())
 	for _, content := range requests {
 		env := message.Envelope{Sender: message.Address{Host: "laptop", Port: 4500}, Endpoint: message.EndpointMaster, Content: content}
@@ -59,7 +64,7 @@ func askAll(t *testing.T, s submit.Service, requests ...[]byte) []string {
 			t.Fatal(err)
 		}
 	}
-	output, _ := exchange(t, Config{Drivers: s}, in.Bytes())
+	output, _ := exchange(t, cfg, in.Bytes())
 	var responses []string
 	for out := strings.NewReader(output); out.Len() > 0; {
 		f, err := frame.Read(out, len(output))
@@ -125,6 +130,14 @@ func TestSubmitDriver_RemembersToken(t *testing.T) {
 	}
 	if diff := cmp.Diff([]string{"ann", "ann", "ann", "ann"}, f.tokens); diff != "" {
 		t.Errorf("tokens that reached the cluster (-want +got):\n%s", diff)
+	}
+}
+
+func TestDriverStatus_SparkSecretRevealsOnlyOwnFailure(t *testing.T) {
+	status := sparktest.RequestDriverStatus(driverID)
+	got := askGateway(t, Config{ClusterTLS: true}, status, submission(), status)
+	if !strings.Contains(got[0], model.Hidden) || !strings.Contains(got[2], "exit code 3") {
+		t.Errorf("got %q, want the failure only after the submission", got)
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/localcluster"
+	"github.com/hearthd/hearth/model"
 )
 
 // Harness timeouts.
@@ -164,6 +165,22 @@ func (c *cluster) restart(t testing.TB, old *node) *node {
 	t.Helper()
 	n := c.launch(t, old)
 	c.awaitReady(t, n)
+	return n
+}
+
+// restartWith stops a daemon and starts it on the same ports with extra flags, which also apply to
+// later restarts.
+func (c *cluster) restartWith(t testing.TB, old *node, flags ...string) *node {
+	t.Helper()
+	old.proc.signal(t, syscall.SIGTERM)
+	old.proc.awaitEnd(t, settleWithin)
+	newReservation(t).keep(t, old)
+	old.flags = flags
+	n := c.launchOnSamePorts(t, old)
+	c.awaitReady(t, n)
+	if slices.Contains(c.workers, n) {
+		c.awaitWorker(t, n, model.WorkerAlive)
+	}
 	return n
 }
 

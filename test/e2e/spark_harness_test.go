@@ -64,22 +64,6 @@ func sparkURL(masters ...*node) string {
 	return "spark://" + strings.Join(addrs, ",")
 }
 
-// restartWith stops a daemon and starts it on the same ports with extra flags, which also apply to
-// later restarts.
-func (c *cluster) restartWith(t testing.TB, old *node, flags ...string) *node {
-	t.Helper()
-	old.proc.signal(t, syscall.SIGTERM)
-	old.proc.awaitEnd(t, settleWithin)
-	newReservation(t).keep(t, old)
-	old.flags = flags
-	n := c.launchOnSamePorts(t, old)
-	c.awaitReady(t, n)
-	if slices.Contains(c.workers, n) {
-		c.awaitWorker(t, n, model.WorkerAlive)
-	}
-	return n
-}
-
 // sparkTestdata returns the absolute path of a file in testdata/spark.
 func sparkTestdata(t testing.TB, name string) string {
 	t.Helper()

@@ -72,13 +72,14 @@ func NewHTTPServer(cfg HTTPConfig) *HTTPServer {
 	w := &HTTPServer{log: log, worker: cfg.Worker, logs: cfg.Logs}
 	mux := http.NewServeMux()
 	pages := web.NewWorkerPages(func(ctx context.Context) (web.WorkerSelf, error) { return w.self(ctx, cfg.Hostname, cfg.Version) }, conf != nil, log)
-	mux.Handle("GET /{$}", w.private(pages.ServeHTTP))
+	mux.Handle("GET /{$}", w.private(model.RoleViewer, pages.ServeHTTP))
 	mux.Handle("GET /static/{name}", pages)
-	mux.Handle("GET /metrics", forViewers(cfg.Metrics.ServeHTTP, func() bool { return true }))
+	mux.Handle("GET /metrics", requireRole(model.RoleViewer, cfg.Metrics.ServeHTTP, func() bool { return true }))
 	mux.HandleFunc("GET /healthz", func(rw http.ResponseWriter, _ *http.Request) { respond(rw, http.StatusOK, "ok") })
 	mux.HandleFunc("GET /readyz", w.ready)
-	mux.HandleFunc("GET /json", w.private(w.status))
-	mux.HandleFunc("GET /logs/{app}/{executor}/{stream}", w.private(w.readLog))
+	mux.HandleFunc("GET /json", w.private(model.RoleViewer, w.status))
+	// A worker cannot tell who owns an executor.
+	mux.HandleFunc("GET /logs/{app}/{executor}/{stream}", w.private(model.RoleOperator, w.readLog))
 	mux.HandleFunc("GET "+web.PprofPath, w.forOperators(web.Pprof()))
 	handler := tlsconf.Reverify(hardened(mux), conf)
 	if !cfg.CertOptional {
@@ -119,15 +120,15 @@ func logLink(cfg HTTPConfig) http.HandlerFunc {
 
 // private guards endpoints that expose application data. Workers run untrusted code and must not
 // receive tokens, so if the cluster requires tokens, users have to go through a master.
-func (w *HTTPServer) private(next http.HandlerFunc) http.HandlerFunc {
-	return forViewers(next, w.worker.TokensOptional)
+func (w *HTTPServer) private(role model.Role, next http.HandlerFunc) http.HandlerFunc {
+	return requireRole(role, next, w.worker.TokensOptional)
 }
 
-// forViewers always admits masters and never admits other workers. It admits clients only while
-// open returns true.
-func forViewers(next http.HandlerFunc, open func() bool) http.HandlerFunc {
+// requireRole always admits masters and never admits other workers. It admits clients that have the
+// role, but only while open returns true.
+func requireRole(role model.Role, next http.HandlerFunc, open func() bool) http.HandlerFunc {
 	return func(rw http.ResponseWriter, r *http.Request) {
-		switch c, err := auth.AuthorizeHTTP(nil, r, model.RoleViewer); {
+		switch c, err := auth.AuthorizeHTTP(nil, r, role); {
 		case err != nil:
 			respond(rw, http.StatusForbidden, err.Error())
 		case c.CertRole != tlsconf.RoleMaster && !open():

@@ -42,3 +42,14 @@ func TestLogLink_RedirectsWithoutCredentials(t *testing.T) {
 		}
 	}
 }
+
+func TestLogs_DeniedWithoutCertificate(t *testing.T) {
+	s := NewHTTPServer(HTTPConfig{
+		Logger: hclog.NewNullLogger(), Worker: tokenPolicy{optional: true}, Metrics: http.NotFoundHandler(), TLS: &tls.Config{}, CertOptional: true,
+	})
+	response := httptest.NewRecorder()
+	s.server.Handler.ServeHTTP(response, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "https://worker/logs/app-20261130061500-0001/0/stderr", nil))
+	if response.Code != http.StatusForbidden {
+		t.Errorf("got status %d, want 403: %s", response.Code, response.Body)
+	}
+}

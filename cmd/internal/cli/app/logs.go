@@ -98,7 +98,7 @@ func (f *logFlags) print(ctx context.Context, c *cmdutil.Session, s cmdutil.Stre
 			_, _ = fmt.Fprintf(s.Out, "==> %s on %s, %s <==\n", ref, e.Worker, e.State)
 		}
 		if err := f.executor(ctx, c, s, ref); err != nil {
-			if len(v.Executors) == 1 || ctx.Err() != nil {
+			if len(v.Executors) == 1 || ctx.Err() != nil || errors.Is(err, model.ErrRejected) {
 				return err
 			}
 			_, _ = fmt.Fprintf(s.Err, "hearth: %v\n", err)

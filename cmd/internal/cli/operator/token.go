@@ -42,7 +42,7 @@ func NewToken(s cmdutil.Streams) *cobra.Command {
 		Short: "Manage access tokens",
 		Long: `A token identifies a principal and grants one role:
 
-  viewer      read cluster state
+  viewer      read cluster state, but not other users' command lines and logs
   submitter   also submit applications and kill their own
   operator    full access
 

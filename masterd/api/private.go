@@ -1,0 +1,36 @@
+package api
+
+import (
+	"context"
+
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc/auth"
+)
+
+// readerOf returns the authenticated caller of an RPC.
+func readerOf(ctx context.Context) model.Reader { return auth.CallerOf(ctx).Reader() }
+
+// ownerOf returns the user who submitted an application or driver, or "" if it is unknown.
+func ownerOf(v *fsm.View, id model.AppID) string {
+	if a, ok := v.App(id); ok {
+		return a.Spec.User
+	}
+	if d, ok := v.Driver(model.DriverID(id)); ok {
+		return d.Spec.User
+	}
+	return ""
+}
+
+// authorizeRead admits only the owner of an application or driver and operators, and audits a
+// denial. what is "logs" or "Spark UI".
+func (vs *Views) authorizeRead(v *fsm.View, who model.Reader, what string, id model.AppID) error {
+	err := who.Check("the "+what+" of "+string(id), ownerOf(v, id))
+	if err != nil {
+		vs.Audit(model.AuditLine{
+			Principal: who.Principal, Credential: who.Credential, From: who.From,
+			Action: "read " + what, Object: string(id), Outcome: model.AuditRefused, Reason: err.Error(), Count: 1,
+		})
+	}
+	return err
+}
