@@ -43,7 +43,7 @@ func (s *ClusterService) RegisterApp(ctx context.Context, call rpc.CallInfo, spe
 	if err := spec.Validate(); err != nil {
 		return model.RegisterAppResponse{}, err
 	}
-	cmd, err := submissionCommand(call, model.Submission{RequestID: call.RequestID, Base: call.Base, Spec: spec})
+	cmd, err := submissionCommand(s.View(), call, model.Submission{RequestID: call.RequestID, Base: call.Base, Spec: spec})
 	if err != nil {
 		return model.RegisterAppResponse{}, err
 	}
@@ -64,7 +64,7 @@ func (s *ClusterService) RegisterApps(ctx context.Context, call rpc.CallInfo, su
 	cmds := make([]*replogv1.Command, 0, len(subs))
 	of := make([]int, 0, len(subs)) // submission index of each command
 	for i, sub := range subs {
-		cmd, err := submissionCommand(call, sub)
+		cmd, err := submissionCommand(s.View(), call, sub)
 		if err != nil {
 			out.Results[i].Err = err
 			continue
@@ -94,8 +94,11 @@ func (s *ClusterService) RegisterApps(ctx context.Context, call rpc.CallInfo, su
 	return out, nil
 }
 
-func submissionCommand(call rpc.CallInfo, sub model.Submission) (*replogv1.Command, error) {
+func submissionCommand(v *fsm.View, call rpc.CallInfo, sub model.Submission) (*replogv1.Command, error) {
 	if err := model.ValidRequestID(sub.RequestID); err != nil {
+		return nil, err
+	}
+	if err := checkOwnDriver(v, call, sub.Spec.Driver); err != nil {
 		return nil, err
 	}
 	if sub.Spec.Kind == model.AppKindSpark {

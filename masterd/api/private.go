@@ -2,9 +2,11 @@ package api
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
 )
 
@@ -33,4 +35,21 @@ func (vs *Views) authorizeRead(v *fsm.View, who model.Reader, what string, id mo
 		})
 	}
 	return err
+}
+
+// checkOwnDriver keeps a submitter from registering an application under another user's driver. The
+// application would inherit that driver's reason. id may be empty.
+func checkOwnDriver(v *fsm.View, call rpc.CallInfo, id model.DriverID) error {
+	if id == "" || !call.OwnOnly {
+		return nil
+	}
+	d, ok := v.Driver(id)
+	switch {
+	case !ok:
+		return fmt.Errorf("%w: driver %q", model.ErrNotFound, id)
+	case d.Principal != call.Principal:
+		return fmt.Errorf("%w: driver %s belongs to %s; %s may register applications only for their own drivers: use the driver's own credentials",
+			model.ErrRejected, id, d.Principal, call.Principal)
+	}
+	return nil
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"testing"
 
+	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
@@ -18,7 +19,7 @@ func TestSubmissionCommand_SparkOwner(t *testing.T) {
 		"ada": {CertRole: tlsconf.RoleMaster, Principal: "m1", Credential: auth.CredentialCertificate},
 		"bob": {CertRole: tlsconf.RoleMaster, Principal: "bob", Credential: "token-0123456789ab"},
 	} {
-		cmd, err := submissionCommand(call, sub)
+		cmd, err := submissionCommand(fsm.New().View(), call, sub)
 		if user := cmd.GetRegisterApp().GetSpec().GetUser(); err != nil || cmd.GetPrincipal() != want || user != want {
 			t.Errorf("got principal %q, user %q and error %v, want %s", cmd.GetPrincipal(), user, err, want)
 		}

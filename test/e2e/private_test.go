@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -23,6 +24,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
 
+	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
@@ -58,6 +60,13 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 		if out := c.as(t, token, "driver", "status", failedDriver).wantCode(t, 0).stdout; !strings.Contains(out, "command     "+model.Hidden) {
 			t.Errorf("driver status does not tell %s that the command is hidden:\n%s", name, out)
 		}
+	}
+	// An application inherits the reason of its driver.
+	_, err := c.clientAs(t, others["bob"]).RegisterApp(t.Context(), model.AppSpec{
+		Name: "spy", Kind: model.AppKindDriver, DriverAddr: "127.0.0.1:9", Profile: model.Profile{MemoryMiB: 64}, Driver: model.DriverID(failedDriver), Attempt: 1,
+	})
+	if !errors.Is(err, model.ErrRejected) || strings.Contains(err.Error(), canary) {
+		t.Errorf("bob registers an application under ann's driver: got %v, want a denial", err)
 	}
 	for _, token := range []string{ann, olga} {
 		c.as(t, token, "logs", failedApp).wantCode(t, 0).wantStderr(t, canary+"-argv", canary+"-env")
@@ -103,15 +112,21 @@ func wantAbsent(t *testing.T, who string, seen map[string]string, secret string)
 	}
 }
 
+func (c *cluster) clientAs(t *testing.T, tokenFile string) *client.Client {
+	t.Helper()
+	cl, err := access{tls: c.access.tls, token: readToken(t, tokenFile)}.client("", strings.Split(c.masterList, ",")...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cl.Close() })
+	return cl
+}
+
 // submitCanaries submits work in every state that has private data. It returns all IDs, beginning
 // with those of an application and a driver that have failed.
 func (c *cluster) submitCanaries(t *testing.T, token string) []string {
 	t.Helper()
-	cl, err := access{tls: c.access.tls, token: readToken(t, token)}.client("", strings.Split(c.masterList, ",")...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = cl.Close() }()
+	cl := c.clientAs(t, token)
 	ui := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, canary) }))
 	t.Cleanup(ui.Close)
 	shell := func(then string) model.Command {
