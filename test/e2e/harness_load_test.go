@@ -44,12 +44,13 @@ type loadApp struct {
 
 // load generates requests from concurrent clients and records them in rec.
 type load struct {
-	masters []string
-	rec     *history.Recorder
-	stop    context.CancelFunc
-	done    sync.WaitGroup
-	keys    atomic.Int64 // registrations left
-	kills   atomic.Int64 // kills left
+	prefix string        // of application names
+	every  time.Duration // interval between one client's requests
+	rec    *history.Recorder
+	stop   context.CancelFunc
+	done   sync.WaitGroup
+	keys   atomic.Int64 // registrations left
+	kills  atomic.Int64 // kills left
 
 	mu     sync.Mutex
 	next   int
@@ -60,18 +61,24 @@ type load struct {
 // startLoad starts the clients. Call end to stop them.
 func startLoad(t testing.TB, c *cluster, rec *history.Recorder, seed uint64, clients int) *load {
 	t.Helper()
+	l := &load{prefix: "load", every: loadEvery, rec: rec}
+	l.start(t, c, seed, clients)
+	return l
+}
+
+func (l *load) start(t testing.TB, c *cluster, seed uint64, clients int) {
+	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &load{masters: strings.Split(c.masterList, ","), rec: rec, stop: cancel}
+	l.stop = cancel
 	l.more()
 	for n := range clients {
-		cl, err := c.access.client(fmt.Sprintf("load-%d", n), l.masters...)
+		cl, err := c.access.client(fmt.Sprintf("load-%d", n), strings.Split(c.masterList, ",")...)
 		if err != nil {
 			t.Fatal(err)
 		}
 		rnd := rand.New(rand.NewPCG(seed, uint64(n)))
 		l.done.Go(func() { l.run(ctx, n, cl, rnd) })
 	}
-	return l
 }
 
 // more adds the budget for one leader kill.
@@ -104,7 +111,7 @@ func (l *load) end(t testing.TB) {
 }
 
 func (l *load) run(ctx context.Context, n int, cl *client.Client, rnd *rand.Rand) {
-	tick := time.NewTicker(loadEvery)
+	tick := time.NewTicker(l.every)
 	defer tick.Stop()
 	for {
 		select {
@@ -169,7 +176,7 @@ func (l *load) fresh(cl *client.Client) loadApp {
 	if n%3 != 0 {
 		cores = 4096
 	}
-	return loadApp{spec: commandSpec(fmt.Sprintf("load-%05d", n), cores, "sleep", "3600"), request: cl.NewRequestID()}
+	return loadApp{spec: commandSpec(fmt.Sprintf("%s-%05d", l.prefix, n), cores, "sleep", "3600"), request: cl.NewRequestID()}
 }
 
 // register registers an application, or repeats that with the same request id.

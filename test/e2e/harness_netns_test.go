@@ -118,25 +118,31 @@ func (i *netnsMasters) start(t *testing.T, m *netnsHost) {
 			join = append(join, other.addr+":7072")
 		}
 	}
-	log, err := os.Create(m.log)
+	m.launch(t, nil, append([]string{
+		"master", "--data-dir", strings.TrimSuffix(m.log, ".log"), "--bind", m.addr,
+		"--bootstrap-expect", "3", "--join", strings.Join(join, ","),
+	}, i.security(t, m)...)...)
+}
+
+// launch starts a daemon on the host, with extra environment variables. It appends to m.log.
+func (m *netnsHost) launch(t testing.TB, env []string, args ...string) {
+	t.Helper()
+	log, err := os.OpenFile(m.log, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = log.Close() }()
-	// ip execs the command, so this process is the master.
-	m.cmd = exec.Command("ip", append([]string{
-		"netns", "exec", m.space, hearthBinary, "master",
-		"--data-dir", strings.TrimSuffix(m.log, ".log"), "--bind", m.addr,
-		"--bootstrap-expect", "3", "--join", strings.Join(join, ","),
-	}, i.security(t, m)...)...)
-	m.cmd.Env, m.cmd.Stdout, m.cmd.Stderr = cleanEnv(), log, log
-	if err := m.cmd.Start(); err != nil {
-		t.Fatalf("start a master in %s: %v", m.space, err)
+	defer log.Close()
+	// ip execs the command, so this process is the daemon.
+	cmd := exec.Command("ip", append([]string{"netns", "exec", m.space, hearthBinary}, args...)...)
+	cmd.Env, cmd.Stdout, cmd.Stderr = cleanEnv(env...), log, log
+	if err := cmd.Start(); err != nil {
+		t.Fatalf("start a %s in %s: %v", args[0], m.space, err)
 	}
-	m.exited = make(chan struct{})
+	exited := make(chan struct{})
+	m.cmd, m.exited = cmd, exited
 	go func() {
-		defer close(m.exited)
-		_ = m.cmd.Wait() // failures show in the log
+		defer close(exited)
+		_ = cmd.Wait() // failures show in the log
 	}()
 }
 

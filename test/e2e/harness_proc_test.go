@@ -66,18 +66,20 @@ func (p proc) awaitEnd(t testing.TB, within time.Duration) time.Duration {
 // zombie reports whether all threads of a process have exited. The main thread can exit first while
 // the others still hold files and locks.
 func zombie(pid int) bool {
-	dir := filepath.Join("/proc", strconv.Itoa(pid))
-	stat, err := os.ReadFile(filepath.Join(dir, "stat"))
-	if err != nil {
-		return true // reaped
-	}
-	// The state follows the command name, which may itself contain parentheses.
-	rest := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(rest) > 0 && rest[0] != "Z" && rest[0] != "X" {
+	state, _ := procStat(pid)
+	if state != "" && state != "Z" && state != "X" {
 		return false
 	}
-	threads, err := os.ReadDir(filepath.Join(dir, "task"))
+	threads, err := os.ReadDir(filepath.Join("/proc", strconv.Itoa(pid), "task"))
 	return err != nil || len(threads) <= 1
+}
+
+// procStat returns the state letter and the parent of a process. The state is "" once it is reaped.
+func procStat(pid int) (state string, parent int) {
+	stat, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "stat"))
+	// The state follows the command name, which may itself contain parentheses.
+	_, _ = fmt.Sscan(string(stat[bytes.LastIndexByte(stat, ')')+1:]), &state, &parent)
+	return state, parent
 }
 
 // peakMiB returns the peak resident memory of a process.
@@ -101,6 +103,7 @@ func peakMiB(t testing.TB, pid int) int {
 // found is a process matched by scan.
 type found struct {
 	pid     int
+	parent  int
 	cmdline string
 	app     string // HEARTH_APP_ID, "" if it has none
 	exec    string // HEARTH_EXECUTOR_ID
@@ -146,6 +149,7 @@ func scan(entries map[string]bool) []found {
 		}
 		line, _ := os.ReadFile(filepath.Join("/proc", d.Name(), "cmdline")) // for the message only
 		f.cmdline = strings.TrimSpace(strings.ReplaceAll(string(line), "\x00", " "))
+		_, f.parent = procStat(pid)
 		out = append(out, f)
 	}
 	return out

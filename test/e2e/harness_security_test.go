@@ -153,7 +153,7 @@ func issueFrom(t testing.TB, caDir string, role tlsconf.Role, name string, hosts
 		t.Fatal(err)
 	}
 	dir = filepath.Join(filepath.Dir(caDir), name)
-	if _, err := a.Issue(dir, ca.Request{Role: role, Name: name, SANs: hosts, Lifetime: time.Hour}); err != nil {
+	if _, err := a.Issue(dir, ca.Request{Role: role, Name: name, SANs: hosts, Lifetime: 7 * 24 * time.Hour}); err != nil {
 		t.Fatal(err)
 	}
 	var files tlsconf.Files

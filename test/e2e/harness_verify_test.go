@@ -60,7 +60,9 @@ func (c *cluster) readReplica(t *testing.T, e *monitor, m *node, rec *history.Re
 	returned := rec.Now()
 	named, byID := map[string][]history.Held{}, map[string]model.AppView{}
 	keys := map[string]string{} // by acknowledged id
+	recorded := map[string]bool{}
 	for _, op := range ops {
+		recorded[op.Key] = true
 		if op.Index > r.Staleness.AppliedIndex {
 			t.Fatalf("%s has applied index %d; %s was acknowledged at %d", m.name, r.Staleness.AppliedIndex, op.GotApp, op.Index)
 		}
@@ -70,7 +72,7 @@ func (c *cluster) readReplica(t *testing.T, e *monitor, m *node, rec *history.Re
 	}
 	for _, a := range r.Apps {
 		byID[string(a.ID)] = a
-		if a.Name != "flappers" {
+		if recorded[a.Name] {
 			named[a.Name] = append(named[a.Name], history.Held{App: string(a.ID), Ended: a.Terminal})
 		}
 	}
@@ -148,18 +150,24 @@ func (c *cluster) checkAccounting(t *testing.T, e *monitor, m *node) string {
 	if diff := gocmp.Diff(derived, stated); diff != "" {
 		return "resources (-live executors +allocated):\n" + diff
 	}
-	var processes []int
-	for _, p := range scan(c.markers) {
-		if p.app != "" {
-			processes = append(processes, p.pid)
-		}
-	}
+	processes := executorRoots(scan(c.markers))
 	slices.Sort(known)
 	slices.Sort(processes)
 	if diff := gocmp.Diff(known, processes); diff != "" {
 		return "PIDs (-live executors +processes):\n" + diff
 	}
 	return ""
+}
+
+// executorRoots returns the PIDs of the executor processes that are not children of another one.
+// An orphan counts as a root.
+func executorRoots(procs []found) (pids []int) {
+	for _, p := range procs {
+		if p.app != "" && !slices.ContainsFunc(procs, func(o found) bool { return o.pid == p.parent && o.app != "" }) {
+			pids = append(pids, p.pid)
+		}
+	}
+	return pids
 }
 
 // summary counts the operations of a history.

@@ -5,7 +5,6 @@ package e2e
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -53,24 +52,11 @@ func (c *netnsCluster) startWorker(t *testing.T, n int) {
 	t.Helper()
 	name := fmt.Sprintf("worker-%d", n)
 	w := c.addHost(t, c.prefix+"hub", 10+n)
-	w.log, w.exited = filepath.Join(c.dir, name+".log"), make(chan struct{})
-	log, err := os.Create(w.log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
+	w.log = filepath.Join(c.dir, name+".log")
 	certs, _ := issueFrom(t, filepath.Join(c.dir, "tls", "authority"), tlsconf.RoleWorker, name, w.addr)
-	w.cmd = exec.Command("ip", "netns", "exec", w.space, hearthBinary, "worker",
+	w.launch(t, nil, "worker",
 		"--data-dir", filepath.Join(c.dir, name), "--bind", w.addr, "--tls-dir", certs, "--cores", "4", "--memory", "16g",
 		"--join", c.masters[0].addr+","+c.masters[1].addr+","+c.masters[2].addr)
-	w.cmd.Env, w.cmd.Stdout, w.cmd.Stderr = cleanEnv(), log, log
-	if err := w.cmd.Start(); err != nil {
-		t.Fatalf("start %s: %v", name, err)
-	}
-	go func() {
-		defer close(w.exited)
-		_ = w.cmd.Wait() // the cleanup checks its log
-	}()
 	t.Cleanup(func() {
 		w.rules(t, "")
 		(&container{name: name, log: w.log, cmd: w.cmd, exited: w.exited}).end(t)

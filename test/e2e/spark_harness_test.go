@@ -22,7 +22,7 @@ import (
 )
 
 // sparkWithin is a generous limit for anything that waits for a JVM.
-const sparkWithin = 2 * time.Minute
+const sparkWithin = 5 * time.Minute
 
 // quickJVM halves the CPU time of short-lived JVMs.
 const quickJVM = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"

@@ -43,24 +43,12 @@ func (h *sparkHosts) startHearth(t *testing.T, s sparkInstall, workerFlags ...st
 	t.Cleanup(func() { h.end(t) })
 	for n, w := range h.workers {
 		dir := filepath.Join(h.dir, fmt.Sprintf("worker-%d", n+1))
-		c := &container{name: filepath.Base(dir), log: dir + ".log", exited: make(chan struct{})}
-		log, err := os.Create(c.log)
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.cmd = exec.Command("ip", "netns", "exec", w.space, hearthBinary, "worker", "--data-dir", dir, "--bind", w.addr,
-			"--allow-insecure", "--join", strings.Join(join, ","), "--cores", "4", "--memory", "4g", "--spark-home", s.home)
-		c.cmd.Args = append(c.cmd.Args, workerFlags...)
-		c.cmd.Env, c.cmd.Stdout, c.cmd.Stderr = cleanEnv("SPARK_LOCAL_IP="+w.addr), log, log
-		err = c.cmd.Start()
-		log.Close()
-		if err != nil {
-			t.Fatal(err)
-		}
-		go func() {
-			defer close(c.exited)
-			_ = c.cmd.Wait() // the cleanup checks its log
-		}()
+		w.log = dir + ".log"
+		w.launch(t, []string{"SPARK_LOCAL_IP=" + w.addr}, append([]string{
+			"worker", "--data-dir", dir, "--bind", w.addr, "--allow-insecure", "--join", strings.Join(join, ","),
+			"--cores", "4", "--memory", "4g", "--spark-home", s.home,
+		}, workerFlags...)...)
+		c := &container{name: filepath.Base(dir), log: w.log, cmd: w.cmd, exited: w.exited}
 		t.Cleanup(func() { c.end(t) })
 	}
 	eventually(t, settleWithin, "the workers register", func() string {
