@@ -249,6 +249,16 @@ spark-short: build ## End-to-end: run a job and a failover with one Spark releas
 	@tools/install-spark.sh $(SPARK_VERSION)
 	@HEARTH_E2E_SPARK=$(SPARK_VERSION) $(SPARK_GO_TEST) -run '$(SPARK_SHORT)'
 
+CHAOS      ?= 30m
+CHAOS_SEED ?=
+
+# Every wait in the test has its own limit. Logs of a failed run stay in .cache/chaos.
+.PHONY: chaos
+chaos: build netns-tools ## End-to-end: inject random faults under load (CHAOS=30m, CHAOS_SEED=n, needs root)
+	@tools/install-spark.sh $(SPARK_VERSION)
+	@HEARTH_CHAOS=$(CHAOS) HEARTH_CHAOS_SEED=$(CHAOS_SEED) HEARTH_CHAOS_SPARK=$(SPARK_VERSION) \
+		$(SPARK_GO_TEST) -timeout 0 -exec $(CURDIR)/tools/isolate.sh -run '^TestChaos_'
+
 # ONLY selects subtests, such as examples/wordcount or doctests/RDD.map for spark-compat, and hearth,
 # sharing, standalone or tuned for bench-spark.
 ONLY         ?=
@@ -404,6 +414,7 @@ check-all: ## Check: also run the slow suites (over an hour)
 	@$(MAKE) --no-print-directory spark-test
 	@$(MAKE) --no-print-directory spark-compat
 	@$(MAKE) --no-print-directory soak
+	@$(MAKE) --no-print-directory chaos
 	@$(MAKE) --no-print-directory package-check
 	@$(MAKE) --no-print-directory vm-test
 

@@ -5,5 +5,5 @@
 // must have the same state hash and no process may be left behind.
 //
 // The tests in spark*_test.go run real Spark and also need the spark build tag; run them with
-// "make spark-test".
+// "make spark-test". "make chaos" runs the random faults of chaos_test.go.
 package e2e

@@ -1,0 +1,190 @@
+//go:build e2e && spark
+
+package e2e
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// faultKind is a way to break one host.
+type faultKind struct {
+	name string
+	// fatal faults may end the daemon, which is restarted afterwards.
+	fatal bool
+	// inject starts the fault. heal ends it and reports whether it was seen to take effect.
+	inject func(t *testing.T, f fault, victim *chaosHost, peers []*chaosHost) (heal func() bool)
+}
+
+var faultKinds = []faultKind{
+	{"kill", true, injectKill},
+	{"power-off", true, injectPowerOff},
+	{"full disk", true, injectFullDisk},
+	{"pause", false, injectPause},
+	{"partition", false, dropPackets(true, true, false)},
+	{"inbound partition", false, dropPackets(true, false, false)},
+	{"outbound partition", false, dropPackets(false, true, false)},
+	{"packet loss", false, dropPackets(true, true, true)},
+}
+
+// A fault names its victim by role, because the seed does not determine which host has the role.
+const (
+	theLeader        = "the leader"
+	aStandby         = "a standby"
+	aSingletonWorker = "a singleton's worker"
+	aSparkWorker     = "a Spark executor's worker"
+)
+
+// The hosts whose traffic with the victim a network fault affects.
+const (
+	allHosts   = "all hosts"
+	allMasters = "the masters"
+	oneMaster  = "one master"
+)
+
+// fault is one entry of a schedule.
+type fault struct {
+	id         int
+	from, to   time.Duration // since the start of the round
+	kind       int           // index into faultKinds
+	role       string
+	peers      string
+	lossPct    int
+	tieBreaker int // chooses among the hosts that qualify
+}
+
+func (f fault) String() string {
+	kind := faultKinds[f.kind].name
+	switch {
+	case kind == "packet loss":
+		kind = fmt.Sprintf("%d%% packet loss with %s", f.lossPct, f.peers)
+	case strings.HasSuffix(kind, "partition"):
+		kind += " from " + f.peers
+	}
+	return fmt.Sprintf("#%d %s to %s, %s: %s", f.id, f.from, f.to, f.role, kind)
+}
+
+// newSchedule returns the faults of one round. At most two overlap, which can cost the quorum. They
+// last up to 20 s, twice the singleton lease. All kinds occur before one repeats.
+func newSchedule(rnd *rand.Rand, length time.Duration) (faults []fault) {
+	upTo := func(d time.Duration) time.Duration {
+		return time.Duration(1 + rnd.Int64N(int64(d))).Round(100 * time.Millisecond)
+	}
+	var kinds []int
+	for free := [2]time.Duration{}; ; {
+		slices.Sort(free[:])
+		f := fault{id: len(faults) + 1, from: free[0] + upTo(8*time.Second), lossPct: 10 + rnd.IntN(41), tieBreaker: rnd.IntN(6)}
+		if f.from >= length {
+			return faults
+		}
+		if len(kinds) == 0 {
+			kinds = rnd.Perm(len(faultKinds))
+		}
+		f.kind, kinds = kinds[0], kinds[1:]
+		f.to = min(length, f.from+time.Second+upTo(19*time.Second))
+		f.role = []string{theLeader, theLeader, aStandby, aSingletonWorker, aSparkWorker}[rnd.IntN(5)]
+		f.peers = []string{allHosts, allHosts, allMasters, oneMaster}[rnd.IntN(4)]
+		faults = append(faults, f)
+		free[0] = f.to + 100*time.Millisecond
+	}
+}
+
+func injectKill(t *testing.T, _ fault, victim *chaosHost, _ []*chaosHost) func() bool {
+	victim.node.proc.kill9(t)
+	<-victim.exited
+	return func() bool { return !victim.cmd.ProcessState.Exited() }
+}
+
+func injectPowerOff(t *testing.T, _ fault, victim *chaosHost, _ []*chaosHost) func() bool {
+	eventually(t, recoverWithin, victim.node.name+" is off", func() string {
+		victim.powerOff(t) // misses processes that are just being forked
+		if pids := victim.pids(t); len(pids) > 0 {
+			return fmt.Sprint(pids)
+		}
+		return ""
+	})
+	<-victim.exited
+	return func() bool {
+		tool(t, "", "ip", "-n", victim.space, "link", "set", "eth0", "up")
+		return !victim.cmd.ProcessState.Exited()
+	}
+}
+
+func injectFullDisk(t *testing.T, _ fault, victim *chaosHost, _ []*chaosHost) func() bool {
+	offset := len(victim.readLog(t))
+	victim.disk.fill(t)
+	return func() bool {
+		victim.disk.free(t)
+		return strings.Contains(victim.readLog(t)[offset:], "no space left on device")
+	}
+}
+
+// injectPause leaves a worker's supervisor running, since it has to enforce singleton leases.
+func injectPause(t *testing.T, _ fault, victim *chaosHost, _ []*chaosHost) func() bool {
+	victim.node.stop(t)
+	return func() bool {
+		state, _ := procStat(victim.node.proc.pid)
+		victim.node.cont(t)
+		return state == "T"
+	}
+}
+
+var droppedPackets = regexp.MustCompile(`counter packets [1-9]`)
+
+// dropPackets drops at the receiver, because the kernel would report a local drop to the sender.
+// Clients still reach the victim, so they would see any stale response.
+func dropPackets(inbound, outbound, random bool) func(*testing.T, fault, *chaosHost, []*chaosHost) func() bool {
+	return func(t *testing.T, f fault, victim *chaosHost, peers []*chaosHost) func() bool {
+		senders := map[*chaosHost][]string{} // by receiver
+		for _, p := range peers {
+			if inbound {
+				senders[victim] = append(senders[victim], p.addr)
+			}
+			if outbound {
+				senders[p] = []string{victim.addr}
+			}
+		}
+		table, chance := fmt.Sprintf("table ip fault%d", f.id), ""
+		if random {
+			chance = fmt.Sprintf("numgen random mod 100 < %d", f.lossPct)
+		}
+		for h, addrs := range senders {
+			h.nft(t, fmt.Sprintf("%s { chain in { type filter hook input priority 0; ip saddr { %s } %s counter drop; }; }",
+				table, strings.Join(addrs, ", "), chance))
+		}
+		return func() (dropped bool) {
+			for h := range senders {
+				dropped = dropped || droppedPackets.MatchString(h.nft(t, "list "+table))
+				h.nft(t, "delete "+table)
+			}
+			return dropped
+		}
+	}
+}
+
+func (h *chaosHost) nft(t testing.TB, command string) string {
+	t.Helper()
+	out, err := exec.Command("ip", "netns", "exec", h.space, "nft", command).CombinedOutput()
+	if err != nil {
+		t.Fatalf("nft %s: %v: %s", command, err, out)
+	}
+	return string(out)
+}
+
+func TestChaos_ScheduleDependsOnlyOnSeed(t *testing.T) {
+	schedule := func(seed uint64) string { return fmt.Sprint(newSchedule(rand.New(rand.NewPCG(seed, 0)), roundLength)) }
+	if diff := cmp.Diff(schedule(1), schedule(1)); diff != "" {
+		t.Errorf("one seed gave two schedules:\n%s", diff)
+	}
+	if schedule(1) == schedule(2) {
+		t.Error("two seeds gave one schedule")
+	}
+}
