@@ -202,7 +202,7 @@ func (t *tx) handleDriverExit(d *model.Driver, e *model.Executor, before model.E
 		// The process never started, so a retry is safe even without supervision.
 		t.relaunch(d, e, t.tick+model.BackoffFirstMs)
 	case e.Cause == model.CauseInfra && !d.Spec.Supervise:
-		t.concludeDriver(d, model.DriverError, exitLost, ended)
+		t.concludeDriver(d, model.DriverError, model.ExitDriverLost, ended)
 	case e.Cause == model.CauseInfra && (exited || d.Spec.Disconnect.Singleton()):
 		t.relaunch(d, e, t.tick)
 	case e.Cause == model.CauseInfra:
@@ -228,9 +228,6 @@ func describeAttemptExit(e *model.Executor) string {
 	}
 	return fmt.Sprintf("%s on worker %s: %s", e.State, e.Worker, e.Reason)
 }
-
-// exitLost is the exit code of a driver that was lost with its worker.
-const exitLost = 255
 
 func (t *tx) countDriverFailure(d *model.Driver, e *model.Executor) {
 	d.ExitCode = exitCodeOf(e)

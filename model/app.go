@@ -48,6 +48,10 @@ type File struct {
 	Data []byte
 }
 
+// ExitDriverLost is the exit code of an application that lost its driver, and of a cluster-mode driver
+// that was lost with its worker. It denotes an infrastructure failure.
+const ExitDriverLost = 255
+
 // Restart is the restart policy of a driverless application.
 type Restart string
 

@@ -13,10 +13,6 @@ import (
 // driverSecondDial is the delay between the two refused probes that confirm a driver's exit.
 const driverSecondDial = time.Second
 
-// exitDriverLost is the exit code of an application that lost its driver. It denotes an
-// infrastructure failure.
-const exitDriverLost = 255
-
 // lostDriver identifies an application that must fail because its driver is lost.
 type lostDriver struct {
 	app    model.AppID
@@ -122,7 +118,7 @@ func (m *Manager) massDriverFailure() bool {
 
 // failDriver fails the application of a lost driver.
 func (m *Manager) failDriver(ctx context.Context, d lostDriver) error {
-	err := command.Commit(ctx, m.Node, command.FinishApp(d.app, model.AppFailed, d.reason, exitDriverLost))
+	err := command.Commit(ctx, m.Node, command.FinishApp(d.app, model.AppFailed, d.reason, model.ExitDriverLost))
 	if command.IsRejected(err, model.RejectAppEnded, model.RejectUnknownApp) {
 		return nil
 	}

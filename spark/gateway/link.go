@@ -25,8 +25,6 @@ const (
 	redialInterval = 2 * time.Second
 	// stopGrace is the time a driver gets to disconnect after its application has ended.
 	stopGrace = time.Second
-	// exitDriverLost is the exit code of an application whose driver died.
-	exitDriverLost = 255
 )
 
 // link connects one application's driver to its session on the leader.
@@ -175,7 +173,7 @@ func AddressOf(addr string) message.Address {
 func (l *link) finish(ctx context.Context, state model.AppState, reason string) error {
 	req := model.FinishAppRequest{App: l.id, Token: l.token, State: state, Reason: reason}
 	if state == model.AppFailed {
-		req.ExitCode = exitDriverLost
+		req.ExitCode = model.ExitDriverLost
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
