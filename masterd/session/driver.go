@@ -35,6 +35,7 @@ func (m *Manager) DriverSession(ctx context.Context, stream rpc.DriverSessionStr
 			out:      make(chan model.DriverDown, sessionOutbound),
 			confirms: make(chan []model.ExecutorID, sessionReports),
 			sent:     make(map[model.ExecutorID]uint64),
+			hosts:    make(map[model.WorkerID]struct{}),
 		}
 		return ds.serve(ctx)
 	})
@@ -53,8 +54,8 @@ type driverSession struct {
 
 	attached atomic.Bool // false while a Spark gateway waits for its turn
 	resumed  bool        // the application may have had a session before
-	// hosts holds the workers that have run a Spark application's executors. It is nil for other
-	// applications and is owned by syncLoop.
+	spark    bool        // the peer is a Spark gateway
+	// hosts holds the workers that have run a Spark application's executors. It is owned by syncLoop.
 	hosts map[model.WorkerID]struct{}
 }
 
@@ -70,9 +71,7 @@ func (s *driverSession) serve(ctx context.Context) error {
 	case a.State.Terminal():
 		return s.stream.Send(model.DriverDown{Ended: &model.DriverEnded{State: a.State, Reason: a.Reason}})
 	}
-	if a.Spec.Kind == model.AppKindSpark {
-		s.hosts = make(map[model.WorkerID]struct{})
-	}
+	s.spark = a.Spec.Kind == model.AppKindSpark
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.m.detached(gctx, "driver session receive loop", s.recvLoop) })
 	g.Go(func() error {
@@ -301,7 +300,7 @@ func (s *driverSession) describe(v *fsm.View, e *model.Executor) model.DriverExe
 	}
 	if w, ok := v.Worker(e.Worker); ok {
 		d.Host = w.Offer.Hostname
-		if s.hosts != nil {
+		if s.spark {
 			d.Host = model.SparkHost(w.Offer.GRPCAddr)
 			s.hosts[w.ID] = struct{}{}
 		}

@@ -54,7 +54,7 @@ func (s *driverSession) wait(ctx context.Context, free <-chan struct{}) error {
 // Spark driver. It also records the workers of older ones, which can still hold shuffle files.
 func (s *driverSession) recentExits(v *fsm.View) (exits []model.DriverExecutor) {
 	a, ok := v.App(s.hello.App)
-	if !ok || s.hosts == nil {
+	if !ok || !s.spark {
 		return nil
 	}
 	since := s.m.Node.ClusterTick() - replayExitsMs

@@ -154,7 +154,7 @@ func (m *Manager) attachDriver(ds *driverSession) (detach func(), free <-chan st
 	defer m.mu.Unlock()
 	s := m.driverStateLocked(ds.hello.App)
 	if s.session != nil {
-		if ds.hosts != nil && m.clock.now()-s.lastHeartbeat <= gatewayHeartbeats*m.driverHeartbeat() {
+		if ds.spark && m.clock.now()-s.lastHeartbeat <= gatewayHeartbeats*m.driverHeartbeat() {
 			return nil, s.detached.Next()
 		}
 		s.session()
