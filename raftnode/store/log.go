@@ -102,8 +102,10 @@ func (s *Store) DeleteRange(first, last uint64) (err error) {
 	defer s.mu.Unlock()
 	defer s.recoverCorruption(&err, debug.SetPanicOnFault(true))
 	if 0 < first && first <= s.mark.logIndex && s.mark.logIndex <= last {
+		before := s.mark.logIndex
 		s.mark.logIndex = first - 1
 		if err := s.mark.saveLowered(); err != nil {
+			s.mark.logIndex = before // a retry must save it again
 			return err
 		}
 	}

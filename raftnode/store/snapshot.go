@@ -30,26 +30,54 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, members
 ) (raft.SnapshotSink, error) {
 	sink, err := s.snapshots.Create(version, index, term, members, membersIndex, trans)
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, s.removeUnfinished(fmt.Sprintf("%d-%d-*", term, index)))
 	}
-	if _, err := sink.Write(metaChecksum(version, index, term, members, membersIndex)); err != nil {
-		return nil, errors.Join(err, sink.Cancel())
+	k := &snapshotSink{SnapshotSink: sink, store: s, index: index}
+	if k.data, err = os.OpenFile(s.path(snapshotsDir, sink.ID()+unfinishedSuffix, snapshotData), os.O_WRONLY, 0); err == nil {
+		_, err = sink.Write(metaChecksum(version, index, term, members, membersIndex))
 	}
-	return &snapshotSink{SnapshotSink: sink, store: s, index: index}, nil
+	if err != nil {
+		return nil, errors.Join(err, k.Cancel())
+	}
+	return k, nil
 }
 
-// snapshotSink raises the watermark when its snapshot is complete.
+// removeUnfinished removes the temporary directories of the snapshots whose IDs match pattern.
+// raft.FileSnapshotStore leaves them behind after a crash and after most errors.
+func (s *Store) removeUnfinished(pattern string) error {
+	names, err := fs.Glob(os.DirFS(s.path(snapshotsDir)), pattern+unfinishedSuffix)
+	for _, name := range names {
+		err = errors.Join(err, os.RemoveAll(s.path(snapshotsDir, name)))
+	}
+	return err
+}
+
+// snapshotSink raises the watermark when its snapshot is complete, and frees its space otherwise.
 type snapshotSink struct {
 	raft.SnapshotSink
 	store    *Store
 	index    uint64
+	data     *os.File
 	finished bool
 }
 
 // Cancel implements raft.SnapshotSink.
 func (k *snapshotSink) Cancel() error {
+	if k.finished {
+		return nil
+	}
 	k.finished = true
-	return k.SnapshotSink.Cancel()
+	defer k.data.Close()
+	return errors.Join(k.SnapshotSink.Cancel(), k.discard())
+}
+
+// discard removes the snapshot unless it was moved into place. It also truncates the data, because
+// after a failed write hashicorp/raft keeps the file open until it is garbage collected.
+func (k *snapshotSink) discard() error {
+	if _, err := os.Stat(k.store.path(snapshotsDir, k.ID())); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return errors.Join(k.data.Truncate(0), k.store.removeUnfinished(k.ID()))
 }
 
 // Close implements raft.SnapshotSink.
@@ -58,8 +86,9 @@ func (k *snapshotSink) Close() error {
 		return nil
 	}
 	k.finished = true
+	defer k.data.Close()
 	if err := k.SnapshotSink.Close(); err != nil {
-		return err
+		return errors.Join(err, k.discard())
 	}
 	s := k.store
 	s.mu.Lock()
@@ -116,7 +145,7 @@ func (s *Store) verifySnapshotMeta(m *raft.SnapshotMeta, data io.Reader) error {
 	if _, err := io.ReadFull(data, stored); err != nil {
 		return err
 	}
-	info, err := os.Stat(s.path(snapshotsDir, m.ID, "state.bin"))
+	info, err := os.Stat(s.path(snapshotsDir, m.ID, snapshotData))
 	if err != nil {
 		return err
 	}

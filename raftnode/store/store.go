@@ -27,6 +27,9 @@ const (
 	databaseFile  = "raft.db"
 	watermarkFile = "watermark"
 	snapshotsDir  = "snapshots"
+	// These two names are chosen by raft.FileSnapshotStore.
+	snapshotData     = "state.bin"
+	unfinishedSuffix = ".tmp"
 
 	snapshotsRetained = 2
 	// lockTimeout is how long Open waits for another process to release the database.
@@ -68,6 +71,9 @@ func (s *Store) open(logger hclog.Logger) (err error) {
 	defer s.recoverCorruption(&err, debug.SetPanicOnFault(true))
 	if err = s.openDatabase(); err != nil {
 		return err
+	}
+	if err = s.removeUnfinished("*"); err != nil {
+		return fmt.Errorf("remove unfinished Raft snapshots: %w", err)
 	}
 	if s.snapshots, err = raft.NewFileSnapshotStoreWithLogger(s.dir, snapshotsRetained, logger); err != nil {
 		return fmt.Errorf("open Raft snapshots in %s: %w", s.dir, err)
