@@ -41,6 +41,7 @@ const (
 	keyBootstrapped = "d"
 	keyVersion      = "v"
 	keyMemoryUsed   = "m"
+	keyDiskFull     = "k"
 )
 
 // Upper bounds on Serf's encoding overhead per map and per pair.
@@ -71,6 +72,8 @@ type Tags struct {
 	Version string
 	// MemoryUsedMiB is the memory used by all processes on a worker's host, or 0 if unknown.
 	MemoryUsedMiB uint64
+	// DiskFull says that a master is out of service because its disk is full.
+	DiskFull bool
 }
 
 // Validate reports the first field that breaks a rule, or that the whole exceeds [MaxTagBytes].
@@ -102,6 +105,9 @@ func encodeTags(t Tags) (map[string]string, error) {
 	if t.Bootstrapped {
 		put(keyBootstrapped, "1")
 	}
+	if t.DiskFull {
+		put(keyDiskFull, "1")
+	}
 	put(keyVersion, t.Version)
 	put(keyMemoryUsed, strconv.FormatUint(t.MemoryUsedMiB, 10))
 	size := tagMapOverhead
@@ -126,6 +132,7 @@ func decodeTags(id string, tags map[string]string) (Tags, error) {
 		HTTPAddr:  tags[keyHTTP],
 		SparkAddr: tags[keySpark],
 		Version:   tags[keyVersion],
+		DiskFull:  tags[keyDiskFull] == "1",
 	}
 	var expect uint64
 	numbers := []struct {

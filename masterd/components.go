@@ -53,6 +53,7 @@ func (m *Master) openServices() error {
 		CatchUp:    (&api.CatchUp{Node: m.node, Applied: m.applied}).Wait,
 		Access:     m.access,
 		Observe:    m.metrics.rpc.Observe,
+		Fault:      monitor.DiskFault,
 		Ready:      func(context.Context) bool { return monitor.Unready() == "" },
 	}, m.services)
 	return nil

@@ -90,6 +90,8 @@ type AlarmKind string
 const (
 	// AlarmStoreStalled is raised by a standby whose disk is unresponsive.
 	AlarmStoreStalled AlarmKind = "STORE_STALLED"
+	// AlarmDiskFull is raised by every master while one of them is out of service with a full disk.
+	AlarmDiskFull AlarmKind = "DISK_FULL"
 	// AlarmMasterStuck is raised by the leader when a voter's log stops advancing.
 	AlarmMasterStuck AlarmKind = "MASTER_STUCK"
 	// AlarmStatesDiffer is raised by the leader when state hashes diverge and no majority agrees.

@@ -39,8 +39,8 @@ type Deps struct {
 	Failover *failover.Network
 	// Wall supplies the timestamps shown to users, never durations. It defaults to time.Now.
 	Wall func() time.Time
-	// Disk, if set, is called before each log or stable store write. Tests use it to inject delays
-	// and errors.
+	// Disk, if set, is called before each log or stable store write, and before each probe of a full
+	// disk. Tests use it to inject delays and errors.
 	Disk     func(what string) error
 	Observer Observer
 	Logger   hclog.Logger

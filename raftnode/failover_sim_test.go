@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
@@ -70,9 +69,10 @@ func TestSimFailover_ElectsNewestLog(t *testing.T) {
 		defer r.stop()
 		lead := r.settle()
 		behind, ahead := r.standbys(lead)[0], r.standbys(lead)[1]
-		r.setDisk(func(m *member, what string) error {
-			if m == behind && what == "append to the log" {
-				return syscall.ENOSPC
+		release := make(chan struct{})
+		r.setDisk(func(m *member, _ string) error {
+			if m == behind {
+				<-release
 			}
 			return nil
 		})
@@ -85,6 +85,7 @@ func TestSimFailover_ElectsNewestLog(t *testing.T) {
 		want := ahead.node.LastIndex()
 		r.kill(lead)
 		r.setDisk(nil)
+		close(release)
 		next, took := r.elected(r.standbys(lead), 10*time.Second)
 		if next != ahead || took > 10*time.Millisecond {
 			t.Errorf("got %s after %s, want %s within 10ms", next.id, took, ahead.id)

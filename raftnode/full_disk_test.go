@@ -3,15 +3,20 @@ package raftnode
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
-// failWrites makes one kind of write fail with ENOSPC on one member.
+// failWrites makes one kind of write fail with ENOSPC on one member, and keeps its disk full.
 func (r *rig) failWrites(on *member, kind string) {
 	r.setDisk(func(m *member, what string) error {
-		if m == on && what == kind {
+		if m == on && (what == kind || what == "probe the disk") {
 			return syscall.ENOSPC
 		}
 		return nil
@@ -47,7 +52,7 @@ func TestSimFullDisk_LeaderStepsDownAndRecovers(t *testing.T) {
 	})
 }
 
-func TestSimFullDisk_FollowerWithConflictingEntriesStops(t *testing.T) {
+func TestSimFullDisk_FollowerWithConflictingEntriesWaits(t *testing.T) {
 	for _, write := range []string{"write the term", "truncate the log", "append to the log"} {
 		t.Run(write, func(t *testing.T) {
 			simulate(t, func(t *testing.T, seed int64) {
@@ -67,26 +72,96 @@ func TestSimFullDisk_FollowerWithConflictingEntriesStops(t *testing.T) {
 				r.failWrites(old, write)
 				r.net.Heal()
 
-				if err := failureOf(t, old, time.Minute); !errors.Is(err, syscall.ENOSPC) {
+				time.Sleep(time.Minute)
+				if err := old.node.DiskFull(); !errors.Is(err, syscall.ENOSPC) {
 					t.Errorf("got %v, want ENOSPC", err)
 				}
 				if got := old.node.AppliedIndex(); got != applied {
 					t.Errorf("applied index: got %d, want %d", got, applied)
 				}
-				r.close(old)
+				if seed%2 == 1 { // the waiting write must not block a shutdown
+					r.close(old)
+					r.start(old)
+				}
 				r.setDisk(nil)
-				r.start(old)
 				r.converge()
 			})
 		})
 	}
 }
 
+// A leader that could write its term but not its log used to win the next election again.
+func TestSimFullDisk_CausesOneElection(t *testing.T) {
+	simulate(t, func(t *testing.T, seed int64) {
+		r := newFailoverRig(t, seed, 3, PresetLAN)
+		defer r.stop()
+		old := r.settle()
+		term := old.node.Term()
+		r.failWrites(old, "append to the log")
+		_, _ = old.node.Propose(t.Context(), command("rejected"))
+		time.Sleep(30 * time.Second)
+		if got := old.node.Term(); got != term {
+			t.Errorf("term of the master with the full disk: got %d, want %d", got, term)
+		}
+		r.propose("during")
+		leader := r.leader()
+		term, index := leader.node.Term(), leader.node.AppliedIndex()
+
+		r.setDisk(nil)
+		for began := time.Now(); old.node.DiskFull() != nil; time.Sleep(10 * time.Millisecond) {
+			if time.Since(began) > 15*time.Second {
+				t.Fatalf("15 s after space was freed: %v", old.node.DiskFull())
+			}
+		}
+		if got := old.node.LastIndex(); got < index {
+			t.Errorf("it recovered at index %d, want at least %d", got, index)
+		}
+		if got := leader.node.Term(); got != term {
+			t.Errorf("term after its return: got %d, want %d", got, term)
+		}
+	})
+}
+
+func TestSpaceGuard_RefusesSnapshotThatDoesNotFit(t *testing.T) {
+	g := &spaceGuard{dir: t.TempDir()}
+	if err := g.admit(&raft.InstallSnapshotRequest{Size: 1 << 60}); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("got %v, want ENOSPC", err)
+	}
+	g.check(Deps{}.withDefaults().Disk)
+	if err := g.admit(nil); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("after a check: got %v, want ENOSPC", err)
+	}
+}
+
 func TestOpen_FullDisk(t *testing.T) {
-	_, _, err := openLoopback(t, Config{ID: "m1", DataDir: t.TempDir()}, func(d *Deps) {
+	n, _, err := openLoopback(t, Config{ID: "m1", DataDir: t.TempDir()}, func(d *Deps) {
 		d.Disk = func(string) error { return syscall.ENOSPC }
 	})
-	if !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("got %v, want ENOSPC", err)
+	if err != nil {
+		t.Fatalf("got %v, want a node that waits for space", err)
+	}
+	_ = n.Close()
+}
+
+func TestSnapshot_CountsFailureToCreate(t *testing.T) {
+	dir := t.TempDir()
+	var failed atomic.Int32
+	n, _, err := openLoopback(t, Config{ID: "m1", DataDir: dir}, func(d *Deps) {
+		d.Observer.Snapshot = func(_ int64, _ time.Duration, err error) {
+			if err != nil {
+				failed.Add(1)
+			}
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	snapshots := filepath.Join(dir, "raft", "snapshots")
+	if err := errors.Join(os.Remove(snapshots), os.WriteFile(snapshots, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := (watchedSnapshots{n.store, n.watchdog, n.observer}).Create(1, 1, 1, raft.Configuration{}, 1, nil); err == nil || failed.Load() != 1 {
+		t.Errorf("got error %v and %d failures counted, want an error and 1", err, failed.Load())
 	}
 }

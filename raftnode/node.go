@@ -76,6 +76,10 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 	}
 	n.watchdog = newWatchdog(deps.Disk, func() bool { return n.raft.State() == raft.Leader }, n.fail)
 	n.trans = transport.New(deps.Stream, cfg.ID, deps.Identity, deps.Resolve, log)
+	space := &n.watchdog.space
+	space.dir, space.closing = cfg.DataDir, n.closing
+	space.check(deps.Disk)
+	n.trans.SetGate(space.admit)
 	if err := n.startRaft(); err != nil {
 		return nil, errors.Join(err, n.trans.Close(), st.Close())
 	}
@@ -97,6 +101,7 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 	n.tasks.Go(n.collect)
 	n.tasks.Go(func() { n.terms.run(n.done) })
 	n.tasks.Go(func() { n.watchdog.run(n.done) })
+	go n.watchSpace() // Close must not wait for a check of a hung disk
 	if voters, _ := n.replica.Voters(); len(voters) == 1 && voters[0] == cfg.ID {
 		n.campaign()
 	}
@@ -112,7 +117,7 @@ func (n *Node) startRaft() error {
 	var started sync.WaitGroup
 	started.Go(func() {
 		n.raft, err = raft.NewRaft(raftConfig(n.cfg, n.log), n.state,
-			logs, watchedStable{n.store, n.watchdog}, watchedSnapshots{n.store, n.watchdog}, n.trans)
+			logs, watchedStable{n.store, n.watchdog}, watchedSnapshots{n.store, n.watchdog, n.observer}, n.trans)
 	})
 	started.Wait()
 	if n.raft == nil {
@@ -186,6 +191,9 @@ func (n *Node) campaign() {
 // LeaderGone handles another voter's request to confirm that the leader has failed. See
 // [failover.Monitor.LeaderGone].
 func (n *Node) LeaderGone(ctx context.Context, q failover.Request) failover.Response {
+	if err := n.watchdog.space.admit(nil); err != nil {
+		return failover.Response{ID: n.cfg.ID, Reason: err.Error()}
+	}
 	if n.failover == nil || !n.calls.enter() {
 		return failover.Response{ID: n.cfg.ID, Reason: "fast failover is not running on this master"}
 	}

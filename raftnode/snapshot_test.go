@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"fmt"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -25,7 +26,12 @@ func TestSimSnapshot_ResendKeepsAcknowledgedEntries(t *testing.T) {
 		acknowledged := r.propose("acknowledged").Index
 		r.converge()
 
-		r.failWrites(follower, "append to the log")
+		r.setDisk(func(m *member, what string) error { // probes succeed, so the follower keeps returning
+			if m == follower && what == "append to the log" {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
 		r.propose("during")
 		time.Sleep(10 * time.Second)
 		if last, err := follower.node.store.LastIndex(); err != nil || last < acknowledged {

@@ -7,11 +7,11 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/raftnode/store"
 )
 
@@ -23,6 +23,7 @@ type watchdog struct {
 	disk    func(what string) error
 	leading func() bool
 	fail    func(error)
+	space   spaceGuard
 
 	mu      sync.Mutex
 	nextID  uint64
@@ -92,7 +93,7 @@ func (w *watchdog) stalled() (stall Stall, ok bool) {
 }
 
 // call runs one write. Any error except a full disk is fatal, because the disk's contents are
-// unknown after a failed sync. On a full disk a leader steps down and recovers when space is freed.
+// unknown after a failed sync. A full disk takes the node out of Raft until space is freed.
 func (w *watchdog) call(what string, write func() error) error {
 	w.mu.Lock()
 	id := w.nextID
@@ -106,10 +107,21 @@ func (w *watchdog) call(what string, write func() error) error {
 	w.mu.Lock()
 	delete(w.pending, id)
 	w.mu.Unlock()
-	if err != nil && !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
+	if err != nil && !w.space.record(err, 0) {
 		w.fail(fmt.Errorf("raft store failed: %s: %w", what, err))
 	}
 	return err
+}
+
+// insist is call for the writes whose failure hashicorp/raft cannot handle. It blocks while the disk
+// is full, which to Raft is only a slow write.
+func (w *watchdog) insist(what string, write func() error) error {
+	for {
+		w.space.await()
+		if err := w.call(what, write); !datadir.IsFull(err) {
+			return err
+		}
+	}
 }
 
 // halt fails the node and terminates the calling goroutine, which must belong to hashicorp/raft.
@@ -122,8 +134,8 @@ func (w *watchdog) halt(err error) {
 
 // watchedLog reports a log store's stalls and failures to the watchdog.
 //
-// A full disk is fatal while a follower replaces conflicting entries. If either the truncation or
-// the next append fails, hashicorp/raft keeps the old last index, and later treats the conflicting
+// A follower that replaces conflicting entries waits for space. If either the truncation or the next
+// append failed, hashicorp/raft would keep the old last index, and later treat the conflicting
 // entries as committed.
 type watchedLog struct {
 	raft.LogStore
@@ -146,21 +158,19 @@ func (l *watchedLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raf
 
 // StoreLogs implements raft.LogStore.
 func (l *watchedLog) StoreLogs(entries []*raft.Log) error {
-	err := l.w.call("append to the log", func() error { return l.LogStore.StoreLogs(entries) })
-	if l.replacing.Swap(false) && err != nil {
-		l.w.fail(errNeedsSpace("replace conflicting log entries", err))
+	call := l.w.call
+	if l.replacing.Swap(false) {
+		call = l.w.insist
 	}
-	return err
+	return call("append to the log", func() error { return l.LogStore.StoreLogs(entries) })
 }
 
 // DeleteRange implements raft.LogStore.
 func (l *watchedLog) DeleteRange(first, last uint64) error {
-	err := l.w.call("truncate the log", func() error { return l.LogStore.DeleteRange(first, last) })
+	err := l.w.insist("truncate the log", func() error { return l.LogStore.DeleteRange(first, last) })
 	if end, endErr := l.LastIndex(); endErr != nil || end <= last { // not a compaction
 		l.replacing.Store(true)
-		if err != nil {
-			l.w.fail(errNeedsSpace("replace conflicting log entries", err))
-		} else if l.spansSnapshot(first, last) {
+		if err == nil && l.spansSnapshot(first, last) {
 			// Raft keeps its old last index after clearing the log, and would reject all appends.
 			l.w.fail(fmt.Errorf("%w: a snapshot replaced a longer, conflicting log", ErrStuck))
 		}
@@ -171,12 +181,6 @@ func (l *watchedLog) DeleteRange(first, last uint64) error {
 func (l *watchedLog) spansSnapshot(first, last uint64) bool {
 	list, err := l.snapshots.List()
 	return err == nil && len(list) > 0 && first <= list[0].Index && list[0].Index < last
-}
-
-// errNeedsSpace describes a write that Raft cannot continue without. Errors other than a full disk
-// have already failed the node in watchdog.call.
-func errNeedsSpace(what string, err error) error {
-	return fmt.Errorf("cannot %s: %w; free space in the data directory and restart this master", what, err)
 }
 
 // IsMonotonic implements raft.MonotonicLogStore.
@@ -201,16 +205,33 @@ func (s watchedStable) SetUint64(key []byte, value uint64) error {
 	if string(key) != store.KeyCurrentTerm {
 		return s.StableStore.SetUint64(key, value) // buffered until Set
 	}
-	if err := s.w.call("write the term", func() error { return s.StableStore.SetUint64(key, value) }); err != nil {
-		s.w.halt(errNeedsSpace("save the Raft term", err))
+	if saved, err := s.GetUint64(key); err == nil && saved == value {
+		return nil // Raft rewrites the term at startup, which must work on a full disk
+	}
+	if err := s.w.insist("write the term", func() error { return s.StableStore.SetUint64(key, value) }); err != nil {
+		s.w.halt(err)
 	}
 	return nil
 }
 
-// watchedSnapshots fails the node when a snapshot turns out to be corrupt.
+// watchedSnapshots fails the node when a snapshot turns out to be corrupt, and counts the snapshots
+// that fail before persister sees them.
 type watchedSnapshots struct {
 	raft.SnapshotStore
-	w *watchdog
+	w        *watchdog
+	observer Observer
+}
+
+// Create implements raft.SnapshotStore.
+func (s watchedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64,
+	trans raft.Transport,
+) (raft.SnapshotSink, error) {
+	began := time.Now()
+	sink, err := s.SnapshotStore.Create(version, index, term, members, membersIndex, trans)
+	if err != nil {
+		s.observer.snapshot(0, began, err)
+	}
+	return sink, err
 }
 
 // Open implements raft.SnapshotStore.

@@ -175,6 +175,9 @@ func (s *Server) atLeader(ctx context.Context, name string, m method, req any, h
 
 // tryLeader makes one attempt at the current leader.
 func (s *Server) tryLeader(ctx context.Context, name string, h *heldCall, handler grpc.UnaryHandler) (any, error) {
+	if err := s.fault(name); err != nil {
+		return nil, err
+	}
 	lead := s.cfg.Leader
 	switch addr := lead.LeaderAddr(); {
 	case lead.Leading(), h.m.proposal && lead.Elected():

@@ -26,6 +26,9 @@ func (s *Server) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 			resp, err = nil, s.panicked(info.FullMethod, p, m.mutating)
 		}
 	}()
+	if err := s.fault(info.FullMethod); err != nil {
+		return nil, toStatus(err)
+	}
 	s.catchUp(ctx, m, req)
 	ctx, err = s.authz.Authorize(ctx, info.FullMethod, m.rule, req)
 	if err != nil {
@@ -36,9 +39,14 @@ func (s *Server) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 			return nil, toStatus(err)
 		}
 	}
-	if s.needsLeader(m, req) {
+	switch {
+	case s.needsLeader(m, req):
 		resp, err = s.atLeader(ctx, info.FullMethod, m, req, handler)
-	} else {
+	case m.blocking:
+		resp, err = s.untilFault(ctx, info.FullMethod, func(ctx context.Context) (any, error) {
+			return s.serve(ctx, info.FullMethod, m, req, handler)
+		})
+	default:
 		resp, err = s.serve(ctx, info.FullMethod, m, req, handler)
 	}
 	return resp, toStatus(err)
@@ -80,6 +88,9 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 			err = s.panicked(info.FullMethod, p, m.mutating)
 		}
 	}()
+	if err := s.fault(info.FullMethod); err != nil {
+		return toStatus(err)
+	}
 	s.catchUp(ss.Context(), m, nil)
 	ctx, err := s.authz.Authorize(ss.Context(), info.FullMethod, m.rule, nil)
 	if err != nil {

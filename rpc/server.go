@@ -45,6 +45,9 @@ type ServerConfig struct {
 	// Ready reports readiness to the gRPC health service. It is called concurrently.
 	// If it is nil, the server is always ready.
 	Ready func(context.Context) bool
+	// Fault, if set, returns an error while this master must not serve clients. Their calls then fail
+	// with model.ErrUnavailable, so that they try another master. It is called concurrently.
+	Fault func() error
 	// AuthenticateExecutor verifies an executor's secret. Drivers set it to protect
 	// health and reflection, because their callers have no certificate or token.
 	AuthenticateExecutor func(context.Context, model.ExecutorRef, model.Secret) error

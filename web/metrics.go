@@ -31,11 +31,11 @@ type GossipKey struct{ Role, Status string }
 
 // Known label values. All are exported, even at zero, so that the set of series is stable.
 var (
-	raftStates     = []string{"follower", "candidate", "leader", "shutdown"}                                                                //nolint:gochecknoglobals // a constant
-	gossipRoles    = []string{"master", "worker"}                                                                                           //nolint:gochecknoglobals // a constant
-	gossipStatuses = []string{"alive", "leaving", "left", "failed"}                                                                         //nolint:gochecknoglobals // a constant
-	alarmKinds     = []model.AlarmKind{model.AlarmStoreStalled, model.AlarmMasterStuck, model.AlarmStatesDiffer, model.AlarmNameUnresolved} //nolint:gochecknoglobals // a constant
-	causes         = []model.Cause{model.CauseClean, model.CauseApp, model.CauseStart, model.CauseInfra, model.CauseKill}                   //nolint:gochecknoglobals // a constant
+	raftStates     = []string{"follower", "candidate", "leader", "shutdown"}                                                                                     //nolint:gochecknoglobals // a constant
+	gossipRoles    = []string{"master", "worker"}                                                                                                                //nolint:gochecknoglobals // a constant
+	gossipStatuses = []string{"alive", "leaving", "left", "failed"}                                                                                              //nolint:gochecknoglobals // a constant
+	alarmKinds     = []model.AlarmKind{model.AlarmStoreStalled, model.AlarmDiskFull, model.AlarmMasterStuck, model.AlarmStatesDiffer, model.AlarmNameUnresolved} //nolint:gochecknoglobals // a constant
+	causes         = []model.Cause{model.CauseClean, model.CauseApp, model.CauseStart, model.CauseInfra, model.CauseKill}                                        //nolint:gochecknoglobals // a constant
 )
 
 // gauge is a metric family computed at scrape time.

@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -23,6 +24,7 @@ const (
 
 // Node is the subset of *raftnode.Node that this package uses.
 type Node interface {
+	DiskFull() error
 	Health() []raftnode.ServerHealth
 	LastContact() time.Time
 	LastIndex() uint64
@@ -50,10 +52,19 @@ type Monitor struct {
 	Log        hclog.Logger
 }
 
+// DiskFault returns an error while a full or unresponsive disk keeps this master from following the
+// log. Its state is then stale, so it must not serve clients.
+func (m *Monitor) DiskFault() error {
+	if stall, ok := m.Node.Stall(); ok {
+		return errors.New(stallText(stall))
+	}
+	return m.Node.DiskFull()
+}
+
 // Unready returns why this master is not ready, or "" if it is a voter in contact with the leader.
 func (m *Monitor) Unready() string {
-	if stall, ok := m.Node.Stall(); ok {
-		return stallText(stall)
+	if err := m.DiskFault(); err != nil {
+		return err.Error()
 	}
 	id, _ := m.Node.Leader()
 	if id == "" {
@@ -90,6 +101,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		case <-tick.C:
 		}
 		m.Alarms.set(model.AlarmStoreStalled, m.stalledStore())
+		m.Alarms.set(model.AlarmDiskFull, m.fullDisks())
 		m.Alarms.set(model.AlarmNameUnresolved, unresolvedNames(m.Unresolved()))
 		if !m.Leader.Leading() {
 			voters = newProgress()
@@ -115,6 +127,21 @@ func (m *Monitor) stalledStore() map[string]string {
 	return map[string]string{string(m.ID): stallText(stall)}
 }
 
+// fullDisks returns an alarm for each master with a full disk. Clients avoid such a master, so the
+// others have to report it.
+func (m *Monitor) fullDisks() map[string]string {
+	out := make(map[string]string)
+	for _, mb := range m.Masters() {
+		if mb.Tags.DiskFull && mb.Status == gossip.StatusAlive && mb.ID != string(m.ID) {
+			out[mb.ID] = "disk is full: free space in that master's data directory and it rejoins by itself"
+		}
+	}
+	if err := m.Node.DiskFull(); err != nil {
+		out[string(m.ID)] = err.Error()
+	}
+	return out
+}
+
 // unresolvedNames returns an alarm for each member whose advertised name does not resolve locally.
 func unresolvedNames(members []gossip.Unresolved) map[string]string {
 	out := make(map[string]string)
@@ -137,7 +164,7 @@ func (m *Monitor) stuckVoters(p *progress) (map[string]string, error) {
 	}
 	alive := make(map[string]bool)
 	for _, mb := range m.Masters() {
-		alive[mb.ID] = mb.Status == gossip.StatusAlive
+		alive[mb.ID] = mb.Status == gossip.StatusAlive && !mb.Tags.DiskFull // that has its own alarm
 	}
 	at := make(map[model.MasterID]uint64)
 	for _, h := range m.Node.Health() {

@@ -23,6 +23,7 @@ type Node interface {
 	AddVoter(ctx context.Context, id model.MasterID, addr string) error
 	Bootstrap(servers []raftnode.Server) error
 	CommitIndex() uint64
+	DiskFull() error
 	HasState() (bool, error)
 	Health() []raftnode.ServerHealth
 	Leader() (id model.MasterID, addr string)
@@ -56,6 +57,7 @@ func (l *Local) Tags() gossip.Tags {
 		BootstrapExpect: l.BootstrapExpect,
 		Bootstrapped:    !joined.IsZero() || l.HasState(),
 		Version:         l.Record.Version,
+		DiskFull:        l.Node.DiskFull() != nil,
 	}
 }
 

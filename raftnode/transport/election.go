@@ -76,7 +76,7 @@ func (t *Transport) handleTimeoutNow(rpc raft.RPC, request *raft.TimeoutNowReque
 // Heartbeats are held back too. The handler becomes a candidate before it sets its skip-pre-vote
 // flag, and a heartbeat in between would leave that flag set for a later election.
 func (t *Transport) deliverTimeoutNow(check func() error, maxWait time.Duration) error {
-	if err := check(); err != nil {
+	if err := errors.Join(t.admit(nil), check()); err != nil {
 		return err
 	}
 	if err := t.quiesce(maxWait); err != nil {
@@ -147,6 +147,9 @@ func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 }
 
 func (t *Transport) heartbeat(rpc raft.RPC, handle func(raft.RPC)) {
+	if t.refuse(rpc) {
+		return
+	}
 	select {
 	case t.heartbeatLock <- struct{}{}:
 		defer func() { <-t.heartbeatLock }()

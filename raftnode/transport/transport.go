@@ -36,6 +36,7 @@ type Transport struct {
 	elections     chan electionRequest
 	heartbeatLock chan struct{} // a mutex with a timeout; see deliverTimeoutNow
 	allowTransfer atomic.Pointer[func(sender raft.ServerID) error]
+	gate          atomic.Pointer[Gate]
 	// raft is nil until Attach.
 	raft atomic.Pointer[raft.Raft]
 	// received is the index of the latest command sent to this node, with the sender's term.
@@ -111,17 +112,17 @@ func (t *Transport) route(id raft.ServerID, configured raft.ServerAddress) raft.
 
 // AppendEntries implements raft.Transport.
 func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	return retryStale(func() error { return t.NetworkTransport.AppendEntries(id, t.route(id, target), args, resp) })
+	return t.send(func() error { return t.NetworkTransport.AppendEntries(id, t.route(id, target), args, resp) })
 }
 
 // RequestVote implements raft.Transport.
 func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return retryStale(func() error { return t.NetworkTransport.RequestVote(id, t.route(id, target), args, resp) })
+	return t.send(func() error { return t.NetworkTransport.RequestVote(id, t.route(id, target), args, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, t.route(id, target), args, resp) })
+	return t.send(func() error { return t.NetworkTransport.RequestPreVote(id, t.route(id, target), args, resp) })
 }
 
 // InstallSnapshot implements raft.Transport.
@@ -131,7 +132,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 
 // TimeoutNow implements raft.Transport.
 func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return retryStale(func() error { return t.NetworkTransport.TimeoutNow(id, t.route(id, target), args, resp) })
+	return t.send(func() error { return t.NetworkTransport.TimeoutNow(id, t.route(id, target), args, resp) })
 }
 
 // EncodePeer implements raft.Transport. It includes the id, because Raft records its vote under
@@ -177,21 +178,34 @@ func (t *Transport) Close() error {
 // dispatch delivers valid RPCs to Raft. It is the only sender on the consumer channel, so no other
 // RPC can interleave with a TimeoutNow.
 func (t *Transport) dispatch() {
+	recheck := time.NewTicker(gateRecheck)
+	defer recheck.Stop()
 	for {
 		select {
 		case election := <-t.elections:
 			election.result <- t.deliverTimeoutNow(election.check, election.maxWait)
 		case rpc := <-t.NetworkTransport.Consumer():
-			if t.intercept(rpc) {
-				continue
-			}
-			select {
-			case t.consumer <- rpc:
-			case <-t.done:
-				return
+			if !t.refuse(rpc) && !t.intercept(rpc) {
+				t.deliver(rpc, recheck.C)
 			}
 		case <-t.done:
 			return
+		}
+	}
+}
+
+// deliver blocks until Raft accepts rpc or the gate closes.
+func (t *Transport) deliver(rpc raft.RPC, recheck <-chan time.Time) {
+	for {
+		select {
+		case t.consumer <- rpc:
+			return
+		case <-t.done:
+			return
+		case <-recheck:
+			if t.refuse(rpc) {
+				return
+			}
 		}
 	}
 }

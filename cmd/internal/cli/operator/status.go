@@ -24,7 +24,7 @@ leader. If there is no leader, status prints the last known state and exits with
 
 Active alarms are listed last:
 
-  STORE_STALLED     the responding master's disk is unresponsive
+  DISK_FULL         a master is out of service because its disk is full
   MASTER_STUCK      a live voter is making no progress
   STATES_DIFFER     the masters' states differ and no majority agrees
   NAME_UNRESOLVED   a member's advertised host name does not resolve`,

@@ -1,0 +1,126 @@
+package raftnode
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/hearthd/hearth/internal/datadir"
+)
+
+var errCatchingUp = errors.New("the disk was full; this master is catching up with the leader")
+
+// spaceGuard takes a node out of Raft while its disk is full. A node that cannot store entries adds
+// nothing to a quorum. If it stayed connected it would look healthy to its peers and its clients,
+// and it could win elections only to step down again. It is safe for concurrent use.
+type spaceGuard struct {
+	dir     string
+	closing <-chan struct{}
+
+	mu    sync.Mutex
+	full  error         // nil while there is space
+	extra int64         // size of the snapshot that did not fit
+	freed chan struct{} // closed when full is cleared
+	// behind is set until the node has applied leaderCommit, the leader's commit index as of the last
+	// append since the disk was full, or 0.
+	behind       bool
+	leaderCommit uint64
+}
+
+// record takes the node out of Raft if err is caused by a full disk, and reports whether it is.
+func (g *spaceGuard) record(err error, extra int64) bool {
+	if !datadir.IsFull(err) {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.full == nil {
+		g.freed = make(chan struct{})
+	}
+	g.full = fmt.Errorf("disk is full: %w; free space there and this master rejoins by itself", err)
+	g.extra, g.behind, g.leaderCommit = max(g.extra, extra), true, 0
+	return true
+}
+
+// admit is the transport's gate.
+func (g *spaceGuard) admit(incoming any) error {
+	if req, ok := incoming.(*raft.InstallSnapshotRequest); ok && req.Size > 0 {
+		g.record(datadir.CheckSpace(g.dir, req.Size), req.Size)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if req, ok := incoming.(*raft.AppendEntriesRequest); ok && g.full == nil {
+		g.leaderCommit = max(g.leaderCommit, req.LeaderCommitIndex)
+	}
+	return g.full
+}
+
+// await blocks while the disk is full. If the node closes first, it terminates the calling goroutine
+// as watchdog.halt does.
+func (g *spaceGuard) await() {
+	g.mu.Lock()
+	full, freed := g.full, g.freed
+	g.mu.Unlock()
+	if full == nil {
+		return
+	}
+	select {
+	case <-freed:
+	case <-g.closing:
+		runtime.Goexit()
+	}
+}
+
+// check measures the free space and closes or opens the gate. disk is Deps.Disk.
+func (g *spaceGuard) check(disk func(what string) error) {
+	g.mu.Lock()
+	full, extra := g.full, g.extra
+	g.mu.Unlock()
+	if full == nil {
+		g.record(datadir.CheckSpace(g.dir, 0), 0)
+		return
+	}
+	// After any other error the gate opens, and the next write fails the node.
+	if g.record(errors.Join(disk("probe the disk"), datadir.CheckRecovered(g.dir, extra)), 0) {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.full, g.extra = nil, 0
+	close(g.freed)
+}
+
+// watchSpace runs until the node closes.
+func (n *Node) watchSpace() {
+	ticker := time.NewTicker(storeCheckInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-n.closing:
+			return
+		case <-ticker.C:
+			n.watchdog.space.check(n.watchdog.disk)
+			_ = n.DiskFull() // notices the end of the catch-up
+		}
+	}
+}
+
+// DiskFull returns an error from the moment the disk is full until there is space again and the
+// node has caught up. In that time its state may be arbitrarily stale.
+func (n *Node) DiskFull() error {
+	g := &n.watchdog.space
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.full != nil || !g.behind {
+		return g.full
+	}
+	if n.raft.State() != raft.Leader && (g.leaderCommit == 0 || n.raft.AppliedIndex() < g.leaderCommit) {
+		return errCatchingUp
+	}
+	g.behind = false
+	return nil
+}
