@@ -8,6 +8,7 @@ import (
 	"path"
 	"path/filepath"
 
+	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -58,16 +59,7 @@ func attemptName(t *model.ExecTask) string { return fmt.Sprintf("%d-%d", t.ID, t
 
 // removeTree removes dir even if the task made parts of it read-only.
 func removeTree(dir string) error {
-	if os.RemoveAll(dir) == nil {
-		return nil
-	}
-	_ = filepath.WalkDir(dir, func(p string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() {
-			_ = os.Chmod(p, 0o700) //nolint:gosec // a directory needs x
-		}
-		return nil
-	})
-	if err := os.RemoveAll(dir); err != nil {
+	if err := dirtree.RemovePath(dir); err != nil {
 		return fmt.Errorf("remove task directory: %w", err)
 	}
 	return nil

@@ -1,0 +1,154 @@
+package dirtree
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// Remove removes name and everything below it. A missing name is not an error. After an error it
+// removes what it can and returns the first error.
+func Remove(root *os.Root, name string) error {
+	err := walker{
+		enter: func(dir int, name string, st *unix.Stat_t) error {
+			if !isDir(st) {
+				return unix.Unlinkat(dir, name, 0)
+			}
+			// Fchmodat follows a symlink that was swapped in. That gains nothing for a job that runs
+			// as this user, and root does not need the permissions.
+			if st.Mode&0o700 != 0o700 && os.Geteuid() != 0 {
+				return unix.Fchmodat(dir, name, 0o700, 0)
+			}
+			return nil
+		},
+		leave: func(dir int, name string) error { return unix.Unlinkat(dir, name, unix.AT_REMOVEDIR) },
+	}.walk(context.Background(), root, name)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove %s: %w", filepath.Join(root.Name(), name), err)
+	}
+	return nil
+}
+
+// RemovePath is Remove for a path whose parent directory is trusted.
+func RemovePath(path string) error {
+	root, err := os.OpenRoot(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	return errors.Join(Remove(root, filepath.Base(path)), root.Close())
+}
+
+// Size returns the bytes on disk of name and everything below it. It skips what it cannot read,
+// counts each hard link, and returns early if ctx is done.
+func Size(ctx context.Context, root *os.Root, name string) (bytes int64) {
+	_ = walker{
+		enter: func(_ int, _ string, st *unix.Stat_t) error {
+			bytes += st.Blocks * 512 // st_blocks is always in 512-byte units
+			return nil
+		},
+		leave: func(int, string) error { return nil },
+	}.walk(ctx, root, name)
+	return bytes
+}
+
+func isDir(st *unix.Stat_t) bool { return st.Mode&unix.S_IFMT == unix.S_IFDIR }
+
+// walker visits a tree depth first with only one directory open. dir is the descriptor of the
+// directory that contains name.
+type walker struct {
+	enter func(dir int, name string, st *unix.Stat_t) error
+	leave func(dir int, name string) error // after a directory's contents
+}
+
+// level is a directory on the path from the top of the walk.
+type level struct {
+	name    string
+	stat    unix.Stat_t
+	pending []string
+}
+
+func (w walker) walk(ctx context.Context, root *os.Root, top string) (first error) {
+	dir, err := root.OpenFile(filepath.Dir(top), os.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dir.Close() }()
+	note := func(name string, err error) {
+		if err != nil && first == nil && !errors.Is(err, fs.ErrNotExist) {
+			first = fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	path := []level{{pending: []string{filepath.Base(top)}}}
+	if err := unix.Fstat(int(dir.Fd()), &path[0].stat); err != nil {
+		return err
+	}
+	for ctx.Err() == nil {
+		at := &path[len(path)-1]
+		switch {
+		case len(at.pending) > 0:
+			next := level{name: at.pending[0]}
+			at.pending = at.pending[1:]
+			child, err := w.descend(dir, at, &next)
+			note(next.name, err)
+			if child != nil {
+				_ = dir.Close()
+				dir, path = child, append(path, next)
+			}
+		case len(path) == 1:
+			return first
+		default:
+			parent, err := open(dir, "..", &path[len(path)-2].stat)
+			if err != nil {
+				return cmp.Or(first, err)
+			}
+			_ = dir.Close()
+			dir, path = parent, path[:len(path)-1]
+			note(at.name, w.leave(int(dir.Fd()), at.name))
+		}
+	}
+	return ctx.Err()
+}
+
+// descend visits next, an entry of dir. If it is a directory, descend lists it and returns it open.
+func (w walker) descend(dir *os.File, at, next *level) (*os.File, error) {
+	fd := int(dir.Fd())
+	if err := unix.Fstatat(fd, next.name, &next.stat, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+		return nil, err
+	}
+	if isDir(&next.stat) && next.stat.Dev != at.stat.Dev {
+		return nil, errors.New("another file system is mounted there")
+	}
+	if err := w.enter(fd, next.name, &next.stat); err != nil || !isDir(&next.stat) {
+		return nil, err
+	}
+	child, err := open(dir, next.name, &next.stat)
+	if err != nil {
+		return nil, err
+	}
+	next.pending, err = child.Readdirnames(-1)
+	return child, err
+}
+
+// open opens a directory and verifies that it is the one described by want. Otherwise a process
+// could lead the walk out of the tree by moving a directory.
+func open(dir *os.File, name string, want *unix.Stat_t) (*os.File, error) {
+	fd, err := unix.Openat(int(dir.Fd()), name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	var got unix.Stat_t
+	// Unlike Fstat, this needs the search permission that the way back through ".." needs too.
+	if err = unix.Fstatat(fd, ".", &got, 0); err == nil && (got.Dev != want.Dev || got.Ino != want.Ino) {
+		err = errors.New("a directory was moved")
+	}
+	if err != nil {
+		return nil, errors.Join(err, unix.Close(fd))
+	}
+	return os.NewFile(uintptr(fd), name), nil
+}
