@@ -76,6 +76,9 @@ func checkRegistration(p *replogv1.RegisterWorker, offer model.Offer) Result {
 			return reject(model.RejectInvalid, "worker %s: an address or the version has more than %d bytes", p.GetId(), model.MaxNameBytes)
 		}
 	}
+	if offer.DiskFault != model.TrimReason(offer.DiskFault) {
+		return reject(model.RejectInvalid, "worker %s: the description of the disk fault is too long", p.GetId())
+	}
 	if err := offer.Validate(); err != nil {
 		return reject(model.RejectInvalid, "worker %s: %v", p.GetId(), err)
 	}

@@ -21,9 +21,12 @@ func minLevel(c *replogv1.Command) uint32 {
 	switch k := c.GetKind().(type) {
 	case *replogv1.Command_RaiseFeatureLevel:
 		return max(k.RaiseFeatureLevel.GetLevel(), 1) - 1 // no level is skipped
-	default:
-		return BaseFeatureLevel
+	case *replogv1.Command_RegisterWorker:
+		if k.RegisterWorker.GetOffer().GetDiskFault() != "" {
+			return 2
+		}
 	}
+	return BaseFeatureLevel
 }
 
 // checkLevel rejects a command that needs a higher feature level than the cluster has.

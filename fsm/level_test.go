@@ -79,3 +79,13 @@ func TestFeatureLevel_NewKindsDeclareALevel(t *testing.T) {
 		}
 	}
 }
+
+func TestFeatureLevel_DiskFaultNeedsLevel2(t *testing.T) {
+	t.Parallel()
+	for fault, want := range map[string]uint32{"": 1, "read-only file system": 2} {
+		register := &replogv1.RegisterWorker{Offer: &replogv1.Offer{DiskFault: fault}}
+		if got := minLevel(&replogv1.Command{Kind: &replogv1.Command_RegisterWorker{RegisterWorker: register}}); got != want {
+			t.Errorf("fault %q: got level %d, want %d", fault, got, want)
+		}
+	}
+}

@@ -14,8 +14,8 @@ type Scheduling struct {
 // Settings returns the scheduler settings.
 func (v *Scheduling) Settings() model.Settings { return *v.s.meta.settings }
 
-// SchedulableWorkers visits the ALIVE workers that are not overcommitted, in ID order, until visit
-// returns false.
+// SchedulableWorkers visits the ALIVE workers that are not overcommitted and have no disk fault, in
+// ID order, until visit returns false.
 func (v *Scheduling) SchedulableWorkers(visit func(w *model.Worker, used model.Usage) bool) {
 	v.s.workers.walk(nil, func(w *model.Worker) bool { return !schedulable(w) || visit(w, v.s.used(w.ID)) })
 }
@@ -29,7 +29,9 @@ func (v *Scheduling) SchedulableWorker(id model.WorkerID) (w *model.Worker, used
 	return w, v.s.used(id), true
 }
 
-func schedulable(w *model.Worker) bool { return w.State == model.WorkerAlive && !w.Overcommitted }
+func schedulable(w *model.Worker) bool {
+	return w.State == model.WorkerAlive && !w.Overcommitted && w.Offer.DiskFault == ""
+}
 
 // ActiveApps visits the active applications in registration order until visit returns false.
 func (v *Scheduling) ActiveApps(visit func(a *model.App) bool) { (&View{s: v.s}).ActiveApps(visit) }

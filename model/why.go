@@ -92,7 +92,8 @@ const (
 	WhyNeverFits WhyCode = "NEVER_FITS"
 	// WhyExcluded means eligible workers are excluded after repeated failures.
 	WhyExcluded WhyCode = "EXCLUDED"
-	// WhyWorkersAway means eligible workers are unreachable, restarting, draining or overcommitted.
+	// WhyWorkersAway means eligible workers are unreachable, restarting, draining or overcommitted,
+	// or have a disk fault.
 	WhyWorkersAway WhyCode = "WORKERS_AWAY"
 	// WhyBusy means the required resources are in use.
 	WhyBusy WhyCode = "BUSY"

@@ -111,6 +111,9 @@ type Offer struct {
 	// restrictive cgroup. Zero means unknown.
 	CoresTotal     int
 	MemoryTotalMiB int64
+	// DiskFault says why the worker cannot write to its data or work directory, or is empty. It blocks
+	// new placements. The worker registers again when it changes.
+	DiskFault string
 }
 
 // Clone returns a deep copy.

@@ -51,6 +51,11 @@ type agent struct {
 	// addSeeds passes the masters' Serf addresses to gossip. It never blocks.
 	addSeeds func(serfSeeds []string)
 
+	// disks repairs and checks the work and data directories.
+	disks        func(diskCheck) error
+	helloFault   string // offer.DiskFault in the last Hello
+	journalStale bool   // appends may have failed during a disk fault
+
 	supervisor     *supervisorConn
 	metrics        *metrics // may be nil
 	programs       *fetch.Cache
@@ -112,6 +117,8 @@ func (a *agent) run(ctx context.Context, runSessions func(context.Context)) erro
 	// Jobs and the session outlive ctx: a graceful stop needs them.
 	jobs, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	a.jobCtx = jobs
+	_ = a.checkDisks(checkWritable) // for the first Hello
+	a.jobs.Go(func() { a.watchDisks(jobs) })
 	var sess sync.WaitGroup
 	sess.Go(func() { runSessions(jobs) })
 	a.watchSupervisor()
@@ -269,11 +276,12 @@ func (a *agent) stopped(now time.Time) bool {
 }
 
 func (a *agent) compact() {
-	if !a.journal.NeedsCompaction(a.table.RecordEstimate()) {
+	if a.offer.DiskFault != "" || !a.journalStale && !a.journal.NeedsCompaction(a.table.RecordEstimate()) {
 		return
 	}
+	a.journalStale = false
 	if err := a.journal.Rewrite(a.table.Records()); err != nil {
-		a.log.Error("failed to compact journal", "err", err)
+		a.setDiskFault(err)
 	}
 }
 
@@ -286,6 +294,7 @@ func (a *agent) Hello(ctx context.Context) (h model.WorkerHello, err error) {
 	doErr := a.do(ctx, func() {
 		a.fence.SetIncarnation(a.id.Incarnation)
 		a.reports.BeginSession(a.id.Incarnation)
+		a.helloFault = a.offer.DiskFault
 		h = model.WorkerHello{
 			Worker:      a.id.ID,
 			Incarnation: a.id.Incarnation,
@@ -400,7 +409,8 @@ func (a *agent) Status(ctx context.Context) (s admin.Status, err error) {
 	err = a.do(ctx, func() {
 		s = admin.Status{
 			Worker: a.id.ID, Incarnation: a.id.Incarnation, Cluster: a.fence.Cluster().ID, Term: a.fence.Term(),
-			Leader: a.leader, Ready: a.up != nil && !a.stop.begun, Stopping: a.stop.begun, Restarting: a.handover != nil,
+			Leader: a.leader, Ready: a.up != nil && !a.stop.begun && a.offer.DiskFault == "",
+			Stopping: a.stop.begun, Restarting: a.handover != nil,
 			Process: a.id.Proc, Epoch: a.fence.Cluster().Epoch, ForeignCluster: a.foreign.ID,
 			Recovered: a.recovered, Offer: admin.NewStatusOffer(a.offer), Executors: []admin.StatusExecutor{},
 		}
@@ -415,7 +425,10 @@ func (a *agent) Status(ctx context.Context) (s admin.Status, err error) {
 func (a *agent) Ready(ctx context.Context) error {
 	err := errNoSession
 	if doErr := a.do(ctx, func() {
-		if a.up != nil && !a.stop.begun {
+		switch {
+		case a.offer.DiskFault != "":
+			err = diskFaultError(a.offer.DiskFault)
+		case a.up != nil && !a.stop.begun:
 			err = nil
 		}
 	}); doErr != nil {
@@ -436,6 +449,13 @@ func (a *agent) InUse(ctx context.Context, app model.AppID) bool {
 	used := true
 	_ = a.do(ctx, func() { used = a.table.Uses(app) })
 	return used
+}
+
+// Running implements workdir.Apps. It returns true if the agent is unavailable.
+func (a *agent) Running(ctx context.Context, ref model.ExecutorRef) bool {
+	running := true
+	_ = a.do(ctx, func() { running = a.table.Alive(ref) })
+	return running
 }
 
 // Cleaned implements workdir.Apps.

@@ -4,6 +4,7 @@ package workerd
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/hearthd/hearth/model"
@@ -51,7 +52,12 @@ func (a *agent) batch(first func()) {
 	a.effects = nil
 	if err != nil {
 		a.log.Error("failed to write journal; recent changes will not survive a restart", "err", err)
-		effects = a.failStarts(effects, err)
+		a.setDiskFault(err)
+	} else if slices.ContainsFunc(effects, func(e reconcile.Effect) bool { return e.Kind == reconcile.EffectStart }) {
+		err = a.checkDisks(checkSpace)
+	}
+	if err != nil {
+		effects = a.failStarts(effects, diskFaultError(err.Error()))
 	}
 	a.perform(effects)
 	for _, ran := range a.waiting {
@@ -61,13 +67,14 @@ func (a *agent) batch(first func()) {
 	a.waiting = a.waiting[:0]
 }
 
-// failStarts fails the launches that could not be journaled, because a crash would leave their
-// processes untracked.
+// failStarts reports launches as LOST after a disk fault, which does not count against their
+// applications. Launches that are not journaled must not start: a crash would leave their processes
+// untracked.
 func (a *agent) failStarts(effects []reconcile.Effect, err error) []reconcile.Effect {
 	var out []reconcile.Effect
 	for _, e := range effects {
 		if e.Kind == reconcile.EffectStart {
-			out = append(out, a.table.StartFailed(e.Ref, err, false)...)
+			out = append(out, a.table.StartFailed(e.Ref, err, true)...)
 			continue
 		}
 		out = append(out, e)

@@ -34,6 +34,7 @@ func batchAgent(t *testing.T) (*agent, string) {
 		table: reconcile.NewTable(discardLogger(), opened.Journal, rep), supervisor: newSupervisorConn(discardLogger(), nil, "worker-1"),
 		calls: make(chan func()), requests: make(chan model.WorkerDown, maxDownQueue), done: make(chan struct{}), slots: make(chan struct{}, 1),
 	}
+	a.disks = func(diskCheck) error { return nil }
 	a.jobCtx = t.Context()
 	a.fence.SetIncarnation(1)
 	return a, path
@@ -101,8 +102,8 @@ func TestBatch_JournalFailureFailsLaunches(t *testing.T) {
 	message, _ := a.reports.Peek(time.Now())
 	for i, d := range requests {
 		r := message.Executors[i]
-		if r.Ref != d.Launch.Ref || r.State != model.ExecutorFailed || r.Cause != model.CauseStart {
-			t.Errorf("launch %d is reported as %s (%s), want FAILED at the start", i, r.State, r.Cause)
+		if r.Ref != d.Launch.Ref || r.State != model.ExecutorLost || r.Cause != model.CauseInfra {
+			t.Errorf("launch %d is reported as %s (%s), want LOST", i, r.State, r.Cause)
 		}
 	}
 }

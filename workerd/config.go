@@ -95,6 +95,8 @@ type Deps struct {
 	Dial rpc.DialFunc
 	// Network, if set, replaces the operating system's network in simulations.
 	Network gossip.Transport
+	// Disk, if set, is called by each check of the disks. Tests use it to inject faults.
+	Disk func() error
 	// SinceBoot reads a clock that includes time spent suspended; nil means CLOCK_BOOTTIME. The
 	// Runner must use the same clock.
 	SinceBoot func() time.Duration

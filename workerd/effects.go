@@ -114,11 +114,15 @@ func (a *agent) prepare(e startJob) (supervisor.StartRequest, error) {
 }
 
 func (a *agent) startFailed(ctx context.Context, ref model.ExecutorRef, err error) {
-	a.metrics.launchFailed(reconcile.IsWorkerFault(err))
-	if !reconcile.IsWorkerFault(err) {
-		a.recordFailure(ref)
-	}
-	_ = a.do(ctx, func() { a.perform(a.table.StartFailed(ref, err, reconcile.IsWorkerFault(err))) })
+	_ = a.do(ctx, func() {
+		// A disk fault surfaces as many different errors, so ask the disk instead of the error.
+		outage := reconcile.IsWorkerFault(err) || a.dir.Removed() || a.checkDisks(checkWritable) != nil
+		a.metrics.launchFailed(outage)
+		if !outage {
+			a.recordFailure(ref)
+		}
+		a.perform(a.table.StartFailed(ref, err, outage))
+	})
 }
 
 func (a *agent) kill(ctx context.Context, e reconcile.Effect) {

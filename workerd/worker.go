@@ -137,7 +137,7 @@ func (w *Worker) steps() []step {
 		{"gossip", w.startGossip, func(p *parts) error { return p.gossip.Close() }},
 		{"offer", w.makeOffer, nil},
 		{"programs", w.openPrograms, func(p *parts) error { p.programs.Close(); return nil }},
-		{"run_as permissions", w.admitUser, nil},
+		{"run_as permissions", func(_ context.Context, p *parts) error { return w.admitUser(p) }, nil},
 		{"supervisor", w.startSupervisor, func(p *parts) error { return p.supervisor.close() }},
 	}
 }
@@ -214,6 +214,15 @@ func (w *Worker) findUser(_ context.Context, p *parts) (err error) {
 	if p.user, err = w.cfg.account(w.deps.ExecutorExe[0]); p.user == nil {
 		return err
 	}
+	w.log.Info("executors and drivers run as another user", "user", p.user.Name, "uid", p.user.UID)
+	return w.prepareForUser(p)
+}
+
+// prepareForUser creates the directories so that the run_as user, if any, cannot control them.
+func (w *Worker) prepareForUser(p *parts) error {
+	if p.user == nil {
+		return nil
+	}
 	if err := errors.Join(workdir.MkdirTraversable(w.cfg.WorkDir), datadir.Prepare(w.cfg.DataDir)); err != nil {
 		return err
 	}
@@ -222,15 +231,15 @@ func (w *Worker) findUser(_ context.Context, p *parts) (err error) {
 }
 
 // admitUser lets the run_as user traverse the work directory.
-func (w *Worker) admitUser(_ context.Context, p *parts) error {
+func (w *Worker) admitUser(p *parts) error {
 	if p.user == nil {
 		return nil
 	}
-	w.log.Info("executors and drivers run as another user", "user", p.user.Name, "uid", p.user.UID)
 	return errors.Join(os.Chmod(p.dir.Path(), workdir.TraverseMode), os.Chmod(filepath.Join(p.dir.Path(), workdir.ProgramsDir), workdir.TraverseMode))
 }
 
 func (w *Worker) openIdentity(_ context.Context, p *parts) (err error) {
+	_ = os.Remove(filepath.Join(w.cfg.DataDir, reserveFile)) // the first successful disk check creates it
 	p.id, err = state.OpenIdentity(w.cfg.DataDir, time.Now())
 	if err != nil {
 		return err
@@ -400,6 +409,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 			LogURL: w.webURL(p), DriverTLS: drivers, Spark: p.spark,
 		},
 		programs: p.programs,
+		disks:    w.diskChecker(p),
 		user:     p.user,
 		dial:     w.dialTCP,
 		metrics:  newMetrics(w.cfg.Version, w.deps.Certificate),

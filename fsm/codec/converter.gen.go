@@ -429,6 +429,7 @@ func OfferFromProto(source *v1.Offer) model.Offer {
 		modelOffer.Version = (*source).Version
 		modelOffer.CoresTotal = decodeInt32((*source).CoresTotal)
 		modelOffer.MemoryTotalMiB = (*source).MemoryTotalMib
+		modelOffer.DiskFault = (*source).DiskFault
 	}
 	return modelOffer
 }
@@ -446,6 +447,7 @@ func OfferToProto(source model.Offer) *v1.Offer {
 	replogv1Offer.Version = source.Version
 	replogv1Offer.CoresTotal = encodeInt32(source.CoresTotal)
 	replogv1Offer.MemoryTotalMib = source.MemoryTotalMiB
+	replogv1Offer.DiskFault = source.DiskFault
 	return &replogv1Offer
 }
 

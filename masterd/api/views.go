@@ -190,10 +190,13 @@ func workerReason(v *fsm.View, w *model.Worker) string {
 
 // withFree fills in the worker's schedulable capacity.
 func withFree(w *model.Worker, view model.WorkerView) model.WorkerView {
+	if w.Offer.DiskFault != "" && view.Reason == "" {
+		view.Reason = "disk fault, no placements: " + w.Offer.DiskFault
+	}
 	if w.Overcommitted && view.Reason == "" {
 		view.Reason = "overcommitted: executors use more than the worker now offers; no placements until they exit"
 	}
-	if w.State == model.WorkerAlive && !w.Overcommitted {
+	if w.State == model.WorkerAlive && !w.Overcommitted && w.Offer.DiskFault == "" {
 		view.CoresFree, view.MemoryFreeMiB = max(0, view.Cores-view.CoresUsed), max(0, view.MemoryMiB-view.MemoryUsedMiB)
 	}
 	return view

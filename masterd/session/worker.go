@@ -134,6 +134,10 @@ func (s *workerSession) admit() error {
 func (s *workerSession) register(ctx context.Context) (reregister string, err error) {
 	cmd := command.RegisterWorker(s.hello)
 	cmd.GetRegisterWorker().Certificate = auth.CertificateOf(ctx)
+	if s.m.View().CheckLevel(cmd) != nil {
+		// Older masters do not know this field. The worker still rejects launches, as LOST.
+		cmd.GetRegisterWorker().GetOffer().DiskFault = ""
+	}
 	err = command.Commit(ctx, s.m.Node, cmd)
 	if command.IsRejected(err, model.RejectIncarnation) {
 		return fmt.Sprintf("declared dead: incarnation %d is no longer valid", s.hello.Incarnation), nil

@@ -2455,6 +2455,7 @@ func modelOfferToPClusterv1Offer(source model.Offer) *v1.Offer {
 	clusterv1Offer.Version = source.Version
 	clusterv1Offer.CoresTotal = encodeInt(source.CoresTotal)
 	clusterv1Offer.MemoryTotalMib = source.MemoryTotalMiB
+	clusterv1Offer.DiskFault = source.DiskFault
 	return &clusterv1Offer
 }
 
@@ -2642,6 +2643,7 @@ func pClusterv1OfferToModelOffer(source *v1.Offer) model.Offer {
 		modelOffer.Version = (*source).Version
 		modelOffer.CoresTotal = decodeInt((*source).CoresTotal)
 		modelOffer.MemoryTotalMiB = (*source).MemoryTotalMib
+		modelOffer.DiskFault = (*source).DiskFault
 	}
 	return modelOffer
 }

@@ -88,6 +88,9 @@ func (x *Explainer) unavailable(w *model.Worker) string {
 	if w.State != model.WorkerAlive {
 		return string(w.State)
 	}
+	if w.Offer.DiskFault != "" {
+		return "with a disk fault in " + w.Offer.DiskFault
+	}
 	if x.opt.WorkerBlocked != nil && x.opt.WorkerBlocked(w.ID) {
 		return "unresponsive"
 	}

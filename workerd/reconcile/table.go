@@ -125,7 +125,7 @@ func (t *Table) Launch(o *model.LaunchRequest) []Effect {
 	// Journal before starting, so that a crash cannot leave an untracked process.
 	err := t.rec.Append(state.Record{Kind: state.RecordLaunch, Ref: o.Ref, Run: e.kind, MemoryMiB: o.MemoryMiB})
 	if err != nil {
-		return t.finish(e, startFailure(o.Ref, err))
+		return t.finish(e, lost(o.Ref, clip(err.Error())))
 	}
 	t.log.Info("launching executor", "app", o.Ref.App, "executor", o.Ref.Executor, "cores", o.Cores, "memory_mib", o.MemoryMiB)
 	return []Effect{{Kind: EffectStart, Ref: o.Ref, Launch: o}}

@@ -80,7 +80,7 @@ func (f *Fence) SetIncarnation(incarnation uint64) {
 }
 
 // Admit returns nil if a request with the fencing token o may be executed. It first persists a new
-// cluster, epoch or term, and rejects the request if that fails.
+// cluster, epoch or term, and rejects the request if a new cluster or epoch cannot be persisted.
 func (f *Fence) Admit(o model.Fence) error {
 	if o.Incarnation != f.incarnation {
 		return fmt.Errorf("%w: got %d, want %d", errIncarnation, o.Incarnation, f.incarnation)
@@ -118,7 +118,12 @@ func (f *Fence) AdmitTerm(o model.Fence) error {
 	}
 	next := fenceState{Version: fenceVersion, Cluster: o.Cluster, Term: o.Term}
 	if err := f.save(f.path, next); err != nil {
-		return fmt.Errorf("persist term %d: %w", o.Term, err)
+		if o.Cluster != f.cluster {
+			return fmt.Errorf("persist term %d: %w", o.Term, err)
+		}
+		// Otherwise a failover would cost a worker with a full disk its executors. Forgetting the term
+		// is safe: a restart begins a new incarnation, which a deposed leader cannot register.
+		f.log.Warn("failed to persist term", "term", o.Term, "err", err)
 	}
 	f.cluster, f.term, f.logged = o.Cluster, o.Term, nil
 	return nil

@@ -73,7 +73,7 @@ func TestFence_TermSurvivesRestart(t *testing.T) {
 	}
 }
 
-func TestFence_RejectsWhenSaveFails(t *testing.T) {
+func TestFence_SaveFails(t *testing.T) {
 	f := testFence(t, filepath.Join(t.TempDir(), "fence.json"))
 	full := errors.New("disk full")
 	f.save = func(string, any) error { return full }
@@ -84,6 +84,16 @@ func TestFence_RejectsWhenSaveFails(t *testing.T) {
 	f.save = func(string, any) error { return nil }
 	if err := f.Admit(o); err != nil {
 		t.Errorf("after the disk recovered: %v", err)
+	}
+
+	f.save = func(string, any) error { return full }
+	next := o
+	next.Term++
+	if err := f.Admit(next); err != nil {
+		t.Errorf("a new term of the same cluster: %v", err)
+	}
+	if err := f.Admit(o); !errors.Is(err, errStaleTerm) {
+		t.Errorf("the previous term: got %v, want %v", err, errStaleTerm)
 	}
 }
 

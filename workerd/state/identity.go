@@ -21,9 +21,11 @@ import (
 
 const (
 	identityFile    = "worker.json"
-	lockFile        = "lock"
 	identityVersion = 1
 )
+
+// LockFile is the name of the file that LockDir locks.
+const LockFile = "lock"
 
 // ErrLocked means that another worker holds the lock on the directory.
 var ErrLocked = errors.New("another worker uses this data directory")
@@ -118,7 +120,7 @@ func (i *Identity) Close() error { return i.lock.Close() }
 // LockDir locks dir without blocking, or returns ErrLocked. The lock is released on Close or
 // process exit.
 func LockDir(dir string) (*datadir.Lock, error) {
-	path := filepath.Join(dir, lockFile)
+	path := filepath.Join(dir, LockFile)
 	lock, err := datadir.TryLock(path)
 	if errors.Is(err, datadir.ErrLocked) {
 		return nil, fmt.Errorf("lock %s: %w", path, ErrLocked)

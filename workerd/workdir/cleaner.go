@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 )
@@ -30,7 +32,8 @@ func (w *Dir) removeScratch(app model.AppID) error {
 	if err := checkApp(app); err != nil {
 		return err
 	}
-	if _, err := w.root.Lstat(filepath.Join(string(app), markerFile)); err != nil {
+	w.restoreAccess(string(app))
+	if _, err := w.root().Lstat(filepath.Join(string(app), markerFile)); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil // already removed, or not created by a worker
 		}
@@ -40,7 +43,7 @@ func (w *Dir) removeScratch(app model.AppID) error {
 	if err := w.removeLocalDirs(app); err != nil {
 		return fmt.Errorf("remove Spark local directories of %s: %w", app, err)
 	}
-	if err := w.root.RemoveAll(filepath.Join(string(app), scratchDir)); err != nil {
+	if err := dirtree.Remove(w.root(), filepath.Join(string(app), scratchDir)); err != nil {
 		return fmt.Errorf("remove scratch directory of %s: %w", app, err)
 	}
 	return nil
@@ -54,7 +57,7 @@ func (w *Dir) ScratchApps() ([]model.AppID, error) {
 	}
 	var out []model.AppID
 	for _, a := range apps {
-		if _, err := w.root.Lstat(filepath.Join(a.name, scratchDir)); err == nil && len(out) < maxKeptApps {
+		if _, err := w.root().Lstat(filepath.Join(a.name, scratchDir)); err == nil && len(out) < maxKeptApps {
 			out = append(out, model.AppID(a.name))
 		}
 	}
@@ -68,7 +71,7 @@ type appDir struct {
 
 // listApps returns the worker-created application directories that are not in use, newest first.
 func (w *Dir) listApps(inUse func(model.AppID) bool) ([]appDir, error) {
-	f, err := w.root.Open(".")
+	f, err := w.root().Open(".")
 	if err != nil {
 		return nil, fmt.Errorf("list work directory: %w", err)
 	}
@@ -82,7 +85,8 @@ func (w *Dir) listApps(inUse func(model.AppID) bool) ([]appDir, error) {
 		if !e.IsDir() || checkApp(model.AppID(e.Name())) != nil || inUse(model.AppID(e.Name())) {
 			continue
 		}
-		if _, err := w.root.Lstat(filepath.Join(e.Name(), markerFile)); err != nil {
+		w.restoreAccess(e.Name())
+		if _, err := w.root().Lstat(filepath.Join(e.Name(), markerFile)); err != nil {
 			continue
 		}
 		info, err := e.Info()
@@ -103,14 +107,18 @@ type Cleaner struct {
 	apps   Apps
 	keep   retention
 	report func(PruneStats) // may be nil
+	full   chan struct{}    // capacity 1; see Reclaim
 
-	pruned time.Time // start of the last prune
+	pruned      time.Time // start of the last prune
+	nextReclaim time.Time // earliest start of the next reclaim
 }
 
 // Apps is the Cleaner's view of the applications on the worker. Its methods may block.
 type Apps interface {
 	// InUse reports whether an application's directory is still needed.
 	InUse(ctx context.Context, app model.AppID) bool
+	// Running reports whether an executor's directory is still needed.
+	Running(ctx context.Context, ref model.ExecutorRef) bool
 	// Cleaned records that an application's scratch directory was removed.
 	Cleaned(ctx context.Context, app model.AppID)
 	// RequeueCleanups queues all outstanding cleanups again.
@@ -121,7 +129,16 @@ type Apps interface {
 // clean and prunes dir to budget bytes (0 for no limit). report, if set, is called after each prune.
 func NewCleaner(log hclog.Logger, dir *Dir, budget int64, apps Apps, clean <-chan model.AppID, report func(PruneStats)) *Cleaner {
 	keep := retention{apps: maxKeptApps, age: maxKeptAge, budget: budget}
-	return &Cleaner{dir: dir, log: log, clean: clean, apps: apps, keep: keep, report: report}
+	return &Cleaner{dir: dir, log: log, clean: clean, apps: apps, keep: keep, report: report, full: make(chan struct{}, 1)}
+}
+
+// Reclaim makes the cleaner remove what terminated executors have left, regardless of the retention
+// policy, until the volume has enough space. It never blocks.
+func (c *Cleaner) Reclaim() {
+	select {
+	case c.full <- struct{}{}:
+	default:
+	}
 }
 
 // Run blocks until ctx is canceled. A failed removal is retried a few times, logged, and then left
@@ -137,6 +154,8 @@ func (c *Cleaner) Run(ctx context.Context) error {
 		case <-tick.C:
 			c.apps.RequeueCleanups(ctx)
 			c.prune(ctx)
+		case <-c.full:
+			c.reclaim(ctx)
 		case app := <-c.clean:
 			if err := c.scratch(ctx, app); err != nil {
 				c.log.Warn("failed to remove scratch directory", "app", app, "err", err)
@@ -161,6 +180,23 @@ func (c *Cleaner) scratch(ctx context.Context, app model.AppID) error {
 		}
 	}
 	return err
+}
+
+func (c *Cleaner) reclaim(ctx context.Context) {
+	began := time.Now()
+	if began.Before(c.nextReclaim) {
+		return
+	}
+	err := c.dir.reclaim(ctx, began,
+		func(ref model.ExecutorRef) bool { return c.apps.Running(ctx, ref) },
+		func() bool { return !datadir.IsFull(datadir.CheckHeadroom(c.dir.path, 0)) })
+	// The volume may stay full for days, so limit the share of time spent here.
+	pause := 10 * time.Since(began)
+	if err != nil {
+		c.log.Warn("failed to reclaim space in the work directory", "err", err)
+		pause = max(pause, minPruneInterval)
+	}
+	c.nextReclaim = time.Now().Add(pause)
 }
 
 func (c *Cleaner) prune(ctx context.Context) {

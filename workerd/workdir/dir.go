@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/model"
@@ -31,8 +32,7 @@ const (
 // other workers while open. Safe for concurrent use.
 type Dir struct {
 	path string
-	root *os.Root
-	lock *datadir.Lock
+	open atomic.Pointer[openDir] // replaced by Reopen
 
 	apps sync.Mutex // serializes createApp
 }
@@ -43,32 +43,58 @@ func Open(path string) (*Dir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open work directory: %w", err)
 	}
-	if err := datadir.Prepare(path); err != nil {
-		return nil, fmt.Errorf("work directory: %w", err)
+	w := &Dir{path: path}
+	if err := w.Reopen(); err != nil {
+		return nil, err
 	}
-	lock, err := state.LockDir(path)
-	if err != nil {
-		return nil, fmt.Errorf("work directory: %w", err)
-	}
-	root, err := os.OpenRoot(path)
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("open work directory: %w", err), lock.Close())
-	}
-	return &Dir{path: path, root: root, lock: lock}, nil
+	return w, nil
 }
+
+// openDir is the directory that was at the path when it was opened.
+type openDir struct {
+	root   *os.Root
+	lock   *datadir.Lock
+	locked fs.FileInfo // of the lock file
+}
+
+func (w *Dir) root() *os.Root { return w.open.Load().root }
+
+// Removed reports whether the directory or its lock file was removed or replaced since it was opened.
+func (w *Dir) Removed() bool {
+	info, err := os.Stat(filepath.Join(w.path, state.LockFile))
+	return err != nil || !os.SameFile(info, w.open.Load().locked)
+}
+
+// Reopen creates and locks the directory again after Removed returned true. Calls must not be
+// concurrent.
+func (w *Dir) Reopen() error {
+	if err := datadir.Prepare(w.path); err != nil {
+		return fmt.Errorf("work directory: %w", err)
+	}
+	lock, err := state.LockDir(w.path)
+	if err != nil {
+		return fmt.Errorf("work directory: %w", err)
+	}
+	next := &openDir{lock: lock}
+	if next.locked, err = os.Stat(filepath.Join(w.path, state.LockFile)); err == nil {
+		next.root, err = os.OpenRoot(w.path)
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("open work directory: %w", err), lock.Close())
+	}
+	if old := w.open.Swap(next); old != nil {
+		return old.close()
+	}
+	return nil
+}
+
+func (d *openDir) close() error { return errors.Join(d.root.Close(), d.lock.Close()) }
 
 // Path returns the absolute path of the directory.
 func (w *Dir) Path() string { return w.path }
 
 // Close unlocks the directory. It is idempotent.
-func (w *Dir) Close() error {
-	if w.lock == nil {
-		return nil
-	}
-	err := errors.Join(w.root.Close(), w.lock.Close())
-	w.lock = nil
-	return err
-}
+func (w *Dir) Close() error { return w.open.Load().close() }
 
 // RefPath returns an executor's directory relative to the work directory. IDs come from the
 // network, so it rejects malformed ones to prevent path traversal.
@@ -98,7 +124,7 @@ func (w *Dir) create(ref model.ExecutorRef) (dir string, err error) {
 	if err := w.createApp(string(ref.App)); err != nil {
 		return "", err
 	}
-	if err := w.root.Mkdir(rel, 0o700); err != nil {
+	if err := w.root().Mkdir(rel, 0o700); err != nil {
 		return "", fmt.Errorf("create directory of %s: %w", ref, err)
 	}
 	return filepath.Join(w.path, rel), nil
@@ -113,19 +139,19 @@ func (w *Dir) createApp(app string) error {
 	if w.complete(app) {
 		return nil
 	}
-	err := w.root.Mkdir(app, 0o700)
+	err := w.root().Mkdir(app, 0o700)
 	switch {
 	case err == nil:
-		err = w.root.WriteFile(marker, nil, 0o600)
+		err = w.root().WriteFile(marker, nil, 0o600)
 	case errors.Is(err, fs.ErrExist):
 		// A crash may have left it without a marker. It is foreign only if it has other contents.
 		err = w.checkOurs(app)
 		if err == nil {
-			err = w.root.WriteFile(marker, nil, 0o600)
+			err = w.root().WriteFile(marker, nil, 0o600)
 		}
 	}
 	if err == nil {
-		err = w.root.Mkdir(filepath.Join(app, scratchDir), 0o700)
+		err = w.root().Mkdir(filepath.Join(app, scratchDir), 0o700)
 		if errors.Is(err, fs.ErrExist) {
 			err = nil
 		}
@@ -138,19 +164,19 @@ func (w *Dir) createApp(app string) error {
 
 // complete reports whether an application's marker and scratch directory exist.
 func (w *Dir) complete(app string) bool {
-	scratch, err := w.root.Lstat(filepath.Join(app, scratchDir))
+	scratch, err := w.root().Lstat(filepath.Join(app, scratchDir))
 	if err != nil || !scratch.IsDir() {
 		return false
 	}
-	_, err = w.root.Lstat(filepath.Join(app, markerFile))
+	_, err = w.root().Lstat(filepath.Join(app, markerFile))
 	return err == nil
 }
 
 func (w *Dir) checkOurs(app string) error {
-	if _, err := w.root.Lstat(filepath.Join(app, markerFile)); err == nil {
+	if _, err := w.root().Lstat(filepath.Join(app, markerFile)); err == nil {
 		return nil
 	}
-	f, err := w.root.Open(app)
+	f, err := w.root().Open(app)
 	if err != nil {
 		return err
 	}

@@ -85,7 +85,7 @@ func (d *DriverTLS) Refresh(dir *Dir, user *Account, ref model.ExecutorRef) erro
 		return err
 	}
 	rel = filepath.Join(rel, driverTLSDir, caFile)
-	f, _, err := openRegular(dir.root, rel)
+	f, _, err := openRegular(dir.root(), rel)
 	if err != nil {
 		return err
 	}

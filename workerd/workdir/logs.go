@@ -59,7 +59,7 @@ func (l *LogReader) Read(ctx context.Context, req model.LogRequest, send func(mo
 		return errTooManyReaders
 	}
 	alive := func() bool { return l.alive(ctx, req.Ref) }
-	t := &tail{root: l.dir.root, path: rel + "/" + string(req.Stream), send: send, alive: alive}
+	t := &tail{root: l.dir.root(), path: rel + "/" + string(req.Stream), send: send, alive: alive}
 	defer t.close()
 	if err := t.run(ctx, req.Offset, req.Follow); err != nil {
 		return fmt.Errorf("read %s of %s: %w", req.Stream, req.Ref, err)
@@ -314,7 +314,7 @@ func (w *Dir) StderrTail(ref model.ExecutorRef) string {
 
 // tail returns the last n bytes of a log file without the header, or "" on error.
 func (w *Dir) tail(name string, n int64) string {
-	f, info, err := openRegular(w.root, name)
+	f, info, err := openRegular(w.root(), name)
 	if err != nil {
 		return ""
 	}

@@ -215,7 +215,7 @@ func TestStderrTail_IgnoresSymlinkWithinRoot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(w.root.WriteFile("private", []byte("sesame\n"), 0o600), os.Symlink("../../private", dir+"/stderr")); err != nil {
+	if err := errors.Join(w.root().WriteFile("private", []byte("sesame\n"), 0o600), os.Symlink("../../private", dir+"/stderr")); err != nil {
 		t.Fatal(err)
 	}
 	if got := w.StderrTail(ref(0)); got != "" {

@@ -3,17 +3,20 @@
 package workdir
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/model"
 )
@@ -55,13 +58,13 @@ func (w *Dir) RecordFailure(ref model.ExecutorRef) error {
 	if err != nil {
 		return fmt.Errorf("record failure of %s: %w", ref, err)
 	}
-	if err := w.root.WriteFile(name+".new", data, 0o600); err != nil {
+	if err := w.root().WriteFile(name+".new", data, 0o600); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 		return fmt.Errorf("record failure of %s: %w", ref, err)
 	}
-	if err := w.root.Rename(name+".new", name); err != nil {
+	if err := w.root().Rename(name+".new", name); err != nil {
 		return fmt.Errorf("record failure of %s: %w", ref, err)
 	}
 	return nil
@@ -70,14 +73,14 @@ func (w *Dir) RecordFailure(ref model.ExecutorRef) error {
 // ProtectedExecutor returns the executor whose logs are protected by RecordFailure. If the record
 // is corrupt, it returns the newest executor.
 func (w *Dir) ProtectedExecutor(app string, now time.Time) (executor string, ok bool) {
-	info, err := w.root.Lstat(filepath.Join(app, failureFile))
+	info, err := w.root().Lstat(filepath.Join(app, failureFile))
 	if err != nil || !info.Mode().IsRegular() {
 		return "", false
 	}
 	if age := now.Sub(info.ModTime()); age >= maxFailureAge || age <= -maxFailureAge { // a clock jump must not protect the logs forever
 		return "", false
 	}
-	data, err := w.root.ReadFile(filepath.Join(app, failureFile))
+	data, err := w.root().ReadFile(filepath.Join(app, failureFile))
 	var id int
 	if err == nil && statefile.Unmarshal(data, &id) == nil {
 		return strconv.Itoa(id), true
@@ -91,9 +94,9 @@ func (w *Dir) ProtectedExecutor(app string, now time.Time) (executor string, ok 
 	return strconv.FormatUint(newest, 10), found
 }
 
-// names lists a directory, ignoring errors.
+// names lists a directory, ignoring errors. It does not block if dir is a FIFO.
 func (w *Dir) names(dir string) []string {
-	f, err := w.root.Open(dir)
+	f, err := w.root().OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
 	if err != nil {
 		return nil
 	}
@@ -112,7 +115,7 @@ func (w *Dir) prune(ctx context.Context, now time.Time, keep retention, inUse fu
 	}
 	var finished []appDir
 	for _, a := range apps {
-		if _, err := w.root.Lstat(filepath.Join(a.name, scratchDir)); err == nil {
+		if _, err := w.root().Lstat(filepath.Join(a.name, scratchDir)); err == nil {
 			continue // the application may still be running
 		}
 		finished = append(finished, a)
@@ -157,7 +160,7 @@ func (w *Dir) removeApp(a appDir, now time.Time) (whole bool, err error) {
 		if err := w.removeBut(a.name, func(name string) bool { return name == markerFile }); err != nil {
 			return false, err
 		}
-		return true, w.root.RemoveAll(a.name)
+		return true, dirtree.Remove(w.root(), a.name)
 	}
 	var errs []error
 	for _, name := range w.names(a.name) {
@@ -166,19 +169,20 @@ func (w *Dir) removeApp(a appDir, now time.Time) (whole bool, err error) {
 		case protected:
 			errs = append(errs, w.removeBut(filepath.Join(a.name, name), isOutput))
 		default:
-			errs = append(errs, w.root.RemoveAll(filepath.Join(a.name, name)))
+			errs = append(errs, dirtree.Remove(w.root(), filepath.Join(a.name, name)))
 		}
 	}
 	// Restore the mtime, which determines the directory's age.
-	errs = append(errs, w.root.Chtimes(a.name, a.used, a.used))
+	errs = append(errs, w.root().Chtimes(a.name, a.used, a.used))
 	return false, errors.Join(errs...)
 }
 
 func (w *Dir) removeBut(dir string, keep func(name string) bool) error {
+	w.restoreAccess(dir)
 	var errs []error
 	for _, name := range w.names(dir) {
 		if !keep(name) {
-			errs = append(errs, w.root.RemoveAll(filepath.Join(dir, name)))
+			errs = append(errs, dirtree.Remove(w.root(), filepath.Join(dir, name)))
 		}
 	}
 	return errors.Join(errs...)
@@ -195,31 +199,37 @@ func isOutput(name string) bool {
 	return base == "stdout" || base == "stderr"
 }
 
-// dirFS is an fs.FS that opens only directories. Opening a FIFO that an executor has swapped
-// in would block.
-type dirFS struct{ root *os.Root }
+// size returns the disk usage of a directory tree.
+func (w *Dir) size(ctx context.Context, dir string) int64 { return dirtree.Size(ctx, w.root(), dir) }
 
-func (d dirFS) Open(name string) (fs.File, error) {
-	return d.root.OpenFile(name, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+// restoreAccess gives the owner back the permissions that a job has removed from a directory.
+func (w *Dir) restoreAccess(dir string) {
+	if info, err := w.root().Lstat(dir); err == nil && info.IsDir() && info.Mode()&0o700 != 0o700 {
+		_ = w.root().Chmod(dir, info.Mode()|0o700) // the caller's next step reports the error
+	}
 }
 
-// size returns the disk usage of a directory tree. It does not follow symlinks, and counts each
-// hard link separately.
-func (w *Dir) size(ctx context.Context, dir string) int64 {
-	var n int64
-	_ = fs.WalkDir(dirFS{w.root}, dir, func(_ string, d fs.DirEntry, err error) error {
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if err != nil {
-			return nil //nolint:nilerr // skip deleted and unreadable entries
-		}
-		if info, err := d.Info(); err == nil {
-			if st, ok := info.Sys().(*syscall.Stat_t); ok {
-				n += st.Blocks * 512 // st_blocks is always in 512-byte units
+// reclaim frees space until enough returns true. It removes the files of terminated executors, oldest
+// application first, and then their logs too, except those protected by RecordFailure.
+func (w *Dir) reclaim(ctx context.Context, now time.Time, running func(model.ExecutorRef) bool, enough func() bool) error {
+	apps, err := w.listApps(func(model.AppID) bool { return false })
+	for _, keepLogs := range []bool{true, false} {
+		for _, a := range slices.Backward(apps) {
+			protected, _ := w.ProtectedExecutor(a.name, now)
+			for _, name := range w.names(a.name) {
+				if enough() || ctx.Err() != nil {
+					return err
+				}
+				ref, parseErr := model.ParseExecutorRef(a.name + "/" + name)
+				switch dir := filepath.Join(a.name, name); {
+				case parseErr != nil || running(ref):
+				case keepLogs || name == protected:
+					err = cmp.Or(err, w.removeBut(dir, isOutput))
+				default:
+					err = cmp.Or(err, dirtree.Remove(w.root(), dir))
+				}
 			}
 		}
-		return nil
-	})
-	return n
+	}
+	return err
 }

@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -303,12 +302,26 @@ func TestDir_Locked(t *testing.T) {
 	}
 }
 
-func TestDirFS_DoesNotBlockOnFIFO(t *testing.T) {
-	w := testWorkDir(t)
-	if err := syscall.Mkfifo(w.path+"/pipe", 0o600); err != nil {
+func TestReclaim_RemovesFilesBeforeLogs(t *testing.T) {
+	w, now := testWorkDir(t), time.Now()
+	endedApp(t, w, 1, 3, now, time.Hour)
+	app := filepath.Join(w.path, string(appN(1)))
+	failed := model.ExecutorRef{App: appN(1), Executor: 1}
+	if err := errors.Join(w.RecordFailure(failed), syscall.Mkfifo(app+"/7", 0o600), os.Chmod(app+"/0", 0)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := fs.ReadDir(dirFS{w.root}, "pipe"); !errors.Is(err, syscall.ENOTDIR) {
-		t.Errorf("got %v", err)
+	exists := func(name string) bool { _, err := os.Lstat(filepath.Join(app, name)); return err == nil }
+	check := func(enough func() bool, want map[string]bool) {
+		t.Helper()
+		if err := w.reclaim(t.Context(), now, func(ref model.ExecutorRef) bool { return ref.Executor == 2 }, enough); err != nil {
+			t.Fatal(err)
+		}
+		for name, kept := range want {
+			if exists(name) != kept {
+				t.Errorf("%s kept: got %t, want %t", name, !kept, kept)
+			}
+		}
 	}
+	check(func() bool { return exists("0/stdout") && !exists("0/data") && !exists("1/data") }, map[string]bool{"0/data": false, "0/stdout": true})
+	check(func() bool { return false }, map[string]bool{"0": false, "7": false, "1/stderr": true, "2/data": true})
 }

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/workerd/supervisor"
@@ -61,10 +62,10 @@ func (l *Launcher) ShuffleService(port int) *ShuffleService {
 
 // Prepare creates the service's files before each start. It keeps the recovery database.
 func (s *ShuffleService) Prepare() error {
-	root := s.dir.root
+	root := s.dir.root()
 	errs := []error{
 		root.MkdirAll(ShuffleName, 0o700), root.Chmod(ShuffleName, TraverseMode),
-		root.RemoveAll(filepath.Join(ShuffleName, shuffleTempDir)), // a killed JVM leaves native libraries
+		dirtree.Remove(root, filepath.Join(ShuffleName, shuffleTempDir)), // a killed JVM leaves native libraries
 	}
 	for _, name := range []string{shuffleStateDir, shuffleTempDir} {
 		name = filepath.Join(ShuffleName, name)

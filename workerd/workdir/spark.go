@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/workerd/supervisor"
@@ -73,7 +74,7 @@ func (w *Dir) localDirs(app model.AppID, roots []string, user *Account) ([]strin
 			// so that a crash cannot leak the directory.
 			id := rand.Text()[:8]
 			existing[root] = filepath.Join(root, string(app)+"-"+id)
-			err = w.root.Symlink(existing[root], filepath.Join(string(app), localLinkPrefix+id))
+			err = w.root().Symlink(existing[root], filepath.Join(string(app), localLinkPrefix+id))
 		}
 		if err == nil {
 			err = user.impersonate(func() error { return os.MkdirAll(existing[root], 0o700) })
@@ -93,7 +94,7 @@ func (w *Dir) linkedDirs(app model.AppID) []string {
 	var dirs []string
 	for _, name := range w.names(string(app)) {
 		if id, ok := strings.CutPrefix(name, localLinkPrefix); ok {
-			if dir, err := w.root.Readlink(filepath.Join(string(app), name)); err == nil && filepath.Base(dir) == string(app)+"-"+id {
+			if dir, err := w.root().Readlink(filepath.Join(string(app), name)); err == nil && filepath.Base(dir) == string(app)+"-"+id {
 				dirs = append(dirs, dir)
 			}
 		}
@@ -105,7 +106,7 @@ func (w *Dir) removeLocalDirs(app model.AppID) error {
 	var errs []error
 	for _, dir := range w.linkedDirs(app) {
 		if _, err := os.Lstat(dir); err == nil { // localDirs may have failed to create it
-			errs = append(errs, os.RemoveAll(dir))
+			errs = append(errs, dirtree.RemovePath(dir))
 		}
 	}
 	return errors.Join(errs...)

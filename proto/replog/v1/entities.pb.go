@@ -430,8 +430,10 @@ type Offer struct {
 	// Capacity of the host or cgroup; 0: unknown.
 	CoresTotal     int32 `protobuf:"varint,10,opt,name=cores_total,json=coresTotal,proto3" json:"cores_total,omitempty"`
 	MemoryTotalMib int64 `protobuf:"varint,11,opt,name=memory_total_mib,json=memoryTotalMib,proto3" json:"memory_total_mib,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Why the worker cannot write to its directories; empty: it can.
+	DiskFault     string `protobuf:"bytes,12,opt,name=disk_fault,json=diskFault,proto3" json:"disk_fault,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Offer) Reset() {
@@ -539,6 +541,13 @@ func (x *Offer) GetMemoryTotalMib() int64 {
 		return x.MemoryTotalMib
 	}
 	return 0
+}
+
+func (x *Offer) GetDiskFault() string {
+	if x != nil {
+		return x.DiskFault
+	}
+	return ""
 }
 
 type Worker struct {
@@ -3324,7 +3333,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06amount\x18\x02 \x01(\x05R\x06amount\"1\n" +
 	"\x05Label\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\x88\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xa7\x03\n" +
 	"\x05Offer\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x12\x1b\n" +
 	"\tgrpc_addr\x18\x02 \x01(\tR\bgrpcAddr\x12\x1b\n" +
@@ -3339,7 +3348,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vcores_total\x18\n" +
 	" \x01(\x05R\n" +
 	"coresTotal\x12(\n" +
-	"\x10memory_total_mib\x18\v \x01(\x03R\x0ememoryTotalMib\"\xac\x04\n" +
+	"\x10memory_total_mib\x18\v \x01(\x03R\x0ememoryTotalMib\x12\x1d\n" +
+	"\n" +
+	"disk_fault\x18\f \x01(\tR\tdiskFault\"\xac\x04\n" +
 	"\x06Worker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x17\n" +

@@ -1,0 +1,148 @@
+//go:build linux
+
+package workerd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/workerd/workdir"
+)
+
+const (
+	// diskCheckInterval is the time between checks while idle. Each launch checks too.
+	diskCheckInterval = 5 * time.Second
+
+	// reserveFile holds space in the data directory for the writes at startup. Without it, a worker
+	// whose jobs have filled the volume could not start, and so could not remove their files.
+	reserveFile  = "reserve"
+	reserveBytes = 1 << 20
+)
+
+// diskCheck checks one directory.
+type diskCheck func(dir string) error
+
+func checkSpace(dir string) error { return datadir.CheckSpace(dir, 0) }
+
+func checkWritable(dir string) error {
+	if err := checkSpace(dir); err != nil {
+		return err
+	}
+	return datadir.CheckWrite(dir)
+}
+
+func checkRecovered(dir string) error { return datadir.CheckRecovered(dir, 0) }
+
+// diskChecker returns agent.disks for a worker.
+func (w *Worker) diskChecker(p *parts) func(diskCheck) error {
+	reserved := false
+	return func(check diskCheck) error {
+		err := w.repairWorkDir(p)
+		if err == nil {
+			err = check(p.dir.Path())
+		}
+		if datadir.IsFull(err) {
+			p.cleaner.Reclaim()
+		}
+		if err == nil {
+			err = check(w.cfg.DataDir)
+		}
+		if err == nil && w.deps.Disk != nil {
+			err = w.deps.Disk()
+		}
+		if err == nil && !reserved {
+			reserved = true
+			w.createReserve()
+		}
+		return err
+	}
+}
+
+// repairWorkDir recreates a work directory that was removed or emptied, with the checks of a start.
+func (w *Worker) repairWorkDir(p *parts) error {
+	if p.dir.Removed() {
+		if err := w.prepareForUser(p); err != nil {
+			return err
+		}
+		if err := p.dir.Reopen(); err != nil {
+			return err
+		}
+		w.log.Warn("work directory was removed; created it again", "work_dir", p.dir.Path())
+	}
+	programs := filepath.Join(p.dir.Path(), workdir.ProgramsDir)
+	if _, err := os.Lstat(programs); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := os.Mkdir(programs, datadir.Mode); err != nil {
+		return err
+	}
+	return w.admitUser(p)
+}
+
+func (w *Worker) createReserve() {
+	f, err := os.OpenFile(filepath.Join(w.cfg.DataDir, reserveFile), os.O_WRONLY|os.O_CREATE, datadir.FileMode)
+	if err == nil {
+		err = errors.Join(unix.Fallocate(int(f.Fd()), 0, 0, reserveBytes), f.Close())
+	}
+	if err != nil {
+		w.log.Debug("failed to reserve space for the next start", "err", err)
+	}
+}
+
+// checkDisks returns the reason why the worker cannot launch processes, if any, and publishes it in
+// the offer. It must run on the agent's goroutine.
+func (a *agent) checkDisks(check diskCheck) error {
+	if a.offer.DiskFault != "" {
+		check = checkRecovered
+	}
+	err := a.disks(check)
+	a.setDiskFault(err)
+	return err
+}
+
+// setDiskFault updates the offer. The leader learns an offer only from a Hello, so a change opens a
+// new session.
+func (a *agent) setDiskFault(err error) {
+	fault := ""
+	if err != nil {
+		fault = model.TrimReason(strings.ToValidUTF8(err.Error(), "?"))
+	}
+	switch {
+	case fault == a.offer.DiskFault:
+	case err != nil:
+		a.log.Error("disk fault; accepting no launches until it is repaired", "err", err)
+	default:
+		a.log.Info("disk fault cleared")
+		a.journalStale = true
+	}
+	a.offer.DiskFault = fault
+	if fault != a.helloFault && a.up != nil && !a.stop.begun && a.handover == nil {
+		a.reconnect()
+	}
+}
+
+// watchDisks checks the disks periodically until ctx is canceled.
+func (a *agent) watchDisks(ctx context.Context) {
+	tick := time.NewTicker(diskCheckInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			_ = a.do(ctx, func() { _ = a.checkDisks(checkSpace) }) // the offer carries the result
+		}
+	}
+}
+
+func diskFaultError(fault string) error { return fmt.Errorf("disk fault: %s", fault) }
