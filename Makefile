@@ -141,21 +141,31 @@ sim-full: ## Simulate: run failover and gossip simulations at full scale
 cases-full: ## Simulate: run scheduling and accounting simulations at full scale
 	GOGC=400 HEARTH_SIM_FULL=1 HEARTH_SIM_SEEDS=1 $(GO) test -run '^TestSim(Scheduling|Accounting|Processes)_' -v -count=1 -timeout $(SIM_FULL_TIMEOUT) ./test/testcluster
 
-# The race detector crashes after very long virtual time, so seeds run in small
-# batches, one single-threaded process per core.
-RACE_SEEDS       ?= 200
-RACE_CHUNK       ?= 10
-SIM_RACE_TIMEOUT ?= 10m
+# $(call chaos_seeds,BINARY,SEEDS) runs seeds from FIRST_SEED in small batches, one single-threaded
+# process per core. The race detector crashes after very long virtual time. It runs all batches and
+# keeps the output of those that fail in .cache/TARGET.
+FIRST_SEED        ?= 0
+CHAOS_SEEDS       ?= 1000
+RACE_SEEDS        ?= 200
+SEED_BATCH        ?= 10
+SIM_BATCH_TIMEOUT ?= 10m
+chaos_seeds = rm -rf $(CACHE)/$@ && mkdir -p $(CACHE)/$@ && cd test/testcluster && \
+	seq $(FIRST_SEED) $(SEED_BATCH) $$(( $(FIRST_SEED) + $(2) - 1 )) | xargs -P "$$(nproc)" -I{} \
+	env GOMAXPROCS=1 GOGC=400 HEARTH_SIM_FIRST_SEED={} HEARTH_SIM_SEEDS=$(SEED_BATCH) \
+	sh -c '$(1) -test.run "^TestSimChaos_RandomFaults$$" -test.timeout $(SIM_BATCH_TIMEOUT) >$(CACHE)/$@/{} 2>&1 && \
+		rm $(CACHE)/$@/{} || { head -n 100 $(CACHE)/$@/{}; echo "full output: $(CACHE)/$@/{}"; exit 1; }'
+
+.PHONY: sim-chaos
+sim-chaos: ## Simulate: run random faults with many seeds (CHAOS_SEEDS=n, FIRST_SEED=n)
+	$(GO) test -vet=off -c -o $(CACHE)/testcluster.test ./test/testcluster
+	@$(call chaos_seeds,$(CACHE)/testcluster.test,$(CHAOS_SEEDS))
+	@echo "$(CHAOS_SEEDS) seeds from $(FIRST_SEED): ok"
 
 .PHONY: sim-race
-sim-race: ## Simulate: run random faults with the race detector (RACE_SEEDS=n)
+sim-race: ## Simulate: run random faults with the race detector (RACE_SEEDS=n, FIRST_SEED=n)
 	@command -v gcc >/dev/null || command -v clang >/dev/null || $(MAKE) --no-print-directory cc
-	@mkdir -p $(CACHE)/sim-race && rm -f $(CACHE)/sim-race/*
 	CGO_ENABLED=1 $(GO) test -race -vet=off -c -o $(CACHE)/testcluster.race ./test/testcluster
-	@cd test/testcluster && seq 0 $(RACE_CHUNK) $$(( $(RACE_SEEDS) - 1 )) | xargs -P "$$(nproc)" -I{} \
-		env GOMAXPROCS=1 GOGC=400 HEARTH_SIM_FIRST_SEED={} HEARTH_SIM_SEEDS=$(RACE_CHUNK) \
-		sh -c '$(CACHE)/testcluster.race -test.run "^TestSimChaos_RandomFaults$$" -test.timeout $(SIM_RACE_TIMEOUT) \
-			>$(CACHE)/sim-race/{} 2>&1 || { cat $(CACHE)/sim-race/{}; exit 255; }'
+	@$(call chaos_seeds,$(CACHE)/testcluster.race,$(RACE_SEEDS))
 	@echo "$(RACE_SEEDS) seeds under the race detector: ok"
 
 .PHONY: fuzz

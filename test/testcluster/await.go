@@ -62,21 +62,27 @@ func (c *Cluster) Settled(limit time.Duration) *Master {
 	c.t.Helper()
 	var leader *Master
 	c.Until("one cluster with a leader", limit, func() (err error) {
-		if leader, err = c.Leader(); err != nil {
-			return err
-		}
-		for _, m := range c.Masters() {
-			if m.Cluster() != leader.Cluster() {
-				return fmt.Errorf("%s belongs to %s", m.Host, m.Cluster())
-			}
-		}
-		servers, err := leader.Servers()
-		if err == nil && len(servers) != c.Expect {
-			err = fmt.Errorf("%d servers, want %d", len(servers), c.Expect)
-		}
+		leader, err = c.settled()
 		return err
 	})
 	return leader
+}
+
+func (c *Cluster) settled() (*Master, error) {
+	leader, err := c.Leader()
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range c.Masters() {
+		if m.Cluster() != leader.Cluster() {
+			return nil, fmt.Errorf("%s belongs to %s", m.Host, m.Cluster())
+		}
+	}
+	servers, err := leader.Servers()
+	if err == nil && len(servers) != c.Expect {
+		err = fmt.Errorf("%d servers, want %d", len(servers), c.Expect)
+	}
+	return leader, err
 }
 
 // Agree waits until all running masters have the same index and state hash.

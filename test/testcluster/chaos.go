@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hearthd/hearth/client"
@@ -17,12 +18,14 @@ const (
 	maxFaultPause = time.Second      // between two faults
 	maxOutage     = 6 * time.Second  // before a fault is repaired
 	loadTimeout   = 10 * time.Second // per request
+	electionWait  = 3 * time.Second  // for the winner of a forced election
 	maxLoadApps   = 6                // concurrent applications
 )
 
 // Chaos injects random, overlapping faults while clients submit and kill applications. Faults
-// include crashes, power loss, partitions, packet loss, pauses and leadership transfers. Those
-// still active after duration are not repaired.
+// include crashes, power loss, partitions, packet loss, pauses, disk errors, leadership transfers
+// and leaders that die right after their election. Those still active after duration are not
+// repaired.
 func (c *Cluster) Chaos(duration time.Duration) {
 	c.t.Helper()
 	load := c.StartLoad(2)
@@ -30,6 +33,7 @@ func (c *Cluster) Chaos(duration time.Duration) {
 	var repairs []repair
 	for time.Now().Before(end) {
 		time.Sleep(c.upTo(maxFaultPause))
+		c.restartExitedMasters()
 		rest := repairs[:0]
 		for _, r := range repairs {
 			if time.Now().After(r.at) {
@@ -68,7 +72,7 @@ func (c *Cluster) injectFault() (restore func()) {
 	c.t.Helper()
 	hosts := c.Net.Hosts()
 	a, b := hosts[c.Rand.Intn(len(hosts))], hosts[c.Rand.Intn(len(hosts))]
-	switch c.Rand.Intn(11) {
+	switch c.Rand.Intn(14) {
 	case 0, 1:
 		return c.breakMaster()
 	case 2, 3:
@@ -98,10 +102,50 @@ func (c *Cluster) injectFault() (restore func()) {
 		c.Net.SetLoss(0.1 * c.Rand.Float64())
 		c.Net.SetLatency(c.upTo(20*time.Millisecond), 1+c.upTo(50*time.Millisecond))
 		return func() { c.resetLinks() }
+	case 10, 11:
+		return c.breakRandomDisk()
+	case 12:
+		return c.killNewLeader()
 	default:
 		c.changeLeader()
 		return nil
 	}
+}
+
+// breakRandomDisk fills a disk or makes it fail. Half of the faults last until the end of the run.
+func (c *Cluster) breakRandomDisk() func() {
+	host := c.masters[c.Rand.Intn(len(c.masters))].Host
+	if len(c.workers) > 0 && c.Rand.Intn(3) == 0 {
+		host = c.workers[c.Rand.Intn(len(c.workers))].Host
+	}
+	restore := c.BreakDisk(host, []error{syscall.ENOSPC, syscall.ENOSPC, syscall.EIO}[c.Rand.Intn(3)])
+	if c.Rand.Intn(2) == 0 {
+		return nil
+	}
+	return restore
+}
+
+// killNewLeader forces an election and kills the winner within a few round trips: before, while or
+// just after it commits its first entries.
+func (c *Cluster) killNewLeader() func() {
+	c.t.Helper()
+	old, err := c.Leader()
+	if err != nil {
+		return nil
+	}
+	term, _ := old.LeaderState()
+	c.Logf("%s is killed to force an election", old.Host)
+	c.KillMaster(old)
+	c.RestartMaster(old)
+	for began := time.Now(); time.Since(began) < electionWait; time.Sleep(2 * defaultLatency) {
+		for _, m := range c.Masters() {
+			if now, leads := m.LeaderState(); leads && now > term {
+				time.Sleep(c.upTo(8 * defaultLatency))
+				return c.breakDaemon(m.Host, func() { c.StopMaster(m) }, func() { c.KillMaster(m) }, func() { c.RestartMaster(m) })
+			}
+		}
+	}
+	return nil
 }
 
 // resetLinks removes packet loss and extra latency. Partitions remain.

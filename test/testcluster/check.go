@@ -121,12 +121,13 @@ func (c *Cluster) SubmitSummary() string {
 	return fmt.Sprintf("%d of %d registrations were acknowledged", acknowledged, len(c.history.subs))
 }
 
-// Quiesce heals the network, restarts stopped masters, and waits until replicas agree, accounting
-// matches the running processes, and nothing more can be scheduled.
+// Quiesce heals the network and the disks, restarts stopped masters, and waits until replicas agree,
+// accounting matches the running processes, and nothing more can be scheduled.
 func (c *Cluster) Quiesce() {
 	c.t.Helper()
 	c.Net.Heal()
 	c.resetLinks()
+	c.disks.repairAll()
 	for host := range c.poweredOff {
 		c.Net.Isolate(host)
 	}
@@ -138,8 +139,11 @@ func (c *Cluster) Quiesce() {
 	if len(c.masters) == 0 {
 		return
 	}
-	c.Settled(quiesceTimeout)
 	c.Until("the cluster is quiescent", quiesceTimeout, func() error {
+		c.restartExitedMasters()
+		if _, err := c.settled(); err != nil {
+			return err
+		}
 		return errors.Join(c.agreed(), c.balanced(), c.idle(), c.served())
 	})
 }
@@ -189,6 +193,8 @@ func (c *Cluster) balancedWorker(v *fsm.View, w *Worker) error {
 		switch rec, ok := v.Worker(w.ID()); {
 		case !ok:
 			errs = append(errs, fmt.Errorf("%s is not registered", w.Host))
+		case rec.Offer.DiskFault != "":
+			errs = append(errs, fmt.Errorf("%s has a disk fault: %s", w.Host, rec.Offer.DiskFault))
 		case !rec.State.Up():
 			errs = append(errs, fmt.Errorf("%s is %s (%s)", w.Host, rec.State, rec.StateReason))
 		}

@@ -67,6 +67,7 @@ type Cluster struct {
 	clients    []*client.Client
 	killed     []*process      // killed daemons that may still be shutting down
 	poweredOff map[string]bool // by host name
+	disks      diskFaults
 	history    ledger
 }
 
@@ -187,6 +188,7 @@ func (c *Cluster) abandon(p *process) {
 // shutdown stops all daemons concurrently and waits for them.
 func (c *Cluster) shutdown() {
 	c.Net.Heal()
+	c.disks.repairAll()
 	var all []*process
 	for _, d := range c.drivers {
 		all = append(all, d.proc)
@@ -209,7 +211,7 @@ func (c *Cluster) shutdown() {
 		p.cancel()
 	}
 	for _, p := range all {
-		if err := p.join(c.t); err != nil && !c.t.Failed() && !isDriver(c, p) {
+		if err := p.join(c.t); err != nil && !c.t.Failed() && !isDriver(c, p) && !expectedExit(err) {
 			c.t.Errorf("%s: %v", p.name, err)
 		}
 	}

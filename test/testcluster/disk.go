@@ -7,9 +7,32 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
+
+// diskFaults holds the error of each broken disk, by host. It is safe for concurrent use.
+type diskFaults struct{ byHost sync.Map }
+
+func (d *diskFaults) access(host string) error {
+	fault, _ := d.byHost.Load(host)
+	err, _ := fault.(error)
+	return err
+}
+
+func (d *diskFaults) repairAll() { d.byHost.Clear() }
+
+// BreakDisk makes a master's Raft writes, or a worker's disk checks, fail with err until repair or
+// Quiesce is called. The fault outlasts restarts.
+func (c *Cluster) BreakDisk(host string, err error) (repair func()) {
+	c.Logf("disk of %s fails: %v", host, err)
+	c.disks.byHost.Store(host, err)
+	return func() {
+		c.Logf("disk of %s is repaired", host)
+		c.disks.byHost.Delete(host)
+	}
+}
 
 // copyDir snapshots a data directory and returns the copy's path. Unlike a real process, a killed
 // daemon can still write to the original.

@@ -2,11 +2,14 @@ package testcluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 	"testing/synctest"
 
 	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/raftnode"
 )
 
 // Daemon ports.
@@ -59,7 +62,7 @@ func (c *Cluster) StartMaster(i int) *Master {
 		DataDir: m.dir, Bind: c.Addr(m.Host), Join: c.seeds(), BootstrapExpect: c.Expect,
 		GRPCPort: masterGRPC, RaftPort: masterRaft, SerfPort: masterSerf, HTTPPort: masterHTTP,
 	}
-	deps := masterd.Deps{Logger: c.log.Named(m.Host), Network: host}
+	deps := masterd.Deps{Logger: c.log.Named(m.Host), Network: host, Disk: func(string) error { return c.disks.access(m.Host) }}
 	if c.Tune != nil {
 		c.Tune(m.Host, &cfg, &deps)
 	}
@@ -110,8 +113,26 @@ func (c *Cluster) StopMaster(m *Master) {
 	p := m.proc
 	m.proc = nil
 	p.cancel()
-	if err := p.join(c.t); err != nil {
+	if err := p.join(c.t); err != nil && !expectedExit(err) {
 		c.t.Errorf("stop master %s: %v", m.Host, err)
+	}
+}
+
+// expectedExit reports whether a master exits with err by design: its disk has failed, or it needs
+// the restart that masterd.Serve performs.
+func expectedExit(err error) bool {
+	return errors.Is(err, syscall.EIO) || errors.Is(err, raftnode.ErrStuck)
+}
+
+// restartExitedMasters acts as the service manager for masters that have exited by design.
+func (c *Cluster) restartExitedMasters() {
+	c.t.Helper()
+	for _, m := range c.Masters() {
+		if m.proc.ended() && expectedExit(m.proc.err) {
+			c.Logf("%s has exited: %v", m.Host, m.proc.err)
+			m.proc = nil
+			c.RestartMaster(m)
+		}
 	}
 }
 

@@ -100,7 +100,7 @@ func (c *Cluster) RestartWorker(w *Worker) {
 	var err error
 	w.Worker, err = workerd.New(w.cfg, workerd.Deps{
 		Logger: c.log.Named(w.Host), ExecutorExe: []string{executorProgram}, Network: host, Runner: w.incarnation.open,
-		SinceBoot: w.procs.sinceBoot, Environ: c.Environ,
+		SinceBoot: w.procs.sinceBoot, Environ: c.Environ, Disk: func() error { return c.disks.access(w.Host) },
 	})
 	if err != nil {
 		c.t.Fatalf("start worker %s: %v", w.Host, err)
