@@ -14,9 +14,6 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-// maxExtension is the factor by which overload can extend a launch deadline.
-const maxExtension = 10
-
 // deadlines tracks pending deadlines. It is confined to one goroutine.
 type deadlines struct {
 	loopEnv
@@ -101,7 +98,7 @@ func (d *deadlines) missed(v *fsm.View, e *model.Executor, now, limit int64) boo
 	if w, ok := v.Worker(e.Worker); ok && e.State == model.ExecutorPlaced {
 		quiet = min(quiet, now-w.LastContactTick)
 	}
-	return quiet > limit || age > maxExtension*limit
+	return quiet > limit || age > session.MaxExtension*limit
 }
 
 func (d *deadlines) check(ctx context.Context, v *fsm.View) error {

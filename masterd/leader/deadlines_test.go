@@ -7,6 +7,7 @@ import (
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/masterd/command"
+	"github.com/hearthd/hearth/masterd/session"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
@@ -53,7 +54,7 @@ func (overloaded) SinceOverload(model.WorkerID) time.Duration { return 0 }
 func TestDeadlines_ExtensionIsBounded(t *testing.T) {
 	const limit = model.LaunchingMs
 	d := deadlines{workers: overloaded{}}
-	for age, want := range map[int64]bool{maxExtension * limit: false, maxExtension*limit + 1: true} {
+	for age, want := range map[int64]bool{session.MaxExtension * limit: false, session.MaxExtension*limit + 1: true} {
 		if got := d.missed(fsm.New().View(), &model.Executor{State: model.ExecutorLaunching}, age, limit); got != want {
 			t.Errorf("after %d ms: missed = %t, want %t", age, got, want)
 		}

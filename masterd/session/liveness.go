@@ -34,6 +34,9 @@ const (
 	repeatedWarning       = time.Minute
 )
 
+// MaxExtension is the factor by which overload can extend a timeout.
+const MaxExtension = 10
+
 // runClock measures time since the term began, excluding process stalls, during
 // which heartbeats queue up unread. A stall of any length counts as
 // stallNoticed. Safe for concurrent use.
@@ -173,6 +176,9 @@ func (s *workerState) findingLeader(now time.Duration) bool {
 // lastContact returns when the worker last sent a heartbeat or accepted a dial-back.
 func (s *workerState) lastContact() time.Duration { return max(s.lastHeartbeat, s.probed) }
 
+// acceptsProbes reports whether the latest news of the worker is a successful dial-back.
+func (s *workerState) acceptsProbes() bool { return s.probed > max(s.probeFailed, s.lastHeartbeat) }
+
 // decision is a proposed worker state with the evidence for it. The FSM rejects it if it has
 // applied a newer Hello or report.
 type decision struct {
@@ -221,6 +227,7 @@ func (m *Manager) checkWorkers(all bool) []decision {
 		m.trackedAt = v.Index()
 	}
 	m.guardMassFailureLocked(v, now, tick)
+	m.guardOverloadLocked(now)
 	for id, s := range m.workers {
 		if !all && s.session != nil && now-s.lastHeartbeat <= m.cfg.WorkerHeartbeat {
 			continue
@@ -267,6 +274,26 @@ func (m *Manager) guardMassFailureLocked(v *fsm.View, now time.Duration, tick in
 	m.massUntil = now + reconnectGrace
 }
 
+// guardOverloadLocked extends worker_unreachable_timeout while many workers are silent although
+// their hosts accept connections. The leader or the whole cluster is then probably overloaded, and
+// replacing their executors would add load.
+func (m *Manager) guardOverloadLocked(now time.Duration) {
+	slow := 0
+	for _, s := range m.workers {
+		if s.acceptsProbes() && now-s.lastHeartbeat > m.cfg.WorkerFailedTimeout {
+			slow++
+		}
+	}
+	if slow <= max(massFloorWorkers, len(m.workers)/4) {
+		return
+	}
+	if now >= m.overloadUntil {
+		m.Log.Warn("many workers accept connections but send no heartbeats; assuming overload and keeping their executors",
+			"silent", slow, "workers", len(m.workers), "at_most", (MaxExtension * m.cfg.WorkerUnreachableTimeout).String())
+	}
+	m.overloadUntil = now + m.cfg.WorkerUnreachableTimeout // the rest get the usual time to reconnect
+}
+
 // checkWorkerLocked returns the state change for one worker, if there is one.
 func (m *Manager) checkWorkerLocked(v *fsm.View, s *workerState, w *model.Worker, now time.Duration) (decision, bool) {
 	d, overdue := m.evidenceLocked(s, w), m.overdueLocked(s)
@@ -303,11 +330,15 @@ func (m *Manager) checkWorkerLocked(v *fsm.View, s *workerState, w *model.Worker
 func (m *Manager) timeoutLocked(v *fsm.View, s *workerState, d decision, now time.Duration) (decision, bool) {
 	cfg := &m.cfg
 	failed := s.serfFailed(d.worker) && now-s.serfDownAt >= refuteWait && now >= m.massUntil && !s.findingLeader(now)
+	unreachable := cfg.WorkerUnreachableTimeout
+	if now < m.overloadUntil && s.acceptsProbes() {
+		unreachable *= MaxExtension
+	}
 	switch {
 	case failed && now-s.lastContact() > cfg.WorkerFailedTimeout && s.probeFailed > s.lastContact():
 		return d.withState(model.WorkerDead, "Serf reports it down and it sent no heartbeat for %s", cfg.WorkerFailedTimeout), true
-	case now-s.lastHeartbeat > cfg.WorkerUnreachableTimeout:
-		return d.withState(model.WorkerDead, "no heartbeat for %s", cfg.WorkerUnreachableTimeout), true
+	case now-s.lastHeartbeat > unreachable:
+		return d.withState(model.WorkerDead, "no heartbeat for %s", unreachable), true
 	case d.leaseExpired:
 		singletons, _ := countExecutors(v, s.id)
 		return d.withState(model.WorkerUnreachable, "no heartbeat for %s", cfg.SingletonLease), singletons > 0

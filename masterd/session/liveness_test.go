@@ -1,10 +1,15 @@
 package session
 
 import (
+	"context"
+	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/model"
@@ -199,6 +204,52 @@ func TestSinceOverload_LeaderStall(t *testing.T) {
 		time.Sleep(livenessTick)
 		if got := m.SinceOverload(workerID); got != livenessTick {
 			t.Errorf("after the stall: got %s, want %s", got, livenessTick)
+		}
+	})
+}
+
+// Of four silent workers, three accept connections. Only the other one gets the usual timeout.
+func TestLiveness_OverloadExtendsUnreachableTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newTestManager(t)
+		for _, id := range []model.WorkerID{"a", "b", "c", "off"} {
+			m.workerStateLocked(id)
+		}
+		got := map[model.WorkerID]time.Duration{}
+		for now := time.Second; now < time.Hour; now += time.Second {
+			m.guardOverloadLocked(now)
+			for id, s := range m.workers {
+				if id != "off" {
+					s.probed = now
+				}
+				if _, dead := m.timeoutLocked(m.View(), s, decision{worker: &model.Worker{}}, now); dead && got[id] == 0 {
+					got[id] = now.Truncate(time.Minute)
+				}
+			}
+		}
+		const long = MaxExtension * time.Minute
+		if diff := cmp.Diff(map[model.WorkerID]time.Duration{"a": long, "b": long, "c": long, "off": time.Minute}, got); diff != "" {
+			t.Errorf("time until DEAD (-want +got):\n%s", diff)
+		}
+	})
+}
+
+func TestProbe_PacedWhenManyWorkersAccept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newTestManager(t)
+		hello(t, m, 1)
+		var dials atomic.Int64
+		m.Dial = func(context.Context, string) (net.Conn, error) {
+			dials.Add(1)
+			c, _ := net.Pipe()
+			return c, nil
+		}
+		m.closing = false
+		m.probes.Store(5000)
+		m.probeWorkerLocked(m.workers[workerID], time.Millisecond)
+		time.Sleep(5000 * probePace)
+		if got := dials.Load(); got != 1 {
+			t.Errorf("got %d dial-backs, want 1", got)
 		}
 	})
 }

@@ -83,16 +83,18 @@ type Manager struct {
 
 	clock       runClock
 	dials       chan struct{} // semaphore for probes
+	probes      atomic.Int64  // workers being probed
 	serfChanged atomic.Bool   // a member joined, failed or left since the last liveness check
 
-	mu          sync.Mutex
-	workers     map[model.WorkerID]*workerState
-	drivers     map[model.AppID]*driverState
-	lostWorkers departures[model.WorkerID]
-	lostDrivers departures[model.AppID]
-	trackedAt   uint64        // state index of the last scan for untracked workers and drivers
-	massUntil   time.Duration // when the mass-failure guard lifts, on clock
-	closing     bool          // no new session or probe may start
+	mu            sync.Mutex
+	workers       map[model.WorkerID]*workerState
+	drivers       map[model.AppID]*driverState
+	lostWorkers   departures[model.WorkerID]
+	lostDrivers   departures[model.AppID]
+	trackedAt     uint64        // state index of the last scan for untracked workers and drivers
+	massUntil     time.Duration // when the mass-failure guard lifts, on clock
+	overloadUntil time.Duration // when the overload guard lifts, on clock
+	closing       bool          // no new session or probe may start
 
 	sessions sync.WaitGroup // sessions and probes
 }

@@ -18,6 +18,7 @@ const (
 	dialBackTimeout = time.Second
 	dialBackAgain   = time.Second
 	firstDialBack   = 500 * time.Millisecond // after an election; most workers reconnect sooner
+	probePace       = 4 * time.Millisecond   // between dial-backs to all workers that accept them
 	massWindow      = 2 * time.Second
 	// massHold delays marking a worker DEAD, so that simultaneous failures are counted together.
 	massHold         = 20 * time.Millisecond
@@ -75,6 +76,8 @@ func (m *Manager) probeWorkerLocked(s *workerState, after time.Duration) {
 	s.probe = cancel
 	m.sessions.Go(func() {
 		defer cancel()
+		m.probes.Add(1)
+		defer m.probes.Add(-1)
 		// Retry quickly at first: an exiting process closes its ports one at a time.
 		backoff := retry.New(massHold, dialBackAgain)
 		for watch.Sleep(ctx, after) == nil {
@@ -83,6 +86,11 @@ func (m *Manager) probeWorkerLocked(s *workerState, after time.Duration) {
 				m.Log.Warn("failed to mark worker dead", "worker", string(s.id), "err", err)
 			}
 			after = backoff.Next()
+			m.mu.Lock()
+			if s.acceptsProbes() {
+				after = max(after, time.Duration(m.probes.Load())*probePace)
+			}
+			m.mu.Unlock()
 		}
 	})
 }
