@@ -80,7 +80,7 @@ func (t *tx) placeDriver(p model.DriverPlacement) PlacementResult {
 
 // launchDriver starts the next attempt, which fences earlier ones.
 func (t *tx) launchDriver(d *model.Driver, w *model.Worker, p model.DriverPlacement) model.ExecutorID {
-	d.Attempt++
+	d.Attempt = d.NextAttempt()
 	d.Worker, d.BackoffUntil = w.ID, 0
 	if d.StartedWall == 0 {
 		d.StartedWall = t.wall

@@ -123,5 +123,6 @@ func (h *hasher) meta(m *meta) Hash {
 		EvictedThrough: m.evictedThrough,
 		LastDriver:     m.lastDriver,
 		DriverCursor:   string(m.driverCursor),
+		Predecessor:    m.predecessor,
 	})
 }

@@ -160,8 +160,8 @@ func (c *checker) checkApp(a *model.App) {
 	if a.State.Terminal() && len(live) > 0 {
 		c.bad("application %s: is %s with live executors %v", a.ID, a.State, live)
 	}
-	if a.State == model.AppWaiting && a.NextExecutor > 0 {
-		c.bad("application %s: is %s after %d executors", a.ID, a.State, a.NextExecutor)
+	if a.State == model.AppWaiting && (cores > 0 || len(a.Finished) > 0) {
+		c.bad("application %s: is %s but has had executors", a.ID, a.State)
 	}
 	if a.EndedTick < 0 || len(a.Failures) > model.MaxFailuresKept || len(a.Profiles) > maxProfiles {
 		c.bad("application %s: %d failures, %d profiles, ended at tick %d", a.ID, len(a.Failures), len(a.Profiles), a.EndedTick)

@@ -37,7 +37,7 @@ func TestInvariants_DetectViolations(t *testing.T) {
 		{"an application miscounts its live executors", app(func(a *model.App) { a.Live[0]++ }), "counts live"},
 		{"an application miscounts its cores", app(func(a *model.App) { a.CoresGranted-- }), "counts live"},
 		{"an ended application has live executors", app(func(a *model.App) { a.State = model.AppKilled }), "with live executors"},
-		{"a waiting application has had executors", app(func(a *model.App) { a.State = model.AppWaiting }), "is WAITING after"},
+		{"a waiting application has had executors", app(func(a *model.App) { a.State = model.AppWaiting }), "is WAITING but"},
 		{"application number ahead of counter", func(t *tx) { t.meta.nextApp = 1 }, "the next is 1"},
 		{"an ended executor appears twice", app(func(a *model.App) { a.Finished = append(a.Finished, a.Finished[0]) }), "is inconsistent"},
 		{"an executor that was never placed", app(func(a *model.App) { a.NextExecutor = 0 }), "the next ID is 0"},

@@ -154,7 +154,7 @@ func newBuilder(head *replogv1.SnapshotHeader, batch uint64) *builder {
 	base.meta = meta{
 		cluster: codec.ClusterFromProto(head.GetCluster()), settings: &settings,
 		featureLevel: head.GetFeatureLevel(), nextApp: head.GetNextApp(), evictedThrough: head.GetEvictedThrough(),
-		lastDriver: head.GetLastDriver(), driverCursor: model.WorkerID(head.GetDriverCursor()),
+		lastDriver: head.GetLastDriver(), driverCursor: model.WorkerID(head.GetDriverCursor()), predecessor: head.GetPredecessor(),
 	}
 	base.tick = head.GetTick()
 	base.hash = new(hasher).meta(&base.meta)

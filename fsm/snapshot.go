@@ -45,6 +45,9 @@ func (v *View) Snapshot() *Snapshot { return &Snapshot{s: v.s} }
 // Index is the index of the last entry in the snapshot.
 func (sn *Snapshot) Index() uint64 { return sn.s.index }
 
+// FeatureLevel is the level that a binary needs to read the snapshot.
+func (sn *Snapshot) FeatureLevel() uint32 { return sn.s.meta.featureLevel }
+
 // WriteTo checks the invariants and the state hash and writes the snapshot. A
 // state that fails the check is not written: the error wraps ErrBroken and the
 // node must stop.
@@ -74,7 +77,7 @@ func headerOf(s *state) *replogv1.SnapshotHeader {
 		Format: snapshotFormat, Index: s.index, Tick: s.tick,
 		Cluster: codec.ClusterToProto(s.meta.cluster), Settings: codec.SettingsToProto(*s.meta.settings),
 		FeatureLevel: s.meta.featureLevel, NextApp: s.meta.nextApp, EvictedThrough: s.meta.evictedThrough,
-		LastDriver: s.meta.lastDriver, DriverCursor: string(s.meta.driverCursor),
+		LastDriver: s.meta.lastDriver, DriverCursor: string(s.meta.driverCursor), Predecessor: s.meta.predecessor,
 	}
 }
 

@@ -17,6 +17,7 @@ type meta struct {
 	evictedThrough uint64
 	lastDriver     uint64         // number of the last driver in cluster mode
 	driverCursor   model.WorkerID // worker of the latest driver placement
+	predecessor    string         // ID of the other cluster whose snapshot was restored, if any
 }
 
 // state is one immutable version of the replicated state.

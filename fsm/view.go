@@ -21,6 +21,9 @@ func (v *View) Tick() int64 { return v.s.tick }
 // Cluster is the cluster's identity; zero before the bootstrap.
 func (v *View) Cluster() model.ClusterIdentity { return v.s.meta.cluster }
 
+// Predecessor is the ID of the other cluster whose snapshot was restored, or "".
+func (v *View) Predecessor() string { return v.s.meta.predecessor }
+
 // Settings returns the scheduler settings.
 func (v *View) Settings() model.Settings { return *v.s.meta.settings }
 

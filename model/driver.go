@@ -280,7 +280,9 @@ type Driver struct {
 	// Attempt is the number of the latest launch. It acts as a fencing token: reports about older
 	// attempts are ignored.
 	Attempt int
-	Worker  WorkerID // of the last attempt
+	// MinAttempt is a lower bound for the next attempt, set when the state is restored or recovered.
+	MinAttempt int
+	Worker     WorkerID // of the last attempt
 	// Failures holds the ticks of failed attempts within the failure window, oldest first.
 	Failures []int64
 	// BackoffUntil is the earliest tick for a relaunch. Backoff is the last delay in ms.
@@ -299,6 +301,9 @@ type Driver struct {
 
 // Ref returns the ID of the latest attempt's process.
 func (d *Driver) Ref() ExecutorRef { return d.ID.Ref(d.Attempt) }
+
+// NextAttempt returns the number of the next launch.
+func (d *Driver) NextAttempt() int { return max(d.Attempt+1, d.MinAttempt) }
 
 // Clone returns a copy whose slices may be modified. The spec and the finished attempts are
 // immutable and shared.

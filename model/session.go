@@ -8,6 +8,9 @@ type Fence struct {
 	Term        uint64
 	Incarnation uint64
 	ViewIndex   uint64
+	// Predecessor is the ID of the cluster whose snapshot this one has restored, if any. Its workers
+	// join this cluster.
+	Predecessor string
 }
 
 // WorkerHello opens a worker's session.

@@ -168,6 +168,7 @@ func DriverFromProto(source *v1.Driver) *model.Driver {
 		modelDriver.Reason = (*source).Reason
 		modelDriver.ExitCode = decodeInt32((*source).ExitCode)
 		modelDriver.Attempt = decodeInt32((*source).Attempt)
+		modelDriver.MinAttempt = decodeInt32((*source).MinAttempt)
 		modelDriver.Worker = model.WorkerID((*source).Worker)
 		modelDriver.Failures = (*source).Failures
 		modelDriver.BackoffUntil = (*source).BackoffUntil
@@ -308,6 +309,7 @@ func DriverToProto(source *model.Driver) *v1.Driver {
 		replogv1Driver.EndedWall = (*source).EndedWall
 		replogv1Driver.EndedTick = (*source).EndedTick
 		replogv1Driver.ChangeIndex = (*source).ChangeIndex
+		replogv1Driver.MinAttempt = encodeInt32((*source).MinAttempt)
 		pReplogv1Driver = &replogv1Driver
 	}
 	return pReplogv1Driver

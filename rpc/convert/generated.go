@@ -1229,6 +1229,7 @@ func FenceFromProto(source *v1.Fence) model.Fence {
 		modelFence.Term = (*source).Term
 		modelFence.Incarnation = (*source).Incarnation
 		modelFence.ViewIndex = (*source).ViewIndex
+		modelFence.Predecessor = (*source).Predecessor
 	}
 	return modelFence
 }
@@ -1239,6 +1240,7 @@ func FenceToProto(source model.Fence) *v1.Fence {
 	clusterv1Fence.Term = source.Term
 	clusterv1Fence.Incarnation = source.Incarnation
 	clusterv1Fence.ViewIndex = source.ViewIndex
+	clusterv1Fence.Predecessor = source.Predecessor
 	return &clusterv1Fence
 }
 

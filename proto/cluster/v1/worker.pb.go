@@ -465,11 +465,13 @@ func (*WorkerDown_DrainAck) isWorkerDown_Kind() {}
 func (*WorkerDown_Launches) isWorkerDown_Kind() {}
 
 type Fence struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cluster       *ClusterIdentity       `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	Incarnation   uint64                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	ViewIndex     uint64                 `protobuf:"varint,4,opt,name=view_index,json=viewIndex,proto3" json:"view_index,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Cluster     *ClusterIdentity       `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Term        uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	Incarnation uint64                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	ViewIndex   uint64                 `protobuf:"varint,4,opt,name=view_index,json=viewIndex,proto3" json:"view_index,omitempty"`
+	// ID of the cluster whose snapshot this one has restored, if any. Its workers join this cluster.
+	Predecessor   string `protobuf:"bytes,5,opt,name=predecessor,proto3" json:"predecessor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -530,6 +532,13 @@ func (x *Fence) GetViewIndex() uint64 {
 		return x.ViewIndex
 	}
 	return 0
+}
+
+func (x *Fence) GetPredecessor() string {
+	if x != nil {
+		return x.Predecessor
+	}
+	return ""
 }
 
 type Offer struct {
@@ -1698,13 +1707,14 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\tdrain_ack\x18\n" +
 	" \x01(\v2\x1b.hearth.cluster.v1.DrainAckH\x00R\bdrainAck\x12?\n" +
 	"\blaunches\x18\v \x01(\v2!.hearth.cluster.v1.LaunchRequestsH\x00R\blaunchesB\x06\n" +
-	"\x04kind\"\x9a\x01\n" +
+	"\x04kind\"\xbc\x01\n" +
 	"\x05Fence\x12<\n" +
 	"\acluster\x18\x01 \x01(\v2\".hearth.cluster.v1.ClusterIdentityR\acluster\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12\x1d\n" +
 	"\n" +
-	"view_index\x18\x04 \x01(\x04R\tviewIndex\"\xcf\x04\n" +
+	"view_index\x18\x04 \x01(\x04R\tviewIndex\x12 \n" +
+	"\vpredecessor\x18\x05 \x01(\tR\vpredecessor\"\xcf\x04\n" +
 	"\x05Offer\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x12\x1b\n" +
 	"\tgrpc_addr\x18\x02 \x01(\tR\bgrpcAddr\x12\x1b\n" +

@@ -2489,6 +2489,7 @@ type Driver struct {
 	EndedWall     int64                  `protobuf:"varint,18,opt,name=ended_wall,json=endedWall,proto3" json:"ended_wall,omitempty"`
 	EndedTick     int64                  `protobuf:"varint,19,opt,name=ended_tick,json=endedTick,proto3" json:"ended_tick,omitempty"`
 	ChangeIndex   uint64                 `protobuf:"varint,20,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
+	MinAttempt    int32                  `protobuf:"varint,21,opt,name=min_attempt,json=minAttempt,proto3" json:"min_attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2659,6 +2660,13 @@ func (x *Driver) GetEndedTick() int64 {
 func (x *Driver) GetChangeIndex() uint64 {
 	if x != nil {
 		return x.ChangeIndex
+	}
+	return 0
+}
+
+func (x *Driver) GetMinAttempt() int32 {
+	if x != nil {
+		return x.MinAttempt
 	}
 	return 0
 }
@@ -2962,8 +2970,10 @@ type SnapshotHeader struct {
 	// Every request with a base older than this is expired.
 	EvictedThrough uint64 `protobuf:"varint,8,opt,name=evicted_through,json=evictedThrough,proto3" json:"evicted_through,omitempty"`
 	// Number of the latest driver, and the worker of the latest driver placement.
-	LastDriver    uint64 `protobuf:"varint,30,opt,name=last_driver,json=lastDriver,proto3" json:"last_driver,omitempty"`
-	DriverCursor  string `protobuf:"bytes,31,opt,name=driver_cursor,json=driverCursor,proto3" json:"driver_cursor,omitempty"`
+	LastDriver   uint64 `protobuf:"varint,30,opt,name=last_driver,json=lastDriver,proto3" json:"last_driver,omitempty"`
+	DriverCursor string `protobuf:"bytes,31,opt,name=driver_cursor,json=driverCursor,proto3" json:"driver_cursor,omitempty"`
+	// ID of the other cluster whose snapshot was restored, if any.
+	Predecessor   string `protobuf:"bytes,32,opt,name=predecessor,proto3" json:"predecessor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3064,6 +3074,13 @@ func (x *SnapshotHeader) GetLastDriver() uint64 {
 func (x *SnapshotHeader) GetDriverCursor() string {
 	if x != nil {
 		return x.DriverCursor
+	}
+	return ""
+}
+
+func (x *SnapshotHeader) GetPredecessor() string {
+	if x != nil {
+		return x.Predecessor
 	}
 	return ""
 }
@@ -3563,7 +3580,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0emax_runtime_ms\x18\t \x01(\x03R\fmaxRuntimeMs\x121\n" +
 	"\arequire\x18\n" +
 	" \x03(\v2\x17.hearth.replog.v1.LabelR\arequire\x12\x14\n" +
-	"\x05spark\x18\v \x01(\bR\x05spark\"\x81\x05\n" +
+	"\x05spark\x18\v \x01(\bR\x05spark\"\xa2\x05\n" +
 	"\x06Driver\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -3588,7 +3605,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ended_wall\x18\x12 \x01(\x03R\tendedWall\x12\x1d\n" +
 	"\n" +
 	"ended_tick\x18\x13 \x01(\x03R\tendedTick\x12!\n" +
-	"\fchange_index\x18\x14 \x01(\x04R\vchangeIndex\"[\n" +
+	"\fchange_index\x18\x14 \x01(\x04R\vchangeIndex\x12\x1f\n" +
+	"\vmin_attempt\x18\x15 \x01(\x05R\n" +
+	"minAttempt\"[\n" +
 	"\fCachedResult\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x14\n" +
@@ -3618,7 +3637,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\fcreated_wall\x18\a \x01(\x03R\vcreatedWall\x12\x1d\n" +
 	"\n" +
 	"created_by\x18\b \x01(\tR\tcreatedBy\x12!\n" +
-	"\fchange_index\x18\t \x01(\x04R\vchangeIndex\"\xf6\x02\n" +
+	"\fchange_index\x18\t \x01(\x04R\vchangeIndex\"\x98\x03\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
@@ -3630,7 +3649,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0fevicted_through\x18\b \x01(\x04R\x0eevictedThrough\x12\x1f\n" +
 	"\vlast_driver\x18\x1e \x01(\x04R\n" +
 	"lastDriver\x12#\n" +
-	"\rdriver_cursor\x18\x1f \x01(\tR\fdriverCursor\"\xbb\x03\n" +
+	"\rdriver_cursor\x18\x1f \x01(\tR\fdriverCursor\x12 \n" +
+	"\vpredecessor\x18  \x01(\tR\vpredecessor\"\xbb\x03\n" +
 	"\x0eSnapshotRecord\x122\n" +
 	"\x06master\x18\x01 \x01(\v2\x18.hearth.replog.v1.MasterH\x00R\x06master\x122\n" +
 	"\x06worker\x18\x02 \x01(\v2\x18.hearth.replog.v1.WorkerH\x00R\x06worker\x12)\n" +

@@ -1,0 +1,154 @@
+package fsm
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// This file derives the state after a restore or a quorum recovery. Both discard the end of the
+// cluster's history, but workers and clients still remember the IDs and log indexes from that part.
+// The counters therefore skip ahead.
+
+const (
+	// idGap is the minimum number of IDs that a rollback skips.
+	idGap = 1_000_000
+	// indexesPerID is the number of log indexes skipped for each ID.
+	indexesPerID = 10
+	// rollbackLevel is the feature level that a state needs after a rollback.
+	rollbackLevel = 2
+	// rollbackBatch is a copy-on-write generation that Apply never uses.
+	rollbackBatch = math.MaxUint64
+)
+
+// LastEvent returns the newest audit line, which dates the state.
+func (v *View) LastEvent() (model.AuditLine, bool) {
+	lines := v.Audit(1)
+	if len(lines) == 0 {
+		return model.AuditLine{}, false
+	}
+	return lines[0], true
+}
+
+// Restored returns the state that replaces v when backup is restored at the time wall, in ms since
+// 1970. The cluster keeps its identity, masters, feature level and tokens. If the backup is from
+// another cluster, this one also takes over that cluster's workers, tokens and audit log. Errors
+// wrap model.ErrRejected.
+func (v *View) Restored(backup *View, wall int64) (*Snapshot, error) {
+	now := v.s
+	if need := max(rollbackLevel, backup.FeatureLevel()); need > v.FeatureLevel() {
+		return nil, fmt.Errorf("%w: this restore needs feature level %d, but the cluster is at level %d; upgrade all masters, "+
+			"then run `hearth operator upgrade finalize`", model.ErrRejected, need, v.FeatureLevel())
+	}
+	t := beginRollback(backup, v, wall)
+	t.meta.cluster, t.meta.featureLevel = now.meta.cluster, now.meta.featureLevel
+	for _, m := range t.masters.collect(nil) {
+		t.masters.remove([]byte(m.ID))
+	}
+	now.masters.walk(nil, func(m *model.Master) bool {
+		t.masters.insert([]byte(m.ID), m.Clone())
+		return true
+	})
+	switch origin := backup.Cluster().ID; origin {
+	case now.meta.cluster.ID, now.meta.predecessor:
+		t.meta.predecessor = now.meta.predecessor
+		t.replaceAudit(now)
+		t.dropTokens(func(*model.Token) bool { return true }) // revoked tokens must not return
+	default:
+		t.meta.predecessor = origin
+		t.dropTokens(func(tok *model.Token) bool {
+			_, current := now.tokens.get([]byte(tok.ID))
+			return current || tok.ExpiresWall != 0 && tok.ExpiresWall <= wall
+		})
+	}
+	now.tokens.walk(nil, func(tok *model.Token) bool {
+		own := tok.Clone()
+		if own.ExpiresTick != 0 {
+			own.ExpiresTick += t.tick - now.tick
+		}
+		t.tokens.insert([]byte(own.ID), own)
+		return true
+	})
+	return t.finishRollback()
+}
+
+// Recovered returns v as the state of a cluster with a new epoch, whose only master is survivor.
+// wall is the current time in ms since 1970. Errors wrap model.ErrRejected.
+func (v *View) Recovered(survivor model.MasterID, cluster model.ClusterIdentity, wall int64) (*Snapshot, error) {
+	if m, ok := v.Master(survivor); ok && m.Removed {
+		return nil, fmt.Errorf("%w: master %s was removed from the cluster; recover from another master", model.ErrRejected, survivor)
+	}
+	t := beginRollback(v, v, wall)
+	t.meta.cluster, t.meta.featureLevel = cluster, max(rollbackLevel, v.FeatureLevel())
+	for _, m := range t.masters.collect(nil) {
+		if m.ID != survivor && !m.Removed {
+			own, _ := t.masters.edit([]byte(m.ID))
+			own.Removed, own.ChangeIndex = true, t.index
+		}
+	}
+	t.addAudit(&model.AuditLine{
+		Index: t.index, Wall: wall, Principal: principalMaster, Action: "recover cluster", Object: string(survivor), Outcome: model.AuditOK,
+	})
+	return t.finishRollback()
+}
+
+// beginRollback starts a transaction on old in which all counters are ahead of both old and now.
+func beginRollback(old, now *View, wall int64) *tx {
+	// The gap grows with time, so that two restores of one backup do not produce the same IDs.
+	gap := uint64(idGap)
+	if last, ok := old.LastEvent(); ok {
+		gap += uint64(max(0, wall-last.Wall) / 1000)
+	}
+	skip := func(a, b int64) int64 { return min(max(a, b)+int64(gap), maxExecutorID) }
+
+	t := begin(old.s, max(old.Index(), now.Index())+gap*indexesPerID, rollbackBatch)
+	t.tick, t.wall = max(old.Tick(), now.Tick()), wall
+	t.meta.nextApp = max(t.meta.nextApp, now.s.meta.nextApp) + gap
+	t.meta.lastDriver = max(t.meta.lastDriver, now.s.meta.lastDriver) + gap
+	old.ActiveApps(func(a *model.App) bool {
+		later, ok := now.App(a.ID)
+		if !ok {
+			later = a
+		}
+		t.editApp(a.Number).NextExecutor = model.ExecutorID(skip(int64(a.NextExecutor), int64(later.NextExecutor)))
+		return true
+	})
+	old.ActiveDrivers(func(d *model.Driver) bool {
+		later, ok := now.Driver(d.ID)
+		if !ok {
+			later = d
+		}
+		t.editDriver(d.Number).MinAttempt = int(skip(int64(d.NextAttempt()), int64(later.NextAttempt())))
+		return true
+	})
+	return t
+}
+
+func (t *tx) finishRollback() (*Snapshot, error) {
+	s := t.commit()
+	if err := s.checkInvariants(); err != nil {
+		// Not wrapped: ErrBroken would stop a master whose own state is intact.
+		return nil, fmt.Errorf("%w: the resulting state is invalid: %s", model.ErrRejected, err.Error())
+	}
+	return &Snapshot{s: s}, nil
+}
+
+func (t *tx) dropTokens(drop func(*model.Token) bool) {
+	for _, tok := range t.tokens.collect(nil) {
+		if drop(tok) {
+			t.removeToken(tok.ID)
+		}
+	}
+}
+
+func (t *tx) replaceAudit(from *state) {
+	for key, ok := t.audit.first(); ok; key, ok = t.audit.first() {
+		t.dropAudit(key)
+	}
+	from.audit.walk(nil, func(l *model.AuditLine) bool {
+		line := *l
+		t.addAudit(&line)
+		return true
+	})
+}

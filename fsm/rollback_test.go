@@ -1,0 +1,143 @@
+package fsm
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// install makes next the world's state, as Raft does: through its encoding.
+func (w *world) install(next *Snapshot, err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	var data bytes.Buffer
+	if _, err := next.WriteTo(&data); err != nil {
+		w.t.Fatal(err)
+	}
+	if err := w.f.Restore(&data); err != nil {
+		w.t.Fatal(err)
+	}
+	w.index, w.tick = w.v().Index(), max(w.tick, w.v().Tick())
+}
+
+func newCluster(t *testing.T, id string) *world {
+	t.Helper()
+	w := newWorld(t)
+	w.must(initCluster(id))
+	w.must(raiseLevel(2))
+	return w
+}
+
+func TestRestored_DoesNotReuseIDs(t *testing.T) {
+	t.Parallel()
+	w := newCluster(t, "prod").withWorkers(2, 8)
+	app := w.must(regApp(commandSpec(4, 0, model.RestartAlways))).App
+	driver := w.must(submitDriver(driverOf(true))).Driver
+	backup := w.v()
+	var lastExecutor, lastAttempt int
+	var lastApp, lastDriver, lastIndex uint64
+	// The second restore must also skip the IDs that followed the first.
+	for round := range 3 {
+		executor := w.placed(app, "w1", 1)
+		w.launch(driver, "w2")
+		attempt := w.driver(driver).Attempt
+		newApp := w.app(w.must(regApp(driverSpec())).App).Number
+		newDriver := w.driver(w.must(submitDriver(driverOf(false))).Driver).Number
+		if round > 0 && (executor <= lastExecutor || attempt <= lastAttempt || newApp <= lastApp || newDriver <= lastDriver || w.v().Index() <= lastIndex) {
+			t.Fatalf("round %d: got executor %d, attempt %d, application %d, driver %d; the previous were %d, %d, %d, %d",
+				round, executor, attempt, newApp, newDriver, lastExecutor, lastAttempt, lastApp, lastDriver)
+		}
+		lastExecutor, lastAttempt, lastApp, lastDriver, lastIndex = executor, attempt, newApp, newDriver, w.v().Index()
+		w.install(w.v().Restored(backup, startWall))
+		if got := w.v().CountActive(); got != 1 || w.v().CountExecutors() != 0 {
+			t.Fatalf("restored %d applications and %d executors, want 1 and 0", got, w.v().CountExecutors())
+		}
+	}
+}
+
+func TestRestored_NewClustersGetDifferentIDs(t *testing.T) {
+	t.Parallel()
+	old := newCluster(t, "old").withWorkers(1, 4)
+	app := old.must(regApp(commandSpec(1, 0, model.RestartAlways))).App
+	first, second := newCluster(t, "first"), newCluster(t, "second")
+	first.install(first.v().Restored(old.v(), startWall+60_000))
+	second.install(second.v().Restored(old.v(), startWall+120_000))
+	if a, b := first.placed(app, "w1", 1), second.placed(app, "w1", 1); a >= b {
+		t.Errorf("executor IDs are %d and then %d", a, b)
+	}
+}
+
+func TestRestored_KeepsCurrentAccess(t *testing.T) {
+	t.Parallel()
+	w := newCluster(t, "prod")
+	w.must(createToken("eve", model.RoleOperator, 0))
+	backup := w.v()
+	w.must(revokeToken(hashOf("eve")))
+	w.must(createToken("ann", model.RoleOperator, 0))
+	audit := len(w.v().Audit(0))
+	w.install(w.v().Restored(backup, startWall))
+	_, eve := w.token("eve")
+	_, ann := w.token("ann")
+	if eve || !ann || len(w.v().Audit(0)) != audit || w.v().Predecessor() != "" {
+		t.Errorf("revoked token valid: %t, new token valid: %t, %d of %d audit lines, predecessor %q", eve, ann, len(w.v().Audit(0)), audit, w.v().Predecessor())
+	}
+}
+
+func TestRestored_IntoNewCluster(t *testing.T) {
+	t.Parallel()
+	const hour = 3_600_000
+	old := newCluster(t, "old").after(24 * hour)
+	old.must(regMaster("m-old", "10.0.0.1:7070"))
+	old.must(createToken("ann", model.RoleSubmitter, 0))
+	old.must(createToken("expired", model.RoleSubmitter, hour))
+	w := newCluster(t, "new")
+	w.must(regMaster("m-new", "10.0.0.1:7070"))
+	w.must(createToken("operator", model.RoleOperator, hour))
+	w.install(w.v().Restored(old.v(), startWall+48*hour))
+
+	_, oldMaster := w.v().Master("m-old")
+	_, newMaster := w.v().Master("m-new")
+	if v := w.v(); v.Cluster().ID != "new" || v.Predecessor() != "old" || oldMaster || !newMaster {
+		t.Errorf("cluster %s, predecessor %q, old master: %t, new master: %t", v.Cluster(), v.Predecessor(), oldMaster, newMaster)
+	}
+	for name, want := range map[string]bool{"ann": true, "operator": true, "expired": false} {
+		if tok, ok := w.token(name); (ok && !tok.Expired(w.v().Tick())) != want {
+			t.Errorf("token %s: valid is %t, want %t", name, !want, want)
+		}
+	}
+	w.must(revokeToken(hashOf("ann")))
+	w.install(w.v().Restored(old.v(), startWall+48*hour))
+	if _, ok := w.token("ann"); ok || w.v().Predecessor() != "old" {
+		t.Errorf("second restore: revoked token valid: %t, predecessor %q", ok, w.v().Predecessor())
+	}
+}
+
+func TestRestored_NeedsFeatureLevel(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.must(initCluster("mixed"))
+	if _, err := w.v().Restored(w.v(), startWall); !errors.Is(err, model.ErrRejected) {
+		t.Errorf("at level 1: got %v, want a rejection", err)
+	}
+}
+
+func TestRecovered_RemovesOtherMasters(t *testing.T) {
+	t.Parallel()
+	w := newCluster(t, "prod")
+	w.must(regMaster("m1", "10.0.0.1:7070"))
+	w.must(regMaster("m2", "10.0.0.2:7070"))
+	next := model.ClusterIdentity{ID: "prod", Epoch: 2, EpochID: 7}
+	w.install(w.v().Recovered("m1", next, startWall))
+	m1, _ := w.v().Master("m1")
+	m2, _ := w.v().Master("m2")
+	if w.v().Cluster() != next || m1.Removed || !m2.Removed {
+		t.Errorf("cluster %s, m1 removed: %t, m2 removed: %t", w.v().Cluster(), m1.Removed, m2.Removed)
+	}
+	if _, err := w.v().Recovered("m2", next, startWall); !errors.Is(err, model.ErrRejected) {
+		t.Errorf("recover a removed master: got %v, want a rejection", err)
+	}
+}
