@@ -34,6 +34,9 @@ type Node struct {
 	replica  *failover.Replica
 	failover *failover.Monitor // nil without Deps.Failover
 
+	// appending is a mutex that Restore holds to keep proposals out of the log.
+	appending chan struct{}
+
 	queue    *proposalQueue
 	calls    *calls
 	transfer *transferCheck
@@ -60,7 +63,7 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 		return nil, err
 	}
 	log := newThrottledLogger(deps.Logger.Named("raft"))
-	st, err := store.Open(filepath.Join(cfg.DataDir, "raft"), log.Named("snapshot"))
+	st, err := store.Open(filepath.Join(cfg.DataDir, Dir), log.Named("snapshot"))
 	if err != nil {
 		return nil, err
 	}
@@ -68,6 +71,7 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 		cfg: cfg, log: log, wall: deps.Wall, fsm: deps.FSM, store: st,
 		terms: newTermTracker(), queue: newProposalQueue(), calls: newCalls(), observer: deps.Observer,
 		failed: make(chan error, 1), closing: make(chan struct{}), done: make(chan struct{}),
+		appending: make(chan struct{}, 1),
 	}
 	n.transfer = &transferCheck{fail: n.fail}
 	n.state = &adapter{fsm: deps.FSM, onApplied: deps.OnApplied, fail: n.fail, snapshots: st, observer: deps.Observer}

@@ -166,7 +166,7 @@ func (n *Node) collect() {
 			return
 		}
 		began := time.Now()
-		future := n.raft.Apply(entry, transport.RPCTimeout)
+		future := n.append(entry)
 		batch = n.respondEarly(batch, entry)
 		go func() {
 			defer n.calls.leave()
@@ -174,6 +174,16 @@ func (n *Node) collect() {
 			<-inflight
 		}()
 	}
+}
+
+// append passes an entry to Raft, after any restore in progress.
+func (n *Node) append(entry []byte) raft.ApplyFuture {
+	select {
+	case n.appending <- struct{}{}:
+		defer func() { <-n.appending }()
+	case <-n.closing:
+	}
+	return n.raft.Apply(entry, transport.RPCTimeout)
 }
 
 // nextBatch waits for proposals. It returns nil when the node closes.

@@ -135,7 +135,7 @@ func cutText(b []byte, limit int) (text string, rest []byte, ok bool) {
 }
 
 // Identity identifies the local cluster and validates peers. Its methods must be safe for
-// concurrent use and must not block.
+// concurrent use.
 type Identity interface {
 	// Current is the identity sent in the handshake; zero before the node has
 	// joined a cluster.

@@ -189,14 +189,16 @@ func (s *handshakeStream) dialHandshake(conn net.Conn, to model.MasterID) error 
 	if err != nil {
 		return err
 	}
+	// Check even after a rejection: that is how a superseded master learns of the newer epoch.
+	mismatch := s.identity.Check(theirs.Cluster, theirs.From)
 	if theirs.Status == statusRejected {
 		return fmt.Errorf("%w by the peer: %s", model.ErrRejected, strings.TrimPrefix(theirs.Reason, model.ErrRejected.Error()+": "))
 	}
 	if theirs.From != to {
 		return fmt.Errorf("%w: the address belongs to master %s", model.ErrRejected, theirs.From)
 	}
-	if err := s.identity.Check(theirs.Cluster, theirs.From); err != nil {
-		return err
+	if mismatch != nil {
+		return mismatch
 	}
 	return conn.SetDeadline(time.Time{})
 }
