@@ -147,12 +147,13 @@ func (m *Master) wireAPI() {
 		RaiseFeatureLevel: m.reconciler.RaiseFeatureLevel,
 	}
 	m.services = rpc.Services{
-		Cluster: cluster,
-		Workers: m.leader,
-		Drivers: m.leader,
-		Peer:    &api.PeerService{Node: m.node, Local: m.local, Bootstrapper: m.bootstrapper, Hashes: m.hashChecker, Log: m.log},
-		Access:  &api.AccessService{Node: m.node, View: view, Committer: committer, Leader: m.leader},
-		Explain: &api.ExplainService{View: view, Views: m.views},
+		Cluster:   cluster,
+		Workers:   m.leader,
+		Drivers:   m.leader,
+		Peer:      &api.PeerService{Node: m.node, Local: m.local, Bootstrapper: m.bootstrapper, Hashes: m.hashChecker, Log: m.log},
+		Access:    &api.AccessService{Node: m.node, View: view, Committer: committer, Leader: m.leader},
+		Explain:   &api.ExplainService{View: view, Views: m.views},
+		Snapshots: &api.SnapshotService{Node: m.node, Leader: m.leader, Wall: m.deps.Wall, Log: m.log},
 		Submitted: &api.DriversService{
 			Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views, Committer: committer,
 			Leader: m.leader, Hub: m.hub,

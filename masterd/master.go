@@ -127,10 +127,14 @@ func (m *Master) steps() []step {
 
 func (m *Master) openIdentity() (err error) {
 	m.id, err = membership.OpenIdentity(m.cfg.DataDir)
-	if err == nil {
-		m.log = m.log.With("node", string(m.id.ID()))
+	if err != nil {
+		return err
 	}
-	return err
+	if err := m.id.Err(); err != nil {
+		return errors.Join(err, m.id.Close())
+	}
+	m.log = m.log.With("node", string(m.id.ID()))
+	return nil
 }
 
 func (m *Master) openListeners() (err error) {
@@ -266,13 +270,15 @@ func (m *Master) Run(ctx context.Context) error {
 	return errors.Join(g.Run(ctx), m.Close())
 }
 
-// waitFault returns the first fatal error from Raft or the FSM.
+// waitFault returns the first fatal error from Raft or the FSM, or that this master is fenced.
 func (m *Master) waitFault(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return nil
 	case err := <-m.node.Failed():
 		return fmt.Errorf("replica stopped: %w", err)
+	case <-m.id.Fenced():
+		return m.id.Err()
 	}
 }
 

@@ -98,6 +98,8 @@ Access/Audit                 m         o C
 Access/RecordAudit           m
 Explain/Why                  m     v s o C  d
 Explain/Waiting              m     v s o C  d
+Snapshots/SaveSnapshot       m         o C
+Snapshots/RestoreSnapshot    m         o C
 Drivers/SubmitDriver         m       s o C
 Drivers/KillDriver           m       s o C
 Drivers/KillDrivers          m         o C

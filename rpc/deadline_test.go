@@ -151,6 +151,8 @@ var guards = map[string]string{
 	"receiveLog": "AfterFunc",
 	"openStream": "", // relies on keepalive; see TestKeepalive_DetectsPartition
 
+	"receiveSnapshot": "withDeadline",
+	"sendSnapshot":    "withDeadline",
 	"receiveContent":  "AfterFunc",
 	"receiveReleases": "", // relies on keepalive
 }

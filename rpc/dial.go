@@ -128,9 +128,10 @@ type MasterClient struct {
 	DriversService
 	AccessService
 	ExplainService
+	SnapshotService
 }
 
 // NewMasterClient returns a MasterClient that calls c. See ClusterClient for timeouts and errors.
 func NewMasterClient(c *Conn) MasterClient {
-	return MasterClient{ClusterClient(c), DriversClient(c), AccessClient(c), ExplainClient(c)}
+	return MasterClient{ClusterClient(c), DriversClient(c), AccessClient(c), ExplainClient(c), SnapshotClient(c)}
 }

@@ -255,8 +255,12 @@ func (f *fakeServices) WaitDriver(context.Context, model.WaitDriverRequest) (mod
 	return model.DriverView{}, nil
 }
 
+func (f *fakeServices) SaveSnapshot(context.Context, bool) ([]byte, error) { return []byte{1}, nil }
+
+func (f *fakeServices) RestoreSnapshot(context.Context, []byte) error { return nil }
+
 func allServices(f *fakeServices) Services {
-	return Services{Access: f, Cluster: f, Workers: f, Drivers: f, Peer: f, Worker: f, Executors: f, Content: f, Explain: f, Submitted: f}
+	return Services{Access: f, Cluster: f, Workers: f, Drivers: f, Peer: f, Worker: f, Executors: f, Content: f, Explain: f, Submitted: f, Snapshots: f}
 }
 
 // fakeLeader is a mutable LeaderInfo.

@@ -127,6 +127,10 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Explain_Why_FullMethodName:     {route: local, rule: viewerOrDriver},
 		pb.Explain_Waiting_FullMethodName: {route: local, rule: viewerOrDriver},
 
+		// The service redirects the caller to the leader.
+		pb.Snapshots_SaveSnapshot_FullMethodName:    {route: blocking, rule: operator, audit: true},
+		pb.Snapshots_RestoreSnapshot_FullMethodName: {route: localWrite, rule: operator, audit: true},
+
 		pb.WorkerSessions_Session_FullMethodName: {route: leaderSession, rule: worker},
 		pb.DriverSessions_Session_FullMethodName: {route: leaderSession, rule: sessionToken},
 

@@ -64,6 +64,7 @@ type Services struct {
 	Content   ContentService
 	Access    AccessService
 	Explain   ExplainService
+	Snapshots SnapshotService
 	// Submitted manages cluster-mode drivers, whereas Drivers serves driver sessions.
 	Submitted DriversService
 }
@@ -147,6 +148,9 @@ func (s *Server) register(v Services) {
 	}
 	if v.Explain != nil {
 		pb.RegisterExplainServer(s.grpc, &explainServer{svc: v.Explain})
+	}
+	if v.Snapshots != nil {
+		pb.RegisterSnapshotsServer(s.grpc, &snapshotServer{svc: v.Snapshots})
 	}
 	if v.Content != nil {
 		pb.RegisterContentServer(s.grpc, &contentServer{svc: v.Content})

@@ -77,10 +77,13 @@ type Runner struct {
 	running    atomic.Uint64        // see RunningTerm
 	lastLeader atomic.Int64         // when a leader was last known, in ms since started
 	limiter    transferLimiter
+	suspend    chan func()
 }
 
 // NewRunner returns a Runner that acts as a standby until Run is called.
-func NewRunner(deps Deps) *Runner { return &Runner{Deps: deps, started: time.Now()} }
+func NewRunner(deps Deps) *Runner {
+	return &Runner{Deps: deps, started: time.Now(), suspend: make(chan func())}
+}
 
 func (r *Runner) sinceStart() int64 { return time.Since(r.started).Milliseconds() }
 
@@ -105,9 +108,31 @@ func (r *Runner) Run(ctx context.Context) error {
 		case <-cur.ended():
 			r.afterTerm(ctx, cur)
 			cur = nil
+		case fn := <-r.suspend:
+			cur.stop()
+			cur = nil
+			fn()
+			if term, leading := r.Node.LeaderState(); leading {
+				cur = r.startTerm(ctx, term)
+			}
 		case <-tick.C:
 			cur = r.syncWithRaft(ctx, cur)
 		}
+	}
+}
+
+// Suspend stops the leader's loops and sessions, calls fn, and then restarts them as after an
+// election. It returns fn's error, or redirects to the leader on a standby.
+func (r *Runner) Suspend(ctx context.Context, fn func() error) error {
+	if !r.Leading() {
+		return r.NotLeader()
+	}
+	result := make(chan error, 1)
+	select {
+	case r.suspend <- func() { result <- fn() }:
+		return <-result
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 

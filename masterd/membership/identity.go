@@ -18,6 +18,12 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
+// Files in a master's data directory.
+const (
+	IdentityFile = "identity.json"
+	LockFile     = "lock"
+)
+
 // Promise is a master's durable commitment to join only the cluster that From bootstraps.
 type Promise struct {
 	From    model.MasterID        `json:"from"`
@@ -30,6 +36,8 @@ type identityRecord struct {
 	ID      model.MasterID        `json:"id"`
 	Cluster model.ClusterIdentity `json:"cluster"`
 	Promise *Promise              `json:"promise,omitempty"`
+	// NewerEpoch is the highest epoch seen on a peer. The master is fenced while it exceeds its own.
+	NewerEpoch uint64 `json:"newer_epoch,omitempty"`
 	// Seed derives the Ed25519 key that authenticates this master to its peers.
 	Seed []byte `json:"seed"`
 	// FeatureLevel is the highest level that the Raft log may use. It is absent at level 1. Versions
@@ -45,8 +53,9 @@ type Identity struct {
 
 	key ed25519.PrivateKey // immutable after OpenIdentity
 
-	mu  sync.Mutex
-	rec identityRecord
+	mu     sync.Mutex
+	rec    identityRecord
+	fenced chan struct{} // closed when Check first sees a newer epoch
 }
 
 // OpenIdentity locks the data directory and loads or creates the identity. It fails if another
@@ -55,14 +64,14 @@ func OpenIdentity(dir string) (*Identity, error) {
 	if err := datadir.Claim(dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	lock, err := datadir.TryLock(filepath.Join(dir, "lock"))
+	lock, err := datadir.TryLock(filepath.Join(dir, LockFile))
 	if errors.Is(err, datadir.ErrLocked) {
 		return nil, fmt.Errorf("data directory %s is in use by another process; give each master its own --data-dir", dir)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	id := &Identity{path: filepath.Join(dir, "identity.json"), lock: lock}
+	id := &Identity{path: filepath.Join(dir, IdentityFile), lock: lock, fenced: make(chan struct{})}
 	if err := id.load(); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
@@ -142,9 +151,47 @@ func (i *Identity) Promised() *Promise {
 	return i.rec.Promise
 }
 
-// Check rejects Raft connections from peers of a different cluster.
+// Check rejects an authenticated master of a different cluster or epoch. A newer epoch means that
+// the cluster was recovered without this master, which is then fenced for good.
 func (i *Identity) Check(peer model.ClusterIdentity, _ model.MasterID) error {
-	return i.Current().Accepts(peer)
+	local := i.Current()
+	if local.IsZero() || peer.ID != local.ID || peer.Epoch <= local.Epoch {
+		return local.Accepts(peer)
+	}
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.rec.NewerEpoch > local.Epoch {
+		return i.fencedLocked()
+	}
+	i.rec.NewerEpoch = peer.Epoch
+	defer close(i.fenced)
+	return errors.Join(i.fencedLocked(), i.saveLocked())
+}
+
+// Fenced returns a channel that is closed when this master learns of a newer epoch.
+func (i *Identity) Fenced() <-chan struct{} { return i.fenced }
+
+// Err returns an error if this master is fenced and must not run.
+func (i *Identity) Err() error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.fencedLocked()
+}
+
+func (i *Identity) fencedLocked() error {
+	if i.rec.NewerEpoch <= i.rec.Cluster.Epoch {
+		return nil
+	}
+	return fmt.Errorf("%w: this master is in epoch %d, but the cluster was recovered without it and is in epoch %d; "+
+		"to rejoin, move %s aside and restart the master", model.ErrStaleEpoch, i.rec.Cluster.Epoch, i.rec.NewerEpoch, filepath.Dir(i.path))
+}
+
+// NextEpoch returns c with an epoch above any that this master has seen.
+func (i *Identity) NextEpoch(c model.ClusterIdentity) model.ClusterIdentity {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	c.Epoch, c.EpochID = max(c.Epoch, i.rec.Cluster.Epoch, i.rec.NewerEpoch)+1, NewCluster().EpochID
+	return c
 }
 
 // errPromiseChanged means that a concurrent request replaced the promise first.

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -166,7 +167,8 @@ func (c *Verifier) verify(ctx context.Context, t *attempt) {
 	}
 	p, err := c.challenge(ctx, t.claim.grpc)
 	if err == nil {
-		err = checkClaim(t.claim, p, rec, c.View().Cluster())
+		// Check detects a recovered master that has moved, which Raft would not find.
+		err = cmp.Or(checkClaim(t.claim, p, rec, c.View().Cluster()), c.Local.Identity.Check(p.Cluster, p.Master.ID))
 	}
 	c.mu.Lock()
 	c.running--

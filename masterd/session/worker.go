@@ -114,8 +114,13 @@ func (s *workerSession) serve(ctx context.Context) error {
 // admit rejects a worker that belongs to another cluster or has seen a newer term. It also rejects
 // a delayed Hello, whose inventory may omit executors launched in a later session.
 func (s *workerSession) admit() error {
-	local := s.m.View().Cluster()
-	if err := local.Accepts(s.hello.Cluster); err != nil {
+	local, theirs := s.m.View().Cluster(), s.hello.Cluster
+	switch err := local.Accepts(theirs); {
+	case theirs.ID == local.ID && theirs.Epoch > local.Epoch:
+		return fmt.Errorf("%w: worker %s is in epoch %d, but this master is in epoch %d", model.ErrStaleEpoch, s.hello.Worker, theirs.Epoch, local.Epoch)
+	case theirs.ID == local.ID && theirs.Epoch < local.Epoch, theirs.ID == s.m.View().Predecessor():
+		// The Welcome moves the worker to the recovered or restored cluster.
+	case err != nil:
 		return fmt.Errorf("worker %s with %d processes belongs to cluster %s, not %s; if its cluster is permanently gone, run `hearth worker rejoin` to move the worker and its processes to this one: %w",
 			s.hello.Worker, len(s.hello.Inventory), s.hello.Cluster, local, err)
 	}
@@ -160,6 +165,7 @@ func (s *workerSession) fence(v *fsm.View) model.Fence {
 		Term:        s.m.Term,
 		Incarnation: s.hello.Incarnation,
 		ViewIndex:   v.Index(),
+		Predecessor: v.Predecessor(),
 	}
 }
 

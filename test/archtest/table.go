@@ -138,6 +138,7 @@ func layers() map[string]Layer {
 		"masterd/membership":          {5, "identity, bootstrap and the Raft configuration"},
 		"masterd/panics":              {0, "panic recovery"},
 		"masterd/peer":                {5, "outgoing connections"},
+		"masterd/recovery":            {6, "offline snapshot inspection and quorum recovery"},
 		"masterd/session":             {4, "worker and driver sessions, liveness"},
 		"masterd/watch":               {3, "state change notifications"},
 		"model":                       {0, "domain types and validation"},

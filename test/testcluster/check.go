@@ -108,6 +108,13 @@ func (c *Cluster) PeakProcesses(app model.AppID) int {
 	return c.history.most[string(app)]
 }
 
+// ForgetSubmission exempts an application from Check, because a rollback discards it.
+func (c *Cluster) ForgetSubmission(name string) {
+	c.history.mu.Lock()
+	defer c.history.mu.Unlock()
+	c.history.subs = slices.DeleteFunc(c.history.subs, func(s submission) bool { return s.name == name })
+}
+
 // SubmitSummary reports how many registrations were acknowledged.
 func (c *Cluster) SubmitSummary() string {
 	c.history.mu.Lock()

@@ -36,6 +36,17 @@ type Master struct {
 // Up reports whether the master was started and has not been stopped or killed.
 func (m *Master) Up() bool { return m.proc != nil }
 
+// DataDir returns the master's current data directory.
+func (m *Master) DataDir() string { return m.dir }
+
+// AwaitExit waits for a master to stop by itself and returns its error.
+func (c *Cluster) AwaitExit(m *Master) error {
+	c.t.Helper()
+	p := m.proc
+	m.proc = nil
+	return p.join(c.t)
+}
+
 // StartMasters starts n masters that bootstrap a cluster. It does not wait for a leader.
 func (c *Cluster) StartMasters(n int) {
 	c.t.Helper()

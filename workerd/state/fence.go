@@ -103,7 +103,7 @@ func (f *Fence) AdmitTerm(o model.Fence) error {
 	if o.Cluster.IsZero() {
 		return errNoCluster
 	}
-	if err := f.cluster.Accepts(o.Cluster); err != nil {
+	if err := f.cluster.Accepts(o.Cluster); err != nil && o.Predecessor != f.cluster.ID {
 		return err
 	}
 	// Terms are comparable only within an epoch: cluster recovery may reset them.

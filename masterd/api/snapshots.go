@@ -1,0 +1,56 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/raftnode"
+)
+
+// SnapshotService implements rpc.SnapshotService.
+type SnapshotService struct {
+	Node interface {
+		VerifyLeader(ctx context.Context) error
+		SaveSnapshot(ctx context.Context) ([]byte, error)
+		Restore(ctx context.Context, rewrite raftnode.Rewrite) error
+	}
+	Leader interface {
+		Suspend(ctx context.Context, fn func() error) error
+	}
+	Wall func() time.Time
+	Log  hclog.Logger
+}
+
+// SaveSnapshot implements rpc.SnapshotService.
+func (s *SnapshotService) SaveSnapshot(ctx context.Context, stale bool) ([]byte, error) {
+	if !stale {
+		if err := s.Node.VerifyLeader(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return s.Node.SaveSnapshot(ctx)
+}
+
+// RestoreSnapshot implements rpc.SnapshotService. All sessions close, so that workers and drivers
+// register again and are reconciled with the restored state.
+func (s *SnapshotService) RestoreSnapshot(ctx context.Context, snapshot []byte) error {
+	backup, err := fsm.ReadSnapshot(bytes.NewReader(snapshot))
+	if err != nil {
+		return fmt.Errorf("%w: %w", model.ErrInvalid, err)
+	}
+	err = s.Leader.Suspend(ctx, func() error {
+		return s.Node.Restore(ctx, func(current *fsm.View) (*fsm.Snapshot, error) {
+			return current.Restored(backup, s.Wall().UnixMilli())
+		})
+	})
+	if err == nil {
+		s.Log.Warn("restored snapshot", "cluster", backup.Cluster().String(), "index", backup.Index())
+	}
+	return err
+}

@@ -1,0 +1,45 @@
+package recovery
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/model"
+)
+
+// Summary describes a copy of the replicated state.
+type Summary struct {
+	Cluster      string `json:"cluster"`
+	Epoch        uint64 `json:"epoch"`
+	Index        uint64 `json:"index"`
+	FeatureLevel uint32 `json:"feature_level"`
+	// LastEvent is the newest audit event, and LastEventAt is its time in RFC 3339 format.
+	LastEvent   string `json:"last_event"`
+	LastEventAt string `json:"last_event_at"`
+
+	Workers       int `json:"workers"`
+	ActiveApps    int `json:"active_apps"`
+	EndedApps     int `json:"ended_apps"`
+	ActiveDrivers int `json:"active_drivers"`
+	Executors     int `json:"executors"`
+}
+
+// Inspect verifies a snapshot as a restore would, and describes it.
+func Inspect(snapshot []byte) (Summary, error) {
+	v, err := fsm.ReadSnapshot(bytes.NewReader(snapshot))
+	if err != nil {
+		return Summary{}, err
+	}
+	return summarize(v), nil
+}
+
+func summarize(v *fsm.View) Summary {
+	last, _ := v.LastEvent()
+	return Summary{
+		Cluster: v.Cluster().ID, Epoch: v.Cluster().Epoch, Index: v.Index(), FeatureLevel: v.FeatureLevel(),
+		LastEvent: strings.TrimSpace(last.Action + " " + last.Object), LastEventAt: model.RFC3339(last.Wall),
+		Workers: v.CountWorkers(), ActiveApps: v.CountActive(), EndedApps: v.CountEnded(),
+		ActiveDrivers: v.CountActiveDrivers(), Executors: v.CountExecutors(),
+	}
+}
