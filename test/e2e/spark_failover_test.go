@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -61,6 +62,31 @@ func TestSparkFailover_AllMastersRestarted(t *testing.T) {
 	})
 }
 
+func TestSparkFailover_QuorumRecovered(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s sparkInstall) {
+		c := newSparkCluster(t, size{}, s)
+		d := s.startDriver(t, sparkURL(c.masters...), nil)
+		d.duringTakeover(t, func() { c.replaceMasters(t, c.recoverQuorum(t)) })
+		d.wantManaged(t, func() model.AppView { return c.describe(t, d.app) })
+	})
+}
+
+func TestSparkFailover_RestoredIntoNewCluster(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s sparkInstall) {
+		c, dir := newSparkCluster(t, size{}, s), t.TempDir()
+		d := s.startDriver(t, sparkURL(c.masters...), nil)
+		d.duringTakeover(t, func() {
+			c.shell(t, dir, runbookStep(t, "backup", "## Save a snapshot"))
+			lost := slices.Clone(c.masters)
+			killMasters(t, lost)
+			c.replaceMasters(t, lost)
+			c.takeToken(t)
+			c.shell(t, dir, runbookStep(t, "backup", "## Restore a snapshot"))
+		})
+		d.wantManaged(t, func() model.AppView { return c.describe(t, d.app) })
+	})
+}
+
 // The host has both the leader and the driver's only connection, which is never closed.
 func TestSparkFailover_HostPoweredOff(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s sparkInstall) {
@@ -97,7 +123,7 @@ func (d *sparkDriver) wantManaged(t testing.TB, describe func() model.AppView) {
 	openProc(t, v.Executors[0].PID).signal(t, syscall.SIGKILL)
 	d.awaitLog(t, fmt.Sprintf(`Executor %s/0 removed`, d.app))
 	d.want(t, "shuffle()", shuffleResult)
-	d.want(t, "executors()", "[1]")
+	d.want(t, "executors()", fmt.Sprintf("[%d]", running(describe())[0].ID))
 	d.eval(t, "sc.stop()")
 	eventually(t, settleWithin, "the application is FINISHED", func() string {
 		if v = describe(); v.State != model.AppFinished {

@@ -39,6 +39,8 @@ var jsonOutputs = []struct {
 	{"operator gossip keys", operator.GossipKeysView{}},
 	{"operator gossip members", operator.GossipView{}},
 	{"operator raft list", operator.RaftView{}},
+	{"operator snapshot inspect", operator.SnapshotView{}},
+	{"operator recover", operator.RecoverView{}},
 	{"queue", model.WaitingView{}},
 	{"settings get", operator.SettingsView{}},
 	{"settings set", operator.SettingsSetView{}},
@@ -120,7 +122,7 @@ func kindOf(t reflect.Type) (kind string, nested reflect.Type) {
 		return "string", nil
 	case reflect.Bool:
 		return "boolean", nil
-	case reflect.Int, reflect.Int64, reflect.Uint64:
+	case reflect.Int, reflect.Int64, reflect.Uint32, reflect.Uint64:
 		return "integer", nil
 	case reflect.Float64:
 		return "number", nil

@@ -19,12 +19,14 @@ type RaftView struct {
 // NewOperator returns the `hearth operator` command.
 func NewOperator(s cmdutil.Streams) *cobra.Command {
 	help := func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
-	cmd := &cobra.Command{Use: "operator", Short: "Manage Raft membership and gossip", Args: cobra.NoArgs, RunE: help}
+	cmd := &cobra.Command{Use: "operator", Short: "Manage Raft, gossip and backups", Args: cobra.NoArgs, RunE: help}
 	raft := &cobra.Command{Use: "raft", Short: "Manage Raft peers", Args: cobra.NoArgs, RunE: help}
 	gossip := &cobra.Command{Use: "gossip", Short: "Inspect gossip members and manage encryption keys", Args: cobra.NoArgs, RunE: help}
 	raft.AddCommand(newRaftList(s), newRaftTransfer(s), newRaftLeave(s))
 	gossip.AddCommand(newGossipMembers(s), newGossipKeys(s))
-	cmd.AddCommand(raft, gossip, newUpgrade(s))
+	snapshot := &cobra.Command{Use: "snapshot", Short: "Back up and restore the cluster's state", Args: cobra.NoArgs, RunE: help}
+	snapshot.AddCommand(newSnapshotSave(s), newSnapshotInspect(s), newSnapshotRestore(s))
+	cmd.AddCommand(raft, gossip, snapshot, newRecover(s), newUpgrade(s))
 	return cmd
 }
 

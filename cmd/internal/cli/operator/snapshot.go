@@ -1,0 +1,139 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/atomicfile"
+	"github.com/hearthd/hearth/masterd/recovery"
+	"github.com/hearthd/hearth/model"
+)
+
+// SnapshotView is the JSON output of the `hearth operator snapshot` commands.
+type SnapshotView struct {
+	Version int              `json:"version"`
+	File    string           `json:"file"`
+	Bytes   int              `json:"bytes"`
+	State   recovery.Summary `json:"state"`
+}
+
+func newSnapshotSave(s cmdutil.Streams) *cobra.Command {
+	var stale bool
+	cmd := cmdutil.ClientCommand(s, &cobra.Command{
+		Use:   "save FILE",
+		Short: "Back up the cluster's state",
+		Long: `Save a snapshot of the cluster's state to FILE, with mode 0600. The snapshot is
+verified before it replaces an existing file. It contains the environments of
+jobs, so protect it like a master's data directory.`,
+		Example: "  hearth operator snapshot save backup.snap",
+		Args:    cobra.ExactArgs(1),
+	}, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+		data, err := c.SaveSnapshot(ctx, stale)
+		if err != nil {
+			return nil, nil, err
+		}
+		v, err := inspect(args[0], data)
+		if err != nil {
+			return nil, nil, err
+		}
+		return v, v.print, atomicfile.Write(args[0], data, 0o600)
+	})
+	cmd.Flags().BoolVar(&stale, "stale", false, "let any master respond, even without a quorum; recent writes may be missing")
+	return cmd
+}
+
+func newSnapshotInspect(s cmdutil.Streams) *cobra.Command {
+	var out cmdutil.Output
+	cmd := &cobra.Command{
+		Use:     "inspect FILE",
+		Short:   "Verify and describe a snapshot file",
+		Long:    "Verify a snapshot file as a restore would, and describe it. This needs no cluster.",
+		Example: "  hearth operator snapshot inspect backup.snap",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			if err := out.Validate(); err != nil {
+				return err
+			}
+			_, v, err := readSnapshot(args[0])
+			if err != nil {
+				return err
+			}
+			return out.Print(s.Out, v, v.print)
+		},
+	}
+	out.Bind(cmd)
+	return cmd
+}
+
+func newSnapshotRestore(s cmdutil.Streams) *cobra.Command {
+	var (
+		yes  bool
+		data []byte
+		v    SnapshotView
+	)
+	cmd := cmdutil.ClientCommand(s, &cobra.Command{
+		Use:   "restore FILE",
+		Short: "Replace the cluster's state with a snapshot",
+		Long: `Replace the state of a running cluster with a snapshot. Work that started after
+the snapshot is killed. Work that was active then and has since ended runs again.
+The cluster keeps its masters and tokens, and never reuses an ID.
+
+A new cluster takes over the workers, tokens and Spark drivers of the cluster
+that the snapshot came from, so that cluster must be gone.`,
+		Example: "  hearth operator snapshot restore backup.snap",
+		Args:    cobra.ExactArgs(1),
+		// The prompt must not count against --timeout.
+		PreRunE: func(_ *cobra.Command, args []string) (err error) {
+			if data, v, err = readSnapshot(args[0]); err != nil {
+				return err
+			}
+			return cmdutil.Confirm(s, yes, "operator snapshot restore",
+				fmt.Sprintf("Restore the state of %s from %s, and kill all work started since?", v.State.Cluster, v.State.LastEventAt))
+		},
+	}, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+		return v, func(w io.Writer) error {
+			_, err := fmt.Fprintf(w, "restored the state of %s from %s\n", v.State.Cluster, v.State.LastEventAt)
+			return err
+		}, c.RestoreSnapshot(ctx, data)
+	})
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
+	return cmd
+}
+
+func readSnapshot(path string) ([]byte, SnapshotView, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, SnapshotView{}, err
+	}
+	v, err := inspect(path, data)
+	return data, v, err
+}
+
+func inspect(path string, data []byte) (SnapshotView, error) {
+	state, err := recovery.Inspect(data)
+	if err != nil {
+		return SnapshotView{}, fmt.Errorf("%s: %w", path, err)
+	}
+	return SnapshotView{Version: model.ViewVersion, File: path, Bytes: len(data), State: state}, nil
+}
+
+func (v SnapshotView) print(w io.Writer) error {
+	_, err := fmt.Fprintf(w, "file          %s, %d bytes, verified\n%s", v.File, v.Bytes, describeState(v.State))
+	return err
+}
+
+func describeState(s recovery.Summary) string {
+	return fmt.Sprintf(`cluster       %s, epoch %d, feature level %d
+index         %d
+last event    %s %s
+workers       %d
+applications  %d active, %d ended
+drivers       %d active
+executors     %d
+`, s.Cluster, s.Epoch, s.FeatureLevel, s.Index, s.LastEventAt, s.LastEvent, s.Workers, s.ActiveApps, s.EndedApps, s.ActiveDrivers, s.Executors)
+}
