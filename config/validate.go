@@ -125,6 +125,9 @@ func (v *validator) worker(c *WorkerConfig) {
 	if len(c.Worker.Masters) == 0 && len(c.Gossip.Join) == 0 {
 		v.bad("worker.masters", "", "required unless gossip.join is set")
 	}
+	if c.Worker.WorkDir != "" && filepath.Clean(c.Worker.WorkDir) == filepath.Clean(c.DataDir) {
+		v.bad("worker.work_dir", c.Worker.WorkDir, "must differ from data_dir; omit it to use a subdirectory")
+	}
 	if c.Worker.RunAs != "" && (c.Worker.WorkDir == "" || inside(c.DataDir, c.Worker.WorkDir)) {
 		v.bad("worker.run_as", c.Worker.RunAs, "requires a worker.work_dir outside data_dir, which that user cannot access")
 	}

@@ -131,7 +131,7 @@ func (w *Worker) steps() []step {
 		{"control socket", w.openControl, func(p *parts) error { return closeControl(p.control, w.cfg.DataDir) }},
 		{"fence", w.openFence, nil},
 		{"journal", w.openJournal, func(p *parts) error { return p.journal.Journal.Close() }},
-		{"work directory", w.openWorkDir, func(p *parts) error { return p.dir.Close() }},
+		{"storage", w.openWorkDir, func(p *parts) error { return p.dir.Close() }},
 		{"gRPC listener", w.listenGRPC, func(p *parts) error { return ignoreClosed(p.grpcL.Close()) }},
 		{"HTTP listener", w.listenHTTP, func(p *parts) error { return ignoreClosed(p.httpL.Close()) }},
 		{"gossip", w.startGossip, func(p *parts) error { return p.gossip.Close() }},

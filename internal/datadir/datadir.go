@@ -115,3 +115,23 @@ func Claim(dir string) error {
 	}
 	return nil
 }
+
+// The files that mark a data directory as a master's or a worker's.
+const (
+	MasterIdentity = "identity.json"
+	WorkerIdentity = "worker.json"
+)
+
+// CheckDaemon fails if only the other kind of daemon has used dir. daemon is "master" or "worker".
+func CheckDaemon(dir, daemon string) error {
+	var users []string
+	for kind, file := range map[string]string{"master": MasterIdentity, "worker": WorkerIdentity} {
+		if _, err := os.Stat(filepath.Join(dir, file)); err == nil {
+			users = append(users, kind)
+		}
+	}
+	if len(users) == 1 && users[0] != daemon {
+		return fmt.Errorf("data directory %s belongs to a %s: give the %s its own --data-dir", dir, users[0], daemon)
+	}
+	return nil
+}

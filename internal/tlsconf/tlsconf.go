@@ -81,10 +81,16 @@ func (s *Source) Identity() Identity {
 	return s.state.Load().self
 }
 
-// Require checks that the local certificate has the given role, so that a daemon fails at startup
-// instead of being rejected by every peer. A nil Source passes.
+// Require checks that the local certificate has the given role and is not revoked, so that a daemon
+// fails at startup instead of being rejected by every peer. A nil Source passes.
 func (s *Source) Require(role Role) error {
-	if s == nil || s.Identity().Role == role {
+	if s == nil {
+		return nil
+	}
+	if m := s.state.Load(); m.revoked.has(m.cert.Leaf) {
+		return fmt.Errorf("cert_file %s: is revoked in %s: create a new one with hearth ca issue --role %s", s.files.CertFile, revokedPath(s.files.CAFile), role)
+	}
+	if s.Identity().Role == role {
 		return nil
 	}
 	return fmt.Errorf("cert_file %s: must be a certificate for a %s, got %s: create one with hearth ca issue --role %s", s.files.CertFile, role, s.Identity(), role)

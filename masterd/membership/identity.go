@@ -14,13 +14,14 @@ import (
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/model"
 )
 
 // Files in a master's data directory.
 const (
-	IdentityFile = "identity.json"
+	IdentityFile = datadir.MasterIdentity
 	LockFile     = "lock"
 )
 
@@ -61,12 +62,15 @@ type Identity struct {
 // OpenIdentity locks the data directory and loads or creates the identity. It fails if another
 // process holds the lock.
 func OpenIdentity(dir string) (*Identity, error) {
+	if err := datadir.CheckDaemon(dir, "master"); err != nil {
+		return nil, err
+	}
 	if err := datadir.Claim(dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	lock, err := datadir.TryLock(filepath.Join(dir, LockFile))
 	if errors.Is(err, datadir.ErrLocked) {
-		return nil, fmt.Errorf("data directory %s is in use by another process; give each master its own --data-dir", dir)
+		return nil, fmt.Errorf("data directory %s is in use by %s: stop it, or give each master its own --data-dir", dir, proc.FileHolder(filepath.Join(dir, LockFile)))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)

@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -152,46 +151,6 @@ func TestCLI_InvalidConfigFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	hearth(t, "master", "--config", huge).wantCode(t, 2).wantStderr(t, "huge.hcl")
-}
-
-// A busy port or a locked data directory is a runtime failure, not a usage error.
-func TestDaemon_StartupErrors(t *testing.T) {
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = lis.Close() }()
-	_, port, _ := net.SplitHostPort(lis.Addr().String())
-	hearth(t, "master", "--data-dir", t.TempDir(), "--grpc-port", port).wantCode(t, 1).wantStderr(t, port)
-	hearth(t, "worker", "--data-dir", t.TempDir(), "--masters", "127.0.0.1:1", "--grpc-port", port).wantCode(t, 1).wantStderr(t, port)
-
-	file := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(file, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, subcommand := range []string{"master", "worker"} {
-		r := hearth(t, subcommand, "--data-dir", file, "--grpc-port", "0")
-		if r.code != 1 && r.code != 2 {
-			t.Errorf("%s with a file as its data directory: code %d", subcommand, r.code)
-		}
-		r.wantStderr(t, file)
-	}
-
-	c := newCluster(t, size{masters: 1, workers: 1})
-	for _, dir := range []string{"master-1", "worker-1"} {
-		subcommand, _, _ := strings.Cut(dir, "-")
-		data := filepath.Join(c.dir, dir)
-		args := []string{subcommand, "--data-dir", data, "--grpc-port", "0", "--serf-port", "0", "--http-port", "0"}
-		if subcommand == "worker" {
-			args = append(args, "--masters", c.masterList)
-		} else {
-			args = append(args, "--raft-port", "0")
-		}
-		r := hearth(t, args...).wantCode(t, 1).wantStderr(t, data)
-		if r.took > 15*time.Second {
-			t.Errorf("%s took %s to report the locked data directory", subcommand, r.took)
-		}
-	}
 }
 
 func TestCLI_NotFoundErrors(t *testing.T) {

@@ -14,13 +14,14 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
 const (
-	identityFile    = "worker.json"
+	identityFile    = datadir.WorkerIdentity
 	identityVersion = 1
 )
 
@@ -28,7 +29,7 @@ const (
 const LockFile = "lock"
 
 // ErrLocked means that another worker holds the lock on the directory.
-var ErrLocked = errors.New("another worker uses this data directory")
+var ErrLocked = errors.New("each worker needs its own --data-dir and --work-dir")
 
 // workerIDPattern validates IDs read from disk, which are used in paths and environment variables.
 func workerIDPattern() *regexp.Regexp { return regexp.MustCompile(`^worker-[0-9]{14}-[0-9a-f]{8}$`) }
@@ -54,6 +55,9 @@ type identityState struct {
 // OpenIdentity creates dir with mode 0700 if necessary, locks it, loads or generates the worker ID,
 // and persists a new incarnation. now is the timestamp for a new ID.
 func OpenIdentity(dir string, now time.Time) (*Identity, error) {
+	if err := datadir.CheckDaemon(dir, "worker"); err != nil {
+		return nil, err
+	}
 	if err := datadir.Prepare(dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
@@ -123,7 +127,7 @@ func LockDir(dir string) (*datadir.Lock, error) {
 	path := filepath.Join(dir, LockFile)
 	lock, err := datadir.TryLock(path)
 	if errors.Is(err, datadir.ErrLocked) {
-		return nil, fmt.Errorf("lock %s: %w", path, ErrLocked)
+		return nil, fmt.Errorf("%s is in use by %s: %w", dir, proc.FileHolder(path), ErrLocked)
 	}
 	return lock, err
 }

@@ -43,7 +43,7 @@ func LookupAccount(name string, self int) (*Account, error) {
 	}
 	u, err := user.Lookup(name)
 	if err != nil {
-		return nil, fmt.Errorf("look up user: %w", err)
+		return nil, fmt.Errorf("%w; the user must be in /etc/passwd: create it with useradd --system --user-group %s", err, name)
 	}
 	groups, err := u.GroupIds()
 	if err != nil {

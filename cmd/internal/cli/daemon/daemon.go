@@ -2,8 +2,10 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/signal"
 	"runtime/debug"
@@ -28,9 +30,10 @@ func newLogger(name string, c config.Log, w io.Writer) hclog.Logger {
 	})
 }
 
-// logFatal handles the error that a daemon exits with. With JSON logging it logs the error and
+// logFatal explains the error that a daemon exits with. With JSON logging it logs the error and
 // returns only the exit code, because a plain-text line would break log parsers.
 func logFatal(log hclog.Logger, c config.Log, err error) error {
+	err = explainPath(err)
 	if err == nil || c.Format != config.LogFormatJSON {
 		return err
 	}
@@ -55,14 +58,24 @@ func tlsSource(c config.TLS) (*tlsconf.Source, error) {
 	return src, nil
 }
 
-// daemonTLS loads the TLS files and checks that the certificate has the given role.
-func daemonTLS(c config.TLS, role tlsconf.Role) (*tlsconf.Source, error) {
+// daemonTLS loads the TLS files and checks that the certificate has the given role. A
+// certificate that is not for the advertised host is only a warning, because clients may dial
+// another name.
+func daemonTLS(log hclog.Logger, c config.TLS, role tlsconf.Role, host string) (*tlsconf.Source, error) {
 	src, err := tlsSource(c)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w\ncheck --tls-dir, or create the files with hearth ca issue --role %s", err, role)
+	}
 	if err != nil {
 		return nil, err
 	}
 	if err := src.Require(role); err != nil {
 		return nil, &cmdutil.ExitError{Code: cmdutil.ExitUsage, Err: fmt.Errorf("load TLS files: %w", err)}
+	}
+	if cert := tlsconf.LocalCert(src.Server()); cert != nil {
+		if err := cert.VerifyHostname(host); err != nil {
+			log.Warn("peers will reject this certificate; issue it with --san "+host+" or change --advertise", "err", err)
+		}
 	}
 	return src, nil
 }

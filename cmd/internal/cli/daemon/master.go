@@ -60,13 +60,13 @@ directory, and to ready.json once it has joined a cluster.`,
 			// The Raft stores create world-readable files. A master has no child processes that
 			// would inherit the umask.
 			unix.Umask(privateUmask)
-			source, err := daemonTLS(conf.TLS, tlsconf.RoleMaster)
+			source, err := daemonTLS(log, conf.TLS, tlsconf.RoleMaster, conf.Network.AdvertiseHost())
 			if err != nil {
-				return err
+				return logFatal(log, conf.Log, err)
 			}
 			keys, err := gossipKeys(conf.GossipKeyFile())
 			if err != nil {
-				return err
+				return logFatal(log, conf.Log, err)
 			}
 			r := reloader{log: log, tls: source, level: func() (string, error) {
 				c, _, err := config.LoadMaster(file, s.Env, cmd.Flags())
@@ -75,11 +75,11 @@ directory, and to ready.json once it has joined a cluster.`,
 			defer r.watch(cmd.Context())()
 			cfg := masterConfig(conf)
 			if cfg.Spark, err = sparkConfig(conf.Spark); err != nil {
-				return err
+				return logFatal(log, conf.Log, err)
 			}
 			m, err := masterd.New(cfg, masterDeps(log, source, keys))
 			if err != nil {
-				return logFatal(log, conf.Log, fmt.Errorf("start master: %w", err))
+				return logFatal(log, conf.Log, fmt.Errorf("start master: %w", masterPorts(conf).explain(err)))
 			}
 			endpoints := localcluster.Endpoints{
 				ID: string(m.ID()), PID: os.Getpid(),

@@ -69,13 +69,13 @@ func runWorker(cmd *cobra.Command, s cmdutil.Streams, file string) error {
 	if err := requireOpenFiles(); err != nil {
 		return logFatal(log, conf.Log, fmt.Errorf("start worker: %w", err))
 	}
-	source, err := daemonTLS(conf.TLS, tlsconf.RoleWorker)
+	source, err := daemonTLS(log, conf.TLS, tlsconf.RoleWorker, conf.Network.AdvertiseHost())
 	if err != nil {
-		return err
+		return logFatal(log, conf.Log, err)
 	}
 	keys, err := gossipKeys(conf.GossipKeyFile())
 	if err != nil {
-		return err
+		return logFatal(log, conf.Log, err)
 	}
 	load := func() (config.WorkerConfig, error) {
 		c, _, err := config.LoadWorker(file, s.Env, cmd.Flags())
@@ -108,7 +108,7 @@ func runWorker(cmd *cobra.Command, s cmdutil.Streams, file string) error {
 	}
 	stopWatching()
 	if !errors.Is(err, workerd.ErrRestart) {
-		return logFatal(log, conf.Log, err)
+		return logFatal(log, conf.Log, workerPorts(conf).explain(err))
 	}
 	log.Info("re-executing worker", "program", next.path)
 	return next.exec(os.Args, s.Env)
