@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/model"
@@ -118,8 +119,10 @@ type attemptHistory struct {
 }
 
 func (t *attemptHistory) record(err error, v errorClass) {
-	// Prefer an earlier, more specific error to a timeout.
-	if t.last == nil || !errors.Is(err, context.DeadlineExceeded) {
+	// Prefer an earlier, more specific error to a timeout. A master that explains why there is no leader
+	// says more than the failed connections to the others.
+	explained := errors.Is(t.last, model.ErrNoLeader) && !rpc.FromService(err)
+	if t.last == nil || !explained && !errors.Is(err, context.DeadlineExceeded) {
 		t.last = err
 	}
 	t.unknown = t.unknown || v == ambiguous
@@ -150,6 +153,9 @@ func (t *attemptHistory) contextError(cause error) error {
 		sentinel = model.ErrOutcomeUnknown
 	case t.leader:
 		sentinel = model.ErrNoLeader
+	}
+	if why, ok := strings.CutPrefix(t.last.Error(), sentinel.Error()+": "); ok && errors.Is(t.last, model.ErrNoLeader) {
+		return fmt.Errorf("%s: %w: %s (%w)", t.what, sentinel, why, cause)
 	}
 	// Do not wrap t.last: callers must not match its sentinels.
 	return fmt.Errorf("%s: %w: %w (last: %v)", t.what, sentinel, cause, t.last) //nolint:errorlint // see above

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -51,7 +52,8 @@ func (c *Client) ensureBase(ctx context.Context, what string, renew bool) (uint6
 	})
 	if err == nil {
 		c.sawIndex(st.AppliedIndex)
-		c.leader.Hint(st.LeaderAddr)
+		// Without a leader, start at the master that responded. The others may be frozen.
+		c.leader.Hint(cmp.Or(st.LeaderAddr, c.reader.Leader()))
 	}
 	return c.knownBase(), err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/masterd/membership"
 	"github.com/hearthd/hearth/masterd/peer"
 	"github.com/hearthd/hearth/masterd/session"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/web"
 )
@@ -49,6 +50,7 @@ func (m *Master) openServices() error {
 		Dial:       m.deps.dial,
 		Logger:     m.log.Named("rpc"),
 		Leader:     m.leader,
+		Quorum:     m.views.Quorum,
 		Peers:      m.voters.ForwardConn,
 		CatchUp:    (&api.CatchUp{Node: m.node, Applied: m.applied}).Wait,
 		Access:     m.access,
@@ -117,6 +119,7 @@ func (m *Master) wireHealth() {
 		ID: m.ID(), Node: m.node, Leader: m.leader, Alarms: alarms, Log: m.log,
 		Masters:    goss.Masters,
 		Unresolved: goss.Unresolved,
+		Quorum:     func() model.Quorum { return m.views.Quorum() }, // wireAPI runs later
 	}
 	m.hashChecker = &health.HashChecker{
 		ID: m.ID(), Hashes: m.hash, Node: m.node, View: m.fsm.View, Leader: m.leader,
@@ -140,6 +143,7 @@ func (m *Master) wireAPI() {
 		ID: m.ID(), Node: m.node, View: view, Leader: m.leader, Gossip: m.goss,
 		GRPCAddr: m.directory.GRPCAddr, Alarms: m.monitor.Alarms, Unready: m.monitor.Unready,
 		TLS: m.deps.ServerTLS != nil, TokensRequired: m.cfg.TokensRequired, Audit: m.access.Note,
+		Connected: m.voters.Connected,
 	}
 	cluster := &api.ClusterService{
 		ID: m.ID(), Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views, Committer: committer,

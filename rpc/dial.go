@@ -106,6 +106,9 @@ func (c *Conn) Addr() string { return c.addr }
 // BackoffMax even if the server has recovered, so callers with their own backoff should redial.
 func (c *Conn) Failed() bool { return c.cc.GetState() == connectivity.TransientFailure }
 
+// Connected reports whether the connection is established.
+func (c *Conn) Connected() bool { return c.cc.GetState() == connectivity.Ready }
+
 // Close closes the connection and cancels its calls. It is idempotent.
 func (c *Conn) Close() error {
 	if err := c.cc.Close(); err != nil && status.Code(err) != codes.Canceled {

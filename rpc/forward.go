@@ -168,9 +168,17 @@ func (s *Server) atLeader(ctx context.Context, name string, m method, req any, h
 			return resp, nil
 		}
 		if !h.retryable(ctx, err) || !h.wait(ctx, changed) {
-			return nil, h.outcome(err)
+			return nil, h.outcome(s.explainNoLeader(err))
 		}
 	}
+}
+
+// explainNoLeader describes the quorum if a call failed because this master knows no leader.
+func (s *Server) explainNoLeader(err error) error {
+	if s.cfg.Quorum == nil || !errors.Is(err, model.ErrNoLeader) || s.cfg.Leader.LeaderAddr() != "" {
+		return err
+	}
+	return fmt.Errorf("%w: %s", model.ErrNoLeader, s.cfg.Quorum())
 }
 
 // tryLeader makes one attempt at the current leader.

@@ -29,6 +29,8 @@ type ServerConfig struct {
 	Logger hclog.Logger // nil discards logs
 	// Leader enables forwarding. If nil, every call is served locally.
 	Leader LeaderInfo
+	// Quorum, if set, explains to callers why there is no leader.
+	Quorum func() model.Quorum
 	// CatchUp, if set, is called before a user's request is served from the local replica. It may
 	// block briefly while the replica applies recent writes.
 	CatchUp func(context.Context)

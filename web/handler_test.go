@@ -232,5 +232,5 @@ func TestHandler_ErrorStatus(t *testing.T) {
 func TestOverview_NoLeader(t *testing.T) {
 	s := newFake()
 	s.snap.Cluster.Staleness.Leader, s.snap.Cluster.Staleness.LeaderlessFor = "", 4200
-	wants(t, get(t, handlerOf(s), "/"), "no leader for 4.2s", "No leader.", "may be out of date")
+	wants(t, get(t, handlerOf(s), "/"), "no leader for 4.2s", "No leader.", "may be out of date", "voters reachable")
 }

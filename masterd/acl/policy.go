@@ -99,7 +99,11 @@ func (a *Policy) checkExpiry(tok *model.Token) (model.Token, error) {
 // unknown returns the error for a missing token. Only an up-to-date replica may report ErrNotFound.
 func (a *Policy) unknown(commit uint64) error {
 	if !a.Leader.Leading() {
-		if why := a.Unready(); why != "" || a.Node.AppliedIndex() < commit {
+		why := a.Unready()
+		if why != "" && a.Leader.LeaderAddr() == "" {
+			return fmt.Errorf("%w: token validation is %w: %s", model.ErrNoLeader, model.ErrUnavailable, why)
+		}
+		if why != "" || a.Node.AppliedIndex() < commit {
 			return fmt.Errorf("%w: this master cannot validate tokens until it has caught up", model.ErrUnavailable)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hearthd/hearth/fsm"
@@ -31,6 +32,27 @@ type Views struct {
 	TLS            bool          // clients connect over TLS
 	TokensRequired bool
 	Audit          func(model.AuditLine) // queues an audit event
+	Connected      func(voter model.MasterID) bool
+
+	quorumMu sync.Mutex
+	quorum   model.Quorum
+	quorumAt time.Time
+}
+
+// quorumFresh is how long Quorum reuses its result. Thousands of calls can fail together, and
+// computing it lists all gossip members.
+const quorumFresh = 100 * time.Millisecond
+
+// Quorum counts the voters that this master can reach while there is no leader.
+func (vs *Views) Quorum() model.Quorum {
+	vs.quorumMu.Lock()
+	defer vs.quorumMu.Unlock()
+	if time.Since(vs.quorumAt) >= quorumFresh {
+		if masters, err := vs.masterViews(vs.View()); err == nil { // it fails only during shutdown
+			vs.quorum, vs.quorumAt = model.ClusterView{Masters: masters}.Quorum(), time.Now()
+		}
+	}
+	return vs.quorum
 }
 
 // staleness describes which replica v comes from and how far it lags.
@@ -119,6 +141,9 @@ func (vs *Views) masterViews(v *fsm.View) ([]model.MasterView, error) {
 			mv.Healthy, mv.LastIndex = h.Healthy, h.LastIndex
 		} else {
 			mv.Healthy = mv.Alive
+		}
+		if leader == "" && s.Voter {
+			mv.Healthy = mv.Alive && (s.ID == vs.ID || vs.Connected(s.ID))
 		}
 		if s.ID == vs.ID {
 			mv.LastIndex = vs.Node.LastIndex()

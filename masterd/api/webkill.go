@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"net/http"
 	"time"
 
@@ -64,7 +65,7 @@ func (k WebKiller) forward(r *http.Request, send func(context.Context, rpc.Maste
 	}
 	now := k.Views.staleness(k.Views.View())
 	if now.Leader == "" {
-		return model.ErrNoLeader
+		return fmt.Errorf("%w: %s", model.ErrNoLeader, k.Views.Quorum())
 	}
 	conn, err := k.Conn(now.LeaderAddr)
 	if err != nil {

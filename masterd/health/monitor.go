@@ -48,6 +48,7 @@ type Monitor struct {
 	Leader     Leader
 	Masters    func() []gossip.Member
 	Unresolved func() []gossip.Unresolved
+	Quorum     func() model.Quorum
 	Alarms     *Alarms
 	Log        hclog.Logger
 }
@@ -68,7 +69,9 @@ func (m *Monitor) Unready() string {
 	}
 	id, _ := m.Node.Leader()
 	if id == "" {
-		return "no leader is known"
+		q := m.Quorum()
+		q.Unreachable = nil // unauthenticated clients see this text
+		return "no leader is known: " + q.String()
 	}
 	servers, _, err := m.Node.Servers()
 	if err != nil {

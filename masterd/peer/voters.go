@@ -43,6 +43,13 @@ func NewVoters(self model.MasterID, resolve func(model.MasterID) string, dial rp
 // ForwardConn returns the connection for forwarding client calls to addr.
 func (v *Voters) ForwardConn(addr string) (*rpc.Conn, error) { return v.forwards.Get(addr) }
 
+// Connected reports whether the connection to another voter is established. It notices a crash
+// seconds before gossip does.
+func (v *Voters) Connected(id model.MasterID) bool {
+	conn, err := v.failovers.Get(v.resolve(id))
+	return err == nil && conn.Connected()
+}
+
 // Close closes all connections.
 func (v *Voters) Close() error { return errors.Join(v.failovers.Close(), v.forwards.Close()) }
 

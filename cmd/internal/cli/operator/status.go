@@ -48,7 +48,7 @@ Active alarms are listed last:
 			if err := out.Print(s.Out, v, func(w io.Writer) error { return statusTable(w, v) }); err != nil {
 				return err
 			}
-			return checkLeader(s.Err, v.Staleness)
+			return checkLeader(s.Err, v.Staleness, v.Quorum())
 		},
 	}
 	flags.Bind(cmd)
@@ -57,12 +57,13 @@ Active alarms are listed last:
 }
 
 // checkLeader prints a warning and returns ExitNoLeader if the cluster has no leader.
-func checkLeader(w io.Writer, st model.Staleness) error {
+func checkLeader(w io.Writer, st model.Staleness, q model.Quorum) error {
 	if st.Leader != "" {
 		return nil
 	}
 	age := (time.Duration(st.LeaderlessFor) * time.Millisecond).Round(100 * time.Millisecond)
 	_, _ = fmt.Fprintf(w, "hearth: no leader for %s; showing possibly stale state from %s at index %d\n", age, st.Master, st.AppliedIndex)
+	_, _ = fmt.Fprintf(w, "hearth: %s\n", q)
 	return cmdutil.Exit(cmdutil.ExitNoLeader)
 }
 

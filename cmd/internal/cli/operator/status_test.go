@@ -37,14 +37,14 @@ func TestStatus_AccessMode(t *testing.T) {
 
 func TestStatus_WarnsWithoutLeader(t *testing.T) {
 	var errs bytes.Buffer
-	if err := checkLeader(&errs, model.Staleness{Master: "m1", Leader: "m2"}); err != nil || errs.Len() > 0 {
+	if err := checkLeader(&errs, model.Staleness{Master: "m1", Leader: "m2"}, model.Quorum{}); err != nil || errs.Len() > 0 {
 		t.Errorf("with a leader: got error %v and %q", err, errs.String())
 	}
-	err := checkLeader(&errs, model.Staleness{Master: "m1", LeaderlessFor: 1234, AppliedIndex: 7})
+	err := checkLeader(&errs, model.Staleness{Master: "m1", LeaderlessFor: 1234, AppliedIndex: 7}, model.Quorum{Voters: 3, Reachable: 1})
 	if err == nil || cmdutil.ExitCode(err) != cmdutil.ExitNoLeader {
 		t.Errorf("without a leader: got error %v, want exit code %d", err, cmdutil.ExitNoLeader)
 	}
-	for _, want := range []string{"no leader for 1.2s", "m1", "index 7"} {
+	for _, want := range []string{"no leader for 1.2s", "m1", "index 7", "1 of 3 voters"} {
 		if !strings.Contains(errs.String(), want) {
 			t.Errorf("%q is missing in %q", want, errs.String())
 		}
