@@ -104,6 +104,7 @@ func (t *tx) setDriver(d *model.Driver, state model.DriverState, reason string) 
 // endDriver adds d to the history of terminated drivers and evicts the oldest beyond the limit.
 func (t *tx) endDriver(d *model.Driver) {
 	d.EndedWall, d.EndedTick = t.wall, t.tick
+	t.driverTerminated(d)
 	d.BackoffUntil, d.Backoff, d.Failures = 0, 0, nil
 	t.endedDrivers.put(endedDriverKey(d), d.Number)
 	for t.endedDrivers.n > model.MaxEndedDrivers {
@@ -167,6 +168,7 @@ func (t *tx) endAttempt(d *model.Driver, id model.ExecutorID, how exitStatus, ex
 	t.byWorker.remove(byWorkerKey(e.Worker, key))
 	secret := e.Secret
 	t.finish(e, how)
+	t.processTerminated(TerminatedAttempt, "", d.ID, e)
 	// Keep the secret. The attempt may be readopted, and a surviving process needs it to learn that
 	// it was superseded. It grants no other access.
 	e.Secret = secret

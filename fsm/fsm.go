@@ -48,6 +48,8 @@ func New(opts ...Option) *FSM {
 type Outcome struct {
 	Results []Result // one for each command, in order
 	Changes []Change // each changed record once, in order of its first change
+	// Terminations lists what reached a final state, in order.
+	Terminations []Termination
 }
 
 // Result is the result of one command. Only the fields relevant to the command are set.
@@ -127,7 +129,7 @@ func (f *FSM) Apply(index uint64, entry []byte) (Outcome, error) {
 			return Outcome{}, fmt.Errorf("apply entry %d: %w", index, err)
 		}
 	}
-	out.Changes = t.changes
+	out.Changes, out.Terminations = t.changes, t.terminations
 	f.cur.Store(next)
 	return out, nil
 }

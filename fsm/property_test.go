@@ -265,7 +265,11 @@ func TestApply_RandomCommands(t *testing.T) {
 			if err != nil {
 				rt.Fatal(err)
 			}
+			before := a.View()
 			oa, err := a.Apply(index, entry)
+			if err == nil {
+				err = checkTerminations(before, a.View(), oa.Terminations)
+			}
 			if err != nil {
 				rt.Fatal(err)
 			}

@@ -293,6 +293,7 @@ func (t *tx) endExecutor(a *model.App, id model.ExecutorID, how exitStatus) {
 	t.byWorker.remove(byWorkerKey(e.Worker, key))
 
 	t.finish(e, how)
+	t.processTerminated(TerminatedExecutor, app.ID, app.Spec.Driver, e)
 	app.Finished = append(app.Finished, e)
 	t.hash.add(t.hasher.finished(e))
 	if app.State.Terminal() {
@@ -332,6 +333,7 @@ func (t *tx) endApp(a *model.App, state model.AppState, exitCode int, reason str
 	app := t.editApp(a.Number)
 	app.State, app.ExitCode, app.Reason = state, exitCode, model.TrimReason(reason)
 	app.EndedWall, app.EndedTick = t.wall, t.tick
+	t.appTerminated(app)
 	app.Excluded, app.BackoffUntil, app.Backoff = nil, 0, 0
 	t.ended.put(endedKey(app), app.Number)
 	t.unlinkApp(app)

@@ -55,8 +55,9 @@ type tx struct {
 	sums                              sums
 	seq                               uint64
 
-	changes []Change
-	initial initialMaps
+	changes      []Change
+	terminations []Termination
+	initial      initialMaps
 }
 
 func begin(s *state, index, batch uint64) *tx {

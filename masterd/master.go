@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/internal/lifecycle"
 	"github.com/hearthd/hearth/masterd/health"
+	"github.com/hearthd/hearth/masterd/leader"
 	"github.com/hearthd/hearth/masterd/membership"
 	"github.com/hearthd/hearth/masterd/peer"
 	"github.com/hearthd/hearth/masterd/watch"
@@ -55,6 +56,7 @@ type Master struct {
 	metrics       *metrics
 	leaderChanged *watch.Signal
 	applied       *watch.Signal
+	terminations  *leader.TerminationLog
 
 	components
 
@@ -82,6 +84,7 @@ func New(cfg Config, deps Deps) (*Master, error) {
 		metrics:       newMetrics(cfg.Version, deps.Certificate),
 		leaderChanged: watch.NewSignal(),
 		applied:       watch.NewSignal(),
+		terminations:  leader.NewTerminationLog(),
 		ready:         ready,
 		markReady:     sync.OnceFunc(func() { close(ready) }),
 	}
@@ -114,7 +117,7 @@ func undo(steps []step) error {
 
 func (m *Master) steps() []step {
 	return []step{
-		{"open data directory", m.openIdentity, func() error { return m.id.Close() }},
+		{"load identity", m.openIdentity, func() error { return m.id.Close() }},
 		{"open listeners", m.openListeners, m.closeListeners},
 		{"open Spark listeners", m.openSparkListeners, m.closeSparkListeners},
 		{"open reverse proxy", m.openProxy, m.closeProxy},
@@ -183,17 +186,18 @@ func (m *Master) openReplica() (err error) {
 		SnapshotThreshold: m.cfg.SnapshotThreshold,
 		SnapshotInterval:  m.cfg.SnapshotInterval,
 	}, raftnode.Deps{
-		FSM:       m.fsm,
-		Stream:    m.raftStream(),
-		Identity:  m.id,
-		Resolve:   m.directory.RaftAddr,
-		OnApplied: m.onApplied,
-		OnLeader:  m.leaderChanged.Fire,
-		Failover:  &failover.Network{Peers: m.voters, Ports: m.directory.Ports, Dial: m.deps.dial},
-		Wall:      m.deps.Wall,
-		Disk:      m.deps.Disk,
-		Observer:  m.metrics.raft(),
-		Logger:    m.log.Named("raft"),
+		FSM:          m.fsm,
+		Stream:       m.raftStream(),
+		Identity:     m.id,
+		Resolve:      m.directory.RaftAddr,
+		OnApplied:    m.onApplied,
+		OnTerminated: m.terminations.Add,
+		OnLeader:     m.leaderChanged.Fire,
+		Failover:     &failover.Network{Peers: m.voters, Ports: m.directory.Ports, Dial: m.deps.dial},
+		Wall:         m.deps.Wall,
+		Disk:         m.deps.Disk,
+		Observer:     m.metrics.raft(),
+		Logger:       m.log.Named("raft"),
 	})
 	m.local.Node = m.node
 	return err
@@ -255,6 +259,7 @@ func (m *Master) Run(ctx context.Context) error {
 	g.Add("bootstrap", m.bootstrapper.Run, nil)
 	g.Add("hash reports", m.hashChecker.Run, nil)
 	g.Add("alarms", m.monitor.Run, nil)
+	g.Add("termination log", func(ctx context.Context) error { return m.terminations.Run(ctx, m.log) }, nil)
 	g.Add("audit", m.audit.Run, nil)
 	g.Add("http", m.serveHTTP, nil)
 	g.Add("leader metrics", m.leader.CountChanges, nil)

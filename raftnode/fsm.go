@@ -18,11 +18,12 @@ var errStateBroken = errors.New("an earlier entry could not be applied; the node
 // adapter implements raft.FSM. After an entry fails to apply, it rejects further entries and
 // snapshots, so that compaction cannot discard the failed entry. Raft calls it from one goroutine.
 type adapter struct {
-	fsm       *fsm.FSM
-	onApplied func(index uint64, changes []fsm.Change)
-	fail      func(error)
-	snapshots raft.SnapshotStore
-	observer  Observer
+	fsm          *fsm.FSM
+	onApplied    func(index uint64, changes []fsm.Change)
+	onTerminated func(index uint64, list []fsm.Termination) // may be nil
+	fail         func(error)
+	snapshots    raft.SnapshotStore
+	observer     Observer
 
 	clock       clock
 	applied     atomic.Uint64
@@ -76,6 +77,9 @@ func (a *adapter) Apply(entry *raft.Log) any {
 		changes = []fsm.Change{} // nil would signal a restore
 	}
 	a.onApplied(entry.Index, changes)
+	if len(outcome.Terminations) > 0 && a.onTerminated != nil {
+		a.onTerminated(entry.Index, outcome.Terminations)
+	}
 	return applied{results: outcome.Results}
 }
 

@@ -122,8 +122,5 @@ func (m *Manager) failDriver(ctx context.Context, d lostDriver) error {
 	if command.IsRejected(err, model.RejectAppEnded, model.RejectUnknownApp) {
 		return nil
 	}
-	if err == nil {
-		m.Log.Warn("application failed: driver lost", "app", string(d.app), "reason", d.reason)
-	}
 	return err
 }

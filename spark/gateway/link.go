@@ -183,11 +183,7 @@ func (l *link) finish(ctx context.Context, state model.AppState, reason string) 
 // finishGone ends the application of a driver that no longer exists, and reports whether it is over.
 func (l *link) finishGone(ctx context.Context, state model.AppState, reason string) bool {
 	err := l.finish(ctx, state, reason)
-	switch {
-	case err == nil:
-		l.log.Info("Spark driver is gone; application ended", "state", string(state), "reason", reason)
-	case errors.Is(err, model.ErrEnded), errors.Is(err, model.ErrNotFound):
-	default:
+	if err != nil && !errors.Is(err, model.ErrEnded) && !errors.Is(err, model.ErrNotFound) {
 		l.log.Warn("failed to end application of lost Spark driver", "err", err)
 		return false
 	}
