@@ -3,9 +3,13 @@
 package e2e
 
 import (
+	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -62,6 +66,54 @@ func TestRunbook_Diagnose(t *testing.T) {
 			if resp.StatusCode != tc.want {
 				t.Errorf("GET %s%s: status %d, want %d", tc.addr, tc.path, resp.StatusCode, tc.want)
 			}
+		}
+	})
+
+	t.Run("terminations", func(t *testing.T) {
+		app := string(c.run(t, "submit", "--wait", "--restart", "never", "--", "sh", "-c", "exit 7").wantCode(t, 7).app(t))
+		want := []string{
+			"executor terminated: .* app=" + app + " executor=0 worker=" + c.workers[0].ID + " state=FAILED cause=app exit_code=7 ",
+			"application terminated: .* app=" + app + " state=FAILED exit_code=7 reason=",
+		}
+		eventually(t, settleWithin, "the leader logs both terminations", func() string {
+			r := runDiagnoseSection(t, c, c.dir, "## Find out why something terminated", "ID="+app)
+			if !regexp.MustCompile("(?s)" + strings.Join(want, ".*")).MatchString(r.stdout) {
+				return r.stdout + r.stderr
+			}
+			t.Log(r.stdout)
+			return ""
+		})
+	})
+
+	t.Run("lost quorum", func(t *testing.T) {
+		runDiagnoseSection(t, c, dir, "## Check the cluster").wantCode(t, 0)
+		c.sameState(t) // the survivor knows the token
+		c.noQuorum = true
+		want := []string{"no leader", "1 of 3 voters reachable", "docs/runbooks/lost-quorum.md"}
+		for _, m := range c.masters[1:] {
+			m.proc.kill9(t)
+			want = append(want, m.ID+" at "+m.GRPC)
+		}
+		for _, run := range []func() result{
+			func() result { return runDiagnoseSection(t, c, dir, "## Check the cluster") },
+			func() result { return c.run(t, "submit", "--timeout", "1s", "--", "true") },
+		} {
+			eventually(t, settleWithin, "the error describes the quorum", func() string {
+				r := run()
+				if r.code != 3 || slices.ContainsFunc(want, func(s string) bool { return !strings.Contains(r.stderr, s) }) {
+					return fmt.Sprintf("exit code %d: %s", r.code, r.stderr)
+				}
+				t.Log(r.stderr)
+				return ""
+			})
+		}
+		resp, err := c.access.get(t.Context(), c.masters[0].HTTP, "/readyz")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		if body, _ := io.ReadAll(resp.Body); !strings.Contains(string(body), "1 of 3 voters reachable, but") {
+			t.Errorf("/readyz: got %q, want the count without addresses", body)
 		}
 	})
 }
