@@ -36,6 +36,9 @@ $(TOOLS)/goverter: tools/goverter/go.mod tools/goverter/go.sum
 	$(GO) -C tools/goverter build -o $@ github.com/jmattheis/goverter/cmd/goverter
 	@touch $@
 
+$(TOOLS)/promtool:
+	tools/install-promtool.sh $@
+
 $(TOOLS)/%: tools/go.mod tools/go.sum
 	@mkdir -p $(TOOLS)
 	GOGC=400 $(GO) -C tools build -o $@ $(TOOL_$*)
@@ -232,6 +235,11 @@ lint: $(TOOLS)/gofumpt $(TOOLS)/golangci-lint $(TOOLS)/buf ## Check: run the lin
 	$(GO) test -count=1 ./test/archtest
 	$(BUF) lint
 
+.PHONY: alerts-check
+alerts-check: $(TOOLS)/promtool ## Check: check and test the Prometheus alert rules
+	$(TOOLS)/promtool check rules deploy/prometheus/alerts.yml
+	$(TOOLS)/promtool test rules deploy/prometheus/alerts_test.yml
+
 .PHONY: fmt
 fmt: $(TOOLS)/gofumpt ## Develop: format Go files
 	git ls-files -co --exclude-standard '*.go' ':!*.pb.go' | xargs $(TOOLS)/gofumpt -w
@@ -414,6 +422,7 @@ ci: ## Check: run everything that a change must pass
 	@$(MAKE) --no-print-directory race
 	@$(MAKE) --no-print-directory proto-check
 	@$(MAKE) --no-print-directory tidy-check
+	@$(MAKE) --no-print-directory alerts-check
 	@$(MAKE) --no-print-directory sim-race
 	@$(MAKE) --no-print-directory e2e-short
 	@$(MAKE) --no-print-directory spark-short

@@ -279,19 +279,48 @@ func TestDashboard_UsesExistingMetrics(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	docs := documentedMetrics(t)
-	reg, _, _ := masterRegistry(newFake(), leader)
-	families := gather(t, reg)
 	exprs := regexp.MustCompile(`"expr": "((?:[^"\\]|\\.)*)"`).FindAllStringSubmatch(string(text), -1)
 	if len(exprs) < 15 {
 		t.Fatalf("%d queries found in the dashboard", len(exprs))
 	}
+	checkQueries(t, exprs)
+}
+
+func TestAlerts_UseExistingMetrics(t *testing.T) {
+	text, err := os.ReadFile("../deploy/prometheus/alerts.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	exprs := regexp.MustCompile(`(?s)expr: (.*?)\n +(?:for|labels):`).FindAllStringSubmatch(string(text), -1)
+	if alerts := strings.Count(string(text), "- alert:"); len(exprs) != alerts {
+		t.Fatalf("%d queries found for %d alerts", len(exprs), alerts)
+	}
+	checkQueries(t, exprs)
+
+	// promtool's tests make up their series, so only this catches a misspelled label value.
+	reg, _, _ := masterRegistry(newFake(), leader)
+	families := gather(t, reg)
+	for _, m := range regexp.MustCompile(`(hearth_\w+)\{\w+[=!]~?"([^"]+)"`).FindAllStringSubmatch(string(text), -1) {
+		for label := range strings.SplitSeq(m[2], "|") {
+			if !strings.HasPrefix(m[1], "hearth_worker_") {
+				value(t, families, m[1], label)
+			}
+		}
+	}
+}
+
+// checkQueries checks the metric and label names in the first submatch of each expression.
+func checkQueries(t *testing.T, exprs [][]string) {
+	t.Helper()
+	docs := documentedMetrics(t)
+	reg, _, _ := masterRegistry(newFake(), leader)
+	families := gather(t, reg)
 	for _, e := range exprs {
-		names := regexp.MustCompile(`\b(?:hearth|go|process)_[a-z0-9_]+`).FindAllString(e[1], -1)
+		names := regexp.MustCompile(`\b(?:hearth|go|process)_[a-z0-9_]+|\bup\b`).FindAllString(e[1], -1)
 		if len(names) == 0 {
 			t.Errorf("a query without a metric: %s", e[1])
 		}
-		labels := []string{"le"} // of histograms
+		labels := []string{"le", "job", "instance"} // from histograms and Prometheus
 		for _, name := range names {
 			base := name
 			for _, suffix := range []string{"_bucket", "_sum", "_count"} {
@@ -299,14 +328,14 @@ func TestDashboard_UsesExistingMetrics(t *testing.T) {
 					base = cut
 				}
 			}
-			if _, found := docs[base]; !found && families[name] == nil {
-				t.Errorf("dashboard uses unknown metric %s: %s", name, e[1])
+			if _, found := docs[base]; !found && families[name] == nil && name != "up" {
+				t.Errorf("a query uses unknown metric %s: %s", name, e[1])
 			}
 			labels = append(labels, strings.Split(docs[base][1], ", ")...)
 		}
 		for _, label := range queryLabels(e[1]) {
 			if !slices.Contains(labels, label) {
-				t.Errorf("dashboard uses label %s, which none of %v has: %s", label, names, e[1])
+				t.Errorf("a query uses label %s, which none of %v has: %s", label, names, e[1])
 			}
 		}
 	}

@@ -1,0 +1,112 @@
+# Prometheus alert rules for Hearth. docs/runbooks/diagnose.md says what to do about them.
+# The rules expect one scrape job for the masters of each cluster, with a name that starts with
+# "hearth". Every master reports the cluster's totals, so those rules use the maximum.
+groups:
+  - name: hearth-masters
+    rules:
+      - alert: HearthNoLeader
+        expr: max by (job) (hearth_master_leading) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No master leads, so nothing is scheduled. Run hearth status.
+      - alert: HearthQuorumAtRisk
+        # The leader's view: a voter is unhealthy, and the others are a bare majority.
+        expr: |
+          sum by (job, instance) (hearth_peer_voter * hearth_peer_healthy)
+            <= floor(sum by (job, instance) (hearth_peer_voter) / 2) + 1
+          and on (job, instance) hearth_peer_voter > hearth_peer_healthy
+          and on (job, instance) hearth_master_leading == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: One more master failure stops the cluster. Run hearth operator raft list.
+      - alert: HearthMasterNotReady
+        expr: hearth_master_ready == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A master is not ready. Its /readyz says why.
+      - alert: HearthLeaderUnstable
+        expr: sum by (job) (increase(hearth_elections_won_total[1h])) > 5
+        labels: {severity: warning}
+        annotations:
+          summary: Elections are frequent. Check the masters' CPU, disks and network.
+      - alert: HearthMasterDiskFault
+        expr: hearth_alarms{kind=~"DISK_FULL|STORE_STALLED"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A master's disk is full or unresponsive. Run hearth status.
+      - alert: HearthAlarm
+        expr: hearth_alarms{kind!~"DISK_FULL|STORE_STALLED"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A master has raised an alarm. Run hearth status against it.
+      - alert: HearthCommitsSlow
+        expr: histogram_quantile(0.99, rate(hearth_commit_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Raft commits are slow. Check the masters' disks and network.
+      - alert: HearthSnapshotFailed
+        expr: increase(hearth_snapshots_total{outcome="failed"}[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A snapshot failed, so the Raft log keeps growing. Check that master's log and disk.
+
+  - name: hearth-workers
+    rules:
+      - alert: HearthWorkersDied
+        # DEAD workers stay on record, so only a rise counts.
+        expr: |
+          max by (job) (hearth_workers{state="DEAD"})
+            > max by (job) (min_over_time(hearth_workers{state="DEAD"}[30m]))
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Workers died within the last 30 minutes. Run hearth workers.
+      - alert: HearthWorkerDisconnected
+        expr: hearth_worker_session == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A worker has no session with the leader. Check its log.
+      - alert: HearthWorkerDiskFault
+        expr: hearth_worker_disk_fault == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A worker cannot write to its disk and accepts no work. Run hearth workers.
+      - alert: HearthWorkerCannotLaunch
+        expr: increase(hearth_worker_launches_total{outcome="outage"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Launches fail because of a fault on a worker. Check its log.
+      - alert: HearthExecutorsStuck
+        expr: max by (job) (hearth_executors{state="STUCK"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Executors survive SIGKILL. Look for hung mounts or devices on their workers.
+      - alert: HearthApplicationsWaiting
+        expr: max by (job) (hearth_apps{state="WAITING"} + ignoring (state) hearth_drivers_waiting) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The queue has not been empty for 30 minutes. Run hearth queue.
+
+  - name: hearth-daemons
+    rules:
+      - alert: HearthDaemonDown
+        expr: up{job=~"hearth.*"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Prometheus cannot scrape a master or worker.
+      - alert: HearthCertificateExpiring
+        expr: (hearth_tls_certificate_not_after_timestamp_seconds > 0) - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate expires within 14 days. Run hearth ca renew.
