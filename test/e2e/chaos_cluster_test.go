@@ -151,14 +151,19 @@ func (c *chaosCluster) await(t testing.TB, what string, missing func() string) {
 	t.Helper()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	eventually(t, recoverWithin, what, func() string {
+	var last string
+	took := eventually(t, recoverWithin, what, func() string {
 		c.wantRunning(t)
 		why := missing()
 		if why != "" {
+			last = why
 			<-tick.C
 		}
 		return why
 	})
+	if took > settleWithin/2 {
+		t.Logf("%s: after %s; until then: %s", what, took.Round(time.Second), clip(last))
+	}
 }
 
 // awaitRecovery waits until every daemon is ready, and every process on the hosts is a daemon, a

@@ -18,7 +18,7 @@ import (
 // faultKind is a way to break one host.
 type faultKind struct {
 	name string
-	// fatal faults may end the daemon, which is restarted afterwards.
+	// fatal faults end the daemon, which is restarted afterwards.
 	fatal bool
 	// inject starts the fault. heal ends it and reports whether it was seen to take effect.
 	inject func(t *testing.T, f fault, victim *chaosHost, peers []*chaosHost) (heal func() bool)
@@ -27,7 +27,7 @@ type faultKind struct {
 var faultKinds = []faultKind{
 	{"kill", true, injectKill},
 	{"power-off", true, injectPowerOff},
-	{"full disk", true, injectFullDisk},
+	{"full disk", false, injectFullDisk},
 	{"pause", false, injectPause},
 	{"partition", false, dropPackets(true, true, false)},
 	{"inbound partition", false, dropPackets(true, false, false)},
@@ -119,11 +119,11 @@ func injectPowerOff(t *testing.T, _ fault, victim *chaosHost, _ []*chaosHost) fu
 }
 
 func injectFullDisk(t *testing.T, _ fault, victim *chaosHost, _ []*chaosHost) func() bool {
-	offset := len(victim.readLog(t))
 	victim.disk.fill(t)
 	return func() bool {
+		_, unready := victim.fetch("/readyz")
 		victim.disk.free(t)
-		return strings.Contains(victim.readLog(t)[offset:], "no space left on device")
+		return unready != nil && strings.Contains(unready.Error(), victim.disk.dir)
 	}
 }
 

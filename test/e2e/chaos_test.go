@@ -236,7 +236,7 @@ func (c *chaosRun) inject(t *testing.T, f fault) (heal func()) {
 		if effective {
 			c.seen["fault: "+kind.name]++
 		}
-		if kind.fatal && !victim.node.proc.alive() {
+		if kind.fatal {
 			victim.start(t)
 		}
 		victim.faulty = false
