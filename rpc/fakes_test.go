@@ -25,6 +25,7 @@ type fakeServices struct {
 	readLog       func(context.Context, model.LogRequest, func(model.LogChunk) error) error
 	workerSession func(context.Context, WorkerSessionStream) error
 	driverSession func(context.Context, DriverSessionStream) error
+	onTransfer    func()
 	executors     func(context.Context, ExecutorSessionStream) error
 }
 
@@ -96,7 +97,12 @@ func (f *fakeServices) SetSettings(context.Context, CallInfo, map[string]string)
 
 func (f *fakeServices) RemoveMaster(context.Context, CallInfo, model.MasterID) error { return nil }
 
-func (f *fakeServices) TransferLeadership(context.Context, model.MasterID) error { return nil }
+func (f *fakeServices) TransferLeadership(context.Context, model.MasterID) error {
+	if f.onTransfer != nil {
+		f.onTransfer()
+	}
+	return nil
+}
 
 func (f *fakeServices) Apps(context.Context, model.AppsRequest) (model.AppsResponse, error) {
 	return model.AppsResponse{}, nil

@@ -212,7 +212,9 @@ func (s *Server) forward(ctx context.Context, name string, m method, req any, ad
 	defer cancel()
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
-	defer context.AfterFunc(lc.tenure, func() { abort(context.Cause(lc.tenure)) })() //nolint:contextcheck // a leader change also cancels the call
+	if !m.changesLeader {
+		defer context.AfterFunc(lc.tenure, func() { abort(context.Cause(lc.tenure)) })() //nolint:contextcheck // a leader change also cancels the call
+	}
 	ctx, sent := trackSent(ctx)
 	resp := &rawFrame{} // relayed without decoding
 	err = lc.conn.cc.Invoke(ctx, name, req, resp)

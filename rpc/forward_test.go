@@ -257,6 +257,16 @@ func TestProxy_ClosesWithEitherSide(t *testing.T) {
 	<-left
 }
 
+func TestForward_TransferSurvivesItsOwnLeaderChange(t *testing.T) {
+	t.Parallel()
+	standbys := make(chan *Server, 1)
+	_, _, standby := pair(t, &fakeServices{onTransfer: func() { (<-standbys).fwd.leaderChanged("127.0.0.1:1") }})
+	standbys <- standby
+	if err := ClusterClient(dial(t, standby.Addr().String(), DialConfig{})).TransferLeadership(testContext(t), ""); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // The call would otherwise hang at a partitioned leader until its deadline.
 func TestForward_LeaderChangeAbortsCall(t *testing.T) {
 	t.Parallel()

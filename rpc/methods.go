@@ -35,6 +35,8 @@ type route struct {
 	blocking bool
 	// leaderIfStrong forwards requests whose strong field is set.
 	leaderIfStrong bool
+	// changesLeader calls succeed by changing the leader, so a standby must not abort them for that.
+	changesLeader bool
 }
 
 // method is one row of the method table.
@@ -61,7 +63,7 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		// Reads the state before proposing, so the leader must have caught up.
 		leaderWrite = route{by: byLeader, mutating: true, needsRequestID: true}
 		// Has no request ID, so a standby never retries it.
-		leaderAction = route{by: byLeader, mutating: true}
+		transfer = route{by: byLeader, mutating: true, changesLeader: true}
 		// Safe to retry without a request ID.
 		leaderIdempotent = route{by: byLeader}
 	)
@@ -96,7 +98,7 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Cluster_RemoveMaster_FullMethodName:       {route: leaderWrite, rule: operator},
 		pb.Cluster_DrainWorkers_FullMethodName:       {route: leaderWrite, rule: operator},
 		pb.Cluster_UndrainWorkers_FullMethodName:     {route: leaderWrite, rule: operator},
-		pb.Cluster_TransferLeadership_FullMethodName: {route: leaderAction, rule: operator, audit: true},
+		pb.Cluster_TransferLeadership_FullMethodName: {route: transfer, rule: operator, audit: true},
 		pb.Cluster_FinalizeUpgrade_FullMethodName:    {route: leaderIdempotent, rule: operator, audit: true},
 		pb.Cluster_ChangeGossipKeys_FullMethodName:   {route: localWrite, rule: operator, audit: true},
 		pb.Cluster_Staleness_FullMethodName:          {route: local, rule: anyMember},
