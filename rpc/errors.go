@@ -192,6 +192,9 @@ func fromStatus(err error) error {
 	if out.text == "" {
 		out.text = st.Code().String()
 	}
+	if st.Code() == codes.Unimplemented {
+		out.text += "; the server may run an older version of Hearth: upgrade it"
+	}
 	return out
 }
 

@@ -112,6 +112,13 @@ func TestErrors_ContextAndPlain(t *testing.T) {
 	}
 }
 
+func TestErrors_UnknownMethodSuggestsUpgrade(t *testing.T) {
+	t.Parallel()
+	if got := fromStatus(status.Error(codes.Unimplemented, "unknown method")); !strings.Contains(got.Error(), "older version") {
+		t.Errorf("got %v, want a hint about versions", got)
+	}
+}
+
 func TestErrors_TransportFailure(t *testing.T) {
 	t.Parallel()
 	got := fromStatus(status.Error(codes.Unavailable, "connection refused"))
