@@ -9,9 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/fliptest"
 )
 
 // runOld makes the given masters report feature level 1 when they next start.
@@ -108,4 +112,23 @@ func TestSimFeatureLevel_OldMasterCannotJoin(t *testing.T) {
 		c.start(1)
 		c.wantLevel(fsm.MaxFeatureLevel)
 	})
+}
+
+func TestFeatureLevel_NewerDirectoryIsLeftUnchanged(t *testing.T) {
+	t.Parallel()
+	cfg, deps := Config{DataDir: t.TempDir()}, Deps{Logger: hclog.NewNullLogger()}
+	m, err := New(cfg, deps)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Claim stands in for the daemon's umask.
+	if err := errors.Join(m.id.RequireFeatureLevel(fsm.MaxFeatureLevel+1), m.Close(), datadir.Claim(cfg.DataDir)); err != nil {
+		t.Fatal(err)
+	}
+	if err := fliptest.Unchanged(cfg.DataDir, func() { _, err = New(cfg, deps) }); err != nil {
+		t.Error(err)
+	}
+	if err == nil || !strings.Contains(err.Error(), "run the newer version") {
+		t.Errorf("got %v, want an error that names the fix", err)
+	}
 }

@@ -70,7 +70,10 @@ func Unmarshal(b []byte, v any) error {
 	}
 	d := json.NewDecoder(bytes.NewReader(file.Data))
 	d.DisallowUnknownFields()
-	return d.Decode(v)
+	if err := d.Decode(v); err != nil {
+		return fmt.Errorf("%w; a newer version of Hearth wrote this file, so run that version", err)
+	}
+	return nil
 }
 
 func withChecksum(data []byte) []byte {

@@ -1,3 +1,3 @@
 // Package fliptest corrupts each file in a data directory, so that
-// a test can check how a daemon reacts. Only tests import it.
+// a test can check how a daemon reacts, and detects changes to a directory. Only tests import it.
 package fliptest

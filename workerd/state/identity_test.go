@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/internal/statefile"
+	"github.com/hearthd/hearth/test/fliptest"
 )
 
 func TestIdentity_PersistsAcrossRestarts(t *testing.T) {
@@ -89,5 +90,24 @@ func TestIdentity_RejectsCorruptFile(t *testing.T) {
 			}
 			_ = i.Close()
 		})
+	}
+}
+
+func TestIdentity_NewerDirectoryIsLeftUnchanged(t *testing.T) {
+	for _, newer := range []string{`{"version":2}`, `{"version":2,"added":true}`} {
+		dir := t.TempDir()
+		i, err := OpenIdentity(dir, time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(i.Close(), statefile.Write(i.path(), json.RawMessage(newer))); err != nil {
+			t.Fatal(err)
+		}
+		if err := fliptest.Unchanged(dir, func() { _, err = OpenIdentity(dir, time.Now()) }); err != nil {
+			t.Error(err)
+		}
+		if err == nil || !strings.Contains(err.Error(), "version of Hearth") {
+			t.Errorf("%s: got %v, want an error that names the fix", newer, err)
+		}
 	}
 }
