@@ -93,6 +93,12 @@ func runWorker(cmd *cobra.Command, s cmdutil.Streams, file string) error {
 			if err != nil {
 				return err
 			}
+			if _, err := daemonTLS(log, c.TLS, tlsconf.RoleWorker, c.Network.AdvertiseHost()); err != nil {
+				return err
+			}
+			if _, err := gossipKeys(c.GossipKeyFile()); err != nil {
+				return err
+			}
 			cfg := workerd.FromConfig(c, "")
 			if err := cfg.CheckRunAs(next.path); err != nil {
 				return err
