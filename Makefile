@@ -192,6 +192,21 @@ e2e-short: build curl $(TOOLS)/gotestsum ## End-to-end: run the short tests, wit
 e2e-secure: build curl netns-tools ## End-to-end: run all tests with TLS and tokens
 	HEARTH_E2E_SECURE=1 $(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) ./test/e2e/...
 
+# The last commit of the previous feature level.
+UPGRADE_FROM ?= 6c330b2e016d6ca8fc58a689efc1d9d7bd2e8f65
+PREVIOUS     := $(CACHE)/previous
+
+.PHONY: upgrade-test
+upgrade-test: ## End-to-end: upgrade from a previous version under load (UPGRADE_FROM=revision)
+	@rm -rf $(PREVIOUS) && mkdir -p $(PREVIOUS)/src
+	git archive '$(UPGRADE_FROM)' | tar -x -C $(PREVIOUS)/src
+	$(GO) -C $(PREVIOUS)/src build -buildvcs=false -o $(PREVIOUS)/hearth ./cmd/hearth
+	@rm -rf $(PREVIOUS)/src # other targets search the tree for tests
+	for secure in '' 1; do \
+		HEARTH_E2E_SECURE=$$secure HEARTH_E2E_PREVIOUS=$(PREVIOUS)/hearth \
+			$(GO) test -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -run '^TestUpgrade_' ./test/e2e/; \
+	done
+
 .PHONY: web-test
 web-test: build chromium ## End-to-end: test the web UI in a browser (HEARTH_WEB_SHOTS=dir saves screenshots)
 	$(GO) test -tags e2e -count=1 -v -timeout $(E2E_SHORT_TIMEOUT) -run '^TestWeb_Browser$$' ./test/e2e/
@@ -434,6 +449,7 @@ check-all: ## Check: also run the slow suites (over an hour)
 	@$(MAKE) --no-print-directory stats
 	@$(MAKE) --no-print-directory e2e
 	@$(MAKE) --no-print-directory e2e-secure
+	@$(MAKE) --no-print-directory upgrade-test
 	@$(MAKE) --no-print-directory spark-test
 	@$(MAKE) --no-print-directory spark-compat
 	@$(MAKE) --no-print-directory soak

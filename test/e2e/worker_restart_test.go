@@ -50,7 +50,12 @@ func (c *cluster) workerStatus(t testing.TB, w *node, code int) (s workerStatus)
 // copyBinary atomically installs a copy of the binary under test.
 func copyBinary(t *testing.T, to string) {
 	t.Helper()
-	in, err := os.Open(hearthBinary)
+	installBinary(t, hearthBinary, to)
+}
+
+func installBinary(t *testing.T, from, to string) {
+	t.Helper()
+	in, err := os.Open(from)
 	if err != nil {
 		t.Fatal(err)
 	}
