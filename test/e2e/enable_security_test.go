@@ -189,7 +189,7 @@ func TestEnableSecurity_TLSAndSpark(t *testing.T) {
 func (h *hardening) enableTLS(t *testing.T) {
 	t.Helper()
 	caDir := filepath.Join(h.dir, "ca")
-	authority, err := ca.Init(caDir, "prod", 2*time.Hour)
+	authority, err := ca.Init(caDir, "prod", 365*24*time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
