@@ -41,9 +41,9 @@ const (
 	// isolated message and multiplies the cost of a heartbeat.
 	streamWindow = 1 << 20
 	connWindow   = 4 << 20
-	// sessionReadBuffer is smaller than gRPC's 32 KiB default because a master has one mostly idle
-	// connection per worker.
-	sessionReadBuffer = 4 << 10
+	// sessionBuffer is the size of the read and write buffers. It is smaller than gRPC's 32 KiB
+	// default because a master has one mostly idle connection per worker.
+	sessionBuffer = 4 << 10
 	// HandshakeTimeout limits the TLS and HTTP/2 handshakes of an accepted connection.
 	HandshakeTimeout = 5 * time.Second
 	// StopGrace bounds how long a stopping server waits for calls in flight.

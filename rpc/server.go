@@ -108,7 +108,7 @@ func NewServer(cfg ServerConfig, services Services) *Server {
 		grpc.ChainStreamInterceptor(s.stream),
 	}
 	if services.Workers != nil {
-		opts = append(opts, grpc.ReadBufferSize(sessionReadBuffer))
+		opts = append(opts, grpc.ReadBufferSize(sessionBuffer), grpc.WriteBufferSize(sessionBuffer))
 	}
 	if cfg.Observe != nil { // outermost, so that it sees the final status
 		opts = append([]grpc.ServerOption{grpc.ChainUnaryInterceptor(observeUnary(cfg.Observe)), grpc.ChainStreamInterceptor(observeStream(cfg.Observe))}, opts...)
