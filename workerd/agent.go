@@ -67,9 +67,6 @@ type agent struct {
 	foreign        model.ClusterIdentity // cluster of the masters that rejected this worker, if any
 	// tokensOptional is set if the last leader does not require access tokens.
 	tokensOptional atomic.Bool
-	// leased is set once this worker has started a singleton or adopted a process that may be one.
-	// Until then the supervisor needs no lease, and is not woken for every heartbeat.
-	leased atomic.Bool
 
 	calls chan func()
 	// requests queues messages from the leader.

@@ -88,7 +88,7 @@ func (a *agent) start(ctx context.Context, e startJob) {
 		workdir.UseProgram(&req, e.program)
 	}
 	if req.Leased {
-		a.leased.Store(true)
+		a.leases.Need()
 		if err := a.leases.Renew(ctx, k); err != nil {
 			a.startFailed(context.WithoutCancel(ctx), e.Ref, err)
 			return

@@ -151,7 +151,7 @@ func (a *agent) renewLeases(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if k := a.supervisor.get(); k != nil && a.leased.Load() {
+		if k := a.supervisor.get(); k != nil && a.leases.Needed() {
 			call, cancel := context.WithTimeout(ctx, supervisorCallTimeout)
 			if err := a.leases.Renew(call, k); err != nil && ctx.Err() == nil {
 				a.log.Debug("failed to renew singleton lease", "err", err)

@@ -439,7 +439,9 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 	}
 	a.initialEffects = a.table.Attach(slices.DeleteFunc(entries, isShuffleService), time.Now())
 	a.recovered = admin.Recovered{Adopted: a.table.Live(), Ended: before - a.table.Live()}
-	a.leased.Store(a.recovered.Adopted > 0)
+	if a.recovered.Adopted > 0 {
+		a.leases.Need()
+	}
 	if before > 0 {
 		w.log.Info("recovered executors", "adopted", a.recovered.Adopted, "exited", a.recovered.Ended)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/simnet"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
 )
@@ -74,6 +75,29 @@ func TestSimOverload_LateHeartbeatsExtendLaunchDeadline(t *testing.T) {
 		noneEnded(t, c, app)
 		if got := w.LeaseRenewals(); got != 0 {
 			t.Errorf("the supervisor was woken for %d lease renewals without a singleton", got)
+		}
+	})
+}
+
+// Acks take 1.8 s, and then stop for longer than the usual timeout of 3 s.
+func TestSimOverload_WorkerStaysWithSlowLeader(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		w := oneWorker(c)
+		leader := c.Settled(time.Second)
+		contact := func() int64 {
+			rec, _ := c.View().Worker(w.ID())
+			return rec.LastContactTick // changes with each Hello
+		}
+		before := contact()
+		c.Net.SetLinkLatency(leader.Host, w.Host, 1800*time.Millisecond)
+		time.Sleep(5 * time.Second)
+		c.Net.SetLinkLatency(leader.Host, w.Host, simnet.DefaultLatency)
+		c.Net.Starve(w.Host)
+		time.Sleep(6 * time.Second)
+		c.Net.Resume(w.Host)
+		time.Sleep(5 * time.Second)
+		if contact() != before {
+			t.Error("the worker reconnected, want it to keep its session")
 		}
 	})
 }

@@ -5,6 +5,7 @@ package session
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hearthd/hearth/workerd/supervisor"
@@ -33,6 +34,7 @@ type LeaseTracker struct {
 	now func() time.Duration
 	// changed signals a change of lease. It has capacity 1.
 	changed chan struct{}
+	needed  atomic.Bool
 
 	mu         sync.Mutex
 	sent       time.Duration    // send time of the newest acknowledged message
@@ -53,6 +55,12 @@ func NewLeaseTracker(now func() time.Duration) *LeaseTracker {
 
 // Now reads the lease clock.
 func (c *LeaseTracker) Now() time.Duration { return c.now() }
+
+// Need records that the worker runs a process that may be a singleton.
+func (c *LeaseTracker) Need() { c.needed.Store(true) }
+
+// Needed reports whether Need was ever called. Until then the supervisor needs no renewals.
+func (c *LeaseTracker) Needed() bool { return c.needed.Load() }
 
 // Changed receives a value when the caller should call Renew.
 func (c *LeaseTracker) Changed() <-chan struct{} { return c.changed }

@@ -105,6 +105,7 @@ type Manager struct {
 	loggedForeign bool           // a cluster mismatch was logged
 	lastLogged    string         // suppresses duplicate log lines
 	backoff       *retry.Backoff // between short-lived sessions
+	slack         retry.Slack    // from the leader's response times
 
 	hint         string // leader named by a standby, "" = none
 	dialFailures int    // consecutive failures to reach hint
@@ -249,7 +250,7 @@ func (s *Manager) attempt(ctx context.Context, addr string) (welcomed bool, err 
 		reader.Wait()
 	}()
 	// The watchdog unblocks every call below if the leader is unresponsive.
-	watchdog := time.AfterFunc(helloTimeout, func() { cancel(errLeaderTimeout) })
+	watchdog := time.AfterFunc(helloTimeout+s.extra(), func() { cancel(errLeaderTimeout) })
 	defer watchdog.Stop()
 
 	hello, err := s.handler.Hello(ctx)
@@ -261,6 +262,9 @@ func (s *Manager) attempt(ctx context.Context, addr string) (welcomed bool, err 
 		return false, s.sendError(ctx, err)
 	}
 	welcome, err := s.awaitWelcome(ctx, down)
+	if err == nil || errors.Is(err, errLeaderTimeout) {
+		s.slack.Observe(s.leases.Now() - sent)
+	}
 	if err != nil {
 		return false, err
 	}
@@ -280,6 +284,15 @@ func (s *Manager) attempt(ctx context.Context, addr string) (welcomed bool, err 
 	l.timeout = leaderTimeout(l.heartbeat, l.lease)
 	s.leases.acked(sent, l.lease)
 	return true, l.run(ctx)
+}
+
+// extra returns how much longer than usual to wait for a leader that has been slow. A worker with
+// singletons cannot afford that: it must find another leader before their lease expires.
+func (s *Manager) extra() time.Duration {
+	if s.leases.Needed() {
+		return 0
+	}
+	return s.slack.Extra()
 }
 
 // awaitWelcome waits for the response to Hello.
@@ -353,7 +366,7 @@ func (l *activeSession) run(ctx context.Context) error {
 	case <-l.reconnect: // meant for an earlier session
 	default:
 	}
-	l.watchdog.Reset(l.timeout)
+	l.watchdog.Reset(l.timeout + l.extra())
 	due := time.NewTicker(l.heartbeat)
 	defer due.Stop()
 	for {
@@ -363,7 +376,10 @@ func (l *activeSession) run(ctx context.Context) error {
 			return context.Cause(ctx)
 		case d := <-l.down:
 			l.lastContact = time.Now()
-			l.watchdog.Reset(l.timeout)
+			if ack := d.HeartbeatAck; ack != nil {
+				l.acked(ack.Number)
+			}
+			l.watchdog.Reset(l.timeout + l.extra())
 			if err := l.received(ctx, d); err != nil {
 				return err
 			}
@@ -371,7 +387,7 @@ func (l *activeSession) run(ctx context.Context) error {
 		case <-l.reconnect:
 			return errReconnect
 		case addr := <-l.suspects:
-			if addr == l.addr && time.Since(l.lastContact) > l.heartbeat+l.heartbeat/2 {
+			if addr == l.addr && time.Since(l.lastContact) > l.heartbeat+l.heartbeat/2+l.extra() {
 				return errSuspect
 			}
 			continue
@@ -385,12 +401,16 @@ func (l *activeSession) run(ctx context.Context) error {
 	}
 }
 
+func (l *activeSession) acked(heartbeat uint64) {
+	if sent, ok := l.heartbeats.acked(heartbeat); ok {
+		l.leases.acked(sent, l.lease)
+		l.slack.Observe(l.leases.Now() - sent)
+	}
+}
+
 func (l *activeSession) received(ctx context.Context, d model.WorkerDown) error {
 	switch {
 	case d.HeartbeatAck != nil:
-		if sent, ok := l.heartbeats.acked(d.HeartbeatAck.Number); ok {
-			l.leases.acked(sent, l.lease)
-		}
 		return nil
 	case d.Reregister != nil:
 		return &reregisterError{d.Reregister}
