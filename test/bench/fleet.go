@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
@@ -19,6 +20,9 @@ const (
 	welcomeWait   = 8 * time.Second
 	leaderTimeout = 3 * time.Second
 )
+
+// startBatch is the number of workers that register concurrently.
+const startBatch = 100
 
 // fleet is a set of simulated workers. Each holds a real session with the leader, reports every
 // launch and reconnects like a real worker. It starts no processes and does not gossip, so a
@@ -35,9 +39,11 @@ type fleet struct {
 	running  sync.WaitGroup
 }
 
-// start runs n workers until close is called. It does not wait for them to register.
-func (f *fleet) start(ctx context.Context, n int) {
+// start runs n workers until close is called, and waits for them to register.
+func (f *fleet) start(ctx context.Context, n int) error {
 	ctx, f.stop = context.WithCancel(ctx)
+	registering, cancel := context.WithTimeout(ctx, startLimit)
+	defer cancel()
 	for i := range n {
 		w := &simWorker{
 			fleet: f, id: model.WorkerID(fmt.Sprintf("worker-20260101000000-%08x", i+1)), incarnation: 1,
@@ -45,7 +51,14 @@ func (f *fleet) start(ctx context.Context, n int) {
 		}
 		f.workers = append(f.workers, w)
 		f.running.Go(func() { w.run(ctx) })
+		if (i+1)%startBatch != 0 && i+1 < n {
+			continue
+		}
+		if err := poll(registering, pollInterval, func() (bool, error) { return f.sessions.Load() > int64(i), nil }); err != nil {
+			return fmt.Errorf("register simulated workers: %w", err)
+		}
 	}
+	return nil
 }
 
 // close disconnects all workers. It accepts a nil receiver.
@@ -123,12 +136,14 @@ type simWorker struct {
 	fleet       *fleet
 	id          model.WorkerID
 	incarnation uint64
+	slack       retry.Slack
 	wake        chan struct{} // capacity 1: a report may be due
 
 	mu         sync.Mutex
 	held       map[model.ExecutorRef]struct{} // launched and not exited
 	unsent     []model.ExecutorReport
 	seq, acked uint64
+	pings      []time.Time // send times of unacknowledged heartbeats
 }
 
 func (w *simWorker) notify() {
@@ -158,19 +173,22 @@ func (w *simWorker) session(ctx context.Context, addr string, finder *client.Lea
 	defer sender.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	watchdog := time.AfterFunc(welcomeWait, cancel)
+	watchdog := time.AfterFunc(welcomeWait+w.slack.Extra(), cancel)
 	defer watchdog.Stop()
 	stream, err := rpc.OpenWorkerSession(ctx, conn)
 	if err != nil {
 		return err
 	}
+	sent := time.Now()
 	_ = stream.Send(model.WorkerUp{Hello: w.hello()}) // Recv returns the error
-	for {
+	for welcomed := false; ; welcomed = true {
 		down, err := stream.Recv()
+		if !welcomed && (err == nil || ctx.Err() != nil) {
+			w.slack.Observe(time.Since(sent))
+		}
 		if err != nil {
 			return err
 		}
-		watchdog.Reset(leaderTimeout)
 		switch {
 		case down.Welcome != nil:
 			finder.Reached(addr)
@@ -181,9 +199,10 @@ func (w *simWorker) session(ctx context.Context, addr string, finder *client.Lea
 			sender.Wait()
 			w.incarnation++
 			return errors.New(down.Reregister.Reason)
-		case down.HeartbeatAck == nil:
+		default:
 			w.handle(down)
 		}
+		watchdog.Reset(leaderTimeout + w.slack.Extra())
 	}
 }
 
@@ -191,7 +210,7 @@ func (w *simWorker) session(ctx context.Context, addr string, finder *client.Lea
 func (w *simWorker) hello() *model.WorkerHello {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.unsent, w.acked = nil, w.seq
+	w.unsent, w.pings, w.acked = nil, nil, w.seq
 	h := &model.WorkerHello{Worker: w.id, Incarnation: w.incarnation, BootID: "simulated", Offer: w.fleet.offer, ReportSeq: w.seq}
 	for ref := range w.held {
 		h.Inventory = append(h.Inventory, w.report(ref))
@@ -207,6 +226,10 @@ func (w *simWorker) handle(down model.WorkerDown) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
+	case down.HeartbeatAck != nil:
+		w.slack.Observe(time.Since(w.pings[0]))
+		w.pings = w.pings[1:]
+		return
 	case down.Launch != nil:
 		if _, again := w.held[down.Launch.Ref]; !again {
 			w.held[down.Launch.Ref] = struct{}{}
@@ -236,6 +259,9 @@ func (w *simWorker) sendLoop(ctx context.Context, stream rpc.WorkerSessionClient
 			return
 		case <-due.C:
 			number++
+			w.mu.Lock()
+			w.pings = append(w.pings, time.Now())
+			w.mu.Unlock()
 			up.Heartbeat = &model.Heartbeat{Number: number}
 		case <-w.wake:
 			if up.Report = w.nextReport(); up.Report == nil {

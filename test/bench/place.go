@@ -86,11 +86,8 @@ func (p *place) start(ctx context.Context) (err error) {
 	p.fleet = &fleet{masters: p.cluster.grpc, started: model.ExecutorLaunching, offer: model.Offer{
 		Hostname: "simulated", GRPCAddr: "127.0.0.1:1", SerfAddr: "127.0.0.1:1", Cores: model.MaxCores, MemoryMiB: model.MaxMemoryMiB,
 	}}
-	p.fleet.start(ctx, simulatedWorkers)
-	registering, cancel := context.WithTimeout(ctx, startLimit)
-	defer cancel()
-	if err := poll(registering, pollInterval, func() (bool, error) { return p.fleet.sessions.Load() >= simulatedWorkers, nil }); err != nil {
-		return fmt.Errorf("register simulated workers: %w", err)
+	if err := p.fleet.start(ctx, simulatedWorkers); err != nil {
+		return err
 	}
 	if p.cfg.Etcd == "" {
 		return nil

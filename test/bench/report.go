@@ -36,7 +36,7 @@ type Claim struct {
 	Target float64 `json:"target"`
 	// AtMost is set if the target is a maximum. Otherwise it is a minimum.
 	AtMost bool `json:"at_most,omitempty"`
-	// Missing is set if the peer is not installed. The claim then fails.
+	// Missing says why there is no measurement, such as a peer that is not installed. The claim then fails.
 	Missing string `json:"missing,omitempty"`
 	Met     bool   `json:"met"`
 }

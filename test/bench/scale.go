@@ -71,11 +71,15 @@ func Scale(ctx context.Context, cfg ScaleConfig) (*Report, error) {
 	}
 	var curve []scaleResult
 	for _, n := range cfg.Simulated {
+		name := fmt.Sprintf("%d simulated: ", n)
 		res, err := measureCluster(ctx, cfg, n, true)
 		if err != nil {
-			return nil, fmt.Errorf("%d simulated workers: %w", n, err)
+			if len(curve) == 0 || ctx.Err() != nil {
+				return nil, fmt.Errorf("%d simulated workers: %w", n, err)
+			}
+			r.Claims = append(r.Claims, Claim{Name: name + "all targets", Missing: err.Error()})
+			continue
 		}
-		name := fmt.Sprintf("%d simulated: ", n)
 		if len(curve) > 0 {
 			r.AtMost(fmt.Sprintf("%ssubmit latency / that of %d", name, curve[0].workers), Median(res.submitMs)/Median(curve[0].submitMs), maxSubmitRatio)
 		}

@@ -24,6 +24,7 @@ import (
 const (
 	clusterLimit    = 5 * time.Minute // for all measurements of one cluster
 	executorsPerApp = 100
+	appsPerBatch    = 20
 	workerCores     = 256 // leaves room for the submit probes
 	submitProbes    = 100
 	slowPoll        = 500 * time.Millisecond
@@ -106,14 +107,13 @@ func (s *scaleRun) startSimulated(ctx context.Context) error {
 	s.fleet = &fleet{masters: s.cluster.grpc, started: model.ExecutorRunning, offer: model.Offer{
 		Hostname: "simulated", GRPCAddr: addr, SerfAddr: addr, Cores: workerCores, MemoryMiB: 2048,
 	}}
-	s.fleet.start(ctx, s.workers)
 	context.AfterFunc(ctx, func() { _ = l.Close() })
 	go func() {
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
 			_ = conn.Close()
 		}
 	}()
-	return nil
+	return s.fleet.start(ctx, s.workers)
 }
 
 func sleepers(n int) model.AppSpec {
@@ -139,11 +139,19 @@ func (s *scaleRun) fill(ctx context.Context) error {
 	for left := total; left > 0; left -= executorsPerApp {
 		specs = append(specs, sleepers(min(left, executorsPerApp)))
 	}
-	for _, res := range s.client.RegisterApps(ctx, specs) {
-		if res.Err != nil {
-			return res.Err
+	for batch := range slices.Chunk(specs, appsPerBatch) {
+		for _, res := range s.client.RegisterApps(ctx, batch) {
+			if res.Err != nil {
+				return res.Err
+			}
+			s.apps = append(s.apps, res.App)
 		}
-		s.apps = append(s.apps, res.App)
+		if err := poll(ctx, logPoll, func() (bool, error) {
+			last, err := s.client.App(ctx, model.AppRequest{ID: string(s.apps[len(s.apps)-1])})
+			return last.Running == batch[len(batch)-1].Executors, err
+		}); err != nil {
+			return err
+		}
 	}
 	return poll(ctx, slowPoll, func() (bool, error) {
 		list, err := s.client.Apps(ctx, model.AppsRequest{})
