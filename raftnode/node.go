@@ -84,6 +84,7 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 	space.dir, space.closing = cfg.DataDir, n.closing
 	space.check(deps.Disk)
 	n.trans.SetGate(space.admit)
+	n.trans.OnUncommittedSnapshot(n.fail)
 	if err := n.startRaft(); err != nil {
 		return nil, errors.Join(err, n.trans.Close(), st.Close())
 	}

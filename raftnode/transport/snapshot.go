@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"io"
 	"strconv"
 
@@ -11,6 +12,31 @@ import (
 // follower's disk is full. It then resends entries or a snapshot that the follower already has.
 // This file adds the two rules of the Raft paper (section 7) that hashicorp/raft lacks for that case.
 
+// ErrUncommittedSnapshot means that the leader's log contradicts the local snapshot. Only raft.Restore
+// installs a snapshot before it is committed.
+var ErrUncommittedSnapshot = errors.New("this master holds a snapshot restore that was interrupted, and the cluster has continued without it; " +
+	"repeat the restore and start this master again, or move its data directory aside")
+
+// OnUncommittedSnapshot registers a callback for [ErrUncommittedSnapshot]. It must not block.
+func (t *Transport) OnUncommittedSnapshot(fail func(error)) { t.uncommitted.Store(&fail) }
+
+// rejectContradiction fails rpc if it is from a current leader whose entry at index cannot be part of
+// the local snapshot, and reports whether it did. Acknowledging that entry would count a copy that
+// does not exist.
+func (t *Transport) rejectContradiction(r *raft.Raft, rpc raft.RPC, leaderTerm, index, term uint64) bool {
+	if r == nil || index == 0 || index > r.LastIndex() || leaderTerm < r.CurrentTerm() {
+		return false
+	}
+	if snapshot := lastSnapshot(r); index > snapshot.index || term <= snapshot.term {
+		return false
+	}
+	rpc.Respond(nil, ErrUncommittedSnapshot)
+	if fail := t.uncommitted.Load(); fail != nil {
+		(*fail)(ErrUncommittedSnapshot)
+	}
+	return true
+}
+
 // skipCompacted removes the part of an AppendEntries request that the local snapshot covers. Those
 // entries are committed, so they match the leader's. hashicorp/raft would look for them in the log
 // and reject the request forever.
@@ -19,7 +45,7 @@ func skipCompacted(r *raft.Raft, req *raft.AppendEntriesRequest) {
 	if r == nil || last == 0 || req.PrevLogEntry >= r.LastIndex() {
 		return
 	}
-	snapshot := snapshotIndex(r)
+	snapshot := lastSnapshot(r).index
 	if snapshot == 0 || req.PrevLogEntry > snapshot {
 		return
 	}
@@ -52,7 +78,7 @@ func (t *Transport) skipRedundantSnapshot(rpc raft.RPC, req *raft.InstallSnapsho
 	if !ok || resp.Term != req.Term {
 		return false // Raft rejects the snapshot for the same reason
 	}
-	if !resp.Success && snapshotIndex(t.raft.Load()) < req.LastLogIndex {
+	if !resp.Success && lastSnapshot(t.raft.Load()).index < req.LastLogIndex {
 		return false
 	}
 	t.tasks.Go(func() {
@@ -62,7 +88,9 @@ func (t *Transport) skipRedundantSnapshot(rpc raft.RPC, req *raft.InstallSnapsho
 	return true
 }
 
-func snapshotIndex(r *raft.Raft) uint64 {
-	index, _ := strconv.ParseUint(r.Stats()["last_snapshot_index"], 10, 64) // always numeric
-	return index
+func lastSnapshot(r *raft.Raft) logPosition {
+	stats := r.Stats()
+	index, _ := strconv.ParseUint(stats["last_snapshot_index"], 10, 64) // always numeric
+	term, _ := strconv.ParseUint(stats["last_snapshot_term"], 10, 64)
+	return logPosition{index: index, term: term}
 }

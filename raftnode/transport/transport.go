@@ -37,6 +37,7 @@ type Transport struct {
 	heartbeatLock chan struct{} // a mutex with a timeout; see deliverTimeoutNow
 	allowTransfer atomic.Pointer[func(sender raft.ServerID) error]
 	gate          atomic.Pointer[Gate]
+	uncommitted   atomic.Pointer[func(error)]
 	// raft is nil until Attach.
 	raft atomic.Pointer[raft.Raft]
 	// received is the index of the latest command sent to this node, with the sender's term.
@@ -227,8 +228,11 @@ func (t *Transport) intercept(rpc raft.RPC) bool {
 			rpc.Respond(nil, fmt.Errorf("%w: raft has not started", model.ErrUnavailable))
 			return true
 		}
-		return t.skipRedundantSnapshot(rpc, req)
+		return t.rejectContradiction(r, rpc, req.Term, req.LastLogIndex, req.LastLogTerm) || t.skipRedundantSnapshot(rpc, req)
 	case *raft.AppendEntriesRequest:
+		if n := len(req.Entries); n > 0 && t.rejectContradiction(r, rpc, req.Term, req.Entries[n-1].Index, req.Entries[n-1].Term) {
+			return true
+		}
 		t.recordReceived(req)
 		skipCompacted(r, req)
 	default:
