@@ -258,7 +258,11 @@ func (t *tx) countDriverFailure(d *model.Driver, e *model.Executor) {
 // process is known to be gone, and otherwise when the next attempt fences it.
 func (t *tx) relaunch(d *model.Driver, e *model.Executor, at int64) {
 	t.setDriver(d, model.DriverRelaunching, fmt.Sprintf("attempt %d: %s", e.ID, describeAttemptExit(e)))
-	d.BackoffUntil = at
+	if d.Spec.Disconnect.Singleton() {
+		d.BackoffUntil = max(d.BackoffUntil, at) // keeps the delay after a rollback
+	} else {
+		d.BackoffUntil = at
+	}
 	if at-t.tick < model.DriverUnconfirmedExitMs {
 		t.endAppsOf(d, model.AppFailed, 1, fmt.Sprintf("attempt %d of driver %s terminated: %s", e.ID, d.ID, describeAttemptExit(e)))
 	}

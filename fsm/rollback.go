@@ -22,6 +22,14 @@ const (
 	rollbackBatch = math.MaxUint64
 )
 
+// Rollback holds the inputs of a restore or recovery that are not part of the state.
+type Rollback struct {
+	Wall int64 // ms since 1970
+	Tick int64 // the cluster clock, or 0 if the cluster is stopped
+	// SingletonLeaseMs is how long a singleton can run on a worker that has no session.
+	SingletonLeaseMs int64
+}
+
 // LastEvent returns the newest audit line, which dates the state.
 func (v *View) LastEvent() (model.AuditLine, bool) {
 	lines := v.Audit(1)
@@ -31,17 +39,17 @@ func (v *View) LastEvent() (model.AuditLine, bool) {
 	return lines[0], true
 }
 
-// Restored returns the state that replaces v when backup is restored at the time wall, in ms since
-// 1970. The cluster keeps its identity, masters, feature level and tokens. If the backup is from
+// Restored returns the state that replaces v when backup is restored.
+// The cluster keeps its identity, masters, feature level and tokens. If the backup is from
 // another cluster, this one also takes over that cluster's workers, tokens and audit log. Errors
 // wrap model.ErrRejected.
-func (v *View) Restored(backup *View, wall int64) (*Snapshot, error) {
+func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 	now := v.s
 	if need := max(rollbackLevel, backup.FeatureLevel()); need > v.FeatureLevel() {
 		return nil, fmt.Errorf("%w: this restore needs feature level %d, but the cluster is at level %d; upgrade all masters, "+
 			"then run `hearth operator upgrade finalize`", model.ErrRejected, need, v.FeatureLevel())
 	}
-	t := beginRollback(backup, v, wall)
+	t := beginRollback(backup, v, r)
 	t.meta.cluster, t.meta.featureLevel = now.meta.cluster, now.meta.featureLevel
 	for _, m := range t.masters.collect(nil) {
 		t.masters.remove([]byte(m.ID))
@@ -59,13 +67,13 @@ func (v *View) Restored(backup *View, wall int64) (*Snapshot, error) {
 		t.meta.predecessor = origin
 		t.dropTokens(func(tok *model.Token) bool {
 			_, current := now.tokens.get([]byte(tok.ID))
-			return current || tok.ExpiresWall != 0 && tok.ExpiresWall <= wall
+			return current || tok.ExpiresWall != 0 && tok.ExpiresWall <= r.Wall
 		})
 	}
 	now.tokens.walk(nil, func(tok *model.Token) bool {
 		own := tok.Clone()
 		if own.ExpiresTick != 0 {
-			own.ExpiresTick += t.tick - now.tick
+			own.ExpiresTick += t.tick - max(now.tick, r.Tick)
 		}
 		t.tokens.insert([]byte(own.ID), own)
 		return true
@@ -74,12 +82,12 @@ func (v *View) Restored(backup *View, wall int64) (*Snapshot, error) {
 }
 
 // Recovered returns v as the state of a cluster with a new epoch, whose only master is survivor.
-// wall is the current time in ms since 1970. Errors wrap model.ErrRejected.
-func (v *View) Recovered(survivor model.MasterID, cluster model.ClusterIdentity, wall int64) (*Snapshot, error) {
+// Errors wrap model.ErrRejected.
+func (v *View) Recovered(survivor model.MasterID, cluster model.ClusterIdentity, r Rollback) (*Snapshot, error) {
 	if m, ok := v.Master(survivor); ok && m.Removed {
 		return nil, fmt.Errorf("%w: master %s was removed from the cluster; recover from another master", model.ErrRejected, survivor)
 	}
-	t := beginRollback(v, v, wall)
+	t := beginRollback(v, v, r)
 	t.meta.cluster, t.meta.featureLevel = cluster, max(rollbackLevel, v.FeatureLevel())
 	for _, m := range t.masters.collect(nil) {
 		if m.ID != survivor && !m.Removed {
@@ -88,22 +96,25 @@ func (v *View) Recovered(survivor model.MasterID, cluster model.ClusterIdentity,
 		}
 	}
 	t.addAudit(&model.AuditLine{
-		Index: t.index, Wall: wall, Principal: principalMaster, Action: "recover cluster", Object: string(survivor), Outcome: model.AuditOK,
+		Index: t.index, Wall: r.Wall, Principal: principalMaster, Action: "recover cluster", Object: string(survivor), Outcome: model.AuditOK,
 	})
 	return t.finishRollback()
 }
 
 // beginRollback starts a transaction on old in which all counters are ahead of both old and now.
-func beginRollback(old, now *View, wall int64) *tx {
+func beginRollback(old, now *View, r Rollback) *tx {
 	// The gap grows with time, so that two restores of one backup do not produce the same IDs.
 	gap := uint64(idGap)
 	if last, ok := old.LastEvent(); ok {
-		gap += uint64(max(0, wall-last.Wall) / 1000)
+		gap += uint64(max(0, r.Wall-last.Wall) / 1000)
 	}
 	skip := func(a, b int64) int64 { return min(max(a, b)+int64(gap), maxExecutorID) }
 
 	t := begin(old.s, max(old.Index(), now.Index())+gap*indexesPerID, rollbackBatch)
-	t.tick, t.wall = max(old.Tick(), now.Tick()), wall
+	t.tick, t.wall = max(old.Tick(), now.Tick(), r.Tick), r.Wall
+	// A singleton that old does not know may be running. Its lease expires, or it is killed when its
+	// worker reconnects.
+	singletonsGone := t.tick + r.SingletonLeaseMs + model.KillGraceMs
 	t.meta.nextApp = max(t.meta.nextApp, now.s.meta.nextApp) + gap
 	t.meta.lastDriver = max(t.meta.lastDriver, now.s.meta.lastDriver) + gap
 	old.ActiveApps(func(a *model.App) bool {
@@ -111,7 +122,11 @@ func beginRollback(old, now *View, wall int64) *tx {
 		if !ok {
 			later = a
 		}
-		t.editApp(a.Number).NextExecutor = model.ExecutorID(skip(int64(a.NextExecutor), int64(later.NextExecutor)))
+		own := t.editApp(a.Number)
+		own.NextExecutor = model.ExecutorID(skip(int64(a.NextExecutor), int64(later.NextExecutor)))
+		if a.Spec.Disconnect.Singleton() {
+			own.BackoffUntil = max(own.BackoffUntil, singletonsGone)
+		}
 		return true
 	})
 	old.ActiveDrivers(func(d *model.Driver) bool {
@@ -119,7 +134,11 @@ func beginRollback(old, now *View, wall int64) *tx {
 		if !ok {
 			later = d
 		}
-		t.editDriver(d.Number).MinAttempt = int(skip(int64(d.NextAttempt()), int64(later.NextAttempt())))
+		own := t.editDriver(d.Number)
+		own.MinAttempt = int(skip(int64(d.NextAttempt()), int64(later.NextAttempt())))
+		if d.Spec.Disconnect.Singleton() {
+			own.BackoffUntil = max(own.BackoffUntil, singletonsGone)
+		}
 		return true
 	})
 	return t

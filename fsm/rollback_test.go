@@ -52,7 +52,7 @@ func TestRestored_DoesNotReuseIDs(t *testing.T) {
 				round, executor, attempt, newApp, newDriver, lastExecutor, lastAttempt, lastApp, lastDriver)
 		}
 		lastExecutor, lastAttempt, lastApp, lastDriver, lastIndex = executor, attempt, newApp, newDriver, w.v().Index()
-		w.install(w.v().Restored(backup, startWall))
+		w.install(w.v().Restored(backup, Rollback{Wall: startWall}))
 		if got := w.v().CountActive(); got != 1 || w.v().CountExecutors() != 0 {
 			t.Fatalf("restored %d applications and %d executors, want 1 and 0", got, w.v().CountExecutors())
 		}
@@ -64,11 +64,31 @@ func TestRestored_NewClustersGetDifferentIDs(t *testing.T) {
 	old := newCluster(t, "old").withWorkers(1, 4)
 	app := old.must(regApp(commandSpec(1, 0, model.RestartAlways))).App
 	first, second := newCluster(t, "first"), newCluster(t, "second")
-	first.install(first.v().Restored(old.v(), startWall+60_000))
-	second.install(second.v().Restored(old.v(), startWall+120_000))
+	first.install(first.v().Restored(old.v(), Rollback{Wall: startWall + 60_000}))
+	second.install(second.v().Restored(old.v(), Rollback{Wall: startWall + 120_000}))
 	if a, b := first.placed(app, "w1", 1), second.placed(app, "w1", 1); a >= b {
 		t.Errorf("executor IDs are %d and then %d", a, b)
 	}
+}
+
+// The replacements that were started after the backup may still be running on other workers.
+func TestRestored_DelaysSingletons(t *testing.T) {
+	t.Parallel()
+	const lease = 10_000
+	w := newCluster(t, "prod").withWorkers(1, 4)
+	spec, driverSpec := commandSpec(1, 0, model.RestartAlways), driverOf(true)
+	spec.Disconnect, driverSpec.Disconnect = model.DisconnectSingleton, model.DisconnectSingleton
+	app, driver := w.must(regApp(spec)).App, w.must(submitDriver(driverSpec)).Driver
+	w.launch(driver, "w1")
+	w.install(w.v().Restored(w.v(), Rollback{Wall: startWall, Tick: w.tick + 60_000, SingletonLeaseMs: lease}))
+	w.must(regWorker("w1", 1, 4)) // without the driver's process
+
+	w.after(lease+model.KillGraceMs-1).driverRejected(driver, "w1", model.RejectBlocked)
+	if got := w.must(place(placement(app, "w1", 1, 1))).Placements[0]; got.Rejection != model.RejectBlocked {
+		t.Errorf("placement before the lease has expired: got %+v, want it blocked", got)
+	}
+	w.after(1).launch(driver, "w1")
+	w.placed(app, "w1", 1)
 }
 
 func TestRestored_KeepsCurrentAccess(t *testing.T) {
@@ -79,7 +99,7 @@ func TestRestored_KeepsCurrentAccess(t *testing.T) {
 	w.must(revokeToken(hashOf("eve")))
 	w.must(createToken("ann", model.RoleOperator, 0))
 	audit := len(w.v().Audit(0))
-	w.install(w.v().Restored(backup, startWall))
+	w.install(w.v().Restored(backup, Rollback{Wall: startWall}))
 	_, eve := w.token("eve")
 	_, ann := w.token("ann")
 	if eve || !ann || len(w.v().Audit(0)) != audit || w.v().Predecessor() != "" {
@@ -97,7 +117,7 @@ func TestRestored_IntoNewCluster(t *testing.T) {
 	w := newCluster(t, "new")
 	w.must(regMaster("m-new", "10.0.0.1:7070"))
 	w.must(createToken("operator", model.RoleOperator, hour))
-	w.install(w.v().Restored(old.v(), startWall+48*hour))
+	w.install(w.v().Restored(old.v(), Rollback{Wall: startWall + 48*hour}))
 
 	_, oldMaster := w.v().Master("m-old")
 	_, newMaster := w.v().Master("m-new")
@@ -110,7 +130,7 @@ func TestRestored_IntoNewCluster(t *testing.T) {
 		}
 	}
 	w.must(revokeToken(hashOf("ann")))
-	w.install(w.v().Restored(old.v(), startWall+48*hour))
+	w.install(w.v().Restored(old.v(), Rollback{Wall: startWall + 48*hour}))
 	if _, ok := w.token("ann"); ok || w.v().Predecessor() != "old" {
 		t.Errorf("second restore: revoked token valid: %t, predecessor %q", ok, w.v().Predecessor())
 	}
@@ -120,7 +140,7 @@ func TestRestored_NeedsFeatureLevel(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.must(initCluster("mixed"))
-	if _, err := w.v().Restored(w.v(), startWall); !errors.Is(err, model.ErrRejected) {
+	if _, err := w.v().Restored(w.v(), Rollback{Wall: startWall}); !errors.Is(err, model.ErrRejected) {
 		t.Errorf("at level 1: got %v, want a rejection", err)
 	}
 }
@@ -131,13 +151,13 @@ func TestRecovered_RemovesOtherMasters(t *testing.T) {
 	w.must(regMaster("m1", "10.0.0.1:7070"))
 	w.must(regMaster("m2", "10.0.0.2:7070"))
 	next := model.ClusterIdentity{ID: "prod", Epoch: 2, EpochID: 7}
-	w.install(w.v().Recovered("m1", next, startWall))
+	w.install(w.v().Recovered("m1", next, Rollback{Wall: startWall}))
 	m1, _ := w.v().Master("m1")
 	m2, _ := w.v().Master("m2")
 	if w.v().Cluster() != next || m1.Removed || !m2.Removed {
 		t.Errorf("cluster %s, m1 removed: %t, m2 removed: %t", w.v().Cluster(), m1.Removed, m2.Removed)
 	}
-	if _, err := w.v().Recovered("m2", next, startWall); !errors.Is(err, model.ErrRejected) {
+	if _, err := w.v().Recovered("m2", next, Rollback{Wall: startWall}); !errors.Is(err, model.ErrRejected) {
 		t.Errorf("recover a removed master: got %v, want a rejection", err)
 	}
 }

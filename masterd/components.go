@@ -55,7 +55,7 @@ func (m *Master) openServices() error {
 		CatchUp:    (&api.CatchUp{Node: m.node, Applied: m.applied}).Wait,
 		Access:     m.access,
 		Observe:    m.metrics.rpc.Observe,
-		Fault:      monitor.DiskFault,
+		Fault:      monitor.Stale,
 		Ready:      func(context.Context) bool { return monitor.Unready() == "" },
 	}, m.services)
 	return nil
@@ -159,7 +159,7 @@ func (m *Master) wireAPI() {
 		Peer:      &api.PeerService{Node: m.node, Local: m.local, Bootstrapper: m.bootstrapper, Hashes: m.hashChecker, Log: m.log},
 		Access:    &api.AccessService{Node: m.node, View: view, Committer: committer, Leader: m.leader},
 		Explain:   &api.ExplainService{View: view, Views: m.views},
-		Snapshots: &api.SnapshotService{Node: m.node, Leader: m.leader, Wall: m.deps.Wall, Log: m.log},
+		Snapshots: &api.SnapshotService{Node: m.node, Leader: m.leader, SingletonLease: m.cfg.SingletonLease, Wall: m.deps.Wall, Log: m.log},
 		Submitted: &api.DriversService{
 			Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views, Committer: committer,
 			Leader: m.leader, Hub: m.hub,

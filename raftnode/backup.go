@@ -35,6 +35,13 @@ func (n *Node) SaveSnapshot(ctx context.Context) ([]byte, error) {
 	return data, nil
 }
 
+// EncodeState returns a snapshot of the local state without using the disk, which may be full.
+func (n *Node) EncodeState() ([]byte, error) {
+	var data bytes.Buffer
+	_, err := n.fsm.Snapshot().WriteTo(&data)
+	return data.Bytes(), err
+}
+
 // Rewrite derives a new state from the current one.
 type Rewrite func(current *fsm.View) (*fsm.Snapshot, error)
 

@@ -16,6 +16,8 @@ import (
 // SnapshotService implements rpc.SnapshotService.
 type SnapshotService struct {
 	Node interface {
+		ClusterTick() int64
+		EncodeState() ([]byte, error)
 		VerifyLeader(ctx context.Context) error
 		SaveSnapshot(ctx context.Context) ([]byte, error)
 		Restore(ctx context.Context, rewrite raftnode.Rewrite) error
@@ -23,16 +25,18 @@ type SnapshotService struct {
 	Leader interface {
 		Suspend(ctx context.Context, fn func() error) error
 	}
-	Wall func() time.Time
-	Log  hclog.Logger
+	SingletonLease time.Duration
+	Wall           func() time.Time
+	Log            hclog.Logger
 }
 
 // SaveSnapshot implements rpc.SnapshotService.
 func (s *SnapshotService) SaveSnapshot(ctx context.Context, stale bool) ([]byte, error) {
-	if !stale {
-		if err := s.Node.VerifyLeader(ctx); err != nil {
-			return nil, err
-		}
+	if stale {
+		return s.Node.EncodeState()
+	}
+	if err := s.Node.VerifyLeader(ctx); err != nil {
+		return nil, err
 	}
 	return s.Node.SaveSnapshot(ctx)
 }
@@ -46,7 +50,9 @@ func (s *SnapshotService) RestoreSnapshot(ctx context.Context, snapshot []byte) 
 	}
 	err = s.Leader.Suspend(ctx, func() error {
 		return s.Node.Restore(ctx, func(current *fsm.View) (*fsm.Snapshot, error) {
-			return current.Restored(backup, s.Wall().UnixMilli())
+			return current.Restored(backup, fsm.Rollback{
+				Wall: s.Wall().UnixMilli(), Tick: s.Node.ClusterTick(), SingletonLeaseMs: s.SingletonLease.Milliseconds(),
+			})
 		})
 	})
 	if err == nil {

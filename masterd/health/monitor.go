@@ -53,9 +53,17 @@ type Monitor struct {
 	Log        hclog.Logger
 }
 
-// DiskFault returns an error while a full or unresponsive disk keeps this master from following the
-// log. Its state is then stale, so it must not serve clients.
-func (m *Monitor) DiskFault() error {
+// Stale returns an error while a full or unresponsive disk keeps this master from following the log,
+// so that it must not serve clients. A leader is never stale. If it is the only master, it must keep
+// serving, or workers would lose their executors and nobody could kill the job that fills the disk.
+func (m *Monitor) Stale() error {
+	if m.Leader.Leading() {
+		return nil
+	}
+	return m.diskFault()
+}
+
+func (m *Monitor) diskFault() error {
 	if stall, ok := m.Node.Stall(); ok {
 		return errors.New(stallText(stall))
 	}
@@ -64,7 +72,7 @@ func (m *Monitor) DiskFault() error {
 
 // Unready returns why this master is not ready, or "" if it is a voter in contact with the leader.
 func (m *Monitor) Unready() string {
-	if err := m.DiskFault(); err != nil {
+	if err := m.diskFault(); err != nil {
 		return err.Error()
 	}
 	id, _ := m.Node.Leader()

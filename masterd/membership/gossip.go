@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -95,7 +96,9 @@ func (a *Announcer) SyncIdentity(ctx context.Context) error {
 	warned := false
 	for {
 		if c := a.View().Cluster(); !c.IsZero() {
-			if err := a.Local.Identity.Join(c); err != nil {
+			if err := a.Local.Identity.Join(c); errors.Is(err, model.ErrStaleEpoch) {
+				return fmt.Errorf("an earlier recovery was interrupted; run `hearth operator recover` again: %w", err)
+			} else if err != nil {
 				return fmt.Errorf("persist cluster identity: %w", err)
 			}
 			a.markReadyIfLed()

@@ -187,7 +187,8 @@ func (i *Identity) fencedLocked() error {
 		return nil
 	}
 	return fmt.Errorf("%w: this master is in epoch %d, but the cluster was recovered without it and is in epoch %d; "+
-		"to rejoin, move %s aside and restart the master", model.ErrStaleEpoch, i.rec.Cluster.Epoch, i.rec.NewerEpoch, filepath.Dir(i.path))
+		"to rejoin, move %s aside and restart the master, or, if the recovery was a mistake, run `hearth operator recover` on it",
+		model.ErrStaleEpoch, i.rec.Cluster.Epoch, i.rec.NewerEpoch, filepath.Dir(i.path))
 }
 
 // NextEpoch returns c with an epoch above any that this master has seen.

@@ -3,6 +3,7 @@ package membership
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -167,8 +168,11 @@ func (c *Verifier) verify(ctx context.Context, t *attempt) {
 	}
 	p, err := c.challenge(ctx, t.claim.grpc)
 	if err == nil {
+		err = checkClaim(t.claim, p, rec, c.View().Cluster())
+	}
+	if errors.Is(err, model.ErrForeignCluster) {
 		// Check detects a recovered master that has moved, which Raft would not find.
-		err = cmp.Or(checkClaim(t.claim, p, rec, c.View().Cluster()), c.Local.Identity.Check(p.Cluster, p.Master.ID))
+		err = cmp.Or(c.Local.Identity.Check(p.Cluster, p.Master.ID), err)
 	}
 	c.mu.Lock()
 	c.running--

@@ -54,7 +54,7 @@ func Recover(dataDir string, now time.Time) (Report, error) {
 	syscall.Sync() // the copy must be durable before the log is deleted
 	report, err := recoverInPlace(dataDir, now)
 	if err != nil {
-		return Report{}, fmt.Errorf("%w (the previous files are in %s)", err, kept)
+		return Report{}, fmt.Errorf("%w; do not start the master before this command has succeeded (the previous files are in %s)", err, kept)
 	}
 	report.Copy = kept
 	return report, nil
@@ -74,7 +74,7 @@ func recoverInPlace(dataDir string, now time.Time) (_ Report, err error) {
 		}
 		cluster := id.NextEpoch(v.Cluster())
 		report.State, report.NewEpoch = summarize(v), cluster.Epoch
-		next, err := v.Recovered(id.ID(), cluster, now.UnixMilli())
+		next, err := v.Recovered(id.ID(), cluster, fsm.Rollback{Wall: now.UnixMilli()}) // leases expired without a leader
 		if err != nil {
 			return nil, err
 		}

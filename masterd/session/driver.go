@@ -62,6 +62,8 @@ type driverSession struct {
 func (s *driverSession) serve(ctx context.Context) error {
 	a, ok := s.m.View().App(s.hello.App)
 	switch {
+	case !ok && s.m.View().CountActive()+s.m.View().CountEnded() == 0:
+		return fmt.Errorf("%w: the cluster is empty; application %s waits for a snapshot to be restored", model.ErrUnavailable, s.hello.App)
 	case !ok:
 		return fmt.Errorf("%w: application %s", model.ErrNotFound, s.hello.App)
 	case !a.Token.Is(s.hello.Token):

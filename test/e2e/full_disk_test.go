@@ -143,6 +143,28 @@ func TestFullDisk_WorkVolume(t *testing.T) {
 	c.wantFinished(t, waiting)
 }
 
+// The volume is below the threshold but still accepts writes.
+func TestFullDisk_OnlyMasterKeepsServing(t *testing.T) {
+	testtier.Long(t)
+	c := newCluster(t, size{masters: 1, workers: 1})
+	master, disk := c.moveToVolume(t, c.masters[0], 64)
+	service := c.submitScript(t, "exec sleep 600")
+	c.awaitRunning(t, service, 1)
+	spare := filepath.Join(disk.dir, "spare")
+	if err := os.WriteFile(spare, make([]byte, 2<<20), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	disk.fill(t)
+	if err := os.Remove(spare); err != nil {
+		t.Fatal(err)
+	}
+	c.awaitReadyz(t, master, "disk is full")
+	c.run(t, "operator", "snapshot", "save", "--stale", filepath.Join(t.TempDir(), "backup.snap")).wantCode(t, 0)
+	c.run(t, "kill", string(service)).wantCode(t, 0)
+	disk.free(t)
+	c.awaitReadyz(t, master, "")
+}
+
 // The worker has to start in order to remove the files.
 func TestFullDisk_WorkerStartsOnFullVolume(t *testing.T) {
 	c := newCluster(t, size{masters: 1, workers: 1})

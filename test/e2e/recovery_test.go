@@ -102,11 +102,11 @@ func TestRunbook_Backup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	script := "touch -d '9 days ago' hearth-old.snap\n"
+	script := "touch hearth-19{10..60}.snap\n"
 	for _, m := range regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindAllStringSubmatch(string(unit), -1) {
 		script += strings.NewReplacer("$$", "$", "%%", "%").Replace(m[1]) + "\n"
 	}
-	c.shell(t, dir, script+"test ! -e hearth-old.snap\nhearth operator snapshot inspect hearth-*.snap")
+	c.shell(t, dir, script+"test ! -e hearth-1913.snap\ntest -e hearth-1914.snap\nhearth operator snapshot inspect hearth-2*.snap")
 
 	c.shell(t, dir, "head -c -1 backup.snap > short.snap")
 	c.run(t, "operator", "snapshot", "restore", "--yes", filepath.Join(dir, "short.snap")).wantCode(t, 1).wantStderr(t, "short.snap", "truncated")

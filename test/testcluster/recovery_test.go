@@ -12,6 +12,7 @@ import (
 
 	"github.com/hearthd/hearth/masterd/recovery"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/raftnode/transport"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/test/testtier"
 )
@@ -83,6 +84,8 @@ func TestSimRestore_RollsBackRunningCluster(t *testing.T) {
 func TestSimRestore_NewClusterTakesOverWorkers(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		app, refs := startService(c)
+		driver := c.StartDriver("driver", 1)
+		c.Running(driver.App(), 1, time.Minute)
 		snapshot := save(t, c, false)
 		lost := c.Masters()
 		for _, m := range lost {
@@ -92,10 +95,12 @@ func TestSimRestore_NewClusterTakesOverWorkers(t *testing.T) {
 		time.Sleep(time.Duration(c.Rand.Int63n(int64(90 * time.Second))))
 		c.StartMasters(3)
 		c.Settled(time.Minute)
+		time.Sleep(10 * time.Second) // the driver and the workers reach the empty cluster
 		if err := restore(c, snapshot); err != nil {
 			t.Fatal(err)
 		}
 		wantSurvivors(t, c, app, refs)
+		c.Do(driver, time.Minute, "true")
 
 		// Only gossip can detect this quickly, so the workers have also joined the new pool.
 		c.PowerOff("w1")
@@ -109,25 +114,32 @@ func TestSimRestore_NewClusterTakesOverWorkers(t *testing.T) {
 }
 
 // The leader installs the snapshot before its standbys, so it can be deposed with a state of its own.
-func TestSimRestore_LeaderIsolatedMidway(t *testing.T) {
+// It must then not acknowledge the next leader's entries, which its snapshot seems to cover.
+func TestSimRestore_Interrupted(t *testing.T) {
 	testtier.Long(t)
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		app, refs := startService(c)
 		snapshot, leader := save(t, c, false), c.AwaitLeader(time.Second)
-		before := leader.View().Index()
-		done, cl := make(chan error, 1), c.Client()
-		go func() {
-			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-			defer cancel()
-			done <- cl.RestoreSnapshot(ctx, snapshot)
-		}()
+		before, cl := leader.View().Index(), c.Client()
+		ctx, interrupt := context.WithCancel(context.Background())
+		done := make(chan error, 1)
+		go func() { done <- cl.RestoreSnapshot(ctx, snapshot) }()
 		for leader.View().Index() < before+1000 && len(done) == 0 {
 			time.Sleep(10 * time.Microsecond)
 		}
 		c.Net.Isolate(leader.Host)
+		interrupt()
+		if err := <-done; !errors.Is(err, model.ErrOutcomeUnknown) {
+			t.Errorf("interrupted restore: got %v, want ErrOutcomeUnknown", err)
+		}
 		time.Sleep(5 * time.Second)
 		c.Net.Heal()
-		if err := <-done; err != nil {
+		if next := c.AwaitLeader(time.Minute); next.View().Index() < before+1000 { // no standby had received it
+			if err := c.AwaitExit(leader); !errors.Is(err, transport.ErrUncommittedSnapshot) {
+				t.Errorf("the old leader exited with %v, want ErrUncommittedSnapshot", err)
+			}
+		}
+		if err := restore(c, snapshot); err != nil {
 			t.Fatal(err)
 		}
 		wantSurvivors(t, c, app, refs)
