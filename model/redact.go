@@ -9,6 +9,9 @@ import (
 
 const redacted = "*********(redacted)"
 
+// maxUserBytes limits the search for the colon in --user NAME:PASSWORD.
+const maxUserBytes = 128
+
 // The deny-list. It applies to a name in the form lower-case-words.
 var (
 	secretName = regexp.MustCompile(`secret|pass-?w(or)?d|pass-?phrase|credential|authorization|conn(ection)?-?str` +
@@ -86,7 +89,7 @@ func RedactText(text string) string {
 		quote, name, separator := text[at[2]:at[3]], text[at[4]:at[5]], text[at[6]:at[7]]
 		b.WriteString(text[:at[1]])
 		text = text[at[1]:]
-		if !secretNamed(name) && !userFlag(name) {
+		if !secretNamed(name) && !(userFlag(name) && strings.Contains(text[:min(len(text), maxUserBytes)], ":")) {
 			continue
 		}
 		if value := valueAfter(quote, name, separator, text); isSecret(name, value) {
@@ -105,18 +108,19 @@ func valueAfter(quote, name, separator, rest string) string {
 		}
 		return rest
 	}
-	value := quotedOrBare.FindString(rest)
+	// Scan only a value that the caller will consume. Anything else takes quadratic time.
+	quoted := rest != "" && strings.ContainsAny(rest[:1], `"'\`)
 	switch colon := strings.Contains(separator, ":"); {
-	case separator == "=" && quote != "" && strings.IndexAny(value, `"'\`) != 0: // 'NAME=a b'
+	case separator == "=" && quote != "" && !quoted: // 'NAME=a b'
 		return upTo(quote)
-	case separator == "=":
-		return value
-	case colon && separator[0] != ':' && strings.IndexAny(value, `"'\`) == 0: // JSON
-		return value
+	case separator == "=", colon && separator[0] != ':' && quoted: // an assignment or JSON
+		return quotedOrBare.FindString(rest)
 	case colon && httpHeader.MatchString(name):
 		return upTo(quote + "\n")
-	case !colon && flagName.MatchString(name) && !longFlag.MatchString(value):
-		return value
+	case !colon && flagName.MatchString(name):
+		if value := quotedOrBare.FindString(rest); !longFlag.MatchString(value) {
+			return value
+		}
 	}
 	return ""
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestRedact_MasksSecrets(t *testing.T) {
@@ -70,6 +72,17 @@ func TestRedact_KeepsOrdinaryText(t *testing.T) {
 		}
 		if got := RedactText(line); got != line {
 			t.Errorf("RedactText:\n got %s\nwant %s", got, line)
+		}
+	}
+}
+
+// In quadratic time, these exceed the timeout of the test binary.
+func TestRedactText_LinearTime(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
+	for _, unit := range []string{"key:", "-u="} {
+		if text := strings.Repeat(unit, 100_000); RedactText(text) != text {
+			t.Errorf("repetitions of %q were changed", unit)
 		}
 	}
 }
