@@ -121,7 +121,7 @@ type proxyTarget struct {
 	ui     *url.URL // its host name is used for the Host header and TLS, but never dialed
 	prefix string
 	path   string // below prefix, decoded
-	host   string // of the driver's RPC address
+	host   string // of the driver's RPC address; the same as peer if users are authenticated
 	peer   string // model.SparkSpec.PeerHost
 }
 
@@ -143,6 +143,9 @@ func (h *Handler) proxyTarget(r *http.Request) (proxyTarget, error) {
 	host, _, err := net.SplitHostPort(spec.DriverAddr)
 	if ui == nil || ui.Port() == "" || err != nil {
 		return proxyTarget{}, fmt.Errorf("%w: application %s has no web UI (see spark.ui.enabled)", model.ErrNotFound, id)
+	}
+	if h.cfg.Proxy.Port != "" {
+		host = spec.Spark.PeerHost // the owner chooses DriverAddr, and could name another user's driver
 	}
 	return proxyTarget{ui: ui, prefix: proxyPrefix(id), path: path, host: host, peer: spec.Spark.PeerHost}, nil
 }

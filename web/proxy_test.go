@@ -93,6 +93,15 @@ func TestProxy_OnlyToTheDriver(t *testing.T) {
 	}
 }
 
+// An owner could otherwise read the UI of someone else's driver.
+func TestProxy_IgnoresChosenHostWithAuthentication(t *testing.T) {
+	h, spec := proxyTo(t, "8090")
+	spec.Spark.PeerHost = "127.0.0.2" // the UI listens on the host of DriverAddr
+	if w := request(h, http.MethodGet, "/proxy/a/", bearer("right")); w.Code != http.StatusBadGateway {
+		t.Errorf("status %d, want 502: %s", w.Code, w.Body)
+	}
+}
+
 func TestProxy_Access(t *testing.T) {
 	open, _ := proxyTo(t, "")
 	secured, _ := proxyTo(t, "8090")
