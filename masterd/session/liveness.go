@@ -30,6 +30,7 @@ const (
 	stallSettles          = 20 * time.Millisecond  // to read queued heartbeats after a stall
 	confirmChecks         = 2                      // consecutive checks required before executors are LOST
 	overdueFifths         = 2                      // a heartbeat is overdue when it is this many fifths of its interval late
+	maxProbeFailures      = 3                      // consecutive failed dial-backs that outweigh a successful one
 	maxMarks              = 256                    // concurrent commits of worker states
 	repeatedWarning       = time.Minute
 )
@@ -176,8 +177,11 @@ func (s *workerState) findingLeader(now time.Duration) bool {
 // lastContact returns when the worker last sent a heartbeat or accepted a dial-back.
 func (s *workerState) lastContact() time.Duration { return max(s.lastHeartbeat, s.probed) }
 
-// acceptsProbes reports whether the latest news of the worker is a successful dial-back.
-func (s *workerState) acceptsProbes() bool { return s.probed > max(s.probeFailed, s.lastHeartbeat) }
+// acceptsProbes reports whether the worker has accepted a dial-back since its last heartbeat, and
+// still does. Under overload a single dial-back can time out.
+func (s *workerState) acceptsProbes() bool {
+	return s.probed > s.lastHeartbeat && s.probeFailures < maxProbeFailures
+}
 
 // decision is a proposed worker state with the evidence for it. The FSM rejects it if it has
 // applied a newer Hello or report.
@@ -335,7 +339,7 @@ func (m *Manager) timeoutLocked(v *fsm.View, s *workerState, d decision, now tim
 		unreachable *= MaxExtension
 	}
 	switch {
-	case failed && now-s.lastContact() > cfg.WorkerFailedTimeout && s.probeFailed > s.lastContact():
+	case failed && now-s.lastContact() > cfg.WorkerFailedTimeout && s.probeFailed > s.lastContact() && !s.acceptsProbes():
 		return d.withState(model.WorkerDead, "Serf reports it down and it sent no heartbeat for %s", cfg.WorkerFailedTimeout), true
 	case now-s.lastHeartbeat > unreachable:
 		return d.withState(model.WorkerDead, "no heartbeat for %s", unreachable), true

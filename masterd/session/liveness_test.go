@@ -128,20 +128,22 @@ func TestLiveness_SerfStatusAndHeartbeats(t *testing.T) {
 		status                               gossip.Status // reported in [from, until), alive otherwise; "" for a non-member
 		from, until                          time.Duration
 		stale, heartbeats, probes, newLeader bool
+		slowProbes                           bool
 		probeQueued                          bool
 		unreachable, dead                    time.Duration
 	}{
-		"failed":                     {status: gossip.StatusFailed, from: 2 * second, unreachable: 2 * second, dead: 4 * second},
-		"left":                       {status: gossip.StatusLeft, from: 2 * second, unreachable: 2 * second, dead: 4 * second},
-		"failure detected late":      {status: gossip.StatusFailed, from: 8 * second, unreachable: 3 * second, dead: 9 * second},
-		"failure refuted":            {status: gossip.StatusFailed, from: 8 * second, until: 9 * second, unreachable: 3 * second, dead: time.Minute},
-		"earlier incarnation failed": {status: gossip.StatusFailed, stale: true, unreachable: 3 * second, dead: time.Minute},
-		"failed, responds to probes": {status: gossip.StatusFailed, from: 2 * second, probes: true, unreachable: 2 * second, dead: time.Minute},
-		"failed, probe is queued":    {status: gossip.StatusFailed, from: 2 * second, probeQueued: true, unreachable: 2 * second, dead: time.Minute},
-		"failed, heartbeats arrive":  {status: gossip.StatusFailed, heartbeats: true, unreachable: never, dead: never},
-		"alive":                      {status: gossip.StatusAlive, unreachable: 3 * second, dead: time.Minute},
-		"not a member":               {unreachable: 3 * second, dead: time.Minute},
-		"alive, new leader":          {status: gossip.StatusAlive, newLeader: true, unreachable: 10 * second, dead: time.Minute},
+		"failed":                       {status: gossip.StatusFailed, from: 2 * second, unreachable: 2 * second, dead: 4 * second},
+		"left":                         {status: gossip.StatusLeft, from: 2 * second, unreachable: 2 * second, dead: 4 * second},
+		"failure detected late":        {status: gossip.StatusFailed, from: 8 * second, unreachable: 3 * second, dead: 9 * second},
+		"failure refuted":              {status: gossip.StatusFailed, from: 8 * second, until: 9 * second, unreachable: 3 * second, dead: time.Minute},
+		"earlier incarnation failed":   {status: gossip.StatusFailed, stale: true, unreachable: 3 * second, dead: time.Minute},
+		"failed, responds to probes":   {status: gossip.StatusFailed, from: 2 * second, probes: true, unreachable: 2 * second, dead: time.Minute},
+		"failed, some probes time out": {status: gossip.StatusFailed, from: 2 * second, slowProbes: true, unreachable: 2 * second, dead: time.Minute},
+		"failed, probe is queued":      {status: gossip.StatusFailed, from: 2 * second, probeQueued: true, unreachable: 2 * second, dead: time.Minute},
+		"failed, heartbeats arrive":    {status: gossip.StatusFailed, heartbeats: true, unreachable: never, dead: never},
+		"alive":                        {status: gossip.StatusAlive, unreachable: 3 * second, dead: time.Minute},
+		"not a member":                 {unreachable: 3 * second, dead: time.Minute},
+		"alive, new leader":            {status: gossip.StatusAlive, newLeader: true, unreachable: 10 * second, dead: time.Minute},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			m := newTestManager(t)
@@ -166,9 +168,12 @@ func TestLiveness_SerfStatusAndHeartbeats(t *testing.T) {
 				if tc.heartbeats {
 					s.lastHeartbeat = now.Truncate(second)
 				}
-				if tc.probes {
+				switch {
+				case tc.probes:
 					s.probed = now.Truncate(second)
-				} else if !tc.probeQueued {
+				case tc.slowProbes: // a success every 10 s, then a failure
+					s.probed, s.probeFailed, s.probeFailures = now.Truncate(10*second)+1, now, 1
+				case !tc.probeQueued:
 					s.probeFailed = now.Truncate(second)
 				}
 				if d, ok := m.checkWorkerLocked(v, s, w, now); ok && first[d.state] == never {

@@ -87,7 +87,7 @@ func (m *Manager) probeWorkerLocked(s *workerState, after time.Duration) {
 			}
 			after = backoff.Next()
 			m.mu.Lock()
-			if s.acceptsProbes() {
+			if s.acceptsProbes() && s.probeFailures == 0 {
 				after = max(after, time.Duration(m.probes.Load())*probePace)
 			}
 			m.mu.Unlock()
@@ -128,9 +128,10 @@ func (m *Manager) dialBack(ctx context.Context, s *workerState) error {
 	m.mu.Lock()
 	if alive {
 		m.lostWorkers.remove(w.ID)
-		s.probed = m.clock.now()
+		s.probed, s.probeFailures = m.clock.now(), 0
 	} else if ctx.Err() == nil {
 		s.probeFailed = m.clock.now()
+		s.probeFailures++
 	}
 	m.mu.Unlock()
 	if port != portRefused {

@@ -29,6 +29,7 @@ type workerState struct {
 	warned        time.Time     // last warning that Serf and heartbeats disagree
 	probed        time.Duration // when it last accepted a dial-back
 	probeFailed   time.Duration // when a dial-back last failed to connect
+	probeFailures int           // since the last successful dial-back
 	late          time.Time     // when a heartbeat or Hello last arrived overdue
 	// serfDown is the incarnation that Serf reports as failed or left, or 0.
 	serfDown   uint64
