@@ -211,3 +211,21 @@ func countRecords(b []byte) (n int, err error) {
 	})
 	return n, err
 }
+
+// A singleton that waits for a start slot may have been replaced by the time it gets one.
+func TestStart_SkipsKilledLaunch(t *testing.T) {
+	a, _ := batchAgent(t)
+	launch := launchesFrom(1)[0]
+	a.supervisor.client = struct{ Runner }{} // any use of it panics
+	a.slots <- struct{}{}
+	a.batch(func() { a.handleRequest(launch) })
+	a.batch(func() {
+		a.handleRequest(model.WorkerDown{Kill: &model.KillRequest{Fence: launch.Launch.Fence, Ref: launch.Launch.Ref}})
+	})
+	<-a.slots
+	a.batch(<-a.calls)
+	a.jobs.Wait()
+	if got := a.table.Inventory(); len(got) != 1 || got[0].State != model.ExecutorKilled {
+		t.Errorf("got %+v, want one KILLED executor", got)
+	}
+}

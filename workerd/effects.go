@@ -71,6 +71,15 @@ func (a *agent) start(ctx context.Context, e startJob) {
 		a.startFailed(context.WithoutCancel(ctx), e.Ref, ctx.Err())
 		return
 	}
+	canceled := false
+	_ = a.do(context.WithoutCancel(ctx), func() {
+		if canceled = a.table.Killed(e.Ref); canceled {
+			a.perform(a.table.StartFailed(e.Ref, context.Canceled, false))
+		}
+	})
+	if canceled {
+		return // its replacement may already be running
+	}
 	k := a.supervisor.get()
 	if k == nil {
 		a.startFailed(context.WithoutCancel(ctx), e.Ref, supervisor.ErrDisconnected)
