@@ -110,8 +110,8 @@ func (a *agent) checkDisks(check diskCheck) error {
 	return err
 }
 
-// setDiskFault updates the offer. The leader learns an offer only from a Hello, so a change opens a
-// new session.
+// setDiskFault updates the offer. The leader learns an offer only from a Hello, so a new session is
+// opened when a fault appears or clears.
 func (a *agent) setDiskFault(err error) {
 	fault := ""
 	if err != nil {
@@ -126,7 +126,7 @@ func (a *agent) setDiskFault(err error) {
 		a.journalStale = true
 	}
 	a.offer.DiskFault = fault
-	if fault != a.helloFault && a.up != nil && !a.stop.begun && a.handover == nil {
+	if (fault == "") != (a.helloFault == "") && a.up != nil && !a.stop.begun && a.handover == nil {
 		a.reconnect()
 	}
 }
