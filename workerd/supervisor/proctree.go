@@ -167,7 +167,11 @@ func (s *Server) sweepProcesses() {
 	}
 	s.mu.Lock()
 	for id := range s.owned {
-		if !alive[id] {
+		if alive[id] {
+			continue
+		}
+		// The walk misses a process that is reparented meanwhile.
+		if now, err := proc.ReadStat(id.PID); err != nil || now.ID != id {
 			delete(s.owned, id)
 		}
 	}
