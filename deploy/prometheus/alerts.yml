@@ -5,7 +5,9 @@ groups:
   - name: hearth-masters
     rules:
       - alert: HearthNoLeader
-        expr: max by (job) (hearth_master_leading) == 0
+        expr: |
+          max by (job) (hearth_master_leading) == 0
+          or max by (job) (max_over_time(hearth_master_leading[1d])) unless max by (job) (hearth_master_leading)
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -89,3 +89,13 @@ tests:
           - {labels: '{alertname="HearthApplicationsWaiting"}', value: 1}
           - {labels: '{alertname="HearthDaemonDown"}', value: 1}
           - {labels: '{alertname="HearthCertificateExpiring"}', value: 1}
+
+  - name: there is no leader when no master can be scraped
+    interval: 1m
+    input_series:
+      - {series: 'hearth_master_leading{job="hearth", instance="a"}', values: 1x5 stale}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="HearthNoLeader"}', value: 1}
