@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -180,7 +181,7 @@ func TestSimToken_ValidOnStandbysImmediately(t *testing.T) {
 				t.Errorf("%s, %s after creation: %v", m.host, time.Since(began), err)
 			}
 			began = time.Now()
-			if _, err := m.access.Token(t.Context(), model.HashBearer("another")); !errors.Is(err, model.ErrNotFound) || time.Since(began) > 2*tokenWait {
+			if _, err := m.access.Token(t.Context(), model.HashBearer("another")); !errors.Is(err, model.ErrNotFound) || time.Since(began) > time.Second/2 {
 				t.Errorf("%s: an unknown token: %v after %s", m.host, err, time.Since(began))
 			}
 		}
@@ -190,5 +191,29 @@ func TestSimToken_ValidOnStandbysImmediately(t *testing.T) {
 				t.Errorf("%s: an expired token: %v", m.host, err)
 			}
 		}
+	})
+}
+
+// After an outage, heartbeats reach a standby seconds before the entries that it has missed.
+func TestSimToken_NotRejectedByRestartedStandby(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		leader, standbys := startWithTokens(c)
+		n := slices.Index(c.ms, standbys[0])
+		c.halt(standbys[0])
+		hash := model.HashBearer("any")
+		call := rpc.CallInfo{RequestID: "create-1", Base: leader.fsm.View().Index() - 1, Principal: "root"}
+		req := model.CreateTokenRequest{Name: "ann", Role: model.RoleViewer, Hash: hash}
+		if err := leader.services.Access.CreateToken(t.Context(), call, req); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(12 * time.Second) // the leader's replication backs off
+		m := c.start(n)
+		c.until("the standby accepts the token", time.Minute, func() error {
+			_, err := m.access.Token(t.Context(), hash)
+			if err != nil && !errors.Is(err, model.ErrUnavailable) {
+				t.Fatalf("got %v, want the token or %v", err, model.ErrUnavailable)
+			}
+			return err
+		})
 	})
 }

@@ -132,8 +132,8 @@ func (m *Master) wireHealth() {
 func (m *Master) wireACL() {
 	queue := acl.NewAuditQueue()
 	m.access = &acl.Policy{
-		Required: m.cfg.TokensRequired, Node: m.node, View: m.fsm.View, Hub: m.hub, Leader: m.leader,
-		Unready: m.monitor.Unready, Audit: queue, Wall: m.deps.Wall,
+		Required: m.cfg.TokensRequired, Node: m.node, View: m.fsm.View, Applied: m.applied, Leader: m.leader,
+		Conn: m.conns.Get, Unready: m.monitor.Unready, Audit: queue, Wall: m.deps.Wall,
 	}
 	m.audit = &acl.AuditWriter{ID: m.ID(), Queue: queue, Node: m.node, Leader: m.leader, Conn: m.conns.Get, Log: m.log}
 }

@@ -12,7 +12,6 @@ import (
 
 // Timings that these tests expect of the master's components.
 const (
-	tokenWait          = 250 * time.Millisecond
 	firstTokenInterval = time.Minute
 	promiseExpiry      = 30 * time.Second
 	syncInterval       = time.Second

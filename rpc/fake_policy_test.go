@@ -48,7 +48,7 @@ func (p *fakePolicy) Driver(_ context.Context, name string) (string, error) {
 
 func (p *fakePolicy) DriverSecret(string) (string, bool) { return "attempt-secret", true }
 
-func (p *fakePolicy) Current() error { return nil }
+func (p *fakePolicy) CatchUp(context.Context) error { return nil }
 
 func (p *fakePolicy) Note(l model.AuditLine) {
 	p.mu.Lock()

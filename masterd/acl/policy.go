@@ -2,7 +2,6 @@ package acl
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -11,23 +10,24 @@ import (
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
 )
 
-// Limits on token lookups on a lagging replica.
+// Limits on lookups of credentials that a standby does not know.
 const (
-	// tokenWait is how long a standby waits for an unknown token to be replicated. The leader may
-	// have just created it.
-	tokenWait = 250 * time.Millisecond
-	// maxTokenWaits limits concurrent waits. Beyond it, unknown tokens are rejected immediately.
-	maxTokenWaits = 64
+	// catchUpWait is how long a standby may take to catch up with the leader.
+	catchUpWait = time.Second
+	// maxCatchUps limits concurrent waits, which callers without a valid token can cause.
+	maxCatchUps = 64
 )
+
+var errLagging = fmt.Errorf("%w: this master cannot validate tokens until it has caught up", model.ErrUnavailable)
 
 // Node is the subset of *raftnode.Node that this package uses.
 type Node interface {
 	AppliedIndex() uint64
 	ClusterTick() int64
-	CommitIndex() uint64
 	Propose(ctx context.Context, cmd *replogv1.Command) (fsm.Result, error)
 }
 
@@ -42,9 +42,10 @@ type Policy struct {
 	Required bool // users must present a token
 	Node     Node
 	View     func() *fsm.View
-	Hub      *watch.Hub
+	Applied  *watch.Signal // fired after each applied entry
 	Leader   Leader
-	Unready  func() string // why this master is not ready, or ""
+	Conn     func(addr string) (*rpc.Conn, error) // returns a pooled connection
+	Unready  func() string                        // why this master is not ready, or ""
 	Audit    *AuditQueue
 	Wall     func() time.Time
 
@@ -62,58 +63,54 @@ func (a *Policy) Note(line model.AuditLine) { a.Audit.add(line, a.Wall()) }
 // Token looks up a token by hash. Expiry is checked against the local estimate of the cluster
 // clock.
 func (a *Policy) Token(ctx context.Context, h model.TokenHash) (model.Token, error) {
-	commit := a.Node.CommitIndex()
-	wake, unwatch := a.Hub.WatchAny()
-	defer unwatch()
-	if tok, ok := a.View().Token(h); ok {
-		return a.checkExpiry(tok)
-	}
-	waiting := a.waiting.Add(1)
-	defer a.waiting.Add(-1)
-	if a.Leader.Leading() || waiting > maxTokenWaits {
-		return model.Token{}, a.unknown(commit)
-	}
-	timeout := time.NewTimer(tokenWait)
-	defer timeout.Stop()
-	for {
-		select {
-		case <-wake:
-			if tok, ok := a.View().Token(h); ok {
-				return a.checkExpiry(tok)
-			}
-		case <-timeout.C:
-			return model.Token{}, a.unknown(commit)
-		case <-ctx.Done():
-			return model.Token{}, ctx.Err()
+	tok, ok := a.View().Token(h)
+	if !ok {
+		if err := a.CatchUp(ctx); err != nil {
+			return model.Token{}, err
+		}
+		if tok, ok = a.View().Token(h); !ok {
+			return model.Token{}, model.ErrNotFound
 		}
 	}
-}
-
-func (a *Policy) checkExpiry(tok *model.Token) (model.Token, error) {
 	if tok.Expired(a.Node.ClusterTick()) {
 		return model.Token{}, fmt.Errorf("%w: %s has expired", model.ErrNotFound, tok.ID)
 	}
 	return *tok, nil
 }
 
-// unknown returns the error for a missing token. Only an up-to-date replica may report ErrNotFound.
-func (a *Policy) unknown(commit uint64) error {
-	if !a.Leader.Leading() {
-		why := a.Unready()
-		if why != "" && a.Leader.LeaderAddr() == "" {
-			return fmt.Errorf("%w: token validation is %w: %s", model.ErrNoLeader, model.ErrUnavailable, why)
-		}
-		if why != "" || a.Node.AppliedIndex() < commit {
-			return fmt.Errorf("%w: this master cannot validate tokens until it has caught up", model.ErrUnavailable)
-		}
+// CatchUp waits until this master has applied everything that the leader had applied at the time
+// of the call. It returns model.ErrUnavailable if that takes longer than catchUpWait.
+//
+// A standby has to ask. Raft's heartbeats carry no commit index, and after an outage they resume
+// up to 10 s before replication does.
+func (a *Policy) CatchUp(ctx context.Context) error {
+	if a.Leader.Leading() {
+		return nil
 	}
-	return model.ErrNotFound
-}
-
-// Current returns model.ErrUnavailable unless this master leads or has caught up.
-func (a *Policy) Current() error {
-	if err := a.unknown(a.Node.CommitIndex()); errors.Is(err, model.ErrUnavailable) {
-		return err
+	addr, why := a.Leader.LeaderAddr(), a.Unready()
+	if why != "" && addr == "" {
+		return fmt.Errorf("%w: token validation is %w: %s", model.ErrNoLeader, model.ErrUnavailable, why)
+	}
+	defer a.waiting.Add(-1)
+	if a.waiting.Add(1) > maxCatchUps || why != "" {
+		return errLagging
+	}
+	conn, err := a.Conn(addr)
+	if err != nil {
+		return errLagging
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
+	defer cancel()
+	leader, err := rpc.PeerClient(conn).PeerStats(ctx)
+	if err != nil {
+		return errLagging
+	}
+	for applied := a.Applied.Next(); a.Node.AppliedIndex() < leader.AppliedIndex; applied = a.Applied.Next() {
+		select {
+		case <-applied:
+		case <-ctx.Done():
+			return errLagging
+		}
 	}
 	return nil
 }

@@ -57,8 +57,9 @@ type Policy interface {
 	Driver(ctx context.Context, name string) (owner string, err error)
 	// DriverSecret returns the secret of the driver attempt with the given name, if it is known.
 	DriverSecret(name string) (secret string, ok bool)
-	// Current returns model.ErrUnavailable if the replica may lack recently created credentials.
-	Current() error
+	// CatchUp waits briefly until the replica has all credentials created before the call, or
+	// returns model.ErrUnavailable.
+	CatchUp(ctx context.Context) error
 	// Note records an audit event that has no Raft command, such as a denial. It must not block.
 	Note(line model.AuditLine)
 }
@@ -175,9 +176,10 @@ func (a Authorizer) Admit(ctx context.Context, name string, r Rule, c Caller) (C
 	if attempt, secret, ok := model.ParseDriverToken(model.Secret(bearer)); ok && a.Policy != nil {
 		want, known := a.Policy.DriverSecret(attempt)
 		if !known {
-			if err := a.Policy.Current(); err != nil {
+			if err := a.Policy.CatchUp(ctx); err != nil {
 				return c, err
 			}
+			want, known = a.Policy.DriverSecret(attempt)
 		}
 		if !known || !secret.Is(model.Secret(want)) {
 			return c, errBadToken

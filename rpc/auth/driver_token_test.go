@@ -14,7 +14,7 @@ import (
 // driverPolicy is a lagging replica that knows attempts 1 and 2. Attempt 2 is current.
 type driverPolicy struct{ Policy }
 
-func (driverPolicy) Current() error { return model.ErrUnavailable }
+func (driverPolicy) CatchUp(context.Context) error { return model.ErrUnavailable }
 
 func (driverPolicy) DriverSecret(name string) (string, bool) {
 	ref, _ := model.ParseDriverRefName(name)
