@@ -395,7 +395,7 @@ func (g *Gossip) collect(ev serf.MemberEvent) {
 			continue
 		}
 		g.queue.put(Event{Kind: kind, Member: m})
-		g.names.notify()
+		g.names.notify(m)
 		log := g.cfg.Logger.Info
 		if kind == MemberUpdated || m.ID == g.cfg.NodeID {
 			log = g.cfg.Logger.Debug

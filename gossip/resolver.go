@@ -71,8 +71,13 @@ func newResolver(log hclog.Logger, lookup LookupFunc) *resolver {
 	return &resolver{log: log, lookup: lookup, wake: make(chan struct{}, 1), known: make(map[string]*resolverEntry)}
 }
 
-// notify signals a membership change without blocking.
-func (n *resolver) notify() {
+// notify signals a change of m without blocking. It ignores members that never advertised a name.
+func (n *resolver) notify(m Member) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	if nameOf(m.Tags) == "" && n.known[m.ID] == nil {
+		return
+	}
 	select {
 	case n.wake <- struct{}{}:
 	default:

@@ -70,7 +70,7 @@ func TestStatsPool_PacketLossLeaksNoMemory(t *testing.T) {
 // The output is the source of the gossip figures in docs/sizing.md.
 func TestStatsPool_TrafficPerMember(t *testing.T) {
 	const maxBytesPerSecond = 5000
-	for _, n := range []int{16, 64, 128} {
+	for _, n := range []int{16, 64} {
 		inBubble(t, 1, simNames(n), func(t *testing.T, p *simPool) {
 			const window = 2 * time.Minute
 			sum := startMetered(p, n)
