@@ -22,11 +22,12 @@ import (
 )
 
 const (
-	clusterLimit    = 5 * time.Minute // for all measurements of one cluster
+	clusterLimit    = 4 * time.Minute // for all measurements of one cluster
 	executorsPerApp = 100
 	appsPerBatch    = 20
 	workerCores     = 256 // leaves room for the submit probes
 	submitProbes    = 100
+	joinPause       = 500 * time.Millisecond // each join is gossiped to all workers, which share one machine
 	slowPoll        = 500 * time.Millisecond
 	logPoll         = 50 * time.Millisecond
 )
@@ -90,6 +91,9 @@ func measureCluster(ctx context.Context, cfg ScaleConfig, n int, simulated bool)
 func (s *scaleRun) startReal(ctx context.Context) error {
 	for range s.workers {
 		if err := s.cluster.startWorker(ctx, workerCores); err != nil {
+			return err
+		}
+		if err := retry.Sleep(ctx, joinPause); err != nil {
 			return err
 		}
 	}
