@@ -28,7 +28,7 @@ func Remove(root *os.Root, name string) error {
 			return nil
 		},
 		leave: func(dir int, name string) error { return unix.Unlinkat(dir, name, unix.AT_REMOVEDIR) },
-	}.walk(context.Background(), root, name)
+	}.walk(root, name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove %s: %w", filepath.Join(root.Name(), name), err)
 	}
@@ -53,7 +53,8 @@ func Size(ctx context.Context, root *os.Root, name string) (bytes int64) {
 			return nil
 		},
 		leave: func(int, string) error { return nil },
-	}.walk(ctx, root, name)
+		stop:  func() bool { return ctx.Err() != nil },
+	}.walk(root, name)
 	return bytes
 }
 
@@ -64,6 +65,7 @@ func isDir(st *unix.Stat_t) bool { return st.Mode&unix.S_IFMT == unix.S_IFDIR }
 type walker struct {
 	enter func(dir int, name string, st *unix.Stat_t) error
 	leave func(dir int, name string) error // after a directory's contents
+	stop  func() bool                      // ends the walk early; optional
 }
 
 // level is a directory on the path from the top of the walk.
@@ -73,7 +75,7 @@ type level struct {
 	pending []string
 }
 
-func (w walker) walk(ctx context.Context, root *os.Root, top string) (first error) {
+func (w walker) walk(root *os.Root, top string) (first error) {
 	dir, err := root.OpenFile(filepath.Dir(top), os.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return err
@@ -88,7 +90,7 @@ func (w walker) walk(ctx context.Context, root *os.Root, top string) (first erro
 	if err := unix.Fstat(int(dir.Fd()), &path[0].stat); err != nil {
 		return err
 	}
-	for ctx.Err() == nil {
+	for w.stop == nil || !w.stop() {
 		at := &path[len(path)-1]
 		switch {
 		case len(at.pending) > 0:
@@ -112,7 +114,7 @@ func (w walker) walk(ctx context.Context, root *os.Root, top string) (first erro
 			note(at.name, w.leave(int(dir.Fd()), at.name))
 		}
 	}
-	return ctx.Err()
+	return first
 }
 
 // descend visits next, an entry of dir. If it is a directory, descend lists it and returns it open.

@@ -43,6 +43,8 @@ func (v volume) fill(t testing.TB) {
 	var f *os.File
 	if err == nil {
 		f, err = os.OpenFile(filepath.Join(v.ballast(), "blocks"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	}
+	if err == nil {
 		defer f.Close()
 	}
 	for block := make([]byte, 1<<20); err == nil; {
@@ -70,18 +72,6 @@ func (v volume) free(t testing.TB) {
 	t.Helper()
 	if err := os.RemoveAll(v.ballast()); err != nil {
 		t.Fatal(err)
-	}
-}
-
-// setReadOnly remounts the volume. Making it read-only fails while a file is open for writing.
-func (v volume) setReadOnly(t testing.TB, readOnly bool) {
-	t.Helper()
-	flags := uintptr(syscall.MS_REMOUNT)
-	if readOnly {
-		flags |= syscall.MS_RDONLY
-	}
-	if err := syscall.Mount("", v.dir, "", flags, ""); err != nil {
-		t.Fatalf("remount %s: %v", v.dir, err)
 	}
 }
 
