@@ -71,6 +71,11 @@ func (a *agent) start(ctx context.Context, e startJob) {
 		a.startFailed(context.WithoutCancel(ctx), e.Ref, ctx.Err())
 		return
 	}
+	k := a.supervisor.get()
+	if k == nil {
+		a.startFailed(context.WithoutCancel(ctx), e.Ref, supervisor.ErrDisconnected)
+		return
+	}
 	canceled := false
 	_ = a.do(context.WithoutCancel(ctx), func() {
 		if canceled = a.table.Killed(e.Ref); canceled {
@@ -79,11 +84,6 @@ func (a *agent) start(ctx context.Context, e startJob) {
 	})
 	if canceled {
 		return // its replacement may already be running
-	}
-	k := a.supervisor.get()
-	if k == nil {
-		a.startFailed(context.WithoutCancel(ctx), e.Ref, supervisor.ErrDisconnected)
-		return
 	}
 	req, err := a.prepare(e)
 	if err == nil {
