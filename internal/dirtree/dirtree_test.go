@@ -97,7 +97,7 @@ func TestWalk_StopsWhenDirectoryIsMoved(t *testing.T) {
 			}
 			return nil
 		},
-	}.walk(t.Context(), root, "job")
+	}.walk(root, "job")
 	if err == nil {
 		t.Error("got no error")
 	}
