@@ -200,7 +200,7 @@ func TestTLS_ListenersCheckCertificateRole(t *testing.T) {
 		_, configs[string(role)] = c.issue(t, role, "test-"+string(role))
 	}
 	strangers := filepath.Join(t.TempDir(), "strangers")
-	if _, err := ca.Init(strangers, "demo", 24*time.Hour); err != nil {
+	if _, err := ca.Init(strangers, "demo", ca.DefaultCALifetime); err != nil {
 		t.Fatal(err)
 	}
 	_, configs["stranger"] = issueFrom(t, strangers, tlsconf.RoleMaster, "stranger", "127.0.0.1")
