@@ -129,7 +129,7 @@ func (t *tx) exclude(a *model.App, e *model.Executor) {
 func (t *tx) fitsElsewhere(a *model.App, p model.Profile) bool {
 	found := false
 	t.workers.walk(nil, func(w *model.Worker) bool {
-		found = schedulable(w) && !excluded(a, w.ID, t.tick) && model.HasLabels(w, a.Spec.Require) &&
+		found = w.Schedulable() && !excluded(a, w.ID, t.tick) && model.HasLabels(w, a.Spec.Require) &&
 			model.Fits(model.FreeOf(w.Offer, model.Usage{}), max(1, p.Cores), p.MemoryMiB, p.Resources)
 		return !found
 	})

@@ -37,7 +37,7 @@ func failuresKey(number uint64) []byte { return append([]byte{dueFailures}, numK
 func numberIn(key string) uint64 { return binary.BigEndian.Uint64([]byte(key[len(key)-8:])) }
 
 func (t *tx) indexWorker(w *model.Worker, by int) {
-	if schedulable(w) {
+	if w.Schedulable() {
 		t.sums.offered += by * w.Offer.Cores
 	}
 }
@@ -78,7 +78,7 @@ func (t *tx) sumsNow() sums {
 		}
 	}
 	for _, e := range t.workers.dirty {
-		if !e.gone && schedulable(e.rec) {
+		if !e.gone && e.rec.Schedulable() {
 			now.offered += e.rec.Offer.Cores
 		}
 	}
@@ -140,7 +140,7 @@ func (v *View) TimedOutDrivers(tick int64) []model.DriverID {
 func (c *checker) checkDerived() {
 	want, due := sums{}, map[string]bool{}
 	c.s.workers.walk(nil, func(w *model.Worker) bool {
-		if schedulable(w) {
+		if w.Schedulable() {
 			want.offered += w.Offer.Cores
 		}
 		return true

@@ -17,20 +17,16 @@ func (v *Scheduling) Settings() model.Settings { return *v.s.meta.settings }
 // SchedulableWorkers visits the ALIVE workers that are not overcommitted and have no disk fault, in
 // ID order, until visit returns false.
 func (v *Scheduling) SchedulableWorkers(visit func(w *model.Worker, used model.Usage) bool) {
-	v.s.workers.walk(nil, func(w *model.Worker) bool { return !schedulable(w) || visit(w, v.s.used(w.ID)) })
+	v.s.workers.walk(nil, func(w *model.Worker) bool { return !w.Schedulable() || visit(w, v.s.used(w.ID)) })
 }
 
 // SchedulableWorker looks up a schedulable worker.
 func (v *Scheduling) SchedulableWorker(id model.WorkerID) (w *model.Worker, used model.Usage, ok bool) {
 	w, ok = v.s.worker(id)
-	if !ok || !schedulable(w) {
+	if !ok || !w.Schedulable() {
 		return nil, model.Usage{}, false
 	}
 	return w, v.s.used(id), true
-}
-
-func schedulable(w *model.Worker) bool {
-	return w.State == model.WorkerAlive && !w.Overcommitted && w.Offer.DiskFault == ""
 }
 
 // ActiveApps visits the active applications in registration order until visit returns false.

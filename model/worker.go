@@ -84,6 +84,11 @@ func (t DrainTerms) Validate() error {
 // Due reports whether the deadline has passed.
 func (d *Drain) Due(tick int64) bool { return d.DeadlineTick > 0 && tick >= d.DeadlineTick }
 
+// Schedulable reports whether new executors and drivers may be placed on the worker.
+func (w *Worker) Schedulable() bool {
+	return w.State == WorkerAlive && !w.Overcommitted && w.Offer.DiskFault == ""
+}
+
 // UpState returns the state that w has while it is responsive. holds is whether it runs any
 // executors or drivers.
 func (w *Worker) UpState(holds bool) WorkerState {

@@ -221,7 +221,7 @@ func withFree(w *model.Worker, view model.WorkerView) model.WorkerView {
 	if w.Overcommitted && view.Reason == "" {
 		view.Reason = "overcommitted: executors use more than the worker now offers; no placements until they exit"
 	}
-	if w.State == model.WorkerAlive && !w.Overcommitted && w.Offer.DiskFault == "" {
+	if w.Schedulable() {
 		view.CoresFree, view.MemoryFreeMiB = max(0, view.Cores-view.CoresUsed), max(0, view.MemoryMiB-view.MemoryUsedMiB)
 	}
 	return view
