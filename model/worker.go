@@ -117,7 +117,7 @@ type Offer struct {
 	CoresTotal     int
 	MemoryTotalMiB int64
 	// DiskFault says why the worker cannot write to its data or work directory, or is empty. It blocks
-	// new placements. The worker registers again when it changes.
+	// new placements. The worker registers again when a fault appears or clears.
 	DiskFault string
 }
 

@@ -40,7 +40,7 @@ type Views struct {
 }
 
 // quorumFresh is how long Quorum reuses its result. Thousands of calls can fail together, and
-// computing it lists all gossip members.
+// each would otherwise query Raft and gossip.
 const quorumFresh = 100 * time.Millisecond
 
 // Quorum counts the voters that this master can reach while there is no leader.
