@@ -74,13 +74,13 @@ func NewHTTPServer(cfg HTTPConfig) *HTTPServer {
 	pages := web.NewWorkerPages(func(ctx context.Context) (web.WorkerSelf, error) { return w.self(ctx, cfg.Hostname, cfg.Version) }, conf != nil, log)
 	mux.Handle("GET /{$}", w.private(model.RoleViewer, pages.ServeHTTP))
 	mux.Handle("GET /static/{name}", pages)
-	mux.Handle("GET /metrics", requireRole(model.RoleViewer, cfg.Metrics.ServeHTTP, func() bool { return true }))
+	mux.Handle("GET /metrics", requireRole(model.RoleViewer, cfg.Metrics.ServeHTTP, func() bool { return true }, useMasterUI))
 	mux.HandleFunc("GET /healthz", func(rw http.ResponseWriter, _ *http.Request) { respond(rw, http.StatusOK, "ok") })
 	mux.HandleFunc("GET /readyz", w.ready)
 	mux.HandleFunc("GET /json", w.private(model.RoleViewer, w.status))
 	// A worker cannot tell who owns an executor.
 	mux.HandleFunc("GET /logs/{app}/{executor}/{stream}", w.private(model.RoleOperator, w.readLog))
-	mux.HandleFunc("GET "+web.PprofPath, w.forOperators(web.Pprof()))
+	mux.HandleFunc("GET "+web.PprofPath, requireRole(model.RoleOperator, web.Pprof().ServeHTTP, w.worker.TokensOptional, useMasterRelay))
 	handler := tlsconf.Reverify(hardened(mux), conf)
 	if !cfg.CertOptional {
 		handler = tlsconf.RequireClientCert(handler, "/healthz", "/readyz")
@@ -121,36 +121,28 @@ func logLink(cfg HTTPConfig) http.HandlerFunc {
 // private guards endpoints that expose application data. Workers run untrusted code and must not
 // receive tokens, so if the cluster requires tokens, users have to go through a master.
 func (w *HTTPServer) private(role model.Role, next http.HandlerFunc) http.HandlerFunc {
-	return requireRole(role, next, w.worker.TokensOptional)
+	return requireRole(role, next, w.worker.TokensOptional, useMasterUI)
 }
 
 // requireRole always admits masters and never admits other workers. It admits clients that have the
-// role, but only while open returns true.
-func requireRole(role model.Role, next http.HandlerFunc, open func() bool) http.HandlerFunc {
+// role, but only while open returns true. Otherwise hint tells them where to go instead.
+func requireRole(role model.Role, next http.HandlerFunc, open func() bool, hint func(*http.Request) string) http.HandlerFunc {
 	return func(rw http.ResponseWriter, r *http.Request) {
 		switch c, err := auth.AuthorizeHTTP(nil, r, role); {
 		case err != nil:
 			respond(rw, http.StatusForbidden, err.Error())
 		case c.CertRole != tlsconf.RoleMaster && !open():
-			respond(rw, http.StatusForbidden, "workers cannot verify access tokens; use a master's web UI or `hearth logs`")
+			respond(rw, http.StatusForbidden, "workers cannot verify access tokens; "+hint(r))
 		default:
 			next(rw, r)
 		}
 	}
 }
 
-// forOperators admits masters, and clients with a certificate unless the cluster requires tokens.
-func (w *HTTPServer) forOperators(next http.Handler) http.HandlerFunc {
-	return func(rw http.ResponseWriter, r *http.Request) {
-		switch c, err := auth.AuthorizeHTTP(nil, r, model.RoleOperator); {
-		case err != nil:
-			respond(rw, http.StatusForbidden, err.Error())
-		case c.CertRole != tlsconf.RoleMaster && !w.worker.TokensOptional():
-			respond(rw, http.StatusForbidden, "workers cannot verify access tokens; with TLS, a master relays this page at /workers/ID"+r.URL.Path)
-		default:
-			next.ServeHTTP(rw, r)
-		}
-	}
+func useMasterUI(*http.Request) string { return "use a master's web UI or `hearth logs`" }
+
+func useMasterRelay(r *http.Request) string {
+	return "with TLS, a master relays this page at /workers/ID" + r.URL.Path
 }
 
 // hardened adds security headers. All routes are GET, so no CSRF protection is needed.
