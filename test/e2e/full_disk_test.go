@@ -19,7 +19,7 @@ import (
 // fullDiskStep runs one section of the runbook and returns its output.
 func (c *cluster) fullDiskStep(t *testing.T, heading string, v volume) string {
 	t.Helper()
-	script := blocks(t, filepath.Join("..", "..", "docs", "runbooks", "full-disk.md"), heading, "sh")[0]
+	script := runbookStep(t, "full-disk", heading)
 	env := c.env(c.masterList, "DIR="+v.dir, "PATH="+filepath.Dir(hearthBinary)+":"+os.Getenv("PATH"))
 	return startBinary(t, "bash", env, "", "-euc", script).wait(t).wantCode(t, 0).stdout
 }
