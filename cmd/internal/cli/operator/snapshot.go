@@ -32,6 +32,13 @@ verified before it replaces an existing file. It contains the environments of
 jobs, so protect it like a master's data directory.`,
 		Example: "  hearth operator snapshot save backup.snap",
 		Args:    cobra.ExactArgs(1),
+		// The snapshot is renamed over FILE, which would destroy a path such as /dev/stdout.
+		PreRunE: func(_ *cobra.Command, args []string) error {
+			if info, err := os.Lstat(args[0]); err == nil && !info.Mode().IsRegular() {
+				return cmdutil.Usagef("operator snapshot save: %s is not a regular file; pass a file name such as backup.snap", args[0])
+			}
+			return nil
+		},
 	}, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		data, err := c.SaveSnapshot(ctx, stale)
 		if err != nil {
