@@ -13,12 +13,14 @@ import (
 	"github.com/hashicorp/serf/serf"
 )
 
-// Failure detector settings. They detect a failure in 1 to 2 s in a small pool, compared with 7 to
+// Failure detector settings. Masters detect a failure in 1 to 2 s in a small pool, compared with 7 to
 // 15 s for memberlist's defaults. The time grows with the logarithm of the pool size.
 const (
-	// ProbeInterval is how often one other member is probed.
+	// ProbeInterval is how often a master probes one other member. Workers keep memberlist's
+	// default of 1 s with a 500 ms timeout. Their machines are often busy, and each late ack costs
+	// a dozen packets and a TCP connection.
 	ProbeInterval = 200 * time.Millisecond
-	// ProbeTimeout is how long to wait for an ack before probing indirectly.
+	// ProbeTimeout is how long a master waits for an ack before probing indirectly.
 	ProbeTimeout = 100 * time.Millisecond
 	// SuspicionMult scales the time that a suspected member has to refute: SuspicionMult * log(N) *
 	// ProbeInterval.
@@ -164,8 +166,9 @@ func (c Config) serfConfig(w *netTransport, a *admission, events chan<- serf.Eve
 	m.Transport = w
 	m.AdvertiseAddr = c.AdvertiseHost
 	m.AdvertisePort = c.AdvertisePort
-	m.ProbeInterval = ProbeInterval
-	m.ProbeTimeout = ProbeTimeout
+	if c.Tags.Role == RoleMaster {
+		m.ProbeInterval, m.ProbeTimeout = ProbeInterval, ProbeTimeout
+	}
 	m.SuspicionMult = SuspicionMult
 	m.GossipInterval = GossipInterval
 	// Compression allocates 90 kB per packet, and most packets are too small to benefit.

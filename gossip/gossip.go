@@ -52,6 +52,7 @@ type Gossip struct {
 	// intent is a mutex for joins and leaves. In Serf, a join that completes during a leave cancels
 	// the leave.
 	intent chan struct{}
+	joined bool // a join has succeeded; guarded by intent
 
 	mu        sync.Mutex // guards the fields below
 	transport *netTransport

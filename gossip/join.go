@@ -32,8 +32,8 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 			backoff = retry.New(MasterRejoinDelay, RejoinInterval)
 			delay = backoff.Next()
 		}
-		// A join exchanges the whole member list with every seed and is broadcast to the pool. In a
-		// large pool, workers therefore join rarely, and not all at once when a master is added.
+		// A join exchanges the whole member list with every seed. In a large pool, workers
+		// therefore join rarely, and not all at once when a master is added.
 		more := g.more
 		if paced := g.Pace(delay); paced > delay && g.cfg.Tags.Role == RoleWorker {
 			delay, more = paced, nil
@@ -132,7 +132,13 @@ func (g *Gossip) contactSeeds(ctx context.Context) (int, error) {
 func (g *Gossip) join(addr netip.AddrPort) error {
 	g.intent <- struct{}{}
 	defer func() { <-g.intent }()
+	// Serf broadcasts each join to the whole pool. Later joins only need to exchange member lists.
+	if g.joined {
+		_, err := g.serf.Memberlist().Join([]string{addr.String()})
+		return err
+	}
 	_, err := g.serf.Join([]string{addr.String()}, true) // skip old user events
+	g.joined = err == nil
 	return err
 }
 

@@ -14,16 +14,16 @@ import (
 )
 
 func TestPool_IsolatedNodeFailsAndRejoins(t *testing.T) {
-	inPool(t, clusterA, []string{"a", "b", "c"}, func(t *testing.T, p *simPool) {
+	inPool(t, clusterA, []string{"m1", "m2", "c"}, func(t *testing.T, p *simPool) {
 		start := time.Now()
 		p.net.Isolate("c")
-		waitStatus(t, 5*time.Second, p.nodes["a"], "c", StatusFailed)
-		waitStatus(t, 5*time.Second, p.nodes["b"], "c", StatusFailed)
+		waitStatus(t, 5*time.Second, p.nodes["m1"], "c", StatusFailed)
+		waitStatus(t, 5*time.Second, p.nodes["m2"], "c", StatusFailed)
 		t.Logf("failure seen by both after %v", time.Since(start))
-		waitStatus(t, time.Minute, p.nodes["c"], "a", StatusFailed)
+		waitStatus(t, time.Minute, p.nodes["c"], "m1", StatusFailed)
 		start = time.Now()
 		p.net.Heal()
-		p.waitAll(RejoinInterval+5*time.Second, StatusAlive, "a", "b", "c")
+		p.waitAll(RejoinInterval+5*time.Second, StatusAlive, "m1", "m2", "c")
 		t.Logf("one pool again after %v", time.Since(start))
 	})
 }
@@ -53,17 +53,16 @@ func TestPool_WorkerChangesAddress(t *testing.T) {
 
 // Detection takes under 2 s, then DeadNodeReclaimTime passes, and the master joins once a second.
 func TestPool_MasterChangesAddressQuickly(t *testing.T) {
-	inPool(t, clusterA, []string{"a", "b", "c"}, func(t *testing.T, p *simPool) {
-		p.role = RoleMaster
-		p.net.Isolate("c")
-		p.net.Crash("c")
-		p.nodes["c"].stop()
+	inPool(t, clusterA, []string{"m1", "m2", "m3"}, func(t *testing.T, p *simPool) {
+		p.net.Isolate("m3")
+		p.net.Crash("m3")
+		p.nodes["m3"].stop()
 		start := time.Now()
-		p.start("c", "new-home")
-		for _, viewer := range []string{"a", "b"} {
-			eventually(t, 5*time.Second, viewer+" sees c alive on its new address", func() bool {
+		p.start("m3", "new-home")
+		for _, viewer := range []string{"m1", "m2"} {
+			eventually(t, 5*time.Second, viewer+" sees m3 alive on its new address", func() bool {
 				return slices.ContainsFunc(p.nodes[viewer].Members(), func(m Member) bool {
-					return m.ID == "c" && m.Status == StatusAlive && m.SerfAddr == p.addr("new-home")
+					return m.ID == "m3" && m.Status == StatusAlive && m.SerfAddr == p.addr("new-home")
 				})
 			}, func() any { return p.nodes[viewer].Members() })
 		}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -43,7 +44,6 @@ type simPool struct {
 	seeds   []string
 	nodes   map[string]*node
 	logger  func(id string) hclog.Logger // nil = quiet
-	role    Role                         // of nodes that are started; "" = worker
 
 	mu    sync.Mutex
 	heard []heardEvent
@@ -103,14 +103,14 @@ func (p *simPool) addr(host string) string {
 	return net.JoinHostPort(p.net.Host(host).IP().String(), strconv.Itoa(simPort))
 }
 
-// start runs the node called id on a host.
+// start runs the node called id on a host. It is a master if id starts with "m".
 func (p *simPool) start(id, host string) {
 	p.t.Helper()
 	cfg := worker(id, p.cluster, p.seeds...)
 	cfg.BindHost, cfg.BindPort = "", simPort
 	cfg.Transport = p.net.Host(host)
 	cfg.Rand = rand.New(rand.NewSource(p.rnd.Int63()))
-	if p.role == RoleMaster {
+	if strings.HasPrefix(id, "m") {
 		cfg.Tags.Role, cfg.Tags.RaftAddr, cfg.Tags.Incarnation = RoleMaster, "127.0.0.1:7071", 0
 	}
 	if p.logger != nil {

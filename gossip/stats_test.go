@@ -17,7 +17,7 @@ func TestStatsPool_StalledNodeRarelyCausesFalseFailures(t *testing.T) {
 		duration = time.Minute
 	)
 	// maxShare bounds the share of time for which one healthy node considers another failed.
-	// Measured values are 0.000002 and 0.0014.
+	// Both measure below 0.000001.
 	for period, maxShare := range map[time.Duration]float64{time.Second: 0.0001, 4 * time.Second: 0.005} {
 		t.Run(period.String(), func(t *testing.T) {
 			var count int

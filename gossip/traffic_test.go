@@ -101,3 +101,29 @@ func TestJoin_LargePoolJoinsLessOften(t *testing.T) {
 		}
 	})
 }
+
+// Serf's member clock advances with every join that is broadcast.
+func TestJoin_OnlyFirstIsBroadcast(t *testing.T) {
+	inPool(t, clusterA, []string{"a", "b", "c"}, func(t *testing.T, p *simPool) {
+		clock := func() string { return p.nodes["a"].serf.Stats()["member_time"] }
+		time.Sleep(2 * RejoinInterval)
+		want := clock()
+		time.Sleep(4 * RejoinInterval)
+		if got := clock(); got != want {
+			t.Errorf("the member clock of an idle pool went from %s to %s", want, got)
+		}
+	})
+}
+
+func TestPool_IdleWorkerProbesOncePerSecond(t *testing.T) {
+	const members, seconds = 4, 60
+	inBubble(t, 1, simNames(members), func(t *testing.T, p *simPool) {
+		sum := startMetered(p, members)
+		time.Sleep(time.Minute)
+		before := sum.datagrams.Load()
+		time.Sleep(seconds * time.Second)
+		if got := (sum.datagrams.Load() - before) / members / seconds; got > 2 {
+			t.Errorf("each worker sent %d datagrams per second, want a ping and an ack", got)
+		}
+	})
+}
