@@ -2,12 +2,16 @@ package masterd
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/masterd/recovery"
 	"github.com/hearthd/hearth/test/fliptest"
 )
 
@@ -53,5 +57,31 @@ func TestMasterDataDir_ByteFlips(t *testing.T) {
 	}
 	if err := start(""); err != nil {
 		t.Errorf("start with the files restored: %v", err)
+	}
+}
+
+// A master that starts can copy the state from the leader. During a recovery there is no leader.
+func TestCorruptDataDir_RepairDependsOnCommand(t *testing.T) {
+	for _, file := range []string{"identity.json", "raft/raft.db"} {
+		cfg, deps := Config{DataDir: t.TempDir()}, Deps{Logger: hclog.NewNullLogger()}
+		m, err := New(cfg, deps)
+		if err != nil {
+			t.Fatal(err)
+		}
+		path := filepath.Join(cfg.DataDir, file)
+		if err := errors.Join(m.Close(), os.WriteFile(path, []byte(strings.Repeat("corrupt ", 4096)), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		_, err = New(cfg, deps)
+		if err := fliptest.Rejected("data directory aside", func(string) error { return err })(path); err != nil {
+			t.Errorf("start: %v", err)
+		}
+		_, err = recovery.DryRun(cfg.DataDir, time.Now())
+		if err := fliptest.Rejected("another surviving master", func(string) error { return err })(path); err != nil {
+			t.Fatalf("recover: %v", err)
+		}
+		if strings.Contains(err.Error(), "aside") {
+			t.Errorf("recover: got %v, want no advice to discard the data directory", err)
+		}
 	}
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/raftnode/failover"
+	"github.com/hearthd/hearth/raftnode/store"
 	"github.com/hearthd/hearth/raftnode/transport"
 )
 
@@ -91,11 +92,23 @@ func New(cfg Config, deps Deps) (*Master, error) {
 	steps := m.steps()
 	for n, s := range steps {
 		if err := s.do(); err != nil {
-			err = fmt.Errorf("%s: %w", s.name, err)
+			err = fmt.Errorf("%s: %w", s.name, withRepair(err))
 			return nil, errors.Join(err, undo(steps[:n]))
 		}
 	}
 	return m, nil
+}
+
+// withRepair adds the repair to an error that reports a corrupt data directory.
+func withRepair(err error) error {
+	switch {
+	case errors.Is(err, store.ErrCorrupt):
+		return fmt.Errorf("%w; to repair, move the whole data directory aside and restart this master "+
+			"with the same --join addresses: it will copy the state from the leader", err)
+	case errors.Is(err, membership.ErrInvalidIdentity):
+		return fmt.Errorf("%w; restore the file from a backup, or move the data directory aside and restart the master to join as a new member", err)
+	}
+	return err
 }
 
 // step is one stage of startup. The undo functions run in reverse order on failure and in Close.
@@ -281,7 +294,7 @@ func (m *Master) waitFault(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	case err := <-m.node.Failed():
-		return fmt.Errorf("replica stopped: %w", err)
+		return fmt.Errorf("replica stopped: %w", withRepair(err))
 	case <-m.id.Fenced():
 		return m.id.Err()
 	}

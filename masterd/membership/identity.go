@@ -25,6 +25,9 @@ const (
 	LockFile     = "lock"
 )
 
+// ErrInvalidIdentity means that IdentityFile is corrupt or incomplete. The repair depends on the caller.
+var ErrInvalidIdentity = errors.New("invalid master identity")
+
 // Promise is a master's durable commitment to join only the cluster that From bootstraps.
 type Promise struct {
 	From    model.MasterID        `json:"from"`
@@ -83,21 +86,20 @@ func OpenIdentity(dir string) (*Identity, error) {
 }
 
 func (i *Identity) load() error {
-	const repair = "move the data directory aside and restart the master to join as a new member"
 	err := statefile.Read(i.path, &i.rec)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		i.rec = identityRecord{ID: model.MasterID("master-" + randomHex(6))}
 		return i.makeKey()
 	case errors.Is(err, statefile.ErrCorrupt):
-		return fmt.Errorf("%w; restore the file from a backup, or %s", err, repair)
+		return fmt.Errorf("%w: %w", ErrInvalidIdentity, err)
 	case err != nil:
 		return fmt.Errorf("master identity: %w", err)
 	case i.rec.FeatureLevel > fsm.MaxFeatureLevel:
 		return fmt.Errorf("%s: the cluster uses feature level %d, but this version supports up to %d; a finalized upgrade cannot be rolled back, so run the newer version of Hearth",
 			i.path, i.rec.FeatureLevel, fsm.MaxFeatureLevel)
 	case i.rec.ID == "" || len(i.rec.Seed) != ed25519.SeedSize:
-		return fmt.Errorf("%s must hold a master ID and a %d-byte seed; %s", i.path, ed25519.SeedSize, repair)
+		return fmt.Errorf("%w: %s must hold a master ID and a %d-byte seed", ErrInvalidIdentity, i.path, ed25519.SeedSize)
 	}
 	i.key = ed25519.NewKeyFromSeed(i.rec.Seed)
 	return nil

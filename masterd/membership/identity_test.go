@@ -39,7 +39,7 @@ func TestMasterDataDir_ByteFlipsInPromise(t *testing.T) {
 		_, err := OpenIdentity(dir)
 		return err
 	}
-	if err := fliptest.Run(dir, fliptest.Rules{"identity.json": fliptest.Rejected("move the data directory aside", open)}); err != nil {
+	if err := fliptest.Run(dir, fliptest.Rules{"identity.json": fliptest.Rejected(ErrInvalidIdentity.Error(), open)}); err != nil {
 		t.Error(err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/masterd/membership"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
+	"github.com/hearthd/hearth/raftnode/store"
 )
 
 // Report describes a quorum recovery.
@@ -30,7 +32,7 @@ type Report struct {
 
 // DryRun recovers a temporary copy of dataDir and reports the result. The master must be stopped.
 func DryRun(dataDir string, now time.Time) (_ Report, err error) {
-	temp, err := os.MkdirTemp("", "hearth-recover-")
+	temp, err := os.MkdirTemp(filepath.Clean(os.TempDir()), "hearth-recover-")
 	if err != nil {
 		return Report{}, err
 	}
@@ -38,7 +40,15 @@ func DryRun(dataDir string, now time.Time) (_ Report, err error) {
 	if err := copyState(dataDir, temp); err != nil {
 		return Report{}, err
 	}
-	return recoverInPlace(temp, now)
+	report, err := recoverInPlace(temp, now)
+	if errors.Is(err, store.ErrCorrupt) || errors.Is(err, membership.ErrInvalidIdentity) {
+		err = fmt.Errorf("%w; recover from another surviving master, or start new masters and run `hearth operator snapshot restore`", err)
+	}
+	// A system error, such as a full disk, concerns the copy. Any other concerns the original.
+	if _, system := errors.AsType[syscall.Errno](err); err != nil && !system && strings.Contains(err.Error(), temp) {
+		err = errors.New(strings.ReplaceAll(err.Error(), temp, filepath.Clean(dataDir)))
+	}
+	return report, err
 }
 
 // Recover makes the stopped master in dataDir the only voter of its cluster, in a new epoch. It first

@@ -37,7 +37,7 @@ const (
 )
 
 // ErrCorrupt is wrapped by every error that reports corrupt or lost data. The message names the
-// file and the repair.
+// file. The repair depends on the caller.
 var ErrCorrupt = errors.New("corrupt Raft data")
 
 // Store implements raft.LogStore, raft.StableStore and raft.SnapshotStore on one directory. It is
@@ -160,8 +160,7 @@ func (s *Store) recoverCorruption(err *error, panicOnFault bool) {
 
 func corrupt(path string, cause error) error {
 	// The cause is not wrapped, so that a lost entry does not match raft.ErrLogNotFound.
-	return fmt.Errorf("%w in %s: %s; to repair, move the whole data directory aside and restart this master "+
-		"with the same --join addresses: it will copy the state from the leader", ErrCorrupt, path, cause.Error())
+	return fmt.Errorf("%w in %s: %s", ErrCorrupt, path, cause.Error())
 }
 
 // isSystemError reports whether err describes the environment, such as a missing permission, and

@@ -107,8 +107,8 @@ func overwrite(t testing.TB, path string, data []byte) {
 
 func wantCorrupt(t testing.TB, err error, path string) {
 	t.Helper()
-	if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), "to repair") {
-		t.Fatalf("got %v, want ErrCorrupt that names %s and the repair", err, path)
+	if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), path) {
+		t.Fatalf("got %v, want ErrCorrupt that names %s", err, path)
 	}
 }
 
