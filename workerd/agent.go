@@ -53,8 +53,10 @@ type agent struct {
 
 	// disks repairs and checks the work and data directories.
 	disks        func(diskCheck) error
-	helloFault   string // offer.DiskFault in the last Hello
-	journalStale bool   // appends may have failed during a disk fault
+	diskFaulty   atomic.Bool // offer.DiskFault is set; for other goroutines
+	dirGuard     *hangGuard  // for each use of dir that would block the agent or the session
+	helloFault   string      // offer.DiskFault in the last Hello
+	journalStale bool        // appends may have failed during a disk fault
 
 	supervisor     *supervisorConn
 	metrics        *metrics // may be nil
@@ -114,7 +116,7 @@ func (a *agent) run(ctx context.Context, runSessions func(context.Context)) erro
 	// Jobs and the session outlive ctx: a graceful stop needs them.
 	jobs, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	a.jobCtx = jobs
-	_ = a.checkDisks(checkWritable) // for the first Hello
+	a.setDiskFault(a.checkDisks(checkWritable)) // for the first Hello
 	a.jobs.Go(func() { a.watchDisks(jobs) })
 	var sess sync.WaitGroup
 	sess.Go(func() { runSessions(jobs) })
@@ -284,10 +286,13 @@ func (a *agent) compact() {
 
 // Hello implements session.Handler.
 func (a *agent) Hello(ctx context.Context) (h model.WorkerHello, err error) {
-	apps, err := a.dir.ScratchApps()
-	if err != nil {
-		a.log.Warn("failed to list scratch directories", "err", err)
-	}
+	apps, _ := guarded(a.dirGuard, func() []model.AppID { // otherwise the next Hello lists them
+		apps, err := a.dir.ScratchApps()
+		if err != nil {
+			a.log.Warn("failed to list scratch directories", "err", err)
+		}
+		return apps
+	})
 	doErr := a.do(ctx, func() {
 		a.fence.SetIncarnation(a.id.Incarnation)
 		a.reports.BeginSession(a.id.Incarnation)

@@ -4,7 +4,6 @@ package workerd
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/hearthd/hearth/model"
@@ -53,10 +52,6 @@ func (a *agent) batch(first func()) {
 	if err != nil {
 		a.log.Error("failed to write journal; recent changes will not survive a restart", "err", err)
 		a.setDiskFault(err)
-	} else if slices.ContainsFunc(effects, func(e reconcile.Effect) bool { return e.Kind == reconcile.EffectStart }) {
-		err = a.checkDisks(checkSpace)
-	}
-	if err != nil {
 		effects = a.failStarts(effects, diskFaultError(err.Error()))
 	}
 	a.perform(effects)

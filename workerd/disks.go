@@ -23,6 +23,11 @@ const (
 	// diskCheckInterval is the time between checks while idle. Each launch checks too.
 	diskCheckInterval = 5 * time.Second
 
+	// diskCheckTimeout is how long a check may take before that counts as a disk fault.
+	diskCheckTimeout = 10 * time.Second
+	// workDirTimeout is how long the agent or the session waits for optional work directory access.
+	workDirTimeout = 2 * time.Second
+
 	// reserveFile holds space in the data directory for the writes at startup. Without it, a worker
 	// whose jobs have filled the volume could not start, and so could not remove their files.
 	reserveFile  = "reserve"
@@ -46,7 +51,7 @@ func checkRecovered(dir string) error { return datadir.CheckRecovered(dir, 0) }
 // diskChecker returns agent.disks for a worker.
 func (w *Worker) diskChecker(p *parts) func(diskCheck) error {
 	reserved := false
-	return func(check diskCheck) error {
+	run := func(check diskCheck) error {
 		err := w.repairWorkDir(p)
 		if err == nil {
 			err = check(p.dir.Path())
@@ -65,6 +70,13 @@ func (w *Worker) diskChecker(p *parts) func(diskCheck) error {
 			w.createReserve()
 		}
 		return err
+	}
+	guard := newHangGuard(diskCheckTimeout)
+	return func(check diskCheck) error {
+		if err, ok := guarded(guard, func() error { return run(check) }); ok {
+			return err
+		}
+		return fmt.Errorf("%s or %s is unresponsive: a check has been blocked for over %s", p.dir.Path(), w.cfg.DataDir, diskCheckTimeout)
 	}
 }
 
@@ -99,15 +111,13 @@ func (w *Worker) createReserve() {
 	}
 }
 
-// checkDisks returns the reason why the worker cannot launch processes, if any, and publishes it in
-// the offer. It must run on the agent's goroutine.
+// checkDisks returns the reason why the worker cannot launch processes, if any. It blocks for up to
+// diskCheckTimeout, so the event loop must not call it.
 func (a *agent) checkDisks(check diskCheck) error {
-	if a.offer.DiskFault != "" {
+	if a.diskFaulty.Load() {
 		check = checkRecovered
 	}
-	err := a.disks(check)
-	a.setDiskFault(err)
-	return err
+	return a.disks(check)
 }
 
 // setDiskFault updates the offer. The leader learns an offer only from a Hello, so a new session is
@@ -126,6 +136,7 @@ func (a *agent) setDiskFault(err error) {
 		a.journalStale = true
 	}
 	a.offer.DiskFault = fault
+	a.diskFaulty.Store(err != nil)
 	if (fault == "") != (a.helloFault == "") && a.up != nil && !a.stop.begun && a.handover == nil {
 		a.reconnect()
 	}
@@ -140,7 +151,8 @@ func (a *agent) watchDisks(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			_ = a.do(ctx, func() { _ = a.checkDisks(checkSpace) }) // the offer carries the result
+			err := a.checkDisks(checkSpace)
+			_ = a.do(ctx, func() { a.setDiskFault(err) })
 		}
 	}
 }

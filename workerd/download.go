@@ -16,18 +16,16 @@ import (
 // startProgram downloads the application's program and then starts the executor. It holds no start
 // slot while downloading, so other launches proceed.
 func (a *agent) startProgram(e reconcile.Effect) {
-	a.jobs.Go(func() {
-		program, release, err := a.awaitProgram(e.Launch)
-		if err != nil {
-			a.startFailed(context.WithoutCancel(a.jobCtx), e.Ref, err)
-			return
-		}
-		defer release()
-		if !a.proceed(context.WithoutCancel(a.jobCtx), e.Ref) {
-			return
-		}
-		a.start(a.jobCtx, startJob{Effect: e, program: program})
-	})
+	program, release, err := a.awaitProgram(e.Launch)
+	if err != nil {
+		a.startFailed(context.WithoutCancel(a.jobCtx), e.Ref, err)
+		return
+	}
+	defer release()
+	if !a.proceed(context.WithoutCancel(a.jobCtx), e.Ref) {
+		return
+	}
+	a.start(a.jobCtx, startJob{Effect: e, program: program})
 }
 
 // awaitProgram waits for an executor's program until the executor is killed or programWait expires.
@@ -80,42 +78,40 @@ func (a *agent) proceed(ctx context.Context, ref model.ExecutorRef) bool {
 // startArtifacts downloads a driver's artifacts and then starts it. Like startProgram, it holds no
 // start slot while downloading.
 func (a *agent) startArtifacts(e reconcile.Effect) {
-	a.jobs.Go(func() {
-		late := context.WithoutCancel(a.jobCtx)
-		ctx, cancel := context.WithTimeoutCause(a.jobCtx, fetch.ArtifactTimeout, fetch.ErrArtifactTimeout)
-		defer cancel()
-		ctx, kill := context.WithCancelCause(ctx)
-		defer kill(nil)
-		paths := make([]string, 0, len(e.Launch.Spec.Artifacts))
-		watched := false
-		for _, x := range e.Launch.Spec.Artifacts {
-			fetched, end := context.WithCancel(ctx)
-			path, release, err := a.programs.Artifact(ctx, x, func() {
-				a.reportFetching(ctx, e.Ref, !watched, kill)
-				watched = true
-				a.jobs.Go(func() { a.reportProgress(fetched, e.Ref, x) })
-			})
-			end()
-			if err != nil {
-				a.startFailed(late, e.Ref, err)
-				return
-			}
-			defer release()
-			paths = append(paths, path)
-		}
-		if !a.proceed(late, e.Ref) {
-			return
-		}
-		req, err := a.launcher.Prepare(e.Launch, a.masters.List())
-		if err == nil {
-			err = workdir.PlaceArtifacts(req.Stdout, e.Launch.Spec.Artifacts, paths)
-		}
+	late := context.WithoutCancel(a.jobCtx)
+	ctx, cancel := context.WithTimeoutCause(a.jobCtx, fetch.ArtifactTimeout, fetch.ErrArtifactTimeout)
+	defer cancel()
+	ctx, kill := context.WithCancelCause(ctx)
+	defer kill(nil)
+	paths := make([]string, 0, len(e.Launch.Spec.Artifacts))
+	watched := false
+	for _, x := range e.Launch.Spec.Artifacts {
+		fetched, end := context.WithCancel(ctx)
+		path, release, err := a.programs.Artifact(ctx, x, func() {
+			a.reportFetching(ctx, e.Ref, !watched, kill)
+			watched = true
+			a.jobs.Go(func() { a.reportProgress(fetched, e.Ref, x) })
+		})
+		end()
 		if err != nil {
 			a.startFailed(late, e.Ref, err)
 			return
 		}
-		a.start(a.jobCtx, startJob{Effect: e, prepared: &req})
-	})
+		defer release()
+		paths = append(paths, path)
+	}
+	if !a.proceed(late, e.Ref) {
+		return
+	}
+	req, err := a.launcher.Prepare(e.Launch, a.masters.List())
+	if err == nil {
+		err = workdir.PlaceArtifacts(req.Stdout, e.Launch.Spec.Artifacts, paths)
+	}
+	if err != nil {
+		a.startFailed(late, e.Ref, err)
+		return
+	}
+	a.start(a.jobCtx, startJob{Effect: e, prepared: &req})
 }
 
 // reportProgress reports download progress every progressInterval, which extends the leader's launch

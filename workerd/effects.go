@@ -24,16 +24,7 @@ func (a *agent) perform(effects []reconcile.Effect) {
 	for _, e := range effects {
 		switch e.Kind {
 		case reconcile.EffectStart:
-			switch {
-			case e.Launch.Spec.Program.Set():
-				a.startProgram(e)
-			case len(e.Launch.Spec.Artifacts) > 0:
-				a.startArtifacts(e)
-			case e.Launch.Spec.Spark != nil:
-				a.startSparkExecutor(e)
-			default:
-				a.jobs.Go(func() { a.start(a.jobCtx, startJob{Effect: e}) })
-			}
+			a.jobs.Go(func() { a.launch(e) })
 		case reconcile.EffectKill:
 			a.job(func(ctx context.Context) { a.kill(ctx, e) })
 		case reconcile.EffectForget:
@@ -41,6 +32,25 @@ func (a *agent) perform(effects []reconcile.Effect) {
 		case reconcile.EffectClean:
 			a.clean(e.App)
 		}
+	}
+}
+
+// launch checks the disks and then starts an executor. It must run as a job.
+func (a *agent) launch(e reconcile.Effect) {
+	switch err := a.checkDisks(checkSpace); {
+	case err != nil:
+		_ = a.do(context.WithoutCancel(a.jobCtx), func() {
+			a.setDiskFault(err)
+			a.perform(a.table.StartFailed(e.Ref, diskFaultError(err.Error()), true))
+		})
+	case e.Launch.Spec.Program.Set():
+		a.startProgram(e)
+	case len(e.Launch.Spec.Artifacts) > 0:
+		a.startArtifacts(e)
+	case e.Launch.Spec.Spark != nil:
+		a.startSparkExecutor(e)
+	default:
+		a.start(a.jobCtx, startJob{Effect: e})
 	}
 }
 
@@ -123,9 +133,18 @@ func (a *agent) prepare(e startJob) (supervisor.StartRequest, error) {
 }
 
 func (a *agent) startFailed(ctx context.Context, ref model.ExecutorRef, err error) {
-	_ = a.do(ctx, func() {
+	var fault error
+	outage := reconcile.IsWorkerFault(err)
+	if !outage {
 		// A disk fault surfaces as many different errors, so ask the disk instead of the error.
-		outage := reconcile.IsWorkerFault(err) || a.dir.Removed() || a.checkDisks(checkWritable) != nil
+		removed, _ := guarded(a.dirGuard, a.dir.Removed) // before the check recreates it
+		fault = a.checkDisks(checkWritable)
+		outage = removed || fault != nil
+	}
+	_ = a.do(ctx, func() {
+		if fault != nil {
+			a.setDiskFault(fault)
+		}
 		a.metrics.launchFailed(outage)
 		if !outage {
 			a.recordFailure(ref)
@@ -193,7 +212,7 @@ func (a *agent) handleEvent(ev supervisor.Event) {
 
 // recordFailure protects a failed executor's logs from pruning, on a best-effort basis.
 func (a *agent) recordFailure(ref model.ExecutorRef) {
-	if err := a.dir.RecordFailure(ref); err != nil {
+	if err, _ := guarded(a.dirGuard, func() error { return a.dir.RecordFailure(ref) }); err != nil {
 		a.log.Debug("failed to record executor failure", "executor", ref.String(), "err", err)
 	}
 }

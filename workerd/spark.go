@@ -142,14 +142,12 @@ func (w *Worker) labels(p *parts) (map[string]string, error) {
 // startSparkExecutor starts an executor if its driver is reachable. The JVM would take minutes to
 // give up on an unreachable driver, and would count as RUNNING until then.
 func (a *agent) startSparkExecutor(e reconcile.Effect) {
-	a.jobs.Go(func() {
-		ctx := a.jobCtx
-		if err := a.probeDriver(ctx, e.Launch.Spec.DriverAddr); err != nil {
-			a.startFailed(context.WithoutCancel(ctx), e.Ref, err)
-			return
-		}
-		a.start(ctx, startJob{Effect: e})
-	})
+	ctx := a.jobCtx
+	if err := a.probeDriver(ctx, e.Launch.Spec.DriverAddr); err != nil {
+		a.startFailed(context.WithoutCancel(ctx), e.Ref, err)
+		return
+	}
+	a.start(ctx, startJob{Effect: e})
 }
 
 func (a *agent) probeDriver(ctx context.Context, addr string) error {

@@ -410,6 +410,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		},
 		programs: p.programs,
 		disks:    w.diskChecker(p),
+		dirGuard: newHangGuard(workDirTimeout),
 		user:     p.user,
 		dial:     w.dialTCP,
 		metrics:  newMetrics(w.cfg.Version, w.deps.Certificate),
@@ -419,7 +420,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		done:     make(chan struct{}),
 		slots:    make(chan struct{}, maxStartsInFlight),
 	}
-	a.table.StderrTail, a.table.SparkCause = p.dir.StderrTail, p.dir.SparkCause
+	a.table.StderrTail, a.table.SparkCause = a.dirGuard.logReader(p.dir.StderrTail), a.dirGuard.logReader(p.dir.SparkCause)
 	if w.cfg.Advertise != w.cfg.Bind {
 		a.launcher.Bind, a.launcher.Advertise = w.cfg.Bind, w.cfg.Advertise
 	}

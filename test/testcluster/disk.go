@@ -17,6 +17,9 @@ type diskFaults struct{ byHost sync.Map }
 
 func (d *diskFaults) access(host string) error {
 	fault, _ := d.byHost.Load(host)
+	if repaired, ok := fault.(chan struct{}); ok {
+		<-repaired
+	}
 	err, _ := fault.(error)
 	return err
 }
@@ -32,6 +35,14 @@ func (c *Cluster) BreakDisk(host string, err error) (repair func()) {
 		c.Logf("disk of %s is repaired", host)
 		c.disks.byHost.Delete(host)
 	}
+}
+
+// HangDisk is like BreakDisk, but the calls block. The test must call repair, which is idempotent.
+func (c *Cluster) HangDisk(host string) (repair func()) {
+	c.Logf("disk of %s hangs", host)
+	repaired := make(chan struct{})
+	c.disks.byHost.Store(host, repaired)
+	return sync.OnceFunc(func() { close(repaired) })
 }
 
 // copyDir snapshots a data directory and returns the copy's path. Unlike a real process, a killed

@@ -86,3 +86,30 @@ func TestSimFullDisk_WorkerKeepsExecutorsAndReturns(t *testing.T) {
 		c.Running(app, 1, 10*time.Second)
 	})
 }
+
+func TestSimHungDisk_WorkerKeepsExecutorsAndReturns(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(1)
+		c.StartWorkers(1)
+		c.Settled(20 * time.Second)
+		w := c.Worker(0)
+		running := c.Running(c.Submit(testcluster.Sleepers("before", 1)), 1, 20*time.Second)
+
+		repair := c.HangDisk(w.Host)
+		defer repair()
+		app := c.Submit(testcluster.Sleepers("during", 1))
+		time.Sleep(90 * time.Second)
+		if rec, _ := c.View().Worker(w.ID()); rec.State != model.WorkerAlive || !strings.Contains(rec.Offer.DiskFault, "unresponsive") {
+			t.Fatalf("got %s with disk fault %q, want ALIVE with an unresponsive disk", rec.State, rec.Offer.DiskFault)
+		}
+		if s, err := w.Status(t.Context()); err != nil || s.Ready {
+			t.Errorf("got ready %v, %v, want an unready worker", s.Ready, err)
+		}
+		if a, _ := c.View().App(app); len(a.Failures) > 0 || !slices.Equal(w.Runs(), running) {
+			t.Errorf("got %d failures and processes %v, want none and %v", len(a.Failures), w.Runs(), running)
+		}
+
+		repair()
+		c.Running(app, 1, 10*time.Second)
+	})
+}
