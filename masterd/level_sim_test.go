@@ -93,6 +93,45 @@ func TestSimFeatureLevel_RaisedOnlyOnRequestAndWithAllMasters(t *testing.T) {
 	})
 }
 
+func TestSimFeatureLevel_DiskFaultIsRecordedAfterFinalize(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.conf = func(conf *Config) { conf.BootstrapExpect = 1 }
+		c.dirs = c.dirs[:1]
+		c.runOld(0)
+		old := c.start(0)
+		c.settled(time.Minute)
+		c.halt(old)
+		c.runOld()
+		leader := c.start(0)
+		c.settled(time.Minute)
+		w := newSimWorker(c, "w1")
+		w.fault = "no space left on device"
+		w.connect()
+		defer w.stop()
+		time.Sleep(5 * time.Second)
+		c.wantLevel(1)
+		if n, _ := leader.Sessions(); n != 1 {
+			t.Fatalf("at level 1: got %d sessions, want 1", n)
+		}
+
+		cl := c.client(leader)
+		defer cl.Close()
+		if _, err := cl.FinalizeUpgrade(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		if n, _ := leader.Sessions(); n == 0 {
+			w.connect() // as a worker does when its session closes
+		}
+		time.Sleep(time.Second)
+		n, _ := leader.Sessions()
+		if rec, _ := leader.View().Worker(w.id); rec.Offer.DiskFault != w.fault || n != 1 {
+			t.Errorf("got disk fault %q and %d sessions, want %q and 1", rec.Offer.DiskFault, n, w.fault)
+		}
+	})
+}
+
 func TestSimFeatureLevel_OldMasterCannotJoin(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, c *simCluster) {

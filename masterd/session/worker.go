@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/masterd/panics"
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
 )
@@ -55,6 +56,9 @@ type workerSession struct {
 	// reported is the sequence number of the last report, initially from the Hello. recvLoop owns
 	// it.
 	reported uint64
+	// withheld is the registration, if it was committed without its disk fault because of the feature
+	// level.
+	withheld *replogv1.Command
 	// requestMu is held from reading a view until its requests are queued, because the worker
 	// ignores requests from a view older than the newest it has seen.
 	requestMu sync.Mutex
@@ -141,6 +145,7 @@ func (s *workerSession) register(ctx context.Context) (reregister string, err er
 	cmd.GetRegisterWorker().Certificate = auth.CertificateOf(ctx)
 	if s.m.View().CheckLevel(cmd) != nil {
 		// Older masters do not know this field. The worker still rejects launches, as LOST.
+		s.withheld = command.RegisterWorker(s.hello)
 		cmd.GetRegisterWorker().GetOffer().DiskFault = ""
 	}
 	err = command.Commit(ctx, s.m.Node, cmd)
@@ -300,10 +305,20 @@ func (s *workerSession) syncLoop(ctx context.Context, changes *watch.ExecutorWat
 	if err := s.killOrphans(ctx, s.hello.Inventory); err != nil {
 		return err
 	}
+	var levelChanged watch.Notifier
+	if s.withheld != nil {
+		var unwatch func()
+		levelChanged, unwatch = s.m.Hub.WatchMasters()
+		defer unwatch()
+	}
 	var touched []model.ExecutorRef
 	var all, due bool
 	var at time.Time // time of the next full scan
 	for {
+		if s.withheld != nil && s.m.View().CheckLevel(s.withheld) == nil {
+			// Its inventory is out of date by now, so the worker has to send a new Hello.
+			return fmt.Errorf("%w: the feature level was raised; reconnect to report the disk fault", model.ErrUnavailable)
+		}
 		touched, all = changes.Drain(touched) // drain first, so the view includes these changes
 		if err := s.sync(ctx, touched, all || due); err != nil {
 			return err
@@ -311,7 +326,7 @@ func (s *workerSession) syncLoop(ctx context.Context, changes *watch.ExecutorWat
 		if now := time.Now(); due || at.IsZero() || s.unsettled && at.Sub(now) > watch.Tick {
 			at = now.Add(watch.Interval(s.unsettled))
 		}
-		why := watch.Await(ctx, time.Until(at), changes.Notifier, nil)
+		why := watch.Await(ctx, time.Until(at), changes.Notifier, levelChanged)
 		if why == watch.ByCancel {
 			return ctx.Err()
 		}
