@@ -41,6 +41,7 @@ type agent struct {
 	table    *reconcile.Table
 	reports  *reconcile.Reports
 	journal  *state.Journal
+	dataDir  string
 	dir      *workdir.Dir
 	launcher *workdir.Launcher
 	masters  *state.MasterList
@@ -316,7 +317,7 @@ func (a *agent) Hello(ctx context.Context) (h model.WorkerHello, err error) {
 func (a *agent) Welcome(ctx context.Context, leader string, w *model.WorkerWelcome, up chan<- model.WorkerUp) error {
 	var err error
 	doErr := a.do(ctx, func() {
-		if err = a.fence.Admit(w.Fence); err != nil {
+		if err = a.persist(func() error { return a.fence.Admit(w.Fence) }); err != nil {
 			a.fence.LogRejection("Welcome", err)
 			err = fmt.Errorf("welcome from %s: %w", leader, err)
 			return
@@ -353,11 +354,11 @@ func (a *agent) Closed() {
 func (a *agent) Reregister(ctx context.Context, r *model.Reregister) error {
 	var err error
 	doErr := a.do(ctx, func() {
-		if err = a.fence.AdmitTerm(r.Fence); err != nil {
+		if err = a.persist(func() error { return a.fence.AdmitTerm(r.Fence) }); err != nil {
 			a.fence.LogRejection("Reregister", err)
 			return
 		}
-		if err = a.id.Bump(); err == nil {
+		if err = a.persist(a.id.Bump); err == nil {
 			a.setTags(a.fence.Cluster(), a.id.Incarnation)
 		}
 	})
@@ -498,7 +499,7 @@ func (a *agent) rejoin(cluster string) error {
 	case a.up != nil:
 		return fmt.Errorf("%w: this worker has a session with its cluster %s: there is nothing to rejoin", model.ErrRejected, cluster)
 	}
-	if err := a.fence.Reset(); err != nil {
+	if err := a.persist(a.fence.Reset); err != nil {
 		return err
 	}
 	a.log.Warn("left cluster for `hearth worker rejoin`; executors run until the new leader kills them",

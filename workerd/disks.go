@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/internal/datadir"
@@ -28,8 +29,8 @@ const (
 	// workDirTimeout is how long the agent or the session waits for optional work directory access.
 	workDirTimeout = 2 * time.Second
 
-	// reserveFile holds space in the data directory for the writes at startup. Without it, a worker
-	// whose jobs have filled the volume could not start, and so could not remove their files.
+	// reserveFile holds space in the data directory for the identity and the fence. Without it, a
+	// worker whose jobs have filled the volume could not start or rejoin, and so could not remove them.
 	reserveFile  = "reserve"
 	reserveBytes = 1 << 20
 )
@@ -66,9 +67,9 @@ func (w *Worker) diskChecker(p *parts) func(diskCheck) error {
 			err = w.deps.Disk()
 		}
 		if err == nil && !reserved {
-			reserved = true
-			w.createReserve()
+			createReserve(w.log, w.cfg.DataDir)
 		}
+		reserved = err == nil // the reserve may be used during a fault
 		return err
 	}
 	guard := newHangGuard(diskCheckTimeout)
@@ -101,14 +102,34 @@ func (w *Worker) repairWorkDir(p *parts) error {
 	return w.admitUser(p)
 }
 
-func (w *Worker) createReserve() {
-	f, err := os.OpenFile(filepath.Join(w.cfg.DataDir, reserveFile), os.O_WRONLY|os.O_CREATE, datadir.FileMode)
+// createReserve reserves as much of reserveBytes as fits.
+func createReserve(log hclog.Logger, dataDir string) {
+	f, err := os.OpenFile(filepath.Join(dataDir, reserveFile), os.O_WRONLY|os.O_CREATE, datadir.FileMode)
 	if err == nil {
-		err = errors.Join(unix.Fallocate(int(f.Fd()), 0, 0, reserveBytes), f.Close())
+		for size := int64(reserveBytes); size > 0; size /= 2 {
+			if err = unix.Fallocate(int(f.Fd()), 0, 0, size); !datadir.IsFull(err) {
+				break
+			}
+		}
+		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
-		w.log.Debug("failed to reserve space for the next start", "err", err)
+		log.Debug("failed to reserve space in the data directory", "err", err)
 	}
+}
+
+// persist calls save, which writes the identity or the fence, and repeats it with the reserved space
+// if the volume is full. A write that still fails is a disk fault.
+func (a *agent) persist(save func() error) error {
+	err := save()
+	if datadir.IsFull(err) && os.Remove(filepath.Join(a.dataDir, reserveFile)) == nil {
+		err = save()
+		createReserve(a.log, a.dataDir)
+	}
+	if _, failed := errors.AsType[unix.Errno](err); failed {
+		a.setDiskFault(err)
+	}
+	return err
 }
 
 // checkDisks returns the reason why the worker cannot launch processes, if any. It blocks for up to

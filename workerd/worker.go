@@ -410,6 +410,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		},
 		programs: p.programs,
 		disks:    w.diskChecker(p),
+		dataDir:  w.cfg.DataDir,
 		dirGuard: newHangGuard(workDirTimeout),
 		user:     p.user,
 		dial:     w.dialTCP,
