@@ -82,6 +82,7 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 	n.trans = transport.New(deps.Stream, cfg.ID, deps.Identity, deps.Resolve, log)
 	space := &n.watchdog.space
 	space.dir, space.closing = cfg.DataDir, n.closing
+	space.fallBehind()
 	space.check(deps.Disk)
 	n.trans.SetGate(space.admit)
 	n.trans.OnUncommittedSnapshot(n.fail)

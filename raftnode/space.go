@@ -12,6 +12,9 @@ import (
 	"github.com/hearthd/hearth/internal/datadir"
 )
 
+// outageAfter is how long a follower may be without a leader before it has to catch up.
+const outageAfter = 5 * time.Second
+
 var errCatchingUp = errors.New("the disk was full; this master is catching up with the leader")
 
 // spaceGuard takes a node out of Raft while its disk is full. A node that cannot store entries adds
@@ -25,9 +28,10 @@ type spaceGuard struct {
 	full  error         // nil while there is space
 	extra int64         // size of the snapshot that did not fit
 	freed chan struct{} // closed when full is cleared
-	// behind is set until the node has applied leaderCommit, the leader's commit index as of the last
-	// append since the disk was full, or 0.
+	// behind is set by a start, an outage or a full disk, until the node has applied leaderCommit. That
+	// is the leader's commit index as of the last append since then, or 0.
 	behind       bool
+	wasFull      bool // behind was set by a full disk
 	leaderCommit uint64
 }
 
@@ -42,8 +46,15 @@ func (g *spaceGuard) record(err error, extra int64) bool {
 		g.freed = make(chan struct{})
 	}
 	g.full = fmt.Errorf("disk is full: %w; free space there and this master rejoins by itself", err)
-	g.extra, g.behind, g.leaderCommit = max(g.extra, extra), true, 0
+	g.extra, g.behind, g.wasFull, g.leaderCommit = max(g.extra, extra), true, true, 0
 	return true
+}
+
+// fallBehind records that the node may have missed entries.
+func (g *spaceGuard) fallBehind() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.behind, g.leaderCommit = true, 0
 }
 
 // admit is the transport's gate.
@@ -104,7 +115,10 @@ func (n *Node) watchSpace() {
 			return
 		case <-ticker.C:
 			n.watchdog.space.check(n.watchdog.disk)
-			_ = n.DiskFull() // notices the end of the catch-up
+			if time.Since(n.LastContact()) > outageAfter {
+				n.watchdog.space.fallBehind()
+			}
+			_ = n.CatchingUp() // notices the end of the catch-up
 		}
 	}
 }
@@ -112,15 +126,27 @@ func (n *Node) watchSpace() {
 // DiskFull returns an error from the moment the disk is full until there is space again and the
 // node has caught up. In that time its state may be arbitrarily stale.
 func (n *Node) DiskFull() error {
+	if !n.CatchingUp() {
+		return nil
+	}
 	g := &n.watchdog.space
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.full != nil || !g.behind {
-		return g.full
-	}
-	if n.raft.State() != raft.Leader && (g.leaderCommit == 0 || n.raft.AppliedIndex() < g.leaderCommit) {
+	if g.full == nil && g.wasFull {
 		return errCatchingUp
 	}
-	g.behind = false
-	return nil
+	return g.full
+}
+
+// CatchingUp reports whether the node has yet to reach the leader's commit index after a start, an
+// outage or a full disk. Contact with the leader does not show that: hashicorp/raft resumes heartbeats
+// up to 10 s before replication.
+func (n *Node) CatchingUp() bool {
+	g := &n.watchdog.space
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.full == nil && (n.raft.State() == raft.Leader || g.leaderCommit > 0 && n.raft.AppliedIndex() >= g.leaderCommit) {
+		g.behind, g.wasFull = false, false
+	}
+	return g.behind
 }

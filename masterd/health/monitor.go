@@ -24,6 +24,7 @@ const (
 
 // Node is the subset of *raftnode.Node that this package uses.
 type Node interface {
+	CatchingUp() bool
 	DiskFull() error
 	Health() []raftnode.ServerHealth
 	LastContact() time.Time
@@ -70,7 +71,7 @@ func (m *Monitor) diskFault() error {
 	return m.Node.DiskFull()
 }
 
-// Unready returns why this master is not ready, or "" if it is a voter in contact with the leader.
+// Unready returns why this master is not ready, or "" if it is a voter that follows the leader's log.
 func (m *Monitor) Unready() string {
 	if err := m.diskFault(); err != nil {
 		return err.Error()
@@ -96,6 +97,8 @@ func (m *Monitor) Unready() string {
 		return "this master was elected and is preparing to lead"
 	case id != m.ID && time.Since(m.Node.LastContact()) > readyLag:
 		return fmt.Sprintf("no contact with the leader for %s", time.Since(m.Node.LastContact()).Round(time.Millisecond))
+	case m.Node.CatchingUp():
+		return "this master is catching up with the leader"
 	}
 	return ""
 }

@@ -297,3 +297,30 @@ func TestSimMasters_HungStandbyDiskRaisesAlarm(t *testing.T) {
 		wantTerms(t, c, term, 0)
 	})
 }
+
+// A rolling restart waits for /readyz before it stops the next master.
+func TestSimStandby_ReadyOnlyWhenCaughtUp(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(3)
+		standby := c.Masters(c.Settled(20 * time.Second))[0]
+		missWrite := func(outage string, end func()) {
+			time.Sleep(30 * time.Second) // the leader's replication backs off
+			app := c.Submit(testcluster.Sleepers(outage, 1))
+			end()
+			c.Until("the standby is ready", time.Minute, func() error {
+				time.Sleep(200 * time.Millisecond)
+				if status, body := get(t, c, standby, "/readyz"); status != http.StatusOK {
+					return fmt.Errorf("status %d: %s", status, body)
+				}
+				return nil
+			})
+			if _, ok := standby.View().App(app); !ok {
+				t.Errorf("after a %s, the standby is ready without %s", outage, app)
+			}
+		}
+		c.KillMaster(standby)
+		missWrite("restart", func() { c.RestartMaster(standby) })
+		c.Net.Isolate(standby.Host)
+		missWrite("partition", c.Net.Heal)
+	})
+}
