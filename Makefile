@@ -193,7 +193,7 @@ e2e-secure: build curl netns-tools ## End-to-end: run all tests with TLS and tok
 	HEARTH_E2E_SECURE=1 $(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) ./test/e2e/...
 
 # The last commit of the previous feature level.
-UPGRADE_FROM ?= 6c330b2e016d6ca8fc58a689efc1d9d7bd2e8f65
+UPGRADE_FROM ?= 2744880615cad3ae6e747c01969249be33c87e23
 PREVIOUS     := $(CACHE)/previous
 
 .PHONY: upgrade-test

@@ -12,7 +12,7 @@ const (
 	// BaseFeatureLevel is the level of the empty state. Every version supports it.
 	BaseFeatureLevel = 1
 	// MaxFeatureLevel is the highest level that this version supports.
-	MaxFeatureLevel = 2
+	MaxFeatureLevel = 3
 )
 
 // minLevel returns the feature level that a command needs. Every command kind and command field

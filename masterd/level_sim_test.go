@@ -70,7 +70,7 @@ func TestSimFeatureLevel_RaisedOnlyOnRequestAndWithAllMasters(t *testing.T) {
 			}
 			c.wantLevel(1)
 		}
-		refused("supports feature level 1, not 2: upgrade it")
+		refused(fmt.Sprintf("supports feature level 1, not %d: upgrade it", fsm.MaxFeatureLevel))
 		before := first.node.LastIndex()
 		err := command.Commit(ctx, first.node, command.RaiseFeatureLevel(3))
 		if !command.IsRejected(err, model.RejectFeatureLevel) || first.node.LastIndex() != before {
@@ -88,6 +88,27 @@ func TestSimFeatureLevel_RaisedOnlyOnRequestAndWithAllMasters(t *testing.T) {
 			if level, err := cl.FinalizeUpgrade(ctx); err != nil || level != fsm.MaxFeatureLevel {
 				t.Fatalf("finalize: got %d, %v", level, err)
 			}
+		}
+		c.wantLevel(fsm.MaxFeatureLevel)
+	})
+}
+
+func TestSimFeatureLevel_RaisedFromThePreviousLevel(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.conf = func(conf *Config) { conf.BootstrapExpect = 1 }
+		c.dirs = c.dirs[:1]
+		c.deps = func(_ int, d *Deps) { d.maxFeatureLevel = fsm.MaxFeatureLevel - 1 }
+		old := c.start(0)
+		c.wantLevel(fsm.MaxFeatureLevel - 1)
+		c.halt(old)
+		c.runOld()
+		cl := c.client(c.start(0))
+		defer cl.Close()
+		c.settled(time.Minute)
+		c.wantLevel(fsm.MaxFeatureLevel - 1)
+		if _, err := cl.FinalizeUpgrade(t.Context()); err != nil {
+			t.Fatal(err)
 		}
 		c.wantLevel(fsm.MaxFeatureLevel)
 	})

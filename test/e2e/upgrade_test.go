@@ -53,7 +53,7 @@ func TestUpgrade_RollingUnderLoad(t *testing.T) {
 		}
 	}
 
-	d.run(t, "operator", "upgrade", "finalize").wantCode(t, 2).wantStderr(t, "older version")
+	d.run(t, "operator", "upgrade", "finalize").wantCode(t, 0) // an old leader keeps its level
 	installBinary(t, hearthBinary, d.binary)
 	roll(d.masters[:1], masters)
 	for _, leader := range []*node{d.masters[1], d.masters[0]} { // each version leads the other
