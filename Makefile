@@ -479,6 +479,12 @@ bench-tasks: build ## Benchmark: compare SDK tasks with a gRPC echo
 bench-run: build ## Benchmark: compare hearth run with GNU parallel and xargs
 	$(GO) run ./test/bench/hearth-bench run --dir $(BENCH_DIR) --pairs $(PAIRS)
 
+# Slurm has fixed ports, so this runs in its own network namespace.
+.PHONY: bench-array
+bench-array: build netns-tools ## Benchmark: compare a job array with Slurm (PAIRS=n, needs root)
+	@$(call need,slurmctld slurmd sbatch munged,slurmctld slurmd slurm-client munge)
+	$(GO) run -exec $(CURDIR)/tools/isolate.sh ./test/bench/hearth-bench array --dir $(BENCH_DIR) --pairs $(PAIRS)
+
 .PHONY: bench-scale
 bench-scale: build ## Benchmark: run 100 real and up to 5,000 simulated workers; redraws docs/images/scale.svg
 	$(GO) run ./test/bench/hearth-bench scale --dir $(BENCH_DIR) --plot docs/images/scale.svg

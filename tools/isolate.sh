@@ -16,6 +16,8 @@ mount -t tmpfs isolate /run
 export TMPDIR=/run/tmp
 mkdir "$TMPDIR"
 ip link set lo up
+# With only 127.0.0.1, getaddrinfo finds nothing for programs that set AI_ADDRCONFIG, such as Slurm.
+ip address add 127.0.0.2/8 dev lo
 # No exec: as PID 1, this shell reaps orphans.
 HEARTH_E2E_ISOLATED=1 "$@"
 exit

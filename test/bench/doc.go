@@ -5,6 +5,7 @@
 //   - [Place]: batched placements against etcd's single puts.
 //   - [Tasks]: batched SDK tasks against an echo over a gRPC stream.
 //   - [Run]: shell tasks against GNU parallel, with xargs as the upper limit.
+//   - [Array]: a job array against Slurm.
 //   - [Scale]: large clusters against a small one, and against fixed limits.
 //
 // A target is met when the lower end of the ratio's 95% confidence interval

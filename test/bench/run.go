@@ -16,10 +16,10 @@ import (
 // runOverParallel is the minimum ratio of hearth run's task rate to GNU parallel's.
 const runOverParallel = 3
 
-// RunConfig configures Run.
+// RunConfig configures Run and Array.
 type RunConfig struct {
 	Rig
-	// Xargs and Parallel are the paths of the peers; empty if not installed.
+	// Xargs and Parallel are the paths of Run's peers; empty if not installed.
 	Xargs, Parallel string
 	Tasks           int // tasks per run
 	Jobs            int // concurrent tasks
@@ -28,25 +28,29 @@ type RunConfig struct {
 // Run compares the rate of no-op shell commands under hearth run, on one local
 // worker, with GNU parallel and xargs. It stops all processes and removes their
 // data before it returns.
-func Run(ctx context.Context, cfg RunConfig) (r *Report, err error) {
-	dir, err := os.MkdirTemp(cfg.Dir, "hearth-bench-run-")
+func Run(ctx context.Context, cfg RunConfig) (*Report, error) {
+	return withWorker(ctx, cfg, "run", func(b *shellRun) error {
+		b.report.Note("Each run executes `sh -c true` %d times, %d at a time. The time for hearth run includes registration, executor startup and shutdown.", cfg.Tasks, cfg.Jobs)
+		return b.measure(ctx)
+	})
+}
+
+// withWorker calls measure with a temporary cluster of one worker, and returns its report.
+func withWorker(ctx context.Context, cfg RunConfig, name string, measure func(*shellRun) error) (_ *Report, err error) {
+	dir, err := os.MkdirTemp(cfg.Dir, "hearth-bench-"+name+"-")
 	if err != nil {
 		return nil, fmt.Errorf("create data directory: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	b := &shellRun{cfg: cfg, dir: dir, report: NewReport("run")}
+	b := &shellRun{cfg: cfg, dir: dir, report: NewReport(name)}
 	defer func() { b.cluster.stop() }()
 	if err := b.start(ctx); err != nil {
 		return nil, err
 	}
-	if err := b.measure(ctx); err != nil {
-		return nil, err
-	}
-	b.report.Note("Each run executes `sh -c true` %d times, %d at a time. The time for hearth run includes registration, executor startup and shutdown.", cfg.Tasks, cfg.Jobs)
-	return b.report, nil
+	return b.report, measure(b)
 }
 
-// shellRun is the state of the shell task benchmark.
+// shellRun is the state of a benchmark of shell commands.
 type shellRun struct {
 	cfg     RunConfig
 	dir     string
@@ -72,8 +76,7 @@ func (b *shellRun) start(ctx context.Context) (err error) {
 
 func (b *shellRun) measure(ctx context.Context) error {
 	jobs := strconv.Itoa(b.cfg.Jobs)
-	ours := b.timed(append([]string{"HEARTH_MASTERS=" + strings.Join(b.cluster.grpc, ",")}, localcluster.CleanEnv(b.cfg.Env)...),
-		b.cfg.Exe, "run", "--jobs", jobs, "true #")
+	ours := b.hearth("run", "--jobs", jobs, "true #")
 	compare := func(name, binary string, args ...string) (Pairs, error) {
 		b.cfg.progress("measuring %d tasks against %s", b.cfg.Tasks, name)
 		got, err := Alternate(ctx, b.cfg.Pairs, ours, b.timed(b.cfg.Env, binary, args...))
@@ -99,6 +102,12 @@ func (b *shellRun) measure(ctx context.Context) error {
 	}
 	b.report.AtLeast(claim, got.Ratio(), runOverParallel)
 	return nil
+}
+
+// hearth returns a Measure that runs a hearth subcommand against the cluster.
+func (b *shellRun) hearth(args ...string) Measure {
+	env := append(localcluster.CleanEnv(b.cfg.Env), "HEARTH_MASTERS="+strings.Join(b.cluster.grpc, ","))
+	return b.timed(env, b.cfg.Exe, args...)
 }
 
 // timed returns a Measure that pipes the inputs to a program and reports tasks per second.

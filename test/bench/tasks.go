@@ -19,7 +19,7 @@ const (
 	// taskWindow is the maximum number of tasks in flight.
 	taskWindow = 4096
 	// taskLimit is the timeout of one run.
-	taskLimit = 2 * time.Minute
+	taskLimit = 10 * time.Minute
 	// warmTasks run before the measurement starts.
 	warmTasks = 20_000
 	// tasksOverEcho is the minimum ratio of the task rate to the gRPC echo rate.

@@ -1,5 +1,5 @@
 // Command hearth-bench benchmarks a hearth binary against comparable tools. Run it through
-// "make bench-place", "make bench-tasks", "make bench-run" or "make bench-scale".
+// the Makefile's bench targets.
 package main
 
 import (
@@ -27,7 +27,7 @@ against a peer in alternating runs. Compare the ratios: absolute rates depend
 on the machine and its load.`,
 		SilenceUsage: true,
 	}
-	root.AddCommand(newPlace(), newTasks(), newRun(), newScale(), &cobra.Command{
+	root.AddCommand(newPlace(), newTasks(), newRun(), newArray(), newScale(), &cobra.Command{
 		Use: "echo", Hidden: true,
 		RunE: func(cmd *cobra.Command, _ []string) error { return bench.ServeEcho(cmd.Context(), os.Stdin, os.Stdout) },
 	})
@@ -118,6 +118,14 @@ func newRun() *cobra.Command {
 		conf.Parallel, _ = exec.LookPath("parallel")
 		return bench.Run(ctx, conf)
 	})
+}
+
+func newArray() *cobra.Command {
+	var conf bench.RunConfig
+	cmd := &cobra.Command{Use: "array", Short: "Compare a job array with Slurm (needs root)"}
+	cmd.Flags().IntVar(&conf.Tasks, "tasks", 1000, "size of the array")
+	cmd.Flags().IntVar(&conf.Jobs, "jobs", 16, "cores that the worker offers")
+	return paired(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) { return bench.Array(ctx, conf) })
 }
 
 func newScale() *cobra.Command {
