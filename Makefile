@@ -438,7 +438,7 @@ ci: ## Check: run everything that a change must pass
 	@$(MAKE) --no-print-directory proto-check
 	@$(MAKE) --no-print-directory tidy-check
 	@$(MAKE) --no-print-directory alerts-check
-	@$(MAKE) --no-print-directory sim-race
+	@$(MAKE) --no-print-directory sim-race RACE_SEEDS=20
 	@$(MAKE) --no-print-directory e2e-short
 	@$(MAKE) --no-print-directory spark-short
 
@@ -446,6 +446,7 @@ ci: ## Check: run everything that a change must pass
 check-all: ## Check: also run the slow suites (over an hour)
 	@$(MAKE) --no-print-directory ci
 	@$(MAKE) --no-print-directory sim
+	@$(MAKE) --no-print-directory sim-race
 	@$(MAKE) --no-print-directory stats
 	@$(MAKE) --no-print-directory e2e
 	@$(MAKE) --no-print-directory e2e-secure
