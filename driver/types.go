@@ -4,9 +4,9 @@ import "github.com/hearthd/hearth/driver/internal/tasksched"
 
 // These types are defined by the task scheduler, so tasks and results reach it without conversion.
 type (
-	// Task is a unit of work for Driver.Submit: either a process (Argv, Env, Dir, Files) or a
-	// function call (Function, Argument). Its slices are not copied and must not be modified until
-	// the result arrives.
+	// Task is a unit of work for Driver.Submit: either a process (Argv, Env, Dir, Files, Return)
+	// or a function call (Function, Argument). Its slices are not copied and must not be modified
+	// until the result arrives.
 	Task = tasksched.Task
 
 	// Result is the outcome of a Task; each task has exactly one. The consumer must close

@@ -32,12 +32,12 @@ func prepareDirectories(work string) error {
 // empty directory, which the caller must remove.
 func taskDirectory(work string, t *model.ExecTask) (string, error) {
 	if t.Dir != "" {
-		st, err := os.Stat(t.Dir)
-		switch {
-		case err != nil:
-			return "", fmt.Errorf("working directory: %w", err)
-		case !st.IsDir() || !filepath.IsAbs(t.Dir):
-			return "", fmt.Errorf("%w: working directory %q: must be an absolute path of a directory", model.ErrInvalid, t.Dir)
+		if !filepath.IsAbs(t.Dir) {
+			return "", fmt.Errorf("%w: working directory %q: must be an absolute path", model.ErrInvalid, t.Dir)
+		}
+		// Resolving "." requires a directory and the permission to enter it.
+		if _, err := os.Stat(t.Dir + "/."); err != nil {
+			return "", fmt.Errorf("%s %s: %w", model.NoDirectory, t.Dir, errors.Unwrap(err))
 		}
 		return t.Dir, nil
 	}

@@ -37,6 +37,7 @@ type processTask struct {
 	spec    model.ExecTask
 	process *process    // nil until started
 	output  [2]*capture // stdout, stderr; set with the result
+	archive *capture    // returned files; set before the result
 }
 
 func (t *heldTask) isCall() bool { return t.processTask == nil }
@@ -246,7 +247,7 @@ func (r *registry) discardOutput(t *heldTask) {
 	if t.isCall() {
 		return
 	}
-	for _, c := range t.output {
+	for _, c := range append(t.output[:], t.archive) {
 		if c != nil {
 			r.discard(c)
 		}
@@ -321,6 +322,9 @@ func (r *registry) fetch(f model.OutputFetch) model.OutputChunk {
 	c := t.output[0]
 	if f.Stderr {
 		c = t.output[1]
+	}
+	if f.Archive {
+		c = t.archive
 	}
 	if c == nil {
 		return out // never ran: no output

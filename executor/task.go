@@ -18,6 +18,10 @@ func (x *executor) runTask(t *heldTask) (res model.TaskResult, output [2]*captur
 		return res, output
 	}
 	onThread(func() { output = x.execute(t, dir, &res) })
+	if len(t.spec.Return) > 0 && res.Outcome == model.TaskDone {
+		t.archive = &capture{path: filepath.Join(x.cfg.WorkDir, outputDir, attemptName(&t.spec)+".tar")}
+		returnFiles(t.archive, dir, t.spec.Return, &res)
+	}
 	if t.spec.Dir == "" {
 		if err := removeTree(dir); err != nil {
 			x.logger.Warn("failed to remove task directory", "task", t.spec.ID, "err", err)

@@ -61,7 +61,7 @@ func TestTask_Results(t *testing.T) {
 		{
 			"missing directory",
 			model.ExecTask{Argv: []string{"true"}, Dir: missing},
-			model.TaskResult{Outcome: model.TaskNotRun, ExitCode: -1, Error: "working directory: stat " + missing + ": no such file or directory"},
+			model.TaskResult{Outcome: model.TaskNotRun, ExitCode: -1, Error: "working directory " + missing + ": no such file or directory"},
 		},
 		{
 			"missing program",

@@ -7,6 +7,8 @@ const (
 	MaxTaskOutput = 256 << 10
 	// MaxTransferBytes bounds one file sent with --transfer.
 	MaxTransferBytes = 64 << 20
+	// MaxReturnBytes bounds the archive of the files that one task returns.
+	MaxReturnBytes = 64 << 20
 	// MaxTaskBytes bounds one task message.
 	MaxTaskBytes = 4 << 20
 	// MaxTaskValue bounds a function's return value, which must fit in one message.
@@ -33,7 +35,12 @@ type ExecTask struct {
 	Dir       string
 	TimeoutMs int64 // 0 = none
 	Files     []File
+	// Return names files, relative to the working directory, to send back when the process exits.
+	Return []string
 }
+
+// NoDirectory begins the Error of a task whose Dir the executor cannot enter.
+const NoDirectory = "working directory"
 
 // TaskOutcome is the final status of a task attempt.
 type TaskOutcome string
@@ -41,7 +48,7 @@ type TaskOutcome string
 // Outcomes.
 const (
 	TaskDone     TaskOutcome = "DONE"      // the process exited (see ExitCode) or the function returned a value
-	TaskFailed   TaskOutcome = "FAILED"    // the function returned an error, panicked, or its value is too large; see Error
+	TaskFailed   TaskOutcome = "FAILED"    // the function failed, or its value or a file could not be returned; see Error
 	TaskTimedOut TaskOutcome = "TIMED_OUT" // exceeded its timeout
 	TaskKilled   TaskOutcome = "KILLED"    // cancelled
 	TaskNotRun   TaskOutcome = "NOT_RUN"   // could not be started; see Error
@@ -65,6 +72,8 @@ type TaskResult struct {
 	// Value is the function's return value, at most MaxTaskValue bytes, or the optional error
 	// detail for TaskFailed. It may share memory with other results in the same message.
 	Value []byte
+	// ArchiveBytes is the size of the tar archive of returned files, which the driver fetches.
+	ArchiveBytes int64
 }
 
 // ExecutorHello registers an executor with its driver.
@@ -133,6 +142,8 @@ type OutputFetch struct {
 	Stderr bool
 	Offset int64
 	Limit  int
+	// Archive selects the archive of returned files instead of an output stream.
+	Archive bool
 }
 
 // OutputChunk is the response to OutputFetch. Empty Data marks the end of the stream.

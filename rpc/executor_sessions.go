@@ -114,6 +114,9 @@ func taskSize(t *model.ExecTask) int {
 	for _, e := range t.Env {
 		n += len(e)
 	}
+	for _, name := range t.Return {
+		n += len(name)
+	}
 	for i := range t.Files {
 		n += len(t.Files[i].Name) + len(t.Files[i].Data)
 	}

@@ -990,6 +990,12 @@ func ExecTaskFromProto(source *v1.ExecTask) model.ExecTask {
 				modelExecTask.Files[k] = pClusterv1FileToModelFile((*source).Files[k])
 			}
 		}
+		if (*source).Return != nil {
+			modelExecTask.Return = make([]string, len((*source).Return))
+			for l := 0; l < len((*source).Return); l++ {
+				modelExecTask.Return[l] = decodeBytes((*source).Return[l])
+			}
+		}
 	}
 	return modelExecTask
 }
@@ -1020,6 +1026,12 @@ func ExecTaskToProto(source model.ExecTask) *v1.ExecTask {
 	}
 	clusterv1ExecTask.Function = source.Function
 	clusterv1ExecTask.Argument = source.Argument
+	if source.Return != nil {
+		clusterv1ExecTask.Return = make([][]uint8, len(source.Return))
+		for l := 0; l < len(source.Return); l++ {
+			clusterv1ExecTask.Return[l] = encodeBytes(source.Return[l])
+		}
+	}
 	return &clusterv1ExecTask
 }
 
@@ -1883,6 +1895,7 @@ func TaskResultFromProto(source *v1.TaskResult) model.TaskResult {
 		modelTaskResult.RuntimeMicro = (*source).RuntimeUs
 		modelTaskResult.Executor = decodeExecutorID((*source).Executor)
 		modelTaskResult.Value = (*source).Value
+		modelTaskResult.ArchiveBytes = (*source).ArchiveBytes
 	}
 	return modelTaskResult
 }
@@ -1902,6 +1915,7 @@ func TaskResultToProto(source model.TaskResult) *v1.TaskResult {
 	clusterv1TaskResult.RuntimeUs = source.RuntimeMicro
 	clusterv1TaskResult.Executor = encodeExecutorID(source.Executor)
 	clusterv1TaskResult.Value = source.Value
+	clusterv1TaskResult.ArchiveBytes = source.ArchiveBytes
 	return &clusterv1TaskResult
 }
 
@@ -2672,6 +2686,7 @@ func pClusterv1OutputFetchToPModelOutputFetch(source *v1.OutputFetch) *model.Out
 		modelOutputFetch.Stderr = (*source).Stderr
 		modelOutputFetch.Offset = (*source).Offset
 		modelOutputFetch.Limit = decodeInt((*source).Limit)
+		modelOutputFetch.Archive = (*source).Archive
 		pModelOutputFetch = &modelOutputFetch
 	}
 	return pModelOutputFetch
@@ -2818,6 +2833,7 @@ func pModelOutputFetchToPClusterv1OutputFetch(source *model.OutputFetch) *v1.Out
 		clusterv1OutputFetch.Stderr = (*source).Stderr
 		clusterv1OutputFetch.Offset = (*source).Offset
 		clusterv1OutputFetch.Limit = encodeInt((*source).Limit)
+		clusterv1OutputFetch.Archive = (*source).Archive
 		pClusterv1OutputFetch = &clusterv1OutputFetch
 	}
 	return pClusterv1OutputFetch

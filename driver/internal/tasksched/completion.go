@@ -55,7 +55,9 @@ func (l *loop) drop(t *task, outcome model.TaskOutcome, why string) {
 	l.deliver(t, &res)
 }
 
-func resultBytes(r *Result) int { return len(r.Stdout) + len(r.Stderr) + len(r.Value) }
+func resultBytes(r *Result) int {
+	return len(r.Stdout) + len(r.Stderr) + len(r.Value) + int(r.ArchiveBytes)
+}
 
 // result handles one result from a connected executor.
 func (l *loop) result(ex *executorEntry, r *model.TaskResult) {
@@ -76,7 +78,7 @@ func (l *loop) result(ex *executorEntry, r *model.TaskResult) {
 	}
 	r.Executor = ex.info.ID
 	long := r.StdoutBytes > int64(len(r.Stdout)) || r.StderrBytes > int64(len(r.Stderr))
-	if long && l.cfg.Spill != nil {
+	if long && l.cfg.Spill != nil || r.ArchiveBytes > 0 {
 		t.pauses = t.pauses || l.pause(r) // pause now: the slot is freed before the result is delivered
 		ex.toFetching(t)
 		l.running--
@@ -99,15 +101,15 @@ func (l *loop) fetched(f fetchedMsg) {
 		return
 	}
 	r := l.complete(ex, t, &f.res)
-	r.StdoutFile, r.StderrFile, r.OutputErr = f.files[0], f.files[1], f.err
+	r.StdoutFile, r.StderrFile, r.Files, r.OutputErr = f.files[0], f.files[1], f.returned, f.err
 }
 
 func (l *loop) complete(ex *executorEntry, t *task, res *model.TaskResult) *Result {
 	// Ack spilled results immediately so that the executor deletes their files.
-	l.ack(ex, t.spec.ID, res.StdoutBytes > int64(len(res.Stdout)) || res.StderrBytes > int64(len(res.Stderr)), len(res.Value)+len(res.Stdout)+len(res.Stderr))
+	l.ack(ex, t.spec.ID, res.ArchiveBytes > 0 || res.StdoutBytes > int64(len(res.Stdout)) || res.StderrBytes > int64(len(res.Stderr)), len(res.Value)+len(res.Stdout)+len(res.Stderr))
 	l.release(t)
 	r := l.deliver(t, res)
-	r.Host = ex.info.Host
+	r.Host, r.Worker = ex.info.Host, ex.info.Worker
 	return r
 }
 

@@ -1,6 +1,8 @@
 package tasksched
 
 import (
+	"archive/tar"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -59,9 +61,10 @@ func (s *Scheduler) fetchLoop(ctx context.Context, c *conn) {
 			}
 		}
 		msg := fetchedMsg{c: c, res: j.res}
-		var errs [2]error
+		var errs [3]error
 		msg.files[0], errs[0] = s.fetchStream(ctx, c, j, false)
 		msg.files[1], errs[1] = s.fetchStream(ctx, c, j, true)
+		msg.returned, errs[2] = c.fetchReturned(ctx, &j.res)
 		msg.err = errors.Join(errs[:]...)
 		// If the stream has closed, the executor resends the result or the task is rerun.
 		if ctx.Err() != nil || !s.mail.put(ctx, msg) {
@@ -85,7 +88,7 @@ func (s *Scheduler) fetchStream(ctx context.Context, c *conn, j fetchJob, stderr
 	if stderr {
 		name, head, total = "stderr", j.res.Stderr, j.res.StderrBytes
 	}
-	if total <= int64(len(head)) {
+	if total <= int64(len(head)) || s.cfg.Spill == nil {
 		return nil, nil
 	}
 	w, err := s.cfg.Spill(Spill{Task: j.res.ID, Attempt: j.res.Attempt, Tag: j.tag, Stderr: stderr, Bytes: total})
@@ -100,6 +103,33 @@ func (s *Scheduler) fetchStream(ctx context.Context, c *conn, j fetchJob, stderr
 		return w, fmt.Errorf("fetch %s of task %d: %w", name, j.res.ID, err)
 	}
 	return w, nil
+}
+
+// fetchReturned fetches and unpacks the archive of returned files.
+func (c *conn) fetchReturned(ctx context.Context, res *model.TaskResult) (files []model.File, err error) {
+	if res.ArchiveBytes > model.MaxReturnBytes {
+		return nil, fmt.Errorf("returned files: %w: the limit is %d bytes", model.ErrTooLarge, model.MaxReturnBytes)
+	}
+	var archive bytes.Buffer
+	from := model.OutputFetch{ID: res.ID, Archive: true, Limit: fetchBytes}
+	if err := c.copyOutput(ctx, &archive, from, res.ArchiveBytes); err != nil {
+		return nil, fmt.Errorf("fetch returned files: %w", err)
+	}
+	for r, room := tar.NewReader(&archive), res.ArchiveBytes; ; {
+		h, err := r.Next()
+		if errors.Is(err, io.EOF) {
+			return files, nil
+		}
+		if err != nil || h.Size < 0 || h.Size > room { // a sparse entry can exceed its archive
+			return nil, errors.Join(fmt.Errorf("returned files: %w: corrupt archive", model.ErrInvalid), err)
+		}
+		room -= h.Size
+		f := model.File{Name: h.Name, Mode: uint32(h.FileInfo().Mode().Perm()), Data: make([]byte, h.Size)}
+		if _, err := io.ReadFull(r, f.Data); err != nil {
+			return nil, fmt.Errorf("unpack returned file %q: %w", h.Name, err)
+		}
+		files = append(files, f)
+	}
 }
 
 // copyOutput requests chunks sequentially, starting at f.Offset.

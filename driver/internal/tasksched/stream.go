@@ -99,10 +99,11 @@ type (
 	brokenMsg struct{ c *conn }
 	// fetchedMsg reports that fetching a result's spilled output finished or failed.
 	fetchedMsg struct {
-		c     *conn
-		res   model.TaskResult
-		files [2]io.WriteCloser // stdout, stderr; nil = not spilled
-		err   error
+		c        *conn
+		res      model.TaskResult
+		files    [2]io.WriteCloser // stdout, stderr; nil = not spilled
+		returned []model.File
+		err      error
 	}
 )
 

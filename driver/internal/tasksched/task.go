@@ -11,8 +11,8 @@ import (
 
 // Task is a unit of work: either a process (Argv) or a call to a registered function (Function).
 type Task struct {
-	// Function and Argument describe a call; Env, Dir and Files apply only to processes. Argument
-	// is not copied and must not be modified until the result arrives.
+	// Function and Argument describe a call; Env, Dir, Files and Return apply only to processes.
+	// Argument is not copied and must not be modified until the result arrives.
 	Function string
 	Argument []byte
 	Argv     []string
@@ -23,6 +23,9 @@ type Task struct {
 	// Files are written into the task's directory before it starts. Their data
 	// is not copied and must not change.
 	Files []model.File
+	// Return names files, relative to the task's directory, to deliver in Result.Files. If one is
+	// missing or they exceed model.MaxReturnBytes, a successful process gets the outcome FAILED.
+	Return []string
 	// Profile is the number of the executor profile to run on; 0 is the default profile.
 	Profile int
 	// Locality, if set, lists preferred executors.
@@ -41,11 +44,14 @@ type Result struct {
 	Tag    any
 	Reruns int    // times the task was rerun after executor loss
 	Host   string // host that ran the task
+	Worker model.WorkerID
 	// StdoutFile and StderrFile are the writers that Config.Spill opened for long output. They hold
 	// the entire stream, and the consumer must close them. They are nil if nothing was spilled.
 	StdoutFile io.WriteCloser
 	StderrFile io.WriteCloser
-	// OutputErr is set if spilled output is incomplete. The other fields are still valid.
+	// Files holds the files named by Task.Return that the process left behind.
+	Files []model.File
+	// OutputErr is set if spilled output or Files is incomplete.
 	OutputErr error
 	// Paused means that dispatch is suspended until Resume is called; see Config.Pause.
 	Paused bool
@@ -75,7 +81,7 @@ func (t *Task) check() error {
 		return fmt.Errorf("submit task: %w: timeout %s is negative", model.ErrInvalid, t.Timeout)
 	}
 	size := len(t.Dir)
-	for _, list := range [][]string{t.Argv, t.Env} {
+	for _, list := range [][]string{t.Argv, t.Env, t.Return} {
 		for _, s := range list {
 			size += len(s)
 		}
@@ -95,8 +101,8 @@ func (t *Task) check() error {
 
 func (t *Task) checkCall() error {
 	switch {
-	case t.Argv != nil || t.Env != nil || t.Dir != "" || t.Files != nil:
-		return fmt.Errorf("submit task: %w: function %.80q: a call cannot set Argv, Env, Dir or Files", model.ErrInvalid, t.Function)
+	case t.Argv != nil || t.Env != nil || t.Dir != "" || t.Files != nil || t.Return != nil:
+		return fmt.Errorf("submit task: %w: function %.80q: a call cannot set Argv, Env, Dir, Files or Return", model.ErrInvalid, t.Function)
 	case len(t.Function) > model.MaxFunctionName:
 		return fmt.Errorf("submit task: %w: function name is %d bytes, limit is %d", model.ErrTooLarge, len(t.Function), model.MaxFunctionName)
 	case !utf8.ValidString(t.Function):
@@ -143,7 +149,7 @@ func (rec *task) fill(t *Task) {
 	s := &rec.spec
 	s.Attempt, s.TimeoutMs, s.Function, s.Argument = 1, timeout, t.Function, t.Argument
 	if t.Function == "" {
-		s.Argv, s.Env, s.Dir, s.Files = t.Argv, t.Env, t.Dir, t.Files
+		s.Argv, s.Env, s.Dir, s.Files, s.Return = t.Argv, t.Env, t.Dir, t.Files, t.Return
 	}
 	if t.Locality != nil {
 		rec.locality = newLocalityTask(rec, t.Locality)

@@ -383,8 +383,10 @@ type ExecTask struct {
 	TimeoutMs int64                  `protobuf:"varint,6,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	Files     []*File                `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty"`
 	// If set, the task calls this function in the executor process instead of running argv.
-	Function      string `protobuf:"bytes,8,opt,name=function,proto3" json:"function,omitempty"`
-	Argument      []byte `protobuf:"bytes,9,opt,name=argument,proto3" json:"argument,omitempty"`
+	Function string `protobuf:"bytes,8,opt,name=function,proto3" json:"function,omitempty"`
+	Argument []byte `protobuf:"bytes,9,opt,name=argument,proto3" json:"argument,omitempty"`
+	// Files to send back, relative to the working directory.
+	Return        [][]byte `protobuf:"bytes,60,rep,name=return,proto3" json:"return,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -482,21 +484,30 @@ func (x *ExecTask) GetArgument() []byte {
 	return nil
 }
 
+func (x *ExecTask) GetReturn() [][]byte {
+	if x != nil {
+		return x.Return
+	}
+	return nil
+}
+
 type TaskResult struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Attempt       int64                  `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Outcome       string                 `protobuf:"bytes,3,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	ExitCode      int64                  `protobuf:"zigzag64,4,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
-	Signal        int64                  `protobuf:"varint,5,opt,name=signal,proto3" json:"signal,omitempty"`
-	Error         string                 `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
-	Stdout        []byte                 `protobuf:"bytes,7,opt,name=stdout,proto3" json:"stdout,omitempty"`
-	Stderr        []byte                 `protobuf:"bytes,8,opt,name=stderr,proto3" json:"stderr,omitempty"`
-	StdoutBytes   int64                  `protobuf:"varint,9,opt,name=stdout_bytes,json=stdoutBytes,proto3" json:"stdout_bytes,omitempty"`
-	StderrBytes   int64                  `protobuf:"varint,10,opt,name=stderr_bytes,json=stderrBytes,proto3" json:"stderr_bytes,omitempty"`
-	RuntimeUs     int64                  `protobuf:"varint,11,opt,name=runtime_us,json=runtimeUs,proto3" json:"runtime_us,omitempty"`
-	Executor      int64                  `protobuf:"varint,12,opt,name=executor,proto3" json:"executor,omitempty"`
-	Value         []byte                 `protobuf:"bytes,13,opt,name=value,proto3" json:"value,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Id          uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Attempt     int64                  `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Outcome     string                 `protobuf:"bytes,3,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	ExitCode    int64                  `protobuf:"zigzag64,4,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	Signal      int64                  `protobuf:"varint,5,opt,name=signal,proto3" json:"signal,omitempty"`
+	Error       string                 `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	Stdout      []byte                 `protobuf:"bytes,7,opt,name=stdout,proto3" json:"stdout,omitempty"`
+	Stderr      []byte                 `protobuf:"bytes,8,opt,name=stderr,proto3" json:"stderr,omitempty"`
+	StdoutBytes int64                  `protobuf:"varint,9,opt,name=stdout_bytes,json=stdoutBytes,proto3" json:"stdout_bytes,omitempty"`
+	StderrBytes int64                  `protobuf:"varint,10,opt,name=stderr_bytes,json=stderrBytes,proto3" json:"stderr_bytes,omitempty"`
+	RuntimeUs   int64                  `protobuf:"varint,11,opt,name=runtime_us,json=runtimeUs,proto3" json:"runtime_us,omitempty"`
+	Executor    int64                  `protobuf:"varint,12,opt,name=executor,proto3" json:"executor,omitempty"`
+	Value       []byte                 `protobuf:"bytes,13,opt,name=value,proto3" json:"value,omitempty"`
+	// Size of the tar archive of returned files.
+	ArchiveBytes  int64 `protobuf:"varint,60,opt,name=archive_bytes,json=archiveBytes,proto3" json:"archive_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -622,12 +633,21 @@ func (x *TaskResult) GetValue() []byte {
 	return nil
 }
 
+func (x *TaskResult) GetArchiveBytes() int64 {
+	if x != nil {
+		return x.ArchiveBytes
+	}
+	return 0
+}
+
 type OutputFetch struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Stderr        bool                   `protobuf:"varint,2,opt,name=stderr,proto3" json:"stderr,omitempty"`
-	Offset        int64                  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
-	Limit         int64                  `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Id     uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Stderr bool                   `protobuf:"varint,2,opt,name=stderr,proto3" json:"stderr,omitempty"`
+	Offset int64                  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	Limit  int64                  `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Read the archive of returned files instead of an output stream.
+	Archive       bool `protobuf:"varint,60,opt,name=archive,proto3" json:"archive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -688,6 +708,13 @@ func (x *OutputFetch) GetLimit() int64 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *OutputFetch) GetArchive() bool {
+	if x != nil {
+		return x.Archive
+	}
+	return false
 }
 
 type OutputChunk struct {
@@ -802,7 +829,7 @@ const file_cluster_v1_executor_proto_rawDesc = "" +
 	"\x0fExecutorWelcome\x12!\n" +
 	"\fheartbeat_ms\x18\x01 \x01(\x03R\vheartbeatMs\x12\x18\n" +
 	"\aadopted\x18\x02 \x03(\x04R\aadopted\x12\x14\n" +
-	"\x05slots\x18\x03 \x01(\x03R\x05slots\"\xf2\x01\n" +
+	"\x05slots\x18\x03 \x01(\x03R\x05slots\"\x8a\x02\n" +
 	"\bExecTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x03R\aattempt\x12\x12\n" +
@@ -813,7 +840,8 @@ const file_cluster_v1_executor_proto_rawDesc = "" +
 	"timeout_ms\x18\x06 \x01(\x03R\ttimeoutMs\x12-\n" +
 	"\x05files\x18\a \x03(\v2\x17.hearth.cluster.v1.FileR\x05files\x12\x1a\n" +
 	"\bfunction\x18\b \x01(\tR\bfunction\x12\x1a\n" +
-	"\bargument\x18\t \x01(\fR\bargument\"\xe2\x02\n" +
+	"\bargument\x18\t \x01(\fR\bargument\x12\x16\n" +
+	"\x06return\x18< \x03(\fR\x06return\"\x87\x03\n" +
 	"\n" +
 	"TaskResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
@@ -830,12 +858,14 @@ const file_cluster_v1_executor_proto_rawDesc = "" +
 	"\n" +
 	"runtime_us\x18\v \x01(\x03R\truntimeUs\x12\x1a\n" +
 	"\bexecutor\x18\f \x01(\x03R\bexecutor\x12\x14\n" +
-	"\x05value\x18\r \x01(\fR\x05value\"c\n" +
+	"\x05value\x18\r \x01(\fR\x05value\x12#\n" +
+	"\rarchive_bytes\x18< \x01(\x03R\farchiveBytes\"}\n" +
 	"\vOutputFetch\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06stderr\x18\x02 \x01(\bR\x06stderr\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\x03R\x05limit\"w\n" +
+	"\x05limit\x18\x04 \x01(\x03R\x05limit\x12\x18\n" +
+	"\aarchive\x18< \x01(\bR\aarchive\"w\n" +
 	"\vOutputChunk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06stderr\x18\x02 \x01(\bR\x06stderr\x12\x16\n" +

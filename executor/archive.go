@@ -1,0 +1,66 @@
+package executor
+
+import (
+	"archive/tar"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"syscall"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// tarOverhead exceeds the headers, padding and trailer of an archive with one file.
+const tarOverhead = 16 << 10
+
+// returnFiles writes the named files to a tar archive, skipping those that it cannot return. That
+// fails a successful task. A failed task keeps its own exit status as the explanation.
+func returnFiles(archive *capture, dir string, names []string, res *model.TaskResult) {
+	w := tar.NewWriter(archive)
+	var failure error
+	for _, name := range names {
+		if err := archiveFile(w, dir, name, model.MaxReturnBytes-tarOverhead-archive.total); err != nil {
+			failure = cmp.Or(failure, fmt.Errorf("return %q: %w", name, err))
+		}
+	}
+	if err := errors.Join(w.Close(), archive.err); err != nil {
+		failure = cmp.Or(failure, fmt.Errorf("return files: %w", err))
+	} else {
+		res.ArchiveBytes = archive.total
+	}
+	if failure != nil && res.ExitCode == 0 {
+		res.Outcome, res.Error = model.TaskFailed, failure.Error()
+	}
+}
+
+// archiveFile adds a regular file of at most room bytes. Symlinks cannot escape dir.
+func archiveFile(w *tar.Writer, dir, name string, room int64) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close() //nolint:errcheck // a directory handle
+	// Without O_NONBLOCK, opening a FIFO would block forever.
+	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return cmp.Or(errors.Unwrap(err), err)
+	}
+	defer f.Close()
+	st, err := f.Stat()
+	switch {
+	case err != nil:
+		return err
+	case !st.Mode().IsRegular():
+		return errors.New("not a regular file; pack directories with tar")
+	case st.Size() > room:
+		return fmt.Errorf("%w: %d bytes, and a task can return %d MiB in total; write large files to shared storage",
+			model.ErrTooLarge, st.Size(), model.MaxReturnBytes>>20)
+	}
+	if err := w.WriteHeader(&tar.Header{Name: name, Mode: int64(st.Mode().Perm()), Size: st.Size()}); err != nil {
+		return err
+	}
+	_, err = io.CopyN(w, f, st.Size())
+	return err
+}
