@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -116,7 +117,8 @@ func (b *shellRun) timed(env []string, binary string, args ...string) Measure {
 		ctx, cancel := context.WithTimeout(ctx, taskLimit)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, binary, args...) //nolint:gosec // the caller's programs
-		cmd.Env, cmd.Stdin, cmd.Dir = env, strings.NewReader(b.inputs), b.dir
+		// Both hearth run and GNU parallel default to the caller's shell.
+		cmd.Env, cmd.Stdin, cmd.Dir = append(slices.Clip(env), "PARALLEL_SHELL=/bin/sh"), strings.NewReader(b.inputs), b.dir
 		begin := time.Now()
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return 0, fmt.Errorf("run %s: %w: %s", binary, err, out[max(0, len(out)-tailBytes):])

@@ -94,7 +94,7 @@ func TestCLI_UsageErrors(t *testing.T) {
 		{args: []string{"run", "-a", "/no/such/file", "echo"}, names: []string{"/no/such/file"}, code: 254},
 		{args: []string{"run", "--memory", "lots", "echo", ":::", "a"}, names: []string{"--memory"}, code: 254},
 		{args: []string{"run", "--retries", "-1", "echo", ":::", "a"}, names: []string{"retries"}, code: 254},
-		{args: []string{"run", "--transfer", "/no/such/file", "echo", ":::", "a"}, names: []string{"/no/such/file"}, code: 254},
+		{args: []string{"run", "--transferfile", "/no/such/file", "echo", ":::", "a"}, names: []string{"/no/such/file"}, code: 254},
 	} {
 		t.Run(clip(strings.Join(tc.args[:min(len(tc.args), 4)], " ")), func(t *testing.T) {
 			want := 2

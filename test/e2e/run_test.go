@@ -45,7 +45,7 @@ func TestRun_GNUParallelSyntax(t *testing.T) {
 		{"halt returns the task's exit code", []string{"--halt", "now,fail=1", "exit {}", ":::", "7"}, "", "", 7},
 		{"a retried task may succeed", []string{"--retries", "3", "n=$(ls " + dir + " | grep -c try); touch " + dir + "/try$n; [ $n -ge 2 ] && echo {}", ":::", "won"}, "", "won\n", 0},
 		{"a task that takes too long fails", []string{"--timeout", "500ms", "sleep 60; : {}", ":::", "a"}, "", "", 1},
-		{"file transfer", []string{"--transfer", carried, "cat carried.txt; echo {}", ":::", "x"}, "", "carried\nx\n", 0},
+		{"file transfer", []string{"--transfer", "cat {/}", ":::", dir + "/./carried.txt"}, "", "carried\n", 0},
 		{"only requested variables are passed", []string{"--env", "GIVEN=yes", "--env", "PASSED", `echo "$GIVEN$PASSED$KEPT"; : {}`, ":::", "x"}, "", "yes-passed\n", 0},
 		{"empty input", []string{"echo {}"}, "", "", 0},
 	} {
@@ -60,7 +60,7 @@ func TestRun_GNUParallelSyntax(t *testing.T) {
 	t.Run("results are saved", func(t *testing.T) {
 		results := filepath.Join(dir, "results")
 		c.run(t, "run", "--results", results, "echo out-{}; echo err-{} >&2; exit {}", ":::", "0", "4").wantCode(t, 1)
-		for name, want := range map[string]string{"1/stdout": "out-0\n", "1/stderr": "err-0\n", "1/exit": "0", "2/stdout": "out-4\n", "2/exit": "4"} {
+		for name, want := range map[string]string{"1/0/stdout": "out-0\n", "1/0/stderr": "err-0\n", "1/0/exit": "0", "1/4/stdout": "out-4\n", "1/4/exit": "4"} {
 			got, err := os.ReadFile(filepath.Join(results, name))
 			if err != nil || strings.TrimSpace(string(got)) != strings.TrimSpace(want) {
 				t.Errorf("%s holds %q, error %v, want %q", name, got, err, want)
@@ -120,7 +120,7 @@ func TestRun_ExactlyOneResultPerTaskUnderFaults(t *testing.T) {
 	results := filepath.Join(t.TempDir(), "results")
 	cmd := startHearth(t, c.env(c.masterList), numbers(tasks), "run", "--results", results, "sleep 0.1; echo {}")
 	done := func() int {
-		dirs, _ := filepath.Glob(filepath.Join(results, "*", "exit")) // the pattern is valid
+		dirs, _ := filepath.Glob(filepath.Join(results, "1", "*", "exit")) // the pattern is valid
 		return len(dirs)
 	}
 	await := func(n int) {

@@ -65,7 +65,8 @@ echo $(id -un) $USER $LOGNAME >/dev/stdout; test "$(id -G)" = "$(id -G nobody)"`
 	if got := c.run(t, "logs", "--stdout", app).wantCode(t, 0).stdout; !strings.Contains(got, "nobody nobody nobody\n") {
 		t.Errorf("a command wrote %q", got)
 	}
-	if got := c.run(t, "run", "--", "id", "{}", ":::", "-un").wantCode(t, 0).stdout; got != "nobody\n" {
+	c.run(t, "run", "--chdir", c.data, "true", ":::", "1").wantCode(t, 254).wantStderr(t, c.data+": permission denied")
+	if got := c.run(t, "run", "--chdir", c.open, "--", "id", "{}", ":::", "-un").wantCode(t, 0).stdout; got != "nobody\n" {
 		t.Errorf("a task wrote %q", got)
 	}
 }

@@ -5,20 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/hearthd/hearth/driver"
 	"github.com/hearthd/hearth/model"
 )
 
+// shell is the default shell.
 const shell = "/bin/sh"
 
 // job tracks one input across retries.
 type job struct {
-	seq       int
+	seq       int // number of the input
+	order     int // position among the tasks of this run
+	slot      int // 0 unless plan.slots is set
 	inputs    []string
+	command   string
 	tries     int // completed tries
 	task      driver.Task
 	fileBytes int // size of its per-task files
@@ -27,20 +32,21 @@ type job struct {
 // engine feeds inputs to the driver and handles the results. Only the goroutine in drive accesses
 // it.
 type engine struct {
-	p         *plan
-	drv       *driver.Driver
-	print     *printer
-	bar       *progress
-	ended     func(TaskEnd)
-	waiting   func() bool // prints a notice and returns true if no executor has connected yet
-	total     int         // number of tasks; -1 if unknown
-	sum       Summary
-	completed *atomic.Int64 // see runner.completed
-	losses    <-chan string // see runner.losses
+	p       *plan
+	drv     *driver.Driver
+	print   *printer
+	bar     *progress
+	ended   func(TaskEnd)
+	waiting func() bool // prints a notice and returns true if no executor has connected yet
+	total   int         // number of tasks; -1 if unknown
+	sum     Summary
+	losses  <-chan string // see runner.losses
 
-	next       *job // next job to submit
-	inFlight   int  // submitted jobs without a result
-	fileBytes  int  // size of the per-task files of unfinished jobs
+	next       *job   // next job to submit
+	inFlight   int    // submitted jobs without a result
+	fileBytes  int    // size of the per-task files of unfinished jobs
+	slotBusy   []bool // by slot number minus one
+	dirErr     error  // a worker lacks the working directory
 	inputsDone bool
 	halted     bool // the halt policy has triggered
 	closing    bool // no more tasks are started
@@ -159,7 +165,8 @@ func (e *engine) gates(records <-chan record, sub *submitter) (in <-chan record,
 		return nil, sub.jobs
 	}
 	ahead := e.p.KeepOrder && e.sum.Tasks-e.print.due >= maxReadAhead
-	if !e.inputsDone && !ahead && (e.fileBytes < maxTransferInFlight || e.inFlight == 0) {
+	slotFree := e.p.slots == 0 || slices.Contains(e.slotBusy, false)
+	if !e.inputsDone && !ahead && slotFree && (e.fileBytes < maxTransferInFlight || e.inFlight == 0) {
 		in = records
 	}
 	return in, nil
@@ -182,19 +189,51 @@ func (e *engine) input(rec record, ok bool) error {
 	if e.total < 0 {
 		e.bar.total(e.sum.Tasks)
 	}
-	j := &job{seq: e.sum.Tasks, inputs: rec.inputs}
-	files, err := e.p.transfer.files(j.inputs, j.seq)
-	if err != nil {
+	j := &job{seq: rec.seq, order: e.sum.Tasks, inputs: rec.inputs, slot: slices.Index(e.slotBusy, false) + 1}
+	if j.slot > 0 {
+		e.slotBusy[j.slot-1] = true
+	}
+	if err := e.p.fill(j); err != nil {
 		return e.fail(j, err)
 	}
-	j.fileBytes = e.p.transfer.ownBytes(files)
 	e.fileBytes += j.fileBytes
-	j.task = driver.Task{
-		Argv: []string{shell, "-c", e.p.command.Expand(j.inputs, j.seq)},
-		Env:  e.p.env, Dir: e.p.Chdir, Timeout: e.p.Timeout, Files: files, Tag: j,
-	}
 	e.next = j
 	return nil
+}
+
+// fill builds the command and task of a job from its inputs.
+func (p *plan) fill(j *job) error {
+	slot := strconv.Itoa(j.slot)
+	j.command = p.command.Expand(j.inputs, j.seq, slot)
+	if err := p.checkPositions(len(j.inputs)); err != nil {
+		return err
+	}
+	returns, err := p.transfer.returnNames(j.inputs, j.seq, slot)
+	if err != nil {
+		return err
+	}
+	files, err := p.transfer.files(j.inputs, j.seq, slot)
+	if err != nil {
+		return err
+	}
+	env := append(slices.Clip(p.env), "PARALLEL_SEQ="+strconv.Itoa(j.seq))
+	if j.slot > 0 {
+		env = append(env, "PARALLEL_JOBSLOT="+slot)
+	}
+	j.fileBytes = p.transfer.ownBytes(files)
+	j.task = driver.Task{
+		Argv: []string{p.shell, "-c", j.command},
+		Env:  env, Dir: p.dir, Timeout: p.Timeout, Files: files, Return: returns, Tag: j,
+	}
+	return nil
+}
+
+// tag returns the prefix of a task's output lines.
+func (p *plan) tag(inputs []string) string {
+	if !p.Tag {
+		return ""
+	}
+	return strings.Join(inputs, " ") + "\t"
 }
 
 // rejected handles a job that the driver did not accept.
@@ -243,9 +282,8 @@ func (e *engine) handleResult(ctx context.Context, r *driver.Result, sub *submit
 	if err := e.result(ctx, r); err != nil {
 		return err
 	}
-	e.completed.Store(int64(e.sum.Failed + e.sum.Succeeded))
-	if e.haltNow() {
-		if err := e.close(sub, e.p.Halt.When == HaltNow); err != nil {
+	if e.haltNow() || e.dirErr != nil && !e.closing {
+		if err := e.close(sub, e.halted && e.p.Halt.When == HaltNow); err != nil {
 			return err
 		}
 	}
@@ -257,12 +295,15 @@ func (e *engine) handleResult(ctx context.Context, r *driver.Result, sub *submit
 
 // haltNow returns true the first time the halt policy triggers.
 func (e *engine) haltNow() bool {
-	if e.halted || e.closing || !e.p.Halt.reached(e.sum.Failed, e.sum.Succeeded) {
+	if e.halted || e.closing || !e.p.Halt.reached(e.sum.Failed, e.sum.Succeeded, e.total) {
 		return false
 	}
 	e.halted = true
 	return true
 }
+
+const noDirectoryHint = `tasks run in the current directory by default; choose one that all workers can enter with
+--chdir DIR, or use a temporary one with "--chdir ..." and copy files with --transfer and --return`
 
 // result retries or completes the job that r belongs to.
 func (e *engine) result(ctx context.Context, r *driver.Result) error {
@@ -289,6 +330,17 @@ func (e *engine) result(ctx context.Context, r *driver.Result) error {
 		e.inFlight++
 		return nil
 	}
+	if r.Outcome == model.TaskNotRun && strings.HasPrefix(r.Error, model.NoDirectory) {
+		// Every task would fail on that worker, so report it once and stop.
+		e.dirErr = fmt.Errorf("worker %s on %s: %s\n%s", r.Worker, r.Host, r.Error, noDirectoryHint)
+		return e.notDone(j)
+	}
+	if r.Outcome == model.TaskNotRun && e.p.shell != shell && strings.Contains(r.Error, e.p.shell) {
+		text += "; set PARALLEL_SHELL to a shell that the workers have"
+	}
+	if err := storeReturned(j.task.Return, r.Files); err != nil && code == 0 {
+		code, text = codeNotRun, err.Error()
+	}
 	o := outputOf(r)
 	if text != "" {
 		o.notes = fmt.Sprintf("hearth: task %d (%s): %s\n", j.seq, shortInputs(j.inputs), text)
@@ -308,6 +360,8 @@ func exitStatus(r *driver.Result) (code int, text string) {
 		}
 	case model.TaskTimedOut:
 		code, text = codeTimedOut, fmt.Sprintf("timed out after %s", time.Duration(r.RuntimeMicro)*time.Microsecond)
+	case model.TaskFailed: // a file could not be returned
+		code = codeNotRun
 	case model.TaskKilled:
 		code, text = codeSignal+9, "cancelled"
 	default:
@@ -340,15 +394,19 @@ func (e *engine) complete(j *job, o *taskOutput, code int, r *driver.Result) err
 			e.code = code
 		}
 	}
-	e.fileBytes -= j.fileBytes
+	e.release(j)
 	e.bar.ended()
 	if e.p.ResultsDir != "" {
-		if err := o.save(e.p.ResultsDir, j.seq, code); err != nil {
+		if err := o.save(e.p.ResultsDir, j.inputs, j.seq, code); err != nil {
 			o.close()
 			return err
 		}
 	}
-	err := e.print.add(j.seq, o)
+	o.tag = e.p.tag(j.inputs)
+	if e.p.Joblog != "" {
+		o.logLine = joblogLine(j, code, r)
+	}
+	err := e.print.add(j.order, o)
 	if e.ended != nil {
 		e.ended(TaskEnd{Seq: j.seq, Inputs: j.inputs, ExitCode: code, Tries: j.tries, Reruns: r.Reruns, Host: r.Host})
 	}
@@ -358,8 +416,16 @@ func (e *engine) complete(j *job, o *taskOutput, code int, r *driver.Result) err
 // notDone records a job that was cancelled or never started.
 func (e *engine) notDone(j *job) error {
 	e.sum.NotDone++
+	e.release(j)
+	return e.print.add(j.order, nil)
+}
+
+// release frees the slot and transfer budget of a job that will not run again.
+func (e *engine) release(j *job) {
 	e.fileBytes -= j.fileBytes
-	return e.print.add(j.seq, nil)
+	if j.slot > 0 {
+		e.slotBusy[j.slot-1] = false
+	}
 }
 
 // maxShown is the number of characters of an input quoted in messages.

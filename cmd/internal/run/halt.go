@@ -23,7 +23,7 @@ type Halt struct {
 	When HaltWhen
 	// At most one threshold is set.
 	Fail        int // failed tasks
-	FailPercent int // percentage of completed tasks that failed
+	FailPercent int // percentage of all tasks that failed
 	Success     int // successful tasks
 }
 
@@ -77,12 +77,12 @@ func (h Halt) String() string {
 }
 
 // reached reports whether the counts meet the threshold.
-func (h Halt) reached(failed, succeeded int) bool {
-	switch ended := failed + succeeded; {
+func (h Halt) reached(failed, succeeded, total int) bool {
+	switch {
 	case h.Fail > 0:
 		return failed >= h.Fail
 	case h.FailPercent > 0:
-		return ended >= minHaltSample && failed*100 >= h.FailPercent*ended
+		return failed*100 >= h.FailPercent*total
 	case h.Success > 0:
 		return succeeded >= h.Success
 	}
@@ -90,12 +90,14 @@ func (h Halt) reached(failed, succeeded int) bool {
 }
 
 // exitCode returns the run's exit code. failCode is the exit code of the first failed task.
-func (h Halt) exitCode(halted bool, failed, failCode int) int {
+func (h Halt) exitCode(halted bool, failed, total, failCode int) int {
 	switch {
 	case halted && h.Success > 0:
 		return 0
-	case halted && h.When == HaltNow && h.Fail == 1:
+	case halted && h.Fail == 1:
 		return failCode
+	case h.FailPercent > 0 && failed > 0:
+		return (failed*100 + total - 1) / total
 	}
 	return min(failed, MaxFailureCode)
 }

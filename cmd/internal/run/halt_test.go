@@ -49,9 +49,8 @@ func TestHalt_Reached(t *testing.T) {
 		"never":                {"never", 1000, 1000, false},
 		"too few failures":     {"now,fail=2", 1, 50, false},
 		"enough failures":      {"now,fail=2", 2, 0, true},
-		"sample too small":     {"soon,fail=50%", 2, 0, false},
-		"a percentage below":   {"soon,fail=50%", 1, 2, false},
-		"a percentage reached": {"soon,fail=50%", 2, 2, true},
+		"a percentage below":   {"soon,fail=50%", 3, 0, false},
+		"a percentage reached": {"soon,fail=50%", 4, 2, true},
 		"too few successes":    {"now,success=2", 9, 1, false},
 		"enough successes":     {"now,success=2", 9, 2, true},
 	} {
@@ -59,7 +58,7 @@ func TestHalt_Reached(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := h.reached(c.failed, c.succeeded); got != c.want {
+		if got := h.reached(c.failed, c.succeeded, 7); got != c.want {
 			t.Errorf("%s: reached %v, want %v", name, got, c.want)
 		}
 	}
@@ -78,7 +77,8 @@ func TestHalt_ExitCode(t *testing.T) {
 		"at most 101":                     {"never", false, 300, MaxFailureCode},
 		"now,fail=1 uses the task's code": {"now,fail=1", true, 1, 42},
 		"not halted":                      {"now,fail=1", false, 0, 0},
-		"soon,fail=1 counts failures":     {"soon,fail=1", true, 1, 1},
+		"so does soon,fail=1":             {"soon,fail=1", true, 1, 42},
+		"a percentage, rounded up":        {"now,fail=30%", true, 3, 43},
 		"now,fail=2 counts failures":      {"now,fail=2", true, 2, 2},
 		"halted by success":               {"now,success=1", true, 3, 0},
 	} {
@@ -86,7 +86,7 @@ func TestHalt_ExitCode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := h.exitCode(c.halted, c.failed, 42); got != c.want {
+		if got := h.exitCode(c.halted, c.failed, 7, 42); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}

@@ -8,28 +8,50 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/hearthd/hearth/model"
 )
 
-// argSeparator begins a list of inputs on the command line.
-const argSeparator = ":::"
+// Source is a list of inputs.
+type Source struct {
+	// File has one input per line, and "-" is standard input. If it is empty, Args are the inputs.
+	File string
+	Args []string
+	// Linked pairs the inputs with those of the previous source instead of combining them.
+	Linked bool
+}
 
-// SplitArgs splits a command line into the command and the input lists that follow each ":::".
-func SplitArgs(words []string) (command string, lists [][]string) {
-	var cmd []string
-	for _, w := range words {
-		switch {
-		case w == argSeparator:
-			lists = append(lists, []string{})
-		case len(lists) > 0:
-			lists[len(lists)-1] = append(lists[len(lists)-1], w)
-		default:
-			cmd = append(cmd, w)
-		}
+// SplitArgs splits a command line into the command and the sources that follow ":::" (inputs) and
+// "::::" (files). A trailing "+" links them. Errors wrap model.ErrInvalid.
+func SplitArgs(words []string) (command string, sources []Source, err error) {
+	until := func(words []string) int {
+		return slices.IndexFunc(append(slices.Clip(words), ":::"), func(w string) bool {
+			return w == ":::" || w == ":::+" || w == "::::" || w == "::::+"
+		})
 	}
-	return strings.Join(cmd, " "), lists
+	n := until(words)
+	command, words = strings.Join(words[:n], " "), words[n:]
+	for len(words) > 0 {
+		separator, linked := strings.CutSuffix(words[0], "+")
+		args := words[1 : 1+until(words[1:])]
+		switch {
+		case linked && len(sources) == 0:
+			return command, nil, fmt.Errorf("%w: %s must follow ::: or ::::", model.ErrInvalid, words[0])
+		case separator == ":::":
+			sources = append(sources, Source{Args: args, Linked: linked})
+		case len(args) == 0 || slices.Contains(args, ""):
+			return command, nil, fmt.Errorf("%w: %s must be followed by file names", model.ErrInvalid, words[0])
+		default:
+			for _, file := range args {
+				sources = append(sources, Source{File: file, Linked: linked})
+			}
+		}
+		words = words[1+len(args):]
+	}
+	return command, sources, nil
 }
 
 // source yields inputs one by one.
@@ -91,73 +113,74 @@ func (r *recordSource) next() (string, error) {
 
 // inputs iterates over a single source or the Cartesian product of several.
 type inputs struct {
-	sources int
 	total   int // number of tasks; -1 if unknown
 	single  source
-	lists   [][]string // set if there are several sources
+	lists   [][]string // set if the sources are loaded
+	linked  []bool     // lists[i] advances together with lists[i-1]
 	index   []int      // next combination; nil when exhausted
+	colsep  *regexp.Regexp
+	seq     int      // number of the last record read
+	ahead   []record // read but not yet consumed
 	closers []io.Closer
 }
 
-// sources returns the number of input sources. Standard input is the default source.
-func (o *Options) sources() int { return max(1, len(o.ArgFiles)+len(o.Args)) }
-
-// openInputs opens the sources: files first, then lists, else stdin.
-func openInputs(o *Options, stdin io.Reader) (in *inputs, err error) {
-	in = &inputs{total: -1}
+// openInputs opens the sources. Standard input is the default.
+func openInputs(p *plan, stdin io.Reader) (in *inputs, err error) {
+	in = &inputs{total: -1, colsep: p.colsep}
 	defer func() {
 		if err != nil {
 			in.close()
 		}
 	}()
 	sep := byte('\n')
-	if o.NullSeparated {
+	if p.NullSeparated {
 		sep = 0
 	}
 	var all []source
-	for _, name := range o.ArgFiles {
-		r := stdin
-		if name != "-" {
-			f, err := os.Open(name)
+	for _, s := range p.Sources {
+		switch s.File {
+		case "":
+			list := &listSource{}
+			for _, arg := range s.Args { // as in GNU parallel, one argument can hold several lines
+				list.rest = append(list.rest, strings.Split(arg, string(rune(sep)))...)
+			}
+			all, in.total = append(all, list), len(list.rest)
+		case "-":
+			all = append(all, newRecordSource("standard input", stdin, sep))
+		default:
+			f, err := os.Open(s.File)
 			if err != nil {
 				return in, fmt.Errorf("%w: inputs: %w", model.ErrInvalid, err)
 			}
 			in.closers = append(in.closers, f)
-			r = f
+			all = append(all, newRecordSource(s.File, f, sep))
 		}
-		all = append(all, newRecordSource(name, r, sep))
+		in.linked = append(in.linked, s.Linked)
 	}
-	for _, list := range o.Args {
-		all = append(all, &listSource{list})
-	}
-	if len(all) == 0 {
-		all = append(all, newRecordSource("standard input", stdin, sep))
-	}
-	in.sources = len(all)
-	if len(all) > maxSources {
-		return in, fmt.Errorf("%w: %d input sources, the limit is %d", model.ErrInvalid, len(all), maxSources)
-	}
-	if len(all) == 1 {
+	if len(all) == 1 && p.Halt.FailPercent == 0 { // a percentage needs the total
 		in.single = all[0]
-		if l, ok := all[0].(*listSource); ok {
-			in.total = len(l.rest)
-		}
 		return in, nil
 	}
-	return in, in.product(all)
+	return in, in.load(all)
 }
 
-// product loads several sources into memory.
-func (in *inputs) product(all []source) error {
-	in.total = 1
-	for _, s := range all {
+// load reads the sources into memory. Linked lists are cut to the shortest.
+func (in *inputs) load(all []source) error {
+	for i, s := range all {
 		list, err := readAll(s)
 		if err != nil {
 			return fmt.Errorf("%w: %w", model.ErrInvalid, err)
 		}
+		if len(list) == 0 && len(all) > 1 { // GNU parallel would substitute one empty input
+			return fmt.Errorf("%w: input source %d is empty, so there is nothing to combine", model.ErrInvalid, i+1)
+		}
 		in.lists = append(in.lists, list)
-		in.total *= len(list)
-		if in.total > MaxCombinations {
+	}
+	in.total = 1
+	for i, list := range slices.Backward(in.lists) {
+		if in.linked[i] {
+			in.lists[i-1] = in.lists[i-1][:min(len(list), len(in.lists[i-1]))]
+		} else if in.total *= len(list); in.total > MaxCombinations {
 			return fmt.Errorf("%w: more than %d input combinations", model.ErrTooLarge, MaxCombinations)
 		}
 	}
@@ -177,38 +200,62 @@ func readAll(s source) ([]string, error) {
 		case err != nil:
 			return nil, err
 		case len(out) >= MaxSourceInputs:
-			return nil, fmt.Errorf("%w: more than %d inputs in one of several sources", model.ErrTooLarge, MaxSourceInputs)
+			return nil, fmt.Errorf("%w: more than %d inputs in a source that must be held in memory", model.ErrTooLarge, MaxSourceInputs)
 		}
 		out = append(out, v)
 	}
 }
 
-// next returns the inputs of the next task, or io.EOF. The last source varies fastest.
-func (in *inputs) next() ([]string, error) {
+// next returns the next task's record, or io.EOF.
+func (in *inputs) next() (record, error) {
+	if len(in.ahead) > 0 {
+		rec := in.ahead[0]
+		in.ahead = in.ahead[1:]
+		return rec, nil
+	}
+	values, err := in.combination()
+	if err != nil {
+		return record{}, err
+	}
+	in.seq++
+	if in.colsep == nil {
+		return record{seq: in.seq, inputs: values}, nil
+	}
+	var columns []string
+	for _, v := range values {
+		for _, column := range in.colsep.Split(v, -1) {
+			columns = append(columns, strings.Trim(column, " \t\n\v\f\r"))
+		}
+	}
+	return record{seq: in.seq, inputs: columns}, nil
+}
+
+// combination returns one input from each source, or io.EOF. The last source varies fastest.
+func (in *inputs) combination() ([]string, error) {
 	if in.single != nil {
 		s, err := in.single.next()
-		if err != nil {
-			return nil, err
-		}
-		return []string{s}, nil
+		return []string{s}, err
 	}
 	if in.index == nil {
 		return nil, io.EOF
 	}
 	out := make([]string, len(in.lists))
-	for i, n := range in.index {
-		out[i] = in.lists[i][n]
-	}
-	for i := len(in.index) - 1; ; i-- {
-		if i < 0 {
-			in.index = nil
-			break
+	for i := range out {
+		if in.linked[i] {
+			in.index[i] = in.index[i-1]
 		}
-		if in.index[i]++; in.index[i] < len(in.lists[i]) {
-			break
+		out[i] = in.lists[i][in.index[i]]
+	}
+	for i, list := range slices.Backward(in.lists) {
+		if in.linked[i] {
+			continue
+		}
+		if in.index[i]++; in.index[i] < len(list) {
+			return out, nil
 		}
 		in.index[i] = 0
 	}
+	in.index = nil
 	return out, nil
 }
 
@@ -220,6 +267,7 @@ func (in *inputs) close() {
 
 // record holds one task's inputs or a read error.
 type record struct {
+	seq    int // from 1
 	inputs []string
 	err    error
 }
@@ -229,12 +277,13 @@ type record struct {
 func (in *inputs) feed(ctx context.Context, to chan<- record) {
 	defer close(to)
 	for {
-		v, err := in.next()
+		rec, err := in.next()
 		if errors.Is(err, io.EOF) {
 			return
 		}
+		rec.err = err
 		select {
-		case to <- record{inputs: v, err: err}:
+		case to <- rec:
 		case <-ctx.Done():
 			return
 		}

@@ -15,21 +15,14 @@ import (
 
 func TestSplitArgs(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		words   []string
-		command string
-		lists   [][]string
-	}{
-		"one list":      {[]string{"echo", "{}", ":::", "a", "b"}, "echo {}", [][]string{{"a", "b"}}},
-		"two lists":     {[]string{"echo {1} {2}", ":::", "a", ":::", "b", "c"}, "echo {1} {2}", [][]string{{"a"}, {"b", "c"}}},
-		"none":          {[]string{"wc"}, "wc", nil},
-		"an empty list": {[]string{"wc", ":::"}, "wc", [][]string{{}}},
-		"no command":    {[]string{":::", "a"}, "", [][]string{{"a"}}},
-		"four colons":   {[]string{"a", "::::"}, "a ::::", nil},
-	} {
-		command, lists := SplitArgs(c.words)
-		if diff := cmp.Diff(c.lists, lists); diff != "" || command != c.command {
-			t.Errorf("%s: command %q, lists (-want +got):\n%s", name, command, diff)
+	command, got, err := SplitArgs(strings.Fields("echo -n ::: a b :::+ c :::: f g ::::+ h :::"))
+	want := []Source{{Args: []string{"a", "b"}}, {Args: []string{"c"}, Linked: true}, {File: "f"}, {File: "g"}, {File: "h", Linked: true}, {Args: []string{}}}
+	if diff := cmp.Diff(want, got); diff != "" || command != "echo -n" || err != nil {
+		t.Errorf("command %q, %v, sources (-want +got):\n%s", command, err, diff)
+	}
+	for _, line := range []string{"x ::::", "x :::+ a", "x ::::+ f", "x :::: ::: a"} {
+		if _, _, err := SplitArgs(strings.Fields(line)); !errors.Is(err, model.ErrInvalid) {
+			t.Errorf("%s: %v, want ErrInvalid", line, err)
 		}
 	}
 }
@@ -37,7 +30,12 @@ func TestSplitArgs(t *testing.T) {
 // all reads every input.
 func all(t *testing.T, o Options, stdin string) ([][]string, error) {
 	t.Helper()
-	in, err := openInputs(&o, strings.NewReader(stdin))
+	o.Command = "x"
+	p, err := o.prepare()
+	if err != nil {
+		return nil, err
+	}
+	in, err := openInputs(p, strings.NewReader(stdin))
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +52,7 @@ func all(t *testing.T, o Options, stdin string) ([][]string, error) {
 		if err != nil {
 			return out, err
 		}
-		out = append(out, v)
+		out = append(out, v.inputs)
 	}
 }
 
@@ -72,15 +70,20 @@ func TestInputs_Sources(t *testing.T) {
 		"lines of standard input": {Options{}, "a\n\n b \n", [][]string{{"a"}, {""}, {" b "}}},
 		"no input":                {Options{}, "", nil},
 		"separated by NUL":        {Options{NullSeparated: true}, "a\nb\x00c\x00", [][]string{{"a\nb"}, {"c"}}},
-		"a file":                  {Options{ArgFiles: []string{file}}, "x", [][]string{{"one"}, {"two"}}},
-		"a file named -":          {Options{ArgFiles: []string{"-"}}, "x\n", [][]string{{"x"}}},
-		"a list":                  {Options{Args: [][]string{{"a", "b"}}}, "x", [][]string{{"a"}, {"b"}}},
+		"a file":                  {Options{Sources: []Source{{File: file}}}, "x", [][]string{{"one"}, {"two"}}},
+		"a file named -":          {Options{Sources: []Source{{File: "-"}}}, "x\n", [][]string{{"x"}}},
+		"a list":                  {Options{Sources: lists([]string{"a", "b"})}, "x", [][]string{{"a"}, {"b"}}},
 		"Cartesian product": {
-			Options{ArgFiles: []string{file}, Args: [][]string{{"1", "2"}}},
+			Options{Sources: []Source{{File: file}, {Args: numbers(2)}}},
 			"",
 			[][]string{{"one", "1"}, {"one", "2"}, {"two", "1"}, {"two", "2"}},
 		},
-		"product with an empty list": {Options{Args: [][]string{{"1", "2"}, {}}}, "", nil},
+		"linked sources are cut to the shortest": {
+			Options{Sources: []Source{{Args: numbers(3)}, {File: file, Linked: true}, {Args: []string{"x\ny"}}}},
+			"",
+			[][]string{{"1", "one", "x"}, {"1", "one", "y"}, {"2", "two", "x"}, {"2", "two", "y"}},
+		},
+		"columns": {Options{Colsep: ",+"}, "a,, b\n\nc,\n", [][]string{{"a", "b"}, {""}, {"c", ""}}},
 	} {
 		got, err := all(t, c.o, c.stdin)
 		if diff := cmp.Diff(c.want, got); diff != "" || err != nil {
@@ -97,10 +100,11 @@ func TestInputs_RejectsInvalid(t *testing.T) {
 		stdin string
 		want  error
 	}{
-		"missing file":          {Options{ArgFiles: []string{"/does/not/exist"}}, "", model.ErrInvalid},
-		"an enormous line":      {Options{}, strings.Repeat("x", MaxInputBytes+2), model.ErrTooLarge},
-		"a NUL in a line":       {Options{}, "a\x00b\n", model.ErrInvalid},
-		"too many combinations": {Options{Args: [][]string{wide, wide}}, "", model.ErrTooLarge},
+		"missing file":               {Options{Sources: []Source{{File: "/does/not/exist"}}}, "", model.ErrInvalid},
+		"product with an empty list": {Options{Sources: lists(numbers(2), nil)}, "", model.ErrInvalid},
+		"an enormous line":           {Options{}, strings.Repeat("x", MaxInputBytes+2), model.ErrTooLarge},
+		"a NUL in a line":            {Options{}, "a\x00b\n", model.ErrInvalid},
+		"too many combinations":      {Options{Sources: lists(wide, wide)}, "", model.ErrTooLarge},
 	} {
 		if _, err := all(t, c.o, c.stdin); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
@@ -117,15 +121,16 @@ func TestOptions_RejectsInvalid(t *testing.T) {
 		text string
 	}{
 		"no command":                     {Options{}, "command"},
-		"a relative directory":           {Options{Command: "x", Chdir: "here"}, "chdir"},
-		"a directory with transfer":      {Options{Command: "x", Chdir: "/", Transfer: []string{os.Args[0]}}, "cannot be combined with chdir"},
+		"a directory with a placeholder": {Options{Command: "x", Chdir: "{//}"}, "chdir"},
+		"an absolute transfer":           {Options{Command: "x", Transfer: []string{"/etc/passwd"}}, "below the current directory"},
+		"a directory with transfer":      {Options{Command: "x", Chdir: "/", Transfer: []string{os.Args[0]}}, "cannot be combined with --chdir"},
 		"a variable that is not set":     {Options{Command: "x", Env: []string{"NOPE"}}, "NOPE"},
 		"a nameless variable":            {Options{Command: "x", Env: []string{"=1"}}, "NAME"},
 		"negative numbers":               {Options{Command: "x", Cores: -1, Jobs: -1, Retries: -1, Timeout: -1}, "retries"},
-		"transfer of a missing file":     {Options{Command: "x", Transfer: []string{dir + "/none"}}, "none"},
-		"a transfer of a directory":      {Options{Command: "x", Transfer: []string{dir}}, "regular"},
-		"missing source":                 {Options{Command: "x {2}", Args: [][]string{{"a"}}}, "command: invalid: {2} refers to input source 2, but only 1 given"},
-		"transfer from a missing source": {Options{Command: "x", Transfer: []string{"f{3}"}, Args: [][]string{{"a"}, {"b"}}}, "transfer: invalid: {3}"},
+		"transfer of a missing file":     {Options{Command: "x", Transfer: []string{dir + "/./none"}}, "none"},
+		"a transfer of a directory":      {Options{Command: "x", Transfer: []string{"."}}, "regular"},
+		"missing source":                 {Options{Command: "x {2}", Sources: lists([]string{"a"})}, "{2} refers to input source 2, but only 1 given"},
+		"transfer from a missing source": {Options{Command: "x", Transfer: []string{"f{3}"}, Sources: lists([]string{"a"}, []string{"b"})}, "{3}"},
 		"results in a file":              {Options{Command: "x", ResultsDir: os.Args[0] + "/below"}, "results"},
 	} {
 		_, code, err := Run(t.Context(), c.o, deps)
@@ -133,7 +138,7 @@ func TestOptions_RejectsInvalid(t *testing.T) {
 			t.Errorf("%s: code %d, %v; want %d and an error containing %s", name, code, err, CodeUsage, c.text)
 		}
 	}
-	if _, err := (Options{Command: "x", Bind: "192.0.2.1"}).prepare(t.Context(), &deps); err != nil {
+	if err := (&plan{Options: Options{Bind: "192.0.2.1"}}).listen(t.Context(), &deps); err != nil {
 		t.Errorf("non-loopback bind address: %v", err)
 	}
 }
@@ -146,15 +151,15 @@ func TestTransfer_KeepsRelativePath(t *testing.T) {
 	if err := os.WriteFile("sub/tool", []byte("#!"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	abs, err := filepath.Abs("sub/tool")
+	abs, err := filepath.Abs("sub")
 	if err != nil {
 		t.Fatal(err)
 	}
-	tr, err := newTransfer([]string{"./sub/tool", "sub/{}"})
+	tr, err := newTransfer([]string{"./sub/tool", "sub/{}"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := tr.files([]string{"tool"}, 1)
+	got, err := tr.files([]string{"tool"}, 1, "1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -165,7 +170,7 @@ func TestTransfer_KeepsRelativePath(t *testing.T) {
 	if n := tr.ownBytes(got); n != 2 {
 		t.Errorf("own bytes %d, want 2", n)
 	}
-	if f, err := readFile(abs); err != nil || f.Name != "tool" {
-		t.Errorf("an absolute path becomes %q (%v), want its last component", f.Name, err)
+	if f, err := readFile(abs + "/./tool"); err != nil || f.Name != "tool" {
+		t.Errorf("a path with /./ becomes %q (%v), want tool", f.Name, err)
 	}
 }

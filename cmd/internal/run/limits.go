@@ -21,8 +21,8 @@ const (
 	maxTransferInFlight = 128 << 20
 	// maxLossNotes limits the messages about lost executors.
 	maxLossNotes = 10
-	// minHaltSample is the number of completed tasks required before fail=N% applies.
-	minHaltSample = 3
+	// maxNameBytes is the longest file name on Linux.
+	maxNameBytes = 255
 )
 
 // Timings of one run.

@@ -7,6 +7,8 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,15 +22,17 @@ import (
 // DefaultMemoryMiB is the default memory per executor.
 const DefaultMemoryMiB = 512
 
+// PrivateDir is the Chdir, as in GNU parallel, that gives each task a temporary directory.
+const PrivateDir = "..."
+
 // Options are the user's settings for a run.
 type Options struct {
-	// Command is a template, run by /bin/sh -c; see Template.
+	// Command is a template, run by the shell; see Template and chooseShell.
 	Command string
-	// Args are the input lists from the command line. ArgFiles are files with one input per line,
-	// where "-" is standard input. Several sources form a Cartesian product. With no source, inputs
-	// come from standard input.
-	Args     [][]string
-	ArgFiles []string
+	// Sources form a Cartesian product. With none, inputs come from standard input.
+	Sources []Source
+	// Colsep is a regular expression that splits each input into several.
+	Colsep string
 	// NullSeparated splits files and standard input at NUL bytes instead of newlines.
 	NullSeparated bool
 
@@ -51,17 +55,27 @@ type Options struct {
 	// count.
 	Retries int
 	Timeout time.Duration // per try; zero means no limit
-	// ResultsDir, if set, receives a numbered directory per task with the files stdout, stderr and
-	// exit.
+	// Tag prefixes each line of output with the task's inputs.
+	Tag bool
+	// DryRun prints the commands instead of running them. It needs no Deps.Client.
+	DryRun bool
+	// ResultsDir, if set, receives the files stdout, stderr, seq and exit of each task, in the
+	// directory 1/INPUT/2/INPUT.
 	ResultsDir string
 	Halt       Halt
-	// Transfer lists files to copy into each task's directory. Relative paths are preserved, and
-	// absolute ones are reduced to their base name. Entries may contain placeholders such as "{}".
-	Transfer []string
+	// Joblog names the job log. It is overwritten unless it is resumed or the name starts with "+".
+	Joblog string
+	// Resume skips the tasks in Joblog, and ResumeFailed only those that succeeded.
+	Resume, ResumeFailed bool
+	// Transfer and Return list files to copy to and from each task, which then runs in a private
+	// directory. Entries may contain placeholders such as "{}".
+	Transfer, Return []string
 	// Env entries are NAME=value, or NAME to copy the value from Environ.
 	Env     []string
 	Environ []string // the caller's environment
-	Chdir   string   // absolute path on the workers; defaults to a fresh directory per task
+	// Chdir is the working directory on the workers, or PrivateDir. It defaults to the current
+	// directory.
+	Chdir string
 
 	// Bind and Advertise are the driver's listen and advertised hosts. See driver.Hosts for the
 	// defaults.
@@ -114,6 +128,10 @@ type Summary struct {
 type plan struct {
 	Options
 	command  Template
+	colsep   *regexp.Regexp // nil without Colsep
+	shell    string
+	dir      string // on the workers; empty for a private one
+	slots    int    // highest slot number; 0 if tasks do not use theirs
 	env      []string
 	transfer transfer
 	bind     string // host:port
@@ -121,7 +139,7 @@ type plan struct {
 }
 
 // prepare checks the options; every error wraps model.ErrInvalid.
-func (o Options) prepare(ctx context.Context, d *Deps) (*plan, error) {
+func (o Options) prepare() (*plan, error) {
 	p := &plan{Options: o}
 	var errs []error
 	note := func(err error) {
@@ -135,7 +153,6 @@ func (o Options) prepare(ctx context.Context, d *Deps) (*plan, error) {
 	var err error
 	p.command, err = ParseTemplate(o.Command)
 	note(err)
-	note(p.command.checkSources("command", o.sources()))
 	if o.Cores < 0 || o.Cores > model.MaxCores {
 		bad("cores %d: must be between 1 and %d", o.Cores, model.MaxCores)
 	}
@@ -152,27 +169,120 @@ func (o Options) prepare(ctx context.Context, d *Deps) (*plan, error) {
 	if o.Timeout < 0 {
 		bad("timeout %s: must not be negative", o.Timeout)
 	}
-	if o.Chdir != "" && !filepath.IsAbs(o.Chdir) {
-		bad("chdir %q: must be an absolute directory on the workers", o.Chdir)
+	if (o.Resume || o.ResumeFailed) && o.Joblog == "" {
+		bad("--resume and --resume-failed need --joblog FILE")
 	}
-	if o.Chdir != "" && len(o.Transfer) > 0 {
-		bad("transfer: cannot be combined with chdir, because files are copied to a fresh directory per task")
+	if o.Joblog == "-" {
+		bad("joblog -: standard output is not supported; name a file")
+	}
+	if dir := o.ResultsDir; dir == "-" || placeholders.MatchString(dir) || slices.Contains([]string{".csv", ".tsv", ".json"}, filepath.Ext(dir)) {
+		bad("results %q: must be a directory; placeholders, CSV and JSON are not supported", dir)
 	}
 	if p.Name == "" {
 		p.Name = defaultName(o.Command)
 	}
 	p.env, err = environment(o.Env, o.Environ)
 	note(err)
-	p.transfer, err = newTransfer(o.Transfer)
+	p.shell = chooseShell(o.Environ)
+	p.transfer, err = newTransfer(o.Transfer, o.Return)
 	note(err)
-	for _, t := range p.transfer.each {
-		note(t.checkSources("transfer", o.sources()))
-	}
-	note(p.listen(ctx, d))
+	p.dir, err = o.directory()
+	note(err)
+	note(p.prepareInputs())
 	if len(errs) > 0 {
 		return nil, errors.Join(errs...)
 	}
 	return p, nil
+}
+
+// templates returns the command and the file names that have placeholders.
+func (p *plan) templates() []Template {
+	return slices.Concat([]Template{p.command}, p.transfer.each, p.transfer.returns)
+}
+
+// checkPositions checks that all placeholders can be filled from n inputs.
+func (p *plan) checkPositions(n int) error {
+	for _, t := range p.templates() {
+		if err := t.checkPositions(n, p.colsep != nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// countSlots sets p.slots if tasks use their slot number. As in GNU parallel, it defaults to the
+// number of tasks that all cores can run.
+func (p *plan) countSlots(ctx context.Context, c *client.Client) error {
+	if !slices.ContainsFunc(p.templates(), Template.usesSlot) && !strings.Contains(p.Command, "PARALLEL_JOBSLOT") {
+		return nil
+	}
+	if p.slots = p.Jobs; p.slots > 0 {
+		return nil
+	}
+	reply, err := c.Workers(ctx)
+	if err != nil {
+		return fmt.Errorf("count the slots for {%%}: %w", err)
+	}
+	for i := range reply.Workers {
+		p.slots += reply.Workers[i].Cores / p.Cores
+	}
+	if p.slots == 0 {
+		return fmt.Errorf("count the slots for {%%}: %w: no worker has %d cores; set --jobs", model.ErrUnavailable, p.Cores)
+	}
+	return nil
+}
+
+// prepareInputs sets the default source and compiles Colsep. Without columns, the number of inputs
+// is known, so it checks the placeholders.
+func (p *plan) prepareInputs() error {
+	if len(p.Sources) == 0 {
+		p.Sources = []Source{{File: "-"}}
+	}
+	if p.Colsep == "" {
+		return p.checkPositions(len(p.Sources))
+	}
+	re, err := regexp.Compile(p.Colsep)
+	switch {
+	case err != nil:
+	case re.MatchString(""):
+		err = errors.New(`the regular expression matches the empty string; escape special characters, as in '\|'`)
+	case re.NumSubexp() > 0:
+		err = errors.New("capturing groups are not supported; use (?:...)")
+	default:
+		p.colsep = re
+		return nil
+	}
+	return fmt.Errorf("colsep %q: %w: %w", p.Colsep, model.ErrInvalid, err)
+}
+
+// directory returns the absolute working directory of the tasks, or "" for a private one.
+func (o *Options) directory() (string, error) {
+	copies := len(o.Transfer)+len(o.Return) > 0
+	switch {
+	case o.Chdir == PrivateDir, copies && o.Chdir == "":
+		return "", nil
+	case copies:
+		return "", fmt.Errorf("%w: --transfer and --return cannot be combined with --chdir, because they use a private directory per task", model.ErrInvalid)
+	case placeholders.MatchString(o.Chdir):
+		return "", fmt.Errorf("chdir %q: %w: placeholders are not supported; start the command with cd", o.Chdir, model.ErrInvalid)
+	}
+	dir, err := filepath.Abs(o.Chdir)
+	if err != nil {
+		return "", fmt.Errorf("%w: find the current directory: %w; use --chdir with an absolute path", model.ErrInvalid, err)
+	}
+	return dir, nil
+}
+
+// chooseShell returns the caller's shell, as GNU parallel does, because syntax such as &> means
+// something else to /bin/sh. Quote does not suit shells outside the Bourne family.
+func chooseShell(environ []string) string {
+	if s, _ := lookup(environ, "PARALLEL_SHELL"); s != "" {
+		return s
+	}
+	if s, _ := lookup(environ, "SHELL"); slices.Contains([]string{"bash", "ksh", "zsh"}, filepath.Base(s)) {
+		return s
+	}
+	return shell
 }
 
 // defaultName returns the command's program name. Leading variable assignments often hold secrets,

@@ -11,7 +11,7 @@ import (
 func started(t *testing.T, n int, script string, o Options) []string {
 	t.Helper()
 	log := filepath.Join(t.TempDir(), "log")
-	o.Command, o.Args, o.Jobs = "echo {} >> "+log+"; "+script, [][]string{numbers(n)}, 1
+	o.Command, o.Sources, o.Jobs = "echo {} >> "+log+"; "+script, lists(numbers(n)), 1
 	if r := runOn(t.Context(), t, newCluster(t, 1), o, nil); r.err != nil {
 		t.Fatal(r.err)
 	}
@@ -29,7 +29,7 @@ func TestRun_NoTaskStartsAfterHalt(t *testing.T) {
 		{"soon,fail=1", "test {} != 2", "1 2"},
 		{"soon,fail=2", "test {} = 2", "1 2 3"},
 		{"soon,success=1", "test {} = 2", "1 2"},
-		{"soon,fail=50%", "test {} -gt 2", "1 2 3"},
+		{"soon,fail=50%", "test {} = 2", "1 2 3 4 5 6"},
 		{"soon,fail=1", "head -c 1000000 /dev/zero; test {} != 2", "1 2"},
 	} {
 		halt, err := ParseHalt(tc.halt)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/hearthd/hearth/driver"
 	"github.com/hearthd/hearth/model"
@@ -79,6 +80,8 @@ func (b *body) close() {
 type taskOutput struct {
 	stdout, stderr body
 	notes          string // Hearth's messages, printed after the task's stderr
+	tag            string // prefix of each line
+	logLine        string // appended to the job log once the output is printed
 }
 
 func outputOf(r *driver.Result) *taskOutput {
@@ -112,9 +115,15 @@ func prepareResults(dir string) error {
 	return nil
 }
 
-// save writes the task's files under the --results directory.
-func (o *taskOutput) save(dir string, seq, code int) error {
-	dir = filepath.Join(dir, strconv.Itoa(seq))
+// save writes the task's files under the --results directory, in GNU parallel's layout.
+func (o *taskOutput) save(dir string, inputs []string, seq, code int) error {
+	for i, in := range inputs {
+		name := strings.ReplaceAll(strings.ReplaceAll(in, `\`, `\\`), "/", `\_`)
+		if name == "." || name == ".." {
+			name = `\` + name
+		}
+		dir = filepath.Join(dir, strconv.Itoa(i+1), name[:min(len(name), maxNameBytes)])
+	}
 	if err := os.MkdirAll(dir, 0o777); err != nil { //nolint:gosec // the user's umask applies
 		return fmt.Errorf("save the results of task %d: %w", seq, err)
 	}
@@ -122,7 +131,7 @@ func (o *taskOutput) save(dir string, seq, code int) error {
 	for _, x := range []struct {
 		name string
 		from *body
-	}{{"stdout", &o.stdout}, {"stderr", &o.stderr}, {"exit", &exit}} {
+	}{{"stdout", &o.stdout}, {"stderr", &o.stderr}, {"seq", &body{data: []byte(strconv.Itoa(seq))}}, {"exit", &exit}} {
 		f, err := os.Create(filepath.Join(dir, x.name))
 		if err == nil {
 			err = errors.Join(x.from.copyTo(f), f.Close())
@@ -137,6 +146,7 @@ func (o *taskOutput) save(dir string, seq, code int) error {
 // printer writes each task's output contiguously, in completion order or input order.
 type printer struct {
 	stdout, stderr io.Writer
+	joblog         io.Writer
 	keepOrder      bool
 	due            int // next task to print with keepOrder
 	held           map[int]*taskOutput
@@ -148,6 +158,7 @@ func newPrinter(stdout, stderr io.Writer, keepOrder bool) *printer {
 }
 
 // add prints or holds a task's output, which may be nil. It must be called exactly once per task.
+// seq counts the tasks of this run, which differs from the input number when resuming.
 func (p *printer) add(seq int, o *taskOutput) error {
 	if o == nil {
 		o = &taskOutput{}
@@ -176,24 +187,53 @@ func (p *printer) add(seq int, o *taskOutput) error {
 	}
 }
 
-// print writes and closes an output.
+// print writes, logs and closes an output.
 func (p *printer) print(o *taskOutput) error {
 	defer o.close()
-	if err := write(p.stdout, &o.stdout); err != nil {
+	if err := write(p.stdout, &o.stdout, o.tag); err != nil {
 		return fmt.Errorf("write to standard output: %w", err)
 	}
-	err := write(p.stderr, &o.stderr)
+	err := write(p.stderr, &o.stderr, o.tag)
 	if err == nil && o.notes != "" {
 		_, err = io.WriteString(p.stderr, o.notes)
 	}
 	if err != nil {
 		return fmt.Errorf("write to standard error: %w", err)
 	}
+	if o.logLine != "" {
+		if _, err := io.WriteString(p.joblog, o.logLine); err != nil {
+			return fmt.Errorf("write to the job log: %w", err)
+		}
+	}
 	return nil
 }
 
-func write(w io.Writer, b *body) error {
-	err := b.copyTo(w)
+// tagWriter starts each line with a tag. As in GNU parallel, a carriage return also ends a line.
+type tagWriter struct {
+	w       io.Writer
+	tag     string
+	midLine bool
+}
+
+// Write makes one write to the underlying writer.
+func (t *tagWriter) Write(b []byte) (int, error) {
+	var out []byte
+	for _, c := range b {
+		if !t.midLine {
+			out = append(out, t.tag...)
+		}
+		out, t.midLine = append(out, c), c != '\n' && c != '\r'
+	}
+	_, err := t.w.Write(out)
+	return len(b), err
+}
+
+func write(w io.Writer, b *body, tag string) error {
+	to := w
+	if tag != "" {
+		to = &tagWriter{w: w, tag: tag}
+	}
+	err := b.copyTo(to)
 	if l, ok := w.(*lineWriter); ok && err == nil {
 		err = l.flush()
 	}

@@ -75,18 +75,18 @@ func TestTaskOutput_Save(t *testing.T) {
 	}
 	o := &taskOutput{stdout: bodyOf([]byte("lo"), f), stderr: body{data: []byte("e")}}
 	defer o.close()
-	if err := o.save(dir, 12, 3); err != nil {
+	if err := o.save(dir, []string{"a/b", ".."}, 12, 3); err != nil {
 		t.Fatal(err)
 	}
 	got := map[string]string{}
-	for _, name := range []string{"stdout", "stderr", "exit"} {
-		b, err := os.ReadFile(filepath.Join(dir, "12", name))
+	for _, name := range []string{"stdout", "stderr", "seq", "exit"} {
+		b, err := os.ReadFile(filepath.Join(dir, `1/a\_b/2/\..`, name))
 		if err != nil {
 			t.Error(err)
 		}
 		got[name] = string(b)
 	}
-	if diff := cmp.Diff(map[string]string{"stdout": "long", "stderr": "e", "exit": "3\n"}, got); diff != "" {
+	if diff := cmp.Diff(map[string]string{"stdout": "long", "stderr": "e", "seq": "12", "exit": "3\n"}, got); diff != "" {
 		t.Errorf("files (-want +got):\n%s", diff)
 	}
 	var out bytes.Buffer

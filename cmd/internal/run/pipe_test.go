@@ -21,7 +21,7 @@ func TestRun_BrokenPipeFinishesApp(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, code, err := Run(t.Context(), Options{Command: "echo", Args: [][]string{numbers(100)}},
+		_, code, err := Run(t.Context(), Options{Command: "echo", Sources: lists(numbers(100))},
 			Deps{Client: cl, Masters: []string{addr}, Stdout: os.Stdout, Stderr: os.Stderr})
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -24,33 +25,91 @@ import (
 //
 // The exit code is one of:
 //   - the number of failed tasks, up to MaxFailureCode
-//   - the failed task's own code, under the policy now,fail=1
-//   - CodeUsage, with an error, for invalid options or inputs
+//   - the failed task's own code, under the policy fail=1
+//   - the percentage of failed tasks, under the policy fail=N%
+//   - CodeUsage, with an error, for invalid options or inputs, or a missing working directory
 //   - CodeInterrupted or CodeBrokenPipe
 //   - CodeFault, with an error, for any other failure
 func Run(ctx context.Context, o Options, deps Deps) (Summary, int, error) {
 	started := time.Now()
-	p, err := o.prepare(ctx, &deps)
+	p, err := o.prepare()
 	if err != nil {
 		return Summary{}, CodeUsage, err
 	}
-	in, err := openInputs(&p.Options, deps.Stdin)
+	in, err := openInputs(p, deps.Stdin)
 	if err != nil {
 		return Summary{}, CodeUsage, err
 	}
-	if err := prepareResults(p.ResultsDir); err != nil {
-		in.close()
+	defer in.close()
+	if !p.DryRun {
+		if err := errors.Join(p.listen(ctx, &deps), prepareResults(p.ResultsDir)); err != nil {
+			return Summary{}, CodeUsage, err
+		}
+		if err := p.countSlots(ctx, deps.Client); err != nil {
+			return Summary{}, CodeFault, err
+		}
+	}
+	log, err := openJoblog(&p.Options)
+	if err != nil {
 		return Summary{}, CodeUsage, err
+	}
+	defer log.close()
+	if p.Resume || p.ResumeFailed {
+		if err := log.skip(in, p, deps.Stderr); err != nil {
+			return Summary{}, CodeUsage, err
+		}
+	}
+	if p.DryRun {
+		code, err := dryRun(ctx, p, in, deps.Stdout)
+		return Summary{}, code, err
 	}
 	// Handle SIGPIPE, or piping into head would kill the process before it finishes the
 	// application.
-	pipes := make(chan os.Signal, 1)
+	pipes, continued := make(chan os.Signal, 1), make(chan os.Signal, 1)
 	signal.Notify(pipes, syscall.SIGPIPE)
 	defer signal.Stop(pipes)
-	r := &runner{p: p, deps: deps, in: in, losses: make(chan string, maxLossNotes)}
+	signal.Notify(continued, syscall.SIGCONT)
+	defer signal.Stop(continued)
+	r := &runner{p: p, deps: deps, in: in, log: log, losses: make(chan string, maxLossNotes)}
 	sum, code, err := r.run(ctx)
 	sum.Elapsed = time.Since(started)
+	if code == CodeFault && err != nil && sum.App != "" {
+		err = fmt.Errorf("%w\n%s", err, p.resumeHint(len(continued) > 0))
+	}
 	return sum, code, err
+}
+
+// resumeHint says how to continue a run that ended early.
+func (p *plan) resumeHint(suspended bool) string {
+	hint := "to run only the remaining tasks, repeat the command with --resume"
+	if p.Joblog == "" {
+		hint = "to make a run resumable, start it with --joblog FILE and repeat it with --resume"
+	}
+	if suspended {
+		hint = "this process was suspended, and tasks stop when it does not respond\n" + hint
+	}
+	return hint
+}
+
+// dryRun prints the commands. Slots are numbered as if tasks finished in order.
+func dryRun(ctx context.Context, p *plan, in *inputs, stdout io.Writer) (int, error) {
+	for n := 0; ctx.Err() == nil; n++ {
+		rec, err := in.next()
+		if errors.Is(err, io.EOF) {
+			return 0, nil
+		}
+		if err == nil {
+			err = p.checkPositions(len(rec.inputs))
+		}
+		if err != nil {
+			return CodeUsage, err
+		}
+		command := p.command.Expand(rec.inputs, rec.seq, strconv.Itoa(n%max(1, p.Jobs)+1))
+		if err := write(stdout, &body{data: []byte(command + "\n")}, p.tag(rec.inputs)); err != nil {
+			return CodeFault, fmt.Errorf("write to standard output: %w", err)
+		}
+	}
+	return CodeInterrupted, nil
 }
 
 // runner connects the inputs, engine and driver of one run.
@@ -58,10 +117,10 @@ type runner struct {
 	p    *plan
 	deps Deps
 	in   *inputs
+	log  *joblog
 	drv  *driver.Driver
 
-	ready     atomic.Bool  // an executor has connected
-	completed atomic.Int64 // tasks counted by the halt policy
+	ready atomic.Bool // an executor has connected
 
 	// losses carries messages about lost executors to the engine, because the driver's observer
 	// must not block on stderr. lost counts them and never exceeds the channel's capacity.
@@ -90,7 +149,6 @@ func (r *runner) run(ctx context.Context) (Summary, int, error) {
 		Spill: openSpill, Observer: r.observe, Logger: r.deps.Logger,
 	})
 	if err != nil {
-		r.in.close()
 		return Summary{}, CodeUsage, err
 	}
 	// The driver outlives ctx so that it can cancel tasks and finish the application.
@@ -103,17 +161,16 @@ func (r *runner) run(ctx context.Context) (Summary, int, error) {
 	ictx, stopInputs := context.WithCancel(ctx)
 	defer stopInputs()
 	records := make(chan record)
-	go func() {
-		defer r.in.close()
-		r.in.feed(ictx, records)
-	}()
+	go r.in.feed(ictx, records)
 	bar, stdout, stderr := newProgress(&r.deps)
 	defer bar.close()
 	e := &engine{
-		p: r.p, drv: r.drv, bar: bar, ended: r.deps.TaskEnded, total: r.in.total, completed: &r.completed, losses: r.losses,
-		print:   newPrinter(stdout, stderr, r.p.KeepOrder),
-		waiting: func() bool { return r.waiting(ctx, stderr) },
+		p: r.p, drv: r.drv, bar: bar, ended: r.deps.TaskEnded, total: r.in.total, losses: r.losses,
+		slotBusy: make([]bool, r.p.slots),
+		print:    newPrinter(stdout, stderr, r.p.KeepOrder),
+		waiting:  func() bool { return r.waiting(ctx, stderr) },
 	}
+	e.print.joblog = r.log.file
 	defer e.print.close()
 	if r.in.total >= 0 {
 		bar.total(r.in.total)
@@ -155,8 +212,12 @@ func (r *runner) finish(ctx context.Context, e *engine, err error, stopDriver fu
 		}
 		r.end(ctx, stopDriver, driverErr, stderr, model.AppFailed, err.Error(), code)
 		return code, err
+	case e.dirErr != nil:
+		reason, _, _ := strings.Cut(e.dirErr.Error(), "\n")
+		r.end(ctx, stopDriver, driverErr, stderr, model.AppFailed, reason, CodeUsage)
+		return CodeUsage, e.dirErr
 	}
-	code := r.p.Halt.exitCode(e.halted, e.sum.Failed, e.code)
+	code := r.p.Halt.exitCode(e.halted, e.sum.Failed, e.total, e.code)
 	state, reason := model.AppFinished, ""
 	if e.sum.Failed > 0 {
 		state, reason = model.AppFailed, fmt.Sprintf("%d of %d tasks failed", e.sum.Failed, e.sum.Tasks)
@@ -213,8 +274,7 @@ func (r *runner) mayHalt(res *model.TaskResult) bool {
 	if res.Outcome != model.TaskDone || res.ExitCode != 0 {
 		return h.Fail > 0 || h.FailPercent > 0
 	}
-	// A success can trigger fail=N% by reaching minHaltSample.
-	return h.Success > 0 || h.FailPercent > 0 && r.completed.Load() < minHaltSample
+	return h.Success > 0
 }
 
 // observe records the first executor and any task losses, then forwards the event.

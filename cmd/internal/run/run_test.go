@@ -28,11 +28,19 @@ func numbers(n int) []string {
 	return out
 }
 
+// lists returns one source per list.
+func lists(all ...[]string) (sources []Source) {
+	for _, args := range all {
+		sources = append(sources, Source{Args: args})
+	}
+	return sources
+}
+
 func TestRun_KeepOrder(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 2, 3)
 	o := Options{
-		Command: "echo {} $NAME $HERE; cat f; echo e{} >&2", Args: [][]string{numbers(40)}, KeepOrder: true,
+		Command: "echo {} $NAME $HERE; cat f; echo e{} >&2", Sources: lists(numbers(40)), KeepOrder: true,
 		Env: []string{"NAME=va lue", "HERE"}, Environ: []string{"HERE=x", "OTHER=y"},
 		Transfer: []string{writeFile(t, "f", "file\n")}, ResultsDir: filepath.Join(t.TempDir(), "results"), User: "ann",
 	}
@@ -52,7 +60,7 @@ func TestRun_KeepOrder(t *testing.T) {
 	if f := c.finished(); f.State != model.AppFinished || f.ExitCode != 0 {
 		t.Errorf("finish request: %+v", f)
 	}
-	if b, err := os.ReadFile(filepath.Join(o.ResultsDir, "40", "stdout")); err != nil || string(b) != "40 va lue x\nfile\n" {
+	if b, err := os.ReadFile(filepath.Join(o.ResultsDir, "1", "40", "stdout")); err != nil || string(b) != "40 va lue x\nfile\n" {
 		t.Errorf("saved %q (%v)", b, err)
 	}
 	if err := model.ValidDigest(c.spec.DriverCert); err != nil {
@@ -68,9 +76,10 @@ func TestRun_KeepOrder(t *testing.T) {
 	}
 }
 
+// writeFile returns a path that --transferfile copies as name.
 func writeFile(t *testing.T, name, text string) string {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), name)
+	path := t.TempDir() + "/./" + name
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +91,7 @@ func TestRun_ExitCodeCountsFailures(t *testing.T) {
 	c := newCluster(t, 4)
 	var ends []TaskEnd
 	r := runOn(t.Context(), t, c, Options{
-		Command: "exit {}", Args: [][]string{{"0", "7", "0", "1"}}, Retries: 2, Cores: 2, Jobs: 2,
+		Command: "exit {}", Sources: lists([]string{"0", "7", "0", "1"}), Retries: 2, Cores: 2, Jobs: 2,
 	}, func(d *Deps) { d.TaskEnded = func(e TaskEnd) { ends = append(ends, e) } })
 	if r.code != 2 || r.err != nil || r.sum.Failed != 2 || r.sum.Succeeded != 2 || r.sum.Retried != 4 {
 		t.Errorf("code %d, %v, summary %+v", r.code, r.err, r.sum)
@@ -104,7 +113,7 @@ func TestRun_RetriesUntilSuccess(t *testing.T) {
 	t.Parallel()
 	marks := t.TempDir()
 	r := runOn(t.Context(), t, newCluster(t, 1), Options{
-		Command: "echo try {}; mkdir " + marks + "/{} 2>/dev/null && exit 1; echo well >&2", Args: [][]string{{"a", "b"}}, Retries: 1, KeepOrder: true,
+		Command: "echo try {}; mkdir " + marks + "/{} 2>/dev/null && exit 1; echo well >&2", Sources: lists([]string{"a", "b"}), Retries: 1, KeepOrder: true,
 	}, nil)
 	if r.code != 0 || r.stdout != "try a\ntry b\n" || r.stderr != "well\nwell\n" || r.sum.Retried != 2 {
 		t.Errorf("code %d, summary %+v, stdout %q, stderr %q", r.code, r.sum, r.stdout, r.stderr)
@@ -115,7 +124,7 @@ func TestRun_ReportsTimeoutsAndSignals(t *testing.T) {
 	t.Parallel()
 	// The inputs are quoted, so each is the name of a program: use eval.
 	r := runOn(t.Context(), t, newCluster(t, 2), Options{
-		Command: "eval {}", Args: [][]string{{"sleep 60", "kill -KILL $$"}}, KeepOrder: true, Timeout: time.Second,
+		Command: "eval {}", Sources: lists([]string{"sleep 60", "kill -KILL $$"}), KeepOrder: true, Timeout: time.Second,
 	}, nil)
 	if r.code != 2 || !strings.Contains(r.stderr, `task 1 ("sleep 60"): timed out after`) || !strings.Contains(r.stderr, "task 2") || !strings.Contains(r.stderr, "signal 9") {
 		t.Errorf("code %d, stderr %q", r.code, r.stderr)
@@ -130,7 +139,7 @@ func TestRun_HaltNowKillsRunningTasks(t *testing.T) {
 	}
 	c := newCluster(t, 2)
 	r := runOn(t.Context(), t, c, Options{
-		Command: "test {} = 1 && sleep 600; test {} = 2 && exit 42; echo no", Args: [][]string{numbers(50)}, Jobs: 2, Halt: halt,
+		Command: "test {} = 1 && sleep 600; test {} = 2 && exit 42; echo no", Sources: lists(numbers(50)), Jobs: 2, Halt: halt,
 	}, nil)
 	if r.code != 42 || r.sum.Failed != 1 || r.sum.Succeeded != 0 || r.sum.NotDone != r.sum.Tasks-1 {
 		t.Errorf("code %d, summary %+v, stdout %q", r.code, r.sum, r.stdout)
@@ -150,7 +159,7 @@ func TestRun_HaltSoonWaitsForRunningTasks(t *testing.T) {
 	ends := 0
 	r := runOn(t.Context(), t, newCluster(t, 2), Options{
 		Command: "if [ {} = 1 ]; then while [ ! -e " + gate + " ]; do sleep 0.02; done; echo ended; else exit 9; fi",
-		Args:    [][]string{numbers(30)}, Jobs: 2, Halt: halt,
+		Sources: lists(numbers(30)), Jobs: 2, Halt: halt,
 	}, func(d *Deps) {
 		d.TaskEnded = func(TaskEnd) {
 			if ends++; ends == 1 {
@@ -160,7 +169,7 @@ func TestRun_HaltSoonWaitsForRunningTasks(t *testing.T) {
 			}
 		}
 	})
-	if r.stdout != "ended\n" || r.sum.Succeeded != 1 || r.code != r.sum.Failed || r.sum.Failed != 1 || r.sum.NotDone != r.sum.Tasks-2 {
+	if r.stdout != "ended\n" || r.sum.Succeeded != 1 || r.code != 9 || r.sum.Failed != 1 || r.sum.NotDone != r.sum.Tasks-2 {
 		t.Errorf("code %d, summary %+v, stdout %q", r.code, r.sum, r.stdout)
 	}
 }
@@ -169,7 +178,7 @@ func TestRun_LongOutput(t *testing.T) {
 	t.Parallel()
 	const size = 3 * model.MaxTaskOutput
 	r := runOn(t.Context(), t, newCluster(t, 2), Options{
-		Command: fmt.Sprintf("head -c %d /dev/zero | tr '\\0' {}; echo; echo e{} >&2", size), Args: [][]string{{"a", "b", "c"}}, KeepOrder: true,
+		Command: fmt.Sprintf("head -c %d /dev/zero | tr '\\0' {}; echo; echo e{} >&2", size), Sources: lists([]string{"a", "b", "c"}), KeepOrder: true,
 	}, nil)
 	var want strings.Builder
 	for _, s := range []string{"a", "b", "c"} {
@@ -185,7 +194,7 @@ func TestRun_RerunsLostTasks(t *testing.T) {
 	c := newCluster(t, 2, 2)
 	var reruns int
 	ends := 0
-	r := runOn(t.Context(), t, c, Options{Command: "echo {}; sleep 0.05", Args: [][]string{numbers(40)}, KeepOrder: true}, func(d *Deps) {
+	r := runOn(t.Context(), t, c, Options{Command: "echo {}; sleep 0.05", Sources: lists(numbers(40)), KeepOrder: true}, func(d *Deps) {
 		d.TaskEnded = func(TaskEnd) {
 			if ends++; ends == 8 {
 				c.mu.Lock()
@@ -213,7 +222,7 @@ func TestRun_InterruptFinishesApp(t *testing.T) {
 	c := newCluster(t, 2)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	r := runOn(ctx, t, c, Options{Command: "echo {}; test {} = 1 || sleep 600", Args: [][]string{numbers(20)}}, func(d *Deps) {
+	r := runOn(ctx, t, c, Options{Command: "echo {}; test {} = 1 || sleep 600", Sources: lists(numbers(20))}, func(d *Deps) {
 		d.TaskEnded = func(TaskEnd) { cancel() }
 	})
 	if r.code != CodeInterrupted || r.err != nil || r.stdout != "1\n" || r.sum.NotDone != r.sum.Tasks-1 {
@@ -231,7 +240,7 @@ func TestRun_AbortSkipsCleanup(t *testing.T) {
 	defer cancel()
 	abort := make(chan struct{})
 	began := time.Now()
-	r := runOn(ctx, t, c, Options{Command: "test {} = 1 || { trap '' TERM; sleep 600 & wait; wait; }", Args: [][]string{{"1", "2"}}}, func(d *Deps) {
+	r := runOn(ctx, t, c, Options{Command: "test {} = 1 || { trap '' TERM; sleep 600 & wait; wait; }", Sources: lists([]string{"1", "2"})}, func(d *Deps) {
 		d.Abort = abort
 		d.TaskEnded = func(TaskEnd) {
 			cancel()
@@ -252,7 +261,7 @@ func TestRun_InterruptBeforeRegistration(t *testing.T) {
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	_, code, err := Run(ctx, Options{Command: "x", Args: [][]string{{"a", "b"}}}, Deps{Client: cl, Stdout: io.Discard, Stderr: io.Discard})
+	_, code, err := Run(ctx, Options{Command: "x", Sources: lists([]string{"a", "b"})}, Deps{Client: cl, Stdout: io.Discard, Stderr: io.Discard})
 	if code != CodeInterrupted || err != nil {
 		t.Errorf("code %d, %v", code, err)
 	}
@@ -261,7 +270,7 @@ func TestRun_InterruptBeforeRegistration(t *testing.T) {
 func TestRun_KilledAppIsFault(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
-	r := runOn(t.Context(), t, c, Options{Command: "test {} = 1 || sleep 600", Args: [][]string{{"1", "2"}}}, func(d *Deps) {
+	r := runOn(t.Context(), t, c, Options{Command: "test {} = 1 || sleep 600", Sources: lists([]string{"1", "2"})}, func(d *Deps) {
 		d.TaskEnded = func(TaskEnd) { c.end(model.DriverEnded{State: model.AppKilled, Reason: "by bob"}) }
 	})
 	var ended *driver.AppEndedError
@@ -291,7 +300,7 @@ func TestRun_ExplainsMissingExecutors(t *testing.T) {
 	c.why = model.Why{Waiting: true, Never: true, Text: "needs 99 cores per executor"}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	r := runOn(ctx, t, c, Options{Command: "true", Args: [][]string{{"1"}}}, func(d *Deps) {
+	r := runOn(ctx, t, c, Options{Command: "true", Sources: lists([]string{"1"})}, func(d *Deps) {
 		d.Stderr = &whenWritten{text: "unschedulable on the current cluster: needs 99 cores per executor", found: cancel}
 	})
 	if r.code != CodeInterrupted || r.err != nil {
@@ -303,7 +312,7 @@ func TestRun_RejectedSpecIsUsageError(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
 	c.registerErr = fmt.Errorf("%w: queue \"none\"", model.ErrInvalid)
-	r := runOn(t.Context(), t, c, Options{Command: "true", Args: [][]string{{"1"}}}, nil)
+	r := runOn(t.Context(), t, c, Options{Command: "true", Sources: lists([]string{"1"})}, nil)
 	if r.code != CodeUsage || r.err == nil || !strings.Contains(r.err.Error(), `queue "none"`) {
 		t.Errorf("code %d, %v, want %d and the reason", r.code, r.err, CodeUsage)
 	}
@@ -338,7 +347,7 @@ func TestRun_TransfersPerTaskFiles(t *testing.T) {
 	t.Parallel()
 	here := writeFile(t, "here", "text\n")
 	r := runOn(t.Context(), t, newCluster(t, 1), Options{
-		Command: "cat {/}", Args: [][]string{{here, here + "-not"}}, Transfer: []string{"{}"},
+		Command: "cat {/}", Sources: lists([]string{here, here + "-not"}), Transfer: []string{"{}"},
 	}, nil)
 	if r.code != 1 || r.stdout != "text\n" || !strings.Contains(r.stderr, "could not be run") {
 		t.Errorf("code %d, stdout %q, stderr %q", r.code, r.stdout, r.stderr)
@@ -347,7 +356,7 @@ func TestRun_TransfersPerTaskFiles(t *testing.T) {
 
 func TestRun_ProgressBar(t *testing.T) {
 	t.Parallel()
-	r := runOn(t.Context(), t, newCluster(t, 1), Options{Command: "echo {}; echo e{} >&2", Args: [][]string{numbers(3)}, KeepOrder: true}, func(d *Deps) {
+	r := runOn(t.Context(), t, newCluster(t, 1), Options{Command: "echo {}; echo e{} >&2", Sources: lists(numbers(3)), KeepOrder: true}, func(d *Deps) {
 		d.IsTerminal = true
 	})
 	if r.code != 0 || r.stdout != "1\n2\n3\n" {
@@ -363,7 +372,7 @@ func TestRun_ProgressBar(t *testing.T) {
 func TestRun_WriteErrorIsFault(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
-	r := runOn(t.Context(), t, c, Options{Command: "echo {}", Args: [][]string{numbers(100)}}, func(d *Deps) { d.Stdout = brokenPipe{} })
+	r := runOn(t.Context(), t, c, Options{Command: "echo {}", Sources: lists(numbers(100))}, func(d *Deps) { d.Stdout = brokenPipe{} })
 	if r.code != CodeFault || !errors.Is(r.err, io.ErrClosedPipe) || c.finished().State != model.AppFailed {
 		t.Errorf("code %d, %v, finish request %+v", r.code, r.err, c.finished())
 	}
@@ -378,7 +387,7 @@ func (brokenPipe) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
 func TestRun_ReportsExecutorLoss(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 2)
-	o := Options{Command: "test {}$HEARTH_TASK_ATTEMPT != 11 || sleep 600", Args: [][]string{numbers(2)}}
+	o := Options{Command: "test {}$HEARTH_TASK_ATTEMPT != 11 || sleep 600", Sources: lists(numbers(2))}
 	r := runOn(t.Context(), t, c, o, func(d *Deps) {
 		d.TaskEnded = func(e TaskEnd) {
 			if e.Seq == 2 {
@@ -401,5 +410,25 @@ func TestRun_LimitsLossMessages(t *testing.T) {
 	}
 	if got := len(r.losses); got != maxLossNotes {
 		t.Errorf("%d lines, want %d", got, maxLossNotes)
+	}
+}
+
+// Two tasks with the same slot would collide in mkdir.
+func TestRun_SlotsAreUnique(t *testing.T) {
+	t.Parallel()
+	r := runOn(t.Context(), t, newCluster(t, 2, 2), Options{
+		Command: "mkdir {%} && test {%} -le 3 -a {%} = $PARALLEL_JOBSLOT && sleep 0.01 && rmdir {%}",
+		Sources: lists(numbers(20)), Jobs: 3, Chdir: t.TempDir(),
+	}, nil)
+	if r.code != 0 || r.sum.Succeeded != 20 {
+		t.Errorf("code %d, %v, stderr %q", r.code, r.err, r.stderr)
+	}
+}
+
+func TestRun_Tag(t *testing.T) {
+	t.Parallel()
+	r := runOn(t.Context(), t, newCluster(t, 1), Options{Command: `printf '1\n2'; echo 3 >&2; :`, Sources: lists([]string{"a,b"}), Colsep: ",", Tag: true}, nil)
+	if r.stdout != "a b\t1\na b\t2" || r.stderr != "a b\t3\n" {
+		t.Errorf("%v, stdout %q, stderr %q", r.err, r.stdout, r.stderr)
 	}
 }

@@ -2,48 +2,50 @@ package run
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/hearthd/hearth/model"
 )
 
-// Template is a shell command with placeholders for a task's input:
+// Template is text with GNU parallel's placeholders:
 //
 //	{}    the input            {/}   its last path component
 //	{.}   without extension    {//}  its directory
 //	{#}   the task's number    {/.}  {/} without extension
-//	{2}   the input of the second source
+//	{%}   the task's slot
 //
-// With several sources, all but {#} and {N} expand to every input, separated by spaces.
+// With several inputs, a placeholder expands to all of them, separated by spaces. A leading number,
+// as in {2} or {2/.}, selects one. A negative number counts from the last input.
 type Template struct {
 	parts []part
-	max   int // highest source number referenced
+	quote bool // inputs are quoted for the shell
 }
 
 // part is literal text or a placeholder.
 type part struct {
-	text   string
-	kind   string
-	source int // for kindSource
+	text     string // as written
+	kind     string
+	position int // 0 selects all inputs
 }
 
-// Placeholder kinds, as written between the braces. "n" stands for a number.
+// Placeholder kinds, as written between the braces.
 const (
-	kindInput   = ""
 	kindNoExt   = "."
 	kindBase    = "/"
 	kindDir     = "//"
 	kindBaseExt = "/."
 	kindSeq     = "#"
-	kindSource  = "n"
+	kindSlot    = "%"
 	kindLiteral = "literal"
 )
 
-// maxSources limits the number of input sources.
-const maxSources = 99
+// placeholders matches everything that GNU parallel replaces by default, including Perl
+// expressions. Other braces are literal text.
+var placeholders = regexp.MustCompile(`(?s)\{(?:(-?\d+)\s*)?(|\.|/|//|/\.|#|%|=.*?=)\}`)
 
-// ParseTemplate parses a template, appending " {}" if it has no placeholder. Errors wrap
+// ParseTemplate parses a shell command, appending " {}" if it has no placeholder. Errors wrap
 // model.ErrInvalid.
 func ParseTemplate(s string) (Template, error) {
 	if strings.TrimSpace(s) == "" {
@@ -52,84 +54,67 @@ func ParseTemplate(s string) (Template, error) {
 	if strings.ContainsRune(s, 0) {
 		return Template{}, fmt.Errorf("command: %w: must not contain a NUL byte", model.ErrInvalid)
 	}
-	t := parsePlaceholders(s)
-	if !t.hasPlaceholders() {
-		t.parts = append(t.parts, part{kind: kindLiteral, text: " "}, part{kind: kindInput})
+	if !placeholders.MatchString(s) {
+		s += " {}"
 	}
+	t, err := parsePlaceholders(s)
+	if err != nil {
+		return t, fmt.Errorf("command: %w", err)
+	}
+	// As in GNU parallel, a placeholder in the first word makes the inputs shell code.
+	t.quote = strings.ContainsAny(t.parts[0].text, " \t\n=")
 	return t, nil
 }
 
-// parsePlaceholders splits s into parts. Unrecognized braces are literal text.
-func parsePlaceholders(s string) Template {
+// parsePlaceholders splits s into parts, of which the first is literal.
+func parsePlaceholders(s string) (Template, error) {
 	var t Template
-	literal := func(text string) {
-		if text != "" {
-			t.parts = append(t.parts, part{kind: kindLiteral, text: text})
+	end := 0
+	for _, m := range placeholders.FindAllStringSubmatchIndex(s, -1) {
+		p := part{text: s[m[0]:m[1]], kind: s[m[4]:m[5]]}
+		if strings.HasPrefix(p.kind, "=") {
+			return t, fmt.Errorf("%w: %s: Perl expressions are not supported; use the shell, as in x={}; echo ${x%%.*}", model.ErrInvalid, p.text)
 		}
+		if m[2] >= 0 {
+			var err error
+			p.position, err = strconv.Atoi(s[m[2]:m[3]])
+			if err != nil || p.position == 0 || p.kind == kindSeq || p.kind == kindSlot {
+				return t, fmt.Errorf("%w: %s is not supported: positions start at 1 and do not apply to {#} or {%%}", model.ErrInvalid, p.text)
+			}
+		}
+		t.parts = append(t.parts, part{kind: kindLiteral, text: s[end:m[0]]}, p)
+		end = m[1]
 	}
-	for {
-		open := strings.IndexByte(s, '{')
-		if open < 0 {
-			literal(s)
-			return t
-		}
-		end := strings.IndexByte(s[open:], '}')
-		if end < 0 {
-			literal(s)
-			return t
-		}
-		p, ok := placeholder(s[open+1 : open+end])
-		if !ok {
-			literal(s[:open+1])
-			s = s[open+1:]
-			continue
-		}
-		literal(s[:open])
-		t.parts = append(t.parts, p)
-		t.max = max(t.max, p.source)
-		s = s[open+end+1:]
-	}
+	t.parts = append(t.parts, part{kind: kindLiteral, text: s[end:]})
+	return t, nil
 }
 
-func placeholder(name string) (part, bool) {
-	switch name {
-	case kindInput, kindNoExt, kindBase, kindDir, kindBaseExt, kindSeq:
-		return part{kind: name}, true
-	}
-	n, err := strconv.Atoi(name)
-	if err != nil || n < 1 || n > maxSources || strconv.Itoa(n) != name {
-		return part{}, false
-	}
-	return part{kind: kindSource, source: n}, true
-}
-
-// checkSources rejects a placeholder for a missing source, which would always expand to nothing.
-func (t Template) checkSources(what string, sources int) error {
-	if t.max <= sources {
-		return nil
-	}
-	return fmt.Errorf("%s: %w: {%d} refers to input source %d, but only %d given; add a list after %s or a file with --arg-file",
-		what, model.ErrInvalid, t.max, t.max, sources, argSeparator)
-}
-
-func (t Template) hasPlaceholders() bool {
+// checkPositions rejects a placeholder that needs more than n inputs. With columns, rows may be
+// ragged, so a missing {3} is empty, and only a missing {-3} is an error.
+func (t Template) checkPositions(n int, columns bool) error {
 	for _, p := range t.parts {
-		if p.kind != kindLiteral {
+		switch {
+		case columns && -p.position > n:
+			return fmt.Errorf("%w: %s needs %d columns, but the input has %d", model.ErrInvalid, p.text, -p.position, n)
+		case !columns && max(p.position, -p.position) > n:
+			return fmt.Errorf("%w: %s refers to input source %d, but only %d given; add a list after ::: or split inputs with --colsep",
+				model.ErrInvalid, p.text, p.position, n)
+		}
+	}
+	return nil
+}
+
+func (t Template) usesSlot() bool {
+	for _, p := range t.parts {
+		if p.kind == kindSlot {
 			return true
 		}
 	}
 	return false
 }
 
-// Expand replaces the placeholders with shell-quoted values. inputs has one element per source.
-func (t Template) Expand(inputs []string, seq int) string { return t.expand(inputs, seq, Quote) }
-
-// Plain is Expand without quoting.
-func (t Template) Plain(inputs []string, seq int) string {
-	return t.expand(inputs, seq, func(s string) string { return s })
-}
-
-func (t Template) expand(inputs []string, seq int, quote func(string) string) string {
+// Expand replaces the placeholders.
+func (t Template) Expand(inputs []string, seq int, slot string) string {
 	var b strings.Builder
 	for _, p := range t.parts {
 		switch p.kind {
@@ -137,20 +122,36 @@ func (t Template) expand(inputs []string, seq int, quote func(string) string) st
 			b.WriteString(p.text)
 		case kindSeq:
 			b.WriteString(strconv.Itoa(seq))
-		case kindSource:
-			if p.source <= len(inputs) {
-				b.WriteString(quote(inputs[p.source-1]))
-			}
+		case kindSlot:
+			b.WriteString(slot)
 		default:
-			for i, in := range inputs {
+			for i, in := range p.selected(inputs) {
 				if i > 0 {
 					b.WriteByte(' ')
 				}
-				b.WriteString(quote(transform(p.kind, in)))
+				if in = transform(p.kind, in); t.quote {
+					in = Quote(in)
+				}
+				b.WriteString(in)
 			}
 		}
 	}
 	return b.String()
+}
+
+// selected returns the inputs that a placeholder stands for.
+func (p part) selected(inputs []string) []string {
+	i := p.position - 1
+	if p.position < 0 {
+		i = len(inputs) + p.position
+	}
+	switch {
+	case p.position == 0:
+		return inputs
+	case i < 0 || i >= len(inputs):
+		return nil
+	}
+	return inputs[i : i+1]
 }
 
 // transform applies a path placeholder as GNU parallel does.
@@ -163,16 +164,22 @@ func transform(kind, s string) string {
 	case kindBaseExt:
 		return withoutExt(s[strings.LastIndexByte(s, '/')+1:])
 	case kindDir:
-		i := strings.LastIndexByte(s, '/')
-		switch {
-		case i < 0:
-			return "."
-		case strings.Trim(s[:i+1], "/") == "":
-			return "/"
-		}
-		return strings.TrimRight(s[:i], "/")
+		return dirname(s)
 	}
 	return s
+}
+
+// dirname is dirname(1). Unlike path.Dir, it does not clean the result.
+func dirname(s string) string {
+	dir := strings.TrimRight(s, "/")
+	dir = strings.TrimRight(dir[:strings.LastIndexByte(dir, '/')+1], "/")
+	switch {
+	case dir != "":
+		return dir
+	case strings.HasPrefix(s, "/"):
+		return "/"
+	}
+	return "."
 }
 
 func withoutExt(s string) string {
@@ -183,16 +190,18 @@ func withoutExt(s string) string {
 	return s[:dot]
 }
 
-// Quote quotes s as a single POSIX shell word.
+// Quote quotes s as a single POSIX shell word. It spells the word as GNU parallel does, so that
+// either program can resume the other's job log.
 func Quote(s string) string {
-	if s == "" {
+	special := func(r rune) bool {
+		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("_+./-", r))
+	}
+	switch {
+	case s == "":
 		return "''"
-	}
-	plain := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("_@%+:,./-", r)
-	}
-	if strings.IndexFunc(s, func(r rune) bool { return !plain(r) }) < 0 {
+	case !strings.ContainsFunc(s, special):
 		return s
 	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	quoted := "'" + strings.ReplaceAll(s, "'", `'"'"'`) + "'"
+	return strings.TrimSuffix(strings.TrimPrefix(quoted, "''"), "''")
 }

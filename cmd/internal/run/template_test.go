@@ -35,10 +35,13 @@ func TestTemplate_Expand(t *testing.T) {
 		"values are not templates":              {"echo {}", []string{"{#}"}, "echo '{#}'"},
 		"other braces are text":                 {"awk '{print $1}' {} {x} {", []string{"f"}, "awk '{print $1}' f {x} {"},
 		"braces in braces":                      {"${{}}", []string{"f"}, "${f}"},
-		"quoted":                                {"echo {}", []string{"it's $HOME; `x` \"y\" *\n"}, "echo 'it'\\''s $HOME; `x` \"y\" *\n'"},
+		"quoted":                                {"echo {}", []string{"it's $HOME; `x` \"y\" *\n"}, "echo 'it'\"'\"'s $HOME; `x` \"y\" *\n'"},
 		"an empty input":                        {"echo {}", []string{""}, "echo ''"},
 		"a home directory stays a word":         {"ls {}", []string{"~root"}, "ls '~root'"},
-		"an assignment stays a word":            {"{}", []string{"A=b"}, "'A=b'"},
+		"an assignment stays a word":            {"env {}", []string{"A=b"}, "env 'A=b'"},
+		"the first word is shell code":          {"{} {}", []string{"a b"}, "a b a b"},
+		"position and path":                     {"x {1.} {-1/} {2//}", []string{"a.b", "c/d/"}, "x a '' c"},
+		"slot":                                  {"x {%}", []string{"a"}, "x 3"},
 		"not ASCII":                             {"ls {}", []string{"naïve"}, "ls 'naïve'"},
 	} {
 		tmpl, err := ParseTemplate(c.template)
@@ -46,7 +49,7 @@ func TestTemplate_Expand(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if got := tmpl.Expand(c.inputs, 7); got != c.want {
+		if got := tmpl.Expand(c.inputs, 7, "3"); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
 	}
@@ -54,7 +57,7 @@ func TestTemplate_Expand(t *testing.T) {
 
 func TestParseTemplate_RejectsInvalid(t *testing.T) {
 	t.Parallel()
-	for _, s := range []string{"", "  \n", "a\x00b"} {
+	for _, s := range []string{"", "  \n", "a\x00b", "x {= s/a/b/ =}", "x {1=$_++=}", "x {0}", "x {1#}"} {
 		if _, err := ParseTemplate(s); !errors.Is(err, model.ErrInvalid) {
 			t.Errorf("%q: %v, want ErrInvalid", s, err)
 		}
@@ -81,15 +84,15 @@ func FuzzTemplate(f *testing.F) {
 	f.Add("{", "'")
 	f.Add("{{}}", "'; rm -rf x; '")
 	f.Fuzz(func(t *testing.T, template, input string) {
-		tmpl, err := ParseTemplate(template)
+		tmpl, err := ParseTemplate("x " + template)
 		if err != nil {
 			return
 		}
-		got := tmpl.Expand([]string{input}, 1)
+		got := tmpl.Expand([]string{input}, 1, "1")
 		if strings.Contains(template, "{}") && !strings.Contains(got, Quote(input)) {
 			t.Errorf("%q of %q gives %q without its quoted input", template, input, got)
 		}
-		if q := Quote(input); strings.Count(strings.ReplaceAll(q, `'\''`, ""), "'")%2 != 0 {
+		if q := Quote(input); strings.Count(strings.ReplaceAll(q, `"'"`, ""), "'")%2 != 0 {
 			t.Errorf("quotes of %q do not match", q)
 		}
 	})

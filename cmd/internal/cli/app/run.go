@@ -4,10 +4,12 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
 	"github.com/hearthd/hearth/client"
@@ -22,6 +24,11 @@ type runFlags struct {
 	memory string
 	halt   string
 
+	argFiles      []string
+	jobs, timeout string
+	tries         int
+	transfer      bool
+
 	placing *config.PlacementFlags
 }
 
@@ -29,75 +36,119 @@ type runFlags struct {
 func NewRun(s cmdutil.Streams) *cobra.Command {
 	var f runFlags
 	cmd := &cobra.Command{
-		Use:   "run [flags] COMMAND [::: INPUT...]",
+		Use:   "run [flags] COMMAND [::: INPUT...] [:::: FILE...]",
 		Short: "Run a shell command for each input in parallel",
-		Long: `Run COMMAND with /bin/sh on the cluster once per input, like GNU parallel.
-Inputs follow ":::" or are read line by line from --arg-file or stdin. With
-several sources, every combination is run.
+		Long: `Run COMMAND on the cluster once per input, like GNU parallel. Inputs follow
+":::", or are read line by line from the files after "::::", --arg-file or stdin.
+With several sources, every combination is run; ":::+" and "::::+" instead pair
+their inputs with those of the previous source. Flags must precede COMMAND.
 
 These placeholders are replaced and quoted as needed. If COMMAND has none, the
 input is appended.
 
-  {}     input                      {//}   directory
-  {.}    input without extension    {#}    task number
-  {/}    base name                  {2}    input from the second source
-  {/.}   base name without extension
+  {}     input                           {#}    task number
+  {.}    input without extension         {%}    slot number, from 1 to --jobs
+  {/}    base name                       {2}    second source or column
+  {//}   directory                       {-1}   last source or column
+  {/.}   base name without extension     {2/.}  likewise for {.} {/} {//}
 
-Each task runs in a new directory. Local environment variables are passed only
-with --env. Tasks on a lost worker are rerun elsewhere. On --timeout, --halt now
-or Ctrl-C, tasks get SIGTERM, then SIGKILL after 2 seconds.
+Tasks run in the current directory, which must exist on the workers. Without
+shared storage, use --transfer and --return. The shell is $PARALLEL_SHELL, or
+$SHELL if it is bash, ksh or zsh, or else /bin/sh. Local environment variables
+are passed only with --env. Tasks on a lost worker are rerun elsewhere. On
+--timeout, --halt now or Ctrl-C, tasks get SIGTERM, then SIGKILL after 2 seconds.
 
-The exit code is the number of failed tasks, up to 101. With --halt now,fail=1
-it is the failing task's exit code (124 if it timed out, 126 if it could not
-start). Other codes are 130 (interrupted), 141 (output closed), 254 (usage
-error) and 255 (cluster fault).`,
-		Example: "  hearth run 'gzip -c {} > {.}.gz' ::: /data/*.txt\n" +
-			"  hearth run --cores 2 --retries 3 -k -a names.txt 'simulate --name {} --seed {#}'\n" +
-			"  seq 100 | hearth run --halt now,fail=1 --timeout 30s --transfer check ./check",
+The exit code is the number of failed tasks, up to 101, or their percentage with
+--halt WHEN,fail=N%. With fail=1 it is the failing task's exit code (124 if it
+timed out, 126 if it could not start or return a file). Other codes are 130
+(interrupted), 141 (output closed), 254 (usage error) and 255 (cluster fault).`,
+		Example: "  hearth run 'gzip -c {} > {.}.gz' ::: *.txt\n" +
+			"  hearth run --joblog log --resume-failed --colsep , './simulate {1} --seed {2}' :::: runs.csv\n" +
+			"  hearth run --transfer --return {}.gz gzip ::: *.txt",
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, s, args) },
 	}
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
-		return &cmdutil.ExitError{Code: run.CodeUsage, Err: errors.Join(err, errors.New("see hearth run --help"))}
+		return &cmdutil.ExitError{Code: run.CodeUsage, Err: errors.Join(err, errors.New("see hearth run --help for the supported subset of GNU parallel's flags"))}
 	})
 	cmd.Flags().SetInterspersed(false)
+	cmd.Flags().SetNormalizeFunc(parallelAlias)
 	f.bind(cmd)
 	return cmd
+}
+
+// parallelAlias accepts GNU parallel's other names for flags.
+func parallelAlias(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+	switch name {
+	case "workdir", "wd":
+		name = "chdir"
+	case "tf":
+		name = "transferfile"
+	case "dryrun":
+		name = "dry-run"
+	}
+	return pflag.NormalizedName(name)
 }
 
 func (f *runFlags) bind(cmd *cobra.Command) {
 	config.BindClientFlags(cmd.Flags())
 	fs := cmd.Flags()
 	fs.StringVar(&f.file, "config", "", "HCL file with a client {} block")
-	fs.StringArrayVarP(&f.opts.ArgFiles, "arg-file", "a", nil, "read inputs from this file, one per line; - is stdin (repeatable)")
+	fs.StringArrayVarP(&f.argFiles, "arg-file", "a", nil, "read inputs from this file, one per line; - is stdin (repeatable)")
 	fs.BoolVarP(&f.opts.NullSeparated, "null", "0", false, "inputs are separated by NUL instead of newline")
+	fs.StringVarP(&f.opts.Colsep, "colsep", "C", "", "regular expression that splits each input into the columns {1}, {2}, ...")
+	fs.BoolVar(&f.opts.DryRun, "dry-run", false, "print the commands instead of running them; needs no cluster")
 	fs.StringVar(&f.opts.Name, "name", "", "application name (default: the program name)")
 	fs.IntVar(&f.opts.Cores, "cores", 1, "cores per task")
-	fs.IntVarP(&f.opts.Jobs, "jobs", "j", 0, "maximum number of concurrent tasks (default: as many as the cluster grants)")
+	fs.StringVarP(&f.jobs, "jobs", "j", "", "maximum `number` of concurrent tasks (default: as many as the cluster grants)")
 	fs.StringVar(&f.memory, "memory", "512m", "memory per executor")
 	f.placing = config.BindPlacementFlags(fs, "executor")
 	fs.BoolVarP(&f.opts.KeepOrder, "keep-order", "k", false, "print output in input order")
-	fs.IntVar(&f.opts.Retries, "retries", 0, "number of times to retry a failed task")
-	fs.DurationVar(&f.opts.Timeout, "timeout", 0, "kill tasks that run longer than this (default: no limit)")
-	fs.StringVar(&f.opts.ResultsDir, "results", "", "save each task's stdout, stderr and exit code in this directory")
+	fs.BoolVar(&f.opts.Tag, "tag", false, "start each line of output with the input and a tab")
+	fs.IntVar(&f.tries, "retries", 1, "maximum number of tries per task, including the first")
+	fs.StringVar(&f.timeout, "timeout", "", "kill tasks that run longer than this `duration`, in seconds or as 1h30m (default: no limit)")
+	fs.StringVar(&f.opts.ResultsDir, "results", "", "save each task's stdout, stderr and exit code in `DIR`/1/INPUT/")
+	fs.StringVar(&f.opts.Joblog, "joblog", "", "log completed tasks to this `file`; +FILE appends")
+	fs.BoolVar(&f.opts.Resume, "resume", false, "skip the tasks in --joblog")
+	fs.BoolVar(&f.opts.ResumeFailed, "resume-failed", false, "skip the tasks in --joblog that succeeded")
 	fs.StringVar(&f.halt, "halt", "never", "when to stop early: never, or {soon|now},{fail=N|fail=N%|success=N}")
-	fs.StringArrayVar(&f.opts.Transfer, "transfer", nil, "file to copy to each task's directory; may contain {} (repeatable)")
+	fs.BoolVar(&f.transfer, "transfer", false, "same as --transferfile {}")
+	fs.StringArrayVar(&f.opts.Transfer, "transferfile", nil, "`file` to copy to a private directory for each task; may contain {} (repeatable)")
+	fs.StringArrayVar(&f.opts.Return, "return", nil, "`file` to copy back from each task's private directory; may contain {} (repeatable)")
 	fs.StringArrayVar(&f.opts.Env, "env", nil, "environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
-	fs.StringVar(&f.opts.Chdir, "chdir", "", "absolute working directory on the workers (default: a new directory per task)")
+	fs.StringVar(&f.opts.Chdir, "chdir", "", `working directory on the workers; "..." is a private one per task (default: the current directory)`)
 	fs.StringVar(&f.opts.Bind, "bind", "", "address to listen on for executors (default: the local address used to reach the masters)")
 	fs.StringVar(&f.opts.Advertise, "advertise", "", "host that executors connect to (default: the bind address)")
 }
 
 // options completes f.opts. The error lists all invalid flags.
 func (f *runFlags) options(s cmdutil.Streams, args []string) error {
-	var errs []error
-	f.opts.Command, f.opts.Args = run.SplitArgs(args)
+	command, sources, err := run.SplitArgs(args)
+	errs := []error{err}
+	for _, file := range f.argFiles {
+		f.opts.Sources = append(f.opts.Sources, run.Source{File: file})
+	}
+	f.opts.Command, f.opts.Sources = command, append(f.opts.Sources, sources...)
+	if slices.Contains(f.argFiles, "") {
+		errs = append(errs, errors.New("--arg-file: must not be empty"))
+	}
+	if f.transfer {
+		f.opts.Transfer = append(f.opts.Transfer, "{}")
+	}
 	if strings.TrimSpace(f.opts.Command) == "" {
-		errs = append(errs, errors.New("no command given"))
+		errs = append(errs, errors.New("no command given; to run each input as a command, use {}"))
 	}
 	if f.opts.Cores < 1 {
 		errs = append(errs, errors.New("--cores: must be at least 1"))
 	}
-	var err error
+	if f.opts.Retries = f.tries - 1; f.tries < 1 {
+		errs = append(errs, errors.New("--retries: must be at least 1, because it counts the first try; unlimited retries are not supported"))
+	}
+	if f.opts.Jobs, err = run.ParseJobs(f.jobs); err != nil {
+		errs = append(errs, wrapFlag("--jobs", err))
+	}
+	if f.opts.Timeout, err = run.ParseTimeout(f.timeout); err != nil {
+		errs = append(errs, wrapFlag("--timeout", err))
+	}
 	if f.opts.MemoryMiB, err = parseMemory(f.memory); err != nil {
 		errs = append(errs, err)
 	}
@@ -108,8 +159,8 @@ func (f *runFlags) options(s cmdutil.Streams, args []string) error {
 		errs = append(errs, err)
 	}
 	f.opts.User, f.opts.Environ = client.UserName(), s.Env
-	if len(errs) > 0 {
-		return &cmdutil.ExitError{Code: run.CodeUsage, Err: errors.Join(errs...)}
+	if err := errors.Join(errs...); err != nil {
+		return &cmdutil.ExitError{Code: run.CodeUsage, Err: err}
 	}
 	return nil
 }
@@ -118,15 +169,16 @@ func (f *runFlags) run(cmd *cobra.Command, s cmdutil.Streams, args []string) err
 	if err := f.options(s, args); err != nil {
 		return err
 	}
-	c, err := cmdutil.OpenSession(cmd, s, f.file)
-	if err != nil {
-		return &cmdutil.ExitError{Code: run.CodeUsage, Err: err}
+	deps := run.Deps{Stdin: s.In, Stdout: s.Out, Stderr: s.Err, IsTerminal: isTerminal(s.Err)}
+	if !f.opts.DryRun {
+		c, err := cmdutil.OpenSession(cmd, s, f.file)
+		if err != nil {
+			return &cmdutil.ExitError{Code: run.CodeUsage, Err: err}
+		}
+		defer func() { _ = c.Close() }()
+		deps.Client, deps.Masters = c.Client, c.Config.Masters
 	}
-	defer func() { _ = c.Close() }()
-	sum, code, err := run.Run(cmd.Context(), f.opts, run.Deps{
-		Client: c.Client, Masters: c.Config.Masters,
-		Stdin: s.In, Stdout: s.Out, Stderr: s.Err, IsTerminal: isTerminal(s.Err),
-	})
+	sum, code, err := run.Run(cmd.Context(), f.opts, deps)
 	switch {
 	case err != nil:
 		return &cmdutil.ExitError{Code: code, Err: err}
