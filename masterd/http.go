@@ -59,9 +59,10 @@ func (m *Master) proxyConfig() *web.ProxyConfig {
 
 // serveHTTP serves the web UI, JSON API, metrics and health checks until ctx is canceled.
 func (m *Master) serveHTTP(ctx context.Context) error {
+	usage := web.NewUsageHistory(m.webSource.Usage)
 	handler := web.New(web.Config{
-		Source: m.webSource, Cache: m.metrics.board, Metrics: m.metrics.handler(), Gate: api.WebGate{Policy: m.access},
-		Killer: api.WebKiller{Policy: m.access, Views: m.views, Conn: m.conns.Get}, Proxy: m.proxyConfig(),
+		Source: m.webSource, Cache: m.metrics.board, Usage: usage, Metrics: m.metrics.handler(), Gate: api.WebGate{Policy: m.access},
+		Actions: api.WebActions{Policy: m.access, Views: m.views, Conn: m.conns.Get}, Proxy: m.proxyConfig(),
 		SparkAddr: m.SparkAddr(), Secure: m.deps.ServerTLS != nil, Logger: m.log.Named("http"),
 		Profiles: &web.ProfileConfig{
 			Admit: api.WebGate{Policy: m.access}.AdmitOperator, WorkerAddr: m.webSource.WorkerHTTPAddr,
@@ -69,6 +70,7 @@ func (m *Master) serveHTTP(ctx context.Context) error {
 		},
 	})
 	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return usage.Run(ctx) })
 	g.Go(func() error { return m.serveOn(ctx, m.httpLis, handler) })
 	if m.uiLis != nil {
 		g.Go(func() error { return m.serveOn(ctx, m.uiLis, handler.IsolatedProxy()) })

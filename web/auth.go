@@ -64,7 +64,7 @@ func (h *Handler) admit(next http.Handler) http.Handler {
 			w.Header().Set("WWW-Authenticate", `Bearer realm="hearth"`)
 		}
 		if wantsPage(r) && h.cfg.Gate.Login() {
-			h.render(w, code, "login", frame{Title: "Log in", Bare: true, Body: loginBody{Next: r.URL.RequestURI(), Error: loginError(r, err)}})
+			h.render(w, r, code, "login", frame{Title: "Log in", Bare: true, Body: loginBody{Next: r.URL.RequestURI(), Error: loginError(r, err)}})
 			return
 		}
 		plain(w, code, err.Error())
@@ -107,7 +107,7 @@ func (h *Handler) loginForm(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, "/", http.StatusSeeOther)
 		return
 	}
-	h.render(w, http.StatusOK, "login", frame{Title: "Log in", Bare: true, Body: loginBody{Next: "/"}})
+	h.render(w, r, http.StatusOK, "login", frame{Title: "Log in", Bare: true, Body: loginBody{Next: "/"}})
 }
 
 // login validates a token and stores it in an HttpOnly, SameSite cookie. There is no server-side
@@ -124,13 +124,25 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 		if err != nil {
 			text = err.Error()
 		}
-		h.render(w, http.StatusForbidden, "login", frame{Title: "Log in", Bare: true, Body: loginBody{Next: next, Error: text}})
+		h.render(w, r, http.StatusForbidden, "login", frame{Title: "Log in", Bare: true, Body: loginBody{Next: next, Error: text}})
 		return
 	}
-	http.SetCookie(w, &http.Cookie{ //nolint:gosec // Secure follows the listener: on loopback there may be no TLS
-		Name: cookieName, Value: token, Path: "/", HttpOnly: true, Secure: h.cfg.Secure, SameSite: http.SameSiteStrictMode,
-	})
+	http.SetCookie(w, h.cookie(token))
 	http.Redirect(w, r, next, http.StatusSeeOther)
+}
+
+// logout deletes the login cookie. The token stays valid.
+func (h *Handler) logout(w http.ResponseWriter, r *http.Request) {
+	c := h.cookie("")
+	c.MaxAge = -1
+	http.SetCookie(w, c)
+	http.Redirect(w, r, "/login", http.StatusSeeOther)
+}
+
+func (h *Handler) cookie(token string) *http.Cookie {
+	return &http.Cookie{ //nolint:gosec // Secure follows the listener: on loopback there may be no TLS
+		Name: cookieName, Value: token, Path: "/", HttpOnly: true, Secure: h.cfg.Secure, SameSite: http.SameSiteStrictMode,
+	}
 }
 
 // localRedirect returns next if it is a local path, and "/" otherwise, to prevent open redirects.

@@ -6,9 +6,9 @@
 // request rate. Snapshots read immutable state and never block Raft or the FSM.
 //
 // Pages work without JavaScript and load no external resources. With JavaScript they refresh on
-// server-sent events.
+// server-sent events and draw charts with uPlot, which is vendored in the static directory.
 //
-// The only changes are kills and drains, which a [Killer] makes as the viewer. [ProxyConfig]
+// All changes go through [Actions], with the credentials of the request. [ProxyConfig]
 // describes the reverse proxy for the UIs of Spark drivers.
 //
 // masterd and workerd own the listeners and TLS, and authenticate requests through a [Gate].

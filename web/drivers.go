@@ -28,7 +28,7 @@ type DriverDetail struct {
 
 // drivers lists active drivers, newest first, followed by terminated ones.
 func (h *Handler) drivers(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	h.render(w, http.StatusOK, "drivers", frame{Title: "Drivers", Nav: "drivers", Snap: s, Body: listBody[model.DriverView]{
+	h.render(w, r, http.StatusOK, "drivers", frame{Title: "Drivers", Nav: "drivers", Snap: s, Body: listBody[model.DriverView]{
 		Totals: s.totals(), Table: driverPage(s.newestDrivers, readQuery(r)), States: texts(model.DriverStates()),
 	}})
 	return nil
@@ -64,7 +64,7 @@ func (h *Handler) driver(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 	slices.Reverse(attempts)
 	// The query applies to attempts. Applications always show their first page.
 	whole := query{Page: 1, Rows: PageRows, path: "/apps"}
-	h.render(w, http.StatusOK, "driver", frame{Title: v.Name, Nav: "drivers", Snap: s, Body: driverBody{
+	h.render(w, r, http.StatusOK, "driver", frame{Title: v.Name, Nav: "drivers", Snap: s, Body: driverBody{
 		Driver: v, Why: why, Killable: !v.Terminal && h.mayKill(r, v.User), Fields: fieldsOf(v), Apps: appPage(apps, whole),
 		Attempts: executorPage(attempts, readQuery(r)), States: texts(model.ExecutorStates()),
 	}})

@@ -184,7 +184,7 @@ func (s *fakeSource) Unready() string { return s.ready }
 func (s *fakeSource) Watch() (<-chan struct{}, func()) { return s.wake, func() {} }
 
 func handlerOf(s *fakeSource, change ...func(*Config)) *Handler {
-	cfg := Config{Source: s, Cache: NewSnapshotCache(s.Snapshot), Killer: &fakeKiller{}, Logger: hclog.NewNullLogger()}
+	cfg := Config{Source: s, Cache: NewSnapshotCache(s.Snapshot), Actions: &fakeActions{}, Usage: NewUsageHistory(func() Usage { return Usage{} }), Logger: hclog.NewNullLogger()}
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -244,4 +244,11 @@ func (s *fakeSource) Why(_ model.Reader, id string) (model.Why, error) {
 
 func (s *fakeSource) Waiting(model.Reader) model.WaitingView {
 	return model.WaitingView{Version: model.ViewVersion, Staleness: s.snap.Cluster.Staleness, Waiting: append([]model.Why{}, s.waiting...)}
+}
+
+func (s *fakeSource) Explainer(who model.Reader) func(model.AppID) model.Why {
+	return func(id model.AppID) model.Why {
+		why, _ := s.Why(who, string(id))
+		return why
+	}
 }

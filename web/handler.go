@@ -19,13 +19,15 @@ type Config struct {
 	Source Source
 	// Cache caches Source.Snapshot and is shared with the metrics collector.
 	Cache *SnapshotCache
+	// Usage feeds the charts on the overview. The caller runs it.
+	Usage *UsageHistory
 	// Metrics serves /metrics.
 	Metrics http.Handler
 	// Gate authenticates requests, except health checks and static files. If it is nil, all
 	// requests are allowed.
 	Gate Gate
-	// Killer serves the kill buttons.
-	Killer Killer
+	// Actions changes the cluster.
+	Actions Actions
 	// Proxy is nil if the reverse proxy is disabled.
 	Proxy *ProxyConfig
 	// Profiles is nil if pprof is disabled.
@@ -46,7 +48,7 @@ type Handler struct {
 	requests chan struct{} // semaphore for regular requests
 	viewers  chan struct{} // semaphore for event streams
 	logs     chan struct{} // semaphore for log reads
-	kills    chan struct{} // semaphore for kill requests
+	actions  chan struct{} // semaphore for Actions
 	proxied  chan struct{} // semaphore for proxied requests
 }
 
@@ -55,13 +57,13 @@ func New(cfg Config) *Handler {
 	h := &Handler{
 		cfg: cfg, static: loadStatic(),
 		requests: make(chan struct{}, maxRequests), viewers: make(chan struct{}, maxViewers), logs: make(chan struct{}, maxLogReads),
-		kills: make(chan struct{}, maxKills), proxied: make(chan struct{}, maxProxied),
+		actions: make(chan struct{}, maxActions), proxied: make(chan struct{}, maxProxied),
 	}
 	h.pages = sync.OnceValue(func() map[string]*template.Template { return loadPages(h.static, cfg.Secure, cfg.Proxy != nil) })
 	h.mux = http.NewServeMux()
 	h.registerPublic()
 	h.registerProtected()
-	h.registerKills()
+	h.registerActions()
 	h.registerProfiles()
 	h.mux.HandleFunc("GET /proxy/{id}/{path...}", h.proxyOnMainPort)
 	h.post("/proxy/{id}/{path...}", http.HandlerFunc(h.proxyOnMainPort))
@@ -80,6 +82,7 @@ func (h *Handler) registerPublic() {
 	h.mux.Handle("GET /static/{name}", h.static)
 	h.mux.HandleFunc("GET /login", h.loginForm)
 	h.post("/login", http.HandlerFunc(h.login))
+	h.post("/logout", http.HandlerFunc(h.logout))
 }
 
 func (h *Handler) registerProtected() {
@@ -182,7 +185,7 @@ func (h *Handler) fail(w http.ResponseWriter, r *http.Request, err error) {
 		plain(w, code, err.Error())
 		return
 	}
-	h.render(w, code, "error", frame{Title: http.StatusText(code), Body: errorBody{Code: code, Text: err.Error()}})
+	h.render(w, r, code, "error", frame{Title: http.StatusText(code), Body: errorBody{Code: code, Text: err.Error()}})
 }
 
 func statusOf(err error) int {

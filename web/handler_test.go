@@ -110,8 +110,8 @@ func TestPages_EscapeUntrustedText(t *testing.T) {
 		"/apps?q=" + url.QueryEscape(hostile) + "&sort=" + url.QueryEscape(hostile) + "&state=" + url.QueryEscape(hostile),
 	} {
 		page := get(t, h, target)
-		if n := strings.Count(page, "<script"); n != 1 {
-			t.Errorf("%s: %d script elements, want 1", target, n)
+		if n := strings.Count(page, "<script") - strings.Count(page, `<script src="/static/`); n != 0 {
+			t.Errorf("%s: %d foreign script elements", target, n)
 		}
 		for _, bad := range []string{"<img src=x", "alert(1)</script>", "onmouseover='x'", `href="javascript:`, `<pre tabindex="0" data-log></pre>"`, "\x1b", "\x07"} {
 			if strings.Contains(page, bad) {

@@ -17,8 +17,8 @@ const (
 	maxViewers = 64
 	// maxLogReads limits concurrent log reads.
 	maxLogReads = 16
-	// maxKills limits concurrent kill requests, which wait for the leader.
-	maxKills = 16
+	// maxActions limits concurrent changes, which wait for the leader.
+	maxActions = 16
 	// maxProxied limits concurrent requests to the UIs of Spark drivers.
 	maxProxied       = 64
 	proxyDialTimeout = 3 * time.Second
@@ -37,6 +37,14 @@ const (
 	freshFactor = 20
 	minFresh    = 20 * time.Millisecond
 	maxFresh    = time.Second
+
+	// usageInterval and maxUsageSamples keep a day of samples in about 1 MB. A chart has about
+	// usagePoints points.
+	usageInterval   = 5 * time.Second
+	maxUsageSamples = int(24 * time.Hour / usageInterval)
+	usagePoints     = 180
+	// maxTimelineBars limits the executors in an application's timeline.
+	maxTimelineBars = 1000
 
 	// liveGap is the minimum interval between events. Changes within it are coalesced.
 	liveGap = 500 * time.Millisecond

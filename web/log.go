@@ -111,7 +111,7 @@ func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 	if model.IsDriver(part.Ref.App) {
 		nav = "drivers"
 	}
-	h.render(w, http.StatusOK, "log", frame{Title: part.Ref.String() + " " + string(part.Stream), Nav: nav, Snap: snap, Body: b})
+	h.render(w, r, http.StatusOK, "log", frame{Title: part.Ref.String() + " " + string(part.Stream), Nav: nav, Snap: snap, Body: b})
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/hearthd/hearth/model"
 )
@@ -15,19 +16,40 @@ type overviewBody struct {
 	Apps    table[model.AppView] // active applications
 	Ended   table[model.AppView]
 	Drivers table[model.DriverView] // terminated drivers last
+	Usage   usageChart
+	Window  string // the period of Usage, one of Windows
+	Windows []string
 }
 
 // overview shows the totals and the first rows of each table.
-func (h *Handler) overview(w http.ResponseWriter, _ *http.Request, s *Snapshot) error {
+func (h *Handler) overview(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
+	windows := usageWindows()
+	chosen := windows[max(0, slices.Index(windows, r.URL.Query().Get("window")))]
+	window, _ := time.ParseDuration(chosen)
 	all := func(path string) query { return query{Page: 1, Rows: overviewRows, path: path} }
-	h.render(w, http.StatusOK, "overview", frame{Title: "Overview", Nav: "overview", Snap: s, Body: overviewBody{
+	h.render(w, r, http.StatusOK, "overview", frame{Title: "Overview", Nav: "overview", Snap: s, Charts: true, Body: overviewBody{
 		Totals: s.totals(), Masters: s.Cluster.Masters,
 		Workers: workerPage(s.sortedWorkers, all("/workers")),
-		Apps:    appPage(s.newest[:len(s.Cluster.Apps)], all("/apps")),
+		Apps:    h.withReasons(r, appPage(s.newest[:len(s.Cluster.Apps)], all("/apps"))),
 		Ended:   appPage(s.Ended, all("/apps")),
 		Drivers: driverPage(s.newestDrivers, all("/drivers")),
+		Usage:   h.cfg.Usage.chart(window), Window: chosen, Windows: windows,
 	}})
 	return nil
+}
+
+// withReasons replaces the note of each waiting application with the reason why it waits.
+func (h *Handler) withReasons(r *http.Request, t table[model.AppView]) table[model.AppView] {
+	t.Rows = slices.Clone(t.Rows)
+	why := h.cfg.Source.Explainer(readerOf(r))
+	for i := range t.Rows {
+		if a := &t.Rows[i]; !a.Terminal {
+			if v := why(a.ID); v.Waiting {
+				a.Reason = v.Text
+			}
+		}
+	}
+	return t
 }
 
 // newestFirst returns a reversed copy of a list that is in submission order.
@@ -60,7 +82,7 @@ type listBody[T any] struct {
 }
 
 func (h *Handler) workers(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	h.render(w, http.StatusOK, "workers", frame{Title: "Workers", Nav: "workers", Snap: s, Body: listBody[model.WorkerView]{
+	h.render(w, r, http.StatusOK, "workers", frame{Title: "Workers", Nav: "workers", Snap: s, Body: listBody[model.WorkerView]{
 		Totals: s.totals(), Table: workerPage(s.Cluster.Workers, readQuery(r)), States: texts(model.WorkerStates()),
 	}})
 	return nil
@@ -68,6 +90,7 @@ func (h *Handler) workers(w http.ResponseWriter, r *http.Request, s *Snapshot) e
 
 type workerBody struct {
 	Worker    model.WorkerView
+	Operator  bool
 	Fields    []Field
 	Executors table[model.ExecutorView]
 }
@@ -78,16 +101,17 @@ func (h *Handler) worker(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 	if err != nil {
 		return err
 	}
-	h.render(w, http.StatusOK, "worker", frame{Title: v.Hostname, Nav: "workers", Snap: s, Body: workerBody{
-		Worker: v, Fields: fieldsOf(v), Executors: executorPage(h.cfg.Source.OnWorker(readerOf(r), v.ID), readQuery(r)),
+	h.render(w, r, http.StatusOK, "worker", frame{Title: v.Hostname, Nav: "workers", Snap: s, Body: workerBody{
+		Worker: v, Operator: readerOf(r).Role == model.RoleOperator, Fields: fieldsOf(v),
+		Executors: executorPage(h.cfg.Source.OnWorker(readerOf(r), v.ID), readQuery(r)),
 	}})
 	return nil
 }
 
 // apps lists active applications, newest first, followed by terminated ones.
 func (h *Handler) apps(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	h.render(w, http.StatusOK, "apps", frame{Title: "Applications", Nav: "apps", Snap: s, Body: listBody[model.AppView]{
-		Totals: s.totals(), Table: appPage(s.newest, readQuery(r)), States: texts(model.AppStates()),
+	h.render(w, r, http.StatusOK, "apps", frame{Title: "Applications", Nav: "apps", Snap: s, Body: listBody[model.AppView]{
+		Totals: s.totals(), Table: h.withReasons(r, appPage(s.newest, readQuery(r))), States: texts(model.AppStates()),
 	}})
 	return nil
 }
@@ -96,6 +120,7 @@ type appBody struct {
 	App       model.AppView
 	Why       model.Why
 	Killable  bool
+	Timeline  timeline
 	Fields    []Field
 	Executors table[model.ExecutorView]
 	States    []string
@@ -113,8 +138,8 @@ func (h *Handler) app(w http.ResponseWriter, r *http.Request, s *Snapshot) error
 	}
 	list := slices.Clone(v.Executors)
 	slices.Reverse(list)
-	h.render(w, http.StatusOK, "app", frame{Title: v.Name, Nav: "apps", Snap: s, Body: appBody{
-		App: v, Why: why, Killable: !v.Terminal && h.mayKill(r, v.User), Fields: fieldsOf(v),
+	h.render(w, r, http.StatusOK, "app", frame{Title: v.Name, Nav: "apps", Snap: s, Charts: true, Body: appBody{
+		App: v, Why: why, Timeline: timelineOf(v, s), Killable: !v.Terminal && h.mayKill(r, v.User), Fields: fieldsOf(v),
 		Executors: executorPage(list, readQuery(r)), States: texts(model.ExecutorStates()),
 	}})
 	return nil

@@ -48,3 +48,10 @@ func TestAPI_Why(t *testing.T) {
 		t.Errorf("unknown ID: status %d, want 404", code)
 	}
 }
+
+func TestAppLists_WaitReason(t *testing.T) {
+	t.Parallel()
+	for _, path := range []string{"/", "/apps"} {
+		wants(t, get(t, handlerOf(waitingFake()), path), `class="note">needs 16 GiB per executor`)
+	}
+}

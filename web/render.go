@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"html/template"
 	"net/http"
@@ -22,7 +23,11 @@ type frame struct {
 	// Bare omits navigation and live updates. Reload refreshes the page every few seconds.
 	Bare   bool
 	Reload bool
-	Body   any
+	// Charts loads the chart library.
+	Charts bool
+	// Login is the user of the login cookie, or the zero value. render sets it.
+	Login model.Reader
+	Body  any
 }
 
 type errorBody struct {
@@ -31,7 +36,10 @@ type errorBody struct {
 }
 
 // render writes a page. It buffers the output so that a template error yields a clean 500.
-func (h *Handler) render(w http.ResponseWriter, code int, name string, f frame) {
+func (h *Handler) render(w http.ResponseWriter, r *http.Request, code int, name string, f frame) {
+	if _, err := r.Cookie(cookieName); err == nil {
+		f.Login = readerOf(r)
+	}
 	var b bytes.Buffer
 	if err := h.pages()[name].ExecuteTemplate(&b, "layout", f); err != nil {
 		h.cfg.Logger.Error("failed to render page", "page", name, "err", err)
@@ -81,6 +89,10 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"pathseg": url.PathEscape,
 		"ended":   func(e model.ExecutorView) string { return exitStatus(e) },
 		"dict":    dict,
+		"json": func(v any) (string, error) {
+			data, err := json.Marshal(v)
+			return string(data), err
+		},
 		"head": func(q query, by, label, class string) map[string]any {
 			return map[string]any{"q": q, "by": by, "label": label, "class": class}
 		},

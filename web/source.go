@@ -21,6 +21,9 @@ type Source interface {
 	Driver(who model.Reader, id string) (model.DriverView, error)
 	// Why explains why an application or driver is waiting. It resolves id like App.
 	Why(who model.Reader, id string) (model.Why, error)
+	// Explainer returns a function like Why that shares its work between calls. It returns the zero
+	// value for an unknown ID and is not safe for concurrent use.
+	Explainer(who model.Reader) func(model.AppID) model.Why
 	// Waiting lists waiting drivers and applications in scheduling order.
 	Waiting(who model.Reader) model.WaitingView
 	// OnWorker lists the unfinished executors on a worker.

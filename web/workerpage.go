@@ -40,7 +40,7 @@ func NewWorkerPages(self func(context.Context) (WorkerSelf, error), secure bool,
 			plain(w, http.StatusServiceUnavailable, err.Error())
 			return
 		}
-		h.render(w, http.StatusOK, "self", frame{Title: s.Hostname, Bare: true, Reload: true, Body: s})
+		h.render(w, r, http.StatusOK, "self", frame{Title: s.Hostname, Bare: true, Reload: true, Body: s})
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		Harden(w.Header())

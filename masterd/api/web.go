@@ -140,6 +140,29 @@ func (s *WebSource) Why(who model.Reader, id string) (model.Why, error) {
 	return s.Views.why(s.View(), who, id)
 }
 
+// Explainer explains applications at one index.
+func (s *WebSource) Explainer(who model.Reader) func(model.AppID) model.Why {
+	v := s.View()
+	x := s.Views.explainer(v, who)
+	return func(id model.AppID) model.Why {
+		if a, ok := v.App(id); ok {
+			return x.App(a)
+		}
+		return model.Why{}
+	}
+}
+
+// Usage sums the offers and allocations of the workers. It is much cheaper than Snapshot.
+func (s *WebSource) Usage() web.Usage {
+	v, u := s.View(), web.Usage{At: s.Wall()}
+	v.At(v.Tick()).PresentWorkers(func(w *model.Worker, used model.Usage) bool {
+		u.Cores, u.CoresUsed = u.Cores+int64(w.Offer.Cores), u.CoresUsed+int64(used.Cores)
+		u.MemoryMiB, u.MemoryUsedMiB = u.MemoryMiB+w.Offer.MemoryMiB, u.MemoryUsedMiB+used.MemoryMiB
+		return true
+	})
+	return u
+}
+
 // Waiting lists the waiting applications and drivers.
 func (s *WebSource) Waiting(who model.Reader) model.WaitingView {
 	return s.Views.waiting(s.View(), who)

@@ -38,6 +38,7 @@
       part.replaceWith(fresh);
     }
     document.title = next.title;
+    document.dispatchEvent(new Event("hearth:updated"));
   }
 
   async function refresh() {

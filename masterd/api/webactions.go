@@ -17,48 +17,55 @@ import (
 // webDrainDeadline is the default deadline of `hearth drain`.
 const webDrainDeadline = time.Hour
 
-// WebKiller forwards the web UI's requests to the leader, as a standby forwards an RPC. The leader
+// WebActions forwards the web UI's requests to the leader, as a standby forwards an RPC. The leader
 // therefore checks roles and ownership and writes the audit log in the same way.
-type WebKiller struct {
+type WebActions struct {
 	Policy *acl.Policy
 	Views  *Views
 	Conn   func(addr string) (*rpc.Conn, error) // returns a pooled connection
 }
 
-var _ web.Killer = WebKiller{}
+var _ web.Actions = WebActions{}
 
 // MayKill reports whether the sender is an operator, or a submitter named owner.
-func (k WebKiller) MayKill(r *http.Request, token, owner string) bool {
+func (k WebActions) MayKill(r *http.Request, token, owner string) bool {
 	c, err := auth.AuthorizeHTTP(k.Policy, withToken(r, token), model.RoleViewer)
 	return err == nil && (c.Role == model.RoleOperator || c.Role == model.RoleSubmitter && c.Principal == owner)
 }
 
 // KillApp kills an application.
-func (k WebKiller) KillApp(r *http.Request, token string, id model.AppID) error {
+func (k WebActions) KillApp(r *http.Request, token string, id model.AppID) error {
 	return k.forward(withToken(r, token), func(ctx context.Context, leader rpc.MasterClient, call rpc.CallInfo) error {
 		return leader.KillApp(ctx, call, id, "")
 	})
 }
 
 // KillDriver kills a cluster-mode driver.
-func (k WebKiller) KillDriver(r *http.Request, token string, id model.DriverID) error {
+func (k WebActions) KillDriver(r *http.Request, token string, id model.DriverID) error {
 	return k.forward(withToken(r, token), func(ctx context.Context, leader rpc.MasterClient, call rpc.CallInfo) error {
 		return leader.KillDriver(ctx, call, id, "")
 	})
 }
 
-// DrainHosts drains the workers on the given hosts.
-func (k WebKiller) DrainHosts(r *http.Request, token string, hosts []string) error {
+// Drain drains workers with the default deadline.
+func (k WebActions) Drain(r *http.Request, token string, workers model.WorkerChoice) error {
 	return k.forward(withToken(r, token), func(ctx context.Context, leader rpc.MasterClient, call rpc.CallInfo) error {
 		_, err := leader.DrainWorkers(ctx, call, model.DrainRequest{
-			Workers: model.WorkerChoice{Hosts: hosts},
-			Terms:   model.DrainTerms{Reason: "POST /workers/kill/", DeadlineMs: webDrainDeadline.Milliseconds()},
+			Workers: workers, Terms: model.DrainTerms{Reason: "requested over HTTP", DeadlineMs: webDrainDeadline.Milliseconds()},
 		})
 		return err
 	})
 }
 
-func (k WebKiller) forward(r *http.Request, send func(context.Context, rpc.MasterClient, rpc.CallInfo) error) error {
+// Undrain returns workers to service.
+func (k WebActions) Undrain(r *http.Request, token string, workers model.WorkerChoice) error {
+	return k.forward(withToken(r, token), func(ctx context.Context, leader rpc.MasterClient, call rpc.CallInfo) error {
+		_, err := leader.UndrainWorkers(ctx, call, workers)
+		return err
+	})
+}
+
+func (k WebActions) forward(r *http.Request, send func(context.Context, rpc.MasterClient, rpc.CallInfo) error) error {
 	ctx, err := auth.ForwardHTTP(k.Policy, r)
 	if err != nil {
 		return err

@@ -16,36 +16,40 @@ const (
 	someDriver = "driver-20261130120000-0001"
 )
 
-// fakeKiller records its calls and returns err.
-type fakeKiller struct {
+// fakeActions records its calls and returns err.
+type fakeActions struct {
 	calls []string
 	err   error
 }
 
-func (k *fakeKiller) MayKill(*http.Request, string, string) bool { return k.err == nil }
+func (k *fakeActions) MayKill(*http.Request, string, string) bool { return k.err == nil }
 
-func (k *fakeKiller) record(token string, what any) error {
+func (k *fakeActions) record(token string, what any) error {
 	k.calls = append(k.calls, fmt.Sprint(token, " ", what))
 	return k.err
 }
 
-func (k *fakeKiller) KillApp(_ *http.Request, token string, id model.AppID) error {
+func (k *fakeActions) KillApp(_ *http.Request, token string, id model.AppID) error {
 	return k.record(token, "app "+id)
 }
 
-func (k *fakeKiller) KillDriver(_ *http.Request, token string, id model.DriverID) error {
+func (k *fakeActions) KillDriver(_ *http.Request, token string, id model.DriverID) error {
 	return k.record(token, "driver "+id)
 }
 
-func (k *fakeKiller) DrainHosts(_ *http.Request, token string, hosts []string) error {
-	return k.record(token, hosts)
+func (k *fakeActions) Drain(_ *http.Request, token string, workers model.WorkerChoice) error {
+	return k.record(token, fmt.Sprint("drain ", workers.IDs, workers.Hosts))
+}
+
+func (k *fakeActions) Undrain(_ *http.Request, token string, workers model.WorkerChoice) error {
+	return k.record(token, fmt.Sprint("undrain ", workers.IDs))
 }
 
 func header(name, value string) func(*http.Request) {
 	return func(r *http.Request) { r.Header.Set(name, value) }
 }
 
-func TestKill_Requests(t *testing.T) {
+func TestActions_Requests(t *testing.T) {
 	cookie := header("Cookie", cookieName+"=right")
 	const killApp = "/app/kill/?terminate=true&id=a"
 	for _, tc := range []struct {
@@ -56,7 +60,10 @@ func TestKill_Requests(t *testing.T) {
 	}{
 		{"application", "POST", killApp, header("Origin", "http://example.com"), 303, []string{"right app a"}},
 		{"driver", "POST", "/driver/kill?terminate=true&id=d", cookie, 303, []string{"right driver d"}},
-		{"workers", "POST", "/workers/kill/?host=a&host=b", cookie, 200, []string{"right [a b]"}},
+		{"workers", "POST", "/workers/kill/?host=a&host=b", cookie, 200, []string{"right drain [] [a b]"}},
+		{"drain", "POST", "/workers/w/drain", cookie, 303, []string{"right drain [w] []"}},
+		{"undrain", "POST", "/workers/w/undrain", cookie, 303, []string{"right undrain [w]"}},
+		{"drain from another site", "POST", "/workers/w/drain", header("Sec-Fetch-Site", "cross-site"), 403, nil},
 		{"no host", "POST", "/workers/kill/", cookie, 400, nil},
 		{"no terminate", "POST", "/app/kill/?id=a", cookie, 400, nil},
 		{"GET", "GET", killApp, cookie, 405, nil},
@@ -65,8 +72,8 @@ func TestKill_Requests(t *testing.T) {
 		{"proxy port", "POST", killApp, header("Sec-Fetch-Site", "same-site"), 403, nil},
 		{"proxy port over HTTP", "POST", killApp, header("Origin", "http://example.com:8090"), 403, nil},
 	} {
-		k := &fakeKiller{}
-		h := handlerOf(newFake(), func(c *Config) { c.Gate, c.Killer = tokenGate{}, k })
+		k := &fakeActions{}
+		h := handlerOf(newFake(), func(c *Config) { c.Gate, c.Actions = tokenGate{}, k })
 		w := request(h, tc.method, tc.target, cookie, tc.change)
 		if diff := cmp.Diff(tc.calls, k.calls); diff != "" || w.Code != tc.code {
 			t.Errorf("%s: status %d, want %d; calls (-want +got):\n%s", tc.name, w.Code, tc.code, diff)
@@ -75,8 +82,8 @@ func TestKill_Requests(t *testing.T) {
 }
 
 func TestKill_ButtonsOnlyWhereAllowed(t *testing.T) {
-	k := &fakeKiller{}
-	h := handlerOf(newFake(), func(c *Config) { c.Killer = k })
+	k := &fakeActions{}
+	h := handlerOf(newFake(), func(c *Config) { c.Actions = k })
 	wants(t, get(t, h, "/apps/"+someApp), `action="/app/kill/"`, `name="id" value="`+someApp)
 	wants(t, get(t, h, "/drivers/"+someDriver), `action="/driver/kill/"`, `name="id" value="`+someDriver)
 	noButton := func(pages ...string) {
@@ -91,5 +98,16 @@ func TestKill_ButtonsOnlyWhereAllowed(t *testing.T) {
 	noButton("/apps/"+someApp, "/drivers/"+someDriver)
 	if w := request(h, http.MethodPost, "/app/kill/?terminate=true&id=a"); w.Code != http.StatusForbidden {
 		t.Errorf("rejected kill: status %d, want 403", w.Code)
+	}
+}
+
+func TestDrain_ButtonsOnlyForOperators(t *testing.T) {
+	const worker = "/workers/worker-1111111111"
+	s := newFake()
+	wants(t, get(t, handlerOf(s), worker), `action="`+worker+`/drain"`)
+	s.snap.Cluster.Workers[0].Drain = &model.DrainView{}
+	wants(t, get(t, handlerOf(s), worker), `action="`+worker+`/undrain"`)
+	if page := request(guarded(), http.MethodGet, worker, bearer("right")).Body.String(); strings.Contains(page, `drain"`) {
+		t.Error("a viewer has a drain button")
 	}
 }

@@ -8,25 +8,28 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// Killer changes the cluster on behalf of the sender of a request. It authorizes and audits each
+// Actions changes the cluster on behalf of the sender of a request. It authorizes and audits each
 // call like the equivalent RPC, and blocks until the leader has committed it. token is as for
 // [Gate.Admit].
-type Killer interface {
+type Actions interface {
 	// MayKill reports whether the sender may kill what owner submitted. It only selects the buttons
 	// to show.
 	MayKill(r *http.Request, token, owner string) bool
 	KillApp(r *http.Request, token string, id model.AppID) error
 	KillDriver(r *http.Request, token string, id model.DriverID) error
-	// DrainHosts drains the workers on the given hosts.
-	DrainHosts(r *http.Request, token string, hosts []string) error
+	// Drain drains workers with the default deadline.
+	Drain(r *http.Request, token string, workers model.WorkerChoice) error
+	Undrain(r *http.Request, token string, workers model.WorkerChoice) error
 }
 
-// registerKills adds the paths of Spark's MasterWebUI. The kill buttons also post to them.
-func (h *Handler) registerKills() {
+// registerActions adds the paths that the UI's forms post to. The kill paths are those of Spark's
+// MasterWebUI.
+func (h *Handler) registerActions() {
 	for path, f := range map[string]func(http.ResponseWriter, *http.Request) error{
 		"/app/kill": h.killApp, "/driver/kill": h.killDriver, "/workers/kill": h.drainHosts,
+		"/workers/{id}/drain": h.changeWorker(Actions.Drain), "/workers/{id}/undrain": h.changeWorker(Actions.Undrain),
 	} {
-		handler := h.admit(h.limited(h.kills, func(w http.ResponseWriter, r *http.Request) error {
+		handler := h.admit(h.limited(h.actions, func(w http.ResponseWriter, r *http.Request) error {
 			r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 			if err := r.ParseForm(); err != nil {
 				return fmt.Errorf("%w: read form: %w", model.ErrInvalid, err)
@@ -39,7 +42,7 @@ func (h *Handler) registerKills() {
 }
 
 func (h *Handler) mayKill(r *http.Request, owner string) bool {
-	return h.cfg.Killer.MayKill(r, tokenOf(r), owner)
+	return h.cfg.Actions.MayKill(r, tokenOf(r), owner)
 }
 
 // killTarget returns the ID in a kill form.
@@ -56,7 +59,7 @@ func (h *Handler) killApp(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := h.cfg.Killer.KillApp(r, tokenOf(r), model.AppID(id)); err != nil {
+	if err := h.cfg.Actions.KillApp(r, tokenOf(r), model.AppID(id)); err != nil {
 		return err
 	}
 	http.Redirect(w, r, "/apps/"+url.PathEscape(id), http.StatusSeeOther)
@@ -68,7 +71,7 @@ func (h *Handler) killDriver(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := h.cfg.Killer.KillDriver(r, tokenOf(r), model.DriverID(id)); err != nil {
+	if err := h.cfg.Actions.KillDriver(r, tokenOf(r), model.DriverID(id)); err != nil {
 		return err
 	}
 	http.Redirect(w, r, "/drivers/"+url.PathEscape(id), http.StatusSeeOther)
@@ -80,9 +83,21 @@ func (h *Handler) drainHosts(w http.ResponseWriter, r *http.Request) error {
 	if len(hosts) == 0 {
 		return fmt.Errorf("%w: %s needs at least one parameter host=HOST", model.ErrInvalid, r.URL.Path)
 	}
-	if err := h.cfg.Killer.DrainHosts(r, tokenOf(r), hosts); err != nil {
+	if err := h.cfg.Actions.Drain(r, tokenOf(r), model.WorkerChoice{Hosts: hosts}); err != nil {
 		return err
 	}
 	plain(w, http.StatusOK, "draining")
 	return nil
+}
+
+// changeWorker returns a handler that applies change to the worker in the path and shows its page.
+func (h *Handler) changeWorker(change func(Actions, *http.Request, string, model.WorkerChoice) error) func(http.ResponseWriter, *http.Request) error {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		id := r.PathValue("id")
+		if err := change(h.cfg.Actions, r, tokenOf(r), model.WorkerChoice{IDs: []string{id}}); err != nil {
+			return err
+		}
+		http.Redirect(w, r, "/workers/"+url.PathEscape(id), http.StatusSeeOther)
+		return nil
+	}
 }
