@@ -134,12 +134,21 @@ type Gossip struct {
 const (
 	ClientAuthRequire  = "require"
 	ClientAuthOptional = "optional"
+	// ClientAuthAuto requires a certificate unless tokens are required. Only masters support it.
+	ClientAuthAuto = "auto"
 )
 
 // HTTP configures a daemon's web server.
 type HTTP struct {
 	// ClientAuth is one of the ClientAuth constants. It is ignored without TLS.
 	ClientAuth string
+	// CertFile and KeyFile hold a certificate that browsers trust. Only masters have one.
+	CertFile, KeyFile string
+}
+
+// HTTPCertOptional reports whether the master serves HTTPS clients that have no certificate.
+func (c MasterConfig) HTTPCertOptional() bool {
+	return c.HTTP.ClientAuth == ClientAuthOptional || c.HTTP.ClientAuth == ClientAuthAuto && c.Access.Tokens == TokensRequired
 }
 
 // Values of Access.Tokens.
@@ -319,7 +328,7 @@ func DefaultMaster() MasterConfig {
 			SnapshotThreshold: 8192,
 			SnapshotInterval:  2 * time.Minute,
 		},
-		HTTP:   HTTP{ClientAuth: ClientAuthRequire},
+		HTTP:   HTTP{ClientAuth: ClientAuthAuto},
 		Access: Access{Tokens: TokensOptional},
 		Scheduler: Scheduler{
 			WorkerHeartbeat: time.Second, WorkerFailedTimeout: 4 * time.Second, WorkerUnreachableTimeout: time.Minute,

@@ -92,7 +92,7 @@ func masterKeys(c *MasterConfig) []key {
 	)
 	keys = append(keys, masterSparkKeys(&c.Spark)...)
 	keys = append(keys, tlsKeys(&c.TLS)...)
-	keys = append(keys, httpKeys(&c.HTTP)...)
+	keys = append(keys, masterHTTPKeys(&c.HTTP)...)
 	keys = append(keys, key{section: "access", name: "tokens", flag: "tokens", usage: "whether clients need an access token: optional or required; must match on all masters", value: enumValue(&c.Access.Tokens, TokensOptional, TokensRequired)})
 	return append(keys, logKeys(&c.Log)...)
 }
@@ -122,7 +122,7 @@ func workerKeys(c *WorkerConfig) []key {
 		key{section: "spark", name: "shuffle_port", flag: "spark-shuffle-port", usage: "port of the shuffle service; must equal spark.shuffle.service.port in applications", value: intValue(&c.Spark.ShufflePort, 1, maxPort)},
 	)
 	keys = append(keys, tlsKeys(&c.TLS)...)
-	keys = append(keys, httpKeys(&c.HTTP)...)
+	keys = append(keys, workerHTTPKeys(&c.HTTP)...)
 	return append(keys, logKeys(&c.Log)...)
 }
 
@@ -172,7 +172,15 @@ func tlsKeys(t *TLS) []key {
 	}
 }
 
-func httpKeys(h *HTTP) []key {
+func masterHTTPKeys(h *HTTP) []key {
+	return []key{
+		{section: "http", name: "client_auth", flag: "http-client-auth", usage: "whether HTTP clients need a certificate: require, optional, or auto (only if tokens are optional); /healthz and /readyz are exempt", value: enumValue(&h.ClientAuth, ClientAuthAuto, ClientAuthRequire, ClientAuthOptional)},
+		{section: "http", name: "cert_file", flag: "http-cert-file", usage: "certificate chain (PEM) that browsers trust, served to clients that dial one of its names; reloaded when it changes", value: stringValue(&h.CertFile)},
+		{section: "http", name: "key_file", flag: "http-key-file", usage: "private key (PEM) of http.cert_file", value: stringValue(&h.KeyFile)},
+	}
+}
+
+func workerHTTPKeys(h *HTTP) []key {
 	return []key{
 		{section: "http", name: "client_auth", flag: "http-client-auth", usage: "whether HTTP clients need a certificate: require or optional; /healthz and /readyz are exempt", value: enumValue(&h.ClientAuth, ClientAuthRequire, ClientAuthOptional)},
 	}

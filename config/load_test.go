@@ -98,7 +98,7 @@ func TestLoadMaster_AllKeys(t *testing.T) {
 		},
 		Raft:      Raft{BootstrapExpect: 3, Preset: PresetWAN, SnapshotThreshold: 1000, SnapshotInterval: 30 * time.Second},
 		Gossip:    Gossip{Join: []string{"master-2.example.com:7072", "10.0.0.3:7000", "[fd00::3]:7072", "[fd00::4]:7001"}, KeyFile: "/etc/hearth/gossip.key"},
-		HTTP:      HTTP{ClientAuth: ClientAuthOptional},
+		HTTP:      HTTP{ClientAuth: ClientAuthOptional, CertFile: "/ui.pem", KeyFile: "/ui-key.pem"},
 		Access:    Access{Tokens: TokensRequired},
 		TLS:       TLS{Dir: "/etc/hearth/tls", CAFile: "/etc/hearth/ca.pem", CertFile: "/etc/hearth/master.pem", KeyFile: "/etc/hearth/master.key"},
 		Scheduler: Scheduler{WorkerHeartbeat: 500 * time.Millisecond, WorkerFailedTimeout: 8 * time.Second, WorkerUnreachableTimeout: 2 * time.Minute, SingletonLease: 20 * time.Second, DriverTimeout: time.Minute},

@@ -31,3 +31,16 @@ func TestLoadClient_TLSDirFromEnv(t *testing.T) {
 		t.Errorf("got certificate %q, want that of HEARTH_TLS_DIR", cert)
 	}
 }
+
+func TestHTTPCertOptional_AutoNeedsSomeCredential(t *testing.T) {
+	c := DefaultMaster()
+	if c.HTTPCertOptional() {
+		t.Error("by default, a client needs neither a certificate nor a token")
+	}
+	if c.Access.Tokens = TokensRequired; !c.HTTPCertOptional() {
+		t.Error("by default, a token is not enough although tokens are required")
+	}
+	if c.HTTP.ClientAuth = ClientAuthRequire; c.HTTPCertOptional() {
+		t.Error("required tokens override client_auth")
+	}
+}

@@ -85,6 +85,7 @@ func (v *validator) master(c *MasterConfig) {
 		{"network.raft_port", c.Network.RaftPort},
 	})
 	v.tls(c.TLS)
+	v.httpCert(c)
 	v.heartbeats(c.Scheduler)
 	v.expect(c)
 	v.masterSpark(c)
@@ -233,6 +234,15 @@ func (v *validator) tls(t TLS) {
 		if f.path == "" {
 			v.bad(f.field, "", "required for TLS; set tls.dir or all of ca_file, cert_file and key_file")
 		}
+	}
+}
+
+func (v *validator) httpCert(c *MasterConfig) {
+	switch h := c.HTTP; {
+	case (h.CertFile == "") != (h.KeyFile == ""):
+		v.bad("http.cert_file", h.CertFile, "set both http.cert_file and http.key_file, or neither")
+	case h.CertFile != "" && !c.TLS.Enabled():
+		v.bad("http.cert_file", h.CertFile, "requires a cluster with TLS; set tls.dir")
 	}
 }
 

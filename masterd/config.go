@@ -70,6 +70,8 @@ type Deps struct {
 	// ServerTLS and ClientTLS secure gRPC and Raft. Nil means plain TCP.
 	ServerTLS *tls.Config
 	ClientTLS *tls.Config
+	// HTTPTLS secures the web UI. It defaults to ServerTLS with optional client certificates.
+	HTTPTLS *tls.Config
 	// GossipKeys are the initial gossip encryption keys. Without any, gossip is unencrypted.
 	GossipKeys [][]byte
 	// Certificate returns the validity period of the local certificate for metrics. It is nil

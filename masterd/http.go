@@ -1,6 +1,7 @@
 package masterd
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -82,7 +83,7 @@ func (m *Master) serveHTTP(ctx context.Context) error {
 func (m *Master) serveOn(ctx context.Context, lis net.Listener, handler http.Handler) error {
 	handler = tlsconf.Reverify(handler, m.deps.ServerTLS)
 	if m.deps.ServerTLS != nil {
-		lis = tls.NewListener(lis, tlsconf.Optional(m.deps.ServerTLS))
+		lis = tls.NewListener(lis, cmp.Or(m.deps.HTTPTLS, tlsconf.Optional(m.deps.ServerTLS)))
 		if !m.cfg.HTTPCertOptional {
 			handler = tlsconf.RequireClientCert(handler, healthPaths()...)
 		}

@@ -46,6 +46,8 @@ access {
 
 http {
   client_auth = "optional"
+  cert_file   = "/ui.pem"
+  key_file    = "/ui-key.pem"
 }
 
 scheduler {

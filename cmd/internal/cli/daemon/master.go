@@ -64,7 +64,7 @@ directory, and to ready.json once it has joined a cluster.`,
 			if err != nil {
 				return logFatal(log, conf.Log, err)
 			}
-			keys, err := gossipKeys(conf.GossipKeyFile())
+			deps, err := masterDeps(log, conf, source)
 			if err != nil {
 				return logFatal(log, conf.Log, err)
 			}
@@ -77,7 +77,7 @@ directory, and to ready.json once it has joined a cluster.`,
 			if cfg.Spark, err = sparkConfig(conf.Spark); err != nil {
 				return logFatal(log, conf.Log, err)
 			}
-			m, err := masterd.New(cfg, masterDeps(log, source, keys))
+			m, err := masterd.New(cfg, deps)
 			if err != nil {
 				return logFatal(log, conf.Log, fmt.Errorf("start master: %w", masterPorts(conf).explain(err)))
 			}
@@ -119,12 +119,20 @@ func raisePriority(log hclog.Logger) {
 	}
 }
 
-func masterDeps(log hclog.Logger, source *tlsconf.Source, keys [][]byte) masterd.Deps {
-	d := masterd.Deps{Logger: log, ServerTLS: source.Server(), ClientTLS: source.Client(), GossipKeys: keys}
+func masterDeps(log hclog.Logger, c config.MasterConfig, source *tlsconf.Source) (masterd.Deps, error) {
+	keys, err := gossipKeys(c.GossipKeyFile())
+	if err != nil {
+		return masterd.Deps{}, err
+	}
+	public, err := tlsconf.LoadPublic(c.HTTP.CertFile, c.HTTP.KeyFile, log.Named("tls"))
+	if err != nil {
+		return masterd.Deps{}, &cmdutil.ExitError{Code: cmdutil.ExitUsage, Err: err}
+	}
+	d := masterd.Deps{Logger: log, ServerTLS: source.Server(), ClientTLS: source.Client(), HTTPTLS: source.HTTPS(public), GossipKeys: keys}
 	if source != nil {
 		d.Certificate = source.Validity
 	}
-	return d
+	return d, nil
 }
 
 func masterConfig(c config.MasterConfig) masterd.Config {
@@ -139,7 +147,7 @@ func masterConfig(c config.MasterConfig) masterd.Config {
 		Seeds:           c.Cluster,
 		WorkerHeartbeat: c.Scheduler.WorkerHeartbeat, SingletonLease: c.Scheduler.SingletonLease, DriverTimeout: c.Scheduler.DriverTimeout,
 		WorkerFailedTimeout: c.Scheduler.WorkerFailedTimeout, WorkerUnreachableTimeout: c.Scheduler.WorkerUnreachableTimeout,
-		HTTPCertOptional: c.HTTP.ClientAuth == config.ClientAuthOptional,
+		HTTPCertOptional: c.HTTPCertOptional(),
 		TokensRequired:   c.Access.Tokens == config.TokensRequired,
 		Version:          cmdutil.BuildVersion().Build,
 
