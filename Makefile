@@ -181,15 +181,15 @@ fuzz: ## Test: run each fuzz target (FUZZTIME=10s)
 	done
 
 .PHONY: e2e
-e2e: build curl parallel netns-tools ## End-to-end: test with real processes
+e2e: build curl parallel chromium netns-tools ## End-to-end: test with real processes
 	$(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) ./test/e2e/...
 
 .PHONY: e2e-short
-e2e-short: build curl parallel $(TOOLS)/gotestsum ## End-to-end: run the short tests, with TLS and tokens
+e2e-short: build curl parallel chromium $(TOOLS)/gotestsum ## End-to-end: run the short tests, with TLS and tokens
 	@HEARTH_E2E_SECURE=1 $(call gotest,-tags e2e -short -timeout $(E2E_SHORT_TIMEOUT) ./test/e2e/...)
 
 .PHONY: e2e-secure
-e2e-secure: build curl parallel netns-tools ## End-to-end: run all tests with TLS and tokens
+e2e-secure: build curl parallel chromium netns-tools ## End-to-end: run all tests with TLS and tokens
 	HEARTH_E2E_SECURE=1 $(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) ./test/e2e/...
 
 # The last commit of the previous feature level.

@@ -4,8 +4,10 @@ package e2e
 
 import (
 	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/base64"
 	"fmt"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,10 +23,15 @@ import (
 	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
+
+	"github.com/hearthd/hearth/internal/ca"
+	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testca"
 )
 
 // browserTimeout allows for a busy machine.
-const browserTimeout = 30 * time.Second
+const browserTimeout = time.Minute
 
 // browser is a headless Chromium that records console errors and network requests.
 type browser struct {
@@ -36,12 +43,10 @@ type browser struct {
 	notes    sync.WaitGroup
 }
 
-// newBrowser starts Chromium, or skips the test if it is not installed.
-func newBrowser(t *testing.T) *browser {
+// newBrowser starts Chromium, or skips the test if it is not installed. The browser has no client
+// certificate and trusts no server certificate but the given one.
+func newBrowser(t *testing.T, trusted *x509.Certificate) *browser {
 	t.Helper()
-	if secure() {
-		t.Skip("the browser has no client certificate; other tests cover the web UI over TLS")
-	}
 	path := ""
 	for _, name := range []string{"chromium", "chromium-browser", "google-chrome", "chrome"} {
 		if p, err := exec.LookPath(name); err == nil {
@@ -52,7 +57,9 @@ func newBrowser(t *testing.T) *browser {
 	if path == "" {
 		t.Skip("no Chromium on this machine: `make web-test` installs it as root on Debian")
 	}
-	opts := append(slices.Clone(chromedp.DefaultExecAllocatorOptions[:]), chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.UserDataDir(t.TempDir()))
+	opts := append(slices.Clone(chromedp.DefaultExecAllocatorOptions[:]), chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.UserDataDir(t.TempDir()), chromedp.WSURLReadTimeout(browserTimeout))
+	pin := sha256.Sum256(trusted.RawSubjectPublicKeyInfo)
+	opts = append(opts, chromedp.Flag("ignore-certificate-errors-spki-list", base64.StdEncoding.EncodeToString(pin[:])))
 	alloc, endAlloc := chromedp.NewExecAllocator(context.Background(), opts...)
 	ctx, end := chromedp.NewContext(alloc)
 	b := &browser{ctx: ctx}
@@ -169,65 +176,142 @@ func (b *browser) shot(t *testing.T, name string) {
 	}
 }
 
-// dark emulates a preference for the dark color scheme.
-func dark(ctx context.Context, target *chromedp.Target) error {
-	_, err := cdp.Call(ctx, target, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
-		Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: "dark"}},
+// shots checks that the page fits a phone, and saves it in light, dark and narrow variants.
+func (b *browser) shots(t *testing.T, name string) {
+	t.Helper()
+	b.shot(t, name+"-light")
+	b.do(t, colorScheme("dark"))
+	b.shot(t, name+"-dark")
+	b.do(t, colorScheme("light"), chromedp.EmulateViewport(390, 844))
+	b.until(t, name+" fits a phone", `document.documentElement.scrollWidth <= innerWidth &&
+		[...document.querySelectorAll("canvas")].every((c) => c.getBoundingClientRect().right <= innerWidth)`)
+	b.shot(t, name+"-phone")
+	b.do(t, desktop())
+}
+
+func desktop() chromedp.Action[chromedp.Void] { return chromedp.EmulateViewport(1360, 900) }
+
+func colorScheme(name string) chromedp.Action[chromedp.Void] {
+	return chromedp.Func(func(ctx context.Context, target *chromedp.Target) error {
+		_, err := cdp.Call(ctx, target, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
+			Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: name}},
+		})
+		return err
 	})
-	return err
+}
+
+// press clicks the button of the form that posts to a path ending in action, and waits until the
+// next page shows element.
+func (b *browser) press(t *testing.T, action, element string) {
+	t.Helper()
+	eval[bool](t, b, fmt.Sprintf(`window.confirm = () => true; document.querySelector('form[action$=%q] button').click(); true`, action))
+	b.do(t, chromedp.WaitVisible(chromedp.CSS(element)))
+}
+
+// painted waits until a chart has an area in the color of a CSS variable.
+func (b *browser) painted(t *testing.T, chart, color string) {
+	t.Helper()
+	b.until(t, fmt.Sprintf("the %s chart shows %s", chart, color), fmt.Sprintf(`(() => {
+		const canvas = document.querySelector('[data-chart=%q] canvas');
+		if (!canvas) return false;
+		const want = parseInt(getComputedStyle(canvas).getPropertyValue("--%s").slice(1), 16);
+		const copy = new OffscreenCanvas(canvas.width, canvas.height).getContext("2d"); // repeated reads of one canvas cause a warning
+		copy.drawImage(canvas, 0, 0);
+		const pixels = new DataView(copy.getImageData(0, 0, canvas.width, canvas.height).data.buffer);
+		let count = 0;
+		for (let i = 0; i < pixels.byteLength; i += 4) if (pixels.getUint32(i) >>> 8 === want) count++;
+		return count > 10;
+	})()`, chart, color))
 }
 
 func TestWeb_Browser(t *testing.T) {
-	b := newBrowser(t)
-	c := newCluster(t, size{masters: 3, workers: 2, cores: 4})
-	shown := c.standbys(t)[0]
-	b.open(t, "http://"+shown.HTTP+"/", ".tiles")
-	for _, m := range c.masters {
-		b.do(t, chromedp.WaitVisible(chromedp.CSS(`[id="`+m.ID+`"]`)))
+	t.Setenv(secureVariable, "1")
+	publicCA := testca.Of(t, "public")
+	public := filepath.Join(t.TempDir(), "ui")
+	if _, err := publicCA.Authority.Issue(public, ca.Request{Role: tlsconf.RoleMaster, Name: "ui", SANs: []string{"ui.localhost"}, Lifetime: time.Hour}); err != nil {
+		t.Fatal(err)
 	}
-	for _, w := range c.workers {
-		b.do(t, chromedp.WaitVisible(chromedp.CSS(`[id="`+w.ID+`"]`)))
+	b := newBrowser(t, tlsconf.LocalCert(testca.Load(t, public).Server()))
+	c := newCluster(t, size{masters: 3, workers: 2, cores: 4})
+	files := testca.Files(public)
+	shown := c.restartWith(t, c.standbys(t)[0], "--http-cert-file", files.CertFile, "--http-key-file", files.KeyFile)
+	site := "https://" + strings.Replace(shown.HTTP, "127.0.0.1", "ui.localhost", 1)
+
+	b.do(t, desktop())
+	b.open(t, site+"/login", ".login")
+	b.shot(t, "login")
+	eval[string](t, b, fmt.Sprintf(`document.querySelector("[name=token]").value = %q`, readToken(t, c.createToken(t, model.RoleOperator, "olga")).Reveal()))
+	b.press(t, "/login", ".tiles")
+	for _, n := range c.nodes() {
+		b.do(t, chromedp.WaitVisible(chromedp.CSS(`[id="`+n.ID+`"]`)))
 	}
 	eval[bool](t, b, `window.notReloaded = true`)
-	app := c.run(t, "submit", "--name", "seen <live>", "--executors", "2", "--memory", "64m", "--", "sh", "-c", "while :; do date; sleep 1; done").wantCode(t, 0).app(t)
-	b.until(t, "the new application is shown", fmt.Sprintf(`!!document.getElementById(%q) && document.getElementById(%q).textContent.includes("seen <live>")`, app, app))
-	b.until(t, "its executors run", fmt.Sprintf(`document.getElementById(%q).dataset.v.startsWith("RUNNING 2")`, app))
-	b.shot(t, "overview-light")
-	b.do(t, chromedp.Func(dark))
-	b.shot(t, "overview-dark")
-	b.do(t, chromedp.EmulateViewport(390, 844, chromedp.EmulateScale(2), chromedp.EmulateMobile))
-	if eval[bool](t, b, `document.documentElement.scrollWidth > document.documentElement.clientWidth`) {
-		t.Error("on a phone the page is wider than the screen")
+	app := c.submitShell(t, "seen <live>", 3, 2048, "while :; do date; sleep 1; done")
+	huge := c.submitShell(t, "huge", 1, 1<<20, "true")
+	b.until(t, "the new application runs", fmt.Sprintf(`document.getElementById(%[1]q)?.dataset.v.startsWith("RUNNING 3") && document.getElementById(%[1]q).textContent.includes("seen <live>")`, app))
+	b.until(t, "the waiting one has a reason", fmt.Sprintf(`!!document.getElementById(%q)?.querySelector(".note").textContent.includes("largest worker")`, huge))
+	b.until(t, "the charts have the allocation", `(d => d.cores_used.at(-1) === 3 && d.cores.at(-1) === 8 && d.memory_used_mib.at(-1) === 6144)(
+		JSON.parse(document.querySelector('[data-live="usage"]').dataset.json))`)
+	b.painted(t, "cores", "ember")
+	b.painted(t, "memory", "ember")
+	b.shots(t, "overview")
+	if leader := c.leader(t); leader != shown && !testing.Short() {
+		leader.proc.kill9(t)
+		b.until(t, "another leader is shown", fmt.Sprintf(
+			`[...document.querySelectorAll('tr[data-v^="leader"]')].length === 1 && !document.querySelector('tr[data-v^="leader"]').id.includes(%q)`, leader.ID))
+		c.restart(t, leader)
 	}
-	b.shot(t, "overview-phone")
-	b.do(t, chromedp.EmulateViewport(1360, 900))
-
-	leader := c.leader(t)
-	leader.proc.kill9(t)
-	b.until(t, "another leader is shown", fmt.Sprintf(
-		`[...document.querySelectorAll('tr[data-v^="leader"]')].length === 1 && !document.querySelector('tr[data-v^="leader"]').id.includes(%q)`, leader.ID))
 	if !eval[bool](t, b, `window.notReloaded === true`) {
 		t.Error("the page reloaded instead of updating in place")
 	}
-	c.restart(t, leader)
-	b.open(t, "http://"+shown.HTTP+"/apps/"+string(app), "table.rows")
-	b.shot(t, "app")
-	b.open(t, fmt.Sprintf("http://%s/logs/%s/0/stdout", shown.HTTP, app), "[data-log]")
+
+	worker := string(c.awaitRunning(t, app, 3).Executors[0].Worker)
+	b.open(t, fmt.Sprintf("%s/logs/%s/0/stdout", site, app), "[data-log]")
 	length := eval[int](t, b, `document.querySelector("[data-log]").textContent.length`)
 	b.until(t, "the log grows", fmt.Sprintf(`document.querySelector("[data-log]").textContent.length > %d`, length))
-	b.shot(t, "log")
-	b.open(t, "http://"+c.workers[0].HTTP+"/", "table.rows")
-	b.shot(t, "worker")
+	b.open(t, site+"/workers/"+worker, ".tiles")
+	b.press(t, "/drain", `form[action$="/undrain"]`)
+	b.until(t, "the worker is drained", `document.querySelector("h1").textContent.includes("DRAINED")`)
+	b.shots(t, "worker")
+	b.press(t, "/undrain", `form[action$="/drain"]`)
+	if text := missing(c.auditLog(t, shown), []string{"olga: drain worker " + worker + ": ok"}); text != "" {
+		t.Error(text)
+	}
 
+	b.open(t, site+"/apps/"+string(app), "table.rows")
+	b.painted(t, "timeline", "good")
+	b.painted(t, "timeline", "calm") // the executors that the drain replaced
+	b.shots(t, "app")
+	b.wantQuiet(t, site)
+
+	b.press(t, "/logout", ".login")
+	b.open(t, site+"/apps", ".login")
+}
+
+// submitShell starts a service whose executors run a shell script.
+func (c *cluster) submitShell(t *testing.T, name string, executors int, memoryMiB int64, script string) model.AppID {
+	t.Helper()
+	resp, err := c.client.RegisterApp(t.Context(), model.AppSpec{
+		Name: name, Kind: model.AppKindCommand, Executors: executors, Restart: model.RestartAlways,
+		Profile: model.Profile{Cores: 1, MemoryMiB: memoryMiB}, Command: model.Command{Argv: []string{"sh", "-c", script}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp.App
+}
+
+// wantQuiet fails if the console has errors or the browser has loaded anything from another site.
+func (b *browser) wantQuiet(t *testing.T, site string) {
+	t.Helper()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.errors) > 0 {
 		t.Errorf("the console has errors:\n%s", strings.Join(b.errors, "\n"))
 	}
-	allowed := []string{shown.HTTP, c.workers[0].HTTP}
-	for _, raw := range b.requests {
-		if u, err := url.Parse(raw); err != nil || !slices.Contains(allowed, u.Host) {
-			t.Errorf("unexpected request to %s", raw)
+	for _, address := range b.requests {
+		if !strings.HasPrefix(address, site+"/") {
+			t.Errorf("unexpected request to %s", address)
 		}
 	}
 }
