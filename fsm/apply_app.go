@@ -175,6 +175,9 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 			return reject(model.RejectInvalid, "application %s: %v", a.ID, err)
 		}
 	}
+	if p.GetSetExcluded() && !t.setExcluded(a, p.GetExcluded()) {
+		return reject(model.RejectDoesNotFit, "application %s: cannot exclude these workers, because no other worker can run it", a.ID)
+	}
 	app := t.editApp(a.Number)
 	app.Profiles, app.Targets = maps.Clone(app.Profiles), maps.Clone(app.Targets)
 	maps.Copy(app.Profiles, added)

@@ -45,9 +45,26 @@ func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorSt
 			t.countClean(a)
 		}
 	case model.CauseApp, model.CauseStart:
-		t.countFailure(a, e)
+		if !t.runsTasks(a) || countsAgainstApp(a, e) {
+			t.countFailure(a, e)
+		}
 	case model.CauseNone, model.CauseInfra, model.CauseKill:
 	}
+}
+
+// runsTasks reports whether the policy for task executors applies. Such an application usually has
+// one executor per core.
+func (t *tx) runsTasks(a *model.App) bool {
+	return a.Spec.Kind == model.AppKindDriver && t.meta.featureLevel >= 3
+}
+
+// countsAgainstApp reports whether the failure of a task executor counts. After the executor has
+// registered, the driver blames its task instead. Executors that were placed on a worker together
+// count as one.
+func countsAgainstApp(a *model.App, e *model.Executor) bool {
+	return e.RunningTick == 0 && !slices.ContainsFunc(a.Failures, func(f model.Failure) bool {
+		return f.Worker == e.Worker && f.Tick >= e.PlacedTick
+	})
 }
 
 // countClean counts a clean exit as a completion. If the application does not count completions, it
@@ -98,19 +115,7 @@ func (t *tx) countFailure(a *model.App, e *model.Executor) {
 // run it, all exclusions are cleared and it retries with backoff until it reaches the failure
 // limit.
 func (t *tx) exclude(a *model.App, e *model.Executor) {
-	quick, start := 0, 0
-	for _, f := range a.Failures {
-		if f.Worker != e.Worker {
-			continue
-		}
-		if f.Quick {
-			quick++
-		}
-		if f.Cause == model.CauseStart {
-			start++
-		}
-	}
-	if quick < model.QuickFailuresLimit && start < model.StartFailuresLimit {
+	if !failsOften(a, e.Worker) {
 		return
 	}
 	until := t.tick + model.ExclusionMs
@@ -123,6 +128,47 @@ func (t *tx) exclude(a *model.App, e *model.Executor) {
 	if !t.fitsElsewhere(a, a.Profiles[e.Profile]) {
 		a.Excluded = nil
 	}
+}
+
+// failsOften reports whether the application's failures on a worker justify excluding it.
+func failsOften(a *model.App, worker model.WorkerID) bool {
+	quick, start := 0, 0
+	for _, f := range a.Failures {
+		if f.Worker != worker {
+			continue
+		}
+		if f.Quick {
+			quick++
+		}
+		if f.Cause == model.CauseStart {
+			start++
+		}
+	}
+	return quick >= model.QuickFailuresLimit || start >= model.StartFailuresLimit
+}
+
+// setExcluded replaces the exclusions that the driver requested and keeps those of the failure
+// policy. If that would leave a profile without a worker, it changes nothing and returns false.
+func (t *tx) setExcluded(a *model.App, workers []string) bool {
+	plan := *a
+	plan.Excluded = nil
+	for _, x := range a.Excluded {
+		if x.UntilTick > t.tick && failsOften(a, x.Worker) {
+			plan.Excluded = append(plan.Excluded, x)
+		}
+	}
+	for _, name := range workers {
+		if w, known := t.findWorker(model.WorkerID(name)); known && !excluded(&plan, w.ID, t.tick) {
+			plan.Excluded = append(plan.Excluded, model.Exclusion{Worker: w.ID, UntilTick: t.tick + model.ExclusionMs})
+		}
+	}
+	for _, p := range a.Profiles {
+		if len(workers) > 0 && !t.fitsElsewhere(&plan, p) {
+			return false
+		}
+	}
+	t.editApp(a.Number).Excluded = plan.Excluded
+	return true
 }
 
 // fitsElsewhere reports whether any non-excluded worker could fit p when idle.
@@ -153,7 +199,8 @@ func backoff(failures []model.Failure, maxMs int64) (pause, since int64) {
 func (t *tx) anyRunning(a *model.App) bool {
 	found := false
 	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
-		found = e.State == model.ExecutorRunning
+		// A task executor that is still starting may yet succeed.
+		found = e.State == model.ExecutorRunning || t.runsTasks(a) && e.State.Live()
 		return !found
 	})
 	return found

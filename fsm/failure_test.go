@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
 func TestFailurePolicy_ExponentialBackoff(t *testing.T) {
@@ -439,4 +440,75 @@ func TestHistory_DocumentedLimits(t *testing.T) {
 	} {
 		wants(t, what, n[0], n[1])
 	}
+}
+
+func newTaskWorld(t *testing.T) (*world, model.AppID) {
+	t.Helper()
+	w := newWorld(t).withWorkers(2, 64)
+	w.must(raiseLevel(2))
+	w.must(raiseLevel(3))
+	return w, w.must(regApp(driverSpec())).App
+}
+
+func TestFailurePolicy_TaskCrashesDoNotCount(t *testing.T) {
+	t.Parallel()
+	w, app := newTaskWorld(t)
+	for range 2 * model.FailuresLimit {
+		id := w.placed(app, "w1", 1) // fails during a backoff
+		w.must(confirm(app, int32(id)))
+		w.report1("w1", ended(app, id, model.ExecutorFailed, model.CauseApp, 3, 0))
+	}
+	if a := w.app(app); a.State != model.AppRunning || len(a.Failures) != 0 {
+		t.Errorf("got %s with failures %v, want RUNNING with none", a.State, a.Failures)
+	}
+}
+
+func TestFailurePolicy_TaskExecutorsOfOneWorkerCountOnce(t *testing.T) {
+	t.Parallel()
+	w, app := newTaskWorld(t)
+	for round := 1; round <= 2; round++ {
+		var ids []int
+		for range model.FailuresLimit {
+			ids = append(ids, w.placed(app, "w1", 1))
+		}
+		for _, id := range ids {
+			w.report1("w1", ended(app, id, model.ExecutorFailed, model.CauseStart, -1, 0))
+		}
+		if a := w.app(app); a.State != model.AppRunning || len(a.Failures) != round {
+			t.Fatalf("round %d: got %s with failures %v, want RUNNING with one per round", round, a.State, a.Failures)
+		}
+		w.after(model.BackoffMaxMs)
+	}
+}
+
+func TestSetTargets_ExcludesWorkers(t *testing.T) {
+	t.Parallel()
+	w, app := newTaskWorld(t)
+	exclude := func(workers ...string) *replogv1.Command {
+		return &replogv1.Command{Kind: &replogv1.Command_SetTargets{SetTargets: &replogv1.SetTargets{
+			App: string(app), Token: w.app(app).Token.Reveal(), SetExcluded: true, Excluded: workers,
+		}}}
+	}
+	want := func(w1, w2 bool) {
+		t.Helper()
+		if v := w.v().At(w.tick); v.Excluded(app, "w1") != w1 || v.Excluded(app, "w2") != w2 {
+			t.Errorf("got exclusions %v, want w1 %t and w2 %t", w.app(app).Excluded, w1, w2)
+		}
+	}
+	if got := minLevel(exclude()); got != 3 {
+		t.Errorf("got feature level %d, want 3", got)
+	}
+	w.must(exclude("w1", "w1", "unknown"))
+	want(true, false)
+	w.must(exclude("w2"))
+	want(false, true)
+	w.rejected(exclude("w1", "w2"), model.RejectDoesNotFit)
+	want(false, true)
+	for range model.StartFailuresLimit {
+		w.must(exclude())
+		w.fails(app, "w1", model.CauseStart)
+		w.after(model.BackoffMaxMs)
+	}
+	w.must(exclude())
+	want(true, false) // the driver cannot lift the leader's own exclusion
 }

@@ -21,6 +21,10 @@ func minLevel(c *replogv1.Command) uint32 {
 	switch k := c.GetKind().(type) {
 	case *replogv1.Command_RaiseFeatureLevel:
 		return max(k.RaiseFeatureLevel.GetLevel(), 1) - 1 // no level is skipped
+	case *replogv1.Command_SetTargets:
+		if k.SetTargets.GetSetExcluded() || len(k.SetTargets.GetExcluded()) > 0 {
+			return 3
+		}
 	case *replogv1.Command_RegisterWorker:
 		if k.RegisterWorker.GetOffer().GetDiskFault() != "" {
 			return 2

@@ -87,6 +87,11 @@ type SetTargetsRequest struct {
 	// Kill lists executors that the driver no longer needs. IDs of terminated or unknown executors
 	// are ignored.
 	Kill []ExecutorID
+	// If SetExcluded is true, Excluded replaces the list of workers on which the driver wants no new
+	// executors. It expires after ExclusionMs. The request fails with ErrConflict if no other worker
+	// could run the application.
+	SetExcluded bool
+	Excluded    []WorkerID
 }
 
 // Validate checks that the IDs and totals fit in the Raft log; the FSM checks that the profiles

@@ -153,7 +153,10 @@ func (s *ClusterService) KillExecutors(ctx context.Context, call rpc.CallInfo, r
 
 // SetTargets sets the target executor count of the given profiles.
 func (s *ClusterService) SetTargets(ctx context.Context, call rpc.CallInfo, req model.SetTargetsRequest) error {
-	cmd := &replogv1.SetTargets{App: string(req.App), Token: req.Token.Reveal()}
+	cmd := &replogv1.SetTargets{App: string(req.App), Token: req.Token.Reveal(), SetExcluded: req.SetExcluded}
+	for _, id := range req.Excluded {
+		cmd.Excluded = append(cmd.Excluded, string(id))
+	}
 	for _, id := range slices.Sorted(maps.Keys(req.Totals)) {
 		cmd.Totals = append(cmd.Totals, &replogv1.ProfileCount{Id: int32(id), Count: int32(req.Totals[id])})
 	}

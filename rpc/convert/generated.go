@@ -1753,6 +1753,13 @@ func SetTargetsRequestFromProto(source *v1.SetTargetsRequest) model.SetTargetsRe
 			}
 		}
 		modelSetTargetsRequest.Kill = ExecutorIDsFromProto((*source).Kill)
+		modelSetTargetsRequest.SetExcluded = (*source).SetExcluded
+		if (*source).Excluded != nil {
+			modelSetTargetsRequest.Excluded = make([]model.WorkerID, len((*source).Excluded))
+			for i := 0; i < len((*source).Excluded); i++ {
+				modelSetTargetsRequest.Excluded[i] = model.WorkerID((*source).Excluded[i])
+			}
+		}
 	}
 	return modelSetTargetsRequest
 }
@@ -1774,6 +1781,13 @@ func SetTargetsRequestToProto(source model.SetTargetsRequest) *v1.SetTargetsRequ
 		}
 	}
 	clusterv1SetTargetsRequest.Kill = ExecutorIDsToProto(source.Kill)
+	clusterv1SetTargetsRequest.SetExcluded = source.SetExcluded
+	if source.Excluded != nil {
+		clusterv1SetTargetsRequest.Excluded = make([]string, len(source.Excluded))
+		for i := 0; i < len(source.Excluded); i++ {
+			clusterv1SetTargetsRequest.Excluded[i] = string(source.Excluded[i])
+		}
+	}
 	return &clusterv1SetTargetsRequest
 }
 

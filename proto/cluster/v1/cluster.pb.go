@@ -325,12 +325,15 @@ func (x *KillExecutorsRequest) GetReason() string {
 }
 
 type SetTargetsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
-	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
-	Totals        map[int64]int64        `protobuf:"bytes,3,rep,name=totals,proto3" json:"totals,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"zigzag64,2,opt,name=value"`
-	Profiles      map[int64]*Profile     `protobuf:"bytes,4,rep,name=profiles,proto3" json:"profiles,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Kill          []int64                `protobuf:"varint,5,rep,packed,name=kill,proto3" json:"kill,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	App      string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Token    string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	Totals   map[int64]int64        `protobuf:"bytes,3,rep,name=totals,proto3" json:"totals,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"zigzag64,2,opt,name=value"`
+	Profiles map[int64]*Profile     `protobuf:"bytes,4,rep,name=profiles,proto3" json:"profiles,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Kill     []int64                `protobuf:"varint,5,rep,packed,name=kill,proto3" json:"kill,omitempty"`
+	// If set, excluded replaces the list of workers on which the driver wants no new executors.
+	SetExcluded   bool     `protobuf:"varint,50,opt,name=set_excluded,json=setExcluded,proto3" json:"set_excluded,omitempty"`
+	Excluded      []string `protobuf:"bytes,51,rep,name=excluded,proto3" json:"excluded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -396,6 +399,20 @@ func (x *SetTargetsRequest) GetProfiles() map[int64]*Profile {
 func (x *SetTargetsRequest) GetKill() []int64 {
 	if x != nil {
 		return x.Kill
+	}
+	return nil
+}
+
+func (x *SetTargetsRequest) GetSetExcluded() bool {
+	if x != nil {
+		return x.SetExcluded
+	}
+	return false
+}
+
+func (x *SetTargetsRequest) GetExcluded() []string {
+	if x != nil {
+		return x.Excluded
 	}
 	return nil
 }
@@ -3037,13 +3054,15 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x14KillExecutorsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1c\n" +
 	"\texecutors\x18\x02 \x03(\x03R\texecutors\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xfd\x02\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xbc\x03\n" +
 	"\x11SetTargetsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12H\n" +
 	"\x06totals\x18\x03 \x03(\v20.hearth.cluster.v1.SetTargetsRequest.TotalsEntryR\x06totals\x12N\n" +
 	"\bprofiles\x18\x04 \x03(\v22.hearth.cluster.v1.SetTargetsRequest.ProfilesEntryR\bprofiles\x12\x12\n" +
-	"\x04kill\x18\x05 \x03(\x03R\x04kill\x1a9\n" +
+	"\x04kill\x18\x05 \x03(\x03R\x04kill\x12!\n" +
+	"\fset_excluded\x182 \x01(\bR\vsetExcluded\x12\x1a\n" +
+	"\bexcluded\x183 \x03(\tR\bexcluded\x1a9\n" +
 	"\vTotalsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x12R\x05value:\x028\x01\x1aW\n" +

@@ -1888,12 +1888,15 @@ func (x *RecordAudit) GetLines() []*AuditLine {
 }
 
 type SetTargets struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
-	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
-	Totals        []*ProfileCount        `protobuf:"bytes,3,rep,name=totals,proto3" json:"totals,omitempty"`
-	Profiles      []*NumberedProfile     `protobuf:"bytes,4,rep,name=profiles,proto3" json:"profiles,omitempty"` // new profiles
-	Kill          []int32                `protobuf:"varint,5,rep,packed,name=kill,proto3" json:"kill,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	App      string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Token    string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	Totals   []*ProfileCount        `protobuf:"bytes,3,rep,name=totals,proto3" json:"totals,omitempty"`
+	Profiles []*NumberedProfile     `protobuf:"bytes,4,rep,name=profiles,proto3" json:"profiles,omitempty"` // new profiles
+	Kill     []int32                `protobuf:"varint,5,rep,packed,name=kill,proto3" json:"kill,omitempty"`
+	// If set, excluded replaces the workers that the driver has excluded. Feature level 3.
+	SetExcluded   bool     `protobuf:"varint,50,opt,name=set_excluded,json=setExcluded,proto3" json:"set_excluded,omitempty"`
+	Excluded      []string `protobuf:"bytes,51,rep,name=excluded,proto3" json:"excluded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1959,6 +1962,20 @@ func (x *SetTargets) GetProfiles() []*NumberedProfile {
 func (x *SetTargets) GetKill() []int32 {
 	if x != nil {
 		return x.Kill
+	}
+	return nil
+}
+
+func (x *SetTargets) GetSetExcluded() bool {
+	if x != nil {
+		return x.SetExcluded
+	}
+	return false
+}
+
+func (x *SetTargets) GetExcluded() []string {
+	if x != nil {
+		return x.Excluded
 	}
 	return nil
 }
@@ -3164,14 +3181,16 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\vRevokeToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"@\n" +
 	"\vRecordAudit\x121\n" +
-	"\x05lines\x18\x01 \x03(\v2\x1b.hearth.replog.v1.AuditLineR\x05lines\"\xbf\x01\n" +
+	"\x05lines\x18\x01 \x03(\v2\x1b.hearth.replog.v1.AuditLineR\x05lines\"\xfe\x01\n" +
 	"\n" +
 	"SetTargets\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x126\n" +
 	"\x06totals\x18\x03 \x03(\v2\x1e.hearth.replog.v1.ProfileCountR\x06totals\x12=\n" +
 	"\bprofiles\x18\x04 \x03(\v2!.hearth.replog.v1.NumberedProfileR\bprofiles\x12\x12\n" +
-	"\x04kill\x18\x05 \x03(\x05R\x04kill\"M\n" +
+	"\x04kill\x18\x05 \x03(\x05R\x04kill\x12!\n" +
+	"\fset_excluded\x182 \x01(\bR\vsetExcluded\x12\x1a\n" +
+	"\bexcluded\x183 \x03(\tR\bexcluded\"M\n" +
 	"\x0ePlaceExecutors\x12;\n" +
 	"\n" +
 	"placements\x18\x01 \x03(\v2\x1b.hearth.replog.v1.PlacementR\n" +
