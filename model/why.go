@@ -86,7 +86,7 @@ const (
 	WhyNoLabel WhyCode = "NO_LABEL"
 	// WhyNoSpark means no worker has a matching Spark installation.
 	WhyNoSpark WhyCode = "NO_SPARK"
-	// WhyDriverUnreachable means workers cannot connect to a Spark application's driver.
+	// WhyDriverUnreachable means workers cannot connect to the application's driver.
 	WhyDriverUnreachable WhyCode = "DRIVER_UNREACHABLE"
 	// WhyNeverFits means no worker is large enough, even when idle.
 	WhyNeverFits WhyCode = "NEVER_FITS"

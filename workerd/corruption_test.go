@@ -44,7 +44,7 @@ func pausedWorker(t *testing.T) (r *rig, leader *fakeLeader, pid int) {
 		t.Fatal(err)
 	}
 	launch := s.launch(ref(5))
-	launch.Spec.Kind, launch.Spec.DriverAddr, launch.Spec.Program = model.AppKindDriver, "driver:1", program.Spec.Program
+	launch.Spec.Kind, launch.Spec.DriverAddr, launch.Spec.Program = model.AppKindDriver, listenLoopback(t).Addr().String(), program.Spec.Program
 	s.send(model.WorkerDown{Launch: launch})
 	eventually(t, "executor 5 has a process", func() bool {
 		pid = s.report(ref(5)).PID

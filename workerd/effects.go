@@ -6,6 +6,9 @@ package workerd
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net"
+	"os"
 	"time"
 
 	"github.com/hearthd/hearth/model"
@@ -35,23 +38,55 @@ func (a *agent) perform(effects []reconcile.Effect) {
 	}
 }
 
-// launch checks the disks and then starts an executor. It must run as a job.
+// launch checks the disks and the driver, and then starts an executor. It must run as a job.
 func (a *agent) launch(e reconcile.Effect) {
-	switch err := a.checkDisks(checkSpace); {
-	case err != nil:
+	if err := a.checkDisks(checkSpace); err != nil {
 		_ = a.do(context.WithoutCancel(a.jobCtx), func() {
 			a.setDiskFault(err)
 			a.perform(a.table.StartFailed(e.Ref, diskFaultError(err.Error()), true))
 		})
+		return
+	}
+	switch err := a.probeDriver(a.jobCtx, &e.Launch.Spec); {
+	case err != nil:
+		a.startFailed(context.WithoutCancel(a.jobCtx), e.Ref, err)
 	case e.Launch.Spec.Program.Set():
 		a.startProgram(e)
 	case len(e.Launch.Spec.Artifacts) > 0:
 		a.startArtifacts(e)
-	case e.Launch.Spec.Spark != nil:
-		a.startSparkExecutor(e)
 	default:
 		a.start(a.jobCtx, startJob{Effect: e})
 	}
+}
+
+// probeDriver returns an error if the application has a driver that this worker cannot reach. The
+// executor itself would take up to minutes to give up, and only its log would say why.
+func (a *agent) probeDriver(ctx context.Context, spec *model.AppSpec) error {
+	if spec.DriverAddr == "" {
+		return nil
+	}
+	dialCtx, cancel := context.WithTimeout(ctx, driverDialTimeout)
+	defer cancel()
+	conn, err := a.dial(dialCtx, spec.DriverAddr)
+	if err == nil {
+		_ = conn.Close()
+		return nil
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	// The cause is not wrapped, because a timeout would then count as the worker's fault.
+	cause := err.Error()
+	if sys, ok := errors.AsType[*os.SyscallError](err); ok {
+		cause = sys.Err.Error()
+	} else if op, ok := errors.AsType[*net.OpError](err); ok {
+		cause = op.Err.Error()
+	}
+	fix := "the driver's --advertise and --bind"
+	if spec.Spark != nil {
+		fix = "spark.driver.host"
+	}
+	return fmt.Errorf("cannot connect to driver at %s: %s (check %s)", spec.DriverAddr, cause, fix)
 }
 
 // job runs f in the background. The number of executors bounds the number of jobs.

@@ -33,6 +33,9 @@ const (
 	leaderlessStop = 5 * time.Second // how long a stopping worker waits for a session
 	stallThreshold = time.Second     // a slower batch or journal sync blocks the session
 
+	// driverDialTimeout allows for two lost SYN packets, which Linux resends after 1 s and 3 s.
+	driverDialTimeout = 3500 * time.Millisecond
+
 	// programWait is how long a launch waits for its program. It is below model.LaunchingMs, after
 	// which the leader kills the launch.
 	programWait = 50 * time.Second

@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
@@ -22,12 +21,8 @@ import (
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
-	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
-
-// driverDialTimeout allows for two lost SYN packets.
-const driverDialTimeout = 5 * time.Second
 
 // loadSpark loads the Spark installations and the secret.
 func (w *Worker) loadSpark(ctx context.Context, p *parts) (err error) {
@@ -137,38 +132,6 @@ func (w *Worker) labels(p *parts) (map[string]string, error) {
 		return nil, fmt.Errorf("%d labels including those of Spark installations, at most %d", len(labels), model.MaxLabels)
 	}
 	return labels, nil
-}
-
-// startSparkExecutor starts an executor if its driver is reachable. The JVM would take minutes to
-// give up on an unreachable driver, and would count as RUNNING until then.
-func (a *agent) startSparkExecutor(e reconcile.Effect) {
-	ctx := a.jobCtx
-	if err := a.probeDriver(ctx, e.Launch.Spec.DriverAddr); err != nil {
-		a.startFailed(context.WithoutCancel(ctx), e.Ref, err)
-		return
-	}
-	a.start(ctx, startJob{Effect: e})
-}
-
-func (a *agent) probeDriver(ctx context.Context, addr string) error {
-	dialCtx, cancel := context.WithTimeout(ctx, driverDialTimeout)
-	defer cancel()
-	conn, err := a.dial(dialCtx, addr)
-	if err == nil {
-		_ = conn.Close()
-		return nil
-	}
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	// The cause is not wrapped, because a timeout would then count as the worker's fault.
-	cause := err.Error()
-	if sys, ok := errors.AsType[*os.SyscallError](err); ok {
-		cause = sys.Err.Error()
-	} else if op, ok := errors.AsType[*net.OpError](err); ok {
-		cause = op.Err.Error()
-	}
-	return fmt.Errorf("cannot connect to driver at %s: %s (check spark.driver.host)", addr, cause)
 }
 
 // decommissionJVM reports whether a Spark executor decommissions itself, and makes sure that it has

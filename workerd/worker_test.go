@@ -173,9 +173,15 @@ func TestWorker_LaunchAndKill(t *testing.T) {
 	s.run(ref(4), "/bin/sleep", "1000")
 	s.run(ref(5), "/bin/sh", "-c", "trap '' TERM; echo ready; while :; do sleep 0.1; done")
 	driver := s.launch(ref(6))
-	driver.Spec.Kind, driver.Spec.DriverAddr = model.AppKindDriver, "driver:1"
+	driver.Spec.Kind, driver.Spec.DriverAddr = model.AppKindDriver, listenLoopback(t).Addr().String()
 	s.send(model.WorkerDown{Launch: driver})
+	unreachable := s.launch(ref(7))
+	unreachable.Spec.Kind, unreachable.Spec.DriverAddr = model.AppKindDriver, "127.0.0.1:1"
+	s.send(model.WorkerDown{Launch: unreachable})
 
+	if got := s.reported(ref(7), model.ExecutorFailed); !strings.Contains(got.Reason, "127.0.0.1:1: connection refused (check the driver's --advertise") {
+		t.Errorf("unreachable driver: %+v", got)
+	}
 	s.reported(ref(0), model.ExecutorExited)
 	if got := s.reported(ref(1), model.ExecutorFailed); got.ExitCode != 3 || got.Cause != model.CauseApp {
 		t.Errorf("exit 3: %+v", got)
@@ -210,7 +216,7 @@ func TestWorker_LaunchAndKill(t *testing.T) {
 	if got, err := r.log(ref(0), model.LogStderr, false); err != nil || !strings.HasSuffix(got, "\n"+strings.Repeat("=", 40)+"\nerr\n") {
 		t.Errorf("stderr %q, %v", got, err)
 	}
-	if got, err := r.log(ref(6), model.LogStdout, false); err != nil || got != "executor of "+string(app1)+" with driver:1\n" {
+	if got, err := r.log(ref(6), model.LogStdout, false); err != nil || got != "executor of "+string(app1)+" with "+driver.Spec.DriverAddr+"\n" {
 		t.Errorf("executor's stdout %q, %v", got, err)
 	}
 	if _, err := r.log(ref(77), model.LogStdout, true); !errors.Is(err, model.ErrNotFound) {

@@ -73,7 +73,7 @@ func (x *Explainer) App(a *model.App) model.Why {
 	} else {
 		reasons = slices.Concat(x.full(a), x.starting(a))
 	}
-	if a.Spec.Kind == model.AppKindSpark {
+	if a.Spec.Kind.HasDriver() {
 		// An attempt in flight counts as live, but it will probably fail like the previous one.
 		if unreachable, running := x.unreachable(a); len(unreachable) > 0 && (out.Waiting || !running) {
 			out.Waiting, reasons = true, append(unreachable, reasons...)
