@@ -48,8 +48,8 @@ func (a *App) Executors(ctx context.Context) []ExecutorInfo { return a.drv.Execu
 
 // SetExecutors sets the target number of executors of the default profile. It blocks until the
 // cluster commits the target, not until the executors start. Lowering the target kills no
-// executors; surplus executors are just not replaced. With Program.Dynamic set, it returns an error
-// wrapping model.ErrConflict.
+// executors; surplus executors are just not replaced. The profile no longer scales on demand. With
+// Program.Dynamic set, it returns an error wrapping model.ErrConflict.
 func (a *App) SetExecutors(ctx context.Context, n int) error {
 	if a.program.Dynamic != nil {
 		return fmt.Errorf("set executors: %w: not allowed with Program.Dynamic", model.ErrConflict)
@@ -210,6 +210,7 @@ func (c *pendingCall) handleResult(r *Result) {
 		again, panicked = c.retry.shouldRetry(err)
 	}
 	if again {
+		c.task.FailedOn = r.FailedOn
 		c.timer = time.AfterFunc(c.retry.delay(tries), c.retryNow)
 	}
 	c.mu.Unlock()

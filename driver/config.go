@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/driver/internal/dynalloc"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -29,6 +30,8 @@ type Config struct {
 	// CoresPerTask is the number of cores each task occupies, 1 by default. An executor has
 	// cores/CoresPerTask slots, rounded down.
 	CoresPerTask int
+	// Dynamic, if set, scales the executors with the load and overrides Spec.Executors.
+	Dynamic *Dynamic
 	// MaxRunning limits concurrent tasks across all executors. Zero means no limit.
 	MaxRunning int
 	// NoPrefetch sends a task only when a slot is free, so a task cancelled before then never
@@ -55,8 +58,7 @@ type Config struct {
 	Observer func(Event)
 	Logger   hclog.Logger // nil disables logging
 
-	plain   bool // disables TLS; for tests
-	dynamic bool // dynamic allocation is enabled
+	plain bool // disables TLS; for tests
 }
 
 // prepare validates c and fills in defaults. Errors wrap model.ErrInvalid.
@@ -104,6 +106,13 @@ func (c *Config) prepare() error {
 	}
 	c.Spec = c.Spec.Clone()
 	c.Spec.Kind = model.AppKindDriver
+	if c.Dynamic != nil {
+		dyn, err := dynalloc.Config(*c.Dynamic).WithDefaults()
+		if dyn.Immediate {
+			dyn.Initial = max(dyn.Initial, min(c.Spec.MinExecutors, dyn.Max))
+		}
+		c.Dynamic, c.Spec.Executors, errs = new(Dynamic(dyn)), dyn.Initial, append(errs, err)
+	}
 	checked := c.Spec
 	checked.DriverAddr = net.JoinHostPort(c.Advertise, "0")
 	if err := checked.Validate(); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/driver/internal/blob"
+	"github.com/hearthd/hearth/driver/internal/dynalloc"
 	"github.com/hearthd/hearth/driver/internal/tasksched"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
@@ -33,7 +34,8 @@ type Driver struct {
 	app     atomic.Pointer[model.RegisterAppResponse] // nil until registered
 
 	sched *tasksched.Scheduler
-	blobs *blob.Store // the executable and broadcast values
+	alloc *dynalloc.Manager // nil without Config.Dynamic
+	blobs *blob.Store       // the executable and broadcast values
 }
 
 // New returns a driver that Run starts. Configuration errors wrap model.ErrInvalid.
@@ -43,11 +45,14 @@ func New(cfg Config) (*Driver, error) {
 	}
 	d := &Driver{cfg: cfg, log: cfg.Logger, blobs: blob.NewStore()}
 	d.sched = tasksched.New(tasksched.Config{
-		App: d.App, Killer: cfg.Client, Dynamic: cfg.dynamic,
+		App: d.App, Killer: cfg.Client, Exclude: d.exclude, Dynamic: cfg.Dynamic != nil,
 		CoresPerTask: cfg.CoresPerTask, MaxRunning: cfg.MaxRunning, NoPrefetch: cfg.NoPrefetch, Pause: cfg.Pause,
 		SuspectAfter: cfg.SuspectAfter, ExecutorTimeout: cfg.ExecutorTimeout, AnnounceWait: cfg.AnnounceWait,
 		Spill: cfg.Spill, Observer: cfg.Observer, Logger: cfg.Logger,
 	})
+	if cfg.Dynamic != nil {
+		d.alloc = d.newAllocation()
+	}
 	if !cfg.plain {
 		var err error
 		if d.tls, d.pin, err = tlsconf.Ephemeral(cfg.Spec.Name); err != nil {
@@ -100,6 +105,9 @@ func (d *Driver) run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { sessionEnded <- session.Run(hctx) })
 	wg.Go(func() { serverEnded <- server.Run(hctx) })
+	if d.alloc != nil {
+		wg.Go(func() { d.alloc.Run(hctx) })
+	}
 	err = d.sched.Serve(ctx, session, sessionEnded, serverEnded)
 	cancel()
 	wg.Wait()
@@ -216,8 +224,18 @@ func (d *Driver) Results() <-chan Result {
 }
 
 // RequestExecutors is App.RequestExecutors for a driver without a Program. Before the application
-// is registered, it returns an error wrapping model.ErrConflict.
+// is registered, it returns an error wrapping model.ErrConflict. Config.Dynamic no longer applies to
+// the profiles in req.Totals.
 func (d *Driver) RequestExecutors(ctx context.Context, req ExecutorRequest) error {
+	if d.alloc != nil {
+		for profile := range req.Totals {
+			d.alloc.Release(profile)
+		}
+	}
+	return d.request(ctx, req)
+}
+
+func (d *Driver) request(ctx context.Context, req ExecutorRequest) error {
 	app := d.app.Load()
 	if app == nil {
 		return fmt.Errorf("request executors: %w: the application is not registered", model.ErrConflict)
@@ -241,4 +259,10 @@ func (d *Driver) RequestExecutors(ctx context.Context, req ExecutorRequest) erro
 
 func (d *Driver) setTarget(ctx context.Context, profile, n int) error {
 	return d.RequestExecutors(ctx, ExecutorRequest{Totals: map[int]int{profile: n}})
+}
+
+// exclude replaces the workers on which the leader places none of the application's executors.
+func (d *Driver) exclude(ctx context.Context, workers []model.WorkerID) error {
+	app := d.app.Load()
+	return d.cfg.Client.SetTargets(ctx, model.SetTargetsRequest{App: app.App, Token: app.Token, SetExcluded: true, Excluded: workers})
 }

@@ -18,6 +18,9 @@ type Dynamic struct {
 	// Min and Max bound the number of executors requested; Max 0 means unlimited. Initial is the
 	// first request and defaults to Min.
 	Min, Max, Initial int
+	// Immediate requests what the calls need as soon as they are queued. BacklogTimeout and
+	// SustainedTimeout then do not apply.
+	Immediate bool
 	// BacklogTimeout defaults to DefaultBacklogTimeout, SustainedTimeout to BacklogTimeout and
 	// IdleTimeout to DefaultIdleTimeout.
 	BacklogTimeout   time.Duration
@@ -34,11 +37,19 @@ const (
 	DefaultIdleTimeout    = dynalloc.DefaultIdleTimeout
 )
 
-// runAllocation runs dynamic allocation until ctx is done.
-func (a *App) runAllocation(ctx context.Context, cfg dynalloc.Config) {
-	m := dynalloc.Manager{
-		Config: cfg, Slots: a.program.ExecutorCores / max(1, a.program.CoresPerTask), App: a.ID(),
-		Scheduler: a.drv.sched, SetTarget: a.drv.setTarget, Killer: a.drv.cfg.Client, Logger: a.log,
+// OnDemand returns the policy of hearth run, which is also a Program's default. It requests the
+// executors that the tasks need immediately and releases those that have been idle for 3 seconds.
+func OnDemand() *Dynamic {
+	return &Dynamic{Initial: 1, Immediate: true, IdleTimeout: 3 * time.Second}
+}
+
+// newAllocation returns the manager for Config.Dynamic.
+func (d *Driver) newAllocation() *dynalloc.Manager {
+	return &dynalloc.Manager{
+		Config: dynalloc.Config(*d.cfg.Dynamic), Slots: d.cfg.Spec.Profile.Cores / d.cfg.CoresPerTask, Gang: d.cfg.Spec.MinExecutors,
+		App: d.App, Scheduler: d.sched, Killer: d.cfg.Client, Logger: d.log,
+		SetTarget: func(ctx context.Context, profile, n int) error {
+			return d.request(ctx, ExecutorRequest{Totals: map[int]int{profile: n}})
+		},
 	}
-	m.Run(ctx)
 }

@@ -17,7 +17,7 @@ type CallError struct {
 	Task     model.TaskID // task of the last try
 	Executor model.ExecutorID
 	Host     string
-	// Outcome is FAILED (the function returned an error or panicked), TIMED_OUT,
+	// Outcome is FAILED (the function returned an error, panicked or crashed its executor), TIMED_OUT,
 	// KILLED (cancelled) or NOT_RUN (no executor could run it).
 	Outcome model.TaskOutcome
 	Tries   int // number of tries

@@ -18,8 +18,8 @@ import (
 
 var errClosing = fmt.Errorf("%w: the executor is shutting down", model.ErrUnavailable)
 
-// ExecutorEnv describes the executor that runs a function. All calls on the executor share it and
-// must not modify it.
+// ExecutorEnv describes the executor that runs a function. Unless Program.ExecutorCores is set, its
+// cores, memory and resources are those of the call. Do not modify it.
 type ExecutorEnv struct {
 	App       model.AppID
 	ID        model.ExecutorID

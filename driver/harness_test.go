@@ -386,6 +386,9 @@ func (r *rig) address() string {
 
 // SetTargets records the request and calls the test's grant hooks.
 func (c *cluster) SetTargets(_ context.Context, _ rpc.CallInfo, req model.SetTargetsRequest) error {
+	if len(req.Excluded) > 0 {
+		return model.ErrConflict // there is only one worker
+	}
 	c.mu.Lock()
 	grant, sized := c.grant, c.sized
 	if c.targets == nil {

@@ -16,9 +16,10 @@ const (
 	// MaxUndeliveredBytes is the total size of unread results at which dispatch pauses.
 	MaxUndeliveredBytes = tasksched.MaxUndeliveredBytes
 	// MaxReruns is how often a task is rerun after executor loss before it is reported as NOT_RUN.
-	// It is below model.FailuresLimit, so a task that crashes executors fails before its
-	// application does.
 	MaxReruns = tasksched.MaxReruns
+	// MaxCrashes is how often a task may crash an executor that it has to itself before it is
+	// reported as FAILED.
+	MaxCrashes = tasksched.MaxCrashes
 	// MaxSlots limits the concurrent tasks on one executor, regardless of its cores.
 	MaxSlots = tasksched.MaxSlots
 	// MaxFetching limits the finished tasks per executor, beyond its slots, whose spilled output

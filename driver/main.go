@@ -23,7 +23,6 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/driver/internal/blob"
-	"github.com/hearthd/hearth/driver/internal/dynalloc"
 	"github.com/hearthd/hearth/driver/internal/tasksched"
 	"github.com/hearthd/hearth/executor"
 	"github.com/hearthd/hearth/internal/retry"
@@ -166,7 +165,6 @@ type runner struct {
 	log hclog.Logger
 
 	cfg        Config
-	dynamic    *dynalloc.Config
 	registered chan struct{} // closed on EventRegistered
 	ready      atomic.Bool   // an executor has connected
 }
@@ -238,12 +236,9 @@ func (d *runner) parse() error {
 // configure builds the driver's Config and opens the executable to ship.
 func (d *runner) configure(ctx context.Context, c *client.Client, masters []string) (exe *os.File, err error) {
 	p := d.p
-	if p.Dynamic != nil {
-		dyn, err := dynalloc.Config(*p.Dynamic).WithDefaults()
-		if err != nil {
-			return nil, err
-		}
-		d.dynamic = &dyn
+	dynamic := p.Dynamic
+	if dynamic == nil && p.Executors == 0 {
+		dynamic = OnDemand()
 	}
 	host, advertise, err := Hosts(ctx, d.std.bind, d.std.advertise, d.inv.Env, masters)
 	if err != nil {
@@ -256,7 +251,7 @@ func (d *runner) configure(ctx context.Context, c *client.Client, masters []stri
 	program.Path = d.std.program
 	d.registered = make(chan struct{})
 	d.cfg = Config{
-		dynamic: d.dynamic != nil,
+		Dynamic: dynamic,
 		Client:  c, Spec: d.spec(program), Listen: net.JoinHostPort(host, "0"), Advertise: advertise,
 		CoresPerTask: p.CoresPerTask, Observer: d.observe, Logger: d.log.Named("driver"),
 	}
@@ -277,11 +272,8 @@ func (d *runner) spec(program model.Program) model.AppSpec {
 	if spec.Profile.MemoryMiB == 0 {
 		spec.Profile.MemoryMiB = DefaultMemoryMiB
 	}
-	if spec.Executors == 0 {
-		spec.Executors = model.TargetUnlimited
-	}
-	if d.dynamic != nil {
-		spec.Executors = d.dynamic.Initial
+	if spec.Profile.Cores == 0 {
+		spec.Profile.Cores = max(1, p.CoresPerTask)
 	}
 	return spec
 }
@@ -345,9 +337,6 @@ func (d *runner) drive(ctx context.Context, drv *Driver) (int, error) {
 		return CodeInterrupted, d.unregister(ctx, drv)
 	}
 	wg.Go(func() { d.warnIfNoExecutors(pctx, app) })
-	if d.dynamic != nil {
-		wg.Go(func() { app.runAllocation(pctx, *d.dynamic) })
-	}
 	err := d.p.runDriverFunc(pctx, app)
 	cause := context.Cause(pctx)
 	cancel(nil)

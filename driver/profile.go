@@ -10,7 +10,8 @@ import (
 
 // ProfileSpec describes an executor size, like Spark's ResourceProfile.
 type ProfileSpec struct {
-	// Cores and MemoryMiB are per executor. Zero inherits the Program's value.
+	// Cores and MemoryMiB are per executor. Zero inherits the Program's value. If that
+	// has no ExecutorCores either, an executor runs one call at a time.
 	Cores     int
 	MemoryMiB int64
 	// Resources are named resources per executor, such as {"gpu": 1}. Program.Resources are not
@@ -42,13 +43,16 @@ func (p *Profile) Number() int {
 func WithProfile(p *Profile) Option { return func(o *callOptions) { o.profile = p } }
 
 // NewProfile registers a profile for the lifetime of the application and blocks until the cluster
-// commits it. An identical spec returns the same Profile. The profile gets no executors until
-// SetExecutors is called or, with Program.Dynamic, until its first call. The error wraps
+// commits it. An identical spec returns the same Profile. The profile scales with its calls, unless
+// Program.Executors is set; then it gets no executors until SetExecutors is called. The error wraps
 // model.ErrInvalid for an invalid spec.
 func (a *App) NewProfile(ctx context.Context, spec ProfileSpec) (*Profile, error) {
 	spec.Resources = maps.Clone(spec.Resources)
 	if spec.CoresPerTask == 0 {
 		spec.CoresPerTask = a.drv.cfg.CoresPerTask
+	}
+	if spec.Cores == 0 && a.program.ExecutorCores == 0 {
+		spec.Cores = spec.CoresPerTask
 	}
 	cores := spec.Cores
 	if cores == 0 {
@@ -70,7 +74,7 @@ func (a *App) NewProfile(ctx context.Context, spec ProfileSpec) (*Profile, error
 	if err := a.drv.RequestExecutors(ctx, ExecutorRequest{Profiles: map[int]model.Profile{p.number: size}}); err != nil {
 		return nil, fmt.Errorf("new profile: %w", err)
 	}
-	if err := a.drv.sched.SetTaskCores(ctx, p.number, spec.CoresPerTask); err != nil {
+	if err := a.drv.sched.SetCores(ctx, p.number, cores, spec.CoresPerTask); err != nil {
 		return nil, fmt.Errorf("new profile: %w", err)
 	}
 	a.profiles = append(a.profiles, p)

@@ -20,10 +20,12 @@ const DefaultMemoryMiB = 512
 type Program struct {
 	// Name is the application name. It defaults to the name of the executable.
 	Name string
-	// Executors is the number of executors to request. Zero means as many as available.
+	// Executors is the number of executors to request. Zero scales them with the calls; see
+	// OnDemand.
 	Executors int
-	// ExecutorCores and MemoryMiB are the size of an executor. Zero cores means one executor per
-	// worker with all available cores. Memory defaults to DefaultMemoryMiB.
+	// ExecutorCores and MemoryMiB are the size of an executor. By default an executor has
+	// CoresPerTask cores, so each call has its memory and Resources to itself. With more cores, calls
+	// share them. Memory defaults to DefaultMemoryMiB.
 	ExecutorCores int
 	MemoryMiB     int64
 	// Resources are named resources per executor, such as {"gpu": 1}. See ExecutorEnv.Resources.
@@ -34,7 +36,7 @@ type Program struct {
 	MaxCores int
 	// CoresPerTask is the number of cores each call occupies, 1 by default.
 	CoresPerTask int
-	// Dynamic, if set, scales the number of executors with the load.
+	// Dynamic, if set, replaces the default scaling policy and overrides Executors.
 	Dynamic *Dynamic
 	// Codec encodes arguments and return values. It defaults to JSON.
 	Codec Codec

@@ -6,8 +6,9 @@ import (
 	"github.com/hearthd/hearth/internal/retry"
 )
 
-// Retry is the policy for calls whose function returns an error, panics or times out. Executor loss
-// is handled separately: each try is rerun up to MaxReruns times regardless of this policy.
+// Retry is the policy for calls whose function returns an error, panics, times out or crashes its
+// executor. A retry runs on another worker if possible. Executor loss is handled separately: each try
+// is rerun up to MaxReruns times regardless of this policy.
 type Retry struct {
 	// Tries is the maximum number of tries, including the first. Zero means one.
 	Tries int

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -45,6 +46,9 @@ func (s *sdk) run(ctx context.Context, cores []int, args ...string) int {
 	}
 	ctx, cancel := context.WithTimeout(ctx, drivertest.Timeout)
 	defer cancel()
+	if len(cores) > 0 { // nothing would replace an executor that is released while idle
+		args = append([]string{"--executors", strconv.Itoa(len(cores))}, args...)
+	}
 	code := make(chan int, 1)
 	go func() {
 		code <- Run(ctx, s.setup, Invocation{
@@ -156,7 +160,7 @@ func TestProgram_CallsFunctions(t *testing.T) {
 			return err
 		}
 	})
-	if spec := s.specs[0]; spec.Name != "called" || spec.Program.Bytes != 12 || spec.Executors != model.TargetUnlimited || spec.Profile.MemoryMiB != DefaultMemoryMiB {
+	if spec := s.specs[0]; spec.Name != "called" || spec.Program.Bytes != 12 || spec.Profile.Cores != 1 || spec.Profile.MemoryMiB != DefaultMemoryMiB {
 		t.Errorf("registered as %+v", spec)
 	}
 	if s.finish == nil || s.finish.State != model.AppFinished {

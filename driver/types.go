@@ -56,6 +56,10 @@ const (
 	EventTaskRerun = tasksched.EventTaskRerun
 	// EventProfileStarved: tasks have waited 10 seconds for a profile with no executors.
 	EventProfileStarved = tasksched.EventProfileStarved
+	// EventStartFailed: a worker could not start an executor. It is reported once per worker.
+	EventStartFailed = tasksched.EventStartFailed
+	// EventWorkerExcluded: a worker gets no more tasks, because they fail there and succeed elsewhere.
+	EventWorkerExcluded = tasksched.EventWorkerExcluded
 )
 
 // Executor states. Terminated executors are not listed and so have no state.

@@ -41,6 +41,6 @@ func (m *oomTracker) explain(res *model.TaskResult) {
 	defer m.mu.Unlock()
 	if kills > m.attributed {
 		m.attributed++
-		res.Error = fmt.Sprintf("out of memory: the executor's tasks exceeded their shared memory limit of %d MiB; raise --memory", limit>>20)
+		res.Error = fmt.Sprintf("out of memory: the task exceeded its memory limit of %d MiB; raise --memory", limit>>20)
 	}
 }

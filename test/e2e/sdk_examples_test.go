@@ -28,11 +28,17 @@ const exampleWithin = 3 * time.Minute
 // buildExample builds a program in examples/.
 func buildExample(t testing.TB, name string) string {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), name)
+	return buildProgram(t, "examples/"+name)
+}
+
+// buildProgram builds the main package in a directory of this module.
+func buildProgram(t testing.TB, dir string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), filepath.Base(dir))
 	args := append([]string{"build"}, buildFlags...)
-	build := exec.Command("go", append(args, "-o", path, "github.com/hearthd/hearth/examples/"+name)...)
+	build := exec.Command("go", append(args, "-o", path, "github.com/hearthd/hearth/"+dir)...)
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build example %s: %v\n%s", name, err, out)
+		t.Fatalf("build %s: %v\n%s", dir, err, out)
 	}
 	return path
 }

@@ -97,6 +97,26 @@ func (c *cluster) RegisterApp(_ context.Context, _ rpc.CallInfo, spec model.AppS
 	return model.RegisterAppResponse{App: testApp, Token: testToken, Index: 1, LeaderAddr: c.addr}, nil
 }
 
+// SetTargets ignores targets. It rejects exclusions, because there is only one worker.
+func (c *cluster) SetTargets(_ context.Context, _ rpc.CallInfo, req model.SetTargetsRequest) error {
+	if len(req.Excluded) > 0 {
+		return model.ErrConflict
+	}
+	return nil
+}
+
+// KillExecutors replaces the executors, which a slow test may have left idle.
+func (c *cluster) KillExecutors(_ context.Context, _ rpc.CallInfo, req model.KillExecutorsRequest) error {
+	for _, id := range req.Executors {
+		c.mu.Lock()
+		cores := c.list[id].Cores
+		c.kill[id]()
+		c.mu.Unlock()
+		c.launch(max(1, cores))
+	}
+	return nil
+}
+
 func (c *cluster) Why(context.Context, string) (model.Why, error) { return c.why, nil }
 
 func (c *cluster) Waiting(context.Context) (model.WaitingView, error) {

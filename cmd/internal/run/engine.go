@@ -46,7 +46,7 @@ type engine struct {
 	inFlight   int    // submitted jobs without a result
 	fileBytes  int    // size of the per-task files of unfinished jobs
 	slotBusy   []bool // by slot number minus one
-	dirErr     error  // a worker lacks the working directory
+	dirErr     error  // no worker has the working directory
 	inputsDone bool
 	halted     bool // the halt policy has triggered
 	closing    bool // no more tasks are started
@@ -323,7 +323,7 @@ func (e *engine) result(ctx context.Context, r *driver.Result) error {
 		e.sum.Retried++
 		outputOf(r).close()
 		// Bypass the submitter, which may be blocked on a later job.
-		j.task.Retry = true
+		j.task.Retry, j.task.FailedOn = true, r.FailedOn
 		if _, err := e.drv.Submit(ctx, j.task); err != nil {
 			return errDriverEnded
 		}
@@ -331,7 +331,7 @@ func (e *engine) result(ctx context.Context, r *driver.Result) error {
 		return nil
 	}
 	if r.Outcome == model.TaskNotRun && strings.HasPrefix(r.Error, model.NoDirectory) {
-		// Every task would fail on that worker, so report it once and stop.
+		// The driver has tried every worker, so report it once and stop.
 		e.dirErr = fmt.Errorf("worker %s on %s: %s\n%s", r.Worker, r.Host, r.Error, noDirectoryHint)
 		return e.notDone(j)
 	}
@@ -360,7 +360,7 @@ func exitStatus(r *driver.Result) (code int, text string) {
 		}
 	case model.TaskTimedOut:
 		code, text = codeTimedOut, fmt.Sprintf("timed out after %s", time.Duration(r.RuntimeMicro)*time.Microsecond)
-	case model.TaskFailed: // a file could not be returned
+	case model.TaskFailed: // a file could not be returned, or the task crashed its executor
 		code = codeNotRun
 	case model.TaskKilled:
 		code, text = codeSignal+9, "cancelled"

@@ -19,7 +19,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// DefaultMemoryMiB is the default memory per executor.
+// DefaultMemoryMiB is the default memory per task.
 const DefaultMemoryMiB = 512
 
 // PrivateDir is the Chdir, as in GNU parallel, that gives each task a temporary directory.
@@ -38,13 +38,12 @@ type Options struct {
 
 	Name string // application name; defaults to the command's program
 	User string
-	// Cores is the number of cores per task, 1 by default. Above 1, each executor gets exactly that
-	// many, so that the cluster grants none that is too small for a task.
+	// Cores is the number of cores per task, 1 by default.
 	Cores int
 	// Jobs limits concurrent tasks. Zero means no limit.
 	Jobs      int
-	MemoryMiB int64 // per executor; defaults to DefaultMemoryMiB
-	// Resources are named resources per executor. Placing sets the queue, gang size and label
+	MemoryMiB int64 // per task; defaults to DefaultMemoryMiB
+	// Resources are named resources per task. Placing sets the queue, gang size and label
 	// constraints.
 	Resources map[string]int
 	Placing   model.Placing

@@ -128,15 +128,12 @@ type runner struct {
 	lost   int
 }
 
+// spec gives each executor one slot, so that its memory and resources belong to one task at a time.
 func (r *runner) spec() model.AppSpec {
 	spec := model.AppSpec{
 		Name: r.p.Name, User: r.p.User, CoresMax: r.p.Jobs * r.p.Cores,
-		Profile: model.Profile{MemoryMiB: r.p.MemoryMiB}, Executors: model.TargetUnlimited,
+		Profile: model.Profile{Cores: r.p.Cores, MemoryMiB: r.p.MemoryMiB, Resources: r.p.Resources},
 	}
-	if r.p.Cores > 1 {
-		spec.Profile.Cores = r.p.Cores
-	}
-	spec.Profile.Resources = r.p.Resources
 	r.p.Placing.Apply(&spec)
 	return spec
 }
@@ -144,7 +141,7 @@ func (r *runner) spec() model.AppSpec {
 func (r *runner) run(ctx context.Context) (Summary, int, error) {
 	var err error
 	r.drv, err = driver.New(driver.Config{
-		Client: r.deps.Client, Spec: r.spec(), Listen: r.p.bind, Advertise: r.p.host,
+		Client: r.deps.Client, Spec: r.spec(), Listen: r.p.bind, Advertise: r.p.host, Dynamic: driver.OnDemand(),
 		CoresPerTask: r.p.Cores, MaxRunning: r.p.Jobs, NoPrefetch: r.p.Halt.stops(), Pause: r.mayHalt,
 		Spill: openSpill, Observer: r.observe, Logger: r.deps.Logger,
 	})
@@ -277,13 +274,19 @@ func (r *runner) mayHalt(res *model.TaskResult) bool {
 	return h.Success > 0
 }
 
-// observe records the first executor and any task losses, then forwards the event.
+// observe records the first executor and any executor or worker failures, then forwards the event.
 func (r *runner) observe(e driver.Event) {
 	if e.Kind == driver.EventExecutorReady {
 		r.ready.Store(true)
 	}
-	if e.Kind == driver.EventExecutorEnded && e.Tasks > 0 && r.lost < maxLossNotes {
-		line := fmt.Sprintf("executor %d on %s terminated with %d unfinished task(s): %s", e.Executor, e.Host, e.Tasks, e.Reason)
+	line := ""
+	switch {
+	case e.Kind == driver.EventExecutorEnded && e.Tasks > 0:
+		line = fmt.Sprintf("executor %d on %s terminated with %d unfinished task(s): %s", e.Executor, e.Host, e.Tasks, e.Reason)
+	case e.Kind == driver.EventStartFailed, e.Kind == driver.EventWorkerExcluded:
+		line = e.Reason
+	}
+	if line != "" && r.lost < maxLossNotes {
 		if r.lost++; r.lost == maxLossNotes {
 			line += "; further messages suppressed, see hearth app " + string(e.App)
 		}

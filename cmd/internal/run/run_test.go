@@ -68,8 +68,8 @@ func TestRun_KeepOrder(t *testing.T) {
 	}
 	c.spec.DriverAddr, c.spec.DriverCert = "", ""
 	want := model.AppSpec{
-		Name: "echo", User: "ann", Kind: model.AppKindDriver, Executors: model.TargetUnlimited,
-		Profile: model.Profile{MemoryMiB: DefaultMemoryMiB},
+		Name: "echo", User: "ann", Kind: model.AppKindDriver, Executors: 1,
+		Profile: model.Profile{Cores: 1, MemoryMiB: DefaultMemoryMiB},
 	}
 	if diff := cmp.Diff(want, c.spec); diff != "" {
 		t.Errorf("application (-want +got):\n%s", diff)

@@ -9,6 +9,9 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
+// headroom is how far an immediate target may exceed twice the executors granted so far.
+const headroom = 32
+
 // allocator computes the executor target of one profile. It does no I/O and reads no clock. It is
 // not safe for concurrent use.
 type allocator struct {
@@ -19,6 +22,7 @@ type allocator struct {
 	step    int       // size of the next increase
 	addAt   time.Time // time of the next increase; zero without a backlog
 	slots   int       // largest slot count seen on an executor
+	gang    int       // with Config.Immediate, the lowest target while there are tasks
 	idle    map[model.ExecutorID]time.Time
 	leaving map[model.ExecutorID]bool // selected for removal
 }
@@ -38,13 +42,13 @@ func (a *allocator) decide(l tasksched.Load, now time.Time) (remove []model.Exec
 	if l.Waiting > 0 || len(idle) > 0 {
 		a.initial = false
 	}
-	a.updateTarget(l, now)
 	total := 0
 	for _, e := range l.Executors {
-		if !a.leaving[e.ID] {
+		if !a.leaving[e.ID] && e.State != tasksched.ExecutorLeaving {
 			total++
 		}
 	}
+	a.updateTarget(l, now, total-len(idle))
 	for _, id := range idle {
 		if total <= a.cfg.Min || total <= a.target {
 			break
@@ -62,12 +66,13 @@ func (a *allocator) decide(l tasksched.Load, now time.Time) (remove []model.Exec
 
 // observe updates the idle and backlog timers.
 func (a *allocator) observe(l tasksched.Load, now time.Time) {
+	a.slots = max(a.slots, l.Slots)
 	live := make(map[model.ExecutorID]bool, len(l.Executors))
 	for _, e := range l.Executors {
 		live[e.ID] = true
 		a.slots = max(a.slots, e.Slots)
 		switch since, known := a.idle[e.ID]; {
-		case e.Running > 0 || e.State == tasksched.ExecutorAnnounced:
+		case e.Running > 0 || e.State == tasksched.ExecutorAnnounced || e.State == tasksched.ExecutorLeaving:
 			delete(a.idle, e.ID)
 		case !known || since.IsZero():
 			a.idle[e.ID] = now
@@ -105,10 +110,18 @@ func (a *allocator) timedOut(l tasksched.Load, now time.Time) []model.ExecutorID
 	return out
 }
 
-func (a *allocator) updateTarget(l tasksched.Load, now time.Time) {
+// updateTarget sets the target. active counts the executors that have not timed out.
+func (a *allocator) updateTarget(l tasksched.Load, now time.Time, active int) {
 	needed := int(math.Ceil(float64(l.Waiting+l.Running) / float64(a.slots)))
 	switch {
 	case a.initial:
+	case a.cfg.Immediate:
+		// Each change is a Raft entry, so the target does not follow a long queue or a short pause.
+		target := max(min(needed, 2*active+headroom), active, a.cfg.Min)
+		if needed > 0 {
+			target = max(target, a.gang)
+		}
+		a.target = min(target, a.cfg.Max)
 	case needed < a.target:
 		a.target, a.step = max(needed, a.cfg.Min), 1
 	case !a.addAt.IsZero() && !now.Before(a.addAt):

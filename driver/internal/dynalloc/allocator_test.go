@@ -170,3 +170,27 @@ func TestConfig_RejectsInvalid(t *testing.T) {
 		}
 	}
 }
+
+func TestAllocator_ImmediateFollowsDemand(t *testing.T) {
+	p := newSimCluster(t, Config{Initial: 1, Immediate: true, IdleTimeout: 3 * time.Second}, 1)
+	p.waiting = 12
+	if got := p.advance(time.Second); !slices.Equal(got, []int{12}) {
+		t.Errorf("12 tasks: targets %v, want [12]", got)
+	}
+	p.waiting, p.busy = 0, map[model.ExecutorID]int{5: 1}
+	if got := p.advance(4 * time.Second); !slices.Equal(got, []int{12, 11, 1}) || !slices.Equal(p.live, []model.ExecutorID{5}) {
+		t.Errorf("one task: targets %v and executors %v, want [12 11 1] and the busy one", got, p.live)
+	}
+	p.waiting = 200
+	if got, want := p.advance(time.Second), []int{34, 100, 201}; !slices.Equal(got, want) {
+		t.Errorf("more input: targets %v, want %v", got, want)
+	}
+}
+
+func TestAllocator_ImmediateKeepsTheGang(t *testing.T) {
+	p := newSimCluster(t, Config{Immediate: true}, 1)
+	p.a.gang, p.waiting = 4, 1
+	if got := p.advance(time.Second); !slices.Equal(got, []int{4}) {
+		t.Errorf("targets %v, want [4]", got)
+	}
+}

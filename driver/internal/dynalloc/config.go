@@ -11,6 +11,7 @@ import (
 // Config is the scaling policy. Its fields are documented in driver.Dynamic.
 type Config struct {
 	Min, Max, Initial int
+	Immediate         bool
 	BacklogTimeout    time.Duration
 	SustainedTimeout  time.Duration
 	IdleTimeout       time.Duration

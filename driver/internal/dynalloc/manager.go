@@ -2,8 +2,10 @@ package dynalloc
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -30,12 +32,15 @@ type Scheduler interface {
 type Manager struct {
 	Config    Config // as returned by WithDefaults
 	Slots     int    // expected slots per executor of the default profile; 0 if unknown
-	App       model.AppID
+	Gang      int    // gang size of the default profile
+	App       func() model.AppID
 	Scheduler Scheduler
 	SetTarget func(ctx context.Context, profile, executors int) error
 	Killer    tasksched.Killer
 	Logger    hclog.Logger
 
+	mu       sync.Mutex   // held for a whole step, including its requests
+	manual   map[int]bool // profiles passed to Release
 	profiles map[int]*profileState
 	killed   map[model.ExecutorID]time.Time // time of the last accepted kill request
 }
@@ -50,24 +55,50 @@ func (m *Manager) Run(ctx context.Context) {
 	m.profiles = map[int]*profileState{
 		model.ProfileDefault: {allocator: newAllocator(m.Config, m.Slots), requested: m.Config.Initial},
 	}
+	m.profiles[model.ProfileDefault].gang = m.Gang
 	m.killed = make(map[model.ExecutorID]time.Time)
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	for {
+	for m.step(ctx) == nil {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		loads, err := m.Scheduler.Loads(ctx)
-		if err != nil {
-			return
-		}
-		var remove []model.ExecutorID
-		for profile, l := range loads {
+	}
+}
+
+func (m *Manager) step(ctx context.Context) error {
+	loads, err := m.Scheduler.Loads(ctx)
+	if err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var remove []model.ExecutorID
+	for profile, l := range loads {
+		if !m.manual[profile] {
 			remove = append(remove, m.scale(ctx, profile, l)...)
 		}
-		m.killIdle(ctx, remove)
+	}
+	m.killIdle(ctx, remove)
+	return nil
+}
+
+// Release stops scaling a profile. It waits for requests in flight and is safe for concurrent use.
+func (m *Manager) Release(profile int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.manual == nil {
+		m.manual = make(map[int]bool)
+	}
+	m.manual[profile] = true
+}
+
+// warn logs a failed request, unless the application is terminating.
+func (m *Manager) warn(msg string, err error, args ...any) {
+	if !errors.Is(err, model.ErrEnded) && !errors.Is(err, context.Canceled) {
+		m.Logger.Warn(msg, append(args, "err", err)...)
 	}
 }
 
@@ -85,12 +116,11 @@ func (m *Manager) scale(ctx context.Context, profile int, l *tasksched.Load) []m
 	// Lower the target before killing, or the cluster would replace the killed executors.
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	log := m.Logger.With("profile", profile)
 	if err := m.SetTarget(ctx, profile, p.target); err != nil {
-		log.Warn("failed to update executor target; retrying", "target", p.target, "err", err)
+		m.warn("failed to update executor target; retrying", err, "profile", profile, "target", p.target)
 		return nil
 	}
-	log.Debug("updated executor target", "target", p.target, "waiting", l.Waiting, "running", l.Running)
+	m.Logger.Debug("updated executor target", "profile", profile, "target", p.target, "waiting", l.Waiting, "running", l.Running)
 	p.requested = p.target
 	return remove
 }
@@ -121,10 +151,10 @@ func (m *Manager) killIdle(ctx context.Context, ids []model.ExecutorID) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	err := m.Killer.KillExecutors(ctx, model.KillExecutorsRequest{
-		App: m.App, Executors: due, Reason: fmt.Sprintf("idle for %s; removed by dynamic allocation", m.Config.IdleTimeout),
+		App: m.App(), Executors: due, Reason: fmt.Sprintf("idle for %s; removed by dynamic allocation", m.Config.IdleTimeout),
 	})
 	if err != nil {
-		m.Logger.Warn("failed to kill idle executors; retrying", "executors", due, "err", err)
+		m.warn("failed to kill idle executors; retrying", err, "executors", due)
 		return
 	}
 	m.Logger.Debug("killed idle executors", "executors", due)

@@ -147,6 +147,8 @@ func (l *loop) accept(ex *executorEntry, h helloMsg) {
 	kind := EventExecutorReady
 	if ex.ready {
 		kind = EventExecutorRecovered
+	} else {
+		ex.readyAt = time.Now()
 	}
 	ex.ready, ex.suspect, ex.lastContact = true, false, time.Now()
 	if !ex.info.State.Confirmed() {

@@ -17,7 +17,9 @@ func (l *loop) release(t *task) {
 		t.pauses = false
 		l.pauses--
 	}
-	t.owner.removeTask(t)
+	ex := t.owner
+	ex.removeTask(t)
+	l.killIfDrained(ex)
 }
 
 // deliver records a task's final result. Results are large, so they are built in place: the caller
@@ -77,6 +79,10 @@ func (l *loop) result(ex *executorEntry, r *model.TaskResult) {
 		return
 	}
 	r.Executor = ex.info.ID
+	if r.Outcome == model.TaskNotRun && !t.isCall() {
+		l.refused(ex, t, r)
+		return
+	}
 	long := r.StdoutBytes > int64(len(r.Stdout)) || r.StderrBytes > int64(len(r.Stderr))
 	if long && l.cfg.Spill != nil || r.ArchiveBytes > 0 {
 		t.pauses = t.pauses || l.pause(r) // pause now: the slot is freed before the result is delivered
@@ -109,7 +115,12 @@ func (l *loop) complete(ex *executorEntry, t *task, res *model.TaskResult) *Resu
 	l.ack(ex, t.spec.ID, res.ArchiveBytes > 0 || res.StdoutBytes > int64(len(res.Stdout)) || res.StderrBytes > int64(len(res.Stderr)), len(res.Value)+len(res.Stdout)+len(res.Stderr))
 	l.release(t)
 	r := l.deliver(t, res)
-	r.Host, r.Worker = ex.info.Host, ex.info.Worker
+	r.Host, r.Worker, l.idleCrashes = ex.info.Host, ex.info.Worker, 0
+	if res.Outcome == model.TaskDone && res.ExitCode == 0 && res.Signal == 0 {
+		l.succeeded(ex, t)
+	} else {
+		r.FailedOn = union(t.history().failedOn, ex.info.Worker)
+	}
 	return r
 }
 

@@ -5,7 +5,7 @@ import "time"
 // dispatch assigns queued tasks to the least loaded executors, so that even a few tasks are spread
 // out.
 func (l *loop) dispatch() {
-	if l.finishing || l.pauses > 0 || l.waiting() == 0 || l.out.full() {
+	if l.finishing || l.pauses > 0 || l.waiting() == 0 || l.out.full() || l.awaitingMove() {
 		return
 	}
 	l.rules.refresh(l)
@@ -24,7 +24,7 @@ func (l *loop) dispatch() {
 			}
 			ex.assign(t)
 			l.running++
-			if ex.bytes >= maxPrefetchBytes {
+			if ex.bytes >= maxPrefetchBytes || ex.isolated() {
 				break // the window has shrunk
 			}
 		}
@@ -47,11 +47,31 @@ func (l *loop) portion(ex *executorEntry) int {
 func (l *loop) leastLoaded() *executorEntry {
 	var best *executorEntry
 	for _, ex := range l.order {
-		if (best == nil || ex.busy < best.busy) && ex.pq.queue.size > 0 && ex.wantsTasks(ex.pq.queue.size) {
+		if best != nil && ex.busy >= best.busy {
+			continue
+		}
+		if q := ex.source(); q != nil && ex.wantsTasks(q.size) {
 			best = ex
 		}
 	}
 	return best
+}
+
+// source returns the queue that holds the executor's next task, or nil if it gets none now.
+func (ex *executorEntry) source() *queue {
+	for _, q := range ex.pq.retries {
+		switch {
+		case q.size == 0 || !q.allows(ex):
+		case q.alone && ex.count > 0:
+			return nil // drain it for this task
+		default:
+			return &q.queue
+		}
+	}
+	if ex.pq.queue.size == 0 {
+		return nil
+	}
+	return &ex.pq.queue
 }
 
 // pickExecutor returns an executor that has a free slot and is preferred by a waiting task, or else
@@ -76,9 +96,13 @@ func (l *loop) enqueue(t *task) {
 		pq = l.queueFor(t.profile)
 	}
 	pq.used = true
+	if t.past != nil {
+		l.enqueueRetry(t)
+		return
+	}
 	if t.locality != nil {
 		for _, ex := range l.executors {
-			if ex.pq == pq && !ex.leaving() && !ex.retired && t.locality.where.matches(ex) {
+			if ex.pq == pq && !ex.leaving() && !ex.retired && !ex.excluded && t.locality.where.matches(ex) {
 				t.locality.pq = pq
 				l.locality.push(t.locality, time.Now())
 				return
@@ -95,12 +119,17 @@ func (l *loop) dequeue(ex *executorEntry) *task {
 			return t
 		}
 	}
-	return ex.pq.queue.pop()
+	if q := ex.source(); q != nil {
+		return q.pop()
+	}
+	return nil
 }
 
 // unqueue removes a waiting task from its queue.
 func (l *loop) unqueue(t *task) {
-	if !l.locality.drop(t) {
+	if t.past != nil {
+		t.past.queue.drop(t)
+	} else if !l.locality.drop(t) {
 		l.queueFor(t.profile).queue.drop(t)
 	}
 }

@@ -21,6 +21,8 @@ const (
 	EventExecutorEnded     EventKind = "executor-ended"
 	EventTaskRerun         EventKind = "task-rerun"
 	EventProfileStarved    EventKind = "profile-starved"
+	EventStartFailed       EventKind = "start-failed"
+	EventWorkerExcluded    EventKind = "worker-excluded"
 )
 
 // Event is a change in the state of the application, an executor or a task.

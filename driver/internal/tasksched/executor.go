@@ -14,10 +14,13 @@ type executorEntry struct {
 	conn        *conn // nil while disconnected
 	ready       bool  // has authenticated at least once
 	suspect     bool
-	retired     bool // about to be killed; gets no new tasks
-	spared      bool // on a draining worker, but kept until a replacement connects
+	retired     bool   // about to be killed; gets no new tasks
+	excluded    bool   // on an excluded worker; gets no new tasks
+	evicted     string // if set, the reason for which it is killed once idle
+	spared      bool   // on a draining worker, but kept until a replacement connects
 	pid         int
 	lastContact time.Time // zero until ready
+	readyAt     time.Time
 	slots       int
 	busy        int // tasks in state taskRunning
 	// held is an intrusive list of the assigned tasks, newest first; count is its length.
@@ -63,10 +66,21 @@ func (ex *executorEntry) leaving() bool {
 	return ex.decommissioning() && !ex.spared || ex.info.State == model.ExecutorKilling || ex.info.State == model.ExecutorStuck
 }
 
+// usable reports whether the executor can run tasks, now or once it has connected and has a free slot.
+func (ex *executorEntry) usable() bool {
+	return ex.slots > 0 && !ex.suspect && !ex.retired && !ex.excluded && !ex.leaving()
+}
+
+// isolated reports whether the executor holds a task that must run alone.
+func (ex *executorEntry) isolated() bool { return ex.held != nil && ex.held.runsAlone() }
+
 // free returns how many more tasks the executor can accept now.
 func (ex *executorEntry) free() int {
-	if ex.conn == nil || ex.suspect || ex.retired || ex.leaving() {
+	if ex.conn == nil || !ex.usable() || ex.isolated() {
 		return 0
+	}
+	if ex.load.crashed && !ex.info.State.Confirmed() {
+		return 0 // until then, the leader would count a crash against the application
 	}
 	slots := ex.slots - ex.lingering
 	return max(0, min(ex.window()-ex.busy, slots+MaxFetching+ex.prefetchLimit()-ex.count))

@@ -65,6 +65,7 @@ func testConfig() Config {
 	return Config{
 		App: func() model.AppID { return drivertest.App }, CoresPerTask: 1,
 		SuspectAfter: 10 * time.Second, ExecutorTimeout: time.Minute, AnnounceWait: 15 * time.Second,
+		Exclude:  func(context.Context, []model.WorkerID) error { return model.ErrConflict },
 		Observer: func(Event) {}, Logger: hclog.NewNullLogger(),
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// killList asks the leader to kill timed-out and decommissioned executors, which would otherwise
+// killList asks the leader to kill executors that get no more tasks, which would otherwise
 // keep their cores. An entry stays until the leader accepts the request or reports the executor's
 // exit, however long an outage lasts. Each executor is added at most once per reason, which bounds
 // the list. It is safe for concurrent use.
@@ -26,8 +26,26 @@ type killList struct {
 	wake    chan struct{}
 }
 
-// reasonTimedOut is the kill reason for an executor that exceeded ExecutorTimeout.
-const reasonTimedOut = "executor heartbeat to the driver timed out"
+// Kill reasons.
+const (
+	reasonTimedOut = "executor heartbeat to the driver timed out"
+	reasonExcluded = "the driver excluded this worker because tasks fail on it"
+	reasonMoved    = "the driver needs an executor on another worker to retry a task"
+)
+
+// evict gives an executor no new tasks and kills it once it is idle.
+func (l *loop) evict(ex *executorEntry, reason string) {
+	if !ex.retired {
+		ex.retired, ex.evicted = true, reason
+		l.killIfDrained(ex)
+	}
+}
+
+func (l *loop) killIfDrained(ex *executorEntry) {
+	if ex.evicted != "" && ex.count == 0 {
+		l.kills.add(ex.info.ID, ex.evicted)
+	}
+}
 
 func newKillList() *killList {
 	return &killList{timeout: killTimeout, retryDelay: killRetry, reasons: make(map[model.ExecutorID]string), wake: make(chan struct{}, 1)}

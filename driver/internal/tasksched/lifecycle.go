@@ -24,20 +24,23 @@ func (l *loop) applyUpdates() *model.DriverEnded {
 func (l *loop) announced(e model.DriverExecutor) {
 	ex := l.executors[e.ID]
 	if e.Ended() {
-		l.kills.drop(e.ID)
+		defer l.kills.drop(e.ID)
 	}
 	switch {
 	case l.gone.has(e.ID):
 		return
 	case e.Ended():
+		l.reportStartFailure(e)
 		if ex == nil {
 			l.gone.add(e.ID)
 			break
 		}
 		ex.info.State = e.State
-		l.removeExecutor(ex, exitReason(e))
+		l.checkCrashLoop(ex, e)
+		l.removeExecutor(ex, exitReason(e), e.Cause == model.CauseApp || e.Cause == model.CauseClean)
 	case ex == nil:
 		ex = newExecutorEntry(e, l.queueFor(e.Profile), &l.rules)
+		_, ex.excluded = l.exclusions.until[e.Worker]
 		l.executors[e.ID] = ex
 		l.event(ex, Event{Kind: EventExecutorAdded})
 		if ex.slots == 0 {
@@ -48,6 +51,35 @@ func (l *loop) announced(e model.DriverExecutor) {
 	}
 	delete(l.unknown, e.ID)
 	l.unpark(e.ID)
+}
+
+// reportStartFailure warns about the first executor on each worker that could not be started.
+func (l *loop) reportStartFailure(e model.DriverExecutor) {
+	if e.Cause != model.CauseStart || l.startFailed[e.Worker] {
+		return
+	}
+	l.startFailed[e.Worker] = true
+	l.warn(Event{
+		Kind: EventStartFailed, Executor: e.ID, Worker: e.Worker, Host: e.Host,
+		Reason: fmt.Sprintf("executor %d on worker %s (%s): %s", e.ID, e.Worker, e.Host, e.Reason),
+	})
+}
+
+// checkCrashLoop stops the driver if executors keep crashing without a task to blame. The leader
+// replaces executors that had connected without delay or limit.
+func (l *loop) checkCrashLoop(ex *executorEntry, e model.DriverExecutor) {
+	if e.Cause != model.CauseApp || !ex.ready || ex.count > 0 || time.Since(ex.readyAt) > model.QuickExitMs*time.Millisecond {
+		return
+	}
+	if l.idleCrashes++; l.idleCrashes >= model.FailuresLimit {
+		l.err = fmt.Errorf("%d idle executors crashed; see hearth logs %s/%d: %s", l.idleCrashes, l.cfg.App(), e.ID, exitReason(e))
+	}
+}
+
+// warn logs an event's reason and passes the event to the observer.
+func (l *loop) warn(e Event) {
+	l.log.Warn(e.Reason)
+	l.event(nil, e)
 }
 
 // exitReason describes how an executor terminated.
@@ -115,7 +147,7 @@ func (l *loop) checkTimeouts(now time.Time) {
 	}
 	for _, ex := range lost {
 		l.kills.add(ex.info.ID, reasonTimedOut)
-		l.removeExecutor(ex, fmt.Sprintf("no heartbeat for %s", now.Sub(ex.lastContact).Round(time.Millisecond)))
+		l.removeExecutor(ex, fmt.Sprintf("no heartbeat for %s", now.Sub(ex.lastContact).Round(time.Millisecond)), true)
 	}
 	for id, since := range l.unknown {
 		if l.awaited(since, now) >= 2*l.cfg.AnnounceWait {
@@ -134,8 +166,8 @@ func (l *loop) checkTimeouts(now time.Time) {
 }
 
 // removeExecutor removes an executor and requeues its tasks in a single loop step. Afterwards it
-// gets no tasks and its messages are ignored.
-func (l *loop) removeExecutor(ex *executorEntry, reason string) {
+// gets no tasks and its messages are ignored. crashed means that one of its tasks may be the cause.
+func (l *loop) removeExecutor(ex *executorEntry, reason string, crashed bool) {
 	if ex.conn != nil {
 		c := ex.conn
 		l.disconnect(c)
@@ -146,12 +178,18 @@ func (l *loop) removeExecutor(ex *executorEntry, reason string) {
 	held := ex.tasks()
 	l.log.Info("executor removed", "executor", int(ex.info.ID), "host", ex.info.Host, "tasks", len(held), "reason", reason)
 	l.event(ex, Event{Kind: EventExecutorEnded, Tasks: len(held), Ready: ex.ready, Reason: reason})
+	l.rules.crashed = l.rules.crashed || crashed && len(held) > 0
 	var again []*task
 	for _, t := range held {
 		l.release(t)
 		switch {
 		case t.cancelled:
 			l.drop(t, model.TaskKilled, "cancelled; executor terminated: "+reason)
+		case crashed && t.blame(ex.info.Worker, len(held) == 1):
+			res := notDone(t, model.TaskFailed, fmt.Sprintf("crashed its executor %d times; last exit: %s", MaxCrashes, reason))
+			res.Executor = ex.info.ID
+			r := l.deliver(t, &res)
+			r.Host, r.Worker, r.FailedOn = ex.info.Host, ex.info.Worker, t.past.failedOn
 		case t.reruns >= MaxReruns:
 			why := fmt.Sprintf("executor lost %d times; last reason: %s", t.reruns+1, reason)
 			l.drop(t, model.TaskNotRun, why)

@@ -12,6 +12,7 @@ const (
 	MaxUndelivered      = 4096
 	MaxUndeliveredBytes = 64 << 20
 	MaxReruns           = 8
+	MaxCrashes          = 3
 	MaxSlots            = 512
 	MaxFetching         = 16
 	MaxTaskFileBytes    = 32 << 20
@@ -38,6 +39,19 @@ const (
 	shortProcessMicros = 100_000
 	// recallAfter is how long an executor may complete nothing before its tasks are recalled.
 	recallAfter = 500 * time.Millisecond
+)
+
+// Retries and exclusion.
+const (
+	// maxStrikes is the number of strikes at which a worker is excluded, for excludeFor.
+	maxStrikes = 5
+	excludeFor = model.ExclusionMs * time.Millisecond
+	// moveAfter is how long a retry waits for a busy executor before an idle one is moved for it.
+	moveAfter = time.Second
+	// moveTimeout limits the wait for an executor on another worker.
+	moveTimeout = 3 * time.Second
+	// moveRest is how long the result of an unsuccessful move is remembered.
+	moveRest = 30 * time.Second
 )
 
 // Batch and buffer sizes.

@@ -10,6 +10,7 @@ import (
 type Load struct {
 	Waiting   int // tasks waiting for a slot
 	Running   int // tasks occupying a slot
+	Slots     int // expected slots per executor; 0 if unknown
 	Executors []ExecutorInfo
 }
 
@@ -19,7 +20,7 @@ func (s *Scheduler) Loads(ctx context.Context) (map[int]*Load, error) {
 	err := s.call(ctx, func(l *loop) {
 		for _, pq := range l.queues {
 			if pq.used || pq.profile == model.ProfileDefault {
-				out[pq.profile] = &Load{Waiting: pq.waiting()}
+				out[pq.profile] = &Load{Waiting: pq.waiting(), Slots: pq.slots}
 			}
 		}
 		for _, e := range l.executorInfos() {
@@ -66,7 +67,10 @@ func (s *Scheduler) RecordTargets(ctx context.Context, totals map[int]int) error
 	})
 }
 
-// SetTaskCores sets the cores per task of a profile. Call it before requesting its executors.
-func (s *Scheduler) SetTaskCores(ctx context.Context, profile, cores int) error {
-	return s.call(ctx, func(l *loop) { l.queueFor(profile).taskCores = cores })
+// SetCores sets a profile's cores per executor and per task. Call it before requesting its executors.
+func (s *Scheduler) SetCores(ctx context.Context, profile, perExecutor, perTask int) error {
+	return s.call(ctx, func(l *loop) {
+		pq := l.queueFor(profile)
+		pq.taskCores, pq.slots = perTask, perExecutor/perTask
+	})
 }

@@ -52,19 +52,29 @@ type loop struct {
 	touched   []*executorEntry
 	recalled  []*task // recalled in this iteration
 
-	finishing bool // dispatch has stopped
-	stop      bool // run must return
+	exclusions exclusions
+	move       move
+	// startFailed holds the workers for which a start failure has been reported.
+	startFailed map[model.WorkerID]bool
+	// idleCrashes counts the executors since the last result that crashed soon after connecting,
+	// without a task.
+	idleCrashes int
+
+	err       error // run must return this error
+	finishing bool  // dispatch has stopped
+	stop      bool  // run must return
 }
 
 func newLoop(s *Scheduler, session Session) *loop {
 	l := &loop{
 		cfg: s.cfg, log: s.cfg.Logger, session: session,
 		wake: s.wake, calls: s.calls, submits: &s.submits, mail: &s.mail, updates: s.updates, out: &s.out,
-		kills:     newKillList(),
-		executors: make(map[model.ExecutorID]*executorEntry),
-		byConn:    make(map[*conn]*executorEntry),
-		unknown:   make(map[model.ExecutorID]time.Time),
-		tasks:     make(map[model.TaskID]*task),
+		kills:      newKillList(),
+		executors:  make(map[model.ExecutorID]*executorEntry),
+		byConn:     make(map[*conn]*executorEntry),
+		unknown:    make(map[model.ExecutorID]time.Time),
+		tasks:      make(map[model.TaskID]*task),
+		exclusions: newExclusions(), startFailed: make(map[model.WorkerID]bool),
 	}
 	l.queueFor(model.ProfileDefault)
 	return l
@@ -90,16 +100,15 @@ func (l *loop) run(ctx context.Context, sessionEnded, serverEnded <-chan error) 
 			if ended := l.applyUpdates(); ended != nil {
 				return l.appEnded(*ended)
 			}
+			if l.err != nil {
+				l.stopExecutors()
+				return l.err
+			}
 			l.decommission()
 		case <-tick.C:
-			l.checkTimeouts(time.Now())
-			l.rebalance(time.Now())
-			l.warnStarved(time.Now())
-			l.decommission()
-			for _, ex := range l.order {
-				ex.ackNow = len(ex.acks) > 0
-				l.touch(ex)
-			}
+			l.tick(time.Now())
+		case err := <-l.exclusions.responses:
+			l.exclusionsSynced(err)
 		case <-l.locality.wake():
 			l.pushFront(l.locality.expired(time.Now()))
 		case err := <-sessionEnded:
@@ -121,6 +130,19 @@ func (l *loop) run(ctx context.Context, sessionEnded, serverEnded <-chan error) 
 				return nil
 			}
 		}
+	}
+}
+
+// tick runs the periodic checks and sends the delayed acks.
+func (l *loop) tick(now time.Time) {
+	l.checkTimeouts(now)
+	l.rebalance(now)
+	l.warnStarved(now)
+	l.expireExclusions(now)
+	l.decommission()
+	for _, ex := range l.order {
+		ex.ackNow = len(ex.acks) > 0
+		l.touch(ex)
 	}
 }
 
@@ -184,10 +206,12 @@ func (l *loop) takeSubmitted() {
 // flush completes a loop iteration. It publishes the results in one batch, dispatches tasks and
 // sends each executor its tasks and acks.
 func (l *loop) flush() {
+	l.requeue()
+	l.reviewRetries()
+	l.syncExclusions()
 	if len(l.completed) > 0 {
 		l.completed = l.out.add(l.completed)
 	}
-	l.requeue()
 	l.dispatch()
 	l.submits.updateQuotas(l.queues)
 	for _, ex := range l.touched {

@@ -22,6 +22,7 @@ type loadRules struct {
 	// bounded means that the executors have more slots than Config.MaxRunning.
 	bounded    bool
 	noPrefetch bool
+	crashed    bool // an executor has crashed while it held tasks
 }
 
 func (r *loadRules) refresh(l *loop) {

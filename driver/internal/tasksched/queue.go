@@ -13,10 +13,13 @@ type profileQueue struct {
 	profile int
 	// taskCores is the number of cores per task.
 	taskCores int
+	// slots is the expected number of slots per executor, or 0 if unknown.
+	slots int
 	// target is the number of executors last requested, or -1 before the first request.
 	target     int
 	queue      queue
-	preferring int // additional tasks waiting in the localityQueue
+	retries    []*retryQueue // tasks with a history; they go first
+	preferring int           // additional tasks waiting in the localityQueue
 	// used is set by the first task.
 	used bool
 	// starved is when tasks began waiting without any executor, or zero.
@@ -24,7 +27,15 @@ type profileQueue struct {
 	warned  bool
 }
 
-func (pq *profileQueue) waiting() int { return pq.queue.size + pq.preferring }
+func (pq *profileQueue) waiting() int { return pq.queued() + pq.preferring }
+
+func (pq *profileQueue) queued() int {
+	n := pq.queue.size
+	for _, q := range pq.retries {
+		n += q.size
+	}
+	return n
+}
 
 // queueFor returns a profile's queue, creating it if needed.
 func (l *loop) queueFor(profile int) *profileQueue {
@@ -41,7 +52,7 @@ func (l *loop) queueFor(profile int) *profileQueue {
 // queued counts the waiting tasks, excluding those in the localityQueue.
 func (l *loop) queued() (n int) {
 	for _, pq := range l.queues {
-		n += pq.queue.size
+		n += pq.queued()
 	}
 	return n
 }
@@ -53,14 +64,14 @@ func (l *loop) pushFront(ts []*task) {
 	if len(ts) == 0 {
 		return
 	}
-	if len(l.queues) == 1 {
-		l.queues[0].queue.pushFront(ts)
-		return
-	}
 	for _, pq := range l.queues {
 		var own []*task
 		for _, t := range ts {
-			if t.profile == pq.profile {
+			switch {
+			case t.profile != pq.profile:
+			case t.past != nil:
+				l.enqueueRetry(t)
+			default:
 				own = append(own, t)
 			}
 		}

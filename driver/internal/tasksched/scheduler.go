@@ -22,6 +22,9 @@ type Config struct {
 	// App returns the application ID, which must be known by the time Serve is called.
 	App    func() model.AppID
 	Killer Killer
+	// Exclude replaces the workers on which the leader places no executors. Its error wraps
+	// model.ErrConflict if no other worker could run them.
+	Exclude func(context.Context, []model.WorkerID) error
 	// Dynamic reports that dynamic allocation is enabled. It only affects warnings.
 	Dynamic bool
 
@@ -89,6 +92,8 @@ func (s *Scheduler) Serve(ctx context.Context, session Session, sessionEnded, se
 	killCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
 	wg.Go(func() { l.kills.run(killCtx, s.cfg.Killer, s.cfg.App(), s.cfg.Logger) })
+	requests, responses := l.exclusions.requests, l.exclusions.responses
+	wg.Go(func() { sendExclusions(killCtx, &s.cfg, requests, responses) })
 	err := l.run(ctx, sessionEnded, serverEnded)
 	cancel()
 	l.abandon()

@@ -78,9 +78,6 @@ func TestExecutorLoss_StopsAfterMaxReruns(t *testing.T) {
 	r := start(t, nil)
 	addr := r.addr
 	r.submit("poison")
-	if MaxReruns+1 >= model.FailuresLimit {
-		t.Errorf("the application would fail before the task: %d losses, failure limit %d", MaxReruns+1, model.FailuresLimit)
-	}
 	for id := range model.ExecutorID(MaxReruns + 1) {
 		r.cluster.place(id, 1)
 		p := r.join(addr, id)

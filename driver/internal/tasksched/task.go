@@ -33,6 +33,8 @@ type Task struct {
 	// Retry marks the resubmission of a failed task. It runs before new tasks and is exempt from
 	// MaxQueued.
 	Retry bool
+	// FailedOn is Result.FailedOn of the previous try. The task runs on another worker if possible.
+	FailedOn []model.WorkerID
 	// Tag is an opaque value returned in the Result.
 	Tag any
 }
@@ -45,6 +47,8 @@ type Result struct {
 	Reruns int    // times the task was rerun after executor loss
 	Host   string // host that ran the task
 	Worker model.WorkerID
+	// FailedOn lists the workers on which a failed task has failed so far. Pass it to the retry.
+	FailedOn []model.WorkerID
 	// StdoutFile and StderrFile are the writers that Config.Spill opened for long output. They hold
 	// the entire stream, and the consumer must close them. They are nil if nothing was spilled.
 	StdoutFile io.WriteCloser
@@ -137,6 +141,7 @@ type task struct {
 	// prev and next link the owner's task list.
 	prev, next *task
 	locality   *localityTask
+	past       *history // nil until an attempt fails
 }
 
 // fill initializes a zeroed record. The ID is assigned on submission.
@@ -150,6 +155,9 @@ func (rec *task) fill(t *Task) {
 	s.Attempt, s.TimeoutMs, s.Function, s.Argument = 1, timeout, t.Function, t.Argument
 	if t.Function == "" {
 		s.Argv, s.Env, s.Dir, s.Files, s.Return = t.Argv, t.Env, t.Dir, t.Files, t.Return
+	}
+	if len(t.FailedOn) > 0 {
+		rec.history().failedOn = t.FailedOn
 	}
 	if t.Locality != nil {
 		rec.locality = newLocalityTask(rec, t.Locality)

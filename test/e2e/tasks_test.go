@@ -1,0 +1,153 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
+)
+
+// awaitNamed waits until missing returns "" for the active application with the given name.
+func (c *cluster) awaitNamed(t *testing.T, name, what string, missing func(model.AppView) string) {
+	t.Helper()
+	took := eventually(t, settleWithin, what, func() string {
+		for _, a := range c.status(t).Apps {
+			if a.Name == name && !a.Terminal {
+				return missing(c.describe(t, a.ID))
+			}
+		}
+		return "not registered"
+	})
+	t.Logf("%s after %s", what, took)
+}
+
+// awaitRelease waits until an application has shrunk to one core, and then creates the file gate.
+func (c *cluster) awaitRelease(t *testing.T, name, gate string) {
+	t.Helper()
+	c.awaitNamed(t, name, "idle executors are released", func(v model.AppView) string {
+		if len(v.Executors) < 2 || v.Cores != 1 {
+			return fmt.Sprintf("%d cores, %d executors so far", v.Cores, len(v.Executors))
+		}
+		return ""
+	})
+	if err := os.WriteFile(gate, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// wantUnreachable checks that cmd, which advertises 127.0.0.2 but does not listen there, says why
+// nothing starts.
+func (c *cluster) wantUnreachable(t *testing.T, name string, cmd *command) {
+	t.Helper()
+	c.awaitNamed(t, name, "a second executor has failed", func(v model.AppView) string {
+		if len(v.Executors)-len(live(v)) < 2 {
+			return "not yet"
+		}
+		return ""
+	})
+	if err := cmd.cmd.Process.Signal(syscall.SIGINT); err != nil {
+		t.Fatal(err)
+	}
+	cmd.wait(t).wantStderr(t, "executor 0 on worker ", "cannot connect to driver at 127.0.0.2:", "connection refused", "--advertise")
+}
+
+func wantLines(t *testing.T, r result, text string, n int) {
+	t.Helper()
+	if got := strings.Count(r.stdout, text); got != n {
+		t.Errorf("got %q %d times, want %d\nstdout: %s\nstderr: %s", text, got, n, clip(r.stdout), clip(r.stderr))
+	}
+}
+
+func TestRun_ContainsFailures(t *testing.T) {
+	c := newCluster(t, size{masters: 1, workers: 3, cores: 2})
+	failOnFirst := `test $HEARTH_WORKER_ID != ` + c.workers[0].ID + ` && echo ok #`
+	t.Run("a bad worker", func(t *testing.T) {
+		r := startHearth(t, c.env(c.masterList), numbers(100), "run", "--retries", "2", failOnFirst).wait(t)
+		wantLines(t, r.wantCode(t, 0), "ok\n", 100)
+	})
+	t.Run("the only executor moves", func(t *testing.T) {
+		for _, w := range c.workers[:2] { // it starts on at most one of them
+			c.run(t, "run", "-j", "1", "--retries", "3", "test $HEARTH_WORKER_ID = "+w.ID+" #", ":::", "1").wantCode(t, 0)
+		}
+	})
+	t.Run("one worker has the directory", func(t *testing.T) {
+		// Each executor resolves the link in its own worker's data directory.
+		link := filepath.Join(t.TempDir(), "link")
+		if err := os.Symlink("/proc/self/cwd/../../../input", link); err != nil {
+			t.Fatal(err)
+		}
+		args := []string{"run", "-j", "1", "--chdir", link, "echo $HEARTH_WORKER_ID #", ":::", "1", "2"}
+		c.run(t, args...).wantCode(t, 254).wantStderr(t, link, "tried 3 workers")
+		if err := os.Mkdir(filepath.Join(c.dataDir(c.workers[1]), "input"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		wantLines(t, c.run(t, args...).wantCode(t, 0), c.workers[1].ID, 2)
+	})
+	t.Run("tasks that kill their executor", func(t *testing.T) {
+		r := startHearth(t, c.env(c.masterList), numbers(40), "run", "case {} in 7|27) kill -9 $PPID; sleep 60;; esac; echo ok").wait(t)
+		wantLines(t, r.wantCode(t, 2).wantStderr(t, "crashed its executor"), "ok\n", 38)
+	})
+}
+
+func TestRun_AllocatesPerTask(t *testing.T) {
+	testtier.Long(t)
+	c := newCluster(t, size{masters: 1, workers: 1})
+	c.restartWith(t, c.workers[0], "--resources", "gpu=0,1")
+	t.Run("resources", func(t *testing.T) {
+		// A task fails if another holds its GPU, and waits until both GPUs have been used.
+		script := `cd ` + t.TempDir() + `; g=$CUDA_VISIBLE_DEVICES; mkdir lock$g && touch used$g || exit
+			until test -e used0 -a -e used1; do sleep 0.05; done; rmdir lock$g; echo $OMP_NUM_THREADS $HEARTH_MEMORY_MIB; : {}`
+		r := c.run(t, "run", "--resource", "gpu=1", "--memory", "64m", script, ":::", "1", "2", "3", "4")
+		wantLines(t, r.wantCode(t, 0), "1 64\n", 4)
+	})
+	t.Run("idle executors", func(t *testing.T) {
+		gate := filepath.Join(t.TempDir(), "gate")
+		cmd := c.start(t, "run", "--name", "idle", "until test -e {}; do sleep 0.05; done", ":::", gate, "/", "/", "/", "/", "/")
+		c.awaitRelease(t, "idle", gate)
+		cmd.wait(t).wantCode(t, 0)
+	})
+	t.Run("an unreachable driver", func(t *testing.T) {
+		c.wantUnreachable(t, "lost", c.start(t, "run", "--name", "lost", "--advertise", "127.0.0.2", "true", ":::", "1"))
+	})
+}
+
+func TestProgram_ContainsFailuresAndAllocatesPerCall(t *testing.T) {
+	testtier.Long(t)
+	path := buildProgram(t, "test/e2e/testdata/faults")
+	c := newCluster(t, size{masters: 1, workers: 3, cores: 2})
+	start := func(t *testing.T, args ...string) *command {
+		return startBinary(t, path, c.env(c.masterList), "", args...)
+	}
+	t.Run("a bad worker", func(t *testing.T) {
+		wantLines(t, start(t, slices.Repeat([]string{"fail-on:" + c.workers[0].ID}, 100)...).wait(t), "ok\n", 100)
+	})
+	for _, cores := range []string{"1", "2"} {
+		t.Run("calls that exit, executor cores "+cores, func(t *testing.T) {
+			args := slices.Repeat(append([]string{"exit"}, slices.Repeat([]string{"ok"}, 19)...), 2)
+			r := start(t, append(args, "--executor-cores", cores)...).wait(t).wantCode(t, 0)
+			wantLines(t, r, "ok\n", 38)
+			wantLines(t, r, "crashed its executor", 2)
+		})
+	}
+	t.Run("idle executors", func(t *testing.T) {
+		gate := filepath.Join(t.TempDir(), "gate")
+		cmd := start(t, "--name", "idle", "hold:"+gate, "ok", "ok", "ok")
+		c.awaitRelease(t, "idle", gate)
+		wantLines(t, cmd.wait(t), "ok\n", 4)
+	})
+	t.Run("an unreachable driver", func(t *testing.T) {
+		c.wantUnreachable(t, "lost", start(t, "--name", "lost", "--advertise", "127.0.0.2", "ok"))
+	})
+	t.Run("resources", func(t *testing.T) {
+		c.restartWith(t, c.workers[0], "--resources", "gpu=0,1")
+		wantLines(t, start(t, "--resource", "gpu=1", "--memory", "64m", "allocation", "allocation").wait(t), "1 core, 64 MiB, 1 GPU\n", 2)
+	})
+}
