@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hearthd/hearth/model"
 )
 
 func TestRun_UsesCurrentDirectory(t *testing.T) {
@@ -75,5 +77,14 @@ func TestRun_ReturnsFiles(t *testing.T) {
 	escaped, _ := os.ReadDir(outside)
 	if got := strings.Join(here, " "); got != "in link long partial sub" || len(escaped) > 0 {
 		t.Errorf("files here: %s; outside: %v", got, escaped)
+	}
+}
+
+// An old executor ignores Return, and a hostile one may send any name.
+func TestStoreReturned_WritesOnlyRequestedFiles(t *testing.T) {
+	t.Chdir(t.TempDir())
+	err := storeReturned([]string{"wanted"}, []model.File{{Name: ".profile", Mode: 0o600}})
+	if here, _ := os.ReadDir("."); err == nil || !strings.Contains(err.Error(), `"wanted"`) || len(here) > 0 {
+		t.Errorf("got %v and the files %v, want an error and no files", err, here)
 	}
 }

@@ -1,6 +1,7 @@
 package tasksched
 
 import (
+	"archive/tar"
 	"bytes"
 	"errors"
 	"io"
@@ -128,5 +129,39 @@ func TestSpill_RerunsTaskOnExecutorLoss(t *testing.T) {
 	res := r.result()
 	if res.Attempt != 2 || res.OutputErr == nil || !strings.Contains(res.OutputErr.Error(), "disk is full") {
 		t.Errorf("result %+v", res)
+	}
+}
+
+func TestReturn_RejectsBadArchives(t *testing.T) {
+	t.Parallel()
+	r := start(t, func(*Config) {})
+	r.cluster.place(0, 1)
+	a := r.join(r.addr, 0)
+
+	r.submit("oversized")
+	res := drivertest.Done(a.Tasks(1)[0])
+	res.ArchiveBytes = model.MaxReturnBytes + 1
+	a.Report(res)
+	if got := r.result(); !errors.Is(got.OutputErr, model.ErrTooLarge) {
+		t.Errorf("result %+v, want ErrTooLarge", got)
+	}
+
+	// The header promises more than the archive holds, which must not be allocated.
+	var archive bytes.Buffer
+	if err := tar.NewWriter(&archive).WriteHeader(&tar.Header{Name: "f", Size: 1 << 50}); err != nil {
+		t.Fatal(err)
+	}
+	r.submit("corrupt")
+	res = drivertest.Done(a.Tasks(1)[0])
+	res.ArchiveBytes = int64(archive.Len())
+	a.Report(res)
+	if m := a.Next(); m.Fetch == nil || !m.Fetch.Archive {
+		t.Fatalf("message %+v, want a fetch of the archive", m)
+	}
+	if err := a.Stream.Send(model.ExecutorUp{Chunk: &model.OutputChunk{ID: res.ID, Data: archive.Bytes()}}); err != nil {
+		t.Fatal(err)
+	}
+	if got := r.result(); !errors.Is(got.OutputErr, model.ErrInvalid) {
+		t.Errorf("result %+v, want ErrInvalid", got)
 	}
 }
