@@ -39,7 +39,7 @@ func SplitArgs(words []string) (command string, sources []Source, err error) {
 		args := words[1 : 1+until(words[1:])]
 		switch {
 		case linked && len(sources) == 0:
-			return command, nil, fmt.Errorf("%w: %s must follow ::: or ::::", model.ErrInvalid, words[0])
+			return command, nil, fmt.Errorf("%w: %s must follow a ::: or :::: source", model.ErrInvalid, words[0])
 		case separator == ":::":
 			sources = append(sources, Source{Args: args, Linked: linked})
 		case len(args) == 0 || slices.Contains(args, ""):

@@ -38,7 +38,7 @@ driver's user. If the URL has no #sha256=DIGEST, submit downloads the artifact
 first to compute it. Use #name=PATH to change the file name.`,
 		Example: "  hearth driver submit --file job.py -- python3 job.py --date 2026-11-30\n" +
 			"  hearth driver submit --supervise --artifact https://example.org/jobs/driver -- ./driver\n" +
-			"  hearth driver submit --wait -- /bin/sh -c 'seq 100 | hearth run -- ./simulate {}'",
+			"  hearth driver submit --wait -- /bin/sh -c 'seq 100 | hearth run --chdir /srv ./simulate'",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return f.submit(cmd, s, args) },
 	}
