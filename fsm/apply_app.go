@@ -47,6 +47,9 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 		Spec: spec, State: model.AppWaiting, Live: map[int]int{},
 		SubmittedWall: t.wall, SubmittedTick: t.tick, ChangeIndex: t.index,
 	}
+	if spec.Restart == model.RestartOnFailure {
+		a.Job = &model.Job{}
+	}
 	t.initial.assign(a)
 	t.meta.nextApp++
 	t.addApp(a)

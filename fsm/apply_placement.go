@@ -65,7 +65,13 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 	if app.State == model.AppWaiting {
 		app.State, app.StartedWall = model.AppRunning, t.wall
 	}
+	if app.Job != nil {
+		e.Job = takeIndex(app, w.ID)
+	}
 	t.addExecutor(app, e)
+	if app.Job != nil && app.Spec.MinExecutors <= 1 {
+		t.steer(app)
+	}
 	return PlacementResult{Executor: e.ID}
 }
 
@@ -237,6 +243,9 @@ func (t *tx) checkGang(gang []model.Placement) (model.Rejection, string) {
 		plan.Live[p.Profile]++
 		plan.CoresGranted += p.Cores
 		plan.NextExecutor++
+		if plan.Job != nil {
+			takeIndex(plan, w.ID)
+		}
 	}
 	return model.RejectNone, ""
 }

@@ -34,6 +34,10 @@ func policyOf(a *model.App) failurePolicy {
 // handleExit applies the failure policy to an active application after executor e exits. before is
 // e's last non-terminal state.
 func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorState) {
+	if a.Job != nil {
+		t.handleJobExit(a, e)
+		return
+	}
 	stable := t.stableSince(a)
 	if before == model.ExecutorRunning {
 		stable = max(stable, stableAt(a, e, t.tick))
@@ -173,9 +177,13 @@ func (t *tx) setExcluded(a *model.App, workers []string) bool {
 
 // fitsElsewhere reports whether any non-excluded worker could fit p when idle.
 func (t *tx) fitsElsewhere(a *model.App, p model.Profile) bool {
+	return t.fitsExcept(a, p, func(w model.WorkerID) bool { return excluded(a, w, t.tick) })
+}
+
+func (t *tx) fitsExcept(a *model.App, p model.Profile, skip func(model.WorkerID) bool) bool {
 	found := false
 	t.workers.walk(nil, func(w *model.Worker) bool {
-		found = w.Schedulable() && !excluded(a, w.ID, t.tick) && model.HasLabels(w, a.Spec.Require) &&
+		found = w.Schedulable() && !skip(w.ID) && model.HasLabels(w, a.Spec.Require) &&
 			model.Fits(model.FreeOf(w.Offer, model.Usage{}), max(1, p.Cores), p.MemoryMiB, p.Resources)
 		return !found
 	})

@@ -167,6 +167,7 @@ func (c *checker) checkApp(a *model.App) {
 		c.bad("application %s: %d failures, %d profiles, ended at tick %d", a.ID, len(a.Failures), len(a.Profiles), a.EndedTick)
 	}
 	c.checkFinished(a)
+	c.checkJob(a)
 }
 
 func (c *checker) checkFinished(a *model.App) {

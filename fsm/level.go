@@ -25,6 +25,10 @@ func minLevel(c *replogv1.Command) uint32 {
 		if k.SetTargets.GetSetExcluded() || len(k.SetTargets.GetExcluded()) > 0 {
 			return 3
 		}
+	case *replogv1.Command_RegisterApp:
+		if k.RegisterApp.GetSpec().GetRestart() == string(model.RestartOnFailure) {
+			return 3
+		}
 	case *replogv1.Command_RegisterWorker:
 		if k.RegisterWorker.GetOffer().GetDiskFault() != "" {
 			return 2

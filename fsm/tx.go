@@ -101,7 +101,7 @@ func cloneApp(a *model.App) *model.App {
 	c := *a
 	c.Live = maps.Clone(a.Live)
 	c.Failures, c.Excluded = slices.Clone(a.Failures), slices.Clone(a.Excluded)
-	c.Finished = slices.Clip(a.Finished)
+	c.Finished, c.Job = slices.Clip(a.Finished), a.Job.Clone()
 	return &c
 }
 

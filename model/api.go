@@ -225,10 +225,18 @@ type LogRequest struct {
 	Follow bool
 }
 
+// A worker starts each stderr log with two lines: LogHeaderStart and the command, then LogHeaderRule.
+const (
+	LogHeaderStart = "Hearth executor command:"
+	LogHeaderRule  = "========================================" // 40 characters, as in Spark
+)
+
 // LogChunk holds up to MaxLogChunk bytes of output.
 type LogChunk struct {
 	Offset int64
 	Data   []byte
+	// Truncated is set on the chunk at offset 0 if rotation has deleted earlier output.
+	Truncated bool
 }
 
 // CreateTokenRequest describes a new access token. It carries only the hash of the secret.

@@ -59,6 +59,8 @@ type Restart string
 const (
 	RestartAlways Restart = "always" // replace executors that exit
 	RestartNever  Restart = "never"  // the first failure fails the application
+	// RestartOnFailure makes the application a Job with Completions indexes. It needs feature level 3.
+	RestartOnFailure Restart = "on-failure"
 )
 
 // DisconnectPolicy determines what a worker does with an executor when it loses contact with the
@@ -105,6 +107,8 @@ type AppSpec struct {
 	// FINISHED. Zero keeps its executors running indefinitely.
 	Completions int
 	Restart     Restart
+	// Retries is how often a failed index is run again (RestartOnFailure only).
+	Retries int
 	// MaxRuntimeMs fails the application this long after registration, measured on the cluster
 	// clock. Zero means no limit.
 	MaxRuntimeMs int64
@@ -231,7 +235,8 @@ type App struct {
 	Targets  map[int]int
 
 	NextExecutor ExecutorID
-	Completed    int // clean exits counted toward Completions
+	Completed    int  // clean exits counted toward Completions
+	Job          *Job // nil unless Spec.Restart is RestartOnFailure
 	// CoresGranted is the sum over executors that still hold cores.
 	CoresGranted int
 	// CoresLeaving is the part of CoresGranted held by executors marked Leaving.
@@ -268,6 +273,7 @@ func (a *App) Clone() *App {
 	c.Live = maps.Clone(a.Live)
 	c.Failures = slices.Clone(a.Failures)
 	c.Excluded = slices.Clone(a.Excluded)
+	c.Job = a.Job.Clone()
 	c.Finished = slices.Clone(a.Finished)
 	c.FinishedCount = maps.Clone(a.FinishedCount)
 	return &c
@@ -294,6 +300,8 @@ type Executor struct {
 	// Leaving is set when a drain displaces the executor. It no longer counts against core limits,
 	// and its exit does not count as a failure.
 	Leaving bool
+	// Job is the index that the executor runs, or nil if its application is not a job.
+	Job *JobIndex
 
 	PlacedTick  int64
 	LaunchTick  int64 // process started; 0 = not yet

@@ -31,6 +31,9 @@ func Wanted(a *App, profile int) int {
 	if c := a.Spec.CompletionsWanted(); c > 0 && profile == ProfileDefault {
 		target = min(target, c-a.Completed)
 	}
+	if j := a.Job; j != nil { // an executor that is being killed holds its index until it exits
+		target = min(target, a.Live[profile]+len(j.Waiting)+a.Spec.Completions-j.Next)
+	}
 	return max(target, 0)
 }
 

@@ -35,6 +35,7 @@ func (s AppSpec) Validate() error {
 		bad("driver %q, attempt %d: must identify a cluster-mode driver attempt or be unset", s.Driver, s.Attempt)
 	}
 	s.validatePlace(bad)
+	s.validateJob(bad)
 	errs = append(errs, s.Profile.validate()...)
 	errs = append(errs, s.Command.validate()...)
 	for _, f := range s.Files {
@@ -70,6 +71,18 @@ func (s AppSpec) Validate() error {
 		errs = append(errs, fmt.Errorf("%w: application spec is %d bytes including files; the limit is %d", ErrTooLarge, n, MaxSpecBytes))
 	}
 	return errors.Join(errs...)
+}
+
+func (s AppSpec) validateJob(bad func(string, ...any)) {
+	job := s.Restart == RestartOnFailure
+	switch {
+	case job && (s.Kind != AppKindCommand || s.Completions < 1):
+		bad("restart %q: requires kind %q and at least one completion", s.Restart, AppKindCommand)
+	case !job && s.Retries != 0:
+		bad("retries %d: requires restart %q", s.Retries, RestartOnFailure)
+	case s.Retries < 0 || s.Retries > MaxRetries:
+		bad("retries %d: must be between 0 and %d", s.Retries, MaxRetries)
+	}
 }
 
 // validatePlace validates the queue, gang size and label constraints.
@@ -118,8 +131,8 @@ func (s AppSpec) validateCommandKind(bad func(string, ...any)) {
 	if s.Completions < 0 || s.Completions > MaxExecutors {
 		bad("completions %d: must be between 0 (keep running) and %d", s.Completions, MaxExecutors)
 	}
-	if s.Restart != RestartAlways && s.Restart != RestartNever {
-		bad("restart %q: must be %q or %q", s.Restart, RestartAlways, RestartNever)
+	if s.Restart != RestartAlways && s.Restart != RestartNever && s.Restart != RestartOnFailure {
+		bad("restart %q: must be %q, %q or %q", s.Restart, RestartAlways, RestartNever, RestartOnFailure)
 	}
 	if s.DriverAddr != "" {
 		bad("driver_addr %q: not supported for driverless applications", s.DriverAddr)

@@ -189,6 +189,8 @@ type AppView struct {
 	StartedAt     string   `json:"started_at"`
 	EndedAt       string   `json:"ended_at"`
 	AppSpecView
+	// Job is absent unless the application is a batch job.
+	Job *JobView `json:"job,omitempty"`
 	// EndedExecutors counts all terminated executors by cause, including evicted ones. Only `hearth
 	// app ID` fills it.
 	EndedExecutors map[Cause]int  `json:"ended_executors,omitempty"`
@@ -219,6 +221,8 @@ type ExecutorView struct {
 	// executor is launched.
 	StdoutPath string `json:"stdout_path"`
 	StderrPath string `json:"stderr_path"`
+	// JobIndex is the executor's HEARTH_JOB_INDEX. It is valid only if AppView.Job is set.
+	JobIndex int `json:"job_index"`
 }
 
 // GossipMemberView is one row of `hearth operator gossip members`.

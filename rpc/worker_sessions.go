@@ -119,8 +119,10 @@ func batchLaunches(list []model.WorkerDown) *pb.LaunchRequests {
 			Ref: convert.ExecutorRefToProto(l.Ref), Profile: int64(l.Profile), Cores: int64(l.Cores), MemoryMib: l.MemoryMiB,
 			Resources: convert.ResourcesToProto(l.Resources), Secret: l.Secret.Reveal(),
 		}
-		// An application's spec is immutable, so consecutive requests can share it.
-		if i == 0 || l.Ref.App != list[i-1].Launch.Ref.App || model.IsDriver(l.Ref.App) {
+		// An application's spec is immutable, so consecutive requests can share it. Only the
+		// environment differs, between the indexes of a job.
+		if i == 0 || l.Ref.App != list[i-1].Launch.Ref.App || model.IsDriver(l.Ref.App) ||
+			!slices.Equal(l.Spec.Command.Env, list[i-1].Launch.Spec.Command.Env) {
 			req.Spec = convert.AppSpecToProto(l.Spec)
 		}
 		if size += proto.Size(req); i > 0 && size > batchBytes {

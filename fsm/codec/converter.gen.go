@@ -25,6 +25,7 @@ func AppFromProto(source *v1.App) *model.App {
 		modelApp.Targets = decodeProfileCounts((*source).Targets)
 		modelApp.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
 		modelApp.Completed = decodeInt32((*source).Completed)
+		modelApp.Job = pReplogv1JobToPModelJob((*source).Job)
 		modelApp.CoresGranted = decodeInt32((*source).CoresGranted)
 		modelApp.CoresLeaving = decodeInt32((*source).CoresLeaving)
 		modelApp.Live = decodeProfileCounts((*source).Live)
@@ -93,6 +94,7 @@ func AppStatusToProto(source *model.App) *v1.App {
 		replogv1App.EndedWall = (*source).EndedWall
 		replogv1App.EndedTick = (*source).EndedTick
 		replogv1App.ChangeIndex = (*source).ChangeIndex
+		replogv1App.Job = pModelJobToPReplogv1Job((*source).Job)
 		replogv1App.CoresLeaving = encodeInt32((*source).CoresLeaving)
 		pReplogv1App = &replogv1App
 	}
@@ -335,6 +337,7 @@ func ExecutorFromProto(source *v1.Executor) *model.Executor {
 		modelExecutor.PID = decodeInt32((*source).Pid)
 		modelExecutor.Secret = model.Secret((*source).Secret)
 		modelExecutor.Leaving = (*source).Leaving
+		modelExecutor.Job = pReplogv1JobIndexToPModelJobIndex((*source).Job)
 		modelExecutor.PlacedTick = (*source).PlacedTick
 		modelExecutor.LaunchTick = (*source).LaunchTick
 		modelExecutor.RunningTick = (*source).RunningTick
@@ -374,6 +377,7 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 		replogv1Executor.EndedWall = (*source).EndedWall
 		replogv1Executor.ChangeIndex = (*source).ChangeIndex
 		replogv1Executor.Leaving = (*source).Leaving
+		replogv1Executor.Job = pModelJobIndexToPReplogv1JobIndex((*source).Job)
 		pReplogv1Executor = &replogv1Executor
 	}
 	return pReplogv1Executor
@@ -579,6 +583,7 @@ func SpecFromProto(source *v1.AppSpec) model.AppSpec {
 		}
 		modelAppSpec.Completions = decodeInt32((*source).Completions)
 		modelAppSpec.Restart = model.Restart((*source).Restart)
+		modelAppSpec.Retries = decodeInt32((*source).Retries)
 		modelAppSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
 		modelAppSpec.DriverAddr = (*source).DriverAddr
 		modelAppSpec.DriverCert = (*source).DriverCert
@@ -621,6 +626,7 @@ func SpecToProto(source model.AppSpec) *v1.AppSpec {
 	replogv1AppSpec.MinExecutors = encodeInt32(source.MinExecutors)
 	replogv1AppSpec.Require = encodeLabels(source.Require)
 	replogv1AppSpec.Prefer = encodeLabels(source.Prefer)
+	replogv1AppSpec.Retries = encodeInt32(source.Retries)
 	replogv1AppSpec.Driver = string(source.Driver)
 	replogv1AppSpec.DriverAttempt = encodeInt32(source.Attempt)
 	replogv1AppSpec.Spark = pModelSparkSpecToPReplogv1SparkSpec(source.Spark)
@@ -753,6 +759,20 @@ func modelFileToPReplogv1File(source model.File) *v1.File {
 	return &replogv1File
 }
 
+func modelJobIndexToPReplogv1JobIndex(source model.JobIndex) *v1.JobIndex {
+	var replogv1JobIndex v1.JobIndex
+	replogv1JobIndex.Index = encodeInt32(source.Index)
+	replogv1JobIndex.Failures = encodeInt32(source.Failures)
+	if source.FailedOn != nil {
+		replogv1JobIndex.FailedOn = make([]string, len(source.FailedOn))
+		for i := 0; i < len(source.FailedOn); i++ {
+			replogv1JobIndex.FailedOn[i] = string(source.FailedOn[i])
+		}
+	}
+	replogv1JobIndex.FailedTick = source.FailedTick
+	return &replogv1JobIndex
+}
+
 func modelQueueToPReplogv1Queue(source model.Queue) *v1.Queue {
 	var replogv1Queue v1.Queue
 	replogv1Queue.Name = source.Name
@@ -760,6 +780,14 @@ func modelQueueToPReplogv1Queue(source model.Queue) *v1.Queue {
 	replogv1Queue.Priority = encodeInt32(source.Priority)
 	replogv1Queue.CapCores = encodeInt64(source.CapCores)
 	return &replogv1Queue
+}
+
+func modelSuspectToPReplogv1Suspect(source model.Suspect) *v1.Suspect {
+	var replogv1Suspect v1.Suspect
+	replogv1Suspect.Worker = string(source.Worker)
+	replogv1Suspect.Failures = encodeInt32(source.Failures)
+	replogv1Suspect.UntilTick = source.UntilTick
+	return &replogv1Suspect
 }
 
 func pModelDrainToPReplogv1Drain(source *model.Drain) *v1.Drain {
@@ -776,6 +804,54 @@ func pModelDrainToPReplogv1Drain(source *model.Drain) *v1.Drain {
 		pReplogv1Drain = &replogv1Drain
 	}
 	return pReplogv1Drain
+}
+
+func pModelJobIndexToPReplogv1JobIndex(source *model.JobIndex) *v1.JobIndex {
+	var pReplogv1JobIndex *v1.JobIndex
+	if source != nil {
+		var replogv1JobIndex v1.JobIndex
+		replogv1JobIndex.Index = encodeInt32((*source).Index)
+		replogv1JobIndex.Failures = encodeInt32((*source).Failures)
+		if (*source).FailedOn != nil {
+			replogv1JobIndex.FailedOn = make([]string, len((*source).FailedOn))
+			for i := 0; i < len((*source).FailedOn); i++ {
+				replogv1JobIndex.FailedOn[i] = string((*source).FailedOn[i])
+			}
+		}
+		replogv1JobIndex.FailedTick = (*source).FailedTick
+		pReplogv1JobIndex = &replogv1JobIndex
+	}
+	return pReplogv1JobIndex
+}
+
+func pModelJobToPReplogv1Job(source *model.Job) *v1.Job {
+	var pReplogv1Job *v1.Job
+	if source != nil {
+		var replogv1Job v1.Job
+		replogv1Job.Next = encodeInt32((*source).Next)
+		if (*source).Waiting != nil {
+			replogv1Job.Waiting = make([]*v1.JobIndex, len((*source).Waiting))
+			for i := 0; i < len((*source).Waiting); i++ {
+				replogv1Job.Waiting[i] = modelJobIndexToPReplogv1JobIndex((*source).Waiting[i])
+			}
+		}
+		replogv1Job.Failed = encodeInt32((*source).Failed)
+		if (*source).FailedIndexes != nil {
+			replogv1Job.FailedIndexes = make([]int32, len((*source).FailedIndexes))
+			for j := 0; j < len((*source).FailedIndexes); j++ {
+				replogv1Job.FailedIndexes[j] = encodeInt32((*source).FailedIndexes[j])
+			}
+		}
+		replogv1Job.FirstFailure = (*source).FirstFailure
+		if (*source).Suspects != nil {
+			replogv1Job.Suspects = make([]*v1.Suspect, len((*source).Suspects))
+			for k := 0; k < len((*source).Suspects); k++ {
+				replogv1Job.Suspects[k] = modelSuspectToPReplogv1Suspect((*source).Suspects[k])
+			}
+		}
+		pReplogv1Job = &replogv1Job
+	}
+	return pReplogv1Job
 }
 
 func pModelSparkSpecToPReplogv1SparkSpec(source *model.SparkSpec) *v1.SparkSpec {
@@ -856,6 +932,70 @@ func pReplogv1FileToModelFile(source *v1.File) model.File {
 	return modelFile
 }
 
+func pReplogv1JobIndexToModelJobIndex(source *v1.JobIndex) model.JobIndex {
+	var modelJobIndex model.JobIndex
+	if source != nil {
+		modelJobIndex.Index = decodeInt32((*source).Index)
+		modelJobIndex.Failures = decodeInt32((*source).Failures)
+		if (*source).FailedOn != nil {
+			modelJobIndex.FailedOn = make([]model.WorkerID, len((*source).FailedOn))
+			for i := 0; i < len((*source).FailedOn); i++ {
+				modelJobIndex.FailedOn[i] = model.WorkerID((*source).FailedOn[i])
+			}
+		}
+		modelJobIndex.FailedTick = (*source).FailedTick
+	}
+	return modelJobIndex
+}
+
+func pReplogv1JobIndexToPModelJobIndex(source *v1.JobIndex) *model.JobIndex {
+	var pModelJobIndex *model.JobIndex
+	if source != nil {
+		var modelJobIndex model.JobIndex
+		modelJobIndex.Index = decodeInt32((*source).Index)
+		modelJobIndex.Failures = decodeInt32((*source).Failures)
+		if (*source).FailedOn != nil {
+			modelJobIndex.FailedOn = make([]model.WorkerID, len((*source).FailedOn))
+			for i := 0; i < len((*source).FailedOn); i++ {
+				modelJobIndex.FailedOn[i] = model.WorkerID((*source).FailedOn[i])
+			}
+		}
+		modelJobIndex.FailedTick = (*source).FailedTick
+		pModelJobIndex = &modelJobIndex
+	}
+	return pModelJobIndex
+}
+
+func pReplogv1JobToPModelJob(source *v1.Job) *model.Job {
+	var pModelJob *model.Job
+	if source != nil {
+		var modelJob model.Job
+		modelJob.Next = decodeInt32((*source).Next)
+		if (*source).Waiting != nil {
+			modelJob.Waiting = make([]model.JobIndex, len((*source).Waiting))
+			for i := 0; i < len((*source).Waiting); i++ {
+				modelJob.Waiting[i] = pReplogv1JobIndexToModelJobIndex((*source).Waiting[i])
+			}
+		}
+		modelJob.Failed = decodeInt32((*source).Failed)
+		if (*source).FailedIndexes != nil {
+			modelJob.FailedIndexes = make([]int, len((*source).FailedIndexes))
+			for j := 0; j < len((*source).FailedIndexes); j++ {
+				modelJob.FailedIndexes[j] = decodeInt32((*source).FailedIndexes[j])
+			}
+		}
+		modelJob.FirstFailure = (*source).FirstFailure
+		if (*source).Suspects != nil {
+			modelJob.Suspects = make([]model.Suspect, len((*source).Suspects))
+			for k := 0; k < len((*source).Suspects); k++ {
+				modelJob.Suspects[k] = pReplogv1SuspectToModelSuspect((*source).Suspects[k])
+			}
+		}
+		pModelJob = &modelJob
+	}
+	return pModelJob
+}
+
 func pReplogv1ProcessCommandToModelCommand(source *v1.ProcessCommand) model.Command {
 	var modelCommand model.Command
 	if source != nil {
@@ -906,4 +1046,14 @@ func pReplogv1SparkSpecToPModelSparkSpec(source *v1.SparkSpec) *model.SparkSpec 
 		pModelSparkSpec = &modelSparkSpec
 	}
 	return pModelSparkSpec
+}
+
+func pReplogv1SuspectToModelSuspect(source *v1.Suspect) model.Suspect {
+	var modelSuspect model.Suspect
+	if source != nil {
+		modelSuspect.Worker = model.WorkerID((*source).Worker)
+		modelSuspect.Failures = decodeInt32((*source).Failures)
+		modelSuspect.UntilTick = (*source).UntilTick
+	}
+	return modelSuspect
 }

@@ -263,6 +263,9 @@ func appView(v *fsm.View, a *model.App, who model.Reader) model.AppView {
 		AppSpecView: a.Spec.View(),
 		ChangeIndex: a.ChangeIndex,
 	}
+	if j := a.Job; j != nil {
+		av.Job = &model.JobView{Retries: a.Spec.Retries, Failed: j.Failed, FailedIndexes: j.FailedIndexes}
+	}
 	for _, n := range a.Live {
 		av.Live += n
 	}
@@ -307,6 +310,9 @@ func executorView(e *model.Executor) model.ExecutorView {
 		Cause: e.Cause, Reason: e.Reason, ExitCode: e.ExitCode, Signal: e.Signal, PID: e.PID,
 		Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: emptyIfNil(e.Resources),
 		PlacedAt: model.RFC3339(e.PlacedWall), EndedAt: model.RFC3339(e.EndedWall),
+	}
+	if e.Job != nil {
+		view.JobIndex = e.Job.Index
 	}
 	if e.LaunchTick > 0 { // only launched executors have output
 		view.StdoutPath, view.StderrPath = web.LogPath(e.App, e.ID, "stdout"), web.LogPath(e.App, e.ID, "stderr")

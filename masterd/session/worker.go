@@ -478,6 +478,9 @@ func (o *syncPass) notifyIfEnded(id model.AppID) {
 }
 
 func (s *workerSession) launch(fence model.Fence, spec model.AppSpec, e *model.Executor) *model.LaunchRequest {
+	if e.Job != nil {
+		spec = spec.WithIndex(e.Job.Index) // in the environment, so that older workers pass it on
+	}
 	return &model.LaunchRequest{
 		Fence: fence, Ref: e.Ref(), Spec: spec, Profile: e.Profile,
 		Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: e.Resources,

@@ -58,6 +58,7 @@ func AppSpecFromProto(source *v1.AppSpec) model.AppSpec {
 		}
 		modelAppSpec.Completions = decodeInt((*source).Completions)
 		modelAppSpec.Restart = model.Restart((*source).Restart)
+		modelAppSpec.Retries = decodeInt((*source).Retries)
 		modelAppSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
 		modelAppSpec.DriverAddr = (*source).DriverAddr
 		modelAppSpec.DriverCert = (*source).DriverCert
@@ -115,6 +116,7 @@ func AppSpecToProto(source model.AppSpec) *v1.AppSpec {
 		}
 	}
 	clusterv1AppSpec.Spark = pModelSparkSpecToPClusterv1SparkSpec(source.Spark)
+	clusterv1AppSpec.Retries = encodeInt(source.Retries)
 	return &clusterv1AppSpec
 }
 
@@ -181,6 +183,7 @@ func AppViewFromProto(source *v1.AppView) model.AppView {
 		modelAppView.StartedAt = (*source).StartedAt
 		modelAppView.EndedAt = (*source).EndedAt
 		modelAppView.AppSpecView = AppSpecViewFromProto((*source).Spec)
+		modelAppView.Job = pClusterv1JobViewToPModelJobView((*source).Job)
 		if (*source).EndedExecutors != nil {
 			modelAppView.EndedExecutors = make(map[model.Cause]int, len((*source).EndedExecutors))
 			for key, value := range (*source).EndedExecutors {
@@ -237,6 +240,7 @@ func AppViewToProto(source model.AppView) *v1.AppView {
 			clusterv1AppView.EndedExecutors[string(key)] = encodeInt(value)
 		}
 	}
+	clusterv1AppView.Job = pModelJobViewToPClusterv1JobView(source.Job)
 	return &clusterv1AppView
 }
 
@@ -1201,6 +1205,7 @@ func ExecutorViewFromProto(source *v1.ExecutorView) model.ExecutorView {
 		modelExecutorView.EndedAt = (*source).EndedAt
 		modelExecutorView.StdoutPath = (*source).StdoutPath
 		modelExecutorView.StderrPath = (*source).StderrPath
+		modelExecutorView.JobIndex = decodeInt((*source).JobIndex)
 	}
 	return modelExecutorView
 }
@@ -1231,6 +1236,7 @@ func ExecutorViewToProto(source model.ExecutorView) *v1.ExecutorView {
 	clusterv1ExecutorView.EndedAt = source.EndedAt
 	clusterv1ExecutorView.StdoutPath = source.StdoutPath
 	clusterv1ExecutorView.StderrPath = source.StderrPath
+	clusterv1ExecutorView.JobIndex = encodeInt(source.JobIndex)
 	return &clusterv1ExecutorView
 }
 
@@ -1509,6 +1515,7 @@ func LogChunkFromProto(source *v1.LogChunk) model.LogChunk {
 	if source != nil {
 		modelLogChunk.Offset = (*source).Offset
 		modelLogChunk.Data = (*source).Data
+		modelLogChunk.Truncated = (*source).Truncated
 	}
 	return modelLogChunk
 }
@@ -1517,6 +1524,7 @@ func LogChunkToProto(source model.LogChunk) *v1.LogChunk {
 	var clusterv1LogChunk v1.LogChunk
 	clusterv1LogChunk.Offset = source.Offset
 	clusterv1LogChunk.Data = source.Data
+	clusterv1LogChunk.Truncated = source.Truncated
 	return &clusterv1LogChunk
 }
 
@@ -2659,6 +2667,23 @@ func pClusterv1HeartbeatToPModelHeartbeat(source *v1.Heartbeat) *model.Heartbeat
 	return pModelHeartbeat
 }
 
+func pClusterv1JobViewToPModelJobView(source *v1.JobView) *model.JobView {
+	var pModelJobView *model.JobView
+	if source != nil {
+		var modelJobView model.JobView
+		modelJobView.Retries = decodeInt((*source).Retries)
+		modelJobView.Failed = decodeInt((*source).Failed)
+		if (*source).FailedIndexes != nil {
+			modelJobView.FailedIndexes = make([]int, len((*source).FailedIndexes))
+			for i := 0; i < len((*source).FailedIndexes); i++ {
+				modelJobView.FailedIndexes[i] = decodeInt((*source).FailedIndexes[i])
+			}
+		}
+		pModelJobView = &modelJobView
+	}
+	return pModelJobView
+}
+
 func pClusterv1OfferToModelOffer(source *v1.Offer) model.Offer {
 	var modelOffer model.Offer
 	if source != nil {
@@ -2823,6 +2848,23 @@ func pModelHeartbeatToPClusterv1Heartbeat(source *model.Heartbeat) *v1.Heartbeat
 		pClusterv1Heartbeat = &clusterv1Heartbeat
 	}
 	return pClusterv1Heartbeat
+}
+
+func pModelJobViewToPClusterv1JobView(source *model.JobView) *v1.JobView {
+	var pClusterv1JobView *v1.JobView
+	if source != nil {
+		var clusterv1JobView v1.JobView
+		clusterv1JobView.Retries = encodeInt((*source).Retries)
+		clusterv1JobView.Failed = encodeInt((*source).Failed)
+		if (*source).FailedIndexes != nil {
+			clusterv1JobView.FailedIndexes = make([]int64, len((*source).FailedIndexes))
+			for i := 0; i < len((*source).FailedIndexes); i++ {
+				clusterv1JobView.FailedIndexes[i] = encodeInt((*source).FailedIndexes[i])
+			}
+		}
+		pClusterv1JobView = &clusterv1JobView
+	}
+	return pClusterv1JobView
 }
 
 func pModelOutputChunkToPClusterv1OutputChunk(source *model.OutputChunk) *v1.OutputChunk {

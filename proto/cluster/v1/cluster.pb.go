@@ -2307,8 +2307,10 @@ type AppView struct {
 	Spec              *AppSpecView           `protobuf:"bytes,26,opt,name=spec,proto3" json:"spec,omitempty"`
 	// Count by termination cause.
 	EndedExecutors map[string]int64 `protobuf:"bytes,27,rep,name=ended_executors,json=endedExecutors,proto3" json:"ended_executors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Absent unless the application is a batch job.
+	Job           *JobView `protobuf:"bytes,28,opt,name=job,proto3" json:"job,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AppView) Reset() {
@@ -2530,6 +2532,73 @@ func (x *AppView) GetEndedExecutors() map[string]int64 {
 	return nil
 }
 
+func (x *AppView) GetJob() *JobView {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+type JobView struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Retries       int64                  `protobuf:"varint,1,opt,name=retries,proto3" json:"retries,omitempty"`
+	Failed        int64                  `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"`
+	FailedIndexes []int64                `protobuf:"varint,3,rep,packed,name=failed_indexes,json=failedIndexes,proto3" json:"failed_indexes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobView) Reset() {
+	*x = JobView{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobView) ProtoMessage() {}
+
+func (x *JobView) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobView.ProtoReflect.Descriptor instead.
+func (*JobView) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *JobView) GetRetries() int64 {
+	if x != nil {
+		return x.Retries
+	}
+	return 0
+}
+
+func (x *JobView) GetFailed() int64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *JobView) GetFailedIndexes() []int64 {
+	if x != nil {
+		return x.FailedIndexes
+	}
+	return nil
+}
+
 type ExecutorView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
@@ -2551,13 +2620,14 @@ type ExecutorView struct {
 	EndedAt       string                 `protobuf:"bytes,17,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	StdoutPath    string                 `protobuf:"bytes,18,opt,name=stdout_path,json=stdoutPath,proto3" json:"stdout_path,omitempty"`
 	StderrPath    string                 `protobuf:"bytes,19,opt,name=stderr_path,json=stderrPath,proto3" json:"stderr_path,omitempty"`
+	JobIndex      int64                  `protobuf:"varint,20,opt,name=job_index,json=jobIndex,proto3" json:"job_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExecutorView) Reset() {
 	*x = ExecutorView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2569,7 +2639,7 @@ func (x *ExecutorView) String() string {
 func (*ExecutorView) ProtoMessage() {}
 
 func (x *ExecutorView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2582,7 +2652,7 @@ func (x *ExecutorView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorView.ProtoReflect.Descriptor instead.
 func (*ExecutorView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ExecutorView) GetApp() string {
@@ -2718,6 +2788,13 @@ func (x *ExecutorView) GetStderrPath() string {
 	return ""
 }
 
+func (x *ExecutorView) GetJobIndex() int64 {
+	if x != nil {
+		return x.JobIndex
+	}
+	return 0
+}
+
 type GossipMemberView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2731,7 +2808,7 @@ type GossipMemberView struct {
 
 func (x *GossipMemberView) Reset() {
 	*x = GossipMemberView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2743,7 +2820,7 @@ func (x *GossipMemberView) String() string {
 func (*GossipMemberView) ProtoMessage() {}
 
 func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2756,7 +2833,7 @@ func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMemberView.ProtoReflect.Descriptor instead.
 func (*GossipMemberView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GossipMemberView) GetId() string {
@@ -2806,7 +2883,7 @@ type Submission struct {
 
 func (x *Submission) Reset() {
 	*x = Submission{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2818,7 +2895,7 @@ func (x *Submission) String() string {
 func (*Submission) ProtoMessage() {}
 
 func (x *Submission) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2831,7 +2908,7 @@ func (x *Submission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Submission.ProtoReflect.Descriptor instead.
 func (*Submission) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Submission) GetRequestId() string {
@@ -2864,7 +2941,7 @@ type RegisterAppsRequest struct {
 
 func (x *RegisterAppsRequest) Reset() {
 	*x = RegisterAppsRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2876,7 +2953,7 @@ func (x *RegisterAppsRequest) String() string {
 func (*RegisterAppsRequest) ProtoMessage() {}
 
 func (x *RegisterAppsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2889,7 +2966,7 @@ func (x *RegisterAppsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterAppsRequest.ProtoReflect.Descriptor instead.
 func (*RegisterAppsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RegisterAppsRequest) GetSubmissions() []*Submission {
@@ -2910,7 +2987,7 @@ type RegisterAppsResponse struct {
 
 func (x *RegisterAppsResponse) Reset() {
 	*x = RegisterAppsResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +2999,7 @@ func (x *RegisterAppsResponse) String() string {
 func (*RegisterAppsResponse) ProtoMessage() {}
 
 func (x *RegisterAppsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +3012,7 @@ func (x *RegisterAppsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterAppsResponse.ProtoReflect.Descriptor instead.
 func (*RegisterAppsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RegisterAppsResponse) GetResults() []*SubmissionResult {
@@ -2966,7 +3043,7 @@ type SubmissionResult struct {
 
 func (x *SubmissionResult) Reset() {
 	*x = SubmissionResult{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2978,7 +3055,7 @@ func (x *SubmissionResult) String() string {
 func (*SubmissionResult) ProtoMessage() {}
 
 func (x *SubmissionResult) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2991,7 +3068,7 @@ func (x *SubmissionResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmissionResult.ProtoReflect.Descriptor instead.
 func (*SubmissionResult) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SubmissionResult) GetApp() string {
@@ -3238,7 +3315,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe2\a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x90\b\n" +
 	"\aAppView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -3268,10 +3345,15 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\texecutors\x18\x18 \x03(\v2\x1f.hearth.cluster.v1.ExecutorViewR\texecutors\x12!\n" +
 	"\fchange_index\x18\x19 \x01(\x04R\vchangeIndex\x122\n" +
 	"\x04spec\x18\x1a \x01(\v2\x1e.hearth.cluster.v1.AppSpecViewR\x04spec\x12W\n" +
-	"\x0fended_executors\x18\x1b \x03(\v2..hearth.cluster.v1.AppView.EndedExecutorsEntryR\x0eendedExecutors\x1aA\n" +
+	"\x0fended_executors\x18\x1b \x03(\v2..hearth.cluster.v1.AppView.EndedExecutorsEntryR\x0eendedExecutors\x12,\n" +
+	"\x03job\x18\x1c \x01(\v2\x1a.hearth.cluster.v1.JobViewR\x03job\x1aA\n" +
 	"\x13EndedExecutorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x86\x05\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"b\n" +
+	"\aJobView\x12\x18\n" +
+	"\aretries\x18\x01 \x01(\x03R\aretries\x12\x16\n" +
+	"\x06failed\x18\x02 \x01(\x03R\x06failed\x12%\n" +
+	"\x0efailed_indexes\x18\x03 \x03(\x03R\rfailedIndexes\"\xa3\x05\n" +
 	"\fExecutorView\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
 	"\bexecutor\x18\x02 \x01(\x03R\bexecutor\x12\x18\n" +
@@ -3295,7 +3377,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\vstdout_path\x18\x12 \x01(\tR\n" +
 	"stdoutPath\x12\x1f\n" +
 	"\vstderr_path\x18\x13 \x01(\tR\n" +
-	"stderrPath\x1aZ\n" +
+	"stderrPath\x12\x1b\n" +
+	"\tjob_index\x18\x14 \x01(\x03R\bjobIndex\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\"\x88\x01\n" +
@@ -3363,7 +3446,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_cluster_proto_rawDescData
 }
 
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*RegisterAppRequest)(nil),        // 0: hearth.cluster.v1.RegisterAppRequest
 	(*RegisterAppResponse)(nil),       // 1: hearth.cluster.v1.RegisterAppResponse
@@ -3398,44 +3481,45 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*MasterView)(nil),                // 30: hearth.cluster.v1.MasterView
 	(*WorkerView)(nil),                // 31: hearth.cluster.v1.WorkerView
 	(*AppView)(nil),                   // 32: hearth.cluster.v1.AppView
-	(*ExecutorView)(nil),              // 33: hearth.cluster.v1.ExecutorView
-	(*GossipMemberView)(nil),          // 34: hearth.cluster.v1.GossipMemberView
-	(*Submission)(nil),                // 35: hearth.cluster.v1.Submission
-	(*RegisterAppsRequest)(nil),       // 36: hearth.cluster.v1.RegisterAppsRequest
-	(*RegisterAppsResponse)(nil),      // 37: hearth.cluster.v1.RegisterAppsResponse
-	(*SubmissionResult)(nil),          // 38: hearth.cluster.v1.SubmissionResult
-	nil,                               // 39: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	nil,                               // 40: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	nil,                               // 41: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	nil,                               // 42: hearth.cluster.v1.WorkerView.ResourcesEntry
-	nil,                               // 43: hearth.cluster.v1.WorkerView.ResourcesUsedEntry
-	nil,                               // 44: hearth.cluster.v1.WorkerView.LabelsEntry
-	nil,                               // 45: hearth.cluster.v1.AppView.EndedExecutorsEntry
-	nil,                               // 46: hearth.cluster.v1.ExecutorView.ResourcesEntry
-	(*AppSpec)(nil),                   // 47: hearth.cluster.v1.AppSpec
-	(*DrainTerms)(nil),                // 48: hearth.cluster.v1.DrainTerms
-	(*AppSpecView)(nil),               // 49: hearth.cluster.v1.AppSpecView
-	(*ErrorDetail)(nil),               // 50: hearth.cluster.v1.ErrorDetail
-	(*Profile)(nil),                   // 51: hearth.cluster.v1.Profile
-	(*Addresses)(nil),                 // 52: hearth.cluster.v1.Addresses
-	(*Empty)(nil),                     // 53: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),                // 54: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),                  // 55: hearth.cluster.v1.LogChunk
+	(*JobView)(nil),                   // 33: hearth.cluster.v1.JobView
+	(*ExecutorView)(nil),              // 34: hearth.cluster.v1.ExecutorView
+	(*GossipMemberView)(nil),          // 35: hearth.cluster.v1.GossipMemberView
+	(*Submission)(nil),                // 36: hearth.cluster.v1.Submission
+	(*RegisterAppsRequest)(nil),       // 37: hearth.cluster.v1.RegisterAppsRequest
+	(*RegisterAppsResponse)(nil),      // 38: hearth.cluster.v1.RegisterAppsResponse
+	(*SubmissionResult)(nil),          // 39: hearth.cluster.v1.SubmissionResult
+	nil,                               // 40: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	nil,                               // 41: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	nil,                               // 42: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	nil,                               // 43: hearth.cluster.v1.WorkerView.ResourcesEntry
+	nil,                               // 44: hearth.cluster.v1.WorkerView.ResourcesUsedEntry
+	nil,                               // 45: hearth.cluster.v1.WorkerView.LabelsEntry
+	nil,                               // 46: hearth.cluster.v1.AppView.EndedExecutorsEntry
+	nil,                               // 47: hearth.cluster.v1.ExecutorView.ResourcesEntry
+	(*AppSpec)(nil),                   // 48: hearth.cluster.v1.AppSpec
+	(*DrainTerms)(nil),                // 49: hearth.cluster.v1.DrainTerms
+	(*AppSpecView)(nil),               // 50: hearth.cluster.v1.AppSpecView
+	(*ErrorDetail)(nil),               // 51: hearth.cluster.v1.ErrorDetail
+	(*Profile)(nil),                   // 52: hearth.cluster.v1.Profile
+	(*Addresses)(nil),                 // 53: hearth.cluster.v1.Addresses
+	(*Empty)(nil),                     // 54: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),                // 55: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),                  // 56: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	47, // 0: hearth.cluster.v1.RegisterAppRequest.spec:type_name -> hearth.cluster.v1.AppSpec
-	39, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	40, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	48, // 0: hearth.cluster.v1.RegisterAppRequest.spec:type_name -> hearth.cluster.v1.AppSpec
+	40, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	41, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
 	27, // 3: hearth.cluster.v1.AppsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
 	32, // 4: hearth.cluster.v1.AppsResponse.apps:type_name -> hearth.cluster.v1.AppView
 	27, // 5: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
 	31, // 6: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
 	11, // 7: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	48, // 8: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
+	49, // 8: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
 	11, // 9: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	41, // 10: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	42, // 10: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
 	30, // 11: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
-	34, // 12: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
+	35, // 12: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
 	24, // 13: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
 	26, // 14: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
 	27, // 15: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
@@ -3443,75 +3527,76 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	31, // 17: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
 	32, // 18: hearth.cluster.v1.ClusterView.apps:type_name -> hearth.cluster.v1.AppView
 	29, // 19: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
-	42, // 20: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
-	43, // 21: hearth.cluster.v1.WorkerView.resources_used:type_name -> hearth.cluster.v1.WorkerView.ResourcesUsedEntry
-	44, // 22: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
+	43, // 20: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
+	44, // 21: hearth.cluster.v1.WorkerView.resources_used:type_name -> hearth.cluster.v1.WorkerView.ResourcesUsedEntry
+	45, // 22: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
 	15, // 23: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
-	33, // 24: hearth.cluster.v1.AppView.executors:type_name -> hearth.cluster.v1.ExecutorView
-	49, // 25: hearth.cluster.v1.AppView.spec:type_name -> hearth.cluster.v1.AppSpecView
-	45, // 26: hearth.cluster.v1.AppView.ended_executors:type_name -> hearth.cluster.v1.AppView.EndedExecutorsEntry
-	46, // 27: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
-	47, // 28: hearth.cluster.v1.Submission.spec:type_name -> hearth.cluster.v1.AppSpec
-	35, // 29: hearth.cluster.v1.RegisterAppsRequest.submissions:type_name -> hearth.cluster.v1.Submission
-	38, // 30: hearth.cluster.v1.RegisterAppsResponse.results:type_name -> hearth.cluster.v1.SubmissionResult
-	50, // 31: hearth.cluster.v1.SubmissionResult.detail:type_name -> hearth.cluster.v1.ErrorDetail
-	51, // 32: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
-	52, // 33: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	52, // 34: hearth.cluster.v1.WorkerView.ResourcesUsedEntry.value:type_name -> hearth.cluster.v1.Addresses
-	52, // 35: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	0,  // 36: hearth.cluster.v1.Cluster.RegisterApp:input_type -> hearth.cluster.v1.RegisterAppRequest
-	2,  // 37: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
-	3,  // 38: hearth.cluster.v1.Cluster.KillApp:input_type -> hearth.cluster.v1.KillAppRequest
-	4,  // 39: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
-	5,  // 40: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
-	53, // 41: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
-	53, // 42: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
-	6,  // 43: hearth.cluster.v1.Cluster.Apps:input_type -> hearth.cluster.v1.AppsRequest
-	8,  // 44: hearth.cluster.v1.Cluster.App:input_type -> hearth.cluster.v1.AppRequest
-	53, // 45: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
-	9,  // 46: hearth.cluster.v1.Cluster.WaitApp:input_type -> hearth.cluster.v1.WaitAppRequest
-	53, // 47: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
-	16, // 48: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
-	53, // 49: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
-	18, // 50: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
-	19, // 51: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
-	53, // 52: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
-	53, // 53: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
-	54, // 54: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	36, // 55: hearth.cluster.v1.Cluster.RegisterApps:input_type -> hearth.cluster.v1.RegisterAppsRequest
-	53, // 56: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
-	22, // 57: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
-	12, // 58: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
-	13, // 59: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
-	1,  // 60: hearth.cluster.v1.Cluster.RegisterApp:output_type -> hearth.cluster.v1.RegisterAppResponse
-	53, // 61: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
-	53, // 62: hearth.cluster.v1.Cluster.KillApp:output_type -> hearth.cluster.v1.Empty
-	53, // 63: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
-	53, // 64: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
-	27, // 65: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
-	28, // 66: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
-	7,  // 67: hearth.cluster.v1.Cluster.Apps:output_type -> hearth.cluster.v1.AppsResponse
-	32, // 68: hearth.cluster.v1.Cluster.App:output_type -> hearth.cluster.v1.AppView
-	10, // 69: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
-	32, // 70: hearth.cluster.v1.Cluster.WaitApp:output_type -> hearth.cluster.v1.AppView
-	25, // 71: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
-	53, // 72: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
-	17, // 73: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
-	53, // 74: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
-	53, // 75: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
-	20, // 76: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
-	21, // 77: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
-	55, // 78: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	37, // 79: hearth.cluster.v1.Cluster.RegisterApps:output_type -> hearth.cluster.v1.RegisterAppsResponse
-	23, // 80: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	23, // 81: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	14, // 82: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	14, // 83: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	60, // [60:84] is the sub-list for method output_type
-	36, // [36:60] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	34, // 24: hearth.cluster.v1.AppView.executors:type_name -> hearth.cluster.v1.ExecutorView
+	50, // 25: hearth.cluster.v1.AppView.spec:type_name -> hearth.cluster.v1.AppSpecView
+	46, // 26: hearth.cluster.v1.AppView.ended_executors:type_name -> hearth.cluster.v1.AppView.EndedExecutorsEntry
+	33, // 27: hearth.cluster.v1.AppView.job:type_name -> hearth.cluster.v1.JobView
+	47, // 28: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
+	48, // 29: hearth.cluster.v1.Submission.spec:type_name -> hearth.cluster.v1.AppSpec
+	36, // 30: hearth.cluster.v1.RegisterAppsRequest.submissions:type_name -> hearth.cluster.v1.Submission
+	39, // 31: hearth.cluster.v1.RegisterAppsResponse.results:type_name -> hearth.cluster.v1.SubmissionResult
+	51, // 32: hearth.cluster.v1.SubmissionResult.detail:type_name -> hearth.cluster.v1.ErrorDetail
+	52, // 33: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
+	53, // 34: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	53, // 35: hearth.cluster.v1.WorkerView.ResourcesUsedEntry.value:type_name -> hearth.cluster.v1.Addresses
+	53, // 36: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	0,  // 37: hearth.cluster.v1.Cluster.RegisterApp:input_type -> hearth.cluster.v1.RegisterAppRequest
+	2,  // 38: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
+	3,  // 39: hearth.cluster.v1.Cluster.KillApp:input_type -> hearth.cluster.v1.KillAppRequest
+	4,  // 40: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
+	5,  // 41: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
+	54, // 42: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
+	54, // 43: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
+	6,  // 44: hearth.cluster.v1.Cluster.Apps:input_type -> hearth.cluster.v1.AppsRequest
+	8,  // 45: hearth.cluster.v1.Cluster.App:input_type -> hearth.cluster.v1.AppRequest
+	54, // 46: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
+	9,  // 47: hearth.cluster.v1.Cluster.WaitApp:input_type -> hearth.cluster.v1.WaitAppRequest
+	54, // 48: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
+	16, // 49: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
+	54, // 50: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
+	18, // 51: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
+	19, // 52: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
+	54, // 53: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
+	54, // 54: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
+	55, // 55: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	37, // 56: hearth.cluster.v1.Cluster.RegisterApps:input_type -> hearth.cluster.v1.RegisterAppsRequest
+	54, // 57: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
+	22, // 58: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
+	12, // 59: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
+	13, // 60: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
+	1,  // 61: hearth.cluster.v1.Cluster.RegisterApp:output_type -> hearth.cluster.v1.RegisterAppResponse
+	54, // 62: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
+	54, // 63: hearth.cluster.v1.Cluster.KillApp:output_type -> hearth.cluster.v1.Empty
+	54, // 64: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
+	54, // 65: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
+	27, // 66: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
+	28, // 67: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
+	7,  // 68: hearth.cluster.v1.Cluster.Apps:output_type -> hearth.cluster.v1.AppsResponse
+	32, // 69: hearth.cluster.v1.Cluster.App:output_type -> hearth.cluster.v1.AppView
+	10, // 70: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
+	32, // 71: hearth.cluster.v1.Cluster.WaitApp:output_type -> hearth.cluster.v1.AppView
+	25, // 72: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
+	54, // 73: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
+	17, // 74: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
+	54, // 75: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
+	54, // 76: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
+	20, // 77: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
+	21, // 78: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
+	56, // 79: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	38, // 80: hearth.cluster.v1.Cluster.RegisterApps:output_type -> hearth.cluster.v1.RegisterAppsResponse
+	23, // 81: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	23, // 82: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	14, // 83: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	14, // 84: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	61, // [61:85] is the sub-list for method output_type
+	37, // [37:61] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -3526,7 +3611,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -628,8 +628,10 @@ type AppSpec struct {
 	Driver        string `protobuf:"bytes,20,opt,name=driver,proto3" json:"driver,omitempty"`
 	DriverAttempt int64  `protobuf:"varint,21,opt,name=driver_attempt,json=driverAttempt,proto3" json:"driver_attempt,omitempty"`
 	// Set only when launching a driver.
-	Artifacts     []*Artifact `protobuf:"bytes,22,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
-	Spark         *SparkSpec  `protobuf:"bytes,23,opt,name=spark,proto3" json:"spark,omitempty"`
+	Artifacts []*Artifact `protobuf:"bytes,22,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
+	Spark     *SparkSpec  `protobuf:"bytes,23,opt,name=spark,proto3" json:"spark,omitempty"`
+	// Per index. Requires restart "on-failure".
+	Retries       int64 `protobuf:"varint,24,opt,name=retries,proto3" json:"retries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -823,6 +825,13 @@ func (x *AppSpec) GetSpark() *SparkSpec {
 		return x.Spark
 	}
 	return nil
+}
+
+func (x *AppSpec) GetRetries() int64 {
+	if x != nil {
+		return x.Retries
+	}
+	return 0
 }
 
 // model.SparkSpec documents the fields.
@@ -1292,9 +1301,11 @@ func (x *LogRequest) GetFollow() bool {
 }
 
 type LogChunk struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Offset        int64                  `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
-	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Offset int64                  `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
+	Data   []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	// Rotation has deleted the output before this chunk.
+	Truncated     bool `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1341,6 +1352,13 @@ func (x *LogChunk) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *LogChunk) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
 }
 
 type DrainTerms struct {
@@ -1442,7 +1460,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xf8\a\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\x92\b\n" +
 	"\aAppSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -1471,7 +1489,8 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x06driver\x18\x14 \x01(\tR\x06driver\x12%\n" +
 	"\x0edriver_attempt\x18\x15 \x01(\x03R\rdriverAttempt\x129\n" +
 	"\tartifacts\x18\x16 \x03(\v2\x1b.hearth.cluster.v1.ArtifactR\tartifacts\x122\n" +
-	"\x05spark\x18\x17 \x01(\v2\x1c.hearth.cluster.v1.SparkSpecR\x05spark\x1a:\n" +
+	"\x05spark\x18\x17 \x01(\v2\x1c.hearth.cluster.v1.SparkSpecR\x05spark\x12\x18\n" +
+	"\aretries\x18\x18 \x01(\x03R\aretries\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
@@ -1535,10 +1554,11 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x03ref\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x12R\x06offset\x12\x16\n" +
-	"\x06follow\x18\x04 \x01(\bR\x06follow\"6\n" +
+	"\x06follow\x18\x04 \x01(\bR\x06follow\"T\n" +
 	"\bLogChunk\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"b\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\x12\x1c\n" +
+	"\ttruncated\x18\x03 \x01(\bR\ttruncated\"b\n" +
 	"\n" +
 	"DrainTerms\x12\x1f\n" +
 	"\vdeadline_ms\x18\x01 \x01(\x03R\n" +

@@ -1129,6 +1129,7 @@ type AppSpec struct {
 	MinExecutors int32                  `protobuf:"varint,17,opt,name=min_executors,json=minExecutors,proto3" json:"min_executors,omitempty"`
 	Require      []*Label               `protobuf:"bytes,18,rep,name=require,proto3" json:"require,omitempty"` // sorted by name
 	Prefer       []*Label               `protobuf:"bytes,19,rep,name=prefer,proto3" json:"prefer,omitempty"`   // sorted by name
+	Retries      int32                  `protobuf:"varint,20,opt,name=retries,proto3" json:"retries,omitempty"`
 	// The cluster-mode driver attempt that registered the application. Empty in client mode.
 	Driver        string     `protobuf:"bytes,30,opt,name=driver,proto3" json:"driver,omitempty"`
 	DriverAttempt int32      `protobuf:"varint,31,opt,name=driver_attempt,json=driverAttempt,proto3" json:"driver_attempt,omitempty"`
@@ -1298,6 +1299,13 @@ func (x *AppSpec) GetPrefer() []*Label {
 		return x.Prefer
 	}
 	return nil
+}
+
+func (x *AppSpec) GetRetries() int32 {
+	if x != nil {
+		return x.Retries
+	}
+	return 0
 }
 
 func (x *AppSpec) GetDriver() string {
@@ -1819,6 +1827,7 @@ type App struct {
 	EndedWall     int64                  `protobuf:"varint,25,opt,name=ended_wall,json=endedWall,proto3" json:"ended_wall,omitempty"`
 	EndedTick     int64                  `protobuf:"varint,26,opt,name=ended_tick,json=endedTick,proto3" json:"ended_tick,omitempty"`
 	ChangeIndex   uint64                 `protobuf:"varint,27,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
+	Job           *Job                   `protobuf:"bytes,28,opt,name=job,proto3" json:"job,omitempty"` // absent unless restart is on-failure
 	// The part of cores_granted held by leaving executors.
 	CoresLeaving  int32 `protobuf:"varint,30,opt,name=cores_leaving,json=coresLeaving,proto3" json:"cores_leaving,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2044,6 +2053,13 @@ func (x *App) GetChangeIndex() uint64 {
 	return 0
 }
 
+func (x *App) GetJob() *Job {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
 func (x *App) GetCoresLeaving() int32 {
 	if x != nil {
 		return x.CoresLeaving
@@ -2077,7 +2093,8 @@ type Executor struct {
 	ChangeIndex uint64                 `protobuf:"varint,22,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
 	// Displaced by a drain. The executor does not count against core limits, and its exit is not a
 	// failure.
-	Leaving       bool `protobuf:"varint,23,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	Leaving       bool      `protobuf:"varint,23,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	Job           *JobIndex `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"` // absent unless the application is a job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2273,6 +2290,226 @@ func (x *Executor) GetLeaving() bool {
 	return false
 }
 
+func (x *Executor) GetJob() *JobIndex {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+// model.Job documents the fields of these three messages.
+type Job struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Next          int32                  `protobuf:"varint,1,opt,name=next,proto3" json:"next,omitempty"`
+	Waiting       []*JobIndex            `protobuf:"bytes,2,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	Failed        int32                  `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
+	FailedIndexes []int32                `protobuf:"varint,4,rep,packed,name=failed_indexes,json=failedIndexes,proto3" json:"failed_indexes,omitempty"`
+	FirstFailure  string                 `protobuf:"bytes,5,opt,name=first_failure,json=firstFailure,proto3" json:"first_failure,omitempty"`
+	Suspects      []*Suspect             `protobuf:"bytes,6,rep,name=suspects,proto3" json:"suspects,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Job) Reset() {
+	*x = Job{}
+	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Job) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Job) ProtoMessage() {}
+
+func (x *Job) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Job.ProtoReflect.Descriptor instead.
+func (*Job) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Job) GetNext() int32 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
+func (x *Job) GetWaiting() []*JobIndex {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+func (x *Job) GetFailed() int32 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *Job) GetFailedIndexes() []int32 {
+	if x != nil {
+		return x.FailedIndexes
+	}
+	return nil
+}
+
+func (x *Job) GetFirstFailure() string {
+	if x != nil {
+		return x.FirstFailure
+	}
+	return ""
+}
+
+func (x *Job) GetSuspects() []*Suspect {
+	if x != nil {
+		return x.Suspects
+	}
+	return nil
+}
+
+type JobIndex struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         int32                  `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	Failures      int32                  `protobuf:"varint,2,opt,name=failures,proto3" json:"failures,omitempty"`
+	FailedOn      []string               `protobuf:"bytes,3,rep,name=failed_on,json=failedOn,proto3" json:"failed_on,omitempty"`
+	FailedTick    int64                  `protobuf:"varint,4,opt,name=failed_tick,json=failedTick,proto3" json:"failed_tick,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobIndex) Reset() {
+	*x = JobIndex{}
+	mi := &file_replog_v1_entities_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobIndex) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobIndex) ProtoMessage() {}
+
+func (x *JobIndex) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobIndex.ProtoReflect.Descriptor instead.
+func (*JobIndex) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *JobIndex) GetIndex() int32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *JobIndex) GetFailures() int32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *JobIndex) GetFailedOn() []string {
+	if x != nil {
+		return x.FailedOn
+	}
+	return nil
+}
+
+func (x *JobIndex) GetFailedTick() int64 {
+	if x != nil {
+		return x.FailedTick
+	}
+	return 0
+}
+
+type Suspect struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Worker        string                 `protobuf:"bytes,1,opt,name=worker,proto3" json:"worker,omitempty"`
+	Failures      int32                  `protobuf:"varint,2,opt,name=failures,proto3" json:"failures,omitempty"`
+	UntilTick     int64                  `protobuf:"varint,3,opt,name=until_tick,json=untilTick,proto3" json:"until_tick,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Suspect) Reset() {
+	*x = Suspect{}
+	mi := &file_replog_v1_entities_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Suspect) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Suspect) ProtoMessage() {}
+
+func (x *Suspect) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Suspect.ProtoReflect.Descriptor instead.
+func (*Suspect) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *Suspect) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *Suspect) GetFailures() int32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *Suspect) GetUntilTick() int64 {
+	if x != nil {
+		return x.UntilTick
+	}
+	return 0
+}
+
 type Artifact struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
@@ -2285,7 +2522,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	mi := &file_replog_v1_entities_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2534,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	mi := &file_replog_v1_entities_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2547,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{23}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Artifact) GetUrl() string {
@@ -2360,7 +2597,7 @@ type DriverSpec struct {
 
 func (x *DriverSpec) Reset() {
 	*x = DriverSpec{}
-	mi := &file_replog_v1_entities_proto_msgTypes[24]
+	mi := &file_replog_v1_entities_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2372,7 +2609,7 @@ func (x *DriverSpec) String() string {
 func (*DriverSpec) ProtoMessage() {}
 
 func (x *DriverSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[24]
+	mi := &file_replog_v1_entities_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2385,7 +2622,7 @@ func (x *DriverSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriverSpec.ProtoReflect.Descriptor instead.
 func (*DriverSpec) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{24}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DriverSpec) GetName() string {
@@ -2496,7 +2733,7 @@ type Driver struct {
 
 func (x *Driver) Reset() {
 	*x = Driver{}
-	mi := &file_replog_v1_entities_proto_msgTypes[25]
+	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2508,7 +2745,7 @@ func (x *Driver) String() string {
 func (*Driver) ProtoMessage() {}
 
 func (x *Driver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[25]
+	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2521,7 +2758,7 @@ func (x *Driver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Driver.ProtoReflect.Descriptor instead.
 func (*Driver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{25}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Driver) GetId() string {
@@ -2683,7 +2920,7 @@ type CachedResult struct {
 
 func (x *CachedResult) Reset() {
 	*x = CachedResult{}
-	mi := &file_replog_v1_entities_proto_msgTypes[26]
+	mi := &file_replog_v1_entities_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2695,7 +2932,7 @@ func (x *CachedResult) String() string {
 func (*CachedResult) ProtoMessage() {}
 
 func (x *CachedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[26]
+	mi := &file_replog_v1_entities_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2708,7 +2945,7 @@ func (x *CachedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CachedResult.ProtoReflect.Descriptor instead.
 func (*CachedResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{26}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CachedResult) GetRequestId() string {
@@ -2750,7 +2987,7 @@ type AuditLine struct {
 
 func (x *AuditLine) Reset() {
 	*x = AuditLine{}
-	mi := &file_replog_v1_entities_proto_msgTypes[27]
+	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2762,7 +2999,7 @@ func (x *AuditLine) String() string {
 func (*AuditLine) ProtoMessage() {}
 
 func (x *AuditLine) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[27]
+	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2775,7 +3012,7 @@ func (x *AuditLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditLine.ProtoReflect.Descriptor instead.
 func (*AuditLine) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{27}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AuditLine) GetIndex() uint64 {
@@ -2866,7 +3103,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_replog_v1_entities_proto_msgTypes[28]
+	mi := &file_replog_v1_entities_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2878,7 +3115,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[28]
+	mi := &file_replog_v1_entities_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2891,7 +3128,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{28}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Token) GetId() string {
@@ -2980,7 +3217,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	mi := &file_replog_v1_entities_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2992,7 +3229,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	mi := &file_replog_v1_entities_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3005,7 +3242,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{29}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -3104,7 +3341,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[30]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3116,7 +3353,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[30]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3129,7 +3366,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -3274,7 +3511,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_replog_v1_entities_proto_msgTypes[31]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3286,7 +3523,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[31]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3299,7 +3536,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -3424,7 +3661,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xa9\x06\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xc3\x06\n" +
 	"\aAppSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -3449,7 +3686,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x05queue\x18\x10 \x01(\tR\x05queue\x12#\n" +
 	"\rmin_executors\x18\x11 \x01(\x05R\fminExecutors\x121\n" +
 	"\arequire\x18\x12 \x03(\v2\x17.hearth.replog.v1.LabelR\arequire\x12/\n" +
-	"\x06prefer\x18\x13 \x03(\v2\x17.hearth.replog.v1.LabelR\x06prefer\x12\x16\n" +
+	"\x06prefer\x18\x13 \x03(\v2\x17.hearth.replog.v1.LabelR\x06prefer\x12\x18\n" +
+	"\aretries\x18\x14 \x01(\x05R\aretries\x12\x16\n" +
 	"\x06driver\x18\x1e \x01(\tR\x06driver\x12%\n" +
 	"\x0edriver_attempt\x18\x1f \x01(\x05R\rdriverAttempt\x121\n" +
 	"\x05spark\x18  \x01(\v2\x1b.hearth.replog.v1.SparkSpecR\x05spark\"\xf3\x02\n" +
@@ -3493,7 +3731,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xb2\b\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xdb\b\n" +
 	"\x03App\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -3525,8 +3763,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ended_wall\x18\x19 \x01(\x03R\tendedWall\x12\x1d\n" +
 	"\n" +
 	"ended_tick\x18\x1a \x01(\x03R\tendedTick\x12!\n" +
-	"\fchange_index\x18\x1b \x01(\x04R\vchangeIndex\x12#\n" +
-	"\rcores_leaving\x18\x1e \x01(\x05R\fcoresLeaving\"\x9c\x05\n" +
+	"\fchange_index\x18\x1b \x01(\x04R\vchangeIndex\x12'\n" +
+	"\x03job\x18\x1c \x01(\v2\x15.hearth.replog.v1.JobR\x03job\x12#\n" +
+	"\rcores_leaving\x18\x1e \x01(\x05R\fcoresLeaving\"\xca\x05\n" +
 	"\bExecutor\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x18\n" +
@@ -3557,7 +3796,26 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"ended_wall\x18\x15 \x01(\x03R\tendedWall\x12!\n" +
 	"\fchange_index\x18\x16 \x01(\x04R\vchangeIndex\x12\x18\n" +
-	"\aleaving\x18\x17 \x01(\bR\aleaving\"h\n" +
+	"\aleaving\x18\x17 \x01(\bR\aleaving\x12,\n" +
+	"\x03job\x18\x18 \x01(\v2\x1a.hearth.replog.v1.JobIndexR\x03job\"\xea\x01\n" +
+	"\x03Job\x12\x12\n" +
+	"\x04next\x18\x01 \x01(\x05R\x04next\x124\n" +
+	"\awaiting\x18\x02 \x03(\v2\x1a.hearth.replog.v1.JobIndexR\awaiting\x12\x16\n" +
+	"\x06failed\x18\x03 \x01(\x05R\x06failed\x12%\n" +
+	"\x0efailed_indexes\x18\x04 \x03(\x05R\rfailedIndexes\x12#\n" +
+	"\rfirst_failure\x18\x05 \x01(\tR\ffirstFailure\x125\n" +
+	"\bsuspects\x18\x06 \x03(\v2\x19.hearth.replog.v1.SuspectR\bsuspects\"z\n" +
+	"\bJobIndex\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x05R\x05index\x12\x1a\n" +
+	"\bfailures\x18\x02 \x01(\x05R\bfailures\x12\x1b\n" +
+	"\tfailed_on\x18\x03 \x03(\tR\bfailedOn\x12\x1f\n" +
+	"\vfailed_tick\x18\x04 \x01(\x03R\n" +
+	"failedTick\"\\\n" +
+	"\aSuspect\x12\x16\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x1a\n" +
+	"\bfailures\x18\x02 \x01(\x05R\bfailures\x12\x1d\n" +
+	"\n" +
+	"until_tick\x18\x03 \x01(\x03R\tuntilTick\"h\n" +
 	"\bArtifact\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x16\n" +
 	"\x06sha256\x18\x02 \x01(\tR\x06sha256\x12\x12\n" +
@@ -3678,7 +3936,7 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_replog_v1_entities_proto_goTypes = []any{
 	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
 	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
@@ -3703,15 +3961,18 @@ var file_replog_v1_entities_proto_goTypes = []any{
 	(*CauseCount)(nil),        // 20: hearth.replog.v1.CauseCount
 	(*App)(nil),               // 21: hearth.replog.v1.App
 	(*Executor)(nil),          // 22: hearth.replog.v1.Executor
-	(*Artifact)(nil),          // 23: hearth.replog.v1.Artifact
-	(*DriverSpec)(nil),        // 24: hearth.replog.v1.DriverSpec
-	(*Driver)(nil),            // 25: hearth.replog.v1.Driver
-	(*CachedResult)(nil),      // 26: hearth.replog.v1.CachedResult
-	(*AuditLine)(nil),         // 27: hearth.replog.v1.AuditLine
-	(*Token)(nil),             // 28: hearth.replog.v1.Token
-	(*SnapshotHeader)(nil),    // 29: hearth.replog.v1.SnapshotHeader
-	(*SnapshotRecord)(nil),    // 30: hearth.replog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),   // 31: hearth.replog.v1.SnapshotTrailer
+	(*Job)(nil),               // 23: hearth.replog.v1.Job
+	(*JobIndex)(nil),          // 24: hearth.replog.v1.JobIndex
+	(*Suspect)(nil),           // 25: hearth.replog.v1.Suspect
+	(*Artifact)(nil),          // 26: hearth.replog.v1.Artifact
+	(*DriverSpec)(nil),        // 27: hearth.replog.v1.DriverSpec
+	(*Driver)(nil),            // 28: hearth.replog.v1.Driver
+	(*CachedResult)(nil),      // 29: hearth.replog.v1.CachedResult
+	(*AuditLine)(nil),         // 30: hearth.replog.v1.AuditLine
+	(*Token)(nil),             // 31: hearth.replog.v1.Token
+	(*SnapshotHeader)(nil),    // 32: hearth.replog.v1.SnapshotHeader
+	(*SnapshotRecord)(nil),    // 33: hearth.replog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),   // 34: hearth.replog.v1.SnapshotTrailer
 }
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
@@ -3736,29 +3997,33 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	19, // 19: hearth.replog.v1.App.excluded:type_name -> hearth.replog.v1.Exclusion
 	22, // 20: hearth.replog.v1.App.finished:type_name -> hearth.replog.v1.Executor
 	20, // 21: hearth.replog.v1.App.finished_count:type_name -> hearth.replog.v1.CauseCount
-	3,  // 22: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	10, // 23: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
-	11, // 24: hearth.replog.v1.DriverSpec.command:type_name -> hearth.replog.v1.ProcessCommand
-	12, // 25: hearth.replog.v1.DriverSpec.files:type_name -> hearth.replog.v1.File
-	23, // 26: hearth.replog.v1.DriverSpec.artifacts:type_name -> hearth.replog.v1.Artifact
-	5,  // 27: hearth.replog.v1.DriverSpec.require:type_name -> hearth.replog.v1.Label
-	24, // 28: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
-	22, // 29: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
-	0,  // 30: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	1,  // 31: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
-	9,  // 32: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
-	7,  // 33: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
-	21, // 34: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
-	22, // 35: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
-	25, // 36: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
-	26, // 37: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
-	27, // 38: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
-	28, // 39: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
-	40, // [40:40] is the sub-list for method output_type
-	40, // [40:40] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	23, // 22: hearth.replog.v1.App.job:type_name -> hearth.replog.v1.Job
+	3,  // 23: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	24, // 24: hearth.replog.v1.Executor.job:type_name -> hearth.replog.v1.JobIndex
+	24, // 25: hearth.replog.v1.Job.waiting:type_name -> hearth.replog.v1.JobIndex
+	25, // 26: hearth.replog.v1.Job.suspects:type_name -> hearth.replog.v1.Suspect
+	10, // 27: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
+	11, // 28: hearth.replog.v1.DriverSpec.command:type_name -> hearth.replog.v1.ProcessCommand
+	12, // 29: hearth.replog.v1.DriverSpec.files:type_name -> hearth.replog.v1.File
+	26, // 30: hearth.replog.v1.DriverSpec.artifacts:type_name -> hearth.replog.v1.Artifact
+	5,  // 31: hearth.replog.v1.DriverSpec.require:type_name -> hearth.replog.v1.Label
+	27, // 32: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
+	22, // 33: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
+	0,  // 34: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	1,  // 35: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
+	9,  // 36: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
+	7,  // 37: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
+	21, // 38: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
+	22, // 39: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
+	28, // 40: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
+	29, // 41: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
+	30, // 42: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
+	31, // 43: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
+	44, // [44:44] is the sub-list for method output_type
+	44, // [44:44] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
@@ -3766,7 +4031,7 @@ func file_replog_v1_entities_proto_init() {
 	if File_replog_v1_entities_proto != nil {
 		return
 	}
-	file_replog_v1_entities_proto_msgTypes[30].OneofWrappers = []any{
+	file_replog_v1_entities_proto_msgTypes[33].OneofWrappers = []any{
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Worker)(nil),
 		(*SnapshotRecord_App)(nil),
@@ -3782,7 +4047,7 @@ func file_replog_v1_entities_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_entities_proto_rawDesc), len(file_replog_v1_entities_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,199 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// This file implements jobs: applications that run each index until it succeeds or has no retry
+// left. Jobs have no backoff. The scheduler does not know about indexes: it places executors, and
+// the FSM gives each one an index. Every *model.App here must be writable.
+
+// reasonIndexes is the number of failed indexes that an application's reason lists.
+const reasonIndexes = 20
+
+// takeIndex chooses the index for an executor on w: a retry that has not failed there, then a new
+// index, then any retry. model.Wanted guarantees that there is one.
+func takeIndex(a *model.App, w model.WorkerID) *model.JobIndex {
+	j := a.Job
+	i := slices.IndexFunc(j.Waiting, func(x model.JobIndex) bool { return !slices.Contains(x.FailedOn, w) })
+	if i < 0 && j.Next < a.Spec.Completions {
+		j.Next++
+		return &model.JobIndex{Index: j.Next - 1}
+	}
+	i = max(i, 0)
+	x := j.Waiting[i]
+	j.Waiting = slices.Delete(j.Waiting, i, i+1)
+	return &x
+}
+
+// handleJobExit records the outcome of e's index, and terminates the job after the last one.
+func (t *tx) handleJobExit(a *model.App, e *model.Executor) {
+	j := a.Job
+	switch e.Cause {
+	case model.CauseClean:
+		a.Completed++
+		acquit(j, e.Worker)
+	case model.CauseApp, model.CauseStart:
+		t.failAttempt(a, e)
+	case model.CauseNone, model.CauseInfra, model.CauseKill: // not the job's fault
+		j.Waiting = append(j.Waiting, *e.Job)
+	}
+	switch total := a.Spec.Completions; {
+	case a.Completed+j.Failed < total:
+		t.steer(a)
+	case j.Failed == 0:
+		t.endApp(a, model.AppFinished, 0, fmt.Sprintf("all %d completions succeeded", total))
+	case total == 1:
+		t.endApp(a, model.AppFailed, a.ExitCode, j.FirstFailure)
+	default:
+		listed := j.FailedIndexes[:min(len(j.FailedIndexes), reasonIndexes)]
+		t.endApp(a, model.AppFailed, a.ExitCode, fmt.Sprintf("%d of %d indexes failed (%s); index %s",
+			j.Failed, total, model.FormatIndexes(listed, j.Failed), j.FirstFailure))
+	}
+}
+
+// failAttempt queues e's index for a retry, or fails it.
+func (t *tx) failAttempt(a *model.App, e *model.Executor) {
+	j, x := a.Job, *e.Job
+	// The failure of a retry says more about its index than about the worker.
+	if e.Cause == model.CauseStart || x.Failures == 0 && t.tick-max(e.LaunchTick, e.PlacedTick) < model.QuickExitMs {
+		t.suspect(j, e.Worker)
+	}
+	x.FailedTick = t.tick
+	if !slices.Contains(x.FailedOn, e.Worker) {
+		x.FailedOn = append(slices.Clip(x.FailedOn), e.Worker)
+	}
+	untried := len(x.FailedOn) < model.MaxWorkersTried && t.fitsExcept(a, a.Spec.Profile, func(w model.WorkerID) bool {
+		return slices.Contains(x.FailedOn, w) || excludedSuspect(j, w, t.tick)
+	})
+	// A command that never started can try the other workers without using a retry.
+	if e.Cause == model.CauseApp || !untried {
+		x.Failures++
+	}
+	final := x.Failures > a.Spec.Retries
+	if e.Cause == model.CauseApp && len(x.FailedOn) > 1 && (final || !untried) {
+		acquit(j, x.FailedOn[0]) // the index fails elsewhere too
+	}
+	if final {
+		failIndex(a, e)
+		return
+	}
+	if !untried {
+		x.FailedOn = []model.WorkerID{e.Worker}
+	}
+	j.Waiting = append(j.Waiting, x)
+}
+
+// failIndex gives up on e's index. The first such index determines the job's exit code.
+func failIndex(a *model.App, e *model.Executor) {
+	j := a.Job
+	if j.Failed++; j.Failed == 1 {
+		a.ExitCode, j.FirstFailure = exitCodeOf(e), describe(e)
+		if a.Spec.Completions > 1 {
+			j.FirstFailure = fmt.Sprintf("%d: %s", e.Job.Index, j.FirstFailure)
+		}
+	}
+	if len(j.FailedIndexes) < model.MaxFailedIndexes {
+		at, _ := slices.BinarySearch(j.FailedIndexes, e.Job.Index)
+		j.FailedIndexes = slices.Insert(j.FailedIndexes, at, e.Job.Index)
+	}
+}
+
+// suspect counts a failure against a worker, and excludes it at QuickFailuresLimit.
+func (t *tx) suspect(j *model.Job, w model.WorkerID) {
+	i := slices.IndexFunc(j.Suspects, func(s model.Suspect) bool { return s.Worker == w })
+	if i < 0 {
+		i = len(j.Suspects)
+		j.Suspects = append(j.Suspects, model.Suspect{Worker: w})
+	}
+	s := &j.Suspects[i]
+	if s.Failures++; s.Failures >= model.QuickFailuresLimit {
+		s.UntilTick = t.tick + model.ExclusionMs
+	}
+}
+
+func acquit(j *model.Job, w model.WorkerID) {
+	j.Suspects = slices.DeleteFunc(j.Suspects, func(s model.Suspect) bool { return s.Worker == w })
+}
+
+func excludedSuspect(j *model.Job, w model.WorkerID, tick int64) bool {
+	return slices.ContainsFunc(j.Suspects, func(s model.Suspect) bool { return s.Worker == w && s.UntilTick > tick })
+}
+
+// steer derives a.Excluded, which the scheduler reads, from the job's suspects and retries. It
+// never excludes all the workers that could run the job.
+func (t *tx) steer(a *model.App) {
+	a.Excluded = nil
+	for _, s := range a.Job.Suspects {
+		if s.UntilTick > t.tick {
+			a.Excluded = append(a.Excluded, model.Exclusion{Worker: s.Worker, UntilTick: s.UntilTick})
+		}
+	}
+	if len(a.Excluded) > 0 && !t.fitsElsewhere(a, a.Spec.Profile) {
+		a.Excluded, a.Job.Suspects = nil, nil
+	}
+	// A gang is validated as a whole, so its exclusions must not change between its placements.
+	if len(a.Job.Waiting) == 0 || a.Job.Next < a.Spec.Completions || a.Spec.MinExecutors > 1 {
+		return
+	}
+	suspects := a.Excluded
+	for _, w := range a.Job.Waiting[0].FailedOn {
+		if until := t.avoidedUntil(a, w); until > t.tick && !excluded(a, w, t.tick) {
+			a.Excluded = append(a.Excluded, model.Exclusion{Worker: w, UntilTick: until})
+		}
+	}
+	if len(a.Excluded) > len(suspects) && !t.fitsElsewhere(a, a.Spec.Profile) {
+		a.Excluded = suspects
+	}
+}
+
+// avoidedUntil returns the tick until which no waiting retry wants to run on w, or 0 if one does.
+// Retries wait longer if the job runs on another worker, because it will free capacity there.
+func (t *tx) avoidedUntil(a *model.App, w model.WorkerID) int64 {
+	var failed int64
+	for _, x := range a.Job.Waiting {
+		if !slices.Contains(x.FailedOn, w) {
+			return 0
+		}
+		failed = max(failed, x.FailedTick)
+	}
+	elsewhere := false
+	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
+		elsewhere = e.Worker != w
+		return !elsewhere
+	})
+	if elsewhere {
+		return failed + model.ExclusionMs
+	}
+	return failed + model.RetryWaitMs
+}
+
+// checkJob verifies that each started index is in exactly one place.
+func (c *checker) checkJob(a *model.App) {
+	j := a.Job
+	if (j != nil) != (a.Spec.Restart == model.RestartOnFailure) {
+		c.bad("application %s: restart policy %q does not match its job record", a.ID, a.Spec.Restart)
+	}
+	if j == nil || a.State.Terminal() {
+		return
+	}
+	open := make([]int, 0, len(j.Waiting))
+	for _, x := range j.Waiting {
+		open = append(open, x.Index)
+	}
+	c.s.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
+		if e.Job == nil {
+			c.bad("executor %s: has no index", e.Ref())
+		} else {
+			open = append(open, e.Job.Index)
+		}
+		return true
+	})
+	slices.Sort(open)
+	if n := len(open); n+a.Completed+j.Failed != j.Next || j.Next > a.Spec.Completions || len(slices.Compact(open)) != n {
+		c.bad("application %s: %d indexes are started, but %d succeeded, %d failed and %d are open or duplicated", a.ID, j.Next, a.Completed, j.Failed, n)
+	}
+}

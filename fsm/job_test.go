@@ -1,0 +1,150 @@
+package fsm
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/model"
+)
+
+func jobSpec(indexes, retries int) model.AppSpec {
+	s := commandSpec(indexes, indexes, model.RestartOnFailure)
+	s.Retries = retries
+	return s
+}
+
+// jobRig drives one job.
+type jobRig struct {
+	*world
+	id model.AppID
+}
+
+func newJob(t *testing.T, workers int, spec model.AppSpec) jobRig {
+	t.Helper()
+	w := newWorld(t).withWorkers(workers, 8)
+	w.must(raiseLevel(2))
+	w.rejected(regApp(spec), model.RejectFeatureLevel)
+	w.must(raiseLevel(3))
+	return jobRig{w, w.must(regApp(spec)).App}
+}
+
+// start places an executor and checks its index.
+func (j jobRig) start(worker string, index int) int {
+	j.t.Helper()
+	id := j.placed(j.id, worker, 1)
+	if got := j.executor(j.id, model.ExecutorID(id)).Job.Index; got != index {
+		j.t.Fatalf("executor %d on %s has index %d, want %d", id, worker, got, index)
+	}
+	return id
+}
+
+func (j jobRig) exit(id int, cause model.Cause) {
+	j.t.Helper()
+	r := ended(j.id, id, model.ExecutorFailed, cause, 7, 0)
+	if cause == model.CauseClean {
+		r = ended(j.id, id, model.ExecutorExited, cause, 0, 0)
+	}
+	j.report1(string(j.executor(j.id, model.ExecutorID(id)).Worker), r)
+}
+
+func (j jobRig) wantExcluded(want ...model.WorkerID) {
+	j.t.Helper()
+	var got []model.WorkerID
+	for _, w := range []model.WorkerID{"w1", "w2", "w3"} {
+		if j.v().At(j.tick).Excluded(j.id, w) {
+			got = append(got, w)
+		}
+	}
+	if !slices.Equal(got, want) {
+		j.t.Errorf("excluded from %v, want %v", got, want)
+	}
+}
+
+func (j jobRig) wantEnd(state model.AppState, code int, reason string) {
+	j.t.Helper()
+	if a := j.app(j.id); a.State != state || a.ExitCode != code || !strings.Contains(a.Reason, reason) {
+		j.t.Errorf("job is %s with code %d (%s), want %s with %d (%s)", a.State, a.ExitCode, a.Reason, state, code, reason)
+	}
+}
+
+func TestJob_RetryInheritsIndexOnAnotherWorker(t *testing.T) {
+	t.Parallel()
+	j := newJob(t, 2, jobSpec(3, 1))
+	j.exit(j.start("w1", 0), model.CauseClean)
+	j.exit(j.start("w1", 1), model.CauseApp)
+	last := j.start("w1", 2) // without a backoff
+	j.wantExcluded("w1")
+	restored := New(CheckInvariants())
+	if err := restored.Restore(bytes.NewReader(j.snapshot())); err != nil {
+		t.Fatal(err)
+	}
+	j.f = restored
+	j.exit(j.start("w2", 1), model.CauseClean)
+	j.exit(last, model.CauseClean)
+	j.wantEnd(model.AppFinished, 0, "all 3")
+}
+
+func TestJob_FailedIndexDoesNotStopOthers(t *testing.T) {
+	t.Parallel()
+	j := newJob(t, 1, jobSpec(2, 1))
+	j.exit(j.start("w1", 0), model.CauseApp)
+	j.exit(j.start("w1", 1), model.CauseClean)
+	j.wantExcluded()
+	j.exit(j.start("w1", 0), model.CauseApp)
+	j.wantEnd(model.AppFailed, 7, "1 of 2 indexes failed (0); index 0: exit code 7 on worker w1")
+}
+
+func TestJob_LossAndKillUseNoRetry(t *testing.T) {
+	t.Parallel()
+	j := newJob(t, 2, jobSpec(1, 0))
+	j.start("w1", 0)
+	j.must(leave("w1", 1))
+	id := j.start("w2", 0)
+	j.must(killExecs(j.id, int32(id)))
+	if r := j.must(place(placement(j.id, "w2", 1, 1))).Placements[0]; r.Rejection != model.RejectOverTarget {
+		t.Errorf("placement while the index still runs: %+v, want OVER_TARGET", r)
+	}
+	j.exit(id, model.CauseKill)
+	j.exit(j.start("w2", 0), model.CauseClean)
+	j.wantEnd(model.AppFinished, 0, "")
+}
+
+func TestJob_StartFailureTriesEveryWorker(t *testing.T) {
+	t.Parallel()
+	j := newJob(t, 3, jobSpec(1, 0))
+	j.exit(j.start("w1", 0), model.CauseStart)
+	j.exit(j.start("w2", 0), model.CauseStart)
+	j.wantExcluded("w1", "w2")
+	j.exit(j.start("w3", 0), model.CauseStart)
+	j.wantEnd(model.AppFailed, 7, "could not be started")
+}
+
+func TestJob_RetryWaitIsBounded(t *testing.T) {
+	t.Parallel()
+	j := newJob(t, 2, jobSpec(2, 1))
+	other := j.start("w2", 0)
+	j.exit(j.start("w1", 1), model.CauseApp)
+	j.after(model.RetryWaitMs)
+	j.wantExcluded("w1")
+	j.exit(other, model.CauseClean)
+	j.wantExcluded()
+}
+
+func TestJob_ExcludesRepeatOffender(t *testing.T) {
+	t.Parallel()
+	j := newJob(t, 2, jobSpec(100, 0))
+	slow := j.start("w1", 0)
+	for i := 1; i <= 3; i++ {
+		j.wantExcluded()
+		j.exit(j.start("w1", i), model.CauseApp)
+	}
+	j.wantExcluded("w1")
+	j.exit(slow, model.CauseClean)
+	j.wantExcluded()
+	for i := range 6 {
+		j.exit(j.start([]string{"w1", "w2"}[i/3], 4+i), model.CauseApp)
+	}
+	j.wantExcluded() // never all workers
+}

@@ -1,0 +1,97 @@
+package model
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Environment variables of a job's executors.
+const (
+	EnvJobIndex = "HEARTH_JOB_INDEX" // 0 to HEARTH_JOB_COUNT-1
+	EnvJobCount = "HEARTH_JOB_COUNT"
+)
+
+// Limits of a job.
+const (
+	// MaxRetries bounds AppSpec.Retries.
+	MaxRetries = 100
+	// MaxFailedIndexes is the number of failed indexes that a job lists. It counts the rest.
+	MaxFailedIndexes = 1000
+	// MaxWorkersTried is the number of workers that an index tries before it returns to the first.
+	MaxWorkersTried = 16
+	// RetryWaitMs is how long a retry waits for a different worker while the job runs on no other.
+	RetryWaitMs = 10 * 1000
+)
+
+// Job is the progress of an application with RestartOnFailure. Each of its indexes is either not
+// started, waiting for a retry, held by one executor, succeeded (App.Completed) or failed.
+type Job struct {
+	Next          int        // lowest index that was never placed
+	Waiting       []JobIndex // oldest first
+	Failed        int        // indexes that have no retry left
+	FailedIndexes []int      // the first MaxFailedIndexes of them, sorted
+	FirstFailure  string     // describes the first of them
+	Suspects      []Suspect
+}
+
+// JobIndex is an unfinished index of a job. It is immutable.
+type JobIndex struct {
+	Index      int
+	Failures   int        // counted against AppSpec.Retries
+	FailedOn   []WorkerID // workers that the next attempt avoids
+	FailedTick int64
+}
+
+// Suspect is a worker on which a job has had failures since its last success there.
+type Suspect struct {
+	Worker    WorkerID
+	Failures  int
+	UntilTick int64 // end of its exclusion, or 0
+}
+
+// Clone returns a copy whose slices may be changed, or nil if j is nil.
+func (j *Job) Clone() *Job {
+	if j == nil {
+		return nil
+	}
+	c := *j
+	c.Waiting, c.FailedIndexes, c.Suspects = slices.Clone(j.Waiting), slices.Clone(j.FailedIndexes), slices.Clone(j.Suspects)
+	return &c
+}
+
+// WithIndex returns s with the environment of one index. It does not modify s.
+func (s AppSpec) WithIndex(index int) AppSpec {
+	s.Command.Env = append(slices.Clip(s.Command.Env), EnvJobIndex+"="+strconv.Itoa(index), EnvJobCount+"="+strconv.Itoa(s.Completions))
+	return s
+}
+
+// JobView describes the indexes of a job. AppView counts the successful ones.
+type JobView struct {
+	Retries       int   `json:"retries"` // per index
+	Failed        int   `json:"failed"`
+	FailedIndexes []int `json:"failed_indexes,omitempty"` // sorted, at most MaxFailedIndexes
+}
+
+// FormatIndexes formats sorted indexes as "1,4-7". If total is larger than their number, it says how
+// many are not listed.
+func FormatIndexes(list []int, total int) string {
+	var parts []string
+	for i := 0; i < len(list); i++ {
+		first := list[i]
+		for i+1 < len(list) && list[i+1] == list[i]+1 {
+			i++
+		}
+		part := strconv.Itoa(first)
+		if list[i] > first {
+			part += "-" + strconv.Itoa(list[i])
+		}
+		parts = append(parts, part)
+	}
+	text := strings.Join(parts, ",")
+	if total > len(list) {
+		text += fmt.Sprintf(" and %d more", total-len(list))
+	}
+	return text
+}
