@@ -132,6 +132,9 @@ func (a *agent) start(ctx context.Context, e startJob) {
 	}
 	req, err := a.prepare(e)
 	if err == nil {
+		err = a.checkDir(e.Launch)
+	}
+	if err == nil {
 		err = a.user.Assign(&req, e.program)
 	}
 	if err != nil {
@@ -165,6 +168,21 @@ func (a *agent) prepare(e startJob) (supervisor.StartRequest, error) {
 		return *e.prepared, nil
 	}
 	return a.launcher.Prepare(e.Launch, a.masters.List())
+}
+
+// checkDir verifies the working directory that a submitter chose.
+func (a *agent) checkDir(o *model.LaunchRequest) error {
+	if o.Spec.Command.Dir == "" {
+		return nil
+	}
+	err := a.user.CheckDir(o.Spec.Command.Dir)
+	switch {
+	case err == nil:
+		return nil
+	case model.IsDriver(o.Ref.App):
+		return fmt.Errorf("%w (change or omit --chdir)", err)
+	}
+	return fmt.Errorf("%w (pass --chdir DIR or --private-dir)", err)
 }
 
 func (a *agent) startFailed(ctx context.Context, ref model.ExecutorRef, err error) {

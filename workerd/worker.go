@@ -406,7 +406,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		leases: session.NewLeaseTracker(w.deps.SinceBoot),
 		launcher: &workdir.Launcher{
 			Worker: p.id.ID, Dir: p.dir, Executor: slices.Clone(w.deps.ExecutorExe), Environ: p.user.Environ(w.deps.Environ),
-			LogURL: w.webURL(p), DriverTLS: drivers, Spark: p.spark,
+			LogURL: w.webURL(p), DriverTLS: drivers, Spark: p.spark, GPUs: len(p.offer.Resources["gpu"]) > 0,
 		},
 		programs: p.programs,
 		disks:    w.diskChecker(p),

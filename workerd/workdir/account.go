@@ -144,7 +144,22 @@ func (u *Account) Environ(own []string) []string {
 }
 
 func (u *Account) cannotEnter(dir string) bool {
-	return errors.Is(u.impersonate(func() error { _, err := os.Stat(dir + "/."); return err }), fs.ErrPermission)
+	return errors.Is(u.CheckDir(dir), fs.ErrPermission)
+}
+
+// CheckDir returns an error unless the account can enter dir.
+func (u *Account) CheckDir(dir string) error {
+	err := u.impersonate(func() error { _, err := os.Stat(dir + "/."); return err })
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+		err = pathErr.Err
+	}
+	switch {
+	case err == nil:
+		return nil
+	case u != nil:
+		return fmt.Errorf("working directory %s: %w for user %s", dir, err, u.Name)
+	}
+	return fmt.Errorf("working directory %s: %w", dir, err)
 }
 
 func (u *Account) credentials() *supervisor.User {

@@ -41,7 +41,7 @@ const (
 
 const maxHeaderArgBytes = 32 << 10
 
-const headerRule = "========================================" // 40 characters, as in Spark
+const headerRule = model.LogHeaderRule
 
 // Launcher prepares the directory and environment for launch requests. Safe for concurrent use as
 // long as its fields are not modified.
@@ -55,6 +55,7 @@ type Launcher struct {
 	// Bind and Advertise are the worker's hosts. Both are empty if they are equal.
 	Bind, Advertise string
 	Spark           Spark
+	GPUs            bool // the worker offers the resource "gpu"
 
 	archives archives
 }
@@ -119,7 +120,7 @@ func (l *Launcher) Prepare(o *model.LaunchRequest, masters []string) (supervisor
 		Dir:            cwd,
 		Stdout:         filepath.Join(dir, "stdout"),
 		Stderr:         filepath.Join(dir, "stderr"),
-		Header:         header(c.argv),
+		Header:         header(c.argv, c.env...),
 		MemoryLimitMiB: c.limitMiB,
 		Leased:         o.Spec.Disconnect.Singleton(),
 	}, nil
@@ -174,13 +175,22 @@ func writeNew(root *os.Root, name string, data []byte, mode fs.FileMode) error {
 }
 
 // environment merges, in increasing precedence, the worker's environment without HEARTH_ variables,
-// the application's variables and Hearth's. tlsDir may be empty.
+// defaults that follow the allocation, the application's variables and Hearth's. tlsDir may be empty.
 func (l *Launcher) environment(o *model.LaunchRequest, c command, dir, tlsDir string, masters []string) []string {
 	env := make(map[string]string, len(c.inherited)+len(c.env)+ownVariables)
 	for _, kv := range c.inherited {
 		if name, value, ok := strings.Cut(kv, "="); ok && name != "" && !strings.HasPrefix(name, envPrefix) {
 			env[name] = value
 		}
+	}
+	if o.Spec.Kind != model.AppKindSpark { // Spark sets these for each task
+		env["OMP_NUM_THREADS"] = strconv.Itoa(o.Cores)
+		if gpus := o.Resources["gpu"]; l.GPUs || len(gpus) > 0 {
+			env["CUDA_VISIBLE_DEVICES"] = strings.Join(gpus, ",") // an empty list hides the GPUs of others
+		}
+	}
+	if o.Spec.Command.Dir != "" {
+		env["PWD"] = o.Spec.Command.Dir
 	}
 	for _, kv := range c.env {
 		if name, value, ok := strings.Cut(kv, "="); ok && name != "" {
@@ -245,10 +255,14 @@ func envName(s string) string {
 	}, s)
 }
 
-// header returns the first lines of stderr: the redacted command line and a separator.
-func header(argv []string) string {
+// header returns the first lines of stderr: the redacted command line with its job index, and a
+// separator.
+func header(argv []string, env ...string) string {
 	var b strings.Builder
-	b.WriteString("Hearth executor command:")
+	b.WriteString(model.LogHeaderStart)
+	if i := slices.IndexFunc(env, func(kv string) bool { return strings.HasPrefix(kv, model.EnvJobIndex+"=") }); i >= 0 {
+		b.WriteString(" " + env[i])
+	}
 	for _, word := range model.Redact(argv) {
 		b.WriteByte(' ')
 		b.WriteString(strconv.Quote(word))

@@ -54,13 +54,13 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 	}
 	dir := filepath.Join(w.path, string(app1), "3")
 	want := []string{
-		"EMPTY=", "HEARTH_APP_ID=" + string(app1), "HEARTH_CORES=2", "HEARTH_DRIVER_ADDR=d:9", "HEARTH_EXECUTOR_ID=3",
+		"CUDA_VISIBLE_DEVICES=0,1", "EMPTY=", "HEARTH_APP_ID=" + string(app1), "HEARTH_CORES=2", "HEARTH_DRIVER_ADDR=d:9", "HEARTH_EXECUTOR_ID=3",
 		"HEARTH_LOCAL_DIRS=" + filepath.Join(w.path, string(app1), "scratch"),
 		"HEARTH_LOG_URL_STDERR=http://h:1/logs/" + string(app1) + "/3/stderr",
 		"HEARTH_LOG_URL_STDOUT=http://h:1/logs/" + string(app1) + "/3/stdout",
 		"HEARTH_MASTERS=m1:1,m2:2", "HEARTH_MEMORY_MIB=512", "HEARTH_RESOURCES_FILE=" + filepath.Join(dir, resourcesFile), "HEARTH_RESOURCE_FPGA_X=a", "HEARTH_RESOURCE_GPU=0,1",
 		"HEARTH_SECRET_FILE=" + filepath.Join(dir, secretFile), "HEARTH_WORKER_ID=worker-20261130061500-00000000",
-		"LANG=de", "PATH=/bin",
+		"LANG=de", "OMP_NUM_THREADS=2", "PATH=/bin",
 	}
 	if diff := cmp.Diff(want, got.Env); diff != "" {
 		t.Errorf("environment (-want +got):\n%s", diff)
@@ -78,6 +78,27 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 	}
 	if _, err := l.Prepare(o, nil); err == nil {
 		t.Error("the same executor was prepared twice")
+	}
+}
+
+func TestLauncher_AllocationVariables(t *testing.T) {
+	for _, tc := range []struct {
+		name      string
+		gpus      bool
+		kind      model.AppKind
+		env, want []string
+	}{
+		{"no GPU allocated", true, model.AppKindCommand, nil, []string{"CUDA_VISIBLE_DEVICES=", "OMP_NUM_THREADS=2"}},
+		{"no GPU offered", false, model.AppKindCommand, nil, []string{"CUDA_VISIBLE_DEVICES=7", "OMP_NUM_THREADS=2"}},
+		{"set by the user", true, model.AppKindCommand, []string{"CUDA_VISIBLE_DEVICES=3", "OMP_NUM_THREADS=9"}, []string{"CUDA_VISIBLE_DEVICES=3", "OMP_NUM_THREADS=9"}},
+		{"Spark", true, model.AppKindSpark, nil, []string{"CUDA_VISIBLE_DEVICES=7"}},
+	} {
+		l := &Launcher{Dir: testWorkDir(t), GPUs: tc.gpus}
+		o := &model.LaunchRequest{Ref: ref(0), Cores: 2, Spec: model.AppSpec{Kind: tc.kind}}
+		got := l.environment(o, command{inherited: []string{"CUDA_VISIBLE_DEVICES=7"}, env: tc.env}, "", "", nil)
+		if got = slices.DeleteFunc(got, func(kv string) bool { return strings.HasPrefix(kv, envPrefix) }); !slices.Equal(got, tc.want) {
+			t.Errorf("%s: got %v, want %v", tc.name, got, tc.want)
+		}
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/workerd/supervisor/logfile"
 )
 
 const (
@@ -238,6 +239,10 @@ func (t *tail) drain(ctx context.Context) error {
 		n, err := t.segments[0].Read(t.buf)
 		if n > 0 {
 			chunk := model.LogChunk{Offset: t.offset, Data: append([]byte(nil), t.buf[:n]...)}
+			if t.offset == 0 {
+				_, err := t.root.Lstat(t.path + logfile.TruncatedSuffix)
+				chunk.Truncated = err == nil
+			}
 			if err := t.send(chunk); err != nil {
 				return err
 			}

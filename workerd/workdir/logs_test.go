@@ -77,6 +77,21 @@ func TestLogReader_OffsetsAcrossSegments(t *testing.T) {
 	}
 }
 
+func TestLogReader_ReportsTruncation(t *testing.T) {
+	w := testWorkDir(t)
+	logFiles(t, w, map[string]string{"stdout": "new", "stdout-truncated": "", "stderr": "all"})
+	for stream, want := range map[model.LogStream]bool{model.LogStdout: true, model.LogStderr: false} {
+		got := false
+		err := NewLogReader(w, dead).Read(t.Context(), model.LogRequest{Ref: ref(0), Stream: stream}, func(c model.LogChunk) error {
+			got = c.Truncated
+			return nil
+		})
+		if err != nil || got != want {
+			t.Errorf("%s: truncated %t, %v; want %t", stream, got, err, want)
+		}
+	}
+}
+
 func TestLogReader_RejectsOtherFiles(t *testing.T) {
 	w := testWorkDir(t)
 	dir := logFiles(t, w, map[string]string{".hearth-secret": "s"})

@@ -19,6 +19,7 @@ import (
 	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/workerd/supervisor/logfile"
 )
 
 // Retention of the directories of finished applications.
@@ -188,9 +189,9 @@ func (w *Dir) removeBut(dir string, keep func(name string) bool) error {
 	return errors.Join(errs...)
 }
 
-// isOutput reports whether name is stdout, stderr or one of their rotated segments.
+// isOutput reports whether name is stdout, stderr or a file from their rotation.
 func isOutput(name string) bool {
-	base, part, rotated := strings.Cut(name, ".")
+	base, part, rotated := strings.Cut(strings.TrimSuffix(name, logfile.TruncatedSuffix), ".")
 	if rotated {
 		if _, err := strconv.Atoi(part); err != nil {
 			return false

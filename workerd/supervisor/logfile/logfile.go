@@ -24,6 +24,9 @@ type Options struct {
 	Owner *Owner
 }
 
+// TruncatedSuffix names the empty file next to a log that shows that rotation has deleted output.
+const TruncatedSuffix = "-truncated"
+
 // Owner is a user and group ID.
 type Owner struct{ UID, GID int }
 
@@ -133,6 +136,11 @@ func (l *logFile) rotate() {
 	if l.f != nil {
 		_ = l.f.Close()
 		l.f = nil
+	}
+	if _, err := os.Lstat(l.generation(l.keep - 1)); err == nil { // about to be deleted
+		if f, err := os.OpenFile(l.path+TruncatedSuffix, os.O_CREATE|os.O_EXCL, 0o600); err == nil {
+			_ = f.Close()
+		}
 	}
 	var err error
 	if l.keep == 1 {

@@ -50,6 +50,8 @@ func TestFile_RotatesAtLineBoundaries(t *testing.T) {
 				}
 			}
 			diff(t, "files of "+path, got, c.want)
+			_, err := os.Stat(path + TruncatedSuffix)
+			diff(t, "marked as truncated", err == nil, len(strings.Join(got, "")) < len(strings.Join(c.writes, "")))
 		})
 	}
 }
