@@ -295,22 +295,68 @@ func unlaunched(v *fsm.View, ref model.ExecutorRef) bool {
 
 func (s *ClusterService) readLog(ctx context.Context, v *fsm.View, who model.Reader, req model.LogRequest, send func(model.LogChunk) error) error {
 	e, ok := v.Executor(req.Ref)
-	if !ok {
+	a, known := v.App(req.Ref.App)
+	evicted := !ok && known && req.Ref.Executor >= 0 && req.Ref.Executor < a.NextExecutor
+	if !ok && !evicted {
 		return fmt.Errorf("%w: executor %s", model.ErrNotFound, req.Ref)
 	}
 	if err := s.Views.authorizeRead(v, who, "logs", req.Ref.App); err != nil {
 		return err
 	}
+	if evicted {
+		return s.searchLog(ctx, v, a, req, send)
+	}
 	w, ok := v.Worker(e.Worker)
 	if !ok || w.State.Gone() {
 		return fmt.Errorf("%w: the output of executor %s is on worker %s, which is gone", model.ErrNotFound, req.Ref, e.Worker)
 	}
+	return s.readWorkerLog(ctx, w, req, send)
+}
+
+// maxLogSearch is the number of workers that searchLog asks.
+const maxLogSearch = 256
+
+// searchLog reads the log of an executor whose record was evicted. Its worker is unknown, so it asks
+// the workers of the application's other executors, and then the rest.
+func (s *ClusterService) searchLog(ctx context.Context, v *fsm.View, a *model.App, req model.LogRequest, send func(model.LogChunk) error) error {
+	var workers []*model.Worker
+	seen := make(map[model.WorkerID]bool)
+	add := func(w *model.Worker) bool {
+		if !seen[w.ID] && w.State.Up() && len(workers) < maxLogSearch {
+			seen[w.ID], workers = true, append(workers, w)
+		}
+		return len(workers) < maxLogSearch
+	}
+	for _, e := range a.Finished {
+		if w, ok := v.Worker(e.Worker); ok {
+			add(w)
+		}
+	}
+	v.Workers(add)
+	result := fmt.Errorf("%w: the output of executor %s is on none of the %d workers asked", model.ErrNotFound, req.Ref, len(workers))
+	for _, w := range workers {
+		found := false
+		err := s.readWorkerLog(ctx, w, req, func(c model.LogChunk) error {
+			found = true
+			return send(c)
+		})
+		if err == nil || found {
+			return err
+		}
+		if !errors.Is(err, model.ErrNotFound) {
+			result = err
+		}
+	}
+	return result
+}
+
+func (s *ClusterService) readWorkerLog(ctx context.Context, w *model.Worker, req model.LogRequest, send func(model.LogChunk) error) error {
 	conn, err := s.Conn(w.Offer.GRPCAddr)
 	if err != nil {
 		return fmt.Errorf("read log of executor %s: %w", req.Ref, err)
 	}
 	if err := rpc.WorkerClient(conn).ReadLog(ctx, req, send); err != nil {
-		return fmt.Errorf("read log of executor %s from worker %s: %w", req.Ref, e.Worker, err)
+		return fmt.Errorf("read log of executor %s from worker %s: %w", req.Ref, w.ID, err)
 	}
 	return nil
 }
