@@ -70,8 +70,8 @@ func TestACL_RolesAndAuditLogSurviveFailover(t *testing.T) {
 	c := newCluster(t, size{})
 	vera, sam, olga := c.createToken(t, model.RoleViewer, "vera"), c.createToken(t, model.RoleSubmitter, "sam"), c.createToken(t, model.RoleOperator, "olga")
 
-	others := c.as(t, olga, "submit", "--detach", "--name", "others", "--", "sleep", "1000").wantCode(t, 0).app(t)
-	own := c.as(t, sam, "submit", "--detach", "--name", "own", "--", "sleep", "1000").wantCode(t, 0).app(t)
+	others := c.as(t, olga, "submit", "--service", "--detach", "--name", "others", "--", "sleep", "1000").wantCode(t, 0).app(t)
+	own := c.as(t, sam, "submit", "--service", "--detach", "--name", "own", "--", "sleep", "1000").wantCode(t, 0).app(t)
 	c.as(t, vera, "status").wantCode(t, 0)
 	c.as(t, vera, "app", string(own)).wantCode(t, 0)
 

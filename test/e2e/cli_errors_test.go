@@ -45,7 +45,7 @@ func TestCLI_UsageErrors(t *testing.T) {
 		{args: []string{"submit", "--resource", "gpu", "--", "true"}, names: []string{"--resource"}},
 		{args: []string{"submit", "--env", "NOT_SET_HERE", "--", "true"}, names: []string{"NOT_SET_HERE"}},
 		{args: []string{"submit", "--file", "/no/such/file", "--", "true"}, names: []string{"/no/such/file"}},
-		{args: []string{"submit", "--restart", "maybe", "--", "true"}, names: []string{"restart", "maybe"}},
+		{args: []string{"submit", "--service", "--retries", "1", "--", "true"}, names: []string{"--service", "--retries"}},
 		{args: []string{"submit", "--chdir", "relative", "--", "true"}, names: []string{"relative"}},
 		{args: []string{"submit", "--wait", "--detach", "--", "true"}, names: []string{"--wait", "--detach"}},
 		{args: []string{"submit", "--max-runtime", "-5s", "--", "true"}, names: []string{"runtime"}},

@@ -47,7 +47,7 @@ func TestClusterMode_AttemptCredential(t *testing.T) {
 	}
 
 	r = c.as(t, ann, "driver", "submit", "--supervise", "--memory", "64m", "--artifact", "file://"+hearthBinary+"#name=hearth", "--",
-		"sh", "-c", "./hearth submit --detach --name own -- sleep 600; sleep 600").wantCode(t, 0)
+		"sh", "-c", "./hearth submit --service --private-dir --detach --name own -- sleep 600; sleep 600").wantCode(t, 0)
 	id = strings.TrimSpace(r.stdout)
 	first := c.awaitAttempt(t, id, 1)
 	dir := driverFiles(t, first.PID)

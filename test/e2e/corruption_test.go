@@ -11,7 +11,7 @@ import (
 
 func TestMaster_CorruptLogIsRejectedAndRepaired(t *testing.T) {
 	c := newCluster(t, size{workers: 1})
-	app := c.run(t, "submit", "--detach", "--completions", "1", "--", "echo", "payload-A").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--detach", "--", "echo", "payload-A").wantCode(t, 0).app(t)
 	c.awaitEnded(t, app, settleWithin)
 	c.sameState(t)
 	victim := c.standbys(t)[0]

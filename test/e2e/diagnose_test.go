@@ -70,7 +70,7 @@ func TestRunbook_Diagnose(t *testing.T) {
 	})
 
 	t.Run("terminations", func(t *testing.T) {
-		app := string(c.run(t, "submit", "--wait", "--restart", "never", "--", "sh", "-c", "exit 7").wantCode(t, 7).app(t))
+		app := string(c.run(t, "submit", "--wait", "--", "sh", "-c", "exit 7").wantCode(t, 7).app(t))
 		want := []string{
 			"executor terminated: .* app=" + app + " executor=0 worker=" + c.workers[0].ID + " state=FAILED cause=app exit_code=7 ",
 			"application terminated: .* app=" + app + " state=FAILED exit_code=7 reason=",

@@ -33,7 +33,7 @@ func (c *cluster) awaitWorkerState(t testing.TB, id string, want model.WorkerSta
 func TestDrain_BusyWorker(t *testing.T) {
 	testtier.Long(t)
 	c := newCluster(t, size{workers: 2, cores: 4})
-	app := c.run(t, "submit", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
 	v := c.awaitRunning(t, app, 4)
 	w, other := c.workers[0], c.workers[1]
 	if len(on(v, w.ID)) == 0 {
@@ -82,7 +82,7 @@ func TestDrain_BusyWorker(t *testing.T) {
 	}
 
 	// Applications that need the GPU or the label are placed on this worker.
-	gpu := c.run(t, "submit", "--executors", "2", "--resource", "gpu=1", "--", "sh", "-c", `cat "$HEARTH_RESOURCES_FILE"; sleep 600`).wantCode(t, 0).app(t)
+	gpu := c.run(t, "submit", "--service", "--executors", "2", "--resource", "gpu=1", "--", "sh", "-c", `cat "$HEARTH_RESOURCES_FILE"; sleep 600`).wantCode(t, 0).app(t)
 	v = c.awaitRunning(t, gpu, 2)
 	given := map[string]bool{}
 	for _, e := range on(v, w.ID) {
@@ -100,11 +100,11 @@ func TestDrain_BusyWorker(t *testing.T) {
 		}
 		return ""
 	})
-	ssd := c.run(t, "submit", "--require", "disk=ssd", "--", "sleep", "600").wantCode(t, 0).app(t)
+	ssd := c.run(t, "submit", "--service", "--require", "disk=ssd", "--", "sleep", "600").wantCode(t, 0).app(t)
 	if v = c.awaitRunning(t, ssd, 1); len(on(v, w.ID)) != 1 {
 		t.Errorf("the label constraint was ignored: %+v", v.Executors)
 	}
-	none := c.run(t, "submit", "--require", "disk=hdd", "--detach", "--", "sleep", "600").wantCode(t, 0).app(t)
+	none := c.run(t, "submit", "--service", "--require", "disk=hdd", "--detach", "--", "sleep", "600").wantCode(t, 0).app(t)
 
 	// The worker drains itself. Executors that cannot move are killed at the deadline.
 	c.control(t, w, "decommission", "--deadline", "3s", "--reason", "power").wantCode(t, 0)

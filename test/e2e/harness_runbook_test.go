@@ -104,7 +104,7 @@ func (d *deployment) systemctl(t *testing.T, n *node, action string) *node {
 func (c *cluster) startLongRunning(t *testing.T) (unchanged func()) {
 	t.Helper()
 	count := 2 * len(c.workers)
-	app := c.run(t, "submit", "--executors", strconv.Itoa(count), "--memory", "64m", "--", "sleep", "3600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", strconv.Itoa(count), "--memory", "64m", "--", "sleep", "3600").wantCode(t, 0).app(t)
 	before := pids(c.awaitRunning(t, app, count))
 	return func() {
 		t.Helper()

@@ -89,7 +89,7 @@ func hostileBytes() map[string][]byte {
 func TestHostile_GarbageOnEveryPort(t *testing.T) {
 	testtier.Long(t)
 	c := newCluster(t, size{workers: 2})
-	app := c.run(t, "submit", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
 	before := pids(c.awaitRunning(t, app, 2))
 	c.sameState(t)
 	leader := c.leader(t)

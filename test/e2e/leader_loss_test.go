@@ -26,14 +26,14 @@ func pids(v model.AppView) map[model.ExecutorID]int {
 func TestLeaderLoss_ExecutorsKeepRunning(t *testing.T) {
 	testtier.Long(t)
 	c := newCluster(t, size{workers: 3})
-	app := c.run(t, "submit", "--executors", "3", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "3", "--", "sleep", "600").wantCode(t, 0).app(t)
 	before := pids(c.awaitRunning(t, app, 3))
 	leader := c.leader(t)
 	leader.proc.kill9(t)
 	killed := time.Now()
 	next := c.leader(t)
 	t.Logf("%s leads %s after the death of %s", next.name, time.Since(killed).Round(time.Millisecond), leader.name)
-	second := c.run(t, "submit", "--", "sleep", "600").wantCode(t, 0)
+	second := c.run(t, "submit", "--service", "--", "sleep", "600").wantCode(t, 0)
 	t.Logf("a submission was placed %s after the death", time.Since(killed).Round(time.Millisecond))
 	c.awaitRunning(t, second.app(t), 1)
 	// Outlast the new leader's grace period.
@@ -56,7 +56,7 @@ func TestStandby_ServesAllCommands(t *testing.T) {
 	if string(v.Staleness.Master) != standby.ID || len(v.Masters) != 3 || len(v.Workers) != 2 {
 		t.Errorf("status is of %s with %d masters and %d workers", v.Staleness.Master, len(v.Masters), len(v.Workers))
 	}
-	app := c.via(t, standby, "submit", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.via(t, standby, "submit", "--service", "--", "sleep", "600").wantCode(t, 0).app(t)
 	for _, args := range [][]string{
 		{"apps"},
 		{"app", string(app)},
@@ -78,7 +78,7 @@ func TestLeaderLoss_StatusIsMarkedStale(t *testing.T) {
 	testtier.Long(t)
 	c := newCluster(t, size{workers: 1})
 	c.noQuorum = true
-	app := c.run(t, "submit", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--", "sleep", "600").wantCode(t, 0).app(t)
 	c.awaitRunning(t, app, 1)
 	leader := c.leader(t)
 	leader.proc.signal(t, syscall.SIGKILL)
@@ -146,12 +146,12 @@ func (c *cluster) stillRuns(t testing.TB, app model.AppID) string {
 
 func TestMaster_TransfersLeadershipOnShutdown(t *testing.T) {
 	c := newCluster(t, size{workers: 2})
-	app := c.run(t, "submit", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
 	before := pids(c.awaitRunning(t, app, 2))
 	leader := c.leader(t)
 	leader.proc.signal(t, syscall.SIGTERM)
 	signaled := time.Now()
-	r := c.run(t, "submit", "--", "sleep", "600").wantCode(t, 0)
+	r := c.run(t, "submit", "--service", "--", "sleep", "600").wantCode(t, 0)
 	accepted := time.Since(signaled)
 	t.Logf("a submission was placed %s after SIGTERM to the leader", accepted.Round(time.Millisecond))
 	if accepted > time.Second {

@@ -139,7 +139,7 @@ func (w *stickyWorker) count(by string) (requests, accepted int) {
 func TestLeaderLoss_ResumedLeaderIsFenced(t *testing.T) {
 	testtier.Long(t)
 	c := newCluster(t, size{workers: 2})
-	app := c.run(t, "submit", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
 	before := pids(c.awaitRunning(t, app, 2))
 	old := c.leader(t)
 	w := newStickyWorker(t, model.Offer{Hostname: "127.0.0.1", Cores: 1, MemoryMiB: 64 << 10})
@@ -164,7 +164,7 @@ func TestLeaderLoss_ResumedLeaderIsFenced(t *testing.T) {
 	next := c.leader(t)
 	t.Logf("%s leads %s after the pause of %s", next.name, time.Since(paused).Round(time.Millisecond), old.name)
 	w.join(t, next)
-	r := c.run(t, "submit", "--", "sleep", "600").wantCode(t, 0)
+	r := c.run(t, "submit", "--service", "--", "sleep", "600").wantCode(t, 0)
 	t.Logf("a submission with a paused master in the list took %s", r.took.Round(time.Millisecond))
 	steady(t, pauseOf-time.Since(paused), "the executors of the real workers stay", func() string {
 		return cmp.Diff(before, pids(c.describe(t, app)))

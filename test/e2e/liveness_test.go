@@ -76,7 +76,7 @@ func TestLiveness_KilledWorkerReplacedQuickly(t *testing.T) {
 	testtier.Long(t)
 	c := newCluster(t, size{workers: 4, cores: 4})
 	e := newMonitor(t)
-	app := c.run(t, "submit", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
 	var took []time.Duration
 	for n := range workerKills {
 		v := c.awaitRunning(t, app, 4)
@@ -112,7 +112,7 @@ func TestLiveness_PausedWorkerTimesOut(t *testing.T) {
 	c := newImpatientCluster(t, size{workers: 2, cores: 8})
 	e := newMonitor(t)
 	svc := rpc.ClusterClient(e.to(t, c.leader(t)))
-	app := c.run(t, "submit", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
 	v := c.awaitRunning(t, app, 2)
 	victim := c.workers[0]
 	if len(on(v, victim.ID)) != 1 {
@@ -126,7 +126,7 @@ func TestLiveness_PausedWorkerTimesOut(t *testing.T) {
 		}
 		return ""
 	})
-	more := c.run(t, "submit", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
+	more := c.run(t, "submit", "--service", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
 	if got := on(c.awaitRunning(t, more, 4), victim.ID); len(got) > 0 {
 		t.Errorf("%d executors were placed on an unresponsive worker", len(got))
 	}
@@ -144,7 +144,7 @@ func TestLiveness_StarvedLeaderKeepsWorkers(t *testing.T) {
 	testtier.Long(t)
 	c := newCluster(t, size{masters: 1, workers: 3})
 	leader := c.leader(t)
-	app := c.run(t, "submit", "--executors", "3", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "3", "--", "sleep", "600").wantCode(t, 0).app(t)
 	before := pids(c.awaitRunning(t, app, 3))
 	incarnations := func() map[model.WorkerID]uint64 {
 		out := map[model.WorkerID]uint64{}

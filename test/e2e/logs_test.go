@@ -4,16 +4,20 @@ package e2e
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hearthd/hearth/model"
 )
 
 func TestLogs_FollowThroughStandby(t *testing.T) {
 	c := newCluster(t, size{workers: 2, cores: 4})
 	standby := c.standbys(t)[0]
 	script := "echo first; echo complaint >&2; sleep 2; echo last"
-	app := c.run(t, "submit", "--completions", "1", "--", "sh", "-c", script).wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--", "sh", "-c", script).wantCode(t, 0).app(t)
 	ref := string(app) + "/0"
 	eventually(t, settleWithin, "the first line is in the log", func() string {
 		// The standby may not have applied the submission yet.
@@ -37,21 +41,48 @@ func TestLogs_FollowThroughStandby(t *testing.T) {
 	}
 }
 
+// The job is launched after logs has started, loses the leader, and then fails once.
 func TestLogs_FollowSurvivesFailover(t *testing.T) {
-	c := newCluster(t, size{workers: 1, cores: 4})
-	app := c.run(t, "submit", "--completions", "1", "--", "sh", "-c", "for i in 1 2 3 4 5 6 7 8 9; do echo $i; sleep 0.5; done").wantCode(t, 0).app(t)
-	follow := c.start(t, "logs", "-f", "--stdout", string(app)+"/0")
+	c := newCluster(t, size{workers: 1, cores: 1})
+	blocker := c.run(t, "submit", "--service", "--", "sleep", "600").wantCode(t, 0).app(t)
+	dir := t.TempDir()
+	script := `echo start $HEARTH_EXECUTOR_ID; touch started; until [ -e go ]; do sleep 0.05; done; echo end; [ $HEARTH_EXECUTOR_ID = 1 ]`
+	app := c.run(t, "submit", "--detach", "--retries", "1", "--chdir", dir, "--", "sh", "-c", script).wantCode(t, 0).app(t)
+	follow := c.start(t, "logs", "-f", "--stdout", string(app))
+	c.run(t, "logs", string(app)).wantCode(t, 1).wantStderr(t, "no logs yet")
+	c.run(t, "kill", string(blocker)).wantCode(t, 0)
+	eventually(t, settleWithin, "the job starts", func() string {
+		if _, err := os.Stat(filepath.Join(dir, "started")); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
 	c.leader(t).proc.kill9(t)
-	r := follow.wait(t).wantCode(t, 0)
-	if want := "1\n2\n3\n4\n5\n6\n7\n8\n9\n"; r.stdout != want {
+	if err := os.WriteFile(filepath.Join(dir, "go"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := follow.wait(t).wantCode(t, 0).wantStderr(t, "exit code 1")
+	if want := "start 0\nend\nstart 1\nend\n"; r.stdout != want {
 		t.Errorf("got %q, want %q", r.stdout, want)
 	}
+}
+
+// The masters keep fewer executor records than this job has indexes.
+func TestLogs_IncludesEvictedExecutors(t *testing.T) {
+	c := newCluster(t, size{workers: 2, cores: 8})
+	const n = model.MaxFinishedExecutorsEnded + 20
+	app := c.run(t, "submit", "--wait", "--completions", fmt.Sprint(n), "--memory", "16m", "--", "echo", "output").wantCode(t, 0).app(t)
+	r := c.via(t, c.leader(t), "logs", "--stdout", string(app)).wantCode(t, 0)
+	if got := strings.Count(r.stdout, "output\n"); got != n {
+		t.Errorf("got %d outputs, want %d", got, n)
+	}
+	c.run(t, "logs", "--stdout", string(app)+"/"+fmt.Sprint(n)).wantCode(t, 1).wantStderr(t, "not found")
 }
 
 func TestLogs_LargeOutput(t *testing.T) {
 	c := newCluster(t, size{workers: 1, cores: 4})
 	const lines = 400_000
-	app := c.run(t, "submit", "--wait", "--completions", "1", "--", "seq", "400000").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--wait", "--", "seq", "400000").wantCode(t, 0).app(t)
 	r := c.run(t, "logs", "--stdout", string(app)+"/0").wantCode(t, 0)
 	if n := strings.Count(r.stdout, "\n"); n != lines || !strings.HasSuffix(r.stdout, "\n400000\n") || !strings.HasPrefix(r.stdout, "1\n2\n") {
 		t.Errorf("%d lines, want %d", n, lines)

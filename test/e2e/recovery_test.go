@@ -36,13 +36,13 @@ func runbookStep(t *testing.T, name, heading string) string {
 // startService starts an application and returns a check that its processes are still its executors.
 func (c *cluster) startService(t *testing.T) (survived func()) {
 	t.Helper()
-	app := c.run(t, "submit", "--detach", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--detach", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
 	before := running(c.awaitRunning(t, app, 2))
 	c.sameState(t)
 	return func() {
 		t.Helper()
 		// A new placement shows that a worker has reconnected, and it needs the cores of both.
-		probe := c.run(t, "submit", "--detach", "--executors", "6", "--", "sleep", "600").wantCode(t, 0).app(t)
+		probe := c.run(t, "submit", "--service", "--detach", "--executors", "6", "--", "sleep", "600").wantCode(t, 0).app(t)
 		c.awaitRunning(t, probe, 6)
 		c.run(t, "kill", string(probe)).wantCode(t, 0)
 		if after := c.describe(t, app).Executors; !slices.EqualFunc(before, after, func(a, b model.ExecutorView) bool {

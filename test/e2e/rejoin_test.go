@@ -58,7 +58,7 @@ func (c *cluster) wipeMasters(t *testing.T) {
 func TestRejoin_AfterClusterLoss(t *testing.T) {
 	testtier.Long(t)
 	c := newCluster(t, size{workers: 4, cores: 2})
-	app := c.run(t, "submit", "--executors", "8", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "8", "--", "sleep", "600").wantCode(t, 0).app(t)
 	before := pids(c.awaitRunning(t, app, 8))
 	lost := c.status(t).Cluster
 	c.wipeMasters(t)
@@ -140,6 +140,6 @@ func TestRejoin_AfterClusterLoss(t *testing.T) {
 		}
 	}
 	c.control(t, c.workers[0], "rejoin", "--yes").wantCode(t, 4).wantStderr(t, "nothing to rejoin")
-	more := c.run(t, "submit", "--executors", "8", "--", "sleep", "600").wantCode(t, 0).app(t)
+	more := c.run(t, "submit", "--service", "--executors", "8", "--", "sleep", "600").wantCode(t, 0).app(t)
 	c.awaitRunning(t, more, 8)
 }

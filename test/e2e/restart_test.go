@@ -31,7 +31,7 @@ func TestMaster_KeepsIdentityOnNewPorts(t *testing.T) {
 		if n := len(c.status(t).Masters); n != 3 {
 			t.Errorf("%d masters after the restart of the %s", n, which)
 		}
-		app := c.run(t, "submit", "--completions", "1", "--wait", "--", "true").wantCode(t, 0).app(t)
+		app := c.run(t, "submit", "--wait", "--", "true").wantCode(t, 0).app(t)
 		c.sameState(t)
 		if v := c.describe(t, app); v.State != model.AppFinished {
 			t.Errorf("%s is %s", app, v.State)
@@ -42,7 +42,7 @@ func TestMaster_KeepsIdentityOnNewPorts(t *testing.T) {
 // Acknowledged writes and running executors survive a simultaneous crash of all masters.
 func TestMaster_FullClusterRestart(t *testing.T) {
 	c := newCluster(t, size{workers: 2})
-	app := c.run(t, "submit", "--executors", "3", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "3", "--", "sleep", "600").wantCode(t, 0).app(t)
 	before := pids(c.awaitRunning(t, app, 3))
 	c.run(t, "settings", "set", "default_cores=3").wantCode(t, 0)
 	acknowledged := c.run(t, "submit", "--detach", "--cores", "64", "--", "true").wantCode(t, 0).app(t)

@@ -55,7 +55,7 @@ func TestWorker_RunAs(t *testing.T) {
 // script runs a shell script as an application, which must succeed, and returns its id.
 func (c unprivileged) script(t *testing.T, text string, flags ...string) string {
 	t.Helper()
-	args := append([]string{"submit", "--wait", "--completions", "1", "--restart", "never", "--memory", "64m", "--env", "DATA=" + c.data}, flags...)
+	args := append([]string{"submit", "--wait", "--private-dir", "--memory", "64m", "--env", "DATA=" + c.data}, flags...)
 	return string(c.run(t, append(args, "--", "sh", "-exc", text)...).wantCode(t, 0).app(t))
 }
 
@@ -118,7 +118,7 @@ func (c unprivileged) links(t *testing.T) {
 
 func (c unprivileged) restarted(t *testing.T) {
 	w := c.workers[0]
-	c.awaitRunning(t, c.run(t, "submit", "--detach", "--executors", "1", "--memory", "64m", "--", "sleep", "600").wantCode(t, 0).app(t), 1)
+	c.awaitRunning(t, c.run(t, "submit", "--service", "--private-dir", "--detach", "--executors", "1", "--memory", "64m", "--", "sleep", "600").wantCode(t, 0).app(t), 1)
 	if err := os.Chmod(c.binary, 0o700); err != nil {
 		t.Fatal(err)
 	}

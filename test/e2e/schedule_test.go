@@ -25,7 +25,7 @@ func TestSchedule_MaxCoresAndExecutorCores(t *testing.T) {
 	c := newCluster(t, size{workers: 4, cores: 16})
 	for _, spread := range []string{"true", "false"} {
 		c.run(t, "settings", "set", "spread_out_apps="+spread).wantCode(t, 0)
-		r := c.run(t, "submit", "--max-cores", "48", "--executor-cores", "16", "--", "sleep", "600").wantCode(t, 0)
+		r := c.run(t, "submit", "--service", "--max-cores", "48", "--executor-cores", "16", "--", "sleep", "600").wantCode(t, 0)
 		app := r.app(t)
 		v := c.awaitRunning(t, app, 3)
 		for _, e := range live(v) {
@@ -49,9 +49,9 @@ func TestSchedule_MaxCoresAndExecutorCores(t *testing.T) {
 
 func TestSchedule_FreedCoresAreReusedPromptly(t *testing.T) {
 	c := newCluster(t, size{workers: 4, cores: 8})
-	first := c.run(t, "submit", "--max-cores", "4", "--executor-cores", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
+	first := c.run(t, "submit", "--service", "--max-cores", "4", "--executor-cores", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
 	c.awaitRunning(t, first, 1)
-	second := c.run(t, "submit", "--max-cores", "24", "--executor-cores", "6", "--", "sleep", "600").wantCode(t, 0).app(t)
+	second := c.run(t, "submit", "--service", "--max-cores", "24", "--executor-cores", "6", "--", "sleep", "600").wantCode(t, 0).app(t)
 	v := c.awaitRunning(t, second, 3)
 	if on := perWorker(v); len(on) != 3 || v.Cores != 18 {
 		t.Errorf("the second application is on %v with %d cores, want 3 workers and 18 cores", on, v.Cores)

@@ -68,7 +68,7 @@ func (c *netnsCluster) startWorker(t *testing.T, n int) {
 func (c *netnsCluster) submit(t *testing.T, n int) {
 	t.Helper()
 	want := len(c.started(t)) + n
-	c.leader.hearth(t, c.masters, "submit", "--executors", fmt.Sprint(n), "--",
+	c.leader.hearth(t, c.masters, "submit", "--service", "--executors", fmt.Sprint(n), "--",
 		"sh", "-c", `echo $$ >> "$0"; exec sleep 3600`, c.startLog).wantCode(t, 0)
 	c.awaitStarts(t, want, 15*time.Second)
 }

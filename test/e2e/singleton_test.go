@@ -69,7 +69,7 @@ func TestSingleton_ExitsBeforeReplacement(t *testing.T) {
 	const timeout = 10 * time.Second
 	c := newCluster(t, size{workers: 2, cores: 2})
 	path := filepath.Join(t.TempDir(), "lives")
-	app := c.run(t, "submit", "--disconnect", "singleton", "--", "sh", "-c", heartbeatScript, path).wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--disconnect", "singleton", "--", "sh", "-c", heartbeatScript, path).wantCode(t, 0).app(t)
 	v := c.awaitRunning(t, app, 1)
 	if v.Disconnect != string(model.DisconnectSingleton) {
 		t.Errorf("disconnect is %q", v.Disconnect)

@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testtier"
@@ -24,12 +27,12 @@ func TestSubmit_ExitCodes(t *testing.T) {
 		code   int
 		stderr string
 	}{
-		{"success", []string{"--wait", "--completions", "1", "--", "true"}, 0, ""},
+		{"success", []string{"--wait", "--", "true"}, 0, ""},
 		{"three completions", []string{"--wait", "--completions", "3", "--", "true"}, 0, ""},
-		{"exit code", []string{"--wait", "--restart", "never", "--", "sh", "-c", "exit 3"}, 3, "exit"},
-		{"signal", []string{"--wait", "--restart", "never", "--", "sh", "-c", "kill -9 $$"}, 137, "signal"},
-		{"command not found", []string{"--wait", "--restart", "never", "--", "no-such-command-here"}, 1, "no-such-command-here"},
-		{"command not executable", []string{"--wait", "--restart", "never", "--", "/etc/passwd"}, 1, "/etc/passwd"},
+		{"exit code", []string{"--wait", "--", "sh", "-c", "exit 3"}, 3, "exit"},
+		{"signal", []string{"--wait", "--", "sh", "-c", "kill -9 $$"}, 137, "signal"},
+		{"command not found", []string{"--wait", "--", "no-such-command-here"}, 1, "no-such-command-here"},
+		{"command not executable", []string{"--wait", "--", "/etc/passwd"}, 1, "/etc/passwd"},
 		{"placement timeout", append(append([]string{"--wait", "--timeout", "1s"}, big...), "--", "true"), 124, "app-"},
 		{"completion timeout", []string{"--wait", "--timeout", "2s", "--", "sleep", "600"}, 124, "app-"},
 		{"placement timeout without --wait", append(append([]string{"--timeout", "1s"}, big...), "--", "true"), 124, "app-"},
@@ -63,8 +66,8 @@ func TestSubmit_ExitCodes(t *testing.T) {
 func TestSubmit_FailingCommandBacksOff(t *testing.T) {
 	testtier.Long(t)
 	c := newCluster(t, size{workers: 2, cores: 4})
-	missing := c.run(t, "submit", "--detach", "--", "no-such-command-here").wantCode(t, 0).app(t)
-	failing := c.run(t, "submit", "--detach", "--", "sh", "-c", "echo no table people >&2; exit 7").wantCode(t, 0).app(t)
+	missing := c.run(t, "submit", "--service", "--detach", "--", "no-such-command-here").wantCode(t, 0).app(t)
+	failing := c.run(t, "submit", "--service", "--detach", "--", "sh", "-c", "echo no table people >&2; exit 7").wantCode(t, 0).app(t)
 	var last string
 	steady(t, 12*time.Second, "launches are bounded", func() string {
 		for _, app := range []model.AppID{missing, failing} {
@@ -91,24 +94,39 @@ func TestSubmit_FailingCommandBacksOff(t *testing.T) {
 	}
 }
 
-func TestSubmit_CompletionsIgnoreFailures(t *testing.T) {
-	c := newCluster(t, size{workers: 2, cores: 4})
-	dir := t.TempDir()
-	// Each executor creates a file. The first two fail.
-	script := `n=$(ls ` + dir + ` | wc -l); touch ` + dir + `/$HEARTH_EXECUTOR_ID; [ $n -gt 1 ] || exit 1`
-	r := c.run(t, "submit", "--wait", "--executors", "1", "--completions", "4", "-o", "json", "--", "sh", "-c", script).wantCode(t, 0)
-	var v model.AppView
-	r.decode(t, &v)
-	if v.Completed != 4 || v.State != model.AppFinished {
-		t.Errorf("%d completions, state %s, want 4 and FINISHED", v.Completed, v.State)
+// Each index runs in the caller's directory until it succeeds, although one worker always fails.
+func TestSubmit_ArraySurvivesBadWorker(t *testing.T) {
+	c := newCluster(t, size{workers: 3, cores: 2})
+	script := `[ $HEARTH_WORKER_ID != ` + c.workers[0].ID + ` ] && echo $HEARTH_JOB_INDEX/$HEARTH_JOB_COUNT $OMP_NUM_THREADS $(pwd -P)`
+	r := c.run(t, "submit", "--follow", "--completions", "100", "--memory", "16m", "--", "sh", "-c", script).wantCode(t, 0)
+	dir, err := os.Getwd()
+	if err == nil {
+		dir, err = filepath.EvalSymlinks(dir)
 	}
-	files, err := os.ReadDir(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(files) != 6 {
-		t.Errorf("%d copies ran, want 4 that succeeded and 2 that failed", len(files))
+	want := make([]string, 100)
+	for i := range want {
+		want[i] = fmt.Sprintf("%d/100 1 %s\n", i, dir)
 	}
+	if diff := cmp.Diff(slices.Sorted(slices.Values(want)), slices.Sorted(strings.Lines(r.stdout))); diff != "" {
+		t.Errorf("output (-want +got):\n%s", diff)
+	}
+}
+
+func TestSubmit_FailedIndexAndMissingDirectory(t *testing.T) {
+	c := newCluster(t, size{workers: 2, cores: 2})
+	r := c.run(t, "submit", "--wait", "--completions", "4", "--retries", "1", "--", "sh", "-c", "[ $HEARTH_JOB_INDEX != 2 ] || exit 7")
+	app := r.wantCode(t, 7).wantStderr(t, "1 of 4 indexes failed (2)").app(t)
+	eventually(t, settleWithin, "hearth app lists the failed index", func() string {
+		if out := c.run(t, "app", string(app)).stdout; !strings.Contains(out, "failed      1 of 4: index 2\n") || !strings.Contains(out, "completed   3 of 4\n") {
+			return out
+		}
+		return ""
+	})
+	c.run(t, "submit", "--follow", "--chdir", "/no/such", "--", "true").wantCode(t, 1).
+		wantStderr(t, "working directory /no/such", "--private-dir", c.workers[0].ID, c.workers[1].ID)
 }
 
 func TestSubmit_FilesAndEnvironment(t *testing.T) {
@@ -117,7 +135,7 @@ func TestSubmit_FilesAndEnvironment(t *testing.T) {
 	if err := os.WriteFile(file, []byte("#!/bin/sh\necho from the file\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	app := c.run(t, "submit", "--wait", "--completions", "1", "--cores", "2", "--file", file+":run.sh", "--env", "COLOUR=blue", "--",
+	app := c.run(t, "submit", "--wait", "--cores", "2", "--file", file+":run.sh", "--env", "COLOUR=blue", "--",
 		"sh", "-c", "./run.sh; env").wantCode(t, 0).app(t)
 	out := c.run(t, "logs", "--stdout", string(app)+"/0").wantCode(t, 0).stdout
 	for _, want := range []string{"from the file", "COLOUR=blue", "HEARTH_APP_ID=" + string(app), "HEARTH_EXECUTOR_ID=0", "HEARTH_CORES=2", "HEARTH_WORKER_ID=" + c.workers[0].ID, "HEARTH_MEMORY_MIB=512"} {
@@ -129,7 +147,7 @@ func TestSubmit_FilesAndEnvironment(t *testing.T) {
 
 func TestKill_ExecutorIsReplacedButAppIsNot(t *testing.T) {
 	c := newCluster(t, size{workers: 2, cores: 4})
-	app := c.run(t, "submit", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
 	before := pids(c.awaitRunning(t, app, 2))
 	c.run(t, "kill", string(app)+"/0").wantCode(t, 0)
 	took := eventually(t, settleWithin, "executor 2 runs in place of 0", func() string {

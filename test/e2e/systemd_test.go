@@ -125,7 +125,7 @@ func touch(mib int) string { return fmt.Sprintf("dd if=/dev/zero of=/dev/null co
 
 func (in installation) complete(t *testing.T, memory, script string) result {
 	t.Helper()
-	return in.run(t, "submit", "--wait", "--completions", "1", "--restart", "never", "--memory", memory, "--", "sh", "-ec", script)
+	return in.run(t, "submit", "--private-dir", "--wait", "--memory", memory, "--", "sh", "-ec", script)
 }
 
 func (in installation) wantLimitsEnforced(t *testing.T) {
@@ -169,7 +169,7 @@ func TestSystemd_TaskCannotReadMasterSecrets(t *testing.T) {
 func TestSystemd_DaemonizedChildIsKilled(t *testing.T) {
 	in := install(t)
 	// With a second executor running, only the cgroup identifies an orphan's owner.
-	in.awaitRunning(t, in.run(t, "submit", "--executors", "1", "--", "sleep", "600").app(t), 0)
+	in.awaitRunning(t, in.run(t, "submit", "--private-dir", "--service", "--executors", "1", "--", "sleep", "600").app(t), 0)
 	in.complete(t, "64m", `mkfifo up; (setsid env -i HIDDEN=1 sh -c 'echo >up; exec sleep 600' >/dev/null 2>&1 &); cat up`).wantCode(t, 0)
 	if left := scan(map[string]bool{"HIDDEN=1": true}); len(left) > 0 {
 		t.Errorf("left behind: %s", list(left))
@@ -178,7 +178,7 @@ func TestSystemd_DaemonizedChildIsKilled(t *testing.T) {
 
 func TestSystemd_ExecutorsSurviveReloadAndUpgrade(t *testing.T) {
 	in := install(t)
-	app := in.run(t, "submit", "--executors", "1", "--", "sleep", "600").app(t)
+	app := in.run(t, "submit", "--private-dir", "--service", "--executors", "1", "--", "sleep", "600").app(t)
 	executor := in.awaitRunning(t, app, 0)
 	for _, script := range []string{
 		"systemctl reload " + workerUnit,
@@ -206,7 +206,7 @@ func TestSystemd_ExecutorsSurviveReloadAndUpgrade(t *testing.T) {
 
 func TestSystemd_WorkerRestartsAfterCrash(t *testing.T) {
 	in := install(t)
-	app := in.run(t, "submit", "--executors", "1", "--", "sleep", "600").app(t)
+	app := in.run(t, "submit", "--private-dir", "--service", "--executors", "1", "--", "sleep", "600").app(t)
 	executor := in.awaitRunning(t, app, 0)
 	for i, script := range []string{
 		"systemctl kill --kill-who main -s KILL " + workerUnit,

@@ -26,7 +26,7 @@ func TestCLI_WorksThroughAnyMaster(t *testing.T) {
 	c := newCluster(t, size{workers: 1})
 	leader := c.leader(t)
 	for _, m := range c.masters {
-		app := c.via(t, m, "submit", "--", "sh", "-c", "echo through; sleep 600").wantCode(t, 0).app(t)
+		app := c.via(t, m, "submit", "--service", "--", "sh", "-c", "echo through; sleep 600").wantCode(t, 0).app(t)
 		c.awaitRunning(t, app, 1)
 		var status model.ClusterView
 		c.via(t, m, "status", "-o", "json").wantCode(t, 0).decode(t, &status)
@@ -47,7 +47,7 @@ func TestSubmit_WaitReturnsPromptly(t *testing.T) {
 	c := newCluster(t, size{workers: 1, cores: 4})
 	for code, script := range map[int]string{0: "exit 0", 3: "exit 3"} {
 		ended := filepath.Join(t.TempDir(), "ended")
-		r := c.run(t, "submit", "--wait", "--restart", "never", "--", "sh", "-c", "sleep 1; touch "+ended+"; "+script).wantCode(t, code)
+		r := c.run(t, "submit", "--wait", "--", "sh", "-c", "sleep 1; touch "+ended+"; "+script).wantCode(t, code)
 		info, err := os.Stat(ended)
 		if err != nil {
 			t.Fatal(err)

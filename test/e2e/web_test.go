@@ -75,8 +75,8 @@ func (n *node) exported(t testing.TB) map[string]string {
 
 func TestWeb_AgreesWithCLIAndMetrics(t *testing.T) {
 	c := newCluster(t, size{masters: 3, workers: 2, cores: 4})
-	c.run(t, "submit", "--name", "sleepers & <co>", "--executors", "2", "--memory", "128m", "--", "sleep", "600").wantCode(t, 0)
-	ended := c.run(t, "submit", "--wait", "--name", "done", "--completions", "1", "--memory", "64m", "--", "true").wantCode(t, 0).app(t)
+	c.run(t, "submit", "--service", "--name", "sleepers & <co>", "--executors", "2", "--memory", "128m", "--", "sleep", "600").wantCode(t, 0)
+	ended := c.run(t, "submit", "--wait", "--name", "done", "--memory", "64m", "--", "true").wantCode(t, 0).app(t)
 	m := c.leader(t)
 	var cli, api hearthmodel.ClusterView
 	volatile := cmp.Options{
@@ -217,7 +217,7 @@ func TestMetrics_MatchDocs(t *testing.T) {
 // Prefetchers and crawlers follow every link, so no GET may change state.
 func TestWeb_CrawlingIsReadOnly(t *testing.T) {
 	c := newCluster(t, size{masters: 3, workers: 2})
-	app := c.run(t, "submit", "--name", "target", "--executors", "2", "--memory", "64m", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--name", "target", "--executors", "2", "--memory", "64m", "--", "sleep", "600").wantCode(t, 0).app(t)
 	eventually(t, settleWithin, "the executors run", func() string {
 		var v hearthmodel.AppView
 		c.run(t, "app", string(app), "-o", "json").wantCode(t, 0).decode(t, &v)
@@ -269,7 +269,7 @@ func TestWeb_CrawlingIsReadOnly(t *testing.T) {
 
 func TestWeb_LogsThroughAnyMaster(t *testing.T) {
 	c := newCluster(t, size{masters: 3, workers: 1})
-	app := c.run(t, "submit", "--executors", "1", "--memory", "64m", "--", "sh", "-c", "echo '<b>out</b>'; echo err >&2; sleep 600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "1", "--memory", "64m", "--", "sh", "-c", "echo '<b>out</b>'; echo err >&2; sleep 600").wantCode(t, 0).app(t)
 	for _, m := range c.masters {
 		eventually(t, settleWithin, "the page has the output", func() string {
 			status, body := m.fetch(t, fmt.Sprintf("/logs/%s/0/stdout", app))
@@ -300,7 +300,7 @@ func TestWeb_LogsThroughAnyMaster(t *testing.T) {
 func TestWeb_WorkerDoesNotBypassTokens(t *testing.T) {
 	t.Setenv(secureVariable, "1")
 	c := newCluster(t, size{masters: 1, workers: 1})
-	app := c.run(t, "submit", "--wait", "--completions", "1", "--memory", "64m", "--", "echo", "private").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--wait", "--memory", "64m", "--", "echo", "private").wantCode(t, 0).app(t)
 	for role, want := range map[tlsconf.Role]struct{ private, metrics int }{
 		tlsconf.RoleMaster: {http.StatusOK, http.StatusOK},
 		tlsconf.RoleClient: {http.StatusForbidden, http.StatusOK},

@@ -81,8 +81,8 @@ func TestWorkerRestart_KeepsExecutors(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "hearth")
 	copyBinary(t, binary)
 	c := newClusterOf(t, binary, size{workers: 1, cores: 8})
-	app := c.run(t, "submit", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
-	driver := c.run(t, slices.Concat([]string{"submit", "--name", "driver"}, c.access.passOn(), []string{"--", binary, "run", "sleep 600", ":::", "1"})...).wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
+	driver := c.run(t, slices.Concat([]string{"submit", "--service", "--name", "driver"}, c.access.passOn(), []string{"--", binary, "run", "sleep 600", ":::", "1"})...).wantCode(t, 0).app(t)
 	c.awaitRunning(t, app, 4)
 	c.awaitRunning(t, driver, 1)
 	w := c.workers[0]
@@ -164,7 +164,7 @@ func TestWorkerRestart_KillReachesAdoptedExecutors(t *testing.T) {
 			var apps []model.AppID
 			pids := map[string]int{}
 			for range 2 {
-				app := c.run(t, "submit", "--executors", "10", "--memory", "64m", "--", "sh", "-c", "setsid sleep 600 & wait").wantCode(t, 0).app(t)
+				app := c.run(t, "submit", "--service", "--executors", "10", "--memory", "64m", "--", "sh", "-c", "setsid sleep 600 & wait").wantCode(t, 0).app(t)
 				apps = append(apps, app)
 			}
 			for _, app := range apps {
@@ -196,7 +196,7 @@ func TestWorkerRestart_KillReachesAdoptedExecutors(t *testing.T) {
 func TestWorkerRestart_NeedsLeaderUnlessForced(t *testing.T) {
 	testtier.Long(t)
 	c := newCluster(t, size{workers: 1})
-	app := c.run(t, "submit", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
 	before := pids(c.awaitRunning(t, app, 2))
 	w := c.workers[0]
 	for _, m := range c.masters {
@@ -243,7 +243,7 @@ func TestWorkerStop_WaitsForExit(t *testing.T) {
 		}
 		return ""
 	})
-	app := c.run(t, "submit", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
 	c.awaitRunning(t, app, 4)
 	w := c.workers[0]
 	if c.driver(t, polite).Worker != model.WorkerID(w.ID) {
@@ -267,7 +267,7 @@ func TestWorkerStop_WaitsForExit(t *testing.T) {
 func TestWorkerRestart_WindowExpires(t *testing.T) {
 	testtier.Long(t)
 	c := newCluster(t, size{workers: 2})
-	app := c.run(t, "submit", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
 	c.awaitRunning(t, app, 4)
 	w := c.workers[0]
 	began := time.Now()
@@ -298,7 +298,7 @@ func TestWorkerRestart_WindowExpires(t *testing.T) {
 
 func TestWorkerRestart_SIGTERMDuringHandover(t *testing.T) {
 	c := newCluster(t, size{workers: 1})
-	app := c.run(t, "submit", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--", "sleep", "600").wantCode(t, 0).app(t)
 	c.awaitRunning(t, app, 1)
 	w := c.workers[0]
 	cmd := startBinary(t, c.binary, nil, "", "worker", "restart", "--data-dir", c.dataDir(w), "--window", "5s")
@@ -314,7 +314,7 @@ func TestWorkerRestart_SIGTERMDuringHandover(t *testing.T) {
 func TestWorkerStop_TimeLimits(t *testing.T) {
 	testtier.Long(t)
 	c := newCluster(t, size{workers: 1, cores: 4})
-	app := c.run(t, "submit", "--executors", "3", "--", "sh", "-c", `trap "" TERM; while sleep 0.2; do :; done`).wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "3", "--", "sh", "-c", `trap "" TERM; while sleep 0.2; do :; done`).wantCode(t, 0).app(t)
 	before := pids(c.awaitRunning(t, app, 3))
 	w := c.workers[0]
 

@@ -31,7 +31,7 @@ func processesOf(worker string) []found {
 // The leader replaces the executors, and the supervisor kills the old processes.
 func TestWorker_Killed(t *testing.T) {
 	c := newCluster(t, size{workers: 3, cores: 4})
-	app := c.run(t, "submit", "--executors", "6", "--", "sh", "-c", "sleep 600 & setsid sleep 600 & wait").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "6", "--", "sh", "-c", "sleep 600 & setsid sleep 600 & wait").wantCode(t, 0).app(t)
 	v := c.awaitRunning(t, app, 6)
 	victim := c.workers[0]
 	lost := on(v, victim.ID)
@@ -80,7 +80,7 @@ func TestWorker_Killed(t *testing.T) {
 		return ""
 	})
 	// The restarted worker accepts new executors and runs none of the old ones.
-	more := c.run(t, "submit", "--executors", "6", "--", "sleep", "600").wantCode(t, 0).app(t)
+	more := c.run(t, "submit", "--service", "--executors", "6", "--", "sleep", "600").wantCode(t, 0).app(t)
 	v = c.awaitRunning(t, more, 6)
 	if len(on(v, back.ID)) == 0 {
 		t.Errorf("the restarted worker got no executors")
@@ -96,7 +96,7 @@ func TestWorker_Killed(t *testing.T) {
 // notices.
 func TestWorker_ImmediateRestartAfterCrash(t *testing.T) {
 	c := newCluster(t, size{workers: 1, cores: 4})
-	app := c.run(t, "submit", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
 	before := pids(c.awaitRunning(t, app, 2))
 	victim := c.workers[0]
 	victim.proc.kill9(t)
@@ -126,7 +126,7 @@ func TestWorker_ImmediateRestartAfterCrash(t *testing.T) {
 
 func TestWorker_LeavesOnSIGTERM(t *testing.T) {
 	c := newCluster(t, size{workers: 2, cores: 4})
-	app := c.run(t, "submit", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
 	v := c.awaitRunning(t, app, 4)
 	leaver := c.workers[0]
 	if len(on(v, leaver.ID)) == 0 {
@@ -160,8 +160,8 @@ func TestWorker_LeavesOnSIGTERM(t *testing.T) {
 func TestWorker_NoReplacementLoopWhileStopping(t *testing.T) {
 	testtier.Long(t)
 	c := newCluster(t, size{workers: 1, cores: 8})
-	stubborn := c.run(t, "submit", "--", "sh", "-c", `trap "" TERM; while :; do sleep 0.2; done`).wantCode(t, 0).app(t)
-	meek := c.run(t, "submit", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
+	stubborn := c.run(t, "submit", "--service", "--", "sh", "-c", `trap "" TERM; while :; do sleep 0.2; done`).wantCode(t, 0).app(t)
+	meek := c.run(t, "submit", "--service", "--executors", "2", "--", "sleep", "600").wantCode(t, 0).app(t)
 	c.awaitRunning(t, stubborn, 1)
 	c.awaitRunning(t, meek, 2)
 	leaver := c.workers[0]
@@ -185,7 +185,7 @@ func TestWorker_NoReplacementLoopWhileStopping(t *testing.T) {
 func TestWorker_KillsStaleExecutorsAfterPause(t *testing.T) {
 	testtier.Long(t)
 	c := newImpatientCluster(t, size{workers: 2, cores: 4})
-	app := c.run(t, "submit", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
+	app := c.run(t, "submit", "--service", "--executors", "4", "--", "sleep", "600").wantCode(t, 0).app(t)
 	v := c.awaitRunning(t, app, 4)
 	sleeper := c.workers[0]
 	old := on(v, sleeper.ID)

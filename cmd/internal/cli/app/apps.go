@@ -79,17 +79,27 @@ func appTable(w io.Writer, v model.AppView) error {
 	if v.Completions > 0 {
 		_, _ = fmt.Fprintf(w, "completed   %d of %d\n", v.Completed, v.Completions)
 	}
+	if j := v.Job; j != nil {
+		_, _ = fmt.Fprintf(w, "retries     %d per index\n", j.Retries)
+		if j.Failed > 0 {
+			_, _ = fmt.Fprintf(w, "failed      %d of %d: index %s\n", j.Failed, v.Completions, model.FormatIndexes(j.FailedIndexes, j.Failed))
+		}
+	}
 	if v.Terminal {
 		_, _ = fmt.Fprintf(w, "exit code   %d\n", v.ExitCode)
 	}
 	_, _ = fmt.Fprintln(w)
-	t := cmdutil.NewTable(w, "EXECUTOR", "STATE", "WORKER", "CORES", "PID", "EXIT", "SIGNAL", "REASON")
+	t := cmdutil.NewTable(w, "EXECUTOR", "INDEX", "STATE", "WORKER", "CORES", "PID", "EXIT", "SIGNAL", "REASON")
 	for _, e := range v.Executors {
 		code := "-"
 		if e.Terminal && e.ExitCode >= 0 {
 			code = fmt.Sprint(e.ExitCode)
 		}
-		t.Row(e.ID, e.State, e.Worker, e.Cores, e.PID, code, e.Signal, e.Reason)
+		index := "-"
+		if v.Job != nil {
+			index = fmt.Sprint(e.JobIndex)
+		}
+		t.Row(e.ID, index, e.State, e.Worker, e.Cores, e.PID, code, e.Signal, e.Reason)
 	}
 	return t.Flush()
 }

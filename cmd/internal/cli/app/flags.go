@@ -30,6 +30,7 @@ type workFlags struct {
 	maxRuntime time.Duration
 	wait       bool
 	detach     bool
+	follow     bool
 }
 
 // bind registers the common flags. kind is "application" or "driver".
@@ -40,6 +41,7 @@ func (f *workFlags) bind(cmd *cobra.Command, kind string) {
 	fs.Lookup("timeout").DefValue = "no limit"
 	fs.StringVar(&f.name, "name", "", kind+" name (default: the program name)")
 	fs.BoolVar(&f.wait, "wait", false, "wait until the "+kind+" terminates and exit with its exit code")
+	fs.BoolVarP(&f.follow, "follow", "f", false, "like --wait, and stream the output; the ID goes to stderr")
 	fs.BoolVar(&f.detach, "detach", false, "return without waiting for placement")
 }
 
@@ -56,6 +58,9 @@ func (f *workFlags) check(ps *problems) {
 	ps.add(f.out.Validate())
 	if f.wait && f.detach {
 		ps.add(errors.New("--wait and --detach are mutually exclusive"))
+	}
+	if f.follow && (f.detach || f.out.Format == cmdutil.FormatJSON) {
+		ps.add(errors.New("--follow cannot be combined with --detach or -o json"))
 	}
 }
 

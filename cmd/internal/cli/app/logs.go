@@ -6,10 +6,9 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
@@ -24,170 +23,122 @@ type logFlags struct {
 
 // NewLogs returns the `hearth logs` command.
 func NewLogs(s cmdutil.Streams) *cobra.Command {
-	var f logFlags
-	cmd := &cobra.Command{
+	return logsCommand(s, false, &cobra.Command{
 		Use:   "logs ID",
 		Short: "Print the output of executors or drivers",
 		Long: `Print the output of an executor (APP/N), all executors of an application, or a
 driver (its latest attempt, or DRIVER/N). Any master can stream it from the
-worker. The remote stdout and stderr go to the local stdout and stderr.`,
-		Example: "  hearth logs -f app-20261130061500-0003/0\n  hearth logs --stderr app-20261130061500-0003",
-		Args:    cobra.ExactArgs(1),
-		RunE:    f.run(s, f.print),
-	}
-	f.bind(cmd)
-	return cmd
+worker. The remote stdout and stderr go to the local stdout and stderr.
+
+With --follow, logs waits for the launch, includes retries and new executors,
+and returns when the application, driver or selected executor has terminated.
+Lines from concurrent executors are interleaved.
+
+Output that is missing or truncated is reported, and the exit code is then 1.`,
+		Example: "  hearth logs -f app-20261130061500-0003\n  hearth logs --stderr app-20261130061500-0003/0",
+	})
 }
 
-func (f *logFlags) bind(cmd *cobra.Command) {
+func newDriverLogs(s cmdutil.Streams) *cobra.Command {
+	return logsCommand(s, true, &cobra.Command{
+		Use:   "logs ID",
+		Short: "Print the output of a driver",
+		Long: `Print the output of a driver's latest attempt. Use ID/N to select attempt N.
+With --follow, wait for the launch and include later attempts.`,
+		Example: "  hearth driver logs -f driver-20261130061500-0003",
+	})
+}
+
+// logsCommand adds the flags and implementation of a logs command to cmd.
+func logsCommand(s cmdutil.Streams, driver bool, cmd *cobra.Command) *cobra.Command {
+	var f logFlags
 	f.cluster.Bind(cmd)
-	cmd.Flags().BoolVarP(&f.follow, "follow", "f", false, "stream output until the process exits")
+	cmd.Flags().BoolVarP(&f.follow, "follow", "f", false, "stream output until termination")
 	cmd.Flags().BoolVar(&f.stdout, "stdout", false, "only print stdout")
 	cmd.Flags().BoolVar(&f.stderr, "stderr", false, "only print stderr")
 	cmd.Flags().Int64Var(&f.tail, "tail", 0, "start this many bytes before the end (default: from the beginning)")
-}
-
-// run returns the RunE of a log command. With --follow there is no default timeout.
-func (f *logFlags) run(s cmdutil.Streams, printed func(ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, id string) error) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, args []string) error {
+	cmd.Args = cobra.ExactArgs(1)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if f.tail < 0 {
+			return cmdutil.Usagef("--tail %d: must not be negative", f.tail)
+		}
 		c, err := f.cluster.Connect(cmd, s)
 		if err != nil {
 			return err
 		}
 		defer func() { _ = c.Close() }()
-		limited := f.cluster.RequestContext
-		if f.follow {
-			limited = f.cluster.WaitContext
-		}
-		ctx, cancel := limited(cmd)
+		ctx, cancel := f.cluster.WaitContext(cmd)
 		defer cancel()
-		err = printed(ctx, c, s, args[0])
-		var coded *cmdutil.ExitError
-		if f.follow && !errors.As(err, &coded) && errors.Is(err, context.DeadlineExceeded) {
-			return &cmdutil.ExitError{Code: cmdutil.ExitTimeout, Err: fmt.Errorf("%s is still running after %s", args[0], f.cluster.Timeout)}
+		if driver || model.IsDriver(model.AppID(args[0])) {
+			return driverWorkload().logs(ctx, c, s, &f, args[0])
 		}
-		return err
+		return appWorkload().logs(ctx, c, s, &f, args[0])
 	}
-}
-
-func (f *logFlags) print(ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, id string) error {
-	if f.tail < 0 {
-		return cmdutil.Usagef("--tail %d: must not be negative", f.tail)
-	}
-	if model.IsDriver(model.AppID(id)) {
-		return f.printDriver(ctx, c, s, id)
-	}
-	app, number, single := strings.Cut(id, "/")
-	v, err := c.App(ctx, model.AppRequest{ID: app})
-	if err != nil {
-		return markUnreachable(err)
-	}
-	if single {
-		ref, err := model.ParseExecutorRef(string(v.ID) + "/" + number)
-		if err != nil {
-			return cmdutil.Usagef("%w", err)
-		}
-		return f.executor(ctx, c, s, ref)
-	}
-	if f.follow && len(v.Executors) > 1 {
-		return cmdutil.Usagef("application %s has %d executors; select one to follow with %s/N", v.ID, len(v.Executors), v.ID)
-	}
-	for _, e := range v.Executors {
-		ref := model.ExecutorRef{App: e.App, Executor: e.ID}
-		if len(v.Executors) > 1 {
-			_, _ = fmt.Fprintf(s.Out, "==> %s on %s, %s <==\n", ref, e.Worker, e.State)
-		}
-		if err := f.executor(ctx, c, s, ref); err != nil {
-			if len(v.Executors) == 1 || ctx.Err() != nil || errors.Is(err, model.ErrRejected) {
-				return err
-			}
-			_, _ = fmt.Fprintf(s.Err, "hearth: %v\n", err)
-		}
-	}
-	return nil
-}
-
-// executor prints the selected streams of one executor: concurrently with --follow, otherwise one
-// after the other.
-func (f *logFlags) executor(ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, ref model.ExecutorRef) error {
-	both := f.stdout == f.stderr
-	streams := map[model.LogStream]io.Writer{}
-	if f.stdout || both {
-		streams[model.LogStdout] = s.Out
-	}
-	if f.stderr || both {
-		streams[model.LogStderr] = s.Err
-	}
-	if !f.follow {
-		for _, name := range []model.LogStream{model.LogStdout, model.LogStderr} {
-			if w := streams[name]; w != nil {
-				if err := f.stream(ctx, c, ref, name, w); err != nil {
-					return err
-				}
-			}
-		}
-		return nil
-	}
-	g, gctx := errgroup.WithContext(ctx)
-	var mu sync.Mutex
-	for name, w := range streams {
-		g.Go(func() error { return f.stream(gctx, c, ref, name, &lockedWriter{mu: &mu, w: w}) })
-	}
-	return g.Wait()
-}
-
-func (f *logFlags) stream(ctx context.Context, c *cmdutil.Session, ref model.ExecutorRef, name model.LogStream, w io.Writer) error {
-	req := model.LogRequest{Ref: ref, Stream: name, Offset: -f.tail, Follow: f.follow}
-	return c.ReadLog(ctx, req, func(chunk model.LogChunk) error {
-		_, err := w.Write(chunk.Data)
-		return err
-	})
-}
-
-// lockedWriter serializes writes of two streams that may share a terminal.
-type lockedWriter struct {
-	mu *sync.Mutex
-	w  io.Writer
-}
-
-func (l *lockedWriter) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.w.Write(p)
-}
-
-func newDriverLogs(s cmdutil.Streams) *cobra.Command {
-	var f logFlags
-	cmd := &cobra.Command{
-		Use:     "logs ID",
-		Short:   "Print the output of a driver",
-		Long:    `Print the output of a driver's latest attempt. Use ID/N to select attempt N.`,
-		Example: "  hearth driver logs -f driver-20261130061500-0003",
-		Args:    cobra.ExactArgs(1),
-		RunE:    f.run(s, f.printDriver),
-	}
-	f.bind(cmd)
 	return cmd
 }
 
-// printDriver prints the output of one attempt.
-func (f *logFlags) printDriver(ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, id string) error {
-	if f.tail < 0 {
-		return cmdutil.Usagef("--tail %d: must not be negative", f.tail)
-	}
-	name, number, single := strings.Cut(id, "/")
-	v, err := c.Driver(ctx, name)
+// logs prints the output of target, which is ID or ID/N.
+func (w workload[V]) logs(ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, f *logFlags, target string) error {
+	id, number, single := strings.Cut(target, "/")
+	resolveCtx, cancel := context.WithTimeout(ctx, f.cluster.Timeout)
+	defer cancel()
+	v, err := w.resolve(resolveCtx, c, id)
 	if err != nil {
 		return markUnreachable(err)
 	}
-	ref := v.ID.Ref(v.Attempt)
+	p, chosen := w.progress(v), selection{}
 	if single {
-		if ref, err = model.ParseExecutorRef(string(v.ID) + "/" + number); err != nil {
+		ref, err := model.ParseExecutorRef(p.id + "/" + number)
+		if err != nil {
 			return cmdutil.Usagef("%w", err)
 		}
+		chosen = selection{first: ref.Executor, only: true}
+	} else if n := len(p.executors); n > 0 && model.IsDriver(model.AppID(p.id)) {
+		chosen.first = p.executors[n-1].ID
 	}
-	if v.Attempt == 0 {
-		return fmt.Errorf("%w: driver %s is %s and has no logs yet; see hearth why %s", model.ErrNotFound, v.ID, v.State, v.ID)
+	out := &logPrinter{c: c, notices: s.Err, tail: f.tail}
+	if f.stdout || !f.stderr {
+		out.stdout = s.Out
 	}
-	return f.executor(ctx, c, s, ref)
+	if f.stderr || !f.stdout {
+		out.stderr = s.Err
+	}
+	if f.follow {
+		if _, err = w.follow(ctx, c, out, p.id, chosen); errors.Is(err, context.DeadlineExceeded) {
+			return &cmdutil.ExitError{Code: cmdutil.ExitTimeout, Err: fmt.Errorf("%s is still running after %s", target, f.cluster.Timeout)}
+		}
+	} else {
+		err = out.printAll(ctx, s.Out, p, chosen, f.cluster.Timeout)
+	}
+	if err == nil && out.incomplete.Load() {
+		return fmt.Errorf("the output of %s is incomplete; see the warnings above", target)
+	}
+	return err
+}
+
+// printAll prints the chosen executors one after the other, with a heading on headings if there are
+// several. timeout applies to each executor.
+func (l *logPrinter) printAll(ctx context.Context, headings io.Writer, p progress, chosen selection, timeout time.Duration) error {
+	list := chosen.pick(p, map[model.ExecutorID]bool{})
+	switch {
+	case len(list) == 0 && chosen.only:
+		return fmt.Errorf("%w: executor %s/%d", model.ErrNotFound, p.id, chosen.first)
+	case len(list) == 0 && !p.terminal:
+		return fmt.Errorf("%w: %s has no logs yet; wait for them with --follow, or see hearth why %s", model.ErrNotFound, p.id, p.id)
+	case len(list) == 0:
+		return fmt.Errorf("%w: %s terminated before it was launched and has no logs", model.ErrNotFound, p.id)
+	}
+	for _, e := range list {
+		if len(list) > 1 {
+			_, _ = fmt.Fprintf(headings, "==> %s <==\n", p.describe(e))
+		}
+		readCtx, cancel := context.WithTimeout(ctx, timeout)
+		err := l.print(readCtx, e)
+		cancel()
+		if err != nil && (len(list) == 1 || ctx.Err() != nil || fatal(err)) {
+			return err
+		}
+		l.missing(e, err)
+	}
+	return nil
 }

@@ -1,9 +1,11 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -24,7 +26,9 @@ type submitFlags struct {
 	executorCores int
 	maxCores      int
 	placing       *config.PlacementFlags
-	restart       string
+	retries       int
+	service       bool
+	privateDir    bool
 	deploy        deployFlags
 }
 
@@ -33,22 +37,28 @@ func NewSubmit(s cmdutil.Streams) *cobra.Command {
 	var f submitFlags
 	cmd := &cobra.Command{
 		Use:   "submit [flags] -- COMMAND [ARG...]",
-		Short: "Submit a command as a service or batch application",
-		Long: `Run a command as one or more executors and print the application ID. The command
-is executed directly, without a shell. Executors that exit are replaced until
-the application is killed or reaches --completions.
+		Short: "Run a command as a batch job or a service",
+		Long: `Run a command on the cluster and print the application ID. The command is
+executed directly, without a shell, in the current directory, which must exist
+on the worker.
+
+A job runs to completion. With --completions N it is an array: the command runs
+once for each HEARTH_JOB_INDEX from 0 to N-1, and the job succeeds if all of
+them do. A failed index is retried, on another worker if possible, and does not
+stop the others. An index whose worker is lost runs again without using a retry.
+
+With --service, executors that exit are replaced until the application is killed
+or has had ten failures in ten minutes with none running.
 
 By default, submit returns once the first executor is placed, and periodically
-prints why it is waiting. With --wait it behaves like "hearth wait". The
-application stays active if --timeout expires.
-
-An application fails after ten executor failures in ten minutes with none
-running. Three quick failures on one worker exclude that worker.
+prints why it is waiting. With --wait it behaves like "hearth wait", and
+--follow also prints the output. The application stays active if submit is
+interrupted or --timeout expires.
 
 With --deploy-mode cluster, this is the same as "hearth driver submit".`,
-		Example: "  hearth submit --executors 3 -- /usr/bin/server --port 9000\n" +
-			"  hearth submit --completions 100 --cores 2 --memory 1g --wait -- ./simulate\n" +
-			"  hearth submit --deploy-mode cluster --supervise --artifact https://example.org/driver -- ./driver",
+		Example: "  hearth submit --follow -- make test\n" +
+			"  hearth submit --completions 100 --wait -- sh -c './simulate $HEARTH_JOB_INDEX'\n" +
+			"  hearth submit --service --executors 3 -- /usr/bin/server --port 9000",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if driver, err := f.asDriver(cmd); driver != nil || err != nil {
@@ -62,8 +72,7 @@ With --deploy-mode cluster, this is the same as "hearth driver submit".`,
 				return err
 			}
 			return appWorkload().submit(cmd, s, &f.workFlags, func(ctx context.Context, c *cmdutil.Session) (string, error) {
-				resp, err := c.RegisterApp(ctx, spec)
-				return string(resp.App), err
+				return register(ctx, c, spec)
 			})
 		},
 	}
@@ -72,20 +81,44 @@ With --deploy-mode cluster, this is the same as "hearth driver submit".`,
 	return cmd
 }
 
+// arrayRetries is the default of --retries for an array. A single command is not retried by
+// default, because it may not be safe to repeat.
+const arrayRetries = 3
+
+// registrar is the part of client.Client that register needs.
+type registrar interface {
+	RegisterApp(ctx context.Context, spec model.AppSpec) (model.RegisterAppResponse, error)
+}
+
+// register submits spec. A cluster below feature level 3 rejects jobs, but can run a single command
+// once with RestartNever.
+func register(ctx context.Context, c registrar, spec model.AppSpec) (string, error) {
+	resp, err := c.RegisterApp(ctx, spec)
+	rejected, ok := errors.AsType[*model.RejectedError](err)
+	tooNew := ok && rejected.Reason == model.RejectFeatureLevel || errors.Is(err, model.ErrInvalid) // the latter from an older master
+	if tooNew && spec.Restart == model.RestartOnFailure && spec.Completions == 1 && spec.Retries == 0 {
+		spec.Restart = model.RestartNever
+		resp, err = c.RegisterApp(ctx, spec.WithIndex(0))
+	}
+	return string(resp.App), err
+}
+
 func (f *submitFlags) bind(cmd *cobra.Command) {
 	f.workFlags.bind(cmd, "application")
 	fs := cmd.Flags()
-	fs.IntVar(&f.executors, "executors", 0, "number of concurrent executors (default: --completions, or as many as --max-cores allows, or 1)")
-	fs.IntVar(&f.completions, "completions", 0, "finish after this many executors exit with 0 (default: run until killed)")
+	fs.IntVar(&f.executors, "executors", 0, "number of concurrent executors (default: --completions; for a service, as many as --max-cores allows, or 1)")
+	fs.IntVar(&f.completions, "completions", 0, "number of indexes in the job array (default: --executors, or 1)")
+	fs.IntVar(&f.retries, "retries", 0, fmt.Sprintf("times to run a failed index again (default: %d for an array, otherwise 0)", arrayRetries))
+	fs.BoolVar(&f.service, "service", false, "keep the executors running instead of running to completion")
 	fs.IntVar(&f.cores, "cores", 1, "cores per executor")
 	fs.IntVar(&f.executorCores, "executor-cores", 1, "alias for --cores")
 	fs.IntVar(&f.maxCores, "max-cores", 0, "maximum total cores (default: the cluster's default_cores)")
 	fs.StringVar(&f.memory, "memory", "512m", "memory per executor")
 	f.placing = config.BindPlacementFlags(fs, "executor")
 	fs.StringArrayVar(&f.env, "env", nil, "environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
-	fs.StringVar(&f.chdir, "chdir", "", "absolute working directory on the worker (default: a private directory)")
+	fs.StringVar(&f.chdir, "chdir", "", "absolute working directory on the worker (default: the current directory)")
+	fs.BoolVar(&f.privateDir, "private-dir", false, "run each executor in a new directory on its worker (implied by --file)")
 	fs.StringArrayVar(&f.files, "file", nil, "small file to copy to each executor's directory, as PATH[:NAME] (repeatable)")
-	fs.StringVar(&f.restart, "restart", string(model.RestartAlways), "restart policy: always (replace executors that exit) or never (fail the application on the first failure)")
 	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep), "policy if a worker is disconnected: keep (leave executors running) or singleton (stop them before starting replacements)")
 	fs.DurationVar(&f.maxRuntime, "max-runtime", 0, "fail the application if it runs longer than this (default: no limit)")
 	f.deploy.bind(fs)
@@ -122,10 +155,14 @@ func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string)
 		Name: w.name, User: client.UserName(), Kind: model.AppKindCommand,
 		CoresMax: f.maxCores, Executors: f.target(cmd),
 		Profile: model.Profile{Cores: cores, MemoryMiB: w.memory, Resources: resources},
-		Command: w.command, Files: w.files, Completions: f.completions, Restart: model.Restart(f.restart),
+		Command: w.command, Files: w.files, Restart: model.RestartAlways,
 		MaxRuntimeMs: f.maxRuntime.Milliseconds(), Disconnect: model.DisconnectPolicy(f.disconnect),
 	}
 	place.Apply(&spec)
+	ps.add(f.applyJob(fs, &spec))
+	dir, err := f.workingDir()
+	ps.add(err)
+	spec.Command.Dir = dir
 	if spec.Executors != model.TargetUnlimited && spec.MinExecutors > spec.Executors {
 		ps.add(fmt.Errorf("--min-executors %d: must not exceed --executors (%d)", spec.MinExecutors, spec.Executors))
 	}
@@ -135,13 +172,46 @@ func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string)
 	return spec, nil
 }
 
+// applyJob makes spec a job, unless --service is set.
+func (f *submitFlags) applyJob(fs *pflag.FlagSet, spec *model.AppSpec) error {
+	if f.service {
+		if fs.Changed("completions") || fs.Changed("retries") {
+			return errors.New("--completions and --retries apply to jobs; remove them or --service")
+		}
+		return nil
+	}
+	spec.Restart, spec.Completions, spec.Retries = model.RestartOnFailure, cmp.Or(f.completions, f.executors, 1), f.retries
+	if !fs.Changed("retries") && spec.Completions > 1 {
+		spec.Retries = arrayRetries
+	}
+	if f.retries < 0 || f.retries > model.MaxRetries {
+		return fmt.Errorf("--retries %d: must be between 0 and %d", f.retries, model.MaxRetries)
+	}
+	return nil
+}
+
+// workingDir returns the executors' working directory, or "" for a private one.
+func (f *submitFlags) workingDir() (string, error) {
+	switch {
+	case f.privateDir && f.chdir != "":
+		return "", errors.New("--chdir and --private-dir are mutually exclusive")
+	case f.privateDir || f.chdir != "" || len(f.files) > 0:
+		return f.chdir, nil
+	}
+	dir, err := os.Getwd()
+	if err != nil {
+		return "", fmt.Errorf("current directory: %w; pass --chdir DIR or --private-dir", err)
+	}
+	return dir, nil
+}
+
 func (f *submitFlags) target(cmd *cobra.Command) int {
 	switch {
 	case cmd.Flags().Changed("executors"):
 		return f.executors
 	case f.completions > 0:
 		return f.completions
-	case f.maxCores > 0:
+	case f.service && f.maxCores > 0:
 		return model.TargetUnlimited
 	}
 	return 1
@@ -172,7 +242,7 @@ func (d *deployFlags) bind(fs *pflag.FlagSet) {
 func clusterModeFlags() []string { return []string{"supervise", "artifact"} }
 
 func clientModeFlags() []string {
-	return []string{"executors", "completions", "executor-cores", "max-cores", "restart", "queue", "min-executors", "prefer"}
+	return []string{"executors", "completions", "executor-cores", "max-cores", "retries", "service", "private-dir", "queue", "min-executors", "prefer"}
 }
 
 // asDriver converts the flags to those of `hearth driver submit`. It returns nil in client mode.

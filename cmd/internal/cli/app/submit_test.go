@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -35,7 +36,7 @@ func TestSubmit_Spec(t *testing.T) {
 	}
 	got, err := specOf(t, []string{"MINE=1", "OTHER=2"},
 		"--name", "n", "--executor-cores", "2", "--max-cores", "8", "--memory", "1g", "--resource", "gpu=1",
-		"--env", "MINE", "--env", "A=b", "--file", file+":in", "--completions", "5", "--restart", "never", "--max-runtime", "1s", "--disconnect", "singleton",
+		"--env", "MINE", "--env", "A=b", "--file", file+":in", "--completions", "5", "--retries", "2", "--max-runtime", "1s", "--disconnect", "singleton",
 		"--", "prog", "--flag")
 	if err != nil {
 		t.Fatal(err)
@@ -45,7 +46,7 @@ func TestSubmit_Spec(t *testing.T) {
 		Profile:     model.Profile{Cores: 2, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}},
 		Command:     model.Command{Argv: []string{"prog", "--flag"}, Env: []string{"MINE=1", "A=b"}},
 		Files:       []model.File{{Name: "in", Mode: 0o600, Data: []byte("x")}},
-		Completions: 5, Restart: model.RestartNever, MaxRuntimeMs: 1000, Disconnect: model.DisconnectSingleton,
+		Completions: 5, Restart: model.RestartOnFailure, Retries: 2, MaxRuntimeMs: 1000, Disconnect: model.DisconnectSingleton,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -62,7 +63,7 @@ func TestSubmit_ExecutorCount(t *testing.T) {
 		{"explicit", []string{"--executors", "3"}, 3},
 		{"from completions", []string{"--completions", "5"}, 5},
 		{"fewer than the completions", []string{"--completions", "5", "--executors", "2"}, 2},
-		{"from max cores", []string{"--max-cores", "8"}, model.TargetUnlimited},
+		{"from max cores", []string{"--service", "--max-cores", "8"}, model.TargetUnlimited},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			spec, err := specOf(t, nil, append(tc.args, "--", "true")...)
@@ -73,6 +74,59 @@ func TestSubmit_ExecutorCount(t *testing.T) {
 				t.Errorf("got %d, want %d", spec.Executors, tc.want)
 			}
 		})
+	}
+}
+
+func TestSubmit_Defaults(t *testing.T) {
+	here, err := os.Getwd()
+	if err != nil {
+		t.Fatal(err)
+	}
+	type defaults struct {
+		Restart              model.Restart
+		Completions, Retries int
+		Dir                  string
+	}
+	for args, want := range map[string]defaults{
+		"":                            {model.RestartOnFailure, 1, 0, here},
+		"--executors 4":               {model.RestartOnFailure, 4, 3, here},
+		"--completions 4 --retries 0": {model.RestartOnFailure, 4, 0, here},
+		"--service --chdir /srv":      {model.RestartAlways, 0, 0, "/srv"},
+		"--private-dir":               {model.RestartOnFailure, 1, 0, ""},
+	} {
+		spec, err := specOf(t, nil, append(strings.Fields(args), "--", "true")...)
+		if got := (defaults{spec.Restart, spec.Completions, spec.Retries, spec.Command.Dir}); err != nil || got != want {
+			t.Errorf("%q: got %+v, %v; want %+v", args, got, err, want)
+		}
+	}
+}
+
+// oldCluster rejects jobs with err and records the specs that it accepts.
+type oldCluster struct {
+	err      error
+	accepted []model.AppSpec
+}
+
+func (c *oldCluster) RegisterApp(_ context.Context, spec model.AppSpec) (model.RegisterAppResponse, error) {
+	if spec.Restart == model.RestartOnFailure {
+		return model.RegisterAppResponse{}, c.err
+	}
+	c.accepted = append(c.accepted, spec)
+	return model.RegisterAppResponse{}, spec.Validate()
+}
+
+func TestSubmit_BelowFeatureLevel3(t *testing.T) {
+	for _, rejection := range []error{&model.RejectedError{Reason: model.RejectFeatureLevel}, model.ErrInvalid} {
+		c := &oldCluster{err: rejection}
+		for args, works := range map[string]bool{"true": true, "--retries 1 true": false, "--completions 2 true": false} {
+			spec, _ := specOf(t, nil, strings.Fields(args)...)
+			if _, err := register(t.Context(), c, spec); (err == nil) != works {
+				t.Errorf("%s: error %v, want success %t", args, err, works)
+			}
+		}
+		if len(c.accepted) != 1 || c.accepted[0].Restart != model.RestartNever || c.accepted[0].Command.Env[0] != "HEARTH_JOB_INDEX=0" {
+			t.Errorf("accepted %+v, want one command that runs once as index 0", c.accepted)
+		}
 	}
 }
 

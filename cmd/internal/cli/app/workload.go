@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -44,6 +45,11 @@ type progress struct {
 	id               string
 	changeIndex      uint64
 	placed, terminal bool
+	// executors are the retained executors or driver attempts, by ID. evicted counts the others.
+	executors []model.ExecutorView
+	evicted   int
+	job       bool // the executors have job indexes
+	serial    bool // at most one executor runs at a time
 }
 
 func appWorkload() workload[model.AppView] {
@@ -59,9 +65,26 @@ func appWorkload() workload[model.AppView] {
 			return c.WaitApp(ctx, model.AppID(id), after)
 		},
 		progress: func(v model.AppView) progress {
-			return progress{id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.StartedAt != "", terminal: v.Terminal}
+			return progress{
+				id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.StartedAt != "", terminal: v.Terminal,
+				executors: v.Executors, evicted: evicted(v), job: v.Job != nil, serial: v.Target == 1,
+			}
 		},
 	}
+}
+
+// evicted counts the terminated executors whose records the masters no longer keep.
+func evicted(v model.AppView) int {
+	n := 0
+	for _, count := range v.EndedExecutors {
+		n += count
+	}
+	for _, e := range v.Executors {
+		if e.Terminal {
+			n--
+		}
+	}
+	return max(n, 0)
 }
 
 func driverWorkload() workload[model.DriverView] {
@@ -74,7 +97,7 @@ func driverWorkload() workload[model.DriverView] {
 			return c.WaitDriver(ctx, model.DriverID(id), after)
 		},
 		progress: func(v model.DriverView) progress {
-			return progress{id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.Attempt > 0, terminal: v.Terminal}
+			return progress{id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.Attempt > 0, terminal: v.Terminal, executors: v.Attempts, serial: true}
 		},
 	}
 }
@@ -111,7 +134,8 @@ func (w workload[V]) awaitPlacement(ctx context.Context, c waiter, out io.Writer
 func (w workload[V]) awaitTerminal(ctx context.Context, c waiter, v V) (V, error) {
 	for p := w.progress(v); !p.terminal; p = w.progress(v) {
 		var err error
-		if v, err = w.watch(ctx, c, p.id, p.changeIndex); err != nil {
+		// Skip the intermediate views: an array has one per exit, and each lists its executors.
+		if v, err = w.watch(ctx, c, p.id, math.MaxUint64); err != nil {
 			return v, err
 		}
 	}
@@ -142,15 +166,25 @@ func (w workload[V]) submit(cmd *cobra.Command, s cmdutil.Streams, f *workFlags,
 	registerCtx, cancel := context.WithTimeout(ctx, f.cluster.Timeout)
 	defer cancel()
 	id, err := register(registerCtx, c)
+	wait := f.wait || f.follow
 	if err != nil {
-		return faultCode(f.wait, err)
+		return faultCode(wait, err)
 	}
-	if f.out.Format == cmdutil.FormatTable {
-		_, _ = fmt.Fprintln(s.Out, id)
+	var v V
+	if f.follow {
+		_, _ = fmt.Fprintf(s.Err, "hearth: submitted %s\n", id)
+		v, err = w.follow(ctx, c, &logPrinter{c: c, stdout: s.Out, stderr: s.Err, notices: s.Err, bare: true}, id, selection{})
+	} else {
+		if f.out.Format == cmdutil.FormatTable {
+			_, _ = fmt.Fprintln(s.Out, id)
+		}
+		v, err = w.awaitSubmitted(ctx, c, s.Err, id, f)
 	}
-	v, err := w.awaitSubmitted(ctx, c, s.Err, id, f)
 	if err != nil {
-		return waitAborted(err, f.wait, f.cluster.Timeout, w.kind+" "+id, w.killCommand+" "+id)
+		return waitAborted(err, wait, f.cluster.Timeout, w.kind+" "+id, w.killCommand+" "+id)
+	}
+	if !wait && w.progress(v).placed {
+		w.exit = func(io.Writer, V) error { return nil } // the result must not depend on how quickly the command exits
 	}
 	return w.report(s, f.out, v)
 }

@@ -41,7 +41,7 @@ until it is empty, then DRAINED. The drain survives restarts and lasts until
   - Spark executors are decommissioned. Without spark.decommission.enabled they
     are killed after 90s.
   - Supervised drivers and singleton executors are stopped and relaunched.
-  - Batch executors (--completions) and other drivers run to completion.
+  - Batch jobs and other drivers run to completion.
 
 Anything left at --deadline is killed, and executors that are still needed are
 replaced. Draining a worker again updates its options. ID may be any unique

@@ -1,0 +1,212 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/model"
+)
+
+const (
+	// followPause limits how often a follower fetches the list of executors.
+	followPause = 100 * time.Millisecond
+	// followPerWorker limits the executors that are followed on one worker, which serves 64 streams.
+	followPerWorker = 16
+	// followEvicted limits the concurrent reads from executors whose worker is unknown.
+	followEvicted = 4
+	// lostGrace is how long the output of a lost executor may take to arrive.
+	lostGrace = 5 * time.Second
+)
+
+// selection is a range of executors: from first on, or only first. The zero value selects all.
+type selection struct {
+	first model.ExecutorID
+	only  bool
+}
+
+// pick returns the selected executors that are not in seen, by ID, and adds them to it. Evicted
+// executors have no worker.
+func (s selection) pick(p progress, seen map[model.ExecutorID]bool) []model.ExecutorView {
+	var out []model.ExecutorView
+	add := func(e model.ExecutorView) {
+		if !seen[e.ID] && (e.ID == s.first || e.ID > s.first && !s.only) {
+			seen[e.ID], out = true, append(out, e)
+		}
+	}
+	listed := make(map[model.ExecutorID]bool, len(p.executors))
+	for _, e := range p.executors {
+		listed[e.ID] = true
+		add(e)
+	}
+	// IDs are consecutive, so the lowest unlisted ones are the evicted executors.
+	for id, left := model.ExecutorID(0), p.evicted; left > 0; id++ {
+		if !listed[id] {
+			add(model.ExecutorView{App: model.AppID(p.id), ID: id, Terminal: true})
+			left--
+		}
+	}
+	slices.SortFunc(out, func(a, b model.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
+	return out
+}
+
+// describe names an executor with what is known about it.
+func (p progress) describe(e model.ExecutorView) string {
+	switch {
+	case e.Worker == "":
+		return refOf(e).String()
+	case p.job:
+		return fmt.Sprintf("%s (index %d) on %s, %s", refOf(e), e.JobIndex, e.Worker, e.State)
+	}
+	return fmt.Sprintf("%s on %s, %s", refOf(e), e.Worker, e.State)
+}
+
+// follow streams the output of the chosen executors, including future ones, until they or the
+// workload have terminated. It returns the last view.
+func (w workload[V]) follow(ctx context.Context, c waiter, out *logPrinter, id string, chosen selection) (V, error) {
+	v, err := w.awaitPlacement(ctx, c, out.notices, id)
+	if err != nil {
+		return v, err
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	f := &follower{
+		out: out, chosen: chosen, group: g, seen: map[model.ExecutorID]bool{}, active: map[model.ExecutorID]*followed{},
+		latest: map[int]*followed{}, slots: map[model.WorkerID]chan struct{}{},
+	}
+	g.Go(func() error {
+		for tail := out.tail; ; tail = 0 {
+			p := w.progress(v)
+			f.update(ctx, p, tail)
+			if chosen.only && p.terminal && len(f.seen) == 0 {
+				return fmt.Errorf("%w: executor %s/%d", model.ErrNotFound, id, chosen.first)
+			}
+			if len(f.active) == 0 && (p.terminal || chosen.only && len(f.seen) > 0) {
+				return nil
+			}
+			if err := retry.Sleep(ctx, followPause); err != nil {
+				return err
+			}
+			next, err := w.watch(ctx, c, id, p.changeIndex)
+			if err != nil {
+				return err
+			}
+			if w.progress(next).changeIndex >= p.changeIndex { // another master may lag
+				v = next
+			}
+		}
+	})
+	err = g.Wait()
+	return v, err
+}
+
+// follower starts one goroutine per executor. Only one goroutine may call its methods.
+type follower struct {
+	out    *logPrinter
+	chosen selection
+	group  *errgroup.Group
+	seen   map[model.ExecutorID]bool
+	active map[model.ExecutorID]*followed // not yet known to have terminated
+	latest map[int]*followed              // by job index
+	slots  map[model.WorkerID]chan struct{}
+}
+
+// followed is an executor whose logs are being copied.
+type followed struct {
+	exited  chan struct{}      // closed when final is set
+	final   model.ExecutorView // its last record
+	last    bool               // its reason is also that of the workload
+	printed chan struct{}
+}
+
+// update starts following the new executors in p and tells the others if they have terminated.
+func (f *follower) update(ctx context.Context, p progress, tail int64) {
+	for _, e := range f.chosen.pick(p, f.seen) {
+		f.start(ctx, p, e, tail)
+	}
+	for id, x := range f.active {
+		e := model.ExecutorView{App: model.AppID(p.id), ID: id, Terminal: true} // evicted, unless listed
+		if i, ok := slices.BinarySearchFunc(p.executors, id, func(e model.ExecutorView, id model.ExecutorID) int { return cmp.Compare(e.ID, id) }); ok {
+			e = p.executors[i]
+		}
+		if !e.Terminal {
+			continue
+		}
+		x.final, x.last = e, p.terminal && p.serial && id == p.executors[len(p.executors)-1].ID
+		close(x.exited)
+		delete(f.active, id)
+	}
+}
+
+func (f *follower) start(ctx context.Context, p progress, e model.ExecutorView, tail int64) {
+	x := &followed{exited: make(chan struct{}), printed: make(chan struct{})}
+	f.active[e.ID] = x
+	var previous *followed // the attempt whose output comes first
+	if e.Worker != "" && (p.job || model.IsDriver(e.App)) {
+		previous, f.latest[e.JobIndex] = f.latest[e.JobIndex], x
+	}
+	slots := f.slots[e.Worker]
+	if slots == nil {
+		slots = make(chan struct{}, followPerWorker)
+		if e.Worker == "" {
+			slots = make(chan struct{}, followEvicted)
+		}
+		f.slots[e.Worker] = slots
+	}
+	f.group.Go(func() error {
+		defer close(x.printed)
+		if previous != nil {
+			<-previous.printed
+		}
+		if len(slots) == cap(slots) && !p.job && !e.Terminal {
+			f.out.noticef("warning: already following %d executors on worker %s; %s has to wait", cap(slots), e.Worker, refOf(e))
+		}
+		slots <- struct{}{} // holders return when ctx is canceled
+		err := x.copy(ctx, f.out.copies(e, tail), !p.serial)
+		<-slots
+		if fatal(err) {
+			return err
+		}
+		select {
+		case <-x.exited:
+		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		f.out.missing(x.final, err)
+		if x.final.Cause != model.CauseClean && x.final.Worker != "" && !x.last {
+			f.out.noticef("%s: %s", p.describe(x.final), x.final.Reason)
+		}
+		return nil
+	})
+}
+
+// copy follows an executor's streams concurrently. If the executor is lost, it stops after
+// lostGrace, because a stream from a frozen worker never ends.
+func (x *followed) copy(ctx context.Context, copies []*logCopy, lines bool) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		select {
+		case <-x.exited:
+			if x.final.State == model.ExecutorLost && retry.Sleep(ctx, lostGrace) == nil {
+				cancel(fmt.Errorf("worker %s is unreachable", x.final.Worker))
+			}
+		case <-ctx.Done():
+		}
+	}()
+	errs := make([]error, len(copies))
+	var wg sync.WaitGroup
+	for i, c := range copies {
+		c.lines = lines
+		wg.Go(func() { errs[i] = c.follow(ctx, x.exited) })
+	}
+	wg.Wait()
+	return cmp.Or(context.Cause(ctx), cmp.Or(errs...))
+}

@@ -1,0 +1,153 @@
+package app
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/model"
+)
+
+const (
+	// maxLineBytes is how much of an unfinished line is held back.
+	maxLineBytes = 64 << 10
+	// workerRetry is the pause before a followed log is requested again from an unreachable worker.
+	workerRetry = time.Second
+)
+
+// errLocalWrite marks a failure to write to the local stdout or stderr.
+var errLocalWrite = errors.New("write output")
+
+// fatal reports whether a read error would also occur for every other executor.
+func fatal(err error) bool {
+	return errors.Is(err, errLocalWrite) || errors.Is(err, model.ErrRejected) || errors.Is(err, model.ErrUnauthenticated)
+}
+
+// logReader is the part of client.Client that reads logs.
+type logReader interface {
+	ReadLog(ctx context.Context, req model.LogRequest, w func(model.LogChunk) error) error
+}
+
+// logPrinter copies the logs of executors to the local streams. It is safe for concurrent use.
+type logPrinter struct {
+	c              logReader
+	stdout, stderr io.Writer // nil if not selected
+	notices        io.Writer
+	tail           int64
+	bare           bool // omit the worker's header from stderr
+
+	mu         sync.Mutex  // serializes writes, because the streams may share a terminal
+	incomplete atomic.Bool // a log was missing or truncated
+}
+
+func (l *logPrinter) write(w io.Writer, data []byte) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, err := w.Write(data); err != nil {
+		return fmt.Errorf("%w: %w", errLocalWrite, err)
+	}
+	return nil
+}
+
+func (l *logPrinter) noticef(format string, args ...any) {
+	_ = l.write(l.notices, fmt.Appendf(nil, "hearth: "+format+"\n", args...))
+}
+
+// missing reports the error from reading e's logs, unless e never had a process.
+func (l *logPrinter) missing(e model.ExecutorView, err error) {
+	if err == nil || e.Worker != "" && e.PID == 0 && errors.Is(err, model.ErrNotFound) {
+		return
+	}
+	l.incomplete.Store(true)
+	l.noticef("warning: output of %s is missing or incomplete: %v", refOf(e), err)
+}
+
+func refOf(e model.ExecutorView) model.ExecutorRef {
+	return model.ExecutorRef{App: e.App, Executor: e.ID}
+}
+
+// logCopy is the progress of copying one stream of one executor.
+type logCopy struct {
+	l     *logPrinter
+	w     io.Writer
+	req   model.LogRequest
+	lines bool   // write only whole lines
+	bare  bool   // the header is still to be removed
+	held  []byte // not written yet
+}
+
+// copies returns a logCopy for each selected stream of e.
+func (l *logPrinter) copies(e model.ExecutorView, tail int64) []*logCopy {
+	var out []*logCopy
+	if l.stdout != nil {
+		out = append(out, &logCopy{l: l, w: l.stdout, req: model.LogRequest{Ref: refOf(e), Stream: model.LogStdout, Offset: -tail}})
+	}
+	if l.stderr != nil {
+		out = append(out, &logCopy{l: l, w: l.stderr, req: model.LogRequest{Ref: refOf(e), Stream: model.LogStderr, Offset: -tail}, bare: l.bare})
+	}
+	return out
+}
+
+// print copies what e has written so far: stdout, then stderr.
+func (l *logPrinter) print(ctx context.Context, e model.ExecutorView) error {
+	for _, c := range l.copies(e, l.tail) {
+		if err := l.c.ReadLog(ctx, c.req, c.add); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// follow copies the stream until its executor exits. It outlasts a restart of the worker, and gives
+// up on an unreachable worker once the executor has terminated.
+func (c *logCopy) follow(ctx context.Context, exited <-chan struct{}) error {
+	c.req.Follow = true
+	for {
+		last := false
+		select {
+		case <-exited:
+			last = true
+		default:
+		}
+		err := c.l.c.ReadLog(ctx, c.req, c.add)
+		if !last && errors.Is(err, model.ErrUnavailable) && retry.Sleep(ctx, workerRetry) == nil {
+			continue
+		}
+		if len(c.held) > 0 {
+			err = errors.Join(err, c.l.write(c.w, append(c.held, '\n')))
+		}
+		return err
+	}
+}
+
+func (c *logCopy) add(chunk model.LogChunk) error {
+	if chunk.Truncated {
+		c.l.incomplete.Store(true)
+		c.l.noticef("warning: %s of %s is truncated: the worker keeps only the newest output", c.req.Stream, c.req.Ref)
+	}
+	c.req.Offset = chunk.Offset + int64(len(chunk.Data))
+	c.held = append(c.held, chunk.Data...)
+	if c.bare && bytes.HasPrefix(c.held, []byte(model.LogHeaderStart)) {
+		_, rest, complete := bytes.Cut(c.held, []byte("\n"+model.LogHeaderRule+"\n"))
+		if !complete && len(c.held) < maxLineBytes {
+			return nil
+		}
+		if complete {
+			c.held = rest
+		}
+	}
+	c.bare = false
+	n := len(c.held)
+	if end := bytes.LastIndexByte(c.held, '\n') + 1; c.lines && n-end < maxLineBytes {
+		n = end
+	}
+	err := c.l.write(c.w, c.held[:n])
+	c.held = append(c.held[:0], c.held[n:]...)
+	return err
+}

@@ -1,0 +1,78 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hearthd/hearth/model"
+)
+
+type readLogFunc func(context.Context, model.LogRequest, func(model.LogChunk) error) error
+
+func (f readLogFunc) ReadLog(ctx context.Context, req model.LogRequest, w func(model.LogChunk) error) error {
+	return f(ctx, req, w)
+}
+
+func TestLogs_ReportsMissingAndTruncatedOutput(t *testing.T) {
+	var out, notices strings.Builder
+	l := &logPrinter{stdout: &out, notices: &notices, c: readLogFunc(func(_ context.Context, req model.LogRequest, w func(model.LogChunk) error) error {
+		if req.Ref.Executor == 0 {
+			return model.ErrNotFound
+		}
+		return w(model.LogChunk{Data: []byte("rest\n"), Truncated: true})
+	})}
+	p := progress{id: "a", evicted: 1, job: true, executors: []model.ExecutorView{{App: "a", ID: 1, JobIndex: 5, Worker: "w", State: model.ExecutorExited}}}
+	if err := l.printAll(t.Context(), &out, p, selection{}, time.Minute); err != nil || !l.incomplete.Load() {
+		t.Errorf("error %v, incomplete %t; want nil, true", err, l.incomplete.Load())
+	}
+	if want := "==> a/0 <==\n==> a/1 (index 5) on w, EXITED <==\nrest\n"; out.String() != want {
+		t.Errorf("got %q, want %q", out.String(), want)
+	}
+	if got := notices.String(); !strings.Contains(got, "a/0 is missing") || !strings.Contains(got, "a/1 is truncated") {
+		t.Errorf("warnings are %q", got)
+	}
+}
+
+// lostAttempt serves a job whose first executor is lost after a minute and whose second succeeds.
+type lostAttempt struct{ waiter }
+
+func (lostAttempt) WaitApp(_ context.Context, id model.AppID, after uint64) (model.AppView, error) {
+	v := model.AppView{ID: id, StartedAt: "now", ChangeIndex: 1, Job: &model.JobView{}, Executors: []model.ExecutorView{{App: id, Worker: "w1", PID: 1}}}
+	if after > 0 {
+		<-time.After(time.Minute)
+		v.Terminal, v.ChangeIndex = true, 2
+		v.Executors[0].State, v.Executors[0].Terminal = model.ExecutorLost, true
+		v.Executors = append(v.Executors, model.ExecutorView{App: id, ID: 1, Worker: "w2", Terminal: true, Cause: model.CauseClean})
+	}
+	return v, nil
+}
+
+// The first worker restarts in the middle of a line, and later freezes.
+func TestFollow_OutlastsWorkerRestartAndLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out, notices strings.Builder
+		l := &logPrinter{stdout: &out, notices: &notices, c: readLogFunc(func(ctx context.Context, req model.LogRequest, w func(model.LogChunk) error) error {
+			switch {
+			case req.Ref.Executor == 1:
+				return w(model.LogChunk{Data: []byte("retry\n")})
+			case req.Offset == 0:
+				_ = w(model.LogChunk{Data: []byte("fir")})
+				return model.ErrUnavailable
+			}
+			_ = w(model.LogChunk{Offset: req.Offset, Data: fmt.Appendf(nil, "st at %d\n", req.Offset)})
+			<-ctx.Done()
+			return ctx.Err()
+		})}
+		v, err := appWorkload().follow(t.Context(), lostAttempt{}, l, "a", selection{})
+		if want := "first at 3\nretry\n"; err != nil || !v.Terminal || out.String() != want {
+			t.Errorf("got %q, %v; want %q", out.String(), err, want)
+		}
+		if !strings.Contains(notices.String(), "worker w1 is unreachable") {
+			t.Errorf("warnings are %q", notices.String())
+		}
+	})
+}
