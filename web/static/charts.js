@@ -74,7 +74,7 @@
         axes: [
           timeAxis(),
           axis({ size: 105, grid: { show: false }, splits: () => workers.map((w, i) => firstLanes[i] + w.lanes.length / 2), values: () => workers.map(label) }),
-          axis({ scale: "y", side: 1, size: 0, splits: () => firstLanes, values: () => [] }), // lines between workers
+          axis({ scale: "y", side: 1, size: 0, grid: { stroke: color("dim"), width: 1 }, splits: () => firstLanes, values: () => [] }), // lines between workers
         ],
         series: [{}, {}],
         hooks: { draw: [drawBars] },
@@ -103,7 +103,7 @@
     plots.set(box, new uPlot({
       ...chart.options,
       width: box.clientWidth,
-      padding: [8, 26, 0, 0],
+      padding: [8, 32, 0, 0],
       legend: { show: false },
       cursor: { left, top, y: false, drag: { x: false }, points: { show: false } },
       hooks: { ...chart.options.hooks, setCursor },
