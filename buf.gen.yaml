@@ -6,5 +6,19 @@ plugins:
   - local: .cache/tools/bin/protoc-gen-go-grpc
     out: proto
     opt: paths=source_relative
+    exclude_types:
+      - hearth.api.v1.Apps # served only over HTTP
+  - local: .cache/tools/bin/protoc-gen-openapiv2
+    out: proto
+    types:
+      - hearth.api.v1.Apps
+    strategy: all
+    opt:
+      - grpc_api_configuration=proto/api/v1/http.yaml
+      - openapi_configuration=proto/api/v1/openapi.yaml
+      - json_names_for_fields=false
+      - openapi_naming_strategy=simple
+      - simple_operation_ids=true
+      - disable_default_errors=true
 inputs:
   - directory: .

@@ -11,6 +11,13 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
+// Defaults that `hearth submit` and the HTTP API share.
+const (
+	DefaultSubmitMemory = "512m"
+	// DefaultArrayRetries applies only to arrays. A single command may not be safe to repeat.
+	DefaultArrayRetries = 3
+)
+
 // PlacementFlags are the queue, gang size, label and resource flags shared by all commands that
 // submit applications.
 type PlacementFlags struct {

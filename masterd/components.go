@@ -165,7 +165,7 @@ func (m *Master) wireAPI() {
 			Leader: m.leader, Hub: m.hub,
 		},
 	}
-	m.webSource = &api.WebSource{View: view, Views: m.views, Hub: m.hub, Cluster: cluster, Wall: m.deps.Wall}
+	m.webSource = &api.WebSource{View: view, Views: m.views, Hub: m.hub, Cluster: cluster, Policy: m.access, Wall: m.deps.Wall}
 	m.metrics.board = web.NewSnapshotCache(m.webSource.Snapshot)
 	web.RegisterCluster(m.metrics.reg, m.metrics.board, m.views.NodeStats, m.log)
 }

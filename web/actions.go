@@ -15,6 +15,9 @@ type Actions interface {
 	// MayKill reports whether the sender may kill what owner submitted. It only selects the buttons
 	// to show.
 	MayKill(r *http.Request, token, owner string) bool
+	// Submit registers an application. Calls with the same requestID, unless it is empty, return the
+	// same application.
+	Submit(r *http.Request, token, requestID string, spec model.AppSpec) (model.AppID, error)
 	KillApp(r *http.Request, token string, id model.AppID) error
 	KillDriver(r *http.Request, token string, id model.DriverID) error
 	// Drain drains workers with the default deadline.

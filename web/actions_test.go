@@ -20,6 +20,7 @@ const (
 type fakeActions struct {
 	calls []string
 	err   error
+	spec  model.AppSpec // of the last submission
 }
 
 func (k *fakeActions) MayKill(*http.Request, string, string) bool { return k.err == nil }
@@ -27,6 +28,11 @@ func (k *fakeActions) MayKill(*http.Request, string, string) bool { return k.err
 func (k *fakeActions) record(token string, what any) error {
 	k.calls = append(k.calls, fmt.Sprint(token, " ", what))
 	return k.err
+}
+
+func (k *fakeActions) Submit(_ *http.Request, token, _ string, spec model.AppSpec) (model.AppID, error) {
+	k.spec = spec
+	return someApp, k.record(token, "submit")
 }
 
 func (k *fakeActions) KillApp(_ *http.Request, token string, id model.AppID) error {

@@ -2,6 +2,7 @@ package web
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 
@@ -117,8 +118,17 @@ func (h *Handler) v1Apps(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 	return writeJSON(w, AppsView{Version: model.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Apps: t.Rows})
 }
 
+// findApp is like Source.App, but finds an application that was just submitted to another master.
+func (h *Handler) findApp(r *http.Request, id string) (model.AppView, error) {
+	v, err := h.cfg.Source.App(readerOf(r), id)
+	if errors.Is(err, model.ErrNotFound) && h.cfg.Source.CatchUp(r.Context()) == nil {
+		return h.cfg.Source.App(readerOf(r), id)
+	}
+	return v, err
+}
+
 func (h *Handler) v1App(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	v, err := h.cfg.Source.App(readerOf(r), r.PathValue("id"))
+	v, err := h.findApp(r, r.PathValue("id"))
 	if err != nil {
 		return err
 	}

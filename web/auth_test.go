@@ -39,7 +39,7 @@ func TestAuth_RequiresToken(t *testing.T) {
 	program := func(r *http.Request) { r.Header.Set("Accept", "application/json") }
 	for _, target := range []string{
 		"/", "/workers", "/workers/worker-1111111111", "/apps", "/apps/app-20261130120000-0001", "/json", "/json/workers", "/v1/cluster", "/v1/masters",
-		"/v1/workers", "/v1/apps", "/v1/alarms", "/v1/schema", "/events", someLog, someLog + "/raw", "/app/?appId=" + someApp, "/metrics/master/json",
+		"/v1/workers", "/v1/apps", "/v1/alarms", "/v1/schema", "/events", someLog, "/v1" + someLog, "/app/?appId=" + someApp, "/metrics/master/json",
 	} {
 		w := request(h, http.MethodGet, target, program)
 		if w.Code != http.StatusUnauthorized || !strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Bearer") {

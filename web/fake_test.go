@@ -19,6 +19,7 @@ import (
 type fakeSource struct {
 	waiting  []model.Why
 	onWorker []model.ExecutorView // overrides the result of OnWorker
+	behind   []model.AppView      // applications that CatchUp adds
 	mu       sync.Mutex
 	snap     Snapshot
 	err      error
@@ -251,4 +252,11 @@ func (s *fakeSource) Explainer(who model.Reader) func(model.AppID) model.Why {
 		why, _ := s.Why(who, string(id))
 		return why
 	}
+}
+
+func (s *fakeSource) CatchUp(context.Context) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.snap.Cluster.Apps, s.behind = append(s.snap.Cluster.Apps, s.behind...), nil
+	return nil
 }

@@ -49,6 +49,7 @@ type Handler struct {
 	viewers  chan struct{} // semaphore for event streams
 	logs     chan struct{} // semaphore for log reads
 	actions  chan struct{} // semaphore for Actions
+	follows  chan struct{} // semaphore for log streams
 	proxied  chan struct{} // semaphore for proxied requests
 }
 
@@ -57,13 +58,14 @@ func New(cfg Config) *Handler {
 	h := &Handler{
 		cfg: cfg, static: loadStatic(),
 		requests: make(chan struct{}, maxRequests), viewers: make(chan struct{}, maxViewers), logs: make(chan struct{}, maxLogReads),
-		actions: make(chan struct{}, maxActions), proxied: make(chan struct{}, maxProxied),
+		actions: make(chan struct{}, maxActions), follows: make(chan struct{}, maxLogStreams), proxied: make(chan struct{}, maxProxied),
 	}
 	h.pages = sync.OnceValue(func() map[string]*template.Template { return loadPages(h.static, cfg.Secure, cfg.Proxy != nil) })
 	h.mux = http.NewServeMux()
 	h.registerPublic()
 	h.registerProtected()
 	h.registerActions()
+	h.registerWrites()
 	h.registerProfiles()
 	h.mux.HandleFunc("GET /proxy/{id}/{path...}", h.proxyOnMainPort)
 	h.post("/proxy/{id}/{path...}", http.HandlerFunc(h.proxyOnMainPort))
@@ -120,9 +122,10 @@ func (h *Handler) registerProtected() {
 	route("GET /v1/queue", h.v1Queue)
 	route("GET /v1/why/{id}", h.v1Why)
 	route("GET /v1/alarms", h.v1Alarms)
+	h.mux.Handle("GET /v1/openapi.json", h.admit(h.bounded(v1OpenAPI)))
 	h.mux.Handle("GET /v1/schema", h.admit(h.bounded(h.v1Schema)))
 	h.mux.Handle("GET /logs/{app}/{executor}/{stream}", h.admit(h.readingLog(h.logPage)))
-	h.mux.Handle("GET /logs/{app}/{executor}/{stream}/raw", h.admit(h.readingLog(h.logRaw)))
+	h.mux.Handle("GET /v1/logs/{app}/{executor}/{stream}", h.admit(http.HandlerFunc(h.v1Logs)))
 	h.mux.Handle("GET /events", h.admit(http.HandlerFunc(h.events)))
 	if h.cfg.Metrics != nil {
 		h.mux.Handle("GET /metrics", h.admit(h.bounded(func(w http.ResponseWriter, r *http.Request) error {
@@ -194,12 +197,16 @@ func statusOf(err error) int {
 		return http.StatusNotFound
 	case errors.Is(err, model.ErrInvalid):
 		return http.StatusBadRequest
+	case errors.Is(err, model.ErrTooLarge):
+		return http.StatusRequestEntityTooLarge
+	case errors.Is(err, model.ErrEnded), errors.Is(err, model.ErrConflict):
+		return http.StatusConflict
 	case errors.Is(err, model.ErrUnauthenticated):
 		return http.StatusUnauthorized
 	case errors.Is(err, model.ErrRejected):
 		return http.StatusForbidden
 	case errors.Is(err, model.ErrUnavailable), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled),
-		errors.Is(err, model.ErrNoLeader), errors.Is(err, model.ErrNotLeader), errors.Is(err, model.ErrOutcomeUnknown):
+		errors.Is(err, model.ErrNoLeader), errors.Is(err, model.ErrNotLeader), errors.Is(err, model.ErrOutcomeUnknown), errors.Is(err, model.ErrRequestExpired):
 		return http.StatusServiceUnavailable
 	}
 	return http.StatusInternalServerError

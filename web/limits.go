@@ -17,6 +17,8 @@ const (
 	maxViewers = 64
 	// maxLogReads limits concurrent log reads.
 	maxLogReads = 16
+	// maxLogStreams limits concurrent requests for a whole log, which may last as long as its executor.
+	maxLogStreams = 256
 	// maxActions limits concurrent changes, which wait for the leader.
 	maxActions = 16
 	// maxProxied limits concurrent requests to the UIs of Spark drivers.
@@ -26,8 +28,10 @@ const (
 	maxQuery = 128
 	// maxFormBytes is the maximum size of a posted form.
 	maxFormBytes = 4 << 10
+	// maxSubmitBytes leaves room for a spec of model.MaxSpecBytes with JSON escapes.
+	maxSubmitBytes = 1 << 20
 
-	// logPage and maxLogRange are the bytes per log page and per raw log request.
+	// logPage and maxLogRange are the bytes per log page and per API request with a limit.
 	logPage     = 64 << 10
 	maxLogRange = 1 << 20
 	logTimeout  = 10 * time.Second

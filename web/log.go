@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,20 +29,30 @@ type logPart struct {
 	Text   []byte
 }
 
-// readLog reads up to limit bytes from offset. A negative offset is relative to the end.
-func (h *Handler) readLog(r *http.Request, offset, limit int64) (logPart, error) {
+// logRequestOf parses the path and ?offset= of a log request.
+func logRequestOf(r *http.Request) (model.LogRequest, error) {
 	ref, err := model.ParseExecutorRef(r.PathValue("app") + "/" + r.PathValue("executor"))
 	if err != nil {
-		return logPart{}, fmt.Errorf("%w: %w", model.ErrInvalid, err)
+		return model.LogRequest{}, fmt.Errorf("%w: %w", model.ErrInvalid, err)
 	}
-	part := logPart{Ref: ref, Stream: model.LogStream(r.PathValue("stream")), From: max(0, offset), To: max(0, offset)}
-	if part.Stream != model.LogStdout && part.Stream != model.LogStderr {
-		return logPart{}, fmt.Errorf("%w: stream %q: must be %s or %s", model.ErrInvalid, part.Stream, model.LogStdout, model.LogStderr)
+	req := model.LogRequest{Ref: ref, Stream: model.LogStream(r.PathValue("stream"))}
+	if req.Stream != model.LogStdout && req.Stream != model.LogStderr {
+		return req, invalid("stream %q: must be %s or %s", req.Stream, model.LogStdout, model.LogStderr)
 	}
+	text := cmp.Or(r.URL.Query().Get("offset"), "0")
+	if req.Offset, err = strconv.ParseInt(text, 10, 64); err != nil {
+		return req, invalid("offset %q is not a number", trim(text, maxQuery))
+	}
+	return req, nil
+}
+
+// readLog reads up to limit bytes.
+func (h *Handler) readLog(r *http.Request, req model.LogRequest, limit int64) (logPart, error) {
+	part := logPart{Ref: req.Ref, Stream: req.Stream, From: max(0, req.Offset), To: max(0, req.Offset)}
 	ctx, cancel := context.WithTimeout(r.Context(), logTimeout)
 	defer cancel()
 	begun := false
-	err = h.cfg.Source.ReadLog(ctx, readerOf(r), model.LogRequest{Ref: ref, Stream: part.Stream, Offset: offset}, func(c model.LogChunk) error {
+	err := h.cfg.Source.ReadLog(ctx, readerOf(r), req, func(c model.LogChunk) error {
 		if !begun {
 			begun, part.From, part.To = true, c.Offset, c.Offset
 		}
@@ -77,7 +88,7 @@ type logBody struct {
 
 // logPage shows the tail of a log, or the part that starts at ?offset=.
 func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
-	offset, given, err := offsetOf(r)
+	req, err := logRequestOf(r)
 	if err != nil {
 		return err
 	}
@@ -85,10 +96,11 @@ func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	given := r.URL.Query().Get("offset") != ""
 	if !given {
-		offset = -logPage
+		req.Offset = -logPage
 	}
-	part, err := h.readLog(r, offset, logPage)
+	part, err := h.readLog(r, req, logPage)
 	if err != nil {
 		return err
 	}
@@ -98,7 +110,7 @@ func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 	}
 	link := LogPath(part.Ref.App, part.Ref.Executor, string(part.Stream))
 	b := logBody{
-		logPart: part, Text: readable(part.Text), Tail: !given, Link: link, Raw: link + "/raw",
+		logPart: part, Text: readable(part.Text), Tail: !given, Link: link, Raw: "/v1" + link,
 		Other: LogPath(part.Ref.App, part.Ref.Executor, string(other)),
 	}
 	if part.From > 0 {
@@ -113,41 +125,6 @@ func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 	}
 	h.render(w, r, http.StatusOK, "log", frame{Title: part.Ref.String() + " " + string(part.Stream), Nav: nav, Snap: snap, Body: b})
 	return nil
-}
-
-// logRaw serves the bytes selected by ?offset= and ?limit=. The Hearth-Log-Next header holds the
-// offset to continue from.
-func (h *Handler) logRaw(w http.ResponseWriter, r *http.Request) error {
-	offset, _, err := offsetOf(r)
-	if err != nil {
-		return err
-	}
-	limit := int64(maxLogRange)
-	if text := r.URL.Query().Get("limit"); text != "" {
-		if limit, err = strconv.ParseInt(text, 10, 64); err != nil || limit <= 0 || limit > maxLogRange {
-			return fmt.Errorf("%w: limit %q: must be between 1 and %d", model.ErrInvalid, trim(text, maxQuery), maxLogRange)
-		}
-	}
-	part, err := h.readLog(r, offset, limit)
-	if err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	w.Header().Set("Hearth-Log-Next", strconv.FormatInt(part.To, 10))
-	_, _ = w.Write(part.Text)
-	return nil
-}
-
-func offsetOf(r *http.Request) (offset int64, given bool, err error) {
-	text := r.URL.Query().Get("offset")
-	if text == "" {
-		return 0, false, nil
-	}
-	offset, err = strconv.ParseInt(text, 10, 64)
-	if err != nil {
-		return 0, false, fmt.Errorf("%w: offset %q is not a number", model.ErrInvalid, trim(text, maxQuery))
-	}
-	return offset, true, nil
 }
 
 // readable replaces control characters and invalid UTF-8 with visible placeholders.

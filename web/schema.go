@@ -3,11 +3,13 @@ package web
 import (
 	_ "embed"
 	"fmt"
+	"io"
 	"net/http"
 	"reflect"
 	"strings"
 
 	"github.com/hearthd/hearth/model"
+	apiv1 "github.com/hearthd/hearth/proto/api/v1"
 )
 
 // schemaJSON is the recorded API schema. A test fails if a field is removed or changes type.
@@ -89,6 +91,12 @@ func jsonType(t reflect.Type) (kind string, nested reflect.Type) {
 	default:
 		panic(fmt.Sprintf("no JSON type for %s", t))
 	}
+}
+
+func v1OpenAPI(w http.ResponseWriter, _ *http.Request) error {
+	w.Header().Set("Content-Type", "application/json; charset=utf-8")
+	_, _ = io.WriteString(w, apiv1.OpenAPI)
+	return nil
 }
 
 func (h *Handler) v1Schema(w http.ResponseWriter, _ *http.Request) error {

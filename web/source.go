@@ -9,8 +9,8 @@ import (
 )
 
 // Source provides a master's state. It must be safe for concurrent use. All methods except ReadLog
-// read the local replica and do not block on I/O. Those that take a model.Reader omit what it may not
-// see.
+// and CatchUp read the local replica and do not block on I/O. Those that take a model.Reader omit what
+// it may not see.
 type Source interface {
 	// Snapshot describes the cluster at a single Raft index. It hides nothing.
 	Snapshot() (Snapshot, error)
@@ -31,6 +31,8 @@ type Source interface {
 	// ReadLog streams the output of an executor from its worker. It returns model.ErrRejected unless
 	// who may see it.
 	ReadLog(ctx context.Context, who model.Reader, req model.LogRequest, send func(model.LogChunk) error) error
+	// CatchUp waits briefly until the replica has everything that the leader has applied.
+	CatchUp(ctx context.Context) error
 	// Unready returns the reason why the master is not ready, or "" if it is.
 	Unready() string
 	// Watch returns a channel that receives coalesced change notifications until stop is called.

@@ -22,6 +22,7 @@ type WebSource struct {
 	Views   *Views
 	Hub     *watch.Hub
 	Cluster *ClusterService
+	Policy  *acl.Policy
 	Wall    func() time.Time
 }
 
@@ -128,6 +129,9 @@ func (s *WebSource) WorkerHTTPAddr(id model.WorkerID) (string, error) {
 func (s *WebSource) ReadLog(ctx context.Context, who model.Reader, req model.LogRequest, send func(model.LogChunk) error) error {
 	return s.Cluster.readLogAs(ctx, who, req, send)
 }
+
+// CatchUp waits briefly until this master has applied everything that the leader has.
+func (s *WebSource) CatchUp(ctx context.Context) error { return s.Policy.CatchUp(ctx) }
 
 // Unready returns why this master is not ready, or "".
 func (s *WebSource) Unready() string { return s.Views.Unready() }

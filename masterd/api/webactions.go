@@ -1,9 +1,9 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
-	"fmt"
 	"net/http"
 	"time"
 
@@ -17,12 +17,11 @@ import (
 // webDrainDeadline is the default deadline of `hearth drain`.
 const webDrainDeadline = time.Hour
 
-// WebActions forwards the web UI's requests to the leader, as a standby forwards an RPC. The leader
-// therefore checks roles and ownership and writes the audit log in the same way.
+// WebActions turns HTTP requests into RPCs to this master, with the credentials of the request. They
+// are therefore authorized, audited, forwarded and held during elections like any other RPC.
 type WebActions struct {
 	Policy *acl.Policy
-	Views  *Views
-	Conn   func(addr string) (*rpc.Conn, error) // returns a pooled connection
+	Conn   func() (*rpc.Conn, error) // returns a pooled connection to this master
 }
 
 var _ web.Actions = WebActions{}
@@ -33,24 +32,35 @@ func (k WebActions) MayKill(r *http.Request, token, owner string) bool {
 	return err == nil && (c.Role == model.RoleOperator || c.Role == model.RoleSubmitter && c.Principal == owner)
 }
 
+// Submit registers an application.
+func (k WebActions) Submit(r *http.Request, token, requestID string, spec model.AppSpec) (id model.AppID, err error) {
+	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
+		call.RequestID = cmp.Or(requestID, call.RequestID)
+		resp, err := master.RegisterApp(ctx, call, spec)
+		id = resp.App
+		return err
+	})
+	return id, err
+}
+
 // KillApp kills an application.
 func (k WebActions) KillApp(r *http.Request, token string, id model.AppID) error {
-	return k.forward(withToken(r, token), func(ctx context.Context, leader rpc.MasterClient, call rpc.CallInfo) error {
-		return leader.KillApp(ctx, call, id, "")
+	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
+		return master.KillApp(ctx, call, id, "")
 	})
 }
 
 // KillDriver kills a cluster-mode driver.
 func (k WebActions) KillDriver(r *http.Request, token string, id model.DriverID) error {
-	return k.forward(withToken(r, token), func(ctx context.Context, leader rpc.MasterClient, call rpc.CallInfo) error {
-		return leader.KillDriver(ctx, call, id, "")
+	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
+		return master.KillDriver(ctx, call, id, "")
 	})
 }
 
 // Drain drains workers with the default deadline.
 func (k WebActions) Drain(r *http.Request, token string, workers model.WorkerChoice) error {
-	return k.forward(withToken(r, token), func(ctx context.Context, leader rpc.MasterClient, call rpc.CallInfo) error {
-		_, err := leader.DrainWorkers(ctx, call, model.DrainRequest{
+	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
+		_, err := master.DrainWorkers(ctx, call, model.DrainRequest{
 			Workers: workers, Terms: model.DrainTerms{Reason: "requested over HTTP", DeadlineMs: webDrainDeadline.Milliseconds()},
 		})
 		return err
@@ -59,8 +69,8 @@ func (k WebActions) Drain(r *http.Request, token string, workers model.WorkerCho
 
 // Undrain returns workers to service.
 func (k WebActions) Undrain(r *http.Request, token string, workers model.WorkerChoice) error {
-	return k.forward(withToken(r, token), func(ctx context.Context, leader rpc.MasterClient, call rpc.CallInfo) error {
-		_, err := leader.UndrainWorkers(ctx, call, workers)
+	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
+		_, err := master.UndrainWorkers(ctx, call, workers)
 		return err
 	})
 }
@@ -70,13 +80,14 @@ func (k WebActions) forward(r *http.Request, send func(context.Context, rpc.Mast
 	if err != nil {
 		return err
 	}
-	now := k.Views.staleness(k.Views.View())
-	if now.Leader == "" {
-		return fmt.Errorf("%w: %s", model.ErrNoLeader, k.Views.Quorum())
-	}
-	conn, err := k.Conn(now.LeaderAddr)
+	conn, err := k.Conn()
 	if err != nil {
 		return err
 	}
-	return send(ctx, rpc.NewMasterClient(conn), rpc.CallInfo{RequestID: "web-" + rand.Text(), Base: now.AppliedIndex})
+	if err := send(ctx, rpc.NewMasterClient(conn), rpc.CallInfo{RequestID: "web-" + rand.Text(), Base: k.Policy.View().Index()}); err != nil {
+		return err
+	}
+	// Let the client read its write from this master. The write stands even if this times out.
+	_ = k.Policy.CatchUp(r.Context())
+	return nil
 }

@@ -122,10 +122,9 @@ func (a Authorizer) Authorize(ctx context.Context, name string, r Rule, req any)
 // identify authenticates the peer. Over TLS, only a master may assert another caller's identity.
 func (a Authorizer) identify(ctx context.Context, r Rule) (Caller, error) {
 	caller := Caller{From: peerHost(ctx), Principal: Printable(Header(ctx, HeaderPrincipal))}
-	forwarded := Forwarded(ctx)
 	state, encrypted := tlsState(ctx)
 	if !encrypted || r.ExecutorSecret {
-		if from := Header(ctx, HeaderCallerFrom); forwarded && from != "" {
+		if from := Header(ctx, HeaderCallerFrom); from != "" && !encrypted {
 			caller.From = Printable(from)
 		}
 		return caller, nil
@@ -135,7 +134,7 @@ func (a Authorizer) identify(ctx context.Context, r Rule) (Caller, error) {
 		return caller, fmt.Errorf("%w: %w", model.ErrUnauthenticated, err)
 	}
 	caller.CertRole, caller.CertName, caller.Principal, caller.Credential = id.Role, id.Name, id.Name, CredentialCertificate
-	if !forwarded && !assertsCaller(ctx) {
+	if !Forwarded(ctx) && !assertsCaller(ctx) {
 		return caller, nil
 	}
 	if id.Role != tlsconf.RoleMaster {

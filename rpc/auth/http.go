@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/http"
 
+	"google.golang.org/grpc/metadata"
+
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 )
@@ -31,12 +33,15 @@ func AuthorizeHTTP(policy Policy, r *http.Request, want model.Role) (Caller, err
 // webPrincipal names an HTTP client that has neither a certificate nor a token.
 const webPrincipal = "web-ui"
 
-// ForwardHTTP returns the context for a mutating call that a master sends to the leader on behalf of
-// an HTTP request. The leader authorizes that call with the request's certificate and token. Errors
-// are as for AuthorizeHTTP.
+// ForwardHTTP returns the context for a mutating call that a master sends to its own gRPC server on
+// behalf of an HTTP request. That server authorizes the call with the request's certificate and
+// token. Errors are as for AuthorizeHTTP.
 func ForwardHTTP(policy Policy, r *http.Request) (context.Context, error) {
-	// This rejects an anonymous TLS client, which the leader would take for a certificate holder.
-	c, err := AuthorizeHTTP(policy, r, model.RoleSubmitter)
+	c, err := AuthorizeHTTP(policy, r, model.RoleViewer)
+	if err == nil && r.TLS != nil && c.Credential == "" {
+		// This rejects an anonymous TLS client, which gRPC would take for a certificate holder.
+		c, err = AuthorizeHTTP(policy, r, model.RoleSubmitter)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +49,7 @@ func ForwardHTTP(policy Policy, r *http.Request) (context.Context, error) {
 	if r.TLS != nil && c.CertRole == "" {
 		c.CertRole, c.CertName = tlsconf.RoleClient, webPrincipal // the token overrides both
 	}
-	return forwardAs(r.Context(), c, r.Header.Get("Authorization")), nil
+	return metadata.NewOutgoingContext(r.Context(), callerHeaders(c, r.Header.Get("Authorization"))), nil
 }
 
 func httpCaller(policy Policy, r *http.Request) (Caller, error) {

@@ -43,23 +43,27 @@ func Forwarded(ctx context.Context) bool { return Header(ctx, HeaderForwarded) !
 // ForwardContext returns an outgoing context that carries the incoming call's identity, its token
 // and the headers listed in keep.
 func ForwardContext(ctx context.Context, keep ...string) context.Context {
-	return forwardAs(ctx, CallerOf(ctx), Header(ctx, HeaderAuthorization), keep...)
+	md := callerHeaders(CallerOf(ctx), Header(ctx, HeaderAuthorization))
+	md.Set(HeaderForwarded, "1")
+	for _, key := range keep {
+		if value := Header(ctx, key); value != "" {
+			md.Set(key, value)
+		}
+	}
+	return metadata.NewOutgoingContext(ctx, md)
 }
 
-func forwardAs(ctx context.Context, caller Caller, authorization string, keep ...string) context.Context {
+// callerHeaders returns the metadata with which a master makes a call on behalf of caller.
+func callerHeaders(caller Caller, authorization string) metadata.MD {
 	headers := map[string]string{
-		HeaderForwarded:     "1",
 		HeaderAuthorization: authorization,
 		HeaderPrincipal:     Printable(caller.Principal),
 		HeaderCallerRole:    string(caller.CertRole),
 		HeaderCallerName:    caller.CertName,
 		HeaderCallerFrom:    caller.From,
 	}
-	for _, key := range keep {
-		headers[key] = Header(ctx, key)
-	}
 	maps.DeleteFunc(headers, func(_, v string) bool { return v == "" })
-	return metadata.NewOutgoingContext(ctx, metadata.New(headers))
+	return metadata.New(headers)
 }
 
 // Printable makes s safe for headers and audit lines. It replaces bytes outside printable ASCII and

@@ -142,6 +142,7 @@ func layers() map[string]Layer {
 		"masterd/session":             {4, "worker and driver sessions, liveness"},
 		"masterd/watch":               {3, "state change notifications"},
 		"model":                       {0, "domain types and validation"},
+		"proto/api/v1":                {0, "generated messages and OpenAPI document of the HTTP API"},
 		"proto/cluster/v1":            {0, "generated RPC code"},
 		"proto/replog/v1":             {0, "generated Raft log and snapshot types"},
 		"raftnode":                    {4, "hashicorp/raft adapter"},

@@ -83,7 +83,7 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 		seen := c.walk(t, standby, ann, ids, false)
 		for _, endpoint := range []string{
 			"Cluster/App", "Cluster/Apps", "Cluster/WaitApp", "Cluster/ReadLog", "Drivers/Driver", "Drivers/Drivers", "Drivers/WaitDriver", "Explain/Why",
-			"/", "/apps/{id}", "/drivers/{id}", "/json", "/v1/apps", "/v1/drivers", "/v1/why/{id}", "/logs/{app}/{executor}/{stream}/raw", restStatus,
+			"/", "/apps/{id}", "/drivers/{id}", "/json", "/v1/apps", "/v1/drivers", "/v1/why/{id}", "/v1/logs/{app}/{executor}/{stream}", restStatus,
 		} {
 			if !strings.Contains(seen[endpoint], canary) {
 				return fmt.Sprintf("none in %s: %s", endpoint, clip(seen[endpoint]))
@@ -320,7 +320,10 @@ var wildcard = regexp.MustCompile(`\{.*?\}`)
 
 func (w *walker) fetch(transport *http.Transport, addr, route, id string) {
 	path := strings.NewReplacer("{$}", "", "{path...}", "", "{executor}", strconv.Itoa(firstProcess(id)), "{stream}", "stderr", "{field}", "completeddrivers").Replace(route)
-	url := "https://" + addr + wildcard.ReplaceAllString(path, id) + w.query
+	url := "https://" + addr + wildcard.ReplaceAllString(path, id)
+	if !strings.HasPrefix(route, "/v1/logs/") && route != "/v1/apps/{id}/kill" { // these reject unknown parameters
+		url += w.query
+	}
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		if method == http.MethodPost && !w.mutate || !w.first(method, url) {
 			continue

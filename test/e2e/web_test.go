@@ -278,7 +278,7 @@ func TestWeb_LogsThroughAnyMaster(t *testing.T) {
 			}
 			return ""
 		})
-		if status, body := m.fetch(t, fmt.Sprintf("/logs/%s/0/stderr/raw", app)); status != http.StatusOK || !strings.HasSuffix(body, "err\n") {
+		if status, body := m.fetch(t, fmt.Sprintf("/v1/logs/%s/0/stderr", app)); status != http.StatusOK || !strings.HasSuffix(body, "err\n") {
 			t.Errorf("%s: stderr: status %d: %q", m.name, status, clip(body))
 		}
 	}

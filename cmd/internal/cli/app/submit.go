@@ -81,10 +81,6 @@ With --deploy-mode cluster, this is the same as "hearth driver submit".`,
 	return cmd
 }
 
-// arrayRetries is the default of --retries for an array. A single command is not retried by
-// default, because it may not be safe to repeat.
-const arrayRetries = 3
-
 // registrar is the part of client.Client that register needs.
 type registrar interface {
 	RegisterApp(ctx context.Context, spec model.AppSpec) (model.RegisterAppResponse, error)
@@ -108,12 +104,12 @@ func (f *submitFlags) bind(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.IntVar(&f.executors, "executors", 0, "number of concurrent executors (default: --completions; for a service, as many as --max-cores allows, or 1)")
 	fs.IntVar(&f.completions, "completions", 0, "number of indexes in the job array (default: --executors, or 1)")
-	fs.IntVar(&f.retries, "retries", 0, fmt.Sprintf("times to run a failed index again (default: %d for an array, otherwise 0)", arrayRetries))
+	fs.IntVar(&f.retries, "retries", 0, fmt.Sprintf("times to run a failed index again (default: %d for an array, otherwise 0)", config.DefaultArrayRetries))
 	fs.BoolVar(&f.service, "service", false, "keep the executors running instead of running to completion")
 	fs.IntVar(&f.cores, "cores", 1, "cores per executor")
 	fs.IntVar(&f.executorCores, "executor-cores", 1, "alias for --cores")
 	fs.IntVar(&f.maxCores, "max-cores", 0, "maximum total cores (default: the cluster's default_cores)")
-	fs.StringVar(&f.memory, "memory", "512m", "memory per executor")
+	fs.StringVar(&f.memory, "memory", config.DefaultSubmitMemory, "memory per executor")
 	f.placing = config.BindPlacementFlags(fs, "executor")
 	fs.StringArrayVar(&f.env, "env", nil, "environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
 	fs.StringVar(&f.chdir, "chdir", "", "absolute working directory on the worker (default: the current directory)")
@@ -182,7 +178,7 @@ func (f *submitFlags) applyJob(fs *pflag.FlagSet, spec *model.AppSpec) error {
 	}
 	spec.Restart, spec.Completions, spec.Retries = model.RestartOnFailure, cmp.Or(f.completions, f.executors, 1), f.retries
 	if !fs.Changed("retries") && spec.Completions > 1 {
-		spec.Retries = arrayRetries
+		spec.Retries = config.DefaultArrayRetries
 	}
 	if f.retries < 0 || f.retries > model.MaxRetries {
 		return fmt.Errorf("--retries %d: must be between 0 and %d", f.retries, model.MaxRetries)

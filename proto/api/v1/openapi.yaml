@@ -1,0 +1,33 @@
+# The parts of the OpenAPI document that api.proto does not express.
+openapiOptions:
+  file:
+    - file: api/v1/api.proto
+      option:
+        info:
+          title: Hearth HTTP API
+          version: v1
+        securityDefinitions:
+          security:
+            token:
+              type: TYPE_API_KEY
+              in: IN_HEADER
+              name: Authorization
+              description: The word Bearer, a space and an access token.
+        security:
+          - securityRequirement:
+              token: {}
+        responses:
+          default:
+            description: An error, as plain text.
+            schema:
+              jsonSchema:
+                type: [STRING]
+  method:
+    - method: hearth.api.v1.Apps.Logs
+      option:
+        produces: [text/plain]
+  message:
+    - message: hearth.api.v1.SubmitRequest
+      option:
+        jsonSchema:
+          required: [command]

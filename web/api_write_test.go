@@ -1,0 +1,135 @@
+package web
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/hearthd/hearth/model"
+	apiv1 "github.com/hearthd/hearth/proto/api/v1"
+)
+
+func body(text string) func(*http.Request) {
+	return func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader(text)) }
+}
+
+func TestSubmit_AllFields(t *testing.T) {
+	k := &fakeActions{}
+	w := request(handlerOf(newFake(), func(c *Config) { c.Actions = k }), http.MethodPost, "/v1/apps", body(`{
+		"command": ["sh", "run.sh"], "name": "n", "completions": 9, "executors": 4, "retries": 0, "cores": 2, "memory": "1g",
+		"resources": {"gpu": 1}, "max_cores": 6, "min_executors": 2, "env": {"B": "2", "A": "1"}, "chdir": "/data",
+		"files": {"run.sh": "date"}, "queue": "q", "require": {"a": "b"}, "prefer": {"c": "d"}, "max_runtime": "1m", "disconnect": "singleton"}`))
+	wants(t, w.Body.String(), `"id": "`+someApp)
+	want := model.AppSpec{
+		Name: "n", Kind: model.AppKindCommand, Restart: model.RestartOnFailure, Completions: 9, Executors: 4, CoresMax: 6, MinExecutors: 2,
+		Profile: model.Profile{Cores: 2, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}},
+		Command: model.Command{Argv: []string{"sh", "run.sh"}, Env: []string{"A=1", "B=2"}, Dir: "/data"},
+		Files:   []model.File{{Name: "run.sh", Mode: 0o644, Data: []byte("date")}},
+		Queue:   "q", Require: map[string]string{"a": "b"}, Prefer: map[string]string{"c": "d"}, MaxRuntimeMs: 60_000, Disconnect: model.DisconnectSingleton,
+	}
+	if diff := cmp.Diff(want, k.spec); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+func TestWrites_RejectedRequests(t *testing.T) {
+	with := func(fields string) func(*http.Request) { return body(`{"command": ["true"], ` + fields + `}`) }
+	const kill = "/v1/apps/" + someApp + "/kill"
+	for _, tc := range []struct {
+		path   string
+		change func(*http.Request)
+		code   int
+		text   string
+	}{
+		{"/v1/apps", body(""), 400, "must be a JSON object"},
+		{"/v1/apps", body("{}"), 400, "command: must not be empty"},
+		{"/v1/apps", with(`"core": 2`), 400, `unknown field "core"`},
+		{"/v1/apps", with(`"cores": 0`), 400, "cores 0: must be at least 1"},
+		{"/v1/apps", with(`"cores": 2, "max_cores": 1`), 400, "max_cores 1: must be at least cores"},
+		{"/v1/apps", with(`"min_executors": 2`), 400, "must not exceed executors"},
+		{"/v1/apps", with(`"memory": "lots"`), 400, `memory "lots": must be a size`},
+		{"/v1/apps", with(`"max_runtime": "5"`), 400, `max_runtime "5": must be a duration`},
+		{"/v1/apps", with(`"service": true, "retries": 1`), 400, "apply to jobs"},
+		{"/v1/apps", with(`"env": {"A=B": ""}`), 400, "env: a name"},
+		{"/v1/apps", with(`"files": {"../x": ""}`), 400, "../x"},
+		{"/v1/apps", with(`"name": "` + strings.Repeat("x", maxSubmitBytes) + `"`), 413, "exceeds"},
+		{"/v1/apps?cores=2", with(`"name": "n"`), 400, "no query parameters"},
+		{"/v1/apps", bearer("wrong"), 401, "not known"},
+		{"/v1/apps", header("Origin", "http://example.com"), 403, "browsers"}, // same origin
+		{kill, header("Sec-Fetch-Site", "cross-site"), 403, "browsers"},
+		{kill, body(`{"force": true}`), 400, "no body"},
+		{"/v1/apps/none/kill", body(""), 404, "none"},
+	} {
+		k := &fakeActions{}
+		h := handlerOf(newFake(), func(c *Config) { c.Gate, c.Actions = tokenGate{}, k })
+		w := request(h, http.MethodPost, tc.path, header("Cookie", cookieName+"=right"), tc.change)
+		if w.Code != tc.code || !strings.Contains(w.Body.String(), tc.text) || k.calls != nil {
+			t.Errorf("got %d %q and calls %v; want %d %q and none", w.Code, w.Body, k.calls, tc.code, tc.text)
+		}
+	}
+}
+
+func TestRequestID_CoversUserAndRequest(t *testing.T) {
+	id := func(user, key, program string) string {
+		return requestID(model.Reader{Principal: user}, &apiv1.SubmitRequest{RequestId: key, Command: []string{program}})
+	}
+	first := id("ann", "k", "a")
+	for other, same := range map[string]bool{id("ann", "k", "a"): true, id("bob", "k", "a"): false, id("ann", "l", "a"): false, id("ann", "k", "b"): false} {
+		if (other == first) != same {
+			t.Errorf("%s and %s: want equal = %t", first, other, same)
+		}
+	}
+	if got := id("ann", "", "a"); got != "" {
+		t.Errorf("without request_id: got %q, want none", got)
+	}
+}
+
+func TestAPI_StandbyCatchesUpBeforeNotFound(t *testing.T) {
+	const fresh = "app-20261130120000-0009"
+	for _, target := range []string{"GET /v1/apps/" + fresh, "POST /v1/apps/" + fresh + "/kill"} {
+		s := newFake()
+		s.behind = []model.AppView{fakeApp(9, "fresh", model.AppWaiting, "", "")}
+		method, path, _ := strings.Cut(target, " ")
+		if w := request(handlerOf(s), method, path); w.Code != http.StatusOK {
+			t.Errorf("%s: status %d, want 200", target, w.Code)
+		}
+	}
+}
+
+// The handlers are written by hand, so this checks them against the generated document.
+func TestOpenAPI_MatchesHandlers(t *testing.T) {
+	h := handlerOf(newFake())
+	var doc struct {
+		Paths       map[string]map[string]any
+		Definitions map[string]struct {
+			Properties map[string]struct{ Type string }
+		}
+	}
+	if err := json.Unmarshal([]byte(get(t, h, "/v1/openapi.json")), &doc); err != nil || len(doc.Paths) == 0 {
+		t.Fatalf("got %d paths, error %v", len(doc.Paths), err)
+	}
+	for path, methods := range doc.Paths {
+		for method := range methods {
+			method = strings.ToUpper(method)
+			r, _ := http.NewRequest(method, path, nil)
+			if _, pattern := h.mux.Handler(r); pattern != method+" "+path {
+				t.Errorf("%s %s is served by %q", method, path, pattern)
+			}
+		}
+	}
+	served := CurrentSchema().Responses["/v1/apps/{id}"]
+	for message, prefix := range map[string]string{"App": "app.", "Executor": "app.executors."} {
+		if len(doc.Definitions[message].Properties) == 0 {
+			t.Errorf("the document lacks %s", message)
+		}
+		for name, field := range doc.Definitions[message].Properties {
+			if got := served[prefix+name]; !strings.HasPrefix(got, field.Type) {
+				t.Errorf("%s%s: served as %q, documented as %q", prefix, name, got, field.Type)
+			}
+		}
+	}
+}

@@ -1,0 +1,110 @@
+package web
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/model"
+	apiv1 "github.com/hearthd/hearth/proto/api/v1"
+)
+
+// specOf converts a request to a valid spec, with the defaults of `hearth submit`. The error lists
+// all invalid fields.
+func specOf(in *apiv1.SubmitRequest) (model.AppSpec, error) {
+	if len(in.GetCommand()) == 0 {
+		return model.AppSpec{}, invalid(`command: must not be empty; send a body such as {"command": ["echo", "hello"]}`)
+	}
+	spec := model.AppSpec{
+		Kind: model.AppKindCommand, Name: cmp.Or(in.GetName(), model.ProgramName(in.GetCommand()[0], "command")),
+		Command: model.Command{Argv: in.GetCommand(), Dir: in.GetChdir()}, Profile: model.Profile{Cores: int(cmp.Or(in.GetCores(), 1))},
+		CoresMax: int(in.GetMaxCores()), MinExecutors: int(in.GetMinExecutors()),
+		Queue: in.GetQueue(), Require: in.GetRequire(), Prefer: in.GetPrefer(),
+		Disconnect: model.DisconnectPolicy(in.GetDisconnect()).Effective(),
+	}
+	err := errors.Join(checkCounts(in), setTarget(&spec, in), setLimits(&spec, in), setInputs(&spec, in))
+	if err == nil {
+		err = spec.Validate()
+	}
+	return spec, err
+}
+
+func invalid(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", model.ErrInvalid, fmt.Sprintf(format, args...))
+}
+
+// checkCounts rejects an explicit 0, which would otherwise select the default.
+func checkCounts(in *apiv1.SubmitRequest) error {
+	var errs []error
+	counts := map[string]*int32{"completions": in.Completions, "executors": in.Executors, "cores": in.Cores, "max_cores": in.MaxCores, "min_executors": in.MinExecutors}
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		if n := counts[name]; n != nil && *n < 1 {
+			errs = append(errs, invalid("%s %d: must be at least 1; omit it for the default", name, *n))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// setTarget sets the number of executors and the restart policy.
+func setTarget(spec *model.AppSpec, in *apiv1.SubmitRequest) error {
+	spec.Executors = int(cmp.Or(in.GetExecutors(), in.GetCompletions(), 1))
+	switch {
+	case !in.GetService():
+		spec.Restart, spec.Completions = model.RestartOnFailure, int(cmp.Or(in.GetCompletions(), in.GetExecutors(), 1))
+		if spec.Retries = int(in.GetRetries()); in.Retries == nil && spec.Completions > 1 {
+			spec.Retries = config.DefaultArrayRetries
+		}
+	case in.Completions != nil || in.Retries != nil:
+		return invalid("completions and retries apply to jobs; remove them or service")
+	case in.Executors == nil && spec.CoresMax > 0:
+		spec.Restart, spec.Executors = model.RestartAlways, model.TargetUnlimited
+		return nil
+	default:
+		spec.Restart = model.RestartAlways
+	}
+	if spec.MinExecutors > spec.Executors {
+		return invalid("min_executors %d: must not exceed executors (%d)", spec.MinExecutors, spec.Executors)
+	}
+	return nil
+}
+
+// setLimits sets memory, named resources and the maximum runtime.
+func setLimits(spec *model.AppSpec, in *apiv1.SubmitRequest) error {
+	var errs []error
+	memory, err := config.ParseMemory(cmp.Or(in.GetMemory(), config.DefaultSubmitMemory))
+	if err != nil || memory < 1 {
+		errs = append(errs, invalid("memory %.64q: must be a size such as 512m or 4g, from 1m to %s", in.GetMemory(), config.FormatMemory(model.MaxMemoryMiB)))
+	}
+	runtime, err := time.ParseDuration(cmp.Or(in.GetMaxRuntime(), "0"))
+	if err != nil || runtime != 0 && runtime < time.Millisecond {
+		errs = append(errs, invalid("max_runtime %.64q: must be a duration of at least 1ms, such as 30s or 2h", in.GetMaxRuntime()))
+	}
+	if spec.CoresMax > 0 && spec.CoresMax < spec.Profile.Cores {
+		errs = append(errs, invalid("max_cores %d: must be at least cores (%d)", spec.CoresMax, spec.Profile.Cores))
+	}
+	spec.Profile.MemoryMiB, spec.MaxRuntimeMs = memory, runtime.Milliseconds()
+	spec.Profile.Resources = make(map[string]int)
+	for name, amount := range in.GetResources() {
+		spec.Profile.Resources[name] = int(amount)
+	}
+	return errors.Join(errs...)
+}
+
+// setInputs sets the environment and the files.
+func setInputs(spec *model.AppSpec, in *apiv1.SubmitRequest) error {
+	for _, name := range slices.Sorted(maps.Keys(in.GetEnv())) {
+		if strings.Contains(name, "=") {
+			return invalid(`env: a name must not contain "="; write {"NAME": "value"}`)
+		}
+		spec.Command.Env = append(spec.Command.Env, name+"="+in.GetEnv()[name])
+	}
+	for _, name := range slices.Sorted(maps.Keys(in.GetFiles())) {
+		spec.Files = append(spec.Files, model.File{Name: name, Mode: 0o644, Data: []byte(in.GetFiles()[name])})
+	}
+	return nil
+}
