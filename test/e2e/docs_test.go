@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 // quickstartHeading is the section of the TLS walkthrough that the test runs.
@@ -202,4 +204,22 @@ func runDocSteps(t *testing.T, steps []string) result {
 		t.Fatalf("the quick start ended with code %d", r.code)
 	}
 	return r
+}
+
+// Each step of the tutorial must print exactly its text block.
+func TestDocs_BatchTutorial(t *testing.T) {
+	page := filepath.Join("..", "..", "docs", "batch-tutorial.md")
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var steps, want []string
+	for _, heading := range regexp.MustCompile(`(?m)^## .*`).FindAllString(string(text), -1) {
+		steps = append(steps, blocks(t, page, heading, "sh")...)
+		want = append(want, strings.Join(blocks(t, page, heading, "text"), ""))
+	}
+	got := strings.Split(runDocSteps(t, steps).stdout, "=====\n")
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("output of the steps (-want +got):\n%s", diff)
+	}
 }
