@@ -65,6 +65,7 @@ echo $(id -un) $USER $LOGNAME >/dev/stdout; test "$(id -G)" = "$(id -G nobody)"`
 	if got := c.run(t, "logs", "--stdout", app).wantCode(t, 0).stdout; !strings.Contains(got, "nobody nobody nobody\n") {
 		t.Errorf("a command wrote %q", got)
 	}
+	c.run(t, "submit", "--wait", "--chdir", c.data, "--", "true").wantCode(t, 1).wantStderr(t, c.data+": permission denied for user nobody", "--private-dir")
 	c.run(t, "run", "--chdir", c.data, "true", ":::", "1").wantCode(t, 254).wantStderr(t, c.data+": permission denied")
 	if got := c.run(t, "run", "--chdir", c.open, "--", "id", "{}", ":::", "-un").wantCode(t, 0).stdout; got != "nobody\n" {
 		t.Errorf("a task wrote %q", got)
