@@ -69,6 +69,13 @@ func (c *Client) Apps(ctx context.Context, req model.AppsRequest) (model.AppsRes
 	})
 }
 
+// History returns one page of the job history.
+func (c *Client) History(ctx context.Context, req model.HistoryRequest) (model.HistoryView, error) {
+	return read(ctx, c, "list the job history", func(ctx context.Context, m rpc.MasterClient) (model.HistoryView, error) {
+		return m.History(ctx, req)
+	})
+}
+
 // App returns an application and its executors. If a replica does not have it, App checks with the
 // leader.
 func (c *Client) App(ctx context.Context, req model.AppRequest) (model.AppView, error) {

@@ -36,6 +36,7 @@ type MasterConfig struct {
 	// DataDir holds identity, Raft log, stable store and snapshots. LoadMaster
 	// makes it absolute.
 	DataDir   string
+	Name      string // empty means the host name
 	Network   MasterNetwork
 	Cluster   model.Settings // initial settings, used only at bootstrap
 	Raft      Raft
@@ -53,6 +54,7 @@ type WorkerConfig struct {
 	// DataDir holds identity, fences and the journal. LoadWorker makes it
 	// absolute.
 	DataDir string
+	Name    string // empty means the host name
 	Network Network
 	Gossip  Gossip
 	TLS     TLS

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"time"
 
@@ -65,6 +66,7 @@ func (k key) envName() string {
 // masterKeys binds every setting of a master to c.
 func masterKeys(c *MasterConfig) []key {
 	keys := []key{{name: "data_dir", flag: "data-dir", usage: "directory for the node identity, Raft log and snapshots", value: stringValue(&c.DataDir)}}
+	keys = append(keys, nameKey(&c.Name))
 	keys = append(keys, networkKeys(&c.Network.Network)...)
 	keys = append(
 		keys,
@@ -100,6 +102,7 @@ func masterKeys(c *MasterConfig) []key {
 // workerKeys binds every setting of a worker to c.
 func workerKeys(c *WorkerConfig) []key {
 	keys := []key{{name: "data_dir", flag: "data-dir", usage: "directory for the node identity and journal", value: stringValue(&c.DataDir)}}
+	keys = append(keys, nameKey(&c.Name))
 	keys = append(keys, networkKeys(&c.Network)...)
 	keys = append(
 		keys,
@@ -150,6 +153,20 @@ func masterSparkKeys(s *MasterSpark) []key {
 
 func sparkSecretKey(file *string) key {
 	return key{section: "spark", name: "secret_file", flag: "spark-secret-file", usage: "file that holds spark.authenticate.secret (mode 0600); must match on all masters and workers", value: stringValue(file)}
+}
+
+func nameKey(name *string) key {
+	set := func(s string) error {
+		if model.ValidNodeName(s) != nil {
+			return fmt.Errorf("must be at most %d letters, digits, '.', '_' or '-', and begin with a letter or digit", model.MaxNodeNameBytes)
+		}
+		*name = s
+		return nil
+	}
+	return key{
+		name: "name", flag: "name", usage: "name of this node in listings, accepted in place of its ID (default: the host name)",
+		value: scalarValue("string", set, func() string { return *name }),
+	}
 }
 
 func networkKeys(n *Network) []key {

@@ -111,7 +111,7 @@ func (t *tx) finishApp(c *replogv1.Command, p *replogv1.FinishApp) Result {
 }
 
 func (t *tx) killApp(c *replogv1.Command, p *replogv1.KillApp) Result {
-	a, ok := t.findApp(model.AppID(p.GetApp()))
+	a, ok := t.findAppOrJob(model.AppID(p.GetApp()))
 	if !ok {
 		return reject(model.RejectUnknownApp, "application %q not found", p.GetApp())
 	}

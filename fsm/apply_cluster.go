@@ -61,6 +61,9 @@ func (t *tx) registerMaster(c *replogv1.Command, p *replogv1.RegisterMaster) Res
 			return reject(model.RejectInvalid, "master %s: an address or the version has more than %d bytes", m.ID, model.MaxNameBytes)
 		}
 	}
+	if err := model.ValidNodeName(m.Name); err != nil {
+		return reject(model.RejectInvalid, "master %s: %v", m.ID, err)
+	}
 	old, ok := t.masters.get([]byte(m.ID))
 	if ok && old.Removed {
 		return reject(model.RejectMasterRemoved, "master %s was removed from the cluster; restart it with an empty data directory to rejoin", m.ID)

@@ -101,10 +101,11 @@ func (t *tx) setDriver(d *model.Driver, state model.DriverState, reason string) 
 	}
 }
 
-// endDriver adds d to the history of terminated drivers and evicts the oldest beyond the limit.
+// endDriver adds d to the terminated drivers and evicts the oldest beyond the limit.
 func (t *tx) endDriver(d *model.Driver) {
 	d.EndedWall, d.EndedTick = t.wall, t.tick
 	t.driverTerminated(d)
+	t.recordDriver(d)
 	d.BackoffUntil, d.Backoff, d.Failures = 0, 0, nil
 	t.endedDrivers.put(endedDriverKey(d), d.Number)
 	for t.endedDrivers.n > model.MaxEndedDrivers {
@@ -175,6 +176,7 @@ func (t *tx) endAttempt(d *model.Driver, id model.ExecutorID, how exitStatus, ex
 	own := t.editDriver(d.Number)
 	own.Finished = append(own.Finished, e)
 	if n := len(own.Finished) - model.MaxDriverAttempts; n > 0 {
+		t.addEvicted(&own.EvictedCoreMs, &own.EvictedMemoryMiBMs, own.Finished[:n])
 		own.Finished = slices.Delete(own.Finished, 0, n)
 	}
 	t.handleDriverExit(own, e, before, exited)

@@ -59,6 +59,7 @@ const (
 	tagOffer
 	tagToken
 	tagDriver
+	tagJob
 )
 
 // hasher hashes records, reusing one encoding buffer.
@@ -113,6 +114,8 @@ func (h *hasher) auditLine(l *model.AuditLine) Hash { return h.sum(tagAudit, cod
 func (h *hasher) token(t *model.Token) Hash { return h.sum(tagToken, codec.TokenToProto(t)) }
 
 func (h *hasher) driver(d *model.Driver) Hash { return h.sum(tagDriver, codec.DriverToProto(d)) }
+
+func (h *hasher) job(j *model.JobRecord) Hash { return h.sum(tagJob, codec.JobRecordToProto(j)) }
 
 func (h *hasher) meta(m *meta) Hash {
 	return h.sum(tagMeta, &replogv1.SnapshotHeader{

@@ -39,6 +39,7 @@ func (s *state) checkInvariants() error {
 	c.checkApps()
 	c.checkExecutors()
 	c.checkDrivers()
+	c.checkHistory()
 	c.checkRequests()
 	c.checkAccess()
 	c.checkIndexes()
@@ -314,6 +315,7 @@ func (s *state) recomputeHash() Hash {
 	s.audit.walk(nil, func(l *model.AuditLine) bool { h.add(hr.auditLine(l)); return true })
 	s.tokens.walk(nil, func(t *model.Token) bool { h.add(hr.token(t)); return true })
 	s.drivers.walk(nil, func(d *model.Driver) bool { h.add(hr.driver(d)); return true })
+	s.jobs.walk(nil, func(j *model.JobRecord) bool { h.add(hr.job(j)); return true })
 	return h
 }
 

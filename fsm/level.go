@@ -13,6 +13,8 @@ const (
 	BaseFeatureLevel = 1
 	// MaxFeatureLevel is the highest level that this version supports.
 	MaxFeatureLevel = 3
+	// HistoryLevel enables the job history, and NameLevel the names of masters and workers.
+	HistoryLevel, NameLevel = 3, 3
 )
 
 // minLevel returns the feature level that a command needs. Every command kind and command field
@@ -29,7 +31,24 @@ func minLevel(c *replogv1.Command) uint32 {
 		if k.RegisterApp.GetSpec().GetRestart() == string(model.RestartOnFailure) {
 			return 3
 		}
+	case *replogv1.Command_InitCluster:
+		if s := k.InitCluster.GetSettings(); s.GetHistoryRetentionMs() != 0 || s.GetHistoryMaxJobs() != 0 {
+			return HistoryLevel
+		}
+	case *replogv1.Command_SetSettings:
+		for _, s := range k.SetSettings.GetSettings() {
+			if s.GetName() == model.SettingHistoryRetention || s.GetName() == model.SettingHistoryMaxJobs {
+				return HistoryLevel
+			}
+		}
+	case *replogv1.Command_RegisterMaster:
+		if k.RegisterMaster.GetMaster().GetName() != "" {
+			return NameLevel
+		}
 	case *replogv1.Command_RegisterWorker:
+		if k.RegisterWorker.GetOffer().GetName() != "" {
+			return NameLevel
+		}
 		if k.RegisterWorker.GetOffer().GetDiskFault() != "" {
 			return 2
 		}
@@ -63,6 +82,9 @@ func (t *tx) raiseFeatureLevel(p *replogv1.RaiseFeatureLevel) Result {
 		return Result{Repeated: true}
 	}
 	t.meta.featureLevel = p.GetLevel()
+	if p.GetLevel() == HistoryLevel {
+		t.recordRetained()
+	}
 	t.changedOnce(ChangeCluster)
 	return Result{}
 }

@@ -242,6 +242,9 @@ func (g gen) batch(tick int64, index uint64) []*replogv1.Command {
 	cmds := make([]*replogv1.Command, g.num("batch", 1, 5))
 	for i := range cmds {
 		c := g.command()
+		if level := g.v.FeatureLevel(); level < MaxFeatureLevel && g.num("raise", 0, 9) == 0 {
+			c = raiseLevel(level + 1)
+		}
 		c.Tick, c.Wall = tick, startWall+tick
 		if g.num("with id", 0, 2) == 0 {
 			withID(c, fmt.Sprintf("r%d", g.num("request", 0, 60)), uint64(g.num("base", 0, int(index))))

@@ -298,6 +298,7 @@ func (t *tx) endExecutor(a *model.App, id model.ExecutorID, how exitStatus) {
 	t.hash.add(t.hasher.finished(e))
 	if app.State.Terminal() {
 		t.trimFinished(app, model.MaxFinishedExecutorsEnded)
+		t.recordApp(app)
 		t.idleEnded(app)
 		return
 	}
@@ -316,6 +317,7 @@ func (t *tx) trimFinished(a *model.App, limit int) {
 		t.hash.sub(t.hasher.finished(e))
 		a.FinishedCount[e.Cause]++
 	}
+	t.addEvicted(&a.EvictedCoreMs, &a.EvictedMemoryMiBMs, a.Finished[:drop])
 	a.Finished = slices.Clone(a.Finished[drop:])
 }
 
@@ -346,6 +348,7 @@ func (t *tx) endApp(a *model.App, state model.AppState, exitCode int, reason str
 		}
 	}
 	t.trimFinished(app, model.MaxFinishedExecutorsEnded)
+	t.recordApp(app)
 	t.idleEnded(app)
 }
 

@@ -51,6 +51,9 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 	}
 	t := beginRollback(backup, v, r)
 	t.meta.cluster, t.meta.featureLevel = now.meta.cluster, now.meta.featureLevel
+	if backup.FeatureLevel() < HistoryLevel {
+		t.recordRetained()
+	}
 	for _, m := range t.masters.collect(nil) {
 		t.masters.remove([]byte(m.ID))
 	}

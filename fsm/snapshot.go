@@ -172,6 +172,9 @@ func (f *frameWriter) records(s *state) {
 	s.tokens.walk(nil, func(t *model.Token) bool {
 		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Token{Token: codec.TokenToProto(t)}})
 	})
+	s.jobs.walk(nil, func(j *model.JobRecord) bool {
+		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Job{Job: codec.JobRecordToProto(j)}})
+	})
 }
 
 func (f *frameWriter) executor(e *model.Executor) bool {

@@ -35,17 +35,19 @@ type state struct {
 	audit     table[model.AuditLine] // by sequence number
 	tokens    table[model.Token]     // by id
 	drivers   table[model.Driver]    // by number
+	jobs      table[model.JobRecord] // the history, by jobKey
 
-	byWorker index[struct{}]     // worker id, 0, executor key: unfinished ones
-	usage    index[*model.Usage] // by worker id; absent = nothing in use
-	held     index[int]          // cores by queueKey and userKey; kept while countsHeld
-	byReq    index[uint64]       // request ID -> app number, after the cached result is evicted
-	spark    index[uint64]       // sparkKey -> number of an active Spark application
-	ended    index[uint64]       // (ended tick, number) -> number
-	idle     index[uint64]       // subset of ended whose executors have all exited
-	gone     index[string]       // (state tick, id) -> worker id
-	reqOrder index[string]       // sequence number -> request ID
-	refusals index[struct{}]     // sequence numbers of audit lines for denied calls
+	byWorker index[struct{}]         // worker id, 0, executor key: unfinished ones
+	usage    index[*model.Usage]     // by worker id; absent = nothing in use
+	held     index[int]              // cores by queueKey and userKey; kept while countsHeld
+	byReq    index[uint64]           // request ID -> app number, after the cached result is evicted
+	spark    index[uint64]           // sparkKey -> number of an active Spark application
+	ended    index[uint64]           // (ended tick, number) -> number
+	idle     index[uint64]           // subset of ended whose executors have all exited
+	gone     index[string]           // (state tick, id) -> worker id
+	reqOrder index[string]           // sequence number -> request ID
+	refusals index[struct{}]         // sequence numbers of audit lines for denied calls
+	jobOrder index[*model.JobRecord] // by jobOrderKey
 	// Driver indexes.
 	driverReq    index[uint64]   // request ID -> driver number, after the cached result is evicted
 	waiting      index[struct{}] // the queue, by number
@@ -69,6 +71,8 @@ func newState() *state {
 		audit:     newTable[model.AuditLine](),
 		tokens:    newTable[model.Token](),
 		drivers:   newTable[model.Driver](),
+		jobs:      newTable[model.JobRecord](),
+		jobOrder:  newIndex[*model.JobRecord](),
 		byWorker:  newIndex[struct{}](),
 		usage:     newIndex[*model.Usage](),
 		held:      newIndex[int](),

@@ -42,6 +42,7 @@ const (
 	keyVersion      = "v"
 	keyMemoryUsed   = "m"
 	keyDiskFull     = "k"
+	keyName         = "l"
 )
 
 // Upper bounds on Serf's encoding overhead per map and per pair.
@@ -70,6 +71,8 @@ type Tags struct {
 	Bootstrapped bool
 	// Version is the Hearth version.
 	Version string
+	// Name is a master's name, or empty.
+	Name string
 	// MemoryUsedMiB is the memory used by all processes on a worker's host, or 0 if unknown.
 	MemoryUsedMiB uint64
 	// DiskFull says that a master is out of service because its disk is full.
@@ -109,13 +112,16 @@ func encodeTags(t Tags) (map[string]string, error) {
 		put(keyDiskFull, "1")
 	}
 	put(keyVersion, t.Version)
+	if t.Name != "" { // put would drop the name "0"
+		tags[keyName] = t.Name
+	}
 	put(keyMemoryUsed, strconv.FormatUint(t.MemoryUsedMiB, 10))
 	size := tagMapOverhead
 	for key, value := range tags {
 		size += len(key) + len(value) + tagPairOverhead
 	}
 	if size > MaxTagBytes {
-		return nil, fmt.Errorf("tags take %d bytes, limit %d: use shorter addresses", size, MaxTagBytes)
+		return nil, fmt.Errorf("tags take %d bytes, limit %d: use shorter addresses or a shorter --name", size, MaxTagBytes)
 	}
 	return tags, nil
 }
@@ -132,6 +138,7 @@ func decodeTags(id string, tags map[string]string) (Tags, error) {
 		HTTPAddr:  tags[keyHTTP],
 		SparkAddr: tags[keySpark],
 		Version:   tags[keyVersion],
+		Name:      tags[keyName],
 		DiskFull:  tags[keyDiskFull] == "1",
 	}
 	var expect uint64
@@ -189,6 +196,9 @@ func (t Tags) check() error {
 		return fmt.Errorf("epoch %d without a cluster id", t.Cluster.Epoch)
 	}
 	if err := checkText("version", t.Version, MaxVersionBytes); err != nil {
+		return err
+	}
+	if err := model.ValidNodeName(t.Name); err != nil {
 		return err
 	}
 	if t.BootstrapExpect < 0 || t.BootstrapExpect > MaxBootstrapExpect {

@@ -18,6 +18,7 @@ const FirstTokenFile = acl.FirstTokenFile
 
 // Config configures a master. A port of 0 selects an ephemeral port.
 type Config struct {
+	Name      string // for display and for operators' commands; may be empty
 	DataDir   string
 	Bind      string // host or IP address to listen on
 	Advertise string // host that peers dial; defaults to Bind

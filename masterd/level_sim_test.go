@@ -114,10 +114,10 @@ func TestSimFeatureLevel_RaisedFromThePreviousLevel(t *testing.T) {
 	})
 }
 
-func TestSimFeatureLevel_DiskFaultIsRecordedAfterFinalize(t *testing.T) {
+func TestSimFeatureLevel_DiskFaultAndNamesAreRecordedAfterFinalize(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.conf = func(conf *Config) { conf.BootstrapExpect = 1 }
+		c.conf = func(conf *Config) { conf.BootstrapExpect, conf.Name = 1, "first" }
 		c.dirs = c.dirs[:1]
 		c.runOld(0)
 		old := c.start(0)
@@ -127,7 +127,7 @@ func TestSimFeatureLevel_DiskFaultIsRecordedAfterFinalize(t *testing.T) {
 		leader := c.start(0)
 		c.settled(time.Minute)
 		w := newSimWorker(c, "w1")
-		w.fault = "no space left on device"
+		w.fault, w.name = "no space left on device", "gpu-1"
 		w.connect()
 		defer w.stop()
 		time.Sleep(5 * time.Second)
@@ -149,6 +149,10 @@ func TestSimFeatureLevel_DiskFaultIsRecordedAfterFinalize(t *testing.T) {
 		n, _ := leader.Sessions()
 		if rec, _ := leader.View().Worker(w.id); rec.Offer.DiskFault != w.fault || n != 1 {
 			t.Errorf("got disk fault %q and %d sessions, want %q and 1", rec.Offer.DiskFault, n, w.fault)
+		}
+		worker, _ := leader.View().Worker(w.id)
+		if master, _ := leader.View().Master(leader.ID()); worker.Offer.Name != w.name || master.Name != "first" {
+			t.Errorf("got names %q and %q, want %q and first", worker.Offer.Name, master.Name, w.name)
 		}
 	})
 }

@@ -183,7 +183,7 @@ func (m *Master) openVoters() error {
 		MaxFeatureLevel: cmp.Or(m.deps.maxFeatureLevel, fsm.MaxFeatureLevel),
 		Record: model.Master{
 			ID: m.ID(), GRPCAddr: m.GRPCAddr(), RaftAddr: m.RaftAddr(), HTTPAddr: m.HTTPAddr(),
-			SparkAddr: m.SparkAddr(), Version: m.cfg.Version, Key: m.id.PublicKey(),
+			SparkAddr: m.SparkAddr(), Version: m.cfg.Version, Name: m.cfg.Name, Key: m.id.PublicKey(),
 		},
 	}
 	m.directory = &membership.Directory{Local: m.local, View: m.fsm.View}

@@ -229,6 +229,7 @@ type simWorker struct {
 	lis    []net.Listener
 	apps   []model.AppID          // sent in the Hello
 	has    []model.ExecutorReport // inventory sent in the Hello
+	name   string                 // sent in the Hello
 	fault  string                 // disk fault sent in the Hello
 	up     chan model.WorkerUp    // outgoing messages other than heartbeats
 	seq    uint64                 // last report sequence number
@@ -274,7 +275,7 @@ func (w *simWorker) connect() {
 	}
 	err = s.Send(model.WorkerUp{Hello: &model.WorkerHello{
 		Worker: w.id, Incarnation: 1, BootID: "boot", Apps: w.apps, Inventory: w.has, ReportSeq: w.seq,
-		Offer: model.Offer{Hostname: string(w.id), GRPCAddr: w.grpc, SerfAddr: w.serf, Cores: 8, MemoryMiB: 8192, DiskFault: w.fault},
+		Offer: model.Offer{Hostname: string(w.id), GRPCAddr: w.grpc, SerfAddr: w.serf, Cores: 8, MemoryMiB: 8192, DiskFault: w.fault, Name: w.name},
 	}})
 	if err != nil {
 		w.c.t.Fatal(err)

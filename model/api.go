@@ -175,7 +175,7 @@ type WorkersResponse struct {
 	Workers   []WorkerView
 }
 
-// WorkerChoice selects workers by ID, ID prefix or case-insensitive host name.
+// WorkerChoice selects workers by ID, name, ID prefix or case-insensitive host name.
 type WorkerChoice struct {
 	IDs   []string
 	Hosts []string

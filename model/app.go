@@ -255,6 +255,9 @@ type App struct {
 	// evicted ones by cause.
 	Finished      []*Executor
 	FinishedCount map[Cause]int
+	// EvictedCoreMs and EvictedMemoryMiBMs sum what the evicted executors used; see JobRecord.CoreMs.
+	EvictedCoreMs      int64
+	EvictedMemoryMiBMs int64
 
 	SubmittedWall int64
 	SubmittedTick int64

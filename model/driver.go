@@ -290,6 +290,9 @@ type Driver struct {
 	Backoff      int64
 	// Finished holds the most recently terminated attempts, oldest first.
 	Finished []*Executor
+	// EvictedCoreMs and EvictedMemoryMiBMs sum what the evicted attempts used; see JobRecord.CoreMs.
+	EvictedCoreMs      int64
+	EvictedMemoryMiBMs int64
 
 	SubmittedWall int64
 	SubmittedTick int64

@@ -42,9 +42,9 @@ const (
 	MaxFinishedExecutors = 1000
 	// MaxFinishedExecutorsEnded is the number retained per terminated application.
 	MaxFinishedExecutorsEnded = 200
-	// MaxEndedApps is the number of terminated applications retained.
+	// MaxEndedApps is the number of terminated applications retained in full. See also JobRecord.
 	MaxEndedApps = 200
-	// MaxEndedDrivers is the number of terminated drivers retained.
+	// MaxEndedDrivers is the number of terminated drivers retained in full.
 	MaxEndedDrivers = 200
 	// MaxDriverAttempts is the number of terminated attempts retained per driver.
 	MaxDriverAttempts = 10

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -31,6 +32,11 @@ type Settings struct {
 	// GangAfterMs is how long the oldest gang waits before free cores are reserved for it. Zero
 	// disables reservation.
 	GangAfterMs int64
+
+	// HistoryRetentionMs and HistoryMaxJobs limit the job history. Zero selects the default, which
+	// keeps the encoding of older feature levels. Read them with HistoryRetention and HistoryCap.
+	HistoryRetentionMs int64
+	HistoryMaxJobs     int
 }
 
 // DefaultSettings returns the defaults of Spark Standalone.
@@ -38,12 +44,21 @@ func DefaultSettings() Settings {
 	return Settings{SpreadOutApps: true, WorkerSelectionPolicy: CoresFreeDesc, SpreadOutDrivers: true}
 }
 
+// HistoryRetention returns how long the job history keeps a job, in ms of cluster clock.
+func (s Settings) HistoryRetention() int64 {
+	return cmp.Or(s.HistoryRetentionMs, DefaultHistoryRetentionMs)
+}
+
+// HistoryCap returns the maximum number of jobs in the history.
+func (s Settings) HistoryCap() int { return cmp.Or(s.HistoryMaxJobs, DefaultHistoryMaxJobs) }
+
 // Equal compares settings.
 func (s Settings) Equal(o Settings) bool {
 	return s.SpreadOutApps == o.SpreadOutApps && s.WorkerSelectionPolicy == o.WorkerSelectionPolicy &&
 		s.DefaultCores == o.DefaultCores && s.SpreadOutDrivers == o.SpreadOutDrivers && s.MaxDrivers == o.MaxDrivers &&
 		s.DriverShareMilli == o.DriverShareMilli && slices.Equal(s.Queues, o.Queues) &&
-		s.UserCores == o.UserCores && s.GangAfterMs == o.GangAfterMs
+		s.UserCores == o.UserCores && s.GangAfterMs == o.GangAfterMs &&
+		s.HistoryRetentionMs == o.HistoryRetentionMs && s.HistoryMaxJobs == o.HistoryMaxJobs
 }
 
 // Setting names, as used in the CLI and in log commands.
@@ -57,6 +72,8 @@ const (
 	SettingQueues                = "queues"
 	SettingUserCores             = "user_cores"
 	SettingGangAfter             = "gang_after"
+	SettingHistoryRetention      = "history_retention"
+	SettingHistoryMaxJobs        = "history_max_jobs"
 )
 
 // SettingNames lists the settings in the order in which they are shown.
@@ -64,7 +81,7 @@ func SettingNames() []string {
 	return []string{
 		SettingSpreadOutApps, SettingWorkerSelectionPolicy, SettingDefaultCores,
 		SettingSpreadOutDrivers, SettingMaxDrivers, SettingDriverShare,
-		SettingQueues, SettingUserCores, SettingGangAfter,
+		SettingQueues, SettingUserCores, SettingGangAfter, SettingHistoryRetention, SettingHistoryMaxJobs,
 	}
 }
 
@@ -105,6 +122,17 @@ func (s *Settings) Set(name, value string) error {
 			break
 		}
 		s.GangAfterMs = d.Milliseconds()
+	case SettingHistoryRetention:
+		d, parseErr := time.ParseDuration(value)
+		if parseErr != nil || d.Milliseconds() < MinHistoryRetentionMs {
+			err = fmt.Errorf("%w: %q: must be a duration of at least 1s, such as 720h", ErrInvalid, value)
+			break
+		}
+		s.HistoryRetentionMs = d.Milliseconds()
+	case SettingHistoryMaxJobs:
+		if err = setInt(&s.HistoryMaxJobs, value); err == nil && s.HistoryMaxJobs == 0 {
+			err = fmt.Errorf("%w: 0: must be between 1 and %d", ErrInvalid, MaxHistoryJobs)
+		}
 	default:
 		return fmt.Errorf("%w %q: must be one of %v", ErrUnknownSetting, name, SettingNames())
 	}
@@ -135,6 +163,10 @@ func (s Settings) Get(name string) string {
 		return strconv.Itoa(s.UserCores)
 	case SettingGangAfter:
 		return FormatMs(s.GangAfterMs)
+	case SettingHistoryRetention:
+		return FormatMs(s.HistoryRetention())
+	case SettingHistoryMaxJobs:
+		return strconv.Itoa(s.HistoryCap())
 	}
 	return ""
 }

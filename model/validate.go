@@ -225,6 +225,7 @@ func (o Offer) Validate() error {
 		errs = append(errs, fmt.Errorf("%w: "+format, append([]any{ErrInvalid}, args...)...))
 	}
 	checkName(bad, "hostname", o.Hostname, true)
+	errs = append(errs, ValidNodeName(o.Name))
 	if o.GRPCAddr == "" {
 		bad("grpc_addr: must be host:port")
 	}
@@ -288,6 +289,13 @@ func (s Settings) Validate() error {
 	if s.GangAfterMs < 0 || s.GangAfterMs > MaxGangAfterMs {
 		errs = append(errs, fmt.Errorf("%w: gang_after: %d ms: must be between 0 (never) and %d", ErrInvalid, s.GangAfterMs, MaxGangAfterMs))
 	}
+	if ms := s.HistoryRetention(); ms < MinHistoryRetentionMs || ms > MaxHistoryRetentionMs {
+		errs = append(errs, fmt.Errorf("%w: history_retention %s: must be between %s and %s",
+			ErrInvalid, FormatMs(ms), FormatMs(MinHistoryRetentionMs), FormatMs(MaxHistoryRetentionMs)))
+	}
+	if n := s.HistoryCap(); n < 1 || n > MaxHistoryJobs {
+		errs = append(errs, fmt.Errorf("%w: history_max_jobs %d: must be between 1 and %d", ErrInvalid, n, MaxHistoryJobs))
+	}
 	if len(s.Queues) > MaxQueues {
 		errs = append(errs, fmt.Errorf("%w: queues: %d, the limit is %d", ErrInvalid, len(s.Queues), MaxQueues))
 	}
@@ -341,11 +349,14 @@ func ValidRequestID(id string) error {
 }
 
 // TrimReason truncates s to MaxReasonBytes at a rune boundary.
-func TrimReason(s string) string {
-	if len(s) <= MaxReasonBytes {
+func TrimReason(s string) string { return TrimText(s, MaxReasonBytes) }
+
+// TrimText is like TrimReason for another limit, in bytes.
+func TrimText(s string, limit int) string {
+	if len(s) <= limit {
 		return s
 	}
-	cut := MaxReasonBytes - len("…")
+	cut := limit - len("…")
 	for cut > 0 && s[cut]&0xC0 == 0x80 {
 		cut--
 	}

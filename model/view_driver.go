@@ -14,6 +14,7 @@ type DriverView struct {
 	ExitCode   int            `json:"exit_code"` // valid once terminal
 	Attempt    int            `json:"attempt"`   // latest attempt; 0 = never launched
 	Worker     WorkerID       `json:"worker"`    // of the last attempt
+	WorkerName string         `json:"worker_name"`
 	Cores      int            `json:"cores"`
 	MemoryMiB  int64          `json:"memory_mib"`
 	Resources  map[string]int `json:"resources"`
@@ -33,4 +34,8 @@ type DriverView struct {
 	Attempts      []ExecutorView `json:"attempts,omitempty"`
 	Apps          []AppID        `json:"apps"` // active applications
 	ChangeIndex   uint64         `json:"change_index"`
+	// Archived, CoreMs and MemoryMiBMs are as in AppView.
+	Archived    bool  `json:"archived"`
+	CoreMs      int64 `json:"core_ms"`
+	MemoryMiBMs int64 `json:"memory_mib_ms"`
 }

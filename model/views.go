@@ -103,6 +103,7 @@ const (
 // MasterView is one master.
 type MasterView struct {
 	ID        MasterID   `json:"id"`
+	Name      string     `json:"name"` // --name or the host name; empty below feature level 3
 	Role      MasterRole `json:"role"`
 	Voter     bool       `json:"voter"`
 	Alive     bool       `json:"alive"` // by gossip
@@ -119,6 +120,7 @@ type MasterView struct {
 // WorkerView is one worker.
 type WorkerView struct {
 	ID             WorkerID            `json:"id"`
+	Name           string              `json:"name"` // --name or the host name
 	State          WorkerState         `json:"state"`
 	Active         bool                `json:"active"`
 	Reason         string              `json:"reason"`
@@ -196,27 +198,33 @@ type AppView struct {
 	EndedExecutors map[Cause]int  `json:"ended_executors,omitempty"`
 	Executors      []ExecutorView `json:"executors,omitempty"`
 	ChangeIndex    uint64         `json:"change_index"`
+	// Archived is set if only the JobRecord is left. The view then has at most the last executor.
+	Archived bool `json:"archived"`
+	// CoreMs and MemoryMiBMs are as in JobRecord. Only `hearth app ID` fills them, once terminal.
+	CoreMs      int64 `json:"core_ms"`
+	MemoryMiBMs int64 `json:"memory_mib_ms"`
 }
 
 // ExecutorView is one executor.
 type ExecutorView struct {
-	App       AppID               `json:"app"`
-	ID        ExecutorID          `json:"executor"`
-	Profile   int                 `json:"profile"`
-	Worker    WorkerID            `json:"worker"`
-	State     ExecutorState       `json:"state"`
-	Active    bool                `json:"active"`
-	Terminal  bool                `json:"terminal"`
-	Cause     Cause               `json:"cause"`
-	Reason    string              `json:"reason"`
-	ExitCode  int                 `json:"exit_code"`
-	Signal    int                 `json:"signal"`
-	PID       int                 `json:"pid"`
-	Cores     int                 `json:"cores"`
-	MemoryMiB int64               `json:"memory_mib"`
-	Resources map[string][]string `json:"resources"`
-	PlacedAt  string              `json:"placed_at"`
-	EndedAt   string              `json:"ended_at"`
+	App        AppID               `json:"app"`
+	ID         ExecutorID          `json:"executor"`
+	Profile    int                 `json:"profile"`
+	Worker     WorkerID            `json:"worker"`
+	WorkerName string              `json:"worker_name"` // empty if the worker is no longer known
+	State      ExecutorState       `json:"state"`
+	Active     bool                `json:"active"`
+	Terminal   bool                `json:"terminal"`
+	Cause      Cause               `json:"cause"`
+	Reason     string              `json:"reason"`
+	ExitCode   int                 `json:"exit_code"`
+	Signal     int                 `json:"signal"`
+	PID        int                 `json:"pid"`
+	Cores      int                 `json:"cores"`
+	MemoryMiB  int64               `json:"memory_mib"`
+	Resources  map[string][]string `json:"resources"`
+	PlacedAt   string              `json:"placed_at"`
+	EndedAt    string              `json:"ended_at"`
 	// StdoutPath and StderrPath are web UI paths, valid on any master. They are empty until the
 	// executor is launched.
 	StdoutPath string `json:"stdout_path"`

@@ -119,6 +119,8 @@ type Offer struct {
 	// DiskFault says why the worker cannot write to its data or work directory, or is empty. It blocks
 	// new placements. The worker registers again when a fault appears or clears.
 	DiskFault string
+	// Name is chosen by the operator. It may be empty and need not be unique.
+	Name string
 }
 
 // Clone returns a deep copy.
@@ -163,6 +165,8 @@ type Master struct {
 	// SparkAddr is the address of the Spark RPC port, or empty if it is closed.
 	SparkAddr string
 	Version   string
+	// Name is chosen by the operator. It may be empty and need not be unique.
+	Name string
 	// Key is the Ed25519 public key that authenticates the master's address claims. It is empty
 	// until known and immutable afterwards.
 	Key string

@@ -70,6 +70,7 @@ const policy = `
 Cluster/Staleness            m w c v s o C  d
 Cluster/Status               m w   v s o C  d
 Cluster/Apps                 m     v s o C  d
+Cluster/History              m     v s o C  d
 Cluster/App                  m     v s o C  d
 Cluster/WaitApp              m     v s o C  d
 Cluster/Workers              m     v s o C  d

@@ -37,7 +37,9 @@ type ClusterService interface {
 	Status(ctx context.Context) (model.ClusterView, error)
 	// Apps lists applications, with terminated ones newest first.
 	Apps(ctx context.Context, req model.AppsRequest) (model.AppsResponse, error)
-	// App returns one application and its executors.
+	// History lists terminated applications and drivers, the latest termination first.
+	History(ctx context.Context, req model.HistoryRequest) (model.HistoryView, error)
+	// App returns one application and its executors. It falls back to the job history.
 	App(ctx context.Context, req model.AppRequest) (model.AppView, error)
 	// Workers lists workers.
 	Workers(ctx context.Context) (model.WorkersResponse, error)
@@ -134,6 +136,15 @@ func (s *clusterServer) Status(ctx context.Context, _ *pb.Empty) (*pb.ClusterVie
 func (s *clusterServer) Apps(ctx context.Context, in *pb.AppsRequest) (*pb.AppsResponse, error) {
 	out, err := s.svc.Apps(ctx, convert.AppsRequestFromProto(in))
 	return convert.AppsResponseToProto(out), err
+}
+
+func (s *clusterServer) History(ctx context.Context, in *pb.HistoryRequest) (*pb.HistoryView, error) {
+	req := convert.HistoryRequestFromProto(in)
+	if err := req.Validate(); err != nil {
+		return nil, err
+	}
+	out, err := s.svc.History(ctx, req)
+	return convert.HistoryViewToProto(out), err
 }
 
 func (s *clusterServer) App(ctx context.Context, in *pb.AppRequest) (*pb.AppView, error) {
@@ -285,6 +296,11 @@ func (c *clusterClient) Status(ctx context.Context) (model.ClusterView, error) {
 func (c *clusterClient) Apps(ctx context.Context, req model.AppsRequest) (model.AppsResponse, error) {
 	out, err := callRead(ctx, c.pb.Apps, convert.AppsRequestToProto(req))
 	return convert.AppsResponseFromProto(out), err
+}
+
+func (c *clusterClient) History(ctx context.Context, req model.HistoryRequest) (model.HistoryView, error) {
+	out, err := callRead(ctx, c.pb.History, convert.HistoryRequestToProto(req))
+	return convert.HistoryViewFromProto(out), err
 }
 
 func (c *clusterClient) App(ctx context.Context, req model.AppRequest) (model.AppView, error) {

@@ -136,6 +136,8 @@ func TestConvert_RoundTrip(t *testing.T) {
 		"finish request":         roundTrip(convert.FinishAppRequestToProto, convert.FinishAppRequestFromProto),
 		"kill executors request": roundTrip(convert.KillExecutorsRequestToProto, convert.KillExecutorsRequestFromProto),
 		"set targets request":    roundTrip(convert.SetTargetsRequestToProto, convert.SetTargetsRequestFromProto),
+		"history request":        roundTrip(convert.HistoryRequestToProto, convert.HistoryRequestFromProto),
+		"history":                roundTrip(convert.HistoryViewToProto, convert.HistoryViewFromProto),
 		"apps response":          roundTrip(convert.AppsResponseToProto, convert.AppsResponseFromProto),
 		"workers response":       roundTrip(convert.WorkersResponseToProto, convert.WorkersResponseFromProto),
 		"app request":            roundTrip(convert.AppRequestToProto, convert.AppRequestFromProto),

@@ -104,6 +104,10 @@ func (f *fakeServices) TransferLeadership(context.Context, model.MasterID) error
 	return nil
 }
 
+func (f *fakeServices) History(context.Context, model.HistoryRequest) (model.HistoryView, error) {
+	return model.HistoryView{}, nil
+}
+
 func (f *fakeServices) Apps(context.Context, model.AppsRequest) (model.AppsResponse, error) {
 	return model.AppsResponse{}, nil
 }

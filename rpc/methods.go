@@ -104,6 +104,7 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Cluster_Staleness_FullMethodName:          {route: local, rule: anyMember},
 		pb.Cluster_Status_FullMethodName:             {route: local, rule: viewerOrMember},
 		pb.Cluster_Apps_FullMethodName:               {route: local, rule: viewerOrDriver},
+		pb.Cluster_History_FullMethodName:            {route: local, rule: viewerOrDriver},
 		pb.Cluster_App_FullMethodName:                {route: optionallyStrong, rule: viewerOrDriver},
 		pb.Cluster_WaitApp_FullMethodName:            {route: blocking, rule: viewerOrDriver},
 		pb.Cluster_Workers_FullMethodName:            {route: local, rule: viewerOrDriver},

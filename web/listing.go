@@ -152,10 +152,10 @@ func workerPage(list []model.WorkerView, q query) table[model.WorkerView] {
 		list, q,
 		func(w *W) string { return string(w.State) },
 		func(w *W) []string {
-			return []string{string(w.ID), w.Hostname, w.GRPCAddr, w.Reason, fieldText(w.Labels)}
+			return []string{string(w.ID), w.Name, w.Hostname, w.GRPCAddr, w.Reason, fieldText(w.Labels)}
 		},
 		map[string]func(a, b *W) int{
-			"host":      func(a, b *W) int { return cmp.Compare(a.Hostname, b.Hostname) },
+			"host":      func(a, b *W) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Hostname, b.Hostname)) },
 			"state":     func(a, b *W) int { return cmp.Compare(a.State, b.State) },
 			"cores":     func(a, b *W) int { return cmp.Compare(a.CoresUsed, b.CoresUsed) },
 			"memory":    func(a, b *W) int { return cmp.Compare(a.MemoryUsedMiB, b.MemoryUsedMiB) },

@@ -101,7 +101,7 @@ func (h *Handler) worker(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 	if err != nil {
 		return err
 	}
-	h.render(w, r, http.StatusOK, "worker", frame{Title: v.Hostname, Nav: "workers", Snap: s, Body: workerBody{
+	h.render(w, r, http.StatusOK, "worker", frame{Title: v.Name, Nav: "workers", Snap: s, Body: workerBody{
 		Worker: v, Operator: readerOf(r).Role == model.RoleOperator, Fields: fieldsOf(v),
 		Executors: executorPage(h.cfg.Source.OnWorker(readerOf(r), v.ID), readQuery(r)),
 	}})

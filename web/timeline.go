@@ -57,7 +57,7 @@ func timelineOf(app model.AppView, s *Snapshot) timeline {
 	}
 	names := make(map[model.WorkerID]string, len(s.Cluster.Workers))
 	for _, w := range s.Cluster.Workers {
-		names[w.ID] = w.Hostname
+		names[w.ID] = cmp.Or(w.Name, w.Hostname)
 	}
 	for _, id := range slices.Sorted(maps.Keys(lanes)) {
 		t.Workers = append(t.Workers, timelineWorker{Name: cmp.Or(names[id], string(id)), Lanes: lanes[id]})

@@ -24,6 +24,8 @@ import (
 
 // Config configures a worker. Optional fields have usable zero values.
 type Config struct {
+	// Name replaces the host name for display and in operators' commands.
+	Name string
 	// Masters lists gRPC addresses of masters, and Join Serf addresses of any cluster members. At
 	// least one of the two is required.
 	Masters []string
@@ -117,6 +119,7 @@ func FromConfig(c config.WorkerConfig, version string) Config {
 		Labels:    maps.Clone(c.Worker.Labels),
 		Spark:     c.Spark,
 		DataDir:   c.DataDir,
+		Name:      c.Name,
 		WorkDir:   c.Worker.WorkDir,
 
 		WorkBudgetBytes:   c.Worker.WorkBudgetMiB << 20,

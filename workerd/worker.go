@@ -366,7 +366,7 @@ func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 		return err
 	}
 	p.offer = model.Offer{
-		Hostname: hostname,
+		Hostname: hostname, Name: w.cfg.Name,
 		GRPCAddr: w.advertised(p.grpcL), SerfAddr: p.gossip.AdvertiseAddr(), HTTPAddr: w.advertised(p.httpL),
 		Cores: int(cores.Value), MemoryMiB: memory.Value,
 		Resources: resources, Labels: labels, Version: w.cfg.Version,
@@ -490,7 +490,7 @@ func (w *Worker) assemble(p *parts) {
 	p.web = admin.NewHTTPServer(admin.HTTPConfig{
 		Logger: w.log.Named("web"), Worker: p.agent, Logs: logs, Metrics: p.agent.metrics.handler(),
 		Masters: func() []string { return p.members.masterHTTPAddrs(p.masters.List()) },
-		TLS:     w.deps.HTTPTLS, CertOptional: w.cfg.HTTPCertOptional, Hostname: p.offer.Hostname, Version: w.cfg.Version,
+		TLS:     w.deps.HTTPTLS, CertOptional: w.cfg.HTTPCertOptional, Hostname: p.offer.DisplayName(), Version: w.cfg.Version,
 	})
 }
 

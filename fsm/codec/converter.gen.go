@@ -44,6 +44,8 @@ func AppFromProto(source *v1.App) *model.App {
 		modelApp.BackoffUntil = (*source).BackoffUntil
 		modelApp.Backoff = (*source).Backoff
 		modelApp.FinishedCount = decodeCauseCounts((*source).FinishedCount)
+		modelApp.EvictedCoreMs = (*source).EvictedCoreMs
+		modelApp.EvictedMemoryMiBMs = (*source).EvictedMemoryMibMs
 		modelApp.SubmittedWall = (*source).SubmittedWall
 		modelApp.SubmittedTick = (*source).SubmittedTick
 		modelApp.StartedWall = (*source).StartedWall
@@ -96,6 +98,8 @@ func AppStatusToProto(source *model.App) *v1.App {
 		replogv1App.ChangeIndex = (*source).ChangeIndex
 		replogv1App.Job = pModelJobToPReplogv1Job((*source).Job)
 		replogv1App.CoresLeaving = encodeInt32((*source).CoresLeaving)
+		replogv1App.EvictedCoreMs = (*source).EvictedCoreMs
+		replogv1App.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs
 		pReplogv1App = &replogv1App
 	}
 	return pReplogv1App
@@ -181,6 +185,8 @@ func DriverFromProto(source *v1.Driver) *model.Driver {
 				modelDriver.Finished[i] = ExecutorFromProto((*source).Finished[i])
 			}
 		}
+		modelDriver.EvictedCoreMs = (*source).EvictedCoreMs
+		modelDriver.EvictedMemoryMiBMs = (*source).EvictedMemoryMibMs
 		modelDriver.SubmittedWall = (*source).SubmittedWall
 		modelDriver.SubmittedTick = (*source).SubmittedTick
 		modelDriver.StartedWall = (*source).StartedWall
@@ -312,6 +318,8 @@ func DriverToProto(source *model.Driver) *v1.Driver {
 		replogv1Driver.EndedTick = (*source).EndedTick
 		replogv1Driver.ChangeIndex = (*source).ChangeIndex
 		replogv1Driver.MinAttempt = encodeInt32((*source).MinAttempt)
+		replogv1Driver.EvictedCoreMs = (*source).EvictedCoreMs
+		replogv1Driver.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs
 		pReplogv1Driver = &replogv1Driver
 	}
 	return pReplogv1Driver
@@ -383,6 +391,72 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 	return pReplogv1Executor
 }
 
+func JobRecordFromProto(source *v1.JobRecord) *model.JobRecord {
+	var pModelJobRecord *model.JobRecord
+	if source != nil {
+		var modelJobRecord model.JobRecord
+		modelJobRecord.ID = model.AppID((*source).Id)
+		modelJobRecord.Name = (*source).Name
+		modelJobRecord.User = (*source).User
+		modelJobRecord.Principal = (*source).Principal
+		modelJobRecord.Kind = model.AppKind((*source).Kind)
+		modelJobRecord.Queue = (*source).Queue
+		modelJobRecord.Driver = model.DriverID((*source).Driver)
+		modelJobRecord.State = (*source).State
+		modelJobRecord.Reason = (*source).Reason
+		modelJobRecord.ExitCode = decodeInt32((*source).ExitCode)
+		modelJobRecord.Cores = decodeInt32((*source).Cores)
+		modelJobRecord.MemoryMiB = (*source).MemoryMib
+		modelJobRecord.Completed = decodeInt32((*source).Completed)
+		modelJobRecord.Completions = decodeInt32((*source).Completions)
+		modelJobRecord.CoreMs = (*source).CoreMs
+		modelJobRecord.MemoryMiBMs = (*source).MemoryMibMs
+		modelJobRecord.Last = ExecutorFromProto((*source).Last)
+		modelJobRecord.FinishedCount = decodeCauseCounts((*source).FinishedCount)
+		modelJobRecord.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
+		modelJobRecord.SubmittedWall = (*source).SubmittedWall
+		modelJobRecord.StartedWall = (*source).StartedWall
+		modelJobRecord.EndedWall = (*source).EndedWall
+		modelJobRecord.EndedTick = (*source).EndedTick
+		modelJobRecord.ChangeIndex = (*source).ChangeIndex
+		pModelJobRecord = &modelJobRecord
+	}
+	return pModelJobRecord
+}
+
+func JobRecordToProto(source *model.JobRecord) *v1.JobRecord {
+	var pReplogv1JobRecord *v1.JobRecord
+	if source != nil {
+		var replogv1JobRecord v1.JobRecord
+		replogv1JobRecord.Id = string((*source).ID)
+		replogv1JobRecord.Name = (*source).Name
+		replogv1JobRecord.User = (*source).User
+		replogv1JobRecord.Principal = (*source).Principal
+		replogv1JobRecord.Kind = string((*source).Kind)
+		replogv1JobRecord.Queue = (*source).Queue
+		replogv1JobRecord.Driver = string((*source).Driver)
+		replogv1JobRecord.State = (*source).State
+		replogv1JobRecord.Reason = (*source).Reason
+		replogv1JobRecord.ExitCode = encodeInt32((*source).ExitCode)
+		replogv1JobRecord.Cores = encodeInt32((*source).Cores)
+		replogv1JobRecord.MemoryMib = (*source).MemoryMiB
+		replogv1JobRecord.Completed = encodeInt32((*source).Completed)
+		replogv1JobRecord.Completions = encodeInt32((*source).Completions)
+		replogv1JobRecord.CoreMs = (*source).CoreMs
+		replogv1JobRecord.MemoryMibMs = (*source).MemoryMiBMs
+		replogv1JobRecord.Last = ExecutorToProto((*source).Last)
+		replogv1JobRecord.SubmittedWall = (*source).SubmittedWall
+		replogv1JobRecord.StartedWall = (*source).StartedWall
+		replogv1JobRecord.EndedWall = (*source).EndedWall
+		replogv1JobRecord.EndedTick = (*source).EndedTick
+		replogv1JobRecord.ChangeIndex = (*source).ChangeIndex
+		replogv1JobRecord.FinishedCount = encodeCauseCounts((*source).FinishedCount)
+		replogv1JobRecord.NextExecutor = encodeInt32(int((*source).NextExecutor))
+		pReplogv1JobRecord = &replogv1JobRecord
+	}
+	return pReplogv1JobRecord
+}
+
 func MasterFromProto(source *v1.Master) *model.Master {
 	pModelMaster := emptyMaster()
 	if source != nil {
@@ -394,6 +468,7 @@ func MasterFromProto(source *v1.Master) *model.Master {
 		modelMaster.HTTPAddr = (*source).HttpAddr
 		modelMaster.SparkAddr = (*source).SparkAddr
 		modelMaster.Version = (*source).Version
+		modelMaster.Name = (*source).Name
 		modelMaster.Key = decodeBytes((*source).Key)
 		modelMaster.Removed = (*source).Removed
 		modelMaster.ChangeIndex = (*source).ChangeIndex
@@ -416,6 +491,7 @@ func MasterToProto(source *model.Master) *v1.Master {
 		replogv1Master.Removed = (*source).Removed
 		replogv1Master.Key = encodeBytes((*source).Key)
 		replogv1Master.SparkAddr = (*source).SparkAddr
+		replogv1Master.Name = (*source).Name
 		pReplogv1Master = &replogv1Master
 	}
 	return pReplogv1Master
@@ -436,6 +512,7 @@ func OfferFromProto(source *v1.Offer) model.Offer {
 		modelOffer.CoresTotal = decodeInt32((*source).CoresTotal)
 		modelOffer.MemoryTotalMiB = (*source).MemoryTotalMib
 		modelOffer.DiskFault = (*source).DiskFault
+		modelOffer.Name = (*source).Name
 	}
 	return modelOffer
 }
@@ -454,6 +531,7 @@ func OfferToProto(source model.Offer) *v1.Offer {
 	replogv1Offer.CoresTotal = encodeInt32(source.CoresTotal)
 	replogv1Offer.MemoryTotalMib = source.MemoryTotalMiB
 	replogv1Offer.DiskFault = source.DiskFault
+	replogv1Offer.Name = source.Name
 	return &replogv1Offer
 }
 
@@ -542,6 +620,8 @@ func SettingsFromProto(source *v1.Settings) model.Settings {
 		}
 		modelSettings.UserCores = decodeInt64((*source).UserCores)
 		modelSettings.GangAfterMs = (*source).GangAfterMs
+		modelSettings.HistoryRetentionMs = (*source).HistoryRetentionMs
+		modelSettings.HistoryMaxJobs = decodeInt64((*source).HistoryMaxJobs)
 	}
 	return modelSettings
 }
@@ -562,6 +642,8 @@ func SettingsToProto(source model.Settings) *v1.Settings {
 	}
 	replogv1Settings.UserCores = encodeInt64(source.UserCores)
 	replogv1Settings.GangAfterMs = source.GangAfterMs
+	replogv1Settings.HistoryRetentionMs = source.HistoryRetentionMs
+	replogv1Settings.HistoryMaxJobs = encodeInt64(source.HistoryMaxJobs)
 	return &replogv1Settings
 }
 

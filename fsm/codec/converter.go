@@ -75,6 +75,9 @@ type Converter interface {
 	DriverToProto(*model.Driver) *replogv1.Driver
 	DriverFromProto(*replogv1.Driver) *model.Driver
 
+	JobRecordToProto(*model.JobRecord) *replogv1.JobRecord
+	JobRecordFromProto(*replogv1.JobRecord) *model.JobRecord
+
 	DriverPlacementToProto(model.DriverPlacement) *replogv1.DriverPlacement
 	DriverPlacementFromProto(*replogv1.DriverPlacement) model.DriverPlacement
 

@@ -215,23 +215,20 @@ func (s *ClusterService) App(ctx context.Context, req model.AppRequest) (model.A
 	return appDetail(v, a, readerOf(ctx)), nil
 }
 
-// findApp resolves a full ID or a unique prefix.
+// findApp resolves a full ID or a unique prefix. Only a full ID matches in the job history.
 func findApp(v *fsm.View, id string) (*model.App, error) {
-	if a, ok := v.App(model.AppID(id)); ok {
-		return a, nil
+	a, err := appOrJob(v, model.AppID(id))
+	if err == nil || id == "" {
+		return a, err
 	}
 	ids := v.AppByPrefix(id)
 	switch {
-	case id == "" || len(ids) == 0:
-		return nil, fmt.Errorf("%w: application %q", model.ErrNotFound, id)
+	case len(ids) == 0:
+		return nil, err
 	case len(ids) > 1:
 		return nil, fmt.Errorf("%w: prefix %q matches %d applications, including %s and %s: use a longer prefix", model.ErrInvalid, id, len(ids), ids[0], ids[1])
 	}
-	a, ok := v.App(ids[0])
-	if !ok {
-		return nil, fmt.Errorf("%w: application %q", model.ErrNotFound, id)
-	}
-	return a, nil
+	return appOrJob(v, ids[0])
 }
 
 // Workers lists workers from this replica.
@@ -246,9 +243,9 @@ func (s *ClusterService) WaitApp(ctx context.Context, req model.WaitAppRequest) 
 	defer unwatch()
 	for {
 		v := s.View()
-		a, ok := v.App(req.App)
-		if !ok {
-			return model.AppView{}, fmt.Errorf("%w: application %s", model.ErrNotFound, req.App)
+		a, err := appOrJob(v, req.App)
+		if err != nil {
+			return model.AppView{}, err
 		}
 		if a.State.Terminal() || a.ChangeIndex > req.After {
 			return appDetail(v, a, readerOf(ctx)), nil
@@ -294,9 +291,9 @@ func unlaunched(v *fsm.View, ref model.ExecutorRef) bool {
 }
 
 func (s *ClusterService) readLog(ctx context.Context, v *fsm.View, who model.Reader, req model.LogRequest, send func(model.LogChunk) error) error {
-	e, ok := v.Executor(req.Ref)
-	a, known := v.App(req.Ref.App)
-	evicted := !ok && known && req.Ref.Executor >= 0 && req.Ref.Executor < a.NextExecutor
+	e, ok := executorOrLast(v, req.Ref)
+	a, unknown := appOrJob(v, req.Ref.App)
+	evicted := !ok && unknown == nil && req.Ref.Executor >= 0 && req.Ref.Executor < a.NextExecutor
 	if !ok && !evicted {
 		return fmt.Errorf("%w: executor %s", model.ErrNotFound, req.Ref)
 	}

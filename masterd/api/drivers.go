@@ -89,9 +89,9 @@ func (s *DriversService) WaitDriver(ctx context.Context, req model.WaitDriverReq
 	defer unwatch()
 	for {
 		v := s.View()
-		d, ok := v.Driver(req.ID)
-		if !ok {
-			return model.DriverView{}, fmt.Errorf("%w: driver %s", model.ErrNotFound, req.ID)
+		d, err := driverOrJob(v, req.ID)
+		if err != nil {
+			return model.DriverView{}, err
 		}
 		if d.State.Terminal() || d.ChangeIndex > req.After {
 			return driverDetail(v, d, readerOf(ctx)), nil

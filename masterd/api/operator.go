@@ -228,10 +228,17 @@ func (s *ClusterService) chosenWorkers(choice model.WorkerChoice) ([]model.Worke
 	return slices.Compact(ids), errors.Join(errs...)
 }
 
-// findWorker resolves a full ID or a unique prefix.
+// findWorker resolves a full ID, a name or a unique ID prefix, in this order.
 func findWorker(v *fsm.View, name string) (model.WorkerID, error) {
 	if w, ok := v.Worker(model.WorkerID(name)); ok {
 		return w.ID, nil
+	}
+	switch named := workersNamed(v, name); {
+	case len(named) == 1:
+		return named[0], nil
+	case len(named) > 1:
+		return "", fmt.Errorf("%w: %d workers are named %q, including %s and %s: use an ID, or give them different names with --name",
+			model.ErrInvalid, len(named), name, named[0], named[1])
 	}
 	var found []model.WorkerID
 	v.Workers(func(w *model.Worker) bool {
@@ -242,11 +249,31 @@ func findWorker(v *fsm.View, name string) (model.WorkerID, error) {
 	})
 	switch len(found) {
 	case 0:
-		return "", fmt.Errorf("%w: worker %q", model.ErrNotFound, name)
+		return "", fmt.Errorf("%w: worker %q: use an ID or a name from `hearth workers`", model.ErrNotFound, name)
 	case 1:
 		return found[0], nil
 	}
 	return "", fmt.Errorf("%w: prefix %q matches %d workers, including %s and %s: use a longer prefix", model.ErrInvalid, name, len(found), found[0], found[1])
+}
+
+// workersNamed ignores case. A worker that is gone matches only if no other does, so that a
+// replacement can reuse its name.
+func workersNamed(v *fsm.View, name string) []model.WorkerID {
+	var present, gone []model.WorkerID
+	v.Workers(func(w *model.Worker) bool {
+		switch {
+		case !strings.EqualFold(w.Offer.DisplayName(), name):
+		case w.State.Gone():
+			gone = append(gone, w.ID)
+		default:
+			present = append(present, w.ID)
+		}
+		return true
+	})
+	if len(present) == 0 {
+		return gone
+	}
+	return present
 }
 
 func workersOn(v *fsm.View, host string) []model.WorkerID {

@@ -21,6 +21,9 @@ func ownerOf(v *fsm.View, id model.AppID) string {
 	if d, ok := v.Driver(model.DriverID(id)); ok {
 		return d.Spec.User
 	}
+	if j, ok := v.Job(id); ok {
+		return j.User
+	}
 	return ""
 }
 

@@ -135,7 +135,7 @@ func (vs *Views) masterViews(v *fsm.View) ([]model.MasterView, error) {
 		}
 		if rec, ok := v.Master(s.ID); ok {
 			mv.GRPCAddr, mv.SerfAddr, mv.HTTPAddr, mv.Version = rec.GRPCAddr, rec.SerfAddr, rec.HTTPAddr, rec.Version
-			mv.SparkAddr = rec.SparkAddr
+			mv.SparkAddr, mv.Name = rec.SparkAddr, rec.Name
 		}
 		if h, ok := health[s.ID]; ok {
 			mv.Healthy, mv.LastIndex = h.Healthy, h.LastIndex
@@ -175,7 +175,7 @@ func workerViews(v *fsm.View) []model.WorkerView {
 	v.Workers(func(w *model.Worker) bool {
 		u := v.Usage(w.ID)
 		out = append(out, withFree(w, model.WorkerView{
-			ID: w.ID, State: w.State, Active: !w.State.Gone(), Reason: workerReason(v, w),
+			ID: w.ID, Name: w.Offer.DisplayName(), State: w.State, Active: !w.State.Gone(), Reason: workerReason(v, w),
 			Hostname: w.Offer.Hostname, GRPCAddr: w.Offer.GRPCAddr, SerfAddr: w.Offer.SerfAddr, HTTPAddr: w.Offer.HTTPAddr,
 			Incarnation: w.Incarnation,
 			Cores:       w.Offer.Cores, CoresUsed: u.Cores,
@@ -300,7 +300,28 @@ func appDetail(v *fsm.View, a *model.App, who model.Reader) model.AppView {
 		return true
 	})
 	slices.SortFunc(av.Executors, func(a, b model.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
+	nameWorkers(v, av.Executors)
+	if j, ok := v.Job(a.ID); ok {
+		av.CoreMs, av.MemoryMiBMs = j.CoreMs, j.MemoryMiBMs
+	}
+	if _, full := v.App(a.ID); !full {
+		av.Archived, av.Disconnect = true, ""
+	}
 	return who.App(av)
+}
+
+// workerName returns a worker's display name, or "" if it is no longer known.
+func workerName(v *fsm.View, id model.WorkerID) string {
+	if w, ok := v.Worker(id); ok {
+		return w.Offer.DisplayName()
+	}
+	return ""
+}
+
+func nameWorkers(v *fsm.View, list []model.ExecutorView) {
+	for i := range list {
+		list[i].WorkerName = workerName(v, list[i].Worker)
+	}
 }
 
 func executorView(e *model.Executor) model.ExecutorView {
@@ -363,7 +384,8 @@ func driverView(v *fsm.View, d *model.Driver, who model.Reader) model.DriverView
 	view := model.DriverView{
 		Version: model.ViewVersion, ID: d.ID, Name: d.Spec.Name, User: d.Spec.User,
 		State: d.State, Active: !d.State.Terminal(), Terminal: d.State.Terminal(), Reason: d.Reason, ExitCode: d.ExitCode,
-		Attempt: d.Attempt, Worker: d.Worker, Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB, Resources: d.Spec.Resources,
+		Attempt: d.Attempt, Worker: d.Worker, WorkerName: workerName(v, d.Worker),
+		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB, Resources: d.Spec.Resources,
 		Supervise: d.Spec.Supervise, Disconnect: string(d.Spec.Disconnect.Effective()), Failures: len(d.Failures),
 		MaxRuntimeMs: d.Spec.MaxRuntimeMs,
 		Command:      model.Redact(d.Spec.Command.Argv),
@@ -399,26 +421,30 @@ func driverDetail(v *fsm.View, d *model.Driver, who model.Reader) model.DriverVi
 	if e, ok := v.Attempt(d); ok {
 		view.Attempts = append(view.Attempts, executorView(e))
 	}
+	nameWorkers(v, view.Attempts)
+	if j, ok := v.Job(d.ID.Owner()); ok {
+		view.CoreMs, view.MemoryMiBMs = j.CoreMs, j.MemoryMiBMs
+	}
+	if _, full := v.Driver(d.ID); !full {
+		view.Archived, view.Disconnect = true, ""
+	}
 	return who.Driver(view)
 }
 
-// findDriver resolves a full ID or a unique prefix.
+// findDriver is like findApp for a driver.
 func findDriver(v *fsm.View, id string) (*model.Driver, error) {
-	if d, ok := v.Driver(model.DriverID(id)); ok {
-		return d, nil
+	d, err := driverOrJob(v, model.DriverID(id))
+	if err == nil || id == "" {
+		return d, err
 	}
 	ids := v.DriverByPrefix(id)
 	switch {
-	case id == "" || len(ids) == 0:
-		return nil, fmt.Errorf("%w: driver %q", model.ErrNotFound, id)
+	case len(ids) == 0:
+		return nil, err
 	case len(ids) > 1:
 		return nil, fmt.Errorf("%w: prefix %q matches %d drivers, including %s and %s: use a longer prefix", model.ErrInvalid, id, len(ids), ids[0], ids[1])
 	}
-	d, ok := v.Driver(ids[0])
-	if !ok {
-		return nil, fmt.Errorf("%w: driver %q", model.ErrNotFound, id)
-	}
-	return d, nil
+	return driverOrJob(v, ids[0])
 }
 
 // NodeStats returns the metrics of this master process.

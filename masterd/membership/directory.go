@@ -8,19 +8,19 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// endpoints holds a master's ID, addresses and version.
+// endpoints holds a master's ID, addresses, version and name.
 type endpoints struct {
-	id                               model.MasterID
-	grpc, raft, http, spark, version string
+	id                                     model.MasterID
+	grpc, raft, http, spark, version, name string
 }
 
 func endpointsOf(r model.Master) endpoints {
-	return endpoints{r.ID, r.GRPCAddr, r.RaftAddr, r.HTTPAddr, r.SparkAddr, r.Version}
+	return endpoints{r.ID, r.GRPCAddr, r.RaftAddr, r.HTTPAddr, r.SparkAddr, r.Version, r.Name}
 }
 
 // claimOf returns the unverified endpoints in a member's gossip tags.
 func claimOf(mb gossip.Member) endpoints {
-	return endpoints{model.MasterID(mb.ID), mb.Tags.GRPCAddr, mb.Tags.RaftAddr, mb.Tags.HTTPAddr, mb.Tags.SparkAddr, mb.Tags.Version}
+	return endpoints{model.MasterID(mb.ID), mb.Tags.GRPCAddr, mb.Tags.RaftAddr, mb.Tags.HTTPAddr, mb.Tags.SparkAddr, mb.Tags.Version, mb.Tags.Name}
 }
 
 // Directory resolves master IDs to addresses, preferring authenticated gossip over the replicated

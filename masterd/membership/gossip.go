@@ -127,7 +127,9 @@ func (a *Announcer) SyncIdentity(ctx context.Context) error {
 
 // warnSeeds warns if the configured initial settings differ from the replicated ones.
 func (a *Announcer) warnSeeds() bool {
-	if now := a.View().Settings(); !a.Seeds.Equal(model.DefaultSettings()) && !a.Seeds.Equal(now) {
+	now := a.View().Settings()
+	now.HistoryRetentionMs, now.HistoryMaxJobs = 0, 0 // the block cannot set these
+	if !a.Seeds.Equal(model.DefaultSettings()) && !a.Seeds.Equal(now) {
 		a.Log.Warn("ignoring cluster {} block that differs from the current settings; use `hearth settings set` to change them",
 			"configured", fmt.Sprintf("%+v", a.Seeds), "in_force", fmt.Sprintf("%+v", now))
 	}

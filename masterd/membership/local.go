@@ -57,6 +57,7 @@ func (l *Local) Tags() gossip.Tags {
 		BootstrapExpect: l.BootstrapExpect,
 		Bootstrapped:    !joined.IsZero() || l.HasState(),
 		Version:         l.Record.Version,
+		Name:            l.Record.Name,
 		DiskFull:        l.Node.DiskFull() != nil,
 	}
 }

@@ -56,8 +56,8 @@ type workerSession struct {
 	// reported is the sequence number of the last report, initially from the Hello. recvLoop owns
 	// it.
 	reported uint64
-	// withheld is the registration, if it was committed without its disk fault because of the feature
-	// level.
+	// withheld is the registration, if it was committed without its name or disk fault because of the
+	// feature level.
 	withheld *replogv1.Command
 	// requestMu is held from reading a view until its requests are queued, because the worker
 	// ignores requests from a view older than the newest it has seen.
@@ -144,8 +144,11 @@ func (s *workerSession) register(ctx context.Context) (reregister string, err er
 	cmd := command.RegisterWorker(s.hello)
 	cmd.GetRegisterWorker().Certificate = auth.CertificateOf(ctx)
 	if s.m.View().CheckLevel(cmd) != nil {
-		// Older masters do not know this field. The worker still rejects launches, as LOST.
 		s.withheld = command.RegisterWorker(s.hello)
+		cmd.GetRegisterWorker().GetOffer().Name = ""
+	}
+	if s.m.View().CheckLevel(cmd) != nil {
+		// Older masters do not know this field. The worker still rejects launches, as LOST.
 		cmd.GetRegisterWorker().GetOffer().DiskFault = ""
 	}
 	err = command.Commit(ctx, s.m.Node, cmd)
@@ -317,7 +320,7 @@ func (s *workerSession) syncLoop(ctx context.Context, changes *watch.ExecutorWat
 	for {
 		if s.withheld != nil && s.m.View().CheckLevel(s.withheld) == nil {
 			// Its inventory is out of date by now, so the worker has to send a new Hello.
-			return fmt.Errorf("%w: the feature level was raised; reconnect to report the disk fault", model.ErrUnavailable)
+			return fmt.Errorf("%w: the feature level was raised; reconnect to register the name and any disk fault", model.ErrUnavailable)
 		}
 		touched, all = changes.Drain(touched) // drain first, so the view includes these changes
 		if err := s.sync(ctx, touched, all || due); err != nil {

@@ -60,6 +60,10 @@ type Converters interface {
 	AppRequestFromProto(*pb.AppRequest) model.AppRequest
 	WaitAppRequestToProto(model.WaitAppRequest) *pb.WaitAppRequest
 	WaitAppRequestFromProto(*pb.WaitAppRequest) model.WaitAppRequest
+	HistoryRequestToProto(model.HistoryRequest) *pb.HistoryRequest
+	HistoryRequestFromProto(*pb.HistoryRequest) model.HistoryRequest
+	HistoryViewToProto(model.HistoryView) *pb.HistoryView
+	HistoryViewFromProto(*pb.HistoryView) model.HistoryView
 	WorkersResponseToProto(model.WorkersResponse) *pb.WorkersResponse
 	WorkersResponseFromProto(*pb.WorkersResponse) model.WorkersResponse
 	WorkerChoiceToProto(model.WorkerChoice) *pb.WorkerChoice

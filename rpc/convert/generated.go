@@ -197,6 +197,9 @@ func AppViewFromProto(source *v1.AppView) model.AppView {
 			}
 		}
 		modelAppView.ChangeIndex = (*source).ChangeIndex
+		modelAppView.Archived = (*source).Archived
+		modelAppView.CoreMs = (*source).CoreMs
+		modelAppView.MemoryMiBMs = (*source).MemoryMibMs
 	}
 	return modelAppView
 }
@@ -241,6 +244,9 @@ func AppViewToProto(source model.AppView) *v1.AppView {
 		}
 	}
 	clusterv1AppView.Job = pModelJobViewToPClusterv1JobView(source.Job)
+	clusterv1AppView.Archived = source.Archived
+	clusterv1AppView.CoreMs = source.CoreMs
+	clusterv1AppView.MemoryMibMs = source.MemoryMiBMs
 	return &clusterv1AppView
 }
 
@@ -832,6 +838,7 @@ func DriverViewFromProto(source *v1.DriverView) model.DriverView {
 		modelDriverView.ExitCode = decodeInt((*source).ExitCode)
 		modelDriverView.Attempt = decodeInt((*source).Attempt)
 		modelDriverView.Worker = model.WorkerID((*source).Worker)
+		modelDriverView.WorkerName = (*source).WorkerName
 		modelDriverView.Cores = decodeInt((*source).Cores)
 		modelDriverView.MemoryMiB = (*source).MemoryMib
 		modelDriverView.Resources = viewCounts((*source).Resources)
@@ -858,6 +865,9 @@ func DriverViewFromProto(source *v1.DriverView) model.DriverView {
 			}
 		}
 		modelDriverView.ChangeIndex = (*source).ChangeIndex
+		modelDriverView.Archived = (*source).Archived
+		modelDriverView.CoreMs = (*source).CoreMs
+		modelDriverView.MemoryMiBMs = (*source).MemoryMibMs
 	}
 	return modelDriverView
 }
@@ -906,6 +916,10 @@ func DriverViewToProto(source model.DriverView) *v1.DriverView {
 	}
 	clusterv1DriverView.ChangeIndex = source.ChangeIndex
 	clusterv1DriverView.MaxRuntimeMs = source.MaxRuntimeMs
+	clusterv1DriverView.Archived = source.Archived
+	clusterv1DriverView.CoreMs = source.CoreMs
+	clusterv1DriverView.MemoryMibMs = source.MemoryMiBMs
+	clusterv1DriverView.WorkerName = source.WorkerName
 	return &clusterv1DriverView
 }
 
@@ -1190,6 +1204,7 @@ func ExecutorViewFromProto(source *v1.ExecutorView) model.ExecutorView {
 		modelExecutorView.ID = decodeExecutorID((*source).Executor)
 		modelExecutorView.Profile = decodeInt((*source).Profile)
 		modelExecutorView.Worker = model.WorkerID((*source).Worker)
+		modelExecutorView.WorkerName = (*source).WorkerName
 		modelExecutorView.State = model.ExecutorState((*source).State)
 		modelExecutorView.Active = (*source).Active
 		modelExecutorView.Terminal = (*source).Terminal
@@ -1237,6 +1252,7 @@ func ExecutorViewToProto(source model.ExecutorView) *v1.ExecutorView {
 	clusterv1ExecutorView.StdoutPath = source.StdoutPath
 	clusterv1ExecutorView.StderrPath = source.StderrPath
 	clusterv1ExecutorView.JobIndex = encodeInt(source.JobIndex)
+	clusterv1ExecutorView.WorkerName = source.WorkerName
 	return &clusterv1ExecutorView
 }
 
@@ -1386,6 +1402,66 @@ func HeartbeatToProto(source model.Heartbeat) *v1.Heartbeat {
 	var clusterv1Heartbeat v1.Heartbeat
 	clusterv1Heartbeat.Number = source.Number
 	return &clusterv1Heartbeat
+}
+
+func HistoryRequestFromProto(source *v1.HistoryRequest) model.HistoryRequest {
+	var modelHistoryRequest model.HistoryRequest
+	if source != nil {
+		modelHistoryRequest.User = (*source).User
+		modelHistoryRequest.Name = (*source).Name
+		modelHistoryRequest.Queue = (*source).Queue
+		modelHistoryRequest.State = (*source).State
+		modelHistoryRequest.SinceMs = (*source).SinceMs
+		modelHistoryRequest.Before = model.AppID((*source).Before)
+		modelHistoryRequest.Limit = decodeInt((*source).Limit)
+	}
+	return modelHistoryRequest
+}
+
+func HistoryRequestToProto(source model.HistoryRequest) *v1.HistoryRequest {
+	var clusterv1HistoryRequest v1.HistoryRequest
+	clusterv1HistoryRequest.User = source.User
+	clusterv1HistoryRequest.Name = source.Name
+	clusterv1HistoryRequest.Queue = source.Queue
+	clusterv1HistoryRequest.State = source.State
+	clusterv1HistoryRequest.SinceMs = source.SinceMs
+	clusterv1HistoryRequest.Before = string(source.Before)
+	clusterv1HistoryRequest.Limit = encodeInt(source.Limit)
+	return &clusterv1HistoryRequest
+}
+
+func HistoryViewFromProto(source *v1.HistoryView) model.HistoryView {
+	var modelHistoryView model.HistoryView
+	if source != nil {
+		modelHistoryView.Version = decodeInt((*source).Version)
+		modelHistoryView.Staleness = StalenessFromProto((*source).Staleness)
+		if (*source).Jobs != nil {
+			modelHistoryView.Jobs = make([]model.JobRecordView, len((*source).Jobs))
+			for i := 0; i < len((*source).Jobs); i++ {
+				modelHistoryView.Jobs[i] = pClusterv1JobRecordViewToModelJobRecordView((*source).Jobs[i])
+			}
+		}
+		modelHistoryView.More = (*source).More
+		modelHistoryView.Full = (*source).Full
+		modelHistoryView.OldestAt = (*source).OldestAt
+	}
+	return modelHistoryView
+}
+
+func HistoryViewToProto(source model.HistoryView) *v1.HistoryView {
+	var clusterv1HistoryView v1.HistoryView
+	clusterv1HistoryView.Version = encodeInt(source.Version)
+	clusterv1HistoryView.Staleness = StalenessToProto(source.Staleness)
+	if source.Jobs != nil {
+		clusterv1HistoryView.Jobs = make([]*v1.JobRecordView, len(source.Jobs))
+		for i := 0; i < len(source.Jobs); i++ {
+			clusterv1HistoryView.Jobs[i] = modelJobRecordViewToPClusterv1JobRecordView(source.Jobs[i])
+		}
+	}
+	clusterv1HistoryView.More = source.More
+	clusterv1HistoryView.Full = source.Full
+	clusterv1HistoryView.OldestAt = source.OldestAt
+	return &clusterv1HistoryView
 }
 
 func KillExecutorsRequestFromProto(source *v1.KillExecutorsRequest) model.KillExecutorsRequest {
@@ -1552,6 +1628,7 @@ func MasterViewFromProto(source *v1.MasterView) model.MasterView {
 	var modelMasterView model.MasterView
 	if source != nil {
 		modelMasterView.ID = model.MasterID((*source).Id)
+		modelMasterView.Name = (*source).Name
 		modelMasterView.Role = model.MasterRole((*source).Role)
 		modelMasterView.Voter = (*source).Voter
 		modelMasterView.Alive = (*source).Alive
@@ -1581,6 +1658,7 @@ func MasterViewToProto(source model.MasterView) *v1.MasterView {
 	clusterv1MasterView.LastIndex = source.LastIndex
 	clusterv1MasterView.BuildVersion = source.Version
 	clusterv1MasterView.SparkAddr = source.SparkAddr
+	clusterv1MasterView.Name = source.Name
 	return &clusterv1MasterView
 }
 
@@ -1816,6 +1894,8 @@ func SettingsFromProto(source *v1.SettingsView) model.Settings {
 		}
 		modelSettings.UserCores = decodeInt((*source).UserCores)
 		modelSettings.GangAfterMs = (*source).GangAfterMs
+		modelSettings.HistoryRetentionMs = (*source).HistoryRetentionMs
+		modelSettings.HistoryMaxJobs = decodeInt((*source).HistoryMaxJobs)
 	}
 	return modelSettings
 }
@@ -1836,6 +1916,8 @@ func SettingsToProto(source model.Settings) *v1.SettingsView {
 	}
 	clusterv1SettingsView.UserCores = encodeInt(source.UserCores)
 	clusterv1SettingsView.GangAfterMs = source.GangAfterMs
+	clusterv1SettingsView.HistoryRetentionMs = source.HistoryRetentionMs
+	clusterv1SettingsView.HistoryMaxJobs = encodeInt(source.HistoryMaxJobs)
 	return &clusterv1SettingsView
 }
 
@@ -2277,6 +2359,7 @@ func WorkerViewFromProto(source *v1.WorkerView) model.WorkerView {
 	var modelWorkerView model.WorkerView
 	if source != nil {
 		modelWorkerView.ID = model.WorkerID((*source).Id)
+		modelWorkerView.Name = (*source).Name
 		modelWorkerView.State = model.WorkerState((*source).State)
 		modelWorkerView.Active = (*source).Active
 		modelWorkerView.Reason = (*source).Reason
@@ -2346,6 +2429,7 @@ func WorkerViewToProto(source model.WorkerView) *v1.WorkerView {
 	clusterv1WorkerView.MemoryTotalMib = source.MemoryTotalMiB
 	clusterv1WorkerView.MemoryReservedMib = source.MemoryReservedMiB
 	clusterv1WorkerView.MemoryHostUsedMib = source.MemoryHostUsedMiB
+	clusterv1WorkerView.Name = source.Name
 	return &clusterv1WorkerView
 }
 
@@ -2476,6 +2560,24 @@ func modelGossipKeyViewToPClusterv1GossipKeyView(source model.GossipKeyView) *v1
 	return &clusterv1GossipKeyView
 }
 
+func modelJobRecordViewToPClusterv1JobRecordView(source model.JobRecordView) *v1.JobRecordView {
+	var clusterv1JobRecordView v1.JobRecordView
+	clusterv1JobRecordView.Id = source.ID
+	clusterv1JobRecordView.Name = source.Name
+	clusterv1JobRecordView.User = source.User
+	clusterv1JobRecordView.Queue = source.Queue
+	clusterv1JobRecordView.State = source.State
+	clusterv1JobRecordView.Reason = source.Reason
+	clusterv1JobRecordView.ExitCode = encodeInt(source.ExitCode)
+	clusterv1JobRecordView.SubmittedAt = source.SubmittedAt
+	clusterv1JobRecordView.StartedAt = source.StartedAt
+	clusterv1JobRecordView.EndedAt = source.EndedAt
+	clusterv1JobRecordView.ElapsedMs = source.ElapsedMs
+	clusterv1JobRecordView.CoreMs = source.CoreMs
+	clusterv1JobRecordView.MemoryMibMs = source.MemoryMiBMs
+	return &clusterv1JobRecordView
+}
+
 func modelMasterIDToString(source model.MasterID) string {
 	return string(source)
 }
@@ -2494,6 +2596,7 @@ func modelOfferToPClusterv1Offer(source model.Offer) *v1.Offer {
 	clusterv1Offer.CoresTotal = encodeInt(source.CoresTotal)
 	clusterv1Offer.MemoryTotalMib = source.MemoryTotalMiB
 	clusterv1Offer.DiskFault = source.DiskFault
+	clusterv1Offer.Name = source.Name
 	return &clusterv1Offer
 }
 
@@ -2667,6 +2770,26 @@ func pClusterv1HeartbeatToPModelHeartbeat(source *v1.Heartbeat) *model.Heartbeat
 	return pModelHeartbeat
 }
 
+func pClusterv1JobRecordViewToModelJobRecordView(source *v1.JobRecordView) model.JobRecordView {
+	var modelJobRecordView model.JobRecordView
+	if source != nil {
+		modelJobRecordView.ID = (*source).Id
+		modelJobRecordView.Name = (*source).Name
+		modelJobRecordView.User = (*source).User
+		modelJobRecordView.Queue = (*source).Queue
+		modelJobRecordView.State = (*source).State
+		modelJobRecordView.Reason = (*source).Reason
+		modelJobRecordView.ExitCode = decodeInt((*source).ExitCode)
+		modelJobRecordView.SubmittedAt = (*source).SubmittedAt
+		modelJobRecordView.StartedAt = (*source).StartedAt
+		modelJobRecordView.EndedAt = (*source).EndedAt
+		modelJobRecordView.ElapsedMs = (*source).ElapsedMs
+		modelJobRecordView.CoreMs = (*source).CoreMs
+		modelJobRecordView.MemoryMiBMs = (*source).MemoryMibMs
+	}
+	return modelJobRecordView
+}
+
 func pClusterv1JobViewToPModelJobView(source *v1.JobView) *model.JobView {
 	var pModelJobView *model.JobView
 	if source != nil {
@@ -2699,6 +2822,7 @@ func pClusterv1OfferToModelOffer(source *v1.Offer) model.Offer {
 		modelOffer.CoresTotal = decodeInt((*source).CoresTotal)
 		modelOffer.MemoryTotalMiB = (*source).MemoryTotalMib
 		modelOffer.DiskFault = (*source).DiskFault
+		modelOffer.Name = (*source).Name
 	}
 	return modelOffer
 }

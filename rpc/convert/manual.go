@@ -201,7 +201,7 @@ func HashReportFromProto(r *pb.HashReport) (model.HashReport, error) {
 func AuthenticateResponseToProto(r model.AuthenticateResponse) *pb.AuthenticateResponse {
 	return &pb.AuthenticateResponse{
 		Id: string(r.Master.ID), GrpcAddr: r.Master.GRPCAddr, RaftAddr: r.Master.RaftAddr, HttpAddr: r.Master.HTTPAddr,
-		SparkAddr: r.Master.SparkAddr, Version: r.Master.Version,
+		SparkAddr: r.Master.SparkAddr, Version: r.Master.Version, Name: r.Master.Name,
 		Cluster: ClusterIdentityToProto(r.Cluster), Key: []byte(r.Master.Key), Signature: r.Signature,
 	}
 }
@@ -211,7 +211,7 @@ func AuthenticateResponseFromProto(r *pb.AuthenticateResponse) model.Authenticat
 	return model.AuthenticateResponse{
 		Master: model.Master{
 			ID: model.MasterID(r.GetId()), GRPCAddr: r.GetGrpcAddr(), RaftAddr: r.GetRaftAddr(), HTTPAddr: r.GetHttpAddr(),
-			SparkAddr: r.GetSparkAddr(), Version: r.GetVersion(), Key: string(r.GetKey()),
+			SparkAddr: r.GetSparkAddr(), Version: r.GetVersion(), Name: r.GetName(), Key: string(r.GetKey()),
 		},
 		Cluster: ClusterIdentityFromProto(r.GetCluster()), Signature: r.GetSignature(),
 	}

@@ -197,7 +197,7 @@ func (x *Explainer) textBackoff(a *model.App, left int64) string {
 				break // has its own reason
 			}
 			if e.Cause == model.CauseApp || e.Cause == model.CauseStart {
-				return text + "; last failure: " + x.opt.Reader.Reason(a.Spec.User, textEnd(e))
+				return text + "; last failure: " + x.opt.Reader.Reason(a.Spec.User, x.textEnd(e))
 			}
 		}
 		return text
@@ -258,6 +258,6 @@ func (x *Explainer) starting(a *model.App) []model.WhyReason {
 		return nil
 	}
 	r.Workers, r.Have = len(r.WorkerIDs), int64(n)
-	r.Text = fmt.Sprintf("%s starting on %s", isAre(n, "executor"), joinIDs(r.WorkerIDs))
+	r.Text = fmt.Sprintf("%s starting on %s", isAre(n, "executor"), x.joinWorkers(r.WorkerIDs))
 	return []model.WhyReason{r}
 }

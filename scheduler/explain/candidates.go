@@ -57,7 +57,7 @@ func (x *Explainer) evaluate(f *fitting, a *model.App) (room bool, reasons []mod
 	if now >= max(n.gang, 1) {
 		return true, []model.WhyReason{{
 			Code: model.WhyNext, Workers: len(available), WorkerIDs: x.named(available),
-			Text: fmt.Sprintf("capacity is available on %s; waiting for the next scheduler pass", joinIDs(x.named(available))),
+			Text: fmt.Sprintf("capacity is available on %s; waiting for the next scheduler pass", x.joinWorkers(x.named(available))),
 		}}
 	}
 	if n.gang > 1 {
@@ -129,7 +129,7 @@ func (x *Explainer) excluded(a *model.App, at []int, of int) model.WhyReason {
 		}
 	}
 	r.Text = fmt.Sprintf("excluded from %s after failures (%s); next exclusion expires in %s",
-		capable(len(at), of), joinIDs(r.WorkerIDs), seconds(r.LeftMs))
+		capable(len(at), of), x.joinWorkers(r.WorkerIDs), seconds(r.LeftMs))
 	return r
 }
 
@@ -143,7 +143,7 @@ func (x *Explainer) unavailableReason(at []int, of int) model.WhyReason {
 	if len(at) == 1 {
 		verb = "is"
 	}
-	r.Text = fmt.Sprintf("%s %s unavailable: %s (%s)", capable(len(at), of), verb, states(causes), joinIDs(r.WorkerIDs))
+	r.Text = fmt.Sprintf("%s %s unavailable: %s (%s)", capable(len(at), of), verb, states(causes), x.joinWorkers(r.WorkerIDs))
 	return r
 }
 

@@ -60,9 +60,9 @@ func (x *Explainer) process(d *model.Driver) []model.WhyReason {
 	at := model.WhyReason{Workers: 1, WorkerIDs: []model.WorkerID{e.Worker}, Have: 1}
 	switch e.State {
 	case model.ExecutorPlaced, model.ExecutorLaunching:
-		at.Code, at.Text = model.WhyStarting, fmt.Sprintf("driver is starting on %s", e.Worker)
+		at.Code, at.Text = model.WhyStarting, fmt.Sprintf("driver is starting on %s", x.workerText(e.Worker))
 	case model.ExecutorKilling, model.ExecutorStuck:
-		at.Code, at.Text = model.WhyEnding, fmt.Sprintf("driver is terminating on %s (%s)", e.Worker, e.State)
+		at.Code, at.Text = model.WhyEnding, fmt.Sprintf("driver is terminating on %s (%s)", x.workerText(e.Worker), e.State)
 	case model.ExecutorRunning, model.ExecutorDecommissioning,
 		model.ExecutorExited, model.ExecutorFailed, model.ExecutorKilled, model.ExecutorLost:
 		return nil

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -54,8 +55,25 @@ func noneHas(workers int) string {
 }
 
 // textEnd describes an executor failure.
-func textEnd(e *model.Executor) string {
-	return fmt.Sprintf("executor %d on %s: %s", e.ID, e.Worker, e.Failure())
+func (x *Explainer) textEnd(e *model.Executor) string {
+	return fmt.Sprintf("executor %d on %s: %s", e.ID, x.workerText(e.Worker), e.Failure())
+}
+
+// workerText returns the name that the operator gave a worker, or else its ID.
+func (x *Explainer) workerText(id model.WorkerID) string {
+	i, ok := slices.BinarySearchFunc(x.workers, id, func(w worker, id model.WorkerID) int { return cmp.Compare(w.rec.ID, id) })
+	if ok && x.workers[i].rec.Offer.Name != "" {
+		return x.workers[i].rec.Offer.Name
+	}
+	return string(id)
+}
+
+func (x *Explainer) joinWorkers(ids []model.WorkerID) string {
+	names := make([]string, len(ids))
+	for i, id := range ids {
+		names[i] = x.workerText(id)
+	}
+	return joinIDs(names)
 }
 
 // noun names a resource as in "100 % of the cores".

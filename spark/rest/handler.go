@@ -62,8 +62,7 @@ func (h Handler) route(r *http.Request) response {
 		}
 		return result("KillAllSubmissionResponse", true, fields{"message": "Kill request for all drivers submitted"})
 	case "POST submissions/clear":
-		return result("ClearResponse", false, fields{"message": fmt.Sprintf(
-			"Hearth does not clear its history on request; it keeps the last %d drivers and %d applications.", model.MaxEndedDrivers, model.MaxEndedApps)})
+		return result("ClearResponse", false, fields{"message": "Hearth does not clear its history on request; see the settings history_retention and history_max_jobs."})
 	case "GET submissions/readyz":
 		if !h.Ready() {
 			return errorResponse(http.StatusServiceUnavailable, "Master is not ready.")

@@ -163,7 +163,7 @@ func TestCLI_NotFoundErrors(t *testing.T) {
 		{"logs", "app-20000101000000-0001/3"},
 		{"kill", "app-20000101000000-0001/3"},
 	} {
-		c.run(t, args...).wantCode(t, 1).wantStderr(t, "app-20000101000000-0001")
+		c.run(t, args...).wantCode(t, 125).wantStderr(t, "app-20000101000000-0001", "never existed")
 	}
 	c.run(t, "settings", "set", "no_such_setting=1").wantCode(t, 2).wantStderr(t, "no_such_setting")
 	c.run(t, "settings", "set", "spread_out_apps=perhaps").wantCode(t, 2).wantStderr(t, "perhaps")

@@ -179,12 +179,13 @@ func newMask(t *testing.T) []masking {
 		{`\bmaster-[0-9a-f]{12}\b`, "MASTER"},
 		{`\bhearth-[0-9a-f]{16}\b`, "CLUSTER"},
 		{`127\.0\.0\.1:\d+`, "ADDRESS"},
-		{`(?m) (devel|v\d+\.\d+\.\d+\S*)$`, " VERSION"},
+		{`(?m) (devel|v\d+\.\d+\.\d+\S*)( |$)`, " VERSION$2"},
 		{`(/[^\s,:"]*)*/worker-1\b`, "WORKER_DIR"},
 		{`\b(index|term|lag) \d+`, "$1 N"},
 		{`(?m)^access: .*$`, "access: HOW"},                            // differs between secure and insecure runs
 		{`\b(true|false)(\s+)(true|false)(\s+)(\d+|-)`, "$1$2$3${4}N"}, // VOTER, ALIVE, LAST INDEX
-		{`(WORKER\s+\d+\s+)\d+\b`, "${1}PID"},
+		{`(WORKER \(\S+\)\s+\d+\s+)\d+\b`, "${1}PID"},
+		{`[\d.]+ (core|GiB)-seconds`, "N $1-seconds"},
 		{`\b\d+(\.\d+)?(µs|ms|s)\b`, "DURATION"},
 		{`(?m)\b` + regexp.QuoteMeta(host) + `\b`, "HOST"},
 		{`\b` + regexp.QuoteMeta(who.Username) + `\b`, "USER"},

@@ -96,7 +96,7 @@ func (t *tail) run(ctx context.Context, offset int64, follow bool) error {
 			return err
 		}
 		if !alive || !follow {
-			return fmt.Errorf("no such log on this worker: %w", model.ErrNotFound)
+			return fmt.Errorf("no such log on this worker, which keeps those of at most %d terminated applications: %w", maxKeptApps, model.ErrNotFound)
 		}
 		if err := wait(ctx, tick.C); err != nil {
 			return err

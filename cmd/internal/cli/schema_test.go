@@ -35,6 +35,7 @@ var jsonOutputs = []struct {
 	{"drain, undrain", operator.DrainedView{}},
 	{"driver status, driver submit, driver wait", model.DriverView{}},
 	{"drivers", app.DriversView{}},
+	{"history", model.HistoryView{}},
 	{"kill, operator raft transfer, operator raft leave", cmdutil.DoneView{}},
 	{"operator gossip keys", operator.GossipKeysView{}},
 	{"operator gossip members", operator.GossipView{}},

@@ -617,6 +617,329 @@ func (x *WaitAppRequest) GetAfter() uint64 {
 	return 0
 }
 
+// Empty fields match every job.
+type HistoryRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	User  string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// A substring.
+	Name  string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Queue string `protobuf:"bytes,3,opt,name=queue,proto3" json:"queue,omitempty"`
+	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	// Earliest termination, in ms since 1970.
+	SinceMs int64 `protobuf:"varint,5,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
+	// ID of the last job of the previous page.
+	Before string `protobuf:"bytes,6,opt,name=before,proto3" json:"before,omitempty"`
+	// At most 1000, which is the default.
+	Limit         int64 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryRequest) Reset() {
+	*x = HistoryRequest{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryRequest) ProtoMessage() {}
+
+func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
+func (*HistoryRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *HistoryRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *HistoryRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *HistoryRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *HistoryRequest) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *HistoryRequest) GetSinceMs() int64 {
+	if x != nil {
+		return x.SinceMs
+	}
+	return 0
+}
+
+func (x *HistoryRequest) GetBefore() string {
+	if x != nil {
+		return x.Before
+	}
+	return ""
+}
+
+func (x *HistoryRequest) GetLimit() int64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+type HistoryView struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Version   int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Staleness *StalenessView         `protobuf:"bytes,2,opt,name=staleness,proto3" json:"staleness,omitempty"`
+	Jobs      []*JobRecordView       `protobuf:"bytes,3,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	// The limit left out older jobs that match.
+	More bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
+	// The history holds history_max_jobs, so jobs expire early.
+	Full          bool   `protobuf:"varint,5,opt,name=full,proto3" json:"full,omitempty"`
+	OldestAt      string `protobuf:"bytes,6,opt,name=oldest_at,json=oldestAt,proto3" json:"oldest_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryView) Reset() {
+	*x = HistoryView{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryView) ProtoMessage() {}
+
+func (x *HistoryView) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryView.ProtoReflect.Descriptor instead.
+func (*HistoryView) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *HistoryView) GetVersion() int64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *HistoryView) GetStaleness() *StalenessView {
+	if x != nil {
+		return x.Staleness
+	}
+	return nil
+}
+
+func (x *HistoryView) GetJobs() []*JobRecordView {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *HistoryView) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *HistoryView) GetFull() bool {
+	if x != nil {
+		return x.Full
+	}
+	return false
+}
+
+func (x *HistoryView) GetOldestAt() string {
+	if x != nil {
+		return x.OldestAt
+	}
+	return ""
+}
+
+type JobRecordView struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	User          string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	Queue         string                 `protobuf:"bytes,4,opt,name=queue,proto3" json:"queue,omitempty"`
+	State         string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
+	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	ExitCode      int64                  `protobuf:"zigzag64,7,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	SubmittedAt   string                 `protobuf:"bytes,8,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
+	StartedAt     string                 `protobuf:"bytes,9,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	EndedAt       string                 `protobuf:"bytes,10,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	ElapsedMs     int64                  `protobuf:"varint,11,opt,name=elapsed_ms,json=elapsedMs,proto3" json:"elapsed_ms,omitempty"`
+	CoreMs        int64                  `protobuf:"varint,12,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
+	MemoryMibMs   int64                  `protobuf:"varint,13,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobRecordView) Reset() {
+	*x = JobRecordView{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobRecordView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobRecordView) ProtoMessage() {}
+
+func (x *JobRecordView) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobRecordView.ProtoReflect.Descriptor instead.
+func (*JobRecordView) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *JobRecordView) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *JobRecordView) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *JobRecordView) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *JobRecordView) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *JobRecordView) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *JobRecordView) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *JobRecordView) GetExitCode() int64 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
+}
+
+func (x *JobRecordView) GetSubmittedAt() string {
+	if x != nil {
+		return x.SubmittedAt
+	}
+	return ""
+}
+
+func (x *JobRecordView) GetStartedAt() string {
+	if x != nil {
+		return x.StartedAt
+	}
+	return ""
+}
+
+func (x *JobRecordView) GetEndedAt() string {
+	if x != nil {
+		return x.EndedAt
+	}
+	return ""
+}
+
+func (x *JobRecordView) GetElapsedMs() int64 {
+	if x != nil {
+		return x.ElapsedMs
+	}
+	return 0
+}
+
+func (x *JobRecordView) GetCoreMs() int64 {
+	if x != nil {
+		return x.CoreMs
+	}
+	return 0
+}
+
+func (x *JobRecordView) GetMemoryMibMs() int64 {
+	if x != nil {
+		return x.MemoryMibMs
+	}
+	return 0
+}
+
 type WorkersResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Staleness     *StalenessView         `protobuf:"bytes,1,opt,name=staleness,proto3" json:"staleness,omitempty"`
@@ -627,7 +950,7 @@ type WorkersResponse struct {
 
 func (x *WorkersResponse) Reset() {
 	*x = WorkersResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -639,7 +962,7 @@ func (x *WorkersResponse) String() string {
 func (*WorkersResponse) ProtoMessage() {}
 
 func (x *WorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -652,7 +975,7 @@ func (x *WorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkersResponse.ProtoReflect.Descriptor instead.
 func (*WorkersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WorkersResponse) GetStaleness() *StalenessView {
@@ -669,7 +992,7 @@ func (x *WorkersResponse) GetWorkers() []*WorkerView {
 	return nil
 }
 
-// Selects workers by ID, ID prefix or case-insensitive host name.
+// Selects workers by ID, name, ID prefix or case-insensitive host name.
 type WorkerChoice struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
@@ -680,7 +1003,7 @@ type WorkerChoice struct {
 
 func (x *WorkerChoice) Reset() {
 	*x = WorkerChoice{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -692,7 +1015,7 @@ func (x *WorkerChoice) String() string {
 func (*WorkerChoice) ProtoMessage() {}
 
 func (x *WorkerChoice) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -705,7 +1028,7 @@ func (x *WorkerChoice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerChoice.ProtoReflect.Descriptor instead.
 func (*WorkerChoice) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WorkerChoice) GetIds() []string {
@@ -732,7 +1055,7 @@ type DrainWorkersRequest struct {
 
 func (x *DrainWorkersRequest) Reset() {
 	*x = DrainWorkersRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -744,7 +1067,7 @@ func (x *DrainWorkersRequest) String() string {
 func (*DrainWorkersRequest) ProtoMessage() {}
 
 func (x *DrainWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -757,7 +1080,7 @@ func (x *DrainWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkersRequest.ProtoReflect.Descriptor instead.
 func (*DrainWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DrainWorkersRequest) GetWorkers() *WorkerChoice {
@@ -783,7 +1106,7 @@ type UndrainWorkersRequest struct {
 
 func (x *UndrainWorkersRequest) Reset() {
 	*x = UndrainWorkersRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -795,7 +1118,7 @@ func (x *UndrainWorkersRequest) String() string {
 func (*UndrainWorkersRequest) ProtoMessage() {}
 
 func (x *UndrainWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -808,7 +1131,7 @@ func (x *UndrainWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainWorkersRequest.ProtoReflect.Descriptor instead.
 func (*UndrainWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UndrainWorkersRequest) GetWorkers() *WorkerChoice {
@@ -828,7 +1151,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -840,7 +1163,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -853,7 +1176,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DrainResponse) GetWorkers() []string {
@@ -877,7 +1200,7 @@ type DrainView struct {
 
 func (x *DrainView) Reset() {
 	*x = DrainView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -889,7 +1212,7 @@ func (x *DrainView) String() string {
 func (*DrainView) ProtoMessage() {}
 
 func (x *DrainView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -902,7 +1225,7 @@ func (x *DrainView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainView.ProtoReflect.Descriptor instead.
 func (*DrainView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DrainView) GetReason() string {
@@ -949,7 +1272,7 @@ type SetSettingsRequest struct {
 
 func (x *SetSettingsRequest) Reset() {
 	*x = SetSettingsRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -961,7 +1284,7 @@ func (x *SetSettingsRequest) String() string {
 func (*SetSettingsRequest) ProtoMessage() {}
 
 func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -974,7 +1297,7 @@ func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*SetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SetSettingsRequest) GetValues() map[string]string {
@@ -993,7 +1316,7 @@ type RaftServersResponse struct {
 
 func (x *RaftServersResponse) Reset() {
 	*x = RaftServersResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +1328,7 @@ func (x *RaftServersResponse) String() string {
 func (*RaftServersResponse) ProtoMessage() {}
 
 func (x *RaftServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +1341,7 @@ func (x *RaftServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServersResponse.ProtoReflect.Descriptor instead.
 func (*RaftServersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RaftServersResponse) GetMasters() []*MasterView {
@@ -1037,7 +1360,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1049,7 +1372,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1062,7 +1385,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -1081,7 +1404,7 @@ type RemoveMasterRequest struct {
 
 func (x *RemoveMasterRequest) Reset() {
 	*x = RemoveMasterRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1093,7 +1416,7 @@ func (x *RemoveMasterRequest) String() string {
 func (*RemoveMasterRequest) ProtoMessage() {}
 
 func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1106,7 +1429,7 @@ func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMasterRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RemoveMasterRequest) GetId() string {
@@ -1125,7 +1448,7 @@ type FinalizeUpgradeResponse struct {
 
 func (x *FinalizeUpgradeResponse) Reset() {
 	*x = FinalizeUpgradeResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1137,7 +1460,7 @@ func (x *FinalizeUpgradeResponse) String() string {
 func (*FinalizeUpgradeResponse) ProtoMessage() {}
 
 func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1150,7 +1473,7 @@ func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FinalizeUpgradeResponse) GetFeatureLevel() uint32 {
@@ -1169,7 +1492,7 @@ type GossipMembersResponse struct {
 
 func (x *GossipMembersResponse) Reset() {
 	*x = GossipMembersResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1181,7 +1504,7 @@ func (x *GossipMembersResponse) String() string {
 func (*GossipMembersResponse) ProtoMessage() {}
 
 func (x *GossipMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1194,7 +1517,7 @@ func (x *GossipMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMembersResponse.ProtoReflect.Descriptor instead.
 func (*GossipMembersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GossipMembersResponse) GetMembers() []*GossipMemberView {
@@ -1220,7 +1543,7 @@ type ChangeGossipKeysRequest struct {
 
 func (x *ChangeGossipKeysRequest) Reset() {
 	*x = ChangeGossipKeysRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1232,7 +1555,7 @@ func (x *ChangeGossipKeysRequest) String() string {
 func (*ChangeGossipKeysRequest) ProtoMessage() {}
 
 func (x *ChangeGossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1245,7 +1568,7 @@ func (x *ChangeGossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*ChangeGossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ChangeGossipKeysRequest) GetAction() string {
@@ -1290,7 +1613,7 @@ type GossipKeysView struct {
 
 func (x *GossipKeysView) Reset() {
 	*x = GossipKeysView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1302,7 +1625,7 @@ func (x *GossipKeysView) String() string {
 func (*GossipKeysView) ProtoMessage() {}
 
 func (x *GossipKeysView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1315,7 +1638,7 @@ func (x *GossipKeysView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysView.ProtoReflect.Descriptor instead.
 func (*GossipKeysView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GossipKeysView) GetKeys() []*GossipKeyView {
@@ -1364,7 +1687,7 @@ type GossipKeyView struct {
 
 func (x *GossipKeyView) Reset() {
 	*x = GossipKeyView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1699,7 @@ func (x *GossipKeyView) String() string {
 func (*GossipKeyView) ProtoMessage() {}
 
 func (x *GossipKeyView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1712,7 @@ func (x *GossipKeyView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeyView.ProtoReflect.Descriptor instead.
 func (*GossipKeyView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GossipKeyView) GetId() string {
@@ -1424,13 +1747,16 @@ type SettingsView struct {
 	Queues                []*Queue               `protobuf:"bytes,7,rep,name=queues,proto3" json:"queues,omitempty"`
 	UserCores             int64                  `protobuf:"varint,8,opt,name=user_cores,json=userCores,proto3" json:"user_cores,omitempty"`
 	GangAfterMs           int64                  `protobuf:"varint,9,opt,name=gang_after_ms,json=gangAfterMs,proto3" json:"gang_after_ms,omitempty"`
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	// 0 means the default.
+	HistoryRetentionMs int64 `protobuf:"varint,40,opt,name=history_retention_ms,json=historyRetentionMs,proto3" json:"history_retention_ms,omitempty"`
+	HistoryMaxJobs     int64 `protobuf:"varint,41,opt,name=history_max_jobs,json=historyMaxJobs,proto3" json:"history_max_jobs,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *SettingsView) Reset() {
 	*x = SettingsView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1768,7 @@ func (x *SettingsView) String() string {
 func (*SettingsView) ProtoMessage() {}
 
 func (x *SettingsView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1781,7 @@ func (x *SettingsView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettingsView.ProtoReflect.Descriptor instead.
 func (*SettingsView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SettingsView) GetSpreadOutApps() bool {
@@ -1521,6 +1847,20 @@ func (x *SettingsView) GetGangAfterMs() int64 {
 	return 0
 }
 
+func (x *SettingsView) GetHistoryRetentionMs() int64 {
+	if x != nil {
+		return x.HistoryRetentionMs
+	}
+	return 0
+}
+
+func (x *SettingsView) GetHistoryMaxJobs() int64 {
+	if x != nil {
+		return x.HistoryMaxJobs
+	}
+	return 0
+}
+
 type Queue struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1533,7 +1873,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1545,7 +1885,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1558,7 +1898,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Queue) GetName() string {
@@ -1604,7 +1944,7 @@ type StalenessView struct {
 
 func (x *StalenessView) Reset() {
 	*x = StalenessView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1616,7 +1956,7 @@ func (x *StalenessView) String() string {
 func (*StalenessView) ProtoMessage() {}
 
 func (x *StalenessView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1629,7 +1969,7 @@ func (x *StalenessView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StalenessView.ProtoReflect.Descriptor instead.
 func (*StalenessView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *StalenessView) GetMaster() string {
@@ -1704,7 +2044,7 @@ type ClusterView struct {
 
 func (x *ClusterView) Reset() {
 	*x = ClusterView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1716,7 +2056,7 @@ func (x *ClusterView) String() string {
 func (*ClusterView) ProtoMessage() {}
 
 func (x *ClusterView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1729,7 +2069,7 @@ func (x *ClusterView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterView.ProtoReflect.Descriptor instead.
 func (*ClusterView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ClusterView) GetVersion() int64 {
@@ -1835,7 +2175,7 @@ type AlarmView struct {
 
 func (x *AlarmView) Reset() {
 	*x = AlarmView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1847,7 +2187,7 @@ func (x *AlarmView) String() string {
 func (*AlarmView) ProtoMessage() {}
 
 func (x *AlarmView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1860,7 +2200,7 @@ func (x *AlarmView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlarmView.ProtoReflect.Descriptor instead.
 func (*AlarmView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AlarmView) GetKind() string {
@@ -1905,13 +2245,14 @@ type MasterView struct {
 	LastIndex     uint64                 `protobuf:"varint,10,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
 	BuildVersion  string                 `protobuf:"bytes,11,opt,name=build_version,json=buildVersion,proto3" json:"build_version,omitempty"`
 	SparkAddr     string                 `protobuf:"bytes,12,opt,name=spark_addr,json=sparkAddr,proto3" json:"spark_addr,omitempty"`
+	Name          string                 `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MasterView) Reset() {
 	*x = MasterView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1923,7 +2264,7 @@ func (x *MasterView) String() string {
 func (*MasterView) ProtoMessage() {}
 
 func (x *MasterView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1936,7 +2277,7 @@ func (x *MasterView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterView.ProtoReflect.Descriptor instead.
 func (*MasterView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MasterView) GetId() string {
@@ -2023,6 +2364,13 @@ func (x *MasterView) GetSparkAddr() string {
 	return ""
 }
 
+func (x *MasterView) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 type WorkerView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2053,14 +2401,15 @@ type WorkerView struct {
 	MemoryTotalMib    int64      `protobuf:"varint,25,opt,name=memory_total_mib,json=memoryTotalMib,proto3" json:"memory_total_mib,omitempty"`
 	MemoryReservedMib int64      `protobuf:"varint,26,opt,name=memory_reserved_mib,json=memoryReservedMib,proto3" json:"memory_reserved_mib,omitempty"`
 	// 0 if unknown.
-	MemoryHostUsedMib int64 `protobuf:"zigzag64,27,opt,name=memory_host_used_mib,json=memoryHostUsedMib,proto3" json:"memory_host_used_mib,omitempty"`
+	MemoryHostUsedMib int64  `protobuf:"zigzag64,27,opt,name=memory_host_used_mib,json=memoryHostUsedMib,proto3" json:"memory_host_used_mib,omitempty"`
+	Name              string `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
 
 func (x *WorkerView) Reset() {
 	*x = WorkerView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2072,7 +2421,7 @@ func (x *WorkerView) String() string {
 func (*WorkerView) ProtoMessage() {}
 
 func (x *WorkerView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2085,7 +2434,7 @@ func (x *WorkerView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerView.ProtoReflect.Descriptor instead.
 func (*WorkerView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WorkerView) GetId() string {
@@ -2277,6 +2626,13 @@ func (x *WorkerView) GetMemoryHostUsedMib() int64 {
 	return 0
 }
 
+func (x *WorkerView) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 type AppView struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	Version           int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
@@ -2308,14 +2664,19 @@ type AppView struct {
 	// Count by termination cause.
 	EndedExecutors map[string]int64 `protobuf:"bytes,27,rep,name=ended_executors,json=endedExecutors,proto3" json:"ended_executors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Absent unless the application is a batch job.
-	Job           *JobView `protobuf:"bytes,28,opt,name=job,proto3" json:"job,omitempty"`
+	Job *JobView `protobuf:"bytes,28,opt,name=job,proto3" json:"job,omitempty"`
+	// Only the job history still has it, with at most its last executor.
+	Archived bool `protobuf:"varint,40,opt,name=archived,proto3" json:"archived,omitempty"`
+	// Allocation multiplied by time. Set once terminal.
+	CoreMs        int64 `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
+	MemoryMibMs   int64 `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AppView) Reset() {
 	*x = AppView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2327,7 +2688,7 @@ func (x *AppView) String() string {
 func (*AppView) ProtoMessage() {}
 
 func (x *AppView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2340,7 +2701,7 @@ func (x *AppView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppView.ProtoReflect.Descriptor instead.
 func (*AppView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AppView) GetVersion() int64 {
@@ -2539,6 +2900,27 @@ func (x *AppView) GetJob() *JobView {
 	return nil
 }
 
+func (x *AppView) GetArchived() bool {
+	if x != nil {
+		return x.Archived
+	}
+	return false
+}
+
+func (x *AppView) GetCoreMs() int64 {
+	if x != nil {
+		return x.CoreMs
+	}
+	return 0
+}
+
+func (x *AppView) GetMemoryMibMs() int64 {
+	if x != nil {
+		return x.MemoryMibMs
+	}
+	return 0
+}
+
 type JobView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Retries       int64                  `protobuf:"varint,1,opt,name=retries,proto3" json:"retries,omitempty"`
@@ -2550,7 +2932,7 @@ type JobView struct {
 
 func (x *JobView) Reset() {
 	*x = JobView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2562,7 +2944,7 @@ func (x *JobView) String() string {
 func (*JobView) ProtoMessage() {}
 
 func (x *JobView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2575,7 +2957,7 @@ func (x *JobView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobView.ProtoReflect.Descriptor instead.
 func (*JobView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *JobView) GetRetries() int64 {
@@ -2621,13 +3003,14 @@ type ExecutorView struct {
 	StdoutPath    string                 `protobuf:"bytes,18,opt,name=stdout_path,json=stdoutPath,proto3" json:"stdout_path,omitempty"`
 	StderrPath    string                 `protobuf:"bytes,19,opt,name=stderr_path,json=stderrPath,proto3" json:"stderr_path,omitempty"`
 	JobIndex      int64                  `protobuf:"varint,20,opt,name=job_index,json=jobIndex,proto3" json:"job_index,omitempty"`
+	WorkerName    string                 `protobuf:"bytes,40,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExecutorView) Reset() {
 	*x = ExecutorView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2639,7 +3022,7 @@ func (x *ExecutorView) String() string {
 func (*ExecutorView) ProtoMessage() {}
 
 func (x *ExecutorView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2652,7 +3035,7 @@ func (x *ExecutorView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorView.ProtoReflect.Descriptor instead.
 func (*ExecutorView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExecutorView) GetApp() string {
@@ -2795,6 +3178,13 @@ func (x *ExecutorView) GetJobIndex() int64 {
 	return 0
 }
 
+func (x *ExecutorView) GetWorkerName() string {
+	if x != nil {
+		return x.WorkerName
+	}
+	return ""
+}
+
 type GossipMemberView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2808,7 +3198,7 @@ type GossipMemberView struct {
 
 func (x *GossipMemberView) Reset() {
 	*x = GossipMemberView{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2820,7 +3210,7 @@ func (x *GossipMemberView) String() string {
 func (*GossipMemberView) ProtoMessage() {}
 
 func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2833,7 +3223,7 @@ func (x *GossipMemberView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipMemberView.ProtoReflect.Descriptor instead.
 func (*GossipMemberView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GossipMemberView) GetId() string {
@@ -2883,7 +3273,7 @@ type Submission struct {
 
 func (x *Submission) Reset() {
 	*x = Submission{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2895,7 +3285,7 @@ func (x *Submission) String() string {
 func (*Submission) ProtoMessage() {}
 
 func (x *Submission) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2908,7 +3298,7 @@ func (x *Submission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Submission.ProtoReflect.Descriptor instead.
 func (*Submission) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Submission) GetRequestId() string {
@@ -2941,7 +3331,7 @@ type RegisterAppsRequest struct {
 
 func (x *RegisterAppsRequest) Reset() {
 	*x = RegisterAppsRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2953,7 +3343,7 @@ func (x *RegisterAppsRequest) String() string {
 func (*RegisterAppsRequest) ProtoMessage() {}
 
 func (x *RegisterAppsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2966,7 +3356,7 @@ func (x *RegisterAppsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterAppsRequest.ProtoReflect.Descriptor instead.
 func (*RegisterAppsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RegisterAppsRequest) GetSubmissions() []*Submission {
@@ -2987,7 +3377,7 @@ type RegisterAppsResponse struct {
 
 func (x *RegisterAppsResponse) Reset() {
 	*x = RegisterAppsResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2999,7 +3389,7 @@ func (x *RegisterAppsResponse) String() string {
 func (*RegisterAppsResponse) ProtoMessage() {}
 
 func (x *RegisterAppsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3012,7 +3402,7 @@ func (x *RegisterAppsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterAppsResponse.ProtoReflect.Descriptor instead.
 func (*RegisterAppsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RegisterAppsResponse) GetResults() []*SubmissionResult {
@@ -3043,7 +3433,7 @@ type SubmissionResult struct {
 
 func (x *SubmissionResult) Reset() {
 	*x = SubmissionResult{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3055,7 +3445,7 @@ func (x *SubmissionResult) String() string {
 func (*SubmissionResult) ProtoMessage() {}
 
 func (x *SubmissionResult) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3068,7 +3458,7 @@ func (x *SubmissionResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmissionResult.ProtoReflect.Descriptor instead.
 func (*SubmissionResult) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SubmissionResult) GetApp() string {
@@ -3157,7 +3547,39 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x06strong\x18\x02 \x01(\bR\x06strong\"8\n" +
 	"\x0eWaitAppRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x04R\x05after\"\x8a\x01\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\"\xad\x01\n" +
+	"\x0eHistoryRequest\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
+	"\x05queue\x18\x03 \x01(\tR\x05queue\x12\x14\n" +
+	"\x05state\x18\x04 \x01(\tR\x05state\x12\x19\n" +
+	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x16\n" +
+	"\x06before\x18\x06 \x01(\tR\x06before\x12\x14\n" +
+	"\x05limit\x18\a \x01(\x03R\x05limit\"\xe2\x01\n" +
+	"\vHistoryView\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
+	"\tstaleness\x18\x02 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x124\n" +
+	"\x04jobs\x18\x03 \x03(\v2 .hearth.cluster.v1.JobRecordViewR\x04jobs\x12\x12\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more\x12\x12\n" +
+	"\x04full\x18\x05 \x01(\bR\x04full\x12\x1b\n" +
+	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\xe1\x02\n" +
+	"\rJobRecordView\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12\x14\n" +
+	"\x05queue\x18\x04 \x01(\tR\x05queue\x12\x14\n" +
+	"\x05state\x18\x05 \x01(\tR\x05state\x12\x16\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x1b\n" +
+	"\texit_code\x18\a \x01(\x12R\bexitCode\x12!\n" +
+	"\fsubmitted_at\x18\b \x01(\tR\vsubmittedAt\x12\x1d\n" +
+	"\n" +
+	"started_at\x18\t \x01(\tR\tstartedAt\x12\x19\n" +
+	"\bended_at\x18\n" +
+	" \x01(\tR\aendedAt\x12\x1d\n" +
+	"\n" +
+	"elapsed_ms\x18\v \x01(\x03R\telapsedMs\x12\x17\n" +
+	"\acore_ms\x18\f \x01(\x03R\x06coreMs\x12\"\n" +
+	"\rmemory_mib_ms\x18\r \x01(\x03R\vmemoryMibMs\"\x8a\x01\n" +
 	"\x0fWorkersResponse\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x127\n" +
 	"\aworkers\x18\x02 \x03(\v2\x1d.hearth.cluster.v1.WorkerViewR\aworkers\"6\n" +
@@ -3206,7 +3628,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\rGossipKeyView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aholders\x18\x02 \x01(\x03R\aholders\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\x03R\aprimary\"\x85\x03\n" +
+	"\aprimary\x18\x03 \x01(\x03R\aprimary\"\xe1\x03\n" +
 	"\fSettingsView\x12&\n" +
 	"\x0fspread_out_apps\x18\x01 \x01(\bR\rspreadOutApps\x126\n" +
 	"\x17worker_selection_policy\x18\x02 \x01(\tR\x15workerSelectionPolicy\x12#\n" +
@@ -3218,7 +3640,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x06queues\x18\a \x03(\v2\x18.hearth.cluster.v1.QueueR\x06queues\x12\x1d\n" +
 	"\n" +
 	"user_cores\x18\b \x01(\x03R\tuserCores\x12\"\n" +
-	"\rgang_after_ms\x18\t \x01(\x03R\vgangAfterMs\"l\n" +
+	"\rgang_after_ms\x18\t \x01(\x03R\vgangAfterMs\x120\n" +
+	"\x14history_retention_ms\x18( \x01(\x03R\x12historyRetentionMs\x12(\n" +
+	"\x10history_max_jobs\x18) \x01(\x03R\x0ehistoryMaxJobs\"l\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x03R\x06weight\x12\x1a\n" +
@@ -3254,7 +3678,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\tR\x05since\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\tR\x04text\"\xcd\x02\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\"\xe1\x02\n" +
 	"\n" +
 	"MasterView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -3271,7 +3695,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	" \x01(\x04R\tlastIndex\x12#\n" +
 	"\rbuild_version\x18\v \x01(\tR\fbuildVersion\x12\x1d\n" +
 	"\n" +
-	"spark_addr\x18\f \x01(\tR\tsparkAddr\"\x89\n" +
+	"spark_addr\x18\f \x01(\tR\tsparkAddr\x12\x12\n" +
+	"\x04name\x18( \x01(\tR\x04name\"\x9d\n" +
 	"\n" +
 	"\n" +
 	"WorkerView\x12\x0e\n" +
@@ -3306,7 +3731,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"coresTotal\x12(\n" +
 	"\x10memory_total_mib\x18\x19 \x01(\x03R\x0ememoryTotalMib\x12.\n" +
 	"\x13memory_reserved_mib\x18\x1a \x01(\x03R\x11memoryReservedMib\x12/\n" +
-	"\x14memory_host_used_mib\x18\x1b \x01(\x12R\x11memoryHostUsedMib\x1aZ\n" +
+	"\x14memory_host_used_mib\x18\x1b \x01(\x12R\x11memoryHostUsedMib\x12\x12\n" +
+	"\x04name\x18( \x01(\tR\x04name\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a^\n" +
@@ -3315,7 +3741,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x90\b\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe9\b\n" +
 	"\aAppView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -3346,14 +3772,17 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\fchange_index\x18\x19 \x01(\x04R\vchangeIndex\x122\n" +
 	"\x04spec\x18\x1a \x01(\v2\x1e.hearth.cluster.v1.AppSpecViewR\x04spec\x12W\n" +
 	"\x0fended_executors\x18\x1b \x03(\v2..hearth.cluster.v1.AppView.EndedExecutorsEntryR\x0eendedExecutors\x12,\n" +
-	"\x03job\x18\x1c \x01(\v2\x1a.hearth.cluster.v1.JobViewR\x03job\x1aA\n" +
+	"\x03job\x18\x1c \x01(\v2\x1a.hearth.cluster.v1.JobViewR\x03job\x12\x1a\n" +
+	"\barchived\x18( \x01(\bR\barchived\x12\x17\n" +
+	"\acore_ms\x18) \x01(\x03R\x06coreMs\x12\"\n" +
+	"\rmemory_mib_ms\x18* \x01(\x03R\vmemoryMibMs\x1aA\n" +
 	"\x13EndedExecutorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"b\n" +
 	"\aJobView\x12\x18\n" +
 	"\aretries\x18\x01 \x01(\x03R\aretries\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\x03R\x06failed\x12%\n" +
-	"\x0efailed_indexes\x18\x03 \x03(\x03R\rfailedIndexes\"\xa3\x05\n" +
+	"\x0efailed_indexes\x18\x03 \x03(\x03R\rfailedIndexes\"\xc4\x05\n" +
 	"\fExecutorView\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
 	"\bexecutor\x18\x02 \x01(\x03R\bexecutor\x12\x18\n" +
@@ -3378,7 +3807,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"stdoutPath\x12\x1f\n" +
 	"\vstderr_path\x18\x13 \x01(\tR\n" +
 	"stderrPath\x12\x1b\n" +
-	"\tjob_index\x18\x14 \x01(\x03R\bjobIndex\x1aZ\n" +
+	"\tjob_index\x18\x14 \x01(\x03R\bjobIndex\x12\x1f\n" +
+	"\vworker_name\x18( \x01(\tR\n" +
+	"workerName\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\"\x88\x01\n" +
@@ -3405,7 +3836,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x126\n" +
-	"\x06detail\x18\x05 \x01(\v2\x1e.hearth.cluster.v1.ErrorDetailR\x06detail2\x9e\x0f\n" +
+	"\x06detail\x18\x05 \x01(\v2\x1e.hearth.cluster.v1.ErrorDetailR\x06detail2\xec\x0f\n" +
 	"\aCluster\x12\\\n" +
 	"\vRegisterApp\x12%.hearth.cluster.v1.RegisterAppRequest\x1a&.hearth.cluster.v1.RegisterAppResponse\x12J\n" +
 	"\tFinishApp\x12#.hearth.cluster.v1.FinishAppRequest\x1a\x18.hearth.cluster.v1.Empty\x12F\n" +
@@ -3432,7 +3863,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"GossipKeys\x12\x18.hearth.cluster.v1.Empty\x1a!.hearth.cluster.v1.GossipKeysView\x12a\n" +
 	"\x10ChangeGossipKeys\x12*.hearth.cluster.v1.ChangeGossipKeysRequest\x1a!.hearth.cluster.v1.GossipKeysView\x12X\n" +
 	"\fDrainWorkers\x12&.hearth.cluster.v1.DrainWorkersRequest\x1a .hearth.cluster.v1.DrainResponse\x12\\\n" +
-	"\x0eUndrainWorkers\x12(.hearth.cluster.v1.UndrainWorkersRequest\x1a .hearth.cluster.v1.DrainResponseB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
+	"\x0eUndrainWorkers\x12(.hearth.cluster.v1.UndrainWorkersRequest\x1a .hearth.cluster.v1.DrainResponse\x12L\n" +
+	"\aHistory\x12!.hearth.cluster.v1.HistoryRequest\x1a\x1e.hearth.cluster.v1.HistoryViewB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
 
 var (
 	file_cluster_v1_cluster_proto_rawDescOnce sync.Once
@@ -3446,7 +3878,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_cluster_proto_rawDescData
 }
 
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*RegisterAppRequest)(nil),        // 0: hearth.cluster.v1.RegisterAppRequest
 	(*RegisterAppResponse)(nil),       // 1: hearth.cluster.v1.RegisterAppResponse
@@ -3458,145 +3890,152 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*AppsResponse)(nil),              // 7: hearth.cluster.v1.AppsResponse
 	(*AppRequest)(nil),                // 8: hearth.cluster.v1.AppRequest
 	(*WaitAppRequest)(nil),            // 9: hearth.cluster.v1.WaitAppRequest
-	(*WorkersResponse)(nil),           // 10: hearth.cluster.v1.WorkersResponse
-	(*WorkerChoice)(nil),              // 11: hearth.cluster.v1.WorkerChoice
-	(*DrainWorkersRequest)(nil),       // 12: hearth.cluster.v1.DrainWorkersRequest
-	(*UndrainWorkersRequest)(nil),     // 13: hearth.cluster.v1.UndrainWorkersRequest
-	(*DrainResponse)(nil),             // 14: hearth.cluster.v1.DrainResponse
-	(*DrainView)(nil),                 // 15: hearth.cluster.v1.DrainView
-	(*SetSettingsRequest)(nil),        // 16: hearth.cluster.v1.SetSettingsRequest
-	(*RaftServersResponse)(nil),       // 17: hearth.cluster.v1.RaftServersResponse
-	(*TransferLeadershipRequest)(nil), // 18: hearth.cluster.v1.TransferLeadershipRequest
-	(*RemoveMasterRequest)(nil),       // 19: hearth.cluster.v1.RemoveMasterRequest
-	(*FinalizeUpgradeResponse)(nil),   // 20: hearth.cluster.v1.FinalizeUpgradeResponse
-	(*GossipMembersResponse)(nil),     // 21: hearth.cluster.v1.GossipMembersResponse
-	(*ChangeGossipKeysRequest)(nil),   // 22: hearth.cluster.v1.ChangeGossipKeysRequest
-	(*GossipKeysView)(nil),            // 23: hearth.cluster.v1.GossipKeysView
-	(*GossipKeyView)(nil),             // 24: hearth.cluster.v1.GossipKeyView
-	(*SettingsView)(nil),              // 25: hearth.cluster.v1.SettingsView
-	(*Queue)(nil),                     // 26: hearth.cluster.v1.Queue
-	(*StalenessView)(nil),             // 27: hearth.cluster.v1.StalenessView
-	(*ClusterView)(nil),               // 28: hearth.cluster.v1.ClusterView
-	(*AlarmView)(nil),                 // 29: hearth.cluster.v1.AlarmView
-	(*MasterView)(nil),                // 30: hearth.cluster.v1.MasterView
-	(*WorkerView)(nil),                // 31: hearth.cluster.v1.WorkerView
-	(*AppView)(nil),                   // 32: hearth.cluster.v1.AppView
-	(*JobView)(nil),                   // 33: hearth.cluster.v1.JobView
-	(*ExecutorView)(nil),              // 34: hearth.cluster.v1.ExecutorView
-	(*GossipMemberView)(nil),          // 35: hearth.cluster.v1.GossipMemberView
-	(*Submission)(nil),                // 36: hearth.cluster.v1.Submission
-	(*RegisterAppsRequest)(nil),       // 37: hearth.cluster.v1.RegisterAppsRequest
-	(*RegisterAppsResponse)(nil),      // 38: hearth.cluster.v1.RegisterAppsResponse
-	(*SubmissionResult)(nil),          // 39: hearth.cluster.v1.SubmissionResult
-	nil,                               // 40: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	nil,                               // 41: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	nil,                               // 42: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	nil,                               // 43: hearth.cluster.v1.WorkerView.ResourcesEntry
-	nil,                               // 44: hearth.cluster.v1.WorkerView.ResourcesUsedEntry
-	nil,                               // 45: hearth.cluster.v1.WorkerView.LabelsEntry
-	nil,                               // 46: hearth.cluster.v1.AppView.EndedExecutorsEntry
-	nil,                               // 47: hearth.cluster.v1.ExecutorView.ResourcesEntry
-	(*AppSpec)(nil),                   // 48: hearth.cluster.v1.AppSpec
-	(*DrainTerms)(nil),                // 49: hearth.cluster.v1.DrainTerms
-	(*AppSpecView)(nil),               // 50: hearth.cluster.v1.AppSpecView
-	(*ErrorDetail)(nil),               // 51: hearth.cluster.v1.ErrorDetail
-	(*Profile)(nil),                   // 52: hearth.cluster.v1.Profile
-	(*Addresses)(nil),                 // 53: hearth.cluster.v1.Addresses
-	(*Empty)(nil),                     // 54: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),                // 55: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),                  // 56: hearth.cluster.v1.LogChunk
+	(*HistoryRequest)(nil),            // 10: hearth.cluster.v1.HistoryRequest
+	(*HistoryView)(nil),               // 11: hearth.cluster.v1.HistoryView
+	(*JobRecordView)(nil),             // 12: hearth.cluster.v1.JobRecordView
+	(*WorkersResponse)(nil),           // 13: hearth.cluster.v1.WorkersResponse
+	(*WorkerChoice)(nil),              // 14: hearth.cluster.v1.WorkerChoice
+	(*DrainWorkersRequest)(nil),       // 15: hearth.cluster.v1.DrainWorkersRequest
+	(*UndrainWorkersRequest)(nil),     // 16: hearth.cluster.v1.UndrainWorkersRequest
+	(*DrainResponse)(nil),             // 17: hearth.cluster.v1.DrainResponse
+	(*DrainView)(nil),                 // 18: hearth.cluster.v1.DrainView
+	(*SetSettingsRequest)(nil),        // 19: hearth.cluster.v1.SetSettingsRequest
+	(*RaftServersResponse)(nil),       // 20: hearth.cluster.v1.RaftServersResponse
+	(*TransferLeadershipRequest)(nil), // 21: hearth.cluster.v1.TransferLeadershipRequest
+	(*RemoveMasterRequest)(nil),       // 22: hearth.cluster.v1.RemoveMasterRequest
+	(*FinalizeUpgradeResponse)(nil),   // 23: hearth.cluster.v1.FinalizeUpgradeResponse
+	(*GossipMembersResponse)(nil),     // 24: hearth.cluster.v1.GossipMembersResponse
+	(*ChangeGossipKeysRequest)(nil),   // 25: hearth.cluster.v1.ChangeGossipKeysRequest
+	(*GossipKeysView)(nil),            // 26: hearth.cluster.v1.GossipKeysView
+	(*GossipKeyView)(nil),             // 27: hearth.cluster.v1.GossipKeyView
+	(*SettingsView)(nil),              // 28: hearth.cluster.v1.SettingsView
+	(*Queue)(nil),                     // 29: hearth.cluster.v1.Queue
+	(*StalenessView)(nil),             // 30: hearth.cluster.v1.StalenessView
+	(*ClusterView)(nil),               // 31: hearth.cluster.v1.ClusterView
+	(*AlarmView)(nil),                 // 32: hearth.cluster.v1.AlarmView
+	(*MasterView)(nil),                // 33: hearth.cluster.v1.MasterView
+	(*WorkerView)(nil),                // 34: hearth.cluster.v1.WorkerView
+	(*AppView)(nil),                   // 35: hearth.cluster.v1.AppView
+	(*JobView)(nil),                   // 36: hearth.cluster.v1.JobView
+	(*ExecutorView)(nil),              // 37: hearth.cluster.v1.ExecutorView
+	(*GossipMemberView)(nil),          // 38: hearth.cluster.v1.GossipMemberView
+	(*Submission)(nil),                // 39: hearth.cluster.v1.Submission
+	(*RegisterAppsRequest)(nil),       // 40: hearth.cluster.v1.RegisterAppsRequest
+	(*RegisterAppsResponse)(nil),      // 41: hearth.cluster.v1.RegisterAppsResponse
+	(*SubmissionResult)(nil),          // 42: hearth.cluster.v1.SubmissionResult
+	nil,                               // 43: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	nil,                               // 44: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	nil,                               // 45: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	nil,                               // 46: hearth.cluster.v1.WorkerView.ResourcesEntry
+	nil,                               // 47: hearth.cluster.v1.WorkerView.ResourcesUsedEntry
+	nil,                               // 48: hearth.cluster.v1.WorkerView.LabelsEntry
+	nil,                               // 49: hearth.cluster.v1.AppView.EndedExecutorsEntry
+	nil,                               // 50: hearth.cluster.v1.ExecutorView.ResourcesEntry
+	(*AppSpec)(nil),                   // 51: hearth.cluster.v1.AppSpec
+	(*DrainTerms)(nil),                // 52: hearth.cluster.v1.DrainTerms
+	(*AppSpecView)(nil),               // 53: hearth.cluster.v1.AppSpecView
+	(*ErrorDetail)(nil),               // 54: hearth.cluster.v1.ErrorDetail
+	(*Profile)(nil),                   // 55: hearth.cluster.v1.Profile
+	(*Addresses)(nil),                 // 56: hearth.cluster.v1.Addresses
+	(*Empty)(nil),                     // 57: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),                // 58: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),                  // 59: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	48, // 0: hearth.cluster.v1.RegisterAppRequest.spec:type_name -> hearth.cluster.v1.AppSpec
-	40, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	41, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	27, // 3: hearth.cluster.v1.AppsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	32, // 4: hearth.cluster.v1.AppsResponse.apps:type_name -> hearth.cluster.v1.AppView
-	27, // 5: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	31, // 6: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
-	11, // 7: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	49, // 8: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
-	11, // 9: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	42, // 10: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	30, // 11: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
-	35, // 12: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
-	24, // 13: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
-	26, // 14: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
-	27, // 15: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	30, // 16: hearth.cluster.v1.ClusterView.masters:type_name -> hearth.cluster.v1.MasterView
-	31, // 17: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
-	32, // 18: hearth.cluster.v1.ClusterView.apps:type_name -> hearth.cluster.v1.AppView
-	29, // 19: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
-	43, // 20: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
-	44, // 21: hearth.cluster.v1.WorkerView.resources_used:type_name -> hearth.cluster.v1.WorkerView.ResourcesUsedEntry
-	45, // 22: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
-	15, // 23: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
-	34, // 24: hearth.cluster.v1.AppView.executors:type_name -> hearth.cluster.v1.ExecutorView
-	50, // 25: hearth.cluster.v1.AppView.spec:type_name -> hearth.cluster.v1.AppSpecView
-	46, // 26: hearth.cluster.v1.AppView.ended_executors:type_name -> hearth.cluster.v1.AppView.EndedExecutorsEntry
-	33, // 27: hearth.cluster.v1.AppView.job:type_name -> hearth.cluster.v1.JobView
-	47, // 28: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
-	48, // 29: hearth.cluster.v1.Submission.spec:type_name -> hearth.cluster.v1.AppSpec
-	36, // 30: hearth.cluster.v1.RegisterAppsRequest.submissions:type_name -> hearth.cluster.v1.Submission
-	39, // 31: hearth.cluster.v1.RegisterAppsResponse.results:type_name -> hearth.cluster.v1.SubmissionResult
-	51, // 32: hearth.cluster.v1.SubmissionResult.detail:type_name -> hearth.cluster.v1.ErrorDetail
-	52, // 33: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
-	53, // 34: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	53, // 35: hearth.cluster.v1.WorkerView.ResourcesUsedEntry.value:type_name -> hearth.cluster.v1.Addresses
-	53, // 36: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	0,  // 37: hearth.cluster.v1.Cluster.RegisterApp:input_type -> hearth.cluster.v1.RegisterAppRequest
-	2,  // 38: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
-	3,  // 39: hearth.cluster.v1.Cluster.KillApp:input_type -> hearth.cluster.v1.KillAppRequest
-	4,  // 40: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
-	5,  // 41: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
-	54, // 42: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
-	54, // 43: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
-	6,  // 44: hearth.cluster.v1.Cluster.Apps:input_type -> hearth.cluster.v1.AppsRequest
-	8,  // 45: hearth.cluster.v1.Cluster.App:input_type -> hearth.cluster.v1.AppRequest
-	54, // 46: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
-	9,  // 47: hearth.cluster.v1.Cluster.WaitApp:input_type -> hearth.cluster.v1.WaitAppRequest
-	54, // 48: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
-	16, // 49: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
-	54, // 50: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
-	18, // 51: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
-	19, // 52: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
-	54, // 53: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
-	54, // 54: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
-	55, // 55: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	37, // 56: hearth.cluster.v1.Cluster.RegisterApps:input_type -> hearth.cluster.v1.RegisterAppsRequest
-	54, // 57: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
-	22, // 58: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
-	12, // 59: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
-	13, // 60: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
-	1,  // 61: hearth.cluster.v1.Cluster.RegisterApp:output_type -> hearth.cluster.v1.RegisterAppResponse
-	54, // 62: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
-	54, // 63: hearth.cluster.v1.Cluster.KillApp:output_type -> hearth.cluster.v1.Empty
-	54, // 64: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
-	54, // 65: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
-	27, // 66: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
-	28, // 67: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
-	7,  // 68: hearth.cluster.v1.Cluster.Apps:output_type -> hearth.cluster.v1.AppsResponse
-	32, // 69: hearth.cluster.v1.Cluster.App:output_type -> hearth.cluster.v1.AppView
-	10, // 70: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
-	32, // 71: hearth.cluster.v1.Cluster.WaitApp:output_type -> hearth.cluster.v1.AppView
-	25, // 72: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
-	54, // 73: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
-	17, // 74: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
-	54, // 75: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
-	54, // 76: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
-	20, // 77: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
-	21, // 78: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
-	56, // 79: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	38, // 80: hearth.cluster.v1.Cluster.RegisterApps:output_type -> hearth.cluster.v1.RegisterAppsResponse
-	23, // 81: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	23, // 82: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	14, // 83: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	14, // 84: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	61, // [61:85] is the sub-list for method output_type
-	37, // [37:61] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	51, // 0: hearth.cluster.v1.RegisterAppRequest.spec:type_name -> hearth.cluster.v1.AppSpec
+	43, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	44, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	30, // 3: hearth.cluster.v1.AppsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	35, // 4: hearth.cluster.v1.AppsResponse.apps:type_name -> hearth.cluster.v1.AppView
+	30, // 5: hearth.cluster.v1.HistoryView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	12, // 6: hearth.cluster.v1.HistoryView.jobs:type_name -> hearth.cluster.v1.JobRecordView
+	30, // 7: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	34, // 8: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
+	14, // 9: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
+	52, // 10: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
+	14, // 11: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
+	45, // 12: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	33, // 13: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
+	38, // 14: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
+	27, // 15: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
+	29, // 16: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
+	30, // 17: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	33, // 18: hearth.cluster.v1.ClusterView.masters:type_name -> hearth.cluster.v1.MasterView
+	34, // 19: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
+	35, // 20: hearth.cluster.v1.ClusterView.apps:type_name -> hearth.cluster.v1.AppView
+	32, // 21: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
+	46, // 22: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
+	47, // 23: hearth.cluster.v1.WorkerView.resources_used:type_name -> hearth.cluster.v1.WorkerView.ResourcesUsedEntry
+	48, // 24: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
+	18, // 25: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
+	37, // 26: hearth.cluster.v1.AppView.executors:type_name -> hearth.cluster.v1.ExecutorView
+	53, // 27: hearth.cluster.v1.AppView.spec:type_name -> hearth.cluster.v1.AppSpecView
+	49, // 28: hearth.cluster.v1.AppView.ended_executors:type_name -> hearth.cluster.v1.AppView.EndedExecutorsEntry
+	36, // 29: hearth.cluster.v1.AppView.job:type_name -> hearth.cluster.v1.JobView
+	50, // 30: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
+	51, // 31: hearth.cluster.v1.Submission.spec:type_name -> hearth.cluster.v1.AppSpec
+	39, // 32: hearth.cluster.v1.RegisterAppsRequest.submissions:type_name -> hearth.cluster.v1.Submission
+	42, // 33: hearth.cluster.v1.RegisterAppsResponse.results:type_name -> hearth.cluster.v1.SubmissionResult
+	54, // 34: hearth.cluster.v1.SubmissionResult.detail:type_name -> hearth.cluster.v1.ErrorDetail
+	55, // 35: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
+	56, // 36: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	56, // 37: hearth.cluster.v1.WorkerView.ResourcesUsedEntry.value:type_name -> hearth.cluster.v1.Addresses
+	56, // 38: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	0,  // 39: hearth.cluster.v1.Cluster.RegisterApp:input_type -> hearth.cluster.v1.RegisterAppRequest
+	2,  // 40: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
+	3,  // 41: hearth.cluster.v1.Cluster.KillApp:input_type -> hearth.cluster.v1.KillAppRequest
+	4,  // 42: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
+	5,  // 43: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
+	57, // 44: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
+	57, // 45: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
+	6,  // 46: hearth.cluster.v1.Cluster.Apps:input_type -> hearth.cluster.v1.AppsRequest
+	8,  // 47: hearth.cluster.v1.Cluster.App:input_type -> hearth.cluster.v1.AppRequest
+	57, // 48: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
+	9,  // 49: hearth.cluster.v1.Cluster.WaitApp:input_type -> hearth.cluster.v1.WaitAppRequest
+	57, // 50: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
+	19, // 51: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
+	57, // 52: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
+	21, // 53: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
+	22, // 54: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
+	57, // 55: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
+	57, // 56: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
+	58, // 57: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	40, // 58: hearth.cluster.v1.Cluster.RegisterApps:input_type -> hearth.cluster.v1.RegisterAppsRequest
+	57, // 59: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
+	25, // 60: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
+	15, // 61: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
+	16, // 62: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
+	10, // 63: hearth.cluster.v1.Cluster.History:input_type -> hearth.cluster.v1.HistoryRequest
+	1,  // 64: hearth.cluster.v1.Cluster.RegisterApp:output_type -> hearth.cluster.v1.RegisterAppResponse
+	57, // 65: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
+	57, // 66: hearth.cluster.v1.Cluster.KillApp:output_type -> hearth.cluster.v1.Empty
+	57, // 67: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
+	57, // 68: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
+	30, // 69: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
+	31, // 70: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
+	7,  // 71: hearth.cluster.v1.Cluster.Apps:output_type -> hearth.cluster.v1.AppsResponse
+	35, // 72: hearth.cluster.v1.Cluster.App:output_type -> hearth.cluster.v1.AppView
+	13, // 73: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
+	35, // 74: hearth.cluster.v1.Cluster.WaitApp:output_type -> hearth.cluster.v1.AppView
+	28, // 75: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
+	57, // 76: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
+	20, // 77: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
+	57, // 78: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
+	57, // 79: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
+	23, // 80: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
+	24, // 81: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
+	59, // 82: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	41, // 83: hearth.cluster.v1.Cluster.RegisterApps:output_type -> hearth.cluster.v1.RegisterAppsResponse
+	26, // 84: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	26, // 85: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	17, // 86: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	17, // 87: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	11, // 88: hearth.cluster.v1.Cluster.History:output_type -> hearth.cluster.v1.HistoryView
+	64, // [64:89] is the sub-list for method output_type
+	39, // [39:64] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -3611,7 +4050,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   48,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -595,6 +595,12 @@ type DriverView struct {
 	Apps          []string               `protobuf:"bytes,25,rep,name=apps,proto3" json:"apps,omitempty"`
 	ChangeIndex   uint64                 `protobuf:"varint,26,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
 	MaxRuntimeMs  int64                  `protobuf:"varint,27,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
+	// Only the job history still has it, with at most its last attempt.
+	Archived bool `protobuf:"varint,40,opt,name=archived,proto3" json:"archived,omitempty"`
+	// Allocation multiplied by time. Set once terminal.
+	CoreMs        int64  `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
+	MemoryMibMs   int64  `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
+	WorkerName    string `protobuf:"bytes,43,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -818,6 +824,34 @@ func (x *DriverView) GetMaxRuntimeMs() int64 {
 	return 0
 }
 
+func (x *DriverView) GetArchived() bool {
+	if x != nil {
+		return x.Archived
+	}
+	return false
+}
+
+func (x *DriverView) GetCoreMs() int64 {
+	if x != nil {
+		return x.CoreMs
+	}
+	return 0
+}
+
+func (x *DriverView) GetMemoryMibMs() int64 {
+	if x != nil {
+		return x.MemoryMibMs
+	}
+	return 0
+}
+
+func (x *DriverView) GetWorkerName() string {
+	if x != nil {
+		return x.WorkerName
+	}
+	return ""
+}
+
 var File_cluster_v1_drivers_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_drivers_proto_rawDesc = "" +
@@ -870,7 +904,7 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\x06strong\x18\x02 \x01(\bR\x06strong\"9\n" +
 	"\x11WaitDriverRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x04R\x05after\"\x88\a\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\"\x82\b\n" +
 	"\n" +
 	"DriverView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
@@ -904,7 +938,12 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\battempts\x18\x18 \x03(\v2\x1f.hearth.cluster.v1.ExecutorViewR\battempts\x12\x12\n" +
 	"\x04apps\x18\x19 \x03(\tR\x04apps\x12!\n" +
 	"\fchange_index\x18\x1a \x01(\x04R\vchangeIndex\x12$\n" +
-	"\x0emax_runtime_ms\x18\x1b \x01(\x03R\fmaxRuntimeMs\x1a<\n" +
+	"\x0emax_runtime_ms\x18\x1b \x01(\x03R\fmaxRuntimeMs\x12\x1a\n" +
+	"\barchived\x18( \x01(\bR\barchived\x12\x17\n" +
+	"\acore_ms\x18) \x01(\x03R\x06coreMs\x12\"\n" +
+	"\rmemory_mib_ms\x18* \x01(\x03R\vmemoryMibMs\x12\x1f\n" +
+	"\vworker_name\x18+ \x01(\tR\n" +
+	"workerName\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x012\xf8\x03\n" +

@@ -641,8 +641,10 @@ type AuthenticateResponse struct {
 	// Ed25519 public key, 32 bytes.
 	Key []byte `protobuf:"bytes,7,opt,name=key,proto3" json:"key,omitempty"`
 	// Covers the other fields and the nonce. 64 bytes.
-	Signature     []byte `protobuf:"bytes,8,opt,name=signature,proto3" json:"signature,omitempty"`
-	SparkAddr     string `protobuf:"bytes,9,opt,name=spark_addr,json=sparkAddr,proto3" json:"spark_addr,omitempty"`
+	Signature []byte `protobuf:"bytes,8,opt,name=signature,proto3" json:"signature,omitempty"`
+	SparkAddr string `protobuf:"bytes,9,opt,name=spark_addr,json=sparkAddr,proto3" json:"spark_addr,omitempty"`
+	// Not signed, because older masters verify the signature too.
+	Name          string `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -740,6 +742,13 @@ func (x *AuthenticateResponse) GetSparkAddr() string {
 	return ""
 }
 
+func (x *AuthenticateResponse) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 var File_cluster_v1_peer_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_peer_proto_rawDesc = "" +
@@ -791,7 +800,7 @@ const file_cluster_v1_peer_proto_rawDesc = "" +
 	"\tlast_term\x18\x05 \x01(\x04R\blastTerm\x12\x14\n" +
 	"\x05begun\x18\x06 \x01(\bR\x05begun\"+\n" +
 	"\x13AuthenticateRequest\x12\x14\n" +
-	"\x05nonce\x18\x01 \x01(\fR\x05nonce\"\xa4\x02\n" +
+	"\x05nonce\x18\x01 \x01(\fR\x05nonce\"\xb8\x02\n" +
 	"\x14AuthenticateResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\tgrpc_addr\x18\x02 \x01(\tR\bgrpcAddr\x12\x1b\n" +
@@ -802,7 +811,8 @@ const file_cluster_v1_peer_proto_rawDesc = "" +
 	"\x03key\x18\a \x01(\fR\x03key\x12\x1c\n" +
 	"\tsignature\x18\b \x01(\fR\tsignature\x12\x1d\n" +
 	"\n" +
-	"spark_addr\x18\t \x01(\tR\tsparkAddr2\x8a\x04\n" +
+	"spark_addr\x18\t \x01(\tR\tsparkAddr\x12\x12\n" +
+	"\x04name\x18( \x01(\tR\x04name2\x8a\x04\n" +
 	"\x04Peer\x12P\n" +
 	"\aPromise\x12!.hearth.cluster.v1.PromiseRequest\x1a\".hearth.cluster.v1.PromiseResponse\x12K\n" +
 	"\tPeerStats\x12\x18.hearth.cluster.v1.Empty\x1a$.hearth.cluster.v1.PeerStatsResponse\x12N\n" +

@@ -555,6 +555,7 @@ type Offer struct {
 	CoresTotal     int64                  `protobuf:"varint,10,opt,name=cores_total,json=coresTotal,proto3" json:"cores_total,omitempty"`
 	MemoryTotalMib int64                  `protobuf:"varint,11,opt,name=memory_total_mib,json=memoryTotalMib,proto3" json:"memory_total_mib,omitempty"`
 	DiskFault      string                 `protobuf:"bytes,12,opt,name=disk_fault,json=diskFault,proto3" json:"disk_fault,omitempty"`
+	Name           string                 `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -669,6 +670,13 @@ func (x *Offer) GetMemoryTotalMib() int64 {
 func (x *Offer) GetDiskFault() string {
 	if x != nil {
 		return x.DiskFault
+	}
+	return ""
+}
+
+func (x *Offer) GetName() string {
+	if x != nil {
+		return x.Name
 	}
 	return ""
 }
@@ -1714,7 +1722,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12\x1d\n" +
 	"\n" +
 	"view_index\x18\x04 \x01(\x04R\tviewIndex\x12 \n" +
-	"\vpredecessor\x18\x05 \x01(\tR\vpredecessor\"\xcf\x04\n" +
+	"\vpredecessor\x18\x05 \x01(\tR\vpredecessor\"\xe3\x04\n" +
 	"\x05Offer\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x12\x1b\n" +
 	"\tgrpc_addr\x18\x02 \x01(\tR\bgrpcAddr\x12\x1b\n" +
@@ -1731,7 +1739,8 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"coresTotal\x12(\n" +
 	"\x10memory_total_mib\x18\v \x01(\x03R\x0ememoryTotalMib\x12\x1d\n" +
 	"\n" +
-	"disk_fault\x18\f \x01(\tR\tdiskFault\x1aZ\n" +
+	"disk_fault\x18\f \x01(\tR\tdiskFault\x12\x12\n" +
+	"\x04name\x18( \x01(\tR\x04name\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +

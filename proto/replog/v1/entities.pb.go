@@ -95,6 +95,8 @@ type Settings struct {
 	Queues                []*Queue               `protobuf:"bytes,7,rep,name=queues,proto3" json:"queues,omitempty"` // sorted by name
 	UserCores             int64                  `protobuf:"varint,8,opt,name=user_cores,json=userCores,proto3" json:"user_cores,omitempty"`
 	GangAfterMs           int64                  `protobuf:"varint,9,opt,name=gang_after_ms,json=gangAfterMs,proto3" json:"gang_after_ms,omitempty"`
+	HistoryRetentionMs    int64                  `protobuf:"varint,40,opt,name=history_retention_ms,json=historyRetentionMs,proto3" json:"history_retention_ms,omitempty"` // 0: the default
+	HistoryMaxJobs        int64                  `protobuf:"varint,41,opt,name=history_max_jobs,json=historyMaxJobs,proto3" json:"history_max_jobs,omitempty"`             // 0: the default
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -188,6 +190,20 @@ func (x *Settings) GetUserCores() int64 {
 func (x *Settings) GetGangAfterMs() int64 {
 	if x != nil {
 		return x.GangAfterMs
+	}
+	return 0
+}
+
+func (x *Settings) GetHistoryRetentionMs() int64 {
+	if x != nil {
+		return x.HistoryRetentionMs
+	}
+	return 0
+}
+
+func (x *Settings) GetHistoryMaxJobs() int64 {
+	if x != nil {
+		return x.HistoryMaxJobs
 	}
 	return 0
 }
@@ -432,6 +448,7 @@ type Offer struct {
 	MemoryTotalMib int64 `protobuf:"varint,11,opt,name=memory_total_mib,json=memoryTotalMib,proto3" json:"memory_total_mib,omitempty"`
 	// Why the worker cannot write to its directories; empty: it can.
 	DiskFault     string `protobuf:"bytes,12,opt,name=disk_fault,json=diskFault,proto3" json:"disk_fault,omitempty"`
+	Name          string `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -546,6 +563,13 @@ func (x *Offer) GetMemoryTotalMib() int64 {
 func (x *Offer) GetDiskFault() string {
 	if x != nil {
 		return x.DiskFault
+	}
+	return ""
+}
+
+func (x *Offer) GetName() string {
+	if x != nil {
+		return x.Name
 	}
 	return ""
 }
@@ -824,6 +848,7 @@ type Master struct {
 	// Ed25519 public key that authenticates the master's address claims. Empty until known.
 	Key           []byte `protobuf:"bytes,9,opt,name=key,proto3" json:"key,omitempty"`
 	SparkAddr     string `protobuf:"bytes,10,opt,name=spark_addr,json=sparkAddr,proto3" json:"spark_addr,omitempty"`
+	Name          string `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -924,6 +949,13 @@ func (x *Master) GetKey() []byte {
 func (x *Master) GetSparkAddr() string {
 	if x != nil {
 		return x.SparkAddr
+	}
+	return ""
+}
+
+func (x *Master) GetName() string {
+	if x != nil {
+		return x.Name
 	}
 	return ""
 }
@@ -1829,9 +1861,12 @@ type App struct {
 	ChangeIndex   uint64                 `protobuf:"varint,27,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
 	Job           *Job                   `protobuf:"bytes,28,opt,name=job,proto3" json:"job,omitempty"` // absent unless restart is on-failure
 	// The part of cores_granted held by leaving executors.
-	CoresLeaving  int32 `protobuf:"varint,30,opt,name=cores_leaving,json=coresLeaving,proto3" json:"cores_leaving,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CoresLeaving int32 `protobuf:"varint,30,opt,name=cores_leaving,json=coresLeaving,proto3" json:"cores_leaving,omitempty"`
+	// Usage of the executors that were evicted from finished.
+	EvictedCoreMs      int64 `protobuf:"varint,40,opt,name=evicted_core_ms,json=evictedCoreMs,proto3" json:"evicted_core_ms,omitempty"`
+	EvictedMemoryMibMs int64 `protobuf:"varint,41,opt,name=evicted_memory_mib_ms,json=evictedMemoryMibMs,proto3" json:"evicted_memory_mib_ms,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *App) Reset() {
@@ -2063,6 +2098,20 @@ func (x *App) GetJob() *Job {
 func (x *App) GetCoresLeaving() int32 {
 	if x != nil {
 		return x.CoresLeaving
+	}
+	return 0
+}
+
+func (x *App) GetEvictedCoreMs() int64 {
+	if x != nil {
+		return x.EvictedCoreMs
+	}
+	return 0
+}
+
+func (x *App) GetEvictedMemoryMibMs() int64 {
+	if x != nil {
+		return x.EvictedMemoryMibMs
 	}
 	return 0
 }
@@ -2727,8 +2776,11 @@ type Driver struct {
 	EndedTick     int64                  `protobuf:"varint,19,opt,name=ended_tick,json=endedTick,proto3" json:"ended_tick,omitempty"`
 	ChangeIndex   uint64                 `protobuf:"varint,20,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
 	MinAttempt    int32                  `protobuf:"varint,21,opt,name=min_attempt,json=minAttempt,proto3" json:"min_attempt,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Usage of the attempts that were evicted from finished.
+	EvictedCoreMs      int64 `protobuf:"varint,40,opt,name=evicted_core_ms,json=evictedCoreMs,proto3" json:"evicted_core_ms,omitempty"`
+	EvictedMemoryMibMs int64 `protobuf:"varint,41,opt,name=evicted_memory_mib_ms,json=evictedMemoryMibMs,proto3" json:"evicted_memory_mib_ms,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Driver) Reset() {
@@ -2908,6 +2960,249 @@ func (x *Driver) GetMinAttempt() int32 {
 	return 0
 }
 
+func (x *Driver) GetEvictedCoreMs() int64 {
+	if x != nil {
+		return x.EvictedCoreMs
+	}
+	return 0
+}
+
+func (x *Driver) GetEvictedMemoryMibMs() int64 {
+	if x != nil {
+		return x.EvictedMemoryMibMs
+	}
+	return 0
+}
+
+// A terminated application or driver in the job history. model.JobRecord documents the fields.
+type JobRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	User          string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	Principal     string                 `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
+	Kind          string                 `protobuf:"bytes,5,opt,name=kind,proto3" json:"kind,omitempty"`
+	Queue         string                 `protobuf:"bytes,6,opt,name=queue,proto3" json:"queue,omitempty"`
+	Driver        string                 `protobuf:"bytes,7,opt,name=driver,proto3" json:"driver,omitempty"`
+	State         string                 `protobuf:"bytes,8,opt,name=state,proto3" json:"state,omitempty"`
+	Reason        string                 `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
+	ExitCode      int32                  `protobuf:"varint,10,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	Cores         int32                  `protobuf:"varint,11,opt,name=cores,proto3" json:"cores,omitempty"`
+	MemoryMib     int64                  `protobuf:"varint,12,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
+	Completed     int32                  `protobuf:"varint,13,opt,name=completed,proto3" json:"completed,omitempty"`
+	Completions   int32                  `protobuf:"varint,14,opt,name=completions,proto3" json:"completions,omitempty"`
+	CoreMs        int64                  `protobuf:"varint,15,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
+	MemoryMibMs   int64                  `protobuf:"varint,16,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
+	Last          *Executor              `protobuf:"bytes,17,opt,name=last,proto3" json:"last,omitempty"`
+	SubmittedWall int64                  `protobuf:"varint,18,opt,name=submitted_wall,json=submittedWall,proto3" json:"submitted_wall,omitempty"`
+	StartedWall   int64                  `protobuf:"varint,19,opt,name=started_wall,json=startedWall,proto3" json:"started_wall,omitempty"`
+	EndedWall     int64                  `protobuf:"varint,20,opt,name=ended_wall,json=endedWall,proto3" json:"ended_wall,omitempty"`
+	EndedTick     int64                  `protobuf:"varint,21,opt,name=ended_tick,json=endedTick,proto3" json:"ended_tick,omitempty"`
+	ChangeIndex   uint64                 `protobuf:"varint,22,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
+	FinishedCount []*CauseCount          `protobuf:"bytes,23,rep,name=finished_count,json=finishedCount,proto3" json:"finished_count,omitempty"`
+	NextExecutor  int32                  `protobuf:"varint,24,opt,name=next_executor,json=nextExecutor,proto3" json:"next_executor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobRecord) Reset() {
+	*x = JobRecord{}
+	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobRecord) ProtoMessage() {}
+
+func (x *JobRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobRecord.ProtoReflect.Descriptor instead.
+func (*JobRecord) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *JobRecord) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *JobRecord) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *JobRecord) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *JobRecord) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *JobRecord) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *JobRecord) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *JobRecord) GetDriver() string {
+	if x != nil {
+		return x.Driver
+	}
+	return ""
+}
+
+func (x *JobRecord) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *JobRecord) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *JobRecord) GetExitCode() int32 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
+}
+
+func (x *JobRecord) GetCores() int32 {
+	if x != nil {
+		return x.Cores
+	}
+	return 0
+}
+
+func (x *JobRecord) GetMemoryMib() int64 {
+	if x != nil {
+		return x.MemoryMib
+	}
+	return 0
+}
+
+func (x *JobRecord) GetCompleted() int32 {
+	if x != nil {
+		return x.Completed
+	}
+	return 0
+}
+
+func (x *JobRecord) GetCompletions() int32 {
+	if x != nil {
+		return x.Completions
+	}
+	return 0
+}
+
+func (x *JobRecord) GetCoreMs() int64 {
+	if x != nil {
+		return x.CoreMs
+	}
+	return 0
+}
+
+func (x *JobRecord) GetMemoryMibMs() int64 {
+	if x != nil {
+		return x.MemoryMibMs
+	}
+	return 0
+}
+
+func (x *JobRecord) GetLast() *Executor {
+	if x != nil {
+		return x.Last
+	}
+	return nil
+}
+
+func (x *JobRecord) GetSubmittedWall() int64 {
+	if x != nil {
+		return x.SubmittedWall
+	}
+	return 0
+}
+
+func (x *JobRecord) GetStartedWall() int64 {
+	if x != nil {
+		return x.StartedWall
+	}
+	return 0
+}
+
+func (x *JobRecord) GetEndedWall() int64 {
+	if x != nil {
+		return x.EndedWall
+	}
+	return 0
+}
+
+func (x *JobRecord) GetEndedTick() int64 {
+	if x != nil {
+		return x.EndedTick
+	}
+	return 0
+}
+
+func (x *JobRecord) GetChangeIndex() uint64 {
+	if x != nil {
+		return x.ChangeIndex
+	}
+	return 0
+}
+
+func (x *JobRecord) GetFinishedCount() []*CauseCount {
+	if x != nil {
+		return x.FinishedCount
+	}
+	return nil
+}
+
+func (x *JobRecord) GetNextExecutor() int32 {
+	if x != nil {
+		return x.NextExecutor
+	}
+	return 0
+}
+
 // The cached result of an applied request.
 type CachedResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2920,7 +3215,7 @@ type CachedResult struct {
 
 func (x *CachedResult) Reset() {
 	*x = CachedResult{}
-	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2932,7 +3227,7 @@ func (x *CachedResult) String() string {
 func (*CachedResult) ProtoMessage() {}
 
 func (x *CachedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2945,7 +3240,7 @@ func (x *CachedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CachedResult.ProtoReflect.Descriptor instead.
 func (*CachedResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{29}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CachedResult) GetRequestId() string {
@@ -2987,7 +3282,7 @@ type AuditLine struct {
 
 func (x *AuditLine) Reset() {
 	*x = AuditLine{}
-	mi := &file_replog_v1_entities_proto_msgTypes[30]
+	mi := &file_replog_v1_entities_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2999,7 +3294,7 @@ func (x *AuditLine) String() string {
 func (*AuditLine) ProtoMessage() {}
 
 func (x *AuditLine) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[30]
+	mi := &file_replog_v1_entities_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3012,7 +3307,7 @@ func (x *AuditLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditLine.ProtoReflect.Descriptor instead.
 func (*AuditLine) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AuditLine) GetIndex() uint64 {
@@ -3103,7 +3398,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_replog_v1_entities_proto_msgTypes[31]
+	mi := &file_replog_v1_entities_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3115,7 +3410,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[31]
+	mi := &file_replog_v1_entities_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3128,7 +3423,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Token) GetId() string {
@@ -3217,7 +3512,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_replog_v1_entities_proto_msgTypes[32]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3229,7 +3524,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[32]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3242,7 +3537,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{32}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -3334,6 +3629,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Request
 	//	*SnapshotRecord_Audit
 	//	*SnapshotRecord_Token
+	//	*SnapshotRecord_Job
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3341,7 +3637,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[33]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3353,7 +3649,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[33]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3366,7 +3662,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{33}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -3448,6 +3744,15 @@ func (x *SnapshotRecord) GetToken() *Token {
 	return nil
 }
 
+func (x *SnapshotRecord) GetJob() *JobRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_Job); ok {
+			return x.Job
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -3484,6 +3789,10 @@ type SnapshotRecord_Token struct {
 	Token *Token `protobuf:"bytes,8,opt,name=token,proto3,oneof"`
 }
 
+type SnapshotRecord_Job struct {
+	Job *JobRecord `protobuf:"bytes,40,opt,name=job,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Master) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Worker) isSnapshotRecord_Kind() {}
@@ -3500,6 +3809,8 @@ func (*SnapshotRecord_Audit) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Token) isSnapshotRecord_Kind() {}
 
+func (*SnapshotRecord_Job) isSnapshotRecord_Kind() {}
+
 // Trailer of a snapshot file.
 type SnapshotTrailer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3511,7 +3822,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_replog_v1_entities_proto_msgTypes[34]
+	mi := &file_replog_v1_entities_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3523,7 +3834,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[34]
+	mi := &file_replog_v1_entities_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3536,7 +3847,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{34}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -3561,7 +3872,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0fClusterIdentity\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x19\n" +
-	"\bepoch_id\x18\x03 \x01(\x04R\aepochId\"\xf5\x02\n" +
+	"\bepoch_id\x18\x03 \x01(\x04R\aepochId\"\xd1\x03\n" +
 	"\bSettings\x12&\n" +
 	"\x0fspread_out_apps\x18\x01 \x01(\bR\rspreadOutApps\x126\n" +
 	"\x17worker_selection_policy\x18\x02 \x01(\tR\x15workerSelectionPolicy\x12#\n" +
@@ -3573,7 +3884,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06queues\x18\a \x03(\v2\x17.hearth.replog.v1.QueueR\x06queues\x12\x1d\n" +
 	"\n" +
 	"user_cores\x18\b \x01(\x03R\tuserCores\x12\"\n" +
-	"\rgang_after_ms\x18\t \x01(\x03R\vgangAfterMs\"l\n" +
+	"\rgang_after_ms\x18\t \x01(\x03R\vgangAfterMs\x120\n" +
+	"\x14history_retention_ms\x18( \x01(\x03R\x12historyRetentionMs\x12(\n" +
+	"\x10history_max_jobs\x18) \x01(\x03R\x0ehistoryMaxJobs\"l\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x05R\x06weight\x12\x1a\n" +
@@ -3587,7 +3900,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06amount\x18\x02 \x01(\x05R\x06amount\"1\n" +
 	"\x05Label\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xa7\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xbb\x03\n" +
 	"\x05Offer\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x12\x1b\n" +
 	"\tgrpc_addr\x18\x02 \x01(\tR\bgrpcAddr\x12\x1b\n" +
@@ -3604,7 +3917,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"coresTotal\x12(\n" +
 	"\x10memory_total_mib\x18\v \x01(\x03R\x0ememoryTotalMib\x12\x1d\n" +
 	"\n" +
-	"disk_fault\x18\f \x01(\tR\tdiskFault\"\xac\x04\n" +
+	"disk_fault\x18\f \x01(\tR\tdiskFault\x12\x12\n" +
+	"\x04name\x18( \x01(\tR\x04name\"\xac\x04\n" +
 	"\x06Worker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x17\n" +
@@ -3635,7 +3949,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"since_tick\x18\x05 \x01(\x03R\tsinceTick\x12#\n" +
 	"\rdeadline_tick\x18\x06 \x01(\x03R\fdeadlineTick\x12\x1b\n" +
-	"\tidle_only\x18\a \x01(\bR\bidleOnly\"\x94\x02\n" +
+	"\tidle_only\x18\a \x01(\bR\bidleOnly\"\xa8\x02\n" +
 	"\x06Master\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\tgrpc_addr\x18\x02 \x01(\tR\bgrpcAddr\x12\x1b\n" +
@@ -3648,7 +3962,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x03key\x18\t \x01(\fR\x03key\x12\x1d\n" +
 	"\n" +
 	"spark_addr\x18\n" +
-	" \x01(\tR\tsparkAddr\"~\n" +
+	" \x01(\tR\tsparkAddr\x12\x12\n" +
+	"\x04name\x18( \x01(\tR\x04name\"~\n" +
 	"\aProfile\x12\x14\n" +
 	"\x05cores\x18\x01 \x01(\x05R\x05cores\x12\x1d\n" +
 	"\n" +
@@ -3731,7 +4046,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xdb\b\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xb6\t\n" +
 	"\x03App\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -3765,7 +4080,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ended_tick\x18\x1a \x01(\x03R\tendedTick\x12!\n" +
 	"\fchange_index\x18\x1b \x01(\x04R\vchangeIndex\x12'\n" +
 	"\x03job\x18\x1c \x01(\v2\x15.hearth.replog.v1.JobR\x03job\x12#\n" +
-	"\rcores_leaving\x18\x1e \x01(\x05R\fcoresLeaving\"\xca\x05\n" +
+	"\rcores_leaving\x18\x1e \x01(\x05R\fcoresLeaving\x12&\n" +
+	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
+	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\"\xca\x05\n" +
 	"\bExecutor\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x18\n" +
@@ -3838,7 +4155,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0emax_runtime_ms\x18\t \x01(\x03R\fmaxRuntimeMs\x121\n" +
 	"\arequire\x18\n" +
 	" \x03(\v2\x17.hearth.replog.v1.LabelR\arequire\x12\x14\n" +
-	"\x05spark\x18\v \x01(\bR\x05spark\"\xa2\x05\n" +
+	"\x05spark\x18\v \x01(\bR\x05spark\"\xfd\x05\n" +
 	"\x06Driver\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -3865,7 +4182,38 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ended_tick\x18\x13 \x01(\x03R\tendedTick\x12!\n" +
 	"\fchange_index\x18\x14 \x01(\x04R\vchangeIndex\x12\x1f\n" +
 	"\vmin_attempt\x18\x15 \x01(\x05R\n" +
-	"minAttempt\"[\n" +
+	"minAttempt\x12&\n" +
+	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
+	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\"\xe5\x05\n" +
+	"\tJobRecord\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12\x1c\n" +
+	"\tprincipal\x18\x04 \x01(\tR\tprincipal\x12\x12\n" +
+	"\x04kind\x18\x05 \x01(\tR\x04kind\x12\x14\n" +
+	"\x05queue\x18\x06 \x01(\tR\x05queue\x12\x16\n" +
+	"\x06driver\x18\a \x01(\tR\x06driver\x12\x14\n" +
+	"\x05state\x18\b \x01(\tR\x05state\x12\x16\n" +
+	"\x06reason\x18\t \x01(\tR\x06reason\x12\x1b\n" +
+	"\texit_code\x18\n" +
+	" \x01(\x05R\bexitCode\x12\x14\n" +
+	"\x05cores\x18\v \x01(\x05R\x05cores\x12\x1d\n" +
+	"\n" +
+	"memory_mib\x18\f \x01(\x03R\tmemoryMib\x12\x1c\n" +
+	"\tcompleted\x18\r \x01(\x05R\tcompleted\x12 \n" +
+	"\vcompletions\x18\x0e \x01(\x05R\vcompletions\x12\x17\n" +
+	"\acore_ms\x18\x0f \x01(\x03R\x06coreMs\x12\"\n" +
+	"\rmemory_mib_ms\x18\x10 \x01(\x03R\vmemoryMibMs\x12.\n" +
+	"\x04last\x18\x11 \x01(\v2\x1a.hearth.replog.v1.ExecutorR\x04last\x12%\n" +
+	"\x0esubmitted_wall\x18\x12 \x01(\x03R\rsubmittedWall\x12!\n" +
+	"\fstarted_wall\x18\x13 \x01(\x03R\vstartedWall\x12\x1d\n" +
+	"\n" +
+	"ended_wall\x18\x14 \x01(\x03R\tendedWall\x12\x1d\n" +
+	"\n" +
+	"ended_tick\x18\x15 \x01(\x03R\tendedTick\x12!\n" +
+	"\fchange_index\x18\x16 \x01(\x04R\vchangeIndex\x12C\n" +
+	"\x0efinished_count\x18\x17 \x03(\v2\x1c.hearth.replog.v1.CauseCountR\rfinishedCount\x12#\n" +
+	"\rnext_executor\x18\x18 \x01(\x05R\fnextExecutor\"[\n" +
 	"\fCachedResult\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x14\n" +
@@ -3908,7 +4256,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vlast_driver\x18\x1e \x01(\x04R\n" +
 	"lastDriver\x12#\n" +
 	"\rdriver_cursor\x18\x1f \x01(\tR\fdriverCursor\x12 \n" +
-	"\vpredecessor\x18  \x01(\tR\vpredecessor\"\xbb\x03\n" +
+	"\vpredecessor\x18  \x01(\tR\vpredecessor\"\xec\x03\n" +
 	"\x0eSnapshotRecord\x122\n" +
 	"\x06master\x18\x01 \x01(\v2\x18.hearth.replog.v1.MasterH\x00R\x06master\x122\n" +
 	"\x06worker\x18\x02 \x01(\v2\x18.hearth.replog.v1.WorkerH\x00R\x06worker\x12)\n" +
@@ -3917,7 +4265,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06driver\x18\x05 \x01(\v2\x18.hearth.replog.v1.DriverH\x00R\x06driver\x12:\n" +
 	"\arequest\x18\x06 \x01(\v2\x1e.hearth.replog.v1.CachedResultH\x00R\arequest\x123\n" +
 	"\x05audit\x18\a \x01(\v2\x1b.hearth.replog.v1.AuditLineH\x00R\x05audit\x12/\n" +
-	"\x05token\x18\b \x01(\v2\x17.hearth.replog.v1.TokenH\x00R\x05tokenB\x06\n" +
+	"\x05token\x18\b \x01(\v2\x17.hearth.replog.v1.TokenH\x00R\x05token\x12/\n" +
+	"\x03job\x18( \x01(\v2\x1b.hearth.replog.v1.JobRecordH\x00R\x03jobB\x06\n" +
 	"\x04kind\"J\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x1d\n" +
@@ -3936,7 +4285,7 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_replog_v1_entities_proto_goTypes = []any{
 	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
 	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
@@ -3967,12 +4316,13 @@ var file_replog_v1_entities_proto_goTypes = []any{
 	(*Artifact)(nil),          // 26: hearth.replog.v1.Artifact
 	(*DriverSpec)(nil),        // 27: hearth.replog.v1.DriverSpec
 	(*Driver)(nil),            // 28: hearth.replog.v1.Driver
-	(*CachedResult)(nil),      // 29: hearth.replog.v1.CachedResult
-	(*AuditLine)(nil),         // 30: hearth.replog.v1.AuditLine
-	(*Token)(nil),             // 31: hearth.replog.v1.Token
-	(*SnapshotHeader)(nil),    // 32: hearth.replog.v1.SnapshotHeader
-	(*SnapshotRecord)(nil),    // 33: hearth.replog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),   // 34: hearth.replog.v1.SnapshotTrailer
+	(*JobRecord)(nil),         // 29: hearth.replog.v1.JobRecord
+	(*CachedResult)(nil),      // 30: hearth.replog.v1.CachedResult
+	(*AuditLine)(nil),         // 31: hearth.replog.v1.AuditLine
+	(*Token)(nil),             // 32: hearth.replog.v1.Token
+	(*SnapshotHeader)(nil),    // 33: hearth.replog.v1.SnapshotHeader
+	(*SnapshotRecord)(nil),    // 34: hearth.replog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),   // 35: hearth.replog.v1.SnapshotTrailer
 }
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
@@ -4009,21 +4359,24 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	5,  // 31: hearth.replog.v1.DriverSpec.require:type_name -> hearth.replog.v1.Label
 	27, // 32: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
 	22, // 33: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
-	0,  // 34: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	1,  // 35: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
-	9,  // 36: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
-	7,  // 37: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
-	21, // 38: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
-	22, // 39: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
-	28, // 40: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
-	29, // 41: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
-	30, // 42: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
-	31, // 43: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
-	44, // [44:44] is the sub-list for method output_type
-	44, // [44:44] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	22, // 34: hearth.replog.v1.JobRecord.last:type_name -> hearth.replog.v1.Executor
+	20, // 35: hearth.replog.v1.JobRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
+	0,  // 36: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	1,  // 37: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
+	9,  // 38: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
+	7,  // 39: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
+	21, // 40: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
+	22, // 41: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
+	28, // 42: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
+	30, // 43: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
+	31, // 44: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
+	32, // 45: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
+	29, // 46: hearth.replog.v1.SnapshotRecord.job:type_name -> hearth.replog.v1.JobRecord
+	47, // [47:47] is the sub-list for method output_type
+	47, // [47:47] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
@@ -4031,7 +4384,7 @@ func file_replog_v1_entities_proto_init() {
 	if File_replog_v1_entities_proto != nil {
 		return
 	}
-	file_replog_v1_entities_proto_msgTypes[33].OneofWrappers = []any{
+	file_replog_v1_entities_proto_msgTypes[34].OneofWrappers = []any{
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Worker)(nil),
 		(*SnapshotRecord_App)(nil),
@@ -4040,6 +4393,7 @@ func file_replog_v1_entities_proto_init() {
 		(*SnapshotRecord_Request)(nil),
 		(*SnapshotRecord_Audit)(nil),
 		(*SnapshotRecord_Token)(nil),
+		(*SnapshotRecord_Job)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4047,7 +4401,7 @@ func file_replog_v1_entities_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_entities_proto_rawDesc), len(file_replog_v1_entities_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -31,7 +31,7 @@ func NewApps(s cmdutil.Streams) *cobra.Command {
 		Example: "  hearth apps --all -o json",
 		Args:    cobra.NoArgs,
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "include terminated applications, newest first")
+	cmd.Flags().BoolVar(&all, "all", false, "include recently terminated applications, newest first; see also hearth history")
 	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		r, err := c.Apps(ctx, model.AppsRequest{Ended: all})
 		if err != nil {
@@ -70,9 +70,11 @@ func appTable(w io.Writer, v model.AppView) error {
 		_, _ = fmt.Fprintf(w, "reason      %s\n", v.Reason)
 	}
 	_, _ = fmt.Fprintf(w, "user        %s\nsubmitted   %s\nstarted     %s\nended       %s\n", cmdutil.OrDash(v.User), cmdutil.OrDash(v.SubmittedAt), cmdutil.OrDash(v.StartedAt), cmdutil.OrDash(v.EndedAt))
-	_, _ = fmt.Fprintf(w, "cores       %d granted, %s\n", v.Cores, formatCoreLimit(v.CoresMax))
-	_, _ = fmt.Fprintf(w, "executors   %d live, %d running, target %s, %d MiB each\n", v.Live, v.Running, formatTarget(v.Target), v.MemoryMiB)
-	_, _ = fmt.Fprintf(w, "disconnect  %s\n", cmdutil.OrDash(v.Disconnect))
+	if !v.Archived {
+		_, _ = fmt.Fprintf(w, "cores       %d granted, %s\n", v.Cores, formatCoreLimit(v.CoresMax))
+		_, _ = fmt.Fprintf(w, "executors   %d live, %d running, target %s, %d MiB each\n", v.Live, v.Running, formatTarget(v.Target), v.MemoryMiB)
+		_, _ = fmt.Fprintf(w, "disconnect  %s\n", cmdutil.OrDash(v.Disconnect))
+	}
 	for _, line := range appExtras(v) {
 		_, _ = fmt.Fprintln(w, line)
 	}
@@ -88,6 +90,7 @@ func appTable(w io.Writer, v model.AppView) error {
 	if v.Terminal {
 		_, _ = fmt.Fprintf(w, "exit code   %d\n", v.ExitCode)
 	}
+	printAccounting(w, v.CoreMs, v.MemoryMiBMs, v.Archived)
 	_, _ = fmt.Fprintln(w)
 	t := cmdutil.NewTable(w, "EXECUTOR", "INDEX", "STATE", "WORKER", "CORES", "PID", "EXIT", "SIGNAL", "REASON")
 	for _, e := range v.Executors {
@@ -99,9 +102,17 @@ func appTable(w io.Writer, v model.AppView) error {
 		if v.Job != nil {
 			index = fmt.Sprint(e.JobIndex)
 		}
-		t.Row(e.ID, index, e.State, e.Worker, e.Cores, e.PID, code, e.Signal, e.Reason)
+		t.Row(e.ID, index, e.State, workerCell(e.Worker, e.WorkerName), e.Cores, e.PID, code, e.Signal, e.Reason)
 	}
 	return t.Flush()
+}
+
+// workerCell formats a worker as "ID (NAME)".
+func workerCell(id model.WorkerID, name string) string {
+	if name == "" {
+		return string(id)
+	}
+	return fmt.Sprintf("%s (%s)", id, name)
 }
 
 // appExtras formats the optional fields of an application.

@@ -44,7 +44,7 @@ func newDriverList(s cmdutil.Streams) *cobra.Command {
 		Example: "  hearth driver list --all -o json",
 		Args:    cobra.NoArgs,
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "include terminated drivers, newest first")
+	cmd.Flags().BoolVar(&all, "all", false, "include recently terminated drivers, newest first; see also hearth history")
 	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		r, err := c.Drivers(ctx, model.DriversRequest{Ended: all})
 		if err != nil {
@@ -66,7 +66,7 @@ func NewDrivers(s cmdutil.Streams) *cobra.Command {
 func driversTable(w io.Writer, list []model.DriverView) error {
 	t := cmdutil.NewTable(w, "DRIVER", "NAME", "USER", "STATE", "ATTEMPT", "WORKER", "CORES", "MIB", "SUPERVISE", "SUBMITTED", "REASON")
 	for _, d := range list {
-		t.Row(d.ID, d.Name, cmdutil.OrDash(d.User), d.State, d.Attempt, cmdutil.OrDash(string(d.Worker)), d.Cores, d.MemoryMiB, d.Supervise, d.SubmittedAt, cmdutil.OrDash(d.Reason))
+		t.Row(d.ID, d.Name, cmdutil.OrDash(d.User), d.State, d.Attempt, workerCell(d.Worker, d.WorkerName), d.Cores, d.MemoryMiB, d.Supervise, d.SubmittedAt, cmdutil.OrDash(d.Reason))
 	}
 	return t.Flush()
 }
@@ -95,10 +95,12 @@ func driverTable(w io.Writer, v model.DriverView) error {
 		_, _ = fmt.Fprintf(w, "reason      %s\n", v.Reason)
 	}
 	_, _ = fmt.Fprintf(w, "user        %s\nsubmitted   %s\nstarted     %s\nended       %s\n", cmdutil.OrDash(v.User), cmdutil.OrDash(v.SubmittedAt), cmdutil.OrDash(v.StartedAt), cmdutil.OrDash(v.EndedAt))
-	_, _ = fmt.Fprintf(w, "command     %s\n", strings.Join(v.Command, " "))
-	_, _ = fmt.Fprintf(w, "size        %d cores, %d MiB\n", v.Cores, v.MemoryMiB)
-	_, _ = fmt.Fprintf(w, "supervise   %t, %d counted failures\n", v.Supervise, v.Failures)
-	_, _ = fmt.Fprintf(w, "disconnect  %s\n", cmdutil.OrDash(v.Disconnect))
+	if !v.Archived {
+		_, _ = fmt.Fprintf(w, "command     %s\n", strings.Join(v.Command, " "))
+		_, _ = fmt.Fprintf(w, "size        %d cores, %d MiB\n", v.Cores, v.MemoryMiB)
+		_, _ = fmt.Fprintf(w, "supervise   %t, %d counted failures\n", v.Supervise, v.Failures)
+		_, _ = fmt.Fprintf(w, "disconnect  %s\n", cmdutil.OrDash(v.Disconnect))
+	}
 	if v.MaxRuntimeMs > 0 {
 		_, _ = fmt.Fprintf(w, "max runtime %s\n", model.FormatMs(v.MaxRuntimeMs))
 	}
@@ -111,6 +113,7 @@ func driverTable(w io.Writer, v model.DriverView) error {
 	if v.Terminal {
 		_, _ = fmt.Fprintf(w, "exit code   %d\n", v.ExitCode)
 	}
+	printAccounting(w, v.CoreMs, v.MemoryMiBMs, v.Archived)
 	for _, a := range v.Apps {
 		_, _ = fmt.Fprintf(w, "application %s\n", a)
 	}
@@ -121,7 +124,7 @@ func driverTable(w io.Writer, v model.DriverView) error {
 		if e.Terminal && e.ExitCode >= 0 {
 			code = fmt.Sprint(e.ExitCode)
 		}
-		t.Row(e.ID, e.State, e.Worker, e.PID, code, e.Signal, e.PlacedAt, cmdutil.OrDash(e.EndedAt), cmdutil.OrDash(e.Reason))
+		t.Row(e.ID, e.State, workerCell(e.Worker, e.WorkerName), e.PID, code, e.Signal, e.PlacedAt, cmdutil.OrDash(e.EndedAt), cmdutil.OrDash(e.Reason))
 	}
 	return t.Flush()
 }

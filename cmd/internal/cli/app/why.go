@@ -82,7 +82,7 @@ func whyTable(w io.Writer, v model.Why) error {
 // whyState formats the state with the executor count and the time spent waiting.
 func whyState(v model.Why) string {
 	out := v.State
-	if v.Kind == model.WhyApp && v.Wanted != model.TargetUnlimited {
+	if v.Kind == model.WhyApp && v.Wanted != model.TargetUnlimited && !model.AppState(v.State).Terminal() {
 		out += fmt.Sprintf("  %d of %d executors", v.Live, v.Wanted)
 	}
 	if v.Waiting {

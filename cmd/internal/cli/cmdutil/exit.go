@@ -14,14 +14,15 @@ import (
 
 // Exit codes, documented in docs/cli.md.
 const (
-	ExitOK       = 0
-	ExitFailed   = 1
-	ExitUsage    = 2
-	ExitNoLeader = 3
-	ExitRejected = 4
-	ExitTimeout  = 124
-	ExitKilled   = 130
-	ExitFault    = 255
+	ExitOK         = 0
+	ExitFailed     = 1
+	ExitUsage      = 2
+	ExitNoLeader   = 3
+	ExitRejected   = 4
+	ExitTimeout    = 124
+	ExitUnknownJob = 125
+	ExitKilled     = 130
+	ExitFault      = 255
 )
 
 // ExitError is an error with an explicit exit code. If Err is nil, nothing is printed.
@@ -65,6 +66,7 @@ func CommandUsage(cmd *cobra.Command, err error) error {
 func ExitCode(err error) int {
 	var coded *ExitError
 	var conf *config.Error
+	var rejected *model.RejectedError
 	switch {
 	case errors.As(err, &coded):
 		return coded.Code
@@ -72,6 +74,8 @@ func ExitCode(err error) int {
 		return ExitUsage
 	case errors.Is(err, context.Canceled):
 		return ExitKilled // interrupted
+	case errors.As(err, &rejected) && (rejected.Reason == model.RejectUnknownApp || rejected.Reason == model.RejectUnknownDriver):
+		return ExitUnknownJob
 	case errors.Is(err, model.ErrNoLeader), errors.Is(err, model.ErrUnavailable):
 		return ExitNoLeader
 	case errors.Is(err, model.ErrRejected), errors.Is(err, model.ErrUnauthenticated), errors.Is(err, model.ErrForeignCluster):

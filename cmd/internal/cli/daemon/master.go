@@ -135,10 +135,19 @@ func masterDeps(log hclog.Logger, c config.MasterConfig, source *tlsconf.Source)
 	return d, nil
 }
 
+// masterName defaults to the host name, if that is a valid name.
+func masterName(configured string) string {
+	host, err := os.Hostname()
+	if configured != "" || err != nil || model.ValidNodeName(host) != nil {
+		return configured
+	}
+	return host
+}
+
 func masterConfig(c config.MasterConfig) masterd.Config {
 	return masterd.Config{
-		DataDir: c.DataDir,
-		Bind:    c.Network.Bind, Advertise: c.Network.AdvertiseHost(),
+		DataDir: c.DataDir, Name: masterName(c.Name),
+		Bind: c.Network.Bind, Advertise: c.Network.AdvertiseHost(),
 		GRPCPort: c.Network.GRPCPort, RaftPort: c.Network.RaftPort,
 		SerfPort: c.Network.SerfPort, HTTPPort: c.Network.HTTPPort,
 		Join: c.Gossip.Join, BootstrapExpect: c.Raft.BootstrapExpect,

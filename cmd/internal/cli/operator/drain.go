@@ -44,8 +44,8 @@ until it is empty, then DRAINED. The drain survives restarts and lasts until
   - Batch jobs and other drivers run to completion.
 
 Anything left at --deadline is killed, and executors that are still needed are
-replaced. Draining a worker again updates its options. ID may be any unique
-prefix.`,
+replaced. Draining a worker again updates its options. ID may be a worker's name
+or any unique prefix.`,
 		Example: "  hearth drain worker-20261130061500-1f2e --deadline 10m --reason \"new memory\" --wait --timeout 15m\n" +
 			"  hearth drain --host node7 --idle-only",
 	}
@@ -81,7 +81,8 @@ func NewUndrain(s cmdutil.Streams) *cobra.Command {
 		Long: `Make workers schedulable again and cancel any drain in progress. Service
 executors still on the worker stay, and their replacements are stopped. Task
 executors stay if their application still needs them. Spark executors that are
-being decommissioned still exit and are replaced.`,
+being decommissioned still exit and are replaced. ID may be a worker's name or
+any unique prefix.`,
 		Example: "  hearth undrain worker-20261130061500-1f2e\n  hearth undrain --host node7",
 	}
 	bindHosts(cmd.Flags(), &hosts)
@@ -102,7 +103,7 @@ being decommissioned still exit and are replaced.`,
 func selectWorkers(cmd *cobra.Command, ids, hosts []string) (model.WorkerChoice, error) {
 	choice := model.WorkerChoice{IDs: ids, Hosts: hosts}
 	if len(ids)+len(hosts) == 0 {
-		return choice, cmdutil.CommandUsage(cmd, errors.New("specify worker IDs or --host"))
+		return choice, cmdutil.CommandUsage(cmd, errors.New("specify worker IDs, names or --host"))
 	}
 	return choice, choice.Validate()
 }
@@ -144,7 +145,7 @@ func awaitWorkers(ctx context.Context, c *cmdutil.Session, ids []model.WorkerID,
 }
 
 func drainTable(w io.Writer, workers []model.WorkerView) error {
-	t := cmdutil.NewTable(w, "WORKER", "STATE", "HOST", "EXECUTORS", "DEADLINE", "DRAIN")
+	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "EXECUTORS", "DEADLINE", "DRAIN")
 	for _, x := range workers {
 		deadline, drain := "", ""
 		if x.Drain != nil {
@@ -153,7 +154,7 @@ func drainTable(w io.Writer, workers []model.WorkerView) error {
 				deadline = "in " + (time.Duration(x.Drain.DeadlineLeft) * time.Millisecond).Round(time.Second).String()
 			}
 		}
-		t.Row(x.ID, x.State, x.Hostname, x.Executors, deadline, drain)
+		t.Row(x.ID, x.State, workerName(x), x.Executors, deadline, drain)
 	}
 	err := t.Flush()
 	for _, x := range workers {

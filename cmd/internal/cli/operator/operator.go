@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -47,11 +48,16 @@ func newRaftTransfer(s cmdutil.Streams) *cobra.Command {
 	return cmdutil.ClientCommand(s, &cobra.Command{
 		Use:   "transfer [MASTER]",
 		Short: "Transfer leadership to the given or most up-to-date master",
-		Args:  cobra.MaximumNArgs(1),
+		Long: `Transfer leadership to MASTER, an ID or a name, or else to the most up-to-date
+master.`,
+		Args: cobra.MaximumNArgs(1),
 	}, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		var to model.MasterID
 		if len(args) == 1 {
-			to = model.MasterID(args[0])
+			var err error
+			if to, err = resolveMaster(ctx, c, args[0]); err != nil {
+				return nil, nil, err
+			}
 		}
 		if err := c.TransferLeadership(ctx, to); err != nil {
 			return nil, nil, err
@@ -65,12 +71,43 @@ func newRaftLeave(s cmdutil.Streams) *cobra.Command {
 		Use:   "leave MASTER",
 		Short: "Permanently remove a master",
 		Long: `Remove a master from the Raft configuration. It cannot rejoin with the same ID.
-To reuse the machine, restart the master with an empty data directory.`,
+To reuse the machine, restart the master with an empty data directory.
+MASTER is an ID or a name.`,
 		Args: cobra.ExactArgs(1),
 	}, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		if err := c.RemoveMaster(ctx, model.MasterID(args[0])); err != nil {
+		id, err := resolveMaster(ctx, c, args[0])
+		if err != nil {
 			return nil, nil, err
 		}
-		return cmdutil.Done("removed master %s from the cluster", args[0])
+		if err := c.RemoveMaster(ctx, id); err != nil {
+			return nil, nil, err
+		}
+		return cmdutil.Done("removed master %s from the cluster", id)
 	})
+}
+
+// resolveMaster returns the ID of the Raft member with this ID or name, ignoring the name's case.
+// Anything else is left for the leader to judge. The client resolves the name once, so that a retried
+// removal cannot hit a replacement with the same name.
+func resolveMaster(ctx context.Context, c *cmdutil.Session, arg string) (model.MasterID, error) {
+	masters, err := c.RaftServers(ctx)
+	if err != nil {
+		return "", err
+	}
+	var named []model.MasterID
+	for _, m := range masters {
+		if string(m.ID) == arg {
+			return m.ID, nil
+		}
+		if m.Name != "" && strings.EqualFold(m.Name, arg) {
+			named = append(named, m.ID)
+		}
+	}
+	switch len(named) {
+	case 0:
+		return model.MasterID(arg), nil
+	case 1:
+		return named[0], nil
+	}
+	return "", cmdutil.Usagef("%d masters are named %q, including %s and %s: use an ID, or give them different names with --name", len(named), arg, named[0], named[1])
 }

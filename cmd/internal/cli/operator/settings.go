@@ -26,6 +26,8 @@ type SettingsView struct {
 	Queues                []QueueView           `json:"queues"`
 	UserCores             int                   `json:"user_cores"`
 	GangAfterMs           int64                 `json:"gang_after_ms"`
+	HistoryRetentionMs    int64                 `json:"history_retention_ms"`
+	HistoryMaxJobs        int                   `json:"history_max_jobs"`
 }
 
 // QueueView describes one queue in SettingsView.
@@ -48,6 +50,7 @@ func settingsOf(v model.Settings) SettingsView {
 		WorkerSelectionPolicy: v.WorkerSelectionPolicy, DefaultCores: v.DefaultCores,
 		SpreadOutDrivers: v.SpreadOutDrivers, MaxDrivers: v.MaxDrivers, DriverShare: float64(v.DriverShareMilli) / 1000,
 		Queues: make([]QueueView, 0, len(v.Queues)), UserCores: v.UserCores, GangAfterMs: v.GangAfterMs,
+		HistoryRetentionMs: v.HistoryRetention(), HistoryMaxJobs: v.HistoryCap(),
 	}
 	for _, q := range v.Queues {
 		out.Queues = append(out.Queues, QueueView(q))
@@ -85,7 +88,8 @@ func NewSettings(s cmdutil.Streams) *cobra.Command {
 	set := cmdutil.ClientCommand(s, &cobra.Command{
 		Use:   "set NAME=VALUE...",
 		Short: "Change scheduler settings",
-		Long: `Change scheduler settings atomically. For limits, 0 means unlimited.
+		Long: `Change scheduler settings atomically. For limits on cores and drivers, 0 means
+unlimited.
 
   spread_out_apps          spread executors (true) or pack them (false)
   worker_selection_policy  CORES_FREE_DESC, CORES_FREE_ASC, MEMORY_FREE_DESC,
@@ -97,6 +101,8 @@ func NewSettings(s cmdutil.Streams) *cobra.Command {
   driver_share             fraction of all cores that drivers may use, 0 to 1
   gang_after               how long the oldest gang waits before free cores are
                            reserved for it; 0 disables reservation
+  history_retention        how long the job history keeps a job, such as 720h
+  history_max_jobs         limit on the jobs in the history
   queues                   all queues, separated by ";", each as
                            NAME[,weight=1][,priority=0][,cap_cores=0]`,
 		Example: "  hearth settings set spread_out_apps=false default_cores=8\n" +

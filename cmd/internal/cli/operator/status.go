@@ -90,7 +90,7 @@ func statusTable(w io.Writer, v model.ClusterView) error {
 	if err := cmdutil.AppsTable(w, v.Apps); err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintf(w, "\n%d terminated applications (hearth apps --all)\n", v.EndedApps)
+	_, _ = fmt.Fprintf(w, "\n%d recently terminated applications (hearth apps --all, hearth history)\n", v.EndedApps)
 	if len(v.Alarms) == 0 {
 		return nil
 	}
@@ -103,13 +103,13 @@ func statusTable(w io.Writer, v model.ClusterView) error {
 }
 
 func mastersTable(w io.Writer, masters []model.MasterView) error {
-	t := cmdutil.NewTable(w, "MASTER", "ROLE", "VOTER", "ALIVE", "LAST INDEX", "GRPC", "RAFT", "SERF", "HTTP", "VERSION")
+	t := cmdutil.NewTable(w, "MASTER", "ROLE", "VOTER", "ALIVE", "LAST INDEX", "GRPC", "RAFT", "SERF", "HTTP", "VERSION", "NAME")
 	for _, m := range masters {
 		last := "" // only the leader knows its peers' indexes
 		if m.LastIndex > 0 {
 			last = fmt.Sprint(m.LastIndex)
 		}
-		t.Row(m.ID, m.Role, m.Voter, m.Alive, last, m.GRPCAddr, m.RaftAddr, m.SerfAddr, m.HTTPAddr, m.Version)
+		t.Row(m.ID, m.Role, m.Voter, m.Alive, last, m.GRPCAddr, m.RaftAddr, m.SerfAddr, m.HTTPAddr, m.Version, m.Name)
 	}
 	return t.Flush()
 }

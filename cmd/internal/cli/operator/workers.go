@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -54,10 +55,13 @@ func NewWorkers(s cmdutil.Streams) *cobra.Command {
 	})
 }
 
+// workerName falls back to the host name, because older masters send no name.
+func workerName(x model.WorkerView) string { return cmp.Or(x.Name, x.Hostname) }
+
 func workersTable(w io.Writer, workers []model.WorkerView) error {
-	t := cmdutil.NewTable(w, "WORKER", "STATE", "HOST", "GRPC", "CORES", "MEMORY MIB", "EXECUTORS", "REASON")
+	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "GRPC", "CORES", "MEMORY MIB", "EXECUTORS", "REASON")
 	for _, x := range workers {
-		t.Row(x.ID, x.State, x.Hostname, x.GRPCAddr,
+		t.Row(x.ID, x.State, workerName(x), x.GRPCAddr,
 			fmt.Sprintf("%d/%d", x.CoresUsed, x.Cores), fmt.Sprintf("%d/%d", x.MemoryUsedMiB, x.MemoryMiB), x.Executors, x.Reason)
 	}
 	return t.Flush()
@@ -65,7 +69,7 @@ func workersTable(w io.Writer, workers []model.WorkerView) error {
 
 // wideWorkersTable prints the output of `hearth workers --wide`.
 func wideWorkersTable(w io.Writer, workers []model.WorkerView) error {
-	t := cmdutil.NewTable(w, "WORKER", "STATE", "HOST", "CORES", "TOTAL MIB", "RESERVED", "OFFERED", "GRANTED", "HOST USED", "EXECUTORS", "RESOURCES", "LABELS", "VERSION", "REASON")
+	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "HOST", "CORES", "TOTAL MIB", "RESERVED", "OFFERED", "GRANTED", "HOST USED", "EXECUTORS", "RESOURCES", "LABELS", "VERSION", "REASON")
 	for _, x := range workers {
 		total, used := "", ""
 		if x.MemoryTotalMiB > 0 {
@@ -78,7 +82,7 @@ func wideWorkersTable(w io.Writer, workers []model.WorkerView) error {
 		if x.Drain != nil {
 			reason = "drained " + formatDrain(*x.Drain)
 		}
-		t.Row(x.ID, x.State, x.Hostname, fmt.Sprintf("%d/%d", x.CoresUsed, x.Cores),
+		t.Row(x.ID, x.State, workerName(x), x.Hostname, fmt.Sprintf("%d/%d", x.CoresUsed, x.Cores),
 			total, x.MemoryReservedMiB, x.MemoryMiB, x.MemoryUsedMiB, used, x.Executors, formatResources(x), formatLabelColumn(x.Labels), x.Version, reason)
 	}
 	return t.Flush()

@@ -1,0 +1,102 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/model"
+)
+
+// NewHistory returns the `hearth history` command.
+func NewHistory(s cmdutil.Streams) *cobra.Command {
+	var req model.HistoryRequest
+	var since time.Duration
+	var limit int
+	cmd := &cobra.Command{
+		Use:   "history",
+		Short: "List terminated applications and drivers",
+		Long: `List terminated applications and drivers, the latest first. CORE SECONDS and GIB
+SECONDS are the allocated cores and memory, multiplied by time.
+
+The settings history_retention (7 days) and history_max_jobs (50000) limit the
+history. The commands app, wait, why and logs accept the full ID of a job in it.`,
+		Example: "  hearth history --state failed --since 24h\n  hearth history --user ann --limit 0 -o json",
+		Args:    cobra.NoArgs,
+	}
+	cmd.Flags().StringVar(&req.User, "user", "", "only jobs of this user")
+	cmd.Flags().StringVar(&req.Name, "name", "", "only jobs whose name contains this text")
+	cmd.Flags().StringVar(&req.Queue, "queue", "", "only applications in this queue")
+	cmd.Flags().StringVar(&req.State, "state", "", "only jobs in this state: finished, failed, killed or error")
+	cmd.Flags().DurationVar(&since, "since", 0, "only jobs that terminated within this duration")
+	cmd.Flags().IntVar(&limit, "limit", 100, "maximum number of jobs; 0 means all")
+	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+		if limit < 0 || since < 0 {
+			return nil, nil, cmdutil.Usagef("--limit and --since must not be negative")
+		}
+		if since > 0 {
+			req.SinceMs = time.Now().Add(-since).UnixMilli()
+		}
+		req.State = strings.ToUpper(req.State)
+		v, err := readHistory(ctx, c, req, limit)
+		if err != nil {
+			return nil, nil, err
+		}
+		return v, func(w io.Writer) error {
+			defer noteTruncation(s.Err, v, req)
+			return historyTable(w, v.Jobs)
+		}, nil
+	})
+}
+
+// readHistory joins pages until it has limit jobs, or all of them if limit is 0.
+func readHistory(ctx context.Context, c *cmdutil.Session, req model.HistoryRequest, limit int) (model.HistoryView, error) {
+	var jobs []model.JobRecordView
+	for {
+		if limit > 0 {
+			req.Limit = min(limit-len(jobs), model.MaxHistoryPage)
+		}
+		v, err := c.History(ctx, req)
+		jobs = append(jobs, v.Jobs...)
+		if err != nil || !v.More || len(jobs) == limit {
+			v.Jobs = jobs
+			return v, err
+		}
+		req.Before = model.AppID(jobs[len(jobs)-1].ID)
+	}
+}
+
+// noteTruncation says why older jobs that match may be missing.
+func noteTruncation(w io.Writer, v model.HistoryView, req model.HistoryRequest) {
+	switch {
+	case v.More:
+		_, _ = fmt.Fprintf(w, "hearth: showing the latest %d jobs, and more match; use --limit 0 for all\n", len(v.Jobs))
+	case v.Full && model.RFC3339(req.SinceMs) < v.OldestAt:
+		_, _ = fmt.Fprintf(w, "hearth: the history is full and begins at %s; to keep more, raise the setting history_max_jobs\n", v.OldestAt)
+	}
+}
+
+func historyTable(w io.Writer, jobs []model.JobRecordView) error {
+	t := cmdutil.NewTable(w, "ID", "NAME", "USER", "STATE", "EXIT", "ENDED", "ELAPSED", "CORE SECONDS", "GIB SECONDS", "REASON")
+	for _, j := range jobs {
+		t.Row(j.ID, j.Name, j.User, j.State, j.ExitCode, j.EndedAt, age(j.ElapsedMs), seconds(j.CoreMs), seconds(j.MemoryMiBMs/1024), printable(j.Reason))
+	}
+	return t.Flush()
+}
+
+func seconds(milli int64) string { return fmt.Sprintf("%.1f", float64(milli)/1000) }
+
+// printAccounting prints what the job history knows about an application or driver.
+func printAccounting(w io.Writer, coreMs, memoryMiBMs int64, archived bool) {
+	if coreMs > 0 {
+		_, _ = fmt.Fprintf(w, "used        %s core-seconds, %s GiB-seconds\n", seconds(coreMs), seconds(memoryMiBMs/1024))
+	}
+	if archived {
+		_, _ = fmt.Fprintln(w, "archived    the job history keeps only this summary and the last process")
+	}
+}

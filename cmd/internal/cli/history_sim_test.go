@@ -1,0 +1,155 @@
+package cli
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/workerd"
+)
+
+// want runs a command line and checks its exit code, and that stdout or stderr has each text.
+func (s *simCLI) want(line string, code int, texts ...string) {
+	s.t.Helper()
+	var out bytes.Buffer
+	streams := s.s
+	streams.Out, streams.Err = &out, &out
+	got := execute(s.t.Context(), append(strings.Fields(line), "--masters", s.addr), streams)
+	if got != code {
+		s.t.Errorf("hearth %s: got exit code %d, want %d:\n%s", line, got, code, &out)
+	}
+	for _, text := range texts {
+		if !strings.Contains(out.String(), text) {
+			s.t.Errorf("hearth %s: output lacks %q:\n%s", line, text, &out)
+		}
+	}
+}
+
+// evictTerminated terminates enough applications and drivers to evict all earlier full records.
+func (s *simCLI) evictTerminated() {
+	s.t.Helper()
+	for i := range max(model.MaxEndedApps, model.MaxEndedDrivers) {
+		s.submitDriver(false, 99, 1, "sleep", "forever")
+		s.c.Kill(s.submit(fmt.Sprint("filler ", i), model.Profile{Cores: 99, MemoryMiB: 1}, model.RestartNever, "sleep", "forever"))
+	}
+	s.run("driver", "kill-all", "--yes")
+}
+
+func TestSimHistory_CommandsWorkOnEvictedJobs(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(1)
+		m := c.Settled(20 * time.Second)
+		s := newSimCLI(t, c, m)
+		c.StartWorkers(1)
+		c.AwaitWorkers(1, 10*time.Second)
+		spec := testcluster.Sleepers("first", 1)
+		spec.Completions, spec.Command.Argv = 1, []string{"sleep", "2"}
+		app, driver := string(c.Submit(spec)), string(s.submitDriver(false, 1, 64, "fail", "7"))
+		s.want("wait "+app, 0)
+		s.want("driver wait "+driver, 7)
+		s.evictTerminated()
+
+		s.want("wait "+app, 0)
+		s.want("app "+app, 0, "first  FINISHED", "exit code   0", "core-seconds", "archived")
+		s.want("why "+app, 0, "FINISHED")
+		s.want("kill "+app, cmdutil.ExitFailed, "already FINISHED")
+		s.want("driver wait "+driver, 7, "FAILED")
+		s.want("driver status "+driver, 0, "exit code   7", "archived")
+		s.want("why "+driver, 0, "FAILED")
+		s.want("kill "+driver, cmdutil.ExitFailed, "already FAILED")
+		for _, path := range []string{"/apps/" + app, "/drivers/" + driver} {
+			if page := s.httpGet(m, path); !strings.Contains(page, "job history") {
+				t.Errorf("%s does not show an archived job:\n%s", path, page)
+			}
+		}
+
+		s.want("history", 0, "showing the latest 100 jobs")
+		s.want("history --state running", cmdutil.ExitUsage, "must be one of")
+		for filter, want := range map[string]int{
+			"--limit=0": 402, "--limit=7": 7, "--name=irs": 1, "--state=failed": 1, "--user=nobody": 0, "--queue=other": 0, "--since=1h": 100,
+		} {
+			if v := runJSON[model.HistoryView](s, "history", filter); len(v.Jobs) != want || v.More != (want == 7 || want == 100) {
+				t.Errorf("history %s: got %d jobs and more=%t, want %d", filter, len(v.Jobs), v.More, want)
+			}
+		}
+		time.Sleep(2 * time.Second)
+		if v := runJSON[model.HistoryView](s, "history", "--since=1s"); len(v.Jobs) != 0 {
+			t.Errorf("history --since=1s: got %d jobs, want none", len(v.Jobs))
+		}
+
+		s.run("settings", "set", "history_max_jobs=5")
+		s.want("history", 0, "the history is full")
+		for id, commands := range map[string][]string{
+			app:    {"app", "wait", "why", "kill", "logs", "logs -f"},
+			driver: {"driver status", "driver wait", "why", "kill", "driver kill", "logs", "driver logs"},
+		} {
+			for _, command := range commands {
+				s.want(command+" "+id, cmdutil.ExitUnknownJob, "has expired")
+				s.want(command+" "+id+"999", cmdutil.ExitUnknownJob, "never existed")
+			}
+		}
+		s.want("app app-19", cmdutil.ExitUnknownJob, "need the full ID")
+	})
+}
+
+func TestSimNames_ShownAndAccepted(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		names := map[string]string{"m1": "twin", "m2": "twin", "m3": "third"}
+		c.Tune = func(host string, cfg *masterd.Config, _ *masterd.Deps) { cfg.Name = names[host] }
+		c.StartMasters(3)
+		m := c.Settled(20 * time.Second)
+		s := newSimCLI(t, c, c.Master(0))
+		gpu := c.StartWorkerOn("w1", workerd.Config{Name: "gpu-1", Cores: 4, MemoryMiB: 1024})
+		old := c.StartWorkerOn("w2", workerd.Config{Name: "small", Cores: 1, MemoryMiB: 1024})
+		replacement := c.StartWorkerOn("w3", workerd.Config{Name: "small", Cores: 1, MemoryMiB: 1024})
+		c.AwaitWorkers(3, 10*time.Second)
+		big := model.Profile{Cores: 4, MemoryMiB: 64}
+		app := s.submit("big", big, model.RestartAlways, "sleep", "forever")
+		c.Running(app, 1, 10*time.Second)
+		c.Agree()
+
+		s.want("status", 0, "gpu-1", "third")
+		s.want("operator raft list", 0, "twin", "third")
+		s.want("app "+string(app), 0, fmt.Sprintf("%s (gpu-1)", gpu.ID()))
+		for path, name := range map[string]string{"/": "third", "/workers": "gpu-1", "/apps/" + string(app): "gpu-1"} {
+			if !strings.Contains(s.httpGet(m, path), name) {
+				t.Errorf("%s does not show %s", path, name)
+			}
+		}
+		c.Kill(app)
+		s.want("drain GPU-1", 0, string(gpu.ID()), "gpu-1")
+		waiting := s.submit("big 2", big, model.RestartAlways, "sleep", "forever")
+		s.awaitReason(m, waiting, "(gpu-1)")
+		c.Kill(waiting)
+		s.want("undrain gpu-1", 0, "ALIVE")
+		s.want("drain small", cmdutil.ExitUsage, `2 workers are named "small"`)
+		c.StopWorker(old)
+		s.want("drain small", 0, string(replacement.ID()))
+
+		s.want("operator raft transfer twin", cmdutil.ExitUsage, `2 masters are named "twin"`)
+		s.want("operator raft transfer third", 0)
+		if leader := c.Settled(20 * time.Second); leader != c.Master(2) {
+			t.Errorf("got leader %s, want m3", leader.Host)
+		}
+		renamed := c.Master(1)
+		names["m2"] = "second"
+		c.StopMaster(renamed)
+		c.StartMaster(1)
+		c.Until("the new name", 20*time.Second, func() error {
+			if rec, _ := c.View().Master(renamed.ID()); rec.Name != "second" {
+				return errors.New("not recorded")
+			}
+			return nil
+		})
+		c.DropMaster(renamed)
+		c.Expect--
+		s.want("operator raft leave second", 0, string(renamed.ID()))
+	})
+}

@@ -1,0 +1,192 @@
+package fsm
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+func withHistory(t *testing.T) *world {
+	t.Helper()
+	w := newCluster(t, "prod").withWorkers(1, 8)
+	w.must(raiseLevel(HistoryLevel))
+	return w
+}
+
+// endApps registers and kills n applications, 1 ms apart.
+func (w *world) endApps(n int) (ids []model.AppID) {
+	w.t.Helper()
+	for range n {
+		id := w.after(1).must(regApp(driverSpec())).App
+		w.must(killApp(id))
+		ids = append(ids, id)
+	}
+	return ids
+}
+
+// wantJobs checks the history that follows before. want lists the oldest job first.
+func (w *world) wantJobs(before model.AppID, want ...model.AppID) {
+	w.t.Helper()
+	var got []model.AppID
+	w.v().Jobs(before, func(j *model.JobRecord) bool { got = append(got, j.ID); return true })
+	if slices.Reverse(got); !slices.Equal(got, want) {
+		w.t.Errorf("history: got %v, want %v", got, want)
+	}
+}
+
+// runExecutors runs n executors one after the other, each for a second.
+func (w *world) runExecutors(app model.AppID, n int) {
+	w.t.Helper()
+	for range n {
+		id := w.placed(app, "w1", 1)
+		w.after(1000).report1("w1", ended(app, id, model.ExecutorExited, model.CauseClean, 0, 0))
+	}
+}
+
+func TestHistory_OutlivesTheFullRecords(t *testing.T) {
+	t.Parallel()
+	w := withHistory(t)
+	w.f.check = false // the snapshot below checks the invariants
+	app := w.must(regApp(commandSpec(1, 1, model.RestartNever))).App
+	w.runExecutors(app, 1)
+	driver := w.must(submitDriver(driverOf(false))).Driver
+	w.launch(driver, "w1")
+	w.after(3000).report1("w1", ended(driver.Owner(), 1, model.ExecutorFailed, model.CauseApp, 7, 0))
+	killed := w.endApps(model.MaxEndedApps + 1)[0]
+	for range model.MaxEndedDrivers {
+		w.must(killDriver(w.after(1).must(submitDriver(driverOf(false))).Driver))
+	}
+	if err := w.f.Restore(bytes.NewReader(w.snapshot())); err != nil {
+		t.Fatal(err)
+	}
+
+	for id, want := range map[model.AppID][]any{
+		app:            {"FINISHED", 0, "ann", int64(1000), int64(512_000), model.WorkerID("w1"), model.Secret("")},
+		driver.Owner(): {"FAILED", 7, "ann", int64(3000), int64(1_536_000), model.WorkerID("w1"), model.Secret("")},
+	} {
+		j, ok := w.v().Job(id)
+		if _, full := w.v().Executor(model.ExecutorRef{App: id, Executor: j.Last.ID}); full || !ok {
+			t.Fatalf("%s: in the history %t, in full %t; want only in the history", id, ok, full)
+		}
+		if diff := cmp.Diff(want, []any{j.State, j.ExitCode, j.User, j.CoreMs, j.MemoryMiBMs, j.Last.Worker, j.Last.Secret}); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", id, diff)
+		}
+	}
+	w.rejected(killApp(app), model.RejectAppEnded)
+	w.rejected(killDriver(driver), model.RejectDriverEnded)
+	w.rejected(killApp(driver.Owner()), model.RejectUnknownApp)
+	w.rejected(ownOnly(killApp(killed), "eve"), model.RejectNotOwner)
+	if !w.must(killApp(killed)).Repeated {
+		t.Error("a second kill was not reported as repeated")
+	}
+}
+
+func TestHistory_CountsEvictedAndLateExecutors(t *testing.T) {
+	t.Parallel()
+	w := withHistory(t)
+	w.f.check = false
+	const runs = model.MaxFinishedExecutorsEnded + 5
+	app := w.must(regApp(commandSpec(1, runs+1, model.RestartNever))).App
+	w.runExecutors(app, runs)
+	last := w.placed(app, "w1", 1)
+	kill := killApp(app)
+	kill.GetKillApp().Reason = strings.Repeat("x", model.MaxReasonBytes)
+	w.must(kill)
+	w.after(500).report1("w1", ended(app, last, model.ExecutorKilled, model.CauseKill, -1, 15))
+	if j, _ := w.v().Job(app); j.CoreMs != runs*1000+500 || len(j.Reason) != model.MaxJobReasonBytes {
+		t.Errorf("got %d core-ms and a reason of %d bytes, want %d and %d", j.CoreMs, len(j.Reason), runs*1000+500, model.MaxJobReasonBytes)
+	}
+	if j, _ := w.v().Job(app); int(j.Last.ID) != last || j.FinishedCount[model.CauseClean] != runs || len(j.FinishedCount) != 1 {
+		t.Errorf("got last executor %d and other exits %v, want %d and %d clean ones", j.Last.ID, j.FinishedCount, last, runs)
+	}
+	w.snapshot()
+}
+
+func TestHistory_ExpiresByAgeAndSize(t *testing.T) {
+	t.Parallel()
+	w := withHistory(t)
+	ids := w.endApps(4)
+	w.wantJobs(ids[2], ids[:2]...)
+	w.after(model.DefaultHistoryRetentionMs - 3).must(settle())
+	w.wantJobs("", ids...)
+	w.after(1).rejected(killApp("app-20261201044001-9999"), model.RejectUnknownApp) // changes nothing
+	w.must(settle())
+	w.wantJobs("", ids[1:]...)
+	w.wantJobs(ids[0])
+
+	w.must(setting(model.SettingHistoryRetention, "720h"))
+	w.must(setting(model.SettingHistoryMaxJobs, "2"))
+	w.wantJobs("", ids[2:]...)
+	newest := w.endApps(1)[0]
+	w.wantJobs("", ids[3], newest)
+
+	for _, name := range []string{model.SettingHistoryRetention, model.SettingHistoryMaxJobs} {
+		for _, value := range []string{"0", "-1", "1ms", "2000000", "2000000h"} {
+			w.rejected(setting(name, value), model.RejectInvalid)
+		}
+	}
+}
+
+func TestHistory_ExpiryIsBoundedPerCommand(t *testing.T) {
+	t.Parallel()
+	w := withHistory(t)
+	w.f.check = false
+	w.endApps(maxExpiredJobs + 2)
+	for _, want := range []int{2, 1} {
+		if w.must(setting(model.SettingHistoryMaxJobs, "1")); w.v().CountJobs() != want {
+			t.Errorf("got %d jobs, want %d", w.v().CountJobs(), want)
+		}
+	}
+}
+
+// A master of level 2 would compute another state hash.
+func TestHistory_LeavesNoTraceBelowItsLevel(t *testing.T) {
+	t.Parallel()
+	w := newCluster(t, "prod").withWorkers(1, 8)
+	w.f.check = false
+	const runs = model.MaxFinishedExecutorsEnded + 1
+	app := w.must(regApp(commandSpec(1, runs, model.RestartNever))).App
+	w.runExecutors(app, runs)
+	w.wantJobs("")
+	if a := w.app(app); a.EvictedCoreMs != 0 || a.EvictedMemoryMiBMs != 0 {
+		t.Errorf("got usage %d and %d, want none", a.EvictedCoreMs, a.EvictedMemoryMiBMs)
+	}
+	w.rejected(setting(model.SettingHistoryMaxJobs, "5"), model.RejectFeatureLevel)
+	w.rejected(setting(model.SettingHistoryRetention, "5h"), model.RejectFeatureLevel)
+
+	backup := w.v()
+	w.must(raiseLevel(HistoryLevel))
+	w.wantJobs("", app)
+	restored, err := w.v().Restored(backup, Rollback{Wall: startWall})
+	if err != nil || restored.s.jobs.n != 1 {
+		t.Errorf("restore from level 2: got %v, want a history with the terminated application", err)
+	}
+}
+
+func TestNodeNames_NeedTheirLevelAndAreValidated(t *testing.T) {
+	t.Parallel()
+	named := func(name string) []*replogv1.Command {
+		worker, master := regWorker("w1", 1, 4), regMaster("m1", "127.0.0.1:7070")
+		worker.GetRegisterWorker().Offer.Name, master.GetRegisterMaster().Master.Name = name, name
+		return []*replogv1.Command{worker, master}
+	}
+	w := newCluster(t, "prod")
+	for _, c := range named("rack1-a") {
+		w.rejected(c, model.RejectFeatureLevel)
+	}
+	w.must(raiseLevel(NameLevel))
+	for _, c := range named("rack1-a") {
+		w.must(c)
+	}
+	for _, name := range []string{"a b", "-a", "a/b", "a\x1b[2J", "é", strings.Repeat("a", model.MaxNodeNameBytes+1)} {
+		for _, c := range named(name) {
+			w.rejected(c, model.RejectInvalid)
+		}
+	}
+}
