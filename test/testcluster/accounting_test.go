@@ -21,9 +21,9 @@ func TestSimAccounting_VanishedDriver(t *testing.T) {
 			c.Net.Partition("d1", w.Host)
 		}
 		d := c.StartDriver("vanishing", 2)
-		c.Until("executors are started", 10*time.Second, func() error {
-			if c.Starts() < 2 {
-				return fmt.Errorf("%d are", c.Starts())
+		c.Until("executors are placed", 10*time.Second, func() error {
+			if n := describe(t, c, d.App()).NextExecutor; n < 2 {
+				return fmt.Errorf("%d are", n)
 			}
 			return nil
 		})
@@ -44,9 +44,9 @@ func TestSimAccounting_VanishedDriver(t *testing.T) {
 			return nil
 		})
 		a := describe(t, c, d.App())
-		t.Logf("%s %s after the driver vanished, %d launches: %s", a.State, time.Since(began), c.Starts(), a.Reason)
-		if a.State != model.AppFailed || c.Starts() > 10 {
-			t.Errorf("%s after %s and %d launches, want FAILED and at most ten", a.State, took, c.Starts())
+		t.Logf("%s %s after the driver vanished, %d launches: %s", a.State, time.Since(began), a.NextExecutor, a.Reason)
+		if a.State != model.AppFailed || a.NextExecutor > 10 {
+			t.Errorf("%s after %s and %d launches, want FAILED and at most ten", a.State, took, a.NextExecutor)
 		}
 	})
 }
