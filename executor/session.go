@@ -94,7 +94,8 @@ func (x *executor) session(parent context.Context, conn *rpc.Conn) (welcomed boo
 		return false, causeOf(ctx, err)
 	}
 	x.tasks.adopt(welcome, x.cfg.Cores)
-	x.logger.Info("registered with the driver", "driver", x.cfg.DriverAddr, "adopted", len(welcome.Adopted))
+	// The last line of stderr is quoted if the executor crashes, so this must not be it.
+	x.logger.Debug("registered with the driver", "driver", x.cfg.DriverAddr, "adopted", len(welcome.Adopted))
 
 	fetches := make(chan model.OutputFetch, maxPendingFetches)
 	read := make(chan error, 1)
