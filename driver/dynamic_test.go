@@ -106,3 +106,38 @@ func TestDynamic_ScalesPerProfile(t *testing.T) {
 		t.Errorf("default profile target is %d, want 0", got)
 	}
 }
+
+func TestProgram_ScalesOnDemandUntilSetExecutors(t *testing.T) {
+	var s *sdk
+	s = newSDK(t, func(p *Program) {
+		fn := Register(p, "double", double)
+		p.Run(func(ctx context.Context, app *App) error {
+			ctx, cancel := context.WithCancel(ctx)
+			var wg sync.WaitGroup
+			defer wg.Wait()
+			defer cancel()
+			target := func(profile int) int { return locked(s.cluster, func() int { return s.targets[profile] }) }
+			wg.Go(func() { _, _ = Map(ctx, app, fn, make([]int, 3)) })
+			eventuallySDK(t, "one executor per call", func() bool { return target(0) == 3 })
+			if err := app.SetExecutors(ctx, 7); err != nil {
+				return err
+			}
+			other, err := app.NewProfile(ctx, ProfileSpec{CoresPerTask: 2})
+			if err != nil {
+				return err
+			}
+			for n := 1; n <= 3; n++ { // each round takes a step of the allocator
+				wg.Go(func() { _, _ = Call(ctx, app, fn, 0) })
+				wg.Go(func() { _, _ = Call(ctx, app, fn, 0, WithProfile(other)) })
+				eventuallySDK(t, "the other profile scales", func() bool { return target(1) == n })
+			}
+			if got := target(0); got != 7 {
+				t.Errorf("got a target of %d after SetExecutors, want 7", got)
+			}
+			return nil
+		})
+	})
+	if code := s.run(t.Context(), nil); code != CodeOK {
+		t.Fatalf("exit code %d\n%s", code, &s.stderr)
+	}
+}

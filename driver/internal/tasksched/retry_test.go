@@ -363,3 +363,19 @@ func TestSimStartFailure_IsReportedOncePerWorker(t *testing.T) {
 		}
 	})
 }
+
+func TestCrash_WaitsForConfirmationOfNewExecutors(t *testing.T) {
+	t.Parallel()
+	r := start(t, nil)
+	r.submit("poison")
+	r.cluster.place(0, 1)
+	r.join(r.addr, 0).Tasks(1)
+	r.cluster.announce(model.DriverExecutor{ID: 0, State: model.ExecutorFailed, Cause: model.CauseApp})
+	r.cluster.place(1, 1)
+	next := r.join(r.addr, 1)
+	if got := r.Executors(t.Context()); got[0].Running != 0 {
+		t.Errorf("got %+v, want no task before the leader has confirmed the executor", got)
+	}
+	r.cluster.announce(model.DriverExecutor{ID: 1, Worker: "w", Cores: 1, State: model.ExecutorRunning})
+	next.Tasks(1)
+}
