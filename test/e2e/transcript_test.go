@@ -177,6 +177,7 @@ func newMask(t *testing.T) []masking {
 		{`\bapp-\d{14}-`, "app-TIME-"},
 		{`\bworker-\d{14}-[0-9a-f]+\b`, "WORKER"},
 		{`\bmaster-[0-9a-f]{12}\b`, "MASTER"},
+		{`(?m) master-\d$`, " NAME"}, // any of them may lead
 		{`\bhearth-[0-9a-f]{16}\b`, "CLUSTER"},
 		{`127\.0\.0\.1:\d+`, "ADDRESS"},
 		{`(?m) (devel|v\d+\.\d+\.\d+\S*)( |$)`, " VERSION$2"},

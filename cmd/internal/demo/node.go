@@ -18,7 +18,7 @@ type node struct {
 }
 
 func (c Config) start(name string, args []string, sec *security) (*node, error) {
-	argv := slices.Concat(args, sec.args(name), []string{"--data-dir", c.nodeDir(name)})
+	argv := slices.Concat(args, sec.args(name), []string{"--data-dir", c.nodeDir(name), "--name", name})
 	cmd := exec.Command(c.Exe, argv...) //nolint:gosec,noctx // our own binary, which may outlive this process
 	cmd.Dir, cmd.Env = c.Dir, c.childEnv()
 	p, err := localcluster.Start(c.Dir, name, cmd)
