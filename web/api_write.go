@@ -50,7 +50,7 @@ func (h *Handler) v1Submit(w http.ResponseWriter, r *http.Request) error {
 		err = protojson.Unmarshal(body, &in)
 	}
 	if err != nil {
-		return invalid("request body: %v; it must be a JSON object with the fields of SubmitRequest in /v1/openapi.json", err)
+		return invalid("request body: %v; it must be a JSON object such as %s, with the fields of SubmitRequest in /v1/openapi.json", err, exampleBody)
 	}
 	spec, err := specOf(&in)
 	if err != nil {

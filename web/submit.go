@@ -14,14 +14,21 @@ import (
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
 )
 
+const (
+	exampleBody = `{"command": ["echo", "hello"]}`
+	// anonymousUser owns submissions without credentials. The leader replaces it with an
+	// authenticated name.
+	anonymousUser = "http"
+)
+
 // specOf converts a request to a valid spec, with the defaults of `hearth submit`. The error lists
 // all invalid fields.
 func specOf(in *apiv1.SubmitRequest) (model.AppSpec, error) {
 	if len(in.GetCommand()) == 0 {
-		return model.AppSpec{}, invalid(`command: must not be empty; send a body such as {"command": ["echo", "hello"]}`)
+		return model.AppSpec{}, invalid("command: must not be empty; send a body such as %s", exampleBody)
 	}
 	spec := model.AppSpec{
-		Kind: model.AppKindCommand, Name: cmp.Or(in.GetName(), model.ProgramName(in.GetCommand()[0], "command")),
+		Kind: model.AppKindCommand, User: anonymousUser, Name: cmp.Or(in.GetName(), model.ProgramName(in.GetCommand()[0], "command")),
 		Command: model.Command{Argv: in.GetCommand(), Dir: in.GetChdir()}, Profile: model.Profile{Cores: int(cmp.Or(in.GetCores(), 1))},
 		CoresMax: int(in.GetMaxCores()), MinExecutors: int(in.GetMinExecutors()),
 		Queue: in.GetQueue(), Require: in.GetRequire(), Prefer: in.GetPrefer(),
