@@ -84,7 +84,8 @@ func (k WebActions) forward(r *http.Request, send func(context.Context, rpc.Mast
 	if err != nil {
 		return err
 	}
-	if err := send(ctx, rpc.NewMasterClient(conn), rpc.CallInfo{RequestID: "web-" + rand.Text(), Base: k.Policy.View().Index()}); err != nil {
+	call := rpc.CallInfo{RequestID: "web-" + rand.Text(), Base: k.Policy.View().Index()}
+	if err := send(ctx, rpc.NewMasterClient(conn), call); err != nil { //nolint:contextcheck // ctx derives from r
 		return err
 	}
 	// Let the client read its write from this master. The write stands even if this times out.
