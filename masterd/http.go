@@ -73,7 +73,13 @@ func (m *Master) serveHTTP(ctx context.Context) error {
 		},
 	})
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return usage.Run(ctx) })
+	g.Go(func() error {
+		select {
+		case <-m.ready: // until then, the replica may look like an empty cluster
+		case <-ctx.Done():
+		}
+		return usage.Run(ctx)
+	})
 	g.Go(func() error { return m.serveOn(ctx, m.httpLis, handler) })
 	if m.uiLis != nil {
 		g.Go(func() error { return m.serveOn(ctx, m.uiLis, handler.IsolatedProxy()) })
