@@ -91,10 +91,13 @@ type registrar interface {
 func register(ctx context.Context, c registrar, spec model.AppSpec) (string, error) {
 	resp, err := c.RegisterApp(ctx, spec)
 	rejected, ok := errors.AsType[*model.RejectedError](err)
-	tooNew := ok && rejected.Reason == model.RejectFeatureLevel || errors.Is(err, model.ErrInvalid) // the latter from an older master
-	if tooNew && spec.Restart == model.RestartOnFailure && spec.Completions == 1 && spec.Retries == 0 {
+	oldMaster := errors.Is(err, model.ErrInvalid) && strings.Contains(err.Error(), string(model.RestartOnFailure))
+	switch tooNew := oldMaster || ok && rejected.Reason == model.RejectFeatureLevel; {
+	case tooNew && spec.Completions == 1 && spec.Retries == 0:
 		spec.Restart = model.RestartNever
 		resp, err = c.RegisterApp(ctx, spec.WithIndex(0))
+	case oldMaster:
+		err = fmt.Errorf("%w: job arrays and --retries need feature level 3; upgrade all masters, then run `hearth operator upgrade finalize`", model.ErrRejected)
 	}
 	return string(resp.App), err
 }

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -116,11 +117,14 @@ func (c *oldCluster) RegisterApp(_ context.Context, spec model.AppSpec) (model.R
 }
 
 func TestSubmit_BelowFeatureLevel3(t *testing.T) {
-	for _, rejection := range []error{&model.RejectedError{Reason: model.RejectFeatureLevel}, model.ErrInvalid} {
+	for _, rejection := range []error{
+		&model.RejectedError{Reason: model.RejectFeatureLevel, Text: "needs feature level 3"},
+		fmt.Errorf(`%w: restart "on-failure": must be "always" or "never"`, model.ErrInvalid),
+	} {
 		c := &oldCluster{err: rejection}
 		for args, works := range map[string]bool{"true": true, "--retries 1 true": false, "--completions 2 true": false} {
 			spec, _ := specOf(t, nil, strings.Fields(args)...)
-			if _, err := register(t.Context(), c, spec); (err == nil) != works {
+			if _, err := register(t.Context(), c, spec); (err == nil) != works || err != nil && !strings.Contains(err.Error(), "feature level 3") {
 				t.Errorf("%s: error %v, want success %t", args, err, works)
 			}
 		}
