@@ -13,8 +13,10 @@ const (
 	BaseFeatureLevel = 1
 	// MaxFeatureLevel is the highest level that this version supports.
 	MaxFeatureLevel = 3
-	// HistoryLevel enables the job history, and NameLevel the names of masters and workers.
-	HistoryLevel, NameLevel = 3, 3
+	// HistoryLevel enables the job history.
+	HistoryLevel = 3
+	// NameLevel enables the names of masters and workers.
+	NameLevel = 3
 )
 
 // minLevel returns the feature level that a command needs. Every command kind and command field
