@@ -52,7 +52,12 @@ func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorSt
 		if !t.runsTasks(a) || countsAgainstApp(a, e) {
 			t.countFailure(a, e)
 		}
-	case model.CauseNone, model.CauseInfra, model.CauseKill:
+	case model.CauseInfra:
+		// A service that kills the supervisor must not be restarted without a delay or a limit.
+		if e.LostInCrash() && a.Spec.Kind == model.AppKindCommand && a.Spec.Restart == model.RestartAlways && t.meta.featureLevel >= 3 {
+			t.countFailure(a, e)
+		}
+	case model.CauseNone, model.CauseKill:
 	}
 }
 

@@ -38,8 +38,8 @@ func (t *tx) handleJobExit(a *model.App, e *model.Executor) {
 		acquit(j, e.Worker)
 	case model.CauseApp, model.CauseStart:
 		t.failAttempt(a, e)
-	case model.CauseNone, model.CauseInfra, model.CauseKill: // not the job's fault
-		j.Waiting = append(j.Waiting, *e.Job)
+	case model.CauseNone, model.CauseInfra, model.CauseKill:
+		requeue(a, e)
 	}
 	switch total := a.Spec.Completions; {
 	case a.Completed+j.Failed < total:
@@ -53,6 +53,20 @@ func (t *tx) handleJobExit(a *model.App, e *model.Executor) {
 		t.endApp(a, model.AppFailed, a.ExitCode, fmt.Sprintf("%d of %d indexes failed (%s); index %s",
 			j.Failed, total, model.FormatIndexes(listed, j.Failed), j.FirstFailure))
 	}
+}
+
+// requeue runs e's index again without using a retry. Supervisor crashes are bounded, because the
+// index may be their cause.
+func requeue(a *model.App, e *model.Executor) {
+	x := *e.Job
+	if e.LostInCrash() {
+		x.Crashes++
+	}
+	if x.Crashes >= model.MaxCrashes {
+		failIndex(a, e)
+		return
+	}
+	a.Job.Waiting = append(a.Job.Waiting, x)
 }
 
 // failAttempt queues e's index for a retry, or fails it.

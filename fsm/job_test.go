@@ -148,3 +148,23 @@ func TestJob_ExcludesRepeatOffender(t *testing.T) {
 	}
 	j.wantExcluded() // never all workers
 }
+
+func TestJob_SupervisorCrashesAreBounded(t *testing.T) {
+	t.Parallel()
+	j := newJob(t, 1, jobSpec(1, 0))
+	crash := func(app model.AppID, id int) {
+		r := ended(app, id, model.ExecutorLost, model.CauseInfra, -1, 0)
+		r.Reason = model.ReasonSupervisorCrashed
+		j.report1("w1", r)
+	}
+	for range model.MaxCrashes {
+		crash(j.id, j.start("w1", 0))
+	}
+	j.wantEnd(model.AppFailed, 1, model.ReasonSupervisorCrashed)
+
+	service := j.must(regApp(commandSpec(1, 0, model.RestartAlways))).App
+	crash(service, j.placed(service, "w1", 1))
+	if got := len(j.app(service).Failures); got != 1 {
+		t.Errorf("the service has %d failures, want 1", got)
+	}
+}

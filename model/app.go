@@ -318,9 +318,20 @@ type Executor struct {
 // Ref returns the executor's cluster-wide ID.
 func (e *Executor) Ref() ExecutorRef { return ExecutorRef{App: e.App, Executor: e.ID} }
 
+// ReasonSupervisorCrashed is the reason of an executor that was lost because its parent process, the
+// worker's supervisor, died. Any executor of the worker may have killed it.
+const ReasonSupervisorCrashed = "the worker's supervisor crashed or was killed"
+
+// LostInCrash reports whether the executor was lost with ReasonSupervisorCrashed.
+func (e *Executor) LostInCrash() bool {
+	return e.Cause == CauseInfra && e.Reason == ReasonSupervisorCrashed
+}
+
 // Failure returns a human-readable description of how the executor failed.
 func (e *Executor) Failure() string {
 	switch {
+	case e.LostInCrash():
+		return e.Reason
 	case e.Cause == CauseStart:
 		return describeExit("process", "could not be started", e.Reason)
 	case e.Signal > 0:

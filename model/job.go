@@ -21,6 +21,8 @@ const (
 	MaxFailedIndexes = 1000
 	// MaxWorkersTried is the number of workers that an index tries before it returns to the first.
 	MaxWorkersTried = 16
+	// MaxCrashes is the number of supervisor crashes after which an index fails.
+	MaxCrashes = 5
 	// RetryWaitMs is how long a retry waits for a different worker while the job runs on no other.
 	RetryWaitMs = 10 * 1000
 )
@@ -42,6 +44,7 @@ type JobIndex struct {
 	Failures   int        // counted against AppSpec.Retries
 	FailedOn   []WorkerID // workers that the next attempt avoids
 	FailedTick int64
+	Crashes    int // attempts that were lost in a supervisor crash
 }
 
 // Suspect is a worker on which a job has had failures since its last success there.

@@ -151,7 +151,11 @@ func (a *agent) start(ctx context.Context, e startJob) {
 			return
 		}
 	}
+	a.supervisor.used.Store(true)
 	started, err := k.Start(ctx, req)
+	if errors.Is(err, supervisor.ErrDisconnected) {
+		err = errors.Join(reconcile.ErrSupervisorCrashed, err)
+	}
 	if err != nil {
 		if ctx.Err() != nil { // the process may have started anyway
 			_ = k.Kill(context.WithoutCancel(ctx), e.Ref.String(), 0)

@@ -18,7 +18,7 @@ const (
 	maxDownQueue      = 1024 // leader requests waiting for the agent
 	maxBatch          = 256  // calls and requests that share one journal write
 
-	// The worker exits if its supervisor crashes more often than this.
+	// The worker exits if its supervisor crashes more often than this without starting a process.
 	maxSupervisorRestarts   = 3
 	supervisorRestartWindow = 10 * time.Minute
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -18,10 +19,10 @@ import (
 // supervisorDir is the supervisor's state directory below the data directory.
 const supervisorDir = "supervisor"
 
-// ErrSupervisorLost is returned by Run if the supervisor crashes repeatedly.
+// ErrSupervisorLost is returned by Run if the supervisor crashes repeatedly without starting a process.
 var ErrSupervisorLost = errors.New("process supervisor crashed too often")
 
-// supervisorConn holds the connection to the current supervisor. get is safe for concurrent use;
+// supervisorConn holds the connection to the current supervisor. get and used are safe for concurrent use;
 // only the agent and its jobs may use the other methods.
 type supervisorConn struct {
 	log      hclog.Logger
@@ -31,7 +32,8 @@ type supervisorConn struct {
 	mu     sync.Mutex
 	client Runner // nil while there is none
 
-	crashes []time.Time // within supervisorRestartWindow
+	used    atomic.Bool // a process was started since the last crash
+	crashes []time.Time // of unused supervisors, within supervisorRestartWindow
 	kept    bool        // handed over to the next worker process
 }
 
@@ -102,7 +104,10 @@ func (a *agent) replaceSupervisor(c Runner) {
 	err := c.Err()
 	_ = k.take()
 	now := time.Now()
-	k.crashes = append(slices.DeleteFunc(k.crashes, func(t time.Time) bool { return now.Sub(t) > supervisorRestartWindow }), now)
+	// A job can kill its parent, and that must not stop the worker.
+	if !k.used.Swap(false) {
+		k.crashes = append(slices.DeleteFunc(k.crashes, func(t time.Time) bool { return now.Sub(t) > supervisorRestartWindow }), now)
+	}
 	if len(k.crashes) > maxSupervisorRestarts {
 		a.fail = fmt.Errorf("%w (%d times within %s, see supervisor/supervisor.log in the data directory): %w", ErrSupervisorLost, len(k.crashes),
 			supervisorRestartWindow, errors.Join(err, c.Close()))
@@ -119,7 +124,7 @@ func (a *agent) replaceSupervisor(c Runner) {
 				a.fail = fmt.Errorf("replace the supervisor: %w", err)
 				return
 			}
-			a.perform(a.table.Attach(slices.DeleteFunc(entries, isShuffleService), time.Now()))
+			a.perform(a.table.Reattach(slices.DeleteFunc(entries, isShuffleService), time.Now()))
 			if a.shuffle != nil {
 				a.shuffle.notify()
 			}

@@ -852,6 +852,7 @@ func modelJobIndexToPReplogv1JobIndex(source model.JobIndex) *v1.JobIndex {
 		}
 	}
 	replogv1JobIndex.FailedTick = source.FailedTick
+	replogv1JobIndex.Crashes = encodeInt32(source.Crashes)
 	return &replogv1JobIndex
 }
 
@@ -901,6 +902,7 @@ func pModelJobIndexToPReplogv1JobIndex(source *model.JobIndex) *v1.JobIndex {
 			}
 		}
 		replogv1JobIndex.FailedTick = (*source).FailedTick
+		replogv1JobIndex.Crashes = encodeInt32((*source).Crashes)
 		pReplogv1JobIndex = &replogv1JobIndex
 	}
 	return pReplogv1JobIndex
@@ -1026,6 +1028,7 @@ func pReplogv1JobIndexToModelJobIndex(source *v1.JobIndex) model.JobIndex {
 			}
 		}
 		modelJobIndex.FailedTick = (*source).FailedTick
+		modelJobIndex.Crashes = decodeInt32((*source).Crashes)
 	}
 	return modelJobIndex
 }
@@ -1043,6 +1046,7 @@ func pReplogv1JobIndexToPModelJobIndex(source *v1.JobIndex) *model.JobIndex {
 			}
 		}
 		modelJobIndex.FailedTick = (*source).FailedTick
+		modelJobIndex.Crashes = decodeInt32((*source).Crashes)
 		pModelJobIndex = &modelJobIndex
 	}
 	return pModelJobIndex

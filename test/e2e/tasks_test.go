@@ -97,6 +97,15 @@ func TestRun_ContainsFailures(t *testing.T) {
 	})
 }
 
+func TestSubmit_JobThatKillsTheSupervisor(t *testing.T) {
+	c := newCluster(t, size{masters: 1, workers: 1})
+	r := c.run(t, "submit", "--wait", "--", "sh", "-c", "kill -9 $PPID; sleep 60").wantCode(t, 1)
+	if !strings.Contains(r.stdout+r.stderr, model.ReasonSupervisorCrashed) {
+		t.Errorf("the output does not name the cause: %s%s", r.stdout, r.stderr)
+	}
+	c.run(t, "submit", "--wait", "--", "true").wantCode(t, 0) // the worker has survived
+}
+
 func TestRun_AllocatesPerTask(t *testing.T) {
 	testtier.Long(t)
 	c := newCluster(t, size{masters: 1, workers: 1})

@@ -101,10 +101,19 @@ func (t *Table) Records() []state.Record {
 // RecordEstimate approximates len(t.Records()) in constant time.
 func (t *Table) RecordEstimate() int { return 2*len(t.tombstones) + 2*len(t.execs) + len(t.ended) }
 
-// Attach reconciles the table with the supervisor's process list after the worker or the supervisor
-// has restarted. It adopts running processes, records exits, and marks executors that the
-// supervisor does not know as LOST.
+// Attach reconciles the table with the supervisor's process list after the worker has restarted.
+// It adopts running processes, records exits, and marks executors that the supervisor does not know
+// as LOST.
 func (t *Table) Attach(entries []supervisor.Entry, now time.Time) []Effect {
+	return t.attach(entries, now, "process lost when the worker or its supervisor restarted")
+}
+
+// Reattach is like Attach, for a supervisor that replaces a crashed one.
+func (t *Table) Reattach(entries []supervisor.Entry, now time.Time) []Effect {
+	return t.attach(entries, now, model.ReasonSupervisorCrashed)
+}
+
+func (t *Table) attach(entries []supervisor.Entry, now time.Time, lostReason string) []Effect {
 	var out []Effect
 	seen := make(map[model.ExecutorRef]bool, len(entries))
 	for _, k := range entries {
@@ -123,7 +132,7 @@ func (t *Table) Attach(entries []supervisor.Entry, now time.Time) []Effect {
 		case e.fetch != nil:
 			out = append(out, t.resume(e)...)
 		default:
-			out = append(out, t.finish(e, lost(e.ref, "process lost when the worker or its supervisor restarted"))...)
+			out = append(out, t.finish(e, lost(e.ref, lostReason))...)
 		}
 	}
 	return append(out, t.PendingCleanups()...)

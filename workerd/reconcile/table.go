@@ -3,6 +3,7 @@
 package reconcile
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -255,6 +256,8 @@ func (t *Table) StartFailed(ref model.ExecutorRef, err error, outage bool) []Eff
 			Ref: ref, State: model.ExecutorKilled, Cause: model.CauseKill, ExitCode: -1,
 			Reason: withReason("killed before it was started", e.kill.reason),
 		})
+	case errors.Is(err, ErrSupervisorCrashed) && e.kill == nil:
+		return t.finish(e, lost(ref, model.ReasonSupervisorCrashed))
 	case outage || e.kill != nil:
 		return t.finish(e, lost(ref, clip(err.Error())))
 	}

@@ -2437,6 +2437,7 @@ type JobIndex struct {
 	Failures      int32                  `protobuf:"varint,2,opt,name=failures,proto3" json:"failures,omitempty"`
 	FailedOn      []string               `protobuf:"bytes,3,rep,name=failed_on,json=failedOn,proto3" json:"failed_on,omitempty"`
 	FailedTick    int64                  `protobuf:"varint,4,opt,name=failed_tick,json=failedTick,proto3" json:"failed_tick,omitempty"`
+	Crashes       int32                  `protobuf:"varint,5,opt,name=crashes,proto3" json:"crashes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2495,6 +2496,13 @@ func (x *JobIndex) GetFailedOn() []string {
 func (x *JobIndex) GetFailedTick() int64 {
 	if x != nil {
 		return x.FailedTick
+	}
+	return 0
+}
+
+func (x *JobIndex) GetCrashes() int32 {
+	if x != nil {
+		return x.Crashes
 	}
 	return 0
 }
@@ -4121,13 +4129,14 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06failed\x18\x03 \x01(\x05R\x06failed\x12%\n" +
 	"\x0efailed_indexes\x18\x04 \x03(\x05R\rfailedIndexes\x12#\n" +
 	"\rfirst_failure\x18\x05 \x01(\tR\ffirstFailure\x125\n" +
-	"\bsuspects\x18\x06 \x03(\v2\x19.hearth.replog.v1.SuspectR\bsuspects\"z\n" +
+	"\bsuspects\x18\x06 \x03(\v2\x19.hearth.replog.v1.SuspectR\bsuspects\"\x94\x01\n" +
 	"\bJobIndex\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x05R\x05index\x12\x1a\n" +
 	"\bfailures\x18\x02 \x01(\x05R\bfailures\x12\x1b\n" +
 	"\tfailed_on\x18\x03 \x03(\tR\bfailedOn\x12\x1f\n" +
 	"\vfailed_tick\x18\x04 \x01(\x03R\n" +
-	"failedTick\"\\\n" +
+	"failedTick\x12\x18\n" +
+	"\acrashes\x18\x05 \x01(\x05R\acrashes\"\\\n" +
 	"\aSuspect\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x1a\n" +
 	"\bfailures\x18\x02 \x01(\x05R\bfailures\x12\x1d\n" +
