@@ -137,9 +137,12 @@ func openInputs(p *plan, stdin io.Reader) (in *inputs, err error) {
 		sep = 0
 	}
 	var all []source
-	for _, s := range p.Sources {
+	for i, s := range p.Sources {
 		switch s.File {
 		case "":
+			if len(s.Args) == 0 { // GNU parallel would read standard input
+				return in, fmt.Errorf("%w: input source %d is empty; put inputs after :::, or omit ::: to read standard input", model.ErrInvalid, i+1)
+			}
 			list := &listSource{}
 			for _, arg := range s.Args { // as in GNU parallel, one argument can hold several lines
 				list.rest = append(list.rest, strings.Split(arg, string(rune(sep)))...)

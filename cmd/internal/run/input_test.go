@@ -102,6 +102,8 @@ func TestInputs_RejectsInvalid(t *testing.T) {
 	}{
 		"missing file":               {Options{Sources: []Source{{File: "/does/not/exist"}}}, "", model.ErrInvalid},
 		"product with an empty list": {Options{Sources: lists(numbers(2), nil)}, "", model.ErrInvalid},
+		"only an empty list":         {Options{Sources: lists(nil)}, "a\n", model.ErrInvalid},
+		"product with an empty file": {Options{Sources: []Source{{File: "-"}, {Args: numbers(2)}}}, "", model.ErrInvalid},
 		"an enormous line":           {Options{}, strings.Repeat("x", MaxInputBytes+2), model.ErrTooLarge},
 		"a NUL in a line":            {Options{}, "a\x00b\n", model.ErrInvalid},
 		"too many combinations":      {Options{Sources: lists(wide, wide)}, "", model.ErrTooLarge},
