@@ -65,7 +65,8 @@ func New(cfg Config) (*Driver, error) {
 // Run listens for executors, registers the application and blocks until it terminates. It returns
 // nil after Finish, an *AppEndedError if the cluster or an operator terminates the application, and
 // an error wrapping ctx.Err() if ctx is done. Without Finish, the cluster terminates the
-// application after scheduler.driver_timeout. Run may be called only once.
+// application after scheduler.driver_timeout. Run fails the application if no worker can connect
+// to the driver. It may be called only once.
 func (d *Driver) Run(ctx context.Context) error {
 	if d.started.Swap(true) {
 		return fmt.Errorf("run driver: %w: already started", model.ErrConflict)
@@ -111,7 +112,20 @@ func (d *Driver) run(ctx context.Context) error {
 	err = d.sched.Serve(ctx, session, sessionEnded, serverEnded)
 	cancel()
 	wg.Wait()
+	if errors.Is(err, tasksched.ErrUnreachable) {
+		return errors.Join(err, d.fail(ctx, err))
+	}
 	return err
+}
+
+// fail reports the application as FAILED, so that the leader stops launching its executors.
+func (d *Driver) fail(ctx context.Context, cause error) error {
+	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
+	defer cancel()
+	app := d.app.Load()
+	return d.cfg.Client.FinishApp(ctx, model.FinishAppRequest{
+		App: app.App, Token: app.Token, State: model.AppFailed, Reason: model.TrimReason(cause.Error()), ExitCode: CodeFault,
+	})
 }
 
 func (d *Driver) listen(ctx context.Context) (net.Listener, error) {

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/hearthd/hearth/model"
@@ -43,20 +42,17 @@ func (c *cluster) awaitRelease(t *testing.T, name, gate string) {
 	}
 }
 
-// wantUnreachable checks that cmd, which advertises 127.0.0.2 but does not listen there, says why
-// nothing starts.
+// wantUnreachable checks that cmd, which advertises 127.0.0.2 but does not listen there, fails and
+// says why.
 func (c *cluster) wantUnreachable(t *testing.T, name string, cmd *command) {
 	t.Helper()
-	c.awaitNamed(t, name, "a second executor has failed", func(v model.AppView) string {
-		if len(v.Executors)-len(live(v)) < 2 {
-			return "not yet"
+	cmd.wait(t).wantCode(t, 255).wantStderr(t, "no worker has reached the driver", "cannot connect to driver at 127.0.0.2:", "connection refused", "--advertise")
+	c.awaitNamed(t, name, "it has failed", func(v model.AppView) string {
+		if v.State != model.AppFailed {
+			return string(v.State)
 		}
 		return ""
 	})
-	if err := cmd.cmd.Process.Signal(syscall.SIGINT); err != nil {
-		t.Fatal(err)
-	}
-	cmd.wait(t).wantStderr(t, "executor 0 on worker ", "cannot connect to driver at 127.0.0.2:", "connection refused", "--advertise")
 }
 
 func wantLines(t *testing.T, r result, text string, n int) {

@@ -73,7 +73,7 @@ func Run(ctx context.Context, o Options, deps Deps) (Summary, int, error) {
 	r := &runner{p: p, deps: deps, in: in, log: log, losses: make(chan string, maxLossNotes)}
 	sum, code, err := r.run(ctx)
 	sum.Elapsed = time.Since(started)
-	if code == CodeFault && err != nil && sum.App != "" {
+	if code == CodeFault && err != nil && r.ready.Load() {
 		err = fmt.Errorf("%w\n%s", err, p.resumeHint(len(continued) > 0))
 	}
 	return sum, code, err
@@ -121,6 +121,8 @@ type runner struct {
 	drv  *driver.Driver
 
 	ready atomic.Bool // an executor has connected
+	// startFailed is when a worker was last reported as unable to start an executor.
+	startFailed atomic.Pointer[time.Time]
 
 	// losses carries messages about lost executors to the engine, because the driver's observer
 	// must not block on stderr. lost counts them and never exceeds the channel's capacity.
@@ -279,6 +281,9 @@ func (r *runner) observe(e driver.Event) {
 	if e.Kind == driver.EventExecutorReady {
 		r.ready.Store(true)
 	}
+	if e.Kind == driver.EventStartFailed {
+		r.startFailed.Store(&e.At)
+	}
 	line := ""
 	switch {
 	case e.Kind == driver.EventExecutorEnded && e.Tasks > 0:
@@ -299,9 +304,10 @@ func (r *runner) observe(e driver.Event) {
 
 // waiting prints why nothing is running yet. It returns false once an executor has connected.
 func (r *runner) waiting(ctx context.Context, stderr io.Writer) bool {
-	switch app := r.drv.App(); {
+	switch app, failed := r.drv.App(), r.startFailed.Load(); {
 	case r.ready.Load():
 		return false
+	case failed != nil && time.Since(*failed) < noticeAgain: // the cause has just been printed
 	case app != "":
 		note(stderr, "%s is waiting for executors: %s", app, client.Reason(ctx, r.deps.Client, string(app)))
 	default:

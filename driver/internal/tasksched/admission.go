@@ -151,6 +151,7 @@ func (l *loop) accept(ex *executorEntry, h helloMsg) {
 		ex.readyAt = time.Now()
 	}
 	ex.ready, ex.suspect, ex.lastContact = true, false, time.Now()
+	l.reach.connected = true
 	if !ex.info.State.Confirmed() {
 		l.session.Confirm(ex.info.ID)
 	}

@@ -31,6 +31,7 @@ func (l *loop) announced(e model.DriverExecutor) {
 		return
 	case e.Ended():
 		l.reportStartFailure(e)
+		l.reach.record(e)
 		if ex == nil {
 			l.gone.add(e.ID)
 			break

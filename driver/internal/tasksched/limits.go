@@ -89,6 +89,9 @@ const (
 	announcePoll = 50 * time.Millisecond
 	// noticeAfter is the delay before warning about a profile without executors.
 	noticeAfter = 10 * time.Second
+	// unreachableAfter is how long the leader may try other workers after the first one has failed
+	// to connect to the driver.
+	unreachableAfter = 10 * time.Second
 	// heartbeatInterval is sent to executors in the welcome message.
 	heartbeatInterval = time.Second
 	// helloTimeout limits the wait for a stream's first message.

@@ -54,6 +54,7 @@ type loop struct {
 
 	exclusions exclusions
 	move       move
+	reach      reachability
 	// startFailed holds the workers for which a start failure has been reported.
 	startFailed map[model.WorkerID]bool
 	// idleCrashes counts the executors since the last result that crashed soon after connecting,
@@ -107,6 +108,9 @@ func (l *loop) run(ctx context.Context, sessionEnded, serverEnded <-chan error) 
 			l.decommission()
 		case <-tick.C:
 			l.tick(time.Now())
+			if err := l.checkReachable(); err != nil {
+				return err
+			}
 		case err := <-l.exclusions.responses:
 			l.exclusionsSynced(err)
 		case <-l.locality.wake():

@@ -379,3 +379,45 @@ func TestCrash_WaitsForConfirmationOfNewExecutors(t *testing.T) {
 	r.cluster.announce(model.DriverExecutor{ID: 1, Worker: "w", Cores: 1, State: model.ExecutorRunning})
 	next.Tasks(1)
 }
+
+func TestSimUnreachable_StopsUnlessAnotherWorkerMayConnect(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		connected int
+		starting  model.WorkerID
+		stops     bool
+	}{
+		"only failures":              {0, "x", true},
+		"another worker is starting": {0, "y", false},
+		"an executor has connected":  {1, "x", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			leaktest.Bubble(t, func(t *testing.T) {
+				f := (&farm{room: threeWorkers(), target: tc.connected}).start(t)
+				time.Sleep(time.Second)
+				f.locked(func() {
+					f.target = 0
+					for _, exit := range f.live {
+						exit(model.CauseInfra)
+					}
+				})
+				f.updates.ExecutorChanged(model.DriverExecutor{
+					ID: 8, Worker: "x", State: model.ExecutorFailed, Cause: model.CauseStart,
+					Reason: "could not be started: cannot connect to driver at h:1",
+				})
+				f.updates.ExecutorChanged(model.DriverExecutor{ID: 9, Worker: tc.starting, Cores: 1, State: model.ExecutorLaunching})
+				time.Sleep(2 * unreachableAfter)
+				select {
+				case <-f.Done():
+					if !tc.stops || !strings.Contains(f.Err().Error(), "cannot connect to driver at h:1") {
+						t.Errorf("stopped with %v", f.Err())
+					}
+				default:
+					if tc.stops {
+						t.Error("the driver is still running")
+					}
+				}
+			})
+		})
+	}
+}
