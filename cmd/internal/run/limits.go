@@ -35,6 +35,8 @@ const (
 	cancelGrace = 5 * time.Second
 	// finishTimeout limits the time spent reporting the application's exit.
 	finishTimeout = 15 * time.Second
+	// interruptTimeout limits that time after an interrupt.
+	interruptTimeout = 3 * time.Second
 )
 
 // Exit codes.

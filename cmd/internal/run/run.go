@@ -228,7 +228,7 @@ func (r *runner) finish(ctx context.Context, e *engine, err error, stopDriver fu
 // end reports the application's exit and stops the driver. Failing to report is only a warning,
 // because the work is done and the cluster will time the application out.
 func (r *runner) end(ctx context.Context, stopDriver func(), driverErr <-chan error, stderr io.Writer, state model.AppState, reason string, code int) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
+	ctx, cancel := finishContext(ctx)
 	defer cancel()
 	stop := context.AfterFunc(ctx, stopDriver)
 	defer stop()
@@ -257,6 +257,17 @@ func (r *runner) end(ctx context.Context, stopDriver func(), driverErr <-chan er
 		note(stderr, "failed to report exit of %s: %v; the cluster will time it out", r.drv.App(), err)
 	}
 	r.driverEnded(<-driverErr)
+}
+
+// finishContext returns a context that expires after finishTimeout, or interruptTimeout after ctx is
+// done.
+func finishContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	finish, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(interruptTimeout, cancel) })
+	return finish, func() {
+		stop()
+		cancel()
+	}
 }
 
 // driverEnded logs the result of an intentional driver shutdown.

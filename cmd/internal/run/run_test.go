@@ -18,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/driver"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/leaktest"
 )
 
 func numbers(n int) []string {
@@ -250,6 +251,21 @@ func TestRun_AbortSkipsCleanup(t *testing.T) {
 	if took := time.Since(began); r.code != CodeInterrupted || took > cancelGrace {
 		t.Errorf("code %d after %s", r.code, took)
 	}
+}
+
+func TestFinishContext_InterruptShortensTimeout(t *testing.T) {
+	t.Parallel()
+	leaktest.Bubble(t, func(t *testing.T) {
+		ctx, interrupt := context.WithTimeout(t.Context(), time.Second)
+		defer interrupt()
+		began := time.Now()
+		finish, cancel := finishContext(ctx)
+		defer cancel()
+		<-finish.Done()
+		if got, want := time.Since(began), time.Second+interruptTimeout; got != want {
+			t.Errorf("expired after %s, want %s", got, want)
+		}
+	})
 }
 
 func TestRun_InterruptBeforeRegistration(t *testing.T) {
