@@ -18,6 +18,7 @@ import (
 type exclusions struct {
 	strikes map[model.WorkerID]int
 	until   map[model.WorkerID]time.Time // the excluded workers
+	refusal map[model.WorkerID]string    // why a task last could not start there
 	starved time.Time                    // since when tasks have had no usable executor, or zero
 
 	// The leader gets the excluded workers and those of the current move, one request at a time.
@@ -29,6 +30,7 @@ type exclusions struct {
 func newExclusions() exclusions {
 	return exclusions{
 		strikes: make(map[model.WorkerID]int), until: make(map[model.WorkerID]time.Time),
+		refusal:  make(map[model.WorkerID]string),
 		requests: make(chan []model.WorkerID, 1), responses: make(chan error, 1),
 	}
 }
@@ -49,8 +51,12 @@ func (l *loop) succeeded(ex *executorEntry, t *task) {
 		if x.strikes[w]++; x.strikes[w] == maxStrikes {
 			x.until[w], x.dirty = time.Now().Add(excludeFor), true
 			l.markExcluded(w, true)
+			cause := "failed there and succeeded elsewhere"
+			if slices.Contains(t.past.refusedBy, w) {
+				cause = "could not start there: " + x.refusal[w]
+			}
 			l.warn(Event{Kind: EventWorkerExcluded, Worker: w, Reason: fmt.Sprintf(
-				"excluding worker %s for %s: %d tasks failed there and succeeded elsewhere", w, model.FormatMs(model.ExclusionMs), maxStrikes)})
+				"excluding worker %s for %s: %d tasks %s", w, model.FormatMs(model.ExclusionMs), maxStrikes, cause)})
 		}
 	}
 }

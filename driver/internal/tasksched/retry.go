@@ -75,6 +75,7 @@ func (l *loop) refused(ex *executorEntry, t *task, r *model.TaskResult) {
 	h := t.history()
 	h.refusedBy = union(h.refusedBy, ex.info.Worker)
 	h.refusal = Result{TaskResult: *r, Host: ex.info.Host, Worker: ex.info.Worker}
+	l.exclusions.refusal[ex.info.Worker] = r.Error
 	l.returned(ex, t)
 }
 

@@ -239,6 +239,20 @@ func TestSimRetry_AvoidsBadWorkers(t *testing.T) {
 	}
 }
 
+func TestSimExclude_NamesWhyTasksCannotStart(t *testing.T) {
+	t.Parallel()
+	leaktest.Bubble(t, func(t *testing.T) {
+		f := (&farm{room: threeWorkers(), target: 8, behave: on(cannotStart, "a")}).start(t)
+		f.run(20, 0)
+		f.locked(func() {
+			i := slices.IndexFunc(f.events, func(e Event) bool { return e.Kind == EventWorkerExcluded })
+			if i < 0 || !strings.HasSuffix(f.events[i].Reason, "could not start there: no such directory") {
+				t.Errorf("no exclusion names the cause: %+v", f.events)
+			}
+		})
+	})
+}
+
 func TestSimExclude_RepeatOffenderUntilItIsTheLastWorker(t *testing.T) {
 	t.Parallel()
 	leaktest.Bubble(t, func(t *testing.T) {
