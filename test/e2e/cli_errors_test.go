@@ -46,7 +46,7 @@ func TestCLI_UsageErrors(t *testing.T) {
 		{args: []string{"submit", "--env", "NOT_SET_HERE", "--", "true"}, names: []string{"NOT_SET_HERE"}},
 		{args: []string{"submit", "--file", "/no/such/file", "--", "true"}, names: []string{"/no/such/file"}},
 		{args: []string{"submit", "--service", "--retries", "1", "--", "true"}, names: []string{"--service", "--retries"}},
-		{args: []string{"submit", "--chdir", "relative", "--", "true"}, names: []string{"relative"}},
+		{args: []string{"submit", "--chdir", ".", "--private-dir", "--", "true"}, names: []string{"--chdir", "--private-dir"}},
 		{args: []string{"submit", "--wait", "--detach", "--", "true"}, names: []string{"--wait", "--detach"}},
 		{args: []string{"submit", "--max-runtime", "-5s", "--", "true"}, names: []string{"runtime"}},
 		{args: []string{"submit", "--completions", "0", "--", "true"}, names: []string{"--completions"}},

@@ -148,7 +148,7 @@ func TestSystemd_ExecutorMemoryLimit(t *testing.T) {
 
 func TestSystemd_TaskOOMIsReported(t *testing.T) {
 	in := install(t)
-	r := in.run(t, "run", "--chdir", "...", "-j", "1", "--memory", "64m", "dd if=/dev/zero of=/dev/null count=1 status=none bs={}M && echo {}", ":::", "1", "128", "2")
+	r := in.run(t, "run", "--private-dir", "-j", "1", "--memory", "64m", "dd if=/dev/zero of=/dev/null count=1 status=none bs={}M && echo {}", ":::", "1", "128", "2")
 	r.wantCode(t, 1).wantStderr(t, "memory limit of 64 MiB")
 	if r.stdout != "1\n2\n" {
 		t.Errorf("the other tasks printed %q, want 1 and 2", r.stdout)
@@ -162,7 +162,7 @@ func TestSystemd_TaskCannotReadMasterSecrets(t *testing.T) {
 	for _, file := range []string{
 		"/etc/hearth/master-tls/key.pem", "/var/lib/hearth-master/operator.token", "/proc/" + master + "/environ",
 	} {
-		in.run(t, "run", "--chdir", "...", "cat", ":::", file).wantCode(t, 1).wantStderr(t, "Permission denied")
+		in.run(t, "run", "--private-dir", "cat", ":::", file).wantCode(t, 1).wantStderr(t, "Permission denied")
 	}
 }
 

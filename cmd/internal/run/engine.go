@@ -303,7 +303,7 @@ func (e *engine) haltNow() bool {
 }
 
 const noDirectoryHint = `tasks run in the current directory by default; choose one that all workers can enter with
---chdir DIR, or use a temporary one with "--chdir ..." and copy files with --transfer and --return`
+--chdir DIR, or use a temporary one with --private-dir and copy files with --transfer and --return`
 
 // result retries or completes the job that r belongs to.
 func (e *engine) result(ctx context.Context, r *driver.Result) error {

@@ -55,7 +55,7 @@ func (f *driverFlags) bind(cmd *cobra.Command) {
 	fs.StringArrayVar(&f.resources, "resource", nil, "custom resource for the driver, as NAME=AMOUNT (repeatable)")
 	fs.StringArrayVar(&f.require, "require", nil, "required worker label as NAME=VALUE (repeatable)")
 	fs.StringArrayVar(&f.env, "env", nil, "environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
-	fs.StringVar(&f.chdir, "chdir", "", "absolute working directory on the worker (default: a private directory)")
+	fs.StringVar(&f.chdir, "chdir", "", "working directory on the worker (default: a private directory)")
 	fs.StringArrayVar(&f.files, "file", nil, "small file to copy to the driver's directory, as PATH[:NAME] (repeatable)")
 	fs.StringArrayVar(&f.artifacts, "artifact", nil, "file for the worker to download, as URL[#sha256=DIGEST&name=PATH] (repeatable)")
 	fs.BoolVar(&f.supervise, "supervise", false, "restart the driver if it fails or its worker is lost")

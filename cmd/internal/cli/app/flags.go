@@ -74,7 +74,12 @@ func (f *workFlags) read(s cmdutil.Streams, argv []string, ps *problems) work {
 	ps.add(err)
 	files, err := readFiles(f.files)
 	ps.add(err)
-	w := work{name: f.name, memory: memory, command: model.Command{Argv: argv, Env: env, Dir: f.chdir}, files: files}
+	dir := f.chdir
+	if dir != "" && !filepath.IsAbs(dir) {
+		dir, err = filepath.Abs(dir)
+		ps.add(wrapFlag("--chdir", err))
+	}
+	w := work{name: f.name, memory: memory, command: model.Command{Argv: argv, Env: env, Dir: dir}, files: files}
 	if w.name == "" {
 		w.name = model.ProgramName(argv[0], "command")
 	}

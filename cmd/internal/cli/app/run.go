@@ -28,6 +28,7 @@ type runFlags struct {
 	jobs, timeout string
 	tries         int
 	transfer      bool
+	privateDir    bool
 
 	placing *config.PlacementFlags
 }
@@ -53,10 +54,11 @@ input is appended.
   {/.}   base name without extension     {2/.}  likewise for {.} {/} {//}
 
 Tasks run in the current directory, which must exist on the workers. Without
-shared storage, use --transfer and --return. The shell is $PARALLEL_SHELL, or
-$SHELL if it is bash, ksh or zsh, or else /bin/sh. Local environment variables
-are passed only with --env. Tasks on a lost worker are rerun elsewhere. On
---timeout, --halt now or Ctrl-C, tasks get SIGTERM, then SIGKILL after 2 seconds.
+shared storage, use --private-dir, or --transfer and --return. The shell is
+$PARALLEL_SHELL, or $SHELL if it is bash, ksh or zsh, or else /bin/sh. Local
+environment variables are passed only with --env. Tasks on a lost worker are
+rerun elsewhere. On --timeout, --halt now or Ctrl-C, tasks get SIGTERM, then
+SIGKILL after 2 seconds.
 
 The exit code is the number of failed tasks, up to 101, or their percentage with
 --halt WHEN,fail=N%. With fail=1 it is the failing task's exit code (124 if it
@@ -115,7 +117,8 @@ func (f *runFlags) bind(cmd *cobra.Command) {
 	fs.StringArrayVar(&f.opts.Transfer, "transferfile", nil, "`file` to copy to a private directory for each task; may contain {} (repeatable)")
 	fs.StringArrayVar(&f.opts.Return, "return", nil, "`file` to copy back from each task's private directory; may contain {} (repeatable)")
 	fs.StringArrayVar(&f.opts.Env, "env", nil, "environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
-	fs.StringVar(&f.opts.Chdir, "chdir", "", `working directory on the workers; "..." is a private one per task (default: the current directory)`)
+	fs.StringVar(&f.opts.Chdir, "chdir", "", "working directory on the workers (default: the current directory)")
+	fs.BoolVar(&f.privateDir, "private-dir", false, `run each task in a new directory on its worker, like GNU parallel's "--workdir ..."`)
 	fs.StringVar(&f.opts.Bind, "bind", "", "address to listen on for executors (default: the local address used to reach the masters)")
 	fs.StringVar(&f.opts.Advertise, "advertise", "", "host that executors connect to (default: the bind address)")
 }
@@ -133,6 +136,12 @@ func (f *runFlags) options(s cmdutil.Streams, args []string) error {
 	}
 	if f.transfer {
 		f.opts.Transfer = append(f.opts.Transfer, "{}")
+	}
+	if f.privateDir {
+		if f.opts.Chdir != "" {
+			errs = append(errs, errors.New("--chdir and --private-dir are mutually exclusive"))
+		}
+		f.opts.Chdir = run.PrivateDir
 	}
 	if strings.TrimSpace(f.opts.Command) == "" {
 		errs = append(errs, errors.New("no command given; to run each input as a command, use {}"))

@@ -115,7 +115,7 @@ func (f *submitFlags) bind(cmd *cobra.Command) {
 	fs.StringVar(&f.memory, "memory", config.DefaultSubmitMemory, "memory per executor")
 	f.placing = config.BindPlacementFlags(fs, "executor")
 	fs.StringArrayVar(&f.env, "env", nil, "environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
-	fs.StringVar(&f.chdir, "chdir", "", "absolute working directory on the worker (default: the current directory)")
+	fs.StringVar(&f.chdir, "chdir", "", "working directory on the worker (default: the current directory)")
 	fs.BoolVar(&f.privateDir, "private-dir", false, "run each executor in a new directory on its worker (implied by --file)")
 	fs.StringArrayVar(&f.files, "file", nil, "small file to copy to each executor's directory, as PATH[:NAME] (repeatable)")
 	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep), "policy if a worker is disconnected: keep (leave executors running) or singleton (stop them before starting replacements)")
@@ -159,7 +159,7 @@ func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string)
 	}
 	place.Apply(&spec)
 	ps.add(f.applyJob(fs, &spec))
-	dir, err := f.workingDir()
+	dir, err := f.workingDir(w.command.Dir)
 	ps.add(err)
 	spec.Command.Dir = dir
 	if spec.Executors != model.TargetUnlimited && spec.MinExecutors > spec.Executors {
@@ -189,13 +189,14 @@ func (f *submitFlags) applyJob(fs *pflag.FlagSet, spec *model.AppSpec) error {
 	return nil
 }
 
-// workingDir returns the executors' working directory, or "" for a private one.
-func (f *submitFlags) workingDir() (string, error) {
+// workingDir returns the executors' working directory, or "" for a private one. chdir is the
+// resolved --chdir.
+func (f *submitFlags) workingDir(chdir string) (string, error) {
 	switch {
 	case f.privateDir && f.chdir != "":
 		return "", errors.New("--chdir and --private-dir are mutually exclusive")
 	case f.privateDir || f.chdir != "" || len(f.files) > 0:
-		return f.chdir, nil
+		return chdir, nil
 	}
 	dir, err := os.Getwd()
 	if err != nil {

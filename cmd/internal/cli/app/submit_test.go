@@ -93,6 +93,7 @@ func TestSubmit_Defaults(t *testing.T) {
 		"--executors 4":               {model.RestartOnFailure, 4, 3, here},
 		"--completions 4 --retries 0": {model.RestartOnFailure, 4, 0, here},
 		"--service --chdir /srv":      {model.RestartAlways, 0, 0, "/srv"},
+		"--chdir sub":                 {model.RestartOnFailure, 1, 0, filepath.Join(here, "sub")},
 		"--private-dir":               {model.RestartOnFailure, 1, 0, ""},
 	} {
 		spec, err := specOf(t, nil, append(strings.Fields(args), "--", "true")...)
