@@ -79,6 +79,7 @@ func (f *driverFlags) submit(cmd *cobra.Command, s cmdutil.Streams, argv []strin
 func (f *driverFlags) spec(ctx context.Context, s cmdutil.Streams, argv []string) (model.DriverSpec, error) {
 	var ps problems
 	w := f.read(s, argv, &ps)
+	ps.add(checkUTF8(w.command))
 	resources, err := parseResources(f.resources)
 	ps.add(err)
 	require, err := config.ParseLabels("--require", f.require)

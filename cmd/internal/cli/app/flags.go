@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -86,6 +88,19 @@ func (f *workFlags) read(s cmdutil.Streams, argv []string, ps *problems) work {
 	return w
 }
 
+// checkUTF8 rejects a command that the Raft log cannot store.
+func checkUTF8(c model.Command) error {
+	for _, arg := range c.Argv {
+		if !utf8.ValidString(arg) {
+			return fmt.Errorf("argument %q: must be valid UTF-8; pass other bytes in a script with --file", arg)
+		}
+	}
+	if !utf8.ValidString(c.Dir) {
+		return fmt.Errorf("working directory %q: must be valid UTF-8; choose another with --chdir", c.Dir)
+	}
+	return nil
+}
+
 // problems collects flag errors so that they can be reported together.
 type problems []error
 
@@ -148,7 +163,24 @@ func passEnv(list, own []string) ([]string, error) {
 			return nil, fmt.Errorf("--env %q: variable is not set; use NAME=VALUE", e)
 		}
 	}
+	for _, e := range out {
+		switch name, _, _ := strings.Cut(e, "="); {
+		case reservedEnv(name):
+			return nil, fmt.Errorf("--env %s: Hearth sets this variable; use another name", name)
+		case !utf8.ValidString(e):
+			return nil, fmt.Errorf("--env %q: name and value must be valid UTF-8", name)
+		}
+	}
 	return out, nil
+}
+
+// reservedEnv reports whether the cluster overrides a variable in the processes that it starts.
+func reservedEnv(name string) bool {
+	name, ok := strings.CutPrefix(name, "HEARTH_")
+	return ok && (strings.HasPrefix(name, "RESOURCE_") || slices.Contains([]string{
+		"APP_ID", "CORES", "DRIVER_ADDR", "DRIVER_ATTEMPT", "DRIVER_CERT", "DRIVER_ID", "EXECUTOR_ID", "JOB_COUNT", "JOB_INDEX",
+		"LOCAL_DIRS", "LOG_URL_STDERR", "LOG_URL_STDOUT", "MASTERS", "MEMORY_MIB", "RESOURCES_FILE", "SECRET_FILE", "WORKER_ID",
+	}, name))
 }
 
 // readFiles reads the --file arguments. Spec validation checks their total size.

@@ -162,6 +162,7 @@ func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string)
 	dir, err := f.workingDir(w.command.Dir)
 	ps.add(err)
 	spec.Command.Dir = dir
+	ps.add(checkUTF8(spec.Command))
 	if spec.Executors != model.TargetUnlimited && spec.MinExecutors > spec.Executors {
 		ps.add(fmt.Errorf("--min-executors %d: must not exceed --executors (%d)", spec.MinExecutors, spec.Executors))
 	}

@@ -103,6 +103,23 @@ func TestSubmit_Defaults(t *testing.T) {
 	}
 }
 
+func TestSubmit_NamesWhatCannotReachTheProcess(t *testing.T) {
+	for args, want := range map[string]string{
+		"echo a\xffb":                      `argument "a\xffb": must be valid UTF-8`,
+		"--chdir /\xff true":               `working directory "/\xff": must be valid UTF-8`,
+		"--env A=\xff true":                `--env "A": name and value must be valid UTF-8`,
+		"--env HEARTH_JOB_INDEX=9 true":    "--env HEARTH_JOB_INDEX: Hearth sets",
+		"--env HEARTH_RESOURCE_GPU=0 true": "--env HEARTH_RESOURCE_GPU: Hearth sets",
+	} {
+		if _, err := specOf(t, nil, strings.Fields(args)...); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %s", args, err, want)
+		}
+	}
+	if _, err := specOf(t, nil, "--env", "HEARTH_TLS_DIR=/tls", "true"); err != nil {
+		t.Errorf("a client setting: %v", err)
+	}
+}
+
 // oldCluster rejects jobs with err and records the specs that it accepts.
 type oldCluster struct {
 	err      error
