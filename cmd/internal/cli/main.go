@@ -32,7 +32,17 @@ func Main(args []string, s cmdutil.Streams) int {
 func execute(ctx context.Context, args []string, s cmdutil.Streams) int {
 	root := newRoot(s) //nolint:contextcheck // commands get the context from ExecuteContext
 	root.SetArgs(args)
+	var helpErr error // cobra's help function cannot return one
+	help := root.HelpFunc()
+	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		if helpErr = unknownSubcommand(cmd); helpErr == nil {
+			help(cmd, args)
+		}
+	})
 	err := root.ExecuteContext(ctx)
+	if err == nil {
+		err = helpErr
+	}
 	if err == nil {
 		return cmdutil.ExitOK
 	}
@@ -47,6 +57,19 @@ func execute(ctx context.Context, args []string, s cmdutil.Streams) int {
 		}
 	}
 	return code
+}
+
+// unknownSubcommand returns an error if cmd was given a subcommand that it lacks. With --help, cobra
+// does not validate arguments.
+func unknownSubcommand(cmd *cobra.Command) error {
+	args := cmd.Flags().Args()
+	if !cmd.HasSubCommands() || len(args) == 0 {
+		return nil
+	}
+	if sub, _, _ := cmd.Find(args); sub != cmd { // as in "hearth --help run"
+		return nil
+	}
+	return cmd.ValidateArgs(args)
 }
 
 func newRoot(s cmdutil.Streams) *cobra.Command {

@@ -40,6 +40,17 @@ func TestExecute_OneErrorPerLine(t *testing.T) {
 	}
 }
 
+func TestExecute_HelpRejectsUnknownSubcommand(t *testing.T) {
+	for line, unknown := range map[string]bool{
+		"dev --help": true, "operator dev -h": true, "--help": false, "--help run": false, "help operator": false, "logs dev --help": false,
+	} {
+		code, stdout, stderr := runLine(t, strings.Fields(line)...)
+		if (code == cmdutil.ExitUsage) != unknown || (stdout == "") != unknown || strings.Contains(stderr, `unknown command "dev"`) != unknown {
+			t.Errorf("%s: exit code %d, %d bytes of help, stderr %q", line, code, len(stdout), stderr)
+		}
+	}
+}
+
 func TestTree_CommandsHaveHelp(t *testing.T) {
 	var walk func(c *cobra.Command)
 	walk = func(c *cobra.Command) {
