@@ -47,12 +47,11 @@ func (c *cluster) awaitRelease(t *testing.T, name, gate string) {
 func (c *cluster) wantUnreachable(t *testing.T, name string, cmd *command) {
 	t.Helper()
 	cmd.wait(t).wantCode(t, 255).wantStderr(t, "no worker has reached the driver", "cannot connect to driver at 127.0.0.2:", "connection refused", "--advertise")
-	c.awaitNamed(t, name, "it has failed", func(v model.AppView) string {
-		if v.State != model.AppFailed {
-			return string(v.State)
+	for _, a := range c.status(t).Apps {
+		if a.Name == name && !a.Terminal {
+			t.Errorf("%s is still active", a.ID)
 		}
-		return ""
-	})
+	}
 }
 
 func wantLines(t *testing.T, r result, text string, n int) {
