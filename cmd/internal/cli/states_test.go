@@ -79,6 +79,9 @@ type record struct {
 func rows(table string, r record) (right, all int) {
 	for line := range strings.Lines(table) {
 		cells := strings.Fields(line)
+		if strings.HasPrefix(line, "EXECUTOR ") { // it has more columns than a driver's attempts
+			r.column = slices.Index(cells, "STATE")
+		}
 		if len(cells) <= r.column || cells[0] != r.id {
 			continue
 		}
