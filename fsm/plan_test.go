@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -15,6 +16,7 @@ import (
 var _ scheduler.View = (*Scheduling)(nil)
 
 // The scheduler and the FSM share their rules, so a plan is fully accepted at the tick of its view.
+// The exception is a job with retries: each placement changes which workers the others avoid.
 func TestScheduler_PlansAreAccepted(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
@@ -41,17 +43,26 @@ func TestScheduler_PlansAreAccepted(t *testing.T) {
 			}
 			plan := pass.Executors
 			ps := make([]*replogv1.Placement, 0, len(plan))
+			steered := make(map[model.AppID]int) // position of the first placement
+			for i, p := range slices.Backward(plan) {
+				if j := w.app(p.App).Job; j != nil && len(j.Waiting)+len(j.Suspects) > 0 {
+					steered[p.App] = i
+				}
+			}
 			for _, p := range plan {
 				p.Secret = secret
 				ps = append(ps, codec.PlacementToProto(p))
 			}
 			for i, v := range w.must(place(ps...)).Placements {
+				if first, ok := steered[plan[i].App]; ok && i > first && v.Rejection == model.RejectBlocked {
+					continue
+				}
 				if v.Rejection != model.RejectNone {
 					rt.Fatalf("placement %+v rejected: %s %s", plan[i], v.Rejection, v.Text)
 				}
 			}
-			if w.v().Settings().GangAfterMs > 0 {
-				continue // a gang reservation may have been released
+			if w.v().Settings().GangAfterMs > 0 || len(steered) > 0 {
+				continue // a gang reservation or an exclusion may have been released
 			}
 			if again := scheduler.Plan(w.v().At(w.v().Tick()), scheduler.Options{}); len(again) != 0 {
 				rt.Fatalf("after the plan there is still something to place: %+v", again)
