@@ -43,7 +43,7 @@ func (c *cluster) awaitReadyz(t *testing.T, n *node, reason string) {
 
 func (c *cluster) submitScript(t *testing.T, script string) model.AppID {
 	t.Helper()
-	return c.run(t, "submit", "--detach", "--timeout", "15s", "--", "sh", "-c", script).wantCode(t, 0).app(t)
+	return c.run(t, "submit", "--detach", "--private-dir", "--timeout", "15s", "--", "sh", "-c", script).wantCode(t, 0).app(t)
 }
 
 func (c *cluster) wantFinished(t *testing.T, app model.AppID) {
