@@ -132,13 +132,14 @@ func (g *Gossip) contactSeeds(ctx context.Context) (int, error) {
 func (g *Gossip) join(addr netip.AddrPort) error {
 	g.intent <- struct{}{}
 	defer func() { <-g.intent }()
-	// Serf broadcasts each join to the whole pool. Later joins only need to exchange member lists.
-	if g.joined {
+	// Serf broadcasts each join, which repairs a peer that has applied a stale leave of this id. In a
+	// large pool that costs too much, so later joins of workers only exchange member lists.
+	if g.joined && g.cfg.Tags.Role == RoleWorker && g.serf.Memberlist().NumMembers() > smallPool {
 		_, err := g.serf.Memberlist().Join([]string{addr.String()})
 		return err
 	}
 	_, err := g.serf.Join([]string{addr.String()}, true) // skip old user events
-	g.joined = err == nil
+	g.joined = g.joined || err == nil
 	return err
 }
 

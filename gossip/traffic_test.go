@@ -103,16 +103,22 @@ func TestJoin_LargePoolJoinsLessOften(t *testing.T) {
 }
 
 // Serf's member clock advances with every join that is broadcast.
-func TestJoin_OnlyFirstIsBroadcast(t *testing.T) {
-	inPool(t, clusterA, []string{"a", "b", "c"}, func(t *testing.T, p *simPool) {
-		clock := func() string { return p.nodes["a"].serf.Stats()["member_time"] }
-		time.Sleep(2 * RejoinInterval)
-		want := clock()
-		time.Sleep(4 * RejoinInterval)
-		if got := clock(); got != want {
-			t.Errorf("the member clock of an idle pool went from %s to %s", want, got)
-		}
-	})
+func TestJoin_RebroadcastOnlyInSmallPool(t *testing.T) {
+	for members, want := range map[int]bool{3: true, smallPool + 1: false} {
+		inBubble(t, 1, simNames(members), func(t *testing.T, p *simPool) {
+			for _, name := range simNames(members) {
+				p.start(name, name)
+			}
+			p.awaitConverged(2 * time.Minute)
+			clock := func() string { return p.nodes["n00"].serf.Stats()["member_time"] }
+			time.Sleep(3 * RejoinInterval)
+			before := clock()
+			time.Sleep(2 * RejoinInterval)
+			if got := clock() != before; got != want {
+				t.Errorf("%d members: joins are broadcast again: got %t, want %t", members, got, want)
+			}
+		})
+	}
 }
 
 func TestPool_IdleWorkerProbesOncePerSecond(t *testing.T) {
