@@ -66,6 +66,34 @@ func TestSimBootstrap_RejectedPromiseIsRetriedPromptly(t *testing.T) {
 	})
 }
 
+// Workers can still gossip the killed masters of a previous cluster as alive.
+func TestSimBootstrap_StaleGossipKeepsPromise(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.sortByID()
+		c.net.SetLinkLatency(hostName(1), hostName(2), 80*time.Millisecond)
+		c.net.SetLinkLatency(hostName(2), hostName(1), 80*time.Millisecond)
+		for n := range c.dirs {
+			c.start(n)
+		}
+		time.Sleep(100 * time.Millisecond) // the proposer has promised, but was rejected
+		proposer, closed := c.ms[0], c.net.Host("old").IP().String()+":7070"
+		first := proposer.id.Promised()
+		old := c.rogue("old", proposer, "master-old", closed, closed)
+		tags := proposer.local.Tags()
+		tags.ID, tags.GRPCAddr, tags.RaftAddr = "master-old", closed, closed
+		tags.Cluster, tags.Bootstrapped = membership.NewCluster(), true
+		if err := old.SetTags(tags); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(time.Second)
+		old.end()
+		leader, took := c.settled(time.Minute)
+		if got := leader.id.Joined(); first == nil || got != first.Cluster || took >= promiseExpiry {
+			t.Errorf("bootstrapped %s after %s, want the promised %v before a promise expires", got, took, first)
+		}
+	})
+}
+
 // rogue is a gossip member that has the gossip key and poses as a master.
 type rogue struct {
 	*gossip.Gossip

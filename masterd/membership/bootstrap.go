@@ -118,6 +118,9 @@ func (b *Bootstrapper) followCluster() error {
 		if mb.Status != gossip.StatusAlive || c.IsZero() || c.ID == p.Cluster.ID {
 			continue
 		}
+		if _, ok := b.Directory.lookup(model.MasterID(mb.ID)); !ok {
+			continue // gossip may be stale or forged
+		}
 		found = mb
 		void = void || mb.ID == string(p.From) // the proposer joined another cluster
 	}

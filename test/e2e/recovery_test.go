@@ -64,8 +64,7 @@ func (c *cluster) replaceMasters(t *testing.T, dead []*node) {
 		fresh = append(fresh, c.launchOnSamePorts(t, m))
 	}
 	for _, m := range fresh {
-		// A new master that hears stale gossip of an old one waits 30 s before it bootstraps.
-		eventually(t, 2*rejoinWithin, m.name+" is ready", func() string {
+		eventually(t, rejoinWithin, m.name+" is ready", func() string {
 			where, err := localcluster.ReadEndpoints(c.dataDir(m), localcluster.ReadyFile, m.proc.pid)
 			if err != nil {
 				return err.Error()
