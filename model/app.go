@@ -318,6 +318,10 @@ type Executor struct {
 // Ref returns the executor's cluster-wide ID.
 func (e *Executor) Ref() ExecutorRef { return ExecutorRef{App: e.App, Executor: e.ID} }
 
+// DriverDialFailure precedes the driver's address in the reason of an executor whose worker could not
+// connect to it. The driver and `hearth why` search for it.
+const DriverDialFailure = "cannot connect to driver at "
+
 // ReasonSupervisorCrashed is the reason of an executor that was lost because its parent process, the
 // worker's supervisor, died. Any executor of the worker may have killed it.
 const ReasonSupervisorCrashed = "the worker's supervisor crashed or was killed"

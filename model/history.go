@@ -15,7 +15,7 @@ const (
 	MaxHistoryJobs            = 1_000_000
 	// MaxJobReasonBytes bounds the reason in a JobRecord.
 	MaxJobReasonBytes = 256
-	// MaxHistoryPage bounds the jobs in one HistoryResponse.
+	// MaxHistoryPage bounds the jobs in one HistoryView.
 	MaxHistoryPage = 1000
 )
 

@@ -86,7 +86,7 @@ func (a *agent) probeDriver(ctx context.Context, spec *model.AppSpec) error {
 	if spec.Spark != nil {
 		fix = "spark.driver.host"
 	}
-	return fmt.Errorf("cannot connect to driver at %s: %s (check %s)", spec.DriverAddr, cause, fix)
+	return fmt.Errorf("%s%s: %s (check %s)", model.DriverDialFailure, spec.DriverAddr, cause, fix)
 }
 
 // job runs f in the background. The number of executors bounds the number of jobs.

@@ -14,7 +14,7 @@ import (
 // The reason of an executor whose worker could not dial the driver begins with unreachablePrefix.
 const (
 	startPrefix       = "could not be started: "
-	unreachablePrefix = startPrefix + "cannot connect to driver at "
+	unreachablePrefix = startPrefix + model.DriverDialFailure
 )
 
 // sparkLabels returns the labels that select a Spark installation.

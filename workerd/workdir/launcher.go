@@ -41,8 +41,6 @@ const (
 
 const maxHeaderArgBytes = 32 << 10
 
-const headerRule = model.LogHeaderRule
-
 // Launcher prepares the directory and environment for launch requests. Safe for concurrent use as
 // long as its fields are not modified.
 type Launcher struct {
@@ -267,10 +265,10 @@ func header(argv []string, env ...string) string {
 		b.WriteByte(' ')
 		b.WriteString(strconv.Quote(word))
 		if b.Len() > maxHeaderArgBytes {
-			return b.String()[:maxHeaderArgBytes] + " ...\n" + headerRule + "\n"
+			return b.String()[:maxHeaderArgBytes] + " ...\n" + model.LogHeaderRule + "\n"
 		}
 	}
-	b.WriteString("\n" + headerRule + "\n")
+	b.WriteString("\n" + model.LogHeaderRule + "\n")
 	return b.String()
 }
 

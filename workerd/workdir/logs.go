@@ -329,8 +329,8 @@ func (w *Dir) tail(name string, n int64) string {
 		return ""
 	}
 	text := strings.ToValidUTF8(string(data), "?")
-	if i := strings.LastIndex(text, headerRule+"\n"); i >= 0 {
-		text = text[i+len(headerRule)+1:]
+	if i := strings.LastIndex(text, model.LogHeaderRule+"\n"); i >= 0 {
+		text = text[i+len(model.LogHeaderRule)+1:]
 	}
 	return text
 }

@@ -13,9 +13,6 @@ import (
 // ErrUnreachable means that the scheduler stopped because workers cannot connect to the driver.
 var ErrUnreachable = errors.New("no worker has reached the driver")
 
-// dialFailure is how a worker reports that it could not dial the driver.
-const dialFailure = "cannot connect to driver at "
-
 // reachability tracks the workers that could not dial the driver. The loop owns it.
 type reachability struct {
 	connected bool // an executor has connected
@@ -26,7 +23,7 @@ type reachability struct {
 
 // record notes a terminated executor if its worker could not dial the driver.
 func (r *reachability) record(e model.DriverExecutor) {
-	i := strings.Index(e.Reason, dialFailure)
+	i := strings.Index(e.Reason, model.DriverDialFailure)
 	if e.Cause != model.CauseStart || i < 0 {
 		return
 	}
