@@ -216,11 +216,15 @@ func TestSimLeader_ReplacedWhenDiskHangs(t *testing.T) {
 				m.fails = true
 			}
 		}
-		first := make(chan error, 1)
-		go func() { // this write hangs
-			_, err := old.services.Cluster.RegisterApp(context.Background(), rpc.CallInfo{RequestID: "during"}, sleeper("during"))
-			first <- err
-		}()
+		// The first write hangs on the disk. The second is still queued when Raft shuts down.
+		first, second := make(chan error, 1), make(chan error, 1)
+		register := func(name string, result chan<- error) {
+			_, err := old.services.Cluster.RegisterApp(context.Background(), rpc.CallInfo{RequestID: name}, sleeper(name))
+			result <- err
+		}
+		go register("hung", first)
+		time.Sleep(time.Millisecond)
+		go register("queued", second)
 		differed := map[*simMaster]int{}
 		for range 35 {
 			time.Sleep(time.Second)
@@ -238,6 +242,9 @@ func TestSimLeader_ReplacedWhenDiskHangs(t *testing.T) {
 		t.Logf("a registration after the release took %s", took)
 		if err := <-first; !errors.Is(err, model.ErrOutcomeUnknown) {
 			t.Errorf("in-flight registration: got %v, want ErrOutcomeUnknown", err)
+		}
+		if err := <-second; err == nil {
+			t.Error("queued registration succeeded")
 		}
 		if now, err := c.leader(old); err != nil || now == old {
 			t.Errorf("no other master leads: %v", err)

@@ -140,7 +140,9 @@ func raftConfig(cfg Config, log hclog.Logger) *raft.Config {
 	c.HeartbeatTimeout = timeout
 	c.ElectionTimeout = timeout
 	c.LeaderLeaseTimeout = timeout * stepDownPercent / 100
-	c.BatchApplyCh = true
+	// A buffered apply channel ignores timeouts, and the futures in it never complete after
+	// Shutdown. The node batches commands itself.
+	c.BatchApplyCh = false
 	// A removed master keeps running so that it can report its removal. Pre-vote stops it from
 	// disrupting elections.
 	c.ShutdownOnRemove = false
