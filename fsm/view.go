@@ -42,6 +42,9 @@ func (v *View) Master(id model.MasterID) (*model.Master, bool) { return v.s.mast
 // Masters visits the masters by id until visit returns false.
 func (v *View) Masters(visit func(*model.Master) bool) { v.s.masters.walk(nil, visit) }
 
+// CountMasters counts the masters, including removed ones.
+func (v *View) CountMasters() int { return v.s.masters.n }
+
 // Worker looks up a worker, including retained DEAD and LEFT ones.
 func (v *View) Worker(id model.WorkerID) (*model.Worker, bool) { return v.s.worker(id) }
 

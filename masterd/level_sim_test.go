@@ -93,6 +93,54 @@ func TestSimFeatureLevel_RaisedOnlyOnRequestAndWithAllMasters(t *testing.T) {
 	})
 }
 
+// startInitializing starts a single master and returns when it has initialized the cluster but has
+// not yet raised the feature level. A slow disk keeps it there for a second.
+func (c *simCluster) startInitializing() *simMaster {
+	c.t.Helper()
+	c.conf = func(conf *Config) { conf.BootstrapExpect = 1 }
+	c.dirs = c.dirs[:1]
+	c.deps = func(_ int, d *Deps) {
+		d.Disk = func(string) error {
+			time.Sleep(time.Second)
+			return nil
+		}
+	}
+	m := c.start(0)
+	c.until("cluster initialization", time.Minute, func() error {
+		if m.View().Cluster().IsZero() {
+			return errors.New("no cluster yet")
+		}
+		return nil
+	})
+	if level := m.View().FeatureLevel(); level != fsm.BaseFeatureLevel {
+		c.t.Fatalf("the cluster is already at level %d", level)
+	}
+	return m
+}
+
+func TestSimFeatureLevel_RequestWaitsForNewCluster(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, c *simCluster) {
+		cl := c.client(c.startInitializing())
+		defer cl.Close()
+		array := sleeper("array")
+		array.Restart, array.Completions = model.RestartOnFailure, 2
+		if _, err := cl.RegisterApp(t.Context(), array); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+func TestSimFeatureLevel_InterruptedInitializationIsCompleted(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(_ *testing.T, c *simCluster) {
+		c.halt(c.startInitializing())
+		c.deps = nil
+		c.start(0)
+		c.wantLevel(fsm.MaxFeatureLevel)
+	})
+}
+
 func TestSimFeatureLevel_RaisedFromThePreviousLevel(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, c *simCluster) {

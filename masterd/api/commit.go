@@ -43,10 +43,10 @@ func (c *Committer) commit(ctx context.Context, call rpc.CallInfo, cmd *replogv1
 }
 
 // accepting reports whether this master may propose client commands. A newly elected leader need
-// not wait for its barrier, because the FSM validates commands in log order. The cluster must be
-// initialized, though.
+// not wait for its barrier, because the FSM validates commands in log order. It does wait below the
+// highest feature level: it may be about to raise the level, or to apply an earlier leader's raise.
 func (c *Committer) accepting() bool {
-	return c.Leader.Leading() || c.Leader.Elected() && !c.View().Cluster().IsZero()
+	return c.Leader.Leading() || c.Leader.Elected() && c.View().FeatureLevel() == fsm.MaxFeatureLevel
 }
 
 // stamp copies the request ID and caller identity into cmd.

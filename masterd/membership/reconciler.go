@@ -47,7 +47,10 @@ func (rc *Reconciler) RegisterLeader(ctx context.Context) error {
 		if err := command.Commit(ctx, rc.Node, command.InitCluster(cluster, rc.Seeds)); err != nil {
 			return fmt.Errorf("initialize cluster: %w", err)
 		}
-		// A new cluster has no older version to roll back to.
+	}
+	// A new cluster has no older version to roll back to. It is new until a leader has registered,
+	// so the next leader completes an interrupted raise.
+	if rc.View().CountMasters() == 0 {
 		if _, err := rc.RaiseFeatureLevel(ctx); err != nil {
 			rc.Log.Warn("new cluster stays at feature level 1 until `hearth operator upgrade finalize`", "err", err)
 		}
