@@ -37,7 +37,7 @@ func checkSingleton(log string) (starts int, violations []string) {
 }
 
 // checkBatch compares the submissions of batch jobs with the cluster's applications, and with a
-// ledger to which every successful run has appended the name of its job.
+// ledger to which every successful run has appended its index, if any, and the name of its job.
 func checkBatch(ops []history.Operation, apps []model.AppView, ledger string) (violations []string) {
 	named := map[string][]history.Held{}
 	for _, a := range apps {
@@ -47,6 +47,11 @@ func checkBatch(ops []history.Operation, apps []model.AppView, ledger string) (v
 		named[a.Name] = append(named[a.Name], history.Held{App: string(a.ID), Ended: a.Terminal})
 		if runs := strings.Count(ledger, a.Name+"\n"); a.State != model.AppFinished || runs < a.Completions {
 			violations = append(violations, fmt.Sprintf("%s (%s) is %s after %d of %d runs: %s", a.Name, a.ID, a.State, runs, a.Completions, a.Reason))
+		}
+		for i := 0; a.Job != nil && i < a.Completions; i++ {
+			if !strings.Contains(ledger, fmt.Sprintf("%d:%s\n", i, a.Name)) {
+				violations = append(violations, fmt.Sprintf("%s (%s) did not run index %d", a.Name, a.ID, i))
+			}
 		}
 	}
 	return append(violations, history.Compare(ops, named)...)
@@ -118,6 +123,8 @@ func TestChaos_DetectsBatchViolations(t *testing.T) {
 		return model.AppView{ID: id, Name: "job", State: state, Completions: 2}
 	}
 	finished := job("app-1", model.AppFinished)
+	array := finished
+	array.Job = &model.JobView{}
 	for _, tc := range []struct {
 		apps         []model.AppView
 		ledger, want string
@@ -127,6 +134,8 @@ func TestChaos_DetectsBatchViolations(t *testing.T) {
 		{[]model.AppView{finished}, "job\n", "after 1 of 2 runs"},
 		{[]model.AppView{job("app-1", model.AppFailed)}, "job\njob\n", "is FAILED"},
 		{[]model.AppView{finished, job("app-2", model.AppFinished)}, "job\njob\n", "exists 2 times"},
+		{[]model.AppView{array}, "1:job\n0:job\n", ""},
+		{[]model.AppView{array}, "0:job\n0:job\n", "did not run index 1"},
 	} {
 		got := strings.Join(checkBatch(ops, tc.apps, tc.ledger), "; ")
 		if !strings.Contains(got, tc.want) || (got == "") != (tc.want == "") {

@@ -278,15 +278,19 @@ func (c *chaosRun) hasRole(t *testing.T, h *chaosHost, role string) bool {
 	})
 }
 
-// startBatch submits a short job every batchEvery. Each run appends the job's name to the ledger.
+// startBatch submits a short job every batchEvery. Every second one is a job array. Each run appends
+// INDEX:NAME to the ledger.
 func (c *chaosRun) startBatch(prefix string) *load {
 	ctx, stop := context.WithCancel(context.Background())
 	l := &load{rec: history.NewRecorder(), stop: stop}
 	l.done.Go(func() {
 		for n := 0; ctx.Err() == nil; n++ {
 			name := fmt.Sprintf("%s-%d", prefix, n)
-			spec := commandSpec(name, 1, "sh", "-c", `sleep 3 && echo "$1" >>"$0"`, c.ledger(), name)
+			spec := commandSpec(name, 1, "sh", "-c", `sleep 3 && echo "$HEARTH_JOB_INDEX:$1" >>"$0"`, c.ledger(), name)
 			spec.Executors, spec.Completions = 2, 3
+			if n%2 == 1 {
+				spec.Restart, spec.Retries = model.RestartOnFailure, 3
+			}
 			limited, cancel := context.WithTimeout(context.Background(), loadTimeout)
 			l.register(limited, 0, c.client, loadApp{spec: spec, request: c.client.NewRequestID()})
 			cancel()
