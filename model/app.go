@@ -322,8 +322,8 @@ func (e *Executor) Ref() ExecutorRef { return ExecutorRef{App: e.App, Executor: 
 // connect to it. The driver and `hearth why` search for it.
 const DriverDialFailure = "cannot connect to driver at "
 
-// ReasonSupervisorCrashed is the reason of an executor that was lost because its parent process, the
-// worker's supervisor, died. Any executor of the worker may have killed it.
+// ReasonSupervisorCrashed is the reason of an executor that was lost because the worker's supervisor
+// died. Any executor of the worker may have killed it.
 const ReasonSupervisorCrashed = "the worker's supervisor crashed or was killed"
 
 // LostInCrash reports whether the executor was lost with ReasonSupervisorCrashed.

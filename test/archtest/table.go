@@ -185,6 +185,7 @@ func layers() map[string]Layer {
 		"workerd/supervisor":          {5, "starts and supervises the processes of a worker"},
 		"workerd/supervisor/logfile":  {1, "rotated output files of supervised processes"},
 		"workerd/supervisor/memlimit": {1, "memory limits through cgroup v2"},
+		"workerd/supervisor/shim":     {1, "the parent process of one executor"},
 		"workerd/workdir":             {5, "executor directories and logs"},
 	}
 }

@@ -92,9 +92,16 @@ func TestRun_ContainsFailures(t *testing.T) {
 	})
 }
 
-func TestSubmit_JobThatKillsTheSupervisor(t *testing.T) {
+func TestSubmit_JobThatKillsItsAncestors(t *testing.T) {
 	c := newCluster(t, size{masters: 1, workers: 1})
-	r := c.run(t, "submit", "--wait", "--", "sh", "-c", "kill -9 $PPID; sleep 60").wantCode(t, 1)
+	r := c.run(t, "submit", "--follow", "--completions", "40", "--retries", "0", "--", "sh", "-c",
+		"case $HEARTH_JOB_INDEX in 7|27) kill -9 $PPID; sleep 60;; esac; echo done").wantCode(t, 137)
+	if n := strings.Count(r.stdout, "done\n"); n != 38 || !strings.Contains(r.stderr, "2 of 40 indexes failed (7,27)") {
+		t.Errorf("want only indexes 7 and 27 to fail, got %d results and: %s", n, r.stderr)
+	}
+
+	const killSupervisor = `read -r _ _ _ supervisor _ </proc/$PPID/stat; kill -9 $supervisor; sleep 60`
+	r = c.run(t, "submit", "--wait", "--", "sh", "-c", killSupervisor).wantCode(t, 1)
 	if !strings.Contains(r.stdout+r.stderr, model.ReasonSupervisorCrashed) {
 		t.Errorf("the output does not name the cause: %s%s", r.stdout, r.stderr)
 	}

@@ -7,11 +7,12 @@
 //
 //   - If the agent disconnects, the supervisor kills every descendant and exits. After Client.Keep
 //     it instead waits for the next agent to attach.
-//   - If the supervisor is killed, Pdeathsig kills its direct children. Orphans finds their
+//   - If the supervisor is killed, Pdeathsig kills the main processes. Orphans finds their
 //     descendants by HEARTH_WORKER_ID.
+//   - A process that kills its parent kills only itself. See package shim.
 //   - The supervisor is a child subreaper, so every descendant stays in its process tree. It never
 //     touches a process outside that tree.
-//   - A reused PID is never signalled. Direct children are signalled only until they are reaped,
+//   - A reused PID is never signalled. Main processes are signalled only until they are reaped,
 //     and other processes through a pidfd after a start time check.
 //   - An exit is reported only after the entry's whole process tree has exited. It is first written
 //     to a log that survives the supervisor.

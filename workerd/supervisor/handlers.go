@@ -198,6 +198,9 @@ func (s *Server) launch(e *entry, spec spawnSpec) error {
 	e.proc = Proc{PID: pid, StartTicks: stat.StartTicks, BootID: s.info.Proc.BootID}
 	e.state = StateRunning
 	s.byPID[pid] = e
+	if stat.PPID != s.info.Proc.PID {
+		s.shims[stat.PPID], e.shim = e, stat.PPID
+	}
 	return nil
 }
 

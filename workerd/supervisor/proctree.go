@@ -221,8 +221,8 @@ func (s *Server) saveExits() {
 // calls, whereas a scan reads every process on the machine. The supervisor falls back to a scan if
 // the kernel lacks those files or any other descendant exists.
 
-// strayChildren reports whether the supervisor has a child that is not an entry's main process. The
-// caller holds reapMu, so no child is spawned or reaped meanwhile.
+// strayChildren reports whether the supervisor has a child that is not an entry's main process or
+// shim. The caller holds reapMu, so no child is spawned or reaped meanwhile.
 //
 // The supervisor is a subreaper, so it inherits whatever a main process leaves behind, even from
 // another process group, session or namespace. If a main process has exited and there are no
@@ -234,7 +234,7 @@ func (s *Server) strayChildren() (bool, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(children, func(pid int) bool { return s.byPID[pid] == nil }), nil
+	return slices.ContainsFunc(children, func(pid int) bool { return s.byPID[pid] == nil && s.shims[pid] == nil }), nil
 }
 
 // markGone marks just-reaped entries as gone if they left no processes behind. The caller holds

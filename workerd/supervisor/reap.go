@@ -79,6 +79,7 @@ func (s *Server) reapOne(pid int) *entry {
 			break
 		}
 	}
+	delete(s.shims, pid)
 	if e == nil {
 		return nil
 	}

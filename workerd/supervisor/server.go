@@ -116,6 +116,7 @@ type Server struct {
 	mu        sync.Mutex
 	entries   map[string]*entry
 	byPID     map[int]*entry      // unreaped main processes
+	shims     map[int]*entry      // unreaped shims
 	byID      map[identity]*entry // entries that have not exited
 	owned     map[proc.ID]*entry
 	reaped    chan struct{} // closed and replaced when a child was reaped
@@ -160,6 +161,7 @@ func newServer(cfg Config, spawn func(spawnSpec) (int, error)) *Server {
 		spawn:   spawn,
 		entries: make(map[string]*entry),
 		byPID:   make(map[int]*entry),
+		shims:   make(map[int]*entry),
 		byID:    make(map[identity]*entry),
 		owned:   make(map[proc.ID]*entry),
 		reaped:  make(chan struct{}),

@@ -13,6 +13,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/workerd/supervisor/shim"
 )
 
 // spawnSpec describes a process to fork.
@@ -70,17 +72,16 @@ func (sp *spawner) spawn(spec spawnSpec) (int, error) {
 	return r.pid, r.err
 }
 
-// fork avoids os/exec, which expects to wait for the process itself. Server.reap does that here.
+// fork avoids os/exec, which expects to wait for the process itself. Server.reap does that here. A
+// process of another user needs no shim, because it cannot signal the supervisor.
 func fork(spec spawnSpec) (int, error) {
-	attr := &syscall.ProcAttr{
-		Dir:   spec.dir,
-		Env:   spec.env,
-		Files: []uintptr{spec.stdin, spec.stdout, spec.stderr},
-		Sys:   &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL},
+	stdio, u := []uintptr{spec.stdin, spec.stdout, spec.stderr}, spec.user
+	if u == nil {
+		return shim.Start(shim.Command{Path: spec.path, Argv: spec.argv, Env: spec.env, Dir: spec.dir, Stdio: stdio, CgroupFD: spec.cgroupFD})
 	}
-	if u := spec.user; u != nil {
-		attr.Sys.Credential = &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups}
-	}
+	attr := &syscall.ProcAttr{Dir: spec.dir, Env: spec.env, Files: stdio, Sys: &syscall.SysProcAttr{
+		Setpgid: true, Pdeathsig: syscall.SIGKILL, Credential: &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups},
+	}}
 	if spec.cgroupFD >= 0 {
 		attr.Sys.UseCgroupFD, attr.Sys.CgroupFD = true, spec.cgroupFD
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/internal/cgroup"
+	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/workerd/supervisor/memlimit"
 )
 
@@ -92,12 +93,16 @@ func TestSpawn_IntoCgroup(t *testing.T) {
 	}
 	poll(t, "three processes are in the cgroup", func() bool { return len(cg.PIDs()) == 3 })
 	diff(t, "reader", tree.Group("app/0").PIDs(), cg.PIDs())
+	main, err := proc.ReadStat(pid)
+	if err != nil {
+		t.Fatal(err)
+	}
 	if err := tree.Clear(); err != nil {
 		t.Fatal(err)
 	}
 	var status unix.WaitStatus
-	if _, err := unix.Wait4(pid, &status, 0, nil); err != nil || status.Signal() != unix.SIGKILL {
-		t.Errorf("wait: %v, status %v", err, status)
+	if _, err := unix.Wait4(main.PPID, &status, 0, nil); err != nil || status.ExitStatus() != 0 {
+		t.Errorf("wait for the shim, which is outside the cgroup: %v, status %v", err, status)
 	}
 	poll(t, "the cgroup is empty", func() bool { return len(cg.PIDs()) == 0 })
 	poll(t, "the cgroup can be removed", func() bool {

@@ -29,6 +29,7 @@ type entry struct {
 	// Guarded by Server.mu.
 	state     State
 	proc      Proc
+	shim      int // PID of the main process's parent, or 0 if that is the supervisor
 	reaped    bool
 	gone      bool // no descendants remained when it was reaped
 	status    unix.WaitStatus
@@ -187,6 +188,9 @@ func (s *Server) kill(e *entry, left []proc.Stat) {
 	}
 	s.mu.Lock()
 	s.signalGroup(e, unix.SIGKILL)
+	if s.shims[e.shim] == e {
+		_ = unix.Kill(e.shim, unix.SIGKILL) // a stopped shim would never release the main process
+	}
 	s.mu.Unlock()
 	for _, p := range left {
 		_ = p.Signal(unix.SIGKILL) // retried in the next round

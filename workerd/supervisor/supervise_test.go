@@ -45,6 +45,20 @@ func TestExit_CodesAndSignals(t *testing.T) {
 	r.t = t
 }
 
+func TestExit_SignalToParentAffectsOnlyTheSender(t *testing.T) {
+	r := newRig(t)
+	r.start("other/0", "exec sleep 300")
+	r.start("a/0", "kill -KILL $PPID; exec sleep 300")
+	diff(t, "after SIGKILL", r.exit("a/0").Signal, 9)
+	r.start("a/1", "kill -TERM $PPID; exit 3")
+	diff(t, "after SIGTERM", r.exit("a/1").Code, 3)
+	r.start("a/2", "kill -STOP $PPID; touch stopped; exec sleep 300")
+	r.waitFiles("a/2", "stopped")
+	r.kill("a/2", 0)
+	diff(t, "after SIGSTOP", r.exit("a/2").Signal, 9)
+	diff(t, "other process", r.entry("other/0").State, StateRunning)
+}
+
 func TestStart_EnvironmentAndFiles(t *testing.T) {
 	r := newRig(t)
 	req := r.request("a/0", `cat; env; pwd; echo "to stderr" >&2`)
