@@ -90,6 +90,9 @@ func (m *Master) serveHTTP(ctx context.Context) error {
 // serveOn serves handler with the master's TLS settings until ctx is canceled.
 func (m *Master) serveOn(ctx context.Context, lis net.Listener, handler http.Handler) error {
 	handler = tlsconf.Reverify(handler, m.deps.ServerTLS)
+	if !m.cfg.TokensRequired {
+		handler = web.RequireLocalHost(handler, m.cfg.Advertise)
+	}
 	if m.deps.ServerTLS != nil {
 		lis = tls.NewListener(lis, cmp.Or(m.deps.HTTPTLS, tlsconf.Optional(m.deps.ServerTLS)))
 		if !m.cfg.HTTPCertOptional {

@@ -62,6 +62,23 @@ func TestHTTP_HealthAndStatus(t *testing.T) {
 	}
 }
 
+func TestHTTP_RejectsDNSRebinding(t *testing.T) {
+	m, _ := startOne(t)
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+m.HTTPAddr()+"/v1/apps", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Host, req.Close = "evil.example", true
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = resp.Body.Close()
+	if resp.StatusCode != http.StatusMisdirectedRequest {
+		t.Errorf("got status %d, want 421", resp.StatusCode)
+	}
+}
+
 type textError string
 
 func (e textError) Error() string { return string(e) }

@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/spark/gateway"
 	"github.com/hearthd/hearth/spark/rest"
 	"github.com/hearthd/hearth/spark/submit"
+	"github.com/hearthd/hearth/web"
 )
 
 // SparkConfig configures the Spark gateway. The zero value opens no ports.
@@ -130,6 +131,9 @@ func (m *Master) sparkREST() gateway.REST {
 		}},
 		// Anonymous requests must not bypass Spark's own authentication on the RPC port.
 		OnRPCPort: needsToken || m.cfg.Spark.Secret == "" && m.cfg.Spark.TLS == nil,
+	}
+	if !needsToken {
+		r.Handler = web.RequireLocalHost(r.Handler, m.cfg.Advertise)
 	}
 	if m.deps.ServerTLS != nil {
 		r.TLS = tlsconf.Optional(m.deps.ServerTLS)

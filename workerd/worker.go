@@ -490,7 +490,8 @@ func (w *Worker) assemble(p *parts) {
 	p.web = admin.NewHTTPServer(admin.HTTPConfig{
 		Logger: w.log.Named("web"), Worker: p.agent, Logs: logs, Metrics: p.agent.metrics.handler(),
 		Masters: func() []string { return p.members.masterHTTPAddrs(p.masters.List()) },
-		TLS:     w.deps.HTTPTLS, CertOptional: w.cfg.HTTPCertOptional, Hostname: p.offer.DisplayName(), Version: w.cfg.Version,
+		TLS:     w.deps.HTTPTLS, CertOptional: w.cfg.HTTPCertOptional,
+		Advertise: w.cfg.Advertise, Hostname: p.offer.DisplayName(), Version: w.cfg.Version,
 	})
 }
 

@@ -54,6 +54,7 @@ type HTTPConfig struct {
 	Masters      func() []string // HTTP addresses of live masters
 	TLS          *tls.Config     // nil for plain HTTP
 	CertOptional bool            // admit TLS clients without a certificate
+	Advertise    string          // the host that others dial
 	Hostname     string
 	Version      string
 }
@@ -89,9 +90,9 @@ func NewHTTPServer(cfg HTTPConfig) *HTTPServer {
 	outer.Handle("/", handler)
 	outer.Handle("GET /link/logs/{app}/{executor}/{stream}", hardened(logLink(cfg)))
 	w.server = &http.Server{
-		Handler: outer, TLSConfig: tlsconf.Optional(conf), ReadHeaderTimeout: httpHeaderTimeout, IdleTimeout: httpIdleTimeout,
-		MaxHeaderBytes: maxHTTPHeader,
-		ErrorLog:       log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
+		Handler: web.RequireLocalHost(outer, cfg.Advertise), TLSConfig: tlsconf.Optional(conf),
+		ReadHeaderTimeout: httpHeaderTimeout, IdleTimeout: httpIdleTimeout, MaxHeaderBytes: maxHTTPHeader,
+		ErrorLog: log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	return w
 }

@@ -1,0 +1,35 @@
+package web
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"strings"
+)
+
+// RequireLocalHost protects a loopback listener that has no credentials from DNS rebinding, in which a
+// web page points its own domain at 127.0.0.1. It rejects plain HTTP requests to a loopback address
+// whose Host header could be such a domain. It accepts the advertised host and the machine's name.
+func RequireLocalHost(next http.Handler, advertise string) http.Handler {
+	machine, _ := os.Hostname() // the other names work without it
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+		host := strings.ToLower((&url.URL{Host: r.Host}).Hostname())
+		known := strings.EqualFold(host, advertise) || strings.EqualFold(host, machine)
+		if r.TLS == nil && local != nil && local.IP.IsLoopback() && isDomain(host) && !known {
+			plain(w, http.StatusMisdirectedRequest, fmt.Sprintf(
+				"host %q is not a name of this machine: use http://%s, and make a reverse proxy send that address as the Host header", host, local))
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// isDomain reports whether public DNS could resolve host.
+func isDomain(host string) bool {
+	_, err := netip.ParseAddr(host)
+	return err != nil && strings.Contains(host, ".") && !strings.HasSuffix(host, ".localhost")
+}
