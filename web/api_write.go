@@ -56,7 +56,7 @@ func (h *Handler) v1Submit(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	id, err := h.cfg.Actions.Submit(r, tokenOf(r), requestID(readerOf(r), &in), spec)
+	id, err := h.cfg.Actions.Submit(r, tokenOf(r), requestID(readerOf(r), tokenOf(r), &in), spec)
 	if err != nil {
 		return err
 	}
@@ -64,13 +64,14 @@ func (h *Handler) v1Submit(w http.ResponseWriter, r *http.Request) error {
 }
 
 // requestID returns the ID by which the FSM deduplicates a submission, or "" if the client set none.
-// It covers the user and the whole request, so that a reused request_id never returns other work.
-func requestID(who model.Reader, in *apiv1.SubmitRequest) string {
+// It covers the user and the whole request, so that a reused request_id never returns other work. The
+// token keeps it secret: any submitter who sent the same ID over gRPC would get this application.
+func requestID(who model.Reader, token string, in *apiv1.SubmitRequest) string {
 	if in.GetRequestId() == "" {
 		return ""
 	}
 	data, _ := proto.MarshalOptions{Deterministic: true}.Marshal(in) // protojson has validated the strings
-	return fmt.Sprintf("http-%x", sha256.Sum256(append([]byte(who.Principal+"\x00"), data...)))
+	return fmt.Sprintf("http-%x", sha256.Sum256(append([]byte(who.Principal+"\x00"+token+"\x00"), data...)))
 }
 
 func (h *Handler) v1Kill(w http.ResponseWriter, r *http.Request) error {

@@ -75,13 +75,16 @@ func TestWrites_RejectedRequests(t *testing.T) {
 
 func TestRequestID_CoversUserAndRequest(t *testing.T) {
 	id := func(user, key, program string) string {
-		return requestID(model.Reader{Principal: user}, &apiv1.SubmitRequest{RequestId: key, Command: []string{program}})
+		return requestID(model.Reader{Principal: user}, "token", &apiv1.SubmitRequest{RequestId: key, Command: []string{program}})
 	}
 	first := id("ann", "k", "a")
 	for other, same := range map[string]bool{id("ann", "k", "a"): true, id("bob", "k", "a"): false, id("ann", "l", "a"): false, id("ann", "k", "b"): false} {
 		if (other == first) != same {
 			t.Errorf("%s and %s: want equal = %t", first, other, same)
 		}
+	}
+	if requestID(model.Reader{Principal: "ann"}, "guess", &apiv1.SubmitRequest{RequestId: "k", Command: []string{"a"}}) == first {
+		t.Error("the ID can be computed without the token")
 	}
 	if got := id("ann", "", "a"); got != "" {
 		t.Errorf("without request_id: got %q, want none", got)
