@@ -1,7 +1,9 @@
 package web
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 
@@ -32,7 +34,7 @@ func (h *Handler) registerActions() {
 		"/app/kill": h.killApp, "/driver/kill": h.killDriver, "/workers/kill": h.drainHosts,
 		"/workers/{id}/drain": h.changeWorker(Actions.Drain), "/workers/{id}/undrain": h.changeWorker(Actions.Undrain),
 	} {
-		handler := h.admit(h.limited(h.actions, func(w http.ResponseWriter, r *http.Request) error {
+		handler := h.admit(h.action(func(w http.ResponseWriter, r *http.Request) error {
 			r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 			if err := r.ParseForm(); err != nil {
 				return fmt.Errorf("%w: read form: %w", model.ErrInvalid, err)
@@ -42,6 +44,21 @@ func (h *Handler) registerActions() {
 		h.post(path, handler)
 		h.post(path+"/{$}", handler)
 	}
+}
+
+// action limits the number of concurrent actions. It reads the body before it takes a slot, so that
+// slow clients cannot block operators.
+func (h *Handler) action(f func(http.ResponseWriter, *http.Request) error) http.Handler {
+	next := h.limited(h.actions, f)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(io.LimitReader(r.Body, maxSubmitBytes+1)) // f rejects a body that is too large
+		if err != nil {
+			h.fail(w, r, invalid("read request body: %v", err))
+			return
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		next.ServeHTTP(w, r)
+	})
 }
 
 func (h *Handler) mayKill(r *http.Request, owner string) bool {

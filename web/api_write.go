@@ -19,7 +19,7 @@ func (h *Handler) registerWrites() {
 	for pattern, f := range map[string]func(http.ResponseWriter, *http.Request) error{
 		"POST /v1/apps": h.v1Submit, "POST /v1/apps/{id}/kill": h.v1Kill,
 	} {
-		h.mux.Handle(pattern, rejectBrowsers(h.admit(h.limited(h.actions, func(w http.ResponseWriter, r *http.Request) error {
+		h.mux.Handle(pattern, rejectBrowsers(h.admit(h.action(func(w http.ResponseWriter, r *http.Request) error {
 			if r.URL.RawQuery != "" {
 				return invalid("%s takes no query parameters; see /v1/openapi.json", pattern)
 			}

@@ -73,6 +73,24 @@ func TestWrites_RejectedRequests(t *testing.T) {
 	}
 }
 
+func TestAPI_SlowBodyHoldsNoSlot(t *testing.T) {
+	h := handlerOf(newFake())
+	body, client := io.Pipe()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		request(h, http.MethodPost, "/v1/apps", func(r *http.Request) { r.Body = body })
+	}()
+	if _, err := client.Write([]byte("{")); err != nil { // returns once the handler is reading
+		t.Fatal(err)
+	}
+	if n := len(h.actions); n != 0 {
+		t.Errorf("%d slots are taken", n)
+	}
+	_ = client.Close()
+	<-done
+}
+
 func TestRequestID_CoversUserAndRequest(t *testing.T) {
 	id := func(user, key, program string) string {
 		return requestID(model.Reader{Principal: user}, "token", &apiv1.SubmitRequest{RequestId: key, Command: []string{program}})
