@@ -70,7 +70,7 @@ func (s securedWeb) browse(ctx context.Context, t *testing.T, user, method, path
 	conf := tlsconf.ForHost(s.alice, "127.0.0.1").Clone()
 	if user != "certificate" {
 		conf.Certificates, conf.GetClientCertificate = nil, nil
-		req.AddCookie(&http.Cookie{Name: "hearth_token", Value: s.tokens[user]})
+		req.AddCookie(&http.Cookie{Name: "__Host-hearth_token", Value: s.tokens[user]})
 	}
 	resp, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true}}).Do(req)
 	if err != nil {

@@ -56,7 +56,7 @@ func header(name, value string) func(*http.Request) {
 }
 
 func TestActions_Requests(t *testing.T) {
-	cookie := header("Cookie", cookieName+"=right")
+	cookie := header("Cookie", plainCookie+"=right")
 	const killApp = "/app/kill/?terminate=true&id=a"
 	for _, tc := range []struct {
 		name, method, target string

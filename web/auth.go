@@ -9,8 +9,16 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// cookieName is the login cookie.
-const cookieName = "hearth_token"
+const plainCookie = "hearth_token"
+
+// cookieName returns the name of the login cookie. The prefix __Host- needs TLS. It keeps a page on
+// another port, such as a Spark UI, from overriding the cookie with one that has a longer path.
+func cookieName(r *http.Request) string {
+	if r.TLS != nil {
+		return "__Host-" + plainCookie
+	}
+	return plainCookie
+}
 
 // contentPolicy forbids inline scripts and styles, external resources and framing.
 const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
@@ -84,7 +92,7 @@ func tokenOf(r *http.Request) string {
 	if token, ok := bearerOf(r); ok {
 		return token
 	}
-	if c, err := r.Cookie(cookieName); err == nil {
+	if c, err := r.Cookie(cookieName(r)); err == nil {
 		return c.Value
 	}
 	return ""
@@ -127,21 +135,21 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 		h.render(w, r, http.StatusForbidden, "login", frame{Title: "Log in", Bare: true, Body: loginBody{Next: next, Error: text}})
 		return
 	}
-	http.SetCookie(w, h.cookie(token))
+	http.SetCookie(w, h.cookie(r, token))
 	http.Redirect(w, r, next, http.StatusSeeOther)
 }
 
 // logout deletes the login cookie. The token stays valid.
 func (h *Handler) logout(w http.ResponseWriter, r *http.Request) {
-	c := h.cookie("")
+	c := h.cookie(r, "")
 	c.MaxAge = -1
 	http.SetCookie(w, c)
 	http.Redirect(w, r, "/login", http.StatusSeeOther)
 }
 
-func (h *Handler) cookie(token string) *http.Cookie {
+func (h *Handler) cookie(r *http.Request, token string) *http.Cookie {
 	return &http.Cookie{ //nolint:gosec // Secure follows the listener: on loopback there may be no TLS
-		Name: cookieName, Value: token, Path: "/", HttpOnly: true, Secure: h.cfg.Secure, SameSite: http.SameSiteStrictMode,
+		Name: cookieName(r), Value: token, Path: "/", HttpOnly: true, Secure: h.cfg.Secure, SameSite: http.SameSiteStrictMode,
 	}
 }
 

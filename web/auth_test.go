@@ -126,9 +126,9 @@ func TestSearch_CannotProbeHiddenReasons(t *testing.T) {
 }
 
 func TestLogout_DeletesCookie(t *testing.T) {
-	h, cookie := guarded(), header("Cookie", cookieName+"=right")
+	h, cookie := guarded(), header("Cookie", plainCookie+"=right")
 	wants(t, request(h, http.MethodGet, "/apps", cookie).Body.String(), `action="/logout"`, ">ada<")
-	wants(t, request(h, http.MethodPost, "/logout", cookie).Header().Get("Set-Cookie"), cookieName+"=;", "Max-Age=0")
+	wants(t, request(h, http.MethodPost, "/logout", cookie).Header().Get("Set-Cookie"), plainCookie+"=;", "Max-Age=0")
 	if w := request(h, http.MethodPost, "/logout", cookie, header("Sec-Fetch-Site", "cross-site")); w.Code != http.StatusForbidden {
 		t.Errorf("from another site: status %d, want 403", w.Code)
 	}

@@ -37,7 +37,7 @@ type errorBody struct {
 
 // render writes a page. It buffers the output so that a template error yields a clean 500.
 func (h *Handler) render(w http.ResponseWriter, r *http.Request, code int, name string, f frame) {
-	if _, err := r.Cookie(cookieName); err == nil {
+	if _, err := r.Cookie(cookieName(r)); err == nil {
 		f.Login = readerOf(r)
 	}
 	var b bytes.Buffer
