@@ -144,9 +144,6 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) hardened(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		Harden(w.Header())
-		if h.cfg.Secure {
-			w.Header().Set("Strict-Transport-Security", "max-age=31536000")
-		}
 		// Disconnect slow clients. Event streams extend this deadline.
 		if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil && !errors.Is(err, http.ErrNotSupported) {
 			h.cfg.Logger.Debug("failed to set write deadline", "err", err)
