@@ -90,6 +90,7 @@ func (c unprivileged) programs(t *testing.T) {
 func (c unprivileged) closed(t *testing.T) {
 	c.script(t, `test -d "$DATA"; test ! -x "$DATA"; test ! -w ..; test ! -w ../..; test ! -r /proc/$PPID/environ
 test -z "$(find "$(dirname "$DATA")" -name '*key*' -readable)"`)
+	c.script(t, `test "$(pwd -P)" = /`, "--private-dir=false", "--chdir", "/proc/self/cwd") // not the worker's directory
 	private := filepath.Join(c.data, "worker.json")
 	data, err := os.ReadFile(private)
 	if err != nil {
