@@ -31,7 +31,7 @@ func TestSubmit_ExitCodes(t *testing.T) {
 		{"three completions", []string{"--wait", "--completions", "3", "--", "true"}, 0, ""},
 		{"exit code", []string{"--wait", "--", "sh", "-c", "exit 3"}, 3, "exit"},
 		{"signal", []string{"--wait", "--", "sh", "-c", "kill -9 $$"}, 137, "signal"},
-		{"command not found", []string{"--wait", "--", "no-such-command-here"}, 1, "no-such-command-here"},
+		{"command not found", []string{"--wait", "--", "no-such-command-here"}, 127, "no-such-command-here"},
 		{"command not executable", []string{"--wait", "--", "/etc/passwd"}, 1, "/etc/passwd"},
 		{"placement timeout", append(append([]string{"--wait", "--timeout", "1s"}, big...), "--", "true"), 124, "app-"},
 		{"completion timeout", []string{"--wait", "--timeout", "2s", "--", "sleep", "600"}, 124, "app-"},

@@ -61,9 +61,17 @@ func lost(ref model.ExecutorRef, reason string) model.ExecutorReport {
 	return model.ExecutorReport{Ref: ref, State: model.ExecutorLost, Cause: model.CauseInfra, ExitCode: -1, Reason: reason}
 }
 
+// startFailure reports a process that never ran. Like a shell, it uses exit code 127 for a missing
+// program and 126 for one that cannot be executed.
 func startFailure(ref model.ExecutorRef, err error) model.ExecutorReport {
+	code := -1
+	if reason := supervisor.ReasonOf(err); reason == supervisor.ReasonCommandNotFound {
+		code = 127
+	} else if reason == supervisor.ReasonNotExecutable {
+		code = 126
+	}
 	return model.ExecutorReport{
-		Ref: ref, State: model.ExecutorFailed, Cause: model.CauseStart, ExitCode: -1,
+		Ref: ref, State: model.ExecutorFailed, Cause: model.CauseStart, ExitCode: code,
 		Reason: clip("could not be started: " + model.RedactText(err.Error())),
 	}
 }
