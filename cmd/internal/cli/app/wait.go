@@ -45,7 +45,9 @@ func (w workload[V]) waitCommand(s cmdutil.Streams, cmd *cobra.Command) *cobra.C
 		if err != nil {
 			err = markUnreachable(err)
 		} else {
+			_, stop := w.reportStalls(ctx, c, s, w.progress(v).id)
 			v, err = w.awaitTerminal(ctx, c, v)
+			stop()
 		}
 		if coded := (*cmdutil.ExitError)(nil); errors.As(err, &coded) {
 			return err

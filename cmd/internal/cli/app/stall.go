@@ -1,0 +1,81 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/model"
+)
+
+// stallRepeat is the time between reports of a stall that lasts.
+const stallRepeat = time.Minute
+
+// observer is the part of client.Client that diagnoses a stall.
+type observer interface {
+	waiter
+	Staleness(ctx context.Context) (model.Staleness, error)
+	Status(ctx context.Context) (model.ClusterView, error)
+}
+
+// reportStalls tells the user in the background why a wait makes no progress: the cluster has no
+// leader, or the workload has started but none of it runs now. Until stop returns, the caller must
+// write only to the returned streams.
+func (w workload[V]) reportStalls(ctx context.Context, c observer, s cmdutil.Streams, id string) (_ cmdutil.Streams, stop func()) {
+	var mu sync.Mutex
+	s.Out, s.Err = lockedWriter{&mu, s.Out}, lockedWriter{&mu, s.Err}
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for delay := firstNotice; retry.Sleep(ctx, delay) == nil; {
+			delay = nextNotice
+			if text := w.stall(ctx, c, id); text != "" && ctx.Err() == nil {
+				_, _ = fmt.Fprintf(s.Err, "hearth: still waiting for %s: %s\n", id, text)
+				delay = stallRepeat
+			}
+		}
+	})
+	return s, func() { cancel(); wg.Wait() }
+}
+
+// stall describes what blocks the workload, or returns "".
+func (w workload[V]) stall(ctx context.Context, c observer, id string) string {
+	ctx, cancel := context.WithTimeout(ctx, nextNotice)
+	defer cancel()
+	st, err := c.Staleness(ctx)
+	if err != nil {
+		return "no master responds: " + err.Error()
+	}
+	if st.LeaderlessFor >= time.Second.Milliseconds() { // longer than an election
+		if v, err := c.Status(ctx); err == nil {
+			return "the cluster has no leader: " + v.Quorum().String()
+		}
+	}
+	v, err := w.watch(ctx, c, id, 0)
+	p := w.progress(v)
+	// awaitPlacement reports on a workload that has not started.
+	if err != nil || !p.placed || slices.ContainsFunc(p.executors, func(e model.ExecutorView) bool { return !e.Terminal }) {
+		return ""
+	}
+	if why, err := c.Why(ctx, id); err == nil && why.Waiting {
+		return why.Text
+	}
+	return ""
+}
+
+// lockedWriter serializes the writes to streams that share mu.
+type lockedWriter struct {
+	mu *sync.Mutex
+	w  io.Writer
+}
+
+func (l lockedWriter) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.w.Write(p)
+}

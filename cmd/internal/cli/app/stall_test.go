@@ -1,0 +1,61 @@
+package app
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/model"
+)
+
+// stalledCluster serves an application that has started and is waiting for more executors.
+type stalledCluster struct {
+	waiter
+	leaderless time.Duration
+	running    bool
+}
+
+func (c stalledCluster) Staleness(context.Context) (model.Staleness, error) {
+	return model.Staleness{LeaderlessFor: c.leaderless.Milliseconds()}, nil
+}
+
+func (stalledCluster) Status(context.Context) (model.ClusterView, error) {
+	return model.ClusterView{Masters: []model.MasterView{{Voter: true, Healthy: true}, {Voter: true}, {Voter: true}}}, nil
+}
+
+func (c stalledCluster) WaitApp(context.Context, model.AppID, uint64) (model.AppView, error) {
+	return model.AppView{StartedAt: "2026-11-30T12:00:00.000Z", Executors: []model.ExecutorView{{Terminal: !c.running}}}, nil
+}
+
+func (stalledCluster) Why(context.Context, string) (model.Why, error) {
+	return model.Why{Waiting: true, Text: "busy"}, nil
+}
+
+func TestWait_ReportsStalls(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		cluster stalledCluster
+		want    string // printed twice, or "" for no output
+	}{
+		"running":      {stalledCluster{running: true}, ""},
+		"election":     {stalledCluster{running: true, leaderless: 100 * time.Millisecond}, ""},
+		"lost quorum":  {stalledCluster{running: true, leaderless: time.Minute}, "no leader: 1 of 3 voters reachable"},
+		"nothing runs": {stalledCluster{}, "hearth: still waiting for app-1: busy\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				var out strings.Builder
+				_, stop := appWorkload().reportStalls(t.Context(), tc.cluster, cmdutil.Streams{Err: &out}, "app-1")
+				time.Sleep(90 * time.Second)
+				stop()
+				if got := out.String(); tc.want == "" && got != "" || tc.want != "" && strings.Count(got, tc.want) != 2 {
+					t.Errorf("got %q, want %q twice", got, tc.want)
+				}
+			})
+		})
+	}
+}
