@@ -192,17 +192,22 @@ func (x *Explainer) avoided(a *model.App) []model.WhyReason {
 func (x *Explainer) textBackoff(a *model.App, left int64) string {
 	if n := len(a.Failures); n > 0 {
 		text := fmt.Sprintf("backing off for %s after %s within %s", seconds(left), count(int64(n), "failure"), model.FormatMs(model.FailureWindowMs))
-		for _, e := range slices.Backward(a.Finished) {
-			if driverUnreachable(e) {
-				break // has its own reason
-			}
-			if e.Cause == model.CauseApp || e.Cause == model.CauseStart {
-				return text + "; last failure: " + x.opt.Reader.Reason(a.Spec.User, x.textEnd(e))
-			}
-		}
-		return text
+		return text + x.lastFailure(a)
 	}
 	return fmt.Sprintf("backing off for %s after an executor exited", seconds(left))
+}
+
+// lastFailure returns a clause that describes the application's latest failure, or "".
+func (x *Explainer) lastFailure(a *model.App) string {
+	for _, e := range slices.Backward(a.Finished) {
+		if driverUnreachable(e) {
+			break // has its own reason
+		}
+		if e.Cause == model.CauseApp || e.Cause == model.CauseStart {
+			return "; last failure: " + x.opt.Reader.Reason(a.Spec.User, x.textEnd(e))
+		}
+	}
+	return ""
 }
 
 // full explains which limit a non-waiting application has reached.

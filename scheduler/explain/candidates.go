@@ -130,6 +130,9 @@ func (x *Explainer) excluded(a *model.App, at []int, of int) model.WhyReason {
 	}
 	r.Text = fmt.Sprintf("excluded from %s after failures (%s); next exclusion expires in %s",
 		capable(len(at), of), x.joinWorkers(r.WorkerIDs), seconds(r.LeftMs))
+	if a.Job != nil { // other applications name the failure with their backoff
+		r.Text += x.lastFailure(a)
+	}
 	return r
 }
 

@@ -150,6 +150,15 @@ var cases = []struct {
 		"BACKOFF backing off for 4s after 3 failures within 10m0s",
 		"EXCLUDED excluded from the only eligible worker after failures (w1); next exclusion expires in 1m30s",
 	}},
+	{"job avoids the worker where it failed", func(s *state) (string, Options) {
+		s.worker("w1", 8, 8192, 0)
+		a := s.app("a", 1, 1, 1024)
+		a.Spec.Restart, a.Spec.Completions = model.RestartOnFailure, 1
+		a.Job, a.Excluded = &model.Job{}, []model.Exclusion{{Worker: "w1", UntilTick: s.tick + 9000}}
+		a.Finished = []*model.Executor{{Worker: "w1", Cause: model.CauseStart, Reason: "could not be started: no such program"}}
+		return "a", Options{Reader: model.Reader{Role: model.RoleOperator}}
+	}, false, []string{"EXCLUDED excluded from the only eligible worker after failures (w1); next exclusion expires in 9s; " +
+		"last failure: executor 0 on w1: could not be started: no such program"}},
 	{"gang never fits", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
 		s.app("a", 4, 2, 1024).Spec.MinExecutors = 4
