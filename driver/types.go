@@ -58,6 +58,8 @@ const (
 	EventProfileStarved = tasksched.EventProfileStarved
 	// EventStartFailed: a worker could not start an executor. It is reported once per worker.
 	EventStartFailed = tasksched.EventStartFailed
+	// EventTaskBlocked: tasks cannot start on any worker they have tried, and the others are busy.
+	EventTaskBlocked = tasksched.EventTaskBlocked
 	// EventWorkerExcluded: a worker gets no more tasks, because they fail there and succeed elsewhere.
 	EventWorkerExcluded = tasksched.EventWorkerExcluded
 )

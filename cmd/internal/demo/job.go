@@ -301,7 +301,7 @@ func (j *job) event(e driver.Event) {
 	case driver.EventTaskRerun:
 		j.reruns++
 		j.tl.at(e.At, "rerunning task %d", e.Task)
-	case driver.EventStartFailed, driver.EventWorkerExcluded:
+	case driver.EventStartFailed, driver.EventWorkerExcluded, driver.EventTaskBlocked:
 		j.tl.at(e.At, "%s on %s: %s", e.Kind, j.workerName(e.Worker), e.Reason)
 	case driver.EventProfileStarved: // the job has one profile
 	}

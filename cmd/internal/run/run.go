@@ -299,7 +299,7 @@ func (r *runner) observe(e driver.Event) {
 	switch {
 	case e.Kind == driver.EventExecutorEnded && e.Tasks > 0:
 		line = fmt.Sprintf("executor %d on %s terminated with %d unfinished task(s): %s", e.Executor, e.Host, e.Tasks, e.Reason)
-	case e.Kind == driver.EventStartFailed, e.Kind == driver.EventWorkerExcluded:
+	case e.Kind == driver.EventStartFailed, e.Kind == driver.EventWorkerExcluded, e.Kind == driver.EventTaskBlocked:
 		line = e.Reason
 	}
 	if line != "" && r.lost < maxLossNotes {

@@ -22,6 +22,7 @@ const (
 	EventTaskRerun         EventKind = "task-rerun"
 	EventProfileStarved    EventKind = "profile-starved"
 	EventStartFailed       EventKind = "start-failed"
+	EventTaskBlocked       EventKind = "task-blocked"
 	EventWorkerExcluded    EventKind = "worker-excluded"
 )
 

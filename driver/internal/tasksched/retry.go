@@ -49,6 +49,7 @@ type retryQueue struct {
 	// restUntil is set by an unsuccessful move. exhausted means that no other worker exists.
 	restUntil time.Time
 	exhausted bool
+	reported  bool // EventTaskBlocked was sent
 }
 
 func (q *retryQueue) allows(ex *executorEntry) bool { return !slices.Contains(q.avoid, ex.info.Worker) }
@@ -155,6 +156,11 @@ func (l *loop) advanceMove(pq *profileQueue, now time.Time) {
 	case m.evicted != nil && m.evicted.count > 0:
 		m.deadline = now.Add(moveTimeout) // it is still finishing its tasks
 	case now.After(m.deadline):
+		if q := m.queue; m.stranded && q.required && !q.reported {
+			q.reported = true
+			l.warn(Event{Kind: EventTaskBlocked, Worker: q.avoid[0], Tasks: q.size, Reason: fmt.Sprintf(
+				"%d task(s) wait for a busy worker, because they cannot start on %d other(s): %s", q.size, len(q.avoid), l.exclusions.refusal[q.avoid[0]])})
+		}
 		l.abandonMove(now, false)
 	case m.accepted && m.evicted == nil:
 		for _, ex := range l.executors {

@@ -323,6 +323,22 @@ func TestSimRetry_FailsIfNoWorkerCanStartTheTask(t *testing.T) {
 	})
 }
 
+func TestSimRetry_ReportsTasksThatWaitForABusyWorker(t *testing.T) {
+	t.Parallel()
+	leaktest.Bubble(t, func(t *testing.T) {
+		f := (&farm{room: map[model.WorkerID]int{"a": 1, "busy": 0}, target: 1, behave: on(cannotStart, "a")}).start(t)
+		time.AfterFunc(5*time.Second, func() {
+			if got := f.workersIn(EventTaskBlocked); !slices.Equal(got, []model.WorkerID{"a"}) {
+				t.Errorf("after 5 s: reported for %v, want [a]", got)
+			}
+		})
+		time.AfterFunc(time.Minute, func() { f.locked(func() { f.room["busy"]++ }) })
+		if failed, events := f.run(1, 0), f.workersIn(EventTaskBlocked); len(failed) > 0 || len(events) != 1 {
+			t.Errorf("got %d failures and %d reports, want 0 and 1", len(failed), len(events))
+		}
+	})
+}
+
 func TestSimCrash_FailsOnlyTheGuiltyTasks(t *testing.T) {
 	t.Parallel()
 	for _, cores := range []int{1, 4} {
