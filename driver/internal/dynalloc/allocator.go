@@ -22,7 +22,7 @@ type allocator struct {
 	step    int       // size of the next increase
 	addAt   time.Time // time of the next increase; zero without a backlog
 	slots   int       // largest slot count seen on an executor
-	gang    int       // with Config.Immediate, the lowest target while there are tasks
+	gang    int       // with Config.Immediate, the lowest target while tasks are waiting
 	idle    map[model.ExecutorID]time.Time
 	leaving map[model.ExecutorID]bool // selected for removal
 }
@@ -118,7 +118,7 @@ func (a *allocator) updateTarget(l tasksched.Load, now time.Time, active int) {
 	case a.cfg.Immediate:
 		// Each change is a Raft entry, so the target does not follow a long queue or a short pause.
 		target := max(min(needed, 2*active+headroom), active, a.cfg.Min)
-		if needed > 0 {
+		if l.Waiting > 0 {
 			target = max(target, a.gang)
 		}
 		a.target = min(target, a.cfg.Max)

@@ -187,10 +187,14 @@ func TestAllocator_ImmediateFollowsDemand(t *testing.T) {
 	}
 }
 
-func TestAllocator_ImmediateKeepsTheGang(t *testing.T) {
-	p := newSimCluster(t, Config{Immediate: true}, 1)
+func TestAllocator_ImmediateStartsAndReleasesTheGang(t *testing.T) {
+	p := newSimCluster(t, Config{Immediate: true, IdleTimeout: 3 * time.Second}, 1)
 	p.a.gang, p.waiting = 4, 1
 	if got := p.advance(time.Second); !slices.Equal(got, []int{4}) {
 		t.Errorf("targets %v, want [4]", got)
+	}
+	p.waiting, p.busy = 0, map[model.ExecutorID]int{2: 1}
+	if p.advance(4 * time.Second); !slices.Equal(p.live, []model.ExecutorID{2}) {
+		t.Errorf("executors %v, want only the busy one", p.live)
 	}
 }
