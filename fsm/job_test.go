@@ -96,6 +96,19 @@ func TestJob_FailedIndexDoesNotStopOthers(t *testing.T) {
 	j.wantEnd(model.AppFailed, 7, "1 of 2 indexes failed (0); index 0: exit code 7 on worker w1")
 }
 
+func TestJob_KeepsTheRecordsOfFailures(t *testing.T) {
+	t.Parallel()
+	const total = model.MaxFinishedExecutorsEnded + 5
+	j := newJob(t, 1, jobSpec(total, 0))
+	j.exit(j.start("w1", 0), model.CauseApp)
+	for i := 1; i < total; i++ {
+		j.exit(j.start("w1", i), model.CauseClean)
+	}
+	if kept := j.app(j.id).Finished; len(kept) != model.MaxFinishedExecutorsEnded || kept[0].Job.Index != 0 || kept[1].Job.Index != 6 {
+		t.Errorf("kept %d records that begin with indexes %d and %d, want the failure and then the latest successes", len(kept), kept[0].Job.Index, kept[1].Job.Index)
+	}
+}
+
 func TestJob_LossAndKillUseNoRetry(t *testing.T) {
 	t.Parallel()
 	j := newJob(t, 2, jobSpec(1, 0))

@@ -306,19 +306,30 @@ func (t *tx) endExecutor(a *model.App, id model.ExecutorID, how exitStatus) {
 	t.handleExit(app, e, before)
 }
 
-// trimFinished evicts the oldest terminated executors beyond limit and counts them by cause.
+// trimFinished evicts the oldest terminated executors beyond limit and counts them by cause. A job
+// evicts its successes first, because users look for the failures.
 func (t *tx) trimFinished(a *model.App, limit int) {
 	drop := len(a.Finished) - limit
 	if drop <= 0 {
 		return
 	}
+	evicted, kept := make([]*model.Executor, 0, drop), make([]*model.Executor, 0, len(a.Finished))
+	for i, e := range a.Finished {
+		// The latest executor stays, because it becomes the job's last attempt in the history.
+		if a.Job != nil && e.Cause == model.CauseClean && len(evicted) < drop && i < len(a.Finished)-1 {
+			evicted = append(evicted, e)
+		} else {
+			kept = append(kept, e)
+		}
+	}
+	oldest := drop - len(evicted)
+	evicted, a.Finished = append(evicted, kept[:oldest]...), slices.Clone(kept[oldest:])
 	a.FinishedCount = maps.Clone(a.FinishedCount)
-	for _, e := range a.Finished[:drop] {
+	for _, e := range evicted {
 		t.hash.sub(t.hasher.finished(e))
 		a.FinishedCount[e.Cause]++
 	}
-	t.addEvicted(&a.EvictedCoreMs, &a.EvictedMemoryMiBMs, a.Finished[:drop])
-	a.Finished = slices.Clone(a.Finished[drop:])
+	t.addEvicted(&a.EvictedCoreMs, &a.EvictedMemoryMiBMs, evicted)
 }
 
 func (t *tx) addApp(a *model.App) {

@@ -104,7 +104,13 @@ func appTable(w io.Writer, v model.AppView) error {
 		}
 		t.Row(e.ID, index, e.State, workerCell(e.Worker, e.WorkerName), e.Cores, e.PID, code, e.Signal, e.Reason)
 	}
-	return t.Flush()
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	if n := evicted(v); n > 0 && !v.Archived {
+		_, _ = fmt.Fprintf(w, "%d earlier executors are no longer listed\n", n)
+	}
+	return nil
 }
 
 // workerCell formats a worker as "ID (NAME)".
