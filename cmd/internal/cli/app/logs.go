@@ -109,8 +109,11 @@ func (w workload[V]) logs(ctx context.Context, c *cmdutil.Session, s cmdutil.Str
 		out.stderr = s.Err
 	}
 	if f.follow {
-		if _, err = w.follow(ctx, c, out, p.id, chosen); errors.Is(err, context.DeadlineExceeded) {
+		if v, err = w.follow(ctx, c, out, p.id, chosen); errors.Is(err, context.DeadlineExceeded) {
 			return &cmdutil.ExitError{Code: cmdutil.ExitTimeout, Err: fmt.Errorf("%s is still running after %s", target, f.cluster.Timeout)}
+		}
+		if err == nil && !w.progress(v).placed {
+			return neverLaunched(p.id)
 		}
 	} else {
 		err = out.printAll(ctx, s.Out, p, chosen, f.cluster.Timeout)
@@ -119,6 +122,10 @@ func (w workload[V]) logs(ctx context.Context, c *cmdutil.Session, s cmdutil.Str
 		return fmt.Errorf("the output of %s is incomplete; see the warnings above", target)
 	}
 	return err
+}
+
+func neverLaunched(id string) error {
+	return fmt.Errorf("%w: %s terminated before it was launched and has no logs", model.ErrNotFound, id)
 }
 
 // printAll prints the chosen executors one after the other, with a heading on headings if there are
@@ -131,7 +138,7 @@ func (l *logPrinter) printAll(ctx context.Context, headings io.Writer, p progres
 	case len(list) == 0 && !p.terminal:
 		return fmt.Errorf("%w: %s has no logs yet; wait for them with --follow, or see hearth why %s", model.ErrNotFound, p.id, p.id)
 	case len(list) == 0:
-		return fmt.Errorf("%w: %s terminated before it was launched and has no logs", model.ErrNotFound, p.id)
+		return neverLaunched(p.id)
 	}
 	for _, e := range list {
 		if len(list) > 1 {
