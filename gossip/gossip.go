@@ -49,6 +49,8 @@ type Gossip struct {
 	seedMu sync.Mutex
 	seeds  []string      // Config.Join plus AddSeeds
 	more   chan struct{} // capacity 1: seeds were added
+	// tried is closed after the first attempt to join the seeds.
+	tried chan struct{}
 	// intent is a mutex for joins and leaves. In Serf, a join that completes during a leave cancels
 	// the leave.
 	intent chan struct{}
@@ -80,6 +82,7 @@ func New(cfg Config) (*Gossip, error) {
 		admission: newAdmission(cfg.Tags, cfg.Logger),
 		names:     newResolver(cfg.Logger, cfg.Lookup),
 		seeds:     slices.Clone(cfg.Join),
+		tried:     make(chan struct{}),
 		more:      make(chan struct{}, 1),
 		intent:    make(chan struct{}, 1),
 		queue:     newEventQueue(),

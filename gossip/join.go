@@ -21,10 +21,13 @@ var ErrStopped = errors.New("gossip has stopped")
 func (g *Gossip) joinLoop(ctx context.Context) {
 	backoff, began := retry.New(FirstRejoinDelay, RejoinInterval), time.Now()
 	var report joinReport
-	for {
+	for first := true; ; first = false {
 		reached, err := g.contactSeeds(ctx)
 		if ctx.Err() != nil {
 			return
+		}
+		if first {
+			close(g.tried)
 		}
 		report.log(g, reached, err)
 		delay := backoff.Next()
@@ -51,6 +54,10 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 		}
 	}
 }
+
+// SeedsTried returns a channel that is closed once Run has tried each seed. The members of a reachable
+// seed are known by then.
+func (g *Gossip) SeedsTried() <-chan struct{} { return g.tried }
 
 // AddSeeds adds join addresses, up to MaxSeeds in total. It triggers an immediate join, except
 // on a worker that is already in a large pool.

@@ -69,7 +69,7 @@ func (m *Master) wireDiscovery() {
 	m.verifier.RefreshDirectory()
 	m.bootstrapper = &membership.Bootstrapper{
 		Local: m.local, Directory: m.directory, Verifier: m.verifier, Node: m.node, Gossip: m.goss,
-		Conn: m.conns.Get, Log: m.log, Started: m.began.Add(-m.deps.promiseAge),
+		Conn: m.conns.Get, Log: m.log, Started: m.began.Add(-m.deps.promiseAge), SeedsTried: m.goss.SeedsTried(),
 	}
 }
 

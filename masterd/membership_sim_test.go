@@ -67,6 +67,20 @@ func TestSimBootstrap_RejectedPromiseIsRetriedPromptly(t *testing.T) {
 }
 
 // Workers can still gossip the killed masters of a previous cluster as alive.
+func TestSimBootstrap_ExpectOneJoinsExistingCluster(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.conf = func(conf *Config) { conf.BootstrapExpect = 1 }
+		c.dirs = c.dirs[:2]
+		first := c.start(0)
+		c.until("first cluster", time.Minute, func() error { _, err := c.leader(); return err })
+		second := c.start(1)
+		time.Sleep(10 * time.Second)
+		if got, want := second.Cluster(), first.Cluster(); got != want {
+			t.Errorf("the second master is in cluster %v, want %v", got, want)
+		}
+	})
+}
+
 func TestSimBootstrap_StaleGossipKeepsPromise(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.sortByID()

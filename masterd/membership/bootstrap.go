@@ -38,6 +38,8 @@ type Bootstrapper struct {
 	Log       hclog.Logger
 	// Started is the process start time. A promise loaded from disk expires relative to it.
 	Started time.Time
+	// SeedsTried is closed once gossip has tried each join address.
+	SeedsTried <-chan struct{}
 
 	promiseSeen atomic.Int64 // when the promised proposer was last alive, in ms since Started
 }
@@ -48,6 +50,14 @@ func (b *Bootstrapper) sinceStart() int64 { return time.Since(b.Started).Millise
 // proposer has the lowest ID among exactly BootstrapExpect visible masters without state. It
 // bootstraps Raft once every other master has persisted a promise to it.
 func (b *Bootstrapper) Run(ctx context.Context) error {
+	// A master that needs no peers would otherwise bootstrap before it has seen the cluster to join.
+	if b.Local.BootstrapExpect == 1 {
+		select {
+		case <-b.SeedsTried:
+		case <-ctx.Done():
+			return nil
+		}
+	}
 	tick := time.NewTicker(bootstrapTick)
 	defer tick.Stop()
 	var noticed time.Time
