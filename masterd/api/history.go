@@ -83,7 +83,8 @@ func whyUnknown(v *fsm.View, id model.AppID, rightKind bool) string {
 	case v.FeatureLevel() < fsm.HistoryLevel:
 		return "its record has expired; to keep a job history, " + enableHistory
 	}
-	return fmt.Sprintf("its record has expired; the history keeps jobs for %s (history_retention), and at most %d (history_max_jobs)",
+	return fmt.Sprintf("its record has expired, or was lost in a restore or recovery; "+
+		"the history keeps jobs for %s (history_retention), and at most %d (history_max_jobs)",
 		model.FormatMs(v.Settings().HistoryRetention()), v.Settings().HistoryCap())
 }
 
