@@ -81,6 +81,30 @@ func TestSimBootstrap_ExpectOneJoinsExistingCluster(t *testing.T) {
 	})
 }
 
+func TestSimStaleness_RestartedStandbyReportsCatchingUp(t *testing.T) {
+	simulate(t, func(t *testing.T, c *simCluster) {
+		for n := range c.dirs {
+			c.start(n)
+		}
+		leader, _ := c.settled(time.Minute)
+		n := slices.IndexFunc(c.ms, func(m *simMaster) bool { return m != leader })
+		c.halt(c.ms[n])
+		c.submit("missed", 10*time.Second, leader)
+		c.deps = func(_ int, d *Deps) {
+			d.Disk = func(string) error { time.Sleep(time.Second); return nil }
+		}
+		standby := c.start(n)
+		for _, want := range []bool{true, false} {
+			c.until("staleness", time.Minute, func() error {
+				if st, err := standby.services.Cluster.Staleness(t.Context()); err != nil || st.Leader == "" || st.CatchingUp != want {
+					return fmt.Errorf("got %+v, %w; want a leader and CatchingUp = %t", st, err, want)
+				}
+				return nil
+			})
+		}
+	})
+}
+
 func TestSimBootstrap_StaleGossipKeepsPromise(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.sortByID()

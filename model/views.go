@@ -15,6 +15,8 @@ type Staleness struct {
 	Term          uint64   `json:"term"`
 	LagMs         int64    `json:"lag_ms"`            // since the last contact with the leader; 0 on the leader
 	LeaderlessFor int64    `json:"leaderless_for_ms"` // 0 = there is a leader
+	// CatchingUp is set until a master that was down has applied the log entries that it missed.
+	CatchingUp bool `json:"catching_up,omitempty"`
 }
 
 // ClusterView is the output of `hearth status`.

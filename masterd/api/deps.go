@@ -15,6 +15,7 @@ import (
 // Node is the subset of *raftnode.Node that this package uses.
 type Node interface {
 	AppliedIndex() uint64
+	CatchingUp() bool
 	ClusterTick() int64
 	Health() []raftnode.ServerHealth
 	LastContact() time.Time

@@ -70,7 +70,7 @@ func (vs *Views) staleness(v *fsm.View) model.Staleness {
 	}
 	s.LeaderAddr = vs.GRPCAddr(id)
 	if id != vs.ID {
-		s.LagMs = time.Since(vs.Node.LastContact()).Milliseconds()
+		s.LagMs, s.CatchingUp = time.Since(vs.Node.LastContact()).Milliseconds(), vs.Node.CatchingUp()
 	}
 	return s
 }

@@ -1931,6 +1931,7 @@ func StalenessFromProto(source *v1.StalenessView) model.Staleness {
 		modelStaleness.Term = (*source).Term
 		modelStaleness.LagMs = (*source).LagMs
 		modelStaleness.LeaderlessFor = (*source).LeaderlessForMs
+		modelStaleness.CatchingUp = (*source).CatchingUp
 	}
 	return modelStaleness
 }
@@ -1944,6 +1945,7 @@ func StalenessToProto(source model.Staleness) *v1.StalenessView {
 	clusterv1StalenessView.Term = source.Term
 	clusterv1StalenessView.LagMs = source.LagMs
 	clusterv1StalenessView.LeaderlessForMs = source.LeaderlessFor
+	clusterv1StalenessView.CatchingUp = source.CatchingUp
 	return &clusterv1StalenessView
 }
 

@@ -1938,6 +1938,7 @@ type StalenessView struct {
 	Term            uint64                 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
 	LagMs           int64                  `protobuf:"varint,6,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
 	LeaderlessForMs int64                  `protobuf:"varint,7,opt,name=leaderless_for_ms,json=leaderlessForMs,proto3" json:"leaderless_for_ms,omitempty"`
+	CatchingUp      bool                   `protobuf:"varint,8,opt,name=catching_up,json=catchingUp,proto3" json:"catching_up,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2019,6 +2020,13 @@ func (x *StalenessView) GetLeaderlessForMs() int64 {
 		return x.LeaderlessForMs
 	}
 	return 0
+}
+
+func (x *StalenessView) GetCatchingUp() bool {
+	if x != nil {
+		return x.CatchingUp
+	}
+	return false
 }
 
 type ClusterView struct {
@@ -3647,7 +3655,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x03R\x06weight\x12\x1a\n" +
 	"\bpriority\x18\x03 \x01(\x03R\bpriority\x12\x1b\n" +
-	"\tcap_cores\x18\x04 \x01(\x03R\bcapCores\"\xdc\x01\n" +
+	"\tcap_cores\x18\x04 \x01(\x03R\bcapCores\"\xfd\x01\n" +
 	"\rStalenessView\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x1f\n" +
@@ -3656,7 +3664,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\rapplied_index\x18\x04 \x01(\x04R\fappliedIndex\x12\x12\n" +
 	"\x04term\x18\x05 \x01(\x04R\x04term\x12\x15\n" +
 	"\x06lag_ms\x18\x06 \x01(\x03R\x05lagMs\x12*\n" +
-	"\x11leaderless_for_ms\x18\a \x01(\x03R\x0fleaderlessForMs\"\x96\x04\n" +
+	"\x11leaderless_for_ms\x18\a \x01(\x03R\x0fleaderlessForMs\x12\x1f\n" +
+	"\vcatching_up\x18\b \x01(\bR\n" +
+	"catchingUp\"\x96\x04\n" +
 	"\vClusterView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +

@@ -37,6 +37,7 @@ func NewApps(s cmdutil.Streams) *cobra.Command {
 		if err != nil {
 			return nil, nil, err
 		}
+		cmdutil.WarnIfStale(s.Err, r.Staleness)
 		v := AppsView{Version: model.ViewVersion, Staleness: r.Staleness, Apps: r.Apps}
 		return v, func(w io.Writer) error { return cmdutil.AppsTable(w, v.Apps) }, nil
 	})

@@ -50,6 +50,7 @@ func newDriverList(s cmdutil.Streams) *cobra.Command {
 		if err != nil {
 			return nil, nil, err
 		}
+		cmdutil.WarnIfStale(s.Err, r.Staleness)
 		v := DriversView{Version: model.ViewVersion, Staleness: r.Staleness, Drivers: r.Drivers}
 		return v, func(w io.Writer) error { return driversTable(w, v.Drivers) }, nil
 	})

@@ -47,6 +47,7 @@ history. The commands app, wait, why and logs accept the full ID of a job in it.
 		if err != nil {
 			return nil, nil, err
 		}
+		cmdutil.WarnIfStale(s.Err, v.Staleness)
 		return v, func(w io.Writer) error {
 			defer noteTruncation(s.Err, v, req)
 			return historyTable(w, v.Jobs)

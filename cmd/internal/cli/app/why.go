@@ -116,6 +116,7 @@ main reason. Use "hearth why" for details.`,
 		if err != nil {
 			return nil, nil, err
 		}
+		cmdutil.WarnIfStale(s.Err, v.Staleness)
 		return v, func(w io.Writer) error { return queueTable(w, v.Waiting) }, nil
 	})
 }

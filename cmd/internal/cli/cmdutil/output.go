@@ -156,3 +156,13 @@ func Done(format string, args ...any) (any, func(io.Writer) error, error) {
 		return err
 	}, nil
 }
+
+// WarnIfStale writes a warning to w if a listing may lack recent changes.
+func WarnIfStale(w io.Writer, st model.Staleness) {
+	switch {
+	case st.LeaderlessFor > 0:
+		_, _ = fmt.Fprintf(w, "hearth: warning: %s has no leader, so this may be out of date; see hearth status\n", st.Master)
+	case st.CatchingUp:
+		_, _ = fmt.Fprintf(w, "hearth: warning: %s is catching up with the leader, so this may be out of date\n", st.Master)
+	}
+}

@@ -45,6 +45,7 @@ func NewWorkers(s cmdutil.Streams) *cobra.Command {
 		if err != nil {
 			return nil, nil, err
 		}
+		cmdutil.WarnIfStale(s.Err, r.Staleness)
 		v := WorkersView{Version: model.ViewVersion, Staleness: r.Staleness, Workers: r.Workers}
 		return v, func(w io.Writer) error {
 			if wide {
