@@ -143,6 +143,7 @@ func (s *Server) sweep(stop <-chan struct{}) {
 		case <-stop:
 			return
 		}
+		s.resumeShims()
 		s.sweepProcesses()
 		s.saveExits()
 		s.rotateOwnLog()

@@ -13,8 +13,6 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/hearthd/hearth/workerd/supervisor/shim"
 )
 
 // spawnSpec describes a process to fork.
@@ -75,11 +73,11 @@ func (sp *spawner) spawn(spec spawnSpec) (int, error) {
 // fork avoids os/exec, which expects to wait for the process itself. Server.reap does that here. A
 // process of another user needs no shim, because it cannot signal the supervisor.
 func fork(spec spawnSpec) (int, error) {
-	stdio, u := []uintptr{spec.stdin, spec.stdout, spec.stderr}, spec.user
+	u := spec.user
 	if u == nil {
-		return shim.Start(shim.Command{Path: spec.path, Argv: spec.argv, Env: spec.env, Dir: spec.dir, Stdio: stdio, CgroupFD: spec.cgroupFD})
+		return forkViaShim(spec)
 	}
-	attr := &syscall.ProcAttr{Dir: spec.dir, Env: spec.env, Files: stdio, Sys: &syscall.SysProcAttr{
+	attr := &syscall.ProcAttr{Dir: spec.dir, Env: spec.env, Files: []uintptr{spec.stdin, spec.stdout, spec.stderr}, Sys: &syscall.SysProcAttr{
 		Setpgid: true, Pdeathsig: syscall.SIGKILL, Credential: &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups},
 	}}
 	if spec.cgroupFD >= 0 {

@@ -3,8 +3,10 @@
 package supervisor
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -63,6 +65,24 @@ func cgroup2(t *testing.T) string {
 	}
 	t.Skip("no writable cgroup v2 hierarchy")
 	return ""
+}
+
+func TestAwaitShim_WithoutResponse(t *testing.T) {
+	for script, crashed := range map[string]bool{"exit 2": true, "kill -KILL $$": false, "while :; do kill -STOP $$; done": false} {
+		r, w, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", script)
+		cmd.Stdout = w
+		if err := errors.Join(cmd.Start(), w.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if pid, err := awaitShim(r, cmd.Process.Pid); (err != nil) != crashed || !crashed && pid != cmd.Process.Pid {
+			t.Errorf("%s: got PID %d and %v, want an error = %t", script, pid, err, crashed)
+		}
+		_, _ = cmd.Wait(), r.Close()
+	}
 }
 
 func TestSpawn_IntoCgroup(t *testing.T) {

@@ -50,12 +50,16 @@ func TestExit_SignalToParentAffectsOnlyTheSender(t *testing.T) {
 	r.start("other/0", "exec sleep 300")
 	r.start("a/0", "kill -KILL $PPID; exec sleep 300")
 	diff(t, "after SIGKILL", r.exit("a/0").Signal, 9)
-	r.start("a/1", "kill -TERM $PPID; exit 3")
+	r.start("a/1", "until test -e started; do sleep 0.01; done; kill -TERM $PPID; exit 3")
+	if err := os.WriteFile(r.file("a/1", "started"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	diff(t, "after SIGTERM", r.exit("a/1").Code, 3)
-	r.start("a/2", "kill -STOP $PPID; touch stopped; exec sleep 300")
-	r.waitFiles("a/2", "stopped")
+	r.start("a/2", "while kill -STOP $PPID; do :; done")
 	r.kill("a/2", 0)
-	diff(t, "after SIGSTOP", r.exit("a/2").Signal, 9)
+	diff(t, "after repeated SIGSTOP", r.exit("a/2").Signal, 9)
+	r.start("a/3", "kill -STOP $PPID; exit 4")
+	diff(t, "after SIGSTOP", r.exit("a/3").Code, 4)
 	diff(t, "other process", r.entry("other/0").State, StateRunning)
 }
 
