@@ -49,11 +49,11 @@ func (w workload[V]) stall(ctx context.Context, c observer, id string) string {
 	defer cancel()
 	st, err := c.Staleness(ctx)
 	if err != nil {
-		return "no master responds: " + err.Error()
+		return "cannot query the cluster: " + err.Error()
 	}
 	if st.LeaderlessFor >= time.Second.Milliseconds() { // longer than an election
 		if v, err := c.Status(ctx); err == nil {
-			return "the cluster has no leader: " + v.Quorum().String()
+			return fmt.Sprintf("%s has no leader: %s", v.Staleness.Master, v.Quorum())
 		}
 	}
 	v, err := w.watch(ctx, c, id, 0)

@@ -44,9 +44,9 @@ func (w workload[V]) waitCommand(s cmdutil.Streams, cmd *cobra.Command) *cobra.C
 		v, err := w.resolve(ctx, c, args[0])
 		if err != nil {
 			err = markUnreachable(err)
-		} else {
-			_, stop := w.reportStalls(ctx, c, s, w.progress(v).id)
-			v, err = w.awaitTerminal(ctx, c, v)
+		} else if p := w.progress(v); !p.terminal {
+			s, stop := w.reportStalls(ctx, c, s, p.id)
+			v, err = w.awaitSubmitted(ctx, c, s.Err, p.id, &workFlags{wait: true})
 			stop()
 		}
 		if coded := (*cmdutil.ExitError)(nil); errors.As(err, &coded) {
