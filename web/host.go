@@ -17,7 +17,7 @@ func RequireLocalHost(next http.Handler, advertise string) http.Handler {
 	machine, _ := os.Hostname() // the other names work without it
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-		host := strings.ToLower((&url.URL{Host: r.Host}).Hostname())
+		host := strings.TrimSuffix(strings.ToLower((&url.URL{Host: r.Host}).Hostname()), ".")
 		known := strings.EqualFold(host, advertise) || strings.EqualFold(host, machine)
 		if r.TLS == nil && local != nil && local.IP.IsLoopback() && isDomain(host) && !known {
 			plain(w, http.StatusMisdirectedRequest, fmt.Sprintf(
@@ -28,8 +28,9 @@ func RequireLocalHost(next http.Handler, advertise string) http.Handler {
 	})
 }
 
-// isDomain reports whether public DNS could resolve host.
+// isDomain reports whether an attacker could own host. Nobody can register a name without a dot, or
+// one below a domain that is reserved for the local machine.
 func isDomain(host string) bool {
 	_, err := netip.ParseAddr(host)
-	return err != nil && strings.Contains(host, ".") && !strings.HasSuffix(host, ".localhost")
+	return err != nil && strings.Contains(host, ".") && !strings.HasSuffix(host, ".localhost") && host != "localhost.localdomain"
 }

@@ -18,6 +18,8 @@ func TestRequireLocalHost_RejectsForeignDomainsOnLoopback(t *testing.T) {
 		{"evil.example:8080", "127.0.0.1", nil, http.StatusMisdirectedRequest},
 		{"localhost.evil.example", "::1", nil, http.StatusMisdirectedRequest},
 		{"localhost:8080", "127.0.0.1", nil, http.StatusOK},
+		{"localhost.:8080", "127.0.0.1", nil, http.StatusOK},
+		{"localhost.localdomain", "127.0.0.1", nil, http.StatusOK},
 		{"hearth.localhost", "127.0.0.1", nil, http.StatusOK},
 		{"127.0.0.1:8080", "127.0.0.1", nil, http.StatusOK},
 		{"[::1]:8080", "::1", nil, http.StatusOK},
