@@ -198,7 +198,7 @@ e2e-secure: build curl parallel chromium netns-tools ## End-to-end: run all test
 	HEARTH_E2E_SECURE=1 $(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) ./test/e2e/...
 
 # The last commit of the previous feature level.
-UPGRADE_FROM ?= 2744880615cad3ae6e747c01969249be33c87e23
+UPGRADE_FROM ?= 20f0ed104be6baad331059f058c367a2f956cb4c
 PREVIOUS     := $(CACHE)/previous
 
 .PHONY: upgrade-test

@@ -99,13 +99,17 @@ func TestJob_FailedIndexDoesNotStopOthers(t *testing.T) {
 func TestJob_KeepsTheRecordsOfFailures(t *testing.T) {
 	t.Parallel()
 	const total = model.MaxFinishedExecutorsEnded + 5
-	j := newJob(t, 1, jobSpec(total, 0))
-	j.exit(j.start("w1", 0), model.CauseApp)
-	for i := 1; i < total; i++ {
-		j.exit(j.start("w1", i), model.CauseClean)
-	}
-	if kept := j.app(j.id).Finished; len(kept) != model.MaxFinishedExecutorsEnded || kept[0].Job.Index != 0 || kept[1].Job.Index != 6 {
-		t.Errorf("kept %d records that begin with indexes %d and %d, want the failure and then the latest successes", len(kept), kept[0].Job.Index, kept[1].Job.Index)
+	for level, want := range map[uint32][]int{3: {5, 6}, 4: {0, 6}} {
+		j := newJob(t, 1, jobSpec(total, 0))
+		j.must(raiseLevel(level))
+		j.exit(j.start("w1", 0), model.CauseApp)
+		for i := 1; i < total; i++ {
+			j.exit(j.start("w1", i), model.CauseClean)
+		}
+		kept := j.app(j.id).Finished
+		if got := []int{kept[0].Job.Index, kept[1].Job.Index}; len(kept) != model.MaxFinishedExecutorsEnded || !slices.Equal(got, want) {
+			t.Errorf("level %d: kept %d records that begin with indexes %v, want %v", level, len(kept), got, want)
+		}
 	}
 }
 

@@ -12,11 +12,13 @@ const (
 	// BaseFeatureLevel is the level of the empty state. Every version supports it.
 	BaseFeatureLevel = 1
 	// MaxFeatureLevel is the highest level that this version supports.
-	MaxFeatureLevel = 3
+	MaxFeatureLevel = 4
 	// HistoryLevel enables the job history.
 	HistoryLevel = 3
 	// NameLevel enables the names of masters and workers.
 	NameLevel = 3
+	// keepFailuresLevel keeps the executors of a job's failed indexes longer than the others.
+	keepFailuresLevel = 4
 )
 
 // minLevel returns the feature level that a command needs. Every command kind and command field

@@ -252,7 +252,7 @@ func (g gen) batch(tick int64, index uint64) []*replogv1.Command {
 		cmds[i] = c
 	}
 	if index == 1 { // jobs need level 3
-		return append([]*replogv1.Command{raiseLevel(2), raiseLevel(3)}, cmds...)
+		return append([]*replogv1.Command{raiseLevel(2), raiseLevel(3), raiseLevel(4)}, cmds...)
 	}
 	return cmds
 }

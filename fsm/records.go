@@ -306,24 +306,32 @@ func (t *tx) endExecutor(a *model.App, id model.ExecutorID, how exitStatus) {
 	t.handleExit(app, e, before)
 }
 
-// trimFinished evicts the oldest terminated executors beyond limit and counts them by cause. A job
-// evicts its successes first, because users look for the failures.
+// trimFinished evicts the oldest terminated executors beyond limit and counts them by cause. Those of
+// a job's failed indexes go last, because users look for their logs.
 func (t *tx) trimFinished(a *model.App, limit int) {
 	drop := len(a.Finished) - limit
 	if drop <= 0 {
 		return
 	}
-	evicted, kept := make([]*model.Executor, 0, drop), make([]*model.Executor, 0, len(a.Finished))
+	failed := func(e *model.Executor) bool {
+		if e.Job == nil || t.meta.featureLevel < keepFailuresLevel {
+			return false
+		}
+		_, found := slices.BinarySearch(a.Job.FailedIndexes, e.Job.Index)
+		return found
+	}
+	evicted, kept := make([]*model.Executor, 0, drop), make([]*model.Executor, 0, limit)
 	for i, e := range a.Finished {
-		// The latest executor stays, because it becomes the job's last attempt in the history.
-		if a.Job != nil && e.Cause == model.CauseClean && len(evicted) < drop && i < len(a.Finished)-1 {
+		// The latest executor always stays, because the history records it.
+		if len(evicted) < drop && i < len(a.Finished)-1 && !failed(e) {
 			evicted = append(evicted, e)
 		} else {
 			kept = append(kept, e)
 		}
 	}
-	oldest := drop - len(evicted)
-	evicted, a.Finished = append(evicted, kept[:oldest]...), slices.Clone(kept[oldest:])
+	excess := len(kept) - limit // the failures alone may exceed the limit
+	evicted = append(evicted, kept[:excess]...)
+	a.Finished = kept[excess:]
 	a.FinishedCount = maps.Clone(a.FinishedCount)
 	for _, e := range evicted {
 		t.hash.sub(t.hasher.finished(e))

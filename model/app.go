@@ -251,7 +251,7 @@ type App struct {
 	BackoffUntil int64
 	Backoff      int64
 
-	// Finished holds the most recently terminated executors, oldest first. FinishedCount counts the
+	// Finished holds the retained terminated executors, oldest first. FinishedCount counts the
 	// evicted ones by cause.
 	Finished      []*Executor
 	FinishedCount map[Cause]int

@@ -109,7 +109,7 @@ func appTable(w io.Writer, v model.AppView) error {
 		return err
 	}
 	if n := evicted(v); n > 0 && !v.Archived {
-		_, _ = fmt.Fprintf(w, "%d earlier executors are no longer listed\n", n)
+		_, _ = fmt.Fprintf(w, "%d more executors are no longer listed\n", n)
 	}
 	return nil
 }
