@@ -32,7 +32,7 @@ func TestSubmit_ExitCodes(t *testing.T) {
 		{"exit code", []string{"--wait", "--", "sh", "-c", "exit 3"}, 3, "exit"},
 		{"signal", []string{"--wait", "--", "sh", "-c", "kill -9 $$"}, 137, "signal"},
 		{"command not found", []string{"--wait", "--", "no-such-command-here"}, 127, "no-such-command-here"},
-		{"command not executable", []string{"--wait", "--", "/etc/passwd"}, 1, "/etc/passwd"},
+		{"command not executable", []string{"--wait", "--", "/etc/passwd"}, 126, "/etc/passwd"},
 		{"placement timeout", append(append([]string{"--wait", "--timeout", "1s"}, big...), "--", "true"), 124, "app-"},
 		{"completion timeout", []string{"--wait", "--timeout", "2s", "--", "sleep", "600"}, 124, "app-"},
 		{"placement timeout without --wait", append(append([]string{"--timeout", "1s"}, big...), "--", "true"), 124, "app-"},
