@@ -35,6 +35,9 @@ const (
 type Verifier struct {
 	VerifierDeps
 
+	// refreshing keeps a slow RefreshDirectory from overwriting a later one. Acquire it before mu.
+	refreshing sync.Mutex
+
 	mu       sync.Mutex
 	verified map[model.MasterID]model.AuthenticateResponse // latest valid response per master
 	attempts map[model.MasterID]*attempt
@@ -227,6 +230,8 @@ func recorded(v *fsm.View, claim endpoints, serf string, members map[model.Maste
 // RefreshDirectory publishes the gossip addresses that are authenticated or match the replicated
 // record.
 func (c *Verifier) RefreshDirectory() {
+	c.refreshing.Lock()
+	defer c.refreshing.Unlock()
 	dir := make(map[model.MasterID]endpoints)
 	view := c.View()
 	for _, mb := range c.Gossip.Masters() {

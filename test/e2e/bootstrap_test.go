@@ -20,6 +20,7 @@ func TestBootstrap_LeaderWithinTwoSeconds(t *testing.T) {
 	c := newCluster(t, size{workers: 1}) // provides ports and certificates
 	c.workers[0].proc.kill9(t)
 	ports := newReservation(t)
+	c.noQuorum = true // skip the final checks: the client belongs to the first cluster
 	var times []time.Duration
 	for range starts {
 		for _, m := range c.masters {
@@ -41,12 +42,11 @@ func TestBootstrap_LeaderWithinTwoSeconds(t *testing.T) {
 			}
 			return ""
 		})
-		times = append(times, time.Since(began).Round(time.Millisecond))
+		took := time.Since(began).Round(time.Millisecond)
+		if times = append(times, took); took >= limit { // stop now, so that the logs end with this round
+			t.Fatalf("start %d took %s, want under %s", len(times), took, limit)
+		}
 	}
-	c.noQuorum = true // skip the final checks: the client belongs to the first cluster
 	slices.Sort(times)
 	t.Logf("bootstrap times: %v", times)
-	if slowest := times[starts-1]; slowest >= limit {
-		t.Errorf("slowest of %d starts took %s, want under %s", starts, slowest, limit)
-	}
 }
