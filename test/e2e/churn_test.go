@@ -26,6 +26,7 @@ const (
 	churnConcurrency = 50
 	churnSettles     = 90 * time.Second
 	churnRests       = 3 * time.Second
+	firstCheckpoint  = 1000 // a log index
 )
 
 // usage returns the open file and goroutine counts of each daemon.
@@ -92,7 +93,15 @@ func TestChurn_NoFileOrGoroutineLeaks(t *testing.T) {
 		executors = churnFull
 	}
 	c := newCluster(t, size{workers: 2, cores: churnConcurrency})
-	c.churn(t, 2*churnConcurrency) // warm up
+	// Warm up until the standbys have dialed the leader to report their first state hash.
+	for index := uint64(0); index <= firstCheckpoint; {
+		c.churn(t, 4*churnConcurrency)
+		v, err := c.leader(t).view()
+		if err != nil {
+			t.Fatal(err)
+		}
+		index = v.Staleness.AppliedIndex
+	}
 	before := c.idleUsage(t)
 	if len(before) < 2*len(c.nodes()) {
 		t.Fatalf("too few measurements: %v", before)
