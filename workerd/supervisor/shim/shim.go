@@ -90,8 +90,11 @@ func run() error {
 	_ = os.WriteFile("/proc/self/comm", []byte(Name), 0) // otherwise top shows "exe"
 	for {
 		_, _, errno := syscall.Syscall6(syscall.SYS_WAITID, pPID, uintptr(pid), 0, syscall.WEXITED|syscall.WNOWAIT, 0, 0)
-		if errno != syscall.EINTR {
+		if errno == 0 {
 			return nil
+		}
+		if errno != syscall.EINTR {
+			return errno
 		}
 	}
 }
