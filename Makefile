@@ -118,10 +118,12 @@ test-long: $(TOOLS)/gotestsum ## Test: also run the long tests
 
 race sim-race: export GORACE := suppressions=$(CURDIR)/tools/race-suppressions.txt
 
+# With -cpu 1, because all timers of a synctest bubble share one race detector context. In Go 1.26,
+# two threads can use it concurrently, which crashes the test binary.
 .PHONY: race
 race: $(TOOLS)/gotestsum ## Test: test concurrent packages with the race detector (RACE=packages)
 	@command -v gcc >/dev/null || command -v clang >/dev/null || $(MAKE) --no-print-directory cc
-	@$(TEST_ENV) CGO_ENABLED=1 $(call gotest,-race -shuffle=on -timeout $(RACE_TIMEOUT) $(RACE))
+	@$(TEST_ENV) CGO_ENABLED=1 $(call gotest,-race -cpu 1 -shuffle=on -timeout $(RACE_TIMEOUT) $(RACE))
 
 .PHONY: cc
 cc: # the race detector needs a C compiler
