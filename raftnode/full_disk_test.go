@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/model"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -49,6 +51,19 @@ func TestSimFullDisk_LeaderStepsDownAndRecovers(t *testing.T) {
 		}
 		r.setDisk(nil)
 		r.converge()
+	})
+}
+
+func TestSimFullDisk_StrongReadCanBeRetried(t *testing.T) {
+	simulate(t, func(t *testing.T, seed int64) {
+		r := newFailoverRig(t, seed, 3, PresetLAN)
+		defer r.stop()
+		old := r.settle()
+		r.failWrites(old, "append to the log")
+		if err := old.node.VerifyLeader(t.Context()); !errors.Is(err, model.ErrUnavailable) {
+			t.Errorf("got %v, want ErrUnavailable", err)
+		}
+		r.setDisk(nil)
 	})
 }
 

@@ -219,7 +219,13 @@ func (n *Node) Barrier(ctx context.Context) error {
 // linearizable. It commits a barrier. raft.VerifyLeader is not enough: it counts responses to
 // earlier heartbeats, which a paused leader may read after it has been deposed.
 func (n *Node) VerifyLeader(ctx context.Context) error {
-	return n.await(ctx, "verify leadership", func() error { return n.raft.Barrier(0).Error() })
+	return n.await(ctx, "verify leadership", func() error {
+		err := n.raft.Barrier(0).Error()
+		if err != nil && n.DiskFull() != nil { // the next leader can serve the read
+			return fmt.Errorf("%w: %w", model.ErrUnavailable, err)
+		}
+		return err
+	})
 }
 
 // Snapshot takes a snapshot, unless nothing has been applied since the last one.
