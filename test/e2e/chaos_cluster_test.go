@@ -19,6 +19,7 @@ import (
 	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/workerd/supervisor/shim"
 )
 
 const (
@@ -166,8 +167,13 @@ func (c *chaosCluster) await(t testing.TB, what string, missing func() string) {
 	}
 }
 
+func isShim(pid int) bool {
+	cmdline, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // it may have exited
+	return string(cmdline) == shim.Name+"\x00"
+}
+
 // awaitRecovery waits until every daemon is ready, and every process on the hosts is a daemon, a
-// supervisor or part of a live executor.
+// supervisor or part of a live executor. A shim without an executor is a leak.
 func (c *chaosCluster) awaitRecovery(t *testing.T) {
 	t.Helper()
 	c.await(t, "the cluster recovers", func() string {
@@ -177,7 +183,7 @@ func (c *chaosCluster) awaitRecovery(t *testing.T) {
 			}
 			others := h.pids(t)
 			for _, p := range scan(c.markers) {
-				others = slices.DeleteFunc(others, func(pid int) bool { return pid == p.pid && p.app != "" })
+				others = slices.DeleteFunc(others, func(pid int) bool { return p.app != "" && (pid == p.pid || pid == p.parent && isShim(pid)) })
 			}
 			if len(others) > 2 || (len(others) > 1 && h.isMaster()) {
 				return fmt.Sprintf("%s has the processes %v besides executors", h.node.name, others)
