@@ -125,11 +125,19 @@ func TestPool_IdleWorkerProbesOncePerSecond(t *testing.T) {
 	const members, seconds = 4, 60
 	inBubble(t, 1, simNames(members), func(t *testing.T, p *simPool) {
 		sum := startMetered(p, members)
+		p.awaitConverged(time.Minute)
+		// A small pool broadcasts its periodic joins in a random number of datagrams, about one per
+		// member and second. Without seeds, only the probes remain.
+		for _, n := range p.nodes {
+			n.seedMu.Lock()
+			n.seeds = nil
+			n.seedMu.Unlock()
+		}
 		time.Sleep(time.Minute)
 		before := sum.datagrams.Load()
 		time.Sleep(seconds * time.Second)
-		if got := (sum.datagrams.Load() - before) / members / seconds; got > 2 {
-			t.Errorf("each worker sent %d datagrams per second, want a ping and an ack", got)
+		if got, want := sum.datagrams.Load()-before, int64(2*members*seconds); got != want {
+			t.Errorf("%d workers sent %d datagrams in %d s, want %d: a ping and an ack per second", members, got, seconds, want)
 		}
 	})
 }
