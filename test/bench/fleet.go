@@ -173,7 +173,7 @@ func (w *simWorker) session(ctx context.Context, addr string, finder *client.Lea
 	defer sender.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	watchdog := time.AfterFunc(welcomeWait+w.slack.Extra(), cancel)
+	watchdog := time.AfterFunc(w.slack.Handshake(welcomeWait), cancel)
 	defer watchdog.Stop()
 	stream, err := rpc.OpenWorkerSession(ctx, conn)
 	if err != nil {
@@ -183,8 +183,10 @@ func (w *simWorker) session(ctx context.Context, addr string, finder *client.Lea
 	_ = stream.Send(model.WorkerUp{Hello: w.hello()}) // Recv returns the error
 	for welcomed := false; ; welcomed = true {
 		down, err := stream.Recv()
-		if !welcomed && (err == nil || ctx.Err() != nil) {
+		if !welcomed && err == nil {
 			w.slack.Observe(time.Since(sent))
+		} else if !welcomed && ctx.Err() != nil {
+			w.slack.TimedOut(time.Since(sent))
 		}
 		if err != nil {
 			return err

@@ -250,7 +250,7 @@ func (s *Manager) attempt(ctx context.Context, addr string) (welcomed bool, err 
 		reader.Wait()
 	}()
 	// The watchdog unblocks every call below if the leader is unresponsive.
-	watchdog := time.AfterFunc(helloTimeout+s.extra(), func() { cancel(errLeaderTimeout) })
+	watchdog := time.AfterFunc(s.handshakeTimeout(), func() { cancel(errLeaderTimeout) })
 	defer watchdog.Stop()
 
 	hello, err := s.handler.Hello(ctx)
@@ -262,12 +262,13 @@ func (s *Manager) attempt(ctx context.Context, addr string) (welcomed bool, err 
 		return false, s.sendError(ctx, err)
 	}
 	welcome, err := s.awaitWelcome(ctx, down)
-	if err == nil || errors.Is(err, errLeaderTimeout) {
-		s.slack.Observe(s.leases.Now() - sent)
+	if errors.Is(err, errLeaderTimeout) {
+		s.slack.TimedOut(s.leases.Now() - sent)
 	}
 	if err != nil {
 		return false, err
 	}
+	s.slack.Observe(s.leases.Now() - sent)
 	up := make(chan model.WorkerUp)
 	if err := s.handler.Welcome(ctx, addr, welcome, up); err != nil {
 		return false, err
@@ -293,6 +294,14 @@ func (s *Manager) extra() time.Duration {
 		return 0
 	}
 	return s.slack.Extra()
+}
+
+// handshakeTimeout returns how long to wait for a Welcome. See extra for singletons.
+func (s *Manager) handshakeTimeout() time.Duration {
+	if s.leases.Needed() {
+		return helloTimeout
+	}
+	return s.slack.Handshake(helloTimeout)
 }
 
 // awaitWelcome waits for the response to Hello.

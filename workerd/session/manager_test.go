@@ -4,11 +4,14 @@ package session
 
 import (
 	"context"
+	"errors"
 	"io"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/client"
@@ -93,4 +96,61 @@ func TestManager_ReregistersWhileHandlerBusy(t *testing.T) {
 			t.Errorf("%d Hellos with %d new incarnations, want a second Hello after one", handler.hellos, handler.reregisters)
 		}
 	})
+}
+
+// slowStream responds to Hello with a Welcome after a delay, and then sends nothing.
+type slowStream struct {
+	ctx      context.Context
+	delay    time.Duration
+	welcomed bool
+}
+
+func (*slowStream) Send(model.WorkerUp) error { return nil }
+
+func (l *slowStream) Recv() (model.WorkerDown, error) {
+	if l.welcomed {
+		<-l.ctx.Done()
+	}
+	l.welcomed = true
+	welcome := &model.WorkerWelcome{HeartbeatMs: 1000, LeaseMs: 10_000}
+	return model.WorkerDown{Welcome: welcome}, retry.Sleep(l.ctx, l.delay)
+}
+
+func (*slowStream) Close() error { return nil }
+
+// A Hello without a response does not show that the leader is slow, so the next attempt must not
+// wait much longer. A leader that always needs longer than helloTimeout must still be reached.
+func TestManager_TimeoutsGrowOnlyForSlowLeader(t *testing.T) {
+	const never = time.Hour
+	for name, tc := range map[string]struct {
+		delays []time.Duration // of the Welcome, per attempt
+		want   []int           // seconds until the worker closes each attempt
+	}{
+		"lost handshakes":           {[]time.Duration{never, never, never, 0, never}, []int{8, 8, 8, 3, 8}},
+		"no response at all":        {slices.Repeat([]time.Duration{never}, 8), []int{8, 8, 8, 12, 18, 27, 38, 38}},
+		"leader needs 10 s":         {slices.Repeat([]time.Duration{10 * time.Second}, 5), []int{8, 8, 8, 43, 43}},
+		"lost after a slow Welcome": {[]time.Duration{5 * time.Second, never}, []int{38, 15}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				boot := time.Now()
+				leases := NewLeaseTracker(func() time.Duration { return time.Since(boot) })
+				m := NewManager(hclog.NewNullLogger(), client.NewLeaderFinder(nil, nil), rpc.DialConfig{}, &busyHandler{stop: func() {}}, leases)
+				var got []int
+				for _, delay := range tc.delays {
+					m.open = func(ctx context.Context, _ string, _ bool) (rpc.WorkerSessionClient, func() error, error) {
+						return &slowStream{ctx: ctx, delay: delay}, func() error { return nil }, nil
+					}
+					began := time.Now()
+					if _, err := m.attempt(t.Context(), "m1:7070"); !errors.Is(err, errLeaderTimeout) {
+						t.Fatalf("got %v, want %v", err, errLeaderTimeout)
+					}
+					got = append(got, int(time.Since(began).Seconds()))
+				}
+				if diff := cmp.Diff(tc.want, got); diff != "" {
+					t.Errorf("seconds per attempt (-want +got):\n%s", diff)
+				}
+			})
+		})
+	}
 }
