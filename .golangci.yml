@@ -271,7 +271,7 @@ linters:
       - path: (^|/)(fsm|scheduler)/.*_test\.go$
         linters: [forbidigo]
         text: fsm and scheduler (read no clock|use no randomness)
-      - path: ^(cmd|test/bench/hearth-bench)/
+      - path: ^(cmd|test/bench/hearth-bench|test/repeat|test/skips)/
         linters: [forbidigo]
         text: only cmd
       # Examples are main programs, so they may print and exit.

@@ -9,6 +9,7 @@ MAKEFLAGS += --warn-undefined-variables --no-builtin-rules
 GO    ?= go
 CACHE := $(CURDIR)/.cache
 TOOLS := $(CACHE)/tools/bin
+comma := ,
 
 # Without cgo the binary is static and no C compiler is needed. Build, lint and test use the same
 # compiler flags so that they share the build cache. Only the race detector enables cgo.
@@ -97,11 +98,16 @@ build: ## Build: build the static binary bin/hearth
 		echo "bin/hearth must be statically linked: build it with CGO_ENABLED=0" >&2; exit 1; \
 	fi
 
-# $(call gotest,ARGS) runs go test, never from the result cache. It prints one line per package and
-# the start of each failure, and keeps the full report in .cache/TARGET.log. Vet runs in make lint.
+# STRICT_SKIPS=true fails on a skipped test that is not in test/skips/allowed.txt. make ci sets it.
+STRICT_SKIPS ?= false
+
+# $(call gotest,ARGS) runs go test, never from the result cache. It prints one line per package, the
+# start of each failure and one line per reason to skip. It keeps the full report in .cache/TARGET.log.
+# Vet runs in make lint.
 gotest = $(TOOLS)/gotestsum --format pkgname --format-hide-empty-pkg --hide-summary skipped \
 	--jsonfile $(CACHE)/$@.json -- -count=1 -vet=off $(1) 2>&1 | \
-	tee $(CACHE)/$@.log | tools/short-report.sh || { echo "full output: $(CACHE)/$@.log" >&2; exit 1; }
+	tee $(CACHE)/$@.log | tools/short-report.sh || { echo "full output: $(CACHE)/$@.log" >&2; exit 1; }; \
+	$(GO) run ./test/skips -strict=$(STRICT_SKIPS) $@ $(CACHE)/$@.json
 
 # Many tests wait for timers or child processes, so run more of them than there are cores.
 TEST_JOBS ?= $(shell echo $$(( $$(getconf _NPROCESSORS_ONLN) + 2 )))
@@ -192,7 +198,7 @@ e2e: build curl parallel chromium netns-tools ## End-to-end: test with real proc
 	$(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) ./test/e2e/...
 
 .PHONY: e2e-short
-e2e-short: build curl parallel chromium $(TOOLS)/gotestsum ## End-to-end: run the short tests, with TLS and tokens
+e2e-short: build curl parallel python chromium netns-tools $(TOOLS)/gotestsum ## End-to-end: run the short tests, with TLS and tokens
 	@HEARTH_E2E_SECURE=1 $(call gotest,-tags e2e -short -timeout $(E2E_SHORT_TIMEOUT) ./test/e2e/...)
 
 .PHONY: e2e-secure
@@ -225,6 +231,10 @@ curl: # the runbooks use curl and jq
 .PHONY: parallel
 parallel: # hearth run is compared with it
 	@$(call need,parallel,parallel) || echo "the comparison with GNU parallel is skipped" >&2
+
+.PHONY: python
+python: # a cluster-mode driver is written in it
+	@$(call need,python3,python3) || echo "the Python driver test is skipped" >&2
 
 .PHONY: chromium
 chromium: # the browser test needs Chromium
@@ -293,9 +303,10 @@ spark-test: build netns-tools ## End-to-end: test with real Spark (SPARK_VERSION
 	@HEARTH_E2E_SPARK='$(SPARK_VERSIONS)' $(SPARK_GO_TEST) -run '$(SPARK_TESTS)'
 
 .PHONY: spark-short
-spark-short: build ## End-to-end: run a job and a failover with one Spark release
+spark-short: build netns-tools $(TOOLS)/gotestsum ## End-to-end: run a job and a failover with one Spark release
 	@tools/install-spark.sh $(SPARK_VERSION)
-	@HEARTH_E2E_SPARK=$(SPARK_VERSION) $(SPARK_GO_TEST) -run '$(SPARK_SHORT)'
+	@HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(CURDIR)/bin/hearth \
+		$(call gotest,-tags e2e$(comma)spark -timeout $(SPARK_TIMEOUT) -run '$(SPARK_SHORT)' ./test/e2e/)
 
 CHAOS      ?= 30m
 CHAOS_SEED ?=
@@ -442,6 +453,7 @@ demo: build ## Build: run a job on a local cluster while killing the leader and 
 	bin/hearth demo
 
 .PHONY: ci
+ci: export STRICT_SKIPS = true
 ci: ## Check: run everything that a change must pass
 	@$(MAKE) --no-print-directory lint
 	@$(MAKE) --no-print-directory test-long

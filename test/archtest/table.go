@@ -171,6 +171,7 @@ func layers() map[string]Layer {
 		"test/fliptest":               {top, "corrupts data directories in tests"},
 		"test/leaktest":               {0, "goroutine leak checks"},
 		"test/simnet":                 {0, "in-memory network"},
+		"test/skips":                  {top, "checks the skipped tests of a run"},
 		"test/testca":                 {top, "certificates for tests"},
 		"test/testcluster":            {top, "simulated clusters"},
 		"test/testtier":               {0, "divides tests into short and long"},

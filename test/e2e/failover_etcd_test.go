@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/test/e2e/history"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 const (
@@ -194,7 +195,7 @@ func (r *reservation) fresh(t *testing.T) string {
 func TestFailover_ComparedWithEtcd(t *testing.T) {
 	binary := os.Getenv(peerVariable)
 	if binary == "" {
-		t.Skipf("%s is not set: run make bench-failover", peerVariable)
+		testtier.Elsewhere(t, "bench-failover")
 	}
 	if _, err := os.Stat(binary); err != nil {
 		t.Fatalf("etcd binary missing: %v", err)

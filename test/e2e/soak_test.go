@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // soakDuration returns how long a soak test runs. Only "make soak" sets it.
@@ -14,7 +16,7 @@ func soakDuration(t *testing.T) time.Duration {
 	t.Helper()
 	text := os.Getenv("HEARTH_SOAK")
 	if text == "" {
-		t.Skip("takes minutes: make soak runs it")
+		testtier.Elsewhere(t, "soak")
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil {

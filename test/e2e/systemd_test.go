@@ -14,6 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // These tests install the deb and run its systemd units on cgroup v2. They modify the machine, so
@@ -63,7 +64,7 @@ type installation struct{ env []string }
 func install(t *testing.T) installation {
 	t.Helper()
 	if line, _ := os.ReadFile("/proc/cmdline"); !slices.Contains(strings.Fields(string(line)), disposableMark) {
-		t.Skip("installs packages and starts services: make vm-test")
+		testtier.Elsewhere(t, "vm-test") // it installs packages and starts services
 	}
 	since := fmt.Sprintf("@%d", time.Now().Unix())
 	t.Cleanup(func() {

@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/test/e2e/history"
 	"github.com/hearthd/hearth/test/fliptest"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // previousVariable names a binary that supports a lower feature level.
@@ -21,7 +22,7 @@ func previousBinary(t *testing.T) string {
 	t.Helper()
 	path := os.Getenv(previousVariable)
 	if path == "" {
-		t.Skip("needs the previous version: run make upgrade-test")
+		testtier.Elsewhere(t, "upgrade-test")
 	}
 	return path
 }

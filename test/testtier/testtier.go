@@ -6,8 +6,15 @@ import "testing"
 func Long(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("long test: run make test-long or make e2e")
+		t.Skip("runs in make test-long or make e2e")
 	}
+}
+
+// Elsewhere skips a test that only the given make target sets up, because it takes minutes or needs
+// its own machine. It is not for a missing tool or privilege: CI must fail on those.
+func Elsewhere(t testing.TB, target string) {
+	t.Helper()
+	t.Skip("runs in make " + target)
 }
 
 // Size returns short in make test and long otherwise. Use it for iteration counts and durations.
