@@ -83,8 +83,9 @@ func TestGossip_RejoinOnNewPort(t *testing.T) {
 	oldAddr := old.LocalAddr()
 	old.stop()
 	restarted := start(t, worker("w1", clusterA, seeds...))
-	if restarted.LocalAddr() == oldAddr {
-		t.Skip("the kernel gave the old port again")
+	for restarted.LocalAddr() == oldAddr { // the kernel may assign the old port again
+		restarted.stop()
+		restarted = start(t, worker("w1", clusterA, seeds...))
 	}
 	for _, viewer := range []*node{a, c} {
 		eventually(t, 35*time.Second, viewer.cfg.NodeID+" sees w1 alive at "+restarted.LocalAddr(), func() bool {

@@ -82,12 +82,18 @@ func run(t *testing.T, nice int, prefix ...string) []string {
 }
 
 func TestRaise_AppliesToAllThreads(t *testing.T) {
-	if now, err := unix.Getpriority(unix.PRIO_PROCESS, 0); err != nil || now != niceOffset {
-		t.Skipf("the tests themselves run with nice %d, error %v", niceOffset-now, err)
+	now, err := unix.Getpriority(unix.PRIO_PROCESS, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Raise acts only at nice 0, and the tests themselves may run with another value.
+	reset := []string{"nice", "-n", strconv.Itoa(now - niceOffset)}
+	if out, _ := exec.Command(reset[0], append(reset[1:], "nice")...).CombinedOutput(); string(out) != "0\n" {
+		t.Skipf("returning from nice %d to 0 needs root", niceOffset-now)
 	}
 	// A positive nice value needs no privilege.
 	for _, nice := range []int{3, -10} {
-		lines := run(t, nice)
+		lines := run(t, nice, reset...)
 		if nice < 0 && lines[0] == "error true" {
 			t.Logf("nice %d is not permitted here", nice)
 			continue

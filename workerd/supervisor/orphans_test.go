@@ -58,7 +58,7 @@ func (f unrelatedProcess) end() {
 // leaves a child, so only the process group ID is reused.
 func reuse(t *testing.T, asGroup bool) (unrelatedProcess, Proc) {
 	t.Helper()
-	const attempts = 100
+	const attempts = 1000 // each races with every fork on the machine
 	for range attempts {
 		stored := exitedProcess(t)
 		cmd := exec.Command("sleep", "300")
@@ -94,7 +94,7 @@ func reuse(t *testing.T, asGroup bool) (unrelatedProcess, Proc) {
 		}
 		f.end()
 	}
-	t.Skipf("no PID was reused in %d attempts; the machine is too busy", attempts)
+	t.Fatalf("no PID was reused in %d attempts", attempts)
 	return unrelatedProcess{}, Proc{}
 }
 
