@@ -113,14 +113,31 @@ gotest = $(TOOLS)/gotestsum --format pkgname --format-hide-empty-pkg --hide-summ
 TEST_JOBS ?= $(shell echo $$(( $$(getconf _NPROCESSORS_ONLN) + 2 )))
 TEST_FLAGS = -shuffle=on -p $(TEST_JOBS) -parallel $(TEST_JOBS)
 TEST_ENV   = GOGC=400 HEARTH_SIM_SEEDS=1
+SHORT_ENV  = $(TEST_ENV) HEARTH_SIM_SCHEDULES=20
 
 .PHONY: test
 test: $(TOOLS)/gotestsum ## Test: run the short unit, property and simulation tests (PACKAGES=./fsm)
-	@$(TEST_ENV) HEARTH_SIM_SCHEDULES=20 $(call gotest,-short $(TEST_FLAGS) -timeout $(TEST_TIMEOUT) $(PACKAGES))
+	@$(SHORT_ENV) $(call gotest,-short $(TEST_FLAGS) -timeout $(TEST_TIMEOUT) $(PACKAGES))
 
 .PHONY: test-long
 test-long: $(TOOLS)/gotestsum ## Test: also run the long tests
 	@$(TEST_ENV) HEARTH_SIM_SCHEDULES=60 $(call gotest,$(TEST_FLAGS) -timeout $(TEST_TIMEOUT) $(PACKAGES))
+
+COUNT          ?= 100
+RUN            ?=
+BUDGET         ?= 0
+RECENT_COMMITS ?= 100
+RECENT_BUDGET  ?= 210s
+repeat = rm -rf $(CACHE)/$@ && $(SHORT_ENV) $(GO) run ./test/repeat -jobs $(TEST_JOBS) -out .cache/$@ $(1) $(PACKAGES)
+
+.PHONY: repeat
+repeat: ## Test: run each short test many times; takes hours (COUNT=100, PACKAGES=./fsm, RUN=regexp, BUDGET=1h)
+	@$(call repeat,-count $(COUNT) -run '$(value RUN)' -budget $(BUDGET))
+
+# 29 runs catch a test that fails one time in ten with a probability of 95 %.
+.PHONY: repeat-recent
+repeat-recent: ## Test: repeat the short tests of recently changed files for about 4 minutes
+	@$(call repeat,-count 29 -recent $(RECENT_COMMITS) -budget $(RECENT_BUDGET))
 
 race sim-race: export GORACE := suppressions=$(CURDIR)/tools/race-suppressions.txt
 
@@ -457,6 +474,7 @@ ci: export STRICT_SKIPS = true
 ci: ## Check: run everything that a change must pass
 	@$(MAKE) --no-print-directory lint
 	@$(MAKE) --no-print-directory test-long
+	@$(MAKE) --no-print-directory repeat-recent
 	@$(MAKE) --no-print-directory race
 	@$(MAKE) --no-print-directory proto-check
 	@$(MAKE) --no-print-directory tidy-check

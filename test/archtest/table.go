@@ -170,6 +170,7 @@ func layers() map[string]Layer {
 		"test/e2e/history":            {top, "linearizability checker"},
 		"test/fliptest":               {top, "corrupts data directories in tests"},
 		"test/leaktest":               {0, "goroutine leak checks"},
+		"test/repeat":                 {top, "repeats tests to find flaky ones"},
 		"test/simnet":                 {0, "in-memory network"},
 		"test/skips":                  {top, "checks the skipped tests of a run"},
 		"test/testca":                 {top, "certificates for tests"},
