@@ -31,6 +31,8 @@ type Config struct {
 	Principal string
 	// Token is the access token, if the cluster requires one.
 	Token model.Secret
+	// Gateway is only for a master's Spark gateway; see rpc.DialConfig.
+	Gateway bool
 	// Driver and Attempt identify the cluster-mode driver that this process belongs to, if any (see
 	// DriverFromEnv). Applications it registers terminate with that attempt.
 	Driver  model.DriverID
@@ -142,7 +144,9 @@ func (c *Client) conn(addr string) (*rpc.Conn, error) {
 		}
 		c.dropLocked(addr, conn)
 	}
-	conn, err := rpc.Dial(addr, rpc.DialConfig{TLS: c.cfg.TLS, Dial: c.cfg.Dialer, Principal: c.cfg.Principal, Token: c.cfg.Token})
+	conn, err := rpc.Dial(addr, rpc.DialConfig{
+		TLS: c.cfg.TLS, Dial: c.cfg.Dialer, Principal: c.cfg.Principal, Token: c.cfg.Token, Gateway: c.cfg.Gateway,
+	})
 	if err != nil {
 		return nil, err
 	}

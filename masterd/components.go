@@ -36,7 +36,7 @@ type components struct {
 
 // openServices builds the components in dependency order.
 func (m *Master) openServices() error {
-	m.conns = peer.NewPool(rpc.DialConfig{TLS: m.deps.ClientTLS, Dial: m.deps.dial}, m.log)
+	m.conns = peer.NewPool(rpc.DialConfig{TLS: m.deps.ClientTLS, Dial: m.dialSelfDirectly}, m.log)
 	m.wireDiscovery()
 	m.wireLeader()
 	m.wireHealth()

@@ -36,6 +36,15 @@ func (d Deps) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return dialer.DialContext(ctx, "tcp", addr)
 }
 
+// dialSelfDirectly is dial, but reaches this master's own gRPC port at its bind address. Behind NAT,
+// a host may have no route to its advertised address.
+func (m *Master) dialSelfDirectly(ctx context.Context, addr string) (net.Conn, error) {
+	if addr == m.GRPCAddr() {
+		addr = m.grpcLis.Addr().String() // dialing a wildcard address reaches the local host
+	}
+	return m.deps.dial(ctx, addr)
+}
+
 // masterDialConfig configures connections that accept only master certificates.
 func (d Deps) masterDialConfig() rpc.DialConfig {
 	return rpc.DialConfig{TLS: tlsconf.Only(d.ClientTLS, tlsconf.RoleMaster), Dial: d.dial}

@@ -169,17 +169,18 @@ func (m *Master) sparkMasters() []string {
 	return slices.Compact(addrs)
 }
 
-// localClient returns a client that finds the leader through this master. It presents this master's
-// certificate, which grants operator access unless token is set.
+// localClient returns a client that finds the leader through this master, and calls it for a Spark
+// client with the given token or, without one, the unverified name user.
 func (m *Master) localClient(token model.Secret, user string) (*client.Client, error) {
-	// The leader would take a blank token for none, and fall back to the certificate.
+	// The leader would take a blank token for none.
 	if _, _, isDriver := model.ParseDriverToken(token); token != "" && !isDriver {
 		if _, err := model.ParseBearer(token.Reveal()); err != nil {
 			return nil, fmt.Errorf("%w: %w", model.ErrUnauthenticated, err)
 		}
 	}
 	return client.New(client.Config{
-		Masters: []string{m.GRPCAddr()}, TLS: m.deps.ClientTLS, Dialer: m.deps.dial, Token: token, Principal: user,
+		Masters: []string{m.GRPCAddr()}, TLS: m.deps.ClientTLS, Dialer: m.dialSelfDirectly,
+		Gateway: true, Token: token, Principal: user,
 	})
 }
 

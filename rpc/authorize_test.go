@@ -152,6 +152,7 @@ func TestAuthorize_EveryCallerAndMethod(t *testing.T) {
 	to := func(s *Server, src *tlsconf.Source, token model.Secret) *Conn {
 		return dial(t, s.Addr().String(), DialConfig{TLS: src.Client(), Token: token})
 	}
+	gateway := DialConfig{TLS: server.Client(), Gateway: true}
 	callers := map[string]*Conn{
 		"m": to(strict, p.issue(tlsconf.RoleMaster, "m2"), ""),
 		"w": to(strict, p.issue(tlsconf.RoleWorker, "w1"), ""),
@@ -161,6 +162,9 @@ func TestAuthorize_EveryCallerAndMethod(t *testing.T) {
 		"o": to(strict, client, bearerFor(t, "operator")),
 		"C": to(open, client, ""),
 		"d": to(strict, p.driver(attempt, attempt), ""),
+		// A Spark client without a token gets nothing from the certificate of the gateway's master.
+		"gateway, tokens required": dial(t, strict.Addr().String(), gateway),
+		"gateway, tokens optional": dial(t, open.Addr().String(), gateway),
 		// Invalid credentials.
 		"attempt that is over":         to(strict, p.driver(over, over), ""),
 		"attempt with another secret":  to(strict, p.driver(attempt, over), ""),
@@ -182,6 +186,9 @@ func TestAuthorize_EveryCallerAndMethod(t *testing.T) {
 			may := slices.Contains(allowed, who)
 			if who == "unknown token" { // methods that need no token ignore it
 				may = slices.Contains(allowed, "c")
+			}
+			if tokens, ok := strings.CutPrefix(who, "gateway, tokens "); ok {
+				may = slices.Contains(allowed, map[string]string{"required": "c", "optional": "s"}[tokens])
 			}
 			if who == "attempt that is over" { // passes the handshake to get a clear error; see tlsconf.Drivers
 				may = methodTable()[name].rule.ExecutorSecret
@@ -318,6 +325,7 @@ func TestAuthorize_OnlyMastersAssertIdentity(t *testing.T) {
 		{auth.HeaderCallerRole, "master"},
 		{auth.HeaderCallerName, "root"},
 		{auth.HeaderCallerFrom, "192.0.2.1"},
+		{auth.HeaderGateway, "1", auth.HeaderPrincipal, "root"},
 	}
 	for _, role := range []tlsconf.Role{tlsconf.RoleClient, tlsconf.RoleWorker} {
 		c := ClusterClient(dial(t, s.Addr().String(), DialConfig{TLS: p.issue(role, "eve").Client()}))

@@ -31,8 +31,11 @@ type DialConfig struct {
 	Dial DialFunc
 	// Principal identifies the caller in the audit log if it has no certificate or token.
 	Principal string
-	// Token is the access token. It requires TLS or a loopback address.
+	// Token is the access token. It requires TLS, a loopback address or Gateway.
 	Token model.Secret
+	// Gateway is for a master's Spark gateway, whose calls are those of Spark's clients. Like a
+	// standby that forwards a call, it passes their tokens on even if the cluster has no TLS.
+	Gateway bool
 }
 
 // Conn is a connection to one server that reconnects on demand. It is safe for concurrent use.
@@ -48,7 +51,7 @@ func Dial(addr string, cfg DialConfig) (*Conn, error) {
 	if addr == "" {
 		return nil, fmt.Errorf("dial: %w: the address is empty", model.ErrInvalid)
 	}
-	if cfg.Token != "" && cfg.TLS == nil && !loopback.Addr(addr) {
+	if cfg.Token != "" && cfg.TLS == nil && !cfg.Gateway && !loopback.Addr(addr) {
 		return nil, fmt.Errorf("dial %s: %w: refusing to send a token in plaintext to a remote host: use TLS", addr, model.ErrRejected)
 	}
 	creds, renew := insecure.NewCredentials(), &renewal{addr: addr, cfg: cfg.TLS}
@@ -89,8 +92,8 @@ func Dial(addr string, cfg DialConfig) (*Conn, error) {
 			grpc.MaxCallSendMsgSize(MaxResponseBytes),
 		),
 	}
-	if cfg.Token != "" {
-		options = append(options, grpc.WithPerRPCCredentials(auth.Bearer{Token: cfg.Token}))
+	if cfg.Token != "" || cfg.Gateway {
+		options = append(options, grpc.WithPerRPCCredentials(auth.Credentials{Token: cfg.Token, Gateway: cfg.Gateway}))
 	}
 	cc, err := grpc.NewClient(targetScheme+":///"+addr, options...)
 	if err != nil {

@@ -101,9 +101,6 @@ func submissionCommand(v *fsm.View, call rpc.CallInfo, sub model.Submission) (*r
 	if err := checkOwnDriver(v, call, sub.Spec.Driver); err != nil {
 		return nil, err
 	}
-	if sub.Spec.Kind == model.AppKindSpark {
-		call = onBehalfOf(call, sub.Spec.User)
-	}
 	sub.Spec.User = userOf(call, sub.Spec.User)
 	// Masters dial PeerHost, so only a master's Spark gateway may choose it.
 	if sub.Spec.Spark != nil && call.CertRole != "" && call.CertRole != tlsconf.RoleMaster {

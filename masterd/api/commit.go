@@ -5,12 +5,10 @@ import (
 	"errors"
 
 	"github.com/hearthd/hearth/fsm"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
-	"github.com/hearthd/hearth/rpc/auth"
 )
 
 // Committer proposes commands on behalf of clients.
@@ -61,16 +59,6 @@ func userOf(call rpc.CallInfo, named string) string {
 		return call.Principal
 	}
 	return named
-}
-
-// onBehalfOf attributes a Spark submission to Spark's user name if the gateway had no token to pass
-// on. Otherwise the masters would own all such applications, and they would share one user's core
-// limit.
-func onBehalfOf(call rpc.CallInfo, user string) rpc.CallInfo {
-	if call.CertRole == tlsconf.RoleMaster && call.Credential == auth.CredentialCertificate {
-		call.Principal, call.Credential = auth.Printable(user), ""
-	}
-	return call
 }
 
 // killReason returns the given reason, or a default that names the caller.

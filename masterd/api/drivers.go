@@ -27,9 +27,6 @@ var _ rpc.DriversService = (*DriversService)(nil)
 
 // SubmitDriver queues a driver for placement.
 func (s *DriversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, spec model.DriverSpec) (model.SubmitDriverResponse, error) {
-	if spec.Spark {
-		call = onBehalfOf(call, spec.User)
-	}
 	spec.User = userOf(call, spec.User)
 	if err := spec.Validate(); err != nil {
 		return model.SubmitDriverResponse{}, err

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -75,6 +76,9 @@ type Caller struct {
 	Credential string     // token ID, driver attempt or CredentialCertificate; empty if unverified
 	Role       model.Role // RoleNone for calls that need no user role
 	From       string     // host
+	// Gateway is set if a master's Spark gateway makes the call for one of Spark's clients. The
+	// certificate is then the master's, and gives the caller neither its name nor its role.
+	Gateway bool
 }
 
 // Reader returns the caller as the audience of a view.
@@ -107,6 +111,9 @@ var (
 // returned context carries the Caller.
 func (a Authorizer) Authorize(ctx context.Context, name string, r Rule, req any) (context.Context, error) {
 	caller, err := a.identify(ctx, r)
+	if err == nil && Header(ctx, HeaderGateway) != "" {
+		caller, err = behindGateway(ctx, caller)
+	}
 	if err == nil {
 		caller, err = a.Admit(ctx, name, r, caller)
 	}
@@ -150,6 +157,20 @@ func (a Authorizer) identify(ctx context.Context, r Rule) (Caller, error) {
 	}, nil
 }
 
+// sparkPrincipal names a Spark client that has neither a token nor a user name.
+const sparkPrincipal = "spark-client"
+
+// behindGateway replaces the identity of a gateway's master with that of its Spark client. A driver
+// registers through all masters, and the leader must see one caller.
+func behindGateway(ctx context.Context, c Caller) (Caller, error) {
+	if c.CertRole != "" && c.CertRole != tlsconf.RoleMaster {
+		return c, errSpoofed
+	}
+	c.Gateway, c.Principal, c.Credential = true, cmp.Or(Printable(Header(ctx, HeaderPrincipal)), sparkPrincipal), ""
+	c.From = cmp.Or(Printable(Header(ctx, HeaderOrigin)), c.From)
+	return c, nil
+}
+
 func assertsCaller(ctx context.Context) bool {
 	return Header(ctx, HeaderCallerRole) != "" || Header(ctx, HeaderCallerName) != "" || Header(ctx, HeaderCallerFrom) != ""
 }
@@ -166,6 +187,8 @@ func (a Authorizer) Admit(ctx context.Context, name string, r Rule, c Caller) (C
 		return c, nil
 	case c.CertRole == tlsconf.RoleDriver:
 		return a.admitDriver(ctx, method, r, c, c.CertName)
+	case c.Gateway && !slices.Contains(r.Certs, tlsconf.RoleClient):
+		return c, fmt.Errorf("%w: %s is not allowed through the Spark gateway", model.ErrRejected, method)
 	case c.CertRole != "" && !slices.Contains(r.Certs, c.CertRole):
 		return c, fmt.Errorf("%w: %s is not allowed with a %s certificate (%s)", model.ErrRejected, method, c.CertRole, c.CertName)
 	case c.CertRole == tlsconf.RoleWorker, r.MinRole == model.RoleNone:
@@ -227,13 +250,17 @@ func (a Authorizer) admitDriver(ctx context.Context, method string, r Rule, c Ca
 }
 
 // resolveUser sets the caller's role from its token, which overrides the certificate. A caller
-// without a token is an operator if it is a master or if tokens are optional.
+// without a token is an operator if it is a master or if tokens are optional. The exception is a
+// Spark client on a cluster with TLS, which has no certificate of its own and is a submitter.
 func resolveUser(ctx context.Context, policy Policy, c Caller, text string) (Caller, error) {
 	if text == "" || policy == nil {
-		if policy != nil && policy.TokensRequired() && c.CertRole != tlsconf.RoleMaster {
+		if policy != nil && policy.TokensRequired() && (c.CertRole != tlsconf.RoleMaster || c.Gateway) {
 			return c, errNeedsToken
 		}
 		c.Role = model.RoleOperator
+		if c.Gateway && c.CertRole != "" {
+			c.Role = model.RoleSubmitter
+		}
 		return c, nil
 	}
 	secret, err := model.ParseBearer(text)

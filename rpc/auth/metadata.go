@@ -23,6 +23,10 @@ const (
 	HeaderCallerRole = "hearth-caller-role"
 	HeaderCallerName = "hearth-caller-name"
 	HeaderCallerFrom = "hearth-caller-from"
+	// HeaderGateway marks a call that a master's Spark gateway makes for one of Spark's clients, and
+	// HeaderOrigin is that client's host. Over TLS they are accepted only from a master.
+	HeaderGateway = "hearth-gateway"
+	HeaderOrigin  = "hearth-origin"
 	// HeaderExecutor (APP/N) and HeaderExecutorSecret authenticate health and reflection calls to a
 	// driver.
 	HeaderExecutor       = "hearth-executor"
@@ -62,6 +66,9 @@ func callerHeaders(caller Caller, authorization string) metadata.MD {
 		HeaderCallerName:    caller.CertName,
 		HeaderCallerFrom:    caller.From,
 	}
+	if caller.Gateway {
+		headers[HeaderGateway] = "1"
+	}
 	maps.DeleteFunc(headers, func(_, v string) bool { return v == "" })
 	return metadata.New(headers)
 }
@@ -81,16 +88,33 @@ func Printable(s string) string {
 	return string(out)
 }
 
-// Bearer is a gRPC credential that sends an access token with every call.
-type Bearer struct{ Token model.Secret }
+type originKey struct{}
 
-var _ credentials.PerRPCCredentials = Bearer{}
-
-// GetRequestMetadata returns the authorization header.
-func (b Bearer) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
-	return map[string]string{HeaderAuthorization: bearerScheme + b.Token.Reveal()}, nil
+// WithOrigin returns a context in which a gateway's calls are audited as coming from host.
+func WithOrigin(ctx context.Context, host string) context.Context {
+	return context.WithValue(ctx, originKey{}, host)
 }
 
-// RequireTransportSecurity returns false to allow loopback connections. rpc.Dial rejects plaintext
-// tokens for all other addresses.
-func (Bearer) RequireTransportSecurity() bool { return false }
+// Credentials are the headers that a client sends with every call.
+type Credentials struct {
+	Token   model.Secret // may be empty
+	Gateway bool         // see HeaderGateway
+}
+
+var _ credentials.PerRPCCredentials = Credentials{}
+
+// GetRequestMetadata returns the headers.
+func (c Credentials) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
+	headers := map[string]string{}
+	if c.Token != "" {
+		headers[HeaderAuthorization] = bearerScheme + c.Token.Reveal()
+	}
+	if c.Gateway {
+		origin, _ := ctx.Value(originKey{}).(string)
+		headers[HeaderGateway], headers[HeaderOrigin] = "1", Printable(origin)
+	}
+	return headers, nil
+}
+
+// RequireTransportSecurity returns false because rpc.Dial decides where a token may go in plaintext.
+func (Credentials) RequireTransportSecurity() bool { return false }

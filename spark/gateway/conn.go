@@ -105,6 +105,12 @@ func keepAlive(nc net.Conn) error {
 	return errors.Join(err, optErr, tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAliveInterval, Interval: keepAliveInterval}))
 }
 
+// hostOf returns the IP address of nc's peer.
+func hostOf(nc net.Conn) string {
+	host, _, _ := net.SplitHostPort(nc.RemoteAddr().String())
+	return host
+}
+
 func (c *conn) close() { _ = c.nc.Close() }
 
 func (c *conn) state() peer {

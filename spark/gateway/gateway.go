@@ -42,8 +42,8 @@ type Config struct {
 
 	// Dial connects to a driver.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// Connect returns a client that presents token, or the master's own credentials if token is
-	// empty. user names the caller on a cluster without authentication.
+	// Connect returns a client that presents token. If token is empty, user is the caller's
+	// unverified name.
 	Connect func(token model.Secret, user string) (*client.Client, error)
 	// Apps lists the active Spark applications in the local replica, which may be stale. The
 	// gateway does not modify them.
@@ -74,7 +74,7 @@ func New(cfg Config) *Gateway {
 // Run serves until ctx is canceled, then closes all connections. Applications keep running, and
 // another master takes them over.
 func (g *Gateway) Run(ctx context.Context) (err error) {
-	if g.cluster, err = g.cfg.Connect("", "spark-gateway"); err != nil {
+	if g.cluster, err = g.cfg.Connect("", ""); err != nil {
 		return fmt.Errorf("start Spark gateway: %w", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/hearthd/hearth/rpc/auth"
 )
 
 const (
@@ -74,7 +76,7 @@ func (g *Gateway) serveHTTP(ctx context.Context, nc net.Conn) {
 	srv := &http.Server{
 		Handler: g.cfg.REST.Handler, ReadTimeout: httpTimeout, WriteTimeout: httpTimeout, MaxHeaderBytes: maxHeaderBytes,
 		ErrorLog:    g.cfg.Log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
-		BaseContext: func(net.Listener) context.Context { return ctx },
+		BaseContext: func(net.Listener) context.Context { return auth.WithOrigin(ctx, hostOf(nc)) },
 		ConnState: func(_ net.Conn, state http.ConnState) {
 			if state == http.StateClosed {
 				close(closed)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"regexp"
 	"slices"
 	"strconv"
@@ -42,7 +41,7 @@ func (g *Gateway) startRegistration(ctx context.Context, c *conn, m message.Regi
 		return fmt.Errorf("this cluster requires an access token: set spark.executorEnv.%s", model.SparkTokenVar)
 	}
 	spec.Spark.Security = string(c.mode)
-	spec.Spark.PeerHost, _, _ = net.SplitHostPort(c.nc.RemoteAddr().String())
+	spec.Spark.PeerHost = hostOf(c.nc)
 	c.update(func(p *peer) {
 		p.expected, p.dialect, p.addr, p.master = &spec, dialect, m.Driver, cmp.Or(p.master, g.cfg.Address)
 	})

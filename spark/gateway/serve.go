@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc/auth"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 )
@@ -25,7 +26,7 @@ const (
 
 // serve handles c's messages in order until it closes or ctx is canceled.
 func (g *Gateway) serve(ctx context.Context, c *conn) {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(auth.WithOrigin(ctx, hostOf(c.nc)))
 	defer close(c.closed)
 	defer cancel()
 	context.AfterFunc(ctx, c.close)

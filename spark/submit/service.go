@@ -34,8 +34,8 @@ type Cluster interface {
 // Service handles submissions on any master by calling the leader. It is safe for concurrent use.
 // Each method blocks for at most 8 s.
 type Service struct {
-	// Connect returns a client that presents the token. Without one, the client has the master's own
-	// operator rights. user names the caller on a cluster without authentication.
+	// Connect returns a client that presents token. If token is empty, user is the caller's
+	// unverified name.
 	Connect func(token model.Secret, user string) (Cluster, error)
 	// TokenRequired rejects calls without a token.
 	TokenRequired bool

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sparktest"
@@ -33,10 +32,7 @@ func sparkCluster(t *testing.T, c *testcluster.Cluster) *testcluster.Master {
 		}
 	}
 	c.Environ = []string{"JAVA_HOME=" + home}
-	c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
-		cfg.Spark.RPC = masterd.SparkPort{Open: true, Number: config.DefaultSparkPort}
-		cfg.Spark.REST = masterd.SparkPort{Open: true, Number: config.DefaultSparkRESTPort}
-	}
+	c.Tune = openSparkPorts
 	c.StartMasters(3)
 	leader := c.Settled(20 * time.Second)
 	for _, host := range []string{"w1", "w2"} {

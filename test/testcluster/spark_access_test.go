@@ -1,0 +1,152 @@
+//go:build linux
+
+package testcluster_test
+
+import (
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/message"
+	"github.com/hearthd/hearth/spark/sparktest"
+	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/testcluster"
+)
+
+func openSparkPorts(_ string, cfg *masterd.Config, _ *masterd.Deps) {
+	cfg.Spark.RPC = masterd.SparkPort{Open: true, Number: config.DefaultSparkPort}
+	cfg.Spark.REST = masterd.SparkPort{Open: true, Number: config.DefaultSparkRESTPort}
+}
+
+// secureSparkMasters starts three masters with TLS and returns an operator's client, which the
+// caller must close.
+func secureSparkMasters(t *testing.T, c *testcluster.Cluster, tokensRequired bool) *client.Client {
+	t.Helper()
+	ca := testca.New(t)
+	c.Tune = func(host string, cfg *masterd.Config, deps *masterd.Deps) {
+		openSparkPorts(host, cfg, deps)
+		src := ca.Source(t, tlsconf.RoleMaster, host, c.Addr(host))
+		deps.ServerTLS, deps.ClientTLS, cfg.TokensRequired = src.Server(), src.Client(), tokensRequired
+	}
+	c.StartMasters(3)
+	operator, err := client.New(client.Config{
+		Masters: []string{c.Settled(20 * time.Second).GRPCAddr()}, Dialer: c.Net.Host("client").Dial,
+		TLS: ca.Source(t, tlsconf.RoleMaster, "admin").Client(),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return operator
+}
+
+func submitterToken(t *testing.T, operator *client.Client, name string) string {
+	t.Helper()
+	token, err := model.NewBearer(rand.Reader)
+	if err == nil {
+		err = operator.CreateToken(t.Context(), model.CreateTokenRequest{Name: name, Role: model.RoleSubmitter, Hash: model.HashBearer(token)})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return token.Reveal()
+}
+
+// auditOf returns "ACTION OUTCOME PRINCIPAL CREDENTIAL FROM" for each audit line whose action is listed.
+func auditOf(t *testing.T, operator *client.Client, actions ...string) (lines []string) {
+	t.Helper()
+	time.Sleep(15 * time.Second) // denials are written in batches
+	audit, err := operator.Audit(t.Context(), model.AuditRequest{Limit: model.MaxAuditResponse})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, l := range audit.Lines {
+		if slices.Contains(actions, l.Action) {
+			lines = append(lines, strings.Join([]string{l.Action, string(l.Outcome), l.Principal, l.Credential, l.From}, " "))
+		}
+	}
+	slices.Sort(lines)
+	return slices.Compact(lines)
+}
+
+// Simulated hosts have their own addresses, as hosts with --allow-insecure do.
+func TestSimSpark_TokensWorkWithoutTLS(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		leader := sparkCluster(t, c)
+		token := submitterToken(t, c.Client(), "ann")
+		wantREST(t, c, c.Masters(leader)[0].SparkRESTAddr(), "POST create", fmt.Sprintf(`{"action": "CreateSubmissionRequest",
+			"mainClass": "App", "sparkProperties": {"spark.driver.memory": "64m", "spark.executorEnv.HEARTH_TOKEN": %q}}`, token), `"success" : true`)
+
+		// The worker gives each attempt a token of its own, even if the cluster has no others.
+		var attempt *model.Executor
+		c.Until("the driver is placed", 5*time.Second, func() error {
+			c.View().ActiveDrivers(func(d *model.Driver) bool {
+				attempt, _ = c.View().Attempt(d)
+				return false
+			})
+			if attempt == nil {
+				return model.ErrNotFound
+			}
+			return nil
+		})
+		env := map[string]string{model.SparkTokenVar: model.DriverToken(attempt.Ref(), attempt.Secret).Reveal()}
+		d := startSparkDriver(t, c, sparktest.App{Name: "job", MaxCores: 1, Env: env}, c.Masters()...)
+		defer d.close()
+		if a, _ := c.View().App(d.awaitApp(time.Second)); a.Spec.User != "ann" {
+			t.Errorf("the application belongs to %q, want ann", a.Spec.User)
+		}
+		wantApps(t, c, 1)
+	})
+}
+
+// Behind NAT, a host may be unable to reach its own advertised address.
+func TestSimSpark_GatewayReachesOwnMasterBehindNAT(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		c.Tune = func(host string, cfg *masterd.Config, deps *masterd.Deps) {
+			openSparkPorts(host, cfg, deps)
+			cfg.Advertise = c.Addr("router")
+		}
+		c.StartMasters(1)
+		c.Settled(20 * time.Second)
+		wantREST(t, c, fmt.Sprint(c.Addr("m1"), ":", config.DefaultSparkRESTPort), "POST create",
+			`{"action": "CreateSubmissionRequest", "mainClass": "App"}`, `"success" : true`)
+	})
+}
+
+func TestSimSpark_IdentityIsTheSameThroughEveryMaster(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		operator := secureSparkMasters(t, c, false)
+		defer operator.Close()
+		rejected := startSparkDriver(t, c, sparktest.App{Name: "job", Env: map[string]string{"HEARTH_QUEUE": "none"}}, c.Masters()...)
+		defer rejected.close()
+		rejected.await(time.Second, "ApplicationRemoved")
+		rejected.close()
+
+		d := startSparkDriver(t, c, sparktest.App{Name: "job"}, c.Masters()...)
+		defer d.close()
+		app := d.awaitApp(time.Second)
+		time.Sleep(time.Second)
+		wantApps(t, c, 1)
+		a, _ := c.View().App(app)
+		d.askMaster(sparktest.RequestExecutors(string(app), message.Target{Total: 1}))
+		submitOverRPC(t, c, c.Master(0), 1)
+
+		driver := c.Addr("driver")
+		want := []string{
+			"register app ok " + a.Spec.User + "  " + driver,
+			"register app refused " + a.Spec.User + "  " + driver,
+			"set targets ok spark-client  " + driver,
+			"submit driver ok spark-client  " + c.Addr("client"),
+		}
+		if got := auditOf(t, operator, "register app", "set targets", "submit driver"); !slices.Equal(got, want) {
+			t.Errorf("got audit lines %q, want %q", got, want)
+		}
+	})
+}
