@@ -35,10 +35,13 @@ func TestSparkClientMode_PySpark(t *testing.T) {
 	})
 }
 
-// sumJar compiles Sum.scala for the release's Scala version.
+// sumJar compiles Sum.scala for the release's Scala version, once per test run.
 func (s sparkInstall) sumJar(t testing.TB) string {
 	t.Helper()
-	jar := filepath.Join(t.TempDir(), "sum.jar")
+	jar := filepath.Join(filepath.Dir(hearthBinary), "sum-"+s.version+".jar")
+	if _, err := os.Stat(jar); err == nil {
+		return jar
+	}
 	s.env = []string{"JAVA_TOOL_OPTIONS=" + quickJVM}
 	s.start(t, nil, "spark-class", "scala.tools.nsc.Main", "-usejavacp", "-d", jar, sparkTestdata(t, "Sum.scala")).succeed(t)
 	return jar

@@ -90,12 +90,12 @@ func TestSparkFailover_RestoredIntoNewCluster(t *testing.T) {
 // The host has both the leader and the driver's only connection, which is never closed.
 func TestSparkFailover_HostPoweredOff(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s sparkInstall) {
-		h := newSparkHosts(t)
-		h.startHearth(t, s)
-		leader, _ := h.awaitHealthy(t)
-		d := s.on(h.driver).startDriver(t, netnsSparkURL(leader), nil)
+		r := newRig(t, rigOptions{installs: []sparkInstall{s}})
+		leader := r.leader(t)
+		r.drain(t, leader) // keeps the executor elsewhere
+		d := r.spark().startDriver(t, "spark://"+addrs([]*rigHost{leader}, "7077"), nil)
 		d.duringTakeover(t, func() { leader.powerOff(t) })
-		d.wantManaged(t, func() model.AppView { return h.describe(t, h.others(leader), d.app) })
+		d.wantManaged(t, func() model.AppView { return r.describe(t, d.app) })
 	})
 }
 

@@ -34,7 +34,8 @@ const shuffleResult = "[[0,166833],[1,166167],[2,166500]]"
 type sparkInstall struct {
 	version string
 	home    string
-	host    string   // the address that drivers advertise
+	host    string   // the address that drivers advertise; Spark chooses if it is empty
+	shared  string   // if programs run as another user, a directory that this user can reach
 	wrapper []string // a command prefix, such as ip netns exec
 	env     []string // extra environment variables
 }
@@ -74,6 +75,36 @@ func sparkTestdata(t testing.TB, name string) string {
 	return path
 }
 
+// tempDir returns a new directory that Spark's programs can write.
+func (s sparkInstall) tempDir(t testing.TB) string {
+	t.Helper()
+	if s.shared == "" {
+		return t.TempDir()
+	}
+	dir, err := os.MkdirTemp(s.shared, "")
+	if err == nil {
+		err = os.Chmod(dir, 0o777)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// copyInto makes a copy of a file that all users can read, and returns its path.
+func copyInto(t testing.TB, dir, path string) string {
+	t.Helper()
+	to := filepath.Join(dir, filepath.Base(path))
+	data, err := os.ReadFile(path)
+	if err == nil {
+		err = os.WriteFile(to, data, 0o644)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return to
+}
+
 // writeConf fills a SPARK_CONF_DIR. By default an application has one small executor and no UI.
 func (s sparkInstall) writeConf(t testing.TB, dir string, conf sparkConf) {
 	t.Helper()
@@ -93,15 +124,13 @@ func (s sparkInstall) writeConf(t testing.TB, dir string, conf sparkConf) {
 			fmt.Fprintln(&text, key, value)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(dir, "spark-defaults.conf"), []byte(text.String()), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "spark-defaults.conf"), []byte(text.String()), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Symlink(sparkTestdata(t, "log4j2.properties"), filepath.Join(dir, "log4j2.properties")); err != nil {
-		t.Fatal(err)
-	}
+	copyInto(t, dir, sparkTestdata(t, "log4j2.properties"))
 }
 
-// sparkProcess is a running program from Spark's bin directory.
+// sparkProcess is a running program, such as one from Spark's bin directory.
 type sparkProcess struct {
 	cmd     *exec.Cmd
 	stdin   io.WriteCloser
@@ -112,20 +141,27 @@ type sparkProcess struct {
 // start runs a program such as spark-submit in a temporary directory. Test cleanup kills it.
 func (s sparkInstall) start(t testing.TB, conf sparkConf, program string, args ...string) *sparkProcess {
 	t.Helper()
-	dir := t.TempDir()
+	dir := s.tempDir(t)
 	s.writeConf(t, dir, conf)
-	argv := slices.Concat(s.wrapper, []string{filepath.Join(s.home, "bin", program)}, args)
+	env := []string{"SPARK_HOME=" + s.home, "SPARK_CONF_DIR=" + dir, "SPARK_LOCAL_DIRS=" + dir, "SPARK_LAUNCHER_OPTS=" + quickJVM}
+	if s.host != "" {
+		env = append(env, "SPARK_LOCAL_IP="+s.host)
+	}
+	return startLogged(t, program, append(env, s.env...), slices.Concat(s.wrapper, []string{filepath.Join(s.home, "bin", program)}, args)...)
+}
+
+// startLogged runs any program in a temporary directory, with extra environment variables. Test
+// cleanup kills it, and prints the end of its log under the given title if the test has failed.
+func startLogged(t testing.TB, title string, env []string, argv ...string) *sparkProcess {
+	t.Helper()
+	dir := t.TempDir()
 	p := &sparkProcess{cmd: exec.Command(argv[0], argv[1:]...), logPath: filepath.Join(dir, "log"), exited: make(chan struct{})}
 	log, err := os.Create(p.logPath)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = dir, log, log
-	p.cmd.Env = append(cleanEnv(
-		"SPARK_HOME="+s.home, "SPARK_CONF_DIR="+dir, "SPARK_LOCAL_DIRS="+dir, "SPARK_LOCAL_IP="+s.host,
-		"SPARK_LAUNCHER_OPTS="+quickJVM,
-	), s.env...)
+	p.cmd.Dir, p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = dir, cleanEnv(env...), log, log
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
 		t.Fatal(err)
@@ -141,7 +177,7 @@ func (s sparkInstall) start(t testing.TB, conf sparkConf, program string, args .
 		p.kill()
 		if t.Failed() {
 			text := stackFrames.ReplaceAllString(p.log(t), "")
-			t.Logf("=== %s\n%s", program, text[max(0, len(text)-8000):])
+			t.Logf("=== %s\n%s", title, text[max(0, len(text)-8000):])
 		}
 	})
 	return p
@@ -228,6 +264,7 @@ func (p *sparkProcess) awaitLogAfter(t testing.TB, offset int, pattern string) [
 // costs about ten CPU-seconds, so prefer a new SparkContext to a new driver.
 type sparkDriver struct {
 	*sparkProcess
+	install   sparkInstall
 	app       model.AppID // of the latest SparkContext
 	conn      net.Conn
 	responses *json.Decoder
@@ -245,7 +282,7 @@ func (s sparkInstall) startDriver(t testing.TB, url string, conf sparkConf, args
 func (s sparkInstall) startIdleDriver(t testing.TB, conf sparkConf, args ...string) *sparkDriver {
 	t.Helper()
 	// t.TempDir can exceed the length limit of socket paths.
-	dir, err := os.MkdirTemp("", "hearth-spark-")
+	dir, err := os.MkdirTemp(s.shared, "hearth-spark-")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -256,7 +293,11 @@ func (s sparkInstall) startIdleDriver(t testing.TB, conf sparkConf, args ...stri
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	d := &sparkDriver{sparkProcess: s.start(t, conf, "spark-submit", append(args, sparkTestdata(t, "driver.py"), addr.Name)...)}
+	if s.shared != "" {
+		tool(t, "", "chmod", "-R", "a+rwx", dir)
+	}
+	script := copyInto(t, s.tempDir(t), sparkTestdata(t, "driver.py"))
+	d := &sparkDriver{sparkProcess: s.start(t, conf, "spark-submit", append(args, script, addr.Name)...), install: s}
 	eventually(t, sparkWithin, "the driver starts", func() string {
 		if !d.running() {
 			t.Fatalf("spark-submit exited with code %d", d.cmd.ProcessState.ExitCode())
@@ -354,7 +395,7 @@ func (d *sparkDriver) awaitExecutors(t testing.TB, count int) []int {
 // task failed.
 func (d *sparkDriver) during(t testing.TB, fault func()) {
 	t.Helper()
-	gate, offset := t.TempDir(), len(d.log(t))
+	gate, offset := d.install.tempDir(t), len(d.log(t))
 	d.send(t, fmt.Sprintf("shuffle(%q)", gate))
 	eventually(t, sparkWithin, "a reduce task is running", func() string {
 		if _, err := os.Stat(filepath.Join(gate, "reached")); err != nil {

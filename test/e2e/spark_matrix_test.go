@@ -13,6 +13,7 @@ import (
 	"sync"
 	"testing"
 	"text/tabwriter"
+	"time"
 )
 
 // sparkVariable lists the Spark releases to test, oldest first and separated by spaces.
@@ -37,6 +38,7 @@ var sparkTopics = []sparkTopic{
 	{"UI", "web UI, reverse proxy, monitoring", false},
 	{"Security", "SASL, AES, TLS, tokens", false},
 	{"Tools", "spark-shell, Connect, streaming, Airflow", false},
+	{"Deployment", "three hosts: the cases below and the install guide", false},
 }
 
 // sparkCell counts the tests of one topic on one release.
@@ -45,6 +47,8 @@ type sparkCell struct{ passed, failed, skipped int }
 var sparkResults = struct {
 	sync.Mutex
 	cells map[[2]string]sparkCell // by topic and version
+	// deployments has a row for each case of the deployment matrix that has run.
+	deployments []string
 }{cells: map[[2]string]sparkCell{}}
 
 // sparkInstalls returns the releases under test.
@@ -109,6 +113,23 @@ func recordSpark(t *testing.T, topic, version string) {
 	sparkResults.cells[[2]string{topic, version}] = cell
 }
 
+func recordDeployment(t *testing.T, c deploymentCase, version string, took time.Duration) {
+	recordSpark(t, "Deployment", version)
+	outcome, values := "ok", c.values()
+	if t.Failed() {
+		outcome = "FAIL"
+	} else if t.Skipped() {
+		outcome = "skipped"
+	}
+	if !c.usesSpark() {
+		version = "-"
+	}
+	sparkResults.Lock()
+	defer sparkResults.Unlock()
+	sparkResults.deployments = append(sparkResults.deployments,
+		strings.Join(append(values[:], version, took.Round(time.Second).String(), outcome), "\t"))
+}
+
 func (c sparkCell) String() string {
 	text := "-"
 	if c.failed > 0 {
@@ -122,7 +143,7 @@ func (c sparkCell) String() string {
 	return text
 }
 
-// reportSpark prints the matrix of capabilities and releases. It fails if releases were selected
+// reportSpark prints the results by capability and by deployment. It fails if releases were selected
 // but no test used one, because go test succeeds when -run matches nothing.
 func reportSpark(out io.Writer) error {
 	versions := strings.Fields(os.Getenv(sparkVariable))
@@ -140,6 +161,9 @@ func reportSpark(out io.Writer) error {
 			fmt.Fprintf(w, "\t%s", cell)
 		}
 		fmt.Fprintln(w)
+	}
+	if rows := sparkResults.deployments; len(rows) > 0 {
+		fmt.Fprintf(w, "\nSUBMISSION\tSECURITY\tADDRESSES\tEVENT\tSPARK\tTIME\tRESULT\n%s\n", strings.Join(rows, "\n"))
 	}
 	if ran == 0 {
 		return errors.New("no test ran with Spark")

@@ -11,11 +11,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/hearthd/hearth/model"
 )
 
-// sparkHosts is three masters, two workers and a driver, each in its own network namespace.
+// sparkHosts is three masters, two workers and a driver, each in its own network namespace. The
+// benchmark runs either Hearth or Standalone on them; tests use rig.
 type sparkHosts struct {
 	*netnsMasters
 	workers []*netnsHost
@@ -57,14 +56,6 @@ func (h *sparkHosts) startHearth(t *testing.T, s sparkInstall, workerFlags ...st
 		}
 		return ""
 	})
-}
-
-// describe reads an application through the given masters.
-func (h *sparkHosts) describe(t testing.TB, masters []*netnsHost, app model.AppID) model.AppView {
-	t.Helper()
-	var v model.AppView
-	h.driver.hearth(t, masters, "app", string(app), "-o", "json").wantCode(t, 0).decode(t, &v)
-	return v
 }
 
 // executors returns the executor JVMs on the workers, and the host of each.
@@ -118,7 +109,12 @@ func (m *netnsHost) pids(t testing.TB) []int {
 func (m *netnsHost) powerOff(t testing.TB) {
 	t.Helper()
 	tool(t, "", "ip", "-n", m.space, "link", "set", "eth0", "down")
-	for _, pid := range m.pids(t) {
-		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have died with its parent
-	}
+	// A process can fork between the listing and the signal.
+	eventually(t, goneWithin, "no process is left in "+m.space, func() (left string) {
+		for _, pid := range m.pids(t) {
+			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have died with its parent
+			left += fmt.Sprint(pid, " ")
+		}
+		return left
+	})
 }

@@ -1,0 +1,55 @@
+#!/bin/sh
+# Turns new mount and UTS namespaces into a machine on which the package is installed, prints
+# "ready", and keeps the namespaces alive until stdin closes. All changes go to a tmpfs.
+#
+# usage: host.sh NAME SCRATCH SHARED BINARY DEPLOY [SPARK_VERSION SPARK_HOME]...
+set -eu
+umask 022
+name=$1 scratch=$2 shared=$3 binary=$4 deploy=$5
+shift 5
+
+echo "$name" >/proc/sys/kernel/hostname
+mount -t tmpfs "$name" "$scratch"
+overlay() {
+	mkdir -p "$scratch/upper$1" "$scratch/work$1"
+	mount -t overlay overlay -o "lowerdir=$1,upperdir=$scratch/upper$1,workdir=$scratch/work$1" "$1"
+}
+
+# Bind mounts let every user reach files below a private directory.
+overlay /opt
+overlay /usr/bin
+while [ $# != 0 ]; do
+	mkdir -p "/opt/spark-$1"
+	mount --bind "$2" "/opt/spark-$1"
+	shift 2
+done
+rm -f /usr/bin/hearth
+touch /usr/bin/hearth
+mount --bind "$binary" /usr/bin/hearth
+
+# Like Debian's installer, map the host's own name to a loopback address. There is no DNS server.
+overlay /etc
+rm -f /etc/hosts /etc/resolv.conf
+printf '127.0.0.1 localhost\n::1 ip6-localhost\n127.0.1.1 %s\n' "$name" >/etc/hosts
+echo 'nameserver 127.0.0.1' >/etc/resolv.conf
+
+# The users and directories of deploy/package/nfpm.yaml.
+preinstall=$(cat "$deploy/package/preinstall.sh")
+overlay /var
+mount -t tmpfs -o mode=755 home /home
+sh -c "$preinstall"
+rm -rf /etc/hearth /var/lib/hearth-master /var/lib/hearth-worker
+install -d -m 750 -g hearth /etc/hearth
+install -m 640 -g hearth /dev/null /etc/hearth/master.hcl
+install -m 640 -g hearth /dev/null /etc/hearth/worker.hcl
+install -d -m 700 -o hearth-master -g hearth /var/lib/hearth-master
+install -d -m 700 -o hearth -g hearth /var/lib/hearth-worker
+
+# The shared directory is the only part of /tmp that other hosts see.
+mkdir -m 1777 "$scratch/tmp"
+mkdir "$scratch$shared"
+mount --bind "$shared" "$scratch$shared"
+mount --rbind "$scratch/tmp" /tmp
+
+echo ready
+exec cat
