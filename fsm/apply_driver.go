@@ -16,7 +16,7 @@ func (t *tx) submitDriver(c *replogv1.Command, p *replogv1.SubmitDriver) Result 
 	}
 	number := t.meta.lastDriver + 1
 	d := &model.Driver{
-		ID: model.DriverIDFor(t.wall, number), Number: number,
+		ID: model.DriverIDFor(t.wall, number), Number: number, Key: model.Secret(p.GetKey()),
 		RequestID: c.GetRequestId(), Principal: c.GetPrincipal(), Spec: spec, State: model.DriverSubmitted,
 		SubmittedWall: t.wall, SubmittedTick: t.tick, ChangeIndex: t.index,
 	}

@@ -147,6 +147,8 @@ const sampleApp = model.AppID("app-20261201044001-0001")
 // samples returns a fully populated command of each kind, by name. They are the source of the
 // golden encodings and the FuzzApply seeds.
 func samples() map[string]*replogv1.Command {
+	submit := submitDriver(fullDriverSpec())
+	submit.GetSubmitDriver().Key = "0123456789"
 	env := func(c *replogv1.Command) *replogv1.Command {
 		c.Proposer, c.Wall, c.Tick, c.Principal = "master-1", startWall+90_000, 91_000, "ann"
 		return c
@@ -194,7 +196,7 @@ func samples() map[string]*replogv1.Command {
 		"confirm_executors": confirm(sampleApp, 0, 1, 2),
 		"expire_executors":  expire(sampleApp, 1, 7),
 		"settle_apps":       settle(string(sampleApp)),
-		"submit_driver":     submitDriver(fullDriverSpec()),
+		"submit_driver":     submit,
 		"place_drivers":     placeDrivers(fullPlacement(sampleDriver, "w1", 1)),
 		"kill_driver":       killDriver(sampleDriver),
 		"kill_drivers":      killDrivers(),

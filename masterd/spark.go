@@ -117,23 +117,26 @@ func (m *Master) serveSpark(ctx context.Context) error {
 	}).Run(ctx)
 }
 
-func (m *Master) sparkREST() gateway.REST {
+func (m *Master) sparkREST() (r gateway.REST) {
+	if m.sparkSecured() {
+		r.OnRPCPort = rest.Handler{Service: m.sparkDrivers(true), BySubmissionID: true}
+	}
 	if m.restLis == nil {
-		return gateway.REST{}
+		return r
 	}
 	// REST has no client certificates, so with TLS a token is the caller's only possible credential.
 	needsToken := m.cfg.TokensRequired || m.deps.ServerTLS != nil
-	r := gateway.REST{
-		Listener: m.restLis,
-		Handler: rest.Handler{Service: m.sparkDrivers(needsToken), Ready: func() bool {
-			leader, _ := m.node.Leader()
-			return leader != ""
-		}},
-		// Anonymous requests must not bypass Spark's own authentication on the RPC port.
-		OnRPCPort: needsToken || m.cfg.Spark.Secret == "" && m.cfg.Spark.TLS == nil,
-	}
+	r.Listener = m.restLis
+	r.Handler = rest.Handler{Service: m.sparkDrivers(needsToken), Ready: func() bool {
+		leader, _ := m.node.Leader()
+		return leader != ""
+	}}
 	if !needsToken {
 		r.Handler = web.RequireLocalHost(r.Handler, m.cfg.Advertise)
+	}
+	// Anonymous requests must not bypass Spark's own authentication on the RPC port.
+	if needsToken || !m.sparkSecured() {
+		r.OnRPCPort = r.Handler
 	}
 	if m.deps.ServerTLS != nil {
 		r.TLS = tlsconf.Optional(m.deps.ServerTLS)
@@ -141,10 +144,16 @@ func (m *Master) sparkREST() gateway.REST {
 	return r
 }
 
+// sparkSecured reports whether Spark's clients need any credential.
+func (m *Master) sparkSecured() bool {
+	return m.cfg.TokensRequired || m.deps.ServerTLS != nil || m.cfg.Spark.Secret != "" || m.cfg.Spark.TLS != nil
+}
+
 func (m *Master) sparkDrivers(needsToken bool) submit.Service {
 	return submit.Service{
 		Connect:       func(token model.Secret, user string) (submit.Cluster, error) { return m.localClient(token, user) },
 		TokenRequired: needsToken,
+		SecretIDs:     m.sparkSecured(),
 		Masters:       m.sparkMasters,
 		WorkerAddr: func(id model.WorkerID) string {
 			if w, ok := m.fsm.View().Worker(id); ok {
@@ -173,7 +182,8 @@ func (m *Master) sparkMasters() []string {
 // client with the given token or, without one, the unverified name user.
 func (m *Master) localClient(token model.Secret, user string) (*client.Client, error) {
 	// The leader would take a blank token for none.
-	if _, _, isDriver := model.ParseDriverToken(token); token != "" && !isDriver {
+	_, _, isDriver := model.ParseDriverToken(token)
+	if _, _, isSubmission := model.ParseSubmissionID(token); token != "" && !isDriver && !isSubmission {
 		if _, err := model.ParseBearer(token.Reveal()); err != nil {
 			return nil, fmt.Errorf("%w: %w", model.ErrUnauthenticated, err)
 		}

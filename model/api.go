@@ -142,6 +142,7 @@ type WaitAppRequest struct {
 // SubmitDriverResponse identifies a newly submitted cluster-mode driver.
 type SubmitDriverResponse struct {
 	Driver     DriverID
+	Key        Secret // see Driver.Key
 	Index      uint64
 	LeaderAddr string
 }

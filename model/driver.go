@@ -276,6 +276,9 @@ type Driver struct {
 	State     DriverState
 	Reason    string // human-readable reason for State
 	ExitCode  int    // final exit code, returned by submit --wait
+	// Key is the secret part of the SubmissionID. It is empty unless a Spark gateway submitted the
+	// driver.
+	Key Secret
 
 	// Attempt is the number of the latest launch. It acts as a fencing token: reports about older
 	// attempts are ignored.

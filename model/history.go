@@ -29,6 +29,7 @@ type JobRecord struct {
 	Kind      AppKind  // empty for a driver
 	Queue     string   // empty for a driver
 	Driver    DriverID // the cluster-mode driver that registered the application, if any
+	Key       Secret   // see Driver.Key
 	State     string   // an AppState or a DriverState
 	Reason    string
 	ExitCode  int
@@ -70,7 +71,7 @@ func (j *JobRecord) AsApp() *App {
 // AsDriver returns the fields of the driver that j has kept.
 func (j *JobRecord) AsDriver() *Driver {
 	d := &Driver{
-		ID: DriverID(j.ID), Principal: j.Principal, State: DriverState(j.State), Reason: j.Reason, ExitCode: j.ExitCode,
+		ID: DriverID(j.ID), Key: j.Key, Principal: j.Principal, State: DriverState(j.State), Reason: j.Reason, ExitCode: j.ExitCode,
 		Spec:     DriverSpec{Name: j.Name, User: j.User, Cores: j.Cores, MemoryMiB: j.MemoryMiB},
 		Finished: j.finished(), ChangeIndex: j.ChangeIndex,
 		SubmittedWall: j.SubmittedWall, StartedWall: j.StartedWall, EndedWall: j.EndedWall,

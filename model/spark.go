@@ -3,6 +3,7 @@ package model
 import (
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -178,3 +179,23 @@ func ParseDriverToken(token Secret) (attempt string, secret Secret, ok bool) {
 	attempt, text, found := strings.Cut(token.Reveal(), ":")
 	return attempt, Secret(text), found && IsDriver(AppID(attempt))
 }
+
+// submissionPattern matches a SubmissionID. Its groups are the driver's ID and the key.
+var submissionPattern = regexp.MustCompile(`(` + driverPrefix + `-\d+-\d+)-(\d+)`)
+
+// SubmissionID returns the name by which Spark's clients know a driver on a secured cluster. They
+// cannot send a token with a status or kill request, so the name itself authorizes those two. key
+// must be decimal, because Airflow finds the name with the pattern driver-[0-9-]+.
+func SubmissionID(id DriverID, key Secret) Secret { return Secret(string(id) + "-" + key.Reveal()) }
+
+// ParseSubmissionID splits a SubmissionID without verifying it. ok is false for any other text.
+func ParseSubmissionID(text Secret) (id DriverID, key Secret, ok bool) {
+	m := submissionPattern.FindStringSubmatch(text.Reveal())
+	if m == nil || m[0] != text.Reveal() {
+		return "", "", false
+	}
+	return DriverID(m[1]), Secret(m[2]), true
+}
+
+// WithoutSubmissionKeys replaces each SubmissionID in text with the ID of its driver.
+func WithoutSubmissionKeys(text string) string { return submissionPattern.ReplaceAllString(text, "$1") }

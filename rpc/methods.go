@@ -80,6 +80,9 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		// The FSM restricts submitters to their own applications and drivers.
 		submitter         = auth.Rule{Certs: users, MinRole: model.RoleSubmitter}
 		submitterOrDriver = auth.Rule{Certs: users, MinRole: model.RoleSubmitter, Drivers: true}
+		// The service verifies a Spark submission ID.
+		driverStatus = auth.Rule{Certs: users, MinRole: model.RoleViewer, Drivers: true, SubmissionID: true}
+		driverKill   = auth.Rule{Certs: users, MinRole: model.RoleSubmitter, SubmissionID: true}
 		// The service verifies the application's session token in the request.
 		sessionToken = auth.Rule{Certs: users, Drivers: true}
 		// Every process needs to discover the leader.
@@ -115,10 +118,10 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Cluster_GossipKeys_FullMethodName:         {route: local, rule: viewer},
 
 		pb.Drivers_SubmitDriver_FullMethodName: {route: proposal, rule: submitter},
-		pb.Drivers_KillDriver_FullMethodName:   {route: proposal, rule: submitter},
+		pb.Drivers_KillDriver_FullMethodName:   {route: proposal, rule: driverKill},
 		pb.Drivers_KillDrivers_FullMethodName:  {route: proposal, rule: operator, audit: true},
 		pb.Drivers_Drivers_FullMethodName:      {route: local, rule: viewerOrDriver},
-		pb.Drivers_Driver_FullMethodName:       {route: optionallyStrong, rule: viewerOrDriver},
+		pb.Drivers_Driver_FullMethodName:       {route: optionallyStrong, rule: driverStatus},
 		pb.Drivers_WaitDriver_FullMethodName:   {route: blocking, rule: viewerOrDriver},
 
 		pb.Access_CreateToken_FullMethodName: {route: proposal, rule: operator},

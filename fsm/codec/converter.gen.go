@@ -173,6 +173,7 @@ func DriverFromProto(source *v1.Driver) *model.Driver {
 		modelDriver.State = model.DriverState((*source).State)
 		modelDriver.Reason = (*source).Reason
 		modelDriver.ExitCode = decodeInt32((*source).ExitCode)
+		modelDriver.Key = model.Secret((*source).Key)
 		modelDriver.Attempt = decodeInt32((*source).Attempt)
 		modelDriver.MinAttempt = decodeInt32((*source).MinAttempt)
 		modelDriver.Worker = model.WorkerID((*source).Worker)
@@ -318,6 +319,7 @@ func DriverToProto(source *model.Driver) *v1.Driver {
 		replogv1Driver.EndedTick = (*source).EndedTick
 		replogv1Driver.ChangeIndex = (*source).ChangeIndex
 		replogv1Driver.MinAttempt = encodeInt32((*source).MinAttempt)
+		replogv1Driver.Key = string((*source).Key)
 		replogv1Driver.EvictedCoreMs = (*source).EvictedCoreMs
 		replogv1Driver.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs
 		pReplogv1Driver = &replogv1Driver
@@ -402,6 +404,7 @@ func JobRecordFromProto(source *v1.JobRecord) *model.JobRecord {
 		modelJobRecord.Kind = model.AppKind((*source).Kind)
 		modelJobRecord.Queue = (*source).Queue
 		modelJobRecord.Driver = model.DriverID((*source).Driver)
+		modelJobRecord.Key = model.Secret((*source).Key)
 		modelJobRecord.State = (*source).State
 		modelJobRecord.Reason = (*source).Reason
 		modelJobRecord.ExitCode = decodeInt32((*source).ExitCode)
@@ -452,6 +455,7 @@ func JobRecordToProto(source *model.JobRecord) *v1.JobRecord {
 		replogv1JobRecord.ChangeIndex = (*source).ChangeIndex
 		replogv1JobRecord.FinishedCount = encodeCauseCounts((*source).FinishedCount)
 		replogv1JobRecord.NextExecutor = encodeInt32(int((*source).NextExecutor))
+		replogv1JobRecord.Key = string((*source).Key)
 		pReplogv1JobRecord = &replogv1JobRecord
 	}
 	return pReplogv1JobRecord

@@ -58,7 +58,11 @@ var _ auth.Policy = (*Policy)(nil)
 func (a *Policy) TokensRequired() bool { return a.Required }
 
 // Note queues an audit event. It never blocks.
-func (a *Policy) Note(line model.AuditLine) { a.Audit.add(line, a.Wall()) }
+func (a *Policy) Note(line model.AuditLine) {
+	// A denied request may have named a driver by its submission ID.
+	line.Object, line.Reason = model.WithoutSubmissionKeys(line.Object), model.WithoutSubmissionKeys(line.Reason)
+	a.Audit.add(line, a.Wall())
+}
 
 // Token looks up a token by hash. Expiry is checked against the local estimate of the cluster
 // clock.

@@ -6,10 +6,12 @@ import (
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/rpc/auth"
 )
 
 // DriversService manages cluster-mode drivers.
@@ -31,17 +33,42 @@ func (s *DriversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, sp
 	if err := spec.Validate(); err != nil {
 		return model.SubmitDriverResponse{}, err
 	}
-	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_SubmitDriver{SubmitDriver: &replogv1.SubmitDriver{
-		Spec: codec.DriverSpecToProto(spec),
-	}}})
+	cmd, forSpark := &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)}, auth.CallerOf(ctx).Gateway
+	if forSpark {
+		cmd.Key = command.NewSubmissionKey()
+	}
+	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_SubmitDriver{SubmitDriver: cmd}})
 	if err != nil {
 		return model.SubmitDriverResponse{}, err
 	}
-	return model.SubmitDriverResponse{Driver: res.Driver, Index: res.Index, LeaderAddr: s.Addr}, nil
+	resp := model.SubmitDriverResponse{Driver: res.Driver, Index: res.Index, LeaderAddr: s.Addr}
+	// A repeated request gets the key of the first one, unless it comes from another user.
+	if d, err := driverOrJob(s.View(), res.Driver); err == nil && forSpark && d.Principal == call.Principal {
+		resp.Key = d.Key
+	}
+	return resp, nil
+}
+
+// bySubmissionID returns the driver id if submission is its model.SubmissionID. The error does not
+// reveal whether the driver exists.
+func bySubmissionID(v *fsm.View, submission model.Secret, id model.DriverID) (*model.Driver, error) {
+	if d, err := driverOrJob(v, id); err == nil && d.Key != "" && submission.Is(model.SubmissionID(d.ID, d.Key)) {
+		return d, nil
+	}
+	return nil, fmt.Errorf("%w: unknown submission ID for driver %.64q: use the whole ID that spark-submit printed", model.ErrUnauthenticated, id)
 }
 
 // KillDriver kills a driver.
 func (s *DriversService) KillDriver(ctx context.Context, call rpc.CallInfo, id model.DriverID, reason string) error {
+	id = model.DriverID(model.WithoutSubmissionKeys(string(id)))
+	if submission := auth.CallerOf(ctx).Submission; submission != "" {
+		if !s.Leader.Leading() { // a new leader may not have applied the driver yet
+			return s.Leader.NotLeader()
+		}
+		if _, err := bySubmissionID(s.View(), submission, id); err != nil {
+			return err
+		}
+	}
 	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_KillDriver{KillDriver: &replogv1.KillDriver{
 		Driver: string(id), Reason: killReason(call, reason),
 	}}})
@@ -73,6 +100,14 @@ func (s *DriversService) Driver(ctx context.Context, req model.DriverRequest) (m
 		}
 	}
 	v := s.View()
+	if submission := auth.CallerOf(ctx).Submission; submission != "" {
+		d, err := bySubmissionID(v, submission, model.DriverID(req.ID))
+		if err != nil {
+			return model.DriverView{}, err
+		}
+		// The holder sees the cause of a failure, as the owner would.
+		return driverDetail(v, d, model.Reader{Role: model.RoleOperator}), nil
+	}
 	d, err := findDriver(v, req.ID)
 	if err != nil {
 		return model.DriverView{}, err

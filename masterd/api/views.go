@@ -431,8 +431,9 @@ func driverDetail(v *fsm.View, d *model.Driver, who model.Reader) model.DriverVi
 	return who.Driver(view)
 }
 
-// findDriver is like findApp for a driver.
+// findDriver is like findApp for a driver. It also accepts the ID as Spark prints it.
 func findDriver(v *fsm.View, id string) (*model.Driver, error) {
+	id = model.WithoutSubmissionKeys(id)
 	d, err := driverOrJob(v, model.DriverID(id))
 	if err == nil || id == "" {
 		return d, err

@@ -3,6 +3,8 @@ package command
 import (
 	"crypto/rand"
 	"encoding/hex"
+	"fmt"
+	"math/big"
 
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
@@ -192,4 +194,11 @@ func NewSecret() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // crypto/rand.Read never fails
 	return hex.EncodeToString(b[:])
+}
+
+// NewSubmissionKey returns 128 random bits as 39 decimal digits; see model.SubmissionID.
+func NewSubmissionKey() string {
+	var b [16]byte
+	_, _ = rand.Read(b[:]) // crypto/rand.Read never fails
+	return fmt.Sprintf("%039d", new(big.Int).SetBytes(b[:]))
 }

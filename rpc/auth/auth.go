@@ -25,6 +25,9 @@ type Rule struct {
 	Certs []tlsconf.Role
 	// Drivers also allows the current attempt of a cluster-mode driver.
 	Drivers bool
+	// SubmissionID also allows a Spark client whose token is a model.SubmissionID. The service must
+	// verify Caller.Submission.
+	SubmissionID bool
 	// MinRole is the user role required. It is RoleNone for calls between daemons and for calls
 	// that carry an application's session token.
 	MinRole model.Role
@@ -79,6 +82,8 @@ type Caller struct {
 	// Gateway is set if a master's Spark gateway makes the call for one of Spark's clients. The
 	// certificate is then the master's, and gives the caller neither its name nor its role.
 	Gateway bool
+	// Submission is the unverified model.SubmissionID of a Spark client that has no other credential.
+	Submission model.Secret
 }
 
 // Reader returns the caller as the audience of a view.
@@ -88,6 +93,9 @@ func (c Caller) Reader() model.Reader {
 
 // CredentialCertificate is the Credential of a caller authenticated by certificate.
 const CredentialCertificate = "certificate"
+
+// credentialSubmission is the Credential of a caller that presents a model.SubmissionID.
+const credentialSubmission = "submission-id"
 
 type callerKey struct{}
 
@@ -195,6 +203,13 @@ func (a Authorizer) Admit(ctx context.Context, name string, r Rule, c Caller) (C
 		return c, nil // the certificate role is sufficient
 	}
 	bearer := bearerOf(Header(ctx, HeaderAuthorization))
+	if _, _, ok := model.ParseSubmissionID(model.Secret(bearer)); ok {
+		if !r.SubmissionID || !c.Gateway {
+			return c, fmt.Errorf("%w: a submission ID allows only Spark's status and kill requests, not %s: use an access token", model.ErrRejected, method)
+		}
+		c.Submission, c.Credential = model.Secret(bearer), credentialSubmission
+		return c, nil
+	}
 	if attempt, secret, ok := model.ParseDriverToken(model.Secret(bearer)); ok && a.Policy != nil {
 		want, known := a.Policy.DriverSecret(attempt)
 		if !known {

@@ -1971,6 +1971,7 @@ func SubmitDriverResponseFromProto(source *v1.SubmitDriverResponse) model.Submit
 	var modelSubmitDriverResponse model.SubmitDriverResponse
 	if source != nil {
 		modelSubmitDriverResponse.Driver = model.DriverID((*source).Driver)
+		modelSubmitDriverResponse.Key = model.Secret((*source).Key)
 		modelSubmitDriverResponse.Index = (*source).Index
 		modelSubmitDriverResponse.LeaderAddr = (*source).LeaderAddr
 	}
@@ -1982,6 +1983,7 @@ func SubmitDriverResponseToProto(source model.SubmitDriverResponse) *v1.SubmitDr
 	clusterv1SubmitDriverResponse.Driver = string(source.Driver)
 	clusterv1SubmitDriverResponse.Index = source.Index
 	clusterv1SubmitDriverResponse.LeaderAddr = source.LeaderAddr
+	clusterv1SubmitDriverResponse.Key = encodeSecret(source.Key)
 	return &clusterv1SubmitDriverResponse
 }
 

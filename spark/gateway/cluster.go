@@ -35,8 +35,7 @@ func (g *Gateway) submitDriver(ctx context.Context, c *conn, sender message.Addr
 		c.update(func(p *peer) { p.hangUp = submit.Unavailable(err) })
 		return dialect.SubmitDriverResponse(false, "", g.explain(c, err))
 	}
-	c.update(func(p *peer) { p.submitted = id })
-	return dialect.SubmitDriverResponse(true, string(id), text)
+	return dialect.SubmitDriverResponse(true, id, text)
 }
 
 // requestOf recovers the options of spark-submit from the DriverWrapper command that it built. The
@@ -63,17 +62,13 @@ func requestOf(m message.RequestSubmitDriver) (submit.Request, error) {
 }
 
 // driverStatus responds to the polls that follow a submission. They carry no token, so it uses the
-// submission's.
+// submission's, or else the key in id.
 func (g *Gateway) driverStatus(ctx context.Context, c *conn, id string) []byte {
 	p := c.state()
 	status, err := g.cfg.Drivers.Status(ctx, p.token, id)
 	var out message.DriverStatus
 	switch {
 	case err == nil:
-		// Without a token the call had this master's rights, which the Spark secret must not grant.
-		if p.token == "" && g.cfg.ClusterTLS && string(p.submitted) != id && status.Failure != "" {
-			status.Failure = model.Hidden
-		}
 		out = message.DriverStatus{
 			Found: true, State: status.State, Worker: string(status.Worker), WorkerHostPort: status.WorkerAddr, Exception: status.Failure,
 		}

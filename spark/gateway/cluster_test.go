@@ -133,14 +133,6 @@ func TestSubmitDriver_RemembersToken(t *testing.T) {
 	}
 }
 
-func TestDriverStatus_SparkSecretRevealsOnlyOwnFailure(t *testing.T) {
-	status := sparktest.RequestDriverStatus(driverID)
-	got := askGateway(t, Config{ClusterTLS: true}, status, submission(), status)
-	if !strings.Contains(got[0], model.Hidden) || !strings.Contains(got[2], "exit code 3") {
-		t.Errorf("got %q, want the failure only after the submission", got)
-	}
-}
-
 func TestSubmitDriver_WithoutLeaderDefersToOtherMasters(t *testing.T) {
 	f := fakeDrivers{err: model.ErrNoLeader}
 	got := askAll(t, f.service(), sparktest.RequestDriverStatus(driverID), submission(), sparktest.RequestDriverStatus(driverID))

@@ -63,8 +63,6 @@ type peer struct {
 	app model.AppID
 	// token is the access token of the peer's cluster-mode submission.
 	token model.Secret
-	// submitted is the driver that this submission created.
-	submitted model.DriverID
 	// hangUp closes the connection after the next response.
 	hangUp bool
 }

@@ -126,7 +126,7 @@ func (g *Gateway) serveInbound(ctx context.Context, nc net.Conn) {
 	var isREST bool
 	c, err := open(ctx, nc, func(nc net.Conn) (net.Conn, error) {
 		nc, first, err := sniff(nc)
-		if isREST = g.cfg.REST.OnRPCPort && isHTTP(first); err == nil && !isREST {
+		if isREST = g.cfg.REST.OnRPCPort != nil && isHTTP(first); err == nil && !isREST {
 			nc, mode, err = auth.Accept(nc, g.cfg.Auth)
 		}
 		return nc, err
@@ -135,7 +135,7 @@ func (g *Gateway) serveInbound(ctx context.Context, nc net.Conn) {
 	case err != nil:
 		g.logClosed(nc.RemoteAddr(), err)
 	case isREST:
-		g.serveHTTP(ctx, c.nc)
+		g.serveHTTP(ctx, c.nc, g.cfg.REST.OnRPCPort)
 	default:
 		c.mode = mode
 		g.serve(ctx, c)

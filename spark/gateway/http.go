@@ -24,14 +24,14 @@ const (
 
 // REST configures the REST submission API.
 type REST struct {
-	// Listener is nil if the API is disabled. Run closes it.
+	// Listener is nil if the REST port is closed. Run closes it.
 	Listener net.Listener
 	Handler  http.Handler
 	// TLS, if not nil, lets Listener accept HTTPS too. spark-submit itself only speaks plain HTTP.
 	TLS *tls.Config
-	// OnRPCPort also serves the API on the RPC port. spark-submit --status and --kill send REST
+	// OnRPCPort, if not nil, serves HTTP on the RPC port. spark-submit --status and --kill send REST
 	// requests to the ports in the master URL, and Airflow gives them the URL that it submitted to.
-	OnRPCPort bool
+	OnRPCPort http.Handler
 }
 
 // sniffed is a connection whose first byte has been read. Read returns that byte again.
@@ -65,16 +65,16 @@ func (g *Gateway) serveREST(ctx context.Context, nc net.Conn) {
 		g.logClosed(nc.RemoteAddr(), err)
 		return
 	}
-	g.serveHTTP(ctx, c.nc)
+	g.serveHTTP(ctx, c.nc, g.cfg.REST.Handler)
 }
 
 // serveHTTP serves REST requests on nc until it closes or ctx is canceled.
-func (g *Gateway) serveHTTP(ctx context.Context, nc net.Conn) {
+func (g *Gateway) serveHTTP(ctx context.Context, nc net.Conn, h http.Handler) {
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	defer stop()
 	closed := make(chan struct{})
 	srv := &http.Server{
-		Handler: g.cfg.REST.Handler, ReadTimeout: httpTimeout, WriteTimeout: httpTimeout, MaxHeaderBytes: maxHeaderBytes,
+		Handler: h, ReadTimeout: httpTimeout, WriteTimeout: httpTimeout, MaxHeaderBytes: maxHeaderBytes,
 		ErrorLog:    g.cfg.Log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 		BaseContext: func(net.Listener) context.Context { return auth.WithOrigin(ctx, hostOf(nc)) },
 		ConnState: func(_ net.Conn, state http.ConnState) {

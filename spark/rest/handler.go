@@ -25,12 +25,27 @@ type Handler struct {
 	Service submit.Service
 	// Ready reports whether this master knows a leader.
 	Ready func() bool
+	// BySubmissionID limits the API to status and kill requests that name a model.SubmissionID.
+	BySubmissionID bool
 }
 
 // ServeHTTP implements http.Handler.
 func (h Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
+	if h.BySubmissionID {
+		r.Header.Del("Authorization")
+		if _, _, action, _ := splitPath(r); action != "status" && action != "kill" {
+			// spark-submit falls back from REST to RPC only if the connection fails.
+			panic(http.ErrAbortHandler)
+		}
+	}
 	h.route(r).write(w)
+}
+
+// splitPath ignores empty segments and anything after the submission ID, like Spark.
+func splitPath(r *http.Request) (version, collection, action, id string) {
+	segments := append(strings.FieldsFunc(r.URL.Path, func(c rune) bool { return c == '/' }), "", "", "", "")
+	return segments[0], segments[1], segments[2], segments[3]
 }
 
 func (h Handler) route(r *http.Request) response {
@@ -38,9 +53,7 @@ func (h Handler) route(r *http.Request) response {
 	if r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != "" {
 		return errorResponse(http.StatusForbidden, "Requests from browsers are not allowed; use spark-submit or curl.")
 	}
-	// Like Spark, ignore empty segments and anything after the submission ID.
-	segments := append(strings.FieldsFunc(r.URL.Path, func(c rune) bool { return c == '/' }), "", "", "", "")
-	version, collection, action, id := segments[0], segments[1], segments[2], segments[3]
+	version, collection, action, id := splitPath(r)
 	if version != protocolVersion && version != "" {
 		resp := errorResponse(statusUnknownVersion, fmt.Sprintf("Unknown protocol version %.32q; use /v1/submissions.", version))
 		resp.fields["highestProtocolVersion"] = protocolVersion

@@ -3,6 +3,7 @@ package rest
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -230,4 +231,24 @@ func FuzzCreate(f *testing.F) {
 			t.Errorf("got %d %s, want success or a client error", w.Code, w.Body)
 		}
 	})
+}
+
+// While REST is closed, the RPC port must accept no submission and no token over HTTP.
+func TestHandler_BySubmissionID(t *testing.T) {
+	t.Parallel()
+	var c fakeCluster
+	h := c.handler()
+	h.BySubmissionID, h.Service.TokenRequired = true, true
+	if w := do(t, h, "POST kill/"+driverID, "", "Authorization", "Bearer ann"); w.Code != http.StatusUnauthorized {
+		t.Errorf("kill with a token: got %d %s, want 401", w.Code, w.Body)
+	}
+	if do(t, h, "POST kill/"+driverID+"-123", ""); c.token != driverID+"-123" {
+		t.Errorf("got credential %q, want the submission ID", c.token.Reveal())
+	}
+	defer func() {
+		if got, _ := recover().(error); !errors.Is(got, http.ErrAbortHandler) || len(c.calls) != 1 || c.calls[0] != "kill "+driverID {
+			t.Errorf("got panic %v and calls %q, want an aborted connection and one kill", got, c.calls)
+		}
+	}()
+	do(t, h, "POST create", minimal+`, "sparkProperties": {"spark.executorEnv.HEARTH_TOKEN": "ann"}}`)
 }

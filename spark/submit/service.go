@@ -39,6 +39,9 @@ type Service struct {
 	Connect func(token model.Secret, user string) (Cluster, error)
 	// TokenRequired rejects calls without a token.
 	TokenRequired bool
+	// SecretIDs makes Submit return a model.SubmissionID, which Status and Kill accept in place of a
+	// token.
+	SecretIDs bool
 	// Masters returns the host:port of every master's Spark RPC port.
 	Masters func() []string
 	// WorkerAddr returns the host:port of a worker, or "" if it is unknown.
@@ -62,10 +65,10 @@ func Unavailable(err error) bool {
 	return errors.Is(err, model.ErrNoLeader) || errors.Is(err, model.ErrUnavailable) || errors.Is(err, model.ErrOutcomeUnknown)
 }
 
-// Submit queues a driver, and returns its ID and a message for the user. sender is the address of
+// Submit queues a driver, and returns its submission ID and a message for the user. sender is the address of
 // spark-submit's RPC endpoint, or empty for a REST request. All masters return the same driver for
 // the requests of one spark-submit process.
-func (s Service) Submit(ctx context.Context, token model.Secret, sender string, r Request) (id model.DriverID, message string, err error) {
+func (s Service) Submit(ctx context.Context, token model.Secret, sender string, r Request) (id, message string, err error) {
 	err = s.call(ctx, token, model.PrintableName(r.User), func(ctx context.Context, c Cluster) error {
 		spec, err := r.Spec(s.Masters())
 		if err != nil {
@@ -76,13 +79,15 @@ func (s Service) Submit(ctx context.Context, token model.Secret, sender string, 
 			return err
 		}
 		resp, err := c.SubmitDriverWithID(ctx, requestID, spec)
-		id = resp.Driver
+		if id = string(resp.Driver); s.SecretIDs && resp.Key != "" {
+			id = model.SubmissionID(resp.Driver, resp.Key).Reveal()
+		}
 		return err
 	})
 	if err != nil {
 		return "", "", err
 	}
-	message = "Driver successfully submitted as " + string(id)
+	message = "Driver successfully submitted as " + id
 	if warning := r.Warning(); warning != "" {
 		message += " (warning: " + warning + ")"
 	}
@@ -110,12 +115,9 @@ func (r Request) requestID(token model.Secret, sender string) (string, error) {
 // treat as a failed job. The error for an unknown driver wraps model.ErrNotFound.
 func (s Service) Status(ctx context.Context, token model.Secret, id string) (Status, error) {
 	var v model.DriverView
-	err := s.call(ctx, token, "", func(ctx context.Context, c Cluster) (err error) {
-		if err := checkID(id); err != nil {
-			return err
-		}
-		v, err = c.DriverFromLeader(ctx, id)
-		if err == nil && string(v.ID) != id { // Hearth accepts a prefix, but Spark does not
+	err := s.callFor(ctx, token, id, func(ctx context.Context, c Cluster, id model.DriverID) (err error) {
+		v, err = c.DriverFromLeader(ctx, string(id))
+		if err == nil && v.ID != id { // Hearth accepts a prefix, but Spark does not
 			return fmt.Errorf("%w: driver %s", model.ErrNotFound, id)
 		}
 		return err
@@ -137,11 +139,8 @@ func (s Service) Status(ctx context.Context, token model.Secret, id string) (Sta
 // Kill asks the leader to kill a driver, and does not wait for it to exit. The error wraps
 // model.ErrNotFound or model.ErrEnded if there is nothing to kill.
 func (s Service) Kill(ctx context.Context, token model.Secret, id string) error {
-	return s.call(ctx, token, "", func(ctx context.Context, c Cluster) error {
-		if err := checkID(id); err != nil {
-			return err
-		}
-		return c.KillDriver(ctx, model.DriverID(id), killReason)
+	return s.callFor(ctx, token, id, func(ctx context.Context, c Cluster, id model.DriverID) error {
+		return c.KillDriver(ctx, id, killReason)
 	})
 }
 
@@ -151,17 +150,32 @@ func (s Service) KillAll(ctx context.Context, token model.Secret) error {
 	return s.call(ctx, token, "", func(ctx context.Context, c Cluster) error { return c.KillDrivers(ctx, killReason) })
 }
 
-func checkID(id string) error {
-	if _, err := model.DriverID(id).Number(); err != nil {
-		return fmt.Errorf("%w: driver %.64q", model.ErrNotFound, id)
+// callFor is call for a request about one driver, which id names with or without its key. A token
+// takes precedence over the key, so that the audit log names its user.
+func (s Service) callFor(ctx context.Context, token model.Secret, id string, f func(context.Context, Cluster, model.DriverID) error) error {
+	_, _, hasKey := model.ParseSubmissionID(model.Secret(id))
+	useKey := hasKey && token == ""
+	if useKey {
+		token = model.Secret(id)
 	}
-	return nil
+	driver := model.DriverID(model.WithoutSubmissionKeys(id))
+	notFound := fmt.Errorf("%w: driver %.64q", model.ErrNotFound, driver)
+	err := s.call(ctx, token, "", func(ctx context.Context, c Cluster) error {
+		if _, err := driver.Number(); err != nil {
+			return notFound
+		}
+		return f(ctx, c, driver)
+	})
+	if useKey && errors.Is(err, model.ErrUnauthenticated) {
+		return notFound // Airflow would poll forever after any other error
+	}
+	return err
 }
 
 func (s Service) call(ctx context.Context, token model.Secret, user string, f func(context.Context, Cluster) error) error {
 	if token == "" && s.TokenRequired {
-		return fmt.Errorf("%w: this cluster requires an access token: submit with %s, and send \"Authorization: Bearer TOKEN\" in other REST requests",
-			model.ErrUnauthenticated, tokenProperty)
+		return fmt.Errorf("%w: this cluster requires an access token: submit with %s; in other requests, "+
+			"use the whole ID that spark-submit printed or send \"Authorization: Bearer TOKEN\"", model.ErrUnauthenticated, tokenProperty)
 	}
 	c, err := s.Connect(token, user)
 	if err != nil {

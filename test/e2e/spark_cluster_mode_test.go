@@ -206,11 +206,24 @@ func TestSparkClusterMode_Tokens(t *testing.T) {
 		id := p.awaitLog(t, submittedAs)[1]
 		p.awaitLog(t, id+" is SUBMITTED")
 		p.succeed(t)
-		sparkREST{url: alice.url}.call(t, "GET status/"+id, nil, http.StatusUnauthorized)
-		bob.call(t, "POST kill/"+id, nil, http.StatusForbidden)
+		public := string(c.driver(t, id).ID)
+		sparkREST{url: alice.url}.call(t, "GET status/"+public, nil, http.StatusUnauthorized)
+		bob.call(t, "POST kill/"+public, nil, http.StatusForbidden)
 		bob.call(t, "POST killall", nil, http.StatusForbidden)
 		alice.url, alice.tls = "https://"+m.SparkREST, &tls.Config{InsecureSkipVerify: true}
-		alice.call(t, "POST kill/"+id, nil, http.StatusOK)
+		alice.call(t, "GET status/"+public, nil, http.StatusOK)
+		// These two send no token.
+		s.start(t, nil, "spark-submit", "--master", sparkURL(m), "--kill", id).awaitLog(t, "Kill request for "+id)
+		s.start(t, nil, "spark-submit", "--master", sparkURL(m), "--status", id).awaitLog(t, `"driverState" : "KILLED"`)
+		key := strings.TrimPrefix(id, public+"-")
+		for _, args := range [][]string{{"drivers", "--all"}, {"history"}, {"audit"}, {"driver", "status", id}, {"driver", "kill", id}, {"why", id}} {
+			if out := c.run(t, append(args, "-o", "json")...).wantCode(t, 0).stdout; strings.Contains(out, key) {
+				t.Errorf("hearth %s shows the secret part of %s:\n%s", args, id, out)
+			}
+		}
+		if strings.Contains(readText(t, c.dataDir(m)+".log"), key) {
+			t.Errorf("the master logged the secret part of %s", id)
+		}
 
 		// The worker supplies the Spark secret, and the attempt's token for the registration.
 		app := writeScript(t, "app.py", "from pyspark import SparkContext\nprint('registered', SparkContext().applicationId)\n")
@@ -226,6 +239,7 @@ func TestSparkClusterMode_Tokens(t *testing.T) {
 	})
 }
 
+// The cluster requires tokens, which Airflow cannot send when it polls.
 func TestSparkTools_Airflow(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s sparkInstall) {
 		install := exec.Command(filepath.Join("..", "..", "tools", "install-airflow.sh"))
@@ -234,12 +248,15 @@ func TestSparkTools_Airflow(t *testing.T) {
 		if err != nil {
 			t.Fatalf("install Airflow: %v", err)
 		}
-		jar, c := s.sumJar(t), newSparkCluster(t, size{}, s)
+		t.Setenv(secureVariable, "1")
+		jar, c := s.sumJar(t), newSparkCluster(t, size{workers: 1}, s)
+		c.requireSparkSecret(t)
+		conf := authenticated(sparkConf{"spark.executorEnv.HEARTH_TOKEN": readToken(t, c.createToken(t, model.RoleSubmitter, "airflow")).Reveal()})
 		s.env = []string{"AIRFLOW_HOME=" + t.TempDir(), "PYTHONPATH=" + strings.TrimSpace(string(packages))}
 		// The shell receives the path of spark-submit as $0, and Airflow looks for it in PATH.
 		s.wrapper = []string{"sh", "-c", `PATH=${0%/*}:$PATH exec python3 "$@"`}
 		leader := c.leader(t)
-		task := s.start(t, nil, "spark-submit", sparkTestdata(t, "airflow_task.py"), sparkURL(append([]*node{leader}, c.others(leader)...)...), jar)
+		task := s.start(t, conf, "spark-submit", sparkTestdata(t, "airflow_task.py"), sparkURL(append([]*node{leader}, c.others(leader)...)...), jar)
 		id := task.awaitLog(t, `(?m)^submitted (driver-[\d-]+)`)[1]
 		leader.proc.kill9(t)
 		c.wantDriverOutput(t, id, sumResult)

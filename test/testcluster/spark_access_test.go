@@ -4,7 +4,9 @@ package testcluster_test
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -33,6 +35,7 @@ func secureSparkMasters(t *testing.T, c *testcluster.Cluster, tokensRequired boo
 	ca := testca.New(t)
 	c.Tune = func(host string, cfg *masterd.Config, deps *masterd.Deps) {
 		openSparkPorts(host, cfg, deps)
+		cfg.Spark.REST.Open = false // the default with TLS
 		src := ca.Source(t, tlsconf.RoleMaster, host, c.Addr(host))
 		deps.ServerTLS, deps.ClientTLS, cfg.TokensRequired = src.Server(), src.Client(), tokensRequired
 	}
@@ -99,7 +102,8 @@ func TestSimSpark_TokensWorkWithoutTLS(t *testing.T) {
 		env := map[string]string{model.SparkTokenVar: model.DriverToken(attempt.Ref(), attempt.Secret).Reveal()}
 		d := startSparkDriver(t, c, sparktest.App{Name: "job", MaxCores: 1, Env: env}, c.Masters()...)
 		defer d.close()
-		if a, _ := c.View().App(d.awaitApp(time.Second)); a.Spec.User != "ann" {
+		app := d.awaitApp(time.Second)
+		if a, _ := c.View().App(app); a.Spec.User != "ann" {
 			t.Errorf("the application belongs to %q, want ann", a.Spec.User)
 		}
 		wantApps(t, c, 1)
@@ -149,4 +153,80 @@ func TestSimSpark_IdentityIsTheSameThroughEveryMaster(t *testing.T) {
 			t.Errorf("got audit lines %q, want %q", got, want)
 		}
 	})
+}
+
+func TestSimSpark_SubmissionIDAuthorizesStatusAndKill(t *testing.T) {
+	testcluster.RunSeed(t, 0, func(t *testing.T, c *testcluster.Cluster) {
+		operator := secureSparkMasters(t, c, true)
+		defer operator.Close()
+		token := "-Dspark.executorEnv.HEARTH_TOKEN=" + submitterToken(t, operator, "ann")
+		id, other := submitOverRPC(t, c, c.Master(0), 1, token), submitOverRPC(t, c, c.Master(0), 2, token)
+		if !regexp.MustCompile(`^driver-\d{14}-\d{4}-\d{39}$`).MatchString(id) {
+			t.Fatalf("got submission ID %s, want a driver ID and 39 digits", id)
+		}
+		for _, m := range c.Masters() {
+			if got := submitOverRPC(t, c, m, 1, token); got != id {
+				t.Errorf("%s returned %s for the same request, want %s", m.Host, got, id)
+			}
+		}
+		driver, key, _ := model.ParseSubmissionID(model.Secret(id))
+		forged := model.SubmissionID(model.DriverID(model.WithoutSubmissionKeys(other)), key).Reveal()
+
+		leader := c.Settled(time.Second)
+		operator.AddMasters([]string{c.Masters(leader)[0].GRPCAddr()})
+		c.KillMaster(leader)
+		for _, m := range c.Masters() {
+			wantREST(t, c, m.SparkAddr(), "GET status/"+id, "", `"driverState" : "SUBMITTED"`)
+			for _, action := range []string{"GET status/", "POST kill/"} {
+				wantREST(t, c, m.SparkAddr(), action+string(driver), "", "requires an access token")
+				wantREST(t, c, m.SparkAddr(), action+forged, "", `"success" : false`)
+				wantREST(t, c, m.SparkAddr(), action+id[:len(id)-1], "", `"success" : false`)
+			}
+			// The ID is not a token for anything else.
+			if got := submitOverRPC(t, c, m, 3, "-Dspark.executorEnv.HEARTH_TOKEN="+id); got != "<nil>" {
+				t.Errorf("a submission ID authorized the submission of %s", got)
+			}
+		}
+		near, far := c.Masters()[0], c.Masters()[1]
+		if got := askOverRPC(t, c, near, sparktest.RequestDriverStatus(other)); got["state"] != "SUBMITTED" {
+			t.Errorf("status over RPC: got %v, want SUBMITTED", got)
+		}
+		if got := askOverRPC(t, c, far, sparktest.RequestKillDriver(other)); got["success"] != true {
+			t.Errorf("kill over RPC: got %v, want success", got)
+		}
+		wantREST(t, c, near.SparkAddr(), "POST kill/"+id, "", `"success" : true`)
+		wantREST(t, c, far.SparkAddr(), "GET status/"+id, "", `"driverState" : "KILLED"`)
+
+		want := []string{"kill driver ok spark-client submission-id ", "kill driver refused spark-client submission-id "}
+		got := auditOf(t, operator, "kill driver")
+		if client := c.Addr("client"); !slices.Equal(got, []string{want[0] + client, want[1] + client}) {
+			t.Errorf("got audit lines %q, want %q from %s", got, want, client)
+		}
+		wantKeyHidden(t, c, operator, id, key)
+	})
+}
+
+// wantKeyHidden checks that Hearth's own API accepts a submission ID, and that no view has its key.
+func wantKeyHidden(t *testing.T, c *testcluster.Cluster, operator *client.Client, id string, key model.Secret) {
+	t.Helper()
+	view, err := operator.Driver(t.Context(), id)
+	if err != nil || view.State != model.DriverKilled {
+		t.Errorf("got driver %+v (error %v), want it KILLED", view, err)
+	}
+	if err := operator.KillApp(t.Context(), model.AppID(id), ""); err == nil { // an audited denial
+		t.Error("killed a driver as an application")
+	}
+	time.Sleep(15 * time.Second)
+	list, listErr := operator.Drivers(t.Context(), model.DriversRequest{Ended: true})
+	history, historyErr := operator.History(t.Context(), model.HistoryRequest{})
+	audit, auditErr := operator.Audit(t.Context(), model.AuditRequest{Limit: model.MaxAuditResponse})
+	if err := errors.Join(listErr, historyErr, auditErr); err != nil {
+		t.Fatal(err)
+	}
+	if text := fmt.Sprint(view, list, history, audit); strings.Contains(text, key.Reveal()[:38]) {
+		t.Errorf("the key %s is in: %s", key.Reveal(), text)
+	}
+	if job, ok := c.View().Job(model.AppID(view.ID)); !ok || job.AsDriver().Key != key {
+		t.Error("the job history does not keep the key")
+	}
 }

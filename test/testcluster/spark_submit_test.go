@@ -19,9 +19,8 @@ import (
 	"github.com/hearthd/hearth/test/testcluster"
 )
 
-// submitOverRPC sends spark-submit's request to a master and returns the driver ID. No worker has
-// its Scala version, so the driver stays queued.
-func submitOverRPC(t *testing.T, c *testcluster.Cluster, m *testcluster.Master, submitTime int) string {
+// askOverRPC sends one request on a new connection to a master and returns the response's fields.
+func askOverRPC(t *testing.T, c *testcluster.Cluster, m *testcluster.Master, request []byte) map[string]any {
 	t.Helper()
 	nc, err := c.Net.Host("client").DialTimeout(m.SparkAddr(), time.Second)
 	if err != nil {
@@ -39,10 +38,18 @@ func submitOverRPC(t *testing.T, c *testcluster.Cluster, m *testcluster.Master, 
 		return response
 	}
 	ask(message.EndpointVerifier, sparktest.CheckExistence(message.EndpointMaster))
-	return fmt.Sprint(ask(message.EndpointMaster, sparktest.RequestSubmitDriver(message.RequestSubmitDriver{
+	return ask(message.EndpointMaster, request).Fields
+}
+
+// submitOverRPC sends spark-submit's request to a master and returns the submission ID. No worker
+// has its Scala version, so the driver stays queued.
+func submitOverRPC(t *testing.T, c *testcluster.Cluster, m *testcluster.Master, submitTime int, javaOpts ...string) string {
+	t.Helper()
+	javaOpts = append(javaOpts, fmt.Sprint("-Dspark.app.submitTime=", submitTime))
+	return fmt.Sprint(askOverRPC(t, c, m, sparktest.RequestSubmitDriver(message.RequestSubmitDriver{
 		JarURL: "file:/a.jar", Cores: 1, MemoryMiB: 64, Scala: "2.12",
-		Command: message.Command{Args: []string{"", "", "App"}, JavaOpts: []string{fmt.Sprint("-Dspark.app.submitTime=", submitTime)}},
-	})).Fields["driverId"])
+		Command: message.Command{Args: []string{"", "", "App"}, JavaOpts: javaOpts},
+	}))["driverId"])
 }
 
 // wantREST sends "METHOD action" to a master and checks that the response contains want.

@@ -2860,6 +2860,7 @@ func (x *DriverPlacement) GetSecret() string {
 type SubmitDriver struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *DriverSpec            `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Key           string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"` // see Driver
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2899,6 +2900,13 @@ func (x *SubmitDriver) GetSpec() *DriverSpec {
 		return x.Spec
 	}
 	return nil
+}
+
+func (x *SubmitDriver) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
 }
 
 type KillDriver struct {
@@ -3261,9 +3269,10 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12A\n" +
 	"\tresources\x18\x04 \x03(\v2#.hearth.replog.v1.ResourceAddressesR\tresources\x12\x16\n" +
-	"\x06secret\x18\x05 \x01(\tR\x06secret\"@\n" +
+	"\x06secret\x18\x05 \x01(\tR\x06secret\"R\n" +
 	"\fSubmitDriver\x120\n" +
-	"\x04spec\x18\x01 \x01(\v2\x1c.hearth.replog.v1.DriverSpecR\x04spec\"<\n" +
+	"\x04spec\x18\x01 \x01(\v2\x1c.hearth.replog.v1.DriverSpecR\x04spec\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\"<\n" +
 	"\n" +
 	"KillDriver\x12\x16\n" +
 	"\x06driver\x18\x01 \x01(\tR\x06driver\x12\x16\n" +

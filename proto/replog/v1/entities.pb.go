@@ -2784,6 +2784,7 @@ type Driver struct {
 	EndedTick     int64                  `protobuf:"varint,19,opt,name=ended_tick,json=endedTick,proto3" json:"ended_tick,omitempty"`
 	ChangeIndex   uint64                 `protobuf:"varint,20,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
 	MinAttempt    int32                  `protobuf:"varint,21,opt,name=min_attempt,json=minAttempt,proto3" json:"min_attempt,omitempty"`
+	Key           string                 `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"` // the secret suffix of a Spark submission ID
 	// Usage of the attempts that were evicted from finished.
 	EvictedCoreMs      int64 `protobuf:"varint,40,opt,name=evicted_core_ms,json=evictedCoreMs,proto3" json:"evicted_core_ms,omitempty"`
 	EvictedMemoryMibMs int64 `protobuf:"varint,41,opt,name=evicted_memory_mib_ms,json=evictedMemoryMibMs,proto3" json:"evicted_memory_mib_ms,omitempty"`
@@ -2968,6 +2969,13 @@ func (x *Driver) GetMinAttempt() int32 {
 	return 0
 }
 
+func (x *Driver) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
 func (x *Driver) GetEvictedCoreMs() int64 {
 	if x != nil {
 		return x.EvictedCoreMs
@@ -3009,6 +3017,7 @@ type JobRecord struct {
 	ChangeIndex   uint64                 `protobuf:"varint,22,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
 	FinishedCount []*CauseCount          `protobuf:"bytes,23,rep,name=finished_count,json=finishedCount,proto3" json:"finished_count,omitempty"`
 	NextExecutor  int32                  `protobuf:"varint,24,opt,name=next_executor,json=nextExecutor,proto3" json:"next_executor,omitempty"`
+	Key           string                 `protobuf:"bytes,25,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3209,6 +3218,13 @@ func (x *JobRecord) GetNextExecutor() int32 {
 		return x.NextExecutor
 	}
 	return 0
+}
+
+func (x *JobRecord) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
 }
 
 // The cached result of an applied request.
@@ -4164,7 +4180,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0emax_runtime_ms\x18\t \x01(\x03R\fmaxRuntimeMs\x121\n" +
 	"\arequire\x18\n" +
 	" \x03(\v2\x17.hearth.replog.v1.LabelR\arequire\x12\x14\n" +
-	"\x05spark\x18\v \x01(\bR\x05spark\"\xfd\x05\n" +
+	"\x05spark\x18\v \x01(\bR\x05spark\"\x8f\x06\n" +
 	"\x06Driver\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -4191,9 +4207,10 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ended_tick\x18\x13 \x01(\x03R\tendedTick\x12!\n" +
 	"\fchange_index\x18\x14 \x01(\x04R\vchangeIndex\x12\x1f\n" +
 	"\vmin_attempt\x18\x15 \x01(\x05R\n" +
-	"minAttempt\x12&\n" +
+	"minAttempt\x12\x10\n" +
+	"\x03key\x18\x1e \x01(\tR\x03key\x12&\n" +
 	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
-	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\"\xe5\x05\n" +
+	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\"\xf7\x05\n" +
 	"\tJobRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -4222,7 +4239,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ended_tick\x18\x15 \x01(\x03R\tendedTick\x12!\n" +
 	"\fchange_index\x18\x16 \x01(\x04R\vchangeIndex\x12C\n" +
 	"\x0efinished_count\x18\x17 \x03(\v2\x1c.hearth.replog.v1.CauseCountR\rfinishedCount\x12#\n" +
-	"\rnext_executor\x18\x18 \x01(\x05R\fnextExecutor\"[\n" +
+	"\rnext_executor\x18\x18 \x01(\x05R\fnextExecutor\x12\x10\n" +
+	"\x03key\x18\x19 \x01(\tR\x03key\"[\n" +
 	"\fCachedResult\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x14\n" +
