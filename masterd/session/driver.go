@@ -293,19 +293,17 @@ func (s *driverSession) sendIfEnded(v *fsm.View) (ended bool, err error) {
 	return true, s.stream.Send(model.DriverDown{Ended: &final})
 }
 
-// describe returns the driver's view of e and remembers its worker.
+// describe returns the driver's view of e.
 func (s *driverSession) describe(v *fsm.View, e *model.Executor) model.DriverExecutor {
 	d := model.DriverExecutor{
 		ID: e.ID, Worker: e.Worker, Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: e.Resources,
 		State: e.State, Terminal: e.State.Terminal(), Cause: e.Cause, ExitCode: e.ExitCode, Signal: e.Signal, Reason: e.Reason,
 		Secret: e.Secret, Profile: e.Profile, Index: e.ChangeIndex,
 	}
-	if w, ok := v.Worker(e.Worker); ok {
+	if s.spark {
+		s.describeForSpark(v, &d)
+	} else if w, ok := v.Worker(e.Worker); ok {
 		d.Host = w.Offer.Hostname
-		if s.spark {
-			d.Host = model.SparkHost(w.Offer.GRPCAddr)
-			s.hosts[w.ID] = struct{}{}
-		}
 	}
 	return d
 }

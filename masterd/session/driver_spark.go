@@ -2,8 +2,10 @@ package session
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -48,6 +50,41 @@ func (s *driverSession) wait(ctx context.Context, free <-chan struct{}) error {
 		return errAppOver
 	}
 	return err
+}
+
+// describeForSpark adds what a gateway needs to know about d, and remembers its worker.
+func (s *driverSession) describeForSpark(v *fsm.View, d *model.DriverExecutor) {
+	if w, ok := v.Worker(d.Worker); ok {
+		s.hosts[w.ID] = struct{}{}
+		// The host in an exit tells the driver that the shuffle output there is lost.
+		if !d.Terminal || w.State.Gone() {
+			d.Host = model.SparkHost(w.Offer.GRPCAddr)
+		}
+	}
+	// The gateway reports a kill before the exit, unless the whole application is ending.
+	if a, ok := v.App(s.hello.App); ok && !a.State.Terminal() && d.State == model.ExecutorKilling && d.Cause == model.CauseNone {
+		d.Cause = model.CauseKill
+	}
+}
+
+// killSparkExecutors marks the Spark executors of a stopping worker as KILLING. The worker has
+// already signalled them, but their drivers must learn the reason before they exit.
+func (s *workerSession) killSparkExecutors(ctx context.Context) error {
+	v, byApp := s.m.View(), map[model.AppID][]model.ExecutorID{}
+	v.WorkerExecutors(s.hello.Worker, func(e *model.Executor) bool {
+		if a, ok := v.App(e.App); ok && a.Spec.Kind == model.AppKindSpark && e.State.CanBecome(model.ExecutorKilling) {
+			byApp[e.App] = append(byApp[e.App], e.ID)
+		}
+		return true
+	})
+	for app, ids := range byApp {
+		cmd := command.KillExecutors(app, ids, "the worker is stopping")
+		cmd.Principal = string(s.hello.Worker)
+		if err := command.Commit(ctx, s.m.Node, cmd); err != nil && !command.IsRejected(err, model.RejectUnknownApp) {
+			return fmt.Errorf("kill the executors of %s on stopping worker %s: %w", app, s.hello.Worker, err)
+		}
+	}
+	return nil
 }
 
 // recentExits returns the terminated executors that the previous gateway may not have reported to a

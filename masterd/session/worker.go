@@ -209,6 +209,7 @@ func (s *workerSession) recvLoop(ctx context.Context) error {
 			err = s.restart(ctx, up.Restart.WindowMs)
 		case up.Stopping != nil:
 			s.m.stoppingWorker(s.hello.Worker)
+			err = s.killSparkExecutors(ctx)
 		case up.Drain != nil:
 			err = s.drain(ctx, *up.Drain)
 		default:

@@ -16,6 +16,10 @@ const (
 	decommissionPoll    = time.Second
 )
 
+// blamelessExit is Spark's ExecutorExitCode.HEARTBEAT_FAILURE, which a driver does not count against
+// tasks. See StandaloneSchedulerBackend.executorRemoved.
+const blamelessExit = 56
+
 // relay translates the leader's events into the messages that Spark's master sends.
 type relay struct {
 	c       *conn
@@ -23,23 +27,17 @@ type relay struct {
 	// executors holds the unfinished executors that the relay has seen.
 	executors map[model.ExecutorID]executor
 	// held maps the executors whose decommission notice is pending to the time of the drain.
-	held map[model.ExecutorID]heldNotice
+	held map[model.ExecutorID]time.Time
 	due  <-chan time.Time // fires when decommission should be called again
 }
 
 type executor struct {
 	state   model.ExecutorState
-	host    string
 	started time.Time // zero if it was already RUNNING when the relay first saw it
 }
 
-type heldNotice struct {
-	host  string
-	since time.Time
-}
-
 func newRelay(c *conn) *relay {
-	return &relay{c: c, dialect: c.state().dialect, executors: map[model.ExecutorID]executor{}, held: map[model.ExecutorID]heldNotice{}}
+	return &relay{c: c, dialect: c.state().dialect, executors: map[model.ExecutorID]executor{}, held: map[model.ExecutorID]time.Time{}}
 }
 
 func (r *relay) executorChanged(e model.DriverExecutor) {
@@ -58,14 +56,20 @@ func (r *relay) executorChanged(e model.DriverExecutor) {
 		known.started = time.Now()
 		r.c.send(r.dialect.ExecutorUpdated(message.ExecutorUpdate{ID: int(e.ID), State: message.ExecutorRunning}))
 	case e.State == model.ExecutorDecommissioning:
-		r.held[e.ID] = heldNotice{host: e.Host, since: time.Now()}
+		r.held[e.ID] = time.Now()
+	case e.State == model.ExecutorKilling && e.Cause == model.CauseKill:
+		// Do not wait for the exit. The driver blames the running tasks if it has no explanation 5 s
+		// after the executor disconnects, and the process may take longer than that.
+		delete(r.held, e.ID)
+		r.c.send(r.dialect.ExecutorUpdated(exitOf(e)))
 	}
-	known.state, known.host = e.State, e.Host
+	known.state = e.State
 	r.executors[e.ID] = known
 }
 
-// exitOf describes a terminated executor. The driver counts its running tasks as failed unless the
-// update has a worker host and no exit code.
+// exitOf describes an executor that has terminated or is being killed. The driver counts its running
+// tasks as failed unless the update has blamelessExit, or a worker host and no exit code. The latter
+// also makes it forget all shuffle output on that host, even with a shuffle service.
 func exitOf(e model.DriverExecutor) message.ExecutorUpdate {
 	u := message.ExecutorUpdate{ID: int(e.ID), State: message.ExecutorExited, Message: e.Reason}
 	code := e.ExitCode
@@ -73,14 +77,14 @@ func exitOf(e model.DriverExecutor) message.ExecutorUpdate {
 		code = 128 + e.Signal
 	}
 	switch {
+	case e.Cause == model.CauseInfra && e.Host != "":
+		u.State, u.WorkerHost, code = message.ExecutorLost, e.Host, -1
 	case e.Cause == model.CauseInfra:
-		u.State, u.WorkerHost = message.ExecutorLost, e.Host
-		return u
+		u.State, code = message.ExecutorLost, blamelessExit
 	case e.Cause == model.CauseStart:
-		u.State = message.ExecutorFailed
-		return u
+		u.State, code = message.ExecutorFailed, -1
 	case e.Cause == model.CauseKill:
-		u.State = message.ExecutorKilled
+		u.State, code = message.ExecutorKilled, blamelessExit
 	case e.Reason == "":
 		u.Message = fmt.Sprintf("Command exited with code %d", code)
 	default:
@@ -96,18 +100,8 @@ func (r *relay) workerLost(w model.DriverWorkerLost) {
 	r.c.send(r.dialect.WorkerRemoved(string(w.Worker), w.Host, w.Reason))
 }
 
-// vacated returns host, or "" if another worker on it still runs an executor. The driver discards all
-// shuffle output on a decommissioned host, including blocks that migrated to that executor.
-func (r *relay) vacated(host string) string {
-	for _, e := range r.executors {
-		if e.host == host && e.state.Live() {
-			return ""
-		}
-	}
-	return host
-}
-
-// decommission sends the held notices that are due.
+// decommission sends the held notices that are due. They name no host, because the driver would
+// forget the shuffle output that a shuffle service or another worker there still serves.
 func (r *relay) decommission() {
 	if len(r.held) == 0 {
 		return
@@ -116,11 +110,11 @@ func (r *relay) decommission() {
 	for _, e := range r.executors {
 		peerReady = peerReady || e.state == model.ExecutorRunning && time.Since(e.started) >= peerReadyAfter
 	}
-	for id, n := range r.held {
-		if peerReady || time.Since(n.since) >= maxDecommissionWait {
+	for id, since := range r.held {
+		if peerReady || time.Since(since) >= maxDecommissionWait {
 			delete(r.held, id)
 			r.c.send(r.dialect.ExecutorUpdated(message.ExecutorUpdate{
-				ID: int(id), State: message.ExecutorDecommissioned, Message: "worker is draining", WorkerHost: r.vacated(n.host),
+				ID: int(id), State: message.ExecutorDecommissioned, Message: "worker is draining",
 			}))
 		}
 	}

@@ -3,8 +3,12 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -41,6 +45,47 @@ func TestSparkFailures_ReachTheDriver(t *testing.T) {
 		d.awaitLog(t, "Application has been killed. Reason: Master removed our application: KILLED")
 		d.awaitLog(t, "Successfully stopped SparkContext")
 		c.wantEnded(t, d.app, model.AppKilled)
+	})
+}
+
+// lingeringJava is a java whose process exits 7 s after the JVM. Spark waits 5 s for the reason of a
+// disconnect, and then blames the running tasks.
+const lingeringJava = `#!/bin/sh
+%q "$@" &
+trap "kill $!" TERM
+wait; wait
+sleep 7
+exit 143
+`
+
+func TestSparkFailures_StopsDoNotCountAgainstTasks(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s sparkInstall) {
+		java, err := exec.LookPath("java")
+		home := t.TempDir()
+		if err := errors.Join(err, os.Mkdir(filepath.Join(home, "bin"), 0o755),
+			os.WriteFile(filepath.Join(home, "bin", "java"), fmt.Appendf(nil, lingeringJava, java), 0o755)); err != nil {
+			t.Fatal(err)
+		}
+		c := newSparkCluster(t, size{masters: 1, workers: 2}, s)
+		d := s.startDriver(t, sparkURL(c.masters...), sparkConf{"spark.task.maxFailures": "1", "spark.executorEnv.JAVA_HOME": home})
+		for _, stop := range []func(model.ExecutorView){
+			func(e model.ExecutorView) { c.run(t, "kill", fmt.Sprintf("%s/%d", d.app, e.ID)).wantCode(t, 0) },
+			func(e model.ExecutorView) {
+				c.run(t, "drain", string(e.Worker), "--deadline", "1s", "--wait").wantCode(t, 0)
+				c.run(t, "undrain", string(e.Worker)).wantCode(t, 0)
+			},
+			func(e model.ExecutorView) {
+				w := c.workers[slices.IndexFunc(c.workers, func(w *node) bool { return w.ID == string(e.Worker) })]
+				w.proc.signal(t, syscall.SIGTERM)
+			},
+		} {
+			d.survives(t, func() {
+				e := running(c.awaitRunning(t, d.app, 1))[0]
+				stop(e)
+				d.awaitLog(t, fmt.Sprintf("Lost executor %d on", e.ID))
+			})
+		}
+		d.finish(t, c)
 	})
 }
 

@@ -391,11 +391,20 @@ func (d *sparkDriver) awaitExecutors(t testing.TB, count int) []int {
 	return ids
 }
 
-// during runs a job with a shuffle, calls fault while a reduce task is running, and checks that no
-// task failed.
+// during is survives, and also checks that the driver lost no task or executor.
 func (d *sparkDriver) during(t testing.TB, fault func()) {
 	t.Helper()
-	gate, offset := d.install.tempDir(t), len(d.log(t))
+	offset := len(d.log(t))
+	d.survives(t, fault)
+	if line := lostWork.FindString(d.log(t)[offset:]); line != "" {
+		t.Fatalf("the driver logged: %s", line)
+	}
+}
+
+// survives runs a job with a shuffle, calls fault while a reduce task is running, and checks the result.
+func (d *sparkDriver) survives(t testing.TB, fault func()) {
+	t.Helper()
+	gate := d.install.tempDir(t)
 	d.send(t, fmt.Sprintf("shuffle(%q)", gate))
 	eventually(t, sparkWithin, "a reduce task is running", func() string {
 		if _, err := os.Stat(filepath.Join(gate, "reached")); err != nil {
@@ -409,9 +418,6 @@ func (d *sparkDriver) during(t testing.TB, fault func()) {
 	}
 	if got, traceback := d.receive(t); got != shuffleResult {
 		t.Fatalf("got %s, want %s\n%s", got, shuffleResult, clip(traceback))
-	}
-	if line := lostWork.FindString(d.log(t)[offset:]); line != "" {
-		t.Fatalf("the driver logged: %s", line)
 	}
 }
 

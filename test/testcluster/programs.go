@@ -41,7 +41,7 @@ func Sleepers(name string, n int) model.AppSpec {
 //
 //	sleep forever | SECONDS   exits 0 after that time, or dies on SIGTERM
 //	polite                    exits 0 on SIGTERM
-//	deaf                      ignores SIGTERM
+//	deaf | /deaf/bin/java     ignores SIGTERM
 //	undead SECONDS            survives SIGKILL for that long, as in uninterruptible sleep
 //	fail CODE                 exits immediately
 //	brittle HOST SECONDS      exits 1 after that time on HOST (* for any); sleeps elsewhere
@@ -65,7 +65,7 @@ func programs(host func() *simnet.Host, history *ledger, log hclog.Logger) func(
 					return bySignal(syscall.SIGKILL)
 				}
 			}
-		case req.Argv[0] == "deaf":
+		case req.Argv[0] == "deaf", req.Argv[0] == "/deaf/bin/java":
 			return func(_, kill <-chan struct{}) supervisor.Exit {
 				<-kill
 				return bySignal(syscall.SIGKILL)

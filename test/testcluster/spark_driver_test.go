@@ -40,6 +40,8 @@ type sparkDriver struct {
 	removed  bool // its AppClient endpoint has stopped
 	closed   bool
 	received []sparktest.Message
+	// firstExit is when the first update with an exit code arrived.
+	firstExit time.Time
 }
 
 // startSparkDriver registers an application from the host "driver". The caller must call close.
@@ -110,6 +112,10 @@ func (d *sparkDriver) receive(nc net.Conn, f frame.Frame) {
 	case "MasterChanged":
 		d.master = nc
 		d.write(nc, frame.OneWay, message.EndpointMaster, sparktest.MasterChangeAcknowledged(d.id))
+	case "ExecutorUpdated":
+		if m.Fields["exitStatus"] != nil && d.firstExit.IsZero() {
+			d.firstExit = time.Now()
+		}
 	case "ApplicationRemoved":
 		d.removed = true
 	}

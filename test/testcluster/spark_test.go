@@ -3,10 +3,12 @@
 package testcluster_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -193,7 +195,7 @@ func TestSimSpark_DynamicAllocation(t *testing.T) {
 
 		d.askMaster(sparktest.RequestExecutors(string(app), message.Target{}, message.Target{Profile: large}))
 		d.askMaster(sparktest.KillExecutors(string(app), fmt.Sprint(refs[0].Executor), "99"))
-		d.await(time.Second, "ExecutorUpdated", "id", int(refs[0].Executor), "state", "KILLED", "exitStatus", 143)
+		d.await(time.Second, "ExecutorUpdated", "id", int(refs[0].Executor), "state", "KILLED", "exitStatus", 56)
 		c.Running(app, 1, time.Second)
 
 		other := c.Submit(testcluster.Sleepers("other", 1))
@@ -288,7 +290,65 @@ func TestSimSpark_DecommissionWaitsForReplacement(t *testing.T) {
 		if early := d.matching("ExecutorUpdated", "state", "DECOMMISSIONED"); len(early) > 0 {
 			t.Errorf("got %v before the replacement could register", early)
 		}
-		d.await(10*time.Second, "ExecutorUpdated", "id", 0, "state", "DECOMMISSIONED")
+		d.await(10*time.Second, "ExecutorUpdated", "id", 0, "state", "DECOMMISSIONED", "workerHost", nil)
+	})
+}
+
+// Spark blames the running tasks for an exit with any code but 56, and for a disconnect that it gets
+// no explanation for within 5 s. With a host in the update, it forgets the host's shuffle output.
+func TestSimSpark_StopsDoNotCountAgainstTasks(t *testing.T) {
+	type cluster = testcluster.Cluster
+	for name, stop := range map[string]func(context.Context, *cluster, *model.Executor) error{
+		"kill": func(ctx context.Context, c *cluster, e *model.Executor) error {
+			return c.Client().KillExecutors(ctx, model.KillExecutorsRequest{App: e.App, Executors: []model.ExecutorID{e.ID}})
+		},
+		"drain deadline": func(ctx context.Context, c *cluster, e *model.Executor) error {
+			_, err := c.Client().DrainWorkers(ctx, model.DrainRequest{
+				Workers: model.WorkerChoice{IDs: []string{string(e.Worker)}}, Terms: model.DrainTerms{DeadlineMs: 1},
+			})
+			return err
+		},
+		"worker stop": func(_ context.Context, c *cluster, e *model.Executor) error {
+			workers := c.Workers()
+			c.StopWorker(workers[slices.IndexFunc(workers, func(w *testcluster.Worker) bool { return w.ID() == e.Worker })])
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testcluster.RunSeed(t, 0, func(t *testing.T, c *cluster) {
+				sparkCluster(t, c)
+				// This executor ignores SIGTERM, so it exits after 10 s.
+				d := startSparkDriver(t, c, sparktest.App{Name: "job", MaxCores: 1, Env: map[string]string{"JAVA_HOME": "/deaf"}}, c.Masters()...)
+				defer d.close()
+				refs := c.Running(d.awaitApp(time.Second), 1, 5*time.Second)
+				e, _ := c.View().Executor(refs[0])
+				began := time.Now()
+				if err := stop(t.Context(), c, e); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(15 * time.Second)
+				updates := d.matching("ExecutorUpdated", "id", 0)[1:] // after RUNNING
+				if blameless := d.matching("ExecutorUpdated", "id", 0, "exitStatus", 56, "workerHost", nil); len(blameless) != len(updates) {
+					t.Errorf("got %v, want the exit code 56 and no host in each", updates)
+				}
+				if delay := d.firstExit.Sub(began); delay < 0 || delay > 2*time.Second {
+					t.Errorf("the driver heard of the stop after %s, want at most 2 s", delay)
+				}
+			})
+		})
+	}
+}
+
+// The worker is back before it is DEAD, so its host still has the shuffle files.
+func TestSimSpark_LossOnLiveWorkerNamesNoHost(t *testing.T) {
+	testcluster.RunSeed(t, 0, func(t *testing.T, c *testcluster.Cluster) {
+		sparkCluster(t, c)
+		d := startSparkDriver(t, c, sparktest.App{Name: "job"}, c.Masters()...)
+		defer d.close()
+		c.Running(d.awaitApp(time.Second), 4, 5*time.Second)
+		c.PowerOff("w1")
+		c.RestartWorker(c.Worker(0))
+		d.await(3*time.Second, "ExecutorUpdated", "state", "LOST", "exitStatus", 56, "workerHost", nil)
 	})
 }
 
