@@ -43,6 +43,12 @@ type Member struct {
 	Status Status
 }
 
+// Host returns the host of SerfAddr.
+func (m Member) Host() string {
+	host, _, _ := net.SplitHostPort(m.SerfAddr) // member builds it with JoinHostPort
+	return host
+}
+
 // EventKind says what happened to a member.
 type EventKind string
 

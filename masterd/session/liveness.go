@@ -147,18 +147,30 @@ func idleInterval(heartbeat time.Duration) time.Duration {
 	return max(livenessTick, min(livenessIdle, heartbeat/checksPerHeartbeat))
 }
 
-// recordGossip records which workers Serf reports as failed or left.
+// recordGossip records which workers Serf reports as failed or left, and which of them share a host
+// with a failed master.
 func (m *Manager) recordGossip(members []gossip.Member) {
+	failedMasters := make(map[string]bool) // by host
+	for _, mb := range members {
+		if mb.Role == gossip.RoleMaster && mb.Status == gossip.StatusFailed {
+			failedMasters[mb.Host()] = true
+		}
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, mb := range members {
+		s := m.workers[model.WorkerID(mb.ID)]
+		if s == nil {
+			continue
+		}
 		var down uint64
 		if mb.Status == gossip.StatusFailed || mb.Status == gossip.StatusLeft {
 			down = mb.Tags.Incarnation
 		}
-		if s := m.workers[model.WorkerID(mb.ID)]; s != nil && s.serfDown != down {
+		if s.serfDown != down {
 			s.serfDown, s.serfDownAt = down, m.clock.now()
 		}
+		s.masterFailed = failedMasters[mb.Host()]
 	}
 }
 
@@ -169,9 +181,11 @@ func (s *workerState) serfFailed(w *model.Worker) bool {
 }
 
 // findingLeader reports whether the worker may still be looking for this leader. Until it connects,
-// missing heartbeats do not corroborate a Serf failure.
+// missing heartbeats do not corroborate a Serf failure. The failure of a master on the same host
+// does, if that host also ignores several dial-backs in a row.
 func (s *workerState) findingLeader(now time.Duration) bool {
-	return s.gen == 0 && now <= reconnectGrace
+	hostDown := s.masterFailed && s.probeFailures >= maxProbeFailures
+	return s.gen == 0 && now <= reconnectGrace && !hostDown
 }
 
 // lastContact returns when the worker last sent a heartbeat or accepted a dial-back.

@@ -32,8 +32,9 @@ type workerState struct {
 	probeFailures int           // since the last successful dial-back
 	late          time.Time     // when a heartbeat or Hello last arrived overdue
 	// serfDown is the incarnation that Serf reports as failed or left, or 0.
-	serfDown   uint64
-	serfDownAt time.Duration // when serfDown last changed
+	serfDown     uint64
+	serfDownAt   time.Duration // when serfDown last changed
+	masterFailed bool          // Serf reports a master on the worker's host as failed
 	// probe cancels the running probe. It is nil if there is none.
 	probe context.CancelFunc
 }

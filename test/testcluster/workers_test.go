@@ -118,30 +118,48 @@ func TestSimWorkers_FollowLeaderChanges(t *testing.T) {
 	})
 }
 
-// The new leader cannot tell the lost worker from one that is still looking for it, so the executors
-// are replaced when reconnectGrace has passed.
+// besideLeader starts three masters and a worker on each of their hosts, as the install guide does,
+// and returns the leader and its host's worker.
+func besideLeader(c *testcluster.Cluster) (*testcluster.Master, *testcluster.Worker) {
+	c.StartMasters(3)
+	leader := c.Settled(20 * time.Second)
+	beside := c.StartWorkerOn(leader.Host, workerd.Config{Cores: 4, MemoryMiB: 4096})
+	for _, m := range c.Masters(leader) {
+		c.StartWorkerOn(m.Host, workerd.Config{Cores: 4, MemoryMiB: 4096})
+	}
+	c.AwaitWorkers(3, 10*time.Second)
+	time.Sleep(2 * time.Second) // gossip converges
+	return leader, beside
+}
+
 func TestSimWorkers_HostSharedWithLeaderLosesPower(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
-		c.StartMasters(3)
-		leader := c.Settled(20 * time.Second)
-		boxed := c.StartWorkerOn(leader.Host, workerd.Config{Cores: 4, MemoryMiB: 4096})
-		c.StartWorkers(2)
-		c.AwaitWorkers(3, 10*time.Second)
-		app := c.Submit(testcluster.Sleepers("work", 4))
-		c.Running(app, 4, 10*time.Second)
-		if len(c.OnWorker(boxed)) == 0 {
-			t.Fatal("nothing runs on the box")
+		leader, w := besideLeader(c)
+		app := c.Submit(testcluster.Sleepers("work", 3))
+		c.Running(app, 3, 10*time.Second)
+		lost := c.OnWorker(w)
+		if len(lost) == 0 {
+			t.Fatal("nothing runs on the leader's host")
 		}
 		c.PowerOff(leader.Host)
-		began := time.Now()
-		c.AwaitLeader(10*time.Second, leader)
-		c.Until("its executors run elsewhere", reconnectGrace+2*time.Second, func() error {
-			if left := c.OnWorker(boxed); len(left) > 0 {
-				return fmt.Errorf("the state still has %v on the box", left)
-			}
-			return c.IsRunning(app, 4)
-		})
-		t.Logf("elsewhere after %s", time.Since(began))
+		t.Logf("replaced after %s", awaitReplaced(c, app, lost, 3, 7*time.Second))
+		if a, _ := c.View().App(app); len(a.Finished) != len(lost) {
+			t.Errorf("%d executors have terminated, want only %v", len(a.Finished), lost)
+		}
+	})
+}
+
+// Serf reports the master and the worker as failed, but the host's kernel accepts dial-backs.
+func TestSimWorkers_HostSharedWithLeaderIsStarved(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		leader, _ := besideLeader(c)
+		app := c.Submit(testcluster.Sleepers("work", 3))
+		refs := c.Running(app, 3, 10*time.Second)
+		c.Net.Starve(leader.Host)
+		time.Sleep(reconnectGrace + c.FailedTimeout)
+		c.Net.Resume(leader.Host)
+		c.AwaitWorkers(3, 20*time.Second)
+		same(t, c, app, refs)
 	})
 }
 
