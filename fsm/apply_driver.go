@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
@@ -78,14 +77,13 @@ func (t *tx) placeDriver(p model.DriverPlacement) PlacementResult {
 	return PlacementResult{Executor: t.launchDriver(t.editDriver(d.Number), w, p)}
 }
 
-// launchDriver starts the next attempt, which fences earlier ones.
+// launchDriver starts the next attempt.
 func (t *tx) launchDriver(d *model.Driver, w *model.Worker, p model.DriverPlacement) model.ExecutorID {
 	d.Attempt = d.NextAttempt()
 	d.Worker, d.BackoffUntil = w.ID, 0
 	if d.StartedWall == 0 {
 		d.StartedWall = t.wall
 	}
-	t.endAppsOf(d, model.AppFailed, 1, fmt.Sprintf("driver %s started attempt %d", d.ID, d.Attempt))
 	e := &model.Executor{
 		App: d.ID.Owner(), ID: model.ExecutorID(d.Attempt), Worker: w.ID, Incarnation: w.Incarnation,
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB, Resources: p.Resources, Secret: p.Secret,
@@ -245,71 +243,4 @@ func (t *tx) loseAttempt(e *model.Executor, reason string, exited bool) {
 	if _, d, ok := t.currentAttempt(e.Ref()); ok {
 		t.endAttempt(d, e.ID, exitStatus{state: model.ExecutorLost, cause: model.CauseInfra, exitCode: -1, reason: reason}, exited)
 	}
-}
-
-// readopt restores an attempt that was marked LOST while its worker was unresponsive, if the worker
-// reports it before the next attempt starts. It then applies the report, which may be an exit.
-func (t *tx) readopt(id model.WorkerID, incarnation uint64, rep model.ExecutorReport) {
-	d, ok := t.findDriver(model.DriverID(rep.Ref.App))
-	if !ok || !canReadopt(d) || rep.Ref != d.Ref() {
-		return
-	}
-	old := d.Finished[len(d.Finished)-1]
-	w, ok := t.findWorker(id)
-	if !ok || old.Worker != id {
-		return
-	}
-	with := t.usedOn(id).Clone()
-	charge(&with, old)
-	if !rep.State.Terminal() && (!holds(w.Offer, with) || sharesAddress(t.usedOn(id).Resources, old.Resources)) {
-		return // its resources were reassigned; the leader kills it as an orphan
-	}
-	own := t.editDriver(d.Number)
-	own.Finished = own.Finished[:len(own.Finished)-1]
-	own.BackoffUntil = 0
-	e := old.Clone()
-	e.Incarnation, e.State, e.StateTick, e.EndedWall, e.Cause, e.Reason = incarnation, model.ExecutorLaunching, t.tick, 0, model.CauseNone, ""
-	e.ChangeIndex = t.index
-	t.addAttempt(own, e)
-	t.setDriver(own, model.DriverRunning, "")
-	t.reportAttempt(id, incarnation, rep)
-}
-
-// stopWaitingFor cancels the relaunch delay of drivers whose worker has reconnected without their
-// lost attempt.
-func (t *tx) stopWaitingFor(id model.WorkerID, has map[model.ExecutorRef]model.ExecutorReport) {
-	var back []*model.Driver
-	t.waiting.walkPrefix(nil, func(key string, _ struct{}) bool {
-		d, ok := t.drivers.get([]byte(key))
-		if !ok || d.BackoffUntil <= t.tick || !canReadopt(d) || d.Finished[len(d.Finished)-1].Worker != id {
-			return true
-		}
-		if _, reported := has[d.Ref()]; !reported {
-			back = append(back, d)
-		}
-		return true
-	})
-	for _, d := range back {
-		t.relaunch(t.editDriver(d.Number), d.Finished[len(d.Finished)-1], t.tick)
-	}
-}
-
-// canReadopt reports whether the driver's latest attempt is LOST but may still be running.
-func canReadopt(d *model.Driver) bool {
-	if d.State != model.DriverRelaunching || len(d.Finished) == 0 || d.Spec.Disconnect.Singleton() {
-		return false
-	}
-	last := d.Finished[len(d.Finished)-1]
-	return last.Ref() == d.Ref() && last.State == model.ExecutorLost
-}
-
-func sharesAddress(used, want model.Resources) bool {
-	for name, addrs := range want {
-		for _, a := range used[name] {
-			if slices.Contains(addrs, a) {
-				return true
-			}
-		}
-	}
-	return false
 }

@@ -139,12 +139,6 @@ func (t *tx) reconcileInventory(id model.WorkerID, p *replogv1.RegisterWorker) {
 			t.lose(a, e.ID, "process not found on worker")
 		}
 	}
-	for _, r := range p.GetInventory() {
-		if rep := codec.ReportFromProto(r); model.IsDriver(rep.Ref.App) {
-			t.readopt(id, p.GetIncarnation(), rep)
-		}
-	}
-	t.stopWaitingFor(id, has)
 }
 
 // unfinishedOn lists the unfinished executors on a worker, by app and id.

@@ -170,8 +170,8 @@ func (t *tx) endAttempt(d *model.Driver, id model.ExecutorID, how exitStatus, ex
 	secret := e.Secret
 	t.finish(e, how)
 	t.processTerminated(TerminatedAttempt, "", d.ID, e)
-	// Keep the secret. The attempt may be readopted, and a surviving process needs it to learn that
-	// it was superseded. It grants no other access.
+	// Keep the secret. A surviving process needs it to learn that it was superseded. It grants no
+	// other access.
 	e.Secret = secret
 	own := t.editDriver(d.Number)
 	own.Finished = append(own.Finished, e)
@@ -256,8 +256,8 @@ func (t *tx) countDriverFailure(d *model.Driver, e *model.Executor) {
 	t.relaunch(d, e, t.tick+d.Backoff)
 }
 
-// relaunch requeues a driver at its original position. The attempt's applications fail now if its
-// process is known to be gone, and otherwise when the next attempt fences it.
+// relaunch requeues a driver at its original position. The attempt's applications fail now, even if
+// its process may still run: their executors could leave no room for the next attempt.
 func (t *tx) relaunch(d *model.Driver, e *model.Executor, at int64) {
 	t.setDriver(d, model.DriverRelaunching, fmt.Sprintf("attempt %d: %s", e.ID, describeAttemptExit(e)))
 	if d.Spec.Disconnect.Singleton() {
@@ -265,9 +265,7 @@ func (t *tx) relaunch(d *model.Driver, e *model.Executor, at int64) {
 	} else {
 		d.BackoffUntil = at
 	}
-	if at-t.tick < model.DriverUnconfirmedExitMs {
-		t.endAppsOf(d, model.AppFailed, 1, fmt.Sprintf("attempt %d of driver %s terminated: %s", e.ID, d.ID, describeAttemptExit(e)))
-	}
+	t.endAppsOf(d, model.AppFailed, 1, fmt.Sprintf("attempt %d of driver %s terminated: %s", e.ID, d.ID, describeAttemptExit(e)))
 }
 
 // concludeDriver terminates a driver and its active applications.

@@ -173,7 +173,7 @@ func TestDriver_IgnoresStaleAttemptReport(t *testing.T) {
 }
 
 // A lost driver is relaunched immediately if its process is known to be gone, which includes a
-// singleton whose lease expired. Otherwise it waits five minutes.
+// singleton whose lease expired. Otherwise it waits until an isolated worker has killed it.
 func TestDriver_RelaunchDelayAfterLoss(t *testing.T) {
 	t.Parallel()
 	dead := func(gone bool) func(w *world) {
@@ -229,69 +229,28 @@ func TestDriver_SingletonWaitsForLease(t *testing.T) {
 	}
 }
 
-func TestDriver_ReadoptedOnReconnect(t *testing.T) {
+// The executors of the lost attempt could hold every core that the next one needs.
+func TestDriver_LostAttemptReleasesItsExecutors(t *testing.T) {
 	t.Parallel()
 	w, id := withDriver()(t, true)
 	w.launch(id, "w1")
 	app := w.must(regApp(ofDriver(id, 1))).App
+	w.placed(app, "w2", 1)
 	w.must(mark("w1", 1, w.worker("w1").ReportSeq, model.WorkerDead))
-	w.driverIs(id, model.DriverRelaunching, 1)
-	if got := w.app(app).State; got.Terminal() {
-		t.Errorf("its application is %s although the driver may still be there", got)
-	}
-	w.after(60_000)
-	w.must(regWorker("w1", 2, 4, stateReport(id.Owner(), 1, model.ExecutorRunning)))
-	d := w.driverIs(id, model.DriverRunning, 1)
-	if e, ok := w.v().Attempt(d); !ok || e.State != model.ExecutorRunning || e.Incarnation != 2 || len(d.Finished) != 0 {
-		t.Errorf("readopted attempt = %+v", e)
-	}
-	w.report1("w1", ended(id.Owner(), 1, model.ExecutorExited, model.CauseClean, 0, 0))
-	w.driverIs(id, model.DriverFinished, 1)
-}
-
-// Once the worker reconnects, the attempt's status is known and the five-minute delay no longer
-// applies.
-func TestDriver_ExitReportedOnReconnect(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		reported []*replogv1.ExecutorReport
-		want     model.DriverState
-		wait     int64
-	}{
-		"finished": {[]*replogv1.ExecutorReport{ended("", 1, model.ExecutorExited, model.CauseClean, 0, 0)}, model.DriverFinished, 0},
-		"failed":   {[]*replogv1.ExecutorReport{ended("", 1, model.ExecutorFailed, model.CauseApp, 3, 0)}, model.DriverRelaunching, model.BackoffFirstMs},
-		"lost":     {[]*replogv1.ExecutorReport{ended("", 1, model.ExecutorLost, model.CauseInfra, -1, 9)}, model.DriverRelaunching, 0},
-		"gone":     {nil, model.DriverRelaunching, 0},
-	} {
-		w, id := withDriver()(t, true)
-		w.launch(id, "w1")
-		app := w.must(regApp(ofDriver(id, 1))).App
-		w.must(mark("w1", 1, w.worker("w1").ReportSeq, model.WorkerDead))
-		w.after(60_000)
-		if d := w.driverIs(id, model.DriverRelaunching, 1); d.BackoffUntil <= w.tick {
-			t.Errorf("%s: relaunch is not delayed", name)
-		}
-		for i := range c.reported {
-			c.reported[i].App = string(id.Owner())
-		}
-		w.must(regWorker("w1", 2, 4, c.reported...))
-		d := w.driverIs(id, c.want, 1)
-		if wait := max(0, d.BackoffUntil-w.tick); wait != c.wait || len(d.Finished) != 1 || !w.app(app).State.Terminal() {
-			t.Errorf("%s: %d ms to wait, want %d; %d attempts have ended, its application is %s", name, wait, c.wait, len(d.Finished), w.app(app).State)
-		}
+	if a, e := w.app(app), w.executor(app, 0); a.State != model.AppFailed || e.State != model.ExecutorKilling {
+		t.Errorf("the application is %s and its executor %s, want FAILED and KILLING", a.State, e.State)
 	}
 }
 
-func TestDriver_NotReadoptedWithoutCapacity(t *testing.T) {
+func TestDriver_LostAttemptStaysLost(t *testing.T) {
 	t.Parallel()
-	w, id := withDriver(1)(t, true)
+	w, id := withDriver()(t, true)
 	w.launch(id, "w1")
 	w.must(mark("w1", 1, w.worker("w1").ReportSeq, model.WorkerDead))
-	w.must(regWorker("w1", 2, 1))
-	other := w.must(submitDriver(driverOf(false))).Driver
-	w.launch(other, "w1")
-	w.must(regWorker("w1", 2, 1, stateReport(other.Owner(), 1, model.ExecutorRunning), stateReport(id.Owner(), 1, model.ExecutorRunning)))
-	w.driverIs(id, model.DriverRelaunching, 1)
+	w.must(regWorker("w1", 2, 4, stateReport(id.Owner(), 1, model.ExecutorRunning)))
+	if d := w.driverIs(id, model.DriverRelaunching, 1); d.BackoffUntil-w.tick < model.DriverFenceGraceMs {
+		t.Errorf("relaunch in %d ms, before the worker has killed the attempt", d.BackoffUntil-w.tick)
+	}
 }
 
 func TestDriver_TerminatesItsApps(t *testing.T) {
@@ -332,7 +291,7 @@ func TestDriver_NewAttemptFencesOldApps(t *testing.T) {
 	w.must(mark("w1", 1, w.worker("w1").ReportSeq, model.WorkerDead))
 	w.after(model.DriverUnconfirmedExitMs)
 	w.launch(id, "w2")
-	if a := w.app(old); a.State != model.AppFailed || !strings.Contains(a.Reason, "started attempt 2") {
+	if a := w.app(old); a.State != model.AppFailed || !strings.Contains(a.Reason, "attempt 1 of driver") {
 		t.Errorf("the application of the first attempt is %s: %s", a.State, a.Reason)
 	}
 	w.rejected(regApp(ofDriver(id, 1)), model.RejectAttempt)
@@ -509,27 +468,15 @@ func TestDriver_AccessLimitedToOwnApps(t *testing.T) {
 	w.must(ownOnly(killApp(theirs), "ann"))
 }
 
-func TestDriver_ReadoptKeepsSecret(t *testing.T) {
+func TestDriver_LostAttemptKeepsSecret(t *testing.T) {
 	t.Parallel()
 	w, id := withDriver()(t, true)
 	w.launch(id, "w1")
 	before, _ := w.v().AttemptAt(id.Ref(1))
 	w.must(mark("w1", 1, w.worker("w1").ReportSeq, model.WorkerDead))
-	d := w.driverIs(id, model.DriverRelaunching, 1)
-	if e, ok := w.v().AttemptAt(d.Ref()); !ok || !e.Secret.Is(before.Secret) || !w.v().CanReadopt(d) {
-		t.Fatalf("lost attempt: found %t, %+v, CanReadopt %t", ok, e, w.v().CanReadopt(d))
-	}
-	w.must(regWorker("w1", 2, 4, stateReport(id.Owner(), 1, model.ExecutorRunning)))
-	w.driverIs(id, model.DriverRunning, 1)
-	if e, ok := w.v().AttemptAt(id.Ref(1)); !ok || !e.Secret.Is(before.Secret) {
-		t.Fatalf("secret after readoption = %q, want %q", e.Secret.Reveal(), before.Secret.Reveal())
-	}
-	// After a relaunch the old attempt is retained but cannot be readopted.
-	w.report1("w1", ended(id.Owner(), 1, model.ExecutorFailed, model.CauseApp, 3, 0))
-	w.after(model.DriverBackoffMaxMs)
+	w.after(model.DriverUnconfirmedExitMs)
 	w.launch(id, "w2")
-	d = w.driverIs(id, model.DriverRunning, 2)
-	if e, ok := w.v().AttemptAt(id.Ref(1)); !ok || e.Secret == "" || w.v().CanReadopt(d) {
+	if e, ok := w.v().AttemptAt(id.Ref(1)); !ok || !e.Secret.Is(before.Secret) {
 		t.Errorf("the first attempt: known %t, %+v", ok, e)
 	}
 	if _, ok := w.v().AttemptAt(id.Ref(3)); ok {

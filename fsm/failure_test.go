@@ -426,7 +426,7 @@ func TestSupervision_DocumentedThresholds(t *testing.T) {
 	d := w.driver(id)
 	w.report1("w1", ended(d.ID.Owner(), d.Attempt, model.ExecutorFailed, model.CauseApp, 3, 0))
 	wants(t, "after ten failures within ten minutes", w.driver(id).State, model.DriverFailed)
-	wants(t, "relaunch delay after an unconfirmed exit", int64(model.DriverUnconfirmedExitMs), 300_000)
+	wants(t, "relaunch delay after an unconfirmed exit", int64(model.DriverUnconfirmedExitMs), 6000)
 }
 
 func TestHistory_DocumentedLimits(t *testing.T) {

@@ -67,8 +67,7 @@ func checkTerminations(before, after *View, reported []Termination) error {
 			TerminatedExecutor: model.ExecutorRef{App: t.App, Executor: t.Executor}.String(),
 			TerminatedAttempt:  t.Driver.Ref(int(t.Executor)).String(),
 		}[t.Kind]
-		// A lost attempt can be readopted, and then terminates again.
-		if (seen[id] || still[id]) && t.Kind != TerminatedAttempt {
+		if seen[id] || still[id] {
 			return fmt.Errorf("%+v is repeated or still active", t)
 		}
 		seen[id] = true

@@ -273,7 +273,3 @@ func (s *state) placedDrivers() int { return s.drivers.n - s.endedDrivers.n - s.
 
 // AttemptAt looks up a current or retained driver attempt.
 func (v *View) AttemptAt(ref model.ExecutorRef) (*model.Executor, bool) { return v.s.attempt(ref) }
-
-// CanReadopt reports whether the driver's latest attempt is LOST but may still be running. It is
-// restored if its worker reconnects before the next attempt starts.
-func (v *View) CanReadopt(d *model.Driver) bool { return canReadopt(d) }

@@ -310,23 +310,30 @@ func (w *netTransport) Shutdown() error {
 // machineAddr picks the address to advertise for a bind to all interfaces: the first private one, else the first that is
 // routable at all.
 func machineAddr() (netip.Addr, error) {
-	addrs, err := net.InterfaceAddrs()
+	routable, err := hostAddrs()
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("list interface addresses: %w", err)
+		return netip.Addr{}, err
 	}
-	var routable []netip.Addr
-	for _, a := range addrs {
-		prefix, err := netip.ParsePrefix(a.String())
-		if err != nil || !prefix.Addr().IsGlobalUnicast() {
-			continue
-		}
-		if prefix.Addr().IsPrivate() {
-			return prefix.Addr(), nil
-		}
-		routable = append(routable, prefix.Addr())
+	if i := slices.IndexFunc(routable, netip.Addr.IsPrivate); i >= 0 {
+		return routable[i], nil
 	}
 	if len(routable) == 0 {
 		return netip.Addr{}, errors.New("no interface has an address that others could reach: set an advertise address")
 	}
 	return routable[0], nil
+}
+
+// hostAddrs returns the routable addresses of this host's interfaces.
+func hostAddrs() ([]netip.Addr, error) {
+	addrs, err := net.InterfaceAddrs()
+	if err != nil {
+		return nil, fmt.Errorf("list interface addresses: %w", err)
+	}
+	var routable []netip.Addr
+	for _, a := range addrs {
+		if prefix, err := netip.ParsePrefix(a.String()); err == nil && prefix.Addr().IsGlobalUnicast() {
+			routable = append(routable, prefix.Addr())
+		}
+	}
+	return routable, nil
 }

@@ -64,13 +64,14 @@ const (
 )
 
 // DisconnectPolicy determines what a worker does with an executor when it loses contact with the
-// leader. The worker cannot distinguish a partition from a leaderless cluster.
+// leader.
 type DisconnectPolicy string
 
 // Disconnect policies. The default is DisconnectKeep.
 const (
 	// DisconnectKeep keeps the executor running. Its state is reconciled when the worker
-	// reconnects.
+	// reconnects. A supervised driver is the exception: it is killed if its host is also cut off from
+	// all other hosts.
 	DisconnectKeep DisconnectPolicy = "keep"
 	// DisconnectSingleton prevents an executor from overlapping with its replacement. A
 	// disconnected worker kills the executor, and the leader waits for singleton_lease before

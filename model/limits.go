@@ -96,8 +96,11 @@ const (
 	DriverStableMs      = 5 * 1000
 	DriverFailuresLimit = 10 // failures in the window that fail the driver
 	// DriverUnconfirmedExitMs delays the relaunch of a supervised driver whose worker became
-	// unresponsive, because the old process may still be running.
-	DriverUnconfirmedExitMs = 5 * 60 * 1000
+	// unresponsive. If that worker is cut off, it kills the old attempt in this time.
+	DriverUnconfirmedExitMs = 6 * 1000
+	// DriverFenceGraceMs is the delay between SIGTERM and SIGKILL for an attempt whose successor may
+	// be about to start.
+	DriverFenceGraceMs = 2 * 1000
 )
 
 // Bounds on a token's lifetime.

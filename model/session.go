@@ -110,6 +110,8 @@ type WorkerWelcome struct {
 	SerfSeeds   []string // their gossip addresses
 	HeartbeatMs int64    // heartbeat interval
 	LeaseMs     int64    // singleton_lease
+	// FailedTimeoutMs is worker_failed_timeout.
+	FailedTimeoutMs int64
 	// TokensRequired is set if users must present a token. Workers cannot verify tokens.
 	TokensRequired bool
 }
@@ -131,6 +133,8 @@ type LaunchRequest struct {
 	Resources  Resources
 	Secret     Secret
 	MasterAddr []string
+	// StopIfIsolated makes the worker kill the process if its host is cut off from all others.
+	StopIfIsolated bool
 }
 
 // KillRequest terminates an executor with SIGTERM, followed by SIGKILL after GraceMs.

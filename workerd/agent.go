@@ -70,6 +70,8 @@ type agent struct {
 	foreign        model.ClusterIdentity // cluster of the masters that rejected this worker, if any
 	// tokensOptional is set if the last leader does not require access tokens.
 	tokensOptional atomic.Bool
+	// failedTimeout is the last leader's worker_failed_timeout, as a time.Duration.
+	failedTimeout atomic.Int64
 
 	calls chan func()
 	// requests queues messages from the leader.
@@ -328,6 +330,7 @@ func (a *agent) Welcome(ctx context.Context, leader string, w *model.WorkerWelco
 			a.log.Warn("failed to save master addresses", "err", err)
 		}
 		a.tokensOptional.Store(!w.TokensRequired)
+		a.failedTimeout.Store(w.FailedTimeoutMs * int64(time.Millisecond))
 		a.metrics.welcomed()
 		a.log.Info("session open", "leader", leader, "term", w.Fence.Term, "cluster", w.Fence.Cluster.ID, "incarnation", a.id.Incarnation)
 		a.setTags(a.fence.Cluster(), a.id.Incarnation)

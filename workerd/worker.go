@@ -181,6 +181,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	group.Add("web server", func(ctx context.Context) error { return p.web.Run(ctx, p.httpL) }, nil)
 	group.Add("gRPC server", p.server.Run, nil)
 	group.Add("gossip", p.members.run, nil)
+	group.Add("isolation", func(ctx context.Context) error { return p.agent.watchIsolation(ctx, p.gossip.Isolated) }, nil)
 	group.Add("cleaner", p.cleaner.Run, nil)
 	if w.deps.Network == nil { // simulated workers have no host
 		group.Add("host memory", w.hostMemory(&p).Run, nil)

@@ -144,8 +144,7 @@ func (a *Policy) Driver(_ context.Context, name string) (string, error) {
 	return attemptOwner(a.View(), ref)
 }
 
-// attemptOwner returns the driver's submitter if the attempt is the latest and may still be
-// running. An attempt on an unresponsive worker stays valid until the next one is placed.
+// attemptOwner returns the driver's submitter if the attempt is the latest and has not terminated.
 func attemptOwner(v *fsm.View, ref model.ExecutorRef) (string, error) {
 	d, ok := v.Driver(model.DriverID(ref.App))
 	switch {
@@ -156,7 +155,7 @@ func attemptOwner(v *fsm.View, ref model.ExecutorRef) (string, error) {
 	case ref != d.Ref():
 		return "", fmt.Errorf("%w: attempt %d of driver %s has ended: superseded by attempt %d", model.ErrUnauthenticated, ref.Executor, d.ID, d.Attempt)
 	}
-	if _, live := v.Attempt(d); live || v.CanReadopt(d) {
+	if _, live := v.Attempt(d); live {
 		return d.Principal, nil
 	}
 	return "", fmt.Errorf("%w: attempt %d of driver %s has ended: %s", model.ErrUnauthenticated, ref.Executor, d.ID, d.Reason)

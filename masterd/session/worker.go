@@ -186,7 +186,8 @@ func (s *workerSession) welcome() *model.WorkerWelcome {
 		HeartbeatMs: s.m.cfg.WorkerHeartbeat.Milliseconds(),
 		LeaseMs:     s.m.cfg.SingletonLease.Milliseconds(),
 
-		TokensRequired: s.m.cfg.TokensRequired,
+		FailedTimeoutMs: s.m.cfg.WorkerFailedTimeout.Milliseconds(),
+		TokensRequired:  s.m.cfg.TokensRequired,
 	}
 }
 
@@ -297,6 +298,9 @@ func (s *workerSession) killOrphans(ctx context.Context, reports []model.Executo
 			reason = "abandoned by the cluster"
 		}
 		req := killRequest(v, s.fence(v), r.Ref, reason)
+		if supervised(v, r.Ref.App) {
+			req.GraceMs = model.DriverFenceGraceMs
+		}
 		if err := s.push(ctx, model.WorkerDown{Kill: req}); err != nil {
 			return err
 		}
@@ -489,7 +493,14 @@ func (s *workerSession) launch(fence model.Fence, spec model.AppSpec, e *model.E
 		Fence: fence, Ref: e.Ref(), Spec: spec, Profile: e.Profile,
 		Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: e.Resources,
 		Secret: e.Secret, MasterAddr: masterAddrs(s.m.View()),
+		StopIfIsolated: supervised(s.m.View(), e.App) && !spec.Disconnect.Singleton(), // a singleton has its lease
 	}
+}
+
+// supervised reports whether owner is a driver that is relaunched if its attempt is lost.
+func supervised(v *fsm.View, owner model.AppID) bool {
+	d, ok := v.Driver(model.DriverID(owner))
+	return ok && d.Spec.Supervise
 }
 
 // leave commits LEFT and acknowledges it.

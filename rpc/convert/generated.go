@@ -1518,6 +1518,7 @@ func LaunchRequestFromProto(source *v1.LaunchRequest) model.LaunchRequest {
 		modelLaunchRequest.Resources = mapStringPClusterv1AddressesToModelResources((*source).Resources)
 		modelLaunchRequest.Secret = model.Secret((*source).Secret)
 		modelLaunchRequest.MasterAddr = (*source).MasterAddrs
+		modelLaunchRequest.StopIfIsolated = (*source).StopIfIsolated
 	}
 	return modelLaunchRequest
 }
@@ -1533,6 +1534,7 @@ func LaunchRequestToProto(source model.LaunchRequest) *v1.LaunchRequest {
 	clusterv1LaunchRequest.Resources = ResourcesToProto(source.Resources)
 	clusterv1LaunchRequest.Secret = encodeSecret(source.Secret)
 	clusterv1LaunchRequest.MasterAddrs = source.MasterAddr
+	clusterv1LaunchRequest.StopIfIsolated = source.StopIfIsolated
 	return &clusterv1LaunchRequest
 }
 
@@ -2446,6 +2448,7 @@ func WorkerWelcomeFromProto(source *v1.WorkerWelcome) model.WorkerWelcome {
 		modelWorkerWelcome.SerfSeeds = (*source).SerfSeeds
 		modelWorkerWelcome.HeartbeatMs = (*source).HeartbeatMs
 		modelWorkerWelcome.LeaseMs = (*source).LeaseMs
+		modelWorkerWelcome.FailedTimeoutMs = (*source).FailedTimeoutMs
 		modelWorkerWelcome.TokensRequired = (*source).TokensRequired
 	}
 	return modelWorkerWelcome
@@ -2460,6 +2463,7 @@ func WorkerWelcomeToProto(source model.WorkerWelcome) *v1.WorkerWelcome {
 	clusterv1WorkerWelcome.LeaseMs = source.LeaseMs
 	clusterv1WorkerWelcome.SerfSeeds = source.SerfSeeds
 	clusterv1WorkerWelcome.TokensRequired = source.TokensRequired
+	clusterv1WorkerWelcome.FailedTimeoutMs = source.FailedTimeoutMs
 	return &clusterv1WorkerWelcome
 }
 

@@ -183,31 +183,6 @@ func TestSimClusterMode_StaleAttemptIsIgnored(t *testing.T) {
 	})
 }
 
-// With the "keep" policy, a driver on a partitioned worker is not relaunched and is adopted when
-// the worker returns.
-func TestSimClusterMode_KeepPolicy(t *testing.T) {
-	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
-		c.StartMasters(3)
-		c.StartWorkers(2)
-		c.Settled(20 * time.Second)
-		c.AwaitWorkers(2, 10*time.Second)
-		id := submitDriver(t, c, driverSpec(true, model.DisconnectKeep, "sleep", "forever"))
-		awaitDriver(c, id, model.DriverRunning, 1, 20*time.Second)
-		starts, w := c.Starts(), busyWorker(t, c)
-		c.Net.Isolate(w.Host)
-		awaitDriver(c, id, model.DriverRelaunching, 1, 2*c.FailedTimeout)
-		time.Sleep(time.Minute)
-		awaitDriver(c, id, model.DriverRelaunching, 1, time.Second)
-		c.Net.Rejoin(w.Host)
-		awaitDriver(c, id, model.DriverRunning, 1, 30*time.Second)
-		if got := c.Starts(); got != starts {
-			t.Errorf("%d processes were started, %d before", got, starts)
-		}
-		killDriver(t, c, id)
-		awaitDriver(c, id, model.DriverKilled, 1, 20*time.Second)
-	})
-}
-
 // A supervised driver is relaunched elsewhere. An unsupervised one becomes ERROR.
 func TestSimClusterMode_WorkerCrash(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {

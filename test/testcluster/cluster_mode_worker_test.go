@@ -53,10 +53,8 @@ func TestSimClusterMode_WorkerRestart(t *testing.T) {
 		c.HandOver(w, 20*time.Second)
 		awaitDriver(c, supervised, model.DriverRelaunching, 1, 30*time.Second)
 		awaitDriver(c, other, model.DriverError, 1, time.Second)
-		time.Sleep(time.Minute)
-		awaitDriver(c, supervised, model.DriverRelaunching, 1, 0) // the old attempt may still be running
-		c.RestartWorker(w)
 		awaitDriver(c, supervised, model.DriverRunning, 2, 10*time.Second)
+		c.RestartWorker(w)
 		for _, id := range []model.DriverID{supervised, other} {
 			if n := c.PeakProcesses(id.Owner()); n != 1 {
 				t.Errorf("%d attempts of %s overlapped", n, id)

@@ -49,9 +49,9 @@ func (t *Table) HandOver() {
 		if e.fetch == nil || e.fetch.handedOver || e.report.State.Terminal() {
 			continue
 		}
-		o := e.fetch.request
-		err := t.rec.Append(state.Record{Kind: state.RecordLaunch, Ref: e.ref, Run: e.kind, MemoryMiB: e.memoryMiB, Request: o, Secret: o.Secret.Reveal()})
-		if err != nil {
+		launch := e.launchRecord()
+		launch.Request, launch.Secret = e.fetch.request, e.fetch.request.Secret.Reveal()
+		if err := t.rec.Append(launch); err != nil {
 			t.log.Error("failed to journal pending launch; it will be reported lost after the restart", "app", e.ref.App, "executor", e.ref.Executor, "err", err)
 			continue
 		}

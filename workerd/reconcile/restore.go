@@ -20,7 +20,7 @@ func (t *Table) Restore(records []state.Record) {
 		case state.RecordLaunch:
 			if _, tombstoned := t.tombstones[r.Ref]; e == nil && !tombstoned {
 				report := model.ExecutorReport{Ref: r.Ref, State: model.ExecutorLaunching, ExitCode: -1}
-				e = &executor{ref: r.Ref, kind: r.Run, memoryMiB: r.MemoryMiB, report: report}
+				e = &executor{ref: r.Ref, kind: r.Run, memoryMiB: r.MemoryMiB, stopIfIsolated: r.StopIfIsolated, report: report}
 				t.execs[r.Ref] = e
 			}
 			if e != nil && r.Request != nil {
@@ -75,7 +75,7 @@ func (t *Table) Records() []state.Record {
 			out = append(out, state.Record{Kind: state.RecordEnd, Ref: e.ref, Report: &report})
 			continue
 		}
-		launch := state.Record{Kind: state.RecordLaunch, Ref: e.ref, Run: e.kind, MemoryMiB: e.memoryMiB}
+		launch := e.launchRecord()
 		if e.fetch != nil && e.fetch.handedOver {
 			launch.Request, launch.Secret = e.fetch.request, e.fetch.request.Secret.Reveal()
 		}

@@ -50,13 +50,20 @@ type executor struct {
 	kill      *killIntent          // nil unless a kill was requested
 	proc      *supervisor.Proc     // nil until started
 	fetch     *pendingFetch        // nil unless waiting for a download
+
+	stopIfIsolated bool
+}
+
+// launchRecord returns the journal record that restores the executor.
+func (e *executor) launchRecord() state.Record {
+	return state.Record{Kind: state.RecordLaunch, Ref: e.ref, Run: e.kind, MemoryMiB: e.memoryMiB, StopIfIsolated: e.stopIfIsolated}
 }
 
 // killIntent describes a requested kill.
 type killIntent struct {
 	reason string
 	grace  time.Duration
-	// infra is set if worker shutdown, not the leader, requested the kill.
+	// infra is set if the worker, not the leader, requested the kill.
 	infra bool
 }
 
@@ -117,15 +124,14 @@ func (t *Table) Launch(o *model.LaunchRequest) []Effect {
 		t.log.Debug("not launching: the worker is stopping", "app", o.Ref.App, "executor", o.Ref.Executor)
 		return nil
 	}
-	e := &executor{ref: o.Ref, kind: o.Spec.Kind, memoryMiB: o.MemoryMiB, starting: true}
+	e := &executor{ref: o.Ref, kind: o.Spec.Kind, memoryMiB: o.MemoryMiB, stopIfIsolated: o.StopIfIsolated, starting: true}
 	e.report = model.ExecutorReport{Ref: o.Ref, State: model.ExecutorLaunching, ExitCode: -1}
 	if needsFetch(o) {
 		e.fetch = &pendingFetch{request: o}
 	}
 	t.execs[o.Ref] = e
 	// Journal before starting, so that a crash cannot leave an untracked process.
-	err := t.rec.Append(state.Record{Kind: state.RecordLaunch, Ref: o.Ref, Run: e.kind, MemoryMiB: o.MemoryMiB})
-	if err != nil {
+	if err := t.rec.Append(e.launchRecord()); err != nil {
 		return t.finish(e, lost(o.Ref, clip(err.Error())))
 	}
 	t.log.Info("launching executor", "app", o.Ref.App, "executor", o.Ref.Executor, "cores", o.Cores, "memory_mib", o.MemoryMiB)
@@ -365,6 +371,27 @@ func (t *Table) Stop(grace time.Duration) []Effect {
 	for _, e := range t.sorted() {
 		if !e.report.State.Terminal() {
 			out = append(out, t.requestKill(e, killIntent{reason: "the worker is stopping", grace: grace, infra: true})...)
+		}
+	}
+	return out
+}
+
+// StopsIfIsolated reports whether Isolated would kill anything.
+func (t *Table) StopsIfIsolated() bool {
+	for _, e := range t.execs {
+		if e.stopIfIsolated && !e.report.State.Terminal() {
+			return true
+		}
+	}
+	return false
+}
+
+// Isolated kills the processes that must not run on a host that is cut off from all others.
+func (t *Table) Isolated(grace time.Duration) []Effect {
+	var out []Effect
+	for _, e := range t.sorted() {
+		if e.stopIfIsolated && !e.report.State.Terminal() {
+			out = append(out, t.requestKill(e, killIntent{reason: "the worker was cut off from all other hosts", grace: grace, infra: true})...)
 		}
 	}
 	return out

@@ -56,6 +56,13 @@ func NewLeaseTracker(now func() time.Duration) *LeaseTracker {
 // Now reads the lease clock.
 func (c *LeaseTracker) Now() time.Duration { return c.now() }
 
+// LastAck returns when the newest acknowledged message was sent, on the lease clock.
+func (c *LeaseTracker) LastAck() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.sent
+}
+
 // Need records that the worker runs a process that may be a singleton.
 func (c *LeaseTracker) Need() { c.needed.Store(true) }
 

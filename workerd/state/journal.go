@@ -64,7 +64,9 @@ type Record struct {
 	MemoryMiB int64                 `json:"memory_mib,omitempty"`
 	// GraceMS is the delay between SIGTERM and SIGKILL.
 	GraceMS int64 `json:"grace_ms,omitempty"`
-	// Infra marks a kill caused by worker shutdown.
+	// StopIfIsolated is copied from the launch request.
+	StopIfIsolated bool `json:"stop_if_isolated,omitempty"`
+	// Infra marks a kill caused by worker shutdown or isolation.
 	Infra bool `json:"infra,omitempty"`
 	// Request and Secret are set for a launch that the next worker process must repeat. The secret
 	// is stored separately because encoding the request redacts it.

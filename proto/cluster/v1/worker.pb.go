@@ -996,8 +996,10 @@ type WorkerWelcome struct {
 	SerfSeeds []string `protobuf:"bytes,6,rep,name=serf_seeds,json=serfSeeds,proto3" json:"serf_seeds,omitempty"`
 	// The cluster requires access tokens, which workers cannot verify.
 	TokensRequired bool `protobuf:"varint,7,opt,name=tokens_required,json=tokensRequired,proto3" json:"tokens_required,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The worker_failed_timeout setting.
+	FailedTimeoutMs int64 `protobuf:"varint,8,opt,name=failed_timeout_ms,json=failedTimeoutMs,proto3" json:"failed_timeout_ms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *WorkerWelcome) Reset() {
@@ -1079,6 +1081,13 @@ func (x *WorkerWelcome) GetTokensRequired() bool {
 	return false
 }
 
+func (x *WorkerWelcome) GetFailedTimeoutMs() int64 {
+	if x != nil {
+		return x.FailedTimeoutMs
+	}
+	return 0
+}
+
 type ReportAck struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
@@ -1124,18 +1133,20 @@ func (x *ReportAck) GetSeq() uint64 {
 }
 
 type LaunchRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Fence         *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
-	Ref           *ExecutorRef           `protobuf:"bytes,2,opt,name=ref,proto3" json:"ref,omitempty"`
-	Spec          *AppSpec               `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
-	Profile       int64                  `protobuf:"varint,4,opt,name=profile,proto3" json:"profile,omitempty"`
-	Cores         int64                  `protobuf:"varint,5,opt,name=cores,proto3" json:"cores,omitempty"`
-	MemoryMib     int64                  `protobuf:"varint,6,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
-	Resources     map[string]*Addresses  `protobuf:"bytes,7,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Secret        string                 `protobuf:"bytes,8,opt,name=secret,proto3" json:"secret,omitempty"`
-	MasterAddrs   []string               `protobuf:"bytes,9,rep,name=master_addrs,json=masterAddrs,proto3" json:"master_addrs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Fence       *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	Ref         *ExecutorRef           `protobuf:"bytes,2,opt,name=ref,proto3" json:"ref,omitempty"`
+	Spec        *AppSpec               `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
+	Profile     int64                  `protobuf:"varint,4,opt,name=profile,proto3" json:"profile,omitempty"`
+	Cores       int64                  `protobuf:"varint,5,opt,name=cores,proto3" json:"cores,omitempty"`
+	MemoryMib   int64                  `protobuf:"varint,6,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
+	Resources   map[string]*Addresses  `protobuf:"bytes,7,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Secret      string                 `protobuf:"bytes,8,opt,name=secret,proto3" json:"secret,omitempty"`
+	MasterAddrs []string               `protobuf:"bytes,9,rep,name=master_addrs,json=masterAddrs,proto3" json:"master_addrs,omitempty"`
+	// Kill the process if the host is cut off from all others.
+	StopIfIsolated bool `protobuf:"varint,10,opt,name=stop_if_isolated,json=stopIfIsolated,proto3" json:"stop_if_isolated,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *LaunchRequest) Reset() {
@@ -1229,6 +1240,13 @@ func (x *LaunchRequest) GetMasterAddrs() []string {
 		return x.MasterAddrs
 	}
 	return nil
+}
+
+func (x *LaunchRequest) GetStopIfIsolated() bool {
+	if x != nil {
+		return x.StopIfIsolated
+	}
+	return false
 }
 
 // A batch of launch requests.
@@ -1771,7 +1789,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12?\n" +
 	"\texecutors\x18\x03 \x03(\v2!.hearth.cluster.v1.ExecutorReportR\texecutors\"%\n" +
 	"\vWorkerLeave\x12\x16\n" +
-	"\x06reason\x18\x01 \x01(\tR\x06reason\"\xf7\x01\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\"\xa3\x02\n" +
 	"\rWorkerWelcome\x12.\n" +
 	"\x05fence\x18\x01 \x01(\v2\x18.hearth.cluster.v1.FenceR\x05fence\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x18\n" +
@@ -1780,9 +1798,10 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\blease_ms\x18\x05 \x01(\x03R\aleaseMs\x12\x1d\n" +
 	"\n" +
 	"serf_seeds\x18\x06 \x03(\tR\tserfSeeds\x12'\n" +
-	"\x0ftokens_required\x18\a \x01(\bR\x0etokensRequired\"\x1d\n" +
+	"\x0ftokens_required\x18\a \x01(\bR\x0etokensRequired\x12*\n" +
+	"\x11failed_timeout_ms\x18\b \x01(\x03R\x0ffailedTimeoutMs\"\x1d\n" +
 	"\tReportAck\x12\x10\n" +
-	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xd6\x03\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\x80\x04\n" +
 	"\rLaunchRequest\x12.\n" +
 	"\x05fence\x18\x01 \x01(\v2\x18.hearth.cluster.v1.FenceR\x05fence\x120\n" +
 	"\x03ref\x18\x02 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x12.\n" +
@@ -1793,7 +1812,9 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"memory_mib\x18\x06 \x01(\x03R\tmemoryMib\x12M\n" +
 	"\tresources\x18\a \x03(\v2/.hearth.cluster.v1.LaunchRequest.ResourcesEntryR\tresources\x12\x16\n" +
 	"\x06secret\x18\b \x01(\tR\x06secret\x12!\n" +
-	"\fmaster_addrs\x18\t \x03(\tR\vmasterAddrs\x1aZ\n" +
+	"\fmaster_addrs\x18\t \x03(\tR\vmasterAddrs\x12(\n" +
+	"\x10stop_if_isolated\x18\n" +
+	" \x01(\bR\x0estopIfIsolated\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\"\xa1\x01\n" +
