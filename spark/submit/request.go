@@ -19,6 +19,8 @@ import (
 const (
 	// VersionProperty selects the Spark installation, by release ("3.5.10") or series ("3.5").
 	VersionProperty = "spark.executorEnv.HEARTH_SPARK_VERSION"
+	// DisconnectProperty selects the driver's model.DisconnectPolicy.
+	DisconnectProperty = "spark.hearth.driver.disconnect"
 	// requireProperty lists the labels of the driver's worker, as NAME=VALUE,NAME=VALUE.
 	requireProperty = "spark.hearth.driver.require"
 	tokenProperty   = "spark.executorEnv." + model.SparkTokenVar
@@ -67,7 +69,7 @@ func (r Request) Spec(masters []string) (model.DriverSpec, error) {
 	}
 	argv, argvErr := r.argv()
 	props := r.driverProperties()
-	if err := errors.Join(argvErr, r.readSize(&spec), r.readLabels(&spec), checkNoCredentials(argv, props)); err != nil {
+	if err := errors.Join(argvErr, r.readSize(&spec), r.readLabels(&spec), r.readPolicy(&spec), checkNoCredentials(argv, props)); err != nil {
 		return model.DriverSpec{}, err
 	}
 	props["spark.master"] = "spark://" + strings.Join(masters, ",")
@@ -125,6 +127,21 @@ func (r Request) readSize(spec *model.DriverSpec) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// readPolicy sets the driver's disconnect policy. It also rejects unknown properties of Hearth's,
+// because a misspelled policy would silently allow overlapping attempts.
+func (r Request) readPolicy(spec *model.DriverSpec) error {
+	for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
+		if strings.HasPrefix(key, "spark.hearth.") && key != DisconnectProperty && key != requireProperty {
+			return fmt.Errorf("%w: unknown property %.64q: use %s or %s", model.ErrInvalid, key, DisconnectProperty, requireProperty)
+		}
+	}
+	spec.Disconnect = model.DisconnectPolicy(r.property(DisconnectProperty, ""))
+	if p := spec.Disconnect.Effective(); p != model.DisconnectKeep && p != model.DisconnectSingleton {
+		return fmt.Errorf("%w: %s=%.64q: must be %s or %s", model.ErrInvalid, DisconnectProperty, p, model.DisconnectKeep, model.DisconnectSingleton)
+	}
+	return nil
 }
 
 func (r Request) property(key, fallback string) string {

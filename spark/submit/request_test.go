@@ -104,6 +104,15 @@ func TestSpec_SelectsInstallation(t *testing.T) {
 	}
 }
 
+func TestSpec_SelectsDisconnectPolicy(t *testing.T) {
+	t.Parallel()
+	for value, want := range map[string]bool{"": false, "keep": false, "singleton": true} {
+		if got := specOf(t, jar(DisconnectProperty+"="+value)).Disconnect.Singleton(); got != want {
+			t.Errorf("%q: singleton is %t, want %t", value, got, want)
+		}
+	}
+}
+
 func TestSpec_OmitsCredentials(t *testing.T) {
 	t.Parallel()
 	r := jar("spark.authenticate.secret=hunter2", "spark.executorEnv.HEARTH_TOKEN=hunter2", "spark.launcher.secret=hunter2",
@@ -126,6 +135,8 @@ func TestSpec_RejectsInvalid(t *testing.T) {
 		`spark.driver.supervise="yes"`:     jar("spark.driver.supervise=yes"),
 		`gpu.amount="-1"`:                  jar("spark.driver.resource.gpu.amount=-1"),
 		`HEARTH_SPARK_VERSION="new"`:       jar(VersionProperty + "=new"),
+		`driver.disconnect="once"`:         jar(DisconnectProperty + "=once"),
+		`unknown property "spark.hearth.x`: jar("spark.hearth.x=1"),
 		`driver.require "ssd"`:             jar(requireProperty + "=ssd"),
 		"spark.authenticate.secret is set": jar("spark.driver.extraJavaOptions=-Dspark.authenticate.secret=x"),
 		"HEARTH_TOKEN is set":              {MainClass: submitClass, Args: []string{"--conf", tokenProperty + "=x", "a.py"}},

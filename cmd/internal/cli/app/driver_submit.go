@@ -11,6 +11,9 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
+const driverDisconnectUsage = "policy if the worker loses the leader: keep (a supervised driver stops only if its host is cut off) " +
+	"or singleton (always stop, so that attempts never overlap)"
+
 // driverFlags are the flags of `hearth driver submit`.
 type driverFlags struct {
 	workFlags
@@ -59,7 +62,7 @@ func (f *driverFlags) bind(cmd *cobra.Command) {
 	fs.StringArrayVar(&f.files, "file", nil, "small file to copy to the driver's directory, as PATH[:NAME] (repeatable)")
 	fs.StringArrayVar(&f.artifacts, "artifact", nil, "file for the worker to download, as URL[#sha256=DIGEST&name=PATH] (repeatable)")
 	fs.BoolVar(&f.supervise, "supervise", false, "restart the driver if it fails or its worker is lost")
-	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep), "policy if the worker is disconnected: keep (leave the driver running) or singleton (stop it before starting a replacement)")
+	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep), driverDisconnectUsage)
 	fs.DurationVar(&f.maxRuntime, "max-runtime", 0, "fail the driver this long after submission (default: no limit)")
 }
 

@@ -40,6 +40,7 @@ func sparkOptions() []sparkOption {
 		{"files", "spark.files", "comma-separated files for each executor's directory", true},
 		{"archives", "spark.archives", "comma-separated archives to unpack in each executor's directory", true},
 		{"queue", "spark.executorEnv.HEARTH_QUEUE", "queue for the executors (default: " + model.QueueDefault + ")", false},
+		{"disconnect", submit.DisconnectProperty, driverDisconnectUsage + " (default: keep)", false},
 		{"spark-version", submit.VersionProperty, "Spark release or series, such as 3.5 (default: the worker's first installation)", false},
 	}
 }
