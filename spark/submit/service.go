@@ -175,7 +175,8 @@ func (s Service) callFor(ctx context.Context, token model.Secret, id string, f f
 func (s Service) call(ctx context.Context, token model.Secret, user string, f func(context.Context, Cluster) error) error {
 	if token == "" && s.TokenRequired {
 		return fmt.Errorf("%w: this cluster requires an access token: submit with %s; in other requests, "+
-			"use the whole ID that spark-submit printed or send \"Authorization: Bearer TOKEN\"", model.ErrUnauthenticated, tokenProperty)
+			"use the whole ID that spark-submit printed, or send \"Authorization: Bearer TOKEN\" to the REST port",
+			model.ErrUnauthenticated, tokenProperty)
 	}
 	c, err := s.Connect(token, user)
 	if err != nil {

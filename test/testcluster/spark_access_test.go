@@ -28,9 +28,9 @@ func openSparkPorts(_ string, cfg *masterd.Config, _ *masterd.Deps) {
 	cfg.Spark.REST = masterd.SparkPort{Open: true, Number: config.DefaultSparkRESTPort}
 }
 
-// secureSparkMasters starts three masters with TLS and returns an operator's client, which the
-// caller must close.
-func secureSparkMasters(t *testing.T, c *testcluster.Cluster, tokensRequired bool) *client.Client {
+// secureSparkMasters starts three masters with TLS and returns the configuration of a client with a
+// master's certificate.
+func secureSparkMasters(t *testing.T, c *testcluster.Cluster, tokensRequired bool) client.Config {
 	t.Helper()
 	ca := testca.New(t)
 	c.Tune = func(host string, cfg *masterd.Config, deps *masterd.Deps) {
@@ -40,14 +40,20 @@ func secureSparkMasters(t *testing.T, c *testcluster.Cluster, tokensRequired boo
 		deps.ServerTLS, deps.ClientTLS, cfg.TokensRequired = src.Server(), src.Client(), tokensRequired
 	}
 	c.StartMasters(3)
-	operator, err := client.New(client.Config{
+	return client.Config{
 		Masters: []string{c.Settled(20 * time.Second).GRPCAddr()}, Dialer: c.Net.Host("client").Dial,
 		TLS: ca.Source(t, tlsconf.RoleMaster, "admin").Client(),
-	})
+	}
+}
+
+// connect returns a client, which the caller must close.
+func connect(t *testing.T, cfg client.Config) *client.Client {
+	t.Helper()
+	cl, err := client.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return operator
+	return cl
 }
 
 func submitterToken(t *testing.T, operator *client.Client, name string) string {
@@ -126,7 +132,7 @@ func TestSimSpark_GatewayReachesOwnMasterBehindNAT(t *testing.T) {
 
 func TestSimSpark_IdentityIsTheSameThroughEveryMaster(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
-		operator := secureSparkMasters(t, c, false)
+		operator := connect(t, secureSparkMasters(t, c, false))
 		defer operator.Close()
 		rejected := startSparkDriver(t, c, sparktest.App{Name: "job", Env: map[string]string{"HEARTH_QUEUE": "none"}}, c.Masters()...)
 		defer rejected.close()
@@ -155,9 +161,35 @@ func TestSimSpark_IdentityIsTheSameThroughEveryMaster(t *testing.T) {
 	})
 }
 
+// Tokens are optional here, so any certificate would make its holder an operator.
+func TestSimSpark_ClientWithoutTokenIsNoOperator(t *testing.T) {
+	testcluster.RunSeed(t, 0, func(t *testing.T, c *testcluster.Cluster) {
+		cfg := secureSparkMasters(t, c, false)
+		cfg.Gateway, cfg.Principal = true, "ann"
+		gateway := connect(t, cfg)
+		defer gateway.Close()
+		// Spark's own requests cannot describe a driver that fails without a worker.
+		spec := model.DriverSpec{Name: "job", User: "ann", Cores: 1, MemoryMiB: 1, MaxRuntimeMs: 1000, Command: model.Command{Argv: []string{"true"}}}
+		resp, err := gateway.SubmitDriver(t.Context(), spec)
+		if err != nil {
+			t.Fatal(err)
+		}
+		public, whole := string(resp.Driver), model.SubmissionID(resp.Driver, resp.Key).Reveal()
+		if got := askOverRPC(t, c, c.Master(0), sparktest.RequestKillDriver(public)); got["success"] != false {
+			t.Errorf("kill without a token or key: got %v, want a rejection", got)
+		}
+		time.Sleep(5 * time.Second)
+		for id, want := range map[string]string{public: model.Hidden, whole: "ran longer than 1s"} {
+			if got := askOverRPC(t, c, c.Master(0), sparktest.RequestDriverStatus(id)); got["state"] != "FAILED" || got["exception"] != want {
+				t.Errorf("status of %s: got %v, want FAILED with %q", id, got, want)
+			}
+		}
+	})
+}
+
 func TestSimSpark_SubmissionIDAuthorizesStatusAndKill(t *testing.T) {
 	testcluster.RunSeed(t, 0, func(t *testing.T, c *testcluster.Cluster) {
-		operator := secureSparkMasters(t, c, true)
+		operator := connect(t, secureSparkMasters(t, c, true))
 		defer operator.Close()
 		token := "-Dspark.executorEnv.HEARTH_TOKEN=" + submitterToken(t, operator, "ann")
 		id, other := submitOverRPC(t, c, c.Master(0), 1, token), submitOverRPC(t, c, c.Master(0), 2, token)
