@@ -103,7 +103,12 @@ func (r *Relay) WorkerSession(ctx context.Context, down rpc.WorkerSessionStream)
 	// down.Recv unblocks only after this handler returns, so do not wait for this goroutine.
 	go carry(ctx, r, cancel, down.Recv, relayed(ctx, cancel, &loops, func(m model.WorkerUp) error { return up.Send(m) }))
 	loops.Go(func() {
-		carry(ctx, r, cancel, up.Recv, relayed(ctx, cancel, &loops, func(m model.WorkerDown) error { return down.Send(m) }))
+		carry(ctx, r, cancel, up.Recv, relayed(ctx, cancel, &loops, func(m model.WorkerDown) error {
+			if m.Welcome != nil { // otherwise the worker would try to bypass the relay on each reconnect
+				m.Welcome.Masters = []string{r.Addr}
+			}
+			return down.Send(m)
+		}))
 	})
 	<-ctx.Done()
 	_ = up.Close()

@@ -37,7 +37,7 @@ func TestSimSessions_MessageFaults(t *testing.T) {
 func sessionFaults(t *testing.T, c *testcluster.Cluster, workers int) {
 	const (
 		storm = 20 * time.Second
-		stuck = 30 * time.Second
+		stuck = 30 * time.Second // the storm, and the timeout of a handshake that is lost at its end
 	)
 	c.StartMasters(1)
 	c.Settled(20 * time.Second)
