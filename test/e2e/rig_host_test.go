@@ -101,7 +101,9 @@ func (h *rigHost) write(t testing.TB, name, text string) {
 func (h *rigHost) startUnit(t *testing.T, name string) *sparkProcess {
 	t.Helper()
 	unit := readText(t, filepath.Join("..", "..", "deploy", name+".service"))
-	setting := func(key string) string { return regexp.MustCompile(`(?m)^` + key + `=(.*)`).FindStringSubmatch(unit)[1] }
+	setting := func(key string) string {
+		return regexp.MustCompile(`(?m)^` + key + `=(.*)`).FindStringSubmatch(unit)[1]
+	}
 	p := startLogged(t, h.name+" "+name, nil, slices.Concat(h.as(setting("User")), strings.Fields(setting("ExecStart")))...)
 	t.Cleanup(func() {
 		if at := crash.FindString(p.log(t)); at != "" {

@@ -94,7 +94,11 @@ func newRigHosts(t *testing.T, o rigOptions) *rig {
 	}
 	if o.addresses == hostNames {
 		for _, h := range all {
-			h.write(t, "/etc/hosts", "127.0.0.1 localhost\n"+names)
+			own := names
+			if h.bindsWildcard() { // as Debian's installer writes it
+				own = strings.Replace(names, h.addr, "127.0.1.1", 1)
+			}
+			h.write(t, "/etc/hosts", "127.0.0.1 localhost\n"+own)
 		}
 	}
 	r := &rig{rigOptions: o, hosts: all[:3], client: all[3], shared: shared}
@@ -138,6 +142,10 @@ func (r *rig) issueCertificates(t *testing.T) {
 	}
 }
 
+// bindsWildcard reports whether the host's daemons listen on all interfaces, except with plain IPv4.
+// Both forms are common, so the first host differs from the others.
+func (h *rigHost) bindsWildcard() bool { return h.name != "host1" }
+
 // configure writes the configuration files of a host's daemons.
 func (r *rig) configure(t testing.TB, h *rigHost) {
 	t.Helper()
@@ -149,19 +157,19 @@ func (r *rig) configure(t testing.TB, h *rigHost) {
 		homes = append(homes, fmt.Sprintf("%q", rigSparkHome(s)))
 	}
 	for _, role := range []string{"master", "worker"} {
-		blocks := map[string][]string{
-			"network": {fmt.Sprintf("bind = %q", h.public)},
-			"gossip":  {"join = [" + strings.Join(join, ", ") + "]"},
-		}
+		blocks := map[string][]string{"gossip": {"join = [" + strings.Join(join, ", ") + "]"}}
 		set := func(block, format string, args ...any) {
 			blocks[block] = append(blocks[block], fmt.Sprintf(format, args...))
 		}
-		if r.addresses == behindNAT {
-			bind := h.private
-			if h == r.hosts[1] { // both forms are common
-				bind = "0.0.0.0"
-			}
-			blocks["network"] = []string{fmt.Sprintf("bind = %q\nadvertise = %q", bind, h.public)}
+		switch {
+		case h.bindsWildcard() && r.addresses == ipv6:
+			set("network", "bind = \"::\"\nadvertise = %q", h.public)
+		case h.bindsWildcard() && r.addresses != ipv4:
+			set("network", "bind = \"0.0.0.0\"\nadvertise = %q", h.public)
+		case r.addresses == behindNAT:
+			set("network", "bind = %q\nadvertise = %q", h.private, h.public)
+		default:
+			set("network", "bind = %q", h.public)
 		}
 		if r.security == noSecurity {
 			set("network", "allow_insecure = true")

@@ -69,7 +69,13 @@ func runDeploymentCase(t *testing.T, c deploymentCase, s sparkInstall) {
 
 	x.awaitTasks(t, client, 2)
 	app := x.onlyApp(t)
-	before := x.awaitExecutors(t, app, 2)
+	var before []model.ExecutorView
+	x.await(t, "two executors run", func() string {
+		if before = running(x.describe(t, app)); len(before) != 2 {
+			return fmt.Sprintf("%+v", before)
+		}
+		return ""
+	})
 	if !slices.ContainsFunc(before, x.onVictim) || before[0].Worker == before[1].Worker {
 		t.Fatalf("want executors on %s and on another host, got %+v", x.victim.name, before)
 	}
@@ -102,6 +108,10 @@ func runDeploymentCase(t *testing.T, c deploymentCase, s sparkInstall) {
 }
 
 func (c deploymentCase) usesSpark() bool { return c.submission <= hearthSparkSubmit }
+
+func (c deploymentCase) isBatch() bool {
+	return c.submission == hearthSubmit || c.submission == httpAPI
+}
 
 // owner returns the user whom the cluster must record; see docs/security.md and docs/spark.md.
 func (c deploymentCase) owner() string {
@@ -147,9 +157,15 @@ func (x *trial) inject(t *testing.T, client *sparkProcess, app model.AppID) {
 	case workerDrained:
 		x.drain(t, x.victim)
 		x.awaitWorker(t, x.victim, model.WorkerDraining)
-		if x.usesSpark() {
-			x.awaitExecutors(t, app, 3)
+		if x.isBatch() {
+			break // batch jobs finish where they are
 		}
+		x.await(t, "the drained executor is replaced", func() string {
+			if v := x.describe(t, app); len(slices.DeleteFunc(running(v), x.onVictim)) != 2 {
+				return fmt.Sprintf("%+v", v.Executors)
+			}
+			return ""
+		})
 	}
 }
 
@@ -163,7 +179,7 @@ func (x *trial) wantRestarts(t *testing.T, v model.AppView) {
 			most = 4 // if map output was lost, Spark retries the whole stage
 		}
 	}
-	if x.event == workerDrained && x.submission != hearthSubmit && x.submission != httpAPI {
+	if x.event == workerDrained && !x.isBatch() {
 		executors = 3
 	}
 	if n := x.tasksStarted(); n < least || n > most || len(v.Executors) != executors {
@@ -215,19 +231,8 @@ func (x *trial) onlyApp(t *testing.T) model.AppID {
 	return apps[0].ID
 }
 
-func (x *trial) awaitExecutors(t *testing.T, app model.AppID, count int) (executors []model.ExecutorView) {
-	t.Helper()
-	x.await(t, fmt.Sprint(count, " executors run"), func() string {
-		v := x.describe(t, app)
-		if executors = running(v); len(executors) != count {
-			return fmt.Sprintf("%+v", v.Executors)
-		}
-		return ""
-	})
-	return executors
-}
-
-// submit starts the work. output returns what it printed, once the client and the work have ended.
+// submit starts the work. client is the command that waits for it, or only submits it in the case of
+// the HTTP API. output returns what the work printed, once it has ended.
 func (x *trial) submit(t *testing.T) (client *sparkProcess, output func(model.AppView) string) {
 	t.Helper()
 	task := func(index string) string {
@@ -312,25 +317,28 @@ func (x *trial) submitSpark(t *testing.T) (*sparkProcess, func(model.AppView) st
 	if x.submission == sparkClientMode && x.addresses == behindNAT {
 		conf["spark.driver.host"], conf["spark.driver.bindAddress"] = x.client.public, x.client.private
 	}
-	client := x.spark().start(t, x.sparkConf(t, conf), "spark-submit",
+	s := x.spark()
+	if mode == "cluster" {
+		s.env = []string{"SPARK_USER=" + rigSubmitter} // spark-submit sends no other user name
+	}
+	client := s.start(t, x.sparkConf(t, conf), "spark-submit",
 		"--master", url, "--deploy-mode", mode, "--class", "Sum", x.share(t, x.installs[0].sumJar(t)), x.gate)
 	if mode == "client" {
 		return client, func(model.AppView) string { return client.log(t) }
 	}
+	id := client.awaitLog(t, submittedAs)[1]
 	client.succeed(t)
-	return client, func(v model.AppView) string { return x.driverOutput(t, v) }
+	return x.start(t, "hearth", "driver", "wait", id), func(v model.AppView) string { return x.driverOutput(t, v) }
 }
 
 // driverOutput checks that one cluster-mode driver ran once, and returns its stdout as its owner
 // reads it.
 func (x *trial) driverOutput(t *testing.T, app model.AppView) string {
 	t.Helper()
-	id := string(app.Driver)
-	x.hearth(t, rigSubmitter, "driver", "wait", id).wantCode(t, 0)
 	var list struct{ Drivers []model.DriverView }
 	x.operate(t, "drivers", "--all", "-o", "json").decode(t, &list)
 	if len(list.Drivers) != 1 || list.Drivers[0].Attempt != 1 || list.Drivers[0].User != x.owner() {
 		t.Errorf("got %+v, want one driver of %s with one attempt", list.Drivers, x.owner())
 	}
-	return x.hearth(t, rigSubmitter, "driver", "logs", id).wantCode(t, 0).stdout
+	return x.hearth(t, rigSubmitter, "driver", "logs", string(app.Driver)).wantCode(t, 0).stdout
 }
