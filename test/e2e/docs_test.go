@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -76,94 +75,6 @@ func executors(outputs string) []string {
 	}
 	slices.Sort(out)
 	return out
-}
-
-// Runs the three-machine guide in network namespaces. Only addresses and paths are changed, and
-// systemd is not used.
-func TestDocs_ThreeMachineGuide(t *testing.T) {
-	page := filepath.Join("..", "..", "docs", "quickstart.md")
-	i := newNamespaces(t)
-	local := strings.NewReplacer("10.0.0.", "10.77.0.", "/etc/hearth/", i.dir+"/etc-0/").Replace
-	script := func(m *netnsHost, code string) *command {
-		path := "PATH=" + filepath.Dir(hearthBinary) + ":$PATH\nset -euo pipefail\n"
-		return startIn(t, i.dir, "ip", "netns", "exec", m.space, "bash", "-c", path+local(code))
-	}
-	script(i.masters[0], blocks(t, page, "## 1. Certificates", "sh")[0]).wait(t).wantCode(t, 0)
-	settings := blocks(t, page, "## 3. Settings", "hcl")
-	if len(settings) != 2 {
-		t.Fatalf("%d config files, want one for the master and one for the worker", len(settings))
-	}
-	var daemons []*exec.Cmd
-	t.Cleanup(func() {
-		for _, d := range slices.Backward(daemons) { // workers first
-			_ = d.Process.Signal(syscall.SIGTERM) // it may have ended
-		}
-		for _, d := range slices.Backward(daemons) {
-			_ = d.Wait() // failures show in the log
-		}
-	})
-	for kind, subcommand := range []string{"master", "worker"} {
-		for n, m := range i.masters {
-			daemons = append(daemons, i.installed(t, m, n+1, subcommand, local(settings[kind])))
-		}
-	}
-	first := i.masters[0]
-	token := ""
-	eventually(t, settleWithin, "the first leader leaves a token", func() string {
-		found, _ := filepath.Glob(filepath.Join(i.dir, "data-*-master", "operator.token")) // the pattern is valid
-		if len(found) == 0 {
-			return "there is none"
-		}
-		token = found[0]
-		return ""
-	})
-	use := blocks(t, page, "## 5. Use it", "sh")[0]
-	exports, use, _ := strings.Cut(use, "\n")
-	whole := "cp " + token + " me/token\n" + exports +
-		"\nuntil hearth workers 2> /dev/null | grep -c ALIVE | grep -q 3; do sleep 0.2; done\n"
-	r := script(first, whole+use).wait(t).wantCode(t, 0)
-	t.Logf("it took %s:\n%s%s", r.took, r.stdout, r.stderr)
-	if st, err := os.Stat(filepath.Join(i.dir, "ann.token")); err != nil || st.Mode().Perm() != 0o600 {
-		t.Errorf("the submitter's token: %v, %v", st, err)
-	}
-	if n := strings.Count(r.stdout, " on "); n != 4 {
-		t.Errorf("%d lines of the run, want 4", n)
-	}
-}
-
-// installed starts a daemon with the guide's configuration, adapted from the first machine to m.
-func (i *netnsMasters) installed(t *testing.T, m *netnsHost, number int, subcommand, settings string) *exec.Cmd {
-	t.Helper()
-	changes := []string{
-		`bind = "10.77.0.1"`, fmt.Sprintf("bind = %q", m.addr),
-		i.dir + "/etc-0/master-tls", fmt.Sprintf("%s/m%d", i.dir, number),
-		i.dir + "/etc-0/worker-tls", fmt.Sprintf("%s/w%d", i.dir, number),
-	}
-	if subcommand == "master" { // it joins the others
-		changes = append(changes, fmt.Sprintf("%q", m.addr), `"10.77.0.1"`)
-	}
-	own := strings.NewReplacer(changes...).Replace(settings)
-	name := fmt.Sprintf("%d-%s", number, subcommand)
-	file := filepath.Join(i.dir, name+".hcl")
-	if err := os.WriteFile(file, []byte(own), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	log, err := os.Create(filepath.Join(i.dir, name+".log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = log.Close() }()
-	cmd := exec.Command("ip", "netns", "exec", m.space, hearthBinary, subcommand, "--config", file, "--data-dir", filepath.Join(i.dir, "data-"+name))
-	cmd.Env, cmd.Stdout, cmd.Stderr = cleanEnv(), log, log
-	if err := cmd.Start(); err != nil {
-		t.Fatalf("start a %s in %s: %v", subcommand, m.space, err)
-	}
-	t.Cleanup(func() {
-		if text, err := os.ReadFile(log.Name()); err == nil && t.Failed() {
-			t.Logf("=== %s\n%s", name, text[max(0, len(text)-3000):])
-		}
-	})
-	return cmd
 }
 
 func TestDocs_ReadmeQuickStart(t *testing.T) {
