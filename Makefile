@@ -305,7 +305,7 @@ SPARK_TESTS    ?= ^TestSpark
 SPARK_TIMEOUT  ?= 2h
 # The release for targets that use only one.
 SPARK_VERSION  ?= $(lastword $(SPARK_VERSIONS))
-SPARK_SHORT    := ^TestSpark(ClientMode_PySpark|Failover_DriversMasterKilled)$$
+SPARK_SHORT    := ^TestSpark(Deployment_Matrix|Deployment_Quickstart|Failover_DriversMasterKilled)$$
 SPARK_GO_TEST   = HEARTH_E2E_BINARY=$(CURDIR)/bin/hearth \
 	$(GO) test -tags e2e,spark -vet=off -count=1 -v -timeout $(SPARK_TIMEOUT) ./test/e2e/
 
@@ -314,16 +314,20 @@ spark-demo: build ## Build: run a PySpark job on a local cluster while killing t
 	@tools/install-spark.sh $(SPARK_VERSION)
 	@tools/spark-demo.py bin/hearth $(CACHE)/spark/$(SPARK_VERSION)/pyspark
 
+.PHONY: rig-tools
+rig-tools: curl netns-tools # the rig's users cannot run a Python from root's home directory
+	@PATH=/usr/sbin:/usr/bin:/sbin:/bin; $(call need,python3 useradd,python3 passwd)
+
 .PHONY: spark-test
-spark-test: build netns-tools ## End-to-end: test with real Spark (SPARK_VERSIONS=list, SPARK_TESTS=regexp)
+spark-test: build rig-tools ## End-to-end: test with real Spark (SPARK_VERSIONS=list, SPARK_TESTS=regexp)
 	@for version in $(SPARK_VERSIONS); do tools/install-spark.sh $$version; done
 	@HEARTH_E2E_SPARK='$(SPARK_VERSIONS)' $(SPARK_GO_TEST) -run '$(SPARK_TESTS)'
 
 .PHONY: spark-short
-spark-short: build netns-tools $(TOOLS)/gotestsum ## End-to-end: run a job and a failover with one Spark release
+spark-short: build rig-tools $(TOOLS)/gotestsum ## End-to-end: run two deployments, the install guide and a failover with one Spark release (needs root)
 	@tools/install-spark.sh $(SPARK_VERSION)
 	@HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(CURDIR)/bin/hearth \
-		$(call gotest,-tags e2e$(comma)spark -timeout $(SPARK_TIMEOUT) -run '$(SPARK_SHORT)' ./test/e2e/)
+		$(call gotest,-tags e2e$(comma)spark -short -timeout $(SPARK_TIMEOUT) -run '$(SPARK_SHORT)' ./test/e2e/)
 
 CHAOS      ?= 30m
 CHAOS_SEED ?=

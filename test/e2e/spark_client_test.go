@@ -47,20 +47,6 @@ func (s sparkInstall) sumJar(t testing.TB) string {
 	return jar
 }
 
-func TestSparkClientMode_JVM(t *testing.T) {
-	forEachSpark(t, func(t *testing.T, s sparkInstall) {
-		jar := s.sumJar(t)
-		c := newSparkCluster(t, size{}, s)
-		p := s.start(t, nil, "spark-submit", "--master", sparkURL(c.masters...), "--class", "Sum", jar)
-		result := p.awaitLog(t, `(app-\S+) computed (.*)\n`)
-		if got, want := result[2], "(0,166833) (1,166167) (2,166500)"; got != want {
-			t.Errorf("got %s, want %s", got, want)
-		}
-		p.succeed(t)
-		c.wantEnded(t, model.AppID(result[1]), model.AppFinished)
-	})
-}
-
 // Each release shares the workers with the next one. Neither driver says which it needs.
 func TestSparkClientMode_SeveralVersions(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s sparkInstall) {

@@ -14,18 +14,6 @@ import (
 // masterChanged is what a driver logs when another master takes over its application.
 const masterChanged = `Master has changed, new master is at`
 
-func TestSparkFailover_LeaderKilled(t *testing.T) {
-	forEachSpark(t, func(t *testing.T, s sparkInstall) {
-		c := newSparkCluster(t, size{}, s)
-		d := s.startDriver(t, sparkURL(c.masters...), nil)
-		d.during(t, func() {
-			c.leader(t).proc.kill9(t)
-			c.leader(t)
-		})
-		d.wantManaged(t, func() model.AppView { return c.describe(t, d.app) })
-	})
-}
-
 // The driver knows only the dead master, so another one has to dial it.
 func TestSparkFailover_DriversMasterKilled(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s sparkInstall) {

@@ -28,7 +28,7 @@ type sparkTopic struct {
 }
 
 var sparkTopics = []sparkTopic{
-	{"ClientMode", "client mode: PySpark, JVM, several versions", true},
+	{"ClientMode", "client mode: PySpark, several versions", true},
 	{"Masters", "any subset of masters", true},
 	{"Failover", "failover", true},
 	{"Resources", "cores, memory, GPUs, environment, queues", false},
