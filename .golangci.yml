@@ -87,6 +87,7 @@ linters:
             - "!$test"
             - "!**/test/testcluster/*.go"
             - "!**/test/testca/*.go"
+            - "!**/test/hungfile/*.go"
             - "!**/test/leaktest/*.go"
             - "!**/test/testtier/*.go"
           list-mode: lax

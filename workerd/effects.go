@@ -9,8 +9,10 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"sync"
 	"time"
 
+	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/supervisor"
@@ -111,31 +113,30 @@ func (a *agent) start(ctx context.Context, e startJob) {
 	began := time.Now()
 	select {
 	case a.slots <- struct{}{}:
-		defer func() { <-a.slots }()
 	case <-ctx.Done():
 		a.startFailed(context.WithoutCancel(ctx), e.Ref, ctx.Err())
 		return
 	}
+	release := sync.OnceFunc(func() { <-a.slots })
+	defer release()
 	k := a.supervisor.get()
 	if k == nil {
 		a.startFailed(context.WithoutCancel(ctx), e.Ref, supervisor.ErrDisconnected)
 		return
 	}
-	canceled := false
-	_ = a.do(context.WithoutCancel(ctx), func() {
-		if canceled = a.table.Killed(e.Ref); canceled {
-			a.perform(a.table.StartFailed(e.Ref, context.Canceled, false))
-		}
-	})
-	if canceled {
-		return // its replacement may already be running
+	if a.canceled(ctx, e.Ref) {
+		return
 	}
+	watched, stopWatching := context.WithCancel(ctx)
+	defer stopWatching()
+	a.jobs.Go(func() { a.watchStart(watched, k, e.Ref, release) })
 	req, err := a.prepare(e)
 	if err == nil {
-		err = a.checkDir(e.Launch)
-	}
-	if err == nil {
 		err = a.user.Assign(&req, e.program)
+	}
+	if err == nil && req.Leased {
+		a.leases.Need()
+		err = a.leases.Renew(ctx, k)
 	}
 	if err != nil {
 		a.startFailed(context.WithoutCancel(ctx), e.Ref, err)
@@ -144,15 +145,12 @@ func (a *agent) start(ctx context.Context, e startJob) {
 	if e.program != "" {
 		workdir.UseProgram(&req, e.program)
 	}
-	if req.Leased {
-		a.leases.Need()
-		if err := a.leases.Renew(ctx, k); err != nil {
-			a.startFailed(context.WithoutCancel(ctx), e.Ref, err)
-			return
-		}
+	if req.Leased && a.canceled(ctx, e.Ref) { // the preparation may have outlasted a lease
+		return
 	}
 	a.supervisor.used.Store(true)
 	started, err := k.Start(ctx, req)
+	stopWatching()
 	if errors.Is(err, supervisor.ErrDisconnected) {
 		err = errors.Join(reconcile.ErrSupervisorCrashed, err)
 	}
@@ -160,11 +158,39 @@ func (a *agent) start(ctx context.Context, e startJob) {
 		if ctx.Err() != nil { // the process may have started anyway
 			_ = k.Kill(context.WithoutCancel(ctx), e.Ref.String(), 0)
 		}
-		a.startFailed(context.WithoutCancel(ctx), e.Ref, err)
+		a.startFailed(context.WithoutCancel(ctx), e.Ref, withDirHint(e.Launch, err))
 		return
 	}
 	a.metrics.launched(time.Since(began))
 	_ = a.do(context.WithoutCancel(ctx), func() { a.perform(a.table.Started(e.Ref, started, time.Now())) })
+}
+
+// canceled ends a launch that has been killed, and reports whether it did. Its replacement may
+// already be running.
+func (a *agent) canceled(ctx context.Context, ref model.ExecutorRef) (canceled bool) {
+	_ = a.do(context.WithoutCancel(ctx), func() {
+		if canceled = a.table.Killed(ref); canceled {
+			a.perform(a.table.StartFailed(ref, context.Canceled, false))
+		}
+	})
+	return canceled
+}
+
+// watchStart handles a start that is slow or blocked, until ctx is canceled. It frees the start slot,
+// reports LAUNCHING so that the leader's launch deadline applies, and passes on a kill request.
+func (a *agent) watchStart(ctx context.Context, k Runner, ref model.ExecutorRef, release func()) {
+	if retry.Sleep(ctx, slowStart) != nil {
+		return
+	}
+	release()
+	_ = a.do(ctx, func() { a.table.FetchProgress(ref, "the process is slow to start; check for overload or a hung mount") })
+	for killed := true; killed; { // repeated, because the supervisor may not have the request yet
+		killed = false
+		a.watchKill(ctx, ref, func(error) { killed = true })
+		if killed {
+			_ = k.Kill(ctx, ref.String(), StopGrace)
+		}
+	}
 }
 
 func (a *agent) prepare(e startJob) (supervisor.StartRequest, error) {
@@ -174,15 +200,11 @@ func (a *agent) prepare(e startJob) (supervisor.StartRequest, error) {
 	return a.launcher.Prepare(e.Launch, a.masters.List())
 }
 
-// checkDir verifies the working directory that a submitter chose.
-func (a *agent) checkDir(o *model.LaunchRequest) error {
-	if o.Spec.Command.Dir == "" {
-		return nil
-	}
-	err := a.user.CheckDir(o.Spec.Command.Dir)
+// withDirHint adds the fix to an error about the working directory that a submitter chose.
+func withDirHint(o *model.LaunchRequest, err error) error {
 	switch {
-	case err == nil:
-		return nil
+	case o.Spec.Command.Dir == "" || supervisor.ReasonOf(err) != supervisor.ReasonBadDirectory:
+		return err
 	case model.IsDriver(o.Ref.App):
 		return fmt.Errorf("%w (change or omit --chdir)", err)
 	}

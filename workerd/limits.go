@@ -31,6 +31,7 @@ const (
 	orphanTimeout  = 20 * time.Second
 	gossipTimeout  = 3 * time.Second
 	leaderlessStop = 5 * time.Second // how long a stopping worker waits for a session
+	slowStart      = 2 * time.Second // after this, a start no longer counts against maxStartsInFlight
 	stallThreshold = time.Second     // a slower batch or journal sync blocks the session
 
 	// driverDialTimeout allows for two lost SYN packets, which Linux resends after 1 s and 3 s.

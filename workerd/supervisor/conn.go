@@ -150,7 +150,7 @@ func (s *Server) serveConn(a *agentConn) {
 
 // readRequests handles requests in order, except that a few starts run concurrently, so that one
 // can open its files while another forks. A start reserves its key before the next request is read,
-// so a following kill finds it.
+// so a following kill finds it. No request waits for a start, which may block indefinitely.
 func (s *Server) readRequests(a *agentConn, starts *sync.WaitGroup) error {
 	if err := unixsocket.CheckPeer(a.c); err != nil {
 		return err
@@ -187,9 +187,11 @@ func (s *Server) readRequests(a *agentConn, starts *sync.WaitGroup) error {
 			a.send(errorResponse(req.ID, err))
 			continue
 		}
-		slots <- struct{}{}
 		starts.Go(func() {
-			defer func() { <-slots }()
+			slots <- struct{}{}
+			release := sync.OnceFunc(func() { <-slots })
+			defer release()
+			defer time.AfterFunc(slowStart, release).Stop()
 			a.send(s.handleStart(e, req))
 		})
 	}

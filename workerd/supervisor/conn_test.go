@@ -23,9 +23,10 @@ func startRequest(dir string, n int) *request {
 // A slow start blocks neither other starts nor requests about its own key.
 func TestStart_Concurrent(t *testing.T) {
 	s := stubServer(t, t.TempDir())
-	forked := make(chan spawnSpec)
-	s.spawn = func(spec spawnSpec) (int, error) {
-		forked <- spec
+	forking, unblock := make(chan struct{}, 2), make(chan struct{})
+	s.spawn = func(spawnSpec) (int, error) {
+		forking <- struct{}{}
+		<-unblock
 		return 0, unix.EAGAIN
 	}
 	server, client := net.Pipe()
@@ -56,6 +57,7 @@ func TestStart_Concurrent(t *testing.T) {
 	recv()
 	dir := t.TempDir()
 	ask(startRequest(dir, 0))
+	<-forking
 	ask(startRequest(dir, 1)) // read while the first start is still blocked
 	ask(&request{ID: 10, Kill: &killRequest{Key: "a/1"}})
 	if resp := recv(); resp.ID != 10 || resp.Error != nil {
@@ -67,12 +69,13 @@ func TestStart_Concurrent(t *testing.T) {
 	if resp := recv(); resp.ID != 11 || ReasonOf(resp.Error) != ReasonDuplicateKey {
 		t.Errorf("duplicate start: got %+v", resp)
 	}
+	close(unblock)
+	got := map[uint64]Reason{}
 	for range 2 {
-		<-forked
-		if resp := recv(); ReasonOf(resp.Error) != ReasonSpawnFailed {
-			t.Errorf("failed start: got %+v", resp)
-		}
+		resp := recv()
+		got[resp.ID] = ReasonOf(resp.Error)
 	}
+	diff(t, "failed starts", got, map[uint64]Reason{2: ReasonSpawnFailed, 3: ReasonNotRunning}) // a killed entry is not forked
 	if err := client.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,8 @@
 //     it instead waits for the next agent to attach.
 //   - If the supervisor is killed, Pdeathsig kills the main processes. Orphans finds their
 //     descendants by HEARTH_WORKER_ID.
-//   - A process that kills its parent kills only itself. See package shim.
+//   - A process that kills its parent kills only itself. A start that blocks on a file system
+//     delays nothing else, and can be killed. See package shim.
 //   - The supervisor is a child subreaper, so every descendant stays in its process tree. It never
 //     touches a process outside that tree.
 //   - A reused PID is never signalled. Main processes are signalled only until they are reaped,

@@ -2,7 +2,11 @@
 
 package supervisor
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/hearthd/hearth/workerd/supervisor/shim"
+)
 
 // Reason classifies a rejected request.
 type Reason string
@@ -10,11 +14,11 @@ type Reason string
 // Reasons, in three groups: the process failed to start, the request is invalid, or the supervisor
 // cannot accept it.
 const (
-	ReasonCommandNotFound Reason = "command-not-found"
-	ReasonNotExecutable   Reason = "not-executable"
-	ReasonBadDirectory    Reason = "bad-directory"
+	ReasonCommandNotFound Reason = shim.CommandNotFound
+	ReasonNotExecutable   Reason = shim.NotExecutable
+	ReasonBadDirectory    Reason = shim.BadDirectory
 	ReasonOutputFailed    Reason = "output-failed"
-	ReasonSpawnFailed     Reason = "spawn-failed"
+	ReasonSpawnFailed     Reason = shim.SpawnFailed
 
 	ReasonInvalid      Reason = "invalid-request"
 	ReasonDuplicateKey Reason = "duplicate-key"

@@ -6,13 +6,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/supervisor/logfile"
 )
@@ -61,11 +59,13 @@ func (s *Server) handleStart(e *entry, req *request) *response {
 	return &response{ID: req.ID, Start: p}
 }
 
-// start returns once the process has called exec.
+// start returns once the process has called exec, or has been killed while that was blocked.
 func (s *Server) start(e *entry, req *StartRequest) (*Started, error) {
-	spec, err := s.prepareSpawn(e, req)
+	err := s.prepareSpawn(e, req)
 	if err == nil {
-		err = s.launch(e, spec)
+		if err = s.launch(e, req); err != nil {
+			logStartError(e, err)
+		}
 	}
 	if e.cgroup != nil {
 		e.cgroup.CloseFd()
@@ -131,39 +131,22 @@ func (s *Server) abandon(e *entry) {
 	s.active.Done()
 }
 
-// prepareSpawn resolves the program and opens the output streams and the cgroup. On error the caller must
-// call abandon.
-func (s *Server) prepareSpawn(e *entry, req *StartRequest) (spawnSpec, error) {
-	spec := spawnSpec{
-		argv: req.Argv, env: req.Env, dir: req.Dir, user: req.RunAs,
-		stdin: s.devNull.Fd(), cgroupFD: -1,
-	}
-	info, err := os.Stat(req.Dir)
-	if err == nil && !info.IsDir() {
-		err = fmt.Errorf("%s is not a directory", req.Dir)
-	}
-	if err != nil {
-		return spec, &Error{ReasonBadDirectory, err.Error()}
-	}
+// prepareSpawn opens the output streams and the cgroup. On error the caller must call abandon.
+func (s *Server) prepareSpawn(e *entry, req *StartRequest) (err error) {
 	for _, out := range []struct{ path, header string }{{req.Stdout, ""}, {req.Stderr, req.Header}} {
 		st, err := logfile.Open(out.path, outputOptions(req), &s.buffers)
 		if err != nil {
-			return spec, &Error{ReasonOutputFailed, err.Error()}
+			return &Error{ReasonOutputFailed, err.Error()}
 		}
 		st.Print(out.header)
 		e.streams = append(e.streams, st)
 	}
-	spec.stdout, spec.stderr = e.streams[0].Fd(), e.streams[1].Fd()
-	if spec.path, err = lookPath(req.Argv[0], req.Env, req.Dir); err != nil {
-		return spec, s.logStartError(e, err)
-	}
 	if s.limited.Load() {
 		if e.cgroup, err = s.cgroup.Create(e.key, e.limit); err != nil {
-			return spec, &Error{ReasonSpawnFailed, err.Error()}
+			return &Error{ReasonSpawnFailed, err.Error()}
 		}
-		spec.cgroupFD = e.cgroup.Fd()
 	}
-	return spec, nil
+	return nil
 }
 
 func outputOptions(req *StartRequest) logfile.Options {
@@ -178,40 +161,13 @@ func outputOptions(req *StartRequest) logfile.Options {
 	return opts
 }
 
-// launch spawns the process and records its PID before the reaper can see it.
-func (s *Server) launch(e *entry, spec spawnSpec) error {
-	s.reapMu.Lock()
-	defer s.reapMu.Unlock()
-	pid, err := s.spawn(spec)
-	if err != nil {
-		return s.logStartError(e, spawnError(spec, err))
-	}
-	stat, err := proc.ReadStat(pid)
-	if err != nil {
-		// An unreaped child always has a /proc entry, so /proc is unusable and the process cannot
-		// be tracked.
-		_ = unix.Kill(-pid, unix.SIGKILL)
-		return &Error{ReasonSpawnFailed, err.Error()}
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	e.proc = Proc{PID: pid, StartTicks: stat.StartTicks, BootID: s.info.Proc.BootID}
-	e.state = StateRunning
-	s.byPID[pid] = e
-	if stat.PPID != s.info.Proc.PID {
-		s.shims[stat.PPID], e.shim = e, stat.PPID
-	}
-	return nil
-}
-
-// logStartError appends err to the process's stderr file, where the user will look for it, and returns err.
-func (s *Server) logStartError(e *entry, err error) error {
+// logStartError appends err to the process's stderr file, where the user will look for it.
+func logStartError(e *entry, err error) {
 	text := err.Error()
 	if typed, ok := errors.AsType[*Error](err); ok {
 		text = typed.Detail
 	}
 	e.streams[1].Print("could not be started: " + model.RedactText(text) + "\n")
-	return err
 }
 
 // find returns the entry for key. The caller holds mu.

@@ -76,6 +76,8 @@ const (
 	orphanPoll      = 20 * time.Millisecond
 	acceptBackoff   = 50 * time.Millisecond
 	finalKillBound  = 5 * time.Second
+	slowStart       = 100 * time.Millisecond // after this, a start no longer counts against parallelStarts
+	scanWait        = 500 * time.Millisecond // maximum delay of a signal by a scan
 	leasePoll       = 100 * time.Millisecond // maximum delay of a lease expiry after a suspend
 	leaseIdle       = time.Hour              // check interval when no lease action is pending
 )

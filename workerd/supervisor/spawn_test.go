@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -15,39 +15,8 @@ import (
 	"github.com/hearthd/hearth/internal/cgroup"
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/workerd/supervisor/memlimit"
+	"github.com/hearthd/hearth/workerd/supervisor/shim"
 )
-
-func TestLookPath_UsesProcessEnvironment(t *testing.T) {
-	dir := t.TempDir()
-	program := filepath.Join(dir, "bin", "tool")
-	plain := filepath.Join(dir, "plain", "tool")
-	for path, mode := range map[string]os.FileMode{program: 0o700, plain: 0o600} {
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, nil, mode); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, c := range []struct {
-		name, word, path string
-		want             string
-		reason           Reason
-	}{
-		{"by PATH", "tool", "/nowhere:" + dir + "/bin", program, ""},
-		{"by a relative PATH", "tool", "bin", program, ""},
-		{"by a path relative to the directory", "./bin/tool", "", program, ""},
-		{"skips a non-executable match", "tool", dir + "/plain:" + dir + "/bin", program, ""},
-		{"only a non-executable match", "tool", dir + "/plain", "", ReasonNotExecutable},
-		{"without a PATH", "tool", "", "", ReasonCommandNotFound},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			got, err := lookPath(c.word, []string{"PATH=/ignored", "PATH=" + c.path}, dir)
-			diff(t, "path", got, c.want)
-			diff(t, "reason", ReasonOf(err), c.reason)
-		})
-	}
-}
 
 // cgroup2 creates a cgroup in any mounted v2 hierarchy. Grouping and killing need no controllers.
 func cgroup2(t *testing.T) string {
@@ -67,21 +36,34 @@ func cgroup2(t *testing.T) string {
 	return ""
 }
 
-func TestAwaitShim_WithoutResponse(t *testing.T) {
-	for script, crashed := range map[string]bool{"exit 2": true, "kill -KILL $$": false, "while :; do kill -STOP $$; done": false} {
-		r, w, err := os.Pipe()
+func TestLaunch_ShimWithoutResponse(t *testing.T) {
+	for script, want := range map[string]Reason{"exit 2": ReasonSpawnFailed, "kill -KILL $$": "", "while :; do kill -STOP $$; done": ""} {
+		s := stubServer(t, t.TempDir())
+		req := startRequest(t.TempDir(), 0).Start
+		e, err := s.reserve(req)
+		if err == nil {
+			err = s.prepareSpawn(e, req)
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		cmd := exec.CommandContext(t.Context(), "sh", "-c", script)
-		cmd.Stdout = w
-		if err := errors.Join(cmd.Start(), w.Close()); err != nil {
-			t.Fatal(err)
+		pid, reaped := 0, make(chan struct{})
+		s.spawn = func(spec spawnSpec) (int, error) {
+			pid, err = syscall.ForkExec("/bin/sh", []string{"sh", "-c", script}, &syscall.ProcAttr{Files: spec})
+			go func() {
+				defer close(reaped)
+				_ = unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil)
+				s.reapMu.Lock()
+				defer s.reapMu.Unlock()
+				close(s.reapOne(pid).exited)
+			}()
+			return pid, err
 		}
-		if pid, err := awaitShim(r, cmd.Process.Pid); (err != nil) != crashed || !crashed && pid != cmd.Process.Pid {
-			t.Errorf("%s: got PID %d and %v, want an error = %t", script, pid, err, crashed)
-		}
-		_, _ = cmd.Wait(), r.Close()
+		diff(t, script, ReasonOf(s.launch(e, req)), want)
+		diff(t, "main process", e.proc.PID, pid)
+		_ = e.proc.id().Signal(unix.SIGKILL) // it may have exited
+		<-reaped
+		s.abandon(e)
 	}
 }
 
@@ -103,17 +85,25 @@ func TestSpawn_IntoCgroup(t *testing.T) {
 	stop := make(chan struct{})
 	defer close(stop)
 	go sp.run(stop)
-	pid, err := sp.spawn(spawnSpec{
-		path: "/bin/sh", argv: []string{"sh", "-c", "setsid sleep 300 & sleep 300"}, env: os.Environ(), dir: "/",
-		stdin: fd, stdout: fd, stderr: fd, cgroupFD: cg.Fd(),
-	})
-	cg.CloseFd()
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
+		t.Fatal(err)
+	}
+	socket := os.NewFile(uintptr(pair[0]), "shim")
+	_, err = sp.spawn(spawnSpec{fd, fd, fd, uintptr(pair[1]), uintptr(cg.Fd())})
+	cg.CloseFd()
+	c := shim.Command{Dir: "/", Argv: []string{"sh", "-c", "setsid sleep 300 & sleep 300"}, Env: os.Environ(), InCgroup: true}
+	_, writeErr := socket.WriteString(c.Encode())
+	if err := errors.Join(err, writeErr, unix.Close(pair[1])); err != nil {
+		t.Fatal(err)
+	}
+	started, err := shim.ReadResult(socket)
+	if err := errors.Join(err, socket.Close()); err != nil {
 		t.Fatal(err)
 	}
 	poll(t, "three processes are in the cgroup", func() bool { return len(cg.PIDs()) == 3 })
 	diff(t, "reader", tree.Group("app/0").PIDs(), cg.PIDs())
-	main, err := proc.ReadStat(pid)
+	main, err := proc.ReadStat(started.PID)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -110,7 +110,7 @@ func (s *Server) stopProcesses(e *entry) {
 	backoff := retry.New(firstMemberPoll, lastMemberPoll)
 	for !s.nothingLeft(e) {
 		poll := backoff.Next()
-		left, err := s.members(e)
+		left, err := s.scan(e, signalled)
 		s.mu.Lock()
 		reaped, killAt, reapedChan := e.reaped, e.killAt, s.reaped
 		s.mu.Unlock()
@@ -148,6 +148,45 @@ func (s *Server) stopProcesses(e *entry) {
 		}
 		if e.await(wait, reaped, reapedChan) {
 			backoff.Reset()
+		}
+	}
+}
+
+// scan returns the live processes of e. Reading /proc blocks if a process hangs in the kernel with a
+// lock held, so scan meanwhile signals those of e's processes that need no scan. It returns early if
+// that leaves none.
+func (s *Server) scan(e *entry, signalled map[proc.ID]bool) ([]proc.Stat, error) {
+	var left []proc.Stat
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		left, err = s.members(e)
+		done <- err
+	}()
+	tick := time.NewTicker(scanWait)
+	defer tick.Stop()
+	group := 0 // the process group that got SIGTERM
+	for {
+		select {
+		case err := <-done:
+			for _, p := range left {
+				signalled[p.ID] = signalled[p.ID] || p.PGID == group
+			}
+			return left, err
+		case <-tick.C:
+		}
+		s.mu.Lock()
+		gone, hard, main := e.gone, !time.Now().Before(e.killAt), e.proc.id()
+		s.mu.Unlock()
+		switch {
+		case gone:
+			return nil, nil
+		case hard:
+			s.kill(e, nil)
+		case !signalled[main]:
+			if s.terminate(e, nil, signalled); signalled[main] && !e.manages {
+				group = main.PID
+			}
 		}
 	}
 }

@@ -133,7 +133,7 @@ func (u *Account) Environ(own []string) []string {
 	var out []string
 	for _, kv := range own {
 		switch name, value, _ := strings.Cut(kv, "="); {
-		case name == "PATH": // the supervisor searches PATH as root, so drop inaccessible entries
+		case name == "PATH": // an inaccessible entry would turn "not found" into "permission denied"
 			out = append(out, "PATH="+strings.Join(slices.DeleteFunc(filepath.SplitList(value), u.cannotEnter), ":"))
 		case slices.Contains([]string{"HOME", "USER", "LOGNAME", "MAIL"}, name), strings.HasPrefix(name, "XDG_"):
 		default:
@@ -144,22 +144,7 @@ func (u *Account) Environ(own []string) []string {
 }
 
 func (u *Account) cannotEnter(dir string) bool {
-	return errors.Is(u.CheckDir(dir), fs.ErrPermission)
-}
-
-// CheckDir returns an error unless the account can enter dir.
-func (u *Account) CheckDir(dir string) error {
-	err := u.impersonate(func() error { _, err := os.Stat(dir + "/."); return err })
-	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
-		err = pathErr.Err
-	}
-	switch {
-	case err == nil:
-		return nil
-	case u != nil:
-		return fmt.Errorf("working directory %s: %w for user %s", dir, err, u.Name)
-	}
-	return fmt.Errorf("working directory %s: %w", dir, err)
+	return errors.Is(u.impersonate(func() error { _, err := os.Stat(dir + "/."); return err }), fs.ErrPermission)
 }
 
 func (u *Account) credentials() *supervisor.User {

@@ -1,11 +1,16 @@
-// Package shim is the parent process of one executor. A job that kills its parent then kills only
-// itself, and not the supervisor with the worker's other jobs.
+// Package shim starts one executor and is its parent process. This isolates the supervisor from the
+// job in two ways:
+//
+//   - A job that kills its parent kills only itself, and not the worker's other jobs.
+//   - Only the shim uses the job's paths, which may be on a hung mount. The supervisor can kill a
+//     blocked shim. It could not cancel a system call of its own, and a blocked exec would stop it
+//     entirely: Go forks with vfork, and the garbage collector waits for that to return.
 //
 // Any binary that imports this package becomes a shim when its argv[0] is Name. The shim reads a Command
-// from descriptor 3 until EOF and starts it in a new process group. It responds with the PID, or with
-// the negated errno of the exec, in decimal. It waits for the process to exit, and then exits without
-// reaping it. The supervisor, which is a child subreaper, inherits the zombie and so gets the real exit
-// status. Pdeathsig kills the process if the shim dies.
+// from descriptor 3, starts it in a new process group and writes a Result. It then waits until the
+// supervisor has closed the socket and the process has exited, and exits without reaping it. The
+// supervisor, which is a child subreaper, inherits the zombie and so gets the real exit status.
+// Pdeathsig kills the process if the shim dies.
 //
 // The package is Linux only.
 package shim

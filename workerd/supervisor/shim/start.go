@@ -1,0 +1,140 @@
+//go:build linux
+
+package shim
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"runtime"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// start returns after the exec. Any step may block for as long as a file system does.
+func start(c Command) Result {
+	program, failure := resolveAsUser(c)
+	if failure.Reason != "" {
+		return failure
+	}
+	pid, err := syscall.ForkExec(program, c.Argv, &syscall.ProcAttr{
+		Dir: c.Dir, Env: c.Env, Files: []uintptr{0, 1, 2},
+		Sys: &syscall.SysProcAttr{
+			Setpgid: true, Pdeathsig: syscall.SIGKILL, Credential: c.User, UseCgroupFD: c.InCgroup, CgroupFD: cgroupFD,
+		},
+	})
+	if err != nil {
+		return execFailure(program, c, err)
+	}
+	return Result{PID: pid}
+}
+
+// resolveAsUser is resolve with the file system permissions of c.User. It uses another thread,
+// because a change of credentials would clear the main thread's Pdeathsig.
+func resolveAsUser(c Command) (program string, failure Result) {
+	u := c.User
+	if u == nil {
+		return resolve(c)
+	}
+	groups := make([]int, len(u.Groups))
+	for i, g := range u.Groups {
+		groups[i] = int(g)
+	}
+	if err := syscall.Setgroups(groups); err != nil {
+		return "", execFailure(c.Argv[0], c, err)
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		runtime.LockOSThread() // never unlocked, so the runtime discards the thread
+		// These calls do not report failure. The exec checks the permissions again.
+		_, _ = syscall.Setfsgid(int(u.Gid)), syscall.Setfsuid(int(u.Uid))
+		program, failure = resolve(c)
+	}()
+	<-done
+	return program, failure
+}
+
+// resolve checks the working directory and finds the program.
+func resolve(c Command) (program string, failure Result) {
+	if _, err := os.Stat(c.Dir + "/."); err != nil {
+		detail := "working directory " + c.Dir + ": " + errors.Unwrap(err).Error()
+		if c.User != nil {
+			detail += " for user " + strconv.Itoa(int(c.User.Uid))
+		}
+		return "", failed(BadDirectory, detail)
+	}
+	return lookPath(c.Argv[0], c.Env, c.Dir)
+}
+
+// lookPath is like exec.LookPath but uses the child's PATH and working directory.
+func lookPath(word string, env []string, dir string) (program string, failure Result) {
+	absolute := func(name string) string {
+		if path.IsAbs(name) {
+			return name
+		}
+		return path.Join(dir, name)
+	}
+	if strings.Contains(word, "/") {
+		return absolute(word), checkProgram(absolute(word))
+	}
+	failure = failed(CommandNotFound, strconv.Quote(word)+" is not in the PATH of the process")
+	for _, in := range pathOf(env) {
+		candidate := path.Join(absolute(in), word) // an empty element is the current directory
+		switch f := checkProgram(candidate); {
+		case f.Reason == "":
+			return candidate, f
+		case f.Reason != CommandNotFound && failure.Reason == CommandNotFound:
+			failure = f
+		}
+	}
+	return "", failure
+}
+
+func pathOf(env []string) []string {
+	list := ""
+	for _, kv := range env {
+		if value, ok := strings.CutPrefix(kv, "PATH="); ok {
+			list = value
+		}
+	}
+	if list == "" {
+		return nil
+	}
+	return strings.Split(list, ":")
+}
+
+// checkProgram returns the zero Result if name looks executable.
+func checkProgram(name string) Result {
+	info, err := os.Stat(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR):
+		return failed(CommandNotFound, name+" does not exist")
+	case err != nil:
+		return failed(NotExecutable, err.Error())
+	case !info.Mode().IsRegular():
+		return failed(NotExecutable, name+" is not a regular file")
+	case info.Mode().Perm()&0o111 == 0:
+		return failed(NotExecutable, name+" has no execute permission")
+	}
+	return Result{}
+}
+
+// execFailure translates an exec error for a program that is known to exist.
+func execFailure(program string, c Command, err error) Result {
+	switch {
+	case errors.Is(err, syscall.ENOENT):
+		return failed(CommandNotFound, program+": its interpreter does not exist")
+	case errors.Is(err, syscall.ENOEXEC):
+		return failed(NotExecutable, program+": invalid executable format (wrong architecture or missing #! line)")
+	case errors.Is(err, syscall.EACCES):
+		return failed(NotExecutable, program+": permission denied")
+	case errors.Is(err, syscall.E2BIG):
+		return failed(SpawnFailed, program+": command line and environment are too long")
+	case errors.Is(err, syscall.EPERM) && c.User != nil:
+		return failed(SpawnFailed, program+": the supervisor may not run programs as user "+strconv.Itoa(int(c.User.Uid)))
+	}
+	return failed(SpawnFailed, program+": "+err.Error())
+}
