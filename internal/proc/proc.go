@@ -9,6 +9,8 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
@@ -118,8 +120,8 @@ func Scan() ([]Stat, error) {
 	return stats, nil
 }
 
-// Environ returns the initial environment of a process. It returns nil if the process is exiting
-// or belongs to another user.
+// Environ returns the initial environment of a process. It returns nil if the process is exiting,
+// belongs to another user or hangs in the kernel.
 func Environ(pid int) []string { return readStrings(pid, "environ") }
 
 // Cmdline returns the arguments of a process, or nil if they cannot be read.
@@ -128,11 +130,45 @@ func Cmdline(pid int) []string { return readStrings(pid, "cmdline") }
 // readStrings reads a NUL-separated file. It bypasses procfs, which truncates at 1 MiB and could
 // drop the variable that a caller is looking for. execve(2) bounds the size.
 func readStrings(pid int, file string) []string {
-	b, err := os.ReadFile(path(pid, file))
-	if err != nil || len(b) == 0 {
+	b := readWithin(path(pid, file), memoryReadTimeout)
+	if len(b) == 0 {
 		return nil
 	}
 	return strings.Split(strings.TrimRight(string(b), "\x00"), "\x00")
+}
+
+// memoryReadTimeout limits a read of a process's memory. That needs a lock, which the process may hold
+// while it waits for a hung mount.
+const memoryReadTimeout = 5 * time.Second
+
+// overdue holds the names of the files with a read that has timed out and not yet returned.
+var overdue sync.Map //nolint:gochecknoglobals // the blocked threads belong to the whole process
+
+// readWithin returns a file's content, or nil after an error or timeout. A read cannot be canceled, so
+// later calls return nil immediately until it has returned.
+func readWithin(name string, timeout time.Duration) []byte {
+	if _, blocked := overdue.Load(name); blocked {
+		return nil
+	}
+	done := make(chan []byte, 1)
+	go func() {
+		b, err := os.ReadFile(name)
+		if err != nil {
+			b = nil
+		}
+		done <- b
+	}()
+	select {
+	case b := <-done:
+		return b
+	case <-time.After(timeout):
+	}
+	overdue.Store(name, true)
+	go func() {
+		<-done
+		overdue.Delete(name)
+	}()
+	return nil
 }
 
 // Catches reports whether a process has installed a handler for sig.

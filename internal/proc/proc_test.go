@@ -4,11 +4,15 @@ package proc
 
 import (
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	"github.com/prometheus/procfs"
+
+	"github.com/hearthd/hearth/test/hungfile"
 )
 
 // parseStat reads line as the stat file of process 77.
@@ -70,6 +74,22 @@ func TestStat_Dead(t *testing.T) {
 	} {
 		if got := c.stat.Dead(); got != c.want {
 			t.Errorf("%s: Dead() = %v", c.name, got)
+		}
+	}
+}
+
+func TestReadWithin_BlockedFile(t *testing.T) {
+	f := hungfile.New(t, "content")
+	// The second read must not wait again.
+	for _, timeout := range []time.Duration{time.Millisecond, time.Hour} {
+		if got := readWithin(f.Path, timeout); got != nil {
+			t.Errorf("read %q from a blocked file", got)
+		}
+	}
+	f.Release()
+	for deadline := time.Now().Add(time.Minute); string(readWithin(f.Path, time.Minute)) != "content"; runtime.Gosched() {
+		if time.Now().After(deadline) {
+			t.Fatal("the file stays unreadable after it was released")
 		}
 	}
 }
