@@ -94,10 +94,22 @@ func Open(dir string, budget int64, log hclog.Logger, read Source, openLocal fun
 	return c, nil
 }
 
-// Close cancels all transfers and waits for them.
+// closeWait limits how long Close waits. A copy from a hung mount cannot be canceled.
+const closeWait = 2 * time.Second
+
+// Close cancels all transfers and waits up to closeWait for them.
 func (c *Cache) Close() {
 	c.cancel()
-	c.wg.Wait()
+	done := make(chan struct{})
+	go func() {
+		c.wg.Wait()
+		close(done)
+	}()
+	select {
+	case <-done:
+	case <-time.After(closeWait):
+		c.log.Warn("a copy of a local program or artifact is blocked; check for a hung mount")
+	}
 }
 
 // content describes a file to fetch.

@@ -413,3 +413,22 @@ func testAccount(t *testing.T) (u *workdir.Account, dir string) {
 func testLogger(t *testing.T) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: t.Output()})
 }
+
+func TestClose_DoesNotWaitForBlockedCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, data := programOf("on a hung mount")
+		o.Spec.Program.Path = "/mnt/program"
+		c, mounted := testCache(t, 1<<20, sourceOf(data)), make(chan struct{})
+		defer close(mounted)
+		c.openLocal = func(string) (*os.File, error) {
+			<-mounted
+			return nil, os.ErrNotExist
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, _, err := c.Program(ctx, o, func() {}); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want a timeout", err)
+		}
+		c.Close() // synctest fails on a deadlock
+	})
+}
