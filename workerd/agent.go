@@ -324,6 +324,9 @@ func (a *agent) Welcome(ctx context.Context, leader string, w *model.WorkerWelco
 			err = fmt.Errorf("welcome from %s: %w", leader, err)
 			return
 		}
+		if a.leases.Expired() { // this Welcome is about to renew it
+			a.table.LeaseExpired()
+		}
 		a.up, a.leader, a.foreign = up, leader, model.ClusterIdentity{}
 		a.stop.notified, a.stop.leaveSent = false, false
 		if err := a.masters.Update(w.Masters); err != nil {

@@ -152,7 +152,7 @@ func (a *agent) start(ctx context.Context, e startJob) {
 	started, err := k.Start(ctx, req)
 	stopWatching()
 	if errors.Is(err, supervisor.ErrDisconnected) {
-		err = errors.Join(reconcile.ErrSupervisorCrashed, err)
+		return // replaceSupervisor reports it, once it has killed whatever was started
 	}
 	if err != nil {
 		if ctx.Err() != nil { // the process may have started anyway

@@ -3,6 +3,7 @@
 package workerd
 
 import (
+	"net/http"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -147,4 +148,38 @@ func TestSingleton_KilledWhileWorkerSuspended(t *testing.T) {
 		}
 		return s.report(ref(0)).State == model.ExecutorLost
 	})
+}
+
+// The leader may have replaced the singleton during the partition. Its kill request comes after the
+// Welcome, which renews the lease.
+func TestSingleton_LaunchDoesNotOutliveLease(t *testing.T) {
+	t.Parallel()
+	script, download := []byte("#!/bin/sh\nexec sleep 1000\n"), make(chan struct{})
+	url := startServer(t, func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case <-download:
+			_, _ = w.Write(script)
+		case <-r.Context().Done():
+		}
+	})
+	leader := newFakeLeader(t)
+	newRig(t, leader.addr)
+	s := leader.welcomed(3)
+	o := s.launch(ref(0), "./bin/driver")
+	o.Spec.Disconnect, o.Spec.Artifacts = model.DisconnectSingleton, []model.Artifact{artifactAt(url+"/driver", script)}
+	s.send(model.WorkerDown{Launch: o})
+	s.reported(ref(0), model.ExecutorLaunching)
+	s.singleton(ref(1), "/bin/sleep", "1000")
+	running := s.reported(ref(1), model.ExecutorRunning).PID
+
+	leader.set(func() { leader.silent, leader.leads = true, false })
+	waitExited(t, running) // the lease has expired
+	leader.set(func() { leader.silent, leader.leads = false, true })
+	s2 := leader.welcomed(3)
+	s2.run(ref(2), "/bin/true")
+	s2.reported(ref(2), model.ExecutorExited) // the lease is renewed
+	close(download)
+	if got := s2.reported(ref(0), model.ExecutorLost); got.PID != 0 || got.Reason != reconcile.ReasonSingleton {
+		t.Errorf("report %+v, want no process", got)
+	}
 }

@@ -41,25 +41,28 @@ func newSupervisorConn(log hclog.Logger, open OpenRunner, workerID string) *supe
 	return &supervisorConn{log: log, open: open, workerID: workerID}
 }
 
-// connect attaches to a supervisor or starts one, and returns its process list.
-func (k *supervisorConn) connect(ctx context.Context, known []supervisor.Proc) ([]supervisor.Entry, error) {
+// connect attaches to a supervisor or starts one, and returns it with its process list.
+func (k *supervisorConn) connect(ctx context.Context, known []supervisor.Proc) (Runner, []supervisor.Entry, error) {
 	ctx, cancel := context.WithTimeout(ctx, orphanTimeout+supervisorCallTimeout)
 	defer cancel()
 	c, err := k.open(ctx, k.workerID, known)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	entries, err := c.List(ctx)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("list processes: %w", err), c.Close())
+		return nil, nil, errors.Join(fmt.Errorf("list processes: %w", err), c.Close())
 	}
-	k.mu.Lock()
-	k.client = c
-	k.mu.Unlock()
 	info := c.Info()
 	k.log.Info("supervisor attached", "pid", info.Proc.PID, "processes", len(entries),
 		"memory_limits", info.MemoryLimits, "why", info.MemoryLimitsWhy)
-	return entries, nil
+	return c, entries, nil
+}
+
+func (k *supervisorConn) set(c Runner) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.client = c
 }
 
 // get returns the connection, nil while there is none.
@@ -118,12 +121,13 @@ func (a *agent) replaceSupervisor(c Runner) {
 	known := a.table.Processes()
 	a.jobs.Go(func() {
 		_ = c.Close()
-		entries, err := k.connect(a.jobCtx, known)
+		next, entries, err := k.connect(a.jobCtx, known)
 		_ = a.do(context.WithoutCancel(a.jobCtx), func() {
 			if err != nil {
 				a.fail = fmt.Errorf("replace the supervisor: %w", err)
 				return
 			}
+			k.set(next) // not earlier, or Reattach would report a process that has just started as lost
 			a.perform(a.table.Reattach(slices.DeleteFunc(entries, isShuffleService), time.Now()))
 			if a.shuffle != nil {
 				a.shuffle.notify()

@@ -427,10 +427,11 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		a.launcher.Bind, a.launcher.Advertise = w.cfg.Bind, w.cfg.Advertise
 	}
 	a.table.Restore(p.journal.Records)
-	entries, err := p.supervisor.connect(ctx, a.table.Processes())
+	runner, entries, err := p.supervisor.connect(ctx, a.table.Processes())
 	if err != nil {
 		return err
 	}
+	p.supervisor.set(runner)
 	if a.shuffle, err = w.newShuffleManager(ctx, a, entries); err != nil {
 		return errors.Join(err, p.supervisor.close()) //nolint:contextcheck // it must stop even if ctx is canceled
 	}

@@ -17,9 +17,6 @@ import (
 // ReasonSingleton is the exit reason of a singleton whose lease expired.
 const ReasonSingleton = "terminated by disconnect policy (singleton): the worker had no leader contact for half of singleton_lease"
 
-// ErrSupervisorCrashed marks a start request that was in flight when the supervisor died.
-var ErrSupervisorCrashed = errors.New(model.ReasonSupervisorCrashed)
-
 // exitReport converts a process exit to the executor's final report. A process that exited before
 // the shutdown signal keeps its exit status.
 func (e *executor) exitReport(x supervisor.Exit) model.ExecutorReport {

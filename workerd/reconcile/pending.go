@@ -80,6 +80,7 @@ func (t *Table) CancelHandOver() []Effect {
 func (t *Table) resume(e *executor) []Effect {
 	t.record(state.Record{Kind: state.RecordResumed, Ref: e.ref}) // after a crash it is now LOST like any other launch
 	e.starting, e.fetch.handedOver = true, false
+	e.singleton = e.fetch.request.Spec.Disconnect.Singleton()
 	t.log.Info("resuming launch after planned restart", "app", e.ref.App, "executor", e.ref.Executor)
 	return t.relaunch(e)
 }
@@ -89,6 +90,16 @@ func (t *Table) relaunch(e *executor) []Effect {
 		return t.StartFailed(e.ref, ErrKilledDuringFetch, false)
 	}
 	return []Effect{{Kind: EffectStart, Ref: e.ref, Launch: e.fetch.request}}
+}
+
+// LeaseExpired cancels the launches of singletons that have no process yet. The leader may have
+// replaced them, and the supervisor would start them under the next lease.
+func (t *Table) LeaseExpired() {
+	for _, e := range t.sorted() {
+		if e.singleton && e.starting {
+			t.requestKill(e, killIntent{reason: ReasonSingleton, infra: true}) // no effect while starting
+		}
+	}
 }
 
 // Fetching queues a LAUNCHING report for an executor that is waiting for a download.

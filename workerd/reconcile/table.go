@@ -3,7 +3,6 @@
 package reconcile
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -45,6 +44,7 @@ type executor struct {
 	kind      model.AppKind
 	memoryMiB int64
 	report    model.ExecutorReport // current state
+	singleton bool                 // valid while starting
 	starting  bool                 // no process yet
 	settleAt  time.Time            // when a surviving process becomes RUNNING; zero for never
 	kill      *killIntent          // nil unless a kill was requested
@@ -125,6 +125,7 @@ func (t *Table) Launch(o *model.LaunchRequest) []Effect {
 		return nil
 	}
 	e := &executor{ref: o.Ref, kind: o.Spec.Kind, memoryMiB: o.MemoryMiB, stopIfIsolated: o.StopIfIsolated, starting: true}
+	e.singleton = o.Spec.Disconnect.Singleton()
 	e.report = model.ExecutorReport{Ref: o.Ref, State: model.ExecutorLaunching, ExitCode: -1}
 	if needsFetch(o) {
 		e.fetch = &pendingFetch{request: o}
@@ -262,9 +263,9 @@ func (t *Table) StartFailed(ref model.ExecutorRef, err error, outage bool) []Eff
 			Ref: ref, State: model.ExecutorKilled, Cause: model.CauseKill, ExitCode: -1,
 			Reason: withReason("killed before it was started", e.kill.reason),
 		})
-	case errors.Is(err, ErrSupervisorCrashed) && e.kill == nil:
-		return t.finish(e, lost(ref, model.ReasonSupervisorCrashed))
-	case outage || e.kill != nil:
+	case e.kill != nil:
+		return t.finish(e, lost(ref, e.kill.reason))
+	case outage:
 		return t.finish(e, lost(ref, clip(err.Error())))
 	}
 	return t.finish(e, startFailure(ref, err))

@@ -69,6 +69,13 @@ func (c *LeaseTracker) Need() { c.needed.Store(true) }
 // Needed reports whether Need was ever called. Until then the supervisor needs no renewals.
 func (c *LeaseTracker) Needed() bool { return c.needed.Load() }
 
+// Expired reports whether the worker has had a lease and no longer has one.
+func (c *LeaseTracker) Expired() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.lease.TermAt != 0 && c.now() >= c.lease.TermAt
+}
+
 // Changed receives a value when the caller should call Renew.
 func (c *LeaseTracker) Changed() <-chan struct{} { return c.changed }
 
