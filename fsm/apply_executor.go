@@ -125,8 +125,11 @@ func classifyExit(e *model.Executor, rep model.ExecutorReport) exitStatus {
 	if !e.State.Live() && end.cause != model.CauseClean && end.cause != model.CauseInfra {
 		end.cause = model.CauseKill
 		if e.Cause != model.CauseNone {
-			// The kill was for a start failure, so keep that cause.
+			// The kill was for a missed launch deadline, so keep that cause.
 			end.state, end.cause, end.reason = model.ExecutorFailed, e.Cause, e.Reason
+		}
+		if e.Cause == model.CauseInfra {
+			end.state = model.ExecutorLost
 		}
 	}
 	return end
@@ -149,18 +152,27 @@ func (t *tx) confirmExecutors(p *replogv1.ConfirmExecutors) Result {
 	return Result{App: a.ID}
 }
 
+// expireExecutors gives up on launches that their workers did not acknowledge. A singleton may still
+// start, so it is killed instead, and keeps its place until it has exited or its lease has expired.
 func (t *tx) expireExecutors(p *replogv1.ExpireExecutors) Result {
 	for _, x := range p.GetExecutors() {
 		ref := model.ExecutorRef{App: model.AppID(x.GetApp()), Executor: model.ExecutorID(x.GetExecutor())}
-		if e, _, alive := t.currentAttempt(ref); alive {
-			if e.ChangeIndex == x.GetChangeIndex() {
+		if e, d, alive := t.currentAttempt(ref); alive {
+			switch {
+			case e.ChangeIndex != x.GetChangeIndex():
+			case !d.Spec.Disconnect.Singleton():
 				t.loseAttempt(e, x.GetReason(), false)
+			case e.State.Live():
+				t.moveAttempt(d, e.ID, model.ExecutorKilling, x.GetReason()).Cause = model.CauseInfra
 			}
 			continue
 		}
-		e, a, alive := t.findExecutor(ref)
-		if alive && e.ChangeIndex == x.GetChangeIndex() {
+		switch e, a, alive := t.findExecutor(ref); {
+		case !alive || e.ChangeIndex != x.GetChangeIndex():
+		case !a.Spec.Disconnect.Singleton():
 			t.lose(a, e.ID, x.GetReason())
+		case e.State.Live():
+			t.moveExecutor(a, e.ID, model.ExecutorKilling, x.GetReason()).Cause = model.CauseInfra
 		}
 	}
 	return Result{}

@@ -144,7 +144,7 @@ func (c *checker) checkApp(a *model.App) {
 	if !slices.Contains(model.AppStates(), a.State) {
 		c.bad("application %s: state %q", a.ID, a.State)
 	}
-	live, cores, leaving := map[int]int{}, 0, 0
+	live, stopping, cores, leaving := map[int]int{}, 0, 0, 0
 	c.s.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
 		cores += e.Cores
 		if e.Leaving {
@@ -152,9 +152,17 @@ func (c *checker) checkApp(a *model.App) {
 		}
 		if e.State.Live() {
 			live[e.Profile]++
+		} else {
+			stopping++
 		}
 		return true
 	})
+	if stopping != a.Stopping {
+		c.bad("application %s: counts %d stopping executors; recomputed %d", a.ID, a.Stopping, stopping)
+	}
+	if leaving > 0 && a.Spec.Disconnect.Singleton() {
+		c.bad("application %s: is a singleton, but %d of its cores are released for replacements", a.ID, leaving)
+	}
 	if !maps.Equal(live, a.Live) || cores != a.CoresGranted || leaving != a.CoresLeaving {
 		c.bad("application %s: counts live %v and %d cores (%d leaving); recomputed %v, %d and %d", a.ID, a.Live, a.CoresGranted, a.CoresLeaving, live, cores, leaving)
 	}

@@ -35,6 +35,12 @@ func TestInvariants_DetectViolations(t *testing.T) {
 		{"usage too high", func(t *tx) { t.editUsage("w1").Cores++ }, "recorded usage is"},
 		{"orphaned usage", func(t *tx) { t.editUsage("w9").Cores++ }, "usage without executors"},
 		{"an application miscounts its live executors", app(func(a *model.App) { a.Live[0]++ }), "counts live"},
+		{"an application miscounts its stopping executors", app(func(a *model.App) { a.Stopping++ }), "stopping executors"},
+		{"a singleton is replaced before it stops", func(t *tx) {
+			a, _ := t.findApp(sampleApp)
+			t.editApp(a.Number).Spec.Disconnect = model.DisconnectSingleton
+			t.moveExecutor(a, 0, model.ExecutorDecommissioning, "")
+		}, "is a singleton"},
 		{"an application miscounts its cores", app(func(a *model.App) { a.CoresGranted-- }), "counts live"},
 		{"an ended application has live executors", app(func(a *model.App) { a.State = model.AppKilled }), "with live executors"},
 		{"a waiting application has had executors", app(func(a *model.App) { a.State = model.AppWaiting }), "is WAITING but"},

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -270,14 +271,15 @@ func TestApply_RandomCommands(t *testing.T) {
 		entries := uint64(rapid.IntRange(1, 50).Draw(rt, "entries"))
 		for index := uint64(1); index <= entries; index++ {
 			tick += int64(rapid.SampledFrom([]int{0, 1, 500, 2000, 11_000, 700_000}).Draw(rt, "pass"))
-			entry, err := EncodeBatch(gen{rt, a.View()}.batch(tick, index))
+			cmds := gen{rt, a.View()}.batch(tick, index)
+			entry, err := EncodeBatch(cmds)
 			if err != nil {
 				rt.Fatal(err)
 			}
 			before := a.View()
 			oa, err := a.Apply(index, entry)
 			if err == nil {
-				err = checkTerminations(before, a.View(), oa.Terminations)
+				err = errors.Join(checkTerminations(before, a.View(), oa.Terminations), checkSingletons(before, a.View(), cmds))
 			}
 			if err != nil {
 				rt.Fatal(err)

@@ -215,9 +215,13 @@ func (t *tx) moveExecutor(a *model.App, id model.ExecutorID, state model.Executo
 	t.enter(e, state, reason)
 	switch {
 	case wasLive && !state.Live():
-		t.countLive(t.editApp(a.Number), e.Profile, -1)
+		app := t.editApp(a.Number)
+		t.countLive(app, e.Profile, -1)
+		app.Stopping++
 	case !wasLive && state.Live():
-		t.countLive(t.editApp(a.Number), e.Profile, 1)
+		app := t.editApp(a.Number)
+		t.countLive(app, e.Profile, 1)
+		app.Stopping--
 	}
 	switch state { //nolint:exhaustive // other states do not affect Leaving
 	case model.ExecutorDecommissioning:
@@ -280,6 +284,8 @@ func (t *tx) endExecutor(a *model.App, id model.ExecutorID, how exitStatus) {
 	before := e.State
 	if before.Live() {
 		t.countLive(app, e.Profile, -1)
+	} else {
+		app.Stopping--
 	}
 	app.CoresGranted -= e.Cores
 	if e.Leaving {

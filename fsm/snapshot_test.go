@@ -189,7 +189,7 @@ func TestSnapshot_WriteError(t *testing.T) {
 func TestRestore_GoldenSnapshots(t *testing.T) {
 	t.Parallel()
 	for format, hash := range map[string]string{
-		"format-1": "00b39bfb4ab3ef515e29bfd4572a3f24",
+		"format-1": "476ac10ce636f632b429bf95b7a37728",
 	} {
 		t.Run(format, func(t *testing.T) {
 			t.Parallel()

@@ -73,9 +73,9 @@ const (
 	// reconnects. A supervised driver is the exception: it is killed if its host is also cut off from
 	// all other hosts.
 	DisconnectKeep DisconnectPolicy = "keep"
-	// DisconnectSingleton prevents an executor from overlapping with its replacement. A
-	// disconnected worker kills the executor, and the leader waits for singleton_lease before
-	// replacing it.
+	// DisconnectSingleton prevents an executor from overlapping with its replacement. The
+	// leader replaces it only after it has exited or singleton_lease has passed. A disconnected
+	// worker kills it before then.
 	DisconnectSingleton DisconnectPolicy = "singleton"
 )
 
@@ -244,6 +244,8 @@ type App struct {
 	CoresLeaving int
 	// Live counts executors per profile that count against the target.
 	Live map[int]int
+	// Stopping counts the executors that are no longer live but may still run.
+	Stopping int
 
 	Failures []Failure // in the window, oldest first, at most MaxFailuresKept
 	Excluded []Exclusion

@@ -18,8 +18,8 @@ func (s AppSpec) CompletionsWanted() int {
 }
 
 // Wanted returns the desired number of live executors for a profile: its target, capped at the
-// remaining completions. The result is never negative, and MaxExecutors means unlimited. The FSM
-// rejects placements beyond it.
+// remaining completions, less the singletons that are still stopping. The result is never negative,
+// and MaxExecutors means unlimited. The FSM rejects placements beyond it.
 func Wanted(a *App, profile int) int {
 	target, ok := a.Targets[profile]
 	if !ok || a.State.Terminal() {
@@ -30,6 +30,12 @@ func Wanted(a *App, profile int) int {
 	}
 	if c := a.Spec.CompletionsWanted(); c > 0 && profile == ProfileDefault {
 		target = min(target, c-a.Completed)
+	}
+	if a.Spec.Disconnect.Singleton() && a.Stopping > 0 && target < MaxExecutors {
+		target -= a.Stopping
+		if profile == ProfileDefault && target < a.Spec.MinExecutors { // a gang is not replaced piecemeal
+			target = min(target, a.Live[profile])
+		}
 	}
 	if j := a.Job; j != nil { // an executor that is being killed holds its index until it exits
 		target = min(target, a.Live[profile]+len(j.Waiting)+a.Spec.Completions-j.Next)

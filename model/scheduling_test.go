@@ -13,6 +13,11 @@ func TestWanted_TargetsAndCompletions(t *testing.T) {
 	}
 	ended := app(5, 0, 0)
 	ended.State = AppKilled
+	stopping := func(policy DisconnectPolicy, target, gang, live, n int) *App {
+		a := app(target, 0, 0)
+		a.Spec.Disconnect, a.Spec.MinExecutors, a.Live, a.Stopping = policy, gang, map[int]int{0: live}, n
+		return a
+	}
 	for _, tc := range []struct {
 		name    string
 		app     *App
@@ -28,6 +33,12 @@ func TestWanted_TargetsAndCompletions(t *testing.T) {
 		{"completions exceeded", app(5, 10, 12), 0, 0},
 		{"profile without target", app(5, 0, 0), 7, 0},
 		{"terminated application", ended, 0, 0},
+		{"stopping executors are replaced", stopping(DisconnectKeep, 3, 0, 1, 2), 0, 3},
+		{"stopping singletons keep their place", stopping(DisconnectSingleton, 3, 0, 0, 2), 0, 1},
+		{"more stopping singletons than the target", stopping(DisconnectSingleton, 1, 0, 0, 2), 0, 0},
+		{"unlimited singletons", stopping(DisconnectSingleton, TargetUnlimited, 0, 0, 2), 0, MaxExecutors},
+		{"a singleton gang waits for its last member", stopping(DisconnectSingleton, 4, 4, 1, 1), 0, 1},
+		{"a singleton gang that fits", stopping(DisconnectSingleton, 4, 3, 0, 1), 0, 3},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()

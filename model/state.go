@@ -28,7 +28,7 @@ func (s AppState) Terminal() bool {
 type ExecutorState string
 
 // Executor states. DECOMMISSIONING, KILLING and STUCK executors still hold their cores and memory
-// but no longer count against the application's target.
+// but no longer count against the application's target, unless it is a singleton (see Wanted).
 const (
 	ExecutorPlaced    ExecutorState = "PLACED"
 	ExecutorLaunching ExecutorState = "LAUNCHING"

@@ -95,6 +95,9 @@ func drawApp(t *rapid.T, c *cluster, id string) {
 		a.Spec.MinExecutors = rapid.IntRange(1, 5).Draw(t, "minExecutors")
 		c.due[a.ID] = rapid.Bool().Draw(t, "due")
 	}
+	if rapid.IntRange(0, 3).Draw(t, "singleton") == 0 {
+		a.Spec.Disconnect, a.Stopping = model.DisconnectSingleton, rapid.IntRange(0, 2).Draw(t, "stopping")
+	}
 	a.CoresGranted = rapid.IntRange(0, 4).Draw(t, "granted")
 	c.blocked[a.ID] = rapid.IntRange(0, 5).Draw(t, "blocked") == 0
 	for _, w := range c.workers {

@@ -138,10 +138,17 @@ func (n *naive) serve(queue string, t naiveTurn) bool {
 			live++
 		}
 	}
+	target := t.app.Targets[t.profile]
+	if t.app.Spec.Disconnect.Singleton() && t.app.Stopping > 0 && target >= 0 {
+		target = max(target-t.app.Stopping, 0)
+		if t.profile == 0 && target < t.app.Spec.MinExecutors {
+			return false
+		}
+	}
 	need := 0
 	if t.profile == 0 && t.app.Spec.MinExecutors > 1 {
 		want := t.app.Spec.MinExecutors
-		if target := t.app.Targets[0]; target >= 0 {
+		if target >= 0 {
 			want = min(want, target)
 		}
 		need = max(want-live, 0)
@@ -151,7 +158,7 @@ func (n *naive) serve(queue string, t naiveTurn) bool {
 		n.reserved = naiveReserved{app: kept.app}
 	}
 	defer func() { n.reserved = kept }()
-	out := n.profile(t, live, t.app.Targets[t.profile], n.c.settings.SpreadOutApps)
+	out := n.profile(t, live, target, n.c.settings.SpreadOutApps)
 	if len(out) < need && t.app.Profiles[0].Cores == 0 {
 		out = n.profile(t, live, live+need, true)
 	}

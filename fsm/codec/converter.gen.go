@@ -29,6 +29,7 @@ func AppFromProto(source *v1.App) *model.App {
 		modelApp.CoresGranted = decodeInt32((*source).CoresGranted)
 		modelApp.CoresLeaving = decodeInt32((*source).CoresLeaving)
 		modelApp.Live = decodeProfileCounts((*source).Live)
+		modelApp.Stopping = decodeInt32((*source).Stopping)
 		if (*source).Failures != nil {
 			modelApp.Failures = make([]model.Failure, len((*source).Failures))
 			for i := 0; i < len((*source).Failures); i++ {
@@ -98,6 +99,7 @@ func AppStatusToProto(source *model.App) *v1.App {
 		replogv1App.ChangeIndex = (*source).ChangeIndex
 		replogv1App.Job = pModelJobToPReplogv1Job((*source).Job)
 		replogv1App.CoresLeaving = encodeInt32((*source).CoresLeaving)
+		replogv1App.Stopping = encodeInt32((*source).Stopping)
 		replogv1App.EvictedCoreMs = (*source).EvictedCoreMs
 		replogv1App.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs
 		pReplogv1App = &replogv1App

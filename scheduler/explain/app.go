@@ -62,7 +62,9 @@ func (x *Explainer) App(a *model.App) model.Why {
 		ID: string(a.ID), Kind: model.WhyApp, Name: a.Spec.Name, User: a.Spec.User, Queue: a.Spec.QueueName(), State: string(a.State),
 		Reasons: []model.WhyReason{}, Cores: a.CoresGranted, SubmittedAt: model.RFC3339(a.SubmittedWall),
 	}
-	out.Wanted, out.Live = totals(a)
+	stopped := *a
+	stopped.Stopping = 0
+	out.Wanted, out.Live = totals(&stopped)
 	if a.State.Terminal() {
 		out.Text = fmt.Sprintf("%s: %s", a.State, cmp.Or(x.opt.Reader.Reason(a.Spec.User, a.Reason), "terminated"))
 		return out
@@ -72,6 +74,9 @@ func (x *Explainer) App(a *model.App) model.Why {
 		reasons = x.blockers(a)
 	} else {
 		reasons = slices.Concat(x.full(a), x.starting(a))
+	}
+	if wanted, _ := totals(a); wanted < out.Wanted && out.Live < out.Wanted {
+		out.Waiting, reasons = true, append(x.stoppingSingletons(a), reasons...)
 	}
 	if a.Spec.Kind.HasDriver() {
 		// An attempt in flight counts as live, but it will probably fail like the previous one.
@@ -83,6 +88,15 @@ func (x *Explainer) App(a *model.App) model.Why {
 		out.AgeMs = max(0, x.v.Tick()-x.waitingSince(a))
 	}
 	return finish(out, reasons)
+}
+
+// stoppingSingletons explains why a singleton's replacements have to wait.
+func (x *Explainer) stoppingSingletons(a *model.App) []model.WhyReason {
+	reasons := x.ending(a)
+	for i := range reasons {
+		reasons[i].Text = "a singleton is replaced only after it has exited; " + reasons[i].Text
+	}
+	return reasons
 }
 
 // blockers explains a waiting application.

@@ -193,6 +193,13 @@ var cases = []struct {
 		"LEFT_OVER 1 core can't be used: executor needs 4",
 		"ENDING 4 cores still held by 1 terminating executor, 1 of them STUCK",
 	}},
+	{"singleton that is still stopping", func(s *state) (string, Options) {
+		s.worker("w1", 8, 8192, 0)
+		a := s.app("a", 1, 4, 1024)
+		a.Spec.Disconnect = model.DisconnectSingleton
+		s.run(a, "w1", 4, model.ExecutorKilling)
+		return "a", Options{}
+	}, false, []string{"ENDING a singleton is replaced only after it has exited; 4 cores still held by 1 terminating executor"}},
 	{"user cap", func(s *state) (string, Options) {
 		s.settings.UserCores = 4
 		s.worker("w1", 8, 8192, 0)

@@ -245,6 +245,8 @@ func (s *state) run(a *model.App, worker string, cores int, st model.ExecutorSta
 	a.State = model.AppRunning
 	if st.Live() {
 		a.Live[0]++
+	} else {
+		a.Stopping++
 	}
 	s.executors = append(s.executors, e)
 	return e

@@ -63,6 +63,35 @@ func lives(t testing.TB, path string) []life {
 const heartbeatScript = `trap 'echo term $$ $(date +%s%N) >> "$0"' TERM
 while :; do echo heartbeat $$ $(date +%s%N) >> "$0"; sleep 0.05; done`
 
+// slowExitScript is like heartbeatScript, but exits 2 s after SIGTERM.
+const slowExitScript = `trap 'echo term $$ $(date +%s%N) >> "$0"; left=20' TERM
+left=-1
+while [ $left != 0 ]; do echo heartbeat $$ $(date +%s%N) >> "$0"; sleep 0.1; left=$((left-1)); done
+exit 1`
+
+func TestSingleton_KillAndDrainWaitForExit(t *testing.T) {
+	c := newCluster(t, size{workers: 2, cores: 2})
+	path := filepath.Join(t.TempDir(), "lives")
+	app := c.run(t, "submit", "--service", "--disconnect", "singleton", "--", "sh", "-c", slowExitScript, path).wantCode(t, 0).app(t)
+	c.awaitRunning(t, app, 1)
+	c.run(t, "kill", fmt.Sprintf("%s/0", app)).wantCode(t, 0)
+	second := live(c.awaitRunning(t, app, 1))[0]
+	c.run(t, "drain", string(second.Worker)).wantCode(t, 0)
+	c.awaitRunning(t, app, 1)
+	all := lives(t, path)
+	if len(all) != 3 {
+		t.Fatalf("lives %+v, want three", all)
+	}
+	for i, old := range all[:2] {
+		if d := old.last.Sub(old.term); old.term.IsZero() || d < time.Second {
+			t.Errorf("instance %d exited %s after SIGTERM, want about 2 s", i, d)
+		}
+		if overlap := old.last.Sub(all[i+1].first); overlap >= 0 {
+			t.Errorf("instances %d and %d overlapped for %s", i, i+1, overlap)
+		}
+	}
+}
+
 // Pauses the worker, but not its supervisor or the singleton. The default singleton_lease is 10 s.
 func TestSingleton_ExitsBeforeReplacement(t *testing.T) {
 	testtier.Long(t)

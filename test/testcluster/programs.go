@@ -41,6 +41,7 @@ func Sleepers(name string, n int) model.AppSpec {
 //
 //	sleep forever | SECONDS   exits 0 after that time, or dies on SIGTERM
 //	polite                    exits 0 on SIGTERM
+//	lingering SECONDS         dies that long after SIGTERM
 //	deaf | /deaf/bin/java     ignores SIGTERM
 //	undead SECONDS            survives SIGKILL for that long, as in uninterruptible sleep
 //	fail CODE                 exits immediately
@@ -64,6 +65,10 @@ func programs(host func() *simnet.Host, history *ledger, log hclog.Logger) func(
 				case <-kill:
 					return bySignal(syscall.SIGKILL)
 				}
+			}
+		case req.Argv[0] == "lingering" && len(req.Argv) == 2:
+			if n, err := strconv.Atoi(req.Argv[1]); err == nil {
+				return lingering(time.Duration(n) * time.Second)
 			}
 		case req.Argv[0] == "deaf", req.Argv[0] == "/deaf/bin/java":
 			return func(_, kill <-chan struct{}) supervisor.Exit {
@@ -104,6 +109,17 @@ func failing(run program) program {
 		x := run(term, kill)
 		if x == (supervisor.Exit{}) {
 			x.Code = 1
+		}
+		return x
+	}
+}
+
+// lingering takes d to handle SIGTERM.
+func lingering(d time.Duration) program {
+	return func(term, kill <-chan struct{}) supervisor.Exit {
+		x := sleeper(0)(term, kill)
+		if x == bySignal(syscall.SIGTERM) && sleeper(d)(nil, kill) != (supervisor.Exit{}) {
+			return bySignal(syscall.SIGKILL)
 		}
 		return x
 	}

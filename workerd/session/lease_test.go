@@ -85,8 +85,9 @@ func simRuns(t *testing.T, least int) int {
 }
 
 // Models one-way and two-way partitions with 10% clock drift, network latency and slow process exit
-// (https://github.com/hashicorp/nomad/issues/2185).
-func TestSimLease_SingletonsNeverOverlap(t *testing.T) {
+// (https://github.com/hashicorp/nomad/issues/2185). This covers only the worker's margin.
+// TestSimSingleton_NeverOverlaps in test/testcluster checks that a real leader waits for the lease.
+func TestSimLease_ExpiresWithinLeaderTimeout(t *testing.T) {
 	const (
 		death     = 8 * time.Second
 		heartbeat = time.Second

@@ -1862,6 +1862,8 @@ type App struct {
 	Job           *Job                   `protobuf:"bytes,28,opt,name=job,proto3" json:"job,omitempty"` // absent unless restart is on-failure
 	// The part of cores_granted held by leaving executors.
 	CoresLeaving int32 `protobuf:"varint,30,opt,name=cores_leaving,json=coresLeaving,proto3" json:"cores_leaving,omitempty"`
+	// The number of unfinished executors that are not live.
+	Stopping int32 `protobuf:"varint,31,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	// Usage of the executors that were evicted from finished.
 	EvictedCoreMs      int64 `protobuf:"varint,40,opt,name=evicted_core_ms,json=evictedCoreMs,proto3" json:"evicted_core_ms,omitempty"`
 	EvictedMemoryMibMs int64 `protobuf:"varint,41,opt,name=evicted_memory_mib_ms,json=evictedMemoryMibMs,proto3" json:"evicted_memory_mib_ms,omitempty"`
@@ -2098,6 +2100,13 @@ func (x *App) GetJob() *Job {
 func (x *App) GetCoresLeaving() int32 {
 	if x != nil {
 		return x.CoresLeaving
+	}
+	return 0
+}
+
+func (x *App) GetStopping() int32 {
+	if x != nil {
+		return x.Stopping
 	}
 	return 0
 }
@@ -4070,7 +4079,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xb6\t\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xd2\t\n" +
 	"\x03App\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -4104,7 +4113,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ended_tick\x18\x1a \x01(\x03R\tendedTick\x12!\n" +
 	"\fchange_index\x18\x1b \x01(\x04R\vchangeIndex\x12'\n" +
 	"\x03job\x18\x1c \x01(\v2\x15.hearth.replog.v1.JobR\x03job\x12#\n" +
-	"\rcores_leaving\x18\x1e \x01(\x05R\fcoresLeaving\x12&\n" +
+	"\rcores_leaving\x18\x1e \x01(\x05R\fcoresLeaving\x12\x1a\n" +
+	"\bstopping\x18\x1f \x01(\x05R\bstopping\x12&\n" +
 	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
 	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\"\xca\x05\n" +
 	"\bExecutor\x12\x10\n" +
