@@ -24,11 +24,14 @@ const (
 
 // Chaos injects random, overlapping faults while clients submit and kill applications. Faults
 // include crashes, power loss, partitions, packet loss, pauses, disk errors, leadership transfers
-// and leaders that die right after their election. Those still active after duration are not
-// repaired.
-func (c *Cluster) Chaos(duration time.Duration) {
+// and leaders that die right after their election. Meanwhile an operator drains workers and kills
+// executors. Faults that are still active after duration are not repaired; pass the result to
+// CheckSurvivors for that.
+func (c *Cluster) Chaos(duration time.Duration) Survivors {
 	c.t.Helper()
+	survivors := c.startSurvivors()
 	load := c.StartLoad(2)
+	stopOperator := c.startOperator(survivors)
 	end := time.Now().Add(duration)
 	var repairs []repair
 	for time.Now().Before(end) {
@@ -47,7 +50,9 @@ func (c *Cluster) Chaos(duration time.Duration) {
 			repairs = append(repairs, r)
 		}
 	}
+	stopOperator()
 	load.Stop()
+	return survivors
 }
 
 // repair is the scheduled reversal of a fault.
@@ -251,7 +256,7 @@ func (c *Cluster) caller(ctx context.Context, cl *client.Client, name string, se
 			spec.Command.Argv = []string{"sleep", "3"}
 			spec.Completions = spec.Executors
 		case 1:
-			spec.Executors, spec.Disconnect = 1, model.DisconnectSingleton
+			spec.Executors, spec.Disconnect, spec.Command.Argv = 1, model.DisconnectSingleton, slowToStop()
 		}
 		if app, err := c.TrySubmit(cl, spec, loadTimeout); err == nil { //nolint:contextcheck // Stop lets it end
 			mine = append(mine, app)

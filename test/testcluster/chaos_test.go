@@ -23,17 +23,11 @@ func randomFaults(t *testing.T, c *testcluster.Cluster) {
 	c.StartWorkers(3)
 	c.Settled(20 * time.Second)
 	c.AwaitWorkers(3, 10*time.Second)
+	duration := shortChaos
 	if c.Rand.Intn(8) == 0 {
-		c.Chaos(longChaos)
-	} else {
-		c.Chaos(shortChaos)
+		duration = longChaos
 	}
-	for i := range 3 {
-		if w := c.Worker(i); !w.Up() {
-			c.RestartWorker(w)
-		}
-	}
-	c.Quiesce()
+	c.CheckSurvivors(c.Chaos(duration))
 	t.Logf("%s; %d processes were started", c.SubmitSummary(), c.Starts())
 	c.Kill(c.Submit(testcluster.Sleepers("last", 1)))
 }

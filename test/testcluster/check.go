@@ -132,6 +132,22 @@ func (c *Cluster) SubmitSummary() string {
 // accounting matches the running processes, and nothing more can be scheduled.
 func (c *Cluster) Quiesce() {
 	c.t.Helper()
+	c.repair()
+	if len(c.masters) == 0 {
+		return
+	}
+	c.Until("the cluster is quiescent", quiesceTimeout, func() error {
+		c.restartExitedMasters()
+		if _, err := c.settled(); err != nil {
+			return err
+		}
+		return errors.Join(c.agreed(), c.balanced(), c.idle(), c.served())
+	})
+}
+
+// repair heals the network and the disks, and restarts stopped masters.
+func (c *Cluster) repair() {
+	c.t.Helper()
 	c.Net.Heal()
 	c.resetLinks()
 	c.disks.repairAll()
@@ -143,16 +159,6 @@ func (c *Cluster) Quiesce() {
 			c.RestartMaster(m)
 		}
 	}
-	if len(c.masters) == 0 {
-		return
-	}
-	c.Until("the cluster is quiescent", quiesceTimeout, func() error {
-		c.restartExitedMasters()
-		if _, err := c.settled(); err != nil {
-			return err
-		}
-		return errors.Join(c.agreed(), c.balanced(), c.idle(), c.served())
-	})
 }
 
 // served returns an error if a command application is waiting while cores are free. It assumes one
