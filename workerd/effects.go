@@ -158,7 +158,7 @@ func (a *agent) start(ctx context.Context, e startJob) {
 		if ctx.Err() != nil { // the process may have started anyway
 			_ = k.Kill(context.WithoutCancel(ctx), e.Ref.String(), 0)
 		}
-		a.startFailed(context.WithoutCancel(ctx), e.Ref, withDirHint(e.Launch, err))
+		a.startFailed(context.WithoutCancel(ctx), e.Ref, a.withDirHint(e.Launch, err))
 		return
 	}
 	a.metrics.launched(time.Since(began))
@@ -200,12 +200,15 @@ func (a *agent) prepare(e startJob) (supervisor.StartRequest, error) {
 	return a.launcher.Prepare(e.Launch, a.masters.List())
 }
 
-// withDirHint adds the fix to an error about the working directory that a submitter chose.
-func withDirHint(o *model.LaunchRequest, err error) error {
-	switch {
-	case o.Spec.Command.Dir == "" || supervisor.ReasonOf(err) != supervisor.ReasonBadDirectory:
+// withDirHint adds the user and the fix to an error about the working directory that a submitter chose.
+func (a *agent) withDirHint(o *model.LaunchRequest, err error) error {
+	if o.Spec.Command.Dir == "" || supervisor.ReasonOf(err) != supervisor.ReasonBadDirectory {
 		return err
-	case model.IsDriver(o.Ref.App):
+	}
+	if a.user != nil {
+		err = fmt.Errorf("%w for user %s", err, a.user.Name)
+	}
+	if model.IsDriver(o.Ref.App) {
 		return fmt.Errorf("%w (change or omit --chdir)", err)
 	}
 	return fmt.Errorf("%w (pass --chdir DIR or --private-dir)", err)

@@ -60,11 +60,7 @@ func resolveAsUser(c Command) (program string, failure Result) {
 // resolve checks the working directory and finds the program.
 func resolve(c Command) (program string, failure Result) {
 	if _, err := os.Stat(c.Dir + "/."); err != nil {
-		detail := "working directory " + c.Dir + ": " + errors.Unwrap(err).Error()
-		if c.User != nil {
-			detail += " for user " + strconv.Itoa(int(c.User.Uid))
-		}
-		return "", failed(BadDirectory, detail)
+		return "", failed(BadDirectory, "working directory "+c.Dir+": "+errors.Unwrap(err).Error())
 	}
 	return lookPath(c.Argv[0], c.Env, c.Dir)
 }
