@@ -38,7 +38,7 @@ var sparkTopics = []sparkTopic{
 	{"UI", "web UI, reverse proxy, monitoring", false},
 	{"Security", "SASL, AES, TLS, tokens", false},
 	{"Tools", "spark-shell, Connect, streaming, Airflow", false},
-	{"Deployment", "three hosts: the cases below and the install guide", false},
+	{"Deployment", "three hosts: the cases below, install guide, streaming", false},
 }
 
 // sparkCell counts the tests of one topic on one release.

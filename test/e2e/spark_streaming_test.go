@@ -25,8 +25,11 @@ const relaunchWithin = 15 * time.Second
 // One query with a checkpoint goes through each row of the table of supervised drivers in
 // docs/reliability.md, while its input keeps arriving.
 func TestSparkDeployment_SupervisedStreaming(t *testing.T) {
-	installs := sparkInstalls(t)
-	r := newRig(t, rigOptions{security: requiredTokens, installs: installs[len(installs)-1:]})
+	forEachSpark(t, testSupervisedStreaming)
+}
+
+func testSupervisedStreaming(t *testing.T, install sparkInstall) {
+	r := newRig(t, rigOptions{security: requiredTokens, installs: []sparkInstall{install}})
 	s := startStream(t, r)
 	s.awaitProgress(t)
 
