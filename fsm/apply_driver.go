@@ -210,10 +210,7 @@ func (t *tx) reportAttempt(id model.WorkerID, incarnation uint64, rep model.Exec
 	}
 	switch {
 	case reported && e.State.CanBecome(rep.State):
-		moved := t.moveAttempt(d, e.ID, rep.State, rep.Reason)
-		if rep.State == model.ExecutorRunning {
-			moved.Reason = model.TrimReason(rep.Reason) // clear the download progress
-		}
+		t.moveAttempt(d, e.ID, rep.State, rep.Reason)
 	case rep.State == model.ExecutorLaunching && e.State == rep.State && rep.Reason != "" && rep.Reason != e.Reason &&
 		t.tick-e.PlacedTick <= model.MaxFetchMs:
 		// The artifact download made progress, so restart the launch timeout.

@@ -373,3 +373,16 @@ func TestPlaceExecutors_EnforcesLabels(t *testing.T) {
 		t.Errorf("placed on a worker without the label: %q", got[0])
 	}
 }
+
+func TestReport_RunningClearsLaunchProgress(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 8)
+	app := w.must(regApp(commandSpec(1, 0, model.RestartAlways))).App
+	slow := stateReport(app, w.placed(app, "w1", 1), model.ExecutorLaunching)
+	slow.Reason = "slow to start"
+	w.report1("w1", slow)
+	w.report1("w1", stateReport(app, 0, model.ExecutorRunning))
+	if got := w.executor(app, 0).Reason; got != "" {
+		t.Errorf("reason = %q, want none", got)
+	}
+}

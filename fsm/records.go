@@ -235,7 +235,7 @@ func (t *tx) moveExecutor(a *model.App, id model.ExecutorID, state model.Executo
 // enter sets a non-terminal state and its timestamps.
 func (t *tx) enter(e *model.Executor, state model.ExecutorState, reason string) {
 	e.State, e.StateTick = state, t.tick
-	if reason != "" {
+	if reason != "" || state == model.ExecutorRunning { // RUNNING clears the launch's progress
 		e.Reason = model.TrimReason(reason)
 	}
 	if (state == model.ExecutorLaunching || state == model.ExecutorRunning) && e.LaunchTick == 0 {
