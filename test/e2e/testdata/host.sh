@@ -5,6 +5,12 @@
 # usage: host.sh NAME SCRATCH SHARED BINARY DEPLOY [SPARK_VERSION SPARK_HOME]...
 set -eu
 umask 022
+for kind in mnt uts; do
+	if [ "$(readlink /proc/$$/ns/$kind)" = "$(readlink /proc/$PPID/ns/$kind)" ]; then
+		echo "$0 would change this machine: run it with unshare --mount --uts" >&2
+		exit 1
+	fi
+done
 name=$1 scratch=$2 shared=$3 binary=$4 deploy=$5
 shift 5
 
