@@ -37,7 +37,7 @@ func testSupervisedStreaming(t *testing.T, install sparkInstall) {
 		h.master.kill()
 	}
 	s.keepsRunning(t, "without a quorum")
-	r.hosts[2].master.kill()
+	r.hosts[2].stopMaster(t)
 	s.keepsRunning(t, "without masters")
 	for _, h := range r.hosts {
 		h.startMaster(t)

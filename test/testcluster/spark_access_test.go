@@ -78,7 +78,7 @@ func auditOf(t *testing.T, operator *client.Client, actions ...string) (lines []
 	}
 	for _, l := range audit.Lines {
 		if slices.Contains(actions, l.Action) {
-			lines = append(lines, strings.Join([]string{l.Action, string(l.Outcome), l.Principal, l.Credential, l.From}, " "))
+			lines = append(lines, strings.Join([]string{l.Action, l.Outcome, l.Principal, l.Credential, l.From}, " "))
 		}
 	}
 	slices.Sort(lines)
