@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 )
 
@@ -38,10 +39,7 @@ func read(files Files, now time.Time) (*material, error) {
 	if err := errors.Join(caErr, certErr); err != nil {
 		return nil, err
 	}
-	pool := x509.NewCertPool()
-	for _, a := range authorities {
-		pool.AddCert(a)
-	}
+	pool := poolOf(authorities)
 	m := &material{pool: pool, authorities: authorities, cert: cert, stamp: mark}
 	var err error
 	if m.revoked, err = readRevoked(files.CAFile, authorities); err != nil {
@@ -53,10 +51,24 @@ func read(files Files, now time.Time) (*material, error) {
 	if m.self.Role == RoleDriver {
 		return m, nil // self-signed
 	}
-	if _, err := cert.Leaf.Verify(x509.VerifyOptions{Roots: pool, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
+	chain, err := x509.ParseCertificates(slices.Concat(cert.Certificate...))
+	if err != nil {
+		return nil, fmt.Errorf("cert_file %s: %w", files.CertFile, err)
+	}
+	if _, err := cert.Leaf.Verify(x509.VerifyOptions{
+		Roots: pool, Intermediates: poolOf(chain[1:]), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+	}); err != nil {
 		return nil, fmt.Errorf("cert_file %s: must be signed by a CA in ca_file %s: %w", files.CertFile, files.CAFile, err)
 	}
 	return m, nil
+}
+
+func poolOf(certs []*x509.Certificate) *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, cert := range certs {
+		pool.AddCert(cert)
+	}
+	return pool
 }
 
 // readAuthorities parses a CA bundle, which must not be empty.

@@ -162,6 +162,25 @@ func TestHandshake_SameCluster(t *testing.T) {
 	}
 }
 
+func TestHandshake_OwnPKIWithIntermediate(t *testing.T) {
+	root, issuing := newAuthority(t, "root"), newAuthority(t, "issuing")
+	der, err := x509.CreateCertificate(rand.Reader, issuing.cert, root.cert, issuing.key.Public(), root.key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := issuing.write(t, t.TempDir(), "m1", time.Now().Add(time.Hour))
+	writePEM(t, files.CAFile, "CERTIFICATE", root.cert.Raw)
+	leaf, err := os.ReadFile(files.CertFile)
+	chain := append(leaf, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+	if err := errors.Join(err, os.WriteFile(files.CertFile, chain, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	s := load(t, files)
+	if err := errors.Join(handshake(t, s.Server(), s.Client(), "m1")); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestHandshake_RejectsUntrustedPeers(t *testing.T) {
 	one, two := newAuthority(t, "one"), newAuthority(t, "two")
 	hour := time.Now().Add(time.Hour)

@@ -109,13 +109,9 @@ func (s *Source) verify(chain []*x509.Certificate, name string, usage x509.ExtKe
 	if len(chain) == 0 {
 		return ErrNoCertificate
 	}
-	intermediates := x509.NewCertPool()
-	for _, cert := range chain[1:] {
-		intermediates.AddCert(cert)
-	}
 	m, now, leaf := s.state.Load(), s.now(), chain[0]
 	_, err := leaf.Verify(x509.VerifyOptions{
-		Roots: m.pool, Intermediates: intermediates, DNSName: name, CurrentTime: now,
+		Roots: m.pool, Intermediates: poolOf(chain[1:]), DNSName: name, CurrentTime: now,
 		KeyUsages: []x509.ExtKeyUsage{usage},
 	})
 	if err != nil {
