@@ -1,6 +1,8 @@
 package testca
 
 import (
+	"errors"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -47,6 +49,19 @@ func (a *Authority) Issue(t testing.TB, role tlsconf.Role, name string, lifetime
 func (a *Authority) Source(t testing.TB, role tlsconf.Role, name string, more ...string) *tlsconf.Source {
 	t.Helper()
 	return Load(t, a.Issue(t, role, name, time.Hour, more...))
+}
+
+// RevokeAt revokes the certificate of holder, such as "client/ann". It copies the CRL to dir and
+// reloads source, which was loaded from there.
+func (a *Authority) RevokeAt(t testing.TB, holder, dir string, source *tlsconf.Source) {
+	t.Helper()
+	if _, err := a.Revoke(holder); err != nil {
+		t.Fatal(err)
+	}
+	list, err := os.ReadFile(filepath.Join(a.Dir, tlsconf.RevokedFile))
+	if err := errors.Join(err, os.WriteFile(filepath.Join(dir, tlsconf.RevokedFile), list, 0o600), source.Reload()); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // Files returns the paths of the TLS files in dir.
