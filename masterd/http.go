@@ -102,6 +102,7 @@ func (m *Master) serveOn(ctx context.Context, lis net.Listener, handler http.Han
 	srv := &http.Server{
 		Handler: handler, ReadHeaderTimeout: httpHeaderTimeout, ReadTimeout: httpReadTimeout, IdleTimeout: httpIdleTimeout,
 		MaxHeaderBytes: httpMaxHeader,
+		ConnState:      tlsconf.NewRejectionLog(m.log.Named("http")).ConnState,
 		ErrorLog:       m.log.Named("http").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	stop := context.AfterFunc(ctx, func() {

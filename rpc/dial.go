@@ -60,7 +60,7 @@ func Dial(addr string, cfg DialConfig) (*Conn, error) {
 		if err != nil {
 			return nil, fmt.Errorf("dial %s: %w: %w", addr, model.ErrInvalid, err)
 		}
-		creds = credentialsOf(tlsconf.ForHost(cfg.TLS, host), renew.onHandshake)
+		creds = clientCredentials(tlsconf.ForHost(cfg.TLS, host), renew.onHandshake)
 	}
 	dial := cfg.Dial
 	if dial == nil {

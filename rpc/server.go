@@ -114,7 +114,7 @@ func NewServer(cfg ServerConfig, services Services) *Server {
 		opts = append([]grpc.ServerOption{grpc.ChainUnaryInterceptor(observeUnary(cfg.Observe)), grpc.ChainStreamInterceptor(observeStream(cfg.Observe))}, opts...)
 	}
 	if cfg.TLS != nil {
-		opts = append(opts, grpc.Creds(credentialsOf(cfg.TLS, nil)))
+		opts = append(opts, grpc.Creds(serverCredentials(cfg.TLS, s.log)))
 	}
 	s.grpc = grpc.NewServer(opts...)
 	s.register(services)

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"net"
 
+	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc/credentials"
 
 	"github.com/hearthd/hearth/internal/tlsconf"
@@ -18,10 +19,15 @@ type tlsCredentials struct {
 	credentials.TransportCredentials
 	cfg         *tls.Config
 	onHandshake func(peer *x509.Certificate) // optional; called on the client side
+	rejections  *tlsconf.RejectionLog        // of a server
 }
 
-func credentialsOf(cfg *tls.Config, onHandshake func(peer *x509.Certificate)) credentials.TransportCredentials {
-	return tlsCredentials{credentials.NewTLS(cfg), cfg, onHandshake}
+func clientCredentials(cfg *tls.Config, onHandshake func(peer *x509.Certificate)) credentials.TransportCredentials {
+	return tlsCredentials{TransportCredentials: credentials.NewTLS(cfg), cfg: cfg, onHandshake: onHandshake}
+}
+
+func serverCredentials(cfg *tls.Config, log hclog.Logger) credentials.TransportCredentials {
+	return tlsCredentials{TransportCredentials: credentials.NewTLS(cfg), cfg: cfg, rejections: tlsconf.NewRejectionLog(log)}
 }
 
 func (c tlsCredentials) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
@@ -38,6 +44,7 @@ func (c tlsCredentials) ClientHandshake(ctx context.Context, authority string, r
 func (c tlsCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, info, err := c.TransportCredentials.ServerHandshake(raw)
 	if err != nil {
+		c.rejections.Add(raw.RemoteAddr(), err)
 		return nil, nil, err
 	}
 	return follow(conn, c.cfg, info), info, nil
@@ -52,5 +59,6 @@ func follow(conn net.Conn, cfg *tls.Config, info credentials.AuthInfo) net.Conn 
 }
 
 func (c tlsCredentials) Clone() credentials.TransportCredentials {
-	return tlsCredentials{c.TransportCredentials.Clone(), c.cfg, c.onHandshake}
+	c.TransportCredentials = c.TransportCredentials.Clone()
+	return c
 }

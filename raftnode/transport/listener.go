@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -24,18 +25,17 @@ const (
 	dialTimeout = 5 * time.Second
 	// maxInbound bounds inbound connections, including those still in the handshake.
 	maxInbound = 128
-	// maxLoggedRejections bounds the set used to deduplicate log messages.
-	maxLoggedRejections = 64
 )
 
 // handshakeStream is a raft.StreamLayer that performs the identity handshake on every connection.
 // It dials the addresses built by Route. It also tracks open connections, because hashicorp/raft
 // does not close accepted ones on shutdown.
 type handshakeStream struct {
-	inner    StreamLayer
-	id       model.MasterID
-	identity Identity
-	log      hclog.Logger
+	inner      StreamLayer
+	id         model.MasterID
+	identity   Identity
+	log        hclog.Logger
+	rejections *tlsconf.RejectionLog
 
 	closing     <-chan struct{}
 	withTimeout func(time.Duration) (context.Context, context.CancelFunc) // also cancelled by Close
@@ -50,7 +50,6 @@ type handshakeStream struct {
 	links        map[model.MasterID]int                 // established inbound connections per peer
 	onLink       func(peer model.MasterID, opened bool) // called with mu held
 	linksChanged chan struct{}                          // closed and replaced when links changes
-	rejections   map[string]struct{}
 }
 
 func newHandshakeStream(inner StreamLayer, id model.MasterID, identity Identity, log hclog.Logger) *handshakeStream {
@@ -61,7 +60,7 @@ func newHandshakeStream(inner StreamLayer, id model.MasterID, identity Identity,
 		links:        make(map[model.MasterID]int),
 		onLink:       func(model.MasterID, bool) {},
 		linksChanged: make(chan struct{}),
-		rejections:   make(map[string]struct{}),
+		rejections:   tlsconf.NewRejectionLog(log),
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s.closing, s.cancel = ctx.Done(), cancel
@@ -107,7 +106,7 @@ func (s *handshakeStream) admit(conn net.Conn) {
 			_ = tracked.Close()
 			return
 		case err != nil:
-			s.logRejection(conn.RemoteAddr().String(), err)
+			s.rejections.Add(conn.RemoteAddr(), err)
 			_ = tracked.Close()
 			return
 		}
@@ -170,7 +169,7 @@ func (s *handshakeStream) Dial(route raft.ServerAddress, timeout time.Duration) 
 	if err := s.dialHandshake(conn, to); err != nil {
 		err = fmt.Errorf("raft handshake with %s at %s: %w", to, addr, err)
 		if isRejection(err) {
-			s.logRejection(addr, err)
+			s.rejections.Add(conn.RemoteAddr(), err)
 		}
 		return nil, joinClose(conn, dialError{err})
 	}
@@ -205,28 +204,6 @@ func (s *handshakeStream) dialHandshake(conn net.Conn, to model.MasterID) error 
 
 func isRejection(err error) bool {
 	return errors.Is(err, model.ErrRejected) || errors.Is(err, model.ErrForeignCluster) || errors.Is(err, model.ErrStaleEpoch)
-}
-
-// logRejection warns once per host and reason, because rejected peers keep retrying.
-func (s *handshakeStream) logRejection(remote string, err error) {
-	host, _, splitErr := net.SplitHostPort(remote)
-	if splitErr != nil {
-		host = remote
-	}
-	key := host + " " + err.Error()
-	s.mu.Lock()
-	_, known := s.rejections[key]
-	full := len(s.rejections) >= maxLoggedRejections
-	if !known && !full && !s.closed {
-		s.rejections[key] = struct{}{}
-	}
-	quiet := known || full || s.closed
-	s.mu.Unlock()
-	if quiet {
-		s.log.Debug("raft connection rejected", "peer", remote, "err", err)
-		return
-	}
-	s.log.Warn("raft connection rejected", "peer", remote, "err", err)
 }
 
 // Accept returns the next connection that has completed the handshake.

@@ -86,7 +86,7 @@ func TestTLS_RejectsNonMasterCertificates(t *testing.T) {
 			// The listener logs asynchronously.
 			poll, limit := time.NewTicker(time.Millisecond), time.After(5*time.Second)
 			defer poll.Stop()
-			for !strings.Contains(said.String(), "raft connection rejected") {
+			for !strings.Contains(said.String(), "connection rejected") {
 				select {
 				case <-poll.C:
 					continue
@@ -95,7 +95,7 @@ func TestTLS_RejectsNonMasterCertificates(t *testing.T) {
 				}
 			}
 			text := said.String()
-			if strings.Count(text, "raft connection rejected") != 1 || !strings.Contains(text, test.why) {
+			if strings.Count(text, "connection rejected") != 1 || !strings.Contains(text, test.why) {
 				t.Errorf("the master's log has %q, want one refusal with %q", text, test.why)
 			}
 		})

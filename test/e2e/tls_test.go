@@ -256,6 +256,16 @@ func TestTLS_ListenersCheckCertificateRole(t *testing.T) {
 			}
 		}
 	}
+	for n, listeners := range map[*node][]string{m: {".raft", ".rpc", ".http"}, w: {".rpc", ".web"}} {
+		for _, listener := range listeners {
+			eventually(t, settleWithin, n.name+listener+" logs why it rejected a certificate", func() string {
+				if c.logLines(t, n, "[WARN]", listener, "connection rejected", "certificate expired") == 0 {
+					return "it has not"
+				}
+				return ""
+			})
+		}
+	}
 }
 
 // accepts reports whether a listener keeps the connection open, either by sending data or by

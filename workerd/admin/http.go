@@ -92,7 +92,8 @@ func NewHTTPServer(cfg HTTPConfig) *HTTPServer {
 	w.server = &http.Server{
 		Handler: web.RequireLocalHost(outer, cfg.Advertise), TLSConfig: tlsconf.Optional(conf),
 		ReadHeaderTimeout: httpHeaderTimeout, IdleTimeout: httpIdleTimeout, MaxHeaderBytes: maxHTTPHeader,
-		ErrorLog: log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
+		ConnState: tlsconf.NewRejectionLog(log).ConnState,
+		ErrorLog:  log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	return w
 }
