@@ -5,9 +5,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/hearthd/hearth/test/fliptest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -110,6 +113,18 @@ func TestWrite_FailureKeepsOldFile(t *testing.T) {
 	}
 	if err := Write(filepath.Join(dir, "f"), []byte("new"), 0o600); err == nil {
 		t.Error("Write succeeded despite the blocked temporary path")
+	}
+	content(t, dir, map[string]string{"f": "old"})
+}
+
+func TestWrite_SyncsBeforeRename(t *testing.T) {
+	dir := t.TempDir()
+	if err := Write(filepath.Join(dir, "f"), []byte("old"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	err := fliptest.FailSyncs(func() error { return Write(filepath.Join(dir, "f"), []byte("new"), 0o600) })
+	if !errors.Is(err, syscall.EIO) {
+		t.Errorf("got %v while syncs fail, want EIO", err)
 	}
 	content(t, dir, map[string]string{"f": "old"})
 }
