@@ -94,6 +94,12 @@ func TestJob_FailedIndexDoesNotStopOthers(t *testing.T) {
 	j.wantExcluded()
 	j.exit(j.start("w1", 0), model.CauseApp)
 	j.wantEnd(model.AppFailed, 7, "1 of 2 indexes failed (0); index 0: exit code 7 on worker w1")
+
+	// Without retries, the index has failed for good before the next one starts.
+	j = newJob(t, 1, jobSpec(2, 0))
+	j.exit(j.start("w1", 0), model.CauseApp)
+	j.exit(j.start("w1", 1), model.CauseClean)
+	j.wantEnd(model.AppFailed, 7, "1 of 2 indexes failed (0); index 0: exit code 7 on worker w1")
 }
 
 func TestJob_KeepsTheRecordsOfFailures(t *testing.T) {

@@ -26,8 +26,12 @@ func forEachSilentLeader(t *testing.T, test func(t *testing.T, run silentLeaderR
 	for _, c := range []struct {
 		preset  string
 		masters int
-	}{{PresetLAN, 3}, {PresetLAN, 5}, {PresetFast, 3}, {PresetWAN, 3}} {
+		timeout time.Duration // as documented
+	}{{PresetLAN, 3, time.Second}, {PresetLAN, 5, time.Second}, {PresetFast, 3, 50 * time.Millisecond}, {PresetWAN, 3, 2 * time.Second}} {
 		timeout, _ := timeoutOf(c.preset)
+		if timeout != c.timeout {
+			t.Errorf("preset %s: got a timeout of %s, want %s", c.preset, timeout, c.timeout)
+		}
 		for how, fall := range map[string]func(r *failoverRig, lead *member){
 			"partitioned":              func(r *failoverRig, lead *member) { r.net.Isolate(lead.host) },
 			"powered off":              func(r *failoverRig, lead *member) { r.net.Isolate(lead.host); r.kill(lead) },

@@ -183,7 +183,7 @@ func TestLiveness_SerfStatusAndHeartbeats(t *testing.T) {
 				m.clock.advance()
 			}
 			for state, want := range map[model.WorkerState]time.Duration{model.WorkerUnreachable: tc.unreachable, model.WorkerDead: tc.dead} {
-				if got := first[state]; got < want || got > want+confirmChecks*livenessTick {
+				if got := first[state]; got < want || got > want+confirmChecks*livenessTick || want == never && got != never {
 					t.Errorf("%s: %s after %s, want %s (0s is never)", name, state, got, want)
 				}
 			}

@@ -132,3 +132,21 @@ func TestSimDriver_BlackholeIsDetected(t *testing.T) {
 		end(t, d)
 	})
 }
+
+// The executors still reach the driver, so only the leader's timeout can end the application.
+func TestSimDriver_TimeoutEndsApplication(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		w := oneWorker(c)
+		d := c.StartDriver("silent", 1)
+		c.Running(d.App(), 1, 20*time.Second)
+		c.Net.Partition(d.Host, c.Master(0).Host)
+		time.Sleep(28 * time.Second)
+		c.Running(d.App(), 1, time.Second)
+		c.Until("the application has failed and its executor is gone", 5*time.Second, func() error {
+			if a, _ := c.View().App(d.App()); a.State != model.AppFailed || len(w.Runs()) > 0 {
+				return fmt.Errorf("it is %s with processes %v", a.State, w.Runs())
+			}
+			return nil
+		})
+	})
+}

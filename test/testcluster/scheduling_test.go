@@ -307,3 +307,28 @@ func tried(c *testcluster.Cluster, n int) error {
 	}
 	return nil
 }
+
+// The leader loses its standbys between the commit of a submission and that of its placement.
+func TestSimScheduling_LaunchWaitsForCommit(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(3)
+		c.StartWorkers(1)
+		leader := c.Settled(20 * time.Second)
+		c.AwaitWorkers(1, 10*time.Second)
+		for _, m := range c.Masters(leader) {
+			c.Net.SetLinkLatency(leader.Host, m.Host, 20*time.Millisecond)
+		}
+		app, err := c.TrySubmit(c.Client(leader), testcluster.Sleepers("work", 1), 5*time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Net.Split([]string{"m1"}, []string{"m2"}, []string{"m3"})
+		time.Sleep(5 * time.Second)
+		if n := c.Starts(); n != 0 {
+			t.Fatalf("%d processes were started without a quorum", n)
+		}
+		c.Net.Heal()
+		c.Settled(30 * time.Second)
+		c.Running(app, 1, 20*time.Second)
+	})
+}

@@ -125,17 +125,22 @@ func TestManager_TimeoutsGrowOnlyForSlowLeader(t *testing.T) {
 	for name, tc := range map[string]struct {
 		delays []time.Duration // of the Welcome, per attempt
 		want   []int           // seconds until the worker closes each attempt
+		leased bool            // it has run a singleton
 	}{
-		"lost handshakes":           {[]time.Duration{never, never, never, 0, never}, []int{8, 8, 8, 3, 8}},
-		"no response at all":        {slices.Repeat([]time.Duration{never}, 8), []int{8, 8, 8, 12, 18, 27, 38, 38}},
-		"leader needs 10 s":         {slices.Repeat([]time.Duration{10 * time.Second}, 5), []int{8, 8, 8, 43, 43}},
-		"lost after a slow Welcome": {[]time.Duration{5 * time.Second, never}, []int{38, 15}},
+		"lost handshakes":           {[]time.Duration{never, never, never, 0, never}, []int{8, 8, 8, 3, 8}, false},
+		"no response at all":        {slices.Repeat([]time.Duration{never}, 8), []int{8, 8, 8, 12, 18, 27, 38, 38}, false},
+		"leader needs 10 s":         {slices.Repeat([]time.Duration{10 * time.Second}, 5), []int{8, 8, 8, 43, 43}, false},
+		"lost after a slow Welcome": {[]time.Duration{5 * time.Second, never}, []int{38, 15}, false},
+		"the same with a singleton": {[]time.Duration{5 * time.Second, never}, []int{8, 8}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				boot := time.Now()
 				leases := NewLeaseTracker(func() time.Duration { return time.Since(boot) })
 				m := NewManager(hclog.NewNullLogger(), client.NewLeaderFinder(nil, nil), rpc.DialConfig{}, &busyHandler{stop: func() {}}, leases)
+				if tc.leased {
+					leases.Need()
+				}
 				var got []int
 				for _, delay := range tc.delays {
 					m.open = func(ctx context.Context, _ string, _ bool) (rpc.WorkerSessionClient, func() error, error) {
