@@ -46,6 +46,25 @@ func TestValidate_ReportsInvalidFields(t *testing.T) {
 	}
 }
 
+func TestValidate_OtherAddressesNeedTLSAndGossipKey(t *testing.T) {
+	const bind, files = `bind = "10.0.0.1"` + "\n", "tls {\nca_file = \"a\"\ncert_file = \"b\"\nkey_file = \"c\"\n}\n"
+	for _, tc := range []struct{ network, other, want string }{
+		{bind, "", "unless TLS is configured"},
+		{bind, files, "gossip.key_file"},
+		{bind, files + `gossip { key_file = "k" }`, ""},
+		{bind + "allow_insecure = true\n", "", ""},
+	} {
+		src, env := "network {\n"+tc.network+"}\n"+tc.other+"\n", []string{"HEARTH_DATA_DIR=" + t.TempDir()}
+		_, _, masterErr := loadMaster([]byte(src), "master.hcl", env, nil)
+		_, _, workerErr := loadWorker([]byte(src+`worker { masters = ["m1"] }`), "worker.hcl", env, nil)
+		for daemon, err := range map[string]error{"master": masterErr, "worker": workerErr} {
+			if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
+				t.Errorf("%s with\n%s: got error %v, want %q", daemon, src, err, tc.want)
+			}
+		}
+	}
+}
+
 func TestKeys_UniqueNames(t *testing.T) {
 	m, w, c := DefaultMaster(), DefaultWorker(), DefaultClient()
 	for _, keys := range [][]key{masterKeys(&m), workerKeys(&w), clientKeys(&c)} {

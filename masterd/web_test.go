@@ -145,3 +145,36 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 		t.Errorf("the audit log lacks the kill with alice's token: %+v", audit)
 	}
 }
+
+func TestHTTP_RoleOfEachCredential(t *testing.T) {
+	ca := testca.New(t)
+	master := ca.Source(t, tlsconf.RoleMaster, "m1")
+	clients := map[string]*tls.Config{
+		"anonymous": {InsecureSkipVerify: true},
+		"client":    ca.Source(t, tlsconf.RoleClient, "alice").Client(),
+		"worker":    ca.Source(t, tlsconf.RoleWorker, "w1").Client(),
+	}
+	const viewers, operators = "/v1/schema", "/debug/pprof/cmdline"
+	for _, tc := range []struct {
+		certOptional bool
+		want         map[string]int // by client and path
+	}{
+		{false, map[string]int{"anonymous /healthz": 200, "anonymous " + viewers: 401, "worker " + viewers: 403, "client " + operators: 200}},
+		{true, map[string]int{"anonymous " + viewers: 200, "anonymous " + operators: 403, "worker " + viewers: 403}},
+	} {
+		m := startConfigured(t, Config{DataDir: t.TempDir(), HTTPCertOptional: tc.certOptional},
+			func(d *Deps) { d.ServerTLS, d.ClientTLS = master.Server(), master.Client() })
+		for request, want := range tc.want {
+			who, path, _ := strings.Cut(request, " ")
+			transport := &http.Transport{TLSClientConfig: tlsconf.ForHost(clients[who], "127.0.0.1"), DisableKeepAlives: true}
+			resp, err := (&http.Client{Transport: transport, Timeout: testTimeout}).Get("https://" + m.HTTPAddr() + path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = resp.Body.Close()
+			if resp.StatusCode != want {
+				t.Errorf("certificate optional: %t: %s: got status %d, want %d", tc.certOptional, request, resp.StatusCode, want)
+			}
+		}
+	}
+}

@@ -98,6 +98,9 @@ func TestLogin_CookieAndRedirect(t *testing.T) {
 	if !c.HttpOnly || c.SameSite != http.SameSiteStrictMode {
 		t.Errorf("cookie %+v", c)
 	}
+	if c.MaxAge != 0 || !c.Expires.IsZero() || c.Domain != "" {
+		t.Errorf("cookie %+v, want one for this host that ends with the browser session", c)
+	}
 	if w := request(h, http.MethodGet, "/", func(r *http.Request) { r.AddCookie(c) }); w.Code != http.StatusOK {
 		t.Errorf("with the cookie: status %d", w.Code)
 	}

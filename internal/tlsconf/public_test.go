@@ -54,6 +54,12 @@ func TestHTTPS_SelectsAndReloadsPublicCertificate(t *testing.T) {
 	replace(renewed.KeyFile, files.KeyFile)
 	wantCert("ui.example.org", "second")
 
+	if err := os.Chmod(files.KeyFile, 0o640); err != nil {
+		t.Fatal(err)
+	}
+	if _, err = tlsconf.LoadPublic(files.CertFile, files.KeyFile, nil); err == nil || !strings.Contains(err.Error(), "chmod 600") {
+		t.Errorf("key with mode 0640: got %v, want a rejection", err)
+	}
 	_, err = tlsconf.LoadPublic(files.CertFile, filepath.Join(t.TempDir(), "none"), nil)
 	if err == nil || !strings.Contains(err.Error(), "http.key_file") {
 		t.Errorf("missing key: got %v, want an error that names the setting", err)

@@ -175,6 +175,12 @@ spark.authenticate.secret=a\u005c\u0020\u00e9
 	}
 }
 
+// The service authenticates its clients only if this variable is set.
+func TestShuffleService_GetsSecret(t *testing.T) {
+	p := testInstallation().ShuffleService(Shuffle{}, Node{Secret: "sesame"})
+	diff(t, "secret", p.Env["_SPARK_AUTH_SECRET"], "sesame")
+}
+
 func TestCause_SkipsNoise(t *testing.T) {
 	for tail, want := range map[string]string{
 		"Unrecognized option: -x\nError: Could not create the Java Virtual Machine.\nError: A fatal exception has occurred. Program will exit.\n": "Unrecognized option: -x",

@@ -35,6 +35,8 @@ const (
 	canary = "canary"
 	// password is only ever passed in ways that the deny-list recognizes.
 	password = "hunter2"
+	// unprinted marks data that no process prints, and that Hearth does not show even to its owner.
+	unprinted = canary + "-unprinted"
 )
 
 // One user submits work full of canaries. Others then call every RPC and HTTP route. Both lists are
@@ -82,7 +84,8 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 	eventually(t, settleWithin, "the owner sees the canaries", func() string {
 		seen := c.walk(t, standby, ann, ids, false)
 		for _, endpoint := range []string{
-			"Cluster/App", "Cluster/Apps", "Cluster/WaitApp", "Cluster/ReadLog", "Drivers/Driver", "Drivers/Drivers", "Drivers/WaitDriver", "Explain/Why",
+			"Cluster/App", "Cluster/Apps", "Cluster/WaitApp", "Cluster/ReadLog", "Cluster/History",
+			"Drivers/Driver", "Drivers/Drivers", "Drivers/WaitDriver", "Explain/Why",
 			"/", "/apps/{id}", "/drivers/{id}", "/json", "/v1/apps", "/v1/drivers", "/v1/why/{id}", "/v1/logs/{app}/{executor}/{stream}", restStatus,
 		} {
 			if !strings.Contains(seen[endpoint], canary) {
@@ -90,6 +93,7 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 			}
 		}
 		wantAbsent(t, "ann", seen, password)
+		wantAbsent(t, "ann", seen, unprinted)
 		return ""
 	})
 	for name, token := range others {
@@ -130,7 +134,10 @@ func (c *cluster) submitCanaries(t *testing.T, token string) []string {
 	ui := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, canary) }))
 	t.Cleanup(ui.Close)
 	shell := func(then string) model.Command {
-		return model.Command{Argv: []string{"sh", "-c", `echo "$V"; echo "$V $1" >&2; ` + then, "sh", canary + "-argv", "--db-pass", password}, Env: []string{"V=" + canary + "-env"}}
+		return model.Command{
+			Argv: []string{"sh", "-c", `echo "$V"; echo "$V $1" >&2; ` + then, "sh", canary + "-argv", "--db-pass", password},
+			Env:  []string{"V=" + canary + "-env", "U=" + unprinted},
+		}
 	}
 	fails, runs, absent := shell("exit 3"), shell("exec sleep 600"), model.Command{Argv: []string{canary + " DB_PASS=" + password}}
 	artifact := model.Artifact{Name: "a", URL: ui.URL + "/" + canary + "?sig=" + password, SHA256: strings.Repeat("0", 64)}
@@ -139,6 +146,8 @@ func (c *cluster) submitCanaries(t *testing.T, token string) []string {
 		{Command: fails}, {Command: fails, Supervise: true}, {Command: runs}, {Command: absent}, {Command: runs, Artifacts: []model.Artifact{artifact}},
 	} {
 		spec.Name, spec.Cores, spec.MemoryMiB = "job", 1, 64
+		spec.User = "bob" // the token overrides this claim
+		spec.Files = []model.File{{Name: "f", Mode: 0o600, Data: []byte(unprinted)}}
 		resp, err := cl.SubmitDriver(t.Context(), spec)
 		if err != nil {
 			t.Fatal(err)
@@ -151,10 +160,11 @@ func (c *cluster) submitCanaries(t *testing.T, token string) []string {
 		{Kind: model.AppKindCommand, Command: runs, Restart: model.RestartNever},
 		{Kind: model.AppKindCommand, Command: absent, Restart: model.RestartNever},
 		{Kind: model.AppKindSpark, DriverAddr: ui.Listener.Addr().String(), Spark: &model.SparkSpec{
-			MainClass: "Main", Identity: "a", UIURL: ui.URL, JavaOpts: []string{"-Dspark.x=" + canary},
+			MainClass: "Main", Identity: "a", UIURL: ui.URL, JavaOpts: []string{"-Dspark.x=" + unprinted},
 		}},
 	} {
 		spec.Name, spec.Executors, spec.Profile = "job", 1, model.Profile{Cores: 1, MemoryMiB: 64}
+		spec.User = "bob"
 		resp, err := cl.RegisterApp(t.Context(), spec)
 		if err != nil {
 			t.Fatal(err)
@@ -197,6 +207,7 @@ func (c *cluster) walk(t *testing.T, master *node, tokenFile string, ids []strin
 		}
 		for _, id := range append(slices.Clone(ids), c.workers[0].ID) {
 			for _, m := range methods {
+				w.call(conn, m, "", false) // an ID in a filter matches nothing
 				w.call(conn, m, id, false)
 				w.call(conn, m, id, true)
 			}

@@ -6,13 +6,22 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/user"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/internal/ca"
+	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/internal/unixsocket"
+	"github.com/hearthd/hearth/test/testca"
 	"github.com/hearthd/hearth/test/testtier"
 )
 
@@ -48,6 +57,8 @@ func TestWorker_RunAs(t *testing.T) {
 	t.Run("commands and tasks", c.commands)
 	t.Run("programs and drivers", c.programs)
 	t.Run("worker files are inaccessible", c.closed)
+	t.Run("Unix sockets reject the user", c.sockets)
+	t.Run("keys of the user are rejected", c.keys)
 	t.Run("symlinks are not followed", c.links)
 	t.Run("a planned restart", c.restarted)
 }
@@ -133,4 +144,53 @@ func (c unprivileged) restarted(t *testing.T) {
 		t.Errorf("%d executors were adopted, want 1", s.Recovered.Adopted)
 	}
 	c.script(t, `test $(id -un) = nobody`)
+}
+
+const nobodyUID = 65534
+
+// sockets connects as the user, but with root's access to files, so only the peer check can refuse.
+func (c unprivileged) sockets(t *testing.T) {
+	paths := append(glob(t, c.data, "*.sock"), glob(t, c.data, "*/*.sock")...)
+	for _, path := range paths {
+		done := make(chan error)
+		go func() {
+			runtime.LockOSThread() // never unlocked, so the credentials end with this goroutine
+			// unix.Setresuid would change every thread.
+			_, _, _ = unix.RawSyscall(unix.SYS_SETRESUID, 0, nobodyUID, 0)
+			_ = unix.Setfsuid(0)
+			conn, err := unixsocket.Dial(t.Context(), path)
+			if err == nil {
+				_, _ = io.Copy(io.Discard, conn)
+				_ = conn.Close()
+			}
+			done <- err
+		}()
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, path := range append(glob(t, c.data, "*/supervisor.log"), c.data+".log") {
+		eventually(t, settleWithin, path+" has the rejection", func() string {
+			if text := readText(t, path); !strings.Contains(text, unixsocket.ErrWrongUser.Error()) {
+				return clip(text)
+			}
+			return ""
+		})
+	}
+}
+
+// keys uses files that pass the worker's other checks: they have mode 0600.
+func (c unprivileged) keys(t *testing.T) {
+	tlsDir := filepath.Join(c.open, "tls")
+	tlsKey, gossipKey := filepath.Join(tlsDir, ca.NodeKeyFile), filepath.Join(c.open, "gossip.key")
+	key := hearth(t, "operator", "gossip", "keys", "generate").wantCode(t, 0).stdout
+	if err := errors.Join(
+		os.Rename(testca.New(t).Issue(t, tlsconf.RoleWorker, "w", time.Hour), tlsDir), os.Chmod(tlsDir, 0o755), os.Chown(tlsKey, nobodyUID, 0),
+		os.WriteFile(gossipKey, []byte(key), 0o600), os.Chown(gossipKey, nobodyUID, 0),
+	); err != nil {
+		t.Fatal(err)
+	}
+	hearth(t, "worker", "--run-as", "nobody", "--data-dir", filepath.Join(c.open, "data2"), "--work-dir", filepath.Join(c.open, "work2"),
+		"--tls-dir", tlsDir, "--gossip-key-file", gossipKey, "--masters", c.masterList, "--grpc-port", "0", "--serf-port", "0", "--http-port", "0",
+	).wantStderr(t, "the user can read "+gossipKey, "the user can read "+tlsKey)
 }

@@ -30,12 +30,15 @@ func openSparkPorts(_ string, cfg *masterd.Config, _ *masterd.Deps) {
 
 // secureSparkMasters starts three masters with TLS and returns the configuration of a client with a
 // master's certificate.
-func secureSparkMasters(t *testing.T, c *testcluster.Cluster, tokensRequired bool) client.Config {
+func secureSparkMasters(t *testing.T, c *testcluster.Cluster, tokensRequired bool, change ...func(*masterd.Config)) client.Config {
 	t.Helper()
 	ca := testca.New(t)
 	c.Tune = func(host string, cfg *masterd.Config, deps *masterd.Deps) {
 		openSparkPorts(host, cfg, deps)
 		cfg.Spark.REST.Open = false // the default with TLS
+		for _, f := range change {
+			f(cfg)
+		}
 		src := ca.Source(t, tlsconf.RoleMaster, host, c.Addr(host))
 		deps.ServerTLS, deps.ClientTLS, cfg.TokensRequired = src.Server(), src.Client(), tokensRequired
 	}
@@ -185,6 +188,29 @@ func TestSimSpark_ClientWithoutTokenIsNoOperator(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestSimSpark_SubmissionsNeedToken(t *testing.T) {
+	for _, tokensRequired := range []bool{true, false} {
+		testcluster.RunSeed(t, 0, func(t *testing.T, c *testcluster.Cluster) {
+			secureSparkMasters(t, c, tokensRequired, func(cfg *masterd.Config) { cfg.Spark.REST.Open = true })
+			// REST does not check Spark's secret, so with TLS it always needs a token.
+			m := c.Master(0)
+			for _, addr := range []string{m.SparkRESTAddr(), m.SparkAddr()} {
+				wantREST(t, c, addr, "POST create", `{"action": "CreateSubmissionRequest", "mainClass": "App"}`, "requires an access token")
+			}
+			if !tokensRequired {
+				return
+			}
+			if got := submitOverRPC(t, c, m, 1); got != "<nil>" {
+				t.Errorf("cluster mode without a token submitted %s", got)
+			}
+			d := startSparkDriver(t, c, sparktest.App{Name: "job"}, m)
+			defer d.close()
+			d.await(time.Second, "ApplicationRemoved")
+			wantApps(t, c, 0)
+		})
+	}
 }
 
 func TestSimSpark_SubmissionIDAuthorizesStatusAndKill(t *testing.T) {

@@ -3,7 +3,9 @@
 package admin
 
 import (
+	"context"
 	"crypto/tls"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -51,5 +53,17 @@ func TestLogs_DeniedWithoutCertificate(t *testing.T) {
 	s.server.Handler.ServeHTTP(response, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "https://worker/logs/app-20261130061500-0001/0/stderr", nil))
 	if response.Code != http.StatusForbidden {
 		t.Errorf("got status %d, want 403: %s", response.Code, response.Body)
+	}
+}
+
+func TestHTTP_RejectsDNSRebinding(t *testing.T) {
+	s := NewHTTPServer(HTTPConfig{Logger: hclog.NewNullLogger(), Worker: tokenPolicy{optional: true}, Metrics: http.NotFoundHandler()})
+	ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	for host, want := range map[string]int{"localhost": http.StatusOK, "evil.example": http.StatusMisdirectedRequest} {
+		response := httptest.NewRecorder()
+		s.server.Handler.ServeHTTP(response, httptest.NewRequestWithContext(ctx, http.MethodGet, "http://"+host+"/healthz", nil))
+		if response.Code != want {
+			t.Errorf("host %s: got status %d, want %d", host, response.Code, want)
+		}
 	}
 }

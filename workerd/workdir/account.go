@@ -3,6 +3,7 @@
 package workdir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -211,6 +212,8 @@ type RunAs struct {
 	DataDir      string
 	WorkDir      string
 	PrivateFiles []string
+
+	hardLinksSysctl string // replaced in tests
 }
 
 // Resolve looks up the user and verifies that it can run binary but cannot compromise the worker.
@@ -221,7 +224,7 @@ func (c RunAs) Resolve(binary string) (*Account, error) {
 	}
 	u, err := LookupAccount(c.User, os.Geteuid())
 	if err == nil {
-		err = errors.Join(checkHardLinks(), checkRootOwned(c.WorkDir), u.impersonate(func() error { return u.check(c, binary) }))
+		err = errors.Join(c.checkHardLinks(), checkRootOwned(c.WorkDir), u.impersonate(func() error { return u.check(c, binary) }))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("worker.run_as %q: %w", c.User, err)
@@ -231,8 +234,9 @@ func (c RunAs) Resolve(binary string) (*Account, error) {
 
 // checkHardLinks verifies that users cannot replace their logs with hard links to root's files,
 // which the supervisor would write to and the worker would serve.
-func checkHardLinks() error {
-	if data, err := os.ReadFile("/proc/sys/fs/protected_hardlinks"); err == nil && strings.TrimSpace(string(data)) == "0" {
+func (c RunAs) checkHardLinks() error {
+	sysctl := cmp.Or(c.hardLinksSysctl, "/proc/sys/fs/protected_hardlinks")
+	if data, err := os.ReadFile(sysctl); err == nil && strings.TrimSpace(string(data)) == "0" {
 		return errors.New("users can create hard links to root's files: set sysctl fs.protected_hardlinks=1")
 	}
 	return nil

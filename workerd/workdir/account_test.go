@@ -35,7 +35,7 @@ func TestAccount_RequiresRoot(t *testing.T) {
 func TestAccount_RejectsUnsafeSetup(t *testing.T) {
 	u, dir := testAccount(t)
 	if err := errors.Join(os.MkdirAll(dir+"/its/sub", 0o700), os.Chown(dir+"/its", u.UID, u.gid), os.Symlink("its/sub", dir+"/link"),
-		os.Mkdir(dir+"/open", 0o700), os.Chmod(dir+"/open", 0o777)); err != nil {
+		os.Mkdir(dir+"/open", 0o700), os.Chmod(dir+"/open", 0o777), os.WriteFile(dir+"/off", []byte("0\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	good := RunAs{User: u.Name, DataDir: dir + "/closed/data", WorkDir: dir + "/new/work"}
@@ -52,6 +52,7 @@ func TestAccount_RejectsUnsafeSetup(t *testing.T) {
 		"/its must be neither":            func(c *RunAs) { c.DataDir = dir + "/link/data" },
 		"/open must be neither":           func(c *RunAs) { c.WorkDir = dir + "/open/work" },
 		"/its is not owned by root":       func(c *RunAs) { c.WorkDir = dir },
+		"fs.protected_hardlinks=1":        func(c *RunAs) { c.hardLinksSysctl = dir + "/off" },
 		"can read /etc/passwd":            func(c *RunAs) { c.PrivateFiles = []string{"/etc/passwd"} },
 	} {
 		c := good
