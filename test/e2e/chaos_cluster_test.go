@@ -173,7 +173,7 @@ func isShim(pid int) bool {
 }
 
 // awaitRecovery waits until every daemon is ready, and every process on the hosts is a daemon, a
-// supervisor or part of a live executor. A shim without an executor is a leak.
+// supervisor or part of a live executor or driver. A shim without either is a leak.
 func (c *chaosCluster) awaitRecovery(t *testing.T) {
 	t.Helper()
 	c.await(t, "the cluster recovers", func() string {
@@ -183,7 +183,9 @@ func (c *chaosCluster) awaitRecovery(t *testing.T) {
 			}
 			others := h.pids(t)
 			for _, p := range scan(c.markers) {
-				others = slices.DeleteFunc(others, func(pid int) bool { return p.app != "" && (pid == p.pid || pid == p.parent && isShim(pid)) })
+				if p.app != "" || p.driver != "" {
+					others = slices.DeleteFunc(others, func(pid int) bool { return pid == p.pid || pid == p.parent && isShim(pid) })
+				}
 			}
 			if len(others) > 2 || (len(others) > 1 && h.isMaster()) {
 				return fmt.Sprintf("%s has the processes %v besides executors", h.node.name, others)

@@ -3,16 +3,20 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/hearthd/hearth/model"
 )
 
 // faultKind is a way to break one host.
@@ -20,19 +24,23 @@ type faultKind struct {
 	name string
 	// fatal faults end the daemon, which is restarted afterwards.
 	fatal bool
+	// operator faults are requests to the cluster about a worker.
+	operator bool
 	// inject starts the fault. heal ends it and reports whether it was seen to take effect.
 	inject func(t *testing.T, f fault, victim *chaosHost, peers []*chaosHost) (heal func() bool)
 }
 
 var faultKinds = []faultKind{
-	{"kill", true, injectKill},
-	{"power-off", true, injectPowerOff},
-	{"full disk", false, injectFullDisk},
-	{"pause", false, injectPause},
-	{"partition", false, dropPackets(true, true, false)},
-	{"inbound partition", false, dropPackets(true, false, false)},
-	{"outbound partition", false, dropPackets(false, true, false)},
-	{"packet loss", false, dropPackets(true, true, true)},
+	{name: "kill", fatal: true, inject: injectKill},
+	{name: "power-off", fatal: true, inject: injectPowerOff},
+	{name: "full disk", inject: injectFullDisk},
+	{name: "pause", inject: injectPause},
+	{name: "partition", inject: dropPackets(true, true, false)},
+	{name: "inbound partition", inject: dropPackets(true, false, false)},
+	{name: "outbound partition", inject: dropPackets(false, true, false)},
+	{name: "packet loss", inject: dropPackets(true, true, true)},
+	{name: "drain", operator: true, inject: injectDrain},
+	{name: "executor kill", operator: true, inject: injectExecutorKills},
 }
 
 // A fault names its victim by role, because the seed does not determine which host has the role.
@@ -40,6 +48,7 @@ const (
 	theLeader        = "the leader"
 	aStandby         = "a standby"
 	aSingletonWorker = "a singleton's worker"
+	aDriverWorker    = "a supervised driver's worker"
 	aSparkWorker     = "a Spark executor's worker"
 )
 
@@ -90,7 +99,11 @@ func newSchedule(rnd *rand.Rand, length time.Duration) (faults []fault) {
 		}
 		f.kind, kinds = kinds[0], kinds[1:]
 		f.to = min(length, f.from+time.Second+upTo(19*time.Second))
-		f.role = []string{theLeader, theLeader, aStandby, aSingletonWorker, aSparkWorker}[rnd.IntN(5)]
+		roles := []string{aSingletonWorker, aDriverWorker, aSparkWorker}
+		if !faultKinds[f.kind].operator {
+			roles = append(roles, theLeader, theLeader, theLeader, aStandby)
+		}
+		f.role = roles[rnd.IntN(len(roles))]
 		f.peers = []string{allHosts, allHosts, allMasters, oneMaster}[rnd.IntN(4)]
 		faults = append(faults, f)
 		free[0] = f.to + 100*time.Millisecond
@@ -135,6 +148,57 @@ func injectPause(t *testing.T, _ fault, victim *chaosHost, _ []*chaosHost) func(
 		victim.node.cont(t)
 		return state == "T"
 	}
+}
+
+// inBackground runs a request that may wait for a quorum. The result cancels it and reports whether it
+// had succeeded.
+func inBackground(t *testing.T, request func(context.Context) bool) func() bool {
+	ctx, cancel := context.WithCancel(t.Context())
+	result := make(chan bool, 1)
+	go func() { result <- request(ctx) }()
+	return func() bool {
+		cancel()
+		return <-result
+	}
+}
+
+// injectDrain sets a deadline, so that batch jobs and Spark executors are stopped too.
+func injectDrain(t *testing.T, f fault, victim *chaosHost, _ []*chaosHost) func() bool {
+	cl, worker := victim.node.of.client, model.WorkerChoice{IDs: []string{victim.node.ID}}
+	drained := inBackground(t, func(ctx context.Context) bool {
+		terms := model.DrainTerms{DeadlineMs: (f.to - f.from).Milliseconds() / 2}
+		_, err := cl.DrainWorkers(ctx, model.DrainRequest{Workers: worker, Terms: terms})
+		return err == nil
+	})
+	return func() bool {
+		effective := drained()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, _ = cl.UndrainWorkers(ctx, worker) // without a quorum, it lasts until the end of the round
+		return effective
+	}
+}
+
+// injectExecutorKills does what `hearth kill APP/N` does, for each executor on the worker.
+func injectExecutorKills(t *testing.T, _ fault, victim *chaosHost, _ []*chaosHost) func() bool {
+	byApp := map[model.AppID][]model.ExecutorID{}
+	for _, p := range victim.processes() {
+		if id, err := strconv.Atoi(p.exec); err == nil {
+			byApp[model.AppID(p.app)] = append(byApp[model.AppID(p.app)], model.ExecutorID(id))
+		}
+	}
+	return inBackground(t, func(ctx context.Context) (killed bool) {
+		for app, ids := range byApp {
+			err := victim.node.of.client.KillExecutors(ctx, model.KillExecutorsRequest{App: app, Executors: ids})
+			killed = killed || err == nil
+		}
+		return killed
+	})
+}
+
+// processes returns the processes that a worker has started.
+func (h *chaosHost) processes() []found {
+	return scan(map[string]bool{"HEARTH_WORKER_ID=" + h.node.ID: true})
 }
 
 var droppedPackets = regexp.MustCompile(`counter packets [1-9]`)

@@ -50,7 +50,9 @@ type chaosRun struct {
 	*chaosCluster
 	spark      *sparkDriver
 	singletons map[model.AppID]string // the path of each one's log
-	seen       map[string]int
+	// drivers are supervised. The value is the path of the log of a singleton, and otherwise empty.
+	drivers map[model.DriverID]string
+	seen    map[string]int
 }
 
 // TestChaos_RandomFaults runs rounds of random faults under load, and checks the guarantees in
@@ -73,6 +75,7 @@ func TestChaos_RandomFaults(t *testing.T) {
 	c.awaitRecovery(t)
 	baseline := c.baseline(t)
 	c.startSingletons(t)
+	c.startDrivers(t)
 	c.startSpark(t, install)
 
 	rnd := rand.New(rand.NewPCG(seed, 0))
@@ -85,6 +88,9 @@ func TestChaos_RandomFaults(t *testing.T) {
 	c.checkCoverage(t, total)
 	c.spark.finish(t, c.cluster)
 	c.spark.kill()
+	if err := c.client.KillDrivers(t.Context(), "the test is over"); err != nil {
+		t.Fatal(err)
+	}
 	c.killAll(t)
 	c.awaitRecovery(t)
 	c.awaitBaseline(t, baseline)
@@ -127,6 +133,26 @@ func (c *chaosRun) startSingletons(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.singletons[r.App] = path
+	}
+}
+
+// startDrivers submits a supervised driver with the default policy, and one that is a singleton.
+func (c *chaosRun) startDrivers(t *testing.T) {
+	t.Helper()
+	c.drivers = map[model.DriverID]string{}
+	for _, path := range []string{"", filepath.Join(c.dir, "singleton-driver")} {
+		spec := model.DriverSpec{Name: "supervised", Cores: 1, MemoryMiB: 64, Supervise: true}
+		spec.Command.Argv = []string{"sleep", "infinity"}
+		if path != "" {
+			spec.Disconnect, spec.Command.Argv = model.DisconnectSingleton, []string{"sh", "-c", singletonScript, path}
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), recoverWithin)
+		r, err := c.client.SubmitDriver(ctx, spec)
+		cancel()
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.drivers[r.Driver] = path
 	}
 }
 
@@ -173,9 +199,11 @@ func (c *chaosRun) round(t *testing.T, n int, schedule []fault, seed uint64) {
 	}
 	requests.end(t)
 	batch.end(t)
+	c.undrain(t)
 	c.awaitRecovery(t)
 	c.checkBatchJobs(t, batch.rec.Operations())
 	c.checkSurvivors(t)
+	c.checkDrivers(t)
 	c.checkSparkJobs(t)
 	c.awaitRecovery(t)
 	c.verify(t, c.monitor, requests.rec, "")
@@ -195,6 +223,23 @@ func (c *chaosRun) round(t *testing.T, n int, schedule []fault, seed uint64) {
 		}
 	}
 	t.Logf("round %d was checked %s after its last fault", n, time.Since(healed).Round(time.Second))
+}
+
+// undrain ends the drains that could not be ended on time.
+func (c *chaosRun) undrain(t *testing.T) {
+	t.Helper()
+	var all model.WorkerChoice
+	for _, w := range c.workers {
+		all.IDs = append(all.IDs, w.ID)
+	}
+	c.await(t, "the workers are undrained", func() string {
+		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+		defer cancel()
+		if _, err := c.client.UndrainWorkers(ctx, all); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
 }
 
 // play injects and heals each fault on time, and calls injected after each injection.
@@ -270,9 +315,12 @@ func (c *chaosRun) hasRole(t *testing.T, h *chaosHost, role string) bool {
 		s, err := c.monitor.status(t, h.node)
 		return err == nil && (string(s.Leader) == h.node.ID) == (role == theLeader)
 	}
-	return slices.ContainsFunc(scan(map[string]bool{"HEARTH_WORKER_ID=" + h.node.ID: true}), func(p found) bool {
-		if role == aSparkWorker {
+	return slices.ContainsFunc(h.processes(), func(p found) bool {
+		switch role {
+		case aSparkWorker:
 			return p.app == string(c.spark.app)
+		case aDriverWorker:
+			return p.driver != ""
 		}
 		return c.singletons[model.AppID(p.app)] != ""
 	})
@@ -347,6 +395,41 @@ func (c *chaosRun) checkSurvivors(t *testing.T) {
 	}
 }
 
+// checkDrivers checks that each supervised driver is down to one process, that of its latest attempt,
+// and that the singleton has never overlapped.
+func (c *chaosRun) checkDrivers(t *testing.T) {
+	t.Helper()
+	for id, path := range c.drivers {
+		var v model.DriverView
+		c.await(t, string(id)+" runs", func() string {
+			ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+			defer cancel()
+			var err error
+			if v, err = c.client.DriverFromLeader(ctx, string(id)); err != nil {
+				return err.Error()
+			}
+			if v.Terminal {
+				t.Fatalf("%s is %s: %s", id, v.State, v.Reason)
+			}
+			procs := scan(map[string]bool{"HEARTH_DRIVER_ID=" + string(id): true})
+			if len(procs) != 1 || !slices.ContainsFunc(v.Attempts, func(a model.ExecutorView) bool {
+				return a.State == model.ExecutorRunning && a.PID == procs[0].pid
+			}) {
+				return fmt.Sprintf("it is %s at attempt %d (%s) with the processes %v", v.State, v.Attempt, v.Reason, procs)
+			}
+			return ""
+		})
+		if path == "" {
+			c.seen["default driver relaunched"] = v.Attempt - 1
+			continue
+		}
+		c.seen["singleton driver relaunched"] = v.Attempt - 1
+		if _, violations := checkSingleton(readText(t, path)); len(violations) > 0 {
+			t.Errorf("singleton driver %s: %q", id, violations)
+		}
+	}
+}
+
 func (c *chaosRun) checkSparkJobs(t *testing.T) {
 	t.Helper()
 	value, traceback := c.spark.receive(t)
@@ -372,6 +455,7 @@ func (c *chaosRun) checkCoverage(t *testing.T, total time.Duration) {
 	want := []string{"batch jobs", "acknowledged: register", "acknowledged: set target", "acknowledged: read"}
 	if total >= conclusiveRun {
 		want = append(want, "acknowledged: kill", "Spark jobs", "Spark executors replaced", "singletons replaced", "elections")
+		want = append(want, "default driver relaunched", "singleton driver relaunched")
 		for _, kind := range faultKinds {
 			want = append(want, "fault: "+kind.name)
 		}

@@ -107,6 +107,7 @@ type found struct {
 	cmdline string
 	app     string // HEARTH_APP_ID, "" if it has none
 	exec    string // HEARTH_EXECUTOR_ID
+	driver  string // HEARTH_DRIVER_ID
 	worker  string // HEARTH_WORKER_ID
 }
 
@@ -139,6 +140,9 @@ func scan(entries map[string]bool) []found {
 			}
 			if v, ok := strings.CutPrefix(kv, "HEARTH_EXECUTOR_ID="); ok {
 				f.exec = v
+			}
+			if v, ok := strings.CutPrefix(kv, "HEARTH_DRIVER_ID="); ok {
+				f.driver = v
 			}
 			if v, ok := strings.CutPrefix(kv, "HEARTH_WORKER_ID="); ok {
 				f.worker = v

@@ -147,8 +147,17 @@ func (c *cluster) checkAccounting(t *testing.T, e *monitor, m *node) string {
 			known = append(known, x.PID)
 		}
 	}
+	drivers, err := c.client.Drivers(ctx, model.DriversRequest{})
+	if err != nil {
+		return err.Error()
+	}
+	for _, x := range drivers.Drivers {
+		if d := derived[x.Worker]; x.State == model.DriverRunning {
+			derived[x.Worker] = account{d.Cores + x.Cores, d.MemoryMiB + x.MemoryMiB, d.Executors + 1}
+		}
+	}
 	if diff := gocmp.Diff(derived, stated); diff != "" {
-		return "resources (-live executors +allocated):\n" + diff
+		return "resources (-live executors and drivers +allocated):\n" + diff
 	}
 	processes := executorRoots(scan(c.markers))
 	slices.Sort(known)
