@@ -5,6 +5,7 @@ package workerd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,7 +22,8 @@ func TestSupervisor_UnresponsiveIsNotReplaced(t *testing.T) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	const worker = "worker-20261130061500-deadbeef"
+	// Orphans are killed by worker ID, so another run of this test must have a different one.
+	worker := fmt.Sprintf("worker-20261130061500-%08x", os.Getpid())
 	kept := exec.Command("/bin/sleep", "1000")
 	kept.Env = []string{supervisor.EnvWorkerID + "=" + worker}
 	if err := kept.Start(); err != nil {

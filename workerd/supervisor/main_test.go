@@ -220,7 +220,7 @@ type rig struct {
 
 func newRig(t *testing.T, env ...string) *rig {
 	t.Helper()
-	r := &rig{t: t, dir: t.TempDir(), worker: "worker-" + filepath.Base(t.TempDir()) + "-" + t.Name(), env: env}
+	r := &rig{t: t, dir: t.TempDir(), worker: uniqueWorker(t), env: env}
 	r.launch()
 	t.Cleanup(func() {
 		_ = r.c.Close()
@@ -414,3 +414,7 @@ func diff(t *testing.T, what string, got, want any, opts ...cmp.Option) {
 		t.Errorf("%s (-want +got):\n%s", what, d)
 	}
 }
+
+// uniqueWorker returns a new worker ID. Supervisors kill every process on the machine that has their
+// ID, so another run of the same test must not share it.
+func uniqueWorker(t *testing.T) string { return fmt.Sprintf("worker-%x-%s", rand.Uint64(), t.Name()) }

@@ -32,7 +32,7 @@ type agentProcess struct {
 
 func startAgent(t *testing.T, env ...string) *agentProcess {
 	t.Helper()
-	a := &agentProcess{dir: t.TempDir(), worker: "worker-of-" + t.Name()}
+	a := &agentProcess{dir: t.TempDir(), worker: uniqueWorker(t)}
 	out, in, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -443,7 +443,7 @@ func TestLaunch_ReportsStartupFailure(t *testing.T) {
 
 func TestLaunch_LongStateDir(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), strings.Repeat("long/", 40))
-	r := &rig{t: t, dir: dir, worker: "worker-long"}
+	r := &rig{t: t, dir: dir, worker: uniqueWorker(t)}
 	r.launch()
 	r.start("a/0", "exit 1")
 	diff(t, "code", r.exit("a/0").Code, 1)
