@@ -32,10 +32,11 @@ func TestClient_LostResponsesApplyOnce(t *testing.T) {
 	fc := newFakeCluster()
 	var masters []*fakeMaster
 	var cuts atomic.Int64
+	var calm atomic.Bool
 	for range 3 {
 		masters = append(masters, fc.master(t, func(m *fakeMaster) {
 			m.afterCommit = func() error {
-				if cuts.Add(1)%3 == 1 {
+				if cuts.Add(1)%3 == 1 && !calm.Load() {
 					m.lis.cut()
 				}
 				return nil
@@ -51,7 +52,8 @@ func TestClient_LostResponsesApplyOnce(t *testing.T) {
 	moving.Go(func() { // rotate the leader, with leaderless gaps
 		tick := time.NewTicker(30 * time.Millisecond)
 		defer tick.Stop()
-		for i := 1; ; i++ {
+		// The faults must end: on a busy machine, no call fits between two leader changes.
+		for i := 1; i < 100; i++ {
 			select {
 			case <-ctx.Done():
 				return
@@ -59,6 +61,7 @@ func TestClient_LostResponsesApplyOnce(t *testing.T) {
 				fc.setLeader([]string{"", addrs[i/2%3]}[i%2])
 			}
 		}
+		calm.Store(true)
 	})
 	var mu sync.Mutex
 	apps := map[model.AppID]string{}
