@@ -47,7 +47,7 @@ func TestSimRevocation_ClosesOpenStreams(t *testing.T) {
 		}
 		defer transport.CloseIdleConnections()
 		req, _ := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+m.HTTPAddr()+"/events", nil)
-		events, err := transport.RoundTrip(req)
+		events, err := transport.RoundTrip(req) //nolint:bodyclose // closed below; the linter loses it in the goroutine
 		if err != nil || events.StatusCode != http.StatusOK {
 			t.Fatalf("open the event stream: %v, %v", events, err)
 		}
