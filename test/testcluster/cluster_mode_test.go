@@ -163,7 +163,7 @@ func TestSimClusterMode_StaleAttemptIsIgnored(t *testing.T) {
 		w := busyWorker(t, c)
 		c.Net.Isolate(w.Host)
 		cut := time.Now()
-		took := awaitDriver(c, id, model.DriverRunning, 2, 3*c.SingletonLease)
+		took := awaitDriver(c, id, model.DriverRunning, 2, relaunchLimit)
 		if took < c.SingletonLease-time.Second*11/10 {
 			t.Errorf("launched again after %s, before %s", took, c.SingletonLease)
 		}

@@ -73,6 +73,21 @@ func TestSimSupervised_SurvivesItsHost(t *testing.T) {
 	}
 }
 
+// Three of four workers look like a network fault, so the leader waits for the long timeout.
+func TestSimSupervised_WaitsAfterMassFailure(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		supervised, _ := onWorker(t, c)
+		c.StartWorkers(3)
+		c.AwaitWorkers(4, 10*time.Second)
+		for _, w := range c.Workers()[:3] {
+			c.PowerOff(w.Host)
+		}
+		time.Sleep(c.UnreachableTimeout - 2*time.Second)
+		awaitDriver(c, supervised, model.DriverRunning, 1, 0)
+		wantAttempt(t, c, supervised, 2, 10*time.Second)
+	})
+}
+
 // The link returns before, while or after the worker and the leader time out.
 func TestSimSupervised_NeverOverlapsAfterBriefCut(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
