@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -26,16 +27,28 @@ func Raise(nice int) (raised bool, err error) {
 	if now != niceOffset {
 		return false, nil
 	}
-	if err := onThreads(func(tid int) (bool, error) { return raiseThread(tid, nice) }); err != nil {
+	if err := raiseAll(nice); err != nil {
 		return false, fmt.Errorf("set the scheduling priority to nice %d: %w", nice, err)
 	}
 	return true, nil
 }
 
-// onThreads calls change for every thread, since Linux keeps nice values per thread. An unchanged
-// thread may start another in the meantime, so it repeats until change returns false for all of
-// them.
-func onThreads(change func(tid int) (bool, error)) error {
+// raiseAll sets the nice value of every thread, since Linux keeps one per thread. The Go runtime
+// starts no thread during the call.
+func raiseAll(nice int) error {
+	_, _, errno := syscall.AllThreadsSyscall(unix.SYS_SETPRIORITY, unix.PRIO_PROCESS, 0, uintptr(nice))
+	switch errno {
+	case 0:
+		return nil
+	case unix.ENOTSUP: // a build with cgo
+		return raiseListed(nice)
+	}
+	return errno
+}
+
+// raiseListed sets the nice value of the threads in procfs. An unchanged thread may start another in
+// the meantime, so it repeats until nothing changes. It can still miss a thread that is being cloned.
+func raiseListed(nice int) error {
 	for range maxPasses {
 		changed := false
 		threads, err := os.ReadDir("/proc/self/task")
@@ -47,7 +60,7 @@ func onThreads(change func(tid int) (bool, error)) error {
 			if err != nil {
 				continue
 			}
-			did, err := change(tid)
+			did, err := raiseThread(tid, nice)
 			if err != nil {
 				return err
 			}
