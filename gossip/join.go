@@ -80,6 +80,23 @@ func (g *Gossip) AddSeeds(addrs []string) {
 	}
 }
 
+// Merge exchanges member lists with the node at a host:port address, which merges its pool with this
+// one. Unlike a seed, the address is not contacted again. Merge blocks for up to two StreamTimeouts
+// per IP address.
+func (g *Gossip) Merge(ctx context.Context, addr string) error {
+	s, err := g.running()
+	if err != nil {
+		return err
+	}
+	resolved, err := g.seedAddrs(ctx, addr)
+	for _, a := range resolved {
+		if _, err = s.Memberlist().Join([]string{a.String()}); err == nil {
+			break
+		}
+	}
+	return err
+}
+
 // Seeds returns the join addresses.
 func (g *Gossip) Seeds() []string {
 	g.seedMu.Lock()

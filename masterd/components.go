@@ -91,7 +91,7 @@ func (m *Master) wireLeader() {
 	}
 	sessionDeps := session.Deps{
 		ID: m.ID(), Node: m.node, View: m.fsm.View, Hub: m.hub,
-		Members: m.goss.Members, Dial: m.deps.dial, Conn: m.conns.Get,
+		Members: m.goss.Members, Merge: m.goss.Merge, Dial: m.deps.dial, Conn: m.conns.Get,
 	}
 	m.leader = leader.NewRunner(leader.Deps{
 		ID: m.ID(), Node: m.node, View: m.fsm.View, Hub: m.hub, GRPCAddr: m.directory.GRPCAddr,

@@ -32,6 +32,7 @@ const (
 	overdueFifths         = 2                      // a heartbeat is overdue when it is this many fifths of its interval late
 	maxProbeFailures      = 3                      // consecutive failed dial-backs that outweigh a successful one
 	maxMarks              = 256                    // concurrent commits of worker states
+	maxMerges             = 3                      // concurrent gossip merges; one that succeeds is enough
 	repeatedWarning       = time.Minute
 )
 
@@ -113,6 +114,7 @@ func (m *Manager) RunLiveness(ctx context.Context) error {
 		}
 		if m.serfChanged.Swap(false) || all {
 			m.recordGossip(m.Members())
+			m.mergeGossip(ctx)
 		}
 		m.markWorkers(ctx, m.checkWorkers(all)) //nolint:contextcheck // dial-backs end with the term
 		if now := m.livenessPause(); now != pause {
@@ -163,6 +165,7 @@ func (m *Manager) recordGossip(members []gossip.Member) {
 		if s == nil {
 			continue
 		}
+		s.inPool = true
 		var down uint64
 		if mb.Status == gossip.StatusFailed || mb.Status == gossip.StatusLeft {
 			down = mb.Tags.Incarnation
@@ -171,6 +174,36 @@ func (m *Manager) recordGossip(members []gossip.Member) {
 			s.serfDown, s.serfDownAt = down, m.clock.now()
 		}
 		s.masterFailed = failedMasters[mb.Host()]
+	}
+}
+
+// mergeGossip contacts registered workers that this master's Serf does not list, each once. After all
+// masters restart, they and the workers are in separate pools until a worker rejoins its seeds. Serf
+// could report no worker failure during that time, or afterwards for a host that failed in it.
+func (m *Manager) mergeGossip(ctx context.Context) {
+	v := m.View()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id, s := range m.workers {
+		if s.inPool {
+			continue
+		}
+		w, ok := v.Worker(id)
+		if !ok {
+			continue
+		}
+		select {
+		case m.merges <- struct{}{}:
+		default:
+			return
+		}
+		s.inPool = true
+		go func() { // not awaited: memberlist cannot be interrupted, and the term must end promptly
+			defer func() { <-m.merges }()
+			if err := m.Merge(ctx, w.Offer.SerfAddr); err != nil {
+				m.Log.Debug("failed to join worker's gossip pool", "worker", string(id), "err", err)
+			}
+		}()
 	}
 }
 

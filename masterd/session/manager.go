@@ -58,6 +58,7 @@ type Deps struct {
 	View    func() *fsm.View
 	Hub     *watch.Hub
 	Members func() []gossip.Member
+	Merge   func(ctx context.Context, serfAddr string) error // see gossip.Gossip.Merge
 	Dial    func(ctx context.Context, addr string) (net.Conn, error)
 	Conn    func(addr string) (*rpc.Conn, error) // returns a pooled connection
 }
@@ -83,6 +84,7 @@ type Manager struct {
 
 	clock       runClock
 	dials       chan struct{} // semaphore for probes
+	merges      chan struct{} // semaphore for mergeGossip
 	probes      atomic.Int64  // workers being probed
 	serfChanged atomic.Bool   // a member joined, failed or left since the last liveness check
 
@@ -105,6 +107,7 @@ func NewManager(ctx context.Context, cfg Config, deps Deps, leader Leader) *Mana
 	m := &Manager{
 		Deps: deps, Leader: leader, cfg: cfg, ctx: ctx,
 		dials:       make(chan struct{}, maxDialBacks),
+		merges:      make(chan struct{}, maxMerges),
 		workers:     make(map[model.WorkerID]*workerState),
 		drivers:     make(map[model.AppID]*driverState),
 		lostWorkers: make(departures[model.WorkerID]),

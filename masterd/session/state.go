@@ -34,6 +34,7 @@ type workerState struct {
 	// serfDown is the incarnation that Serf reports as failed or left, or 0.
 	serfDown     uint64
 	serfDownAt   time.Duration // when serfDown last changed
+	inPool       bool          // Serf has listed the worker, or mergeGossip has tried its address
 	masterFailed bool          // Serf reports a master on the worker's host as failed
 	// probe cancels the running probe. It is nil if there is none.
 	probe context.CancelFunc

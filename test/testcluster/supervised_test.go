@@ -73,6 +73,44 @@ func TestSimSupervised_SurvivesItsHost(t *testing.T) {
 	}
 }
 
+// Restarted masters know only their seeds, so they form a gossip pool without the workers.
+func TestSimSupervised_SurvivesItsHostAfterMastersRestart(t *testing.T) {
+	for _, down := range []time.Duration{26 * time.Second, 33 * time.Second} {
+		t.Run(down.String(), func(t *testing.T) {
+			testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+				id, w := superviseOn(t, c, false)
+				for _, m := range c.Masters() {
+					c.StopMaster(m)
+				}
+				time.Sleep(down) // the workers' attempts to rejoin become rare
+				for i := range 3 {
+					c.RestartMaster(c.Master(i))
+				}
+				c.AwaitWorkers(3, 10*time.Second)
+				time.Sleep(500 * time.Millisecond)
+				c.Net.Isolate(w.Host)
+				wantAttempt(t, c, id, 2, relaunchLimit)
+			})
+		})
+	}
+}
+
+// No master's Serf has seen the host, so the leader waits for the long timeout.
+func TestSimSupervised_WaitsIfHostFailedWithoutMasters(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		supervised, _ := onWorker(t, c)
+		c.StartWorkers(1)
+		c.AwaitWorkers(2, 10*time.Second)
+		c.StopMaster(c.Master(0))
+		c.PowerOff(c.Worker(0).Host)
+		time.Sleep(20 * time.Second)
+		c.RestartMaster(c.Master(0))
+		time.Sleep(c.UnreachableTimeout - 2*time.Second)
+		awaitDriver(c, supervised, model.DriverRunning, 1, 0)
+		wantAttempt(t, c, supervised, 2, 12*time.Second)
+	})
+}
+
 // Three of four workers look like a network fault, so the leader waits for the long timeout.
 func TestSimSupervised_WaitsAfterMassFailure(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
