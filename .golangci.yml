@@ -288,6 +288,6 @@ linters:
         linters: [forbidigo]
         text: only cmd exits|settings come through
       # Archtest lets only tests import test/testcluster.
-      - path: ^(cmd|test/bench/hearth-bench|test/e2e|test/testcluster)/
+      - path: ^(cmd|test/bench/hearth-bench|test/e2e|test/testcluster|test/testtier)/
         linters: [forbidigo]
         text: settings come through

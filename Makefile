@@ -2,7 +2,7 @@
 
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
-MAKEFLAGS += --warn-undefined-variables --no-builtin-rules
+MAKEFLAGS += --warn-undefined-variables --no-builtin-rules --no-print-directory
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help
 
@@ -14,6 +14,40 @@ comma := ,
 # Without cgo the binary is static and no C compiler is needed. Build, lint and test use the same
 # compiler flags so that they share the build cache. Only the race detector enables cgo.
 export CGO_ENABLED := 0
+
+# --- parameters --------------------------------------------------------------
+
+# If a parameter is empty, each target uses its own default.
+SUITE   ?=
+RUN     ?=
+COUNT   ?=
+SEEDS   ?=
+PAIRS   ?=
+TIMEOUT ?=
+# go test starts packages in this order, so the slowest come first. The tests in e2e need a build tag.
+PACKAGES ?= ./test/testcluster ./workerd ./masterd ./raftnode ./...
+
+# $(call suites,TARGET,NAMES) makes TARGET run the rule TARGET.$(SUITE). The first name is the default.
+suites = $(eval $(suite_rules))
+define suite_rules
+.PHONY: $(1) $(addprefix $(1).,$(2))
+$(1): $(1).$(or $(SUITE),$(firstword $(2)))
+$(1).%: ; $$(error SUITE=$$*: make $(1) takes one of: $(2))
+SUITES_$(1) := $(2)
+endef
+
+# $(call run,DEFAULT) and $(call timeout,DEFAULT) are flags of go test.
+run     = -run '$(or $(value RUN),$(1))'
+timeout = -timeout $(or $(TIMEOUT),$(1))
+
+.PHONY: help
+help:
+	@for group in Build Develop Check Test End-to-end; do \
+		printf '\n%s:\n' $$group; \
+		sed -nE "s/^([a-z0-9-]+):.*## $$group: /  \1\t/p" $(MAKEFILE_LIST) | expand -t 16; \
+	done
+	@printf '\nSuites, as in make test SUITE=long. The first is the default:\n'
+	@printf '  %-14s%s\n' $(foreach v,$(sort $(filter SUITES_%,$(.VARIABLES))),$(v:SUITES_%=%) '$($(v))')
 
 # --- tools -------------------------------------------------------------------
 # Pinned in tools/ and built into .cache on first use.
@@ -62,34 +96,36 @@ need = hash $(1) 2>/dev/null || \
 PROTO_TOOLS := $(TOOLS)/buf $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go-grpc $(TOOLS)/protoc-gen-openapiv2 $(TOOLS)/goverter $(TOOLS)/gofumpt
 BUF := BUF_CACHE_DIR=$(CACHE)/buf $(TOOLS)/buf
 
-.PHONY: help
-help: ## Build: list the targets
-	@for group in Build Develop Check Test Simulate End-to-end Benchmark; do \
-		printf '\n%s:\n' $$group; \
-		sed -nE "s/^([a-z0-9-]+):.*## $$group: /  \1\t/p" $(MAKEFILE_LIST) | expand -t 18; \
-	done
+# $(call want,COMMANDS,PACKAGES) is need for tools without which some tests skip.
+want = { $(need); } || echo "the tests that need $(1) are skipped" >&2
 
-# --- tests and checks ---------------------------------------------------------
+.PHONY: cc netns-tools e2e-tools rig-tools
+cc: # for the race detector
+	@command -v clang >/dev/null || { $(call need,gcc,gcc libc6-dev); }
 
-# go test starts packages in this order, so the slowest come first. The tests in e2e need a build tag.
-PACKAGES = ./test/testcluster ./workerd ./masterd ./raftnode ./...
-# Only concurrent packages benefit from the race detector.
-RACE ?= ./internal/... ./test/simnet ./test/leaktest ./config ./gossip ./rpc/... ./client ./raftnode/... ./executor ./driver/... ./cmd/internal/run ./masterd/... ./workerd/... ./web/... ./cmd/...
+netns-tools:
+	@$(call want,ip ss nft,iproute2 nftables)
 
-TEST_TIMEOUT ?= 20m
-RACE_TIMEOUT ?= 20m
-E2E_TIMEOUT  ?= 45m
-E2E_SHORT_TIMEOUT ?= 15m
-SIM_TIMEOUT  ?= 20m
-SEEDS        ?= 2
-FUZZTIME     ?= 10s
-BENCH        ?= .
-BENCHCOUNT   ?= 6
-KILLS        ?= 100
-STOPS        ?= 20
-PAIRS        ?= 9
-FAILOVER     ?= TestBootstrap_|TestFailover_(LeaderKilled|FrozenLeader|PartitionedLeader|Checker|None)
-BREAK        ?=
+e2e-tools: netns-tools
+	@$(call need,curl jq,curl jq)
+	@$(call want,parallel,parallel)
+	@$(call want,python3,python3)
+	@command -v google-chrome >/dev/null || $(call want,chromium,chromium)
+
+rig-tools: netns-tools # the rig's users cannot run a Python from root's home directory
+	@$(call need,curl jq,curl jq)
+	@PATH=/usr/sbin:/usr/bin:/sbin:/bin; $(call need,python3 useradd,python3 passwd)
+
+# Oldest first. Most tests run only on the first and the last.
+SPARK_VERSIONS ?= 3.5.10 4.0.5 4.3.0
+# The release for targets that use only one.
+SPARK_VERSION  ?= $(lastword $(SPARK_VERSIONS))
+
+.PHONY: install-spark
+install-spark:
+	@tools/install-spark.sh $(SPARK_VERSION)
+
+# --- build -------------------------------------------------------------------
 
 .PHONY: build
 build: ## Build: build the static binary bin/hearth
@@ -98,307 +134,13 @@ build: ## Build: build the static binary bin/hearth
 		echo "bin/hearth must be statically linked: build it with CGO_ENABLED=0" >&2; exit 1; \
 	fi
 
-# STRICT_SKIPS=true fails on a skipped test that is not in test/skips/allowed.txt. make ci sets it.
-STRICT_SKIPS ?= false
-
-# $(call gotest,ARGS) runs go test, never from the result cache. It prints one line per package, the
-# start of each failure and one line per reason to skip. It keeps the full report in .cache/TARGET.log.
-# Vet runs in make lint.
-gotest = $(TOOLS)/gotestsum --format pkgname --format-hide-empty-pkg --hide-summary skipped \
-	--jsonfile $(CACHE)/$@.json -- -count=1 -vet=off $(1) 2>&1 | \
-	tee $(CACHE)/$@.log | tools/short-report.sh || { echo "full output: $(CACHE)/$@.log" >&2; exit 1; }; \
-	$(GO) run ./test/skips -strict=$(STRICT_SKIPS) $@ $(CACHE)/$@.json
-
-# Many tests wait for timers or child processes, so run more of them than there are cores.
-TEST_JOBS ?= $(shell echo $$(( $$(getconf _NPROCESSORS_ONLN) + 2 )))
-TEST_FLAGS = -shuffle=on -p $(TEST_JOBS) -parallel $(TEST_JOBS)
-TEST_ENV   = GOGC=400 HEARTH_SIM_SEEDS=1
-SHORT_ENV  = $(TEST_ENV) HEARTH_SIM_SCHEDULES=20
-
-.PHONY: test
-test: $(TOOLS)/gotestsum ## Test: run the short unit, property and simulation tests (PACKAGES=./fsm)
-	@$(SHORT_ENV) $(call gotest,-short $(TEST_FLAGS) -timeout $(TEST_TIMEOUT) $(PACKAGES))
-
-.PHONY: test-long
-test-long: $(TOOLS)/gotestsum ## Test: also run the long tests
-	@$(TEST_ENV) HEARTH_SIM_SCHEDULES=60 $(call gotest,$(TEST_FLAGS) -timeout $(TEST_TIMEOUT) $(PACKAGES))
-
-COUNT          ?= 100
-RUN            ?=
-BUDGET         ?= 0
-RECENT_COMMITS ?= 100
-RECENT_BUDGET  ?= 210s
-repeat = rm -rf $(CACHE)/$@ && $(SHORT_ENV) $(GO) run ./test/repeat -jobs $(TEST_JOBS) -out .cache/$@ $(1) $(PACKAGES)
-
-.PHONY: repeat
-repeat: ## Test: run each short test many times; takes hours (COUNT=100, PACKAGES=./fsm, RUN=regexp, BUDGET=1h)
-	@$(call repeat,-count $(COUNT) -run '$(value RUN)' -budget $(BUDGET))
-
-# 29 runs catch a test that fails one time in ten with a probability of 95 %.
-.PHONY: repeat-recent
-repeat-recent: ## Test: repeat the short tests of recently changed files for about 4 minutes
-	@$(call repeat,-count 29 -recent $(RECENT_COMMITS) -budget $(RECENT_BUDGET))
-
-race sim-race: export GORACE := suppressions=$(CURDIR)/tools/race-suppressions.txt
-
-# With -cpu 1, because all timers of a synctest bubble share one race detector context. In Go 1.26,
-# two threads can use it concurrently, which crashes the test binary.
-.PHONY: race
-race: $(TOOLS)/gotestsum ## Test: test concurrent packages with the race detector (RACE=packages)
-	@command -v gcc >/dev/null || command -v clang >/dev/null || $(MAKE) --no-print-directory cc
-	@$(TEST_ENV) CGO_ENABLED=1 $(call gotest,-race -cpu 1 -shuffle=on -timeout $(RACE_TIMEOUT) $(RACE))
-
-.PHONY: cc
-cc: # the race detector needs a C compiler
-	@$(call need,gcc,gcc libc6-dev)
-
-.PHONY: sim
-sim: ## Simulate: run all simulations (SEEDS=n)
-	HEARTH_SIM_SEEDS=$(SEEDS) $(GO) test -run '^TestSim' -count=1 -timeout $(SIM_TIMEOUT) \
-		$$(grep -rlE '^func TestSim' --include='*_test.go' . | xargs -r -n1 dirname | sort -u)
-
-.PHONY: stats
-stats: ## Test: check statistical claims over many samples
-	GOGC=400 $(GO) test -vet=off -tags stats -run '^TestStats' -v -count=1 -timeout $(SIM_TIMEOUT) \
-		$$(grep -rlE '^func TestStats' --include='*_test.go' . | xargs -n1 dirname | sort -u)
-
-SIM_FULL_TIMEOUT ?= 3h
-
-.PHONY: sim-full
-sim-full: ## Simulate: run failover and gossip simulations at full scale
-	HEARTH_SIM_FULL=1 HEARTH_SIM_SCHEDULES=10000 HEARTH_SIM_SEEDS=200 $(GO) test -run 'TestSimWorkers_(Duplicate|FollowLeader|SurviveMaster)|TestSimSessions_MessageFaults|TestSimSingleton_' \
-		-count=1 -timeout $(SIM_FULL_TIMEOUT) ./test/testcluster
-	HEARTH_SIM_FULL=1 $(GO) test -tags stats -run 'TestPool_|TestStatsPool_|TestGossip_RejoinOnNewPort|TestPdeathsig_SurvivesThreadChurn' -count=1 -timeout $(SIM_FULL_TIMEOUT) ./gossip ./workerd/supervisor
-
-.PHONY: cases-full
-cases-full: ## Simulate: run scheduling and accounting simulations at full scale
-	GOGC=400 HEARTH_SIM_FULL=1 HEARTH_SIM_SEEDS=1 $(GO) test -run '^TestSim(Scheduling|Accounting|Processes)_' -v -count=1 -timeout $(SIM_FULL_TIMEOUT) ./test/testcluster
-
-# $(call chaos_seeds,BINARY,SEEDS) runs seeds from FIRST_SEED in small batches, one single-threaded
-# process per core. The race detector crashes after very long virtual time. It runs all batches and
-# keeps the output of those that fail in .cache/TARGET.
-FIRST_SEED        ?= 0
-CHAOS_SEEDS       ?= 1000
-RACE_SEEDS        ?= 200
-SEED_BATCH        ?= 10
-SIM_BATCH_TIMEOUT ?= 10m
-chaos_seeds = rm -rf $(CACHE)/$@ && mkdir -p $(CACHE)/$@ && cd test/testcluster && \
-	seq $(FIRST_SEED) $(SEED_BATCH) $$(( $(FIRST_SEED) + $(2) - 1 )) | xargs -P "$$(nproc)" -I{} \
-	env GOMAXPROCS=1 GOGC=400 HEARTH_SIM_FIRST_SEED={} HEARTH_SIM_SEEDS=$(SEED_BATCH) \
-	sh -c '$(1) -test.run "^TestSimChaos_RandomFaults$$" -test.timeout $(SIM_BATCH_TIMEOUT) >$(CACHE)/$@/{} 2>&1 && \
-		rm $(CACHE)/$@/{} || { head -n 100 $(CACHE)/$@/{}; echo "full output: $(CACHE)/$@/{}"; exit 1; }'
-
-.PHONY: sim-chaos
-sim-chaos: ## Simulate: run random faults with many seeds (CHAOS_SEEDS=n, FIRST_SEED=n)
-	$(GO) test -vet=off -c -o $(CACHE)/testcluster.test ./test/testcluster
-	@$(call chaos_seeds,$(CACHE)/testcluster.test,$(CHAOS_SEEDS))
-	@echo "$(CHAOS_SEEDS) seeds from $(FIRST_SEED): ok"
-
-.PHONY: sim-race
-sim-race: ## Simulate: run random faults with the race detector (RACE_SEEDS=n, FIRST_SEED=n)
-	@command -v gcc >/dev/null || command -v clang >/dev/null || $(MAKE) --no-print-directory cc
-	CGO_ENABLED=1 $(GO) test -race -vet=off -c -o $(CACHE)/testcluster.race ./test/testcluster
-	@$(call chaos_seeds,$(CACHE)/testcluster.race,$(RACE_SEEDS))
-	@echo "$(RACE_SEEDS) seeds under the race detector: ok"
-
-.PHONY: fuzz
-fuzz: ## Test: run each fuzz target (FUZZTIME=10s)
-	@for dir in $$(grep -rlE '^func Fuzz' --include='*_test.go' . | xargs -r -n1 dirname | sort -u); do \
-		for target in $$($(GO) test -list '^Fuzz' $$dir | grep '^Fuzz'); do \
-			echo "--- $$dir $$target"; \
-			$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$dir; \
-		done; \
-	done
-
-.PHONY: e2e
-e2e: build curl parallel chromium netns-tools ## End-to-end: test with real processes
-	$(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) ./test/e2e/...
-
-.PHONY: e2e-short
-e2e-short: build curl parallel python chromium netns-tools $(TOOLS)/gotestsum ## End-to-end: run the short tests, with TLS and tokens
-	@HEARTH_E2E_SECURE=1 $(call gotest,-tags e2e -short -timeout $(E2E_SHORT_TIMEOUT) ./test/e2e/...)
-
-.PHONY: e2e-secure
-e2e-secure: build curl parallel chromium netns-tools ## End-to-end: run all tests with TLS and tokens
-	HEARTH_E2E_SECURE=1 $(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) ./test/e2e/...
-
-# The last commit of the previous feature level.
-UPGRADE_FROM ?= 20f0ed104be6baad331059f058c367a2f956cb4c
-PREVIOUS     := $(CACHE)/previous
-
-.PHONY: upgrade-test
-upgrade-test: ## End-to-end: upgrade from a previous version under load (UPGRADE_FROM=revision)
-	@rm -rf $(PREVIOUS) && mkdir -p $(PREVIOUS)/src
-	git archive '$(UPGRADE_FROM)' | tar -x -C $(PREVIOUS)/src
-	$(GO) -C $(PREVIOUS)/src build -buildvcs=false -o $(PREVIOUS)/hearth ./cmd/hearth
-	@rm -rf $(PREVIOUS)/src # other targets search the tree for tests
-	for secure in '' 1; do \
-		HEARTH_E2E_SECURE=$$secure HEARTH_E2E_PREVIOUS=$(PREVIOUS)/hearth \
-			$(GO) test -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -run '^TestUpgrade_' ./test/e2e/; \
-	done
-
-.PHONY: web-test
-web-test: build chromium ## End-to-end: test the web UI in a browser (HEARTH_WEB_SHOTS=dir saves screenshots)
-	$(GO) test -tags e2e -count=1 -v -timeout $(E2E_SHORT_TIMEOUT) -run '^TestWeb_Browser$$' ./test/e2e/
-
-.PHONY: curl
-curl: # the runbooks use curl and jq
-	@$(call need,curl jq,curl jq)
-
-.PHONY: parallel
-parallel: # hearth run is compared with it
-	@$(call need,parallel,parallel) || echo "the comparison with GNU parallel is skipped" >&2
-
-.PHONY: python
-python: # a cluster-mode driver is written in it
-	@$(call need,python3,python3) || echo "the Python driver test is skipped" >&2
-
-.PHONY: chromium
-chromium: # the browser test needs Chromium
-	@command -v google-chrome >/dev/null || $(call need,chromium,chromium) || echo "the browser test is skipped" >&2
-
-# This asserts latency percentiles, so it needs an idle machine.
-.PHONY: failover
-failover: build netns-tools ## End-to-end: kill and freeze leaders under load (KILLS=n)
-	HEARTH_FAILOVER_KILLS=$(KILLS) HEARTH_FAILOVER_STOPS=$(STOPS) HEARTH_FAILOVER_BUSY=60s \
-		$(GO) test -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -run '$(FAILOVER)' ./test/e2e/
-
-.PHONY: bench-failover
-bench-failover: build ## Benchmark: compare failover with etcd (PAIRS=n)
-	@rm -f $(CACHE)/peers/etcd
-	-$(GO) -C test/bench/peers build -o $(CACHE)/peers/etcd ./etcd
-	HEARTH_BENCH_ETCD=$(CACHE)/peers/etcd HEARTH_BENCH_PAIRS=$(PAIRS) \
-		$(GO) test -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -run '^TestFailover_ComparedWithEtcd$$' ./test/e2e/
-
-SOAK ?= 5m
-
-.PHONY: soak
-soak: build netns-tools ## End-to-end: check stability under packet loss and CPU load (SOAK=5m, needs root)
-	HEARTH_SOAK=$(SOAK) $(GO) test -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -run '^TestSoak_' ./test/e2e/
-
-.PHONY: netns-tools
-netns-tools: # network fault tests need ip and nft
-	@$(call need,ip ss nft,iproute2 nftables) || echo "the tests with firewalls are skipped" >&2
-
-.PHONY: lint
-lint: $(TOOLS)/gofumpt $(TOOLS)/golangci-lint $(TOOLS)/buf ## Check: run the linters and architecture checks
-	@bad="$$(git ls-files -co --exclude-standard '*.go' ':!*.pb.go' | xargs $(TOOLS)/gofumpt -l)"; \
-		if [ -n "$$bad" ]; then echo "not formatted, run make fmt:" >&2; echo "$$bad" >&2; exit 1; fi
-	GOLANGCI_LINT_CACHE=$(CACHE)/golangci-lint $(TOOLS)/golangci-lint run --allow-parallel-runners --timeout 15m ./...
-	$(GO) test -count=1 ./test/archtest
-	$(BUF) lint
-
-.PHONY: alerts-check
-alerts-check: $(TOOLS)/promtool ## Check: check and test the Prometheus alert rules
-	$(TOOLS)/promtool check rules deploy/prometheus/alerts.yml
-	$(TOOLS)/promtool test rules deploy/prometheus/alerts_test.yml
-
-.PHONY: fmt
-fmt: $(TOOLS)/gofumpt ## Develop: format Go files
-	git ls-files -co --exclude-standard '*.go' ':!*.pb.go' | xargs $(TOOLS)/gofumpt -w
-
-# --- Spark -------------------------------------------------------------------
-
-# Oldest first. Most tests run only on the first and the last.
-SPARK_VERSIONS ?= 3.5.10 4.0.5 4.3.0
-SPARK_TESTS    ?= ^TestSpark
-SPARK_TIMEOUT  ?= 2h
-# The release for targets that use only one.
-SPARK_VERSION  ?= $(lastword $(SPARK_VERSIONS))
-SPARK_SHORT    := ^TestSpark(Deployment_Matrix|Deployment_Quickstart|Failover_DriversMasterKilled)$$
-SPARK_GO_TEST   = HEARTH_E2E_BINARY=$(CURDIR)/bin/hearth \
-	$(GO) test -tags e2e,spark -vet=off -count=1 -v -timeout $(SPARK_TIMEOUT) ./test/e2e/
+.PHONY: demo
+demo: build ## Build: run a job on a local cluster while killing the leader and a worker
+	bin/hearth demo
 
 .PHONY: spark-demo
-spark-demo: build ## Build: run a PySpark job on a local cluster while killing the leader (SPARK_VERSION=x)
-	@tools/install-spark.sh $(SPARK_VERSION)
+spark-demo: build install-spark ## Build: run a PySpark job on a local cluster while killing the leader (SPARK_VERSION=x)
 	@tools/spark-demo.py bin/hearth $(CACHE)/spark/$(SPARK_VERSION)/pyspark
-
-.PHONY: rig-tools
-rig-tools: curl netns-tools # the rig's users cannot run a Python from root's home directory
-	@PATH=/usr/sbin:/usr/bin:/sbin:/bin; $(call need,python3 useradd,python3 passwd)
-
-.PHONY: spark-test
-spark-test: build rig-tools ## End-to-end: test with real Spark (SPARK_VERSIONS=list, SPARK_TESTS=regexp)
-	@for version in $(SPARK_VERSIONS); do tools/install-spark.sh $$version; done
-	@HEARTH_E2E_SPARK='$(SPARK_VERSIONS)' $(SPARK_GO_TEST) -run '$(SPARK_TESTS)'
-
-.PHONY: spark-short
-spark-short: build rig-tools $(TOOLS)/gotestsum ## End-to-end: run two deployments, the install guide and a failover with one Spark release (needs root)
-	@tools/install-spark.sh $(SPARK_VERSION)
-	@HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(CURDIR)/bin/hearth \
-		$(call gotest,-tags e2e$(comma)spark -short -timeout $(SPARK_TIMEOUT) -run '$(SPARK_SHORT)' ./test/e2e/)
-
-CHAOS      ?= 30m
-CHAOS_SEED ?=
-
-# Every wait in the test has its own limit. Logs of a failed run stay in .cache/chaos.
-.PHONY: chaos
-chaos: build netns-tools ## End-to-end: inject random faults under load (CHAOS=30m, CHAOS_SEED=n, needs root)
-	@tools/install-spark.sh $(SPARK_VERSION)
-	@HEARTH_CHAOS=$(CHAOS) HEARTH_CHAOS_SEED=$(CHAOS_SEED) HEARTH_CHAOS_SPARK=$(SPARK_VERSION) \
-		$(SPARK_GO_TEST) -timeout 0 -exec $(CURDIR)/tools/isolate.sh -run '^TestChaos_'
-
-# ONLY selects subtests, such as examples/wordcount or doctests/RDD.map for spark-compat, and hearth,
-# sharing, standalone or tuned for bench-spark.
-ONLY         ?=
-SPARK_ROUNDS ?= 3
-SPARK_ROWS   ?= 20000000
-
-# Spark's machine learning examples need NumPy.
-.PHONY: spark-compat
-spark-compat: build ## End-to-end: compare Spark's examples and doctests with Standalone (ONLY=subtest)
-	@tools/install-spark.sh $(SPARK_VERSION)
-	@[ -d $(CACHE)/numpy ] || python3 -m pip install --quiet --target $(CACHE)/numpy numpy==2.2.6
-	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_GO_TEST) -run '^TestStandalone_SameResults$$/$(ONLY)'
-
-.PHONY: bench-spark
-bench-spark: build netns-tools ## Benchmark: compare with Standalone and ZooKeeper (SPARK_ROUNDS=n, needs root)
-	@tools/install-spark.sh $(SPARK_VERSION)
-	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(SPARK_ROUNDS) HEARTH_BENCH_ROWS=$(SPARK_ROWS) \
-		$(SPARK_GO_TEST) -run '^TestStandalone_Benchmark$$/$(ONLY)'
-
-# --- generated ---------------------------------------------------------------
-
-CONVERTER_PACKAGES = $$(git grep --untracked -lE '^// ?goverter:converter' -- '*.go' | xargs -n1 dirname | sort -u | sed 's|^|./|')
-CONVERTER_OUTPUT   = $$(git grep --untracked -l '^// Code generated by github.com/jmattheis/goverter' -- '*.go')
-GENERATE_CONVERTERS = $(TOOLS)/goverter gen $(CONVERTER_PACKAGES); $(TOOLS)/gofumpt -w $(CONVERTER_OUTPUT)
-
-.PHONY: proto
-proto: $(PROTO_TOOLS) ## Develop: generate protobuf code, the OpenAPI document and converters
-	$(BUF) generate
-	$(GENERATE_CONVERTERS)
-
-.PHONY: proto-check
-proto-check: $(PROTO_TOOLS) ## Check: check that generated code is current and compatible
-	@rm -rf $(CACHE)/proto && mkdir -p $(CACHE)/proto
-	$(BUF) generate -o $(CACHE)/proto
-	@for f in $$({ (cd $(CACHE)/proto && find proto -type f); find proto -name '*.pb.go' -o -name '*.swagger.json'; } | sort -u); do \
-		cmp -s $(CACHE)/proto/$$f $$f || { echo "$$f is not current: run make proto" >&2; exit 1; }; \
-	done
-	@before="$$(cksum $(CONVERTER_OUTPUT))"; $(GENERATE_CONVERTERS); \
-		[ "$$before" = "$$(cksum $(CONVERTER_OUTPUT))" ] || { echo "converters were out of date and have been regenerated: commit them" >&2; exit 1; }
-	$(BUF) breaking --against proto/image.binpb
-
-.PHONY: proto-image
-proto-image: $(TOOLS)/buf ## Develop: update the protobuf baseline (BREAK=1 allows breaking changes)
-	@if [ -e proto/image.binpb ] && [ -z "$(BREAK)" ]; then $(BUF) breaking --against proto/image.binpb; fi
-	$(BUF) build --exclude-source-info -o proto/image.binpb
-
-.PHONY: tidy-check
-tidy-check: ## Check: check that go.mod is tidy
-	$(GO) mod tidy -diff
-	@! grep -nE '^replace|^\s+.*=>' go.mod tools/go.mod
-
-.PHONY: golden
-golden: ## Develop: regenerate golden files and reference docs
-	@for dir in $$(grep -rlE 'flag\.Bool\("update"|Getenv\("UPDATE"\)' --include='*_test.go' . | xargs -r -n1 dirname | sort -u); do \
-		if grep -qE 'flag\.Bool\("update"' $$dir/*_test.go; then args=-update; else args=; fi; \
-		if [ $$dir = ./test/e2e ]; then args="-tags e2e -run TestCLI_Transcripts"; fi; \
-		UPDATE=1 $(GO) test -count=1 -timeout $(TEST_TIMEOUT) $$dir $$args; \
-	done
-
-# --- packages ----------------------------------------------------------------
 
 # Timestamps come from the commit, which makes packages reproducible.
 PACKAGES_FOR ?= amd64 arm64
@@ -427,14 +169,255 @@ package: $(TOOLS)/nfpm ## Build: build deb, rpm and OCI images in dist/ (PACKAGE
 	@$(CACHE)/package/dist sums $(PACKAGE_DIR)
 	@cat $(PACKAGE_DIR)/SHA256SUMS
 
-.PHONY: package-check
-package-check: package ## End-to-end: check that packages are reproducible and installable
-	umask 077; $(MAKE) --no-print-directory package PACKAGE_DIR=$(CACHE)/package-again
+# --- generate ----------------------------------------------------------------
+
+GO_FILES = git ls-files -co --exclude-standard '*.go' ':!*.pb.go'
+
+.PHONY: fmt
+fmt: $(TOOLS)/gofumpt ## Develop: format Go files
+	$(GO_FILES) | xargs $(TOOLS)/gofumpt -w
+
+CONVERTER_PACKAGES = $$(git grep --untracked -lE '^// ?goverter:converter' -- '*.go' | xargs -n1 dirname | sort -u | sed 's|^|./|')
+CONVERTER_OUTPUT   = $$(git grep --untracked -l '^// Code generated by github.com/jmattheis/goverter' -- '*.go')
+GENERATE_CONVERTERS = $(TOOLS)/goverter gen $(CONVERTER_PACKAGES); $(TOOLS)/gofumpt -w $(CONVERTER_OUTPUT)
+
+.PHONY: proto
+proto: $(PROTO_TOOLS) ## Develop: generate protobuf code, the OpenAPI document and converters
+	$(BUF) generate
+	$(GENERATE_CONVERTERS)
+
+BREAK ?=
+
+.PHONY: proto-image
+proto-image: $(TOOLS)/buf ## Develop: update the protobuf baseline (BREAK=1 allows breaking changes)
+	@if [ -e proto/image.binpb ] && [ -z "$(BREAK)" ]; then $(BUF) breaking --against proto/image.binpb; fi
+	$(BUF) build --exclude-source-info -o proto/image.binpb
+
+.PHONY: golden
+golden: ## Develop: regenerate golden files and reference docs
+	@for dir in $$(grep -rlE 'flag\.Bool\("update"|Getenv\("UPDATE"\)' --include='*_test.go' . | xargs -r -n1 dirname | sort -u); do \
+		if grep -qE 'flag\.Bool\("update"' $$dir/*_test.go; then args=-update; else args=; fi; \
+		if [ $$dir = ./test/e2e ]; then args="-tags e2e -run TestCLI_Transcripts"; fi; \
+		UPDATE=1 $(GO) test -count=1 $(call timeout,20m) $$dir $$args; \
+	done
+
+# --- checks ------------------------------------------------------------------
+
+lint: ## Check: check the code, the generated files, the alert rules or known vulnerabilities
+$(call suites,lint,code generated alerts vuln)
+
+lint.code: $(TOOLS)/gofumpt $(TOOLS)/golangci-lint
+	@bad="$$($(GO_FILES) | xargs $(TOOLS)/gofumpt -l)"; \
+		if [ -n "$$bad" ]; then echo "not formatted, run make fmt:" >&2; echo "$$bad" >&2; exit 1; fi
+	GOLANGCI_LINT_CACHE=$(CACHE)/golangci-lint $(TOOLS)/golangci-lint run --allow-parallel-runners --timeout 15m ./...
+	$(GO) test -count=1 ./test/archtest
+
+lint.generated: $(PROTO_TOOLS)
+	$(BUF) lint
+	@rm -rf $(CACHE)/proto && mkdir -p $(CACHE)/proto
+	$(BUF) generate -o $(CACHE)/proto
+	@for f in $$({ (cd $(CACHE)/proto && find proto -type f); find proto -name '*.pb.go' -o -name '*.swagger.json'; } | sort -u); do \
+		cmp -s $(CACHE)/proto/$$f $$f || { echo "$$f is not current: run make proto" >&2; exit 1; }; \
+	done
+	@before="$$(cksum $(CONVERTER_OUTPUT))"; $(GENERATE_CONVERTERS); \
+		[ "$$before" = "$$(cksum $(CONVERTER_OUTPUT))" ] || { echo "converters were out of date and have been regenerated: commit them" >&2; exit 1; }
+	$(BUF) breaking --against proto/image.binpb
+	$(GO) mod tidy -diff
+	@! grep -nE '^replace|^\s+.*=>' go.mod tools/go.mod
+
+lint.alerts: $(TOOLS)/promtool
+	$(TOOLS)/promtool check rules deploy/prometheus/alerts.yml
+	$(TOOLS)/promtool test rules deploy/prometheus/alerts_test.yml
+
+lint.vuln: # needs network access
+	-$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0 ./...
+
+# 29 runs catch a test that fails one time in ten with a probability of 95 %.
+.PHONY: ci
+ci: export STRICT_SKIPS = true
+ci: ## Check: run everything that a change must pass
+	@$(MAKE) lint
+	@$(MAKE) test SUITE=long
+	@$(MAKE) repeat COUNT=29 RECENT=100 BUDGET=210s
+	@$(MAKE) race
+	@$(MAKE) lint SUITE=generated
+	@$(MAKE) lint SUITE=alerts
+	@$(MAKE) sim SUITE=race SEEDS=20
+	@$(MAKE) e2e SUITE=short
+	@$(MAKE) spark-test SUITE=short
+
+.PHONY: check-all
+check-all: ci ## Check: also run the slow suites (over an hour)
+	@$(MAKE) sim
+	@$(MAKE) sim SUITE=race
+	@$(MAKE) stress SUITE=stats
+	@for suite in plain secure upgrade soak package vm; do $(MAKE) e2e SUITE=$$suite; done
+	@$(MAKE) spark-test
+	@$(MAKE) spark-compat
+	@$(MAKE) chaos
+
+# --- tests in one process ----------------------------------------------------
+
+# STRICT_SKIPS=true fails on a skipped test that is not in test/skips/allowed.txt. make ci sets it.
+STRICT_SKIPS ?= false
+
+# $(call gotest,ARGS) runs go test, never from the result cache. It prints one line per package, the
+# start of each failure and one line per reason to skip. It keeps the full report in
+# .cache/TARGET-SUITE.log. Vet runs in make lint.
+report = $(subst .,-,$@)
+gotest = $(TOOLS)/gotestsum --format pkgname --format-hide-empty-pkg --hide-summary skipped \
+	--jsonfile $(CACHE)/$(report).json -- -count=1 -vet=off $(1) 2>&1 | tee $(CACHE)/$(report).log | \
+	tools/short-report.sh || { echo "full output: $(CACHE)/$(report).log" >&2; exit 1; }; \
+	$(GO) run ./test/skips -strict=$(STRICT_SKIPS) $(report) $(CACHE)/$(report).json
+
+# $(call packages_with,PREFIX) lists the packages that have a function whose name starts with PREFIX.
+packages_with = $$(git grep --untracked -l '^func $(1)' -- '*_test.go' | xargs -n1 dirname | sort -u | sed 's|^|./|')
+
+# Many tests wait for timers or child processes, so run more of them than there are cores.
+TEST_JOBS ?= $(shell echo $$(( $$(getconf _NPROCESSORS_ONLN) + 2 )))
+TEST_FLAGS = -shuffle=on -p $(TEST_JOBS) -parallel $(TEST_JOBS) $(call run,.) $(call timeout,20m)
+TEST_ENV   = GOGC=400 HEARTH_SIM_SEEDS=1
+
+test: ## Test: run unit, property and simulation tests (PACKAGES=./fsm, RUN=regexp)
+$(call suites,test,short long cover)
+
+test.short test.long: $(TOOLS)/gotestsum
+	@$(TEST_ENV) $(call gotest,$(if $(filter test.short,$@),-short) $(TEST_FLAGS) $(PACKAGES))
+
+test.cover:
+	@mkdir -p $(CACHE)
+	$(TEST_ENV) $(GO) test $(TEST_FLAGS) -coverprofile=$(CACHE)/cover.out $(PACKAGES)
+	$(GO) tool cover -func=$(CACHE)/cover.out | tail -1
+
+BUDGET ?= 0
+# RECENT=n selects the test files that are uncommitted or changed in the last n commits.
+RECENT ?= 0
+
+.PHONY: repeat
+repeat: ## Test: run each short test many times; takes hours (COUNT=100, PACKAGES, RUN, RECENT=commits, BUDGET=1h)
+	@rm -rf $(CACHE)/repeat
+	@$(TEST_ENV) $(GO) run ./test/repeat -jobs $(TEST_JOBS) -count $(or $(COUNT),100) $(call run,) \
+		-recent $(RECENT) -budget $(BUDGET) $(PACKAGES)
+
+# Only concurrent packages benefit from the race detector.
+RACE ?= ./internal/... ./test/simnet ./test/leaktest ./config ./gossip ./rpc/... ./client ./raftnode/... ./executor ./driver/... ./cmd/internal/run ./masterd/... ./workerd/... ./web/... ./cmd/...
+
+race sim.race: export GORACE := suppressions=$(CURDIR)/tools/race-suppressions.txt
+
+# With -cpu 1, because all timers of a synctest bubble share one race detector context. In Go 1.26,
+# two threads can use it concurrently, which crashes the test binary.
+.PHONY: race
+race: $(TOOLS)/gotestsum cc ## Test: test concurrent packages with the race detector (RACE=packages)
+	@$(TEST_ENV) CGO_ENABLED=1 $(call gotest,-race -cpu 1 -shuffle=on $(call timeout,20m) $(RACE))
+
+FIRST_SEED ?= 0
+
+sim: ## Test: run all simulations, or random faults without and with the race detector (SEEDS=n, FIRST_SEED=n)
+$(call suites,sim,all chaos race)
+
+sim.all:
+	HEARTH_SIM_FIRST_SEED=$(FIRST_SEED) HEARTH_SIM_SEEDS=$(or $(SEEDS),2) \
+		$(GO) test -count=1 $(call run,^TestSim) $(call timeout,20m) $(call packages_with,TestSim)
+
+# Seeds run in batches of 10, one single-threaded process per core, because the race detector crashes
+# after very long virtual time. All batches run. The output of those that fail stays in .cache/sim-SUITE.
+sim.chaos: seeds = $(or $(SEEDS),1000)
+sim.race:  seeds = $(or $(SEEDS),200)
+sim.race: cc
+sim.chaos sim.race:
+	$(if $(filter sim.race,$@),CGO_ENABLED=1 $(GO) test -race,$(GO) test) -vet=off -c -o $(CACHE)/$(report).test ./test/testcluster
+	@out=$(CACHE)/$(report); rm -rf $$out; mkdir -p $$out; cd test/testcluster; \
+	seq $(FIRST_SEED) 10 $$(( $(FIRST_SEED) + $(seeds) - 1 )) | xargs -P "$$(nproc)" -I{} \
+		env GOMAXPROCS=1 GOGC=400 HEARTH_SIM_FIRST_SEED={} HEARTH_SIM_SEEDS=10 log=$$out/{} \
+		sh -c '$(CACHE)/$(report).test -test.run "^TestSimChaos_RandomFaults$$" -test.timeout $(or $(TIMEOUT),10m) \
+			>$$log 2>&1 && rm $$log || { head -n 100 $$log; echo "full output: $$log"; exit 1; }'
+	@echo "$(seeds) seeds from $(FIRST_SEED): ok"
+
+FUZZTIME ?= 10s
+STRESS = GOGC=400 $(GO) test -tags stats -count=1 -v $(call timeout,3h)
+
+stress: ## Test: run tests at full scale; takes hours and needs an idle machine (FUZZTIME=10s)
+$(call suites,stress,all stats property sim fuzz failover endurance)
+
+stress.all: stress.stats stress.property stress.sim stress.fuzz stress.failover stress.endurance
+stress.sim stress.failover stress.endurance: export HEARTH_TEST_FULL := 1
+
+stress.stats:
+	$(STRESS) -run '^TestStats' $(call packages_with,TestStats)
+
+# 20,500 random histories apply over a million FSM commands.
+stress.property:
+	$(STRESS) -run '^(TestPlan_MatchesReference|TestIndex_IncrementalMatchesReference|TestDrivers_MatchReference)$$' \
+		./scheduler -rapid.checks=100000
+	$(STRESS) -run '^TestScheduler_(PlansAreAccepted|DoesNotRepeatRejectedPlacement)$$' ./fsm -rapid.checks=1000
+	$(STRESS) -run '^TestApply_RandomCommands$$' ./fsm -rapid.checks=20500
+
+stress.sim:
+	HEARTH_SIM_SEEDS=200 $(STRESS) ./test/testcluster \
+		-run 'TestSimWorkers_(Duplicate|FollowLeader|SurviveMaster)|TestSimSessions_MessageFaults|TestSimSingleton_'
+	HEARTH_SIM_SEEDS=1 $(STRESS) -run '^TestSim(Scheduling|Accounting|Processes)_' ./test/testcluster
+	$(STRESS) ./gossip ./workerd/supervisor ./raftnode/store \
+		-run 'TestPool_|TestStatsPool_|TestGossip_RejoinOnNewPort|TestPdeathsig_SurvivesThreadChurn|TestOpen_ByteFlips'
+
+stress.fuzz:
+	@for dir in $(call packages_with,Fuzz); do \
+		for target in $$($(GO) test -list '^Fuzz' $$dir | grep '^Fuzz'); do \
+			echo "--- $$dir $$target"; \
+			$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$dir; \
+		done; \
+	done
+
+stress.failover: build netns-tools
+	$(E2E_TEST) -v -run 'TestBootstrap_|TestFailover_(LeaderKilled|FrozenLeader|PartitionedLeader|Checker|None)'
+
+stress.endurance: build
+	$(E2E_TEST) -v $(call timeout,3h) -run '^(TestChurn_NoFileOrGoroutineLeaks|TestTLS_RenewalWithoutDowntime)$$'
+
+# --- tests with real processes -----------------------------------------------
+
+# With -p 1, because these tests measure time and need the whole machine.
+E2E        = -p 1 ./test/e2e/...
+E2E_TEST   = $(GO) test -tags e2e -count=1 $(call timeout,45m) $(E2E)
+SPARK_TEST = HEARTH_E2E_BINARY=$(CURDIR)/bin/hearth $(GO) test -tags e2e,spark -vet=off -count=1 -v $(call timeout,2h) $(E2E)
+
+e2e: ## End-to-end: test with real processes; soak and vm need root (RUN=regexp, SOAK=5m)
+$(call suites,e2e,plain secure short soak upgrade package vm)
+
+# These suites use TLS and tokens.
+e2e.secure e2e.short: export HEARTH_E2E_SECURE := 1
+
+e2e.plain e2e.secure: build e2e-tools
+	$(E2E_TEST) $(if $(value RUN),-v $(call run,))
+
+e2e.short: build e2e-tools $(TOOLS)/gotestsum
+	@$(call gotest,-tags e2e -short $(call run,.) $(call timeout,15m) $(E2E))
+
+SOAK ?= 5m
+
+e2e.soak: build netns-tools
+	HEARTH_SOAK=$(SOAK) $(E2E_TEST) -v $(call run,^TestSoak_)
+
+# The last commit of the previous feature level.
+UPGRADE_FROM ?= 20f0ed104be6baad331059f058c367a2f956cb4c
+PREVIOUS     := $(CACHE)/previous
+
+e2e.upgrade:
+	@rm -rf $(PREVIOUS) && mkdir -p $(PREVIOUS)/src
+	git archive '$(UPGRADE_FROM)' | tar -x -C $(PREVIOUS)/src
+	$(GO) -C $(PREVIOUS)/src build -buildvcs=false -o $(PREVIOUS)/hearth ./cmd/hearth
+	@rm -rf $(PREVIOUS)/src # other targets search the tree for tests
+	for secure in '' 1; do \
+		HEARTH_E2E_SECURE=$$secure HEARTH_E2E_PREVIOUS=$(PREVIOUS)/hearth $(E2E_TEST) -v $(call run,^TestUpgrade_); \
+	done
+
+# Packages must be reproducible and installable.
+e2e.package: package
+	umask 077; $(MAKE) package SUITE= PACKAGE_DIR=$(CACHE)/package-again
 	cmp $(PACKAGE_DIR)/SHA256SUMS $(CACHE)/package-again/SHA256SUMS
 	HEARTH_PACKAGES=$(PACKAGE_DIR) $(GO) test -tags packages -count=1 ./cmd/internal/dist
 
 VM       := $(CACHE)/vm
-VM_TESTS ?= ^TestSystemd
+VM_TESTS := ^TestSystemd
 
 $(VM)/root.ext4: test/e2e/vm/image.sh | vm-tools
 	test/e2e/vm/image.sh $(VM)
@@ -443,106 +426,96 @@ $(VM)/root.ext4: test/e2e/vm/image.sh | vm-tools
 vm-tools:
 	@$(call need,qemu-system-x86_64 mmdebstrap mkfs.ext4,qemu-system-x86 mmdebstrap e2fsprogs)
 
-.PHONY: vm-test
-vm-test: $(VM)/root.ext4 ## End-to-end: test the deb under systemd in QEMU (needs root)
-	@$(MAKE) --no-print-directory package PACKAGES_FOR=amd64 PACKAGE_DIR=$(VM)/dist >/dev/null
+# Tests the deb under systemd in QEMU.
+e2e.vm: $(VM)/root.ext4
+	@$(MAKE) package SUITE= PACKAGES_FOR=amd64 PACKAGE_DIR=$(VM)/dist >/dev/null
 	@mkdir -p $(VM)/payload && cp $(VM)/dist/*.deb $(VM)/payload/hearth.deb
-	CGO_ENABLED=0 GOARCH=amd64 $(GO) test -c -trimpath -tags e2e -o $(VM)/payload/e2e.test ./test/e2e
-	@echo "HEARTH_E2E_BINARY=/usr/bin/hearth ./e2e.test -test.v -test.run '$(VM_TESTS)'" >$(VM)/payload/main
+	GOARCH=amd64 $(GO) test -c -trimpath -tags e2e -o $(VM)/payload/e2e.test $(call packages_with,TestSystemd)
+	@echo "HEARTH_E2E_BINARY=/usr/bin/hearth ./e2e.test -test.v -test.run '$(or $(value RUN),$(VM_TESTS))'" >$(VM)/payload/main
 	test/e2e/vm/boot.sh $(VM) $(VM)/payload
 
-# --- reports -----------------------------------------------------------------
+spark-test: ## End-to-end: test with real Spark; deployments need root (SPARK_VERSIONS=list, RUN=regexp)
+$(call suites,spark-test,all short)
 
-.PHONY: cover
-cover: ## Develop: report test coverage
-	@mkdir -p $(CACHE)
-	$(GO) test -timeout $(TEST_TIMEOUT) -coverprofile=$(CACHE)/cover.out $(PACKAGES)
-	$(GO) tool cover -func=$(CACHE)/cover.out | tail -1
+spark-test.all: build rig-tools
+	@for version in $(SPARK_VERSIONS); do tools/install-spark.sh $$version; done
+	@HEARTH_E2E_SPARK='$(SPARK_VERSIONS)' $(SPARK_TEST) $(call run,^TestSpark)
 
-.PHONY: bench
-bench: $(TOOLS)/benchstat ## Benchmark: run Go benchmarks (BENCH=regexp)
-	@mkdir -p $(CACHE)
-	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem -count $(BENCHCOUNT) $(PACKAGES) | tee $(CACHE)/bench.txt
+# Two deployments, the install guide and a failover, with one release.
+SPARK_SHORT := ^TestSpark(Deployment_Matrix|Deployment_Quickstart|Failover_DriversMasterKilled)$$
+
+spark-test.short: build rig-tools install-spark $(TOOLS)/gotestsum
+	@HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(CURDIR)/bin/hearth \
+		$(call gotest,-tags e2e$(comma)spark -short $(call timeout,2h) $(call run,$(SPARK_SHORT)) $(E2E))
+
+# ONLY selects subtests, such as examples/wordcount or doctests/RDD.map for spark-compat, and hearth,
+# sharing, standalone or tuned for the Spark benchmark.
+ONLY ?=
+
+# Spark's machine learning examples need NumPy.
+.PHONY: spark-compat
+spark-compat: build install-spark ## End-to-end: compare Spark's examples and doctests with Standalone (ONLY=subtest)
+	@[ -d $(CACHE)/numpy ] || python3 -m pip install --quiet --target $(CACHE)/numpy numpy==2.2.6
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestStandalone_SameResults$$/$(ONLY)'
+
+CHAOS      ?= 30m
+CHAOS_SEED ?=
+
+# Every wait in the test has its own limit. Logs of a failed run stay in .cache/chaos.
+.PHONY: chaos
+chaos: build netns-tools install-spark ## End-to-end: inject random faults under load; needs root (CHAOS=30m, CHAOS_SEED=n)
+	@HEARTH_CHAOS=$(CHAOS) HEARTH_CHAOS_SEED=$(CHAOS_SEED) HEARTH_CHAOS_SPARK=$(SPARK_VERSION) \
+		$(SPARK_TEST) -timeout 0 -exec $(CURDIR)/tools/isolate.sh -run '^TestChaos_'
+
+# --- benchmarks --------------------------------------------------------------
+
+BENCH_DIR  ?= /var/tmp
+SPARK_ROWS ?= 20000000
+ETCD       := $(CACHE)/peers/etcd
+BENCH       = ./test/bench/hearth-bench $(@:bench.%=%) --dir $(BENCH_DIR)
+pairs       = $(or $(PAIRS),9)
+
+bench: ## End-to-end: run Go benchmarks (RUN=regexp) or those of docs/performance.md (PAIRS=n)
+$(call suites,bench,go failover place tasks run array scale spark)
+
+bench.go: $(TOOLS)/benchstat
+	$(GO) test -run '^$$' -bench '$(or $(value RUN),.)' -benchmem -count $(or $(COUNT),6) $(PACKAGES) | tee $(CACHE)/bench.txt
 	$(TOOLS)/benchstat $(CACHE)/bench.txt
 
-.PHONY: vuln
-vuln: ## Check: report known vulnerabilities (needs network access)
-	-$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0 ./...
+.PHONY: $(ETCD)
+$(ETCD):
+	@rm -f $@
+	-$(GO) -C test/bench/peers build -o $@ ./etcd
 
-.PHONY: demo
-demo: build ## Build: run a job on a local cluster while killing the leader and a worker
-	bin/hearth demo
+bench.failover: build $(ETCD)
+	HEARTH_BENCH_ETCD=$(ETCD) HEARTH_BENCH_PAIRS=$(pairs) $(E2E_TEST) -v -run '^TestFailover_ComparedWithEtcd$$'
 
-.PHONY: ci
-ci: export STRICT_SKIPS = true
-ci: ## Check: run everything that a change must pass
-	@$(MAKE) --no-print-directory lint
-	@$(MAKE) --no-print-directory test-long
-	@$(MAKE) --no-print-directory repeat-recent
-	@$(MAKE) --no-print-directory race
-	@$(MAKE) --no-print-directory proto-check
-	@$(MAKE) --no-print-directory tidy-check
-	@$(MAKE) --no-print-directory alerts-check
-	@$(MAKE) --no-print-directory sim-race RACE_SEEDS=20
-	@$(MAKE) --no-print-directory e2e-short
-	@$(MAKE) --no-print-directory spark-short
+bench.place: build $(ETCD)
+	$(GO) run $(BENCH) --pairs $(pairs) --etcd "$$(ls $(ETCD) 2>/dev/null)"
 
-.PHONY: check-all
-check-all: ## Check: also run the slow suites (over an hour)
-	@$(MAKE) --no-print-directory ci
-	@$(MAKE) --no-print-directory sim
-	@$(MAKE) --no-print-directory sim-race
-	@$(MAKE) --no-print-directory stats
-	@$(MAKE) --no-print-directory e2e
-	@$(MAKE) --no-print-directory e2e-secure
-	@$(MAKE) --no-print-directory upgrade-test
-	@$(MAKE) --no-print-directory spark-test
-	@$(MAKE) --no-print-directory spark-compat
-	@$(MAKE) --no-print-directory soak
-	@$(MAKE) --no-print-directory chaos
-	@$(MAKE) --no-print-directory package-check
-	@$(MAKE) --no-print-directory vm-test
+bench.tasks bench.run: build
+	$(GO) run $(BENCH) --pairs $(pairs)
 
-# --- comparative benchmarks ---------------------------------------------------
-
-BENCH_DIR ?= /var/tmp
-
-.PHONY: bench-peers
-bench-peers: # etcd, at .cache/peers
-	@mkdir -p $(CACHE)/peers && rm -f $(CACHE)/peers/etcd
-	-$(GO) -C test/bench/peers build -o $(CACHE)/peers/ ./etcd
-
-.PHONY: bench-place
-bench-place: build bench-peers ## Benchmark: compare placements with etcd puts (PAIRS=n, BENCH_DIR=dir)
-	$(GO) run ./test/bench/hearth-bench place --dir $(BENCH_DIR) --pairs $(PAIRS) \
-		--etcd "$$(ls $(CACHE)/peers/etcd 2>/dev/null)"
-
-.PHONY: bench-tasks
-bench-tasks: build ## Benchmark: compare SDK tasks with a gRPC echo
-	$(GO) run ./test/bench/hearth-bench tasks --dir $(BENCH_DIR) --pairs $(PAIRS)
-
-.PHONY: bench-run
-bench-run: build ## Benchmark: compare hearth run with GNU parallel and xargs
-	$(GO) run ./test/bench/hearth-bench run --dir $(BENCH_DIR) --pairs $(PAIRS)
-
-# Slurm has fixed ports, so this runs in its own network namespace.
-.PHONY: bench-array
-bench-array: build netns-tools ## Benchmark: compare a job array with Slurm (PAIRS=n, needs root)
+# Slurm has fixed ports, so this runs in its own network namespace. It needs root.
+bench.array: build netns-tools
 	@$(call need,slurmctld slurmd sbatch munged,slurmctld slurmd slurm-client munge)
-	$(GO) run -exec $(CURDIR)/tools/isolate.sh ./test/bench/hearth-bench array --dir $(BENCH_DIR) --pairs $(PAIRS)
+	$(GO) run -exec $(CURDIR)/tools/isolate.sh $(BENCH) --pairs $(pairs)
 
-.PHONY: bench-scale
-bench-scale: build ## Benchmark: run 100 real and up to 5,000 simulated workers; redraws docs/images/scale.svg
-	$(GO) run ./test/bench/hearth-bench scale --dir $(BENCH_DIR) --plot docs/images/scale.svg
+bench.scale: build
+	$(GO) run $(BENCH) --plot docs/images/scale.svg
 
-# --- property tests -------------------------------------------
+bench.spark: build netns-tools install-spark # needs root
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) HEARTH_BENCH_ROWS=$(SPARK_ROWS) \
+		$(SPARK_TEST) -run '^TestStandalone_Benchmark$$/$(ONLY)'
 
-STATES ?= 100000
-# 20,500 random histories apply over a million FSM commands.
-ENTRIES ?= 20500
+# --- parameter checks --------------------------------------------------------
 
-.PHONY: property
-property: ## Test: run scheduler and FSM property tests at scale (STATES=n)
-	$(GO) test -count=1 -timeout $(SIM_TIMEOUT) -run '^(TestPlan_MatchesReference|TestIndex_IncrementalMatchesReference|TestDrivers_MatchReference)$$' ./scheduler -rapid.checks=$(STATES)
-	$(GO) test -count=1 -timeout $(SIM_TIMEOUT) -run '^(TestScheduler_PlansAreAccepted|TestScheduler_DoesNotRepeatRejectedPlacement)$$' ./fsm -rapid.checks=1000
-	$(GO) test -count=1 -v -timeout $(SIM_TIMEOUT) -run '^TestApply_RandomCommands$$' ./fsm -rapid.checks=$(ENTRIES)
+# Make would ignore a misspelled parameter and run the default, which can take an hour.
+given := $(foreach v,$(.VARIABLES),$(if $(findstring command line,$(origin $(v))),$(v)))
+known := $(shell sed -nE 's/^(export )?([A-Z_]+) *[?:]?=.*/\2/p' $(MAKEFILE_LIST))
+$(foreach v,$(filter-out $(known) HEARTH_% GO%,$(given)),$(error $(v) is not a parameter: see make help))
+$(foreach v,$(filter COUNT SEEDS FIRST_SEED PAIRS RECENT,$(given)),\
+	$(if $(shell tr -d 0-9 <<<'$($(v))'),$(error $(v)=$($(v)): must be a whole number)))
+$(if $(filter-out 1,$(BREAK)),$(error BREAK=$(BREAK): must be 1 or empty))
+MAKECMDGOALS ?= help
+$(if $(SUITE),$(if $(filter $(MAKECMDGOALS:%=SUITES_%),$(.VARIABLES)),,$(error make $(MAKECMDGOALS) takes no SUITE: see make help)))

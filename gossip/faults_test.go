@@ -19,7 +19,7 @@ import (
 func TestPool_ConvergesAfterMassRestart(t *testing.T) {
 	testtier.Long(t)
 	const agents, spread, limit = 50, 10 * time.Second, 60 * time.Second
-	rounds := full(50, 1)
+	rounds := testtier.Scale(1, 50)
 	names := simNames(agents)
 	inBubble(t, 1, names, func(t *testing.T, p *simPool) {
 		for _, name := range names {
@@ -112,7 +112,7 @@ func starveNode(t *testing.T, seed int64, period, duration time.Duration) []fals
 // A 5 % CPU quota stalls a node for 95 ms at a time. That is shorter than a probe interval,
 // so no probe fails. Longer stalls have random outcomes and are covered in stats_test.go.
 func TestPool_ThrottledNodeCausesNoFalseFailures(t *testing.T) {
-	for _, f := range starveNode(t, 2, 100*time.Millisecond, full(5*time.Minute, time.Minute)) {
+	for _, f := range starveNode(t, 2, 100*time.Millisecond, testtier.Scale(time.Minute, 5*time.Minute)) {
 		t.Errorf("%s considered %s failed for %s", f.viewer, f.member, f.duration)
 	}
 }
@@ -124,7 +124,7 @@ func TestPool_BlockedUDPOnlyWarns(t *testing.T) {
 		drop    func(p *simPool)
 	}{
 		"all": {10 * time.Minute, func(p *simPool) { p.net.SetDatagramLoss(1) }},
-		"those to and from one member": {full(10*time.Minute, 3*time.Minute), func(p *simPool) {
+		"those to and from one member": {testtier.Scale(3*time.Minute, 10*time.Minute), func(p *simPool) {
 			for _, peer := range names[1:] {
 				p.net.CutDatagrams("a", peer)
 				p.net.CutDatagrams(peer, "a")
@@ -170,7 +170,7 @@ func TestPool_BlockedUDPOnlyWarns(t *testing.T) {
 
 func TestPool_ConvergesAfterSequentialFailures(t *testing.T) {
 	const agents, limit = 9, 60 * time.Second
-	runs := full(50, 1)
+	runs := testtier.Scale(1, 50)
 	names := simNames(agents)
 	worst := time.Duration(0)
 	for run := range runs {
@@ -270,7 +270,7 @@ func TestPool_PacketLossLeaksNoGoroutines(t *testing.T) {
 			return fewest
 		}
 		before := idleGoroutines()
-		time.Sleep(full(24*time.Hour, 5*time.Minute))
+		time.Sleep(testtier.Scale(5*time.Minute, 24*time.Hour))
 		if after := idleGoroutines(); after > before+before/20 {
 			t.Errorf("goroutines grew from %d to %d", before, after)
 		}

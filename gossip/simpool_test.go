@@ -5,7 +5,6 @@ import (
 	"maps"
 	"math/rand"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,17 +22,6 @@ import (
 var _ Transport = (*simnet.Host)(nil)
 
 const simPort = 7072
-
-// envFull enables the full iteration counts and durations.
-const envFull = "HEARTH_SIM_FULL"
-
-// full returns its first argument if envFull is set.
-func full[T any](parent, afforded T) T {
-	if os.Getenv(envFull) != "" {
-		return parent
-	}
-	return afforded
-}
 
 // simPool is a pool on a simulated network. Each node's id is also its host name.
 type simPool struct {

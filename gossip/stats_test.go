@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // A node that stalls for longer than a probe interval suspects healthy peers. They usually
@@ -58,7 +60,7 @@ func TestStatsPool_PacketLossLeaksNoMemory(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		before := medianHeap()
-		time.Sleep(full(23*time.Hour, 3*time.Hour))
+		time.Sleep(testtier.Scale(3*time.Hour, 23*time.Hour))
 		after := medianHeap()
 		t.Logf("median live heap: %d bytes after one hour, %d at the end", before, after)
 		if after > before+before/20 {

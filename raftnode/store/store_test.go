@@ -17,6 +17,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func must(t testing.TB, err error) {
@@ -113,7 +115,7 @@ func wantCorrupt(t testing.TB, err error, path string) {
 }
 
 // Each byte that is not padding is flipped in turn. The store must either reject the directory or
-// return exactly what was written. HEARTH_SIM_FULL flips each bit separately.
+// return exactly what was written. A full-scale run flips each bit separately.
 func TestOpen_ByteFlips(t *testing.T) {
 	dir := t.TempDir()
 	s := populate(t, dir)
@@ -121,7 +123,7 @@ func TestOpen_ByteFlips(t *testing.T) {
 	must(t, s.Close())
 	files := readFiles(t, dir)
 	masks := []byte{0x01}
-	if os.Getenv("HEARTH_SIM_FULL") != "" {
+	if testtier.Full() {
 		masks = []byte{0x01, 0x02, 0x04, 0x08, 0x10, 0x20, 0x40, 0x80, 0xff}
 	}
 	var flips, rejected int

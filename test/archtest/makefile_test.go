@@ -3,6 +3,7 @@ package archtest
 import (
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -36,6 +37,21 @@ func TestMakefile_PatternsMatchTests(t *testing.T) {
 	}
 	for _, pattern := range stalePatterns(string(makefile), tests) {
 		t.Errorf("Makefile: %s matches no test", pattern)
+	}
+}
+
+func TestMakefile_RejectsWrongParameters(t *testing.T) {
+	for args, want := range map[string]string{
+		"test SUITE=lnog":  "SUITE=lnog: make test takes one of: short long",
+		"chaos SUITE=long": "make chaos takes no SUITE",
+		"sim SEDS=3":       "SEDS is not a parameter",
+		"sim SEEDS=many":   "SEEDS=many: must be a whole number",
+	} {
+		cmd := exec.Command("make", append([]string{"-n", "-C", root}, strings.Fields(args)...)...)
+		cmd.Env = []string{"PATH=" + os.Getenv("PATH")} // without the parameters of the make that runs this test
+		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
+			t.Errorf("make %s: got %v, %q, want an error with %q", args, err, out, want)
+		}
 	}
 }
 

@@ -17,12 +17,9 @@ import (
 	"github.com/hearthd/hearth/test/testtier"
 )
 
-// churnVariable enables the full run, equivalent to 72 hours at 1000 executors per hour.
-const churnVariable = "HEARTH_E2E_CHURN_FULL"
-
 const (
 	churnDefault     = 1000
-	churnFull        = 72 * 1000
+	churnFull        = 72 * 1000 // 72 hours at 1000 executors per hour
 	churnConcurrency = 50
 	churnSettles     = 90 * time.Second
 	churnRests       = 3 * time.Second
@@ -88,10 +85,7 @@ func (c *cluster) churn(t testing.TB, n int) {
 // Masters, workers and supervisors must return to within 5% (at least 2) of their earlier counts.
 func TestChurn_NoFileOrGoroutineLeaks(t *testing.T) {
 	testtier.Long(t)
-	executors := churnDefault
-	if os.Getenv(churnVariable) != "" {
-		executors = churnFull
-	}
+	executors := testtier.Scale(churnDefault, churnFull)
 	c := newCluster(t, size{workers: 2, cores: churnConcurrency})
 	// Warm up until the standbys have dialed the leader to report their first state hash.
 	for index := uint64(0); index <= firstCheckpoint; {

@@ -5,7 +5,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
 	"runtime"
 	"strconv"
@@ -19,12 +18,7 @@ import (
 	"github.com/hearthd/hearth/test/testtier"
 )
 
-const (
-	// busyVariable sets the duration of the CPU load; see make failover.
-	busyVariable = "HEARTH_FAILOVER_BUSY"
-	busyDefault  = 15 * time.Second
-	busyClients  = 2
-)
+const busyClients = 2
 
 // busyMachine starts two busy loops per core at normal priority. They time out if the test fails to
 // kill them.
@@ -49,13 +43,7 @@ func busyMachine(t *testing.T, during time.Duration) {
 // With default settings, CPU starvation causes no election and no DEAD worker.
 func TestFailover_NoneUnderCPULoad(t *testing.T) {
 	testtier.Long(t)
-	during := busyDefault
-	if text := os.Getenv(busyVariable); text != "" {
-		var err error
-		if during, err = time.ParseDuration(text); err != nil {
-			t.Fatalf("%s: %v", busyVariable, err)
-		}
-	}
+	during := testtier.Scale(15*time.Second, time.Minute)
 	c := newCluster(t, size{workers: 3})
 	e, rec := newMonitor(t), history.NewRecorder()
 	leader, before := e.awaitHealthy(t, c)

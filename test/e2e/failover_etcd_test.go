@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// peerVariable holds the path of the etcd binary that make bench-failover builds.
+	// peerVariable holds the path of the etcd binary that make bench SUITE=failover builds.
 	peerVariable = "HEARTH_BENCH_ETCD"
 	// pairsVariable sets the number of trial pairs per fault.
 	pairsVariable = "HEARTH_BENCH_PAIRS"
@@ -195,12 +195,12 @@ func (r *reservation) fresh(t *testing.T) string {
 func TestFailover_ComparedWithEtcd(t *testing.T) {
 	binary := os.Getenv(peerVariable)
 	if binary == "" {
-		testtier.Elsewhere(t, "bench-failover")
+		testtier.Elsewhere(t, "bench SUITE=failover")
 	}
 	if _, err := os.Stat(binary); err != nil {
 		t.Fatalf("etcd binary missing: %v", err)
 	}
-	pairs, _ := numberFrom(t, pairsVariable, pairsDefault)
+	pairs := numberFrom(t, pairsVariable, pairsDefault)
 	c := newCluster(t, size{workers: 2})
 	e, ports, rec := newMonitor(t), newReservation(t), history.NewRecorder()
 	for _, kind := range []struct {

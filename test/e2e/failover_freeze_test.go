@@ -13,10 +13,6 @@ import (
 )
 
 const (
-	// stopsVariable sets the number of pauses and enables the percentile checks; see make failover.
-	stopsVariable = "HEARTH_FAILOVER_STOPS"
-	stopsDefault  = 4
-
 	// heartbeatTimeout is the default after which standbys agree that the leader is unresponsive.
 	// The timers in hashicorp/raft alone take more than twice as long.
 	heartbeatTimeout = time.Second
@@ -29,7 +25,7 @@ const (
 // A frozen leader keeps its connections open, so only the heartbeat timeout detects it.
 func TestFailover_FrozenLeader(t *testing.T) {
 	testtier.Long(t)
-	stops, full := numberFrom(t, stopsVariable, stopsDefault)
+	stops, full := testtier.Scale(4, 20), testtier.Full()
 	c := newCluster(t, size{workers: 2})
 	e, rec := newMonitor(t), history.NewRecorder()
 	var took delays

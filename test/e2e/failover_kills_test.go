@@ -17,14 +17,10 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e/history"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 const (
-	// killsVariable sets the number of kills and enables the percentile checks; see make failover.
-	killsVariable = "HEARTH_FAILOVER_KILLS"
-	killsDefault  = 12
-	killsShort    = 4 // with -short
-
 	// Limits on the time from killing the leader until a client of the standbys gets a response.
 	killP50 = 30 * time.Millisecond
 	killP99 = 150 * time.Millisecond
@@ -39,27 +35,23 @@ const (
 	replicaClient = 100
 )
 
-// numberFrom reads a count from the environment. full reports whether it was set.
-func numberFrom(t testing.TB, name string, otherwise int) (n int, full bool) {
+// numberFrom reads a count from the environment.
+func numberFrom(t testing.TB, name string, otherwise int) int {
 	t.Helper()
 	text := os.Getenv(name)
 	if text == "" {
-		return otherwise, false
+		return otherwise
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 {
 		t.Fatalf("%s is %q, want a number of at least 1", name, text)
 	}
-	return n, true
+	return n
 }
 
 // Repeatedly kills the leader under load and checks that no acknowledged write is lost.
 func TestFailover_LeaderKilledUnderLoad(t *testing.T) {
-	some := killsDefault
-	if testing.Short() {
-		some = killsShort
-	}
-	kills, full := numberFrom(t, killsVariable, some)
+	kills, full := testtier.Scale(testtier.Size(4, 12), 100), testtier.Full()
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d of the load", seed)
 	c := newCluster(t, size{workers: 3, cores: 16})

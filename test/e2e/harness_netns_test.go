@@ -77,7 +77,7 @@ func newNamespaces(t *testing.T) *netnsMasters {
 	}
 	for _, name := range []string{"ip", "nft", "ss"} {
 		if _, err := exec.LookPath(name); err != nil {
-			t.Skipf("%v: make netns-tools installs it", err)
+			t.Skipf("%v: make e2e installs it", err)
 		}
 	}
 	i := &netnsMasters{prefix: fmt.Sprintf("hearth-e2e-%d-", os.Getpid()), dir: t.TempDir()}

@@ -17,10 +17,6 @@ import (
 )
 
 const (
-	// staleVariable sets the number of rounds in the stale read test.
-	staleVariable = "HEARTH_STALE_ROUNDS"
-	staleDefault  = 3
-
 	pollKills = 20
 
 	pollStatusEvery  = 200 * time.Millisecond
@@ -31,7 +27,7 @@ const (
 // masters and reads as soon as they restart.
 func TestStrongRead_NeverStale(t *testing.T) {
 	testtier.Long(t)
-	rounds, _ := numberFrom(t, staleVariable, staleDefault)
+	const rounds = 3
 	c := newCluster(t, size{workers: 1})
 	e, ports := newMonitor(t), newReservation(t)
 	reads := 0

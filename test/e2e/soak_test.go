@@ -11,12 +11,12 @@ import (
 	"github.com/hearthd/hearth/test/testtier"
 )
 
-// soakDuration returns how long a soak test runs. Only "make soak" sets it.
+// soakDuration returns how long a soak test runs. Only "make e2e SUITE=soak" sets it.
 func soakDuration(t *testing.T) time.Duration {
 	t.Helper()
 	text := os.Getenv("HEARTH_SOAK")
 	if text == "" {
-		testtier.Elsewhere(t, "soak")
+		testtier.Elsewhere(t, "e2e SUITE=soak")
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil {

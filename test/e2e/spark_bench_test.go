@@ -46,8 +46,8 @@ var sparkTargets = []struct {
 // Compares Hearth with Spark Standalone and ZooKeeper. It reports missed targets without failing.
 func TestStandalone_Benchmark(t *testing.T) {
 	s := standaloneInstall(t)
-	rounds, _ := numberFrom(t, "HEARTH_BENCH_PAIRS", 1)
-	rows, _ := numberFrom(t, "HEARTH_BENCH_ROWS", 20_000_000)
+	rounds := numberFrom(t, "HEARTH_BENCH_PAIRS", 1)
+	rows := numberFrom(t, "HEARTH_BENCH_ROWS", 20_000_000)
 	managers := map[string]sparkManager{
 		"hearth":  hearthManager,
 		"sharing": sharingManager,

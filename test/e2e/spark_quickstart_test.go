@@ -14,7 +14,7 @@ import (
 )
 
 // Runs the commands and configuration files of docs/quickstart.md as they are. The test does what the
-// prose asks for, and stands in for dpkg and systemd, which make vm-test covers.
+// prose asks for, and stands in for dpkg and systemd, which make e2e SUITE=vm covers.
 func TestSparkDeployment_Quickstart(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s sparkInstall) {
 		page := filepath.Join("..", "..", "docs", "quickstart.md")

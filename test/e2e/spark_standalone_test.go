@@ -19,7 +19,7 @@ func standaloneInstall(t *testing.T) sparkInstall {
 	t.Helper()
 	version := os.Getenv(standaloneVariable)
 	if version == "" {
-		t.Skipf("%s is not set: run make spark-compat or make bench-spark", standaloneVariable)
+		t.Skipf("%s is not set: run make spark-compat or make bench SUITE=spark", standaloneVariable)
 	}
 	return findSpark(t, version)
 }

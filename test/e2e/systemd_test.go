@@ -18,7 +18,7 @@ import (
 )
 
 // These tests install the deb and run its systemd units on cgroup v2. They modify the machine, so
-// "make vm-test" runs them in a disposable VM.
+// "make e2e SUITE=vm" runs them in a disposable VM.
 
 const (
 	// disposableMark appears on the VM's kernel command line.
@@ -64,7 +64,7 @@ type installation struct{ env []string }
 func install(t *testing.T) installation {
 	t.Helper()
 	if line, _ := os.ReadFile("/proc/cmdline"); !slices.Contains(strings.Fields(string(line)), disposableMark) {
-		testtier.Elsewhere(t, "vm-test") // it installs packages and starts services
+		testtier.Elsewhere(t, "e2e SUITE=vm") // it installs packages and starts services
 	}
 	since := fmt.Sprintf("@%d", time.Now().Unix())
 	t.Cleanup(func() {

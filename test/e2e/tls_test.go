@@ -32,14 +32,10 @@ import (
 	"github.com/hearthd/hearth/test/testtier"
 )
 
-// rotationVariable enables the full renewal test: 60 s certificates, renewed every 30 s for 30
-// minutes.
-const rotationVariable = "HEARTH_E2E_ROTATION_FULL"
-
 // rotation returns the certificate lifetime and the number of renewals. Certificates are renewed at
 // half their lifetime.
 func rotation() (lifetime time.Duration, rounds int) {
-	if os.Getenv(rotationVariable) != "" {
+	if testtier.Full() {
 		return time.Minute, 60
 	}
 	return 20 * time.Second, 4

@@ -22,7 +22,7 @@ func previousBinary(t *testing.T) string {
 	t.Helper()
 	path := os.Getenv(previousVariable)
 	if path == "" {
-		testtier.Elsewhere(t, "upgrade-test")
+		testtier.Elsewhere(t, "e2e SUITE=upgrade")
 	}
 	return path
 }

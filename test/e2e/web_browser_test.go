@@ -55,7 +55,7 @@ func newBrowser(t *testing.T, trusted *x509.Certificate) *browser {
 		}
 	}
 	if path == "" {
-		t.Skip("no Chromium on this machine: `make web-test` installs it as root on Debian")
+		t.Skip("no Chromium on this machine: `make e2e` installs it as root on Debian")
 	}
 	opts := append(slices.Clone(chromedp.DefaultExecAllocatorOptions[:]), chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.UserDataDir(t.TempDir()), chromedp.WSURLReadTimeout(browserTimeout))
 	pin := sha256.Sum256(trusted.RawSubjectPublicKeyInfo)

@@ -1,5 +1,5 @@
 // Command repeat runs short tests many times to find flaky ones (ADR 0007). Run it from the root of
-// the repository, through make repeat or make repeat-recent.
+// the repository, through make repeat.
 //
 // Each test runs alone, in batches of a few seconds. The next batch goes to the test that has used
 // the least time, so cheap tests finish first and a slow simulation cannot starve the others.

@@ -32,8 +32,8 @@ func TestRun_FailsOnUnlistedSkip(t *testing.T) {
 		{"test", "needs root", false, false},
 		{"test-long", "needs root", true, true},
 		{"e2e-short", "", true, true},
-		{"e2e-short", "runs in make soak", true, false},
-		{"spark-short", "runs in make soak", true, true},
+		{"e2e-short", "runs in make e2e SUITE=soak", true, false},
+		{"spark-test-short", "runs in make e2e SUITE=soak", true, true},
 		{"race", "virtual time outgrows the race detector", true, false},
 		{"test-long", "virtual time outgrows the race detector", true, true},
 	} {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // The driver's host vanishes before any executor registers. No executor may become RUNNING, and the
@@ -84,7 +85,7 @@ func TestSimAccounting_CoresHeldUntilExit(t *testing.T) {
 }
 
 func TestSimAccounting_ExitsRecordedOnceUnderPacketLoss(t *testing.T) {
-	exitsUnderPacketLoss(t, scale(2, 25))
+	exitsUnderPacketLoss(t, testtier.Scale(2, 25))
 }
 
 // exitsUnderPacketLoss kills the leader at 30 % packet loss while executors exit, and checks that
@@ -145,7 +146,7 @@ func atMost(c *testcluster.Cluster, n int) error {
 
 // Kills applications at random times during a failover. No allocation or process may remain.
 func TestSimAccounting_RandomKillsLeakNothing(t *testing.T) {
-	apps, callers := scale(60, 1000), 12
+	apps, callers := testtier.Scale(60, 1000), 12
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		cluster(c, 3, 8)
 		type incarnation struct {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // A process that survives SIGKILL is STUCK 15 s after the kill request. It keeps its resources
@@ -53,7 +54,7 @@ func TestSimProcesses_UnkillableIsStuck(t *testing.T) {
 
 func TestSimProcesses_KilledDuringLaunchAreReplaced(t *testing.T) {
 	const together, limit = 10, 30 * time.Second
-	rounds := scale(2, 100)
+	rounds := testtier.Scale(2, 100)
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		cluster(c, 3, 8)
 		killed := 0
@@ -90,7 +91,7 @@ func TestSimProcesses_KilledDuringLaunchAreReplaced(t *testing.T) {
 }
 
 func TestSimProcesses_HungWorkerRecovers(t *testing.T) {
-	hangs := time.Duration(scale(30, 300)) * time.Second
+	hangs := time.Duration(testtier.Scale(30, 300)) * time.Second
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		cluster(c, 2, 2)
 		app := c.Submit(testcluster.Sleepers("work", 4))

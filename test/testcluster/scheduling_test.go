@@ -5,7 +5,6 @@ package testcluster_test
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -15,14 +14,6 @@ import (
 	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd"
 )
-
-// scale returns full if HEARTH_SIM_FULL is set, and short otherwise.
-func scale(short, full int) int {
-	if os.Getenv("HEARTH_SIM_FULL") != "" {
-		return full
-	}
-	return short
-}
 
 // failover kills the leader and restarts it after a new one is elected.
 func failover(c *testcluster.Cluster) {
@@ -80,7 +71,7 @@ func TestSimScheduling_WorkerLossIsNotAppFailure(t *testing.T) {
 func TestSimScheduling_WorkerFailsAfterPlacement(t *testing.T) {
 	testtier.Long(t)
 	const workers = 2 * faultTypes
-	rounds := scale(8, 1000) / faultTypes
+	rounds := testtier.Scale(8, 1000) / faultTypes
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		cluster(c, workers, 4)
 		limit := 15 * time.Second
@@ -223,7 +214,7 @@ func TestSimScheduling_CrashLoopLogGrowth(t *testing.T) {
 }
 
 func TestSimScheduling_IdleLogGrowth(t *testing.T) {
-	workers, watched := scale(10, 100), 10*time.Second
+	workers, watched := testtier.Scale(10, 100), 10*time.Second
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		cluster(c, workers, 1)
 		time.Sleep(2 * time.Second) // let registration writes finish

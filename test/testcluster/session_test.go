@@ -5,12 +5,12 @@ package testcluster_test
 import (
 	"context"
 	"fmt"
-	"os"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd"
 )
 
@@ -18,16 +18,8 @@ import (
 // counts as one fault schedule. Workers share a cluster because starting one is expensive.
 func TestSimSessions_MessageFaults(t *testing.T) {
 	const perCluster = 20
-	schedules := 300
-	if v := os.Getenv("HEARTH_SIM_SCHEDULES"); v != "" {
-		n, err := strconv.Atoi(v)
-		if err != nil || n < 1 {
-			t.Fatalf("HEARTH_SIM_SCHEDULES=%q: want a number from 1", v)
-		}
-		schedules = n
-	}
-	first, _ := testcluster.Seeds(t, 1)
-	for seed := range (schedules + perCluster - 1) / perCluster {
+	first, seeds := testcluster.Seeds(t, 5)
+	for seed := range seeds * testtier.Size(1, 3) {
 		t.Run(fmt.Sprintf("seed %d", first+seed), func(t *testing.T) {
 			testcluster.RunSeed(t, int64(first+seed), func(t *testing.T, c *testcluster.Cluster) { sessionFaults(t, c, perCluster) })
 		})

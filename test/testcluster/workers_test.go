@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -75,10 +74,7 @@ func TestSimWorkers_DuplicateRegistration(t *testing.T) {
 func TestSimWorkers_FollowLeaderChanges(t *testing.T) {
 	testtier.Long(t)
 	const workers = 50
-	moves, kills := 100, 30
-	if os.Getenv("HEARTH_SIM_FULL") == "" { // the full counts take minutes
-		moves, kills = 3, 1
-	}
+	moves, kills := testtier.Scale(3, 100), testtier.Scale(1, 30)
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		c.StartMasters(3)
 		for i := range workers {
@@ -164,10 +160,7 @@ func TestSimWorkers_HostSharedWithLeaderIsStarved(t *testing.T) {
 }
 
 func TestSimWorkers_SurviveMasterRestarts(t *testing.T) {
-	restarts := 100
-	if os.Getenv("HEARTH_SIM_FULL") == "" {
-		restarts = testtier.Size(3, 8)
-	}
+	restarts := testtier.Scale(testtier.Size(3, 8), 100)
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		_, app, refs := busy(c)
 		for i := range restarts {

@@ -1,3 +1,3 @@
-// Package testtier divides tests between make test, which passes -short, and make test-long.
+// Package testtier divides tests into short, long and full-scale runs (ADR 0007).
 // Only tests import it.
 package testtier

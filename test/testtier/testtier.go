@@ -1,20 +1,23 @@
 package testtier
 
-import "testing"
+import (
+	"os"
+	"testing"
+)
 
-// Long skips a slow test in make test and make e2e-short. It is not for unreliable tests.
+// Long skips a slow test in the short suites. It is not for unreliable tests.
 func Long(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("runs in make test-long or make e2e")
+		t.Skip("runs in make test SUITE=long or make e2e")
 	}
 }
 
-// Elsewhere skips a test that only the given make target sets up, because it takes minutes or needs
-// its own machine. It is not for a missing tool or privilege: CI must fail on those.
-func Elsewhere(t testing.TB, target string) {
+// Elsewhere skips a test that only make with the given arguments sets up, because it takes minutes or
+// needs its own machine. It is not for a missing tool or privilege: CI must fail on those.
+func Elsewhere(t testing.TB, arguments string) {
 	t.Helper()
-	t.Skip("runs in make " + target)
+	t.Skip("runs in make " + arguments)
 }
 
 // Size returns short in make test and long otherwise. Use it for iteration counts and durations.
@@ -23,4 +26,16 @@ func Size[T any](short, long T) T {
 		return short
 	}
 	return long
+}
+
+// Full reports whether HEARTH_TEST_FULL is set, as in make stress. Tests may then take many minutes
+// and assume an idle machine.
+func Full() bool { return os.Getenv("HEARTH_TEST_FULL") != "" }
+
+// Scale returns full if Full is true and usual otherwise.
+func Scale[T any](usual, full T) T {
+	if Full() {
+		return full
+	}
+	return usual
 }

@@ -34,7 +34,6 @@ const (
 	envChurn       = "SUPERVISOR_TEST_CHURN"
 	envTimes       = "SUPERVISOR_TEST_TIMES"
 	envKeep        = "SUPERVISOR_TEST_KEEP"
-	envFull        = "HEARTH_SIM_FULL" // run stress tests at full length
 	roleSupervisor = "supervisor"
 	roleAgent      = "agent"
 

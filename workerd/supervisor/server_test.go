@@ -171,7 +171,7 @@ func TestPdeathsig_SurvivesThreadChurn(t *testing.T) {
 	testtier.Long(t)
 	const children = 50
 	churn := time.Duration(0) // by default, stop after one thread exit per goroutine
-	if os.Getenv(envFull) != "" {
+	if testtier.Full() {
 		churn = 10 * time.Minute
 	}
 	r := newRig(t, envChurn+"=1")

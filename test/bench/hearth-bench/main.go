@@ -1,5 +1,5 @@
 // Command hearth-bench benchmarks a hearth binary against comparable tools. Run it through
-// the Makefile's bench targets.
+// make bench.
 package main
 
 import (
