@@ -397,17 +397,20 @@ SOAK ?= 5m
 e2e.soak: build netns-tools
 	HEARTH_SOAK=$(SOAK) $(E2E_TEST) -v $(call run,^TestSoak_)
 
-# The last commit of the previous feature level.
-UPGRADE_FROM ?= 20f0ed104be6baad331059f058c367a2f956cb4c
+# The older binary is built from this revision, or from the work tree. The newer one is the work tree
+# with an extra feature level.
+UPGRADE_FROM ?=
 PREVIOUS     := $(CACHE)/previous
 
 e2e.upgrade:
 	@rm -rf $(PREVIOUS) && mkdir -p $(PREVIOUS)/src
-	git archive '$(UPGRADE_FROM)' | tar -x -C $(PREVIOUS)/src
-	$(GO) -C $(PREVIOUS)/src build -buildvcs=false -o $(PREVIOUS)/hearth ./cmd/hearth
+	$(if $(UPGRADE_FROM),git archive '$(UPGRADE_FROM)' | tar -x -C $(PREVIOUS)/src)
+	$(GO) -C $(if $(UPGRADE_FROM),$(PREVIOUS)/src,.) build -buildvcs=false -o $(PREVIOUS)/hearth ./cmd/hearth
 	@rm -rf $(PREVIOUS)/src # other targets search the tree for tests
+	$(GO) build -tags testlevel -o $(PREVIOUS)/newer ./cmd/hearth
 	for secure in '' 1; do \
-		HEARTH_E2E_SECURE=$$secure HEARTH_E2E_PREVIOUS=$(PREVIOUS)/hearth $(E2E_TEST) -v $(call run,^TestUpgrade_); \
+		HEARTH_E2E_SECURE=$$secure HEARTH_E2E_PREVIOUS=$(PREVIOUS)/hearth HEARTH_E2E_BINARY=$(PREVIOUS)/newer \
+			$(E2E_TEST) -v $(call run,^TestUpgrade_); \
 	done
 
 # Packages must be reproducible and installable.

@@ -332,6 +332,6 @@ func deadAddr(t *testing.T) string {
 }
 
 var spec = model.AppSpec{
-	Name: "app", Kind: model.AppKindCommand, Executors: 1, Restart: model.RestartNever,
+	Name: "app", Kind: model.AppKindCommand, Executors: 1, Restart: model.RestartAlways,
 	Profile: model.Profile{MemoryMiB: 1}, Command: model.Command{Argv: []string{"true"}},
 }

@@ -68,7 +68,7 @@ func (t *tx) decommission(id model.WorkerID, d *model.Drain) {
 			t.moveExecutor(a, e.ID, model.ExecutorKilling, drainReason(d))
 		case a.Spec.Disconnect.Singleton():
 			t.moveExecutor(a, e.ID, model.ExecutorKilling, drainReason(d)+"; a singleton is stopped before it is replaced")
-		case a.Spec.CompletionsWanted() == 0:
+		case a.Job == nil:
 			t.moveExecutor(a, e.ID, model.ExecutorDecommissioning, drainReason(d))
 		}
 	}

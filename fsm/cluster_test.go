@@ -52,7 +52,8 @@ func TestSetSettings_ByName(t *testing.T) {
 	w.must(setting(model.SettingDefaultCores, "4"))
 	w.must(setting(model.SettingSpreadOutApps, "false"))
 	w.must(setting(model.SettingWorkerSelectionPolicy, "WORKER_ID"))
-	want := model.Settings{SpreadOutDrivers: true, WorkerSelectionPolicy: model.ByWorkerID, DefaultCores: 4}
+	want := model.DefaultSettings()
+	want.SpreadOutApps, want.WorkerSelectionPolicy, want.DefaultCores = false, model.ByWorkerID, 4
 	if got := w.v().Settings(); !got.Equal(want) {
 		t.Errorf("settings = %+v, want %+v", got, want)
 	}

@@ -138,7 +138,7 @@ func TestDrain_PendingBatchAndSingletonExecutors(t *testing.T) {
 	w.withWorkers(2, 8)
 	server := w.must(regApp(commandSpec(3, 0, model.RestartAlways))).App
 	placed := w.placed(server, "w1", 1)
-	batch := w.must(regApp(commandSpec(2, 5, model.RestartAlways))).App
+	batch := w.must(regApp(commandSpec(2, 5, model.RestartOnFailure))).App
 	piece := w.running(batch, "w1")
 	spec := commandSpec(1, 0, model.RestartAlways)
 	spec.Disconnect = model.DisconnectSingleton

@@ -176,7 +176,7 @@ func (t *tx) endAttempt(d *model.Driver, id model.ExecutorID, how exitStatus, ex
 	own := t.editDriver(d.Number)
 	own.Finished = append(own.Finished, e)
 	if n := len(own.Finished) - model.MaxDriverAttempts; n > 0 {
-		t.addEvicted(&own.EvictedCoreMs, &own.EvictedMemoryMiBMs, own.Finished[:n])
+		addEvicted(&own.EvictedCoreMs, &own.EvictedMemoryMiBMs, own.Finished[:n])
 		own.Finished = slices.Delete(own.Finished, 0, n)
 	}
 	t.handleDriverExit(own, e, before, exited)

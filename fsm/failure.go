@@ -45,16 +45,17 @@ func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorSt
 	t.refreshSince(a, stable)
 	switch e.Cause {
 	case model.CauseClean:
-		if !e.Leaving || a.Spec.CompletionsWanted() > 0 {
-			t.countClean(a)
+		// Delay the replacement, so that exits during shutdown do not trigger new launches.
+		if !e.Leaving {
+			a.BackoffUntil = max(a.BackoffUntil, t.tick+model.BackoffFirstMs)
 		}
 	case model.CauseApp, model.CauseStart:
-		if !t.runsTasks(a) || countsAgainstApp(a, e) {
+		if !runsTasks(a) || countsAgainstApp(a, e) {
 			t.countFailure(a, e)
 		}
 	case model.CauseInfra:
 		// A service that kills the supervisor must not be restarted without a delay or a limit.
-		if e.LostInCrash() && a.Spec.Kind == model.AppKindCommand && a.Spec.Restart == model.RestartAlways && t.meta.featureLevel >= 3 {
+		if e.LostInCrash() && a.Spec.Kind == model.AppKindCommand {
 			t.countFailure(a, e)
 		}
 	case model.CauseNone, model.CauseKill:
@@ -63,9 +64,7 @@ func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorSt
 
 // runsTasks reports whether the policy for task executors applies. Such an application usually has
 // one executor per core.
-func (t *tx) runsTasks(a *model.App) bool {
-	return a.Spec.Kind == model.AppKindDriver && t.meta.featureLevel >= 3
-}
+func runsTasks(a *model.App) bool { return a.Spec.Kind == model.AppKindDriver }
 
 // countsAgainstApp reports whether the failure of a task executor counts. After the executor has
 // registered, the driver blames its task instead. Executors that were placed on a worker together
@@ -74,20 +73,6 @@ func countsAgainstApp(a *model.App, e *model.Executor) bool {
 	return e.RunningTick == 0 && !slices.ContainsFunc(a.Failures, func(f model.Failure) bool {
 		return f.Worker == e.Worker && f.Tick >= e.PlacedTick
 	})
-}
-
-// countClean counts a clean exit as a completion. If the application does not count completions, it
-// delays the replacement instead, so that exits during shutdown do not trigger new launches.
-func (t *tx) countClean(a *model.App) {
-	want := a.Spec.CompletionsWanted()
-	if want == 0 {
-		a.BackoffUntil = max(a.BackoffUntil, t.tick+model.BackoffFirstMs)
-		return
-	}
-	a.Completed++
-	if a.Completed >= want {
-		t.endApp(a, model.AppFinished, 0, fmt.Sprintf("all %d completions succeeded", want))
-	}
 }
 
 func (t *tx) countFailure(a *model.App, e *model.Executor) {
@@ -111,10 +96,7 @@ func (t *tx) countFailure(a *model.App, e *model.Executor) {
 	a.Backoff, last = backoff(a.Failures[policy.immediate:], policy.backoffMaxMs)
 	a.BackoffUntil = max(a.BackoffUntil, last+a.Backoff)
 
-	switch {
-	case a.Spec.Kind == model.AppKindCommand && a.Spec.Restart == model.RestartNever:
-		t.endApp(a, model.AppFailed, exitCodeOf(e), fmt.Sprintf("executor %d failed (restart policy is never): %s", e.ID, describe(e)))
-	case policy.limit > 0 && len(a.Failures) >= policy.limit && !t.anyRunning(a):
+	if policy.limit > 0 && len(a.Failures) >= policy.limit && !t.anyRunning(a) {
 		t.endApp(a, model.AppFailed, a.ExitCode, fmt.Sprintf("%d executors failed within %d minutes and none is running; last failure: executor %d: %s",
 			len(a.Failures), model.FailureWindowMs/60000, e.ID, describe(e)))
 	}
@@ -213,7 +195,7 @@ func (t *tx) anyRunning(a *model.App) bool {
 	found := false
 	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
 		// A task executor that is still starting may yet succeed.
-		found = e.State == model.ExecutorRunning || t.runsTasks(a) && e.State.Live()
+		found = e.State == model.ExecutorRunning || runsTasks(a) && e.State.Live()
 		return !found
 	})
 	return found

@@ -186,7 +186,7 @@ func TestFailurePolicy_StableRunResetsOnce(t *testing.T) {
 func TestFailurePolicy_ExitedStableRunResets(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 8)
-	app := w.must(regApp(driverSpec())).App
+	app := w.must(regApp(commandSpec(1, 0, model.RestartAlways))).App
 	w.fails(app, "w1", model.CauseApp)
 	w.after(1000)
 	id := w.placed(app, "w2", 1)
@@ -213,7 +213,9 @@ func TestFailurePolicy_CleanExitDelay(t *testing.T) {
 func TestCompletions_FinishApp(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(commandSpec(3, 4, model.RestartAlways))).App
+	spec := jobSpec(4, 1)
+	spec.Executors = 3
+	app := w.must(regApp(spec)).App
 	ids := []int{w.placed(app, "w1", 1), w.placed(app, "w1", 1), w.placed(app, "w1", 1)}
 	exit := func(id int) { w.report1("w1", ended(app, id, model.ExecutorExited, model.CauseClean, 0, 0)) }
 	w.report1("w1", ended(app, ids[2], model.ExecutorFailed, model.CauseApp, 5, 0))
@@ -236,24 +238,7 @@ func TestCompletions_FinishApp(t *testing.T) {
 	}
 }
 
-func TestCompletions_KillSurplusExecutors(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(commandSpec(2, 2, model.RestartAlways))).App
-	first, second := w.placed(app, "w1", 1), w.placed(app, "w1", 1)
-	w.must(killExecs(app, int32(first)))
-	third := w.placed(app, "w1", 1) // its replacement
-	// The first one had done its work when the kill arrived.
-	w.report1("w1", ended(app, first, model.ExecutorExited, model.CauseClean, 0, 0), ended(app, second, model.ExecutorExited, model.CauseClean, 0, 0))
-	if a := w.app(app); a.State != model.AppFinished {
-		t.Fatalf("app = %s, want FINISHED", a.State)
-	}
-	if e := w.executor(app, model.ExecutorID(third)); e.State != model.ExecutorKilling {
-		t.Errorf("surplus executor is %s, want KILLING", e.State)
-	}
-}
-
-func TestApp_RestartNever(t *testing.T) {
+func TestJob_ExitCode(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		name  string
@@ -264,12 +249,12 @@ func TestApp_RestartNever(t *testing.T) {
 	}{
 		{"all succeed", []int{0, 0}, 0, model.AppFinished, 0},
 		{"non-zero exit", []int{0, 9}, 0, model.AppFailed, 9},
-		{"signal", []int{-1}, 9, model.AppFailed, 137},
+		{"signal", []int{-1, 0}, 9, model.AppFailed, 137},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t).withWorkers(1, 8)
-			app := w.must(regApp(commandSpec(2, 0, model.RestartNever))).App
+			app := w.must(regApp(jobSpec(2, 0))).App
 			w.placed(app, "w1", 1)
 			w.placed(app, "w1", 1)
 			for id, code := range tc.codes {
@@ -403,7 +388,7 @@ func TestFailurePolicy_DocumentedThresholds(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t).withWorkers(4, 32)
-			row.holds(t, w, w.must(regApp(driverSpec())).App)
+			row.holds(t, w, w.must(regApp(commandSpec(32, 0, model.RestartAlways))).App)
 		})
 	}
 }
@@ -445,8 +430,6 @@ func TestHistory_DocumentedLimits(t *testing.T) {
 func newTaskWorld(t *testing.T) (*world, model.AppID) {
 	t.Helper()
 	w := newWorld(t).withWorkers(2, 64)
-	w.must(raiseLevel(2))
-	w.must(raiseLevel(3))
 	return w, w.must(regApp(driverSpec())).App
 }
 
@@ -494,9 +477,6 @@ func TestSetTargets_ExcludesWorkers(t *testing.T) {
 		if v := w.v().At(w.tick); v.Excluded(app, "w1") != w1 || v.Excluded(app, "w2") != w2 {
 			t.Errorf("got exclusions %v, want w1 %t and w2 %t", w.app(app).Excluded, w1, w2)
 		}
-	}
-	if got := minLevel(exclude()); got != 3 {
-		t.Errorf("got feature level %d, want 3", got)
 	}
 	w.must(exclude("w1", "w1", "unknown"))
 	want(true, false)

@@ -37,12 +37,10 @@ func usageOf(finished []*model.Executor) (coreMs, memoryMiBMs int64) {
 }
 
 // addEvicted adds the usage of processes whose records are being evicted to their owner's totals.
-func (t *tx) addEvicted(coreMs, memoryMiBMs *int64, evicted []*model.Executor) {
-	if t.meta.featureLevel >= HistoryLevel {
-		cores, memory := usageOf(evicted)
-		*coreMs += cores
-		*memoryMiBMs += memory
-	}
+func addEvicted(coreMs, memoryMiBMs *int64, evicted []*model.Executor) {
+	cores, memory := usageOf(evicted)
+	*coreMs += cores
+	*memoryMiBMs += memory
 }
 
 // recordApp adds a terminated application to the history, or updates it after a late executor exit.
@@ -73,9 +71,6 @@ func (t *tx) recordDriver(d *model.Driver) {
 
 // recordJob completes j from the retained processes and stores it.
 func (t *tx) recordJob(finished []*model.Executor, j model.JobRecord) {
-	if t.meta.featureLevel < HistoryLevel {
-		return
-	}
 	cores, memory := usageOf(finished)
 	j.CoreMs += cores
 	j.MemoryMiBMs += memory
@@ -94,25 +89,11 @@ func (t *tx) addJob(j *model.JobRecord) {
 	t.jobOrder.put(jobOrderKey(j), j)
 }
 
-// recordRetained adds the jobs that terminated before the cluster had a history.
-func (t *tx) recordRetained() {
-	for _, a := range t.apps.collect(nil) {
-		if a.State.Terminal() {
-			t.recordApp(a)
-		}
-	}
-	for _, d := range t.drivers.collect(nil) {
-		if d.State.Terminal() {
-			t.recordDriver(d)
-		}
-	}
-}
-
 // expireJobs removes the oldest jobs while they exceed the retention or the size limit.
 func (t *tx) expireJobs() {
 	for range maxExpiredJobs {
 		key, j, ok := t.jobOrder.now().Min()
-		if !ok || t.jobs.n <= t.meta.settings.HistoryCap() && t.tick-j.EndedTick <= t.meta.settings.HistoryRetention() {
+		if !ok || t.jobs.n <= t.meta.settings.HistoryMaxJobs && t.tick-j.EndedTick <= t.meta.settings.HistoryRetentionMs {
 			return
 		}
 		t.jobOrder.remove([]byte(key))
@@ -194,8 +175,8 @@ func (b *builder) addJob(j *model.JobRecord) error {
 }
 
 func (c *checker) checkHistory() {
-	if n := c.s.jobs.n; n != c.s.jobOrder.n || n > 0 && c.s.meta.featureLevel < HistoryLevel {
-		c.bad("%d jobs, %d of them indexed, at feature level %d", n, c.s.jobOrder.n, c.s.meta.featureLevel)
+	if c.s.jobs.n != c.s.jobOrder.n {
+		c.bad("%d jobs, %d of them indexed", c.s.jobs.n, c.s.jobOrder.n)
 	}
 	c.s.jobs.walk(nil, func(j *model.JobRecord) bool {
 		terminal := model.AppState(j.State).Terminal() || model.IsDriver(j.ID) && model.DriverState(j.State).Terminal()

@@ -12,13 +12,6 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-func withHistory(t *testing.T) *world {
-	t.Helper()
-	w := newCluster(t, "prod").withWorkers(1, 8)
-	w.must(raiseLevel(HistoryLevel))
-	return w
-}
-
 // endApps registers and kills n applications, 1 ms apart.
 func (w *world) endApps(n int) (ids []model.AppID) {
 	w.t.Helper()
@@ -51,9 +44,9 @@ func (w *world) runExecutors(app model.AppID, n int) {
 
 func TestHistory_OutlivesTheFullRecords(t *testing.T) {
 	t.Parallel()
-	w := withHistory(t)
+	w := newCluster(t, "prod").withWorkers(1, 8)
 	w.f.check = false // the snapshot below checks the invariants
-	app := w.must(regApp(commandSpec(1, 1, model.RestartNever))).App
+	app := w.must(regApp(commandSpec(1, 1, model.RestartOnFailure))).App
 	w.runExecutors(app, 1)
 	driver := w.must(submitDriver(driverOf(false))).Driver
 	w.launch(driver, "w1")
@@ -89,10 +82,10 @@ func TestHistory_OutlivesTheFullRecords(t *testing.T) {
 
 func TestHistory_CountsEvictedAndLateExecutors(t *testing.T) {
 	t.Parallel()
-	w := withHistory(t)
+	w := newCluster(t, "prod").withWorkers(1, 8)
 	w.f.check = false
 	const runs = model.MaxFinishedExecutorsEnded + 5
-	app := w.must(regApp(commandSpec(1, runs+1, model.RestartNever))).App
+	app := w.must(regApp(commandSpec(1, runs+1, model.RestartOnFailure))).App
 	w.runExecutors(app, runs)
 	last := w.placed(app, "w1", 1)
 	kill := killApp(app)
@@ -110,7 +103,7 @@ func TestHistory_CountsEvictedAndLateExecutors(t *testing.T) {
 
 func TestHistory_ExpiresByAgeAndSize(t *testing.T) {
 	t.Parallel()
-	w := withHistory(t)
+	w := newCluster(t, "prod").withWorkers(1, 8)
 	ids := w.endApps(4)
 	w.wantJobs(ids[2], ids[:2]...)
 	w.after(model.DefaultHistoryRetentionMs - 3).must(settle())
@@ -135,7 +128,7 @@ func TestHistory_ExpiresByAgeAndSize(t *testing.T) {
 
 func TestHistory_ExpiryIsBoundedPerCommand(t *testing.T) {
 	t.Parallel()
-	w := withHistory(t)
+	w := newCluster(t, "prod").withWorkers(1, 8)
 	w.f.check = false
 	w.endApps(maxExpiredJobs + 2)
 	for _, want := range []int{2, 1} {
@@ -145,31 +138,7 @@ func TestHistory_ExpiryIsBoundedPerCommand(t *testing.T) {
 	}
 }
 
-// A master of level 2 would compute another state hash.
-func TestHistory_LeavesNoTraceBelowItsLevel(t *testing.T) {
-	t.Parallel()
-	w := newCluster(t, "prod").withWorkers(1, 8)
-	w.f.check = false
-	const runs = model.MaxFinishedExecutorsEnded + 1
-	app := w.must(regApp(commandSpec(1, runs, model.RestartNever))).App
-	w.runExecutors(app, runs)
-	w.wantJobs("")
-	if a := w.app(app); a.EvictedCoreMs != 0 || a.EvictedMemoryMiBMs != 0 {
-		t.Errorf("got usage %d and %d, want none", a.EvictedCoreMs, a.EvictedMemoryMiBMs)
-	}
-	w.rejected(setting(model.SettingHistoryMaxJobs, "5"), model.RejectFeatureLevel)
-	w.rejected(setting(model.SettingHistoryRetention, "5h"), model.RejectFeatureLevel)
-
-	backup := w.v()
-	w.must(raiseLevel(HistoryLevel))
-	w.wantJobs("", app)
-	restored, err := w.v().Restored(backup, Rollback{Wall: startWall})
-	if err != nil || restored.s.jobs.n != 1 {
-		t.Errorf("restore from level 2: got %v, want a history with the terminated application", err)
-	}
-}
-
-func TestNodeNames_NeedTheirLevelAndAreValidated(t *testing.T) {
+func TestNodeNames_AreValidated(t *testing.T) {
 	t.Parallel()
 	named := func(name string) []*replogv1.Command {
 		worker, master := regWorker("w1", 1, 4), regMaster("m1", "127.0.0.1:7070")
@@ -177,10 +146,6 @@ func TestNodeNames_NeedTheirLevelAndAreValidated(t *testing.T) {
 		return []*replogv1.Command{worker, master}
 	}
 	w := newCluster(t, "prod")
-	for _, c := range named("rack1-a") {
-		w.rejected(c, model.RejectFeatureLevel)
-	}
-	w.must(raiseLevel(NameLevel))
 	for _, c := range named("rack1-a") {
 		w.must(c)
 	}

@@ -24,9 +24,6 @@ type jobRig struct {
 func newJob(t *testing.T, workers int, spec model.AppSpec) jobRig {
 	t.Helper()
 	w := newWorld(t).withWorkers(workers, 8)
-	w.must(raiseLevel(2))
-	w.rejected(regApp(spec), model.RejectFeatureLevel)
-	w.must(raiseLevel(3))
 	return jobRig{w, w.must(regApp(spec)).App}
 }
 
@@ -105,17 +102,15 @@ func TestJob_FailedIndexDoesNotStopOthers(t *testing.T) {
 func TestJob_KeepsTheRecordsOfFailures(t *testing.T) {
 	t.Parallel()
 	const total = model.MaxFinishedExecutorsEnded + 5
-	for level, want := range map[uint32][]int{3: {5, 6}, 4: {0, 6}} {
-		j := newJob(t, 1, jobSpec(total, 0))
-		j.must(raiseLevel(level))
-		j.exit(j.start("w1", 0), model.CauseApp)
-		for i := 1; i < total; i++ {
-			j.exit(j.start("w1", i), model.CauseClean)
-		}
-		kept := j.app(j.id).Finished
-		if got := []int{kept[0].Job.Index, kept[1].Job.Index}; len(kept) != model.MaxFinishedExecutorsEnded || !slices.Equal(got, want) {
-			t.Errorf("level %d: kept %d records that begin with indexes %v, want %v", level, len(kept), got, want)
-		}
+	j := newJob(t, 1, jobSpec(total, 0))
+	j.exit(j.start("w1", 0), model.CauseApp)
+	for i := 1; i < total; i++ {
+		j.exit(j.start("w1", i), model.CauseClean)
+	}
+	kept, want := j.app(j.id).Finished, []int{0, 6}
+	got := []int{kept[0].Job.Index, kept[1].Job.Index}
+	if len(kept) != model.MaxFinishedExecutorsEnded || !slices.Equal(got, want) {
+		t.Errorf("kept %d records that begin with indexes %v, want %v", len(kept), got, want)
 	}
 }
 

@@ -7,55 +7,19 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-// Feature levels. See docs/adr/0023-feature-levels.md.
-const (
-	// BaseFeatureLevel is the level of the empty state. Every version supports it.
-	BaseFeatureLevel = 1
-	// MaxFeatureLevel is the highest level that this version supports.
-	MaxFeatureLevel = 4
-	// HistoryLevel enables the job history.
-	HistoryLevel = 3
-	// NameLevel enables the names of masters and workers.
-	NameLevel = 3
-	// keepFailuresLevel keeps the executors of a job's failed indexes longer than the others.
-	keepFailuresLevel = 4
-)
+// BaseFeatureLevel is the level of the empty state. Every version supports it. See
+// docs/adr/0023-feature-levels.md.
+const BaseFeatureLevel = 1
+
+// MaxFeatureLevel is the highest level that this version supports. Tests of the upgrade mechanism
+// increment it before they start any master. The extra level enables nothing.
+var MaxFeatureLevel uint32 = 1 //nolint:gochecknoglobals // constant outside of tests
 
 // minLevel returns the feature level that a command needs. Every command kind and command field
-// that was added after level 1 must have a case here.
+// that is added after level 1 must have a case here.
 func minLevel(c *replogv1.Command) uint32 {
-	switch k := c.GetKind().(type) {
-	case *replogv1.Command_RaiseFeatureLevel:
-		return max(k.RaiseFeatureLevel.GetLevel(), 1) - 1 // no level is skipped
-	case *replogv1.Command_SetTargets:
-		if k.SetTargets.GetSetExcluded() || len(k.SetTargets.GetExcluded()) > 0 {
-			return 3
-		}
-	case *replogv1.Command_RegisterApp:
-		if k.RegisterApp.GetSpec().GetRestart() == string(model.RestartOnFailure) {
-			return 3
-		}
-	case *replogv1.Command_InitCluster:
-		if s := k.InitCluster.GetSettings(); s.GetHistoryRetentionMs() != 0 || s.GetHistoryMaxJobs() != 0 {
-			return HistoryLevel
-		}
-	case *replogv1.Command_SetSettings:
-		for _, s := range k.SetSettings.GetSettings() {
-			if s.GetName() == model.SettingHistoryRetention || s.GetName() == model.SettingHistoryMaxJobs {
-				return HistoryLevel
-			}
-		}
-	case *replogv1.Command_RegisterMaster:
-		if k.RegisterMaster.GetMaster().GetName() != "" {
-			return NameLevel
-		}
-	case *replogv1.Command_RegisterWorker:
-		if k.RegisterWorker.GetOffer().GetName() != "" {
-			return NameLevel
-		}
-		if k.RegisterWorker.GetOffer().GetDiskFault() != "" {
-			return 2
-		}
+	if raise := c.GetRaiseFeatureLevel(); raise != nil {
+		return max(raise.GetLevel(), 1) - 1 // no level is skipped
 	}
 	return BaseFeatureLevel
 }
@@ -64,7 +28,8 @@ func minLevel(c *replogv1.Command) uint32 {
 func checkLevel(c *replogv1.Command, have uint32) Result {
 	if need := minLevel(c); need > have {
 		return reject(model.RejectFeatureLevel,
-			"this request needs feature level %d, but the cluster is at level %d; upgrade all masters, then run `hearth operator upgrade finalize`", need, have)
+			"this request needs feature level %d, but the cluster is at level %d; "+
+				"upgrade all masters, then run `hearth operator upgrade finalize`", need, have)
 	}
 	return Result{}
 }
@@ -86,9 +51,6 @@ func (t *tx) raiseFeatureLevel(p *replogv1.RaiseFeatureLevel) Result {
 		return Result{Repeated: true}
 	}
 	t.meta.featureLevel = p.GetLevel()
-	if p.GetLevel() == HistoryLevel {
-		t.recordRetained()
-	}
 	t.changedOnce(ChangeCluster)
 	return Result{}
 }

@@ -61,7 +61,7 @@ func TestFeatureLevel_UnsupportedLevelStopsTheNode(t *testing.T) {
 	}
 }
 
-// Masters of level 1 stop on any other kind of command.
+// Masters of level 1 stop on any other kind of command. Until the first release, add new kinds here.
 func TestFeatureLevel_NewKindsDeclareALevel(t *testing.T) {
 	t.Parallel()
 	known := strings.Fields(`raise_feature_level init_cluster register_master remove_master set_settings
@@ -74,18 +74,8 @@ func TestFeatureLevel_NewKindsDeclareALevel(t *testing.T) {
 		delete(added, name)
 	}
 	for name, c := range added {
-		if level := minLevel(c); level <= BaseFeatureLevel || level > MaxFeatureLevel {
+		if level := minLevel(c); level <= BaseFeatureLevel || level >= MaxFeatureLevel { // TestMain adds one
 			t.Errorf("%s has level %d: add a case to minLevel", name, level)
-		}
-	}
-}
-
-func TestFeatureLevel_DiskFaultNeedsLevel2(t *testing.T) {
-	t.Parallel()
-	for fault, want := range map[string]uint32{"": 1, "read-only file system": 2} {
-		register := &replogv1.RegisterWorker{Offer: &replogv1.Offer{DiskFault: fault}}
-		if got := minLevel(&replogv1.Command{Kind: &replogv1.Command_RegisterWorker{RegisterWorker: register}}); got != want {
-			t.Errorf("fault %q: got level %d, want %d", fault, got, want)
 		}
 	}
 }

@@ -101,9 +101,9 @@ func (g gen) spec() model.AppSpec {
 		}
 		return s
 	}
-	restart := rapid.SampledFrom([]model.Restart{model.RestartAlways, model.RestartAlways, model.RestartNever}).Draw(g.rt, "restart")
-	s := commandSpec(g.num("copies", 0, 3), g.num("completions", 0, 4), restart)
+	s := commandSpec(g.num("copies", 0, 3), 0, model.RestartAlways)
 	if rapid.Bool().Draw(g.rt, "job") {
+		s.Completions = g.num("completions", 0, 4)
 		s.Restart, s.Retries, s.MinExecutors = model.RestartOnFailure, g.num("retries", 0, 2), g.num("gang", 0, 2)
 	}
 	s.Disconnect = rapid.SampledFrom([]model.DisconnectPolicy{"", model.DisconnectKeep, model.DisconnectSingleton}).Draw(g.rt, "disconnect")
@@ -251,9 +251,6 @@ func (g gen) batch(tick int64, index uint64) []*replogv1.Command {
 			withID(c, fmt.Sprintf("r%d", g.num("request", 0, 60)), uint64(g.num("base", 0, int(index))))
 		}
 		cmds[i] = c
-	}
-	if index == 1 { // jobs need level 3
-		return append([]*replogv1.Command{raiseLevel(2), raiseLevel(3), raiseLevel(4)}, cmds...)
 	}
 	return cmds
 }

@@ -320,7 +320,7 @@ func (t *tx) trimFinished(a *model.App, limit int) {
 		return
 	}
 	failed := func(e *model.Executor) bool {
-		if e.Job == nil || t.meta.featureLevel < keepFailuresLevel {
+		if e.Job == nil {
 			return false
 		}
 		_, found := slices.BinarySearch(a.Job.FailedIndexes, e.Job.Index)
@@ -343,7 +343,7 @@ func (t *tx) trimFinished(a *model.App, limit int) {
 		t.hash.sub(t.hasher.finished(e))
 		a.FinishedCount[e.Cause]++
 	}
-	t.addEvicted(&a.EvictedCoreMs, &a.EvictedMemoryMiBMs, evicted)
+	addEvicted(&a.EvictedCoreMs, &a.EvictedMemoryMiBMs, evicted)
 }
 
 func (t *tx) addApp(a *model.App) {

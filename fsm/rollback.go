@@ -16,8 +16,6 @@ const (
 	idGap = 1_000_000
 	// indexesPerID is the number of log indexes skipped for each ID.
 	indexesPerID = 10
-	// rollbackLevel is the feature level that a state needs after a rollback.
-	rollbackLevel = 2
 	// rollbackBatch is a copy-on-write generation that Apply never uses.
 	rollbackBatch = math.MaxUint64
 )
@@ -45,15 +43,12 @@ func (v *View) LastEvent() (model.AuditLine, bool) {
 // wrap model.ErrRejected.
 func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 	now := v.s
-	if need := max(rollbackLevel, backup.FeatureLevel()); need > v.FeatureLevel() {
+	if need := backup.FeatureLevel(); need > v.FeatureLevel() {
 		return nil, fmt.Errorf("%w: this restore needs feature level %d, but the cluster is at level %d; upgrade all masters, "+
 			"then run `hearth operator upgrade finalize`", model.ErrRejected, need, v.FeatureLevel())
 	}
 	t := beginRollback(backup, v, r)
 	t.meta.cluster, t.meta.featureLevel = now.meta.cluster, now.meta.featureLevel
-	if backup.FeatureLevel() < HistoryLevel {
-		t.recordRetained()
-	}
 	for _, m := range t.masters.collect(nil) {
 		t.masters.remove([]byte(m.ID))
 	}
@@ -91,7 +86,7 @@ func (v *View) Recovered(survivor model.MasterID, cluster model.ClusterIdentity,
 		return nil, fmt.Errorf("%w: master %s was removed from the cluster; recover from another master", model.ErrRejected, survivor)
 	}
 	t := beginRollback(v, v, r)
-	t.meta.cluster, t.meta.featureLevel = cluster, max(rollbackLevel, v.FeatureLevel())
+	t.meta.cluster = cluster
 	for _, m := range t.masters.collect(nil) {
 		if m.ID != survivor && !m.Removed {
 			own, _ := t.masters.edit([]byte(m.ID))

@@ -28,7 +28,6 @@ func newCluster(t *testing.T, id string) *world {
 	t.Helper()
 	w := newWorld(t)
 	w.must(initCluster(id))
-	w.must(raiseLevel(2))
 	return w
 }
 
@@ -136,11 +135,11 @@ func TestRestored_IntoNewCluster(t *testing.T) {
 	}
 }
 
-func TestRestored_NeedsFeatureLevel(t *testing.T) {
+func TestRestored_NeedsTheFeatureLevelOfTheBackup(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.must(initCluster("mixed"))
-	if _, err := w.v().Restored(w.v(), Rollback{Wall: startWall}); !errors.Is(err, model.ErrRejected) {
+	w, newer := newCluster(t, "prod"), newCluster(t, "newer")
+	newer.must(raiseLevel(2))
+	if _, err := w.v().Restored(newer.v(), Rollback{Wall: startWall}); !errors.Is(err, model.ErrRejected) {
 		t.Errorf("at level 1: got %v, want a rejection", err)
 	}
 }

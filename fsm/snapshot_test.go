@@ -189,7 +189,7 @@ func TestSnapshot_WriteError(t *testing.T) {
 func TestRestore_GoldenSnapshots(t *testing.T) {
 	t.Parallel()
 	for format, hash := range map[string]string{
-		"format-1": "476ac10ce636f632b429bf95b7a37728",
+		"format-1": "6dff11d49a5d3fa0b933ffb20cf452fe",
 	} {
 		t.Run(format, func(t *testing.T) {
 			t.Parallel()

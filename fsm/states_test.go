@@ -27,7 +27,7 @@ func steps(list ...func(*world)) func(*world) {
 	}
 }
 
-func registered(w *world)  { w.must(regApp(commandSpec(1, 1, model.RestartAlways))) }
+func registered(w *world)  { w.must(regApp(commandSpec(1, 1, model.RestartOnFailure))) }
 func serves(w *world)      { w.must(regApp(commandSpec(1, 0, model.RestartAlways))) } // no completions, so a drain migrates it
 func placedOne(w *world)   { w.placed(theApp(w), theWorker, 1) }
 func finished(w *world)    { exits(0, model.ExecutorExited, model.CauseClean)(w) }
@@ -76,7 +76,7 @@ func TestStates_App(t *testing.T) {
 		model.AppRunning:  {steps(registered, placedOne), finished},
 		model.AppFinished: {steps(registered, placedOne, finished), nil},
 		model.AppFailed: {func(w *world) {
-			w.must(regApp(commandSpec(1, 0, model.RestartNever)))
+			w.must(regApp(jobSpec(1, 0)))
 			placedOne(w)
 			exits(3, model.ExecutorFailed, model.CauseApp)(w)
 		}, nil},

@@ -12,7 +12,10 @@ import (
 	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	MaxFeatureLevel++ // a level to raise the cluster to
+	goleak.VerifyTestMain(m)
+}
 
 const (
 	startWall = 1796100000000 // 2026-12-01, for ids

@@ -89,7 +89,7 @@ type Deps struct {
 	// Set only by tests.
 	hooks           leader.Hooks
 	promiseAge      time.Duration // initial age of a stored bootstrap promise
-	maxFeatureLevel uint32        // simulates an older version
+	maxFeatureLevel uint32        // simulates a version below fsm.MaxFeatureLevel
 }
 
 func (c Config) withDefaults() Config {

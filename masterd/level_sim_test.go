@@ -18,6 +18,8 @@ import (
 	"github.com/hearthd/hearth/test/fliptest"
 )
 
+func init() { fsm.MaxFeatureLevel++ } //nolint:gochecknoinits // a level to raise the cluster to
+
 // runOld makes the given masters report feature level 1 when they next start.
 func (c *simCluster) runOld(masters ...int) {
 	c.deps = func(n int, d *Deps) {
@@ -121,12 +123,14 @@ func (c *simCluster) startInitializing() *simMaster {
 func TestSimFeatureLevel_RequestWaitsForNewCluster(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, c *simCluster) {
-		cl := c.client(c.startInitializing())
+		m := c.startInitializing()
+		cl := c.client(m)
 		defer cl.Close()
-		array := sleeper("array")
-		array.Restart, array.Completions = model.RestartOnFailure, 2
-		if _, err := cl.RegisterApp(t.Context(), array); err != nil {
+		if _, err := cl.RegisterApp(t.Context(), sleeper("first")); err != nil {
 			t.Fatal(err)
+		}
+		if level := m.View().FeatureLevel(); level != fsm.MaxFeatureLevel {
+			t.Errorf("the request was served at level %d, want %d", level, fsm.MaxFeatureLevel)
 		}
 	})
 }
@@ -159,49 +163,6 @@ func TestSimFeatureLevel_RaisedFromThePreviousLevel(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.wantLevel(fsm.MaxFeatureLevel)
-	})
-}
-
-func TestSimFeatureLevel_DiskFaultAndNamesAreRecordedAfterFinalize(t *testing.T) {
-	t.Parallel()
-	simulate(t, func(t *testing.T, c *simCluster) {
-		c.conf = func(conf *Config) { conf.BootstrapExpect, conf.Name = 1, "first" }
-		c.dirs = c.dirs[:1]
-		c.runOld(0)
-		old := c.start(0)
-		c.settled(time.Minute)
-		c.halt(old)
-		c.runOld()
-		leader := c.start(0)
-		c.settled(time.Minute)
-		w := newSimWorker(c, "w1")
-		w.fault, w.name = "no space left on device", "gpu-1"
-		w.connect()
-		defer w.stop()
-		time.Sleep(5 * time.Second)
-		c.wantLevel(1)
-		if n, _ := leader.Sessions(); n != 1 {
-			t.Fatalf("at level 1: got %d sessions, want 1", n)
-		}
-
-		cl := c.client(leader)
-		defer cl.Close()
-		if _, err := cl.FinalizeUpgrade(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Second)
-		if n, _ := leader.Sessions(); n == 0 {
-			w.connect() // as a worker does when its session closes
-		}
-		time.Sleep(time.Second)
-		n, _ := leader.Sessions()
-		if rec, _ := leader.View().Worker(w.id); rec.Offer.DiskFault != w.fault || n != 1 {
-			t.Errorf("got disk fault %q and %d sessions, want %q and 1", rec.Offer.DiskFault, n, w.fault)
-		}
-		worker, _ := leader.View().Worker(w.id)
-		if master, _ := leader.View().Master(leader.ID()); worker.Offer.Name != w.name || master.Name != "first" {
-			t.Errorf("got names %q and %q, want %q and first", worker.Offer.Name, master.Name, w.name)
-		}
 	})
 }
 
@@ -243,4 +204,27 @@ func TestFeatureLevel_NewerDirectoryIsLeftUnchanged(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "run the newer version") {
 		t.Errorf("got %v, want an error that names the fix", err)
 	}
+}
+
+func TestSimWorker_DiskFaultAndNamesAreRecorded(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T, c *simCluster) {
+		c.conf = func(conf *Config) { conf.BootstrapExpect, conf.Name = 1, "first" }
+		c.dirs = c.dirs[:1]
+		leader := c.start(0)
+		c.settled(time.Minute)
+		w := newSimWorker(c, "w1")
+		w.fault, w.name = "no space left on device", "gpu-1"
+		w.connect()
+		defer w.stop()
+		time.Sleep(time.Second)
+		n, _ := leader.Sessions()
+		worker, _ := leader.View().Worker(w.id)
+		if worker.Offer.DiskFault != w.fault || n != 1 {
+			t.Errorf("got disk fault %q and %d sessions, want %q and 1", worker.Offer.DiskFault, n, w.fault)
+		}
+		if master, _ := leader.View().Master(leader.ID()); worker.Offer.Name != w.name || master.Name != "first" {
+			t.Errorf("got names %q and %q, want %q and first", worker.Offer.Name, master.Name, w.name)
+		}
+	})
 }

@@ -58,7 +58,7 @@ type PeerStatsResponse struct {
 	LastTerm        uint64
 	AppliedIndex    uint64
 	LastContactMs   int64  // time since the last contact with the leader; 0 on the leader
-	MaxFeatureLevel uint32 // 0 from versions that support only level 1
+	MaxFeatureLevel uint32
 }
 
 // FeatureLevelRequest asks a master to record a feature level in its data directory.

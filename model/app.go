@@ -58,8 +58,7 @@ type Restart string
 // Restart policies.
 const (
 	RestartAlways Restart = "always" // replace executors that exit
-	RestartNever  Restart = "never"  // the first failure fails the application
-	// RestartOnFailure makes the application a Job with Completions indexes. It needs feature level 3.
+	// RestartOnFailure makes the application a Job with Completions indexes.
 	RestartOnFailure Restart = "on-failure"
 )
 
@@ -104,8 +103,7 @@ type AppSpec struct {
 	// Command is the process that each executor of a driverless application runs.
 	Command Command
 	Files   []File
-	// Completions is the number of successful exits after which a driverless application is
-	// FINISHED. Zero keeps its executors running indefinitely.
+	// Completions is the number of indexes of a job (RestartOnFailure only).
 	Completions int
 	Restart     Restart
 	// Retries is how often a failed index is run again (RestartOnFailure only).
@@ -236,7 +234,7 @@ type App struct {
 	Targets  map[int]int
 
 	NextExecutor ExecutorID
-	Completed    int  // clean exits counted toward Completions
+	Completed    int  // indexes that have succeeded
 	Job          *Job // nil unless Spec.Restart is RestartOnFailure
 	// CoresGranted is the sum over executors that still hold cores.
 	CoresGranted int

@@ -209,7 +209,7 @@ func (s DriverSpec) Launch() AppSpec {
 	}
 	return AppSpec{
 		Name: s.Name, User: s.User, Kind: kind, Profile: s.Profile(), Executors: 1, Require: s.Require,
-		Command: s.Command, Files: s.Files, Restart: RestartNever, Disconnect: s.Disconnect, Artifacts: s.Artifacts,
+		Command: s.Command, Files: s.Files, Disconnect: s.Disconnect, Artifacts: s.Artifacts,
 	}
 }
 

@@ -114,7 +114,7 @@ func TestAppSpec_ValidateReportsAllErrors(t *testing.T) {
 		}
 	}
 	big := model.AppSpec{
-		Name: "big", Kind: model.AppKindCommand, Executors: 1, Restart: model.RestartNever,
+		Name: "big", Kind: model.AppKindCommand, Executors: 1, Restart: model.RestartAlways,
 		Profile: model.Profile{Cores: 1, MemoryMiB: 1}, Command: model.Command{Argv: []string{"true"}},
 		Files: []model.File{{Name: "blob", Data: make([]byte, model.MaxSpecBytes+1)}},
 	}

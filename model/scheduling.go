@@ -5,18 +5,6 @@ import (
 	"math"
 )
 
-// CompletionsWanted returns the number of successful exits that finish the application, or 0 if it
-// runs indefinitely. With RestartNever it defaults to the number of executors.
-func (s AppSpec) CompletionsWanted() int {
-	if s.Kind != AppKindCommand {
-		return 0
-	}
-	if s.Completions == 0 && s.Restart == RestartNever && s.Executors > 0 {
-		return s.Executors
-	}
-	return s.Completions
-}
-
 // Wanted returns the desired number of live executors for a profile: its target, capped at the
 // remaining completions, less the singletons that are still stopping. The result is never negative,
 // and MaxExecutors means unlimited. The FSM rejects placements beyond it.
@@ -28,7 +16,7 @@ func Wanted(a *App, profile int) int {
 	if target == TargetUnlimited {
 		target = MaxExecutors
 	}
-	if c := a.Spec.CompletionsWanted(); c > 0 && profile == ProfileDefault {
+	if c := a.Spec.Completions; c > 0 && profile == ProfileDefault {
 		target = min(target, c-a.Completed)
 	}
 	if a.Spec.Disconnect.Singleton() && a.Stopping > 0 && target < MaxExecutors {

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -33,24 +32,18 @@ type Settings struct {
 	// disables reservation.
 	GangAfterMs int64
 
-	// HistoryRetentionMs and HistoryMaxJobs limit the job history. Zero selects the default, which
-	// keeps the encoding of older feature levels. Read them with HistoryRetention and HistoryCap.
+	// HistoryRetentionMs is how long the job history keeps a job, on the cluster clock.
 	HistoryRetentionMs int64
 	HistoryMaxJobs     int
 }
 
 // DefaultSettings returns the defaults of Spark Standalone.
 func DefaultSettings() Settings {
-	return Settings{SpreadOutApps: true, WorkerSelectionPolicy: CoresFreeDesc, SpreadOutDrivers: true}
+	return Settings{
+		SpreadOutApps: true, WorkerSelectionPolicy: CoresFreeDesc, SpreadOutDrivers: true,
+		HistoryRetentionMs: DefaultHistoryRetentionMs, HistoryMaxJobs: DefaultHistoryMaxJobs,
+	}
 }
-
-// HistoryRetention returns how long the job history keeps a job, in ms of cluster clock.
-func (s Settings) HistoryRetention() int64 {
-	return cmp.Or(s.HistoryRetentionMs, DefaultHistoryRetentionMs)
-}
-
-// HistoryCap returns the maximum number of jobs in the history.
-func (s Settings) HistoryCap() int { return cmp.Or(s.HistoryMaxJobs, DefaultHistoryMaxJobs) }
 
 // Equal compares settings.
 func (s Settings) Equal(o Settings) bool {
@@ -130,9 +123,7 @@ func (s *Settings) Set(name, value string) error {
 		}
 		s.HistoryRetentionMs = d.Milliseconds()
 	case SettingHistoryMaxJobs:
-		if err = setInt(&s.HistoryMaxJobs, value); err == nil && s.HistoryMaxJobs == 0 {
-			err = fmt.Errorf("%w: 0: must be between 1 and %d", ErrInvalid, MaxHistoryJobs)
-		}
+		err = setInt(&s.HistoryMaxJobs, value)
 	default:
 		return fmt.Errorf("%w %q: must be one of %v", ErrUnknownSetting, name, SettingNames())
 	}
@@ -164,9 +155,9 @@ func (s Settings) Get(name string) string {
 	case SettingGangAfter:
 		return FormatMs(s.GangAfterMs)
 	case SettingHistoryRetention:
-		return FormatMs(s.HistoryRetention())
+		return FormatMs(s.HistoryRetentionMs)
 	case SettingHistoryMaxJobs:
-		return strconv.Itoa(s.HistoryCap())
+		return strconv.Itoa(s.HistoryMaxJobs)
 	}
 	return ""
 }

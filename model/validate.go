@@ -54,9 +54,6 @@ func (s AppSpec) Validate() error {
 			}
 		}
 		errs = append(errs, s.Program.validate()...)
-		if s.Completions != 0 {
-			bad("completions %d: supported only for driverless applications", s.Completions)
-		}
 	case AppKindCommand:
 		s.validateCommandKind(bad)
 	case AppKindSpark:
@@ -78,6 +75,8 @@ func (s AppSpec) validateJob(bad func(string, ...any)) {
 	switch {
 	case job && (s.Kind != AppKindCommand || s.Completions < 1):
 		bad("restart %q: requires kind %q and at least one completion", s.Restart, AppKindCommand)
+	case !job && s.Completions != 0:
+		bad("completions %d: supported only for jobs, not for services or applications with a driver", s.Completions)
 	case !job && s.Retries != 0:
 		bad("retries %d: requires restart %q", s.Retries, RestartOnFailure)
 	case s.Retries < 0 || s.Retries > MaxRetries:
@@ -128,11 +127,11 @@ func (s AppSpec) validateCommandKind(bad func(string, ...any)) {
 	if s.Executors == TargetUnlimited && s.CoresMax == 0 {
 		bad("executors: a driverless application requires an executor count or cores_max")
 	}
-	if s.Completions < 0 || s.Completions > MaxExecutors {
-		bad("completions %d: must be between 0 (keep running) and %d", s.Completions, MaxExecutors)
+	if s.Completions > MaxExecutors {
+		bad("completions %d: must be at most %d", s.Completions, MaxExecutors)
 	}
-	if s.Restart != RestartAlways && s.Restart != RestartNever && s.Restart != RestartOnFailure {
-		bad("restart %q: must be %q, %q or %q", s.Restart, RestartAlways, RestartNever, RestartOnFailure)
+	if s.Restart != RestartAlways && s.Restart != RestartOnFailure {
+		bad("restart %q: must be %q or %q", s.Restart, RestartAlways, RestartOnFailure)
 	}
 	if s.DriverAddr != "" {
 		bad("driver_addr %q: not supported for driverless applications", s.DriverAddr)
@@ -289,11 +288,11 @@ func (s Settings) Validate() error {
 	if s.GangAfterMs < 0 || s.GangAfterMs > MaxGangAfterMs {
 		errs = append(errs, fmt.Errorf("%w: gang_after: %d ms: must be between 0 (never) and %d", ErrInvalid, s.GangAfterMs, MaxGangAfterMs))
 	}
-	if ms := s.HistoryRetention(); ms < MinHistoryRetentionMs || ms > MaxHistoryRetentionMs {
+	if ms := s.HistoryRetentionMs; ms < MinHistoryRetentionMs || ms > MaxHistoryRetentionMs {
 		errs = append(errs, fmt.Errorf("%w: history_retention %s: must be between %s and %s",
 			ErrInvalid, FormatMs(ms), FormatMs(MinHistoryRetentionMs), FormatMs(MaxHistoryRetentionMs)))
 	}
-	if n := s.HistoryCap(); n < 1 || n > MaxHistoryJobs {
+	if n := s.HistoryMaxJobs; n < 1 || n > MaxHistoryJobs {
 		errs = append(errs, fmt.Errorf("%w: history_max_jobs %d: must be between 1 and %d", ErrInvalid, n, MaxHistoryJobs))
 	}
 	if len(s.Queues) > MaxQueues {

@@ -33,7 +33,7 @@ type ClusterView struct {
 	Alarms    []AlarmView  `json:"alarms"` // active alarms on the responding master
 	Access    Access       `json:"access"` // authentication mode of the responding master, if reported
 	// FeatureLevel is the level in use, and MaxFeatureLevel the highest that the responding master
-	// supports. A master that supports only level 1 reports neither.
+	// supports.
 	FeatureLevel    uint32 `json:"feature_level"`
 	MaxFeatureLevel uint32 `json:"max_feature_level"`
 }
@@ -105,7 +105,7 @@ const (
 // MasterView is one master.
 type MasterView struct {
 	ID        MasterID   `json:"id"`
-	Name      string     `json:"name"` // --name or the host name; empty below feature level 3
+	Name      string     `json:"name"` // --name or the host name
 	Role      MasterRole `json:"role"`
 	Voter     bool       `json:"voter"`
 	Alive     bool       `json:"alive"` // by gossip

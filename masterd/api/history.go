@@ -9,19 +9,13 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-const enableHistory = "upgrade all masters, then run `hearth operator upgrade finalize`"
-
 // History lists one page of the job history from this replica.
 func (s *ClusterService) History(ctx context.Context, req model.HistoryRequest) (model.HistoryView, error) {
 	v, who := s.View(), readerOf(ctx)
 	if v.Cluster().IsZero() {
 		return model.HistoryView{}, fmt.Errorf("%w: this master has not joined a cluster yet", model.ErrUnavailable)
 	}
-	if v.FeatureLevel() < fsm.HistoryLevel {
-		return model.HistoryView{}, model.RejectFeatureLevel.Err(fmt.Sprintf(
-			"the job history needs feature level %d, but the cluster is at level %d; %s", fsm.HistoryLevel, v.FeatureLevel(), enableHistory))
-	}
-	out := model.HistoryView{Version: model.ViewVersion, Staleness: s.Views.staleness(v), Full: v.CountJobs() >= v.Settings().HistoryCap()}
+	out := model.HistoryView{Version: model.ViewVersion, Staleness: s.Views.staleness(v), Full: v.CountJobs() >= v.Settings().HistoryMaxJobs}
 	if j, ok := v.OldestJob(); ok {
 		out.OldestAt = model.RFC3339(j.EndedWall)
 	}
@@ -80,12 +74,10 @@ func whyUnknown(v *fsm.View, id model.AppID, rightKind bool) string {
 		return "no active or recent one has this ID or prefix; older ones need the full ID from `hearth history`"
 	case !v.Expired(id):
 		return "it never existed in this cluster"
-	case v.FeatureLevel() < fsm.HistoryLevel:
-		return "its record has expired; to keep a job history, " + enableHistory
 	}
 	return fmt.Sprintf("its record has expired, or was lost in a restore or recovery; "+
 		"the history keeps jobs for %s (history_retention), and at most %d (history_max_jobs)",
-		model.FormatMs(v.Settings().HistoryRetention()), v.Settings().HistoryCap())
+		model.FormatMs(v.Settings().HistoryRetentionMs), v.Settings().HistoryMaxJobs)
 }
 
 // executorOrLast looks up an executor or attempt, and falls back to the last one of a job in the history.

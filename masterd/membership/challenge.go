@@ -26,7 +26,7 @@ func Statement(nonce []byte, r model.AuthenticateResponse) []byte {
 	b := []byte(signatureDomain)
 	for _, field := range []string{
 		string(nonce), string(r.Master.ID), r.Master.GRPCAddr, r.Master.RaftAddr, r.Master.HTTPAddr, r.Master.SparkAddr,
-		r.Master.Version, r.Cluster.ID,
+		r.Master.Version, r.Master.Name, r.Cluster.ID,
 	} {
 		b = binary.BigEndian.AppendUint32(b, uint32(len(field)))
 		b = append(b, field...)

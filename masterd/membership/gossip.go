@@ -128,7 +128,8 @@ func (a *Announcer) SyncIdentity(ctx context.Context) error {
 // warnSeeds warns if the configured initial settings differ from the replicated ones.
 func (a *Announcer) warnSeeds() bool {
 	now := a.View().Settings()
-	now.HistoryRetentionMs, now.HistoryMaxJobs = 0, 0 // the block cannot set these
+	// The block cannot set the limits of the history.
+	now.HistoryRetentionMs, now.HistoryMaxJobs = a.Seeds.HistoryRetentionMs, a.Seeds.HistoryMaxJobs
 	if !a.Seeds.Equal(model.DefaultSettings()) && !a.Seeds.Equal(now) {
 		a.Log.Warn("ignoring cluster {} block that differs from the current settings; use `hearth settings set` to change them",
 			"configured", fmt.Sprintf("%+v", a.Seeds), "in_force", fmt.Sprintf("%+v", now))

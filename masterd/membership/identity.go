@@ -44,9 +44,8 @@ type identityRecord struct {
 	NewerEpoch uint64 `json:"newer_epoch,omitempty"`
 	// Seed derives the Ed25519 key that authenticates this master to its peers.
 	Seed []byte `json:"seed"`
-	// FeatureLevel is the highest level that the Raft log may use. It is absent at level 1. Versions
-	// of level 1 reject the unknown key and print it, so the key names the fix.
-	FeatureLevel uint32 `json:"upgrade_hearth_to_feature_level,omitempty"`
+	// FeatureLevel is the highest level that the Raft log may use. It is absent at level 1.
+	FeatureLevel uint32 `json:"feature_level,omitempty"`
 }
 
 // Identity holds a master's ID, signing key and cluster membership. It is safe for concurrent use.

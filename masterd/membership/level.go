@@ -88,7 +88,7 @@ func checkSupport(ctx context.Context, peer rpc.PeerService, req model.FeatureLe
 	if stats.ID != req.Master {
 		return fmt.Errorf("found %s at its address", stats.ID)
 	}
-	if supported := max(stats.MaxFeatureLevel, fsm.BaseFeatureLevel); supported < req.Level {
+	if supported := stats.MaxFeatureLevel; supported < req.Level {
 		return fmt.Errorf("master %s supports feature level %d, not %d: %w", req.Master, supported, req.Level, errTooOld)
 	}
 	return nil

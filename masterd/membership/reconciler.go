@@ -60,9 +60,6 @@ func (rc *Reconciler) RegisterLeader(ctx context.Context) error {
 
 // registerMaster commits a master's record if it has changed.
 func (rc *Reconciler) registerMaster(ctx context.Context, rec model.Master) error {
-	if rc.View().FeatureLevel() < fsm.NameLevel {
-		rec.Name = "" // reconcile records it once the level has been raised
-	}
 	if old, ok := rc.View().Master(rec.ID); ok {
 		rec.ChangeIndex = old.ChangeIndex
 		if *old == rec {

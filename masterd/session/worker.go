@@ -16,7 +16,6 @@ import (
 	"github.com/hearthd/hearth/masterd/panics"
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
-	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
 )
@@ -56,9 +55,6 @@ type workerSession struct {
 	// reported is the sequence number of the last report, initially from the Hello. recvLoop owns
 	// it.
 	reported uint64
-	// withheld is the registration, if it was committed without its name or disk fault because of the
-	// feature level.
-	withheld *replogv1.Command
 	// requestMu is held from reading a view until its requests are queued, because the worker
 	// ignores requests from a view older than the newest it has seen.
 	requestMu sync.Mutex
@@ -143,14 +139,6 @@ func (s *workerSession) admit() error {
 func (s *workerSession) register(ctx context.Context) (reregister string, err error) {
 	cmd := command.RegisterWorker(s.hello)
 	cmd.GetRegisterWorker().Certificate = auth.CertificateOf(ctx)
-	if s.m.View().CheckLevel(cmd) != nil {
-		s.withheld = command.RegisterWorker(s.hello)
-		cmd.GetRegisterWorker().GetOffer().Name = ""
-	}
-	if s.m.View().CheckLevel(cmd) != nil {
-		// Older masters do not know this field. The worker still rejects launches, as LOST.
-		cmd.GetRegisterWorker().GetOffer().DiskFault = ""
-	}
 	err = command.Commit(ctx, s.m.Node, cmd)
 	if command.IsRejected(err, model.RejectIncarnation) {
 		return fmt.Sprintf("declared dead: incarnation %d is no longer valid", s.hello.Incarnation), nil
@@ -313,20 +301,10 @@ func (s *workerSession) syncLoop(ctx context.Context, changes *watch.ExecutorWat
 	if err := s.killOrphans(ctx, s.hello.Inventory); err != nil {
 		return err
 	}
-	var levelChanged watch.Notifier
-	if s.withheld != nil {
-		var unwatch func()
-		levelChanged, unwatch = s.m.Hub.WatchMasters()
-		defer unwatch()
-	}
 	var touched []model.ExecutorRef
 	var all, due bool
 	var at time.Time // time of the next full scan
 	for {
-		if s.withheld != nil && s.m.View().CheckLevel(s.withheld) == nil {
-			// Its inventory is out of date by now, so the worker has to send a new Hello.
-			return fmt.Errorf("%w: the feature level was raised; reconnect to register the name and any disk fault", model.ErrUnavailable)
-		}
 		touched, all = changes.Drain(touched) // drain first, so the view includes these changes
 		if err := s.sync(ctx, touched, all || due); err != nil {
 			return err
@@ -334,7 +312,7 @@ func (s *workerSession) syncLoop(ctx context.Context, changes *watch.ExecutorWat
 		if now := time.Now(); due || at.IsZero() || s.unsettled && at.Sub(now) > watch.Tick {
 			at = now.Add(watch.Interval(s.unsettled))
 		}
-		why := watch.Await(ctx, time.Until(at), changes.Notifier, levelChanged)
+		why := watch.Await(ctx, time.Until(at), changes.Notifier, nil)
 		if why == watch.ByCancel {
 			return ctx.Err()
 		}
@@ -487,7 +465,7 @@ func (o *syncPass) notifyIfEnded(id model.AppID) {
 
 func (s *workerSession) launch(fence model.Fence, spec model.AppSpec, e *model.Executor) *model.LaunchRequest {
 	if e.Job != nil {
-		spec = spec.WithIndex(e.Job.Index) // in the environment, so that older workers pass it on
+		spec = spec.WithIndex(e.Job.Index)
 	}
 	return &model.LaunchRequest{
 		Fence: fence, Ref: e.Ref(), Spec: spec, Profile: e.Profile,

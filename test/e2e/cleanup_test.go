@@ -126,7 +126,9 @@ func (c *cluster) registerMany(t testing.TB, name string, count, completions int
 	for n := range count {
 		g.Go(func() error {
 			spec := commandSpec(fmt.Sprintf("%s-%d", name, n), 1, argv...)
-			spec.Completions = completions
+			if completions > 0 {
+				spec.Restart, spec.Completions = model.RestartOnFailure, completions
+			}
 			r, err := c.client.RegisterApp(ctx, spec)
 			apps[n] = r.App
 			return err

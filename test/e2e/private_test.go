@@ -155,10 +155,10 @@ func (c *cluster) submitCanaries(t *testing.T, token string) []string {
 		drivers = append(drivers, string(resp.Driver))
 	}
 	for _, spec := range []model.AppSpec{
-		{Kind: model.AppKindCommand, Command: fails, Restart: model.RestartNever},
+		{Kind: model.AppKindCommand, Command: fails, Restart: model.RestartOnFailure, Completions: 1},
 		{Kind: model.AppKindCommand, Command: fails, Restart: model.RestartAlways},
-		{Kind: model.AppKindCommand, Command: runs, Restart: model.RestartNever},
-		{Kind: model.AppKindCommand, Command: absent, Restart: model.RestartNever},
+		{Kind: model.AppKindCommand, Command: runs, Restart: model.RestartOnFailure, Completions: 1},
+		{Kind: model.AppKindCommand, Command: absent, Restart: model.RestartOnFailure, Completions: 1},
 		{Kind: model.AppKindSpark, DriverAddr: ui.Listener.Addr().String(), Spark: &model.SparkSpec{
 			MainClass: "Main", Identity: "a", UIURL: ui.URL, JavaOpts: []string{"-Dspark.x=" + unprinted},
 		}},

@@ -15,7 +15,8 @@ import (
 	"github.com/hearthd/hearth/test/testtier"
 )
 
-// previousVariable names a binary that supports a lower feature level.
+// previousVariable names a binary that supports a lower feature level than the binary under test,
+// which is built with the tag testlevel.
 const previousVariable = "HEARTH_E2E_PREVIOUS"
 
 func previousBinary(t *testing.T) string {
@@ -81,8 +82,8 @@ func TestUpgrade_RollingUnderLoad(t *testing.T) {
 	roll(d.masters, masters)
 	d.on(t, d.masters[0], d.step(t, "Check the versions", 0))
 	d.on(t, d.masters[0], d.step(t, "Finalize", 0))
-	if v, err := d.leader(t).view(); err != nil || v.FeatureLevel != fsm.MaxFeatureLevel {
-		t.Errorf("got feature level %d, %v; want %d", v.FeatureLevel, err, fsm.MaxFeatureLevel)
+	if v, err := d.leader(t).view(); err != nil || v.FeatureLevel != fsm.MaxFeatureLevel+1 {
+		t.Errorf("got feature level %d, %v; want %d", v.FeatureLevel, err, fsm.MaxFeatureLevel+1)
 	}
 	d.refusesDowngrade(t, previous)
 	bothClientsWork()

@@ -37,7 +37,7 @@ func (s *simCLI) evictTerminated() {
 	s.t.Helper()
 	for i := range max(model.MaxEndedApps, model.MaxEndedDrivers) {
 		s.submitDriver(false, 99, 1, "sleep", "forever")
-		s.c.Kill(s.submit(fmt.Sprint("filler ", i), model.Profile{Cores: 99, MemoryMiB: 1}, model.RestartNever, "sleep", "forever"))
+		s.c.Kill(s.submit(fmt.Sprint("filler ", i), model.Profile{Cores: 99, MemoryMiB: 1}, model.RestartOnFailure, "sleep", "forever"))
 	}
 	s.run("driver", "kill-all", "--yes")
 }
@@ -50,7 +50,7 @@ func TestSimHistory_CommandsWorkOnEvictedJobs(t *testing.T) {
 		c.StartWorkers(1)
 		c.AwaitWorkers(1, 10*time.Second)
 		spec := testcluster.Sleepers("first", 1)
-		spec.Completions, spec.Command.Argv = 1, []string{"sleep", "2"}
+		spec.Restart, spec.Completions, spec.Command.Argv = model.RestartOnFailure, 1, []string{"sleep", "2"}
 		app, driver := string(c.Submit(spec)), string(s.submitDriver(false, 1, 64, "fail", "7"))
 		s.want("wait "+app, 0)
 		s.want("driver wait "+driver, 7)

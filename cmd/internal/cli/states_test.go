@@ -292,6 +292,9 @@ func (s *simCLI) submit(name string, p model.Profile, restart model.Restart, arg
 	s.t.Helper()
 	spec := testcluster.Sleepers(name, 1)
 	spec.Profile, spec.Restart, spec.Command.Argv = p, restart, argv
+	if restart == model.RestartOnFailure {
+		spec.Completions = 1
+	}
 	return s.c.Submit(spec)
 }
 
@@ -411,10 +414,10 @@ func (s *simCLI) drainAndKill(w *testcluster.Worker, runs model.AppID) {
 // terminateApps drives applications to each terminal state.
 func (s *simCLI) terminateApps(p model.Profile) {
 	s.t.Helper()
-	done := s.submit("done", p, model.RestartNever, "sleep", "2")
+	done := s.submit("done", p, model.RestartOnFailure, "sleep", "2")
 	s.executor(done, model.ExecutorExited)
 	s.app(done, model.AppFinished)
-	broken := s.submit("broken", p, model.RestartNever, "fail", "3")
+	broken := s.submit("broken", p, model.RestartOnFailure, "fail", "3")
 	s.executor(broken, model.ExecutorFailed)
 	s.app(broken, model.AppFailed)
 	hangs := s.submit("hangs", p, model.RestartAlways, "undead", "20")

@@ -152,7 +152,7 @@ type PeerStatsResponse struct {
 	LastContactMs int64                  `protobuf:"varint,5,opt,name=last_contact_ms,json=lastContactMs,proto3" json:"last_contact_ms,omitempty"`
 	// Term of the entry at last_index.
 	LastTerm uint64 `protobuf:"varint,6,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
-	// Highest feature level that the master supports. Versions that support only level 1 send 0.
+	// Highest feature level that the master supports.
 	MaxFeatureLevel uint32 `protobuf:"varint,7,opt,name=max_feature_level,json=maxFeatureLevel,proto3" json:"max_feature_level,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -641,9 +641,8 @@ type AuthenticateResponse struct {
 	// Ed25519 public key, 32 bytes.
 	Key []byte `protobuf:"bytes,7,opt,name=key,proto3" json:"key,omitempty"`
 	// Covers the other fields and the nonce. 64 bytes.
-	Signature []byte `protobuf:"bytes,8,opt,name=signature,proto3" json:"signature,omitempty"`
-	SparkAddr string `protobuf:"bytes,9,opt,name=spark_addr,json=sparkAddr,proto3" json:"spark_addr,omitempty"`
-	// Not signed, because older masters verify the signature too.
+	Signature     []byte `protobuf:"bytes,8,opt,name=signature,proto3" json:"signature,omitempty"`
+	SparkAddr     string `protobuf:"bytes,9,opt,name=spark_addr,json=sparkAddr,proto3" json:"spark_addr,omitempty"`
 	Name          string `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1894,7 +1894,7 @@ type SetTargets struct {
 	Totals   []*ProfileCount        `protobuf:"bytes,3,rep,name=totals,proto3" json:"totals,omitempty"`
 	Profiles []*NumberedProfile     `protobuf:"bytes,4,rep,name=profiles,proto3" json:"profiles,omitempty"` // new profiles
 	Kill     []int32                `protobuf:"varint,5,rep,packed,name=kill,proto3" json:"kill,omitempty"`
-	// If set, excluded replaces the workers that the driver has excluded. Feature level 3.
+	// If set, excluded replaces the workers that the driver has excluded.
 	SetExcluded   bool     `protobuf:"varint,50,opt,name=set_excluded,json=setExcluded,proto3" json:"set_excluded,omitempty"`
 	Excluded      []string `protobuf:"bytes,51,rep,name=excluded,proto3" json:"excluded,omitempty"`
 	unknownFields protoimpl.UnknownFields

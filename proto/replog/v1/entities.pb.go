@@ -95,8 +95,8 @@ type Settings struct {
 	Queues                []*Queue               `protobuf:"bytes,7,rep,name=queues,proto3" json:"queues,omitempty"` // sorted by name
 	UserCores             int64                  `protobuf:"varint,8,opt,name=user_cores,json=userCores,proto3" json:"user_cores,omitempty"`
 	GangAfterMs           int64                  `protobuf:"varint,9,opt,name=gang_after_ms,json=gangAfterMs,proto3" json:"gang_after_ms,omitempty"`
-	HistoryRetentionMs    int64                  `protobuf:"varint,40,opt,name=history_retention_ms,json=historyRetentionMs,proto3" json:"history_retention_ms,omitempty"` // 0: the default
-	HistoryMaxJobs        int64                  `protobuf:"varint,41,opt,name=history_max_jobs,json=historyMaxJobs,proto3" json:"history_max_jobs,omitempty"`             // 0: the default
+	HistoryRetentionMs    int64                  `protobuf:"varint,40,opt,name=history_retention_ms,json=historyRetentionMs,proto3" json:"history_retention_ms,omitempty"`
+	HistoryMaxJobs        int64                  `protobuf:"varint,41,opt,name=history_max_jobs,json=historyMaxJobs,proto3" json:"history_max_jobs,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }

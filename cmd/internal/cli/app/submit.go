@@ -72,34 +72,14 @@ With --deploy-mode cluster, this is the same as "hearth driver submit".`,
 				return err
 			}
 			return appWorkload().submit(cmd, s, &f.workFlags, func(ctx context.Context, c *cmdutil.Session) (string, error) {
-				return register(ctx, c, spec)
+				resp, err := c.RegisterApp(ctx, spec)
+				return string(resp.App), err
 			})
 		},
 	}
 	cmd.Flags().SetInterspersed(false)
 	f.bind(cmd)
 	return cmd
-}
-
-// registrar is the part of client.Client that register needs.
-type registrar interface {
-	RegisterApp(ctx context.Context, spec model.AppSpec) (model.RegisterAppResponse, error)
-}
-
-// register submits spec. A cluster below feature level 3 rejects jobs, but can run a single command
-// once with RestartNever.
-func register(ctx context.Context, c registrar, spec model.AppSpec) (string, error) {
-	resp, err := c.RegisterApp(ctx, spec)
-	rejected, ok := errors.AsType[*model.RejectedError](err)
-	oldMaster := errors.Is(err, model.ErrInvalid) && strings.Contains(err.Error(), string(model.RestartOnFailure))
-	switch tooNew := oldMaster || ok && rejected.Reason == model.RejectFeatureLevel; {
-	case tooNew && spec.Completions == 1 && spec.Retries == 0:
-		spec.Restart = model.RestartNever
-		resp, err = c.RegisterApp(ctx, spec.WithIndex(0))
-	case oldMaster:
-		err = fmt.Errorf("%w: job arrays and --retries need feature level 3; upgrade all masters, then run `hearth operator upgrade finalize`", model.ErrRejected)
-	}
-	return string(resp.App), err
 }
 
 func (f *submitFlags) bind(cmd *cobra.Command) {

@@ -1,8 +1,6 @@
 package app
 
 import (
-	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -117,38 +115,6 @@ func TestSubmit_NamesWhatCannotReachTheProcess(t *testing.T) {
 	}
 	if _, err := specOf(t, nil, "--env", "HEARTH_TLS_DIR=/tls", "true"); err != nil {
 		t.Errorf("a client setting: %v", err)
-	}
-}
-
-// oldCluster rejects jobs with err and records the specs that it accepts.
-type oldCluster struct {
-	err      error
-	accepted []model.AppSpec
-}
-
-func (c *oldCluster) RegisterApp(_ context.Context, spec model.AppSpec) (model.RegisterAppResponse, error) {
-	if spec.Restart == model.RestartOnFailure {
-		return model.RegisterAppResponse{}, c.err
-	}
-	c.accepted = append(c.accepted, spec)
-	return model.RegisterAppResponse{}, spec.Validate()
-}
-
-func TestSubmit_BelowFeatureLevel3(t *testing.T) {
-	for _, rejection := range []error{
-		&model.RejectedError{Reason: model.RejectFeatureLevel, Text: "needs feature level 3"},
-		fmt.Errorf(`%w: restart "on-failure": must be "always" or "never"`, model.ErrInvalid),
-	} {
-		c := &oldCluster{err: rejection}
-		for args, works := range map[string]bool{"true": true, "--retries 1 true": false, "--completions 2 true": false} {
-			spec, _ := specOf(t, nil, strings.Fields(args)...)
-			if _, err := register(t.Context(), c, spec); (err == nil) != works || err != nil && !strings.Contains(err.Error(), "feature level 3") {
-				t.Errorf("%s: error %v, want success %t", args, err, works)
-			}
-		}
-		if len(c.accepted) != 1 || c.accepted[0].Restart != model.RestartNever || c.accepted[0].Command.Env[0] != "HEARTH_JOB_INDEX=0" {
-			t.Errorf("accepted %+v, want one command that runs once as index 0", c.accepted)
-		}
 	}
 }
 

@@ -50,7 +50,7 @@ func settingsOf(v model.Settings) SettingsView {
 		WorkerSelectionPolicy: v.WorkerSelectionPolicy, DefaultCores: v.DefaultCores,
 		SpreadOutDrivers: v.SpreadOutDrivers, MaxDrivers: v.MaxDrivers, DriverShare: float64(v.DriverShareMilli) / 1000,
 		Queues: make([]QueueView, 0, len(v.Queues)), UserCores: v.UserCores, GangAfterMs: v.GangAfterMs,
-		HistoryRetentionMs: v.HistoryRetention(), HistoryMaxJobs: v.HistoryCap(),
+		HistoryRetentionMs: v.HistoryRetentionMs, HistoryMaxJobs: v.HistoryMaxJobs,
 	}
 	for _, q := range v.Queues {
 		out.Queues = append(out.Queues, QueueView(q))

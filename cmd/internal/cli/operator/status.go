@@ -73,7 +73,7 @@ func statusTable(w io.Writer, v model.ClusterView) error {
 	if v.FeatureLevel < v.MaxFeatureLevel {
 		_, _ = fmt.Fprintf(w, "feature level: %d of %d; after upgrading all masters, run `hearth operator upgrade finalize`\n", v.FeatureLevel, v.MaxFeatureLevel)
 	} else {
-		_, _ = fmt.Fprintf(w, "feature level: %d\n", max(v.FeatureLevel, 1))
+		_, _ = fmt.Fprintf(w, "feature level: %d\n", v.FeatureLevel)
 	}
 	if text := v.Access.Text(); text != "" {
 		_, _ = fmt.Fprintf(w, "access: %s\n", text)

@@ -56,7 +56,7 @@ func NewWorkers(s cmdutil.Streams) *cobra.Command {
 	})
 }
 
-// workerName falls back to the host name, because older masters send no name.
+// workerName falls back to the host name for a worker that registered without a name.
 func workerName(x model.WorkerView) string { return cmp.Or(x.Name, x.Hostname) }
 
 func workersTable(w io.Writer, workers []model.WorkerView) error {
