@@ -95,7 +95,6 @@ type fakeMaster struct {
 
 	// Optional hooks and faults.
 	afterCommit func() error
-	results     func([]model.SubmissionResult) // modifies the results of a batch
 	waitApp     func(context.Context, model.WaitAppRequest) (model.AppView, error)
 	readLog     func(context.Context, model.LogRequest, func(model.LogChunk) error) error
 	driver      func(context.Context, rpc.DriverSessionStream) error
@@ -189,28 +188,6 @@ func (m *fakeMaster) RegisterApp(_ context.Context, call rpc.CallInfo, _ model.A
 		err = m.afterCommit()
 	}
 	return model.RegisterAppResponse{App: model.AppID(app), Token: "token", LeaderAddr: m.addr}, err
-}
-
-// RegisterApps rejects specs named "bad".
-func (m *fakeMaster) RegisterApps(_ context.Context, call rpc.CallInfo, subs []model.Submission) (model.RegisterAppsResponse, error) {
-	out := model.RegisterAppsResponse{LeaderAddr: m.addr}
-	for _, s := range subs {
-		v := model.SubmissionResult{Token: "token"}
-		if s.Spec.Name == "bad" {
-			v.Err = fmt.Errorf("%w: bad", model.ErrInvalid)
-		} else {
-			app, err := m.c.commit(rpc.CallInfo{RequestID: s.RequestID, Base: s.Base, Principal: call.Principal})
-			v.App, v.Err = model.AppID(app), err
-		}
-		out.Results = append(out.Results, v)
-	}
-	if m.results != nil {
-		m.results(out.Results)
-	}
-	if m.afterCommit != nil {
-		return out, m.afterCommit()
-	}
-	return out, nil
 }
 
 func (m *fakeMaster) KillApp(_ context.Context, call rpc.CallInfo, _ model.AppID, _ string) error {

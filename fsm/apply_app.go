@@ -44,13 +44,14 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	a := &model.App{
 		ID: model.AppIDFor(t.wall, t.meta.nextApp), Number: t.meta.nextApp,
 		RequestID: c.GetRequestId(), Principal: c.GetPrincipal(), Token: model.Secret(p.GetToken()),
-		Spec: spec, State: model.AppWaiting, Live: map[int]int{},
+		Spec: spec, State: model.AppWaiting, Live: map[int]int{}, FinishedCount: map[model.Cause]int{},
+		Profiles:      map[int]model.Profile{model.ProfileDefault: spec.Profile},
+		Targets:       map[int]int{model.ProfileDefault: spec.Executors},
 		SubmittedWall: t.wall, SubmittedTick: t.tick, ChangeIndex: t.index,
 	}
 	if spec.Restart == model.RestartOnFailure {
 		a.Job = &model.Job{}
 	}
-	t.initial.assign(a)
 	t.meta.nextApp++
 	t.addApp(a)
 	t.auditLine(c, "register app", string(a.ID))
@@ -68,25 +69,6 @@ func (t *tx) sameSparkApp(principal string, spec model.AppSpec) (*model.App, boo
 		return nil, false
 	}
 	return t.apps.get(numKey(n))
-}
-
-// initialMaps lets consecutive, identically sized applications in a batch share their initial maps
-// to save allocations. The maps are copy-on-write; see cloneApp.
-type initialMaps struct {
-	profiles map[int]model.Profile
-	targets  map[int]int
-	finished map[model.Cause]int
-}
-
-func (w *initialMaps) assign(a *model.App) {
-	p := a.Spec.Profile
-	last, ok := w.profiles[model.ProfileDefault]
-	if !ok || last.Cores != p.Cores || last.MemoryMiB != p.MemoryMiB || !maps.Equal(last.Resources, p.Resources) || w.targets[model.ProfileDefault] != a.Spec.Executors {
-		w.profiles = map[int]model.Profile{model.ProfileDefault: p}
-		w.targets = map[int]int{model.ProfileDefault: a.Spec.Executors}
-		w.finished = map[model.Cause]int{}
-	}
-	a.Profiles, a.Targets, a.FinishedCount = w.profiles, w.targets, w.finished
 }
 
 func (t *tx) finishApp(c *replogv1.Command, p *replogv1.FinishApp) Result {

@@ -59,7 +59,6 @@ type tx struct {
 
 	changes      []Change
 	terminations []Termination
-	initial      initialMaps
 }
 
 func begin(s *state, index, batch uint64) *tx {

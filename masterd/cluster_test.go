@@ -399,48 +399,30 @@ func TestCluster_MutualTLS(t *testing.T) {
 	sameHashes(t, []*testMaster{first, second})
 }
 
-func TestRegisterApps_PerSubmissionResults(t *testing.T) {
+func TestRegisterApp_ChecksTheRequestID(t *testing.T) {
 	m, ctx := startOne(t)
 	base := m.fsm.View().Index()
-	bad := sleeper("bad")
-	bad.Command.Argv = nil
-	subs := []model.Submission{
-		{RequestID: "r-1", Base: base, Spec: sleeper("one")},
-		{RequestID: "r-2", Base: base, Spec: bad},
-		{RequestID: "r-1", Base: base, Spec: sleeper("one")}, // repeated within the batch
-		{RequestID: "", Base: base, Spec: sleeper("nameless")},
-		{RequestID: "r-3", Base: base, Spec: sleeper("three")},
-		{RequestID: "r-4", Base: base + 1000, Spec: sleeper("of the future")},
+	register := func(id string, base uint64, spec model.AppSpec) (model.RegisterAppResponse, error) {
+		return m.services.Cluster.RegisterApp(ctx, rpc.CallInfo{Principal: "ann", RequestID: id, Base: base}, spec)
 	}
-	got, err := m.services.Cluster.RegisterApps(ctx, rpc.CallInfo{Principal: "ann"}, subs)
-	if err != nil {
-		t.Fatal(err)
-	}
-	v := got.Results
-	if len(v) != len(subs) || got.LeaderAddr != m.GRPCAddr() {
-		t.Fatalf("got %d results, leader %s", len(v), got.LeaderAddr)
-	}
-	for _, i := range []int{0, 2, 4} {
-		if v[i].Err != nil || v[i].App == "" || v[i].Token == "" {
-			t.Errorf("submission %d: %+v", i, v[i])
+	var apps []model.AppID
+	for _, id := range []string{"r-1", "r-1", "r-2"} {
+		got, err := register(id, base, sleeper(id))
+		if err != nil || got.App == "" || got.Token == "" || got.LeaderAddr != m.GRPCAddr() {
+			t.Fatalf("request %s: got %+v, %v", id, got, err)
 		}
+		apps = append(apps, got.App)
 	}
-	if v[0].App != v[2].App || v[0].App == v[4].App {
-		t.Errorf("a repeated request id got %s after %s; another one got %s", v[2].App, v[0].App, v[4].App)
+	if apps[0] != apps[1] || apps[0] == apps[2] {
+		t.Errorf("a repeated request id got %s after %s; another one got %s", apps[1], apps[0], apps[2])
 	}
-	if v[0].Index != v[4].Index {
-		t.Errorf("one batch was committed by entries %d and %d", v[0].Index, v[4].Index)
+	if _, err := register("", base, sleeper("nameless")); !errors.Is(err, model.ErrInvalid) {
+		t.Errorf("no request id: got %v, want it invalid", err)
 	}
-	for _, i := range []int{1, 3} {
-		if !errors.Is(v[i].Err, model.ErrInvalid) {
-			t.Errorf("submission %d: got %v, want it invalid", i, v[i].Err)
-		}
+	if _, err := register("r-3", base+1000, sleeper("early")); !errors.Is(err, model.ErrRequestExpired) {
+		t.Errorf("a base that does not exist: got %v", err)
 	}
-	if !errors.Is(v[5].Err, model.ErrRequestExpired) || !strings.Contains(v[5].Err.Error(), "of the future") {
-		t.Errorf("a base that does not exist: got %v", v[5].Err)
-	}
-	a, ok := m.fsm.View().App(v[0].App)
-	if !ok || a.Principal != "ann" || a.RequestID != "r-1" {
+	if a, ok := m.fsm.View().App(apps[0]); !ok || a.Principal != "ann" || a.RequestID != "r-1" {
 		t.Errorf("the state has %+v", a)
 	}
 }

@@ -8,10 +8,6 @@ import (
 // Request and response types of the client API. Package rpc/convert maps them to protobuf.
 
 const (
-	// MaxSubmissions is the maximum number of applications in one RegisterApps batch.
-	MaxSubmissions = 64
-	// MaxSubmissionBytes limits the total encoded size of the specs in a batch of two or more.
-	MaxSubmissionBytes = 1 << 20
 	// MaxAuditResponse is the maximum number of lines in an AuditResponse.
 	MaxAuditResponse = MaxAudit
 	// MaxLogChunk is the maximum size of LogChunk.Data in bytes.
@@ -27,28 +23,6 @@ type RegisterAppResponse struct {
 	Token      Secret // authenticates the driver session
 	Index      uint64
 	LeaderAddr string
-}
-
-// Submission is one application in a RegisterApps batch.
-type Submission struct {
-	RequestID string // deduplicates retries
-	Base      uint64 // applied index the client had seen when it created RequestID
-	Spec      AppSpec
-}
-
-// RegisterAppsResponse holds one result per submission, in request order.
-type RegisterAppsResponse struct {
-	Results    []SubmissionResult
-	LeaderAddr string
-}
-
-// SubmissionResult is the outcome of one submission. If Err is set, it is the error that
-// RegisterApp would have returned and the other fields are zero.
-type SubmissionResult struct {
-	App   AppID
-	Token Secret
-	Index uint64
-	Err   error
 }
 
 // FinishAppRequest is a driver's report of its application's final state.

@@ -57,7 +57,7 @@ type PeerStatsResponse struct {
 	LastIndex       uint64
 	LastTerm        uint64
 	AppliedIndex    uint64
-	LastContactMs   int64  // time since the last contact with the leader; 0 on the leader
+	LastContactMs   int64 // time since the last contact with the leader; 0 on the leader
 	MaxFeatureLevel uint32
 }
 

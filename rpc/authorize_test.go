@@ -81,7 +81,6 @@ Cluster/GossipKeys           m     v s o C
 Cluster/ChangeGossipKeys     m         o C
 Cluster/ReadLog              m     v s o C  d
 Cluster/RegisterApp          m       s o C  d
-Cluster/RegisterApps         m       s o C  d
 Cluster/KillApp              m       s o C  d
 Cluster/KillExecutors        m       s o C  d
 Cluster/FinishApp            m   c v s o C  d

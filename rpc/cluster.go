@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
@@ -18,9 +17,6 @@ import (
 type ClusterService interface {
 	// RegisterApp registers an application. Leader only.
 	RegisterApp(ctx context.Context, call CallInfo, spec model.AppSpec) (model.RegisterAppResponse, error)
-	// RegisterApps registers a batch in order. Each submission has its own request ID and result;
-	// call only identifies the caller. A returned error applies to the whole batch. Leader only.
-	RegisterApps(ctx context.Context, call CallInfo, subs []model.Submission) (model.RegisterAppsResponse, error)
 	// FinishApp records the final state reported by an application's driver. Leader only.
 	FinishApp(ctx context.Context, call CallInfo, req model.FinishAppRequest) error
 	// KillApp terminates an application as KILLED. Leader only.
@@ -230,20 +226,6 @@ func (s *clusterServer) ReadLog(in *pb.LogRequest, ss grpc.ServerStreamingServer
 	return serveLog(in, ss, s.svc.ReadLog)
 }
 
-func (s *clusterServer) RegisterApps(ctx context.Context, in *pb.RegisterAppsRequest) (*pb.RegisterAppsResponse, error) {
-	if n := len(in.GetSubmissions()); n == 0 || n > model.MaxSubmissions {
-		return nil, fmt.Errorf("register applications: %w: a batch of %d submissions: want 1 to %d", model.ErrInvalid, n, model.MaxSubmissions)
-	}
-	out, err := s.svc.RegisterApps(ctx, callInfo(ctx), each(in.GetSubmissions(), convert.SubmissionFromProto))
-	if err != nil {
-		return nil, err
-	}
-	if len(out.Results) != len(in.GetSubmissions()) {
-		return nil, fmt.Errorf("register applications: %w: %d results for %d submissions", model.ErrOutcomeUnknown, len(out.Results), len(in.GetSubmissions()))
-	}
-	return &pb.RegisterAppsResponse{Results: each(out.Results, encodeSubmissionResult), LeaderAddr: out.LeaderAddr}, nil
-}
-
 type clusterClient struct {
 	conn *Conn
 	pb   pb.ClusterClient
@@ -375,33 +357,4 @@ func (c *clusterClient) ChangeGossipKeys(ctx context.Context, o model.GossipKeyC
 
 func (c *clusterClient) ReadLog(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error {
 	return receiveLog(ctx, c.pb.ReadLog, req, send)
-}
-
-func (c *clusterClient) RegisterApps(ctx context.Context, call CallInfo, subs []model.Submission) (model.RegisterAppsResponse, error) {
-	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.RegisterApps, &pb.RegisterAppsRequest{Submissions: each(subs, convert.SubmissionToProto)})
-	if err != nil {
-		return model.RegisterAppsResponse{}, err
-	}
-	if len(out.GetResults()) != len(subs) {
-		return model.RegisterAppsResponse{}, fmt.Errorf("%w: %d results for %d submissions", model.ErrOutcomeUnknown, len(out.GetResults()), len(subs))
-	}
-	return model.RegisterAppsResponse{Results: each(out.GetResults(), decodeSubmissionResult), LeaderAddr: out.GetLeaderAddr()}, nil
-}
-
-// SubmissionBytes returns the encoded size of spec.
-func SubmissionBytes(spec model.AppSpec) int { return proto.Size(convert.AppSpecToProto(spec)) }
-
-func encodeSubmissionResult(v model.SubmissionResult) *pb.SubmissionResult {
-	if v.Err == nil {
-		return &pb.SubmissionResult{App: string(v.App), Token: v.Token.Reveal(), Index: v.Index}
-	}
-	_, text, detail := encodeError(v.Err)
-	return &pb.SubmissionResult{Error: text, Detail: detail}
-}
-
-func decodeSubmissionResult(p *pb.SubmissionResult) model.SubmissionResult {
-	if p.GetError() != "" || p.GetDetail() != nil {
-		return model.SubmissionResult{Err: errorFromDetail(p.GetError(), p.GetDetail())}
-	}
-	return model.SubmissionResult{App: model.AppID(p.GetApp()), Token: model.Secret(p.GetToken()), Index: p.GetIndex()}
 }

@@ -17,7 +17,6 @@ import (
 type fakeServices struct {
 	ClusterService
 	registerApp   func(context.Context, CallInfo, model.AppSpec) (model.RegisterAppResponse, error)
-	registerApps  func(context.Context, CallInfo, []model.Submission) (model.RegisterAppsResponse, error)
 	killApp       func(context.Context, CallInfo, model.AppID, string) error
 	waitApp       func(context.Context, model.WaitAppRequest) (model.AppView, error)
 	app           func(context.Context, model.AppRequest) (model.AppView, error)
@@ -34,13 +33,6 @@ func (f *fakeServices) RegisterApp(ctx context.Context, c CallInfo, s model.AppS
 		return model.RegisterAppResponse{}, nil
 	}
 	return f.registerApp(ctx, c, s)
-}
-
-func (f *fakeServices) RegisterApps(ctx context.Context, c CallInfo, subs []model.Submission) (model.RegisterAppsResponse, error) {
-	if f.registerApps == nil {
-		return model.RegisterAppsResponse{Results: make([]model.SubmissionResult, len(subs))}, nil
-	}
-	return f.registerApps(ctx, c, subs)
 }
 
 func (f *fakeServices) KillApp(ctx context.Context, c CallInfo, a model.AppID, r string) error {

@@ -185,7 +185,6 @@ func fuzzListener(f *testing.F, service string, seeds ...proto.Message) {
 func FuzzClusterListener(f *testing.F) {
 	fuzzListener(f, "Cluster",
 		&pb.RegisterAppRequest{Spec: convert.AppSpecToProto(commandSpec)},
-		&pb.RegisterAppsRequest{Submissions: []*pb.Submission{convert.SubmissionToProto(model.Submission{RequestID: "r", Base: 1, Spec: commandSpec}), nil}},
 		convert.SetTargetsRequestToProto(model.SetTargetsRequest{App: "a", Totals: map[int]int{0: -1}, Profiles: map[int]model.Profile{1: {Cores: -5}}}),
 		convert.LogRequestToProto(model.LogRequest{Stream: model.LogStdout, Offset: -1 << 63}))
 }

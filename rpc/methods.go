@@ -58,8 +58,6 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		leaderRead       = route{by: byLeader}
 		leaderSession    = route{by: byLeaderStream, blocking: true}
 		proposal         = route{by: byLeader, mutating: true, needsRequestID: true, proposal: true}
-		// Each item of the batch has its own request ID.
-		batchProposal = route{by: byLeader, mutating: true, proposal: true}
 		// Reads the state before proposing, so the leader must have caught up.
 		leaderWrite = route{by: byLeader, mutating: true, needsRequestID: true}
 		// Has no request ID, so a standby never retries it.
@@ -92,7 +90,6 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 	)
 	return map[string]method{
 		pb.Cluster_RegisterApp_FullMethodName:        {route: proposal, rule: submitterOrDriver},
-		pb.Cluster_RegisterApps_FullMethodName:       {route: batchProposal, rule: submitterOrDriver},
 		pb.Cluster_KillApp_FullMethodName:            {route: proposal, rule: submitterOrDriver},
 		pb.Cluster_KillExecutors_FullMethodName:      {route: proposal, rule: submitterOrDriver},
 		pb.Cluster_FinishApp_FullMethodName:          {route: proposal, rule: sessionToken},

@@ -43,7 +43,7 @@ func (s *ClusterService) RegisterApp(ctx context.Context, call rpc.CallInfo, spe
 	if err := spec.Validate(); err != nil {
 		return model.RegisterAppResponse{}, err
 	}
-	cmd, err := submissionCommand(s.View(), call, model.Submission{RequestID: call.RequestID, Base: call.Base, Spec: spec})
+	cmd, err := registerCommand(s.View(), call, spec)
 	if err != nil {
 		return model.RegisterAppResponse{}, err
 	}
@@ -54,70 +54,27 @@ func (s *ClusterService) RegisterApp(ctx context.Context, call rpc.CallInfo, spe
 	return model.RegisterAppResponse{App: res.App, Token: res.Token, Index: res.Index, LeaderAddr: s.Addr}, nil
 }
 
-// RegisterApps commits a batch of applications in one proposal, so that they share log entries and
-// fsyncs. Each gets its own result; an invalid one does not affect the others.
-func (s *ClusterService) RegisterApps(ctx context.Context, call rpc.CallInfo, subs []model.Submission) (model.RegisterAppsResponse, error) {
-	if !s.Committer.accepting() {
-		return model.RegisterAppsResponse{}, s.Leader.NotLeader()
-	}
-	out := model.RegisterAppsResponse{Results: make([]model.SubmissionResult, len(subs)), LeaderAddr: s.Addr}
-	cmds := make([]*replogv1.Command, 0, len(subs))
-	of := make([]int, 0, len(subs)) // submission index of each command
-	for i, sub := range subs {
-		cmd, err := submissionCommand(s.View(), call, sub)
-		if err != nil {
-			out.Results[i].Err = err
-			continue
-		}
-		cmds, of = append(cmds, cmd), append(of, i)
-	}
-	ctx, cancel := context.WithTimeout(ctx, command.Timeout)
-	defer cancel()
-	results, err := s.Node.ProposeAll(ctx, cmds)
-	if errors.Is(err, model.ErrNotLeader) {
-		err = s.Leader.NotLeader()
-	}
-	if err != nil && len(results) == 0 {
-		return model.RegisterAppsResponse{}, fmt.Errorf("register %d applications: %w", len(cmds), err)
-	}
-	for n, i := range of {
-		v := &out.Results[i]
-		switch {
-		case n >= len(results): // its log entry was not confirmed
-			v.Err = fmt.Errorf("register application %q: %w", subs[i].Spec.Name, err)
-		case results[n].Err() != nil:
-			v.Err = fmt.Errorf("register application %q: %w", subs[i].Spec.Name, results[n].Err())
-		default:
-			v.App, v.Token, v.Index = results[n].App, results[n].Token, results[n].Index
-		}
-	}
-	return out, nil
-}
-
-func submissionCommand(v *fsm.View, call rpc.CallInfo, sub model.Submission) (*replogv1.Command, error) {
-	if err := model.ValidRequestID(sub.RequestID); err != nil {
+func registerCommand(v *fsm.View, call rpc.CallInfo, spec model.AppSpec) (*replogv1.Command, error) {
+	if err := model.ValidRequestID(call.RequestID); err != nil {
 		return nil, err
 	}
-	if err := checkOwnDriver(v, call, sub.Spec.Driver); err != nil {
+	if err := checkOwnDriver(v, call, spec.Driver); err != nil {
 		return nil, err
 	}
-	sub.Spec.User = userOf(call, sub.Spec.User)
+	spec.User = userOf(call, spec.User)
 	// Masters dial PeerHost, so only a master's Spark gateway may choose it.
-	if sub.Spec.Spark != nil && call.CertRole != "" && call.CertRole != tlsconf.RoleMaster {
-		sub.Spec.Spark = sub.Spec.Spark.Clone()
-		sub.Spec.Spark.PeerHost = call.From
+	if spec.Spark != nil && call.CertRole != "" && call.CertRole != tlsconf.RoleMaster {
+		spec.Spark = spec.Spark.Clone()
+		spec.Spark.PeerHost = call.From
 	}
-	if err := sub.Spec.Validate(); err != nil {
-		return nil, fmt.Errorf("register application %q: %w", sub.Spec.Name, err)
+	if err := spec.Validate(); err != nil {
+		return nil, fmt.Errorf("register application %q: %w", spec.Name, err)
 	}
-	call.RequestID, call.Base = sub.RequestID, sub.Base
-	cmd := &replogv1.Command{
+	return &replogv1.Command{
 		Kind: &replogv1.Command_RegisterApp{RegisterApp: &replogv1.RegisterApp{
-			Spec: codec.SpecToProto(sub.Spec), Token: command.NewSecret(),
+			Spec: codec.SpecToProto(spec), Token: command.NewSecret(),
 		}},
-	}
-	stamp(cmd, call)
-	return cmd, nil
+	}, nil
 }
 
 // FinishApp terminates an application at its driver's request.

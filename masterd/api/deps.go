@@ -23,7 +23,6 @@ type Node interface {
 	Leader() (id model.MasterID, addr string)
 	LeaderGone(ctx context.Context, q failover.Request) failover.Response
 	Propose(ctx context.Context, cmd *replogv1.Command) (fsm.Result, error)
-	ProposeAll(ctx context.Context, cmds []*replogv1.Command) ([]fsm.Result, error)
 	Queued() (commands, bytes int)
 	ReceivedIndex() uint64
 	RemoveServer(ctx context.Context, id model.MasterID) error

@@ -44,8 +44,6 @@ type Converters interface {
 
 	RegisterAppResponseToProto(model.RegisterAppResponse) *pb.RegisterAppResponse
 	RegisterAppResponseFromProto(*pb.RegisterAppResponse) model.RegisterAppResponse
-	SubmissionToProto(model.Submission) *pb.Submission
-	SubmissionFromProto(*pb.Submission) model.Submission
 	FinishAppRequestToProto(model.FinishAppRequest) *pb.FinishAppRequest
 	FinishAppRequestFromProto(*pb.FinishAppRequest) model.FinishAppRequest
 	KillExecutorsRequestToProto(model.KillExecutorsRequest) *pb.KillExecutorsRequest

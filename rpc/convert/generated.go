@@ -1951,24 +1951,6 @@ func StalenessToProto(source model.Staleness) *v1.StalenessView {
 	return &clusterv1StalenessView
 }
 
-func SubmissionFromProto(source *v1.Submission) model.Submission {
-	var modelSubmission model.Submission
-	if source != nil {
-		modelSubmission.RequestID = (*source).RequestId
-		modelSubmission.Base = (*source).Base
-		modelSubmission.Spec = AppSpecFromProto((*source).Spec)
-	}
-	return modelSubmission
-}
-
-func SubmissionToProto(source model.Submission) *v1.Submission {
-	var clusterv1Submission v1.Submission
-	clusterv1Submission.RequestId = source.RequestID
-	clusterv1Submission.Base = source.Base
-	clusterv1Submission.Spec = AppSpecToProto(source.Spec)
-	return &clusterv1Submission
-}
-
 func SubmitDriverResponseFromProto(source *v1.SubmitDriverResponse) model.SubmitDriverResponse {
 	var modelSubmitDriverResponse model.SubmitDriverResponse
 	if source != nil {

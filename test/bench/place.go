@@ -8,16 +8,19 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/rpc/convert"
 )
 
 const (
 	// payloadBytes is the size of an application spec, an etcd value and a task argument.
 	payloadBytes = 256
 	// inFlight is the number of concurrent submissions, and of concurrent etcd puts.
-	inFlight = client.SubmitWindow * model.MaxSubmissions
+	inFlight = 1024
 	// gangApps and gangSize define the workload of few, large applications.
 	gangApps, gangSize = 64, 64
 	simulatedWorkers   = 2
@@ -114,7 +117,7 @@ func (p *place) spec(n int) model.AppSpec {
 		Restart: model.RestartOnFailure, Profile: model.Profile{Cores: 1, MemoryMiB: 1},
 		Command: model.Command{Argv: []string{"true"}, Env: []string{"P="}},
 	}
-	s.Command.Env[0] += strings.Repeat("x", max(0, payloadBytes-rpc.SubmissionBytes(s)-1))
+	s.Command.Env[0] += strings.Repeat("x", max(0, payloadBytes-proto.Size(convert.AppSpecToProto(s))-1))
 	return s
 }
 
@@ -184,10 +187,8 @@ func (p *place) rounds(ctx context.Context, s shape) (float64, error) {
 		}
 		done := p.fleet.launches.expect(s.apps * s.each)
 		begin := time.Now()
-		for _, v := range p.client.RegisterApps(ctx, specs) {
-			if v.Err != nil {
-				return 0, v.Err
-			}
+		if _, err := registerAll(ctx, p.client, specs); err != nil {
+			return 0, err
 		}
 		if err := p.placed(ctx, done); err != nil {
 			return 0, err
@@ -201,8 +202,24 @@ func (p *place) rounds(ctx context.Context, s shape) (float64, error) {
 	return float64(n) / spent.Seconds(), nil
 }
 
+// registerAll registers applications concurrently and returns their IDs in the order of specs.
+func registerAll(ctx context.Context, c *client.Client, specs []model.AppSpec) ([]model.AppID, error) {
+	apps := make([]model.AppID, len(specs))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(inFlight)
+	for i, spec := range specs {
+		g.Go(func() error {
+			resp, err := c.RegisterApp(ctx, spec)
+			apps[i] = resp.App
+			return err
+		})
+	}
+	return apps, g.Wait()
+}
+
 func (p *place) notes() {
 	r := p.report
-	r.Note("3 masters and 3 etcd members share one file system. Each side has %d requests of %d bytes in flight; Hearth batches up to %d per message.", inFlight, payloadBytes, model.MaxSubmissions)
+	r.Note("3 masters and 3 etcd members share one file system. Each side has %d requests of %d bytes in flight.",
+		inFlight, payloadBytes)
 	r.Note("A placement counts once it is committed and its launch request has reached one of %d simulated workers, which start no processes.", simulatedWorkers)
 }

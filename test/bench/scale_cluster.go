@@ -144,12 +144,11 @@ func (s *scaleRun) fill(ctx context.Context) error {
 		specs = append(specs, sleepers(min(left, executorsPerApp)))
 	}
 	for batch := range slices.Chunk(specs, appsPerBatch) {
-		for _, res := range s.client.RegisterApps(ctx, batch) {
-			if res.Err != nil {
-				return res.Err
-			}
-			s.apps = append(s.apps, res.App)
+		apps, err := registerAll(ctx, s.client, batch)
+		if err != nil {
+			return err
 		}
+		s.apps = append(s.apps, apps...)
 		if err := poll(ctx, logPoll, func() (bool, error) {
 			last, err := s.client.App(ctx, model.AppRequest{ID: string(s.apps[len(s.apps)-1])})
 			return last.Running == batch[len(batch)-1].Executors, err

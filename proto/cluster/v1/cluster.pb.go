@@ -3269,241 +3269,6 @@ func (x *GossipMemberView) GetGrpcAddr() string {
 	return ""
 }
 
-// One application in a batch. request_id and base replace the metadata of a single call.
-type Submission struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	RequestId     string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	Base          uint64                 `protobuf:"varint,2,opt,name=base,proto3" json:"base,omitempty"`
-	Spec          *AppSpec               `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Submission) Reset() {
-	*x = Submission{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Submission) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Submission) ProtoMessage() {}
-
-func (x *Submission) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Submission.ProtoReflect.Descriptor instead.
-func (*Submission) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
-}
-
-func (x *Submission) GetRequestId() string {
-	if x != nil {
-		return x.RequestId
-	}
-	return ""
-}
-
-func (x *Submission) GetBase() uint64 {
-	if x != nil {
-		return x.Base
-	}
-	return 0
-}
-
-func (x *Submission) GetSpec() *AppSpec {
-	if x != nil {
-		return x.Spec
-	}
-	return nil
-}
-
-type RegisterAppsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Submissions   []*Submission          `protobuf:"bytes,1,rep,name=submissions,proto3" json:"submissions,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RegisterAppsRequest) Reset() {
-	*x = RegisterAppsRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RegisterAppsRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RegisterAppsRequest) ProtoMessage() {}
-
-func (x *RegisterAppsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RegisterAppsRequest.ProtoReflect.Descriptor instead.
-func (*RegisterAppsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
-}
-
-func (x *RegisterAppsRequest) GetSubmissions() []*Submission {
-	if x != nil {
-		return x.Submissions
-	}
-	return nil
-}
-
-type RegisterAppsResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// One per submission, in request order.
-	Results       []*SubmissionResult `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
-	LeaderAddr    string              `protobuf:"bytes,2,opt,name=leader_addr,json=leaderAddr,proto3" json:"leader_addr,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RegisterAppsResponse) Reset() {
-	*x = RegisterAppsResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RegisterAppsResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RegisterAppsResponse) ProtoMessage() {}
-
-func (x *RegisterAppsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RegisterAppsResponse.ProtoReflect.Descriptor instead.
-func (*RegisterAppsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
-}
-
-func (x *RegisterAppsResponse) GetResults() []*SubmissionResult {
-	if x != nil {
-		return x.Results
-	}
-	return nil
-}
-
-func (x *RegisterAppsResponse) GetLeaderAddr() string {
-	if x != nil {
-		return x.LeaderAddr
-	}
-	return ""
-}
-
-type SubmissionResult struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	App   string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
-	Token string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
-	Index uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
-	// Set on failure, in which case the fields above are empty.
-	Error         string       `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
-	Detail        *ErrorDetail `protobuf:"bytes,5,opt,name=detail,proto3" json:"detail,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *SubmissionResult) Reset() {
-	*x = SubmissionResult{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *SubmissionResult) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*SubmissionResult) ProtoMessage() {}
-
-func (x *SubmissionResult) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use SubmissionResult.ProtoReflect.Descriptor instead.
-func (*SubmissionResult) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
-}
-
-func (x *SubmissionResult) GetApp() string {
-	if x != nil {
-		return x.App
-	}
-	return ""
-}
-
-func (x *SubmissionResult) GetToken() string {
-	if x != nil {
-		return x.Token
-	}
-	return ""
-}
-
-func (x *SubmissionResult) GetIndex() uint64 {
-	if x != nil {
-		return x.Index
-	}
-	return 0
-}
-
-func (x *SubmissionResult) GetError() string {
-	if x != nil {
-		return x.Error
-	}
-	return ""
-}
-
-func (x *SubmissionResult) GetDetail() *ErrorDetail {
-	if x != nil {
-		return x.Detail
-	}
-	return nil
-}
-
 var File_cluster_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_cluster_proto_rawDesc = "" +
@@ -3828,25 +3593,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x16\n" +
 	"\x06status\x18\x03 \x01(\tR\x06status\x12\x1b\n" +
 	"\tserf_addr\x18\x04 \x01(\tR\bserfAddr\x12\x1b\n" +
-	"\tgrpc_addr\x18\x05 \x01(\tR\bgrpcAddr\"o\n" +
-	"\n" +
-	"Submission\x12\x1d\n" +
-	"\n" +
-	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
-	"\x04base\x18\x02 \x01(\x04R\x04base\x12.\n" +
-	"\x04spec\x18\x03 \x01(\v2\x1a.hearth.cluster.v1.AppSpecR\x04spec\"V\n" +
-	"\x13RegisterAppsRequest\x12?\n" +
-	"\vsubmissions\x18\x01 \x03(\v2\x1d.hearth.cluster.v1.SubmissionR\vsubmissions\"v\n" +
-	"\x14RegisterAppsResponse\x12=\n" +
-	"\aresults\x18\x01 \x03(\v2#.hearth.cluster.v1.SubmissionResultR\aresults\x12\x1f\n" +
-	"\vleader_addr\x18\x02 \x01(\tR\n" +
-	"leaderAddr\"\x9e\x01\n" +
-	"\x10SubmissionResult\x12\x10\n" +
-	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\tR\x05token\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\x126\n" +
-	"\x06detail\x18\x05 \x01(\v2\x1e.hearth.cluster.v1.ErrorDetailR\x06detail2\xec\x0f\n" +
+	"\tgrpc_addr\x18\x05 \x01(\tR\bgrpcAddr2\x8b\x0f\n" +
 	"\aCluster\x12\\\n" +
 	"\vRegisterApp\x12%.hearth.cluster.v1.RegisterAppRequest\x1a&.hearth.cluster.v1.RegisterAppResponse\x12J\n" +
 	"\tFinishApp\x12#.hearth.cluster.v1.FinishAppRequest\x1a\x18.hearth.cluster.v1.Empty\x12F\n" +
@@ -3867,8 +3614,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\fRemoveMaster\x12&.hearth.cluster.v1.RemoveMasterRequest\x1a\x18.hearth.cluster.v1.Empty\x12W\n" +
 	"\x0fFinalizeUpgrade\x12\x18.hearth.cluster.v1.Empty\x1a*.hearth.cluster.v1.FinalizeUpgradeResponse\x12S\n" +
 	"\rGossipMembers\x12\x18.hearth.cluster.v1.Empty\x1a(.hearth.cluster.v1.GossipMembersResponse\x12G\n" +
-	"\aReadLog\x12\x1d.hearth.cluster.v1.LogRequest\x1a\x1b.hearth.cluster.v1.LogChunk0\x01\x12_\n" +
-	"\fRegisterApps\x12&.hearth.cluster.v1.RegisterAppsRequest\x1a'.hearth.cluster.v1.RegisterAppsResponse\x12I\n" +
+	"\aReadLog\x12\x1d.hearth.cluster.v1.LogRequest\x1a\x1b.hearth.cluster.v1.LogChunk0\x01\x12I\n" +
 	"\n" +
 	"GossipKeys\x12\x18.hearth.cluster.v1.Empty\x1a!.hearth.cluster.v1.GossipKeysView\x12a\n" +
 	"\x10ChangeGossipKeys\x12*.hearth.cluster.v1.ChangeGossipKeysRequest\x1a!.hearth.cluster.v1.GossipKeysView\x12X\n" +
@@ -3888,7 +3634,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_cluster_proto_rawDescData
 }
 
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*RegisterAppRequest)(nil),        // 0: hearth.cluster.v1.RegisterAppRequest
 	(*RegisterAppResponse)(nil),       // 1: hearth.cluster.v1.RegisterAppResponse
@@ -3929,32 +3675,27 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*JobView)(nil),                   // 36: hearth.cluster.v1.JobView
 	(*ExecutorView)(nil),              // 37: hearth.cluster.v1.ExecutorView
 	(*GossipMemberView)(nil),          // 38: hearth.cluster.v1.GossipMemberView
-	(*Submission)(nil),                // 39: hearth.cluster.v1.Submission
-	(*RegisterAppsRequest)(nil),       // 40: hearth.cluster.v1.RegisterAppsRequest
-	(*RegisterAppsResponse)(nil),      // 41: hearth.cluster.v1.RegisterAppsResponse
-	(*SubmissionResult)(nil),          // 42: hearth.cluster.v1.SubmissionResult
-	nil,                               // 43: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	nil,                               // 44: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	nil,                               // 45: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	nil,                               // 46: hearth.cluster.v1.WorkerView.ResourcesEntry
-	nil,                               // 47: hearth.cluster.v1.WorkerView.ResourcesUsedEntry
-	nil,                               // 48: hearth.cluster.v1.WorkerView.LabelsEntry
-	nil,                               // 49: hearth.cluster.v1.AppView.EndedExecutorsEntry
-	nil,                               // 50: hearth.cluster.v1.ExecutorView.ResourcesEntry
-	(*AppSpec)(nil),                   // 51: hearth.cluster.v1.AppSpec
-	(*DrainTerms)(nil),                // 52: hearth.cluster.v1.DrainTerms
-	(*AppSpecView)(nil),               // 53: hearth.cluster.v1.AppSpecView
-	(*ErrorDetail)(nil),               // 54: hearth.cluster.v1.ErrorDetail
-	(*Profile)(nil),                   // 55: hearth.cluster.v1.Profile
-	(*Addresses)(nil),                 // 56: hearth.cluster.v1.Addresses
-	(*Empty)(nil),                     // 57: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),                // 58: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),                  // 59: hearth.cluster.v1.LogChunk
+	nil,                               // 39: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	nil,                               // 40: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	nil,                               // 41: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	nil,                               // 42: hearth.cluster.v1.WorkerView.ResourcesEntry
+	nil,                               // 43: hearth.cluster.v1.WorkerView.ResourcesUsedEntry
+	nil,                               // 44: hearth.cluster.v1.WorkerView.LabelsEntry
+	nil,                               // 45: hearth.cluster.v1.AppView.EndedExecutorsEntry
+	nil,                               // 46: hearth.cluster.v1.ExecutorView.ResourcesEntry
+	(*AppSpec)(nil),                   // 47: hearth.cluster.v1.AppSpec
+	(*DrainTerms)(nil),                // 48: hearth.cluster.v1.DrainTerms
+	(*AppSpecView)(nil),               // 49: hearth.cluster.v1.AppSpecView
+	(*Profile)(nil),                   // 50: hearth.cluster.v1.Profile
+	(*Addresses)(nil),                 // 51: hearth.cluster.v1.Addresses
+	(*Empty)(nil),                     // 52: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),                // 53: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),                  // 54: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	51, // 0: hearth.cluster.v1.RegisterAppRequest.spec:type_name -> hearth.cluster.v1.AppSpec
-	43, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	44, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	47, // 0: hearth.cluster.v1.RegisterAppRequest.spec:type_name -> hearth.cluster.v1.AppSpec
+	39, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	40, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
 	30, // 3: hearth.cluster.v1.AppsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
 	35, // 4: hearth.cluster.v1.AppsResponse.apps:type_name -> hearth.cluster.v1.AppView
 	30, // 5: hearth.cluster.v1.HistoryView.staleness:type_name -> hearth.cluster.v1.StalenessView
@@ -3962,9 +3703,9 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	30, // 7: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
 	34, // 8: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
 	14, // 9: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	52, // 10: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
+	48, // 10: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
 	14, // 11: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	45, // 12: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	41, // 12: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
 	33, // 13: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
 	38, // 14: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
 	27, // 15: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
@@ -3974,78 +3715,72 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	34, // 19: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
 	35, // 20: hearth.cluster.v1.ClusterView.apps:type_name -> hearth.cluster.v1.AppView
 	32, // 21: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
-	46, // 22: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
-	47, // 23: hearth.cluster.v1.WorkerView.resources_used:type_name -> hearth.cluster.v1.WorkerView.ResourcesUsedEntry
-	48, // 24: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
+	42, // 22: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
+	43, // 23: hearth.cluster.v1.WorkerView.resources_used:type_name -> hearth.cluster.v1.WorkerView.ResourcesUsedEntry
+	44, // 24: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
 	18, // 25: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
 	37, // 26: hearth.cluster.v1.AppView.executors:type_name -> hearth.cluster.v1.ExecutorView
-	53, // 27: hearth.cluster.v1.AppView.spec:type_name -> hearth.cluster.v1.AppSpecView
-	49, // 28: hearth.cluster.v1.AppView.ended_executors:type_name -> hearth.cluster.v1.AppView.EndedExecutorsEntry
+	49, // 27: hearth.cluster.v1.AppView.spec:type_name -> hearth.cluster.v1.AppSpecView
+	45, // 28: hearth.cluster.v1.AppView.ended_executors:type_name -> hearth.cluster.v1.AppView.EndedExecutorsEntry
 	36, // 29: hearth.cluster.v1.AppView.job:type_name -> hearth.cluster.v1.JobView
-	50, // 30: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
-	51, // 31: hearth.cluster.v1.Submission.spec:type_name -> hearth.cluster.v1.AppSpec
-	39, // 32: hearth.cluster.v1.RegisterAppsRequest.submissions:type_name -> hearth.cluster.v1.Submission
-	42, // 33: hearth.cluster.v1.RegisterAppsResponse.results:type_name -> hearth.cluster.v1.SubmissionResult
-	54, // 34: hearth.cluster.v1.SubmissionResult.detail:type_name -> hearth.cluster.v1.ErrorDetail
-	55, // 35: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
-	56, // 36: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	56, // 37: hearth.cluster.v1.WorkerView.ResourcesUsedEntry.value:type_name -> hearth.cluster.v1.Addresses
-	56, // 38: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	0,  // 39: hearth.cluster.v1.Cluster.RegisterApp:input_type -> hearth.cluster.v1.RegisterAppRequest
-	2,  // 40: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
-	3,  // 41: hearth.cluster.v1.Cluster.KillApp:input_type -> hearth.cluster.v1.KillAppRequest
-	4,  // 42: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
-	5,  // 43: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
-	57, // 44: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
-	57, // 45: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
-	6,  // 46: hearth.cluster.v1.Cluster.Apps:input_type -> hearth.cluster.v1.AppsRequest
-	8,  // 47: hearth.cluster.v1.Cluster.App:input_type -> hearth.cluster.v1.AppRequest
-	57, // 48: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
-	9,  // 49: hearth.cluster.v1.Cluster.WaitApp:input_type -> hearth.cluster.v1.WaitAppRequest
-	57, // 50: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
-	19, // 51: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
-	57, // 52: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
-	21, // 53: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
-	22, // 54: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
-	57, // 55: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
-	57, // 56: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
-	58, // 57: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	40, // 58: hearth.cluster.v1.Cluster.RegisterApps:input_type -> hearth.cluster.v1.RegisterAppsRequest
-	57, // 59: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
-	25, // 60: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
-	15, // 61: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
-	16, // 62: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
-	10, // 63: hearth.cluster.v1.Cluster.History:input_type -> hearth.cluster.v1.HistoryRequest
-	1,  // 64: hearth.cluster.v1.Cluster.RegisterApp:output_type -> hearth.cluster.v1.RegisterAppResponse
-	57, // 65: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
-	57, // 66: hearth.cluster.v1.Cluster.KillApp:output_type -> hearth.cluster.v1.Empty
-	57, // 67: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
-	57, // 68: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
-	30, // 69: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
-	31, // 70: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
-	7,  // 71: hearth.cluster.v1.Cluster.Apps:output_type -> hearth.cluster.v1.AppsResponse
-	35, // 72: hearth.cluster.v1.Cluster.App:output_type -> hearth.cluster.v1.AppView
-	13, // 73: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
-	35, // 74: hearth.cluster.v1.Cluster.WaitApp:output_type -> hearth.cluster.v1.AppView
-	28, // 75: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
-	57, // 76: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
-	20, // 77: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
-	57, // 78: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
-	57, // 79: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
-	23, // 80: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
-	24, // 81: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
-	59, // 82: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	41, // 83: hearth.cluster.v1.Cluster.RegisterApps:output_type -> hearth.cluster.v1.RegisterAppsResponse
-	26, // 84: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	26, // 85: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	17, // 86: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	17, // 87: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	11, // 88: hearth.cluster.v1.Cluster.History:output_type -> hearth.cluster.v1.HistoryView
-	64, // [64:89] is the sub-list for method output_type
-	39, // [39:64] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	46, // 30: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
+	50, // 31: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
+	51, // 32: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	51, // 33: hearth.cluster.v1.WorkerView.ResourcesUsedEntry.value:type_name -> hearth.cluster.v1.Addresses
+	51, // 34: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	0,  // 35: hearth.cluster.v1.Cluster.RegisterApp:input_type -> hearth.cluster.v1.RegisterAppRequest
+	2,  // 36: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
+	3,  // 37: hearth.cluster.v1.Cluster.KillApp:input_type -> hearth.cluster.v1.KillAppRequest
+	4,  // 38: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
+	5,  // 39: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
+	52, // 40: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
+	52, // 41: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
+	6,  // 42: hearth.cluster.v1.Cluster.Apps:input_type -> hearth.cluster.v1.AppsRequest
+	8,  // 43: hearth.cluster.v1.Cluster.App:input_type -> hearth.cluster.v1.AppRequest
+	52, // 44: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
+	9,  // 45: hearth.cluster.v1.Cluster.WaitApp:input_type -> hearth.cluster.v1.WaitAppRequest
+	52, // 46: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
+	19, // 47: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
+	52, // 48: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
+	21, // 49: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
+	22, // 50: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
+	52, // 51: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
+	52, // 52: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
+	53, // 53: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	52, // 54: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
+	25, // 55: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
+	15, // 56: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
+	16, // 57: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
+	10, // 58: hearth.cluster.v1.Cluster.History:input_type -> hearth.cluster.v1.HistoryRequest
+	1,  // 59: hearth.cluster.v1.Cluster.RegisterApp:output_type -> hearth.cluster.v1.RegisterAppResponse
+	52, // 60: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
+	52, // 61: hearth.cluster.v1.Cluster.KillApp:output_type -> hearth.cluster.v1.Empty
+	52, // 62: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
+	52, // 63: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
+	30, // 64: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
+	31, // 65: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
+	7,  // 66: hearth.cluster.v1.Cluster.Apps:output_type -> hearth.cluster.v1.AppsResponse
+	35, // 67: hearth.cluster.v1.Cluster.App:output_type -> hearth.cluster.v1.AppView
+	13, // 68: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
+	35, // 69: hearth.cluster.v1.Cluster.WaitApp:output_type -> hearth.cluster.v1.AppView
+	28, // 70: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
+	52, // 71: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
+	20, // 72: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
+	52, // 73: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
+	52, // 74: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
+	23, // 75: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
+	24, // 76: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
+	54, // 77: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	26, // 78: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	26, // 79: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	17, // 80: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	17, // 81: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	11, // 82: hearth.cluster.v1.Cluster.History:output_type -> hearth.cluster.v1.HistoryView
+	59, // [59:83] is the sub-list for method output_type
+	35, // [35:59] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -4060,7 +3795,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   51,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -41,7 +41,6 @@ const (
 	Cluster_FinalizeUpgrade_FullMethodName    = "/hearth.cluster.v1.Cluster/FinalizeUpgrade"
 	Cluster_GossipMembers_FullMethodName      = "/hearth.cluster.v1.Cluster/GossipMembers"
 	Cluster_ReadLog_FullMethodName            = "/hearth.cluster.v1.Cluster/ReadLog"
-	Cluster_RegisterApps_FullMethodName       = "/hearth.cluster.v1.Cluster/RegisterApps"
 	Cluster_GossipKeys_FullMethodName         = "/hearth.cluster.v1.Cluster/GossipKeys"
 	Cluster_ChangeGossipKeys_FullMethodName   = "/hearth.cluster.v1.Cluster/ChangeGossipKeys"
 	Cluster_DrainWorkers_FullMethodName       = "/hearth.cluster.v1.Cluster/DrainWorkers"
@@ -73,7 +72,6 @@ type ClusterClient interface {
 	FinalizeUpgrade(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*FinalizeUpgradeResponse, error)
 	GossipMembers(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*GossipMembersResponse, error)
 	ReadLog(ctx context.Context, in *LogRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LogChunk], error)
-	RegisterApps(ctx context.Context, in *RegisterAppsRequest, opts ...grpc.CallOption) (*RegisterAppsResponse, error)
 	GossipKeys(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*GossipKeysView, error)
 	ChangeGossipKeys(ctx context.Context, in *ChangeGossipKeysRequest, opts ...grpc.CallOption) (*GossipKeysView, error)
 	DrainWorkers(ctx context.Context, in *DrainWorkersRequest, opts ...grpc.CallOption) (*DrainResponse, error)
@@ -289,16 +287,6 @@ func (c *clusterClient) ReadLog(ctx context.Context, in *LogRequest, opts ...grp
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Cluster_ReadLogClient = grpc.ServerStreamingClient[LogChunk]
 
-func (c *clusterClient) RegisterApps(ctx context.Context, in *RegisterAppsRequest, opts ...grpc.CallOption) (*RegisterAppsResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(RegisterAppsResponse)
-	err := c.cc.Invoke(ctx, Cluster_RegisterApps_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 func (c *clusterClient) GossipKeys(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*GossipKeysView, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GossipKeysView)
@@ -373,7 +361,6 @@ type ClusterServer interface {
 	FinalizeUpgrade(context.Context, *Empty) (*FinalizeUpgradeResponse, error)
 	GossipMembers(context.Context, *Empty) (*GossipMembersResponse, error)
 	ReadLog(*LogRequest, grpc.ServerStreamingServer[LogChunk]) error
-	RegisterApps(context.Context, *RegisterAppsRequest) (*RegisterAppsResponse, error)
 	GossipKeys(context.Context, *Empty) (*GossipKeysView, error)
 	ChangeGossipKeys(context.Context, *ChangeGossipKeysRequest) (*GossipKeysView, error)
 	DrainWorkers(context.Context, *DrainWorkersRequest) (*DrainResponse, error)
@@ -446,9 +433,6 @@ func (UnimplementedClusterServer) GossipMembers(context.Context, *Empty) (*Gossi
 }
 func (UnimplementedClusterServer) ReadLog(*LogRequest, grpc.ServerStreamingServer[LogChunk]) error {
 	return status.Error(codes.Unimplemented, "method ReadLog not implemented")
-}
-func (UnimplementedClusterServer) RegisterApps(context.Context, *RegisterAppsRequest) (*RegisterAppsResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method RegisterApps not implemented")
 }
 func (UnimplementedClusterServer) GossipKeys(context.Context, *Empty) (*GossipKeysView, error) {
 	return nil, status.Error(codes.Unimplemented, "method GossipKeys not implemented")
@@ -821,24 +805,6 @@ func _Cluster_ReadLog_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Cluster_ReadLogServer = grpc.ServerStreamingServer[LogChunk]
 
-func _Cluster_RegisterApps_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(RegisterAppsRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(ClusterServer).RegisterApps(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Cluster_RegisterApps_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServer).RegisterApps(ctx, req.(*RegisterAppsRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 func _Cluster_GossipKeys_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(Empty)
 	if err := dec(in); err != nil {
@@ -1007,10 +973,6 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GossipMembers",
 			Handler:    _Cluster_GossipMembers_Handler,
-		},
-		{
-			MethodName: "RegisterApps",
-			Handler:    _Cluster_RegisterApps_Handler,
 		},
 		{
 			MethodName: "GossipKeys",
