@@ -275,10 +275,6 @@ linters:
       - path: ^(cmd|test/bench/hearth-bench|test/repeat|test/skips)/
         linters: [forbidigo]
         text: only cmd
-      # Examples are main programs, so they may print and exit.
-      - path: ^examples/
-        linters: [forbidigo]
-        text: only cmd|write to the stream
       # Example functions print their expected output.
       - path: (^|/)example_test\.go$
         linters: [forbidigo]

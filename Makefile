@@ -300,7 +300,7 @@ repeat: ## Test: run each short test many times; takes hours (COUNT=100, PACKAGE
 		-recent $(RECENT) -budget $(BUDGET) $(PACKAGES)
 
 # Only concurrent packages benefit from the race detector.
-RACE ?= ./internal/... ./test/simnet ./test/leaktest ./config ./gossip ./rpc/... ./client ./raftnode/... ./executor ./driver/... ./cmd/internal/run ./masterd/... ./workerd/... ./web/... ./cmd/...
+RACE ?= ./internal/... ./test/simnet ./test/leaktest ./config ./gossip ./rpc/... ./client ./raftnode/... ./executor ./cmd/internal/run ./masterd/... ./workerd/... ./web/... ./cmd/...
 
 race sim.race: export GORACE := suppressions=$(CURDIR)/tools/race-suppressions.txt
 
@@ -479,7 +479,7 @@ BENCH       = ./test/bench/hearth-bench $(@:bench.%=%) --dir $(BENCH_DIR)
 pairs       = $(or $(PAIRS),9)
 
 bench: ## End-to-end: run Go benchmarks (RUN=regexp) or those of docs/performance.md (PAIRS=n)
-$(call suites,bench,go failover place tasks run array scale spark)
+$(call suites,bench,go failover place run array scale spark)
 
 bench.go: $(TOOLS)/benchstat
 	$(GO) test -run '^$$' -bench '$(or $(value RUN),.)' -benchmem -count $(or $(COUNT),6) $(PACKAGES) | tee $(CACHE)/bench.txt

@@ -64,7 +64,7 @@ type WorkerConfig struct {
 	Log     Log
 }
 
-// ClientConfig is the configuration of client commands and SDK programs.
+// ClientConfig is the configuration of client commands and of programs that use package client.
 type ClientConfig struct {
 	// Masters are gRPC addresses as "host:port". Any subset of the masters is enough.
 	Masters []string

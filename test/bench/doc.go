@@ -3,7 +3,6 @@
 // runs, and compares the ratio with a target:
 //
 //   - [Place]: batched placements against etcd's single puts.
-//   - [Tasks]: batched SDK tasks against an echo over a gRPC stream.
 //   - [Run]: shell tasks against GNU parallel, with xargs as the upper limit.
 //   - [Array]: a job array against Slurm.
 //   - [Scale]: large clusters against a small one, and against fixed limits.

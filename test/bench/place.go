@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// payloadBytes is the size of an application spec, an etcd value and a task argument.
+	// payloadBytes is the size of an application spec and of an etcd value.
 	payloadBytes = 256
 	// inFlight is the number of concurrent submissions, and of concurrent etcd puts.
 	inFlight = 1024

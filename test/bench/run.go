@@ -14,6 +14,9 @@ import (
 	"github.com/hearthd/hearth/internal/localcluster"
 )
 
+// runTimeout limits one run.
+const runTimeout = 10 * time.Minute
+
 // runOverParallel is the minimum ratio of hearth run's task rate to GNU parallel's.
 const runOverParallel = 3
 
@@ -114,7 +117,7 @@ func (b *shellRun) hearth(args ...string) Measure {
 // timed returns a Measure that pipes the inputs to a program and reports tasks per second.
 func (b *shellRun) timed(env []string, binary string, args ...string) Measure {
 	return func(ctx context.Context) (float64, error) {
-		ctx, cancel := context.WithTimeout(ctx, taskLimit)
+		ctx, cancel := context.WithTimeout(ctx, runTimeout)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, binary, args...) //nolint:gosec // the caller's programs
 		// Both hearth run and GNU parallel default to the caller's shell.

@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/driver"
 	"github.com/hearthd/hearth/internal/localcluster"
+	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 )
@@ -215,7 +215,7 @@ func TestSecrets_NeverInOutput(t *testing.T) {
 
 	// An application with a driver adds session tokens and executor secrets.
 	d := c.localDriver(t, "driver")
-	d.next(t, driver.EventExecutorReady, settleWithin)
+	d.next(t, tasksched.EventExecutorReady, settleWithin)
 	app := d.App()
 	v := c.awaitRunning(t, app, 1)
 	_, file := processCredentials(t, running(v)[0].PID, t.TempDir())
@@ -310,7 +310,7 @@ func glob(t *testing.T, dir, pattern string) []string {
 	return found
 }
 
-func readText(t *testing.T, path string) string {
+func readText(t testing.TB, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	if err != nil {

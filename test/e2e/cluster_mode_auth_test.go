@@ -23,15 +23,14 @@ import (
 func TestClusterMode_AttemptCredential(t *testing.T) {
 	testtier.Long(t)
 	t.Setenv(secureVariable, "1")
-	pi := buildExample(t, "pi")
 	c := newCluster(t, size{masters: 3, workers: 2, cores: 4})
 	ann := c.createToken(t, model.RoleSubmitter, "ann")
 
-	r := c.as(t, ann, "driver", "submit", "--wait", "--memory", "64m", "--artifact", "file://"+pi+"#name=pi", "--",
-		"./pi", "--batches", "20", "--points", "10000", "--seed", "7").wantCode(t, 0)
+	r := c.as(t, ann, "driver", "submit", "--wait", "--memory", "64m", "--artifact", "file://"+hearthBinary+"#name=hearth", "--",
+		"./hearth", "run", "--private-dir", "--keep-order", "echo task {}", ":::", "1", "2").wantCode(t, 0)
 	id := strings.TrimSpace(r.stdout)
-	if out := c.run(t, "driver", "logs", "--stdout", id).wantCode(t, 0).stdout; !strings.Contains(out, "of 200000 points hit: pi is about 3.1") {
-		t.Errorf("a program on the SDK wrote %q", out)
+	if out := c.run(t, "driver", "logs", "--stdout", id).wantCode(t, 0).stdout; !strings.Contains(out, "task 1\ntask 2\n") {
+		t.Errorf("hearth run in a driver wrote %q", out)
 	}
 	if v := c.driver(t, id); v.State != model.DriverFinished {
 		t.Errorf("its driver is %s (%s)", v.State, v.Reason)

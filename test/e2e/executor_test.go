@@ -14,25 +14,26 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/driver"
+	"github.com/hearthd/hearth/internal/taskapp"
+	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testtier"
 )
 
 // localDriver is an in-process driver with one executor.
 type localDriver struct {
-	*driver.Driver
-	events chan driver.Event
+	*taskapp.Driver
+	events chan tasksched.Event
 }
 
 func (c *cluster) localDriver(t *testing.T, name string) *localDriver {
 	t.Helper()
-	d := &localDriver{events: make(chan driver.Event, 1024)}
+	d := &localDriver{events: make(chan tasksched.Event, 1024)}
 	var err error
-	d.Driver, err = driver.New(driver.Config{
+	d.Driver, err = taskapp.New(taskapp.Config{
 		Client:   c.client,
 		Spec:     model.AppSpec{Name: name, CoresMax: 1, Executors: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 256}},
-		Observer: func(e driver.Event) { d.events <- e },
+		Observer: func(e tasksched.Event) { d.events <- e },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +49,7 @@ func (c *cluster) localDriver(t *testing.T, name string) *localDriver {
 }
 
 // next waits for an event of the given kind.
-func (d *localDriver) next(t *testing.T, kind driver.EventKind, within time.Duration) driver.Event {
+func (d *localDriver) next(t *testing.T, kind tasksched.EventKind, within time.Duration) tasksched.Event {
 	t.Helper()
 	deadline := time.NewTimer(within)
 	defer deadline.Stop()
@@ -69,7 +70,7 @@ func TestExecutor_FencedWhenWorkerIsDead(t *testing.T) {
 	testtier.Long(t)
 	c := newImpatientCluster(t, size{workers: 1})
 	d := c.localDriver(t, "link")
-	ready := d.next(t, driver.EventExecutorReady, settleWithin)
+	ready := d.next(t, tasksched.EventExecutorReady, settleWithin)
 	v := c.awaitRunning(t, d.App(), 1)
 	process := openProc(t, running(v)[0].PID)
 	env, secret := processCredentials(t, process.pid, t.TempDir())
@@ -83,7 +84,7 @@ func TestExecutor_FencedWhenWorkerIsDead(t *testing.T) {
 		return ""
 	})
 	dead := time.Now()
-	if e := d.next(t, driver.EventExecutorEnded, 5*time.Second); e.Executor != ready.Executor {
+	if e := d.next(t, tasksched.EventExecutorEnded, 5*time.Second); e.Executor != ready.Executor {
 		t.Errorf("executor %d has ended, want %d", e.Executor, ready.Executor)
 	}
 	process.awaitEnd(t, 15*time.Second-time.Since(dead))
@@ -129,23 +130,23 @@ func TestExecutor_StalledIsSuspectButNotReplaced(t *testing.T) {
 	const still = 20 * time.Second
 	c := newCluster(t, size{workers: 2})
 	d := c.localDriver(t, "pause")
-	d.next(t, driver.EventExecutorReady, settleWithin)
+	d.next(t, tasksched.EventExecutorReady, settleWithin)
 	process := openProc(t, running(c.awaitRunning(t, d.App(), 1))[0].PID)
 	ctx, cancel := context.WithTimeout(context.Background(), settleWithin+still)
 	defer cancel()
 	process.signal(t, syscall.SIGSTOP)
 	resume := time.NewTimer(still)
 	defer resume.Stop()
-	if _, err := d.Submit(ctx, driver.Task{Argv: []string{"echo", "done"}}); err != nil {
+	if _, err := d.Submit(ctx, tasksched.Task{Argv: []string{"echo", "done"}}); err != nil {
 		t.Fatal(err)
 	}
-	d.next(t, driver.EventExecutorSuspect, still)
-	if got := d.Executors(ctx); len(got) != 1 || got[0].State != driver.ExecutorSuspect {
+	d.next(t, tasksched.EventExecutorSuspect, still)
+	if got := d.Executors(ctx); len(got) != 1 || got[0].State != tasksched.ExecutorSuspect {
 		t.Errorf("executors %+v, want one that is suspect", got)
 	}
 	<-resume.C
 	process.signal(t, syscall.SIGCONT)
-	d.next(t, driver.EventExecutorRecovered, settleWithin)
+	d.next(t, tasksched.EventExecutorRecovered, settleWithin)
 	select {
 	case r := <-d.Results():
 		if r.Outcome != model.TaskDone || r.Reruns != 0 {

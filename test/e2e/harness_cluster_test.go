@@ -393,3 +393,14 @@ func (n *node) UnmarshalJSON(data []byte) error {
 	n.Endpoints, n.Leader = shape.Endpoints, shape.Leader
 	return nil
 }
+
+// logLines counts the lines in a node's log that contain all of texts.
+func (c *cluster) logLines(t testing.TB, n *node, texts ...string) (lines int) {
+	t.Helper()
+	for line := range strings.Lines(readText(t, c.dataDir(n)+".log")) {
+		if !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(line, text) }) {
+			lines++
+		}
+	}
+	return lines
+}

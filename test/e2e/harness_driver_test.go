@@ -16,7 +16,8 @@ import (
 
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/driver"
+	"github.com/hearthd/hearth/internal/taskapp"
+	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 )
@@ -75,14 +76,14 @@ func runDriver(ctx context.Context, masters, name string) error {
 		return err
 	}
 	defer func() { _ = c.Close() }()
-	d, err := driver.New(driver.Config{
+	d, err := taskapp.New(taskapp.Config{
 		Client: c,
 		Spec: model.AppSpec{
 			Name: name, CoresMax: 1, Executors: 1,
 			Profile: model.Profile{Cores: 1, MemoryMiB: 256},
 		},
-		Observer: func(e driver.Event) {
-			if e.Kind == driver.EventExecutorReady {
+		Observer: func(e tasksched.Event) {
+			if e.Kind == tasksched.EventExecutorReady {
 				_, _ = fmt.Fprintln(os.Stdout, "ready", e.App) // the test may be gone
 			}
 		},

@@ -84,18 +84,17 @@ echo $(id -un) $USER $LOGNAME >/dev/stdout; test "$(id -G)" = "$(id -G nobody)"`
 }
 
 func (c unprivileged) programs(t *testing.T) {
-	pi := filepath.Join(c.open, "pi")
-	if err := errors.Join(os.Rename(buildExample(t, "pi"), pi), os.Chmod(pi, 0o755)); err != nil {
+	program := filepath.Join(c.open, "artifact")
+	if err := errors.Join(os.WriteFile(program, []byte(readText(t, hearthBinary)), 0o600), os.Chmod(program, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	c.startExample(t, pi, "--batches", "4", "--points", "1000").finished(t)
-	c.run(t, "driver", "submit", "--wait", "--memory", "256m", "--artifact", "file://"+pi+"#name=bin/pi", "--",
-		"sh", "-exc", `test $(id -un) = nobody; bin/pi --batches 4 --points 1000; rm bin/pi`).wantCode(t, 0)
+	c.run(t, "driver", "submit", "--wait", "--memory", "256m", "--artifact", "file://"+program+"#name=bin/hearth", "--",
+		"sh", "-exc", `test $(id -un) = nobody; bin/hearth run --private-dir true ::: 1 2; rm bin/hearth`).wantCode(t, 0)
 	cached, err := filepath.Glob(filepath.Join(c.work, "programs", "*"))
 	if err != nil || len(cached) != 1 {
 		t.Fatalf("in the cache: %q, %v", cached, err)
 	}
-	c.script(t, `test -x "$P"; test ! -w "$P"; if chmod 777 "$P" || rm -f "$P"; then exit 1; fi`, "--env", "P="+cached[0])
+	c.script(t, `test ! -r "$P"; test ! -w "$P"; if chmod 777 "$P" || rm -f "$P"; then exit 1; fi`, "--env", "P="+cached[0])
 }
 
 func (c unprivileged) closed(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -127,38 +126,5 @@ func TestRun_AllocatesPerTask(t *testing.T) {
 	})
 	t.Run("an unreachable driver", func(t *testing.T) {
 		c.wantUnreachable(t, "lost", c.start(t, "run", "--name", "lost", "--advertise", "127.0.0.2", "true", ":::", "1"))
-	})
-}
-
-func TestProgram_ContainsFailuresAndAllocatesPerCall(t *testing.T) {
-	testtier.Long(t)
-	path := buildProgram(t, "test/e2e/testdata/faults")
-	c := newCluster(t, size{masters: 1, workers: 3, cores: 2})
-	start := func(t *testing.T, args ...string) *command {
-		return startBinary(t, path, c.env(c.masterList), "", args...)
-	}
-	t.Run("a bad worker", func(t *testing.T) {
-		wantLines(t, start(t, slices.Repeat([]string{"fail-on:" + c.workers[0].ID}, 100)...).wait(t), "ok\n", 100)
-	})
-	for _, cores := range []string{"1", "2"} {
-		t.Run("calls that exit, executor cores "+cores, func(t *testing.T) {
-			args := slices.Repeat(append([]string{"exit"}, slices.Repeat([]string{"ok"}, 19)...), 2)
-			r := start(t, append(args, "--executor-cores", cores)...).wait(t).wantCode(t, 0)
-			wantLines(t, r, "ok\n", 38)
-			wantLines(t, r, "crashed its executor", 2)
-		})
-	}
-	t.Run("idle executors", func(t *testing.T) {
-		gate := filepath.Join(t.TempDir(), "gate")
-		cmd := start(t, "--name", "idle", "hold:"+gate, "ok", "ok", "ok")
-		c.awaitRelease(t, "idle", gate)
-		wantLines(t, cmd.wait(t), "ok\n", 4)
-	})
-	t.Run("an unreachable driver", func(t *testing.T) {
-		c.wantUnreachable(t, "lost", start(t, "--name", "lost", "--advertise", "127.0.0.2", "ok"))
-	})
-	t.Run("resources", func(t *testing.T) {
-		c.restartWith(t, c.workers[0], "--resources", "gpu=0,1")
-		wantLines(t, start(t, "--resource", "gpu=1", "--memory", "64m", "allocation", "allocation").wait(t), "1 core, 64 MiB, 1 GPU\n", 2)
 	})
 }

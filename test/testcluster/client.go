@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/driver"
+	"github.com/hearthd/hearth/internal/taskapp"
+	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -76,9 +77,9 @@ func (c *Cluster) Kill(app model.AppID) {
 	}
 }
 
-// Driver is a driver running on its own host.
+// Driver is the driver of a task application, running on its own host.
 type Driver struct {
-	*driver.Driver
+	*taskapp.Driver
 	Host string
 
 	proc *process
@@ -91,7 +92,7 @@ func (c *Cluster) StartDriver(name string, n int) *Driver {
 	spec := model.AppSpec{
 		Name: name, CoresMax: n, Executors: model.TargetUnlimited, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 	}
-	d, err := driver.New(driver.Config{
+	d, err := taskapp.New(taskapp.Config{
 		Client: c.ClientOn(host), Spec: spec, Listen: c.Addr(host) + ":0", ListenOn: c.Net.Host(host).Listen,
 		Logger: c.log.Named(host),
 	})
@@ -115,11 +116,11 @@ func (c *Cluster) StartDriver(name string, n int) *Driver {
 func (d *Driver) Ended() bool { return d.proc.ended() }
 
 // Do runs one task and waits for its result.
-func (c *Cluster) Do(d *Driver, limit time.Duration, argv ...string) driver.Result {
+func (c *Cluster) Do(d *Driver, limit time.Duration, argv ...string) tasksched.Result {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	id, err := d.Submit(ctx, driver.Task{Argv: argv})
+	id, err := d.Submit(ctx, tasksched.Task{Argv: argv})
 	if err != nil {
 		c.t.Fatalf("submit a task to %s: %v", d.Host, err)
 	}
@@ -132,5 +133,5 @@ func (c *Cluster) Do(d *Driver, limit time.Duration, argv ...string) driver.Resu
 	case <-ctx.Done():
 		c.t.Fatalf("task %d has no result after %s", id, limit)
 	}
-	return driver.Result{}
+	return tasksched.Result{}
 }

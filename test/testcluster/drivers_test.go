@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/driver"
+	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/test/testtier"
@@ -115,7 +115,7 @@ func TestSimDriver_BlackholeIsDetected(t *testing.T) {
 		c.Until("executor and driver notice", limit, func() error {
 			suspect := 0
 			for _, e := range d.Executors(context.Background()) {
-				if e.State == driver.ExecutorSuspect {
+				if e.State == tasksched.ExecutorSuspect {
 					suspect++
 				}
 			}

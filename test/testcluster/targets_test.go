@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/driver"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
 )
@@ -47,8 +46,8 @@ func TestSimTargets_AbsolutePerProfile(t *testing.T) {
 		first := sizes(c, app, map[int]int{0: 4})
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 		defer cancel()
-		req := driver.ExecutorRequest{Totals: map[int]int{0: 1, 1: 2}, Profiles: map[int]model.Profile{1: {MemoryMiB: 128}}}
-		if err := d.RequestExecutors(ctx, req); err != nil {
+		req := model.SetTargetsRequest{Totals: map[int]int{0: 1, 1: 2}, Profiles: map[int]model.Profile{1: {Cores: 1, MemoryMiB: 128}}}
+		if err := d.SetTargets(ctx, req); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Second)
@@ -69,7 +68,7 @@ func TestSimTargets_AbsolutePerProfile(t *testing.T) {
 		})
 		kill(second[1][0], second[0][0])
 		sizes(c, app, map[int]int{0: 1, 1: 2}) // both are replaced
-		if err := d.RequestExecutors(ctx, driver.ExecutorRequest{Totals: map[int]int{1: 3}}); err != nil {
+		if err := d.SetTargets(ctx, model.SetTargetsRequest{Totals: map[int]int{1: 3}}); err != nil {
 			t.Fatal(err)
 		}
 		third := sizes(c, app, map[int]int{0: 1, 1: 3})

@@ -196,7 +196,6 @@ func (l *Launcher) environment(o *model.LaunchRequest, c command, dir, tlsDir st
 		}
 	}
 	env[supervisor.EnvWorkerID] = string(l.Worker)
-	// A driver must not get the executor variables, or the SDK would start in executor mode.
 	if model.IsDriver(o.Ref.App) {
 		env[supervisor.EnvDriverID] = string(o.Ref.App)
 		env[supervisor.EnvDriverAttempt] = strconv.Itoa(int(o.Ref.Executor))

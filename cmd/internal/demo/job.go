@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/driver"
+	"github.com/hearthd/hearth/internal/taskapp"
+	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -46,11 +47,11 @@ type job struct {
 	tl      *timeline
 	cluster *cluster
 	in      *input
-	drv     *driver.Driver
+	drv     *taskapp.Driver
 
 	phase    phase
 	limits   chan int // increasing limits on submitted tasks
-	events   chan driver.Event
+	events   chan tasksched.Event
 	elected  chan election
 	killedAt time.Time
 
@@ -93,11 +94,11 @@ func runJob(ctx context.Context, cfg Config, tl *timeline, c *cluster, in *input
 	defer func() { _ = cl.Close() }()
 	j := &job{
 		cfg: cfg, tl: tl, cluster: c, in: in,
-		limits: make(chan int, phaseRest+1), events: make(chan driver.Event, maxEvents), elected: make(chan election, 1),
+		limits: make(chan int, phaseRest+1), events: make(chan tasksched.Event, maxEvents), elected: make(chan election, 1),
 		counts: make([][]Counts, len(in.tasks)),
 		added:  map[model.ExecutorID]bool{},
 	}
-	j.drv, err = driver.New(driver.Config{
+	j.drv, err = taskapp.New(taskapp.Config{
 		Client: cl,
 		Spec: model.AppSpec{
 			Name: "demo", User: "demo", CoresMax: cfg.cores(machine), Executors: model.TargetUnlimited,
@@ -132,7 +133,7 @@ func runJob(ctx context.Context, cfg Config, tl *timeline, c *cluster, in *input
 }
 
 // observe is called by the driver's loop and must not block it.
-func (j *job) observe(e driver.Event) {
+func (j *job) observe(e tasksched.Event) {
 	select {
 	case j.events <- e:
 	default: // dropped; checkRecovery fails if the event mattered
@@ -149,7 +150,7 @@ func (j *job) submitTasks(ctx context.Context) error {
 		case limit := <-j.limits:
 			for ; next < limit; next++ {
 				argv := append([]string{j.cfg.Exe, "demo", "count", "--"}, j.in.paths(next)...)
-				if _, err := j.drv.Submit(ctx, driver.Task{Argv: argv, Tag: next}); err != nil {
+				if _, err := j.drv.Submit(ctx, tasksched.Task{Argv: argv, Tag: next}); err != nil {
 					return err
 				}
 			}
@@ -196,7 +197,7 @@ func (j *job) collect(ctx context.Context, submitted <-chan error) error {
 }
 
 // result records a task result and kills the leader or a worker when it is due.
-func (j *job) result(ctx context.Context, r driver.Result) error {
+func (j *job) result(ctx context.Context, r tasksched.Result) error {
 	task, ok := r.Tag.(int)
 	if !ok || j.counts[task] != nil {
 		return fmt.Errorf("duplicate result for task %v", r.Tag)
@@ -273,15 +274,15 @@ func (j *job) killWorker(ctx context.Context) error {
 }
 
 // event adds a driver event to the timeline.
-func (j *job) event(e driver.Event) {
+func (j *job) event(e tasksched.Event) {
 	switch e.Kind {
-	case driver.EventRegistered:
+	case tasksched.EventRegistered:
 		j.tl.at(e.At, "registered as %s", e.App)
-	case driver.EventExecutorAdded:
+	case tasksched.EventExecutorAdded:
 		if j.victim != nil {
 			j.added[e.Executor] = true
 		}
-	case driver.EventExecutorReady:
+	case tasksched.EventExecutorReady:
 		// The job was at its core limit, so any executor added after the kill is a replacement,
 		// even if the loss has not been reported yet.
 		if j.added[e.Executor] {
@@ -294,16 +295,15 @@ func (j *job) event(e driver.Event) {
 			return
 		}
 		j.tl.at(e.At, "executor %d on %s is ready", e.Executor, j.workerName(e.Worker))
-	case driver.EventExecutorEnded:
+	case tasksched.EventExecutorEnded:
 		j.tl.at(e.At, "executor %d on %s lost with %d tasks: %s", e.Executor, j.workerName(e.Worker), e.Tasks, e.Reason)
-	case driver.EventExecutorSuspect, driver.EventExecutorRecovered:
+	case tasksched.EventExecutorSuspect, tasksched.EventExecutorRecovered:
 		j.tl.at(e.At, "executor %d on %s: %s", e.Executor, j.workerName(e.Worker), e.Kind)
-	case driver.EventTaskRerun:
+	case tasksched.EventTaskRerun:
 		j.reruns++
 		j.tl.at(e.At, "rerunning task %d", e.Task)
-	case driver.EventStartFailed, driver.EventWorkerExcluded, driver.EventTaskBlocked:
+	case tasksched.EventStartFailed, tasksched.EventWorkerExcluded, tasksched.EventTaskBlocked:
 		j.tl.at(e.At, "%s on %s: %s", e.Kind, j.workerName(e.Worker), e.Reason)
-	case driver.EventProfileStarved: // the job has one profile
 	}
 }
 

@@ -10,7 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hearthd/hearth/driver"
+	"github.com/hearthd/hearth/internal/taskapp"
+	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -25,7 +26,7 @@ type job struct {
 	inputs    []string
 	command   string
 	tries     int // completed tries
-	task      driver.Task
+	task      tasksched.Task
 	fileBytes int // size of its per-task files
 }
 
@@ -33,7 +34,7 @@ type job struct {
 // it.
 type engine struct {
 	p       *plan
-	drv     *driver.Driver
+	drv     *taskapp.Driver
 	print   *printer
 	bar     *progress
 	ended   func(TaskEnd)
@@ -69,7 +70,7 @@ type submitter struct {
 	closed bool
 }
 
-func newSubmitter(ctx context.Context, d *driver.Driver) *submitter {
+func newSubmitter(ctx context.Context, d *taskapp.Driver) *submitter {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &submitter{jobs: make(chan *job), failed: make(chan submission, 1), cancel: cancel, done: make(chan struct{})}
 	go func() {
@@ -221,7 +222,7 @@ func (p *plan) fill(j *job) error {
 		env = append(env, "PARALLEL_JOBSLOT="+slot)
 	}
 	j.fileBytes = p.transfer.ownBytes(files)
-	j.task = driver.Task{
+	j.task = tasksched.Task{
 		Argv: []string{p.shell, "-c", j.command},
 		Env:  env, Dir: p.dir, Timeout: p.Timeout, Files: files, Return: returns, Tag: j,
 	}
@@ -278,7 +279,7 @@ func (e *engine) close(sub *submitter, kill bool) error {
 }
 
 // handleResult records a result and applies the halt policy before it resumes dispatch.
-func (e *engine) handleResult(ctx context.Context, r *driver.Result, sub *submitter) error {
+func (e *engine) handleResult(ctx context.Context, r *tasksched.Result, sub *submitter) error {
 	if err := e.result(ctx, r); err != nil {
 		return err
 	}
@@ -306,7 +307,7 @@ const noDirectoryHint = `tasks run in the current directory by default; choose o
 --chdir DIR, or use a temporary one with --private-dir and copy files with --transfer and --return`
 
 // result retries or completes the job that r belongs to.
-func (e *engine) result(ctx context.Context, r *driver.Result) error {
+func (e *engine) result(ctx context.Context, r *tasksched.Result) error {
 	e.inFlight--
 	j, ok := r.Tag.(*job)
 	if !ok {
@@ -349,7 +350,7 @@ func (e *engine) result(ctx context.Context, r *driver.Result) error {
 }
 
 // exitStatus returns the exit code of a try and an optional message for the user.
-func exitStatus(r *driver.Result) (code int, text string) {
+func exitStatus(r *tasksched.Result) (code int, text string) {
 	switch r.Outcome {
 	case model.TaskDone:
 		code = r.ExitCode
@@ -382,11 +383,11 @@ func exitStatus(r *driver.Result) (code int, text string) {
 // fail completes a job that could not be submitted.
 func (e *engine) fail(j *job, err error) error {
 	o := &taskOutput{notes: fmt.Sprintf("hearth: task %d (%s): could not be run: %v\n", j.seq, shortInputs(j.inputs), err)}
-	return e.complete(j, o, codeNotRun, &driver.Result{})
+	return e.complete(j, o, codeNotRun, &tasksched.Result{})
 }
 
 // complete records, saves and prints the result of a job's last try.
-func (e *engine) complete(j *job, o *taskOutput, code int, r *driver.Result) error {
+func (e *engine) complete(j *job, o *taskOutput, code int, r *tasksched.Result) error {
 	if code == 0 {
 		e.sum.Succeeded++
 	} else {
@@ -439,8 +440,8 @@ func shortInputs(inputs []string) string {
 	return fmt.Sprintf("%q", s)
 }
 
-// openSpill implements driver.Config.Spill.
-func openSpill(driver.Spill) (io.WriteCloser, error) {
+// openSpill implements taskapp.Config.Spill.
+func openSpill(tasksched.Spill) (io.WriteCloser, error) {
 	f, err := tempFile()
 	if err != nil {
 		return nil, err

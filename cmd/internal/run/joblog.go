@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hearthd/hearth/driver"
+	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -167,7 +167,7 @@ func sameCommand(was, now string) bool {
 }
 
 // joblogLine formats the entry of a task that has just completed.
-func joblogLine(j *job, code int, r *driver.Result) string {
+func joblogLine(j *job, code int, r *tasksched.Result) string {
 	switch {
 	case r.Outcome == model.TaskTimedOut:
 		code = -1

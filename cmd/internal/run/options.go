@@ -15,7 +15,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/driver"
+	"github.com/hearthd/hearth/internal/taskapp"
+	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -76,7 +77,7 @@ type Options struct {
 	// directory.
 	Chdir string
 
-	// Bind and Advertise are the driver's listen and advertised hosts. See driver.Hosts for the
+	// Bind and Advertise are the driver's listen and advertised hosts. See taskapp.Hosts for the
 	// defaults.
 	Bind      string
 	Advertise string
@@ -95,8 +96,8 @@ type Deps struct {
 	Logger     hclog.Logger // nil disables logging
 	// Abort, when closed, stops the run without waiting for cleanup. It may be nil.
 	Abort <-chan struct{}
-	// Observer, if set, receives driver events; see driver.Config.
-	Observer func(driver.Event)
+	// Observer, if set, receives driver events; see taskapp.Config.
+	Observer func(tasksched.Event)
 	// TaskEnded, if set, is called on Run's goroutine after each task's last try.
 	TaskEnded func(TaskEnd)
 }
@@ -330,7 +331,7 @@ func lookup(environ []string, name string) (string, bool) {
 
 // listen resolves the driver's bind and advertise addresses.
 func (p *plan) listen(ctx context.Context, d *Deps) error {
-	host, advertise, err := driver.Hosts(ctx, p.Bind, p.Advertise, p.Environ, d.Masters)
+	host, advertise, err := taskapp.Hosts(ctx, p.Bind, p.Advertise, p.Environ, d.Masters)
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/hearthd/hearth/driver"
+	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -84,7 +84,7 @@ type taskOutput struct {
 	logLine        string // appended to the job log once the output is printed
 }
 
-func outputOf(r *driver.Result) *taskOutput {
+func outputOf(r *tasksched.Result) *taskOutput {
 	return &taskOutput{stdout: bodyOf(r.Stdout, r.StdoutFile), stderr: bodyOf(r.Stderr, r.StderrFile)}
 }
 

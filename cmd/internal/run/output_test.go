@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/hearthd/hearth/driver"
+	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -120,17 +120,17 @@ func (f writerFunc) Write(b []byte) (int, error) { f(b); return len(b), nil }
 func TestExitStatus(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		res  driver.Result
+		res  tasksched.Result
 		code int
 		text string
 	}{
-		"success":      {driver.Result{TaskResult: model.TaskResult{Outcome: model.TaskDone}}, 0, ""},
-		"nonzero exit": {driver.Result{TaskResult: model.TaskResult{Outcome: model.TaskDone, ExitCode: 3}}, 3, ""},
-		"a signal":     {driver.Result{TaskResult: model.TaskResult{Outcome: model.TaskDone, ExitCode: -1, Signal: 11}}, 139, "signal 11"},
-		"a timeout":    {driver.Result{TaskResult: model.TaskResult{Outcome: model.TaskTimedOut, Signal: 15, RuntimeMicro: 2e6}}, 124, "after 2s"},
-		"not run":      {driver.Result{TaskResult: model.TaskResult{Outcome: model.TaskNotRun, ExitCode: -1, Error: "no disk"}}, 126, "could not be run: no disk"},
+		"success":      {tasksched.Result{TaskResult: model.TaskResult{Outcome: model.TaskDone}}, 0, ""},
+		"nonzero exit": {tasksched.Result{TaskResult: model.TaskResult{Outcome: model.TaskDone, ExitCode: 3}}, 3, ""},
+		"a signal":     {tasksched.Result{TaskResult: model.TaskResult{Outcome: model.TaskDone, ExitCode: -1, Signal: 11}}, 139, "signal 11"},
+		"a timeout":    {tasksched.Result{TaskResult: model.TaskResult{Outcome: model.TaskTimedOut, Signal: 15, RuntimeMicro: 2e6}}, 124, "after 2s"},
+		"not run":      {tasksched.Result{TaskResult: model.TaskResult{Outcome: model.TaskNotRun, ExitCode: -1, Error: "no disk"}}, 126, "could not be run: no disk"},
 		"success without all of its output": {
-			driver.Result{TaskResult: model.TaskResult{Outcome: model.TaskDone}, OutputErr: errors.New("disk full")}, 126, "incomplete: disk full",
+			tasksched.Result{TaskResult: model.TaskResult{Outcome: model.TaskDone}, OutputErr: errors.New("disk full")}, 126, "incomplete: disk full",
 		},
 	} {
 		code, text := exitStatus(&c.res)

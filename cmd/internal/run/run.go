@@ -14,7 +14,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/driver"
+	"github.com/hearthd/hearth/internal/taskapp"
+	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -118,7 +119,7 @@ type runner struct {
 	deps Deps
 	in   *inputs
 	log  *joblog
-	drv  *driver.Driver
+	drv  *taskapp.Driver
 
 	ready atomic.Bool // an executor has connected
 	// startFailed is when a worker was last reported as unable to start an executor.
@@ -142,8 +143,8 @@ func (r *runner) spec() model.AppSpec {
 
 func (r *runner) run(ctx context.Context) (Summary, int, error) {
 	var err error
-	r.drv, err = driver.New(driver.Config{
-		Client: r.deps.Client, Spec: r.spec(), Listen: r.p.bind, Advertise: r.p.host, Dynamic: driver.OnDemand(),
+	r.drv, err = taskapp.New(taskapp.Config{
+		Client: r.deps.Client, Spec: r.spec(), Listen: r.p.bind, Advertise: r.p.host, OnDemand: true,
 		CoresPerTask: r.p.Cores, MaxRunning: r.p.Jobs, NoPrefetch: r.p.Halt.stops(), Pause: r.mayHalt,
 		Spill: openSpill, Observer: r.observe, Logger: r.deps.Logger,
 	})
@@ -288,18 +289,18 @@ func (r *runner) mayHalt(res *model.TaskResult) bool {
 }
 
 // observe records the first executor and any executor or worker failures, then forwards the event.
-func (r *runner) observe(e driver.Event) {
-	if e.Kind == driver.EventExecutorReady {
+func (r *runner) observe(e tasksched.Event) {
+	if e.Kind == tasksched.EventExecutorReady {
 		r.ready.Store(true)
 	}
-	if e.Kind == driver.EventStartFailed {
+	if e.Kind == tasksched.EventStartFailed {
 		r.startFailed.Store(&e.At)
 	}
 	line := ""
 	switch {
-	case e.Kind == driver.EventExecutorEnded && e.Tasks > 0:
+	case e.Kind == tasksched.EventExecutorEnded && e.Tasks > 0:
 		line = fmt.Sprintf("executor %d on %s terminated with %d unfinished task(s): %s", e.Executor, e.Host, e.Tasks, e.Reason)
-	case e.Kind == driver.EventStartFailed, e.Kind == driver.EventWorkerExcluded, e.Kind == driver.EventTaskBlocked:
+	case e.Kind == tasksched.EventStartFailed, e.Kind == tasksched.EventWorkerExcluded, e.Kind == tasksched.EventTaskBlocked:
 		line = e.Reason
 	}
 	if line != "" && r.lost < maxLossNotes {

@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/driver"
+	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/leaktest"
 )
@@ -204,8 +204,8 @@ func TestRun_RerunsLostTasks(t *testing.T) {
 				c.launch(2)
 			}
 		}
-		d.Observer = func(e driver.Event) {
-			if e.Kind == driver.EventTaskRerun {
+		d.Observer = func(e tasksched.Event) {
+			if e.Kind == tasksched.EventTaskRerun {
 				reruns++
 			}
 		}
@@ -289,7 +289,7 @@ func TestRun_KilledAppIsFault(t *testing.T) {
 	r := runOn(t.Context(), t, c, Options{Command: "test {} = 1 || sleep 600", Sources: lists([]string{"1", "2"})}, func(d *Deps) {
 		d.TaskEnded = func(TaskEnd) { c.end(model.DriverEnded{State: model.AppKilled, Reason: "by bob"}) }
 	})
-	var ended *driver.AppEndedError
+	var ended *tasksched.AppEndedError
 	if r.code != CodeFault || !errors.As(r.err, &ended) || ended.Reason != "by bob" {
 		t.Errorf("code %d, %v", r.code, r.err)
 	}
@@ -422,7 +422,7 @@ func TestRun_ReportsExecutorLoss(t *testing.T) {
 func TestRun_LimitsLossMessages(t *testing.T) {
 	r := &runner{losses: make(chan string, 2*maxLossNotes)}
 	for range 2 * maxLossNotes {
-		r.observe(driver.Event{Kind: driver.EventExecutorEnded, Tasks: 1})
+		r.observe(tasksched.Event{Kind: tasksched.EventExecutorEnded, Tasks: 1})
 	}
 	if got := len(r.losses); got != maxLossNotes {
 		t.Errorf("%d lines, want %d", got, maxLossNotes)

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hearthd/hearth/driver"
+	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -39,8 +39,8 @@ func newTransfer(send, returns []string) (transfer, error) {
 		tmpl, err := parsePlaceholders(name)
 		t.returns, errs = append(t.returns, tmpl), append(errs, err)
 	}
-	if n := fileBytes(t.shared); n > driver.MaxTaskFileBytes {
-		errs = append(errs, fmt.Errorf("transfer: %w: %d bytes for each task, the limit is %d", model.ErrInvalid, n, driver.MaxTaskFileBytes))
+	if n := fileBytes(t.shared); n > tasksched.MaxTaskFileBytes {
+		errs = append(errs, fmt.Errorf("transfer: %w: %d bytes for each task, the limit is %d", model.ErrInvalid, n, tasksched.MaxTaskFileBytes))
 	}
 	return t, errors.Join(errs...)
 }

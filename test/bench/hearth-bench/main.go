@@ -27,10 +27,7 @@ against a peer in alternating runs. Compare the ratios: absolute rates depend
 on the machine and its load.`,
 		SilenceUsage: true,
 	}
-	root.AddCommand(newPlace(), newTasks(), newRun(), newArray(), newScale(), &cobra.Command{
-		Use: "echo", Hidden: true,
-		RunE: func(cmd *cobra.Command, _ []string) error { return bench.ServeEcho(cmd.Context(), os.Stdin, os.Stdout) },
-	})
+	root.AddCommand(newPlace(), newRun(), newArray(), newScale())
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal terminates the process
 	if root.ExecuteContext(ctx) != nil {
@@ -90,21 +87,6 @@ func newPlace() *cobra.Command {
 	cmd.Flags().StringVar(&conf.Etcd, "etcd", os.Getenv("HEARTH_BENCH_ETCD"), "path of the peers/etcd binary ($HEARTH_BENCH_ETCD)")
 	cmd.Flags().IntVar(&conf.Saturated, "saturated", 20480, "placements per run")
 	return paired(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) { return bench.Place(ctx, conf) })
-}
-
-func newTasks() *cobra.Command {
-	var conf bench.TasksConfig
-	cmd := &cobra.Command{Use: "tasks", Short: "Compare batched SDK tasks with a gRPC stream echo"}
-	cmd.Flags().StringVar(&conf.Profile, "profile", "", "write a CPU profile of the driver to this file")
-	cmd.Flags().IntVar(&conf.Tasks, "tasks", 1_000_000, "tasks per run")
-	return paired(cmd, &conf.Rig, func(ctx context.Context) (*bench.Report, error) {
-		self, err := os.Executable()
-		if err != nil {
-			return nil, err
-		}
-		conf.EchoServer = []string{self, "echo"}
-		return bench.Tasks(ctx, conf)
-	})
 }
 
 func newRun() *cobra.Command {

@@ -1,3 +1,0 @@
-// Package drivertest provides a fake executor and helpers for the tests of package driver and its
-// internal packages.
-package drivertest
