@@ -496,7 +496,7 @@ bench.failover: build $(ETCD)
 bench.place: build $(ETCD)
 	$(GO) run $(BENCH) --pairs $(pairs) --etcd "$$(ls $(ETCD) 2>/dev/null)"
 
-bench.tasks bench.run: build
+bench.run: build
 	$(GO) run $(BENCH) --pairs $(pairs)
 
 # Slurm has fixed ports, so this runs in its own network namespace. It needs root.

@@ -244,7 +244,7 @@ type Worker struct {
 	// WorkBudgetMiB is the size of WorkDir above which the directories of finished applications are
 	// removed, oldest first. Zero means no limit.
 	WorkBudgetMiB int64
-	// ProgramCacheMiB limits the disk cache of programs and artifacts. It defaults to
+	// ProgramCacheMiB limits the disk cache of artifacts. It defaults to
 	// DefaultProgramCacheMiB.
 	ProgramCacheMiB int64
 	// RunAs is the user that executors and drivers run as. It defaults to the worker's user.

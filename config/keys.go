@@ -116,7 +116,7 @@ func workerKeys(c *WorkerConfig) []key {
 		key{section: "worker", name: "labels", flag: "label", usage: "worker label as name=value (repeatable)", value: labelsValue(&c.Worker.Labels)},
 		key{section: "worker", name: "work_dir", flag: "work-dir", usage: "parent directory of executor working directories (default: work in the data directory)", value: stringValue(&c.Worker.WorkDir)},
 		key{section: "worker", name: "work_budget", flag: "work-budget", usage: "work directory size above which finished applications' files are removed, oldest first; 0 means unlimited", value: memoryValue(&c.Worker.WorkBudgetMiB)},
-		key{section: "worker", name: "program_cache", flag: "program-cache", usage: "maximum disk space for cached programs and artifacts", value: memoryValue(&c.Worker.ProgramCacheMiB)},
+		key{section: "worker", name: "program_cache", flag: "program-cache", usage: "maximum disk space for cached artifacts", value: memoryValue(&c.Worker.ProgramCacheMiB)},
 		key{section: "worker", name: "run_as", flag: "run-as", usage: "user to run executors and drivers as; requires root and a work directory outside the data directory; read only at startup (default: the worker's user)", value: stringValue(&c.Worker.RunAs)},
 		key{section: "spark", name: "homes", flag: "spark-home", usage: "Spark distribution or pyspark package directory; the first that suits an application is used (repeatable; default: $SPARK_HOME)", value: pathsValue(&c.Spark.Homes)},
 		sparkSecretKey(&c.Spark.SecretFile),

@@ -38,9 +38,6 @@ type Config struct {
 	// subreaper and kills the orphans of its tasks. Otherwise only a task's process group is
 	// killed.
 	OwnsProcess bool
-	// Functions maps names to the functions that tasks may call. If nil, the executor runs only
-	// processes. Do not modify it after calling Run.
-	Functions map[string]Function
 	// TLS verifies the driver; see tlsconf.Pinned. Nil means plaintext.
 	TLS    *tls.Config
 	Dial   rpc.DialFunc // nil = TCP

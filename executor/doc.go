@@ -2,9 +2,8 @@
 // secret, runs the tasks it receives, and keeps each result until the driver acknowledges it. It
 // never contacts masters or workers, and leaves retries to the driver.
 //
-// A task is either a process or a call to a registered Function. A process task gets its own
-// directory, environment and session; its output is captured and anything it leaves running is
-// killed. Function calls run on a pool with one goroutine per slot.
+// A task is a process with its own directory, environment and session. Its output is captured, and
+// anything it leaves running is killed. Tasks wait in the executor until a slot is free.
 //
 // Tasks keep running while the driver is unreachable, and the executor reconnects with its state
 // intact. After DriverTimeout without contact it kills its tasks and exits.

@@ -21,8 +21,6 @@ const (
 	// maxPendingFetches limits queued output fetches. At the limit, the executor stops reading from
 	// the driver.
 	maxPendingFetches = 64
-	// maxPanicStack limits the stack trace reported for a panic.
-	maxPanicStack = 16 << 10
 	// flushResults is the batch size at which results are sent without further delay.
 	flushResults = 256
 	// maxCleanupRounds limits the passes made to kill a task's orphans.
@@ -44,13 +42,10 @@ const (
 	DefaultHeartbeat = time.Second
 	MinHeartbeat     = 50 * time.Millisecond
 	MaxHeartbeat     = 5 * time.Second
-	// flushAfter is the batching delay for function results. Slower calls are not batched.
-	flushAfter = 100 * time.Microsecond
-	// flushProcesses is the batching delay for process results. It is less than half the duration
-	// of the work that the driver prefetches.
-	flushProcesses = 3 * time.Millisecond
-	// KillGrace is the time between SIGTERM and SIGKILL. It is also how long a cancelled function
-	// has to return.
+	// flushAfter is the batching delay for results. It is less than half the duration of the work
+	// that the driver prefetches.
+	flushAfter = 3 * time.Millisecond
+	// KillGrace is the time between SIGTERM and SIGKILL.
 	KillGrace = 2 * time.Second
 	// StopTimeout limits the wait for tasks to exit at shutdown.
 	StopTimeout = 10 * time.Second

@@ -86,11 +86,11 @@ func BenchmarkShellTasks(b *testing.B) {
 		}
 		defer x.startSweeper()()
 		done := make(chan struct{}, 4)
-		x.tasks = newRegistry(0, func(t *heldTask) (model.TaskResult, [2]*capture) {
+		x.tasks = newRegistry(func(t *heldTask) (model.TaskResult, [2]*capture) {
 			defer func() { done <- struct{}{} }()
 			return x.runTask(t)
 		}, func(*capture) {})
-		x.tasks.calls.slots = x.cfg.Cores
+		x.tasks.slots = x.cfg.Cores
 		id := model.TaskID(0)
 		next := func() {
 			id++

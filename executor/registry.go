@@ -12,67 +12,54 @@ import (
 )
 
 // heldTask tracks a task from its arrival until the driver acknowledges its result. Mutable fields
-// are guarded by registry.mu. It is kept small for the function call hot path; state for processes
-// and failures is behind pointers.
+// are guarded by registry.mu.
 type heldTask struct {
-	id      model.TaskID
-	attempt int
+	spec model.ExecTask
 	// outcome is set by the first kill.
 	outcome model.TaskOutcome
 	// abandoned means that the driver no longer wants the result.
 	abandoned bool
 
+	started bool     // has a slot
+	process *process // nil until it runs
+	// timer tracks the timeout, and after a kill the grace period. It may be nil.
+	timer *time.Timer
+
 	finished bool // has a result
 	sent     bool // sent on the current session
-	// result is nil for a successful call, whose value is in data.
-	result *model.TaskResult
+	result   model.TaskResult
+	output   [2]*capture // stdout, stderr; set with the result
+	archive  *capture    // returned files; set before the result
 
-	call
-	*processTask           // nil for calls
-	prev, next   *heldTask // in registry.results
+	prev, next *heldTask // in registry.results
 }
-
-// processTask holds the state of a process task.
-type processTask struct {
-	spec    model.ExecTask
-	process *process    // nil until started
-	output  [2]*capture // stdout, stderr; set with the result
-	archive *capture    // returned files; set before the result
-}
-
-func (t *heldTask) isCall() bool { return t.processTask == nil }
 
 // registry holds the tasks of an executor across sessions. Safe for concurrent
 // use.
 type registry struct {
-	mu       sync.Mutex
-	held     map[model.TaskID]*heldTask
-	results  resultList // unacknowledged
-	executor model.ExecutorID
-	closed   bool
-	running  sync.WaitGroup
-	run      func(*heldTask) (model.TaskResult, [2]*capture) // runs a process
-	// waiting queues process tasks, and busy counts the running ones.
+	mu      sync.Mutex
+	held    map[model.TaskID]*heldTask
+	results resultList // unacknowledged
+	closed  bool
+	running sync.WaitGroup
+	run     func(*heldTask) (model.TaskResult, [2]*capture) // runs a process
+	// waiting queues tasks, and busy counts the running ones.
 	waiting []*heldTask
 	busy    int
 	discard func(*capture)
-	calls   callQueue
-	// lingeringSent is the last calls.lingering sent to the driver.
-	lingeringSent int
+	slots   int           // 0 until the first session
+	grace   time.Duration // between SIGTERM and SIGKILL
 	// ready signals that there may be something to send.
 	ready chan struct{}
 	// flush wakes the sender for a partial batch.
 	flush *time.Timer
 }
 
-func newRegistry(executor model.ExecutorID, run func(*heldTask) (model.TaskResult, [2]*capture), discard func(*capture)) *registry {
+func newRegistry(run func(*heldTask) (model.TaskResult, [2]*capture), discard func(*capture)) *registry {
 	r := &registry{
 		held: make(map[model.TaskID]*heldTask),
 		run:  run, discard: discard, ready: make(chan struct{}, 1),
-		executor: executor,
 	}
-	r.calls.work.L, r.calls.epoch = &r.mu, time.Now()
-	r.calls.cancelled = make(map[*heldTask]struct{})
 	r.flush = time.AfterFunc(time.Hour, r.wake)
 	r.flush.Stop()
 	return r
@@ -92,7 +79,7 @@ func (r *registry) add(tasks []model.ExecTask) error {
 			return nil
 		}
 		if old := r.held[spec.ID]; old != nil {
-			if old.attempt >= spec.Attempt {
+			if old.spec.Attempt >= spec.Attempt {
 				if old.finished { // the driver may have missed the result
 					r.results.resend(old)
 					r.wake()
@@ -104,12 +91,7 @@ func (r *registry) add(tasks []model.ExecTask) error {
 		if len(r.held) >= 2*MaxHeldTasks {
 			return errTooMany
 		}
-		t := &heldTask{id: spec.ID, attempt: spec.Attempt}
-		if spec.Function != "" {
-			t.function, t.data, t.timeout = spec.Function, spec.Argument, spec.TimeoutMs
-		} else {
-			t.processTask = &processTask{spec: *spec}
-		}
+		t := &heldTask{spec: *spec}
 		full := len(r.held) >= MaxHeldTasks
 		r.held[spec.ID] = t
 		if full {
@@ -120,13 +102,8 @@ func (r *registry) add(tasks []model.ExecTask) error {
 			r.wake()
 			continue
 		}
-		if t.isCall() {
-			r.calls.push(t)
-			continue
-		}
 		r.waiting = append(r.waiting, t)
 	}
-	r.dispatchLocked()
 	r.startLocked()
 	return nil
 }
@@ -144,41 +121,17 @@ func (r *registry) recall(ids []model.TaskID) {
 }
 
 func (r *registry) finishLocked(t *heldTask, res *model.TaskResult, output [2]*capture) {
-	t.finished = true
-	if !t.isCall() {
-		t.output = output
-		t.spec.Files, t.spec.Env = nil, nil // no longer needed; may be large
-	}
+	t.finished, t.output = true, output
+	t.spec.Files, t.spec.Env = nil, nil // no longer needed; may be large
 	if t.abandoned {
 		r.discardOutput(t)
 		return
 	}
-	if t.isCall() && res.Outcome == model.TaskDone {
-		t.data, t.runtime = res.Value, res.RuntimeMicro
-		r.results.push(t)
-		return
-	}
-	kept := *res
-	kept.ID, kept.Attempt = t.id, t.attempt
-	if kept.Error != "" {
-		// File names can hold arbitrary bytes, but protobuf strings must be UTF-8.
-		kept.Error = model.TrimReason(strings.ToValidUTF8(kept.Error, "\uFFFD"))
-	}
-	t.result = &kept
-	if !t.lingering { // a lingering function may still read its argument
-		t.data = nil
-	}
+	t.result = *res
+	t.result.ID, t.result.Attempt = t.spec.ID, t.spec.Attempt
+	// File names can hold arbitrary bytes, but protobuf strings must be UTF-8.
+	t.result.Error = model.TrimReason(strings.ToValidUTF8(res.Error, "\uFFFD"))
 	r.results.push(t)
-}
-
-// resultOf returns the result of a finished task.
-func (r *registry) resultOf(t *heldTask) model.TaskResult {
-	if t.result != nil {
-		return *t.result
-	}
-	return model.TaskResult{
-		ID: t.id, Attempt: t.attempt, Outcome: model.TaskDone, Executor: r.executor, Value: t.data, RuntimeMicro: t.runtime,
-	}
 }
 
 func (r *registry) wake() {
@@ -206,15 +159,14 @@ func (r *registry) adopt(w *model.ExecutorWelcome, cores int) {
 		keep[id] = true
 	}
 	for _, t := range r.held {
-		if !keep[t.id] {
+		if !keep[t.spec.ID] {
 			r.dropLocked(t)
 		}
 	}
 	r.results.resendAll()
-	r.lingeringSent = 0
-	r.calls.slots = cores
+	r.slots = cores
 	if w.Slots > 0 {
-		r.calls.slots = min(w.Slots, cores)
+		r.slots = min(w.Slots, cores)
 	}
 	r.startLocked()
 	r.wake()
@@ -233,7 +185,7 @@ func (r *registry) ack(ids []model.TaskID) {
 
 // dropLocked removes a task, killing it if it is unfinished and discarding its result.
 func (r *registry) dropLocked(t *heldTask) {
-	delete(r.held, t.id)
+	delete(r.held, t.spec.ID)
 	if !t.finished {
 		t.abandoned = true
 		r.killLocked(t, model.TaskKilled)
@@ -244,9 +196,6 @@ func (r *registry) dropLocked(t *heldTask) {
 }
 
 func (r *registry) discardOutput(t *heldTask) {
-	if t.isCall() {
-		return
-	}
 	for _, c := range append(t.output[:], t.archive) {
 		if c != nil {
 			r.discard(c)
@@ -270,36 +219,29 @@ func (r *registry) killLocked(t *heldTask, outcome model.TaskOutcome) {
 		return
 	}
 	t.outcome = outcome
-	switch {
-	case t.isCall():
-		r.killCallLocked(t)
-	case !t.started:
-		r.killQueuedLocked(t)
-	default:
+	if t.started {
 		r.killProcessLocked(t)
+		return
 	}
+	r.finishLocked(t, &model.TaskResult{Outcome: outcome, ExitCode: -1, Error: "cancelled before it ran"}, [2]*capture{})
+	r.wake()
 }
 
-// unsent returns the next batch of results for this session and marks them as
-// sent. It also returns the number of lingering slots if that has changed.
-func (r *registry) unsent() (results []model.TaskResult, lingering *int) {
+// unsent returns the next batch of results for this session and marks them as sent.
+func (r *registry) unsent() []model.TaskResult {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	results = make([]model.TaskResult, 0, r.results.waiting)
+	results := make([]model.TaskResult, 0, r.results.waiting)
 	for size := 0; r.results.unsent != nil; r.results.markSent() {
 		if size >= maxBatchBytes {
 			r.wake() // for the next batch
 			break
 		}
-		res := r.resultOf(r.results.unsent)
-		size += len(res.Value) + len(res.Stdout) + len(res.Stderr) + len(res.Error)
+		res := r.results.unsent.result
+		size += len(res.Stdout) + len(res.Stderr) + len(res.Error)
 		results = append(results, res)
 	}
-	if n := r.calls.lingering; n != r.lingeringSent {
-		r.lingeringSent = n
-		lingering = &n
-	}
-	return results, lingering
+	return results
 }
 
 // fetch reads a chunk of a finished task's output.
@@ -314,9 +256,6 @@ func (r *registry) fetch(f model.OutputFetch) model.OutputChunk {
 		return out
 	case !t.finished:
 		out.Error = fmt.Sprintf("task %d: %v: it is still running", f.ID, model.ErrConflict)
-		return out
-	}
-	if t.isCall() {
 		return out
 	}
 	c := t.output[0]
@@ -345,7 +284,6 @@ func (r *registry) close() (done <-chan struct{}) {
 	for _, t := range r.held {
 		r.dropLocked(t)
 	}
-	r.calls.work.Broadcast()
 	r.flush.Stop()
 	r.mu.Unlock()
 	ch := make(chan struct{})
@@ -354,15 +292,4 @@ func (r *registry) close() (done <-chan struct{}) {
 		close(ch)
 	}()
 	return ch
-}
-
-// functions lists the cancelled functions that have not returned.
-func (r *registry) functions() []string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	var out []string
-	for t := range r.calls.cancelled {
-		out = append(out, t.function)
-	}
-	return out
 }

@@ -3,7 +3,9 @@ package executor
 import (
 	"errors"
 	"runtime"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -14,11 +16,11 @@ import (
 func TestRegistry_LimitsHeldTasks(t *testing.T) {
 	t.Parallel()
 	release := make(chan struct{})
-	r := newRegistry(0, func(*heldTask) (model.TaskResult, [2]*capture) {
+	r := newRegistry(func(*heldTask) (model.TaskResult, [2]*capture) {
 		<-release
 		return model.TaskResult{Outcome: model.TaskDone}, [2]*capture{}
 	}, func(*capture) {})
-	r.calls.slots = MaxHeldTasks
+	r.slots = MaxHeldTasks
 	tasks := func(from, n int) []model.ExecTask {
 		var out []model.ExecTask
 		for i := range n {
@@ -29,7 +31,7 @@ func TestRegistry_LimitsHeldTasks(t *testing.T) {
 	if err := r.add(tasks(1, MaxHeldTasks+1)); err != nil {
 		t.Fatal(err)
 	}
-	got, _ := r.unsent()
+	got := r.unsent()
 	if len(got) != 1 || got[0].ID != MaxHeldTasks+1 || got[0].Outcome != model.TaskNotRun || got[0].Error == "" {
 		t.Errorf("one task above the limit gives %+v, want one NOT_RUN with a reason", got)
 	}
@@ -42,10 +44,10 @@ func TestRegistry_LimitsHeldTasks(t *testing.T) {
 
 func TestRegistry_LimitsBatchSize(t *testing.T) {
 	t.Parallel()
-	r := newRegistry(0, func(*heldTask) (model.TaskResult, [2]*capture) {
+	r := newRegistry(func(*heldTask) (model.TaskResult, [2]*capture) {
 		return model.TaskResult{Stdout: make([]byte, 2*maxBatchBytes/3)}, [2]*capture{}
 	}, func(*capture) {})
-	r.calls.slots = 1
+	r.slots = 1
 	for i := range 5 {
 		if err := r.add([]model.ExecTask{{ID: model.TaskID(i + 1), Attempt: 1}}); err != nil {
 			t.Fatal(err)
@@ -55,7 +57,7 @@ func TestRegistry_LimitsBatchSize(t *testing.T) {
 	var sizes []int
 	for len(sizes) == 0 || sizes[len(sizes)-1] != 1 {
 		<-r.ready
-		batch, _ := r.unsent()
+		batch := r.unsent()
 		sizes = append(sizes, len(batch))
 	}
 	if diff := cmp.Diff([]int{2, 2, 1}, sizes); diff != "" {
@@ -64,12 +66,39 @@ func TestRegistry_LimitsBatchSize(t *testing.T) {
 	<-r.close()
 }
 
+func TestRegistry_LimitsConcurrencyToSlots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var running atomic.Int64
+		step := make(chan struct{})
+		r := newRegistry(func(*heldTask) (model.TaskResult, [2]*capture) {
+			running.Add(1)
+			defer running.Add(-1)
+			<-step
+			return model.TaskResult{Outcome: model.TaskDone}, [2]*capture{}
+		}, func(*capture) {})
+		r.adopt(&model.ExecutorWelcome{}, 3)
+		const tasks = 100
+		for id := range model.TaskID(tasks) {
+			if err := r.add([]model.ExecTask{{ID: id + 1, Attempt: 1}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for left := int64(tasks); left > 0; left-- {
+			if synctest.Wait(); running.Load() != min(3, left) {
+				t.Errorf("%d of %d tasks run, want %d", running.Load(), left, min(3, left))
+			}
+			step <- struct{}{}
+		}
+		<-r.close()
+	})
+}
+
 func everyResultIsHeld(r *registry) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	waiting := 0
 	for t := r.results.head; t != nil; t = t.next {
-		if r.held[t.id] != t || !t.finished {
+		if r.held[t.spec.ID] != t || !t.finished {
 			return false
 		}
 		if !t.sent {
@@ -86,27 +115,18 @@ func FuzzDriverMessages(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		b = b[:min(len(b), 200)]
 		var r *registry
-		r = newRegistry(0, func(h *heldTask) (model.TaskResult, [2]*capture) {
-			for h.id%2 == 0 && r.killed(h) == "" {
+		r = newRegistry(func(h *heldTask) (model.TaskResult, [2]*capture) {
+			for h.spec.ID%2 == 0 && r.killed(h) == "" {
 				runtime.Gosched() // there is no real process to wait for
 			}
 			return model.TaskResult{Outcome: model.TaskDone}, [2]*capture{}
 		}, func(*capture) {})
-		r.calls.slots, r.calls.grace = 2, time.Hour
-		r.calls.run = func(h *heldTask, res *model.TaskResult) {
-			if h.id == 7 {
-				<-h.ctx.Done()
-			}
-			*res = model.TaskResult{Outcome: model.TaskDone}
-		}
+		r.slots, r.grace = 2, time.Hour
 		for i := 0; i+1 < len(b); i += 2 {
 			id := model.TaskID(b[i+1] % 8)
 			switch b[i] % 5 {
 			case 0:
 				spec := model.ExecTask{ID: id, Attempt: int(b[i] / 5)}
-				if id >= 4 {
-					spec.Function = "f"
-				}
 				if err := r.add([]model.ExecTask{spec}); err != nil {
 					t.Fatal(err)
 				}

@@ -54,17 +54,12 @@ func Run(ctx context.Context, cfg Config) error {
 		return fmt.Errorf("connect to driver: %w", err)
 	}
 	x := &executor{cfg: cfg, logger: logger, procs: procs, base: baseEnv(cfg.Env)}
-	x.tasks = newRegistry(cfg.Executor, x.runTask, func(c *capture) {
+	x.tasks = newRegistry(x.runTask, func(c *capture) {
 		if err := c.discard(); err != nil {
 			logger.Warn("failed to remove spilled output", "err", err)
 		}
 	})
-
-	x.tasks.calls.run, x.tasks.calls.grace = x.runCall, cfg.timing.killGrace
-	x.tasks.calls.report = func(t *heldTask, text string) {
-		logger.Warn("function ignored cancellation", "task", t.id, "err", text)
-	}
-	x.tasks.calls.slots = cfg.Cores
+	x.tasks.grace = cfg.timing.killGrace
 
 	lifetime, cancel := context.WithCancelCause(ctx)
 	gone := time.AfterFunc(cfg.timing.driver, func() { cancel(errDriverTimeout) })
@@ -122,7 +117,7 @@ func (x *executor) shutdown() error {
 	select {
 	case <-x.tasks.close():
 	case <-t.C:
-		return fmt.Errorf("shut down executor: processes %v and functions %q are still running", x.procs.pids(), x.tasks.functions())
+		return fmt.Errorf("shut down executor: processes %v are still running", x.procs.pids())
 	}
 	for round := 0; x.procs.sweep() > 0; round++ {
 		if round == maxCleanupRounds {

@@ -76,7 +76,6 @@ func (x *executor) session(parent context.Context, conn *rpc.Conn) (welcomed boo
 	err = s.Send(model.ExecutorUp{Hello: &model.ExecutorHello{
 		App: x.cfg.App, Executor: x.cfg.Executor, Secret: x.cfg.Secret,
 		Cores: x.cfg.Cores, Host: x.cfg.Host, PID: os.Getpid(), Running: x.tasks.ids(), MaxTasks: MaxHeldTasks,
-		SupportsRecall: true,
 	}})
 	if err != nil {
 		// Send returns only EOF; Recv returns the gRPC status.
@@ -208,8 +207,7 @@ func (x *executor) writeLoop(
 			chunk := x.tasks.fetch(f)
 			up.Chunk = &chunk
 		case <-x.tasks.ready:
-			up.Results, up.Lingering = x.tasks.unsent()
-			if len(up.Results) == 0 && up.Lingering == nil {
+			if up.Results = x.tasks.unsent(); len(up.Results) == 0 {
 				continue
 			}
 		}

@@ -22,7 +22,7 @@ func TestSession_HelloAndHeartbeats(t *testing.T) {
 	p := startExecutor(t, h, "")
 	s := h.session(nil)
 	host, _ := os.Hostname()
-	want := model.ExecutorHello{App: p.app, Executor: 3, Secret: "sesame", Cores: 2, Host: host, PID: p.cmd.Process.Pid, MaxTasks: MaxHeldTasks, SupportsRecall: true}
+	want := model.ExecutorHello{App: p.app, Executor: 3, Secret: "sesame", Cores: 2, Host: host, PID: p.cmd.Process.Pid, MaxTasks: MaxHeldTasks}
 	if diff := cmp.Diff(want, s.hello); diff != "" {
 		t.Errorf("hello (-want +got):\n%s", diff)
 	}

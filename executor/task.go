@@ -9,7 +9,7 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// runTask runs a process task to completion.
+// runTask runs a task to completion.
 func (x *executor) runTask(t *heldTask) (res model.TaskResult, output [2]*capture) {
 	res = model.TaskResult{Executor: x.cfg.Executor, ExitCode: -1}
 	dir, err := taskDirectory(x.cfg.WorkDir, &t.spec)

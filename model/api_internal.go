@@ -91,32 +91,3 @@ type WorkerIdentity struct {
 	Worker      WorkerID
 	Incarnation uint64
 }
-
-const (
-	// MaxContentChunk is the maximum size of ContentChunk.Data in bytes.
-	MaxContentChunk = 256 << 10
-	// MaxContentHeld is the maximum number of digests in one message.
-	MaxContentHeld = 1024
-)
-
-// ContentRequest fetches a blob from a driver by digest. The sender is an executor or the worker
-// that is about to launch it.
-type ContentRequest struct {
-	Executor ExecutorRef
-	Secret   Secret // authenticates the executor
-	SHA256   string
-	Offset   int64
-}
-
-// ContentChunk holds up to MaxContentChunk bytes of a blob.
-type ContentChunk struct {
-	Bytes int64 // size of the whole blob
-	Data  []byte
-}
-
-// ContentHeld lists the blobs that an executor has cached.
-type ContentHeld struct {
-	Executor ExecutorRef
-	Secret   Secret
-	SHA256   []string // at most MaxContentHeld
-}

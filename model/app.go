@@ -118,9 +118,6 @@ type AppSpec struct {
 	DriverCert string
 	// Disconnect applies to executors on a disconnected worker. Empty means DisconnectKeep.
 	Disconnect DisconnectPolicy
-	// Program is the executor binary (AppKindDriver only). The zero value selects the built-in
-	// executor.
-	Program Program
 	// Queue is the scheduling queue. Empty means QueueDefault.
 	Queue string
 	// MinExecutors is the gang size for the default profile, capped at the current target. The
@@ -165,11 +162,6 @@ type AppSpecView struct {
 	// Driver is the owning cluster-mode driver, if any.
 	Driver       DriverID `json:"driver"`
 	MaxRuntimeMs int64    `json:"max_runtime_ms"` // by the cluster's clock; 0 = no limit
-	// Program is the digest of a custom executor binary, if any. Workers check ProgramPath before
-	// downloading it.
-	Program      string `json:"program_sha256"`
-	ProgramBytes int64  `json:"program_bytes"`
-	ProgramPath  string `json:"program_path"`
 	// DriverAddr is the host:port of the driver, if there is one.
 	DriverAddr string `json:"driver_addr"`
 	// UIURL is the address of a Spark driver's web UI, if it has one.
@@ -193,9 +185,6 @@ func (s AppSpec) View() AppSpecView {
 		Prefer:       nonNil(s.Prefer),
 		Driver:       s.Driver,
 		MaxRuntimeMs: s.MaxRuntimeMs,
-		Program:      s.Program.SHA256,
-		ProgramBytes: s.Program.Bytes,
-		ProgramPath:  s.Program.Path,
 		DriverAddr:   s.DriverAddr,
 	}
 	if s.Spark != nil {

@@ -126,7 +126,7 @@ type ReportAck struct {
 type LaunchRequest struct {
 	Fence      Fence
 	Ref        ExecutorRef
-	Spec       AppSpec // Kind, Name, User, Command, Files, DriverAddr, Disconnect, Program, Require, Spark are used
+	Spec       AppSpec // Kind, Name, User, Command, Files, DriverAddr, Disconnect, Require, Spark are used
 	Profile    int
 	Cores      int
 	MemoryMiB  int64

@@ -77,8 +77,8 @@ func (s AppSpec) validateSparkKind(bad func(string, ...any)) {
 	if _, _, err := net.SplitHostPort(s.DriverAddr); err != nil {
 		bad("driver_addr %q: must be the host:port of the Spark driver", s.DriverAddr)
 	}
-	if s.Completions != 0 || s.Program.Set() || s.DriverCert != "" {
-		bad("completions, program and driver_cert: not supported for Spark applications")
+	if s.Completions != 0 || s.DriverCert != "" {
+		bad("completions and driver_cert: not supported for Spark applications")
 	}
 	checkName(bad, "spark: main class", sp.MainClass, true)
 	checkName(bad, "spark: identity", sp.Identity, true)

@@ -11,26 +11,17 @@ const (
 	MaxReturnBytes = 64 << 20
 	// MaxTaskBytes bounds one task message.
 	MaxTaskBytes = 4 << 20
-	// MaxTaskValue bounds a function's return value, which must fit in one message.
-	MaxTaskValue = 4 << 20
-	// MaxFunctionName bounds the name of a function.
-	MaxFunctionName = 256
 )
 
 // TaskID numbers the tasks of one driver from 1.
 type TaskID uint64
 
-// ExecTask is a unit of work for an executor: a process (Argv) or a call to a registered function
-// (Function).
+// ExecTask is a command for an executor to run.
 type ExecTask struct {
 	ID      TaskID
 	Attempt int // from 1
-	// Function and Argument describe a function call; Argv, Env, Dir and Files are then ignored.
-	// Argument is not copied and must not be modified.
-	Function string
-	Argument []byte
-	Argv     []string
-	Env      []string // "NAME=value"
+	Argv    []string
+	Env     []string // "NAME=value"
 	// Dir is an absolute working directory. If empty, the task runs in a temporary directory.
 	Dir       string
 	TimeoutMs int64 // 0 = none
@@ -47,8 +38,8 @@ type TaskOutcome string
 
 // Outcomes.
 const (
-	TaskDone     TaskOutcome = "DONE"      // the process exited (see ExitCode) or the function returned a value
-	TaskFailed   TaskOutcome = "FAILED"    // the function failed, or its value or a file could not be returned; see Error
+	TaskDone     TaskOutcome = "DONE"      // the process exited; see ExitCode
+	TaskFailed   TaskOutcome = "FAILED"    // a file could not be returned, or it crashed its executor; see Error
 	TaskTimedOut TaskOutcome = "TIMED_OUT" // exceeded its timeout
 	TaskKilled   TaskOutcome = "KILLED"    // cancelled
 	TaskNotRun   TaskOutcome = "NOT_RUN"   // could not be started; see Error
@@ -60,18 +51,15 @@ type TaskResult struct {
 	ID           TaskID
 	Attempt      int
 	Outcome      TaskOutcome
-	ExitCode     int // -1 unless the process exited normally; 0 if a function returned a value
+	ExitCode     int // -1 unless the process exited normally
 	Signal       int
 	Error        string
 	Stdout       []byte // at most MaxTaskOutput
-	Stderr       []byte // stack trace, if a function panicked
-	StdoutBytes  int64  // total size; exceeds len(Stdout) if output was spilled
+	Stderr       []byte
+	StdoutBytes  int64 // total size; exceeds len(Stdout) if output was spilled
 	StderrBytes  int64
 	RuntimeMicro int64
 	Executor     ExecutorID
-	// Value is the function's return value, at most MaxTaskValue bytes, or the optional error
-	// detail for TaskFailed. It may share memory with other results in the same message.
-	Value []byte
 	// ArchiveBytes is the size of the tar archive of returned files, which the driver fetches.
 	ArchiveBytes int64
 }
@@ -90,8 +78,6 @@ type ExecutorHello struct {
 	// MaxTasks is the maximum number of tasks the executor holds, including those that
 	// wait for a slot. Zero disables prefetching.
 	MaxTasks int
-	// SupportsRecall is set if the executor also queues process tasks and supports Recall.
-	SupportsRecall bool
 }
 
 // ExecutorUp is one message from executor to driver.
@@ -102,9 +88,6 @@ type ExecutorUp struct {
 	Results []TaskResult
 	// Chunk is the response to a Fetch.
 	Chunk *OutputChunk
-	// Lingering is the number of slots held by functions that have not returned although their
-	// tasks are over. It is sent when it changes and, if non-zero, after each Welcome.
-	Lingering *int
 }
 
 // ExecutorDown is one message from driver to executor. Its fields are processed in the order Ack,
@@ -131,7 +114,7 @@ type ExecutorWelcome struct {
 	// Adopted are the running tasks that the driver still wants; the executor
 	// kills the others.
 	Adopted []TaskID
-	// Slots is the number of functions that run concurrently; further tasks queue in the executor.
+	// Slots is the number of tasks that run concurrently; further tasks queue in the executor.
 	// Zero means one per core.
 	Slots int
 }

@@ -53,7 +53,6 @@ func (s AppSpec) Validate() error {
 				errs = append(errs, fmt.Errorf("driver_cert: %w", err))
 			}
 		}
-		errs = append(errs, s.Program.validate()...)
 	case AppKindCommand:
 		s.validateCommandKind(bad)
 	case AppKindSpark:
@@ -139,13 +138,10 @@ func (s AppSpec) validateCommandKind(bad func(string, ...any)) {
 	if s.DriverCert != "" {
 		bad("driver_cert: not supported for driverless applications")
 	}
-	if s.Program.Set() {
-		bad("program: not supported for driverless applications")
-	}
 }
 
 func (s AppSpec) bytes() int {
-	n := len(s.Name) + len(s.User) + len(s.DriverAddr) + len(s.DriverCert) + len(s.Command.Dir) + len(s.Program.Path) + s.Spark.bytes()
+	n := len(s.Name) + len(s.User) + len(s.DriverAddr) + len(s.DriverCert) + len(s.Command.Dir) + s.Spark.bytes()
 	for _, a := range s.Command.Argv {
 		n += len(a)
 	}

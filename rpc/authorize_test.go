@@ -117,8 +117,6 @@ Peer/RequireFeatureLevel     m
 Worker/Identify              m
 Worker/ReadLog               m
 Executors/Session            m w c v s o C  d
-Content/Read                 m w c v s o C  d
-Content/Releases             m w c v s o C  d
 
 /grpc.health.v1.Health/Check                                     m w v s o C d
 /grpc.health.v1.Health/List                                      m w v s o C d

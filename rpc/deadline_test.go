@@ -153,8 +153,6 @@ var guards = map[string]string{
 
 	"receiveSnapshot": "withDeadline",
 	"sendSnapshot":    "withDeadline",
-	"receiveContent":  "AfterFunc",
-	"receiveReleases": "", // relies on keepalive
 }
 
 // Checking this package is sufficient: archtest keeps the generated clients inside rpc.

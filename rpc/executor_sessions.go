@@ -107,7 +107,7 @@ func batchLen[T any](in []T, size func(*T) int) int {
 }
 
 func taskSize(t *model.ExecTask) int {
-	n := len(t.Dir) + len(t.Function) + len(t.Argument)
+	n := len(t.Dir)
 	for _, a := range t.Argv {
 		n += len(a)
 	}
@@ -124,5 +124,5 @@ func taskSize(t *model.ExecTask) int {
 }
 
 func resultSize(r *model.TaskResult) int {
-	return len(r.Stdout) + len(r.Stderr) + len(r.Error) + len(r.Value)
+	return len(r.Stdout) + len(r.Stderr) + len(r.Error)
 }

@@ -28,7 +28,7 @@ func serveSecured(t testing.TB, session func(context.Context, ExecutorSessionStr
 func echoTasks(_ context.Context, s ExecutorSessionStream) error {
 	return untilEnd(s.Recv, func(m model.ExecutorUp) error {
 		return s.Send(model.ExecutorDown{Tasks: each(m.Results, func(r model.TaskResult) model.ExecTask {
-			return model.ExecTask{ID: r.ID, Attempt: 1, Function: "f", Argument: r.Value}
+			return model.ExecTask{ID: r.ID, Attempt: 1, Files: []model.File{{Name: "f", Data: r.Stdout}}}
 		})})
 	})
 }
@@ -47,7 +47,7 @@ func TestExecutorSession_SplitsLargeBatches(t *testing.T) {
 		if i%500 == 0 {
 			size = 1 << 20 // together these exceed MaxMessageBytes
 		}
-		results[i] = model.TaskResult{ID: model.TaskID(i + 1), Outcome: model.TaskDone, Value: bytes.Repeat([]byte{byte(i)}, size)}
+		results[i] = model.TaskResult{ID: model.TaskID(i + 1), Outcome: model.TaskDone, Stdout: bytes.Repeat([]byte{byte(i)}, size)}
 	}
 	sent := make(chan error, 1)
 	go func() { sent <- es.Send(model.ExecutorUp{Results: results}) }()
@@ -57,14 +57,14 @@ func TestExecutorSession_SplitsLargeBatches(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		kept = append(kept, m.Tasks...) // the arguments must not change with the next messages
+		kept = append(kept, m.Tasks...) // the files must not change with the next messages
 	}
 	if err := <-sent; err != nil {
 		t.Fatal(err)
 	}
 	for i := range kept {
-		if kept[i].ID != results[i].ID || kept[i].Function != "f" || !bytes.Equal(kept[i].Argument, results[i].Value) {
-			t.Fatalf("task %d came as number %d with %d bytes, want %d", i+1, kept[i].ID, len(kept[i].Argument), len(results[i].Value))
+		if kept[i].ID != results[i].ID || kept[i].Files[0].Name != "f" || !bytes.Equal(kept[i].Files[0].Data, results[i].Stdout) {
+			t.Fatalf("task %d came as number %d with %d bytes, want %d", i+1, kept[i].ID, len(kept[i].Files[0].Data), len(results[i].Stdout))
 		}
 	}
 }
@@ -93,7 +93,7 @@ func TestExecutorSession_RejectionReachesBusySender(t *testing.T) {
 			sending := make(chan struct{})
 			go func() {
 				defer close(sending)
-				big := model.ExecutorUp{Results: []model.TaskResult{{ID: 1, Value: make([]byte, 1<<20)}}}
+				big := model.ExecutorUp{Results: []model.TaskResult{{ID: 1, Stdout: make([]byte, 1<<20)}}}
 				for es.Send(big) == nil { // until the driver has closed the connection
 				}
 			}()
@@ -141,7 +141,7 @@ func TestExecutorSession_RejectsOversizedMessage(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer es.Close()
-	_ = es.Send(model.ExecutorUp{Results: []model.TaskResult{{Value: make([]byte, MaxMessageBytes)}}}) // Recv reports the error
+	_ = es.Send(model.ExecutorUp{Results: []model.TaskResult{{Stdout: make([]byte, MaxMessageBytes)}}}) // Recv reports the error
 	if _, err := es.Recv(); !errors.Is(err, model.ErrTooLarge) {
 		t.Errorf("got %v, want ErrTooLarge", err)
 	}

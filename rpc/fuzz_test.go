@@ -218,12 +218,6 @@ func FuzzExecutorsListener(f *testing.F) {
 		convert.ExecutorUpToProto(model.ExecutorUp{Results: []model.TaskResult{{ID: 1, Stdout: []byte("x")}}, Heartbeat: &model.Heartbeat{}}))
 }
 
-func FuzzContentListener(f *testing.F) {
-	fuzzListener(f, "Content",
-		&pb.ContentRequest{Executor: convert.ExecutorRefToProto(model.ExecutorRef{App: "a", Executor: -1}), Sha256: strings.Repeat("a", model.DigestBytes), Offset: -1},
-		&pb.ContentHeld{Sha256: []string{"", "x"}})
-}
-
 // Any ErrorDetail must decode to usable errors.
 func FuzzErrorDetail(f *testing.F) {
 	seed, err := proto.Marshal(&pb.ErrorDetail{Codes: []pb.ErrorCode{1, 99}, Rejection: "X", LeaderAddr: "m:1"})

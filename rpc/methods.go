@@ -149,8 +149,6 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Worker_ReadLog_FullMethodName:  {route: blocking, rule: master},
 
 		pb.Executors_Session_FullMethodName: {route: blocking, rule: executor},
-		pb.Content_Read_FullMethodName:      {route: blocking, rule: executor},
-		pb.Content_Releases_FullMethodName:  {route: blocking, rule: executor},
 	}
 }
 

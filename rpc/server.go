@@ -63,7 +63,6 @@ type Services struct {
 	Peer      PeerService
 	Worker    WorkerService
 	Executors ExecutorHub
-	Content   ContentService
 	Access    AccessService
 	Explain   ExplainService
 	Snapshots SnapshotService
@@ -153,9 +152,6 @@ func (s *Server) register(v Services) {
 	}
 	if v.Snapshots != nil {
 		pb.RegisterSnapshotsServer(s.grpc, &snapshotServer{svc: v.Snapshots})
-	}
-	if v.Content != nil {
-		pb.RegisterContentServer(s.grpc, &contentServer{svc: v.Content})
 	}
 }
 

@@ -44,7 +44,7 @@ type Config struct {
 	DataDir string
 	WorkDir string
 	// WorkBudgetBytes is the work directory size above which finished applications are pruned; 0
-	// means no limit. ProgramCacheBytes limits the program and artifact cache; 0 selects the
+	// means no limit. ProgramCacheBytes limits the download cache; 0 selects the
 	// default.
 	WorkBudgetBytes   int64
 	ProgramCacheBytes int64

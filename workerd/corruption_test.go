@@ -38,13 +38,8 @@ func pausedWorker(t *testing.T) (r *rig, leader *fakeLeader, pid int) {
 	s.run(ref(0), "/bin/sh", "-c", "echo out; exit 3")
 	s.reported(ref(0), model.ExecutorFailed)
 
-	program, data := programOf(cachedProgram)
-	program.Spec.Program.Path = filepath.Join(t.TempDir(), "program")
-	if err := os.WriteFile(program.Spec.Program.Path, data, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	launch := s.launch(ref(5))
-	launch.Spec.Kind, launch.Spec.DriverAddr, launch.Spec.Program = model.AppKindDriver, listenLoopback(t).Addr().String(), program.Spec.Program
+	launch := s.launch(ref(5), "/bin/sh", "program")
+	launch.Spec.Artifacts = []model.Artifact{localArtifact(t)}
 	s.send(model.WorkerDown{Launch: launch})
 	eventually(t, "executor 5 has a process", func() bool {
 		pid = s.report(ref(5)).PID
@@ -91,7 +86,7 @@ func TestWorkerDataDir_ByteFlips(t *testing.T) {
 		t.Fatal(err)
 	}
 	start := func(string) error { return startError(t, r.cfg, r.keys) }
-	program, data := programOf(cachedProgram)
+	program, data := localArtifact(t), []byte(cachedProgram)
 
 	err := fliptest.Run(dir, fliptest.Rules{
 		"worker.json":          fliptest.Rejected("move the data directory aside", start),
@@ -114,12 +109,12 @@ func TestWorkerDataDir_ByteFlips(t *testing.T) {
 			return nil
 		},
 		"work/programs/*": func(path string) error {
-			c, err := fetch.Open(filepath.Dir(path), 1<<20, discardLogger(), sourceOf(data), os.Open)
+			c, err := fetch.Open(filepath.Dir(path), 1<<20, discardLogger(), os.Open)
 			if err != nil {
 				return err
 			}
 			defer c.Close()
-			if _, err := get(t, c, program); err != nil {
+			if _, _, err := c.Artifact(t.Context(), program, func() {}); err != nil {
 				return err
 			}
 			if got, _ := os.ReadFile(path); !bytes.Equal(got, data) {
@@ -146,6 +141,7 @@ func TestWorkerDataDir_ByteFlips(t *testing.T) {
 		// Written for each launch and never read back by the worker.
 		"work/app-*/*/.hearth-secret":        nil,
 		"work/app-*/*/hearth-resources.json": nil,
+		"work/app-*/*/program":               nil,
 	})
 	if err != nil {
 		t.Error(err)
@@ -167,33 +163,13 @@ func TestWorkerDataDir_DeletingCorruptFilesRepairsWorker(t *testing.T) {
 	s.reported(ref(6), model.ExecutorExited)
 }
 
-// programOf returns a launch request for a program with the given contents.
-func programOf(text string) (*model.LaunchRequest, []byte) {
-	data := []byte(text)
-	sum := sha256.Sum256(data)
-	return &model.LaunchRequest{
-		Ref:  ref(1),
-		Spec: model.AppSpec{Kind: model.AppKindDriver, DriverAddr: "d:1", Program: model.Program{SHA256: hex.EncodeToString(sum[:]), Bytes: int64(len(data))}},
-	}, data
-}
-
-// sourceOf serves data in chunks of 1,000 bytes.
-func sourceOf(data []byte) fetch.Source {
-	return func(_ context.Context, _ *model.LaunchRequest, offset int64, write func([]byte) error) error {
-		for at := int(offset); at < len(data); at += 1000 {
-			if err := write(data[at:min(at+1000, len(data))]); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-}
-
-func get(t *testing.T, c *fetch.Cache, o *model.LaunchRequest) (string, error) {
+// localArtifact writes cachedProgram to a file.
+func localArtifact(t *testing.T) model.Artifact {
 	t.Helper()
-	path, release, err := c.Program(t.Context(), o, func() {})
-	if err == nil {
-		release()
+	path := filepath.Join(t.TempDir(), "program")
+	if err := os.WriteFile(path, []byte(cachedProgram), 0o600); err != nil {
+		t.Fatal(err)
 	}
-	return path, err
+	sum := sha256.Sum256([]byte(cachedProgram))
+	return model.Artifact{URL: "file://" + path, SHA256: hex.EncodeToString(sum[:]), Name: "program"}
 }

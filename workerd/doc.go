@@ -7,7 +7,7 @@
 //   - session finds the leader, sends heartbeats and tracks the singleton lease.
 //   - state persists the worker's identity, fence and journal.
 //   - reconcile is the executor state machine. It returns effects, which the agent performs.
-//   - fetch downloads and caches programs and artifacts.
+//   - fetch downloads and caches artifacts.
 //   - workdir prepares executor directories, reads logs and prunes old data.
 //   - supervisor is the separate process that owns the executors.
 //   - host detects the machine's capacity.

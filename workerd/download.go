@@ -13,30 +13,6 @@ import (
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
-// startProgram downloads the application's program and then starts the executor. It holds no start
-// slot while downloading, so other launches proceed.
-func (a *agent) startProgram(e reconcile.Effect) {
-	program, release, err := a.awaitProgram(e.Launch)
-	if err != nil {
-		a.startFailed(context.WithoutCancel(a.jobCtx), e.Ref, err)
-		return
-	}
-	defer release()
-	if !a.proceed(context.WithoutCancel(a.jobCtx), e.Ref) {
-		return
-	}
-	a.start(a.jobCtx, startJob{Effect: e, program: program})
-}
-
-// awaitProgram waits for an executor's program until the executor is killed or programWait expires.
-func (a *agent) awaitProgram(o *model.LaunchRequest) (path string, release func(), err error) {
-	ctx, cancel := context.WithTimeout(a.jobCtx, programWait)
-	defer cancel()
-	ctx, kill := context.WithCancelCause(ctx)
-	defer kill(nil)
-	return a.programs.Program(ctx, o, func() { a.reportFetching(ctx, o.Ref, true, kill) })
-}
-
 // reportFetching reports to the leader that ref is waiting for a download. first is set for the
 // launch's first download.
 func (a *agent) reportFetching(ctx context.Context, ref model.ExecutorRef, first bool, kill context.CancelCauseFunc) {
@@ -49,7 +25,7 @@ func (a *agent) reportFetching(ctx context.Context, ref model.ExecutorRef, first
 
 // watchKill calls kill when the executor is killed.
 func (a *agent) watchKill(ctx context.Context, ref model.ExecutorRef, kill context.CancelCauseFunc) {
-	tick := time.NewTicker(programKillPoll)
+	tick := time.NewTicker(fetchKillPoll)
 	defer tick.Stop()
 	for {
 		select {
@@ -75,8 +51,8 @@ func (a *agent) proceed(ctx context.Context, ref model.ExecutorRef) bool {
 	return err == nil && now
 }
 
-// startArtifacts downloads a driver's artifacts and then starts it. Like startProgram, it holds no
-// start slot while downloading.
+// startArtifacts downloads a driver's artifacts and then starts it. It holds no start slot while
+// downloading, so other launches proceed.
 func (a *agent) startArtifacts(e reconcile.Effect) {
 	late := context.WithoutCancel(a.jobCtx)
 	ctx, cancel := context.WithTimeoutCause(a.jobCtx, fetch.ArtifactTimeout, fetch.ErrArtifactTimeout)

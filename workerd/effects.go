@@ -16,7 +16,6 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/supervisor"
-	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 // perform executes effects, or defers them to the end of the current batch. It never blocks:
@@ -52,8 +51,6 @@ func (a *agent) launch(e reconcile.Effect) {
 	switch err := a.probeDriver(a.jobCtx, &e.Launch.Spec); {
 	case err != nil:
 		a.startFailed(context.WithoutCancel(a.jobCtx), e.Ref, err)
-	case e.Launch.Spec.Program.Set():
-		a.startProgram(e)
 	case len(e.Launch.Spec.Artifacts) > 0:
 		a.startArtifacts(e)
 	default:
@@ -103,7 +100,6 @@ func (a *agent) job(f func(context.Context)) {
 // startJob is a start effect and the results of its downloads.
 type startJob struct {
 	reconcile.Effect
-	program  string                   // cached program to run instead of the built-in executor
 	prepared *supervisor.StartRequest // set if the directory is already prepared
 }
 
@@ -132,7 +128,7 @@ func (a *agent) start(ctx context.Context, e startJob) {
 	a.jobs.Go(func() { a.watchStart(watched, k, e.Ref, release) })
 	req, err := a.prepare(e)
 	if err == nil {
-		err = a.user.Assign(&req, e.program)
+		err = a.user.Assign(&req)
 	}
 	if err == nil && req.Leased {
 		a.leases.Need()
@@ -141,9 +137,6 @@ func (a *agent) start(ctx context.Context, e startJob) {
 	if err != nil {
 		a.startFailed(context.WithoutCancel(ctx), e.Ref, err)
 		return
-	}
-	if e.program != "" {
-		workdir.UseProgram(&req, e.program)
 	}
 	if req.Leased && a.canceled(ctx, e.Ref) { // the preparation may have outlasted a lease
 		return

@@ -37,10 +37,7 @@ const (
 	// driverDialTimeout allows for two lost SYN packets, which Linux resends after 1 s and 3 s.
 	driverDialTimeout = 3500 * time.Millisecond
 
-	// programWait is how long a launch waits for its program. It is below model.LaunchingMs, after
-	// which the leader kills the launch.
-	programWait = 50 * time.Second
 	// progressInterval fits several times into model.LaunchingMs.
 	progressInterval = 15 * time.Second
-	programKillPoll  = 200 * time.Millisecond
+	fetchKillPoll    = 200 * time.Millisecond
 )

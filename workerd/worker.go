@@ -236,7 +236,7 @@ func (w *Worker) admitUser(p *parts) error {
 	if p.user == nil {
 		return nil
 	}
-	return errors.Join(os.Chmod(p.dir.Path(), workdir.TraverseMode), os.Chmod(filepath.Join(p.dir.Path(), workdir.ProgramsDir), workdir.TraverseMode))
+	return os.Chmod(p.dir.Path(), workdir.TraverseMode)
 }
 
 func (w *Worker) openIdentity(_ context.Context, p *parts) (err error) {
@@ -377,7 +377,7 @@ func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 }
 
 func (w *Worker) openPrograms(_ context.Context, p *parts) (err error) {
-	p.programs, err = fetch.Open(filepath.Join(p.dir.Path(), workdir.ProgramsDir), w.cfg.ProgramCacheBytes, w.log.Named("programs"), fetch.DriverSource(w.dialer()), p.user.Open)
+	p.programs, err = fetch.Open(filepath.Join(p.dir.Path(), workdir.ProgramsDir), w.cfg.ProgramCacheBytes, w.log.Named("programs"), p.user.Open)
 	if err == nil && w.deps.Network != nil {
 		p.programs.SetDialer(w.deps.Network.Dial)
 	}

@@ -676,7 +676,6 @@ func SpecFromProto(source *v1.AppSpec) model.AppSpec {
 		modelAppSpec.DriverAddr = (*source).DriverAddr
 		modelAppSpec.DriverCert = (*source).DriverCert
 		modelAppSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
-		modelAppSpec.Program = pReplogv1ProgramToModelProgram((*source).Program)
 		modelAppSpec.Queue = (*source).Queue
 		modelAppSpec.MinExecutors = decodeInt32((*source).MinExecutors)
 		modelAppSpec.Require = decodeLabels((*source).Require)
@@ -709,7 +708,6 @@ func SpecToProto(source model.AppSpec) *v1.AppSpec {
 	replogv1AppSpec.DriverAddr = source.DriverAddr
 	replogv1AppSpec.Disconnect = string(source.Disconnect)
 	replogv1AppSpec.DriverCert = source.DriverCert
-	replogv1AppSpec.Program = optionalProgram(source.Program)
 	replogv1AppSpec.Queue = source.Queue
 	replogv1AppSpec.MinExecutors = encodeInt32(source.MinExecutors)
 	replogv1AppSpec.Require = encodeLabels(source.Require)
@@ -1096,16 +1094,6 @@ func pReplogv1ProcessCommandToModelCommand(source *v1.ProcessCommand) model.Comm
 		modelCommand.Dir = (*source).Dir
 	}
 	return modelCommand
-}
-
-func pReplogv1ProgramToModelProgram(source *v1.Program) model.Program {
-	var modelProgram model.Program
-	if source != nil {
-		modelProgram.SHA256 = (*source).Sha256
-		modelProgram.Bytes = (*source).Bytes
-		modelProgram.Path = (*source).Path
-	}
-	return modelProgram
 }
 
 func pReplogv1QueueToModelQueue(source *v1.Queue) model.Queue {

@@ -41,7 +41,6 @@ type Converter interface {
 
 	// goverter:map Attempt DriverAttempt
 	// goverter:map Command | optionalCommand
-	// goverter:map Program | optionalProgram
 	SpecToProto(model.AppSpec) *replogv1.AppSpec
 	// goverter:map DriverAttempt Attempt
 	// goverter:ignore Artifacts

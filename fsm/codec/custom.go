@@ -47,14 +47,6 @@ func optionalCommand(c model.Command) *replogv1.ProcessCommand {
 	return &replogv1.ProcessCommand{Argv: c.Argv, Env: c.Env, Dir: c.Dir}
 }
 
-// optionalProgram omits an unset program, like optionalCommand.
-func optionalProgram(p model.Program) *replogv1.Program {
-	if !p.Set() {
-		return nil
-	}
-	return &replogv1.Program{Sha256: p.SHA256, Bytes: p.Bytes, Path: p.Path}
-}
-
 // ProfileToProto converts an executor profile.
 func ProfileToProto(p model.Profile) *replogv1.Profile {
 	resources := sortedList(p.Resources, func(name string, n int) *replogv1.ResourceAmount {

@@ -113,9 +113,6 @@ type Converters interface {
 	// goverter:map TargetExecutors Target
 	// goverter:map Spec AppSpecView
 	AppViewFromProto(*pb.AppView) model.AppView
-	// goverter:map Program ProgramSha256
-	AppSpecViewToProto(model.AppSpecView) *pb.AppSpecView
-	// goverter:map ProgramSha256 Program
 	// goverter:map Require | viewLabels
 	// goverter:map Prefer | viewLabels
 	AppSpecViewFromProto(*pb.AppSpecView) model.AppSpecView
@@ -237,7 +234,7 @@ type Converters interface {
 	DriverExecutorToProto(model.DriverExecutor) *pb.DriverExecutor
 	DriverExecutorFromProto(*pb.DriverExecutor) model.DriverExecutor
 
-	// Executor sessions and content.
+	// Executor sessions.
 
 	ExecutorUpToProto(model.ExecutorUp) *pb.ExecutorUp
 	ExecutorUpFromProto(*pb.ExecutorUp) model.ExecutorUp
@@ -249,12 +246,6 @@ type Converters interface {
 	TaskResultToProto(model.TaskResult) *pb.TaskResult
 	// goverter:map RuntimeUs RuntimeMicro
 	TaskResultFromProto(*pb.TaskResult) model.TaskResult
-	ContentRequestToProto(model.ContentRequest) *pb.ContentRequest
-	ContentRequestFromProto(*pb.ContentRequest) model.ContentRequest
-	ContentChunkToProto(model.ContentChunk) *pb.ContentChunk
-	ContentChunkFromProto(*pb.ContentChunk) model.ContentChunk
-	ContentHeldToProto(model.ContentHeld) *pb.ContentHeld
-	ContentHeldFromProto(*pb.ContentHeld) model.ContentHeld
 }
 
 // goverter applies the encode and decode functions wherever their types occur.

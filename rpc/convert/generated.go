@@ -63,7 +63,6 @@ func AppSpecFromProto(source *v1.AppSpec) model.AppSpec {
 		modelAppSpec.DriverAddr = (*source).DriverAddr
 		modelAppSpec.DriverCert = (*source).DriverCert
 		modelAppSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
-		modelAppSpec.Program = pClusterv1ProgramToModelProgram((*source).Program)
 		modelAppSpec.Queue = (*source).Queue
 		modelAppSpec.MinExecutors = decodeInt((*source).MinExecutors)
 		modelAppSpec.Require = (*source).Require
@@ -102,7 +101,6 @@ func AppSpecToProto(source model.AppSpec) *v1.AppSpec {
 	clusterv1AppSpec.DriverAddr = source.DriverAddr
 	clusterv1AppSpec.Disconnect = string(source.Disconnect)
 	clusterv1AppSpec.DriverCert = source.DriverCert
-	clusterv1AppSpec.Program = modelProgramToPClusterv1Program(source.Program)
 	clusterv1AppSpec.Queue = source.Queue
 	clusterv1AppSpec.MinExecutors = encodeInt(source.MinExecutors)
 	clusterv1AppSpec.Require = source.Require
@@ -130,30 +128,10 @@ func AppSpecViewFromProto(source *v1.AppSpecView) model.AppSpecView {
 		modelAppSpecView.Prefer = viewLabels((*source).Prefer)
 		modelAppSpecView.Driver = model.DriverID((*source).Driver)
 		modelAppSpecView.MaxRuntimeMs = (*source).MaxRuntimeMs
-		modelAppSpecView.Program = (*source).ProgramSha256
-		modelAppSpecView.ProgramBytes = (*source).ProgramBytes
-		modelAppSpecView.ProgramPath = (*source).ProgramPath
 		modelAppSpecView.DriverAddr = (*source).DriverAddr
 		modelAppSpecView.UIURL = (*source).UiUrl
 	}
 	return modelAppSpecView
-}
-
-func AppSpecViewToProto(source model.AppSpecView) *v1.AppSpecView {
-	var clusterv1AppSpecView v1.AppSpecView
-	clusterv1AppSpecView.Disconnect = source.Disconnect
-	clusterv1AppSpecView.Queue = source.Queue
-	clusterv1AppSpecView.MinExecutors = encodeInt(source.MinExecutors)
-	clusterv1AppSpecView.Require = source.Require
-	clusterv1AppSpecView.Prefer = source.Prefer
-	clusterv1AppSpecView.Driver = string(source.Driver)
-	clusterv1AppSpecView.MaxRuntimeMs = source.MaxRuntimeMs
-	clusterv1AppSpecView.ProgramSha256 = source.Program
-	clusterv1AppSpecView.ProgramBytes = source.ProgramBytes
-	clusterv1AppSpecView.ProgramPath = source.ProgramPath
-	clusterv1AppSpecView.DriverAddr = source.DriverAddr
-	clusterv1AppSpecView.UiUrl = source.UIURL
-	return &clusterv1AppSpecView
 }
 
 func AppViewFromProto(source *v1.AppView) model.AppView {
@@ -236,7 +214,7 @@ func AppViewToProto(source model.AppView) *v1.AppView {
 		}
 	}
 	clusterv1AppView.ChangeIndex = source.ChangeIndex
-	clusterv1AppView.Spec = AppSpecViewToProto(source.AppSpecView)
+	clusterv1AppView.Spec = modelAppSpecViewToPClusterv1AppSpecView(source.AppSpecView)
 	if source.EndedExecutors != nil {
 		clusterv1AppView.EndedExecutors = make(map[string]int64, len(source.EndedExecutors))
 		for key, value := range source.EndedExecutors {
@@ -478,60 +456,6 @@ func ClusterViewToProto(source model.ClusterView) *v1.ClusterView {
 	clusterv1ClusterView.FeatureLevel = source.FeatureLevel
 	clusterv1ClusterView.MaxFeatureLevel = source.MaxFeatureLevel
 	return &clusterv1ClusterView
-}
-
-func ContentChunkFromProto(source *v1.ContentChunk) model.ContentChunk {
-	var modelContentChunk model.ContentChunk
-	if source != nil {
-		modelContentChunk.Bytes = (*source).Bytes
-		modelContentChunk.Data = (*source).Data
-	}
-	return modelContentChunk
-}
-
-func ContentChunkToProto(source model.ContentChunk) *v1.ContentChunk {
-	var clusterv1ContentChunk v1.ContentChunk
-	clusterv1ContentChunk.Bytes = source.Bytes
-	clusterv1ContentChunk.Data = source.Data
-	return &clusterv1ContentChunk
-}
-
-func ContentHeldFromProto(source *v1.ContentHeld) model.ContentHeld {
-	var modelContentHeld model.ContentHeld
-	if source != nil {
-		modelContentHeld.Executor = ExecutorRefFromProto((*source).Executor)
-		modelContentHeld.Secret = model.Secret((*source).Secret)
-		modelContentHeld.SHA256 = (*source).Sha256
-	}
-	return modelContentHeld
-}
-
-func ContentHeldToProto(source model.ContentHeld) *v1.ContentHeld {
-	var clusterv1ContentHeld v1.ContentHeld
-	clusterv1ContentHeld.Executor = ExecutorRefToProto(source.Executor)
-	clusterv1ContentHeld.Secret = encodeSecret(source.Secret)
-	clusterv1ContentHeld.Sha256 = source.SHA256
-	return &clusterv1ContentHeld
-}
-
-func ContentRequestFromProto(source *v1.ContentRequest) model.ContentRequest {
-	var modelContentRequest model.ContentRequest
-	if source != nil {
-		modelContentRequest.Executor = ExecutorRefFromProto((*source).Executor)
-		modelContentRequest.Secret = model.Secret((*source).Secret)
-		modelContentRequest.SHA256 = (*source).Sha256
-		modelContentRequest.Offset = (*source).Offset
-	}
-	return modelContentRequest
-}
-
-func ContentRequestToProto(source model.ContentRequest) *v1.ContentRequest {
-	var clusterv1ContentRequest v1.ContentRequest
-	clusterv1ContentRequest.Executor = ExecutorRefToProto(source.Executor)
-	clusterv1ContentRequest.Secret = encodeSecret(source.Secret)
-	clusterv1ContentRequest.Sha256 = source.SHA256
-	clusterv1ContentRequest.Offset = source.Offset
-	return &clusterv1ContentRequest
 }
 
 func DrainAckFromProto(source *v1.DrainAck) model.DrainAck {
@@ -986,8 +910,6 @@ func ExecTaskFromProto(source *v1.ExecTask) model.ExecTask {
 	if source != nil {
 		modelExecTask.ID = model.TaskID((*source).Id)
 		modelExecTask.Attempt = decodeInt((*source).Attempt)
-		modelExecTask.Function = (*source).Function
-		modelExecTask.Argument = (*source).Argument
 		if (*source).Argv != nil {
 			modelExecTask.Argv = make([]string, len((*source).Argv))
 			for i := 0; i < len((*source).Argv); i++ {
@@ -1042,8 +964,6 @@ func ExecTaskToProto(source model.ExecTask) *v1.ExecTask {
 			clusterv1ExecTask.Files[k] = modelFileToPClusterv1File(source.Files[k])
 		}
 	}
-	clusterv1ExecTask.Function = source.Function
-	clusterv1ExecTask.Argument = source.Argument
 	if source.Return != nil {
 		clusterv1ExecTask.Return = make([][]uint8, len(source.Return))
 		for l := 0; l < len(source.Return); l++ {
@@ -1171,10 +1091,6 @@ func ExecutorUpFromProto(source *v1.ExecutorUp) model.ExecutorUp {
 			}
 		}
 		modelExecutorUp.Chunk = pClusterv1OutputChunkToPModelOutputChunk((*source).Chunk)
-		if (*source).Lingering != nil {
-			xint := decodeInt(*(*source).Lingering)
-			modelExecutorUp.Lingering = &xint
-		}
 	}
 	return modelExecutorUp
 }
@@ -1190,10 +1106,6 @@ func ExecutorUpToProto(source model.ExecutorUp) *v1.ExecutorUp {
 		}
 	}
 	clusterv1ExecutorUp.Chunk = pModelOutputChunkToPClusterv1OutputChunk(source.Chunk)
-	if source.Lingering != nil {
-		xint64 := encodeInt(*source.Lingering)
-		clusterv1ExecutorUp.Lingering = &xint64
-	}
 	return &clusterv1ExecutorUp
 }
 
@@ -1986,7 +1898,6 @@ func TaskResultFromProto(source *v1.TaskResult) model.TaskResult {
 		modelTaskResult.StderrBytes = (*source).StderrBytes
 		modelTaskResult.RuntimeMicro = (*source).RuntimeUs
 		modelTaskResult.Executor = decodeExecutorID((*source).Executor)
-		modelTaskResult.Value = (*source).Value
 		modelTaskResult.ArchiveBytes = (*source).ArchiveBytes
 	}
 	return modelTaskResult
@@ -2006,7 +1917,6 @@ func TaskResultToProto(source model.TaskResult) *v1.TaskResult {
 	clusterv1TaskResult.StderrBytes = source.StderrBytes
 	clusterv1TaskResult.RuntimeUs = source.RuntimeMicro
 	clusterv1TaskResult.Executor = encodeExecutorID(source.Executor)
-	clusterv1TaskResult.Value = source.Value
 	clusterv1TaskResult.ArchiveBytes = source.ArchiveBytes
 	return &clusterv1TaskResult
 }
@@ -2495,6 +2405,20 @@ func modelAlarmViewToPClusterv1AlarmView(source model.AlarmView) *v1.AlarmView {
 	return &clusterv1AlarmView
 }
 
+func modelAppSpecViewToPClusterv1AppSpecView(source model.AppSpecView) *v1.AppSpecView {
+	var clusterv1AppSpecView v1.AppSpecView
+	clusterv1AppSpecView.Disconnect = source.Disconnect
+	clusterv1AppSpecView.Queue = source.Queue
+	clusterv1AppSpecView.MinExecutors = encodeInt(source.MinExecutors)
+	clusterv1AppSpecView.Require = source.Require
+	clusterv1AppSpecView.Prefer = source.Prefer
+	clusterv1AppSpecView.Driver = string(source.Driver)
+	clusterv1AppSpecView.MaxRuntimeMs = source.MaxRuntimeMs
+	clusterv1AppSpecView.DriverAddr = source.DriverAddr
+	clusterv1AppSpecView.UiUrl = source.UIURL
+	return &clusterv1AppSpecView
+}
+
 func modelArtifactToPClusterv1Artifact(source model.Artifact) *v1.Artifact {
 	var clusterv1Artifact v1.Artifact
 	clusterv1Artifact.Url = source.URL
@@ -2603,14 +2527,6 @@ func modelProfileToPClusterv1Profile(source model.Profile) *v1.Profile {
 	return &clusterv1Profile
 }
 
-func modelProgramToPClusterv1Program(source model.Program) *v1.Program {
-	var clusterv1Program v1.Program
-	clusterv1Program.Sha256 = source.SHA256
-	clusterv1Program.Bytes = source.Bytes
-	clusterv1Program.Path = source.Path
-	return &clusterv1Program
-}
-
 func modelQueueToPClusterv1Queue(source model.Queue) *v1.Queue {
 	var clusterv1Queue v1.Queue
 	clusterv1Queue.Name = source.Name
@@ -2693,7 +2609,6 @@ func pClusterv1ExecutorHelloToPModelExecutorHello(source *v1.ExecutorHello) *mod
 			}
 		}
 		modelExecutorHello.MaxTasks = decodeInt((*source).MaxTasks)
-		modelExecutorHello.SupportsRecall = (*source).SupportsRecall
 		pModelExecutorHello = &modelExecutorHello
 	}
 	return pModelExecutorHello
@@ -2860,16 +2775,6 @@ func pClusterv1ProfileToModelProfile(source *v1.Profile) model.Profile {
 	return modelProfile
 }
 
-func pClusterv1ProgramToModelProgram(source *v1.Program) model.Program {
-	var modelProgram model.Program
-	if source != nil {
-		modelProgram.SHA256 = (*source).Sha256
-		modelProgram.Bytes = (*source).Bytes
-		modelProgram.Path = (*source).Path
-	}
-	return modelProgram
-}
-
 func pClusterv1QueueToModelQueue(source *v1.Queue) model.Queue {
 	var modelQueue model.Queue
 	if source != nil {
@@ -2931,7 +2836,6 @@ func pModelExecutorHelloToPClusterv1ExecutorHello(source *model.ExecutorHello) *
 			}
 		}
 		clusterv1ExecutorHello.MaxTasks = encodeInt((*source).MaxTasks)
-		clusterv1ExecutorHello.SupportsRecall = (*source).SupportsRecall
 		pClusterv1ExecutorHello = &clusterv1ExecutorHello
 	}
 	return pClusterv1ExecutorHello

@@ -4,7 +4,6 @@ package fetch
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -21,17 +20,6 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
-
-// Artifact is like Program for a driver's artifact, which comes from an HTTP or file URL.
-func (c *Cache) Artifact(ctx context.Context, a model.Artifact, fetching func()) (path string, release func(), err error) {
-	return c.get(ctx, content{name: "artifact " + a.Name, sha256: a.SHA256, source: a.URL, timeout: ArtifactTimeout, timeoutErr: ErrArtifactTimeout, download: func(ctx context.Context, part *os.File, f *transfer) (string, error) {
-		d := &download{cache: c, artifact: a, part: part, transfer: f, hash: sha256.New()}
-		if err := d.run(ctx); err != nil {
-			return "", fmt.Errorf("download from %s: %w", model.RedactURL(a.URL), err)
-		}
-		return model.RedactURL(a.URL), nil
-	}}, fetching)
-}
 
 // SetDialer routes artifact downloads through dial, for simulated networks. It must be called before
 // the cache is used.

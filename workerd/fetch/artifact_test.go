@@ -64,7 +64,7 @@ func TestArtifact_SharedDownload(t *testing.T) {
 		asked.Add(1)
 		_, _ = w.Write(data)
 	})
-	c := testCache(t, 64<<20, nil)
+	c := testCache(t, 64<<20)
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {
@@ -84,7 +84,7 @@ func TestArtifact_SharedDownload(t *testing.T) {
 
 func TestArtifact_DigestMismatch(t *testing.T) {
 	url := startServer(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("another")) })
-	c := testCache(t, 64<<20, nil)
+	c := testCache(t, 64<<20)
 	_, err := fetchArtifact(t, c, artifactAt(url, []byte("wanted")))
 	if !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), "digest") || len(c.files(t)) != 0 {
 		t.Errorf("%v; kept %v", err, c.files(t))
@@ -93,7 +93,7 @@ func TestArtifact_DigestMismatch(t *testing.T) {
 
 func TestArtifact_NotFound(t *testing.T) {
 	url := startServer(t, http.NotFound)
-	_, err := fetchArtifact(t, testCache(t, 64<<20, nil), artifactAt(url, nil))
+	_, err := fetchArtifact(t, testCache(t, 64<<20), artifactAt(url, nil))
 	if !errors.Is(err, model.ErrNotFound) || !strings.Contains(err.Error(), url) {
 		t.Errorf("got %v", err)
 	}
@@ -116,7 +116,7 @@ func TestArtifact_ResumesWithRange(t *testing.T) {
 			http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(data))
 		}
 	})
-	got, err := fetchArtifact(t, testCache(t, 64<<20, nil), artifactAt(url, data))
+	got, err := fetchArtifact(t, testCache(t, 64<<20), artifactAt(url, data))
 	if err != nil || !bytes.Equal(got, data) {
 		t.Fatalf("%d bytes, %v", len(got), err)
 	}
@@ -136,7 +136,7 @@ func TestArtifact_RestartsWithoutRangeSupport(t *testing.T) {
 		}
 		_, _ = w.Write(data) // ignore the Range header
 	})
-	if got, err := fetchArtifact(t, testCache(t, 64<<20, nil), artifactAt(url, data)); err != nil || !bytes.Equal(got, data) {
+	if got, err := fetchArtifact(t, testCache(t, 64<<20), artifactAt(url, data)); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
 }
@@ -153,7 +153,7 @@ func TestArtifact_ExceedsCacheSize(t *testing.T) {
 			_, _ = w.Write(data)
 		},
 	} {
-		c := testCache(t, 100_000, nil)
+		c := testCache(t, 100_000)
 		if _, err := fetchArtifact(t, c, artifactAt(startServer(t, h), data)); !errors.Is(err, model.ErrTooLarge) || len(c.files(t)) != 0 {
 			t.Errorf("%s: %v; kept %v", name, err, c.files(t))
 		}
@@ -166,7 +166,7 @@ func TestArtifact_FileURL(t *testing.T) {
 	if err := os.WriteFile(path, data, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := testCache(t, 64<<20, nil)
+	c := testCache(t, 64<<20)
 	if got, err := fetchArtifact(t, c, artifactAt("file://"+path, data)); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("%q, %v", got, err)
 	}
@@ -185,7 +185,7 @@ func TestArtifact_HashesEncodedBytes(t *testing.T) {
 		w.Header().Set("Content-Encoding", "gzip")
 		_, _ = w.Write(packed.Bytes())
 	}
-	got, err := fetchArtifact(t, testCache(t, 1<<20, nil), artifactAt(startServer(t, serve), packed.Bytes()))
+	got, err := fetchArtifact(t, testCache(t, 1<<20), artifactAt(startServer(t, serve), packed.Bytes()))
 	if err != nil || !bytes.Equal(got, packed.Bytes()) {
 		t.Errorf("got %q, %v, want %q", got, err, packed.Bytes())
 	}
@@ -214,7 +214,7 @@ func TestArtifact_RedactsQuery(t *testing.T) {
 		}
 	})
 	var log bytes.Buffer
-	c := testCache(t, 1<<20, nil)
+	c := testCache(t, 1<<20)
 	c.log = hclog.New(&hclog.LoggerOptions{Output: &log, Level: hclog.Trace})
 	for _, bad := range []string{url + "/gone", url + "/%zz", "file:///not/there"} {
 		if _, err := fetchArtifact(t, c, artifactAt(bad+"?sig=sesame", data)); err == nil || strings.Contains(err.Error(), "sesame") {
@@ -255,7 +255,7 @@ func slowCache(t *testing.T, pieces [][]byte, size int, pause time.Duration) (c 
 	})}
 	go func() { _ = s.Serve(l) }()
 	t.Cleanup(func() { _ = s.Close() })
-	c = testCache(t, 64<<20, nil)
+	c = testCache(t, 64<<20)
 	c.SetDialer(network.Host("worker").Dial)
 	return c, "http://files/job"
 }

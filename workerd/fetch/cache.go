@@ -3,7 +3,6 @@
 package fetch
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -23,7 +22,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -31,8 +29,6 @@ import (
 const ArtifactTimeout = model.MaxFetchMs * time.Millisecond
 
 const (
-	// programFetchTimeout bounds the download of a program, which may outlast several launches.
-	programFetchTimeout = 10 * time.Minute
 	// stallTimeout is how long a download may go without receiving data.
 	stallTimeout = 10 * time.Second
 	backoffFirst = 20 * time.Millisecond
@@ -44,18 +40,15 @@ const (
 
 var errClosed = errors.New("the worker has stopped")
 
-// Cache stores programs and artifacts by SHA-256 digest. A file gets its final name only
+// Cache stores artifacts by SHA-256 digest. A file gets its final name only
 // after it is complete and verified. Concurrent requests for a digest share one transfer. Files
 // survive restarts, and unused ones are evicted in LRU order. Safe for concurrent use.
 type Cache struct {
 	dir       string
 	budget    int64
 	log       hclog.Logger
-	read      Source
-	http      *http.Client // for artifacts
+	http      *http.Client
 	openLocal func(path string) (*os.File, error)
-	// inUse reports whether any process is executing a file.
-	inUse func(fs.FileInfo) (bool, error)
 	// verifying lets concurrent launches share one digest check, by digest.
 	verifying singleflight.Group
 
@@ -69,24 +62,24 @@ type Cache struct {
 
 // Open opens a cache of budget bytes in dir, creating it if necessary, and removes
 // incomplete downloads. openLocal opens the local paths named in launch requests.
-func Open(dir string, budget int64, log hclog.Logger, read Source, openLocal func(path string) (*os.File, error)) (*Cache, error) {
+func Open(dir string, budget int64, log hclog.Logger, openLocal func(path string) (*os.File, error)) (*Cache, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("create program cache: %w", err)
+		return nil, fmt.Errorf("create download cache: %w", err)
 	}
 	if err := os.Chmod(dir, 0o700); err != nil { //nolint:gosec // a directory needs x
-		return nil, fmt.Errorf("program cache: %w", err)
+		return nil, fmt.Errorf("download cache: %w", err)
 	}
 	parts, err := filepath.Glob(filepath.Join(dir, "*"+partSuffix))
 	if err != nil {
-		return nil, fmt.Errorf("program cache: %w", err)
+		return nil, fmt.Errorf("download cache: %w", err)
 	}
 	for _, p := range parts {
 		if err := os.Remove(p); err != nil {
-			return nil, fmt.Errorf("program cache: %w", err)
+			return nil, fmt.Errorf("download cache: %w", err)
 		}
 	}
 	c := &Cache{
-		dir: dir, budget: budget, log: log, read: read, openLocal: openLocal, inUse: isExecuting,
+		dir: dir, budget: budget, log: log, openLocal: openLocal,
 		http:      &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}},
 		transfers: make(map[string]*transfer), pins: make(map[string]int),
 	}
@@ -108,41 +101,30 @@ func (c *Cache) Close() {
 	select {
 	case <-done:
 	case <-time.After(closeWait):
-		c.log.Warn("a copy of a local program or artifact is blocked; check for a hung mount")
+		c.log.Warn("a copy of a local artifact is blocked; check for a hung mount")
 	}
 }
 
-// content describes a file to fetch.
-type content struct {
-	name       string // in messages
-	sha256     string
-	source     string            // identifies the origin; may contain credentials, so never log it
-	requester  model.ExecutorRef // executor whose secret authenticates the request, if any
-	bytes      int64             // 0 if unknown
-	timeout    time.Duration     // 0 means programFetchTimeout
-	timeoutErr error             // nil means context.DeadlineExceeded
-	// download writes the file, verifies its digest and returns its origin for logging.
-	download func(ctx context.Context, part *os.File, f *transfer) (from string, err error)
-}
-
-// get implements Program and Artifact.
-func (c *Cache) get(ctx context.Context, p content, fetching func()) (path string, release func(), err error) {
-	path = filepath.Join(c.dir, p.sha256)
+// Artifact blocks until a is cached and returns its path. The file is pinned until release is called.
+// fetching is called once on a cache miss. Canceling ctx stops the wait, but the transfer continues
+// unless it blocks a launch with another URL.
+func (c *Cache) Artifact(ctx context.Context, a model.Artifact, fetching func()) (path string, release func(), err error) {
+	path = filepath.Join(c.dir, a.SHA256)
 	for missed := false; ; {
-		pending, err := c.acquire(p) //nolint:contextcheck // the transfer is shared with other launches
+		pending, err := c.acquire(a) //nolint:contextcheck // the transfer is shared with other launches
 		if err != nil {
-			return "", nil, fmt.Errorf("%s: %w", p.name, err)
+			return "", nil, fmt.Errorf("artifact %s: %w", a.Name, err)
 		}
 		if pending == nil {
 			if !missed { // otherwise the download has just verified it
-				_, err, _ = c.verifying.Do(p.sha256, func() (any, error) { return nil, c.verify(p.sha256) })
+				_, err, _ = c.verifying.Do(a.SHA256, func() (any, error) { return nil, c.verify(a.SHA256) })
 			}
 			if err == nil {
-				return path, sync.OnceFunc(func() { c.unpin(p.sha256) }), nil
+				return path, sync.OnceFunc(func() { c.unpin(a.SHA256) }), nil
 			}
-			c.unpin(p.sha256)
+			c.unpin(a.SHA256)
 			if !errors.Is(err, fs.ErrNotExist) {
-				return "", nil, fmt.Errorf("%s: verify the cached copy: %w", p.name, err)
+				return "", nil, fmt.Errorf("artifact %s: verify the cached copy: %w", a.Name, err)
 			}
 			continue
 		}
@@ -150,7 +132,7 @@ func (c *Cache) get(ctx context.Context, p content, fetching func()) (path strin
 			missed = true
 			fetching()
 		}
-		if err := c.await(ctx, p, pending); err != nil {
+		if err := c.await(ctx, a, pending); err != nil {
 			return "", nil, err
 		}
 	}
@@ -181,48 +163,48 @@ func (c *Cache) verify(digest string) error {
 
 // acquire pins the file and returns nil if it is cached. Otherwise it joins or starts a transfer,
 // which the caller must pass to await.
-func (c *Cache) acquire(p content) (*transfer, error) {
-	if err := model.ValidDigest(p.sha256); err != nil { // used as a file name
+func (c *Cache) acquire(a model.Artifact) (*transfer, error) {
+	if err := model.ValidDigest(a.SHA256); err != nil { // used as a file name
 		return nil, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if f := c.transfers[p.sha256]; f != nil {
-		f.countLocked(p, 1)
+	if f := c.transfers[a.SHA256]; f != nil {
+		f.countLocked(a, 1)
 		return f, nil
 	}
-	path := filepath.Join(c.dir, p.sha256)
+	path := filepath.Join(c.dir, a.SHA256)
 	st, err := os.Lstat(path)
 	switch {
-	case err == nil && st.Mode().IsRegular() && (p.bytes == 0 || st.Size() == p.bytes):
+	case err == nil && st.Mode().IsRegular():
 		now := time.Now()
 		if err := os.Chtimes(path, now, now); err != nil {
 			return nil, fmt.Errorf("update access time: %w", err)
 		}
-		c.pins[p.sha256]++
+		c.pins[a.SHA256]++
 		return nil, nil //nolint:nilnil // documented
 	case err == nil:
-		return nil, fmt.Errorf("%w: %s has %d bytes, but the application spec declares %d", model.ErrInvalid, path, st.Size(), p.bytes)
+		return nil, fmt.Errorf("%w: %s is not a regular file; remove it", model.ErrInvalid, path)
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	}
 	if c.ctx.Err() != nil {
 		return nil, errClosed
 	}
-	if err := c.evictLocked(p.bytes); err != nil {
+	if err := c.evictLocked(); err != nil {
 		return nil, err
 	}
 	ctx, end := context.WithCancel(c.ctx)
-	f := &transfer{source: p.source, requester: p.requester, cancel: end, done: make(chan struct{}), own: 1, bytes: p.bytes}
-	c.transfers[p.sha256] = f
+	f := &transfer{source: a.URL, cancel: end, done: make(chan struct{}), own: 1}
+	c.transfers[a.SHA256] = f
 	c.wg.Go(func() {
 		defer end()
-		ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(p.timeout, programFetchTimeout), p.timeoutErr)
+		ctx, cancel := context.WithTimeoutCause(ctx, ArtifactTimeout, ErrArtifactTimeout)
 		defer cancel()
-		err := c.fill(ctx, p, f)
+		err := c.fill(ctx, a, f)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.transfers, p.sha256)
+		delete(c.transfers, a.SHA256)
 		f.err = err
 		close(f.done)
 	})
@@ -237,10 +219,10 @@ func (c *Cache) unpin(digest string) {
 	}
 }
 
-// fill downloads p to a temporary file and renames it into the cache.
-func (c *Cache) fill(ctx context.Context, p content, f *transfer) (err error) {
+// fill downloads a to a temporary file and renames it into the cache.
+func (c *Cache) fill(ctx context.Context, a model.Artifact, f *transfer) (err error) {
 	began := time.Now()
-	part, err := os.CreateTemp(c.dir, p.sha256+".*"+partSuffix)
+	part, err := os.CreateTemp(c.dir, a.SHA256+".*"+partSuffix)
 	if err != nil {
 		return fmt.Errorf("create cache file: %w", err)
 	}
@@ -250,24 +232,25 @@ func (c *Cache) fill(ctx context.Context, p content, f *transfer) (err error) {
 			_ = os.Remove(part.Name()) // Open removes any leftovers
 		}
 	}()
-	from, err := p.download(ctx, part, f)
-	if err != nil {
-		return err
+	d := &download{cache: c, artifact: a, part: part, transfer: f, hash: sha256.New()}
+	from := model.RedactURL(a.URL)
+	if err := d.run(ctx); err != nil {
+		return fmt.Errorf("download from %s: %w", from, err)
 	}
 	st, err := part.Stat()
 	if err != nil {
 		return diskError(err)
 	}
-	if err := errors.Join(part.Chmod(0o700), part.Sync()); err != nil { //nolint:gosec // programs must be executable
+	if err := part.Sync(); err != nil {
 		return diskError(err)
 	}
-	if err := os.Rename(part.Name(), filepath.Join(c.dir, p.sha256)); err != nil {
+	if err := os.Rename(part.Name(), filepath.Join(c.dir, a.SHA256)); err != nil {
 		return diskError(err)
 	}
 	if err := syncDir(c.dir); err != nil {
 		return diskError(err)
 	}
-	c.log.Info("program downloaded", "program", p.name, "bytes", st.Size(), "from", from, "took", time.Since(began).Round(time.Millisecond))
+	c.log.Info("artifact downloaded", "artifact", a.Name, "bytes", st.Size(), "from", from, "took", time.Since(began).Round(time.Millisecond))
 	return nil
 }
 
@@ -287,17 +270,14 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// evictLocked evicts the least recently used files until need more bytes fit in the budget.
-func (c *Cache) evictLocked(need int64) error {
-	if need > c.budget {
-		return fmt.Errorf("%w: %d bytes exceeds the worker's cache size of %d", model.ErrTooLarge, need, c.budget)
-	}
+// evictLocked evicts the least recently used files until the rest and all transfers fit in the budget.
+func (c *Cache) evictLocked() error {
 	entries, err := os.ReadDir(c.dir)
 	if err != nil {
-		return fmt.Errorf("list programs: %w", err)
+		return fmt.Errorf("list download cache: %w", err)
 	}
 	var files []fs.FileInfo
-	used := need
+	var used int64
 	for _, f := range c.transfers {
 		used += f.size()
 	}
@@ -318,40 +298,22 @@ func (c *Cache) evictLocked(need int64) error {
 			continue
 		}
 		path := filepath.Join(c.dir, info.Name())
-		if busy, err := c.inUse(info); err != nil || busy {
-			continue
-		}
 		if err := os.Remove(path); err != nil {
-			return fmt.Errorf("evict cached program: %w", err)
+			return fmt.Errorf("evict cached artifact: %w", err)
 		}
 		used -= info.Size()
-		c.log.Info("evicted unused program", "sha256", info.Name(), "bytes", info.Size())
+		c.log.Info("evicted unused artifact", "sha256", info.Name(), "bytes", info.Size())
 	}
 	if used > c.budget {
-		return fmt.Errorf("%w: programs in use fill the worker's cache of %d bytes", model.ErrTooLarge, c.budget)
+		return fmt.Errorf("%w: artifacts in use fill the worker's cache of %d bytes", model.ErrTooLarge, c.budget)
 	}
 	return nil
 }
 
-// isExecuting reports whether any process is executing file. Only root can inspect other users'
-// processes, but only a root worker runs programs as another user.
-func isExecuting(file fs.FileInfo) (bool, error) {
-	pids, err := proc.PIDs()
-	if err != nil {
-		return false, err
-	}
-	for _, pid := range pids {
-		if st, err := proc.Executable(pid); err == nil && os.SameFile(st, file) {
-			return true, nil
-		}
-	}
-	return false, nil
-}
-
 // reserve raises the space reserved for a transfer to bytes, evicting files if necessary.
 func (c *Cache) reserve(f *transfer, bytes int64) error {
-	if bytes > model.MaxProgramBytes {
-		return fmt.Errorf("%w: %d bytes exceeds the limit of %d", model.ErrTooLarge, bytes, int64(model.MaxProgramBytes))
+	if bytes > model.MaxArtifactBytes {
+		return fmt.Errorf("%w: %d bytes exceeds the limit of %d", model.ErrTooLarge, bytes, int64(model.MaxArtifactBytes))
 	}
 	if bytes > c.budget {
 		return fmt.Errorf("%w: %d bytes exceeds the worker's cache size of %d", model.ErrTooLarge, bytes, c.budget)
@@ -361,7 +323,7 @@ func (c *Cache) reserve(f *transfer, bytes int64) error {
 	f.mu.Lock()
 	f.bytes = max(f.bytes, bytes)
 	f.mu.Unlock()
-	return c.evictLocked(0)
+	return c.evictLocked()
 }
 
 // Progress returns the received and expected bytes of a transfer in flight. Unknown values are 0.

@@ -17,19 +17,11 @@ import (
 	"github.com/hearthd/hearth/workerd/reconcile"
 )
 
-// twoDrivers returns launch requests for two applications that share a program.
-func twoDrivers() (first, second *model.LaunchRequest, data []byte) {
-	first, data = programOf("one program")
-	second, _ = programOf("one program")
-	second.Ref.App, second.Spec.DriverAddr = "app-20261130061500-0099", "d:2"
-	return first, second, data
-}
-
-// waitFor requests a program in the background. It must run in a synctest bubble.
-func waitFor(ctx context.Context, c *Cache, o *model.LaunchRequest) <-chan error {
+// waitFor requests an artifact in the background. It must run in a synctest bubble.
+func waitFor(ctx context.Context, c *Cache, a model.Artifact) <-chan error {
 	done := make(chan error, 1)
 	go func() {
-		_, release, err := c.Program(ctx, o, func() {})
+		_, release, err := c.Artifact(ctx, a, func() {})
 		if err == nil {
 			release()
 		}
@@ -39,32 +31,19 @@ func waitFor(ctx context.Context, c *Cache, o *model.LaunchRequest) <-chan error
 	return done
 }
 
-func TestTransfer_FallsBackToOwnDriver(t *testing.T) {
-	bad, other, data := twoDrivers()
-	sibling := *bad
-	sibling.Ref.Executor++
-	for name, tc := range map[string]struct {
-		waiter      *model.LaunchRequest
-		fault, want error
-	}{
-		"another application":           {other, model.ErrInvalid, nil},
-		"another executor was rejected": {&sibling, model.ErrEnded, nil},
-		"a bad driver is not retried":   {&sibling, model.ErrInvalid, model.ErrInvalid},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			c := testCache(t, 1<<20, func(_ context.Context, o *model.LaunchRequest, _ int64, write func([]byte) error) error {
-				if o == bad {
-					time.Sleep(time.Second)
-					return tc.fault
-				}
-				return write(data)
-			})
-			first, second := waitFor(t.Context(), c, bad), waitFor(t.Context(), c, tc.waiter)
-			if a, b := <-first, <-second; !errors.Is(a, tc.fault) || !errors.Is(b, tc.want) {
-				t.Errorf("%s: got %v and %v, want %v and %v", name, a, b, tc.fault, tc.want)
-			}
+func TestTransfer_SharesFailureOfSameURL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, reads := artifactAt("http://files/job", []byte("wanted")), 0
+		c := servedCache(t, 1<<20, func(*http.Request) ([]byte, error) {
+			reads++
+			time.Sleep(time.Second)
+			return []byte("another"), nil
 		})
-	}
+		first, second := waitFor(t.Context(), c, a), waitFor(t.Context(), c, a)
+		if x, y := <-first, <-second; !errors.Is(x, model.ErrInvalid) || !errors.Is(y, model.ErrInvalid) || reads != 1 {
+			t.Errorf("got %v and %v after %d requests, want ErrInvalid for both after one", x, y, reads)
+		}
+	})
 }
 
 func TestTransfer_FallsBackToOwnURL(t *testing.T) {
@@ -77,7 +56,7 @@ func TestTransfer_FallsBackToOwnURL(t *testing.T) {
 		}
 		_, _ = w.Write(data)
 	})
-	c := testCache(t, 1<<20, nil)
+	c := testCache(t, 1<<20)
 	failed := make(chan error)
 	go func() {
 		_, _, err := c.Artifact(t.Context(), artifactAt(url+"?expired", data), func() { close(first) })
@@ -99,26 +78,23 @@ func TestTransfer_YieldsWhenAbandoned(t *testing.T) {
 		Took  time.Duration
 	}
 	for name, tc := range map[string]struct {
-		leaves       error // why the first launch stops waiting
-		early, again bool  // it stops before the second arrives; it is relaunched
-		want         outcome
+		leaves error // why the first launch stops waiting
+		early  bool  // it stops before the second arrives
+		want   outcome
 	}{
-		"still awaited":            {want: outcome{1, time.Minute}},
-		"killed before":            {leaves: reconcile.ErrKilledDuringFetch, early: true, want: outcome{2, 0}},
-		"killed afterwards":        {leaves: reconcile.ErrKilledDuringFetch, want: outcome{2, 0}},
-		"timed out and relaunched": {leaves: context.DeadlineExceeded, again: true, want: outcome{1, time.Minute}},
-		"timed out":                {leaves: context.DeadlineExceeded, want: outcome{2, stallTimeout}},
+		"still awaited":     {want: outcome{1, stallTimeout / 2}},
+		"killed before":     {leaves: reconcile.ErrKilledDuringFetch, early: true, want: outcome{2, 0}},
+		"killed afterwards": {leaves: reconcile.ErrKilledDuringFetch, want: outcome{2, 0}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			slow, fast, data := twoDrivers()
+			data := []byte("one artifact")
+			slow, fast := artifactAt("http://slow/job", data), artifactAt("http://fast/job", data)
 			reads, began := 0, time.Now()
-			c := testCache(t, 1<<20, func(ctx context.Context, o *model.LaunchRequest, _ int64, write func([]byte) error) error {
-				if reads++; o == slow {
-					if err := retry.Sleep(ctx, time.Minute); err != nil {
-						return err
-					}
+			c := servedCache(t, 1<<20, func(r *http.Request) ([]byte, error) {
+				if reads++; r.Host == "slow" {
+					return data, retry.Sleep(r.Context(), stallTimeout/2)
 				}
-				return write(data)
+				return data, nil
 			})
 			ctx, leave := context.WithCancelCause(t.Context())
 			defer leave(nil)
@@ -130,10 +106,6 @@ func TestTransfer_YieldsWhenAbandoned(t *testing.T) {
 			second := waitFor(t.Context(), c, fast)
 			if tc.leaves != nil {
 				leave(tc.leaves)
-			}
-			if tc.again {
-				time.Sleep(time.Second)
-				waitFor(t.Context(), c, slow)
 			}
 			err := <-second
 			synctest.Wait()

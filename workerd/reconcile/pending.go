@@ -12,7 +12,7 @@ import (
 // ErrKilledDuringFetch is the start error of an executor that was killed during its download.
 var ErrKilledDuringFetch = errors.New("killed during download")
 
-// pendingFetch is a launch that is waiting for its program or artifacts. That can take an hour, so a
+// pendingFetch is a launch that is waiting for its artifacts. That can take an hour, so a
 // planned restart journals the request and the next worker process repeats it.
 type pendingFetch struct {
 	request *model.LaunchRequest
@@ -25,7 +25,7 @@ type pendingFetch struct {
 }
 
 func needsFetch(o *model.LaunchRequest) bool {
-	return o.Spec.Program.Set() || len(o.Spec.Artifacts) > 0
+	return len(o.Spec.Artifacts) > 0
 }
 
 // Proceed records that ref's downloads are complete and reports whether to start it now.

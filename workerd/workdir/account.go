@@ -22,12 +22,8 @@ import (
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
-const (
-	// TraverseMode lets the account traverse a root-owned directory but not list or modify it.
-	TraverseMode fs.FileMode = 0o711
-	// programMode lets an account's group run a program, and only root change it.
-	programMode fs.FileMode = 0o750
-)
+// TraverseMode lets the account traverse a root-owned directory but not list or modify it.
+const TraverseMode fs.FileMode = 0o711
 
 // Account is the user as which a root worker runs processes (docs/security.md). A nil *Account
 // means the worker's own user. It is immutable.
@@ -164,11 +160,10 @@ func (u *Account) Configure(cmd *exec.Cmd) {
 	}
 }
 
-// Assign makes req run as the account and gives it the executor directory, the scratch directory and
-// access to program, if set. It must be the last preparation step, because the account can then
-// plant symlinks. The parent directory stays owned by root so that neither directory can be
-// replaced.
-func (u *Account) Assign(req *supervisor.StartRequest, program string) error {
+// Assign makes req run as the account and gives it the executor directory and the scratch directory. It
+// must be the last preparation step, because the account can then plant symlinks. The parent directory
+// stays owned by root so that neither directory can be replaced.
+func (u *Account) Assign(req *supervisor.StartRequest) error {
 	if u == nil {
 		return nil
 	}
@@ -178,9 +173,6 @@ func (u *Account) Assign(req *supervisor.StartRequest, program string) error {
 	errs := []error{
 		os.WriteFile(req.Stdout, nil, 0o600), os.WriteFile(req.Stderr, nil, 0o600), // the supervisor would create them as root
 		os.Chmod(app, TraverseMode), os.Lchown(filepath.Join(app, scratchDir), u.UID, u.gid), u.give(dir),
-	}
-	if program != "" {
-		errs = append(errs, os.Lchown(program, 0, u.gid), os.Chmod(program, programMode))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("change file ownership to user %s: %w", u.Name, err)

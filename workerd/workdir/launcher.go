@@ -124,12 +124,6 @@ func (l *Launcher) Prepare(o *model.LaunchRequest, masters []string) (supervisor
 	}, nil
 }
 
-// UseProgram makes req run the application's program instead of the built-in executor.
-func UseProgram(req *supervisor.StartRequest, program string) {
-	req.Argv = []string{program}
-	req.Header = header(req.Argv)
-}
-
 // writeFiles writes the secret and the application's files. It never overwrites a file or writes
 // outside dir.
 func writeFiles(dir string, secret model.Secret, files []model.File) error {

@@ -619,7 +619,6 @@ type AppSpec struct {
 	Disconnect   string                 `protobuf:"bytes,13,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
 	// SHA-256 of the driver's certificate in lower-case hex. Empty for plaintext.
 	DriverCert   string            `protobuf:"bytes,14,opt,name=driver_cert,json=driverCert,proto3" json:"driver_cert,omitempty"`
-	Program      *Program          `protobuf:"bytes,15,opt,name=program,proto3" json:"program,omitempty"`
 	Queue        string            `protobuf:"bytes,16,opt,name=queue,proto3" json:"queue,omitempty"`
 	MinExecutors int64             `protobuf:"varint,17,opt,name=min_executors,json=minExecutors,proto3" json:"min_executors,omitempty"`
 	Require      map[string]string `protobuf:"bytes,18,rep,name=require,proto3" json:"require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -762,13 +761,6 @@ func (x *AppSpec) GetDriverCert() string {
 		return x.DriverCert
 	}
 	return ""
-}
-
-func (x *AppSpec) GetProgram() *Program {
-	if x != nil {
-		return x.Program
-	}
-	return nil
 }
 
 func (x *AppSpec) GetQueue() string {
@@ -977,9 +969,6 @@ type AppSpecView struct {
 	Prefer        map[string]string      `protobuf:"bytes,5,rep,name=prefer,proto3" json:"prefer,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Driver        string                 `protobuf:"bytes,6,opt,name=driver,proto3" json:"driver,omitempty"`
 	MaxRuntimeMs  int64                  `protobuf:"varint,7,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
-	ProgramSha256 string                 `protobuf:"bytes,8,opt,name=program_sha256,json=programSha256,proto3" json:"program_sha256,omitempty"`
-	ProgramBytes  int64                  `protobuf:"varint,9,opt,name=program_bytes,json=programBytes,proto3" json:"program_bytes,omitempty"`
-	ProgramPath   string                 `protobuf:"bytes,10,opt,name=program_path,json=programPath,proto3" json:"program_path,omitempty"`
 	DriverAddr    string                 `protobuf:"bytes,11,opt,name=driver_addr,json=driverAddr,proto3" json:"driver_addr,omitempty"`
 	UiUrl         string                 `protobuf:"bytes,12,opt,name=ui_url,json=uiUrl,proto3" json:"ui_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1063,27 +1052,6 @@ func (x *AppSpecView) GetMaxRuntimeMs() int64 {
 		return x.MaxRuntimeMs
 	}
 	return 0
-}
-
-func (x *AppSpecView) GetProgramSha256() string {
-	if x != nil {
-		return x.ProgramSha256
-	}
-	return ""
-}
-
-func (x *AppSpecView) GetProgramBytes() int64 {
-	if x != nil {
-		return x.ProgramBytes
-	}
-	return 0
-}
-
-func (x *AppSpecView) GetProgramPath() string {
-	if x != nil {
-		return x.ProgramPath
-	}
-	return ""
 }
 
 func (x *AppSpecView) GetDriverAddr() string {
@@ -1171,67 +1139,6 @@ func (x *Artifact) GetExecutable() bool {
 	return false
 }
 
-// The binary that an application's executors run.
-type Program struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Sha256        string                 `protobuf:"bytes,1,opt,name=sha256,proto3" json:"sha256,omitempty"`
-	Bytes         int64                  `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	Path          string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Program) Reset() {
-	*x = Program{}
-	mi := &file_cluster_v1_common_proto_msgTypes[13]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Program) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Program) ProtoMessage() {}
-
-func (x *Program) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[13]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Program.ProtoReflect.Descriptor instead.
-func (*Program) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{13}
-}
-
-func (x *Program) GetSha256() string {
-	if x != nil {
-		return x.Sha256
-	}
-	return ""
-}
-
-func (x *Program) GetBytes() int64 {
-	if x != nil {
-		return x.Bytes
-	}
-	return 0
-}
-
-func (x *Program) GetPath() string {
-	if x != nil {
-		return x.Path
-	}
-	return ""
-}
-
 type LogRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ref           *ExecutorRef           `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
@@ -1244,7 +1151,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_cluster_v1_common_proto_msgTypes[14]
+	mi := &file_cluster_v1_common_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1256,7 +1163,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[14]
+	mi := &file_cluster_v1_common_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1269,7 +1176,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LogRequest) GetRef() *ExecutorRef {
@@ -1312,7 +1219,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_cluster_v1_common_proto_msgTypes[15]
+	mi := &file_cluster_v1_common_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1324,7 +1231,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[15]
+	mi := &file_cluster_v1_common_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1337,7 +1244,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LogChunk) GetOffset() int64 {
@@ -1373,7 +1280,7 @@ type DrainTerms struct {
 
 func (x *DrainTerms) Reset() {
 	*x = DrainTerms{}
-	mi := &file_cluster_v1_common_proto_msgTypes[16]
+	mi := &file_cluster_v1_common_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1385,7 +1292,7 @@ func (x *DrainTerms) String() string {
 func (*DrainTerms) ProtoMessage() {}
 
 func (x *DrainTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[16]
+	mi := &file_cluster_v1_common_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1398,7 +1305,7 @@ func (x *DrainTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainTerms.ProtoReflect.Descriptor instead.
 func (*DrainTerms) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DrainTerms) GetDeadlineMs() int64 {
@@ -1460,7 +1367,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\x92\b\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xdc\a\n" +
 	"\aAppSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -1480,8 +1387,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"disconnect\x18\r \x01(\tR\n" +
 	"disconnect\x12\x1f\n" +
 	"\vdriver_cert\x18\x0e \x01(\tR\n" +
-	"driverCert\x124\n" +
-	"\aprogram\x18\x0f \x01(\v2\x1a.hearth.cluster.v1.ProgramR\aprogram\x12\x14\n" +
+	"driverCert\x12\x14\n" +
 	"\x05queue\x18\x10 \x01(\tR\x05queue\x12#\n" +
 	"\rmin_executors\x18\x11 \x01(\x03R\fminExecutors\x12A\n" +
 	"\arequire\x18\x12 \x03(\v2'.hearth.cluster.v1.AppSpec.RequireEntryR\arequire\x12>\n" +
@@ -1514,7 +1420,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"driver_ref\x18\n" +
 	" \x01(\fR\tdriverRef\x12\x1b\n" +
 	"\tpeer_host\x18\v \x01(\tR\bpeerHost\x12\x1a\n" +
-	"\bsecurity\x18\f \x01(\tR\bsecurity\"\xcf\x04\n" +
+	"\bsecurity\x18\f \x01(\tR\bsecurity\"\xe0\x03\n" +
 	"\vAppSpecView\x12\x1e\n" +
 	"\n" +
 	"disconnect\x18\x01 \x01(\tR\n" +
@@ -1524,11 +1430,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\arequire\x18\x04 \x03(\v2+.hearth.cluster.v1.AppSpecView.RequireEntryR\arequire\x12B\n" +
 	"\x06prefer\x18\x05 \x03(\v2*.hearth.cluster.v1.AppSpecView.PreferEntryR\x06prefer\x12\x16\n" +
 	"\x06driver\x18\x06 \x01(\tR\x06driver\x12$\n" +
-	"\x0emax_runtime_ms\x18\a \x01(\x03R\fmaxRuntimeMs\x12%\n" +
-	"\x0eprogram_sha256\x18\b \x01(\tR\rprogramSha256\x12#\n" +
-	"\rprogram_bytes\x18\t \x01(\x03R\fprogramBytes\x12!\n" +
-	"\fprogram_path\x18\n" +
-	" \x01(\tR\vprogramPath\x12\x1f\n" +
+	"\x0emax_runtime_ms\x18\a \x01(\x03R\fmaxRuntimeMs\x12\x1f\n" +
 	"\vdriver_addr\x18\v \x01(\tR\n" +
 	"driverAddr\x12\x15\n" +
 	"\x06ui_url\x18\f \x01(\tR\x05uiUrl\x1a:\n" +
@@ -1544,11 +1446,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\fR\x04name\x12\x1e\n" +
 	"\n" +
 	"executable\x18\x04 \x01(\bR\n" +
-	"executable\"K\n" +
-	"\aProgram\x12\x16\n" +
-	"\x06sha256\x18\x01 \x01(\tR\x06sha256\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x12\n" +
-	"\x04path\x18\x03 \x01(\tR\x04path\"\x86\x01\n" +
+	"executable\"\x86\x01\n" +
 	"\n" +
 	"LogRequest\x120\n" +
 	"\x03ref\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x12\x16\n" +
@@ -1597,7 +1495,7 @@ func file_cluster_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_cluster_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_cluster_v1_common_proto_goTypes = []any{
 	(ErrorCode)(0),          // 0: hearth.cluster.v1.ErrorCode
 	(*Empty)(nil),           // 1: hearth.cluster.v1.Empty
@@ -1613,35 +1511,33 @@ var file_cluster_v1_common_proto_goTypes = []any{
 	(*SparkSpec)(nil),       // 11: hearth.cluster.v1.SparkSpec
 	(*AppSpecView)(nil),     // 12: hearth.cluster.v1.AppSpecView
 	(*Artifact)(nil),        // 13: hearth.cluster.v1.Artifact
-	(*Program)(nil),         // 14: hearth.cluster.v1.Program
-	(*LogRequest)(nil),      // 15: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),        // 16: hearth.cluster.v1.LogChunk
-	(*DrainTerms)(nil),      // 17: hearth.cluster.v1.DrainTerms
-	nil,                     // 18: hearth.cluster.v1.Profile.ResourcesEntry
-	nil,                     // 19: hearth.cluster.v1.AppSpec.RequireEntry
-	nil,                     // 20: hearth.cluster.v1.AppSpec.PreferEntry
-	nil,                     // 21: hearth.cluster.v1.AppSpecView.RequireEntry
-	nil,                     // 22: hearth.cluster.v1.AppSpecView.PreferEntry
+	(*LogRequest)(nil),      // 14: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),        // 15: hearth.cluster.v1.LogChunk
+	(*DrainTerms)(nil),      // 16: hearth.cluster.v1.DrainTerms
+	nil,                     // 17: hearth.cluster.v1.Profile.ResourcesEntry
+	nil,                     // 18: hearth.cluster.v1.AppSpec.RequireEntry
+	nil,                     // 19: hearth.cluster.v1.AppSpec.PreferEntry
+	nil,                     // 20: hearth.cluster.v1.AppSpecView.RequireEntry
+	nil,                     // 21: hearth.cluster.v1.AppSpecView.PreferEntry
 }
 var file_cluster_v1_common_proto_depIdxs = []int32{
 	0,  // 0: hearth.cluster.v1.ErrorDetail.codes:type_name -> hearth.cluster.v1.ErrorCode
-	18, // 1: hearth.cluster.v1.Profile.resources:type_name -> hearth.cluster.v1.Profile.ResourcesEntry
+	17, // 1: hearth.cluster.v1.Profile.resources:type_name -> hearth.cluster.v1.Profile.ResourcesEntry
 	7,  // 2: hearth.cluster.v1.AppSpec.profile:type_name -> hearth.cluster.v1.Profile
 	8,  // 3: hearth.cluster.v1.AppSpec.command:type_name -> hearth.cluster.v1.Command
 	9,  // 4: hearth.cluster.v1.AppSpec.files:type_name -> hearth.cluster.v1.File
-	14, // 5: hearth.cluster.v1.AppSpec.program:type_name -> hearth.cluster.v1.Program
-	19, // 6: hearth.cluster.v1.AppSpec.require:type_name -> hearth.cluster.v1.AppSpec.RequireEntry
-	20, // 7: hearth.cluster.v1.AppSpec.prefer:type_name -> hearth.cluster.v1.AppSpec.PreferEntry
-	13, // 8: hearth.cluster.v1.AppSpec.artifacts:type_name -> hearth.cluster.v1.Artifact
-	11, // 9: hearth.cluster.v1.AppSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
-	21, // 10: hearth.cluster.v1.AppSpecView.require:type_name -> hearth.cluster.v1.AppSpecView.RequireEntry
-	22, // 11: hearth.cluster.v1.AppSpecView.prefer:type_name -> hearth.cluster.v1.AppSpecView.PreferEntry
-	4,  // 12: hearth.cluster.v1.LogRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	18, // 5: hearth.cluster.v1.AppSpec.require:type_name -> hearth.cluster.v1.AppSpec.RequireEntry
+	19, // 6: hearth.cluster.v1.AppSpec.prefer:type_name -> hearth.cluster.v1.AppSpec.PreferEntry
+	13, // 7: hearth.cluster.v1.AppSpec.artifacts:type_name -> hearth.cluster.v1.Artifact
+	11, // 8: hearth.cluster.v1.AppSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
+	20, // 9: hearth.cluster.v1.AppSpecView.require:type_name -> hearth.cluster.v1.AppSpecView.RequireEntry
+	21, // 10: hearth.cluster.v1.AppSpecView.prefer:type_name -> hearth.cluster.v1.AppSpecView.PreferEntry
+	4,  // 11: hearth.cluster.v1.LogRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_common_proto_init() }
@@ -1655,7 +1551,7 @@ func file_cluster_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_common_proto_rawDesc), len(file_cluster_v1_common_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   22,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

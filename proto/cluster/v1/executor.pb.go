@@ -25,13 +25,11 @@ const (
 )
 
 type ExecutorUp struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Hello     *ExecutorHello         `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
-	Heartbeat *Heartbeat             `protobuf:"bytes,2,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
-	Results   []*TaskResult          `protobuf:"bytes,3,rep,name=results,proto3" json:"results,omitempty"`
-	Chunk     *OutputChunk           `protobuf:"bytes,4,opt,name=chunk,proto3" json:"chunk,omitempty"`
-	// Slots occupied by functions still running after their task ended. Sent on change.
-	Lingering     *int64 `protobuf:"varint,5,opt,name=lingering,proto3,oneof" json:"lingering,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Hello         *ExecutorHello         `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
+	Heartbeat     *Heartbeat             `protobuf:"bytes,2,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
+	Results       []*TaskResult          `protobuf:"bytes,3,rep,name=results,proto3" json:"results,omitempty"`
+	Chunk         *OutputChunk           `protobuf:"bytes,4,opt,name=chunk,proto3" json:"chunk,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -92,13 +90,6 @@ func (x *ExecutorUp) GetChunk() *OutputChunk {
 		return x.Chunk
 	}
 	return nil
-}
-
-func (x *ExecutorUp) GetLingering() int64 {
-	if x != nil && x.Lingering != nil {
-		return *x.Lingering
-	}
-	return 0
 }
 
 type ExecutorDown struct {
@@ -212,11 +203,9 @@ type ExecutorHello struct {
 	Pid      int64                  `protobuf:"varint,6,opt,name=pid,proto3" json:"pid,omitempty"`
 	Running  []uint64               `protobuf:"varint,7,rep,packed,name=running,proto3" json:"running,omitempty"`
 	// Maximum number of tasks the executor holds. 0 disables prefetching.
-	MaxTasks int64 `protobuf:"varint,8,opt,name=max_tasks,json=maxTasks,proto3" json:"max_tasks,omitempty"`
-	// The executor also queues process tasks until a slot is free, and supports recall.
-	SupportsRecall bool `protobuf:"varint,9,opt,name=supports_recall,json=supportsRecall,proto3" json:"supports_recall,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	MaxTasks      int64 `protobuf:"varint,8,opt,name=max_tasks,json=maxTasks,proto3" json:"max_tasks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExecutorHello) Reset() {
@@ -305,18 +294,11 @@ func (x *ExecutorHello) GetMaxTasks() int64 {
 	return 0
 }
 
-func (x *ExecutorHello) GetSupportsRecall() bool {
-	if x != nil {
-		return x.SupportsRecall
-	}
-	return false
-}
-
 type ExecutorWelcome struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	HeartbeatMs int64                  `protobuf:"varint,1,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
 	Adopted     []uint64               `protobuf:"varint,2,rep,packed,name=adopted,proto3" json:"adopted,omitempty"`
-	// Maximum number of concurrent functions. 0 means one per core.
+	// Maximum number of concurrent tasks. 0 means one per core.
 	Slots         int64 `protobuf:"varint,3,opt,name=slots,proto3" json:"slots,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -382,9 +364,6 @@ type ExecTask struct {
 	Dir       []byte                 `protobuf:"bytes,5,opt,name=dir,proto3" json:"dir,omitempty"`
 	TimeoutMs int64                  `protobuf:"varint,6,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	Files     []*File                `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty"`
-	// If set, the task calls this function in the executor process instead of running argv.
-	Function string `protobuf:"bytes,8,opt,name=function,proto3" json:"function,omitempty"`
-	Argument []byte `protobuf:"bytes,9,opt,name=argument,proto3" json:"argument,omitempty"`
 	// Files to send back, relative to the working directory.
 	Return        [][]byte `protobuf:"bytes,60,rep,name=return,proto3" json:"return,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -470,20 +449,6 @@ func (x *ExecTask) GetFiles() []*File {
 	return nil
 }
 
-func (x *ExecTask) GetFunction() string {
-	if x != nil {
-		return x.Function
-	}
-	return ""
-}
-
-func (x *ExecTask) GetArgument() []byte {
-	if x != nil {
-		return x.Argument
-	}
-	return nil
-}
-
 func (x *ExecTask) GetReturn() [][]byte {
 	if x != nil {
 		return x.Return
@@ -505,7 +470,6 @@ type TaskResult struct {
 	StderrBytes int64                  `protobuf:"varint,10,opt,name=stderr_bytes,json=stderrBytes,proto3" json:"stderr_bytes,omitempty"`
 	RuntimeUs   int64                  `protobuf:"varint,11,opt,name=runtime_us,json=runtimeUs,proto3" json:"runtime_us,omitempty"`
 	Executor    int64                  `protobuf:"varint,12,opt,name=executor,proto3" json:"executor,omitempty"`
-	Value       []byte                 `protobuf:"bytes,13,opt,name=value,proto3" json:"value,omitempty"`
 	// Size of the tar archive of returned files.
 	ArchiveBytes  int64 `protobuf:"varint,60,opt,name=archive_bytes,json=archiveBytes,proto3" json:"archive_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -624,13 +588,6 @@ func (x *TaskResult) GetExecutor() int64 {
 		return x.Executor
 	}
 	return 0
-}
-
-func (x *TaskResult) GetValue() []byte {
-	if x != nil {
-		return x.Value
-	}
-	return nil
 }
 
 func (x *TaskResult) GetArchiveBytes() int64 {
@@ -797,16 +754,13 @@ var File_cluster_v1_executor_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_executor_proto_rawDesc = "" +
 	"\n" +
-	"\x19cluster/v1/executor.proto\x12\x11hearth.cluster.v1\x1a\x17cluster/v1/common.proto\"\xa0\x02\n" +
+	"\x19cluster/v1/executor.proto\x12\x11hearth.cluster.v1\x1a\x17cluster/v1/common.proto\"\xef\x01\n" +
 	"\n" +
 	"ExecutorUp\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .hearth.cluster.v1.ExecutorHelloR\x05hello\x12:\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.HeartbeatR\theartbeat\x127\n" +
 	"\aresults\x18\x03 \x03(\v2\x1d.hearth.cluster.v1.TaskResultR\aresults\x124\n" +
-	"\x05chunk\x18\x04 \x01(\v2\x1e.hearth.cluster.v1.OutputChunkR\x05chunk\x12!\n" +
-	"\tlingering\x18\x05 \x01(\x03H\x00R\tlingering\x88\x01\x01B\f\n" +
-	"\n" +
-	"_lingering\"\xce\x02\n" +
+	"\x05chunk\x18\x04 \x01(\v2\x1e.hearth.cluster.v1.OutputChunkR\x05chunk\"\xce\x02\n" +
 	"\fExecutorDown\x12<\n" +
 	"\awelcome\x18\x01 \x01(\v2\".hearth.cluster.v1.ExecutorWelcomeR\awelcome\x12A\n" +
 	"\rheartbeat_ack\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.HeartbeatR\fheartbeatAck\x121\n" +
@@ -815,7 +769,7 @@ const file_cluster_v1_executor_proto_rawDesc = "" +
 	"\x06cancel\x18\x05 \x03(\x04R\x06cancel\x124\n" +
 	"\x05fetch\x18\x06 \x01(\v2\x1e.hearth.cluster.v1.OutputFetchR\x05fetch\x12\x12\n" +
 	"\x04stop\x18\a \x01(\bR\x04stop\x12\x16\n" +
-	"\x06recall\x18\b \x03(\x04R\x06recall\"\xf1\x01\n" +
+	"\x06recall\x18\b \x03(\x04R\x06recall\"\xc8\x01\n" +
 	"\rExecutorHello\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
 	"\bexecutor\x18\x02 \x01(\x03R\bexecutor\x12\x16\n" +
@@ -824,12 +778,11 @@ const file_cluster_v1_executor_proto_rawDesc = "" +
 	"\x04host\x18\x05 \x01(\tR\x04host\x12\x10\n" +
 	"\x03pid\x18\x06 \x01(\x03R\x03pid\x12\x18\n" +
 	"\arunning\x18\a \x03(\x04R\arunning\x12\x1b\n" +
-	"\tmax_tasks\x18\b \x01(\x03R\bmaxTasks\x12'\n" +
-	"\x0fsupports_recall\x18\t \x01(\bR\x0esupportsRecall\"d\n" +
+	"\tmax_tasks\x18\b \x01(\x03R\bmaxTasks\"d\n" +
 	"\x0fExecutorWelcome\x12!\n" +
 	"\fheartbeat_ms\x18\x01 \x01(\x03R\vheartbeatMs\x12\x18\n" +
 	"\aadopted\x18\x02 \x03(\x04R\aadopted\x12\x14\n" +
-	"\x05slots\x18\x03 \x01(\x03R\x05slots\"\x8a\x02\n" +
+	"\x05slots\x18\x03 \x01(\x03R\x05slots\"\xd2\x01\n" +
 	"\bExecTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x03R\aattempt\x12\x12\n" +
@@ -838,10 +791,8 @@ const file_cluster_v1_executor_proto_rawDesc = "" +
 	"\x03dir\x18\x05 \x01(\fR\x03dir\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\x06 \x01(\x03R\ttimeoutMs\x12-\n" +
-	"\x05files\x18\a \x03(\v2\x17.hearth.cluster.v1.FileR\x05files\x12\x1a\n" +
-	"\bfunction\x18\b \x01(\tR\bfunction\x12\x1a\n" +
-	"\bargument\x18\t \x01(\fR\bargument\x12\x16\n" +
-	"\x06return\x18< \x03(\fR\x06return\"\x87\x03\n" +
+	"\x05files\x18\a \x03(\v2\x17.hearth.cluster.v1.FileR\x05files\x12\x16\n" +
+	"\x06return\x18< \x03(\fR\x06return\"\xf1\x02\n" +
 	"\n" +
 	"TaskResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
@@ -857,8 +808,7 @@ const file_cluster_v1_executor_proto_rawDesc = "" +
 	" \x01(\x03R\vstderrBytes\x12\x1d\n" +
 	"\n" +
 	"runtime_us\x18\v \x01(\x03R\truntimeUs\x12\x1a\n" +
-	"\bexecutor\x18\f \x01(\x03R\bexecutor\x12\x14\n" +
-	"\x05value\x18\r \x01(\fR\x05value\x12#\n" +
+	"\bexecutor\x18\f \x01(\x03R\bexecutor\x12#\n" +
 	"\rarchive_bytes\x18< \x01(\x03R\farchiveBytes\"}\n" +
 	"\vOutputFetch\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -925,7 +875,6 @@ func file_cluster_v1_executor_proto_init() {
 		return
 	}
 	file_cluster_v1_common_proto_init()
-	file_cluster_v1_executor_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -1156,7 +1156,6 @@ type AppSpec struct {
 	DriverAddr   string                 `protobuf:"bytes,12,opt,name=driver_addr,json=driverAddr,proto3" json:"driver_addr,omitempty"`
 	Disconnect   string                 `protobuf:"bytes,13,opt,name=disconnect,proto3" json:"disconnect,omitempty"`                   // keep or singleton; empty: keep
 	DriverCert   string                 `protobuf:"bytes,14,opt,name=driver_cert,json=driverCert,proto3" json:"driver_cert,omitempty"` // SHA-256 of the driver's certificate in lower-case hex; empty: no TLS
-	Program      *Program               `protobuf:"bytes,15,opt,name=program,proto3" json:"program,omitempty"`                         // absent: the built-in executor
 	Queue        string                 `protobuf:"bytes,16,opt,name=queue,proto3" json:"queue,omitempty"`                             // empty: default
 	MinExecutors int32                  `protobuf:"varint,17,opt,name=min_executors,json=minExecutors,proto3" json:"min_executors,omitempty"`
 	Require      []*Label               `protobuf:"bytes,18,rep,name=require,proto3" json:"require,omitempty"` // sorted by name
@@ -1296,13 +1295,6 @@ func (x *AppSpec) GetDriverCert() string {
 		return x.DriverCert
 	}
 	return ""
-}
-
-func (x *AppSpec) GetProgram() *Program {
-	if x != nil {
-		return x.Program
-	}
-	return nil
 }
 
 func (x *AppSpec) GetQueue() string {
@@ -1494,66 +1486,6 @@ func (x *SparkSpec) GetSecurity() string {
 	return ""
 }
 
-type Program struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Sha256        string                 `protobuf:"bytes,1,opt,name=sha256,proto3" json:"sha256,omitempty"` // lower-case hex
-	Bytes         int64                  `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	Path          string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"` // on workers, tried first
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Program) Reset() {
-	*x = Program{}
-	mi := &file_replog_v1_entities_proto_msgTypes[15]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Program) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Program) ProtoMessage() {}
-
-func (x *Program) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[15]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Program.ProtoReflect.Descriptor instead.
-func (*Program) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{15}
-}
-
-func (x *Program) GetSha256() string {
-	if x != nil {
-		return x.Sha256
-	}
-	return ""
-}
-
-func (x *Program) GetBytes() int64 {
-	if x != nil {
-		return x.Bytes
-	}
-	return 0
-}
-
-func (x *Program) GetPath() string {
-	if x != nil {
-		return x.Path
-	}
-	return ""
-}
-
 type NumberedProfile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            int32                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1564,7 +1496,7 @@ type NumberedProfile struct {
 
 func (x *NumberedProfile) Reset() {
 	*x = NumberedProfile{}
-	mi := &file_replog_v1_entities_proto_msgTypes[16]
+	mi := &file_replog_v1_entities_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1576,7 +1508,7 @@ func (x *NumberedProfile) String() string {
 func (*NumberedProfile) ProtoMessage() {}
 
 func (x *NumberedProfile) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[16]
+	mi := &file_replog_v1_entities_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1589,7 +1521,7 @@ func (x *NumberedProfile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NumberedProfile.ProtoReflect.Descriptor instead.
 func (*NumberedProfile) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{16}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *NumberedProfile) GetId() int32 {
@@ -1616,7 +1548,7 @@ type ProfileCount struct {
 
 func (x *ProfileCount) Reset() {
 	*x = ProfileCount{}
-	mi := &file_replog_v1_entities_proto_msgTypes[17]
+	mi := &file_replog_v1_entities_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1628,7 +1560,7 @@ func (x *ProfileCount) String() string {
 func (*ProfileCount) ProtoMessage() {}
 
 func (x *ProfileCount) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[17]
+	mi := &file_replog_v1_entities_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1641,7 +1573,7 @@ func (x *ProfileCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileCount.ProtoReflect.Descriptor instead.
 func (*ProfileCount) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{17}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ProfileCount) GetId() int32 {
@@ -1670,7 +1602,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_replog_v1_entities_proto_msgTypes[18]
+	mi := &file_replog_v1_entities_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1682,7 +1614,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[18]
+	mi := &file_replog_v1_entities_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1695,7 +1627,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{18}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Failure) GetWorker() string {
@@ -1736,7 +1668,7 @@ type Exclusion struct {
 
 func (x *Exclusion) Reset() {
 	*x = Exclusion{}
-	mi := &file_replog_v1_entities_proto_msgTypes[19]
+	mi := &file_replog_v1_entities_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1748,7 +1680,7 @@ func (x *Exclusion) String() string {
 func (*Exclusion) ProtoMessage() {}
 
 func (x *Exclusion) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[19]
+	mi := &file_replog_v1_entities_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1761,7 +1693,7 @@ func (x *Exclusion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exclusion.ProtoReflect.Descriptor instead.
 func (*Exclusion) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{19}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Exclusion) GetWorker() string {
@@ -1788,7 +1720,7 @@ type CauseCount struct {
 
 func (x *CauseCount) Reset() {
 	*x = CauseCount{}
-	mi := &file_replog_v1_entities_proto_msgTypes[20]
+	mi := &file_replog_v1_entities_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1800,7 +1732,7 @@ func (x *CauseCount) String() string {
 func (*CauseCount) ProtoMessage() {}
 
 func (x *CauseCount) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[20]
+	mi := &file_replog_v1_entities_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1813,7 +1745,7 @@ func (x *CauseCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CauseCount.ProtoReflect.Descriptor instead.
 func (*CauseCount) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{20}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CauseCount) GetCause() string {
@@ -1873,7 +1805,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_replog_v1_entities_proto_msgTypes[21]
+	mi := &file_replog_v1_entities_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1885,7 +1817,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[21]
+	mi := &file_replog_v1_entities_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1898,7 +1830,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{21}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *App) GetId() string {
@@ -2159,7 +2091,7 @@ type Executor struct {
 
 func (x *Executor) Reset() {
 	*x = Executor{}
-	mi := &file_replog_v1_entities_proto_msgTypes[22]
+	mi := &file_replog_v1_entities_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2171,7 +2103,7 @@ func (x *Executor) String() string {
 func (*Executor) ProtoMessage() {}
 
 func (x *Executor) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[22]
+	mi := &file_replog_v1_entities_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2184,7 +2116,7 @@ func (x *Executor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executor.ProtoReflect.Descriptor instead.
 func (*Executor) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{22}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Executor) GetApp() string {
@@ -2370,7 +2302,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	mi := &file_replog_v1_entities_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2382,7 +2314,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	mi := &file_replog_v1_entities_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2395,7 +2327,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{23}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Job) GetNext() int32 {
@@ -2453,7 +2385,7 @@ type JobIndex struct {
 
 func (x *JobIndex) Reset() {
 	*x = JobIndex{}
-	mi := &file_replog_v1_entities_proto_msgTypes[24]
+	mi := &file_replog_v1_entities_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2465,7 +2397,7 @@ func (x *JobIndex) String() string {
 func (*JobIndex) ProtoMessage() {}
 
 func (x *JobIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[24]
+	mi := &file_replog_v1_entities_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2478,7 +2410,7 @@ func (x *JobIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobIndex.ProtoReflect.Descriptor instead.
 func (*JobIndex) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{24}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JobIndex) GetIndex() int32 {
@@ -2527,7 +2459,7 @@ type Suspect struct {
 
 func (x *Suspect) Reset() {
 	*x = Suspect{}
-	mi := &file_replog_v1_entities_proto_msgTypes[25]
+	mi := &file_replog_v1_entities_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2539,7 +2471,7 @@ func (x *Suspect) String() string {
 func (*Suspect) ProtoMessage() {}
 
 func (x *Suspect) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[25]
+	mi := &file_replog_v1_entities_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2552,7 +2484,7 @@ func (x *Suspect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suspect.ProtoReflect.Descriptor instead.
 func (*Suspect) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{25}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Suspect) GetWorker() string {
@@ -2588,7 +2520,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_replog_v1_entities_proto_msgTypes[26]
+	mi := &file_replog_v1_entities_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2600,7 +2532,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[26]
+	mi := &file_replog_v1_entities_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2613,7 +2545,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{26}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Artifact) GetUrl() string {
@@ -2663,7 +2595,7 @@ type DriverSpec struct {
 
 func (x *DriverSpec) Reset() {
 	*x = DriverSpec{}
-	mi := &file_replog_v1_entities_proto_msgTypes[27]
+	mi := &file_replog_v1_entities_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2675,7 +2607,7 @@ func (x *DriverSpec) String() string {
 func (*DriverSpec) ProtoMessage() {}
 
 func (x *DriverSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[27]
+	mi := &file_replog_v1_entities_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2688,7 +2620,7 @@ func (x *DriverSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriverSpec.ProtoReflect.Descriptor instead.
 func (*DriverSpec) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{27}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DriverSpec) GetName() string {
@@ -2803,7 +2735,7 @@ type Driver struct {
 
 func (x *Driver) Reset() {
 	*x = Driver{}
-	mi := &file_replog_v1_entities_proto_msgTypes[28]
+	mi := &file_replog_v1_entities_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2815,7 +2747,7 @@ func (x *Driver) String() string {
 func (*Driver) ProtoMessage() {}
 
 func (x *Driver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[28]
+	mi := &file_replog_v1_entities_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2828,7 +2760,7 @@ func (x *Driver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Driver.ProtoReflect.Descriptor instead.
 func (*Driver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{28}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Driver) GetId() string {
@@ -3033,7 +2965,7 @@ type JobRecord struct {
 
 func (x *JobRecord) Reset() {
 	*x = JobRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3045,7 +2977,7 @@ func (x *JobRecord) String() string {
 func (*JobRecord) ProtoMessage() {}
 
 func (x *JobRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3058,7 +2990,7 @@ func (x *JobRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobRecord.ProtoReflect.Descriptor instead.
 func (*JobRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{29}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *JobRecord) GetId() string {
@@ -3248,7 +3180,7 @@ type CachedResult struct {
 
 func (x *CachedResult) Reset() {
 	*x = CachedResult{}
-	mi := &file_replog_v1_entities_proto_msgTypes[30]
+	mi := &file_replog_v1_entities_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3260,7 +3192,7 @@ func (x *CachedResult) String() string {
 func (*CachedResult) ProtoMessage() {}
 
 func (x *CachedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[30]
+	mi := &file_replog_v1_entities_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3273,7 +3205,7 @@ func (x *CachedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CachedResult.ProtoReflect.Descriptor instead.
 func (*CachedResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CachedResult) GetRequestId() string {
@@ -3315,7 +3247,7 @@ type AuditLine struct {
 
 func (x *AuditLine) Reset() {
 	*x = AuditLine{}
-	mi := &file_replog_v1_entities_proto_msgTypes[31]
+	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3327,7 +3259,7 @@ func (x *AuditLine) String() string {
 func (*AuditLine) ProtoMessage() {}
 
 func (x *AuditLine) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[31]
+	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3340,7 +3272,7 @@ func (x *AuditLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditLine.ProtoReflect.Descriptor instead.
 func (*AuditLine) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AuditLine) GetIndex() uint64 {
@@ -3431,7 +3363,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_replog_v1_entities_proto_msgTypes[32]
+	mi := &file_replog_v1_entities_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3443,7 +3375,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[32]
+	mi := &file_replog_v1_entities_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3456,7 +3388,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{32}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Token) GetId() string {
@@ -3545,7 +3477,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_replog_v1_entities_proto_msgTypes[33]
+	mi := &file_replog_v1_entities_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3557,7 +3489,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[33]
+	mi := &file_replog_v1_entities_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3570,7 +3502,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{33}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -3670,7 +3602,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[34]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3682,7 +3614,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[34]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3695,7 +3627,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{34}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -3855,7 +3787,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_replog_v1_entities_proto_msgTypes[35]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3867,7 +3799,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[35]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3880,7 +3812,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{35}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -4009,7 +3941,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xc3\x06\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\x8e\x06\n" +
 	"\aAppSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -4029,8 +3961,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"disconnect\x18\r \x01(\tR\n" +
 	"disconnect\x12\x1f\n" +
 	"\vdriver_cert\x18\x0e \x01(\tR\n" +
-	"driverCert\x123\n" +
-	"\aprogram\x18\x0f \x01(\v2\x19.hearth.replog.v1.ProgramR\aprogram\x12\x14\n" +
+	"driverCert\x12\x14\n" +
 	"\x05queue\x18\x10 \x01(\tR\x05queue\x12#\n" +
 	"\rmin_executors\x18\x11 \x01(\x05R\fminExecutors\x121\n" +
 	"\arequire\x18\x12 \x03(\v2\x17.hearth.replog.v1.LabelR\arequire\x12/\n" +
@@ -4056,11 +3987,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"driver_ref\x18\n" +
 	" \x01(\fR\tdriverRef\x12\x1b\n" +
 	"\tpeer_host\x18\v \x01(\tR\bpeerHost\x12\x1a\n" +
-	"\bsecurity\x18\f \x01(\tR\bsecurity\"K\n" +
-	"\aProgram\x12\x16\n" +
-	"\x06sha256\x18\x01 \x01(\tR\x06sha256\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x12\n" +
-	"\x04path\x18\x03 \x01(\tR\x04path\"V\n" +
+	"\bsecurity\x18\f \x01(\tR\bsecurity\"V\n" +
 	"\x0fNumberedProfile\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x05R\x02id\x123\n" +
 	"\aprofile\x18\x02 \x01(\v2\x19.hearth.replog.v1.ProfileR\aprofile\"4\n" +
@@ -4322,7 +4249,7 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_replog_v1_entities_proto_goTypes = []any{
 	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
 	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
@@ -4339,27 +4266,26 @@ var file_replog_v1_entities_proto_goTypes = []any{
 	(*File)(nil),              // 12: hearth.replog.v1.File
 	(*AppSpec)(nil),           // 13: hearth.replog.v1.AppSpec
 	(*SparkSpec)(nil),         // 14: hearth.replog.v1.SparkSpec
-	(*Program)(nil),           // 15: hearth.replog.v1.Program
-	(*NumberedProfile)(nil),   // 16: hearth.replog.v1.NumberedProfile
-	(*ProfileCount)(nil),      // 17: hearth.replog.v1.ProfileCount
-	(*Failure)(nil),           // 18: hearth.replog.v1.Failure
-	(*Exclusion)(nil),         // 19: hearth.replog.v1.Exclusion
-	(*CauseCount)(nil),        // 20: hearth.replog.v1.CauseCount
-	(*App)(nil),               // 21: hearth.replog.v1.App
-	(*Executor)(nil),          // 22: hearth.replog.v1.Executor
-	(*Job)(nil),               // 23: hearth.replog.v1.Job
-	(*JobIndex)(nil),          // 24: hearth.replog.v1.JobIndex
-	(*Suspect)(nil),           // 25: hearth.replog.v1.Suspect
-	(*Artifact)(nil),          // 26: hearth.replog.v1.Artifact
-	(*DriverSpec)(nil),        // 27: hearth.replog.v1.DriverSpec
-	(*Driver)(nil),            // 28: hearth.replog.v1.Driver
-	(*JobRecord)(nil),         // 29: hearth.replog.v1.JobRecord
-	(*CachedResult)(nil),      // 30: hearth.replog.v1.CachedResult
-	(*AuditLine)(nil),         // 31: hearth.replog.v1.AuditLine
-	(*Token)(nil),             // 32: hearth.replog.v1.Token
-	(*SnapshotHeader)(nil),    // 33: hearth.replog.v1.SnapshotHeader
-	(*SnapshotRecord)(nil),    // 34: hearth.replog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),   // 35: hearth.replog.v1.SnapshotTrailer
+	(*NumberedProfile)(nil),   // 15: hearth.replog.v1.NumberedProfile
+	(*ProfileCount)(nil),      // 16: hearth.replog.v1.ProfileCount
+	(*Failure)(nil),           // 17: hearth.replog.v1.Failure
+	(*Exclusion)(nil),         // 18: hearth.replog.v1.Exclusion
+	(*CauseCount)(nil),        // 19: hearth.replog.v1.CauseCount
+	(*App)(nil),               // 20: hearth.replog.v1.App
+	(*Executor)(nil),          // 21: hearth.replog.v1.Executor
+	(*Job)(nil),               // 22: hearth.replog.v1.Job
+	(*JobIndex)(nil),          // 23: hearth.replog.v1.JobIndex
+	(*Suspect)(nil),           // 24: hearth.replog.v1.Suspect
+	(*Artifact)(nil),          // 25: hearth.replog.v1.Artifact
+	(*DriverSpec)(nil),        // 26: hearth.replog.v1.DriverSpec
+	(*Driver)(nil),            // 27: hearth.replog.v1.Driver
+	(*JobRecord)(nil),         // 28: hearth.replog.v1.JobRecord
+	(*CachedResult)(nil),      // 29: hearth.replog.v1.CachedResult
+	(*AuditLine)(nil),         // 30: hearth.replog.v1.AuditLine
+	(*Token)(nil),             // 31: hearth.replog.v1.Token
+	(*SnapshotHeader)(nil),    // 32: hearth.replog.v1.SnapshotHeader
+	(*SnapshotRecord)(nil),    // 33: hearth.replog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),   // 34: hearth.replog.v1.SnapshotTrailer
 }
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
@@ -4371,49 +4297,48 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	10, // 6: hearth.replog.v1.AppSpec.profile:type_name -> hearth.replog.v1.Profile
 	11, // 7: hearth.replog.v1.AppSpec.command:type_name -> hearth.replog.v1.ProcessCommand
 	12, // 8: hearth.replog.v1.AppSpec.files:type_name -> hearth.replog.v1.File
-	15, // 9: hearth.replog.v1.AppSpec.program:type_name -> hearth.replog.v1.Program
-	5,  // 10: hearth.replog.v1.AppSpec.require:type_name -> hearth.replog.v1.Label
-	5,  // 11: hearth.replog.v1.AppSpec.prefer:type_name -> hearth.replog.v1.Label
-	14, // 12: hearth.replog.v1.AppSpec.spark:type_name -> hearth.replog.v1.SparkSpec
-	10, // 13: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
-	13, // 14: hearth.replog.v1.App.spec:type_name -> hearth.replog.v1.AppSpec
-	16, // 15: hearth.replog.v1.App.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	17, // 16: hearth.replog.v1.App.targets:type_name -> hearth.replog.v1.ProfileCount
-	17, // 17: hearth.replog.v1.App.live:type_name -> hearth.replog.v1.ProfileCount
-	18, // 18: hearth.replog.v1.App.failures:type_name -> hearth.replog.v1.Failure
-	19, // 19: hearth.replog.v1.App.excluded:type_name -> hearth.replog.v1.Exclusion
-	22, // 20: hearth.replog.v1.App.finished:type_name -> hearth.replog.v1.Executor
-	20, // 21: hearth.replog.v1.App.finished_count:type_name -> hearth.replog.v1.CauseCount
-	23, // 22: hearth.replog.v1.App.job:type_name -> hearth.replog.v1.Job
-	3,  // 23: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	24, // 24: hearth.replog.v1.Executor.job:type_name -> hearth.replog.v1.JobIndex
-	24, // 25: hearth.replog.v1.Job.waiting:type_name -> hearth.replog.v1.JobIndex
-	25, // 26: hearth.replog.v1.Job.suspects:type_name -> hearth.replog.v1.Suspect
-	10, // 27: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
-	11, // 28: hearth.replog.v1.DriverSpec.command:type_name -> hearth.replog.v1.ProcessCommand
-	12, // 29: hearth.replog.v1.DriverSpec.files:type_name -> hearth.replog.v1.File
-	26, // 30: hearth.replog.v1.DriverSpec.artifacts:type_name -> hearth.replog.v1.Artifact
-	5,  // 31: hearth.replog.v1.DriverSpec.require:type_name -> hearth.replog.v1.Label
-	27, // 32: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
-	22, // 33: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
-	22, // 34: hearth.replog.v1.JobRecord.last:type_name -> hearth.replog.v1.Executor
-	20, // 35: hearth.replog.v1.JobRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
-	0,  // 36: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	1,  // 37: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
-	9,  // 38: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
-	7,  // 39: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
-	21, // 40: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
-	22, // 41: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
-	28, // 42: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
-	30, // 43: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
-	31, // 44: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
-	32, // 45: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
-	29, // 46: hearth.replog.v1.SnapshotRecord.job:type_name -> hearth.replog.v1.JobRecord
-	47, // [47:47] is the sub-list for method output_type
-	47, // [47:47] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	5,  // 9: hearth.replog.v1.AppSpec.require:type_name -> hearth.replog.v1.Label
+	5,  // 10: hearth.replog.v1.AppSpec.prefer:type_name -> hearth.replog.v1.Label
+	14, // 11: hearth.replog.v1.AppSpec.spark:type_name -> hearth.replog.v1.SparkSpec
+	10, // 12: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
+	13, // 13: hearth.replog.v1.App.spec:type_name -> hearth.replog.v1.AppSpec
+	15, // 14: hearth.replog.v1.App.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	16, // 15: hearth.replog.v1.App.targets:type_name -> hearth.replog.v1.ProfileCount
+	16, // 16: hearth.replog.v1.App.live:type_name -> hearth.replog.v1.ProfileCount
+	17, // 17: hearth.replog.v1.App.failures:type_name -> hearth.replog.v1.Failure
+	18, // 18: hearth.replog.v1.App.excluded:type_name -> hearth.replog.v1.Exclusion
+	21, // 19: hearth.replog.v1.App.finished:type_name -> hearth.replog.v1.Executor
+	19, // 20: hearth.replog.v1.App.finished_count:type_name -> hearth.replog.v1.CauseCount
+	22, // 21: hearth.replog.v1.App.job:type_name -> hearth.replog.v1.Job
+	3,  // 22: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	23, // 23: hearth.replog.v1.Executor.job:type_name -> hearth.replog.v1.JobIndex
+	23, // 24: hearth.replog.v1.Job.waiting:type_name -> hearth.replog.v1.JobIndex
+	24, // 25: hearth.replog.v1.Job.suspects:type_name -> hearth.replog.v1.Suspect
+	10, // 26: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
+	11, // 27: hearth.replog.v1.DriverSpec.command:type_name -> hearth.replog.v1.ProcessCommand
+	12, // 28: hearth.replog.v1.DriverSpec.files:type_name -> hearth.replog.v1.File
+	25, // 29: hearth.replog.v1.DriverSpec.artifacts:type_name -> hearth.replog.v1.Artifact
+	5,  // 30: hearth.replog.v1.DriverSpec.require:type_name -> hearth.replog.v1.Label
+	26, // 31: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
+	21, // 32: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
+	21, // 33: hearth.replog.v1.JobRecord.last:type_name -> hearth.replog.v1.Executor
+	19, // 34: hearth.replog.v1.JobRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
+	0,  // 35: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	1,  // 36: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
+	9,  // 37: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
+	7,  // 38: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
+	20, // 39: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
+	21, // 40: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
+	27, // 41: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
+	29, // 42: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
+	30, // 43: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
+	31, // 44: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
+	28, // 45: hearth.replog.v1.SnapshotRecord.job:type_name -> hearth.replog.v1.JobRecord
+	46, // [46:46] is the sub-list for method output_type
+	46, // [46:46] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
@@ -4421,7 +4346,7 @@ func file_replog_v1_entities_proto_init() {
 	if File_replog_v1_entities_proto != nil {
 		return
 	}
-	file_replog_v1_entities_proto_msgTypes[34].OneofWrappers = []any{
+	file_replog_v1_entities_proto_msgTypes[33].OneofWrappers = []any{
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Worker)(nil),
 		(*SnapshotRecord_App)(nil),
@@ -4438,7 +4363,7 @@ func file_replog_v1_entities_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_entities_proto_rawDesc), len(file_replog_v1_entities_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -152,9 +152,6 @@ func appExtras(v model.AppView) []string {
 	if v.MaxRuntimeMs > 0 {
 		add("max runtime", "%s", model.FormatMs(v.MaxRuntimeMs))
 	}
-	if v.Program != "" {
-		add("program", "sha256:%s, %d bytes%s", v.Program, v.ProgramBytes, formatProgramPath(v.ProgramPath))
-	}
 	if len(v.EndedExecutors) > 0 {
 		var counts []string
 		for _, cause := range slices.Sorted(maps.Keys(v.EndedExecutors)) {
@@ -173,13 +170,6 @@ func printable(s string) string {
 		}
 		return r
 	}, s)
-}
-
-func formatProgramPath(path string) string {
-	if path == "" {
-		return ""
-	}
-	return ", on workers at " + path
 }
 
 // formatLabels formats labels as a sorted list of NAME=VALUE.

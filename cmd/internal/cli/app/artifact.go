@@ -93,12 +93,12 @@ func digestOf(ctx context.Context, u *url.URL) (string, error) {
 
 func digest(r io.Reader) (string, error) {
 	h := sha256.New()
-	n, err := io.Copy(h, io.LimitReader(r, model.MaxProgramBytes+1))
+	n, err := io.Copy(h, io.LimitReader(r, model.MaxArtifactBytes+1))
 	if err != nil {
 		return "", err
 	}
-	if n > model.MaxProgramBytes {
-		return "", fmt.Errorf("%w: artifact exceeds %d bytes", model.ErrTooLarge, int64(model.MaxProgramBytes))
+	if n > model.MaxArtifactBytes {
+		return "", fmt.Errorf("%w: artifact exceeds %d bytes", model.ErrTooLarge, int64(model.MaxArtifactBytes))
 	}
 	return hex.EncodeToString(h.Sum(nil)), nil
 }

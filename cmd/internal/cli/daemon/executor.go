@@ -1,8 +1,6 @@
 package daemon
 
 import (
-	"context"
-
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
@@ -22,10 +20,6 @@ func NewExecutor(s cmdutil.Streams) *cobra.Command {
 			conf, err := executor.ConfigFromEnv(s.Env)
 			if err != nil {
 				return &cmdutil.ExitError{Code: cmdutil.ExitFailed, Err: err}
-			}
-			// The only built-in function lets any driver measure per-task overhead.
-			conf.Functions = map[string]executor.Function{
-				"hearth.echo": func(_ context.Context, arg []byte) ([]byte, error) { return arg, nil },
 			}
 			conf.Logger = newLogger("hearth.executor", config.DefaultWorker().Log, s.Err)
 			if err := executor.Run(cmd.Context(), conf); err != nil {

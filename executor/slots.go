@@ -7,9 +7,9 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// startLocked starts queued process tasks while slots are free.
+// startLocked starts queued tasks while slots are free.
 func (r *registry) startLocked() {
-	for r.busy < r.calls.slots {
+	for r.busy < r.slots {
 		t := r.nextLocked()
 		if t == nil {
 			return
@@ -23,7 +23,7 @@ func (r *registry) startLocked() {
 	}
 }
 
-// nextLocked dequeues the next process task, or returns nil.
+// nextLocked dequeues the next task, or returns nil.
 func (r *registry) nextLocked() *heldTask {
 	for len(r.waiting) > 0 && !r.closed {
 		t := r.waiting[0]
@@ -36,7 +36,7 @@ func (r *registry) nextLocked() *heldTask {
 	return nil
 }
 
-// runProcess runs a process task, records its result and returns the next task for the slot, or nil.
+// runProcess runs a task, records its result and returns the next task for the slot, or nil.
 // While the queue can refill every slot, the driver does not need the result urgently, so it is
 // batched.
 func (r *registry) runProcess(t *heldTask) (next *heldTask) {
@@ -47,13 +47,18 @@ func (r *registry) runProcess(t *heldTask) (next *heldTask) {
 		t.timer.Stop()
 	}
 	r.finishLocked(t, &res, output)
-	if r.busy <= r.calls.slots {
+	if r.busy <= r.slots {
 		next = r.nextLocked()
 	}
 	if next == nil {
 		r.busy--
 	}
-	r.flushLocked(len(r.waiting) >= r.calls.slots, flushProcesses)
+	switch {
+	case len(r.waiting) < r.slots || r.results.waiting >= flushResults:
+		r.wake()
+	case r.results.waiting == 1:
+		r.flush.Reset(flushAfter)
+	}
 	return next
 }
 
@@ -71,6 +76,15 @@ func (r *registry) attachProcess(t *heldTask, p *process) {
 	}
 }
 
+// timeOut kills a task that exceeded its timeout.
+func (r *registry) timeOut(t *heldTask) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !t.finished {
+		r.killLocked(t, model.TaskTimedOut)
+	}
+}
+
 // killProcessLocked sends SIGTERM, then SIGKILL after the grace period.
 func (r *registry) killProcessLocked(t *heldTask) {
 	p := t.process
@@ -81,7 +95,7 @@ func (r *registry) killProcessLocked(t *heldTask) {
 		t.timer.Stop()
 	}
 	p.signal(syscall.SIGTERM)
-	t.timer = time.AfterFunc(r.calls.grace, func() { p.signal(syscall.SIGKILL) })
+	t.timer = time.AfterFunc(r.grace, func() { p.signal(syscall.SIGKILL) })
 }
 
 // killed returns the outcome set by a kill, or "" if the task was not killed.

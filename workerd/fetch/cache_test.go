@@ -1,0 +1,275 @@
+//go:build linux
+
+package fetch
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/workerd/reconcile"
+	"github.com/hearthd/hearth/workerd/workdir"
+)
+
+func testCache(t *testing.T, budget int64) *Cache {
+	t.Helper()
+	var ownUser *workdir.Account
+	c, err := Open(filepath.Join(t.TempDir(), workdir.ProgramsDir), budget, testLogger(t), ownUser.Open)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
+}
+
+// files lists the names in a cache.
+func (c *Cache) files(t *testing.T) []string {
+	t.Helper()
+	entries, err := os.ReadDir(c.dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out []string
+	for _, e := range entries {
+		out = append(out, e.Name())
+	}
+	return out
+}
+
+// serverFunc is an HTTP server without a network. It returns the body of the response.
+type serverFunc func(*http.Request) ([]byte, error)
+
+func (f serverFunc) RoundTrip(r *http.Request) (*http.Response, error) {
+	body, err := f(r)
+	if err != nil {
+		return nil, err
+	}
+	return &http.Response{
+		StatusCode: http.StatusOK, ContentLength: int64(len(body)), Body: io.NopCloser(bytes.NewReader(body)),
+	}, nil
+}
+
+// servedCache returns a cache that downloads from serve.
+func servedCache(t *testing.T, budget int64, serve serverFunc) *Cache {
+	t.Helper()
+	c := testCache(t, budget)
+	c.http = &http.Client{Transport: serve}
+	return c
+}
+
+func TestCache_SurvivesRestart(t *testing.T) {
+	data := []byte("artifact")
+	a := artifactAt("http://files/job", data)
+	c := servedCache(t, 1<<20, func(*http.Request) ([]byte, error) { return data, nil })
+	if _, err := fetchArtifact(t, c, a); err != nil {
+		t.Fatal(err)
+	}
+	again, err := Open(c.dir, 1<<20, testLogger(t), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer again.Close()
+	_, release, err := again.Artifact(t.Context(), a, func() { t.Error("cache miss after a restart") })
+	if err != nil {
+		t.Fatal(err)
+	}
+	release()
+}
+
+func TestCache_RetriesUnreachableServerUntilStallTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := servedCache(t, 1<<20, func(*http.Request) ([]byte, error) { return nil, syscall.ECONNREFUSED })
+		took, err := timedFetch(t, c, "http://files/job", nil)
+		if took < stallTimeout || took > stallTimeout+2*backoffMax {
+			t.Errorf("failed after %s, want %s", took, stallTimeout)
+		}
+		if err == nil || !strings.Contains(err.Error(), "connection refused") {
+			t.Errorf("err = %v", err)
+		}
+	})
+}
+
+func TestCache_DoesNotRememberFailure(t *testing.T) {
+	served := []byte("another")
+	c := servedCache(t, 1<<20, func(*http.Request) ([]byte, error) { return served, nil })
+	a := artifactAt("http://files/job", []byte("wanted"))
+	if _, err := fetchArtifact(t, c, a); err == nil || !strings.Contains(err.Error(), "artifact "+a.Name) {
+		t.Errorf("got %v, want an error that names the artifact", err)
+	}
+	served = []byte("wanted")
+	if _, err := fetchArtifact(t, c, a); err != nil {
+		t.Errorf("the next attempt: %v", err)
+	}
+}
+
+func TestCache_DiskFull(t *testing.T) {
+	for _, c := range []struct {
+		err  error
+		want string
+	}{{syscall.ENOSPC, "no space left on the worker's disk"}, {syscall.EIO, "write to the worker's disk"}} {
+		if err := diskError(&fs.PathError{Op: "write", Path: "p", Err: c.err}); !strings.Contains(err.Error(), c.want) || !errors.Is(err, c.err) {
+			t.Errorf("%v: %v", c.err, err)
+		}
+	}
+	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer full.Close()
+	data := []byte("data")
+	w := &download{part: full, hash: sha256.New(), transfer: &transfer{bytes: int64(len(data))}}
+	if err := w.write(data); err == nil || !strings.Contains(err.Error(), "no space left") {
+		t.Errorf("writing to a full device: %v", err)
+	}
+}
+
+func TestCache_EvictsLeastRecentlyUsed(t *testing.T) {
+	artifact := func(name string) model.Artifact {
+		return artifactAt("http://"+name, bytes.Repeat([]byte(name), 1000))
+	}
+	c := servedCache(t, 3500, func(r *http.Request) ([]byte, error) { return bytes.Repeat([]byte(r.Host), 1000), nil })
+	pin := func(name string) (path string, release func()) {
+		t.Helper()
+		path, release, err := c.Artifact(t.Context(), artifact(name), func() {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return path, release
+	}
+	at := time.Now().Add(-time.Hour)
+	use := func(name string) {
+		t.Helper()
+		path, release := pin(name)
+		release()
+		at = at.Add(time.Minute)
+		if err := os.Chtimes(path, at, at); err != nil {
+			t.Fatal(err)
+		}
+	}
+	has := func(names string) {
+		t.Helper()
+		for name := range strings.SplitSeq("abcde", "") {
+			_, err := os.Stat(filepath.Join(c.dir, artifact(name).SHA256))
+			if (err == nil) != strings.Contains(names, name) {
+				t.Errorf("artifact %s: %v, want to have %s", name, err, names)
+			}
+		}
+	}
+	use("a")
+	use("b")
+	use("c")
+	use("a") // b is the oldest now
+	use("d")
+	has("acd")
+	held, release := pin("a")
+	if err := os.Chtimes(held, time.Time{}, time.Unix(1, 0)); err != nil { // make it the least recently used
+		t.Fatal(err)
+	}
+	use("e")
+	has("ade")
+	pin("d")
+	pin("e")
+	if _, err := fetchArtifact(t, c, artifact("b")); !errors.Is(err, model.ErrTooLarge) || !strings.Contains(err.Error(), "artifacts in use") {
+		t.Errorf("with everything in use: %v", err)
+	}
+	release()
+	has("ade")
+}
+
+func TestCache_RemovesPartialFilesOnOpen(t *testing.T) {
+	dir := t.TempDir()
+	part := filepath.Join(dir, strings.Repeat("a", 64)+".123"+partSuffix)
+	if err := os.WriteFile(part, []byte("half"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c, err := Open(dir, 1<<20, testLogger(t), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if left := c.files(t); len(left) != 0 {
+		t.Errorf("left: %q", left)
+	}
+}
+
+func TestCache_TransferOutlivesWaiter(t *testing.T) {
+	data, slow := []byte("slow"), make(chan struct{})
+	a := artifactAt("http://files/job", data)
+	c := servedCache(t, 1<<20, func(*http.Request) ([]byte, error) {
+		<-slow
+		return data, nil
+	})
+	ctx, cancel := context.WithCancelCause(t.Context())
+	_, _, err := c.Artifact(ctx, a, func() { cancel(reconcile.ErrKilledDuringFetch) })
+	if !errors.Is(err, reconcile.ErrKilledDuringFetch) || !strings.Contains(err.Error(), "download incomplete") {
+		t.Errorf("err = %v", err)
+	}
+	close(slow)
+	if _, err := fetchArtifact(t, c, a); err != nil {
+		t.Errorf("second request: %v", err)
+	}
+}
+
+func TestAccount_RestrictsLocalFetch(t *testing.T) {
+	u, dir := testAccount(t)
+	data := []byte("the worker's key")
+	key := dir + "/key"
+	if err := errors.Join(os.WriteFile(key, data, 0o600), os.Chmod(key, 0o640)); err != nil {
+		t.Fatal(err)
+	}
+	c := testCache(t, 1<<20)
+	c.openLocal = u.Open
+	if _, err := fetchArtifact(t, c, artifactAt("file://"+key, data)); !errors.Is(err, fs.ErrPermission) {
+		t.Errorf("got %v, want ErrPermission", err)
+	}
+}
+
+// testAccount returns the user "nobody" and a root-owned directory that it can traverse.
+func testAccount(t *testing.T) (u *workdir.Account, dir string) {
+	t.Helper()
+	u, err := workdir.LookupAccount("nobody", os.Geteuid())
+	if err != nil {
+		t.Skip(err)
+	}
+	dir = t.TempDir()
+	if err := errors.Join(os.Chmod(filepath.Dir(dir), workdir.TraverseMode), os.Chmod(dir, workdir.TraverseMode)); err != nil {
+		t.Fatal(err)
+	}
+	return u, dir
+}
+
+func testLogger(t *testing.T) hclog.Logger {
+	return hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: t.Output()})
+}
+
+func TestClose_DoesNotWaitForBlockedCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := artifactAt("file:///mnt/program", []byte("on a hung mount"))
+		c, mounted := testCache(t, 1<<20), make(chan struct{})
+		defer close(mounted)
+		c.openLocal = func(string) (*os.File, error) {
+			<-mounted
+			return nil, os.ErrNotExist
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, _, err := c.Artifact(ctx, a, func() {}); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want a timeout", err)
+		}
+		c.Close() // synctest fails on a deadlock
+	})
+}
