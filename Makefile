@@ -25,7 +25,7 @@ SEEDS   ?=
 PAIRS   ?=
 TIMEOUT ?=
 # go test starts packages in this order, so the slowest come first. The tests in e2e need a build tag.
-PACKAGES ?= ./test/testcluster ./workerd ./masterd ./raftnode ./...
+PACKAGES ?= ./test/testcluster ./workerd ./masterd/... ./raftnode ./...
 
 # $(call suites,TARGET,NAMES) makes TARGET run the rule TARGET.$(SUITE). The first name is the default.
 suites = $(eval $(suite_rules))

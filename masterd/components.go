@@ -3,6 +3,7 @@ package masterd
 import (
 	"context"
 
+	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/masterd/api"
@@ -12,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/masterd/peer"
 	"github.com/hearthd/hearth/masterd/session"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/web"
 )
@@ -32,6 +34,31 @@ type components struct {
 	webSource    *api.WebSource
 	services     rpc.Services
 	server       *rpc.Server
+}
+
+// Parts gives tests access to the components of a master.
+type Parts struct {
+	Node       *raftnode.Node
+	Gossip     *gossip.Gossip
+	Identity   *membership.Identity
+	Local      *membership.Local
+	Directory  *membership.Directory
+	Verifier   *membership.Verifier
+	Runner     *leader.Runner
+	Monitor    *health.Monitor
+	FirstToken *acl.FirstToken
+	Access     *acl.Policy
+	Views      *api.Views
+	Services   rpc.Services
+}
+
+// Parts returns the master's components.
+func (m *Master) Parts() Parts {
+	return Parts{
+		Node: m.node, Gossip: m.goss, Identity: m.id, Local: m.local, Directory: m.directory, Verifier: m.verifier,
+		Runner: m.leader, Monitor: m.monitor, FirstToken: m.firstToken, Access: m.access, Views: m.views,
+		Services: m.services,
+	}
 }
 
 // openServices builds the components in dependency order.
@@ -69,7 +96,7 @@ func (m *Master) wireDiscovery() {
 	m.verifier.RefreshDirectory()
 	m.bootstrapper = &membership.Bootstrapper{
 		Local: m.local, Directory: m.directory, Verifier: m.verifier, Node: m.node, Gossip: m.goss,
-		Conn: m.conns.Get, Log: m.log, Started: m.began.Add(-m.deps.promiseAge), SeedsTried: m.goss.SeedsTried(),
+		Conn: m.conns.Get, Log: m.log, Started: m.began, SeedsTried: m.goss.SeedsTried(),
 	}
 }
 
@@ -95,7 +122,7 @@ func (m *Master) wireLeader() {
 	}
 	m.leader = leader.NewRunner(leader.Deps{
 		ID: m.ID(), Node: m.node, View: m.fsm.View, Hub: m.hub, GRPCAddr: m.directory.GRPCAddr,
-		Metrics: m.metrics.activity, Log: m.log, Hooks: m.deps.hooks,
+		Metrics: m.metrics.activity, Log: m.log, Hooks: m.deps.Hooks,
 		Changes: m.leaderChanged, Register: m.reconciler.RegisterLeader, OnLeading: m.markReady,
 		NewSessions: func(ctx context.Context, l session.Leader) *session.Manager {
 			return session.NewManager(ctx, sessionCfg, sessionDeps, l)

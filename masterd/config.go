@@ -85,11 +85,10 @@ type Deps struct {
 	// Disk, if set, is called with the name of the operation before each Raft store write. Tests
 	// use it to inject delays and errors.
 	Disk func(what string) error
-
-	// Set only by tests.
-	hooks           leader.Hooks
-	promiseAge      time.Duration // initial age of a stored bootstrap promise
-	maxFeatureLevel uint32        // simulates a version below fsm.MaxFeatureLevel
+	// Hooks let tests inject faults into the leader.
+	Hooks leader.Hooks
+	// MaxFeatureLevel, if not 0, lets tests simulate a version below fsm.MaxFeatureLevel.
+	MaxFeatureLevel uint32
 }
 
 func (c Config) withDefaults() Config {

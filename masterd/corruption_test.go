@@ -1,4 +1,4 @@
-package masterd
+package masterd_test
 
 import (
 	"errors"
@@ -11,39 +11,42 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/masterd/recovery"
 	"github.com/hearthd/hearth/test/fliptest"
+	"github.com/hearthd/hearth/test/testcluster"
 )
 
 func TestMasterDataDir_ByteFlips(t *testing.T) {
 	keys := [][]byte{make([]byte, 32)}
 	var dir string
-	simulateSeed(t, 1, func(_ *testing.T, c *simCluster) {
-		c.deps = func(_ int, d *Deps) { d.GossipKeys = keys }
-		leader, _ := startWithTokens(c)
-		c.until("the operator token exists", time.Minute, func() error {
-			if !leader.firstToken.Exists() {
+	testcluster.RunSeed(t, 1, func(_ *testing.T, c *testcluster.Cluster) {
+		c.Tune = func(_ string, cfg *masterd.Config, d *masterd.Deps) { cfg.TokensRequired, d.GossipKeys = true, keys }
+		c.StartMasters(3)
+		leader := c.Settled(time.Minute)
+		c.Until("the operator token exists", time.Minute, func() error {
+			if !leader.FirstToken.Exists() {
 				return errors.New("no token")
 			}
 			return nil
 		})
-		dir = leader.cfg.DataDir
+		dir = leader.DataDir()
 	})
 	start := func(string) error {
-		m, err := New(Config{DataDir: dir, BootstrapExpect: 3}, Deps{Logger: hclog.NewNullLogger(), GossipKeys: keys})
+		m, err := masterd.New(masterd.Config{DataDir: dir, BootstrapExpect: 3}, masterd.Deps{Logger: hclog.NewNullLogger(), GossipKeys: keys})
 		if err != nil {
 			return err
 		}
 		return m.Close()
 	}
-	token, err := config.ReadToken(dir + "/" + FirstTokenFile)
+	token, err := config.ReadToken(dir + "/" + masterd.FirstTokenFile)
 	if err != nil {
 		t.Fatal(err)
 	}
 	err = fliptest.Run(dir, fliptest.Rules{
-		"identity.json": fliptest.Rejected("move the data directory aside", start),
-		keyringFile:     fliptest.Rejected("delete it", start),
-		FirstTokenFile: func(path string) error {
+		"identity.json":       fliptest.Rejected("move the data directory aside", start),
+		"gossip-keyring.json": fliptest.Rejected("delete it", start),
+		masterd.FirstTokenFile: func(path string) error {
 			got, err := config.ReadToken(path)
 			if got == token {
 				return nil // the newline became other white space
@@ -63,8 +66,8 @@ func TestMasterDataDir_ByteFlips(t *testing.T) {
 // A master that starts can copy the state from the leader. During a recovery there is no leader.
 func TestCorruptDataDir_RepairDependsOnCommand(t *testing.T) {
 	for _, file := range []string{"identity.json", "raft/raft.db"} {
-		cfg, deps := Config{DataDir: t.TempDir()}, Deps{Logger: hclog.NewNullLogger()}
-		m, err := New(cfg, deps)
+		cfg, deps := masterd.Config{DataDir: t.TempDir()}, masterd.Deps{Logger: hclog.NewNullLogger()}
+		m, err := masterd.New(cfg, deps)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +75,7 @@ func TestCorruptDataDir_RepairDependsOnCommand(t *testing.T) {
 		if err := errors.Join(m.Close(), os.WriteFile(path, []byte(strings.Repeat("corrupt ", 4096)), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		_, err = New(cfg, deps)
+		_, err = masterd.New(cfg, deps)
 		if err := fliptest.Rejected("data directory aside", func(string) error { return err })(path); err != nil {
 			t.Errorf("start: %v", err)
 		}

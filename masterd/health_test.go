@@ -1,4 +1,4 @@
-package masterd
+package masterd_test
 
 import (
 	"fmt"
@@ -7,9 +7,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/hearthd/hearth/masterd"
 )
 
-func awaitHealth(t *testing.T, m *Master, want healthpb.HealthCheckResponse_ServingStatus) {
+func awaitHealth(t *testing.T, m *masterd.Master, want healthpb.HealthCheckResponse_ServingStatus) {
 	t.Helper()
 	conn, err := grpc.NewClient(m.GRPCAddr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
@@ -27,8 +29,8 @@ func awaitHealth(t *testing.T, m *Master, want healthpb.HealthCheckResponse_Serv
 }
 
 func TestHealth_ServingOnlyWithLeader(t *testing.T) {
-	waiting := startMaster(t, t.TempDir(), nil, 3) // its two peers never start
-	awaitHealth(t, waiting.Master, healthpb.HealthCheckResponse_NOT_SERVING)
-	leader, _ := startOne(t)
-	awaitHealth(t, leader.Master, healthpb.HealthCheckResponse_SERVING)
+	waiting := startMaster(t, masterd.Config{BootstrapExpect: 3}) // its two peers never start
+	awaitHealth(t, waiting, healthpb.HealthCheckResponse_NOT_SERVING)
+	leader := startLeader(t)
+	awaitHealth(t, leader, healthpb.HealthCheckResponse_SERVING)
 }

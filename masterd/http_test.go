@@ -1,21 +1,18 @@
-package masterd
+package masterd_test
 
 import (
-	"context"
 	"encoding/json"
-	"fmt"
+	"errors"
 	"io"
 	"net"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/web"
 )
 
 func get(t *testing.T, url string) (int, []byte) {
@@ -38,14 +35,14 @@ func get(t *testing.T, url string) (int, []byte) {
 }
 
 func TestHTTP_HealthAndStatus(t *testing.T) {
-	m, _ := startOne(t)
+	m := startLeader(t)
 	base := "http://" + m.HTTPAddr()
 	if code, _ := get(t, base+"/healthz"); code != http.StatusOK {
 		t.Errorf("got /healthz %d, want 200", code)
 	}
 	eventually(t, "readyz", func() error {
-		if why := m.monitor.Unready(); why != "" {
-			return textError(why)
+		if why := m.Parts().Monitor.Unready(); why != "" {
+			return errors.New(why)
 		}
 		return nil
 	})
@@ -63,7 +60,7 @@ func TestHTTP_HealthAndStatus(t *testing.T) {
 }
 
 func TestHTTP_RejectsDNSRebinding(t *testing.T) {
-	m, _ := startOne(t)
+	m := startLeader(t)
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+m.HTTPAddr()+"/v1/apps", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -79,10 +76,6 @@ func TestHTTP_RejectsDNSRebinding(t *testing.T) {
 	}
 }
 
-type textError string
-
-func (e textError) Error() string { return string(e) }
-
 // FuzzHTTP sends arbitrary bytes to a running master's HTTP listener.
 func FuzzHTTP(f *testing.F) {
 	for _, seed := range []string{
@@ -97,7 +90,7 @@ func FuzzHTTP(f *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
-	m, err := New(Config{DataDir: f.TempDir()}, Deps{Logger: hclog.NewNullLogger()})
+	m, err := masterd.New(masterd.Config{DataDir: f.TempDir()}, masterd.Deps{Logger: hclog.NewNullLogger()})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -113,7 +106,7 @@ func FuzzHTTP(f *testing.F) {
 	// Ready can fire just before leadership is established.
 	deadline, tick := time.After(testTimeout), time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for !m.leader.Leading() {
+	for !leads(m) {
 		select {
 		case <-tick.C:
 		case <-deadline:
@@ -131,115 +124,8 @@ func FuzzHTTP(f *testing.F) {
 		_ = c.(*net.TCPConn).CloseWrite()
 		_, _ = io.Copy(io.Discard, c)
 		_ = c.Close()
-		if !m.leader.Leading() {
+		if !leads(m) {
 			t.Fatal("the master no longer leads")
 		}
 	})
-}
-
-// testDrivers has a failed driver, a running one with an application, and an unschedulable one.
-type testDrivers struct {
-	failed, running, waiting model.DriverID
-	app                      model.AppID
-}
-
-func startDrivers(ctx context.Context, t *testing.T, c *client.Client, w *scriptedWorker) testDrivers {
-	t.Helper()
-	submit := func(name string, cores int, supervise bool) model.DriverID {
-		resp, err := c.SubmitDriver(ctx, model.DriverSpec{
-			Name: name, User: "ada", Cores: cores, MemoryMiB: 64, Supervise: supervise, Command: model.Command{Argv: []string{"/opt/" + name, "now"}},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return resp.Driver
-	}
-	var d testDrivers
-	d.failed = submit("failing", 1, false)
-	ref := w.next("launch of the first driver", isLaunch).Launch.Ref
-	w.report(1, running(ref))
-	w.report(2, model.ExecutorReport{Ref: ref, State: model.ExecutorFailed, Cause: model.CauseApp, ExitCode: 3})
-	d.running = submit("running", 1, true)
-	w.report(3, running(w.next("launch of the second driver", isLaunch).Launch.Ref))
-	spec := sleeper("owned")
-	spec.Driver, spec.Attempt = d.running, 1
-	app, err := c.RegisterApp(ctx, spec)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d.app = app.App
-	w.report(4, running(w.next("launch of the executor", isLaunch).Launch.Ref))
-	d.waiting = submit("waiting", 64, true)
-	return d
-}
-
-// The web UI, JSON API, Spark-compatible /json and metrics all match the driver records.
-func TestHTTP_Drivers(t *testing.T) {
-	m, ctx := startOne(t)
-	w := newScriptedWorker(t, "worker-a")
-	w.hello(m)
-	w.next("welcome", isWelcome)
-	d := startDrivers(ctx, t, newClient(t, m), w)
-	base := "http://" + m.HTTPAddr()
-	eventually(t, "the list has all three", func() error { // snapshots are cached briefly
-		var list web.DriversView
-		decodeFrom(t, base+"/v1/drivers?ended=1", &list)
-		have := ""
-		for _, x := range list.Drivers {
-			have += fmt.Sprintf("%s %s %d %s %d %v;", x.ID, x.State, x.Attempt, x.Worker, x.QueuePosition, x.Apps)
-		}
-		want := fmt.Sprintf("%s RUNNING 1 worker-a 0 [%s];%s SUBMITTED 0  1 [];%s FAILED 1 worker-a 0 [];", d.running, d.app, d.waiting, d.failed)
-		if have != want {
-			return fmt.Errorf("got %s, want %s", have, want)
-		}
-		return nil
-	})
-	for path, texts := range map[string][]string{
-		"/":                             {`<tr id="` + string(d.running) + `" data-v="RUNNING 1">`},
-		"/drivers":                      {`<tr id="` + string(d.waiting) + `" data-v="SUBMITTED 0">`, `<tr id="` + string(d.failed) + `" data-v="FAILED 1">`},
-		"/drivers/" + string(d.running): {"/apps/" + string(d.app), web.LogPath(d.running.Owner(), 1, "stdout"), "/workers/worker-a"},
-		"/drivers/" + string(d.waiting): {"never fits", string(model.WhyNeverFits), "position 1 in the queue"},
-		"/drivers/" + string(d.failed):  {"exit 3", "Exit code"},
-		"/apps/" + string(d.app):        {"/drivers/" + string(d.running)},
-		"/workers/worker-a":             {"/drivers/" + string(d.running), "/apps/" + string(d.app)},
-		"/queue":                        {"/drivers/" + string(d.waiting)},
-		"/metrics": {
-			`hearth_drivers{state="RUNNING"} 1`, `hearth_drivers{state="SUBMITTED"} 1`, `hearth_drivers{state="FAILED"} 1`, "hearth_drivers_waiting 1",
-		},
-		"/json/clusterutilization": {`"waitingDrivers": 1`},
-	} {
-		code, body := get(t, base+path)
-		if code != http.StatusOK {
-			t.Errorf("%s: status %d", path, code)
-		}
-		for _, text := range texts {
-			if !strings.Contains(string(body), text) {
-				t.Errorf("%s lacks %q", path, text)
-			}
-		}
-	}
-	type driver struct{ ID, State, Worker, MainClass string }
-	var spark struct{ ActiveDrivers, CompletedDrivers []driver }
-	decodeFrom(t, base+"/json", &spark)
-	if got, want := fmt.Sprint(spark.ActiveDrivers, spark.CompletedDrivers), fmt.Sprint(
-		[]driver{{string(d.running), "RUNNING", "worker-a", "/opt/running"}, {string(d.waiting), "SUBMITTED", "None", "/opt/waiting"}},
-		[]driver{{string(d.failed), "FAILED", "worker-a", "/opt/failing"}},
-	); got != want {
-		t.Errorf("Spark's lists are %s, want %s", got, want)
-	}
-	var one web.DriverDetail
-	if decodeFrom(t, base+"/v1/drivers/"+string(d.failed), &one); one.Driver.ExitCode != 3 || len(one.Driver.Attempts) != 1 || one.Driver.Attempts[0].ExitCode != 3 {
-		t.Errorf("got %+v, want the attempt with its exit code", one.Driver)
-	}
-}
-
-func decodeFrom(t *testing.T, url string, v any) {
-	t.Helper()
-	code, body := get(t, url)
-	if code != http.StatusOK {
-		t.Fatalf("%s: status %d: %s", url, code, body)
-	}
-	if err := json.Unmarshal(body, v); err != nil {
-		t.Fatal(err)
-	}
 }

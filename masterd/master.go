@@ -180,7 +180,7 @@ func (m *Master) openVoters() error {
 	// openReplica and openGossip fill in Node and Record.SerfAddr.
 	m.local = &membership.Local{
 		Identity: m.id, BootstrapExpect: m.cfg.BootstrapExpect, Log: m.log,
-		MaxFeatureLevel: cmp.Or(m.deps.maxFeatureLevel, fsm.MaxFeatureLevel),
+		MaxFeatureLevel: cmp.Or(m.deps.MaxFeatureLevel, fsm.MaxFeatureLevel),
 		Record: model.Master{
 			ID: m.ID(), GRPCAddr: m.GRPCAddr(), RaftAddr: m.RaftAddr(), HTTPAddr: m.HTTPAddr(),
 			SparkAddr: m.SparkAddr(), Version: m.cfg.Version, Name: m.cfg.Name, Key: m.id.PublicKey(),

@@ -1,4 +1,4 @@
-package masterd
+package masterd_test
 
 import (
 	"net"
@@ -7,16 +7,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sparktest"
 )
 
-func startWithSpark(t *testing.T, secret model.Secret) *testMaster {
+func startWithSpark(t *testing.T, secret model.Secret) *masterd.Master {
 	t.Helper()
-	open := SparkPort{Open: true}
-	return startConfigured(t, Config{DataDir: t.TempDir(), Spark: SparkConfig{RPC: open, REST: open, Secret: secret}})
+	open := masterd.SparkPort{Open: true}
+	return startMaster(t, masterd.Config{Spark: masterd.SparkConfig{RPC: open, REST: open, Secret: secret}})
 }
 
 // restStatus returns the status of a request that needs no leader, or 0 without a response.

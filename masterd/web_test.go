@@ -1,4 +1,4 @@
-package masterd
+package masterd_test
 
 import (
 	"context"
@@ -13,13 +13,14 @@ import (
 
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testca"
 )
 
 // securedWeb is a two-master TLS cluster whose web UI needs no client certificate.
 type securedWeb struct {
-	standby *Master
+	standby *masterd.Master
 	client  *client.Client // of the operator alice
 	alice   *tls.Config
 	tokens  map[string]string // by name
@@ -29,11 +30,10 @@ func startSecuredWeb(ctx context.Context, t *testing.T) securedWeb {
 	t.Helper()
 	ca := testca.New(t)
 	src := ca.Source(t, tlsconf.RoleMaster, "m1")
-	cfg := Config{BootstrapExpect: 2, HTTPCertOptional: true, SparkProxy: true}
-	var ms []*testMaster
+	cfg := masterd.Config{BootstrapExpect: 2, HTTPCertOptional: true, SparkProxy: true}
+	var ms []*masterd.Master
 	for range 2 {
-		cfg.DataDir = t.TempDir()
-		ms = append(ms, startConfigured(t, cfg, func(d *Deps) { d.ServerTLS, d.ClientTLS = src.Server(), src.Client() }))
+		ms = append(ms, startMaster(t, cfg, func(d *masterd.Deps) { d.ServerTLS, d.ClientTLS = src.Server(), src.Client() }))
 		cfg.Join = []string{ms[0].SerfAddr()}
 	}
 	s := securedWeb{alice: ca.Source(t, tlsconf.RoleClient, "alice").Client(), tokens: make(map[string]string)}
@@ -52,9 +52,9 @@ func startSecuredWeb(ctx context.Context, t *testing.T) securedWeb {
 		}
 		s.tokens[name] = secret.Reveal()
 	}
-	s.standby = ms[0].Master
-	if leaderOf(ms) == ms[0] {
-		s.standby = ms[1].Master
+	s.standby = ms[0]
+	if leads(ms[0]) {
+		s.standby = ms[1]
 	}
 	return s
 }
@@ -162,8 +162,8 @@ func TestHTTP_RoleOfEachCredential(t *testing.T) {
 		{false, map[string]int{"anonymous /healthz": 200, "anonymous " + viewers: 401, "worker " + viewers: 403, "client " + operators: 200}},
 		{true, map[string]int{"anonymous " + viewers: 200, "anonymous " + operators: 403, "worker " + viewers: 403}},
 	} {
-		m := startConfigured(t, Config{DataDir: t.TempDir(), HTTPCertOptional: tc.certOptional},
-			func(d *Deps) { d.ServerTLS, d.ClientTLS = master.Server(), master.Client() })
+		m := startMaster(t, masterd.Config{HTTPCertOptional: tc.certOptional},
+			func(d *masterd.Deps) { d.ServerTLS, d.ClientTLS = master.Server(), master.Client() })
 		for request, want := range tc.want {
 			who, path, _ := strings.Cut(request, " ")
 			transport := &http.Transport{TLSClientConfig: tlsconf.ForHost(clients[who], "127.0.0.1"), DisableKeepAlives: true}

@@ -129,7 +129,8 @@ func (c *Cluster) SubmitSummary() string {
 }
 
 // Quiesce heals the network and the disks, restarts stopped masters, and waits until replicas agree,
-// accounting matches the running processes, and nothing more can be scheduled.
+// accounting matches the running processes, and nothing more can be scheduled. A FakeWorker runs no
+// processes, so with one Quiesce waits only for the replicas.
 func (c *Cluster) Quiesce() {
 	c.t.Helper()
 	c.repair()
@@ -140,6 +141,9 @@ func (c *Cluster) Quiesce() {
 		c.restartExitedMasters()
 		if _, err := c.settled(); err != nil {
 			return err
+		}
+		if len(c.fakes) > 0 {
+			return c.agreed()
 		}
 		return errors.Join(c.agreed(), c.balanced(), c.idle(), c.served())
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/internal/taskapp"
 	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc"
 )
 
 // callTimeout is longer than any failover.
@@ -46,12 +47,29 @@ func (c *Cluster) ClientOn(host string, masters ...*Master) *client.Client {
 	return cl
 }
 
+// Dial returns a connection from host to m. Unlike a client, it neither retries nor follows redirects.
+func (c *Cluster) Dial(host string, m *Master) *rpc.Conn {
+	c.t.Helper()
+	conn, err := rpc.Dial(m.GRPCAddr(), rpc.DialConfig{Dial: c.Net.Host(host).Dial})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.conns = append(c.conns, conn)
+	return conn
+}
+
 // Submit registers an application, which must succeed, and returns its id.
 func (c *Cluster) Submit(spec model.AppSpec) model.AppID {
 	c.t.Helper()
-	app, err := c.TrySubmit(c.Client(), spec, callTimeout)
+	return c.SubmitWithin(callTimeout, spec)
+}
+
+// SubmitWithin is Submit with a time limit, through the given masters or all masters.
+func (c *Cluster) SubmitWithin(limit time.Duration, spec model.AppSpec, through ...*Master) model.AppID {
+	c.t.Helper()
+	app, err := c.TrySubmit(c.Client(through...), spec, limit)
 	if err != nil {
-		c.t.Fatalf("submit %s: %v", spec.Name, err)
+		c.t.Fatalf("submit %s within %s: %v", spec.Name, limit, err)
 	}
 	return app
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/test/simnet"
 )
@@ -55,6 +56,9 @@ type Cluster struct {
 	Environ []string
 	// Tune, if set, adjusts a master's configuration before each start.
 	Tune func(host string, cfg *masterd.Config, deps *masterd.Deps)
+	// OnRestart, if set, runs the masters started from now on under masterd.Serve, which calls it
+	// on its own goroutine.
+	OnRestart func(*masterd.Master)
 
 	t          *testing.T
 	log        hclog.Logger
@@ -62,9 +66,11 @@ type Cluster struct {
 	dirs       int // counts data directories
 	masters    []*Master
 	workers    []*Worker
+	fakes      []*FakeWorker
 	drivers    []*Driver
 	relays     []*Relay
 	clients    []*client.Client
+	conns      []*rpc.Conn
 	killed     []*process      // killed daemons that may still be shutting down
 	poweredOff map[string]bool // by host name
 	disks      diskFaults
@@ -72,20 +78,20 @@ type Cluster struct {
 }
 
 // Run runs a scenario once per seed, each in its own synctest bubble, and then checks the cluster's
-// invariants.
-func Run(t *testing.T, scenario func(t *testing.T, c *Cluster)) {
+// invariants. Goroutines that are blocked in the functions named by leaked may outlive the scenario.
+func Run(t *testing.T, scenario func(t *testing.T, c *Cluster), leaked ...string) {
 	t.Helper()
 	first, n := Seeds(t, defaultSeeds)
 	for seed := first; seed < first+n; seed++ {
-		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) { RunSeed(t, int64(seed), scenario) })
+		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) { RunSeed(t, int64(seed), scenario, leaked...) })
 	}
 }
 
 // RunSeed is Run with one fixed seed.
-func RunSeed(t *testing.T, seed int64, scenario func(t *testing.T, c *Cluster)) {
+func RunSeed(t *testing.T, seed int64, scenario func(t *testing.T, c *Cluster), leaked ...string) {
 	t.Helper()
 	dir := t.TempDir()
-	log := newLog(t)
+	log := NewLog(t)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("to reproduce: HEARTH_SIM_FIRST_SEED=%d HEARTH_SIM_SEEDS=1 go test -run '%s' (in this package)", seed, topLevel(t.Name()))
@@ -107,7 +113,7 @@ func RunSeed(t *testing.T, seed int64, scenario func(t *testing.T, c *Cluster)) 
 			c.Quiesce()
 			c.Check()
 		}
-	})
+	}, leaked...)
 }
 
 // Seeds returns the first seed and the number of seeds from the environment.
@@ -189,6 +195,9 @@ func (c *Cluster) abandon(p *process) {
 func (c *Cluster) shutdown() {
 	c.Net.Heal()
 	c.disks.repairAll()
+	for _, w := range c.fakes {
+		w.Die()
+	}
 	var all []*process
 	for _, d := range c.drivers {
 		all = append(all, d.proc)
@@ -217,6 +226,9 @@ func (c *Cluster) shutdown() {
 	}
 	for _, p := range c.killed {
 		_ = p.join(c.t)
+	}
+	for _, conn := range c.conns {
+		_ = conn.Close() // the scenario may have closed it
 	}
 	for _, cl := range c.clients {
 		if err := cl.Close(); err != nil {
@@ -266,8 +278,8 @@ func (l *tail) Write(p []byte) (int, error) {
 	return l.buf.Write(p)
 }
 
-// newLog returns a logger whose output is printed only if the test fails.
-func newLog(t *testing.T) hclog.Logger {
+// NewLog returns a logger whose output is printed only if the test fails.
+func NewLog(t *testing.T) hclog.Logger {
 	t.Helper()
 	level := hclog.LevelFromString(os.Getenv("HEARTH_SIM_LOG"))
 	if level == hclog.NoLevel {

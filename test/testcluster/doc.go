@@ -1,6 +1,8 @@
 // Package testcluster runs whole clusters in virtual time. Real masters, workers, clients, drivers
 // and executors communicate over simnet in a testing/synctest bubble, with production timeouts.
-// Only the supervisor and its processes are simulated; see processes.go.
+// Only the supervisor and its processes are simulated; see processes.go. The tests of a master's
+// components also use it, from external test packages. They reach a component through Master.Parts
+// and script a worker's side of a session with FakeWorker.
 //
 //	func TestSimUnit_Scenario(t *testing.T) {
 //		testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {

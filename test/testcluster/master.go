@@ -1,12 +1,14 @@
 package testcluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"syscall"
 	"testing/synctest"
+	"time"
 
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/raftnode"
@@ -23,14 +25,16 @@ const (
 	workerHTTP = 8081
 )
 
-// Master is a master across restarts. The embedded daemon is the most recent instance.
+// Master is a master across restarts. The embedded fields belong to the most recent instance.
 type Master struct {
 	*masterd.Master
+	masterd.Parts
 	// Host is the simnet host name.
 	Host string
 
-	dir  string
-	proc *process // nil while it is down
+	dir       string
+	heartbeat time.Duration // that it expects of workers
+	proc      *process      // nil while it is down
 }
 
 // Up reports whether the master was started and has not been stopped or killed.
@@ -82,8 +86,14 @@ func (c *Cluster) StartMaster(i int) *Master {
 		c.t.Fatalf("start master %s: %v", m.Host, err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	current := m.Master
-	m.proc = begin(m.Host, cancel, func() error { return current.Run(ctx) })
+	current, onRestart := m.Master, c.OnRestart
+	m.Parts, m.heartbeat = current.Parts(), cmp.Or(cfg.WorkerHeartbeat, time.Second)
+	m.proc = begin(m.Host, cancel, func() error {
+		if onRestart != nil {
+			return masterd.Serve(ctx, current, onRestart)
+		}
+		return current.Run(ctx)
+	})
 	return m
 }
 

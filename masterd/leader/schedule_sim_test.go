@@ -1,4 +1,4 @@
-package masterd
+package leader_test
 
 import (
 	"context"
@@ -7,28 +7,29 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/test/testcluster"
 )
 
 // Concurrent registrations are placed in log order, and none gets extra executors.
 func TestSimScheduler_ConcurrentRegistrations(t *testing.T) {
-	simulate(t, func(t *testing.T, c *simCluster) {
-		c.deps = func(_ int, d *Deps) { d.Disk = func(string) error { time.Sleep(5 * time.Millisecond); return nil } }
-		for n := range c.dirs {
-			c.start(n)
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		c.Tune = func(_ string, _ *masterd.Config, d *masterd.Deps) {
+			d.Disk = func(string) error { time.Sleep(5 * time.Millisecond); return nil }
 		}
-		leader, _ := c.settled(20 * time.Second)
-		w := newSimWorker(c, "w1") // 8 cores
-		w.connect()
+		c.StartMasters(3)
+		leader := c.Settled(20 * time.Second)
+		w := c.StartFakeWorker("w1") // 8 cores
 		time.Sleep(time.Second)
 		var wait sync.WaitGroup
 		for i := range 20 {
 			wait.Go(func() {
 				time.Sleep(time.Duration(i) * 2 * time.Millisecond)
-				_, err := leader.services.Cluster.RegisterApp(context.Background(),
-					rpc.CallInfo{RequestID: fmt.Sprint("m-", i), Base: leader.fsm.View().Index()}, sleeper(fmt.Sprint("app ", i)))
+				_, err := leader.Services.Cluster.RegisterApp(context.Background(),
+					rpc.CallInfo{RequestID: fmt.Sprint("m-", i), Base: leader.View().Index()}, testcluster.Sleepers(fmt.Sprint("app ", i), 1))
 				if err != nil {
 					t.Error(err)
 				}
@@ -37,9 +38,9 @@ func TestSimScheduler_ConcurrentRegistrations(t *testing.T) {
 		wait.Wait()
 		time.Sleep(2 * time.Second)
 		placed, last := 0, true
-		leader.fsm.View().ActiveApps(func(a *model.App) bool {
+		leader.View().ActiveApps(func(a *model.App) bool {
 			n := 0
-			leader.fsm.View().Executors(a.ID, func(*model.Executor) bool { n++; return true })
+			leader.View().Executors(a.ID, func(*model.Executor) bool { n++; return true })
 			if n > 1 {
 				t.Errorf("%s wants one executor and has %d", a.ID, n)
 			}
@@ -52,32 +53,32 @@ func TestSimScheduler_ConcurrentRegistrations(t *testing.T) {
 		if placed != 8 {
 			t.Errorf("%d executors are placed on 8 cores", placed)
 		}
-		w.stop()
-		c.agree()
+		w.Die()
+		c.Agree()
 	})
 }
 
+// excludeAfterLoss is how long an excluded worker gets no placements.
+const excludeAfterLoss = 2 * time.Second
+
 // An exclusion expires without a state change, so the idle scheduler must poll for it.
 func TestSimScheduler_PlacesAfterExclusionExpires(t *testing.T) {
-	simulate(t, func(t *testing.T, c *simCluster) {
-		for n := range c.dirs {
-			c.start(n)
-		}
-		leader, _ := c.settled(20 * time.Second)
-		w := newSimWorker(c, "w1")
-		w.connect()
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(3)
+		leader := c.Settled(20 * time.Second)
+		w := c.StartFakeWorker("w1")
 		time.Sleep(5 * time.Second)
-		leader.leader.Current().Sessions.Exclude(w.id)
+		leader.Runner.Current().Sessions.Exclude(w.ID)
 		excluded := time.Now()
-		app, _ := c.submit("waits", 5*time.Second, c.ms...)
-		if c.placed(app) == nil {
+		app := c.SubmitWithin(5*time.Second, testcluster.Sleepers("waits", 1))
+		if placed(c, app) == nil {
 			t.Error("executor was placed on the excluded worker")
 		}
-		c.until("an executor", time.Minute, func() error { return c.placed(app) })
+		c.Until("an executor", time.Minute, func() error { return placed(c, app) })
 		if took := time.Since(excluded); took > excludeAfterLoss+watch.Tick+500*time.Millisecond {
 			t.Errorf("executor was placed %s after the exclusion", took)
 		}
-		w.stop()
-		c.agree()
+		w.Die()
+		c.Agree()
 	})
 }

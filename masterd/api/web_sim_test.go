@@ -1,0 +1,147 @@
+package api_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/web"
+)
+
+func get(t *testing.T, c *testcluster.Cluster, url string) (int, []byte) {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return c.Net.Host("client").Dial(ctx, addr)
+	}
+	browser := &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}, Timeout: testTimeout}
+	resp, err := browser.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = resp.Body.Close() }()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp.StatusCode, body
+}
+
+func decodeFrom(t *testing.T, c *testcluster.Cluster, url string, v any) {
+	t.Helper()
+	code, body := get(t, c, url)
+	if code != http.StatusOK {
+		t.Fatalf("%s: status %d: %s", url, code, body)
+	}
+	if err := json.Unmarshal(body, v); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// testDrivers has a failed driver, a running one with an application, and an unschedulable one.
+type testDrivers struct {
+	failed, running, waiting model.DriverID
+	app                      model.AppID
+}
+
+func startDrivers(ctx context.Context, t *testing.T, c *client.Client, w *testcluster.FakeWorker) testDrivers {
+	t.Helper()
+	submit := func(name string, cores int, supervise bool) model.DriverID {
+		resp, err := c.SubmitDriver(ctx, model.DriverSpec{
+			Name: name, User: "ada", Cores: cores, MemoryMiB: 64, Supervise: supervise, Command: model.Command{Argv: []string{"/opt/" + name, "now"}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return resp.Driver
+	}
+	var d testDrivers
+	d.failed = submit("failing", 1, false)
+	ref := w.Next("launch of the first driver", testcluster.IsLaunch).Launch.Ref
+	w.Report(testcluster.RunningReport(ref))
+	w.Report(model.ExecutorReport{Ref: ref, State: model.ExecutorFailed, Cause: model.CauseApp, ExitCode: 3})
+	d.running = submit("running", 1, true)
+	w.Report(testcluster.RunningReport(w.Next("launch of the second driver", testcluster.IsLaunch).Launch.Ref))
+	spec := testcluster.Sleepers("owned", 1)
+	spec.Driver, spec.Attempt = d.running, 1
+	app, err := c.RegisterApp(ctx, spec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.app = app.App
+	w.Report(testcluster.RunningReport(w.Next("launch of the executor", testcluster.IsLaunch).Launch.Ref))
+	d.waiting = submit("waiting", 64, true)
+	return d
+}
+
+// The web UI, JSON API, Spark-compatible /json and metrics all match the driver records.
+func TestHTTP_Drivers(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		m, ctx := startOne(t, c)
+		w := c.StartFakeWorker("worker-a")
+		d := startDrivers(ctx, t, c.Client(), w)
+		base := "http://" + m.HTTPAddr()
+		c.Until("the list has all three", testTimeout, func() error { // snapshots are cached briefly
+			var list web.DriversView
+			decodeFrom(t, c, base+"/v1/drivers?ended=1", &list)
+			have := ""
+			for _, x := range list.Drivers {
+				have += fmt.Sprintf("%s %s %d %s %d %v;", x.ID, x.State, x.Attempt, x.Worker, x.QueuePosition, x.Apps)
+			}
+			want := fmt.Sprintf("%s RUNNING 1 worker-a 0 [%s];%s SUBMITTED 0  1 [];%s FAILED 1 worker-a 0 [];", d.running, d.app, d.waiting, d.failed)
+			if have != want {
+				return fmt.Errorf("got %s, want %s", have, want)
+			}
+			return nil
+		})
+		for path, texts := range map[string][]string{
+			"/":                             {`<tr id="` + string(d.running) + `" data-v="RUNNING 1">`},
+			"/drivers":                      {`<tr id="` + string(d.waiting) + `" data-v="SUBMITTED 0">`, `<tr id="` + string(d.failed) + `" data-v="FAILED 1">`},
+			"/drivers/" + string(d.running): {"/apps/" + string(d.app), web.LogPath(d.running.Owner(), 1, "stdout"), "/workers/worker-a"},
+			"/drivers/" + string(d.waiting): {"never fits", string(model.WhyNeverFits), "position 1 in the queue"},
+			"/drivers/" + string(d.failed):  {"exit 3", "Exit code"},
+			"/apps/" + string(d.app):        {"/drivers/" + string(d.running)},
+			"/workers/worker-a":             {"/drivers/" + string(d.running), "/apps/" + string(d.app)},
+			"/queue":                        {"/drivers/" + string(d.waiting)},
+			"/metrics": {
+				`hearth_drivers{state="RUNNING"} 1`, `hearth_drivers{state="SUBMITTED"} 1`, `hearth_drivers{state="FAILED"} 1`, "hearth_drivers_waiting 1",
+			},
+			"/json/clusterutilization": {`"waitingDrivers": 1`},
+		} {
+			code, body := get(t, c, base+path)
+			if code != http.StatusOK {
+				t.Errorf("%s: status %d", path, code)
+			}
+			for _, text := range texts {
+				if !strings.Contains(string(body), text) {
+					t.Errorf("%s lacks %q", path, text)
+				}
+			}
+		}
+		type driver struct{ ID, State, Worker, MainClass string }
+		var spark struct{ ActiveDrivers, CompletedDrivers []driver }
+		decodeFrom(t, c, base+"/json", &spark)
+		if got, want := fmt.Sprint(spark.ActiveDrivers, spark.CompletedDrivers), fmt.Sprint(
+			[]driver{{string(d.running), "RUNNING", "worker-a", "/opt/running"}, {string(d.waiting), "SUBMITTED", "None", "/opt/waiting"}},
+			[]driver{{string(d.failed), "FAILED", "worker-a", "/opt/failing"}},
+		); got != want {
+			t.Errorf("Spark's lists are %s, want %s", got, want)
+		}
+		var one web.DriverDetail
+		decodeFrom(t, c, base+"/v1/drivers/"+string(d.failed), &one)
+		if one.Driver.ExitCode != 3 || len(one.Driver.Attempts) != 1 || one.Driver.Attempts[0].ExitCode != 3 {
+			t.Errorf("got %+v, want the attempt with its exit code", one.Driver)
+		}
+	})
+}
