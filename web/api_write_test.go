@@ -142,7 +142,7 @@ func TestOpenAPI_MatchesHandlers(t *testing.T) {
 			}
 		}
 	}
-	served := CurrentSchema().Responses["/v1/apps/{id}"]
+	served := currentSchema().Responses["/v1/apps/{id}"]
 	for message, prefix := range map[string]string{"App": "app.", "Executor": "app.executors."} {
 		if len(doc.Definitions[message].Properties) == 0 {
 			t.Errorf("the document lacks %s", message)

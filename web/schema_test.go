@@ -3,16 +3,107 @@ package web
 import (
 	"encoding/json"
 	"flag"
+	"fmt"
 	"net/http"
 	"os"
+	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/hearthd/hearth/model"
 )
 
 var update = flag.Bool("update", false, "update schema.json and docs/metrics.md")
 
+// apiSchema maps each API path to its response fields and their types. Nested fields have dotted
+// names.
+type apiSchema struct {
+	Version   int                          `json:"version"`
+	Responses map[string]map[string]string `json:"responses"`
+}
+
+// currentSchema derives the schema from the response types of this build.
+func currentSchema() apiSchema {
+	s := apiSchema{Version: model.ViewVersion, Responses: make(map[string]map[string]string)}
+	for path, view := range map[string]any{
+		"/v1/cluster":      model.ClusterView{},
+		"/v1/masters":      MastersView{},
+		"/v1/workers":      WorkersView{},
+		"/v1/workers/{id}": WorkerDetail{},
+		"/v1/apps":         AppsView{},
+		"/v1/apps/{id}":    AppDetail{},
+		"/v1/alarms":       AlarmsView{},
+		"/v1/drivers":      DriversView{},
+		"/v1/drivers/{id}": DriverDetail{},
+		"/v1/queue":        model.WaitingView{},
+		"/v1/why/{id}":     model.Why{},
+		"/v1/schema":       apiSchema{},
+		"/json":            sparkMaster{},
+	} {
+		fields := make(map[string]string)
+		schemaOf(reflect.TypeOf(view), "", fields)
+		s.Responses[path] = fields
+	}
+	return s
+}
+
+// schemaOf adds the fields of struct t to out.
+func schemaOf(t reflect.Type, prefix string, out map[string]string) {
+	fields := make(map[string]reflect.Type)
+	jsonFields(t, fields)
+	for name, ft := range fields {
+		kind, nested := jsonType(ft)
+		out[prefix+name] = kind
+		if nested != nil {
+			schemaOf(nested, prefix+name+".", out)
+		}
+	}
+}
+
+// jsonFields collects the fields that encoding/json writes. Outer fields shadow embedded ones.
+func jsonFields(t reflect.Type, out map[string]reflect.Type) {
+	for _, embedded := range []bool{true, false} {
+		for f := range t.Fields() {
+			if f.Anonymous != embedded {
+				continue
+			}
+			if embedded {
+				jsonFields(f.Type, out)
+				continue
+			}
+			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "-" {
+				out[name] = f.Type
+			}
+		}
+	}
+}
+
+// jsonType returns the JSON type name of t and the struct type it contains, if any.
+func jsonType(t reflect.Type) (kind string, nested reflect.Type) {
+	switch t.Kind() {
+	case reflect.Bool:
+		return "boolean", nil
+	case reflect.String:
+		return "string", nil
+	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64, reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
+		return "integer", nil
+	case reflect.Slice:
+		inner, nested := jsonType(t.Elem())
+		return "array of " + inner, nested
+	case reflect.Map:
+		inner, nested := jsonType(t.Elem())
+		return "map of " + inner, nested
+	case reflect.Struct:
+		return "object", t
+	case reflect.Pointer:
+		return jsonType(t.Elem())
+	default:
+		panic(fmt.Sprintf("no JSON type for %s", t))
+	}
+}
+
 func TestSchema_BackwardCompatible(t *testing.T) {
-	now := CurrentSchema()
+	now := currentSchema()
 	if *update {
 		data, err := json.MarshalIndent(now, "", "  ")
 		if err != nil {
@@ -23,7 +114,7 @@ func TestSchema_BackwardCompatible(t *testing.T) {
 		}
 		schemaJSON = append(data, '\n')
 	}
-	var recorded Schema
+	var recorded apiSchema
 	if err := json.Unmarshal(schemaJSON, &recorded); err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +142,7 @@ func TestSchema_BackwardCompatible(t *testing.T) {
 
 func TestSchema_MatchesResponses(t *testing.T) {
 	h := handlerOf(waitingFake())
-	schema := CurrentSchema()
+	schema := currentSchema()
 	for path, target := range map[string]string{
 		"/v1/cluster": "/v1/cluster", "/v1/masters": "/v1/masters", "/v1/workers": "/v1/workers?q=alpha", "/v1/workers/{id}": "/v1/workers/worker-1111111111",
 		"/v1/apps": "/v1/apps?ended=1", "/v1/apps/{id}": "/v1/apps/app-20261130120000-0001", "/v1/alarms": "/v1/alarms", "/v1/drivers": "/v1/drivers?ended=1", "/v1/drivers/{id}": "/v1/drivers/driver-20261130120000-0001", "/v1/queue": "/v1/queue", "/v1/why/{id}": "/v1/why/app-20261130120000-0002", "/v1/schema": "/v1/schema", "/json": "/json",
@@ -99,7 +190,7 @@ func jsonKind(v any) string {
 }
 
 func TestSchema_EmbeddedStructs(t *testing.T) {
-	fields := CurrentSchema().Responses["/json"]
+	fields := currentSchema().Responses["/json"]
 	for name, want := range map[string]string{
 		"workers": "array of object", "workers.resources": "map of object", "workers.coresused": "integer", "workers.cores_used": "integer", "resources": "array of map of object",
 	} {
