@@ -81,6 +81,9 @@ const (
 // Singleton reports whether the policy is DisconnectSingleton.
 func (p DisconnectPolicy) Singleton() bool { return p == DisconnectSingleton }
 
+// Valid reports whether p is a known policy or empty.
+func (p DisconnectPolicy) Valid() bool { return p.Effective() == DisconnectKeep || p.Singleton() }
+
 // Effective returns p, or the default policy if p is empty.
 func (p DisconnectPolicy) Effective() DisconnectPolicy {
 	if p == "" {

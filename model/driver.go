@@ -227,7 +227,7 @@ func (s DriverSpec) Validate() error {
 	if s.MemoryMiB < 1 || s.MemoryMiB > MaxMemoryMiB {
 		bad("driver memory_mib %d: must be between 1 and %d", s.MemoryMiB, MaxMemoryMiB)
 	}
-	if p := s.Disconnect.Effective(); p != DisconnectKeep && p != DisconnectSingleton {
+	if !s.Disconnect.Valid() {
 		bad("disconnect %q: must be %q or %q", s.Disconnect, DisconnectKeep, DisconnectSingleton)
 	}
 	if s.MaxRuntimeMs < 0 {

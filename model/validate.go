@@ -25,7 +25,7 @@ func (s AppSpec) Validate() error {
 	if s.MaxRuntimeMs < 0 {
 		bad("max_runtime_ms %d: must not be negative", s.MaxRuntimeMs)
 	}
-	if p := s.Disconnect.Effective(); p != DisconnectKeep && p != DisconnectSingleton {
+	if !s.Disconnect.Valid() {
 		bad("disconnect %q: must be %q or %q", s.Disconnect, DisconnectKeep, DisconnectSingleton)
 	}
 	if len(s.Artifacts) > 0 {

@@ -138,8 +138,9 @@ func (r Request) readPolicy(spec *model.DriverSpec) error {
 		}
 	}
 	spec.Disconnect = model.DisconnectPolicy(r.property(DisconnectProperty, ""))
-	if p := spec.Disconnect.Effective(); p != model.DisconnectKeep && p != model.DisconnectSingleton {
-		return fmt.Errorf("%w: %s=%.64q: must be %s or %s", model.ErrInvalid, DisconnectProperty, p, model.DisconnectKeep, model.DisconnectSingleton)
+	if !spec.Disconnect.Valid() {
+		return fmt.Errorf("%w: %s=%.64q: must be %s or %s",
+			model.ErrInvalid, DisconnectProperty, spec.Disconnect, model.DisconnectKeep, model.DisconnectSingleton)
 	}
 	return nil
 }
