@@ -95,11 +95,7 @@ func (t *Table) relaunch(e *executor) []Effect {
 // LeaseExpired cancels the launches of singletons that have no process yet. The leader may have
 // replaced them, and the supervisor would start them under the next lease.
 func (t *Table) LeaseExpired() {
-	for _, e := range t.sorted() {
-		if e.singleton && e.starting {
-			t.requestKill(e, killIntent{reason: ReasonSingleton, infra: true}) // no effect while starting
-		}
-	}
+	t.killAll(ReasonSingleton, 0, func(e *executor) bool { return e.singleton && e.starting }) // no effects while starting
 }
 
 // Fetching queues a LAUNCHING report for an executor that is waiting for a download.

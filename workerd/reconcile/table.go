@@ -368,13 +368,7 @@ func (t *Table) addTombstone(e *executor) {
 // Stop kills all executors for worker shutdown. Later launch requests are ignored.
 func (t *Table) Stop(grace time.Duration) []Effect {
 	t.stopping = true
-	var out []Effect
-	for _, e := range t.sorted() {
-		if !e.report.State.Terminal() {
-			out = append(out, t.requestKill(e, killIntent{reason: "the worker is stopping", grace: grace, infra: true})...)
-		}
-	}
-	return out
+	return t.killAll("the worker is stopping", grace, func(*executor) bool { return true })
 }
 
 // StopsIfIsolated reports whether Isolated would kill anything.
@@ -389,10 +383,15 @@ func (t *Table) StopsIfIsolated() bool {
 
 // Isolated kills the processes that must not run on a host that is cut off from all others.
 func (t *Table) Isolated(grace time.Duration) []Effect {
+	return t.killAll("the worker was cut off from all other hosts", grace, func(e *executor) bool { return e.stopIfIsolated })
+}
+
+// killAll kills the unfinished executors that match, for a reason that is not their application's fault.
+func (t *Table) killAll(reason string, grace time.Duration, match func(*executor) bool) []Effect {
 	var out []Effect
 	for _, e := range t.sorted() {
-		if e.stopIfIsolated && !e.report.State.Terminal() {
-			out = append(out, t.requestKill(e, killIntent{reason: "the worker was cut off from all other hosts", grace: grace, infra: true})...)
+		if match(e) && !e.report.State.Terminal() {
+			out = append(out, t.requestKill(e, killIntent{reason: reason, grace: grace, infra: true})...)
 		}
 	}
 	return out
