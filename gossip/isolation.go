@@ -2,16 +2,16 @@ package gossip
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/hearthd/hearth/internal/portprobe"
 )
 
 // maxIsolationProbes bounds the connections of one call to Isolated.
@@ -37,7 +37,7 @@ func (g *Gossip) Isolated(ctx context.Context) bool {
 	var probes sync.WaitGroup
 	for _, p := range samplePeers(peers) {
 		probes.Go(func() {
-			if g.responds(ctx, p.addr) {
+			if portprobe.Probe(ctx, g.dialLabeled, p.addr.String()) != portprobe.Unknown {
 				responded.Store(true)
 				cancel()
 			}
@@ -95,14 +95,12 @@ func samplePeers(peers []peer) []peer {
 	return append(alive, down...)[:min(len(peers), maxIsolationProbes)]
 }
 
-// responds reports whether the host at addr accepts or refuses a connection.
-func (g *Gossip) responds(ctx context.Context, addr netip.AddrPort) bool {
-	conn, err := g.cfg.Transport.Dial(ctx, addr.String())
-	if err != nil {
-		return errors.Is(err, syscall.ECONNREFUSED)
+// dialLabeled opens a stream for a probe. memberlist logs an error for a stream without the label,
+// but not for an empty one.
+func (g *Gossip) dialLabeled(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := g.cfg.Transport.Dial(ctx, addr)
+	if err == nil {
+		_ = memberlist.AddLabelHeaderToStream(conn, poolLabel)
 	}
-	// memberlist logs an error for a stream without the label, but not for an empty one.
-	_ = memberlist.AddLabelHeaderToStream(conn, poolLabel)
-	_ = conn.Close()
-	return true
+	return conn, err
 }

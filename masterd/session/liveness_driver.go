@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hearthd/hearth/internal/portprobe"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
@@ -92,19 +93,19 @@ func (m *Manager) driverGone(ctx context.Context, s *driverState, addr string) b
 func (m *Manager) driverRefuses(ctx context.Context, s *driverState, addr string) bool {
 	probeCtx, cancel := context.WithTimeout(ctx, dialBackTimeout)
 	defer cancel()
-	result := m.probePort(probeCtx, addr)
+	result := portprobe.Probe(probeCtx, m.Dial, addr)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if s.session != nil || ctx.Err() != nil {
 		return false
 	}
 	switch result {
-	case portRefused:
+	case portprobe.Refused:
 		m.lostDrivers.record(s.app, time.Now())
 		return true
-	case portOpen:
+	case portprobe.Open:
 		m.lostDrivers.remove(s.app)
-	case portUnknown:
+	case portprobe.Unknown:
 	}
 	return false
 }

@@ -2,10 +2,9 @@ package session
 
 import (
 	"context"
-	"errors"
-	"syscall"
 	"time"
 
+	"github.com/hearthd/hearth/internal/portprobe"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/masterd/panics"
 	"github.com/hearthd/hearth/masterd/watch"
@@ -119,12 +118,12 @@ func (m *Manager) dialBack(ctx context.Context, s *workerState) error {
 	}
 	probeCtx, cancel := context.WithTimeout(ctx, dialBackTimeout)
 	defer cancel()
-	port := m.probePort(probeCtx, w.Offer.GRPCAddr)
-	if port == portRefused {
-		port = m.probePort(probeCtx, w.Offer.SerfAddr)
+	port := portprobe.Probe(probeCtx, m.Dial, w.Offer.GRPCAddr)
+	if port == portprobe.Refused {
+		port = portprobe.Probe(probeCtx, m.Dial, w.Offer.SerfAddr)
 	}
 	// The identity matters only if Serf disagrees. A new leader probes thousands of workers.
-	alive := port == portOpen && !(suspect && m.replaced(probeCtx, w))
+	alive := port == portprobe.Open && !(suspect && m.replaced(probeCtx, w))
 	m.mu.Lock()
 	if alive {
 		m.lostWorkers.remove(w.ID)
@@ -134,7 +133,7 @@ func (m *Manager) dialBack(ctx context.Context, s *workerState) error {
 		s.probeFailures++
 	}
 	m.mu.Unlock()
-	if port != portRefused {
+	if port != portprobe.Refused {
 		return nil
 	}
 	return m.refusedWorker(ctx, s, dead.withState(model.WorkerDead, "process exited: gRPC and Serf ports refuse connections"))
@@ -159,28 +158,6 @@ func (m *Manager) refusedWorker(ctx context.Context, s *workerState, dead decisi
 		return nil
 	}
 	return m.markWorker(ctx, dead)
-}
-
-// portState is the result of a TCP probe.
-type portState int
-
-const (
-	portUnknown portState = iota // timeout or other inconclusive error
-	portOpen
-	portRefused // the host is up but the port is closed
-)
-
-// probePort dials addr and closes the connection immediately.
-func (m *Manager) probePort(ctx context.Context, addr string) portState {
-	c, err := m.Dial(ctx, addr)
-	switch {
-	case err == nil:
-		_ = c.Close() // nothing was written
-		return portOpen
-	case errors.Is(err, syscall.ECONNREFUSED):
-		return portRefused
-	}
-	return portUnknown
 }
 
 // replaced reports whether another worker responds at w's address. A higher incarnation is the same

@@ -114,6 +114,7 @@ func layers() map[string]Layer {
 		"internal/localcluster":         {2, "daemons as local processes, and their endpoint files"},
 		"internal/logline":              {0, "size-limited log lines"},
 		"internal/loopback":             {0, "loopback address detection"},
+		"internal/portprobe":            {0, "TCP port probes"},
 		"internal/priority":             {0, "the nice value of this process"},
 		"internal/proc":                 {0, "process inspection through /proc"},
 		"internal/recordlog":            {1, "checksummed append-only logs"},
