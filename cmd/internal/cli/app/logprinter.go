@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,7 +33,8 @@ type logReader interface {
 	ReadLog(ctx context.Context, req model.LogRequest, w func(model.LogChunk) error) error
 }
 
-// logPrinter copies the logs of executors to the local streams. It is safe for concurrent use.
+// logPrinter copies the logs of executors to the local streams, which must be serialized. It is safe
+// for concurrent use.
 type logPrinter struct {
 	c              logReader
 	stdout, stderr io.Writer // nil if not selected
@@ -42,13 +42,10 @@ type logPrinter struct {
 	tail           int64
 	bare           bool // omit the worker's header from stderr
 
-	mu         sync.Mutex  // serializes writes, because the streams may share a terminal
 	incomplete atomic.Bool // a log was missing or truncated
 }
 
-func (l *logPrinter) write(w io.Writer, data []byte) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func writeLocal(w io.Writer, data []byte) error {
 	if _, err := w.Write(data); err != nil {
 		return fmt.Errorf("%w: %w", errLocalWrite, err)
 	}
@@ -56,7 +53,7 @@ func (l *logPrinter) write(w io.Writer, data []byte) error {
 }
 
 func (l *logPrinter) noticef(format string, args ...any) {
-	_ = l.write(l.notices, fmt.Appendf(nil, "hearth: "+format+"\n", args...))
+	_ = writeLocal(l.notices, fmt.Appendf(nil, "hearth: "+format+"\n", args...))
 }
 
 // missing reports the error from reading e's logs, unless e never had a process.
@@ -120,7 +117,7 @@ func (c *logCopy) follow(ctx context.Context, exited <-chan struct{}) error {
 			continue
 		}
 		if len(c.held) > 0 {
-			err = errors.Join(err, c.l.write(c.w, append(c.held, '\n')))
+			err = errors.Join(err, writeLocal(c.w, append(c.held, '\n')))
 		}
 		return err
 	}
@@ -147,7 +144,7 @@ func (c *logCopy) add(chunk model.LogChunk) error {
 	if end := bytes.LastIndexByte(c.held, '\n') + 1; c.lines && n-end < maxLineBytes {
 		n = end
 	}
-	err := c.l.write(c.w, c.held[:n])
+	err := writeLocal(c.w, c.held[:n])
 	c.held = append(c.held[:0], c.held[n:]...)
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -55,7 +56,8 @@ func (lostAttempt) WaitApp(_ context.Context, id model.AppID, after uint64) (mod
 func TestFollow_OutlastsWorkerRestartAndLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out, notices strings.Builder
-		l := &logPrinter{stdout: &out, notices: &notices, c: readLogFunc(func(ctx context.Context, req model.LogRequest, w func(model.LogChunk) error) error {
+		s := serialized(cmdutil.Streams{Out: &out, Err: &notices})
+		l := &logPrinter{stdout: s.Out, notices: s.Err, c: readLogFunc(func(ctx context.Context, req model.LogRequest, w func(model.LogChunk) error) error {
 			switch {
 			case req.Ref.Executor == 1:
 				return w(model.LogChunk{Data: []byte("retry\n")})

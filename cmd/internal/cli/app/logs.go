@@ -96,9 +96,9 @@ func (w workload[V]) logs(ctx context.Context, c *cmdutil.Session, s cmdutil.Str
 	} else if n := len(p.executors); n > 0 && model.IsDriver(model.AppID(p.id)) {
 		chosen.first = p.executors[n-1].ID
 	}
+	s = serialized(s)
 	if f.follow {
-		var stop func()
-		s, stop = w.reportStalls(ctx, c, s, p.id)
+		stop := w.reportStalls(ctx, c, s, p.id)
 		defer stop()
 	}
 	out := &logPrinter{c: c, notices: s.Err, tail: f.tail}

@@ -24,11 +24,8 @@ type observer interface {
 }
 
 // reportStalls tells the user in the background why a wait makes no progress: the cluster has no
-// leader, or the workload has started but none of it runs now. Until stop returns, the caller must
-// write only to the returned streams.
-func (w workload[V]) reportStalls(ctx context.Context, c observer, s cmdutil.Streams, id string) (_ cmdutil.Streams, stop func()) {
-	var mu sync.Mutex
-	s.Out, s.Err = lockedWriter{&mu, s.Out}, lockedWriter{&mu, s.Err}
+// leader, or the workload has started but none of it runs now. The streams must be serialized.
+func (w workload[V]) reportStalls(ctx context.Context, c observer, s cmdutil.Streams, id string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -40,7 +37,7 @@ func (w workload[V]) reportStalls(ctx context.Context, c observer, s cmdutil.Str
 			}
 		}
 	})
-	return s, func() { cancel(); wg.Wait() }
+	return func() { cancel(); wg.Wait() }
 }
 
 // stall describes what blocks the workload, or returns "".
@@ -68,7 +65,14 @@ func (w workload[V]) stall(ctx context.Context, c observer, id string) string {
 	return ""
 }
 
-// lockedWriter serializes the writes to streams that share mu.
+// serialized returns streams that are safe for concurrent use. They have one lock, because they may
+// share a terminal.
+func serialized(s cmdutil.Streams) cmdutil.Streams {
+	var mu sync.Mutex
+	s.Out, s.Err = lockedWriter{&mu, s.Out}, lockedWriter{&mu, s.Err}
+	return s
+}
+
 type lockedWriter struct {
 	mu *sync.Mutex
 	w  io.Writer

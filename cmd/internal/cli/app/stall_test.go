@@ -49,7 +49,7 @@ func TestWait_ReportsStalls(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				var out strings.Builder
-				_, stop := appWorkload().reportStalls(t.Context(), tc.cluster, cmdutil.Streams{Err: &out}, "app-1")
+				stop := appWorkload().reportStalls(t.Context(), tc.cluster, cmdutil.Streams{Err: &out}, "app-1")
 				time.Sleep(90 * time.Second)
 				stop()
 				if got := out.String(); tc.want == "" && got != "" || tc.want != "" && strings.Count(got, tc.want) != 2 {

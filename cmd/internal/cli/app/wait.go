@@ -45,7 +45,8 @@ func (w workload[V]) waitCommand(s cmdutil.Streams, cmd *cobra.Command) *cobra.C
 		if err != nil {
 			err = markUnreachable(err)
 		} else if p := w.progress(v); !p.terminal {
-			s, stop := w.reportStalls(ctx, c, s, p.id)
+			s := serialized(s)
+			stop := w.reportStalls(ctx, c, s, p.id)
 			v, err = w.awaitSubmitted(ctx, c, s.Err, p.id, &workFlags{wait: true})
 			stop()
 		}

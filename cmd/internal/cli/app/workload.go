@@ -170,7 +170,8 @@ func (w workload[V]) submit(cmd *cobra.Command, s cmdutil.Streams, f *workFlags,
 	if err != nil {
 		return faultCode(wait, err)
 	}
-	s, stop := w.reportStalls(ctx, c, s, id)
+	s = serialized(s)
+	stop := w.reportStalls(ctx, c, s, id)
 	defer stop()
 	var v V
 	if f.follow {
