@@ -131,9 +131,9 @@ func byEnviron(pid int, active []*entry) *entry {
 	return nil
 }
 
-// sweep does periodic maintenance. It records which entry owns each process while the ancestry is
-// still visible, kills unattributed processes when no entry is active, retries failed exit writes
-// and rotates the log.
+// sweep does periodic maintenance. It resumes stopped shims, records which entry owns each process
+// while the ancestry is still visible, kills unattributed processes when no entry is active, retries
+// failed exit writes and rotates the log.
 func (s *Server) sweep(stop <-chan struct{}) {
 	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
