@@ -15,11 +15,12 @@ import (
 const reasonIndexes = 20
 
 // takeIndex chooses the index for an executor on w: a retry that has not failed there, then a new
-// index, then any retry. model.Wanted guarantees that there is one.
+// index, then any retry. model.Wanted guarantees that there is one. New indexes wait while there are
+// too many retries, which bounds the size of the job's record.
 func takeIndex(a *model.App, w model.WorkerID) *model.JobIndex {
 	j := a.Job
 	i := slices.IndexFunc(j.Waiting, func(x model.JobIndex) bool { return !slices.Contains(x.FailedOn, w) })
-	if i < 0 && j.Next < a.Spec.Completions {
+	if i < 0 && j.Next < a.Spec.Completions && len(j.Waiting) < model.MaxWaitingRetries {
 		j.Next++
 		return &model.JobIndex{Index: j.Next - 1}
 	}

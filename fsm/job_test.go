@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
 func jobSpec(indexes, retries int) model.AppSpec {
@@ -184,5 +185,44 @@ func TestJob_SupervisorCrashesAreBounded(t *testing.T) {
 	crash(service, j.placed(service, "w1", 1))
 	if got := len(j.app(service).Failures); got != 1 {
 		t.Errorf("the service has %d failures, want 1", got)
+	}
+}
+
+// failRound places up to n executors on worker in one entry and fails them in the next. It returns
+// their indexes.
+func (j jobRig) failRound(worker string, n int) (indexes []int) {
+	j.t.Helper()
+	var reports []*replogv1.ExecutorReport
+	for _, p := range j.must(place(slices.Repeat([]*replogv1.Placement{placement(j.id, worker, 1, 1)}, n)...)).Placements {
+		if p.Err() == nil {
+			indexes = append(indexes, j.executor(j.id, p.Executor).Job.Index)
+			reports = append(reports, ended(j.id, int(p.Executor), model.ExecutorFailed, model.CauseApp, 1, 0))
+		}
+	}
+	j.report1(worker, reports...)
+	return indexes
+}
+
+func TestJob_WaitingRetriesAreBounded(t *testing.T) {
+	t.Parallel()
+	const total, perRound = model.MaxWaitingRetries + 200, 32
+	w := newWorld(t).withWorkers(1, perRound)
+	w.f.check = false // the snapshot below checks the invariants
+	j := jobRig{w, w.must(regApp(jobSpec(total, 1))).App}
+	attempts := make([]int, total)
+	for range 2*total/perRound + 2 {
+		for _, index := range j.failRound("w1", perRound) {
+			attempts[index]++
+		}
+		if n := len(j.app(j.id).Job.Waiting); n > model.MaxWaitingRetries+perRound {
+			t.Fatalf("%d retries are waiting, want at most %d", n, model.MaxWaitingRetries+perRound)
+		}
+	}
+	if least, most := slices.Min(attempts), slices.Max(attempts); least != 2 || most != 2 {
+		t.Errorf("indexes ran %d to %d times, want 2", least, most)
+	}
+	j.wantEnd(model.AppFailed, 1, "1200 of 1200 indexes failed")
+	if _, err := ReadSnapshot(bytes.NewReader(j.snapshot())); err != nil {
+		t.Error(err)
 	}
 }

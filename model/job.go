@@ -19,6 +19,9 @@ const (
 	MaxRetries = 100
 	// MaxFailedIndexes is the number of failed indexes that a job lists. It counts the rest.
 	MaxFailedIndexes = 1000
+	// MaxWaitingRetries is the number of waiting retries at which a job stops starting new indexes.
+	// Every log entry that changes the job copies and hashes them.
+	MaxWaitingRetries = 1000
 	// MaxWorkersTried is the number of workers that an index tries before it returns to the first.
 	MaxWorkersTried = 16
 	// MaxCrashes is the number of supervisor crashes after which an index fails.
