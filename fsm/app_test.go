@@ -307,3 +307,36 @@ func TestNoteApp_SetAndClear(t *testing.T) {
 		t.Errorf("a note on an unknown application: %+v", res)
 	}
 }
+
+// wantProfile defines a profile and sets its target.
+func wantProfile(app model.AppID, id, count int32) *replogv1.Command {
+	c := targets(app, id, count)
+	c.GetSetTargets().Profiles = []*replogv1.NumberedProfile{{Id: id, Profile: &replogv1.Profile{Cores: 1, MemoryMib: 512}}}
+	return c
+}
+
+func TestSetTargets_LimitsOnlyProfilesInUse(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 8)
+	w.f.check = false
+	app := w.must(regApp(driverSpec())).App
+	for id := range int32(model.MaxProfiles - 1) {
+		w.must(wantProfile(app, id+1, 1))
+	}
+	w.f.check = true
+	const next = model.MaxProfiles
+	w.rejected(wantProfile(app, next, 1), model.RejectInvalid)
+
+	p := placement(app, "w1", 1, 1)
+	p.Profile = 1
+	w.must(place(p))
+	w.must(targets(app, 1, 0))
+	w.must(targets(app, 2, 0))
+	w.must(wantProfile(app, next, 1))
+	a := w.app(app)
+	if _, idle := a.Profiles[2]; idle || a.Profiles[1].Cores != 1 || a.Targets[next] != 1 {
+		t.Errorf("idle profile kept: %t, profile with an executor: %v, new target: %d", idle, a.Profiles[1], a.Targets[next])
+	}
+	w.must(targets(app, 2, 0)) // a driver need not know that it was dropped
+	w.must(wantProfile(app, 2, 1))
+}

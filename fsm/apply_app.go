@@ -13,8 +13,6 @@ import (
 const (
 	// maxTokenBytes bounds application tokens and executor secrets.
 	maxTokenBytes = 128
-	// maxProfiles bounds the executor profiles of one application.
-	maxProfiles = 256
 	// Exit codes for killed and timed-out work, following the shell and timeout(1).
 	exitKilled   = 130
 	exitTimedOut = 124
@@ -155,22 +153,21 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 	if err != nil {
 		return reject(model.RejectInvalid, "application %s: %v", a.ID, err)
 	}
-	for _, n := range p.GetTotals() {
-		if err := checkTarget(a, added, int(n.GetId()), int(n.GetCount())); err != nil {
-			return reject(model.RejectInvalid, "application %s: %v", a.ID, err)
-		}
+	targets, err := newTargets(a, added, p.GetTotals())
+	if err != nil {
+		return reject(model.RejectInvalid, "application %s: %v", a.ID, err)
 	}
 	if p.GetSetExcluded() && !t.setExcluded(a, p.GetExcluded()) {
 		return reject(model.RejectDoesNotFit, "application %s: cannot exclude these workers, because no other worker can run it", a.ID)
 	}
 	app := t.editApp(a.Number)
-	app.Profiles, app.Targets = maps.Clone(app.Profiles), maps.Clone(app.Targets)
-	maps.Copy(app.Profiles, added)
 	changed := len(added) > 0
-	for _, n := range p.GetTotals() {
-		changed = changed || app.Targets[int(n.GetId())] != int(n.GetCount())
-		app.Targets[int(n.GetId())] = int(n.GetCount())
+	for id, count := range targets {
+		changed = changed || app.Targets[id] != count
 	}
+	app.Profiles, app.Targets = maps.Clone(app.Profiles), targets
+	maps.Copy(app.Profiles, added)
+	t.dropIdleProfiles(app)
 	if changed {
 		t.auditLine(c, "set targets", string(app.ID))
 	}
@@ -207,9 +204,6 @@ func newProfiles(a *model.App, list []*replogv1.NumberedProfile) (map[int]model.
 			added[id] = prof
 		}
 	}
-	if len(a.Profiles)+len(added) > maxProfiles {
-		return nil, fmt.Errorf("%w: more than %d profiles", model.ErrInvalid, maxProfiles)
-	}
 	return added, nil
 }
 
@@ -225,18 +219,61 @@ func sameProfile(a, b model.Profile) bool {
 	return true
 }
 
-func checkTarget(a *model.App, added map[int]model.Profile, id, count int) error {
-	_, known := a.Profiles[id]
-	if _, fresh := added[id]; !known && !fresh {
-		return fmt.Errorf("%w: unknown profile %d", model.ErrInvalid, id)
+// newTargets validates totals and returns the application's targets with them applied. A total of 0
+// for an unknown profile is ignored, because dropIdleProfiles may have removed it.
+func newTargets(a *model.App, added map[int]model.Profile, totals []*replogv1.ProfileCount) (map[int]int, error) {
+	targets := maps.Clone(a.Targets)
+	for _, n := range totals {
+		id, count := int(n.GetId()), int(n.GetCount())
+		_, known := a.Profiles[id]
+		_, fresh := added[id]
+		unlimited := count == model.TargetUnlimited && a.Spec.Kind.HasDriver()
+		switch {
+		case !known && !fresh && count == 0:
+		case !known && !fresh:
+			return nil, fmt.Errorf("%w: unknown profile %d", model.ErrInvalid, id)
+		case !unlimited && (count < 0 || count > model.MaxExecutors):
+			return nil, fmt.Errorf("%w: target %d of profile %d: must be between 0 and %d",
+				model.ErrInvalid, count, id, model.MaxExecutors)
+		default:
+			targets[id] = count
+		}
 	}
-	if count == model.TargetUnlimited && a.Spec.Kind.HasDriver() {
-		return nil
+	if n := profilesInUse(targets); n > model.MaxProfiles {
+		return nil, fmt.Errorf("%w: %d profiles would be in use, the limit is %d; set the target of another to 0",
+			model.ErrInvalid, n, model.MaxProfiles)
 	}
-	if count < 0 || count > model.MaxExecutors {
-		return fmt.Errorf("%w: target %d of profile %d: must be between 0 and %d", model.ErrInvalid, count, id, model.MaxExecutors)
+	return targets, nil
+}
+
+// profilesInUse counts the default profile and those whose target is not 0.
+func profilesInUse(targets map[int]int) int {
+	n := 1
+	for id, count := range targets {
+		if id != model.ProfileDefault && count != 0 {
+			n++
+		}
 	}
-	return nil
+	return n
+}
+
+// dropIdleProfiles forgets the profiles without a target or executors once there are too many. A
+// Spark application can define a new one for every stage. a's maps must be writable.
+func (t *tx) dropIdleProfiles(a *model.App) {
+	if len(a.Profiles) <= model.MaxProfiles {
+		return
+	}
+	keep := map[int]bool{model.ProfileDefault: true}
+	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
+		keep[e.Profile] = true
+		return true
+	})
+	for id := range a.Profiles {
+		if !keep[id] && a.Targets[id] == 0 {
+			delete(a.Profiles, id)
+			delete(a.Targets, id)
+		}
+	}
 }
 
 func (t *tx) settleApps(p *replogv1.SettleApps) Result {

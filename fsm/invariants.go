@@ -172,7 +172,7 @@ func (c *checker) checkApp(a *model.App) {
 	if a.State == model.AppWaiting && (cores > 0 || len(a.Finished) > 0) {
 		c.bad("application %s: is %s but has had executors", a.ID, a.State)
 	}
-	if a.EndedTick < 0 || len(a.Failures) > model.MaxFailuresKept || len(a.Profiles) > maxProfiles {
+	if a.EndedTick < 0 || len(a.Failures) > model.MaxFailuresKept || profilesInUse(a.Targets) > model.MaxProfiles {
 		c.bad("application %s: %d failures, %d profiles, ended at tick %d", a.ID, len(a.Failures), len(a.Profiles), a.EndedTick)
 	}
 	c.checkFinished(a)

@@ -25,6 +25,8 @@ const (
 	MaxLabels = 64
 	// MaxTotalCores bounds per-queue and per-user core limits.
 	MaxTotalCores = 1 << 31
+	// MaxProfiles bounds the profiles for which an application wants executors at the same time.
+	MaxProfiles = 256
 	// MaxGang bounds the gang size. A gang must fit in one log entry.
 	MaxGang = 1024
 	// MaxDriversLimit bounds the max_drivers setting.

@@ -144,15 +144,34 @@ func (g *Gateway) forApp(ctx context.Context, c *conn, app string, request func(
 	return message.Boolean(true), err
 }
 
+// requestExecutors sets the application's targets. It applies those that fit even if it fails for
+// the excess, so that the driver can release executors and then repeat the request.
 func (l *link) requestExecutors(ctx context.Context, targets []message.Target) error {
-	req := model.SetTargetsRequest{App: l.id, Token: l.token, Totals: map[int]int{}, Profiles: map[int]model.Profile{}}
+	req, excess := targetsOf(targets, l.spec.Profile)
+	req.App, req.Token = l.id, l.token
+	if err := l.g.cluster.SetTargets(ctx, req); err != nil || len(excess) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: no executors for resource profiles %v: an application can use %d profiles at the same time",
+		model.ErrInvalid, excess, model.MaxProfiles)
+}
+
+// targetsOf translates a request, in which Spark repeats every profile that it has ever used. Only
+// those that want executors are defined. Those beyond the limit get a total of 0 and are returned.
+func targetsOf(targets []message.Target, defaults model.Profile) (req model.SetTargetsRequest, excess []int) {
+	req = model.SetTargetsRequest{Totals: map[int]int{}, Profiles: map[int]model.Profile{}}
 	for _, t := range targets {
-		req.Totals[t.Profile.ID] = min(t.Total, model.MaxExecutors)
-		if t.Profile.ID != model.ProfileDefault {
-			req.Profiles[t.Profile.ID] = profileOf(t.Profile, l.spec.Profile)
+		id := t.Profile.ID
+		req.Totals[id] = min(t.Total, model.MaxExecutors)
+		switch {
+		case id == model.ProfileDefault || t.Total == 0:
+		case len(req.Profiles) < model.MaxProfiles-1: // the default profile counts too
+			req.Profiles[id] = profileOf(t.Profile, defaults)
+		default:
+			req.Totals[id], excess = 0, append(excess, id)
 		}
 	}
-	return l.g.cluster.SetTargets(ctx, req)
+	return req, excess
 }
 
 func (l *link) killExecutors(ctx context.Context, ids []string) error {

@@ -85,3 +85,19 @@ func FuzzConnection(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, input []byte) { exchange(t, Config{}, input) })
 }
+
+func TestTargetsOf_DefersOnlyTheExcess(t *testing.T) {
+	targets := make([]message.Target, model.MaxProfiles+2)
+	for id := range targets {
+		targets[id] = message.Target{Profile: message.Profile{ID: id}, Total: 1}
+	}
+	targets[1].Total = 0
+	const last = model.MaxProfiles + 1
+	req, excess := targetsOf(targets, model.Profile{MemoryMiB: 512})
+	if _, defined := req.Profiles[1]; defined || len(req.Profiles) != model.MaxProfiles-1 {
+		t.Errorf("got %d profiles, the idle one among them: %t", len(req.Profiles), defined)
+	}
+	if len(excess) != 1 || excess[0] != last || req.Totals[last] != 0 || req.Totals[last-1] != 1 {
+		t.Errorf("got excess %v and totals %d, %d; want [%d], 1, 0", excess, req.Totals[last-1], req.Totals[last], last)
+	}
+}
