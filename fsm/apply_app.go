@@ -71,8 +71,9 @@ func (t *tx) sameSparkApp(principal string, spec model.AppSpec) (*model.App, boo
 
 func (t *tx) finishApp(c *replogv1.Command, p *replogv1.FinishApp) Result {
 	state := model.AppState(p.GetState())
-	if state != model.AppFinished && state != model.AppFailed {
-		return reject(model.RejectInvalid, "final application state must be %s or %s, not %q", model.AppFinished, model.AppFailed, p.GetState())
+	if !state.Terminal() || state == model.AppKilled {
+		return reject(model.RejectInvalid, "final application state must be %s, %s or %s, not %q",
+			model.AppFinished, model.AppFailed, model.AppUnknown, p.GetState())
 	}
 	a, ok := t.findApp(model.AppID(p.GetApp()))
 	if !ok {

@@ -80,7 +80,8 @@ func TestStates_App(t *testing.T) {
 			placedOne(w)
 			exits(3, model.ExecutorFailed, model.CauseApp)(w)
 		}, nil},
-		model.AppKilled: {steps(registered, isKilled), nil},
+		model.AppKilled:  {steps(registered, isKilled), nil},
+		model.AppUnknown: {steps(registered, func(w *world) { w.must(finish(theApp(w), model.AppUnknown, 255)) }), nil},
 	}
 	eachState(t, model.AppStates(), paths, model.AppState.Terminal,
 		func(w *world) model.AppState { return w.app(theApp(w)).State },

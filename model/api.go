@@ -29,7 +29,7 @@ type RegisterAppResponse struct {
 type FinishAppRequest struct {
 	App      AppID
 	Token    Secret
-	State    AppState // FINISHED or FAILED
+	State    AppState // FINISHED, FAILED or UNKNOWN
 	Reason   string
 	ExitCode int
 }

@@ -106,7 +106,7 @@ type HistoryRequest struct {
 func (r HistoryRequest) Validate() error {
 	if r.State != "" && !AppState(r.State).Terminal() && !DriverState(r.State).Terminal() {
 		final := slices.DeleteFunc(DriverStates(), func(s DriverState) bool { return !s.Terminal() })
-		return fmt.Errorf("%w: state %.64q: must be one of %v", ErrInvalid, r.State, final)
+		return fmt.Errorf("%w: state %.64q: must be one of %v", ErrInvalid, r.State, append(final, DriverState(AppUnknown)))
 	}
 	if r.Limit < 0 || r.Limit > MaxHistoryPage {
 		return fmt.Errorf("%w: limit %d: must be between 0 and %d", ErrInvalid, r.Limit, MaxHistoryPage)

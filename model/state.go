@@ -12,16 +12,18 @@ const (
 	AppFinished AppState = "FINISHED"
 	AppFailed   AppState = "FAILED"
 	AppKilled   AppState = "KILLED"
+	// AppUnknown means that the driver is gone and no master saw whether it had succeeded.
+	AppUnknown AppState = "UNKNOWN"
 )
 
 // AppStates lists all application states in lifecycle order.
 func AppStates() []AppState {
-	return []AppState{AppWaiting, AppRunning, AppFinished, AppFailed, AppKilled}
+	return []AppState{AppWaiting, AppRunning, AppFinished, AppFailed, AppKilled, AppUnknown}
 }
 
 // Terminal reports whether s is a final state.
 func (s AppState) Terminal() bool {
-	return s == AppFinished || s == AppFailed || s == AppKilled
+	return s == AppFinished || s == AppFailed || s == AppKilled || s == AppUnknown
 }
 
 // ExecutorState is the state of an executor.

@@ -184,7 +184,8 @@ func tone(state string) string {
 		string(model.DriverSubmitted), string(model.DriverRelaunching):
 		return "busy"
 	case string(model.WorkerUnreachable), string(model.ExecutorKilling), string(model.ExecutorStuck),
-		string(model.WorkerDraining), string(model.WorkerDrained), string(model.ExecutorDecommissioning):
+		string(model.WorkerDraining), string(model.WorkerDrained), string(model.ExecutorDecommissioning),
+		string(model.AppUnknown):
 		return "warn"
 	case string(model.WorkerDead), string(model.AppFailed), string(model.ExecutorLost), string(model.DriverError):
 		return "bad"

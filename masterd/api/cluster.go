@@ -79,8 +79,9 @@ func registerCommand(v *fsm.View, call rpc.CallInfo, spec model.AppSpec) (*replo
 
 // FinishApp terminates an application at its driver's request.
 func (s *ClusterService) FinishApp(ctx context.Context, call rpc.CallInfo, req model.FinishAppRequest) error {
-	if req.State != model.AppFinished && req.State != model.AppFailed {
-		return fmt.Errorf("%w: final state %q must be %s or %s", model.ErrInvalid, req.State, model.AppFinished, model.AppFailed)
+	if !req.State.Terminal() || req.State == model.AppKilled {
+		return fmt.Errorf("%w: final state %q must be %s, %s or %s",
+			model.ErrInvalid, req.State, model.AppFinished, model.AppFailed, model.AppUnknown)
 	}
 	if req.Token == "" {
 		return fmt.Errorf("%w: finishing application %s needs its session token", model.ErrUnauthenticated, req.App)

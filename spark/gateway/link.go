@@ -172,7 +172,7 @@ func AddressOf(addr string) message.Address {
 
 func (l *link) finish(ctx context.Context, state model.AppState, reason string) error {
 	req := model.FinishAppRequest{App: l.id, Token: l.token, State: state, Reason: reason}
-	if state == model.AppFailed {
+	if state != model.AppFinished {
 		req.ExitCode = model.ExitDriverLost
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -192,7 +192,7 @@ func (l *link) finishGone(ctx context.Context, state model.AppState, reason stri
 
 // notifyEnded stops the driver of an application that was killed or has failed.
 func (l *link) notifyEnded(ctx context.Context, c *conn, ended model.DriverEnded) {
-	if ended.State != model.AppFinished {
+	if ended.State == model.AppKilled || ended.State == model.AppFailed {
 		l.g.identify(ctx, c) // the session's holder may have died before it told the driver
 		if p := c.state(); p.app == l.id {
 			c.send(p.dialect.ApplicationRemoved(fmt.Sprintf("%s: %s", ended.State, ended.Reason)))

@@ -13,6 +13,9 @@ import (
 // leaderTimeout is the time without an ack after which a session looks for a new leader.
 const leaderTimeout = 3 * time.Second
 
+// outcomeUnknown ends the reason of an application in state UNKNOWN.
+const outcomeUnknown = "; see the driver's log to find out whether it succeeded"
+
 // session runs a client.DriverSession and queues its events, because its callbacks must not block on
 // a slow driver.
 type session struct {
@@ -136,7 +139,7 @@ func (l *link) announce(ctx context.Context, c *conn, resumed bool) bool {
 		}
 		// An unregistered driver on a new connection is a successor of the one that disconnected.
 		if id != "" || l.disconnected {
-			if !l.finishGone(ctx, model.AppFinished, "another SparkContext is using the driver's port") {
+			if !l.finishGone(ctx, model.AppUnknown, "another SparkContext is using the driver's port"+outcomeUnknown) {
 				c.close() // releases the session
 			}
 			return false
@@ -192,9 +195,8 @@ func (l *link) finishIfUnowned(ctx context.Context) bool {
 	case model.DriverEnded:
 		return true
 	case acquired:
-		// UnregisterApplication may have gone to a master that died. Spark's master also treats a
-		// disconnected driver as finished.
-		return l.finishGone(ctx, model.AppFinished, "the driver disconnected")
+		// The driver may have crashed, or sent UnregisterApplication to a master that died.
+		return l.finishGone(ctx, model.AppUnknown, "the driver disconnected while it had no master"+outcomeUnknown)
 	}
 	return false
 }

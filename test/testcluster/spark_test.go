@@ -153,7 +153,7 @@ func TestSimSpark_RegistrationWaitsForLeader(t *testing.T) {
 
 // The second registration is identical to the first and arrives before the first has ended.
 func TestSimSpark_SuccessiveContextsOnOnePort(t *testing.T) {
-	for _, unregister := range []bool{true, false} {
+	for unregister, want := range map[bool]model.AppState{true: model.AppFinished, false: model.AppUnknown} {
 		testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 			leader := sparkCluster(t, c)
 			first := startSparkDriver(t, c, sparktest.App{Name: "job"}, leader)
@@ -171,7 +171,7 @@ func TestSimSpark_SuccessiveContextsOnOnePort(t *testing.T) {
 			if app == old {
 				t.Fatalf("the second context got the ID of the first, %s", old)
 			}
-			awaitSparkEnd(c, old, model.AppFinished, 5*time.Second)
+			awaitSparkEnd(c, old, want, 5*time.Second)
 			c.Running(app, 4, 5*time.Second)
 			wantApps(t, c, 2)
 		})
@@ -255,6 +255,29 @@ func TestSimSpark_DeadDriverFreesExecutors(t *testing.T) {
 		d.close()
 		if reason := awaitSparkEnd(c, app, model.AppFailed, time.Second); !strings.Contains(reason, "driver exited") {
 			t.Errorf("got reason %q, want the driver's exit", reason)
+		}
+	})
+}
+
+func TestSimSpark_DriverCrashDuringElectionIsNoSuccess(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		leader := sparkCluster(t, c)
+		d := startSparkDriver(t, c, sparktest.App{Name: "job"}, c.Masters()...)
+		defer d.close()
+		app := d.awaitApp(time.Second)
+		c.Running(app, 4, 5*time.Second)
+		owner := d.owner()
+		c.PowerOff(leader.Host)
+		if owner != leader { // it must not report the exit to the next leader
+			c.KillMaster(owner)
+		}
+		d.close()
+		if owner != leader {
+			c.RestartMaster(owner)
+		}
+		awaitSparkEnd(c, app, model.AppUnknown, 25*time.Second)
+		if a, _ := c.View().App(app); a.ExitCode != model.ExitDriverLost {
+			t.Errorf("got exit code %d, want %d", a.ExitCode, model.ExitDriverLost)
 		}
 	})
 }

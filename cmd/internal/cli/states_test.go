@@ -420,6 +420,17 @@ func (s *simCLI) terminateApps(p model.Profile) {
 	broken := s.submit("broken", p, model.RestartOnFailure, "fail", "3")
 	s.executor(broken, model.ExecutorFailed)
 	s.app(broken, model.AppFailed)
+	unknown, err := s.c.Client().RegisterApp(s.t.Context(), testcluster.Sleepers("unknown", 0))
+	if err == nil {
+		err = s.c.Client().FinishApp(s.t.Context(), model.FinishAppRequest{
+			App: unknown.App, Token: unknown.Token, State: model.AppUnknown, Reason: "driver lost", ExitCode: model.ExitDriverLost,
+		})
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.app(unknown.App, model.AppUnknown)
+	s.want("wait "+string(unknown.App), model.ExitDriverLost, "UNKNOWN")
 	hangs := s.submit("hangs", p, model.RestartAlways, "undead", "20")
 	s.executor(hangs, model.ExecutorRunning)
 	s.run("kill", string(hangs))

@@ -381,7 +381,7 @@ type App struct {
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	User  string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	// WAITING, RUNNING, FINISHED, FAILED or KILLED. Later versions may add states.
+	// WAITING, RUNNING, FINISHED, FAILED, KILLED or UNKNOWN. Later versions may add states.
 	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	// Set once the state is final.
 	Terminal bool `protobuf:"varint,5,opt,name=terminal,proto3" json:"terminal,omitempty"`
