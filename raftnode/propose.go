@@ -19,6 +19,10 @@ import (
 // commandOverhead bounds the bytes that framing and stamping add to a command.
 const commandOverhead = 16 + transport.MaxIDBytes
 
+// ErrTransferring means that a command was not proposed because of a leadership transfer. It wraps
+// model.ErrUnavailable and not model.ErrNotLeader, because this master still leads if the transfer fails.
+var ErrTransferring = fmt.Errorf("%w: a leadership transfer is in progress", model.ErrUnavailable)
+
 // Propose commits a command and returns the FSM's result. Concurrent calls share log entries. It
 // does not modify cmd. A rejection by the FSM is reported in the Result, not as an error.
 //
@@ -291,7 +295,9 @@ func (n *Node) deliver(batch []*proposal, future raft.ApplyFuture, began time.Ti
 // proposeError distinguishes commands that were not proposed from those with an unknown outcome.
 func proposeError(err error) error {
 	switch {
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
+	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
+		return fmt.Errorf("propose: %w", ErrTransferring)
+	case errors.Is(err, raft.ErrNotLeader):
 		return fmt.Errorf("propose: %w: %w", model.ErrNotLeader, err)
 	case errors.Is(err, raft.ErrEnqueueTimeout):
 		return fmt.Errorf("propose: %w: overloaded: %w", model.ErrUnavailable, err)

@@ -8,6 +8,7 @@ import (
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
 )
 
@@ -31,7 +32,8 @@ func (c *Committer) commit(ctx context.Context, call rpc.CallInfo, cmd *replogv1
 	ctx, cancel := context.WithTimeout(ctx, command.Timeout)
 	defer cancel()
 	res, err := c.Node.Propose(ctx, cmd)
-	if errors.Is(err, model.ErrNotLeader) {
+	// A redirect makes the server hold the call until the transfer is over.
+	if errors.Is(err, model.ErrNotLeader) || errors.Is(err, raftnode.ErrTransferring) {
 		return fsm.Result{}, c.Leader.NotLeader()
 	}
 	if err != nil {
