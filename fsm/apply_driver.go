@@ -201,7 +201,11 @@ func (t *tx) reportAttempt(id model.WorkerID, incarnation uint64, rep model.Exec
 		return
 	}
 	if rep.State.Terminal() {
-		t.endAttempt(d, e.ID, classifyExit(e, rep), true)
+		known := processGone
+		if rep.NeverStarted {
+			known = neverStartedIfPlaced
+		}
+		t.endAttempt(d, e.ID, classifyExit(e, rep), known)
 		return
 	}
 	reported := rep.State == model.ExecutorLaunching || rep.State == model.ExecutorRunning || rep.State == model.ExecutorStuck
@@ -219,7 +223,7 @@ func (t *tx) reportAttempt(id model.WorkerID, incarnation uint64, rep model.Exec
 }
 
 // reconcileAttempt reconciles an attempt with the inventory of a registering worker.
-func (t *tx) reconcileAttempt(e *model.Executor, incarnation uint64, rep model.ExecutorReport, found bool) {
+func (t *tx) reconcileAttempt(e *model.Executor, incarnation uint64, rep model.ExecutorReport, found, rebooted bool) {
 	_, d, ok := t.currentAttempt(e.Ref())
 	switch {
 	case !ok:
@@ -228,16 +232,18 @@ func (t *tx) reconcileAttempt(e *model.Executor, incarnation uint64, rep model.E
 			t.editAttempt(d, e.ID).Incarnation = incarnation
 		}
 		t.reportAttempt(e.Worker, incarnation, rep)
-	case e.Incarnation != incarnation:
-		t.loseAttempt(e, "process not found after worker restart", true)
+	case rebooted: // the end of the worker's journal may not have reached the disk
+		t.loseAttempt(e, "process not found after worker restart", processGone)
+	case e.Incarnation != incarnation: // a worker journals a launch before it starts the process
+		t.loseAttempt(e, "process not found after worker restart", neverStartedIfPlaced)
 	case e.State != model.ExecutorPlaced:
-		t.loseAttempt(e, "process not found on worker", true)
+		t.loseAttempt(e, "process not found on worker", processGone)
 	}
 }
 
 // loseAttempt marks an attempt LOST without counting a failure.
-func (t *tx) loseAttempt(e *model.Executor, reason string, exited bool) {
+func (t *tx) loseAttempt(e *model.Executor, reason string, known evidence) {
 	if _, d, ok := t.currentAttempt(e.Ref()); ok {
-		t.endAttempt(d, e.ID, exitStatus{state: model.ExecutorLost, cause: model.CauseInfra, exitCode: -1, reason: reason}, exited)
+		t.endAttempt(d, e.ID, exitStatus{state: model.ExecutorLost, cause: model.CauseInfra, exitCode: -1, reason: reason}, known)
 	}
 }

@@ -161,7 +161,7 @@ func (t *tx) expireExecutors(p *replogv1.ExpireExecutors) Result {
 			switch {
 			case e.ChangeIndex != x.GetChangeIndex():
 			case !d.Spec.Disconnect.Singleton():
-				t.loseAttempt(e, x.GetReason(), false)
+				t.loseAttempt(e, x.GetReason(), mayStillRun)
 			case e.State.Live():
 				t.moveAttempt(d, e.ID, model.ExecutorKilling, x.GetReason()).Cause = model.CauseInfra
 			}

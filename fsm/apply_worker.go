@@ -29,13 +29,14 @@ func (t *tx) registerWorker(c *replogv1.Command, p *replogv1.RegisterWorker) Res
 			id, old.State, old.Incarnation, old.StateReason)
 	}
 	fresh := !known || p.GetIncarnation() > old.Incarnation
+	rebooted := known && old.BootID != p.GetBootId()
 	switch {
 	case !known:
 		t.addWorker(&model.Worker{
 			ID: id, Incarnation: p.GetIncarnation(), BootID: p.GetBootId(), Offer: offer,
 			State: model.WorkerAlive, RegisteredWall: t.wall, StateWall: t.wall, StateTick: t.tick, LastContactTick: t.tick, Certificate: p.GetCertificate(), ChangeIndex: t.index,
 		})
-	case fresh || !old.State.Up() || old.BootID != p.GetBootId() || !reflect.DeepEqual(old.Offer, offer),
+	case fresh || !old.State.Up() || rebooted || !reflect.DeepEqual(old.Offer, offer),
 		old.Certificate == "" && p.GetCertificate() != "":
 		t.renewWorker(p, offer, fresh)
 	}
@@ -45,7 +46,7 @@ func (t *tx) registerWorker(c *replogv1.Command, p *replogv1.RegisterWorker) Res
 	if fresh {
 		t.auditLine(c, "register worker", string(id))
 	}
-	t.reconcileInventory(id, p)
+	t.reconcileInventory(id, p, rebooted)
 	t.settleDrain(id)
 	return Result{}
 }
@@ -111,7 +112,7 @@ func (t *tx) recordContact(id model.WorkerID) *model.Worker {
 
 // reconcileInventory reconciles the worker's executors with the inventory it reported. Unknown
 // processes are ignored here; the leader sends kill requests for them.
-func (t *tx) reconcileInventory(id model.WorkerID, p *replogv1.RegisterWorker) {
+func (t *tx) reconcileInventory(id model.WorkerID, p *replogv1.RegisterWorker, rebooted bool) {
 	has := make(map[model.ExecutorRef]model.ExecutorReport, len(p.GetInventory()))
 	for _, r := range p.GetInventory() {
 		rep := codec.ReportFromProto(r)
@@ -120,7 +121,7 @@ func (t *tx) reconcileInventory(id model.WorkerID, p *replogv1.RegisterWorker) {
 	for _, e := range t.unfinishedOn(id) {
 		rep, found := has[e.Ref()]
 		if model.IsDriver(e.App) {
-			t.reconcileAttempt(e, p.GetIncarnation(), rep, found)
+			t.reconcileAttempt(e, p.GetIncarnation(), rep, found, rebooted)
 			continue
 		}
 		a, ok := t.findApp(e.App)
@@ -175,7 +176,8 @@ func (t *tx) leaveWorker(c *replogv1.Command, p *replogv1.LeaveWorker) Result {
 	if reason == "" {
 		reason = "left the cluster"
 	}
-	t.loseOn(id, "worker left: "+reason, true, func(model.DisconnectPolicy) bool { return true })
+	// A worker leaves only after all its reports are committed.
+	t.loseOn(id, "worker left: "+reason, neverStartedIfPlaced, func(model.DisconnectPolicy) bool { return true })
 	t.setWorkerState(t.editWorker(id), model.WorkerLeft, reason)
 	t.auditLine(c, "leave worker", string(id))
 	return Result{}
@@ -252,7 +254,11 @@ func checkEvidence(w *model.Worker, p *replogv1.MarkWorker) Result {
 // be running until their lease expires; while it has any, the worker is
 // UNREACHABLE instead.
 func (t *tx) declareDead(c *replogv1.Command, w *model.Worker, p *replogv1.MarkWorker) Result {
-	kept, lost := t.loseOn(w.ID, "worker is dead: "+p.GetReason(), p.GetProcessGone(),
+	known := mayStillRun
+	if p.GetProcessGone() {
+		known = processGone
+	}
+	kept, lost := t.loseOn(w.ID, "worker is dead: "+p.GetReason(), known,
 		func(policy model.DisconnectPolicy) bool { return !policy.Singleton() || p.GetLeaseExpired() })
 	if kept == 0 {
 		t.auditLine(c, "declare worker dead", string(w.ID))
@@ -272,21 +278,21 @@ func (t *tx) declareDead(c *replogv1.Command, w *model.Worker, p *replogv1.MarkW
 // has expired, and returns how many there were.
 func (t *tx) expireLease(id model.WorkerID, p *replogv1.MarkWorker) (lost int) {
 	if p.GetLeaseExpired() {
-		_, lost = t.loseOn(id, "singleton lease expired: "+p.GetReason(), false, model.DisconnectPolicy.Singleton)
+		_, lost = t.loseOn(id, "singleton lease expired: "+p.GetReason(), mayStillRun, model.DisconnectPolicy.Singleton)
 	}
 	return lost
 }
 
 // loseOn marks LOST the executors and drivers on a worker whose disconnect
-// policy matches. exited says that their processes are known to have exited.
-func (t *tx) loseOn(id model.WorkerID, reason string, exited bool, match func(model.DisconnectPolicy) bool) (kept, lost int) {
+// policy matches.
+func (t *tx) loseOn(id model.WorkerID, reason string, known evidence, match func(model.DisconnectPolicy) bool) (kept, lost int) {
 	for _, e := range t.unfinishedOn(id) {
 		if _, d, ok := t.currentAttempt(e.Ref()); ok {
 			if !match(d.Spec.Disconnect) {
 				kept++
 				continue
 			}
-			t.loseAttempt(e, reason, exited)
+			t.loseAttempt(e, reason, known)
 			lost++
 			continue
 		}

@@ -158,9 +158,20 @@ func (t *tx) moveAttempt(d *model.Driver, id model.ExecutorID, state model.Execu
 	return e
 }
 
+// evidence is what the cluster knows about the process of an attempt that it terminates.
+type evidence int
+
+const (
+	mayStillRun evidence = iota
+	// processGone means that no process is left. One may have run even if the record is PLACED,
+	// because its report may not have been committed.
+	processGone
+	// neverStartedIfPlaced is like processGone, but the worker vouches for a PLACED record.
+	neverStartedIfPlaced
+)
+
 // endAttempt terminates an attempt, releases its resources, and terminates or requeues the driver.
-// exited is whether the process is known to be gone.
-func (t *tx) endAttempt(d *model.Driver, id model.ExecutorID, how exitStatus, exited bool) {
+func (t *tx) endAttempt(d *model.Driver, id model.ExecutorID, how exitStatus, known evidence) {
 	e := t.editAttempt(d, id)
 	before := e.State
 	t.release(e)
@@ -179,13 +190,14 @@ func (t *tx) endAttempt(d *model.Driver, id model.ExecutorID, how exitStatus, ex
 		addEvicted(&own.EvictedCoreMs, &own.EvictedMemoryMiBMs, own.Finished[:n])
 		own.Finished = slices.Delete(own.Finished, 0, n)
 	}
-	t.handleDriverExit(own, e, before, exited)
+	t.handleDriverExit(own, e, before, known)
 }
 
 // handleDriverExit decides whether the driver terminates or is relaunched after an attempt exits.
 // The rules follow Spark's DriverRunner.
-func (t *tx) handleDriverExit(d *model.Driver, e *model.Executor, before model.ExecutorState, exited bool) {
-	ended := describeAttemptExit(e)
+func (t *tx) handleDriverExit(d *model.Driver, e *model.Executor, before model.ExecutorState, known evidence) {
+	ended, exited := describeAttemptExit(e), known != mayStillRun
+	mayRunAgain := known == neverStartedIfPlaced || exited && d.Spec.Supervise
 	switch {
 	case e.State == model.ExecutorExited: // even if a kill was requested
 		t.concludeDriver(d, model.DriverFinished, 0, "exit code 0")
@@ -202,8 +214,7 @@ func (t *tx) handleDriverExit(d *model.Driver, e *model.Executor, before model.E
 		// The worker shut down, but exit code 0 still counts as success. A supervised driver is
 		// relaunched instead, as in a drain.
 		t.concludeDriver(d, model.DriverFinished, 0, fmt.Sprintf("exit code 0 on worker %s: %s", e.Worker, e.Reason))
-	case e.Cause == model.CauseInfra && before == model.ExecutorPlaced && exited:
-		// The process never started, so a retry is safe even without supervision.
+	case e.Cause == model.CauseInfra && before == model.ExecutorPlaced && mayRunAgain:
 		t.relaunch(d, e, t.tick+model.BackoffFirstMs)
 	case e.Cause == model.CauseInfra && !d.Spec.Supervise:
 		t.concludeDriver(d, model.DriverError, model.ExitDriverLost, ended)

@@ -305,9 +305,46 @@ func TestDriver_LostBeforeLaunchIsRetried(t *testing.T) {
 	t.Parallel()
 	w, id := withDriver()(t, false)
 	w.offerDriver(id, "w1")
-	w.report1("w1", ended(id.Owner(), 1, model.ExecutorLost, model.CauseInfra, -1, 0))
+	refused := ended(id.Owner(), 1, model.ExecutorLost, model.CauseInfra, -1, 0)
+	refused.NeverStarted = true
+	w.report1("w1", refused)
 	if d := w.driverIs(id, model.DriverRelaunching, 1); len(d.Failures) != 0 || d.BackoffUntil != w.tick+1000 {
 		t.Errorf("failures %v, again in %d ms", d.Failures, d.BackoffUntil-w.tick)
+	}
+}
+
+// The record is still PLACED if the cluster had no quorum while the driver ran.
+func TestDriver_UnsupervisedNeverRunsTwice(t *testing.T) {
+	t.Parallel()
+	lost := report("w1", 1, 1, ended("", 1, model.ExecutorLost, model.CauseInfra, -1, 0))
+	rebooted := func(inc uint64) *replogv1.Command {
+		c := regWorker("w1", inc, 4)
+		c.GetRegisterWorker().BootId = "another boot"
+		return c
+	}
+	gone := mark("w1", 1, 0, model.WorkerDead)
+	gone.GetMarkWorker().ProcessGone = true
+	for name, tc := range map[string]struct {
+		event *replogv1.Command
+		want  model.DriverState
+	}{
+		"reported lost":               {lost, model.DriverError},
+		"host rebooted":               {rebooted(2), model.DriverError},
+		"rebooted, same incarnation":  {rebooted(1), model.DriverError},
+		"worker process gone":         {gone, model.DriverError},
+		"not in the worker's journal": {regWorker("w1", 2, 4), model.DriverRelaunching},
+		"worker left":                 {leave("w1", 1), model.DriverRelaunching},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w, id := withDriver()(t, false)
+			w.offerDriver(id, "w1")
+			for _, r := range tc.event.GetReportExecutors().GetExecutors() {
+				r.App = string(id)
+			}
+			w.must(tc.event)
+			w.driverIs(id, tc.want, 1)
+		})
 	}
 }
 

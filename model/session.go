@@ -39,6 +39,8 @@ type ExecutorReport struct {
 	Signal   int
 	PID      int
 	Reason   string
+	// NeverStarted is set on a LOST report if the worker is certain that no process was started.
+	NeverStarted bool
 }
 
 // WorkerUp is one message from worker to leader: exactly one field is set.

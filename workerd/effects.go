@@ -151,6 +151,9 @@ func (a *agent) start(ctx context.Context, e startJob) {
 		if ctx.Err() != nil { // the process may have started anyway
 			_ = k.Kill(context.WithoutCancel(ctx), e.Ref.String(), 0)
 		}
+		if reason := supervisor.ReasonOf(err); reason == "" || reason == supervisor.ReasonDuplicateKey {
+			err = reconcile.UncertainStartError{Err: err}
+		}
 		a.startFailed(context.WithoutCancel(ctx), e.Ref, a.withDirHint(e.Launch, err))
 		return
 	}

@@ -581,6 +581,7 @@ func ReportFromProto(source *v1.ExecutorReport) model.ExecutorReport {
 		modelExecutorReport.Signal = decodeInt32((*source).Signal)
 		modelExecutorReport.PID = decodeInt32((*source).Pid)
 		modelExecutorReport.Reason = (*source).Reason
+		modelExecutorReport.NeverStarted = (*source).NeverStarted
 	}
 	return modelExecutorReport
 }
@@ -595,6 +596,7 @@ func ReportToProto(source model.ExecutorReport) *v1.ExecutorReport {
 	replogv1ExecutorReport.Signal = encodeInt32(source.Signal)
 	replogv1ExecutorReport.Pid = encodeInt32(source.PID)
 	replogv1ExecutorReport.Reason = ValidUTF8(source.Reason)
+	replogv1ExecutorReport.NeverStarted = source.NeverStarted
 	return &replogv1ExecutorReport
 }
 

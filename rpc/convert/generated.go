@@ -2455,6 +2455,7 @@ func modelExecutorReportToPClusterv1ExecutorReport(source model.ExecutorReport) 
 	clusterv1ExecutorReport.Signal = encodeInt(source.Signal)
 	clusterv1ExecutorReport.Pid = encodeInt(source.PID)
 	clusterv1ExecutorReport.Reason = source.Reason
+	clusterv1ExecutorReport.NeverStarted = source.NeverStarted
 	return &clusterv1ExecutorReport
 }
 
@@ -2624,6 +2625,7 @@ func pClusterv1ExecutorReportToModelExecutorReport(source *v1.ExecutorReport) mo
 		modelExecutorReport.Signal = decodeInt((*source).Signal)
 		modelExecutorReport.PID = decodeInt((*source).Pid)
 		modelExecutorReport.Reason = (*source).Reason
+		modelExecutorReport.NeverStarted = (*source).NeverStarted
 	}
 	return modelExecutorReport
 }

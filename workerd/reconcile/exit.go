@@ -58,6 +58,22 @@ func lost(ref model.ExecutorRef, reason string) model.ExecutorReport {
 	return model.ExecutorReport{Ref: ref, State: model.ExecutorLost, Cause: model.CauseInfra, ExitCode: -1, Reason: reason}
 }
 
+// UncertainStartError wraps the error of a start request that may have started a process anyway.
+type UncertainStartError struct{ Err error }
+
+func (e UncertainStartError) Error() string { return e.Err.Error() }
+
+// Unwrap returns e.Err.
+func (e UncertainStartError) Unwrap() error { return e.Err }
+
+// lostLaunch reports a launch that the worker gave up after err. The leader relaunches an
+// unsupervised driver only if the report says that it never started.
+func lostLaunch(ref model.ExecutorRef, reason string, err error) model.ExecutorReport {
+	r := lost(ref, reason)
+	r.NeverStarted = !errors.As(err, new(UncertainStartError))
+	return r
+}
+
 // startFailure reports a process that never ran. Like a shell, it uses exit code 127 for a missing
 // program and 126 for one that cannot be executed.
 func startFailure(ref model.ExecutorRef, err error) model.ExecutorReport {

@@ -133,7 +133,7 @@ func (t *Table) Launch(o *model.LaunchRequest) []Effect {
 	t.execs[o.Ref] = e
 	// Journal before starting, so that a crash cannot leave an untracked process.
 	if err := t.rec.Append(e.launchRecord()); err != nil {
-		return t.finish(e, lost(o.Ref, clip(err.Error())))
+		return t.finish(e, lostLaunch(o.Ref, clip(err.Error()), err))
 	}
 	t.log.Info("launching executor", "app", o.Ref.App, "executor", o.Ref.Executor, "cores", o.Cores, "memory_mib", o.MemoryMiB)
 	return []Effect{{Kind: EffectStart, Ref: o.Ref, Launch: o}}
@@ -264,9 +264,9 @@ func (t *Table) StartFailed(ref model.ExecutorRef, err error, outage bool) []Eff
 			Reason: withReason("killed before it was started", e.kill.reason),
 		})
 	case e.kill != nil:
-		return t.finish(e, lost(ref, e.kill.reason))
+		return t.finish(e, lostLaunch(ref, e.kill.reason, err))
 	case outage:
-		return t.finish(e, lost(ref, clip(err.Error())))
+		return t.finish(e, lostLaunch(ref, clip(err.Error()), err))
 	}
 	return t.finish(e, startFailure(ref, err))
 }

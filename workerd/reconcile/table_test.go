@@ -355,3 +355,18 @@ func TestExitReport_LeaseExpired(t *testing.T) {
 		t.Errorf("report after a kill request = %+v", got)
 	}
 }
+
+func TestTable_ReportsNeverStartedOnlyIfCertain(t *testing.T) {
+	tab, fault := testTable(), errors.New("read-only file system")
+	tab.Restore([]state.Record{{Kind: state.RecordLaunch, Ref: ref(0), Run: model.AppKindCommand}})
+	tab.Attach(nil, start) // the record of the start may have been lost
+	for n, err := range map[int]error{1: UncertainStartError{Err: fault}, 2: fault} {
+		tab.Launch(launchOf(ref(n)))
+		tab.StartFailed(ref(n), err, true)
+	}
+	for n, want := range []bool{false, false, true} {
+		if got := tab.pendingReport(ref(n)); got.State != model.ExecutorLost || got.NeverStarted != want {
+			t.Errorf("launch %d: got %+v, want LOST with NeverStarted %t", n, got, want)
+		}
+	}
+}

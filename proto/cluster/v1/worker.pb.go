@@ -790,14 +790,16 @@ func (x *WorkerHello) GetApps() []string {
 }
 
 type ExecutorReport struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ref           *ExecutorRef           `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
-	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	Cause         string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
-	ExitCode      int64                  `protobuf:"zigzag64,4,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
-	Signal        int64                  `protobuf:"varint,5,opt,name=signal,proto3" json:"signal,omitempty"`
-	Pid           int64                  `protobuf:"varint,6,opt,name=pid,proto3" json:"pid,omitempty"`
-	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Ref      *ExecutorRef           `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
+	State    string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	Cause    string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
+	ExitCode int64                  `protobuf:"zigzag64,4,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	Signal   int64                  `protobuf:"varint,5,opt,name=signal,proto3" json:"signal,omitempty"`
+	Pid      int64                  `protobuf:"varint,6,opt,name=pid,proto3" json:"pid,omitempty"`
+	Reason   string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	// With state LOST: the worker is certain that no process was started.
+	NeverStarted  bool `protobuf:"varint,8,opt,name=never_started,json=neverStarted,proto3" json:"never_started,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -879,6 +881,13 @@ func (x *ExecutorReport) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *ExecutorReport) GetNeverStarted() bool {
+	if x != nil {
+		return x.NeverStarted
+	}
+	return false
 }
 
 type WorkerReport struct {
@@ -1775,7 +1784,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\tinventory\x18\a \x03(\v2!.hearth.cluster.v1.ExecutorReportR\tinventory\x12\x1d\n" +
 	"\n" +
 	"report_seq\x18\b \x01(\x04R\treportSeq\x12\x12\n" +
-	"\x04apps\x18\t \x03(\tR\x04apps\"\xcd\x01\n" +
+	"\x04apps\x18\t \x03(\tR\x04apps\"\xf2\x01\n" +
 	"\x0eExecutorReport\x120\n" +
 	"\x03ref\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -1783,7 +1792,8 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\texit_code\x18\x04 \x01(\x12R\bexitCode\x12\x16\n" +
 	"\x06signal\x18\x05 \x01(\x03R\x06signal\x12\x10\n" +
 	"\x03pid\x18\x06 \x01(\x03R\x03pid\x12\x16\n" +
-	"\x06reason\x18\a \x01(\tR\x06reason\"\x83\x01\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\x12#\n" +
+	"\rnever_started\x18\b \x01(\bR\fneverStarted\"\x83\x01\n" +
 	"\fWorkerReport\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12?\n" +

@@ -2202,15 +2202,17 @@ func (x *KillExecutors) GetFailedToStart() bool {
 }
 
 type ExecutorReport struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
-	Executor      int32                  `protobuf:"varint,2,opt,name=executor,proto3" json:"executor,omitempty"`
-	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
-	Cause         string                 `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`
-	ExitCode      int32                  `protobuf:"varint,5,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
-	Signal        int32                  `protobuf:"varint,6,opt,name=signal,proto3" json:"signal,omitempty"`
-	Pid           int32                  `protobuf:"varint,7,opt,name=pid,proto3" json:"pid,omitempty"`
-	Reason        string                 `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	App      string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	Executor int32                  `protobuf:"varint,2,opt,name=executor,proto3" json:"executor,omitempty"`
+	State    string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	Cause    string                 `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`
+	ExitCode int32                  `protobuf:"varint,5,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	Signal   int32                  `protobuf:"varint,6,opt,name=signal,proto3" json:"signal,omitempty"`
+	Pid      int32                  `protobuf:"varint,7,opt,name=pid,proto3" json:"pid,omitempty"`
+	Reason   string                 `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
+	// With state LOST: the worker is certain that no process was started.
+	NeverStarted  bool `protobuf:"varint,9,opt,name=never_started,json=neverStarted,proto3" json:"never_started,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2299,6 +2301,13 @@ func (x *ExecutorReport) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *ExecutorReport) GetNeverStarted() bool {
+	if x != nil {
+		return x.NeverStarted
+	}
+	return false
 }
 
 // A worker's report; applied once per (worker, incarnation, sequence).
@@ -3218,7 +3227,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1c\n" +
 	"\texecutors\x18\x02 \x03(\x05R\texecutors\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12&\n" +
-	"\x0ffailed_to_start\x18\x04 \x01(\bR\rfailedToStart\"\xc9\x01\n" +
+	"\x0ffailed_to_start\x18\x04 \x01(\bR\rfailedToStart\"\xee\x01\n" +
 	"\x0eExecutorReport\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
 	"\bexecutor\x18\x02 \x01(\x05R\bexecutor\x12\x14\n" +
@@ -3227,7 +3236,8 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\texit_code\x18\x05 \x01(\x05R\bexitCode\x12\x16\n" +
 	"\x06signal\x18\x06 \x01(\x05R\x06signal\x12\x10\n" +
 	"\x03pid\x18\a \x01(\x05R\x03pid\x12\x16\n" +
-	"\x06reason\x18\b \x01(\tR\x06reason\"\x9d\x01\n" +
+	"\x06reason\x18\b \x01(\tR\x06reason\x12#\n" +
+	"\rnever_started\x18\t \x01(\bR\fneverStarted\"\x9d\x01\n" +
 	"\x0fReportExecutors\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x10\n" +
