@@ -143,6 +143,7 @@ func TestSimFeatureLevel_RaisedFromThePreviousLevel(t *testing.T) {
 		c.Expect = 1
 		c.Tune = func(_ string, _ *masterd.Config, d *masterd.Deps) { d.MaxFeatureLevel = fsm.MaxFeatureLevel - 1 }
 		old := c.StartMaster(0)
+		c.Settled(time.Minute)
 		wantLevel(t, c, fsm.MaxFeatureLevel-1)
 		c.StopMaster(old)
 		runOld(c)
