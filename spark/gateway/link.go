@@ -39,8 +39,8 @@ type link struct {
 	unlisted atomic.Bool // the application is not active in the local replica
 	done     chan struct{}
 
-	// disconnected is set once a connection to the driver has closed. It is owned by run.
-	disconnected bool
+	// wasConnected is set once a connection to the driver has closed. It is owned by run.
+	wasConnected bool
 }
 
 func newLink(g *Gateway, id model.AppID, token model.Secret, spec model.AppSpec) *link {
@@ -58,7 +58,7 @@ func (l *link) run(ctx context.Context) {
 	for c := l.connect(ctx); c != nil; c = l.connect(ctx) {
 		ended := l.serve(ctx, c)
 		if ended == nil {
-			l.disconnected = true
+			l.wasConnected = true
 			continue
 		}
 		l.notifyEnded(ctx, c, *ended)
@@ -66,11 +66,11 @@ func (l *link) run(ctx context.Context) {
 	}
 }
 
-// connect returns a connection to the driver, or nil if none is needed any more. If no master can
-// connect, nobody holds the session and the leader fails the application after driver_timeout.
+// connect runs the disconnected state. It returns a connection to the driver, or nil if none is needed
+// any more. If no master can connect, the leader fails the application after driver_timeout.
 func (l *link) connect(ctx context.Context) *conn {
 	pause := scanInterval // a new driver is probably about to register here too
-	if l.disconnected {
+	if l.wasConnected {
 		pause = dialPause
 	}
 	for warned := false; ; pause = redialInterval {
@@ -88,7 +88,7 @@ func (l *link) connect(ctx context.Context) *conn {
 		switch {
 		case err == nil:
 			return c
-		case driverGone(err) && l.disconnected:
+		case driverGone(err) && l.wasConnected:
 			// Without an earlier connection, a refusal may only mean that this master has no
 			// route to the driver.
 			if l.finishIfUnowned(ctx) {

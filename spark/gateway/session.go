@@ -31,6 +31,14 @@ type (
 	released struct{}
 )
 
+// role is the state of a link that has a connection to its driver. See the package documentation.
+type role int
+
+const (
+	standby role = iota
+	owner
+)
+
 // openSession starts competing for the application's session. Call stop to give it up.
 func (l *link) openSession(ctx context.Context) *session {
 	ctx, cancel := context.WithCancel(ctx)
@@ -85,19 +93,20 @@ func (s *session) take() []any {
 	return events
 }
 
-// serve competes for the session and, while it holds it, relays the leader's events to the driver.
+// serve runs the standby and owner states. It competes for the session and, while it holds it, relays
+// the leader's events to the driver.
 // It returns the application's final state, or nil if c has closed or ctx is canceled.
 func (l *link) serve(ctx context.Context, c *conn) *model.DriverEnded {
 	s := l.openSession(ctx)
 	defer s.stop()
 	relay := newRelay(c)
-	owner := false
+	state := standby
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-c.closed:
-			return l.handleClose(ctx, s, owner)
+			return l.handleClose(ctx, s, state)
 		case <-relay.due:
 		case <-s.ready:
 		}
@@ -106,64 +115,64 @@ func (l *link) serve(ctx context.Context, c *conn) *model.DriverEnded {
 			case model.DriverEnded:
 				return &e
 			case acquired:
-				owner = l.announce(ctx, c, e.resumed)
+				state = l.announce(ctx, c, e.resumed)
 			case released:
-				owner = false
+				state = standby
 			case model.DriverExecutor:
-				if owner {
+				if state == owner {
 					relay.executorChanged(e)
 				}
 			case model.DriverWorkerLost:
-				if owner {
+				if state == owner {
 					relay.workerLost(e)
 				}
 			}
 		}
-		if owner {
+		if state == owner {
 			relay.decommission()
 		}
 	}
 }
 
-// announce tells the driver that this master is its master. It returns false if the peer is not the
-// application's driver.
-func (l *link) announce(ctx context.Context, c *conn, resumed bool) bool {
+// announce tells the driver that this master is its master. It returns standby if the peer is not
+// the application's driver.
+func (l *link) announce(ctx context.Context, c *conn, resumed bool) role {
 	if resumed || c.dialed {
 		id, err := c.takeOver(ctx, l.g.cfg.WebUIURL)
 		if err != nil {
-			return false
+			return standby
 		}
 		if id == l.id {
 			l.log.Info("took over Spark driver", "driver", l.spec.DriverAddr)
-			return true
+			return owner
 		}
 		// An unregistered driver on a new connection is a successor of the one that disconnected.
-		if id != "" || l.disconnected {
+		if id != "" || l.wasConnected {
 			if !l.finishGone(ctx, model.AppUnknown, "another SparkContext is using the driver's port"+outcomeUnknown) {
 				c.close() // releases the session
 			}
-			return false
+			return standby
 		}
 	}
 	c.update(func(p *peer) { p.app = l.id })
 	p := c.state()
 	c.send(p.dialect.RegisteredApplication(string(l.id), p.master))
 	l.log.Info("registered Spark application", "name", l.spec.Name, "driver", l.spec.DriverAddr)
-	return true
+	return owner
 }
 
 // handleClose checks whether the driver has died. Only the owner can tell: UnregisterApplication
 // would have arrived on its connection.
-func (l *link) handleClose(ctx context.Context, s *session, owner bool) *model.DriverEnded {
+func (l *link) handleClose(ctx context.Context, s *session, state role) *model.DriverEnded {
 	for _, event := range s.take() {
 		switch e := event.(type) {
 		case model.DriverEnded:
 			return &e
 		case released:
-			owner = false
+			state = standby
 		}
 	}
-	if !owner {
+	if state != owner {
 		return nil
 	}
 	const reason = "the driver exited without stopping its SparkContext"
@@ -181,8 +190,8 @@ func (l *link) handleClose(ctx context.Context, s *session, owner bool) *model.D
 	return nil
 }
 
-// finishIfUnowned ends the application unless another master is still connected to its driver. It
-// reports whether the application is over.
+// finishIfUnowned runs the orphaned state. It ends the application unless another master is still
+// connected to its driver, and reports whether the application is over.
 //
 // After an election this master can get the session before the connected one does. It therefore
 // gives the session back once, and waits long enough for the other to find the leader.
