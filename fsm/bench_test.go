@@ -190,25 +190,26 @@ func BenchmarkApplyPlaced(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(n), "ns/executor")
 }
 
-// BenchmarkFailingJob runs jobs whose indexes all fail twice. The time per attempt must not depend
-// on the size of the job or of the history.
+// BenchmarkFailingJob runs jobs whose indexes all fail. The time per attempt must not depend on the
+// size of the job or of the history, and at most linearly on the number of excluded workers.
 func BenchmarkFailingJob(b *testing.B) {
-	for _, tc := range []struct{ indexes, workers, history, perRound int }{
-		{10_000, 1, 0, 32},
-		{100_000, 1, 0, 32},
-		{10_000, 1, model.DefaultHistoryMaxJobs, 32},
-		{10_000, 1000, 0, 3}, // just enough to exclude one worker after the other
+	for name, tc := range map[string]struct{ indexes, retries, workers, history, perRound int }{
+		"small":        {10_000, 1, 1, 0, 32},
+		"large":        {100_000, 1, 1, 0, 32},
+		"full history": {10_000, 1, 1, model.DefaultHistoryMaxJobs, 32},
+		// One worker after the other is excluded.
+		"many workers": {1000 * model.QuickFailuresLimit, 0, 1000, 0, model.QuickFailuresLimit},
 	} {
-		b.Run(fmt.Sprintf("indexes=%d/workers=%d/history=%d", tc.indexes, tc.workers, tc.history), func(b *testing.B) {
+		b.Run(name, func(b *testing.B) {
 			w := benchWorld(b, tc.workers, tc.perRound)
 			w.endApps(tc.history)
 			for b.Loop() {
-				j := jobRig{w, w.must(regApp(jobSpec(tc.indexes, 1))).App}
+				j := jobRig{w, w.must(regApp(jobSpec(tc.indexes, tc.retries))).App}
 				for n := 0; !w.app(j.id).State.Terminal(); n++ {
 					j.failRound(fmt.Sprintf("w%d", n%tc.workers), tc.perRound)
 				}
 			}
-			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(2*tc.indexes*b.N), "ns/attempt")
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64((1+tc.retries)*tc.indexes*b.N), "ns/attempt")
 		})
 	}
 }

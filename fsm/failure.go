@@ -164,13 +164,19 @@ func (t *tx) setExcluded(a *model.App, workers []string) bool {
 
 // fitsElsewhere reports whether any non-excluded worker could fit p when idle.
 func (t *tx) fitsElsewhere(a *model.App, p model.Profile) bool {
-	return t.fitsExcept(a, p, func(w model.WorkerID) bool { return excluded(a, w, t.tick) })
+	barred := make(map[model.WorkerID]bool, len(a.Excluded)) // a failing job can exclude all workers but one
+	for _, x := range a.Excluded {
+		if t.tick < x.UntilTick {
+			barred[x.Worker] = true
+		}
+	}
+	return t.fitsExcept(a, p, barred)
 }
 
-func (t *tx) fitsExcept(a *model.App, p model.Profile, skip func(model.WorkerID) bool) bool {
+func (t *tx) fitsExcept(a *model.App, p model.Profile, skip map[model.WorkerID]bool) bool {
 	found := false
 	t.workers.walk(nil, func(w *model.Worker) bool {
-		found = w.Schedulable() && !skip(w.ID) && model.HasLabels(w, a.Spec.Require) &&
+		found = w.Schedulable() && !skip[w.ID] && model.HasLabels(w, a.Spec.Require) &&
 			model.Fits(model.FreeOf(w.Offer, model.Usage{}), max(1, p.Cores), p.MemoryMiB, p.Resources)
 		return !found
 	})

@@ -81,9 +81,7 @@ func (t *tx) failAttempt(a *model.App, e *model.Executor) {
 	if !slices.Contains(x.FailedOn, e.Worker) {
 		x.FailedOn = append(slices.Clip(x.FailedOn), e.Worker)
 	}
-	untried := len(x.FailedOn) < model.MaxWorkersTried && t.fitsExcept(a, a.Spec.Profile, func(w model.WorkerID) bool {
-		return slices.Contains(x.FailedOn, w) || excludedSuspect(j, w, t.tick)
-	})
+	untried := len(x.FailedOn) < model.MaxWorkersTried && t.fitsExcept(a, a.Spec.Profile, avoidedBy(j, x, t.tick))
 	// A command that never started can try the other workers without using a retry.
 	if e.Cause == model.CauseApp || !untried {
 		x.Failures++
@@ -134,8 +132,18 @@ func acquit(j *model.Job, w model.WorkerID) {
 	j.Suspects = slices.DeleteFunc(j.Suspects, func(s model.Suspect) bool { return s.Worker == w })
 }
 
-func excludedSuspect(j *model.Job, w model.WorkerID, tick int64) bool {
-	return slices.ContainsFunc(j.Suspects, func(s model.Suspect) bool { return s.Worker == w && s.UntilTick > tick })
+// avoidedBy returns the workers on which x has failed and those that the job excludes.
+func avoidedBy(j *model.Job, x model.JobIndex, tick int64) map[model.WorkerID]bool {
+	avoided := make(map[model.WorkerID]bool, len(x.FailedOn)+len(j.Suspects))
+	for _, w := range x.FailedOn {
+		avoided[w] = true
+	}
+	for _, s := range j.Suspects {
+		if s.UntilTick > tick {
+			avoided[s.Worker] = true
+		}
+	}
+	return avoided
 }
 
 // steer derives a.Excluded, which the scheduler reads, from the job's suspects and retries. It
