@@ -23,9 +23,44 @@ func (g gen) pick(name string, from ...string) string {
 }
 func (g gen) num(name string, lo, hi int) int { return rapid.IntRange(lo, hi).Draw(g.rt, name) }
 
+// app draws an application that is active, mostly.
 func (g gen) app() model.AppID {
-	ids := append(g.v.AppByPrefix(""), "app-20261201044001-9999")
+	var ids []model.AppID
+	g.v.ActiveApps(func(a *model.App) bool { ids = append(ids, a.ID); return true })
+	if len(ids) == 0 || g.num("any application", 0, 9) == 0 {
+		ids = append(g.v.AppByPrefix(""), "app-20261201044001-9999")
+	}
 	return rapid.SampledFrom(ids).Draw(g.rt, "app")
+}
+
+// driver draws a cluster-mode driver that is active, mostly, and its latest attempt.
+func (g gen) driver() (model.DriverID, int) {
+	var all []*model.Driver
+	g.v.ActiveDrivers(func(d *model.Driver) bool { all = append(all, d); return true })
+	d := rapid.SampledFrom(append(all, &model.Driver{ID: sampleDriver, Attempt: 1})).Draw(g.rt, "driver")
+	return d.ID, d.Attempt
+}
+
+func (g gen) disconnect() model.DisconnectPolicy {
+	return rapid.SampledFrom([]model.DisconnectPolicy{"", model.DisconnectKeep, model.DisconnectSingleton}).Draw(g.rt, "disconnect")
+}
+
+func (g gen) driverCommand() *replogv1.Command {
+	id, _ := g.driver()
+	switch g.num("driver command", 0, 15) {
+	case 0, 1, 2, 3:
+		s := driverOf(rapid.Bool().Draw(g.rt, "supervise"))
+		s.Disconnect, s.MaxRuntimeMs = g.disconnect(), int64(g.num("runtime", 0, 1)*20_000)
+		return submitDriver(s)
+	case 12, 13:
+		return killDriver(id)
+	case 14:
+		return expireDrivers(id)
+	case 15:
+		return killDrivers()
+	}
+	worker, inc := g.worker()
+	return placeDrivers(driverPlacement(id, worker, inc))
 }
 
 func (g gen) worker() (string, uint64) {
@@ -99,6 +134,12 @@ func (g gen) spec() model.AppSpec {
 		if len(g.v.Settings().Queues) > 0 {
 			s.Queue = g.pick("queue", "", "a", "b")
 		}
+		if rapid.Bool().Draw(g.rt, "spark") {
+			s.Kind, s.Spark = model.AppKindSpark, &model.SparkSpec{MainClass: "Backend", Identity: g.pick("identity", "one", "two")}
+		}
+		if g.num("cluster mode", 0, 3) == 0 {
+			s.Driver, s.Attempt = g.driver()
+		}
 		return s
 	}
 	s := commandSpec(g.num("copies", 0, 3), 0, model.RestartAlways)
@@ -106,7 +147,7 @@ func (g gen) spec() model.AppSpec {
 		s.Completions = g.num("completions", 0, 4)
 		s.Restart, s.Retries, s.MinExecutors = model.RestartOnFailure, g.num("retries", 0, 2), g.num("gang", 0, 2)
 	}
-	s.Disconnect = rapid.SampledFrom([]model.DisconnectPolicy{"", model.DisconnectKeep, model.DisconnectSingleton}).Draw(g.rt, "disconnect")
+	s.Disconnect = g.disconnect()
 	return s
 }
 
@@ -181,13 +222,16 @@ func (g gen) workerCommand() *replogv1.Command {
 }
 
 func (g gen) command() *replogv1.Command {
-	switch g.num("command", 0, 15) {
+	switch g.num("command", 0, 18) {
 	case 0, 1:
 		return regApp(g.spec())
 	case 2, 3, 4, 5:
 		return place(g.placements()...)
 	case 6:
 		app, id := g.executor()
+		if rapid.Bool().Draw(g.rt, "failed to start") {
+			return lateExecs(app, int32(id))
+		}
 		return killExecs(app, int32(id))
 	case 7:
 		app, id := g.executor()
@@ -203,6 +247,8 @@ func (g gen) command() *replogv1.Command {
 		return g.rare()
 	case 10:
 		return settle(string(g.app()), string(g.app()))
+	case 11, 12, 13:
+		return g.driverCommand()
 	default:
 		return g.workerCommand()
 	}
