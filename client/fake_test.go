@@ -309,6 +309,6 @@ func deadAddr(t *testing.T) string {
 }
 
 var spec = model.AppSpec{
-	Name: "app", Kind: model.AppKindCommand, Executors: 1, Restart: model.RestartAlways,
+	Name: "app", Kind: model.KindService, Executors: 1,
 	Profile: model.Profile{MemoryMiB: 1}, Command: model.Command{Argv: []string{"true"}},
 }

@@ -13,12 +13,12 @@ import (
 func TestRegisterApp_Basic(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	res := w.must(regApp(commandSpec(2, 5, model.RestartOnFailure)))
+	res := w.must(regApp(jobSpecOf(2, 5)))
 	a := w.app(res.App)
 	if want := model.AppIDFor(startWall+w.tick, 1); res.App != want || res.Token != token {
 		t.Errorf("result = %+v, want id %s and the token", res, want)
 	}
-	if diff := cmp.Diff(commandSpec(2, 5, model.RestartOnFailure), a.Spec); diff != "" {
+	if diff := cmp.Diff(jobSpecOf(2, 5), a.Spec); diff != "" {
 		t.Errorf("specification (-want +got):\n%s", diff)
 	}
 	if a.State != model.AppWaiting || a.Targets[0] != 2 || a.SubmittedTick != w.tick || a.Principal != "ann" {

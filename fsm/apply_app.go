@@ -47,7 +47,7 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 		Targets:       map[int]int{model.ProfileDefault: spec.Executors},
 		SubmittedWall: t.wall, SubmittedTick: t.tick, ChangeIndex: t.index,
 	}
-	if spec.Restart == model.RestartOnFailure {
+	if spec.Kind == model.KindJob {
 		a.Job = &model.Job{}
 	}
 	t.meta.nextApp++

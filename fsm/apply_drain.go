@@ -68,7 +68,7 @@ func (t *tx) decommission(id model.WorkerID, d *model.Drain) {
 			t.moveExecutor(a, e.ID, model.ExecutorKilling, drainReason(d))
 		case a.Spec.Disconnect.Singleton():
 			t.moveExecutor(a, e.ID, model.ExecutorKilling, drainReason(d)+"; a singleton is stopped before it is replaced")
-		case a.Job == nil:
+		case a.Spec.Policy().Drain != model.DrainFinish:
 			t.moveExecutor(a, e.ID, model.ExecutorDecommissioning, drainReason(d))
 		}
 	}
@@ -131,23 +131,25 @@ func (t *tx) undrainWorkers(c *replogv1.Command, p *replogv1.UndrainWorkers) Res
 	return Result{Repeated: repeated}
 }
 
-// recommission returns a worker's DECOMMISSIONING executors to RUNNING. If that puts a driverless
-// application over its target or limits, its newest executors are killed: they are the replacements
-// and have the least state. An executor with a driver is restored only if the target and limits
-// allow it; otherwise the driver kills it once it is idle. Spark cannot recommission an executor.
+// recommission returns a worker's DECOMMISSIONING executors to RUNNING. Under DrainReplace, if that
+// puts an application over its target or limits, its newest executors are killed: they are the
+// replacements and have the least state. Under DrainRelease, an executor is restored only if the
+// target and limits allow it; otherwise the driver kills it once it is idle.
 func (t *tx) recommission(id model.WorkerID) {
 	var copies []*model.App
 	back := make(map[model.AppID]int) // cores
 	for _, e := range t.unfinishedOn(id) {
 		a, ok := t.findApp(e.App)
-		if !ok || e.State != model.ExecutorDecommissioning || a.Spec.Kind == model.AppKindSpark {
+		if !ok || e.State != model.ExecutorDecommissioning {
 			continue
 		}
-		if a.Spec.Kind == model.AppKindDriver && (a.Live[e.Profile] >= model.Wanted(a, e.Profile) || t.overLimits(a, e.Cores)) {
+		rule := a.Spec.Policy().Drain
+		full := a.Live[e.Profile] >= model.Wanted(a, e.Profile) || t.overLimits(a, e.Cores)
+		if rule == model.DrainDecommission || rule == model.DrainRelease && full {
 			continue
 		}
 		t.moveExecutor(a, e.ID, model.ExecutorRunning, "")
-		if a.Spec.Kind == model.AppKindCommand && back[a.ID] == 0 {
+		if rule == model.DrainReplace && back[a.ID] == 0 {
 			copies = append(copies, a)
 		}
 		back[a.ID] += e.Cores

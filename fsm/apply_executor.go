@@ -79,7 +79,7 @@ func (t *tx) applyReport(a *model.App, id model.ExecutorID, rep model.ExecutorRe
 		return
 	}
 	state := rep.State
-	if state == model.ExecutorRunning && a.Spec.Kind == model.AppKindDriver {
+	if state == model.ExecutorRunning && a.Spec.Policy().Ready == model.ReadyOnRegistration {
 		// The executor is RUNNING only after the driver confirms its registration.
 		state = model.ExecutorLaunching
 	}

@@ -146,7 +146,7 @@ func BenchmarkApplyPlaced(b *testing.B) {
 	const batch = 64
 	w := benchWorld(b, 2, 1<<14)
 	w.index = w.v().Index()
-	spec := commandSpec(1, 1, model.RestartOnFailure)
+	spec := jobSpecOf(1, 1)
 	spec.Command.Env = []string{"P=" + strings.Repeat("x", 200)}
 	b.ReportAllocs()
 	seq, n := uint64(0), 0

@@ -153,7 +153,7 @@ func samples() map[string]*replogv1.Command {
 		c.Proposer, c.Wall, c.Tick, c.Principal = "master-1", startWall+90_000, 91_000, "ann"
 		return c
 	}
-	spec := commandSpec(3, 9, model.RestartOnFailure)
+	spec := jobSpecOf(3, 9)
 	spec.CoresMax, spec.MaxRuntimeMs = 12, 60_000
 	spec.Profile.Resources = map[string]int{"gpu": 1}
 	spec.Command.Dir, spec.Disconnect = "/srv", model.DisconnectSingleton
@@ -225,7 +225,7 @@ func populatedWorld(t testing.TB) *world {
 	w.report1("w1", stateReport(app, 0, model.ExecutorLaunching), stateReport(app, 2, model.ExecutorLaunching))
 	w.must(confirm(app, 2))
 	w.report1("w1", ended(app, 4, model.ExecutorFailed, model.CauseStart, 127, 0))
-	copies := w.must(withID(regApp(commandSpec(2, 2, model.RestartOnFailure)), "register-2", 0)).App
+	copies := w.must(withID(regApp(jobSpecOf(2, 2)), "register-2", 0)).App
 	id := w.placed(copies, "w1", 1)
 	w.report1("w1", ended(copies, id, model.ExecutorExited, model.CauseClean, 0, 0))
 	over := w.must(regApp(driverSpec())).App

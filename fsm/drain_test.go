@@ -32,7 +32,7 @@ func stopDrained(worker string, index uint64, reason string, refs ...model.Execu
 func (w *world) running(app model.AppID, worker string) int {
 	w.t.Helper()
 	id := w.placed(app, worker, 1)
-	if w.app(app).Spec.Kind == model.AppKindDriver {
+	if w.app(app).Spec.Kind == model.KindTasks {
 		w.report1(worker, stateReport(app, id, model.ExecutorLaunching))
 		w.must(confirm(app, int32(id)))
 	} else {
@@ -60,7 +60,7 @@ func TestDrain_Lifecycle(t *testing.T) {
 	w := newWorld(t)
 	w.must(initCluster("c1"))
 	w.withWorkers(2, 8)
-	app := w.must(regApp(commandSpec(2, 0, model.RestartAlways))).App
+	app := w.must(regApp(serviceSpec(2))).App
 	old := w.running(app, "w1")
 
 	w.must(drain(model.Drain{Reason: "new memory", DeadlineTick: 60_000}, "w1"))
@@ -136,11 +136,11 @@ func TestDrain_PendingBatchAndSingletonExecutors(t *testing.T) {
 	w := newWorld(t)
 	w.must(initCluster("c1"))
 	w.withWorkers(2, 8)
-	server := w.must(regApp(commandSpec(3, 0, model.RestartAlways))).App
+	server := w.must(regApp(serviceSpec(3))).App
 	placed := w.placed(server, "w1", 1)
-	batch := w.must(regApp(commandSpec(2, 5, model.RestartOnFailure))).App
+	batch := w.must(regApp(jobSpecOf(2, 5))).App
 	piece := w.running(batch, "w1")
-	spec := commandSpec(1, 0, model.RestartAlways)
+	spec := serviceSpec(1)
 	spec.Disconnect = model.DisconnectSingleton
 	one := w.must(regApp(spec)).App
 	single := w.running(one, "w1")
@@ -170,7 +170,7 @@ func TestDrain_IdleOnly(t *testing.T) {
 	w := newWorld(t)
 	w.must(initCluster("c1"))
 	w.withWorkers(2, 8)
-	app := w.must(regApp(commandSpec(2, 0, model.RestartAlways))).App
+	app := w.must(regApp(serviceSpec(2))).App
 	id, placed := w.running(app, "w1"), w.placed(app, "w1", 1)
 	w.must(drain(model.Drain{IdleOnly: true}, "w1", "w2"))
 	w.checkState(app, id, model.ExecutorRunning)
@@ -192,7 +192,7 @@ func TestUndrain_RestoresExecutors(t *testing.T) {
 	w := newWorld(t)
 	w.must(initCluster("c1"))
 	w.withWorkers(3, 8)
-	spec := commandSpec(2, 0, model.RestartAlways)
+	spec := serviceSpec(2)
 	spec.CoresMax = 2
 	copies := w.must(regApp(spec)).App
 	a, b := w.running(copies, "w1"), w.running(copies, "w1")
@@ -225,7 +225,7 @@ func TestUndrain_RestoresExecutors(t *testing.T) {
 func TestUndrain_RespectsCaps(t *testing.T) {
 	t.Parallel()
 	for name, value := range map[string]string{model.SettingQueues: "default,cap_cores=2", model.SettingUserCores: "2"} {
-		copies := commandSpec(2, 0, model.RestartAlways)
+		copies := serviceSpec(2)
 		job := driverSpec()
 		job.User = copies.User
 		for left, spec := range map[model.ExecutorState]model.AppSpec{model.ExecutorKilling: copies, model.ExecutorDecommissioning: job} {
@@ -250,7 +250,7 @@ func TestUndrain_AfterLimitLowered(t *testing.T) {
 	w := newWorld(t)
 	w.must(initCluster("c1"))
 	w.withWorkers(2, 8)
-	app := w.must(regApp(commandSpec(3, 0, model.RestartAlways))).App
+	app := w.must(regApp(serviceSpec(3))).App
 	for _, worker := range []string{"w1", "w2", "w2"} {
 		w.running(app, worker)
 	}
@@ -273,7 +273,7 @@ func TestDrain_ExitIsNotFailure(t *testing.T) {
 			w := newWorld(t)
 			w.must(initCluster("c1"))
 			w.withWorkers(1, 8)
-			app := w.must(regApp(commandSpec(1, 0, model.RestartAlways))).App
+			app := w.must(regApp(serviceSpec(1))).App
 			id := w.running(app, "w1")
 			w.must(drain(model.Drain{}, "w1"))
 			end.App, end.Executor = string(app), int32(id)
@@ -366,7 +366,7 @@ func TestUndrain_DoesNotRestoreSparkExecutors(t *testing.T) {
 	w.must(initCluster("c1"))
 	w.withWorkers(1, 8)
 	spec := driverSpec()
-	spec.Kind, spec.Spark = model.AppKindSpark, &model.SparkSpec{MainClass: "Backend", Identity: "one"}
+	spec.Kind, spec.Spark = model.KindSpark, &model.SparkSpec{MainClass: "Backend", Identity: "one"}
 	app := w.must(regApp(spec)).App
 	id := w.running(app, "w1")
 	w.must(drain(model.Drain{}, "w1"))

@@ -247,7 +247,7 @@ func describeAttemptExit(e *model.Executor) string {
 func (t *tx) countDriverFailure(d *model.Driver, e *model.Executor) {
 	d.ExitCode = exitCodeOf(e)
 	d.Failures = slices.DeleteFunc(append(d.Failures, t.tick), func(at int64) bool { return t.tick-at > model.FailureWindowMs })
-	state := model.DriverFailed
+	state, policy := model.DriverFailed, d.Spec.Policy().Failure
 	if e.Cause == model.CauseStart {
 		state = model.DriverError
 	}
@@ -255,13 +255,13 @@ func (t *tx) countDriverFailure(d *model.Driver, e *model.Executor) {
 	case !d.Spec.Supervise:
 		t.concludeDriver(d, state, d.ExitCode, describe(e))
 		return
-	case len(d.Failures) >= model.DriverFailuresLimit:
+	case len(d.Failures) >= policy.Limit:
 		t.concludeDriver(d, state, d.ExitCode, fmt.Sprintf("failed %d times within %d minutes; attempt %d: %s",
 			len(d.Failures), model.FailureWindowMs/60000, e.ID, describe(e)))
 		return
 	}
-	d.Backoff = min(max(2*d.Backoff, model.BackoffFirstMs), model.DriverBackoffMaxMs)
-	if e.LaunchTick > 0 && t.tick-e.LaunchTick > model.DriverStableMs {
+	d.Backoff = min(max(2*d.Backoff, model.BackoffFirstMs), policy.BackoffMaxMs)
+	if e.LaunchTick > 0 && t.tick-e.LaunchTick > policy.StableRunMs {
 		d.Backoff = model.BackoffFirstMs
 	}
 	t.relaunch(d, e, t.tick+d.Backoff)

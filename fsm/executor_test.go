@@ -117,7 +117,7 @@ func TestExecutor_RunningRequiresConfirm(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
 	app := w.must(regApp(driverSpec())).App
-	copies := w.must(regApp(commandSpec(2, 0, model.RestartAlways))).App
+	copies := w.must(regApp(serviceSpec(2))).App
 	w.placed(app, "w1", 1)
 	w.placed(app, "w1", 1)
 	w.placed(copies, "w1", 1)
@@ -377,7 +377,7 @@ func TestPlaceExecutors_EnforcesLabels(t *testing.T) {
 func TestReport_RunningClearsLaunchProgress(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(commandSpec(1, 0, model.RestartAlways))).App
+	app := w.must(regApp(serviceSpec(1))).App
 	slow := stateReport(app, w.placed(app, "w1", 1), model.ExecutorLaunching)
 	slow.Reason = "slow to start"
 	w.report1("w1", slow)

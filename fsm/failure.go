@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -10,31 +9,11 @@ import (
 
 // This file implements the executor failure policy. All times are cluster clock ticks.
 
-// failurePolicy holds the thresholds that depend on the application. See package model's limits.
-type failurePolicy struct {
-	quickMs, stableMs, backoffMaxMs int64
-	limit                           int // negative: no limit
-	// immediate is the number of failures in the window that are retried without backoff.
-	immediate int
-}
-
-func policyOf(a *model.App) failurePolicy {
-	if s := a.Spec.Spark; s != nil {
-		return failurePolicy{
-			quickMs: model.SparkQuickExitMs, stableMs: model.SparkStableRunMs, backoffMaxMs: model.SparkBackoffMaxMs,
-			limit: cmp.Or(s.MaxRetries, model.FailuresLimit), immediate: 1,
-		}
-	}
-	return failurePolicy{
-		quickMs: model.QuickExitMs, stableMs: model.StableRunMs, backoffMaxMs: model.BackoffMaxMs,
-		limit: model.FailuresLimit,
-	}
-}
-
 // handleExit applies the failure policy to an active application after executor e exits. before is
 // e's last non-terminal state.
 func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorState) {
-	if a.Job != nil {
+	policy := a.Spec.Policy()
+	if policy.Exit == model.ExitEndsIndex {
 		t.handleJobExit(a, e)
 		return
 	}
@@ -50,21 +29,17 @@ func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorSt
 			a.BackoffUntil = max(a.BackoffUntil, t.tick+model.BackoffFirstMs)
 		}
 	case model.CauseApp, model.CauseStart:
-		if !runsTasks(a) || countsAgainstApp(a, e) {
+		if !policy.Failure.BlamesTasks || countsAgainstApp(a, e) {
 			t.countFailure(a, e)
 		}
 	case model.CauseInfra:
 		// A service that kills the supervisor must not be restarted without a delay or a limit.
-		if e.LostInCrash() && a.Spec.Kind == model.AppKindCommand {
+		if e.LostInCrash() && policy.Failure.CountsCrashes {
 			t.countFailure(a, e)
 		}
 	case model.CauseNone, model.CauseKill:
 	}
 }
-
-// runsTasks reports whether the policy for task executors applies. Such an application usually has
-// one executor per core.
-func runsTasks(a *model.App) bool { return a.Spec.Kind == model.AppKindDriver }
 
 // countsAgainstApp reports whether the failure of a task executor counts. After the executor has
 // registered, the driver blames its task instead. Executors that were placed on a worker together
@@ -79,24 +54,24 @@ func (t *tx) countFailure(a *model.App, e *model.Executor) {
 	if a.ExitCode == 0 {
 		a.ExitCode = exitCodeOf(e)
 	}
-	policy := policyOf(a)
+	policy := a.Spec.Policy().Failure
 	started := e.LaunchTick
 	if started == 0 {
 		started = e.PlacedTick
 	}
 	a.Failures = append(a.Failures, model.Failure{
 		Worker: e.Worker, Tick: t.tick, Cause: e.Cause,
-		Quick: e.Cause == model.CauseStart || t.tick-started < policy.quickMs,
+		Quick: e.Cause == model.CauseStart || t.tick-started < policy.QuickExitMs,
 	})
 	if n := len(a.Failures) - model.MaxFailuresKept; n > 0 {
 		a.Failures = slices.Delete(a.Failures, 0, n)
 	}
 	t.exclude(a, e)
 	var last int64
-	a.Backoff, last = backoff(a.Failures[policy.immediate:], policy.backoffMaxMs)
+	a.Backoff, last = backoff(a.Failures[policy.Immediate:], policy.BackoffMaxMs)
 	a.BackoffUntil = max(a.BackoffUntil, last+a.Backoff)
 
-	if policy.limit > 0 && len(a.Failures) >= policy.limit && !t.anyRunning(a) {
+	if policy.Limit > 0 && len(a.Failures) >= policy.Limit && !t.anyRunning(a) {
 		t.endApp(a, model.AppFailed, a.ExitCode, fmt.Sprintf("%d executors failed within %d minutes and none is running; last failure: executor %d: %s",
 			len(a.Failures), model.FailureWindowMs/60000, e.ID, describe(e)))
 	}
@@ -198,10 +173,10 @@ func backoff(failures []model.Failure, maxMs int64) (pause, since int64) {
 }
 
 func (t *tx) anyRunning(a *model.App) bool {
-	found := false
+	found, registers := false, a.Spec.Policy().Ready == model.ReadyOnRegistration
 	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
-		// A task executor that is still starting may yet succeed.
-		found = e.State == model.ExecutorRunning || runsTasks(a) && e.State.Live()
+		// An executor that has not registered yet may still do so.
+		found = e.State == model.ExecutorRunning || registers && e.State.Live()
 		return !found
 	})
 	return found
@@ -209,7 +184,7 @@ func (t *tx) anyRunning(a *model.App) bool {
 
 // stableAt returns the tick at which e's run became stable, or 0 if it has not.
 func stableAt(a *model.App, e *model.Executor, tick int64) int64 {
-	stableMs := policyOf(a).stableMs
+	stableMs := a.Spec.Policy().Failure.StableRunMs
 	if e.RunningTick == 0 || tick-e.RunningTick < stableMs {
 		return 0
 	}

@@ -186,7 +186,7 @@ func TestFailurePolicy_StableRunResetsOnce(t *testing.T) {
 func TestFailurePolicy_ExitedStableRunResets(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 8)
-	app := w.must(regApp(commandSpec(1, 0, model.RestartAlways))).App
+	app := w.must(regApp(serviceSpec(1))).App
 	w.fails(app, "w1", model.CauseApp)
 	w.after(1000)
 	id := w.placed(app, "w2", 1)
@@ -201,7 +201,7 @@ func TestFailurePolicy_ExitedStableRunResets(t *testing.T) {
 func TestFailurePolicy_CleanExitDelay(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(commandSpec(1, 0, model.RestartAlways))).App
+	app := w.must(regApp(serviceSpec(1))).App
 	id := w.placed(app, "w1", 1)
 	w.report1("w1", ended(app, id, model.ExecutorExited, model.CauseClean, 0, 0))
 	a := w.app(app)
@@ -388,7 +388,7 @@ func TestFailurePolicy_DocumentedThresholds(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t).withWorkers(4, 32)
-			row.holds(t, w, w.must(regApp(commandSpec(32, 0, model.RestartAlways))).App)
+			row.holds(t, w, w.must(regApp(serviceSpec(32))).App)
 		})
 	}
 }

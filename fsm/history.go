@@ -61,7 +61,7 @@ func (t *tx) recordApp(a *model.App) {
 
 func (t *tx) recordDriver(d *model.Driver) {
 	t.recordJob(d.Finished, model.JobRecord{
-		ID: d.ID.Owner(), Name: d.Spec.Name, User: d.Spec.User, Principal: d.Principal, Key: d.Key,
+		ID: d.ID.Owner(), Name: d.Spec.Name, User: d.Spec.User, Principal: d.Principal, Key: d.Key, Kind: model.KindDriver,
 		State: string(d.State), Reason: d.Reason, ExitCode: d.ExitCode,
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB,
 		CoreMs: d.EvictedCoreMs, MemoryMiBMs: d.EvictedMemoryMiBMs,
@@ -179,7 +179,7 @@ func (c *checker) checkHistory() {
 		c.bad("%d jobs, %d of them indexed", c.s.jobs.n, c.s.jobOrder.n)
 	}
 	c.s.jobs.walk(nil, func(j *model.JobRecord) bool {
-		terminal := model.AppState(j.State).Terminal() || model.IsDriver(j.ID) && model.DriverState(j.State).Terminal()
+		terminal := model.AppState(j.State).Terminal() || j.Kind == model.KindDriver && model.DriverState(j.State).Terminal()
 		if indexed, _ := c.s.jobOrder.tree.get(jobOrderKey(j)); indexed != j || jobKey(j.ID) == nil || !terminal || j.EndedTick < 0 {
 			c.bad("job %q: id, state %q, tick or index entry is not valid", j.ID, j.State)
 		}

@@ -46,7 +46,7 @@ func TestHistory_OutlivesTheFullRecords(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)
 	w.f.check = false // the snapshot below checks the invariants
-	app := w.must(regApp(commandSpec(1, 1, model.RestartOnFailure))).App
+	app := w.must(regApp(jobSpecOf(1, 1))).App
 	w.runExecutors(app, 1)
 	driver := w.must(submitDriver(driverOf(false))).Driver
 	w.launch(driver, "w1")
@@ -85,7 +85,7 @@ func TestHistory_CountsEvictedAndLateExecutors(t *testing.T) {
 	w := newCluster(t, "prod").withWorkers(1, 8)
 	w.f.check = false
 	const runs = model.MaxFinishedExecutorsEnded + 5
-	app := w.must(regApp(commandSpec(1, runs+1, model.RestartOnFailure))).App
+	app := w.must(regApp(jobSpecOf(1, runs+1))).App
 	w.runExecutors(app, runs)
 	last := w.placed(app, "w1", 1)
 	kill := killApp(app)

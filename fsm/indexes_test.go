@@ -43,7 +43,7 @@ func BenchmarkDue(b *testing.B) {
 	for _, n := range []int{100, 10_000} {
 		w := benchWorld(b, 1, 4)
 		for i := range n {
-			spec := commandSpec(1, 1, model.RestartOnFailure)
+			spec := jobSpecOf(1, 1)
 			if i < 10 {
 				spec.MaxRuntimeMs = 1 << 40
 			}
@@ -77,7 +77,7 @@ func BenchmarkDue(b *testing.B) {
 func TestView_NoDeadlinesByDefault(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 4)
-	w.must(regApp(commandSpec(2, 5, model.RestartOnFailure)))
+	w.must(regApp(jobSpecOf(2, 5)))
 	if w.v().HasDeadlines() {
 		t.Error("HasDeadlines() = true without limits or failures")
 	}

@@ -74,7 +74,7 @@ func requeue(a *model.App, e *model.Executor) {
 func (t *tx) failAttempt(a *model.App, e *model.Executor) {
 	j, x := a.Job, *e.Job
 	// The failure of a retry says more about its index than about the worker.
-	if e.Cause == model.CauseStart || x.Failures == 0 && t.tick-max(e.LaunchTick, e.PlacedTick) < model.QuickExitMs {
+	if e.Cause == model.CauseStart || x.Failures == 0 && t.tick-max(e.LaunchTick, e.PlacedTick) < a.Spec.Policy().Failure.QuickExitMs {
 		t.suspect(j, e.Worker)
 	}
 	x.FailedTick = t.tick
@@ -197,8 +197,8 @@ func (t *tx) avoidedUntil(a *model.App, w model.WorkerID) int64 {
 // checkJob verifies that each started index is in exactly one place.
 func (c *checker) checkJob(a *model.App) {
 	j := a.Job
-	if (j != nil) != (a.Spec.Restart == model.RestartOnFailure) {
-		c.bad("application %s: restart policy %q does not match its job record", a.ID, a.Spec.Restart)
+	if (j != nil) != (a.Spec.Kind == model.KindJob) {
+		c.bad("application %s: kind %q does not match its job record", a.ID, a.Spec.Kind)
 	}
 	if j == nil || a.State.Terminal() {
 		return

@@ -11,7 +11,7 @@ import (
 )
 
 func jobSpec(indexes, retries int) model.AppSpec {
-	s := commandSpec(indexes, indexes, model.RestartOnFailure)
+	s := jobSpecOf(indexes, indexes)
 	s.Retries = retries
 	return s
 }
@@ -181,7 +181,7 @@ func TestJob_SupervisorCrashesAreBounded(t *testing.T) {
 	}
 	j.wantEnd(model.AppFailed, 1, model.ReasonSupervisorCrashed)
 
-	service := j.must(regApp(commandSpec(1, 0, model.RestartAlways))).App
+	service := j.must(regApp(serviceSpec(1))).App
 	crash(service, j.placed(service, "w1", 1))
 	if got := len(j.app(service).Failures); got != 1 {
 		t.Errorf("the service has %d failures, want 1", got)

@@ -135,17 +135,17 @@ func (g gen) spec() model.AppSpec {
 			s.Queue = g.pick("queue", "", "a", "b")
 		}
 		if rapid.Bool().Draw(g.rt, "spark") {
-			s.Kind, s.Spark = model.AppKindSpark, &model.SparkSpec{MainClass: "Backend", Identity: g.pick("identity", "one", "two")}
+			s.Kind, s.Spark = model.KindSpark, &model.SparkSpec{MainClass: "Backend", Identity: g.pick("identity", "one", "two")}
 		}
 		if g.num("cluster mode", 0, 3) == 0 {
 			s.Driver, s.Attempt = g.driver()
 		}
 		return s
 	}
-	s := commandSpec(g.num("copies", 0, 3), 0, model.RestartAlways)
+	s := serviceSpec(g.num("copies", 0, 3))
 	if rapid.Bool().Draw(g.rt, "job") {
 		s.Completions = g.num("completions", 0, 4)
-		s.Restart, s.Retries, s.MinExecutors = model.RestartOnFailure, g.num("retries", 0, 2), g.num("gang", 0, 2)
+		s.Kind, s.Retries, s.MinExecutors = model.KindJob, g.num("retries", 0, 2), g.num("gang", 0, 2)
 	}
 	s.Disconnect = g.disconnect()
 	return s

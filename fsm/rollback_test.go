@@ -34,7 +34,7 @@ func newCluster(t *testing.T, id string) *world {
 func TestRestored_DoesNotReuseIDs(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(2, 8)
-	app := w.must(regApp(commandSpec(4, 0, model.RestartAlways))).App
+	app := w.must(regApp(serviceSpec(4))).App
 	driver := w.must(submitDriver(driverOf(true))).Driver
 	backup := w.v()
 	var lastExecutor, lastAttempt int
@@ -61,7 +61,7 @@ func TestRestored_DoesNotReuseIDs(t *testing.T) {
 func TestRestored_NewClustersGetDifferentIDs(t *testing.T) {
 	t.Parallel()
 	old := newCluster(t, "old").withWorkers(1, 4)
-	app := old.must(regApp(commandSpec(1, 0, model.RestartAlways))).App
+	app := old.must(regApp(serviceSpec(1))).App
 	first, second := newCluster(t, "first"), newCluster(t, "second")
 	first.install(first.v().Restored(old.v(), Rollback{Wall: startWall + 60_000}))
 	second.install(second.v().Restored(old.v(), Rollback{Wall: startWall + 120_000}))
@@ -75,7 +75,7 @@ func TestRestored_DelaysSingletons(t *testing.T) {
 	t.Parallel()
 	const lease = 10_000
 	w := newCluster(t, "prod").withWorkers(1, 4)
-	spec, driverSpec := commandSpec(1, 0, model.RestartAlways), driverOf(true)
+	spec, driverSpec := serviceSpec(1), driverOf(true)
 	spec.Disconnect, driverSpec.Disconnect = model.DisconnectSingleton, model.DisconnectSingleton
 	app, driver := w.must(regApp(spec)).App, w.must(submitDriver(driverSpec)).Driver
 	w.launch(driver, "w1")

@@ -15,7 +15,7 @@ const rigMinute = 60_000
 func TestFailurePolicy_AllWorkersLost(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 3, 4, forever)
-	app := r.must(regApp(commandSpec(12, 0, model.RestartAlways))).App
+	app := r.must(regApp(serviceSpec(12))).App
 	r.until("all run", 5000, func() bool { return r.runs(app, 12) })
 	for _, w := range []model.WorkerID{"w1", "w2", "w3"} {
 		r.powerOff(w)
@@ -36,7 +36,7 @@ func TestFailurePolicy_MissingCommand(t *testing.T) {
 	t.Parallel()
 	for _, workers := range []int{1, 2, 8} {
 		r := newRig(t, workers, 4, func(*model.Executor) behavior { return behavior{missing: true} })
-		app := r.must(regApp(commandSpec(1, 0, model.RestartAlways))).App
+		app := r.must(regApp(serviceSpec(1))).App
 		r.run(5000, nil)
 		r.failover()
 		took := r.until("the application has ended", 3*60*rigMinute, func() bool { return r.app(app).State.Terminal() })
@@ -62,7 +62,7 @@ func TestFailurePolicy_OneBadWorker(t *testing.T) {
 		}
 		return behavior{}
 	})
-	app := r.must(regApp(commandSpec(8, 0, model.RestartAlways))).App
+	app := r.must(regApp(serviceSpec(8))).App
 	excluded := int64(0)
 	r.run(10*rigMinute, func() {
 		a := r.app(app)
@@ -87,7 +87,7 @@ func TestFailurePolicy_ExclusionExpires(t *testing.T) {
 	for _, name := range model.SelectionPolicies() {
 		r := newRig(t, 2, 2, func(e *model.Executor) behavior { return behavior{missing: e.Worker == "w1"} })
 		r.must(setting("worker_selection_policy", string(name)))
-		app := r.must(regApp(commandSpec(1, 0, model.RestartAlways))).App
+		app := r.must(regApp(serviceSpec(1))).App
 		r.until("it runs on W2", 20_000, func() bool { return r.runs(app, 1) })
 		if n := r.launches["w1"]; n > model.StartFailuresLimit || r.launches["w2"] != 1 {
 			t.Errorf("%s: %d attempts on W1 and %d on W2, want at most %d and 1", name, n, r.launches["w2"], model.StartFailuresLimit)
@@ -95,7 +95,7 @@ func TestFailurePolicy_ExclusionExpires(t *testing.T) {
 	}
 
 	r := newRig(t, 2, 2, func(e *model.Executor) behavior { return behavior{missing: e.Worker == "w1"} })
-	app := r.must(regApp(commandSpec(3, 0, model.RestartAlways))).App // one more than W2 has room for
+	app := r.must(regApp(serviceSpec(3))).App // one more than W2 has room for
 	r.run(20_000, nil)
 	tries, excludedAt := r.launches["w1"], r.tick
 	if tries != model.StartFailuresLimit || !r.runs(app, 2) {
@@ -115,7 +115,7 @@ func TestFailurePolicy_ReplacesCrashedExecutors(t *testing.T) {
 		t.Run(fmt.Sprintf("%d ms between", gap), func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t, 2, 8, forever)
-			spec := commandSpec(4, 0, model.RestartAlways)
+			spec := serviceSpec(4)
 			app := r.must(regApp(spec)).App
 			target := func() {
 				if a := r.app(app); a.Targets[model.ProfileDefault] != 4 || a.State != model.AppRunning {
@@ -199,7 +199,7 @@ func TestFailover_UsageReturnsToZero(t *testing.T) {
 	for _, order := range []string{"driver first", "application first", "together"} {
 		r := newRig(t, 2, 4, forever)
 		driver := r.must(submitDriver(driverOf(false))).Driver
-		app := r.must(regApp(commandSpec(2, 0, model.RestartAlways))).App
+		app := r.must(regApp(serviceSpec(2))).App
 		r.until("all run", 5000, func() bool { return r.runs(app, 2) && r.driver(driver).State == model.DriverRunning })
 		r.failover()
 		r.balanced()
@@ -230,7 +230,7 @@ func TestFailover_KeepsDriverUsage(t *testing.T) {
 	driver := r.must(submitDriver(driverOf(false))).Driver
 	r.until("the driver runs", 5000, func() bool { return r.driver(driver).State == model.DriverRunning })
 	r.failover()
-	app := r.must(regApp(commandSpec(4, 0, model.RestartAlways))).App
+	app := r.must(regApp(serviceSpec(4))).App
 	r.run(10_000, r.balanced)
 	if a := r.app(app); !r.runs(app, 3) || a.CoresGranted != 3 || r.v().Usage("w1").Cores != 4 {
 		t.Errorf("it has %d cores in %v, and %d of the worker are in use; want 3 and 4", a.CoresGranted, r.states(app), r.v().Usage("w1").Cores)

@@ -58,7 +58,7 @@ func TestSingleton_ReplacedOnlyAfterExit(t *testing.T) {
 	for name, stop := range stops {
 		for _, workerDies := range []bool{false, true} {
 			w := newWorld(t).withWorkers(2, 8)
-			spec := commandSpec(1, 0, model.RestartAlways)
+			spec := serviceSpec(1)
 			spec.Disconnect = model.DisconnectSingleton
 			app := w.must(regApp(spec)).App
 			w.placed(app, "w1", 1)

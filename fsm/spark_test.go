@@ -8,7 +8,7 @@ import (
 
 func sparkSpec() model.AppSpec {
 	spec := driverSpec()
-	spec.Kind, spec.Spark = model.AppKindSpark, &model.SparkSpec{MainClass: "Executor", Identity: "digest"}
+	spec.Kind, spec.Spark = model.KindSpark, &model.SparkSpec{MainClass: "Executor", Identity: "digest"}
 	return spec
 }
 

@@ -27,8 +27,8 @@ func steps(list ...func(*world)) func(*world) {
 	}
 }
 
-func registered(w *world)  { w.must(regApp(commandSpec(1, 1, model.RestartOnFailure))) }
-func serves(w *world)      { w.must(regApp(commandSpec(1, 0, model.RestartAlways))) } // no completions, so a drain migrates it
+func registered(w *world)  { w.must(regApp(jobSpecOf(1, 1))) }
+func serves(w *world)      { w.must(regApp(serviceSpec(1))) } // no completions, so a drain migrates it
 func placedOne(w *world)   { w.placed(theApp(w), theWorker, 1) }
 func finished(w *world)    { exits(0, model.ExecutorExited, model.CauseClean)(w) }
 func isKilled(w *world)    { w.must(killApp(theApp(w))) }

@@ -120,6 +120,18 @@ func (v *View) Executor(ref model.ExecutorRef) (*model.Executor, bool) {
 	return nil, false
 }
 
+// Policy returns the policy of an application or cluster-mode driver, or the zero Policy if it is
+// unknown.
+func (v *View) Policy(owner model.AppID) model.Policy {
+	if a, ok := v.s.app(owner); ok {
+		return a.Spec.Policy()
+	}
+	if d, ok := v.s.driver(model.DriverID(owner)); ok {
+		return d.Spec.Policy()
+	}
+	return model.Policy{}
+}
+
 // Executors visits an application's unfinished executors by id until visit
 // returns false.
 func (v *View) Executors(app model.AppID, visit func(*model.Executor) bool) {

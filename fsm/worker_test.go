@@ -263,7 +263,7 @@ func TestMarkWorker_RestartGracePeriod(t *testing.T) {
 func TestRegisterWorker_AfterRestart(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(1, 8)
-	app := w.must(regApp(commandSpec(2, 0, model.RestartAlways))).App
+	app := w.must(regApp(serviceSpec(2))).App
 	kept, gone := w.placed(app, "w1", 1), w.placed(app, "w1", 1)
 	w.report1("w1", stateReport(app, kept, model.ExecutorRunning), stateReport(app, gone, model.ExecutorRunning))
 	w.must(restart("w1", 1, 1, 60_000))
@@ -283,7 +283,7 @@ func TestRegisterWorker_AfterRestart(t *testing.T) {
 func TestMarkWorker_ProcessGoneKeepsSingletons(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t).withWorkers(2, 8)
-	single := commandSpec(1, 0, model.RestartAlways)
+	single := serviceSpec(1)
 	single.Disconnect = model.DisconnectSingleton
 	one, many := w.must(regApp(single)).App, w.must(regApp(driverSpec())).App
 	w.placed(one, "w1", 1)
@@ -333,7 +333,7 @@ func TestMarkWorker_SingletonsFollowTheLease(t *testing.T) {
 	} {
 		for _, from := range []model.WorkerState{model.WorkerAlive, model.WorkerUnreachable} {
 			w := newWorld(t).withWorkers(1, 8)
-			spec := commandSpec(1, 0, model.RestartAlways)
+			spec := serviceSpec(1)
 			spec.Disconnect = model.DisconnectSingleton
 			singleton, ordinary := w.must(regApp(spec)).App, w.must(regApp(driverSpec())).App
 			w.placed(singleton, "w1", 1)

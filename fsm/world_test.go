@@ -158,15 +158,20 @@ func leave(id string, inc uint64) *replogv1.Command {
 
 func driverSpec() model.AppSpec {
 	return model.AppSpec{
-		Name: "job", User: "ann", Kind: model.AppKindDriver, Profile: model.Profile{Cores: 1, MemoryMiB: 512},
+		Name: "job", User: "ann", Kind: model.KindTasks, Profile: model.Profile{Cores: 1, MemoryMiB: 512},
 		Executors: model.TargetUnlimited, DriverAddr: "127.0.0.1:4000",
 	}
 }
 
-func commandSpec(copies, completions int, restart model.Restart) model.AppSpec {
+func jobSpecOf(executors, completions int) model.AppSpec {
+	s := serviceSpec(executors)
+	s.Kind, s.Completions = model.KindJob, completions
+	return s
+}
+
+func serviceSpec(copies int) model.AppSpec {
 	return model.AppSpec{
-		Name: "copies", User: "ann", Kind: model.AppKindCommand, Profile: model.Profile{Cores: 1, MemoryMiB: 512},
-		Executors: copies, Completions: completions, Restart: restart,
+		Name: "copies", User: "ann", Kind: model.KindService, Profile: model.Profile{Cores: 1, MemoryMiB: 512}, Executors: copies,
 		Command: model.Command{Argv: []string{"/bin/true"}, Env: []string{"A=b"}},
 		Files:   []model.File{{Name: "in/data", Mode: 0o600, Data: []byte{0, 1, 2}}},
 	}

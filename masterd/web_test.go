@@ -92,7 +92,7 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 		t.Fatal(err)
 	}
 	app, err := s.client.RegisterApp(ctx, model.AppSpec{
-		Name: "a", Kind: model.AppKindSpark, Executors: 1, Profile: model.Profile{MemoryMiB: 64}, DriverAddr: ui.Listener.Addr().String(),
+		Name: "a", Kind: model.KindSpark, Executors: 1, Profile: model.Profile{MemoryMiB: 64}, DriverAddr: ui.Listener.Addr().String(),
 		Spark: &model.SparkSpec{MainClass: "Main", Identity: "a", UIURL: ui.URL, PeerHost: "0.0.0.0"}, // the leader corrects PeerHost
 	})
 	if err != nil {

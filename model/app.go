@@ -52,16 +52,6 @@ type File struct {
 // that was lost with its worker. It denotes an infrastructure failure.
 const ExitDriverLost = 255
 
-// Restart is the restart policy of a driverless application.
-type Restart string
-
-// Restart policies.
-const (
-	RestartAlways Restart = "always" // replace executors that exit
-	// RestartOnFailure makes the application a Job with Completions indexes.
-	RestartOnFailure Restart = "on-failure"
-)
-
 // DisconnectPolicy determines what a worker does with an executor when it loses contact with the
 // leader.
 type DisconnectPolicy string
@@ -96,20 +86,19 @@ func (p DisconnectPolicy) Effective() DisconnectPolicy {
 type AppSpec struct {
 	Name string
 	User string
-	Kind AppKind
+	Kind Kind // KindDriver only in the result of DriverSpec.Launch
 	// CoresMax limits the total cores of all executors. Zero uses the cluster default.
 	CoresMax int
 	Profile  Profile
 	// Executors is the initial target of the default profile, or
 	// TargetUnlimited.
 	Executors int
-	// Command is the process that each executor of a driverless application runs.
+	// Command is the process that each executor of a job or service runs.
 	Command Command
 	Files   []File
-	// Completions is the number of indexes of a job (RestartOnFailure only).
+	// Completions is the number of indexes of a job.
 	Completions int
-	Restart     Restart
-	// Retries is how often a failed index is run again (RestartOnFailure only).
+	// Retries is how often a job runs a failed index again.
 	Retries int
 	// MaxRuntimeMs fails the application this long after registration, measured on the cluster
 	// clock. Zero means no limit.
@@ -137,8 +126,13 @@ type AppSpec struct {
 	Attempt int
 	// Artifacts are downloaded before the process starts. Only DriverSpec.Launch sets them.
 	Artifacts []Artifact
-	// Spark is set for AppKindSpark, except in the result of DriverSpec.Launch.
+	// Spark is set for KindSpark. DriverSpec.Launch sets it to the zero value for a Spark driver.
 	Spark *SparkSpec
+}
+
+// UsesSpark reports whether the processes run from one of the worker's Spark installations.
+func (s *AppSpec) UsesSpark() bool {
+	return s.Kind == KindSpark || s.Kind == KindDriver && s.Spark != nil
 }
 
 // Clone returns a deep copy.
@@ -227,7 +221,7 @@ type App struct {
 
 	NextExecutor ExecutorID
 	Completed    int  // indexes that have succeeded
-	Job          *Job // nil unless Spec.Restart is RestartOnFailure
+	Job          *Job // nil unless the application is a job
 	// CoresGranted is the sum over executors that still hold cores.
 	CoresGranted int
 	// CoresLeaving is the part of CoresGranted held by executors marked Leaving.

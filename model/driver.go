@@ -67,7 +67,8 @@ func ParseDriverRefName(name string) (ExecutorRef, error) {
 	return ref, nil
 }
 
-// IsDriver reports whether the owner of a process is a driver in cluster mode.
+// IsDriver reports whether an ID names a cluster-mode driver, and thereby the table that has its
+// record. What differs in behavior belongs in Policy.
 func IsDriver(owner AppID) bool { return strings.HasPrefix(string(owner), driverPrefix+"-") }
 
 // DriverState is the state of a driver in cluster mode.
@@ -200,17 +201,16 @@ func (s DriverSpec) Profile() Profile {
 	return Profile{Cores: s.Cores, MemoryMiB: s.MemoryMiB, Resources: s.Resources}
 }
 
-// Launch returns the spec sent to the worker, which runs a driver like an executor of a driverless
-// application.
+// Launch returns the spec sent to the worker, which runs an attempt like an executor.
 func (s DriverSpec) Launch() AppSpec {
-	kind := AppKindCommand
-	if s.Spark {
-		kind = AppKindSpark
-	}
-	return AppSpec{
-		Name: s.Name, User: s.User, Kind: kind, Profile: s.Profile(), Executors: 1, Require: s.Require,
+	spec := AppSpec{
+		Name: s.Name, User: s.User, Kind: KindDriver, Profile: s.Profile(), Executors: 1, Require: s.Require,
 		Command: s.Command, Files: s.Files, Disconnect: s.Disconnect, Artifacts: s.Artifacts,
 	}
+	if s.Spark {
+		spec.Spark = &SparkSpec{}
+	}
+	return spec
 }
 
 // Validate returns all validation errors, joined. Each wraps ErrInvalid or ErrTooLarge.

@@ -26,7 +26,7 @@ type JobRecord struct {
 	Name      string
 	User      string
 	Principal string
-	Kind      AppKind  // empty for a driver
+	Kind      Kind
 	Queue     string   // empty for a driver
 	Driver    DriverID // the cluster-mode driver that registered the application, if any
 	Key       Secret   // see Driver.Key

@@ -30,7 +30,7 @@ const (
 	RetryWaitMs = 10 * 1000
 )
 
-// Job is the progress of an application with RestartOnFailure. Each of its indexes is either not
+// Job is the progress of a job. Each of its indexes is either not
 // started, waiting for a retry, held by one executor, succeeded (App.Completed) or failed.
 type Job struct {
 	Next          int        // lowest index that was never placed

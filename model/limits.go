@@ -131,5 +131,5 @@ const (
 	PlacedLostMs    = 30 * 1000
 	LaunchingMs     = 60 * 1000
 	KillGraceMs     = 10 * 1000
-	CommandSettleMs = 1000 // uptime after which a driverless executor is RUNNING
+	CommandSettleMs = 1000 // uptime after which a process is RUNNING; see ReadyAfterSettling
 )

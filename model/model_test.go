@@ -101,20 +101,20 @@ func TestClusterIdentity_Accepts(t *testing.T) {
 func TestAppSpec_ValidateReportsAllErrors(t *testing.T) {
 	t.Parallel()
 	err := model.AppSpec{
-		Kind: model.AppKindCommand, CoresMax: -1, Executors: 1, Restart: "sometimes",
+		Kind: model.KindService, CoresMax: -1, Executors: 1, Retries: 2,
 		Profile: model.Profile{Cores: -2}, Command: model.Command{Env: []string{"=x"}, Dir: "rel"},
 		Files: []model.File{{Name: "../up"}},
 	}.Validate()
 	if !errors.Is(err, model.ErrInvalid) {
 		t.Fatalf("got %v, want invalid", err)
 	}
-	for _, field := range []string{"name", "cores_max -1", "restart \"sometimes\"", "executor_cores -2", "executor_memory_mib 0", "\"=x\"", "\"rel\"", "\"../up\"", "command: must not be empty"} {
+	for _, field := range []string{"name", "cores_max -1", "retries 2", "executor_cores -2", "executor_memory_mib 0", "\"=x\"", "\"rel\"", "\"../up\"", "command: must not be empty"} {
 		if !strings.Contains(err.Error(), field) {
 			t.Errorf("the error does not mention %s:\n%v", field, err)
 		}
 	}
 	big := model.AppSpec{
-		Name: "big", Kind: model.AppKindCommand, Executors: 1, Restart: model.RestartAlways,
+		Name: "big", Kind: model.KindService, Executors: 1,
 		Profile: model.Profile{Cores: 1, MemoryMiB: 1}, Command: model.Command{Argv: []string{"true"}},
 		Files: []model.File{{Name: "blob", Data: make([]byte, model.MaxSpecBytes+1)}},
 	}

@@ -7,7 +7,7 @@ func TestWanted_TargetsAndCompletions(t *testing.T) {
 	app := func(target, completions, completed int) *App {
 		return &App{
 			State: AppWaiting, Completed: completed,
-			Spec:    AppSpec{Kind: AppKindCommand, Completions: completions},
+			Spec:    AppSpec{Kind: KindJob, Completions: completions},
 			Targets: map[int]int{ProfileDefault: target},
 		}
 	}

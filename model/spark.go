@@ -71,7 +71,7 @@ func (s *SparkSpec) bytes() int {
 func (s AppSpec) validateSparkKind(bad func(string, ...any)) {
 	sp := s.Spark
 	if sp == nil {
-		bad("spark: required for kind %q", AppKindSpark)
+		bad("spark: required for kind %q", KindSpark)
 		return
 	}
 	if _, _, err := net.SplitHostPort(s.DriverAddr); err != nil {

@@ -178,22 +178,3 @@ const (
 	CauseInfra Cause = "infra" // infrastructure failure, such as a lost worker
 	CauseKill  Cause = "kill"  // killed on request
 )
-
-// AppKind distinguishes applications with and without a driver.
-type AppKind string
-
-// Application kinds.
-const (
-	// AppKindDriver has a driver with a session; its executors register with
-	// that driver and run tasks (hearth run).
-	AppKindDriver AppKind = "driver"
-	// AppKindCommand has no driver. Its executors run one command, either indefinitely or until a
-	// number of completions is reached (hearth submit).
-	AppKindCommand AppKind = "command"
-	// AppKindSpark is an Apache Spark application. A master's Spark gateway holds the driver session
-	// on behalf of its driver.
-	AppKindSpark AppKind = "spark"
-)
-
-// HasDriver reports whether applications of this kind have a driver session.
-func (k AppKind) HasDriver() bool { return k == AppKindDriver || k == AppKindSpark }

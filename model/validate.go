@@ -44,7 +44,7 @@ func (s AppSpec) Validate() error {
 		}
 	}
 	switch s.Kind {
-	case AppKindDriver:
+	case KindTasks:
 		if s.DriverAddr == "" {
 			bad("driver_addr: must be the host:port where executors reach the driver")
 		}
@@ -53,15 +53,15 @@ func (s AppSpec) Validate() error {
 				errs = append(errs, fmt.Errorf("driver_cert: %w", err))
 			}
 		}
-	case AppKindCommand:
+	case KindJob, KindService:
 		s.validateCommandKind(bad)
-	case AppKindSpark:
+	case KindSpark:
 		s.validateSparkKind(bad)
 	default:
-		bad("kind %q: must be %q, %q or %q", s.Kind, AppKindDriver, AppKindCommand, AppKindSpark)
+		bad("kind %q: must be %q, %q, %q or %q", s.Kind, KindJob, KindService, KindTasks, KindSpark)
 	}
-	if s.Spark != nil && s.Kind != AppKindSpark {
-		bad("spark: supported only for kind %q", AppKindSpark)
+	if s.Spark != nil && s.Kind != KindSpark {
+		bad("spark: supported only for kind %q", KindSpark)
 	}
 	if n := s.bytes(); n > MaxSpecBytes {
 		errs = append(errs, fmt.Errorf("%w: application spec is %d bytes including files; the limit is %d", ErrTooLarge, n, MaxSpecBytes))
@@ -70,14 +70,14 @@ func (s AppSpec) Validate() error {
 }
 
 func (s AppSpec) validateJob(bad func(string, ...any)) {
-	job := s.Restart == RestartOnFailure
+	job := s.Kind == KindJob
 	switch {
-	case job && (s.Kind != AppKindCommand || s.Completions < 1):
-		bad("restart %q: requires kind %q and at least one completion", s.Restart, AppKindCommand)
+	case job && s.Completions < 1:
+		bad("completions %d: a job needs at least one", s.Completions)
 	case !job && s.Completions != 0:
 		bad("completions %d: supported only for jobs, not for services or applications with a driver", s.Completions)
 	case !job && s.Retries != 0:
-		bad("retries %d: requires restart %q", s.Retries, RestartOnFailure)
+		bad("retries %d: supported only for jobs", s.Retries)
 	case s.Retries < 0 || s.Retries > MaxRetries:
 		bad("retries %d: must be between 0 and %d", s.Retries, MaxRetries)
 	}
@@ -124,19 +124,16 @@ func (s AppSpec) validateCommandKind(bad func(string, ...any)) {
 		bad("command: must not be empty")
 	}
 	if s.Executors == TargetUnlimited && s.CoresMax == 0 {
-		bad("executors: a driverless application requires an executor count or cores_max")
+		bad("executors: a job or service requires an executor count or cores_max")
 	}
 	if s.Completions > MaxExecutors {
 		bad("completions %d: must be at most %d", s.Completions, MaxExecutors)
 	}
-	if s.Restart != RestartAlways && s.Restart != RestartOnFailure {
-		bad("restart %q: must be %q or %q", s.Restart, RestartAlways, RestartOnFailure)
-	}
 	if s.DriverAddr != "" {
-		bad("driver_addr %q: not supported for driverless applications", s.DriverAddr)
+		bad("driver_addr %q: not supported for jobs and services", s.DriverAddr)
 	}
 	if s.DriverCert != "" {
-		bad("driver_cert: not supported for driverless applications")
+		bad("driver_cert: not supported for jobs and services")
 	}
 }
 

@@ -173,7 +173,7 @@ type AppView struct {
 	ID            AppID    `json:"id"`
 	Name          string   `json:"name"`
 	User          string   `json:"user"`
-	Kind          AppKind  `json:"kind"`
+	Kind          Kind     `json:"kind"`
 	State         AppState `json:"state"`
 	Active        bool     `json:"active"`
 	Terminal      bool     `json:"terminal"`

@@ -54,7 +54,7 @@ func shortContext(t *testing.T) context.Context {
 }
 
 var commandSpec = model.AppSpec{
-	Name: "app", Kind: model.AppKindCommand, Executors: 1, Restart: model.RestartAlways,
+	Name: "app", Kind: model.KindService, Executors: 1,
 	Profile: model.Profile{MemoryMiB: 1}, Command: model.Command{Argv: []string{"true"}},
 }
 

@@ -191,7 +191,7 @@ func TestPlan_Scenarios(t *testing.T) {
 			c := newCluster()
 			c.equalWorkers(1, 8, 8192)
 			a := c.app("a", 0, size(1, 1024))
-			a.Spec.Kind = model.AppKindCommand
+			a.Spec.Kind = model.KindService
 			a.Spec.Completions, a.Completed, a.Live[0], a.CoresGranted = 5, 2, 1, 1
 			return c
 		}, Options{}, "a w1=1, a w1=1"},

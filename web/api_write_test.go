@@ -25,7 +25,7 @@ func TestSubmit_AllFields(t *testing.T) {
 		"files": {"run.sh": "date"}, "queue": "q", "require": {"a": "b"}, "prefer": {"c": "d"}, "max_runtime": "1m", "disconnect": "singleton"}`))
 	wants(t, w.Body.String(), `"id": "`+someApp)
 	want := model.AppSpec{
-		Name: "n", User: "http", Kind: model.AppKindCommand, Restart: model.RestartOnFailure, Completions: 9, Executors: 4, CoresMax: 6, MinExecutors: 2,
+		Name: "n", User: "http", Kind: model.KindJob, Completions: 9, Executors: 4, CoresMax: 6, MinExecutors: 2,
 		Profile: model.Profile{Cores: 2, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}},
 		Command: model.Command{Argv: []string{"sh", "run.sh"}, Env: []string{"A=1", "B=2"}, Dir: "/data"},
 		Files:   []model.File{{Name: "run.sh", Mode: 0o644, Data: []byte("date")}},

@@ -80,7 +80,7 @@ func fakeWorker(id model.WorkerID, host string, state model.WorkerState, registe
 
 func fakeApp(n int, name string, state model.AppState, submitted, ended string) model.AppView {
 	return model.AppView{
-		Version: model.ViewVersion, ID: model.AppID(fmt.Sprintf("app-20261130120000-%04d", n)), Name: name, User: "ada", Kind: model.AppKindCommand,
+		Version: model.ViewVersion, ID: model.AppID(fmt.Sprintf("app-20261130120000-%04d", n)), Name: name, User: "ada", Kind: model.KindService,
 		State: state, Active: !state.Terminal(), Terminal: state.Terminal(), Cores: 6, CoresMax: 12, MemoryMiB: 2048, ExecutorCores: 2,
 		Live: 3, Running: 2, Target: 4, Completed: 1, Completions: 9, Failures: 2, SubmittedAt: submitted, EndedAt: ended,
 		AppSpecView: model.AppSpecView{Disconnect: "keep"},

@@ -28,7 +28,7 @@ func specOf(in *apiv1.SubmitRequest) (model.AppSpec, error) {
 		return model.AppSpec{}, invalid("command: must not be empty; send a body such as %s", exampleBody)
 	}
 	spec := model.AppSpec{
-		Kind: model.AppKindCommand, User: anonymousUser, Name: cmp.Or(in.GetName(), model.ProgramName(in.GetCommand()[0], "command")),
+		Kind: model.KindService, User: anonymousUser, Name: cmp.Or(in.GetName(), model.ProgramName(in.GetCommand()[0], "command")),
 		Command: model.Command{Argv: in.GetCommand(), Dir: in.GetChdir()}, Profile: model.Profile{Cores: int(cmp.Or(in.GetCores(), 1))},
 		CoresMax: int(in.GetMaxCores()), MinExecutors: int(in.GetMinExecutors()),
 		Queue: in.GetQueue(), Require: in.GetRequire(), Prefer: in.GetPrefer(),
@@ -57,22 +57,20 @@ func checkCounts(in *apiv1.SubmitRequest) error {
 	return errors.Join(errs...)
 }
 
-// setTarget sets the number of executors and the restart policy.
+// setTarget sets the number of executors, and makes spec a job unless it is a service.
 func setTarget(spec *model.AppSpec, in *apiv1.SubmitRequest) error {
 	spec.Executors = int(cmp.Or(in.GetExecutors(), in.GetCompletions(), 1))
 	switch {
 	case !in.GetService():
-		spec.Restart, spec.Completions = model.RestartOnFailure, int(cmp.Or(in.GetCompletions(), in.GetExecutors(), 1))
+		spec.Kind, spec.Completions = model.KindJob, int(cmp.Or(in.GetCompletions(), in.GetExecutors(), 1))
 		if spec.Retries = int(in.GetRetries()); in.Retries == nil && spec.Completions > 1 {
 			spec.Retries = config.DefaultArrayRetries
 		}
 	case in.Completions != nil || in.Retries != nil:
 		return invalid("completions and retries apply to jobs; remove them or service")
 	case in.Executors == nil && spec.CoresMax > 0:
-		spec.Restart, spec.Executors = model.RestartAlways, model.TargetUnlimited
+		spec.Executors = model.TargetUnlimited
 		return nil
-	default:
-		spec.Restart = model.RestartAlways
 	}
 	if spec.MinExecutors > spec.Executors {
 		return invalid("min_executors %d: must not exceed executors (%d)", spec.MinExecutors, spec.Executors)

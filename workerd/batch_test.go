@@ -202,7 +202,7 @@ func testFence(t *testing.T, path string) *state.Fence {
 }
 
 func launchOf(r model.ExecutorRef) *model.LaunchRequest {
-	return &model.LaunchRequest{Ref: r, Spec: model.AppSpec{Kind: model.AppKindCommand}, MemoryMiB: 512}
+	return &model.LaunchRequest{Ref: r, Spec: model.AppSpec{Kind: model.KindService}, MemoryMiB: 512}
 }
 
 // countRecords counts journal records without state.OpenJournal, which would replace the file.

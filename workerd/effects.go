@@ -204,7 +204,7 @@ func (a *agent) withDirHint(o *model.LaunchRequest, err error) error {
 	if a.user != nil {
 		err = fmt.Errorf("%w for user %s", err, a.user.Name)
 	}
-	if model.IsDriver(o.Ref.App) {
+	if o.Spec.Kind == model.KindDriver {
 		return fmt.Errorf("%w (change or omit --chdir)", err)
 	}
 	return fmt.Errorf("%w (pass --chdir DIR or --private-dir)", err)

@@ -35,7 +35,7 @@ func TestRestart_AdoptsExecutors(t *testing.T) {
 	s.run(ref(1), "/bin/sh", "-c", "while [ ! -e "+release+" ]; do sleep 0.02; done; exit 7")
 	s.run(ref(2), "/bin/sh", "-c", "trap '' TERM; echo $$ > pid; while :; do sleep 0.05; done")
 	driver := s.launch(ref(3))
-	driver.Spec.Kind, driver.Spec.DriverAddr = model.AppKindDriver, listenLoopback(t).Addr().String()
+	driver.Spec.Kind, driver.Spec.DriverAddr = model.KindTasks, listenLoopback(t).Addr().String()
 	s.send(model.WorkerDown{Launch: driver})
 	pids := map[int]int{3: 0}
 	for i := range 3 {

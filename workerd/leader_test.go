@@ -265,7 +265,7 @@ func (s *fakeSession) run(r model.ExecutorRef, argv ...string) {
 func (s *fakeSession) launch(r model.ExecutorRef, argv ...string) *model.LaunchRequest {
 	return &model.LaunchRequest{
 		Fence: s.fence, Ref: r, Cores: 1, MemoryMiB: 64, MasterAddr: []string{s.leader.addr},
-		Spec: model.AppSpec{Name: "test", Kind: model.AppKindCommand, Command: model.Command{Argv: argv}},
+		Spec: model.AppSpec{Name: "test", Kind: model.KindService, Command: model.Command{Argv: argv}},
 	}
 }
 

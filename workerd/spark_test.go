@@ -53,7 +53,7 @@ func newSparkRig(t *testing.T, leader *fakeLeader, spark config.WorkerSpark) *ri
 // runSpark launches a Spark executor whose JVM is script.
 func (s *fakeSession) runSpark(r model.ExecutorRef, driver, script string) {
 	o := s.launch(r)
-	o.Spec.Kind, o.Spec.DriverAddr, o.Spec.Spark = model.AppKindSpark, driver, &model.SparkSpec{MainClass: script}
+	o.Spec.Kind, o.Spec.DriverAddr, o.Spec.Spark = model.KindSpark, driver, &model.SparkSpec{MainClass: script}
 	s.send(model.WorkerDown{Launch: o})
 }
 

@@ -173,10 +173,10 @@ func TestWorker_LaunchAndKill(t *testing.T) {
 	s.run(ref(4), "/bin/sleep", "1000")
 	s.run(ref(5), "/bin/sh", "-c", "trap '' TERM; echo ready; while :; do sleep 0.1; done")
 	driver := s.launch(ref(6))
-	driver.Spec.Kind, driver.Spec.DriverAddr = model.AppKindDriver, listenLoopback(t).Addr().String()
+	driver.Spec.Kind, driver.Spec.DriverAddr = model.KindTasks, listenLoopback(t).Addr().String()
 	s.send(model.WorkerDown{Launch: driver})
 	unreachable := s.launch(ref(7))
-	unreachable.Spec.Kind, unreachable.Spec.DriverAddr = model.AppKindDriver, "127.0.0.1:1"
+	unreachable.Spec.Kind, unreachable.Spec.DriverAddr = model.KindTasks, "127.0.0.1:1"
 	s.send(model.WorkerDown{Launch: unreachable})
 
 	if got := s.reported(ref(7), model.ExecutorFailed); !strings.Contains(got.Reason, "127.0.0.1:1: connection refused (check the driver's --advertise") {

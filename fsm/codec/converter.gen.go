@@ -403,7 +403,7 @@ func JobRecordFromProto(source *v1.JobRecord) *model.JobRecord {
 		modelJobRecord.Name = (*source).Name
 		modelJobRecord.User = (*source).User
 		modelJobRecord.Principal = (*source).Principal
-		modelJobRecord.Kind = model.AppKind((*source).Kind)
+		modelJobRecord.Kind = model.Kind((*source).Kind)
 		modelJobRecord.Queue = (*source).Queue
 		modelJobRecord.Driver = model.DriverID((*source).Driver)
 		modelJobRecord.Key = model.Secret((*source).Key)
@@ -660,7 +660,7 @@ func SpecFromProto(source *v1.AppSpec) model.AppSpec {
 	if source != nil {
 		modelAppSpec.Name = (*source).Name
 		modelAppSpec.User = (*source).User
-		modelAppSpec.Kind = model.AppKind((*source).Kind)
+		modelAppSpec.Kind = model.Kind((*source).Kind)
 		modelAppSpec.CoresMax = decodeInt32((*source).CoresMax)
 		modelAppSpec.Profile = ProfileFromProto((*source).Profile)
 		modelAppSpec.Executors = decodeInt32((*source).Executors)
@@ -672,7 +672,6 @@ func SpecFromProto(source *v1.AppSpec) model.AppSpec {
 			}
 		}
 		modelAppSpec.Completions = decodeInt32((*source).Completions)
-		modelAppSpec.Restart = model.Restart((*source).Restart)
 		modelAppSpec.Retries = decodeInt32((*source).Retries)
 		modelAppSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
 		modelAppSpec.DriverAddr = (*source).DriverAddr
@@ -705,7 +704,6 @@ func SpecToProto(source model.AppSpec) *v1.AppSpec {
 		}
 	}
 	replogv1AppSpec.Completions = encodeInt32(source.Completions)
-	replogv1AppSpec.Restart = string(source.Restart)
 	replogv1AppSpec.MaxRuntimeMs = source.MaxRuntimeMs
 	replogv1AppSpec.DriverAddr = source.DriverAddr
 	replogv1AppSpec.Disconnect = string(source.Disconnect)

@@ -120,7 +120,7 @@ func (c *Config) prepare() error {
 		c.Logger = hclog.NewNullLogger()
 	}
 	c.Spec = c.Spec.Clone()
-	c.Spec.Kind = model.AppKindDriver
+	c.Spec.Kind = model.KindTasks
 	if c.OnDemand {
 		c.Spec.Executors = dynalloc.InitialTarget(c.Spec.MinExecutors)
 	}

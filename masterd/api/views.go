@@ -202,7 +202,7 @@ func workerReason(v *fsm.View, w *model.Worker) string {
 	v.ActiveApps(func(a *model.App) bool {
 		// If records were evicted, any of them may have been on this worker.
 		ranHere := func(e *model.Executor) bool { return e.Worker == w.ID }
-		if a.Spec.Kind == model.AppKindSpark && (len(a.FinishedCount) > 0 || slices.ContainsFunc(a.Finished, ranHere)) {
+		if a.Spec.Kind == model.KindSpark && (len(a.FinishedCount) > 0 || slices.ContainsFunc(a.Finished, ranHere)) {
 			apps = append(apps, string(a.ID))
 		}
 		return true

@@ -84,7 +84,7 @@ func (s *WebSource) App(who model.Reader, id string) (model.AppView, error) {
 func (s *WebSource) SparkSpec(who model.Reader, id model.AppID) (model.AppSpec, error) {
 	v := s.View()
 	a, ok := v.App(id)
-	if !ok || a.State.Terminal() || a.Spec.Spark == nil {
+	if !ok || a.State.Terminal() || a.Spec.Kind != model.KindSpark {
 		return model.AppSpec{}, fmt.Errorf("%w: no active Spark application %.64q", model.ErrNotFound, id)
 	}
 	if err := s.Views.authorizeRead(v, who, "Spark UI", id); err != nil {

@@ -85,8 +85,7 @@ func (d *deadlines) suspended(v *fsm.View, e *model.Executor) bool {
 	if ok && w.State == model.WorkerRestarting || unreachable && e.State == model.ExecutorLaunching {
 		return true
 	}
-	spec, ok := session.LaunchSpec(v, e)
-	return ok && spec.Disconnect.Singleton() && (unreachable || d.workers.Disconnected(e.Worker))
+	return v.Policy(e.App).Singleton && (unreachable || d.workers.Disconnected(e.Worker))
 }
 
 // missed reports whether e has been in its state for longer than limit ms. The time restarts when

@@ -99,14 +99,13 @@ type replacements struct {
 	spare map[profileKey]int
 }
 
-// replaced reports whether a decommissioning command executor can stop now. Executors that have a
-// driver are released by the driver when idle.
+// replaced reports whether a decommissioning executor is for the leader to stop, and can stop now.
 func (r replacements) replaced(e *model.Executor) bool {
 	if e.State != model.ExecutorDecommissioning {
 		return false
 	}
 	a, ok := r.v.App(e.App)
-	if !ok || a.Spec.Kind != model.AppKindCommand {
+	if !ok || a.Spec.Policy().Drain != model.DrainReplace {
 		return false
 	}
 	key := profileKey{e.App, e.Profile}

@@ -73,7 +73,7 @@ func (s *driverSession) serve(ctx context.Context) error {
 	case a.State.Terminal():
 		return s.stream.Send(model.DriverDown{Ended: &model.DriverEnded{State: a.State, Reason: a.Reason}})
 	}
-	s.spark = a.Spec.Kind == model.AppKindSpark
+	s.spark = a.Spec.Policy().Session == model.SessionGateway
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.m.detached(gctx, "driver session receive loop", s.recvLoop) })
 	g.Go(func() error {

@@ -72,7 +72,7 @@ func (s *driverSession) describeForSpark(v *fsm.View, d *model.DriverExecutor) {
 func (s *workerSession) killSparkExecutors(ctx context.Context) error {
 	v, byApp := s.m.View(), map[model.AppID][]model.ExecutorID{}
 	v.WorkerExecutors(s.hello.Worker, func(e *model.Executor) bool {
-		if a, ok := v.App(e.App); ok && a.Spec.Kind == model.AppKindSpark && e.State.CanBecome(model.ExecutorKilling) {
+		if v.Policy(e.App).Stop == model.StopNotifyDriver && e.State.CanBecome(model.ExecutorKilling) {
 			byApp[e.App] = append(byApp[e.App], e.ID)
 		}
 		return true

@@ -16,7 +16,7 @@ func TestDriverSession_IncrementalMatchesFullDiff(t *testing.T) {
 	m := newTestManager(t)
 	hello(t, m, 1)
 	spec := model.AppSpec{
-		Name: "two", Kind: model.AppKindCommand, Executors: 2, Restart: model.RestartAlways,
+		Name: "two", Kind: model.KindService, Executors: 2,
 		Profile: model.Profile{Cores: 1, MemoryMiB: 64}, Command: model.Command{Argv: []string{"true"}},
 	}
 	app := commit(t, m, &replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: &replogv1.RegisterApp{

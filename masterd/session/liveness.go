@@ -465,7 +465,7 @@ func (d decision) changes(v *fsm.View) bool {
 // disconnect policy.
 func countExecutors(v *fsm.View, id model.WorkerID) (singletons, others int) {
 	v.WorkerExecutors(id, func(e *model.Executor) bool {
-		if spec, ok := LaunchSpec(v, e); ok && spec.Disconnect.Singleton() {
+		if v.Policy(e.App).Singleton {
 			singletons++
 		} else {
 			others++

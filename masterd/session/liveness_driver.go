@@ -47,7 +47,7 @@ func (m *Manager) checkDrivers() []lostDriver {
 			s.session()
 		}
 		reason := fmt.Sprintf("no heartbeat from driver for %s", timeout)
-		if a.Spec.Kind == model.AppKindSpark {
+		if a.Spec.Policy().Session == model.SessionGateway {
 			reason = fmt.Sprintf("no master could reach the driver at %s for %s", a.Spec.DriverAddr, timeout)
 		}
 		out = append(out, lostDriver{app, reason})

@@ -186,7 +186,7 @@ func (m *Manager) detachDriver(s *driverState, gen uint64) {
 	s.session = nil
 	s.detached.Fire()
 	a, ok := m.View().App(s.app)
-	if !ok || a.State.Terminal() || a.Spec.Kind == model.AppKindSpark || m.ctx.Err() != nil {
+	if !ok || a.State.Terminal() || a.Spec.Policy().Session == model.SessionGateway || m.ctx.Err() != nil {
 		return
 	}
 	m.lostDrivers.record(s.app, time.Now())

@@ -286,7 +286,7 @@ func (s *workerSession) killOrphans(ctx context.Context, reports []model.Executo
 			reason = "abandoned by the cluster"
 		}
 		req := killRequest(v, s.fence(v), r.Ref, reason)
-		if supervised(v, r.Ref.App) {
+		if v.Policy(r.Ref.App).Stop == model.StopFence {
 			req.GraceMs = model.DriverFenceGraceMs
 		}
 		if err := s.push(ctx, model.WorkerDown{Kill: req}); err != nil {
@@ -412,7 +412,7 @@ func (o *syncPass) request(e *model.Executor) {
 	s.m.Shield(ref.App, "executor sync", func() {
 		switch {
 		case e.State == model.ExecutorPlaced && o.worker.State != model.WorkerRestarting && o.now.Sub(had.launched) >= resendInterval:
-			if spec, ok := LaunchSpec(o.v, e); ok {
+			if spec, ok := launchSpec(o.v, e); ok {
 				had.launched = o.now
 				o.list = append(o.list, model.WorkerDown{Launch: s.launch(o.fence, spec, e)})
 			}
@@ -433,7 +433,7 @@ const sparkDecommissionGrace = 90 * time.Second
 // decommission ends a Spark executor that ignores its decommissioning. It gets no more tasks, so it
 // would otherwise idle until the drain's deadline, or for ever after an undrain.
 func (o *syncPass) decommission(e *model.Executor, had *sentRequests) {
-	if a, ok := o.v.App(e.App); !ok || a.Spec.Kind != model.AppKindSpark {
+	if o.v.Policy(e.App).Drain != model.DrainDecommission {
 		return
 	}
 	if had.decommissioning.IsZero() {
@@ -467,18 +467,13 @@ func (s *workerSession) launch(fence model.Fence, spec model.AppSpec, e *model.E
 	if e.Job != nil {
 		spec = spec.WithIndex(e.Job.Index)
 	}
+	policy := s.m.View().Policy(e.App)
 	return &model.LaunchRequest{
 		Fence: fence, Ref: e.Ref(), Spec: spec, Profile: e.Profile,
 		Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: e.Resources,
 		Secret: e.Secret, MasterAddr: masterAddrs(s.m.View()),
-		StopIfIsolated: supervised(s.m.View(), e.App) && !spec.Disconnect.Singleton(), // a singleton has its lease
+		StopIfIsolated: policy.Stop == model.StopFence && !policy.Singleton, // a singleton has its lease
 	}
-}
-
-// supervised reports whether owner is a driver that is relaunched if its attempt is lost.
-func supervised(v *fsm.View, owner model.AppID) bool {
-	d, ok := v.Driver(model.DriverID(owner))
-	return ok && d.Spec.Supervise
 }
 
 // leave commits LEFT and acknowledges it.
@@ -538,23 +533,18 @@ func killRequest(v *fsm.View, fence model.Fence, ref model.ExecutorRef, reason s
 // its maximum runtime. The worker then retains its output as that of a failure. Other kills do not
 // qualify: their output would displace that of the executor that actually failed.
 func overtime(v *fsm.View, ref model.ExecutorRef) bool {
-	if model.IsDriver(ref.App) {
-		d, ok := v.Driver(model.DriverID(ref.App))
-		return ok && d.Ref() == ref &&
+	if d, ok := v.Driver(model.DriverID(ref.App)); ok {
+		return d.Ref() == ref &&
 			(d.State == model.DriverKilling && d.Overtime(v.Tick()) || d.State == model.DriverFailed && d.Overtime(d.EndedTick))
 	}
 	a, ok := v.App(ref.App)
 	return ok && a.State == model.AppFailed && a.Overtime(a.EndedTick)
 }
 
-// LaunchSpec returns the spec for an executor record, which belongs to either an application or a
+// launchSpec returns the spec for an executor record, which belongs to either an application or a
 // cluster-mode driver.
-func LaunchSpec(v *fsm.View, e *model.Executor) (model.AppSpec, bool) {
-	if model.IsDriver(e.App) {
-		d, ok := v.Driver(model.DriverID(e.App))
-		if !ok {
-			return model.AppSpec{}, false
-		}
+func launchSpec(v *fsm.View, e *model.Executor) (model.AppSpec, bool) {
+	if d, ok := v.Driver(model.DriverID(e.App)); ok {
 		return d.Spec.Launch(), true
 	}
 	a, ok := v.App(e.App)

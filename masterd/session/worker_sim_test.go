@@ -341,7 +341,7 @@ func TestSession_CancelWithBlockedPeer(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		m, ctx := startOne(t, c)
 		spec := testcluster.Sleepers("driver", 1)
-		spec.Kind, spec.Command, spec.Restart, spec.DriverAddr = model.AppKindDriver, model.Command{}, "", "127.0.0.1:1"
+		spec.Kind, spec.Command, spec.DriverAddr = model.KindTasks, model.Command{}, "127.0.0.1:1"
 		app, err := c.Client().RegisterApp(ctx, spec)
 		if err != nil {
 			t.Fatal(err)

@@ -80,7 +80,7 @@ func TestWorkerSession_DecommissionsSparkExecutorAfterGrace(t *testing.T) {
 	m := newTestManager(t)
 	hello(t, m, 1)
 	spec := model.AppSpec{
-		Name: "job", Kind: model.AppKindSpark, Executors: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 512},
+		Name: "job", Kind: model.KindSpark, Executors: 1, Profile: model.Profile{Cores: 1, MemoryMiB: 512},
 		DriverAddr: "driver:1", Spark: &model.SparkSpec{MainClass: "Backend", Identity: "one"},
 	}
 	app := commit(t, m, &replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: &replogv1.RegisterApp{

@@ -45,7 +45,7 @@ func AppSpecFromProto(source *v1.AppSpec) model.AppSpec {
 	if source != nil {
 		modelAppSpec.Name = (*source).Name
 		modelAppSpec.User = (*source).User
-		modelAppSpec.Kind = model.AppKind((*source).Kind)
+		modelAppSpec.Kind = model.Kind((*source).Kind)
 		modelAppSpec.CoresMax = decodeInt((*source).CoresMax)
 		modelAppSpec.Profile = pClusterv1ProfileToModelProfile((*source).Profile)
 		modelAppSpec.Executors = decodeInt((*source).Executors)
@@ -57,7 +57,6 @@ func AppSpecFromProto(source *v1.AppSpec) model.AppSpec {
 			}
 		}
 		modelAppSpec.Completions = decodeInt((*source).Completions)
-		modelAppSpec.Restart = model.Restart((*source).Restart)
 		modelAppSpec.Retries = decodeInt((*source).Retries)
 		modelAppSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
 		modelAppSpec.DriverAddr = (*source).DriverAddr
@@ -96,7 +95,6 @@ func AppSpecToProto(source model.AppSpec) *v1.AppSpec {
 		}
 	}
 	clusterv1AppSpec.Completions = encodeInt(source.Completions)
-	clusterv1AppSpec.Restart = string(source.Restart)
 	clusterv1AppSpec.MaxRuntimeMs = source.MaxRuntimeMs
 	clusterv1AppSpec.DriverAddr = source.DriverAddr
 	clusterv1AppSpec.Disconnect = string(source.Disconnect)
@@ -141,7 +139,7 @@ func AppViewFromProto(source *v1.AppView) model.AppView {
 		modelAppView.ID = model.AppID((*source).Id)
 		modelAppView.Name = (*source).Name
 		modelAppView.User = (*source).User
-		modelAppView.Kind = model.AppKind((*source).Kind)
+		modelAppView.Kind = model.Kind((*source).Kind)
 		modelAppView.State = model.AppState((*source).State)
 		modelAppView.Active = (*source).Active
 		modelAppView.Terminal = (*source).Terminal

@@ -153,7 +153,7 @@ var cases = []struct {
 	{"job avoids the worker where it failed", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		a := s.app("a", 1, 1, 1024)
-		a.Spec.Restart, a.Spec.Completions = model.RestartOnFailure, 1
+		a.Spec.Kind, a.Spec.Completions = model.KindJob, 1
 		a.Job, a.Excluded = &model.Job{}, []model.Exclusion{{Worker: "w1", UntilTick: s.tick + 9000}}
 		a.Finished = []*model.Executor{{Worker: "w1", Cause: model.CauseStart, Reason: "could not be started: no such program"}}
 		return "a", Options{Reader: model.Reader{Role: model.RoleOperator}}

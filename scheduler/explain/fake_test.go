@@ -228,7 +228,7 @@ func (s *state) app(id string, executors, cores int, memoryMiB int64) *model.App
 	p := model.Profile{Cores: cores, MemoryMiB: memoryMiB}
 	a := &model.App{
 		ID: model.AppID(id), Number: uint64(len(s.apps)) + 1, State: model.AppWaiting, SubmittedTick: s.tick - 7000,
-		Spec:     model.AppSpec{Name: "name of " + id, User: "ann", Kind: model.AppKindDriver, Executors: executors, Profile: p},
+		Spec:     model.AppSpec{Name: "name of " + id, User: "ann", Kind: model.KindTasks, Executors: executors, Profile: p},
 		Profiles: map[int]model.Profile{0: p}, Targets: map[int]int{0: executors}, Live: map[int]int{},
 	}
 	s.apps = append(s.apps, a)

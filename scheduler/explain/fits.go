@@ -26,7 +26,7 @@ func needOf(a *model.App, w *want) need {
 	n := need{
 		cores: max(w.size.Cores, 1), memoryMiB: w.size.MemoryMiB, resources: w.size.Resources,
 		require: a.Spec.Require, what: "executor", oneEach: w.size.Cores == 0,
-		spark: a.Spec.Kind == model.AppKindSpark, profile: w.profile,
+		spark: a.Spec.Kind == model.KindSpark, profile: w.profile,
 	}
 	if w.profile == model.ProfileDefault {
 		n.gang = model.GangNeeds(a)

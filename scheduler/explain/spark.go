@@ -102,7 +102,7 @@ func (x *Explainer) unreachable(a *model.App) (reasons []model.WhyReason, runnin
 	r := model.WhyReason{Code: model.WhyDriverUnreachable, Workers: len(ids), WorkerIDs: ids[:min(len(ids), maxNamed)]}
 	r.Text = fmt.Sprintf("%s (%s) %s",
 		count(int64(len(ids)), "worker"), x.joinWorkers(r.WorkerIDs), strings.TrimPrefix(latest[ids[0]].Reason, startPrefix))
-	if a.Spec.Kind == model.AppKindSpark {
+	if a.Spec.Kind == model.KindSpark {
 		r.Text += "; the firewall must allow spark.driver.port"
 	}
 	return []model.WhyReason{r}, running

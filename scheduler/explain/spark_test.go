@@ -26,7 +26,7 @@ func sparkState() (*state, *model.App) {
 		s.worker(id, 4, 8192, 0).Offer.Labels = labelsOf("any", "3.5", "3.5.10", "build/3.4-3.5")
 	}
 	a := s.app("a", model.TargetUnlimited, 2, 1024)
-	a.Spec.Kind, a.Spec.Require = model.AppKindSpark, labelsOf("build/3.4-3.5")
+	a.Spec.Kind, a.Spec.Require = model.KindSpark, labelsOf("build/3.4-3.5")
 	return s, a
 }
 

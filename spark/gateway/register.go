@@ -89,7 +89,7 @@ func (g *Gateway) submit(ctx context.Context, spec model.AppSpec, token model.Se
 // specOf translates a registration. It also returns the submitter's access token, if there is one.
 func specOf(m message.RegisterApplication) (model.AppSpec, model.Secret, error) {
 	spec := model.AppSpec{
-		Name: cmp.Or(model.PrintableName(model.RedactText(m.Name)), "(unnamed)"), User: model.PrintableName(m.User), Kind: model.AppKindSpark,
+		Name: cmp.Or(model.PrintableName(model.RedactText(m.Name)), "(unnamed)"), User: model.PrintableName(m.User), Kind: model.KindSpark,
 		CoresMax: min(m.MaxCores, model.MaxCores), Executors: m.InitialExecutors, DriverAddr: m.Driver.String(),
 		Profile: profileOf(m.Profile, model.Profile{MemoryMiB: defaultMemoryMiB}),
 		Spark: &model.SparkSpec{

@@ -30,7 +30,7 @@ func TestSpecOf_AppliesSettings(t *testing.T) {
 		t.Fatalf("got token %q and error %v", token.Reveal(), err)
 	}
 	want := model.AppSpec{
-		Name: "job", User: "ada", Kind: model.AppKindSpark, Executors: model.TargetUnlimited, DriverAddr: "driver:4500",
+		Name: "job", User: "ada", Kind: model.KindSpark, Executors: model.TargetUnlimited, DriverAddr: "driver:4500",
 		Profile: model.Profile{MemoryMiB: 1024}, Command: model.Command{Env: []string{"TZ=UTC"}},
 		Queue: "nightly", MinExecutors: 2, Prefer: map[string]string{"rack": "7"},
 		Require: map[string]string{"zone": "a", "disk": "ssd", "spark/4.0.5": "true"},

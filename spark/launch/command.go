@@ -51,7 +51,7 @@ type Process struct {
 // Process returns the executor or cluster-mode driver that o asks for.
 func (in *Installation) Process(o *model.LaunchRequest, node Node, paths Paths) (Process, error) {
 	build, logVar := in.executor, "SPARK_LOG_URL_"
-	if model.IsDriver(o.Ref.App) {
+	if o.Spec.Kind == model.KindDriver {
 		build, logVar = in.driver, "SPARK_DRIVER_LOG_URL_"
 	}
 	p, err := build(o, node, paths)

@@ -145,6 +145,7 @@ func TestProcess_Executor(t *testing.T) {
 func TestProcess_Driver(t *testing.T) {
 	const submitted = "spark.driver.host=mine\nunfinished=\\"
 	o := &model.LaunchRequest{Ref: model.ExecutorRef{App: "driver-20261130061500-0001", Executor: 1}, Secret: "attempt", Spec: model.AppSpec{
+		Kind:    model.KindDriver,
 		Command: model.Command{Argv: []string{"spark-submit", "job.py"}, Env: []string{"JAVA_HOME=/laptop", "SPARK_LOCAL_IP=10.1.1.1", "SPARK_USER=ann"}},
 		Files:   []model.File{{Name: "spark.properties", Mode: 0o644, Data: []byte(submitted)}},
 	}}

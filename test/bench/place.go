@@ -113,8 +113,8 @@ func (p *place) stop() {
 func (p *place) spec(n int) model.AppSpec {
 	p.apps++
 	s := model.AppSpec{
-		Name: fmt.Sprintf("bench-%09d", p.apps), Kind: model.AppKindCommand, Executors: n, Completions: n,
-		Restart: model.RestartOnFailure, Profile: model.Profile{Cores: 1, MemoryMiB: 1},
+		Name: fmt.Sprintf("bench-%09d", p.apps), Kind: model.KindJob, Executors: n, Completions: n,
+		Profile: model.Profile{Cores: 1, MemoryMiB: 1},
 		Command: model.Command{Argv: []string{"true"}, Env: []string{"P="}},
 	}
 	s.Command.Env[0] += strings.Repeat("x", max(0, payloadBytes-proto.Size(convert.AppSpecToProto(s))-1))

@@ -122,7 +122,7 @@ func (s *scaleRun) startSimulated(ctx context.Context) error {
 
 func sleepers(n int) model.AppSpec {
 	return model.AppSpec{
-		Name: "bench", Kind: model.AppKindCommand, Executors: n, Restart: model.RestartAlways,
+		Name: "bench", Kind: model.KindService, Executors: n,
 		Profile: model.Profile{Cores: 1, MemoryMiB: 1}, Command: model.Command{Argv: []string{"sleep", "600"}},
 	}
 }

@@ -221,7 +221,7 @@ func TestSecrets_NeverInOutput(t *testing.T) {
 	_, file := processCredentials(t, running(v)[0].PID, t.TempDir())
 	secrets["secret of an executor"] = strings.TrimSpace(readText(t, file))
 	registered, err := c.client.RegisterApp(t.Context(), model.AppSpec{
-		Name: "no driver", Kind: model.AppKindDriver, DriverAddr: "127.0.0.1:9", Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+		Name: "no driver", Kind: model.KindTasks, DriverAddr: "127.0.0.1:9", Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 	})
 	if err != nil {
 		t.Fatal(err)

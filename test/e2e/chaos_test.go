@@ -336,7 +336,7 @@ func (c *chaosRun) startBatch(prefix string) *load {
 			name := fmt.Sprintf("%s-%d", prefix, n)
 			spec := commandSpec(name, 1, "sh", "-c", `sleep 3 && echo "$HEARTH_JOB_INDEX:$1" >>"$0"`, c.ledger(), name)
 			spec.Executors, spec.Completions = 2, 3
-			spec.Restart, spec.Retries = model.RestartOnFailure, 3
+			spec.Kind, spec.Retries = model.KindJob, 3
 			limited, cancel := context.WithTimeout(context.Background(), loadTimeout)
 			l.register(limited, 0, c.client, loadApp{spec: spec, request: c.client.NewRequestID()})
 			cancel()

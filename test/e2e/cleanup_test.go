@@ -127,7 +127,7 @@ func (c *cluster) registerMany(t testing.TB, name string, count, completions int
 		g.Go(func() error {
 			spec := commandSpec(fmt.Sprintf("%s-%d", name, n), 1, argv...)
 			if completions > 0 {
-				spec.Restart, spec.Completions = model.RestartOnFailure, completions
+				spec.Kind, spec.Completions = model.KindJob, completions
 			}
 			r, err := c.client.RegisterApp(ctx, spec)
 			apps[n] = r.App

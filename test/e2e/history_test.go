@@ -21,7 +21,7 @@ func TestHistory_ResultsOutliveNewerJobsAndTheLeader(t *testing.T) {
 	defer func() { _ = cl.Close() }()
 	for range model.MaxEndedApps + 5 {
 		r, err := cl.RegisterApp(t.Context(), model.AppSpec{
-			Name: "too large", Kind: model.AppKindCommand, Executors: 1, Restart: model.RestartAlways,
+			Name: "too large", Kind: model.KindService, Executors: 1,
 			Profile: model.Profile{Cores: 99, MemoryMiB: 1}, Command: model.Command{Argv: []string{"true"}},
 		})
 		if err == nil {

@@ -65,7 +65,7 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 	}
 	// An application inherits the reason of its driver.
 	_, err := c.clientAs(t, others["bob"]).RegisterApp(t.Context(), model.AppSpec{
-		Name: "spy", Kind: model.AppKindDriver, DriverAddr: "127.0.0.1:9", Profile: model.Profile{MemoryMiB: 64}, Driver: model.DriverID(failedDriver), Attempt: 1,
+		Name: "spy", Kind: model.KindTasks, DriverAddr: "127.0.0.1:9", Profile: model.Profile{MemoryMiB: 64}, Driver: model.DriverID(failedDriver), Attempt: 1,
 	})
 	if !errors.Is(err, model.ErrRejected) || strings.Contains(err.Error(), canary) {
 		t.Errorf("bob registers an application under ann's driver: got %v, want a denial", err)
@@ -155,11 +155,11 @@ func (c *cluster) submitCanaries(t *testing.T, token string) []string {
 		drivers = append(drivers, string(resp.Driver))
 	}
 	for _, spec := range []model.AppSpec{
-		{Kind: model.AppKindCommand, Command: fails, Restart: model.RestartOnFailure, Completions: 1},
-		{Kind: model.AppKindCommand, Command: fails, Restart: model.RestartAlways},
-		{Kind: model.AppKindCommand, Command: runs, Restart: model.RestartOnFailure, Completions: 1},
-		{Kind: model.AppKindCommand, Command: absent, Restart: model.RestartOnFailure, Completions: 1},
-		{Kind: model.AppKindSpark, DriverAddr: ui.Listener.Addr().String(), Spark: &model.SparkSpec{
+		{Kind: model.KindJob, Command: fails, Completions: 1},
+		{Kind: model.KindService, Command: fails},
+		{Kind: model.KindJob, Command: runs, Completions: 1},
+		{Kind: model.KindJob, Command: absent, Completions: 1},
+		{Kind: model.KindSpark, DriverAddr: ui.Listener.Addr().String(), Spark: &model.SparkSpec{
 			MainClass: "Main", Identity: "a", UIURL: ui.URL, JavaOpts: []string{"-Dspark.x=" + unprinted},
 		}},
 	} {
@@ -171,7 +171,7 @@ func (c *cluster) submitCanaries(t *testing.T, token string) []string {
 		}
 		apps = append(apps, string(resp.App))
 	}
-	resp, err := cl.RegisterApp(t.Context(), model.AppSpec{Name: "job", Kind: model.AppKindDriver, DriverAddr: "127.0.0.1:9", Profile: model.Profile{Cores: 1, MemoryMiB: 64}})
+	resp, err := cl.RegisterApp(t.Context(), model.AppSpec{Name: "job", Kind: model.KindTasks, DriverAddr: "127.0.0.1:9", Profile: model.Profile{Cores: 1, MemoryMiB: 64}})
 	if err == nil {
 		err = cl.FinishApp(t.Context(), model.FinishAppRequest{App: resp.App, Token: resp.Token, State: model.AppFailed, Reason: canary + " DB_PASS=" + password})
 	}

@@ -102,9 +102,9 @@ func (c *cluster) registerOne(ctx context.Context, name string, cut *cutter) (ap
 // commandSpec returns a spec that runs argv in one executor.
 func commandSpec(name string, cores int, argv ...string) model.AppSpec {
 	return model.AppSpec{
-		Name: name, Kind: model.AppKindCommand, Executors: 1,
+		Name: name, Kind: model.KindService, Executors: 1,
 		Profile: model.Profile{Cores: cores, MemoryMiB: 64},
-		Command: model.Command{Argv: argv}, Restart: model.RestartAlways,
+		Command: model.Command{Argv: argv},
 	}
 }
 

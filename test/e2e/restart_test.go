@@ -107,7 +107,7 @@ func TestRestart_RandomCrashes(t *testing.T) {
 			for n := 0; ctx.Err() == nil && n < endedKept; n++ {
 				name := fmt.Sprintf("churn-%d", n)
 				spec := commandSpec(name, 1, "sh", "-c", "sleep 0.3")
-				spec.Restart, spec.Completions, spec.Retries = model.RestartOnFailure, 3, model.MaxRetries
+				spec.Kind, spec.Completions, spec.Retries = model.KindJob, 3, model.MaxRetries
 				spec.Executors = 2
 				mu.Lock()
 				asked[name] = true

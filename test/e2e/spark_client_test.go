@@ -24,7 +24,7 @@ func TestSparkClientMode_PySpark(t *testing.T) {
 		d := s.startDriver(t, sparkURL(c.masters...), sparkConf{"spark.cores.max": "2"}, "--name", "nightly report")
 		d.awaitExecutors(t, 2)
 		v := c.awaitRunning(t, d.app, 2)
-		if v.Kind != model.AppKindSpark || v.Name != "nightly report" {
+		if v.Kind != model.KindSpark || v.Name != "nightly report" {
 			t.Errorf("got kind %q and name %q, want a Spark application named nightly report", v.Kind, v.Name)
 		}
 		d.want(t, "shuffle()", shuffleResult)

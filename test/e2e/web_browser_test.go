@@ -292,7 +292,7 @@ func TestWeb_Browser(t *testing.T) {
 func (c *cluster) submitShell(t *testing.T, name string, executors int, memoryMiB int64, script string) model.AppID {
 	t.Helper()
 	resp, err := c.client.RegisterApp(t.Context(), model.AppSpec{
-		Name: name, Kind: model.AppKindCommand, Executors: executors, Restart: model.RestartAlways,
+		Name: name, Kind: model.KindService, Executors: executors,
 		Profile: model.Profile{Cores: 1, MemoryMiB: memoryMiB}, Command: model.Command{Argv: []string{"sh", "-c", script}},
 	})
 	if err != nil {

@@ -98,7 +98,7 @@ func exitsUnderPacketLoss(t *testing.T, rounds int) (delays []time.Duration) {
 		cluster(c, 4, 5)
 		for round := range rounds {
 			spec := testcluster.Sleepers(fmt.Sprintf("ends %d", round), together)
-			spec.Restart, spec.Completions, spec.Command.Argv = model.RestartOnFailure, together, []string{"sleep", "4"}
+			spec.Kind, spec.Completions, spec.Command.Argv = model.KindJob, together, []string{"sleep", "4"}
 			app := c.Submit(spec)
 			c.Running(app, together, time.Minute)
 			c.Net.SetLoss(0.3)

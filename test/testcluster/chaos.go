@@ -254,7 +254,7 @@ func (c *Cluster) caller(ctx context.Context, cl *client.Client, name string, se
 		switch rnd.Intn(4) {
 		case 0: // runs to completion
 			spec.Command.Argv = []string{"sleep", "3"}
-			spec.Restart, spec.Completions, spec.Retries = model.RestartOnFailure, spec.Executors, model.MaxRetries
+			spec.Kind, spec.Completions, spec.Retries = model.KindJob, spec.Executors, model.MaxRetries
 		case 1:
 			spec.Executors, spec.Disconnect, spec.Command.Argv = 1, model.DisconnectSingleton, slowToStop()
 		}

@@ -178,7 +178,7 @@ func (c *Cluster) served() error {
 	})
 	var errs []error
 	v.ActiveApps(func(a *model.App) bool {
-		if a.Spec.Kind == model.AppKindCommand && a.Spec.Completions == 0 && a.Live[0] < a.Spec.Executors && free > 0 {
+		if a.Spec.Kind == model.KindService && a.Live[0] < a.Spec.Executors && free > 0 {
 			errs = append(errs, fmt.Errorf("%s (%s) has %d of %d executors, and %d cores are free", a.ID, a.Spec.Name, a.Live[0], a.Spec.Executors, free))
 		}
 		return true

@@ -31,7 +31,7 @@ const executorProgram = "hearth-executor"
 // Sleepers returns a spec for n executors that run until killed.
 func Sleepers(name string, n int) model.AppSpec {
 	return model.AppSpec{
-		Name: name, Kind: model.AppKindCommand, Executors: n, Restart: model.RestartAlways,
+		Name: name, Kind: model.KindService, Executors: n,
 		Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 		Command: model.Command{Argv: []string{"sleep", "forever"}},
 	}

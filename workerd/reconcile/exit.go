@@ -31,7 +31,7 @@ func (e *executor) exitReport(x supervisor.Exit) model.ExecutorReport {
 	case x.KillRequested:
 		// The supervisor killed it after losing the worker.
 		r.State, r.Cause, r.Reason = model.ExecutorLost, model.CauseInfra, "terminated because the worker process exited"
-	case x.OOMKilled && e.kind == model.AppKindSpark: // memoryMiB is only its heap
+	case x.OOMKilled && e.spark: // memoryMiB is only its heap
 		r.State, r.Cause = model.ExecutorFailed, model.CauseApp
 		r.Reason = "killed by the kernel: the host is out of memory, or the process exceeded HEARTH_MEMORY_LIMIT"
 	case x.OOMKilled:

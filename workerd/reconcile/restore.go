@@ -20,7 +20,7 @@ func (t *Table) Restore(records []state.Record) {
 		case state.RecordLaunch:
 			if _, tombstoned := t.tombstones[r.Ref]; e == nil && !tombstoned {
 				report := model.ExecutorReport{Ref: r.Ref, State: model.ExecutorLaunching, ExitCode: -1}
-				e = &executor{ref: r.Ref, kind: r.Run, memoryMiB: r.MemoryMiB, stopIfIsolated: r.StopIfIsolated, report: report}
+				e = &executor{ref: r.Ref, kind: r.Run, spark: r.Spark, memoryMiB: r.MemoryMiB, stopIfIsolated: r.StopIfIsolated, report: report}
 				t.execs[r.Ref] = e
 			}
 			if e != nil && r.Request != nil {

@@ -41,7 +41,8 @@ type Effect struct {
 // executor is an executor that is running or whose exit is not yet acknowledged.
 type executor struct {
 	ref       model.ExecutorRef
-	kind      model.AppKind
+	kind      model.Kind
+	spark     bool // see model.AppSpec.UsesSpark
 	memoryMiB int64
 	report    model.ExecutorReport // current state
 	singleton bool                 // valid while starting
@@ -56,7 +57,9 @@ type executor struct {
 
 // launchRecord returns the journal record that restores the executor.
 func (e *executor) launchRecord() state.Record {
-	return state.Record{Kind: state.RecordLaunch, Ref: e.ref, Run: e.kind, MemoryMiB: e.memoryMiB, StopIfIsolated: e.stopIfIsolated}
+	return state.Record{
+		Kind: state.RecordLaunch, Ref: e.ref, Run: e.kind, Spark: e.spark, MemoryMiB: e.memoryMiB, StopIfIsolated: e.stopIfIsolated,
+	}
 }
 
 // killIntent describes a requested kill.
@@ -125,7 +128,7 @@ func (t *Table) Launch(o *model.LaunchRequest) []Effect {
 		return nil
 	}
 	e := &executor{ref: o.Ref, kind: o.Spec.Kind, memoryMiB: o.MemoryMiB, stopIfIsolated: o.StopIfIsolated, starting: true}
-	e.singleton = o.Spec.Disconnect.Singleton()
+	e.singleton, e.spark = o.Spec.Policy().Singleton, o.Spec.UsesSpark()
 	e.report = model.ExecutorReport{Ref: o.Ref, State: model.ExecutorLaunching, ExitCode: -1}
 	if needsFetch(o) {
 		e.fetch = &pendingFetch{request: o}
@@ -236,7 +239,7 @@ func (t *Table) Started(ref model.ExecutorRef, p supervisor.Started, now time.Ti
 	e.starting = false
 	e.report.PID, e.proc = p.PID, &p.Proc
 	t.record(state.Record{Kind: state.RecordStart, Ref: ref, Proc: e.proc})
-	if e.kind == model.AppKindCommand || e.kind == model.AppKindSpark {
+	if e.kind.Policy().Ready == model.ReadyAfterSettling {
 		e.settleAt = now.Add(model.CommandSettleMs * time.Millisecond)
 		t.settling[ref] = e
 	}
@@ -286,7 +289,7 @@ func (t *Table) Exited(ref model.ExecutorRef, pid int, x supervisor.Exit) []Effe
 	r := e.exitReport(x)
 	switch {
 	case r.Cause != model.CauseApp:
-	case e.kind == model.AppKindSpark && t.SparkCause != nil:
+	case e.spark && t.SparkCause != nil:
 		if x.Signal == 0 { // a JVM that is killed prints nothing, so any error in its log is older
 			r.Reason = withReason(r.Reason, t.SparkCause(ref))
 		}
@@ -504,7 +507,7 @@ func graceFromMs(ms int64) time.Duration {
 // StartedDrivers returns the driver attempts that have a process.
 func (t *Table) StartedDrivers() (refs []model.ExecutorRef) {
 	for ref, e := range t.execs {
-		if model.IsDriver(ref.App) && e.proc != nil {
+		if e.kind == model.KindDriver && e.proc != nil {
 			refs = append(refs, ref)
 		}
 	}

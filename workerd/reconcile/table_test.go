@@ -45,7 +45,7 @@ func testTable() *Table {
 }
 
 func launchOf(r model.ExecutorRef) *model.LaunchRequest {
-	return &model.LaunchRequest{Ref: r, Spec: model.AppSpec{Kind: model.AppKindCommand}, MemoryMiB: 512}
+	return &model.LaunchRequest{Ref: r, Spec: model.AppSpec{Kind: model.KindService}, MemoryMiB: 512}
 }
 
 func kinds(effects []Effect) []EffectKind {
@@ -175,7 +175,7 @@ func TestTable_CommandSettles(t *testing.T) {
 		t.Errorf("after settling: next at %s, state %s", next, tab.pendingReport(ref(0)).State)
 	}
 	driver := launchOf(ref(1))
-	driver.Spec.Kind = model.AppKindDriver
+	driver.Spec.Kind = model.KindTasks
 	tab.Launch(driver)
 	running(tab, ref(1), 10)
 	tab.Settle(start.Add(time.Hour))
@@ -331,7 +331,7 @@ func TestTable_ReusedPIDIsLost(t *testing.T) {
 	tab := testTable()
 	stranger := supervisor.Proc{PID: 4711, StartTicks: 1, BootID: "before"}
 	tab.Restore([]state.Record{
-		{Kind: state.RecordLaunch, Ref: ref(0), Run: model.AppKindCommand, MemoryMiB: 512},
+		{Kind: state.RecordLaunch, Ref: ref(0), Run: model.KindService, MemoryMiB: 512},
 		{Kind: state.RecordStart, Ref: ref(0), Proc: &stranger},
 	})
 	for _, e := range tab.Attach(nil, start) {
@@ -358,7 +358,7 @@ func TestExitReport_LeaseExpired(t *testing.T) {
 
 func TestTable_ReportsNeverStartedOnlyIfCertain(t *testing.T) {
 	tab, fault := testTable(), errors.New("read-only file system")
-	tab.Restore([]state.Record{{Kind: state.RecordLaunch, Ref: ref(0), Run: model.AppKindCommand}})
+	tab.Restore([]state.Record{{Kind: state.RecordLaunch, Ref: ref(0), Run: model.KindService}})
 	tab.Attach(nil, start) // the record of the start may have been lost
 	for n, err := range map[int]error{1: UncertainStartError{Err: fault}, 2: fault} {
 		tab.Launch(launchOf(ref(n)))

@@ -57,7 +57,8 @@ type Record struct {
 	Kind      RecordKind            `json:"kind"`
 	Ref       model.ExecutorRef     `json:"ref"`
 	App       model.AppID           `json:"app,omitempty"`
-	Run       model.AppKind         `json:"run,omitempty"`
+	Run       model.Kind            `json:"run,omitempty"`
+	Spark     bool                  `json:"spark,omitempty"`
 	Report    *model.ExecutorReport `json:"report,omitempty"`
 	Proc      *supervisor.Proc      `json:"proc,omitempty"`
 	Reason    string                `json:"reason,omitempty"`

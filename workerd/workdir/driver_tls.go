@@ -47,7 +47,7 @@ func NewDriverTLS(client *tls.Config, caBundle func() []byte) (*DriverTLS, error
 
 // wanted reports whether o launches a driver that does not configure TLS itself.
 func (d *DriverTLS) wanted(o *model.LaunchRequest) bool {
-	return d != nil && model.IsDriver(o.Ref.App) && o.Secret != "" && !slices.ContainsFunc(o.Spec.Command.Env, func(kv string) bool {
+	return d != nil && o.Spec.Kind == model.KindDriver && o.Secret != "" && !slices.ContainsFunc(o.Spec.Command.Env, func(kv string) bool {
 		return strings.HasPrefix(kv, config.EnvTLSDir+"=") || strings.HasPrefix(kv, config.EnvPrefix+"TLS_")
 	})
 }

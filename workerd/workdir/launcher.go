@@ -68,12 +68,12 @@ type command struct {
 }
 
 func (l *Launcher) command(o *model.LaunchRequest, dir string) (command, error) {
-	if o.Spec.Kind == model.AppKindSpark {
+	if o.Spec.UsesSpark() {
 		return l.sparkCommand(o, dir)
 	}
-	c := command{argv: l.Executor, inherited: l.Environ, env: o.Spec.Command.Env, files: o.Spec.Files, limitMiB: o.MemoryMiB}
-	if o.Spec.Kind == model.AppKindCommand {
-		c.argv = o.Spec.Command.Argv
+	c := command{argv: o.Spec.Command.Argv, inherited: l.Environ, env: o.Spec.Command.Env, files: o.Spec.Files, limitMiB: o.MemoryMiB}
+	if o.Spec.Kind == model.KindTasks {
+		c.argv = l.Executor
 	}
 	if len(c.argv) == 0 {
 		return command{}, fmt.Errorf("empty command: %w", model.ErrInvalid)
@@ -175,7 +175,7 @@ func (l *Launcher) environment(o *model.LaunchRequest, c command, dir, tlsDir st
 			env[name] = value
 		}
 	}
-	if o.Spec.Kind != model.AppKindSpark { // Spark sets these for each task
+	if !o.Spec.UsesSpark() { // Spark sets these for each task
 		env["OMP_NUM_THREADS"] = strconv.Itoa(o.Cores)
 		if gpus := o.Resources["gpu"]; l.GPUs || len(gpus) > 0 {
 			env["CUDA_VISIBLE_DEVICES"] = strings.Join(gpus, ",") // an empty list hides the GPUs of others
@@ -190,7 +190,7 @@ func (l *Launcher) environment(o *model.LaunchRequest, c command, dir, tlsDir st
 		}
 	}
 	env[supervisor.EnvWorkerID] = string(l.Worker)
-	if model.IsDriver(o.Ref.App) {
+	if o.Spec.Kind == model.KindDriver {
 		env[supervisor.EnvDriverID] = string(o.Ref.App)
 		env[supervisor.EnvDriverAttempt] = strconv.Itoa(int(o.Ref.Executor))
 		if l.Advertise != "" {
@@ -328,7 +328,7 @@ func writeResources(dir string, o *model.LaunchRequest) error {
 		return nil
 	}
 	component := componentExecutor
-	if model.IsDriver(o.Ref.App) {
+	if o.Spec.Kind == model.KindDriver {
 		component = componentDriver
 	}
 	list := make([]resourceEntry, 0, len(o.Resources))

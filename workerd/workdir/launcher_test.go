@@ -43,7 +43,7 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 		Ref: ref(3), Cores: 2, MemoryMiB: 512, Secret: "s3cret", MasterAddr: []string{"m1:1", "m2:2"},
 		Resources: model.Resources{"gpu": {"0", "1"}, "fpga.x": {"a"}},
 		Spec: model.AppSpec{
-			Kind: model.AppKindDriver, DriverAddr: "d:9",
+			Kind: model.KindTasks, DriverAddr: "d:9",
 			Command: model.Command{Env: []string{"LANG=de", "HEARTH_WORKER_ID=forged", "EMPTY="}},
 			Files:   []model.File{{Name: "bin/run.sh", Mode: 0o750, Data: []byte("#!")}, {Name: "conf", Mode: 0o400}},
 		},
@@ -85,13 +85,13 @@ func TestLauncher_AllocationVariables(t *testing.T) {
 	for _, tc := range []struct {
 		name      string
 		gpus      bool
-		kind      model.AppKind
+		kind      model.Kind
 		env, want []string
 	}{
-		{"no GPU allocated", true, model.AppKindCommand, nil, []string{"CUDA_VISIBLE_DEVICES=", "OMP_NUM_THREADS=2"}},
-		{"no GPU offered", false, model.AppKindCommand, nil, []string{"CUDA_VISIBLE_DEVICES=7", "OMP_NUM_THREADS=2"}},
-		{"set by the user", true, model.AppKindCommand, []string{"CUDA_VISIBLE_DEVICES=3", "OMP_NUM_THREADS=9"}, []string{"CUDA_VISIBLE_DEVICES=3", "OMP_NUM_THREADS=9"}},
-		{"Spark", true, model.AppKindSpark, nil, []string{"CUDA_VISIBLE_DEVICES=7"}},
+		{"no GPU allocated", true, model.KindService, nil, []string{"CUDA_VISIBLE_DEVICES=", "OMP_NUM_THREADS=2"}},
+		{"no GPU offered", false, model.KindService, nil, []string{"CUDA_VISIBLE_DEVICES=7", "OMP_NUM_THREADS=2"}},
+		{"set by the user", true, model.KindService, []string{"CUDA_VISIBLE_DEVICES=3", "OMP_NUM_THREADS=9"}, []string{"CUDA_VISIBLE_DEVICES=3", "OMP_NUM_THREADS=9"}},
+		{"Spark", true, model.KindSpark, nil, []string{"CUDA_VISIBLE_DEVICES=7"}},
 	} {
 		l := &Launcher{Dir: testWorkDir(t), GPUs: tc.gpus}
 		o := &model.LaunchRequest{Ref: ref(0), Cores: 2, Spec: model.AppSpec{Kind: tc.kind}}
@@ -144,7 +144,7 @@ func TestLauncher_RejectsInvalidRequests(t *testing.T) {
 			if name != "no command" {
 				o.Spec.Command.Argv = []string{"true"}
 			}
-			o.Spec.Kind = model.AppKindCommand
+			o.Spec.Kind = model.KindService
 			if _, err := l.Prepare(o, nil); err == nil {
 				t.Error("Prepare succeeded, want an error")
 			}
@@ -247,9 +247,9 @@ func TestLauncher_DriverEnvironment(t *testing.T) {
 
 func TestWriteResources_SparkFormat(t *testing.T) {
 	t.Parallel()
-	for owner, component := range map[model.AppID]string{app1: "spark.executor", "driver-20261130061500-0001": "spark.driver"} {
+	for kind, component := range map[model.Kind]string{model.KindSpark: "spark.executor", model.KindDriver: "spark.driver"} {
 		dir := t.TempDir()
-		o := &model.LaunchRequest{Ref: model.ExecutorRef{App: owner, Executor: 1}, Resources: model.Resources{"gpu": {"0", "1"}, "fpga": {"a"}}}
+		o := &model.LaunchRequest{Spec: model.AppSpec{Kind: kind}, Resources: model.Resources{"gpu": {"0", "1"}, "fpga": {"a"}}}
 		if err := writeResources(dir, o); err != nil {
 			t.Fatal(err)
 		}

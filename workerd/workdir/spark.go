@@ -45,11 +45,7 @@ func (l *Launcher) sparkCommand(o *model.LaunchRequest, dir string) (command, er
 		return command{}, err
 	}
 	p.Env[supervisor.EnvManagesChildren] = "1"
-	c := command{argv: p.Argv, inherited: in.Env.List(), env: p.Env.List(), files: p.Files}
-	if o.Spec.Spark != nil {
-		c.limitMiB = o.Spec.Spark.MemoryLimitMiB
-	}
-	return c, nil
+	return command{argv: p.Argv, inherited: in.Env.List(), env: p.Env.List(), files: p.Files, limitMiB: o.Spec.Spark.MemoryLimitMiB}, nil
 }
 
 // localDirs returns the application's directory below each root, and creates it if necessary. Like

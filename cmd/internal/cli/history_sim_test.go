@@ -37,7 +37,7 @@ func (s *simCLI) evictTerminated() {
 	s.t.Helper()
 	for i := range max(model.MaxEndedApps, model.MaxEndedDrivers) {
 		s.submitDriver(false, 99, 1, "sleep", "forever")
-		s.c.Kill(s.submit(fmt.Sprint("filler ", i), model.Profile{Cores: 99, MemoryMiB: 1}, model.RestartOnFailure, "sleep", "forever"))
+		s.c.Kill(s.submit(fmt.Sprint("filler ", i), model.Profile{Cores: 99, MemoryMiB: 1}, model.KindJob, "sleep", "forever"))
 	}
 	s.run("driver", "kill-all", "--yes")
 }
@@ -50,7 +50,7 @@ func TestSimHistory_CommandsWorkOnEvictedJobs(t *testing.T) {
 		c.StartWorkers(1)
 		c.AwaitWorkers(1, 10*time.Second)
 		spec := testcluster.Sleepers("first", 1)
-		spec.Restart, spec.Completions, spec.Command.Argv = model.RestartOnFailure, 1, []string{"sleep", "2"}
+		spec.Kind, spec.Completions, spec.Command.Argv = model.KindJob, 1, []string{"sleep", "2"}
 		app, driver := string(c.Submit(spec)), string(s.submitDriver(false, 1, 64, "fail", "7"))
 		s.want("wait "+app, 0)
 		s.want("driver wait "+driver, 7)
@@ -111,7 +111,7 @@ func TestSimNames_ShownAndAccepted(t *testing.T) {
 		replacement := c.StartWorkerOn("w3", workerd.Config{Name: "small", Cores: 1, MemoryMiB: 1024})
 		c.AwaitWorkers(3, 10*time.Second)
 		big := model.Profile{Cores: 4, MemoryMiB: 64}
-		app := s.submit("big", big, model.RestartAlways, "sleep", "forever")
+		app := s.submit("big", big, model.KindService, "sleep", "forever")
 		c.Running(app, 1, 10*time.Second)
 		c.Agree()
 
@@ -125,7 +125,7 @@ func TestSimNames_ShownAndAccepted(t *testing.T) {
 		}
 		c.Kill(app)
 		s.want("drain GPU-1", 0, string(gpu.ID()), "gpu-1")
-		waiting := s.submit("big 2", big, model.RestartAlways, "sleep", "forever")
+		waiting := s.submit("big 2", big, model.KindService, "sleep", "forever")
 		s.awaitReason(m, waiting, "(gpu-1)")
 		c.Kill(waiting)
 		s.want("undrain gpu-1", 0, "ALIVE")

@@ -288,11 +288,11 @@ func (s *simCLI) worker(w model.WorkerID, want model.WorkerState) {
 }
 
 // submit submits an application with one executor.
-func (s *simCLI) submit(name string, p model.Profile, restart model.Restart, argv ...string) model.AppID {
+func (s *simCLI) submit(name string, p model.Profile, kind model.Kind, argv ...string) model.AppID {
 	s.t.Helper()
 	spec := testcluster.Sleepers(name, 1)
-	spec.Profile, spec.Restart, spec.Command.Argv = p, restart, argv
-	if restart == model.RestartOnFailure {
+	spec.Profile, spec.Kind, spec.Command.Argv = p, kind, argv
+	if kind == model.KindJob {
 		spec.Completions = 1
 	}
 	return s.c.Submit(spec)
@@ -358,10 +358,10 @@ func TestLists_ShowEveryState(t *testing.T) {
 		c.AwaitWorkers(1, 10*time.Second)
 		s.worker(w1.ID(), model.WorkerAlive)
 
-		waits := s.submit("waits", tall, model.RestartAlways, "sleep", "forever")
+		waits := s.submit("waits", tall, model.KindService, "sleep", "forever")
 		s.app(waits, model.AppWaiting)
 		c.Net.Partition(m.Host, w1.Host) // launch requests are not acknowledged
-		runs := s.submit("runs", small, model.RestartAlways, "sleep", "forever")
+		runs := s.submit("runs", small, model.KindService, "sleep", "forever")
 		s.executor(runs, model.ExecutorPlaced)
 		c.Net.HealLink(m.Host, w1.Host)
 		s.executor(runs, model.ExecutorLaunching)
@@ -414,10 +414,10 @@ func (s *simCLI) drainAndKill(w *testcluster.Worker, runs model.AppID) {
 // terminateApps drives applications to each terminal state.
 func (s *simCLI) terminateApps(p model.Profile) {
 	s.t.Helper()
-	done := s.submit("done", p, model.RestartOnFailure, "sleep", "2")
+	done := s.submit("done", p, model.KindJob, "sleep", "2")
 	s.executor(done, model.ExecutorExited)
 	s.app(done, model.AppFinished)
-	broken := s.submit("broken", p, model.RestartOnFailure, "fail", "3")
+	broken := s.submit("broken", p, model.KindJob, "fail", "3")
 	s.executor(broken, model.ExecutorFailed)
 	s.app(broken, model.AppFailed)
 	unknown, err := s.c.Client().RegisterApp(s.t.Context(), testcluster.Sleepers("unknown", 0))
@@ -431,7 +431,7 @@ func (s *simCLI) terminateApps(p model.Profile) {
 	}
 	s.app(unknown.App, model.AppUnknown)
 	s.want("wait "+string(unknown.App), model.ExitDriverLost, "UNKNOWN")
-	hangs := s.submit("hangs", p, model.RestartAlways, "undead", "20")
+	hangs := s.submit("hangs", p, model.KindService, "undead", "20")
 	s.executor(hangs, model.ExecutorRunning)
 	s.run("kill", string(hangs))
 	s.executor(hangs, model.ExecutorKilling)

@@ -74,7 +74,7 @@ func TestSimWhy_NeverFitsVersusBusy(t *testing.T) {
 			c.StartWorkerOn(host, workerd.Config{Cores: 4, MemoryMiB: 8192})
 		}
 		c.AwaitWorkers(2, 10*time.Second)
-		large := s.submit("large", model.Profile{Cores: 1, MemoryMiB: 16384}, model.RestartAlways, "sleep", "forever")
+		large := s.submit("large", model.Profile{Cores: 1, MemoryMiB: 16384}, model.KindService, "sleep", "forever")
 		s.awaitReason(m, large, "needs 16 GiB per executor; the largest worker offers 8 GiB")
 		var why model.Why
 		if err := json.Unmarshal([]byte(s.httpGet(m, "/v1/why/"+string(large))), &why); err != nil {
@@ -86,12 +86,12 @@ func TestSimWhy_NeverFitsVersusBusy(t *testing.T) {
 
 		var holders []model.AppID
 		for i := range 2 {
-			holders = append(holders, s.submit(fmt.Sprint("holds ", i), model.Profile{Cores: 4, MemoryMiB: 1024}, model.RestartAlways, "sleep", "forever"))
+			holders = append(holders, s.submit(fmt.Sprint("holds ", i), model.Profile{Cores: 4, MemoryMiB: 1024}, model.KindService, "sleep", "forever"))
 		}
 		for _, id := range holders {
 			c.Running(id, 1, 10*time.Second)
 		}
-		busy := s.submit("busy", model.Profile{Cores: 1, MemoryMiB: 1024}, model.RestartAlways, "sleep", "forever")
+		busy := s.submit("busy", model.Profile{Cores: 1, MemoryMiB: 1024}, model.KindService, "sleep", "forever")
 		for _, id := range holders {
 			s.awaitReason(m, busy, string(id))
 		}
@@ -136,10 +136,10 @@ func TestSimWhy_NoStaleReasonAfterResubmit(t *testing.T) {
 		c.StartWorkerOn("w1", workerd.Config{Cores: 4, MemoryMiB: 8192})
 		c.AwaitWorkers(1, 10*time.Second)
 		const old = "16 GiB"
-		wrong := s.submit("job, wrong", model.Profile{Cores: 1, MemoryMiB: 16384}, model.RestartAlways, "sleep", "forever")
+		wrong := s.submit("job, wrong", model.Profile{Cores: 1, MemoryMiB: 16384}, model.KindService, "sleep", "forever")
 		s.awaitReason(m, wrong, old)
 		c.Kill(wrong)
-		right := s.submit("job", model.Profile{Cores: 1, MemoryMiB: 1024}, model.RestartAlways, "sleep", "forever")
+		right := s.submit("job", model.Profile{Cores: 1, MemoryMiB: 1024}, model.KindService, "sleep", "forever")
 		c.Until("application is placed", 10*time.Second, func() error {
 			placed := false
 			c.View().Executors(right, func(*model.Executor) bool { placed = true; return false })

@@ -69,7 +69,7 @@ func TestRun_KeepOrder(t *testing.T) {
 	}
 	c.spec.DriverAddr, c.spec.DriverCert = "", ""
 	want := model.AppSpec{
-		Name: "echo", User: "ann", Kind: model.AppKindDriver, Executors: 1,
+		Name: "echo", User: "ann", Kind: model.KindTasks, Executors: 1,
 		Profile: model.Profile{Cores: 1, MemoryMiB: DefaultMemoryMiB},
 	}
 	if diff := cmp.Diff(want, c.spec); diff != "" {

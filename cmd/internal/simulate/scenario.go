@@ -191,7 +191,7 @@ func readAddWorker(f *fields) func(w *world) error {
 func readSubmitApp(f *fields) func(w *world) error {
 	name := f.need("app")
 	spec := model.AppSpec{
-		Name: name, Kind: model.AppKindDriver, DriverAddr: "simulated:1", Executors: model.TargetUnlimited,
+		Name: name, Kind: model.KindTasks, DriverAddr: "simulated:1", Executors: model.TargetUnlimited,
 		Profile: f.profile(model.Profile{MemoryMiB: defaultMemoryMiB}),
 		User:    f.text("user", ""),
 		Queue:   f.text("queue", ""), Require: f.labels("require"), Prefer: f.labels("prefer"),

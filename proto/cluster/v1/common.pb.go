@@ -10,11 +10,12 @@
 package clusterv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -613,7 +614,6 @@ type AppSpec struct {
 	Command      *Command               `protobuf:"bytes,7,opt,name=command,proto3" json:"command,omitempty"`
 	Files        []*File                `protobuf:"bytes,8,rep,name=files,proto3" json:"files,omitempty"`
 	Completions  int64                  `protobuf:"varint,9,opt,name=completions,proto3" json:"completions,omitempty"`
-	Restart      string                 `protobuf:"bytes,10,opt,name=restart,proto3" json:"restart,omitempty"`
 	MaxRuntimeMs int64                  `protobuf:"varint,11,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
 	DriverAddr   string                 `protobuf:"bytes,12,opt,name=driver_addr,json=driverAddr,proto3" json:"driver_addr,omitempty"`
 	Disconnect   string                 `protobuf:"bytes,13,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
@@ -629,7 +629,7 @@ type AppSpec struct {
 	// Set only when launching a driver.
 	Artifacts []*Artifact `protobuf:"bytes,22,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
 	Spark     *SparkSpec  `protobuf:"bytes,23,opt,name=spark,proto3" json:"spark,omitempty"`
-	// Per index. Requires restart "on-failure".
+	// Per index of a job.
 	Retries       int64 `protobuf:"varint,24,opt,name=retries,proto3" json:"retries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -726,13 +726,6 @@ func (x *AppSpec) GetCompletions() int64 {
 		return x.Completions
 	}
 	return 0
-}
-
-func (x *AppSpec) GetRestart() string {
-	if x != nil {
-		return x.Restart
-	}
-	return ""
 }
 
 func (x *AppSpec) GetMaxRuntimeMs() int64 {
@@ -1367,7 +1360,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xdc\a\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xc2\a\n" +
 	"\aAppSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -1377,9 +1370,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\texecutors\x18\x06 \x01(\x12R\texecutors\x124\n" +
 	"\acommand\x18\a \x01(\v2\x1a.hearth.cluster.v1.CommandR\acommand\x12-\n" +
 	"\x05files\x18\b \x03(\v2\x17.hearth.cluster.v1.FileR\x05files\x12 \n" +
-	"\vcompletions\x18\t \x01(\x03R\vcompletions\x12\x18\n" +
-	"\arestart\x18\n" +
-	" \x01(\tR\arestart\x12$\n" +
+	"\vcompletions\x18\t \x01(\x03R\vcompletions\x12$\n" +
 	"\x0emax_runtime_ms\x18\v \x01(\x03R\fmaxRuntimeMs\x12\x1f\n" +
 	"\vdriver_addr\x18\f \x01(\tR\n" +
 	"driverAddr\x12\x1e\n" +
@@ -1494,32 +1485,35 @@ func file_cluster_v1_common_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_common_proto_rawDescData
 }
 
-var file_cluster_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
-var file_cluster_v1_common_proto_goTypes = []any{
-	(ErrorCode)(0),          // 0: hearth.cluster.v1.ErrorCode
-	(*Empty)(nil),           // 1: hearth.cluster.v1.Empty
-	(*ErrorDetail)(nil),     // 2: hearth.cluster.v1.ErrorDetail
-	(*ClusterIdentity)(nil), // 3: hearth.cluster.v1.ClusterIdentity
-	(*ExecutorRef)(nil),     // 4: hearth.cluster.v1.ExecutorRef
-	(*Heartbeat)(nil),       // 5: hearth.cluster.v1.Heartbeat
-	(*Addresses)(nil),       // 6: hearth.cluster.v1.Addresses
-	(*Profile)(nil),         // 7: hearth.cluster.v1.Profile
-	(*Command)(nil),         // 8: hearth.cluster.v1.Command
-	(*File)(nil),            // 9: hearth.cluster.v1.File
-	(*AppSpec)(nil),         // 10: hearth.cluster.v1.AppSpec
-	(*SparkSpec)(nil),       // 11: hearth.cluster.v1.SparkSpec
-	(*AppSpecView)(nil),     // 12: hearth.cluster.v1.AppSpecView
-	(*Artifact)(nil),        // 13: hearth.cluster.v1.Artifact
-	(*LogRequest)(nil),      // 14: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),        // 15: hearth.cluster.v1.LogChunk
-	(*DrainTerms)(nil),      // 16: hearth.cluster.v1.DrainTerms
-	nil,                     // 17: hearth.cluster.v1.Profile.ResourcesEntry
-	nil,                     // 18: hearth.cluster.v1.AppSpec.RequireEntry
-	nil,                     // 19: hearth.cluster.v1.AppSpec.PreferEntry
-	nil,                     // 20: hearth.cluster.v1.AppSpecView.RequireEntry
-	nil,                     // 21: hearth.cluster.v1.AppSpecView.PreferEntry
-}
+var (
+	file_cluster_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+	file_cluster_v1_common_proto_msgTypes  = make([]protoimpl.MessageInfo, 21)
+	file_cluster_v1_common_proto_goTypes   = []any{
+		ErrorCode(0),            // 0: hearth.cluster.v1.ErrorCode
+		(*Empty)(nil),           // 1: hearth.cluster.v1.Empty
+		(*ErrorDetail)(nil),     // 2: hearth.cluster.v1.ErrorDetail
+		(*ClusterIdentity)(nil), // 3: hearth.cluster.v1.ClusterIdentity
+		(*ExecutorRef)(nil),     // 4: hearth.cluster.v1.ExecutorRef
+		(*Heartbeat)(nil),       // 5: hearth.cluster.v1.Heartbeat
+		(*Addresses)(nil),       // 6: hearth.cluster.v1.Addresses
+		(*Profile)(nil),         // 7: hearth.cluster.v1.Profile
+		(*Command)(nil),         // 8: hearth.cluster.v1.Command
+		(*File)(nil),            // 9: hearth.cluster.v1.File
+		(*AppSpec)(nil),         // 10: hearth.cluster.v1.AppSpec
+		(*SparkSpec)(nil),       // 11: hearth.cluster.v1.SparkSpec
+		(*AppSpecView)(nil),     // 12: hearth.cluster.v1.AppSpecView
+		(*Artifact)(nil),        // 13: hearth.cluster.v1.Artifact
+		(*LogRequest)(nil),      // 14: hearth.cluster.v1.LogRequest
+		(*LogChunk)(nil),        // 15: hearth.cluster.v1.LogChunk
+		(*DrainTerms)(nil),      // 16: hearth.cluster.v1.DrainTerms
+		nil,                     // 17: hearth.cluster.v1.Profile.ResourcesEntry
+		nil,                     // 18: hearth.cluster.v1.AppSpec.RequireEntry
+		nil,                     // 19: hearth.cluster.v1.AppSpec.PreferEntry
+		nil,                     // 20: hearth.cluster.v1.AppSpecView.RequireEntry
+		nil,                     // 21: hearth.cluster.v1.AppSpecView.PreferEntry
+	}
+)
+
 var file_cluster_v1_common_proto_depIdxs = []int32{
 	0,  // 0: hearth.cluster.v1.ErrorDetail.codes:type_name -> hearth.cluster.v1.ErrorCode
 	17, // 1: hearth.cluster.v1.Profile.resources:type_name -> hearth.cluster.v1.Profile.ResourcesEntry

@@ -10,11 +10,12 @@
 package replogv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -1144,14 +1145,13 @@ type AppSpec struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Name         string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	User         string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
-	Kind         string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	Kind         string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"` // job, service, tasks or spark
 	CoresMax     int32                  `protobuf:"varint,4,opt,name=cores_max,json=coresMax,proto3" json:"cores_max,omitempty"`
 	Profile      *Profile               `protobuf:"bytes,5,opt,name=profile,proto3" json:"profile,omitempty"`
 	Executors    int32                  `protobuf:"varint,6,opt,name=executors,proto3" json:"executors,omitempty"`
 	Command      *ProcessCommand        `protobuf:"bytes,7,opt,name=command,proto3" json:"command,omitempty"`
 	Files        []*File                `protobuf:"bytes,8,rep,name=files,proto3" json:"files,omitempty"`
 	Completions  int32                  `protobuf:"varint,9,opt,name=completions,proto3" json:"completions,omitempty"`
-	Restart      string                 `protobuf:"bytes,10,opt,name=restart,proto3" json:"restart,omitempty"`
 	MaxRuntimeMs int64                  `protobuf:"varint,11,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
 	DriverAddr   string                 `protobuf:"bytes,12,opt,name=driver_addr,json=driverAddr,proto3" json:"driver_addr,omitempty"`
 	Disconnect   string                 `protobuf:"bytes,13,opt,name=disconnect,proto3" json:"disconnect,omitempty"`                   // keep or singleton; empty: keep
@@ -1260,13 +1260,6 @@ func (x *AppSpec) GetCompletions() int32 {
 		return x.Completions
 	}
 	return 0
-}
-
-func (x *AppSpec) GetRestart() string {
-	if x != nil {
-		return x.Restart
-	}
-	return ""
 }
 
 func (x *AppSpec) GetMaxRuntimeMs() int64 {
@@ -1791,7 +1784,7 @@ type App struct {
 	EndedWall     int64                  `protobuf:"varint,25,opt,name=ended_wall,json=endedWall,proto3" json:"ended_wall,omitempty"`
 	EndedTick     int64                  `protobuf:"varint,26,opt,name=ended_tick,json=endedTick,proto3" json:"ended_tick,omitempty"`
 	ChangeIndex   uint64                 `protobuf:"varint,27,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
-	Job           *Job                   `protobuf:"bytes,28,opt,name=job,proto3" json:"job,omitempty"` // absent unless restart is on-failure
+	Job           *Job                   `protobuf:"bytes,28,opt,name=job,proto3" json:"job,omitempty"` // absent unless the application is a job
 	// The part of cores_granted held by leaving executors.
 	CoresLeaving int32 `protobuf:"varint,30,opt,name=cores_leaving,json=coresLeaving,proto3" json:"cores_leaving,omitempty"`
 	// The number of unfinished executors that are not live.
@@ -3941,7 +3934,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\x8e\x06\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xf4\x05\n" +
 	"\aAppSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -3951,9 +3944,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\texecutors\x18\x06 \x01(\x05R\texecutors\x12:\n" +
 	"\acommand\x18\a \x01(\v2 .hearth.replog.v1.ProcessCommandR\acommand\x12,\n" +
 	"\x05files\x18\b \x03(\v2\x16.hearth.replog.v1.FileR\x05files\x12 \n" +
-	"\vcompletions\x18\t \x01(\x05R\vcompletions\x12\x18\n" +
-	"\arestart\x18\n" +
-	" \x01(\tR\arestart\x12$\n" +
+	"\vcompletions\x18\t \x01(\x05R\vcompletions\x12$\n" +
 	"\x0emax_runtime_ms\x18\v \x01(\x03R\fmaxRuntimeMs\x12\x1f\n" +
 	"\vdriver_addr\x18\f \x01(\tR\n" +
 	"driverAddr\x12\x1e\n" +
@@ -4249,44 +4240,47 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
-var file_replog_v1_entities_proto_goTypes = []any{
-	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
-	(*Queue)(nil),             // 2: hearth.replog.v1.Queue
-	(*ResourceAddresses)(nil), // 3: hearth.replog.v1.ResourceAddresses
-	(*ResourceAmount)(nil),    // 4: hearth.replog.v1.ResourceAmount
-	(*Label)(nil),             // 5: hearth.replog.v1.Label
-	(*Offer)(nil),             // 6: hearth.replog.v1.Offer
-	(*Worker)(nil),            // 7: hearth.replog.v1.Worker
-	(*Drain)(nil),             // 8: hearth.replog.v1.Drain
-	(*Master)(nil),            // 9: hearth.replog.v1.Master
-	(*Profile)(nil),           // 10: hearth.replog.v1.Profile
-	(*ProcessCommand)(nil),    // 11: hearth.replog.v1.ProcessCommand
-	(*File)(nil),              // 12: hearth.replog.v1.File
-	(*AppSpec)(nil),           // 13: hearth.replog.v1.AppSpec
-	(*SparkSpec)(nil),         // 14: hearth.replog.v1.SparkSpec
-	(*NumberedProfile)(nil),   // 15: hearth.replog.v1.NumberedProfile
-	(*ProfileCount)(nil),      // 16: hearth.replog.v1.ProfileCount
-	(*Failure)(nil),           // 17: hearth.replog.v1.Failure
-	(*Exclusion)(nil),         // 18: hearth.replog.v1.Exclusion
-	(*CauseCount)(nil),        // 19: hearth.replog.v1.CauseCount
-	(*App)(nil),               // 20: hearth.replog.v1.App
-	(*Executor)(nil),          // 21: hearth.replog.v1.Executor
-	(*Job)(nil),               // 22: hearth.replog.v1.Job
-	(*JobIndex)(nil),          // 23: hearth.replog.v1.JobIndex
-	(*Suspect)(nil),           // 24: hearth.replog.v1.Suspect
-	(*Artifact)(nil),          // 25: hearth.replog.v1.Artifact
-	(*DriverSpec)(nil),        // 26: hearth.replog.v1.DriverSpec
-	(*Driver)(nil),            // 27: hearth.replog.v1.Driver
-	(*JobRecord)(nil),         // 28: hearth.replog.v1.JobRecord
-	(*CachedResult)(nil),      // 29: hearth.replog.v1.CachedResult
-	(*AuditLine)(nil),         // 30: hearth.replog.v1.AuditLine
-	(*Token)(nil),             // 31: hearth.replog.v1.Token
-	(*SnapshotHeader)(nil),    // 32: hearth.replog.v1.SnapshotHeader
-	(*SnapshotRecord)(nil),    // 33: hearth.replog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),   // 34: hearth.replog.v1.SnapshotTrailer
-}
+var (
+	file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+	file_replog_v1_entities_proto_goTypes  = []any{
+		(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
+		(*Settings)(nil),          // 1: hearth.replog.v1.Settings
+		(*Queue)(nil),             // 2: hearth.replog.v1.Queue
+		(*ResourceAddresses)(nil), // 3: hearth.replog.v1.ResourceAddresses
+		(*ResourceAmount)(nil),    // 4: hearth.replog.v1.ResourceAmount
+		(*Label)(nil),             // 5: hearth.replog.v1.Label
+		(*Offer)(nil),             // 6: hearth.replog.v1.Offer
+		(*Worker)(nil),            // 7: hearth.replog.v1.Worker
+		(*Drain)(nil),             // 8: hearth.replog.v1.Drain
+		(*Master)(nil),            // 9: hearth.replog.v1.Master
+		(*Profile)(nil),           // 10: hearth.replog.v1.Profile
+		(*ProcessCommand)(nil),    // 11: hearth.replog.v1.ProcessCommand
+		(*File)(nil),              // 12: hearth.replog.v1.File
+		(*AppSpec)(nil),           // 13: hearth.replog.v1.AppSpec
+		(*SparkSpec)(nil),         // 14: hearth.replog.v1.SparkSpec
+		(*NumberedProfile)(nil),   // 15: hearth.replog.v1.NumberedProfile
+		(*ProfileCount)(nil),      // 16: hearth.replog.v1.ProfileCount
+		(*Failure)(nil),           // 17: hearth.replog.v1.Failure
+		(*Exclusion)(nil),         // 18: hearth.replog.v1.Exclusion
+		(*CauseCount)(nil),        // 19: hearth.replog.v1.CauseCount
+		(*App)(nil),               // 20: hearth.replog.v1.App
+		(*Executor)(nil),          // 21: hearth.replog.v1.Executor
+		(*Job)(nil),               // 22: hearth.replog.v1.Job
+		(*JobIndex)(nil),          // 23: hearth.replog.v1.JobIndex
+		(*Suspect)(nil),           // 24: hearth.replog.v1.Suspect
+		(*Artifact)(nil),          // 25: hearth.replog.v1.Artifact
+		(*DriverSpec)(nil),        // 26: hearth.replog.v1.DriverSpec
+		(*Driver)(nil),            // 27: hearth.replog.v1.Driver
+		(*JobRecord)(nil),         // 28: hearth.replog.v1.JobRecord
+		(*CachedResult)(nil),      // 29: hearth.replog.v1.CachedResult
+		(*AuditLine)(nil),         // 30: hearth.replog.v1.AuditLine
+		(*Token)(nil),             // 31: hearth.replog.v1.Token
+		(*SnapshotHeader)(nil),    // 32: hearth.replog.v1.SnapshotHeader
+		(*SnapshotRecord)(nil),    // 33: hearth.replog.v1.SnapshotRecord
+		(*SnapshotTrailer)(nil),   // 34: hearth.replog.v1.SnapshotTrailer
+	}
+)
+
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
 	3,  // 1: hearth.replog.v1.Offer.resources:type_name -> hearth.replog.v1.ResourceAddresses

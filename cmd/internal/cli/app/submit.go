@@ -131,10 +131,10 @@ func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string)
 	var resources map[string]int
 	ps.add(f.placing.Apply(&place, &resources))
 	spec := model.AppSpec{
-		Name: w.name, User: client.UserName(), Kind: model.AppKindCommand,
+		Name: w.name, User: client.UserName(), Kind: model.KindService,
 		CoresMax: f.maxCores, Executors: f.target(cmd),
 		Profile: model.Profile{Cores: cores, MemoryMiB: w.memory, Resources: resources},
-		Command: w.command, Files: w.files, Restart: model.RestartAlways,
+		Command: w.command, Files: w.files,
 		MaxRuntimeMs: f.maxRuntime.Milliseconds(), Disconnect: model.DisconnectPolicy(f.disconnect),
 	}
 	place.Apply(&spec)
@@ -160,7 +160,7 @@ func (f *submitFlags) applyJob(fs *pflag.FlagSet, spec *model.AppSpec) error {
 		}
 		return nil
 	}
-	spec.Restart, spec.Completions, spec.Retries = model.RestartOnFailure, cmp.Or(f.completions, f.executors, 1), f.retries
+	spec.Kind, spec.Completions, spec.Retries = model.KindJob, cmp.Or(f.completions, f.executors, 1), f.retries
 	if !fs.Changed("retries") && spec.Completions > 1 {
 		spec.Retries = config.DefaultArrayRetries
 	}

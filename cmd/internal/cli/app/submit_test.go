@@ -41,11 +41,11 @@ func TestSubmit_Spec(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := model.AppSpec{
-		Name: "n", User: client.UserName(), Kind: model.AppKindCommand, CoresMax: 8, Executors: got.Executors,
+		Name: "n", User: client.UserName(), Kind: model.KindJob, CoresMax: 8, Executors: got.Executors,
 		Profile:     model.Profile{Cores: 2, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}},
 		Command:     model.Command{Argv: []string{"prog", "--flag"}, Env: []string{"MINE=1", "A=b"}},
 		Files:       []model.File{{Name: "in", Mode: 0o600, Data: []byte("x")}},
-		Completions: 5, Restart: model.RestartOnFailure, Retries: 2, MaxRuntimeMs: 1000, Disconnect: model.DisconnectSingleton,
+		Completions: 5, Retries: 2, MaxRuntimeMs: 1000, Disconnect: model.DisconnectSingleton,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -82,20 +82,20 @@ func TestSubmit_Defaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	type defaults struct {
-		Restart              model.Restart
+		Kind                 model.Kind
 		Completions, Retries int
 		Dir                  string
 	}
 	for args, want := range map[string]defaults{
-		"":                            {model.RestartOnFailure, 1, 0, here},
-		"--executors 4":               {model.RestartOnFailure, 4, 3, here},
-		"--completions 4 --retries 0": {model.RestartOnFailure, 4, 0, here},
-		"--service --chdir /srv":      {model.RestartAlways, 0, 0, "/srv"},
-		"--chdir sub":                 {model.RestartOnFailure, 1, 0, filepath.Join(here, "sub")},
-		"--private-dir":               {model.RestartOnFailure, 1, 0, ""},
+		"":                            {model.KindJob, 1, 0, here},
+		"--executors 4":               {model.KindJob, 4, 3, here},
+		"--completions 4 --retries 0": {model.KindJob, 4, 0, here},
+		"--service --chdir /srv":      {model.KindService, 0, 0, "/srv"},
+		"--chdir sub":                 {model.KindJob, 1, 0, filepath.Join(here, "sub")},
+		"--private-dir":               {model.KindJob, 1, 0, ""},
 	} {
 		spec, err := specOf(t, nil, append(strings.Fields(args), "--", "true")...)
-		if got := (defaults{spec.Restart, spec.Completions, spec.Retries, spec.Command.Dir}); err != nil || got != want {
+		if got := (defaults{spec.Kind, spec.Completions, spec.Retries, spec.Command.Dir}); err != nil || got != want {
 			t.Errorf("%q: got %+v, %v; want %+v", args, got, err, want)
 		}
 	}

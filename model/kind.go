@@ -1,0 +1,193 @@
+package model
+
+// Kind is the kind of a workload. Its Policy holds everything that the FSM, the leader and the worker
+// do differently for it.
+type Kind string
+
+// Kinds of workload. A driver has a Driver record, and the others have an App record.
+const (
+	// KindJob runs a command once per index, until each has succeeded or has no retry left.
+	KindJob Kind = "job"
+	// KindService keeps a number of copies of a command running.
+	KindService Kind = "service"
+	// KindTasks is a task application, as started by `hearth run`. Its executors register with its
+	// driver, which sends them tasks.
+	KindTasks Kind = "tasks"
+	// KindSpark is an Apache Spark application.
+	KindSpark Kind = "spark"
+	// KindDriver is a cluster-mode driver: a process on a worker that registers applications.
+	KindDriver Kind = "driver"
+)
+
+// policies is explained in docs/architecture.md.
+var policies = map[Kind]Policy{ //nolint:gochecknoglobals // a constant table
+	KindJob: {
+		Session: SessionNone, Ready: ReadyAfterSettling, Exit: ExitEndsIndex,
+		Replace: ReplaceAfterExit, Drain: DrainFinish, Stop: StopSignal,
+		Failure: FailurePolicy{QuickExitMs: QuickExitMs},
+	},
+	KindService: {
+		Session: SessionNone, Ready: ReadyAfterSettling, Exit: ExitIsReplaced,
+		Replace: ReplaceWhenStopping, Drain: DrainReplace, Stop: StopSignal,
+		Failure: FailurePolicy{
+			QuickExitMs: QuickExitMs, StableRunMs: StableRunMs, BackoffMaxMs: BackoffMaxMs, Limit: FailuresLimit,
+			CountsCrashes: true,
+		},
+	},
+	KindTasks: {
+		Session: SessionDriver, Ready: ReadyOnRegistration, Exit: ExitIsReplaced,
+		Replace: ReplaceWhenStopping, Drain: DrainRelease, Stop: StopSignal,
+		Failure: FailurePolicy{
+			QuickExitMs: QuickExitMs, StableRunMs: StableRunMs, BackoffMaxMs: BackoffMaxMs, Limit: FailuresLimit,
+			BlamesTasks: true,
+		},
+	},
+	KindSpark: {
+		Session: SessionGateway, Ready: ReadyAfterSettling, Exit: ExitIsReplaced,
+		Replace: ReplaceWhenStopping, Drain: DrainDecommission, Stop: StopNotifyDriver,
+		Failure: FailurePolicy{
+			QuickExitMs: SparkQuickExitMs, StableRunMs: SparkStableRunMs, BackoffMaxMs: SparkBackoffMaxMs, Limit: FailuresLimit,
+			Immediate: 1,
+		},
+	},
+	KindDriver: { // if supervised; see DriverSpec.Policy
+		Session: SessionNone, Ready: ReadyAfterSettling, Exit: ExitEndsAttempt,
+		Replace: ReplaceAfterExit, Drain: DrainRelaunch, Stop: StopFence,
+		Failure: FailurePolicy{StableRunMs: DriverStableMs, BackoffMaxMs: DriverBackoffMaxMs, Limit: DriverFailuresLimit},
+	},
+}
+
+// Policy returns the policy of the kind, or the zero Policy if the kind is unknown. The Policy methods
+// of the specs add the options of one workload.
+func (k Kind) Policy() Policy { return policies[k] }
+
+// HasDriver reports whether workloads of this kind have a driver session.
+func (k Kind) HasDriver() bool { return k.Policy().Session != SessionNone }
+
+// Policy returns the policy of the application.
+func (s *AppSpec) Policy() Policy {
+	p := s.Kind.Policy()
+	p.Singleton = s.Disconnect.Singleton()
+	if s.Spark != nil && s.Spark.MaxRetries != 0 {
+		p.Failure.Limit = s.Spark.MaxRetries
+	}
+	return p
+}
+
+// Policy returns the policy of the driver. One that is not supervised runs only once, so it is not
+// stopped in favor of another attempt.
+func (s *DriverSpec) Policy() Policy {
+	p := KindDriver.Policy()
+	p.Singleton = s.Disconnect.Singleton()
+	if !s.Supervise {
+		p.Drain, p.Stop = DrainWait, StopSignal
+	}
+	return p
+}
+
+// Policy says how the processes of a workload are treated. A process is an executor or a driver attempt.
+type Policy struct {
+	Session SessionRule
+	Ready   ReadyRule
+	Exit    ExitRule
+	Replace ReplaceRule
+	Drain   DrainRule
+	Stop    StopRule
+	Failure FailurePolicy
+	// Singleton overrides Replace and Drain, so that a process never overlaps with its replacement. See
+	// DisconnectSingleton.
+	Singleton bool
+}
+
+// SessionRule says who holds the driver session with the leader.
+type SessionRule uint8
+
+// Session rules.
+const (
+	SessionNone    SessionRule = iota
+	SessionDriver              // the driver itself
+	SessionGateway             // a master's Spark gateway, on behalf of the driver
+)
+
+// ReadyRule says when a process becomes RUNNING.
+type ReadyRule uint8
+
+// Ready rules.
+const (
+	ReadyAfterSettling  ReadyRule = iota + 1 // it has run for CommandSettleMs
+	ReadyOnRegistration                      // its driver confirms that it has registered
+)
+
+// ExitRule says what the exit of a process means.
+type ExitRule uint8
+
+// Exit rules. Under all of them, a kill or the loss of a worker is not a failure.
+const (
+	// ExitIsReplaced means that any exit leaves the application below its target.
+	ExitIsReplaced ExitRule = iota + 1
+	// ExitEndsIndex means that exit code 0 completes an index, and that any other uses a retry.
+	ExitEndsIndex
+	// ExitEndsAttempt means that exit code 0 finishes the driver, and that any other fails it unless it
+	// is supervised.
+	ExitEndsAttempt
+)
+
+// ReplaceRule says when the work of a process may be placed again. A LOST process counts as exited.
+type ReplaceRule uint8
+
+// Replace rules.
+const (
+	ReplaceWhenStopping ReplaceRule = iota + 1 // as soon as the process is DECOMMISSIONING or KILLING
+	ReplaceAfterExit
+)
+
+// DrainRule says what the drain of a worker does to a RUNNING process. At the drain's deadline, every
+// process is killed.
+type DrainRule uint8
+
+// Drain rules. Except under DrainWait, a process that is not RUNNING yet is killed immediately.
+const (
+	// DrainWait leaves the process alone.
+	DrainWait DrainRule = iota + 1
+	// DrainFinish lets the process finish, because a replacement would repeat its work.
+	DrainFinish
+	// DrainRelaunch kills the process, so that it is relaunched on another worker.
+	DrainRelaunch
+	// DrainReplace decommissions the process. The leader kills it once its replacement is RUNNING.
+	DrainReplace
+	// DrainRelease decommissions the process. Its driver releases it once it is idle.
+	DrainRelease
+	// DrainDecommission decommissions the process, which exits after migrating its data. Cancelling the
+	// drain does not undo that.
+	DrainDecommission
+)
+
+// StopRule says how a process is stopped.
+type StopRule uint8
+
+// Stop rules.
+const (
+	// StopSignal is SIGTERM, then SIGKILL after KillGraceMs.
+	StopSignal StopRule = iota + 1
+	// StopNotifyDriver is like StopSignal, but the driver hears of a worker's shutdown before the exit.
+	// It would otherwise count the exit against the tasks that were running.
+	StopNotifyDriver
+	// StopFence is like StopSignal, but a process whose successor may be about to start gets only
+	// DriverFenceGraceMs. Its worker also stops it if the host is cut off from all others.
+	StopFence
+)
+
+// FailurePolicy holds the thresholds for processes that fail. Durations are on the cluster clock, and
+// failures count for FailureWindowMs.
+type FailurePolicy struct {
+	QuickExitMs  int64 // a failure this soon after the launch counts against the worker
+	StableRunMs  int64 // a run this long resets the backoff
+	BackoffMaxMs int64
+	Limit        int // failures that fail the workload; 0 or less for no limit
+	Immediate    int // failures that are retried without backoff
+	// CountsCrashes counts the loss of a process in a supervisor crash, which it may have caused.
+	CountsCrashes bool
+	// BlamesTasks counts only the failures of executors that have not registered. For the others, the
+	// driver blames a task.
+	BlamesTasks bool
+}
