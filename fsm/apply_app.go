@@ -173,9 +173,7 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 		t.auditLine(c, "set targets", string(app.ID))
 	}
 	for _, id := range p.GetKill() {
-		e, _, alive := t.findExecutor(model.ExecutorRef{App: app.ID, Executor: model.ExecutorID(id)})
-		if alive && e.State.CanBecome(model.ExecutorKilling) {
-			t.moveExecutor(app, e.ID, model.ExecutorKilling, "released by the driver")
+		if e, ok := t.killProcess(refOf(p.GetApp(), id), "released by the driver"); ok {
 			t.auditLine(c, "kill executor", e.Ref().String())
 		}
 	}

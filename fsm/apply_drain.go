@@ -51,35 +51,28 @@ func (t *tx) namedWorkers(names []string) ([]model.WorkerID, Result) {
 	return ids, Result{}
 }
 
-// decommission migrates processes off a worker. A running executor is replaced before it is killed.
-// Singletons and executors that are not yet running are killed immediately. An executor that counts
-// toward completions runs until it exits or the deadline passes, because a replacement would repeat
-// its work.
+// decommission applies the drain rule of each process on a worker.
 func (t *tx) decommission(id model.WorkerID, d *model.Drain) {
 	for _, e := range t.unfinishedOn(id) {
-		if model.IsDriver(e.App) {
-			t.moveDriver(e, drainReason(d))
-			continue
-		}
-		a, ok := t.findApp(e.App)
-		switch {
-		case !ok || !e.State.Live():
-		case e.State != model.ExecutorRunning:
-			t.moveExecutor(a, e.ID, model.ExecutorKilling, drainReason(d))
-		case a.Spec.Disconnect.Singleton():
-			t.moveExecutor(a, e.ID, model.ExecutorKilling, drainReason(d)+"; a singleton is stopped before it is replaced")
-		case a.Spec.Policy().Drain != model.DrainFinish:
-			t.moveExecutor(a, e.ID, model.ExecutorDecommissioning, drainReason(d))
+		switch policy := t.policyOf(e); {
+		case !e.State.Live() || policy.Drain == model.DrainWait:
+		case e.State != model.ExecutorRunning || policy.Drain == model.DrainRelaunch:
+			t.killDrained(e.Ref(), drainReason(d))
+		case policy.Singleton:
+			t.killDrained(e.Ref(), drainReason(d)+"; a singleton is stopped before it is replaced")
+		case policy.Drain != model.DrainFinish:
+			t.moveProcess(e, model.ExecutorDecommissioning, drainReason(d))
 		}
 	}
 }
 
-// moveDriver kills a supervised driver so that it is relaunched elsewhere; attempts must not
-// overlap. An unsupervised driver runs until it exits or the deadline passes.
-func (t *tx) moveDriver(e *model.Executor, reason string) {
-	if d, ok := t.findDriver(model.DriverID(e.App)); ok && d.Spec.Supervise && e.State.CanBecome(model.ExecutorKilling) {
-		t.moveAttempt(d, e.ID, model.ExecutorKilling, reason).Leaving = true
+// killDrained kills a process because of a drain, and reports whether it did.
+func (t *tx) killDrained(ref model.ExecutorRef, reason string) bool {
+	e, ok := t.killProcess(ref, reason)
+	if ok && t.policyOf(e).Drain == model.DrainRelaunch {
+		e.Leaving = true
 	}
+	return ok
 }
 
 func drainReason(d *model.Drain) string {
@@ -148,7 +141,7 @@ func (t *tx) recommission(id model.WorkerID) {
 		if rule == model.DrainDecommission || rule == model.DrainRelease && full {
 			continue
 		}
-		t.moveExecutor(a, e.ID, model.ExecutorRunning, "")
+		t.moveProcess(e, model.ExecutorRunning, "")
 		if rule == model.DrainReplace && back[a.ID] == 0 {
 			copies = append(copies, a)
 		}
@@ -180,7 +173,7 @@ func (t *tx) trimExecutors(a *model.App, reason string, tooMany func(now *model.
 		if now, ok := t.findApp(a.ID); ok && e.State.Live() && tooMany(now, e, ended) {
 			// A KILLING executor normally counts against limits until it exits. One displaced by a
 			// drain does not.
-			t.leave(t.moveExecutor(now, e.ID, model.ExecutorKilling, reason))
+			t.leave(t.moveProcess(e, model.ExecutorKilling, reason))
 			ended += e.Cores
 		}
 	}
@@ -222,28 +215,10 @@ func (t *tx) stopDrained(c *replogv1.Command, p *replogv1.StopDrained) Result {
 		return reject(model.RejectEvidence, "worker %s: drain %d is no longer active", id, p.GetDrain())
 	}
 	for _, x := range p.GetExecutors() {
-		ref := model.ExecutorRef{App: model.AppID(x.GetApp()), Executor: model.ExecutorID(x.GetExecutor())}
-		if t.stopOne(id, ref, fmt.Sprintf("%s; %s", drainReason(w.Drain), p.GetReason())) {
-			t.auditLine(c, "stop drained executor", ref.String())
+		e, ok := t.findProcess(refOf(x.GetApp(), x.GetExecutor()))
+		if ok && e.Worker == id && t.killDrained(e.Ref(), fmt.Sprintf("%s; %s", drainReason(w.Drain), p.GetReason())) {
+			t.auditLine(c, "stop drained executor", e.Ref().String())
 		}
 	}
 	return Result{}
-}
-
-// stopOne moves a process on worker to KILLING and reports whether it did.
-func (t *tx) stopOne(worker model.WorkerID, ref model.ExecutorRef, reason string) bool {
-	if model.IsDriver(ref.App) {
-		e, d, alive := t.currentAttempt(ref)
-		if !alive || e.Worker != worker || !e.State.CanBecome(model.ExecutorKilling) {
-			return false
-		}
-		t.moveAttempt(d, e.ID, model.ExecutorKilling, reason).Leaving = d.Spec.Supervise
-		return true
-	}
-	e, a, alive := t.findExecutor(ref)
-	if !alive || e.Worker != worker || !e.State.CanBecome(model.ExecutorKilling) {
-		return false
-	}
-	t.moveExecutor(a, e.ID, model.ExecutorKilling, reason)
-	return true
 }

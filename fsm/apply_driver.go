@@ -85,12 +85,10 @@ func (t *tx) launchDriver(d *model.Driver, w *model.Worker, p model.DriverPlacem
 		d.StartedWall = t.wall
 	}
 	e := &model.Executor{
-		App: d.ID.Owner(), ID: model.ExecutorID(d.Attempt), Worker: w.ID, Incarnation: w.Incarnation,
+		App: d.ID.Owner(), ID: model.ExecutorID(d.Attempt),
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB, Resources: p.Resources, Secret: p.Secret,
-		State: model.ExecutorPlaced, ExitCode: -1,
-		PlacedTick: t.tick, StateTick: t.tick, PlacedWall: t.wall, ChangeIndex: t.index,
 	}
-	t.addAttempt(d, e)
+	t.placeProcess(e, w)
 	t.setDriver(d, model.DriverRunning, "")
 	t.meta.driverCursor = w.ID
 	return e.ID
@@ -148,16 +146,13 @@ func (t *tx) stopDriver(c *replogv1.Command, d *model.Driver, reason string) {
 // picks its final state when the process exits.
 func (t *tx) halt(d *model.Driver, end model.DriverState, exitCode int, reason string) {
 	own := t.editDriver(d.Number)
-	e, running := t.executors.get(attemptKey(d.Number, model.ExecutorID(d.Attempt)))
-	if !running {
+	if _, placed := t.findProcess(d.Ref()); !placed {
 		t.concludeDriver(own, end, exitCode, reason)
 		return
 	}
 	own.ExitCode = exitCode
 	t.setDriver(own, model.DriverKilling, reason)
-	if e.State.Live() {
-		t.moveAttempt(own, e.ID, model.ExecutorKilling, reason)
-	}
+	t.killProcess(d.Ref(), reason)
 }
 
 // haltedAs returns the final state and exit code of a KILLING driver whose process e has exited.
@@ -170,80 +165,4 @@ func haltedAs(d *model.Driver, e *model.Executor) (model.DriverState, int) {
 		return model.DriverFinished, 0
 	}
 	return model.DriverKilled, exitKilled
-}
-
-// killAttempts handles KillExecutors for a driver. Only the leader may use it, for an attempt that
-// did not start in time.
-func (t *tx) killAttempts(c *replogv1.Command, p *replogv1.KillExecutors) Result {
-	d, ok := t.findDriver(model.DriverID(p.GetApp()))
-	if !ok {
-		return reject(model.RejectUnknownDriver, "driver %q not found", p.GetApp())
-	}
-	if c.GetRequestId() != "" || !p.GetFailedToStart() {
-		return reject(model.RejectInvalid, "cannot kill a single attempt of driver %s; kill the driver instead", d.ID)
-	}
-	for _, id := range p.GetExecutors() {
-		e, _, alive := t.currentAttempt(d.ID.Ref(int(id)))
-		if !alive || !e.State.Live() {
-			continue
-		}
-		t.moveAttempt(d, e.ID, model.ExecutorKilling, p.GetReason()).Cause = model.CauseStart
-		t.auditLine(c, "kill executor", e.Ref().String())
-	}
-	return Result{}
-}
-
-// reportAttempt applies a worker's report about a driver process. Stale reports and illegal
-// transitions are ignored.
-func (t *tx) reportAttempt(id model.WorkerID, incarnation uint64, rep model.ExecutorReport) {
-	e, d, ok := t.currentAttempt(rep.Ref)
-	if !ok || e.Worker != id || e.Incarnation != incarnation {
-		return
-	}
-	if rep.State.Terminal() {
-		known := processGone
-		if rep.NeverStarted {
-			known = neverStartedIfPlaced
-		}
-		t.endAttempt(d, e.ID, classifyExit(e, rep), known)
-		return
-	}
-	reported := rep.State == model.ExecutorLaunching || rep.State == model.ExecutorRunning || rep.State == model.ExecutorStuck
-	if reported && rep.PID > 0 && e.PID != rep.PID {
-		t.editAttempt(d, e.ID).PID = rep.PID
-	}
-	switch {
-	case reported && e.State.CanBecome(rep.State):
-		t.moveAttempt(d, e.ID, rep.State, rep.Reason)
-	case rep.State == model.ExecutorLaunching && e.State == rep.State && rep.Reason != "" && rep.Reason != e.Reason &&
-		t.tick-e.PlacedTick <= model.MaxFetchMs:
-		// The artifact download made progress, so restart the launch timeout.
-		t.moveAttempt(d, e.ID, rep.State, rep.Reason)
-	}
-}
-
-// reconcileAttempt reconciles an attempt with the inventory of a registering worker.
-func (t *tx) reconcileAttempt(e *model.Executor, incarnation uint64, rep model.ExecutorReport, found, rebooted bool) {
-	_, d, ok := t.currentAttempt(e.Ref())
-	switch {
-	case !ok:
-	case found:
-		if e.Incarnation != incarnation {
-			t.editAttempt(d, e.ID).Incarnation = incarnation
-		}
-		t.reportAttempt(e.Worker, incarnation, rep)
-	case rebooted: // the end of the worker's journal may not have reached the disk
-		t.loseAttempt(e, "process not found after worker restart", processGone)
-	case e.Incarnation != incarnation: // a worker journals a launch before it starts the process
-		t.loseAttempt(e, "process not found after worker restart", neverStartedIfPlaced)
-	case e.State != model.ExecutorPlaced:
-		t.loseAttempt(e, "process not found on worker", processGone)
-	}
-}
-
-// loseAttempt marks an attempt LOST without counting a failure.
-func (t *tx) loseAttempt(e *model.Executor, reason string, known evidence) {
-	if _, d, ok := t.currentAttempt(e.Ref()); ok {
-		t.endAttempt(d, e.ID, exitStatus{state: model.ExecutorLost, cause: model.CauseInfra, exitCode: -1, reason: reason}, known)
-	}
 }

@@ -56,10 +56,8 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 	}
 	app := t.editApp(a.Number)
 	e := &model.Executor{
-		App: app.ID, ID: app.NextExecutor, Profile: p.Profile, Worker: w.ID, Incarnation: w.Incarnation,
+		App: app.ID, ID: app.NextExecutor, Profile: p.Profile,
 		Cores: p.Cores, MemoryMiB: p.MemoryMiB, Resources: p.Resources, Secret: p.Secret,
-		State: model.ExecutorPlaced, ExitCode: -1,
-		PlacedTick: t.tick, StateTick: t.tick, PlacedWall: t.wall, ChangeIndex: t.index,
 	}
 	app.NextExecutor++
 	if app.State == model.AppWaiting {
@@ -68,7 +66,10 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 	if app.Job != nil {
 		e.Job = takeIndex(app, w.ID)
 	}
-	t.addExecutor(app, e)
+	t.placeProcess(e, w)
+	app.Live[e.Profile]++
+	app.CoresGranted += e.Cores
+	t.hold(app, e.Cores)
 	if app.Job != nil && app.Spec.MinExecutors <= 1 {
 		t.steer(app)
 	}

@@ -119,25 +119,18 @@ func (t *tx) reconcileInventory(id model.WorkerID, p *replogv1.RegisterWorker, r
 		has[rep.Ref] = rep
 	}
 	for _, e := range t.unfinishedOn(id) {
-		rep, found := has[e.Ref()]
-		if model.IsDriver(e.App) {
-			t.reconcileAttempt(e, p.GetIncarnation(), rep, found, rebooted)
-			continue
-		}
-		a, ok := t.findApp(e.App)
-		if !ok {
-			continue
-		}
-		switch {
+		switch rep, found := has[e.Ref()]; {
 		case found:
 			if e.Incarnation != p.GetIncarnation() {
-				t.editExecutor(a, e.ID).Incarnation = p.GetIncarnation()
+				t.editProcess(e).Incarnation = p.GetIncarnation()
 			}
-			t.applyReport(a, e.ID, rep)
-		case e.Incarnation != p.GetIncarnation():
-			t.lose(a, e.ID, "process not found after worker restart")
+			t.applyReport(id, p.GetIncarnation(), rep)
+		case rebooted: // the end of the worker's journal may not have reached the disk
+			t.loseProcess(e, "process not found after worker restart", processGone)
+		case e.Incarnation != p.GetIncarnation(): // a worker journals a launch before it starts the process
+			t.loseProcess(e, "process not found after worker restart", neverStartedIfPlaced)
 		case e.State != model.ExecutorPlaced:
-			t.lose(a, e.ID, "process not found on worker")
+			t.loseProcess(e, "process not found on worker", processGone)
 		}
 	}
 }
@@ -153,11 +146,6 @@ func (t *tx) unfinishedOn(id model.WorkerID) []*model.Executor {
 		return true
 	})
 	return out
-}
-
-// lose marks an executor LOST without counting a failure.
-func (t *tx) lose(a *model.App, id model.ExecutorID, reason string) {
-	t.endExecutor(a, id, exitStatus{state: model.ExecutorLost, cause: model.CauseInfra, exitCode: -1, reason: reason})
 }
 
 func (t *tx) leaveWorker(c *replogv1.Command, p *replogv1.LeaveWorker) Result {
@@ -177,7 +165,7 @@ func (t *tx) leaveWorker(c *replogv1.Command, p *replogv1.LeaveWorker) Result {
 		reason = "left the cluster"
 	}
 	// A worker leaves only after all its reports are committed.
-	t.loseOn(id, "worker left: "+reason, neverStartedIfPlaced, func(model.DisconnectPolicy) bool { return true })
+	t.loseOn(id, "worker left: "+reason, neverStartedIfPlaced, func(model.Policy) bool { return true })
 	t.setWorkerState(t.editWorker(id), model.WorkerLeft, reason)
 	t.auditLine(c, "leave worker", string(id))
 	return Result{}
@@ -259,7 +247,7 @@ func (t *tx) declareDead(c *replogv1.Command, w *model.Worker, p *replogv1.MarkW
 		known = processGone
 	}
 	kept, lost := t.loseOn(w.ID, "worker is dead: "+p.GetReason(), known,
-		func(policy model.DisconnectPolicy) bool { return !policy.Singleton() || p.GetLeaseExpired() })
+		func(policy model.Policy) bool { return !policy.Singleton || p.GetLeaseExpired() })
 	if kept == 0 {
 		t.auditLine(c, "declare worker dead", string(w.ID))
 		t.setWorkerState(t.editWorker(w.ID), model.WorkerDead, p.GetReason())
@@ -278,32 +266,20 @@ func (t *tx) declareDead(c *replogv1.Command, w *model.Worker, p *replogv1.MarkW
 // has expired, and returns how many there were.
 func (t *tx) expireLease(id model.WorkerID, p *replogv1.MarkWorker) (lost int) {
 	if p.GetLeaseExpired() {
-		_, lost = t.loseOn(id, "singleton lease expired: "+p.GetReason(), mayStillRun, model.DisconnectPolicy.Singleton)
+		_, lost = t.loseOn(id, "singleton lease expired: "+p.GetReason(), mayStillRun,
+			func(policy model.Policy) bool { return policy.Singleton })
 	}
 	return lost
 }
 
-// loseOn marks LOST the executors and drivers on a worker whose disconnect
-// policy matches.
-func (t *tx) loseOn(id model.WorkerID, reason string, known evidence, match func(model.DisconnectPolicy) bool) (kept, lost int) {
+// loseOn marks LOST the processes on a worker whose policy matches.
+func (t *tx) loseOn(id model.WorkerID, reason string, known evidence, match func(model.Policy) bool) (kept, lost int) {
 	for _, e := range t.unfinishedOn(id) {
-		if _, d, ok := t.currentAttempt(e.Ref()); ok {
-			if !match(d.Spec.Disconnect) {
-				kept++
-				continue
-			}
-			t.loseAttempt(e, reason, known)
+		if match(t.policyOf(e)) {
+			t.loseProcess(e, reason, known)
 			lost++
-			continue
-		}
-		a, ok := t.findApp(e.App)
-		switch {
-		case !ok:
-		case !match(a.Spec.Disconnect):
+		} else {
 			kept++
-		default:
-			t.lose(a, e.ID, reason)
-			lost++
 		}
 	}
 	return kept, lost

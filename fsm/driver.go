@@ -8,12 +8,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-// This file implements the lifecycle of cluster-mode drivers. Each attempt is stored in the
-// executor table under the driver ID and attempt number, so workers, sessions and deadlines handle
-// it like any executor.
-
-// attemptBit separates attempt keys from executor keys.
-const attemptBit = 1 << 63
+// This file implements the lifecycle of cluster-mode drivers. Each attempt is a process (process.go).
 
 func attemptKey(driver uint64, attempt model.ExecutorID) []byte {
 	return executorKey(driver|attemptBit, attempt)
@@ -122,75 +117,17 @@ func (t *tx) endDriver(d *model.Driver) {
 	}
 }
 
-// currentAttempt looks up a non-terminal attempt and its driver.
-func (t *tx) currentAttempt(ref model.ExecutorRef) (*model.Executor, *model.Driver, bool) {
-	d, ok := t.findDriver(model.DriverID(ref.App))
-	if !ok || ref.Executor < 1 {
-		return nil, d, false
-	}
-	e, ok := t.executors.get(attemptKey(d.Number, ref.Executor))
-	return e, d, ok
-}
-
-// editAttempt returns a writable attempt record. The attempt must exist.
-func (t *tx) editAttempt(d *model.Driver, id model.ExecutorID) *model.Executor {
-	e, first := t.executors.edit(attemptKey(d.Number, id))
-	if first {
-		t.changed(Change{Kind: ChangeExecutor, App: d.ID.Owner(), Executor: id, Worker: e.Worker})
-	}
-	e.ChangeIndex = t.index
-	return e
-}
-
-// addAttempt inserts an attempt and charges it to its worker.
-func (t *tx) addAttempt(d *model.Driver, e *model.Executor) {
-	key := attemptKey(d.Number, e.ID)
-	t.executors.insert(key, e)
-	t.byWorker.put(byWorkerKey(e.Worker, key), struct{}{})
-	charge(t.editUsage(e.Worker), e)
-	t.changed(Change{Kind: ChangeExecutor, App: d.ID.Owner(), Executor: e.ID, Worker: e.Worker})
-}
-
-// moveAttempt moves an attempt between non-terminal states.
-func (t *tx) moveAttempt(d *model.Driver, id model.ExecutorID, state model.ExecutorState, reason string) *model.Executor {
-	e := t.editAttempt(d, id)
-	t.enter(e, state, reason)
-	return e
-}
-
-// evidence is what the cluster knows about the process of an attempt that it terminates.
-type evidence int
-
-const (
-	mayStillRun evidence = iota
-	// processGone means that no process is left. One may have run even if the record is PLACED,
-	// because its report may not have been committed.
-	processGone
-	// neverStartedIfPlaced is like processGone, but the worker vouches for a PLACED record.
-	neverStartedIfPlaced
-)
-
-// endAttempt terminates an attempt, releases its resources, and terminates or requeues the driver.
-func (t *tx) endAttempt(d *model.Driver, id model.ExecutorID, how exitStatus, known evidence) {
-	e := t.editAttempt(d, id)
-	before := e.State
-	t.release(e)
-	key := attemptKey(d.Number, id)
-	t.executors.remove(key)
-	t.byWorker.remove(byWorkerKey(e.Worker, key))
-	secret := e.Secret
-	t.finish(e, how)
+// attemptEnded moves e to the history of its writable driver, and terminates or requeues the driver.
+// e keeps its secret: a surviving process needs it to learn that it was superseded, and it grants no
+// other access.
+func (t *tx) attemptEnded(d *model.Driver, e *model.Executor, before model.ExecutorState, known evidence) {
 	t.processTerminated(TerminatedAttempt, "", d.ID, e)
-	// Keep the secret. A surviving process needs it to learn that it was superseded. It grants no
-	// other access.
-	e.Secret = secret
-	own := t.editDriver(d.Number)
-	own.Finished = append(own.Finished, e)
-	if n := len(own.Finished) - model.MaxDriverAttempts; n > 0 {
-		addEvicted(&own.EvictedCoreMs, &own.EvictedMemoryMiBMs, own.Finished[:n])
-		own.Finished = slices.Delete(own.Finished, 0, n)
+	d.Finished = append(d.Finished, e)
+	if n := len(d.Finished) - model.MaxDriverAttempts; n > 0 {
+		addEvicted(&d.EvictedCoreMs, &d.EvictedMemoryMiBMs, d.Finished[:n])
+		d.Finished = slices.Delete(d.Finished, 0, n)
 	}
-	t.handleDriverExit(own, e, before, known)
+	t.handleDriverExit(d, e, before, known)
 }
 
 // handleDriverExit decides whether the driver terminates or is relaunched after an attempt exits.

@@ -17,10 +17,12 @@ func TestInvariants_DetectViolations(t *testing.T) {
 	worker := func(id model.WorkerID, change func(*model.Worker)) func(*tx) {
 		return func(t *tx) { change(t.editWorker(id)) }
 	}
+	editExecutor := func(t *tx, id model.ExecutorID) *model.Executor {
+		return t.editProcess(&model.Executor{App: sampleApp, ID: id})
+	}
 	executor := func(change func(*model.Executor)) func(*tx) {
 		return func(t *tx) {
-			a, _ := t.findApp(sampleApp)
-			change(t.editExecutor(a, 0))
+			change(editExecutor(t, 0))
 		}
 	}
 	for _, tc := range []struct {
@@ -39,7 +41,7 @@ func TestInvariants_DetectViolations(t *testing.T) {
 		{"a singleton is replaced before it stops", func(t *tx) {
 			a, _ := t.findApp(sampleApp)
 			t.editApp(a.Number).Spec.Disconnect = model.DisconnectSingleton
-			t.moveExecutor(a, 0, model.ExecutorDecommissioning, "")
+			t.moveProcess(editExecutor(t, 0), model.ExecutorDecommissioning, "")
 		}, "is a singleton"},
 		{"an application miscounts its cores", app(func(a *model.App) { a.CoresGranted-- }), "counts live"},
 		{"an ended application has live executors", app(func(a *model.App) { a.State = model.AppKilled }), "with live executors"},
@@ -54,9 +56,8 @@ func TestInvariants_DetectViolations(t *testing.T) {
 		{"future incarnation", executor(func(e *model.Executor) { e.Incarnation = 9 }), "incarnation 9 is ahead"},
 		{"an executor moved to another worker", executor(func(e *model.Executor) { e.Worker = "w2" }), "missing from the index"},
 		{"an address is held twice", func(t *tx) {
-			a, _ := t.findApp(sampleApp)
-			t.editExecutor(a, 0).Resources = model.Resources{"gpu": {"0"}}
-			t.editExecutor(a, 2).Resources = model.Resources{"gpu": {"0"}}
+			editExecutor(t, 0).Resources = model.Resources{"gpu": {"0"}}
+			editExecutor(t, 2).Resources = model.Resources{"gpu": {"0"}}
 		}, "held twice"},
 		{"missing cached result", func(t *tx) { t.requests.remove([]byte("register-1")) }, "in the eviction order but not cached"},
 		{"request with future index", func(t *tx) { t.cacheResult("r9", Result{}); t.index = 2 }, "applied at index"},

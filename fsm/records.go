@@ -176,87 +176,23 @@ func holds(o model.Offer, u model.Usage) bool {
 	return true
 }
 
-// findExecutor finds an unfinished executor.
-func (t *tx) findExecutor(ref model.ExecutorRef) (*model.Executor, *model.App, bool) {
-	a, ok := t.findApp(ref.App)
-	if !ok || ref.Executor < 0 || ref.Executor >= a.NextExecutor {
-		return nil, a, false
+// executorMoved updates a's counts after its writable executor e has left the state before.
+func (t *tx) executorMoved(a *model.App, e *model.Executor, before model.ExecutorState) {
+	if live := e.State.Live(); live != before.Live() {
+		by := -1
+		if live {
+			by = 1
+		}
+		a = t.editApp(a.Number)
+		t.countLive(a, e.Profile, by)
+		a.Stopping -= by
 	}
-	e, ok := t.executors.get(executorKey(a.Number, ref.Executor))
-	return e, a, ok
-}
-
-// editExecutor returns a writable record of a non-terminal executor, which must exist.
-func (t *tx) editExecutor(a *model.App, id model.ExecutorID) *model.Executor {
-	e, first := t.executors.edit(executorKey(a.Number, id))
-	if first {
-		t.changed(Change{Kind: ChangeExecutor, App: a.ID, Executor: id, Worker: e.Worker})
-	}
-	e.ChangeIndex = t.index
-	return e
-}
-
-// addExecutor inserts a placed executor; a must be editable.
-func (t *tx) addExecutor(a *model.App, e *model.Executor) {
-	key := executorKey(a.Number, e.ID)
-	t.executors.insert(key, e)
-	t.byWorker.put(byWorkerKey(e.Worker, key), struct{}{})
-	charge(t.editUsage(e.Worker), e)
-	a.Live[e.Profile]++
-	a.CoresGranted += e.Cores
-	t.hold(a, e.Cores)
-	t.changed(Change{Kind: ChangeExecutor, App: a.ID, Executor: e.ID, Worker: e.Worker})
-}
-
-// moveExecutor moves an executor between non-terminal states.
-func (t *tx) moveExecutor(a *model.App, id model.ExecutorID, state model.ExecutorState, reason string) *model.Executor {
-	e := t.editExecutor(a, id)
-	wasLive := e.State.Live()
-	t.enter(e, state, reason)
-	switch {
-	case wasLive && !state.Live():
-		app := t.editApp(a.Number)
-		t.countLive(app, e.Profile, -1)
-		app.Stopping++
-	case !wasLive && state.Live():
-		app := t.editApp(a.Number)
-		t.countLive(app, e.Profile, 1)
-		app.Stopping--
-	}
-	switch state { //nolint:exhaustive // other states do not affect Leaving
+	switch e.State { //nolint:exhaustive // other states do not affect Leaving
 	case model.ExecutorDecommissioning:
 		t.leave(e)
 	case model.ExecutorRunning:
 		t.stay(e)
 	}
-	return e
-}
-
-// enter sets a non-terminal state and its timestamps.
-func (t *tx) enter(e *model.Executor, state model.ExecutorState, reason string) {
-	e.State, e.StateTick = state, t.tick
-	if reason != "" || state == model.ExecutorRunning { // RUNNING clears the launch's progress
-		e.Reason = model.TrimReason(reason)
-	}
-	if (state == model.ExecutorLaunching || state == model.ExecutorRunning) && e.LaunchTick == 0 {
-		e.LaunchTick = t.tick
-	}
-	if state == model.ExecutorRunning && e.RunningTick == 0 {
-		e.RunningTick = t.tick
-	}
-}
-
-// finish records a process's exit.
-func (t *tx) finish(e *model.Executor, how exitStatus) {
-	e.State, e.Cause, e.ExitCode, e.Signal = how.state, how.cause, how.exitCode, how.signal
-	if how.pid > 0 {
-		e.PID = how.pid // the exit may be the first report
-	}
-	if how.reason != "" {
-		e.Reason = model.TrimReason(how.reason)
-	}
-	e.Secret = "" // revoke the credential
-	e.StateTick, e.EndedWall = t.tick, t.wall
 }
 
 func (t *tx) countLive(a *model.App, profile, by int) {
@@ -266,22 +202,9 @@ func (t *tx) countLive(a *model.App, profile, by int) {
 	}
 }
 
-// exitStatus describes how a process terminated.
-type exitStatus struct {
-	state    model.ExecutorState
-	cause    model.Cause
-	exitCode int
-	signal   int
-	pid      int // 0 if unknown
-	reason   string
-}
-
-// endExecutor terminates an executor. It releases the resources, moves the record to the
-// application's history and applies the failure policy.
-func (t *tx) endExecutor(a *model.App, id model.ExecutorID, how exitStatus) {
-	e := t.editExecutor(a, id)
-	app := t.editApp(a.Number)
-	before := e.State
+// executorEnded moves e to the history of its writable application and applies the failure policy.
+// before is e's last non-terminal state.
+func (t *tx) executorEnded(app *model.App, e *model.Executor, before model.ExecutorState) {
 	if before.Live() {
 		t.countLive(app, e.Profile, -1)
 	} else {
@@ -293,12 +216,7 @@ func (t *tx) endExecutor(a *model.App, id model.ExecutorID, how exitStatus) {
 	} else {
 		t.hold(app, -e.Cores)
 	}
-	t.release(e)
-	key := executorKey(app.Number, id)
-	t.executors.remove(key)
-	t.byWorker.remove(byWorkerKey(e.Worker, key))
-
-	t.finish(e, how)
+	e.Secret = "" // revoke the credential
 	t.processTerminated(TerminatedExecutor, app.ID, app.Spec.Driver, e)
 	app.Finished = append(app.Finished, e)
 	t.hash.add(t.hasher.finished(e))
@@ -368,9 +286,7 @@ func (t *tx) endApp(a *model.App, state model.AppState, exitCode int, reason str
 		t.spark.remove(sparkKey(app.Principal, app.Spec.Spark))
 	}
 	for _, e := range t.executors.collect(numKey(app.Number)) {
-		if e.State.CanBecome(model.ExecutorKilling) {
-			t.moveExecutor(app, e.ID, model.ExecutorKilling, "application terminated")
-		}
+		t.killProcess(e.Ref(), "application terminated")
 	}
 	t.trimFinished(app, model.MaxFinishedExecutorsEnded)
 	t.recordApp(app)

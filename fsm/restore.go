@@ -271,40 +271,25 @@ func (b *builder) addDriver(d *model.Driver) error {
 	return nil
 }
 
-// addAttempt adds a non-terminal attempt. Its driver must precede it in the snapshot.
-func (b *builder) addAttempt(e *model.Executor) error {
-	d, ok := b.t.findDriver(model.DriverID(e.App))
-	if !ok || e.ID < 1 || e.State.Terminal() {
-		return fmt.Errorf("attempt %s: terminal, or not preceded by its driver", e.Ref())
-	}
-	if _, twice := b.t.executors.get(attemptKey(d.Number, e.ID)); twice {
-		return fmt.Errorf("attempt %s %w", e.Ref(), errTwice)
-	}
-	b.t.addAttempt(d, e)
-	return nil
-}
-
+// addExecutor adds an executor or an unfinished attempt. Its owner must precede it in the snapshot.
 func (b *builder) addExecutor(e *model.Executor) error {
-	if model.IsDriver(e.App) {
-		return b.addAttempt(e)
-	}
-	a, ok := b.t.findApp(e.App)
-	if !ok || e.ID < 0 {
-		return fmt.Errorf("executor %s: not preceded by its application", e.Ref())
-	}
-	if e.State.Terminal() {
+	a, ofApp := b.t.findApp(e.App)
+	_, ofDriver := b.t.findDriver(model.DriverID(e.App))
+	switch {
+	case !ofApp && !ofDriver || e.ID < 0:
+		return fmt.Errorf("executor %s: not preceded by its application or driver", e.Ref())
+	case ofDriver && (e.ID < 1 || e.State.Terminal()):
+		return fmt.Errorf("attempt %s: terminal, or not numbered from 1", e.Ref())
+	case e.State.Terminal():
 		own, _ := b.t.apps.edit(numKey(a.Number))
 		own.Finished = append(own.Finished, e)
 		b.t.hash.add(b.t.hasher.finished(e))
 		return nil
 	}
-	key := executorKey(a.Number, e.ID)
-	if _, twice := b.t.executors.get(key); twice {
+	if _, twice := b.t.findProcess(e.Ref()); twice {
 		return fmt.Errorf("executor %s %w", e.Ref(), errTwice)
 	}
-	b.t.executors.insert(key, e)
-	b.t.byWorker.put(byWorkerKey(e.Worker, key), struct{}{})
-	charge(b.t.editUsage(e.Worker), e)
+	b.t.insertProcess(e)
 	return nil
 }
 

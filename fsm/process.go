@@ -1,0 +1,218 @@
+package fsm
+
+import "github.com/hearthd/hearth/model"
+
+// This file implements the lifecycle of a process: an executor or a driver attempt. Both are Executor
+// records in one table, so workers, sessions and deadlines treat them alike. Only the accounting of
+// their owner, and its reaction to an exit, differ.
+
+// attemptBit separates attempt keys from executor keys.
+const attemptBit = 1 << 63
+
+// processKey returns the key of a process in the executor table. No record has the key of a
+// malformed ID, because numbers start at 1.
+func processKey(ref model.ExecutorRef) []byte {
+	owner, _ := ref.App.Number()
+	if model.IsDriver(ref.App) {
+		owner |= attemptBit
+	}
+	return executorKey(owner, ref.Executor)
+}
+
+// refOf builds a reference from the fields of a command.
+func refOf(owner string, id int32) model.ExecutorRef {
+	return model.ExecutorRef{App: model.AppID(owner), Executor: model.ExecutorID(id)}
+}
+
+// findProcess finds an unfinished process.
+func (t *tx) findProcess(ref model.ExecutorRef) (*model.Executor, bool) {
+	e, ok := t.executors.get(processKey(ref))
+	return e, ok && e.Ref() == ref
+}
+
+// policyOf returns the policy of e's owner.
+func (t *tx) policyOf(e *model.Executor) model.Policy {
+	if a, ok := t.findApp(e.App); ok {
+		return a.Spec.Policy()
+	}
+	d, _ := t.findDriver(model.DriverID(e.App)) // an owner outlives its unfinished processes
+	return d.Spec.Policy()
+}
+
+// editProcess returns the writable record of an unfinished process. e may be an older version of it.
+func (t *tx) editProcess(e *model.Executor) *model.Executor {
+	e, first := t.executors.edit(processKey(e.Ref()))
+	if first {
+		t.changed(Change{Kind: ChangeExecutor, App: e.App, Executor: e.ID, Worker: e.Worker})
+	}
+	e.ChangeIndex = t.index
+	return e
+}
+
+// insertProcess stores an unfinished process and charges it to its worker.
+func (t *tx) insertProcess(e *model.Executor) {
+	key := processKey(e.Ref())
+	t.executors.insert(key, e)
+	t.byWorker.put(byWorkerKey(e.Worker, key), struct{}{})
+	charge(t.editUsage(e.Worker), e)
+}
+
+// placeProcess completes e as a PLACED process on w and stores it.
+func (t *tx) placeProcess(e *model.Executor, w *model.Worker) {
+	e.Worker, e.Incarnation, e.State, e.ExitCode = w.ID, w.Incarnation, model.ExecutorPlaced, -1
+	e.PlacedTick, e.StateTick, e.PlacedWall, e.ChangeIndex = t.tick, t.tick, t.wall, t.index
+	t.insertProcess(e)
+	t.changed(Change{Kind: ChangeExecutor, App: e.App, Executor: e.ID, Worker: e.Worker})
+}
+
+// moveProcess moves a process between non-terminal states and returns its writable record.
+func (t *tx) moveProcess(e *model.Executor, state model.ExecutorState, reason string) *model.Executor {
+	e = t.editProcess(e)
+	before := e.State
+	e.State, e.StateTick = state, t.tick
+	if reason != "" || state == model.ExecutorRunning { // RUNNING clears the launch's progress
+		e.Reason = model.TrimReason(reason)
+	}
+	if (state == model.ExecutorLaunching || state == model.ExecutorRunning) && e.LaunchTick == 0 {
+		e.LaunchTick = t.tick
+	}
+	if state == model.ExecutorRunning && e.RunningTick == 0 {
+		e.RunningTick = t.tick
+	}
+	if a, ok := t.findApp(e.App); ok {
+		t.executorMoved(a, e, before)
+	}
+	return e
+}
+
+// killProcess moves a process to KILLING and returns its writable record. It does nothing and returns
+// false if the process has terminated or is already being killed.
+func (t *tx) killProcess(ref model.ExecutorRef, reason string) (*model.Executor, bool) {
+	e, ok := t.findProcess(ref)
+	if !ok || !e.State.CanBecome(model.ExecutorKilling) {
+		return nil, false
+	}
+	return t.moveProcess(e, model.ExecutorKilling, reason), true
+}
+
+// exitStatus describes how a process terminated.
+type exitStatus struct {
+	state    model.ExecutorState
+	cause    model.Cause
+	exitCode int
+	signal   int
+	pid      int // 0 if unknown
+	reason   string
+	known    evidence
+}
+
+// evidence is what the cluster knows about a process that it terminates.
+type evidence int
+
+const (
+	mayStillRun evidence = iota
+	// processGone means that no process is left. One may have run even if the record is PLACED,
+	// because its report may not have been committed.
+	processGone
+	// neverStartedIfPlaced is like processGone, but the worker vouches for a PLACED record.
+	neverStartedIfPlaced
+)
+
+// endProcess terminates a process, releases its resources and hands its record to its owner.
+func (t *tx) endProcess(e *model.Executor, how exitStatus) {
+	e = t.editProcess(e)
+	before, key := e.State, processKey(e.Ref())
+	t.release(e)
+	t.executors.remove(key)
+	t.byWorker.remove(byWorkerKey(e.Worker, key))
+
+	e.State, e.Cause, e.ExitCode, e.Signal = how.state, how.cause, how.exitCode, how.signal
+	e.StateTick, e.EndedWall = t.tick, t.wall
+	if how.pid > 0 {
+		e.PID = how.pid // the exit may be the first report
+	}
+	if how.reason != "" {
+		e.Reason = model.TrimReason(how.reason)
+	}
+	if a, ok := t.findApp(e.App); ok {
+		t.executorEnded(t.editApp(a.Number), e, before)
+	} else if d, ok := t.findDriver(model.DriverID(e.App)); ok {
+		t.attemptEnded(t.editDriver(d.Number), e, before, how.known)
+	}
+}
+
+// loseProcess marks a process LOST without counting a failure.
+func (t *tx) loseProcess(e *model.Executor, reason string, known evidence) {
+	t.endProcess(e, exitStatus{state: model.ExecutorLost, cause: model.CauseInfra, exitCode: -1, reason: reason, known: known})
+}
+
+// applyReport applies a worker's report. Reports from another worker or incarnation, and illegal
+// transitions, are ignored.
+func (t *tx) applyReport(worker model.WorkerID, incarnation uint64, rep model.ExecutorReport) {
+	e, ok := t.findProcess(rep.Ref)
+	if !ok || e.Worker != worker || e.Incarnation != incarnation {
+		return
+	}
+	state := rep.State
+	if state.Terminal() {
+		t.endProcess(e, classifyExit(e, rep))
+		return
+	}
+	if state == model.ExecutorRunning && t.policyOf(e).Ready == model.ReadyOnRegistration {
+		state = model.ExecutorLaunching
+	}
+	if state != model.ExecutorLaunching && state != model.ExecutorRunning && state != model.ExecutorStuck {
+		return
+	}
+	if rep.PID > 0 && e.PID != rep.PID {
+		t.editProcess(e).PID = rep.PID
+	}
+	// Progress of a download restarts the launch timeout.
+	progress := rep.State == model.ExecutorLaunching && e.State == rep.State && rep.Reason != "" && rep.Reason != e.Reason &&
+		t.tick-e.PlacedTick <= model.MaxFetchMs
+	if progress || e.State.CanBecome(state) {
+		t.moveProcess(e, state, rep.Reason)
+	}
+}
+
+// maxSignal is the highest valid signal number.
+const maxSignal = 127
+
+// classifyExit derives the final state and cause from a report. A failure of an executor that was
+// already being stopped is attributed to the kill.
+func classifyExit(e *model.Executor, rep model.ExecutorReport) exitStatus {
+	end := exitStatus{state: rep.State, exitCode: max(rep.ExitCode, -1), pid: rep.PID, reason: rep.Reason, known: processGone}
+	if rep.NeverStarted {
+		end.known = neverStartedIfPlaced
+	}
+	if rep.Signal > 0 && rep.Signal <= maxSignal {
+		end.signal = rep.Signal
+	}
+	switch rep.State {
+	case model.ExecutorExited:
+		end.cause = model.CauseClean
+		if rep.ExitCode != 0 || rep.Signal != 0 {
+			end.state, end.cause = model.ExecutorFailed, model.CauseApp
+		}
+	case model.ExecutorFailed:
+		end.cause = model.CauseApp
+		if rep.Cause == model.CauseStart || rep.Cause == model.CauseInfra || rep.Cause == model.CauseKill {
+			end.cause = rep.Cause
+		}
+	case model.ExecutorKilled:
+		end.cause = model.CauseKill
+	default:
+		end.state, end.cause = model.ExecutorLost, model.CauseInfra
+	}
+	if !e.State.Live() && end.cause != model.CauseClean && end.cause != model.CauseInfra {
+		end.cause = model.CauseKill
+		if e.Cause != model.CauseNone {
+			// The kill was for a missed launch deadline, so keep that cause.
+			end.state, end.cause, end.reason = model.ExecutorFailed, e.Cause, e.Reason
+		}
+		if e.Cause == model.CauseInfra {
+			end.state = model.ExecutorLost
+		}
+	}
+	return end
+}
