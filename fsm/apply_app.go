@@ -111,7 +111,7 @@ func (t *tx) killApp(c *replogv1.Command, p *replogv1.KillApp) Result {
 	return Result{App: a.ID}
 }
 
-// noteApp sets or clears the quarantine reason of an active application.
+// noteApp quarantines an active application, or releases it if the reason is empty.
 func (t *tx) noteApp(c *replogv1.Command, p *replogv1.NoteApp) Result {
 	a, ok := t.findApp(model.AppID(p.GetApp()))
 	switch {
@@ -119,10 +119,15 @@ func (t *tx) noteApp(c *replogv1.Command, p *replogv1.NoteApp) Result {
 		return reject(model.RejectUnknownApp, "application %q not found", p.GetApp())
 	case a.State.Terminal():
 		return reject(model.RejectAppEnded, "application %s is already %s: %s", a.ID, a.State, a.Reason)
-	case a.Reason == model.TrimReason(p.GetReason()):
+	}
+	quarantined := p.GetReason() != ""
+	if quarantined == a.Quarantined {
+		own, _ := t.apps.edit(numKey(a.Number))
+		own.Reason = model.TrimReason(p.GetReason())
 		return Result{App: a.ID, Repeated: true}
 	}
-	t.editApp(a.Number).Reason = model.TrimReason(p.GetReason())
+	own := t.editApp(a.Number)
+	own.Quarantined, own.Reason = quarantined, model.TrimReason(p.GetReason())
 	t.auditLine(c, "note app", string(a.ID))
 	return Result{App: a.ID}
 }

@@ -167,6 +167,7 @@ func samples() map[string]*replogv1.Command {
 	l.GetLeaveWorker().Reason = "it was stopped"
 	rep := ended(sampleApp, 1, model.ExecutorFailed, model.CauseApp, 3, 0)
 	rep.Pid, rep.Signal, rep.Reason = 41, 9, "out of memory"
+	rep.ReasonCode, rep.Progress = string(model.ReasonSupervisorCrashed), 2
 	dead := mark("w1", 1, 2, model.WorkerDead)
 	m := dead.GetMarkWorker()
 	m.RestartWindowMs, m.ProcessGone, m.Heartbeat, m.LastContactTick = 60_000, true, 17, 90_000

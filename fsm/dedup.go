@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"google.golang.org/protobuf/proto"
@@ -91,21 +90,17 @@ func (t *tx) indexByRequest(r *cachedResult) {
 	}
 }
 
-// encodeResult encodes the response to a repeated request. To stay within
-// MaxCachedResultBytes it drops the text first, then the placement results.
+// encodeResult encodes the response to a repeated request, without its messages. It drops the
+// placement results if they exceed MaxCachedResultBytes.
 func encodeResult(res Result) []byte {
-	p := &replogv1.Result{Text: codec.ValidUTF8(res.Text), Index: res.Index, App: string(res.App), Token: res.Token.Reveal(), Driver: string(res.Driver)}
+	p := &replogv1.Result{Index: res.Index, App: string(res.App), Token: res.Token.Reveal(), Driver: string(res.Driver)}
 	for _, v := range res.Placements {
-		p.Placements = append(p.Placements, &replogv1.PlacementResult{Rejection: string(v.Rejection), Text: codec.ValidUTF8(v.Text), Executor: int32(v.Executor)})
-	}
-	if proto.Size(p) > model.MaxCachedResultBytes {
-		p.Text = ""
+		p.Placements = append(p.Placements, &replogv1.PlacementResult{Rejection: string(v.Rejection), Executor: int32(v.Executor)})
 	}
 	if proto.Size(p) > model.MaxCachedResultBytes {
 		p.Placements = nil
 	}
-	// Marshal fails only on invalid UTF-8. Free text is sanitized above, and
-	// the other strings are generated or come from a decoded command.
+	// Marshal fails only on invalid UTF-8, and the strings are generated or come from a decoded command.
 	out, _ := proto.MarshalOptions{Deterministic: true}.Marshal(p)
 	return out
 }
@@ -117,10 +112,13 @@ func (r *cachedResult) decode() Result {
 		// Unreachable, since Restore validates results. The index is still known.
 		return Result{Index: r.index, Repeated: true}
 	}
-	res := Result{Text: p.GetText(), Index: p.GetIndex(), App: model.AppID(p.GetApp()), Token: model.Secret(p.GetToken()), Driver: model.DriverID(p.GetDriver()), Repeated: true}
+	res := Result{
+		Index: p.GetIndex(), App: model.AppID(p.GetApp()), Token: model.Secret(p.GetToken()),
+		Driver: model.DriverID(p.GetDriver()), Repeated: true,
+	}
 	for _, v := range p.GetPlacements() {
 		res.Placements = append(res.Placements, PlacementResult{
-			Rejection: model.Rejection(v.GetRejection()), Text: v.GetText(), Executor: model.ExecutorID(v.GetExecutor()),
+			Rejection: model.Rejection(v.GetRejection()), Executor: model.ExecutorID(v.GetExecutor()),
 		})
 	}
 	return res

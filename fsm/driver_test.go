@@ -615,30 +615,30 @@ func TestDriver_FetchProgressExtendsTimeout(t *testing.T) {
 	t.Parallel()
 	w, id := withDriver()(t, false)
 	w.offerDriver(id, "w1")
-	fetching := func(text string) *model.Executor {
+	fetching := func(bytes uint64) *model.Executor {
 		t.Helper()
 		r := stateReport(id.Owner(), 1, model.ExecutorLaunching)
-		r.Reason = text
+		r.Progress, r.Reason = bytes, fmt.Sprint(bytes, " bytes are here")
 		w.report1("w1", r)
 		e, _ := w.v().AttemptAt(id.Ref(1))
 		return e
 	}
 	w.report1("w1", stateReport(id.Owner(), 1, model.ExecutorLaunching))
 	w.after(45_000)
-	if e := fetching("10 bytes are here"); e.StateTick != w.tick || e.Reason != "10 bytes are here" {
+	if e := fetching(10); e.StateTick != w.tick || e.Reason != "10 bytes are here" {
 		t.Errorf("progress at %d: since %d (%q)", w.tick, e.StateTick, e.Reason)
 	}
 	since := w.tick
 	w.after(45_000)
-	if e := fetching("10 bytes are here"); e.StateTick != since {
+	if e := fetching(10); e.StateTick != since {
 		t.Errorf("no progress at %d: since %d, want %d", w.tick, e.StateTick, since)
 	}
-	if e := fetching("20 bytes are here"); e.StateTick != w.tick {
+	if e := fetching(20); e.StateTick != w.tick {
 		t.Errorf("progress at %d: since %d", w.tick, e.StateTick)
 	}
 	since = w.tick
 	w.after(model.MaxFetchMs)
-	if e := fetching("30 bytes are here"); e.StateTick != since {
+	if e := fetching(30); e.StateTick != since {
 		t.Errorf("timeout restarted at %d, after MaxFetchMs", e.StateTick)
 	}
 	w.report1("w1", stateReport(id.Owner(), 1, model.ExecutorRunning))

@@ -34,7 +34,7 @@ func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorSt
 		}
 	case model.CauseInfra:
 		// A service that kills the supervisor must not be restarted without a delay or a limit.
-		if e.LostInCrash() && policy.Failure.CountsCrashes {
+		if e.ReasonCode == model.ReasonSupervisorCrashed && policy.Failure.CountsCrashes {
 			t.countFailure(a, e)
 		}
 	case model.CauseNone, model.CauseKill:

@@ -16,7 +16,8 @@ import (
 // independent of order and can be updated per record.
 //
 // It covers the cluster identity, settings, feature level, counters and all tables, including
-// terminated executors. It excludes derived data and the last applied index and tick.
+// terminated executors. It excludes derived data and the last applied index and tick. It also excludes
+// messages for people, so that masters that word them differently still agree.
 type Hash struct{ hi, lo uint64 }
 
 func (h *Hash) add(o Hash) {
@@ -85,7 +86,14 @@ func (h *hasher) master(m *model.Master) Hash { return h.sum(tagMaster, codec.Ma
 
 // worker excludes the offer, which is hashed separately. The record changes with every report but
 // the offer rarely does.
-func (h *hasher) worker(w *model.Worker) Hash { return h.sum(tagWorker, codec.WorkerStatusToProto(w)) }
+func (h *hasher) worker(w *model.Worker) Hash {
+	p := codec.WorkerStatusToProto(w)
+	p.StateReason = ""
+	if p.GetDrain() != nil {
+		p.Drain.Reason = ""
+	}
+	return h.sum(tagWorker, p)
+}
 
 func (h *hasher) offer(w *model.Worker) Hash {
 	return h.sum(tagOffer, &replogv1.Worker{Id: string(w.ID), Offer: codec.OfferToProto(w.Offer)})
@@ -93,29 +101,53 @@ func (h *hasher) offer(w *model.Worker) Hash {
 
 // app excludes the spec and the terminated executors, which are large and immutable and are hashed
 // separately.
-func (h *hasher) app(a *model.App) Hash { return h.sum(tagApp, codec.AppStatusToProto(a)) }
+func (h *hasher) app(a *model.App) Hash {
+	p := codec.AppStatusToProto(a)
+	p.Reason = ""
+	if p.GetJob() != nil {
+		p.Job.FirstFailure = ""
+	}
+	return h.sum(tagApp, p)
+}
 
 func (h *hasher) spec(a *model.App) Hash {
 	return h.sum(tagSpec, &replogv1.App{Id: string(a.ID), Spec: codec.SpecToProto(a.Spec)})
 }
 
-func (h *hasher) executor(e *model.Executor) Hash {
-	return h.sum(tagExecutor, codec.ExecutorToProto(e))
-}
+func (h *hasher) executor(e *model.Executor) Hash { return h.process(tagExecutor, e) }
 
-func (h *hasher) finished(e *model.Executor) Hash {
-	return h.sum(tagFinished, codec.ExecutorToProto(e))
+func (h *hasher) finished(e *model.Executor) Hash { return h.process(tagFinished, e) }
+
+func (h *hasher) process(tag tableTag, e *model.Executor) Hash {
+	p := codec.ExecutorToProto(e)
+	p.Reason = ""
+	return h.sum(tag, p)
 }
 
 func (h *hasher) request(r *cachedResult) Hash { return h.sum(tagRequest, requestToProto(r)) }
 
-func (h *hasher) auditLine(l *model.AuditLine) Hash { return h.sum(tagAudit, codec.AuditToProto(l)) }
+func (h *hasher) auditLine(l *model.AuditLine) Hash {
+	p := codec.AuditToProto(l)
+	p.Action, p.Reason = "", ""
+	return h.sum(tagAudit, p)
+}
 
 func (h *hasher) token(t *model.Token) Hash { return h.sum(tagToken, codec.TokenToProto(t)) }
 
-func (h *hasher) driver(d *model.Driver) Hash { return h.sum(tagDriver, codec.DriverToProto(d)) }
+func (h *hasher) driver(d *model.Driver) Hash {
+	p := codec.DriverToProto(d)
+	p.Reason = ""
+	for _, e := range p.GetFinished() {
+		e.Reason = ""
+	}
+	return h.sum(tagDriver, p)
+}
 
-func (h *hasher) job(j *model.JobRecord) Hash { return h.sum(tagJob, codec.JobRecordToProto(j)) }
+func (h *hasher) job(j *model.JobRecord) Hash {
+	p := codec.JobRecordToProto(j)
+	p.Reason = "" // Last has none
+	return h.sum(tagJob, p)
+}
 
 func (h *hasher) meta(m *meta) Hash {
 	return h.sum(tagMeta, &replogv1.SnapshotHeader{

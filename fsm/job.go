@@ -60,7 +60,7 @@ func (t *tx) handleJobExit(a *model.App, e *model.Executor) {
 // index may be their cause.
 func requeue(a *model.App, e *model.Executor) {
 	x := *e.Job
-	if e.LostInCrash() {
+	if e.ReasonCode == model.ReasonSupervisorCrashed {
 		x.Crashes++
 	}
 	if x.Crashes >= model.MaxCrashes {

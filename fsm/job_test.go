@@ -173,13 +173,13 @@ func TestJob_SupervisorCrashesAreBounded(t *testing.T) {
 	j := newJob(t, 1, jobSpec(1, 0))
 	crash := func(app model.AppID, id int) {
 		r := ended(app, id, model.ExecutorLost, model.CauseInfra, -1, 0)
-		r.Reason = model.ReasonSupervisorCrashed
+		r.ReasonCode, r.Reason = string(model.ReasonSupervisorCrashed), "the supervisor crashed"
 		j.report1("w1", r)
 	}
 	for range model.MaxCrashes {
 		crash(j.id, j.start("w1", 0))
 	}
-	j.wantEnd(model.AppFailed, 1, model.ReasonSupervisorCrashed)
+	j.wantEnd(model.AppFailed, 1, "the supervisor crashed")
 
 	service := j.must(regApp(serviceSpec(1))).App
 	crash(service, j.placed(service, "w1", 1))

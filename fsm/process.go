@@ -103,6 +103,7 @@ type exitStatus struct {
 	signal   int
 	pid      int // 0 if unknown
 	reason   string
+	code     model.ReasonCode
 	known    evidence
 }
 
@@ -127,7 +128,7 @@ func (t *tx) endProcess(e *model.Executor, how exitStatus) {
 	t.byWorker.remove(byWorkerKey(e.Worker, key))
 
 	e.State, e.Cause, e.ExitCode, e.Signal = how.state, how.cause, how.exitCode, how.signal
-	e.StateTick, e.EndedWall = t.tick, t.wall
+	e.ReasonCode, e.StateTick, e.EndedWall = how.code, t.tick, t.wall
 	if how.pid > 0 {
 		e.PID = how.pid // the exit may be the first report
 	}
@@ -167,11 +168,11 @@ func (t *tx) applyReport(worker model.WorkerID, incarnation uint64, rep model.Ex
 	if rep.PID > 0 && e.PID != rep.PID {
 		t.editProcess(e).PID = rep.PID
 	}
-	// Progress of a download restarts the launch timeout.
-	progress := rep.State == model.ExecutorLaunching && e.State == rep.State && rep.Reason != "" && rep.Reason != e.Reason &&
+	// Progress, such as that of a download, restarts the launch timeout.
+	progress := rep.State == model.ExecutorLaunching && e.State == rep.State && rep.Progress != 0 && rep.Progress != e.Progress &&
 		t.tick-e.PlacedTick <= model.MaxFetchMs
 	if progress || e.State.CanBecome(state) {
-		t.moveProcess(e, state, rep.Reason)
+		t.moveProcess(e, state, rep.Reason).Progress = rep.Progress
 	}
 }
 
@@ -213,6 +214,10 @@ func classifyExit(e *model.Executor, rep model.ExecutorReport) exitStatus {
 		if e.Cause == model.CauseInfra {
 			end.state = model.ExecutorLost
 		}
+		return end
+	}
+	if rep.ReasonCode.Cause() == end.cause {
+		end.code = rep.ReasonCode
 	}
 	return end
 }

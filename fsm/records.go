@@ -277,7 +277,7 @@ func (t *tx) addApp(a *model.App) {
 func (t *tx) endApp(a *model.App, state model.AppState, exitCode int, reason string) {
 	app := t.editApp(a.Number)
 	app.State, app.ExitCode, app.Reason = state, exitCode, model.TrimReason(reason)
-	app.EndedWall, app.EndedTick = t.wall, t.tick
+	app.Quarantined, app.EndedWall, app.EndedTick = false, t.wall, t.tick
 	t.appTerminated(app)
 	app.Excluded, app.BackoffUntil, app.Backoff = nil, 0, 0
 	t.ended.put(endedKey(app), app.Number)

@@ -214,7 +214,9 @@ type App struct {
 	Spec      AppSpec
 	State     AppState
 	Reason    string // human-readable reason for termination or quarantine
-	ExitCode  int    // overall exit code, returned by submit --wait
+	// Quarantined is set while the leader skips the application because handling it panicked.
+	Quarantined bool
+	ExitCode    int // overall exit code, returned by submit --wait
 
 	Profiles map[int]Profile
 	Targets  map[int]int
@@ -281,10 +283,12 @@ type Executor struct {
 	Resources   Resources
 	State       ExecutorState
 	Reason      string
+	ReasonCode  ReasonCode
 	Cause       Cause // set on exit, or earlier if the executor is killed for failing to start
 	ExitCode    int   // of the process; -1 while unknown
 	Signal      int   // terminating signal, or 0
 	PID         int
+	Progress    uint64 // see ExecutorReport.Progress
 	// Secret authenticates the executor to its driver.
 	Secret Secret
 	// Leaving is set when a drain displaces the executor. It no longer counts against core limits,
@@ -305,23 +309,10 @@ type Executor struct {
 // Ref returns the executor's cluster-wide ID.
 func (e *Executor) Ref() ExecutorRef { return ExecutorRef{App: e.App, Executor: e.ID} }
 
-// DriverDialFailure precedes the driver's address in the reason of an executor whose worker could not
-// connect to it. The driver and `hearth why` search for it.
-const DriverDialFailure = "cannot connect to driver at "
-
-// ReasonSupervisorCrashed is the reason of an executor that was lost because the worker's supervisor
-// died. Any executor of the worker may have killed it.
-const ReasonSupervisorCrashed = "the worker's supervisor crashed or was killed"
-
-// LostInCrash reports whether the executor was lost with ReasonSupervisorCrashed.
-func (e *Executor) LostInCrash() bool {
-	return e.Cause == CauseInfra && e.Reason == ReasonSupervisorCrashed
-}
-
 // Failure returns a human-readable description of how the executor failed.
 func (e *Executor) Failure() string {
 	switch {
-	case e.LostInCrash():
+	case e.ReasonCode == ReasonSupervisorCrashed:
 		return e.Reason
 	case e.Cause == CauseStart:
 		return describeExit("process", "could not be started", e.Reason)

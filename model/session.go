@@ -32,13 +32,16 @@ type WorkerHello struct {
 // ExecutorReport is a worker's status update for one executor. It is resent until acknowledged;
 // duplicate and stale reports are ignored.
 type ExecutorReport struct {
-	Ref      ExecutorRef
-	State    ExecutorState // LAUNCHING, RUNNING, STUCK, EXITED, FAILED, KILLED, LOST
-	Cause    Cause
-	ExitCode int // -1 unknown
-	Signal   int
-	PID      int
-	Reason   string
+	Ref        ExecutorRef
+	State      ExecutorState // LAUNCHING, RUNNING, STUCK, EXITED, FAILED, KILLED, LOST
+	Cause      Cause
+	ExitCode   int // -1 unknown
+	Signal     int
+	PID        int
+	Reason     string
+	ReasonCode ReasonCode
+	// Progress changes whenever a slow launch advances, such as during a download. It is 0 otherwise.
+	Progress uint64
 	// NeverStarted is set on a LOST report if the worker is certain that no process was started.
 	NeverStarted bool
 }
@@ -236,14 +239,15 @@ type DriverExecutor struct {
 	State     ExecutorState
 	// Terminal is set for a final state, so that a driver can handle states added by a newer
 	// leader.
-	Terminal bool
-	Cause    Cause
-	ExitCode int
-	Signal   int
-	Reason   string
-	Secret   Secret
-	Profile  int
-	Index    uint64 // of the last change
+	Terminal   bool
+	Cause      Cause
+	ExitCode   int
+	Signal     int
+	Reason     string
+	ReasonCode ReasonCode
+	Secret     Secret
+	Profile    int
+	Index      uint64 // of the last change
 }
 
 // Ended reports whether Terminal is set or State is a known final state.

@@ -178,3 +178,26 @@ const (
 	CauseInfra Cause = "infra" // infrastructure failure, such as a lost worker
 	CauseKill  Cause = "kill"  // killed on request
 )
+
+// ReasonCode refines a Cause where a decision depends on it. The accompanying reason is a message for
+// people: it can be reworded at any time, so nothing may branch on it.
+type ReasonCode string
+
+// Reason codes. Most exits have none.
+const (
+	// ReasonSupervisorCrashed means that the worker's supervisor died. Any of its processes may have killed it.
+	ReasonSupervisorCrashed ReasonCode = "supervisor-crashed"
+	// ReasonDriverUnreachable means that the worker could not connect to the application's driver.
+	ReasonDriverUnreachable ReasonCode = "driver-unreachable"
+)
+
+// Cause returns the cause that c refines, or CauseNone if c is empty or unknown.
+func (c ReasonCode) Cause() Cause {
+	switch c {
+	case ReasonSupervisorCrashed:
+		return CauseInfra
+	case ReasonDriverUnreachable:
+		return CauseStart
+	}
+	return CauseNone
+}

@@ -85,7 +85,7 @@ func (a *agent) probeDriver(ctx context.Context, spec *model.AppSpec) error {
 	if spec.Spark != nil {
 		fix = "spark.driver.host"
 	}
-	return fmt.Errorf("%s%s: %s (check %s)", model.DriverDialFailure, spec.DriverAddr, cause, fix)
+	return fmt.Errorf("%w at %s: %s (check %s)", reconcile.ErrDriverUnreachable, spec.DriverAddr, cause, fix)
 }
 
 // job runs f in the background. The number of executors bounds the number of jobs.

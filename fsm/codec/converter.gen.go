@@ -20,6 +20,7 @@ func AppFromProto(source *v1.App) *model.App {
 		modelApp.Spec = SpecFromProto((*source).Spec)
 		modelApp.State = model.AppState((*source).State)
 		modelApp.Reason = (*source).Reason
+		modelApp.Quarantined = (*source).Quarantined
 		modelApp.ExitCode = decodeInt32((*source).ExitCode)
 		modelApp.Profiles = decodeProfiles((*source).Profiles)
 		modelApp.Targets = decodeProfileCounts((*source).Targets)
@@ -98,6 +99,7 @@ func AppStatusToProto(source *model.App) *v1.App {
 		replogv1App.EndedTick = (*source).EndedTick
 		replogv1App.ChangeIndex = (*source).ChangeIndex
 		replogv1App.Job = pModelJobToPReplogv1Job((*source).Job)
+		replogv1App.Quarantined = (*source).Quarantined
 		replogv1App.CoresLeaving = encodeInt32((*source).CoresLeaving)
 		replogv1App.Stopping = encodeInt32((*source).Stopping)
 		replogv1App.EvictedCoreMs = (*source).EvictedCoreMs
@@ -343,10 +345,12 @@ func ExecutorFromProto(source *v1.Executor) *model.Executor {
 		modelExecutor.Resources = decodeResources((*source).Resources)
 		modelExecutor.State = model.ExecutorState((*source).State)
 		modelExecutor.Reason = (*source).Reason
+		modelExecutor.ReasonCode = model.ReasonCode((*source).ReasonCode)
 		modelExecutor.Cause = model.Cause((*source).Cause)
 		modelExecutor.ExitCode = decodeInt32((*source).ExitCode)
 		modelExecutor.Signal = decodeInt32((*source).Signal)
 		modelExecutor.PID = decodeInt32((*source).Pid)
+		modelExecutor.Progress = (*source).Progress
 		modelExecutor.Secret = model.Secret((*source).Secret)
 		modelExecutor.Leaving = (*source).Leaving
 		modelExecutor.Job = pReplogv1JobIndexToPModelJobIndex((*source).Job)
@@ -390,6 +394,8 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 		replogv1Executor.ChangeIndex = (*source).ChangeIndex
 		replogv1Executor.Leaving = (*source).Leaving
 		replogv1Executor.Job = pModelJobIndexToPReplogv1JobIndex((*source).Job)
+		replogv1Executor.ReasonCode = string((*source).ReasonCode)
+		replogv1Executor.Progress = (*source).Progress
 		pReplogv1Executor = &replogv1Executor
 	}
 	return pReplogv1Executor
@@ -581,6 +587,8 @@ func ReportFromProto(source *v1.ExecutorReport) model.ExecutorReport {
 		modelExecutorReport.Signal = decodeInt32((*source).Signal)
 		modelExecutorReport.PID = decodeInt32((*source).Pid)
 		modelExecutorReport.Reason = (*source).Reason
+		modelExecutorReport.ReasonCode = model.ReasonCode((*source).ReasonCode)
+		modelExecutorReport.Progress = (*source).Progress
 		modelExecutorReport.NeverStarted = (*source).NeverStarted
 	}
 	return modelExecutorReport
@@ -597,6 +605,8 @@ func ReportToProto(source model.ExecutorReport) *v1.ExecutorReport {
 	replogv1ExecutorReport.Pid = encodeInt32(source.PID)
 	replogv1ExecutorReport.Reason = ValidUTF8(source.Reason)
 	replogv1ExecutorReport.NeverStarted = source.NeverStarted
+	replogv1ExecutorReport.ReasonCode = string(source.ReasonCode)
+	replogv1ExecutorReport.Progress = source.Progress
 	return &replogv1ExecutorReport
 }
 

@@ -297,7 +297,8 @@ func (s *driverSession) sendIfEnded(v *fsm.View) (ended bool, err error) {
 func (s *driverSession) describe(v *fsm.View, e *model.Executor) model.DriverExecutor {
 	d := model.DriverExecutor{
 		ID: e.ID, Worker: e.Worker, Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: e.Resources,
-		State: e.State, Terminal: e.State.Terminal(), Cause: e.Cause, ExitCode: e.ExitCode, Signal: e.Signal, Reason: e.Reason,
+		State: e.State, Terminal: e.State.Terminal(), Cause: e.Cause, ExitCode: e.ExitCode, Signal: e.Signal,
+		Reason: e.Reason, ReasonCode: e.ReasonCode,
 		Secret: e.Secret, Profile: e.Profile, Index: e.ChangeIndex,
 	}
 	if s.spark {

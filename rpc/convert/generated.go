@@ -587,6 +587,7 @@ func DriverExecutorFromProto(source *v1.DriverExecutor) model.DriverExecutor {
 		modelDriverExecutor.ExitCode = decodeInt((*source).ExitCode)
 		modelDriverExecutor.Signal = decodeInt((*source).Signal)
 		modelDriverExecutor.Reason = (*source).Reason
+		modelDriverExecutor.ReasonCode = model.ReasonCode((*source).ReasonCode)
 		modelDriverExecutor.Secret = model.Secret((*source).Secret)
 		modelDriverExecutor.Profile = decodeInt((*source).Profile)
 		modelDriverExecutor.Index = (*source).Index
@@ -611,6 +612,7 @@ func DriverExecutorToProto(source model.DriverExecutor) *v1.DriverExecutor {
 	clusterv1DriverExecutor.Profile = encodeInt(source.Profile)
 	clusterv1DriverExecutor.Index = source.Index
 	clusterv1DriverExecutor.Terminal = source.Ended()
+	clusterv1DriverExecutor.ReasonCode = string(source.ReasonCode)
 	return &clusterv1DriverExecutor
 }
 
@@ -2454,6 +2456,8 @@ func modelExecutorReportToPClusterv1ExecutorReport(source model.ExecutorReport) 
 	clusterv1ExecutorReport.Pid = encodeInt(source.PID)
 	clusterv1ExecutorReport.Reason = source.Reason
 	clusterv1ExecutorReport.NeverStarted = source.NeverStarted
+	clusterv1ExecutorReport.ReasonCode = string(source.ReasonCode)
+	clusterv1ExecutorReport.Progress = source.Progress
 	return &clusterv1ExecutorReport
 }
 
@@ -2623,6 +2627,8 @@ func pClusterv1ExecutorReportToModelExecutorReport(source *v1.ExecutorReport) mo
 		modelExecutorReport.Signal = decodeInt((*source).Signal)
 		modelExecutorReport.PID = decodeInt((*source).Pid)
 		modelExecutorReport.Reason = (*source).Reason
+		modelExecutorReport.ReasonCode = model.ReasonCode((*source).ReasonCode)
+		modelExecutorReport.Progress = (*source).Progress
 		modelExecutorReport.NeverStarted = (*source).NeverStarted
 	}
 	return modelExecutorReport

@@ -173,7 +173,7 @@ func (x *Explainer) overall(a *model.App) []model.WhyReason {
 	if x.opt.NoLeader {
 		out = append(out, model.WhyReason{Code: model.WhyNoLeader, Text: textNoLeader})
 	}
-	if a.Reason != "" { // an active application has a reason only while quarantined
+	if a.Quarantined {
 		out = append(out, model.WhyReason{Code: model.WhyQuarantine, Text: x.opt.Reader.Reason(a.Spec.User, a.Reason)})
 	}
 	if x.v.AppBlocked(a.ID) {

@@ -21,7 +21,8 @@ var cases = []struct {
 	}, false, []string{"NO_LEADER scheduling is paused because the cluster has no leader"}},
 	{"quarantined", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
-		s.app("a", 1, 1, 1024).Reason = "quarantined by the leader"
+		a := s.app("a", 1, 1, 1024)
+		a.Quarantined, a.Reason = true, "quarantined by the leader"
 		return "a", Options{}
 	}, false, []string{"QUARANTINE quarantined by the leader"}},
 	{"backoff", func(s *state) (string, Options) {

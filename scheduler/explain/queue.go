@@ -71,7 +71,7 @@ func (x *Explainer) waiting() *waitQueue {
 		for _, w := range wants(a) {
 			h.Amount += int64(w.wanted - w.live)
 		}
-		x.queue.add(h, a.Reason == "" && !x.v.AppBlocked(a.ID))
+		x.queue.add(h, !a.Quarantined && !x.v.AppBlocked(a.ID))
 	}
 	return x.queue
 }
@@ -146,5 +146,5 @@ type unquarantined struct{ View }
 
 // ActiveApps implements scheduler.View.
 func (v unquarantined) ActiveApps(f func(a *model.App) bool) {
-	v.View.ActiveApps(func(a *model.App) bool { return a.Reason != "" || f(a) })
+	v.View.ActiveApps(func(a *model.App) bool { return a.Quarantined || f(a) })
 }

@@ -11,12 +11,6 @@ import (
 
 // This file explains Spark's "Initial job has not accepted any resources" in Spark's terms.
 
-// The reason of an executor whose worker could not dial the driver begins with unreachablePrefix.
-const (
-	startPrefix       = "could not be started: "
-	unreachablePrefix = startPrefix + model.DriverDialFailure
-)
-
 // sparkLabels returns the labels that select a Spark installation.
 func sparkLabels(labels map[string]string) map[string]string {
 	out := maps.Clone(labels)
@@ -74,7 +68,7 @@ func sparkFix(n *need, resource string) string {
 }
 
 func driverUnreachable(e *model.Executor) bool {
-	return e.Cause == model.CauseStart && strings.HasPrefix(e.Reason, unreachablePrefix)
+	return e.ReasonCode == model.ReasonDriverUnreachable
 }
 
 // unreachable reports the workers that could not connect to the driver. A worker dials the driver
@@ -101,7 +95,7 @@ func (x *Explainer) unreachable(a *model.App) (reasons []model.WhyReason, runnin
 	ids := slices.Sorted(maps.Keys(latest))
 	r := model.WhyReason{Code: model.WhyDriverUnreachable, Workers: len(ids), WorkerIDs: ids[:min(len(ids), maxNamed)]}
 	r.Text = fmt.Sprintf("%s (%s) %s",
-		count(int64(len(ids)), "worker"), x.joinWorkers(r.WorkerIDs), strings.TrimPrefix(latest[ids[0]].Reason, startPrefix))
+		count(int64(len(ids)), "worker"), x.joinWorkers(r.WorkerIDs), strings.TrimPrefix(latest[ids[0]].Reason, "could not be started: "))
 	if a.Spec.Kind == model.KindSpark {
 		r.Text += "; the firewall must allow spark.driver.port"
 	}

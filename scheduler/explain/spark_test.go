@@ -33,7 +33,8 @@ func sparkState() (*state, *model.App) {
 // failDial records an executor whose worker could not reach the driver.
 func failDial(a *model.App, worker model.WorkerID) {
 	a.Finished = append(a.Finished, &model.Executor{
-		ID: a.NextExecutor, Worker: worker, State: model.ExecutorFailed, Cause: model.CauseStart, Reason: "could not be started: " + refused,
+		ID: a.NextExecutor, Worker: worker, State: model.ExecutorFailed, Cause: model.CauseStart,
+		ReasonCode: model.ReasonDriverUnreachable, Reason: "could not be started: " + refused,
 	})
 	a.NextExecutor++
 }

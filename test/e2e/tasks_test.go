@@ -101,7 +101,7 @@ func TestSubmit_JobThatKillsItsAncestors(t *testing.T) {
 
 	const killSupervisor = `read -r _ _ _ supervisor _ </proc/$PPID/stat; kill -9 $supervisor; sleep 60`
 	r = c.run(t, "submit", "--wait", "--", "sh", "-c", killSupervisor).wantCode(t, 1)
-	if !strings.Contains(r.stdout+r.stderr, model.ReasonSupervisorCrashed) {
+	if !strings.Contains(r.stdout+r.stderr, "the worker's supervisor crashed or was killed") {
 		t.Errorf("the output does not name the cause: %s%s", r.stdout, r.stderr)
 	}
 	c.run(t, "submit", "--wait", "--", "true").wantCode(t, 0) // the worker has survived

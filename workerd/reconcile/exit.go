@@ -17,6 +17,9 @@ import (
 // ReasonSingleton is the exit reason of a singleton whose lease expired.
 const ReasonSingleton = "terminated by disconnect policy (singleton): the worker had no leader contact for half of singleton_lease"
 
+// ErrDriverUnreachable is the start error of an executor whose worker cannot connect to its driver.
+var ErrDriverUnreachable = errors.New("cannot connect to driver")
+
 // exitReport converts a process exit to the executor's final report. A process that exited before
 // the shutdown signal keeps its exit status.
 func (e *executor) exitReport(x supervisor.Exit) model.ExecutorReport {
@@ -83,10 +86,14 @@ func startFailure(ref model.ExecutorRef, err error) model.ExecutorReport {
 	} else if reason == supervisor.ReasonNotExecutable {
 		code = 126
 	}
-	return model.ExecutorReport{
+	r := model.ExecutorReport{
 		Ref: ref, State: model.ExecutorFailed, Cause: model.CauseStart, ExitCode: code,
 		Reason: clip("could not be started: " + model.RedactText(err.Error())),
 	}
+	if errors.Is(err, ErrDriverUnreachable) {
+		r.ReasonCode = model.ReasonDriverUnreachable
+	}
+	return r
 }
 
 // IsWorkerFault reports whether a start failure is the worker's fault rather than the application's.

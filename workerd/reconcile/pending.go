@@ -114,8 +114,9 @@ func (t *Table) Killed(ref model.ExecutorRef) bool {
 // FetchProgress is like Fetching but includes a progress message in the report.
 func (t *Table) FetchProgress(ref model.ExecutorRef, how string) {
 	if e := t.execs[ref]; e != nil && e.starting && !e.report.State.Terminal() {
+		e.progress++
 		r := e.report
-		r.Reason = how
+		r.Progress, r.Reason = e.progress, how
 		t.reports.put(r)
 	}
 }

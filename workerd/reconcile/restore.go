@@ -105,15 +105,15 @@ func (t *Table) RecordEstimate() int { return 2*len(t.tombstones) + 2*len(t.exec
 // It adopts running processes, records exits, and marks executors that the supervisor does not know
 // as LOST.
 func (t *Table) Attach(entries []supervisor.Entry, now time.Time) []Effect {
-	return t.attach(entries, now, "process lost when the worker or its supervisor restarted")
+	return t.attach(entries, now, "", "process lost when the worker or its supervisor restarted")
 }
 
 // Reattach is like Attach, for a supervisor that replaces a crashed one.
 func (t *Table) Reattach(entries []supervisor.Entry, now time.Time) []Effect {
-	return t.attach(entries, now, model.ReasonSupervisorCrashed)
+	return t.attach(entries, now, model.ReasonSupervisorCrashed, "the worker's supervisor crashed or was killed")
 }
 
-func (t *Table) attach(entries []supervisor.Entry, now time.Time, lostReason string) []Effect {
+func (t *Table) attach(entries []supervisor.Entry, now time.Time, lostCode model.ReasonCode, lostReason string) []Effect {
 	var out []Effect
 	seen := make(map[model.ExecutorRef]bool, len(entries))
 	for _, k := range entries {
@@ -132,7 +132,9 @@ func (t *Table) attach(entries []supervisor.Entry, now time.Time, lostReason str
 		case e.fetch != nil:
 			out = append(out, t.resume(e)...)
 		default:
-			out = append(out, t.finish(e, lost(e.ref, lostReason))...)
+			r := lost(e.ref, lostReason)
+			r.ReasonCode = lostCode
+			out = append(out, t.finish(e, r)...)
 		}
 	}
 	return append(out, t.PendingCleanups()...)

@@ -51,6 +51,7 @@ type executor struct {
 	kill      *killIntent          // nil unless a kill was requested
 	proc      *supervisor.Proc     // nil until started
 	fetch     *pendingFetch        // nil unless waiting for a download
+	progress  uint64               // counts the calls of FetchProgress
 
 	stopIfIsolated bool
 }

@@ -23,12 +23,11 @@ type reachability struct {
 
 // record notes a terminated executor if its worker could not dial the driver.
 func (r *reachability) record(e model.DriverExecutor) {
-	i := strings.Index(e.Reason, model.DriverDialFailure)
-	if e.Cause != model.CauseStart || i < 0 {
+	if e.ReasonCode != model.ReasonDriverUnreachable {
 		return
 	}
 	if len(r.failed) == 0 {
-		r.since, r.cause = time.Now(), fmt.Sprintf("worker %s (%s) %s", e.Worker, e.Host, e.Reason[i:])
+		r.since, r.cause = time.Now(), fmt.Sprintf("worker %s (%s) %s", e.Worker, e.Host, strings.TrimPrefix(e.Reason, "could not be started: "))
 	}
 	r.failed = union(r.failed, e.Worker)
 }

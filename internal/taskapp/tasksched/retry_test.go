@@ -433,7 +433,7 @@ func TestSimUnreachable_StopsUnlessAnotherWorkerMayConnect(t *testing.T) {
 				})
 				f.updates.ExecutorChanged(model.DriverExecutor{
 					ID: 8, Worker: "x", State: model.ExecutorFailed, Cause: model.CauseStart,
-					Reason: "could not be started: cannot connect to driver at h:1",
+					ReasonCode: model.ReasonDriverUnreachable, Reason: "could not be started: cannot connect to driver at h:1",
 				})
 				f.updates.ExecutorChanged(model.DriverExecutor{ID: 9, Worker: tc.starting, Cores: 1, State: model.ExecutorLaunching})
 				time.Sleep(2 * unreachableAfter)

@@ -10,12 +10,11 @@
 package clusterv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -1485,35 +1484,32 @@ func file_cluster_v1_common_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_common_proto_rawDescData
 }
 
-var (
-	file_cluster_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_cluster_v1_common_proto_msgTypes  = make([]protoimpl.MessageInfo, 21)
-	file_cluster_v1_common_proto_goTypes   = []any{
-		ErrorCode(0),            // 0: hearth.cluster.v1.ErrorCode
-		(*Empty)(nil),           // 1: hearth.cluster.v1.Empty
-		(*ErrorDetail)(nil),     // 2: hearth.cluster.v1.ErrorDetail
-		(*ClusterIdentity)(nil), // 3: hearth.cluster.v1.ClusterIdentity
-		(*ExecutorRef)(nil),     // 4: hearth.cluster.v1.ExecutorRef
-		(*Heartbeat)(nil),       // 5: hearth.cluster.v1.Heartbeat
-		(*Addresses)(nil),       // 6: hearth.cluster.v1.Addresses
-		(*Profile)(nil),         // 7: hearth.cluster.v1.Profile
-		(*Command)(nil),         // 8: hearth.cluster.v1.Command
-		(*File)(nil),            // 9: hearth.cluster.v1.File
-		(*AppSpec)(nil),         // 10: hearth.cluster.v1.AppSpec
-		(*SparkSpec)(nil),       // 11: hearth.cluster.v1.SparkSpec
-		(*AppSpecView)(nil),     // 12: hearth.cluster.v1.AppSpecView
-		(*Artifact)(nil),        // 13: hearth.cluster.v1.Artifact
-		(*LogRequest)(nil),      // 14: hearth.cluster.v1.LogRequest
-		(*LogChunk)(nil),        // 15: hearth.cluster.v1.LogChunk
-		(*DrainTerms)(nil),      // 16: hearth.cluster.v1.DrainTerms
-		nil,                     // 17: hearth.cluster.v1.Profile.ResourcesEntry
-		nil,                     // 18: hearth.cluster.v1.AppSpec.RequireEntry
-		nil,                     // 19: hearth.cluster.v1.AppSpec.PreferEntry
-		nil,                     // 20: hearth.cluster.v1.AppSpecView.RequireEntry
-		nil,                     // 21: hearth.cluster.v1.AppSpecView.PreferEntry
-	}
-)
-
+var file_cluster_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_cluster_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_cluster_v1_common_proto_goTypes = []any{
+	(ErrorCode)(0),          // 0: hearth.cluster.v1.ErrorCode
+	(*Empty)(nil),           // 1: hearth.cluster.v1.Empty
+	(*ErrorDetail)(nil),     // 2: hearth.cluster.v1.ErrorDetail
+	(*ClusterIdentity)(nil), // 3: hearth.cluster.v1.ClusterIdentity
+	(*ExecutorRef)(nil),     // 4: hearth.cluster.v1.ExecutorRef
+	(*Heartbeat)(nil),       // 5: hearth.cluster.v1.Heartbeat
+	(*Addresses)(nil),       // 6: hearth.cluster.v1.Addresses
+	(*Profile)(nil),         // 7: hearth.cluster.v1.Profile
+	(*Command)(nil),         // 8: hearth.cluster.v1.Command
+	(*File)(nil),            // 9: hearth.cluster.v1.File
+	(*AppSpec)(nil),         // 10: hearth.cluster.v1.AppSpec
+	(*SparkSpec)(nil),       // 11: hearth.cluster.v1.SparkSpec
+	(*AppSpecView)(nil),     // 12: hearth.cluster.v1.AppSpecView
+	(*Artifact)(nil),        // 13: hearth.cluster.v1.Artifact
+	(*LogRequest)(nil),      // 14: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),        // 15: hearth.cluster.v1.LogChunk
+	(*DrainTerms)(nil),      // 16: hearth.cluster.v1.DrainTerms
+	nil,                     // 17: hearth.cluster.v1.Profile.ResourcesEntry
+	nil,                     // 18: hearth.cluster.v1.AppSpec.RequireEntry
+	nil,                     // 19: hearth.cluster.v1.AppSpec.PreferEntry
+	nil,                     // 20: hearth.cluster.v1.AppSpecView.RequireEntry
+	nil,                     // 21: hearth.cluster.v1.AppSpecView.PreferEntry
+}
 var file_cluster_v1_common_proto_depIdxs = []int32{
 	0,  // 0: hearth.cluster.v1.ErrorDetail.codes:type_name -> hearth.cluster.v1.ErrorCode
 	17, // 1: hearth.cluster.v1.Profile.resources:type_name -> hearth.cluster.v1.Profile.ResourcesEntry

@@ -440,7 +440,8 @@ type DriverExecutor struct {
 	Profile   int64                  `protobuf:"varint,13,opt,name=profile,proto3" json:"profile,omitempty"`
 	Index     uint64                 `protobuf:"varint,14,opt,name=index,proto3" json:"index,omitempty"`
 	// Drivers check this instead of state, so that new states can be added.
-	Terminal      bool `protobuf:"varint,15,opt,name=terminal,proto3" json:"terminal,omitempty"`
+	Terminal      bool   `protobuf:"varint,15,opt,name=terminal,proto3" json:"terminal,omitempty"`
+	ReasonCode    string `protobuf:"bytes,16,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -578,6 +579,13 @@ func (x *DriverExecutor) GetTerminal() bool {
 		return x.Terminal
 	}
 	return false
+}
+
+func (x *DriverExecutor) GetReasonCode() string {
+	if x != nil {
+		return x.ReasonCode
+	}
+	return ""
 }
 
 type DriverEnded struct {
@@ -721,7 +729,7 @@ const file_cluster_v1_driver_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12?\n" +
 	"\texecutors\x18\x03 \x03(\v2!.hearth.cluster.v1.DriverExecutorR\texecutors\x12\x18\n" +
-	"\aresumed\x18\x04 \x01(\bR\aresumed\"\x8a\x04\n" +
+	"\aresumed\x18\x04 \x01(\bR\aresumed\"\xab\x04\n" +
 	"\x0eDriverExecutor\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x12\n" +
@@ -739,7 +747,9 @@ const file_cluster_v1_driver_proto_rawDesc = "" +
 	"\x06secret\x18\f \x01(\tR\x06secret\x12\x18\n" +
 	"\aprofile\x18\r \x01(\x03R\aprofile\x12\x14\n" +
 	"\x05index\x18\x0e \x01(\x04R\x05index\x12\x1a\n" +
-	"\bterminal\x18\x0f \x01(\bR\bterminal\x1aZ\n" +
+	"\bterminal\x18\x0f \x01(\bR\bterminal\x12\x1f\n" +
+	"\vreason_code\x18\x10 \x01(\tR\n" +
+	"reasonCode\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\";\n" +

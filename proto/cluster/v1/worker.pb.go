@@ -799,7 +799,9 @@ type ExecutorReport struct {
 	Pid      int64                  `protobuf:"varint,6,opt,name=pid,proto3" json:"pid,omitempty"`
 	Reason   string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	// With state LOST: the worker is certain that no process was started.
-	NeverStarted  bool `protobuf:"varint,8,opt,name=never_started,json=neverStarted,proto3" json:"never_started,omitempty"`
+	NeverStarted  bool   `protobuf:"varint,8,opt,name=never_started,json=neverStarted,proto3" json:"never_started,omitempty"`
+	ReasonCode    string `protobuf:"bytes,9,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
+	Progress      uint64 `protobuf:"varint,10,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -888,6 +890,20 @@ func (x *ExecutorReport) GetNeverStarted() bool {
 		return x.NeverStarted
 	}
 	return false
+}
+
+func (x *ExecutorReport) GetReasonCode() string {
+	if x != nil {
+		return x.ReasonCode
+	}
+	return ""
+}
+
+func (x *ExecutorReport) GetProgress() uint64 {
+	if x != nil {
+		return x.Progress
+	}
+	return 0
 }
 
 type WorkerReport struct {
@@ -1784,7 +1800,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\tinventory\x18\a \x03(\v2!.hearth.cluster.v1.ExecutorReportR\tinventory\x12\x1d\n" +
 	"\n" +
 	"report_seq\x18\b \x01(\x04R\treportSeq\x12\x12\n" +
-	"\x04apps\x18\t \x03(\tR\x04apps\"\xf2\x01\n" +
+	"\x04apps\x18\t \x03(\tR\x04apps\"\xaf\x02\n" +
 	"\x0eExecutorReport\x120\n" +
 	"\x03ref\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -1793,7 +1809,11 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x06signal\x18\x05 \x01(\x03R\x06signal\x12\x10\n" +
 	"\x03pid\x18\x06 \x01(\x03R\x03pid\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12#\n" +
-	"\rnever_started\x18\b \x01(\bR\fneverStarted\"\x83\x01\n" +
+	"\rnever_started\x18\b \x01(\bR\fneverStarted\x12\x1f\n" +
+	"\vreason_code\x18\t \x01(\tR\n" +
+	"reasonCode\x12\x1a\n" +
+	"\bprogress\x18\n" +
+	" \x01(\x04R\bprogress\"\x83\x01\n" +
 	"\fWorkerReport\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12?\n" +

@@ -2212,7 +2212,9 @@ type ExecutorReport struct {
 	Pid      int32                  `protobuf:"varint,7,opt,name=pid,proto3" json:"pid,omitempty"`
 	Reason   string                 `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// With state LOST: the worker is certain that no process was started.
-	NeverStarted  bool `protobuf:"varint,9,opt,name=never_started,json=neverStarted,proto3" json:"never_started,omitempty"`
+	NeverStarted  bool   `protobuf:"varint,9,opt,name=never_started,json=neverStarted,proto3" json:"never_started,omitempty"`
+	ReasonCode    string `protobuf:"bytes,10,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
+	Progress      uint64 `protobuf:"varint,11,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2308,6 +2310,20 @@ func (x *ExecutorReport) GetNeverStarted() bool {
 		return x.NeverStarted
 	}
 	return false
+}
+
+func (x *ExecutorReport) GetReasonCode() string {
+	if x != nil {
+		return x.ReasonCode
+	}
+	return ""
+}
+
+func (x *ExecutorReport) GetProgress() uint64 {
+	if x != nil {
+		return x.Progress
+	}
+	return 0
 }
 
 // A worker's report; applied once per (worker, incarnation, sequence).
@@ -2595,8 +2611,7 @@ func (x *SettleApps) GetApps() []string {
 type Result struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Rejection string                 `protobuf:"bytes,1,opt,name=rejection,proto3" json:"rejection,omitempty"` // empty: accepted
-	Text      string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	Index     uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"` // log index
+	Index     uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`        // log index
 	// Only the fields relevant to the command are set.
 	App           string             `protobuf:"bytes,4,opt,name=app,proto3" json:"app,omitempty"`
 	Token         string             `protobuf:"bytes,5,opt,name=token,proto3" json:"token,omitempty"`
@@ -2643,13 +2658,6 @@ func (x *Result) GetRejection() string {
 	return ""
 }
 
-func (x *Result) GetText() string {
-	if x != nil {
-		return x.Text
-	}
-	return ""
-}
-
 func (x *Result) GetIndex() uint64 {
 	if x != nil {
 		return x.Index
@@ -2688,7 +2696,6 @@ func (x *Result) GetDriver() string {
 type PlacementResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Rejection     string                 `protobuf:"bytes,1,opt,name=rejection,proto3" json:"rejection,omitempty"`
-	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	Executor      int32                  `protobuf:"varint,3,opt,name=executor,proto3" json:"executor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2727,13 +2734,6 @@ func (*PlacementResult) Descriptor() ([]byte, []int) {
 func (x *PlacementResult) GetRejection() string {
 	if x != nil {
 		return x.Rejection
-	}
-	return ""
-}
-
-func (x *PlacementResult) GetText() string {
-	if x != nil {
-		return x.Text
 	}
 	return ""
 }
@@ -3227,7 +3227,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1c\n" +
 	"\texecutors\x18\x02 \x03(\x05R\texecutors\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12&\n" +
-	"\x0ffailed_to_start\x18\x04 \x01(\bR\rfailedToStart\"\xee\x01\n" +
+	"\x0ffailed_to_start\x18\x04 \x01(\bR\rfailedToStart\"\xab\x02\n" +
 	"\x0eExecutorReport\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
 	"\bexecutor\x18\x02 \x01(\x05R\bexecutor\x12\x14\n" +
@@ -3237,7 +3237,11 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x06signal\x18\x06 \x01(\x05R\x06signal\x12\x10\n" +
 	"\x03pid\x18\a \x01(\x05R\x03pid\x12\x16\n" +
 	"\x06reason\x18\b \x01(\tR\x06reason\x12#\n" +
-	"\rnever_started\x18\t \x01(\bR\fneverStarted\"\x9d\x01\n" +
+	"\rnever_started\x18\t \x01(\bR\fneverStarted\x12\x1f\n" +
+	"\vreason_code\x18\n" +
+	" \x01(\tR\n" +
+	"reasonCode\x12\x1a\n" +
+	"\bprogress\x18\v \x01(\x04R\bprogress\"\x9d\x01\n" +
 	"\x0fReportExecutors\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x10\n" +
@@ -3255,20 +3259,18 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\" \n" +
 	"\n" +
 	"SettleApps\x12\x12\n" +
-	"\x04apps\x18\x01 \x03(\tR\x04apps\"\xd3\x01\n" +
+	"\x04apps\x18\x01 \x03(\tR\x04apps\"\xbf\x01\n" +
 	"\x06Result\x12\x1c\n" +
-	"\trejection\x18\x01 \x01(\tR\trejection\x12\x12\n" +
-	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
+	"\trejection\x18\x01 \x01(\tR\trejection\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x10\n" +
 	"\x03app\x18\x04 \x01(\tR\x03app\x12\x14\n" +
 	"\x05token\x18\x05 \x01(\tR\x05token\x12A\n" +
 	"\n" +
 	"placements\x18\x06 \x03(\v2!.hearth.replog.v1.PlacementResultR\n" +
 	"placements\x12\x16\n" +
-	"\x06driver\x18\x1e \x01(\tR\x06driver\"_\n" +
+	"\x06driver\x18\x1e \x01(\tR\x06driver\"K\n" +
 	"\x0fPlacementResult\x12\x1c\n" +
-	"\trejection\x18\x01 \x01(\tR\trejection\x12\x12\n" +
-	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1a\n" +
+	"\trejection\x18\x01 \x01(\tR\trejection\x12\x1a\n" +
 	"\bexecutor\x18\x03 \x01(\x05R\bexecutor\"Q\n" +
 	"\fPlaceDrivers\x12A\n" +
 	"\n" +

@@ -10,12 +10,11 @@
 package replogv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -1785,6 +1784,7 @@ type App struct {
 	EndedTick     int64                  `protobuf:"varint,26,opt,name=ended_tick,json=endedTick,proto3" json:"ended_tick,omitempty"`
 	ChangeIndex   uint64                 `protobuf:"varint,27,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
 	Job           *Job                   `protobuf:"bytes,28,opt,name=job,proto3" json:"job,omitempty"` // absent unless the application is a job
+	Quarantined   bool                   `protobuf:"varint,29,opt,name=quarantined,proto3" json:"quarantined,omitempty"`
 	// The part of cores_granted held by leaving executors.
 	CoresLeaving int32 `protobuf:"varint,30,opt,name=cores_leaving,json=coresLeaving,proto3" json:"cores_leaving,omitempty"`
 	// The number of unfinished executors that are not live.
@@ -2022,6 +2022,13 @@ func (x *App) GetJob() *Job {
 	return nil
 }
 
+func (x *App) GetQuarantined() bool {
+	if x != nil {
+		return x.Quarantined
+	}
+	return false
+}
+
 func (x *App) GetCoresLeaving() int32 {
 	if x != nil {
 		return x.CoresLeaving
@@ -2078,6 +2085,8 @@ type Executor struct {
 	// failure.
 	Leaving       bool      `protobuf:"varint,23,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	Job           *JobIndex `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"` // absent unless the application is a job
+	ReasonCode    string    `protobuf:"bytes,25,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
+	Progress      uint64    `protobuf:"varint,26,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2278,6 +2287,20 @@ func (x *Executor) GetJob() *JobIndex {
 		return x.Job
 	}
 	return nil
+}
+
+func (x *Executor) GetReasonCode() string {
+	if x != nil {
+		return x.ReasonCode
+	}
+	return ""
+}
+
+func (x *Executor) GetProgress() uint64 {
+	if x != nil {
+		return x.Progress
+	}
+	return 0
 }
 
 // model.Job documents the fields of these three messages.
@@ -3997,7 +4020,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xd2\t\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xf4\t\n" +
 	"\x03App\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -4030,11 +4053,12 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"ended_tick\x18\x1a \x01(\x03R\tendedTick\x12!\n" +
 	"\fchange_index\x18\x1b \x01(\x04R\vchangeIndex\x12'\n" +
-	"\x03job\x18\x1c \x01(\v2\x15.hearth.replog.v1.JobR\x03job\x12#\n" +
+	"\x03job\x18\x1c \x01(\v2\x15.hearth.replog.v1.JobR\x03job\x12 \n" +
+	"\vquarantined\x18\x1d \x01(\bR\vquarantined\x12#\n" +
 	"\rcores_leaving\x18\x1e \x01(\x05R\fcoresLeaving\x12\x1a\n" +
 	"\bstopping\x18\x1f \x01(\x05R\bstopping\x12&\n" +
 	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
-	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\"\xca\x05\n" +
+	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\"\x87\x06\n" +
 	"\bExecutor\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x18\n" +
@@ -4066,7 +4090,10 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ended_wall\x18\x15 \x01(\x03R\tendedWall\x12!\n" +
 	"\fchange_index\x18\x16 \x01(\x04R\vchangeIndex\x12\x18\n" +
 	"\aleaving\x18\x17 \x01(\bR\aleaving\x12,\n" +
-	"\x03job\x18\x18 \x01(\v2\x1a.hearth.replog.v1.JobIndexR\x03job\"\xea\x01\n" +
+	"\x03job\x18\x18 \x01(\v2\x1a.hearth.replog.v1.JobIndexR\x03job\x12\x1f\n" +
+	"\vreason_code\x18\x19 \x01(\tR\n" +
+	"reasonCode\x12\x1a\n" +
+	"\bprogress\x18\x1a \x01(\x04R\bprogress\"\xea\x01\n" +
 	"\x03Job\x12\x12\n" +
 	"\x04next\x18\x01 \x01(\x05R\x04next\x124\n" +
 	"\awaiting\x18\x02 \x03(\v2\x1a.hearth.replog.v1.JobIndexR\awaiting\x12\x16\n" +
@@ -4240,47 +4267,44 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var (
-	file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
-	file_replog_v1_entities_proto_goTypes  = []any{
-		(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
-		(*Settings)(nil),          // 1: hearth.replog.v1.Settings
-		(*Queue)(nil),             // 2: hearth.replog.v1.Queue
-		(*ResourceAddresses)(nil), // 3: hearth.replog.v1.ResourceAddresses
-		(*ResourceAmount)(nil),    // 4: hearth.replog.v1.ResourceAmount
-		(*Label)(nil),             // 5: hearth.replog.v1.Label
-		(*Offer)(nil),             // 6: hearth.replog.v1.Offer
-		(*Worker)(nil),            // 7: hearth.replog.v1.Worker
-		(*Drain)(nil),             // 8: hearth.replog.v1.Drain
-		(*Master)(nil),            // 9: hearth.replog.v1.Master
-		(*Profile)(nil),           // 10: hearth.replog.v1.Profile
-		(*ProcessCommand)(nil),    // 11: hearth.replog.v1.ProcessCommand
-		(*File)(nil),              // 12: hearth.replog.v1.File
-		(*AppSpec)(nil),           // 13: hearth.replog.v1.AppSpec
-		(*SparkSpec)(nil),         // 14: hearth.replog.v1.SparkSpec
-		(*NumberedProfile)(nil),   // 15: hearth.replog.v1.NumberedProfile
-		(*ProfileCount)(nil),      // 16: hearth.replog.v1.ProfileCount
-		(*Failure)(nil),           // 17: hearth.replog.v1.Failure
-		(*Exclusion)(nil),         // 18: hearth.replog.v1.Exclusion
-		(*CauseCount)(nil),        // 19: hearth.replog.v1.CauseCount
-		(*App)(nil),               // 20: hearth.replog.v1.App
-		(*Executor)(nil),          // 21: hearth.replog.v1.Executor
-		(*Job)(nil),               // 22: hearth.replog.v1.Job
-		(*JobIndex)(nil),          // 23: hearth.replog.v1.JobIndex
-		(*Suspect)(nil),           // 24: hearth.replog.v1.Suspect
-		(*Artifact)(nil),          // 25: hearth.replog.v1.Artifact
-		(*DriverSpec)(nil),        // 26: hearth.replog.v1.DriverSpec
-		(*Driver)(nil),            // 27: hearth.replog.v1.Driver
-		(*JobRecord)(nil),         // 28: hearth.replog.v1.JobRecord
-		(*CachedResult)(nil),      // 29: hearth.replog.v1.CachedResult
-		(*AuditLine)(nil),         // 30: hearth.replog.v1.AuditLine
-		(*Token)(nil),             // 31: hearth.replog.v1.Token
-		(*SnapshotHeader)(nil),    // 32: hearth.replog.v1.SnapshotHeader
-		(*SnapshotRecord)(nil),    // 33: hearth.replog.v1.SnapshotRecord
-		(*SnapshotTrailer)(nil),   // 34: hearth.replog.v1.SnapshotTrailer
-	}
-)
-
+var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_replog_v1_entities_proto_goTypes = []any{
+	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
+	(*Queue)(nil),             // 2: hearth.replog.v1.Queue
+	(*ResourceAddresses)(nil), // 3: hearth.replog.v1.ResourceAddresses
+	(*ResourceAmount)(nil),    // 4: hearth.replog.v1.ResourceAmount
+	(*Label)(nil),             // 5: hearth.replog.v1.Label
+	(*Offer)(nil),             // 6: hearth.replog.v1.Offer
+	(*Worker)(nil),            // 7: hearth.replog.v1.Worker
+	(*Drain)(nil),             // 8: hearth.replog.v1.Drain
+	(*Master)(nil),            // 9: hearth.replog.v1.Master
+	(*Profile)(nil),           // 10: hearth.replog.v1.Profile
+	(*ProcessCommand)(nil),    // 11: hearth.replog.v1.ProcessCommand
+	(*File)(nil),              // 12: hearth.replog.v1.File
+	(*AppSpec)(nil),           // 13: hearth.replog.v1.AppSpec
+	(*SparkSpec)(nil),         // 14: hearth.replog.v1.SparkSpec
+	(*NumberedProfile)(nil),   // 15: hearth.replog.v1.NumberedProfile
+	(*ProfileCount)(nil),      // 16: hearth.replog.v1.ProfileCount
+	(*Failure)(nil),           // 17: hearth.replog.v1.Failure
+	(*Exclusion)(nil),         // 18: hearth.replog.v1.Exclusion
+	(*CauseCount)(nil),        // 19: hearth.replog.v1.CauseCount
+	(*App)(nil),               // 20: hearth.replog.v1.App
+	(*Executor)(nil),          // 21: hearth.replog.v1.Executor
+	(*Job)(nil),               // 22: hearth.replog.v1.Job
+	(*JobIndex)(nil),          // 23: hearth.replog.v1.JobIndex
+	(*Suspect)(nil),           // 24: hearth.replog.v1.Suspect
+	(*Artifact)(nil),          // 25: hearth.replog.v1.Artifact
+	(*DriverSpec)(nil),        // 26: hearth.replog.v1.DriverSpec
+	(*Driver)(nil),            // 27: hearth.replog.v1.Driver
+	(*JobRecord)(nil),         // 28: hearth.replog.v1.JobRecord
+	(*CachedResult)(nil),      // 29: hearth.replog.v1.CachedResult
+	(*AuditLine)(nil),         // 30: hearth.replog.v1.AuditLine
+	(*Token)(nil),             // 31: hearth.replog.v1.Token
+	(*SnapshotHeader)(nil),    // 32: hearth.replog.v1.SnapshotHeader
+	(*SnapshotRecord)(nil),    // 33: hearth.replog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),   // 34: hearth.replog.v1.SnapshotTrailer
+}
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
 	3,  // 1: hearth.replog.v1.Offer.resources:type_name -> hearth.replog.v1.ResourceAddresses
