@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"strings"
@@ -26,14 +27,16 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	if n := len(p.GetToken()); n == 0 || n > maxTokenBytes {
 		return reject(model.RejectInvalid, "token: %d bytes, want 1 to %d", n, maxTokenBytes)
 	}
-	if q := spec.QueueName(); !t.meta.settings.HasQueue(q) {
-		return reject(model.RejectInvalid, "unknown queue %q (available: %s); omit it to use %s, or create it with `hearth settings set %s=...`",
-			q, strings.Join(t.meta.settings.QueueNames(), ", "), model.QueueDefault, model.SettingQueues)
-	}
 	if ref, is := callingAttempt(c); is && spec.Driver == "" {
 		spec.Driver, spec.Attempt = model.DriverID(ref.App), int(ref.Executor)
 	}
 	if res, ok := t.driverMayRegister(c, spec); !ok {
+		return res
+	}
+	if d, ok := t.findDriver(spec.Driver); ok {
+		spec.Queue = cmp.Or(spec.Queue, d.Spec.Queue)
+	}
+	if res, ok := t.checkQueue(spec.QueueName()); !ok {
 		return res
 	}
 	if a, ok := t.sameSparkApp(c.GetPrincipal(), spec); ok {
@@ -54,6 +57,16 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	t.addApp(a)
 	t.auditLine(c, "register app", string(a.ID))
 	return Result{App: a.ID, Token: a.Token}
+}
+
+// checkQueue rejects a submission to a queue that does not exist.
+func (t *tx) checkQueue(name string) (Result, bool) {
+	if t.meta.settings.HasQueue(name) {
+		return Result{}, true
+	}
+	return reject(model.RejectInvalid,
+		"unknown queue %q (available: %s); omit it to use %s, or create it with `hearth settings set %s=...`",
+		name, strings.Join(t.meta.settings.QueueNames(), ", "), model.QueueDefault, model.SettingQueues), false
 }
 
 // sameSparkApp finds the application that another master created for the same registration. It

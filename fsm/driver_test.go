@@ -74,6 +74,28 @@ func TestDriver_FinalState(t *testing.T) {
 	}
 }
 
+func TestDriver_PassesItsQueueOn(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 4)
+	spec := driverOf(false)
+	spec.Queue = "nightly"
+	w.rejected(submitDriver(spec), model.RejectInvalid)
+	w.must(setting(model.SettingQueues, "nightly;adhoc"))
+	id := w.must(submitDriver(spec)).Driver
+	w.launch(id, "w1")
+	for chosen, want := range map[string]string{"": "nightly", "adhoc": "adhoc"} {
+		app := ofDriver(id, 1)
+		app.Queue = chosen
+		if got := w.app(w.must(regApp(app)).App).Spec.Queue; got != want {
+			t.Errorf("an application that chose %q is in queue %q, want %q", chosen, got, want)
+		}
+	}
+	w.report1("w1", ended(id.Owner(), 1, model.ExecutorExited, model.CauseClean, 0, 0))
+	if r, ok := w.v().Job(id.Owner()); !ok || r.Queue != "nightly" || r.Kind != model.KindDriver {
+		t.Errorf("history record = %+v", r)
+	}
+}
+
 func TestKillDriver_Queued(t *testing.T) {
 	t.Parallel()
 	w, id := withDriver()(t, true)

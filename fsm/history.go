@@ -61,7 +61,8 @@ func (t *tx) recordApp(a *model.App) {
 
 func (t *tx) recordDriver(d *model.Driver) {
 	t.recordJob(d.Finished, model.JobRecord{
-		ID: d.ID.Owner(), Name: d.Spec.Name, User: d.Spec.User, Principal: d.Principal, Key: d.Key, Kind: model.KindDriver,
+		ID: d.ID.Owner(), Name: d.Spec.Name, User: d.Spec.User, Principal: d.Principal, Key: d.Key,
+		Kind: model.KindDriver, Queue: d.Spec.QueueName(),
 		State: string(d.State), Reason: d.Reason, ExitCode: d.ExitCode,
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB,
 		CoreMs: d.EvictedCoreMs, MemoryMiBMs: d.EvictedMemoryMiBMs,

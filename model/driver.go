@@ -165,8 +165,10 @@ func (a Artifact) validate() error {
 
 // DriverSpec describes a cluster-mode driver. It is immutable after submission.
 type DriverSpec struct {
-	Name      string
-	User      string
+	Name string
+	User string
+	// Queue is the driver's queue, and the default for its applications. Empty means QueueDefault.
+	Queue     string
 	Cores     int // at least 1
 	MemoryMiB int64
 	Resources map[string]int // number of addresses by resource name
@@ -233,6 +235,7 @@ func (s DriverSpec) Validate() error {
 	if s.MaxRuntimeMs < 0 {
 		bad("max_runtime_ms %d: must not be negative", s.MaxRuntimeMs)
 	}
+	validateQueue(bad, s.Queue)
 	validateLabels(bad, "require", s.Require)
 	sized := s.Profile()
 	sized.Cores, sized.MemoryMiB = 1, 1 // already validated above

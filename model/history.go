@@ -27,7 +27,7 @@ type JobRecord struct {
 	User      string
 	Principal string
 	Kind      Kind
-	Queue     string   // empty for a driver
+	Queue     string
 	Driver    DriverID // the cluster-mode driver that registered the application, if any
 	Key       Secret   // see Driver.Key
 	State     string   // an AppState or a DriverState
@@ -72,7 +72,7 @@ func (j *JobRecord) AsApp() *App {
 func (j *JobRecord) AsDriver() *Driver {
 	d := &Driver{
 		ID: DriverID(j.ID), Key: j.Key, Principal: j.Principal, State: DriverState(j.State), Reason: j.Reason, ExitCode: j.ExitCode,
-		Spec:     DriverSpec{Name: j.Name, User: j.User, Cores: j.Cores, MemoryMiB: j.MemoryMiB},
+		Spec:     DriverSpec{Name: j.Name, User: j.User, Queue: j.Queue, Cores: j.Cores, MemoryMiB: j.MemoryMiB},
 		Finished: j.finished(), ChangeIndex: j.ChangeIndex,
 		SubmittedWall: j.SubmittedWall, StartedWall: j.StartedWall, EndedWall: j.EndedWall,
 	}

@@ -83,6 +83,9 @@ func ValidQueueName(name string) error {
 // QueueName returns the application's queue, or QueueDefault.
 func (s AppSpec) QueueName() string { return cmp.Or(s.Queue, QueueDefault) }
 
+// QueueName returns the driver's queue, or QueueDefault.
+func (s DriverSpec) QueueName() string { return cmp.Or(s.Queue, QueueDefault) }
+
 // Queue returns the named queue. An unconfigured queue, such as the default or one removed after an
 // application was submitted, has priority 0, weight 1 and no cap.
 func (s Settings) Queue(name string) Queue {

@@ -85,11 +85,7 @@ func (s AppSpec) validateJob(bad func(string, ...any)) {
 
 // validatePlace validates the queue, gang size and label constraints.
 func (s AppSpec) validatePlace(bad func(string, ...any)) {
-	if s.Queue != "" {
-		if err := ValidQueueName(s.Queue); err != nil {
-			bad("queue: %v", err)
-		}
-	}
+	validateQueue(bad, s.Queue)
 	switch {
 	case s.MinExecutors < 0 || s.MinExecutors > MaxGang:
 		bad("min_executors %d: must be between 0 (no gang) and %d", s.MinExecutors, MaxGang)
@@ -98,6 +94,12 @@ func (s AppSpec) validatePlace(bad func(string, ...any)) {
 	}
 	validateLabels(bad, "require", s.Require)
 	validateLabels(bad, "prefer", s.Prefer)
+}
+
+func validateQueue(bad func(string, ...any), name string) {
+	if err := ValidQueueName(name); name != "" && err != nil {
+		bad("queue: %v", err)
+	}
 }
 
 func validateLabels(bad func(string, ...any), field string, labels map[string]string) {

@@ -7,6 +7,7 @@ type DriverView struct {
 	ID         DriverID       `json:"id"`
 	Name       string         `json:"name"`
 	User       string         `json:"user"`
+	Queue      string         `json:"queue"`
 	State      DriverState    `json:"state"`
 	Active     bool           `json:"active"`
 	Terminal   bool           `json:"terminal"`

@@ -230,6 +230,7 @@ func DriverSpecFromProto(source *v1.DriverSpec) model.DriverSpec {
 	if source != nil {
 		modelDriverSpec.Name = (*source).Name
 		modelDriverSpec.User = (*source).User
+		modelDriverSpec.Queue = (*source).Queue
 		var pInt32 *int32
 		if (*source).Profile != nil {
 			pInt32 = &(*source).Profile.Cores
@@ -290,6 +291,7 @@ func DriverSpecToProto(source model.DriverSpec) *v1.DriverSpec {
 	replogv1DriverSpec.MaxRuntimeMs = source.MaxRuntimeMs
 	replogv1DriverSpec.Require = encodeLabels(source.Require)
 	replogv1DriverSpec.Spark = source.Spark
+	replogv1DriverSpec.Queue = source.Queue
 	return &replogv1DriverSpec
 }
 

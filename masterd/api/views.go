@@ -382,7 +382,7 @@ func driverViews(v *fsm.View, ended bool, who model.Reader) []model.DriverView {
 // driverView describes a driver without its attempts or queue position.
 func driverView(v *fsm.View, d *model.Driver, who model.Reader) model.DriverView {
 	view := model.DriverView{
-		Version: model.ViewVersion, ID: d.ID, Name: d.Spec.Name, User: d.Spec.User,
+		Version: model.ViewVersion, ID: d.ID, Name: d.Spec.Name, User: d.Spec.User, Queue: d.Spec.QueueName(),
 		State: d.State, Active: !d.State.Terminal(), Terminal: d.State.Terminal(), Reason: d.Reason, ExitCode: d.ExitCode,
 		Attempt: d.Attempt, Worker: d.Worker, WorkerName: workerName(v, d.Worker),
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB, Resources: d.Spec.Resources,

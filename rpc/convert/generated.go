@@ -685,6 +685,7 @@ func DriverSpecFromProto(source *v1.DriverSpec) model.DriverSpec {
 	if source != nil {
 		modelDriverSpec.Name = (*source).Name
 		modelDriverSpec.User = (*source).User
+		modelDriverSpec.Queue = (*source).Queue
 		modelDriverSpec.Cores = decodeInt((*source).Cores)
 		modelDriverSpec.MemoryMiB = (*source).MemoryMib
 		if (*source).Resources != nil {
@@ -745,6 +746,7 @@ func DriverSpecToProto(source model.DriverSpec) *v1.DriverSpec {
 	}
 	clusterv1DriverSpec.Require = source.Require
 	clusterv1DriverSpec.Spark = source.Spark
+	clusterv1DriverSpec.Queue = source.Queue
 	return &clusterv1DriverSpec
 }
 
@@ -755,6 +757,7 @@ func DriverViewFromProto(source *v1.DriverView) model.DriverView {
 		modelDriverView.ID = model.DriverID((*source).Id)
 		modelDriverView.Name = (*source).Name
 		modelDriverView.User = (*source).User
+		modelDriverView.Queue = (*source).Queue
 		modelDriverView.State = model.DriverState((*source).State)
 		modelDriverView.Active = (*source).Active
 		modelDriverView.Terminal = (*source).Terminal
@@ -844,6 +847,7 @@ func DriverViewToProto(source model.DriverView) *v1.DriverView {
 	clusterv1DriverView.CoreMs = source.CoreMs
 	clusterv1DriverView.MemoryMibMs = source.MemoryMiBMs
 	clusterv1DriverView.WorkerName = source.WorkerName
+	clusterv1DriverView.Queue = source.Queue
 	return &clusterv1DriverView
 }
 

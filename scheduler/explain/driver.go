@@ -26,8 +26,8 @@ func (x *Explainer) waitingDrivers() *waitQueue {
 // are left to the caller.
 func (x *Explainer) Driver(d *model.Driver) model.Why {
 	out := model.Why{
-		ID: string(d.ID), Kind: model.WhyDriver, Name: d.Spec.Name, User: d.Spec.User, State: string(d.State),
-		Reasons: []model.WhyReason{}, Wanted: 1, SubmittedAt: model.RFC3339(d.SubmittedWall),
+		ID: string(d.ID), Kind: model.WhyDriver, Name: d.Spec.Name, User: d.Spec.User, Queue: d.Spec.QueueName(),
+		State: string(d.State), Reasons: []model.WhyReason{}, Wanted: 1, SubmittedAt: model.RFC3339(d.SubmittedWall),
 	}
 	switch {
 	case d.State.Terminal():

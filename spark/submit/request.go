@@ -23,6 +23,7 @@ const (
 	DisconnectProperty = "spark.hearth.driver.disconnect"
 	// requireProperty lists the labels of the driver's worker, as NAME=VALUE,NAME=VALUE.
 	requireProperty = "spark.hearth.driver.require"
+	queueProperty   = "spark.executorEnv.HEARTH_QUEUE"
 	tokenProperty   = "spark.executorEnv." + model.SparkTokenVar
 )
 
@@ -65,6 +66,7 @@ func (r Request) Spec(masters []string) (model.DriverSpec, error) {
 	spec := model.DriverSpec{
 		Name:  model.PrintableName(cmp.Or(model.RedactText(r.Properties["spark.app.name"]), r.MainClass, path.Base(model.RedactURL(r.Resource)))),
 		User:  model.PrintableName(r.User),
+		Queue: r.property(queueProperty, ""),
 		Spark: true,
 	}
 	argv, argvErr := r.argv()

@@ -39,6 +39,7 @@ type DriverSpec struct {
 	Resources     map[string]int64  `protobuf:"bytes,11,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	Require       map[string]string `protobuf:"bytes,12,rep,name=require,proto3" json:"require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Spark         bool              `protobuf:"varint,13,opt,name=spark,proto3" json:"spark,omitempty"`
+	Queue         string            `protobuf:"bytes,14,opt,name=queue,proto3" json:"queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -162,6 +163,13 @@ func (x *DriverSpec) GetSpark() bool {
 		return x.Spark
 	}
 	return false
+}
+
+func (x *DriverSpec) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
 }
 
 type SubmitDriverRequest struct {
@@ -610,6 +618,7 @@ type DriverView struct {
 	CoreMs        int64  `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
 	MemoryMibMs   int64  `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
 	WorkerName    string `protobuf:"bytes,43,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
+	Queue         string `protobuf:"bytes,44,opt,name=queue,proto3" json:"queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -861,11 +870,18 @@ func (x *DriverView) GetWorkerName() string {
 	return ""
 }
 
+func (x *DriverView) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
 var File_cluster_v1_drivers_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\n" +
-	"\x18cluster/v1/drivers.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\x8f\x05\n" +
+	"\x18cluster/v1/drivers.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\xa5\x05\n" +
 	"\n" +
 	"DriverSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -884,7 +900,8 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	" \x01(\x03R\tmemoryMib\x12J\n" +
 	"\tresources\x18\v \x03(\v2,.hearth.cluster.v1.DriverSpec.ResourcesEntryR\tresources\x12D\n" +
 	"\arequire\x18\f \x03(\v2*.hearth.cluster.v1.DriverSpec.RequireEntryR\arequire\x12\x14\n" +
-	"\x05spark\x18\r \x01(\bR\x05spark\x1a<\n" +
+	"\x05spark\x18\r \x01(\bR\x05spark\x12\x14\n" +
+	"\x05queue\x18\x0e \x01(\tR\x05queue\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a:\n" +
@@ -914,7 +931,7 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\x06strong\x18\x02 \x01(\bR\x06strong\"9\n" +
 	"\x11WaitDriverRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x04R\x05after\"\x82\b\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\"\x98\b\n" +
 	"\n" +
 	"DriverView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
@@ -953,7 +970,8 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\acore_ms\x18) \x01(\x03R\x06coreMs\x12\"\n" +
 	"\rmemory_mib_ms\x18* \x01(\x03R\vmemoryMibMs\x12\x1f\n" +
 	"\vworker_name\x18+ \x01(\tR\n" +
-	"workerName\x1a<\n" +
+	"workerName\x12\x14\n" +
+	"\x05queue\x18, \x01(\tR\x05queue\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x012\xf8\x03\n" +

@@ -2605,6 +2605,7 @@ type DriverSpec struct {
 	MaxRuntimeMs  int64                  `protobuf:"varint,9,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"` // measured from submission; 0: no limit
 	Require       []*Label               `protobuf:"bytes,10,rep,name=require,proto3" json:"require,omitempty"`
 	Spark         bool                   `protobuf:"varint,11,opt,name=spark,proto3" json:"spark,omitempty"`
+	Queue         string                 `protobuf:"bytes,12,opt,name=queue,proto3" json:"queue,omitempty"` // empty: default
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2714,6 +2715,13 @@ func (x *DriverSpec) GetSpark() bool {
 		return x.Spark
 	}
 	return false
+}
+
+func (x *DriverSpec) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
 }
 
 // A driver in cluster mode. The process of an attempt is an Executor whose app
@@ -4119,7 +4127,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
 	"executable\x18\x04 \x01(\bR\n" +
-	"executable\"\xba\x03\n" +
+	"executable\"\xd0\x03\n" +
 	"\n" +
 	"DriverSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -4135,7 +4143,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0emax_runtime_ms\x18\t \x01(\x03R\fmaxRuntimeMs\x121\n" +
 	"\arequire\x18\n" +
 	" \x03(\v2\x17.hearth.replog.v1.LabelR\arequire\x12\x14\n" +
-	"\x05spark\x18\v \x01(\bR\x05spark\"\x8f\x06\n" +
+	"\x05spark\x18\v \x01(\bR\x05spark\x12\x14\n" +
+	"\x05queue\x18\f \x01(\tR\x05queue\"\x8f\x06\n" +
 	"\x06Driver\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +

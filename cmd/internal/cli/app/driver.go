@@ -105,8 +105,11 @@ func driverTable(w io.Writer, v model.DriverView) error {
 	if v.MaxRuntimeMs > 0 {
 		_, _ = fmt.Fprintf(w, "max runtime %s\n", model.FormatMs(v.MaxRuntimeMs))
 	}
+	if v.Queue != model.QueueDefault {
+		_, _ = fmt.Fprintf(w, "queue       %s\n", cmdutil.OrDash(v.Queue))
+	}
 	if v.QueuePosition > 0 {
-		_, _ = fmt.Fprintf(w, "queue       position %d\n", v.QueuePosition)
+		_, _ = fmt.Fprintf(w, "position    %d among the waiting drivers\n", v.QueuePosition)
 	}
 	if v.BackoffLeft > 0 {
 		_, _ = fmt.Fprintf(w, "restart in  %s\n", model.FormatMs(v.BackoffLeft))

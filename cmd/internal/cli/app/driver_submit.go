@@ -17,6 +17,7 @@ const driverDisconnectUsage = "policy if the worker loses the leader: keep (a su
 // driverFlags are the flags of `hearth driver submit`.
 type driverFlags struct {
 	workFlags
+	queue     string
 	resources []string
 	require   []string
 	artifacts []string
@@ -55,6 +56,7 @@ func (f *driverFlags) bind(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.IntVar(&f.cores, "cores", 1, "cores for the driver")
 	fs.StringVar(&f.memory, "memory", defaultDriverMemory, "memory for the driver")
+	fs.StringVar(&f.queue, "queue", "", "queue of the driver and its applications (default: "+model.QueueDefault+")")
 	fs.StringArrayVar(&f.resources, "resource", nil, "custom resource for the driver, as NAME=AMOUNT (repeatable)")
 	fs.StringArrayVar(&f.require, "require", nil, "required worker label as NAME=VALUE (repeatable)")
 	fs.StringArrayVar(&f.env, "env", nil, "environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
@@ -91,7 +93,7 @@ func (f *driverFlags) spec(ctx context.Context, s cmdutil.Streams, argv []string
 	ps.add(err)
 	spec := model.DriverSpec{
 		Name: w.name, User: client.UserName(), Cores: f.cores, MemoryMiB: w.memory, Resources: resources, Supervise: f.supervise,
-		Command: w.command, Files: w.files, Artifacts: artifacts, Require: require,
+		Command: w.command, Files: w.files, Artifacts: artifacts, Require: require, Queue: f.queue,
 		Disconnect: model.DisconnectPolicy(f.disconnect), MaxRuntimeMs: f.maxRuntime.Milliseconds(),
 	}
 	if err := ps.usageError(spec.Validate); err != nil {

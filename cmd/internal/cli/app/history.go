@@ -31,7 +31,7 @@ history. The commands app, wait, why and logs accept the full ID of a job in it.
 	}
 	cmd.Flags().StringVar(&req.User, "user", "", "only jobs of this user")
 	cmd.Flags().StringVar(&req.Name, "name", "", "only jobs whose name contains this text")
-	cmd.Flags().StringVar(&req.Queue, "queue", "", "only applications in this queue")
+	cmd.Flags().StringVar(&req.Queue, "queue", "", "only applications and drivers in this queue")
 	cmd.Flags().StringVar(&req.State, "state", "", "only jobs in this state: finished, failed, killed or error")
 	cmd.Flags().DurationVar(&since, "since", 0, "only jobs that terminated within this duration")
 	cmd.Flags().IntVar(&limit, "limit", 100, "maximum number of jobs; 0 means all")

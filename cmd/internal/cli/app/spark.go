@@ -39,7 +39,7 @@ func sparkOptions() []sparkOption {
 		{"jars", "spark.jars", "comma-separated jars for the driver and executors", true},
 		{"files", "spark.files", "comma-separated files for each executor's directory", true},
 		{"archives", "spark.archives", "comma-separated archives to unpack in each executor's directory", true},
-		{"queue", "spark.executorEnv.HEARTH_QUEUE", "queue for the executors (default: " + model.QueueDefault + ")", false},
+		{"queue", "spark.executorEnv.HEARTH_QUEUE", "queue of the driver and its executors (default: " + model.QueueDefault + ")", false},
 		{"disconnect", submit.DisconnectProperty, driverDisconnectUsage + " (default: keep)", false},
 		{"spark-version", submit.VersionProperty, "Spark release or series, such as 3.5 (default: the worker's first installation)", false},
 	}

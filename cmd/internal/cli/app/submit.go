@@ -223,7 +223,7 @@ func (d *deployFlags) bind(fs *pflag.FlagSet) {
 func clusterModeFlags() []string { return []string{"supervise", "artifact"} }
 
 func clientModeFlags() []string {
-	return []string{"executors", "completions", "executor-cores", "max-cores", "retries", "service", "private-dir", "queue", "min-executors", "prefer"}
+	return []string{"executors", "completions", "executor-cores", "max-cores", "retries", "service", "private-dir", "min-executors", "prefer"}
 }
 
 // asDriver converts the flags to those of `hearth driver submit`. It returns nil in client mode.
@@ -244,10 +244,14 @@ func (f *submitFlags) asDriver(cmd *cobra.Command) (*driverFlags, error) {
 	}
 	resources, err := cmd.Flags().GetStringArray("resource")
 	require, requireErr := cmd.Flags().GetStringArray("require")
-	if err := errors.Join(err, requireErr, misplaced(clientModeFlags(), deployClient)); err != nil {
+	queue, queueErr := cmd.Flags().GetString("queue")
+	if err := errors.Join(err, requireErr, queueErr, misplaced(clientModeFlags(), deployClient)); err != nil {
 		return nil, err
 	}
-	d := &driverFlags{workFlags: f.workFlags, resources: resources, require: require, artifacts: f.deploy.artifacts, supervise: f.deploy.supervise}
+	d := &driverFlags{
+		workFlags: f.workFlags, queue: queue, resources: resources, require: require,
+		artifacts: f.deploy.artifacts, supervise: f.deploy.supervise,
+	}
 	if !cmd.Flags().Changed("memory") {
 		d.memory = defaultDriverMemory
 	}

@@ -177,7 +177,7 @@ func TestSubmit_RejectsFlagsOfOtherMode(t *testing.T) {
 	for _, test := range []struct{ args, want string }{
 		{"--supervise", "--supervise: requires --deploy-mode cluster"},
 		{"--artifact x --supervise", "--supervise, --artifact: requires --deploy-mode cluster"},
-		{"--deploy-mode cluster --executors 2 --queue q", "--executors, --queue: requires --deploy-mode client"},
+		{"--deploy-mode cluster --executors 2 --prefer a=b", "--executors, --prefer: requires --deploy-mode client"},
 		{"--deploy-mode yarn", `--deploy-mode "yarn": must be client or cluster`},
 	} {
 		if _, _, err := parsedSubmit(t, strings.Fields(test.args)...); err == nil || err.Error() != test.want {
