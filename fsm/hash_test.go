@@ -35,7 +35,7 @@ func TestHasher_GoldenHashes(t *testing.T) {
 		{"spec", h.spec(app), "dd44521afcca2dd41383467bc0c67568"},
 		{"executor", h.executor(executor), "1951a219b72d5899f14dbeb14bb2c0b6"},
 		{"finished", h.finished(executor), "17f80cf190ebb672cb61c0d5f854b477"},
-		{"request", h.request(&cachedResult{id: "r1", index: 7, result: result}), "144e6e735c3254d81c033411397dcf0c"},
+		{"request", h.request(&cachedResult{id: "r1", index: 7, result: result}), "dc902d8dcb5235ef4ee142399a0f2b48"},
 		{"audit", h.auditLine(&model.AuditLine{Index: 7, Principal: "ann"}), "d70c513df7954a862ada0f3c1b43f326"},
 		{"token", h.token(&model.Token{Role: model.RoleOperator}), "d86aac5ec46f550460c1d19ab2a9e3b5"},
 		{"driver", h.driver(&model.Driver{ID: "d1", Number: 1}), "7e74a01c9d96b337675cbb02ce973647"},
