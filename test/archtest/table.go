@@ -96,7 +96,7 @@ func layers() map[string]Layer {
 		"cmd/internal/cli/daemon":       {7, "master and worker commands"},
 		"cmd/internal/cli/dev":          {7, "demo and simulate commands"},
 		"cmd/internal/cli/operator":     {7, "cluster administration commands"},
-		"cmd/internal/demo":             {6, "starts a cluster as processes and runs a job on it"},
+		"cmd/internal/demo":             {6, "starts a cluster and hearth run as processes"},
 		"cmd/internal/dist":             {top, "man pages, images and checksums for releases"},
 		"cmd/internal/run":              {5, "the engine of hearth run: a driver for shell tasks"},
 		"cmd/internal/simulate":         {5, "what-if scheduling: fsm and scheduler on a scenario"},

@@ -123,7 +123,7 @@ func playJob(ctx context.Context, cfg Config, tl *timeline, c *cluster, in *inpu
 	if err != nil {
 		return err
 	}
-	tl.logf("done: %d results, %d executors replaced, %d tasks re-run", len(in.tasks), out.replaced, out.reruns)
+	tl.logf("done: %d results, %d executors replaced, %d tasks re-run", out.results, out.replaced, out.reruns)
 	if err := c.checkNoOrphans(ctx); err != nil {
 		return err
 	}

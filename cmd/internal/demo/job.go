@@ -2,33 +2,29 @@ package demo
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/internal/taskapp"
-	"github.com/hearthd/hearth/internal/taskapp/tasksched"
+	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 )
 
 const (
+	jobName           = "demo"
 	executorMemoryMiB = 512
 	jobTimeout        = 5 * time.Minute
-	// finishTimeout limits the request that marks the application finished.
+	// finishTimeout is how long an interrupted hearth run may take to exit.
 	finishTimeout = 20 * time.Second
-	// maxEvents is the size of the driver event buffer.
-	maxEvents = 1 << 14
-)
-
-// Progress thresholds, in percent of all tasks. Tasks are submitted in stages so that work remains
-// for both kills and the recovery, however fast the machine is.
-const (
-	killLeaderAt   = 25 // completed when the leader is killed
-	beforeLeader   = 60 // submitted before a new leader is elected
-	beforeWorker   = 74 // submitted before the worker is killed
-	beforeReplaced = 95 // submitted before a lost executor is replaced
+	// watchInterval is how often the state of the executors is read.
+	watchInterval = 25 * time.Millisecond
+	// killLeaderAt is the percentage of completed tasks at which the leader is killed.
+	killLeaderAt = 25
+	// backlogPerCore is the number of tasks in flight per core. The backlog keeps every executor busy, so
+	// killing a worker always loses a task.
+	backlogPerCore = 16
 )
 
 type phase int
@@ -36,33 +32,28 @@ type phase int
 const (
 	phaseWork     phase = iota // waiting for enough results
 	phaseElection              // the leader was killed
-	phaseVictim                // waiting for a worker with running tasks
+	phaseVictim                // waiting until all executors run
 	phaseReplace               // the worker was killed
 	phaseRest                  // an executor was replaced
 )
 
 // job is one run of the word count. It is not safe for concurrent use.
 type job struct {
-	cfg     Config
+	outcome
 	tl      *timeline
 	cluster *cluster
 	in      *input
-	drv     *taskapp.Driver
+	runner  *runner
+	cores   int
 
 	phase    phase
-	limits   chan int // increasing limits on submitted tasks
-	events   chan tasksched.Event
 	elected  chan election
 	killedAt time.Time
 
-	done     int
-	counts   [][]Counts                // by task
-	leader   *node                     // killed leader
-	victim   *node                     // killed worker
-	added    map[model.ExecutorID]bool // executors added after the worker was killed
-	replaced int
-	reruns   int
-	shown    int // progress printed so far, in quarters
+	submitted int
+	inFlight  map[int]bool  // by task number
+	app       model.AppView // latest view
+	shown     int           // progress printed so far, in quarters
 }
 
 type election struct {
@@ -72,7 +63,8 @@ type election struct {
 }
 
 type outcome struct {
-	counts   [][]Counts
+	counts   [][]Counts // by task
+	results  int        // including those of repeated tasks
 	replaced int
 	reruns   int
 }
@@ -93,138 +85,133 @@ func runJob(ctx context.Context, cfg Config, tl *timeline, c *cluster, in *input
 	}
 	defer func() { _ = cl.Close() }()
 	j := &job{
-		cfg: cfg, tl: tl, cluster: c, in: in,
-		limits: make(chan int, phaseRest+1), events: make(chan tasksched.Event, maxEvents), elected: make(chan election, 1),
-		counts: make([][]Counts, len(in.tasks)),
-		added:  map[model.ExecutorID]bool{},
+		outcome: outcome{counts: make([][]Counts, len(in.tasks))}, tl: tl, cluster: c, in: in,
+		cores: cfg.cores(machine), elected: make(chan election, 1), inFlight: map[int]bool{},
 	}
-	j.drv, err = taskapp.New(taskapp.Config{
-		Client: cl,
-		Spec: model.AppSpec{
-			Name: "demo", User: "demo", CoresMax: cfg.cores(machine), Executors: model.TargetUnlimited,
-			Profile: model.Profile{Cores: 1, MemoryMiB: executorMemoryMiB},
-		},
-		Observer: j.observe,
-	})
-	if err != nil {
+	tl.logf("hearth run is submitting %d tasks through the standby %s (%s)", len(in.tasks), standby.Name, standby.endpoints.GRPC)
+	if j.runner, err = startRunner(ctx, tl, c, standby.endpoints.GRPC, j.cores); err != nil {
 		return nil, err
 	}
-	tl.logf("submitting %d tasks through the standby %s (%s)", len(in.tasks), standby.Name, standby.endpoints.GRPC)
-	ended := make(chan error, 1)
-	go func() { ended <- j.drv.Run(ctx) }()
-	submitted := make(chan error, 1)
-	go func() { submitted <- j.submitTasks(ctx) }()
-	j.allow(beforeLeader)
-	err = j.collect(ctx, submitted)
-	if err == nil {
-		fctx, fcancel := context.WithTimeout(ctx, finishTimeout)
-		err = j.drv.Finish(fctx, model.AppFinished, "", 0)
-		fcancel()
-	}
+	views := make(chan model.AppView)
+	var watcher sync.WaitGroup
+	watcher.Go(func() { watchApp(ctx, cl, views) })
+	err = j.collect(ctx, views)
 	cancel()
-	runErr := <-ended
-	if err != nil {
-		if runErr != nil && !errors.Is(runErr, context.Canceled) {
-			err = errors.Join(err, runErr)
-		}
-		return nil, err
+	for range j.runner.results { // until the process has exited
+		continue
 	}
-	return &outcome{counts: j.counts, replaced: j.replaced, reruns: j.reruns}, nil
+	watcher.Wait()
+	return &j.outcome, err
 }
 
-// observe is called by the driver's loop and must not block it.
-func (j *job) observe(e tasksched.Event) {
-	select {
-	case j.events <- e:
-	default: // dropped; checkRecovery fails if the event mattered
-	}
-}
-
-// allow raises the submission limit to percent of all tasks.
-func (j *job) allow(percent int) { j.limits <- max(1, len(j.in.tasks)*percent/100) }
-
-// submitTasks submits tasks up to each limit it receives.
-func (j *job) submitTasks(ctx context.Context) error {
-	for next := 0; next < len(j.in.tasks); {
-		select {
-		case limit := <-j.limits:
-			for ; next < limit; next++ {
-				argv := append([]string{j.cfg.Exe, "demo", "count", "--"}, j.in.paths(next)...)
-				if _, err := j.drv.Submit(ctx, tasksched.Task{Argv: argv, Tag: next}); err != nil {
-					return err
-				}
+// watchApp polls the job's application until ctx is done. WaitApp would miss executors that start.
+func watchApp(ctx context.Context, cl *client.Client, views chan<- model.AppView) {
+	var id model.AppID
+	for retry.Sleep(ctx, watchInterval) == nil {
+		if id == "" {
+			list, _ := cl.Apps(ctx, model.AppsRequest{}) // an error leaves it empty
+			if i := slices.IndexFunc(list.Apps, func(a model.AppView) bool { return a.Name == jobName }); i >= 0 {
+				id = list.Apps[i].ID
 			}
-		case <-ctx.Done():
-			return context.Cause(ctx)
+			continue
+		}
+		if app, err := cl.App(ctx, model.AppRequest{ID: string(id)}); err == nil {
+			select {
+			case views <- app:
+			case <-ctx.Done():
+			}
 		}
 	}
-	return nil
 }
 
-// collect processes results and events until all tasks have completed.
-func (j *job) collect(ctx context.Context, submitted <-chan error) error {
-	for j.done < len(j.in.tasks) {
+// feed refills the backlog. It repeats tasks until an executor has been replaced, so that both kills and
+// the recovery happen under load, however fast the machine is.
+func (j *job) feed() {
+	for len(j.inFlight) < j.cores*backlogPerCore {
+		if j.phase == phaseRest && j.submitted >= len(j.in.tasks) {
+			_ = j.runner.stdin.Close() // repeated calls are harmless
+			return
+		}
+		if j.submitted == len(j.in.tasks) {
+			j.tl.logf("all tasks are submitted; repeating them until the cluster has recovered")
+		}
+		j.runner.submit(j.submitted, j.in.paths(j.submitted%len(j.in.tasks)))
+		j.inFlight[j.submitted] = true
+		j.submitted++
+	}
+}
+
+// collect processes results and events until hearth run exits.
+func (j *job) collect(ctx context.Context, views <-chan model.AppView) error {
+	for {
+		j.feed()
 		select {
-		case r, ok := <-j.drv.Results():
+		case r, ok := <-j.runner.results:
 			if !ok {
-				return errors.New("driver stopped before the job finished")
+				return j.exited(ctx)
 			}
 			if err := j.result(ctx, r); err != nil {
 				return err
 			}
-		case e := <-j.events:
-			j.event(e)
+		case app := <-views:
+			j.update(app)
 		case e := <-j.elected:
 			if e.err != nil {
 				return fmt.Errorf("no new leader: %w", e.err)
 			}
 			j.tl.at(e.at, "new leader %s (%s), %s after the kill", e.leader.Name, e.leader.endpoints.ID, millis(e.at.Sub(j.killedAt)))
 			j.phase = phaseVictim
-			j.allow(beforeWorker)
-		case err := <-submitted:
-			if err != nil {
-				return err
-			}
-			submitted = nil
-		case <-ctx.Done():
-			return fmt.Errorf("%w (%d of %d results)", context.Cause(ctx), j.done, len(j.in.tasks))
 		}
 	}
-	for len(j.events) > 0 {
-		j.event(<-j.events)
+}
+
+// exited returns an error unless hearth run has succeeded and printed every result.
+func (j *job) exited(ctx context.Context) error {
+	switch {
+	case ctx.Err() != nil:
+		return fmt.Errorf("%w (%d of %d results)", context.Cause(ctx), j.results, len(j.in.tasks))
+	case j.runner.err != nil:
+		return fmt.Errorf("hearth run: %w", j.runner.err)
+	case len(j.inFlight) > 0:
+		return fmt.Errorf("hearth run printed no result for %d tasks", len(j.inFlight))
 	}
 	return nil
 }
 
 // result records a task result and kills the leader or a worker when it is due.
-func (j *job) result(ctx context.Context, r tasksched.Result) error {
-	task, ok := r.Tag.(int)
-	if !ok || j.counts[task] != nil {
-		return fmt.Errorf("duplicate result for task %v", r.Tag)
+func (j *job) result(ctx context.Context, r taskResult) error {
+	if !j.inFlight[r.number] {
+		return fmt.Errorf("duplicate result for task %d", r.number)
 	}
-	if r.Outcome != model.TaskDone || r.ExitCode != 0 {
-		return fmt.Errorf("task %d on %s: %s, exit code %d: %s%s", task, r.Host, r.Outcome, r.ExitCode, r.Error, clip(string(r.Stderr)))
-	}
-	counts, err := parseCounts(r.Stdout, j.in.paths(task))
+	delete(j.inFlight, r.number)
+	task := r.number % len(j.in.tasks)
+	counts, err := parseCounts(r.counts, j.in.paths(task))
 	if err != nil {
-		return fmt.Errorf("task %d: %w", task, err)
+		return fmt.Errorf("task %d: %w", r.number, err)
+	}
+	if before := j.counts[task]; before != nil && !slices.Equal(before, counts) {
+		return fmt.Errorf("wrong result: task %d counted %+v and then %+v", task, before, counts)
 	}
 	j.counts[task] = counts
-	j.done++
-	if quarter := 4 * j.done / len(j.in.tasks); quarter > j.shown {
+	j.results++
+	if r.attempt > 1 {
+		j.reruns++
+		j.tl.logf("rerunning task %d succeeded at attempt %d", r.number, r.attempt)
+	}
+	if quarter := j.percent() / 25; quarter > j.shown {
 		j.shown = quarter
 		j.tl.logf("%d%% complete", 25*quarter)
 	}
 	switch {
-	case j.phase == phaseWork && 100*j.done > killLeaderAt*len(j.in.tasks):
+	case j.phase == phaseWork && j.percent() >= killLeaderAt:
 		return j.killLeader(ctx)
-	case j.phase == phaseVictim:
-		return j.killWorker(ctx)
+	case j.phase == phaseVictim && j.app.Running == j.cores:
+		return j.killWorker()
 	}
 	return nil
 }
 
-func (j *job) percent() int { return 100 * j.done / len(j.in.tasks) }
+func (j *job) percent() int { return min(100, 100*j.results/len(j.in.tasks)) }
 
 func (j *job) killLeader(ctx context.Context) error {
 	leader, err := j.cluster.awaitLeader(ctx)
@@ -235,7 +222,6 @@ func (j *job) killLeader(ctx context.Context) error {
 	if err := leader.kill(); err != nil {
 		return err
 	}
-	j.leader = leader
 	j.tl.at(j.killedAt, "kill -9 of the leader %s (%s, process %d) at %d%%", leader.Name, leader.endpoints.ID, leader.ID.PID, j.percent())
 	j.phase = phaseElection
 	go func() {
@@ -245,65 +231,49 @@ func (j *job) killLeader(ctx context.Context) error {
 	return nil
 }
 
-// killWorker kills the worker with the most running tasks, if any are running.
-func (j *job) killWorker(ctx context.Context) error {
-	running := map[model.WorkerID]int{}
-	for _, e := range j.drv.Executors(ctx) {
-		running[e.Worker] += e.Running
-	}
-	var victim *node
-	most := 0
-	for _, w := range j.cluster.workers {
-		if n := running[model.WorkerID(w.endpoints.ID)]; n > most {
-			victim, most = w, n
+// killWorker kills the worker with the most running executors.
+func (j *job) killWorker() error {
+	running := map[string]int{}
+	for _, e := range j.app.Executors {
+		if e.State == model.ExecutorRunning {
+			running[string(e.Worker)]++
 		}
 	}
-	if victim == nil {
-		return nil
-	}
-	at := time.Now()
+	victim := slices.MaxFunc(j.cluster.workers, func(a, b *node) int { return running[a.endpoints.ID] - running[b.endpoints.ID] })
+	j.killedAt = time.Now()
 	if err := victim.kill(); err != nil {
 		return err
 	}
-	j.victim = victim
-	j.tl.at(at, "kill -9 of %s (%s, process %d) with %d tasks running at %d%%", victim.Name, victim.endpoints.ID, victim.ID.PID, most, j.percent())
-	j.killedAt = at
+	j.tl.at(j.killedAt, "kill -9 of %s (%s, process %d) with %d executors at %d%%",
+		victim.Name, victim.endpoints.ID, victim.ID.PID, running[victim.endpoints.ID], j.percent())
 	j.phase = phaseReplace
-	j.allow(beforeReplaced)
 	return nil
 }
 
-// event adds a driver event to the timeline.
-func (j *job) event(e tasksched.Event) {
-	switch e.Kind {
-	case tasksched.EventRegistered:
-		j.tl.at(e.At, "registered as %s", e.App)
-	case tasksched.EventExecutorAdded:
-		if j.victim != nil {
-			j.added[e.Executor] = true
-		}
-	case tasksched.EventExecutorReady:
-		// The job was at its core limit, so any executor added after the kill is a replacement,
-		// even if the loss has not been reported yet.
-		if j.added[e.Executor] {
+// update adds the changes since the previous view to the timeline.
+func (j *job) update(app model.AppView) {
+	if j.app.ID == "" {
+		j.tl.logf("registered as %s", app.ID)
+	}
+	before := map[model.ExecutorID]model.ExecutorState{}
+	for _, e := range j.app.Executors {
+		before[e.ID] = e.State
+	}
+	j.app = app
+	for _, e := range app.Executors {
+		name := fmt.Sprintf("executor %d on %s", e.ID, j.workerName(e.Worker))
+		switch {
+		case e.State == before[e.ID]:
+		case e.State == model.ExecutorLost, e.State == model.ExecutorFailed:
+			j.tl.logf("%s is %s: %s", name, e.State, e.Reason)
+		case e.State != model.ExecutorRunning:
+		case j.phase < phaseReplace:
+			j.tl.logf("%s is ready", name)
+		default: // the job was at its core limit when the worker was killed
 			j.replaced++
-			j.tl.at(e.At, "executor %d on %s replaced a lost executor, %s after the kill", e.Executor, j.workerName(e.Worker), millis(e.At.Sub(j.killedAt)))
-			if j.phase == phaseReplace {
-				j.phase = phaseRest
-				j.allow(100)
-			}
-			return
+			j.phase = phaseRest
+			j.tl.logf("%s replaced a lost executor, %s after the kill", name, millis(time.Since(j.killedAt)))
 		}
-		j.tl.at(e.At, "executor %d on %s is ready", e.Executor, j.workerName(e.Worker))
-	case tasksched.EventExecutorEnded:
-		j.tl.at(e.At, "executor %d on %s lost with %d tasks: %s", e.Executor, j.workerName(e.Worker), e.Tasks, e.Reason)
-	case tasksched.EventExecutorSuspect, tasksched.EventExecutorRecovered:
-		j.tl.at(e.At, "executor %d on %s: %s", e.Executor, j.workerName(e.Worker), e.Kind)
-	case tasksched.EventTaskRerun:
-		j.reruns++
-		j.tl.at(e.At, "rerunning task %d", e.Task)
-	case tasksched.EventStartFailed, tasksched.EventWorkerExcluded, tasksched.EventTaskBlocked:
-		j.tl.at(e.At, "%s on %s: %s", e.Kind, j.workerName(e.Worker), e.Reason)
 	}
 }
 

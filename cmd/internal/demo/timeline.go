@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"sync"
@@ -23,6 +24,14 @@ func (t *timeline) at(when time.Time, format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, _ = fmt.Fprintf(t.w, "%8s  %s\n", millis(when.Sub(t.start)), fmt.Sprintf(format, args...))
+}
+
+// Write adds the lines of p as events. It receives the stderr of hearth run.
+func (t *timeline) Write(p []byte) (int, error) {
+	for line := range bytes.Lines(p) {
+		t.logf("%s", bytes.TrimSpace(line))
+	}
+	return len(p), nil
 }
 
 // plain prints a line without a timestamp.
