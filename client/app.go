@@ -87,6 +87,7 @@ func (c *Client) App(ctx context.Context, req model.AppRequest) (model.AppView, 
 }
 
 // WaitApp blocks until the application's ChangeIndex exceeds after or the application terminates.
+// The index does not follow every change of an executor; poll App for those.
 func (c *Client) WaitApp(ctx context.Context, id model.AppID, after uint64) (model.AppView, error) {
 	return waitView(ctx, c, "wait for application ", string(id), c.strongApp,
 		func(ctx context.Context, m rpc.MasterClient) (model.AppView, bool, error) {

@@ -1,0 +1,145 @@
+package client_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/model"
+)
+
+// Run a job, wait for it and print its output. masters returns the gRPC addresses of the masters.
+func Example() {
+	c, err := client.New(client.Config{Masters: masters()})
+	if err != nil {
+		panic(err)
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+
+	job, err := c.RegisterApp(ctx, model.AppSpec{
+		Name: "hello", Kind: model.KindJob,
+		Command:   model.Command{Argv: []string{"echo", "hello from a worker"}},
+		Profile:   model.Profile{Cores: 1, MemoryMiB: 64},
+		Executors: 1, Completions: 1,
+	})
+	if err != nil {
+		panic(err)
+	}
+	app, err := c.WaitEnded(ctx, job.App)
+	if err != nil {
+		panic(err)
+	}
+	fmt.Println(app.State, "with exit code", app.ExitCode)
+
+	log := model.LogRequest{Ref: model.ExecutorRef{App: app.ID, Executor: app.Executors[0].ID}, Stream: model.LogStdout}
+	err = c.ReadLog(ctx, log, func(chunk model.LogChunk) error {
+		_, err := os.Stdout.Write(chunk.Data)
+		return err
+	})
+	if err != nil {
+		panic(err)
+	}
+	// Output:
+	// FINISHED with exit code 0
+	// hello from a worker
+}
+
+// Run a job array and list the indexes that failed.
+func Example_jobArray() {
+	c, err := client.New(client.Config{Masters: masters()})
+	if err != nil {
+		panic(err)
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+
+	job, err := c.RegisterApp(ctx, model.AppSpec{
+		Name: "array", Kind: model.KindJob,
+		Command:     model.Command{Argv: []string{"sh", "-c", "test $HEARTH_JOB_INDEX != 3"}},
+		Profile:     model.Profile{Cores: 1, MemoryMiB: 64},
+		Completions: 5, // indexes 0 to 4
+		Executors:   2, // at most two at a time
+	})
+	if err != nil {
+		panic(err)
+	}
+	app, err := c.WaitEnded(ctx, job.App)
+	if err != nil {
+		panic(err)
+	}
+	fmt.Printf("%s: %d completed, failed indexes %v\n", app.State, app.Completed, app.Job.FailedIndexes)
+	// Output: FAILED: 4 completed, failed indexes [3]
+}
+
+// Start a service, wait until it runs, and stop it.
+func ExampleClient_WaitApp() {
+	c, err := client.New(client.Config{Masters: masters()})
+	if err != nil {
+		panic(err)
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+
+	service, err := c.RegisterApp(ctx, model.AppSpec{
+		Name: "service", Kind: model.KindService,
+		Command:   model.Command{Argv: []string{"sleep", "600"}},
+		Profile:   model.Profile{Cores: 1, MemoryMiB: 64},
+		Executors: 2,
+	})
+	if err != nil {
+		panic(err)
+	}
+	var app model.AppView
+	for app.State != model.AppRunning && !app.Terminal {
+		if app, err = c.WaitApp(ctx, service.App, app.ChangeIndex); err != nil {
+			panic(err)
+		}
+	}
+	fmt.Println(app.State)
+
+	if err := c.KillApp(ctx, app.ID, "no longer needed"); err != nil {
+		panic(err)
+	}
+	if app, err = c.WaitEnded(ctx, app.ID); err != nil {
+		panic(err)
+	}
+	fmt.Println(app.State)
+	// Output:
+	// RUNNING
+	// KILLED
+}
+
+// A program that saves the request ID can repeat a submission after a crash without running the job twice.
+func ExampleClient_RegisterAppWithID() {
+	c, err := client.New(client.Config{Masters: masters()})
+	if err != nil {
+		panic(err)
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+
+	spec := model.AppSpec{
+		Name: "once", Kind: model.KindJob,
+		Command:   model.Command{Argv: []string{"true"}},
+		Profile:   model.Profile{Cores: 1, MemoryMiB: 64},
+		Executors: 1, Completions: 1,
+	}
+	requestID := c.NewRequestID()
+	first, err := c.RegisterAppWithID(ctx, requestID, spec)
+	if err != nil {
+		panic(err)
+	}
+	second, err := c.RegisterAppWithID(ctx, requestID, spec)
+	if err != nil {
+		panic(err)
+	}
+	fmt.Println("same application:", first.App == second.App)
+	// Output: same application: true
+}
