@@ -92,23 +92,12 @@ type MasterNetwork struct {
 	RaftPort int
 }
 
-// BindAddress returns "host:port" to listen on. IPv6 literals get brackets.
-func (n Network) BindAddress(port int) string {
-	return net.JoinHostPort(n.Bind, strconv.Itoa(port))
-}
-
 // AdvertiseHost returns Advertise, or Bind if that is empty.
 func (n Network) AdvertiseHost() string {
 	if n.Advertise != "" {
 		return n.Advertise
 	}
 	return n.Bind
-}
-
-// AdvertiseAddress returns the "host:port" that peers dial. Pass the listener's actual port,
-// because the configured one may be 0.
-func (n Network) AdvertiseAddress(port int) string {
-	return net.JoinHostPort(n.AdvertiseHost(), strconv.Itoa(port))
 }
 
 // Raft configures the replicated log of a master.

@@ -23,22 +23,6 @@ type validator struct {
 	warnings []string
 }
 
-// Validate applies LoadMaster's checks to a configuration built in code.
-func (c MasterConfig) Validate() error {
-	v := &validator{}
-	problemsOf(v, masterKeys(&c))
-	v.master(&c)
-	return asError(v.problems)
-}
-
-// Validate applies LoadWorker's checks to a configuration built in code.
-func (c WorkerConfig) Validate() error {
-	v := &validator{}
-	problemsOf(v, workerKeys(&c))
-	v.worker(&c)
-	return asError(v.problems)
-}
-
 // Validate applies LoadClient's checks to a configuration built in code.
 func (c ClientConfig) Validate() error {
 	v := &validator{}

@@ -124,16 +124,18 @@ func TestHostPort(t *testing.T) {
 	}
 }
 
-func TestNetwork_BracketsIPv6(t *testing.T) {
-	n := Network{Bind: "::1"}
-	if got, want := n.BindAddress(1), "[::1]:1"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-	if got, want := n.AdvertiseAddress(2), "[::1]:2"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-	n.Advertise = "m1"
-	if got, want := n.AdvertiseAddress(2), "m1:2"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
+// Validate applies LoadMaster's checks to a configuration built in code.
+func (c MasterConfig) Validate() error {
+	v := &validator{}
+	problemsOf(v, masterKeys(&c))
+	v.master(&c)
+	return asError(v.problems)
+}
+
+// Validate applies LoadWorker's checks to a configuration built in code.
+func (c WorkerConfig) Validate() error {
+	v := &validator{}
+	problemsOf(v, workerKeys(&c))
+	v.worker(&c)
+	return asError(v.problems)
 }

@@ -90,7 +90,7 @@ func TestApply_InvalidEntry(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			f := New(CheckInvariants())
+			f := newChecked()
 			_, err := f.Apply(tc.index, tc.entry)
 			if !errors.Is(err, tc.want) {
 				t.Fatalf("err = %v, want %v", err, tc.want)

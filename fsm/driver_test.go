@@ -453,7 +453,7 @@ func TestSnapshot_IncludesDrivers(t *testing.T) {
 	w.must(regApp(ofDriver(id, 1)))
 	w.must(submitDriver(fullDriverSpec()))
 	w.must(killDriver(w.must(submitDriver(driverOf(false))).Driver))
-	back := New(CheckInvariants())
+	back := newChecked()
 	if err := back.Restore(bytes.NewReader(w.snapshot())); err != nil {
 		t.Fatal(err)
 	}

@@ -24,22 +24,14 @@ var ErrBroken = errors.New("replicated state is corrupt or incompatible")
 type FSM struct {
 	cur   atomic.Pointer[state]
 	batch uint64 // copy-on-write generation; used only by the apply goroutine
+	// check makes Apply check every invariant after each entry. It costs time in proportion to the whole
+	// state, so only tests set it.
 	check bool
 }
 
-// Option configures an FSM.
-type Option func(*FSM)
-
-// CheckInvariants makes Apply check every invariant after each entry. It costs
-// time in proportion to the whole state, so it is meant for tests.
-func CheckInvariants() Option { return func(f *FSM) { f.check = true } }
-
 // New returns an FSM with the empty state.
-func New(opts ...Option) *FSM {
+func New() *FSM {
 	f := &FSM{}
-	for _, o := range opts {
-		o(f)
-	}
 	f.cur.Store(newState())
 	return f
 }

@@ -14,7 +14,7 @@ func FuzzApply(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, entry []byte) {
-		x := New(CheckInvariants())
+		x := newChecked()
 		if err := x.Restore(bytes.NewReader(base.Bytes())); err != nil {
 			t.Fatal(err)
 		}

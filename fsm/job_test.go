@@ -74,7 +74,7 @@ func TestJob_RetryInheritsIndexOnAnotherWorker(t *testing.T) {
 	j.exit(j.start("w1", 1), model.CauseApp)
 	last := j.start("w1", 2) // without a backoff
 	j.wantExcluded("w1")
-	restored := New(CheckInvariants())
+	restored := newChecked()
 	if err := restored.Restore(bytes.NewReader(j.snapshot())); err != nil {
 		t.Fatal(err)
 	}

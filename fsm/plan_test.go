@@ -64,7 +64,7 @@ func TestScheduler_PlansAreAccepted(t *testing.T) {
 			if w.v().Settings().GangAfterMs > 0 || len(steered) > 0 {
 				continue // a gang reservation or an exclusion may have been released
 			}
-			if again := scheduler.Plan(w.v().At(w.v().Tick()), scheduler.Options{}); len(again) != 0 {
+			if again := scheduler.NewIndex().Pass(w.v().At(w.v().Tick()), scheduler.Changes{}, scheduler.Options{}).Executors; len(again) != 0 {
 				rt.Fatalf("after the plan there is still something to place: %+v", again)
 			}
 		}

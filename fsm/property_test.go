@@ -308,7 +308,7 @@ func TestApply_RandomCommands(t *testing.T) {
 	var applied atomic.Int64
 	t.Cleanup(func() { t.Logf("%d commands were applied", applied.Load()) })
 	rapid.Check(t, func(rt *rapid.T) {
-		a, b := New(CheckInvariants()), New()
+		a, b := newChecked(), New()
 
 		tick := int64(1)
 		entries := uint64(rapid.IntRange(1, 50).Draw(rt, "entries"))

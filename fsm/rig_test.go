@@ -58,7 +58,7 @@ func newRig(t testing.TB, workers, cores int, behaviors func(*model.Executor) be
 // failover switches to a replica restored from a snapshot, with a new scheduler.
 func (r *rig) failover() {
 	r.t.Helper()
-	next := New(CheckInvariants())
+	next := newChecked()
 	if err := next.Restore(bytes.NewReader(r.snapshot())); err != nil {
 		r.t.Fatal(err)
 	}

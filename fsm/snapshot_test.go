@@ -60,7 +60,7 @@ func TestSnapshot_RoundTrip(t *testing.T) {
 	t.Parallel()
 	w := populatedWorld(t)
 	first := w.snapshot()
-	f := New(CheckInvariants())
+	f := newChecked()
 	if err := f.Restore(bytes.NewReader(first)); err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ type world struct {
 
 func newWorld(t testing.TB) *world {
 	t.Helper()
-	return &world{t: t, f: New(CheckInvariants()), tick: 1000}
+	return &world{t: t, f: newChecked(), tick: 1000}
 }
 
 func (w *world) v() *View { return w.f.View() }
@@ -475,4 +475,11 @@ func ofDriver(id model.DriverID, attempt int) model.AppSpec {
 	s := driverSpec()
 	s.Driver, s.Attempt = id, attempt
 	return s
+}
+
+// newChecked returns an FSM that checks every invariant after each entry.
+func newChecked() *FSM {
+	f := New()
+	f.check = true
+	return f
 }

@@ -3,6 +3,7 @@ package masterd
 import (
 	"context"
 
+	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd/acl"
@@ -38,6 +39,7 @@ type components struct {
 
 // Parts gives tests access to the components of a master.
 type Parts struct {
+	FSM        *fsm.FSM
 	Node       *raftnode.Node
 	Gossip     *gossip.Gossip
 	Identity   *membership.Identity
@@ -52,12 +54,11 @@ type Parts struct {
 	Services   rpc.Services
 }
 
-// Parts returns the master's components.
-func (m *Master) Parts() Parts {
+func (m *Master) parts() Parts {
 	return Parts{
 		Node: m.node, Gossip: m.goss, Identity: m.id, Local: m.local, Directory: m.directory, Verifier: m.verifier,
 		Runner: m.leader, Monitor: m.monitor, FirstToken: m.firstToken, Access: m.access, Views: m.views,
-		Services: m.services,
+		Services: m.services, FSM: m.fsm,
 	}
 }
 

@@ -41,7 +41,7 @@ func TestHTTP_HealthAndStatus(t *testing.T) {
 		t.Errorf("got /healthz %d, want 200", code)
 	}
 	eventually(t, "readyz", func() error {
-		if why := m.Parts().Monitor.Unready(); why != "" {
+		if why := m.Parts.Monitor.Unready(); why != "" {
 			return errors.New(why)
 		}
 		return nil

@@ -58,7 +58,7 @@ func startLeader(t *testing.T) *masterd.Master {
 	return m
 }
 
-func leads(m *masterd.Master) bool { return m.Parts().Runner.Leading() }
+func leads(m *masterd.Master) bool { return m.Parts.Runner.Leading() }
 
 // eventually polls until ok returns nil, and fails with its last error.
 func eventually(t *testing.T, what string, ok func() error) {
@@ -117,9 +117,9 @@ func TestCluster_MutualTLS(t *testing.T) {
 		t.Error("client without a certificate was accepted")
 	}
 	eventually(t, "equal state hashes at an equal index", func() error {
-		index, hash := first.StateHash()
-		if i, h := second.StateHash(); i != index || h != hash {
-			return fmt.Errorf("%s at index %d and %s at index %d", hash, index, h, i)
+		a, b := first.Parts.FSM.View(), second.Parts.FSM.View()
+		if a.Index() != b.Index() || a.HashString() != b.HashString() {
+			return fmt.Errorf("%s at index %d and %s at index %d", a.HashString(), a.Index(), b.HashString(), b.Index())
 		}
 		return nil
 	})

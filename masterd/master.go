@@ -30,6 +30,9 @@ import (
 
 // Master is a master daemon. Create it with New, then call Run once.
 type Master struct {
+	// Parts is set by New and only read by tests.
+	Parts Parts
+
 	cfg   Config
 	deps  Deps
 	log   hclog.Logger
@@ -96,6 +99,7 @@ func New(cfg Config, deps Deps) (*Master, error) {
 			return nil, errors.Join(err, undo(steps[:n]))
 		}
 	}
+	m.Parts = m.parts()
 	return m, nil
 }
 
@@ -321,44 +325,5 @@ func (m *Master) SerfAddr() string { return m.goss.AdvertiseAddr() }
 // HTTPAddr is the advertised host:port of the HTTP listener.
 func (m *Master) HTTPAddr() string { return m.cfg.advertised(m.httpLis) }
 
-// StateHash returns the applied index and the hash of the state at that index.
-func (m *Master) StateHash() (index uint64, hash string) {
-	v := m.fsm.View()
-	return v.Index(), v.HashString()
-}
-
 // Ready returns a channel that is closed once this master has joined a cluster that has a leader.
 func (m *Master) Ready() <-chan struct{} { return m.ready }
-
-// View returns an immutable snapshot of the local replica's state.
-func (m *Master) View() *fsm.View { return m.fsm.View() }
-
-// Leading returns the term in which this master serves as leader. leads is false on a standby and
-// while leadership is being established or revoked.
-func (m *Master) Leading() (term uint64, leads bool) {
-	if l := m.leader.Current(); l != nil {
-		return l.Number, true
-	}
-	return 0, false
-}
-
-// LeaderState returns the local Raft term and whether Raft considers this master its leader.
-func (m *Master) LeaderState() (term uint64, leads bool) { return m.node.LeaderState() }
-
-// Cluster returns the cluster this master belongs to, or the zero value before it has joined.
-func (m *Master) Cluster() model.ClusterIdentity { return m.id.Joined() }
-
-// Servers returns the latest Raft configuration known to this master.
-func (m *Master) Servers() ([]raftnode.Server, error) {
-	servers, _, err := m.node.Servers()
-	return servers, err
-}
-
-// Transfer transfers leadership to a voter, or to the most up-to-date one if to is empty. It blocks
-// for at most five seconds.
-func (m *Master) Transfer(ctx context.Context, to model.MasterID) error {
-	return m.leader.Transfer(ctx, to)
-}
-
-// Sessions returns the number of open sessions, which is zero on a standby.
-func (m *Master) Sessions() (workers, drivers int) { return m.leader.Sessions() }

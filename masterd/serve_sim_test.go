@@ -132,10 +132,10 @@ func TestSimServe_RestartsAfterStuckTransfer(t *testing.T) {
 		if again.ID() != first.ID() || again.RaftAddr() != first.RaftAddr() || again.GRPCAddr() != first.GRPCAddr() {
 			t.Errorf("came back as %s at %s, was %s at %s", again.ID(), again.RaftAddr(), first.ID(), first.RaftAddr())
 		}
-		first.Master, first.Parts = again, again.Parts()
+		first.Master, first.Parts = again, again.Parts
 		c.Settled(30 * time.Second)
 		c.Agree()
-		if got := again.View().CountActive(); got != len(acked)+1 {
+		if got := again.Parts.FSM.View().CountActive(); got != len(acked)+1 {
 			t.Errorf("got %d applications, want %d", got, len(acked)+1)
 		}
 		if n := restarts.Load(); n != 1 {

@@ -100,7 +100,7 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 	}
 	standbyHas := func(state model.AppState) {
 		eventually(t, "the standby applies the change", func() error {
-			if a, ok := s.standby.View().App(app.App); !ok || a.State != state {
+			if a, ok := s.standby.Parts.FSM.View().App(app.App); !ok || a.State != state {
 				return fmt.Errorf("the application is not %s", state)
 			}
 			return nil
@@ -138,7 +138,7 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 	if code, _ := s.browse(ctx, t, "vic", http.MethodGet, proxy); code != http.StatusNotFound {
 		t.Errorf("proxy after the kill: status %d, want 404", code)
 	}
-	audit := s.standby.View().Audit(0)
+	audit := s.standby.Parts.FSM.View().Audit(0)
 	if !slices.ContainsFunc(audit, func(l model.AuditLine) bool {
 		return l.Action == "kill app" && !l.Refused() && l.Principal == "alice" && strings.HasPrefix(l.Credential, "tok")
 	}) {

@@ -59,18 +59,6 @@ const (
 	RejectFeatureLevel    Rejection = "FEATURE_LEVEL"
 )
 
-// Rejections lists all rejections except RejectNone.
-func Rejections() []Rejection {
-	return []Rejection{
-		RejectInvalid, RejectRequestExpired, RejectUnknownApp, RejectAppEnded, RejectBadToken,
-		RejectUnknownWorker, RejectWorkerNotAlive, RejectIncarnation, RejectEvidence,
-		RejectUnknownExecutor, RejectDoesNotFit, RejectOverTarget, RejectOverCores, RejectBlocked,
-		RejectTransition, RejectUnknownSetting, RejectInitialised, RejectUnknownMaster,
-		RejectMasterRemoved, RejectNotOwner, RejectCertificate, RejectUnknownToken, RejectTokenExists,
-		RejectTooMany, RejectUnknownDriver, RejectDriverEnded, RejectAttempt, RejectGang, RejectFeatureLevel,
-	}
-}
-
 // Err returns a *RejectedError with the given text, or nil for RejectNone.
 func (r Rejection) Err(text string) error {
 	if r == RejectNone {

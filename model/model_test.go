@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/enumtest"
 )
 
 func TestFits_ResourceLimits(t *testing.T) {
@@ -125,7 +126,7 @@ func TestAppSpec_ValidateReportsAllErrors(t *testing.T) {
 
 func TestRejection_WrapsSentinel(t *testing.T) {
 	t.Parallel()
-	for _, r := range model.Rejections() {
+	for _, r := range enumtest.Values[model.Rejection](t, ".") {
 		err := r.Err("text")
 		if errors.Unwrap(err) == nil || !strings.Contains(err.Error(), string(r)) {
 			t.Errorf("%s: got %v, want an error that names it and wraps a sentinel", r, err)

@@ -4,12 +4,6 @@ import "time"
 
 const compactLayout = "20060102150405"
 
-// CompactUTC renders a wall clock reading (ms since 1970) as YYYYMMDDhhmmss in
-// UTC. It formats a given instant and reads no clock.
-func CompactUTC(wallMs int64) string {
-	return time.UnixMilli(wallMs).UTC().Format(compactLayout)
-}
-
 // RFC3339 renders a wall clock reading (ms since 1970) in UTC, "" for 0.
 func RFC3339(wallMs int64) string {
 	if wallMs == 0 {

@@ -125,15 +125,6 @@ const (
 	WhyNext WhyCode = "NEXT"
 )
 
-// WhyCodes lists all reason codes.
-func WhyCodes() []WhyCode {
-	return []WhyCode{
-		WhyNoLeader, WhyQuarantine, WhyBackoff, WhyNoWorkers, WhyNoLabel, WhyNeverFits, WhyExcluded, WhyWorkersAway,
-		WhyBusy, WhyLeftOver, WhyAhead, WhyGang, WhyWithheld, WhyCoresMax, WhyDefaultCores, WhyUserCap, WhyQueueCap,
-		WhyMaxDrivers, WhyDriverShare, WhyEnding, WhyStarting, WhyNext, WhyNoSpark, WhyDriverUnreachable,
-	}
-}
-
 // Values of WhyReason.Resource for the built-in resources.
 const (
 	ResourceCores  = "cores"

@@ -161,11 +161,6 @@ func encodeError(err error) (codes.Code, string, *pb.ErrorDetail) {
 	return code, text, detail
 }
 
-// errorFromDetail is the inverse of encodeError.
-func errorFromDetail(text string, detail *pb.ErrorDetail) error {
-	return &RemoteError{text: text, wraps: wrapsOf(detail), fromService: true}
-}
-
 // fromStatus is the inverse of toStatus.
 func fromStatus(err error) error {
 	if err == nil {

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/enumtest"
 )
 
 // acrossWire returns err as a client would receive it.
@@ -64,7 +65,7 @@ func TestErrors_TableCoversModel(t *testing.T) {
 
 func TestErrors_RejectionsRoundTrip(t *testing.T) {
 	t.Parallel()
-	for _, r := range model.Rejections() {
+	for _, r := range enumtest.Values[model.Rejection](t, "../model") {
 		err := fmt.Errorf("place: %w", r.Err("because of \"x\""))
 		got := acrossWire(err)
 		var rej *model.RejectedError

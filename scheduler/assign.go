@@ -32,27 +32,6 @@ func (d *Demand) step() int { return max(d.Profile.Cores, 1) }
 // form one executor.
 func (d *Demand) oneEach() bool { return d.Profile.Cores == 0 }
 
-// AssignCores distributes cores over workers in the given order and returns the number assigned to
-// each, like Spark's Master.scheduleExecutorsOnWorkers. Each worker should fit at least one
-// executor.
-//
-// Cores are assigned in whole executors. A request for 48 cores at 16 per executor on four 16-core
-// workers gets three executors, not four unusable shares of 12 cores (SPARK-8881).
-func AssignCores(workers []model.Free, d Demand) []int {
-	a := newAssignment(&d, math.MaxInt)
-	for i := range workers {
-		if !a.offer(int32(i), &workers[i]) {
-			break
-		}
-	}
-	a.finish()
-	cores := make([]int, len(workers))
-	for _, s := range a.shares {
-		cores[s.ref] = s.steps * d.step()
-	}
-	return cores
-}
-
 // share is one worker's part of an assignment.
 type share struct {
 	ref   int32 // worker index
@@ -63,6 +42,10 @@ type share struct {
 // assignment distributes cores over workers that are offered one at a time. It stops when the
 // demand is exhausted, so a small request visits few workers. Spark also caps the budget at the
 // candidates' total free cores; the per-worker checks make that redundant.
+//
+// It follows Spark's Master.scheduleExecutorsOnWorkers.
+// Cores are assigned in whole executors. A request for 48 cores at 16 per executor on four 16-core
+// workers gets three executors, not four unusable shares of 12 cores (SPARK-8881).
 type assignment struct {
 	demand Demand
 	steps  int // remaining steps
@@ -75,12 +58,6 @@ type assignment struct {
 	shares  []share
 	equals  []preferred // scratch: workers with equal rank
 	active  []int32     // scratch for finish
-}
-
-func newAssignment(d *Demand, bound int) assignment {
-	a := assignment{}
-	a.reset(d, bound)
-	return a
 }
 
 // reset starts a new assignment, reusing the buffers.

@@ -75,14 +75,6 @@ func (ix *Index) Pass(v View, changed Changes, opt Options) Outcome {
 	return out
 }
 
-// Plan runs Pass and returns only the executor placements.
-func (ix *Index) Plan(v View, changed Changes, opt Options) []model.Placement {
-	return ix.Pass(v, changed, opt).Executors
-}
-
-// Plan runs one pass with a new Index.
-func Plan(v View, opt Options) []model.Placement { return NewIndex().Plan(v, Changes{}, opt) }
-
 // readAll synchronizes the index with v. An unchanged record costs only a comparison.
 func (ix *Index) readAll(v View, settings model.Settings) {
 	if !ix.read || !settings.Equal(ix.settings) {

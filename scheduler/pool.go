@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"strings"
 
@@ -303,37 +302,6 @@ type Share struct {
 	// Addresses holds each executor's custom resources, or is nil if there are none.
 	Addresses []model.Resources
 	at        int32
-}
-
-// Take assigns d to workers and deducts it from the pool. It appends the shares to into, in
-// executor ID order, and returns the result.
-func (p *Pool) Take(d Demand, into []Share) []Share {
-	shares, _ := p.assign(&d, math.MaxInt, nil, nil)
-	for _, s := range shares {
-		share := p.share(&d, s)
-		for range share.Executors {
-			if addrs, _ := p.charge(share.at, share.Cores, &d.Profile); addrs != nil {
-				share.Addresses = append(share.Addresses, addrs)
-			}
-		}
-		p.reindex(share.at)
-		into = append(into, share)
-	}
-	return into
-}
-
-// Give returns a share obtained from Take to the pool.
-func (p *Pool) Give(share Share, prof model.Profile) {
-	s := &p.slots[share.at]
-	s.free[dimCores] += int32(share.Executors * share.Cores)
-	s.free[dimMemory] += int32(share.Executors) * int32(prof.MemoryMiB)
-	for _, addrs := range share.Addresses {
-		used := p.ownUsed(s)
-		for name, list := range addrs {
-			used[name] = slices.DeleteFunc(used[name], func(a string) bool { return slices.Contains(list, a) })
-		}
-	}
-	p.reindex(share.at)
 }
 
 // assign selects workers for d without charging them. fits is false if no worker has capacity,

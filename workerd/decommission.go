@@ -15,18 +15,6 @@ import (
 // spark.worker.decommission.signal).
 const DecommissionDeadline = time.Hour
 
-// Decommission asks the leader to drain this worker and waits until the request is committed. It
-// returns model.ErrNoLeader if there is no session.
-func (w *Worker) Decommission(ctx context.Context, t model.DrainTerms) error {
-	w.mu.Lock()
-	a := w.agent
-	w.mu.Unlock()
-	if a == nil {
-		return fmt.Errorf("%w: the worker has not started yet", model.ErrConflict)
-	}
-	return a.Decommission(ctx, t)
-}
-
 // drainRequest is the worker's request to be drained. It is sent once per session until the leader
 // responds or the caller's context is canceled.
 type drainRequest struct {
@@ -36,7 +24,8 @@ type drainRequest struct {
 	done chan error
 }
 
-// Decommission implements admin.Worker.
+// Decommission implements admin.Worker. It asks the leader to drain this worker and waits until the
+// request is committed. It returns model.ErrNoLeader if there is no session.
 func (a *agent) Decommission(ctx context.Context, t model.DrainTerms) error {
 	if err := t.Validate(); err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/state"
@@ -107,13 +108,15 @@ func TestFencing_IgnoresOldTerm(t *testing.T) {
 		if _, err := os.Stat(started); err == nil {
 			t.Errorf("%s: a request from an old term started a process", when)
 		}
-		now, err := supervisor.Orphans(string(r.worker.ID()))
+		now, err := proc.Scan()
 		if err != nil {
 			t.Fatal(err)
 		}
 		var running []int
 		for _, p := range now {
-			running = append(running, p.PID)
+			if !p.Dead() && slices.Contains(proc.Environ(p.PID), supervisor.EnvWorkerID+"="+string(r.worker.ID())) {
+				running = append(running, p.PID)
+			}
 		}
 		slices.Sort(running)
 		slices.Sort(pids)

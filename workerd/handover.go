@@ -36,19 +36,6 @@ type handover struct {
 	done chan error
 }
 
-// HandOver stops the worker like `hearth worker stop --keep`: executors keep running for up to
-// window, for the next worker process to adopt. Run returns soon after a successful call. After an
-// error the worker continues to run.
-func (w *Worker) HandOver(ctx context.Context, window time.Duration) error {
-	w.mu.Lock()
-	a := w.agent
-	w.mu.Unlock()
-	if a == nil {
-		return fmt.Errorf("%w: the worker has not started yet", model.ErrConflict)
-	}
-	return a.HandOver(ctx, admin.Handover{Window: window}, false)
-}
-
 // HandOver implements admin.Worker.
 func (a *agent) HandOver(ctx context.Context, opts admin.Handover, restart bool) error {
 	h := &handover{restart: restart, window: opts.Window, done: make(chan error, 1)}

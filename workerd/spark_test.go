@@ -82,7 +82,7 @@ func TestSparkExecutor_Lifecycle(t *testing.T) {
 	home := newSparkHome(t, "SPARK_WORKER_CORES=37\nSPARK_LOCAL_DIRS=/dev/null/broken,"+disk)
 	r := newSparkRig(t, leader, config.WorkerSpark{Homes: []string{home}})
 	s := leader.welcomed(3)
-	if st, err := r.worker.Status(t.Context()); err != nil || st.Offer.Cores != 37 || st.Offer.Labels["spark/4.0"] != "true" {
+	if st, err := r.worker.agent.Status(t.Context()); err != nil || st.Offer.Cores != 37 || st.Offer.Labels["spark/4.0"] != "true" {
 		t.Errorf("got offer %+v (%v), want 37 cores and the label spark/4.0", st.Offer, err)
 	}
 
@@ -162,7 +162,7 @@ func TestShuffleService_IsSupervised(t *testing.T) {
 	leader.welcomed(3)
 	restart := func() {
 		t.Helper()
-		eventually(t, "the session is open", func() bool { st, _ := r.worker.Status(t.Context()); return st.Ready })
+		eventually(t, "the session is open", func() bool { st, _ := r.worker.agent.Status(t.Context()); return st.Ready })
 		if _, err := r.control().Restart(t.Context(), admin.Handover{}); err != nil || !errors.Is(r.wait(), ErrRestart) {
 			t.Fatalf("restart failed: %v", err)
 		}

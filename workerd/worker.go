@@ -77,15 +77,15 @@ func (w *Worker) SerfAddr() string { w.mu.Lock(); defer w.mu.Unlock(); return w.
 // HTTPAddr returns the advertised HTTP "host:port".
 func (w *Worker) HTTPAddr() string { w.mu.Lock(); defer w.mu.Unlock(); return w.http }
 
-// Status returns the status served at /json. It fails before Ready and after the worker stops.
-func (w *Worker) Status(ctx context.Context) (admin.Status, error) {
+// Control returns the operations of the control socket, for callers in this process. Before Ready its
+// error wraps model.ErrConflict.
+func (w *Worker) Control() (admin.Worker, error) {
 	w.mu.Lock()
-	a := w.agent
-	w.mu.Unlock()
-	if a == nil {
-		return admin.Status{}, errors.New("the worker has not started yet")
+	defer w.mu.Unlock()
+	if w.agent == nil {
+		return nil, fmt.Errorf("%w: the worker has not started yet", model.ErrConflict)
 	}
-	return a.Status(ctx)
+	return w.agent, nil
 }
 
 // parts holds the components created during startup.

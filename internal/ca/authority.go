@@ -152,12 +152,6 @@ func Open(dir string) (*Authority, error) {
 	return a, nil
 }
 
-// Cluster returns the name of the CA's cluster.
-func (a *Authority) Cluster() string { return a.cluster }
-
-// Bundle returns the trusted CA certificates, newest first.
-func (a *Authority) Bundle() []*x509.Certificate { return a.bundle }
-
 func checkLifetime(d time.Duration) error {
 	if d < MinLifetime || d > MaxLifetime {
 		return fmt.Errorf("lifetime %s: must be between %s and %d days", d, MinLifetime, int(MaxLifetime.Hours()/24))

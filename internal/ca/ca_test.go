@@ -243,8 +243,8 @@ func TestRotation_NoDowntime(t *testing.T) {
 	step("switch", (*Authority).SwitchRotation)
 	step("finish", (*Authority).FinishRotation)
 	last, err := Open(a.dir)
-	if err != nil || len(last.Bundle()) != 1 || last.Bundle()[0].Equal(a.Bundle()[0]) {
-		t.Errorf("the bundle holds %d certificates (%v), want the new one", len(last.Bundle()), err)
+	if err != nil || len(last.bundle) != 1 || last.bundle[0].Equal(a.bundle[0]) {
+		t.Errorf("the bundle holds %d certificates (%v), want the new one", len(last.bundle), err)
 	}
 	if left, err := filepath.Glob(filepath.Join(a.dir, "ca-*-key.pem")); err != nil || len(left) > 0 {
 		t.Errorf("leftover keys: %v (%v)", left, err)

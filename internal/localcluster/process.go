@@ -109,16 +109,6 @@ func (p *Process) Kill() error {
 	return nil
 }
 
-// Stop sends SIGTERM, then SIGKILL after the grace period, and waits for the process to exit.
-func (p *Process) Stop(grace time.Duration) {
-	_ = p.process.Signal(syscall.SIGTERM) // it may have exited
-	select {
-	case <-p.exited:
-	case <-time.After(grace):
-		_ = p.Kill()
-	}
-}
-
 // LogTail returns the last 2 KiB of the log, for use in error messages.
 func (p *Process) LogTail() string {
 	f, err := os.Open(p.LogPath)

@@ -194,11 +194,9 @@ func (d *Driver) Resume() error {
 	return d.sched.Resume()
 }
 
-// Executors returns the live executors, sorted by ID. It returns nil if ctx is done or the driver
-// has stopped.
-func (d *Driver) Executors(ctx context.Context) []tasksched.ExecutorInfo {
-	return d.sched.Executors(ctx)
-}
+// Load returns the waiting and running tasks and the live executors, sorted by ID. It fails if ctx is
+// done or the driver has stopped.
+func (d *Driver) Load(ctx context.Context) (tasksched.Load, error) { return d.sched.Load(ctx) }
 
 // Finish reports the registered application as FINISHED or FAILED with the given exit code, stops
 // its executors and blocks until Run returns. Unfinished tasks are dropped without a result, so
@@ -239,7 +237,7 @@ func (d *Driver) exclude(ctx context.Context, workers []model.WorkerID) error {
 func (d *Driver) allocate(ctx context.Context) {
 	m := dynalloc.Manager{
 		App: d.App(), Slots: d.cfg.Spec.Profile.Cores / d.cfg.CoresPerTask, Gang: d.cfg.Spec.MinExecutors,
-		IdleTimeout: d.cfg.IdleTimeout, Scheduler: d.sched, Killer: d.cfg.Client, Logger: d.log,
+		IdleTimeout: d.cfg.IdleTimeout, Load: d.Load, Retire: d.sched.Retire, Killer: d.cfg.Client, Logger: d.log,
 		SetTarget: func(ctx context.Context, n int) error {
 			return d.SetTargets(ctx, model.SetTargetsRequest{Totals: map[int]int{model.ProfileDefault: n}})
 		},

@@ -82,7 +82,7 @@ func TestDriver_DispatchesInOrderInOneBatch(t *testing.T) {
 		t.Errorf("result %+v", res)
 	}
 	want := []tasksched.ExecutorInfo{{ID: 0, Worker: "w", Host: "host-0", PID: 4, Cores: 7, State: tasksched.ExecutorReady, Slots: 3, Running: 3}}
-	if diff := cmp.Diff(want, r.Executors(t.Context())); diff != "" {
+	if diff := cmp.Diff(want, r.executors()); diff != "" {
 		t.Errorf("executors (-want +got):\n%s", diff)
 	}
 	executortest.Eventually(t, "confirmation reaches the leader", func() error {
@@ -160,7 +160,7 @@ func TestDriver_SuspectsThenKillsUnresponsiveExecutor(t *testing.T) {
 	task := a.Tasks(1)[0]
 	r.event(tasksched.EventExecutorSuspect)
 	r.submit("u")
-	if got := r.Executors(t.Context())[0]; got.State != tasksched.ExecutorSuspect || got.Running != 1 {
+	if got := r.executors()[0]; got.State != tasksched.ExecutorSuspect || got.Running != 1 {
 		t.Errorf("executor %+v, want suspect with the one old task", got)
 	}
 	if err := a.Stream.Send(model.ExecutorUp{Heartbeat: &model.Heartbeat{Number: 1}}); err != nil {

@@ -85,7 +85,7 @@ func TestExecutorLoss_StopsAndFencesExecutor(t *testing.T) {
 			t.Errorf("run %d: %+v, want the lost task cancelled while it waits", run, res.TaskResult)
 		}
 	}
-	if left := r.Executors(t.Context()); len(left) != 0 {
+	if left := r.executors(); len(left) != 0 {
 		t.Errorf("still in the table: %+v", left)
 	}
 }

@@ -402,3 +402,12 @@ func (r *rig) join(addr string, id model.ExecutorID, running ...model.TaskID) *e
 	}
 	return p
 }
+
+func (r *rig) executors() []tasksched.ExecutorInfo {
+	r.t.Helper()
+	load, err := r.Load(r.t.Context())
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return load.Executors
+}

@@ -186,7 +186,7 @@ func TestFeatureLevel_NewerDirectoryIsLeftUnchanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Claim stands in for the daemon's umask.
-	if err := errors.Join(m.Parts().Identity.RequireFeatureLevel(fsm.MaxFeatureLevel+1), m.Close(), datadir.Claim(cfg.DataDir)); err != nil {
+	if err := errors.Join(m.Parts.Identity.RequireFeatureLevel(fsm.MaxFeatureLevel+1), m.Close(), datadir.Claim(cfg.DataDir)); err != nil {
 		t.Fatal(err)
 	}
 	if err := fliptest.Unchanged(cfg.DataDir, func() { _, err = masterd.New(cfg, deps) }); err != nil {

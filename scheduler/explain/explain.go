@@ -99,22 +99,3 @@ func (x *Explainer) unavailable(w *model.Worker) string {
 	}
 	return ""
 }
-
-// App explains one application. It returns false for an unknown ID. The caller must set Version and
-// Staleness.
-func App(v View, id model.AppID, opt Options) (model.Why, bool) {
-	a, ok := v.App(id)
-	if !ok {
-		return model.Why{}, false
-	}
-	return New(v, opt).App(a), true
-}
-
-// Driver is like App for a cluster-mode driver.
-func Driver(v View, id model.DriverID, opt Options) (model.Why, bool) {
-	d, ok := v.Driver(id)
-	if !ok {
-		return model.Why{}, false
-	}
-	return New(v, opt).Driver(d), true
-}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/enumtest"
 )
 
 // cases covers every reason code with its expected text.
@@ -291,17 +292,17 @@ func explain(t *testing.T, s *state, id string, opt Options) model.Why {
 	t.Helper()
 	opt.Reader.Role = model.RoleOperator
 	if model.IsDriver(model.AppID(id)) {
-		v, ok := Driver(s, model.DriverID(id), opt)
+		d, ok := s.Driver(model.DriverID(id))
 		if !ok {
 			t.Fatalf("no driver %s", id)
 		}
-		return v
+		return New(s, opt).Driver(d)
 	}
-	v, ok := App(s, model.AppID(id), opt)
+	a, ok := s.App(model.AppID(id))
 	if !ok {
 		t.Fatalf("no application %s", id)
 	}
-	return v
+	return New(s, opt).App(a)
 }
 
 func TestExplain_ReasonTexts(t *testing.T) {
@@ -329,7 +330,7 @@ func TestExplain_ReasonTexts(t *testing.T) {
 func TestExplain_CoversAllCodes(t *testing.T) {
 	t.Parallel()
 	missing := make(map[model.WhyCode]bool)
-	for _, c := range model.WhyCodes() {
+	for _, c := range enumtest.Values[model.WhyCode](t, "../../model") {
 		missing[c] = true
 	}
 	known := len(missing)

@@ -165,6 +165,7 @@ func layers() map[string]Layer {
 		"test/bench/hearth-bench":       {7, "benchmark command"},
 		"test/e2e":                      {top, "tests on real processes"},
 		"test/e2e/history":              {top, "linearizability checker"},
+		"test/enumtest":                 {top, "lists the constants of a type"},
 		"test/fliptest":                 {top, "storage faults for tests"},
 		"test/hungfile":                 {0, "files whose open and exec block"},
 		"test/leaktest":                 {0, "goroutine leak checks"},

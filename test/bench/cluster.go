@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hearthd/hearth/internal/localcluster"
@@ -75,7 +76,7 @@ func (h *helper) close() {
 func stopAll(list []*localcluster.Process) {
 	var wg sync.WaitGroup
 	for _, p := range list {
-		wg.Go(func() { p.Stop(stopLimit) })
+		wg.Go(func() { stopProcess(p) })
 	}
 	wg.Wait()
 }
@@ -173,4 +174,12 @@ func (c *cluster) stop() {
 	n := min(masters, len(c.procs))
 	stopAll(c.procs[n:])
 	stopAll(c.procs[:n])
+}
+
+// stopProcess sends SIGTERM, then SIGKILL after stopLimit, and waits for p to exit.
+func stopProcess(p *localcluster.Process) {
+	_ = p.ID.Signal(syscall.SIGTERM) // it may have exited
+	kill := time.AfterFunc(stopLimit, func() { _ = p.Kill() })
+	defer kill.Stop()
+	p.Wait()
 }

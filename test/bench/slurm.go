@@ -86,6 +86,6 @@ func startSlurm(ctx context.Context, env []string, dir string, cores int, schedu
 
 func (s *slurm) stop() {
 	for _, p := range slices.Backward(s.procs) {
-		p.Stop(stopLimit)
+		stopProcess(p)
 	}
 }

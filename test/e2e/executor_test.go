@@ -141,8 +141,8 @@ func TestExecutor_StalledIsSuspectButNotReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.next(t, tasksched.EventExecutorSuspect, still)
-	if got := d.Executors(ctx); len(got) != 1 || got[0].State != tasksched.ExecutorSuspect {
-		t.Errorf("executors %+v, want one that is suspect", got)
+	if got, err := d.Load(ctx); err != nil || len(got.Executors) != 1 || got.Executors[0].State != tasksched.ExecutorSuspect {
+		t.Errorf("got %+v, %v, want one executor that is suspect", got, err)
 	}
 	<-resume.C
 	process.signal(t, syscall.SIGCONT)

@@ -114,7 +114,11 @@ func TestSimDriver_BlackholeIsDetected(t *testing.T) {
 		dials := c.Dials(busy.Host)
 		c.Until("executor and driver notice", limit, func() error {
 			suspect := 0
-			for _, e := range d.Executors(context.Background()) {
+			load, err := d.Load(context.Background())
+			if err != nil {
+				return err
+			}
+			for _, e := range load.Executors {
 				if e.State == tasksched.ExecutorSuspect {
 					suspect++
 				}

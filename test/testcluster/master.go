@@ -87,7 +87,7 @@ func (c *Cluster) StartMaster(i int) *Master {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	current, onRestart := m.Master, c.OnRestart
-	m.Parts, m.heartbeat = current.Parts(), cmp.Or(cfg.WorkerHeartbeat, time.Second)
+	m.Parts, m.heartbeat = current.Parts, cmp.Or(cfg.WorkerHeartbeat, time.Second)
 	m.proc = begin(m.Host, cancel, func() error {
 		if onRestart != nil {
 			return masterd.Serve(ctx, current, onRestart)

@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/simnet"
 	"github.com/hearthd/hearth/workerd"
+	"github.com/hearthd/hearth/workerd/admin"
 )
 
 // Worker is a worker across restarts. The embedded daemon is the most recent instance.
@@ -31,6 +32,24 @@ func (w *Worker) Up() bool { return w.proc != nil }
 
 // Exited reports whether the worker exited on its own.
 func (w *Worker) Exited() bool { return w.proc != nil && w.proc.ended() }
+
+// Status returns the status served at /json. It fails before the worker is ready and after it stops.
+func (w *Worker) Status(ctx context.Context) (admin.Status, error) {
+	control, err := w.Control()
+	if err != nil {
+		return admin.Status{}, err
+	}
+	return control.Status(ctx)
+}
+
+// Decommission asks the leader to drain the worker, as SIGPWR does.
+func (w *Worker) Decommission(ctx context.Context, terms model.DrainTerms) error {
+	control, err := w.Control()
+	if err != nil {
+		return err
+	}
+	return control.Decommission(ctx, terms)
+}
 
 // Runs lists the executor processes on the host, whether or not the worker knows them.
 func (w *Worker) Runs() []model.ExecutorRef { return w.procs.running() }
@@ -141,7 +160,11 @@ func (c *Cluster) HandOver(w *Worker, window time.Duration) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if err := w.Worker.HandOver(ctx, window); err != nil {
+	control, err := w.Control()
+	if err == nil {
+		err = control.HandOver(ctx, admin.Handover{Window: window}, false)
+	}
+	if err != nil {
 		c.t.Fatalf("hand over worker %s: %v", w.Host, err)
 	}
 	p := w.proc

@@ -7,7 +7,7 @@
 //
 //   - If the agent disconnects, the supervisor kills every descendant and exits. After Client.Keep
 //     it instead waits for the next agent to attach.
-//   - If the supervisor is killed, Pdeathsig kills the main processes. Orphans finds their
+//   - If the supervisor is killed, Pdeathsig kills the main processes. KillOrphans finds their
 //     descendants by HEARTH_WORKER_ID.
 //   - A process that kills its parent kills only itself. A start that blocks on a file system
 //     delays nothing else, and can be killed. See package shim.

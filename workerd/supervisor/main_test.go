@@ -25,6 +25,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/internal/proc"
 )
 
 // With envRole set, the test binary runs as a supervisor or an agent, so that tests can kill real
@@ -224,7 +226,7 @@ func newRig(t *testing.T, env ...string) *rig {
 	t.Cleanup(func() {
 		_ = r.c.Close()
 		r.gone(r.c.Info().Proc)
-		if left, err := Orphans(r.worker); err != nil || len(left) > 0 {
+		if left, err := orphans(r.worker); err != nil || len(left) > 0 {
 			t.Errorf("processes left behind: %v, %v", left, err)
 			_, _ = KillOrphans(context.Background(), r.worker, nil)
 		}
@@ -388,7 +390,7 @@ func poll(t *testing.T, what string, done func() bool) {
 // workerProcs lists the processes with the worker's marker, which excludes the supervisor.
 func workerProcs(t *testing.T, worker string) []Proc {
 	t.Helper()
-	procs, err := Orphans(worker)
+	procs, err := orphans(worker)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -417,3 +419,20 @@ func diff(t *testing.T, what string, got, want any, opts ...cmp.Option) {
 // uniqueWorker returns a new worker ID. Supervisors kill every process on the machine that has their
 // ID, so another run of the same test must not share it.
 func uniqueWorker(t *testing.T) string { return fmt.Sprintf("worker-%x-%s", rand.Uint64(), t.Name()) }
+
+// orphans lists the processes of a worker.
+func orphans(workerID string) ([]Proc, error) {
+	boot, err := BootID()
+	if err != nil {
+		return nil, err
+	}
+	procs, err := proc.Scan()
+	if err != nil {
+		return nil, err
+	}
+	var found []Proc
+	for _, p := range orphansAmong(procs, workerID) {
+		found = append(found, Proc{PID: p.PID, StartTicks: p.StartTicks, BootID: boot})
+	}
+	return found, nil
+}

@@ -15,26 +15,10 @@ import (
 	"github.com/hearthd/hearth/internal/proc"
 )
 
-// Orphans lists the processes whose HEARTH_WORKER_ID is workerID, excluding the caller and its
+// orphansAmong lists the processes whose HEARTH_WORKER_ID is workerID, excluding the caller and its
 // ancestors. While no supervisor is running, these are the leftovers of one that was killed.
 //
 // It misses processes whose environment is unreadable or was overwritten.
-func Orphans(workerID string) ([]Proc, error) {
-	boot, err := BootID()
-	if err != nil {
-		return nil, err
-	}
-	procs, err := proc.Scan()
-	if err != nil {
-		return nil, err
-	}
-	var found []Proc
-	for _, p := range orphansAmong(procs, workerID) {
-		found = append(found, Proc{PID: p.PID, StartTicks: p.StartTicks, BootID: boot})
-	}
-	return found, nil
-}
-
 func orphansAmong(procs []proc.Stat, workerID string) []proc.Stat {
 	own := make(map[int]bool)
 	parents := make(map[int]int, len(procs))
@@ -54,7 +38,7 @@ func orphansAmong(procs []proc.Stat, workerID string) []proc.Stat {
 	return found
 }
 
-// KillOrphans sends SIGKILL to the worker's Orphans and to each process in known whose PID, start
+// KillOrphans sends SIGKILL to the worker's orphans and to each process in known whose PID, start
 // time and boot ID still match. It blocks until they have exited or ctx is done, and returns those
 // it signalled. It never signals a process group, because the group ID may have been reused.
 func KillOrphans(ctx context.Context, workerID string, known []Proc) ([]Proc, error) {

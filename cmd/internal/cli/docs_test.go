@@ -60,7 +60,7 @@ func TestDocs_UseExistingFlags(t *testing.T) {
 		for _, line := range commandsIn(string(text)) {
 			seen++
 			words := strings.Fields(strings.NewReplacer("[", " ", "]", " ", ",", " ").Replace(line))[1:]
-			cmd, rest, err := newRoot(cmdutil.Streams{}).Find(words)
+			cmd, rest, err := Tree(cmdutil.Streams{}).Find(words)
 			if err != nil {
 				t.Errorf("%s: %s: %v", path, line, err)
 				continue

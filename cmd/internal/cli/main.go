@@ -30,7 +30,7 @@ func Main(args []string, s cmdutil.Streams) int {
 }
 
 func execute(ctx context.Context, args []string, s cmdutil.Streams) int {
-	root := newRoot(s) //nolint:contextcheck // commands get the context from ExecuteContext
+	root := Tree(s) //nolint:contextcheck // commands get the context from ExecuteContext
 	root.SetArgs(args)
 	var helpErr error // cobra's help function cannot return one
 	help := root.HelpFunc()
@@ -72,7 +72,8 @@ func unknownSubcommand(cmd *cobra.Command) error {
 	return cmd.ValidateArgs(args)
 }
 
-func newRoot(s cmdutil.Streams) *cobra.Command {
+// Tree returns the root command with all subcommands.
+func Tree(s cmdutil.Streams) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "hearth",
 		Short: "A highly available cluster manager",
@@ -176,9 +177,4 @@ func newVersion(s cmdutil.Streams) *cobra.Command {
 	}
 	out.Bind(cmd)
 	return cmd
-}
-
-// Tree returns the command tree for generating documentation. Its output is discarded.
-func Tree() *cobra.Command {
-	return newRoot(cmdutil.Streams{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard})
 }

@@ -66,7 +66,7 @@ func TestTree_CommandsHaveHelp(t *testing.T) {
 			}
 		}
 	}
-	walk(newRoot(cmdutil.Streams{}))
+	walk(Tree(cmdutil.Streams{}))
 }
 
 func TestHelp_ExitsZero(t *testing.T) {

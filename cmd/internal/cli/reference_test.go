@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -39,7 +40,7 @@ func reference() string {
 	var common cobra.Command
 	new(cmdutil.ClusterFlags).Bind(&common)
 	fmt.Fprintf(&b, "\n## Connection flags\n\n```text\n%s```\n", common.Flags().FlagUsagesWrapped(100))
-	root := Tree()
+	root := Tree(cmdutil.Streams{Out: io.Discard, Err: io.Discard})
 	for _, group := range append(root.Groups(), &cobra.Group{Title: "Other commands"}) {
 		fmt.Fprintf(&b, "\n## %s\n", strings.TrimSuffix(group.Title, ":"))
 		for _, cmd := range root.Commands() {

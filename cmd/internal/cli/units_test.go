@@ -56,7 +56,7 @@ func TestUnits_Valid(t *testing.T) {
 					continue
 				}
 				commands++
-				cmd, rest, err := newRoot(cmdutil.Streams{}).Find(argv[1:])
+				cmd, rest, err := Tree(cmdutil.Streams{}).Find(argv[1:])
 				if err == nil {
 					err = cmd.ParseFlags(rest)
 				}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra/doc"
 
 	"github.com/hearthd/hearth/cmd/internal/cli"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 )
 
 // writeManual writes below dir
@@ -21,7 +23,7 @@ import (
 //	man/man5/hearth.hcl.5.gz the page about the configuration
 //	completions/hearth.bash, _hearth, hearth.fish
 func writeManual(dir, version, configuration string, at time.Time) error {
-	root := cli.Tree()
+	root := cli.Tree(cmdutil.Streams{Out: io.Discard, Err: io.Discard})
 	root.DisableAutoGenTag = true // inherited by subcommands
 	pages, err := commandPages(root, version, at)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/cmd/internal/cli"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 )
 
 // manual runs writeManual and returns the decompressed files.
@@ -73,7 +74,7 @@ func TestManual_CoversVisibleCommands(t *testing.T) {
 			walk(sub, hidden)
 		}
 	}
-	walk(cli.Tree(), false)
+	walk(cli.Tree(cmdutil.Streams{Out: io.Discard, Err: io.Discard}), false)
 	if pages < 20 {
 		t.Errorf("got only %d pages", pages)
 	}

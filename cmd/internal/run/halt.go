@@ -63,19 +63,6 @@ func ParseHalt(s string) (Halt, error) {
 	return h, nil
 }
 
-// String formats h in the syntax of ParseHalt.
-func (h Halt) String() string {
-	switch {
-	case h.Fail > 0:
-		return fmt.Sprintf("%s,fail=%d", h.When, h.Fail)
-	case h.FailPercent > 0:
-		return fmt.Sprintf("%s,fail=%d%%", h.When, h.FailPercent)
-	case h.Success > 0:
-		return fmt.Sprintf("%s,success=%d", h.When, h.Success)
-	}
-	return string(HaltNever)
-}
-
 // reached reports whether the counts meet the threshold.
 func (h Halt) reached(failed, succeeded, total int) bool {
 	switch {

@@ -25,9 +25,6 @@ func TestParseHalt(t *testing.T) {
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", text, diff)
 		}
-		if got.String() != text {
-			t.Errorf("%s formats as %s", text, got)
-		}
 	}
 	for _, text := range []string{
 		"now", "now,", "later,fail=1", "now,fail", "now,fail=0", "now,fail=-1", "now,fail=+1", "now,fail=x",

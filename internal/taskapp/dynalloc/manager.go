@@ -27,10 +27,12 @@ type Manager struct {
 	Slots       int           // expected slots per executor; 0 if unknown
 	Gang        int           // number of executors that start together
 	IdleTimeout time.Duration // how long an idle executor is kept
-	Scheduler   *tasksched.Scheduler
-	SetTarget   func(ctx context.Context, executors int) error
-	Killer      tasksched.Killer
-	Logger      hclog.Logger
+	// Load and Retire are those of tasksched.Scheduler.
+	Load      func(context.Context) (tasksched.Load, error)
+	Retire    func(context.Context, []model.ExecutorID) (retired, busy []model.ExecutorID)
+	SetTarget func(ctx context.Context, executors int) error
+	Killer    tasksched.Killer
+	Logger    hclog.Logger
 
 	alloc     *allocator
 	requested int                            // last target that the leader accepted
@@ -44,7 +46,7 @@ func (m *Manager) Run(ctx context.Context) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
-		load, err := m.Scheduler.Load(ctx)
+		load, err := m.Load(ctx)
 		if err != nil {
 			return
 		}
@@ -85,7 +87,7 @@ func (m *Manager) scale(ctx context.Context, l tasksched.Load) []model.ExecutorI
 
 // killIdle kills executors, except those that have received a task since they were selected.
 func (m *Manager) killIdle(ctx context.Context, ids []model.ExecutorID) {
-	retired, busy := m.Scheduler.Retire(ctx, ids)
+	retired, busy := m.Retire(ctx, ids)
 	for _, id := range busy {
 		delete(m.alloc.leaving, id)
 	}

@@ -199,3 +199,12 @@ func resultOf(t model.ExecTask, attempt int) model.TaskResult {
 	r.Attempt = attempt
 	return r
 }
+
+// Executors returns the live executors sorted by ID, or nil after shutdown.
+func (s *Scheduler) Executors(ctx context.Context) []ExecutorInfo {
+	var out []ExecutorInfo
+	if s.call(ctx, func(l *loop) { out = l.executorInfos() }) != nil {
+		return nil
+	}
+	return out
+}

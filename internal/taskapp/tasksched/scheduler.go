@@ -163,15 +163,6 @@ func (s *Scheduler) Resume() error {
 	return s.call(context.Background(), func(l *loop) { l.pauses-- })
 }
 
-// Executors returns the live executors sorted by ID, or nil after shutdown.
-func (s *Scheduler) Executors(ctx context.Context) []ExecutorInfo {
-	var out []ExecutorInfo
-	if s.call(ctx, func(l *loop) { out = l.executorInfos() }) != nil {
-		return nil
-	}
-	return out
-}
-
 // take blocks until it can move at least one result into buf. After Close it returns io.EOF.
 func (s *Scheduler) take(ctx context.Context, buf []Result) (int, error) {
 	for {

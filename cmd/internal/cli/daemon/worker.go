@@ -184,7 +184,11 @@ func decommissionOnSignal(ctx context.Context, log hclog.Logger, w *workerd.Work
 			case <-signals:
 			}
 			reqCtx, cancel := context.WithTimeout(ctx, cmdutil.DefaultTimeout)
-			err := w.Decommission(reqCtx, model.DrainTerms{Reason: "SIGPWR", DeadlineMs: workerd.DecommissionDeadline.Milliseconds()})
+			control, err := w.Control()
+			if err == nil {
+				terms := model.DrainTerms{Reason: "SIGPWR", DeadlineMs: workerd.DecommissionDeadline.Milliseconds()}
+				err = control.Decommission(reqCtx, terms)
+			}
 			cancel()
 			if err != nil {
 				log.Error("failed to decommission worker on SIGPWR", "err", err)
