@@ -85,6 +85,7 @@ linters:
           files:
             - $all
             - "!$test"
+            - "!**/test/e2e/*.go"
             - "!**/test/testcluster/*.go"
             - "!**/test/testca/*.go"
             - "!**/test/hungfile/*.go"
@@ -251,8 +252,8 @@ linters:
     generated: lax
     warn-unused: false
     rules:
-      # Relaxed rules for tests.
-      - path: _test\.go$
+      # Relaxed rules for tests and the end-to-end harness.
+      - path: _test\.go$|^test/e2e/[^/]+\.go$
         linters:
           - contextcheck
           - containedctx

@@ -197,7 +197,7 @@ proto-image: $(TOOLS)/buf ## Develop: update the protobuf baseline (BREAK=1 allo
 golden: ## Develop: regenerate golden files and reference docs
 	@for dir in $$(grep -rlE 'flag\.Bool\("update"|Getenv\("UPDATE"\)' --include='*_test.go' . | xargs -r -n1 dirname | sort -u); do \
 		if grep -qE 'flag\.Bool\("update"' $$dir/*_test.go; then args=-update; else args=; fi; \
-		if [ $$dir = ./test/e2e ]; then args="-tags e2e -run TestCLI_Transcripts"; fi; \
+		if [ $$dir = ./test/e2e/cli ]; then args="-tags e2e -run TestCLI_Transcripts"; fi; \
 		UPDATE=1 $(GO) test -count=1 $(call timeout,20m) $$dir $$args; \
 	done
 
@@ -375,10 +375,18 @@ stress.endurance: build
 
 # --- tests with real processes -----------------------------------------------
 
-# With -p 1, because these tests measure time and need the whole machine.
-E2E        = -p 1 ./test/e2e/...
-E2E_TEST   = $(GO) test -tags e2e -count=1 $(call timeout,45m) $(E2E)
-SPARK_TEST = HEARTH_E2E_BINARY=$(CURDIR)/bin/hearth $(GO) test -tags e2e,spark -vet=off -count=1 -v $(call timeout,2h) $(E2E)
+# With -p 1, because these tests measure time and need the whole machine. All packages test the
+# binary of make build.
+E2E_BINARY = $(CURDIR)/bin/hearth
+E2E        = ./test/e2e/... ./test/bench/compare
+E2E_TEST   = HEARTH_E2E_BINARY=$(E2E_BINARY) $(GO) test -tags e2e -p 1 -count=1 $(call timeout,45m) $(E2E)
+SPARK_TEST = HEARTH_E2E_BINARY=$(E2E_BINARY) $(GO) test -tags e2e,spark -vet=off -count=1 -v $(call timeout,2h) $(E2E)
+
+e2e.upgrade: E2E = ./test/e2e/masters
+e2e.soak: E2E = ./test/e2e/system
+spark-test.all spark-test.short spark-compat: E2E = ./test/e2e/spark
+chaos: E2E = ./test/e2e/chaos
+bench.failover bench.spark: E2E = ./test/bench/compare
 
 e2e: ## End-to-end: test with real processes; soak and vm need root (RUN=regexp, SOAK=5m)
 $(call suites,e2e,plain secure short soak upgrade package vm)
@@ -390,7 +398,7 @@ e2e.plain e2e.secure: build e2e-tools
 	$(E2E_TEST) $(if $(value RUN),-v $(call run,))
 
 e2e.short: build e2e-tools $(TOOLS)/gotestsum
-	@$(call gotest,-tags e2e -short $(call run,.) $(call timeout,15m) $(E2E))
+	@HEARTH_E2E_BINARY=$(E2E_BINARY) $(call gotest,-tags e2e -p 1 -short $(call run,.) $(call timeout,15m) $(E2E))
 
 SOAK ?= 5m
 
@@ -402,15 +410,15 @@ e2e.soak: build netns-tools
 UPGRADE_FROM ?=
 PREVIOUS     := $(CACHE)/previous
 
+e2e.upgrade: E2E_BINARY = $(PREVIOUS)/newer
 e2e.upgrade:
 	@rm -rf $(PREVIOUS) && mkdir -p $(PREVIOUS)/src
 	$(if $(UPGRADE_FROM),git archive '$(UPGRADE_FROM)' | tar -x -C $(PREVIOUS)/src)
 	$(GO) -C $(if $(UPGRADE_FROM),$(PREVIOUS)/src,.) build -buildvcs=false -o $(PREVIOUS)/hearth ./cmd/hearth
 	@rm -rf $(PREVIOUS)/src # other targets search the tree for tests
-	$(GO) build -tags testlevel -o $(PREVIOUS)/newer ./cmd/hearth
+	$(GO) build -tags testlevel -o $(E2E_BINARY) ./cmd/hearth
 	for secure in '' 1; do \
-		HEARTH_E2E_SECURE=$$secure HEARTH_E2E_PREVIOUS=$(PREVIOUS)/hearth HEARTH_E2E_BINARY=$(PREVIOUS)/newer \
-			$(E2E_TEST) -v $(call run,^TestUpgrade_); \
+		HEARTH_E2E_SECURE=$$secure HEARTH_E2E_PREVIOUS=$(PREVIOUS)/hearth $(E2E_TEST) -v $(call run,^TestUpgrade_); \
 	done
 
 # Packages must be reproducible and installable.
@@ -448,7 +456,7 @@ spark-test.all: build rig-tools
 SPARK_SHORT := ^TestSpark(Deployment_Matrix|Deployment_Quickstart|Failover_DriversMasterKilled)$$
 
 spark-test.short: build rig-tools install-spark $(TOOLS)/gotestsum
-	@HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(CURDIR)/bin/hearth \
+	@HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(E2E_BINARY) \
 		$(call gotest,-tags e2e$(comma)spark -short $(call timeout,2h) $(call run,$(SPARK_SHORT)) $(E2E))
 
 # ONLY selects subtests, such as examples/wordcount or doctests/RDD.map for spark-compat, and hearth,

@@ -31,7 +31,7 @@ func fakeCgroup(t *testing.T, dir string, files ...string) {
 
 // The supervisor's memory must not count against a process's limit
 // (https://github.com/hashicorp/nomad/issues/4495). This checks the layout; the systemd tests in
-// test/e2e check the kernel's accounting.
+// test/e2e/system check the kernel's accounting.
 func TestPrepare_SupervisorOutsideLimits(t *testing.T) {
 	base := t.TempDir()
 	fakeCgroup(t, base, cgroupProcs, cgroupSubtree)

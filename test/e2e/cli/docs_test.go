@@ -1,0 +1,119 @@
+//go:build e2e
+
+package cli
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/hearthd/hearth/test/e2e"
+)
+
+// quickstartHeading is the section of the TLS walkthrough that the test runs.
+const quickstartHeading = "## Steps"
+
+var (
+	killedLine   = regexp.MustCompile(`Killed +hearth master --data-dir m(\d)`)
+	leaderLine   = regexp.MustCompile(`(?m)^master-[0-9a-f]+ +leader .* 127\.0\.0\.1:7(\d)70 `)
+	executorLine = regexp.MustCompile(`(?m)^(\d+) +- +RUNNING +\S+ \S+ +\d+ +(\d+)`)
+)
+
+// Runs the walkthrough verbatim, with make stubbed out and, where permitted, in a private network
+// namespace.
+func TestDocs_TLSWalkthrough(t *testing.T) {
+	steps := e2e.DocBlocks(t, e2e.RepoPath("docs/tls-walkthrough.md"), quickstartHeading, "sh")
+	if len(steps) != 4 {
+		t.Fatalf("the quick start has %d blocks, want 4", len(steps))
+	}
+	r := runDocSteps(t, steps)
+	outputs := strings.Split(r.Stdout, "=====\n")
+	killed, leads := killedLine.FindStringSubmatch(r.Stderr), leaderLine.FindStringSubmatch(outputs[2])
+	if killed == nil || leads == nil || killed[1][0] == leads[1][0]+1 {
+		t.Errorf("master %q was killed, %q leads (ports 7070, 7170, 7270 are those of 1, 2 and 3)", killed, leads)
+	}
+	old, now := executors(outputs[1]), executors(outputs[2])
+	if len(old) != 2 || !slices.Equal(old, now) {
+		t.Errorf("the executors are %v after the kill, were %v", now, old)
+	}
+	for _, input := range []string{"a", "b", "c"} {
+		if !strings.Contains(outputs[3], input+" on ") {
+			t.Errorf("no output for input %q", input)
+		}
+	}
+}
+
+// executors extracts executor IDs and PIDs from the output of hearth app.
+func executors(outputs string) []string {
+	var out []string
+	for _, m := range executorLine.FindAllStringSubmatch(outputs, -1) {
+		out = append(out, m[1]+" "+m[2])
+	}
+	slices.Sort(out)
+	return out
+}
+
+func TestDocs_ReadmeQuickStart(t *testing.T) {
+	r := runDocSteps(t, e2e.DocBlocks(t, e2e.RepoPath("README.md"), "## Quick start", "sh"))
+	for _, want := range []string{"hello a", "hello b", "hello c", "app-", "leader"} {
+		if !strings.Contains(r.Stdout, want) {
+			t.Errorf("the output does not contain %q", want)
+		}
+	}
+}
+
+// runDocSteps runs shell blocks from the documentation in one shell and requires them to succeed.
+func runDocSteps(t *testing.T, steps []string) e2e.Result {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.MkdirAll(filepath.Join(dir, "stub"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	stub := fmt.Sprintf("#!/bin/sh\nmkdir bin && ln -s %s bin/hearth\n", e2e.Binary)
+	if err := os.WriteFile(filepath.Join(dir, "stub", "make"), []byte(stub), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	// The trap kills anything that a failed step leaves running.
+	script := "set -euo pipefail\ntrap 'kill -9 $(jobs -p) 2> /dev/null || true' EXIT\nexport PATH=$PWD/stub:$PATH\n" +
+		strings.Join(steps, "\necho =====\n")
+	argv := []string{"bash", "-c", script}
+	if exec.Command("unshare", "--net", "true").Run() == nil {
+		argv = append([]string{"unshare", "--net", "sh", "-c", `ip link set lo up && exec "$@"`, "sh"}, argv...)
+	}
+	cmd := e2e.StartIn(t, dir, argv...)
+	r := cmd.Wait(t)
+	t.Logf("it took %s:\n%s%s", r.Took, r.Stdout, r.Stderr)
+	if r.Code != 0 {
+		for _, name := range []string{"m1", "m2", "m3", "w1", "w2"} {
+			text, _ := os.ReadFile(filepath.Join(dir, "trial", name+".log")) // best effort
+			t.Logf("=== %s\n%s", name, text[max(0, len(text)-3000):])
+		}
+		t.Fatalf("the quick start ended with code %d", r.Code)
+	}
+	return r
+}
+
+// Each step of the tutorial must print exactly its text block.
+func TestDocs_BatchTutorial(t *testing.T) {
+	page := e2e.RepoPath("docs/batch-tutorial.md")
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var steps, want []string
+	for _, heading := range regexp.MustCompile(`(?m)^## .*`).FindAllString(string(text), -1) {
+		steps = append(steps, e2e.DocBlocks(t, page, heading, "sh")...)
+		want = append(want, strings.Join(e2e.DocBlocks(t, page, heading, "text"), ""))
+	}
+	got := strings.Split(runDocSteps(t, steps).Stdout, "=====\n")
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("output of the steps (-want +got):\n%s", diff)
+	}
+}

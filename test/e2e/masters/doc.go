@@ -1,0 +1,2 @@
+// Package masters tests failover, restarts, recovery and upgrades of masters.
+package masters

@@ -1,0 +1,54 @@
+//go:build e2e
+
+package masters
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/testtier"
+)
+
+func TestHistory_ResultsOutliveNewerJobsAndTheLeader(t *testing.T) {
+	testtier.Long(t)
+	c := e2e.NewCluster(t, e2e.Size{Workers: 2, Cores: 4})
+	first := string(c.Run(t, "submit", "--wait", "--name", "first", "--completions", "3", "--", "sh", "-c", "echo out-$HEARTH_JOB_INDEX").WantCode(t, 0).App(t))
+	cl, err := c.Access.Client("ann", strings.Split(c.MasterList, ",")...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = cl.Close() }()
+	for range model.MaxEndedApps + 5 {
+		r, err := cl.RegisterApp(t.Context(), model.AppSpec{
+			Name: "too large", Kind: model.KindService, Executors: 1,
+			Profile: model.Profile{Cores: 99, MemoryMiB: 1}, Command: model.Command{Argv: []string{"true"}},
+		})
+		if err == nil {
+			err = cl.KillApp(t.Context(), r.App, "")
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.Leader(t).Proc.Kill9(t)
+	c.Run(t, "settings", "set", "history_retention=720h").WantCode(t, 0) // waits for a leader
+
+	c.Run(t, "wait", first).WantCode(t, 0)
+	for _, tc := range []struct{ args, want []string }{
+		{[]string{"app", first}, []string{"archived", "3 of 3", "core-seconds", "(worker-"}},
+		{[]string{"logs", first}, []string{"out-0", "out-1", "out-2"}},
+		{[]string{"logs", "-f", first}, []string{"out-0", "out-1", "out-2"}},
+		{[]string{"history", "--name", "first"}, []string{first, "FINISHED"}},
+		{[]string{"drain", "worker-1"}, []string{c.Workers[0].ID}},
+		{[]string{"operator", "raft", "list"}, []string{"master-1\n", "master-2\n", "master-3\n"}},
+	} {
+		out := c.Run(t, tc.args...).WantCode(t, 0).Stdout
+		for _, want := range tc.want {
+			if !strings.Contains(out, want) {
+				t.Errorf("%v: output lacks %q:\n%s", tc.args, want, out)
+			}
+		}
+	}
+}

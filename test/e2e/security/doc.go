@@ -1,0 +1,2 @@
+// Package security tests TLS, tokens, the audit log and hostile clients.
+package security

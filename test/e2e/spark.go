@@ -1,0 +1,470 @@
+//go:build e2e && spark
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// SparkWithin is a generous limit for anything that waits for a JVM.
+const SparkWithin = 5 * time.Minute
+
+// QuickJVM halves the CPU time of short-lived JVMs.
+const QuickJVM = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
+
+// ShuffleResult is the value of shuffle() in driver.py.
+const ShuffleResult = "[[0,166833],[1,166167],[2,166500]]"
+
+// SparkInstall is a Spark release, and where its programs run.
+type SparkInstall struct {
+	Version string
+	Home    string
+	Host    string   // the address that drivers advertise; Spark chooses if it is empty
+	Shared  string   // if programs run as another user, a directory that this user can reach
+	Wrapper []string // a command prefix, such as ip netns exec
+	Env     []string // extra environment variables
+}
+
+// SparkConf holds Spark properties. An empty value removes a default of the harness.
+type SparkConf map[string]string
+
+// NoExecutors asks for more memory than any worker has, which saves starting a JVM.
+func NoExecutors() SparkConf { return SparkConf{"spark.executor.memory": "64g"} }
+
+// NewSparkCluster starts a cluster whose workers have the given installations. Use RestartWith to
+// give a daemon more flags.
+func NewSparkCluster(t *testing.T, s Size, installs ...SparkInstall) *Cluster {
+	t.Helper()
+	for _, install := range installs {
+		s.sparkHomes = append(s.sparkHomes, install.Home)
+	}
+	return NewCluster(t, s)
+}
+
+// SparkURL returns the master URL that lists the given masters.
+func SparkURL(masters ...*Node) string {
+	var addrs []string
+	for _, m := range masters {
+		addrs = append(addrs, m.Spark)
+	}
+	return "spark://" + strings.Join(addrs, ",")
+}
+
+// SparkTestdata returns the absolute path of a file in testdata/spark.
+func SparkTestdata(t testing.TB, name string) string {
+	t.Helper()
+	path, err := filepath.Abs(RepoPath("test/e2e/testdata/spark/" + name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// TempDir returns a new directory that Spark's programs can write.
+func (s SparkInstall) TempDir(t testing.TB) string {
+	t.Helper()
+	if s.Shared == "" {
+		return t.TempDir()
+	}
+	dir, err := os.MkdirTemp(s.Shared, "")
+	if err == nil {
+		err = os.Chmod(dir, 0o777)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// CopyInto makes a copy of a file that all users can read, and returns its path.
+func CopyInto(t testing.TB, dir, path string) string {
+	t.Helper()
+	to := filepath.Join(dir, filepath.Base(path))
+	data, err := os.ReadFile(path)
+	if err == nil {
+		err = os.WriteFile(to, data, 0o644)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return to
+}
+
+// writeConf fills a SPARK_CONF_DIR. By default an application has one small executor and no UI.
+func (s SparkInstall) writeConf(t testing.TB, dir string, conf SparkConf) {
+	t.Helper()
+	all := SparkConf{
+		"spark.cores.max":                   "1",
+		"spark.executor.cores":              "1",
+		"spark.executor.memory":             "512m",
+		"spark.executor.defaultJavaOptions": QuickJVM,
+		"spark.driver.defaultJavaOptions":   QuickJVM,
+		"spark.sql.shuffle.partitions":      "2",
+		"spark.ui.enabled":                  "false",
+	}
+	maps.Copy(all, conf)
+	var text strings.Builder
+	for key, value := range all {
+		if value != "" {
+			fmt.Fprintln(&text, key, value)
+		}
+	}
+	if err := os.WriteFile(filepath.Join(dir, "spark-defaults.conf"), []byte(text.String()), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	CopyInto(t, dir, SparkTestdata(t, "log4j2.properties"))
+}
+
+// SparkProcess is a running program, such as one from Spark's bin directory.
+type SparkProcess struct {
+	Cmd     *exec.Cmd
+	Stdin   io.WriteCloser
+	logPath string // stdout and stderr
+	exited  chan struct{}
+}
+
+// Start runs a program such as spark-submit in a temporary directory. Test cleanup kills it.
+func (s SparkInstall) Start(t testing.TB, conf SparkConf, program string, args ...string) *SparkProcess {
+	t.Helper()
+	dir := s.TempDir(t)
+	s.writeConf(t, dir, conf)
+	env := []string{"SPARK_HOME=" + s.Home, "SPARK_CONF_DIR=" + dir, "SPARK_LOCAL_DIRS=" + dir, "SPARK_LAUNCHER_OPTS=" + QuickJVM}
+	if s.Host != "" {
+		env = append(env, "SPARK_LOCAL_IP="+s.Host)
+	}
+	return StartLogged(t, program, append(env, s.Env...), slices.Concat(s.Wrapper, []string{filepath.Join(s.Home, "bin", program)}, args)...)
+}
+
+// StartLogged runs any program in a temporary directory, with extra environment variables. Test
+// cleanup kills it, and prints the end of its log under the given title if the test has failed.
+func StartLogged(t testing.TB, title string, env []string, argv ...string) *SparkProcess {
+	t.Helper()
+	dir := t.TempDir()
+	p := &SparkProcess{Cmd: exec.Command(argv[0], argv[1:]...), logPath: filepath.Join(dir, "log"), exited: make(chan struct{})}
+	log, err := os.Create(p.logPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	p.Cmd.Dir, p.Cmd.Env, p.Cmd.Stdout, p.Cmd.Stderr = dir, CleanEnv(env...), log, log
+	p.Cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if p.Stdin, err = p.Cmd.StdinPipe(); err != nil {
+		t.Fatal(err)
+	}
+	if err := p.Cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		defer close(p.exited)
+		_ = p.Cmd.Wait() // wait returns the exit code
+	}()
+	t.Cleanup(func() {
+		p.Kill()
+		if t.Failed() {
+			text := StackFrames.ReplaceAllString(p.Log(t), "")
+			t.Logf("=== %s\n%s", title, text[max(0, len(text)-8000):])
+		}
+	})
+	return p
+}
+
+// StackFrames matches the frames of a JVM stack trace.
+var StackFrames = regexp.MustCompile(`(?m)^\s+at .*\n`)
+
+// Kill sends SIGKILL to the JVM and its children. It is idempotent.
+func (p *SparkProcess) Kill() {
+	if p.Running() {
+		_ = syscall.Kill(-p.Cmd.Process.Pid, syscall.SIGKILL) // it may have just exited
+		<-p.exited
+	}
+}
+
+// Running reports whether the process has not exited yet.
+func (p *SparkProcess) Running() bool {
+	select {
+	case <-p.exited:
+		return false
+	default:
+		return true
+	}
+}
+
+// wait waits for the process to exit and returns its exit code.
+func (p *SparkProcess) wait(t testing.TB) int {
+	t.Helper()
+	select {
+	case <-p.exited:
+	case <-time.After(SparkWithin):
+		t.Fatalf("%q has not exited within %s", p.Cmd.Args, SparkWithin)
+	}
+	return p.Cmd.ProcessState.ExitCode()
+}
+
+// Succeed waits for exit code 0 and returns the log.
+func (p *SparkProcess) Succeed(t testing.TB) string {
+	t.Helper()
+	if code := p.wait(t); code != 0 {
+		t.Fatalf("%q: exit code %d, want 0", p.Cmd.Args, code)
+	}
+	return p.Log(t)
+}
+
+// Log returns the process's log so far.
+func (p *SparkProcess) Log(t testing.TB) string {
+	t.Helper()
+	text, err := os.ReadFile(p.logPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// AwaitLog waits until the log matches a regular expression, and returns the first match followed
+// by its groups.
+func (p *SparkProcess) AwaitLog(t testing.TB, pattern string) []string {
+	t.Helper()
+	return p.AwaitLogAfter(t, 0, pattern)
+}
+
+// AwaitLogAfter is AwaitLog without the first offset bytes of the log.
+func (p *SparkProcess) AwaitLogAfter(t testing.TB, offset int, pattern string) []string {
+	t.Helper()
+	re := regexp.MustCompile(pattern)
+	var match []string
+	searched := -1
+	Eventually(t, SparkWithin, fmt.Sprintf("Spark logs %q", pattern), func() string {
+		running := p.Running()
+		if text := p.Log(t)[offset:]; len(text) > searched {
+			match, searched = re.FindStringSubmatch(text), len(text)
+		}
+		if match != nil {
+			return ""
+		}
+		if !running {
+			t.Fatalf("Spark exited with code %d and never logged %q", p.Cmd.ProcessState.ExitCode(), pattern)
+		}
+		return "no such line"
+	})
+	return match
+}
+
+// SparkDriver is a PySpark driver that runs snippets of Python; see testdata/spark/driver.py. A JVM
+// costs about ten CPU-seconds, so prefer a new SparkContext to a new driver.
+type SparkDriver struct {
+	*SparkProcess
+	install   SparkInstall
+	App       model.AppID // of the latest SparkContext
+	conn      net.Conn
+	responses *json.Decoder
+}
+
+// StartDriver runs spark-submit with extra arguments and waits for the application to register.
+func (s SparkInstall) StartDriver(t testing.TB, url string, conf SparkConf, args ...string) *SparkDriver {
+	t.Helper()
+	d := s.StartIdleDriver(t, conf, append([]string{"--master", url}, args...)...)
+	d.StartContext(t, url, nil)
+	return d
+}
+
+// StartIdleDriver is StartDriver without a SparkContext.
+func (s SparkInstall) StartIdleDriver(t testing.TB, conf SparkConf, args ...string) *SparkDriver {
+	t.Helper()
+	// t.TempDir can exceed the length limit of socket paths.
+	dir, err := os.MkdirTemp(s.Shared, "hearth-spark-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	addr := &net.UnixAddr{Net: "unix", Name: filepath.Join(dir, "socket")}
+	listener, err := net.ListenUnix(addr.Net, addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	if s.Shared != "" {
+		RunTool(t, "", "chmod", "-R", "a+rwx", dir)
+	}
+	script := CopyInto(t, s.TempDir(t), SparkTestdata(t, "driver.py"))
+	d := &SparkDriver{SparkProcess: s.Start(t, conf, "spark-submit", append(args, script, addr.Name)...), install: s}
+	Eventually(t, SparkWithin, "the driver starts", func() string {
+		if !d.Running() {
+			t.Fatalf("spark-submit exited with code %d", d.Cmd.ProcessState.ExitCode())
+		}
+		listener.SetDeadline(time.Now().Add(time.Second))
+		if d.conn, err = listener.Accept(); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+	t.Cleanup(func() { d.conn.Close() })
+	d.responses = json.NewDecoder(d.conn)
+	return d
+}
+
+// StartContext creates a SparkContext with conf on top of the driver's own. The previous one must
+// have been stopped.
+func (d *SparkDriver) StartContext(t testing.TB, url string, conf SparkConf) {
+	t.Helper()
+	d.Decode(t, StartSnippet(url, conf), &d.App)
+}
+
+// StartSnippet returns the Python code that starts a SparkContext in a SparkDriver.
+func StartSnippet(url string, conf SparkConf) string {
+	var settings strings.Builder
+	for key, value := range conf {
+		fmt.Fprintf(&settings, "%q: %q, ", key, value)
+	}
+	return fmt.Sprintf("start(%q, {%s})", url, settings.String())
+}
+
+// Send starts a snippet. Call receive before sending the next one.
+func (d *SparkDriver) Send(t testing.TB, code string) {
+	t.Helper()
+	if err := json.NewEncoder(d.conn).Encode(code); err != nil {
+		t.Fatalf("send a snippet: %v", err)
+	}
+}
+
+// Receive waits for a snippet. It returns the value of the last expression as compact JSON, or the
+// traceback of an exception.
+func (d *SparkDriver) Receive(t testing.TB) (value, traceback string) {
+	t.Helper()
+	var response struct {
+		Value json.RawMessage
+		Error string
+	}
+	d.conn.SetReadDeadline(time.Now().Add(SparkWithin))
+	if err := d.responses.Decode(&response); err != nil {
+		t.Fatalf("wait for a snippet: %v", err)
+	}
+	return string(response.Value), response.Error
+}
+
+// Eval runs a snippet that must succeed, and returns its value as compact JSON.
+func (d *SparkDriver) Eval(t testing.TB, code string) string {
+	t.Helper()
+	d.Send(t, code)
+	value, traceback := d.Receive(t)
+	if traceback != "" {
+		t.Fatalf("%s\n%s", code, Clip(StackFrames.ReplaceAllString(traceback, "")))
+	}
+	return value
+}
+
+// Want compares the value of a snippet with compact JSON.
+func (d *SparkDriver) Want(t testing.TB, code, want string) {
+	t.Helper()
+	if got := d.Eval(t, code); got != want {
+		t.Fatalf("%s: got %s, want %s", code, got, want)
+	}
+}
+
+// Decode evaluates code and parses its result as JSON.
+func (d *SparkDriver) Decode(t testing.TB, code string, into any) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(d.Eval(t, code)), into); err != nil {
+		t.Fatalf("%s: %v", code, err)
+	}
+}
+
+// AwaitExecutors waits until exactly count executors are registered with the driver, and returns
+// their IDs.
+func (d *SparkDriver) AwaitExecutors(t testing.TB, count int) []int {
+	t.Helper()
+	var ids []int
+	Eventually(t, SparkWithin, fmt.Sprintf("%d executors registered with the driver", count), func() string {
+		if d.Decode(t, "executors()", &ids); len(ids) != count {
+			return fmt.Sprint("it has ", ids)
+		}
+		return ""
+	})
+	return ids
+}
+
+// During is survives, and also checks that the driver lost no task or executor.
+func (d *SparkDriver) During(t testing.TB, fault func()) {
+	t.Helper()
+	offset := len(d.Log(t))
+	d.Survives(t, fault)
+	if line := LostWork.FindString(d.Log(t)[offset:]); line != "" {
+		t.Fatalf("the driver logged: %s", line)
+	}
+}
+
+// Survives runs a job with a shuffle, calls fault while a reduce task is running, and checks the result.
+func (d *SparkDriver) Survives(t testing.TB, fault func()) {
+	t.Helper()
+	gate := d.install.TempDir(t)
+	d.Send(t, fmt.Sprintf("shuffle(%q)", gate))
+	Eventually(t, SparkWithin, "a reduce task is running", func() string {
+		if _, err := os.Stat(filepath.Join(gate, "reached")); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+	fault()
+	if err := os.WriteFile(filepath.Join(gate, "open"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got, traceback := d.Receive(t); got != ShuffleResult {
+		t.Fatalf("got %s, want %s\n%s", got, ShuffleResult, Clip(traceback))
+	}
+}
+
+// LostWork matches the log lines in which a driver reports a lost task or executor.
+var LostWork = regexp.MustCompile(`Lost (task|executor) .*`)
+
+// Finish stops the SparkContext and checks that the application ends as FINISHED.
+func (d *SparkDriver) Finish(t testing.TB, c *Cluster) {
+	t.Helper()
+	d.Eval(t, "sc.stop()")
+	c.WantEnded(t, d.App, model.AppFinished)
+}
+
+// WantEnded waits for an application to end and checks its state.
+func (c *Cluster) WantEnded(t testing.TB, app model.AppID, want model.AppState) model.AppView {
+	t.Helper()
+	v := c.AwaitEnded(t, app, SparkWithin)
+	if v.State != want {
+		t.Fatalf("%s is %s (%s), want %s", app, v.State, v.Reason, want)
+	}
+	return v
+}
+
+// FindSpark returns a release that tools/install-spark.sh has installed.
+func FindSpark(t testing.TB, version string) SparkInstall {
+	t.Helper()
+	home, err := filepath.Abs(RepoPath(".cache/spark/" + version + "/pyspark"))
+	if err == nil {
+		home, err = filepath.EvalSymlinks(home)
+	}
+	if err != nil {
+		t.Fatalf("%v: run tools/install-spark.sh %s", err, version)
+	}
+	return SparkInstall{Version: version, Home: home, Host: "127.0.0.1"}
+}
+
+// SparkSecret is the value of spark.authenticate.secret in secured clusters.
+const SparkSecret = "correct-horse-battery-staple"
+
+// SparkAuthenticated returns the settings of spark.authenticate, plus more.
+func SparkAuthenticated(more SparkConf) SparkConf {
+	conf := SparkConf{"spark.authenticate": "true", "spark.authenticate.secret": SparkSecret}
+	maps.Copy(conf, more)
+	return conf
+}

@@ -1,0 +1,271 @@
+//go:build e2e && spark
+
+package spark
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/e2e"
+)
+
+const (
+	sumResult   = "computed (0,166833) (1,166167) (2,166500)"
+	submittedAs = `submitted as (driver-[\d-]+)`
+)
+
+// submitSum runs spark-submit in cluster mode.
+func submitSum(t testing.TB, s e2e.SparkInstall, url, jar string, conf e2e.SparkConf, args ...string) *e2e.SparkProcess {
+	t.Helper()
+	return s.Start(t, conf, "spark-submit", slices.Concat(
+		[]string{"--master", url, "--deploy-mode", "cluster", "--driver-memory", "512m", "--class", "Sum"}, args, []string{jar})...)
+}
+
+// awaitSparkDriver waits until a cluster-mode driver satisfies done.
+func awaitSparkDriver(t testing.TB, c *e2e.Cluster, id, what string, done func(model.DriverView) bool) (v model.DriverView) {
+	t.Helper()
+	e2e.Eventually(t, e2e.SparkWithin, id+" "+what, func() string {
+		if v = c.Driver(t, id); done(v) {
+			return ""
+		}
+		state := fmt.Sprintf("it is %s with attempt %d (%s)", v.State, v.Attempt, v.Reason)
+		if v.Terminal {
+			t.Fatalf("want that %s %s, but %s\n%s", id, what, state, e2e.Clip(c.Run(t, "driver", "logs", "--stderr", id).Stdout))
+		}
+		return state
+	})
+	return v
+}
+
+// wantDriverOutput waits until a driver has finished, and checks its standard output.
+func wantDriverOutput(t testing.TB, c *e2e.Cluster, id, want string) {
+	t.Helper()
+	awaitSparkDriver(t, c, id, "finishes", func(v model.DriverView) bool { return v.State == model.DriverFinished })
+	if got := c.Run(t, "driver", "logs", id).WantCode(t, 0).Stdout; !strings.Contains(got, want) {
+		t.Errorf("%s printed %q, want %q in it", id, e2e.Clip(got), want)
+	}
+}
+
+// sparkREST calls the REST submission API of one master.
+type sparkREST struct {
+	url   string
+	token string
+	tls   *tls.Config
+}
+
+type restResponse struct {
+	SubmissionID, DriverState, Message string
+	Success                            bool
+}
+
+// call sends "METHOD action" with an optional JSON body, and checks the status code.
+func (r sparkREST) call(t testing.TB, request string, body any, code int) (out restResponse) {
+	t.Helper()
+	text, _ := json.Marshal(body)
+	method, action, _ := strings.Cut(request, " ")
+	req, err := http.NewRequestWithContext(t.Context(), method, r.url+"/v1/submissions/"+action, strings.NewReader(string(text)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header.Set("Authorization", "Bearer "+r.token)
+	resp, err := (&http.Transport{DisableKeepAlives: true, TLSClientConfig: r.tls}).RoundTrip(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if text, err = io.ReadAll(resp.Body); err != nil || resp.StatusCode != code || json.Unmarshal(text, &out) != nil {
+		t.Fatalf("%s: got %d %s (error %v), want %d", request, resp.StatusCode, text, err, code)
+	}
+	return out
+}
+
+// createRequest returns the body of a small submission.
+func createRequest(resource, mainClass string, conf e2e.SparkConf) map[string]any {
+	conf["spark.driver.memory"], conf["spark.driver.defaultJavaOptions"] = "512m", e2e.QuickJVM
+	return map[string]any{"action": "CreateSubmissionRequest", "appResource": resource, "mainClass": mainClass, "sparkProperties": conf}
+}
+
+func writeScript(t testing.TB, name, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), name)
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestSparkClusterMode_RPC(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		// The workers prefer a release with the other Scala version, if one is under test.
+		installs := slices.DeleteFunc(sparkInstalls(t), func(other e2e.SparkInstall) bool { return other.Version[0] == s.Version[0] })
+		jar, c := sumJar(t, s), e2e.NewSparkCluster(t, e2e.Size{}, append(installs, s)...)
+		p := submitSum(t, s, e2e.SparkURL(c.Masters...), jar, e2e.SparkConf{"spark.standalone.submit.waitAppCompletion": "true"})
+		id := p.AwaitLog(t, submittedAs)[1]
+		wantDriverOutput(t, c, id, sumResult)
+		p.AwaitLog(t, id+" is FINISHED")
+		p.Succeed(t)
+		var list struct{ Drivers []model.DriverView }
+		if c.Run(t, "drivers", "--all", "-o", "json").WantCode(t, 0).Decode(t, &list); len(list.Drivers) != 1 {
+			t.Errorf("three masters created %d drivers, want 1", len(list.Drivers))
+		}
+
+		// This application never gets an executor. Its driver outlives the only master it was given.
+		standby := c.Standbys(t)[0]
+		p = submitSum(t, s, e2e.SparkURL(standby), jar, e2e.SparkConf{"spark.executorEnv.HEARTH_REQUIRE": "zone=none"}, "--supervise")
+		id = p.AwaitLog(t, submittedAs)[1]
+		p.AwaitLog(t, "Driver running on")
+		p.Succeed(t)
+		first := awaitSparkDriver(t, c, id, "registers", func(v model.DriverView) bool { return len(v.Apps) == 1 })
+		standby.Proc.Kill9(t)
+		if err := syscall.Kill(first.Attempts[0].PID, syscall.SIGKILL); err != nil {
+			t.Fatal(err)
+		}
+		second := awaitSparkDriver(t, c, id, "registers again", func(v model.DriverView) bool { return v.Attempt == 2 && len(v.Apps) == 1 })
+		c.WantEnded(t, first.Apps[0], model.AppFailed)
+
+		s.Start(t, nil, "spark-class", "org.apache.spark.deploy.Client", "kill", e2e.SparkURL(c.Others(standby)...), id).
+			AwaitLog(t, "Kill request for "+id)
+		awaitSparkDriver(t, c, id, "is killed", func(v model.DriverView) bool { return v.State == model.DriverKilled })
+		c.AwaitEnded(t, second.Apps[0], e2e.SparkWithin)
+		c.Restart(t, standby)
+	})
+}
+
+func TestSparkClusterMode_REST(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		jar, c := sumJar(t, s), e2e.NewSparkCluster(t, e2e.Size{}, s)
+		standby := c.Standbys(t)[0]
+		url, api := "spark://"+standby.SparkREST, sparkREST{url: "http://" + standby.SparkREST}
+		p := submitSum(t, s, url, jar, e2e.SparkConf{"spark.master.rest.enabled": "true"})
+		id := p.AwaitLog(t, submittedAs)[1]
+		p.Succeed(t)
+		wantDriverOutput(t, c, id, sumResult)
+		s.Start(t, nil, "spark-submit", "--master", url, "--status", id).AwaitLog(t, `"driverState" : "FINISHED"`)
+
+		id = api.call(t, "POST create", createRequest(jar, "Missing", e2e.SparkConf{}), http.StatusOK).SubmissionID
+		awaitSparkDriver(t, c, id, "fails", func(v model.DriverView) bool { return v.Terminal })
+		if got := api.call(t, "GET status/"+id, nil, http.StatusOK); got.DriverState != "FAILED" || !strings.Contains(got.Message, "Missing") {
+			t.Errorf("got %+v, want FAILED with the name of the missing class", got)
+		}
+
+		id = api.call(t, "POST create", createRequest(jar, "Missing", e2e.SparkConf{"spark.driver.supervise": "true"}), http.StatusOK).SubmissionID
+		awaitSparkDriver(t, c, id, "is relaunched", func(v model.DriverView) bool { return v.Attempt > 1 })
+		s.Start(t, nil, "spark-submit", "--master", url, "--kill", id).AwaitLog(t, "Kill request for "+id)
+		awaitSparkDriver(t, c, id, "is killed", func(v model.DriverView) bool { return v.State == model.DriverKilled })
+	})
+}
+
+func TestSparkClusterMode_Python(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
+		lib := writeScript(t, "lib.py", "def double(n): return 2 * n\n")
+		app := writeScript(t, "app.py", `
+import sys, lib
+from pyspark import SparkContext
+sc = SparkContext()
+total = sc.parallelize(range(int(sys.argv[1])), 1).map(lib.double).sum()
+print(sc.appName, total, ascii(sc.getConf().get("spark.note")))
+sc.stop()
+sys.exit(3)
+`)
+		id := strings.TrimSpace(c.Run(t, "spark", "submit", "--name", "etl", "--py-files", lib, "--conf", `spark.note=é=\ #`,
+			"--driver-memory", "512m", "--executor-memory", "512m", "--total-executor-cores", "1", "--spark-version", s.Version,
+			"--driver-java-options", e2e.QuickJVM, "--conf", "spark.executor.extraJavaOptions="+e2e.QuickJVM, "--conf", "spark.ui.enabled=false",
+			app, "10").WantCode(t, 0).Stdout)
+		awaitSparkDriver(t, c, id, "exits", func(v model.DriverView) bool { return v.Terminal })
+		c.Run(t, "driver", "wait", id).WantCode(t, 3)
+		if got, want := c.Run(t, "driver", "logs", id).Stdout, `etl 90 '\xe9=\\ #'`; !strings.Contains(got, want) {
+			t.Errorf("the driver printed %q, want %s", e2e.Clip(got), want)
+		}
+	})
+}
+
+func TestSparkClusterMode_Tokens(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		t.Setenv(e2e.SecureVariable, "1")
+		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
+		requireSparkSecret(t, c, "--spark-rest-port", "0")
+		m := c.Masters[0]
+		token := func(name string) string {
+			return e2e.ReadToken(t, c.CreateToken(t, model.RoleSubmitter, name)).Reveal()
+		}
+		alice, bob := sparkREST{url: "http://" + m.SparkREST, token: token("alice")}, sparkREST{url: "http://" + m.Spark, token: token("bob")}
+
+		// No worker has this version, so the driver stays queued and needs no jar.
+		p := submitSum(t, s, e2e.SparkURL(m), "file:/none.jar", e2e.SparkAuthenticated(e2e.SparkConf{
+			"spark.executorEnv.HEARTH_TOKEN": alice.token, "spark.executorEnv.HEARTH_SPARK_VERSION": "9.9",
+		}))
+		id := p.AwaitLog(t, submittedAs)[1]
+		p.AwaitLog(t, id+" is SUBMITTED")
+		p.Succeed(t)
+		public := string(c.Driver(t, id).ID)
+		sparkREST{url: alice.url}.call(t, "GET status/"+public, nil, http.StatusUnauthorized)
+		bob.call(t, "POST kill/"+public, nil, http.StatusForbidden)
+		bob.call(t, "POST killall", nil, http.StatusForbidden)
+		alice.url, alice.tls = "https://"+m.SparkREST, &tls.Config{InsecureSkipVerify: true}
+		alice.call(t, "GET status/"+public, nil, http.StatusOK)
+		// These two send no token.
+		s.Start(t, nil, "spark-submit", "--master", e2e.SparkURL(m), "--kill", id).AwaitLog(t, "Kill request for "+id)
+		s.Start(t, nil, "spark-submit", "--master", e2e.SparkURL(m), "--status", id).AwaitLog(t, `"driverState" : "KILLED"`)
+		key := strings.TrimPrefix(id, public+"-")
+		for _, args := range [][]string{{"drivers", "--all"}, {"history"}, {"audit"}, {"driver", "status", id}, {"driver", "kill", id}, {"why", id}} {
+			if out := c.Run(t, append(args, "-o", "json")...).WantCode(t, 0).Stdout; strings.Contains(out, key) {
+				t.Errorf("hearth %s shows the secret part of %s:\n%s", args, id, out)
+			}
+		}
+		if strings.Contains(e2e.ReadText(t, c.DataDir(m)+".log"), key) {
+			t.Errorf("the master logged the secret part of %s", id)
+		}
+
+		// The worker supplies the Spark secret, and the attempt's token for the registration.
+		app := writeScript(t, "app.py", "from pyspark import SparkContext\nprint('registered', SparkContext().applicationId)\n")
+		id = alice.call(t, "POST create", createRequest(app, "", e2e.SparkConf{"spark.executorEnv.HEARTH_REQUIRE": "zone=none"}), http.StatusOK).SubmissionID
+		wantDriverOutput(t, c, id, "registered app-")
+		if got := c.Driver(t, id).User; got != "alice" {
+			t.Errorf("the driver belongs to %q, want alice", got)
+		}
+		grep := exec.Command("grep", "-rlF", "-e", e2e.SparkSecret, "-e", alice.token, c.DataDir(m), c.DataDir(m)+".log")
+		if files, _ := grep.Output(); grep.ProcessState.ExitCode() != 1 {
+			t.Errorf("grep exited with %d; files with credentials: %s", grep.ProcessState.ExitCode(), files)
+		}
+	})
+}
+
+// The cluster requires tokens, which Airflow cannot send when it polls.
+func TestSparkTools_Airflow(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		install := exec.Command(e2e.RepoPath("tools/install-airflow.sh"))
+		install.Stderr = os.Stderr
+		packages, err := install.Output()
+		if err != nil {
+			t.Fatalf("install Airflow: %v", err)
+		}
+		t.Setenv(e2e.SecureVariable, "1")
+		jar, c := sumJar(t, s), e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, s)
+		requireSparkSecret(t, c)
+		conf := e2e.SparkAuthenticated(e2e.SparkConf{"spark.executorEnv.HEARTH_TOKEN": e2e.ReadToken(t, c.CreateToken(t, model.RoleSubmitter, "airflow")).Reveal()})
+		s.Env = []string{"AIRFLOW_HOME=" + t.TempDir(), "PYTHONPATH=" + strings.TrimSpace(string(packages))}
+		// The shell receives the path of spark-submit as $0, and Airflow looks for it in PATH.
+		s.Wrapper = []string{"sh", "-c", `PATH=${0%/*}:$PATH exec python3 "$@"`}
+		leader := c.Leader(t)
+		task := s.Start(t, conf, "spark-submit", e2e.SparkTestdata(t, "airflow_task.py"), e2e.SparkURL(append([]*e2e.Node{leader}, c.Others(leader)...)...), jar)
+		id := task.AwaitLog(t, `(?m)^submitted (driver-[\d-]+)`)[1]
+		leader.Proc.Kill9(t)
+		wantDriverOutput(t, c, id, sumResult)
+		if got := task.AwaitLog(t, `final state (\w+)`)[1]; got != "FINISHED" {
+			t.Errorf("Airflow saw the state %s, want FINISHED", got)
+		}
+		c.Restart(t, leader)
+	})
+}

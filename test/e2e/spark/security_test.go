@@ -1,0 +1,137 @@
+//go:build e2e && spark
+
+package spark
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/ca"
+	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/e2e"
+)
+
+// requireSparkSecret restarts every daemon with SparkSecret. Masters also get masterFlags.
+func requireSparkSecret(t *testing.T, c *e2e.Cluster, masterFlags ...string) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(path, []byte(e2e.SparkSecret+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	flags := []string{"--spark-secret-file", path}
+	for _, m := range c.Masters {
+		c.RestartWith(t, m, slices.Concat(flags, masterFlags)...)
+	}
+	for _, w := range c.Workers {
+		c.RestartWith(t, w, flags...)
+	}
+}
+
+// wantSecureTakeover runs an application through one standby and kills that standby, so that another
+// master has to authenticate to the driver.
+func wantSecureTakeover(t *testing.T, d *e2e.SparkDriver, c *e2e.Cluster, conf e2e.SparkConf) {
+	t.Helper()
+	standby := c.Standbys(t)[0]
+	d.StartContext(t, e2e.SparkURL(standby), conf)
+	duringTakeover(t, d, func() { standby.Proc.Kill9(t) })
+	d.Finish(t, c)
+	e2e.NewReservation(t).Keep(t, standby)
+	c.AwaitReady(t, c.LaunchOnSamePorts(t, standby))
+}
+
+func TestSparkSecurity_SASL(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, s)
+		requireSparkSecret(t, c)
+		d := s.StartIdleDriver(t, e2e.SparkAuthenticated(nil))
+		wantSecureTakeover(t, d, c, nil)
+
+		// Spark retries for a minute, so do not wait for the snippet.
+		offset := len(d.Log(t))
+		d.Send(t, e2e.StartSnippet(e2e.SparkURL(c.Leader(t)), e2e.SparkConf{"spark.authenticate.secret": "wrong"}))
+		d.AwaitLogAfter(t, offset, "Failed to connect to master")
+		if v, err := c.Leader(t).View(); err != nil || len(v.Apps) != 0 {
+			t.Errorf("a wrong secret registered %+v (error %v)", v.Apps, err)
+		}
+	})
+}
+
+func TestSparkSecurity_AES(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, s)
+		requireSparkSecret(t, c)
+		d := s.StartIdleDriver(t, e2e.SparkAuthenticated(e2e.SparkConf{
+			"spark.network.crypto.enabled": "true", "spark.network.crypto.saslFallback": "false",
+		}))
+		wantSecureTakeover(t, d, c, nil)
+		// Spark's documentation recommends these over the defaults.
+		wantSecureTakeover(t, d, c, e2e.SparkConf{
+			"spark.network.crypto.authEngineVersion": "2", "spark.network.crypto.cipher": "AES/GCM/NoPadding",
+		})
+	})
+}
+
+func TestSparkSecurity_TLS(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		if strings.HasPrefix(s.Version, "3.") {
+			t.Skip("RPC over TLS needs Spark 4")
+		}
+		caDir := filepath.Join(t.TempDir(), "authority")
+		if _, err := ca.Init(caDir, "spark", ca.DefaultCALifetime); err != nil {
+			t.Fatal(err)
+		}
+		dir, _ := e2e.IssueFrom(t, caDir, tlsconf.RoleWorker, "spark", "127.0.0.1", "localhost")
+		caFile, cert, key := config.TLS{Dir: dir}.Paths()
+		c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, s)
+		requireSparkSecret(t, c, "--spark-tls-cert-file", cert, "--spark-tls-key-file", key, "--spark-tls-ca-file", caFile)
+		// With PEM files, Spark trusts the certificates of its own chain.
+		d := s.StartIdleDriver(t, e2e.SparkAuthenticated(e2e.SparkConf{
+			"spark.ssl.rpc.enabled": "true", "spark.ssl.rpc.openSslEnabled": "true",
+			"spark.ssl.rpc.certChain": cert, "spark.ssl.rpc.privateKey": key,
+		}))
+		wantSecureTakeover(t, d, c, nil)
+	})
+}
+
+func TestSparkSecurity_SecuredCluster(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		t.Setenv(e2e.SecureVariable, "1")
+		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
+		if m := c.Masters[0]; m.Spark != "" || m.SparkREST != "" {
+			t.Fatalf("Spark RPC listens on %q and REST on %q, want both closed", m.Spark, m.SparkREST)
+		}
+		requireSparkSecret(t, c)
+		if m := c.Masters[0]; m.Spark == "" || m.SparkREST != "" {
+			t.Fatalf("with a secret, Spark RPC listens on %q and REST on %q, want only RPC", m.Spark, m.SparkREST)
+		}
+
+		alice, bob := c.CreateToken(t, model.RoleSubmitter, "alice"), c.CreateToken(t, model.RoleSubmitter, "bob")
+		token := e2e.ReadToken(t, alice).Reveal()
+		d := s.StartIdleDriver(t, e2e.SparkAuthenticated(nil))
+		d.StartContext(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{"spark.executorEnv.HEARTH_TOKEN": token})
+		if got := c.Describe(t, d.App).User; got != "alice" {
+			t.Errorf("the application belongs to %q, want alice", got)
+		}
+		d.Want(t, `sc.parallelize([0], 1).map(lambda _: "ran").first()`, `"ran"`)
+		pid := e2e.RunningExecutors(c.AwaitRunning(t, d.App, 1))[0].PID
+		if strings.Contains(e2e.ReadText(t, fmt.Sprintf("/proc/%d/environ", pid)), token) {
+			t.Error("the executor's environment contains the token")
+		}
+		c.As(t, bob, "kill", string(d.App)).WantCode(t, e2e.RefusedCode)
+		c.As(t, alice, "kill", string(d.App)).WantCode(t, 0)
+		c.WantEnded(t, d.App, model.AppKilled)
+
+		anonymous := s.StartIdleDriver(t, e2e.SparkAuthenticated(nil))
+		anonymous.Send(t, e2e.StartSnippet(e2e.SparkURL(c.Masters...), nil))
+		anonymous.AwaitLog(t, `spark\.executorEnv\.HEARTH_TOKEN`)
+		if v, err := c.Leader(t).View(); err != nil || len(v.Apps) != 0 || v.EndedApps != 1 {
+			t.Errorf("a driver without a token registered: %+v, %d ended (error %v)", v.Apps, v.EndedApps, err)
+		}
+	})
+}

@@ -1,0 +1,318 @@
+//go:build e2e && spark
+
+package spark
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/e2e"
+)
+
+// withEnvScript returns a copy of the installation whose conf/spark-env.sh is script.
+func withEnvScript(t *testing.T, s e2e.SparkInstall, script string) e2e.SparkInstall {
+	t.Helper()
+	home := t.TempDir()
+	for _, name := range []string{"bin", "jars", "python"} {
+		if err := os.Symlink(filepath.Join(s.Home, name), filepath.Join(home, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.Mkdir(filepath.Join(home, "conf"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(home, "conf", "spark-env.sh"), []byte(script), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.Home = home
+	return s
+}
+
+// inspectTask defines inspect, which reports what a task sees. It holds more memory than the
+// executor's heap, which Standalone allows.
+const inspectTask = `
+def inspect(_):
+    import os
+    from pyspark import TaskContext
+    held = b"x" * (700 << 20)
+    jvm = int(open("/proc/%d/stat" % os.getpgid(0)).read().rsplit(")", 1)[1].split()[1])
+    return {
+        "Env": dict(os.environ),
+        "Argv": open("/proc/%d/cmdline" % jvm).read().split("\0"),
+        "GPUs": [a for r in TaskContext.get().resources().values() for a in r.addresses],
+    }
+`
+
+type taskView struct {
+	Env        map[string]string
+	Argv, GPUs []string
+}
+
+func TestSparkResources_ReachTheExecutor(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		disks := []string{t.TempDir(), t.TempDir()}
+		script := "SPARK_LOCAL_DIRS=" + strings.Join(disks, ",") + "\nFROM_SCRIPT=worker\nOVERRIDDEN=worker\n"
+		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1}, withEnvScript(t, s, script))
+		chosen := c.RestartWith(t, c.Workers[1], "--resources", "gpu=4,5", "--label", "rack=a7")
+		c.Run(t, "settings", "set", "queues=etl").WantCode(t, 0)
+		d := s.StartDriver(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{
+			"spark.cores.max":                                 "3",
+			"spark.dynamicAllocation.enabled":                 "true", // stage-level scheduling requires it
+			"spark.dynamicAllocation.minExecutors":            "0",
+			"spark.dynamicAllocation.initialExecutors":        "1",
+			"spark.dynamicAllocation.shuffleTracking.enabled": "true",
+			"spark.executor.extraJavaOptions":                 "-Dwho={{APP_ID}}/{{EXECUTOR_ID}}",
+			"spark.executor.extraClassPath":                   "/opt/first.jar",
+			"spark.executorEnv.OVERRIDDEN":                    "application",
+			"spark.executorEnv.HEARTH_QUEUE":                  "etl",
+			"spark.executorEnv.HEARTH_REQUIRE":                "rack=a7",
+		})
+		var plain, profiled taskView
+		d.Eval(t, inspectTask)
+		d.Decode(t, "sc.parallelize([0], 1).map(inspect).first()", &plain)
+		if got := plain.Env["FROM_SCRIPT"] + " " + plain.Env["OVERRIDDEN"]; got != "worker application" {
+			t.Errorf("FROM_SCRIPT and OVERRIDDEN are %q, want those of the worker and the application", got)
+		}
+		wantArgs(t, plain.Argv, "-cp /opt/first.jar:", "-Xmx512M", fmt.Sprintf("-Dwho=%s/0", d.App), "--cores 1")
+		if log := fetchText(t, plain.Env["SPARK_LOG_URL_STDERR"]); !strings.Contains(log, "CoarseGrainedExecutorBackend") {
+			t.Errorf("the log link returned %q, want the executor's stderr", e2e.Clip(log))
+		}
+
+		d.Decode(t, `
+from pyspark.resource import *
+profile = ResourceProfileBuilder().require(ExecutorResourceRequests().cores(2).memory("600m").resource("gpu", 2))
+profile = profile.require(TaskResourceRequests().cpus(2).resource("gpu", 2)).build
+sc.parallelize([0], 1).map(inspect).withResources(profile).collect()[0]`, &profiled)
+		slices.Sort(profiled.GPUs)
+		if diff := cmp.Diff([]string{"4", "5"}, profiled.GPUs); diff != "" {
+			t.Errorf("the task's GPUs (-want +got):\n%s", diff)
+		}
+		wantArgs(t, profiled.Argv, "-Xmx600M", "--cores 2", "--resourceProfileId 1")
+
+		v := c.Describe(t, d.App)
+		if v.Queue != "etl" {
+			t.Errorf("queue is %q, want etl", v.Queue)
+		}
+		for _, e := range v.Executors {
+			if string(e.Worker) != chosen.ID {
+				t.Errorf("executor %d is on %s, want the worker with the label, %s", e.ID, e.Worker, chosen.ID)
+			}
+		}
+		for _, disk := range disks {
+			if found, _ := filepath.Glob(filepath.Join(disk, "*", "blockmgr-*")); len(found) == 0 {
+				t.Errorf("no block manager directory below %s", disk)
+			}
+		}
+		d.Finish(t, c)
+		e2e.Eventually(t, e2e.SparkWithin, "the local directories are removed", func() string {
+			left, _ := filepath.Glob(filepath.Join(filepath.Dir(disks[0]), "*", string(d.App)+"*"))
+			return strings.Join(left, " ")
+		})
+	})
+}
+
+func wantArgs(t *testing.T, argv []string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if line := strings.Join(argv, " "); !strings.Contains(line, part) {
+			t.Errorf("the executor's command line lacks %q: %s", part, line)
+		}
+	}
+}
+
+func fetchText(t *testing.T, url string) string {
+	t.Helper()
+	transport := &http.Transport{DisableKeepAlives: true}
+	response, err := (&http.Client{Transport: transport, Timeout: e2e.SparkWithin}).Get(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(body)
+}
+
+// countedShuffle defines totals, the RDD of shuffle() in driver.py, and cached. Each run of one of
+// their three source tasks appends a byte to a file, so runs() shows whether Spark recomputed any.
+func countedShuffle(t *testing.T) string {
+	return fmt.Sprintf(`
+counter = %q
+def counted(rows):
+    with open(counter, "a") as f:
+        f.write("x")
+    return rows
+runs = lambda: os.path.getsize(counter)
+totals = sc.parallelize(range(1000), 2).mapPartitions(counted).map(lambda n: (n %% 3, n)).reduceByKey(lambda a, b: a + b)
+cached = sc.parallelize(range(10), 1).mapPartitions(counted).cache()
+`, filepath.Join(t.TempDir(), "runs"))
+}
+
+func TestSparkAllocation_TrackingAndDrainKeepBlocks(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1}, s)
+		d := s.StartDriver(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{
+			"spark.dynamicAllocation.enabled":                  "true",
+			"spark.dynamicAllocation.shuffleTracking.enabled":  "true",
+			"spark.dynamicAllocation.executorIdleTimeout":      "2s",
+			"spark.decommission.enabled":                       "true",
+			"spark.storage.decommission.enabled":               "true",
+			"spark.storage.decommission.rddBlocks.enabled":     "true",
+			"spark.storage.decommission.shuffleBlocks.enabled": "true",
+		})
+		if v := c.Describe(t, d.App); len(e2e.LiveExecutors(v)) != 0 {
+			t.Errorf("%d executors before the first job, want none", len(e2e.LiveExecutors(v)))
+		}
+		d.Want(t, "sc.parallelize([1], 1).sum()", "1")
+		d.AwaitExecutors(t, 0) // it holds no data
+		c.AwaitIdle(t)
+		d.Finish(t, c)
+
+		// A static application has a replacement for the blocks to migrate to even while it is idle.
+		d.StartContext(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{"spark.dynamicAllocation.enabled": "false"})
+		d.Eval(t, countedShuffle(t))
+		d.Want(t, "sorted(totals.collect())", e2e.ShuffleResult)
+		d.Want(t, "cached.sum()", "45")
+		old := e2e.RunningExecutors(c.Describe(t, d.App))[0]
+		c.Run(t, "drain", string(old.Worker)).WantCode(t, 0)
+		e2e.Eventually(t, e2e.SparkWithin, "the drained executor exits by itself", func() string {
+			v := c.Describe(t, d.App)
+			e := v.Executors[slices.IndexFunc(v.Executors, func(e model.ExecutorView) bool { return e.ID == old.ID })]
+			if e.Terminal && e.State != model.ExecutorExited {
+				t.Fatalf("it is %s (%s), want EXITED", e.State, e.Reason)
+			}
+			if !e.Terminal {
+				return "it is " + string(e.State)
+			}
+			return ""
+		})
+		d.Want(t, "sorted(totals.collect())", e2e.ShuffleResult)
+		d.Want(t, "cached.sum()", "45")
+		d.Want(t, "runs()", "3")
+		d.Finish(t, c)
+	})
+}
+
+func TestSparkAllocation_ShuffleService(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		secret, port := filepath.Join(t.TempDir(), "secret"), unusedPort(t)
+		if err := os.WriteFile(secret, []byte("open sesame\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, withEnvScript(t, s, "SPARK_SHUFFLE_OPTS='"+e2e.QuickJVM+"'\n"))
+		c.RestartWith(t, c.Masters[0], "--spark-secret-file", secret)
+		w := c.RestartWith(t, c.Workers[0], "--spark-secret-file", secret, "--spark-shuffle-service", "--spark-shuffle-port", port)
+		d := s.StartDriver(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{
+			"spark.authenticate":                              "true",
+			"spark.authenticate.secret":                       "open sesame",
+			"spark.shuffle.service.enabled":                   "true",
+			"spark.shuffle.service.port":                      port,
+			"spark.shuffle.readHostLocalDisk":                 "false", // or executors would bypass the service
+			"spark.dynamicAllocation.enabled":                 "true",
+			"spark.dynamicAllocation.shuffleTracking.enabled": "false",
+			"spark.dynamicAllocation.executorIdleTimeout":     "2s",
+		})
+		first := awaitShuffleService(t, c, w, 1)
+		if conn, err := net.Dial("tcp", "127.0.0.2:"+port); err == nil {
+			conn.Close()
+			t.Error("the service listens on more than the worker's bind address")
+		}
+		d.Eval(t, countedShuffle(t))
+		d.Want(t, "sorted(totals.collect())", e2e.ShuffleResult)
+		d.AwaitExecutors(t, 0)
+
+		if out := c.Run(t, "drain", w.ID, "--wait").WantCode(t, 0).Stdout; !strings.Contains(out, "shuffle service serves "+string(d.App)) {
+			t.Errorf("drain does not mention the shuffle data of %s:\n%s", d.App, out)
+		}
+		c.Run(t, "undrain", w.ID).WantCode(t, 0)
+
+		first.Signal(t, syscall.SIGKILL)
+		second := awaitShuffleService(t, c, w, 2)
+		d.Want(t, "sorted(totals.collect())", e2e.ShuffleResult)
+		d.Want(t, "runs()", "2")
+		d.Finish(t, c)
+		e2e.Eventually(t, e2e.SparkWithin, "the service forgets the application", func() string {
+			if !strings.Contains(shuffleLog(c, w), fmt.Sprintf("Application %s removed", d.App)) {
+				return "not yet"
+			}
+			return ""
+		})
+		w.Proc.Signal(t, syscall.SIGKILL)
+		second.AwaitEnd(t, e2e.SettleWithin)
+	})
+}
+
+func unusedPort(t *testing.T) string {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	return strconv.Itoa(l.Addr().(*net.TCPAddr).Port)
+}
+
+func shuffleLog(c *e2e.Cluster, w *e2e.Node) string {
+	text, _ := os.ReadFile(filepath.Join(c.DataDir(w), "work", "shuffle-service", "stderr")) // it may not exist yet
+	return string(text)
+}
+
+// awaitShuffleService waits until the worker's nth shuffle service listens, and returns it.
+func awaitShuffleService(t *testing.T, c *e2e.Cluster, w *e2e.Node, n int) e2e.Proc {
+	t.Helper()
+	e2e.Eventually(t, e2e.SparkWithin, "the shuffle service listens", func() string {
+		if log := shuffleLog(c, w); strings.Count(log, "Shuffle service listening") < n {
+			return "its log ends with " + log[max(0, len(log)-2000):]
+		}
+		return ""
+	})
+	log, err := os.ReadFile(filepath.Join(c.Dir, w.Name+".log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	starts := regexp.MustCompile(`started shuffle service.* pid=(\d+)`).FindAllSubmatch(log, -1)
+	pid, _ := strconv.Atoi(string(starts[len(starts)-1][1])) // it matched \d+
+	return e2e.OpenProc(t, pid)
+}
+
+func TestSparkResources_ClassSharing(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1}, withEnvScript(t, s, "# the directory is not empty\n"))
+		sharing := c.RestartWith(t, c.Workers[0], "--spark-class-sharing")
+		e2e.Eventually(t, 2*e2e.SparkWithin, "the archive is ready", func() string {
+			log, _ := os.ReadFile(filepath.Join(c.Dir, sharing.Name+".log")) // retried
+			if failure := regexp.MustCompile(`without a class-data-sharing archive.*`).Find(log); failure != nil {
+				t.Fatal(string(failure))
+			}
+			if !strings.Contains(string(log), "archive is ready") {
+				return "not yet"
+			}
+			return ""
+		})
+		d := s.StartDriver(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{"spark.cores.max": "2", "spark.executor.defaultJavaOptions": ""})
+		d.AwaitExecutors(t, 2)
+		for _, e := range c.AwaitRunning(t, d.App, 2).Executors {
+			maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", e.PID))
+			if got, want := strings.Contains(string(maps), "/spark-cds/"), string(e.Worker) == sharing.ID; err != nil || got != want {
+				t.Errorf("executor %d maps the archive: got %v (%v), want %v", e.ID, got, err, want)
+			}
+		}
+		d.Want(t, "shuffle()", e2e.ShuffleResult)
+		d.Finish(t, c)
+	})
+}

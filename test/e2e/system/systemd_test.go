@@ -1,0 +1,224 @@
+//go:build e2e
+
+package system
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/testtier"
+)
+
+// These tests install the deb and run its systemd units on cgroup v2. They modify the machine, so
+// "make e2e SUITE=vm" runs them in a disposable VM.
+
+const (
+	// disposableMark appears on the VM's kernel command line.
+	disposableMark = "hearth.disposable"
+	// emulatedWithin is a timeout that allows for CPU emulation.
+	emulatedWithin = time.Minute
+
+	workerUnit   = "hearth-worker"
+	workerData   = "/var/lib/hearth-worker"
+	workerCgroup = "/sys/fs/cgroup/system.slice/hearth-worker.service"
+)
+
+// installScript is docs/quickstart.md for one machine.
+const installScript = `
+dpkg -i hearth.deb
+cd /etc/hearth
+hearth ca init ca
+hearth ca issue --role master --name m --san 127.0.0.1 --out master-tls
+hearth ca issue --role worker --name w --san 127.0.0.1 --out worker-tls
+hearth ca issue --role client --name me
+chown -R hearth-master: master-tls && chown -R hearth: worker-tls
+cat >master.hcl <<END
+tls { dir = "/etc/hearth/master-tls" }
+access { tokens = "required" }
+END
+cat >worker.hcl <<END
+tls { dir = "/etc/hearth/worker-tls" }
+worker { masters = ["127.0.0.1"] }
+END
+systemctl enable --now hearth-master hearth-worker
+`
+
+// removeScript cleans up for the next test.
+const removeScript = `
+dpkg --purge hearth
+systemctl reset-failed
+rm -rf /etc/hearth /var/lib/hearth-master /var/lib/hearth-worker
+`
+
+// installation is a master and a worker from the package.
+type installation struct{ env []string }
+
+func install(t *testing.T) installation {
+	t.Helper()
+	if line, _ := os.ReadFile("/proc/cmdline"); !slices.Contains(strings.Fields(string(line)), disposableMark) {
+		testtier.Elsewhere(t, "e2e SUITE=vm") // it installs packages and starts services
+	}
+	since := fmt.Sprintf("@%d", time.Now().Unix())
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(asRoot(t, "journalctl -o cat -u 'hearth-*' --since "+since+" | tail -n 40"))
+		}
+		asRoot(t, removeScript)
+	})
+	asRoot(t, installScript)
+	in := installation{[]string{
+		config.EnvMasters + "=127.0.0.1", config.EnvTLSDir + "=/etc/hearth/me",
+		config.EnvTokenFile + "=/var/lib/hearth-master/operator.token",
+	}}
+	in.awaitWorker(t)
+	return in
+}
+
+// asRoot runs a script that must succeed and returns its stdout.
+func asRoot(t *testing.T, script string) string {
+	t.Helper()
+	return e2e.StartIn(t, "", "sh", "-ec", script).Wait(t).WantCode(t, 0).Stdout
+}
+
+func (in installation) run(t *testing.T, args ...string) e2e.Result {
+	t.Helper()
+	return e2e.StartHearth(t, in.env, "", args...).Wait(t)
+}
+
+func (in installation) awaitWorker(t *testing.T) {
+	t.Helper()
+	e2e.Eventually(t, emulatedWithin, "the worker is alive", func() string {
+		if r := in.run(t, "workers"); !strings.Contains(r.Stdout, string(model.WorkerAlive)) {
+			return "not in: " + r.Stdout + r.Stderr
+		}
+		return ""
+	})
+}
+
+// AwaitRunning waits until an executor is running and returns its process.
+func (in installation) awaitRunning(t *testing.T, app model.AppID, id model.ExecutorID) e2e.Proc {
+	t.Helper()
+	var pid int
+	e2e.Eventually(t, emulatedWithin, fmt.Sprintf("executor %d runs", id), func() string {
+		var v model.AppView
+		in.run(t, "app", string(app), "-o", "json").Decode(t, &v)
+		for _, e := range v.Executors {
+			if e.ID == id && e.State == model.ExecutorRunning {
+				pid = e.PID
+				return ""
+			}
+		}
+		return fmt.Sprintf("%+v", v.Executors)
+	})
+	return e2e.OpenProc(t, pid)
+}
+
+// touch returns a command that dirties mib MiB of memory.
+func touch(mib int) string { return fmt.Sprintf("dd if=/dev/zero of=/dev/null count=1 bs=%dM", mib) }
+
+func (in installation) complete(t *testing.T, memory, script string) e2e.Result {
+	t.Helper()
+	return in.run(t, "submit", "--private-dir", "--wait", "--memory", memory, "--", "sh", "-ec", script)
+}
+
+func (in installation) wantLimitsEnforced(t *testing.T) {
+	t.Helper()
+	in.complete(t, "32m", touch(64)).WantCode(t, 128+int(syscall.SIGKILL)).WantStderr(t, "memory limit of 32 MiB")
+}
+
+func TestSystemd_ExecutorMemoryLimit(t *testing.T) {
+	in := install(t)
+	worker := asRoot(t, "systemctl show -p MainPID "+workerUnit)
+	in.complete(t, "256m", "head -c 20M /dev/zero; "+touch(250)).WantCode(t, 0)
+	in.wantLimitsEnforced(t)
+	if now := asRoot(t, "systemctl show -p MainPID "+workerUnit); now != worker {
+		t.Errorf("the worker did not outlive the executor: %s, was %s", now, worker)
+	}
+	if left, _ := filepath.Glob(workerCgroup + "/*/x-*"); len(left) > 0 {
+		t.Errorf("cgroups of ended executors are left: %q", left)
+	}
+}
+
+func TestSystemd_TaskOOMIsReported(t *testing.T) {
+	in := install(t)
+	r := in.run(t, "run", "--private-dir", "-j", "1", "--memory", "64m", "dd if=/dev/zero of=/dev/null count=1 status=none bs={}M && echo {}", ":::", "1", "128", "2")
+	r.WantCode(t, 1).WantStderr(t, "memory limit of 64 MiB")
+	if r.Stdout != "1\n2\n" {
+		t.Errorf("the other tasks printed %q, want 1 and 2", r.Stdout)
+	}
+}
+
+// Regression test: both units ran as one user, so a task could read the operator token.
+func TestSystemd_TaskCannotReadMasterSecrets(t *testing.T) {
+	in := install(t)
+	master := strings.TrimSpace(asRoot(t, "systemctl show --value -p MainPID hearth-master"))
+	for _, file := range []string{
+		"/etc/hearth/master-tls/key.pem", "/var/lib/hearth-master/operator.token", "/proc/" + master + "/environ",
+	} {
+		in.run(t, "run", "--private-dir", "cat", ":::", file).WantCode(t, 1).WantStderr(t, "Permission denied")
+	}
+}
+
+func TestSystemd_DaemonizedChildIsKilled(t *testing.T) {
+	in := install(t)
+	// With a second executor running, only the cgroup identifies an orphan's owner.
+	in.awaitRunning(t, in.run(t, "submit", "--private-dir", "--service", "--executors", "1", "--", "sleep", "600").App(t), 0)
+	in.complete(t, "64m", `mkfifo up; (setsid env -i HIDDEN=1 sh -c 'echo >up; exec sleep 600' >/dev/null 2>&1 &); cat up`).WantCode(t, 0)
+	if left := e2e.ScanProcs(map[string]bool{"HIDDEN=1": true}); len(left) > 0 {
+		t.Errorf("left behind: %s", e2e.ListProcs(left))
+	}
+}
+
+func TestSystemd_ExecutorsSurviveReloadAndUpgrade(t *testing.T) {
+	in := install(t)
+	app := in.run(t, "submit", "--private-dir", "--service", "--executors", "1", "--", "sleep", "600").App(t)
+	executor := in.awaitRunning(t, app, 0)
+	for _, script := range []string{
+		"systemctl reload " + workerUnit,
+		"systemctl reload hearth-master",
+		"systemctl restart hearth-master",
+		"dpkg -i hearth.deb",
+		"hearth worker stop --keep --window 5m --data-dir " + workerData + "; systemctl start " + workerUnit,
+		"systemctl reload " + workerUnit,
+	} {
+		t.Log(script)
+		asRoot(t, script)
+		in.awaitWorker(t)
+		in.wantLimitsEnforced(t)
+		if now := in.awaitRunning(t, app, 0); now.PID != executor.PID || !executor.Alive() {
+			t.Fatalf("the executor is process %d, want %d alive", now.PID, executor.PID)
+		}
+		limit := asRoot(t, fmt.Sprintf("cat /sys/fs/cgroup$(cut -d: -f3 /proc/%d/cgroup)/memory.max", executor.PID))
+		if want := fmt.Sprintln(512 << 20); limit != want {
+			t.Fatalf("its limit is %q, want %q", limit, want)
+		}
+	}
+	asRoot(t, "systemctl stop "+workerUnit)
+	executor.AwaitEnd(t, e2e.GoneWithin)
+}
+
+func TestSystemd_WorkerRestartsAfterCrash(t *testing.T) {
+	in := install(t)
+	app := in.run(t, "submit", "--private-dir", "--service", "--executors", "1", "--", "sleep", "600").App(t)
+	executor := in.awaitRunning(t, app, 0)
+	for i, script := range []string{
+		"systemctl kill --kill-who main -s KILL " + workerUnit,
+		"pkill -KILL -u hearth -f 'hearth.* [s]upervisor'",
+		"systemctl restart " + workerUnit,
+	} {
+		t.Log(script)
+		asRoot(t, script)
+		executor.AwaitEnd(t, e2e.GoneWithin)
+		executor = in.awaitRunning(t, app, model.ExecutorID(i+1))
+		in.wantLimitsEnforced(t)
+	}
+}
