@@ -214,7 +214,10 @@ func (c *Cluster) launchOn(t testing.TB, old *Node, at localcluster.Endpoints) *
 	}
 	defer func() { _ = log.Close() }()
 	kind, _, _ := strings.Cut(old.Name, "-")
-	args := []string{kind, "--data-dir", c.DataDir(old), "--bind", "127.0.0.1", "--grpc-port", port(at.GRPC), "--serf-port", port(at.Serf), "--http-port", port(at.HTTP)}
+	args := []string{
+		kind, "--data-dir", c.DataDir(old), "--bind", "127.0.0.1", "--grpc-port", port(at.GRPC),
+		"--serf-port", port(at.Serf), "--http-port", port(at.HTTP),
+	}
 	var join []string
 	for _, m := range c.Masters {
 		if m != old {
@@ -223,7 +226,8 @@ func (c *Cluster) launchOn(t testing.TB, old *Node, at localcluster.Endpoints) *
 	}
 	s := c.size.args()
 	if kind == "master" {
-		args = append(args, "--raft-port", port(at.Raft), "--spark-port", port(at.Spark), "--bootstrap-expect", s[1], "--join", strings.Join(join, ","))
+		args = append(args, "--raft-port", port(at.Raft), "--spark-port", port(at.Spark), "--bootstrap-expect", s[1],
+			"--join", strings.Join(join, ","))
 		if at.SparkREST != "" { // the flag would open a closed port
 			args = append(args, "--spark-rest-port", port(at.SparkREST))
 		}
@@ -354,7 +358,8 @@ func (c *Cluster) takeDown(t *testing.T) {
 }
 
 // CrashPattern matches the log lines of a panic, a data race or a violated invariant.
-var CrashPattern = regexp.MustCompile(`(?m)^(panic:|fatal error:|WARNING: DATA RACE).*|(recovered from panic|RPC handler panicked).*|invariant.*(broken|violated).*`)
+var CrashPattern = regexp.MustCompile(`(?m)^(panic:|fatal error:|WARNING: DATA RACE).*|` +
+	`(recovered from panic|RPC handler panicked).*|invariant.*(broken|violated).*`)
 
 // CheckLogs fails the test if a daemon crashed.
 func (c *Cluster) CheckLogs(t *testing.T) {

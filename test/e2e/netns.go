@@ -243,7 +243,8 @@ func (i *NetnsMasters) AwaitHealthy(t testing.TB) (leader *NetnsHost, view model
 		}
 		for n, v := range views {
 			s, want := v.Staleness, view.Staleness
-			if s.Leader != want.Leader || s.Term != want.Term || s.AppliedIndex != want.AppliedIndex || v.StateHash != view.StateHash || len(v.Masters) != 3 {
+			if s.Leader != want.Leader || s.Term != want.Term || s.AppliedIndex != want.AppliedIndex ||
+				v.StateHash != view.StateHash || len(v.Masters) != 3 {
 				return fmt.Sprintf("%s: %d masters, %+v; the leader: %+v", i.Masters[n].Addr, len(v.Masters), s, want)
 			}
 		}

@@ -42,7 +42,9 @@ func (d *Deployment) Etc(n *Node) string { return filepath.Join(d.Dir, "etc", n.
 
 // Localize replaces the packages' paths with those of a daemon.
 func (d *Deployment) Localize(n *Node, text string) string {
-	return strings.NewReplacer("/etc/hearth", d.Etc(n), "/var/lib/hearth-worker", d.DataDir(n), "/var/lib/hearth-work", d.DataDir(n)+"-work").Replace(text)
+	return strings.NewReplacer(
+		"/etc/hearth", d.Etc(n), "/var/lib/hearth-worker", d.DataDir(n), "/var/lib/hearth-work", d.DataDir(n)+"-work",
+	).Replace(text)
 }
 
 // Step returns a section's shell block, counted from 0.

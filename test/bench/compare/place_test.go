@@ -15,7 +15,8 @@ import (
 
 // A smoke test: the run is too small for its measurements to mean anything.
 func TestBenchPlace_WithoutEtcd(t *testing.T) {
-	cmd := exec.Command(buildBench(t), "place", "--hearth", e2e.Binary, "-o", "json", "--dir", t.TempDir(), "--pairs", "1", "--saturated", "130", "--check")
+	cmd := exec.Command(buildBench(t), "place", "--hearth", e2e.Binary, "-o", "json", "--dir", t.TempDir(),
+		"--pairs", "1", "--saturated", "130", "--check")
 	cmd.Env = []string{"PATH=/usr/bin:/bin"}
 	var stderr strings.Builder
 	cmd.Stderr = &stderr

@@ -171,7 +171,8 @@ func measureSpark(t *testing.T, s e2e.SparkInstall, start sparkManager, rows int
 
 	offset := len(d.Log(t))
 	d.StartContext(t, url, nil)
-	sample[metricStartup] = loggedMs(t, d.SparkProcess, offset, "Registered executor") - loggedMs(t, d.SparkProcess, offset, "Connected to Spark cluster")
+	sample[metricStartup] = loggedMs(t, d.SparkProcess, offset, "Registered executor") -
+		loggedMs(t, d.SparkProcess, offset, "Connected to Spark cluster")
 	began := time.Now()
 	d.Eval(t, job(rows))
 	sample[metricJob] = float64(time.Since(began).Milliseconds())

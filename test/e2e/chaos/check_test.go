@@ -47,7 +47,8 @@ func checkBatch(ops []history.Operation, apps []model.AppView, ledger string) (v
 		}
 		named[a.Name] = append(named[a.Name], history.Held{App: string(a.ID), Ended: a.Terminal})
 		if runs := strings.Count(ledger, a.Name+"\n"); a.State != model.AppFinished || runs < a.Completions {
-			violations = append(violations, fmt.Sprintf("%s (%s) is %s after %d of %d runs: %s", a.Name, a.ID, a.State, runs, a.Completions, a.Reason))
+			violations = append(violations, fmt.Sprintf("%s (%s) is %s after %d of %d runs: %s", a.Name, a.ID, a.State,
+				runs, a.Completions, a.Reason))
 		}
 		for i := 0; a.Job != nil && i < a.Completions; i++ {
 			if !strings.Contains(ledger, fmt.Sprintf("%d:%s\n", i, a.Name)) {
@@ -62,7 +63,8 @@ func checkBatch(ops []history.Operation, apps []model.AppView, ledger string) (v
 // peers on first use and keep a few connections to each.
 type footprint struct{ goroutines, files, connGoroutines, sockets int }
 
-var connGoroutine = regexp.MustCompile(`CallbackSerializer|http2Client\)\.(reader|keepalive)|http2Server\)\.(HandleStreams|keepalive)|loopyWriter|NetworkTransport\)\.handleConn`)
+var connGoroutine = regexp.MustCompile(`CallbackSerializer|http2Client\)\.(reader|keepalive)|` +
+	`http2Server\)\.(HandleStreams|keepalive)|loopyWriter|NetworkTransport\)\.handleConn`)
 
 // newFootprint reads a goroutine profile in the format debug=1, and the targets of /proc/PID/fd/*.
 func newFootprint(profile string, descriptors []string) (f footprint) {

@@ -280,7 +280,8 @@ func (c *chaosCluster) awaitBaseline(t *testing.T, baseline map[string]footprint
 		for _, h := range c.hosts {
 			role, f := c.footprint(t, h, ".after")
 			leaks = leaks || f.exceeds(baseline[role])
-			report += fmt.Sprintf("\n%s (%s, up %s): %+v, baseline %+v", h.node.Name, role, time.Since(h.started).Round(time.Second), f, baseline[role])
+			report += fmt.Sprintf("\n%s (%s, up %s): %+v, baseline %+v", h.node.Name, role,
+				time.Since(h.started).Round(time.Second), f, baseline[role])
 		}
 		if leaks {
 			return report

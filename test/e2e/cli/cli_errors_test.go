@@ -63,7 +63,10 @@ func TestCLI_UsageErrors(t *testing.T) {
 		{args: []string{"submit", "--max-runtime", "1ns", "--", "true"}, names: []string{"--max-runtime", "1ms"}},
 		{args: []string{"submit", "--executors", "2", "--min-executors", "5", "--", "true"}, names: []string{"--min-executors 5", "--executors"}},
 		{args: []string{"driver", "submit", "--max-runtime", "1ns", "--", "true"}, names: []string{"--max-runtime", "1ms"}},
-		{args: []string{"driver", "submit", "--artifact", "http://user:hidden@127.0.0.1:1/y", "--", "true"}, names: []string{"user or password", "xxxxx"}},
+		{
+			args:  []string{"driver", "submit", "--artifact", "http://user:hidden@127.0.0.1:1/y", "--", "true"},
+			names: []string{"user or password", "xxxxx"},
+		},
 		{args: []string{"driver", "submit", "--artifact", "ftp://127.0.0.1:1/y", "--", "true"}, names: []string{"scheme", "ftp"}},
 		{args: []string{"token", "create", "--role", "viewer", "--name", "v", "--expires", "1ns"}, names: []string{"--expires", "1s"}},
 		{args: []string{"app", "driver-20000101000000-0001"}, names: []string{"hearth driver status"}},

@@ -19,7 +19,8 @@ func TestClusterMode_ExitCodes(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 1, Cores: 4})
 	job := filepath.Join(t.TempDir(), "job.py")
-	if err := os.WriteFile(job, []byte("import os, sys\nprint(os.environ['HEARTH_DRIVER_ID'], 'HEARTH_APP_ID' in os.environ)\nsys.exit(5)\n"), 0o600); err != nil {
+	const program = "import os, sys\nprint(os.environ['HEARTH_DRIVER_ID'], 'HEARTH_APP_ID' in os.environ)\nsys.exit(5)\n"
+	if err := os.WriteFile(job, []byte(program), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	wait := func(args ...string) []string {
@@ -45,7 +46,8 @@ func TestClusterMode_ExitCodes(t *testing.T) {
 		}
 	})
 	t.Run("artifact that submits tasks", func(t *testing.T) {
-		r := c.Run(t, wait("--artifact", "file://"+e2e.Binary+"#name=hearth", "--", "./hearth", "run", "--", "echo", "task {}", ":::", "1", "2")...).WantCode(t, 0)
+		r := c.Run(t, wait("--artifact", "file://"+e2e.Binary+"#name=hearth", "--", "./hearth", "run", "--", "echo",
+			"task {}", ":::", "1", "2")...).WantCode(t, 0)
 		out := c.Run(t, "logs", "--stdout", strings.TrimSpace(r.Stdout)).WantCode(t, 0).Stdout
 		if !strings.Contains(out, "task 1\n") || !strings.Contains(out, "task 2\n") {
 			t.Errorf("task output = %q", out)

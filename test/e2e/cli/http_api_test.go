@@ -49,7 +49,8 @@ func TestDocs_HTTPAPI(t *testing.T) {
 		"--service":               `"service": true,`,
 		"--service --max-cores 3": `"service": true, "max_cores": 3,`,
 	} {
-		id = strings.TrimSpace(shell(ann, `api /v1/apps -d '{`+fields+`"command": ["/bin/true"], "require": {"no": "such"}}' | jq -r .id`).WantCode(t, 0).Stdout)
+		script := `api /v1/apps -d '{` + fields + `"command": ["/bin/true"], "require": {"no": "such"}}' | jq -r .id`
+		id = strings.TrimSpace(shell(ann, script).WantCode(t, 0).Stdout)
 		byCLI := c.As(t, ann, strings.Fields("submit --detach --require no=such "+flags+" -- /bin/true")...).WantCode(t, 0).App(t)
 		got, want := c.Describe(t, model.AppID(id)), c.Describe(t, byCLI)
 		want.ID, want.SubmittedAt, want.ChangeIndex = got.ID, got.SubmittedAt, got.ChangeIndex
@@ -61,7 +62,10 @@ func TestDocs_HTTPAPI(t *testing.T) {
 	shell(c.CreateToken(t, model.RoleViewer, "vera"), `api /v1/apps -d '{"command": ["true"]}'`).WantStderr(t, "403")
 	shell(c.CreateToken(t, model.RoleSubmitter, "bob"), "api /v1/apps/"+id+"/kill -X POST").WantStderr(t, "403")
 	e2e.Eventually(t, e2e.SettleWithin, "the audit log has the same events as for gRPC", func() string {
-		return e2e.MissingAudit(c.AuditLog(t, standby), []string{"ann: register app " + id + ": ok", "vera: register app : refused", "bob: kill app " + id + ": refused"})
+		return e2e.MissingAudit(c.AuditLog(t, standby), []string{
+			"ann: register app " + id + ": ok",
+			"vera: register app : refused", "bob: kill app " + id + ": refused",
+		})
 	})
 
 	if leader := c.Leader(t); leader != standby && !testing.Short() {

@@ -25,7 +25,10 @@ import (
 func inScratch(t *testing.T, env []string, program, script string) (e2e.Result, map[string]string) {
 	t.Helper()
 	dir := t.TempDir()
-	for name, text := range map[string]string{"n": "1\n2\n3\n", "csv": "a,b\n c , d \n\ne\nf,,\n,g\n", "crlf": "a\r\nb", "nul": "a\nb\x00c\x00", "empty": ""} {
+	for name, text := range map[string]string{
+		"n": "1\n2\n3\n", "csv": "a,b\n c , d \n\ne\nf,,\n,g\n", "crlf": "a\r\nb",
+		"nul": "a\nb\x00c\x00", "empty": "",
+	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -63,7 +66,8 @@ func compareWithParallel(t *testing.T, env []string, scripts ...string) {
 			want, wantFiles := inScratch(t, nil, "parallel", script)
 			got, gotFiles := inScratch(t, env, e2e.Binary+" run", script)
 			if diff := cmp.Diff(want.Stdout, got.Stdout) + cmp.Diff(wantFiles, gotFiles); diff != "" || got.Code != want.Code {
-				t.Errorf("%s\nexit code %d, want %d (-parallel +hearth):\n%s\nparallel: %s\nhearth: %s", script, got.Code, want.Code, diff, want.Stderr, got.Stderr)
+				t.Errorf("%s\nexit code %d, want %d (-parallel +hearth):\n%s\nparallel: %s\nhearth: %s", script,
+					got.Code, want.Code, diff, want.Stderr, got.Stderr)
 			}
 		})
 	}

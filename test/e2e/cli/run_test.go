@@ -44,14 +44,21 @@ func TestRun_GNUParallelSyntax(t *testing.T) {
 		{"parts of paths", []string{"-k", "echo {.} {/} {//}", ":::", "/d/e.txt"}, "", "/d/e e.txt /d\n", 0},
 		{"the code is the number of failed tasks", []string{"-k", "exit {}", ":::", "0", "1", "2", "3"}, "", "", 3},
 		{"halt returns the task's exit code", []string{"--halt", "now,fail=1", "exit {}", ":::", "7"}, "", "", 7},
-		{"a retried task may succeed", []string{"--retries", "3", "n=$(ls " + dir + " | grep -c try); touch " + dir + "/try$n; [ $n -ge 2 ] && echo {}", ":::", "won"}, "", "won\n", 0},
+		{"a retried task may succeed", []string{
+			"--retries", "3",
+			"n=$(ls " + dir + " | grep -c try); touch " + dir + "/try$n; [ $n -ge 2 ] && echo {}", ":::", "won",
+		}, "", "won\n", 0},
 		{"a task that takes too long fails", []string{"--timeout", "500ms", "sleep 60; : {}", ":::", "a"}, "", "", 1},
 		{"file transfer", []string{"--transfer", "cat {/}", ":::", dir + "/./carried.txt"}, "", "carried\n", 0},
-		{"only requested variables are passed", []string{"--env", "GIVEN=yes", "--env", "PASSED", `echo "$GIVEN$PASSED$KEPT"; : {}`, ":::", "x"}, "", "yes-passed\n", 0},
+		{"only requested variables are passed", []string{
+			"--env", "GIVEN=yes", "--env", "PASSED",
+			`echo "$GIVEN$PASSED$KEPT"; : {}`, ":::", "x",
+		}, "", "yes-passed\n", 0},
 		{"empty input", []string{"echo {}"}, "", "", 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			r := e2e.StartHearth(t, c.Env(c.MasterList, "PASSED=-passed", "KEPT=-kept"), tc.stdin, append([]string{"run"}, tc.args...)...).Wait(t).WantCode(t, tc.code)
+			r := e2e.StartHearth(t, c.Env(c.MasterList, "PASSED=-passed", "KEPT=-kept"), tc.stdin,
+				append([]string{"run"}, tc.args...)...).Wait(t).WantCode(t, tc.code)
 			if r.Stdout != tc.out {
 				t.Errorf("stdout is %q, want %q; stderr %q", r.Stdout, tc.out, r.Stderr)
 			}
@@ -61,7 +68,10 @@ func TestRun_GNUParallelSyntax(t *testing.T) {
 	t.Run("results are saved", func(t *testing.T) {
 		results := filepath.Join(dir, "results")
 		c.Run(t, "run", "--results", results, "echo out-{}; echo err-{} >&2; exit {}", ":::", "0", "4").WantCode(t, 1)
-		for name, want := range map[string]string{"1/0/stdout": "out-0\n", "1/0/stderr": "err-0\n", "1/0/exit": "0", "1/4/stdout": "out-4\n", "1/4/exit": "4"} {
+		for name, want := range map[string]string{
+			"1/0/stdout": "out-0\n", "1/0/stderr": "err-0\n", "1/0/exit": "0",
+			"1/4/stdout": "out-4\n", "1/4/exit": "4",
+		} {
 			got, err := os.ReadFile(filepath.Join(results, name))
 			if err != nil || strings.TrimSpace(string(got)) != strings.TrimSpace(want) {
 				t.Errorf("%s holds %q, error %v, want %q", name, got, err, want)

@@ -58,7 +58,11 @@ func TestDaemon_StartupErrors(t *testing.T) {
 		{"master", "--raft-port " + busy, 1, []string{self, "change --raft-port"}, nil},
 		{"master", "--spark-port " + busy, 1, []string{self, "change --spark-port"}, nil},
 		{"master", "--spark-rest-port " + busy, 1, []string{self, "change --spark-rest-port"}, nil},
-		{"master", "--tokens required --spark-reverse-proxy --spark-reverse-proxy-port " + busy, 1, []string{self, "change --spark-reverse-proxy-port"}, nil},
+		{
+			"master", "--tokens required --spark-reverse-proxy --spark-reverse-proxy-port " + busy, 1,
+			[]string{self, "change --spark-reverse-proxy-port"},
+			nil,
+		},
 		{"master", "--allow-insecure --bind 0.0.0.0 --advertise m1 --http-port 80", 1, []string{"port 80 is privileged", "--http-port"}, lowPorts},
 		{both, "--allow-insecure --bind 192.0.2.1", 1, []string{"--bind must be an address of this machine", "--advertise"}, nil},
 		{"master", "--allow-insecure --bind nowhere.invalid", 1, []string{"--bind nowhere.invalid does not resolve"}, nil},

@@ -121,7 +121,8 @@ func TestSubmit_FailedIndexAndMissingDirectory(t *testing.T) {
 	r := c.Run(t, "submit", "--wait", "--completions", "4", "--retries", "1", "--", "sh", "-c", "[ $HEARTH_JOB_INDEX != 2 ] || exit 7")
 	app := r.WantCode(t, 7).WantStderr(t, "1 of 4 indexes failed (2)").App(t)
 	e2e.Eventually(t, e2e.SettleWithin, "hearth app lists the failed index", func() string {
-		if out := c.Run(t, "app", string(app)).Stdout; !strings.Contains(out, "failed      1 of 4: index 2\n") || !strings.Contains(out, "completed   3 of 4\n") {
+		if out := c.Run(t, "app", string(app)).Stdout; !strings.Contains(out, "failed      1 of 4: index 2\n") ||
+			!strings.Contains(out, "completed   3 of 4\n") {
 			return out
 		}
 		return ""
@@ -139,7 +140,10 @@ func TestSubmit_FilesAndEnvironment(t *testing.T) {
 	app := c.Run(t, "submit", "--wait", "--cores", "2", "--file", file+":run.sh", "--env", "COLOUR=blue", "--",
 		"sh", "-c", "./run.sh; env").WantCode(t, 0).App(t)
 	out := c.Run(t, "logs", "--stdout", string(app)+"/0").WantCode(t, 0).Stdout
-	for _, want := range []string{"from the file", "COLOUR=blue", "HEARTH_APP_ID=" + string(app), "HEARTH_EXECUTOR_ID=0", "HEARTH_CORES=2", "HEARTH_WORKER_ID=" + c.Workers[0].ID, "HEARTH_MEMORY_MIB=512"} {
+	for _, want := range []string{
+		"from the file", "COLOUR=blue", "HEARTH_APP_ID=" + string(app),
+		"HEARTH_EXECUTOR_ID=0", "HEARTH_CORES=2", "HEARTH_WORKER_ID=" + c.Workers[0].ID, "HEARTH_MEMORY_MIB=512",
+	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output lacks %q:\n%s", want, out)
 		}

@@ -58,7 +58,8 @@ func newBrowser(t *testing.T, trusted *x509.Certificate) *browser {
 	if path == "" {
 		t.Skip("no Chromium on this machine: `make e2e` installs it as root on Debian")
 	}
-	opts := append(slices.Clone(chromedp.DefaultExecAllocatorOptions[:]), chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.UserDataDir(t.TempDir()), chromedp.WSURLReadTimeout(browserTimeout))
+	opts := append(slices.Clone(chromedp.DefaultExecAllocatorOptions[:]), chromedp.ExecPath(path), chromedp.NoSandbox,
+		chromedp.DisableGPU, chromedp.UserDataDir(t.TempDir()), chromedp.WSURLReadTimeout(browserTimeout))
 	pin := sha256.Sum256(trusted.RawSubjectPublicKeyInfo)
 	opts = append(opts, chromedp.Flag("ignore-certificate-errors-spki-list", base64.StdEncoding.EncodeToString(pin[:])))
 	alloc, endAlloc := chromedp.NewExecAllocator(context.Background(), opts...)
@@ -150,7 +151,8 @@ func (b *browser) until(t *testing.T, what, js string) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(b.ctx, browserTimeout)
 	defer cancel()
-	if _, err := chromedp.Run(ctx, chromedp.Poll[bool](js, chromedp.WithPollingTimeout(browserTimeout), chromedp.WithPollingInterval(50*time.Millisecond))); err != nil {
+	if _, err := chromedp.Run(ctx, chromedp.Poll[bool](js, chromedp.WithPollingTimeout(browserTimeout),
+		chromedp.WithPollingInterval(50*time.Millisecond))); err != nil {
 		t.Fatalf("waiting until %s: %v", what, err)
 	}
 	t.Logf("%s after %s", what, time.Since(began).Round(time.Millisecond))
@@ -229,7 +231,10 @@ func TestWeb_Browser(t *testing.T) {
 	t.Setenv(e2e.SecureVariable, "1")
 	publicCA := testca.Of(t, "public")
 	public := filepath.Join(t.TempDir(), "ui")
-	if _, err := publicCA.Authority.Issue(public, ca.Request{Role: tlsconf.RoleMaster, Name: "ui", SANs: []string{"ui.localhost"}, Lifetime: time.Hour}); err != nil {
+	if _, err := publicCA.Authority.Issue(public, ca.Request{
+		Role: tlsconf.RoleMaster, Name: "ui",
+		SANs: []string{"ui.localhost"}, Lifetime: time.Hour,
+	}); err != nil {
 		t.Fatal(err)
 	}
 	b := newBrowser(t, tlsconf.LocalCert(testca.Load(t, public).Server()))
@@ -241,7 +246,8 @@ func TestWeb_Browser(t *testing.T) {
 	b.do(t, desktop())
 	b.open(t, site+"/login", ".login")
 	b.shot(t, "login")
-	eval[string](t, b, fmt.Sprintf(`document.querySelector("[name=token]").value = %q`, e2e.ReadToken(t, c.CreateToken(t, model.RoleOperator, "olga")).Reveal()))
+	eval[string](t, b, fmt.Sprintf(`document.querySelector("[name=token]").value = %q`,
+		e2e.ReadToken(t, c.CreateToken(t, model.RoleOperator, "olga")).Reveal()))
 	b.press(t, "/login", ".tiles")
 	for _, n := range c.Nodes() {
 		b.do(t, chromedp.WaitVisible(chromedp.CSS(`[id="`+n.ID+`"]`)))
@@ -249,8 +255,10 @@ func TestWeb_Browser(t *testing.T) {
 	eval[bool](t, b, `window.notReloaded = true`)
 	app := submitShell(t, c, "seen <live>", 3, 2048, "while :; do date; sleep 1; done")
 	huge := submitShell(t, c, "huge", 1, 1<<20, "true")
-	b.until(t, "the new application runs", fmt.Sprintf(`document.getElementById(%[1]q)?.dataset.v.startsWith("RUNNING 3") && document.getElementById(%[1]q).textContent.includes("seen <live>")`, app))
-	b.until(t, "the waiting one has a reason", fmt.Sprintf(`!!document.getElementById(%q)?.querySelector(".note").textContent.includes("largest worker")`, huge))
+	b.until(t, "the new application runs", fmt.Sprintf(`document.getElementById(%[1]q)?.dataset.v.startsWith("RUNNING 3") && `+
+		`document.getElementById(%[1]q).textContent.includes("seen <live>")`, app))
+	b.until(t, "the waiting one has a reason",
+		fmt.Sprintf(`!!document.getElementById(%q)?.querySelector(".note").textContent.includes("largest worker")`, huge))
 	b.until(t, "the charts have the allocation", `(d => d.cores_used.at(-1) === 3 && d.cores.at(-1) === 8 && d.memory_used_mib.at(-1) === 6144)(
 		JSON.parse(document.querySelector('[data-live="usage"]').dataset.json))`)
 	b.painted(t, "cores", "ember")
@@ -259,7 +267,8 @@ func TestWeb_Browser(t *testing.T) {
 	if leader := c.Leader(t); leader != shown && !testing.Short() {
 		leader.Proc.Kill9(t)
 		b.until(t, "another leader is shown", fmt.Sprintf(
-			`[...document.querySelectorAll('tr[data-v^="leader"]')].length === 1 && !document.querySelector('tr[data-v^="leader"]').id.includes(%q)`, leader.ID))
+			`[...document.querySelectorAll('tr[data-v^="leader"]')].length === 1 && `+
+				`!document.querySelector('tr[data-v^="leader"]').id.includes(%q)`, leader.ID))
 		c.Restart(t, leader)
 	}
 	if !eval[bool](t, b, `window.notReloaded === true`) {

@@ -53,7 +53,8 @@ func TestWeb_AgreesWithCLIAndMetrics(t *testing.T) {
 	m := c.Leader(t)
 	var cli, api hearthmodel.ClusterView
 	volatile := cmp.Options{
-		cmpopts.IgnoreFields(hearthmodel.Staleness{}, "LagMs", "AppliedIndex", "LeaderlessFor"), cmpopts.IgnoreFields(hearthmodel.ClusterView{}, "StateHash"),
+		cmpopts.IgnoreFields(hearthmodel.Staleness{}, "LagMs", "AppliedIndex", "LeaderlessFor"),
+		cmpopts.IgnoreFields(hearthmodel.ClusterView{}, "StateHash"),
 		cmpopts.IgnoreFields(hearthmodel.MasterView{}, "LastIndex"),
 	}
 	e2e.Eventually(t, e2e.SettleWithin, "both executors run, and command and JSON agree in every field", func() string {
@@ -83,7 +84,10 @@ func TestWeb_AgreesWithCLIAndMetrics(t *testing.T) {
 		page := m.Page(t, "/apps/"+string(id))
 		showsFields(t, page, byCommand)
 		for _, e := range byCommand.Executors {
-			for _, want := range []string{fmt.Sprintf(`id="%s-%d" data-v="%s"`, e.App, e.ID, e.State), "/workers/" + string(e.Worker), fmt.Sprintf("/logs/%s/%d/stdout", e.App, e.ID)} {
+			for _, want := range []string{
+				fmt.Sprintf(`id="%s-%d" data-v="%s"`, e.App, e.ID, e.State),
+				"/workers/" + string(e.Worker), fmt.Sprintf("/logs/%s/%d/stdout", e.App, e.ID),
+			} {
 				if !strings.Contains(page, want) {
 					t.Errorf("the page of %s lacks %q", id, want)
 				}
@@ -133,8 +137,10 @@ func sumsAgree(t *testing.T, m *e2e.Node, v hearthmodel.ClusterView) {
 		states[w.State]++
 	}
 	want := []string{
-		fmt.Sprintf("hearth_cores %d\n", cores), fmt.Sprintf("hearth_cores_used %d\n", used), fmt.Sprintf("hearth_memory_bytes %s\n", float(memory<<20)),
-		fmt.Sprintf("hearth_apps{state=\"RUNNING\"} %d\n", len(v.Apps)), "hearth_executors{state=\"RUNNING\"} 2\n", "hearth_apps{state=\"FINISHED\"} 1\n",
+		fmt.Sprintf("hearth_cores %d\n", cores), fmt.Sprintf("hearth_cores_used %d\n", used),
+		fmt.Sprintf("hearth_memory_bytes %s\n", float(memory<<20)),
+		fmt.Sprintf("hearth_apps{state=\"RUNNING\"} %d\n", len(v.Apps)), "hearth_executors{state=\"RUNNING\"} 2\n",
+		"hearth_apps{state=\"FINISHED\"} 1\n",
 	}
 	for _, state := range hearthmodel.WorkerStates() {
 		want = append(want, fmt.Sprintf("hearth_workers{state=%q} %d\n", state, states[state]))
@@ -242,7 +248,8 @@ func TestWeb_CrawlingIsReadOnly(t *testing.T) {
 
 func TestWeb_LogsThroughAnyMaster(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Masters: 3, Workers: 1})
-	app := c.Run(t, "submit", "--service", "--executors", "1", "--memory", "64m", "--", "sh", "-c", "echo '<b>out</b>'; echo err >&2; sleep 600").WantCode(t, 0).App(t)
+	app := c.Run(t, "submit", "--service", "--executors", "1", "--memory", "64m",
+		"--", "sh", "-c", "echo '<b>out</b>'; echo err >&2; sleep 600").WantCode(t, 0).App(t)
 	for _, m := range c.Masters {
 		e2e.Eventually(t, e2e.SettleWithin, "the page has the output", func() string {
 			status, body := m.Fetch(t, fmt.Sprintf("/logs/%s/0/stdout", app))

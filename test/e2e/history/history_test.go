@@ -50,7 +50,11 @@ func TestCheck_Linearizability(t *testing.T) {
 		{"a read goes back in time", []Operation{
 			registered, at(2, 9, SetTarget, Done).target(5), at(3, 4, Read, Done).target(5), at(5, 6, Read, Done).target(1),
 		}, false},
-		{"an unknown outcome never takes effect", []Operation{registered, at(2, 3, SetTarget, Unknown).target(5), at(8, 9, Read, Done).target(1)}, true},
+		{
+			"an unknown outcome never takes effect",
+			[]Operation{registered, at(2, 3, SetTarget, Unknown).target(5), at(8, 9, Read, Done).target(1)},
+			true,
+		},
 		{"an unknown outcome takes effect long after its call returned", []Operation{
 			registered, at(2, 3, SetTarget, Unknown).target(5), at(4, 5, Read, Done).target(1), at(6, 7, Read, Done).target(5),
 		}, true},
@@ -58,13 +62,26 @@ func TestCheck_Linearizability(t *testing.T) {
 			registered, at(2, 3, SetTarget, Unknown).target(5), at(4, 5, Read, Done).target(5),
 			at(6, 7, SetTarget, Done).target(2), at(8, 9, Read, Done).target(2), at(10, 11, Read, Done).target(5),
 		}, false},
-		{"an unknown outcome takes effect before its call", []Operation{registered, at(2, 3, Read, Done).target(5), at(4, 5, SetTarget, Unknown).target(5)}, false},
+		{
+			"an unknown outcome takes effect before its call",
+			[]Operation{registered, at(2, 3, Read, Done).target(5), at(4, 5, SetTarget, Unknown).target(5)},
+			false,
+		},
 		{"a failed write takes effect", []Operation{registered, at(2, 3, SetTarget, Failed).target(5), at(4, 5, Read, Done).target(5)}, false},
 		{"a failed write has no effect", []Operation{registered, at(2, 3, Kill, Failed), at(4, 5, Read, Done).target(1)}, true},
-		{"a registration of unknown outcome is found by its repeat", []Operation{at(0, 1, Register, Unknown).got(""), at(2, 3, Register, Done), at(4, 5, Read, Done).target(1)}, true},
-		{"a call is refused because of a kill of unknown outcome", []Operation{registered, at(2, 3, Kill, Unknown), at(4, 5, SetTarget, Ended).target(2), at(6, 7, Read, Done).ended()}, true},
+		{"a registration of unknown outcome is found by its repeat", []Operation{
+			at(0, 1, Register, Unknown).got(""),
+			at(2, 3, Register, Done), at(4, 5, Read, Done).target(1),
+		}, true},
+		{"a call is refused because of a kill of unknown outcome", []Operation{
+			registered, at(2, 3, Kill, Unknown),
+			at(4, 5, SetTarget, Ended).target(2), at(6, 7, Read, Done).ended(),
+		}, true},
 		{"a write is rejected as ended without a kill", []Operation{registered, at(2, 3, SetTarget, Ended).target(2)}, false},
-		{"a terminated application is live again", []Operation{registered, at(2, 3, SetTarget, Ended).target(2), at(4, 5, Kill, Unknown), at(6, 7, Read, Done).target(1)}, false},
+		{"a terminated application is live again", []Operation{
+			registered, at(2, 3, SetTarget, Ended).target(2),
+			at(4, 5, Kill, Unknown), at(6, 7, Read, Done).target(1),
+		}, false},
 		{"a target is accepted after termination", []Operation{registered, at(2, 3, Kill, Done), at(4, 5, SetTarget, Done).target(2)}, false},
 		{"a second kill is acknowledged", []Operation{registered, at(2, 3, Kill, Done), at(4, 5, Kill, Done)}, true},
 		{"a read finds an unregistered application", []Operation{at(2, 3, Read, Done).target(1)}, false},

@@ -80,7 +80,8 @@ func slackOf(n int) int { return max(2, n/20) }
 // churn runs n executors that exit immediately.
 func churn(t testing.TB, c *e2e.Cluster, n int) {
 	t.Helper()
-	c.Run(t, "submit", "--wait", "--executors", strconv.Itoa(churnConcurrency), "--completions", strconv.Itoa(n), "--memory", "16m", "--", "true").WantCode(t, 0)
+	c.Run(t, "submit", "--wait", "--executors", strconv.Itoa(churnConcurrency), "--completions", strconv.Itoa(n),
+		"--memory", "16m", "--", "true").WantCode(t, 0)
 }
 
 // Masters, workers and supervisors must return to within 5% (at least 2) of their earlier counts.

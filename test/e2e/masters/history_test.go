@@ -14,7 +14,8 @@ import (
 func TestHistory_ResultsOutliveNewerJobsAndTheLeader(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2, Cores: 4})
-	first := string(c.Run(t, "submit", "--wait", "--name", "first", "--completions", "3", "--", "sh", "-c", "echo out-$HEARTH_JOB_INDEX").WantCode(t, 0).App(t))
+	first := string(c.Run(t, "submit", "--wait", "--name", "first", "--completions", "3",
+		"--", "sh", "-c", "echo out-$HEARTH_JOB_INDEX").WantCode(t, 0).App(t))
 	cl, err := c.Access.Client("ann", strings.Split(c.MasterList, ",")...)
 	if err != nil {
 		t.Fatal(err)

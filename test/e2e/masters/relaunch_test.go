@@ -22,7 +22,9 @@ func TestDriver_RelaunchGetsAllMasters(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2, Cores: 4})
 	standby := c.Standbys(t)[0]
-	holder := c.Via(t, standby, slices.Concat([]string{"submit", "--service", "--name", "holder"}, c.Access.PassOn(), []string{"--", e2e.Binary, "run", "--name", "work", "--jobs", "1", "sleep 600", ":::", "1"})...).WantCode(t, 0).App(t)
+	holder := c.Via(t, standby, slices.Concat([]string{"submit", "--service", "--name", "holder"}, c.Access.PassOn(),
+		[]string{"--", e2e.Binary, "run", "--name", "work", "--jobs", "1", "sleep 600", ":::", "1"})...).
+		WantCode(t, 0).App(t)
 	// work finds the application that the driver registered.
 	work := func(not model.AppID) (found model.AppID) {
 		for _, a := range c.Status(t).Apps {

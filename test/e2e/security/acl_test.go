@@ -23,7 +23,8 @@ import (
 func TestACL_RolesAndAuditLogSurviveFailover(t *testing.T) {
 	t.Setenv(e2e.SecureVariable, "1")
 	c := e2e.NewCluster(t, e2e.Size{})
-	vera, sam, olga := c.CreateToken(t, model.RoleViewer, "vera"), c.CreateToken(t, model.RoleSubmitter, "sam"), c.CreateToken(t, model.RoleOperator, "olga")
+	vera, sam, olga := c.CreateToken(t, model.RoleViewer, "vera"), c.CreateToken(t, model.RoleSubmitter, "sam"),
+		c.CreateToken(t, model.RoleOperator, "olga")
 
 	others := c.As(t, olga, "submit", "--service", "--detach", "--name", "others", "--", "sleep", "1000").WantCode(t, 0).App(t)
 	own := c.As(t, sam, "submit", "--service", "--detach", "--name", "own", "--", "sleep", "1000").WantCode(t, 0).App(t)
@@ -51,7 +52,8 @@ func TestACL_RolesAndAuditLogSurviveFailover(t *testing.T) {
 
 	// A worker certificate grants no user access.
 	dir, _ := c.Issue(t, tlsconf.RoleWorker, "eve")
-	e2e.StartHearth(t, []string{config.EnvMasters + "=" + c.MasterList, config.EnvTLSDir + "=" + dir}, "", "kill", string(others)).Wait(t).WantCode(t, e2e.RefusedCode)
+	e2e.StartHearth(t, []string{config.EnvMasters + "=" + c.MasterList, config.EnvTLSDir + "=" + dir}, "", "kill",
+		string(others)).Wait(t).WantCode(t, e2e.RefusedCode)
 	// A revoked token is rejected even with a valid certificate.
 	gone := c.CreateToken(t, model.RoleOperator, "gone")
 	var tokens struct {
@@ -81,10 +83,12 @@ func TestACL_RolesAndAuditLogSurviveFailover(t *testing.T) {
 	e2e.Eventually(t, e2e.SettleWithin, "the leader's audit log is complete", func() string { return e2e.MissingAudit(c.AuditLog(t, leader), want) })
 	leader.Proc.Kill9(t)
 	for _, m := range e2e.Living(c.Masters) {
-		e2e.Eventually(t, e2e.SettleWithin, "the audit log is complete on "+m.Name+" after the leader's death", func() string { return e2e.MissingAudit(c.AuditLog(t, m), want) })
+		e2e.Eventually(t, e2e.SettleWithin, "the audit log is complete on "+m.Name+" after the leader's death",
+			func() string { return e2e.MissingAudit(c.AuditLog(t, m), want) })
 	}
 	back := c.Restart(t, leader)
-	e2e.Eventually(t, e2e.SettleWithin, "the restarted master's audit log is complete", func() string { return e2e.MissingAudit(c.AuditLog(t, back), want) })
+	e2e.Eventually(t, e2e.SettleWithin, "the restarted master's audit log is complete",
+		func() string { return e2e.MissingAudit(c.AuditLog(t, back), want) })
 
 	for _, l := range c.AuditLog(t, back, "--principal", "sam") {
 		if l.Principal != "sam" || l.From != "127.0.0.1" || !strings.HasPrefix(l.Credential, "token-") {
@@ -135,7 +139,13 @@ func TestACL_BootstrapToken(t *testing.T) {
 		t.Errorf("token file: %v, %v", info, err)
 	}
 	env := []string{config.EnvMasters + "=" + where.GRPC}
-	for _, args := range [][]string{{"status"}, {"submit", "--detach", "--", "true"}, {"token", "list"}, {"audit"}, {"settings", "set", "default_cores=1"}} {
+	for _, args := range [][]string{
+		{"status"},
+		{"submit", "--detach", "--", "true"},
+		{"token", "list"},
+		{"audit"},
+		{"settings", "set", "default_cores=1"},
+	} {
 		e2e.StartHearth(t, env, "", args...).Wait(t).WantCode(t, e2e.RefusedCode).WantStderr(t, "HEARTH_TOKEN_FILE")
 		if r := e2e.StartHearth(t, append(env, config.EnvTokenFile+"="+file), "", args...).Wait(t); args[0] != "submit" {
 			r.WantCode(t, 0)
@@ -182,7 +192,10 @@ func TestSecrets_NeverInOutput(t *testing.T) {
 		t.Fatal(err)
 	}
 	secrets["session token"] = registered.Token.Reveal()
-	if err := c.Client.SetTargets(t.Context(), model.SetTargetsRequest{App: registered.App, Token: registered.Token, Totals: map[int]int{7: 1}}); err == nil {
+	if err := c.Client.SetTargets(t.Context(), model.SetTargetsRequest{
+		App: registered.App, Token: registered.Token,
+		Totals: map[int]int{7: 1},
+	}); err == nil {
 		t.Error("SetTargets accepted an unknown profile")
 	} else {
 		texts["an error about targets"] = err.Error()
@@ -217,7 +230,10 @@ func TestSecrets_NeverInOutput(t *testing.T) {
 		texts["hearth "+strings.Join(args, " ")] = r.Stdout + r.Stderr
 	}
 	for _, n := range c.Nodes() {
-		for _, path := range []string{"/", "/json", "/metrics", "/healthz", "/readyz", "/v1/cluster", "/v1/apps", "/v1/workers", "/v1/apps/" + string(app)} {
+		for _, path := range []string{
+			"/", "/json", "/metrics", "/healthz", "/readyz", "/v1/cluster", "/v1/apps",
+			"/v1/workers", "/v1/apps/" + string(app),
+		} {
 			if text, there := bodyOf(t, c, n, path); there {
 				texts[n.Name+path] = text
 			}

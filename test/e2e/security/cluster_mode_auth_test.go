@@ -56,7 +56,8 @@ func TestClusterMode_AttemptCredential(t *testing.T) {
 		return e2e.StartHearth(t, []string{config.EnvMasters + "=" + c.MasterList, config.EnvTLSDir + "=" + dir}, "", args...).Wait(t)
 	}
 	as(dir, "status").WantCode(t, 0)
-	if r := as(dir, "settings", "set", "default_cores=1").WantCode(t, e2e.RefusedCode); !strings.Contains(r.Stderr, "SetSettings is not allowed for drivers in cluster mode") {
+	const denied = "SetSettings is not allowed for drivers in cluster mode"
+	if r := as(dir, "settings", "set", "default_cores=1").WantCode(t, e2e.RefusedCode); !strings.Contains(r.Stderr, denied) {
 		t.Errorf("settings set as a driver: %q", r.Stderr)
 	}
 	kept := filepath.Join(t.TempDir(), "kept")

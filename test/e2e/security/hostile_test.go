@@ -67,7 +67,14 @@ func hostileBytes() map[string][]byte {
 	// Raft: a type byte, then msgpack. 0xdf, 0xdd and 0xc6 start a map, an array and a byte string,
 	// here of length 2^32-1.
 	for kind := range 8 {
-		for _, body := range [][]byte{random(512), {0xdf, 0xff, 0xff, 0xff, 0xff}, {0xdd, 0xff, 0xff, 0xff, 0xff}, {0xc6, 0xff, 0xff, 0xff, 0xff}, {0x80}, {0xc0}} {
+		for _, body := range [][]byte{
+			random(512),
+			{0xdf, 0xff, 0xff, 0xff, 0xff},
+			{0xdd, 0xff, 0xff, 0xff, 0xff},
+			{0xc6, 0xff, 0xff, 0xff, 0xff},
+			{0x80},
+			{0xc0},
+		} {
 			out[fmt.Sprintf("raft %d %x", kind, body[:1])] = append([]byte{byte(kind)}, body...)
 		}
 	}
@@ -134,7 +141,8 @@ func TestHostile_GarbageOnEveryPort(t *testing.T) {
 		t.Errorf("the state changed: %+v, was %+v", after, view)
 	}
 	if c.Leader(t) != leader || after.Staleness.Term != view.Staleness.Term {
-		t.Errorf("leadership moved from %s in term %d to %s in term %d", view.Staleness.Leader, view.Staleness.Term, after.Staleness.Leader, after.Staleness.Term)
+		t.Errorf("leadership moved from %s in term %d to %s in term %d", view.Staleness.Leader, view.Staleness.Term,
+			after.Staleness.Leader, after.Staleness.Term)
 	}
 	for id, pid := range e2e.PIDs(c.AwaitRunning(t, app, 2)) {
 		if before[id] != pid {

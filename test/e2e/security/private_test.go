@@ -66,7 +66,8 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 	}
 	// An application inherits the reason of its driver.
 	_, err := clientAs(t, c, others["bob"]).RegisterApp(t.Context(), model.AppSpec{
-		Name: "spy", Kind: model.KindTasks, DriverAddr: "127.0.0.1:9", Profile: model.Profile{MemoryMiB: 64}, Driver: model.DriverID(failedDriver), Attempt: 1,
+		Name: "spy", Kind: model.KindTasks, DriverAddr: "127.0.0.1:9", Profile: model.Profile{MemoryMiB: 64},
+		Driver: model.DriverID(failedDriver), Attempt: 1,
 	})
 	if !errors.Is(err, model.ErrRejected) || strings.Contains(err.Error(), canary) {
 		t.Errorf("bob registers an application under ann's driver: got %v, want a denial", err)
@@ -144,7 +145,11 @@ func submitCanaries(t *testing.T, c *e2e.Cluster, token string) []string {
 	artifact := model.Artifact{Name: "a", URL: ui.URL + "/" + canary + "?sig=" + password, SHA256: strings.Repeat("0", 64)}
 	var apps, drivers []string
 	for _, spec := range []model.DriverSpec{
-		{Command: fails}, {Command: fails, Supervise: true}, {Command: runs}, {Command: absent}, {Command: runs, Artifacts: []model.Artifact{artifact}},
+		{Command: fails},
+		{Command: fails, Supervise: true},
+		{Command: runs},
+		{Command: absent},
+		{Command: runs, Artifacts: []model.Artifact{artifact}},
 	} {
 		spec.Name, spec.Cores, spec.MemoryMiB = "job", 1, 64
 		spec.User = "bob" // the token overrides this claim
@@ -172,9 +177,15 @@ func submitCanaries(t *testing.T, c *e2e.Cluster, token string) []string {
 		}
 		apps = append(apps, string(resp.App))
 	}
-	resp, err := cl.RegisterApp(t.Context(), model.AppSpec{Name: "job", Kind: model.KindTasks, DriverAddr: "127.0.0.1:9", Profile: model.Profile{Cores: 1, MemoryMiB: 64}})
+	resp, err := cl.RegisterApp(t.Context(), model.AppSpec{
+		Name: "job", Kind: model.KindTasks,
+		DriverAddr: "127.0.0.1:9", Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+	})
 	if err == nil {
-		err = cl.FinishApp(t.Context(), model.FinishAppRequest{App: resp.App, Token: resp.Token, State: model.AppFailed, Reason: canary + " DB_PASS=" + password})
+		err = cl.FinishApp(t.Context(), model.FinishAppRequest{
+			App: resp.App, Token: resp.Token, State: model.AppFailed,
+			Reason: canary + " DB_PASS=" + password,
+		})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -331,7 +342,8 @@ func (w *walker) call(conn *grpc.ClientConn, m protoreflect.MethodDescriptor, id
 var wildcard = regexp.MustCompile(`\{.*?\}`)
 
 func (w *walker) fetch(transport *http.Transport, addr, route, id string) {
-	path := strings.NewReplacer("{$}", "", "{path...}", "", "{executor}", strconv.Itoa(firstProcess(id)), "{stream}", "stderr", "{field}", "completeddrivers").Replace(route)
+	path := strings.NewReplacer("{$}", "", "{path...}", "", "{executor}", strconv.Itoa(firstProcess(id)),
+		"{stream}", "stderr", "{field}", "completeddrivers").Replace(route)
 	url := "https://" + addr + wildcard.ReplaceAllString(path, id)
 	if !strings.HasPrefix(route, "/v1/logs/") && route != "/v1/apps/{id}/kill" { // these reject unknown parameters
 		url += w.query

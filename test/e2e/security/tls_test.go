@@ -158,14 +158,16 @@ func TestTLS_RenewalWithoutDowntime(t *testing.T) {
 		t.Errorf("%d of %d calls failed, the first with: %s", failed.Load(), asked.Load(), *first.Load())
 	}
 	if before.Staleness.Term != after.Staleness.Term || before.Staleness.Leader != after.Staleness.Leader {
-		t.Errorf("the leader changed from %s (term %d) to %s (term %d)", before.Staleness.Leader, before.Staleness.Term, after.Staleness.Leader, after.Staleness.Term)
+		t.Errorf("the leader changed from %s (term %d) to %s (term %d)", before.Staleness.Leader, before.Staleness.Term,
+			after.Staleness.Leader, after.Staleness.Term)
 	}
 	for _, w := range after.Workers {
 		if string(w.ID) == c.Workers[0].ID && w.State != model.WorkerAlive {
 			t.Errorf("worker %s is %s: %s", w.ID, w.State, w.Reason)
 		}
 	}
-	t.Logf("%d calls over %d certificates of %s; the worker was back %s after it woke", asked.Load(), rounds+1, lifetime, time.Since(woken).Round(time.Millisecond))
+	t.Logf("%d calls over %d certificates of %s; the worker was back %s after it woke", asked.Load(), rounds+1,
+		lifetime, time.Since(woken).Round(time.Millisecond))
 }
 
 // pause waits in real time, the only way to make a certificate expire.
@@ -206,7 +208,10 @@ func TestTLS_ListenersCheckCertificateRole(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := filepath.Join(t.TempDir(), "expired")
-	if _, err := expired.Issue(dir, ca.Request{Role: tlsconf.RoleMaster, Name: "expired", SANs: []string{"127.0.0.1"}, Lifetime: ca.MinLifetime}); err != nil {
+	if _, err := expired.Issue(dir, ca.Request{
+		Role: tlsconf.RoleMaster, Name: "expired", SANs: []string{"127.0.0.1"},
+		Lifetime: ca.MinLifetime,
+	}); err != nil {
 		t.Fatal(err)
 	}
 	var files tlsconf.Files
@@ -404,6 +409,7 @@ func TestDaemon_RejectsWorldWritableDataDir(t *testing.T) {
 		if err := os.Chmod(dir, 0o777); err != nil { //nolint:gosec // that is the point
 			t.Fatal(err)
 		}
-		e2e.Hearth(t, daemon, "--data-dir", dir, "--grpc-port", "0", "--serf-port", "0", "--http-port", "0").WantCode(t, 1).WantStderr(t, dir, "chmod 700")
+		e2e.Hearth(t, daemon, "--data-dir", dir, "--grpc-port", "0", "--serf-port", "0", "--http-port", "0").
+			WantCode(t, 1).WantStderr(t, dir, "chmod 700")
 	}
 }

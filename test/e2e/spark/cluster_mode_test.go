@@ -230,7 +230,8 @@ func TestSparkClusterMode_Tokens(t *testing.T) {
 
 		// The worker supplies the Spark secret, and the attempt's token for the registration.
 		app := writeScript(t, "app.py", "from pyspark import SparkContext\nprint('registered', SparkContext().applicationId)\n")
-		id = alice.call(t, "POST create", createRequest(app, "", e2e.SparkConf{"spark.executorEnv.HEARTH_REQUIRE": "zone=none"}), http.StatusOK).SubmissionID
+		id = alice.call(t, "POST create", createRequest(app, "",
+			e2e.SparkConf{"spark.executorEnv.HEARTH_REQUIRE": "zone=none"}), http.StatusOK).SubmissionID
 		wantDriverOutput(t, c, id, "registered app-")
 		if got := c.Driver(t, id).User; got != "alice" {
 			t.Errorf("the driver belongs to %q, want alice", got)
@@ -254,12 +255,14 @@ func TestSparkTools_Airflow(t *testing.T) {
 		t.Setenv(e2e.SecureVariable, "1")
 		jar, c := sumJar(t, s), e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, s)
 		requireSparkSecret(t, c)
-		conf := e2e.SparkAuthenticated(e2e.SparkConf{"spark.executorEnv.HEARTH_TOKEN": e2e.ReadToken(t, c.CreateToken(t, model.RoleSubmitter, "airflow")).Reveal()})
+		token := e2e.ReadToken(t, c.CreateToken(t, model.RoleSubmitter, "airflow"))
+		conf := e2e.SparkAuthenticated(e2e.SparkConf{"spark.executorEnv.HEARTH_TOKEN": token.Reveal()})
 		s.Env = []string{"AIRFLOW_HOME=" + t.TempDir(), "PYTHONPATH=" + strings.TrimSpace(string(packages))}
 		// The shell receives the path of spark-submit as $0, and Airflow looks for it in PATH.
 		s.Wrapper = []string{"sh", "-c", `PATH=${0%/*}:$PATH exec python3 "$@"`}
 		leader := c.Leader(t)
-		task := s.Start(t, conf, "spark-submit", e2e.SparkTestdata(t, "airflow_task.py"), e2e.SparkURL(append([]*e2e.Node{leader}, c.Others(leader)...)...), jar)
+		task := s.Start(t, conf, "spark-submit", e2e.SparkTestdata(t, "airflow_task.py"),
+			e2e.SparkURL(append([]*e2e.Node{leader}, c.Others(leader)...)...), jar)
 		id := task.AwaitLog(t, `(?m)^submitted (driver-[\d-]+)`)[1]
 		leader.Proc.Kill9(t)
 		wantDriverOutput(t, c, id, sumResult)

@@ -123,7 +123,8 @@ func TestSparkFailures_CrashLoopNamesTheCause(t *testing.T) {
 // In each case Spark only logs "Initial job has not accepted any resources".
 func TestSparkFailures_WhyExplainsMissingResources(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
-		withSpark, withoutSpark := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s), e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1})
+		withSpark, withoutSpark := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s),
+			e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1})
 		d := s.StartIdleDriver(t, nil)
 		for _, tc := range []struct {
 			c    *e2e.Cluster
@@ -132,7 +133,11 @@ func TestSparkFailures_WhyExplainsMissingResources(t *testing.T) {
 		}{
 			{withSpark, e2e.SparkConf{"spark.executor.memory": "64g"}, `64 GiB.*16 GiB`},
 			{withoutSpark, nil, `no worker has Spark.*--spark-home`},
-			{withSpark, e2e.SparkConf{"spark.driver.host": "127.0.0.9", "spark.driver.bindAddress": "127.0.0.1"}, `DRIVER_UNREACHABLE.*driver at 127\.0\.0\.9`},
+			{
+				withSpark,
+				e2e.SparkConf{"spark.driver.host": "127.0.0.9", "spark.driver.bindAddress": "127.0.0.1"},
+				`DRIVER_UNREACHABLE.*driver at 127\.0\.0\.9`,
+			},
 		} {
 			d.StartContext(t, e2e.SparkURL(tc.c.Masters...), tc.conf)
 			e2e.Eventually(t, e2e.SparkWithin, fmt.Sprintf("hearth why matches %q", tc.want), func() string {

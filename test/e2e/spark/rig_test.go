@@ -108,7 +108,9 @@ func newRigHosts(t *testing.T, o rigOptions) *rig {
 			r.dumpWork(t)
 		}
 	})
-	r.client.shell(t, "root", fmt.Sprintf("for user in %s %s; do groupadd -f $user; useradd -m -g $user -K HOME_MODE=0700 $user; done", rigOperator, rigSubmitter))
+	r.client.shell(t, "root", fmt.Sprintf(
+		"for user in %s %s; do groupadd -f $user; useradd -m -g $user -K HOME_MODE=0700 $user; done",
+		rigOperator, rigSubmitter))
 	return r
 }
 

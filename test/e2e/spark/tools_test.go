@@ -20,7 +20,8 @@ func TestSparkTools_Shell(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		c := e2e.NewSparkCluster(t, e2e.Size{}, s)
 		shell := s.Start(t, nil, "spark-shell", "--master", e2e.SparkURL(c.Masters...))
-		if _, err := io.WriteString(shell.Stdin, `println(sc.applicationId + " computed " + sc.range(0, 100).map(_ * 2).sum.toInt)`+"\n:quit\n"); err != nil {
+		if _, err := io.WriteString(shell.Stdin,
+			`println(sc.applicationId + " computed " + sc.range(0, 100).map(_ * 2).sum.toInt)`+"\n:quit\n"); err != nil {
 			t.Fatal(err)
 		}
 		app := shell.AwaitLog(t, `(app-\S+) computed 9900`)[1]

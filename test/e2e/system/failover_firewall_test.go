@@ -50,7 +50,8 @@ func TestFailover_NoneWhenOneStandbyIsFirewalled(t *testing.T) {
 				return err.Error()
 			}
 			if v.Staleness.Term != before.Staleness.Term || v.Staleness.Leader != before.Staleness.Leader {
-				return fmt.Sprintf("%q leads term %d, was %q in term %d", v.Staleness.Leader, v.Staleness.Term, before.Staleness.Leader, before.Staleness.Term)
+				return fmt.Sprintf("%q leads term %d, was %q in term %d", v.Staleness.Leader, v.Staleness.Term,
+					before.Staleness.Leader, before.Staleness.Term)
 			}
 		}
 		return ""

@@ -102,7 +102,8 @@ func TestFullDisk_Runbook(t *testing.T) {
 	for _, app := range waiting {
 		wantFinished(t, c, app)
 	}
-	if after := e2e.RunningExecutors(c.Describe(t, service)); !slices.ContainsFunc(after, func(e model.ExecutorView) bool { return e.PID == before.PID }) {
+	if after := e2e.RunningExecutors(c.Describe(t, service)); !slices.ContainsFunc(after,
+		func(e model.ExecutorView) bool { return e.PID == before.PID }) {
 		t.Errorf("running executors: got %+v, want process %d", after, before.PID)
 	}
 }

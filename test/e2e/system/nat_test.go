@@ -224,11 +224,13 @@ func (h *natNetwork) awaitHealthy(t testing.TB, masters, workers int) (view mode
 // checkDrivers runs one application with its driver in c and one in cluster mode.
 func (h *natNetwork) checkDrivers(t testing.TB, c *e2e.Container) {
 	t.Helper()
-	r := h.hearth(t, c.Space, []string{c.Name}, "run", "--memory", "64m", "--bind", "0.0.0.0", "--advertise", c.Host(), "--", "echo", "task {}", ":::", "1", "2").WantCode(t, 0)
+	r := h.hearth(t, c.Space, []string{c.Name}, "run", "--memory", "64m", "--bind", "0.0.0.0", "--advertise", c.Host(),
+		"--", "echo", "task {}", ":::", "1", "2").WantCode(t, 0)
 	if !strings.Contains(r.Stdout, "task 1\n") || !strings.Contains(r.Stdout, "task 2\n") {
 		t.Errorf("a driver in a container printed %q", r.Stdout)
 	}
-	r = h.outside(t, "driver", "submit", "--wait", "--memory", "64m", "--", e2e.Binary, "run", "--memory", "64m", "--", "echo", "task {}", ":::", "3", "4").WantCode(t, 0)
+	r = h.outside(t, "driver", "submit", "--wait", "--memory", "64m", "--", e2e.Binary, "run", "--memory", "64m",
+		"--", "echo", "task {}", ":::", "3", "4").WantCode(t, 0)
 	out := h.outside(t, "driver", "logs", "--stdout", strings.TrimSpace(r.Stdout)).WantCode(t, 0).Stdout
 	if !strings.Contains(out, "task 3\n") || !strings.Contains(out, "task 4\n") {
 		t.Errorf("a driver in cluster mode printed %q", out)
@@ -306,14 +308,16 @@ func TestNAT_UnresolvableNameIsReported(t *testing.T) {
 	h.start(t, w, nil, "worker", "--cores", "1", "--memory", "1g", "--masters", "m1.example:7070,m2.example:7070,m3.example:7070")
 	e2e.Eventually(t, 2*e2e.SettleWithin, "a master's status names the setting", func() string {
 		r := h.outside(t, "status", "-o", "json")
-		if !strings.Contains(r.Stdout, "NAME_UNRESOLVED") || !strings.Contains(r.Stdout, "network.advertise") || !strings.Contains(r.Stdout, "w1.example") {
+		if !strings.Contains(r.Stdout, "NAME_UNRESOLVED") || !strings.Contains(r.Stdout, "network.advertise") ||
+			!strings.Contains(r.Stdout, "w1.example") {
 			return e2e.Clip(r.Stdout) + e2e.Clip(r.Stderr)
 		}
 		return ""
 	})
 	for _, m := range h.containers[:3] {
 		text := m.ReadLog(t)
-		joined, reported := loggedAt(t, text, "gossip member join", "role=worker"), loggedAt(t, text, "cannot resolve a member's advertised name", "w1.example", "network.advertise")
+		joined, reported := loggedAt(t, text, "gossip member join", "role=worker"),
+			loggedAt(t, text, "cannot resolve a member's advertised name", "w1.example", "network.advertise")
 		if took := reported.Sub(joined); took > 5*time.Second {
 			t.Errorf("%s reported the name %s after the worker joined", m.Name, took)
 		}

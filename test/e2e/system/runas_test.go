@@ -77,7 +77,8 @@ echo $(id -un) $USER $LOGNAME >/dev/stdout; test "$(id -G)" = "$(id -G nobody)"`
 	if got := c.Run(t, "logs", "--stdout", app).WantCode(t, 0).Stdout; !strings.Contains(got, "nobody nobody nobody\n") {
 		t.Errorf("a command wrote %q", got)
 	}
-	c.Run(t, "submit", "--wait", "--chdir", c.data, "--", "true").WantCode(t, 1).WantStderr(t, c.data+": permission denied for user nobody", "--private-dir")
+	c.Run(t, "submit", "--wait", "--chdir", c.data, "--", "true").WantCode(t, 1).
+		WantStderr(t, c.data+": permission denied for user nobody", "--private-dir")
 	c.Run(t, "run", "--chdir", c.data, "true", ":::", "1").WantCode(t, 254).WantStderr(t, c.data+": permission denied")
 	if got := c.Run(t, "run", "--chdir", c.open, "--", "id", "{}", ":::", "-un").WantCode(t, 0).Stdout; got != "nobody\n" {
 		t.Errorf("a task wrote %q", got)
@@ -107,7 +108,8 @@ test -z "$(find "$(dirname "$DATA")" -name '*key*' -readable)"`)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := c.Run(t, "driver", "submit", "--wait", "--memory", "64m", "--artifact", fmt.Sprintf("file://%s#sha256=%x", private, sha256.Sum256(data)), "--", "true")
+	r := c.Run(t, "driver", "submit", "--wait", "--memory", "64m",
+		"--artifact", fmt.Sprintf("file://%s#sha256=%x", private, sha256.Sum256(data)), "--", "true")
 	if v := c.Driver(t, strings.TrimSpace(r.Stdout)); !strings.Contains(v.Reason, "permission denied") {
 		t.Errorf("a driver with a private worker file as its artifact is %s (%s)", v.State, v.Reason)
 	}
@@ -131,7 +133,8 @@ func (c unprivileged) links(t *testing.T) {
 
 func (c unprivileged) restarted(t *testing.T) {
 	w := c.Workers[0]
-	c.AwaitRunning(t, c.Run(t, "submit", "--service", "--private-dir", "--detach", "--executors", "1", "--memory", "64m", "--", "sleep", "600").WantCode(t, 0).App(t), 1)
+	c.AwaitRunning(t, c.Run(t, "submit", "--service", "--private-dir", "--detach", "--executors", "1",
+		"--memory", "64m", "--", "sleep", "600").WantCode(t, 0).App(t), 1)
 	if err := os.Chmod(c.Binary, 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -150,7 +150,8 @@ func TestSystemd_ExecutorMemoryLimit(t *testing.T) {
 
 func TestSystemd_TaskOOMIsReported(t *testing.T) {
 	in := install(t)
-	r := in.run(t, "run", "--private-dir", "-j", "1", "--memory", "64m", "dd if=/dev/zero of=/dev/null count=1 status=none bs={}M && echo {}", ":::", "1", "128", "2")
+	r := in.run(t, "run", "--private-dir", "-j", "1", "--memory", "64m",
+		"dd if=/dev/zero of=/dev/null count=1 status=none bs={}M && echo {}", ":::", "1", "128", "2")
 	r.WantCode(t, 1).WantStderr(t, "memory limit of 64 MiB")
 	if r.Stdout != "1\n2\n" {
 		t.Errorf("the other tasks printed %q, want 1 and 2", r.Stdout)

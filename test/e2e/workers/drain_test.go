@@ -74,7 +74,8 @@ func TestDrain_BusyWorker(t *testing.T) {
 	}
 	c.WorkerArgs = []string{"--discovery", "gpu=" + script, "--label", "disk=ssd"}
 	w = c.Restart(t, w)
-	if x := awaitWorkerState(t, c, w.ID, model.WorkerDrained); x.CoresFree != 0 || len(x.Resources["gpu"]) != 2 || x.Labels["disk"] != "ssd" || x.Drain == nil || x.Drain.Reason != "new memory" {
+	if x := awaitWorkerState(t, c, w.ID, model.WorkerDrained); x.CoresFree != 0 || len(x.Resources["gpu"]) != 2 ||
+		x.Labels["disk"] != "ssd" || x.Drain == nil || x.Drain.Reason != "new memory" {
 		t.Errorf("the worker came back as %+v", x)
 	}
 	c.Run(t, "undrain", w.ID).WantCode(t, 0)
@@ -83,7 +84,8 @@ func TestDrain_BusyWorker(t *testing.T) {
 	}
 
 	// Applications that need the GPU or the label are placed on this worker.
-	gpu := c.Run(t, "submit", "--service", "--executors", "2", "--resource", "gpu=1", "--", "sh", "-c", `cat "$HEARTH_RESOURCES_FILE"; sleep 600`).WantCode(t, 0).App(t)
+	gpu := c.Run(t, "submit", "--service", "--executors", "2", "--resource", "gpu=1",
+		"--", "sh", "-c", `cat "$HEARTH_RESOURCES_FILE"; sleep 600`).WantCode(t, 0).App(t)
 	v = c.AwaitRunning(t, gpu, 2)
 	given := map[string]bool{}
 	for _, e := range on(v, w.ID) {

@@ -46,7 +46,8 @@ func awaitRelease(t *testing.T, c *e2e.Cluster, name, gate string) {
 // says why.
 func wantUnreachable(t *testing.T, c *e2e.Cluster, name string, cmd *e2e.Command) {
 	t.Helper()
-	cmd.Wait(t).WantCode(t, 255).WantStderr(t, "no worker has reached the driver", "cannot connect to driver at 127.0.0.2:", "connection refused", "--advertise")
+	cmd.Wait(t).WantCode(t, 255).WantStderr(t, "no worker has reached the driver",
+		"cannot connect to driver at 127.0.0.2:", "connection refused", "--advertise")
 	for _, a := range c.Status(t).Apps {
 		if a.Name == name && !a.Terminal {
 			t.Errorf("%s is still active", a.ID)

@@ -26,7 +26,8 @@ func TestWorkerRestart_KeepsExecutors(t *testing.T) {
 	e2e.CopyBinary(t, binary)
 	c := e2e.NewClusterOf(t, binary, e2e.Size{Workers: 1, Cores: 8})
 	app := c.Run(t, "submit", "--service", "--executors", "4", "--", "sleep", "600").WantCode(t, 0).App(t)
-	driver := c.Run(t, slices.Concat([]string{"submit", "--service", "--name", "driver"}, c.Access.PassOn(), []string{"--", binary, "run", "sleep 600", ":::", "1"})...).WantCode(t, 0).App(t)
+	driver := c.Run(t, slices.Concat([]string{"submit", "--service", "--name", "driver"}, c.Access.PassOn(),
+		[]string{"--", binary, "run", "sleep 600", ":::", "1"})...).WantCode(t, 0).App(t)
 	c.AwaitRunning(t, app, 4)
 	c.AwaitRunning(t, driver, 1)
 	w := c.Workers[0]
@@ -108,7 +109,8 @@ func TestWorkerRestart_KillReachesAdoptedExecutors(t *testing.T) {
 			var apps []model.AppID
 			pids := map[string]int{}
 			for range 2 {
-				app := c.Run(t, "submit", "--service", "--executors", "10", "--memory", "64m", "--", "sh", "-c", "setsid sleep 600 & wait").WantCode(t, 0).App(t)
+				app := c.Run(t, "submit", "--service", "--executors", "10", "--memory", "64m",
+					"--", "sh", "-c", "setsid sleep 600 & wait").WantCode(t, 0).App(t)
 				apps = append(apps, app)
 			}
 			for _, app := range apps {
@@ -180,7 +182,8 @@ func TestWorkerRestart_NeedsLeaderUnlessForced(t *testing.T) {
 // `worker stop` sends SIGTERM and waits. A driver that exits 0 in response is FINISHED.
 func TestWorkerStop_WaitsForExit(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2})
-	polite := strings.TrimSpace(c.Run(t, "driver", "submit", "--memory", "64m", "--", "sh", "-c", `trap "exit 0" TERM; echo ready; while sleep 0.1; do :; done`).WantCode(t, 0).Stdout)
+	polite := strings.TrimSpace(c.Run(t, "driver", "submit", "--memory", "64m",
+		"--", "sh", "-c", `trap "exit 0" TERM; echo ready; while sleep 0.1; do :; done`).WantCode(t, 0).Stdout)
 	e2e.Eventually(t, e2e.SettleWithin, "the driver has set its trap", func() string {
 		if out := c.Run(t, "driver", "logs", "--stdout", polite).Stdout; out != "ready\n" {
 			return fmt.Sprintf("it wrote %q", out)
