@@ -36,13 +36,18 @@ func startInIDOrder(t *testing.T, c *testcluster.Cluster) {
 	}
 }
 
-// The link between the other two masters is slow. The proposer asks for their
-// promises before they have authenticated each other, and is rejected.
+// startWithSlowLink starts three masters with a slow link between the two that do not propose. The
+// proposer asks for their promises before they have authenticated each other, and is rejected.
+func startWithSlowLink(t *testing.T, c *testcluster.Cluster) {
+	t.Helper()
+	c.Net.SetLinkLatency("m2", "m3", 80*time.Millisecond)
+	c.Net.SetLinkLatency("m3", "m2", 80*time.Millisecond)
+	startInIDOrder(t, c)
+}
+
 func TestSimBootstrap_RejectedPromiseIsRetriedPromptly(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
-		c.Net.SetLinkLatency("m2", "m3", 80*time.Millisecond)
-		c.Net.SetLinkLatency("m3", "m2", 80*time.Millisecond)
-		startInIDOrder(t, c)
+		startWithSlowLink(t, c)
 		const early = 100 * time.Millisecond // less than a round trip on the slow link
 		time.Sleep(early)
 		first := c.Master(0).Identity.Promised()
@@ -79,9 +84,7 @@ func TestSimBootstrap_ExpectOneJoinsExistingCluster(t *testing.T) {
 
 func TestSimBootstrap_StaleGossipKeepsPromise(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
-		c.Net.SetLinkLatency("m2", "m3", 80*time.Millisecond)
-		c.Net.SetLinkLatency("m3", "m2", 80*time.Millisecond)
-		startInIDOrder(t, c)
+		startWithSlowLink(t, c)
 		time.Sleep(100 * time.Millisecond) // the proposer has promised, but was rejected
 		proposer, closed := c.Master(0), c.Addr("old")+":7070"
 		first := proposer.Identity.Promised()
