@@ -34,7 +34,7 @@ func TestRun_FailsOnUnlistedSkip(t *testing.T) {
 		{"e2e-short", "", true, true},
 		{"e2e-short", "runs in make e2e SUITE=soak", true, false},
 		{"spark-test-short", "runs in make e2e SUITE=soak", true, true},
-		{"race", "virtual time outgrows the race detector", true, false},
+		{"race-packages", "virtual time outgrows the race detector", true, false},
 		{"test-long", "virtual time outgrows the race detector", true, true},
 	} {
 		var out strings.Builder
