@@ -20,7 +20,9 @@ func TestAdmission_RejectsBadCredentials(t *testing.T) {
 	r.cluster.place(0, 1)
 	r.cluster.place(1, 1)
 	r.cluster.announce(model.DriverExecutor{ID: 3, Cores: 1, State: model.ExecutorLaunching})
-	r.event(EventExecutorAdded)
+	for range 3 { // an executor whose updates are merged ends without an event
+		r.event(EventExecutorAdded)
+	}
 	r.cluster.lost(1)
 	r.event(EventExecutorEnded)
 	for name, c := range map[string]struct {
