@@ -69,9 +69,9 @@ func (c *Client) Apps(ctx context.Context, req model.AppsRequest) (model.AppsRes
 	})
 }
 
-// History returns one page of the job history.
+// History returns one page of the history.
 func (c *Client) History(ctx context.Context, req model.HistoryRequest) (model.HistoryView, error) {
-	return read(ctx, c, "list the job history", func(ctx context.Context, m rpc.MasterClient) (model.HistoryView, error) {
+	return read(ctx, c, "list the history", func(ctx context.Context, m rpc.MasterClient) (model.HistoryView, error) {
 		return m.History(ctx, req)
 	})
 }

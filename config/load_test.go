@@ -92,7 +92,7 @@ func TestLoadMaster_AllKeys(t *testing.T) {
 			RaftPort: 17071,
 		},
 		Cluster: model.Settings{
-			HistoryRetentionMs: model.DefaultHistoryRetentionMs, HistoryMaxJobs: model.DefaultHistoryMaxJobs,
+			HistoryRetentionMs: model.DefaultHistoryRetentionMs, HistoryMaxRecords: model.DefaultHistoryMaxRecords,
 			WorkerSelectionPolicy: model.MemoryFreeDesc, DefaultCores: 8, MaxDrivers: 12, DriverShareMilli: 250,
 			Queues:    []model.Queue{{Name: "batch", Weight: 2}, {Name: "prod", Weight: 1, Priority: 10, CapCores: 64}},
 			UserCores: 32, GangAfterMs: 300_000,

@@ -51,7 +51,7 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 		SubmittedWall: t.wall, SubmittedTick: t.tick, ChangeIndex: t.index,
 	}
 	if spec.Kind == model.KindJob {
-		a.Job = &model.Job{}
+		a.Job = &model.JobProgress{}
 	}
 	t.meta.nextApp++
 	t.addApp(a)
@@ -105,7 +105,7 @@ func (t *tx) finishApp(c *replogv1.Command, p *replogv1.FinishApp) Result {
 }
 
 func (t *tx) killApp(c *replogv1.Command, p *replogv1.KillApp) Result {
-	a, ok := t.findAppOrJob(model.AppID(p.GetApp()))
+	a, ok := t.findAppOrArchived(model.AppID(p.GetApp()))
 	if !ok {
 		return reject(model.RejectUnknownApp, "application %q not found", p.GetApp())
 	}

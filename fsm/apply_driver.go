@@ -98,7 +98,7 @@ func (t *tx) launchDriver(d *model.Driver, w *model.Worker, p model.DriverPlacem
 }
 
 func (t *tx) killDriver(c *replogv1.Command, p *replogv1.KillDriver) Result {
-	d, ok := t.findDriverOrJob(model.DriverID(p.GetDriver()))
+	d, ok := t.findDriverOrArchived(model.DriverID(p.GetDriver()))
 	switch {
 	case !ok:
 		return reject(model.RejectUnknownDriver, "driver %q not found", p.GetDriver())

@@ -196,7 +196,7 @@ func BenchmarkFailingJob(b *testing.B) {
 	for name, tc := range map[string]struct{ indexes, retries, workers, history, perRound int }{
 		"small":        {10_000, 1, 1, 0, 32},
 		"large":        {100_000, 1, 1, 0, 32},
-		"full history": {10_000, 1, 1, model.DefaultHistoryMaxJobs, 32},
+		"full history": {10_000, 1, 1, model.DefaultHistoryMaxRecords, 32},
 		// One worker after the other is excluded.
 		"many workers": {1000 * model.QuickFailuresLimit, 0, 1000, 0, model.QuickFailuresLimit},
 	} {

@@ -91,7 +91,7 @@ func TestDriver_PassesItsQueueOn(t *testing.T) {
 		}
 	}
 	w.report1("w1", ended(id.Owner(), 1, model.ExecutorExited, model.CauseClean, 0, 0))
-	if r, ok := w.v().Job(id.Owner()); !ok || r.Queue != "nightly" || r.Kind != model.KindDriver {
+	if r, ok := w.v().HistoryRecord(id.Owner()); !ok || r.Queue != "nightly" || r.Kind != model.KindDriver {
 		t.Errorf("history record = %+v", r)
 	}
 }

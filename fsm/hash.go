@@ -60,7 +60,7 @@ const (
 	tagOffer
 	tagToken
 	tagDriver
-	tagJob
+	tagHistory
 )
 
 // hasher hashes records, reusing one encoding buffer.
@@ -143,10 +143,10 @@ func (h *hasher) driver(d *model.Driver) Hash {
 	return h.sum(tagDriver, p)
 }
 
-func (h *hasher) job(j *model.JobRecord) Hash {
-	p := codec.JobRecordToProto(j)
+func (h *hasher) history(j *model.HistoryRecord) Hash {
+	p := codec.HistoryRecordToProto(j)
 	p.Reason = "" // Last has none
-	return h.sum(tagJob, p)
+	return h.sum(tagHistory, p)
 }
 
 func (h *hasher) meta(m *meta) Hash {

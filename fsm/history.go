@@ -7,14 +7,14 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// This file implements the job history. See docs/adr/0024-job-history.md.
+// This file implements the history. See docs/adr/0024-job-history.md.
 
-// maxExpiredJobs bounds the jobs that expire in one step, so that lowering a limit does not stall
+// maxExpiredRecords bounds the records that expire in one step, so that lowering a limit does not stall
 // the FSM. Later commands continue the work.
-const maxExpiredJobs = 1024
+const maxExpiredRecords = 1024
 
-// jobKey is the kind and number of an application or driver. It is nil for a malformed ID.
-func jobKey(id model.AppID) []byte {
+// historyKey is the kind and number of an application or driver. It is nil for a malformed ID.
+func historyKey(id model.AppID) []byte {
 	n, err := id.Number()
 	if err != nil {
 		return nil
@@ -22,8 +22,8 @@ func jobKey(id model.AppID) []byte {
 	return append(numKey(n), id[0])
 }
 
-func jobOrderKey(j *model.JobRecord) []byte {
-	return append(numKey(uint64(j.EndedTick)), jobKey(j.ID)...)
+func historyOrderKey(rec *model.HistoryRecord) []byte {
+	return append(numKey(uint64(rec.EndedTick)), historyKey(rec.ID)...)
 }
 
 // usageOf returns the resources that terminated processes held, multiplied by time.
@@ -49,7 +49,7 @@ func (t *tx) recordApp(a *model.App) {
 	for _, e := range a.Finished[:max(0, len(a.Finished)-1)] {
 		others[e.Cause]++
 	}
-	t.recordJob(a.Finished, model.JobRecord{
+	t.recordHistory(a.Finished, model.HistoryRecord{
 		ID: a.ID, Name: a.Spec.Name, User: a.Spec.User, Principal: a.Principal,
 		Kind: a.Spec.Kind, Queue: a.Spec.QueueName(), Driver: a.Spec.Driver,
 		State: string(a.State), Reason: a.Reason, ExitCode: a.ExitCode,
@@ -60,7 +60,7 @@ func (t *tx) recordApp(a *model.App) {
 }
 
 func (t *tx) recordDriver(d *model.Driver) {
-	t.recordJob(d.Finished, model.JobRecord{
+	t.recordHistory(d.Finished, model.HistoryRecord{
 		ID: d.ID.Owner(), Name: d.Spec.Name, User: d.Spec.User, Principal: d.Principal, Key: d.Key,
 		Kind: model.KindDriver, Queue: d.Spec.QueueName(),
 		State: string(d.State), Reason: d.Reason, ExitCode: d.ExitCode,
@@ -70,93 +70,93 @@ func (t *tx) recordDriver(d *model.Driver) {
 	})
 }
 
-// recordJob completes j from the retained processes and stores it.
-func (t *tx) recordJob(finished []*model.Executor, j model.JobRecord) {
+// recordHistory completes rec from the retained processes and stores it.
+func (t *tx) recordHistory(finished []*model.Executor, rec model.HistoryRecord) {
 	cores, memory := usageOf(finished)
-	j.CoreMs += cores
-	j.MemoryMiBMs += memory
-	j.Reason, j.ChangeIndex = model.TrimText(j.Reason, model.MaxJobReasonBytes), t.index
+	rec.CoreMs += cores
+	rec.MemoryMiBMs += memory
+	rec.Reason, rec.ChangeIndex = model.TrimText(rec.Reason, model.MaxHistoryReasonBytes), t.index
 	if len(finished) > 0 {
-		j.Last = finished[len(finished)-1].Clone()
-		j.Last.Reason, j.Last.Secret, j.Last.Resources = "", "", nil
+		rec.Last = finished[len(finished)-1].Clone()
+		rec.Last.Reason, rec.Last.Secret, rec.Last.Resources = "", "", nil
 	}
-	t.jobs.remove(jobKey(j.ID))
-	t.addJob(&j)
-	t.expireJobs()
+	t.history.remove(historyKey(rec.ID))
+	t.addHistoryRecord(&rec)
+	t.expireHistory()
 }
 
-func (t *tx) addJob(j *model.JobRecord) {
-	t.jobs.insert(jobKey(j.ID), j)
-	t.jobOrder.put(jobOrderKey(j), j)
+func (t *tx) addHistoryRecord(rec *model.HistoryRecord) {
+	t.history.insert(historyKey(rec.ID), rec)
+	t.historyOrder.put(historyOrderKey(rec), rec)
 }
 
-// expireJobs removes the oldest jobs while they exceed the retention or the size limit.
-func (t *tx) expireJobs() {
-	for range maxExpiredJobs {
-		key, j, ok := t.jobOrder.now().Min()
-		if !ok || t.jobs.n <= t.meta.settings.HistoryMaxJobs && t.tick-j.EndedTick <= t.meta.settings.HistoryRetentionMs {
+// expireHistory removes the oldest records while they exceed the retention or the size limit.
+func (t *tx) expireHistory() {
+	for range maxExpiredRecords {
+		key, rec, ok := t.historyOrder.now().Min()
+		if !ok || t.history.n <= t.meta.settings.HistoryMaxRecords && t.tick-rec.EndedTick <= t.meta.settings.HistoryRetentionMs {
 			return
 		}
-		t.jobOrder.remove([]byte(key))
-		t.jobs.remove(jobKey(j.ID))
+		t.historyOrder.remove([]byte(key))
+		t.history.remove(historyKey(rec.ID))
 	}
 }
 
-// findAppOrJob is like findApp, but falls back to the history. The result is read-only.
-func (t *tx) findAppOrJob(id model.AppID) (*model.App, bool) {
+// findAppOrArchived is like findApp, but falls back to the history. The result is read-only.
+func (t *tx) findAppOrArchived(id model.AppID) (*model.App, bool) {
 	if a, ok := t.findApp(id); ok || model.IsDriver(id) {
 		return a, ok
 	}
-	if j, ok := t.jobs.get(jobKey(id)); ok && j.ID == id {
-		return j.AsApp(), true
+	if rec, ok := t.history.get(historyKey(id)); ok && rec.ID == id {
+		return rec.AsApp(), true
 	}
 	return nil, false
 }
 
-// findDriverOrJob is like findDriver, but falls back to the history. The result is read-only.
-func (t *tx) findDriverOrJob(id model.DriverID) (*model.Driver, bool) {
+// findDriverOrArchived is like findDriver, but falls back to the history. The result is read-only.
+func (t *tx) findDriverOrArchived(id model.DriverID) (*model.Driver, bool) {
 	if d, ok := t.findDriver(id); ok || !model.IsDriver(id.Owner()) {
 		return d, ok
 	}
-	if j, ok := t.jobs.get(jobKey(id.Owner())); ok && j.ID == id.Owner() {
-		return j.AsDriver(), true
+	if rec, ok := t.history.get(historyKey(id.Owner())); ok && rec.ID == id.Owner() {
+		return rec.AsDriver(), true
 	}
 	return nil, false
 }
 
-// Job looks up a terminated application or driver in the history.
-func (v *View) Job(id model.AppID) (*model.JobRecord, bool) {
-	if j, ok := v.s.jobs.get(jobKey(id)); ok && j.ID == id {
-		return j, true
+// HistoryRecord looks up a terminated application or driver in the history.
+func (v *View) HistoryRecord(id model.AppID) (*model.HistoryRecord, bool) {
+	if rec, ok := v.s.history.get(historyKey(id)); ok && rec.ID == id {
+		return rec, true
 	}
 	return nil, false
 }
 
-// Jobs visits the history, the latest termination first, until visit returns false. If before is not
-// empty, it starts after that job, and visits nothing if that job has expired.
-func (v *View) Jobs(before model.AppID, visit func(*model.JobRecord) bool) {
-	rest := func(_ string, j *model.JobRecord) bool { return j.ID == before || visit(j) }
+// History visits the history, the latest termination first, until visit returns false. If before is not
+// empty, it starts after that record, and visits nothing if that record has expired.
+func (v *View) History(before model.AppID, visit func(*model.HistoryRecord) bool) {
+	rest := func(_ string, rec *model.HistoryRecord) bool { return rec.ID == before || visit(rec) }
 	if before == "" {
-		v.s.jobOrder.tree.reverse(rest)
-	} else if j, ok := v.Job(before); ok {
-		v.s.jobOrder.tree.m.Descend(string(jobOrderKey(j)), rest)
+		v.s.historyOrder.tree.reverse(rest)
+	} else if rec, ok := v.HistoryRecord(before); ok {
+		v.s.historyOrder.tree.m.Descend(string(historyOrderKey(rec)), rest)
 	}
 }
 
-// CountJobs counts the jobs in the history.
-func (v *View) CountJobs() int { return v.s.jobs.n }
+// CountHistory counts the records in the history.
+func (v *View) CountHistory() int { return v.s.history.n }
 
-// OldestJob returns the job that expires next.
-func (v *View) OldestJob() (*model.JobRecord, bool) {
-	_, j, ok := v.s.jobOrder.tree.m.Min()
-	return j, ok
+// OldestInHistory returns the record that expires next.
+func (v *View) OldestInHistory() (*model.HistoryRecord, bool) {
+	_, rec, ok := v.s.historyOrder.tree.m.Min()
+	return rec, ok
 }
 
 // Expired reports whether id has a number that the cluster has assigned and no longer has a record
 // of. Numbers that a restore has skipped count as assigned.
 func (v *View) Expired(id model.AppID) bool {
 	n, err := id.Number()
-	if _, kept := v.s.jobs.get(jobKey(id)); kept || err != nil || n == 0 {
+	if _, kept := v.s.history.get(historyKey(id)); kept || err != nil || n == 0 {
 		return false
 	}
 	if model.IsDriver(id) {
@@ -167,22 +167,22 @@ func (v *View) Expired(id model.AppID) bool {
 	return !kept && n < v.s.meta.nextApp
 }
 
-func (b *builder) addJob(j *model.JobRecord) error {
-	if _, ok := b.t.jobs.get(jobKey(j.ID)); ok {
-		return fmt.Errorf("job %q %w", j.ID, errTwice)
+func (b *builder) addHistoryRecord(rec *model.HistoryRecord) error {
+	if _, ok := b.t.history.get(historyKey(rec.ID)); ok {
+		return fmt.Errorf("record %q %w", rec.ID, errTwice)
 	}
-	b.t.addJob(j)
+	b.t.addHistoryRecord(rec)
 	return nil
 }
 
 func (c *checker) checkHistory() {
-	if c.s.jobs.n != c.s.jobOrder.n {
-		c.bad("%d jobs, %d of them indexed", c.s.jobs.n, c.s.jobOrder.n)
+	if c.s.history.n != c.s.historyOrder.n {
+		c.bad("%d records, %d of them indexed", c.s.history.n, c.s.historyOrder.n)
 	}
-	c.s.jobs.walk(nil, func(j *model.JobRecord) bool {
-		terminal := model.AppState(j.State).Terminal() || j.Kind == model.KindDriver && model.DriverState(j.State).Terminal()
-		if indexed, _ := c.s.jobOrder.tree.get(jobOrderKey(j)); indexed != j || jobKey(j.ID) == nil || !terminal || j.EndedTick < 0 {
-			c.bad("job %q: id, state %q, tick or index entry is not valid", j.ID, j.State)
+	c.s.history.walk(nil, func(rec *model.HistoryRecord) bool {
+		terminal := model.AppState(rec.State).Terminal() || rec.Kind == model.KindDriver && model.DriverState(rec.State).Terminal()
+		if indexed, _ := c.s.historyOrder.tree.get(historyOrderKey(rec)); indexed != rec || historyKey(rec.ID) == nil || !terminal || rec.EndedTick < 0 {
+			c.bad("record %q: id, state %q, tick or index entry is not valid", rec.ID, rec.State)
 		}
 		return true
 	})

@@ -23,11 +23,11 @@ func (w *world) endApps(n int) (ids []model.AppID) {
 	return ids
 }
 
-// wantJobs checks the history that follows before. want lists the oldest job first.
-func (w *world) wantJobs(before model.AppID, want ...model.AppID) {
+// wantHistory checks the history that follows before. want lists the oldest job first.
+func (w *world) wantHistory(before model.AppID, want ...model.AppID) {
 	w.t.Helper()
 	var got []model.AppID
-	w.v().Jobs(before, func(j *model.JobRecord) bool { got = append(got, j.ID); return true })
+	w.v().History(before, func(j *model.HistoryRecord) bool { got = append(got, j.ID); return true })
 	if slices.Reverse(got); !slices.Equal(got, want) {
 		w.t.Errorf("history: got %v, want %v", got, want)
 	}
@@ -63,7 +63,7 @@ func TestHistory_OutlivesTheFullRecords(t *testing.T) {
 		app:            {"FINISHED", 0, "ann", int64(1000), int64(512_000), model.WorkerID("w1"), model.Secret("")},
 		driver.Owner(): {"FAILED", 7, "ann", int64(3000), int64(1_536_000), model.WorkerID("w1"), model.Secret("")},
 	} {
-		j, ok := w.v().Job(id)
+		j, ok := w.v().HistoryRecord(id)
 		if _, full := w.v().Executor(model.ExecutorRef{App: id, Executor: j.Last.ID}); full || !ok {
 			t.Fatalf("%s: in the history %t, in full %t; want only in the history", id, ok, full)
 		}
@@ -92,10 +92,10 @@ func TestHistory_CountsEvictedAndLateExecutors(t *testing.T) {
 	kill.GetKillApp().Reason = strings.Repeat("x", model.MaxReasonBytes)
 	w.must(kill)
 	w.after(500).report1("w1", ended(app, last, model.ExecutorKilled, model.CauseKill, -1, 15))
-	if j, _ := w.v().Job(app); j.CoreMs != runs*1000+500 || len(j.Reason) != model.MaxJobReasonBytes {
-		t.Errorf("got %d core-ms and a reason of %d bytes, want %d and %d", j.CoreMs, len(j.Reason), runs*1000+500, model.MaxJobReasonBytes)
+	if j, _ := w.v().HistoryRecord(app); j.CoreMs != runs*1000+500 || len(j.Reason) != model.MaxHistoryReasonBytes {
+		t.Errorf("got %d core-ms and a reason of %d bytes, want %d and %d", j.CoreMs, len(j.Reason), runs*1000+500, model.MaxHistoryReasonBytes)
 	}
-	if j, _ := w.v().Job(app); int(j.Last.ID) != last || j.FinishedCount[model.CauseClean] != runs || len(j.FinishedCount) != 1 {
+	if j, _ := w.v().HistoryRecord(app); int(j.Last.ID) != last || j.FinishedCount[model.CauseClean] != runs || len(j.FinishedCount) != 1 {
 		t.Errorf("got last executor %d and other exits %v, want %d and %d clean ones", j.Last.ID, j.FinishedCount, last, runs)
 	}
 	w.snapshot()
@@ -105,21 +105,21 @@ func TestHistory_ExpiresByAgeAndSize(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)
 	ids := w.endApps(4)
-	w.wantJobs(ids[2], ids[:2]...)
+	w.wantHistory(ids[2], ids[:2]...)
 	w.after(model.DefaultHistoryRetentionMs - 3).must(settle())
-	w.wantJobs("", ids...)
+	w.wantHistory("", ids...)
 	w.after(1).rejected(killApp("app-20261201044001-9999"), model.RejectUnknownApp) // changes nothing
 	w.must(settle())
-	w.wantJobs("", ids[1:]...)
-	w.wantJobs(ids[0])
+	w.wantHistory("", ids[1:]...)
+	w.wantHistory(ids[0])
 
 	w.must(setting(model.SettingHistoryRetention, "720h"))
-	w.must(setting(model.SettingHistoryMaxJobs, "2"))
-	w.wantJobs("", ids[2:]...)
+	w.must(setting(model.SettingHistoryMaxRecords, "2"))
+	w.wantHistory("", ids[2:]...)
 	newest := w.endApps(1)[0]
-	w.wantJobs("", ids[3], newest)
+	w.wantHistory("", ids[3], newest)
 
-	for _, name := range []string{model.SettingHistoryRetention, model.SettingHistoryMaxJobs} {
+	for _, name := range []string{model.SettingHistoryRetention, model.SettingHistoryMaxRecords} {
 		for _, value := range []string{"0", "-1", "1ms", "2000000", "2000000h"} {
 			w.rejected(setting(name, value), model.RejectInvalid)
 		}
@@ -130,10 +130,10 @@ func TestHistory_ExpiryIsBoundedPerCommand(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)
 	w.f.check = false
-	w.endApps(maxExpiredJobs + 2)
+	w.endApps(maxExpiredRecords + 2)
 	for _, want := range []int{2, 1} {
-		if w.must(setting(model.SettingHistoryMaxJobs, "1")); w.v().CountJobs() != want {
-			t.Errorf("got %d jobs, want %d", w.v().CountJobs(), want)
+		if w.must(setting(model.SettingHistoryMaxRecords, "1")); w.v().CountHistory() != want {
+			t.Errorf("got %d jobs, want %d", w.v().CountHistory(), want)
 		}
 	}
 }

@@ -323,7 +323,7 @@ func (s *state) recomputeHash() Hash {
 	s.audit.walk(nil, func(l *model.AuditLine) bool { h.add(hr.auditLine(l)); return true })
 	s.tokens.walk(nil, func(t *model.Token) bool { h.add(hr.token(t)); return true })
 	s.drivers.walk(nil, func(d *model.Driver) bool { h.add(hr.driver(d)); return true })
-	s.jobs.walk(nil, func(j *model.JobRecord) bool { h.add(hr.job(j)); return true })
+	s.history.walk(nil, func(j *model.HistoryRecord) bool { h.add(hr.history(j)); return true })
 	return h
 }
 

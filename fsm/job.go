@@ -116,7 +116,7 @@ func failIndex(a *model.App, e *model.Executor) {
 }
 
 // suspect counts a failure against a worker, and excludes it at QuickFailuresLimit.
-func (t *tx) suspect(j *model.Job, w model.WorkerID) {
+func (t *tx) suspect(j *model.JobProgress, w model.WorkerID) {
 	i := slices.IndexFunc(j.Suspects, func(s model.Suspect) bool { return s.Worker == w })
 	if i < 0 {
 		i = len(j.Suspects)
@@ -128,12 +128,12 @@ func (t *tx) suspect(j *model.Job, w model.WorkerID) {
 	}
 }
 
-func acquit(j *model.Job, w model.WorkerID) {
+func acquit(j *model.JobProgress, w model.WorkerID) {
 	j.Suspects = slices.DeleteFunc(j.Suspects, func(s model.Suspect) bool { return s.Worker == w })
 }
 
 // avoidedBy returns the workers on which x has failed and those that the job excludes.
-func avoidedBy(j *model.Job, x model.JobIndex, tick int64) map[model.WorkerID]bool {
+func avoidedBy(j *model.JobProgress, x model.JobIndex, tick int64) map[model.WorkerID]bool {
 	avoided := make(map[model.WorkerID]bool, len(x.FailedOn)+len(j.Suspects))
 	for _, w := range x.FailedOn {
 		avoided[w] = true

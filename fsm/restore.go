@@ -228,8 +228,8 @@ func (b *builder) add(rec *replogv1.SnapshotRecord) error {
 		return b.addDriver(codec.DriverFromProto(k.Driver))
 	case *replogv1.SnapshotRecord_Token:
 		return b.addToken(k.Token)
-	case *replogv1.SnapshotRecord_Job:
-		return b.addJob(codec.JobRecordFromProto(k.Job))
+	case *replogv1.SnapshotRecord_History:
+		return b.addHistoryRecord(codec.HistoryRecordFromProto(k.History))
 	default:
 		return errors.New("unknown record type")
 	}

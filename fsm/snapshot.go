@@ -172,8 +172,8 @@ func (f *frameWriter) records(s *state) {
 	s.tokens.walk(nil, func(t *model.Token) bool {
 		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Token{Token: codec.TokenToProto(t)}})
 	})
-	s.jobs.walk(nil, func(j *model.JobRecord) bool {
-		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Job{Job: codec.JobRecordToProto(j)}})
+	s.history.walk(nil, func(j *model.HistoryRecord) bool {
+		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_History{History: codec.HistoryRecordToProto(j)}})
 	})
 }
 

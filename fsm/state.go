@@ -27,27 +27,27 @@ type state struct {
 	meta  meta
 	hash  Hash
 
-	masters   table[model.Master]    // by id
-	workers   table[model.Worker]    // by id
-	apps      table[model.App]       // by number
-	executors table[model.Executor]  // unfinished ones, by (app number, id)
-	requests  table[cachedResult]    // by request id
-	audit     table[model.AuditLine] // by sequence number
-	tokens    table[model.Token]     // by id
-	drivers   table[model.Driver]    // by number
-	jobs      table[model.JobRecord] // the history, by jobKey
+	masters   table[model.Master]        // by id
+	workers   table[model.Worker]        // by id
+	apps      table[model.App]           // by number
+	executors table[model.Executor]      // unfinished ones, by (app number, id)
+	requests  table[cachedResult]        // by request id
+	audit     table[model.AuditLine]     // by sequence number
+	tokens    table[model.Token]         // by id
+	drivers   table[model.Driver]        // by number
+	history   table[model.HistoryRecord] // the history, by historyKey
 
-	byWorker index[struct{}]         // worker id, 0, executor key: unfinished ones
-	usage    index[*model.Usage]     // by worker id; absent = nothing in use
-	held     index[int]              // cores by queueKey and userKey; kept while countsHeld
-	byReq    index[uint64]           // request ID -> app number, after the cached result is evicted
-	spark    index[uint64]           // sparkKey -> number of an active Spark application
-	ended    index[uint64]           // (ended tick, number) -> number
-	idle     index[uint64]           // subset of ended whose executors have all exited
-	gone     index[string]           // (state tick, id) -> worker id
-	reqOrder index[string]           // sequence number -> request ID
-	refusals index[struct{}]         // sequence numbers of audit lines for denied calls
-	jobOrder index[*model.JobRecord] // by jobOrderKey
+	byWorker     index[struct{}]             // worker id, 0, executor key: unfinished ones
+	usage        index[*model.Usage]         // by worker id; absent = nothing in use
+	held         index[int]                  // cores by queueKey and userKey; kept while countsHeld
+	byReq        index[uint64]               // request ID -> app number, after the cached result is evicted
+	spark        index[uint64]               // sparkKey -> number of an active Spark application
+	ended        index[uint64]               // (ended tick, number) -> number
+	idle         index[uint64]               // subset of ended whose executors have all exited
+	gone         index[string]               // (state tick, id) -> worker id
+	reqOrder     index[string]               // sequence number -> request ID
+	refusals     index[struct{}]             // sequence numbers of audit lines for denied calls
+	historyOrder index[*model.HistoryRecord] // by historyOrderKey
 	// Driver indexes.
 	driverReq    index[uint64]   // request ID -> driver number, after the cached result is evicted
 	waiting      index[struct{}] // the queue, by number
@@ -62,28 +62,28 @@ type state struct {
 func newState() *state {
 	settings := model.DefaultSettings()
 	s := &state{
-		meta:      meta{settings: &settings, featureLevel: BaseFeatureLevel, nextApp: 1},
-		masters:   newTable[model.Master](),
-		workers:   newTable[model.Worker](),
-		apps:      newTable[model.App](),
-		executors: newTable[model.Executor](),
-		requests:  newTable[cachedResult](),
-		audit:     newTable[model.AuditLine](),
-		tokens:    newTable[model.Token](),
-		drivers:   newTable[model.Driver](),
-		jobs:      newTable[model.JobRecord](),
-		jobOrder:  newIndex[*model.JobRecord](),
-		byWorker:  newIndex[struct{}](),
-		usage:     newIndex[*model.Usage](),
-		held:      newIndex[int](),
-		byReq:     newIndex[uint64](),
-		spark:     newIndex[uint64](),
-		ended:     newIndex[uint64](),
-		idle:      newIndex[uint64](),
-		gone:      newIndex[string](),
-		reqOrder:  newIndex[string](),
-		refusals:  newIndex[struct{}](),
-		driverReq: newIndex[uint64](), waiting: newIndex[struct{}](), endedDrivers: newIndex[uint64](), byDriver: newIndex[uint64](),
+		meta:         meta{settings: &settings, featureLevel: BaseFeatureLevel, nextApp: 1},
+		masters:      newTable[model.Master](),
+		workers:      newTable[model.Worker](),
+		apps:         newTable[model.App](),
+		executors:    newTable[model.Executor](),
+		requests:     newTable[cachedResult](),
+		audit:        newTable[model.AuditLine](),
+		tokens:       newTable[model.Token](),
+		drivers:      newTable[model.Driver](),
+		history:      newTable[model.HistoryRecord](),
+		historyOrder: newIndex[*model.HistoryRecord](),
+		byWorker:     newIndex[struct{}](),
+		usage:        newIndex[*model.Usage](),
+		held:         newIndex[int](),
+		byReq:        newIndex[uint64](),
+		spark:        newIndex[uint64](),
+		ended:        newIndex[uint64](),
+		idle:         newIndex[uint64](),
+		gone:         newIndex[string](),
+		reqOrder:     newIndex[string](),
+		refusals:     newIndex[struct{}](),
+		driverReq:    newIndex[uint64](), waiting: newIndex[struct{}](), endedDrivers: newIndex[uint64](), byDriver: newIndex[uint64](),
 		deadlines: newIndex[struct{}](),
 	}
 	s.hash = new(hasher).meta(&s.meta)

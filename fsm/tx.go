@@ -38,7 +38,7 @@ type tx struct {
 	audit     tableTx[model.AuditLine]
 	tokens    tableTx[model.Token]
 	drivers   tableTx[model.Driver]
-	jobs      tableTx[model.JobRecord]
+	history   tableTx[model.HistoryRecord]
 
 	byWorker                          indexTx[struct{}]
 	usage                             indexTx[*model.Usage]
@@ -52,7 +52,7 @@ type tx struct {
 	refusals                          indexTx[struct{}]
 	driverReq, endedDrivers, byDriver indexTx[uint64]
 	waiting                           indexTx[struct{}]
-	jobOrder                          indexTx[*model.JobRecord]
+	historyOrder                      indexTx[*model.HistoryRecord]
 	deadlines                         indexTx[struct{}]
 	sums                              sums
 	seq                               uint64
@@ -76,8 +76,8 @@ func begin(s *state, index, batch uint64) *tx {
 		refusals:  indexTx[struct{}]{base: s.refusals, n: s.refusals.n},
 		driverReq: indexTx[uint64]{base: s.driverReq, n: s.driverReq.n}, endedDrivers: indexTx[uint64]{base: s.endedDrivers, n: s.endedDrivers.n},
 		byDriver: indexTx[uint64]{base: s.byDriver, n: s.byDriver.n}, waiting: indexTx[struct{}]{base: s.waiting, n: s.waiting.n},
-		deadlines: indexTx[struct{}]{base: s.deadlines, n: s.deadlines.n},
-		jobOrder:  indexTx[*model.JobRecord]{base: s.jobOrder, n: s.jobOrder.n},
+		deadlines:    indexTx[struct{}]{base: s.deadlines, n: s.deadlines.n},
+		historyOrder: indexTx[*model.HistoryRecord]{base: s.historyOrder, n: s.historyOrder.n},
 	}
 	t.masters = tableTx[model.Master]{base: s.masters, n: s.masters.n, batch: batch, total: &t.hash, clone: (*model.Master).Clone, hash: t.hasher.master}
 	t.workers = tableTx[model.Worker]{base: s.workers, n: s.workers.n, batch: batch, total: &t.hash, clone: cloneWorker, hash: t.hasher.worker}
@@ -87,7 +87,7 @@ func begin(s *state, index, batch uint64) *tx {
 	t.audit = tableTx[model.AuditLine]{base: s.audit, n: s.audit.n, batch: batch, total: &t.hash, hash: t.hasher.auditLine}
 	t.tokens = tableTx[model.Token]{base: s.tokens, n: s.tokens.n, batch: batch, total: &t.hash, clone: (*model.Token).Clone, hash: t.hasher.token}
 	t.drivers = tableTx[model.Driver]{base: s.drivers, n: s.drivers.n, batch: batch, total: &t.hash, clone: (*model.Driver).Clone, hash: t.hasher.driver}
-	t.jobs = tableTx[model.JobRecord]{base: s.jobs, n: s.jobs.n, batch: batch, total: &t.hash, hash: t.hasher.job}
+	t.history = tableTx[model.HistoryRecord]{base: s.history, n: s.history.n, batch: batch, total: &t.hash, hash: t.hasher.history}
 	t.workers.reindex, t.apps.reindex, t.drivers.reindex = t.indexWorker, t.indexApp, t.indexDriver
 	return t
 }
@@ -116,7 +116,7 @@ func (t *tx) commit() *state {
 		byWorker: t.byWorker.commit(), usage: t.usage.commit(), held: t.held.commit(), byReq: t.byReq.commit(), spark: t.spark.commit(),
 		ended: t.ended.commit(), idle: t.idle.commit(), gone: t.gone.commit(), reqOrder: t.reqOrder.commit(), refusals: t.refusals.commit(),
 		drivers: t.drivers.commit(), driverReq: t.driverReq.commit(), waiting: t.waiting.commit(), endedDrivers: t.endedDrivers.commit(), byDriver: t.byDriver.commit(),
-		jobs: t.jobs.commit(), jobOrder: t.jobOrder.commit(),
+		history: t.history.commit(), historyOrder: t.historyOrder.commit(),
 	}
 	// Committing the tables updates the deadline index and totals, so these come last.
 	next.deadlines, next.sums = t.deadlines.commit(), t.sums
@@ -148,7 +148,7 @@ func (t *tx) apply(c *replogv1.Command) Result {
 	res.Index = t.index
 	if res.Rejection == model.RejectNone {
 		t.cacheResult(c.GetRequestId(), res)
-		t.expireJobs()
+		t.expireHistory()
 	}
 	return res
 }

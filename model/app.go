@@ -222,8 +222,8 @@ type App struct {
 	Targets  map[int]int
 
 	NextExecutor ExecutorID
-	Completed    int  // indexes that have succeeded
-	Job          *Job // nil unless the application is a job
+	Completed    int          // indexes that have succeeded
+	Job          *JobProgress // nil unless the application is a job
 	// CoresGranted is the sum over executors that still hold cores.
 	CoresGranted int
 	// CoresLeaving is the part of CoresGranted held by executors marked Leaving.
@@ -244,7 +244,7 @@ type App struct {
 	// evicted ones by cause.
 	Finished      []*Executor
 	FinishedCount map[Cause]int
-	// EvictedCoreMs and EvictedMemoryMiBMs sum what the evicted executors used; see JobRecord.CoreMs.
+	// EvictedCoreMs and EvictedMemoryMiBMs sum what the evicted executors used; see HistoryRecord.CoreMs.
 	EvictedCoreMs      int64
 	EvictedMemoryMiBMs int64
 

@@ -296,7 +296,7 @@ type Driver struct {
 	Backoff      int64
 	// Finished holds the most recently terminated attempts, oldest first.
 	Finished []*Executor
-	// EvictedCoreMs and EvictedMemoryMiBMs sum what the evicted attempts used; see JobRecord.CoreMs.
+	// EvictedCoreMs and EvictedMemoryMiBMs sum what the evicted attempts used; see HistoryRecord.CoreMs.
 	EvictedCoreMs      int64
 	EvictedMemoryMiBMs int64
 

@@ -6,22 +6,22 @@ import (
 	"strings"
 )
 
-// Limits of the job history.
+// Limits of the history.
 const (
 	DefaultHistoryRetentionMs = 7 * 24 * 3600 * 1000
 	MinHistoryRetentionMs     = 1000
 	MaxHistoryRetentionMs     = 5 * 366 * 24 * 3600 * 1000
-	DefaultHistoryMaxJobs     = 50_000
-	MaxHistoryJobs            = 1_000_000
-	// MaxJobReasonBytes bounds the reason in a JobRecord.
-	MaxJobReasonBytes = 256
-	// MaxHistoryPage bounds the jobs in one HistoryView.
+	DefaultHistoryMaxRecords  = 50_000
+	MaxHistoryRecords         = 1_000_000
+	// MaxHistoryReasonBytes bounds the reason in a HistoryRecord.
+	MaxHistoryReasonBytes = 256
+	// MaxHistoryPage bounds the records in one HistoryView.
 	MaxHistoryPage = 1000
 )
 
-// JobRecord is the compact record of a terminated application or cluster-mode driver. It outlives the App
+// HistoryRecord is the compact record of a terminated application or cluster-mode driver. It outlives the App
 // or Driver record.
-type JobRecord struct {
+type HistoryRecord struct {
 	ID        AppID // or a DriverID
 	Name      string
 	User      string
@@ -54,49 +54,49 @@ type JobRecord struct {
 	ChangeIndex   uint64
 }
 
-// AsApp returns the fields of the application that j has kept.
-func (j *JobRecord) AsApp() *App {
+// AsApp returns the fields of the application that rec has kept.
+func (rec *HistoryRecord) AsApp() *App {
 	return &App{
-		ID: j.ID, Principal: j.Principal, State: AppState(j.State), Reason: j.Reason, ExitCode: j.ExitCode,
+		ID: rec.ID, Principal: rec.Principal, State: AppState(rec.State), Reason: rec.Reason, ExitCode: rec.ExitCode,
 		Spec: AppSpec{
-			Name: j.Name, User: j.User, Kind: j.Kind, Queue: j.Queue, Driver: j.Driver,
-			Profile: Profile{Cores: j.Cores, MemoryMiB: j.MemoryMiB}, Completions: j.Completions,
+			Name: rec.Name, User: rec.User, Kind: rec.Kind, Queue: rec.Queue, Driver: rec.Driver,
+			Profile: Profile{Cores: rec.Cores, MemoryMiB: rec.MemoryMiB}, Completions: rec.Completions,
 		},
-		Completed: j.Completed, ChangeIndex: j.ChangeIndex,
-		Finished: j.finished(), FinishedCount: j.FinishedCount, NextExecutor: j.NextExecutor,
-		SubmittedWall: j.SubmittedWall, StartedWall: j.StartedWall, EndedWall: j.EndedWall,
+		Completed: rec.Completed, ChangeIndex: rec.ChangeIndex,
+		Finished: rec.finished(), FinishedCount: rec.FinishedCount, NextExecutor: rec.NextExecutor,
+		SubmittedWall: rec.SubmittedWall, StartedWall: rec.StartedWall, EndedWall: rec.EndedWall,
 	}
 }
 
-// AsDriver returns the fields of the driver that j has kept.
-func (j *JobRecord) AsDriver() *Driver {
+// AsDriver returns the fields of the driver that rec has kept.
+func (rec *HistoryRecord) AsDriver() *Driver {
 	d := &Driver{
-		ID: DriverID(j.ID), Key: j.Key, Principal: j.Principal, State: DriverState(j.State), Reason: j.Reason, ExitCode: j.ExitCode,
-		Spec:     DriverSpec{Name: j.Name, User: j.User, Queue: j.Queue, Cores: j.Cores, MemoryMiB: j.MemoryMiB},
-		Finished: j.finished(), ChangeIndex: j.ChangeIndex,
-		SubmittedWall: j.SubmittedWall, StartedWall: j.StartedWall, EndedWall: j.EndedWall,
+		ID: DriverID(rec.ID), Key: rec.Key, Principal: rec.Principal, State: DriverState(rec.State), Reason: rec.Reason, ExitCode: rec.ExitCode,
+		Spec:     DriverSpec{Name: rec.Name, User: rec.User, Queue: rec.Queue, Cores: rec.Cores, MemoryMiB: rec.MemoryMiB},
+		Finished: rec.finished(), ChangeIndex: rec.ChangeIndex,
+		SubmittedWall: rec.SubmittedWall, StartedWall: rec.StartedWall, EndedWall: rec.EndedWall,
 	}
-	if j.Last != nil {
-		d.Attempt, d.Worker = int(j.Last.ID), j.Last.Worker
+	if rec.Last != nil {
+		d.Attempt, d.Worker = int(rec.Last.ID), rec.Last.Worker
 	}
 	return d
 }
 
-func (j *JobRecord) finished() []*Executor {
-	if j.Last == nil {
+func (rec *HistoryRecord) finished() []*Executor {
+	if rec.Last == nil {
 		return nil
 	}
-	return []*Executor{j.Last}
+	return []*Executor{rec.Last}
 }
 
-// HistoryRequest filters the job history. Zero fields match everything.
+// HistoryRequest filters the history. Zero fields match everything.
 type HistoryRequest struct {
 	User    string
 	Name    string // a substring
 	Queue   string
 	State   string
 	SinceMs int64 // earliest termination, in ms since 1970
-	// Before continues a listing: it is the last job of the previous page.
+	// Before continues a listing: it is the last record of the previous page.
 	Before AppID
 	// Limit is the page size. 0 means MaxHistoryPage.
 	Limit int
@@ -114,27 +114,27 @@ func (r HistoryRequest) Validate() error {
 	return nil
 }
 
-// Matches reports whether j passes the filters.
-func (r HistoryRequest) Matches(j *JobRecord) bool {
-	return (r.User == "" || r.User == j.User) && (r.Queue == "" || r.Queue == j.Queue) && (r.State == "" || r.State == j.State) &&
-		strings.Contains(j.Name, r.Name) && j.EndedWall >= r.SinceMs
+// Matches reports whether rec passes the filters.
+func (r HistoryRequest) Matches(rec *HistoryRecord) bool {
+	return (r.User == "" || r.User == rec.User) && (r.Queue == "" || r.Queue == rec.Queue) && (r.State == "" || r.State == rec.State) &&
+		strings.Contains(rec.Name, r.Name) && rec.EndedWall >= r.SinceMs
 }
 
-// HistoryView is one page of the job history, and the output of `hearth history`.
+// HistoryView is one page of the history, and the output of `hearth history`.
 type HistoryView struct {
-	Version   int             `json:"version"`
-	Staleness Staleness       `json:"staleness"`
-	Jobs      []JobRecordView `json:"jobs"` // the latest termination first
-	// More is set if the limit left out older jobs that match.
+	Version   int                 `json:"version"`
+	Staleness Staleness           `json:"staleness"`
+	Records   []HistoryRecordView `json:"records"` // the latest termination first
+	// More is set if the limit left out older records that match.
 	More bool `json:"more"`
-	// Full is set if the history holds history_max_jobs, so that jobs expire early.
+	// Full is set if the history holds history_max_records, so that records expire early.
 	Full bool `json:"full"`
-	// OldestAt is when the oldest job in the whole history terminated.
+	// OldestAt is when the oldest record in the whole history terminated.
 	OldestAt string `json:"oldest_at"`
 }
 
-// JobRecordView is one terminated application or driver.
-type JobRecordView struct {
+// HistoryRecordView is one terminated application or driver.
+type HistoryRecordView struct {
 	ID          string `json:"id"`
 	Name        string `json:"name"`
 	User        string `json:"user"`

@@ -30,9 +30,9 @@ const (
 	RetryWaitMs = 10 * 1000
 )
 
-// Job is the progress of a job. Each of its indexes is either not
+// JobProgress is the progress of a job. Each of its indexes is either not
 // started, waiting for a retry, held by one executor, succeeded (App.Completed) or failed.
-type Job struct {
+type JobProgress struct {
 	Next          int        // lowest index that was never placed
 	Waiting       []JobIndex // oldest first
 	Failed        int        // indexes that have no retry left
@@ -58,7 +58,7 @@ type Suspect struct {
 }
 
 // Clone returns a copy whose slices may be changed, or nil if j is nil.
-func (j *Job) Clone() *Job {
+func (j *JobProgress) Clone() *JobProgress {
 	if j == nil {
 		return nil
 	}

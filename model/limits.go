@@ -44,7 +44,7 @@ const (
 	MaxFinishedExecutors = 1000
 	// MaxFinishedExecutorsEnded is the number retained per terminated application.
 	MaxFinishedExecutorsEnded = 200
-	// MaxEndedApps is the number of terminated applications retained in full. See also JobRecord.
+	// MaxEndedApps is the number of terminated applications retained in full. See also HistoryRecord.
 	MaxEndedApps = 200
 	// MaxEndedDrivers is the number of terminated drivers retained in full.
 	MaxEndedDrivers = 200

@@ -32,16 +32,16 @@ type Settings struct {
 	// disables reservation.
 	GangAfterMs int64
 
-	// HistoryRetentionMs is how long the job history keeps a job, on the cluster clock.
+	// HistoryRetentionMs is how long the history keeps a record, on the cluster clock.
 	HistoryRetentionMs int64
-	HistoryMaxJobs     int
+	HistoryMaxRecords  int
 }
 
 // DefaultSettings returns the defaults of Spark Standalone.
 func DefaultSettings() Settings {
 	return Settings{
 		SpreadOutApps: true, WorkerSelectionPolicy: CoresFreeDesc, SpreadOutDrivers: true,
-		HistoryRetentionMs: DefaultHistoryRetentionMs, HistoryMaxJobs: DefaultHistoryMaxJobs,
+		HistoryRetentionMs: DefaultHistoryRetentionMs, HistoryMaxRecords: DefaultHistoryMaxRecords,
 	}
 }
 
@@ -51,7 +51,7 @@ func (s Settings) Equal(o Settings) bool {
 		s.DefaultCores == o.DefaultCores && s.SpreadOutDrivers == o.SpreadOutDrivers && s.MaxDrivers == o.MaxDrivers &&
 		s.DriverShareMilli == o.DriverShareMilli && slices.Equal(s.Queues, o.Queues) &&
 		s.UserCores == o.UserCores && s.GangAfterMs == o.GangAfterMs &&
-		s.HistoryRetentionMs == o.HistoryRetentionMs && s.HistoryMaxJobs == o.HistoryMaxJobs
+		s.HistoryRetentionMs == o.HistoryRetentionMs && s.HistoryMaxRecords == o.HistoryMaxRecords
 }
 
 // Setting names, as used in the CLI and in log commands.
@@ -66,7 +66,7 @@ const (
 	SettingUserCores             = "user_cores"
 	SettingGangAfter             = "gang_after"
 	SettingHistoryRetention      = "history_retention"
-	SettingHistoryMaxJobs        = "history_max_jobs"
+	SettingHistoryMaxRecords     = "history_max_records"
 )
 
 // SettingNames lists the settings in the order in which they are shown.
@@ -74,7 +74,7 @@ func SettingNames() []string {
 	return []string{
 		SettingSpreadOutApps, SettingWorkerSelectionPolicy, SettingDefaultCores,
 		SettingSpreadOutDrivers, SettingMaxDrivers, SettingDriverShare,
-		SettingQueues, SettingUserCores, SettingGangAfter, SettingHistoryRetention, SettingHistoryMaxJobs,
+		SettingQueues, SettingUserCores, SettingGangAfter, SettingHistoryRetention, SettingHistoryMaxRecords,
 	}
 }
 
@@ -122,8 +122,8 @@ func (s *Settings) Set(name, value string) error {
 			break
 		}
 		s.HistoryRetentionMs = d.Milliseconds()
-	case SettingHistoryMaxJobs:
-		err = setInt(&s.HistoryMaxJobs, value)
+	case SettingHistoryMaxRecords:
+		err = setInt(&s.HistoryMaxRecords, value)
 	default:
 		return fmt.Errorf("%w %q: must be one of %v", ErrUnknownSetting, name, SettingNames())
 	}
@@ -156,8 +156,8 @@ func (s Settings) Get(name string) string {
 		return FormatMs(s.GangAfterMs)
 	case SettingHistoryRetention:
 		return FormatMs(s.HistoryRetentionMs)
-	case SettingHistoryMaxJobs:
-		return strconv.Itoa(s.HistoryMaxJobs)
+	case SettingHistoryMaxRecords:
+		return strconv.Itoa(s.HistoryMaxRecords)
 	}
 	return ""
 }

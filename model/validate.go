@@ -287,8 +287,8 @@ func (s Settings) Validate() error {
 		errs = append(errs, fmt.Errorf("%w: history_retention %s: must be between %s and %s",
 			ErrInvalid, FormatMs(ms), FormatMs(MinHistoryRetentionMs), FormatMs(MaxHistoryRetentionMs)))
 	}
-	if n := s.HistoryMaxJobs; n < 1 || n > MaxHistoryJobs {
-		errs = append(errs, fmt.Errorf("%w: history_max_jobs %d: must be between 1 and %d", ErrInvalid, n, MaxHistoryJobs))
+	if n := s.HistoryMaxRecords; n < 1 || n > MaxHistoryRecords {
+		errs = append(errs, fmt.Errorf("%w: history_max_records %d: must be between 1 and %d", ErrInvalid, n, MaxHistoryRecords))
 	}
 	if len(s.Queues) > MaxQueues {
 		errs = append(errs, fmt.Errorf("%w: queues: %d, the limit is %d", ErrInvalid, len(s.Queues), MaxQueues))

@@ -200,9 +200,9 @@ type AppView struct {
 	EndedExecutors map[Cause]int  `json:"ended_executors,omitempty"`
 	Executors      []ExecutorView `json:"executors,omitempty"`
 	ChangeIndex    uint64         `json:"change_index"`
-	// Archived is set if only the JobRecord is left. The view then has at most the last executor.
+	// Archived is set if only the HistoryRecord is left. The view then has at most the last executor.
 	Archived bool `json:"archived"`
-	// CoreMs and MemoryMiBMs are as in JobRecord. Only `hearth app ID` fills them, once terminal.
+	// CoreMs and MemoryMiBMs are as in HistoryRecord. Only `hearth app ID` fills them, once terminal.
 	CoreMs      int64 `json:"core_ms"`
 	MemoryMiBMs int64 `json:"memory_mib_ms"`
 }

@@ -35,7 +35,7 @@ type ClusterService interface {
 	Apps(ctx context.Context, req model.AppsRequest) (model.AppsResponse, error)
 	// History lists terminated applications and drivers, the latest termination first.
 	History(ctx context.Context, req model.HistoryRequest) (model.HistoryView, error)
-	// App returns one application and its executors. It falls back to the job history.
+	// App returns one application and its executors. It falls back to the history.
 	App(ctx context.Context, req model.AppRequest) (model.AppView, error)
 	// Workers lists workers.
 	Workers(ctx context.Context) (model.WorkersResponse, error)

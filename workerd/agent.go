@@ -1,6 +1,6 @@
 //go:build linux
 
-//nolint:contextcheck // background jobs deliberately outlive the request that starts them
+//nolint:contextcheck // background goroutines deliberately outlive the request that starts them
 package workerd
 
 import (
@@ -75,12 +75,12 @@ type agent struct {
 
 	calls chan func()
 	// requests queues messages from the leader.
-	requests chan model.WorkerDown
-	done     chan struct{} // closed when run has returned
-	fail     error         // fatal error; stops run
-	jobs     sync.WaitGroup
-	jobCtx   context.Context //nolint:containedctx // jobs outlive the request that starts them; set by run
-	slots    chan struct{}   // semaphore for concurrent starts
+	requests      chan model.WorkerDown
+	done          chan struct{} // closed when run has returned
+	fail          error         // fatal error; stops run
+	background    sync.WaitGroup
+	backgroundCtx context.Context //nolint:containedctx // goroutines outlive the request that starts them; set by run
+	slots         chan struct{}   // semaphore for concurrent starts
 
 	// During a batch, effects and callers of do wait here until the journal is written.
 	batching bool
@@ -116,19 +116,19 @@ type stopState struct {
 // is canceled.
 func (a *agent) run(ctx context.Context, runSessions func(context.Context)) error {
 	defer close(a.done)
-	// Jobs and the session outlive ctx: a graceful stop needs them.
-	jobs, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	a.jobCtx = jobs
+	// Background goroutines and the session outlive ctx: a graceful stop needs them.
+	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	a.backgroundCtx = background
 	a.setDiskFault(a.checkDisks(checkWritable)) // for the first Hello
-	a.jobs.Go(func() { a.watchDisks(jobs) })
+	a.background.Go(func() { a.watchDisks(background) })
 	var sess sync.WaitGroup
-	sess.Go(func() { runSessions(jobs) })
+	sess.Go(func() { runSessions(background) })
 	a.watchSupervisor()
-	a.jobs.Go(func() { a.renewLeases(jobs) })
+	a.background.Go(func() { a.renewLeases(background) })
 	a.perform(a.initialEffects)
 	defer func() {
 		cancel()
-		a.waitForJobs(&sess)
+		a.waitForBackground(&sess)
 	}()
 	stopping := ctx.Done()
 	for a.fail == nil && !a.handedOver && !a.stopped(time.Now()) {
@@ -167,12 +167,12 @@ func deref(m *model.WorkerUp) model.WorkerUp {
 	return *m
 }
 
-// waitForJobs serves calls until the session and all background jobs have finished.
-func (a *agent) waitForJobs(sess *sync.WaitGroup) {
+// waitForBackground serves calls until the session and all background goroutines have finished.
+func (a *agent) waitForBackground(sess *sync.WaitGroup) {
 	ended := make(chan struct{})
 	go func() {
 		sess.Wait()
-		a.jobs.Wait()
+		a.background.Wait()
 		close(ended)
 	}()
 	for {

@@ -37,7 +37,7 @@ func batchAgent(t *testing.T) (*agent, string) {
 		leases: session.NewLeaseTracker(nil),
 	}
 	a.disks = func(diskCheck) error { return nil }
-	a.jobCtx = t.Context()
+	a.backgroundCtx = t.Context()
 	a.fence.SetIncarnation(1)
 	return a, path
 }
@@ -84,7 +84,7 @@ func TestBatch_JournalsBeforeStarting(t *testing.T) {
 	for a.reports.Len() < n {
 		a.batch(<-a.calls)
 	}
-	a.jobs.Wait()
+	a.background.Wait()
 	if got := journaled(t, path); got != 2*n {
 		t.Errorf("%d records after the failures, want %d", got, 2*n)
 	}
@@ -100,7 +100,7 @@ func TestBatch_JournalFailureFailsLaunches(t *testing.T) {
 		a.requests <- d
 	}
 	a.batch(func() { a.handleRequest(requests[0]) })
-	a.jobs.Wait() // would hang if a start job were running
+	a.background.Wait() // would hang if a start job were running
 	message, _ := a.reports.Peek(time.Now())
 	for i, d := range requests {
 		r := message.Executors[i]
@@ -125,7 +125,7 @@ func TestBatch_CallerWaitsForJournal(t *testing.T) {
 		t.Errorf("journal after do returned: %s", s)
 	}
 	a.batch(<-a.calls) // the start that failed
-	a.jobs.Wait()
+	a.background.Wait()
 }
 
 func TestBatch_HandlesRequestsOfClosedSession(t *testing.T) {
@@ -145,7 +145,7 @@ func TestBatch_HandlesRequestsOfClosedSession(t *testing.T) {
 	for a.reports.Len() < 2 {
 		a.batch(<-a.calls)
 	}
-	a.jobs.Wait()
+	a.background.Wait()
 }
 
 func TestBatch_StallBlocksSession(t *testing.T) {
@@ -187,7 +187,7 @@ func TestBatch_StallBlocksSession(t *testing.T) {
 		for a.reports.Len() < 2 {
 			a.batch(<-a.calls)
 		}
-		a.jobs.Wait()
+		a.background.Wait()
 	})
 }
 
@@ -226,7 +226,7 @@ func TestStart_SkipsKilledLaunch(t *testing.T) {
 	})
 	<-a.slots
 	a.batch(<-a.calls)
-	a.jobs.Wait()
+	a.background.Wait()
 	if got := a.table.Inventory(); len(got) != 1 || got[0].State != model.ExecutorKilled {
 		t.Errorf("got %+v, want one KILLED executor", got)
 	}

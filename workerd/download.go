@@ -19,7 +19,7 @@ func (a *agent) reportFetching(ctx context.Context, ref model.ExecutorRef, first
 	// The leader's deadline is longer for LAUNCHING than for an unreported placement.
 	_ = a.do(ctx, func() { a.table.Fetching(ref) })
 	if first {
-		a.jobs.Go(func() { a.watchKill(ctx, ref, kill) })
+		a.background.Go(func() { a.watchKill(ctx, ref, kill) })
 	}
 }
 
@@ -54,8 +54,8 @@ func (a *agent) proceed(ctx context.Context, ref model.ExecutorRef) bool {
 // startArtifacts downloads a driver's artifacts and then starts it. It holds no start slot while
 // downloading, so other launches proceed.
 func (a *agent) startArtifacts(e reconcile.Effect) {
-	late := context.WithoutCancel(a.jobCtx)
-	ctx, cancel := context.WithTimeoutCause(a.jobCtx, fetch.ArtifactTimeout, fetch.ErrArtifactTimeout)
+	late := context.WithoutCancel(a.backgroundCtx)
+	ctx, cancel := context.WithTimeoutCause(a.backgroundCtx, fetch.ArtifactTimeout, fetch.ErrArtifactTimeout)
 	defer cancel()
 	ctx, kill := context.WithCancelCause(ctx)
 	defer kill(nil)
@@ -66,7 +66,7 @@ func (a *agent) startArtifacts(e reconcile.Effect) {
 		path, release, err := a.programs.Artifact(ctx, x, func() {
 			a.reportFetching(ctx, e.Ref, !watched, kill)
 			watched = true
-			a.jobs.Go(func() { a.reportProgress(fetched, e.Ref, x) })
+			a.background.Go(func() { a.reportProgress(fetched, e.Ref, x) })
 		})
 		end()
 		if err != nil {
@@ -87,7 +87,7 @@ func (a *agent) startArtifacts(e reconcile.Effect) {
 		a.startFailed(late, e.Ref, err)
 		return
 	}
-	a.start(a.jobCtx, startJob{Effect: e, prepared: &req})
+	a.start(a.backgroundCtx, preparedStart{Effect: e, prepared: &req})
 }
 
 // reportProgress reports download progress every progressInterval, which extends the leader's launch

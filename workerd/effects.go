@@ -1,6 +1,6 @@
 //go:build linux
 
-//nolint:contextcheck // background jobs deliberately outlive the request that starts them
+//nolint:contextcheck // background goroutines deliberately outlive the request that starts them
 package workerd
 
 import (
@@ -19,7 +19,7 @@ import (
 )
 
 // perform executes effects, or defers them to the end of the current batch. It never blocks:
-// supervisor calls run as background jobs that deliver their results through do.
+// supervisor calls run as background goroutines that deliver their results through do.
 func (a *agent) perform(effects []reconcile.Effect) {
 	if a.batching {
 		a.effects = append(a.effects, effects...)
@@ -28,33 +28,33 @@ func (a *agent) perform(effects []reconcile.Effect) {
 	for _, e := range effects {
 		switch e.Kind {
 		case reconcile.EffectStart:
-			a.jobs.Go(func() { a.launch(e) })
+			a.background.Go(func() { a.launch(e) })
 		case reconcile.EffectKill:
-			a.job(func(ctx context.Context) { a.kill(ctx, e) })
+			a.callSupervisor(func(ctx context.Context) { a.kill(ctx, e) })
 		case reconcile.EffectForget:
-			a.job(func(ctx context.Context) { a.forget(ctx, e) })
+			a.callSupervisor(func(ctx context.Context) { a.forget(ctx, e) })
 		case reconcile.EffectClean:
 			a.clean(e.App)
 		}
 	}
 }
 
-// launch checks the disks and the driver, and then starts an executor. It must run as a job.
+// launch checks the disks and the driver, and then starts an executor. It must run in the background.
 func (a *agent) launch(e reconcile.Effect) {
 	if err := a.checkDisks(checkSpace); err != nil {
-		_ = a.do(context.WithoutCancel(a.jobCtx), func() {
+		_ = a.do(context.WithoutCancel(a.backgroundCtx), func() {
 			a.setDiskFault(err)
 			a.perform(a.table.StartFailed(e.Ref, diskFaultError(err.Error()), true))
 		})
 		return
 	}
-	switch err := a.probeDriver(a.jobCtx, &e.Launch.Spec); {
+	switch err := a.probeDriver(a.backgroundCtx, &e.Launch.Spec); {
 	case err != nil:
-		a.startFailed(context.WithoutCancel(a.jobCtx), e.Ref, err)
+		a.startFailed(context.WithoutCancel(a.backgroundCtx), e.Ref, err)
 	case len(e.Launch.Spec.Artifacts) > 0:
 		a.startArtifacts(e)
 	default:
-		a.start(a.jobCtx, startJob{Effect: e})
+		a.start(a.backgroundCtx, preparedStart{Effect: e})
 	}
 }
 
@@ -88,24 +88,24 @@ func (a *agent) probeDriver(ctx context.Context, spec *model.AppSpec) error {
 	return fmt.Errorf("%w at %s: %s (check %s)", reconcile.ErrDriverUnreachable, spec.DriverAddr, cause, fix)
 }
 
-// job runs f in the background. The number of executors bounds the number of jobs.
-func (a *agent) job(f func(context.Context)) {
-	a.jobs.Go(func() {
-		ctx, cancel := context.WithTimeout(a.jobCtx, supervisorCallTimeout)
+// callSupervisor runs f in the background, with a timeout. The number of executors bounds these calls.
+func (a *agent) callSupervisor(f func(context.Context)) {
+	a.background.Go(func() {
+		ctx, cancel := context.WithTimeout(a.backgroundCtx, supervisorCallTimeout)
 		defer cancel()
 		f(ctx)
 	})
 }
 
-// startJob is a start effect and the results of its downloads.
-type startJob struct {
+// preparedStart is a start effect and the results of its downloads.
+type preparedStart struct {
 	reconcile.Effect
 	prepared *supervisor.StartRequest // set if the directory is already prepared
 }
 
 // start prepares and starts an executor once a start slot is free. It has no timeout, because on
 // an overloaded host a slow start is better than another one. The leader enforces the deadline.
-func (a *agent) start(ctx context.Context, e startJob) {
+func (a *agent) start(ctx context.Context, e preparedStart) {
 	began := time.Now()
 	select {
 	case a.slots <- struct{}{}:
@@ -125,7 +125,7 @@ func (a *agent) start(ctx context.Context, e startJob) {
 	}
 	watched, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
-	a.jobs.Go(func() { a.watchStart(watched, k, e.Ref, release) })
+	a.background.Go(func() { a.watchStart(watched, k, e.Ref, release) })
 	req, err := a.prepare(e)
 	if err == nil {
 		err = a.user.Assign(&req)
@@ -189,7 +189,7 @@ func (a *agent) watchStart(ctx context.Context, k Runner, ref model.ExecutorRef,
 	}
 }
 
-func (a *agent) prepare(e startJob) (supervisor.StartRequest, error) {
+func (a *agent) prepare(e preparedStart) (supervisor.StartRequest, error) {
 	if e.prepared != nil {
 		return *e.prepared, nil
 	}

@@ -93,9 +93,9 @@ func (a *agent) advanceHandover(now time.Time) {
 	case (h.acked || h.forced) && !h.keeping && a.table.Starting() == 0:
 		h.keeping = true
 		a.table.HandOver()
-		a.job(func(ctx context.Context) {
+		a.callSupervisor(func(ctx context.Context) {
 			err := a.keepProcesses(ctx, h)
-			_ = a.do(context.WithoutCancel(ctx), func() { a.finishHandover(h, err) }) //nolint:contextcheck // background jobs outlive the request
+			_ = a.do(context.WithoutCancel(ctx), func() { a.finishHandover(h, err) }) //nolint:contextcheck // background goroutines outlive the request
 		})
 	}
 }

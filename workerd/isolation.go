@@ -47,7 +47,7 @@ func (a *agent) watchIsolation(ctx context.Context, isolated func(context.Contex
 		}
 		failures++
 		if failures >= minIsolationProbes && a.leases.Now()-max(contact, a.leases.LastAck()) >= timeout {
-			//nolint:contextcheck // kills are background jobs
+			//nolint:contextcheck // kills are background goroutines
 			_ = a.do(ctx, func() { a.perform(a.table.Isolated(model.DriverFenceGraceMs * time.Millisecond)) })
 		}
 	}

@@ -23,7 +23,7 @@ const supervisorDir = "supervisor"
 var ErrSupervisorLost = errors.New("process supervisor crashed too often")
 
 // supervisorConn holds the connection to the current supervisor. get and used are safe for concurrent use;
-// only the agent and its jobs may use the other methods.
+// only the agent and its goroutines may use the other methods.
 type supervisorConn struct {
 	log      hclog.Logger
 	open     OpenRunner
@@ -84,16 +84,16 @@ func (k *supervisorConn) take() Runner {
 func (a *agent) watchSupervisor() {
 	c := a.supervisor.get()
 	a.leases.Notify() // a new supervisor has no lease yet
-	a.jobs.Go(func() {
+	a.background.Go(func() {
 		for {
 			select {
 			case ev, ok := <-c.Events():
 				if !ok {
-					_ = a.do(a.jobCtx, func() { a.replaceSupervisor(c) })
+					_ = a.do(a.backgroundCtx, func() { a.replaceSupervisor(c) })
 					return
 				}
-				_ = a.do(context.WithoutCancel(a.jobCtx), func() { a.handleEvent(ev) })
-			case <-a.jobCtx.Done():
+				_ = a.do(context.WithoutCancel(a.backgroundCtx), func() { a.handleEvent(ev) })
+			case <-a.backgroundCtx.Done():
 				return
 			}
 		}
@@ -119,10 +119,10 @@ func (a *agent) replaceSupervisor(c Runner) {
 	a.metrics.supervisorDied()
 	k.log.Error("supervisor died; restarting it", "err", err)
 	known := a.table.Processes()
-	a.jobs.Go(func() {
+	a.background.Go(func() {
 		_ = c.Close()
-		next, entries, err := k.connect(a.jobCtx, known)
-		_ = a.do(context.WithoutCancel(a.jobCtx), func() {
+		next, entries, err := k.connect(a.backgroundCtx, known)
+		_ = a.do(context.WithoutCancel(a.backgroundCtx), func() {
 			if err != nil {
 				a.fail = fmt.Errorf("replace the supervisor: %w", err)
 				return

@@ -26,7 +26,7 @@ func AppFromProto(source *v1.App) *model.App {
 		modelApp.Targets = decodeProfileCounts((*source).Targets)
 		modelApp.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
 		modelApp.Completed = decodeInt32((*source).Completed)
-		modelApp.Job = pReplogv1JobToPModelJob((*source).Job)
+		modelApp.Job = pReplogv1JobProgressToPModelJobProgress((*source).Job)
 		modelApp.CoresGranted = decodeInt32((*source).CoresGranted)
 		modelApp.CoresLeaving = decodeInt32((*source).CoresLeaving)
 		modelApp.Live = decodeProfileCounts((*source).Live)
@@ -98,7 +98,7 @@ func AppStatusToProto(source *model.App) *v1.App {
 		replogv1App.EndedWall = (*source).EndedWall
 		replogv1App.EndedTick = (*source).EndedTick
 		replogv1App.ChangeIndex = (*source).ChangeIndex
-		replogv1App.Job = pModelJobToPReplogv1Job((*source).Job)
+		replogv1App.Job = pModelJobProgressToPReplogv1JobProgress((*source).Job)
 		replogv1App.Quarantined = (*source).Quarantined
 		replogv1App.CoresLeaving = encodeInt32((*source).CoresLeaving)
 		replogv1App.Stopping = encodeInt32((*source).Stopping)
@@ -403,72 +403,72 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 	return pReplogv1Executor
 }
 
-func JobRecordFromProto(source *v1.JobRecord) *model.JobRecord {
-	var pModelJobRecord *model.JobRecord
+func HistoryRecordFromProto(source *v1.HistoryRecord) *model.HistoryRecord {
+	var pModelHistoryRecord *model.HistoryRecord
 	if source != nil {
-		var modelJobRecord model.JobRecord
-		modelJobRecord.ID = model.AppID((*source).Id)
-		modelJobRecord.Name = (*source).Name
-		modelJobRecord.User = (*source).User
-		modelJobRecord.Principal = (*source).Principal
-		modelJobRecord.Kind = model.Kind((*source).Kind)
-		modelJobRecord.Queue = (*source).Queue
-		modelJobRecord.Driver = model.DriverID((*source).Driver)
-		modelJobRecord.Key = model.Secret((*source).Key)
-		modelJobRecord.State = (*source).State
-		modelJobRecord.Reason = (*source).Reason
-		modelJobRecord.ExitCode = decodeInt32((*source).ExitCode)
-		modelJobRecord.Cores = decodeInt32((*source).Cores)
-		modelJobRecord.MemoryMiB = (*source).MemoryMib
-		modelJobRecord.Completed = decodeInt32((*source).Completed)
-		modelJobRecord.Completions = decodeInt32((*source).Completions)
-		modelJobRecord.CoreMs = (*source).CoreMs
-		modelJobRecord.MemoryMiBMs = (*source).MemoryMibMs
-		modelJobRecord.Last = ExecutorFromProto((*source).Last)
-		modelJobRecord.FinishedCount = decodeCauseCounts((*source).FinishedCount)
-		modelJobRecord.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
-		modelJobRecord.SubmittedWall = (*source).SubmittedWall
-		modelJobRecord.StartedWall = (*source).StartedWall
-		modelJobRecord.EndedWall = (*source).EndedWall
-		modelJobRecord.EndedTick = (*source).EndedTick
-		modelJobRecord.ChangeIndex = (*source).ChangeIndex
-		pModelJobRecord = &modelJobRecord
+		var modelHistoryRecord model.HistoryRecord
+		modelHistoryRecord.ID = model.AppID((*source).Id)
+		modelHistoryRecord.Name = (*source).Name
+		modelHistoryRecord.User = (*source).User
+		modelHistoryRecord.Principal = (*source).Principal
+		modelHistoryRecord.Kind = model.Kind((*source).Kind)
+		modelHistoryRecord.Queue = (*source).Queue
+		modelHistoryRecord.Driver = model.DriverID((*source).Driver)
+		modelHistoryRecord.Key = model.Secret((*source).Key)
+		modelHistoryRecord.State = (*source).State
+		modelHistoryRecord.Reason = (*source).Reason
+		modelHistoryRecord.ExitCode = decodeInt32((*source).ExitCode)
+		modelHistoryRecord.Cores = decodeInt32((*source).Cores)
+		modelHistoryRecord.MemoryMiB = (*source).MemoryMib
+		modelHistoryRecord.Completed = decodeInt32((*source).Completed)
+		modelHistoryRecord.Completions = decodeInt32((*source).Completions)
+		modelHistoryRecord.CoreMs = (*source).CoreMs
+		modelHistoryRecord.MemoryMiBMs = (*source).MemoryMibMs
+		modelHistoryRecord.Last = ExecutorFromProto((*source).Last)
+		modelHistoryRecord.FinishedCount = decodeCauseCounts((*source).FinishedCount)
+		modelHistoryRecord.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
+		modelHistoryRecord.SubmittedWall = (*source).SubmittedWall
+		modelHistoryRecord.StartedWall = (*source).StartedWall
+		modelHistoryRecord.EndedWall = (*source).EndedWall
+		modelHistoryRecord.EndedTick = (*source).EndedTick
+		modelHistoryRecord.ChangeIndex = (*source).ChangeIndex
+		pModelHistoryRecord = &modelHistoryRecord
 	}
-	return pModelJobRecord
+	return pModelHistoryRecord
 }
 
-func JobRecordToProto(source *model.JobRecord) *v1.JobRecord {
-	var pReplogv1JobRecord *v1.JobRecord
+func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
+	var pReplogv1HistoryRecord *v1.HistoryRecord
 	if source != nil {
-		var replogv1JobRecord v1.JobRecord
-		replogv1JobRecord.Id = string((*source).ID)
-		replogv1JobRecord.Name = (*source).Name
-		replogv1JobRecord.User = (*source).User
-		replogv1JobRecord.Principal = (*source).Principal
-		replogv1JobRecord.Kind = string((*source).Kind)
-		replogv1JobRecord.Queue = (*source).Queue
-		replogv1JobRecord.Driver = string((*source).Driver)
-		replogv1JobRecord.State = (*source).State
-		replogv1JobRecord.Reason = (*source).Reason
-		replogv1JobRecord.ExitCode = encodeInt32((*source).ExitCode)
-		replogv1JobRecord.Cores = encodeInt32((*source).Cores)
-		replogv1JobRecord.MemoryMib = (*source).MemoryMiB
-		replogv1JobRecord.Completed = encodeInt32((*source).Completed)
-		replogv1JobRecord.Completions = encodeInt32((*source).Completions)
-		replogv1JobRecord.CoreMs = (*source).CoreMs
-		replogv1JobRecord.MemoryMibMs = (*source).MemoryMiBMs
-		replogv1JobRecord.Last = ExecutorToProto((*source).Last)
-		replogv1JobRecord.SubmittedWall = (*source).SubmittedWall
-		replogv1JobRecord.StartedWall = (*source).StartedWall
-		replogv1JobRecord.EndedWall = (*source).EndedWall
-		replogv1JobRecord.EndedTick = (*source).EndedTick
-		replogv1JobRecord.ChangeIndex = (*source).ChangeIndex
-		replogv1JobRecord.FinishedCount = encodeCauseCounts((*source).FinishedCount)
-		replogv1JobRecord.NextExecutor = encodeInt32(int((*source).NextExecutor))
-		replogv1JobRecord.Key = string((*source).Key)
-		pReplogv1JobRecord = &replogv1JobRecord
+		var replogv1HistoryRecord v1.HistoryRecord
+		replogv1HistoryRecord.Id = string((*source).ID)
+		replogv1HistoryRecord.Name = (*source).Name
+		replogv1HistoryRecord.User = (*source).User
+		replogv1HistoryRecord.Principal = (*source).Principal
+		replogv1HistoryRecord.Kind = string((*source).Kind)
+		replogv1HistoryRecord.Queue = (*source).Queue
+		replogv1HistoryRecord.Driver = string((*source).Driver)
+		replogv1HistoryRecord.State = (*source).State
+		replogv1HistoryRecord.Reason = (*source).Reason
+		replogv1HistoryRecord.ExitCode = encodeInt32((*source).ExitCode)
+		replogv1HistoryRecord.Cores = encodeInt32((*source).Cores)
+		replogv1HistoryRecord.MemoryMib = (*source).MemoryMiB
+		replogv1HistoryRecord.Completed = encodeInt32((*source).Completed)
+		replogv1HistoryRecord.Completions = encodeInt32((*source).Completions)
+		replogv1HistoryRecord.CoreMs = (*source).CoreMs
+		replogv1HistoryRecord.MemoryMibMs = (*source).MemoryMiBMs
+		replogv1HistoryRecord.Last = ExecutorToProto((*source).Last)
+		replogv1HistoryRecord.SubmittedWall = (*source).SubmittedWall
+		replogv1HistoryRecord.StartedWall = (*source).StartedWall
+		replogv1HistoryRecord.EndedWall = (*source).EndedWall
+		replogv1HistoryRecord.EndedTick = (*source).EndedTick
+		replogv1HistoryRecord.ChangeIndex = (*source).ChangeIndex
+		replogv1HistoryRecord.FinishedCount = encodeCauseCounts((*source).FinishedCount)
+		replogv1HistoryRecord.NextExecutor = encodeInt32(int((*source).NextExecutor))
+		replogv1HistoryRecord.Key = string((*source).Key)
+		pReplogv1HistoryRecord = &replogv1HistoryRecord
 	}
-	return pReplogv1JobRecord
+	return pReplogv1HistoryRecord
 }
 
 func MasterFromProto(source *v1.Master) *model.Master {
@@ -641,7 +641,7 @@ func SettingsFromProto(source *v1.Settings) model.Settings {
 		modelSettings.UserCores = decodeInt64((*source).UserCores)
 		modelSettings.GangAfterMs = (*source).GangAfterMs
 		modelSettings.HistoryRetentionMs = (*source).HistoryRetentionMs
-		modelSettings.HistoryMaxJobs = decodeInt64((*source).HistoryMaxJobs)
+		modelSettings.HistoryMaxRecords = decodeInt64((*source).HistoryMaxRecords)
 	}
 	return modelSettings
 }
@@ -663,7 +663,7 @@ func SettingsToProto(source model.Settings) *v1.Settings {
 	replogv1Settings.UserCores = encodeInt64(source.UserCores)
 	replogv1Settings.GangAfterMs = source.GangAfterMs
 	replogv1Settings.HistoryRetentionMs = source.HistoryRetentionMs
-	replogv1Settings.HistoryMaxJobs = encodeInt64(source.HistoryMaxJobs)
+	replogv1Settings.HistoryMaxRecords = encodeInt64(source.HistoryMaxRecords)
 	return &replogv1Settings
 }
 
@@ -924,34 +924,34 @@ func pModelJobIndexToPReplogv1JobIndex(source *model.JobIndex) *v1.JobIndex {
 	return pReplogv1JobIndex
 }
 
-func pModelJobToPReplogv1Job(source *model.Job) *v1.Job {
-	var pReplogv1Job *v1.Job
+func pModelJobProgressToPReplogv1JobProgress(source *model.JobProgress) *v1.JobProgress {
+	var pReplogv1JobProgress *v1.JobProgress
 	if source != nil {
-		var replogv1Job v1.Job
-		replogv1Job.Next = encodeInt32((*source).Next)
+		var replogv1JobProgress v1.JobProgress
+		replogv1JobProgress.Next = encodeInt32((*source).Next)
 		if (*source).Waiting != nil {
-			replogv1Job.Waiting = make([]*v1.JobIndex, len((*source).Waiting))
+			replogv1JobProgress.Waiting = make([]*v1.JobIndex, len((*source).Waiting))
 			for i := 0; i < len((*source).Waiting); i++ {
-				replogv1Job.Waiting[i] = modelJobIndexToPReplogv1JobIndex((*source).Waiting[i])
+				replogv1JobProgress.Waiting[i] = modelJobIndexToPReplogv1JobIndex((*source).Waiting[i])
 			}
 		}
-		replogv1Job.Failed = encodeInt32((*source).Failed)
+		replogv1JobProgress.Failed = encodeInt32((*source).Failed)
 		if (*source).FailedIndexes != nil {
-			replogv1Job.FailedIndexes = make([]int32, len((*source).FailedIndexes))
+			replogv1JobProgress.FailedIndexes = make([]int32, len((*source).FailedIndexes))
 			for j := 0; j < len((*source).FailedIndexes); j++ {
-				replogv1Job.FailedIndexes[j] = encodeInt32((*source).FailedIndexes[j])
+				replogv1JobProgress.FailedIndexes[j] = encodeInt32((*source).FailedIndexes[j])
 			}
 		}
-		replogv1Job.FirstFailure = (*source).FirstFailure
+		replogv1JobProgress.FirstFailure = (*source).FirstFailure
 		if (*source).Suspects != nil {
-			replogv1Job.Suspects = make([]*v1.Suspect, len((*source).Suspects))
+			replogv1JobProgress.Suspects = make([]*v1.Suspect, len((*source).Suspects))
 			for k := 0; k < len((*source).Suspects); k++ {
-				replogv1Job.Suspects[k] = modelSuspectToPReplogv1Suspect((*source).Suspects[k])
+				replogv1JobProgress.Suspects[k] = modelSuspectToPReplogv1Suspect((*source).Suspects[k])
 			}
 		}
-		pReplogv1Job = &replogv1Job
+		pReplogv1JobProgress = &replogv1JobProgress
 	}
-	return pReplogv1Job
+	return pReplogv1JobProgress
 }
 
 func pModelSparkSpecToPReplogv1SparkSpec(source *model.SparkSpec) *v1.SparkSpec {
@@ -1068,34 +1068,34 @@ func pReplogv1JobIndexToPModelJobIndex(source *v1.JobIndex) *model.JobIndex {
 	return pModelJobIndex
 }
 
-func pReplogv1JobToPModelJob(source *v1.Job) *model.Job {
-	var pModelJob *model.Job
+func pReplogv1JobProgressToPModelJobProgress(source *v1.JobProgress) *model.JobProgress {
+	var pModelJobProgress *model.JobProgress
 	if source != nil {
-		var modelJob model.Job
-		modelJob.Next = decodeInt32((*source).Next)
+		var modelJobProgress model.JobProgress
+		modelJobProgress.Next = decodeInt32((*source).Next)
 		if (*source).Waiting != nil {
-			modelJob.Waiting = make([]model.JobIndex, len((*source).Waiting))
+			modelJobProgress.Waiting = make([]model.JobIndex, len((*source).Waiting))
 			for i := 0; i < len((*source).Waiting); i++ {
-				modelJob.Waiting[i] = pReplogv1JobIndexToModelJobIndex((*source).Waiting[i])
+				modelJobProgress.Waiting[i] = pReplogv1JobIndexToModelJobIndex((*source).Waiting[i])
 			}
 		}
-		modelJob.Failed = decodeInt32((*source).Failed)
+		modelJobProgress.Failed = decodeInt32((*source).Failed)
 		if (*source).FailedIndexes != nil {
-			modelJob.FailedIndexes = make([]int, len((*source).FailedIndexes))
+			modelJobProgress.FailedIndexes = make([]int, len((*source).FailedIndexes))
 			for j := 0; j < len((*source).FailedIndexes); j++ {
-				modelJob.FailedIndexes[j] = decodeInt32((*source).FailedIndexes[j])
+				modelJobProgress.FailedIndexes[j] = decodeInt32((*source).FailedIndexes[j])
 			}
 		}
-		modelJob.FirstFailure = (*source).FirstFailure
+		modelJobProgress.FirstFailure = (*source).FirstFailure
 		if (*source).Suspects != nil {
-			modelJob.Suspects = make([]model.Suspect, len((*source).Suspects))
+			modelJobProgress.Suspects = make([]model.Suspect, len((*source).Suspects))
 			for k := 0; k < len((*source).Suspects); k++ {
-				modelJob.Suspects[k] = pReplogv1SuspectToModelSuspect((*source).Suspects[k])
+				modelJobProgress.Suspects[k] = pReplogv1SuspectToModelSuspect((*source).Suspects[k])
 			}
 		}
-		pModelJob = &modelJob
+		pModelJobProgress = &modelJobProgress
 	}
-	return pModelJob
+	return pModelJobProgress
 }
 
 func pReplogv1ProcessCommandToModelCommand(source *v1.ProcessCommand) model.Command {

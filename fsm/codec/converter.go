@@ -74,8 +74,8 @@ type Converter interface {
 	DriverToProto(*model.Driver) *replogv1.Driver
 	DriverFromProto(*replogv1.Driver) *model.Driver
 
-	JobRecordToProto(*model.JobRecord) *replogv1.JobRecord
-	JobRecordFromProto(*replogv1.JobRecord) *model.JobRecord
+	HistoryRecordToProto(*model.HistoryRecord) *replogv1.HistoryRecord
+	HistoryRecordFromProto(*replogv1.HistoryRecord) *model.HistoryRecord
 
 	DriverPlacementToProto(model.DriverPlacement) *replogv1.DriverPlacement
 	DriverPlacementFromProto(*replogv1.DriverPlacement) model.DriverPlacement

@@ -170,9 +170,9 @@ func (s *ClusterService) App(ctx context.Context, req model.AppRequest) (model.A
 	return appDetail(v, a, readerOf(ctx)), nil
 }
 
-// findApp resolves a full ID or a unique prefix. Only a full ID matches in the job history.
+// findApp resolves a full ID or a unique prefix. Only a full ID matches in the history.
 func findApp(v *fsm.View, id string) (*model.App, error) {
-	a, err := appOrJob(v, model.AppID(id))
+	a, err := appOrArchived(v, model.AppID(id))
 	if err == nil || id == "" {
 		return a, err
 	}
@@ -183,7 +183,7 @@ func findApp(v *fsm.View, id string) (*model.App, error) {
 	case len(ids) > 1:
 		return nil, fmt.Errorf("%w: prefix %q matches %d applications, including %s and %s: use a longer prefix", model.ErrInvalid, id, len(ids), ids[0], ids[1])
 	}
-	return appOrJob(v, ids[0])
+	return appOrArchived(v, ids[0])
 }
 
 // Workers lists workers from this replica.
@@ -198,7 +198,7 @@ func (s *ClusterService) WaitApp(ctx context.Context, req model.WaitAppRequest) 
 	defer unwatch()
 	for {
 		v := s.View()
-		a, err := appOrJob(v, req.App)
+		a, err := appOrArchived(v, req.App)
 		if err != nil {
 			return model.AppView{}, err
 		}
@@ -247,7 +247,7 @@ func unlaunched(v *fsm.View, ref model.ExecutorRef) bool {
 
 func (s *ClusterService) readLog(ctx context.Context, v *fsm.View, who model.Reader, req model.LogRequest, send func(model.LogChunk) error) error {
 	e, ok := executorOrLast(v, req.Ref)
-	a, unknown := appOrJob(v, req.Ref.App)
+	a, unknown := appOrArchived(v, req.Ref.App)
 	evicted := !ok && unknown == nil && req.Ref.Executor >= 0 && req.Ref.Executor < a.NextExecutor
 	if !ok && !evicted {
 		return fmt.Errorf("%w: executor %s", model.ErrNotFound, req.Ref)

@@ -43,7 +43,7 @@ func (s *DriversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, sp
 	}
 	resp := model.SubmitDriverResponse{Driver: res.Driver, Index: res.Index, LeaderAddr: s.Addr}
 	// A repeated request gets the key of the first one, unless it comes from another user.
-	if d, err := driverOrJob(s.View(), res.Driver); err == nil && forSpark && d.Principal == call.Principal {
+	if d, err := driverOrArchived(s.View(), res.Driver); err == nil && forSpark && d.Principal == call.Principal {
 		resp.Key = d.Key
 	}
 	return resp, nil
@@ -52,7 +52,7 @@ func (s *DriversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, sp
 // bySubmissionID returns the driver id if submission is its model.SubmissionID. The error does not
 // reveal whether the driver exists.
 func bySubmissionID(v *fsm.View, submission model.Secret, id model.DriverID) (*model.Driver, error) {
-	if d, err := driverOrJob(v, id); err == nil && d.Key != "" && submission.Is(model.SubmissionID(d.ID, d.Key)) {
+	if d, err := driverOrArchived(v, id); err == nil && d.Key != "" && submission.Is(model.SubmissionID(d.ID, d.Key)) {
 		return d, nil
 	}
 	return nil, fmt.Errorf("%w: unknown submission ID for driver %.64q: use the whole ID that spark-submit printed", model.ErrUnauthenticated, id)
@@ -121,7 +121,7 @@ func (s *DriversService) WaitDriver(ctx context.Context, req model.WaitDriverReq
 	defer unwatch()
 	for {
 		v := s.View()
-		d, err := driverOrJob(v, req.ID)
+		d, err := driverOrArchived(v, req.ID)
 		if err != nil {
 			return model.DriverView{}, err
 		}

@@ -21,7 +21,7 @@ func ownerOf(v *fsm.View, id model.AppID) string {
 	if d, ok := v.Driver(model.DriverID(id)); ok {
 		return d.Spec.User
 	}
-	if j, ok := v.Job(id); ok {
+	if j, ok := v.HistoryRecord(id); ok {
 		return j.User
 	}
 	return ""

@@ -301,7 +301,7 @@ func appDetail(v *fsm.View, a *model.App, who model.Reader) model.AppView {
 	})
 	slices.SortFunc(av.Executors, func(a, b model.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
 	nameWorkers(v, av.Executors)
-	if j, ok := v.Job(a.ID); ok {
+	if j, ok := v.HistoryRecord(a.ID); ok {
 		av.CoreMs, av.MemoryMiBMs = j.CoreMs, j.MemoryMiBMs
 	}
 	if _, full := v.App(a.ID); !full {
@@ -422,7 +422,7 @@ func driverDetail(v *fsm.View, d *model.Driver, who model.Reader) model.DriverVi
 		view.Attempts = append(view.Attempts, executorView(e))
 	}
 	nameWorkers(v, view.Attempts)
-	if j, ok := v.Job(d.ID.Owner()); ok {
+	if j, ok := v.HistoryRecord(d.ID.Owner()); ok {
 		view.CoreMs, view.MemoryMiBMs = j.CoreMs, j.MemoryMiBMs
 	}
 	if _, full := v.Driver(d.ID); !full {
@@ -434,7 +434,7 @@ func driverDetail(v *fsm.View, d *model.Driver, who model.Reader) model.DriverVi
 // findDriver is like findApp for a driver. It also accepts the ID as Spark prints it.
 func findDriver(v *fsm.View, id string) (*model.Driver, error) {
 	id = model.WithoutSubmissionKeys(id)
-	d, err := driverOrJob(v, model.DriverID(id))
+	d, err := driverOrArchived(v, model.DriverID(id))
 	if err == nil || id == "" {
 		return d, err
 	}
@@ -445,7 +445,7 @@ func findDriver(v *fsm.View, id string) (*model.Driver, error) {
 	case len(ids) > 1:
 		return nil, fmt.Errorf("%w: prefix %q matches %d drivers, including %s and %s: use a longer prefix", model.ErrInvalid, id, len(ids), ids[0], ids[1])
 	}
-	return driverOrJob(v, ids[0])
+	return driverOrArchived(v, ids[0])
 }
 
 // NodeStats returns the metrics of this master process.

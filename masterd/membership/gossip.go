@@ -129,7 +129,7 @@ func (a *Announcer) SyncIdentity(ctx context.Context) error {
 func (a *Announcer) warnSeeds() bool {
 	now := a.View().Settings()
 	// The block cannot set the limits of the history.
-	now.HistoryRetentionMs, now.HistoryMaxJobs = a.Seeds.HistoryRetentionMs, a.Seeds.HistoryMaxJobs
+	now.HistoryRetentionMs, now.HistoryMaxRecords = a.Seeds.HistoryRetentionMs, a.Seeds.HistoryMaxRecords
 	if !a.Seeds.Equal(model.DefaultSettings()) && !a.Seeds.Equal(now) {
 		a.Log.Warn("ignoring cluster {} block that differs from the current settings; use `hearth settings set` to change them",
 			"configured", fmt.Sprintf("%+v", a.Seeds), "in_force", fmt.Sprintf("%+v", now))

@@ -1351,10 +1351,10 @@ func HistoryViewFromProto(source *v1.HistoryView) model.HistoryView {
 	if source != nil {
 		modelHistoryView.Version = decodeInt((*source).Version)
 		modelHistoryView.Staleness = StalenessFromProto((*source).Staleness)
-		if (*source).Jobs != nil {
-			modelHistoryView.Jobs = make([]model.JobRecordView, len((*source).Jobs))
-			for i := 0; i < len((*source).Jobs); i++ {
-				modelHistoryView.Jobs[i] = pClusterv1JobRecordViewToModelJobRecordView((*source).Jobs[i])
+		if (*source).Records != nil {
+			modelHistoryView.Records = make([]model.HistoryRecordView, len((*source).Records))
+			for i := 0; i < len((*source).Records); i++ {
+				modelHistoryView.Records[i] = pClusterv1HistoryRecordViewToModelHistoryRecordView((*source).Records[i])
 			}
 		}
 		modelHistoryView.More = (*source).More
@@ -1368,10 +1368,10 @@ func HistoryViewToProto(source model.HistoryView) *v1.HistoryView {
 	var clusterv1HistoryView v1.HistoryView
 	clusterv1HistoryView.Version = encodeInt(source.Version)
 	clusterv1HistoryView.Staleness = StalenessToProto(source.Staleness)
-	if source.Jobs != nil {
-		clusterv1HistoryView.Jobs = make([]*v1.JobRecordView, len(source.Jobs))
-		for i := 0; i < len(source.Jobs); i++ {
-			clusterv1HistoryView.Jobs[i] = modelJobRecordViewToPClusterv1JobRecordView(source.Jobs[i])
+	if source.Records != nil {
+		clusterv1HistoryView.Records = make([]*v1.HistoryRecordView, len(source.Records))
+		for i := 0; i < len(source.Records); i++ {
+			clusterv1HistoryView.Records[i] = modelHistoryRecordViewToPClusterv1HistoryRecordView(source.Records[i])
 		}
 	}
 	clusterv1HistoryView.More = source.More
@@ -1813,7 +1813,7 @@ func SettingsFromProto(source *v1.SettingsView) model.Settings {
 		modelSettings.UserCores = decodeInt((*source).UserCores)
 		modelSettings.GangAfterMs = (*source).GangAfterMs
 		modelSettings.HistoryRetentionMs = (*source).HistoryRetentionMs
-		modelSettings.HistoryMaxJobs = decodeInt((*source).HistoryMaxJobs)
+		modelSettings.HistoryMaxRecords = decodeInt((*source).HistoryMaxRecords)
 	}
 	return modelSettings
 }
@@ -1835,7 +1835,7 @@ func SettingsToProto(source model.Settings) *v1.SettingsView {
 	clusterv1SettingsView.UserCores = encodeInt(source.UserCores)
 	clusterv1SettingsView.GangAfterMs = source.GangAfterMs
 	clusterv1SettingsView.HistoryRetentionMs = source.HistoryRetentionMs
-	clusterv1SettingsView.HistoryMaxJobs = encodeInt(source.HistoryMaxJobs)
+	clusterv1SettingsView.HistoryMaxRecords = encodeInt(source.HistoryMaxRecords)
 	return &clusterv1SettingsView
 }
 
@@ -2481,22 +2481,22 @@ func modelGossipKeyViewToPClusterv1GossipKeyView(source model.GossipKeyView) *v1
 	return &clusterv1GossipKeyView
 }
 
-func modelJobRecordViewToPClusterv1JobRecordView(source model.JobRecordView) *v1.JobRecordView {
-	var clusterv1JobRecordView v1.JobRecordView
-	clusterv1JobRecordView.Id = source.ID
-	clusterv1JobRecordView.Name = source.Name
-	clusterv1JobRecordView.User = source.User
-	clusterv1JobRecordView.Queue = source.Queue
-	clusterv1JobRecordView.State = source.State
-	clusterv1JobRecordView.Reason = source.Reason
-	clusterv1JobRecordView.ExitCode = encodeInt(source.ExitCode)
-	clusterv1JobRecordView.SubmittedAt = source.SubmittedAt
-	clusterv1JobRecordView.StartedAt = source.StartedAt
-	clusterv1JobRecordView.EndedAt = source.EndedAt
-	clusterv1JobRecordView.ElapsedMs = source.ElapsedMs
-	clusterv1JobRecordView.CoreMs = source.CoreMs
-	clusterv1JobRecordView.MemoryMibMs = source.MemoryMiBMs
-	return &clusterv1JobRecordView
+func modelHistoryRecordViewToPClusterv1HistoryRecordView(source model.HistoryRecordView) *v1.HistoryRecordView {
+	var clusterv1HistoryRecordView v1.HistoryRecordView
+	clusterv1HistoryRecordView.Id = source.ID
+	clusterv1HistoryRecordView.Name = source.Name
+	clusterv1HistoryRecordView.User = source.User
+	clusterv1HistoryRecordView.Queue = source.Queue
+	clusterv1HistoryRecordView.State = source.State
+	clusterv1HistoryRecordView.Reason = source.Reason
+	clusterv1HistoryRecordView.ExitCode = encodeInt(source.ExitCode)
+	clusterv1HistoryRecordView.SubmittedAt = source.SubmittedAt
+	clusterv1HistoryRecordView.StartedAt = source.StartedAt
+	clusterv1HistoryRecordView.EndedAt = source.EndedAt
+	clusterv1HistoryRecordView.ElapsedMs = source.ElapsedMs
+	clusterv1HistoryRecordView.CoreMs = source.CoreMs
+	clusterv1HistoryRecordView.MemoryMibMs = source.MemoryMiBMs
+	return &clusterv1HistoryRecordView
 }
 
 func modelMasterIDToString(source model.MasterID) string {
@@ -2685,24 +2685,24 @@ func pClusterv1HeartbeatToPModelHeartbeat(source *v1.Heartbeat) *model.Heartbeat
 	return pModelHeartbeat
 }
 
-func pClusterv1JobRecordViewToModelJobRecordView(source *v1.JobRecordView) model.JobRecordView {
-	var modelJobRecordView model.JobRecordView
+func pClusterv1HistoryRecordViewToModelHistoryRecordView(source *v1.HistoryRecordView) model.HistoryRecordView {
+	var modelHistoryRecordView model.HistoryRecordView
 	if source != nil {
-		modelJobRecordView.ID = (*source).Id
-		modelJobRecordView.Name = (*source).Name
-		modelJobRecordView.User = (*source).User
-		modelJobRecordView.Queue = (*source).Queue
-		modelJobRecordView.State = (*source).State
-		modelJobRecordView.Reason = (*source).Reason
-		modelJobRecordView.ExitCode = decodeInt((*source).ExitCode)
-		modelJobRecordView.SubmittedAt = (*source).SubmittedAt
-		modelJobRecordView.StartedAt = (*source).StartedAt
-		modelJobRecordView.EndedAt = (*source).EndedAt
-		modelJobRecordView.ElapsedMs = (*source).ElapsedMs
-		modelJobRecordView.CoreMs = (*source).CoreMs
-		modelJobRecordView.MemoryMiBMs = (*source).MemoryMibMs
+		modelHistoryRecordView.ID = (*source).Id
+		modelHistoryRecordView.Name = (*source).Name
+		modelHistoryRecordView.User = (*source).User
+		modelHistoryRecordView.Queue = (*source).Queue
+		modelHistoryRecordView.State = (*source).State
+		modelHistoryRecordView.Reason = (*source).Reason
+		modelHistoryRecordView.ExitCode = decodeInt((*source).ExitCode)
+		modelHistoryRecordView.SubmittedAt = (*source).SubmittedAt
+		modelHistoryRecordView.StartedAt = (*source).StartedAt
+		modelHistoryRecordView.EndedAt = (*source).EndedAt
+		modelHistoryRecordView.ElapsedMs = (*source).ElapsedMs
+		modelHistoryRecordView.CoreMs = (*source).CoreMs
+		modelHistoryRecordView.MemoryMiBMs = (*source).MemoryMibMs
 	}
-	return modelJobRecordView
+	return modelHistoryRecordView
 }
 
 func pClusterv1JobViewToPModelJobView(source *v1.JobView) *model.JobView {

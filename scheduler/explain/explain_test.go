@@ -156,7 +156,7 @@ var cases = []struct {
 		s.worker("w1", 8, 8192, 0)
 		a := s.app("a", 1, 1, 1024)
 		a.Spec.Kind, a.Spec.Completions = model.KindJob, 1
-		a.Job, a.Excluded = &model.Job{}, []model.Exclusion{{Worker: "w1", UntilTick: s.tick + 9000}}
+		a.Job, a.Excluded = &model.JobProgress{}, []model.Exclusion{{Worker: "w1", UntilTick: s.tick + 9000}}
 		a.Finished = []*model.Executor{{Worker: "w1", Cause: model.CauseStart, Reason: "could not be started: no such program"}}
 		return "a", Options{Reader: model.Reader{Role: model.RoleOperator}}
 	}, false, []string{"EXCLUDED excluded from the only eligible worker after failures (w1); next exclusion expires in 9s; " +

@@ -284,7 +284,7 @@ func wantKeyHidden(t *testing.T, c *testcluster.Cluster, operator *client.Client
 	if text := fmt.Sprint(view, list, history, audit); strings.Contains(text, key.Reveal()[:38]) {
 		t.Errorf("the key %s is in: %s", key.Reveal(), text)
 	}
-	if job, ok := c.View().Job(model.AppID(view.ID)); !ok || job.AsDriver().Key != key {
-		t.Error("the job history does not keep the key")
+	if job, ok := c.View().HistoryRecord(model.AppID(view.ID)); !ok || job.AsDriver().Key != key {
+		t.Error("the history does not keep the key")
 	}
 }

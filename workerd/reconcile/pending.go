@@ -59,7 +59,7 @@ func (t *Table) HandOver() {
 	}
 }
 
-// CancelHandOver undoes HandOver and repeats the launches whose jobs returned in the meantime.
+// CancelHandOver undoes HandOver and repeats the launches whose goroutines returned in the meantime.
 func (t *Table) CancelHandOver() []Effect {
 	var out []Effect
 	for _, e := range t.sorted() {

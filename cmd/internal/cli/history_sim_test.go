@@ -42,7 +42,7 @@ func (s *simCLI) evictTerminated() {
 	s.run("driver", "kill-all", "--yes")
 }
 
-func TestSimHistory_CommandsWorkOnEvictedJobs(t *testing.T) {
+func TestSimHistory_CommandsWorkOnEvictedWorkloads(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		c.StartMasters(1)
 		m := c.Settled(20 * time.Second)
@@ -65,7 +65,7 @@ func TestSimHistory_CommandsWorkOnEvictedJobs(t *testing.T) {
 		s.want("why "+driver, 0, "FAILED")
 		s.want("kill "+driver, cmdutil.ExitFailed, "already FAILED")
 		for _, path := range []string{"/apps/" + app, "/drivers/" + driver} {
-			if page := s.httpGet(m, path); !strings.Contains(page, "job history") {
+			if page := s.httpGet(m, path); !strings.Contains(page, "history") {
 				t.Errorf("%s does not show an archived job:\n%s", path, page)
 			}
 		}
@@ -75,16 +75,16 @@ func TestSimHistory_CommandsWorkOnEvictedJobs(t *testing.T) {
 		for filter, want := range map[string]int{
 			"--limit=0": 402, "--limit=7": 7, "--name=irs": 1, "--state=failed": 1, "--user=nobody": 0, "--queue=other": 0, "--since=1h": 100,
 		} {
-			if v := runJSON[model.HistoryView](s, "history", filter); len(v.Jobs) != want || v.More != (want == 7 || want == 100) {
-				t.Errorf("history %s: got %d jobs and more=%t, want %d", filter, len(v.Jobs), v.More, want)
+			if v := runJSON[model.HistoryView](s, "history", filter); len(v.Records) != want || v.More != (want == 7 || want == 100) {
+				t.Errorf("history %s: got %d jobs and more=%t, want %d", filter, len(v.Records), v.More, want)
 			}
 		}
 		time.Sleep(2 * time.Second)
-		if v := runJSON[model.HistoryView](s, "history", "--since=1s"); len(v.Jobs) != 0 {
-			t.Errorf("history --since=1s: got %d jobs, want none", len(v.Jobs))
+		if v := runJSON[model.HistoryView](s, "history", "--since=1s"); len(v.Records) != 0 {
+			t.Errorf("history --since=1s: got %d jobs, want none", len(v.Records))
 		}
 
-		s.run("settings", "set", "history_max_jobs=5")
+		s.run("settings", "set", "history_max_records=5")
 		s.want("history", 0, "the history is full")
 		for id, commands := range map[string][]string{
 			app:    {"app", "wait", "why", "kill", "logs", "logs -f"},

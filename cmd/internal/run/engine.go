@@ -18,8 +18,8 @@ import (
 // shell is the default shell.
 const shell = "/bin/sh"
 
-// job tracks one input across retries.
-type job struct {
+// item tracks one input across retries.
+type item struct {
 	seq       int // number of the input
 	order     int // position among the tasks of this run
 	slot      int // 0 unless plan.slots is set
@@ -43,9 +43,9 @@ type engine struct {
 	sum     Summary
 	losses  <-chan string // see runner.losses
 
-	next       *job   // next job to submit
-	inFlight   int    // submitted jobs without a result
-	fileBytes  int    // size of the per-task files of unfinished jobs
+	next       *item  // next item to submit
+	inFlight   int    // submitted items without a result
+	fileBytes  int    // size of the per-task files of unfinished items
 	slotBusy   []bool // by slot number minus one
 	dirErr     error  // no worker has the working directory
 	inputsDone bool
@@ -54,16 +54,16 @@ type engine struct {
 	code       int  // exit code of the first failed task
 }
 
-// submission is a job that the driver rejected.
+// submission is an item that the driver rejected.
 type submission struct {
-	job *job
-	err error
+	item *item
+	err  error
 }
 
-// submitter submits jobs on its own goroutine, because Submit blocks while the driver's queue is
+// submitter submits items on its own goroutine, because Submit blocks while the driver's queue is
 // full.
 type submitter struct {
-	jobs   chan *job
+	items  chan *item
 	failed chan submission
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -72,10 +72,10 @@ type submitter struct {
 
 func newSubmitter(ctx context.Context, d *taskapp.Driver) *submitter {
 	ctx, cancel := context.WithCancel(ctx)
-	s := &submitter{jobs: make(chan *job), failed: make(chan submission, 1), cancel: cancel, done: make(chan struct{})}
+	s := &submitter{items: make(chan *item), failed: make(chan submission, 1), cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(s.done)
-		for j := range s.jobs {
+		for j := range s.items {
 			if _, err := d.Submit(ctx, j.task); err != nil {
 				s.failed <- submission{j, err}
 			}
@@ -84,12 +84,12 @@ func newSubmitter(ctx context.Context, d *taskapp.Driver) *submitter {
 	return s
 }
 
-// close stops the submitter and returns the jobs that the driver did not accept. It is idempotent.
+// close stops the submitter and returns the items that the driver did not accept. It is idempotent.
 func (s *submitter) close() (failed []submission) {
 	s.cancel()
 	if !s.closed {
 		s.closed = true
-		close(s.jobs)
+		close(s.items)
 	}
 	for {
 		select {
@@ -114,13 +114,13 @@ func (e *engine) drive(ctx context.Context, records <-chan record, sub *submitte
 	defer notice.Stop()
 	var deadline <-chan time.Time // limits the wait for cancelled tasks
 	for !e.finished() {
-		in, jobs := e.gates(records, sub)
+		in, items := e.gates(records, sub)
 		select {
 		case rec, ok := <-in:
 			if err := e.input(rec, ok); err != nil {
 				return err
 			}
-		case jobs <- e.next:
+		case items <- e.next:
 			e.next = nil
 			e.inFlight++
 		case f := <-sub.failed:
@@ -158,12 +158,12 @@ func (e *engine) drive(ctx context.Context, records <-chan record, sub *submitte
 }
 
 // gates returns the channels that drive may select on now. A nil channel disables its case.
-func (e *engine) gates(records <-chan record, sub *submitter) (in <-chan record, jobs chan<- *job) {
+func (e *engine) gates(records <-chan record, sub *submitter) (in <-chan record, items chan<- *item) {
 	if e.closing {
 		return nil, nil
 	}
 	if e.next != nil {
-		return nil, sub.jobs
+		return nil, sub.items
 	}
 	ahead := e.p.KeepOrder && e.sum.Tasks-e.print.due >= maxReadAhead
 	slotFree := e.p.slots == 0 || slices.Contains(e.slotBusy, false)
@@ -177,7 +177,7 @@ func (e *engine) finished() bool {
 	return e.inFlight == 0 && (e.closing || e.inputsDone && e.next == nil)
 }
 
-// input turns a record into the next job.
+// input turns a record into the next item.
 func (e *engine) input(rec record, ok bool) error {
 	if !ok {
 		e.inputsDone = true
@@ -190,7 +190,7 @@ func (e *engine) input(rec record, ok bool) error {
 	if e.total < 0 {
 		e.bar.total(e.sum.Tasks)
 	}
-	j := &job{seq: rec.seq, order: e.sum.Tasks, inputs: rec.inputs, slot: slices.Index(e.slotBusy, false) + 1}
+	j := &item{seq: rec.seq, order: e.sum.Tasks, inputs: rec.inputs, slot: slices.Index(e.slotBusy, false) + 1}
 	if j.slot > 0 {
 		e.slotBusy[j.slot-1] = true
 	}
@@ -202,8 +202,8 @@ func (e *engine) input(rec record, ok bool) error {
 	return nil
 }
 
-// fill builds the command and task of a job from its inputs.
-func (p *plan) fill(j *job) error {
+// fill builds the command and task of an item from its inputs.
+func (p *plan) fill(j *item) error {
 	slot := strconv.Itoa(j.slot)
 	j.command = p.command.Expand(j.inputs, j.seq, slot)
 	if err := p.checkPositions(len(j.inputs)); err != nil {
@@ -237,14 +237,14 @@ func (p *plan) tag(inputs []string) string {
 	return strings.Join(inputs, " ") + "\t"
 }
 
-// rejected handles a job that the driver did not accept.
+// rejected handles an item that the driver did not accept.
 func (e *engine) rejected(f submission) error {
 	e.inFlight--
 	switch {
 	case errors.Is(f.err, model.ErrInvalid), errors.Is(f.err, model.ErrTooLarge):
-		return e.fail(f.job, f.err)
+		return e.fail(f.item, f.err)
 	case e.closing:
-		return e.notDone(f.job)
+		return e.notDone(f.item)
 	}
 	return errDriverEnded
 }
@@ -306,12 +306,12 @@ func (e *engine) haltNow() bool {
 const noDirectoryHint = `tasks run in the current directory by default; choose one that all workers can enter with
 --chdir DIR, or use a temporary one with --private-dir and copy files with --transfer and --return`
 
-// result retries or completes the job that r belongs to.
+// result retries or completes the item that r belongs to.
 func (e *engine) result(ctx context.Context, r *tasksched.Result) error {
 	e.inFlight--
-	j, ok := r.Tag.(*job)
+	j, ok := r.Tag.(*item)
 	if !ok {
-		return fmt.Errorf("task %d: %w: result has no job", r.ID, model.ErrInvalid)
+		return fmt.Errorf("task %d: %w: result has no item", r.ID, model.ErrInvalid)
 	}
 	j.tries++
 	e.sum.Reruns += r.Reruns
@@ -323,7 +323,7 @@ func (e *engine) result(ctx context.Context, r *tasksched.Result) error {
 	if code != 0 && !e.closing && j.tries <= e.p.Retries {
 		e.sum.Retried++
 		outputOf(r).close()
-		// Bypass the submitter, which may be blocked on a later job.
+		// Bypass the submitter, which may be blocked on a later item.
 		j.task.Retry, j.task.FailedOn = true, r.FailedOn
 		if _, err := e.drv.Submit(ctx, j.task); err != nil {
 			return errDriverEnded
@@ -380,14 +380,14 @@ func exitStatus(r *tasksched.Result) (code int, text string) {
 	return code, text
 }
 
-// fail completes a job that could not be submitted.
-func (e *engine) fail(j *job, err error) error {
+// fail completes an item that could not be submitted.
+func (e *engine) fail(j *item, err error) error {
 	o := &taskOutput{notes: fmt.Sprintf("hearth: task %d (%s): could not be run: %v\n", j.seq, shortInputs(j.inputs), err)}
 	return e.complete(j, o, codeNotRun, &tasksched.Result{})
 }
 
-// complete records, saves and prints the result of a job's last try.
-func (e *engine) complete(j *job, o *taskOutput, code int, r *tasksched.Result) error {
+// complete records, saves and prints the result of an item's last try.
+func (e *engine) complete(j *item, o *taskOutput, code int, r *tasksched.Result) error {
 	if code == 0 {
 		e.sum.Succeeded++
 	} else {
@@ -414,15 +414,15 @@ func (e *engine) complete(j *job, o *taskOutput, code int, r *tasksched.Result) 
 	return err
 }
 
-// notDone records a job that was cancelled or never started.
-func (e *engine) notDone(j *job) error {
+// notDone records an item that was cancelled or never started.
+func (e *engine) notDone(j *item) error {
 	e.sum.NotDone++
 	e.release(j)
 	return e.print.add(j.order, nil)
 }
 
-// release frees the slot and transfer budget of a job that will not run again.
-func (e *engine) release(j *job) {
+// release frees the slot and transfer budget of an item that will not run again.
+func (e *engine) release(j *item) {
 	e.fileBytes -= j.fileBytes
 	if j.slot > 0 {
 		e.slotBusy[j.slot-1] = false

@@ -167,7 +167,7 @@ func sameCommand(was, now string) bool {
 }
 
 // joblogLine formats the entry of a task that has just completed.
-func joblogLine(j *job, code int, r *tasksched.Result) string {
+func joblogLine(j *item, code int, r *tasksched.Result) string {
 	switch {
 	case r.Outcome == model.TaskTimedOut:
 		code = -1

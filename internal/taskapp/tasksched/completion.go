@@ -85,7 +85,7 @@ func (l *loop) result(ex *executorEntry, r *model.TaskResult) {
 		t.pauses = t.pauses || l.pause(r) // pause now: the slot is freed before the result is delivered
 		ex.toFetching(t)
 		l.running--
-		ex.conn.fetch.push(fetchJob{res: *r, tag: t.tag})
+		ex.conn.fetch.push(pendingFetch{res: *r, tag: t.tag})
 		return
 	}
 	l.complete(ex, t, r)

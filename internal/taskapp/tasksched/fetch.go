@@ -13,23 +13,23 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// fetchJob is a result whose spilled output must be fetched.
-type fetchJob struct {
+// pendingFetch is a result whose spilled output must be fetched.
+type pendingFetch struct {
 	res model.TaskResult
 	tag any
 }
 
-// fetchList queues the jobs of one stream, at most slots + MaxFetching. It is safe for concurrent
+// fetchList queues the fetches of one stream, at most slots + MaxFetching. It is safe for concurrent
 // use.
 type fetchList struct {
-	mu   sync.Mutex
-	jobs []fetchJob
-	wake chan struct{}
+	mu    sync.Mutex
+	queue []pendingFetch
+	wake  chan struct{}
 }
 
-func (l *fetchList) push(j fetchJob) {
+func (l *fetchList) push(j pendingFetch) {
 	l.mu.Lock()
-	l.jobs = append(l.jobs, j)
+	l.queue = append(l.queue, j)
 	l.mu.Unlock()
 	select {
 	case l.wake <- struct{}{}:
@@ -37,14 +37,14 @@ func (l *fetchList) push(j fetchJob) {
 	}
 }
 
-func (l *fetchList) pop() (fetchJob, bool) {
+func (l *fetchList) pop() (pendingFetch, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.jobs) == 0 {
-		return fetchJob{}, false
+	if len(l.queue) == 0 {
+		return pendingFetch{}, false
 	}
-	j := l.jobs[0]
-	l.jobs = l.jobs[1:]
+	j := l.queue[0]
+	l.queue = l.queue[1:]
 	return j, true
 }
 
@@ -83,7 +83,7 @@ func closeFiles(files [2]io.WriteCloser) {
 
 // fetchStream copies stdout or stderr to a writer opened by Config.Spill. If the copy fails, it
 // returns the partial output along with the error.
-func (s *Scheduler) fetchStream(ctx context.Context, c *conn, j fetchJob, stderr bool) (io.WriteCloser, error) {
+func (s *Scheduler) fetchStream(ctx context.Context, c *conn, j pendingFetch, stderr bool) (io.WriteCloser, error) {
 	name, head, total := "stdout", j.res.Stdout, j.res.StdoutBytes
 	if stderr {
 		name, head, total = "stderr", j.res.Stderr, j.res.StderrBytes

@@ -617,7 +617,7 @@ func (x *WaitAppRequest) GetAfter() uint64 {
 	return 0
 }
 
-// Empty fields match every job.
+// Empty fields match every record.
 type HistoryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	User  string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
@@ -627,7 +627,7 @@ type HistoryRequest struct {
 	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	// Earliest termination, in ms since 1970.
 	SinceMs int64 `protobuf:"varint,5,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
-	// ID of the last job of the previous page.
+	// ID of the last record of the previous page.
 	Before string `protobuf:"bytes,6,opt,name=before,proto3" json:"before,omitempty"`
 	// At most 1000, which is the default.
 	Limit         int64 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -718,10 +718,10 @@ type HistoryView struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Version   int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	Staleness *StalenessView         `protobuf:"bytes,2,opt,name=staleness,proto3" json:"staleness,omitempty"`
-	Jobs      []*JobRecordView       `protobuf:"bytes,3,rep,name=jobs,proto3" json:"jobs,omitempty"`
-	// The limit left out older jobs that match.
+	Records   []*HistoryRecordView   `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
+	// The limit left out older records that match.
 	More bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
-	// The history holds history_max_jobs, so jobs expire early.
+	// The history holds history_max_records, so records expire early.
 	Full          bool   `protobuf:"varint,5,opt,name=full,proto3" json:"full,omitempty"`
 	OldestAt      string `protobuf:"bytes,6,opt,name=oldest_at,json=oldestAt,proto3" json:"oldest_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -772,9 +772,9 @@ func (x *HistoryView) GetStaleness() *StalenessView {
 	return nil
 }
 
-func (x *HistoryView) GetJobs() []*JobRecordView {
+func (x *HistoryView) GetRecords() []*HistoryRecordView {
 	if x != nil {
-		return x.Jobs
+		return x.Records
 	}
 	return nil
 }
@@ -800,7 +800,7 @@ func (x *HistoryView) GetOldestAt() string {
 	return ""
 }
 
-type JobRecordView struct {
+type HistoryRecordView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
@@ -819,20 +819,20 @@ type JobRecordView struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *JobRecordView) Reset() {
-	*x = JobRecordView{}
+func (x *HistoryRecordView) Reset() {
+	*x = HistoryRecordView{}
 	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *JobRecordView) String() string {
+func (x *HistoryRecordView) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*JobRecordView) ProtoMessage() {}
+func (*HistoryRecordView) ProtoMessage() {}
 
-func (x *JobRecordView) ProtoReflect() protoreflect.Message {
+func (x *HistoryRecordView) ProtoReflect() protoreflect.Message {
 	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -844,96 +844,96 @@ func (x *JobRecordView) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use JobRecordView.ProtoReflect.Descriptor instead.
-func (*JobRecordView) Descriptor() ([]byte, []int) {
+// Deprecated: Use HistoryRecordView.ProtoReflect.Descriptor instead.
+func (*HistoryRecordView) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
-func (x *JobRecordView) GetId() string {
+func (x *HistoryRecordView) GetId() string {
 	if x != nil {
 		return x.Id
 	}
 	return ""
 }
 
-func (x *JobRecordView) GetName() string {
+func (x *HistoryRecordView) GetName() string {
 	if x != nil {
 		return x.Name
 	}
 	return ""
 }
 
-func (x *JobRecordView) GetUser() string {
+func (x *HistoryRecordView) GetUser() string {
 	if x != nil {
 		return x.User
 	}
 	return ""
 }
 
-func (x *JobRecordView) GetQueue() string {
+func (x *HistoryRecordView) GetQueue() string {
 	if x != nil {
 		return x.Queue
 	}
 	return ""
 }
 
-func (x *JobRecordView) GetState() string {
+func (x *HistoryRecordView) GetState() string {
 	if x != nil {
 		return x.State
 	}
 	return ""
 }
 
-func (x *JobRecordView) GetReason() string {
+func (x *HistoryRecordView) GetReason() string {
 	if x != nil {
 		return x.Reason
 	}
 	return ""
 }
 
-func (x *JobRecordView) GetExitCode() int64 {
+func (x *HistoryRecordView) GetExitCode() int64 {
 	if x != nil {
 		return x.ExitCode
 	}
 	return 0
 }
 
-func (x *JobRecordView) GetSubmittedAt() string {
+func (x *HistoryRecordView) GetSubmittedAt() string {
 	if x != nil {
 		return x.SubmittedAt
 	}
 	return ""
 }
 
-func (x *JobRecordView) GetStartedAt() string {
+func (x *HistoryRecordView) GetStartedAt() string {
 	if x != nil {
 		return x.StartedAt
 	}
 	return ""
 }
 
-func (x *JobRecordView) GetEndedAt() string {
+func (x *HistoryRecordView) GetEndedAt() string {
 	if x != nil {
 		return x.EndedAt
 	}
 	return ""
 }
 
-func (x *JobRecordView) GetElapsedMs() int64 {
+func (x *HistoryRecordView) GetElapsedMs() int64 {
 	if x != nil {
 		return x.ElapsedMs
 	}
 	return 0
 }
 
-func (x *JobRecordView) GetCoreMs() int64 {
+func (x *HistoryRecordView) GetCoreMs() int64 {
 	if x != nil {
 		return x.CoreMs
 	}
 	return 0
 }
 
-func (x *JobRecordView) GetMemoryMibMs() int64 {
+func (x *HistoryRecordView) GetMemoryMibMs() int64 {
 	if x != nil {
 		return x.MemoryMibMs
 	}
@@ -1749,7 +1749,7 @@ type SettingsView struct {
 	GangAfterMs           int64                  `protobuf:"varint,9,opt,name=gang_after_ms,json=gangAfterMs,proto3" json:"gang_after_ms,omitempty"`
 	// 0 means the default.
 	HistoryRetentionMs int64 `protobuf:"varint,40,opt,name=history_retention_ms,json=historyRetentionMs,proto3" json:"history_retention_ms,omitempty"`
-	HistoryMaxJobs     int64 `protobuf:"varint,41,opt,name=history_max_jobs,json=historyMaxJobs,proto3" json:"history_max_jobs,omitempty"`
+	HistoryMaxRecords  int64 `protobuf:"varint,41,opt,name=history_max_records,json=historyMaxRecords,proto3" json:"history_max_records,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1854,9 +1854,9 @@ func (x *SettingsView) GetHistoryRetentionMs() int64 {
 	return 0
 }
 
-func (x *SettingsView) GetHistoryMaxJobs() int64 {
+func (x *SettingsView) GetHistoryMaxRecords() int64 {
 	if x != nil {
-		return x.HistoryMaxJobs
+		return x.HistoryMaxRecords
 	}
 	return 0
 }
@@ -2673,7 +2673,7 @@ type AppView struct {
 	EndedExecutors map[string]int64 `protobuf:"bytes,27,rep,name=ended_executors,json=endedExecutors,proto3" json:"ended_executors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Absent unless the application is a batch job.
 	Job *JobView `protobuf:"bytes,28,opt,name=job,proto3" json:"job,omitempty"`
-	// Only the job history still has it, with at most its last executor.
+	// Only the history still has it, with at most its last executor.
 	Archived bool `protobuf:"varint,40,opt,name=archived,proto3" json:"archived,omitempty"`
 	// Allocation multiplied by time. Set once terminal.
 	CoreMs        int64 `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
@@ -3328,15 +3328,15 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12\x19\n" +
 	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\x12\x16\n" +
 	"\x06before\x18\x06 \x01(\tR\x06before\x12\x14\n" +
-	"\x05limit\x18\a \x01(\x03R\x05limit\"\xe2\x01\n" +
+	"\x05limit\x18\a \x01(\x03R\x05limit\"\xec\x01\n" +
 	"\vHistoryView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
-	"\tstaleness\x18\x02 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x124\n" +
-	"\x04jobs\x18\x03 \x03(\v2 .hearth.cluster.v1.JobRecordViewR\x04jobs\x12\x12\n" +
+	"\tstaleness\x18\x02 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12>\n" +
+	"\arecords\x18\x03 \x03(\v2$.hearth.cluster.v1.HistoryRecordViewR\arecords\x12\x12\n" +
 	"\x04more\x18\x04 \x01(\bR\x04more\x12\x12\n" +
 	"\x04full\x18\x05 \x01(\bR\x04full\x12\x1b\n" +
-	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\xe1\x02\n" +
-	"\rJobRecordView\x12\x0e\n" +
+	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\xe5\x02\n" +
+	"\x11HistoryRecordView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x14\n" +
@@ -3401,7 +3401,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\rGossipKeyView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aholders\x18\x02 \x01(\x03R\aholders\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\x03R\aprimary\"\xe1\x03\n" +
+	"\aprimary\x18\x03 \x01(\x03R\aprimary\"\xe7\x03\n" +
 	"\fSettingsView\x12&\n" +
 	"\x0fspread_out_apps\x18\x01 \x01(\bR\rspreadOutApps\x126\n" +
 	"\x17worker_selection_policy\x18\x02 \x01(\tR\x15workerSelectionPolicy\x12#\n" +
@@ -3414,8 +3414,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"user_cores\x18\b \x01(\x03R\tuserCores\x12\"\n" +
 	"\rgang_after_ms\x18\t \x01(\x03R\vgangAfterMs\x120\n" +
-	"\x14history_retention_ms\x18( \x01(\x03R\x12historyRetentionMs\x12(\n" +
-	"\x10history_max_jobs\x18) \x01(\x03R\x0ehistoryMaxJobs\"l\n" +
+	"\x14history_retention_ms\x18( \x01(\x03R\x12historyRetentionMs\x12.\n" +
+	"\x13history_max_records\x18) \x01(\x03R\x11historyMaxRecords\"l\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x03R\x06weight\x12\x1a\n" +
@@ -3648,7 +3648,7 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*WaitAppRequest)(nil),            // 9: hearth.cluster.v1.WaitAppRequest
 	(*HistoryRequest)(nil),            // 10: hearth.cluster.v1.HistoryRequest
 	(*HistoryView)(nil),               // 11: hearth.cluster.v1.HistoryView
-	(*JobRecordView)(nil),             // 12: hearth.cluster.v1.JobRecordView
+	(*HistoryRecordView)(nil),         // 12: hearth.cluster.v1.HistoryRecordView
 	(*WorkersResponse)(nil),           // 13: hearth.cluster.v1.WorkersResponse
 	(*WorkerChoice)(nil),              // 14: hearth.cluster.v1.WorkerChoice
 	(*DrainWorkersRequest)(nil),       // 15: hearth.cluster.v1.DrainWorkersRequest
@@ -3699,7 +3699,7 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	30, // 3: hearth.cluster.v1.AppsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
 	35, // 4: hearth.cluster.v1.AppsResponse.apps:type_name -> hearth.cluster.v1.AppView
 	30, // 5: hearth.cluster.v1.HistoryView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	12, // 6: hearth.cluster.v1.HistoryView.jobs:type_name -> hearth.cluster.v1.JobRecordView
+	12, // 6: hearth.cluster.v1.HistoryView.records:type_name -> hearth.cluster.v1.HistoryRecordView
 	30, // 7: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
 	34, // 8: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
 	14, // 9: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice

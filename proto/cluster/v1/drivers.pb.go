@@ -612,7 +612,7 @@ type DriverView struct {
 	Apps          []string               `protobuf:"bytes,25,rep,name=apps,proto3" json:"apps,omitempty"`
 	ChangeIndex   uint64                 `protobuf:"varint,26,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
 	MaxRuntimeMs  int64                  `protobuf:"varint,27,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
-	// Only the job history still has it, with at most its last attempt.
+	// Only the history still has it, with at most its last attempt.
 	Archived bool `protobuf:"varint,40,opt,name=archived,proto3" json:"archived,omitempty"`
 	// Allocation multiplied by time. Set once terminal.
 	CoreMs        int64  `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`

@@ -96,7 +96,7 @@ type Settings struct {
 	UserCores             int64                  `protobuf:"varint,8,opt,name=user_cores,json=userCores,proto3" json:"user_cores,omitempty"`
 	GangAfterMs           int64                  `protobuf:"varint,9,opt,name=gang_after_ms,json=gangAfterMs,proto3" json:"gang_after_ms,omitempty"`
 	HistoryRetentionMs    int64                  `protobuf:"varint,40,opt,name=history_retention_ms,json=historyRetentionMs,proto3" json:"history_retention_ms,omitempty"`
-	HistoryMaxJobs        int64                  `protobuf:"varint,41,opt,name=history_max_jobs,json=historyMaxJobs,proto3" json:"history_max_jobs,omitempty"`
+	HistoryMaxRecords     int64                  `protobuf:"varint,41,opt,name=history_max_records,json=historyMaxRecords,proto3" json:"history_max_records,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -201,9 +201,9 @@ func (x *Settings) GetHistoryRetentionMs() int64 {
 	return 0
 }
 
-func (x *Settings) GetHistoryMaxJobs() int64 {
+func (x *Settings) GetHistoryMaxRecords() int64 {
 	if x != nil {
-		return x.HistoryMaxJobs
+		return x.HistoryMaxRecords
 	}
 	return 0
 }
@@ -1783,7 +1783,7 @@ type App struct {
 	EndedWall     int64                  `protobuf:"varint,25,opt,name=ended_wall,json=endedWall,proto3" json:"ended_wall,omitempty"`
 	EndedTick     int64                  `protobuf:"varint,26,opt,name=ended_tick,json=endedTick,proto3" json:"ended_tick,omitempty"`
 	ChangeIndex   uint64                 `protobuf:"varint,27,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
-	Job           *Job                   `protobuf:"bytes,28,opt,name=job,proto3" json:"job,omitempty"` // absent unless the application is a job
+	Job           *JobProgress           `protobuf:"bytes,28,opt,name=job,proto3" json:"job,omitempty"` // absent unless the application is a job
 	Quarantined   bool                   `protobuf:"varint,29,opt,name=quarantined,proto3" json:"quarantined,omitempty"`
 	// The part of cores_granted held by leaving executors.
 	CoresLeaving int32 `protobuf:"varint,30,opt,name=cores_leaving,json=coresLeaving,proto3" json:"cores_leaving,omitempty"`
@@ -2015,7 +2015,7 @@ func (x *App) GetChangeIndex() uint64 {
 	return 0
 }
 
-func (x *App) GetJob() *Job {
+func (x *App) GetJob() *JobProgress {
 	if x != nil {
 		return x.Job
 	}
@@ -2303,8 +2303,8 @@ func (x *Executor) GetProgress() uint64 {
 	return 0
 }
 
-// model.Job documents the fields of these three messages.
-type Job struct {
+// model.JobProgress documents the fields of these three messages.
+type JobProgress struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Next          int32                  `protobuf:"varint,1,opt,name=next,proto3" json:"next,omitempty"`
 	Waiting       []*JobIndex            `protobuf:"bytes,2,rep,name=waiting,proto3" json:"waiting,omitempty"`
@@ -2316,20 +2316,20 @@ type Job struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Job) Reset() {
-	*x = Job{}
+func (x *JobProgress) Reset() {
+	*x = JobProgress{}
 	mi := &file_replog_v1_entities_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Job) String() string {
+func (x *JobProgress) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Job) ProtoMessage() {}
+func (*JobProgress) ProtoMessage() {}
 
-func (x *Job) ProtoReflect() protoreflect.Message {
+func (x *JobProgress) ProtoReflect() protoreflect.Message {
 	mi := &file_replog_v1_entities_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -2341,47 +2341,47 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Job.ProtoReflect.Descriptor instead.
-func (*Job) Descriptor() ([]byte, []int) {
+// Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
+func (*JobProgress) Descriptor() ([]byte, []int) {
 	return file_replog_v1_entities_proto_rawDescGZIP(), []int{22}
 }
 
-func (x *Job) GetNext() int32 {
+func (x *JobProgress) GetNext() int32 {
 	if x != nil {
 		return x.Next
 	}
 	return 0
 }
 
-func (x *Job) GetWaiting() []*JobIndex {
+func (x *JobProgress) GetWaiting() []*JobIndex {
 	if x != nil {
 		return x.Waiting
 	}
 	return nil
 }
 
-func (x *Job) GetFailed() int32 {
+func (x *JobProgress) GetFailed() int32 {
 	if x != nil {
 		return x.Failed
 	}
 	return 0
 }
 
-func (x *Job) GetFailedIndexes() []int32 {
+func (x *JobProgress) GetFailedIndexes() []int32 {
 	if x != nil {
 		return x.FailedIndexes
 	}
 	return nil
 }
 
-func (x *Job) GetFirstFailure() string {
+func (x *JobProgress) GetFirstFailure() string {
 	if x != nil {
 		return x.FirstFailure
 	}
 	return ""
 }
 
-func (x *Job) GetSuspects() []*Suspect {
+func (x *JobProgress) GetSuspects() []*Suspect {
 	if x != nil {
 		return x.Suspects
 	}
@@ -2955,8 +2955,8 @@ func (x *Driver) GetEvictedMemoryMibMs() int64 {
 	return 0
 }
 
-// A terminated application or driver in the job history. model.JobRecord documents the fields.
-type JobRecord struct {
+// A terminated application or driver in the history. model.HistoryRecord documents the fields.
+type HistoryRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
@@ -2987,20 +2987,20 @@ type JobRecord struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *JobRecord) Reset() {
-	*x = JobRecord{}
+func (x *HistoryRecord) Reset() {
+	*x = HistoryRecord{}
 	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *JobRecord) String() string {
+func (x *HistoryRecord) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*JobRecord) ProtoMessage() {}
+func (*HistoryRecord) ProtoMessage() {}
 
-func (x *JobRecord) ProtoReflect() protoreflect.Message {
+func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3012,180 +3012,180 @@ func (x *JobRecord) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use JobRecord.ProtoReflect.Descriptor instead.
-func (*JobRecord) Descriptor() ([]byte, []int) {
+// Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
+func (*HistoryRecord) Descriptor() ([]byte, []int) {
 	return file_replog_v1_entities_proto_rawDescGZIP(), []int{28}
 }
 
-func (x *JobRecord) GetId() string {
+func (x *HistoryRecord) GetId() string {
 	if x != nil {
 		return x.Id
 	}
 	return ""
 }
 
-func (x *JobRecord) GetName() string {
+func (x *HistoryRecord) GetName() string {
 	if x != nil {
 		return x.Name
 	}
 	return ""
 }
 
-func (x *JobRecord) GetUser() string {
+func (x *HistoryRecord) GetUser() string {
 	if x != nil {
 		return x.User
 	}
 	return ""
 }
 
-func (x *JobRecord) GetPrincipal() string {
+func (x *HistoryRecord) GetPrincipal() string {
 	if x != nil {
 		return x.Principal
 	}
 	return ""
 }
 
-func (x *JobRecord) GetKind() string {
+func (x *HistoryRecord) GetKind() string {
 	if x != nil {
 		return x.Kind
 	}
 	return ""
 }
 
-func (x *JobRecord) GetQueue() string {
+func (x *HistoryRecord) GetQueue() string {
 	if x != nil {
 		return x.Queue
 	}
 	return ""
 }
 
-func (x *JobRecord) GetDriver() string {
+func (x *HistoryRecord) GetDriver() string {
 	if x != nil {
 		return x.Driver
 	}
 	return ""
 }
 
-func (x *JobRecord) GetState() string {
+func (x *HistoryRecord) GetState() string {
 	if x != nil {
 		return x.State
 	}
 	return ""
 }
 
-func (x *JobRecord) GetReason() string {
+func (x *HistoryRecord) GetReason() string {
 	if x != nil {
 		return x.Reason
 	}
 	return ""
 }
 
-func (x *JobRecord) GetExitCode() int32 {
+func (x *HistoryRecord) GetExitCode() int32 {
 	if x != nil {
 		return x.ExitCode
 	}
 	return 0
 }
 
-func (x *JobRecord) GetCores() int32 {
+func (x *HistoryRecord) GetCores() int32 {
 	if x != nil {
 		return x.Cores
 	}
 	return 0
 }
 
-func (x *JobRecord) GetMemoryMib() int64 {
+func (x *HistoryRecord) GetMemoryMib() int64 {
 	if x != nil {
 		return x.MemoryMib
 	}
 	return 0
 }
 
-func (x *JobRecord) GetCompleted() int32 {
+func (x *HistoryRecord) GetCompleted() int32 {
 	if x != nil {
 		return x.Completed
 	}
 	return 0
 }
 
-func (x *JobRecord) GetCompletions() int32 {
+func (x *HistoryRecord) GetCompletions() int32 {
 	if x != nil {
 		return x.Completions
 	}
 	return 0
 }
 
-func (x *JobRecord) GetCoreMs() int64 {
+func (x *HistoryRecord) GetCoreMs() int64 {
 	if x != nil {
 		return x.CoreMs
 	}
 	return 0
 }
 
-func (x *JobRecord) GetMemoryMibMs() int64 {
+func (x *HistoryRecord) GetMemoryMibMs() int64 {
 	if x != nil {
 		return x.MemoryMibMs
 	}
 	return 0
 }
 
-func (x *JobRecord) GetLast() *Executor {
+func (x *HistoryRecord) GetLast() *Executor {
 	if x != nil {
 		return x.Last
 	}
 	return nil
 }
 
-func (x *JobRecord) GetSubmittedWall() int64 {
+func (x *HistoryRecord) GetSubmittedWall() int64 {
 	if x != nil {
 		return x.SubmittedWall
 	}
 	return 0
 }
 
-func (x *JobRecord) GetStartedWall() int64 {
+func (x *HistoryRecord) GetStartedWall() int64 {
 	if x != nil {
 		return x.StartedWall
 	}
 	return 0
 }
 
-func (x *JobRecord) GetEndedWall() int64 {
+func (x *HistoryRecord) GetEndedWall() int64 {
 	if x != nil {
 		return x.EndedWall
 	}
 	return 0
 }
 
-func (x *JobRecord) GetEndedTick() int64 {
+func (x *HistoryRecord) GetEndedTick() int64 {
 	if x != nil {
 		return x.EndedTick
 	}
 	return 0
 }
 
-func (x *JobRecord) GetChangeIndex() uint64 {
+func (x *HistoryRecord) GetChangeIndex() uint64 {
 	if x != nil {
 		return x.ChangeIndex
 	}
 	return 0
 }
 
-func (x *JobRecord) GetFinishedCount() []*CauseCount {
+func (x *HistoryRecord) GetFinishedCount() []*CauseCount {
 	if x != nil {
 		return x.FinishedCount
 	}
 	return nil
 }
 
-func (x *JobRecord) GetNextExecutor() int32 {
+func (x *HistoryRecord) GetNextExecutor() int32 {
 	if x != nil {
 		return x.NextExecutor
 	}
 	return 0
 }
 
-func (x *JobRecord) GetKey() string {
+func (x *HistoryRecord) GetKey() string {
 	if x != nil {
 		return x.Key
 	}
@@ -3618,7 +3618,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Request
 	//	*SnapshotRecord_Audit
 	//	*SnapshotRecord_Token
-	//	*SnapshotRecord_Job
+	//	*SnapshotRecord_History
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3733,10 +3733,10 @@ func (x *SnapshotRecord) GetToken() *Token {
 	return nil
 }
 
-func (x *SnapshotRecord) GetJob() *JobRecord {
+func (x *SnapshotRecord) GetHistory() *HistoryRecord {
 	if x != nil {
-		if x, ok := x.Kind.(*SnapshotRecord_Job); ok {
-			return x.Job
+		if x, ok := x.Kind.(*SnapshotRecord_History); ok {
+			return x.History
 		}
 	}
 	return nil
@@ -3778,8 +3778,8 @@ type SnapshotRecord_Token struct {
 	Token *Token `protobuf:"bytes,8,opt,name=token,proto3,oneof"`
 }
 
-type SnapshotRecord_Job struct {
-	Job *JobRecord `protobuf:"bytes,40,opt,name=job,proto3,oneof"`
+type SnapshotRecord_History struct {
+	History *HistoryRecord `protobuf:"bytes,40,opt,name=history,proto3,oneof"`
 }
 
 func (*SnapshotRecord_Master) isSnapshotRecord_Kind() {}
@@ -3798,7 +3798,7 @@ func (*SnapshotRecord_Audit) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Token) isSnapshotRecord_Kind() {}
 
-func (*SnapshotRecord_Job) isSnapshotRecord_Kind() {}
+func (*SnapshotRecord_History) isSnapshotRecord_Kind() {}
 
 // Trailer of a snapshot file.
 type SnapshotTrailer struct {
@@ -3861,7 +3861,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0fClusterIdentity\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x19\n" +
-	"\bepoch_id\x18\x03 \x01(\x04R\aepochId\"\xd1\x03\n" +
+	"\bepoch_id\x18\x03 \x01(\x04R\aepochId\"\xd7\x03\n" +
 	"\bSettings\x12&\n" +
 	"\x0fspread_out_apps\x18\x01 \x01(\bR\rspreadOutApps\x126\n" +
 	"\x17worker_selection_policy\x18\x02 \x01(\tR\x15workerSelectionPolicy\x12#\n" +
@@ -3874,8 +3874,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"user_cores\x18\b \x01(\x03R\tuserCores\x12\"\n" +
 	"\rgang_after_ms\x18\t \x01(\x03R\vgangAfterMs\x120\n" +
-	"\x14history_retention_ms\x18( \x01(\x03R\x12historyRetentionMs\x12(\n" +
-	"\x10history_max_jobs\x18) \x01(\x03R\x0ehistoryMaxJobs\"l\n" +
+	"\x14history_retention_ms\x18( \x01(\x03R\x12historyRetentionMs\x12.\n" +
+	"\x13history_max_records\x18) \x01(\x03R\x11historyMaxRecords\"l\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x05R\x06weight\x12\x1a\n" +
@@ -4028,7 +4028,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xf4\t\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xfc\t\n" +
 	"\x03App\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -4060,8 +4060,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ended_wall\x18\x19 \x01(\x03R\tendedWall\x12\x1d\n" +
 	"\n" +
 	"ended_tick\x18\x1a \x01(\x03R\tendedTick\x12!\n" +
-	"\fchange_index\x18\x1b \x01(\x04R\vchangeIndex\x12'\n" +
-	"\x03job\x18\x1c \x01(\v2\x15.hearth.replog.v1.JobR\x03job\x12 \n" +
+	"\fchange_index\x18\x1b \x01(\x04R\vchangeIndex\x12/\n" +
+	"\x03job\x18\x1c \x01(\v2\x1d.hearth.replog.v1.JobProgressR\x03job\x12 \n" +
 	"\vquarantined\x18\x1d \x01(\bR\vquarantined\x12#\n" +
 	"\rcores_leaving\x18\x1e \x01(\x05R\fcoresLeaving\x12\x1a\n" +
 	"\bstopping\x18\x1f \x01(\x05R\bstopping\x12&\n" +
@@ -4101,8 +4101,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x03job\x18\x18 \x01(\v2\x1a.hearth.replog.v1.JobIndexR\x03job\x12\x1f\n" +
 	"\vreason_code\x18\x19 \x01(\tR\n" +
 	"reasonCode\x12\x1a\n" +
-	"\bprogress\x18\x1a \x01(\x04R\bprogress\"\xea\x01\n" +
-	"\x03Job\x12\x12\n" +
+	"\bprogress\x18\x1a \x01(\x04R\bprogress\"\xf2\x01\n" +
+	"\vJobProgress\x12\x12\n" +
 	"\x04next\x18\x01 \x01(\x05R\x04next\x124\n" +
 	"\awaiting\x18\x02 \x03(\v2\x1a.hearth.replog.v1.JobIndexR\awaiting\x12\x16\n" +
 	"\x06failed\x18\x03 \x01(\x05R\x06failed\x12%\n" +
@@ -4174,8 +4174,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"minAttempt\x12\x10\n" +
 	"\x03key\x18\x1e \x01(\tR\x03key\x12&\n" +
 	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
-	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\"\xf7\x05\n" +
-	"\tJobRecord\x12\x0e\n" +
+	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\"\xfb\x05\n" +
+	"\rHistoryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x1c\n" +
@@ -4247,7 +4247,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vlast_driver\x18\x1e \x01(\x04R\n" +
 	"lastDriver\x12#\n" +
 	"\rdriver_cursor\x18\x1f \x01(\tR\fdriverCursor\x12 \n" +
-	"\vpredecessor\x18  \x01(\tR\vpredecessor\"\xec\x03\n" +
+	"\vpredecessor\x18  \x01(\tR\vpredecessor\"\xf8\x03\n" +
 	"\x0eSnapshotRecord\x122\n" +
 	"\x06master\x18\x01 \x01(\v2\x18.hearth.replog.v1.MasterH\x00R\x06master\x122\n" +
 	"\x06worker\x18\x02 \x01(\v2\x18.hearth.replog.v1.WorkerH\x00R\x06worker\x12)\n" +
@@ -4256,8 +4256,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06driver\x18\x05 \x01(\v2\x18.hearth.replog.v1.DriverH\x00R\x06driver\x12:\n" +
 	"\arequest\x18\x06 \x01(\v2\x1e.hearth.replog.v1.CachedResultH\x00R\arequest\x123\n" +
 	"\x05audit\x18\a \x01(\v2\x1b.hearth.replog.v1.AuditLineH\x00R\x05audit\x12/\n" +
-	"\x05token\x18\b \x01(\v2\x17.hearth.replog.v1.TokenH\x00R\x05token\x12/\n" +
-	"\x03job\x18( \x01(\v2\x1b.hearth.replog.v1.JobRecordH\x00R\x03jobB\x06\n" +
+	"\x05token\x18\b \x01(\v2\x17.hearth.replog.v1.TokenH\x00R\x05token\x12;\n" +
+	"\ahistory\x18( \x01(\v2\x1f.hearth.replog.v1.HistoryRecordH\x00R\ahistoryB\x06\n" +
 	"\x04kind\"J\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x1d\n" +
@@ -4300,13 +4300,13 @@ var file_replog_v1_entities_proto_goTypes = []any{
 	(*CauseCount)(nil),        // 19: hearth.replog.v1.CauseCount
 	(*App)(nil),               // 20: hearth.replog.v1.App
 	(*Executor)(nil),          // 21: hearth.replog.v1.Executor
-	(*Job)(nil),               // 22: hearth.replog.v1.Job
+	(*JobProgress)(nil),       // 22: hearth.replog.v1.JobProgress
 	(*JobIndex)(nil),          // 23: hearth.replog.v1.JobIndex
 	(*Suspect)(nil),           // 24: hearth.replog.v1.Suspect
 	(*Artifact)(nil),          // 25: hearth.replog.v1.Artifact
 	(*DriverSpec)(nil),        // 26: hearth.replog.v1.DriverSpec
 	(*Driver)(nil),            // 27: hearth.replog.v1.Driver
-	(*JobRecord)(nil),         // 28: hearth.replog.v1.JobRecord
+	(*HistoryRecord)(nil),     // 28: hearth.replog.v1.HistoryRecord
 	(*CachedResult)(nil),      // 29: hearth.replog.v1.CachedResult
 	(*AuditLine)(nil),         // 30: hearth.replog.v1.AuditLine
 	(*Token)(nil),             // 31: hearth.replog.v1.Token
@@ -4336,11 +4336,11 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	18, // 18: hearth.replog.v1.App.excluded:type_name -> hearth.replog.v1.Exclusion
 	21, // 19: hearth.replog.v1.App.finished:type_name -> hearth.replog.v1.Executor
 	19, // 20: hearth.replog.v1.App.finished_count:type_name -> hearth.replog.v1.CauseCount
-	22, // 21: hearth.replog.v1.App.job:type_name -> hearth.replog.v1.Job
+	22, // 21: hearth.replog.v1.App.job:type_name -> hearth.replog.v1.JobProgress
 	3,  // 22: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
 	23, // 23: hearth.replog.v1.Executor.job:type_name -> hearth.replog.v1.JobIndex
-	23, // 24: hearth.replog.v1.Job.waiting:type_name -> hearth.replog.v1.JobIndex
-	24, // 25: hearth.replog.v1.Job.suspects:type_name -> hearth.replog.v1.Suspect
+	23, // 24: hearth.replog.v1.JobProgress.waiting:type_name -> hearth.replog.v1.JobIndex
+	24, // 25: hearth.replog.v1.JobProgress.suspects:type_name -> hearth.replog.v1.Suspect
 	10, // 26: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
 	11, // 27: hearth.replog.v1.DriverSpec.command:type_name -> hearth.replog.v1.ProcessCommand
 	12, // 28: hearth.replog.v1.DriverSpec.files:type_name -> hearth.replog.v1.File
@@ -4348,8 +4348,8 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	5,  // 30: hearth.replog.v1.DriverSpec.require:type_name -> hearth.replog.v1.Label
 	26, // 31: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
 	21, // 32: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
-	21, // 33: hearth.replog.v1.JobRecord.last:type_name -> hearth.replog.v1.Executor
-	19, // 34: hearth.replog.v1.JobRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
+	21, // 33: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
+	19, // 34: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
 	0,  // 35: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
 	1,  // 36: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
 	9,  // 37: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
@@ -4360,7 +4360,7 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	29, // 42: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
 	30, // 43: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
 	31, // 44: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
-	28, // 45: hearth.replog.v1.SnapshotRecord.job:type_name -> hearth.replog.v1.JobRecord
+	28, // 45: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
 	46, // [46:46] is the sub-list for method output_type
 	46, // [46:46] is the sub-list for method input_type
 	46, // [46:46] is the sub-list for extension type_name
@@ -4382,7 +4382,7 @@ func file_replog_v1_entities_proto_init() {
 		(*SnapshotRecord_Request)(nil),
 		(*SnapshotRecord_Audit)(nil),
 		(*SnapshotRecord_Token)(nil),
-		(*SnapshotRecord_Job)(nil),
+		(*SnapshotRecord_History)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

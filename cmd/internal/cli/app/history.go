@@ -24,17 +24,17 @@ func NewHistory(s cmdutil.Streams) *cobra.Command {
 		Long: `List terminated applications and drivers, the latest first. CORE SECONDS and GIB
 SECONDS are the allocated cores and memory, multiplied by time.
 
-The settings history_retention (7 days) and history_max_jobs (50000) limit the
-history. The commands app, wait, why and logs accept the full ID of a job in it.`,
+The settings history_retention (7 days) and history_max_records (50000) limit the
+history. The commands app, wait, why and logs accept the full ID of a workload in it.`,
 		Example: "  hearth history --state failed --since 24h\n  hearth history --user ann --limit 0 -o json",
 		Args:    cobra.NoArgs,
 	}
-	cmd.Flags().StringVar(&req.User, "user", "", "only jobs of this user")
-	cmd.Flags().StringVar(&req.Name, "name", "", "only jobs whose name contains this text")
+	cmd.Flags().StringVar(&req.User, "user", "", "only workloads of this user")
+	cmd.Flags().StringVar(&req.Name, "name", "", "only workloads whose name contains this text")
 	cmd.Flags().StringVar(&req.Queue, "queue", "", "only applications and drivers in this queue")
-	cmd.Flags().StringVar(&req.State, "state", "", "only jobs in this state: finished, failed, killed or error")
-	cmd.Flags().DurationVar(&since, "since", 0, "only jobs that terminated within this duration")
-	cmd.Flags().IntVar(&limit, "limit", 100, "maximum number of jobs; 0 means all")
+	cmd.Flags().StringVar(&req.State, "state", "", "only workloads in this state: finished, failed, killed or error")
+	cmd.Flags().DurationVar(&since, "since", 0, "only workloads that terminated within this duration")
+	cmd.Flags().IntVar(&limit, "limit", 100, "maximum number of records; 0 means all")
 	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		if limit < 0 || since < 0 {
 			return nil, nil, cmdutil.Usagef("--limit and --since must not be negative")
@@ -50,54 +50,54 @@ history. The commands app, wait, why and logs accept the full ID of a job in it.
 		cmdutil.WarnIfStale(s.Err, v.Staleness)
 		return v, func(w io.Writer) error {
 			defer noteTruncation(s.Err, v, req)
-			return historyTable(w, v.Jobs)
+			return historyTable(w, v.Records)
 		}, nil
 	})
 }
 
-// readHistory joins pages until it has limit jobs, or all of them if limit is 0.
+// readHistory joins pages until it has limit records, or all of them if limit is 0.
 func readHistory(ctx context.Context, c *cmdutil.Session, req model.HistoryRequest, limit int) (model.HistoryView, error) {
-	var jobs []model.JobRecordView
+	var records []model.HistoryRecordView
 	for {
 		if limit > 0 {
-			req.Limit = min(limit-len(jobs), model.MaxHistoryPage)
+			req.Limit = min(limit-len(records), model.MaxHistoryPage)
 		}
 		v, err := c.History(ctx, req)
-		jobs = append(jobs, v.Jobs...)
-		if err != nil || !v.More || len(jobs) == limit {
-			v.Jobs = jobs
+		records = append(records, v.Records...)
+		if err != nil || !v.More || len(records) == limit {
+			v.Records = records
 			return v, err
 		}
-		req.Before = model.AppID(jobs[len(jobs)-1].ID)
+		req.Before = model.AppID(records[len(records)-1].ID)
 	}
 }
 
-// noteTruncation says why older jobs that match may be missing.
+// noteTruncation says why older records that match may be missing.
 func noteTruncation(w io.Writer, v model.HistoryView, req model.HistoryRequest) {
 	switch {
 	case v.More:
-		_, _ = fmt.Fprintf(w, "hearth: showing the latest %d jobs, and more match; use --limit 0 for all\n", len(v.Jobs))
+		_, _ = fmt.Fprintf(w, "hearth: showing the latest %d records, and more match; use --limit 0 for all\n", len(v.Records))
 	case v.Full && model.RFC3339(req.SinceMs) < v.OldestAt:
-		_, _ = fmt.Fprintf(w, "hearth: the history is full and begins at %s; to keep more, raise the setting history_max_jobs\n", v.OldestAt)
+		_, _ = fmt.Fprintf(w, "hearth: the history is full and begins at %s; to keep more, raise the setting history_max_records\n", v.OldestAt)
 	}
 }
 
-func historyTable(w io.Writer, jobs []model.JobRecordView) error {
+func historyTable(w io.Writer, records []model.HistoryRecordView) error {
 	t := cmdutil.NewTable(w, "ID", "NAME", "USER", "STATE", "EXIT", "ENDED", "ELAPSED", "CORE SECONDS", "GIB SECONDS", "REASON")
-	for _, j := range jobs {
-		t.Row(j.ID, j.Name, j.User, j.State, j.ExitCode, j.EndedAt, age(j.ElapsedMs), seconds(j.CoreMs), seconds(j.MemoryMiBMs/1024), printable(j.Reason))
+	for _, rec := range records {
+		t.Row(rec.ID, rec.Name, rec.User, rec.State, rec.ExitCode, rec.EndedAt, age(rec.ElapsedMs), seconds(rec.CoreMs), seconds(rec.MemoryMiBMs/1024), printable(rec.Reason))
 	}
 	return t.Flush()
 }
 
 func seconds(milli int64) string { return fmt.Sprintf("%.1f", float64(milli)/1000) }
 
-// printAccounting prints what the job history knows about an application or driver.
+// printAccounting prints what the history knows about an application or driver.
 func printAccounting(w io.Writer, coreMs, memoryMiBMs int64, archived bool) {
 	if coreMs > 0 {
 		_, _ = fmt.Fprintf(w, "used        %s core-seconds, %s GiB-seconds\n", seconds(coreMs), seconds(memoryMiBMs/1024))
 	}
 	if archived {
-		_, _ = fmt.Fprintln(w, "archived    the job history keeps only this summary and the last process")
+		_, _ = fmt.Fprintln(w, "archived    the history keeps only this summary and the last process")
 	}
 }

@@ -21,7 +21,7 @@ func NewWait(s cmdutil.Streams) *cobra.Command {
 		Long: `Wait for an application to terminate. The exit code is 0 on success, or that of
 the first failed executor (128+N for signal N). It is 124 on timeout, 130 if a
 user killed the application, 125 if the application is unknown or has expired
-from the job history, and 255 on a cluster fault.`,
+from the history, and 255 on a cluster fault.`,
 	})
 }
 
@@ -82,7 +82,7 @@ func newDriverWait(s cmdutil.Streams) *cobra.Command {
 		Short: "Wait for a driver to terminate",
 		Long: `Wait for a driver to terminate and exit with its exit code (128+N for signal N).
 The exit code is 124 on timeout, 130 if a user killed the driver, 125 if the
-driver is unknown or has expired from the job history, and 255 if it was lost.`,
+driver is unknown or has expired from the history, and 255 if it was lost.`,
 	})
 }
 

@@ -27,7 +27,7 @@ type SettingsView struct {
 	UserCores             int                   `json:"user_cores"`
 	GangAfterMs           int64                 `json:"gang_after_ms"`
 	HistoryRetentionMs    int64                 `json:"history_retention_ms"`
-	HistoryMaxJobs        int                   `json:"history_max_jobs"`
+	HistoryMaxRecords     int                   `json:"history_max_records"`
 }
 
 // QueueView describes one queue in SettingsView.
@@ -50,7 +50,7 @@ func settingsOf(v model.Settings) SettingsView {
 		WorkerSelectionPolicy: v.WorkerSelectionPolicy, DefaultCores: v.DefaultCores,
 		SpreadOutDrivers: v.SpreadOutDrivers, MaxDrivers: v.MaxDrivers, DriverShare: float64(v.DriverShareMilli) / 1000,
 		Queues: make([]QueueView, 0, len(v.Queues)), UserCores: v.UserCores, GangAfterMs: v.GangAfterMs,
-		HistoryRetentionMs: v.HistoryRetentionMs, HistoryMaxJobs: v.HistoryMaxJobs,
+		HistoryRetentionMs: v.HistoryRetentionMs, HistoryMaxRecords: v.HistoryMaxRecords,
 	}
 	for _, q := range v.Queues {
 		out.Queues = append(out.Queues, QueueView(q))
@@ -101,8 +101,8 @@ unlimited.
   driver_share             fraction of all cores that drivers may use, 0 to 1
   gang_after               how long the oldest gang waits before free cores are
                            reserved for it; 0 disables reservation
-  history_retention        how long the job history keeps a job, such as 720h
-  history_max_jobs         limit on the jobs in the history
+  history_retention        how long the history keeps a job, such as 720h
+  history_max_records         limit on the jobs in the history
   queues                   all queues, separated by ";", each as
                            NAME[,weight=1][,priority=0][,cap_cores=0]`,
 		Example: "  hearth settings set spread_out_apps=false default_cores=8\n" +
