@@ -7,7 +7,7 @@ import (
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd/acl"
-	"github.com/hearthd/hearth/masterd/api"
+	"github.com/hearthd/hearth/masterd/endpoint"
 	"github.com/hearthd/hearth/masterd/health"
 	"github.com/hearthd/hearth/masterd/leader"
 	"github.com/hearthd/hearth/masterd/membership"
@@ -31,8 +31,8 @@ type components struct {
 	firstToken   *acl.FirstToken
 	access       *acl.Policy
 	audit        *acl.AuditWriter
-	views        *api.Views
-	webSource    *api.WebSource
+	views        *endpoint.Views
+	webSource    *endpoint.WebSource
 	services     rpc.Services
 	server       *rpc.Server
 }
@@ -50,7 +50,7 @@ type Parts struct {
 	Monitor    *health.Monitor
 	FirstToken *acl.FirstToken
 	Access     *acl.Policy
-	Views      *api.Views
+	Views      *endpoint.Views
 	Services   rpc.Services
 }
 
@@ -80,7 +80,7 @@ func (m *Master) openServices() error {
 		Leader:     m.leader,
 		Quorum:     m.views.Quorum,
 		Peers:      m.voters.ForwardConn,
-		CatchUp:    (&api.CatchUp{Node: m.node, Applied: m.applied}).Wait,
+		CatchUp:    (&endpoint.CatchUp{Node: m.node, Applied: m.applied}).Wait,
 		Access:     m.access,
 		Observe:    m.metrics.rpc.Observe,
 		Fault:      monitor.Stale,
@@ -168,14 +168,14 @@ func (m *Master) wireACL() {
 
 func (m *Master) wireAPI() {
 	view := m.fsm.View
-	committer := &api.Committer{Node: m.node, View: view, Leader: m.leader}
-	m.views = &api.Views{
+	committer := &endpoint.Committer{Node: m.node, View: view, Leader: m.leader}
+	m.views = &endpoint.Views{
 		ID: m.ID(), Node: m.node, View: view, Leader: m.leader, Gossip: m.goss,
 		GRPCAddr: m.directory.GRPCAddr, Alarms: m.monitor.Alarms, Unready: m.monitor.Unready,
 		TLS: m.deps.ServerTLS != nil, TokensRequired: m.cfg.TokensRequired, Audit: m.access.Note,
 		Connected: m.voters.Connected,
 	}
-	cluster := &api.ClusterService{
+	cluster := &endpoint.ClusterService{
 		ID: m.ID(), Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views, Committer: committer,
 		Leader: m.leader, Hub: m.hub, Gossip: m.goss, Conn: m.conns.Get, Log: m.log,
 		RaiseFeatureLevel: m.reconciler.RaiseFeatureLevel,
@@ -184,16 +184,16 @@ func (m *Master) wireAPI() {
 		Cluster:   cluster,
 		Workers:   m.leader,
 		Drivers:   m.leader,
-		Peer:      &api.PeerService{Node: m.node, Local: m.local, Bootstrapper: m.bootstrapper, Hashes: m.hashChecker, Log: m.log},
-		Access:    &api.AccessService{Node: m.node, View: view, Committer: committer, Leader: m.leader},
-		Explain:   &api.ExplainService{View: view, Views: m.views},
-		Snapshots: &api.SnapshotService{Node: m.node, Leader: m.leader, SingletonLease: m.cfg.SingletonLease, Wall: m.deps.Wall, Log: m.log},
-		Submitted: &api.DriversService{
+		Peer:      &endpoint.PeerService{Node: m.node, Local: m.local, Bootstrapper: m.bootstrapper, Hashes: m.hashChecker, Log: m.log},
+		Access:    &endpoint.AccessService{Node: m.node, View: view, Committer: committer, Leader: m.leader},
+		Explain:   &endpoint.ExplainService{View: view, Views: m.views},
+		Snapshots: &endpoint.SnapshotService{Node: m.node, Leader: m.leader, SingletonLease: m.cfg.SingletonLease, Wall: m.deps.Wall, Log: m.log},
+		Submitted: &endpoint.DriversService{
 			Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views, Committer: committer,
 			Leader: m.leader, Hub: m.hub,
 		},
 	}
-	m.webSource = &api.WebSource{View: view, Views: m.views, Hub: m.hub, Cluster: cluster, Policy: m.access, Wall: m.deps.Wall}
+	m.webSource = &endpoint.WebSource{View: view, Views: m.views, Hub: m.hub, Cluster: cluster, Policy: m.access, Wall: m.deps.Wall}
 	m.metrics.board = web.NewSnapshotCache(m.webSource.Snapshot)
 	web.RegisterCluster(m.metrics.reg, m.metrics.board, m.views.NodeStats, m.log)
 }

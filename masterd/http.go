@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/hearthd/hearth/internal/tlsconf"
-	"github.com/hearthd/hearth/masterd/api"
+	"github.com/hearthd/hearth/masterd/endpoint"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/web"
 )
@@ -63,12 +63,12 @@ func (m *Master) proxyConfig() *web.ProxyConfig {
 func (m *Master) serveHTTP(ctx context.Context) error {
 	usage := web.NewUsageHistory(m.webSource.Usage)
 	handler := web.New(web.Config{
-		Source: m.webSource, Cache: m.metrics.board, Usage: usage, Metrics: m.metrics.handler(), Gate: api.WebGate{Policy: m.access},
-		Actions:   api.WebActions{Policy: m.access, Conn: func() (*rpc.Conn, error) { return m.conns.Get(m.GRPCAddr()) }},
+		Source: m.webSource, Cache: m.metrics.board, Usage: usage, Metrics: m.metrics.handler(), Gate: endpoint.WebGate{Policy: m.access},
+		Actions:   endpoint.WebActions{Policy: m.access, Conn: func() (*rpc.Conn, error) { return m.conns.Get(m.GRPCAddr()) }},
 		Proxy:     m.proxyConfig(),
 		SparkAddr: m.SparkAddr(), Secure: m.deps.ServerTLS != nil, Logger: m.log.Named("http"),
 		Profiles: &web.ProfileConfig{
-			Admit: api.WebGate{Policy: m.access}.AdmitOperator, WorkerAddr: m.webSource.WorkerHTTPAddr,
+			Admit: endpoint.WebGate{Policy: m.access}.AdmitOperator, WorkerAddr: m.webSource.WorkerHTTPAddr,
 			Dial: m.deps.dial, TLS: m.deps.ClientTLS,
 		},
 	})

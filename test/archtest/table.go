@@ -57,7 +57,7 @@ func HearthRules() Rules {
 		Module: ModulePath,
 		Layers: layers(),
 		Pairs: []Pair{
-			{"masterd", "masterd/api", "the daemon serves the API, which sits above web"},
+			{"masterd", "masterd/endpoint", "the daemon serves the API, which sits above web"},
 			{"internal/taskapp/dynalloc", "internal/taskapp/tasksched", "allocation follows the task load"},
 			{"rpc", "rpc/auth", "the interceptors enforce authorization"},
 			{"cmd/hearth", "cmd/internal/cli", "main only calls cli.Main"},
@@ -129,7 +129,7 @@ func layers() map[string]Layer {
 		"internal/unixsocket":           {0, "same-user Unix sockets"},
 		"masterd":                       {6, "master daemon: wires fsm, raftnode, gossip, rpc, scheduler"},
 		"masterd/acl":                   {4, "tokens and the audit log"},
-		"masterd/api":                   {6, "gRPC services and views"},
+		"masterd/endpoint":              {6, "gRPC services and views"},
 		"masterd/command":               {3, "builds and commits log commands"},
 		"masterd/health":                {5, "readiness, alarms and state hashes"},
 		"masterd/leader":                {5, "term lifecycle and leader loops"},

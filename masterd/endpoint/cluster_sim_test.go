@@ -1,4 +1,4 @@
-package api_test
+package endpoint_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-// Package api implements the master's request-response gRPC services and the data source of the web
+// Package endpoint implements the master's request-response gRPC services and the data source of the web
 // UI. Writes go through a Committer and reads through Views. Package rpc has already authorized
 // each call and forwarded it to the leader where necessary.
-package api
+package endpoint
