@@ -3,12 +3,13 @@ package client
 import (
 	"context"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
 
 // CreateToken adds an access token. Only the hash of its secret is sent.
-func (c *Client) CreateToken(ctx context.Context, req model.CreateTokenRequest) error {
+func (c *Client) CreateToken(ctx context.Context, req api.CreateTokenRequest) error {
 	return c.mutate(ctx, "create token for "+req.Name, c.NewRequestID(),
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) error {
 			return m.CreateToken(ctx, info, req)
@@ -24,15 +25,15 @@ func (c *Client) RevokeToken(ctx context.Context, id model.TokenID) error {
 }
 
 // Tokens lists access tokens.
-func (c *Client) Tokens(ctx context.Context) ([]model.TokenView, error) {
-	return read(ctx, c, "list tokens", func(ctx context.Context, m rpc.MasterClient) ([]model.TokenView, error) {
+func (c *Client) Tokens(ctx context.Context) ([]api.TokenView, error) {
+	return read(ctx, c, "list tokens", func(ctx context.Context, m rpc.MasterClient) ([]api.TokenView, error) {
 		return m.Tokens(ctx)
 	})
 }
 
 // Audit reads the audit log.
-func (c *Client) Audit(ctx context.Context, req model.AuditRequest) (model.AuditResponse, error) {
-	return read(ctx, c, "read audit log", func(ctx context.Context, m rpc.MasterClient) (model.AuditResponse, error) {
+func (c *Client) Audit(ctx context.Context, req api.AuditRequest) (api.AuditResponse, error) {
+	return read(ctx, c, "read audit log", func(ctx context.Context, m rpc.MasterClient) (api.AuditResponse, error) {
 		return m.Audit(ctx, req)
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/simnet"
 )
@@ -284,15 +285,15 @@ func TestWaitEnded_SurvivesConnectionLoss(t *testing.T) {
 	var once sync.Once
 	var a, b *fakeMaster
 	block := func(m *fakeMaster) {
-		m.waitApp = func(ctx context.Context, _ model.WaitAppRequest) (model.AppView, error) {
+		m.waitApp = func(ctx context.Context, _ api.WaitAppRequest) (api.AppView, error) {
 			first := false
 			once.Do(func() { first = true })
 			if !first {
-				return model.AppView{ID: "app-1", Terminal: true, ChangeIndex: 5}, nil
+				return api.AppView{ID: "app-1", Terminal: true, ChangeIndex: 5}, nil
 			}
 			inside <- struct{}{}
 			<-ctx.Done()
-			return model.AppView{}, ctx.Err()
+			return api.AppView{}, ctx.Err()
 		}
 	}
 	a, b = fc.master(t, block), fc.master(t, block)
@@ -319,13 +320,13 @@ func TestClient_NotFoundFallsBackToLeader(t *testing.T) {
 	leader := fc.master(t, nil)
 	standby := fc.master(t, func(m *fakeMaster) { m.lagging = true })
 	fc.setLeader(leader.addr)
-	fc.setApp(model.AppView{ID: "app-1", ChangeIndex: 3})
+	fc.setApp(api.AppView{ID: "app-1", ChangeIndex: 3})
 	c := newClient(t, Config{Masters: []string{standby.addr}})
 	ctx := within(t, 10*time.Second)
-	if v, err := c.App(ctx, model.AppRequest{ID: "app-1"}); err != nil || v.ChangeIndex != 3 {
+	if v, err := c.App(ctx, api.AppRequest{ID: "app-1"}); err != nil || v.ChangeIndex != 3 {
 		t.Fatalf("got %+v, %v", v, err)
 	}
-	if _, err := c.App(ctx, model.AppRequest{ID: "app-2"}); !errors.Is(err, model.ErrNotFound) {
+	if _, err := c.App(ctx, api.AppRequest{ID: "app-2"}); !errors.Is(err, model.ErrNotFound) {
 		t.Fatalf("got %v", err)
 	}
 	if _, err := c.WaitApp(ctx, "app-2", 0); !errors.Is(err, model.ErrNotFound) {
@@ -343,22 +344,22 @@ func TestReadLog_NotFoundFallsBackToLeader(t *testing.T) {
 	t.Parallel()
 	fc := newFakeCluster()
 	leader := fc.master(t, func(m *fakeMaster) {
-		m.readLog = func(_ context.Context, _ model.LogRequest, send func(model.LogChunk) error) error {
-			return send(model.LogChunk{Data: []byte("said")})
+		m.readLog = func(_ context.Context, _ api.LogRequest, send func(api.LogChunk) error) error {
+			return send(api.LogChunk{Data: []byte("said")})
 		}
 	})
 	standby := fc.master(t, func(m *fakeMaster) {
 		m.lagging = true
-		m.readLog = func(_ context.Context, req model.LogRequest, _ func(model.LogChunk) error) error {
+		m.readLog = func(_ context.Context, req api.LogRequest, _ func(api.LogChunk) error) error {
 			return fmt.Errorf("%w: executor %s", model.ErrNotFound, req.Ref)
 		}
 	})
 	fc.setLeader(leader.addr)
-	fc.setApp(model.AppView{ID: "app-1", ChangeIndex: 3})
+	fc.setApp(api.AppView{ID: "app-1", ChangeIndex: 3})
 	c := newClient(t, Config{Masters: []string{standby.addr}})
 	var output []byte
-	keep := func(chunk model.LogChunk) error { output = append(output, chunk.Data...); return nil }
-	req := model.LogRequest{Ref: model.ExecutorRef{App: "app-1"}, Stream: model.LogStdout}
+	keep := func(chunk api.LogChunk) error { output = append(output, chunk.Data...); return nil }
+	req := api.LogRequest{Ref: model.ExecutorRef{App: "app-1"}, Stream: api.LogStdout}
 	if err := c.ReadLog(within(t, 10*time.Second), req, keep); err != nil || string(output) != "said" {
 		t.Fatalf("got %q, %v", output, err)
 	}
@@ -373,13 +374,13 @@ func TestReadLog_Resumes(t *testing.T) {
 	fc := newFakeCluster()
 	const whole = "the quick brown fox jumps over the lazy dog"
 	flakyLog := func(m *fakeMaster) {
-		m.readLog = func(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error {
+		m.readLog = func(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
 			from := req.Offset
 			if from < 0 {
 				from = 4
 			}
 			to := min(from+10, int64(len(whole)))
-			if err := send(model.LogChunk{Offset: from, Data: []byte(whole[from:to])}); err != nil {
+			if err := send(api.LogChunk{Offset: from, Data: []byte(whole[from:to])}); err != nil {
 				return err
 			}
 			if to == int64(len(whole)) {
@@ -391,7 +392,7 @@ func TestReadLog_Resumes(t *testing.T) {
 	a, b := fc.master(t, flakyLog), fc.master(t, flakyLog)
 	c := newClient(t, Config{Masters: []string{a.addr, b.addr}})
 	var got string
-	err := c.ReadLog(within(t, 10*time.Second), model.LogRequest{Stream: model.LogStdout, Offset: -39}, func(chunk model.LogChunk) error {
+	err := c.ReadLog(within(t, 10*time.Second), api.LogRequest{Stream: api.LogStdout, Offset: -39}, func(chunk api.LogChunk) error {
 		got += string(chunk.Data)
 		return nil
 	})
@@ -404,12 +405,12 @@ func TestReadLog_GivesUpOnLostWorker(t *testing.T) {
 	t.Parallel()
 	fc := newFakeCluster()
 	m := fc.master(t, func(m *fakeMaster) {
-		m.readLog = func(context.Context, model.LogRequest, func(model.LogChunk) error) error {
+		m.readLog = func(context.Context, api.LogRequest, func(api.LogChunk) error) error {
 			return fmt.Errorf("%w: worker w1 is unreachable", model.ErrUnavailable)
 		}
 	})
 	c := newClient(t, Config{Masters: []string{m.addr}})
-	err := c.ReadLog(within(t, 15*time.Second), model.LogRequest{Stream: model.LogStdout}, func(model.LogChunk) error { return nil })
+	err := c.ReadLog(within(t, 15*time.Second), api.LogRequest{Stream: api.LogStdout}, func(api.LogChunk) error { return nil })
 	if !errors.Is(err, model.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("got %v", err)
 	}

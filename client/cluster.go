@@ -3,43 +3,44 @@ package client
 import (
 	"context"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
 
 // Status returns an overview of the cluster.
-func (c *Client) Status(ctx context.Context) (model.ClusterView, error) {
-	return read(ctx, c, "cluster status", func(ctx context.Context, m rpc.MasterClient) (model.ClusterView, error) {
+func (c *Client) Status(ctx context.Context) (api.ClusterView, error) {
+	return read(ctx, c, "cluster status", func(ctx context.Context, m rpc.MasterClient) (api.ClusterView, error) {
 		return m.Status(ctx)
 	})
 }
 
 // Staleness returns the leader and the responding master's replication lag.
-func (c *Client) Staleness(ctx context.Context) (model.Staleness, error) {
-	return read(ctx, c, "query master state", func(ctx context.Context, m rpc.MasterClient) (model.Staleness, error) {
+func (c *Client) Staleness(ctx context.Context) (api.Staleness, error) {
+	return read(ctx, c, "query master state", func(ctx context.Context, m rpc.MasterClient) (api.Staleness, error) {
 		return m.Staleness(ctx)
 	})
 }
 
 // Workers lists workers.
-func (c *Client) Workers(ctx context.Context) (model.WorkersResponse, error) {
-	return read(ctx, c, "list workers", func(ctx context.Context, m rpc.MasterClient) (model.WorkersResponse, error) {
+func (c *Client) Workers(ctx context.Context) (api.WorkersResponse, error) {
+	return read(ctx, c, "list workers", func(ctx context.Context, m rpc.MasterClient) (api.WorkersResponse, error) {
 		return m.Workers(ctx)
 	})
 }
 
 // DrainWorkers takes workers out of service. It replaces the options of an existing drain.
-func (c *Client) DrainWorkers(ctx context.Context, req model.DrainRequest) (model.DrainResponse, error) {
+func (c *Client) DrainWorkers(ctx context.Context, req api.DrainRequest) (api.DrainResponse, error) {
 	return write(ctx, c, "drain workers", c.NewRequestID(),
-		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (model.DrainResponse, error) {
+		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (api.DrainResponse, error) {
 			return m.DrainWorkers(ctx, info, req)
 		})
 }
 
 // UndrainWorkers returns workers to service.
-func (c *Client) UndrainWorkers(ctx context.Context, workers model.WorkerChoice) (model.DrainResponse, error) {
+func (c *Client) UndrainWorkers(ctx context.Context, workers api.WorkerChoice) (api.DrainResponse, error) {
 	return write(ctx, c, "undrain workers", c.NewRequestID(),
-		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (model.DrainResponse, error) {
+		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (api.DrainResponse, error) {
 			return m.UndrainWorkers(ctx, info, workers)
 		})
 }
@@ -60,8 +61,8 @@ func (c *Client) SetSettings(ctx context.Context, values map[string]string) erro
 }
 
 // RaftServers returns the leader's Raft configuration.
-func (c *Client) RaftServers(ctx context.Context) ([]model.MasterView, error) {
-	return readLeader(ctx, c, "list Raft servers", func(ctx context.Context, m rpc.MasterClient) ([]model.MasterView, error) {
+func (c *Client) RaftServers(ctx context.Context) ([]api.MasterView, error) {
+	return readLeader(ctx, c, "list Raft servers", func(ctx context.Context, m rpc.MasterClient) ([]api.MasterView, error) {
 		return m.RaftServers(ctx)
 	})
 }
@@ -92,23 +93,23 @@ func (c *Client) FinalizeUpgrade(ctx context.Context) (uint32, error) {
 }
 
 // GossipMembers lists the Serf members known to the responding master.
-func (c *Client) GossipMembers(ctx context.Context) ([]model.GossipMemberView, error) {
-	return read(ctx, c, "list gossip members", func(ctx context.Context, m rpc.MasterClient) ([]model.GossipMemberView, error) {
+func (c *Client) GossipMembers(ctx context.Context) ([]api.GossipMemberView, error) {
+	return read(ctx, c, "list gossip members", func(ctx context.Context, m rpc.MasterClient) ([]api.GossipMemberView, error) {
 		return m.GossipMembers(ctx)
 	})
 }
 
 // GossipKeys queries the keyrings of all Serf members.
-func (c *Client) GossipKeys(ctx context.Context) (model.GossipKeysView, error) {
-	return read(ctx, c, "list gossip keys", func(ctx context.Context, m rpc.MasterClient) (model.GossipKeysView, error) {
+func (c *Client) GossipKeys(ctx context.Context) (api.GossipKeysView, error) {
+	return read(ctx, c, "list gossip keys", func(ctx context.Context, m rpc.MasterClient) (api.GossipKeysView, error) {
 		return m.GossipKeys(ctx)
 	})
 }
 
 // ChangeGossipKeys installs, activates or removes a gossip key on all members. It is idempotent and
 // needs no leader, so it is retried like a read.
-func (c *Client) ChangeGossipKeys(ctx context.Context, change model.GossipKeyChange) (model.GossipKeysView, error) {
-	return read(ctx, c, string(change.Action)+" a gossip key", func(ctx context.Context, m rpc.MasterClient) (model.GossipKeysView, error) {
+func (c *Client) ChangeGossipKeys(ctx context.Context, change api.GossipKeyChange) (api.GossipKeysView, error) {
+	return read(ctx, c, string(change.Action)+" a gossip key", func(ctx context.Context, m rpc.MasterClient) (api.GossipKeysView, error) {
 		return m.ChangeGossipKeys(ctx, change)
 	})
 }

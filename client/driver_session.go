@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Driver session timing.
@@ -41,9 +42,9 @@ const (
 type DriverHandler interface {
 	// ExecutorChanged reports a new or updated executor. An executor that terminated while the
 	// driver was disconnected is reported as LOST.
-	ExecutorChanged(e model.DriverExecutor)
+	ExecutorChanged(e wire.DriverExecutor)
 	// Ended is called once when the application terminates, just before Run returns.
-	Ended(e model.DriverEnded)
+	Ended(e wire.DriverEnded)
 }
 
 // DriverConfig describes one application's driver session.
@@ -61,7 +62,7 @@ type DriverConfig struct {
 	// has one session at a time, and other callers wait in Run. Acquired must not block.
 	Acquired func(resumed bool)
 	// WorkerLost, if set, receives the lost workers of a Spark application. It must not block.
-	WorkerLost func(model.DriverWorkerLost)
+	WorkerLost func(wire.DriverWorkerLost)
 	// HeartbeatTimeout defaults to DefaultHeartbeatTimeout.
 	HeartbeatTimeout time.Duration
 }
@@ -79,7 +80,7 @@ type DriverSession struct {
 	pending map[model.ExecutorID]bool // confirmed but not yet RUNNING; true until first sent
 
 	// Owned by Run.
-	known      map[model.ExecutorID]model.DriverExecutor
+	known      map[model.ExecutorID]wire.DriverExecutor
 	undialable map[string]time.Time // leader address -> when it failed
 	connected  bool
 	warnAt     time.Time // when to warn if still disconnected
@@ -101,7 +102,7 @@ func (c *Client) OpenDriver(cfg DriverConfig) (*DriverSession, error) {
 		log:        c.log.With("app", string(cfg.App)),
 		wake:       make(chan struct{}, 1),
 		pending:    map[model.ExecutorID]bool{},
-		known:      map[model.ExecutorID]model.DriverExecutor{},
+		known:      map[model.ExecutorID]wire.DriverExecutor{},
 		undialable: map[string]time.Time{},
 	}, nil
 }
@@ -208,8 +209,8 @@ func (d *DriverSession) session(ctx context.Context, addr string, proxy bool) er
 	l := &driverStream{d: d, s: s, r: newReceiver(s), addr: addr, proxy: proxy, heartbeat: time.NewTicker(defaultHeartbeat)}
 	defer l.r.stop()
 	defer l.heartbeat.Stop()
-	hello := model.DriverHello{App: d.cfg.App, Token: d.cfg.Token, Addr: d.cfg.Addr}
-	if err := s.Send(model.DriverUp{Hello: &hello}); err != nil {
+	hello := wire.DriverHello{App: d.cfg.App, Token: d.cfg.Token, Addr: d.cfg.Addr}
+	if err := s.Send(wire.DriverUp{Hello: &hello}); err != nil {
 		return l.r.reason(err, d.cfg.HeartbeatTimeout)
 	}
 	return l.run(ctx)
@@ -246,7 +247,7 @@ func (l *driverStream) run(ctx context.Context) error {
 			idle.Reset(left)
 		case <-l.heartbeat.C:
 			l.number++
-			err = l.s.Send(model.DriverUp{Heartbeat: &model.Heartbeat{Number: l.number}})
+			err = l.s.Send(wire.DriverUp{Heartbeat: &wire.Heartbeat{Number: l.number}})
 			if err == nil {
 				err = l.confirm(true)
 			}
@@ -270,7 +271,7 @@ func (l *driverStream) run(ctx context.Context) error {
 }
 
 // handle processes any message except Ended.
-func (l *driverStream) handle(m model.DriverDown) error {
+func (l *driverStream) handle(m wire.DriverDown) error {
 	if m.Change != nil {
 		l.d.change(*m.Change)
 	}
@@ -318,7 +319,7 @@ func (d *DriverSession) link(up bool) {
 }
 
 // replace reconciles the known executors with a full list from the leader.
-func (d *DriverSession) replace(l model.DriverExecutors) {
+func (d *DriverSession) replace(l wire.DriverExecutors) {
 	listed := make(map[model.ExecutorID]bool, len(l.Executors))
 	for _, e := range l.Executors {
 		listed[e.ID] = true
@@ -340,7 +341,7 @@ func (d *DriverSession) replace(l model.DriverExecutors) {
 }
 
 // change notifies the handler unless e is a duplicate, and stops tracking terminated executors.
-func (d *DriverSession) change(e model.DriverExecutor) {
+func (d *DriverSession) change(e wire.DriverExecutor) {
 	old, have := d.known[e.ID]
 	if have && e.Index <= old.Index && e.State == old.State {
 		d.settle(e)
@@ -356,7 +357,7 @@ func (d *DriverSession) change(e model.DriverExecutor) {
 }
 
 // settle drops the pending confirmation once e is confirmed or terminated.
-func (d *DriverSession) settle(e model.DriverExecutor) {
+func (d *DriverSession) settle(e wire.DriverExecutor) {
 	if !e.Ended() && !e.State.Confirmed() {
 		return
 	}
@@ -380,11 +381,11 @@ func (d *DriverSession) sendConfirm(s rpc.DriverSessionClient, all bool) error {
 		return nil
 	}
 	slices.Sort(ids)
-	return s.Send(model.DriverUp{Confirm: ids})
+	return s.Send(wire.DriverUp{Confirm: ids})
 }
 
 type received struct {
-	msg model.DriverDown
+	msg wire.DriverDown
 	err error
 }
 

@@ -12,45 +12,46 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // recorder is a DriverHandler that records events.
 type recorder struct {
-	changes chan model.DriverExecutor
-	ended   chan model.DriverEnded
+	changes chan wire.DriverExecutor
+	ended   chan wire.DriverEnded
 }
 
 func newRecorder() *recorder {
-	return &recorder{changes: make(chan model.DriverExecutor, 64), ended: make(chan model.DriverEnded, 4)}
+	return &recorder{changes: make(chan wire.DriverExecutor, 64), ended: make(chan wire.DriverEnded, 4)}
 }
 
-func (r *recorder) ExecutorChanged(e model.DriverExecutor) { r.changes <- e }
-func (r *recorder) Ended(e model.DriverEnded)              { r.ended <- e }
+func (r *recorder) ExecutorChanged(e wire.DriverExecutor) { r.changes <- e }
+func (r *recorder) Ended(e wire.DriverEnded)              { r.ended <- e }
 
-func (r *recorder) next(t *testing.T) model.DriverExecutor {
+func (r *recorder) next(t *testing.T) wire.DriverExecutor {
 	t.Helper()
 	select {
 	case e := <-r.changes:
 		return e
 	case <-time.After(10 * time.Second):
 		t.Fatal("timed out waiting for an executor update")
-		return model.DriverExecutor{}
+		return wire.DriverExecutor{}
 	}
 }
 
-func executor(id model.ExecutorID, s model.ExecutorState, index uint64) model.DriverExecutor {
-	return model.DriverExecutor{ID: id, State: s, Index: index}
+func executor(id model.ExecutorID, s model.ExecutorState, index uint64) wire.DriverExecutor {
+	return wire.DriverExecutor{ID: id, State: s, Index: index}
 }
 
 // app is the leader's side of one application, shared by the masters.
 type app struct {
 	mu       sync.Mutex
-	list     []model.DriverExecutor
+	list     []wire.DriverExecutor
 	index    uint64
 	confirms chan []model.ExecutorID
 	sessions chan string               // master that serves a new session
-	push     chan model.DriverDown     // sent on the current session
-	hellos   chan model.DriverHello    // received
+	push     chan wire.DriverDown      // sent on the current session
+	hellos   chan wire.DriverHello     // received
 	silent   map[string]bool           // masters that do not ack heartbeats
 	refuse   func(master string) error // instead of serving
 }
@@ -58,7 +59,7 @@ type app struct {
 func newApp() *app {
 	return &app{
 		confirms: make(chan []model.ExecutorID, 64), sessions: make(chan string, 64),
-		push: make(chan model.DriverDown), hellos: make(chan model.DriverHello, 64), silent: map[string]bool{},
+		push: make(chan wire.DriverDown), hellos: make(chan wire.DriverHello, 64), silent: map[string]bool{},
 	}
 }
 
@@ -73,14 +74,14 @@ func (a *app) serve(m *fakeMaster) {
 		}
 		a.hellos <- *first.Hello
 		a.mu.Lock()
-		list := model.DriverExecutors{Index: a.index, HeartbeatMs: 20, Executors: a.list}
+		list := wire.DriverExecutors{Index: a.index, HeartbeatMs: 20, Executors: a.list}
 		silent := a.silent[m.addr]
 		a.mu.Unlock()
-		if err := s.Send(model.DriverDown{Executors: &list}); err != nil {
+		if err := s.Send(wire.DriverDown{Executors: &list}); err != nil {
 			return err
 		}
 		a.sessions <- m.addr
-		ups := make(chan model.DriverUp)
+		ups := make(chan wire.DriverUp)
 		recvErr := make(chan error, 1)
 		go func() {
 			for {
@@ -97,7 +98,7 @@ func (a *app) serve(m *fakeMaster) {
 			}
 		}()
 		for {
-			var down model.DriverDown
+			var down wire.DriverDown
 			select {
 			case err := <-recvErr:
 				return err
@@ -114,7 +115,7 @@ func (a *app) serve(m *fakeMaster) {
 				if up.Heartbeat == nil || silent {
 					continue
 				}
-				down = model.DriverDown{HeartbeatAck: up.Heartbeat}
+				down = wire.DriverDown{HeartbeatAck: up.Heartbeat}
 			}
 			if err := s.Send(down); err != nil {
 				return err
@@ -158,15 +159,15 @@ func TestDriverSession_Failover(t *testing.T) {
 	fc, a, rec := newFakeCluster(), newApp(), newRecorder()
 	m1, m2 := fc.master(t, a.serve), fc.master(t, a.serve)
 	fc.setLeader(m1.addr)
-	a.list, a.index = []model.DriverExecutor{executor(0, model.ExecutorPlaced, 1), executor(1, model.ExecutorPlaced, 2)}, 2
+	a.list, a.index = []wire.DriverExecutor{executor(0, model.ExecutorPlaced, 1), executor(1, model.ExecutorPlaced, 2)}, 2
 	d, ended := run(t, newClient(t, Config{Masters: []string{m2.addr}}), DriverConfig{Handler: rec})
 	if got := await(t, a.sessions, "a session"); got != m1.addr {
 		t.Fatalf("session with %s, the leader is %s", got, m1.addr)
 	}
-	if got, want := await(t, a.hellos, "a hello"), (model.DriverHello{App: "app-1", Token: "token", Addr: "driver:1"}); got != want {
+	if got, want := await(t, a.hellos, "a hello"), (wire.DriverHello{App: "app-1", Token: "token", Addr: "driver:1"}); got != want {
 		t.Fatalf("hello %+v, want %+v", got, want)
 	}
-	if got := []model.DriverExecutor{rec.next(t), rec.next(t)}; !cmp.Equal(got, a.list) {
+	if got := []wire.DriverExecutor{rec.next(t), rec.next(t)}; !cmp.Equal(got, a.list) {
 		t.Fatalf("unexpected update %+v", got)
 	}
 	d.Confirm(0, 1)
@@ -176,7 +177,7 @@ func TestDriverSession_Failover(t *testing.T) {
 		}
 	}
 	running := executor(0, model.ExecutorRunning, 3)
-	a.push <- model.DriverDown{Change: &running}
+	a.push <- wire.DriverDown{Change: &running}
 	if got := rec.next(t); !cmp.Equal(got, running) {
 		t.Fatalf("unexpected update %+v", got)
 	}
@@ -185,7 +186,7 @@ func TestDriverSession_Failover(t *testing.T) {
 
 	// During the failover, executor 0 exits, 2 is placed and 1 is unchanged.
 	a.mu.Lock()
-	a.list, a.index = []model.DriverExecutor{executor(1, model.ExecutorPlaced, 2), executor(2, model.ExecutorPlaced, 5)}, 6
+	a.list, a.index = []wire.DriverExecutor{executor(1, model.ExecutorPlaced, 2), executor(2, model.ExecutorPlaced, 5)}, 6
 	a.mu.Unlock()
 	fc.setLeader(m2.addr)
 	m1.stop()
@@ -202,7 +203,7 @@ func TestDriverSession_Failover(t *testing.T) {
 	if got := await(t, a.confirms, "a confirmation"); !cmp.Equal(got, []model.ExecutorID{1}) {
 		t.Fatalf("confirmed %v", got)
 	}
-	a.push <- model.DriverDown{Ended: &model.DriverEnded{State: model.AppKilled, Reason: "by ann"}}
+	a.push <- wire.DriverDown{Ended: &wire.DriverEnded{State: model.AppKilled, Reason: "by ann"}}
 	if err := await(t, ended, "termination"); err != nil {
 		t.Fatal(err)
 	}
@@ -233,7 +234,7 @@ func TestDriverSession_ProxiesToUnreachableLeader(t *testing.T) {
 		standby.lis.cut()
 	}
 	await(t, a.sessions, "a third session")
-	a.push <- model.DriverDown{Ended: &model.DriverEnded{State: model.AppFinished}}
+	a.push <- wire.DriverDown{Ended: &wire.DriverEnded{State: model.AppFinished}}
 	if err := await(t, ended, "termination"); err != nil {
 		t.Fatal(err)
 	}
@@ -327,15 +328,15 @@ func TestDriverSession_UnknownStateUsesTerminalFlag(t *testing.T) {
 	fc, a, rec := newFakeCluster(), newApp(), newRecorder()
 	m1, m2 := fc.master(t, a.serve), fc.master(t, a.serve)
 	fc.setLeader(m1.addr)
-	a.list, a.index = []model.DriverExecutor{executor(0, model.ExecutorRunning, 1), executor(1, "DREAMING", 2)}, 2
+	a.list, a.index = []wire.DriverExecutor{executor(0, model.ExecutorRunning, 1), executor(1, "DREAMING", 2)}, 2
 	run(t, newClient(t, Config{Masters: []string{m2.addr}}), DriverConfig{Handler: rec})
 	await(t, a.sessions, "a session")
-	if got := []model.DriverExecutor{rec.next(t), rec.next(t)}; !cmp.Equal(got, a.list) || got[1].Ended() {
+	if got := []wire.DriverExecutor{rec.next(t), rec.next(t)}; !cmp.Equal(got, a.list) || got[1].Ended() {
 		t.Fatalf("unexpected update %+v", got)
 	}
 	evicted := executor(0, "EVICTED", 3)
 	evicted.Terminal = true
-	a.push <- model.DriverDown{Change: &evicted}
+	a.push <- wire.DriverDown{Change: &evicted}
 	if got := rec.next(t); !cmp.Equal(got, evicted) || !got.Ended() {
 		t.Fatalf("unexpected update %+v", got)
 	}
@@ -361,7 +362,7 @@ func TestDriverSession_ConfirmsUnknownState(t *testing.T) {
 	fc, a, rec := newFakeCluster(), newApp(), newRecorder()
 	m1, m2 := fc.master(t, a.serve), fc.master(t, a.serve)
 	fc.setLeader(m1.addr)
-	a.list, a.index = []model.DriverExecutor{executor(0, "UNPACKING", 1)}, 1
+	a.list, a.index = []wire.DriverExecutor{executor(0, "UNPACKING", 1)}, 1
 	d, _ := run(t, newClient(t, Config{Masters: []string{m2.addr}}), DriverConfig{Handler: rec})
 	await(t, a.sessions, "a session")
 	rec.next(t)
@@ -369,7 +370,7 @@ func TestDriverSession_ConfirmsUnknownState(t *testing.T) {
 	await(t, a.confirms, "a confirmation")
 
 	further := executor(0, "UNPACKED", 2)
-	a.push <- model.DriverDown{Change: &further}
+	a.push <- wire.DriverDown{Change: &further}
 	rec.next(t)
 	fc.setLeader(m2.addr)
 	m1.stop()

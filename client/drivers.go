@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
@@ -36,21 +37,21 @@ func (c *Client) owned(spec model.AppSpec) model.AppSpec {
 
 // SubmitDriver queues a cluster-mode driver under a new request ID. It does not wait for the driver
 // to start.
-func (c *Client) SubmitDriver(ctx context.Context, spec model.DriverSpec) (model.SubmitDriverResponse, error) {
+func (c *Client) SubmitDriver(ctx context.Context, spec model.DriverSpec) (api.SubmitDriverResponse, error) {
 	return c.SubmitDriverWithID(ctx, c.NewRequestID(), spec)
 }
 
 // SubmitDriverWithID queues a driver. Calls with the same request ID return the same driver, even
 // from different clients.
-func (c *Client) SubmitDriverWithID(ctx context.Context, requestID string, spec model.DriverSpec) (model.SubmitDriverResponse, error) {
-	var out model.SubmitDriverResponse
+func (c *Client) SubmitDriverWithID(ctx context.Context, requestID string, spec model.DriverSpec) (api.SubmitDriverResponse, error) {
+	var out api.SubmitDriverResponse
 	err := c.mutate(ctx, "submit driver "+spec.Name, requestID,
 		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (err error) {
 			out, err = m.SubmitDriver(ctx, info, spec)
 			return err
 		})
 	if err != nil {
-		return model.SubmitDriverResponse{}, err
+		return api.SubmitDriverResponse{}, err
 	}
 	c.sawIndex(out.Index)
 	c.leader.Hint(out.LeaderAddr)
@@ -74,33 +75,33 @@ func (c *Client) KillDrivers(ctx context.Context, reason string) error {
 }
 
 // Drivers lists cluster-mode drivers.
-func (c *Client) Drivers(ctx context.Context, req model.DriversRequest) (model.DriversResponse, error) {
-	return read(ctx, c, "list drivers", func(ctx context.Context, m rpc.MasterClient) (model.DriversResponse, error) {
+func (c *Client) Drivers(ctx context.Context, req api.DriversRequest) (api.DriversResponse, error) {
+	return read(ctx, c, "list drivers", func(ctx context.Context, m rpc.MasterClient) (api.DriversResponse, error) {
 		return m.Drivers(ctx, req)
 	})
 }
 
 // Driver returns a driver and its attempts. If a replica does not have it, Driver checks with the
 // leader.
-func (c *Client) Driver(ctx context.Context, id string) (model.DriverView, error) {
+func (c *Client) Driver(ctx context.Context, id string) (api.DriverView, error) {
 	return getView(ctx, c, "describe driver ", id, c.DriverFromLeader,
-		func(ctx context.Context, m rpc.MasterClient) (model.DriverView, error) {
-			return m.Driver(ctx, model.DriverRequest{ID: id})
+		func(ctx context.Context, m rpc.MasterClient) (api.DriverView, error) {
+			return m.Driver(ctx, api.DriverRequest{ID: id})
 		})
 }
 
 // WaitDriver blocks until the driver's ChangeIndex exceeds after or the driver terminates.
-func (c *Client) WaitDriver(ctx context.Context, id model.DriverID, after uint64) (model.DriverView, error) {
+func (c *Client) WaitDriver(ctx context.Context, id model.DriverID, after uint64) (api.DriverView, error) {
 	return waitView(ctx, c, "wait for driver ", string(id), c.DriverFromLeader,
-		func(ctx context.Context, m rpc.MasterClient) (model.DriverView, bool, error) {
-			v, err := m.WaitDriver(ctx, model.WaitDriverRequest{ID: id, After: after})
+		func(ctx context.Context, m rpc.MasterClient) (api.DriverView, bool, error) {
+			v, err := m.WaitDriver(ctx, api.WaitDriverRequest{ID: id, After: after})
 			return v, v.ChangeIndex > after || v.Terminal, err
 		})
 }
 
 // DriverFromLeader is like Driver, but the result is never stale. It needs a leader.
-func (c *Client) DriverFromLeader(ctx context.Context, id string) (model.DriverView, error) {
-	return readLeader(ctx, c, "describe driver "+id, func(ctx context.Context, m rpc.MasterClient) (model.DriverView, error) {
-		return m.Driver(ctx, model.DriverRequest{ID: id, Strong: true})
+func (c *Client) DriverFromLeader(ctx context.Context, id string) (api.DriverView, error) {
+	return readLeader(ctx, c, "describe driver "+id, func(ctx context.Context, m rpc.MasterClient) (api.DriverView, error) {
+		return m.Driver(ctx, api.DriverRequest{ID: id, Strong: true})
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
 )
@@ -35,8 +36,8 @@ func Example() {
 	}
 	fmt.Println(app.State, "with exit code", app.ExitCode)
 
-	log := model.LogRequest{Ref: model.ExecutorRef{App: app.ID, Executor: app.Executors[0].ID}, Stream: model.LogStdout}
-	err = c.ReadLog(ctx, log, func(chunk model.LogChunk) error {
+	log := api.LogRequest{Ref: model.ExecutorRef{App: app.ID, Executor: app.Executors[0].ID}, Stream: api.LogStdout}
+	err = c.ReadLog(ctx, log, func(chunk api.LogChunk) error {
 		_, err := os.Stdout.Write(chunk.Data)
 		return err
 	})
@@ -95,7 +96,7 @@ func ExampleClient_WaitApp() {
 	if err != nil {
 		panic(err)
 	}
-	var app model.AppView
+	var app api.AppView
 	for app.State != model.AppRunning && !app.Terminal {
 		if app, err = c.WaitApp(ctx, service.App, app.ChangeIndex); err != nil {
 			panic(err)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/simnet"
@@ -23,7 +24,7 @@ type fakeCluster struct {
 	calls     map[string]int    // request id -> how often it arrived
 	changed   chan struct{}     // closed and replaced on each change
 	led       chan struct{}     // closed and replaced on each leader change
-	apps      map[model.AppID]model.AppView
+	apps      map[model.AppID]api.AppView
 	transfer  int
 	// sim replaces loopback for tests in virtual time.
 	sim *simnet.Network
@@ -48,7 +49,7 @@ func (c *fakeCluster) dialer() rpc.DialFunc {
 func newFakeCluster() *fakeCluster {
 	return &fakeCluster{
 		index: 10, committed: map[string]string{}, calls: map[string]int{},
-		changed: make(chan struct{}), led: make(chan struct{}), apps: map[model.AppID]model.AppView{},
+		changed: make(chan struct{}), led: make(chan struct{}), apps: map[model.AppID]api.AppView{},
 	}
 }
 
@@ -60,7 +61,7 @@ func (c *fakeCluster) setLeader(addr string) {
 	c.led = make(chan struct{})
 }
 
-func (c *fakeCluster) setApp(v model.AppView) {
+func (c *fakeCluster) setApp(v api.AppView) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.apps[v.ID] = v
@@ -95,8 +96,8 @@ type fakeMaster struct {
 
 	// Optional hooks and faults.
 	afterCommit func() error
-	waitApp     func(context.Context, model.WaitAppRequest) (model.AppView, error)
-	readLog     func(context.Context, model.LogRequest, func(model.LogChunk) error) error
+	waitApp     func(context.Context, api.WaitAppRequest) (api.AppView, error)
+	readLog     func(context.Context, api.LogRequest, func(api.LogChunk) error) error
 	driver      func(context.Context, rpc.DriverSessionStream) error
 	lagging     bool // knows no application
 	blind       bool // knows no leader
@@ -182,12 +183,12 @@ func (m *fakeMaster) LeaderAddr() string {
 	return m.c.leader
 }
 
-func (m *fakeMaster) RegisterApp(_ context.Context, call rpc.CallInfo, _ model.AppSpec) (model.RegisterAppResponse, error) {
+func (m *fakeMaster) RegisterApp(_ context.Context, call rpc.CallInfo, _ model.AppSpec) (api.RegisterAppResponse, error) {
 	app, err := m.c.commit(call)
 	if err == nil && m.afterCommit != nil {
 		err = m.afterCommit()
 	}
-	return model.RegisterAppResponse{App: model.AppID(app), Token: "token", LeaderAddr: m.addr}, err
+	return api.RegisterAppResponse{App: model.AppID(app), Token: "token", LeaderAddr: m.addr}, err
 }
 
 func (m *fakeMaster) KillApp(_ context.Context, call rpc.CallInfo, _ model.AppID, _ string) error {
@@ -208,12 +209,12 @@ func (m *fakeMaster) TransferLeadership(context.Context, model.MasterID) error {
 	return nil
 }
 
-func (m *fakeMaster) Staleness(context.Context) (model.Staleness, error) {
+func (m *fakeMaster) Staleness(context.Context) (api.Staleness, error) {
 	leader := m.LeaderAddr()
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
 	m.asked++
-	return model.Staleness{Master: model.MasterID(m.addr), LeaderAddr: leader, AppliedIndex: m.c.index}, nil
+	return api.Staleness{Master: model.MasterID(m.addr), LeaderAddr: leader, AppliedIndex: m.c.index}, nil
 }
 
 func (m *fakeMaster) Settings(context.Context) (model.Settings, error) {
@@ -223,26 +224,26 @@ func (m *fakeMaster) Settings(context.Context) (model.Settings, error) {
 	return model.DefaultSettings(), nil
 }
 
-func (m *fakeMaster) App(_ context.Context, req model.AppRequest) (model.AppView, error) {
+func (m *fakeMaster) App(_ context.Context, req api.AppRequest) (api.AppView, error) {
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
 	v, ok := m.c.apps[model.AppID(req.ID)]
 	if !ok || m.lagging {
-		return model.AppView{}, fmt.Errorf("%w: application %s", model.ErrNotFound, req.ID)
+		return api.AppView{}, fmt.Errorf("%w: application %s", model.ErrNotFound, req.ID)
 	}
 	return v, nil
 }
 
-func (m *fakeMaster) Why(ctx context.Context, id string) (model.Why, error) {
-	v, err := m.App(ctx, model.AppRequest{ID: id})
-	return model.Why{ID: string(v.ID), Staleness: model.Staleness{Master: model.MasterID(m.addr)}}, err
+func (m *fakeMaster) Why(ctx context.Context, id string) (api.Why, error) {
+	v, err := m.App(ctx, api.AppRequest{ID: id})
+	return api.Why{ID: string(v.ID), Staleness: api.Staleness{Master: model.MasterID(m.addr)}}, err
 }
 
-func (m *fakeMaster) Waiting(context.Context) (model.WaitingView, error) {
-	return model.WaitingView{}, nil
+func (m *fakeMaster) Waiting(context.Context) (api.WaitingView, error) {
+	return api.WaitingView{}, nil
 }
 
-func (m *fakeMaster) WaitApp(ctx context.Context, req model.WaitAppRequest) (model.AppView, error) {
+func (m *fakeMaster) WaitApp(ctx context.Context, req api.WaitAppRequest) (api.AppView, error) {
 	if m.waitApp != nil {
 		return m.waitApp(ctx, req)
 	}
@@ -253,19 +254,19 @@ func (m *fakeMaster) WaitApp(ctx context.Context, req model.WaitAppRequest) (mod
 		m.c.mu.Unlock()
 		switch {
 		case !ok || m.lagging:
-			return model.AppView{}, fmt.Errorf("%w: application %s", model.ErrNotFound, req.App)
+			return api.AppView{}, fmt.Errorf("%w: application %s", model.ErrNotFound, req.App)
 		case v.ChangeIndex > req.After || v.Terminal:
 			return v, nil
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return model.AppView{}, ctx.Err()
+			return api.AppView{}, ctx.Err()
 		}
 	}
 }
 
-func (m *fakeMaster) ReadLog(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error {
+func (m *fakeMaster) ReadLog(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
 	return m.readLog(ctx, req, send)
 }
 

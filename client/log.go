@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
@@ -16,7 +17,7 @@ const maxLogRefusals = 5
 // ReadLog streams an executor's output to w, in order and without gaps. If a master fails, it
 // resumes through another. It returns at the end of the log (with req.Follow, when the executor
 // terminates) or when w returns an error.
-func (c *Client) ReadLog(ctx context.Context, req model.LogRequest, w func(model.LogChunk) error) error {
+func (c *Client) ReadLog(ctx context.Context, req api.LogRequest, w func(api.LogChunk) error) error {
 	what := fmt.Sprintf("read %s of %s", req.Stream, req.Ref)
 	t := attemptHistory{what: what, readOnly: true}
 	refusals := 0
@@ -25,7 +26,7 @@ func (c *Client) ReadLog(ctx context.Context, req model.LogRequest, w func(model
 		addr := from.Next()
 		got := false
 		var werr error
-		err := c.readLogOnce(ctx, addr, req, func(chunk model.LogChunk) error {
+		err := c.readLogOnce(ctx, addr, req, func(chunk api.LogChunk) error {
 			got = true
 			req.Offset = chunk.Offset + int64(len(chunk.Data))
 			werr = w(chunk)
@@ -60,7 +61,7 @@ func (c *Client) ReadLog(ctx context.Context, req model.LogRequest, w func(model
 	}
 }
 
-func (c *Client) readLogOnce(ctx context.Context, addr string, req model.LogRequest, send func(model.LogChunk) error) error {
+func (c *Client) readLogOnce(ctx context.Context, addr string, req api.LogRequest, send func(api.LogChunk) error) error {
 	conn, err := c.conn(addr)
 	if err != nil {
 		return err

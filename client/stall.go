@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/retry"
-	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
 
@@ -161,10 +161,10 @@ func (c *Client) awaitStuck(ctx context.Context, f *LeaderFinder, addr string) s
 	return ""
 }
 
-func (c *Client) probe(ctx context.Context, addr string) (model.Staleness, error) {
+func (c *Client) probe(ctx context.Context, addr string) (api.Staleness, error) {
 	conn, err := c.conn(addr)
 	if err != nil {
-		return model.Staleness{}, err
+		return api.Staleness{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()

@@ -5,14 +5,15 @@ import (
 	"errors"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
 
 // Why explains why an application or driver is waiting. id may be a unique prefix. If a replica
 // does not have it, Why checks with the leader.
-func (c *Client) Why(ctx context.Context, id string) (model.Why, error) {
-	why := func(ctx context.Context, m rpc.MasterClient) (model.Why, error) { return m.Why(ctx, id) }
+func (c *Client) Why(ctx context.Context, id string) (api.Why, error) {
+	why := func(ctx context.Context, m rpc.MasterClient) (api.Why, error) { return m.Why(ctx, id) }
 	out, err := read(ctx, c, "explain "+id, why)
 	if errors.Is(err, model.ErrNotFound) && c.leaderKnows(ctx, id) {
 		return readLeader(ctx, c, "explain "+id, why)
@@ -21,8 +22,8 @@ func (c *Client) Why(ctx context.Context, id string) (model.Why, error) {
 }
 
 // Waiting lists the waiting applications and drivers.
-func (c *Client) Waiting(ctx context.Context) (model.WaitingView, error) {
-	return read(ctx, c, "list waiting applications and drivers", func(ctx context.Context, m rpc.MasterClient) (model.WaitingView, error) {
+func (c *Client) Waiting(ctx context.Context) (api.WaitingView, error) {
+	return read(ctx, c, "list waiting applications and drivers", func(ctx context.Context, m rpc.MasterClient) (api.WaitingView, error) {
 		return m.Waiting(ctx)
 	})
 }
@@ -31,7 +32,7 @@ const reasonTimeout = time.Second
 
 // Explainer is the subset of Client that Reason uses.
 type Explainer interface {
-	Why(ctx context.Context, id string) (model.Why, error)
+	Why(ctx context.Context, id string) (api.Why, error)
 }
 
 // Reason returns a one-line explanation of why id is waiting, for progress messages. It blocks for

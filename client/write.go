@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
@@ -47,7 +48,7 @@ func (c *Client) ensureBase(ctx context.Context, what string, renew bool) (uint6
 	if base := c.knownBase(); base > 0 && !renew {
 		return base, nil
 	}
-	st, err := read(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (model.Staleness, error) {
+	st, err := read(ctx, c, what, func(ctx context.Context, m rpc.MasterClient) (api.Staleness, error) {
 		return m.Staleness(ctx)
 	})
 	if err == nil {

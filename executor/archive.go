@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // tarOverhead exceeds the headers, padding and trailer of an archive with one file.
@@ -17,11 +18,11 @@ const tarOverhead = 16 << 10
 
 // returnFiles writes the named files to a tar archive, skipping those that it cannot return. That
 // fails a successful task. A failed task keeps its own exit status as the explanation.
-func returnFiles(archive *capture, dir string, names []string, res *model.TaskResult) {
+func returnFiles(archive *capture, dir string, names []string, res *wire.TaskResult) {
 	w := tar.NewWriter(archive)
 	var failure error
 	for _, name := range names {
-		if err := archiveFile(w, dir, name, model.MaxReturnBytes-tarOverhead-archive.total); err != nil {
+		if err := archiveFile(w, dir, name, wire.MaxReturnBytes-tarOverhead-archive.total); err != nil {
 			failure = cmp.Or(failure, fmt.Errorf("return %q: %w", name, err))
 		}
 	}
@@ -31,7 +32,7 @@ func returnFiles(archive *capture, dir string, names []string, res *model.TaskRe
 		res.ArchiveBytes = archive.total
 	}
 	if failure != nil && res.ExitCode == 0 {
-		res.Outcome, res.Error = model.TaskFailed, failure.Error()
+		res.Outcome, res.Error = wire.TaskFailed, failure.Error()
 	}
 }
 
@@ -56,7 +57,7 @@ func archiveFile(w *tar.Writer, dir, name string, room int64) error {
 		return errors.New("not a regular file; pack directories with tar")
 	case st.Size() > room:
 		return fmt.Errorf("%w: %d bytes, and a task can return %d MiB in total; write large files to shared storage",
-			model.ErrTooLarge, st.Size(), model.MaxReturnBytes>>20)
+			model.ErrTooLarge, st.Size(), wire.MaxReturnBytes>>20)
 	}
 	if err := w.WriteHeader(&tar.Header{Name: name, Mode: int64(st.Mode().Perm()), Size: st.Size()}); err != nil {
 		return err

@@ -7,9 +7,10 @@ import (
 	"os"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
-// capture stores one output stream of a task. The first model.MaxTaskOutput bytes stay in memory;
+// capture stores one output stream of a task. The first wire.MaxTaskOutput bytes stay in memory;
 // longer output is also spilled to a file in full. Writes never fail, so a full disk cannot block
 // or kill the task. One goroutine writes, and reads start after it has finished.
 type capture struct {
@@ -23,10 +24,10 @@ type capture struct {
 // Write implements io.Writer. It records errors in c.err instead of returning them.
 func (c *capture) Write(p []byte) (int, error) {
 	n := len(p)
-	if c.file == nil && c.err == nil && len(c.head)+n > model.MaxTaskOutput {
+	if c.file == nil && c.err == nil && len(c.head)+n > wire.MaxTaskOutput {
 		c.spill()
 	}
-	if room := model.MaxTaskOutput - len(c.head); room > 0 {
+	if room := wire.MaxTaskOutput - len(c.head); room > 0 {
 		c.head = append(c.head, p[:min(room, n)]...)
 	}
 	if c.file != nil && c.err == nil {

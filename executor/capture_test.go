@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestCapture_SpillsLongOutput(t *testing.T) {
 	t.Parallel()
-	for _, size := range []int{0, 1, model.MaxTaskOutput, model.MaxTaskOutput + 1, 3*model.MaxTaskOutput + 7} {
+	for _, size := range []int{0, 1, wire.MaxTaskOutput, wire.MaxTaskOutput + 1, 3*wire.MaxTaskOutput + 7} {
 		t.Run(fmt.Sprintf("%d bytes", size), func(t *testing.T) {
 			t.Parallel()
 			c := &capture{path: filepath.Join(t.TempDir(), "spill")}
@@ -25,7 +25,7 @@ func TestCapture_SpillsLongOutput(t *testing.T) {
 				rest = rest[n:]
 			}
 			_, statErr := os.Stat(c.path)
-			if spilled := statErr == nil; spilled != (size > model.MaxTaskOutput) {
+			if spilled := statErr == nil; spilled != (size > wire.MaxTaskOutput) {
 				t.Errorf("spilled: %v", spilled)
 			}
 			var got []byte
@@ -39,7 +39,7 @@ func TestCapture_SpillsLongOutput(t *testing.T) {
 				}
 				got = append(got, b...)
 			}
-			if !bytes.Equal(got, whole) || c.total != int64(size) || !bytes.Equal(c.head, whole[:min(size, model.MaxTaskOutput)]) {
+			if !bytes.Equal(got, whole) || c.total != int64(size) || !bytes.Equal(c.head, whole[:min(size, wire.MaxTaskOutput)]) {
 				t.Errorf("kept %d bytes, head %d, total %d of %d", len(got), len(c.head), c.total, size)
 			}
 			for range 2 {
@@ -55,14 +55,14 @@ func TestCapture_SpillFailure(t *testing.T) {
 	t.Parallel()
 	c := &capture{path: filepath.Join(t.TempDir(), "none", "spill")}
 	for range 3 {
-		if n, err := c.Write(make([]byte, model.MaxTaskOutput)); n != model.MaxTaskOutput || err != nil {
+		if n, err := c.Write(make([]byte, wire.MaxTaskOutput)); n != wire.MaxTaskOutput || err != nil {
 			t.Fatalf("Write = %d, %v; want a full write", n, err)
 		}
 	}
-	if c.total != 3*model.MaxTaskOutput || len(c.head) != model.MaxTaskOutput || c.err == nil {
+	if c.total != 3*wire.MaxTaskOutput || len(c.head) != wire.MaxTaskOutput || c.err == nil {
 		t.Errorf("total %d, head %d, err %v", c.total, len(c.head), c.err)
 	}
-	if _, err := c.readAt(model.MaxTaskOutput, 1); err == nil {
+	if _, err := c.readAt(wire.MaxTaskOutput, 1); err == nil {
 		t.Error("reading lost output succeeded")
 	}
 	if b, err := c.readAt(5, 10); err != nil || len(b) != 10 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Subdirectories of the work directory.
@@ -30,14 +31,14 @@ func prepareDirectories(work string) error {
 
 // taskDirectory validates and returns t.Dir if it is set. Otherwise it creates an
 // empty directory, which the caller must remove.
-func taskDirectory(work string, t *model.ExecTask) (string, error) {
+func taskDirectory(work string, t *wire.ExecTask) (string, error) {
 	if t.Dir != "" {
 		if !filepath.IsAbs(t.Dir) {
 			return "", fmt.Errorf("%w: working directory %q: must be an absolute path", model.ErrInvalid, t.Dir)
 		}
 		// Resolving "." requires a directory and the permission to enter it.
 		if _, err := os.Stat(t.Dir + "/."); err != nil {
-			return "", fmt.Errorf("%s %s: %w", model.NoDirectory, t.Dir, errors.Unwrap(err))
+			return "", fmt.Errorf("%s %s: %w", wire.NoDirectory, t.Dir, errors.Unwrap(err))
 		}
 		return t.Dir, nil
 	}
@@ -55,7 +56,7 @@ func taskDirectory(work string, t *model.ExecTask) (string, error) {
 	return dir, nil
 }
 
-func attemptName(t *model.ExecTask) string { return fmt.Sprintf("%d-%d", t.ID, t.Attempt) }
+func attemptName(t *wire.ExecTask) string { return fmt.Sprintf("%d-%d", t.ID, t.Attempt) }
 
 // removeTree removes dir even if the task made parts of it read-only.
 func removeTree(dir string) error {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestTaskDirectory_AlwaysFresh(t *testing.T) {
@@ -14,13 +15,13 @@ func TestTaskDirectory_AlwaysFresh(t *testing.T) {
 	h := newFakeDriver(t)
 	startExecutor(t, h, "")
 	s := h.session(nil)
-	id := model.TaskID(0)
+	id := wire.TaskID(0)
 	run := func(script string) string {
 		id++
 		s.shell(id, script)
 		res := s.result()
-		s.send(model.ExecutorDown{Ack: []model.TaskID{id}})
-		if res.Outcome != model.TaskDone || res.ExitCode != 0 {
+		s.send(wire.ExecutorDown{Ack: []wire.TaskID{id}})
+		if res.Outcome != wire.TaskDone || res.ExitCode != 0 {
 			t.Errorf("%s: %+v", script, res)
 		}
 		return string(res.Stdout)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // defaultPath is the PATH of tasks if the executor itself has none.
@@ -54,7 +55,7 @@ func isSecret(name string) bool {
 
 // taskEnv builds a task's environment, keeping the last value of each name. The markers come last,
 // so that a task cannot override them.
-func taskEnv(base []string, t *model.ExecTask, dir string, marks []string) []string {
+func taskEnv(base []string, t *wire.ExecTask, dir string, marks []string) []string {
 	all := make([]string, 0, len(base)+len(t.Env)+1+len(marks))
 	all = append(all, base...)
 	all = append(all, "PWD="+dir)
@@ -74,7 +75,7 @@ func taskEnv(base []string, t *model.ExecTask, dir string, marks []string) []str
 }
 
 // taskMarks returns the marker variables that attribute a process to its task.
-func (c *Config) taskMarks(t *model.ExecTask) []string {
+func (c *Config) taskMarks(t *wire.ExecTask) []string {
 	return []string{
 		"HEARTH_APP_ID=" + string(c.App),
 		"HEARTH_EXECUTOR_ID=" + strconv.Itoa(int(c.Executor)),

@@ -19,6 +19,7 @@ import (
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 const testTimeout = 30 * time.Second
@@ -29,7 +30,7 @@ type fakeDriver struct {
 	addr     string
 	accepted chan *driverSession
 	// reject, if set, can reject a Hello.
-	reject func(model.ExecutorHello) error
+	reject func(wire.ExecutorHello) error
 	// dropHeartbeats disables heartbeat acks.
 	dropHeartbeats bool
 	stop           func()
@@ -37,10 +38,10 @@ type fakeDriver struct {
 
 type driverSession struct {
 	t          *testing.T
-	hello      model.ExecutorHello
+	hello      wire.ExecutorHello
 	stream     rpc.ExecutorSessionStream
 	sendMu     sync.Mutex
-	up         chan model.ExecutorUp // all messages except heartbeats
+	up         chan wire.ExecutorUp // all messages except heartbeats
 	heartbeats chan uint64
 	ended      chan struct{} // closed when the executor disconnects
 	finish     chan error    // ends the stream with the error sent
@@ -88,7 +89,7 @@ func (h *fakeDriver) ExecutorSession(ctx context.Context, stream rpc.ExecutorSes
 		}
 	}
 	s := &driverSession{
-		t: h.t, hello: *first.Hello, stream: stream, up: make(chan model.ExecutorUp, 4096),
+		t: h.t, hello: *first.Hello, stream: stream, up: make(chan wire.ExecutorUp, 4096),
 		heartbeats: make(chan uint64, 4096), ended: make(chan struct{}), finish: make(chan error, 1),
 	}
 	go func() {
@@ -104,7 +105,7 @@ func (h *fakeDriver) ExecutorSession(ctx context.Context, stream rpc.ExecutorSes
 			}
 			s.heartbeats <- m.Heartbeat.Number
 			if !h.dropHeartbeats {
-				s.send(model.ExecutorDown{HeartbeatAck: m.Heartbeat})
+				s.send(wire.ExecutorDown{HeartbeatAck: m.Heartbeat})
 			}
 		}
 	}()
@@ -118,14 +119,14 @@ func (h *fakeDriver) ExecutorSession(ctx context.Context, stream rpc.ExecutorSes
 }
 
 // session accepts the executor's next session. A nil adopted adopts all of its tasks.
-func (h *fakeDriver) session(adopted []model.TaskID) *driverSession {
+func (h *fakeDriver) session(adopted []wire.TaskID) *driverSession {
 	h.t.Helper()
 	select {
 	case s := <-h.accepted:
 		if adopted == nil {
 			adopted = s.hello.Running
 		}
-		s.send(model.ExecutorDown{Welcome: &model.ExecutorWelcome{HeartbeatMs: 100, Adopted: adopted}})
+		s.send(wire.ExecutorDown{Welcome: &wire.ExecutorWelcome{HeartbeatMs: 100, Adopted: adopted}})
 		return s
 	case <-time.After(testTimeout):
 		h.t.Fatal("timed out waiting for a session")
@@ -133,32 +134,32 @@ func (h *fakeDriver) session(adopted []model.TaskID) *driverSession {
 	}
 }
 
-func (s *driverSession) send(m model.ExecutorDown) {
+func (s *driverSession) send(m wire.ExecutorDown) {
 	s.sendMu.Lock()
 	defer s.sendMu.Unlock()
 	_ = s.stream.Send(m) // a failed send surfaces as a timeout
 }
 
-func (s *driverSession) tasks(tasks ...model.ExecTask) { s.send(model.ExecutorDown{Tasks: tasks}) }
+func (s *driverSession) tasks(tasks ...wire.ExecTask) { s.send(wire.ExecutorDown{Tasks: tasks}) }
 
 // shell sends one task that runs a script.
-func (s *driverSession) shell(id model.TaskID, script string) { s.tasks(shellTask(id, script)) }
+func (s *driverSession) shell(id wire.TaskID, script string) { s.tasks(shellTask(id, script)) }
 
-func shellTask(id model.TaskID, script string) model.ExecTask {
-	return model.ExecTask{ID: id, Attempt: 1, Argv: []string{"sh", "-c", script}}
+func shellTask(id wire.TaskID, script string) wire.ExecTask {
+	return wire.ExecTask{ID: id, Attempt: 1, Argv: []string{"sh", "-c", script}}
 }
 
 // result waits for one result.
-func (s *driverSession) result() model.TaskResult {
+func (s *driverSession) result() wire.TaskResult {
 	s.t.Helper()
 	r := s.results(1)
 	return r[0]
 }
 
 // results waits for n results and sorts them by ID.
-func (s *driverSession) results(n int) []model.TaskResult {
+func (s *driverSession) results(n int) []wire.TaskResult {
 	s.t.Helper()
-	var out []model.TaskResult
+	var out []wire.TaskResult
 	deadline := time.After(testTimeout)
 	for len(out) < n {
 		select {
@@ -170,13 +171,13 @@ func (s *driverSession) results(n int) []model.TaskResult {
 			s.t.Fatalf("timed out after %d of %d results", len(out), n)
 		}
 	}
-	slices.SortFunc(out, func(a, b model.TaskResult) int { return int(a.ID) - int(b.ID) })
+	slices.SortFunc(out, func(a, b wire.TaskResult) int { return int(a.ID) - int(b.ID) })
 	return out
 }
 
-func (s *driverSession) fetch(f model.OutputFetch) model.OutputChunk {
+func (s *driverSession) fetch(f wire.OutputFetch) wire.OutputChunk {
 	s.t.Helper()
-	s.send(model.ExecutorDown{Fetch: &f})
+	s.send(wire.ExecutorDown{Fetch: &f})
 	deadline := time.After(testTimeout)
 	for {
 		select {

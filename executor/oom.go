@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"github.com/hearthd/hearth/internal/cgroup"
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // killedInShell is the exit code of a shell whose command died from SIGKILL.
@@ -24,8 +24,8 @@ type oomTracker struct {
 }
 
 // explain sets res.Error if the task appears to have been OOM-killed.
-func (m *oomTracker) explain(res *model.TaskResult) {
-	if res.Outcome != model.TaskDone || res.Error != "" || res.Signal != int(syscall.SIGKILL) && res.ExitCode != killedInShell {
+func (m *oomTracker) explain(res *wire.TaskResult) {
+	if res.Outcome != wire.TaskDone || res.Error != "" || res.Signal != int(syscall.SIGKILL) && res.ExitCode != killedInShell {
 		return
 	}
 	dir, err := cgroup.Self(cmp.Or(m.root, "/"))

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestOOMTracker_AttributesEachKillOnce(t *testing.T) {
@@ -19,14 +19,14 @@ func TestOOMTracker_AttributesEachKillOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, tc := range []struct {
-		res  model.TaskResult
+		res  wire.TaskResult
 		want bool
 	}{
-		{model.TaskResult{Outcome: model.TaskDone, ExitCode: 1}, false},
-		{model.TaskResult{Outcome: model.TaskTimedOut, Signal: 9}, false},
-		{model.TaskResult{Outcome: model.TaskDone, Signal: 9}, true},
-		{model.TaskResult{Outcome: model.TaskDone, ExitCode: 137}, true},
-		{model.TaskResult{Outcome: model.TaskDone, Signal: 9}, false},
+		{wire.TaskResult{Outcome: wire.TaskDone, ExitCode: 1}, false},
+		{wire.TaskResult{Outcome: wire.TaskTimedOut, Signal: 9}, false},
+		{wire.TaskResult{Outcome: wire.TaskDone, Signal: 9}, true},
+		{wire.TaskResult{Outcome: wire.TaskDone, ExitCode: 137}, true},
+		{wire.TaskResult{Outcome: wire.TaskDone, Signal: 9}, false},
 	} {
 		m.explain(&tc.res)
 		if got := strings.Contains(tc.res.Error, "memory limit of 64 MiB"); got != tc.want {

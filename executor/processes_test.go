@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/internal/proc"
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Pdeathsig and noOrphans depend on this.
@@ -86,24 +86,24 @@ func BenchmarkShellTasks(b *testing.B) {
 		}
 		defer x.startSweeper()()
 		done := make(chan struct{}, 4)
-		x.tasks = newRegistry(func(t *heldTask) (model.TaskResult, [2]*capture) {
+		x.tasks = newRegistry(func(t *heldTask) (wire.TaskResult, [2]*capture) {
 			defer func() { done <- struct{}{} }()
 			return x.runTask(t)
 		}, func(*capture) {})
 		x.tasks.slots = x.cfg.Cores
-		id := model.TaskID(0)
+		id := wire.TaskID(0)
 		next := func() {
 			id++
-			if err := x.tasks.add([]model.ExecTask{{ID: id, Attempt: 1, Argv: []string{"/bin/sh", "-c", "true"}}}); err != nil {
+			if err := x.tasks.add([]wire.ExecTask{{ID: id, Attempt: 1, Argv: []string{"/bin/sh", "-c", "true"}}}); err != nil {
 				b.Fatal(err)
 			}
 		}
 		for range cap(done) {
 			next()
 		}
-		for acked := model.TaskID(1); b.Loop(); acked++ {
+		for acked := wire.TaskID(1); b.Loop(); acked++ {
 			<-done
-			x.tasks.ack([]model.TaskID{acked})
+			x.tasks.ack([]wire.TaskID{acked})
 			next()
 		}
 		x.tasks.running.Wait()

@@ -9,14 +9,15 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // heldTask tracks a task from its arrival until the driver acknowledges its result. Mutable fields
 // are guarded by registry.mu.
 type heldTask struct {
-	spec model.ExecTask
+	spec wire.ExecTask
 	// outcome is set by the first kill.
-	outcome model.TaskOutcome
+	outcome wire.TaskOutcome
 	// abandoned means that the driver no longer wants the result.
 	abandoned bool
 
@@ -27,7 +28,7 @@ type heldTask struct {
 
 	finished bool // has a result
 	sent     bool // sent on the current session
-	result   model.TaskResult
+	result   wire.TaskResult
 	output   [2]*capture // stdout, stderr; set with the result
 	archive  *capture    // returned files; set before the result
 
@@ -38,11 +39,11 @@ type heldTask struct {
 // use.
 type registry struct {
 	mu      sync.Mutex
-	held    map[model.TaskID]*heldTask
+	held    map[wire.TaskID]*heldTask
 	results resultList // unacknowledged
 	closed  bool
 	running sync.WaitGroup
-	run     func(*heldTask) (model.TaskResult, [2]*capture) // runs a process
+	run     func(*heldTask) (wire.TaskResult, [2]*capture) // runs a process
 	// waiting queues tasks, and busy counts the running ones.
 	waiting []*heldTask
 	busy    int
@@ -55,9 +56,9 @@ type registry struct {
 	flush *time.Timer
 }
 
-func newRegistry(run func(*heldTask) (model.TaskResult, [2]*capture), discard func(*capture)) *registry {
+func newRegistry(run func(*heldTask) (wire.TaskResult, [2]*capture), discard func(*capture)) *registry {
 	r := &registry{
-		held: make(map[model.TaskID]*heldTask),
+		held: make(map[wire.TaskID]*heldTask),
 		run:  run, discard: discard, ready: make(chan struct{}, 1),
 	}
 	r.flush = time.AfterFunc(time.Hour, r.wake)
@@ -70,7 +71,7 @@ var errTooMany = fmt.Errorf("%w: driver sent more than %d tasks without acknowle
 
 // add queues tasks and takes ownership of them. A duplicate attempt is not run again. A later
 // attempt replaces an earlier one, whose result is discarded.
-func (r *registry) add(tasks []model.ExecTask) error {
+func (r *registry) add(tasks []wire.ExecTask) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := range tasks {
@@ -95,8 +96,8 @@ func (r *registry) add(tasks []model.ExecTask) error {
 		full := len(r.held) >= MaxHeldTasks
 		r.held[spec.ID] = t
 		if full {
-			r.finishLocked(t, &model.TaskResult{
-				Outcome: model.TaskNotRun, ExitCode: -1,
+			r.finishLocked(t, &wire.TaskResult{
+				Outcome: wire.TaskNotRun, ExitCode: -1,
 				Error: fmt.Sprintf("executor is at its limit of %d tasks", MaxHeldTasks),
 			}, [2]*capture{})
 			r.wake()
@@ -109,18 +110,18 @@ func (r *registry) add(tasks []model.ExecTask) error {
 }
 
 // recall returns tasks that have not started to the driver.
-func (r *registry) recall(ids []model.TaskID) {
+func (r *registry) recall(ids []wire.TaskID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, id := range ids {
 		if t := r.held[id]; t != nil && !t.finished && !t.started {
-			r.finishLocked(t, &model.TaskResult{Outcome: model.TaskReturned, ExitCode: -1}, [2]*capture{})
+			r.finishLocked(t, &wire.TaskResult{Outcome: wire.TaskReturned, ExitCode: -1}, [2]*capture{})
 			r.wake()
 		}
 	}
 }
 
-func (r *registry) finishLocked(t *heldTask, res *model.TaskResult, output [2]*capture) {
+func (r *registry) finishLocked(t *heldTask, res *wire.TaskResult, output [2]*capture) {
 	t.finished, t.output = true, output
 	t.spec.Files, t.spec.Env = nil, nil // no longer needed; may be large
 	if t.abandoned {
@@ -142,7 +143,7 @@ func (r *registry) wake() {
 }
 
 // ids lists all held tasks, for Hello.
-func (r *registry) ids() []model.TaskID {
+func (r *registry) ids() []wire.TaskID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Sorted(maps.Keys(r.held))
@@ -151,10 +152,10 @@ func (r *registry) ids() []model.TaskID {
 // adopt starts a new session. It drops the tasks that the driver did not adopt and queues all
 // remaining results for resending. Hello listed every task, since tasks arrive only during a
 // session.
-func (r *registry) adopt(w *model.ExecutorWelcome, cores int) {
+func (r *registry) adopt(w *wire.ExecutorWelcome, cores int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	keep := make(map[model.TaskID]bool, len(w.Adopted))
+	keep := make(map[wire.TaskID]bool, len(w.Adopted))
 	for _, id := range w.Adopted {
 		keep[id] = true
 	}
@@ -173,7 +174,7 @@ func (r *registry) adopt(w *model.ExecutorWelcome, cores int) {
 }
 
 // ack drops acknowledged results.
-func (r *registry) ack(ids []model.TaskID) {
+func (r *registry) ack(ids []wire.TaskID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, id := range ids {
@@ -188,7 +189,7 @@ func (r *registry) dropLocked(t *heldTask) {
 	delete(r.held, t.spec.ID)
 	if !t.finished {
 		t.abandoned = true
-		r.killLocked(t, model.TaskKilled)
+		r.killLocked(t, wire.TaskKilled)
 		return
 	}
 	r.results.remove(t)
@@ -204,17 +205,17 @@ func (r *registry) discardOutput(t *heldTask) {
 }
 
 // cancel kills unfinished tasks with the outcome KILLED.
-func (r *registry) cancel(ids []model.TaskID) {
+func (r *registry) cancel(ids []wire.TaskID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, id := range ids {
 		if t := r.held[id]; t != nil && !t.finished {
-			r.killLocked(t, model.TaskKilled)
+			r.killLocked(t, wire.TaskKilled)
 		}
 	}
 }
 
-func (r *registry) killLocked(t *heldTask, outcome model.TaskOutcome) {
+func (r *registry) killLocked(t *heldTask, outcome wire.TaskOutcome) {
 	if t.outcome != "" {
 		return
 	}
@@ -223,15 +224,15 @@ func (r *registry) killLocked(t *heldTask, outcome model.TaskOutcome) {
 		r.killProcessLocked(t)
 		return
 	}
-	r.finishLocked(t, &model.TaskResult{Outcome: outcome, ExitCode: -1, Error: "cancelled before it ran"}, [2]*capture{})
+	r.finishLocked(t, &wire.TaskResult{Outcome: outcome, ExitCode: -1, Error: "cancelled before it ran"}, [2]*capture{})
 	r.wake()
 }
 
 // unsent returns the next batch of results for this session and marks them as sent.
-func (r *registry) unsent() []model.TaskResult {
+func (r *registry) unsent() []wire.TaskResult {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	results := make([]model.TaskResult, 0, r.results.waiting)
+	results := make([]wire.TaskResult, 0, r.results.waiting)
 	for size := 0; r.results.unsent != nil; r.results.markSent() {
 		if size >= maxBatchBytes {
 			r.wake() // for the next batch
@@ -245,10 +246,10 @@ func (r *registry) unsent() []model.TaskResult {
 }
 
 // fetch reads a chunk of a finished task's output.
-func (r *registry) fetch(f model.OutputFetch) model.OutputChunk {
+func (r *registry) fetch(f wire.OutputFetch) wire.OutputChunk {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out := model.OutputChunk{ID: f.ID, Stderr: f.Stderr, Offset: f.Offset}
+	out := wire.OutputChunk{ID: f.ID, Stderr: f.Stderr, Offset: f.Offset}
 	t := r.held[f.ID]
 	switch {
 	case t == nil:

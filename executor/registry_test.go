@@ -10,21 +10,21 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestRegistry_LimitsHeldTasks(t *testing.T) {
 	t.Parallel()
 	release := make(chan struct{})
-	r := newRegistry(func(*heldTask) (model.TaskResult, [2]*capture) {
+	r := newRegistry(func(*heldTask) (wire.TaskResult, [2]*capture) {
 		<-release
-		return model.TaskResult{Outcome: model.TaskDone}, [2]*capture{}
+		return wire.TaskResult{Outcome: wire.TaskDone}, [2]*capture{}
 	}, func(*capture) {})
 	r.slots = MaxHeldTasks
-	tasks := func(from, n int) []model.ExecTask {
-		var out []model.ExecTask
+	tasks := func(from, n int) []wire.ExecTask {
+		var out []wire.ExecTask
 		for i := range n {
-			out = append(out, model.ExecTask{ID: model.TaskID(from + i), Attempt: 1})
+			out = append(out, wire.ExecTask{ID: wire.TaskID(from + i), Attempt: 1})
 		}
 		return out
 	}
@@ -32,7 +32,7 @@ func TestRegistry_LimitsHeldTasks(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := r.unsent()
-	if len(got) != 1 || got[0].ID != MaxHeldTasks+1 || got[0].Outcome != model.TaskNotRun || got[0].Error == "" {
+	if len(got) != 1 || got[0].ID != MaxHeldTasks+1 || got[0].Outcome != wire.TaskNotRun || got[0].Error == "" {
 		t.Errorf("one task above the limit gives %+v, want one NOT_RUN with a reason", got)
 	}
 	if err := r.add(tasks(MaxHeldTasks+2, MaxHeldTasks)); !errors.Is(err, errTooMany) {
@@ -44,12 +44,12 @@ func TestRegistry_LimitsHeldTasks(t *testing.T) {
 
 func TestRegistry_LimitsBatchSize(t *testing.T) {
 	t.Parallel()
-	r := newRegistry(func(*heldTask) (model.TaskResult, [2]*capture) {
-		return model.TaskResult{Stdout: make([]byte, 2*maxBatchBytes/3)}, [2]*capture{}
+	r := newRegistry(func(*heldTask) (wire.TaskResult, [2]*capture) {
+		return wire.TaskResult{Stdout: make([]byte, 2*maxBatchBytes/3)}, [2]*capture{}
 	}, func(*capture) {})
 	r.slots = 1
 	for i := range 5 {
-		if err := r.add([]model.ExecTask{{ID: model.TaskID(i + 1), Attempt: 1}}); err != nil {
+		if err := r.add([]wire.ExecTask{{ID: wire.TaskID(i + 1), Attempt: 1}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -70,16 +70,16 @@ func TestRegistry_LimitsConcurrencyToSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var running atomic.Int64
 		step := make(chan struct{})
-		r := newRegistry(func(*heldTask) (model.TaskResult, [2]*capture) {
+		r := newRegistry(func(*heldTask) (wire.TaskResult, [2]*capture) {
 			running.Add(1)
 			defer running.Add(-1)
 			<-step
-			return model.TaskResult{Outcome: model.TaskDone}, [2]*capture{}
+			return wire.TaskResult{Outcome: wire.TaskDone}, [2]*capture{}
 		}, func(*capture) {})
-		r.adopt(&model.ExecutorWelcome{}, 3)
+		r.adopt(&wire.ExecutorWelcome{}, 3)
 		const tasks = 100
-		for id := range model.TaskID(tasks) {
-			if err := r.add([]model.ExecTask{{ID: id + 1, Attempt: 1}}); err != nil {
+		for id := range wire.TaskID(tasks) {
+			if err := r.add([]wire.ExecTask{{ID: id + 1, Attempt: 1}}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -115,29 +115,29 @@ func FuzzDriverMessages(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		b = b[:min(len(b), 200)]
 		var r *registry
-		r = newRegistry(func(h *heldTask) (model.TaskResult, [2]*capture) {
+		r = newRegistry(func(h *heldTask) (wire.TaskResult, [2]*capture) {
 			for h.spec.ID%2 == 0 && r.killed(h) == "" {
 				runtime.Gosched() // there is no real process to wait for
 			}
-			return model.TaskResult{Outcome: model.TaskDone}, [2]*capture{}
+			return wire.TaskResult{Outcome: wire.TaskDone}, [2]*capture{}
 		}, func(*capture) {})
 		r.slots, r.grace = 2, time.Hour
 		for i := 0; i+1 < len(b); i += 2 {
-			id := model.TaskID(b[i+1] % 8)
+			id := wire.TaskID(b[i+1] % 8)
 			switch b[i] % 5 {
 			case 0:
-				spec := model.ExecTask{ID: id, Attempt: int(b[i] / 5)}
-				if err := r.add([]model.ExecTask{spec}); err != nil {
+				spec := wire.ExecTask{ID: id, Attempt: int(b[i] / 5)}
+				if err := r.add([]wire.ExecTask{spec}); err != nil {
 					t.Fatal(err)
 				}
 			case 1:
-				r.cancel([]model.TaskID{id})
+				r.cancel([]wire.TaskID{id})
 			case 2:
-				r.ack([]model.TaskID{id})
+				r.ack([]wire.TaskID{id})
 			case 3:
-				r.fetch(model.OutputFetch{ID: id, Offset: int64(b[i]) - 100, Limit: int(b[i])})
+				r.fetch(wire.OutputFetch{ID: id, Offset: int64(b[i]) - 100, Limit: int(b[i])})
 			case 4:
-				r.adopt(&model.ExecutorWelcome{Adopted: []model.TaskID{id}}, 2)
+				r.adopt(&wire.ExecutorWelcome{Adopted: []wire.TaskID{id}}, 2)
 			}
 			r.unsent()
 			if !everyResultIsHeld(r) {

@@ -10,6 +10,7 @@ import (
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Reasons for ending a session or the executor.
@@ -73,7 +74,7 @@ func (x *executor) session(parent context.Context, conn *rpc.Conn) (welcomed boo
 		return false, fmt.Errorf("open stream: %w", err)
 	}
 	defer s.Close() //nolint:errcheck // the session error takes precedence
-	err = s.Send(model.ExecutorUp{Hello: &model.ExecutorHello{
+	err = s.Send(wire.ExecutorUp{Hello: &wire.ExecutorHello{
 		App: x.cfg.App, Executor: x.cfg.Executor, Secret: x.cfg.Secret,
 		Cores: x.cfg.Cores, Host: x.cfg.Host, PID: os.Getpid(), Running: x.tasks.ids(), MaxTasks: MaxHeldTasks,
 	}})
@@ -96,7 +97,7 @@ func (x *executor) session(parent context.Context, conn *rpc.Conn) (welcomed boo
 	// The last line of stderr is quoted if the executor crashes, so this must not be it.
 	x.logger.Debug("registered with the driver", "driver", x.cfg.DriverAddr, "adopted", len(welcome.Adopted))
 
-	fetches := make(chan model.OutputFetch, maxPendingFetches)
+	fetches := make(chan wire.OutputFetch, maxPendingFetches)
 	read := make(chan error, 1)
 	go func() { read <- x.readLoop(ctx, s, onContact, fetches) }()
 	err = x.writeLoop(ctx, s, heartbeatInterval(welcome), fetches, read)
@@ -110,7 +111,7 @@ func (x *executor) session(parent context.Context, conn *rpc.Conn) (welcomed boo
 
 // awaitWelcome waits for the driver to accept the executor. The driver sends heartbeats while it
 // waits for the leader to confirm the executor.
-func awaitWelcome(s rpc.ExecutorSessionClient, onContact func()) (*model.ExecutorWelcome, error) {
+func awaitWelcome(s rpc.ExecutorSessionClient, onContact func()) (*wire.ExecutorWelcome, error) {
 	for {
 		m, err := s.Recv()
 		switch {
@@ -134,7 +135,7 @@ func causeOf(ctx context.Context, err error) error {
 	return err
 }
 
-func heartbeatInterval(w *model.ExecutorWelcome) time.Duration {
+func heartbeatInterval(w *wire.ExecutorWelcome) time.Duration {
 	if w.HeartbeatMs <= 0 {
 		return DefaultHeartbeat
 	}
@@ -148,7 +149,7 @@ func heartbeatInterval(w *model.ExecutorWelcome) time.Duration {
 var errReaderEnded = errors.New("read loop exited")
 
 // readLoop handles messages from the driver until the stream ends.
-func (x *executor) readLoop(ctx context.Context, s rpc.ExecutorSessionClient, onContact func(), fetches chan<- model.OutputFetch) error {
+func (x *executor) readLoop(ctx context.Context, s rpc.ExecutorSessionClient, onContact func(), fetches chan<- wire.OutputFetch) error {
 	for {
 		m, err := s.Recv()
 		if err != nil {
@@ -187,13 +188,13 @@ func (x *executor) readLoop(ctx context.Context, s rpc.ExecutorSessionClient, on
 // writeLoop is the only sender of a session after Hello.
 func (x *executor) writeLoop(
 	ctx context.Context, s rpc.ExecutorSessionClient, heartbeat time.Duration,
-	fetches <-chan model.OutputFetch, read chan error,
+	fetches <-chan wire.OutputFetch, read chan error,
 ) error {
 	ticker := time.NewTicker(heartbeat)
 	defer ticker.Stop()
 	number := uint64(0)
 	for {
-		var up model.ExecutorUp
+		var up wire.ExecutorUp
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx) //nolint:wrapcheck // our own, or the caller's
@@ -202,7 +203,7 @@ func (x *executor) writeLoop(
 			return errReaderEnded
 		case <-ticker.C:
 			number++
-			up.Heartbeat = &model.Heartbeat{Number: number}
+			up.Heartbeat = &wire.Heartbeat{Number: number}
 		case f := <-fetches:
 			chunk := x.tasks.fetch(f)
 			up.Chunk = &chunk

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestSession_HelloAndHeartbeats(t *testing.T) {
@@ -22,7 +23,7 @@ func TestSession_HelloAndHeartbeats(t *testing.T) {
 	p := startExecutor(t, h, "")
 	s := h.session(nil)
 	host, _ := os.Hostname()
-	want := model.ExecutorHello{App: p.app, Executor: 3, Secret: "sesame", Cores: 2, Host: host, PID: p.cmd.Process.Pid, MaxTasks: MaxHeldTasks}
+	want := wire.ExecutorHello{App: p.app, Executor: 3, Secret: "sesame", Cores: 2, Host: host, PID: p.cmd.Process.Pid, MaxTasks: MaxHeldTasks}
 	if diff := cmp.Diff(want, s.hello); diff != "" {
 		t.Errorf("hello (-want +got):\n%s", diff)
 	}
@@ -44,7 +45,7 @@ func TestSession_RejectionIsFatal(t *testing.T) {
 		t.Run(refusal.Error(), func(t *testing.T) {
 			t.Parallel()
 			h := newFakeDriver(t)
-			h.reject = func(model.ExecutorHello) error { return fmt.Errorf("executor 3: %w", refusal) }
+			h.reject = func(wire.ExecutorHello) error { return fmt.Errorf("executor 3: %w", refusal) }
 			p := startExecutor(t, h, "driver=1h")
 			if code := p.exit(); code != 1 {
 				t.Errorf("exit code %d, want 1", code)
@@ -70,7 +71,7 @@ func TestSession_HeartbeatsExtendWelcomeWait(t *testing.T) {
 	for enough := time.After(3 * driverTimeout); enough != nil; {
 		select {
 		case <-tick.C:
-			s.send(model.ExecutorDown{HeartbeatAck: &model.Heartbeat{}})
+			s.send(wire.ExecutorDown{HeartbeatAck: &wire.Heartbeat{}})
 		case <-s.ended:
 			t.Fatal("executor closed the stream")
 		case <-p.exited:
@@ -79,7 +80,7 @@ func TestSession_HeartbeatsExtendWelcomeWait(t *testing.T) {
 			enough = nil
 		}
 	}
-	s.send(model.ExecutorDown{Welcome: &model.ExecutorWelcome{HeartbeatMs: 100}})
+	s.send(wire.ExecutorDown{Welcome: &wire.ExecutorWelcome{HeartbeatMs: 100}})
 	s.shell(1, "echo done")
 	if r := s.result(); string(r.Stdout) != "done\n" {
 		t.Errorf("result %+v", r)
@@ -98,12 +99,12 @@ func TestSession_ResendsUnackedResults(t *testing.T) {
 	s.shell(1, "echo one")
 	s.shell(2, "echo two")
 	first := s.results(2)
-	s.send(model.ExecutorDown{Ack: []model.TaskID{1}})
-	s.fetch(model.OutputFetch{ID: 1}) // round trip: the ack has been processed
+	s.send(wire.ExecutorDown{Ack: []wire.TaskID{1}})
+	s.fetch(wire.OutputFetch{ID: 1}) // round trip: the ack has been processed
 	s.finish <- errors.New("the stream breaks")
 
 	s = h.session(nil)
-	if diff := cmp.Diff([]model.TaskID{2}, s.hello.Running); diff != "" {
+	if diff := cmp.Diff([]wire.TaskID{2}, s.hello.Running); diff != "" {
 		t.Errorf("the executor holds (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff(first[1], s.result()); diff != "" {
@@ -111,7 +112,7 @@ func TestSession_ResendsUnackedResults(t *testing.T) {
 	}
 	s.finish <- nil
 
-	s = h.session([]model.TaskID{})
+	s = h.session([]wire.TaskID{})
 	s.shell(3, "echo three")
 	if got := s.result(); got.ID != 3 {
 		t.Errorf("unadopted result was resent: %+v", got)
@@ -132,8 +133,8 @@ func TestSession_TasksSurviveReconnect(t *testing.T) {
 	<-s.ended
 	h.serve(addr)
 
-	s = h.session([]model.TaskID{1})
-	if diff := cmp.Diff([]model.TaskID{1, 2}, s.hello.Running); diff != "" {
+	s = h.session([]wire.TaskID{1})
+	if diff := cmp.Diff([]wire.TaskID{1, 2}, s.hello.Running); diff != "" {
 		t.Errorf("the executor holds (-want +got):\n%s", diff)
 	}
 	eventually(t, "the unadopted task to exit", func() error {
@@ -168,7 +169,7 @@ func TestSession_DuplicateAndNewerAttempts(t *testing.T) {
 	again := shellTask(1, "echo second >> "+log)
 	again.Attempt = 2
 	s.tasks(again)
-	if got := s.result(); got.Attempt != 2 || got.Outcome != model.TaskDone {
+	if got := s.result(); got.Attempt != 2 || got.Outcome != wire.TaskDone {
 		t.Errorf("result %+v, want attempt 2 DONE", got)
 	}
 	s.tasks(again) // resends the result
@@ -189,10 +190,10 @@ func TestSession_ReconnectsWhenIdle(t *testing.T) {
 	first := h.session(nil)
 	first.shell(1, "sleep 1000")
 	second := h.session(nil)
-	if diff := cmp.Diff([]model.TaskID{1}, second.hello.Running); diff != "" {
+	if diff := cmp.Diff([]wire.TaskID{1}, second.hello.Running); diff != "" {
 		t.Errorf("the executor holds (-want +got):\n%s", diff)
 	}
-	second.send(model.ExecutorDown{Stop: true})
+	second.send(wire.ExecutorDown{Stop: true})
 	if code := p.exit(); code != 0 {
 		t.Errorf("exit code %d, want 0", code)
 	}
@@ -209,7 +210,7 @@ func TestRun_ExitKillsTasks(t *testing.T) {
 		stderr   string
 		graceful bool
 	}{
-		{"stop request", "", func(_ *fakeDriver, s *driverSession, _ *execProcess) { s.send(model.ExecutorDown{Stop: true}) }, 0, "", true},
+		{"stop request", "", func(_ *fakeDriver, s *driverSession, _ *execProcess) { s.send(wire.ExecutorDown{Stop: true}) }, 0, "", true},
 		{"SIGTERM", "", func(_ *fakeDriver, _ *driverSession, p *execProcess) { _ = p.cmd.Process.Signal(syscall.SIGTERM) }, 0, "", true},
 		{"driver timeout", "driver=500ms", func(h *fakeDriver, _ *driverSession, _ *execProcess) { h.stop() }, 1, "no response for 500ms", true},
 		{"SIGKILL", "", func(_ *fakeDriver, _ *driverSession, p *execProcess) { _ = p.cmd.Process.Kill() }, -1, "", false},
@@ -260,13 +261,13 @@ func TestRun_ManySmallTasks(t *testing.T) {
 	startExecutor(t, h, "")
 	s := h.session(nil)
 	const n = 300
-	var tasks []model.ExecTask
+	var tasks []wire.ExecTask
 	for i := range n {
-		tasks = append(tasks, model.ExecTask{ID: model.TaskID(i + 1), Attempt: 1, Argv: []string{"echo", strconv.Itoa(i)}})
+		tasks = append(tasks, wire.ExecTask{ID: wire.TaskID(i + 1), Attempt: 1, Argv: []string{"echo", strconv.Itoa(i)}})
 	}
 	s.tasks(tasks...)
 	for i, r := range s.results(n) {
-		if r.ID != model.TaskID(i+1) || r.Outcome != model.TaskDone || string(r.Stdout) != strconv.Itoa(i)+"\n" {
+		if r.ID != wire.TaskID(i+1) || r.Outcome != wire.TaskDone || string(r.Stdout) != strconv.Itoa(i)+"\n" {
 			t.Fatalf("result %+v, want %d DONE with its number", r, i+1)
 		}
 	}

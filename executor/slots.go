@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // startLocked starts queued tasks while slots are free.
@@ -81,7 +81,7 @@ func (r *registry) timeOut(t *heldTask) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !t.finished {
-		r.killLocked(t, model.TaskTimedOut)
+		r.killLocked(t, wire.TaskTimedOut)
 	}
 }
 
@@ -99,7 +99,7 @@ func (r *registry) killProcessLocked(t *heldTask) {
 }
 
 // killed returns the outcome set by a kill, or "" if the task was not killed.
-func (r *registry) killed(t *heldTask) model.TaskOutcome {
+func (r *registry) killed(t *heldTask) wire.TaskOutcome {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return t.outcome

@@ -7,18 +7,19 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // runTask runs a task to completion.
-func (x *executor) runTask(t *heldTask) (res model.TaskResult, output [2]*capture) {
-	res = model.TaskResult{Executor: x.cfg.Executor, ExitCode: -1}
+func (x *executor) runTask(t *heldTask) (res wire.TaskResult, output [2]*capture) {
+	res = wire.TaskResult{Executor: x.cfg.Executor, ExitCode: -1}
 	dir, err := taskDirectory(x.cfg.WorkDir, &t.spec)
 	if err != nil {
-		res.Outcome, res.Error = model.TaskNotRun, err.Error()
+		res.Outcome, res.Error = wire.TaskNotRun, err.Error()
 		return res, output
 	}
 	onThread(func() { output = x.execute(t, dir, &res) })
-	if len(t.spec.Return) > 0 && res.Outcome == model.TaskDone {
+	if len(t.spec.Return) > 0 && res.Outcome == wire.TaskDone {
 		t.archive = &capture{path: filepath.Join(x.cfg.WorkDir, outputDir, attemptName(&t.spec)+".tar")}
 		returnFiles(t.archive, dir, t.spec.Return, &res)
 	}
@@ -31,9 +32,9 @@ func (x *executor) runTask(t *heldTask) (res model.TaskResult, output [2]*captur
 }
 
 // execute runs the task in dir and fills in res.
-func (x *executor) execute(t *heldTask, dir string, res *model.TaskResult) (output [2]*capture) {
+func (x *executor) execute(t *heldTask, dir string, res *wire.TaskResult) (output [2]*capture) {
 	fail := func(err error) [2]*capture {
-		res.Outcome, res.Error = model.TaskNotRun, err.Error()
+		res.Outcome, res.Error = wire.TaskNotRun, err.Error()
 		return [2]*capture{}
 	}
 	if len(t.spec.Argv) == 0 {
@@ -70,7 +71,7 @@ func (x *executor) execute(t *heldTask, dir string, res *model.TaskResult) (outp
 	res.RuntimeMicro = time.Since(began).Microseconds()
 	end := x.procs.cleanUp(p)
 	output = out.finish()
-	res.Outcome = model.TaskDone
+	res.Outcome = wire.TaskDone
 	if end.signalled {
 		res.Outcome = x.tasks.killed(t)
 	}
@@ -80,7 +81,7 @@ func (x *executor) execute(t *heldTask, dir string, res *model.TaskResult) (outp
 	return output
 }
 
-func exitStatus(end *exitInfo, res *model.TaskResult) {
+func exitStatus(end *exitInfo, res *wire.TaskResult) {
 	switch {
 	case end.err != nil:
 		res.Error = "the exit status is unknown"
@@ -91,7 +92,7 @@ func exitStatus(end *exitInfo, res *model.TaskResult) {
 	}
 }
 
-func fillOutput(output [2]*capture, res *model.TaskResult) {
+func fillOutput(output [2]*capture, res *wire.TaskResult) {
 	out, errs := output[0], output[1]
 	res.Stdout, res.StdoutBytes = out.head, out.total
 	res.Stderr, res.StderrBytes = errs.head, errs.total

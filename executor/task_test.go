@@ -13,9 +13,10 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
-var ignoreRuntime = cmpopts.IgnoreFields(model.TaskResult{}, "RuntimeMicro")
+var ignoreRuntime = cmpopts.IgnoreFields(wire.TaskResult{}, "RuntimeMicro")
 
 func TestTask_Results(t *testing.T) {
 	t.Parallel()
@@ -27,72 +28,72 @@ func TestTask_Results(t *testing.T) {
 
 	for i, tc := range []struct {
 		name string
-		task model.ExecTask
-		want model.TaskResult
+		task wire.ExecTask
+		want wire.TaskResult
 	}{
 		{
 			"output and exit code",
-			model.ExecTask{Argv: []string{"sh", "-c", "echo out; echo err >&2; exit 3"}},
-			model.TaskResult{Outcome: model.TaskDone, ExitCode: 3, Stdout: []byte("out\n"), Stderr: []byte("err\n"), StdoutBytes: 4, StderrBytes: 4},
+			wire.ExecTask{Argv: []string{"sh", "-c", "echo out; echo err >&2; exit 3"}},
+			wire.TaskResult{Outcome: wire.TaskDone, ExitCode: 3, Stdout: []byte("out\n"), Stderr: []byte("err\n"), StdoutBytes: 4, StderrBytes: 4},
 		},
 		{
 			"killed by a signal",
-			model.ExecTask{Argv: []string{"sh", "-c", "kill -9 $$"}},
-			model.TaskResult{Outcome: model.TaskDone, ExitCode: -1, Signal: 9},
+			wire.ExecTask{Argv: []string{"sh", "-c", "kill -9 $$"}},
+			wire.TaskResult{Outcome: wire.TaskDone, ExitCode: -1, Signal: 9},
 		},
 		{
 			"input files and modes",
-			model.ExecTask{
+			wire.ExecTask{
 				Argv:  []string{"sh", "-c", "./sub/go; ls; cat plain"},
 				Files: []model.File{{Name: "sub/go", Mode: 0o755, Data: []byte("#!/bin/sh\necho gone\n")}, {Name: "plain", Data: []byte("text\n")}},
 			},
-			model.TaskResult{Outcome: model.TaskDone, Stdout: []byte("gone\nplain\nsub\ntext\n"), StdoutBytes: 20},
+			wire.TaskResult{Outcome: wire.TaskDone, Stdout: []byte("gone\nplain\nsub\ntext\n"), StdoutBytes: 20},
 		},
 		{
 			"file name escapes the directory",
-			model.ExecTask{Argv: []string{"true"}, Files: []model.File{{Name: "../x", Data: []byte("x")}}},
-			model.TaskResult{Outcome: model.TaskNotRun, ExitCode: -1, Error: `write file "../x": mkdirat ..: path escapes from parent`},
+			wire.ExecTask{Argv: []string{"true"}, Files: []model.File{{Name: "../x", Data: []byte("x")}}},
+			wire.TaskResult{Outcome: wire.TaskNotRun, ExitCode: -1, Error: `write file "../x": mkdirat ..: path escapes from parent`},
 		},
 		{
 			"explicit directory is kept",
-			model.ExecTask{Argv: []string{"sh", "-c", "pwd; echo kept > kept"}, Dir: elsewhere},
-			model.TaskResult{Outcome: model.TaskDone, Stdout: []byte(elsewhere + "\n"), StdoutBytes: int64(len(elsewhere) + 1)},
+			wire.ExecTask{Argv: []string{"sh", "-c", "pwd; echo kept > kept"}, Dir: elsewhere},
+			wire.TaskResult{Outcome: wire.TaskDone, Stdout: []byte(elsewhere + "\n"), StdoutBytes: int64(len(elsewhere) + 1)},
 		},
 		{
 			"missing directory",
-			model.ExecTask{Argv: []string{"true"}, Dir: missing},
-			model.TaskResult{Outcome: model.TaskNotRun, ExitCode: -1, Error: "working directory " + missing + ": no such file or directory"},
+			wire.ExecTask{Argv: []string{"true"}, Dir: missing},
+			wire.TaskResult{Outcome: wire.TaskNotRun, ExitCode: -1, Error: "working directory " + missing + ": no such file or directory"},
 		},
 		{
 			"missing program",
-			model.ExecTask{Argv: []string{"no-such-program"}, Env: []string{"PATH=/bin"}},
-			model.TaskResult{Outcome: model.TaskNotRun, ExitCode: -1, Error: `program "no-such-program": not found in PATH "/bin"`},
+			wire.ExecTask{Argv: []string{"no-such-program"}, Env: []string{"PATH=/bin"}},
+			wire.TaskResult{Outcome: wire.TaskNotRun, ExitCode: -1, Error: `program "no-such-program": not found in PATH "/bin"`},
 		},
 		{
 			"file not executable",
-			model.ExecTask{Argv: []string{"./text"}, Files: []model.File{{Name: "text", Mode: 0o644}}},
-			model.TaskResult{Outcome: model.TaskNotRun, ExitCode: -1, Error: "start process: fork/exec ./text: permission denied"},
+			wire.ExecTask{Argv: []string{"./text"}, Files: []model.File{{Name: "text", Mode: 0o644}}},
+			wire.TaskResult{Outcome: wire.TaskNotRun, ExitCode: -1, Error: "start process: fork/exec ./text: permission denied"},
 		},
 		{
 			"empty argv",
-			model.ExecTask{},
-			model.TaskResult{Outcome: model.TaskNotRun, ExitCode: -1, Error: "invalid: the task has no program"},
+			wire.ExecTask{},
+			wire.TaskResult{Outcome: wire.TaskNotRun, ExitCode: -1, Error: "invalid: the task has no program"},
 		},
 		{
 			"standard input is empty",
-			model.ExecTask{Argv: []string{"cat"}},
-			model.TaskResult{Outcome: model.TaskDone},
+			wire.ExecTask{Argv: []string{"cat"}},
+			wire.TaskResult{Outcome: wire.TaskDone},
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			tc.task.ID, tc.task.Attempt = model.TaskID(i+1), 2
+			tc.task.ID, tc.task.Attempt = wire.TaskID(i+1), 2
 			tc.want.ID, tc.want.Attempt, tc.want.Executor = tc.task.ID, 2, 3
 			s.tasks(tc.task)
 			got := s.result()
 			if diff := cmp.Diff(tc.want, got, ignoreRuntime, cmpopts.EquateEmpty()); diff != "" {
 				t.Errorf("result (-want +got):\n%s", diff)
 			}
-			s.send(model.ExecutorDown{Ack: []model.TaskID{tc.task.ID}})
+			s.send(wire.ExecutorDown{Ack: []wire.TaskID{tc.task.ID}})
 		})
 	}
 	if left, err := os.ReadDir(filepath.Join(p.dir, tasksDir)); err != nil || len(left) > 0 {
@@ -101,7 +102,7 @@ func TestTask_Results(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(elsewhere, "kept")); err != nil {
 		t.Errorf("the given directory was not kept: %v", err)
 	}
-	s.send(model.ExecutorDown{Stop: true})
+	s.send(wire.ExecutorDown{Stop: true})
 	if code := p.exit(); code != 0 {
 		t.Errorf("after Stop the exit code is %d, want 0", code)
 	}
@@ -142,9 +143,9 @@ func TestTask_TimeoutKillsGroup(t *testing.T) {
 	graceful.TimeoutMs, stubborn.TimeoutMs = 50, 300
 	s.tasks(graceful, stubborn)
 	child := pidFile(t, filepath.Join(p.dir, "child"))
-	want := []model.TaskResult{
-		{ID: 1, Attempt: 1, Outcome: model.TaskTimedOut, ExitCode: -1, Signal: 15, Executor: 3},
-		{ID: 2, Attempt: 1, Outcome: model.TaskTimedOut, ExitCode: -1, Signal: 9, Executor: 3},
+	want := []wire.TaskResult{
+		{ID: 1, Attempt: 1, Outcome: wire.TaskTimedOut, ExitCode: -1, Signal: 15, Executor: 3},
+		{ID: 2, Attempt: 1, Outcome: wire.TaskTimedOut, ExitCode: -1, Signal: 9, Executor: 3},
 	}
 	got := s.results(2)
 	if diff := cmp.Diff(want, got, ignoreRuntime, cmpopts.EquateEmpty()); diff != "" {
@@ -163,12 +164,12 @@ func TestTask_CancelIgnoresFinished(t *testing.T) {
 	s.shell(1, "sleep 1000")
 	s.shell(2, "echo done")
 	first := s.result()
-	if first.ID != 2 || first.Outcome != model.TaskDone {
+	if first.ID != 2 || first.Outcome != wire.TaskDone {
 		t.Fatalf("the first result is %+v, want task 2 DONE", first)
 	}
-	s.send(model.ExecutorDown{Cancel: []model.TaskID{1, 2, 99}})
+	s.send(wire.ExecutorDown{Cancel: []wire.TaskID{1, 2, 99}})
 	got := s.result()
-	want := model.TaskResult{ID: 1, Attempt: 1, Outcome: model.TaskKilled, ExitCode: -1, Signal: 15, Executor: 3}
+	want := wire.TaskResult{ID: 1, Attempt: 1, Outcome: wire.TaskKilled, ExitCode: -1, Signal: 15, Executor: 3}
 	if diff := cmp.Diff(want, got, ignoreRuntime, cmpopts.EquateEmpty()); diff != "" {
 		t.Errorf("result (-want +got):\n%s", diff)
 	}
@@ -185,15 +186,15 @@ func TestTask_LargeOutputIsSpilled(t *testing.T) {
 		whole.WriteString("line " + strconv.Itoa(i) + " of a long output that goes on and on\n")
 	}
 	res := s.result()
-	if len(res.Stdout) != model.MaxTaskOutput || !bytes.HasPrefix(whole.Bytes(), res.Stdout) {
-		t.Errorf("the result carries %d bytes of stdout, want the first %d", len(res.Stdout), model.MaxTaskOutput)
+	if len(res.Stdout) != wire.MaxTaskOutput || !bytes.HasPrefix(whole.Bytes(), res.Stdout) {
+		t.Errorf("the result carries %d bytes of stdout, want the first %d", len(res.Stdout), wire.MaxTaskOutput)
 	}
 	if res.StdoutBytes != int64(whole.Len()) || string(res.Stderr) != "small\n" {
 		t.Errorf("stdout %d bytes, stderr %q; want %d and small", res.StdoutBytes, res.Stderr, whole.Len())
 	}
 	var got []byte
 	for {
-		c := s.fetch(model.OutputFetch{ID: 1, Offset: int64(len(got)), Limit: 1 << 30})
+		c := s.fetch(wire.OutputFetch{ID: 1, Offset: int64(len(got)), Limit: 1 << 30})
 		if c.Error != "" || len(c.Data) > MaxChunkBytes || c.Offset != int64(len(got)) {
 			t.Fatalf("chunk of %d bytes at %d, error %q", len(c.Data), c.Offset, c.Error)
 		}
@@ -205,14 +206,14 @@ func TestTask_LargeOutputIsSpilled(t *testing.T) {
 	if !bytes.Equal(got, whole.Bytes()) {
 		t.Errorf("fetched %d bytes that differ from the %d written", len(got), whole.Len())
 	}
-	if c := s.fetch(model.OutputFetch{ID: 1, Stderr: true, Limit: 3}); string(c.Data) != "sma" {
+	if c := s.fetch(wire.OutputFetch{ID: 1, Stderr: true, Limit: 3}); string(c.Data) != "sma" {
 		t.Errorf("stderr chunk = %q, want sma", c.Data)
 	}
-	if c := s.fetch(model.OutputFetch{ID: 1, Offset: -1}); c.Error == "" {
+	if c := s.fetch(wire.OutputFetch{ID: 1, Offset: -1}); c.Error == "" {
 		t.Error("negative offset was accepted")
 	}
-	s.send(model.ExecutorDown{Ack: []model.TaskID{1}})
-	if c := s.fetch(model.OutputFetch{ID: 1}); c.Error == "" {
+	s.send(wire.ExecutorDown{Ack: []wire.TaskID{1}})
+	if c := s.fetch(wire.OutputFetch{ID: 1}); c.Error == "" {
 		t.Error("output can be fetched after its result was acknowledged")
 	}
 	if left, _ := os.ReadDir(filepath.Join(p.dir, outputDir)); len(left) > 0 {
@@ -243,7 +244,7 @@ func TestTask_OrphansAreKilled(t *testing.T) {
 			task := shellTask(2, tc.script)
 			task.Env = []string{"OUT=" + out}
 			s.tasks(task)
-			if res := s.result(); res.ID != 2 || res.Outcome != model.TaskDone || res.ExitCode != 0 {
+			if res := s.result(); res.ID != 2 || res.Outcome != wire.TaskDone || res.ExitCode != 0 {
 				t.Fatalf("result %+v, want task 2 DONE", res)
 			}
 			if pid := pidFile(t, out); alive(pid) {
@@ -292,8 +293,8 @@ func TestTask_GraceAppliesToWholeGroup(t *testing.T) {
 			out := filepath.Join(p.dir, "pid")
 			s.shell(1, `sh -c 'trap "`+tc.trap+`" TERM; echo $$ > `+out+`; while :; do sleep 0.05; done'; true`)
 			child := pidFile(t, out)
-			s.send(model.ExecutorDown{Cancel: []model.TaskID{1}})
-			if res := s.result(); res.Outcome != model.TaskKilled || res.StdoutBytes != tc.want {
+			s.send(wire.ExecutorDown{Cancel: []wire.TaskID{1}})
+			if res := s.result(); res.Outcome != wire.TaskKilled || res.StdoutBytes != tc.want {
 				t.Errorf("%s with %d bytes of output, want KILLED with %d", res.Outcome, res.StdoutBytes, tc.want)
 			}
 			if alive(child) {

@@ -3,6 +3,7 @@ package masterd
 import (
 	"context"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/internal/tlsconf"
@@ -13,7 +14,6 @@ import (
 	"github.com/hearthd/hearth/masterd/membership"
 	"github.com/hearthd/hearth/masterd/peer"
 	"github.com/hearthd/hearth/masterd/session"
-	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/web"
@@ -149,7 +149,7 @@ func (m *Master) wireHealth() {
 		ID: m.ID(), Node: m.node, Leader: m.leader, Alarms: alarms, Log: m.log,
 		Masters:    goss.Masters,
 		Unresolved: goss.Unresolved,
-		Quorum:     func() model.Quorum { return m.views.Quorum() }, // wireAPI runs later
+		Quorum:     func() api.Quorum { return m.views.Quorum() }, // wireAPI runs later
 	}
 	m.hashChecker = &health.HashChecker{
 		ID: m.ID(), Hashes: m.hash, Node: m.node, View: m.fsm.View, Leader: m.leader,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 )
@@ -50,11 +51,11 @@ func TestHTTP_HealthAndStatus(t *testing.T) {
 		t.Errorf("got /readyz %d %s, want 200", code, body)
 	}
 	_, body := get(t, base+"/json")
-	var v model.ClusterView
+	var v api.ClusterView
 	if err := json.Unmarshal(body, &v); err != nil {
 		t.Fatal(err)
 	}
-	if v.Version != model.ViewVersion || len(v.Masters) != 1 || v.Masters[0].ID != m.ID() || v.Masters[0].Role != model.MasterLeader {
+	if v.Version != api.ViewVersion || len(v.Masters) != 1 || v.Masters[0].ID != m.ID() || v.Masters[0].Role != model.MasterLeader {
 		t.Errorf("got view %+v, want this master leading alone", v)
 	}
 }

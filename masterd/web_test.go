@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd"
@@ -45,7 +46,7 @@ func startSecuredWeb(ctx context.Context, t *testing.T) securedWeb {
 	for name, role := range map[string]model.Role{"vic": model.RoleViewer, "alice": model.RoleSubmitter, "bob": model.RoleSubmitter} {
 		secret, err := model.NewBearer(rand.Reader)
 		if err == nil {
-			err = s.client.CreateToken(ctx, model.CreateTokenRequest{Name: name, Role: role, Hash: model.HashBearer(secret)})
+			err = s.client.CreateToken(ctx, api.CreateTokenRequest{Name: name, Role: role, Hash: model.HashBearer(secret)})
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -161,16 +161,3 @@ func ValidTokenName(s string) error {
 	}
 	return nil
 }
-
-// TokenView is one line of `hearth token list`.
-type TokenView struct {
-	ID        TokenID `json:"id"`
-	Name      string  `json:"name"`
-	Role      Role    `json:"role"`
-	Active    bool    `json:"active"` // not expired
-	ExpiresAt string  `json:"expires_at"`
-	// ExpiresIn is the remaining lifetime, or 0 if the token has expired or has no expiry.
-	ExpiresIn int64  `json:"expires_in_ms"`
-	CreatedAt string `json:"created_at"`
-	CreatedBy string `json:"created_by"`
-}

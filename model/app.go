@@ -147,49 +147,6 @@ func (s AppSpec) Clone() AppSpec {
 	return s
 }
 
-// AppSpecView holds the AppSpec options that AppView shows to any viewer. It is an allowlist: the
-// command, environment and files can contain secrets.
-type AppSpecView struct {
-	Disconnect string `json:"disconnect"` // keep or singleton
-	Queue      string `json:"queue"`
-	// MinExecutors is the gang size, or 0 for none.
-	MinExecutors int               `json:"min_executors"`
-	Require      map[string]string `json:"require"` // labels of workers
-	Prefer       map[string]string `json:"prefer"`
-	// Driver is the owning cluster-mode driver, if any.
-	Driver       DriverID `json:"driver"`
-	MaxRuntimeMs int64    `json:"max_runtime_ms"` // by the cluster's clock; 0 = no limit
-	// DriverAddr is the host:port of the driver, if there is one.
-	DriverAddr string `json:"driver_addr"`
-	// UIURL is the address of a Spark driver's web UI, if it has one.
-	UIURL string `json:"ui_url"`
-}
-
-// View returns the public options of s with defaults applied. Its maps are never nil and may be
-// shared with s.
-func (s AppSpec) View() AppSpecView {
-	nonNil := func(m map[string]string) map[string]string {
-		if m == nil {
-			return map[string]string{}
-		}
-		return m
-	}
-	v := AppSpecView{
-		Disconnect:   string(s.Disconnect.Effective()),
-		Queue:        s.QueueName(),
-		MinExecutors: s.MinExecutors,
-		Require:      nonNil(s.Require),
-		Prefer:       nonNil(s.Prefer),
-		Driver:       s.Driver,
-		MaxRuntimeMs: s.MaxRuntimeMs,
-		DriverAddr:   s.DriverAddr,
-	}
-	if s.Spark != nil {
-		v.UIURL = s.Spark.UIURL
-	}
-	return v
-}
-
 // Exclusion bars an application from a worker until a given tick.
 type Exclusion struct {
 	Worker    WorkerID

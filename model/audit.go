@@ -32,25 +32,3 @@ func (l *AuditLine) Refused() bool { return l.Outcome == AuditRefused }
 func (l *AuditLine) About(app AppID) bool {
 	return l.Object == string(app) || strings.HasPrefix(l.Object, string(app)+"/")
 }
-
-// View converts the line for display.
-func (l *AuditLine) View() AuditView {
-	return AuditView{
-		Index: l.Index, At: RFC3339(l.Wall), Principal: l.Principal, Credential: l.Credential, From: l.From,
-		Action: l.Action, Object: l.Object, Outcome: l.Outcome, Reason: l.Reason, Count: max(l.Count, 1),
-	}
-}
-
-// AuditView is one line of `hearth audit`.
-type AuditView struct {
-	Index      uint64 `json:"index"`
-	At         string `json:"at"`
-	Principal  string `json:"principal"`
-	Credential string `json:"credential"`
-	From       string `json:"from"`
-	Action     string `json:"action"`
-	Object     string `json:"object"`
-	Outcome    string `json:"outcome"`
-	Reason     string `json:"reason"`
-	Count      int64  `json:"count"`
-}

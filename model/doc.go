@@ -1,6 +1,6 @@
-// Package model defines Hearth's domain types: IDs, states and their transitions, replicated
-// records, messages between daemons, and user-facing views. It also holds the placement rules
-// shared by the scheduler and the FSM, such as Fits and Wanted.
+// Package model defines Hearth's domain types: IDs, states and their transitions, the kinds of workload
+// and their policies, and replicated records. It also holds the placement rules shared by the scheduler
+// and the FSM, such as Fits and Wanted. Messages are in package wire, and views in package api.
 //
 // The package does no I/O, reads no clock and imports neither protobuf nor other Hearth packages.
 // Records are immutable once published; use Clone to get a copy that can be modified.

@@ -1,11 +1,5 @@
 package model
 
-import (
-	"fmt"
-	"slices"
-	"strings"
-)
-
 // Limits of the history.
 const (
 	DefaultHistoryRetentionMs = 7 * 24 * 3600 * 1000
@@ -87,65 +81,4 @@ func (rec *HistoryRecord) finished() []*Executor {
 		return nil
 	}
 	return []*Executor{rec.Last}
-}
-
-// HistoryRequest filters the history. Zero fields match everything.
-type HistoryRequest struct {
-	User    string
-	Name    string // a substring
-	Queue   string
-	State   string
-	SinceMs int64 // earliest termination, in ms since 1970
-	// Before continues a listing: it is the last record of the previous page.
-	Before AppID
-	// Limit is the page size. 0 means MaxHistoryPage.
-	Limit int
-}
-
-// Validate checks the state and the limit. Errors wrap ErrInvalid.
-func (r HistoryRequest) Validate() error {
-	if r.State != "" && !AppState(r.State).Terminal() && !DriverState(r.State).Terminal() {
-		final := slices.DeleteFunc(DriverStates(), func(s DriverState) bool { return !s.Terminal() })
-		return fmt.Errorf("%w: state %.64q: must be one of %v", ErrInvalid, r.State, append(final, DriverState(AppUnknown)))
-	}
-	if r.Limit < 0 || r.Limit > MaxHistoryPage {
-		return fmt.Errorf("%w: limit %d: must be between 0 and %d", ErrInvalid, r.Limit, MaxHistoryPage)
-	}
-	return nil
-}
-
-// Matches reports whether rec passes the filters.
-func (r HistoryRequest) Matches(rec *HistoryRecord) bool {
-	return (r.User == "" || r.User == rec.User) && (r.Queue == "" || r.Queue == rec.Queue) && (r.State == "" || r.State == rec.State) &&
-		strings.Contains(rec.Name, r.Name) && rec.EndedWall >= r.SinceMs
-}
-
-// HistoryView is one page of the history, and the output of `hearth history`.
-type HistoryView struct {
-	Version   int                 `json:"version"`
-	Staleness Staleness           `json:"staleness"`
-	Records   []HistoryRecordView `json:"records"` // the latest termination first
-	// More is set if the limit left out older records that match.
-	More bool `json:"more"`
-	// Full is set if the history holds history_max_records, so that records expire early.
-	Full bool `json:"full"`
-	// OldestAt is when the oldest record in the whole history terminated.
-	OldestAt string `json:"oldest_at"`
-}
-
-// HistoryRecordView is one terminated application or driver.
-type HistoryRecordView struct {
-	ID          string `json:"id"`
-	Name        string `json:"name"`
-	User        string `json:"user"`
-	Queue       string `json:"queue"`
-	State       string `json:"state"`
-	Reason      string `json:"reason"`
-	ExitCode    int    `json:"exit_code"`
-	SubmittedAt string `json:"submitted_at"`
-	StartedAt   string `json:"started_at"`
-	EndedAt     string `json:"ended_at"`
-	ElapsedMs   int64  `json:"elapsed_ms"` // from the first placement; 0 if there was none
-	CoreMs      int64  `json:"core_ms"`
-	MemoryMiBMs int64  `json:"memory_mib_ms"`
 }

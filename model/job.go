@@ -73,13 +73,6 @@ func (s AppSpec) WithIndex(index int) AppSpec {
 	return s
 }
 
-// JobView describes the indexes of a job. AppView counts the successful ones.
-type JobView struct {
-	Retries       int   `json:"retries"` // per index
-	Failed        int   `json:"failed"`
-	FailedIndexes []int `json:"failed_indexes,omitempty"` // sorted, at most MaxFailedIndexes
-}
-
 // FormatIndexes formats sorted indexes as "1,4-7". If total is larger than their number, it says how
 // many are not listed.
 func FormatIndexes(list []int, total int) string {

@@ -4,24 +4,26 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/convert"
+	"github.com/hearthd/hearth/wire"
 )
 
 // AccessService manages access tokens and the audit log.
 type AccessService interface {
 	// CreateToken adds a token. Leader only.
-	CreateToken(ctx context.Context, call CallInfo, req model.CreateTokenRequest) error
+	CreateToken(ctx context.Context, call CallInfo, req api.CreateTokenRequest) error
 	// RevokeToken invalidates a token. Leader only.
 	RevokeToken(ctx context.Context, call CallInfo, id model.TokenID) error
 	// Tokens lists the tokens in the local replica.
-	Tokens(ctx context.Context) ([]model.TokenView, error)
+	Tokens(ctx context.Context) ([]api.TokenView, error)
 	// Audit reads the audit log from the local replica.
-	Audit(ctx context.Context, req model.AuditRequest) (model.AuditResponse, error)
+	Audit(ctx context.Context, req api.AuditRequest) (api.AuditResponse, error)
 	// RecordAudit commits a standby's audit lines. It is not forwarded: a standby returns
 	// ErrNotLeader.
-	RecordAudit(ctx context.Context, req model.RecordAuditRequest) error
+	RecordAudit(ctx context.Context, req wire.RecordAuditRequest) error
 }
 
 type accessServer struct {
@@ -30,7 +32,7 @@ type accessServer struct {
 }
 
 func (s *accessServer) CreateToken(ctx context.Context, in *pb.CreateTokenRequest) (*pb.Empty, error) {
-	req := model.CreateTokenRequest{Name: in.GetName(), Role: model.Role(in.GetRole()), LifetimeMs: in.GetLifetimeMs()}
+	req := api.CreateTokenRequest{Name: in.GetName(), Role: model.Role(in.GetRole()), LifetimeMs: in.GetLifetimeMs()}
 	if len(in.GetHash()) != len(req.Hash) {
 		return nil, fmt.Errorf("create token: %w: hash has %d bytes, want %d", model.ErrInvalid, len(in.GetHash()), len(req.Hash))
 	}
@@ -49,7 +51,7 @@ func (s *accessServer) Tokens(ctx context.Context, _ *pb.Empty) (*pb.TokensRespo
 
 func (s *accessServer) Audit(ctx context.Context, in *pb.AuditRequest) (*pb.AuditResponse, error) {
 	req := convert.AuditRequestFromProto(in)
-	req.Limit = int(min(max(in.GetLimit(), 0), model.MaxAuditResponse))
+	req.Limit = int(min(max(in.GetLimit(), 0), api.MaxAuditResponse))
 	out, err := s.svc.Audit(ctx, req)
 	return convert.AuditResponseToProto(out), err
 }
@@ -73,7 +75,7 @@ func AccessClient(c *Conn) AccessService {
 	return &accessClient{conn: c, pb: pb.NewAccessClient(c.cc)}
 }
 
-func (c *accessClient) CreateToken(ctx context.Context, call CallInfo, req model.CreateTokenRequest) error {
+func (c *accessClient) CreateToken(ctx context.Context, call CallInfo, req api.CreateTokenRequest) error {
 	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.CreateToken, &pb.CreateTokenRequest{
 		Name: req.Name, Role: string(req.Role), Hash: req.Hash[:], LifetimeMs: req.LifetimeMs,
 	})
@@ -85,17 +87,17 @@ func (c *accessClient) RevokeToken(ctx context.Context, call CallInfo, id model.
 	return err
 }
 
-func (c *accessClient) Tokens(ctx context.Context) ([]model.TokenView, error) {
+func (c *accessClient) Tokens(ctx context.Context) ([]api.TokenView, error) {
 	out, err := callRead(ctx, c.pb.Tokens, &pb.Empty{})
 	return each(out.GetTokens(), convert.TokenViewFromProto), err
 }
 
-func (c *accessClient) Audit(ctx context.Context, req model.AuditRequest) (model.AuditResponse, error) {
+func (c *accessClient) Audit(ctx context.Context, req api.AuditRequest) (api.AuditResponse, error) {
 	out, err := callRead(ctx, c.pb.Audit, convert.AuditRequestToProto(req))
 	return convert.AuditResponseFromProto(out), err
 }
 
-func (c *accessClient) RecordAudit(ctx context.Context, req model.RecordAuditRequest) error {
+func (c *accessClient) RecordAudit(ctx context.Context, req wire.RecordAuditRequest) error {
 	_, err := callWrite(ctx, c.pb.RecordAudit, convert.RecordAuditRequestToProto(req))
 	return err
 }

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
@@ -475,18 +476,18 @@ func TestAuthorizeHTTP_Roles(t *testing.T) {
 func TestAuthorize_RevocationStopsStream(t *testing.T) {
 	t.Parallel()
 	policy := newFakePolicy(t, true)
-	f := &fakeServices{readLog: func(_ context.Context, _ model.LogRequest, send func(model.LogChunk) error) error {
-		if err := send(model.LogChunk{Data: []byte("before")}); err != nil {
+	f := &fakeServices{readLog: func(_ context.Context, _ api.LogRequest, send func(api.LogChunk) error) error {
+		if err := send(api.LogChunk{Data: []byte("before")}); err != nil {
 			return err
 		}
 		clear(policy.tokens)
-		return send(model.LogChunk{Offset: 6, Data: []byte("after")})
+		return send(api.LogChunk{Offset: 6, Data: []byte("after")})
 	}}
 	s, _ := serve(t, ServerConfig{Access: policy}, allServices(f))
 	conn := dial(t, s.Addr().String(), DialConfig{Token: bearerFor(t, "viewer")})
 	got := ""
-	req := model.LogRequest{Ref: model.ExecutorRef{App: "app-20261130061500-0003"}, Stream: "stdout", Follow: true}
-	err := ClusterClient(conn).ReadLog(testContext(t), req, func(c model.LogChunk) error {
+	req := api.LogRequest{Ref: model.ExecutorRef{App: "app-20261130061500-0003"}, Stream: "stdout", Follow: true}
+	err := ClusterClient(conn).ReadLog(testContext(t), req, func(c api.LogChunk) error {
 		got += string(c.Data)
 		return nil
 	})
@@ -551,7 +552,7 @@ func TestAuthorize_NilPolicyRejectsDrivers(t *testing.T) {
 	conn := dial(t, s.Addr().String(), DialConfig{TLS: p.driver("driver-20261130061500-0003.2", "driver-20261130061500-0003.2").Client()})
 	ctx, cancel := context.WithCancel(testContext(t))
 	defer cancel()
-	if _, err := ClusterClient(conn).Apps(ctx, model.AppsRequest{}); !errors.Is(err, model.ErrUnauthenticated) {
+	if _, err := ClusterClient(conn).Apps(ctx, api.AppsRequest{}); !errors.Is(err, model.ErrUnauthenticated) {
 		t.Errorf("got %v, want ErrUnauthenticated", err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/convert"
@@ -16,32 +17,32 @@ import (
 // idempotent by request ID.
 type ClusterService interface {
 	// RegisterApp registers an application. Leader only.
-	RegisterApp(ctx context.Context, call CallInfo, spec model.AppSpec) (model.RegisterAppResponse, error)
+	RegisterApp(ctx context.Context, call CallInfo, spec model.AppSpec) (api.RegisterAppResponse, error)
 	// FinishApp records the final state reported by an application's driver. Leader only.
-	FinishApp(ctx context.Context, call CallInfo, req model.FinishAppRequest) error
+	FinishApp(ctx context.Context, call CallInfo, req api.FinishAppRequest) error
 	// KillApp terminates an application as KILLED. Leader only.
 	KillApp(ctx context.Context, call CallInfo, app model.AppID, reason string) error
 	// KillExecutors kills executors. They are replaced unless the target is lowered. Leader only.
-	KillExecutors(ctx context.Context, call CallInfo, req model.KillExecutorsRequest) error
+	KillExecutors(ctx context.Context, call CallInfo, req api.KillExecutorsRequest) error
 	// SetTargets sets the target executor count per profile. Leader only.
-	SetTargets(ctx context.Context, call CallInfo, req model.SetTargetsRequest) error
+	SetTargets(ctx context.Context, call CallInfo, req api.SetTargetsRequest) error
 
 	// Staleness returns the leader and the local applied index. It is cheap; clients use it to
 	// obtain CallInfo.Base.
-	Staleness(ctx context.Context) (model.Staleness, error)
+	Staleness(ctx context.Context) (api.Staleness, error)
 	// Status returns an overview of the cluster.
-	Status(ctx context.Context) (model.ClusterView, error)
+	Status(ctx context.Context) (api.ClusterView, error)
 	// Apps lists applications, with terminated ones newest first.
-	Apps(ctx context.Context, req model.AppsRequest) (model.AppsResponse, error)
+	Apps(ctx context.Context, req api.AppsRequest) (api.AppsResponse, error)
 	// History lists terminated applications and drivers, the latest termination first.
-	History(ctx context.Context, req model.HistoryRequest) (model.HistoryView, error)
+	History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error)
 	// App returns one application and its executors. It falls back to the history.
-	App(ctx context.Context, req model.AppRequest) (model.AppView, error)
+	App(ctx context.Context, req api.AppRequest) (api.AppView, error)
 	// Workers lists workers.
-	Workers(ctx context.Context) (model.WorkersResponse, error)
+	Workers(ctx context.Context) (api.WorkersResponse, error)
 	// WaitApp blocks until the application's ChangeIndex exceeds req.After, the application
 	// terminates or ctx is done.
-	WaitApp(ctx context.Context, req model.WaitAppRequest) (model.AppView, error)
+	WaitApp(ctx context.Context, req api.WaitAppRequest) (api.AppView, error)
 
 	// Settings returns the cluster settings. SetSettings updates the given keys and is leader only.
 	Settings(ctx context.Context) (model.Settings, error)
@@ -49,13 +50,13 @@ type ClusterService interface {
 
 	// DrainWorkers atomically takes workers out of service. It replaces the options of an existing
 	// drain. Leader only.
-	DrainWorkers(ctx context.Context, call CallInfo, req model.DrainRequest) (model.DrainResponse, error)
+	DrainWorkers(ctx context.Context, call CallInfo, req api.DrainRequest) (api.DrainResponse, error)
 	// UndrainWorkers atomically returns workers to service, ignoring those that are not drained.
 	// Leader only.
-	UndrainWorkers(ctx context.Context, call CallInfo, workers model.WorkerChoice) (model.DrainResponse, error)
+	UndrainWorkers(ctx context.Context, call CallInfo, workers api.WorkerChoice) (api.DrainResponse, error)
 
 	// RaftServers lists voters and non-voters. Leader only.
-	RaftServers(ctx context.Context) ([]model.MasterView, error)
+	RaftServers(ctx context.Context) ([]api.MasterView, error)
 	// TransferLeadership transfers leadership to a master, or to the most up-to-date follower if to
 	// is empty. Leader only.
 	TransferLeadership(ctx context.Context, to model.MasterID) error
@@ -65,17 +66,17 @@ type ClusterService interface {
 	// model.ErrRejected if a master is too old or unreachable. Leader only.
 	FinalizeUpgrade(ctx context.Context) (uint32, error)
 	// GossipMembers lists the Serf members known to this master.
-	GossipMembers(ctx context.Context) ([]model.GossipMemberView, error)
+	GossipMembers(ctx context.Context) ([]api.GossipMemberView, error)
 	// GossipKeys queries the keyrings of all Serf members.
-	GossipKeys(ctx context.Context) (model.GossipKeysView, error)
+	GossipKeys(ctx context.Context) (api.GossipKeysView, error)
 	// ChangeGossipKeys installs, activates or removes a key on all members and is idempotent. It
 	// returns model.ErrRejected if gossip is unencrypted or a member would be isolated, and
 	// model.ErrNotFound for an unknown key.
-	ChangeGossipKeys(ctx context.Context, order model.GossipKeyChange) (model.GossipKeysView, error)
+	ChangeGossipKeys(ctx context.Context, order api.GossipKeyChange) (api.GossipKeysView, error)
 
 	// ReadLog streams an executor's output to send. It returns at the end of the log or, with
 	// req.Follow, when the executor terminates or ctx is done.
-	ReadLog(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error
+	ReadLog(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error
 }
 
 type clusterServer struct {
@@ -240,12 +241,12 @@ func ClusterClient(c *Conn) ClusterService {
 	return &clusterClient{conn: c, pb: pb.NewClusterClient(c.cc)}
 }
 
-func (c *clusterClient) RegisterApp(ctx context.Context, call CallInfo, spec model.AppSpec) (model.RegisterAppResponse, error) {
+func (c *clusterClient) RegisterApp(ctx context.Context, call CallInfo, spec model.AppSpec) (api.RegisterAppResponse, error) {
 	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.RegisterApp, &pb.RegisterAppRequest{Spec: convert.AppSpecToProto(spec)})
 	return convert.RegisterAppResponseFromProto(out), err
 }
 
-func (c *clusterClient) FinishApp(ctx context.Context, call CallInfo, req model.FinishAppRequest) error {
+func (c *clusterClient) FinishApp(ctx context.Context, call CallInfo, req api.FinishAppRequest) error {
 	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.FinishApp, convert.FinishAppRequestToProto(req))
 	return err
 }
@@ -255,47 +256,47 @@ func (c *clusterClient) KillApp(ctx context.Context, call CallInfo, app model.Ap
 	return err
 }
 
-func (c *clusterClient) KillExecutors(ctx context.Context, call CallInfo, req model.KillExecutorsRequest) error {
+func (c *clusterClient) KillExecutors(ctx context.Context, call CallInfo, req api.KillExecutorsRequest) error {
 	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.KillExecutors, convert.KillExecutorsRequestToProto(req))
 	return err
 }
 
-func (c *clusterClient) SetTargets(ctx context.Context, call CallInfo, req model.SetTargetsRequest) error {
+func (c *clusterClient) SetTargets(ctx context.Context, call CallInfo, req api.SetTargetsRequest) error {
 	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.SetTargets, convert.SetTargetsRequestToProto(req))
 	return err
 }
 
-func (c *clusterClient) Staleness(ctx context.Context) (model.Staleness, error) {
+func (c *clusterClient) Staleness(ctx context.Context) (api.Staleness, error) {
 	out, err := callRead(ctx, c.pb.Staleness, &pb.Empty{})
 	return convert.StalenessFromProto(out), err
 }
 
-func (c *clusterClient) Status(ctx context.Context) (model.ClusterView, error) {
+func (c *clusterClient) Status(ctx context.Context) (api.ClusterView, error) {
 	out, err := callRead(ctx, c.pb.Status, &pb.Empty{})
 	return convert.ClusterViewFromProto(out), err
 }
 
-func (c *clusterClient) Apps(ctx context.Context, req model.AppsRequest) (model.AppsResponse, error) {
+func (c *clusterClient) Apps(ctx context.Context, req api.AppsRequest) (api.AppsResponse, error) {
 	out, err := callRead(ctx, c.pb.Apps, convert.AppsRequestToProto(req))
 	return convert.AppsResponseFromProto(out), err
 }
 
-func (c *clusterClient) History(ctx context.Context, req model.HistoryRequest) (model.HistoryView, error) {
+func (c *clusterClient) History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error) {
 	out, err := callRead(ctx, c.pb.History, convert.HistoryRequestToProto(req))
 	return convert.HistoryViewFromProto(out), err
 }
 
-func (c *clusterClient) App(ctx context.Context, req model.AppRequest) (model.AppView, error) {
+func (c *clusterClient) App(ctx context.Context, req api.AppRequest) (api.AppView, error) {
 	out, err := callRead(ctx, c.pb.App, convert.AppRequestToProto(req))
 	return convert.AppViewFromProto(out), err
 }
 
-func (c *clusterClient) Workers(ctx context.Context) (model.WorkersResponse, error) {
+func (c *clusterClient) Workers(ctx context.Context) (api.WorkersResponse, error) {
 	out, err := callRead(ctx, c.pb.Workers, &pb.Empty{})
 	return convert.WorkersResponseFromProto(out), err
 }
 
-func (c *clusterClient) WaitApp(ctx context.Context, req model.WaitAppRequest) (model.AppView, error) {
+func (c *clusterClient) WaitApp(ctx context.Context, req api.WaitAppRequest) (api.AppView, error) {
 	out, err := callRead(ctx, c.pb.WaitApp, convert.WaitAppRequestToProto(req))
 	return convert.AppViewFromProto(out), err
 }
@@ -310,17 +311,17 @@ func (c *clusterClient) SetSettings(ctx context.Context, call CallInfo, values m
 	return err
 }
 
-func (c *clusterClient) DrainWorkers(ctx context.Context, call CallInfo, req model.DrainRequest) (model.DrainResponse, error) {
+func (c *clusterClient) DrainWorkers(ctx context.Context, call CallInfo, req api.DrainRequest) (api.DrainResponse, error) {
 	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.DrainWorkers, convert.DrainRequestToProto(req))
 	return convert.DrainResponseFromProto(out), err
 }
 
-func (c *clusterClient) UndrainWorkers(ctx context.Context, call CallInfo, workers model.WorkerChoice) (model.DrainResponse, error) {
+func (c *clusterClient) UndrainWorkers(ctx context.Context, call CallInfo, workers api.WorkerChoice) (api.DrainResponse, error) {
 	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.UndrainWorkers, &pb.UndrainWorkersRequest{Workers: convert.WorkerChoiceToProto(workers)})
 	return convert.DrainResponseFromProto(out), err
 }
 
-func (c *clusterClient) RaftServers(ctx context.Context) ([]model.MasterView, error) {
+func (c *clusterClient) RaftServers(ctx context.Context) ([]api.MasterView, error) {
 	out, err := callRead(ctx, c.pb.RaftServers, &pb.Empty{})
 	return each(out.GetMasters(), convert.MasterViewFromProto), err
 }
@@ -340,21 +341,21 @@ func (c *clusterClient) FinalizeUpgrade(ctx context.Context) (uint32, error) {
 	return out.GetFeatureLevel(), err
 }
 
-func (c *clusterClient) GossipMembers(ctx context.Context) ([]model.GossipMemberView, error) {
+func (c *clusterClient) GossipMembers(ctx context.Context) ([]api.GossipMemberView, error) {
 	out, err := callRead(ctx, c.pb.GossipMembers, &pb.Empty{})
 	return each(out.GetMembers(), convert.GossipMemberViewFromProto), err
 }
 
-func (c *clusterClient) GossipKeys(ctx context.Context) (model.GossipKeysView, error) {
+func (c *clusterClient) GossipKeys(ctx context.Context) (api.GossipKeysView, error) {
 	out, err := callRead(ctx, c.pb.GossipKeys, &pb.Empty{})
 	return convert.GossipKeysViewFromProto(out), err
 }
 
-func (c *clusterClient) ChangeGossipKeys(ctx context.Context, o model.GossipKeyChange) (model.GossipKeysView, error) {
+func (c *clusterClient) ChangeGossipKeys(ctx context.Context, o api.GossipKeyChange) (api.GossipKeysView, error) {
 	out, err := callWrite(ctx, c.pb.ChangeGossipKeys, convert.GossipKeyChangeToProto(o))
 	return convert.GossipKeysViewFromProto(out), err
 }
 
-func (c *clusterClient) ReadLog(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error {
+func (c *clusterClient) ReadLog(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
 	return receiveLog(ctx, c.pb.ReadLog, req, send)
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -15,10 +16,10 @@ func TestCluster_RejectsOutOfRangeNumbers(t *testing.T) {
 	leader, _, _ := pair(t, &fakeServices{})
 	c := ClusterClient(dial(t, leader.Addr().String(), DialConfig{}))
 	kill := func(id model.ExecutorID) error {
-		return c.KillExecutors(testContext(t), CallInfo{RequestID: "r-1"}, model.KillExecutorsRequest{App: "app-1", Executors: []model.ExecutorID{0, id}})
+		return c.KillExecutors(testContext(t), CallInfo{RequestID: "r-1"}, api.KillExecutorsRequest{App: "app-1", Executors: []model.ExecutorID{0, id}})
 	}
 	targets := func(totals map[int]int, profiles map[int]model.Profile) error {
-		return c.SetTargets(testContext(t), CallInfo{RequestID: "r-2"}, model.SetTargetsRequest{App: "app-1", Totals: totals, Profiles: profiles})
+		return c.SetTargets(testContext(t), CallInfo{RequestID: "r-2"}, api.SetTargetsRequest{App: "app-1", Totals: totals, Profiles: profiles})
 	}
 	for name, err := range map[string]error{
 		"an executor":             kill(big),

@@ -11,8 +11,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc/convert"
+	"github.com/hearthd/hearth/wire"
 )
 
 // fill recursively sets v to random non-zero values, which exposes any field a converter drops.
@@ -177,7 +179,7 @@ func TestConvert_RoundTrip(t *testing.T) {
 
 func TestConvert_HashReportLength(t *testing.T) {
 	t.Parallel()
-	want := model.HashReport{From: "m1", Index: 7, Hash: [16]byte{1, 2, 3, 15: 9}}
+	want := wire.HashReport{From: "m1", Index: 7, Hash: [16]byte{1, 2, 3, 15: 9}}
 	got, err := convert.HashReportFromProto(convert.HashReportToProto(want))
 	if err != nil || got != want {
 		t.Fatalf("got %v, %v; want %v", got, err, want)
@@ -193,7 +195,7 @@ func TestConvert_BinaryArguments(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		raw := func(label string) string { return string(rapid.SliceOf(rapid.Byte()).Draw(t, label)) }
-		want := model.ExecTask{ID: 1, Argv: []string{raw("arg"), raw("arg")}, Env: []string{raw("env")}, Dir: raw("dir")}
+		want := wire.ExecTask{ID: 1, Argv: []string{raw("arg"), raw("arg")}, Env: []string{raw("env")}, Dir: raw("dir")}
 		got := convert.ExecTaskFromProto(overWire(t, convert.ExecTaskToProto(want)))
 		if !cmp.Equal(want, got) {
 			t.Fatalf("changed on the wire:\n%s", cmp.Diff(want, got))
@@ -204,14 +206,14 @@ func TestConvert_BinaryArguments(t *testing.T) {
 func TestCodec_RepairsInvalidUTF8(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		sent := model.WorkerUp{Hello: &model.WorkerHello{
+		sent := wire.WorkerUp{Hello: &wire.WorkerHello{
 			BootID:    "a\xffb",
 			Offer:     model.Offer{Labels: map[string]string{"k\xfe": "v\xfd"}, Resources: model.Resources{"gpu": {"\xff"}}},
 			Inventory: []model.ExecutorReport{{Reason: "died: \xc3("}},
 			Apps:      []model.AppID{"\xff"},
 		}}
 		got, _ := convert.WorkerUpFromProto(overWire(t, convert.WorkerUpToProto(sent)))
-		want := model.WorkerUp{Hello: &model.WorkerHello{
+		want := wire.WorkerUp{Hello: &wire.WorkerHello{
 			BootID:    "a\uFFFDb",
 			Offer:     model.Offer{Labels: map[string]string{"k\uFFFD": "v\uFFFD"}, Resources: model.Resources{"gpu": {"\uFFFD"}}},
 			Inventory: []model.ExecutorReport{{Reason: "died: \uFFFD("}},
@@ -253,16 +255,16 @@ func TestBatchLen_BoundsSizeAndKeepsOrder(t *testing.T) {
 // JSON output must show {} and [] rather than null.
 func TestConvert_ViewCollectionsAreNotNil(t *testing.T) {
 	t.Parallel()
-	worker := convert.WorkerViewFromProto(convert.WorkerViewToProto(model.WorkerView{}))
-	app := convert.AppViewFromProto(convert.AppViewToProto(model.AppView{Executors: []model.ExecutorView{{}}}))
-	reason := convert.WhyReasonFromProto(convert.WhyReasonToProto(model.WhyReason{}))
+	worker := convert.WorkerViewFromProto(convert.WorkerViewToProto(api.WorkerView{}))
+	app := convert.AppViewFromProto(convert.AppViewToProto(api.AppView{Executors: []api.ExecutorView{{}}}))
+	reason := convert.WhyReasonFromProto(convert.WhyReasonToProto(api.WhyReason{}))
 	for i, v := range []any{
 		worker.Labels, worker.Resources, worker.ResourcesUsed,
 		app.Require, app.Prefer, app.Executors[0].Resources,
 		reason.Holders, reason.WorkerIDs,
-		convert.DriverViewFromProto(convert.DriverViewToProto(model.DriverView{})).Resources,
-		convert.WhyFromProto(convert.WhyToProto(model.Why{})).Reasons,
-		convert.WaitingViewFromProto(convert.WaitingViewToProto(model.WaitingView{})).Waiting,
+		convert.DriverViewFromProto(convert.DriverViewToProto(api.DriverView{})).Resources,
+		convert.WhyFromProto(convert.WhyToProto(api.Why{})).Reasons,
+		convert.WaitingViewFromProto(convert.WaitingViewToProto(api.WaitingView{})).Waiting,
 	} {
 		if reflect.ValueOf(v).IsNil() {
 			t.Errorf("collection %d (%T) is nil", i, v)

@@ -16,6 +16,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/simnet"
 )
@@ -83,8 +84,8 @@ func callWithZeros(m reflect.Value) error {
 		switch arg {
 		case reflect.TypeFor[context.Context]():
 			in = append(in, reflect.ValueOf(context.Background()))
-		case reflect.TypeFor[func(model.LogChunk) error]():
-			in = append(in, reflect.ValueOf(func(model.LogChunk) error { return nil }))
+		case reflect.TypeFor[func(api.LogChunk) error]():
+			in = append(in, reflect.ValueOf(func(api.LogChunk) error { return nil }))
 		default:
 			in = append(in, reflect.Zero(arg))
 		}
@@ -104,14 +105,14 @@ func TestReadLog_SlowStream(t *testing.T) {
 		}
 		const pieces = 5
 		s := NewServer(ServerConfig{Listener: lis}, allServices(&fakeServices{
-			readLog: func(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error {
+			readLog: func(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
 				pause := UnaryTimeout * 9 / 10
 				if req.Follow {
 					pause = 10 * UnaryTimeout
 				}
 				for range pieces {
 					time.Sleep(pause) // virtual
-					if err := errors.Join(ctx.Err(), send(model.LogChunk{Data: []byte("x")})); err != nil {
+					if err := errors.Join(ctx.Err(), send(api.LogChunk{Data: []byte("x")})); err != nil {
 						return err
 					}
 				}
@@ -127,8 +128,8 @@ func TestReadLog_SlowStream(t *testing.T) {
 		}
 		for _, follow := range []bool{false, true} {
 			got := 0
-			req := model.LogRequest{Ref: model.ExecutorRef{App: "app-20261130061500-0001"}, Stream: model.LogStdout, Follow: follow}
-			err := ClusterClient(conn).ReadLog(context.Background(), req, func(model.LogChunk) error { got++; return nil })
+			req := api.LogRequest{Ref: model.ExecutorRef{App: "app-20261130061500-0001"}, Stream: api.LogStdout, Follow: follow}
+			err := ClusterClient(conn).ReadLog(context.Background(), req, func(api.LogChunk) error { got++; return nil })
 			if err != nil || got != pieces {
 				t.Errorf("followed %v: %d of %d pieces, %v", follow, got, pieces, err)
 			}

@@ -6,9 +6,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/convert"
+	"github.com/hearthd/hearth/wire"
 )
 
 // DriverSessionService serves driver sessions on the leader.
@@ -20,14 +20,14 @@ type DriverSessionService interface {
 
 // DriverSessionStream is the leader's side of a driver session.
 type DriverSessionStream interface {
-	Send(model.DriverDown) error
-	Recv() (model.DriverUp, error)
+	Send(wire.DriverDown) error
+	Recv() (wire.DriverUp, error)
 }
 
 // DriverSessionClient is the driver's side of its session.
 type DriverSessionClient interface {
-	Send(model.DriverUp) error
-	Recv() (model.DriverDown, error)
+	Send(wire.DriverUp) error
+	Recv() (wire.DriverDown, error)
 	Close() error
 }
 
@@ -37,7 +37,7 @@ type driverSessionsServer struct {
 }
 
 func (s *driverSessionsServer) Session(ss grpc.BidiStreamingServer[pb.DriverUp, pb.DriverDown]) error {
-	return s.svc.DriverSession(ss.Context(), &session[pb.DriverDown, pb.DriverUp, model.DriverDown, model.DriverUp]{
+	return s.svc.DriverSession(ss.Context(), &session[pb.DriverDown, pb.DriverUp, wire.DriverDown, wire.DriverUp]{
 		raw: ss, toWire: convert.DriverDownToProto, from: convert.DriverUpFromProto, mapErr: fromStatus,
 	})
 }
@@ -49,7 +49,7 @@ func OpenDriverSession(ctx context.Context, c *Conn, proxy bool) (DriverSessionC
 	if err != nil {
 		return nil, fmt.Errorf("open driver session at %s: %w", c.addr, err)
 	}
-	return &session[pb.DriverUp, pb.DriverDown, model.DriverUp, model.DriverDown]{
+	return &session[pb.DriverUp, pb.DriverDown, wire.DriverUp, wire.DriverDown]{
 		raw: raw, toWire: convert.DriverUpToProto, from: convert.DriverDownFromProto, mapErr: fromStatus, cancel: cancel,
 	}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/convert"
@@ -12,19 +13,19 @@ import (
 // DriversService manages cluster-mode drivers.
 type DriversService interface {
 	// SubmitDriver queues a driver without waiting for it to start. Leader only.
-	SubmitDriver(ctx context.Context, call CallInfo, spec model.DriverSpec) (model.SubmitDriverResponse, error)
+	SubmitDriver(ctx context.Context, call CallInfo, spec model.DriverSpec) (api.SubmitDriverResponse, error)
 	// KillDriver kills a driver. A launched driver becomes terminal when its process exits. Leader
 	// only.
 	KillDriver(ctx context.Context, call CallInfo, id model.DriverID, reason string) error
 	// KillDrivers kills all drivers. Leader only.
 	KillDrivers(ctx context.Context, call CallInfo, reason string) error
 	// Drivers lists the drivers in the local replica, with terminated ones newest first.
-	Drivers(ctx context.Context, req model.DriversRequest) (model.DriversResponse, error)
+	Drivers(ctx context.Context, req api.DriversRequest) (api.DriversResponse, error)
 	// Driver returns one driver and its attempts.
-	Driver(ctx context.Context, req model.DriverRequest) (model.DriverView, error)
+	Driver(ctx context.Context, req api.DriverRequest) (api.DriverView, error)
 	// WaitDriver blocks until the driver's ChangeIndex exceeds req.After, the driver terminates or
 	// ctx is done.
-	WaitDriver(ctx context.Context, req model.WaitDriverRequest) (model.DriverView, error)
+	WaitDriver(ctx context.Context, req api.WaitDriverRequest) (api.DriverView, error)
 }
 
 type driversServer struct {
@@ -79,7 +80,7 @@ func DriversClient(c *Conn) DriversService {
 	return &driversClient{conn: c, pb: pb.NewDriversClient(c.cc)}
 }
 
-func (c *driversClient) SubmitDriver(ctx context.Context, call CallInfo, spec model.DriverSpec) (model.SubmitDriverResponse, error) {
+func (c *driversClient) SubmitDriver(ctx context.Context, call CallInfo, spec model.DriverSpec) (api.SubmitDriverResponse, error) {
 	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.SubmitDriver, &pb.SubmitDriverRequest{Spec: convert.DriverSpecToProto(spec)})
 	return convert.SubmitDriverResponseFromProto(out), err
 }
@@ -94,17 +95,17 @@ func (c *driversClient) KillDrivers(ctx context.Context, call CallInfo, reason s
 	return err
 }
 
-func (c *driversClient) Drivers(ctx context.Context, req model.DriversRequest) (model.DriversResponse, error) {
+func (c *driversClient) Drivers(ctx context.Context, req api.DriversRequest) (api.DriversResponse, error) {
 	out, err := callRead(ctx, c.pb.Drivers, convert.DriversRequestToProto(req))
 	return convert.DriversResponseFromProto(out), err
 }
 
-func (c *driversClient) Driver(ctx context.Context, req model.DriverRequest) (model.DriverView, error) {
+func (c *driversClient) Driver(ctx context.Context, req api.DriverRequest) (api.DriverView, error) {
 	out, err := callRead(ctx, c.pb.Driver, convert.DriverRequestToProto(req))
 	return convert.DriverViewFromProto(out), err
 }
 
-func (c *driversClient) WaitDriver(ctx context.Context, req model.WaitDriverRequest) (model.DriverView, error) {
+func (c *driversClient) WaitDriver(ctx context.Context, req api.WaitDriverRequest) (api.DriverView, error) {
 	out, err := callRead(ctx, c.pb.WaitDriver, convert.WaitDriverRequestToProto(req))
 	return convert.DriverViewFromProto(out), err
 }

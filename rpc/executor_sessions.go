@@ -6,9 +6,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/convert"
+	"github.com/hearthd/hearth/wire"
 )
 
 // ExecutorHub serves executor sessions on a driver.
@@ -21,15 +21,15 @@ type ExecutorHub interface {
 // may call Send while another calls Recv. Send blocks on flow control; both fail
 // once ExecutorSession has returned.
 type ExecutorSessionStream interface {
-	Send(model.ExecutorDown) error
-	Recv() (model.ExecutorUp, error)
+	Send(wire.ExecutorDown) error
+	Recv() (wire.ExecutorUp, error)
 }
 
 // ExecutorSessionClient is the executor's side of its stream. One goroutine may call
 // Send while another calls Recv. Close unblocks both.
 type ExecutorSessionClient interface {
-	Send(model.ExecutorUp) error
-	Recv() (model.ExecutorDown, error)
+	Send(wire.ExecutorUp) error
+	Recv() (wire.ExecutorDown, error)
 	Close() error
 }
 
@@ -39,9 +39,9 @@ type executorsServer struct {
 }
 
 func (s *executorsServer) Session(ss grpc.BidiStreamingServer[pb.ExecutorUp, pb.ExecutorDown]) error {
-	return s.svc.ExecutorSession(ss.Context(), driverEnd{&session[pb.ExecutorDown, pb.ExecutorUp, model.ExecutorDown, model.ExecutorUp]{
+	return s.svc.ExecutorSession(ss.Context(), driverEnd{&session[pb.ExecutorDown, pb.ExecutorUp, wire.ExecutorDown, wire.ExecutorUp]{
 		raw: ss, toWire: convert.ExecutorDownToProto, mapErr: fromStatus,
-		from: func(m *pb.ExecutorUp) (model.ExecutorUp, bool) { return convert.ExecutorUpFromProto(m), true },
+		from: func(m *pb.ExecutorUp) (wire.ExecutorUp, bool) { return convert.ExecutorUpFromProto(m), true },
 	}})
 }
 
@@ -52,9 +52,9 @@ func OpenExecutorSession(ctx context.Context, c *Conn) (ExecutorSessionClient, e
 	if err != nil {
 		return nil, fmt.Errorf("open executor session at %s: %w", c.addr, err)
 	}
-	return executorEnd{&session[pb.ExecutorUp, pb.ExecutorDown, model.ExecutorUp, model.ExecutorDown]{
+	return executorEnd{&session[pb.ExecutorUp, pb.ExecutorDown, wire.ExecutorUp, wire.ExecutorDown]{
 		raw: raw, toWire: convert.ExecutorUpToProto, mapErr: fromStatus, cancel: cancel,
-		from: func(m *pb.ExecutorDown) (model.ExecutorDown, bool) { return convert.ExecutorDownFromProto(m), true },
+		from: func(m *pb.ExecutorDown) (wire.ExecutorDown, bool) { return convert.ExecutorDownFromProto(m), true },
 	}}, nil
 }
 
@@ -63,7 +63,7 @@ type driverEnd struct{ ExecutorSessionStream }
 
 // Send splits m's tasks into messages of about batchBytes. Acks go in the first
 // message; cancellations and recalls go in the last, after the tasks they name.
-func (s driverEnd) Send(m model.ExecutorDown) error {
+func (s driverEnd) Send(m wire.ExecutorDown) error {
 	for {
 		n := batchLen(m.Tasks, taskSize)
 		if n == len(m.Tasks) {
@@ -74,7 +74,7 @@ func (s driverEnd) Send(m model.ExecutorDown) error {
 		if err := s.ExecutorSessionStream.Send(first); err != nil {
 			return err
 		}
-		m = model.ExecutorDown{Tasks: m.Tasks[n:], Cancel: m.Cancel, Recall: m.Recall}
+		m = wire.ExecutorDown{Tasks: m.Tasks[n:], Cancel: m.Cancel, Recall: m.Recall}
 	}
 }
 
@@ -83,7 +83,7 @@ type executorEnd struct{ ExecutorSessionClient }
 
 // Send splits m's results into messages of about batchBytes. All other fields go
 // in the first message.
-func (s executorEnd) Send(m model.ExecutorUp) error {
+func (s executorEnd) Send(m wire.ExecutorUp) error {
 	for {
 		n := batchLen(m.Results, resultSize)
 		rest := m.Results[n:]
@@ -91,7 +91,7 @@ func (s executorEnd) Send(m model.ExecutorUp) error {
 		if err := s.ExecutorSessionClient.Send(m); err != nil || len(rest) == 0 {
 			return err
 		}
-		m = model.ExecutorUp{Results: rest}
+		m = wire.ExecutorUp{Results: rest}
 	}
 }
 
@@ -106,7 +106,7 @@ func batchLen[T any](in []T, size func(*T) int) int {
 	return len(in)
 }
 
-func taskSize(t *model.ExecTask) int {
+func taskSize(t *wire.ExecTask) int {
 	n := len(t.Dir)
 	for _, a := range t.Argv {
 		n += len(a)
@@ -123,6 +123,6 @@ func taskSize(t *model.ExecTask) int {
 	return n
 }
 
-func resultSize(r *model.TaskResult) int {
+func resultSize(r *wire.TaskResult) int {
 	return len(r.Stdout) + len(r.Stderr) + len(r.Error)
 }

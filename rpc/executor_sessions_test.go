@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // serveSecured starts a server with an ephemeral certificate and returns a connection that pins it.
@@ -26,9 +27,9 @@ func serveSecured(t testing.TB, session func(context.Context, ExecutorSessionStr
 
 // echoTasks responds to each result with a task that has the same ID and payload.
 func echoTasks(_ context.Context, s ExecutorSessionStream) error {
-	return untilEnd(s.Recv, func(m model.ExecutorUp) error {
-		return s.Send(model.ExecutorDown{Tasks: each(m.Results, func(r model.TaskResult) model.ExecTask {
-			return model.ExecTask{ID: r.ID, Attempt: 1, Files: []model.File{{Name: "f", Data: r.Stdout}}}
+	return untilEnd(s.Recv, func(m wire.ExecutorUp) error {
+		return s.Send(wire.ExecutorDown{Tasks: each(m.Results, func(r wire.TaskResult) wire.ExecTask {
+			return wire.ExecTask{ID: r.ID, Attempt: 1, Files: []model.File{{Name: "f", Data: r.Stdout}}}
 		})})
 	})
 }
@@ -41,17 +42,17 @@ func TestExecutorSession_SplitsLargeBatches(t *testing.T) {
 	}
 	defer es.Close()
 	rnd := rand.New(rand.NewPCG(1, 1))
-	results := make([]model.TaskResult, 3000)
+	results := make([]wire.TaskResult, 3000)
 	for i := range results {
 		size := rnd.IntN(300)
 		if i%500 == 0 {
 			size = 1 << 20 // together these exceed MaxMessageBytes
 		}
-		results[i] = model.TaskResult{ID: model.TaskID(i + 1), Outcome: model.TaskDone, Stdout: bytes.Repeat([]byte{byte(i)}, size)}
+		results[i] = wire.TaskResult{ID: wire.TaskID(i + 1), Outcome: wire.TaskDone, Stdout: bytes.Repeat([]byte{byte(i)}, size)}
 	}
 	sent := make(chan error, 1)
-	go func() { sent <- es.Send(model.ExecutorUp{Results: results}) }()
-	var kept []model.ExecTask
+	go func() { sent <- es.Send(wire.ExecutorUp{Results: results}) }()
+	var kept []wire.ExecTask
 	for len(kept) < len(results) {
 		m, err := es.Recv()
 		if err != nil {
@@ -93,7 +94,7 @@ func TestExecutorSession_RejectionReachesBusySender(t *testing.T) {
 			sending := make(chan struct{})
 			go func() {
 				defer close(sending)
-				big := model.ExecutorUp{Results: []model.TaskResult{{ID: 1, Stdout: make([]byte, 1<<20)}}}
+				big := wire.ExecutorUp{Results: []wire.TaskResult{{ID: 1, Stdout: make([]byte, 1<<20)}}}
 				for es.Send(big) == nil { // until the driver has closed the connection
 				}
 			}()
@@ -141,7 +142,7 @@ func TestExecutorSession_RejectsOversizedMessage(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer es.Close()
-	_ = es.Send(model.ExecutorUp{Results: []model.TaskResult{{Stdout: make([]byte, MaxMessageBytes)}}}) // Recv reports the error
+	_ = es.Send(wire.ExecutorUp{Results: []wire.TaskResult{{Stdout: make([]byte, MaxMessageBytes)}}}) // Recv reports the error
 	if _, err := es.Recv(); !errors.Is(err, model.ErrTooLarge) {
 		t.Errorf("got %v, want ErrTooLarge", err)
 	}

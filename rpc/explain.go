@@ -3,7 +3,7 @@ package rpc
 import (
 	"context"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/api"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/convert"
 )
@@ -11,9 +11,9 @@ import (
 // ExplainService explains scheduling delays from the local replica.
 type ExplainService interface {
 	// Why explains why an application or driver is waiting. id may be a unique prefix.
-	Why(ctx context.Context, id string) (model.Why, error)
+	Why(ctx context.Context, id string) (api.Why, error)
 	// Waiting lists the waiting applications and drivers.
-	Waiting(ctx context.Context) (model.WaitingView, error)
+	Waiting(ctx context.Context) (api.WaitingView, error)
 }
 
 type explainServer struct {
@@ -38,12 +38,12 @@ var _ ExplainService = (*explainClient)(nil)
 // ExplainClient returns an ExplainService that calls c. See ClusterClient for timeouts and errors.
 func ExplainClient(c *Conn) ExplainService { return &explainClient{pb: pb.NewExplainClient(c.cc)} }
 
-func (c *explainClient) Why(ctx context.Context, id string) (model.Why, error) {
+func (c *explainClient) Why(ctx context.Context, id string) (api.Why, error) {
 	out, err := callRead(ctx, c.pb.Why, &pb.WhyRequest{Id: id})
 	return convert.WhyFromProto(out), err
 }
 
-func (c *explainClient) Waiting(ctx context.Context) (model.WaitingView, error) {
+func (c *explainClient) Waiting(ctx context.Context) (api.WaitingView, error) {
 	out, err := callRead(ctx, c.pb.Waiting, &pb.Empty{})
 	return convert.WaitingViewFromProto(out), err
 }

@@ -9,28 +9,30 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // fakeServices implements every service. By default, calls return zero values and sessions ack
 // heartbeats.
 type fakeServices struct {
 	ClusterService
-	registerApp   func(context.Context, CallInfo, model.AppSpec) (model.RegisterAppResponse, error)
+	registerApp   func(context.Context, CallInfo, model.AppSpec) (api.RegisterAppResponse, error)
 	killApp       func(context.Context, CallInfo, model.AppID, string) error
-	waitApp       func(context.Context, model.WaitAppRequest) (model.AppView, error)
-	app           func(context.Context, model.AppRequest) (model.AppView, error)
-	status        func(context.Context) (model.ClusterView, error)
-	readLog       func(context.Context, model.LogRequest, func(model.LogChunk) error) error
+	waitApp       func(context.Context, api.WaitAppRequest) (api.AppView, error)
+	app           func(context.Context, api.AppRequest) (api.AppView, error)
+	status        func(context.Context) (api.ClusterView, error)
+	readLog       func(context.Context, api.LogRequest, func(api.LogChunk) error) error
 	workerSession func(context.Context, WorkerSessionStream) error
 	driverSession func(context.Context, DriverSessionStream) error
 	onTransfer    func()
 	executors     func(context.Context, ExecutorSessionStream) error
 }
 
-func (f *fakeServices) RegisterApp(ctx context.Context, c CallInfo, s model.AppSpec) (model.RegisterAppResponse, error) {
+func (f *fakeServices) RegisterApp(ctx context.Context, c CallInfo, s model.AppSpec) (api.RegisterAppResponse, error) {
 	if f.registerApp == nil {
-		return model.RegisterAppResponse{}, nil
+		return api.RegisterAppResponse{}, nil
 	}
 	return f.registerApp(ctx, c, s)
 }
@@ -42,47 +44,47 @@ func (f *fakeServices) KillApp(ctx context.Context, c CallInfo, a model.AppID, r
 	return f.killApp(ctx, c, a, r)
 }
 
-func (f *fakeServices) WaitApp(ctx context.Context, r model.WaitAppRequest) (model.AppView, error) {
+func (f *fakeServices) WaitApp(ctx context.Context, r api.WaitAppRequest) (api.AppView, error) {
 	if f.waitApp == nil {
-		return model.AppView{}, nil
+		return api.AppView{}, nil
 	}
 	return f.waitApp(ctx, r)
 }
 
-func (f *fakeServices) App(ctx context.Context, r model.AppRequest) (model.AppView, error) {
+func (f *fakeServices) App(ctx context.Context, r api.AppRequest) (api.AppView, error) {
 	if f.app == nil {
-		return model.AppView{}, nil
+		return api.AppView{}, nil
 	}
 	return f.app(ctx, r)
 }
 
-func (f *fakeServices) Status(ctx context.Context) (model.ClusterView, error) {
+func (f *fakeServices) Status(ctx context.Context) (api.ClusterView, error) {
 	if f.status == nil {
-		return model.ClusterView{}, nil
+		return api.ClusterView{}, nil
 	}
 	return f.status(ctx)
 }
 
-func (f *fakeServices) Staleness(context.Context) (model.Staleness, error) {
-	return model.Staleness{Master: "fake"}, nil
+func (f *fakeServices) Staleness(context.Context) (api.Staleness, error) {
+	return api.Staleness{Master: "fake"}, nil
 }
 
-func (f *fakeServices) FinishApp(context.Context, CallInfo, model.FinishAppRequest) error { return nil }
+func (f *fakeServices) FinishApp(context.Context, CallInfo, api.FinishAppRequest) error { return nil }
 
-func (f *fakeServices) KillExecutors(context.Context, CallInfo, model.KillExecutorsRequest) error {
+func (f *fakeServices) KillExecutors(context.Context, CallInfo, api.KillExecutorsRequest) error {
 	return nil
 }
 
-func (f *fakeServices) SetTargets(context.Context, CallInfo, model.SetTargetsRequest) error {
+func (f *fakeServices) SetTargets(context.Context, CallInfo, api.SetTargetsRequest) error {
 	return nil
 }
 
-func (f *fakeServices) DrainWorkers(context.Context, CallInfo, model.DrainRequest) (model.DrainResponse, error) {
-	return model.DrainResponse{}, nil
+func (f *fakeServices) DrainWorkers(context.Context, CallInfo, api.DrainRequest) (api.DrainResponse, error) {
+	return api.DrainResponse{}, nil
 }
 
-func (f *fakeServices) UndrainWorkers(context.Context, CallInfo, model.WorkerChoice) (model.DrainResponse, error) {
-	return model.DrainResponse{}, nil
+func (f *fakeServices) UndrainWorkers(context.Context, CallInfo, api.WorkerChoice) (api.DrainResponse, error) {
+	return api.DrainResponse{}, nil
 }
 
 func (f *fakeServices) SetSettings(context.Context, CallInfo, map[string]string) error { return nil }
@@ -96,77 +98,77 @@ func (f *fakeServices) TransferLeadership(context.Context, model.MasterID) error
 	return nil
 }
 
-func (f *fakeServices) History(context.Context, model.HistoryRequest) (model.HistoryView, error) {
-	return model.HistoryView{}, nil
+func (f *fakeServices) History(context.Context, api.HistoryRequest) (api.HistoryView, error) {
+	return api.HistoryView{}, nil
 }
 
-func (f *fakeServices) Apps(context.Context, model.AppsRequest) (model.AppsResponse, error) {
-	return model.AppsResponse{}, nil
+func (f *fakeServices) Apps(context.Context, api.AppsRequest) (api.AppsResponse, error) {
+	return api.AppsResponse{}, nil
 }
 
-func (f *fakeServices) Workers(context.Context) (model.WorkersResponse, error) {
-	return model.WorkersResponse{}, nil
+func (f *fakeServices) Workers(context.Context) (api.WorkersResponse, error) {
+	return api.WorkersResponse{}, nil
 }
 
-func (f *fakeServices) Why(context.Context, string) (model.Why, error) { return model.Why{}, nil }
+func (f *fakeServices) Why(context.Context, string) (api.Why, error) { return api.Why{}, nil }
 
-func (f *fakeServices) Waiting(context.Context) (model.WaitingView, error) {
-	return model.WaitingView{}, nil
+func (f *fakeServices) Waiting(context.Context) (api.WaitingView, error) {
+	return api.WaitingView{}, nil
 }
 
 func (f *fakeServices) Settings(context.Context) (model.Settings, error) {
 	return model.Settings{}, nil
 }
 
-func (f *fakeServices) RaftServers(context.Context) ([]model.MasterView, error) { return nil, nil }
+func (f *fakeServices) RaftServers(context.Context) ([]api.MasterView, error) { return nil, nil }
 
-func (f *fakeServices) GossipMembers(context.Context) ([]model.GossipMemberView, error) {
+func (f *fakeServices) GossipMembers(context.Context) ([]api.GossipMemberView, error) {
 	return nil, nil
 }
 
-func (f *fakeServices) GossipKeys(context.Context) (model.GossipKeysView, error) {
-	return model.GossipKeysView{}, nil
+func (f *fakeServices) GossipKeys(context.Context) (api.GossipKeysView, error) {
+	return api.GossipKeysView{}, nil
 }
 
-func (f *fakeServices) ChangeGossipKeys(context.Context, model.GossipKeyChange) (model.GossipKeysView, error) {
-	return model.GossipKeysView{}, nil
+func (f *fakeServices) ChangeGossipKeys(context.Context, api.GossipKeyChange) (api.GossipKeysView, error) {
+	return api.GossipKeysView{}, nil
 }
 
-func (f *fakeServices) ReadLog(ctx context.Context, r model.LogRequest, send func(model.LogChunk) error) error {
+func (f *fakeServices) ReadLog(ctx context.Context, r api.LogRequest, send func(api.LogChunk) error) error {
 	if f.readLog == nil {
 		return nil
 	}
 	return f.readLog(ctx, r, send)
 }
 
-func (f *fakeServices) Promise(context.Context, model.PromiseRequest) (model.PromiseResponse, error) {
-	return model.PromiseResponse{}, nil
+func (f *fakeServices) Promise(context.Context, wire.PromiseRequest) (wire.PromiseResponse, error) {
+	return wire.PromiseResponse{}, nil
 }
 
 func (f *fakeServices) FinalizeUpgrade(context.Context) (uint32, error) { return 2, nil }
 
-func (f *fakeServices) RequireFeatureLevel(context.Context, model.FeatureLevelRequest) error {
+func (f *fakeServices) RequireFeatureLevel(context.Context, wire.FeatureLevelRequest) error {
 	return nil
 }
 
-func (f *fakeServices) PeerStats(context.Context) (model.PeerStatsResponse, error) {
-	return model.PeerStatsResponse{ID: "fake"}, nil
+func (f *fakeServices) PeerStats(context.Context) (wire.PeerStatsResponse, error) {
+	return wire.PeerStatsResponse{ID: "fake"}, nil
 }
 
-func (f *fakeServices) LeaderGone(_ context.Context, req model.LeaderGoneRequest) (model.LeaderGoneResponse, error) {
-	return model.LeaderGoneResponse{ID: "fake", Gone: true, Reason: string(req.From), LastIndex: req.LastIndex, LastTerm: req.LastTerm}, nil
+func (f *fakeServices) LeaderGone(_ context.Context, req wire.LeaderGoneRequest) (wire.LeaderGoneResponse, error) {
+	return wire.LeaderGoneResponse{ID: "fake", Gone: true, Reason: string(req.From), LastIndex: req.LastIndex, LastTerm: req.LastTerm}, nil
 }
 
-func (f *fakeServices) Authenticate(_ context.Context, req model.AuthenticateRequest) (model.AuthenticateResponse, error) {
-	return model.AuthenticateResponse{Master: model.Master{ID: "fake"}, Signature: req.Nonce}, nil
+func (f *fakeServices) Authenticate(_ context.Context, req wire.AuthenticateRequest) (wire.AuthenticateResponse, error) {
+	return wire.AuthenticateResponse{Master: model.Master{ID: "fake"}, Signature: req.Nonce}, nil
 }
 
-func (f *fakeServices) ReportHash(context.Context, model.HashReport) (model.HashComparison, error) {
-	return model.HashComparison{}, nil
+func (f *fakeServices) ReportHash(context.Context, wire.HashReport) (wire.HashComparison, error) {
+	return wire.HashComparison{}, nil
 }
 
-func (f *fakeServices) Identify(context.Context) (model.WorkerIdentity, error) {
-	return model.WorkerIdentity{Worker: "fake"}, nil
+func (f *fakeServices) Identify(context.Context) (wire.WorkerIdentity, error) {
+	return wire.WorkerIdentity{Worker: "fake"}, nil
 }
 
 // untilEnd receives until the stream ends.
@@ -189,11 +191,11 @@ func (f *fakeServices) WorkerSession(ctx context.Context, s WorkerSessionStream)
 	if f.workerSession != nil {
 		return f.workerSession(ctx, s)
 	}
-	return untilEnd(s.Recv, func(m model.WorkerUp) error {
+	return untilEnd(s.Recv, func(m wire.WorkerUp) error {
 		if m.Heartbeat == nil {
 			return nil
 		}
-		return s.Send(model.WorkerDown{HeartbeatAck: m.Heartbeat})
+		return s.Send(wire.WorkerDown{HeartbeatAck: m.Heartbeat})
 	})
 }
 
@@ -201,11 +203,11 @@ func (f *fakeServices) DriverSession(ctx context.Context, s DriverSessionStream)
 	if f.driverSession != nil {
 		return f.driverSession(ctx, s)
 	}
-	return untilEnd(s.Recv, func(m model.DriverUp) error {
+	return untilEnd(s.Recv, func(m wire.DriverUp) error {
 		if m.Heartbeat == nil {
 			return nil
 		}
-		return s.Send(model.DriverDown{HeartbeatAck: m.Heartbeat})
+		return s.Send(wire.DriverDown{HeartbeatAck: m.Heartbeat})
 	})
 }
 
@@ -213,30 +215,30 @@ func (f *fakeServices) ExecutorSession(ctx context.Context, s ExecutorSessionStr
 	if f.executors != nil {
 		return f.executors(ctx, s)
 	}
-	return untilEnd(s.Recv, func(m model.ExecutorUp) error {
+	return untilEnd(s.Recv, func(m wire.ExecutorUp) error {
 		if m.Heartbeat == nil {
 			return nil
 		}
-		return s.Send(model.ExecutorDown{HeartbeatAck: m.Heartbeat})
+		return s.Send(wire.ExecutorDown{HeartbeatAck: m.Heartbeat})
 	})
 }
 
-func (f *fakeServices) CreateToken(context.Context, CallInfo, model.CreateTokenRequest) error {
+func (f *fakeServices) CreateToken(context.Context, CallInfo, api.CreateTokenRequest) error {
 	return nil
 }
 
 func (f *fakeServices) RevokeToken(context.Context, CallInfo, model.TokenID) error { return nil }
 
-func (f *fakeServices) Tokens(context.Context) ([]model.TokenView, error) { return nil, nil }
+func (f *fakeServices) Tokens(context.Context) ([]api.TokenView, error) { return nil, nil }
 
-func (f *fakeServices) Audit(context.Context, model.AuditRequest) (model.AuditResponse, error) {
-	return model.AuditResponse{}, nil
+func (f *fakeServices) Audit(context.Context, api.AuditRequest) (api.AuditResponse, error) {
+	return api.AuditResponse{}, nil
 }
 
-func (f *fakeServices) RecordAudit(context.Context, model.RecordAuditRequest) error { return nil }
+func (f *fakeServices) RecordAudit(context.Context, wire.RecordAuditRequest) error { return nil }
 
-func (f *fakeServices) SubmitDriver(context.Context, CallInfo, model.DriverSpec) (model.SubmitDriverResponse, error) {
-	return model.SubmitDriverResponse{Driver: "driver-20261130061500-0001"}, nil
+func (f *fakeServices) SubmitDriver(context.Context, CallInfo, model.DriverSpec) (api.SubmitDriverResponse, error) {
+	return api.SubmitDriverResponse{Driver: "driver-20261130061500-0001"}, nil
 }
 
 func (f *fakeServices) KillDriver(context.Context, CallInfo, model.DriverID, string) error {
@@ -245,16 +247,16 @@ func (f *fakeServices) KillDriver(context.Context, CallInfo, model.DriverID, str
 
 func (f *fakeServices) KillDrivers(context.Context, CallInfo, string) error { return nil }
 
-func (f *fakeServices) Drivers(context.Context, model.DriversRequest) (model.DriversResponse, error) {
-	return model.DriversResponse{}, nil
+func (f *fakeServices) Drivers(context.Context, api.DriversRequest) (api.DriversResponse, error) {
+	return api.DriversResponse{}, nil
 }
 
-func (f *fakeServices) Driver(context.Context, model.DriverRequest) (model.DriverView, error) {
-	return model.DriverView{}, nil
+func (f *fakeServices) Driver(context.Context, api.DriverRequest) (api.DriverView, error) {
+	return api.DriverView{}, nil
 }
 
-func (f *fakeServices) WaitDriver(context.Context, model.WaitDriverRequest) (model.DriverView, error) {
-	return model.DriverView{}, nil
+func (f *fakeServices) WaitDriver(context.Context, api.WaitDriverRequest) (api.DriverView, error) {
+	return api.DriverView{}, nil
 }
 
 func (f *fakeServices) SaveSnapshot(context.Context, bool) ([]byte, error) { return []byte{1}, nil }

@@ -9,9 +9,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/wire"
 )
 
 // pair starts a leader and a standby that follows it.
@@ -19,9 +21,9 @@ func pair(t *testing.T, f *fakeServices) (leader *Server, cut func(), standby *S
 	t.Helper()
 	leader, lis := serve(t, ServerConfig{Leader: ready()}, allServices(f))
 	standby, _ = serve(t, ServerConfig{Leader: leaderAt(leader.Addr().String())}, allServices(&fakeServices{
-		registerApp: func(context.Context, CallInfo, model.AppSpec) (model.RegisterAppResponse, error) {
+		registerApp: func(context.Context, CallInfo, model.AppSpec) (api.RegisterAppResponse, error) {
 			t.Error("standby served a leader-only call")
-			return model.RegisterAppResponse{}, nil
+			return api.RegisterAppResponse{}, nil
 		},
 	}))
 	return leader, lis.cut, standby
@@ -62,16 +64,16 @@ func TestForward_PreservesRequestAndMetadata(t *testing.T) {
 	t.Parallel()
 	var info CallInfo
 	var spec model.AppSpec
-	_, _, standby := pair(t, &fakeServices{registerApp: func(_ context.Context, c CallInfo, s model.AppSpec) (model.RegisterAppResponse, error) {
+	_, _, standby := pair(t, &fakeServices{registerApp: func(_ context.Context, c CallInfo, s model.AppSpec) (api.RegisterAppResponse, error) {
 		info, spec = c, s
-		return model.RegisterAppResponse{App: "app-7", Token: "t", Index: 9}, nil
+		return api.RegisterAppResponse{App: "app-7", Token: "t", Index: 9}, nil
 	}})
 	c := ClusterClient(dial(t, standby.Addr().String(), DialConfig{Principal: "ann"}))
 	got, err := c.RegisterApp(testContext(t), CallInfo{RequestID: "r-7", Base: 3}, commandSpec)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := (model.RegisterAppResponse{App: "app-7", Token: "t", Index: 9}); got != want {
+	if want := (api.RegisterAppResponse{App: "app-7", Token: "t", Index: 9}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if want := (CallInfo{RequestID: "r-7", Base: 3, Principal: "ann", From: "127.0.0.1"}); info != want {
@@ -112,10 +114,10 @@ func TestForward_NoLeaderServesOnlyStaleReads(t *testing.T) {
 		if err := c.KillApp(shortContext(t), CallInfo{RequestID: "r"}, "a", ""); !errors.Is(err, model.ErrNoLeader) {
 			t.Errorf("a write: %v", err)
 		}
-		if _, err := c.App(shortContext(t), model.AppRequest{ID: "a", Strong: true}); !errors.Is(err, model.ErrNoLeader) {
+		if _, err := c.App(shortContext(t), api.AppRequest{ID: "a", Strong: true}); !errors.Is(err, model.ErrNoLeader) {
 			t.Errorf("a strong read: %v", err)
 		}
-		if _, err := c.App(ctx, model.AppRequest{ID: "a"}); err != nil {
+		if _, err := c.App(ctx, api.AppRequest{ID: "a"}); err != nil {
 			t.Errorf("a read: %v", err)
 		}
 	})
@@ -180,7 +182,7 @@ func TestProxy_OnlyOnRequest(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if err := s.Send(model.DriverDown{Executors: &model.DriverExecutors{Index: 4, HeartbeatMs: 5}}); err != nil {
+		if err := s.Send(wire.DriverDown{Executors: &wire.DriverExecutors{Index: 4, HeartbeatMs: 5}}); err != nil {
 			return err
 		}
 		_, err = s.Recv()
@@ -205,14 +207,14 @@ func TestProxy_OnlyOnRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer proxied.Close()
-	if err := proxied.Send(model.DriverUp{Hello: &model.DriverHello{App: "app-1"}}); err != nil {
+	if err := proxied.Send(wire.DriverUp{Hello: &wire.DriverHello{App: "app-1"}}); err != nil {
 		t.Fatal(err)
 	}
 	got, err := proxied.Recv()
-	if want := (model.DriverDown{Executors: &model.DriverExecutors{Index: 4, HeartbeatMs: 5}}); err != nil || !cmp.Equal(got, want) {
+	if want := (wire.DriverDown{Executors: &wire.DriverExecutors{Index: 4, HeartbeatMs: 5}}); err != nil || !cmp.Equal(got, want) {
 		t.Fatalf("got %+v, %v", got, err)
 	}
-	if err := proxied.Send(model.DriverUp{Heartbeat: &model.Heartbeat{Number: 1}}); err != nil {
+	if err := proxied.Send(wire.DriverUp{Heartbeat: &wire.Heartbeat{Number: 1}}); err != nil {
 		t.Fatal(err)
 	}
 	_, err = proxied.Recv()
@@ -227,7 +229,7 @@ func TestProxy_ClosesWithEitherSide(t *testing.T) {
 	left := make(chan struct{}, 2)
 	_, cut, standby := pair(t, &fakeServices{workerSession: func(_ context.Context, s WorkerSessionStream) error {
 		defer func() { left <- struct{}{} }()
-		return untilEnd(s.Recv, func(m model.WorkerUp) error { return s.Send(model.WorkerDown{HeartbeatAck: m.Heartbeat}) })
+		return untilEnd(s.Recv, func(m wire.WorkerUp) error { return s.Send(wire.WorkerDown{HeartbeatAck: m.Heartbeat}) })
 	}})
 	conn := dial(t, standby.Addr().String(), DialConfig{})
 	open := func() WorkerSessionClient {
@@ -235,7 +237,7 @@ func TestProxy_ClosesWithEitherSide(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Send(model.WorkerUp{Heartbeat: &model.Heartbeat{Number: 8}}); err != nil {
+		if err := s.Send(wire.WorkerUp{Heartbeat: &wire.Heartbeat{Number: 8}}); err != nil {
 			t.Fatal(err)
 		}
 		if m, err := s.Recv(); err != nil || m.HeartbeatAck.Number != 8 {

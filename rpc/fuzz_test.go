@@ -14,9 +14,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/convert"
+	"github.com/hearthd/hearth/wire"
 )
 
 const fuzzTimeout = 2 * time.Second
@@ -185,37 +187,37 @@ func fuzzListener(f *testing.F, service string, seeds ...proto.Message) {
 func FuzzClusterListener(f *testing.F) {
 	fuzzListener(f, "Cluster",
 		&pb.RegisterAppRequest{Spec: convert.AppSpecToProto(commandSpec)},
-		convert.SetTargetsRequestToProto(model.SetTargetsRequest{App: "a", Totals: map[int]int{0: -1}, Profiles: map[int]model.Profile{1: {Cores: -5}}}),
-		convert.LogRequestToProto(model.LogRequest{Stream: model.LogStdout, Offset: -1 << 63}))
+		convert.SetTargetsRequestToProto(api.SetTargetsRequest{App: "a", Totals: map[int]int{0: -1}, Profiles: map[int]model.Profile{1: {Cores: -5}}}),
+		convert.LogRequestToProto(api.LogRequest{Stream: api.LogStdout, Offset: -1 << 63}))
 }
 
 func FuzzWorkerSessionsListener(f *testing.F) {
 	fuzzListener(f, "WorkerSessions",
-		convert.WorkerUpToProto(model.WorkerUp{Hello: &model.WorkerHello{Worker: "w", Inventory: []model.ExecutorReport{{PID: -1}}}}),
-		convert.WorkerUpToProto(model.WorkerUp{Heartbeat: &model.Heartbeat{Number: 1}}),
-		convert.WorkerUpToProto(model.WorkerUp{Report: &model.WorkerReport{Seq: 1<<64 - 1}}))
+		convert.WorkerUpToProto(wire.WorkerUp{Hello: &wire.WorkerHello{Worker: "w", Inventory: []model.ExecutorReport{{PID: -1}}}}),
+		convert.WorkerUpToProto(wire.WorkerUp{Heartbeat: &wire.Heartbeat{Number: 1}}),
+		convert.WorkerUpToProto(wire.WorkerUp{Report: &wire.WorkerReport{Seq: 1<<64 - 1}}))
 }
 
 func FuzzDriverSessionsListener(f *testing.F) {
 	fuzzListener(f, "DriverSessions",
-		convert.DriverUpToProto(model.DriverUp{Hello: &model.DriverHello{App: "a", Token: "t"}}),
-		convert.DriverUpToProto(model.DriverUp{Confirm: []model.ExecutorID{-1, 1 << 62}}))
+		convert.DriverUpToProto(wire.DriverUp{Hello: &wire.DriverHello{App: "a", Token: "t"}}),
+		convert.DriverUpToProto(wire.DriverUp{Confirm: []model.ExecutorID{-1, 1 << 62}}))
 }
 
 func FuzzPeerListener(f *testing.F) {
 	fuzzListener(f, "Peer",
-		convert.PromiseRequestToProto(model.PromiseRequest{From: "m", Expect: -1}),
-		convert.HashReportToProto(model.HashReport{From: "m"}), &pb.HashReport{Hash: []byte{1}})
+		convert.PromiseRequestToProto(wire.PromiseRequest{From: "m", Expect: -1}),
+		convert.HashReportToProto(wire.HashReport{From: "m"}), &pb.HashReport{Hash: []byte{1}})
 }
 
 func FuzzWorkerListener(f *testing.F) {
-	fuzzListener(f, "Worker", convert.LogRequestToProto(model.LogRequest{Stream: model.LogStderr, Follow: true}))
+	fuzzListener(f, "Worker", convert.LogRequestToProto(api.LogRequest{Stream: api.LogStderr, Follow: true}))
 }
 
 func FuzzExecutorsListener(f *testing.F) {
 	fuzzListener(f, "Executors",
-		convert.ExecutorUpToProto(model.ExecutorUp{Hello: &model.ExecutorHello{App: "a", Executor: -1}}),
-		convert.ExecutorUpToProto(model.ExecutorUp{Results: []model.TaskResult{{ID: 1, Stdout: []byte("x")}}, Heartbeat: &model.Heartbeat{}}))
+		convert.ExecutorUpToProto(wire.ExecutorUp{Hello: &wire.ExecutorHello{App: "a", Executor: -1}}),
+		convert.ExecutorUpToProto(wire.ExecutorUp{Results: []wire.TaskResult{{ID: 1, Stdout: []byte("x")}}, Heartbeat: &wire.Heartbeat{}}))
 }
 
 // Any ErrorDetail must decode to usable errors.

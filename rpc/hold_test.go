@@ -12,7 +12,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // untilHeld waits until s holds the given numbers of calls and sessions.
@@ -50,7 +52,7 @@ func readStrongly(t *testing.T, addr string) <-chan error {
 	c, ctx := ClusterClient(dial(t, addr, DialConfig{})), testContext(t)
 	done := make(chan error, 1)
 	go func() {
-		_, err := c.App(ctx, model.AppRequest{ID: "a", Strong: true})
+		_, err := c.App(ctx, api.AppRequest{ID: "a", Strong: true})
 		done <- err
 	}()
 	return done
@@ -274,7 +276,7 @@ func TestHold_Session(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Send(model.WorkerUp{Heartbeat: &model.Heartbeat{Number: 8}}); err != nil {
+		if err := s.Send(wire.WorkerUp{Heartbeat: &wire.Heartbeat{Number: 8}}); err != nil {
 			t.Fatal(err)
 		}
 		untilHeld(t, standby, 0, 1)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestDial_BlackHoleTimesOut(t *testing.T) {
@@ -82,7 +83,7 @@ var sessionKinds = map[string]struct {
 				return clientEnd{}, err
 			}
 			return clientEnd{
-				func() error { return s.Send(model.WorkerUp{Heartbeat: &model.Heartbeat{Number: 1}}) },
+				func() error { return s.Send(wire.WorkerUp{Heartbeat: &wire.Heartbeat{Number: 1}}) },
 				func() error { _, err := s.Recv(); return err }, s.Close,
 			}, nil
 		},
@@ -99,7 +100,7 @@ var sessionKinds = map[string]struct {
 				return clientEnd{}, err
 			}
 			return clientEnd{
-				func() error { return s.Send(model.DriverUp{Heartbeat: &model.Heartbeat{Number: 1}}) },
+				func() error { return s.Send(wire.DriverUp{Heartbeat: &wire.Heartbeat{Number: 1}}) },
 				func() error { _, err := s.Recv(); return err }, s.Close,
 			}, nil
 		},
@@ -116,7 +117,7 @@ var sessionKinds = map[string]struct {
 				return clientEnd{}, err
 			}
 			return clientEnd{
-				func() error { return s.Send(model.ExecutorUp{Heartbeat: &model.Heartbeat{Number: 1}}) },
+				func() error { return s.Send(wire.ExecutorUp{Heartbeat: &wire.Heartbeat{Number: 1}}) },
 				func() error { _, err := s.Recv(); return err }, s.Close,
 			}, nil
 		},
@@ -221,7 +222,7 @@ func TestKeepalive_IdleStreamsSurvive(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := s.Send(model.ExecutorUp{Hello: &model.ExecutorHello{}}); err != nil {
+			if err := s.Send(wire.ExecutorUp{Hello: &wire.ExecutorHello{}}); err != nil {
 				t.Fatal(err)
 			}
 			ends = append(ends, s.Close)

@@ -4,7 +4,7 @@ import "time"
 
 // Size limits. Client and server values are defined together because they must be compatible.
 const (
-	// MaxMessageBytes is the largest message a server accepts. It exceeds model.MaxTaskBytes and
+	// MaxMessageBytes is the largest message a server accepts. It exceeds wire.MaxTaskBytes and
 	// model.MaxSpecBytes.
 	MaxMessageBytes = 4<<20 + 64<<10
 	// MaxResponseBytes is the largest message a client accepts. Views of a large cluster are much

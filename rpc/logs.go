@@ -9,33 +9,34 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/convert"
 )
 
-type readLogFunc func(context.Context, model.LogRequest, func(model.LogChunk) error) error
+type readLogFunc func(context.Context, api.LogRequest, func(api.LogChunk) error) error
 
-// serveLog streams the output of read in chunks of at most model.MaxLogChunk bytes.
+// serveLog streams the output of read in chunks of at most api.MaxLogChunk bytes.
 func serveLog(in *pb.LogRequest, ss grpc.ServerStreamingServer[pb.LogChunk], read readLogFunc) error {
 	req := convert.LogRequestFromProto(in)
 	if err := checkLogRequest(req); err != nil {
 		return err
 	}
-	return read(ss.Context(), req, func(c model.LogChunk) error {
-		for len(c.Data) > model.MaxLogChunk {
-			if err := ss.Send(convert.LogChunkToProto(model.LogChunk{Offset: c.Offset, Data: c.Data[:model.MaxLogChunk]})); err != nil {
+	return read(ss.Context(), req, func(c api.LogChunk) error {
+		for len(c.Data) > api.MaxLogChunk {
+			if err := ss.Send(convert.LogChunkToProto(api.LogChunk{Offset: c.Offset, Data: c.Data[:api.MaxLogChunk]})); err != nil {
 				return err
 			}
-			c.Offset, c.Data = c.Offset+model.MaxLogChunk, c.Data[model.MaxLogChunk:]
+			c.Offset, c.Data = c.Offset+api.MaxLogChunk, c.Data[api.MaxLogChunk:]
 		}
 		return ss.Send(convert.LogChunkToProto(c))
 	})
 }
 
-func checkLogRequest(r model.LogRequest) error {
-	if r.Stream != model.LogStdout && r.Stream != model.LogStderr {
-		return fmt.Errorf("read log of %s: %w: stream %q: must be %q or %q", r.Ref, model.ErrInvalid, r.Stream, model.LogStdout, model.LogStderr)
+func checkLogRequest(r api.LogRequest) error {
+	if r.Stream != api.LogStdout && r.Stream != api.LogStderr {
+		return fmt.Errorf("read log of %s: %w: stream %q: must be %q or %q", r.Ref, model.ErrInvalid, r.Stream, api.LogStdout, api.LogStderr)
 	}
 	return nil
 }
@@ -46,14 +47,14 @@ type openLogFunc func(context.Context, *pb.LogRequest, ...grpc.CallOption) (grpc
 
 // receiveLog reads a log stream to EOF. Each chunk must arrive within UnaryTimeout unless
 // req.Follow is set.
-func receiveLog(ctx context.Context, open openLogFunc, req model.LogRequest, send func(model.LogChunk) error) error {
+func receiveLog(ctx context.Context, open openLogFunc, req api.LogRequest, send func(api.LogChunk) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if !req.Follow {
 		idle := time.AfterFunc(UnaryTimeout, func() { cancel(errLogStalled) })
 		defer idle.Stop()
 		deliver := send
-		send = func(c model.LogChunk) error {
+		send = func(c api.LogChunk) error {
 			idle.Reset(UnaryTimeout)
 			return deliver(c)
 		}

@@ -6,25 +6,26 @@ import (
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/convert"
+	"github.com/hearthd/hearth/wire"
 )
 
 // PeerService is the API between masters.
 type PeerService interface {
 	// Promise requests the exclusive right to bootstrap the cluster.
-	Promise(ctx context.Context, req model.PromiseRequest) (model.PromiseResponse, error)
+	Promise(ctx context.Context, req wire.PromiseRequest) (wire.PromiseResponse, error)
 	// PeerStats returns this master's replication state.
-	PeerStats(ctx context.Context) (model.PeerStatsResponse, error)
+	PeerStats(ctx context.Context) (wire.PeerStatsResponse, error)
 	// ReportHash sends a follower's FSM hash to the leader for comparison.
-	ReportHash(ctx context.Context, req model.HashReport) (model.HashComparison, error)
+	ReportHash(ctx context.Context, req wire.HashReport) (wire.HashComparison, error)
 	// LeaderGone asks a voter to confirm that the leader is dead or unresponsive. It takes at most
 	// two dials or a quarter of the election timeout.
-	LeaderGone(ctx context.Context, req model.LeaderGoneRequest) (model.LeaderGoneResponse, error)
+	LeaderGone(ctx context.Context, req wire.LeaderGoneRequest) (wire.LeaderGoneResponse, error)
 	// Authenticate returns this master's signed identity. Addresses learned from gossip are not
 	// trusted without it.
-	Authenticate(ctx context.Context, req model.AuthenticateRequest) (model.AuthenticateResponse, error)
+	Authenticate(ctx context.Context, req wire.AuthenticateRequest) (wire.AuthenticateResponse, error)
 	// RequireFeatureLevel durably records a feature level, so that older versions refuse the
 	// master's data directory. It is idempotent.
-	RequireFeatureLevel(ctx context.Context, req model.FeatureLevelRequest) error
+	RequireFeatureLevel(ctx context.Context, req wire.FeatureLevelRequest) error
 }
 
 type peerServer struct {
@@ -62,7 +63,7 @@ func (s *peerServer) Authenticate(ctx context.Context, in *pb.AuthenticateReques
 }
 
 func (s *peerServer) RequireFeatureLevel(ctx context.Context, in *pb.FeatureLevelRequest) (*pb.Empty, error) {
-	return &pb.Empty{}, s.svc.RequireFeatureLevel(ctx, model.FeatureLevelRequest{Master: model.MasterID(in.GetMaster()), Level: in.GetLevel()})
+	return &pb.Empty{}, s.svc.RequireFeatureLevel(ctx, wire.FeatureLevelRequest{Master: model.MasterID(in.GetMaster()), Level: in.GetLevel()})
 }
 
 type peerClient struct{ pb pb.PeerClient }
@@ -72,32 +73,32 @@ var _ PeerService = (*peerClient)(nil)
 // PeerClient returns a PeerService that calls c. See ClusterClient for timeouts and errors.
 func PeerClient(c *Conn) PeerService { return &peerClient{pb: pb.NewPeerClient(c.cc)} }
 
-func (c *peerClient) Promise(ctx context.Context, req model.PromiseRequest) (model.PromiseResponse, error) {
+func (c *peerClient) Promise(ctx context.Context, req wire.PromiseRequest) (wire.PromiseResponse, error) {
 	out, err := callWrite(ctx, c.pb.Promise, convert.PromiseRequestToProto(req))
 	return convert.PromiseResponseFromProto(out), err
 }
 
-func (c *peerClient) PeerStats(ctx context.Context) (model.PeerStatsResponse, error) {
+func (c *peerClient) PeerStats(ctx context.Context) (wire.PeerStatsResponse, error) {
 	out, err := callRead(ctx, c.pb.PeerStats, &pb.Empty{})
 	return convert.PeerStatsResponseFromProto(out), err
 }
 
-func (c *peerClient) ReportHash(ctx context.Context, req model.HashReport) (model.HashComparison, error) {
+func (c *peerClient) ReportHash(ctx context.Context, req wire.HashReport) (wire.HashComparison, error) {
 	out, err := callRead(ctx, c.pb.ReportHash, convert.HashReportToProto(req))
 	return convert.HashComparisonFromProto(out), err
 }
 
-func (c *peerClient) LeaderGone(ctx context.Context, req model.LeaderGoneRequest) (model.LeaderGoneResponse, error) {
+func (c *peerClient) LeaderGone(ctx context.Context, req wire.LeaderGoneRequest) (wire.LeaderGoneResponse, error) {
 	out, err := callRead(ctx, c.pb.LeaderGone, convert.LeaderGoneRequestToProto(req))
 	return convert.LeaderGoneResponseFromProto(out), err
 }
 
-func (c *peerClient) Authenticate(ctx context.Context, req model.AuthenticateRequest) (model.AuthenticateResponse, error) {
+func (c *peerClient) Authenticate(ctx context.Context, req wire.AuthenticateRequest) (wire.AuthenticateResponse, error) {
 	out, err := callRead(ctx, c.pb.Authenticate, convert.AuthenticateRequestToProto(req))
 	return convert.AuthenticateResponseFromProto(out), err
 }
 
-func (c *peerClient) RequireFeatureLevel(ctx context.Context, req model.FeatureLevelRequest) error {
+func (c *peerClient) RequireFeatureLevel(ctx context.Context, req wire.FeatureLevelRequest) error {
 	_, err := callWrite(ctx, c.pb.RequireFeatureLevel, &pb.FeatureLevelRequest{Master: string(req.Master), Level: req.Level})
 	return err
 }

@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/tlsconf"
-	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/simnet"
 )
 
@@ -46,12 +46,12 @@ func TestSimRenewal_NoFailedCalls(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		fake := &fakeServices{waitApp: func(ctx context.Context, _ model.WaitAppRequest) (model.AppView, error) {
+		fake := &fakeServices{waitApp: func(ctx context.Context, _ api.WaitAppRequest) (api.AppView, error) {
 			select {
 			case <-time.After(7 * time.Second):
-				return model.AppView{}, nil
+				return api.AppView{}, nil
 			case <-ctx.Done():
-				return model.AppView{}, ctx.Err()
+				return api.AppView{}, ctx.Err()
 			}
 		}}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -70,7 +70,7 @@ func TestSimRenewal_NoFailedCalls(t *testing.T) {
 		began, calls := time.Now(), 0
 		long := make(chan error, 1)
 		wait := func() {
-			_, err := client.WaitApp(ctx, model.WaitAppRequest{App: "app-1"})
+			_, err := client.WaitApp(ctx, api.WaitAppRequest{App: "app-1"})
 			long <- err
 		}
 		go wait()

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/auth"
@@ -30,7 +31,7 @@ type ServerConfig struct {
 	// Leader enables forwarding. If nil, every call is served locally.
 	Leader LeaderInfo
 	// Quorum, if set, explains to callers why there is no leader.
-	Quorum func() model.Quorum
+	Quorum func() api.Quorum
 	// CatchUp, if set, is called before a user's request is served from the local replica. It may
 	// block briefly while the replica applies recent writes.
 	CatchUp func(context.Context)

@@ -11,8 +11,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestServer_ReceivesCallInfo(t *testing.T) {
@@ -46,7 +48,7 @@ func TestServer_RequiresRequestID(t *testing.T) {
 func TestServer_RecoversFromPanic(t *testing.T) {
 	t.Parallel()
 	f := &fakeServices{
-		status:        func(context.Context) (model.ClusterView, error) { panic("boom") },
+		status:        func(context.Context) (api.ClusterView, error) { panic("boom") },
 		killApp:       func(context.Context, CallInfo, model.AppID, string) error { panic("boom") },
 		workerSession: func(context.Context, WorkerSessionStream) error { panic("boom") },
 	}
@@ -77,8 +79,8 @@ func TestExecutorSession_ClosesWithClient(t *testing.T) {
 	ended := make(chan error, 1)
 	f := &fakeServices{}
 	f.executors = func(_ context.Context, s ExecutorSessionStream) error {
-		err := untilEnd(s.Recv, func(m model.ExecutorUp) error {
-			return s.Send(model.ExecutorDown{Tasks: make([]model.ExecTask, len(m.Results))})
+		err := untilEnd(s.Recv, func(m wire.ExecutorUp) error {
+			return s.Send(wire.ExecutorDown{Tasks: make([]wire.ExecTask, len(m.Results))})
 		})
 		ended <- err
 		return err
@@ -88,12 +90,12 @@ func TestExecutorSession_ClosesWithClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	big := make([]byte, model.MaxTaskOutput)
-	results := make([]model.TaskResult, 24) // 12 MiB in one call of Send
+	big := make([]byte, wire.MaxTaskOutput)
+	results := make([]wire.TaskResult, 24) // 12 MiB in one call of Send
 	for i := range results {
-		results[i] = model.TaskResult{ID: model.TaskID(i), Stdout: big, Stderr: big}
+		results[i] = wire.TaskResult{ID: wire.TaskID(i), Stdout: big, Stderr: big}
 	}
-	if err := es.Send(model.ExecutorUp{Results: results}); err != nil {
+	if err := es.Send(wire.ExecutorUp{Results: results}); err != nil {
 		t.Fatal(err)
 	}
 	for got := 0; got < len(results); {
@@ -120,15 +122,15 @@ func TestExecutorSession_ClosesWithClient(t *testing.T) {
 
 func TestReadLog_SplitsChunks(t *testing.T) {
 	t.Parallel()
-	data := []byte(strings.Repeat("0123456789", model.MaxLogChunk/4))
-	f := &fakeServices{readLog: func(_ context.Context, _ model.LogRequest, send func(model.LogChunk) error) error {
-		return send(model.LogChunk{Offset: 7, Data: data})
+	data := []byte(strings.Repeat("0123456789", api.MaxLogChunk/4))
+	f := &fakeServices{readLog: func(_ context.Context, _ api.LogRequest, send func(api.LogChunk) error) error {
+		return send(api.LogChunk{Offset: 7, Data: data})
 	}}
 	s, _ := serve(t, ServerConfig{}, allServices(f))
 	w := WorkerClient(dial(t, s.Addr().String(), DialConfig{}))
 	var got []byte
-	err := w.ReadLog(testContext(t), model.LogRequest{Stream: model.LogStdout}, func(c model.LogChunk) error {
-		if len(c.Data) > model.MaxLogChunk || c.Offset != 7+int64(len(got)) {
+	err := w.ReadLog(testContext(t), api.LogRequest{Stream: api.LogStdout}, func(c api.LogChunk) error {
+		if len(c.Data) > api.MaxLogChunk || c.Offset != 7+int64(len(got)) {
 			t.Errorf("chunk of %d bytes at %d", len(c.Data), c.Offset)
 		}
 		got = append(got, c.Data...)
@@ -138,10 +140,10 @@ func TestReadLog_SplitsChunks(t *testing.T) {
 		t.Fatalf("%d bytes of %d, %v", len(got), len(data), err)
 	}
 	stop := errors.New("enough")
-	if err := w.ReadLog(testContext(t), model.LogRequest{Stream: model.LogStdout}, func(model.LogChunk) error { return stop }); !errors.Is(err, stop) {
+	if err := w.ReadLog(testContext(t), api.LogRequest{Stream: api.LogStdout}, func(api.LogChunk) error { return stop }); !errors.Is(err, stop) {
 		t.Fatalf("callback error became %v", err)
 	}
-	if err := w.ReadLog(testContext(t), model.LogRequest{Stream: "stdlog"}, nil); !errors.Is(err, model.ErrInvalid) {
+	if err := w.ReadLog(testContext(t), api.LogRequest{Stream: "stdlog"}, nil); !errors.Is(err, model.ErrInvalid) {
 		t.Fatalf("an unknown stream: %v", err)
 	}
 }
@@ -164,10 +166,10 @@ func TestServer_StopCancelsBlockingCalls(t *testing.T) {
 	t.Parallel()
 	inside := make(chan struct{}, 2)
 	f := &fakeServices{}
-	f.waitApp = func(ctx context.Context, _ model.WaitAppRequest) (model.AppView, error) {
+	f.waitApp = func(ctx context.Context, _ api.WaitAppRequest) (api.AppView, error) {
 		inside <- struct{}{}
 		<-ctx.Done()
-		return model.AppView{}, ctx.Err()
+		return api.AppView{}, ctx.Err()
 	}
 	f.driverSession = func(ctx context.Context, _ DriverSessionStream) error {
 		inside <- struct{}{}
@@ -190,7 +192,7 @@ func TestServer_StopCancelsBlockingCalls(t *testing.T) {
 	defer ds.Close()
 	waited := make(chan error, 1)
 	go func() {
-		_, err := ClusterClient(conn).WaitApp(testContext(t), model.WaitAppRequest{})
+		_, err := ClusterClient(conn).WaitApp(testContext(t), api.WaitAppRequest{})
 		waited <- err
 	}()
 	<-inside
@@ -226,7 +228,7 @@ func TestServer_StopAbortsStuckHandler(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ws.Close()
-	if err := ws.Send(model.WorkerUp{Heartbeat: &model.Heartbeat{Number: 1}}); err != nil {
+	if err := ws.Send(wire.WorkerUp{Heartbeat: &wire.Heartbeat{Number: 1}}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := ws.Recv(); err != nil {

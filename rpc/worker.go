@@ -5,17 +5,18 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/api"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/convert"
+	"github.com/hearthd/hearth/wire"
 )
 
 // WorkerService is the API that a worker serves to masters.
 type WorkerService interface {
 	// Identify lets the leader check which worker process is listening at an address.
-	Identify(ctx context.Context) (model.WorkerIdentity, error)
+	Identify(ctx context.Context) (wire.WorkerIdentity, error)
 	// ReadLog streams an executor's output from disk. See ClusterService.ReadLog.
-	ReadLog(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error
+	ReadLog(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error
 }
 
 type workerServer struct {
@@ -39,11 +40,11 @@ var _ WorkerService = (*workerClient)(nil)
 // WorkerClient returns a WorkerService that calls c. See ClusterClient for timeouts and errors.
 func WorkerClient(c *Conn) WorkerService { return &workerClient{pb: pb.NewWorkerClient(c.cc)} }
 
-func (c *workerClient) Identify(ctx context.Context) (model.WorkerIdentity, error) {
+func (c *workerClient) Identify(ctx context.Context) (wire.WorkerIdentity, error) {
 	out, err := callRead(ctx, c.pb.Identify, &pb.Empty{})
 	return convert.WorkerIdentityFromProto(out), err
 }
 
-func (c *workerClient) ReadLog(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error {
+func (c *workerClient) ReadLog(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
 	return receiveLog(ctx, c.pb.ReadLog, req, send)
 }

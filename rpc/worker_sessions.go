@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/convert"
+	"github.com/hearthd/hearth/wire"
 )
 
 // WorkerSessionService serves worker sessions on the leader.
@@ -23,16 +24,16 @@ type WorkerSessionService interface {
 // WorkerSessionStream is the leader's side of a worker session. One goroutine may send while
 // another calls Recv.
 type WorkerSessionStream interface {
-	Send(model.WorkerDown) error
+	Send(wire.WorkerDown) error
 	// SendAll sends messages in order, batching consecutive launch requests.
-	SendAll([]model.WorkerDown) error
-	Recv() (model.WorkerUp, error)
+	SendAll([]wire.WorkerDown) error
+	Recv() (wire.WorkerUp, error)
 }
 
 // WorkerSessionClient is the worker's side of its session.
 type WorkerSessionClient interface {
-	Send(model.WorkerUp) error
-	Recv() (model.WorkerDown, error)
+	Send(wire.WorkerUp) error
+	Recv() (wire.WorkerDown, error)
 	// Close cancels the stream. It is idempotent.
 	Close() error
 }
@@ -53,7 +54,7 @@ func OpenWorkerSession(ctx context.Context, c *Conn) (WorkerSessionClient, error
 	if err != nil {
 		return nil, fmt.Errorf("open worker session at %s: %w", c.addr, err)
 	}
-	return &session[pb.WorkerUp, pb.WorkerDown, model.WorkerUp, model.WorkerDown]{
+	return &session[pb.WorkerUp, pb.WorkerDown, wire.WorkerUp, wire.WorkerDown]{
 		raw: &launchReader{rawStream: raw}, toWire: convert.WorkerUpToProto, from: convert.WorkerDownFromProto, mapErr: fromStatus, cancel: cancel,
 	}, nil
 }
@@ -65,7 +66,7 @@ func OpenProxiedWorkerSession(ctx context.Context, c *Conn) (WorkerSessionClient
 	if err != nil {
 		return nil, fmt.Errorf("open worker session through %s: %w", c.addr, err)
 	}
-	return &session[pb.WorkerUp, pb.WorkerDown, model.WorkerUp, model.WorkerDown]{
+	return &session[pb.WorkerUp, pb.WorkerDown, wire.WorkerUp, wire.WorkerDown]{
 		raw: &launchReader{rawStream: raw}, toWire: convert.WorkerUpToProto, from: convert.WorkerDownFromProto, mapErr: fromStatus, cancel: cancel,
 	}, nil
 }
@@ -76,17 +77,17 @@ func OpenProxiedWorkerSession(ctx context.Context, c *Conn) (WorkerSessionClient
 
 // workerStream is the leader's side of a worker session.
 type workerStream struct {
-	*session[pb.WorkerDown, pb.WorkerUp, model.WorkerDown, model.WorkerUp]
+	*session[pb.WorkerDown, pb.WorkerUp, wire.WorkerDown, wire.WorkerUp]
 }
 
 func newWorkerStream(raw rawStream[pb.WorkerDown, pb.WorkerUp]) *workerStream {
-	return &workerStream{session: &session[pb.WorkerDown, pb.WorkerUp, model.WorkerDown, model.WorkerUp]{
+	return &workerStream{session: &session[pb.WorkerDown, pb.WorkerUp, wire.WorkerDown, wire.WorkerUp]{
 		raw: raw, toWire: convert.WorkerDownToProto, from: convert.WorkerUpFromProto, mapErr: fromStatus,
 	}}
 }
 
 // SendAll sends list in order, batching consecutive launch requests.
-func (s *workerStream) SendAll(list []model.WorkerDown) error {
+func (s *workerStream) SendAll(list []wire.WorkerDown) error {
 	for len(list) > 0 {
 		if list[0].Launch == nil {
 			if err := s.Send(list[0]); err != nil {
@@ -106,7 +107,7 @@ func (s *workerStream) SendAll(list []model.WorkerDown) error {
 
 // batchLaunches encodes the leading launch requests of list that share a fence and master
 // addresses, up to batchBytes.
-func batchLaunches(list []model.WorkerDown) *pb.LaunchRequests {
+func batchLaunches(list []wire.WorkerDown) *pb.LaunchRequests {
 	first := list[0].Launch
 	out := &pb.LaunchRequests{Fence: convert.FenceToProto(first.Fence), MasterAddrs: first.MasterAddr}
 	size := 0

@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/convert"
+	"github.com/hearthd/hearth/wire"
 )
 
 // memStream is an in-memory worker session.
@@ -40,16 +41,16 @@ func pop[M any](list *[]*M) (*M, error) {
 }
 
 // drawLaunches generates requests for a few applications, each with a fixed spec.
-func drawLaunches(t *rapid.T) []model.WorkerDown {
+func drawLaunches(t *rapid.T) []wire.WorkerDown {
 	rnd := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1))
 	specs := make(map[model.AppID]model.AppSpec)
-	list := make([]model.WorkerDown, rapid.IntRange(1, 20).Draw(t, "requests"))
+	list := make([]wire.WorkerDown, rapid.IntRange(1, 20).Draw(t, "requests"))
 	for i := range list {
 		if rapid.IntRange(0, 9).Draw(t, "kind") == 0 {
-			list[i].AppEnded = &model.AppEndedNotice{App: "app-20261130061500-0009"}
+			list[i].AppEnded = &wire.AppEndedNotice{App: "app-20261130061500-0009"}
 			continue
 		}
-		l := &model.LaunchRequest{}
+		l := &wire.LaunchRequest{}
 		fill(rnd, reflect.ValueOf(l).Elem())
 		l.Ref.App = rapid.SampledFrom([]model.AppID{"app-20261130061500-0001", "app-20261130061500-0002", "driver-20261130061500-0001"}).Draw(t, "app")
 		if spec, known := specs[l.Ref.App]; known && !model.IsDriver(l.Ref.App) {
@@ -66,14 +67,14 @@ func drawLaunches(t *rapid.T) []model.WorkerDown {
 func TestLaunchBatch_RoundTrip(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		wire := &memStream{}
-		leader, worker := newWorkerStream(leaderEnd{wire}), &launchReader{rawStream: workerEnd{wire}}
+		link := &memStream{}
+		leader, worker := newWorkerStream(leaderEnd{link}), &launchReader{rawStream: workerEnd{link}}
 		sent := drawLaunches(t)
 		if err := leader.SendAll(sent); err != nil {
 			t.Fatal(err)
 		}
-		for i, m := range wire.down {
-			wire.down[i] = overWire(t, m)
+		for i, m := range link.down {
+			link.down[i] = overWire(t, m)
 		}
 		for _, want := range sent {
 			m, err := worker.Recv()
@@ -92,22 +93,22 @@ func TestLaunchBatch_RoundTrip(t *testing.T) {
 
 func TestLaunchBatch_SendsSpecOnce(t *testing.T) {
 	t.Parallel()
-	wire := &memStream{}
-	leader := newWorkerStream(leaderEnd{wire})
-	var list []model.WorkerDown
+	link := &memStream{}
+	leader := newWorkerStream(leaderEnd{link})
+	var list []wire.WorkerDown
 	for n := range 64 {
-		list = append(list, model.WorkerDown{Launch: &model.LaunchRequest{
+		list = append(list, wire.WorkerDown{Launch: &wire.LaunchRequest{
 			Ref: model.ExecutorRef{App: "app-20261130061500-0001", Executor: model.ExecutorID(n)}, Spec: model.AppSpec{Name: "a"},
 		}})
 	}
 	if err := leader.SendAll(list); err != nil {
 		t.Fatal(err)
 	}
-	if len(wire.down) != 1 {
-		t.Fatalf("%d messages, want 1", len(wire.down))
+	if len(link.down) != 1 {
+		t.Fatalf("%d messages, want 1", len(link.down))
 	}
 	described := 0
-	for _, o := range wire.down[0].GetLaunches().GetRequests() {
+	for _, o := range link.down[0].GetLaunches().GetRequests() {
 		if o.GetSpec() != nil {
 			described++
 		}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -23,8 +24,8 @@ type Actions interface {
 	KillApp(r *http.Request, token string, id model.AppID) error
 	KillDriver(r *http.Request, token string, id model.DriverID) error
 	// Drain drains workers with the default deadline.
-	Drain(r *http.Request, token string, workers model.WorkerChoice) error
-	Undrain(r *http.Request, token string, workers model.WorkerChoice) error
+	Drain(r *http.Request, token string, workers api.WorkerChoice) error
+	Undrain(r *http.Request, token string, workers api.WorkerChoice) error
 }
 
 // registerActions adds the paths that the UI's forms post to. The kill paths are those of Spark's
@@ -103,7 +104,7 @@ func (h *Handler) drainHosts(w http.ResponseWriter, r *http.Request) error {
 	if len(hosts) == 0 {
 		return fmt.Errorf("%w: %s needs at least one parameter host=HOST", model.ErrInvalid, r.URL.Path)
 	}
-	if err := h.cfg.Actions.Drain(r, tokenOf(r), model.WorkerChoice{Hosts: hosts}); err != nil {
+	if err := h.cfg.Actions.Drain(r, tokenOf(r), api.WorkerChoice{Hosts: hosts}); err != nil {
 		return err
 	}
 	plain(w, http.StatusOK, "draining")
@@ -111,10 +112,10 @@ func (h *Handler) drainHosts(w http.ResponseWriter, r *http.Request) error {
 }
 
 // changeWorker returns a handler that applies change to the worker in the path and shows its page.
-func (h *Handler) changeWorker(change func(Actions, *http.Request, string, model.WorkerChoice) error) func(http.ResponseWriter, *http.Request) error {
+func (h *Handler) changeWorker(change func(Actions, *http.Request, string, api.WorkerChoice) error) func(http.ResponseWriter, *http.Request) error {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		id := r.PathValue("id")
-		if err := change(h.cfg.Actions, r, tokenOf(r), model.WorkerChoice{IDs: []string{id}}); err != nil {
+		if err := change(h.cfg.Actions, r, tokenOf(r), api.WorkerChoice{IDs: []string{id}}); err != nil {
 			return err
 		}
 		http.Redirect(w, r, "/workers/"+url.PathEscape(id), http.StatusSeeOther)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -43,11 +44,11 @@ func (k *fakeActions) KillDriver(_ *http.Request, token string, id model.DriverI
 	return k.record(token, "driver "+id)
 }
 
-func (k *fakeActions) Drain(_ *http.Request, token string, workers model.WorkerChoice) error {
+func (k *fakeActions) Drain(_ *http.Request, token string, workers api.WorkerChoice) error {
 	return k.record(token, fmt.Sprint("drain ", workers.IDs, workers.Hosts))
 }
 
-func (k *fakeActions) Undrain(_ *http.Request, token string, workers model.WorkerChoice) error {
+func (k *fakeActions) Undrain(_ *http.Request, token string, workers api.WorkerChoice) error {
 	return k.record(token, fmt.Sprint("undrain ", workers.IDs))
 }
 
@@ -111,7 +112,7 @@ func TestDrain_ButtonsOnlyForOperators(t *testing.T) {
 	const worker = "/workers/worker-1111111111"
 	s := newFake()
 	wants(t, get(t, handlerOf(s), worker), `action="`+worker+`/drain"`)
-	s.snap.Cluster.Workers[0].Drain = &model.DrainView{}
+	s.snap.Cluster.Workers[0].Drain = &api.DrainView{}
 	wants(t, get(t, handlerOf(s), worker), `action="`+worker+`/undrain"`)
 	if page := request(guarded(), http.MethodGet, worker, bearer("right")).Body.String(); strings.Contains(page, `drain"`) {
 		t.Error("a viewer has a drain button")

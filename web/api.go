@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -13,50 +14,50 @@ import (
 
 // MastersView is the response of /v1/masters.
 type MastersView struct {
-	Version   int                `json:"version"`
-	Staleness model.Staleness    `json:"staleness"`
-	Masters   []model.MasterView `json:"masters"`
+	Version   int              `json:"version"`
+	Staleness api.Staleness    `json:"staleness"`
+	Masters   []api.MasterView `json:"masters"`
 }
 
 // WorkersView is the response of /v1/workers. Total and Matches count workers before and after
 // filtering.
 type WorkersView struct {
-	Version   int                `json:"version"`
-	Staleness model.Staleness    `json:"staleness"`
-	Total     int                `json:"total"`
-	Matches   int                `json:"matches"`
-	Workers   []model.WorkerView `json:"workers"`
+	Version   int              `json:"version"`
+	Staleness api.Staleness    `json:"staleness"`
+	Total     int              `json:"total"`
+	Matches   int              `json:"matches"`
+	Workers   []api.WorkerView `json:"workers"`
 }
 
 // WorkerDetail is the response of /v1/workers/{id}.
 type WorkerDetail struct {
-	Version   int                  `json:"version"`
-	Staleness model.Staleness      `json:"staleness"`
-	Worker    model.WorkerView     `json:"worker"`
-	Executors []model.ExecutorView `json:"executors"`
+	Version   int                `json:"version"`
+	Staleness api.Staleness      `json:"staleness"`
+	Worker    api.WorkerView     `json:"worker"`
+	Executors []api.ExecutorView `json:"executors"`
 }
 
 // AppsView is the response of /v1/apps.
 type AppsView struct {
-	Version   int             `json:"version"`
-	Staleness model.Staleness `json:"staleness"`
-	Total     int             `json:"total"`
-	Matches   int             `json:"matches"`
-	Apps      []model.AppView `json:"apps"`
+	Version   int           `json:"version"`
+	Staleness api.Staleness `json:"staleness"`
+	Total     int           `json:"total"`
+	Matches   int           `json:"matches"`
+	Apps      []api.AppView `json:"apps"`
 }
 
 // AppDetail is the response of /v1/apps/{id}.
 type AppDetail struct {
-	Version   int             `json:"version"`
-	Staleness model.Staleness `json:"staleness"`
-	App       model.AppView   `json:"app"`
+	Version   int           `json:"version"`
+	Staleness api.Staleness `json:"staleness"`
+	App       api.AppView   `json:"app"`
 }
 
 // AlarmsView is the response of /v1/alarms. Alarms are local to the responding master.
 type AlarmsView struct {
-	Version   int               `json:"version"`
-	Staleness model.Staleness   `json:"staleness"`
-	Alarms    []model.AlarmView `json:"alarms"`
+	Version   int             `json:"version"`
+	Staleness api.Staleness   `json:"staleness"`
+	Alarms    []api.AlarmView `json:"alarms"`
 }
 
 // writeJSON writes v with HTML characters escaped, in case a browser renders the response.
@@ -75,11 +76,11 @@ func (h *Handler) v1Cluster(w http.ResponseWriter, _ *http.Request, s *Snapshot)
 }
 
 func (h *Handler) v1Masters(w http.ResponseWriter, _ *http.Request, s *Snapshot) error {
-	return writeJSON(w, MastersView{Version: model.ViewVersion, Staleness: s.Cluster.Staleness, Masters: s.Cluster.Masters})
+	return writeJSON(w, MastersView{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Masters: s.Cluster.Masters})
 }
 
 func (h *Handler) v1Alarms(w http.ResponseWriter, _ *http.Request, s *Snapshot) error {
-	return writeJSON(w, AlarmsView{Version: model.ViewVersion, Staleness: s.Cluster.Staleness, Alarms: s.Cluster.Alarms})
+	return writeJSON(w, AlarmsView{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Alarms: s.Cluster.Alarms})
 }
 
 // apiQuery parses a list query. API responses are paginated only on request.
@@ -93,7 +94,7 @@ func apiQuery(r *http.Request, n int) query {
 
 func (h *Handler) v1Workers(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	t := workerPage(s.Cluster.Workers, apiQuery(r, len(s.Cluster.Workers)))
-	return writeJSON(w, WorkersView{Version: model.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Workers: t.Rows})
+	return writeJSON(w, WorkersView{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Workers: t.Rows})
 }
 
 func (h *Handler) v1Worker(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
@@ -103,23 +104,23 @@ func (h *Handler) v1Worker(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 	}
 	executors := h.cfg.Source.OnWorker(readerOf(r), v.ID)
 	if executors == nil {
-		executors = []model.ExecutorView{}
+		executors = []api.ExecutorView{}
 	}
-	return writeJSON(w, WorkerDetail{Version: model.ViewVersion, Staleness: s.Cluster.Staleness, Worker: v, Executors: executors})
+	return writeJSON(w, WorkerDetail{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Worker: v, Executors: executors})
 }
 
 // v1Apps lists active applications. ?ended=1 appends retained terminated ones, newest first.
 func (h *Handler) v1Apps(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	list := s.Cluster.Apps
 	if r.URL.Query().Get("ended") == "1" {
-		list = append(append([]model.AppView{}, list...), s.Ended...)
+		list = append(append([]api.AppView{}, list...), s.Ended...)
 	}
 	t := appPage(list, apiQuery(r, len(list)))
-	return writeJSON(w, AppsView{Version: model.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Apps: t.Rows})
+	return writeJSON(w, AppsView{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Apps: t.Rows})
 }
 
 // findApp is like Source.App, but finds an application that was just submitted to another master.
-func (h *Handler) findApp(r *http.Request, id string) (model.AppView, error) {
+func (h *Handler) findApp(r *http.Request, id string) (api.AppView, error) {
 	v, err := h.cfg.Source.App(readerOf(r), id)
 	if errors.Is(err, model.ErrNotFound) && h.cfg.Source.CatchUp(r.Context()) == nil {
 		return h.cfg.Source.App(readerOf(r), id)
@@ -132,5 +133,5 @@ func (h *Handler) v1App(w http.ResponseWriter, r *http.Request, s *Snapshot) err
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, AppDetail{Version: model.ViewVersion, Staleness: s.Cluster.Staleness, App: v})
+	return writeJSON(w, AppDetail{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, App: v})
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -21,7 +22,7 @@ func (h *Handler) v1Logs(w http.ResponseWriter, r *http.Request) {
 }
 
 // apiLogRequestOf is logRequestOf with ?follow=. It rejects unknown parameters.
-func apiLogRequestOf(r *http.Request) (model.LogRequest, error) {
+func apiLogRequestOf(r *http.Request) (api.LogRequest, error) {
 	req, err := logRequestOf(r)
 	if err != nil {
 		return req, err
@@ -77,7 +78,7 @@ func (h *Handler) streamLog(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
-	err = h.cfg.Source.ReadLog(r.Context(), readerOf(r), req, func(c model.LogChunk) error {
+	err = h.cfg.Source.ReadLog(r.Context(), readerOf(r), req, func(c api.LogChunk) error {
 		if _, err := h.authorize(r); err != nil {
 			return err
 		}
@@ -104,7 +105,7 @@ func (h *Handler) awaitExecutor(r *http.Request, ref model.ExecutorRef) error {
 		if err != nil || app.Terminal || !readerOf(r).Sees(app.User) { // ReadLog denies other users
 			return err
 		}
-		if slices.ContainsFunc(app.Executors, func(e model.ExecutorView) bool { return e.ID >= ref.Executor }) {
+		if slices.ContainsFunc(app.Executors, func(e api.ExecutorView) bool { return e.ID >= ref.Executor }) {
 			return nil
 		}
 		if !pause(r, wake, nil) {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
 )
@@ -66,7 +67,7 @@ func (h *Handler) v1Submit(w http.ResponseWriter, r *http.Request) error {
 // requestID returns the ID by which the FSM deduplicates a submission, or "" if the client set none.
 // It covers the user and the whole request, so that a reused request_id never returns other work. The
 // token keeps it secret: any submitter who sent the same ID over gRPC would get this application.
-func requestID(who model.Reader, token string, in *apiv1.SubmitRequest) string {
+func requestID(who api.Reader, token string, in *apiv1.SubmitRequest) string {
 	if in.GetRequestId() == "" {
 		return ""
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
 )
@@ -93,7 +94,7 @@ func TestAPI_SlowBodyHoldsNoSlot(t *testing.T) {
 
 func TestRequestID_CoversUserAndRequest(t *testing.T) {
 	id := func(user, key, program string) string {
-		return requestID(model.Reader{Principal: user}, "token", &apiv1.SubmitRequest{RequestId: key, Command: []string{program}})
+		return requestID(api.Reader{Principal: user}, "token", &apiv1.SubmitRequest{RequestId: key, Command: []string{program}})
 	}
 	first := id("ann", "k", "a")
 	for other, same := range map[string]bool{id("ann", "k", "a"): true, id("bob", "k", "a"): false, id("ann", "l", "a"): false, id("ann", "k", "b"): false} {
@@ -101,7 +102,7 @@ func TestRequestID_CoversUserAndRequest(t *testing.T) {
 			t.Errorf("%s and %s: want equal = %t", first, other, same)
 		}
 	}
-	if requestID(model.Reader{Principal: "ann"}, "guess", &apiv1.SubmitRequest{RequestId: "k", Command: []string{"a"}}) == first {
+	if requestID(api.Reader{Principal: "ann"}, "guess", &apiv1.SubmitRequest{RequestId: "k", Command: []string{"a"}}) == first {
 		t.Error("the ID can be computed without the token")
 	}
 	if got := id("ann", "", "a"); got != "" {
@@ -113,7 +114,7 @@ func TestAPI_StandbyCatchesUpBeforeNotFound(t *testing.T) {
 	const fresh = "app-20261130120000-0009"
 	for _, target := range []string{"GET /v1/apps/" + fresh, "POST /v1/apps/" + fresh + "/kill"} {
 		s := newFake()
-		s.behind = []model.AppView{fakeApp(9, "fresh", model.AppWaiting, "", "")}
+		s.behind = []api.AppView{fakeApp(9, "fresh", model.AppWaiting, "", "")}
 		method, path, _ := strings.Cut(target, " ")
 		if w := request(handlerOf(s), method, path); w.Code != http.StatusOK {
 			t.Errorf("%s: status %d, want 200", target, w.Code)

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -44,9 +45,9 @@ func (h *Handler) post(path string, next http.Handler) {
 	h.mux.Handle("POST "+path, http.NewCrossOriginProtection().Handler(next))
 }
 
-func (h *Handler) authorize(r *http.Request) (model.Reader, error) {
+func (h *Handler) authorize(r *http.Request) (api.Reader, error) {
 	if h.cfg.Gate == nil {
-		return model.Reader{Role: model.RoleOperator}, nil
+		return api.Reader{Role: model.RoleOperator}, nil
 	}
 	return h.cfg.Gate.Admit(r, tokenOf(r))
 }
@@ -54,8 +55,8 @@ func (h *Handler) authorize(r *http.Request) (model.Reader, error) {
 type readerKey struct{}
 
 // readerOf returns the user that admit authenticated, or the zero Reader.
-func readerOf(r *http.Request) model.Reader {
-	who, _ := r.Context().Value(readerKey{}).(model.Reader)
+func readerOf(r *http.Request) api.Reader {
+	who, _ := r.Context().Value(readerKey{}).(api.Reader)
 	return who
 }
 

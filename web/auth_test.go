@@ -7,22 +7,23 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
 // tokenGate admits one token.
 type tokenGate struct{}
 
-func (tokenGate) Admit(_ *http.Request, token string) (model.Reader, error) {
+func (tokenGate) Admit(_ *http.Request, token string) (api.Reader, error) {
 	switch token {
 	case "right":
-		return model.Reader{Principal: "ada", Role: model.RoleViewer}, nil
+		return api.Reader{Principal: "ada", Role: model.RoleViewer}, nil
 	case "":
-		return model.Reader{}, fmt.Errorf("%w: this cluster wants a token", model.ErrUnauthenticated)
+		return api.Reader{}, fmt.Errorf("%w: this cluster wants a token", model.ErrUnauthenticated)
 	case "weak":
-		return model.Reader{}, fmt.Errorf("%w: this needs the role viewer", model.ErrRejected)
+		return api.Reader{}, fmt.Errorf("%w: this needs the role viewer", model.ErrRejected)
 	}
-	return model.Reader{}, fmt.Errorf("%w: the token is not known", model.ErrUnauthenticated)
+	return api.Reader{}, fmt.Errorf("%w: the token is not known", model.ErrUnauthenticated)
 }
 
 func (tokenGate) Login() bool { return true }

@@ -6,41 +6,42 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
 // DriversView is the response of /v1/drivers. Total and Matches count drivers before and after
 // filtering.
 type DriversView struct {
-	Version   int                `json:"version"`
-	Staleness model.Staleness    `json:"staleness"`
-	Total     int                `json:"total"`
-	Matches   int                `json:"matches"`
-	Drivers   []model.DriverView `json:"drivers"`
+	Version   int              `json:"version"`
+	Staleness api.Staleness    `json:"staleness"`
+	Total     int              `json:"total"`
+	Matches   int              `json:"matches"`
+	Drivers   []api.DriverView `json:"drivers"`
 }
 
 // DriverDetail is the response of /v1/drivers/{id}.
 type DriverDetail struct {
-	Version   int              `json:"version"`
-	Staleness model.Staleness  `json:"staleness"`
-	Driver    model.DriverView `json:"driver"`
+	Version   int            `json:"version"`
+	Staleness api.Staleness  `json:"staleness"`
+	Driver    api.DriverView `json:"driver"`
 }
 
 // drivers lists active drivers, newest first, followed by terminated ones.
 func (h *Handler) drivers(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	h.render(w, r, http.StatusOK, "drivers", frame{Title: "Drivers", Nav: "drivers", Snap: s, Body: listBody[model.DriverView]{
+	h.render(w, r, http.StatusOK, "drivers", frame{Title: "Drivers", Nav: "drivers", Snap: s, Body: listBody[api.DriverView]{
 		Totals: s.totals(), Table: driverPage(s.newestDrivers, readQuery(r)), States: texts(model.DriverStates()),
 	}})
 	return nil
 }
 
 type driverBody struct {
-	Driver   model.DriverView
-	Why      model.Why
+	Driver   api.DriverView
+	Why      api.Why
 	Killable bool
 	Fields   []Field
-	Apps     table[model.AppView] // includes terminated applications
-	Attempts table[model.ExecutorView]
+	Apps     table[api.AppView] // includes terminated applications
+	Attempts table[api.ExecutorView]
 	States   []string
 }
 
@@ -54,7 +55,7 @@ func (h *Handler) driver(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 	if err != nil && !errors.Is(err, model.ErrNotFound) { // may have been pruned since the lookup
 		return err
 	}
-	var apps []model.AppView
+	var apps []api.AppView
 	for i := range s.newest {
 		if s.newest[i].Driver == v.ID {
 			apps = append(apps, s.newest[i])
@@ -79,7 +80,7 @@ func (h *Handler) v1Drivers(w http.ResponseWriter, r *http.Request, s *Snapshot)
 		list = slices.Concat(list, s.EndedDrivers)
 	}
 	t := driverPage(list, apiQuery(r, len(list)))
-	return writeJSON(w, DriversView{Version: model.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Drivers: t.Rows})
+	return writeJSON(w, DriversView{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Drivers: t.Rows})
 }
 
 func (h *Handler) v1Driver(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
@@ -87,11 +88,11 @@ func (h *Handler) v1Driver(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, DriverDetail{Version: model.ViewVersion, Staleness: s.Cluster.Staleness, Driver: v})
+	return writeJSON(w, DriverDetail{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Driver: v})
 }
 
-func driverPage(list []model.DriverView, q query) table[model.DriverView] {
-	type D = model.DriverView
+func driverPage(list []api.DriverView, q query) table[api.DriverView] {
+	type D = api.DriverView
 	return page(
 		list, q,
 		func(d *D) string { return string(d.State) },

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -22,8 +23,8 @@ func fakeWithDrivers() *fakeSource {
 	s.snap.Ended[0].Driver = nightly
 	s.snap.Drivers[0].Apps = []model.AppID{s.snap.Cluster.Apps[0].ID}
 	why := fakeWhy(patient, "patient", true)
-	why.Kind, why.State = model.WhyDriver, string(model.DriverSubmitted)
-	s.waiting = []model.Why{why}
+	why.Kind, why.State = api.WhyDriver, string(model.DriverSubmitted)
+	s.waiting = []api.Why{why}
 	return s
 }
 
@@ -113,7 +114,7 @@ func TestAPI_Drivers(t *testing.T) {
 		for _, d := range v.Drivers {
 			names = append(names, d.Name)
 		}
-		if strings.Join(names, " ") != strings.Join(want, " ") || v.Version != model.ViewVersion || v.Staleness.AppliedIndex != 4711 {
+		if strings.Join(names, " ") != strings.Join(want, " ") || v.Version != api.ViewVersion || v.Staleness.AppliedIndex != 4711 {
 			t.Errorf("%s: %v of version %d at %d, want %v", target, names, v.Version, v.Staleness.AppliedIndex, want)
 		}
 	}

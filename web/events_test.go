@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/api"
 )
 
 // viewer opens an in-memory event stream.
@@ -85,7 +85,7 @@ type expiringGate struct {
 	until time.Time
 }
 
-func (g expiringGate) Admit(r *http.Request, _ string) (model.Reader, error) {
+func (g expiringGate) Admit(r *http.Request, _ string) (api.Reader, error) {
 	if time.Now().Before(g.until) {
 		return g.tokenGate.Admit(r, "right")
 	}

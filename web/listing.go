@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/api"
 )
 
 // query holds the q, state, sort, page and rows parameters of a list. Invalid values are ignored.
@@ -146,8 +146,8 @@ func (q query) matches(state string, texts func() []string) bool {
 	return slices.ContainsFunc(texts(), func(s string) bool { return strings.Contains(strings.ToLower(s), q.Text) })
 }
 
-func workerPage(list []model.WorkerView, q query) table[model.WorkerView] {
-	type W = model.WorkerView
+func workerPage(list []api.WorkerView, q query) table[api.WorkerView] {
+	type W = api.WorkerView
 	return page(
 		list, q,
 		func(w *W) string { return string(w.State) },
@@ -164,8 +164,8 @@ func workerPage(list []model.WorkerView, q query) table[model.WorkerView] {
 	)
 }
 
-func appPage(list []model.AppView, q query) table[model.AppView] {
-	type A = model.AppView
+func appPage(list []api.AppView, q query) table[api.AppView] {
+	type A = api.AppView
 	return page(
 		list, q,
 		func(a *A) string { return string(a.State) },
@@ -181,8 +181,8 @@ func appPage(list []model.AppView, q query) table[model.AppView] {
 	)
 }
 
-func executorPage(list []model.ExecutorView, q query) table[model.ExecutorView] {
-	type E = model.ExecutorView
+func executorPage(list []api.ExecutorView, q query) table[api.ExecutorView] {
+	type E = api.ExecutorView
 	return page(
 		list, q,
 		func(e *E) string { return string(e.State) },

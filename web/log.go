@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -23,21 +24,21 @@ func LogPath(app model.AppID, executor model.ExecutorID, stream string) string {
 // logPart is the byte range [From, To) of a log.
 type logPart struct {
 	Ref    model.ExecutorRef
-	Stream model.LogStream
+	Stream api.LogStream
 	From   int64
 	To     int64
 	Text   []byte
 }
 
 // logRequestOf parses the path and ?offset= of a log request.
-func logRequestOf(r *http.Request) (model.LogRequest, error) {
+func logRequestOf(r *http.Request) (api.LogRequest, error) {
 	ref, err := model.ParseExecutorRef(r.PathValue("app") + "/" + r.PathValue("executor"))
 	if err != nil {
-		return model.LogRequest{}, fmt.Errorf("%w: %w", model.ErrInvalid, err)
+		return api.LogRequest{}, fmt.Errorf("%w: %w", model.ErrInvalid, err)
 	}
-	req := model.LogRequest{Ref: ref, Stream: model.LogStream(r.PathValue("stream"))}
-	if req.Stream != model.LogStdout && req.Stream != model.LogStderr {
-		return req, invalid("stream %q: must be %s or %s", req.Stream, model.LogStdout, model.LogStderr)
+	req := api.LogRequest{Ref: ref, Stream: api.LogStream(r.PathValue("stream"))}
+	if req.Stream != api.LogStdout && req.Stream != api.LogStderr {
+		return req, invalid("stream %q: must be %s or %s", req.Stream, api.LogStdout, api.LogStderr)
 	}
 	text := cmp.Or(r.URL.Query().Get("offset"), "0")
 	if req.Offset, err = strconv.ParseInt(text, 10, 64); err != nil {
@@ -47,12 +48,12 @@ func logRequestOf(r *http.Request) (model.LogRequest, error) {
 }
 
 // readLog reads up to limit bytes.
-func (h *Handler) readLog(r *http.Request, req model.LogRequest, limit int64) (logPart, error) {
+func (h *Handler) readLog(r *http.Request, req api.LogRequest, limit int64) (logPart, error) {
 	part := logPart{Ref: req.Ref, Stream: req.Stream, From: max(0, req.Offset), To: max(0, req.Offset)}
 	ctx, cancel := context.WithTimeout(r.Context(), logTimeout)
 	defer cancel()
 	begun := false
-	err := h.cfg.Source.ReadLog(ctx, readerOf(r), req, func(c model.LogChunk) error {
+	err := h.cfg.Source.ReadLog(ctx, readerOf(r), req, func(c api.LogChunk) error {
 		if !begun {
 			begun, part.From, part.To = true, c.Offset, c.Offset
 		}
@@ -104,9 +105,9 @@ func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	other := model.LogStderr
-	if part.Stream == model.LogStderr {
-		other = model.LogStdout
+	other := api.LogStderr
+	if part.Stream == api.LogStderr {
+		other = api.LogStdout
 	}
 	link := LogPath(part.Ref.App, part.Ref.Executor, string(part.Stream))
 	b := logBody{

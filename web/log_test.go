@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/leaktest"
 )
@@ -85,11 +86,11 @@ type countingGate struct {
 	left int
 }
 
-func (g *countingGate) Admit(*http.Request, string) (model.Reader, error) {
+func (g *countingGate) Admit(*http.Request, string) (api.Reader, error) {
 	if g.left--; g.left < 0 {
-		return model.Reader{}, model.ErrUnauthenticated
+		return api.Reader{}, model.ErrUnauthenticated
 	}
-	return model.Reader{Role: model.RoleOperator}, nil
+	return api.Reader{Role: model.RoleOperator}, nil
 }
 
 func TestLogs_RevokedTokenAbortsStream(t *testing.T) {

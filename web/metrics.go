@@ -4,6 +4,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -31,11 +32,11 @@ type GossipKey struct{ Role, Status string }
 
 // Known label values. All are exported, even at zero, so that the set of series is stable.
 var (
-	raftStates     = []string{"follower", "candidate", "leader", "shutdown"}                                                                                     //nolint:gochecknoglobals // a constant
-	gossipRoles    = []string{"master", "worker"}                                                                                                                //nolint:gochecknoglobals // a constant
-	gossipStatuses = []string{"alive", "leaving", "left", "failed"}                                                                                              //nolint:gochecknoglobals // a constant
-	alarmKinds     = []model.AlarmKind{model.AlarmStoreStalled, model.AlarmDiskFull, model.AlarmMasterStuck, model.AlarmStatesDiffer, model.AlarmNameUnresolved} //nolint:gochecknoglobals // a constant
-	causes         = []model.Cause{model.CauseClean, model.CauseApp, model.CauseStart, model.CauseInfra, model.CauseKill}                                        //nolint:gochecknoglobals // a constant
+	raftStates     = []string{"follower", "candidate", "leader", "shutdown"}                                                                         //nolint:gochecknoglobals // a constant
+	gossipRoles    = []string{"master", "worker"}                                                                                                    //nolint:gochecknoglobals // a constant
+	gossipStatuses = []string{"alive", "leaving", "left", "failed"}                                                                                  //nolint:gochecknoglobals // a constant
+	alarmKinds     = []api.AlarmKind{api.AlarmStoreStalled, api.AlarmDiskFull, api.AlarmMasterStuck, api.AlarmStatesDiffer, api.AlarmNameUnresolved} //nolint:gochecknoglobals // a constant
+	causes         = []model.Cause{model.CauseClean, model.CauseApp, model.CauseStart, model.CauseInfra, model.CauseKill}                            //nolint:gochecknoglobals // a constant
 )
 
 // gauge is a metric family computed at scrape time.
@@ -137,7 +138,7 @@ func clusterGauges() []gauge {
 	return append(masterGauges(), []gauge{
 		family("hearth_alarms", "Active alarms on this master.", []string{"kind"},
 			func(s *Snapshot, _ Node, set func(float64, ...string)) {
-				count := make(map[model.AlarmKind]int)
+				count := make(map[api.AlarmKind]int)
 				for _, a := range s.Cluster.Alarms {
 					count[a.Kind]++
 				}
@@ -174,7 +175,7 @@ func clusterGauges() []gauge {
 // masterGauges describe each master. Master IDs are the only IDs used as label values, because
 // there are few of them.
 func masterGauges() []gauge {
-	masters := func(name, help string, value func(m model.MasterView) float64) gauge {
+	masters := func(name, help string, value func(m api.MasterView) float64) gauge {
 		return family(name, help, []string{"master"}, func(s *Snapshot, _ Node, set func(float64, ...string)) {
 			for _, m := range s.Cluster.Masters {
 				set(value(m), string(m.ID))
@@ -183,10 +184,10 @@ func masterGauges() []gauge {
 	}
 	return []gauge{
 		single("hearth_leader_known", "1 if this master knows a leader.", func(s *Snapshot, _ Node) float64 { return bit(s.Cluster.Staleness.Leader != "") }),
-		masters("hearth_peer_alive", "1 if gossip reports the peer as alive.", func(m model.MasterView) float64 { return bit(m.Alive) }),
-		masters("hearth_peer_healthy", "1 if this master considers the peer healthy and caught up.", func(m model.MasterView) float64 { return bit(m.Healthy) }),
-		masters("hearth_peer_voter", "1 if the peer is a voter.", func(m model.MasterView) float64 { return bit(m.Voter) }),
-		masters("hearth_peer_last_index", "Last Raft index of the peer; 0 if unknown. Only the leader tracks other masters.", func(m model.MasterView) float64 { return float64(m.LastIndex) }),
+		masters("hearth_peer_alive", "1 if gossip reports the peer as alive.", func(m api.MasterView) float64 { return bit(m.Alive) }),
+		masters("hearth_peer_healthy", "1 if this master considers the peer healthy and caught up.", func(m api.MasterView) float64 { return bit(m.Healthy) }),
+		masters("hearth_peer_voter", "1 if the peer is a voter.", func(m api.MasterView) float64 { return bit(m.Voter) }),
+		masters("hearth_peer_last_index", "Last Raft index of the peer; 0 if unknown. Only the leader tracks other masters.", func(m api.MasterView) float64 { return float64(m.LastIndex) }),
 	}
 }
 

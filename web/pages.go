@@ -6,16 +6,17 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
 type overviewBody struct {
 	Totals  Totals
-	Masters []model.MasterView
-	Workers table[model.WorkerView]
-	Apps    table[model.AppView] // active applications
-	Ended   table[model.AppView]
-	Drivers table[model.DriverView] // terminated drivers last
+	Masters []api.MasterView
+	Workers table[api.WorkerView]
+	Apps    table[api.AppView] // active applications
+	Ended   table[api.AppView]
+	Drivers table[api.DriverView] // terminated drivers last
 	Usage   usageChart
 	Window  string // the period of Usage, one of Windows
 	Windows []string
@@ -39,7 +40,7 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 }
 
 // withReasons replaces the note of each waiting application with the reason why it waits.
-func (h *Handler) withReasons(r *http.Request, t table[model.AppView]) table[model.AppView] {
+func (h *Handler) withReasons(r *http.Request, t table[api.AppView]) table[api.AppView] {
 	t.Rows = slices.Clone(t.Rows)
 	why := h.cfg.Source.Explainer(readerOf(r))
 	for i := range t.Rows {
@@ -60,8 +61,8 @@ func newestFirst[T any](list []T) []T {
 }
 
 // degradedFirst sorts workers that need attention first, and DEAD or LEFT workers last.
-func degradedFirst(workers []model.WorkerView) []model.WorkerView {
-	rank := func(w model.WorkerView) int {
+func degradedFirst(workers []api.WorkerView) []api.WorkerView {
+	rank := func(w api.WorkerView) int {
 		switch {
 		case w.State == model.WorkerAlive:
 			return 1
@@ -71,7 +72,7 @@ func degradedFirst(workers []model.WorkerView) []model.WorkerView {
 		return 0
 	}
 	out := slices.Clone(workers)
-	slices.SortStableFunc(out, func(a, b model.WorkerView) int { return rank(a) - rank(b) })
+	slices.SortStableFunc(out, func(a, b api.WorkerView) int { return rank(a) - rank(b) })
 	return out
 }
 
@@ -82,17 +83,17 @@ type listBody[T any] struct {
 }
 
 func (h *Handler) workers(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	h.render(w, r, http.StatusOK, "workers", frame{Title: "Workers", Nav: "workers", Snap: s, Body: listBody[model.WorkerView]{
+	h.render(w, r, http.StatusOK, "workers", frame{Title: "Workers", Nav: "workers", Snap: s, Body: listBody[api.WorkerView]{
 		Totals: s.totals(), Table: workerPage(s.Cluster.Workers, readQuery(r)), States: texts(model.WorkerStates()),
 	}})
 	return nil
 }
 
 type workerBody struct {
-	Worker    model.WorkerView
+	Worker    api.WorkerView
 	Operator  bool
 	Fields    []Field
-	Executors table[model.ExecutorView]
+	Executors table[api.ExecutorView]
 }
 
 // worker shows one worker with the executors on it.
@@ -110,19 +111,19 @@ func (h *Handler) worker(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 
 // apps lists active applications, newest first, followed by terminated ones.
 func (h *Handler) apps(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	h.render(w, r, http.StatusOK, "apps", frame{Title: "Applications", Nav: "apps", Snap: s, Body: listBody[model.AppView]{
+	h.render(w, r, http.StatusOK, "apps", frame{Title: "Applications", Nav: "apps", Snap: s, Body: listBody[api.AppView]{
 		Totals: s.totals(), Table: h.withReasons(r, appPage(s.newest, readQuery(r))), States: texts(model.AppStates()),
 	}})
 	return nil
 }
 
 type appBody struct {
-	App       model.AppView
-	Why       model.Why
+	App       api.AppView
+	Why       api.Why
 	Killable  bool
 	Timeline  timeline
 	Fields    []Field
-	Executors table[model.ExecutorView]
+	Executors table[api.ExecutorView]
 	States    []string
 }
 

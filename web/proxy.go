@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -22,7 +23,7 @@ import (
 type ProxyConfig struct {
 	// Spec returns the spec of the active Spark application with exactly this ID. Spark's UI shows
 	// properties and the environment, so it returns model.ErrRejected unless who may see those.
-	Spec func(who model.Reader, id model.AppID) (model.AppSpec, error)
+	Spec func(who api.Reader, id model.AppID) (model.AppSpec, error)
 	// Port is the port on which [Handler.IsolatedProxy] is served. It must be set if the cluster
 	// authenticates users.
 	//
@@ -47,7 +48,7 @@ func driverUI(address string) *url.URL {
 }
 
 // sparkUILink returns the link to an active application's own UI, or "" if it has none.
-func sparkUILink(a model.AppView, proxied bool) string {
+func sparkUILink(a api.AppView, proxied bool) string {
 	ui := driverUI(a.UIURL)
 	switch {
 	case ui == nil || a.Terminal:

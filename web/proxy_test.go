@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -34,7 +35,7 @@ func proxyTo(t *testing.T, isolatedPort string) (*Handler, *model.AppSpec) {
 	}}
 	return handlerOf(newFake(), func(c *Config) {
 		c.Gate = tokenGate{}
-		c.Proxy = &ProxyConfig{Port: isolatedPort, Spec: func(_ model.Reader, id model.AppID) (model.AppSpec, error) {
+		c.Proxy = &ProxyConfig{Port: isolatedPort, Spec: func(_ api.Reader, id model.AppID) (model.AppSpec, error) {
 			if id != "a" {
 				return model.AppSpec{}, model.ErrNotFound
 			}

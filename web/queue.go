@@ -5,11 +5,11 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/api"
 )
 
 type queueBody struct {
-	Table  table[model.Why]
+	Table  table[api.Why]
 	States []string // reason codes to filter by
 	Never  int      // entries that can never be placed
 }
@@ -42,14 +42,14 @@ func (h *Handler) v1Why(w http.ResponseWriter, r *http.Request, _ *Snapshot) err
 }
 
 // firstCode returns the code of the main reason.
-func firstCode(v *model.Why) string {
+func firstCode(v *api.Why) string {
 	if len(v.Reasons) == 0 {
 		return ""
 	}
 	return string(v.Reasons[0].Code)
 }
 
-func firstCodes(list []model.Why) []string {
+func firstCodes(list []api.Why) []string {
 	var out []string
 	for i := range list {
 		if c := firstCode(&list[i]); c != "" && !slices.Contains(out, c) {
@@ -60,8 +60,8 @@ func firstCodes(list []model.Why) []string {
 	return out
 }
 
-func waitingPage(list []model.Why, q query) table[model.Why] {
-	type W = model.Why
+func waitingPage(list []api.Why, q query) table[api.Why] {
+	type W = api.Why
 	return page(
 		list, q, firstCode,
 		func(v *W) []string { return []string{v.ID, v.Name, v.User, v.Queue, v.Text} },

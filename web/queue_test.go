@@ -5,16 +5,16 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/api"
 )
 
 func waitingFake() *fakeSource {
 	s := newFake()
-	s.waiting = []model.Why{
+	s.waiting = []api.Why{
 		fakeWhy("app-20261130120000-0002", "waiting for memory", true),
 		fakeWhy("app-20261130120000-0003", "<b>hostile</b>", false),
 	}
-	s.waiting[1].Reasons[0].Code = model.WhyBusy
+	s.waiting[1].Reasons[0].Code = api.WhyBusy
 	return s
 }
 
@@ -36,11 +36,11 @@ func TestAppPage_WaitReason(t *testing.T) {
 func TestAPI_Why(t *testing.T) {
 	t.Parallel()
 	h := handlerOf(waitingFake())
-	var list model.WaitingView
-	if err := json.Unmarshal([]byte(get(t, h, "/v1/queue")), &list); err != nil || len(list.Waiting) != 2 || list.Version != model.ViewVersion {
+	var list api.WaitingView
+	if err := json.Unmarshal([]byte(get(t, h, "/v1/queue")), &list); err != nil || len(list.Waiting) != 2 || list.Version != api.ViewVersion {
 		t.Errorf("%+v, error %v: want two entries", list, err)
 	}
-	var one model.Why
+	var one api.Why
 	if err := json.Unmarshal([]byte(get(t, h, "/v1/why/app-20261130120000-0002")), &one); err != nil || one.Reasons[0].Missing != 8192 {
 		t.Errorf("%+v, error %v: want the reason with its numbers", one, err)
 	}

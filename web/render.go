@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -26,7 +27,7 @@ type frame struct {
 	// Charts loads the chart library.
 	Charts bool
 	// Login is the user of the login cookie, or the zero value. render sets it.
-	Login model.Reader
+	Login api.Reader
 	Body  any
 }
 
@@ -73,21 +74,21 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"tone":      func(state any) string { return tone(fmt.Sprint(state)) },
 		"uiurl":     func(addr string) template.URL { return uiURL(addr, secure) },
 		"label":     labelText,
-		"sparkui":   func(a model.AppView) string { return sparkUILink(a, proxied) },
+		"sparkui":   func(a api.AppView) string { return sparkUILink(a, proxied) },
 		"short":     func(id any) string { return short(fmt.Sprint(id)) },
-		"logs":      func(e model.ExecutorView, stream string) string { return LogPath(e.App, e.ID, stream) },
+		"logs":      func(e api.ExecutorView, stream string) string { return LogPath(e.App, e.ID, stream) },
 		"ownerpath": ownerPath,
-		"driverlog": func(d model.DriverView, stream string) string {
+		"driverlog": func(d api.DriverView, stream string) string {
 			return LogPath(d.ID.Owner(), model.ExecutorID(d.Attempt), stream)
 		},
 		"target":    target,
-		"firstcode": func(v model.Why) string { return firstCode(&v) },
+		"firstcode": func(v api.Why) string { return firstCode(&v) },
 		"waited":    func(ms int64) string { return span(time.Duration(ms) * time.Millisecond) },
 		"seconds": func(ms int64) string {
 			return (time.Duration(ms) * time.Millisecond).Round(100 * time.Millisecond).String()
 		},
 		"pathseg": url.PathEscape,
-		"ended":   func(e model.ExecutorView) string { return exitStatus(e) },
+		"ended":   func(e api.ExecutorView) string { return exitStatus(e) },
 		"dict":    dict,
 		"json": func(v any) (string, error) {
 			data, err := json.Marshal(v)
@@ -234,7 +235,7 @@ func target(n int) string {
 }
 
 // exitStatus formats an executor's exit code or signal, if it has one.
-func exitStatus(e model.ExecutorView) string {
+func exitStatus(e api.ExecutorView) string {
 	switch {
 	case !e.Terminal:
 		return ""

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/api"
 )
 
 var update = flag.Bool("update", false, "update schema.json and docs/metrics.md")
@@ -24,9 +24,9 @@ type apiSchema struct {
 
 // currentSchema derives the schema from the response types of this build.
 func currentSchema() apiSchema {
-	s := apiSchema{Version: model.ViewVersion, Responses: make(map[string]map[string]string)}
+	s := apiSchema{Version: api.ViewVersion, Responses: make(map[string]map[string]string)}
 	for path, view := range map[string]any{
-		"/v1/cluster":      model.ClusterView{},
+		"/v1/cluster":      api.ClusterView{},
 		"/v1/masters":      MastersView{},
 		"/v1/workers":      WorkersView{},
 		"/v1/workers/{id}": WorkerDetail{},
@@ -35,8 +35,8 @@ func currentSchema() apiSchema {
 		"/v1/alarms":       AlarmsView{},
 		"/v1/drivers":      DriversView{},
 		"/v1/drivers/{id}": DriverDetail{},
-		"/v1/queue":        model.WaitingView{},
-		"/v1/why/{id}":     model.Why{},
+		"/v1/queue":        api.WaitingView{},
+		"/v1/why/{id}":     api.Why{},
 		"/v1/schema":       apiSchema{},
 		"/json":            sparkMaster{},
 	} {

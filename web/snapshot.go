@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -52,7 +53,7 @@ func (s *Snapshot) sortWork() {
 
 // visibleTo returns the snapshot without what who may not see. Handlers filter and sort the result,
 // so that a search cannot probe hidden text.
-func (s *Snapshot) visibleTo(who model.Reader) *Snapshot {
+func (s *Snapshot) visibleTo(who api.Reader) *Snapshot {
 	if who.Role == model.RoleOperator {
 		return s
 	}
@@ -87,8 +88,8 @@ func (s *Snapshot) fingerprint() string {
 }
 
 // worker finds a worker by id or unique prefix.
-func (s *Snapshot) worker(id string) (model.WorkerView, error) {
-	var found []model.WorkerView
+func (s *Snapshot) worker(id string) (api.WorkerView, error) {
+	var found []api.WorkerView
 	for _, w := range s.Cluster.Workers {
 		if string(w.ID) == id {
 			return w, nil
@@ -99,11 +100,11 @@ func (s *Snapshot) worker(id string) (model.WorkerView, error) {
 	}
 	switch len(found) {
 	case 0:
-		return model.WorkerView{}, fmt.Errorf("%w: worker %q", model.ErrNotFound, id)
+		return api.WorkerView{}, fmt.Errorf("%w: worker %q", model.ErrNotFound, id)
 	case 1:
 		return found[0], nil
 	}
-	return model.WorkerView{}, fmt.Errorf("%w: prefix %q matches %d workers", model.ErrInvalid, id, len(found))
+	return api.WorkerView{}, fmt.Errorf("%w: prefix %q matches %d workers", model.ErrInvalid, id, len(found))
 }
 
 // Totals are the aggregates of a snapshot.
@@ -146,12 +147,12 @@ func (s *Snapshot) sumUp() Totals {
 		t.Cores, t.Used = t.Cores+w.Cores, t.Used+w.CoresUsed
 		t.Memory, t.MemUsed = t.Memory+w.MemoryMiB, t.MemUsed+w.MemoryUsedMiB
 	}
-	for _, list := range [][]model.AppView{s.Cluster.Apps, s.Ended} {
+	for _, list := range [][]api.AppView{s.Cluster.Apps, s.Ended} {
 		for _, a := range list {
 			t.Apps[a.State]++
 		}
 	}
-	for _, list := range [][]model.DriverView{s.Drivers, s.EndedDrivers} {
+	for _, list := range [][]api.DriverView{s.Drivers, s.EndedDrivers} {
 		for _, d := range list {
 			t.Drivers[d.State]++
 			if d.State.Queued() {

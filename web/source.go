@@ -5,32 +5,33 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
 // Source provides a master's state. It must be safe for concurrent use. All methods except ReadLog
-// and CatchUp read the local replica and do not block on I/O. Those that take a model.Reader omit what
+// and CatchUp read the local replica and do not block on I/O. Those that take a api.Reader omit what
 // it may not see.
 type Source interface {
 	// Snapshot describes the cluster at a single Raft index. It hides nothing.
 	Snapshot() (Snapshot, error)
 	// App describes one application with its executors; id may be a unique prefix. The error wraps model.ErrNotFound or
 	// model.ErrInvalid.
-	App(who model.Reader, id string) (model.AppView, error)
+	App(who api.Reader, id string) (api.AppView, error)
 	// Driver is like App for a cluster-mode driver and its attempts.
-	Driver(who model.Reader, id string) (model.DriverView, error)
+	Driver(who api.Reader, id string) (api.DriverView, error)
 	// Why explains why an application or driver is waiting. It resolves id like App.
-	Why(who model.Reader, id string) (model.Why, error)
+	Why(who api.Reader, id string) (api.Why, error)
 	// Explainer returns a function like Why that shares its work between calls. It returns the zero
 	// value for an unknown ID and is not safe for concurrent use.
-	Explainer(who model.Reader) func(model.AppID) model.Why
+	Explainer(who api.Reader) func(model.AppID) api.Why
 	// Waiting lists waiting drivers and applications in scheduling order.
-	Waiting(who model.Reader) model.WaitingView
+	Waiting(who api.Reader) api.WaitingView
 	// OnWorker lists the unfinished executors on a worker.
-	OnWorker(who model.Reader, id model.WorkerID) []model.ExecutorView
+	OnWorker(who api.Reader, id model.WorkerID) []api.ExecutorView
 	// ReadLog streams the output of an executor from its worker. It returns model.ErrRejected unless
 	// who may see it.
-	ReadLog(ctx context.Context, who model.Reader, req model.LogRequest, send func(model.LogChunk) error) error
+	ReadLog(ctx context.Context, who api.Reader, req api.LogRequest, send func(api.LogChunk) error) error
 	// CatchUp waits briefly until the replica has everything that the leader has applied.
 	CatchUp(ctx context.Context) error
 	// Unready returns the reason why the master is not ready, or "" if it is.
@@ -41,13 +42,13 @@ type Source interface {
 
 // Snapshot is a consistent, immutable view of the replicated state.
 type Snapshot struct {
-	Cluster model.ClusterView
+	Cluster api.ClusterView
 	// Ended holds the retained terminated applications, newest first.
-	Ended []model.AppView
+	Ended []api.AppView
 	// Drivers holds the active drivers in submission order, and EndedDrivers the retained
 	// terminated ones, newest first.
-	Drivers      []model.DriverView
-	EndedDrivers []model.DriverView
+	Drivers      []api.DriverView
+	EndedDrivers []api.DriverView
 	// Executors counts non-terminal executors by state. Causes counts retained terminated executors
 	// by cause.
 	Executors map[model.ExecutorState]int
@@ -59,16 +60,16 @@ type Snapshot struct {
 
 	// Totals and sorted lists, computed once by SnapshotCache.
 	sums          Totals
-	newest        []model.AppView
-	newestDrivers []model.DriverView
-	sortedWorkers []model.WorkerView
+	newest        []api.AppView
+	newestDrivers []api.DriverView
+	sortedWorkers []api.WorkerView
 }
 
 // Gate authenticates and authorizes HTTP requests.
 type Gate interface {
 	// Admit returns the user for r's client certificate or for token, which may be empty.
 	// Errors are shown to the client; model.ErrUnauthenticated prompts for credentials.
-	Admit(r *http.Request, token string) (model.Reader, error)
+	Admit(r *http.Request, token string) (api.Reader, error)
 	// Login reports whether rejected browsers should be offered the token login form.
 	Login() bool
 }

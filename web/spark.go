@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -19,7 +20,7 @@ import (
 // monitoring works. Hearth's views are embedded; Spark's fields win on name conflicts.
 
 type sparkMaster struct {
-	model.ClusterView
+	api.ClusterView
 
 	URL              string                     `json:"url"`
 	Workers          []sparkWorker              `json:"workers"`
@@ -48,7 +49,7 @@ type sparkRequirement struct {
 }
 
 type sparkWorker struct {
-	model.WorkerView
+	api.WorkerView
 
 	Host          string                   `json:"host"`
 	Port          int                      `json:"port"`
@@ -146,7 +147,7 @@ func sparkView(s *Snapshot, secure bool) sparkMaster {
 }
 
 // localAddr returns the gRPC address of this master.
-func localAddr(c model.ClusterView) string {
+func localAddr(c api.ClusterView) string {
 	for _, m := range c.Masters {
 		if m.ID == c.Staleness.Master {
 			return m.GRPCAddr
@@ -157,7 +158,7 @@ func localAddr(c model.ClusterView) string {
 
 // sparkWorkerOf converts a worker. Heartbeat times are not replicated, so connected workers report
 // now as their last heartbeat.
-func sparkWorkerOf(x model.WorkerView, now time.Time, secure bool) sparkWorker {
+func sparkWorkerOf(x api.WorkerView, now time.Time, secure bool) sparkWorker {
 	_, port, _ := net.SplitHostPort(x.GRPCAddr)
 	w := sparkWorker{
 		WorkerView: x, Host: model.SparkHost(x.GRPCAddr), WebUIAddress: string(uiURL(x.HTTPAddr, secure)),
@@ -200,7 +201,7 @@ func sparkResources(r, without map[string][]string) map[string]sparkResource {
 	return out
 }
 
-func sparkApps(apps []model.AppView, s *Snapshot) []sparkApp {
+func sparkApps(apps []api.AppView, s *Snapshot) []sparkApp {
 	out := []sparkApp{}
 	for _, a := range apps {
 		begun, end := milli(a.SubmittedAt), milli(a.EndedAt)
@@ -222,7 +223,7 @@ func sparkApps(apps []model.AppView, s *Snapshot) []sparkApp {
 
 // sparkDrivers converts drivers. Spark has no KILLING state, so it maps to RUNNING. A driver
 // waiting for a relaunch has no worker.
-func sparkDrivers(drivers []model.DriverView) []sparkDriver {
+func sparkDrivers(drivers []api.DriverView) []sparkDriver {
 	out := []sparkDriver{}
 	for _, d := range drivers {
 		begun := milli(d.SubmittedAt)

@@ -12,6 +12,7 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -91,7 +92,7 @@ func TestSparkJSON_Drivers(t *testing.T) {
 	for state, n := range map[model.DriverState]int{model.DriverRelaunching: 3, model.DriverKilling: 4} {
 		s.snap.Drivers = append(s.snap.Drivers, fakeDriver(n, "more", state, 1, "", ""))
 	}
-	slices.SortFunc(s.snap.Drivers, func(a, b model.DriverView) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(s.snap.Drivers, func(a, b api.DriverView) int { return cmp.Compare(a.ID, b.ID) })
 	s.snap.Drivers[3].Command, s.snap.Drivers[3].Resources = nil, nil
 	v := decoded(t, handlerOf(s), "/json")
 	driver := func(n int, state, worker, submitted, date string) map[string]any {
@@ -130,7 +131,7 @@ func TestSparkJSON_WorkerStates(t *testing.T) {
 		model.WorkerAlive: "ALIVE", model.WorkerDraining: "DECOMMISSIONED", model.WorkerDrained: "DECOMMISSIONED",
 		model.WorkerUnreachable: "UNKNOWN", model.WorkerRestarting: "UNKNOWN", model.WorkerLeft: "DEAD", model.WorkerDead: "DEAD",
 	} {
-		if got := sparkWorkerOf(model.WorkerView{State: state}, time.Now(), false).State; got != want {
+		if got := sparkWorkerOf(api.WorkerView{State: state}, time.Now(), false).State; got != want {
 			t.Errorf("%s is %s for Spark, want %s", state, got, want)
 		}
 	}

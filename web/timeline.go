@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -32,7 +33,7 @@ type timelineBar struct {
 }
 
 // timelineOf lays out the newest executors of an application.
-func timelineOf(app model.AppView, s *Snapshot) timeline {
+func timelineOf(app api.AppView, s *Snapshot) timeline {
 	shown := app.Executors[max(0, len(app.Executors)-maxTimelineBars):]
 	lanes := make(map[model.WorkerID][][]timelineBar)
 	t := timeline{Workers: []timelineWorker{}}
@@ -66,7 +67,7 @@ func timelineOf(app model.AppView, s *Snapshot) timeline {
 	return t
 }
 
-func barOf(e model.ExecutorView, now time.Time) timelineBar {
+func barOf(e api.ExecutorView, now time.Time) timelineBar {
 	from, to := timeOr(e.PlacedAt, now), timeOr(e.EndedAt, now)
 	if to.Before(from) { // the times come from the clocks of different masters
 		to = from

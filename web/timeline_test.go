@@ -6,16 +6,17 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
 func TestTimeline_ReusesLanesOfAWorker(t *testing.T) {
 	s := newFake().snap
 	s.Taken = time.Unix(9, 0)
-	executor := func(id model.ExecutorID, worker model.WorkerID, state model.ExecutorState, from, to int64) model.ExecutorView {
-		return model.ExecutorView{ID: id, Worker: worker, State: state, Terminal: to > 0, ExitCode: 3, PlacedAt: model.RFC3339(from * 1000), EndedAt: model.RFC3339(to * 1000)}
+	executor := func(id model.ExecutorID, worker model.WorkerID, state model.ExecutorState, from, to int64) api.ExecutorView {
+		return api.ExecutorView{ID: id, Worker: worker, State: state, Terminal: to > 0, ExitCode: 3, PlacedAt: model.RFC3339(from * 1000), EndedAt: model.RFC3339(to * 1000)}
 	}
-	got := timelineOf(model.AppView{EndedExecutors: map[model.Cause]int{model.CauseApp: 6}, Executors: []model.ExecutorView{
+	got := timelineOf(api.AppView{EndedExecutors: map[model.Cause]int{model.CauseApp: 6}, Executors: []api.ExecutorView{
 		executor(5, "worker-1111111111", model.ExecutorFailed, 1, 3), executor(6, "worker-1111111111", model.ExecutorRunning, 2, 0),
 		executor(7, "worker-1111111111", model.ExecutorRunning, 3, 0), executor(8, "forgotten", model.ExecutorPlaced, 10, 0),
 	}}, &s)

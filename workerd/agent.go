@@ -17,6 +17,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/fetch"
 	"github.com/hearthd/hearth/workerd/reconcile"
@@ -75,7 +76,7 @@ type agent struct {
 
 	calls chan func()
 	// requests queues messages from the leader.
-	requests      chan model.WorkerDown
+	requests      chan wire.WorkerDown
 	done          chan struct{} // closed when run has returned
 	fail          error         // fatal error; stops run
 	background    sync.WaitGroup
@@ -89,8 +90,8 @@ type agent struct {
 	// busy is the start time of the current batch, or nil when idle.
 	busy atomic.Pointer[time.Time]
 
-	up     chan<- model.WorkerUp // nil without a session
-	leader string                // gRPC address, "" without a session
+	up     chan<- wire.WorkerUp // nil without a session
+	leader string               // gRPC address, "" without a session
 	stop   stopState
 	// handover is the planned restart in progress, if any.
 	handover   *handover
@@ -134,7 +135,7 @@ func (a *agent) run(ctx context.Context, runSessions func(context.Context)) erro
 	for a.fail == nil && !a.handedOver && !a.stopped(time.Now()) {
 		a.advanceHandover(time.Now())
 		message, next := a.outgoing(time.Now())
-		var up chan<- model.WorkerUp
+		var up chan<- wire.WorkerUp
 		if message != nil {
 			up = a.up
 		}
@@ -160,9 +161,9 @@ func (a *agent) run(ctx context.Context, runSessions func(context.Context)) erro
 	return a.fail
 }
 
-func deref(m *model.WorkerUp) model.WorkerUp {
+func deref(m *wire.WorkerUp) wire.WorkerUp {
 	if m == nil {
-		return model.WorkerUp{}
+		return wire.WorkerUp{}
 	}
 	return *m
 }
@@ -186,7 +187,7 @@ func (a *agent) waitForBackground(sess *sync.WaitGroup) {
 }
 
 // outgoing returns the next message for the leader, if any, and the time of the next wake-up.
-func (a *agent) outgoing(now time.Time) (*model.WorkerUp, time.Time) {
+func (a *agent) outgoing(now time.Time) (*wire.WorkerUp, time.Time) {
 	next := now.Add(idleWake)
 	sooner := func(t time.Time) {
 		if !t.IsZero() && t.Before(next) {
@@ -207,12 +208,12 @@ func (a *agent) outgoing(now time.Time) (*model.WorkerUp, time.Time) {
 		return nil, next
 	}
 	if a.stop.begun && !a.stop.notified {
-		return &model.WorkerUp{Stopping: &model.WorkerStopping{}}, next
+		return &wire.WorkerUp{Stopping: &wire.WorkerStopping{}}, next
 	}
 	report, wake := a.reports.Peek(now)
 	sooner(wake)
 	if report != nil {
-		return &model.WorkerUp{Report: report}, next
+		return &wire.WorkerUp{Report: report}, next
 	}
 	if r := a.handover.request(a.leases.Now()); r != nil {
 		return r, next
@@ -222,13 +223,13 @@ func (a *agent) outgoing(now time.Time) (*model.WorkerUp, time.Time) {
 	}
 	switch {
 	case a.stop.begun && !a.stop.leaveSent && a.table.Live() == 0 && a.reports.Len() == 0:
-		return &model.WorkerUp{Leave: &model.WorkerLeave{Reason: "stopped"}}, next
+		return &wire.WorkerUp{Leave: &wire.WorkerLeave{Reason: "stopped"}}, next
 	}
 	return nil, next
 }
 
 // sent records that the session has accepted m.
-func (a *agent) sent(m *model.WorkerUp, now time.Time) {
+func (a *agent) sent(m *wire.WorkerUp, now time.Time) {
 	if m.Report != nil {
 		a.reports.Sent(m.Report, now)
 	}
@@ -288,7 +289,7 @@ func (a *agent) compact() {
 }
 
 // Hello implements session.Handler.
-func (a *agent) Hello(ctx context.Context) (h model.WorkerHello, err error) {
+func (a *agent) Hello(ctx context.Context) (h wire.WorkerHello, err error) {
 	apps, _ := guarded(a.dirGuard, func() []model.AppID { // otherwise the next Hello lists them
 		apps, err := a.dir.ScratchApps()
 		if err != nil {
@@ -300,7 +301,7 @@ func (a *agent) Hello(ctx context.Context) (h model.WorkerHello, err error) {
 		a.fence.SetIncarnation(a.id.Incarnation)
 		a.reports.BeginSession(a.id.Incarnation)
 		a.helloFault = a.offer.DiskFault
-		h = model.WorkerHello{
+		h = wire.WorkerHello{
 			Worker:      a.id.ID,
 			Incarnation: a.id.Incarnation,
 			BootID:      a.id.BootID,
@@ -316,7 +317,7 @@ func (a *agent) Hello(ctx context.Context) (h model.WorkerHello, err error) {
 }
 
 // Welcome implements session.Handler.
-func (a *agent) Welcome(ctx context.Context, leader string, w *model.WorkerWelcome, up chan<- model.WorkerUp) error {
+func (a *agent) Welcome(ctx context.Context, leader string, w *wire.WorkerWelcome, up chan<- wire.WorkerUp) error {
 	var err error
 	doErr := a.do(ctx, func() {
 		if err = a.persist(func() error { return a.fence.Admit(w.Fence) }); err != nil {
@@ -357,7 +358,7 @@ func (a *agent) Closed() {
 }
 
 // Reregister implements session.Handler.
-func (a *agent) Reregister(ctx context.Context, r *model.Reregister) error {
+func (a *agent) Reregister(ctx context.Context, r *wire.Reregister) error {
 	var err error
 	doErr := a.do(ctx, func() {
 		if err = a.persist(func() error { return a.fence.AdmitTerm(r.Fence) }); err != nil {
@@ -371,7 +372,7 @@ func (a *agent) Reregister(ctx context.Context, r *model.Reregister) error {
 	return errors.Join(doErr, err)
 }
 
-func (a *agent) handleRequest(d model.WorkerDown) {
+func (a *agent) handleRequest(d wire.WorkerDown) {
 	switch {
 	case d.ReportAck != nil:
 		for _, ref := range a.reports.Ack(d.ReportAck.Seq) {

@@ -6,7 +6,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/reconcile"
 )
 
@@ -80,7 +80,7 @@ func (a *agent) failStarts(effects []reconcile.Effect, err error) []reconcile.Ef
 // Deliver implements session.Handler. It blocks while the queue is full, or while a batch or journal
 // sync has been running for longer than stallThreshold. A hung disk must stall the session too, or
 // the leader would keep placing executors here.
-func (a *agent) Deliver(ctx context.Context, d model.WorkerDown) error {
+func (a *agent) Deliver(ctx context.Context, d wire.WorkerDown) error {
 	if ended := a.journal.Stuck(stallThreshold); ended != nil {
 		select {
 		case <-ended:

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/recordlog"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/session"
 	"github.com/hearthd/hearth/workerd/state"
@@ -33,7 +34,7 @@ func batchAgent(t *testing.T) (*agent, string) {
 	a := &agent{
 		log: discardLogger(), fence: testFence(t, filepath.Join(t.TempDir(), "fence")), reports: rep, journal: opened.Journal,
 		table: reconcile.NewTable(discardLogger(), opened.Journal, rep), supervisor: newSupervisorConn(discardLogger(), nil, "worker-1"),
-		calls: make(chan func()), requests: make(chan model.WorkerDown, maxDownQueue), done: make(chan struct{}), slots: make(chan struct{}, 1),
+		calls: make(chan func()), requests: make(chan wire.WorkerDown, maxDownQueue), done: make(chan struct{}), slots: make(chan struct{}, 1),
 		leases: session.NewLeaseTracker(nil),
 	}
 	a.disks = func(diskCheck) error { return nil }
@@ -42,11 +43,11 @@ func batchAgent(t *testing.T) (*agent, string) {
 	return a, path
 }
 
-func launchesFrom(n int) (requests []model.WorkerDown) {
+func launchesFrom(n int) (requests []wire.WorkerDown) {
 	for i := range n {
 		o := launchOf(model.ExecutorRef{App: "app-20261130061500-0001", Executor: model.ExecutorID(i)})
 		o.Fence = model.Fence{Cluster: model.ClusterIdentity{ID: "c", EpochID: 1}, Term: 1, Incarnation: 1, ViewIndex: 1}
-		requests = append(requests, model.WorkerDown{Launch: o})
+		requests = append(requests, wire.WorkerDown{Launch: o})
 	}
 	return requests
 }
@@ -201,8 +202,8 @@ func testFence(t *testing.T, path string) *state.Fence {
 	return f
 }
 
-func launchOf(r model.ExecutorRef) *model.LaunchRequest {
-	return &model.LaunchRequest{Ref: r, Spec: model.AppSpec{Kind: model.KindService}, MemoryMiB: 512}
+func launchOf(r model.ExecutorRef) *wire.LaunchRequest {
+	return &wire.LaunchRequest{Ref: r, Spec: model.AppSpec{Kind: model.KindService}, MemoryMiB: 512}
 }
 
 // countRecords counts journal records without state.OpenJournal, which would replace the file.
@@ -222,7 +223,7 @@ func TestStart_SkipsKilledLaunch(t *testing.T) {
 	a.slots <- struct{}{}
 	a.batch(func() { a.handleRequest(launch) })
 	a.batch(func() {
-		a.handleRequest(model.WorkerDown{Kill: &model.KillRequest{Fence: launch.Launch.Fence, Ref: launch.Launch.Ref}})
+		a.handleRequest(wire.WorkerDown{Kill: &wire.KillRequest{Fence: launch.Launch.Fence, Ref: launch.Launch.Ref}})
 	})
 	<-a.slots
 	a.batch(<-a.calls)

@@ -18,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/fliptest"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/fetch"
 	"github.com/hearthd/hearth/workerd/state"
@@ -40,7 +41,7 @@ func pausedWorker(t *testing.T) (r *rig, leader *fakeLeader, pid int) {
 
 	launch := s.launch(ref(5), "/bin/sh", "program")
 	launch.Spec.Artifacts = []model.Artifact{localArtifact(t)}
-	s.send(model.WorkerDown{Launch: launch})
+	s.send(wire.WorkerDown{Launch: launch})
 	eventually(t, "executor 5 has a process", func() bool {
 		pid = s.report(ref(5)).PID
 		return pid != 0

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // DecommissionDeadline is the drain deadline for a decommission triggered by a signal (Spark's
@@ -65,15 +66,15 @@ func (a *agent) requestDrain(w *drainRequest) error {
 }
 
 // request returns the message to send to the leader, if any.
-func (w *drainRequest) request() *model.WorkerUp {
+func (w *drainRequest) request() *wire.WorkerUp {
 	if w == nil || w.sent {
 		return nil
 	}
 	t := w.terms
-	return &model.WorkerUp{Drain: &t}
+	return &wire.WorkerUp{Drain: &t}
 }
 
-func (a *agent) handleDrainAck(d *model.DrainAck) {
+func (a *agent) handleDrainAck(d *wire.DrainAck) {
 	w := a.drainReq
 	if w == nil || !w.sent {
 		return

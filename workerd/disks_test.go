@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/state"
 )
 
@@ -34,7 +35,7 @@ func TestAgent_SavesNewEpochOnFullVolume(t *testing.T) {
 	createReserve(a.log, dir)
 
 	fence := model.Fence{Cluster: clusterA1, Term: 1, Incarnation: 7}
-	welcome := func() error { return a.Welcome(t.Context(), "m1", &model.WorkerWelcome{Fence: fence}, nil) }
+	welcome := func() error { return a.Welcome(t.Context(), "m1", &wire.WorkerWelcome{Fence: fence}, nil) }
 	inNewEpoch := func(call func() error) error {
 		if err := os.WriteFile(filepath.Join(dir, "ballast"), make([]byte, 2<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
 			t.Fatalf("fill the volume: got %v, want ENOSPC", err)
@@ -48,7 +49,7 @@ func TestAgent_SavesNewEpochOnFullVolume(t *testing.T) {
 	if err := inNewEpoch(welcome); err != nil {
 		t.Errorf("Welcome: %v", err)
 	}
-	if err := inNewEpoch(func() error { return a.Reregister(t.Context(), &model.Reregister{Fence: fence}) }); err != nil {
+	if err := inNewEpoch(func() error { return a.Reregister(t.Context(), &wire.Reregister{Fence: fence}) }); err != nil {
 		t.Errorf("Reregister: %v", err)
 	}
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
@@ -197,7 +198,7 @@ func (a *agent) prepare(e preparedStart) (supervisor.StartRequest, error) {
 }
 
 // withDirHint adds the user and the fix to an error about the working directory that a submitter chose.
-func (a *agent) withDirHint(o *model.LaunchRequest, err error) error {
+func (a *agent) withDirHint(o *wire.LaunchRequest, err error) error {
 	if o.Spec.Command.Dir == "" || supervisor.ReasonOf(err) != supervisor.ReasonBadDirectory {
 		return err
 	}
@@ -295,7 +296,7 @@ func (a *agent) recordFailure(ref model.ExecutorRef) {
 	}
 }
 
-func (a *agent) handleKill(o *model.KillRequest) {
+func (a *agent) handleKill(o *wire.KillRequest) {
 	p, started := a.table.Process(o.Ref)
 	if o.Decommission && started && decommissionJVM(p) {
 		return

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/state"
 	"github.com/hearthd/hearth/workerd/supervisor"
@@ -95,12 +96,12 @@ func TestFencing_IgnoresOldTerm(t *testing.T) {
 			fence.ViewIndex = rnd.Uint64N(100_000)
 			target := ref(rnd.IntN(10))
 			if rnd.IntN(2) == 0 {
-				s.send(model.WorkerDown{Kill: &model.KillRequest{Fence: fence, Ref: target, GraceMs: rnd.Int64N(1000), Reason: "old"}})
+				s.send(wire.WorkerDown{Kill: &wire.KillRequest{Fence: fence, Ref: target, GraceMs: rnd.Int64N(1000), Reason: "old"}})
 				continue
 			}
 			o := s.launch(target, "/bin/sh", "-c", "touch "+started+"; exec sleep 1000")
 			o.Fence = fence
-			s.send(model.WorkerDown{Launch: o})
+			s.send(wire.WorkerDown{Launch: o})
 		}
 	}
 	check := func(when string, pids []int) {
@@ -203,7 +204,7 @@ func TestRejoin_RunningWorker(t *testing.T) {
 		t.Errorf("hello after the rejoin %+v", h)
 	}
 	s2.fence = model.Fence{Cluster: foreign, Term: 1, Incarnation: s2.hello.Incarnation, ViewIndex: 5}
-	s2.send(model.WorkerDown{Welcome: &model.WorkerWelcome{Fence: s2.fence, Leader: "m1", HeartbeatMs: 50, LeaseMs: 2000}})
+	s2.send(wire.WorkerDown{Welcome: &wire.WorkerWelcome{Fence: s2.fence, Leader: "m1", HeartbeatMs: 50, LeaseMs: 2000}})
 	s2.kill(ref(0), time.Second)
 	s2.reported(ref(0), model.ExecutorKilled)
 }

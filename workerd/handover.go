@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
@@ -71,12 +72,12 @@ func (a *agent) beginHandover(h *handover, force bool, now time.Time) error {
 }
 
 // request returns the message to send to the leader, if any.
-func (h *handover) request(now time.Duration) *model.WorkerUp {
+func (h *handover) request(now time.Duration) *wire.WorkerUp {
 	if h == nil || h.sent || h.forced {
 		return nil
 	}
 	h.sentAt = now
-	return &model.WorkerUp{Restart: &model.WorkerRestart{WindowMs: h.window.Milliseconds()}}
+	return &wire.WorkerUp{Restart: &wire.WorkerRestart{WindowMs: h.window.Milliseconds()}}
 }
 
 // advanceHandover runs the next step of the handover, if one is in progress.

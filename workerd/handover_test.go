@@ -18,7 +18,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/session"
@@ -36,7 +38,7 @@ func TestRestart_AdoptsExecutors(t *testing.T) {
 	s.run(ref(2), "/bin/sh", "-c", "trap '' TERM; echo $$ > pid; while :; do sleep 0.05; done")
 	driver := s.launch(ref(3))
 	driver.Spec.Kind, driver.Spec.DriverAddr = model.KindTasks, listenLoopback(t).Addr().String()
-	s.send(model.WorkerDown{Launch: driver})
+	s.send(wire.WorkerDown{Launch: driver})
 	pids := map[int]int{3: 0}
 	for i := range 3 {
 		pids[i] = s.reported(ref(i), model.ExecutorRunning).PID
@@ -226,7 +228,7 @@ func handoverAgent(t *testing.T) (a *agent, reconnects *int) {
 
 func TestHandover_TimesOutWithoutAck(t *testing.T) {
 	a, reconnects := handoverAgent(t)
-	a.up = make(chan<- model.WorkerUp)
+	a.up = make(chan<- wire.WorkerUp)
 	now := time.Now()
 	h := &handover{restart: true, window: time.Minute, done: make(chan error, 1)}
 	if err := a.beginHandover(h, false, now); err != nil {
@@ -254,7 +256,7 @@ func TestHandover_TimesOutWithoutAck(t *testing.T) {
 	if *reconnects != 1 {
 		t.Errorf("%d reconnects, want 1", *reconnects)
 	}
-	a.handleRequest(model.WorkerDown{RestartAck: &model.RestartAck{}}) // too late
+	a.handleRequest(wire.WorkerDown{RestartAck: &wire.RestartAck{}}) // too late
 	a.advanceHandover(now)
 	if a.handedOver {
 		t.Error("a late ack completed the handover")
@@ -263,7 +265,7 @@ func TestHandover_TimesOutWithoutAck(t *testing.T) {
 
 func TestHandover_AbortedByStop(t *testing.T) {
 	a, _ := handoverAgent(t)
-	a.up = make(chan<- model.WorkerUp)
+	a.up = make(chan<- wire.WorkerUp)
 	h := &handover{window: time.Minute, done: make(chan error, 1)}
 	if err := a.beginHandover(h, false, time.Now()); err != nil {
 		t.Fatal(err)
@@ -317,7 +319,7 @@ func TestRestart_DuringArtifactDownload(t *testing.T) {
 	o := s.launch(ref(0), "./bin/driver")
 	o.Secret, o.Spec.Artifacts = "open sesame", []model.Artifact{artifactAt(url+"/driver", script)}
 	o.Spec.Command.Env = []string{"WORD=hello"}
-	s.send(model.WorkerDown{Launch: o})
+	s.send(wire.WorkerDown{Launch: o})
 	s.reported(ref(0), model.ExecutorLaunching)
 	eventually(t, "the download has started", func() bool { return asked.Load() == 1 })
 
@@ -340,7 +342,7 @@ func TestRestart_DuringArtifactDownload(t *testing.T) {
 	if n := asked.Load(); n != 2 {
 		t.Errorf("got %d artifact requests, want 2", n)
 	}
-	if out, err := r.log(ref(0), model.LogStdout, false); err != nil || out != "hello open sesame\n" {
+	if out, err := r.log(ref(0), api.LogStdout, false); err != nil || out != "hello open sesame\n" {
 		t.Errorf("stdout = %q, %v", out, err)
 	}
 	s2.kill(ref(0), time.Second)

@@ -10,8 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // fakeLeader is a gRPC server whose sessions the test scripts.
@@ -66,10 +68,10 @@ type clusterOf struct {
 }
 
 // Status implements rpc.ClusterService.
-func (c clusterOf) Status(context.Context) (model.ClusterView, error) {
+func (c clusterOf) Status(context.Context) (api.ClusterView, error) {
 	c.leader.mu.Lock()
 	defer c.leader.mu.Unlock()
-	return model.ClusterView{Cluster: c.leader.cluster.ID, Epoch: c.leader.cluster.Epoch}, nil
+	return api.ClusterView{Cluster: c.leader.cluster.ID, Epoch: c.leader.cluster.Epoch}, nil
 }
 
 // WorkerSession implements rpc.WorkerSessionService.
@@ -130,7 +132,7 @@ func (f *fakeLeader) welcomedAt(term, index uint64) *fakeSession {
 	f.t.Helper()
 	s := f.next()
 	s.fence = model.Fence{Cluster: clusterA1, Term: term, Incarnation: s.hello.Incarnation, ViewIndex: index}
-	s.send(model.WorkerDown{Welcome: &model.WorkerWelcome{
+	s.send(wire.WorkerDown{Welcome: &wire.WorkerWelcome{
 		Fence: s.fence, Leader: "m1", Masters: []string{f.addr}, HeartbeatMs: 50, LeaseMs: 2000,
 	}})
 	return s
@@ -139,7 +141,7 @@ func (f *fakeLeader) welcomedAt(term, index uint64) *fakeSession {
 type fakeSession struct {
 	leader *fakeLeader
 	stream rpc.WorkerSessionStream
-	hello  model.WorkerHello
+	hello  wire.WorkerHello
 	fence  model.Fence
 	end    chan error    // closes the session from the leader's side
 	gone   chan struct{} // closed when the worker has ended it
@@ -152,10 +154,10 @@ type fakeSession struct {
 	left   bool
 	// stopping and restart record the worker's shutdown messages.
 	stopping bool
-	restart  *model.WorkerRestart
+	restart  *wire.WorkerRestart
 }
 
-func (s *fakeSession) send(d model.WorkerDown) {
+func (s *fakeSession) send(d wire.WorkerDown) {
 	s.sendMu.Lock()
 	defer s.sendMu.Unlock()
 	_ = s.stream.Send(d) // the test fails later, when it waits for the effect
@@ -173,10 +175,10 @@ func (s *fakeSession) read() {
 		s.leader.mu.Unlock()
 		switch {
 		case up.Heartbeat != nil && lag > 0:
-			s.send(model.WorkerDown{RestartAck: &model.RestartAck{}}) // unsolicited; resets the worker's watchdog
-			time.AfterFunc(lag, func() { s.send(model.WorkerDown{HeartbeatAck: up.Heartbeat}) })
+			s.send(wire.WorkerDown{RestartAck: &wire.RestartAck{}}) // unsolicited; resets the worker's watchdog
+			time.AfterFunc(lag, func() { s.send(wire.WorkerDown{HeartbeatAck: up.Heartbeat}) })
 		case up.Heartbeat != nil && !silent:
-			s.send(model.WorkerDown{HeartbeatAck: up.Heartbeat})
+			s.send(wire.WorkerDown{HeartbeatAck: up.Heartbeat})
 		case up.Report != nil:
 			s.handleReport(up.Report)
 		case up.Restart != nil:
@@ -184,7 +186,7 @@ func (s *fakeSession) read() {
 			s.restart = up.Restart
 			s.mu.Unlock()
 			if !mute {
-				s.send(model.WorkerDown{RestartAck: &model.RestartAck{}})
+				s.send(wire.WorkerDown{RestartAck: &wire.RestartAck{}})
 			}
 		case up.Stopping != nil:
 			s.mu.Lock()
@@ -194,12 +196,12 @@ func (s *fakeSession) read() {
 			s.mu.Lock()
 			s.left = true
 			s.mu.Unlock()
-			s.send(model.WorkerDown{LeaveAck: &model.LeaveAck{}})
+			s.send(wire.WorkerDown{LeaveAck: &wire.LeaveAck{}})
 		}
 	}
 }
 
-func (s *fakeSession) handleReport(r *model.WorkerReport) {
+func (s *fakeSession) handleReport(r *wire.WorkerReport) {
 	s.mu.Lock()
 	for _, e := range r.Executors {
 		s.latest[e.Ref] = e
@@ -211,7 +213,7 @@ func (s *fakeSession) handleReport(r *model.WorkerReport) {
 	ack := s.acks
 	s.mu.Unlock()
 	if ack {
-		s.send(model.WorkerDown{ReportAck: &model.ReportAck{Seq: r.Seq}})
+		s.send(wire.WorkerDown{ReportAck: &wire.ReportAck{Seq: r.Seq}})
 	}
 }
 
@@ -259,16 +261,16 @@ func (s *fakeSession) reported(r model.ExecutorRef, want model.ExecutorState) mo
 
 // run launches a command.
 func (s *fakeSession) run(r model.ExecutorRef, argv ...string) {
-	s.send(model.WorkerDown{Launch: s.launch(r, argv...)})
+	s.send(wire.WorkerDown{Launch: s.launch(r, argv...)})
 }
 
-func (s *fakeSession) launch(r model.ExecutorRef, argv ...string) *model.LaunchRequest {
-	return &model.LaunchRequest{
+func (s *fakeSession) launch(r model.ExecutorRef, argv ...string) *wire.LaunchRequest {
+	return &wire.LaunchRequest{
 		Fence: s.fence, Ref: r, Cores: 1, MemoryMiB: 64, MasterAddr: []string{s.leader.addr},
 		Spec: model.AppSpec{Name: "test", Kind: model.KindService, Command: model.Command{Argv: argv}},
 	}
 }
 
 func (s *fakeSession) kill(r model.ExecutorRef, grace time.Duration) {
-	s.send(model.WorkerDown{Kill: &model.KillRequest{Fence: s.fence, Ref: r, GraceMs: grace.Milliseconds(), Reason: "test"}})
+	s.send(wire.WorkerDown{Kill: &wire.KillRequest{Fence: s.fence, Ref: r, GraceMs: grace.Milliseconds(), Reason: "test"}})
 }

@@ -5,8 +5,9 @@ package workerd
 import (
 	"context"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
@@ -19,15 +20,15 @@ type service struct {
 var _ rpc.WorkerService = (*service)(nil)
 
 // Identify returns the worker's ID and current incarnation.
-func (s *service) Identify(ctx context.Context) (model.WorkerIdentity, error) {
-	var id model.WorkerIdentity
+func (s *service) Identify(ctx context.Context) (wire.WorkerIdentity, error) {
+	var id wire.WorkerIdentity
 	err := s.agent.do(ctx, func() {
-		id = model.WorkerIdentity{Worker: s.agent.id.ID, Incarnation: s.agent.id.Incarnation}
+		id = wire.WorkerIdentity{Worker: s.agent.id.ID, Incarnation: s.agent.id.Incarnation}
 	})
 	return id, err
 }
 
 // ReadLog streams an executor's output, including that of executors from earlier incarnations.
-func (s *service) ReadLog(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error {
+func (s *service) ReadLog(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
 	return s.logs.Read(ctx, req, send)
 }

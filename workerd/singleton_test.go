@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
@@ -18,7 +19,7 @@ import (
 func (s *fakeSession) singleton(r model.ExecutorRef, argv ...string) {
 	o := s.launch(r, argv...)
 	o.Spec.Disconnect = model.DisconnectSingleton
-	s.send(model.WorkerDown{Launch: o})
+	s.send(wire.WorkerDown{Launch: o})
 }
 
 // ignoreTerm records SIGTERM in a file and keeps running. The trap uses a shell builtin because a
@@ -167,7 +168,7 @@ func TestSingleton_LaunchDoesNotOutliveLease(t *testing.T) {
 	s := leader.welcomed(3)
 	o := s.launch(ref(0), "./bin/driver")
 	o.Spec.Disconnect, o.Spec.Artifacts = model.DisconnectSingleton, []model.Artifact{artifactAt(url+"/driver", script)}
-	s.send(model.WorkerDown{Launch: o})
+	s.send(wire.WorkerDown{Launch: o})
 	s.reported(ref(0), model.ExecutorLaunching)
 	s.singleton(ref(1), "/bin/sleep", "1000")
 	running := s.reported(ref(1), model.ExecutorRunning).PID

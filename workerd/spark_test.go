@@ -15,8 +15,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 )
 
@@ -54,7 +56,7 @@ func newSparkRig(t *testing.T, leader *fakeLeader, spark config.WorkerSpark) *ri
 func (s *fakeSession) runSpark(r model.ExecutorRef, driver, script string) {
 	o := s.launch(r)
 	o.Spec.Kind, o.Spec.DriverAddr, o.Spec.Spark = model.KindSpark, driver, &model.SparkSpec{MainClass: script}
-	s.send(model.WorkerDown{Launch: o})
+	s.send(wire.WorkerDown{Launch: o})
 }
 
 func listenLoopback(t *testing.T) net.Listener {
@@ -70,7 +72,7 @@ func listenLoopback(t *testing.T) net.Listener {
 func (r *rig) awaitOutput(t *testing.T, e model.ExecutorRef) (out string) {
 	t.Helper()
 	eventually(t, "the executor prints a line", func() bool {
-		out, _ = r.log(e, model.LogStdout, false)
+		out, _ = r.log(e, api.LogStdout, false)
 		return strings.HasSuffix(out, "\n")
 	})
 	return strings.TrimSpace(out)
@@ -109,7 +111,7 @@ func TestSparkExecutor_Lifecycle(t *testing.T) {
 	if _, err := os.Stat(local); err != nil || filepath.Dir(local) != disk {
 		t.Fatalf("local directory %q (%v), want one in %s that outlives the executor", local, err, disk)
 	}
-	s.send(model.WorkerDown{AppEnded: &model.AppEndedNotice{Fence: s.fence, App: app1}})
+	s.send(wire.WorkerDown{AppEnded: &wire.AppEndedNotice{Fence: s.fence, App: app1}})
 	eventually(t, "the local directory is removed", func() bool { _, err := os.Stat(local); return err != nil })
 }
 
@@ -125,7 +127,7 @@ func TestSparkExecutor_DecommissionSparesOnlyThoseThatHandleIt(t *testing.T) {
 		t.Errorf("%s: got %d %q, want the executor's stdout", link, code, body)
 	}
 	for n, want := range []model.ExecutorState{model.ExecutorExited, model.ExecutorKilled} {
-		s.send(model.WorkerDown{Kill: &model.KillRequest{Fence: s.fence, Ref: ref(n), Decommission: true}})
+		s.send(wire.WorkerDown{Kill: &wire.KillRequest{Fence: s.fence, Ref: ref(n), Decommission: true}})
 		s.reported(ref(n), want)
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/hearthd/hearth/internal/unixsocket"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/fetch"
 	"github.com/hearthd/hearth/workerd/host"
@@ -418,7 +419,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		metrics:  newMetrics(w.cfg.Version, w.deps.Certificate),
 		cleanup:  cleanup,
 		calls:    make(chan func()),
-		requests: make(chan model.WorkerDown, maxDownQueue),
+		requests: make(chan wire.WorkerDown, maxDownQueue),
 		done:     make(chan struct{}),
 		slots:    make(chan struct{}, maxStartsInFlight),
 	}

@@ -24,9 +24,11 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 )
 
@@ -113,7 +115,7 @@ func (r *rig) wait() error {
 }
 
 // log reads a whole log through the worker's gRPC API.
-func (r *rig) log(e model.ExecutorRef, s model.LogStream, follow bool) (string, error) {
+func (r *rig) log(e model.ExecutorRef, s api.LogStream, follow bool) (string, error) {
 	r.t.Helper()
 	conn, err := rpc.Dial(r.worker.GRPCAddr(), rpc.DialConfig{})
 	if err != nil {
@@ -123,7 +125,7 @@ func (r *rig) log(e model.ExecutorRef, s model.LogStream, follow bool) (string, 
 	ctx, cancel := context.WithTimeout(r.t.Context(), waitTimeout)
 	defer cancel()
 	var b strings.Builder
-	err = rpc.WorkerClient(conn).ReadLog(ctx, model.LogRequest{Ref: e, Stream: s, Follow: follow}, func(c model.LogChunk) error {
+	err = rpc.WorkerClient(conn).ReadLog(ctx, api.LogRequest{Ref: e, Stream: s, Follow: follow}, func(c api.LogChunk) error {
 		b.Write(c.Data)
 		return nil
 	})
@@ -174,10 +176,10 @@ func TestWorker_LaunchAndKill(t *testing.T) {
 	s.run(ref(5), "/bin/sh", "-c", "trap '' TERM; echo ready; while :; do sleep 0.1; done")
 	driver := s.launch(ref(6))
 	driver.Spec.Kind, driver.Spec.DriverAddr = model.KindTasks, listenLoopback(t).Addr().String()
-	s.send(model.WorkerDown{Launch: driver})
+	s.send(wire.WorkerDown{Launch: driver})
 	unreachable := s.launch(ref(7))
 	unreachable.Spec.Kind, unreachable.Spec.DriverAddr = model.KindTasks, "127.0.0.1:1"
-	s.send(model.WorkerDown{Launch: unreachable})
+	s.send(wire.WorkerDown{Launch: unreachable})
 
 	if got := s.reported(ref(7), model.ExecutorFailed); !strings.Contains(got.Reason, "127.0.0.1:1: connection refused (check the driver's --advertise") {
 		t.Errorf("unreachable driver: %+v", got)
@@ -210,16 +212,16 @@ func TestWorker_LaunchAndKill(t *testing.T) {
 	}
 
 	dir := filepath.Join(r.cfg.DataDir, "work", string(app1), "0")
-	if got, err := r.log(ref(0), model.LogStdout, true); err != nil || got != "out 1 0\n"+dir+"\n" {
+	if got, err := r.log(ref(0), api.LogStdout, true); err != nil || got != "out 1 0\n"+dir+"\n" {
 		t.Errorf("stdout %q, %v", got, err)
 	}
-	if got, err := r.log(ref(0), model.LogStderr, false); err != nil || !strings.HasSuffix(got, "\n"+strings.Repeat("=", 40)+"\nerr\n") {
+	if got, err := r.log(ref(0), api.LogStderr, false); err != nil || !strings.HasSuffix(got, "\n"+strings.Repeat("=", 40)+"\nerr\n") {
 		t.Errorf("stderr %q, %v", got, err)
 	}
-	if got, err := r.log(ref(6), model.LogStdout, false); err != nil || got != "executor of "+string(app1)+" with "+driver.Spec.DriverAddr+"\n" {
+	if got, err := r.log(ref(6), api.LogStdout, false); err != nil || got != "executor of "+string(app1)+" with "+driver.Spec.DriverAddr+"\n" {
 		t.Errorf("executor's stdout %q, %v", got, err)
 	}
-	if _, err := r.log(ref(77), model.LogStdout, true); !errors.Is(err, model.ErrNotFound) {
+	if _, err := r.log(ref(77), api.LogStdout, true); !errors.Is(err, model.ErrNotFound) {
 		t.Errorf("log of an unknown executor: %v, want ErrNotFound", err)
 	}
 	if code, got := r.get("/logs/" + string(app1) + "/0/stdout?offset=-4"); code != 200 || got != dir[len(dir)-3:]+"\n" {
@@ -229,7 +231,7 @@ func TestWorker_LaunchAndKill(t *testing.T) {
 	if _, err := os.Stat(scratch); err != nil {
 		t.Error(err)
 	}
-	s.send(model.WorkerDown{AppEnded: &model.AppEndedNotice{Fence: s.fence, App: app1}})
+	s.send(wire.WorkerDown{AppEnded: &wire.AppEndedNotice{Fence: s.fence, App: app1}})
 	eventually(t, "scratch is removed", func() bool { _, err := os.Stat(scratch); return os.IsNotExist(err) })
 	eventually(t, "the supervisor has released all exit records", func() bool {
 		return savedExits(t, r.cfg.DataDir) == 0
@@ -342,7 +344,7 @@ func TestWorker_ReconnectsAndReregisters(t *testing.T) {
 	if s2.hello.Incarnation != 1 || s2.hello.ReportSeq == 0 {
 		t.Errorf("hello after the timeout: %+v", s2.hello)
 	}
-	s2.send(model.WorkerDown{Reregister: &model.Reregister{Fence: model.Fence{Cluster: clusterA1, Term: 3}, Reason: "declared dead"}})
+	s2.send(wire.WorkerDown{Reregister: &wire.Reregister{Fence: model.Fence{Cluster: clusterA1, Term: 3}, Reason: "declared dead"}})
 	s3 := leader.welcomed(3)
 	if h := s3.hello; h.Incarnation != 2 || h.ReportSeq != 0 || len(h.Inventory) != 1 || h.Inventory[0].PID != pid {
 		t.Errorf("hello after Reregister: %+v", h)

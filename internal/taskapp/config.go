@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/internal/taskapp/dynalloc"
 	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Default timeouts.
@@ -55,7 +56,7 @@ type Config struct {
 	// Pause, if set, selects results that the consumer must see before another task is dispatched.
 	// They are delivered with Paused set, and each requires one call to Resume. Pause runs on the
 	// scheduler's goroutine, may be called twice for a result and must not block.
-	Pause func(*model.TaskResult) bool
+	Pause func(*wire.TaskResult) bool
 	// Zero selects DefaultSuspectAfter, DefaultExecutorTimeout, DefaultAnnounceWait and
 	// DefaultIdleTimeout, which describe these timeouts.
 	SuspectAfter    time.Duration

@@ -12,12 +12,14 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/internal/taskapp/dynalloc"
 	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 const (
@@ -39,7 +41,7 @@ type Driver struct {
 	pin string
 
 	started atomic.Bool
-	app     atomic.Pointer[model.RegisterAppResponse] // nil until registered
+	app     atomic.Pointer[api.RegisterAppResponse] // nil until registered
 
 	sched *tasksched.Scheduler
 }
@@ -126,7 +128,7 @@ func (d *Driver) fail(ctx context.Context, cause error) error {
 	ctx, cancel := context.WithTimeout(ctx, failTimeout)
 	defer cancel()
 	app := d.app.Load()
-	return d.cfg.Client.FinishApp(ctx, model.FinishAppRequest{
+	return d.cfg.Client.FinishApp(ctx, api.FinishAppRequest{
 		App: app.App, Token: app.Token, State: model.AppFailed, Reason: model.TrimReason(cause.Error()), ExitCode: codeFault,
 	})
 }
@@ -172,7 +174,7 @@ func (d *Driver) App() model.AppID {
 // tasksched.MaxQueued tasks are waiting, Submit blocks until there is space, ctx is done or the driver
 // stops. A task with Retry set skips the queue and never blocks. Validation errors wrap
 // model.ErrInvalid or model.ErrTooLarge.
-func (d *Driver) Submit(ctx context.Context, t tasksched.Task) (model.TaskID, error) {
+func (d *Driver) Submit(ctx context.Context, t tasksched.Task) (wire.TaskID, error) {
 	return d.sched.Submit(ctx, t)
 }
 
@@ -207,7 +209,7 @@ func (d *Driver) Finish(ctx context.Context, state model.AppState, reason string
 		return fmt.Errorf("finish application: %w", err)
 	}
 	app := d.app.Load()
-	err := d.cfg.Client.FinishApp(ctx, model.FinishAppRequest{
+	err := d.cfg.Client.FinishApp(ctx, api.FinishAppRequest{
 		App: app.App, Token: app.Token, State: state, Reason: model.TrimReason(reason), ExitCode: exit,
 	})
 	d.sched.Stop(ctx) // even if the leader could not be reached
@@ -222,7 +224,7 @@ func (d *Driver) Results() <-chan tasksched.Result {
 
 // SetTargets sends req to the leader with the application's ID and token, and blocks until it is
 // committed. Call it only after registration.
-func (d *Driver) SetTargets(ctx context.Context, req model.SetTargetsRequest) error {
+func (d *Driver) SetTargets(ctx context.Context, req api.SetTargetsRequest) error {
 	app := d.app.Load()
 	req.App, req.Token = app.App, app.Token
 	return d.cfg.Client.SetTargets(ctx, req)
@@ -230,7 +232,7 @@ func (d *Driver) SetTargets(ctx context.Context, req model.SetTargetsRequest) er
 
 // exclude replaces the workers on which the leader places none of the application's executors.
 func (d *Driver) exclude(ctx context.Context, workers []model.WorkerID) error {
-	return d.SetTargets(ctx, model.SetTargetsRequest{SetExcluded: true, Excluded: workers})
+	return d.SetTargets(ctx, api.SetTargetsRequest{SetExcluded: true, Excluded: workers})
 }
 
 // allocate scales the executors with the load until ctx is done.
@@ -239,7 +241,7 @@ func (d *Driver) allocate(ctx context.Context) {
 		App: d.App(), Slots: d.cfg.Spec.Profile.Cores / d.cfg.CoresPerTask, Gang: d.cfg.Spec.MinExecutors,
 		IdleTimeout: d.cfg.IdleTimeout, Load: d.Load, Retire: d.sched.Retire, Killer: d.cfg.Client, Logger: d.log,
 		SetTarget: func(ctx context.Context, n int) error {
-			return d.SetTargets(ctx, model.SetTargetsRequest{Totals: map[int]int{model.ProfileDefault: n}})
+			return d.SetTargets(ctx, api.SetTargetsRequest{Totals: map[int]int{model.ProfileDefault: n}})
 		},
 	}
 	m.Run(ctx)

@@ -19,6 +19,7 @@ import (
 	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestDriver_RetriesRegistrationWithSameID(t *testing.T) {
@@ -65,12 +66,12 @@ func TestDriver_DispatchesInOrderInOneBatch(t *testing.T) {
 	}
 	r.cluster.place(0, 7) // three slots
 	p := r.join(addr, 0)
-	var got []model.TaskID
+	var got []wire.TaskID
 	first := p.Next().Tasks
 	for _, task := range first {
 		got = append(got, task.ID)
 	}
-	if diff := cmp.Diff([]model.TaskID{1, 2, 3}, got); diff != "" {
+	if diff := cmp.Diff([]wire.TaskID{1, 2, 3}, got); diff != "" {
 		t.Errorf("first batch (-want +got):\n%s", diff)
 	}
 	p.Report(executortest.Done(first[1]), executortest.Done(first[0]))
@@ -97,7 +98,7 @@ func TestDriver_StopsWhenAppIsKilled(t *testing.T) {
 	t.Parallel()
 	r := start(t, nil)
 	r.event(tasksched.EventRegistered)
-	r.cluster.end(model.DriverEnded{State: model.AppKilled, Reason: "by ann"})
+	r.cluster.end(wire.DriverEnded{State: model.AppKilled, Reason: "by ann"})
 	err := r.end()
 	var ended *tasksched.AppEndedError
 	if !errors.As(err, &ended) || !errors.Is(err, model.ErrEnded) {
@@ -123,7 +124,7 @@ func TestDriver_RejectsInvalidTasksAndConfig(t *testing.T) {
 	}{
 		"no program":           {tasksched.Task{}, model.ErrInvalid},
 		"a negative timeout":   {tasksched.Task{Argv: []string{"x"}, Timeout: -1}, model.ErrInvalid},
-		"an enormous argument": {tasksched.Task{Argv: []string{string(make([]byte, model.MaxTaskBytes+1))}}, model.ErrTooLarge},
+		"an enormous argument": {tasksched.Task{Argv: []string{string(make([]byte, wire.MaxTaskBytes+1))}}, model.ErrTooLarge},
 		"oversized files":      {tasksched.Task{Argv: []string{"x"}, Files: []model.File{{Name: "f", Data: make([]byte, tasksched.MaxTaskFileBytes)}}}, model.ErrTooLarge},
 	} {
 		if _, err := r.Submit(t.Context(), c.task); !errors.Is(err, c.want) {
@@ -163,7 +164,7 @@ func TestDriver_SuspectsThenKillsUnresponsiveExecutor(t *testing.T) {
 	if got := r.executors()[0]; got.State != tasksched.ExecutorSuspect || got.Running != 1 {
 		t.Errorf("executor %+v, want suspect with the one old task", got)
 	}
-	if err := a.Stream.Send(model.ExecutorUp{Heartbeat: &model.Heartbeat{Number: 1}}); err != nil {
+	if err := a.Stream.Send(wire.ExecutorUp{Heartbeat: &wire.Heartbeat{Number: 1}}); err != nil {
 		t.Fatal(err)
 	}
 	if got := a.Tasks(1)[0]; got.ID != 2 {
@@ -173,7 +174,7 @@ func TestDriver_SuspectsThenKillsUnresponsiveExecutor(t *testing.T) {
 		t.Errorf("event %+v", e)
 	}
 	// This result is too late. The stream may already be closed.
-	_ = a.Stream.Send(model.ExecutorUp{Results: []model.TaskResult{executortest.Done(task)}})
+	_ = a.Stream.Send(wire.ExecutorUp{Results: []wire.TaskResult{executortest.Done(task)}})
 	if err := a.AwaitClose(); !errors.Is(err, model.ErrEnded) {
 		t.Errorf("its stream ended with %v", err)
 	}
@@ -297,7 +298,7 @@ func TestDriver_RunsProcessesOnRealExecutors(t *testing.T) {
 			r.cluster.lost(0)
 		}
 		res := r.result()
-		if want := fmt.Sprintf("file %d\n", res.Tag); res.Outcome != model.TaskDone || string(res.Stdout) != want {
+		if want := fmt.Sprintf("file %d\n", res.Tag); res.Outcome != wire.TaskDone || string(res.Stdout) != want {
 			t.Errorf("task %d: %s %q %s, want %q", res.ID, res.Outcome, res.Stdout, res.Error, want)
 		}
 	}
@@ -331,7 +332,7 @@ func TestDriver_RecallsTasksBehindLongTask(t *testing.T) {
 	take := func(n int) {
 		t.Helper()
 		for range n {
-			if res := r.result(); res.Outcome != model.TaskDone || res.ExitCode != 0 || res.Attempt != 1 {
+			if res := r.result(); res.Outcome != wire.TaskDone || res.ExitCode != 0 || res.Attempt != 1 {
 				t.Fatalf("task %d: %s at attempt %d: %s%s", res.ID, res.Outcome, res.Attempt, res.Error, res.Stderr)
 			}
 		}

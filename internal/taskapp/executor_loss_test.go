@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Deadlines for reacting to a lost executor.
@@ -81,7 +82,7 @@ func TestExecutorLoss_StopsAndFencesExecutor(t *testing.T) {
 		if err := r.CancelAll(); err != nil { // keep the task from rerunning on the next executor
 			t.Fatal(err)
 		}
-		if res := r.result(); res.Outcome != model.TaskKilled || res.Reruns != 1 {
+		if res := r.result(); res.Outcome != wire.TaskKilled || res.Reruns != 1 {
 			t.Errorf("run %d: %+v, want the lost task cancelled while it waits", run, res.TaskResult)
 		}
 	}

@@ -8,11 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/internal/taskapp/executortest"
 	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 const testToken = "token"
@@ -27,9 +29,9 @@ type cluster struct {
 	index     uint64
 	specs     []model.AppSpec
 	requests  map[string]int
-	executors map[model.ExecutorID]model.DriverExecutor
-	ended     *model.DriverEnded
-	finish    *model.FinishAppRequest
+	executors map[model.ExecutorID]wire.DriverExecutor
+	ended     *wire.DriverEnded
+	finish    *api.FinishAppRequest
 	killed    []model.ExecutorID
 	confirmed map[model.ExecutorID]bool
 	changed   chan struct{} // closed and replaced on each change
@@ -46,7 +48,7 @@ type cluster struct {
 func newCluster(t testing.TB) *cluster {
 	t.Helper()
 	c := &cluster{
-		t: t, executors: map[model.ExecutorID]model.DriverExecutor{}, requests: map[string]int{},
+		t: t, executors: map[model.ExecutorID]wire.DriverExecutor{}, requests: map[string]int{},
 		confirmed: map[model.ExecutorID]bool{}, changed: make(chan struct{}), drop: make(chan struct{}), index: 10,
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -67,17 +69,17 @@ func newCluster(t testing.TB) *cluster {
 	return c
 }
 
-func (c *cluster) Staleness(context.Context) (model.Staleness, error) {
+func (c *cluster) Staleness(context.Context) (api.Staleness, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return model.Staleness{AppliedIndex: c.index, LeaderAddr: c.addr}, nil
+	return api.Staleness{AppliedIndex: c.index, LeaderAddr: c.addr}, nil
 }
 
-func (c *cluster) RegisterApp(_ context.Context, call rpc.CallInfo, spec model.AppSpec) (model.RegisterAppResponse, error) {
+func (c *cluster) RegisterApp(_ context.Context, call rpc.CallInfo, spec model.AppSpec) (api.RegisterAppResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := spec.Validate(); err != nil {
-		return model.RegisterAppResponse{}, err
+		return api.RegisterAppResponse{}, err
 	}
 	c.requests[call.RequestID]++
 	if c.requests[call.RequestID] == 1 {
@@ -85,20 +87,20 @@ func (c *cluster) RegisterApp(_ context.Context, call rpc.CallInfo, spec model.A
 	}
 	if c.cut > 0 {
 		c.cut--
-		return model.RegisterAppResponse{}, fmt.Errorf("%w: response lost", model.ErrOutcomeUnknown)
+		return api.RegisterAppResponse{}, fmt.Errorf("%w: response lost", model.ErrOutcomeUnknown)
 	}
-	return model.RegisterAppResponse{App: executortest.App, Token: testToken, Index: c.index, LeaderAddr: c.addr}, nil
+	return api.RegisterAppResponse{App: executortest.App, Token: testToken, Index: c.index, LeaderAddr: c.addr}, nil
 }
 
-func (c *cluster) FinishApp(_ context.Context, _ rpc.CallInfo, req model.FinishAppRequest) error {
+func (c *cluster) FinishApp(_ context.Context, _ rpc.CallInfo, req api.FinishAppRequest) error {
 	c.mu.Lock()
 	c.finish = &req
 	c.mu.Unlock()
-	c.end(model.DriverEnded{State: req.State, Reason: req.Reason})
+	c.end(wire.DriverEnded{State: req.State, Reason: req.Reason})
 	return nil
 }
 
-func (c *cluster) KillExecutors(_ context.Context, _ rpc.CallInfo, req model.KillExecutorsRequest) error {
+func (c *cluster) KillExecutors(_ context.Context, _ rpc.CallInfo, req api.KillExecutorsRequest) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.killed = append(c.killed, req.Executors...)
@@ -120,7 +122,7 @@ func (c *cluster) startLeader() {
 }
 
 // announce sends an executor's current state to the driver.
-func (c *cluster) announce(e model.DriverExecutor) {
+func (c *cluster) announce(e wire.DriverExecutor) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.index++
@@ -131,17 +133,17 @@ func (c *cluster) announce(e model.DriverExecutor) {
 
 // place announces a new executor.
 func (c *cluster) place(id model.ExecutorID, cores int) {
-	c.announce(model.DriverExecutor{
+	c.announce(wire.DriverExecutor{
 		ID: id, Worker: "w", Host: fmt.Sprintf("host-%d", id), Cores: cores, MemoryMiB: 512,
 		State: model.ExecutorLaunching, Secret: executortest.Secret(id), ExitCode: -1,
 	})
 }
 
 func (c *cluster) lost(id model.ExecutorID) {
-	c.announce(model.DriverExecutor{ID: id, State: model.ExecutorLost, Cause: model.CauseInfra, Reason: "its worker is dead"})
+	c.announce(wire.DriverExecutor{ID: id, State: model.ExecutorLost, Cause: model.CauseInfra, Reason: "its worker is dead"})
 }
 
-func (c *cluster) end(e model.DriverEnded) {
+func (c *cluster) end(e wire.DriverEnded) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ended = &e
@@ -175,7 +177,7 @@ func (c *cluster) DriverSession(ctx context.Context, s rpc.DriverSessionStream) 
 	if leaderless {
 		return fmt.Errorf("%w: no leader", model.ErrUnavailable)
 	}
-	up := make(chan model.DriverUp)
+	up := make(chan wire.DriverUp)
 	go func() {
 		defer close(up)
 		for {
@@ -194,26 +196,26 @@ func (c *cluster) DriverSession(ctx context.Context, s rpc.DriverSessionStream) 
 	listed := false
 	for {
 		c.mu.Lock()
-		var out []model.DriverDown
-		list := model.DriverExecutors{Index: c.index, HeartbeatMs: 200}
+		var out []wire.DriverDown
+		list := wire.DriverExecutors{Index: c.index, HeartbeatMs: 200}
 		for id, e := range c.executors {
 			if sent[id] == e.Index {
 				continue
 			}
 			sent[id] = e.Index
 			if listed {
-				out = append(out, model.DriverDown{Change: &e})
+				out = append(out, wire.DriverDown{Change: &e})
 			} else if !e.State.Terminal() {
 				list.Executors = append(list.Executors, e)
 			}
 		}
 		if !listed {
-			out = append(out, model.DriverDown{Executors: &list})
+			out = append(out, wire.DriverDown{Executors: &list})
 			listed = true
 		}
 		ended, changed := c.ended, c.changed
 		if ended != nil {
-			out = append(out, model.DriverDown{Ended: ended})
+			out = append(out, wire.DriverDown{Ended: ended})
 		}
 		c.mu.Unlock()
 		for _, m := range out {
@@ -233,7 +235,7 @@ func (c *cluster) DriverSession(ctx context.Context, s rpc.DriverSessionStream) 
 			case !ok:
 				return nil
 			case m.Heartbeat != nil:
-				if err := s.Send(model.DriverDown{HeartbeatAck: m.Heartbeat}); err != nil {
+				if err := s.Send(wire.DriverDown{HeartbeatAck: m.Heartbeat}); err != nil {
 					return err
 				}
 			case m.Confirm != nil:
@@ -338,7 +340,7 @@ func (r *rig) event(kind tasksched.EventKind) tasksched.Event {
 	}
 }
 
-func (r *rig) submit(argv ...string) model.TaskID {
+func (r *rig) submit(argv ...string) wire.TaskID {
 	r.t.Helper()
 	id, err := r.Submit(r.t.Context(), tasksched.Task{Argv: argv, Tag: argv[0]})
 	if err != nil {
@@ -378,7 +380,7 @@ func (r *rig) address() string {
 }
 
 // SetTargets records the requested target.
-func (c *cluster) SetTargets(_ context.Context, _ rpc.CallInfo, req model.SetTargetsRequest) error {
+func (c *cluster) SetTargets(_ context.Context, _ rpc.CallInfo, req api.SetTargetsRequest) error {
 	switch {
 	case req.App != executortest.App || req.Token != testToken:
 		return model.ErrUnauthenticated
@@ -394,7 +396,7 @@ func (c *cluster) SetTargets(_ context.Context, _ rpc.CallInfo, req model.SetTar
 }
 
 // join connects an executor that the cluster has placed.
-func (r *rig) join(addr string, id model.ExecutorID, running ...model.TaskID) *executortest.Executor {
+func (r *rig) join(addr string, id model.ExecutorID, running ...wire.TaskID) *executortest.Executor {
 	r.t.Helper()
 	p := executortest.Connect(r.t, addr, executortest.Hello(id, running...))
 	if m := p.Next(); m.Welcome == nil {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
@@ -113,8 +114,8 @@ func secretIn(dir string) (model.Secret, error) {
 func TestSimFirstToken_RecreatedAfterRevocation(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		leader, _ := startWithTokens(c)
-		if v, err := leader.Views.Cluster(model.Reader{Role: model.RoleOperator}); err != nil || v.Access != model.AccessToken {
-			t.Errorf("access mode = %q, %v, want %q", v.Access, err, model.AccessToken)
+		if v, err := leader.Views.Cluster(api.Reader{Role: model.RoleOperator}); err != nil || v.Access != api.AccessToken {
+			t.Errorf("access mode = %q, %v, want %q", v.Access, err, api.AccessToken)
 		}
 		opens := func() (model.Secret, error) {
 			for _, m := range c.Masters() {
@@ -170,7 +171,7 @@ func TestSimToken_ValidOnStandbysImmediately(t *testing.T) {
 		leader, standbys := startWithTokens(c)
 		hash := model.HashBearer("any")
 		call := rpc.CallInfo{RequestID: "create-1", Base: leader.View().Index() - 1, Principal: "root"}
-		req := model.CreateTokenRequest{Name: "ann", Role: model.RoleViewer, Hash: hash, LifetimeMs: 60_000}
+		req := api.CreateTokenRequest{Name: "ann", Role: model.RoleViewer, Hash: hash, LifetimeMs: 60_000}
 		if err := leader.Services.Access.CreateToken(t.Context(), call, req); err != nil {
 			t.Fatal(err)
 		}
@@ -201,7 +202,7 @@ func TestSimToken_NotRejectedByRestartedStandby(t *testing.T) {
 		c.StopMaster(m)
 		hash := model.HashBearer("any")
 		call := rpc.CallInfo{RequestID: "create-1", Base: leader.View().Index() - 1, Principal: "root"}
-		req := model.CreateTokenRequest{Name: "ann", Role: model.RoleViewer, Hash: hash}
+		req := api.CreateTokenRequest{Name: "ann", Role: model.RoleViewer, Hash: hash}
 		if err := leader.Services.Access.CreateToken(t.Context(), call, req); err != nil {
 			t.Fatal(err)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // peerCallTimeout bounds an RPC to another master.
@@ -203,7 +204,7 @@ func (w *AuditWriter) commit(ctx context.Context, lines []model.AuditLine) error
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerCallTimeout)
 	defer cancel()
-	if err := rpc.AccessClient(conn).RecordAudit(ctx, model.RecordAuditRequest{Master: w.ID, Lines: lines}); err != nil {
+	if err := rpc.AccessClient(conn).RecordAudit(ctx, wire.RecordAuditRequest{Master: w.ID, Lines: lines}); err != nil {
 		return fmt.Errorf("forward audit events to leader: %w", err)
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/masterd/command"
@@ -81,7 +82,7 @@ func (f *FirstToken) create(ctx context.Context) error {
 		return fmt.Errorf("write initial operator token: %w", err)
 	}
 	hash := model.HashBearer(secret)
-	cmd := command.CreateToken(model.CreateTokenRequest{Name: "first-operator", Role: model.RoleOperator, Hash: hash})
+	cmd := command.CreateToken(api.CreateTokenRequest{Name: "first-operator", Role: model.RoleOperator, Hash: hash})
 	cmd.Principal, cmd.GetCreateToken().First = "master", true
 	err = command.Commit(ctx, f.Node, cmd)
 	if command.IsRejected(err, model.RejectTokenExists) {

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"math/big"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/wire"
 )
 
 // InitCluster sets the identity and initial settings of a new cluster.
@@ -36,7 +38,7 @@ func RemoveMaster(id model.MasterID) *replogv1.Command {
 }
 
 // RegisterWorker records a worker's offer and reconciles its inventory.
-func RegisterWorker(h model.WorkerHello) *replogv1.Command {
+func RegisterWorker(h wire.WorkerHello) *replogv1.Command {
 	return &replogv1.Command{
 		Principal: string(h.Worker),
 		Kind: &replogv1.Command_RegisterWorker{RegisterWorker: &replogv1.RegisterWorker{
@@ -65,7 +67,7 @@ func RestartWorker(w *model.Worker, windowMs int64) *replogv1.Command {
 }
 
 // ReportExecutors applies the executor states that a worker reported.
-func ReportExecutors(id model.WorkerID, r model.WorkerReport) *replogv1.Command {
+func ReportExecutors(id model.WorkerID, r wire.WorkerReport) *replogv1.Command {
 	return &replogv1.Command{
 		Principal: string(id),
 		Kind: &replogv1.Command_ReportExecutors{ReportExecutors: &replogv1.ReportExecutors{
@@ -173,7 +175,7 @@ func workerNames(ids []model.WorkerID) []string {
 }
 
 // CreateToken stores a token's hash and role.
-func CreateToken(req model.CreateTokenRequest) *replogv1.Command {
+func CreateToken(req api.CreateTokenRequest) *replogv1.Command {
 	return &replogv1.Command{Kind: &replogv1.Command_CreateToken{CreateToken: &replogv1.CreateToken{
 		Name: req.Name, Role: string(req.Role), Hash: req.Hash[:], LifetimeMs: req.LifetimeMs,
 	}}}

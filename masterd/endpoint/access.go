@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // AccessService manages tokens and the audit log.
@@ -24,7 +26,7 @@ type AccessService struct {
 var _ rpc.AccessService = (*AccessService)(nil)
 
 // CreateToken commits a token.
-func (s *AccessService) CreateToken(ctx context.Context, call rpc.CallInfo, req model.CreateTokenRequest) error {
+func (s *AccessService) CreateToken(ctx context.Context, call rpc.CallInfo, req api.CreateTokenRequest) error {
 	_, err := s.Committer.commit(ctx, call, command.CreateToken(req))
 	return err
 }
@@ -36,9 +38,9 @@ func (s *AccessService) RevokeToken(ctx context.Context, call rpc.CallInfo, id m
 }
 
 // Tokens lists tokens from the local replica.
-func (s *AccessService) Tokens(context.Context) ([]model.TokenView, error) {
+func (s *AccessService) Tokens(context.Context) ([]api.TokenView, error) {
 	tick := s.Node.ClusterTick()
-	var out []model.TokenView
+	var out []api.TokenView
 	s.View().Tokens(func(t *model.Token) bool {
 		out = append(out, tokenView(t, tick))
 		return true
@@ -46,8 +48,8 @@ func (s *AccessService) Tokens(context.Context) ([]model.TokenView, error) {
 	return out, nil
 }
 
-func tokenView(t *model.Token, tick int64) model.TokenView {
-	v := model.TokenView{
+func tokenView(t *model.Token, tick int64) api.TokenView {
+	v := api.TokenView{
 		ID: t.ID, Name: t.Name, Role: t.Role, Active: !t.Expired(tick),
 		ExpiresAt: model.RFC3339(t.ExpiresWall), CreatedAt: model.RFC3339(t.CreatedWall), CreatedBy: t.CreatedBy,
 	}
@@ -58,17 +60,17 @@ func tokenView(t *model.Token, tick int64) model.TokenView {
 }
 
 // Audit reads the audit log from the local replica.
-func (s *AccessService) Audit(_ context.Context, req model.AuditRequest) (model.AuditResponse, error) {
+func (s *AccessService) Audit(_ context.Context, req api.AuditRequest) (api.AuditResponse, error) {
 	v := s.View()
 	limit := req.Limit
-	if limit <= 0 || limit > model.MaxAuditResponse {
-		limit = model.MaxAuditResponse
+	if limit <= 0 || limit > api.MaxAuditResponse {
+		limit = api.MaxAuditResponse
 	}
-	all := v.AuditAfter(req.After, model.MaxAuditResponse)
+	all := v.AuditAfter(req.After, api.MaxAuditResponse)
 	lines := slices.DeleteFunc(all, func(l model.AuditLine) bool {
 		return l.Wall < req.SinceMs || req.Principal != "" && l.Principal != req.Principal || req.App != "" && !l.About(req.App)
 	})
-	resp := model.AuditResponse{Lines: lines, Index: v.Index()}
+	resp := api.AuditResponse{Lines: lines, Index: v.Index()}
 	switch {
 	case len(lines) <= limit:
 	case req.After == 0:
@@ -81,7 +83,7 @@ func (s *AccessService) Audit(_ context.Context, req model.AuditRequest) (model.
 }
 
 // RecordAudit commits audit events forwarded by a standby.
-func (s *AccessService) RecordAudit(ctx context.Context, req model.RecordAuditRequest) error {
+func (s *AccessService) RecordAudit(ctx context.Context, req wire.RecordAuditRequest) error {
 	if !s.Leader.Leading() {
 		return s.Leader.NotLeader()
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/internal/tlsconf"
@@ -39,19 +40,19 @@ type ClusterService struct {
 var _ rpc.ClusterService = (*ClusterService)(nil)
 
 // RegisterApp commits an application.
-func (s *ClusterService) RegisterApp(ctx context.Context, call rpc.CallInfo, spec model.AppSpec) (model.RegisterAppResponse, error) {
+func (s *ClusterService) RegisterApp(ctx context.Context, call rpc.CallInfo, spec model.AppSpec) (api.RegisterAppResponse, error) {
 	if err := spec.Validate(); err != nil {
-		return model.RegisterAppResponse{}, err
+		return api.RegisterAppResponse{}, err
 	}
 	cmd, err := registerCommand(s.View(), call, spec)
 	if err != nil {
-		return model.RegisterAppResponse{}, err
+		return api.RegisterAppResponse{}, err
 	}
 	res, err := s.Committer.commit(ctx, call, cmd)
 	if err != nil {
-		return model.RegisterAppResponse{}, err
+		return api.RegisterAppResponse{}, err
 	}
-	return model.RegisterAppResponse{App: res.App, Token: res.Token, Index: res.Index, LeaderAddr: s.Addr}, nil
+	return api.RegisterAppResponse{App: res.App, Token: res.Token, Index: res.Index, LeaderAddr: s.Addr}, nil
 }
 
 func registerCommand(v *fsm.View, call rpc.CallInfo, spec model.AppSpec) (*replogv1.Command, error) {
@@ -78,7 +79,7 @@ func registerCommand(v *fsm.View, call rpc.CallInfo, spec model.AppSpec) (*replo
 }
 
 // FinishApp terminates an application at its driver's request.
-func (s *ClusterService) FinishApp(ctx context.Context, call rpc.CallInfo, req model.FinishAppRequest) error {
+func (s *ClusterService) FinishApp(ctx context.Context, call rpc.CallInfo, req api.FinishAppRequest) error {
 	if !req.State.Terminal() || req.State == model.AppKilled {
 		return fmt.Errorf("%w: final state %q must be %s, %s or %s",
 			model.ErrInvalid, req.State, model.AppFinished, model.AppFailed, model.AppUnknown)
@@ -101,13 +102,13 @@ func (s *ClusterService) KillApp(ctx context.Context, call rpc.CallInfo, app mod
 }
 
 // KillExecutors kills executors of an application.
-func (s *ClusterService) KillExecutors(ctx context.Context, call rpc.CallInfo, req model.KillExecutorsRequest) error {
+func (s *ClusterService) KillExecutors(ctx context.Context, call rpc.CallInfo, req api.KillExecutorsRequest) error {
 	_, err := s.Committer.commit(ctx, call, command.KillExecutors(req.App, req.Executors, killReason(call, req.Reason)))
 	return err
 }
 
 // SetTargets sets the target executor count of the given profiles.
-func (s *ClusterService) SetTargets(ctx context.Context, call rpc.CallInfo, req model.SetTargetsRequest) error {
+func (s *ClusterService) SetTargets(ctx context.Context, call rpc.CallInfo, req api.SetTargetsRequest) error {
 	cmd := &replogv1.SetTargets{App: string(req.App), Token: req.Token.Reveal(), SetExcluded: req.SetExcluded}
 	for _, id := range req.Excluded {
 		cmd.Excluded = append(cmd.Excluded, string(id))
@@ -126,19 +127,19 @@ func (s *ClusterService) SetTargets(ctx context.Context, call rpc.CallInfo, req 
 }
 
 // Staleness returns the current leader and the local replica's lag.
-func (s *ClusterService) Staleness(context.Context) (model.Staleness, error) {
+func (s *ClusterService) Staleness(context.Context) (api.Staleness, error) {
 	return s.Views.staleness(s.View()), nil
 }
 
 // Status describes the cluster from the local replica.
-func (s *ClusterService) Status(ctx context.Context) (model.ClusterView, error) {
+func (s *ClusterService) Status(ctx context.Context) (api.ClusterView, error) {
 	return s.Views.Cluster(readerOf(ctx))
 }
 
 // Apps lists applications from this replica.
-func (s *ClusterService) Apps(ctx context.Context, req model.AppsRequest) (model.AppsResponse, error) {
+func (s *ClusterService) Apps(ctx context.Context, req api.AppsRequest) (api.AppsResponse, error) {
 	v, who := s.View(), readerOf(ctx)
-	r := model.AppsResponse{Staleness: s.Views.staleness(v)}
+	r := api.AppsResponse{Staleness: s.Views.staleness(v)}
 	v.ActiveApps(func(a *model.App) bool {
 		r.Apps = append(r.Apps, appView(v, a, who))
 		return true
@@ -153,19 +154,19 @@ func (s *ClusterService) Apps(ctx context.Context, req model.AppsRequest) (model
 }
 
 // App describes one application. A strong read requires the leader to confirm its quorum first.
-func (s *ClusterService) App(ctx context.Context, req model.AppRequest) (model.AppView, error) {
+func (s *ClusterService) App(ctx context.Context, req api.AppRequest) (api.AppView, error) {
 	if req.Strong {
 		if !s.Leader.Leading() {
-			return model.AppView{}, s.Leader.NotLeader()
+			return api.AppView{}, s.Leader.NotLeader()
 		}
 		if err := s.Node.VerifyLeader(ctx); err != nil {
-			return model.AppView{}, fmt.Errorf("verify leadership: %w", err)
+			return api.AppView{}, fmt.Errorf("verify leadership: %w", err)
 		}
 	}
 	v := s.View()
 	a, err := findApp(v, req.ID)
 	if err != nil {
-		return model.AppView{}, err
+		return api.AppView{}, err
 	}
 	return appDetail(v, a, readerOf(ctx)), nil
 }
@@ -187,27 +188,27 @@ func findApp(v *fsm.View, id string) (*model.App, error) {
 }
 
 // Workers lists workers from this replica.
-func (s *ClusterService) Workers(context.Context) (model.WorkersResponse, error) {
+func (s *ClusterService) Workers(context.Context) (api.WorkersResponse, error) {
 	v := s.View()
-	return model.WorkersResponse{Staleness: s.Views.staleness(v), Workers: s.Views.workerViews(v)}, nil
+	return api.WorkersResponse{Staleness: s.Views.staleness(v), Workers: s.Views.workerViews(v)}, nil
 }
 
 // WaitApp blocks until the application changes or terminates.
-func (s *ClusterService) WaitApp(ctx context.Context, req model.WaitAppRequest) (model.AppView, error) {
+func (s *ClusterService) WaitApp(ctx context.Context, req api.WaitAppRequest) (api.AppView, error) {
 	wake, unwatch := s.Hub.WatchApp(req.App)
 	defer unwatch()
 	for {
 		v := s.View()
 		a, err := appOrArchived(v, req.App)
 		if err != nil {
-			return model.AppView{}, err
+			return api.AppView{}, err
 		}
 		if a.State.Terminal() || a.ChangeIndex > req.After {
 			return appDetail(v, a, readerOf(ctx)), nil
 		}
 		select {
 		case <-ctx.Done():
-			return model.AppView{}, ctx.Err()
+			return api.AppView{}, ctx.Err()
 		case <-wake:
 		}
 	}
@@ -215,11 +216,11 @@ func (s *ClusterService) WaitApp(ctx context.Context, req model.WaitAppRequest) 
 
 // ReadLog streams an executor's output from its worker. With Follow, it waits for the executor to
 // launch. Only the owner and operators may call it.
-func (s *ClusterService) ReadLog(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error {
+func (s *ClusterService) ReadLog(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
 	return s.readLogAs(ctx, readerOf(ctx), req, send)
 }
 
-func (s *ClusterService) readLogAs(ctx context.Context, who model.Reader, req model.LogRequest, send func(model.LogChunk) error) error {
+func (s *ClusterService) readLogAs(ctx context.Context, who api.Reader, req api.LogRequest, send func(api.LogChunk) error) error {
 	wake, unwatch := s.Hub.WatchApp(req.Ref.App)
 	defer unwatch()
 	for {
@@ -245,7 +246,7 @@ func unlaunched(v *fsm.View, ref model.ExecutorRef) bool {
 	return ok && (e.State == model.ExecutorPlaced || e.State == model.ExecutorLaunching)
 }
 
-func (s *ClusterService) readLog(ctx context.Context, v *fsm.View, who model.Reader, req model.LogRequest, send func(model.LogChunk) error) error {
+func (s *ClusterService) readLog(ctx context.Context, v *fsm.View, who api.Reader, req api.LogRequest, send func(api.LogChunk) error) error {
 	e, ok := executorOrLast(v, req.Ref)
 	a, unknown := appOrArchived(v, req.Ref.App)
 	evicted := !ok && unknown == nil && req.Ref.Executor >= 0 && req.Ref.Executor < a.NextExecutor
@@ -270,7 +271,7 @@ const maxLogSearch = 256
 
 // searchLog reads the log of an executor whose record was evicted. Its worker is unknown, so it asks
 // the workers of the application's other executors, and then the rest.
-func (s *ClusterService) searchLog(ctx context.Context, v *fsm.View, a *model.App, req model.LogRequest, send func(model.LogChunk) error) error {
+func (s *ClusterService) searchLog(ctx context.Context, v *fsm.View, a *model.App, req api.LogRequest, send func(api.LogChunk) error) error {
 	var workers []*model.Worker
 	seen := make(map[model.WorkerID]bool)
 	add := func(w *model.Worker) bool {
@@ -288,7 +289,7 @@ func (s *ClusterService) searchLog(ctx context.Context, v *fsm.View, a *model.Ap
 	result := fmt.Errorf("%w: the output of executor %s is on none of the %d workers asked", model.ErrNotFound, req.Ref, len(workers))
 	for _, w := range workers {
 		found := false
-		err := s.readWorkerLog(ctx, w, req, func(c model.LogChunk) error {
+		err := s.readWorkerLog(ctx, w, req, func(c api.LogChunk) error {
 			found = true
 			return send(c)
 		})
@@ -302,7 +303,7 @@ func (s *ClusterService) searchLog(ctx context.Context, v *fsm.View, a *model.Ap
 	return result
 }
 
-func (s *ClusterService) readWorkerLog(ctx context.Context, w *model.Worker, req model.LogRequest, send func(model.LogChunk) error) error {
+func (s *ClusterService) readWorkerLog(ctx context.Context, w *model.Worker, req api.LogRequest, send func(api.LogChunk) error) error {
 	conn, err := s.Conn(w.Offer.GRPCAddr)
 	if err != nil {
 		return fmt.Errorf("read log of executor %s: %w", req.Ref, err)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
@@ -35,9 +36,9 @@ func TestErrors_NameOperationOnce(t *testing.T) {
 		lost := testcluster.Sleepers("lost", 1)
 		lost.Queue = "none"
 		_, register := cl.RegisterApp(ctx, lost)
-		_, drain := cl.DrainWorkers(ctx, model.DrainRequest{Workers: model.WorkerChoice{IDs: []string{"worker-none"}}})
-		_, undrain := cl.UndrainWorkers(ctx, model.WorkerChoice{IDs: []string{"worker-none"}})
-		_, keys := cl.ChangeGossipKeys(ctx, model.GossipKeyChange{Action: model.GossipKeyInstall, Key: "short"})
+		_, drain := cl.DrainWorkers(ctx, api.DrainRequest{Workers: api.WorkerChoice{IDs: []string{"worker-none"}}})
+		_, undrain := cl.UndrainWorkers(ctx, api.WorkerChoice{IDs: []string{"worker-none"}})
+		_, keys := cl.ChangeGossipKeys(ctx, api.GossipKeyChange{Action: api.GossipKeyInstall, Key: "short"})
 		for what, err := range map[string]error{
 			"register application": register,
 			"drain workers":        drain,
@@ -45,9 +46,9 @@ func TestErrors_NameOperationOnce(t *testing.T) {
 			"a gossip key":         keys,
 			"set settings":         cl.SetSettings(ctx, map[string]string{"none": "1"}),
 			"kill application":     cl.KillApp(ctx, "app-20261130061500-0009", "test"),
-			"kill executors":       cl.KillExecutors(ctx, model.KillExecutorsRequest{App: "app-20261130061500-0009", Executors: []model.ExecutorID{0}}),
-			"targets of":           cl.SetTargets(ctx, model.SetTargetsRequest{App: "app-20261130061500-0009", Token: "t", Totals: map[int]int{0: 1}}),
-			"finish application":   cl.FinishApp(ctx, model.FinishAppRequest{App: "app-20261130061500-0009", Token: "t", State: model.AppFinished}),
+			"kill executors":       cl.KillExecutors(ctx, api.KillExecutorsRequest{App: "app-20261130061500-0009", Executors: []model.ExecutorID{0}}),
+			"targets of":           cl.SetTargets(ctx, api.SetTargetsRequest{App: "app-20261130061500-0009", Token: "t", Totals: map[int]int{0: 1}}),
+			"finish application":   cl.FinishApp(ctx, api.FinishAppRequest{App: "app-20261130061500-0009", Token: "t", State: model.AppFinished}),
 			"kill driver":          cl.KillDriver(ctx, "driver-20261130061500-0009", "test"),
 			"revoke":               cl.RevokeToken(ctx, "none"),
 			"remove master":        cl.RemoveMaster(ctx, "master-2f0c51a9be47"),
@@ -63,7 +64,7 @@ func TestRegisterApp_ChecksTheRequestID(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		m, ctx := startOne(t, c)
 		base := m.View().Index()
-		register := func(id string, base uint64, spec model.AppSpec) (model.RegisterAppResponse, error) {
+		register := func(id string, base uint64, spec model.AppSpec) (api.RegisterAppResponse, error) {
 			return m.Services.Cluster.RegisterApp(ctx, rpc.CallInfo{Principal: "ann", RequestID: id, Base: base}, spec)
 		}
 		var apps []model.AppID

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/masterd/command"
@@ -28,10 +29,10 @@ type DriversService struct {
 var _ rpc.DriversService = (*DriversService)(nil)
 
 // SubmitDriver queues a driver for placement.
-func (s *DriversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, spec model.DriverSpec) (model.SubmitDriverResponse, error) {
+func (s *DriversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, spec model.DriverSpec) (api.SubmitDriverResponse, error) {
 	spec.User = userOf(call, spec.User)
 	if err := spec.Validate(); err != nil {
-		return model.SubmitDriverResponse{}, err
+		return api.SubmitDriverResponse{}, err
 	}
 	cmd, forSpark := &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)}, auth.CallerOf(ctx).Gateway
 	if forSpark {
@@ -39,9 +40,9 @@ func (s *DriversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, sp
 	}
 	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_SubmitDriver{SubmitDriver: cmd}})
 	if err != nil {
-		return model.SubmitDriverResponse{}, err
+		return api.SubmitDriverResponse{}, err
 	}
-	resp := model.SubmitDriverResponse{Driver: res.Driver, Index: res.Index, LeaderAddr: s.Addr}
+	resp := api.SubmitDriverResponse{Driver: res.Driver, Index: res.Index, LeaderAddr: s.Addr}
 	// A repeated request gets the key of the first one, unless it comes from another user.
 	if d, err := driverOrArchived(s.View(), res.Driver); err == nil && forSpark && d.Principal == call.Principal {
 		resp.Key = d.Key
@@ -84,53 +85,53 @@ func (s *DriversService) KillDrivers(ctx context.Context, call rpc.CallInfo, rea
 }
 
 // Drivers lists drivers from this replica.
-func (s *DriversService) Drivers(ctx context.Context, req model.DriversRequest) (model.DriversResponse, error) {
+func (s *DriversService) Drivers(ctx context.Context, req api.DriversRequest) (api.DriversResponse, error) {
 	v := s.View()
-	return model.DriversResponse{Staleness: s.Views.staleness(v), Drivers: driverViews(v, req.Ended, readerOf(ctx))}, nil
+	return api.DriversResponse{Staleness: s.Views.staleness(v), Drivers: driverViews(v, req.Ended, readerOf(ctx))}, nil
 }
 
 // Driver describes one driver. A strong read requires the leader to confirm its quorum first.
-func (s *DriversService) Driver(ctx context.Context, req model.DriverRequest) (model.DriverView, error) {
+func (s *DriversService) Driver(ctx context.Context, req api.DriverRequest) (api.DriverView, error) {
 	if req.Strong {
 		if !s.Leader.Leading() {
-			return model.DriverView{}, s.Leader.NotLeader()
+			return api.DriverView{}, s.Leader.NotLeader()
 		}
 		if err := s.Node.VerifyLeader(ctx); err != nil {
-			return model.DriverView{}, fmt.Errorf("verify leadership: %w", err)
+			return api.DriverView{}, fmt.Errorf("verify leadership: %w", err)
 		}
 	}
 	v := s.View()
 	if submission := auth.CallerOf(ctx).Submission; submission != "" {
 		d, err := bySubmissionID(v, submission, model.DriverID(req.ID))
 		if err != nil {
-			return model.DriverView{}, err
+			return api.DriverView{}, err
 		}
 		// The holder sees the cause of a failure, as the owner would.
-		return driverDetail(v, d, model.Reader{Role: model.RoleOperator}), nil
+		return driverDetail(v, d, api.Reader{Role: model.RoleOperator}), nil
 	}
 	d, err := findDriver(v, req.ID)
 	if err != nil {
-		return model.DriverView{}, err
+		return api.DriverView{}, err
 	}
 	return driverDetail(v, d, readerOf(ctx)), nil
 }
 
 // WaitDriver blocks until the driver changes or terminates.
-func (s *DriversService) WaitDriver(ctx context.Context, req model.WaitDriverRequest) (model.DriverView, error) {
+func (s *DriversService) WaitDriver(ctx context.Context, req api.WaitDriverRequest) (api.DriverView, error) {
 	wake, unwatch := s.Hub.WatchApp(req.ID.Owner())
 	defer unwatch()
 	for {
 		v := s.View()
 		d, err := driverOrArchived(v, req.ID)
 		if err != nil {
-			return model.DriverView{}, err
+			return api.DriverView{}, err
 		}
 		if d.State.Terminal() || d.ChangeIndex > req.After {
 			return driverDetail(v, d, readerOf(ctx)), nil
 		}
 		select {
 		case <-ctx.Done():
-			return model.DriverView{}, ctx.Err()
+			return api.DriverView{}, ctx.Err()
 		case <-wake:
 		}
 	}

@@ -3,6 +3,7 @@ package endpoint
 import (
 	"context"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
@@ -18,50 +19,50 @@ type ExplainService struct {
 var _ rpc.ExplainService = (*ExplainService)(nil)
 
 // Why explains why an application or driver is waiting.
-func (s *ExplainService) Why(ctx context.Context, id string) (model.Why, error) {
+func (s *ExplainService) Why(ctx context.Context, id string) (api.Why, error) {
 	return s.Views.why(s.View(), readerOf(ctx), id)
 }
 
 // Waiting lists the waiting applications and drivers.
-func (s *ExplainService) Waiting(ctx context.Context) (model.WaitingView, error) {
+func (s *ExplainService) Waiting(ctx context.Context) (api.WaitingView, error) {
 	return s.Views.waiting(s.View(), readerOf(ctx)), nil
 }
 
-func (vs *Views) why(v *fsm.View, who model.Reader, id string) (model.Why, error) {
+func (vs *Views) why(v *fsm.View, who api.Reader, id string) (api.Why, error) {
 	out, err := vs.explain(v, who, id)
 	if err != nil {
-		return model.Why{}, err
+		return api.Why{}, err
 	}
-	out.Version, out.Staleness = model.ViewVersion, vs.staleness(v)
+	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)
 	return out, nil
 }
 
-func (vs *Views) explain(v *fsm.View, who model.Reader, id string) (model.Why, error) {
+func (vs *Views) explain(v *fsm.View, who api.Reader, id string) (api.Why, error) {
 	if model.IsDriver(model.AppID(id)) {
 		d, err := findDriver(v, id)
 		if err != nil {
-			return model.Why{}, err
+			return api.Why{}, err
 		}
 		return vs.explainer(v, who).Driver(d), nil
 	}
 	a, err := findApp(v, id)
 	if err != nil {
-		return model.Why{}, err
+		return api.Why{}, err
 	}
 	return vs.explainer(v, who).App(a), nil
 }
 
-func (vs *Views) waiting(v *fsm.View, who model.Reader) model.WaitingView {
-	out := model.WaitingView{Version: model.ViewVersion, Staleness: vs.staleness(v), Waiting: vs.explainer(v, who).Waiting()}
+func (vs *Views) waiting(v *fsm.View, who api.Reader) api.WaitingView {
+	out := api.WaitingView{Version: api.ViewVersion, Staleness: vs.staleness(v), Waiting: vs.explainer(v, who).Waiting()}
 	for i := range out.Waiting {
-		out.Waiting[i].Version = model.ViewVersion
+		out.Waiting[i].Version = api.ViewVersion
 	}
 	return out
 }
 
 // explainer evaluates v at the current cluster time, which a standby estimates. Only the leader
 // knows which workers are blocked.
-func (vs *Views) explainer(v *fsm.View, who model.Reader) *explain.Explainer {
+func (vs *Views) explainer(v *fsm.View, who api.Reader) *explain.Explainer {
 	leader, _ := vs.Node.Leader()
 	opt := explain.Options{NoLeader: leader == "", WorkerBlocked: vs.Leader.BlockedWorkers(), Reader: who}
 	return explain.New(v.At(max(v.Tick(), vs.Node.ClusterTick())), opt)

@@ -5,17 +5,18 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 )
 
 // History lists one page of the history from this replica.
-func (s *ClusterService) History(ctx context.Context, req model.HistoryRequest) (model.HistoryView, error) {
+func (s *ClusterService) History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error) {
 	v, who := s.View(), readerOf(ctx)
 	if v.Cluster().IsZero() {
-		return model.HistoryView{}, fmt.Errorf("%w: this master has not joined a cluster yet", model.ErrUnavailable)
+		return api.HistoryView{}, fmt.Errorf("%w: this master has not joined a cluster yet", model.ErrUnavailable)
 	}
-	out := model.HistoryView{Version: model.ViewVersion, Staleness: s.Views.staleness(v), Full: v.CountHistory() >= v.Settings().HistoryMaxRecords}
+	out := api.HistoryView{Version: api.ViewVersion, Staleness: s.Views.staleness(v), Full: v.CountHistory() >= v.Settings().HistoryMaxRecords}
 	if rec, ok := v.OldestInHistory(); ok {
 		out.OldestAt = model.RFC3339(rec.EndedWall)
 	}
@@ -31,8 +32,8 @@ func (s *ClusterService) History(ctx context.Context, req model.HistoryRequest) 
 	return out, nil
 }
 
-func historyRecordView(rec *model.HistoryRecord, who model.Reader) model.HistoryRecordView {
-	view := model.HistoryRecordView{
+func historyRecordView(rec *model.HistoryRecord, who api.Reader) api.HistoryRecordView {
+	view := api.HistoryRecordView{
 		ID: string(rec.ID), Name: rec.Name, User: rec.User, Queue: rec.Queue,
 		State: rec.State, Reason: who.Reason(rec.User, rec.Reason), ExitCode: rec.ExitCode,
 		SubmittedAt: model.RFC3339(rec.SubmittedWall), StartedAt: model.RFC3339(rec.StartedWall), EndedAt: model.RFC3339(rec.EndedWall),

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/masterd/command"
@@ -33,7 +34,7 @@ func (s *ClusterService) SetSettings(ctx context.Context, call rpc.CallInfo, val
 }
 
 // RaftServers lists the Raft configuration as the leader sees it.
-func (s *ClusterService) RaftServers(context.Context) ([]model.MasterView, error) {
+func (s *ClusterService) RaftServers(context.Context) ([]api.MasterView, error) {
 	if !s.Leader.Leading() {
 		return nil, s.Leader.NotLeader()
 	}
@@ -111,10 +112,10 @@ func (s *ClusterService) FinalizeUpgrade(ctx context.Context) (uint32, error) {
 }
 
 // GossipMembers lists the gossip members known to this master.
-func (s *ClusterService) GossipMembers(context.Context) ([]model.GossipMemberView, error) {
-	var out []model.GossipMemberView
+func (s *ClusterService) GossipMembers(context.Context) ([]api.GossipMemberView, error) {
+	var out []api.GossipMemberView
 	for _, mb := range s.Gossip.Members() {
-		out = append(out, model.GossipMemberView{
+		out = append(out, api.GossipMemberView{
 			ID: mb.ID, Role: string(mb.Role), Status: string(mb.Status), SerfAddr: mb.SerfAddr, GRPCAddr: mb.Tags.GRPCAddr,
 		})
 	}
@@ -122,30 +123,30 @@ func (s *ClusterService) GossipMembers(context.Context) ([]model.GossipMemberVie
 }
 
 // GossipKeys queries all gossip members for their installed keys.
-func (s *ClusterService) GossipKeys(context.Context) (model.GossipKeysView, error) {
+func (s *ClusterService) GossipKeys(context.Context) (api.GossipKeysView, error) {
 	r, err := s.Gossip.Keys()
 	return gossipKeysView(r), gossipKeyError(err)
 }
 
 // ChangeGossipKeys installs, activates or removes a key on all members. The response lists
 // per-member failures. A change that would isolate a member is rejected.
-func (s *ClusterService) ChangeGossipKeys(_ context.Context, o model.GossipKeyChange) (model.GossipKeysView, error) {
+func (s *ClusterService) ChangeGossipKeys(_ context.Context, o api.GossipKeyChange) (api.GossipKeysView, error) {
 	var r gossip.KeyReport
 	var err error
 	switch o.Action {
-	case model.GossipKeyInstall:
+	case api.GossipKeyInstall:
 		keys, parseErr := gossip.ParseKeys([]byte(o.Key.Reveal()))
 		if parseErr != nil || len(keys) != 1 {
-			return model.GossipKeysView{}, fmt.Errorf("%w: expected one base64-encoded key", model.ErrInvalid)
+			return api.GossipKeysView{}, fmt.Errorf("%w: expected one base64-encoded key", model.ErrInvalid)
 		}
 		r, err = s.Gossip.InstallKey(keys[0])
 		o.ID = gossip.KeyID(keys[0])
-	case model.GossipKeyUse:
+	case api.GossipKeyUse:
 		r, err = s.Gossip.UseKey(o.ID, o.Force)
-	case model.GossipKeyRemove:
+	case api.GossipKeyRemove:
 		r, err = s.Gossip.RemoveKey(o.ID, o.Force)
 	default:
-		return model.GossipKeysView{}, o.Validate()
+		return api.GossipKeysView{}, o.Validate()
 	}
 	if err == nil {
 		s.Log.Info("gossip keys changed", "action", string(o.Action), "key", o.ID, "members", r.Members, "responded", r.Responded, "absent", r.Absent, "problems", r.Problems)
@@ -165,41 +166,41 @@ func gossipKeyError(err error) error {
 	return fmt.Errorf("%w: %w", model.ErrUnavailable, err)
 }
 
-func gossipKeysView(r gossip.KeyReport) model.GossipKeysView {
-	v := model.GossipKeysView{Members: r.Members, Responded: r.Responded, Problems: r.Problems, Absent: r.Absent}
+func gossipKeysView(r gossip.KeyReport) api.GossipKeysView {
+	v := api.GossipKeysView{Members: r.Members, Responded: r.Responded, Problems: r.Problems, Absent: r.Absent}
 	for _, k := range r.Keys {
-		v.Keys = append(v.Keys, model.GossipKeyView{ID: k.ID, Holders: k.Holders, Primary: k.Primary})
+		v.Keys = append(v.Keys, api.GossipKeyView{ID: k.ID, Holders: k.Holders, Primary: k.Primary})
 	}
 	return v
 }
 
 // DrainWorkers takes workers out of service.
-func (s *ClusterService) DrainWorkers(ctx context.Context, call rpc.CallInfo, req model.DrainRequest) (model.DrainResponse, error) {
+func (s *ClusterService) DrainWorkers(ctx context.Context, call rpc.CallInfo, req api.DrainRequest) (api.DrainResponse, error) {
 	ids, err := s.chosenWorkers(req.Workers)
 	if err != nil {
-		return model.DrainResponse{}, err
+		return api.DrainResponse{}, err
 	}
 	if _, err := s.Committer.commit(ctx, call, command.DrainWorkers(ids, req.Terms)); err != nil {
-		return model.DrainResponse{}, err
+		return api.DrainResponse{}, err
 	}
-	return model.DrainResponse{Workers: ids}, nil
+	return api.DrainResponse{Workers: ids}, nil
 }
 
 // UndrainWorkers returns workers to service.
-func (s *ClusterService) UndrainWorkers(ctx context.Context, call rpc.CallInfo, choice model.WorkerChoice) (model.DrainResponse, error) {
+func (s *ClusterService) UndrainWorkers(ctx context.Context, call rpc.CallInfo, choice api.WorkerChoice) (api.DrainResponse, error) {
 	ids, err := s.chosenWorkers(choice)
 	if err != nil {
-		return model.DrainResponse{}, err
+		return api.DrainResponse{}, err
 	}
 	if _, err := s.Committer.commit(ctx, call, command.UndrainWorkers(ids)); err != nil {
-		return model.DrainResponse{}, err
+		return api.DrainResponse{}, err
 	}
-	return model.DrainResponse{Workers: ids}, nil
+	return api.DrainResponse{Workers: ids}, nil
 }
 
 // chosenWorkers resolves ID prefixes and host names to sorted worker IDs. A host name does not
 // match workers that are gone.
-func (s *ClusterService) chosenWorkers(choice model.WorkerChoice) ([]model.WorkerID, error) {
+func (s *ClusterService) chosenWorkers(choice api.WorkerChoice) ([]model.WorkerID, error) {
 	if !s.Committer.accepting() {
 		return nil, s.Leader.NotLeader()
 	}

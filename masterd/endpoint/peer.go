@@ -8,9 +8,9 @@ import (
 
 	"github.com/hearthd/hearth/masterd/health"
 	"github.com/hearthd/hearth/masterd/membership"
-	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode/failover"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // PeerService serves requests from other masters.
@@ -25,41 +25,41 @@ type PeerService struct {
 var _ rpc.PeerService = (*PeerService)(nil)
 
 // Promise handles a bootstrap proposer's request.
-func (s *PeerService) Promise(_ context.Context, req model.PromiseRequest) (model.PromiseResponse, error) {
+func (s *PeerService) Promise(_ context.Context, req wire.PromiseRequest) (wire.PromiseResponse, error) {
 	resp, err := s.Bootstrapper.GrantPromise(req)
 	s.Log.Debug("bootstrap promise requested", "from", string(req.From), "granted", resp.Granted, "reason", resp.Reason, "err", err)
 	return resp, err
 }
 
 // PeerStats returns this master's replication state.
-func (s *PeerService) PeerStats(context.Context) (model.PeerStatsResponse, error) {
+func (s *PeerService) PeerStats(context.Context) (wire.PeerStatsResponse, error) {
 	return s.localStats(), nil
 }
 
 // ReportHash compares another master's state hash with the majority's.
-func (s *PeerService) ReportHash(_ context.Context, r model.HashReport) (model.HashComparison, error) {
+func (s *PeerService) ReportHash(_ context.Context, r wire.HashReport) (wire.HashComparison, error) {
 	return s.Hashes.Compare(r)
 }
 
 // LeaderGone reports whether this master also considers the leader failed.
-func (s *PeerService) LeaderGone(ctx context.Context, r model.LeaderGoneRequest) (model.LeaderGoneResponse, error) {
+func (s *PeerService) LeaderGone(ctx context.Context, r wire.LeaderGoneRequest) (wire.LeaderGoneResponse, error) {
 	resp := s.Node.LeaderGone(ctx, failover.Request{
 		From: r.From, Cluster: r.Cluster, Leader: r.Leader, Term: r.Term, Silent: r.Silent,
 		Last: failover.LogEnd{Index: r.LastIndex, Term: r.LastTerm},
 	})
-	return model.LeaderGoneResponse{
+	return wire.LeaderGoneResponse{
 		ID: resp.ID, Gone: resp.Gone, Reason: resp.Reason, LastIndex: resp.Last.Index, LastTerm: resp.Last.Term,
 		Begun: resp.Begun,
 	}, nil
 }
 
 // Authenticate signs another master's challenge.
-func (s *PeerService) Authenticate(_ context.Context, req model.AuthenticateRequest) (model.AuthenticateResponse, error) {
+func (s *PeerService) Authenticate(_ context.Context, req wire.AuthenticateRequest) (wire.AuthenticateResponse, error) {
 	return s.Local.Authenticate(req)
 }
 
 // RequireFeatureLevel records a feature level in this master's data directory.
-func (s *PeerService) RequireFeatureLevel(_ context.Context, req model.FeatureLevelRequest) error {
+func (s *PeerService) RequireFeatureLevel(_ context.Context, req wire.FeatureLevelRequest) error {
 	return s.Local.RequireFeatureLevel(req)
 }
 
@@ -67,12 +67,12 @@ func (s *PeerService) RequireFeatureLevel(_ context.Context, req model.FeatureLe
 const noContact = 24 * time.Hour
 
 // localStats returns this master's replication state.
-func (s *PeerService) localStats() model.PeerStatsResponse {
+func (s *PeerService) localStats() wire.PeerStatsResponse {
 	stats := s.Node.Stats()
 	if !stats.HasContact {
 		stats.LastContact = noContact
 	}
-	return model.PeerStatsResponse{
+	return wire.PeerStatsResponse{
 		ID:            s.Local.Record.ID,
 		Term:          stats.Term,
 		LastIndex:     stats.LastIndex,

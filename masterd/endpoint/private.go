@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
@@ -11,7 +12,7 @@ import (
 )
 
 // readerOf returns the authenticated caller of an RPC.
-func readerOf(ctx context.Context) model.Reader { return auth.CallerOf(ctx).Reader() }
+func readerOf(ctx context.Context) api.Reader { return auth.CallerOf(ctx).Reader() }
 
 // ownerOf returns the user who submitted an application or driver, or "" if it is unknown.
 func ownerOf(v *fsm.View, id model.AppID) string {
@@ -29,7 +30,7 @@ func ownerOf(v *fsm.View, id model.AppID) string {
 
 // authorizeRead admits only the owner of an application or driver and operators, and audits a
 // denial. what is "logs" or "Spark UI".
-func (vs *Views) authorizeRead(v *fsm.View, who model.Reader, what string, id model.AppID) error {
+func (vs *Views) authorizeRead(v *fsm.View, who api.Reader, what string, id model.AppID) error {
 	err := who.Check("the "+what+" of "+string(id), ownerOf(v, id))
 	if err != nil {
 		vs.Audit(model.AuditLine{

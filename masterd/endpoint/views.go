@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/masterd/health"
@@ -35,7 +36,7 @@ type Views struct {
 	Connected      func(voter model.MasterID) bool
 
 	quorumMu sync.Mutex
-	quorum   model.Quorum
+	quorum   api.Quorum
 	quorumAt time.Time
 }
 
@@ -44,21 +45,21 @@ type Views struct {
 const quorumFresh = 100 * time.Millisecond
 
 // Quorum counts the voters that this master can reach while there is no leader.
-func (vs *Views) Quorum() model.Quorum {
+func (vs *Views) Quorum() api.Quorum {
 	vs.quorumMu.Lock()
 	defer vs.quorumMu.Unlock()
 	if time.Since(vs.quorumAt) >= quorumFresh {
 		if masters, err := vs.masterViews(vs.View()); err == nil { // it fails only during shutdown
-			vs.quorum, vs.quorumAt = model.ClusterView{Masters: masters}.Quorum(), time.Now()
+			vs.quorum, vs.quorumAt = api.ClusterView{Masters: masters}.Quorum(), time.Now()
 		}
 	}
 	return vs.quorum
 }
 
 // staleness describes which replica v comes from and how far it lags.
-func (vs *Views) staleness(v *fsm.View) model.Staleness {
+func (vs *Views) staleness(v *fsm.View) api.Staleness {
 	id, _ := vs.Node.Leader()
-	s := model.Staleness{
+	s := api.Staleness{
 		Master:       vs.ID,
 		Leader:       id,
 		AppliedIndex: v.Index(),
@@ -76,28 +77,28 @@ func (vs *Views) staleness(v *fsm.View) model.Staleness {
 }
 
 // Cluster returns the view shown by `hearth status`.
-func (vs *Views) Cluster(who model.Reader) (model.ClusterView, error) {
+func (vs *Views) Cluster(who api.Reader) (api.ClusterView, error) {
 	return vs.clusterViewAt(vs.View(), who)
 }
 
-func (vs *Views) clusterViewAt(v *fsm.View, who model.Reader) (model.ClusterView, error) {
+func (vs *Views) clusterViewAt(v *fsm.View, who api.Reader) (api.ClusterView, error) {
 	masters, err := vs.masterViews(v)
 	if err != nil {
-		return model.ClusterView{}, err
+		return api.ClusterView{}, err
 	}
 	cluster := v.Cluster()
-	cv := model.ClusterView{
-		Version:   model.ViewVersion,
+	cv := api.ClusterView{
+		Version:   api.ViewVersion,
 		Cluster:   cluster.ID,
 		Epoch:     cluster.Epoch,
 		Staleness: vs.staleness(v),
 		StateHash: v.HashString(),
 		Masters:   masters,
 		Workers:   vs.workerViews(v),
-		Apps:      []model.AppView{},
+		Apps:      []api.AppView{},
 		EndedApps: v.CountEnded(),
 		Alarms:    vs.Alarms.List(),
-		Access:    model.AccessOf(vs.TLS, vs.TokensRequired),
+		Access:    api.AccessOf(vs.TLS, vs.TokensRequired),
 
 		FeatureLevel:    v.FeatureLevel(),
 		MaxFeatureLevel: fsm.MaxFeatureLevel,
@@ -110,7 +111,7 @@ func (vs *Views) clusterViewAt(v *fsm.View, who model.Reader) (model.ClusterView
 }
 
 // masterViews combines the Raft configuration, the master records and gossip.
-func (vs *Views) masterViews(v *fsm.View) ([]model.MasterView, error) {
+func (vs *Views) masterViews(v *fsm.View) ([]api.MasterView, error) {
 	servers, _, err := vs.Node.Servers()
 	if err != nil {
 		return nil, err
@@ -124,9 +125,9 @@ func (vs *Views) masterViews(v *fsm.View) ([]model.MasterView, error) {
 		health[h.ID] = h
 	}
 	leader, _ := vs.Node.Leader()
-	out := make([]model.MasterView, 0, len(servers))
+	out := make([]api.MasterView, 0, len(servers))
 	for _, s := range servers {
-		mv := model.MasterView{
+		mv := api.MasterView{
 			ID: s.ID, Role: model.MasterStandby, Voter: s.Voter, RaftAddr: s.Addr,
 			Alive: alive[string(s.ID)] || s.ID == vs.ID,
 		}
@@ -154,7 +155,7 @@ func (vs *Views) masterViews(v *fsm.View) ([]model.MasterView, error) {
 }
 
 // workerViews lists the workers, adding host memory usage from gossip.
-func (vs *Views) workerViews(v *fsm.View) []model.WorkerView {
+func (vs *Views) workerViews(v *fsm.View) []api.WorkerView {
 	used := make(map[model.WorkerID]uint64)
 	for _, mb := range vs.Gossip.Members() {
 		if mb.Role == gossip.RoleWorker && mb.Tags.MemoryUsedMiB > 0 {
@@ -170,11 +171,11 @@ func (vs *Views) workerViews(v *fsm.View) []model.WorkerView {
 	return out
 }
 
-func workerViews(v *fsm.View) []model.WorkerView {
-	out := []model.WorkerView{}
+func workerViews(v *fsm.View) []api.WorkerView {
+	out := []api.WorkerView{}
 	v.Workers(func(w *model.Worker) bool {
 		u := v.Usage(w.ID)
-		out = append(out, withFree(w, model.WorkerView{
+		out = append(out, withFree(w, api.WorkerView{
 			ID: w.ID, Name: w.Offer.DisplayName(), State: w.State, Active: !w.State.Gone(), Reason: workerReason(v, w),
 			Hostname: w.Offer.Hostname, GRPCAddr: w.Offer.GRPCAddr, SerfAddr: w.Offer.SerfAddr, HTTPAddr: w.Offer.HTTPAddr,
 			Incarnation: w.Incarnation,
@@ -214,7 +215,7 @@ func workerReason(v *fsm.View, w *model.Worker) string {
 }
 
 // withFree fills in the worker's schedulable capacity.
-func withFree(w *model.Worker, view model.WorkerView) model.WorkerView {
+func withFree(w *model.Worker, view api.WorkerView) api.WorkerView {
 	if w.Offer.DiskFault != "" && view.Reason == "" {
 		view.Reason = "disk fault, no placements: " + w.Offer.DiskFault
 	}
@@ -250,9 +251,9 @@ func labels(m map[string]string) map[string]string {
 }
 
 // appView describes an application without its executors.
-func appView(v *fsm.View, a *model.App, who model.Reader) model.AppView {
-	av := model.AppView{
-		Version: model.ViewVersion,
+func appView(v *fsm.View, a *model.App, who api.Reader) api.AppView {
+	av := api.AppView{
+		Version: api.ViewVersion,
 		ID:      a.ID, Name: a.Spec.Name, User: a.Spec.User, Kind: a.Spec.Kind,
 		State: a.State, Active: !a.State.Terminal(), Terminal: a.State.Terminal(),
 		Reason: a.Reason, ExitCode: a.ExitCode,
@@ -260,11 +261,11 @@ func appView(v *fsm.View, a *model.App, who model.Reader) model.AppView {
 		MemoryMiB: a.Spec.Profile.MemoryMiB, ExecutorCores: a.Spec.Profile.Cores,
 		Completed: a.Completed, Completions: a.Spec.Completions, Failures: len(a.Failures),
 		SubmittedAt: model.RFC3339(a.SubmittedWall), StartedAt: model.RFC3339(a.StartedWall), EndedAt: model.RFC3339(a.EndedWall),
-		AppSpecView: a.Spec.View(),
+		AppSpecView: api.SpecViewOf(&a.Spec),
 		ChangeIndex: a.ChangeIndex,
 	}
 	if j := a.Job; j != nil {
-		av.Job = &model.JobView{Retries: a.Spec.Retries, Failed: j.Failed, FailedIndexes: j.FailedIndexes}
+		av.Job = &api.JobView{Retries: a.Spec.Retries, Failed: j.Failed, FailedIndexes: j.FailedIndexes}
 	}
 	for _, n := range a.Live {
 		av.Live += n
@@ -286,9 +287,9 @@ func appView(v *fsm.View, a *model.App, who model.Reader) model.AppView {
 }
 
 // appDetail describes an application with its executors, sorted by ID.
-func appDetail(v *fsm.View, a *model.App, who model.Reader) model.AppView {
+func appDetail(v *fsm.View, a *model.App, who api.Reader) api.AppView {
 	av := appView(v, a, who)
-	av.Executors = []model.ExecutorView{}
+	av.Executors = []api.ExecutorView{}
 	av.EndedExecutors = make(map[model.Cause]int)
 	maps.Copy(av.EndedExecutors, a.FinishedCount)
 	for _, e := range a.Finished {
@@ -299,7 +300,7 @@ func appDetail(v *fsm.View, a *model.App, who model.Reader) model.AppView {
 		av.Executors = append(av.Executors, executorView(e))
 		return true
 	})
-	slices.SortFunc(av.Executors, func(a, b model.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(av.Executors, func(a, b api.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
 	nameWorkers(v, av.Executors)
 	if j, ok := v.HistoryRecord(a.ID); ok {
 		av.CoreMs, av.MemoryMiBMs = j.CoreMs, j.MemoryMiBMs
@@ -318,14 +319,14 @@ func workerName(v *fsm.View, id model.WorkerID) string {
 	return ""
 }
 
-func nameWorkers(v *fsm.View, list []model.ExecutorView) {
+func nameWorkers(v *fsm.View, list []api.ExecutorView) {
 	for i := range list {
 		list[i].WorkerName = workerName(v, list[i].Worker)
 	}
 }
 
-func executorView(e *model.Executor) model.ExecutorView {
-	view := model.ExecutorView{
+func executorView(e *model.Executor) api.ExecutorView {
+	view := api.ExecutorView{
 		App: e.App, ID: e.ID, Profile: e.Profile, Worker: e.Worker, State: e.State,
 		Active: !e.State.Terminal(), Terminal: e.State.Terminal(),
 		Cause: e.Cause, Reason: e.Reason, ExitCode: e.ExitCode, Signal: e.Signal, PID: e.PID,
@@ -342,12 +343,12 @@ func executorView(e *model.Executor) model.ExecutorView {
 }
 
 // drainView describes the worker's drain, or returns nil if it is in service.
-func drainView(v *fsm.View, w *model.Worker) *model.DrainView {
+func drainView(v *fsm.View, w *model.Worker) *api.DrainView {
 	d := w.Drain
 	if d == nil {
 		return nil
 	}
-	out := &model.DrainView{
+	out := &api.DrainView{
 		Reason: d.Reason, By: d.Principal, Since: model.RFC3339(d.SinceWall), DeadlineLeft: -1, IdleOnly: d.IdleOnly,
 	}
 	if d.DeadlineTick > 0 {
@@ -358,8 +359,8 @@ func drainView(v *fsm.View, w *model.Worker) *model.DrainView {
 
 // driverViews lists active drivers in submission order. If ended is set, terminated drivers follow,
 // newest first.
-func driverViews(v *fsm.View, ended bool, who model.Reader) []model.DriverView {
-	out := []model.DriverView{}
+func driverViews(v *fsm.View, ended bool, who api.Reader) []api.DriverView {
+	out := []api.DriverView{}
 	place := 0
 	v.ActiveDrivers(func(d *model.Driver) bool {
 		view := driverView(v, d, who)
@@ -380,9 +381,9 @@ func driverViews(v *fsm.View, ended bool, who model.Reader) []model.DriverView {
 }
 
 // driverView describes a driver without its attempts or queue position.
-func driverView(v *fsm.View, d *model.Driver, who model.Reader) model.DriverView {
-	view := model.DriverView{
-		Version: model.ViewVersion, ID: d.ID, Name: d.Spec.Name, User: d.Spec.User, Queue: d.Spec.QueueName(),
+func driverView(v *fsm.View, d *model.Driver, who api.Reader) api.DriverView {
+	view := api.DriverView{
+		Version: api.ViewVersion, ID: d.ID, Name: d.Spec.Name, User: d.Spec.User, Queue: d.Spec.QueueName(),
 		State: d.State, Active: !d.State.Terminal(), Terminal: d.State.Terminal(), Reason: d.Reason, ExitCode: d.ExitCode,
 		Attempt: d.Attempt, Worker: d.Worker, WorkerName: workerName(v, d.Worker),
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB, Resources: d.Spec.Resources,
@@ -406,7 +407,7 @@ func driverView(v *fsm.View, d *model.Driver, who model.Reader) model.DriverView
 }
 
 // driverDetail describes a driver with its attempts and queue position.
-func driverDetail(v *fsm.View, d *model.Driver, who model.Reader) model.DriverView {
+func driverDetail(v *fsm.View, d *model.Driver, who api.Reader) api.DriverView {
 	view := driverView(v, d, who)
 	if d.State.Queued() {
 		v.QueuedDrivers(func(q *model.Driver) bool {
@@ -414,7 +415,7 @@ func driverDetail(v *fsm.View, d *model.Driver, who model.Reader) model.DriverVi
 			return q.Number != d.Number
 		})
 	}
-	view.Attempts = []model.ExecutorView{}
+	view.Attempts = []api.ExecutorView{}
 	for _, e := range d.Finished {
 		view.Attempts = append(view.Attempts, executorView(e))
 	}

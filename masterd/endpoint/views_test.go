@@ -5,11 +5,13 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/wire"
 )
 
 // largeState has 5,000 workers and 10,000 applications, every second one with two executors.
@@ -40,7 +42,7 @@ func largeState(tb testing.TB) *fsm.FSM {
 	for n := 0; n < 5000; n += batch {
 		var cmds []*replogv1.Command
 		for i := range batch {
-			cmds = append(cmds, command.RegisterWorker(model.WorkerHello{
+			cmds = append(cmds, command.RegisterWorker(wire.WorkerHello{
 				Worker: model.WorkerID(fmt.Sprintf("worker-%06d", n+i)), Incarnation: 1,
 				Offer: model.Offer{Hostname: fmt.Sprintf("node-%d", n+i), GRPCAddr: "10.0.0.1:7073", HTTPAddr: "10.0.0.1:8081", Cores: 16, MemoryMiB: 65536},
 			}))
@@ -82,7 +84,7 @@ func BenchmarkViews_LargeCluster(b *testing.B) {
 		}
 		apps := 0
 		v.ActiveApps(func(a *model.App) bool {
-			_ = appView(v, a, model.Reader{})
+			_ = appView(v, a, api.Reader{})
 			apps++
 			return true
 		})

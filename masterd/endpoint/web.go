@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/masterd/watch"
@@ -30,13 +31,13 @@ var _ web.Source = (*WebSource)(nil)
 
 // Snapshot describes the cluster at one index, as an operator sees it.
 func (s *WebSource) Snapshot() (web.Snapshot, error) {
-	v, who := s.View(), model.Reader{Role: model.RoleOperator}
+	v, who := s.View(), api.Reader{Role: model.RoleOperator}
 	cluster, err := s.Views.clusterViewAt(v, who)
 	if err != nil {
 		return web.Snapshot{}, err
 	}
 	snap := web.Snapshot{
-		Cluster: cluster, Ended: []model.AppView{}, Taken: s.Wall(),
+		Cluster: cluster, Ended: []api.AppView{}, Taken: s.Wall(),
 		Executors: make(map[model.ExecutorState]int), Causes: make(map[model.Cause]int),
 		ExecutorResources: make(map[model.AppID]map[string]int),
 	}
@@ -71,17 +72,17 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 }
 
 // App describes one application with its executors.
-func (s *WebSource) App(who model.Reader, id string) (model.AppView, error) {
+func (s *WebSource) App(who api.Reader, id string) (api.AppView, error) {
 	v := s.View()
 	a, err := findApp(v, id)
 	if err != nil {
-		return model.AppView{}, err
+		return api.AppView{}, err
 	}
 	return appDetail(v, a, who), nil
 }
 
 // SparkSpec implements web.ProxyConfig.Spec. The caller must not modify the result.
-func (s *WebSource) SparkSpec(who model.Reader, id model.AppID) (model.AppSpec, error) {
+func (s *WebSource) SparkSpec(who api.Reader, id model.AppID) (model.AppSpec, error) {
 	v := s.View()
 	a, ok := v.App(id)
 	if !ok || a.State.Terminal() || a.Spec.Kind != model.KindSpark {
@@ -94,18 +95,18 @@ func (s *WebSource) SparkSpec(who model.Reader, id model.AppID) (model.AppSpec, 
 }
 
 // Driver describes a cluster-mode driver with its attempts.
-func (s *WebSource) Driver(who model.Reader, id string) (model.DriverView, error) {
+func (s *WebSource) Driver(who api.Reader, id string) (api.DriverView, error) {
 	v := s.View()
 	d, err := findDriver(v, id)
 	if err != nil {
-		return model.DriverView{}, err
+		return api.DriverView{}, err
 	}
 	return driverDetail(v, d, who), nil
 }
 
 // OnWorker lists a worker's unfinished executors, newest first.
-func (s *WebSource) OnWorker(who model.Reader, id model.WorkerID) []model.ExecutorView {
-	v, out := s.View(), []model.ExecutorView{}
+func (s *WebSource) OnWorker(who api.Reader, id model.WorkerID) []api.ExecutorView {
+	v, out := s.View(), []api.ExecutorView{}
 	v.WorkerExecutors(id, func(e *model.Executor) bool {
 		view := executorView(e)
 		view.Reason = who.Reason(ownerOf(v, e.App), view.Reason)
@@ -126,7 +127,7 @@ func (s *WebSource) WorkerHTTPAddr(id model.WorkerID) (string, error) {
 }
 
 // ReadLog streams the output of an executor from its worker.
-func (s *WebSource) ReadLog(ctx context.Context, who model.Reader, req model.LogRequest, send func(model.LogChunk) error) error {
+func (s *WebSource) ReadLog(ctx context.Context, who api.Reader, req api.LogRequest, send func(api.LogChunk) error) error {
 	return s.Cluster.readLogAs(ctx, who, req, send)
 }
 
@@ -140,19 +141,19 @@ func (s *WebSource) Unready() string { return s.Views.Unready() }
 func (s *WebSource) Watch() (wake <-chan struct{}, stop func()) { return s.Hub.WatchAny() }
 
 // Why explains why an application or driver is waiting.
-func (s *WebSource) Why(who model.Reader, id string) (model.Why, error) {
+func (s *WebSource) Why(who api.Reader, id string) (api.Why, error) {
 	return s.Views.why(s.View(), who, id)
 }
 
 // Explainer explains applications at one index.
-func (s *WebSource) Explainer(who model.Reader) func(model.AppID) model.Why {
+func (s *WebSource) Explainer(who api.Reader) func(model.AppID) api.Why {
 	v := s.View()
 	x := s.Views.explainer(v, who)
-	return func(id model.AppID) model.Why {
+	return func(id model.AppID) api.Why {
 		if a, ok := v.App(id); ok {
 			return x.App(a)
 		}
-		return model.Why{}
+		return api.Why{}
 	}
 }
 
@@ -168,7 +169,7 @@ func (s *WebSource) Usage() web.Usage {
 }
 
 // Waiting lists the waiting applications and drivers.
-func (s *WebSource) Waiting(who model.Reader) model.WaitingView {
+func (s *WebSource) Waiting(who api.Reader) api.WaitingView {
 	return s.Views.waiting(s.View(), who)
 }
 
@@ -176,7 +177,7 @@ func (s *WebSource) Waiting(who model.Reader) model.WaitingView {
 type WebGate struct{ Policy *acl.Policy }
 
 // Admit requires the viewer role. A token from the login cookie is treated as a bearer token.
-func (g WebGate) Admit(r *http.Request, token string) (model.Reader, error) {
+func (g WebGate) Admit(r *http.Request, token string) (api.Reader, error) {
 	c, err := auth.AuthorizeHTTP(g.Policy, withToken(r, token), model.RoleViewer)
 	return c.Reader(), err
 }

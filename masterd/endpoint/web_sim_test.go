@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
@@ -109,7 +110,7 @@ func TestHTTP_Drivers(t *testing.T) {
 			"/":                             {`<tr id="` + string(d.running) + `" data-v="RUNNING 1">`},
 			"/drivers":                      {`<tr id="` + string(d.waiting) + `" data-v="SUBMITTED 0">`, `<tr id="` + string(d.failed) + `" data-v="FAILED 1">`},
 			"/drivers/" + string(d.running): {"/apps/" + string(d.app), web.LogPath(d.running.Owner(), 1, "stdout"), "/workers/worker-a"},
-			"/drivers/" + string(d.waiting): {"never fits", string(model.WhyNeverFits), "position 1 in the queue"},
+			"/drivers/" + string(d.waiting): {"never fits", string(api.WhyNeverFits), "position 1 in the queue"},
 			"/drivers/" + string(d.failed):  {"exit 3", "Exit code"},
 			"/apps/" + string(d.app):        {"/drivers/" + string(d.running)},
 			"/workers/worker-a":             {"/drivers/" + string(d.running), "/apps/" + string(d.app)},

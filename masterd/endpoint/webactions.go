@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
@@ -58,9 +59,9 @@ func (k WebActions) KillDriver(r *http.Request, token string, id model.DriverID)
 }
 
 // Drain drains workers with the default deadline.
-func (k WebActions) Drain(r *http.Request, token string, workers model.WorkerChoice) error {
+func (k WebActions) Drain(r *http.Request, token string, workers api.WorkerChoice) error {
 	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
-		_, err := master.DrainWorkers(ctx, call, model.DrainRequest{
+		_, err := master.DrainWorkers(ctx, call, api.DrainRequest{
 			Workers: workers, Terms: model.DrainTerms{Reason: "requested over HTTP", DeadlineMs: webDrainDeadline.Milliseconds()},
 		})
 		return err
@@ -68,7 +69,7 @@ func (k WebActions) Drain(r *http.Request, token string, workers model.WorkerCho
 }
 
 // Undrain returns workers to service.
-func (k WebActions) Undrain(r *http.Request, token string, workers model.WorkerChoice) error {
+func (k WebActions) Undrain(r *http.Request, token string, workers api.WorkerChoice) error {
 	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
 		_, err := master.UndrainWorkers(ctx, call, workers)
 		return err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -22,7 +23,7 @@ type Alarms struct {
 }
 
 type alarmKey struct {
-	kind    model.AlarmKind
+	kind    api.AlarmKind
 	subject string
 }
 
@@ -38,7 +39,7 @@ func NewAlarms(log hclog.Logger, wall func() time.Time) *Alarms {
 }
 
 // set replaces all alarms of one kind. texts maps each subject to its message.
-func (b *Alarms) set(kind model.AlarmKind, texts map[string]string) {
+func (b *Alarms) set(kind api.AlarmKind, texts map[string]string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for key, a := range b.active {
@@ -59,7 +60,7 @@ func (b *Alarms) set(kind model.AlarmKind, texts map[string]string) {
 }
 
 // List returns the active alarms, oldest first. The result is never nil.
-func (b *Alarms) List() []model.AlarmView {
+func (b *Alarms) List() []api.AlarmView {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	keys := make([]alarmKey, 0, len(b.active))
@@ -69,10 +70,10 @@ func (b *Alarms) List() []model.AlarmView {
 	slices.SortFunc(keys, func(x, y alarmKey) int {
 		return cmp.Or(b.active[x].since.Compare(b.active[y].since), cmp.Compare(x.kind, y.kind), cmp.Compare(x.subject, y.subject))
 	})
-	out := make([]model.AlarmView, 0, len(keys))
+	out := make([]api.AlarmView, 0, len(keys))
 	for _, key := range keys {
 		a := b.active[key]
-		out = append(out, model.AlarmView{Kind: key.kind, Subject: key.subject, Since: model.RFC3339(a.wall.UnixMilli()), Text: a.text})
+		out = append(out, api.AlarmView{Kind: key.kind, Subject: key.subject, Since: model.RFC3339(a.wall.UnixMilli()), Text: a.text})
 	}
 	return out
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -21,20 +22,20 @@ func TestAlarms_LogsRaiseAndClear(t *testing.T) {
 			t.Errorf("without alarms: got %v, want an empty list", got)
 		}
 		for _, texts := range []string{"first", "second", "third"} {
-			b.set(model.AlarmMasterStuck, map[string]string{"m2": texts, "m3": texts})
+			b.set(api.AlarmMasterStuck, map[string]string{"m2": texts, "m3": texts})
 			time.Sleep(time.Second)
 		}
-		b.set(model.AlarmStoreStalled, map[string]string{"m1": "disk"})
-		b.set(model.AlarmMasterStuck, map[string]string{"m3": "still"})
-		want := []model.AlarmView{
-			{Kind: model.AlarmMasterStuck, Subject: "m3", Since: "1970-01-01T00:00:01.000Z", Text: "still"},
-			{Kind: model.AlarmStoreStalled, Subject: "m1", Since: "1970-01-01T00:00:01.000Z", Text: "disk"},
+		b.set(api.AlarmStoreStalled, map[string]string{"m1": "disk"})
+		b.set(api.AlarmMasterStuck, map[string]string{"m3": "still"})
+		want := []api.AlarmView{
+			{Kind: api.AlarmMasterStuck, Subject: "m3", Since: "1970-01-01T00:00:01.000Z", Text: "still"},
+			{Kind: api.AlarmStoreStalled, Subject: "m1", Since: "1970-01-01T00:00:01.000Z", Text: "disk"},
 		}
 		if diff := cmp.Diff(want, b.List()); diff != "" {
 			t.Errorf("alarms (-want +got):\n%s", diff)
 		}
-		b.set(model.AlarmMasterStuck, nil)
-		b.set(model.AlarmStoreStalled, nil)
+		b.set(api.AlarmMasterStuck, nil)
+		b.set(api.AlarmStoreStalled, nil)
 		if got := b.List(); len(got) != 0 {
 			t.Errorf("after clearing: got %v, want none", got)
 		}

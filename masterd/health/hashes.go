@@ -8,10 +8,12 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // peerCallTimeout bounds an RPC to another master.
@@ -84,7 +86,7 @@ const (
 )
 
 // record stores a report and compares it with those of the voters.
-func (h *HashLog) record(r model.HashReport, voters map[model.MasterID]bool) hashComparison {
+func (h *HashLog) record(r wire.HashReport, voters map[model.MasterID]bool) hashComparison {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	at := h.reported[r.Index]
@@ -167,14 +169,14 @@ func (h *HashChecker) Run(ctx context.Context) error {
 	}
 }
 
-func (h *HashChecker) reportHash(ctx context.Context, c checkpoint) (model.HashComparison, error) {
-	r := model.HashReport{From: h.ID, Index: c.index, Hash: c.hash}
+func (h *HashChecker) reportHash(ctx context.Context, c checkpoint) (wire.HashComparison, error) {
+	r := wire.HashReport{From: h.ID, Index: c.index, Hash: c.hash}
 	if h.Leader.Leading() {
 		return h.Compare(r)
 	}
 	conn, err := h.Conn(h.Leader.LeaderAddr())
 	if err != nil {
-		return model.HashComparison{}, err
+		return wire.HashComparison{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerCallTimeout)
 	defer cancel()
@@ -182,13 +184,13 @@ func (h *HashChecker) reportHash(ctx context.Context, c checkpoint) (model.HashC
 }
 
 // Compare handles a hash report on the leader.
-func (h *HashChecker) Compare(r model.HashReport) (model.HashComparison, error) {
+func (h *HashChecker) Compare(r wire.HashReport) (wire.HashComparison, error) {
 	if !h.Leader.Leading() {
-		return model.HashComparison{}, h.Leader.NotLeader()
+		return wire.HashComparison{}, h.Leader.NotLeader()
 	}
 	servers, _, err := h.Node.Servers()
 	if err != nil {
-		return model.HashComparison{}, err
+		return wire.HashComparison{}, err
 	}
 	voters := make(map[model.MasterID]bool)
 	for _, s := range servers {
@@ -199,19 +201,19 @@ func (h *HashChecker) Compare(r model.HashReport) (model.HashComparison, error) 
 	switch h.Hashes.record(r, voters) {
 	case hashUndecided:
 	case hashAgrees:
-		h.Alarms.set(model.AlarmStatesDiffer, nil)
+		h.Alarms.set(api.AlarmStatesDiffer, nil)
 	case hashesSplit:
-		h.Alarms.set(model.AlarmStatesDiffer, map[string]string{
+		h.Alarms.set(api.AlarmStatesDiffer, map[string]string{
 			h.View().Cluster().ID: fmt.Sprintf("master states differ at index %d and no majority agrees; compare the masters manually", r.Index),
 		})
 	case hashDiffers:
-		return model.HashComparison{Differs: true, Reason: fmt.Sprintf("a majority of %d voters has a different state at index %d", len(voters), r.Index)}, nil
+		return wire.HashComparison{Differs: true, Reason: fmt.Sprintf("a majority of %d voters has a different state at index %d", len(voters), r.Index)}, nil
 	}
-	return model.HashComparison{}, nil
+	return wire.HashComparison{}, nil
 }
 
 // stopOnDifference returns the fatal divergence error. A leader transfers leadership first.
-func (h *HashChecker) stopOnDifference(ctx context.Context, c checkpoint, v model.HashComparison) error {
+func (h *HashChecker) stopOnDifference(ctx context.Context, c checkpoint, v wire.HashComparison) error {
 	if h.Leader.Leading() {
 		if err := h.Leader.Transfer(ctx, ""); err != nil {
 			h.Log.Warn("failed to transfer leadership before stopping", "err", err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
@@ -49,7 +50,7 @@ type Monitor struct {
 	Leader     Leader
 	Masters    func() []gossip.Member
 	Unresolved func() []gossip.Unresolved
-	Quorum     func() model.Quorum
+	Quorum     func() api.Quorum
 	Alarms     *Alarms
 	Log        hclog.Logger
 }
@@ -114,13 +115,13 @@ func (m *Monitor) Run(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		}
-		m.Alarms.set(model.AlarmStoreStalled, m.stalledStore())
-		m.Alarms.set(model.AlarmDiskFull, m.fullDisks())
-		m.Alarms.set(model.AlarmNameUnresolved, unresolvedNames(m.Unresolved()))
+		m.Alarms.set(api.AlarmStoreStalled, m.stalledStore())
+		m.Alarms.set(api.AlarmDiskFull, m.fullDisks())
+		m.Alarms.set(api.AlarmNameUnresolved, unresolvedNames(m.Unresolved()))
 		if !m.Leader.Leading() {
 			voters = newProgress()
-			m.Alarms.set(model.AlarmMasterStuck, nil)
-			m.Alarms.set(model.AlarmStatesDiffer, nil)
+			m.Alarms.set(api.AlarmMasterStuck, nil)
+			m.Alarms.set(api.AlarmStatesDiffer, nil)
 			continue
 		}
 		stuck, err := m.stuckVoters(voters)
@@ -128,7 +129,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 			m.Log.Warn("failed to check replication progress", "err", err)
 			continue
 		}
-		m.Alarms.set(model.AlarmMasterStuck, stuck)
+		m.Alarms.set(api.AlarmMasterStuck, stuck)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/hearthd/hearth/masterd/session"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestDeadlines_LaunchWaitsForUnreachableWorker(t *testing.T) {
@@ -17,7 +18,7 @@ func TestDeadlines_LaunchWaitsForUnreachableWorker(t *testing.T) {
 	f := fsm.New()
 	for _, cmd := range []*replogv1.Command{
 		command.InitCluster(model.ClusterIdentity{ID: "test", Epoch: 1, EpochID: 7}, model.DefaultSettings()),
-		command.RegisterWorker(model.WorkerHello{
+		command.RegisterWorker(wire.WorkerHello{
 			Worker: id, Incarnation: 1, BootID: "boot",
 			Offer: model.Offer{Hostname: "a", GRPCAddr: "127.0.0.1:1", SerfAddr: "127.0.0.1:2", Cores: 8, MemoryMiB: 8192},
 		}),

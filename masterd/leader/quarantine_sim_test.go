@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
@@ -116,7 +117,7 @@ func recovering(c *testcluster.Cluster, every time.Duration) (stop func() time.D
 // listed checks on every master whether id, and no other application, is shown as quarantined.
 func listed(c *testcluster.Cluster, id model.AppID, want bool) error {
 	for _, m := range c.Masters() {
-		v, err := m.Views.Cluster(model.Reader{Role: model.RoleOperator})
+		v, err := m.Views.Cluster(api.Reader{Role: model.RoleOperator})
 		if err != nil {
 			return err
 		}

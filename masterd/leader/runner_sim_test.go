@@ -19,6 +19,7 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Timings that these tests expect of the Runner.
@@ -314,7 +315,7 @@ func TestSimLeader_PartitionedSendsNoRequests(t *testing.T) {
 		// The worker acknowledges no request, so an active leader keeps resending them.
 		worker := c.StartFakeWorker("w1")
 		requestsSince := func(since time.Time) int {
-			all := worker.Arrivals(func(d model.WorkerDown) bool { return d.Launch != nil || d.Kill != nil })
+			all := worker.Arrivals(func(d wire.WorkerDown) bool { return d.Launch != nil || d.Kill != nil })
 			return len(slices.DeleteFunc(all, func(at time.Time) bool { return !at.After(since) }))
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

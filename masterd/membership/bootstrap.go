@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 const (
@@ -183,7 +184,7 @@ func (b *Bootstrapper) requestPromise(ctx context.Context, id model.MasterID, lo
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerCallTimeout)
 	defer cancel()
-	resp, err := rpc.PeerClient(conn).Promise(ctx, model.PromiseRequest{
+	resp, err := rpc.PeerClient(conn).Promise(ctx, wire.PromiseRequest{
 		From: local.From, Cluster: local.Cluster, Expect: b.Local.BootstrapExpect, Members: local.Members,
 	})
 	if err != nil {
@@ -197,9 +198,9 @@ func (b *Bootstrapper) requestPromise(ctx context.Context, id model.MasterID, lo
 
 // GrantPromise handles a proposer's request. A granted promise is on disk before
 // the response is sent.
-func (b *Bootstrapper) GrantPromise(req model.PromiseRequest) (model.PromiseResponse, error) {
-	reject := func(format string, args ...any) (model.PromiseResponse, error) {
-		return model.PromiseResponse{Reason: fmt.Sprintf(format, args...)}, nil
+func (b *Bootstrapper) GrantPromise(req wire.PromiseRequest) (wire.PromiseResponse, error) {
+	reject := func(format string, args ...any) (wire.PromiseResponse, error) {
+		return wire.PromiseResponse{Reason: fmt.Sprintf(format, args...)}, nil
 	}
 	if b.Local.HasState() || !b.Local.Identity.Joined().IsZero() {
 		return reject("already a member of cluster %s", b.Local.Identity.Current())
@@ -224,9 +225,9 @@ func (b *Bootstrapper) GrantPromise(req model.PromiseRequest) (model.PromiseResp
 	}
 	b.promiseSeen.Store(b.sinceStart()) // initialVoters just saw the proposer
 	if err := b.Local.Identity.SwapPromise(p, Promise{From: req.From, Cluster: req.Cluster, Members: req.Members}); err != nil {
-		return model.PromiseResponse{}, err
+		return wire.PromiseResponse{}, err
 	}
-	return model.PromiseResponse{Granted: true}, nil
+	return wire.PromiseResponse{Granted: true}, nil
 }
 
 // promiseExpired reports whether the proposer has been absent from gossip for promiseExpiry.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 
 // Statement returns the bytes that a master signs in response to a challenge. Fields are
 // length-prefixed to make the encoding unambiguous.
-func Statement(nonce []byte, r model.AuthenticateResponse) []byte {
+func Statement(nonce []byte, r wire.AuthenticateResponse) []byte {
 	b := []byte(signatureDomain)
 	for _, field := range []string{
 		string(nonce), string(r.Master.ID), r.Master.GRPCAddr, r.Master.RaftAddr, r.Master.HTTPAddr, r.Master.SparkAddr,
@@ -37,29 +38,29 @@ func Statement(nonce []byte, r model.AuthenticateResponse) []byte {
 
 // challenge sends a nonce to addr and checks the signature against the key in the response. It uses
 // a dedicated connection that accepts only master certificates.
-func (c *Verifier) challenge(ctx context.Context, addr string) (model.AuthenticateResponse, error) {
+func (c *Verifier) challenge(ctx context.Context, addr string) (wire.AuthenticateResponse, error) {
 	conn, err := rpc.Dial(addr, c.Dial)
 	if err != nil {
-		return model.AuthenticateResponse{}, err
+		return wire.AuthenticateResponse{}, err
 	}
 	defer func() { _ = conn.Close() }()
 	ctx, cancel := context.WithTimeout(ctx, challengeTimeout)
 	defer cancel()
 	nonce := make([]byte, nonceSize)
 	_, _ = rand.Read(nonce) // crypto/rand.Read never fails (Go 1.24)
-	r, err := rpc.PeerClient(conn).Authenticate(ctx, model.AuthenticateRequest{Nonce: nonce})
+	r, err := rpc.PeerClient(conn).Authenticate(ctx, wire.AuthenticateRequest{Nonce: nonce})
 	if err != nil {
-		return model.AuthenticateResponse{}, fmt.Errorf("authenticate master at %s: %w", addr, err)
+		return wire.AuthenticateResponse{}, fmt.Errorf("authenticate master at %s: %w", addr, err)
 	}
 	if len(r.Master.Key) != model.MasterKeyBytes || !ed25519.Verify(ed25519.PublicKey(r.Master.Key), Statement(nonce, r), r.Signature) {
-		return model.AuthenticateResponse{}, fmt.Errorf("authenticate master at %s: %w: invalid signature", addr, model.ErrRejected)
+		return wire.AuthenticateResponse{}, fmt.Errorf("authenticate master at %s: %w: invalid signature", addr, model.ErrRejected)
 	}
 	return r, nil
 }
 
 // checkClaim checks a signed response against the gossip claim and against rec, the master's
 // replicated record. rec is zero for a new master.
-func checkClaim(claim endpoints, r model.AuthenticateResponse, rec model.Master, local model.ClusterIdentity) error {
+func checkClaim(claim endpoints, r wire.AuthenticateResponse, rec model.Master, local model.ClusterIdentity) error {
 	switch got := endpointsOf(r.Master); {
 	case r.Master.ID != claim.id:
 		return fmt.Errorf("%w: gossip lists master %s at %s, but %.64q responded", model.ErrRejected, claim.id, claim.grpc, string(r.Master.ID))

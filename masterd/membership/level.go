@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // RaiseFeatureLevel raises the cluster to the highest feature level that the leader supports, and
@@ -61,7 +62,7 @@ func (rc *Reconciler) admit(ctx context.Context, rec model.Master) (bool, error)
 	defer rc.admission.Unlock()
 	// The recorded level also covers a raise that has been proposed but not yet applied.
 	if level := max(rc.Local.Identity.FeatureLevel(), rc.View().FeatureLevel()); level > fsm.BaseFeatureLevel {
-		err := rc.callPeer(ctx, rec.GRPCAddr, model.FeatureLevelRequest{Master: rec.ID, Level: level}, checkSupport, requireLevel)
+		err := rc.callPeer(ctx, rec.GRPCAddr, wire.FeatureLevelRequest{Master: rec.ID, Level: level}, checkSupport, requireLevel)
 		if err != nil {
 			if ctx.Err() == nil && !slices.Contains(rc.refused, rec.ID) {
 				rc.refused = append(rc.refused[max(0, len(rc.refused)-maxClaims):], rec.ID)
@@ -75,12 +76,12 @@ func (rc *Reconciler) admit(ctx context.Context, rec model.Master) (bool, error)
 }
 
 // levelCall is one step of raising another master's feature level.
-type levelCall func(context.Context, rpc.PeerService, model.FeatureLevelRequest) error
+type levelCall func(context.Context, rpc.PeerService, wire.FeatureLevelRequest) error
 
 // errTooOld means that a master does not support a feature level.
 var errTooOld = errors.New("upgrade it")
 
-func checkSupport(ctx context.Context, peer rpc.PeerService, req model.FeatureLevelRequest) error {
+func checkSupport(ctx context.Context, peer rpc.PeerService, req wire.FeatureLevelRequest) error {
 	stats, err := peer.PeerStats(ctx)
 	if err != nil {
 		return err
@@ -94,7 +95,7 @@ func checkSupport(ctx context.Context, peer rpc.PeerService, req model.FeatureLe
 	return nil
 }
 
-func requireLevel(ctx context.Context, peer rpc.PeerService, req model.FeatureLevelRequest) error {
+func requireLevel(ctx context.Context, peer rpc.PeerService, req wire.FeatureLevelRequest) error {
 	return peer.RequireFeatureLevel(ctx, req)
 }
 
@@ -105,7 +106,7 @@ func (rc *Reconciler) onMembers(ctx context.Context, servers []raftnode.Server, 
 	for i, s := range servers {
 		if s.ID != rc.Local.Record.ID {
 			group.Go(func() {
-				errs[i] = rc.callPeer(ctx, rc.Directory.GRPCAddr(s.ID), model.FeatureLevelRequest{Master: s.ID, Level: level}, call)
+				errs[i] = rc.callPeer(ctx, rc.Directory.GRPCAddr(s.ID), wire.FeatureLevelRequest{Master: s.ID, Level: level}, call)
 			})
 		}
 	}
@@ -118,7 +119,7 @@ func (rc *Reconciler) onMembers(ctx context.Context, servers []raftnode.Server, 
 }
 
 // callPeer runs calls on a dedicated connection that accepts only master certificates.
-func (rc *Reconciler) callPeer(ctx context.Context, addr string, req model.FeatureLevelRequest, calls ...levelCall) error {
+func (rc *Reconciler) callPeer(ctx context.Context, addr string, req wire.FeatureLevelRequest, calls ...levelCall) error {
 	ctx, cancel := context.WithTimeout(ctx, peerCallTimeout)
 	defer cancel()
 	conn, err := rpc.Dial(addr, rc.Verifier.Dial)
@@ -135,7 +136,7 @@ func (rc *Reconciler) callPeer(ctx context.Context, addr string, req model.Featu
 }
 
 // RequireFeatureLevel handles the leader's request to record a feature level.
-func (l *Local) RequireFeatureLevel(req model.FeatureLevelRequest) error {
+func (l *Local) RequireFeatureLevel(req wire.FeatureLevelRequest) error {
 	if req.Master != l.Record.ID || req.Level > l.MaxFeatureLevel {
 		return fmt.Errorf("%w: this is master %s, which supports feature level %d", model.ErrRejected, l.Record.ID, l.MaxFeatureLevel)
 	}

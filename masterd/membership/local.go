@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/raftnode"
+	"github.com/hearthd/hearth/wire"
 )
 
 // peerCallTimeout bounds an RPC to another master.
@@ -74,13 +75,13 @@ func (l *Local) HasState() bool {
 }
 
 // Authenticate responds to a challenge with this master's signed ID and addresses.
-func (l *Local) Authenticate(req model.AuthenticateRequest) (model.AuthenticateResponse, error) {
+func (l *Local) Authenticate(req wire.AuthenticateRequest) (wire.AuthenticateResponse, error) {
 	if len(req.Nonce) != nonceSize {
-		return model.AuthenticateResponse{}, fmt.Errorf("authenticate master: %w: nonce has %d bytes, want %d", model.ErrInvalid, len(req.Nonce), nonceSize)
+		return wire.AuthenticateResponse{}, fmt.Errorf("authenticate master: %w: nonce has %d bytes, want %d", model.ErrInvalid, len(req.Nonce), nonceSize)
 	}
 	local := l.Record
 	local.SerfAddr = "" // not signed; peers take it from gossip
-	r := model.AuthenticateResponse{Master: local, Cluster: l.Identity.Joined()}
+	r := wire.AuthenticateResponse{Master: local, Cluster: l.Identity.Joined()}
 	r.Signature = l.Identity.Sign(Statement(req.Nonce, r))
 	return r, nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 const (
@@ -39,7 +40,7 @@ type Verifier struct {
 	refreshing sync.Mutex
 
 	mu       sync.Mutex
-	verified map[model.MasterID]model.AuthenticateResponse // latest valid response per master
+	verified map[model.MasterID]wire.AuthenticateResponse // latest valid response per master
 	attempts map[model.MasterID]*attempt
 	running  int
 	full     bool // the maxClaims warning has been logged
@@ -71,7 +72,7 @@ type VerifierDeps struct {
 // NewVerifier returns a Verifier that has not authenticated any master yet.
 func NewVerifier(deps VerifierDeps) *Verifier {
 	return &Verifier{
-		VerifierDeps: deps, verified: make(map[model.MasterID]model.AuthenticateResponse), attempts: make(map[model.MasterID]*attempt),
+		VerifierDeps: deps, verified: make(map[model.MasterID]wire.AuthenticateResponse), attempts: make(map[model.MasterID]*attempt),
 		wake: watch.NewNotifier(), changed: watch.NewSignal(),
 	}
 }
@@ -87,7 +88,7 @@ func (c *Verifier) LastError(id model.MasterID) string {
 }
 
 // lookup returns the signed response that confirms claim, if any.
-func (c *Verifier) lookup(claim endpoints) (model.AuthenticateResponse, bool) {
+func (c *Verifier) lookup(claim endpoints) (wire.AuthenticateResponse, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p, ok := c.verified[claim.id]

@@ -22,6 +22,7 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/testca"
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/wire"
 )
 
 // rogue is a gossip member that has the gossip key and poses as a master.
@@ -171,8 +172,8 @@ type impostor struct {
 	key ed25519.PrivateKey
 }
 
-func (i impostor) Authenticate(_ context.Context, q model.AuthenticateRequest) (model.AuthenticateResponse, error) {
-	r := model.AuthenticateResponse{Master: i.as}
+func (i impostor) Authenticate(_ context.Context, q wire.AuthenticateRequest) (wire.AuthenticateResponse, error) {
+	r := wire.AuthenticateResponse{Master: i.as}
 	r.Signature = ed25519.Sign(i.key, membership.Statement(q.Nonce, r))
 	return r, nil
 }

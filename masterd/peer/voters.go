@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/raftnode/failover"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // warmTick is how often broken connections to other voters are redialed.
@@ -98,7 +99,7 @@ func (v *Voters) AskLeaderGone(ctx context.Context, peer model.MasterID, q failo
 	if err != nil {
 		return failover.Response{}, err
 	}
-	req := model.LeaderGoneRequest{
+	req := wire.LeaderGoneRequest{
 		From: q.From, Cluster: q.Cluster, Leader: q.Leader, Term: q.Term, LastIndex: q.Last.Index, LastTerm: q.Last.Term,
 		Silent: q.Silent,
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // DriverSession serves one driver session on the leader.
@@ -32,7 +33,7 @@ func (m *Manager) DriverSession(ctx context.Context, stream rpc.DriverSessionStr
 		}
 		ds := &driverSession{
 			m: m, stream: stream, hello: *up.Hello, cancel: cancel,
-			out:      make(chan model.DriverDown, sessionOutbound),
+			out:      make(chan wire.DriverDown, sessionOutbound),
 			confirms: make(chan []model.ExecutorID, sessionReports),
 			sent:     make(map[model.ExecutorID]uint64),
 			hosts:    make(map[model.WorkerID]struct{}),
@@ -46,9 +47,9 @@ func (m *Manager) DriverSession(ctx context.Context, stream rpc.DriverSessionStr
 type driverSession struct {
 	m        *Manager
 	stream   rpc.DriverSessionStream
-	hello    model.DriverHello
+	hello    wire.DriverHello
 	cancel   context.CancelFunc
-	out      chan model.DriverDown
+	out      chan wire.DriverDown
 	confirms chan []model.ExecutorID
 	sent     map[model.ExecutorID]uint64
 
@@ -71,7 +72,7 @@ func (s *driverSession) serve(ctx context.Context) error {
 	case !a.Spec.Kind.HasDriver():
 		return fmt.Errorf("%w: application %s has no driver", model.ErrInvalid, s.hello.App)
 	case a.State.Terminal():
-		return s.stream.Send(model.DriverDown{Ended: &model.DriverEnded{State: a.State, Reason: a.Reason}})
+		return s.stream.Send(wire.DriverDown{Ended: &wire.DriverEnded{State: a.State, Reason: a.Reason}})
 	}
 	s.spark = a.Spec.Policy().Session == model.SessionGateway
 	g, gctx := errgroup.WithContext(ctx)
@@ -116,7 +117,7 @@ func (s *driverSession) recvLoop(ctx context.Context) error {
 				s.m.recordDriverHeartbeat(s.hello.App)
 			}
 			select {
-			case s.out <- model.DriverDown{HeartbeatAck: up.Heartbeat}:
+			case s.out <- wire.DriverDown{HeartbeatAck: up.Heartbeat}:
 			case <-ctx.Done():
 				return ctx.Err()
 			}
@@ -180,14 +181,14 @@ var errAppOver = errors.New("the application has ended")
 func (s *driverSession) syncLoop(ctx context.Context, changes *watch.ExecutorWatch) error {
 	touched, _ := changes.Drain(nil) // drain first, so the view includes these changes
 	v := s.m.View()
-	list := &model.DriverExecutors{Index: v.Index(), HeartbeatMs: s.m.driverHeartbeat().Milliseconds(), Resumed: s.resumed}
+	list := &wire.DriverExecutors{Index: v.Index(), HeartbeatMs: s.m.driverHeartbeat().Milliseconds(), Resumed: s.resumed}
 	v.Executors(s.hello.App, func(e *model.Executor) bool {
 		s.sent[e.ID] = e.ChangeIndex
 		list.Executors = append(list.Executors, s.describe(v, e))
 		return true
 	})
 	list.Executors = append(list.Executors, s.recentExits(v)...)
-	if err := s.stream.Send(model.DriverDown{Executors: list}); err != nil {
+	if err := s.stream.Send(wire.DriverDown{Executors: list}); err != nil {
 		return err
 	}
 	tick := time.NewTicker(watch.Tick)
@@ -216,7 +217,7 @@ func (s *driverSession) syncLoop(ctx context.Context, changes *watch.ExecutorWat
 }
 
 // diffAll returns the unsent changes of all the application's executors.
-func (s *driverSession) diffAll(v *fsm.View) (changes []model.DriverExecutor) {
+func (s *driverSession) diffAll(v *fsm.View) (changes []wire.DriverExecutor) {
 	unfinished := make(map[model.ExecutorID]struct{})
 	v.Executors(s.hello.App, func(e *model.Executor) bool {
 		unfinished[e.ID] = struct{}{}
@@ -232,7 +233,7 @@ func (s *driverSession) diffAll(v *fsm.View) (changes []model.DriverExecutor) {
 }
 
 // diff returns the unsent changes of the given executors.
-func (s *driverSession) diff(v *fsm.View, refs []model.ExecutorRef) (changes []model.DriverExecutor) {
+func (s *driverSession) diff(v *fsm.View, refs []model.ExecutorRef) (changes []wire.DriverExecutor) {
 	for _, ref := range refs {
 		if e, ok := v.Executor(ref); ok && !e.State.Terminal() {
 			changes = s.appendChanged(v, e, changes)
@@ -244,7 +245,7 @@ func (s *driverSession) diff(v *fsm.View, refs []model.ExecutorRef) (changes []m
 }
 
 // appendChanged appends an unfinished executor if it changed since it was last sent.
-func (s *driverSession) appendChanged(v *fsm.View, e *model.Executor, changes []model.DriverExecutor) []model.DriverExecutor {
+func (s *driverSession) appendChanged(v *fsm.View, e *model.Executor, changes []wire.DriverExecutor) []wire.DriverExecutor {
 	if at, ok := s.sent[e.ID]; ok && at >= e.ChangeIndex {
 		return changes
 	}
@@ -253,7 +254,7 @@ func (s *driverSession) appendChanged(v *fsm.View, e *model.Executor, changes []
 }
 
 // appendEnded appends a terminated executor and stops tracking it.
-func (s *driverSession) appendEnded(v *fsm.View, id model.ExecutorID, changes []model.DriverExecutor) []model.DriverExecutor {
+func (s *driverSession) appendEnded(v *fsm.View, id model.ExecutorID, changes []wire.DriverExecutor) []wire.DriverExecutor {
 	delete(s.sent, id)
 	return append(changes, s.describeEnded(v, model.ExecutorRef{App: s.hello.App, Executor: id}))
 }
@@ -261,18 +262,18 @@ func (s *driverSession) appendEnded(v *fsm.View, id model.ExecutorID, changes []
 // sync sends pending changes. done is true once it has sent the application's final state.
 func (s *driverSession) sync(touched []model.ExecutorRef, all bool) (done bool, err error) {
 	v := s.m.View()
-	var changes []model.DriverExecutor
+	var changes []wire.DriverExecutor
 	if all {
 		changes = s.diffAll(v)
 	} else {
 		changes = s.diff(v, touched)
 	}
 	for i := range changes {
-		if err := s.stream.Send(model.DriverDown{Change: &changes[i]}); err != nil {
+		if err := s.stream.Send(wire.DriverDown{Change: &changes[i]}); err != nil {
 			return false, err
 		}
 	}
-	if all || slices.ContainsFunc(changes, model.DriverExecutor.Ended) {
+	if all || slices.ContainsFunc(changes, wire.DriverExecutor.Ended) {
 		if err := s.sendLostWorkers(v); err != nil {
 			return false, err
 		}
@@ -286,16 +287,16 @@ func (s *driverSession) sendIfEnded(v *fsm.View) (ended bool, err error) {
 	if ok && !a.State.Terminal() {
 		return false, nil
 	}
-	final := model.DriverEnded{State: model.AppFailed, Reason: "application is no longer known to the cluster"}
+	final := wire.DriverEnded{State: model.AppFailed, Reason: "application is no longer known to the cluster"}
 	if ok {
-		final = model.DriverEnded{State: a.State, Reason: a.Reason}
+		final = wire.DriverEnded{State: a.State, Reason: a.Reason}
 	}
-	return true, s.stream.Send(model.DriverDown{Ended: &final})
+	return true, s.stream.Send(wire.DriverDown{Ended: &final})
 }
 
 // describe returns the driver's view of e.
-func (s *driverSession) describe(v *fsm.View, e *model.Executor) model.DriverExecutor {
-	d := model.DriverExecutor{
+func (s *driverSession) describe(v *fsm.View, e *model.Executor) wire.DriverExecutor {
+	d := wire.DriverExecutor{
 		ID: e.ID, Worker: e.Worker, Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: e.Resources,
 		State: e.State, Terminal: e.State.Terminal(), Cause: e.Cause, ExitCode: e.ExitCode, Signal: e.Signal,
 		Reason: e.Reason, ReasonCode: e.ReasonCode,
@@ -310,11 +311,11 @@ func (s *driverSession) describe(v *fsm.View, e *model.Executor) model.DriverExe
 }
 
 // describeEnded describes a terminated executor, whose record may have been pruned.
-func (s *driverSession) describeEnded(v *fsm.View, ref model.ExecutorRef) model.DriverExecutor {
+func (s *driverSession) describeEnded(v *fsm.View, ref model.ExecutorRef) wire.DriverExecutor {
 	if e, ok := v.Executor(ref); ok {
 		return s.describe(v, e)
 	}
-	return model.DriverExecutor{
+	return wire.DriverExecutor{
 		ID: ref.Executor, State: model.ExecutorLost, Terminal: true, Cause: model.CauseInfra, ExitCode: -1,
 		Reason: "no longer known to the cluster", Index: v.Index(),
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Every master's Spark gateway opens a driver session for each Spark application. The leader serves
@@ -53,7 +54,7 @@ func (s *driverSession) wait(ctx context.Context, free <-chan struct{}) error {
 }
 
 // describeForSpark adds what a gateway needs to know about d, and remembers its worker.
-func (s *driverSession) describeForSpark(v *fsm.View, d *model.DriverExecutor) {
+func (s *driverSession) describeForSpark(v *fsm.View, d *wire.DriverExecutor) {
 	if w, ok := v.Worker(d.Worker); ok {
 		s.hosts[w.ID] = struct{}{}
 		// The host in an exit tells the driver that the shuffle output there is lost.
@@ -89,7 +90,7 @@ func (s *workerSession) killSparkExecutors(ctx context.Context) error {
 
 // recentExits returns the terminated executors that the previous gateway may not have reported to a
 // Spark driver. It also records the workers of older ones, which can still hold shuffle files.
-func (s *driverSession) recentExits(v *fsm.View) (exits []model.DriverExecutor) {
+func (s *driverSession) recentExits(v *fsm.View) (exits []wire.DriverExecutor) {
 	a, ok := v.App(s.hello.App)
 	if !ok || !s.spark {
 		return nil
@@ -116,8 +117,8 @@ func (s *driverSession) sendLostWorkers(v *fsm.View) error {
 		if !ok {
 			continue
 		}
-		lost := model.DriverWorkerLost{Worker: id, Host: model.SparkHost(w.Offer.GRPCAddr), Reason: w.StateReason}
-		if err := s.stream.Send(model.DriverDown{WorkerLost: &lost}); err != nil {
+		lost := wire.DriverWorkerLost{Worker: id, Host: model.SparkHost(w.Offer.GRPCAddr), Reason: w.StateReason}
+		if err := s.stream.Send(wire.DriverDown{WorkerLost: &lost}); err != nil {
 			return err
 		}
 	}

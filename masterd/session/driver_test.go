@@ -10,6 +10,7 @@ import (
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestDriverSession_IncrementalMatchesFullDiff(t *testing.T) {
@@ -29,7 +30,7 @@ func TestDriverSession_IncrementalMatchesFullDiff(t *testing.T) {
 	defer unwatch()
 	changes.Drain(nil)
 	newSession := func() *driverSession {
-		return &driverSession{m: m, hello: model.DriverHello{App: app.App}, sent: map[model.ExecutorID]uint64{}}
+		return &driverSession{m: m, hello: wire.DriverHello{App: app.App}, sent: map[model.ExecutorID]uint64{}}
 	}
 	incremental, full := newSession(), newSession()
 	first := incremental.diffAll(m.View())
@@ -40,7 +41,7 @@ func TestDriverSession_IncrementalMatchesFullDiff(t *testing.T) {
 
 	failed := model.ExecutorReport{Ref: refs[0], State: model.ExecutorFailed, Cause: model.CauseApp, ExitCode: 3, PID: 42, Reason: "exit code 3"}
 	for seq, report := range []model.ExecutorReport{running(refs[0]), running(refs[1]), failed} {
-		commit(t, m, command.ReportExecutors(workerID, model.WorkerReport{
+		commit(t, m, command.ReportExecutors(workerID, wire.WorkerReport{
 			Incarnation: 1, Seq: uint64(seq) + 1, Executors: []model.ExecutorReport{report},
 		}))
 		touched, all := changes.Drain(nil)
@@ -49,13 +50,13 @@ func TestDriverSession_IncrementalMatchesFullDiff(t *testing.T) {
 		}
 		v := m.View()
 		got, want := incremental.diff(v, touched), full.diffAll(v)
-		byID := func(a, b model.DriverExecutor) int { return int(a.ID) - int(b.ID) }
+		byID := func(a, b wire.DriverExecutor) int { return int(a.ID) - int(b.ID) }
 		slices.SortFunc(got, byID)
 		slices.SortFunc(want, byID)
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("report %d of %s (-full +incremental):\n%s", seq+1, report.Ref, diff)
 		}
-		if !slices.ContainsFunc(got, func(e model.DriverExecutor) bool { return e.ID == report.Ref.Executor && e.State == report.State }) {
+		if !slices.ContainsFunc(got, func(e wire.DriverExecutor) bool { return e.ID == report.Ref.Executor && e.State == report.State }) {
 			t.Errorf("report %d: diff lacks %s in state %s: %+v", seq+1, report.Ref, report.State, got)
 		}
 	}

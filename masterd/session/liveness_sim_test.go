@@ -7,20 +7,22 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/wire"
 )
 
 // identified is a worker service that only responds to probes.
-type identified struct{ model.WorkerIdentity }
+type identified struct{ wire.WorkerIdentity }
 
-func (i identified) Identify(context.Context) (model.WorkerIdentity, error) {
+func (i identified) Identify(context.Context) (wire.WorkerIdentity, error) {
 	return i.WorkerIdentity, nil
 }
 
-func (identified) ReadLog(context.Context, model.LogRequest, func(model.LogChunk) error) error {
+func (identified) ReadLog(context.Context, api.LogRequest, func(api.LogChunk) error) error {
 	return model.ErrUnavailable
 }
 
@@ -35,7 +37,7 @@ func TestProbe_WorkerWithoutSessionTimesOut(t *testing.T) {
 				const timeout = 2 * time.Second
 				startTimed(t, c, timeout, 200*time.Millisecond)
 				w := c.NewFakeWorker("worker-a")
-				identity := identified{model.WorkerIdentity{Worker: w.ID, Incarnation: inc}}
+				identity := identified{wire.WorkerIdentity{Worker: w.ID, Incarnation: inc}}
 				srv := rpc.NewServer(rpc.ServerConfig{Listener: w.Listener}, rpc.Services{Worker: identity})
 				ctx, cancel := context.WithCancel(t.Context())
 				served := make(chan error, 1)
@@ -177,9 +179,9 @@ func TestScheduler_SkipsStoppingWorker(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		m, ctx := startTimed(t, c, time.Minute, time.Second)
 		w := c.StartFakeWorker("worker-a")
-		w.Send(model.WorkerUp{Stopping: &model.WorkerStopping{}})
-		w.Send(model.WorkerUp{Heartbeat: &model.Heartbeat{Number: 1000}})
-		w.Next("heartbeat ack", func(d model.WorkerDown) bool { return d.HeartbeatAck != nil && d.HeartbeatAck.Number == 1000 })
+		w.Send(wire.WorkerUp{Stopping: &wire.WorkerStopping{}})
+		w.Send(wire.WorkerUp{Heartbeat: &wire.Heartbeat{Number: 1000}})
+		w.Next("heartbeat ack", func(d wire.WorkerDown) bool { return d.HeartbeatAck != nil && d.HeartbeatAck.Number == 1000 })
 		if !m.Runner.Current().Sessions.WorkerBlocked(w.ID) {
 			t.Error("worker is not blocked")
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/wire"
 )
 
 const workerID model.WorkerID = "worker-a"
@@ -72,7 +73,7 @@ func commit(t *testing.T, m *Manager, cmd *replogv1.Command) fsm.Result {
 // hello registers the test worker and attaches a session.
 func hello(t *testing.T, m *Manager, incarnation uint64) {
 	t.Helper()
-	commit(t, m, command.RegisterWorker(model.WorkerHello{
+	commit(t, m, command.RegisterWorker(wire.WorkerHello{
 		Worker: workerID, Incarnation: incarnation, BootID: "boot",
 		Offer: model.Offer{Hostname: "a", GRPCAddr: "127.0.0.1:1", SerfAddr: "127.0.0.1:2", Cores: 8, MemoryMiB: 8192},
 	}))

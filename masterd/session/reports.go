@@ -10,6 +10,7 @@ import (
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/wire"
 )
 
 // lazyCommitDelay is how long a non-urgent command may wait to share a log entry.
@@ -20,7 +21,7 @@ const maxHeldReports = 128
 
 // lazyReports is an in-flight batch of non-urgent reports.
 type lazyReports struct {
-	batch []model.WorkerReport
+	batch []wire.WorkerReport
 	done  chan reportsOutcome // capacity 1
 }
 
@@ -34,7 +35,7 @@ type reportsOutcome struct {
 // urgent report flushes the backlog.
 func (s *workerSession) reportLoop(ctx context.Context) error {
 	var late *lazyReports
-	var held []model.WorkerReport
+	var held []wire.WorkerReport
 	for {
 		var landed <-chan reportsOutcome
 		if late != nil {
@@ -69,8 +70,8 @@ func (s *workerSession) reportLoop(ctx context.Context) error {
 }
 
 // gather returns first and any reports queued behind it.
-func (s *workerSession) gather(first model.WorkerReport) []model.WorkerReport {
-	batch := []model.WorkerReport{first}
+func (s *workerSession) gather(first wire.WorkerReport) []wire.WorkerReport {
+	batch := []wire.WorkerReport{first}
 	for len(batch) < sessionReports {
 		select {
 		case r := <-s.reports:
@@ -84,14 +85,14 @@ func (s *workerSession) gather(first model.WorkerReport) []model.WorkerReport {
 
 // urgent reports whether the batch has anything other than process starts. A start can wait: it
 // frees no resources, and the executor contacts its driver directly.
-func urgent(batch []model.WorkerReport) bool {
-	return slices.ContainsFunc(batch, func(r model.WorkerReport) bool {
+func urgent(batch []wire.WorkerReport) bool {
+	return slices.ContainsFunc(batch, func(r wire.WorkerReport) bool {
 		return len(r.Executors) == 0 || slices.ContainsFunc(r.Executors, func(x model.ExecutorReport) bool { return x.State != model.ExecutorLaunching })
 	})
 }
 
 // commands converts reports to log commands.
-func (s *workerSession) commands(batch []model.WorkerReport) []*replogv1.Command {
+func (s *workerSession) commands(batch []wire.WorkerReport) []*replogv1.Command {
 	cmds := make([]*replogv1.Command, 0, len(batch))
 	for i := range batch {
 		batch[i].Incarnation = s.hello.Incarnation
@@ -104,7 +105,7 @@ func (s *workerSession) commands(batch []model.WorkerReport) []*replogv1.Command
 }
 
 // commitLazily proposes reports without waiting for the result.
-func (s *workerSession) commitLazily(ctx context.Context, batch []model.WorkerReport) (*lazyReports, error) {
+func (s *workerSession) commitLazily(ctx context.Context, batch []wire.WorkerReport) (*lazyReports, error) {
 	pctx, cancel := context.WithTimeout(ctx, command.Timeout)
 	wait, err := s.m.Node.ProposeDeferred(pctx, s.commands(batch), lazyCommitDelay)
 	if err != nil {
@@ -121,19 +122,19 @@ func (s *workerSession) commitLazily(ctx context.Context, batch []model.WorkerRe
 }
 
 // commitReports commits a batch in one proposal and acknowledges it.
-func (s *workerSession) commitReports(ctx context.Context, batch []model.WorkerReport) error {
+func (s *workerSession) commitReports(ctx context.Context, batch []wire.WorkerReport) error {
 	pctx, cancel := context.WithTimeout(ctx, command.Timeout)
 	defer cancel()
 	results, err := s.m.Node.ProposeAll(pctx, s.commands(batch))
 	return s.acknowledge(ctx, batch, reportsOutcome{results, err})
 }
 
-func (s *workerSession) notCommitted(batch []model.WorkerReport, err error) error {
+func (s *workerSession) notCommitted(batch []wire.WorkerReport, err error) error {
 	return fmt.Errorf("commit reports up to %d of worker %s: %w", batch[len(batch)-1].Seq, s.hello.Worker, err)
 }
 
 // acknowledge acks a committed batch and kills any orphans that it mentions.
-func (s *workerSession) acknowledge(ctx context.Context, batch []model.WorkerReport, out reportsOutcome) error {
+func (s *workerSession) acknowledge(ctx context.Context, batch []wire.WorkerReport, out reportsOutcome) error {
 	for i := range out.results {
 		if out.err == nil {
 			out.err = out.results[i].Err()
@@ -142,7 +143,7 @@ func (s *workerSession) acknowledge(ctx context.Context, batch []model.WorkerRep
 	if out.err != nil {
 		return s.notCommitted(batch, out.err)
 	}
-	if err := s.push(ctx, model.WorkerDown{ReportAck: &model.ReportAck{Seq: batch[len(batch)-1].Seq}}); err != nil {
+	if err := s.push(ctx, wire.WorkerDown{ReportAck: &wire.ReportAck{Seq: batch[len(batch)-1].Seq}}); err != nil {
 		return err
 	}
 	for _, r := range batch {

@@ -4,16 +4,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/wire"
 )
 
-func isRestartAck(d model.WorkerDown) bool { return d.RestartAck != nil }
+func isRestartAck(d wire.WorkerDown) bool { return d.RestartAck != nil }
 
 // announceRestart announces a restart and waits for the ack.
 func announceRestart(t *testing.T, w *testcluster.FakeWorker, window time.Duration) {
 	t.Helper()
-	w.Send(model.WorkerUp{Restart: &model.WorkerRestart{WindowMs: window.Milliseconds()}})
+	w.Send(wire.WorkerUp{Restart: &wire.WorkerRestart{WindowMs: window.Milliseconds()}})
 	w.Next("restart ack", isRestartAck)
 }
 
@@ -32,7 +34,7 @@ func TestWorkerRestart_DeadAfterWindow(t *testing.T) {
 		if rec.State != model.WorkerRestarting {
 			t.Fatalf("worker is %s, want RESTARTING", rec.State)
 		}
-		status, err := m.Views.Cluster(model.Reader{Role: model.RoleOperator})
+		status, err := m.Views.Cluster(api.Reader{Role: model.RoleOperator})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -85,7 +87,7 @@ func TestWorkerRestart_RejectsLongWindow(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		m, _ := startTimed(t, c, time.Minute, time.Second)
 		w := c.StartFakeWorker("worker-a")
-		w.Send(model.WorkerUp{Restart: &model.WorkerRestart{WindowMs: model.MaxRestartMs + 1}})
+		w.Send(wire.WorkerUp{Restart: &wire.WorkerRestart{WindowMs: model.MaxRestartMs + 1}})
 		for _, d := range w.AwaitClose() {
 			if d.RestartAck != nil {
 				t.Error("restart window above the limit was accepted")

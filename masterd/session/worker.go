@@ -18,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/wire"
 )
 
 // WorkerSession serves one worker session on the leader.
@@ -32,8 +33,8 @@ func (m *Manager) WorkerSession(ctx context.Context, stream rpc.WorkerSessionStr
 		}
 		ws := &workerSession{
 			m: m, stream: stream, hello: *hello.Hello, cancel: cancel, reported: hello.Hello.ReportSeq,
-			out:     make(chan []model.WorkerDown, sessionOutbound),
-			reports: make(chan model.WorkerReport, sessionReports),
+			out:     make(chan []wire.WorkerDown, sessionOutbound),
+			reports: make(chan wire.WorkerReport, sessionReports),
 			apps:    make(map[model.AppID]int),
 			open:    make(map[model.ExecutorRef]sentRequests),
 		}
@@ -47,10 +48,10 @@ func (m *Manager) WorkerSession(ctx context.Context, stream rpc.WorkerSessionStr
 type workerSession struct {
 	m       *Manager
 	stream  rpc.WorkerSessionStream
-	hello   model.WorkerHello
+	hello   wire.WorkerHello
 	cancel  context.CancelFunc
-	out     chan []model.WorkerDown
-	reports chan model.WorkerReport
+	out     chan []wire.WorkerDown
+	reports chan wire.WorkerReport
 	sending sync.Mutex // serializes sends after the Welcome
 	// reported is the sequence number of the last report, initially from the Hello. recvLoop owns
 	// it.
@@ -86,7 +87,7 @@ func (s *workerSession) serve(ctx context.Context) error {
 	if reregister, err := s.register(ctx); err != nil {
 		return err
 	} else if reregister != "" {
-		return s.stream.Send(model.WorkerDown{Reregister: &model.Reregister{Fence: s.fence(s.m.View()), Reason: reregister}})
+		return s.stream.Send(wire.WorkerDown{Reregister: &wire.Reregister{Fence: s.fence(s.m.View()), Reason: reregister}})
 	}
 	changes, unwatch := s.m.Hub.WatchWorker(s.hello.Worker)
 	defer unwatch()
@@ -94,7 +95,7 @@ func (s *workerSession) serve(ctx context.Context) error {
 	defer detach()
 	s.m.Log.Info("worker session open", "worker", string(s.hello.Worker), "incarnation", s.hello.Incarnation, "inventory", len(s.hello.Inventory))
 
-	if err := s.stream.Send(model.WorkerDown{Welcome: s.welcome()}); err != nil {
+	if err := s.stream.Send(wire.WorkerDown{Welcome: s.welcome()}); err != nil {
 		return err
 	}
 	g, gctx := errgroup.WithContext(ctx)
@@ -165,8 +166,8 @@ func (s *workerSession) fence(v *fsm.View) model.Fence {
 	}
 }
 
-func (s *workerSession) welcome() *model.WorkerWelcome {
-	return &model.WorkerWelcome{
+func (s *workerSession) welcome() *wire.WorkerWelcome {
+	return &wire.WorkerWelcome{
 		Fence:       s.fence(s.m.View()),
 		Leader:      s.m.ID,
 		Masters:     masterAddrs(s.m.View()),
@@ -189,7 +190,7 @@ func (s *workerSession) recvLoop(ctx context.Context) error {
 		case up.Heartbeat != nil:
 			s.m.recordWorkerHeartbeat(s.hello.Worker, up.Heartbeat.Number)
 			// Sent directly, so the ack does not queue behind launch requests.
-			err = s.send(model.WorkerDown{HeartbeatAck: &model.Heartbeat{Number: up.Heartbeat.Number}})
+			err = s.send(wire.WorkerDown{HeartbeatAck: &wire.Heartbeat{Number: up.Heartbeat.Number}})
 		case up.Report != nil:
 			err = s.takeReport(ctx, *up.Report)
 		case up.Leave != nil:
@@ -212,7 +213,7 @@ func (s *workerSession) recvLoop(ctx context.Context) error {
 
 // takeReport queues a report for commit. Acks are cumulative, so a sequence gap closes the session.
 // The worker resends unacknowledged reports after reconnecting.
-func (s *workerSession) takeReport(ctx context.Context, r model.WorkerReport) error {
+func (s *workerSession) takeReport(ctx context.Context, r wire.WorkerReport) error {
 	switch due := s.reported + 1; {
 	case r.Seq < due:
 		return nil // duplicate
@@ -228,7 +229,7 @@ func (s *workerSession) takeReport(ctx context.Context, r model.WorkerReport) er
 	}
 }
 
-func (s *workerSession) push(ctx context.Context, list ...model.WorkerDown) error {
+func (s *workerSession) push(ctx context.Context, list ...wire.WorkerDown) error {
 	select {
 	case s.out <- list:
 		return nil
@@ -251,7 +252,7 @@ func (s *workerSession) sendLoop(ctx context.Context) error {
 }
 
 // send writes to the stream. It is safe for concurrent use.
-func (s *workerSession) send(list ...model.WorkerDown) error {
+func (s *workerSession) send(list ...wire.WorkerDown) error {
 	s.sending.Lock()
 	defer s.sending.Unlock()
 	return s.stream.SendAll(list)
@@ -259,7 +260,7 @@ func (s *workerSession) send(list ...model.WorkerDown) error {
 
 // launchesNothing reports whether the worker responded to a launch with LOST, meaning that it
 // cannot start processes now.
-func launchesNothing(v *fsm.View, r model.WorkerReport) bool {
+func launchesNothing(v *fsm.View, r wire.WorkerReport) bool {
 	return slices.ContainsFunc(r.Executors, func(x model.ExecutorReport) bool {
 		e, ok := v.Executor(x.Ref)
 		return ok && x.State == model.ExecutorLost && e.State == model.ExecutorPlaced
@@ -289,7 +290,7 @@ func (s *workerSession) killOrphans(ctx context.Context, reports []model.Executo
 		if v.Policy(r.Ref.App).Stop == model.StopFence {
 			req.GraceMs = model.DriverFenceGraceMs
 		}
-		if err := s.push(ctx, model.WorkerDown{Kill: req}); err != nil {
+		if err := s.push(ctx, wire.WorkerDown{Kill: req}); err != nil {
 			return err
 		}
 	}
@@ -330,7 +331,7 @@ func (s *workerSession) sync(ctx context.Context, touched []model.ExecutorRef, a
 		return nil // the worker left and will close the session
 	}
 	if !ok || w.Incarnation != s.hello.Incarnation || w.State.Gone() {
-		err := s.push(ctx, model.WorkerDown{Reregister: &model.Reregister{Fence: s.fence(v), Reason: "declared dead"}})
+		err := s.push(ctx, wire.WorkerDown{Reregister: &wire.Reregister{Fence: s.fence(v), Reason: "declared dead"}})
 		return errors.Join(err, fmt.Errorf("%w: worker %s", model.ErrDeclaredDead, s.hello.Worker))
 	}
 	o := syncPass{s: s, v: v, worker: w, fence: s.fence(v), now: time.Now()}
@@ -354,7 +355,7 @@ type syncPass struct {
 	worker *model.Worker
 	fence  model.Fence
 	now    time.Time
-	list   []model.WorkerDown
+	list   []wire.WorkerDown
 }
 
 // diffAll checks all the worker's unfinished executors and tracked applications.
@@ -414,11 +415,11 @@ func (o *syncPass) request(e *model.Executor) {
 		case e.State == model.ExecutorPlaced && o.worker.State != model.WorkerRestarting && o.now.Sub(had.launched) >= resendInterval:
 			if spec, ok := launchSpec(o.v, e); ok {
 				had.launched = o.now
-				o.list = append(o.list, model.WorkerDown{Launch: s.launch(o.fence, spec, e)})
+				o.list = append(o.list, wire.WorkerDown{Launch: s.launch(o.fence, spec, e)})
 			}
 		case e.State == model.ExecutorKilling && o.now.Sub(had.killed) >= resendInterval:
 			had.killed = o.now
-			o.list = append(o.list, model.WorkerDown{Kill: killRequest(o.v, o.fence, ref, e.Reason)})
+			o.list = append(o.list, wire.WorkerDown{Kill: killRequest(o.v, o.fence, ref, e.Reason)})
 		case e.State == model.ExecutorDecommissioning && !had.decommissioned:
 			o.decommission(e, &had)
 		}
@@ -446,7 +447,7 @@ func (o *syncPass) decommission(e *model.Executor, had *sentRequests) {
 	had.decommissioned = true
 	kill := killRequest(o.v, o.fence, e.Ref(), e.Reason+"; set spark.decommission.enabled to let executors finish and migrate their blocks")
 	kill.Decommission = true
-	o.list = append(o.list, model.WorkerDown{Kill: kill})
+	o.list = append(o.list, wire.WorkerDown{Kill: kill})
 }
 
 // notifyIfEnded adds an AppEnded notice, once per session, when an application has terminated and
@@ -460,15 +461,15 @@ func (o *syncPass) notifyIfEnded(id model.AppID) {
 		return
 	}
 	delete(o.s.apps, id)
-	o.list = append(o.list, model.WorkerDown{AppEnded: &model.AppEndedNotice{Fence: o.fence, App: id}})
+	o.list = append(o.list, wire.WorkerDown{AppEnded: &wire.AppEndedNotice{Fence: o.fence, App: id}})
 }
 
-func (s *workerSession) launch(fence model.Fence, spec model.AppSpec, e *model.Executor) *model.LaunchRequest {
+func (s *workerSession) launch(fence model.Fence, spec model.AppSpec, e *model.Executor) *wire.LaunchRequest {
 	if e.Job != nil {
 		spec = spec.WithIndex(e.Job.Index)
 	}
 	policy := s.m.View().Policy(e.App)
-	return &model.LaunchRequest{
+	return &wire.LaunchRequest{
 		Fence: fence, Ref: e.Ref(), Spec: spec, Profile: e.Profile,
 		Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: e.Resources,
 		Secret: e.Secret, MasterAddr: masterAddrs(s.m.View()),
@@ -481,7 +482,7 @@ func (s *workerSession) leave(ctx context.Context, reason string) error {
 	if err := command.Commit(ctx, s.m.Node, command.LeaveWorker(s.hello.Worker, s.hello.Incarnation, reason)); err != nil {
 		return fmt.Errorf("commit leave of worker %s: %w", s.hello.Worker, err)
 	}
-	return s.push(ctx, model.WorkerDown{LeaveAck: &model.LeaveAck{}})
+	return s.push(ctx, wire.WorkerDown{LeaveAck: &wire.LeaveAck{}})
 }
 
 // restartTries limits retries when a restart conflicts with concurrent reports.
@@ -503,7 +504,7 @@ func (s *workerSession) restart(ctx context.Context, windowMs int64) error {
 			return fmt.Errorf("commit restart of worker %s: %w", s.hello.Worker, err)
 		}
 		s.m.Log.Info("worker is restarting; keeping its executors", "worker", string(s.hello.Worker), "window_ms", windowMs)
-		return s.push(ctx, model.WorkerDown{RestartAck: &model.RestartAck{}})
+		return s.push(ctx, wire.WorkerDown{RestartAck: &wire.RestartAck{}})
 	}
 	return fmt.Errorf("%w: restart of worker %s conflicted with reports %d times", model.ErrUnavailable, s.hello.Worker, restartTries)
 }
@@ -518,15 +519,15 @@ func (s *workerSession) drain(ctx context.Context, t model.DrainTerms) error {
 	if err != nil && !errors.As(err, &refused) {
 		return fmt.Errorf("commit the drain of worker %s: %w", s.hello.Worker, err)
 	}
-	ok := &model.DrainAck{}
+	ok := &wire.DrainAck{}
 	if refused != nil {
 		ok.Refused = refused.Error()
 	}
-	return s.push(ctx, model.WorkerDown{DrainAck: ok})
+	return s.push(ctx, wire.WorkerDown{DrainAck: ok})
 }
 
-func killRequest(v *fsm.View, fence model.Fence, ref model.ExecutorRef, reason string) *model.KillRequest {
-	return &model.KillRequest{Fence: fence, Ref: ref, GraceMs: model.KillGraceMs, Reason: reason, Overtime: overtime(v, ref)}
+func killRequest(v *fsm.View, fence model.Fence, ref model.ExecutorRef, reason string) *wire.KillRequest {
+	return &wire.KillRequest{Fence: fence, Ref: ref, GraceMs: model.KillGraceMs, Reason: reason, Overtime: overtime(v, ref)}
 }
 
 // overtime reports whether the process is being killed because its application or driver exceeded

@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestWorkerSession_LaunchAndKill(t *testing.T) {
@@ -110,8 +111,8 @@ func TestWorkerSession_ReportGapIsNotAcked(t *testing.T) {
 		}
 		ref := w.Next("launch", testcluster.IsLaunch).Launch.Ref
 		w.Report(testcluster.RunningReport(ref))
-		w.Send(model.WorkerUp{Report: &model.WorkerReport{Incarnation: w.Hello.Incarnation, Seq: 1}}) // duplicate
-		w.Send(model.WorkerUp{Report: &model.WorkerReport{Incarnation: w.Hello.Incarnation, Seq: 3}}) // skips report 2
+		w.Send(wire.WorkerUp{Report: &wire.WorkerReport{Incarnation: w.Hello.Incarnation, Seq: 1}}) // duplicate
+		w.Send(wire.WorkerUp{Report: &wire.WorkerReport{Incarnation: w.Hello.Incarnation, Seq: 3}}) // skips report 2
 		for _, d := range w.AwaitClose() {
 			if d.ReportAck != nil && d.ReportAck.Seq > 1 {
 				t.Fatalf("report %d is acknowledged", d.ReportAck.Seq)
@@ -140,8 +141,8 @@ func TestWorkerSession_Leave(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		m, _ := startOne(t, c)
 		w := c.StartFakeWorker("worker-a")
-		w.Send(model.WorkerUp{Leave: &model.WorkerLeave{Reason: "stopped"}})
-		w.Next("leave ok", func(d model.WorkerDown) bool { return d.LeaveAck != nil })
+		w.Send(wire.WorkerUp{Leave: &wire.WorkerLeave{Reason: "stopped"}})
+		w.Next("leave ok", func(d wire.WorkerDown) bool { return d.LeaveAck != nil })
 		rec, _ := m.View().Worker(w.ID)
 		if rec.State != model.WorkerLeft {
 			t.Errorf("got worker state %s, want LEFT", rec.State)
@@ -150,7 +151,7 @@ func TestWorkerSession_Leave(t *testing.T) {
 
 		// Rejoining needs a new incarnation.
 		w.Open()
-		w.Next("reregister", func(d model.WorkerDown) bool { return d.Reregister != nil })
+		w.Next("reregister", func(d wire.WorkerDown) bool { return d.Reregister != nil })
 		w.Disconnect()
 		w.Hello.Incarnation, w.Hello.ReportSeq = w.Hello.Incarnation+1, 0
 		w.Connect()
@@ -187,7 +188,7 @@ func TestWorkerSession_RejectsForeignCluster(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		m, ctx := startOne(t, c)
 		before := model.ClusterIdentity{ID: "hearth-before", Epoch: 1, EpochID: 7}
-		stream := newBlockedStream[model.WorkerDown](t, model.WorkerUp{Hello: &model.WorkerHello{
+		stream := newBlockedStream[wire.WorkerDown](t, wire.WorkerUp{Hello: &wire.WorkerHello{
 			Worker: "worker-a", Incarnation: 3, BootID: "boot", Cluster: before, HighestTerm: 900,
 			Offer:     model.Offer{Hostname: "127.0.0.1", GRPCAddr: "127.0.0.1:1", SerfAddr: "127.0.0.1:1", Cores: 1, MemoryMiB: 512},
 			Inventory: []model.ExecutorReport{testcluster.RunningReport(model.ExecutorRef{App: "app-20261130061500-0099"})},
@@ -244,7 +245,7 @@ func TestSimWorkerSession_ResendsWhileIdle(t *testing.T) {
 		time.Sleep(5 * time.Second) // let all loops go idle
 		submitted := time.Now()
 		app := c.SubmitWithin(5*time.Second, testcluster.Sleepers("lost", 1))
-		launch := func(d model.WorkerDown) bool { return d.Launch != nil && d.Launch.Ref.App == app }
+		launch := func(d wire.WorkerDown) bool { return d.Launch != nil && d.Launch.Ref.App == app }
 		c.Until("three launch requests", 4*resendInterval, func() error {
 			if n := len(full.Arrivals(launch)); n < 3 {
 				return fmt.Errorf("got %d", n)
@@ -267,10 +268,10 @@ func TestSimWorkerSession_ResendsWhileIdle(t *testing.T) {
 		if err := cl.KillApp(context.Background(), app, "the test ends it"); err != nil {
 			t.Fatal(err)
 		}
-		over := func(d model.WorkerDown) bool { return d.AppEnded != nil && d.AppEnded.App == app }
+		over := func(d wire.WorkerDown) bool { return d.AppEnded != nil && d.AppEnded.App == app }
 		c.Until("AppEnded on the worker without executors", 10*time.Second, func() error {
 			if len(empty.Arrivals(over)) == 0 {
-				return fmt.Errorf("got %d other messages", len(empty.Arrivals(func(model.WorkerDown) bool { return true })))
+				return fmt.Errorf("got %d other messages", len(empty.Arrivals(func(wire.WorkerDown) bool { return true })))
 			}
 			return nil
 		})
@@ -346,12 +347,12 @@ func TestSession_CancelWithBlockedPeer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		worker := newBlockedStream[model.WorkerDown](t, model.WorkerUp{Hello: &model.WorkerHello{
+		worker := newBlockedStream[wire.WorkerDown](t, wire.WorkerUp{Hello: &wire.WorkerHello{
 			Worker: "worker-a", Incarnation: 1, BootID: "boot",
 			Offer:     model.Offer{Hostname: "127.0.0.1", GRPCAddr: "127.0.0.1:1", SerfAddr: "127.0.0.1:1", Cores: 1, MemoryMiB: 512},
 			Inventory: []model.ExecutorReport{testcluster.RunningReport(model.ExecutorRef{App: "app-20261130061500-0099"})},
 		}}, 1)
-		driver := newBlockedStream[model.DriverDown](t, model.DriverUp{Hello: &model.DriverHello{App: app.App, Token: app.Token}}, 0)
+		driver := newBlockedStream[wire.DriverDown](t, wire.DriverUp{Hello: &wire.DriverHello{App: app.App, Token: app.Token}}, 0)
 		for _, tc := range []struct {
 			name    string
 			serve   func(context.Context) error

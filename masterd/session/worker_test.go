@@ -10,10 +10,11 @@ import (
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/wire"
 )
 
 // requestFence returns the fence of a request, or false for other messages.
-func requestFence(d model.WorkerDown) (model.Fence, bool) {
+func requestFence(d wire.WorkerDown) (model.Fence, bool) {
 	switch {
 	case d.Launch != nil:
 		return d.Launch.Fence, true
@@ -34,8 +35,8 @@ func TestWorkerSession_RequestsFollowViewOrder(t *testing.T) {
 	hello(t, m, 1)
 	const ended = 5000
 	s := &workerSession{
-		m: m, hello: model.WorkerHello{Worker: workerID, Incarnation: 1},
-		out:  make(chan []model.WorkerDown),
+		m: m, hello: wire.WorkerHello{Worker: workerID, Incarnation: 1},
+		out:  make(chan []wire.WorkerDown),
 		apps: make(map[model.AppID]int),
 		open: make(map[model.ExecutorRef]sentRequests),
 	}
@@ -87,11 +88,11 @@ func TestWorkerSession_DecommissionsSparkExecutorAfterGrace(t *testing.T) {
 		Spec: codec.SpecToProto(spec), Token: command.NewSecret(),
 	}}}).App
 	commit(t, m, command.PlaceExecutors([]model.Placement{{App: app, Worker: workerID, Incarnation: 1, Cores: 1, MemoryMiB: 512, Secret: "secret"}}))
-	commit(t, m, command.ReportExecutors(workerID, model.WorkerReport{
+	commit(t, m, command.ReportExecutors(workerID, wire.WorkerReport{
 		Incarnation: 1, Seq: 1, Executors: []model.ExecutorReport{running(model.ExecutorRef{App: app})},
 	}))
 	commit(t, m, &replogv1.Command{Kind: &replogv1.Command_DrainWorkers{DrainWorkers: &replogv1.DrainWorkers{Workers: []string{string(workerID)}}}})
-	s := &workerSession{m: m, hello: model.WorkerHello{Worker: workerID}, apps: map[model.AppID]int{}, open: map[model.ExecutorRef]sentRequests{}}
+	s := &workerSession{m: m, hello: wire.WorkerHello{Worker: workerID}, apps: map[model.AppID]int{}, open: map[model.ExecutorRef]sentRequests{}}
 	start := time.Now()
 	for _, step := range []struct {
 		after    time.Duration

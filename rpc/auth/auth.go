@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 )
@@ -87,8 +88,8 @@ type Caller struct {
 }
 
 // Reader returns the caller as the audience of a view.
-func (c Caller) Reader() model.Reader {
-	return model.Reader{Principal: c.Principal, Role: c.Role, Credential: c.Credential, From: c.From}
+func (c Caller) Reader() api.Reader {
+	return api.Reader{Principal: c.Principal, Role: c.Role, Credential: c.Credential, From: c.From}
 }
 
 // CredentialCertificate is the Credential of a caller authenticated by certificate.

@@ -1,8 +1,10 @@
 package convert
 
 import (
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Converters declares the functions in generated.go. Fields are matched by name, ignoring case, and
@@ -31,221 +33,221 @@ type Converters interface {
 	ClusterIdentityFromProto(*pb.ClusterIdentity) model.ClusterIdentity
 	ExecutorRefToProto(model.ExecutorRef) *pb.ExecutorRef
 	ExecutorRefFromProto(*pb.ExecutorRef) model.ExecutorRef
-	HeartbeatToProto(model.Heartbeat) *pb.Heartbeat
-	HeartbeatFromProto(*pb.Heartbeat) model.Heartbeat
-	LogRequestToProto(model.LogRequest) *pb.LogRequest
-	LogRequestFromProto(*pb.LogRequest) model.LogRequest
-	LogChunkToProto(model.LogChunk) *pb.LogChunk
-	LogChunkFromProto(*pb.LogChunk) model.LogChunk
+	HeartbeatToProto(wire.Heartbeat) *pb.Heartbeat
+	HeartbeatFromProto(*pb.Heartbeat) wire.Heartbeat
+	LogRequestToProto(api.LogRequest) *pb.LogRequest
+	LogRequestFromProto(*pb.LogRequest) api.LogRequest
+	LogChunkToProto(api.LogChunk) *pb.LogChunk
+	LogChunkFromProto(*pb.LogChunk) api.LogChunk
 	DrainTermsToProto(model.DrainTerms) *pb.DrainTerms
 	DrainTermsFromProto(*pb.DrainTerms) model.DrainTerms
 
 	// Cluster service.
 
-	RegisterAppResponseToProto(model.RegisterAppResponse) *pb.RegisterAppResponse
-	RegisterAppResponseFromProto(*pb.RegisterAppResponse) model.RegisterAppResponse
-	FinishAppRequestToProto(model.FinishAppRequest) *pb.FinishAppRequest
-	FinishAppRequestFromProto(*pb.FinishAppRequest) model.FinishAppRequest
-	KillExecutorsRequestToProto(model.KillExecutorsRequest) *pb.KillExecutorsRequest
-	KillExecutorsRequestFromProto(*pb.KillExecutorsRequest) model.KillExecutorsRequest
-	SetTargetsRequestToProto(model.SetTargetsRequest) *pb.SetTargetsRequest
-	SetTargetsRequestFromProto(*pb.SetTargetsRequest) model.SetTargetsRequest
-	AppsRequestToProto(model.AppsRequest) *pb.AppsRequest
-	AppsRequestFromProto(*pb.AppsRequest) model.AppsRequest
-	AppsResponseToProto(model.AppsResponse) *pb.AppsResponse
-	AppsResponseFromProto(*pb.AppsResponse) model.AppsResponse
-	AppRequestToProto(model.AppRequest) *pb.AppRequest
-	AppRequestFromProto(*pb.AppRequest) model.AppRequest
-	WaitAppRequestToProto(model.WaitAppRequest) *pb.WaitAppRequest
-	WaitAppRequestFromProto(*pb.WaitAppRequest) model.WaitAppRequest
-	HistoryRequestToProto(model.HistoryRequest) *pb.HistoryRequest
-	HistoryRequestFromProto(*pb.HistoryRequest) model.HistoryRequest
-	HistoryViewToProto(model.HistoryView) *pb.HistoryView
-	HistoryViewFromProto(*pb.HistoryView) model.HistoryView
-	WorkersResponseToProto(model.WorkersResponse) *pb.WorkersResponse
-	WorkersResponseFromProto(*pb.WorkersResponse) model.WorkersResponse
-	WorkerChoiceToProto(model.WorkerChoice) *pb.WorkerChoice
-	WorkerChoiceFromProto(*pb.WorkerChoice) model.WorkerChoice
-	DrainRequestToProto(model.DrainRequest) *pb.DrainWorkersRequest
-	DrainRequestFromProto(*pb.DrainWorkersRequest) model.DrainRequest
-	DrainResponseToProto(model.DrainResponse) *pb.DrainResponse
-	DrainResponseFromProto(*pb.DrainResponse) model.DrainResponse
+	RegisterAppResponseToProto(api.RegisterAppResponse) *pb.RegisterAppResponse
+	RegisterAppResponseFromProto(*pb.RegisterAppResponse) api.RegisterAppResponse
+	FinishAppRequestToProto(api.FinishAppRequest) *pb.FinishAppRequest
+	FinishAppRequestFromProto(*pb.FinishAppRequest) api.FinishAppRequest
+	KillExecutorsRequestToProto(api.KillExecutorsRequest) *pb.KillExecutorsRequest
+	KillExecutorsRequestFromProto(*pb.KillExecutorsRequest) api.KillExecutorsRequest
+	SetTargetsRequestToProto(api.SetTargetsRequest) *pb.SetTargetsRequest
+	SetTargetsRequestFromProto(*pb.SetTargetsRequest) api.SetTargetsRequest
+	AppsRequestToProto(api.AppsRequest) *pb.AppsRequest
+	AppsRequestFromProto(*pb.AppsRequest) api.AppsRequest
+	AppsResponseToProto(api.AppsResponse) *pb.AppsResponse
+	AppsResponseFromProto(*pb.AppsResponse) api.AppsResponse
+	AppRequestToProto(api.AppRequest) *pb.AppRequest
+	AppRequestFromProto(*pb.AppRequest) api.AppRequest
+	WaitAppRequestToProto(api.WaitAppRequest) *pb.WaitAppRequest
+	WaitAppRequestFromProto(*pb.WaitAppRequest) api.WaitAppRequest
+	HistoryRequestToProto(api.HistoryRequest) *pb.HistoryRequest
+	HistoryRequestFromProto(*pb.HistoryRequest) api.HistoryRequest
+	HistoryViewToProto(api.HistoryView) *pb.HistoryView
+	HistoryViewFromProto(*pb.HistoryView) api.HistoryView
+	WorkersResponseToProto(api.WorkersResponse) *pb.WorkersResponse
+	WorkersResponseFromProto(*pb.WorkersResponse) api.WorkersResponse
+	WorkerChoiceToProto(api.WorkerChoice) *pb.WorkerChoice
+	WorkerChoiceFromProto(*pb.WorkerChoice) api.WorkerChoice
+	DrainRequestToProto(api.DrainRequest) *pb.DrainWorkersRequest
+	DrainRequestFromProto(*pb.DrainWorkersRequest) api.DrainRequest
+	DrainResponseToProto(api.DrainResponse) *pb.DrainResponse
+	DrainResponseFromProto(*pb.DrainResponse) api.DrainResponse
 	SettingsToProto(model.Settings) *pb.SettingsView
 	SettingsFromProto(*pb.SettingsView) model.Settings
-	GossipKeyChangeToProto(model.GossipKeyChange) *pb.ChangeGossipKeysRequest
-	GossipKeyChangeFromProto(*pb.ChangeGossipKeysRequest) model.GossipKeyChange
-	GossipKeysViewToProto(model.GossipKeysView) *pb.GossipKeysView
-	GossipKeysViewFromProto(*pb.GossipKeysView) model.GossipKeysView
-	GossipMemberViewToProto(model.GossipMemberView) *pb.GossipMemberView
-	GossipMemberViewFromProto(*pb.GossipMemberView) model.GossipMemberView
-	ClusterViewToProto(model.ClusterView) *pb.ClusterView
-	ClusterViewFromProto(*pb.ClusterView) model.ClusterView
+	GossipKeyChangeToProto(api.GossipKeyChange) *pb.ChangeGossipKeysRequest
+	GossipKeyChangeFromProto(*pb.ChangeGossipKeysRequest) api.GossipKeyChange
+	GossipKeysViewToProto(api.GossipKeysView) *pb.GossipKeysView
+	GossipKeysViewFromProto(*pb.GossipKeysView) api.GossipKeysView
+	GossipMemberViewToProto(api.GossipMemberView) *pb.GossipMemberView
+	GossipMemberViewFromProto(*pb.GossipMemberView) api.GossipMemberView
+	ClusterViewToProto(api.ClusterView) *pb.ClusterView
+	ClusterViewFromProto(*pb.ClusterView) api.ClusterView
 	// goverter:map LeaderlessFor LeaderlessForMs
-	StalenessToProto(model.Staleness) *pb.StalenessView
+	StalenessToProto(api.Staleness) *pb.StalenessView
 	// goverter:map LeaderlessForMs LeaderlessFor
-	StalenessFromProto(*pb.StalenessView) model.Staleness
+	StalenessFromProto(*pb.StalenessView) api.Staleness
 	// goverter:map Version BuildVersion
-	MasterViewToProto(model.MasterView) *pb.MasterView
+	MasterViewToProto(api.MasterView) *pb.MasterView
 	// goverter:map BuildVersion Version
-	MasterViewFromProto(*pb.MasterView) model.MasterView
+	MasterViewFromProto(*pb.MasterView) api.MasterView
 	// goverter:map RegisteredWall RegisteredAt
 	// goverter:map Version BuildVersion
 	// goverter:map RestartLeft RestartLeftMs
-	WorkerViewToProto(model.WorkerView) *pb.WorkerView
+	WorkerViewToProto(api.WorkerView) *pb.WorkerView
 	// goverter:map RegisteredAt RegisteredWall
 	// goverter:map BuildVersion Version
 	// goverter:map RestartLeftMs RestartLeft
 	// goverter:map Labels | viewLabels
-	WorkerViewFromProto(*pb.WorkerView) model.WorkerView
+	WorkerViewFromProto(*pb.WorkerView) api.WorkerView
 	// goverter:map DeadlineLeft DeadlineLeftMs
-	DrainViewToProto(*model.DrainView) *pb.DrainView
+	DrainViewToProto(*api.DrainView) *pb.DrainView
 	// goverter:map DeadlineLeftMs DeadlineLeft
-	DrainViewFromProto(*pb.DrainView) *model.DrainView
+	DrainViewFromProto(*pb.DrainView) *api.DrainView
 	// goverter:map MemoryMiB ExecutorMemoryMib
 	// goverter:map Live LiveExecutors
 	// goverter:map Running RunningExecutors
 	// goverter:map Target TargetExecutors
 	// goverter:map AppSpecView Spec
-	AppViewToProto(model.AppView) *pb.AppView
+	AppViewToProto(api.AppView) *pb.AppView
 	// goverter:map ExecutorMemoryMib MemoryMiB
 	// goverter:map LiveExecutors Live
 	// goverter:map RunningExecutors Running
 	// goverter:map TargetExecutors Target
 	// goverter:map Spec AppSpecView
-	AppViewFromProto(*pb.AppView) model.AppView
+	AppViewFromProto(*pb.AppView) api.AppView
 	// goverter:map Require | viewLabels
 	// goverter:map Prefer | viewLabels
-	AppSpecViewFromProto(*pb.AppSpecView) model.AppSpecView
+	AppSpecViewFromProto(*pb.AppSpecView) api.AppSpecView
 	// goverter:map ID Executor
-	ExecutorViewToProto(model.ExecutorView) *pb.ExecutorView
+	ExecutorViewToProto(api.ExecutorView) *pb.ExecutorView
 	// goverter:map Executor ID
-	ExecutorViewFromProto(*pb.ExecutorView) model.ExecutorView
+	ExecutorViewFromProto(*pb.ExecutorView) api.ExecutorView
 
 	// Drivers service.
 
 	DriverSpecToProto(model.DriverSpec) *pb.DriverSpec
 	DriverSpecFromProto(*pb.DriverSpec) model.DriverSpec
-	SubmitDriverResponseToProto(model.SubmitDriverResponse) *pb.SubmitDriverResponse
-	SubmitDriverResponseFromProto(*pb.SubmitDriverResponse) model.SubmitDriverResponse
-	DriversRequestToProto(model.DriversRequest) *pb.DriversRequest
-	DriversRequestFromProto(*pb.DriversRequest) model.DriversRequest
-	DriversResponseToProto(model.DriversResponse) *pb.DriversResponse
-	DriversResponseFromProto(*pb.DriversResponse) model.DriversResponse
-	DriverRequestToProto(model.DriverRequest) *pb.DriverRequest
-	DriverRequestFromProto(*pb.DriverRequest) model.DriverRequest
-	WaitDriverRequestToProto(model.WaitDriverRequest) *pb.WaitDriverRequest
-	WaitDriverRequestFromProto(*pb.WaitDriverRequest) model.WaitDriverRequest
+	SubmitDriverResponseToProto(api.SubmitDriverResponse) *pb.SubmitDriverResponse
+	SubmitDriverResponseFromProto(*pb.SubmitDriverResponse) api.SubmitDriverResponse
+	DriversRequestToProto(api.DriversRequest) *pb.DriversRequest
+	DriversRequestFromProto(*pb.DriversRequest) api.DriversRequest
+	DriversResponseToProto(api.DriversResponse) *pb.DriversResponse
+	DriversResponseFromProto(*pb.DriversResponse) api.DriversResponse
+	DriverRequestToProto(api.DriverRequest) *pb.DriverRequest
+	DriverRequestFromProto(*pb.DriverRequest) api.DriverRequest
+	WaitDriverRequestToProto(api.WaitDriverRequest) *pb.WaitDriverRequest
+	WaitDriverRequestFromProto(*pb.WaitDriverRequest) api.WaitDriverRequest
 	// goverter:map BackoffLeft BackoffLeftMs
-	DriverViewToProto(model.DriverView) *pb.DriverView
+	DriverViewToProto(api.DriverView) *pb.DriverView
 	// goverter:map BackoffLeftMs BackoffLeft
 	// goverter:map Resources | viewCounts
-	DriverViewFromProto(*pb.DriverView) model.DriverView
+	DriverViewFromProto(*pb.DriverView) api.DriverView
 
 	// Access service.
 
-	RecordAuditRequestToProto(model.RecordAuditRequest) *pb.RecordAuditRequest
-	RecordAuditRequestFromProto(*pb.RecordAuditRequest) model.RecordAuditRequest
-	AuditResponseToProto(model.AuditResponse) *pb.AuditResponse
-	AuditResponseFromProto(*pb.AuditResponse) model.AuditResponse
+	RecordAuditRequestToProto(wire.RecordAuditRequest) *pb.RecordAuditRequest
+	RecordAuditRequestFromProto(*pb.RecordAuditRequest) wire.RecordAuditRequest
+	AuditResponseToProto(api.AuditResponse) *pb.AuditResponse
+	AuditResponseFromProto(*pb.AuditResponse) api.AuditResponse
 	// goverter:map SinceMs SinceUnixMs
-	AuditRequestToProto(model.AuditRequest) *pb.AuditRequest
+	AuditRequestToProto(api.AuditRequest) *pb.AuditRequest
 	// goverter:map SinceUnixMs SinceMs
-	AuditRequestFromProto(*pb.AuditRequest) model.AuditRequest
+	AuditRequestFromProto(*pb.AuditRequest) api.AuditRequest
 	// goverter:map Wall WallUnixMs
 	AuditLineToProto(model.AuditLine) *pb.AuditLine
 	// goverter:map WallUnixMs Wall
 	AuditLineFromProto(*pb.AuditLine) model.AuditLine
 	// goverter:map ExpiresIn ExpiresInMs
-	TokenViewToProto(model.TokenView) *pb.TokenView
+	TokenViewToProto(api.TokenView) *pb.TokenView
 	// goverter:map ExpiresInMs ExpiresIn
-	TokenViewFromProto(*pb.TokenView) model.TokenView
+	TokenViewFromProto(*pb.TokenView) api.TokenView
 
 	// Explain service.
 
-	WhyToProto(model.Why) *pb.WhyView
+	WhyToProto(api.Why) *pb.WhyView
 	// goverter:useEmptyOnNil
-	WhyFromProto(*pb.WhyView) model.Why
-	WhyReasonToProto(model.WhyReason) *pb.WhyReason
+	WhyFromProto(*pb.WhyView) api.Why
+	WhyReasonToProto(api.WhyReason) *pb.WhyReason
 	// goverter:useEmptyOnNil
-	WhyReasonFromProto(*pb.WhyReason) model.WhyReason
-	WaitingViewToProto(model.WaitingView) *pb.WaitingResponse
+	WhyReasonFromProto(*pb.WhyReason) api.WhyReason
+	WaitingViewToProto(api.WaitingView) *pb.WaitingResponse
 	// goverter:useEmptyOnNil
-	WaitingViewFromProto(*pb.WaitingResponse) model.WaitingView
+	WaitingViewFromProto(*pb.WaitingResponse) api.WaitingView
 
 	// Peer service.
 
-	PromiseRequestToProto(model.PromiseRequest) *pb.PromiseRequest
-	PromiseRequestFromProto(*pb.PromiseRequest) model.PromiseRequest
-	PromiseResponseToProto(model.PromiseResponse) *pb.PromiseResponse
-	PromiseResponseFromProto(*pb.PromiseResponse) model.PromiseResponse
-	PeerStatsResponseToProto(model.PeerStatsResponse) *pb.PeerStatsResponse
-	PeerStatsResponseFromProto(*pb.PeerStatsResponse) model.PeerStatsResponse
-	HashComparisonToProto(model.HashComparison) *pb.HashComparison
-	HashComparisonFromProto(*pb.HashComparison) model.HashComparison
-	LeaderGoneRequestToProto(model.LeaderGoneRequest) *pb.LeaderGoneRequest
-	LeaderGoneRequestFromProto(*pb.LeaderGoneRequest) model.LeaderGoneRequest
-	LeaderGoneResponseToProto(model.LeaderGoneResponse) *pb.LeaderGoneResponse
-	LeaderGoneResponseFromProto(*pb.LeaderGoneResponse) model.LeaderGoneResponse
-	AuthenticateRequestToProto(model.AuthenticateRequest) *pb.AuthenticateRequest
-	AuthenticateRequestFromProto(*pb.AuthenticateRequest) model.AuthenticateRequest
+	PromiseRequestToProto(wire.PromiseRequest) *pb.PromiseRequest
+	PromiseRequestFromProto(*pb.PromiseRequest) wire.PromiseRequest
+	PromiseResponseToProto(wire.PromiseResponse) *pb.PromiseResponse
+	PromiseResponseFromProto(*pb.PromiseResponse) wire.PromiseResponse
+	PeerStatsResponseToProto(wire.PeerStatsResponse) *pb.PeerStatsResponse
+	PeerStatsResponseFromProto(*pb.PeerStatsResponse) wire.PeerStatsResponse
+	HashComparisonToProto(wire.HashComparison) *pb.HashComparison
+	HashComparisonFromProto(*pb.HashComparison) wire.HashComparison
+	LeaderGoneRequestToProto(wire.LeaderGoneRequest) *pb.LeaderGoneRequest
+	LeaderGoneRequestFromProto(*pb.LeaderGoneRequest) wire.LeaderGoneRequest
+	LeaderGoneResponseToProto(wire.LeaderGoneResponse) *pb.LeaderGoneResponse
+	LeaderGoneResponseFromProto(*pb.LeaderGoneResponse) wire.LeaderGoneResponse
+	AuthenticateRequestToProto(wire.AuthenticateRequest) *pb.AuthenticateRequest
+	AuthenticateRequestFromProto(*pb.AuthenticateRequest) wire.AuthenticateRequest
 
 	// Worker service and sessions.
 
-	WorkerIdentityToProto(model.WorkerIdentity) *pb.WorkerIdentity
-	WorkerIdentityFromProto(*pb.WorkerIdentity) model.WorkerIdentity
+	WorkerIdentityToProto(wire.WorkerIdentity) *pb.WorkerIdentity
+	WorkerIdentityFromProto(*pb.WorkerIdentity) wire.WorkerIdentity
 	FenceToProto(model.Fence) *pb.Fence
 	FenceFromProto(*pb.Fence) model.Fence
-	WorkerHelloToProto(model.WorkerHello) *pb.WorkerHello
-	WorkerHelloFromProto(*pb.WorkerHello) model.WorkerHello
-	WorkerReportToProto(model.WorkerReport) *pb.WorkerReport
-	WorkerReportFromProto(*pb.WorkerReport) model.WorkerReport
-	WorkerLeaveToProto(model.WorkerLeave) *pb.WorkerLeave
-	WorkerLeaveFromProto(*pb.WorkerLeave) model.WorkerLeave
-	WorkerRestartToProto(model.WorkerRestart) *pb.WorkerRestart
-	WorkerRestartFromProto(*pb.WorkerRestart) model.WorkerRestart
-	WorkerWelcomeToProto(model.WorkerWelcome) *pb.WorkerWelcome
-	WorkerWelcomeFromProto(*pb.WorkerWelcome) model.WorkerWelcome
-	ReportAckToProto(model.ReportAck) *pb.ReportAck
-	ReportAckFromProto(*pb.ReportAck) model.ReportAck
-	KillRequestToProto(model.KillRequest) *pb.KillRequest
-	KillRequestFromProto(*pb.KillRequest) model.KillRequest
-	AppEndedNoticeToProto(model.AppEndedNotice) *pb.AppEndedNotice
-	AppEndedNoticeFromProto(*pb.AppEndedNotice) model.AppEndedNotice
-	ReregisterToProto(model.Reregister) *pb.Reregister
-	ReregisterFromProto(*pb.Reregister) model.Reregister
-	DrainAckToProto(model.DrainAck) *pb.DrainAck
-	DrainAckFromProto(*pb.DrainAck) model.DrainAck
+	WorkerHelloToProto(wire.WorkerHello) *pb.WorkerHello
+	WorkerHelloFromProto(*pb.WorkerHello) wire.WorkerHello
+	WorkerReportToProto(wire.WorkerReport) *pb.WorkerReport
+	WorkerReportFromProto(*pb.WorkerReport) wire.WorkerReport
+	WorkerLeaveToProto(wire.WorkerLeave) *pb.WorkerLeave
+	WorkerLeaveFromProto(*pb.WorkerLeave) wire.WorkerLeave
+	WorkerRestartToProto(wire.WorkerRestart) *pb.WorkerRestart
+	WorkerRestartFromProto(*pb.WorkerRestart) wire.WorkerRestart
+	WorkerWelcomeToProto(wire.WorkerWelcome) *pb.WorkerWelcome
+	WorkerWelcomeFromProto(*pb.WorkerWelcome) wire.WorkerWelcome
+	ReportAckToProto(wire.ReportAck) *pb.ReportAck
+	ReportAckFromProto(*pb.ReportAck) wire.ReportAck
+	KillRequestToProto(wire.KillRequest) *pb.KillRequest
+	KillRequestFromProto(*pb.KillRequest) wire.KillRequest
+	AppEndedNoticeToProto(wire.AppEndedNotice) *pb.AppEndedNotice
+	AppEndedNoticeFromProto(*pb.AppEndedNotice) wire.AppEndedNotice
+	ReregisterToProto(wire.Reregister) *pb.Reregister
+	ReregisterFromProto(*pb.Reregister) wire.Reregister
+	DrainAckToProto(wire.DrainAck) *pb.DrainAck
+	DrainAckFromProto(*pb.DrainAck) wire.DrainAck
 	// goverter:map MasterAddr MasterAddrs
-	LaunchRequestToProto(model.LaunchRequest) *pb.LaunchRequest
+	LaunchRequestToProto(wire.LaunchRequest) *pb.LaunchRequest
 	// goverter:map MasterAddrs MasterAddr
-	LaunchRequestFromProto(*pb.LaunchRequest) model.LaunchRequest
+	LaunchRequestFromProto(*pb.LaunchRequest) wire.LaunchRequest
 
 	// Driver sessions.
 
-	DriverHelloToProto(model.DriverHello) *pb.DriverHello
-	DriverHelloFromProto(*pb.DriverHello) model.DriverHello
-	DriverExecutorsToProto(model.DriverExecutors) *pb.DriverExecutors
-	DriverExecutorsFromProto(*pb.DriverExecutors) model.DriverExecutors
-	DriverEndedToProto(model.DriverEnded) *pb.DriverEnded
-	DriverEndedFromProto(*pb.DriverEnded) model.DriverEnded
-	DriverWorkerLostToProto(model.DriverWorkerLost) *pb.DriverWorkerLost
-	DriverWorkerLostFromProto(*pb.DriverWorkerLost) model.DriverWorkerLost
+	DriverHelloToProto(wire.DriverHello) *pb.DriverHello
+	DriverHelloFromProto(*pb.DriverHello) wire.DriverHello
+	DriverExecutorsToProto(wire.DriverExecutors) *pb.DriverExecutors
+	DriverExecutorsFromProto(*pb.DriverExecutors) wire.DriverExecutors
+	DriverEndedToProto(wire.DriverEnded) *pb.DriverEnded
+	DriverEndedFromProto(*pb.DriverEnded) wire.DriverEnded
+	DriverWorkerLostToProto(wire.DriverWorkerLost) *pb.DriverWorkerLost
+	DriverWorkerLostFromProto(*pb.DriverWorkerLost) wire.DriverWorkerLost
 	// goverter:map Ended Terminal
-	DriverExecutorToProto(model.DriverExecutor) *pb.DriverExecutor
-	DriverExecutorFromProto(*pb.DriverExecutor) model.DriverExecutor
+	DriverExecutorToProto(wire.DriverExecutor) *pb.DriverExecutor
+	DriverExecutorFromProto(*pb.DriverExecutor) wire.DriverExecutor
 
 	// Executor sessions.
 
-	ExecutorUpToProto(model.ExecutorUp) *pb.ExecutorUp
-	ExecutorUpFromProto(*pb.ExecutorUp) model.ExecutorUp
-	ExecutorDownToProto(model.ExecutorDown) *pb.ExecutorDown
-	ExecutorDownFromProto(*pb.ExecutorDown) model.ExecutorDown
-	ExecTaskToProto(model.ExecTask) *pb.ExecTask
-	ExecTaskFromProto(*pb.ExecTask) model.ExecTask
+	ExecutorUpToProto(wire.ExecutorUp) *pb.ExecutorUp
+	ExecutorUpFromProto(*pb.ExecutorUp) wire.ExecutorUp
+	ExecutorDownToProto(wire.ExecutorDown) *pb.ExecutorDown
+	ExecutorDownFromProto(*pb.ExecutorDown) wire.ExecutorDown
+	ExecTaskToProto(wire.ExecTask) *pb.ExecTask
+	ExecTaskFromProto(*pb.ExecTask) wire.ExecTask
 	// goverter:map RuntimeMicro RuntimeUs
-	TaskResultToProto(model.TaskResult) *pb.TaskResult
+	TaskResultToProto(wire.TaskResult) *pb.TaskResult
 	// goverter:map RuntimeUs RuntimeMicro
-	TaskResultFromProto(*pb.TaskResult) model.TaskResult
+	TaskResultFromProto(*pb.TaskResult) wire.TaskResult
 }
 
 // goverter applies the encode and decode functions wherever their types occur.

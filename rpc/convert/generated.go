@@ -4,36 +4,38 @@
 package convert
 
 import (
+	api "github.com/hearthd/hearth/api"
 	model "github.com/hearthd/hearth/model"
 	v1 "github.com/hearthd/hearth/proto/cluster/v1"
+	wire "github.com/hearthd/hearth/wire"
 )
 
-func AppEndedNoticeFromProto(source *v1.AppEndedNotice) model.AppEndedNotice {
-	var modelAppEndedNotice model.AppEndedNotice
+func AppEndedNoticeFromProto(source *v1.AppEndedNotice) wire.AppEndedNotice {
+	var wireAppEndedNotice wire.AppEndedNotice
 	if source != nil {
-		modelAppEndedNotice.Fence = FenceFromProto((*source).Fence)
-		modelAppEndedNotice.App = model.AppID((*source).App)
+		wireAppEndedNotice.Fence = FenceFromProto((*source).Fence)
+		wireAppEndedNotice.App = model.AppID((*source).App)
 	}
-	return modelAppEndedNotice
+	return wireAppEndedNotice
 }
 
-func AppEndedNoticeToProto(source model.AppEndedNotice) *v1.AppEndedNotice {
+func AppEndedNoticeToProto(source wire.AppEndedNotice) *v1.AppEndedNotice {
 	var clusterv1AppEndedNotice v1.AppEndedNotice
 	clusterv1AppEndedNotice.Fence = FenceToProto(source.Fence)
 	clusterv1AppEndedNotice.App = string(source.App)
 	return &clusterv1AppEndedNotice
 }
 
-func AppRequestFromProto(source *v1.AppRequest) model.AppRequest {
-	var modelAppRequest model.AppRequest
+func AppRequestFromProto(source *v1.AppRequest) api.AppRequest {
+	var apiAppRequest api.AppRequest
 	if source != nil {
-		modelAppRequest.ID = (*source).Id
-		modelAppRequest.Strong = (*source).Strong
+		apiAppRequest.ID = (*source).Id
+		apiAppRequest.Strong = (*source).Strong
 	}
-	return modelAppRequest
+	return apiAppRequest
 }
 
-func AppRequestToProto(source model.AppRequest) *v1.AppRequest {
+func AppRequestToProto(source api.AppRequest) *v1.AppRequest {
 	var clusterv1AppRequest v1.AppRequest
 	clusterv1AppRequest.Id = source.ID
 	clusterv1AppRequest.Strong = source.Strong
@@ -116,71 +118,71 @@ func AppSpecToProto(source model.AppSpec) *v1.AppSpec {
 	return &clusterv1AppSpec
 }
 
-func AppSpecViewFromProto(source *v1.AppSpecView) model.AppSpecView {
-	var modelAppSpecView model.AppSpecView
+func AppSpecViewFromProto(source *v1.AppSpecView) api.AppSpecView {
+	var apiAppSpecView api.AppSpecView
 	if source != nil {
-		modelAppSpecView.Disconnect = (*source).Disconnect
-		modelAppSpecView.Queue = (*source).Queue
-		modelAppSpecView.MinExecutors = decodeInt((*source).MinExecutors)
-		modelAppSpecView.Require = viewLabels((*source).Require)
-		modelAppSpecView.Prefer = viewLabels((*source).Prefer)
-		modelAppSpecView.Driver = model.DriverID((*source).Driver)
-		modelAppSpecView.MaxRuntimeMs = (*source).MaxRuntimeMs
-		modelAppSpecView.DriverAddr = (*source).DriverAddr
-		modelAppSpecView.UIURL = (*source).UiUrl
+		apiAppSpecView.Disconnect = (*source).Disconnect
+		apiAppSpecView.Queue = (*source).Queue
+		apiAppSpecView.MinExecutors = decodeInt((*source).MinExecutors)
+		apiAppSpecView.Require = viewLabels((*source).Require)
+		apiAppSpecView.Prefer = viewLabels((*source).Prefer)
+		apiAppSpecView.Driver = model.DriverID((*source).Driver)
+		apiAppSpecView.MaxRuntimeMs = (*source).MaxRuntimeMs
+		apiAppSpecView.DriverAddr = (*source).DriverAddr
+		apiAppSpecView.UIURL = (*source).UiUrl
 	}
-	return modelAppSpecView
+	return apiAppSpecView
 }
 
-func AppViewFromProto(source *v1.AppView) model.AppView {
-	var modelAppView model.AppView
+func AppViewFromProto(source *v1.AppView) api.AppView {
+	var apiAppView api.AppView
 	if source != nil {
-		modelAppView.Version = decodeInt((*source).Version)
-		modelAppView.ID = model.AppID((*source).Id)
-		modelAppView.Name = (*source).Name
-		modelAppView.User = (*source).User
-		modelAppView.Kind = model.Kind((*source).Kind)
-		modelAppView.State = model.AppState((*source).State)
-		modelAppView.Active = (*source).Active
-		modelAppView.Terminal = (*source).Terminal
-		modelAppView.Reason = (*source).Reason
-		modelAppView.ExitCode = decodeInt((*source).ExitCode)
-		modelAppView.Cores = decodeInt((*source).Cores)
-		modelAppView.CoresMax = decodeInt((*source).CoresMax)
-		modelAppView.MemoryMiB = (*source).ExecutorMemoryMib
-		modelAppView.ExecutorCores = decodeInt((*source).ExecutorCores)
-		modelAppView.Live = decodeInt((*source).LiveExecutors)
-		modelAppView.Running = decodeInt((*source).RunningExecutors)
-		modelAppView.Target = decodeInt((*source).TargetExecutors)
-		modelAppView.Completed = decodeInt((*source).Completed)
-		modelAppView.Completions = decodeInt((*source).Completions)
-		modelAppView.Failures = decodeInt((*source).Failures)
-		modelAppView.SubmittedAt = (*source).SubmittedAt
-		modelAppView.StartedAt = (*source).StartedAt
-		modelAppView.EndedAt = (*source).EndedAt
-		modelAppView.AppSpecView = AppSpecViewFromProto((*source).Spec)
-		modelAppView.Job = pClusterv1JobViewToPModelJobView((*source).Job)
+		apiAppView.Version = decodeInt((*source).Version)
+		apiAppView.ID = model.AppID((*source).Id)
+		apiAppView.Name = (*source).Name
+		apiAppView.User = (*source).User
+		apiAppView.Kind = model.Kind((*source).Kind)
+		apiAppView.State = model.AppState((*source).State)
+		apiAppView.Active = (*source).Active
+		apiAppView.Terminal = (*source).Terminal
+		apiAppView.Reason = (*source).Reason
+		apiAppView.ExitCode = decodeInt((*source).ExitCode)
+		apiAppView.Cores = decodeInt((*source).Cores)
+		apiAppView.CoresMax = decodeInt((*source).CoresMax)
+		apiAppView.MemoryMiB = (*source).ExecutorMemoryMib
+		apiAppView.ExecutorCores = decodeInt((*source).ExecutorCores)
+		apiAppView.Live = decodeInt((*source).LiveExecutors)
+		apiAppView.Running = decodeInt((*source).RunningExecutors)
+		apiAppView.Target = decodeInt((*source).TargetExecutors)
+		apiAppView.Completed = decodeInt((*source).Completed)
+		apiAppView.Completions = decodeInt((*source).Completions)
+		apiAppView.Failures = decodeInt((*source).Failures)
+		apiAppView.SubmittedAt = (*source).SubmittedAt
+		apiAppView.StartedAt = (*source).StartedAt
+		apiAppView.EndedAt = (*source).EndedAt
+		apiAppView.AppSpecView = AppSpecViewFromProto((*source).Spec)
+		apiAppView.Job = pClusterv1JobViewToPApiJobView((*source).Job)
 		if (*source).EndedExecutors != nil {
-			modelAppView.EndedExecutors = make(map[model.Cause]int, len((*source).EndedExecutors))
+			apiAppView.EndedExecutors = make(map[model.Cause]int, len((*source).EndedExecutors))
 			for key, value := range (*source).EndedExecutors {
-				modelAppView.EndedExecutors[model.Cause(key)] = decodeInt(value)
+				apiAppView.EndedExecutors[model.Cause(key)] = decodeInt(value)
 			}
 		}
 		if (*source).Executors != nil {
-			modelAppView.Executors = make([]model.ExecutorView, len((*source).Executors))
+			apiAppView.Executors = make([]api.ExecutorView, len((*source).Executors))
 			for i := 0; i < len((*source).Executors); i++ {
-				modelAppView.Executors[i] = ExecutorViewFromProto((*source).Executors[i])
+				apiAppView.Executors[i] = ExecutorViewFromProto((*source).Executors[i])
 			}
 		}
-		modelAppView.ChangeIndex = (*source).ChangeIndex
-		modelAppView.Archived = (*source).Archived
-		modelAppView.CoreMs = (*source).CoreMs
-		modelAppView.MemoryMiBMs = (*source).MemoryMibMs
+		apiAppView.ChangeIndex = (*source).ChangeIndex
+		apiAppView.Archived = (*source).Archived
+		apiAppView.CoreMs = (*source).CoreMs
+		apiAppView.MemoryMiBMs = (*source).MemoryMibMs
 	}
-	return modelAppView
+	return apiAppView
 }
 
-func AppViewToProto(source model.AppView) *v1.AppView {
+func AppViewToProto(source api.AppView) *v1.AppView {
 	var clusterv1AppView v1.AppView
 	clusterv1AppView.Version = encodeInt(source.Version)
 	clusterv1AppView.Id = string(source.ID)
@@ -212,49 +214,49 @@ func AppViewToProto(source model.AppView) *v1.AppView {
 		}
 	}
 	clusterv1AppView.ChangeIndex = source.ChangeIndex
-	clusterv1AppView.Spec = modelAppSpecViewToPClusterv1AppSpecView(source.AppSpecView)
+	clusterv1AppView.Spec = apiAppSpecViewToPClusterv1AppSpecView(source.AppSpecView)
 	if source.EndedExecutors != nil {
 		clusterv1AppView.EndedExecutors = make(map[string]int64, len(source.EndedExecutors))
 		for key, value := range source.EndedExecutors {
 			clusterv1AppView.EndedExecutors[string(key)] = encodeInt(value)
 		}
 	}
-	clusterv1AppView.Job = pModelJobViewToPClusterv1JobView(source.Job)
+	clusterv1AppView.Job = pApiJobViewToPClusterv1JobView(source.Job)
 	clusterv1AppView.Archived = source.Archived
 	clusterv1AppView.CoreMs = source.CoreMs
 	clusterv1AppView.MemoryMibMs = source.MemoryMiBMs
 	return &clusterv1AppView
 }
 
-func AppsRequestFromProto(source *v1.AppsRequest) model.AppsRequest {
-	var modelAppsRequest model.AppsRequest
+func AppsRequestFromProto(source *v1.AppsRequest) api.AppsRequest {
+	var apiAppsRequest api.AppsRequest
 	if source != nil {
-		modelAppsRequest.Ended = (*source).Ended
+		apiAppsRequest.Ended = (*source).Ended
 	}
-	return modelAppsRequest
+	return apiAppsRequest
 }
 
-func AppsRequestToProto(source model.AppsRequest) *v1.AppsRequest {
+func AppsRequestToProto(source api.AppsRequest) *v1.AppsRequest {
 	var clusterv1AppsRequest v1.AppsRequest
 	clusterv1AppsRequest.Ended = source.Ended
 	return &clusterv1AppsRequest
 }
 
-func AppsResponseFromProto(source *v1.AppsResponse) model.AppsResponse {
-	var modelAppsResponse model.AppsResponse
+func AppsResponseFromProto(source *v1.AppsResponse) api.AppsResponse {
+	var apiAppsResponse api.AppsResponse
 	if source != nil {
-		modelAppsResponse.Staleness = StalenessFromProto((*source).Staleness)
+		apiAppsResponse.Staleness = StalenessFromProto((*source).Staleness)
 		if (*source).Apps != nil {
-			modelAppsResponse.Apps = make([]model.AppView, len((*source).Apps))
+			apiAppsResponse.Apps = make([]api.AppView, len((*source).Apps))
 			for i := 0; i < len((*source).Apps); i++ {
-				modelAppsResponse.Apps[i] = AppViewFromProto((*source).Apps[i])
+				apiAppsResponse.Apps[i] = AppViewFromProto((*source).Apps[i])
 			}
 		}
 	}
-	return modelAppsResponse
+	return apiAppsResponse
 }
 
-func AppsResponseToProto(source model.AppsResponse) *v1.AppsResponse {
+func AppsResponseToProto(source api.AppsResponse) *v1.AppsResponse {
 	var clusterv1AppsResponse v1.AppsResponse
 	clusterv1AppsResponse.Staleness = StalenessToProto(source.Staleness)
 	if source.Apps != nil {
@@ -298,19 +300,19 @@ func AuditLineToProto(source model.AuditLine) *v1.AuditLine {
 	return &clusterv1AuditLine
 }
 
-func AuditRequestFromProto(source *v1.AuditRequest) model.AuditRequest {
-	var modelAuditRequest model.AuditRequest
+func AuditRequestFromProto(source *v1.AuditRequest) api.AuditRequest {
+	var apiAuditRequest api.AuditRequest
 	if source != nil {
-		modelAuditRequest.SinceMs = (*source).SinceUnixMs
-		modelAuditRequest.Principal = (*source).Principal
-		modelAuditRequest.App = model.AppID((*source).App)
-		modelAuditRequest.After = (*source).After
-		modelAuditRequest.Limit = decodeInt((*source).Limit)
+		apiAuditRequest.SinceMs = (*source).SinceUnixMs
+		apiAuditRequest.Principal = (*source).Principal
+		apiAuditRequest.App = model.AppID((*source).App)
+		apiAuditRequest.After = (*source).After
+		apiAuditRequest.Limit = decodeInt((*source).Limit)
 	}
-	return modelAuditRequest
+	return apiAuditRequest
 }
 
-func AuditRequestToProto(source model.AuditRequest) *v1.AuditRequest {
+func AuditRequestToProto(source api.AuditRequest) *v1.AuditRequest {
 	var clusterv1AuditRequest v1.AuditRequest
 	clusterv1AuditRequest.SinceUnixMs = source.SinceMs
 	clusterv1AuditRequest.Principal = source.Principal
@@ -320,21 +322,21 @@ func AuditRequestToProto(source model.AuditRequest) *v1.AuditRequest {
 	return &clusterv1AuditRequest
 }
 
-func AuditResponseFromProto(source *v1.AuditResponse) model.AuditResponse {
-	var modelAuditResponse model.AuditResponse
+func AuditResponseFromProto(source *v1.AuditResponse) api.AuditResponse {
+	var apiAuditResponse api.AuditResponse
 	if source != nil {
 		if (*source).Lines != nil {
-			modelAuditResponse.Lines = make([]model.AuditLine, len((*source).Lines))
+			apiAuditResponse.Lines = make([]model.AuditLine, len((*source).Lines))
 			for i := 0; i < len((*source).Lines); i++ {
-				modelAuditResponse.Lines[i] = AuditLineFromProto((*source).Lines[i])
+				apiAuditResponse.Lines[i] = AuditLineFromProto((*source).Lines[i])
 			}
 		}
-		modelAuditResponse.Index = (*source).Index
+		apiAuditResponse.Index = (*source).Index
 	}
-	return modelAuditResponse
+	return apiAuditResponse
 }
 
-func AuditResponseToProto(source model.AuditResponse) *v1.AuditResponse {
+func AuditResponseToProto(source api.AuditResponse) *v1.AuditResponse {
 	var clusterv1AuditResponse v1.AuditResponse
 	if source.Lines != nil {
 		clusterv1AuditResponse.Lines = make([]*v1.AuditLine, len(source.Lines))
@@ -346,15 +348,15 @@ func AuditResponseToProto(source model.AuditResponse) *v1.AuditResponse {
 	return &clusterv1AuditResponse
 }
 
-func AuthenticateRequestFromProto(source *v1.AuthenticateRequest) model.AuthenticateRequest {
-	var modelAuthenticateRequest model.AuthenticateRequest
+func AuthenticateRequestFromProto(source *v1.AuthenticateRequest) wire.AuthenticateRequest {
+	var wireAuthenticateRequest wire.AuthenticateRequest
 	if source != nil {
-		modelAuthenticateRequest.Nonce = (*source).Nonce
+		wireAuthenticateRequest.Nonce = (*source).Nonce
 	}
-	return modelAuthenticateRequest
+	return wireAuthenticateRequest
 }
 
-func AuthenticateRequestToProto(source model.AuthenticateRequest) *v1.AuthenticateRequest {
+func AuthenticateRequestToProto(source wire.AuthenticateRequest) *v1.AuthenticateRequest {
 	var clusterv1AuthenticateRequest v1.AuthenticateRequest
 	clusterv1AuthenticateRequest.Nonce = source.Nonce
 	return &clusterv1AuthenticateRequest
@@ -378,47 +380,47 @@ func ClusterIdentityToProto(source model.ClusterIdentity) *v1.ClusterIdentity {
 	return &clusterv1ClusterIdentity
 }
 
-func ClusterViewFromProto(source *v1.ClusterView) model.ClusterView {
-	var modelClusterView model.ClusterView
+func ClusterViewFromProto(source *v1.ClusterView) api.ClusterView {
+	var apiClusterView api.ClusterView
 	if source != nil {
-		modelClusterView.Version = decodeInt((*source).Version)
-		modelClusterView.Cluster = (*source).Cluster
-		modelClusterView.Epoch = (*source).Epoch
-		modelClusterView.Staleness = StalenessFromProto((*source).Staleness)
-		modelClusterView.StateHash = (*source).StateHash
+		apiClusterView.Version = decodeInt((*source).Version)
+		apiClusterView.Cluster = (*source).Cluster
+		apiClusterView.Epoch = (*source).Epoch
+		apiClusterView.Staleness = StalenessFromProto((*source).Staleness)
+		apiClusterView.StateHash = (*source).StateHash
 		if (*source).Masters != nil {
-			modelClusterView.Masters = make([]model.MasterView, len((*source).Masters))
+			apiClusterView.Masters = make([]api.MasterView, len((*source).Masters))
 			for i := 0; i < len((*source).Masters); i++ {
-				modelClusterView.Masters[i] = MasterViewFromProto((*source).Masters[i])
+				apiClusterView.Masters[i] = MasterViewFromProto((*source).Masters[i])
 			}
 		}
 		if (*source).Workers != nil {
-			modelClusterView.Workers = make([]model.WorkerView, len((*source).Workers))
+			apiClusterView.Workers = make([]api.WorkerView, len((*source).Workers))
 			for j := 0; j < len((*source).Workers); j++ {
-				modelClusterView.Workers[j] = WorkerViewFromProto((*source).Workers[j])
+				apiClusterView.Workers[j] = WorkerViewFromProto((*source).Workers[j])
 			}
 		}
 		if (*source).Apps != nil {
-			modelClusterView.Apps = make([]model.AppView, len((*source).Apps))
+			apiClusterView.Apps = make([]api.AppView, len((*source).Apps))
 			for k := 0; k < len((*source).Apps); k++ {
-				modelClusterView.Apps[k] = AppViewFromProto((*source).Apps[k])
+				apiClusterView.Apps[k] = AppViewFromProto((*source).Apps[k])
 			}
 		}
-		modelClusterView.EndedApps = decodeInt((*source).EndedApps)
+		apiClusterView.EndedApps = decodeInt((*source).EndedApps)
 		if (*source).Alarms != nil {
-			modelClusterView.Alarms = make([]model.AlarmView, len((*source).Alarms))
+			apiClusterView.Alarms = make([]api.AlarmView, len((*source).Alarms))
 			for l := 0; l < len((*source).Alarms); l++ {
-				modelClusterView.Alarms[l] = pClusterv1AlarmViewToModelAlarmView((*source).Alarms[l])
+				apiClusterView.Alarms[l] = pClusterv1AlarmViewToApiAlarmView((*source).Alarms[l])
 			}
 		}
-		modelClusterView.Access = model.Access((*source).Access)
-		modelClusterView.FeatureLevel = (*source).FeatureLevel
-		modelClusterView.MaxFeatureLevel = (*source).MaxFeatureLevel
+		apiClusterView.Access = api.Access((*source).Access)
+		apiClusterView.FeatureLevel = (*source).FeatureLevel
+		apiClusterView.MaxFeatureLevel = (*source).MaxFeatureLevel
 	}
-	return modelClusterView
+	return apiClusterView
 }
 
-func ClusterViewToProto(source model.ClusterView) *v1.ClusterView {
+func ClusterViewToProto(source api.ClusterView) *v1.ClusterView {
 	var clusterv1ClusterView v1.ClusterView
 	clusterv1ClusterView.Version = encodeInt(source.Version)
 	clusterv1ClusterView.Cluster = source.Cluster
@@ -447,7 +449,7 @@ func ClusterViewToProto(source model.ClusterView) *v1.ClusterView {
 	if source.Alarms != nil {
 		clusterv1ClusterView.Alarms = make([]*v1.AlarmView, len(source.Alarms))
 		for l := 0; l < len(source.Alarms); l++ {
-			clusterv1ClusterView.Alarms[l] = modelAlarmViewToPClusterv1AlarmView(source.Alarms[l])
+			clusterv1ClusterView.Alarms[l] = apiAlarmViewToPClusterv1AlarmView(source.Alarms[l])
 		}
 	}
 	clusterv1ClusterView.Access = string(source.Access)
@@ -456,50 +458,50 @@ func ClusterViewToProto(source model.ClusterView) *v1.ClusterView {
 	return &clusterv1ClusterView
 }
 
-func DrainAckFromProto(source *v1.DrainAck) model.DrainAck {
-	var modelDrainAck model.DrainAck
+func DrainAckFromProto(source *v1.DrainAck) wire.DrainAck {
+	var wireDrainAck wire.DrainAck
 	if source != nil {
-		modelDrainAck.Refused = (*source).Refused
+		wireDrainAck.Refused = (*source).Refused
 	}
-	return modelDrainAck
+	return wireDrainAck
 }
 
-func DrainAckToProto(source model.DrainAck) *v1.DrainAck {
+func DrainAckToProto(source wire.DrainAck) *v1.DrainAck {
 	var clusterv1DrainAck v1.DrainAck
 	clusterv1DrainAck.Refused = source.Refused
 	return &clusterv1DrainAck
 }
 
-func DrainRequestFromProto(source *v1.DrainWorkersRequest) model.DrainRequest {
-	var modelDrainRequest model.DrainRequest
+func DrainRequestFromProto(source *v1.DrainWorkersRequest) api.DrainRequest {
+	var apiDrainRequest api.DrainRequest
 	if source != nil {
-		modelDrainRequest.Workers = WorkerChoiceFromProto((*source).Workers)
-		modelDrainRequest.Terms = DrainTermsFromProto((*source).Terms)
+		apiDrainRequest.Workers = WorkerChoiceFromProto((*source).Workers)
+		apiDrainRequest.Terms = DrainTermsFromProto((*source).Terms)
 	}
-	return modelDrainRequest
+	return apiDrainRequest
 }
 
-func DrainRequestToProto(source model.DrainRequest) *v1.DrainWorkersRequest {
+func DrainRequestToProto(source api.DrainRequest) *v1.DrainWorkersRequest {
 	var clusterv1DrainWorkersRequest v1.DrainWorkersRequest
 	clusterv1DrainWorkersRequest.Workers = WorkerChoiceToProto(source.Workers)
 	clusterv1DrainWorkersRequest.Terms = DrainTermsToProto(source.Terms)
 	return &clusterv1DrainWorkersRequest
 }
 
-func DrainResponseFromProto(source *v1.DrainResponse) model.DrainResponse {
-	var modelDrainResponse model.DrainResponse
+func DrainResponseFromProto(source *v1.DrainResponse) api.DrainResponse {
+	var apiDrainResponse api.DrainResponse
 	if source != nil {
 		if (*source).Workers != nil {
-			modelDrainResponse.Workers = make([]model.WorkerID, len((*source).Workers))
+			apiDrainResponse.Workers = make([]model.WorkerID, len((*source).Workers))
 			for i := 0; i < len((*source).Workers); i++ {
-				modelDrainResponse.Workers[i] = model.WorkerID((*source).Workers[i])
+				apiDrainResponse.Workers[i] = model.WorkerID((*source).Workers[i])
 			}
 		}
 	}
-	return modelDrainResponse
+	return apiDrainResponse
 }
 
-func DrainResponseToProto(source model.DrainResponse) *v1.DrainResponse {
+func DrainResponseToProto(source api.DrainResponse) *v1.DrainResponse {
 	var clusterv1DrainResponse v1.DrainResponse
 	if source.Workers != nil {
 		clusterv1DrainResponse.Workers = make([]string, len(source.Workers))
@@ -528,21 +530,21 @@ func DrainTermsToProto(source model.DrainTerms) *v1.DrainTerms {
 	return &clusterv1DrainTerms
 }
 
-func DrainViewFromProto(source *v1.DrainView) *model.DrainView {
-	var pModelDrainView *model.DrainView
+func DrainViewFromProto(source *v1.DrainView) *api.DrainView {
+	var pApiDrainView *api.DrainView
 	if source != nil {
-		var modelDrainView model.DrainView
-		modelDrainView.Reason = (*source).Reason
-		modelDrainView.By = (*source).By
-		modelDrainView.Since = (*source).Since
-		modelDrainView.DeadlineLeft = (*source).DeadlineLeftMs
-		modelDrainView.IdleOnly = (*source).IdleOnly
-		pModelDrainView = &modelDrainView
+		var apiDrainView api.DrainView
+		apiDrainView.Reason = (*source).Reason
+		apiDrainView.By = (*source).By
+		apiDrainView.Since = (*source).Since
+		apiDrainView.DeadlineLeft = (*source).DeadlineLeftMs
+		apiDrainView.IdleOnly = (*source).IdleOnly
+		pApiDrainView = &apiDrainView
 	}
-	return pModelDrainView
+	return pApiDrainView
 }
 
-func DrainViewToProto(source *model.DrainView) *v1.DrainView {
+func DrainViewToProto(source *api.DrainView) *v1.DrainView {
 	var pClusterv1DrainView *v1.DrainView
 	if source != nil {
 		var clusterv1DrainView v1.DrainView
@@ -556,46 +558,46 @@ func DrainViewToProto(source *model.DrainView) *v1.DrainView {
 	return pClusterv1DrainView
 }
 
-func DriverEndedFromProto(source *v1.DriverEnded) model.DriverEnded {
-	var modelDriverEnded model.DriverEnded
+func DriverEndedFromProto(source *v1.DriverEnded) wire.DriverEnded {
+	var wireDriverEnded wire.DriverEnded
 	if source != nil {
-		modelDriverEnded.State = model.AppState((*source).State)
-		modelDriverEnded.Reason = (*source).Reason
+		wireDriverEnded.State = model.AppState((*source).State)
+		wireDriverEnded.Reason = (*source).Reason
 	}
-	return modelDriverEnded
+	return wireDriverEnded
 }
 
-func DriverEndedToProto(source model.DriverEnded) *v1.DriverEnded {
+func DriverEndedToProto(source wire.DriverEnded) *v1.DriverEnded {
 	var clusterv1DriverEnded v1.DriverEnded
 	clusterv1DriverEnded.State = string(source.State)
 	clusterv1DriverEnded.Reason = source.Reason
 	return &clusterv1DriverEnded
 }
 
-func DriverExecutorFromProto(source *v1.DriverExecutor) model.DriverExecutor {
-	var modelDriverExecutor model.DriverExecutor
+func DriverExecutorFromProto(source *v1.DriverExecutor) wire.DriverExecutor {
+	var wireDriverExecutor wire.DriverExecutor
 	if source != nil {
-		modelDriverExecutor.ID = decodeExecutorID((*source).Id)
-		modelDriverExecutor.Worker = model.WorkerID((*source).Worker)
-		modelDriverExecutor.Host = (*source).Host
-		modelDriverExecutor.Cores = decodeInt((*source).Cores)
-		modelDriverExecutor.MemoryMiB = (*source).MemoryMib
-		modelDriverExecutor.Resources = mapStringPClusterv1AddressesToModelResources((*source).Resources)
-		modelDriverExecutor.State = model.ExecutorState((*source).State)
-		modelDriverExecutor.Terminal = (*source).Terminal
-		modelDriverExecutor.Cause = model.Cause((*source).Cause)
-		modelDriverExecutor.ExitCode = decodeInt((*source).ExitCode)
-		modelDriverExecutor.Signal = decodeInt((*source).Signal)
-		modelDriverExecutor.Reason = (*source).Reason
-		modelDriverExecutor.ReasonCode = model.ReasonCode((*source).ReasonCode)
-		modelDriverExecutor.Secret = model.Secret((*source).Secret)
-		modelDriverExecutor.Profile = decodeInt((*source).Profile)
-		modelDriverExecutor.Index = (*source).Index
+		wireDriverExecutor.ID = decodeExecutorID((*source).Id)
+		wireDriverExecutor.Worker = model.WorkerID((*source).Worker)
+		wireDriverExecutor.Host = (*source).Host
+		wireDriverExecutor.Cores = decodeInt((*source).Cores)
+		wireDriverExecutor.MemoryMiB = (*source).MemoryMib
+		wireDriverExecutor.Resources = mapStringPClusterv1AddressesToModelResources((*source).Resources)
+		wireDriverExecutor.State = model.ExecutorState((*source).State)
+		wireDriverExecutor.Terminal = (*source).Terminal
+		wireDriverExecutor.Cause = model.Cause((*source).Cause)
+		wireDriverExecutor.ExitCode = decodeInt((*source).ExitCode)
+		wireDriverExecutor.Signal = decodeInt((*source).Signal)
+		wireDriverExecutor.Reason = (*source).Reason
+		wireDriverExecutor.ReasonCode = model.ReasonCode((*source).ReasonCode)
+		wireDriverExecutor.Secret = model.Secret((*source).Secret)
+		wireDriverExecutor.Profile = decodeInt((*source).Profile)
+		wireDriverExecutor.Index = (*source).Index
 	}
-	return modelDriverExecutor
+	return wireDriverExecutor
 }
 
-func DriverExecutorToProto(source model.DriverExecutor) *v1.DriverExecutor {
+func DriverExecutorToProto(source wire.DriverExecutor) *v1.DriverExecutor {
 	var clusterv1DriverExecutor v1.DriverExecutor
 	clusterv1DriverExecutor.Id = encodeExecutorID(source.ID)
 	clusterv1DriverExecutor.Worker = string(source.Worker)
@@ -616,23 +618,23 @@ func DriverExecutorToProto(source model.DriverExecutor) *v1.DriverExecutor {
 	return &clusterv1DriverExecutor
 }
 
-func DriverExecutorsFromProto(source *v1.DriverExecutors) model.DriverExecutors {
-	var modelDriverExecutors model.DriverExecutors
+func DriverExecutorsFromProto(source *v1.DriverExecutors) wire.DriverExecutors {
+	var wireDriverExecutors wire.DriverExecutors
 	if source != nil {
-		modelDriverExecutors.Index = (*source).Index
-		modelDriverExecutors.HeartbeatMs = (*source).HeartbeatMs
+		wireDriverExecutors.Index = (*source).Index
+		wireDriverExecutors.HeartbeatMs = (*source).HeartbeatMs
 		if (*source).Executors != nil {
-			modelDriverExecutors.Executors = make([]model.DriverExecutor, len((*source).Executors))
+			wireDriverExecutors.Executors = make([]wire.DriverExecutor, len((*source).Executors))
 			for i := 0; i < len((*source).Executors); i++ {
-				modelDriverExecutors.Executors[i] = DriverExecutorFromProto((*source).Executors[i])
+				wireDriverExecutors.Executors[i] = DriverExecutorFromProto((*source).Executors[i])
 			}
 		}
-		modelDriverExecutors.Resumed = (*source).Resumed
+		wireDriverExecutors.Resumed = (*source).Resumed
 	}
-	return modelDriverExecutors
+	return wireDriverExecutors
 }
 
-func DriverExecutorsToProto(source model.DriverExecutors) *v1.DriverExecutors {
+func DriverExecutorsToProto(source wire.DriverExecutors) *v1.DriverExecutors {
 	var clusterv1DriverExecutors v1.DriverExecutors
 	clusterv1DriverExecutors.Index = source.Index
 	clusterv1DriverExecutors.HeartbeatMs = source.HeartbeatMs
@@ -646,17 +648,17 @@ func DriverExecutorsToProto(source model.DriverExecutors) *v1.DriverExecutors {
 	return &clusterv1DriverExecutors
 }
 
-func DriverHelloFromProto(source *v1.DriverHello) model.DriverHello {
-	var modelDriverHello model.DriverHello
+func DriverHelloFromProto(source *v1.DriverHello) wire.DriverHello {
+	var wireDriverHello wire.DriverHello
 	if source != nil {
-		modelDriverHello.App = model.AppID((*source).App)
-		modelDriverHello.Token = model.Secret((*source).Token)
-		modelDriverHello.Addr = (*source).Addr
+		wireDriverHello.App = model.AppID((*source).App)
+		wireDriverHello.Token = model.Secret((*source).Token)
+		wireDriverHello.Addr = (*source).Addr
 	}
-	return modelDriverHello
+	return wireDriverHello
 }
 
-func DriverHelloToProto(source model.DriverHello) *v1.DriverHello {
+func DriverHelloToProto(source wire.DriverHello) *v1.DriverHello {
 	var clusterv1DriverHello v1.DriverHello
 	clusterv1DriverHello.App = string(source.App)
 	clusterv1DriverHello.Token = encodeSecret(source.Token)
@@ -664,16 +666,16 @@ func DriverHelloToProto(source model.DriverHello) *v1.DriverHello {
 	return &clusterv1DriverHello
 }
 
-func DriverRequestFromProto(source *v1.DriverRequest) model.DriverRequest {
-	var modelDriverRequest model.DriverRequest
+func DriverRequestFromProto(source *v1.DriverRequest) api.DriverRequest {
+	var apiDriverRequest api.DriverRequest
 	if source != nil {
-		modelDriverRequest.ID = (*source).Id
-		modelDriverRequest.Strong = (*source).Strong
+		apiDriverRequest.ID = (*source).Id
+		apiDriverRequest.Strong = (*source).Strong
 	}
-	return modelDriverRequest
+	return apiDriverRequest
 }
 
-func DriverRequestToProto(source model.DriverRequest) *v1.DriverRequest {
+func DriverRequestToProto(source api.DriverRequest) *v1.DriverRequest {
 	var clusterv1DriverRequest v1.DriverRequest
 	clusterv1DriverRequest.Id = source.ID
 	clusterv1DriverRequest.Strong = source.Strong
@@ -750,56 +752,56 @@ func DriverSpecToProto(source model.DriverSpec) *v1.DriverSpec {
 	return &clusterv1DriverSpec
 }
 
-func DriverViewFromProto(source *v1.DriverView) model.DriverView {
-	var modelDriverView model.DriverView
+func DriverViewFromProto(source *v1.DriverView) api.DriverView {
+	var apiDriverView api.DriverView
 	if source != nil {
-		modelDriverView.Version = decodeInt((*source).Version)
-		modelDriverView.ID = model.DriverID((*source).Id)
-		modelDriverView.Name = (*source).Name
-		modelDriverView.User = (*source).User
-		modelDriverView.Queue = (*source).Queue
-		modelDriverView.State = model.DriverState((*source).State)
-		modelDriverView.Active = (*source).Active
-		modelDriverView.Terminal = (*source).Terminal
-		modelDriverView.Reason = (*source).Reason
-		modelDriverView.ExitCode = decodeInt((*source).ExitCode)
-		modelDriverView.Attempt = decodeInt((*source).Attempt)
-		modelDriverView.Worker = model.WorkerID((*source).Worker)
-		modelDriverView.WorkerName = (*source).WorkerName
-		modelDriverView.Cores = decodeInt((*source).Cores)
-		modelDriverView.MemoryMiB = (*source).MemoryMib
-		modelDriverView.Resources = viewCounts((*source).Resources)
-		modelDriverView.Supervise = (*source).Supervise
-		modelDriverView.Disconnect = (*source).Disconnect
-		modelDriverView.Failures = decodeInt((*source).Failures)
-		modelDriverView.MaxRuntimeMs = (*source).MaxRuntimeMs
-		modelDriverView.BackoffLeft = (*source).BackoffLeftMs
-		modelDriverView.QueuePosition = decodeInt((*source).QueuePosition)
-		modelDriverView.Command = (*source).Command
-		modelDriverView.SubmittedAt = (*source).SubmittedAt
-		modelDriverView.StartedAt = (*source).StartedAt
-		modelDriverView.EndedAt = (*source).EndedAt
+		apiDriverView.Version = decodeInt((*source).Version)
+		apiDriverView.ID = model.DriverID((*source).Id)
+		apiDriverView.Name = (*source).Name
+		apiDriverView.User = (*source).User
+		apiDriverView.Queue = (*source).Queue
+		apiDriverView.State = model.DriverState((*source).State)
+		apiDriverView.Active = (*source).Active
+		apiDriverView.Terminal = (*source).Terminal
+		apiDriverView.Reason = (*source).Reason
+		apiDriverView.ExitCode = decodeInt((*source).ExitCode)
+		apiDriverView.Attempt = decodeInt((*source).Attempt)
+		apiDriverView.Worker = model.WorkerID((*source).Worker)
+		apiDriverView.WorkerName = (*source).WorkerName
+		apiDriverView.Cores = decodeInt((*source).Cores)
+		apiDriverView.MemoryMiB = (*source).MemoryMib
+		apiDriverView.Resources = viewCounts((*source).Resources)
+		apiDriverView.Supervise = (*source).Supervise
+		apiDriverView.Disconnect = (*source).Disconnect
+		apiDriverView.Failures = decodeInt((*source).Failures)
+		apiDriverView.MaxRuntimeMs = (*source).MaxRuntimeMs
+		apiDriverView.BackoffLeft = (*source).BackoffLeftMs
+		apiDriverView.QueuePosition = decodeInt((*source).QueuePosition)
+		apiDriverView.Command = (*source).Command
+		apiDriverView.SubmittedAt = (*source).SubmittedAt
+		apiDriverView.StartedAt = (*source).StartedAt
+		apiDriverView.EndedAt = (*source).EndedAt
 		if (*source).Attempts != nil {
-			modelDriverView.Attempts = make([]model.ExecutorView, len((*source).Attempts))
+			apiDriverView.Attempts = make([]api.ExecutorView, len((*source).Attempts))
 			for i := 0; i < len((*source).Attempts); i++ {
-				modelDriverView.Attempts[i] = ExecutorViewFromProto((*source).Attempts[i])
+				apiDriverView.Attempts[i] = ExecutorViewFromProto((*source).Attempts[i])
 			}
 		}
 		if (*source).Apps != nil {
-			modelDriverView.Apps = make([]model.AppID, len((*source).Apps))
+			apiDriverView.Apps = make([]model.AppID, len((*source).Apps))
 			for j := 0; j < len((*source).Apps); j++ {
-				modelDriverView.Apps[j] = model.AppID((*source).Apps[j])
+				apiDriverView.Apps[j] = model.AppID((*source).Apps[j])
 			}
 		}
-		modelDriverView.ChangeIndex = (*source).ChangeIndex
-		modelDriverView.Archived = (*source).Archived
-		modelDriverView.CoreMs = (*source).CoreMs
-		modelDriverView.MemoryMiBMs = (*source).MemoryMibMs
+		apiDriverView.ChangeIndex = (*source).ChangeIndex
+		apiDriverView.Archived = (*source).Archived
+		apiDriverView.CoreMs = (*source).CoreMs
+		apiDriverView.MemoryMiBMs = (*source).MemoryMibMs
 	}
-	return modelDriverView
+	return apiDriverView
 }
 
-func DriverViewToProto(source model.DriverView) *v1.DriverView {
+func DriverViewToProto(source api.DriverView) *v1.DriverView {
 	var clusterv1DriverView v1.DriverView
 	clusterv1DriverView.Version = encodeInt(source.Version)
 	clusterv1DriverView.Id = string(source.ID)
@@ -851,17 +853,17 @@ func DriverViewToProto(source model.DriverView) *v1.DriverView {
 	return &clusterv1DriverView
 }
 
-func DriverWorkerLostFromProto(source *v1.DriverWorkerLost) model.DriverWorkerLost {
-	var modelDriverWorkerLost model.DriverWorkerLost
+func DriverWorkerLostFromProto(source *v1.DriverWorkerLost) wire.DriverWorkerLost {
+	var wireDriverWorkerLost wire.DriverWorkerLost
 	if source != nil {
-		modelDriverWorkerLost.Worker = model.WorkerID((*source).Worker)
-		modelDriverWorkerLost.Host = (*source).Host
-		modelDriverWorkerLost.Reason = (*source).Reason
+		wireDriverWorkerLost.Worker = model.WorkerID((*source).Worker)
+		wireDriverWorkerLost.Host = (*source).Host
+		wireDriverWorkerLost.Reason = (*source).Reason
 	}
-	return modelDriverWorkerLost
+	return wireDriverWorkerLost
 }
 
-func DriverWorkerLostToProto(source model.DriverWorkerLost) *v1.DriverWorkerLost {
+func DriverWorkerLostToProto(source wire.DriverWorkerLost) *v1.DriverWorkerLost {
 	var clusterv1DriverWorkerLost v1.DriverWorkerLost
 	clusterv1DriverWorkerLost.Worker = string(source.Worker)
 	clusterv1DriverWorkerLost.Host = source.Host
@@ -869,35 +871,35 @@ func DriverWorkerLostToProto(source model.DriverWorkerLost) *v1.DriverWorkerLost
 	return &clusterv1DriverWorkerLost
 }
 
-func DriversRequestFromProto(source *v1.DriversRequest) model.DriversRequest {
-	var modelDriversRequest model.DriversRequest
+func DriversRequestFromProto(source *v1.DriversRequest) api.DriversRequest {
+	var apiDriversRequest api.DriversRequest
 	if source != nil {
-		modelDriversRequest.Ended = (*source).Ended
+		apiDriversRequest.Ended = (*source).Ended
 	}
-	return modelDriversRequest
+	return apiDriversRequest
 }
 
-func DriversRequestToProto(source model.DriversRequest) *v1.DriversRequest {
+func DriversRequestToProto(source api.DriversRequest) *v1.DriversRequest {
 	var clusterv1DriversRequest v1.DriversRequest
 	clusterv1DriversRequest.Ended = source.Ended
 	return &clusterv1DriversRequest
 }
 
-func DriversResponseFromProto(source *v1.DriversResponse) model.DriversResponse {
-	var modelDriversResponse model.DriversResponse
+func DriversResponseFromProto(source *v1.DriversResponse) api.DriversResponse {
+	var apiDriversResponse api.DriversResponse
 	if source != nil {
-		modelDriversResponse.Staleness = StalenessFromProto((*source).Staleness)
+		apiDriversResponse.Staleness = StalenessFromProto((*source).Staleness)
 		if (*source).Drivers != nil {
-			modelDriversResponse.Drivers = make([]model.DriverView, len((*source).Drivers))
+			apiDriversResponse.Drivers = make([]api.DriverView, len((*source).Drivers))
 			for i := 0; i < len((*source).Drivers); i++ {
-				modelDriversResponse.Drivers[i] = DriverViewFromProto((*source).Drivers[i])
+				apiDriversResponse.Drivers[i] = DriverViewFromProto((*source).Drivers[i])
 			}
 		}
 	}
-	return modelDriversResponse
+	return apiDriversResponse
 }
 
-func DriversResponseToProto(source model.DriversResponse) *v1.DriversResponse {
+func DriversResponseToProto(source api.DriversResponse) *v1.DriversResponse {
 	var clusterv1DriversResponse v1.DriversResponse
 	clusterv1DriversResponse.Staleness = StalenessToProto(source.Staleness)
 	if source.Drivers != nil {
@@ -909,42 +911,42 @@ func DriversResponseToProto(source model.DriversResponse) *v1.DriversResponse {
 	return &clusterv1DriversResponse
 }
 
-func ExecTaskFromProto(source *v1.ExecTask) model.ExecTask {
-	var modelExecTask model.ExecTask
+func ExecTaskFromProto(source *v1.ExecTask) wire.ExecTask {
+	var wireExecTask wire.ExecTask
 	if source != nil {
-		modelExecTask.ID = model.TaskID((*source).Id)
-		modelExecTask.Attempt = decodeInt((*source).Attempt)
+		wireExecTask.ID = wire.TaskID((*source).Id)
+		wireExecTask.Attempt = decodeInt((*source).Attempt)
 		if (*source).Argv != nil {
-			modelExecTask.Argv = make([]string, len((*source).Argv))
+			wireExecTask.Argv = make([]string, len((*source).Argv))
 			for i := 0; i < len((*source).Argv); i++ {
-				modelExecTask.Argv[i] = decodeBytes((*source).Argv[i])
+				wireExecTask.Argv[i] = decodeBytes((*source).Argv[i])
 			}
 		}
 		if (*source).Env != nil {
-			modelExecTask.Env = make([]string, len((*source).Env))
+			wireExecTask.Env = make([]string, len((*source).Env))
 			for j := 0; j < len((*source).Env); j++ {
-				modelExecTask.Env[j] = decodeBytes((*source).Env[j])
+				wireExecTask.Env[j] = decodeBytes((*source).Env[j])
 			}
 		}
-		modelExecTask.Dir = decodeBytes((*source).Dir)
-		modelExecTask.TimeoutMs = (*source).TimeoutMs
+		wireExecTask.Dir = decodeBytes((*source).Dir)
+		wireExecTask.TimeoutMs = (*source).TimeoutMs
 		if (*source).Files != nil {
-			modelExecTask.Files = make([]model.File, len((*source).Files))
+			wireExecTask.Files = make([]model.File, len((*source).Files))
 			for k := 0; k < len((*source).Files); k++ {
-				modelExecTask.Files[k] = pClusterv1FileToModelFile((*source).Files[k])
+				wireExecTask.Files[k] = pClusterv1FileToModelFile((*source).Files[k])
 			}
 		}
 		if (*source).Return != nil {
-			modelExecTask.Return = make([]string, len((*source).Return))
+			wireExecTask.Return = make([]string, len((*source).Return))
 			for l := 0; l < len((*source).Return); l++ {
-				modelExecTask.Return[l] = decodeBytes((*source).Return[l])
+				wireExecTask.Return[l] = decodeBytes((*source).Return[l])
 			}
 		}
 	}
-	return modelExecTask
+	return wireExecTask
 }
 
-func ExecTaskToProto(source model.ExecTask) *v1.ExecTask {
+func ExecTaskToProto(source wire.ExecTask) *v1.ExecTask {
 	var clusterv1ExecTask v1.ExecTask
 	clusterv1ExecTask.Id = uint64(source.ID)
 	clusterv1ExecTask.Attempt = encodeInt(source.Attempt)
@@ -977,45 +979,45 @@ func ExecTaskToProto(source model.ExecTask) *v1.ExecTask {
 	return &clusterv1ExecTask
 }
 
-func ExecutorDownFromProto(source *v1.ExecutorDown) model.ExecutorDown {
-	var modelExecutorDown model.ExecutorDown
+func ExecutorDownFromProto(source *v1.ExecutorDown) wire.ExecutorDown {
+	var wireExecutorDown wire.ExecutorDown
 	if source != nil {
-		modelExecutorDown.Welcome = pClusterv1ExecutorWelcomeToPModelExecutorWelcome((*source).Welcome)
-		modelExecutorDown.HeartbeatAck = pClusterv1HeartbeatToPModelHeartbeat((*source).HeartbeatAck)
+		wireExecutorDown.Welcome = pClusterv1ExecutorWelcomeToPWireExecutorWelcome((*source).Welcome)
+		wireExecutorDown.HeartbeatAck = pClusterv1HeartbeatToPWireHeartbeat((*source).HeartbeatAck)
 		if (*source).Tasks != nil {
-			modelExecutorDown.Tasks = make([]model.ExecTask, len((*source).Tasks))
+			wireExecutorDown.Tasks = make([]wire.ExecTask, len((*source).Tasks))
 			for i := 0; i < len((*source).Tasks); i++ {
-				modelExecutorDown.Tasks[i] = ExecTaskFromProto((*source).Tasks[i])
+				wireExecutorDown.Tasks[i] = ExecTaskFromProto((*source).Tasks[i])
 			}
 		}
 		if (*source).Ack != nil {
-			modelExecutorDown.Ack = make([]model.TaskID, len((*source).Ack))
+			wireExecutorDown.Ack = make([]wire.TaskID, len((*source).Ack))
 			for j := 0; j < len((*source).Ack); j++ {
-				modelExecutorDown.Ack[j] = model.TaskID((*source).Ack[j])
+				wireExecutorDown.Ack[j] = wire.TaskID((*source).Ack[j])
 			}
 		}
 		if (*source).Cancel != nil {
-			modelExecutorDown.Cancel = make([]model.TaskID, len((*source).Cancel))
+			wireExecutorDown.Cancel = make([]wire.TaskID, len((*source).Cancel))
 			for k := 0; k < len((*source).Cancel); k++ {
-				modelExecutorDown.Cancel[k] = model.TaskID((*source).Cancel[k])
+				wireExecutorDown.Cancel[k] = wire.TaskID((*source).Cancel[k])
 			}
 		}
-		modelExecutorDown.Fetch = pClusterv1OutputFetchToPModelOutputFetch((*source).Fetch)
-		modelExecutorDown.Stop = (*source).Stop
+		wireExecutorDown.Fetch = pClusterv1OutputFetchToPWireOutputFetch((*source).Fetch)
+		wireExecutorDown.Stop = (*source).Stop
 		if (*source).Recall != nil {
-			modelExecutorDown.Recall = make([]model.TaskID, len((*source).Recall))
+			wireExecutorDown.Recall = make([]wire.TaskID, len((*source).Recall))
 			for l := 0; l < len((*source).Recall); l++ {
-				modelExecutorDown.Recall[l] = model.TaskID((*source).Recall[l])
+				wireExecutorDown.Recall[l] = wire.TaskID((*source).Recall[l])
 			}
 		}
 	}
-	return modelExecutorDown
+	return wireExecutorDown
 }
 
-func ExecutorDownToProto(source model.ExecutorDown) *v1.ExecutorDown {
+func ExecutorDownToProto(source wire.ExecutorDown) *v1.ExecutorDown {
 	var clusterv1ExecutorDown v1.ExecutorDown
-	clusterv1ExecutorDown.Welcome = pModelExecutorWelcomeToPClusterv1ExecutorWelcome(source.Welcome)
-	clusterv1ExecutorDown.HeartbeatAck = pModelHeartbeatToPClusterv1Heartbeat(source.HeartbeatAck)
+	clusterv1ExecutorDown.Welcome = pWireExecutorWelcomeToPClusterv1ExecutorWelcome(source.Welcome)
+	clusterv1ExecutorDown.HeartbeatAck = pWireHeartbeatToPClusterv1Heartbeat(source.HeartbeatAck)
 	if source.Tasks != nil {
 		clusterv1ExecutorDown.Tasks = make([]*v1.ExecTask, len(source.Tasks))
 		for i := 0; i < len(source.Tasks); i++ {
@@ -1025,21 +1027,21 @@ func ExecutorDownToProto(source model.ExecutorDown) *v1.ExecutorDown {
 	if source.Ack != nil {
 		clusterv1ExecutorDown.Ack = make([]uint64, len(source.Ack))
 		for j := 0; j < len(source.Ack); j++ {
-			clusterv1ExecutorDown.Ack[j] = modelTaskIDToUint64(source.Ack[j])
+			clusterv1ExecutorDown.Ack[j] = wireTaskIDToUint64(source.Ack[j])
 		}
 	}
 	if source.Cancel != nil {
 		clusterv1ExecutorDown.Cancel = make([]uint64, len(source.Cancel))
 		for k := 0; k < len(source.Cancel); k++ {
-			clusterv1ExecutorDown.Cancel[k] = modelTaskIDToUint64(source.Cancel[k])
+			clusterv1ExecutorDown.Cancel[k] = wireTaskIDToUint64(source.Cancel[k])
 		}
 	}
-	clusterv1ExecutorDown.Fetch = pModelOutputFetchToPClusterv1OutputFetch(source.Fetch)
+	clusterv1ExecutorDown.Fetch = pWireOutputFetchToPClusterv1OutputFetch(source.Fetch)
 	clusterv1ExecutorDown.Stop = source.Stop
 	if source.Recall != nil {
 		clusterv1ExecutorDown.Recall = make([]uint64, len(source.Recall))
 		for l := 0; l < len(source.Recall); l++ {
-			clusterv1ExecutorDown.Recall[l] = modelTaskIDToUint64(source.Recall[l])
+			clusterv1ExecutorDown.Recall[l] = wireTaskIDToUint64(source.Recall[l])
 		}
 	}
 	return &clusterv1ExecutorDown
@@ -1083,65 +1085,65 @@ func ExecutorRefToProto(source model.ExecutorRef) *v1.ExecutorRef {
 	return &clusterv1ExecutorRef
 }
 
-func ExecutorUpFromProto(source *v1.ExecutorUp) model.ExecutorUp {
-	var modelExecutorUp model.ExecutorUp
+func ExecutorUpFromProto(source *v1.ExecutorUp) wire.ExecutorUp {
+	var wireExecutorUp wire.ExecutorUp
 	if source != nil {
-		modelExecutorUp.Hello = pClusterv1ExecutorHelloToPModelExecutorHello((*source).Hello)
-		modelExecutorUp.Heartbeat = pClusterv1HeartbeatToPModelHeartbeat((*source).Heartbeat)
+		wireExecutorUp.Hello = pClusterv1ExecutorHelloToPWireExecutorHello((*source).Hello)
+		wireExecutorUp.Heartbeat = pClusterv1HeartbeatToPWireHeartbeat((*source).Heartbeat)
 		if (*source).Results != nil {
-			modelExecutorUp.Results = make([]model.TaskResult, len((*source).Results))
+			wireExecutorUp.Results = make([]wire.TaskResult, len((*source).Results))
 			for i := 0; i < len((*source).Results); i++ {
-				modelExecutorUp.Results[i] = TaskResultFromProto((*source).Results[i])
+				wireExecutorUp.Results[i] = TaskResultFromProto((*source).Results[i])
 			}
 		}
-		modelExecutorUp.Chunk = pClusterv1OutputChunkToPModelOutputChunk((*source).Chunk)
+		wireExecutorUp.Chunk = pClusterv1OutputChunkToPWireOutputChunk((*source).Chunk)
 	}
-	return modelExecutorUp
+	return wireExecutorUp
 }
 
-func ExecutorUpToProto(source model.ExecutorUp) *v1.ExecutorUp {
+func ExecutorUpToProto(source wire.ExecutorUp) *v1.ExecutorUp {
 	var clusterv1ExecutorUp v1.ExecutorUp
-	clusterv1ExecutorUp.Hello = pModelExecutorHelloToPClusterv1ExecutorHello(source.Hello)
-	clusterv1ExecutorUp.Heartbeat = pModelHeartbeatToPClusterv1Heartbeat(source.Heartbeat)
+	clusterv1ExecutorUp.Hello = pWireExecutorHelloToPClusterv1ExecutorHello(source.Hello)
+	clusterv1ExecutorUp.Heartbeat = pWireHeartbeatToPClusterv1Heartbeat(source.Heartbeat)
 	if source.Results != nil {
 		clusterv1ExecutorUp.Results = make([]*v1.TaskResult, len(source.Results))
 		for i := 0; i < len(source.Results); i++ {
 			clusterv1ExecutorUp.Results[i] = TaskResultToProto(source.Results[i])
 		}
 	}
-	clusterv1ExecutorUp.Chunk = pModelOutputChunkToPClusterv1OutputChunk(source.Chunk)
+	clusterv1ExecutorUp.Chunk = pWireOutputChunkToPClusterv1OutputChunk(source.Chunk)
 	return &clusterv1ExecutorUp
 }
 
-func ExecutorViewFromProto(source *v1.ExecutorView) model.ExecutorView {
-	var modelExecutorView model.ExecutorView
+func ExecutorViewFromProto(source *v1.ExecutorView) api.ExecutorView {
+	var apiExecutorView api.ExecutorView
 	if source != nil {
-		modelExecutorView.App = model.AppID((*source).App)
-		modelExecutorView.ID = decodeExecutorID((*source).Executor)
-		modelExecutorView.Profile = decodeInt((*source).Profile)
-		modelExecutorView.Worker = model.WorkerID((*source).Worker)
-		modelExecutorView.WorkerName = (*source).WorkerName
-		modelExecutorView.State = model.ExecutorState((*source).State)
-		modelExecutorView.Active = (*source).Active
-		modelExecutorView.Terminal = (*source).Terminal
-		modelExecutorView.Cause = model.Cause((*source).Cause)
-		modelExecutorView.Reason = (*source).Reason
-		modelExecutorView.ExitCode = decodeInt((*source).ExitCode)
-		modelExecutorView.Signal = decodeInt((*source).Signal)
-		modelExecutorView.PID = decodeInt((*source).Pid)
-		modelExecutorView.Cores = decodeInt((*source).Cores)
-		modelExecutorView.MemoryMiB = (*source).MemoryMib
-		modelExecutorView.Resources = decodeViewResources((*source).Resources)
-		modelExecutorView.PlacedAt = (*source).PlacedAt
-		modelExecutorView.EndedAt = (*source).EndedAt
-		modelExecutorView.StdoutPath = (*source).StdoutPath
-		modelExecutorView.StderrPath = (*source).StderrPath
-		modelExecutorView.JobIndex = decodeInt((*source).JobIndex)
+		apiExecutorView.App = model.AppID((*source).App)
+		apiExecutorView.ID = decodeExecutorID((*source).Executor)
+		apiExecutorView.Profile = decodeInt((*source).Profile)
+		apiExecutorView.Worker = model.WorkerID((*source).Worker)
+		apiExecutorView.WorkerName = (*source).WorkerName
+		apiExecutorView.State = model.ExecutorState((*source).State)
+		apiExecutorView.Active = (*source).Active
+		apiExecutorView.Terminal = (*source).Terminal
+		apiExecutorView.Cause = model.Cause((*source).Cause)
+		apiExecutorView.Reason = (*source).Reason
+		apiExecutorView.ExitCode = decodeInt((*source).ExitCode)
+		apiExecutorView.Signal = decodeInt((*source).Signal)
+		apiExecutorView.PID = decodeInt((*source).Pid)
+		apiExecutorView.Cores = decodeInt((*source).Cores)
+		apiExecutorView.MemoryMiB = (*source).MemoryMib
+		apiExecutorView.Resources = decodeViewResources((*source).Resources)
+		apiExecutorView.PlacedAt = (*source).PlacedAt
+		apiExecutorView.EndedAt = (*source).EndedAt
+		apiExecutorView.StdoutPath = (*source).StdoutPath
+		apiExecutorView.StderrPath = (*source).StderrPath
+		apiExecutorView.JobIndex = decodeInt((*source).JobIndex)
 	}
-	return modelExecutorView
+	return apiExecutorView
 }
 
-func ExecutorViewToProto(source model.ExecutorView) *v1.ExecutorView {
+func ExecutorViewToProto(source api.ExecutorView) *v1.ExecutorView {
 	var clusterv1ExecutorView v1.ExecutorView
 	clusterv1ExecutorView.App = string(source.App)
 	clusterv1ExecutorView.Executor = encodeExecutorID(source.ID)
@@ -1194,19 +1196,19 @@ func FenceToProto(source model.Fence) *v1.Fence {
 	return &clusterv1Fence
 }
 
-func FinishAppRequestFromProto(source *v1.FinishAppRequest) model.FinishAppRequest {
-	var modelFinishAppRequest model.FinishAppRequest
+func FinishAppRequestFromProto(source *v1.FinishAppRequest) api.FinishAppRequest {
+	var apiFinishAppRequest api.FinishAppRequest
 	if source != nil {
-		modelFinishAppRequest.App = model.AppID((*source).App)
-		modelFinishAppRequest.Token = model.Secret((*source).Token)
-		modelFinishAppRequest.State = model.AppState((*source).State)
-		modelFinishAppRequest.Reason = (*source).Reason
-		modelFinishAppRequest.ExitCode = decodeInt((*source).ExitCode)
+		apiFinishAppRequest.App = model.AppID((*source).App)
+		apiFinishAppRequest.Token = model.Secret((*source).Token)
+		apiFinishAppRequest.State = model.AppState((*source).State)
+		apiFinishAppRequest.Reason = (*source).Reason
+		apiFinishAppRequest.ExitCode = decodeInt((*source).ExitCode)
 	}
-	return modelFinishAppRequest
+	return apiFinishAppRequest
 }
 
-func FinishAppRequestToProto(source model.FinishAppRequest) *v1.FinishAppRequest {
+func FinishAppRequestToProto(source api.FinishAppRequest) *v1.FinishAppRequest {
 	var clusterv1FinishAppRequest v1.FinishAppRequest
 	clusterv1FinishAppRequest.App = string(source.App)
 	clusterv1FinishAppRequest.Token = encodeSecret(source.Token)
@@ -1216,18 +1218,18 @@ func FinishAppRequestToProto(source model.FinishAppRequest) *v1.FinishAppRequest
 	return &clusterv1FinishAppRequest
 }
 
-func GossipKeyChangeFromProto(source *v1.ChangeGossipKeysRequest) model.GossipKeyChange {
-	var modelGossipKeyChange model.GossipKeyChange
+func GossipKeyChangeFromProto(source *v1.ChangeGossipKeysRequest) api.GossipKeyChange {
+	var apiGossipKeyChange api.GossipKeyChange
 	if source != nil {
-		modelGossipKeyChange.Action = model.GossipKeyAction((*source).Action)
-		modelGossipKeyChange.Key = model.Secret((*source).Key)
-		modelGossipKeyChange.ID = (*source).Id
-		modelGossipKeyChange.Force = (*source).Force
+		apiGossipKeyChange.Action = api.GossipKeyAction((*source).Action)
+		apiGossipKeyChange.Key = model.Secret((*source).Key)
+		apiGossipKeyChange.ID = (*source).Id
+		apiGossipKeyChange.Force = (*source).Force
 	}
-	return modelGossipKeyChange
+	return apiGossipKeyChange
 }
 
-func GossipKeyChangeToProto(source model.GossipKeyChange) *v1.ChangeGossipKeysRequest {
+func GossipKeyChangeToProto(source api.GossipKeyChange) *v1.ChangeGossipKeysRequest {
 	var clusterv1ChangeGossipKeysRequest v1.ChangeGossipKeysRequest
 	clusterv1ChangeGossipKeysRequest.Action = string(source.Action)
 	clusterv1ChangeGossipKeysRequest.Key = encodeSecret(source.Key)
@@ -1236,29 +1238,29 @@ func GossipKeyChangeToProto(source model.GossipKeyChange) *v1.ChangeGossipKeysRe
 	return &clusterv1ChangeGossipKeysRequest
 }
 
-func GossipKeysViewFromProto(source *v1.GossipKeysView) model.GossipKeysView {
-	var modelGossipKeysView model.GossipKeysView
+func GossipKeysViewFromProto(source *v1.GossipKeysView) api.GossipKeysView {
+	var apiGossipKeysView api.GossipKeysView
 	if source != nil {
 		if (*source).Keys != nil {
-			modelGossipKeysView.Keys = make([]model.GossipKeyView, len((*source).Keys))
+			apiGossipKeysView.Keys = make([]api.GossipKeyView, len((*source).Keys))
 			for i := 0; i < len((*source).Keys); i++ {
-				modelGossipKeysView.Keys[i] = pClusterv1GossipKeyViewToModelGossipKeyView((*source).Keys[i])
+				apiGossipKeysView.Keys[i] = pClusterv1GossipKeyViewToApiGossipKeyView((*source).Keys[i])
 			}
 		}
-		modelGossipKeysView.Members = decodeInt((*source).Members)
-		modelGossipKeysView.Responded = decodeInt((*source).Responded)
-		modelGossipKeysView.Problems = (*source).Problems
-		modelGossipKeysView.Absent = (*source).Absent
+		apiGossipKeysView.Members = decodeInt((*source).Members)
+		apiGossipKeysView.Responded = decodeInt((*source).Responded)
+		apiGossipKeysView.Problems = (*source).Problems
+		apiGossipKeysView.Absent = (*source).Absent
 	}
-	return modelGossipKeysView
+	return apiGossipKeysView
 }
 
-func GossipKeysViewToProto(source model.GossipKeysView) *v1.GossipKeysView {
+func GossipKeysViewToProto(source api.GossipKeysView) *v1.GossipKeysView {
 	var clusterv1GossipKeysView v1.GossipKeysView
 	if source.Keys != nil {
 		clusterv1GossipKeysView.Keys = make([]*v1.GossipKeyView, len(source.Keys))
 		for i := 0; i < len(source.Keys); i++ {
-			clusterv1GossipKeysView.Keys[i] = modelGossipKeyViewToPClusterv1GossipKeyView(source.Keys[i])
+			clusterv1GossipKeysView.Keys[i] = apiGossipKeyViewToPClusterv1GossipKeyView(source.Keys[i])
 		}
 	}
 	clusterv1GossipKeysView.Members = encodeInt(source.Members)
@@ -1268,19 +1270,19 @@ func GossipKeysViewToProto(source model.GossipKeysView) *v1.GossipKeysView {
 	return &clusterv1GossipKeysView
 }
 
-func GossipMemberViewFromProto(source *v1.GossipMemberView) model.GossipMemberView {
-	var modelGossipMemberView model.GossipMemberView
+func GossipMemberViewFromProto(source *v1.GossipMemberView) api.GossipMemberView {
+	var apiGossipMemberView api.GossipMemberView
 	if source != nil {
-		modelGossipMemberView.ID = (*source).Id
-		modelGossipMemberView.Role = (*source).Role
-		modelGossipMemberView.Status = (*source).Status
-		modelGossipMemberView.SerfAddr = (*source).SerfAddr
-		modelGossipMemberView.GRPCAddr = (*source).GrpcAddr
+		apiGossipMemberView.ID = (*source).Id
+		apiGossipMemberView.Role = (*source).Role
+		apiGossipMemberView.Status = (*source).Status
+		apiGossipMemberView.SerfAddr = (*source).SerfAddr
+		apiGossipMemberView.GRPCAddr = (*source).GrpcAddr
 	}
-	return modelGossipMemberView
+	return apiGossipMemberView
 }
 
-func GossipMemberViewToProto(source model.GossipMemberView) *v1.GossipMemberView {
+func GossipMemberViewToProto(source api.GossipMemberView) *v1.GossipMemberView {
 	var clusterv1GossipMemberView v1.GossipMemberView
 	clusterv1GossipMemberView.Id = source.ID
 	clusterv1GossipMemberView.Role = source.Role
@@ -1290,51 +1292,51 @@ func GossipMemberViewToProto(source model.GossipMemberView) *v1.GossipMemberView
 	return &clusterv1GossipMemberView
 }
 
-func HashComparisonFromProto(source *v1.HashComparison) model.HashComparison {
-	var modelHashComparison model.HashComparison
+func HashComparisonFromProto(source *v1.HashComparison) wire.HashComparison {
+	var wireHashComparison wire.HashComparison
 	if source != nil {
-		modelHashComparison.Differs = (*source).Differs
-		modelHashComparison.Reason = (*source).Reason
+		wireHashComparison.Differs = (*source).Differs
+		wireHashComparison.Reason = (*source).Reason
 	}
-	return modelHashComparison
+	return wireHashComparison
 }
 
-func HashComparisonToProto(source model.HashComparison) *v1.HashComparison {
+func HashComparisonToProto(source wire.HashComparison) *v1.HashComparison {
 	var clusterv1HashComparison v1.HashComparison
 	clusterv1HashComparison.Differs = source.Differs
 	clusterv1HashComparison.Reason = source.Reason
 	return &clusterv1HashComparison
 }
 
-func HeartbeatFromProto(source *v1.Heartbeat) model.Heartbeat {
-	var modelHeartbeat model.Heartbeat
+func HeartbeatFromProto(source *v1.Heartbeat) wire.Heartbeat {
+	var wireHeartbeat wire.Heartbeat
 	if source != nil {
-		modelHeartbeat.Number = (*source).Number
+		wireHeartbeat.Number = (*source).Number
 	}
-	return modelHeartbeat
+	return wireHeartbeat
 }
 
-func HeartbeatToProto(source model.Heartbeat) *v1.Heartbeat {
+func HeartbeatToProto(source wire.Heartbeat) *v1.Heartbeat {
 	var clusterv1Heartbeat v1.Heartbeat
 	clusterv1Heartbeat.Number = source.Number
 	return &clusterv1Heartbeat
 }
 
-func HistoryRequestFromProto(source *v1.HistoryRequest) model.HistoryRequest {
-	var modelHistoryRequest model.HistoryRequest
+func HistoryRequestFromProto(source *v1.HistoryRequest) api.HistoryRequest {
+	var apiHistoryRequest api.HistoryRequest
 	if source != nil {
-		modelHistoryRequest.User = (*source).User
-		modelHistoryRequest.Name = (*source).Name
-		modelHistoryRequest.Queue = (*source).Queue
-		modelHistoryRequest.State = (*source).State
-		modelHistoryRequest.SinceMs = (*source).SinceMs
-		modelHistoryRequest.Before = model.AppID((*source).Before)
-		modelHistoryRequest.Limit = decodeInt((*source).Limit)
+		apiHistoryRequest.User = (*source).User
+		apiHistoryRequest.Name = (*source).Name
+		apiHistoryRequest.Queue = (*source).Queue
+		apiHistoryRequest.State = (*source).State
+		apiHistoryRequest.SinceMs = (*source).SinceMs
+		apiHistoryRequest.Before = model.AppID((*source).Before)
+		apiHistoryRequest.Limit = decodeInt((*source).Limit)
 	}
-	return modelHistoryRequest
+	return apiHistoryRequest
 }
 
-func HistoryRequestToProto(source model.HistoryRequest) *v1.HistoryRequest {
+func HistoryRequestToProto(source api.HistoryRequest) *v1.HistoryRequest {
 	var clusterv1HistoryRequest v1.HistoryRequest
 	clusterv1HistoryRequest.User = source.User
 	clusterv1HistoryRequest.Name = source.Name
@@ -1346,32 +1348,32 @@ func HistoryRequestToProto(source model.HistoryRequest) *v1.HistoryRequest {
 	return &clusterv1HistoryRequest
 }
 
-func HistoryViewFromProto(source *v1.HistoryView) model.HistoryView {
-	var modelHistoryView model.HistoryView
+func HistoryViewFromProto(source *v1.HistoryView) api.HistoryView {
+	var apiHistoryView api.HistoryView
 	if source != nil {
-		modelHistoryView.Version = decodeInt((*source).Version)
-		modelHistoryView.Staleness = StalenessFromProto((*source).Staleness)
+		apiHistoryView.Version = decodeInt((*source).Version)
+		apiHistoryView.Staleness = StalenessFromProto((*source).Staleness)
 		if (*source).Records != nil {
-			modelHistoryView.Records = make([]model.HistoryRecordView, len((*source).Records))
+			apiHistoryView.Records = make([]api.HistoryRecordView, len((*source).Records))
 			for i := 0; i < len((*source).Records); i++ {
-				modelHistoryView.Records[i] = pClusterv1HistoryRecordViewToModelHistoryRecordView((*source).Records[i])
+				apiHistoryView.Records[i] = pClusterv1HistoryRecordViewToApiHistoryRecordView((*source).Records[i])
 			}
 		}
-		modelHistoryView.More = (*source).More
-		modelHistoryView.Full = (*source).Full
-		modelHistoryView.OldestAt = (*source).OldestAt
+		apiHistoryView.More = (*source).More
+		apiHistoryView.Full = (*source).Full
+		apiHistoryView.OldestAt = (*source).OldestAt
 	}
-	return modelHistoryView
+	return apiHistoryView
 }
 
-func HistoryViewToProto(source model.HistoryView) *v1.HistoryView {
+func HistoryViewToProto(source api.HistoryView) *v1.HistoryView {
 	var clusterv1HistoryView v1.HistoryView
 	clusterv1HistoryView.Version = encodeInt(source.Version)
 	clusterv1HistoryView.Staleness = StalenessToProto(source.Staleness)
 	if source.Records != nil {
 		clusterv1HistoryView.Records = make([]*v1.HistoryRecordView, len(source.Records))
 		for i := 0; i < len(source.Records); i++ {
-			clusterv1HistoryView.Records[i] = modelHistoryRecordViewToPClusterv1HistoryRecordView(source.Records[i])
+			clusterv1HistoryView.Records[i] = apiHistoryRecordViewToPClusterv1HistoryRecordView(source.Records[i])
 		}
 	}
 	clusterv1HistoryView.More = source.More
@@ -1380,17 +1382,17 @@ func HistoryViewToProto(source model.HistoryView) *v1.HistoryView {
 	return &clusterv1HistoryView
 }
 
-func KillExecutorsRequestFromProto(source *v1.KillExecutorsRequest) model.KillExecutorsRequest {
-	var modelKillExecutorsRequest model.KillExecutorsRequest
+func KillExecutorsRequestFromProto(source *v1.KillExecutorsRequest) api.KillExecutorsRequest {
+	var apiKillExecutorsRequest api.KillExecutorsRequest
 	if source != nil {
-		modelKillExecutorsRequest.App = model.AppID((*source).App)
-		modelKillExecutorsRequest.Executors = ExecutorIDsFromProto((*source).Executors)
-		modelKillExecutorsRequest.Reason = (*source).Reason
+		apiKillExecutorsRequest.App = model.AppID((*source).App)
+		apiKillExecutorsRequest.Executors = ExecutorIDsFromProto((*source).Executors)
+		apiKillExecutorsRequest.Reason = (*source).Reason
 	}
-	return modelKillExecutorsRequest
+	return apiKillExecutorsRequest
 }
 
-func KillExecutorsRequestToProto(source model.KillExecutorsRequest) *v1.KillExecutorsRequest {
+func KillExecutorsRequestToProto(source api.KillExecutorsRequest) *v1.KillExecutorsRequest {
 	var clusterv1KillExecutorsRequest v1.KillExecutorsRequest
 	clusterv1KillExecutorsRequest.App = string(source.App)
 	clusterv1KillExecutorsRequest.Executors = ExecutorIDsToProto(source.Executors)
@@ -1398,20 +1400,20 @@ func KillExecutorsRequestToProto(source model.KillExecutorsRequest) *v1.KillExec
 	return &clusterv1KillExecutorsRequest
 }
 
-func KillRequestFromProto(source *v1.KillRequest) model.KillRequest {
-	var modelKillRequest model.KillRequest
+func KillRequestFromProto(source *v1.KillRequest) wire.KillRequest {
+	var wireKillRequest wire.KillRequest
 	if source != nil {
-		modelKillRequest.Fence = FenceFromProto((*source).Fence)
-		modelKillRequest.Ref = ExecutorRefFromProto((*source).Ref)
-		modelKillRequest.GraceMs = (*source).GraceMs
-		modelKillRequest.Reason = (*source).Reason
-		modelKillRequest.Overtime = (*source).Overtime
-		modelKillRequest.Decommission = (*source).Decommission
+		wireKillRequest.Fence = FenceFromProto((*source).Fence)
+		wireKillRequest.Ref = ExecutorRefFromProto((*source).Ref)
+		wireKillRequest.GraceMs = (*source).GraceMs
+		wireKillRequest.Reason = (*source).Reason
+		wireKillRequest.Overtime = (*source).Overtime
+		wireKillRequest.Decommission = (*source).Decommission
 	}
-	return modelKillRequest
+	return wireKillRequest
 }
 
-func KillRequestToProto(source model.KillRequest) *v1.KillRequest {
+func KillRequestToProto(source wire.KillRequest) *v1.KillRequest {
 	var clusterv1KillRequest v1.KillRequest
 	clusterv1KillRequest.Fence = FenceToProto(source.Fence)
 	clusterv1KillRequest.Ref = ExecutorRefToProto(source.Ref)
@@ -1422,24 +1424,24 @@ func KillRequestToProto(source model.KillRequest) *v1.KillRequest {
 	return &clusterv1KillRequest
 }
 
-func LaunchRequestFromProto(source *v1.LaunchRequest) model.LaunchRequest {
-	var modelLaunchRequest model.LaunchRequest
+func LaunchRequestFromProto(source *v1.LaunchRequest) wire.LaunchRequest {
+	var wireLaunchRequest wire.LaunchRequest
 	if source != nil {
-		modelLaunchRequest.Fence = FenceFromProto((*source).Fence)
-		modelLaunchRequest.Ref = ExecutorRefFromProto((*source).Ref)
-		modelLaunchRequest.Spec = AppSpecFromProto((*source).Spec)
-		modelLaunchRequest.Profile = decodeInt((*source).Profile)
-		modelLaunchRequest.Cores = decodeInt((*source).Cores)
-		modelLaunchRequest.MemoryMiB = (*source).MemoryMib
-		modelLaunchRequest.Resources = mapStringPClusterv1AddressesToModelResources((*source).Resources)
-		modelLaunchRequest.Secret = model.Secret((*source).Secret)
-		modelLaunchRequest.MasterAddr = (*source).MasterAddrs
-		modelLaunchRequest.StopIfIsolated = (*source).StopIfIsolated
+		wireLaunchRequest.Fence = FenceFromProto((*source).Fence)
+		wireLaunchRequest.Ref = ExecutorRefFromProto((*source).Ref)
+		wireLaunchRequest.Spec = AppSpecFromProto((*source).Spec)
+		wireLaunchRequest.Profile = decodeInt((*source).Profile)
+		wireLaunchRequest.Cores = decodeInt((*source).Cores)
+		wireLaunchRequest.MemoryMiB = (*source).MemoryMib
+		wireLaunchRequest.Resources = mapStringPClusterv1AddressesToModelResources((*source).Resources)
+		wireLaunchRequest.Secret = model.Secret((*source).Secret)
+		wireLaunchRequest.MasterAddr = (*source).MasterAddrs
+		wireLaunchRequest.StopIfIsolated = (*source).StopIfIsolated
 	}
-	return modelLaunchRequest
+	return wireLaunchRequest
 }
 
-func LaunchRequestToProto(source model.LaunchRequest) *v1.LaunchRequest {
+func LaunchRequestToProto(source wire.LaunchRequest) *v1.LaunchRequest {
 	var clusterv1LaunchRequest v1.LaunchRequest
 	clusterv1LaunchRequest.Fence = FenceToProto(source.Fence)
 	clusterv1LaunchRequest.Ref = ExecutorRefToProto(source.Ref)
@@ -1454,21 +1456,21 @@ func LaunchRequestToProto(source model.LaunchRequest) *v1.LaunchRequest {
 	return &clusterv1LaunchRequest
 }
 
-func LeaderGoneRequestFromProto(source *v1.LeaderGoneRequest) model.LeaderGoneRequest {
-	var modelLeaderGoneRequest model.LeaderGoneRequest
+func LeaderGoneRequestFromProto(source *v1.LeaderGoneRequest) wire.LeaderGoneRequest {
+	var wireLeaderGoneRequest wire.LeaderGoneRequest
 	if source != nil {
-		modelLeaderGoneRequest.From = model.MasterID((*source).From)
-		modelLeaderGoneRequest.Cluster = ClusterIdentityFromProto((*source).Cluster)
-		modelLeaderGoneRequest.Leader = model.MasterID((*source).Leader)
-		modelLeaderGoneRequest.Term = (*source).Term
-		modelLeaderGoneRequest.LastIndex = (*source).LastIndex
-		modelLeaderGoneRequest.LastTerm = (*source).LastTerm
-		modelLeaderGoneRequest.Silent = (*source).Silent
+		wireLeaderGoneRequest.From = model.MasterID((*source).From)
+		wireLeaderGoneRequest.Cluster = ClusterIdentityFromProto((*source).Cluster)
+		wireLeaderGoneRequest.Leader = model.MasterID((*source).Leader)
+		wireLeaderGoneRequest.Term = (*source).Term
+		wireLeaderGoneRequest.LastIndex = (*source).LastIndex
+		wireLeaderGoneRequest.LastTerm = (*source).LastTerm
+		wireLeaderGoneRequest.Silent = (*source).Silent
 	}
-	return modelLeaderGoneRequest
+	return wireLeaderGoneRequest
 }
 
-func LeaderGoneRequestToProto(source model.LeaderGoneRequest) *v1.LeaderGoneRequest {
+func LeaderGoneRequestToProto(source wire.LeaderGoneRequest) *v1.LeaderGoneRequest {
 	var clusterv1LeaderGoneRequest v1.LeaderGoneRequest
 	clusterv1LeaderGoneRequest.From = modelMasterIDToString(source.From)
 	clusterv1LeaderGoneRequest.Cluster = ClusterIdentityToProto(source.Cluster)
@@ -1480,20 +1482,20 @@ func LeaderGoneRequestToProto(source model.LeaderGoneRequest) *v1.LeaderGoneRequ
 	return &clusterv1LeaderGoneRequest
 }
 
-func LeaderGoneResponseFromProto(source *v1.LeaderGoneResponse) model.LeaderGoneResponse {
-	var modelLeaderGoneResponse model.LeaderGoneResponse
+func LeaderGoneResponseFromProto(source *v1.LeaderGoneResponse) wire.LeaderGoneResponse {
+	var wireLeaderGoneResponse wire.LeaderGoneResponse
 	if source != nil {
-		modelLeaderGoneResponse.ID = model.MasterID((*source).Id)
-		modelLeaderGoneResponse.Gone = (*source).Gone
-		modelLeaderGoneResponse.Reason = (*source).Reason
-		modelLeaderGoneResponse.LastIndex = (*source).LastIndex
-		modelLeaderGoneResponse.LastTerm = (*source).LastTerm
-		modelLeaderGoneResponse.Begun = (*source).Begun
+		wireLeaderGoneResponse.ID = model.MasterID((*source).Id)
+		wireLeaderGoneResponse.Gone = (*source).Gone
+		wireLeaderGoneResponse.Reason = (*source).Reason
+		wireLeaderGoneResponse.LastIndex = (*source).LastIndex
+		wireLeaderGoneResponse.LastTerm = (*source).LastTerm
+		wireLeaderGoneResponse.Begun = (*source).Begun
 	}
-	return modelLeaderGoneResponse
+	return wireLeaderGoneResponse
 }
 
-func LeaderGoneResponseToProto(source model.LeaderGoneResponse) *v1.LeaderGoneResponse {
+func LeaderGoneResponseToProto(source wire.LeaderGoneResponse) *v1.LeaderGoneResponse {
 	var clusterv1LeaderGoneResponse v1.LeaderGoneResponse
 	clusterv1LeaderGoneResponse.Id = modelMasterIDToString(source.ID)
 	clusterv1LeaderGoneResponse.Gone = source.Gone
@@ -1504,17 +1506,17 @@ func LeaderGoneResponseToProto(source model.LeaderGoneResponse) *v1.LeaderGoneRe
 	return &clusterv1LeaderGoneResponse
 }
 
-func LogChunkFromProto(source *v1.LogChunk) model.LogChunk {
-	var modelLogChunk model.LogChunk
+func LogChunkFromProto(source *v1.LogChunk) api.LogChunk {
+	var apiLogChunk api.LogChunk
 	if source != nil {
-		modelLogChunk.Offset = (*source).Offset
-		modelLogChunk.Data = (*source).Data
-		modelLogChunk.Truncated = (*source).Truncated
+		apiLogChunk.Offset = (*source).Offset
+		apiLogChunk.Data = (*source).Data
+		apiLogChunk.Truncated = (*source).Truncated
 	}
-	return modelLogChunk
+	return apiLogChunk
 }
 
-func LogChunkToProto(source model.LogChunk) *v1.LogChunk {
+func LogChunkToProto(source api.LogChunk) *v1.LogChunk {
 	var clusterv1LogChunk v1.LogChunk
 	clusterv1LogChunk.Offset = source.Offset
 	clusterv1LogChunk.Data = source.Data
@@ -1522,18 +1524,18 @@ func LogChunkToProto(source model.LogChunk) *v1.LogChunk {
 	return &clusterv1LogChunk
 }
 
-func LogRequestFromProto(source *v1.LogRequest) model.LogRequest {
-	var modelLogRequest model.LogRequest
+func LogRequestFromProto(source *v1.LogRequest) api.LogRequest {
+	var apiLogRequest api.LogRequest
 	if source != nil {
-		modelLogRequest.Ref = ExecutorRefFromProto((*source).Ref)
-		modelLogRequest.Stream = model.LogStream((*source).Stream)
-		modelLogRequest.Offset = (*source).Offset
-		modelLogRequest.Follow = (*source).Follow
+		apiLogRequest.Ref = ExecutorRefFromProto((*source).Ref)
+		apiLogRequest.Stream = api.LogStream((*source).Stream)
+		apiLogRequest.Offset = (*source).Offset
+		apiLogRequest.Follow = (*source).Follow
 	}
-	return modelLogRequest
+	return apiLogRequest
 }
 
-func LogRequestToProto(source model.LogRequest) *v1.LogRequest {
+func LogRequestToProto(source api.LogRequest) *v1.LogRequest {
 	var clusterv1LogRequest v1.LogRequest
 	clusterv1LogRequest.Ref = ExecutorRefToProto(source.Ref)
 	clusterv1LogRequest.Stream = string(source.Stream)
@@ -1542,27 +1544,27 @@ func LogRequestToProto(source model.LogRequest) *v1.LogRequest {
 	return &clusterv1LogRequest
 }
 
-func MasterViewFromProto(source *v1.MasterView) model.MasterView {
-	var modelMasterView model.MasterView
+func MasterViewFromProto(source *v1.MasterView) api.MasterView {
+	var apiMasterView api.MasterView
 	if source != nil {
-		modelMasterView.ID = model.MasterID((*source).Id)
-		modelMasterView.Name = (*source).Name
-		modelMasterView.Role = model.MasterRole((*source).Role)
-		modelMasterView.Voter = (*source).Voter
-		modelMasterView.Alive = (*source).Alive
-		modelMasterView.Healthy = (*source).Healthy
-		modelMasterView.GRPCAddr = (*source).GrpcAddr
-		modelMasterView.RaftAddr = (*source).RaftAddr
-		modelMasterView.SerfAddr = (*source).SerfAddr
-		modelMasterView.HTTPAddr = (*source).HttpAddr
-		modelMasterView.SparkAddr = (*source).SparkAddr
-		modelMasterView.LastIndex = (*source).LastIndex
-		modelMasterView.Version = (*source).BuildVersion
+		apiMasterView.ID = model.MasterID((*source).Id)
+		apiMasterView.Name = (*source).Name
+		apiMasterView.Role = model.MasterRole((*source).Role)
+		apiMasterView.Voter = (*source).Voter
+		apiMasterView.Alive = (*source).Alive
+		apiMasterView.Healthy = (*source).Healthy
+		apiMasterView.GRPCAddr = (*source).GrpcAddr
+		apiMasterView.RaftAddr = (*source).RaftAddr
+		apiMasterView.SerfAddr = (*source).SerfAddr
+		apiMasterView.HTTPAddr = (*source).HttpAddr
+		apiMasterView.SparkAddr = (*source).SparkAddr
+		apiMasterView.LastIndex = (*source).LastIndex
+		apiMasterView.Version = (*source).BuildVersion
 	}
-	return modelMasterView
+	return apiMasterView
 }
 
-func MasterViewToProto(source model.MasterView) *v1.MasterView {
+func MasterViewToProto(source api.MasterView) *v1.MasterView {
 	var clusterv1MasterView v1.MasterView
 	clusterv1MasterView.Id = modelMasterIDToString(source.ID)
 	clusterv1MasterView.Role = string(source.Role)
@@ -1580,21 +1582,21 @@ func MasterViewToProto(source model.MasterView) *v1.MasterView {
 	return &clusterv1MasterView
 }
 
-func PeerStatsResponseFromProto(source *v1.PeerStatsResponse) model.PeerStatsResponse {
-	var modelPeerStatsResponse model.PeerStatsResponse
+func PeerStatsResponseFromProto(source *v1.PeerStatsResponse) wire.PeerStatsResponse {
+	var wirePeerStatsResponse wire.PeerStatsResponse
 	if source != nil {
-		modelPeerStatsResponse.ID = model.MasterID((*source).Id)
-		modelPeerStatsResponse.Term = (*source).Term
-		modelPeerStatsResponse.LastIndex = (*source).LastIndex
-		modelPeerStatsResponse.LastTerm = (*source).LastTerm
-		modelPeerStatsResponse.AppliedIndex = (*source).AppliedIndex
-		modelPeerStatsResponse.LastContactMs = (*source).LastContactMs
-		modelPeerStatsResponse.MaxFeatureLevel = (*source).MaxFeatureLevel
+		wirePeerStatsResponse.ID = model.MasterID((*source).Id)
+		wirePeerStatsResponse.Term = (*source).Term
+		wirePeerStatsResponse.LastIndex = (*source).LastIndex
+		wirePeerStatsResponse.LastTerm = (*source).LastTerm
+		wirePeerStatsResponse.AppliedIndex = (*source).AppliedIndex
+		wirePeerStatsResponse.LastContactMs = (*source).LastContactMs
+		wirePeerStatsResponse.MaxFeatureLevel = (*source).MaxFeatureLevel
 	}
-	return modelPeerStatsResponse
+	return wirePeerStatsResponse
 }
 
-func PeerStatsResponseToProto(source model.PeerStatsResponse) *v1.PeerStatsResponse {
+func PeerStatsResponseToProto(source wire.PeerStatsResponse) *v1.PeerStatsResponse {
 	var clusterv1PeerStatsResponse v1.PeerStatsResponse
 	clusterv1PeerStatsResponse.Id = modelMasterIDToString(source.ID)
 	clusterv1PeerStatsResponse.Term = source.Term
@@ -1606,23 +1608,23 @@ func PeerStatsResponseToProto(source model.PeerStatsResponse) *v1.PeerStatsRespo
 	return &clusterv1PeerStatsResponse
 }
 
-func PromiseRequestFromProto(source *v1.PromiseRequest) model.PromiseRequest {
-	var modelPromiseRequest model.PromiseRequest
+func PromiseRequestFromProto(source *v1.PromiseRequest) wire.PromiseRequest {
+	var wirePromiseRequest wire.PromiseRequest
 	if source != nil {
-		modelPromiseRequest.From = model.MasterID((*source).From)
-		modelPromiseRequest.Cluster = ClusterIdentityFromProto((*source).Cluster)
-		modelPromiseRequest.Expect = decodeInt((*source).Expect)
+		wirePromiseRequest.From = model.MasterID((*source).From)
+		wirePromiseRequest.Cluster = ClusterIdentityFromProto((*source).Cluster)
+		wirePromiseRequest.Expect = decodeInt((*source).Expect)
 		if (*source).Members != nil {
-			modelPromiseRequest.Members = make([]model.MasterID, len((*source).Members))
+			wirePromiseRequest.Members = make([]model.MasterID, len((*source).Members))
 			for i := 0; i < len((*source).Members); i++ {
-				modelPromiseRequest.Members[i] = model.MasterID((*source).Members[i])
+				wirePromiseRequest.Members[i] = model.MasterID((*source).Members[i])
 			}
 		}
 	}
-	return modelPromiseRequest
+	return wirePromiseRequest
 }
 
-func PromiseRequestToProto(source model.PromiseRequest) *v1.PromiseRequest {
+func PromiseRequestToProto(source wire.PromiseRequest) *v1.PromiseRequest {
 	var clusterv1PromiseRequest v1.PromiseRequest
 	clusterv1PromiseRequest.From = modelMasterIDToString(source.From)
 	clusterv1PromiseRequest.Cluster = ClusterIdentityToProto(source.Cluster)
@@ -1636,37 +1638,37 @@ func PromiseRequestToProto(source model.PromiseRequest) *v1.PromiseRequest {
 	return &clusterv1PromiseRequest
 }
 
-func PromiseResponseFromProto(source *v1.PromiseResponse) model.PromiseResponse {
-	var modelPromiseResponse model.PromiseResponse
+func PromiseResponseFromProto(source *v1.PromiseResponse) wire.PromiseResponse {
+	var wirePromiseResponse wire.PromiseResponse
 	if source != nil {
-		modelPromiseResponse.Granted = (*source).Granted
-		modelPromiseResponse.Reason = (*source).Reason
+		wirePromiseResponse.Granted = (*source).Granted
+		wirePromiseResponse.Reason = (*source).Reason
 	}
-	return modelPromiseResponse
+	return wirePromiseResponse
 }
 
-func PromiseResponseToProto(source model.PromiseResponse) *v1.PromiseResponse {
+func PromiseResponseToProto(source wire.PromiseResponse) *v1.PromiseResponse {
 	var clusterv1PromiseResponse v1.PromiseResponse
 	clusterv1PromiseResponse.Granted = source.Granted
 	clusterv1PromiseResponse.Reason = source.Reason
 	return &clusterv1PromiseResponse
 }
 
-func RecordAuditRequestFromProto(source *v1.RecordAuditRequest) model.RecordAuditRequest {
-	var modelRecordAuditRequest model.RecordAuditRequest
+func RecordAuditRequestFromProto(source *v1.RecordAuditRequest) wire.RecordAuditRequest {
+	var wireRecordAuditRequest wire.RecordAuditRequest
 	if source != nil {
-		modelRecordAuditRequest.Master = model.MasterID((*source).Master)
+		wireRecordAuditRequest.Master = model.MasterID((*source).Master)
 		if (*source).Lines != nil {
-			modelRecordAuditRequest.Lines = make([]model.AuditLine, len((*source).Lines))
+			wireRecordAuditRequest.Lines = make([]model.AuditLine, len((*source).Lines))
 			for i := 0; i < len((*source).Lines); i++ {
-				modelRecordAuditRequest.Lines[i] = AuditLineFromProto((*source).Lines[i])
+				wireRecordAuditRequest.Lines[i] = AuditLineFromProto((*source).Lines[i])
 			}
 		}
 	}
-	return modelRecordAuditRequest
+	return wireRecordAuditRequest
 }
 
-func RecordAuditRequestToProto(source model.RecordAuditRequest) *v1.RecordAuditRequest {
+func RecordAuditRequestToProto(source wire.RecordAuditRequest) *v1.RecordAuditRequest {
 	var clusterv1RecordAuditRequest v1.RecordAuditRequest
 	clusterv1RecordAuditRequest.Master = modelMasterIDToString(source.Master)
 	if source.Lines != nil {
@@ -1678,18 +1680,18 @@ func RecordAuditRequestToProto(source model.RecordAuditRequest) *v1.RecordAuditR
 	return &clusterv1RecordAuditRequest
 }
 
-func RegisterAppResponseFromProto(source *v1.RegisterAppResponse) model.RegisterAppResponse {
-	var modelRegisterAppResponse model.RegisterAppResponse
+func RegisterAppResponseFromProto(source *v1.RegisterAppResponse) api.RegisterAppResponse {
+	var apiRegisterAppResponse api.RegisterAppResponse
 	if source != nil {
-		modelRegisterAppResponse.App = model.AppID((*source).App)
-		modelRegisterAppResponse.Token = model.Secret((*source).Token)
-		modelRegisterAppResponse.Index = (*source).Index
-		modelRegisterAppResponse.LeaderAddr = (*source).LeaderAddr
+		apiRegisterAppResponse.App = model.AppID((*source).App)
+		apiRegisterAppResponse.Token = model.Secret((*source).Token)
+		apiRegisterAppResponse.Index = (*source).Index
+		apiRegisterAppResponse.LeaderAddr = (*source).LeaderAddr
 	}
-	return modelRegisterAppResponse
+	return apiRegisterAppResponse
 }
 
-func RegisterAppResponseToProto(source model.RegisterAppResponse) *v1.RegisterAppResponse {
+func RegisterAppResponseToProto(source api.RegisterAppResponse) *v1.RegisterAppResponse {
 	var clusterv1RegisterAppResponse v1.RegisterAppResponse
 	clusterv1RegisterAppResponse.App = string(source.App)
 	clusterv1RegisterAppResponse.Token = encodeSecret(source.Token)
@@ -1698,30 +1700,30 @@ func RegisterAppResponseToProto(source model.RegisterAppResponse) *v1.RegisterAp
 	return &clusterv1RegisterAppResponse
 }
 
-func ReportAckFromProto(source *v1.ReportAck) model.ReportAck {
-	var modelReportAck model.ReportAck
+func ReportAckFromProto(source *v1.ReportAck) wire.ReportAck {
+	var wireReportAck wire.ReportAck
 	if source != nil {
-		modelReportAck.Seq = (*source).Seq
+		wireReportAck.Seq = (*source).Seq
 	}
-	return modelReportAck
+	return wireReportAck
 }
 
-func ReportAckToProto(source model.ReportAck) *v1.ReportAck {
+func ReportAckToProto(source wire.ReportAck) *v1.ReportAck {
 	var clusterv1ReportAck v1.ReportAck
 	clusterv1ReportAck.Seq = source.Seq
 	return &clusterv1ReportAck
 }
 
-func ReregisterFromProto(source *v1.Reregister) model.Reregister {
-	var modelReregister model.Reregister
+func ReregisterFromProto(source *v1.Reregister) wire.Reregister {
+	var wireReregister wire.Reregister
 	if source != nil {
-		modelReregister.Fence = FenceFromProto((*source).Fence)
-		modelReregister.Reason = (*source).Reason
+		wireReregister.Fence = FenceFromProto((*source).Fence)
+		wireReregister.Reason = (*source).Reason
 	}
-	return modelReregister
+	return wireReregister
 }
 
-func ReregisterToProto(source model.Reregister) *v1.Reregister {
+func ReregisterToProto(source wire.Reregister) *v1.Reregister {
 	var clusterv1Reregister v1.Reregister
 	clusterv1Reregister.Fence = FenceToProto(source.Fence)
 	clusterv1Reregister.Reason = source.Reason
@@ -1739,36 +1741,36 @@ func ResourcesToProto(source model.Resources) map[string]*v1.Addresses {
 	return mapStringPClusterv1Addresses
 }
 
-func SetTargetsRequestFromProto(source *v1.SetTargetsRequest) model.SetTargetsRequest {
-	var modelSetTargetsRequest model.SetTargetsRequest
+func SetTargetsRequestFromProto(source *v1.SetTargetsRequest) api.SetTargetsRequest {
+	var apiSetTargetsRequest api.SetTargetsRequest
 	if source != nil {
-		modelSetTargetsRequest.App = model.AppID((*source).App)
-		modelSetTargetsRequest.Token = model.Secret((*source).Token)
+		apiSetTargetsRequest.App = model.AppID((*source).App)
+		apiSetTargetsRequest.Token = model.Secret((*source).Token)
 		if (*source).Totals != nil {
-			modelSetTargetsRequest.Totals = make(map[int]int, len((*source).Totals))
+			apiSetTargetsRequest.Totals = make(map[int]int, len((*source).Totals))
 			for key, value := range (*source).Totals {
-				modelSetTargetsRequest.Totals[decodeInt(key)] = decodeInt(value)
+				apiSetTargetsRequest.Totals[decodeInt(key)] = decodeInt(value)
 			}
 		}
 		if (*source).Profiles != nil {
-			modelSetTargetsRequest.Profiles = make(map[int]model.Profile, len((*source).Profiles))
+			apiSetTargetsRequest.Profiles = make(map[int]model.Profile, len((*source).Profiles))
 			for key2, value2 := range (*source).Profiles {
-				modelSetTargetsRequest.Profiles[decodeInt(key2)] = pClusterv1ProfileToModelProfile(value2)
+				apiSetTargetsRequest.Profiles[decodeInt(key2)] = pClusterv1ProfileToModelProfile(value2)
 			}
 		}
-		modelSetTargetsRequest.Kill = ExecutorIDsFromProto((*source).Kill)
-		modelSetTargetsRequest.SetExcluded = (*source).SetExcluded
+		apiSetTargetsRequest.Kill = ExecutorIDsFromProto((*source).Kill)
+		apiSetTargetsRequest.SetExcluded = (*source).SetExcluded
 		if (*source).Excluded != nil {
-			modelSetTargetsRequest.Excluded = make([]model.WorkerID, len((*source).Excluded))
+			apiSetTargetsRequest.Excluded = make([]model.WorkerID, len((*source).Excluded))
 			for i := 0; i < len((*source).Excluded); i++ {
-				modelSetTargetsRequest.Excluded[i] = model.WorkerID((*source).Excluded[i])
+				apiSetTargetsRequest.Excluded[i] = model.WorkerID((*source).Excluded[i])
 			}
 		}
 	}
-	return modelSetTargetsRequest
+	return apiSetTargetsRequest
 }
 
-func SetTargetsRequestToProto(source model.SetTargetsRequest) *v1.SetTargetsRequest {
+func SetTargetsRequestToProto(source api.SetTargetsRequest) *v1.SetTargetsRequest {
 	var clusterv1SetTargetsRequest v1.SetTargetsRequest
 	clusterv1SetTargetsRequest.App = string(source.App)
 	clusterv1SetTargetsRequest.Token = encodeSecret(source.Token)
@@ -1839,22 +1841,22 @@ func SettingsToProto(source model.Settings) *v1.SettingsView {
 	return &clusterv1SettingsView
 }
 
-func StalenessFromProto(source *v1.StalenessView) model.Staleness {
-	var modelStaleness model.Staleness
+func StalenessFromProto(source *v1.StalenessView) api.Staleness {
+	var apiStaleness api.Staleness
 	if source != nil {
-		modelStaleness.Master = model.MasterID((*source).Master)
-		modelStaleness.Leader = model.MasterID((*source).Leader)
-		modelStaleness.LeaderAddr = (*source).LeaderAddr
-		modelStaleness.AppliedIndex = (*source).AppliedIndex
-		modelStaleness.Term = (*source).Term
-		modelStaleness.LagMs = (*source).LagMs
-		modelStaleness.LeaderlessFor = (*source).LeaderlessForMs
-		modelStaleness.CatchingUp = (*source).CatchingUp
+		apiStaleness.Master = model.MasterID((*source).Master)
+		apiStaleness.Leader = model.MasterID((*source).Leader)
+		apiStaleness.LeaderAddr = (*source).LeaderAddr
+		apiStaleness.AppliedIndex = (*source).AppliedIndex
+		apiStaleness.Term = (*source).Term
+		apiStaleness.LagMs = (*source).LagMs
+		apiStaleness.LeaderlessFor = (*source).LeaderlessForMs
+		apiStaleness.CatchingUp = (*source).CatchingUp
 	}
-	return modelStaleness
+	return apiStaleness
 }
 
-func StalenessToProto(source model.Staleness) *v1.StalenessView {
+func StalenessToProto(source api.Staleness) *v1.StalenessView {
 	var clusterv1StalenessView v1.StalenessView
 	clusterv1StalenessView.Master = modelMasterIDToString(source.Master)
 	clusterv1StalenessView.Leader = modelMasterIDToString(source.Leader)
@@ -1867,18 +1869,18 @@ func StalenessToProto(source model.Staleness) *v1.StalenessView {
 	return &clusterv1StalenessView
 }
 
-func SubmitDriverResponseFromProto(source *v1.SubmitDriverResponse) model.SubmitDriverResponse {
-	var modelSubmitDriverResponse model.SubmitDriverResponse
+func SubmitDriverResponseFromProto(source *v1.SubmitDriverResponse) api.SubmitDriverResponse {
+	var apiSubmitDriverResponse api.SubmitDriverResponse
 	if source != nil {
-		modelSubmitDriverResponse.Driver = model.DriverID((*source).Driver)
-		modelSubmitDriverResponse.Key = model.Secret((*source).Key)
-		modelSubmitDriverResponse.Index = (*source).Index
-		modelSubmitDriverResponse.LeaderAddr = (*source).LeaderAddr
+		apiSubmitDriverResponse.Driver = model.DriverID((*source).Driver)
+		apiSubmitDriverResponse.Key = model.Secret((*source).Key)
+		apiSubmitDriverResponse.Index = (*source).Index
+		apiSubmitDriverResponse.LeaderAddr = (*source).LeaderAddr
 	}
-	return modelSubmitDriverResponse
+	return apiSubmitDriverResponse
 }
 
-func SubmitDriverResponseToProto(source model.SubmitDriverResponse) *v1.SubmitDriverResponse {
+func SubmitDriverResponseToProto(source api.SubmitDriverResponse) *v1.SubmitDriverResponse {
 	var clusterv1SubmitDriverResponse v1.SubmitDriverResponse
 	clusterv1SubmitDriverResponse.Driver = string(source.Driver)
 	clusterv1SubmitDriverResponse.Index = source.Index
@@ -1887,29 +1889,29 @@ func SubmitDriverResponseToProto(source model.SubmitDriverResponse) *v1.SubmitDr
 	return &clusterv1SubmitDriverResponse
 }
 
-func TaskResultFromProto(source *v1.TaskResult) model.TaskResult {
-	var modelTaskResult model.TaskResult
+func TaskResultFromProto(source *v1.TaskResult) wire.TaskResult {
+	var wireTaskResult wire.TaskResult
 	if source != nil {
-		modelTaskResult.ID = model.TaskID((*source).Id)
-		modelTaskResult.Attempt = decodeInt((*source).Attempt)
-		modelTaskResult.Outcome = model.TaskOutcome((*source).Outcome)
-		modelTaskResult.ExitCode = decodeInt((*source).ExitCode)
-		modelTaskResult.Signal = decodeInt((*source).Signal)
-		modelTaskResult.Error = (*source).Error
-		modelTaskResult.Stdout = (*source).Stdout
-		modelTaskResult.Stderr = (*source).Stderr
-		modelTaskResult.StdoutBytes = (*source).StdoutBytes
-		modelTaskResult.StderrBytes = (*source).StderrBytes
-		modelTaskResult.RuntimeMicro = (*source).RuntimeUs
-		modelTaskResult.Executor = decodeExecutorID((*source).Executor)
-		modelTaskResult.ArchiveBytes = (*source).ArchiveBytes
+		wireTaskResult.ID = wire.TaskID((*source).Id)
+		wireTaskResult.Attempt = decodeInt((*source).Attempt)
+		wireTaskResult.Outcome = wire.TaskOutcome((*source).Outcome)
+		wireTaskResult.ExitCode = decodeInt((*source).ExitCode)
+		wireTaskResult.Signal = decodeInt((*source).Signal)
+		wireTaskResult.Error = (*source).Error
+		wireTaskResult.Stdout = (*source).Stdout
+		wireTaskResult.Stderr = (*source).Stderr
+		wireTaskResult.StdoutBytes = (*source).StdoutBytes
+		wireTaskResult.StderrBytes = (*source).StderrBytes
+		wireTaskResult.RuntimeMicro = (*source).RuntimeUs
+		wireTaskResult.Executor = decodeExecutorID((*source).Executor)
+		wireTaskResult.ArchiveBytes = (*source).ArchiveBytes
 	}
-	return modelTaskResult
+	return wireTaskResult
 }
 
-func TaskResultToProto(source model.TaskResult) *v1.TaskResult {
+func TaskResultToProto(source wire.TaskResult) *v1.TaskResult {
 	var clusterv1TaskResult v1.TaskResult
-	clusterv1TaskResult.Id = modelTaskIDToUint64(source.ID)
+	clusterv1TaskResult.Id = wireTaskIDToUint64(source.ID)
 	clusterv1TaskResult.Attempt = encodeInt(source.Attempt)
 	clusterv1TaskResult.Outcome = string(source.Outcome)
 	clusterv1TaskResult.ExitCode = encodeInt(source.ExitCode)
@@ -1925,22 +1927,22 @@ func TaskResultToProto(source model.TaskResult) *v1.TaskResult {
 	return &clusterv1TaskResult
 }
 
-func TokenViewFromProto(source *v1.TokenView) model.TokenView {
-	var modelTokenView model.TokenView
+func TokenViewFromProto(source *v1.TokenView) api.TokenView {
+	var apiTokenView api.TokenView
 	if source != nil {
-		modelTokenView.ID = model.TokenID((*source).Id)
-		modelTokenView.Name = (*source).Name
-		modelTokenView.Role = model.Role((*source).Role)
-		modelTokenView.Active = (*source).Active
-		modelTokenView.ExpiresAt = (*source).ExpiresAt
-		modelTokenView.ExpiresIn = (*source).ExpiresInMs
-		modelTokenView.CreatedAt = (*source).CreatedAt
-		modelTokenView.CreatedBy = (*source).CreatedBy
+		apiTokenView.ID = model.TokenID((*source).Id)
+		apiTokenView.Name = (*source).Name
+		apiTokenView.Role = model.Role((*source).Role)
+		apiTokenView.Active = (*source).Active
+		apiTokenView.ExpiresAt = (*source).ExpiresAt
+		apiTokenView.ExpiresIn = (*source).ExpiresInMs
+		apiTokenView.CreatedAt = (*source).CreatedAt
+		apiTokenView.CreatedBy = (*source).CreatedBy
 	}
-	return modelTokenView
+	return apiTokenView
 }
 
-func TokenViewToProto(source model.TokenView) *v1.TokenView {
+func TokenViewToProto(source api.TokenView) *v1.TokenView {
 	var clusterv1TokenView v1.TokenView
 	clusterv1TokenView.Id = string(source.ID)
 	clusterv1TokenView.Name = source.Name
@@ -1953,52 +1955,52 @@ func TokenViewToProto(source model.TokenView) *v1.TokenView {
 	return &clusterv1TokenView
 }
 
-func WaitAppRequestFromProto(source *v1.WaitAppRequest) model.WaitAppRequest {
-	var modelWaitAppRequest model.WaitAppRequest
+func WaitAppRequestFromProto(source *v1.WaitAppRequest) api.WaitAppRequest {
+	var apiWaitAppRequest api.WaitAppRequest
 	if source != nil {
-		modelWaitAppRequest.App = model.AppID((*source).App)
-		modelWaitAppRequest.After = (*source).After
+		apiWaitAppRequest.App = model.AppID((*source).App)
+		apiWaitAppRequest.After = (*source).After
 	}
-	return modelWaitAppRequest
+	return apiWaitAppRequest
 }
 
-func WaitAppRequestToProto(source model.WaitAppRequest) *v1.WaitAppRequest {
+func WaitAppRequestToProto(source api.WaitAppRequest) *v1.WaitAppRequest {
 	var clusterv1WaitAppRequest v1.WaitAppRequest
 	clusterv1WaitAppRequest.App = string(source.App)
 	clusterv1WaitAppRequest.After = source.After
 	return &clusterv1WaitAppRequest
 }
 
-func WaitDriverRequestFromProto(source *v1.WaitDriverRequest) model.WaitDriverRequest {
-	var modelWaitDriverRequest model.WaitDriverRequest
+func WaitDriverRequestFromProto(source *v1.WaitDriverRequest) api.WaitDriverRequest {
+	var apiWaitDriverRequest api.WaitDriverRequest
 	if source != nil {
-		modelWaitDriverRequest.ID = model.DriverID((*source).Id)
-		modelWaitDriverRequest.After = (*source).After
+		apiWaitDriverRequest.ID = model.DriverID((*source).Id)
+		apiWaitDriverRequest.After = (*source).After
 	}
-	return modelWaitDriverRequest
+	return apiWaitDriverRequest
 }
 
-func WaitDriverRequestToProto(source model.WaitDriverRequest) *v1.WaitDriverRequest {
+func WaitDriverRequestToProto(source api.WaitDriverRequest) *v1.WaitDriverRequest {
 	var clusterv1WaitDriverRequest v1.WaitDriverRequest
 	clusterv1WaitDriverRequest.Id = string(source.ID)
 	clusterv1WaitDriverRequest.After = source.After
 	return &clusterv1WaitDriverRequest
 }
 
-func WaitingViewFromProto(source *v1.WaitingResponse) model.WaitingView {
-	var modelWaitingView model.WaitingView
+func WaitingViewFromProto(source *v1.WaitingResponse) api.WaitingView {
+	var apiWaitingView api.WaitingView
 	if source != nil {
-		modelWaitingView.Version = decodeInt((*source).Version)
-		modelWaitingView.Staleness = StalenessFromProto((*source).Staleness)
-		modelWaitingView.Waiting = make([]model.Why, len((*source).Waiting))
+		apiWaitingView.Version = decodeInt((*source).Version)
+		apiWaitingView.Staleness = StalenessFromProto((*source).Staleness)
+		apiWaitingView.Waiting = make([]api.Why, len((*source).Waiting))
 		for i := 0; i < len((*source).Waiting); i++ {
-			modelWaitingView.Waiting[i] = WhyFromProto((*source).Waiting[i])
+			apiWaitingView.Waiting[i] = WhyFromProto((*source).Waiting[i])
 		}
 	}
-	return modelWaitingView
+	return apiWaitingView
 }
 
-func WaitingViewToProto(source model.WaitingView) *v1.WaitingResponse {
+func WaitingViewToProto(source api.WaitingView) *v1.WaitingResponse {
 	var clusterv1WaitingResponse v1.WaitingResponse
 	clusterv1WaitingResponse.Staleness = StalenessToProto(source.Staleness)
 	if source.Waiting != nil {
@@ -2011,60 +2013,60 @@ func WaitingViewToProto(source model.WaitingView) *v1.WaitingResponse {
 	return &clusterv1WaitingResponse
 }
 
-func WhyFromProto(source *v1.WhyView) model.Why {
-	var modelWhy model.Why
+func WhyFromProto(source *v1.WhyView) api.Why {
+	var apiWhy api.Why
 	if source != nil {
-		modelWhy.Version = decodeInt((*source).Version)
-		modelWhy.Staleness = StalenessFromProto((*source).Staleness)
-		modelWhy.ID = (*source).Id
-		modelWhy.Kind = model.WhyKind((*source).Kind)
-		modelWhy.Name = (*source).Name
-		modelWhy.User = (*source).User
-		modelWhy.Queue = (*source).Queue
-		modelWhy.State = (*source).State
-		modelWhy.Waiting = (*source).Waiting
-		modelWhy.Never = (*source).Never
-		modelWhy.Text = (*source).Text
-		modelWhy.Reasons = make([]model.WhyReason, len((*source).Reasons))
+		apiWhy.Version = decodeInt((*source).Version)
+		apiWhy.Staleness = StalenessFromProto((*source).Staleness)
+		apiWhy.ID = (*source).Id
+		apiWhy.Kind = api.WhyKind((*source).Kind)
+		apiWhy.Name = (*source).Name
+		apiWhy.User = (*source).User
+		apiWhy.Queue = (*source).Queue
+		apiWhy.State = (*source).State
+		apiWhy.Waiting = (*source).Waiting
+		apiWhy.Never = (*source).Never
+		apiWhy.Text = (*source).Text
+		apiWhy.Reasons = make([]api.WhyReason, len((*source).Reasons))
 		for i := 0; i < len((*source).Reasons); i++ {
-			modelWhy.Reasons[i] = WhyReasonFromProto((*source).Reasons[i])
+			apiWhy.Reasons[i] = WhyReasonFromProto((*source).Reasons[i])
 		}
-		modelWhy.Wanted = decodeInt((*source).Wanted)
-		modelWhy.Live = decodeInt((*source).Live)
-		modelWhy.Cores = decodeInt((*source).Cores)
-		modelWhy.SubmittedAt = (*source).SubmittedAt
-		modelWhy.AgeMs = (*source).AgeMs
+		apiWhy.Wanted = decodeInt((*source).Wanted)
+		apiWhy.Live = decodeInt((*source).Live)
+		apiWhy.Cores = decodeInt((*source).Cores)
+		apiWhy.SubmittedAt = (*source).SubmittedAt
+		apiWhy.AgeMs = (*source).AgeMs
 	}
-	return modelWhy
+	return apiWhy
 }
 
-func WhyReasonFromProto(source *v1.WhyReason) model.WhyReason {
-	var modelWhyReason model.WhyReason
+func WhyReasonFromProto(source *v1.WhyReason) api.WhyReason {
+	var apiWhyReason api.WhyReason
 	if source != nil {
-		modelWhyReason.Code = model.WhyCode((*source).Code)
-		modelWhyReason.Text = (*source).Text
-		modelWhyReason.Never = (*source).Never
-		modelWhyReason.Profile = decodeInt((*source).Profile)
-		modelWhyReason.Resource = (*source).Resource
-		modelWhyReason.Need = (*source).Need
-		modelWhyReason.Have = (*source).Have
-		modelWhyReason.Missing = (*source).Missing
-		modelWhyReason.Limit = (*source).Limit
-		modelWhyReason.Workers = decodeInt((*source).Workers)
-		modelWhyReason.WorkerIDs = make([]model.WorkerID, len((*source).WorkerIds))
+		apiWhyReason.Code = api.WhyCode((*source).Code)
+		apiWhyReason.Text = (*source).Text
+		apiWhyReason.Never = (*source).Never
+		apiWhyReason.Profile = decodeInt((*source).Profile)
+		apiWhyReason.Resource = (*source).Resource
+		apiWhyReason.Need = (*source).Need
+		apiWhyReason.Have = (*source).Have
+		apiWhyReason.Missing = (*source).Missing
+		apiWhyReason.Limit = (*source).Limit
+		apiWhyReason.Workers = decodeInt((*source).Workers)
+		apiWhyReason.WorkerIDs = make([]model.WorkerID, len((*source).WorkerIds))
 		for i := 0; i < len((*source).WorkerIds); i++ {
-			modelWhyReason.WorkerIDs[i] = model.WorkerID((*source).WorkerIds[i])
+			apiWhyReason.WorkerIDs[i] = model.WorkerID((*source).WorkerIds[i])
 		}
-		modelWhyReason.Holders = make([]model.WhyHolder, len((*source).Holders))
+		apiWhyReason.Holders = make([]api.WhyHolder, len((*source).Holders))
 		for j := 0; j < len((*source).Holders); j++ {
-			modelWhyReason.Holders[j] = pClusterv1WhyHolderToModelWhyHolder((*source).Holders[j])
+			apiWhyReason.Holders[j] = pClusterv1WhyHolderToApiWhyHolder((*source).Holders[j])
 		}
-		modelWhyReason.LeftMs = (*source).LeftMs
+		apiWhyReason.LeftMs = (*source).LeftMs
 	}
-	return modelWhyReason
+	return apiWhyReason
 }
 
-func WhyReasonToProto(source model.WhyReason) *v1.WhyReason {
+func WhyReasonToProto(source api.WhyReason) *v1.WhyReason {
 	var clusterv1WhyReason v1.WhyReason
 	clusterv1WhyReason.Code = string(source.Code)
 	clusterv1WhyReason.Text = source.Text
@@ -2085,14 +2087,14 @@ func WhyReasonToProto(source model.WhyReason) *v1.WhyReason {
 	if source.Holders != nil {
 		clusterv1WhyReason.Holders = make([]*v1.WhyHolder, len(source.Holders))
 		for j := 0; j < len(source.Holders); j++ {
-			clusterv1WhyReason.Holders[j] = modelWhyHolderToPClusterv1WhyHolder(source.Holders[j])
+			clusterv1WhyReason.Holders[j] = apiWhyHolderToPClusterv1WhyHolder(source.Holders[j])
 		}
 	}
 	clusterv1WhyReason.LeftMs = source.LeftMs
 	return &clusterv1WhyReason
 }
 
-func WhyToProto(source model.Why) *v1.WhyView {
+func WhyToProto(source api.Why) *v1.WhyView {
 	var clusterv1WhyView v1.WhyView
 	clusterv1WhyView.Staleness = StalenessToProto(source.Staleness)
 	clusterv1WhyView.Id = source.ID
@@ -2119,49 +2121,49 @@ func WhyToProto(source model.Why) *v1.WhyView {
 	return &clusterv1WhyView
 }
 
-func WorkerChoiceFromProto(source *v1.WorkerChoice) model.WorkerChoice {
-	var modelWorkerChoice model.WorkerChoice
+func WorkerChoiceFromProto(source *v1.WorkerChoice) api.WorkerChoice {
+	var apiWorkerChoice api.WorkerChoice
 	if source != nil {
-		modelWorkerChoice.IDs = (*source).Ids
-		modelWorkerChoice.Hosts = (*source).Hosts
+		apiWorkerChoice.IDs = (*source).Ids
+		apiWorkerChoice.Hosts = (*source).Hosts
 	}
-	return modelWorkerChoice
+	return apiWorkerChoice
 }
 
-func WorkerChoiceToProto(source model.WorkerChoice) *v1.WorkerChoice {
+func WorkerChoiceToProto(source api.WorkerChoice) *v1.WorkerChoice {
 	var clusterv1WorkerChoice v1.WorkerChoice
 	clusterv1WorkerChoice.Ids = source.IDs
 	clusterv1WorkerChoice.Hosts = source.Hosts
 	return &clusterv1WorkerChoice
 }
 
-func WorkerHelloFromProto(source *v1.WorkerHello) model.WorkerHello {
-	var modelWorkerHello model.WorkerHello
+func WorkerHelloFromProto(source *v1.WorkerHello) wire.WorkerHello {
+	var wireWorkerHello wire.WorkerHello
 	if source != nil {
-		modelWorkerHello.Worker = model.WorkerID((*source).Worker)
-		modelWorkerHello.Incarnation = (*source).Incarnation
-		modelWorkerHello.BootID = (*source).BootId
-		modelWorkerHello.Cluster = ClusterIdentityFromProto((*source).Cluster)
-		modelWorkerHello.HighestTerm = (*source).HighestTerm
-		modelWorkerHello.Offer = pClusterv1OfferToModelOffer((*source).Offer)
+		wireWorkerHello.Worker = model.WorkerID((*source).Worker)
+		wireWorkerHello.Incarnation = (*source).Incarnation
+		wireWorkerHello.BootID = (*source).BootId
+		wireWorkerHello.Cluster = ClusterIdentityFromProto((*source).Cluster)
+		wireWorkerHello.HighestTerm = (*source).HighestTerm
+		wireWorkerHello.Offer = pClusterv1OfferToModelOffer((*source).Offer)
 		if (*source).Inventory != nil {
-			modelWorkerHello.Inventory = make([]model.ExecutorReport, len((*source).Inventory))
+			wireWorkerHello.Inventory = make([]model.ExecutorReport, len((*source).Inventory))
 			for i := 0; i < len((*source).Inventory); i++ {
-				modelWorkerHello.Inventory[i] = pClusterv1ExecutorReportToModelExecutorReport((*source).Inventory[i])
+				wireWorkerHello.Inventory[i] = pClusterv1ExecutorReportToModelExecutorReport((*source).Inventory[i])
 			}
 		}
-		modelWorkerHello.ReportSeq = (*source).ReportSeq
+		wireWorkerHello.ReportSeq = (*source).ReportSeq
 		if (*source).Apps != nil {
-			modelWorkerHello.Apps = make([]model.AppID, len((*source).Apps))
+			wireWorkerHello.Apps = make([]model.AppID, len((*source).Apps))
 			for j := 0; j < len((*source).Apps); j++ {
-				modelWorkerHello.Apps[j] = model.AppID((*source).Apps[j])
+				wireWorkerHello.Apps[j] = model.AppID((*source).Apps[j])
 			}
 		}
 	}
-	return modelWorkerHello
+	return wireWorkerHello
 }
 
-func WorkerHelloToProto(source model.WorkerHello) *v1.WorkerHello {
+func WorkerHelloToProto(source wire.WorkerHello) *v1.WorkerHello {
 	var clusterv1WorkerHello v1.WorkerHello
 	clusterv1WorkerHello.Worker = string(source.Worker)
 	clusterv1WorkerHello.Incarnation = source.Incarnation
@@ -2185,52 +2187,52 @@ func WorkerHelloToProto(source model.WorkerHello) *v1.WorkerHello {
 	return &clusterv1WorkerHello
 }
 
-func WorkerIdentityFromProto(source *v1.WorkerIdentity) model.WorkerIdentity {
-	var modelWorkerIdentity model.WorkerIdentity
+func WorkerIdentityFromProto(source *v1.WorkerIdentity) wire.WorkerIdentity {
+	var wireWorkerIdentity wire.WorkerIdentity
 	if source != nil {
-		modelWorkerIdentity.Worker = model.WorkerID((*source).Worker)
-		modelWorkerIdentity.Incarnation = (*source).Incarnation
+		wireWorkerIdentity.Worker = model.WorkerID((*source).Worker)
+		wireWorkerIdentity.Incarnation = (*source).Incarnation
 	}
-	return modelWorkerIdentity
+	return wireWorkerIdentity
 }
 
-func WorkerIdentityToProto(source model.WorkerIdentity) *v1.WorkerIdentity {
+func WorkerIdentityToProto(source wire.WorkerIdentity) *v1.WorkerIdentity {
 	var clusterv1WorkerIdentity v1.WorkerIdentity
 	clusterv1WorkerIdentity.Worker = string(source.Worker)
 	clusterv1WorkerIdentity.Incarnation = source.Incarnation
 	return &clusterv1WorkerIdentity
 }
 
-func WorkerLeaveFromProto(source *v1.WorkerLeave) model.WorkerLeave {
-	var modelWorkerLeave model.WorkerLeave
+func WorkerLeaveFromProto(source *v1.WorkerLeave) wire.WorkerLeave {
+	var wireWorkerLeave wire.WorkerLeave
 	if source != nil {
-		modelWorkerLeave.Reason = (*source).Reason
+		wireWorkerLeave.Reason = (*source).Reason
 	}
-	return modelWorkerLeave
+	return wireWorkerLeave
 }
 
-func WorkerLeaveToProto(source model.WorkerLeave) *v1.WorkerLeave {
+func WorkerLeaveToProto(source wire.WorkerLeave) *v1.WorkerLeave {
 	var clusterv1WorkerLeave v1.WorkerLeave
 	clusterv1WorkerLeave.Reason = source.Reason
 	return &clusterv1WorkerLeave
 }
 
-func WorkerReportFromProto(source *v1.WorkerReport) model.WorkerReport {
-	var modelWorkerReport model.WorkerReport
+func WorkerReportFromProto(source *v1.WorkerReport) wire.WorkerReport {
+	var wireWorkerReport wire.WorkerReport
 	if source != nil {
-		modelWorkerReport.Incarnation = (*source).Incarnation
-		modelWorkerReport.Seq = (*source).Seq
+		wireWorkerReport.Incarnation = (*source).Incarnation
+		wireWorkerReport.Seq = (*source).Seq
 		if (*source).Executors != nil {
-			modelWorkerReport.Executors = make([]model.ExecutorReport, len((*source).Executors))
+			wireWorkerReport.Executors = make([]model.ExecutorReport, len((*source).Executors))
 			for i := 0; i < len((*source).Executors); i++ {
-				modelWorkerReport.Executors[i] = pClusterv1ExecutorReportToModelExecutorReport((*source).Executors[i])
+				wireWorkerReport.Executors[i] = pClusterv1ExecutorReportToModelExecutorReport((*source).Executors[i])
 			}
 		}
 	}
-	return modelWorkerReport
+	return wireWorkerReport
 }
 
-func WorkerReportToProto(source model.WorkerReport) *v1.WorkerReport {
+func WorkerReportToProto(source wire.WorkerReport) *v1.WorkerReport {
 	var clusterv1WorkerReport v1.WorkerReport
 	clusterv1WorkerReport.Incarnation = source.Incarnation
 	clusterv1WorkerReport.Seq = source.Seq
@@ -2243,56 +2245,56 @@ func WorkerReportToProto(source model.WorkerReport) *v1.WorkerReport {
 	return &clusterv1WorkerReport
 }
 
-func WorkerRestartFromProto(source *v1.WorkerRestart) model.WorkerRestart {
-	var modelWorkerRestart model.WorkerRestart
+func WorkerRestartFromProto(source *v1.WorkerRestart) wire.WorkerRestart {
+	var wireWorkerRestart wire.WorkerRestart
 	if source != nil {
-		modelWorkerRestart.WindowMs = (*source).WindowMs
+		wireWorkerRestart.WindowMs = (*source).WindowMs
 	}
-	return modelWorkerRestart
+	return wireWorkerRestart
 }
 
-func WorkerRestartToProto(source model.WorkerRestart) *v1.WorkerRestart {
+func WorkerRestartToProto(source wire.WorkerRestart) *v1.WorkerRestart {
 	var clusterv1WorkerRestart v1.WorkerRestart
 	clusterv1WorkerRestart.WindowMs = source.WindowMs
 	return &clusterv1WorkerRestart
 }
 
-func WorkerViewFromProto(source *v1.WorkerView) model.WorkerView {
-	var modelWorkerView model.WorkerView
+func WorkerViewFromProto(source *v1.WorkerView) api.WorkerView {
+	var apiWorkerView api.WorkerView
 	if source != nil {
-		modelWorkerView.ID = model.WorkerID((*source).Id)
-		modelWorkerView.Name = (*source).Name
-		modelWorkerView.State = model.WorkerState((*source).State)
-		modelWorkerView.Active = (*source).Active
-		modelWorkerView.Reason = (*source).Reason
-		modelWorkerView.Hostname = (*source).Hostname
-		modelWorkerView.GRPCAddr = (*source).GrpcAddr
-		modelWorkerView.SerfAddr = (*source).SerfAddr
-		modelWorkerView.HTTPAddr = (*source).HttpAddr
-		modelWorkerView.Incarnation = (*source).Incarnation
-		modelWorkerView.Cores = decodeInt((*source).Cores)
-		modelWorkerView.CoresUsed = decodeInt((*source).CoresUsed)
-		modelWorkerView.MemoryMiB = (*source).MemoryMib
-		modelWorkerView.MemoryUsedMiB = (*source).MemoryUsedMib
-		modelWorkerView.Resources = decodeViewResources((*source).Resources)
-		modelWorkerView.ResourcesUsed = decodeViewResources((*source).ResourcesUsed)
-		modelWorkerView.Labels = viewLabels((*source).Labels)
-		modelWorkerView.Executors = decodeInt((*source).Executors)
-		modelWorkerView.RegisteredWall = (*source).RegisteredAt
-		modelWorkerView.Version = (*source).BuildVersion
-		modelWorkerView.RestartLeft = (*source).RestartLeftMs
-		modelWorkerView.Drain = DrainViewFromProto((*source).Drain)
-		modelWorkerView.CoresFree = decodeInt((*source).CoresFree)
-		modelWorkerView.MemoryFreeMiB = (*source).MemoryFreeMib
-		modelWorkerView.CoresTotal = decodeInt((*source).CoresTotal)
-		modelWorkerView.MemoryTotalMiB = (*source).MemoryTotalMib
-		modelWorkerView.MemoryReservedMiB = (*source).MemoryReservedMib
-		modelWorkerView.MemoryHostUsedMiB = (*source).MemoryHostUsedMib
+		apiWorkerView.ID = model.WorkerID((*source).Id)
+		apiWorkerView.Name = (*source).Name
+		apiWorkerView.State = model.WorkerState((*source).State)
+		apiWorkerView.Active = (*source).Active
+		apiWorkerView.Reason = (*source).Reason
+		apiWorkerView.Hostname = (*source).Hostname
+		apiWorkerView.GRPCAddr = (*source).GrpcAddr
+		apiWorkerView.SerfAddr = (*source).SerfAddr
+		apiWorkerView.HTTPAddr = (*source).HttpAddr
+		apiWorkerView.Incarnation = (*source).Incarnation
+		apiWorkerView.Cores = decodeInt((*source).Cores)
+		apiWorkerView.CoresUsed = decodeInt((*source).CoresUsed)
+		apiWorkerView.MemoryMiB = (*source).MemoryMib
+		apiWorkerView.MemoryUsedMiB = (*source).MemoryUsedMib
+		apiWorkerView.Resources = decodeViewResources((*source).Resources)
+		apiWorkerView.ResourcesUsed = decodeViewResources((*source).ResourcesUsed)
+		apiWorkerView.Labels = viewLabels((*source).Labels)
+		apiWorkerView.Executors = decodeInt((*source).Executors)
+		apiWorkerView.RegisteredWall = (*source).RegisteredAt
+		apiWorkerView.Version = (*source).BuildVersion
+		apiWorkerView.RestartLeft = (*source).RestartLeftMs
+		apiWorkerView.Drain = DrainViewFromProto((*source).Drain)
+		apiWorkerView.CoresFree = decodeInt((*source).CoresFree)
+		apiWorkerView.MemoryFreeMiB = (*source).MemoryFreeMib
+		apiWorkerView.CoresTotal = decodeInt((*source).CoresTotal)
+		apiWorkerView.MemoryTotalMiB = (*source).MemoryTotalMib
+		apiWorkerView.MemoryReservedMiB = (*source).MemoryReservedMib
+		apiWorkerView.MemoryHostUsedMiB = (*source).MemoryHostUsedMib
 	}
-	return modelWorkerView
+	return apiWorkerView
 }
 
-func WorkerViewToProto(source model.WorkerView) *v1.WorkerView {
+func WorkerViewToProto(source api.WorkerView) *v1.WorkerView {
 	var clusterv1WorkerView v1.WorkerView
 	clusterv1WorkerView.Id = string(source.ID)
 	clusterv1WorkerView.State = string(source.State)
@@ -2335,22 +2337,22 @@ func WorkerViewToProto(source model.WorkerView) *v1.WorkerView {
 	return &clusterv1WorkerView
 }
 
-func WorkerWelcomeFromProto(source *v1.WorkerWelcome) model.WorkerWelcome {
-	var modelWorkerWelcome model.WorkerWelcome
+func WorkerWelcomeFromProto(source *v1.WorkerWelcome) wire.WorkerWelcome {
+	var wireWorkerWelcome wire.WorkerWelcome
 	if source != nil {
-		modelWorkerWelcome.Fence = FenceFromProto((*source).Fence)
-		modelWorkerWelcome.Leader = model.MasterID((*source).Leader)
-		modelWorkerWelcome.Masters = (*source).Masters
-		modelWorkerWelcome.SerfSeeds = (*source).SerfSeeds
-		modelWorkerWelcome.HeartbeatMs = (*source).HeartbeatMs
-		modelWorkerWelcome.LeaseMs = (*source).LeaseMs
-		modelWorkerWelcome.FailedTimeoutMs = (*source).FailedTimeoutMs
-		modelWorkerWelcome.TokensRequired = (*source).TokensRequired
+		wireWorkerWelcome.Fence = FenceFromProto((*source).Fence)
+		wireWorkerWelcome.Leader = model.MasterID((*source).Leader)
+		wireWorkerWelcome.Masters = (*source).Masters
+		wireWorkerWelcome.SerfSeeds = (*source).SerfSeeds
+		wireWorkerWelcome.HeartbeatMs = (*source).HeartbeatMs
+		wireWorkerWelcome.LeaseMs = (*source).LeaseMs
+		wireWorkerWelcome.FailedTimeoutMs = (*source).FailedTimeoutMs
+		wireWorkerWelcome.TokensRequired = (*source).TokensRequired
 	}
-	return modelWorkerWelcome
+	return wireWorkerWelcome
 }
 
-func WorkerWelcomeToProto(source model.WorkerWelcome) *v1.WorkerWelcome {
+func WorkerWelcomeToProto(source wire.WorkerWelcome) *v1.WorkerWelcome {
 	var clusterv1WorkerWelcome v1.WorkerWelcome
 	clusterv1WorkerWelcome.Fence = FenceToProto(source.Fence)
 	clusterv1WorkerWelcome.Leader = modelMasterIDToString(source.Leader)
@@ -2363,21 +2365,21 @@ func WorkerWelcomeToProto(source model.WorkerWelcome) *v1.WorkerWelcome {
 	return &clusterv1WorkerWelcome
 }
 
-func WorkersResponseFromProto(source *v1.WorkersResponse) model.WorkersResponse {
-	var modelWorkersResponse model.WorkersResponse
+func WorkersResponseFromProto(source *v1.WorkersResponse) api.WorkersResponse {
+	var apiWorkersResponse api.WorkersResponse
 	if source != nil {
-		modelWorkersResponse.Staleness = StalenessFromProto((*source).Staleness)
+		apiWorkersResponse.Staleness = StalenessFromProto((*source).Staleness)
 		if (*source).Workers != nil {
-			modelWorkersResponse.Workers = make([]model.WorkerView, len((*source).Workers))
+			apiWorkersResponse.Workers = make([]api.WorkerView, len((*source).Workers))
 			for i := 0; i < len((*source).Workers); i++ {
-				modelWorkersResponse.Workers[i] = WorkerViewFromProto((*source).Workers[i])
+				apiWorkersResponse.Workers[i] = WorkerViewFromProto((*source).Workers[i])
 			}
 		}
 	}
-	return modelWorkersResponse
+	return apiWorkersResponse
 }
 
-func WorkersResponseToProto(source model.WorkersResponse) *v1.WorkersResponse {
+func WorkersResponseToProto(source api.WorkersResponse) *v1.WorkersResponse {
 	var clusterv1WorkersResponse v1.WorkersResponse
 	clusterv1WorkersResponse.Staleness = StalenessToProto(source.Staleness)
 	if source.Workers != nil {
@@ -2389,18 +2391,7 @@ func WorkersResponseToProto(source model.WorkersResponse) *v1.WorkersResponse {
 	return &clusterv1WorkersResponse
 }
 
-func mapStringPClusterv1AddressesToModelResources(source map[string]*v1.Addresses) model.Resources {
-	var modelResources model.Resources
-	if source != nil {
-		modelResources = make(model.Resources, len(source))
-		for key, value := range source {
-			modelResources[key] = decodeAddresses(value)
-		}
-	}
-	return modelResources
-}
-
-func modelAlarmViewToPClusterv1AlarmView(source model.AlarmView) *v1.AlarmView {
+func apiAlarmViewToPClusterv1AlarmView(source api.AlarmView) *v1.AlarmView {
 	var clusterv1AlarmView v1.AlarmView
 	clusterv1AlarmView.Kind = string(source.Kind)
 	clusterv1AlarmView.Subject = source.Subject
@@ -2409,7 +2400,7 @@ func modelAlarmViewToPClusterv1AlarmView(source model.AlarmView) *v1.AlarmView {
 	return &clusterv1AlarmView
 }
 
-func modelAppSpecViewToPClusterv1AppSpecView(source model.AppSpecView) *v1.AppSpecView {
+func apiAppSpecViewToPClusterv1AppSpecView(source api.AppSpecView) *v1.AppSpecView {
 	var clusterv1AppSpecView v1.AppSpecView
 	clusterv1AppSpecView.Disconnect = source.Disconnect
 	clusterv1AppSpecView.Queue = source.Queue
@@ -2421,6 +2412,53 @@ func modelAppSpecViewToPClusterv1AppSpecView(source model.AppSpecView) *v1.AppSp
 	clusterv1AppSpecView.DriverAddr = source.DriverAddr
 	clusterv1AppSpecView.UiUrl = source.UIURL
 	return &clusterv1AppSpecView
+}
+
+func apiGossipKeyViewToPClusterv1GossipKeyView(source api.GossipKeyView) *v1.GossipKeyView {
+	var clusterv1GossipKeyView v1.GossipKeyView
+	clusterv1GossipKeyView.Id = source.ID
+	clusterv1GossipKeyView.Holders = encodeInt(source.Holders)
+	clusterv1GossipKeyView.Primary = encodeInt(source.Primary)
+	return &clusterv1GossipKeyView
+}
+
+func apiHistoryRecordViewToPClusterv1HistoryRecordView(source api.HistoryRecordView) *v1.HistoryRecordView {
+	var clusterv1HistoryRecordView v1.HistoryRecordView
+	clusterv1HistoryRecordView.Id = source.ID
+	clusterv1HistoryRecordView.Name = source.Name
+	clusterv1HistoryRecordView.User = source.User
+	clusterv1HistoryRecordView.Queue = source.Queue
+	clusterv1HistoryRecordView.State = source.State
+	clusterv1HistoryRecordView.Reason = source.Reason
+	clusterv1HistoryRecordView.ExitCode = encodeInt(source.ExitCode)
+	clusterv1HistoryRecordView.SubmittedAt = source.SubmittedAt
+	clusterv1HistoryRecordView.StartedAt = source.StartedAt
+	clusterv1HistoryRecordView.EndedAt = source.EndedAt
+	clusterv1HistoryRecordView.ElapsedMs = source.ElapsedMs
+	clusterv1HistoryRecordView.CoreMs = source.CoreMs
+	clusterv1HistoryRecordView.MemoryMibMs = source.MemoryMiBMs
+	return &clusterv1HistoryRecordView
+}
+
+func apiWhyHolderToPClusterv1WhyHolder(source api.WhyHolder) *v1.WhyHolder {
+	var clusterv1WhyHolder v1.WhyHolder
+	clusterv1WhyHolder.Id = source.ID
+	clusterv1WhyHolder.Name = source.Name
+	clusterv1WhyHolder.User = source.User
+	clusterv1WhyHolder.Amount = source.Amount
+	clusterv1WhyHolder.Percent = encodeInt(source.Percent)
+	return &clusterv1WhyHolder
+}
+
+func mapStringPClusterv1AddressesToModelResources(source map[string]*v1.Addresses) model.Resources {
+	var modelResources model.Resources
+	if source != nil {
+		modelResources = make(model.Resources, len(source))
+		for key, value := range source {
+			modelResources[key] = decodeAddresses(value)
+		}
+	}
+	return modelResources
 }
 
 func modelArtifactToPClusterv1Artifact(source model.Artifact) *v1.Artifact {
@@ -2473,32 +2511,6 @@ func modelFileToPClusterv1File(source model.File) *v1.File {
 	return &clusterv1File
 }
 
-func modelGossipKeyViewToPClusterv1GossipKeyView(source model.GossipKeyView) *v1.GossipKeyView {
-	var clusterv1GossipKeyView v1.GossipKeyView
-	clusterv1GossipKeyView.Id = source.ID
-	clusterv1GossipKeyView.Holders = encodeInt(source.Holders)
-	clusterv1GossipKeyView.Primary = encodeInt(source.Primary)
-	return &clusterv1GossipKeyView
-}
-
-func modelHistoryRecordViewToPClusterv1HistoryRecordView(source model.HistoryRecordView) *v1.HistoryRecordView {
-	var clusterv1HistoryRecordView v1.HistoryRecordView
-	clusterv1HistoryRecordView.Id = source.ID
-	clusterv1HistoryRecordView.Name = source.Name
-	clusterv1HistoryRecordView.User = source.User
-	clusterv1HistoryRecordView.Queue = source.Queue
-	clusterv1HistoryRecordView.State = source.State
-	clusterv1HistoryRecordView.Reason = source.Reason
-	clusterv1HistoryRecordView.ExitCode = encodeInt(source.ExitCode)
-	clusterv1HistoryRecordView.SubmittedAt = source.SubmittedAt
-	clusterv1HistoryRecordView.StartedAt = source.StartedAt
-	clusterv1HistoryRecordView.EndedAt = source.EndedAt
-	clusterv1HistoryRecordView.ElapsedMs = source.ElapsedMs
-	clusterv1HistoryRecordView.CoreMs = source.CoreMs
-	clusterv1HistoryRecordView.MemoryMibMs = source.MemoryMiBMs
-	return &clusterv1HistoryRecordView
-}
-
 func modelMasterIDToString(source model.MasterID) string {
 	return string(source)
 }
@@ -2543,29 +2555,32 @@ func modelQueueToPClusterv1Queue(source model.Queue) *v1.Queue {
 	return &clusterv1Queue
 }
 
-func modelTaskIDToUint64(source model.TaskID) uint64 {
-	return uint64(source)
-}
-
-func modelWhyHolderToPClusterv1WhyHolder(source model.WhyHolder) *v1.WhyHolder {
-	var clusterv1WhyHolder v1.WhyHolder
-	clusterv1WhyHolder.Id = source.ID
-	clusterv1WhyHolder.Name = source.Name
-	clusterv1WhyHolder.User = source.User
-	clusterv1WhyHolder.Amount = source.Amount
-	clusterv1WhyHolder.Percent = encodeInt(source.Percent)
-	return &clusterv1WhyHolder
-}
-
-func pClusterv1AlarmViewToModelAlarmView(source *v1.AlarmView) model.AlarmView {
-	var modelAlarmView model.AlarmView
+func pApiJobViewToPClusterv1JobView(source *api.JobView) *v1.JobView {
+	var pClusterv1JobView *v1.JobView
 	if source != nil {
-		modelAlarmView.Kind = model.AlarmKind((*source).Kind)
-		modelAlarmView.Subject = (*source).Subject
-		modelAlarmView.Since = (*source).Since
-		modelAlarmView.Text = (*source).Text
+		var clusterv1JobView v1.JobView
+		clusterv1JobView.Retries = encodeInt((*source).Retries)
+		clusterv1JobView.Failed = encodeInt((*source).Failed)
+		if (*source).FailedIndexes != nil {
+			clusterv1JobView.FailedIndexes = make([]int64, len((*source).FailedIndexes))
+			for i := 0; i < len((*source).FailedIndexes); i++ {
+				clusterv1JobView.FailedIndexes[i] = encodeInt((*source).FailedIndexes[i])
+			}
+		}
+		pClusterv1JobView = &clusterv1JobView
 	}
-	return modelAlarmView
+	return pClusterv1JobView
+}
+
+func pClusterv1AlarmViewToApiAlarmView(source *v1.AlarmView) api.AlarmView {
+	var apiAlarmView api.AlarmView
+	if source != nil {
+		apiAlarmView.Kind = api.AlarmKind((*source).Kind)
+		apiAlarmView.Subject = (*source).Subject
+		apiAlarmView.Since = (*source).Since
+		apiAlarmView.Text = (*source).Text
+	}
+	return apiAlarmView
 }
 
 func pClusterv1ArtifactToModelArtifact(source *v1.Artifact) model.Artifact {
@@ -2599,26 +2614,26 @@ func pClusterv1CommandToModelCommand(source *v1.Command) model.Command {
 	return modelCommand
 }
 
-func pClusterv1ExecutorHelloToPModelExecutorHello(source *v1.ExecutorHello) *model.ExecutorHello {
-	var pModelExecutorHello *model.ExecutorHello
+func pClusterv1ExecutorHelloToPWireExecutorHello(source *v1.ExecutorHello) *wire.ExecutorHello {
+	var pWireExecutorHello *wire.ExecutorHello
 	if source != nil {
-		var modelExecutorHello model.ExecutorHello
-		modelExecutorHello.App = model.AppID((*source).App)
-		modelExecutorHello.Executor = decodeExecutorID((*source).Executor)
-		modelExecutorHello.Secret = model.Secret((*source).Secret)
-		modelExecutorHello.Cores = decodeInt((*source).Cores)
-		modelExecutorHello.Host = (*source).Host
-		modelExecutorHello.PID = decodeInt((*source).Pid)
+		var wireExecutorHello wire.ExecutorHello
+		wireExecutorHello.App = model.AppID((*source).App)
+		wireExecutorHello.Executor = decodeExecutorID((*source).Executor)
+		wireExecutorHello.Secret = model.Secret((*source).Secret)
+		wireExecutorHello.Cores = decodeInt((*source).Cores)
+		wireExecutorHello.Host = (*source).Host
+		wireExecutorHello.PID = decodeInt((*source).Pid)
 		if (*source).Running != nil {
-			modelExecutorHello.Running = make([]model.TaskID, len((*source).Running))
+			wireExecutorHello.Running = make([]wire.TaskID, len((*source).Running))
 			for i := 0; i < len((*source).Running); i++ {
-				modelExecutorHello.Running[i] = model.TaskID((*source).Running[i])
+				wireExecutorHello.Running[i] = wire.TaskID((*source).Running[i])
 			}
 		}
-		modelExecutorHello.MaxTasks = decodeInt((*source).MaxTasks)
-		pModelExecutorHello = &modelExecutorHello
+		wireExecutorHello.MaxTasks = decodeInt((*source).MaxTasks)
+		pWireExecutorHello = &wireExecutorHello
 	}
-	return pModelExecutorHello
+	return pWireExecutorHello
 }
 
 func pClusterv1ExecutorReportToModelExecutorReport(source *v1.ExecutorReport) model.ExecutorReport {
@@ -2638,21 +2653,21 @@ func pClusterv1ExecutorReportToModelExecutorReport(source *v1.ExecutorReport) mo
 	return modelExecutorReport
 }
 
-func pClusterv1ExecutorWelcomeToPModelExecutorWelcome(source *v1.ExecutorWelcome) *model.ExecutorWelcome {
-	var pModelExecutorWelcome *model.ExecutorWelcome
+func pClusterv1ExecutorWelcomeToPWireExecutorWelcome(source *v1.ExecutorWelcome) *wire.ExecutorWelcome {
+	var pWireExecutorWelcome *wire.ExecutorWelcome
 	if source != nil {
-		var modelExecutorWelcome model.ExecutorWelcome
-		modelExecutorWelcome.HeartbeatMs = (*source).HeartbeatMs
+		var wireExecutorWelcome wire.ExecutorWelcome
+		wireExecutorWelcome.HeartbeatMs = (*source).HeartbeatMs
 		if (*source).Adopted != nil {
-			modelExecutorWelcome.Adopted = make([]model.TaskID, len((*source).Adopted))
+			wireExecutorWelcome.Adopted = make([]wire.TaskID, len((*source).Adopted))
 			for i := 0; i < len((*source).Adopted); i++ {
-				modelExecutorWelcome.Adopted[i] = model.TaskID((*source).Adopted[i])
+				wireExecutorWelcome.Adopted[i] = wire.TaskID((*source).Adopted[i])
 			}
 		}
-		modelExecutorWelcome.Slots = decodeInt((*source).Slots)
-		pModelExecutorWelcome = &modelExecutorWelcome
+		wireExecutorWelcome.Slots = decodeInt((*source).Slots)
+		pWireExecutorWelcome = &wireExecutorWelcome
 	}
-	return pModelExecutorWelcome
+	return pWireExecutorWelcome
 }
 
 func pClusterv1FileToModelFile(source *v1.File) model.File {
@@ -2665,61 +2680,61 @@ func pClusterv1FileToModelFile(source *v1.File) model.File {
 	return modelFile
 }
 
-func pClusterv1GossipKeyViewToModelGossipKeyView(source *v1.GossipKeyView) model.GossipKeyView {
-	var modelGossipKeyView model.GossipKeyView
+func pClusterv1GossipKeyViewToApiGossipKeyView(source *v1.GossipKeyView) api.GossipKeyView {
+	var apiGossipKeyView api.GossipKeyView
 	if source != nil {
-		modelGossipKeyView.ID = (*source).Id
-		modelGossipKeyView.Holders = decodeInt((*source).Holders)
-		modelGossipKeyView.Primary = decodeInt((*source).Primary)
+		apiGossipKeyView.ID = (*source).Id
+		apiGossipKeyView.Holders = decodeInt((*source).Holders)
+		apiGossipKeyView.Primary = decodeInt((*source).Primary)
 	}
-	return modelGossipKeyView
+	return apiGossipKeyView
 }
 
-func pClusterv1HeartbeatToPModelHeartbeat(source *v1.Heartbeat) *model.Heartbeat {
-	var pModelHeartbeat *model.Heartbeat
+func pClusterv1HeartbeatToPWireHeartbeat(source *v1.Heartbeat) *wire.Heartbeat {
+	var pWireHeartbeat *wire.Heartbeat
 	if source != nil {
-		var modelHeartbeat model.Heartbeat
-		modelHeartbeat.Number = (*source).Number
-		pModelHeartbeat = &modelHeartbeat
+		var wireHeartbeat wire.Heartbeat
+		wireHeartbeat.Number = (*source).Number
+		pWireHeartbeat = &wireHeartbeat
 	}
-	return pModelHeartbeat
+	return pWireHeartbeat
 }
 
-func pClusterv1HistoryRecordViewToModelHistoryRecordView(source *v1.HistoryRecordView) model.HistoryRecordView {
-	var modelHistoryRecordView model.HistoryRecordView
+func pClusterv1HistoryRecordViewToApiHistoryRecordView(source *v1.HistoryRecordView) api.HistoryRecordView {
+	var apiHistoryRecordView api.HistoryRecordView
 	if source != nil {
-		modelHistoryRecordView.ID = (*source).Id
-		modelHistoryRecordView.Name = (*source).Name
-		modelHistoryRecordView.User = (*source).User
-		modelHistoryRecordView.Queue = (*source).Queue
-		modelHistoryRecordView.State = (*source).State
-		modelHistoryRecordView.Reason = (*source).Reason
-		modelHistoryRecordView.ExitCode = decodeInt((*source).ExitCode)
-		modelHistoryRecordView.SubmittedAt = (*source).SubmittedAt
-		modelHistoryRecordView.StartedAt = (*source).StartedAt
-		modelHistoryRecordView.EndedAt = (*source).EndedAt
-		modelHistoryRecordView.ElapsedMs = (*source).ElapsedMs
-		modelHistoryRecordView.CoreMs = (*source).CoreMs
-		modelHistoryRecordView.MemoryMiBMs = (*source).MemoryMibMs
+		apiHistoryRecordView.ID = (*source).Id
+		apiHistoryRecordView.Name = (*source).Name
+		apiHistoryRecordView.User = (*source).User
+		apiHistoryRecordView.Queue = (*source).Queue
+		apiHistoryRecordView.State = (*source).State
+		apiHistoryRecordView.Reason = (*source).Reason
+		apiHistoryRecordView.ExitCode = decodeInt((*source).ExitCode)
+		apiHistoryRecordView.SubmittedAt = (*source).SubmittedAt
+		apiHistoryRecordView.StartedAt = (*source).StartedAt
+		apiHistoryRecordView.EndedAt = (*source).EndedAt
+		apiHistoryRecordView.ElapsedMs = (*source).ElapsedMs
+		apiHistoryRecordView.CoreMs = (*source).CoreMs
+		apiHistoryRecordView.MemoryMiBMs = (*source).MemoryMibMs
 	}
-	return modelHistoryRecordView
+	return apiHistoryRecordView
 }
 
-func pClusterv1JobViewToPModelJobView(source *v1.JobView) *model.JobView {
-	var pModelJobView *model.JobView
+func pClusterv1JobViewToPApiJobView(source *v1.JobView) *api.JobView {
+	var pApiJobView *api.JobView
 	if source != nil {
-		var modelJobView model.JobView
-		modelJobView.Retries = decodeInt((*source).Retries)
-		modelJobView.Failed = decodeInt((*source).Failed)
+		var apiJobView api.JobView
+		apiJobView.Retries = decodeInt((*source).Retries)
+		apiJobView.Failed = decodeInt((*source).Failed)
 		if (*source).FailedIndexes != nil {
-			modelJobView.FailedIndexes = make([]int, len((*source).FailedIndexes))
+			apiJobView.FailedIndexes = make([]int, len((*source).FailedIndexes))
 			for i := 0; i < len((*source).FailedIndexes); i++ {
-				modelJobView.FailedIndexes[i] = decodeInt((*source).FailedIndexes[i])
+				apiJobView.FailedIndexes[i] = decodeInt((*source).FailedIndexes[i])
 			}
 		}
-		pModelJobView = &modelJobView
+		pApiJobView = &apiJobView
 	}
-	return pModelJobView
+	return pApiJobView
 }
 
 func pClusterv1OfferToModelOffer(source *v1.Offer) model.Offer {
@@ -2742,32 +2757,32 @@ func pClusterv1OfferToModelOffer(source *v1.Offer) model.Offer {
 	return modelOffer
 }
 
-func pClusterv1OutputChunkToPModelOutputChunk(source *v1.OutputChunk) *model.OutputChunk {
-	var pModelOutputChunk *model.OutputChunk
+func pClusterv1OutputChunkToPWireOutputChunk(source *v1.OutputChunk) *wire.OutputChunk {
+	var pWireOutputChunk *wire.OutputChunk
 	if source != nil {
-		var modelOutputChunk model.OutputChunk
-		modelOutputChunk.ID = model.TaskID((*source).Id)
-		modelOutputChunk.Stderr = (*source).Stderr
-		modelOutputChunk.Offset = (*source).Offset
-		modelOutputChunk.Data = (*source).Data
-		modelOutputChunk.Error = (*source).Error
-		pModelOutputChunk = &modelOutputChunk
+		var wireOutputChunk wire.OutputChunk
+		wireOutputChunk.ID = wire.TaskID((*source).Id)
+		wireOutputChunk.Stderr = (*source).Stderr
+		wireOutputChunk.Offset = (*source).Offset
+		wireOutputChunk.Data = (*source).Data
+		wireOutputChunk.Error = (*source).Error
+		pWireOutputChunk = &wireOutputChunk
 	}
-	return pModelOutputChunk
+	return pWireOutputChunk
 }
 
-func pClusterv1OutputFetchToPModelOutputFetch(source *v1.OutputFetch) *model.OutputFetch {
-	var pModelOutputFetch *model.OutputFetch
+func pClusterv1OutputFetchToPWireOutputFetch(source *v1.OutputFetch) *wire.OutputFetch {
+	var pWireOutputFetch *wire.OutputFetch
 	if source != nil {
-		var modelOutputFetch model.OutputFetch
-		modelOutputFetch.ID = model.TaskID((*source).Id)
-		modelOutputFetch.Stderr = (*source).Stderr
-		modelOutputFetch.Offset = (*source).Offset
-		modelOutputFetch.Limit = decodeInt((*source).Limit)
-		modelOutputFetch.Archive = (*source).Archive
-		pModelOutputFetch = &modelOutputFetch
+		var wireOutputFetch wire.OutputFetch
+		wireOutputFetch.ID = wire.TaskID((*source).Id)
+		wireOutputFetch.Stderr = (*source).Stderr
+		wireOutputFetch.Offset = (*source).Offset
+		wireOutputFetch.Limit = decodeInt((*source).Limit)
+		wireOutputFetch.Archive = (*source).Archive
+		pWireOutputFetch = &wireOutputFetch
 	}
-	return pModelOutputFetch
+	return pWireOutputFetch
 }
 
 func pClusterv1ProfileToModelProfile(source *v1.Profile) model.Profile {
@@ -2817,110 +2832,16 @@ func pClusterv1SparkSpecToPModelSparkSpec(source *v1.SparkSpec) *model.SparkSpec
 	return pModelSparkSpec
 }
 
-func pClusterv1WhyHolderToModelWhyHolder(source *v1.WhyHolder) model.WhyHolder {
-	var modelWhyHolder model.WhyHolder
+func pClusterv1WhyHolderToApiWhyHolder(source *v1.WhyHolder) api.WhyHolder {
+	var apiWhyHolder api.WhyHolder
 	if source != nil {
-		modelWhyHolder.ID = (*source).Id
-		modelWhyHolder.Name = (*source).Name
-		modelWhyHolder.User = (*source).User
-		modelWhyHolder.Amount = (*source).Amount
-		modelWhyHolder.Percent = decodeInt((*source).Percent)
+		apiWhyHolder.ID = (*source).Id
+		apiWhyHolder.Name = (*source).Name
+		apiWhyHolder.User = (*source).User
+		apiWhyHolder.Amount = (*source).Amount
+		apiWhyHolder.Percent = decodeInt((*source).Percent)
 	}
-	return modelWhyHolder
-}
-
-func pModelExecutorHelloToPClusterv1ExecutorHello(source *model.ExecutorHello) *v1.ExecutorHello {
-	var pClusterv1ExecutorHello *v1.ExecutorHello
-	if source != nil {
-		var clusterv1ExecutorHello v1.ExecutorHello
-		clusterv1ExecutorHello.App = string((*source).App)
-		clusterv1ExecutorHello.Executor = encodeExecutorID((*source).Executor)
-		clusterv1ExecutorHello.Secret = encodeSecret((*source).Secret)
-		clusterv1ExecutorHello.Cores = encodeInt((*source).Cores)
-		clusterv1ExecutorHello.Host = (*source).Host
-		clusterv1ExecutorHello.Pid = encodeInt((*source).PID)
-		if (*source).Running != nil {
-			clusterv1ExecutorHello.Running = make([]uint64, len((*source).Running))
-			for i := 0; i < len((*source).Running); i++ {
-				clusterv1ExecutorHello.Running[i] = modelTaskIDToUint64((*source).Running[i])
-			}
-		}
-		clusterv1ExecutorHello.MaxTasks = encodeInt((*source).MaxTasks)
-		pClusterv1ExecutorHello = &clusterv1ExecutorHello
-	}
-	return pClusterv1ExecutorHello
-}
-
-func pModelExecutorWelcomeToPClusterv1ExecutorWelcome(source *model.ExecutorWelcome) *v1.ExecutorWelcome {
-	var pClusterv1ExecutorWelcome *v1.ExecutorWelcome
-	if source != nil {
-		var clusterv1ExecutorWelcome v1.ExecutorWelcome
-		clusterv1ExecutorWelcome.HeartbeatMs = (*source).HeartbeatMs
-		if (*source).Adopted != nil {
-			clusterv1ExecutorWelcome.Adopted = make([]uint64, len((*source).Adopted))
-			for i := 0; i < len((*source).Adopted); i++ {
-				clusterv1ExecutorWelcome.Adopted[i] = uint64((*source).Adopted[i])
-			}
-		}
-		clusterv1ExecutorWelcome.Slots = encodeInt((*source).Slots)
-		pClusterv1ExecutorWelcome = &clusterv1ExecutorWelcome
-	}
-	return pClusterv1ExecutorWelcome
-}
-
-func pModelHeartbeatToPClusterv1Heartbeat(source *model.Heartbeat) *v1.Heartbeat {
-	var pClusterv1Heartbeat *v1.Heartbeat
-	if source != nil {
-		var clusterv1Heartbeat v1.Heartbeat
-		clusterv1Heartbeat.Number = (*source).Number
-		pClusterv1Heartbeat = &clusterv1Heartbeat
-	}
-	return pClusterv1Heartbeat
-}
-
-func pModelJobViewToPClusterv1JobView(source *model.JobView) *v1.JobView {
-	var pClusterv1JobView *v1.JobView
-	if source != nil {
-		var clusterv1JobView v1.JobView
-		clusterv1JobView.Retries = encodeInt((*source).Retries)
-		clusterv1JobView.Failed = encodeInt((*source).Failed)
-		if (*source).FailedIndexes != nil {
-			clusterv1JobView.FailedIndexes = make([]int64, len((*source).FailedIndexes))
-			for i := 0; i < len((*source).FailedIndexes); i++ {
-				clusterv1JobView.FailedIndexes[i] = encodeInt((*source).FailedIndexes[i])
-			}
-		}
-		pClusterv1JobView = &clusterv1JobView
-	}
-	return pClusterv1JobView
-}
-
-func pModelOutputChunkToPClusterv1OutputChunk(source *model.OutputChunk) *v1.OutputChunk {
-	var pClusterv1OutputChunk *v1.OutputChunk
-	if source != nil {
-		var clusterv1OutputChunk v1.OutputChunk
-		clusterv1OutputChunk.Id = modelTaskIDToUint64((*source).ID)
-		clusterv1OutputChunk.Stderr = (*source).Stderr
-		clusterv1OutputChunk.Offset = (*source).Offset
-		clusterv1OutputChunk.Data = (*source).Data
-		clusterv1OutputChunk.Error = (*source).Error
-		pClusterv1OutputChunk = &clusterv1OutputChunk
-	}
-	return pClusterv1OutputChunk
-}
-
-func pModelOutputFetchToPClusterv1OutputFetch(source *model.OutputFetch) *v1.OutputFetch {
-	var pClusterv1OutputFetch *v1.OutputFetch
-	if source != nil {
-		var clusterv1OutputFetch v1.OutputFetch
-		clusterv1OutputFetch.Id = modelTaskIDToUint64((*source).ID)
-		clusterv1OutputFetch.Stderr = (*source).Stderr
-		clusterv1OutputFetch.Offset = (*source).Offset
-		clusterv1OutputFetch.Limit = encodeInt((*source).Limit)
-		clusterv1OutputFetch.Archive = (*source).Archive
-		pClusterv1OutputFetch = &clusterv1OutputFetch
-	}
-	return pClusterv1OutputFetch
+	return apiWhyHolder
 }
 
 func pModelSparkSpecToPClusterv1SparkSpec(source *model.SparkSpec) *v1.SparkSpec {
@@ -2942,4 +2863,85 @@ func pModelSparkSpecToPClusterv1SparkSpec(source *model.SparkSpec) *v1.SparkSpec
 		pClusterv1SparkSpec = &clusterv1SparkSpec
 	}
 	return pClusterv1SparkSpec
+}
+
+func pWireExecutorHelloToPClusterv1ExecutorHello(source *wire.ExecutorHello) *v1.ExecutorHello {
+	var pClusterv1ExecutorHello *v1.ExecutorHello
+	if source != nil {
+		var clusterv1ExecutorHello v1.ExecutorHello
+		clusterv1ExecutorHello.App = string((*source).App)
+		clusterv1ExecutorHello.Executor = encodeExecutorID((*source).Executor)
+		clusterv1ExecutorHello.Secret = encodeSecret((*source).Secret)
+		clusterv1ExecutorHello.Cores = encodeInt((*source).Cores)
+		clusterv1ExecutorHello.Host = (*source).Host
+		clusterv1ExecutorHello.Pid = encodeInt((*source).PID)
+		if (*source).Running != nil {
+			clusterv1ExecutorHello.Running = make([]uint64, len((*source).Running))
+			for i := 0; i < len((*source).Running); i++ {
+				clusterv1ExecutorHello.Running[i] = wireTaskIDToUint64((*source).Running[i])
+			}
+		}
+		clusterv1ExecutorHello.MaxTasks = encodeInt((*source).MaxTasks)
+		pClusterv1ExecutorHello = &clusterv1ExecutorHello
+	}
+	return pClusterv1ExecutorHello
+}
+
+func pWireExecutorWelcomeToPClusterv1ExecutorWelcome(source *wire.ExecutorWelcome) *v1.ExecutorWelcome {
+	var pClusterv1ExecutorWelcome *v1.ExecutorWelcome
+	if source != nil {
+		var clusterv1ExecutorWelcome v1.ExecutorWelcome
+		clusterv1ExecutorWelcome.HeartbeatMs = (*source).HeartbeatMs
+		if (*source).Adopted != nil {
+			clusterv1ExecutorWelcome.Adopted = make([]uint64, len((*source).Adopted))
+			for i := 0; i < len((*source).Adopted); i++ {
+				clusterv1ExecutorWelcome.Adopted[i] = uint64((*source).Adopted[i])
+			}
+		}
+		clusterv1ExecutorWelcome.Slots = encodeInt((*source).Slots)
+		pClusterv1ExecutorWelcome = &clusterv1ExecutorWelcome
+	}
+	return pClusterv1ExecutorWelcome
+}
+
+func pWireHeartbeatToPClusterv1Heartbeat(source *wire.Heartbeat) *v1.Heartbeat {
+	var pClusterv1Heartbeat *v1.Heartbeat
+	if source != nil {
+		var clusterv1Heartbeat v1.Heartbeat
+		clusterv1Heartbeat.Number = (*source).Number
+		pClusterv1Heartbeat = &clusterv1Heartbeat
+	}
+	return pClusterv1Heartbeat
+}
+
+func pWireOutputChunkToPClusterv1OutputChunk(source *wire.OutputChunk) *v1.OutputChunk {
+	var pClusterv1OutputChunk *v1.OutputChunk
+	if source != nil {
+		var clusterv1OutputChunk v1.OutputChunk
+		clusterv1OutputChunk.Id = wireTaskIDToUint64((*source).ID)
+		clusterv1OutputChunk.Stderr = (*source).Stderr
+		clusterv1OutputChunk.Offset = (*source).Offset
+		clusterv1OutputChunk.Data = (*source).Data
+		clusterv1OutputChunk.Error = (*source).Error
+		pClusterv1OutputChunk = &clusterv1OutputChunk
+	}
+	return pClusterv1OutputChunk
+}
+
+func pWireOutputFetchToPClusterv1OutputFetch(source *wire.OutputFetch) *v1.OutputFetch {
+	var pClusterv1OutputFetch *v1.OutputFetch
+	if source != nil {
+		var clusterv1OutputFetch v1.OutputFetch
+		clusterv1OutputFetch.Id = wireTaskIDToUint64((*source).ID)
+		clusterv1OutputFetch.Stderr = (*source).Stderr
+		clusterv1OutputFetch.Offset = (*source).Offset
+		clusterv1OutputFetch.Limit = encodeInt((*source).Limit)
+		clusterv1OutputFetch.Archive = (*source).Archive
+		pClusterv1OutputFetch = &clusterv1OutputFetch
+	}
+	return pClusterv1OutputFetch
+}
+
+func wireTaskIDToUint64(source wire.TaskID) uint64 {
+	return uint64(source)
 }

@@ -7,10 +7,11 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
+	"github.com/hearthd/hearth/wire"
 )
 
 // WorkerUpToProto encodes the first non-nil field of m.
-func WorkerUpToProto(m model.WorkerUp) *pb.WorkerUp {
+func WorkerUpToProto(m wire.WorkerUp) *pb.WorkerUp {
 	out := &pb.WorkerUp{}
 	switch {
 	case m.Hello != nil:
@@ -32,8 +33,8 @@ func WorkerUpToProto(m model.WorkerUp) *pb.WorkerUp {
 }
 
 // WorkerUpFromProto decodes m. It returns false for an empty or unknown variant.
-func WorkerUpFromProto(m *pb.WorkerUp) (model.WorkerUp, bool) {
-	var out model.WorkerUp
+func WorkerUpFromProto(m *pb.WorkerUp) (wire.WorkerUp, bool) {
+	var out wire.WorkerUp
 	switch k := m.GetKind().(type) {
 	case *pb.WorkerUp_Hello:
 		out.Hello = new(WorkerHelloFromProto(k.Hello))
@@ -46,7 +47,7 @@ func WorkerUpFromProto(m *pb.WorkerUp) (model.WorkerUp, bool) {
 	case *pb.WorkerUp_Restart:
 		out.Restart = new(WorkerRestartFromProto(k.Restart))
 	case *pb.WorkerUp_Stopping:
-		out.Stopping = &model.WorkerStopping{}
+		out.Stopping = &wire.WorkerStopping{}
 	case *pb.WorkerUp_Drain:
 		out.Drain = new(DrainTermsFromProto(k.Drain))
 	default:
@@ -56,7 +57,7 @@ func WorkerUpFromProto(m *pb.WorkerUp) (model.WorkerUp, bool) {
 }
 
 // WorkerDownToProto encodes the first non-nil field of m.
-func WorkerDownToProto(m model.WorkerDown) *pb.WorkerDown {
+func WorkerDownToProto(m wire.WorkerDown) *pb.WorkerDown {
 	out := &pb.WorkerDown{}
 	switch {
 	case m.Welcome != nil:
@@ -84,8 +85,8 @@ func WorkerDownToProto(m model.WorkerDown) *pb.WorkerDown {
 }
 
 // WorkerDownFromProto decodes m. It returns false for an empty or unknown variant.
-func WorkerDownFromProto(m *pb.WorkerDown) (model.WorkerDown, bool) {
-	var out model.WorkerDown
+func WorkerDownFromProto(m *pb.WorkerDown) (wire.WorkerDown, bool) {
+	var out wire.WorkerDown
 	switch k := m.GetKind().(type) {
 	case *pb.WorkerDown_Welcome:
 		out.Welcome = new(WorkerWelcomeFromProto(k.Welcome))
@@ -102,9 +103,9 @@ func WorkerDownFromProto(m *pb.WorkerDown) (model.WorkerDown, bool) {
 	case *pb.WorkerDown_Reregister:
 		out.Reregister = new(ReregisterFromProto(k.Reregister))
 	case *pb.WorkerDown_LeaveAck:
-		out.LeaveAck = &model.LeaveAck{}
+		out.LeaveAck = &wire.LeaveAck{}
 	case *pb.WorkerDown_RestartAck:
-		out.RestartAck = &model.RestartAck{}
+		out.RestartAck = &wire.RestartAck{}
 	case *pb.WorkerDown_DrainAck:
 		out.DrainAck = new(DrainAckFromProto(k.DrainAck))
 	default:
@@ -114,7 +115,7 @@ func WorkerDownFromProto(m *pb.WorkerDown) (model.WorkerDown, bool) {
 }
 
 // DriverUpToProto encodes the first non-nil field of m.
-func DriverUpToProto(m model.DriverUp) *pb.DriverUp {
+func DriverUpToProto(m wire.DriverUp) *pb.DriverUp {
 	out := &pb.DriverUp{}
 	switch {
 	case m.Hello != nil:
@@ -128,8 +129,8 @@ func DriverUpToProto(m model.DriverUp) *pb.DriverUp {
 }
 
 // DriverUpFromProto decodes m. It returns false for an empty or unknown variant.
-func DriverUpFromProto(m *pb.DriverUp) (model.DriverUp, bool) {
-	var out model.DriverUp
+func DriverUpFromProto(m *pb.DriverUp) (wire.DriverUp, bool) {
+	var out wire.DriverUp
 	switch k := m.GetKind().(type) {
 	case *pb.DriverUp_Hello:
 		out.Hello = new(DriverHelloFromProto(k.Hello))
@@ -145,7 +146,7 @@ func DriverUpFromProto(m *pb.DriverUp) (model.DriverUp, bool) {
 }
 
 // DriverDownToProto encodes the first non-nil field of m.
-func DriverDownToProto(m model.DriverDown) *pb.DriverDown {
+func DriverDownToProto(m wire.DriverDown) *pb.DriverDown {
 	out := &pb.DriverDown{}
 	switch {
 	case m.Executors != nil:
@@ -163,8 +164,8 @@ func DriverDownToProto(m model.DriverDown) *pb.DriverDown {
 }
 
 // DriverDownFromProto decodes m. It returns false for an empty or unknown variant.
-func DriverDownFromProto(m *pb.DriverDown) (model.DriverDown, bool) {
-	var out model.DriverDown
+func DriverDownFromProto(m *pb.DriverDown) (wire.DriverDown, bool) {
+	var out wire.DriverDown
 	switch k := m.GetKind().(type) {
 	case *pb.DriverDown_Executors:
 		out.Executors = new(DriverExecutorsFromProto(k.Executors))
@@ -183,22 +184,22 @@ func DriverDownFromProto(m *pb.DriverDown) (model.DriverDown, bool) {
 }
 
 // HashReportToProto encodes r.
-func HashReportToProto(r model.HashReport) *pb.HashReport {
+func HashReportToProto(r wire.HashReport) *pb.HashReport {
 	return &pb.HashReport{From: string(r.From), Index: r.Index, Hash: r.Hash[:]}
 }
 
 // HashReportFromProto decodes r. A hash of the wrong length yields model.ErrInvalid.
-func HashReportFromProto(r *pb.HashReport) (model.HashReport, error) {
-	out := model.HashReport{From: model.MasterID(r.GetFrom()), Index: r.GetIndex()}
+func HashReportFromProto(r *pb.HashReport) (wire.HashReport, error) {
+	out := wire.HashReport{From: model.MasterID(r.GetFrom()), Index: r.GetIndex()}
 	if len(r.GetHash()) != len(out.Hash) {
-		return model.HashReport{}, fmt.Errorf("hash report of %s: %w: %d bytes, want %d", out.From, model.ErrInvalid, len(r.GetHash()), len(out.Hash))
+		return wire.HashReport{}, fmt.Errorf("hash report of %s: %w: %d bytes, want %d", out.From, model.ErrInvalid, len(r.GetHash()), len(out.Hash))
 	}
 	copy(out.Hash[:], r.GetHash())
 	return out, nil
 }
 
 // AuthenticateResponseToProto encodes only the signed fields of r.Master.
-func AuthenticateResponseToProto(r model.AuthenticateResponse) *pb.AuthenticateResponse {
+func AuthenticateResponseToProto(r wire.AuthenticateResponse) *pb.AuthenticateResponse {
 	return &pb.AuthenticateResponse{
 		Id: string(r.Master.ID), GrpcAddr: r.Master.GRPCAddr, RaftAddr: r.Master.RaftAddr, HttpAddr: r.Master.HTTPAddr,
 		SparkAddr: r.Master.SparkAddr, Version: r.Master.Version, Name: r.Master.Name,
@@ -207,8 +208,8 @@ func AuthenticateResponseToProto(r model.AuthenticateResponse) *pb.AuthenticateR
 }
 
 // AuthenticateResponseFromProto decodes r without verifying the signature.
-func AuthenticateResponseFromProto(r *pb.AuthenticateResponse) model.AuthenticateResponse {
-	return model.AuthenticateResponse{
+func AuthenticateResponseFromProto(r *pb.AuthenticateResponse) wire.AuthenticateResponse {
+	return wire.AuthenticateResponse{
 		Master: model.Master{
 			ID: model.MasterID(r.GetId()), GRPCAddr: r.GetGrpcAddr(), RaftAddr: r.GetRaftAddr(), HTTPAddr: r.GetHttpAddr(),
 			SparkAddr: r.GetSparkAddr(), Version: r.GetVersion(), Name: r.GetName(), Key: string(r.GetKey()),

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -32,8 +33,8 @@ func wants(a *model.App) []want {
 // capped reports whether left cores are too few for one executor.
 func (w *want) capped(left int) bool { return left < max(w.size.Cores, 1) }
 
-func anyWithNever(reasons []model.WhyReason, never bool) bool {
-	return slices.ContainsFunc(reasons, func(r model.WhyReason) bool { return r.Never == never })
+func anyWithNever(reasons []api.WhyReason, never bool) bool {
+	return slices.ContainsFunc(reasons, func(r api.WhyReason) bool { return r.Never == never })
 }
 
 // waits reports whether an application has unmet demand. With an unlimited target it waits until it
@@ -57,10 +58,10 @@ func (x *Explainer) waits(a *model.App) bool {
 
 // App explains one application. The fields Version and Staleness are left to
 // the caller.
-func (x *Explainer) App(a *model.App) model.Why {
-	out := model.Why{
-		ID: string(a.ID), Kind: model.WhyApp, Name: a.Spec.Name, User: a.Spec.User, Queue: a.Spec.QueueName(), State: string(a.State),
-		Reasons: []model.WhyReason{}, Cores: a.CoresGranted, SubmittedAt: model.RFC3339(a.SubmittedWall),
+func (x *Explainer) App(a *model.App) api.Why {
+	out := api.Why{
+		ID: string(a.ID), Kind: api.WhyApp, Name: a.Spec.Name, User: a.Spec.User, Queue: a.Spec.QueueName(), State: string(a.State),
+		Reasons: []api.WhyReason{}, Cores: a.CoresGranted, SubmittedAt: model.RFC3339(a.SubmittedWall),
 	}
 	stopped := *a
 	stopped.Stopping = 0
@@ -69,7 +70,7 @@ func (x *Explainer) App(a *model.App) model.Why {
 		out.Text = fmt.Sprintf("%s: %s", a.State, cmp.Or(x.opt.Reader.Reason(a.Spec.User, a.Reason), "terminated"))
 		return out
 	}
-	var reasons []model.WhyReason
+	var reasons []api.WhyReason
 	if out.Waiting = x.waits(a); out.Waiting {
 		reasons = x.blockers(a)
 	} else {
@@ -91,7 +92,7 @@ func (x *Explainer) App(a *model.App) model.Why {
 }
 
 // stoppingSingletons explains why a singleton's replacements have to wait.
-func (x *Explainer) stoppingSingletons(a *model.App) []model.WhyReason {
+func (x *Explainer) stoppingSingletons(a *model.App) []api.WhyReason {
 	reasons := x.ending(a)
 	for i := range reasons {
 		reasons[i].Text = "a singleton is replaced only after it has exited; " + reasons[i].Text
@@ -100,7 +101,7 @@ func (x *Explainer) stoppingSingletons(a *model.App) []model.WhyReason {
 }
 
 // blockers explains a waiting application.
-func (x *Explainer) blockers(a *model.App) []model.WhyReason {
+func (x *Explainer) blockers(a *model.App) []api.WhyReason {
 	reasons := x.overall(a)
 	if len(reasons) > 0 {
 		return reasons
@@ -114,14 +115,14 @@ func (x *Explainer) blockers(a *model.App) []model.WhyReason {
 }
 
 // finish truncates the reasons and fills in the summary.
-func finish(out model.Why, reasons []model.WhyReason) model.Why {
+func finish(out api.Why, reasons []api.WhyReason) api.Why {
 	if len(reasons) > maxReasons {
 		reasons = reasons[:maxReasons]
 	}
 	for i := range reasons {
 		r := &reasons[i]
 		if r.Holders == nil {
-			r.Holders = []model.WhyHolder{}
+			r.Holders = []api.WhyHolder{}
 		}
 		if r.WorkerIDs == nil {
 			r.WorkerIDs = []model.WorkerID{}
@@ -165,27 +166,27 @@ func (x *Explainer) waitingSince(a *model.App) int64 {
 
 // overall returns the reasons that block the whole application. They take precedence over
 // per-profile reasons.
-func (x *Explainer) overall(a *model.App) []model.WhyReason {
-	var out []model.WhyReason
+func (x *Explainer) overall(a *model.App) []api.WhyReason {
+	var out []api.WhyReason
 	if len(wants(a)) == 0 {
 		return nil
 	}
 	if x.opt.NoLeader {
-		out = append(out, model.WhyReason{Code: model.WhyNoLeader, Text: textNoLeader})
+		out = append(out, api.WhyReason{Code: api.WhyNoLeader, Text: textNoLeader})
 	}
 	if a.Quarantined {
-		out = append(out, model.WhyReason{Code: model.WhyQuarantine, Text: x.opt.Reader.Reason(a.Spec.User, a.Reason)})
+		out = append(out, api.WhyReason{Code: api.WhyQuarantine, Text: x.opt.Reader.Reason(a.Spec.User, a.Reason)})
 	}
 	if x.v.AppBlocked(a.ID) {
 		left := max(0, a.BackoffUntil-x.v.Tick())
-		out = append(out, model.WhyReason{Code: model.WhyBackoff, LeftMs: left, Text: x.textBackoff(a, left)})
+		out = append(out, api.WhyReason{Code: api.WhyBackoff, LeftMs: left, Text: x.textBackoff(a, left)})
 		out = append(out, x.avoided(a)...) // exclusions may outlast the backoff
 	}
 	return out
 }
 
 // avoided explains the application's worker exclusions.
-func (x *Explainer) avoided(a *model.App) []model.WhyReason {
+func (x *Explainer) avoided(a *model.App) []api.WhyReason {
 	if len(a.Excluded) == 0 {
 		return nil
 	}
@@ -200,7 +201,7 @@ func (x *Explainer) avoided(a *model.App) []model.WhyReason {
 	if len(at) == 0 {
 		return nil
 	}
-	return []model.WhyReason{x.excluded(a, at, len(f.eligible))}
+	return []api.WhyReason{x.excluded(a, at, len(f.eligible))}
 }
 
 func (x *Explainer) textBackoff(a *model.App, left int64) string {
@@ -225,7 +226,7 @@ func (x *Explainer) lastFailure(a *model.App) string {
 }
 
 // full explains which limit a non-waiting application has reached.
-func (x *Explainer) full(a *model.App) []model.WhyReason {
+func (x *Explainer) full(a *model.App) []api.WhyReason {
 	for _, w := range wants(a) {
 		if w.capped(model.CoresLeft(a, x.settings)) {
 			n := needOf(a, &w)
@@ -240,7 +241,7 @@ func (x *Explainer) full(a *model.App) []model.WhyReason {
 }
 
 // profile explains why a profile cannot get another executor.
-func (x *Explainer) profile(a *model.App, w *want) []model.WhyReason {
+func (x *Explainer) profile(a *model.App, w *want) []api.WhyReason {
 	n := needOf(a, w)
 	out := x.limits(a, &n)
 	if len(out) == 0 {
@@ -261,8 +262,8 @@ func (x *Explainer) profile(a *model.App, w *want) []model.WhyReason {
 }
 
 // starting reports the executors that are placed but not yet running.
-func (x *Explainer) starting(a *model.App) []model.WhyReason {
-	r := model.WhyReason{Code: model.WhyStarting}
+func (x *Explainer) starting(a *model.App) []api.WhyReason {
+	r := api.WhyReason{Code: api.WhyStarting}
 	n := 0
 	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
 		if e.State == model.ExecutorPlaced || e.State == model.ExecutorLaunching {
@@ -278,5 +279,5 @@ func (x *Explainer) starting(a *model.App) []model.WhyReason {
 	}
 	r.Workers, r.Have = len(r.WorkerIDs), int64(n)
 	r.Text = fmt.Sprintf("%s starting on %s", isAre(n, "executor"), x.joinWorkers(r.WorkerIDs))
-	return []model.WhyReason{r}
+	return []api.WhyReason{r}
 }

@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
 // place reports whether n fits now and explains the result. a is the requesting application, or nil
 // for a driver.
-func (x *Explainer) place(n *need, a *model.App) (room bool, reasons []model.WhyReason) {
+func (x *Explainer) place(n *need, a *model.App) (room bool, reasons []api.WhyReason) {
 	f := x.fit(*n)
 	if a != nil && len(a.Excluded) > 0 { // exclusions are per application, so bypass the cache
 		f = &fitting{need: *n, labelled: f.labelled, eligible: f.eligible}
@@ -21,16 +22,16 @@ func (x *Explainer) place(n *need, a *model.App) (room bool, reasons []model.Why
 	return f.room, slices.Clone(f.reasons)
 }
 
-func (x *Explainer) evaluate(f *fitting, a *model.App) (room bool, reasons []model.WhyReason) {
+func (x *Explainer) evaluate(f *fitting, a *model.App) (room bool, reasons []api.WhyReason) {
 	switch {
 	case len(x.workers) == 0:
-		return false, []model.WhyReason{{Code: model.WhyNoWorkers, Text: "no workers are registered"}}
+		return false, []api.WhyReason{{Code: api.WhyNoWorkers, Text: "no workers are registered"}}
 	case f.labelled == 0:
 		if r, ok := x.noSpark(f.need.require); ok {
-			return false, []model.WhyReason{r}
+			return false, []api.WhyReason{r}
 		}
-		return false, []model.WhyReason{{
-			Code: model.WhyNoLabel, Never: true, Workers: len(x.workers),
+		return false, []api.WhyReason{{
+			Code: api.WhyNoLabel, Never: true, Workers: len(x.workers),
 			Text: fmt.Sprintf("%s the required labels: %s", noneHas(len(x.workers)), textLabels(f.need.require)),
 		}}
 	case len(f.eligible) == 0:
@@ -38,7 +39,7 @@ func (x *Explainer) evaluate(f *fitting, a *model.App) (room bool, reasons []mod
 	}
 	open, others := x.candidates(f, a)
 	if r, ok := x.tooMany(f); ok {
-		return false, append([]model.WhyReason{r}, others...)
+		return false, append([]api.WhyReason{r}, others...)
 	}
 	if len(open) == 0 {
 		return false, others
@@ -55,8 +56,8 @@ func (x *Explainer) evaluate(f *fitting, a *model.App) (room bool, reasons []mod
 		}
 	}
 	if now >= max(n.gang, 1) {
-		return true, []model.WhyReason{{
-			Code: model.WhyNext, Workers: len(available), WorkerIDs: x.named(available),
+		return true, []api.WhyReason{{
+			Code: api.WhyNext, Workers: len(available), WorkerIDs: x.named(available),
 			Text: fmt.Sprintf("capacity is available on %s; waiting for the next scheduler pass", x.joinWorkers(x.named(available))),
 		}}
 	}
@@ -68,38 +69,38 @@ func (x *Explainer) evaluate(f *fitting, a *model.App) (room bool, reasons []mod
 
 // gang explains how much of a gang fits now. alone means that no worker is full, so no BUSY reason
 // follows and this one must list the holders.
-func (x *Explainer) gang(n *need, now int, available []int, alone bool) model.WhyReason {
-	r := model.WhyReason{
-		Code: model.WhyGang, Need: int64(n.gang), Have: int64(now), Missing: int64(n.gang - now), Workers: len(available), WorkerIDs: x.named(available),
+func (x *Explainer) gang(n *need, now int, available []int, alone bool) api.WhyReason {
+	r := api.WhyReason{
+		Code: api.WhyGang, Need: int64(n.gang), Have: int64(now), Missing: int64(n.gang - now), Workers: len(available), WorkerIDs: x.named(available),
 		Text: fmt.Sprintf("gang needs %s; there is capacity for %d", count(int64(n.gang), n.what), now),
 	}
 	if alone {
 		var more int
-		if r.Holders, more = x.holders(model.ResourceCores, available); len(r.Holders) > 0 {
-			r.Text = fmt.Sprintf("waiting behind %s: %s", textHolders(r.Holders, more, model.ResourceCores), r.Text)
+		if r.Holders, more = x.holders(api.ResourceCores, available); len(r.Holders) > 0 {
+			r.Text = fmt.Sprintf("waiting behind %s: %s", textHolders(r.Holders, more, api.ResourceCores), r.Text)
 		}
 	}
 	return r
 }
 
 // tooMany returns a reason if the gang would not fit even on an idle cluster.
-func (x *Explainer) tooMany(f *fitting) (model.WhyReason, bool) {
+func (x *Explainer) tooMany(f *fitting) (api.WhyReason, bool) {
 	most := 0
 	for _, i := range f.eligible {
 		most += f.need.times(x.workers[i].whole())
 	}
 	if most >= f.need.gang {
-		return model.WhyReason{}, false
+		return api.WhyReason{}, false
 	}
-	return model.WhyReason{
-		Code: model.WhyGang, Never: true, Need: int64(f.need.gang), Have: int64(most), Missing: int64(f.need.gang - most), Workers: len(f.eligible),
+	return api.WhyReason{
+		Code: api.WhyGang, Never: true, Need: int64(f.need.gang), Have: int64(most), Missing: int64(f.need.gang - most), Workers: len(f.eligible),
 		Text: fmt.Sprintf("gang needs %s; an idle cluster has capacity for only %d", count(int64(f.need.gang), f.need.what), most),
 	}, true
 }
 
 // candidates returns the eligible workers that accept placements, and reasons for the other
 // eligible workers.
-func (x *Explainer) candidates(f *fitting, a *model.App) (open []int, out []model.WhyReason) {
+func (x *Explainer) candidates(f *fitting, a *model.App) (open []int, out []api.WhyReason) {
 	var excluded, unavailable []int
 	for _, i := range f.eligible {
 		switch {
@@ -120,8 +121,8 @@ func (x *Explainer) candidates(f *fitting, a *model.App) (open []int, out []mode
 	return open, out
 }
 
-func (x *Explainer) excluded(a *model.App, at []int, of int) model.WhyReason {
-	r := model.WhyReason{Code: model.WhyExcluded, Workers: len(at), WorkerIDs: x.named(at)}
+func (x *Explainer) excluded(a *model.App, at []int, of int) api.WhyReason {
+	r := api.WhyReason{Code: api.WhyExcluded, Workers: len(at), WorkerIDs: x.named(at)}
 	for _, e := range a.Excluded {
 		hit := slices.ContainsFunc(at, func(i int) bool { return x.workers[i].rec.ID == e.Worker })
 		if left := e.UntilTick - x.v.Tick(); hit && left > 0 && (r.LeftMs == 0 || left < r.LeftMs) {
@@ -136,12 +137,12 @@ func (x *Explainer) excluded(a *model.App, at []int, of int) model.WhyReason {
 	return r
 }
 
-func (x *Explainer) unavailableReason(at []int, of int) model.WhyReason {
+func (x *Explainer) unavailableReason(at []int, of int) api.WhyReason {
 	causes := make(map[string]int)
 	for _, i := range at {
 		causes[x.workers[i].unavailable]++
 	}
-	r := model.WhyReason{Code: model.WhyWorkersAway, Workers: len(at), WorkerIDs: x.named(at)}
+	r := api.WhyReason{Code: api.WhyWorkersAway, Workers: len(at), WorkerIDs: x.named(at)}
 	verb := "are"
 	if len(at) == 1 {
 		verb = "is"
@@ -152,16 +153,16 @@ func (x *Explainer) unavailableReason(at []int, of int) model.WhyReason {
 
 // busy explains which resources the full workers lack and lists their holders. If part of a gang
 // fits on other open workers, the holders on those are included.
-func (x *Explainer) busy(n *need, full, open []int) []model.WhyReason {
-	var out []model.WhyReason
+func (x *Explainer) busy(n *need, full, open []int) []api.WhyReason {
+	var out []api.WhyReason
 	for _, s := range x.shortages(n, full) {
 		held := s.at
 		if len(full) < len(open) {
 			held = open
 		}
 		holders, more := x.holders(s.resource, held)
-		r := model.WhyReason{
-			Code: model.WhyBusy, Resource: s.resource, Need: s.need, Have: s.have, Missing: s.need - s.have,
+		r := api.WhyReason{
+			Code: api.WhyBusy, Resource: s.resource, Need: s.need, Have: s.have, Missing: s.need - s.have,
 			Workers: len(s.at), WorkerIDs: x.named(s.at), Holders: holders,
 		}
 		r.Text = fmt.Sprintf("needs %s on one worker, %s free on %s",
@@ -182,8 +183,8 @@ func atMost(resource string, n int64) string {
 }
 
 // leftOver reports free cores that are too fragmented to use.
-func (x *Explainer) leftOver(n *need, open []int) []model.WhyReason {
-	r := model.WhyReason{Code: model.WhyLeftOver, Resource: model.ResourceCores, Need: int64(n.cores)}
+func (x *Explainer) leftOver(n *need, open []int) []api.WhyReason {
+	r := api.WhyReason{Code: api.WhyLeftOver, Resource: api.ResourceCores, Need: int64(n.cores)}
 	var at []int
 	for _, i := range open {
 		if free := x.workers[i].free.Cores; free > 0 && free < n.cores {
@@ -199,5 +200,5 @@ func (x *Explainer) leftOver(n *need, open []int) []model.WhyReason {
 	if len(at) > 1 {
 		r.Text = fmt.Sprintf("%s on %d workers can't be used: %s needs %d on one", count(r.Have, "core"), len(at), n.what, n.cores)
 	}
-	return []model.WhyReason{r}
+	return []api.WhyReason{r}
 }

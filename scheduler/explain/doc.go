@@ -2,7 +2,7 @@
 // `hearth queue`.
 //
 // Explanations use the scheduler's own rules (model.Fits, model.Wanted, model.CoresLimit) and the
-// codes in model.WhyCode. They are computed on demand from a View, so they never outlive their
+// codes in api.WhyCode. They are computed on demand from a View, so they never outlive their
 // cause. The package uses no clock, goroutines or I/O.
 //
 // A worker is eligible for a request if it has the required labels and could fit the request when

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -15,7 +16,7 @@ func (x *Explainer) waitingDrivers() *waitQueue {
 	x.driverQueue = newWaitQueue()
 	x.v.QueuedDrivers(func(d *model.Driver) bool {
 		x.drivers = append(x.drivers, d)
-		h := model.WhyHolder{ID: string(d.ID), Name: d.Spec.Name, User: d.Spec.User, Amount: 1}
+		h := api.WhyHolder{ID: string(d.ID), Name: d.Spec.Name, User: d.Spec.User, Amount: 1}
 		x.driverQueue.add(h, d.BackoffUntil <= x.v.Tick())
 		return true
 	})
@@ -24,10 +25,10 @@ func (x *Explainer) waitingDrivers() *waitQueue {
 
 // Driver explains one driver in cluster mode. The fields Version and Staleness
 // are left to the caller.
-func (x *Explainer) Driver(d *model.Driver) model.Why {
-	out := model.Why{
-		ID: string(d.ID), Kind: model.WhyDriver, Name: d.Spec.Name, User: d.Spec.User, Queue: d.Spec.QueueName(),
-		State: string(d.State), Reasons: []model.WhyReason{}, Wanted: 1, SubmittedAt: model.RFC3339(d.SubmittedWall),
+func (x *Explainer) Driver(d *model.Driver) api.Why {
+	out := api.Why{
+		ID: string(d.ID), Kind: api.WhyDriver, Name: d.Spec.Name, User: d.Spec.User, Queue: d.Spec.QueueName(),
+		State: string(d.State), Reasons: []api.WhyReason{}, Wanted: 1, SubmittedAt: model.RFC3339(d.SubmittedWall),
 	}
 	switch {
 	case d.State.Terminal():
@@ -52,32 +53,32 @@ func driverSince(d *model.Driver) int64 {
 }
 
 // process reports a placed driver that is starting or terminating.
-func (x *Explainer) process(d *model.Driver) []model.WhyReason {
+func (x *Explainer) process(d *model.Driver) []api.WhyReason {
 	e, ok := x.v.Attempt(d)
 	if !ok {
 		return nil
 	}
-	at := model.WhyReason{Workers: 1, WorkerIDs: []model.WorkerID{e.Worker}, Have: 1}
+	at := api.WhyReason{Workers: 1, WorkerIDs: []model.WorkerID{e.Worker}, Have: 1}
 	switch e.State {
 	case model.ExecutorPlaced, model.ExecutorLaunching:
-		at.Code, at.Text = model.WhyStarting, fmt.Sprintf("driver is starting on %s", x.workerText(e.Worker))
+		at.Code, at.Text = api.WhyStarting, fmt.Sprintf("driver is starting on %s", x.workerText(e.Worker))
 	case model.ExecutorKilling, model.ExecutorStuck:
-		at.Code, at.Text = model.WhyEnding, fmt.Sprintf("driver is terminating on %s (%s)", x.workerText(e.Worker), e.State)
+		at.Code, at.Text = api.WhyEnding, fmt.Sprintf("driver is terminating on %s (%s)", x.workerText(e.Worker), e.State)
 	case model.ExecutorRunning, model.ExecutorDecommissioning,
 		model.ExecutorExited, model.ExecutorFailed, model.ExecutorKilled, model.ExecutorLost:
 		return nil
 	}
-	return []model.WhyReason{at}
+	return []api.WhyReason{at}
 }
 
-func (x *Explainer) queued(d *model.Driver) []model.WhyReason {
-	var out []model.WhyReason
+func (x *Explainer) queued(d *model.Driver) []api.WhyReason {
+	var out []api.WhyReason
 	if x.opt.NoLeader {
-		out = append(out, model.WhyReason{Code: model.WhyNoLeader, Text: textNoLeader})
+		out = append(out, api.WhyReason{Code: api.WhyNoLeader, Text: textNoLeader})
 	}
 	if left := d.BackoffUntil - x.v.Tick(); left > 0 {
-		out = append(out, model.WhyReason{
-			Code: model.WhyBackoff, LeftMs: left,
+		out = append(out, api.WhyReason{
+			Code: api.WhyBackoff, LeftMs: left,
 			Text: fmt.Sprintf("relaunching in %s: %s", seconds(left), cmp.Or(x.opt.Reader.Reason(d.Spec.User, d.Reason), "previous attempt exited")),
 		})
 	}
@@ -100,11 +101,11 @@ func (x *Explainer) queued(d *model.Driver) []model.WhyReason {
 }
 
 // driverLimits explains max_drivers and driver_share.
-func (x *Explainer) driverLimits(n *need) []model.WhyReason {
-	var out []model.WhyReason
+func (x *Explainer) driverLimits(n *need) []api.WhyReason {
+	var out []api.WhyReason
 	if most, placed := x.settings.MaxDrivers, x.v.PlacedDrivers(); most > 0 && placed >= most {
-		out = append(out, model.WhyReason{
-			Code: model.WhyMaxDrivers, Need: 1, Have: int64(placed), Missing: int64(placed - most + 1), Limit: int64(most),
+		out = append(out, api.WhyReason{
+			Code: api.WhyMaxDrivers, Need: 1, Have: int64(placed), Missing: int64(placed - most + 1), Limit: int64(most),
 			Text: fmt.Sprintf("%s placed; max_drivers is %d", isAre(placed, "driver"), most),
 		})
 	}
@@ -112,8 +113,8 @@ func (x *Explainer) driverLimits(n *need) []model.WhyReason {
 		return out
 	}
 	if cores, most := x.v.DriverCores(); cores+n.cores > most {
-		out = append(out, model.WhyReason{
-			Code: model.WhyDriverShare, Resource: model.ResourceCores, Need: int64(n.cores), Have: int64(cores),
+		out = append(out, api.WhyReason{
+			Code: api.WhyDriverShare, Resource: api.ResourceCores, Need: int64(n.cores), Have: int64(cores),
 			Missing: int64(cores + n.cores - most), Limit: int64(most), Never: n.cores > most,
 			Text: fmt.Sprintf("drivers use %d of the %s allowed by driver_share %s; this driver needs %d",
 				cores, count(int64(most), "core"), model.FormatShare(x.settings.DriverShareMilli), n.cores),

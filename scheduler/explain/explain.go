@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/scheduler"
 )
@@ -39,7 +40,7 @@ type View interface {
 // Options holds what is not in the replicated state.
 type Options struct {
 	// Reader determines whose failure reasons the explanations quote.
-	Reader model.Reader
+	Reader api.Reader
 	// NoLeader is set if the cluster has no leader.
 	NoLeader bool
 	// WorkerBlocked is scheduler.Options.WorkerBlocked; nil = none.
@@ -57,7 +58,7 @@ type Explainer struct {
 	held        map[model.WorkerID][]holding // built lazily
 	queue       *waitQueue                   // application queue; built lazily
 	apps        []*model.App                 // waiting applications
-	shares      map[string][]model.WhyHolder // top holders by user or queue
+	shares      map[string][]api.WhyHolder   // top holders by user or queue
 	planned     map[string]bool              // IDs that a pass would place now; built lazily
 	reservedFor *model.App                   // gang for which that pass would reserve capacity, or nil
 
@@ -75,7 +76,7 @@ type worker struct {
 
 // New returns an Explainer for v.
 func New(v View, opt Options) *Explainer {
-	x := &Explainer{v: v, opt: opt, settings: v.Settings(), sizes: make(map[string]*fitting), shares: make(map[string][]model.WhyHolder)}
+	x := &Explainer{v: v, opt: opt, settings: v.Settings(), sizes: make(map[string]*fitting), shares: make(map[string][]api.WhyHolder)}
 	v.PresentWorkers(func(w *model.Worker, used model.Usage) bool {
 		x.workers = append(x.workers, worker{rec: w, free: model.FreeOf(w.Offer, used), unavailable: x.unavailable(w)})
 		return true

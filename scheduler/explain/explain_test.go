@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/enumtest"
 )
@@ -158,7 +159,7 @@ var cases = []struct {
 		a.Spec.Kind, a.Spec.Completions = model.KindJob, 1
 		a.Job, a.Excluded = &model.JobProgress{}, []model.Exclusion{{Worker: "w1", UntilTick: s.tick + 9000}}
 		a.Finished = []*model.Executor{{Worker: "w1", Cause: model.CauseStart, Reason: "could not be started: no such program"}}
-		return "a", Options{Reader: model.Reader{Role: model.RoleOperator}}
+		return "a", Options{Reader: api.Reader{Role: model.RoleOperator}}
 	}, false, []string{"EXCLUDED excluded from the only eligible worker after failures (w1); next exclusion expires in 9s; " +
 		"last failure: executor 0 on w1: could not be started: no such program"}},
 	{"gang never fits", func(s *state) (string, Options) {
@@ -288,7 +289,7 @@ var cases = []struct {
 	}, false, []string{"ENDING driver is terminating on w1 (STUCK)"}},
 }
 
-func explain(t *testing.T, s *state, id string, opt Options) model.Why {
+func explain(t *testing.T, s *state, id string, opt Options) api.Why {
 	t.Helper()
 	opt.Reader.Role = model.RoleOperator
 	if model.IsDriver(model.AppID(id)) {
@@ -329,8 +330,8 @@ func TestExplain_ReasonTexts(t *testing.T) {
 
 func TestExplain_CoversAllCodes(t *testing.T) {
 	t.Parallel()
-	missing := make(map[model.WhyCode]bool)
-	for _, c := range enumtest.Values[model.WhyCode](t, "../../model") {
+	missing := make(map[api.WhyCode]bool)
+	for _, c := range enumtest.Values[api.WhyCode](t, "../../model") {
 		missing[c] = true
 	}
 	known := len(missing)
@@ -374,10 +375,10 @@ func TestExplain_NumericFields(t *testing.T) {
 		t.Errorf("waiting %t, wanted %d, live %d, age %d: want true, 2, 0, 7000", v.Waiting, v.Wanted, v.Live, v.AgeMs)
 	}
 	r := v.Reasons[0]
-	if r.Resource != model.ResourceCores || r.Need != 3 || r.Have != 1 || r.Missing != 2 || r.Workers != 1 {
+	if r.Resource != api.ResourceCores || r.Need != 3 || r.Have != 1 || r.Missing != 2 || r.Workers != 1 {
 		t.Errorf("%+v: want 3 cores needed, 1 free, 2 missing on 1 worker", r)
 	}
-	if len(r.Holders) != 1 || r.Holders[0] != (model.WhyHolder{ID: "b", Name: "name of b", User: "ann", Amount: 3, Percent: 75}) {
+	if len(r.Holders) != 1 || r.Holders[0] != (api.WhyHolder{ID: "b", Name: "name of b", User: "ann", Amount: 3, Percent: 75}) {
 		t.Errorf("holders %+v: want b with 3 cores, 75 %%", r.Holders)
 	}
 }

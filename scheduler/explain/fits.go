@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -43,14 +44,14 @@ func needOfDriver(d *model.Driver) need {
 
 // names lists the resources that are needed, cores and memory first.
 func (n *need) names() []string {
-	return append([]string{model.ResourceCores, model.ResourceMemory}, slices.Sorted(maps.Keys(n.resources))...)
+	return append([]string{api.ResourceCores, api.ResourceMemory}, slices.Sorted(maps.Keys(n.resources))...)
 }
 
 func (n *need) amount(resource string) int64 {
 	switch resource {
-	case model.ResourceCores:
+	case api.ResourceCores:
 		return int64(n.cores)
-	case model.ResourceMemory:
+	case api.ResourceMemory:
 		return n.memoryMiB
 	}
 	return int64(n.resources[resource])
@@ -73,9 +74,9 @@ func (n *need) key() string {
 
 func amountOf(f model.Free, resource string) int64 {
 	switch resource {
-	case model.ResourceCores:
+	case api.ResourceCores:
 		return int64(f.Cores)
-	case model.ResourceMemory:
+	case api.ResourceMemory:
 		return f.MemoryMiB
 	}
 	return int64(f.FreeAddresses(resource))
@@ -118,7 +119,7 @@ type fitting struct {
 
 	evaluated bool
 	room      bool
-	reasons   []model.WhyReason
+	reasons   []api.WhyReason
 }
 
 // fit returns the eligible workers for n. It scans the workers once per distinct request.
@@ -143,8 +144,8 @@ func (x *Explainer) fit(n need) *fitting {
 
 // tooLarge explains why no worker is eligible. It returns a reason for each resource that no worker
 // has enough of, or one reason if only the combination is unavailable.
-func (x *Explainer) tooLarge(f *fitting) []model.WhyReason {
-	var out []model.WhyReason
+func (x *Explainer) tooLarge(f *fitting) []api.WhyReason {
+	var out []api.WhyReason
 	n, which := &f.need, ""
 	if len(n.require) > 0 {
 		which = " with the required labels"
@@ -168,8 +169,8 @@ func (x *Explainer) tooLarge(f *fitting) []model.WhyReason {
 			}
 		}
 		if want := n.amount(name); most < want {
-			out = append(out, model.WhyReason{
-				Code: model.WhyNeverFits, Never: true, Resource: name, Need: want, Have: most, Missing: want - most,
+			out = append(out, api.WhyReason{
+				Code: api.WhyNeverFits, Never: true, Resource: name, Need: want, Have: most, Missing: want - most,
 				Workers: f.labelled, WorkerIDs: at, Text: textTooLarge(n.what, which, name, want, most) + sparkFix(n, name),
 			})
 		}
@@ -177,8 +178,8 @@ func (x *Explainer) tooLarge(f *fitting) []model.WhyReason {
 	if len(out) > 0 {
 		return out
 	}
-	return []model.WhyReason{{
-		Code: model.WhyNeverFits, Never: true, Workers: f.labelled,
+	return []api.WhyReason{{
+		Code: api.WhyNeverFits, Never: true, Workers: f.labelled,
 		Text: fmt.Sprintf("no single worker%s offers all resources for one %s: %s", which, n.what, textNeed(n)) + sparkFix(n, ""),
 	}}
 }

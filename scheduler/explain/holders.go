@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -30,7 +31,7 @@ func (x *Explainer) holdings() map[model.WorkerID][]holding {
 }
 
 // holders returns the largest users of a resource on the given workers, and the number omitted.
-func (x *Explainer) holders(resource string, at []int) (list []model.WhyHolder, more int) {
+func (x *Explainer) holders(resource string, at []int) (list []api.WhyHolder, more int) {
 	sums := make(map[string]int64)
 	var offered int64
 	for _, i := range at {
@@ -43,13 +44,13 @@ func (x *Explainer) holders(resource string, at []int) (list []model.WhyHolder, 
 		}
 	}
 	for id, n := range sums {
-		h := model.WhyHolder{ID: id, Amount: n}
+		h := api.WhyHolder{ID: id, Amount: n}
 		if offered > 0 {
 			h.Percent = int(100 * n / offered)
 		}
 		list = append(list, h)
 	}
-	slices.SortFunc(list, func(a, b model.WhyHolder) int {
+	slices.SortFunc(list, func(a, b api.WhyHolder) int {
 		return cmp.Or(cmp.Compare(b.Amount, a.Amount), strings.Compare(a.ID, b.ID))
 	})
 	if len(list) > maxNamed {

@@ -6,27 +6,28 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
 // limit is a core limit and its current usage.
 type limit struct {
-	code        model.WhyCode
+	code        api.WhyCode
 	most, holds int
 	name        string // display name, such as "user_cores for user ann"
 	fixed       bool   // other applications cannot free up this limit
-	holders     func() []model.WhyHolder
+	holders     func() []api.WhyHolder
 }
 
 // limits explains the core limits that block an application: its own, then its user's and its
 // queue's.
-func (x *Explainer) limits(a *model.App, n *need) []model.WhyReason {
-	own := limit{code: model.WhyCoresMax, most: model.CoresLimit(a, x.settings), holds: model.CoresCounted(a), name: "the application's core limit", fixed: true}
+func (x *Explainer) limits(a *model.App, n *need) []api.WhyReason {
+	own := limit{code: api.WhyCoresMax, most: model.CoresLimit(a, x.settings), holds: model.CoresCounted(a), name: "the application's core limit", fixed: true}
 	if n.spark {
 		own.name = "spark.cores.max"
 	}
 	if a.Spec.CoresMax == 0 {
-		own.code, own.name = model.WhyDefaultCores, "default_cores"
+		own.code, own.name = api.WhyDefaultCores, "default_cores"
 	}
 	if out := x.reached(&own, n); len(out) > 0 {
 		if e := x.ending(a); len(e) > 0 {
@@ -35,12 +36,12 @@ func (x *Explainer) limits(a *model.App, n *need) []model.WhyReason {
 		}
 		return out
 	}
-	var out []model.WhyReason
+	var out []api.WhyReason
 	if most := x.settings.UserCores; most > 0 {
 		user := model.AppUser(a)
 		out = append(out, x.reached(&limit{
-			code: model.WhyUserCap, most: most, holds: x.v.UserCores(user), name: "user_cores for user " + user,
-			holders: func() []model.WhyHolder {
+			code: api.WhyUserCap, most: most, holds: x.v.UserCores(user), name: "user_cores for user " + user,
+			holders: func() []api.WhyHolder {
 				return x.holdingCores("user "+user, most, func(o *model.App) bool { return model.AppUser(o) == user })
 			},
 		}, n)...)
@@ -50,8 +51,8 @@ func (x *Explainer) limits(a *model.App, n *need) []model.WhyReason {
 	}
 	if q := x.settings.Queue(a.Spec.QueueName()); q.CapCores > 0 {
 		out = append(out, x.reached(&limit{
-			code: model.WhyQueueCap, most: q.CapCores, holds: x.v.QueueCores(q.Name), name: "cap_cores for queue " + q.Name,
-			holders: func() []model.WhyHolder {
+			code: api.WhyQueueCap, most: q.CapCores, holds: x.v.QueueCores(q.Name), name: "cap_cores for queue " + q.Name,
+			holders: func() []api.WhyHolder {
 				return x.holdingCores("queue "+q.Name, q.CapCores, func(o *model.App) bool { return o.Spec.QueueName() == q.Name })
 			},
 		}, n)...)
@@ -60,14 +61,14 @@ func (x *Explainer) limits(a *model.App, n *need) []model.WhyReason {
 }
 
 // reached explains l if it leaves too few cores for the next executor or gang.
-func (x *Explainer) reached(l *limit, n *need) []model.WhyReason {
+func (x *Explainer) reached(l *limit, n *need) []api.WhyReason {
 	step := n.cores * max(n.gang, 1)
 	left := l.most - l.holds
 	if l.most == 0 || left >= step {
 		return nil
 	}
-	r := model.WhyReason{
-		Code: l.code, Resource: model.ResourceCores, Need: int64(step), Have: int64(l.holds),
+	r := api.WhyReason{
+		Code: l.code, Resource: api.ResourceCores, Need: int64(step), Have: int64(l.holds),
 		Missing: int64(step - left), Limit: int64(l.most), Never: l.fixed || step > l.most,
 	}
 	if step > l.most {
@@ -76,16 +77,16 @@ func (x *Explainer) reached(l *limit, n *need) []model.WhyReason {
 			what = fmt.Sprintf("for a gang of %s", count(int64(n.gang), n.what))
 		}
 		r.Text = fmt.Sprintf("needs %s %s; %s is %d", count(int64(step), "core"), what, l.name, l.most)
-		return []model.WhyReason{r}
+		return []api.WhyReason{r}
 	}
 	r.Text = fmt.Sprintf("%d of %s in use, limited by %s", l.holds, count(int64(l.most), "core"), l.name)
 	if l.holders != nil {
 		r.Holders = l.holders()
 	}
-	out := []model.WhyReason{r}
+	out := []api.WhyReason{r}
 	if left > 0 && n.gang <= 1 {
-		out = append(out, model.WhyReason{
-			Code: model.WhyLeftOver, Resource: model.ResourceCores, Need: int64(step), Have: int64(left), Never: l.fixed,
+		out = append(out, api.WhyReason{
+			Code: api.WhyLeftOver, Resource: api.ResourceCores, Need: int64(step), Have: int64(left), Never: l.fixed,
 			Text: fmt.Sprintf("%s can't be used: %s needs %d", count(int64(left), "core"), n.what, step),
 		})
 	}
@@ -93,20 +94,20 @@ func (x *Explainer) reached(l *limit, n *need) []model.WhyReason {
 }
 
 // holdingCores returns the applications of a user or queue that hold the most cores.
-func (x *Explainer) holdingCores(key string, most int, belongs func(*model.App) bool) []model.WhyHolder {
+func (x *Explainer) holdingCores(key string, most int, belongs func(*model.App) bool) []api.WhyHolder {
 	if list, known := x.shares[key]; known {
 		return list
 	}
-	list := []model.WhyHolder{}
+	list := []api.WhyHolder{}
 	x.v.ActiveApps(func(o *model.App) bool {
 		if n := model.CoresCounted(o); n > 0 && belongs(o) {
-			list = append(list, model.WhyHolder{
+			list = append(list, api.WhyHolder{
 				ID: string(o.ID), Name: o.Spec.Name, User: o.Spec.User, Amount: int64(n), Percent: 100 * n / most,
 			})
 		}
 		return true
 	})
-	slices.SortFunc(list, func(a, b model.WhyHolder) int {
+	slices.SortFunc(list, func(a, b api.WhyHolder) int {
 		return cmp.Or(cmp.Compare(b.Amount, a.Amount), strings.Compare(a.ID, b.ID))
 	})
 	list = list[:min(len(list), maxNamed)]
@@ -115,8 +116,8 @@ func (x *Explainer) holdingCores(key string, most int, belongs func(*model.App) 
 }
 
 // ending reports terminating executors that still count against the application's limit.
-func (x *Explainer) ending(a *model.App) []model.WhyReason {
-	r := model.WhyReason{Code: model.WhyEnding, Resource: model.ResourceCores}
+func (x *Explainer) ending(a *model.App) []api.WhyReason {
+	r := api.WhyReason{Code: api.WhyEnding, Resource: api.ResourceCores}
 	n, stuck := 0, 0
 	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
 		if e.State.Live() || e.Leaving {
@@ -140,5 +141,5 @@ func (x *Explainer) ending(a *model.App) []model.WhyReason {
 	if stuck > 0 {
 		r.Text += fmt.Sprintf(", %d of them %s", stuck, model.ExecutorStuck)
 	}
-	return []model.WhyReason{r}
+	return []api.WhyReason{r}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/scheduler"
 )
@@ -14,14 +15,14 @@ type waitQueue struct {
 	// before maps each ID to the number of schedulable entries ahead of it. Entries in backoff or
 	// quarantine do not count.
 	before map[string]int
-	first  []model.WhyHolder // first few schedulable entries
+	first  []api.WhyHolder // first few schedulable entries
 	n      int
 }
 
 func newWaitQueue() *waitQueue { return &waitQueue{before: make(map[string]int)} }
 
 // add appends an entry. ready is whether it is schedulable.
-func (l *waitQueue) add(h model.WhyHolder, ready bool) {
+func (l *waitQueue) add(h api.WhyHolder, ready bool) {
 	l.before[h.ID] = l.n
 	if !ready {
 		return
@@ -33,12 +34,12 @@ func (l *waitQueue) add(h model.WhyHolder, ready bool) {
 }
 
 // ahead reports the entries ahead of id. kind is "application" or "driver".
-func (l *waitQueue) ahead(id, kind string) []model.WhyReason {
+func (l *waitQueue) ahead(id, kind string) []api.WhyReason {
 	n := l.before[id]
 	if n == 0 {
 		return nil
 	}
-	r := model.WhyReason{Code: model.WhyAhead, Have: int64(n), Holders: l.first[:min(n, len(l.first))]}
+	r := api.WhyReason{Code: api.WhyAhead, Have: int64(n), Holders: l.first[:min(n, len(l.first))]}
 	ids := make([]string, 0, len(r.Holders))
 	for _, h := range r.Holders {
 		ids = append(ids, h.ID)
@@ -48,7 +49,7 @@ func (l *waitQueue) ahead(id, kind string) []model.WhyReason {
 		more = fmt.Sprintf(" and %d more", n-len(ids))
 	}
 	r.Text = fmt.Sprintf("%s ahead in the queue (%s%s)", isAre(n, kind), joinIDs(ids), more)
-	return []model.WhyReason{r}
+	return []api.WhyReason{r}
 }
 
 // waiting returns the application queue, building it on first use.
@@ -67,7 +68,7 @@ func (x *Explainer) waiting() *waitQueue {
 		x.sortByQueue()
 	}
 	for _, a := range x.apps {
-		h := model.WhyHolder{ID: string(a.ID), Name: a.Spec.Name, User: a.Spec.User}
+		h := api.WhyHolder{ID: string(a.ID), Name: a.Spec.Name, User: a.Spec.User}
 		for _, w := range wants(a) {
 			h.Amount += int64(w.wanted - w.live)
 		}
@@ -92,8 +93,8 @@ func (x *Explainer) sortByQueue() {
 }
 
 // Waiting explains all waiting drivers and then all waiting applications, in scheduling order.
-func (x *Explainer) Waiting() []model.Why {
-	out := []model.Why{}
+func (x *Explainer) Waiting() []api.Why {
+	out := []api.Why{}
 	x.waitingDrivers()
 	for _, d := range x.drivers {
 		out = append(out, x.Driver(d))
@@ -107,7 +108,7 @@ func (x *Explainer) Waiting() []model.Why {
 
 // next explains a request that fits now. A dry run of the scheduler determines whether it would be
 // placed or lose the capacity to other work.
-func (x *Explainer) next(id string, ahead, room []model.WhyReason) []model.WhyReason {
+func (x *Explainer) next(id string, ahead, room []api.WhyReason) []api.WhyReason {
 	if x.planned == nil {
 		x.plan()
 	}
@@ -115,8 +116,8 @@ func (x *Explainer) next(id string, ahead, room []model.WhyReason) []model.WhyRe
 		return room
 	}
 	if gang := x.reservedFor; gang != nil && string(gang.ID) != id {
-		return append([]model.WhyReason{{
-			Code: model.WhyWithheld, Holders: []model.WhyHolder{{ID: string(gang.ID), Name: gang.Spec.Name, User: gang.Spec.User}},
+		return append([]api.WhyReason{{
+			Code: api.WhyWithheld, Holders: []api.WhyHolder{{ID: string(gang.ID), Name: gang.Spec.Name, User: gang.Spec.User}},
 			Text: fmt.Sprintf("free capacity is reserved for %s, a gang of %s", gang.ID, count(int64(model.GangNeeds(gang)), "executor")),
 		}}, ahead...)
 	}

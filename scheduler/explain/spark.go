@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -19,10 +20,10 @@ func sparkLabels(labels map[string]string) map[string]string {
 }
 
 // noSpark returns a reason if no worker has the Spark installation that require selects.
-func (x *Explainer) noSpark(require map[string]string) (model.WhyReason, bool) {
+func (x *Explainer) noSpark(require map[string]string) (api.WhyReason, bool) {
 	wanted := sparkLabels(require)
 	if slices.ContainsFunc(x.workers, func(w worker) bool { return model.HasLabels(w.rec, wanted) }) {
-		return model.WhyReason{}, false
+		return api.WhyReason{}, false
 	}
 	installed := make(map[string]bool)
 	for _, w := range x.workers {
@@ -37,7 +38,7 @@ func (x *Explainer) noSpark(require map[string]string) (model.WhyReason, bool) {
 		text = fmt.Sprintf("needs %s, but workers have only %s: add it to a worker with --spark-home DIR, or submit with an installed "+
 			"release (spark.executorEnv.HEARTH_SPARK_VERSION must match it if set)", textSpark(wanted), joinIDs(slices.Sorted(maps.Keys(installed))))
 	}
-	return model.WhyReason{Code: model.WhyNoSpark, Never: true, Workers: len(x.workers), Text: text}, true
+	return api.WhyReason{Code: api.WhyNoSpark, Never: true, Workers: len(x.workers), Text: text}, true
 }
 
 // textSpark names the installation that labels select, such as "Spark 3.5.10 build 3.4-3.5".
@@ -61,7 +62,7 @@ func sparkFix(n *need, resource string) string {
 		return fmt.Sprintf(": lower the request in resource profile %d", n.profile)
 	case resource == "":
 		return fmt.Sprintf(": lower spark.%[1]s.cores or spark.%[1]s.memory", n.what)
-	case resource == model.ResourceCores, resource == model.ResourceMemory:
+	case resource == api.ResourceCores, resource == api.ResourceMemory:
 		return fmt.Sprintf(": lower spark.%s.%s", n.what, noun(resource))
 	}
 	return fmt.Sprintf(": lower spark.%s.resource.%s.amount, or start workers with --resources", n.what, resource)
@@ -74,7 +75,7 @@ func driverUnreachable(e *model.Executor) bool {
 // unreachable reports the workers that could not connect to the driver. A worker dials the driver
 // before it starts an executor, so a failure stands until a later executor runs there. running
 // reports whether any executor is running now.
-func (x *Explainer) unreachable(a *model.App) (reasons []model.WhyReason, running bool) {
+func (x *Explainer) unreachable(a *model.App) (reasons []api.WhyReason, running bool) {
 	latest := make(map[model.WorkerID]*model.Executor)
 	note := func(e *model.Executor) bool {
 		running = running || e.State == model.ExecutorRunning
@@ -93,11 +94,11 @@ func (x *Explainer) unreachable(a *model.App) (reasons []model.WhyReason, runnin
 		return nil, running
 	}
 	ids := slices.Sorted(maps.Keys(latest))
-	r := model.WhyReason{Code: model.WhyDriverUnreachable, Workers: len(ids), WorkerIDs: ids[:min(len(ids), maxNamed)]}
+	r := api.WhyReason{Code: api.WhyDriverUnreachable, Workers: len(ids), WorkerIDs: ids[:min(len(ids), maxNamed)]}
 	r.Text = fmt.Sprintf("%s (%s) %s",
 		count(int64(len(ids)), "worker"), x.joinWorkers(r.WorkerIDs), strings.TrimPrefix(latest[ids[0]].Reason, "could not be started: "))
 	if a.Spec.Kind == model.KindSpark {
 		r.Text += "; the firewall must allow spark.driver.port"
 	}
-	return []model.WhyReason{r}, running
+	return []api.WhyReason{r}, running
 }

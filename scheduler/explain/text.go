@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -15,9 +16,9 @@ const textNoLeader = "scheduling is paused because the cluster has no leader"
 // quantity formats an amount of a resource, such as "4 cores" or "1.5 GiB".
 func quantity(resource string, n int64) string {
 	switch resource {
-	case model.ResourceCores:
+	case api.ResourceCores:
 		return count(n, "core")
-	case model.ResourceMemory:
+	case api.ResourceMemory:
 		return size(n)
 	}
 	return fmt.Sprintf("%d %s", n, resource)
@@ -79,16 +80,16 @@ func (x *Explainer) joinWorkers(ids []model.WorkerID) string {
 // noun names a resource as in "100 % of the cores".
 func noun(resource string) string {
 	switch resource {
-	case model.ResourceCores:
+	case api.ResourceCores:
 		return "cores"
-	case model.ResourceMemory:
+	case api.ResourceMemory:
 		return "memory"
 	}
 	return resource
 }
 
 func textTooLarge(what, which, resource string, want, most int64) string {
-	if most == 0 && resource != model.ResourceMemory {
+	if most == 0 && resource != api.ResourceMemory {
 		return fmt.Sprintf("needs %s per %s; no worker%s offers any", quantity(resource, want), what, which)
 	}
 	return fmt.Sprintf("needs %s per %s; the largest worker%s offers %s", quantity(resource, want), what, which, quantity(resource, most))
@@ -112,7 +113,7 @@ func textLabels(labels map[string]string) string {
 }
 
 // textHolders formats holders as "app-1 (100 % of cores), app-2 (…)".
-func textHolders(list []model.WhyHolder, more int, resource string) string {
+func textHolders(list []api.WhyHolder, more int, resource string) string {
 	parts := make([]string, 0, len(list))
 	for _, h := range list {
 		parts = append(parts, fmt.Sprintf("%s (%d %% of %s)", h.ID, h.Percent, noun(resource)))
@@ -139,7 +140,7 @@ func states(byCause map[string]int) string {
 }
 
 // join builds the one-line summary.
-func join(reasons []model.WhyReason) string {
+func join(reasons []api.WhyReason) string {
 	parts := make([]string, 0, len(reasons))
 	for _, r := range reasons {
 		parts = append(parts, r.Text)

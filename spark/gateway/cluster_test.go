@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
@@ -26,13 +27,13 @@ type fakeDrivers struct {
 	tokens []string
 }
 
-func (f *fakeDrivers) SubmitDriverWithID(_ context.Context, _ string, spec model.DriverSpec) (model.SubmitDriverResponse, error) {
+func (f *fakeDrivers) SubmitDriverWithID(_ context.Context, _ string, spec model.DriverSpec) (api.SubmitDriverResponse, error) {
 	f.spec = spec
-	return model.SubmitDriverResponse{Driver: driverID}, f.err
+	return api.SubmitDriverResponse{Driver: driverID}, f.err
 }
 
-func (f *fakeDrivers) DriverFromLeader(context.Context, string) (model.DriverView, error) {
-	return model.DriverView{ID: driverID, State: model.DriverFailed, Reason: "exit code 3"}, f.err
+func (f *fakeDrivers) DriverFromLeader(context.Context, string) (api.DriverView, error) {
+	return api.DriverView{ID: driverID, State: model.DriverFailed, Reason: "exit code 3"}, f.err
 }
 
 func (f *fakeDrivers) KillDriver(context.Context, model.DriverID, string) error { return f.err }

@@ -11,9 +11,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/auth"
 	"github.com/hearthd/hearth/spark/message"
+	"github.com/hearthd/hearth/wire"
 )
 
 const (
@@ -171,7 +173,7 @@ func AddressOf(addr string) message.Address {
 }
 
 func (l *link) finish(ctx context.Context, state model.AppState, reason string) error {
-	req := model.FinishAppRequest{App: l.id, Token: l.token, State: state, Reason: reason}
+	req := api.FinishAppRequest{App: l.id, Token: l.token, State: state, Reason: reason}
 	if state != model.AppFinished {
 		req.ExitCode = model.ExitDriverLost
 	}
@@ -191,7 +193,7 @@ func (l *link) finishGone(ctx context.Context, state model.AppState, reason stri
 }
 
 // notifyEnded stops the driver of an application that was killed or has failed.
-func (l *link) notifyEnded(ctx context.Context, c *conn, ended model.DriverEnded) {
+func (l *link) notifyEnded(ctx context.Context, c *conn, ended wire.DriverEnded) {
 	if ended.State == model.AppKilled || ended.State == model.AppFailed {
 		l.g.identify(ctx, c) // the session's holder may have died before it told the driver
 		if p := c.state(); p.app == l.id {

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/frame"
@@ -77,10 +78,10 @@ func (g *Gateway) register(ctx context.Context, c *conn, spec model.AppSpec, tok
 	}
 }
 
-func (g *Gateway) submit(ctx context.Context, spec model.AppSpec, token model.Secret) (model.RegisterAppResponse, error) {
+func (g *Gateway) submit(ctx context.Context, spec model.AppSpec, token model.Secret) (api.RegisterAppResponse, error) {
 	cluster, err := g.cfg.Connect(token, spec.User)
 	if err != nil {
-		return model.RegisterAppResponse{}, err
+		return api.RegisterAppResponse{}, err
 	}
 	defer func() { _ = cluster.Close() }()
 	return cluster.RegisterApp(ctx, spec)

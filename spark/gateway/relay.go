@@ -6,6 +6,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/message"
+	"github.com/hearthd/hearth/wire"
 )
 
 // A decommissioned executor drops its blocks if it finds no peer, so the notice waits until a
@@ -40,7 +41,7 @@ func newRelay(c *conn) *relay {
 	return &relay{c: c, dialect: c.state().dialect, executors: map[model.ExecutorID]executor{}, held: map[model.ExecutorID]time.Time{}}
 }
 
-func (r *relay) executorChanged(e model.DriverExecutor) {
+func (r *relay) executorChanged(e wire.DriverExecutor) {
 	if e.Ended() {
 		delete(r.executors, e.ID)
 		delete(r.held, e.ID)
@@ -70,7 +71,7 @@ func (r *relay) executorChanged(e model.DriverExecutor) {
 // exitOf describes an executor that has terminated or is being killed. The driver counts its running
 // tasks as failed unless the update has blamelessExit, or a worker host and no exit code. The latter
 // also makes it forget all shuffle output on that host, even with a shuffle service.
-func exitOf(e model.DriverExecutor) message.ExecutorUpdate {
+func exitOf(e wire.DriverExecutor) message.ExecutorUpdate {
 	u := message.ExecutorUpdate{ID: int(e.ID), State: message.ExecutorExited, Message: e.Reason}
 	code := e.ExitCode
 	if e.Signal > 0 {
@@ -96,7 +97,7 @@ func exitOf(e model.DriverExecutor) message.ExecutorUpdate {
 	return u
 }
 
-func (r *relay) workerLost(w model.DriverWorkerLost) {
+func (r *relay) workerLost(w wire.DriverWorkerLost) {
 	r.c.send(r.dialect.WorkerRemoved(string(w.Worker), w.Host, w.Reason))
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc/auth"
 	"github.com/hearthd/hearth/spark/frame"
@@ -158,8 +159,8 @@ func (l *link) requestExecutors(ctx context.Context, targets []message.Target) e
 
 // targetsOf translates a request, in which Spark repeats every profile that it has ever used. Only
 // those that want executors are defined. Those beyond the limit get a total of 0 and are returned.
-func targetsOf(targets []message.Target, defaults model.Profile) (req model.SetTargetsRequest, excess []int) {
-	req = model.SetTargetsRequest{Totals: map[int]int{}, Profiles: map[int]model.Profile{}}
+func targetsOf(targets []message.Target, defaults model.Profile) (req api.SetTargetsRequest, excess []int) {
+	req = api.SetTargetsRequest{Totals: map[int]int{}, Profiles: map[int]model.Profile{}}
 	for _, t := range targets {
 		id := t.Profile.ID
 		req.Totals[id] = min(t.Total, model.MaxExecutors)
@@ -175,7 +176,7 @@ func targetsOf(targets []message.Target, defaults model.Profile) (req model.SetT
 }
 
 func (l *link) killExecutors(ctx context.Context, ids []string) error {
-	req := model.SetTargetsRequest{App: l.id, Token: l.token}
+	req := api.SetTargetsRequest{App: l.id, Token: l.token}
 	for _, id := range ids {
 		n, err := strconv.Atoi(id)
 		if err != nil {

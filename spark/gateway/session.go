@@ -8,6 +8,7 @@ import (
 
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // leaderTimeout is the time without an ack after which a session looks for a new leader.
@@ -23,7 +24,7 @@ type session struct {
 	ready chan struct{} // signals that events is not empty
 
 	mu     sync.Mutex
-	events []any // acquired, released, model.DriverExecutor, model.DriverWorkerLost, model.DriverEnded
+	events []any // acquired, released, wire.DriverExecutor, wire.DriverWorkerLost, wire.DriverEnded
 }
 
 type (
@@ -48,7 +49,7 @@ func (l *link) openSession(ctx context.Context) *session {
 		ds, err := l.g.cluster.OpenDriver(client.DriverConfig{
 			App: l.id, Token: l.token, Handler: s, HeartbeatTimeout: leaderTimeout,
 			Acquired:   func(resumed bool) { s.push(acquired{resumed}) },
-			WorkerLost: func(w model.DriverWorkerLost) { s.push(w) },
+			WorkerLost: func(w wire.DriverWorkerLost) { s.push(w) },
 			Linked: func(up bool) {
 				if !up {
 					s.push(released{})
@@ -67,16 +68,16 @@ func (l *link) openSession(ctx context.Context) *session {
 				err = nil
 			}
 		}
-		s.Ended(model.DriverEnded{State: model.AppFailed, Reason: err.Error()})
+		s.Ended(wire.DriverEnded{State: model.AppFailed, Reason: err.Error()})
 	})
 	return s
 }
 
 // ExecutorChanged implements client.DriverHandler.
-func (s *session) ExecutorChanged(e model.DriverExecutor) { s.push(e) }
+func (s *session) ExecutorChanged(e wire.DriverExecutor) { s.push(e) }
 
 // Ended implements client.DriverHandler.
-func (s *session) Ended(e model.DriverEnded) { s.push(e) }
+func (s *session) Ended(e wire.DriverEnded) { s.push(e) }
 
 func (s *session) push(event any) {
 	s.mu.Lock()
@@ -96,7 +97,7 @@ func (s *session) take() []any {
 // serve runs the standby and owner states. It competes for the session and, while it holds it, relays
 // the leader's events to the driver.
 // It returns the application's final state, or nil if c has closed or ctx is canceled.
-func (l *link) serve(ctx context.Context, c *conn) *model.DriverEnded {
+func (l *link) serve(ctx context.Context, c *conn) *wire.DriverEnded {
 	s := l.openSession(ctx)
 	defer s.stop()
 	relay := newRelay(c)
@@ -112,17 +113,17 @@ func (l *link) serve(ctx context.Context, c *conn) *model.DriverEnded {
 		}
 		for _, event := range s.take() {
 			switch e := event.(type) {
-			case model.DriverEnded:
+			case wire.DriverEnded:
 				return &e
 			case acquired:
 				state = l.announce(ctx, c, e.resumed)
 			case released:
 				state = standby
-			case model.DriverExecutor:
+			case wire.DriverExecutor:
 				if state == owner {
 					relay.executorChanged(e)
 				}
-			case model.DriverWorkerLost:
+			case wire.DriverWorkerLost:
 				if state == owner {
 					relay.workerLost(e)
 				}
@@ -163,10 +164,10 @@ func (l *link) announce(ctx context.Context, c *conn, resumed bool) role {
 
 // handleClose checks whether the driver has died. Only the owner can tell: UnregisterApplication
 // would have arrived on its connection.
-func (l *link) handleClose(ctx context.Context, s *session, state role) *model.DriverEnded {
+func (l *link) handleClose(ctx context.Context, s *session, state role) *wire.DriverEnded {
 	for _, event := range s.take() {
 		switch e := event.(type) {
-		case model.DriverEnded:
+		case wire.DriverEnded:
 			return &e
 		case released:
 			state = standby
@@ -185,7 +186,7 @@ func (l *link) handleClose(ctx context.Context, s *session, state role) *model.D
 			c.close()
 		}
 	case driverGone(err) && l.finishGone(ctx, model.AppFailed, reason):
-		return &model.DriverEnded{State: model.AppFailed, Reason: reason}
+		return &wire.DriverEnded{State: model.AppFailed, Reason: reason}
 	}
 	return nil
 }
@@ -201,7 +202,7 @@ func (l *link) finishIfUnowned(ctx context.Context) bool {
 		event = l.trySession(ctx)
 	}
 	switch event.(type) {
-	case model.DriverEnded:
+	case wire.DriverEnded:
 		return true
 	case acquired:
 		// The driver may have crashed, or sent UnregisterApplication to a master that died.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 //go:embed Training.java
@@ -108,7 +109,7 @@ func (in *Installation) CreateArchive(ctx context.Context, dir string, configure
 }
 
 // canShareClasses reports whether an executor can use the installation's archive.
-func canShareClasses(o *model.LaunchRequest) bool {
+func canShareClasses(o *wire.LaunchRequest) bool {
 	spec := o.Spec.Spark
 	return len(spec.ClassPath) == 0 && o.MemoryMiB <= maxArchiveHeapMiB &&
 		!slices.ContainsFunc(o.Spec.Command.Env, func(kv string) bool {

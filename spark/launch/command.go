@@ -13,6 +13,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // secretVar passes spark.authenticate.secret to a JVM without showing it on the command line.
@@ -49,7 +50,7 @@ type Process struct {
 }
 
 // Process returns the executor or cluster-mode driver that o asks for.
-func (in *Installation) Process(o *model.LaunchRequest, node Node, paths Paths) (Process, error) {
+func (in *Installation) Process(o *wire.LaunchRequest, node Node, paths Paths) (Process, error) {
 	build, logVar := in.executor, "SPARK_LOG_URL_"
 	if o.Spec.Kind == model.KindDriver {
 		build, logVar = in.driver, "SPARK_DRIVER_LOG_URL_"
@@ -64,7 +65,7 @@ func (in *Installation) Process(o *model.LaunchRequest, node Node, paths Paths) 
 	return p, nil
 }
 
-func (in *Installation) executor(o *model.LaunchRequest, node Node, paths Paths) (Process, error) {
+func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) (Process, error) {
 	spec := o.Spec.Spark
 	if spec == nil {
 		return Process{}, errors.New("the launch request has no Spark executor command")
@@ -108,7 +109,7 @@ func (in *Installation) executor(o *model.LaunchRequest, node Node, paths Paths)
 
 // executorArgs replaces the placeholders in the executor's arguments. It drops --worker-url, with
 // which the executor would exit when the worker restarts.
-func executorArgs(o *model.LaunchRequest, node Node) []string {
+func executorArgs(o *wire.LaunchRequest, node Node) []string {
 	values := map[string]string{
 		"{{APP_ID}}":              string(o.Ref.App),
 		"{{EXECUTOR_ID}}":         strconv.Itoa(int(o.Ref.Executor)),
@@ -126,7 +127,7 @@ func executorArgs(o *model.LaunchRequest, node Node) []string {
 	return out
 }
 
-func (in *Installation) driver(o *model.LaunchRequest, node Node, paths Paths) (Process, error) {
+func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (Process, error) {
 	argv, files := slices.Clone(o.Spec.Command.Argv), slices.Clone(o.Spec.Files)
 	i := slices.IndexFunc(files, func(f model.File) bool { return f.Name == driverProperties })
 	if len(argv) == 0 || argv[0] != "spark-submit" || i < 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 const coreJar = "jars/spark-core_2.12-3.5.10.jar"
@@ -119,7 +120,7 @@ func testPaths() Paths {
 
 func TestProcess_Executor(t *testing.T) {
 	const app = "app-20261130061500-0001"
-	o := &model.LaunchRequest{Ref: model.ExecutorRef{App: app, Executor: 7}, Cores: 2, MemoryMiB: 600, Profile: 1, Spec: model.AppSpec{
+	o := &wire.LaunchRequest{Ref: model.ExecutorRef{App: app, Executor: 7}, Cores: 2, MemoryMiB: 600, Profile: 1, Spec: model.AppSpec{
 		Command: model.Command{Env: []string{"SPARK_HOME=/laptop", "JAVA_HOME=/jdk21", "LD_LIBRARY_PATH=/env"}},
 		Spark: &model.SparkSpec{
 			MainClass: "Backend", ClassPath: []string{"/x.jar"}, LibraryPath: []string{"/lib"},
@@ -144,7 +145,7 @@ func TestProcess_Executor(t *testing.T) {
 
 func TestProcess_Driver(t *testing.T) {
 	const submitted = "spark.driver.host=mine\nunfinished=\\"
-	o := &model.LaunchRequest{Ref: model.ExecutorRef{App: "driver-20261130061500-0001", Executor: 1}, Secret: "attempt", Spec: model.AppSpec{
+	o := &wire.LaunchRequest{Ref: model.ExecutorRef{App: "driver-20261130061500-0001", Executor: 1}, Secret: "attempt", Spec: model.AppSpec{
 		Kind:    model.KindDriver,
 		Command: model.Command{Argv: []string{"spark-submit", "job.py"}, Env: []string{"JAVA_HOME=/laptop", "SPARK_LOCAL_IP=10.1.1.1", "SPARK_USER=ann"}},
 		Files:   []model.File{{Name: "spark.properties", Mode: 0o644, Data: []byte(submitted)}},
@@ -195,16 +196,16 @@ func TestCause_SkipsNoise(t *testing.T) {
 
 func TestProcess_UsesArchiveOnlyWhereItMatches(t *testing.T) {
 	for name, c := range map[string]struct {
-		change func(*model.LaunchRequest)
+		change func(*wire.LaunchRequest)
 		want   string
 	}{
-		"plain":            {func(*model.LaunchRequest) {}, "-XX:SharedArchiveFile=/a.jsa -cp /spark/jars/*:/conf/:"},
-		"extra class path": {func(o *model.LaunchRequest) { o.Spec.Spark.ClassPath = []string{"/mine"} }, "-cp /mine:/conf/:"},
-		"large heap":       {func(o *model.LaunchRequest) { o.MemoryMiB = 64 << 10 }, "-cp /conf/:"},
-		"other Java":       {func(o *model.LaunchRequest) { o.Spec.Command.Env = []string{"JAVA_HOME=/8"} }, "-cp /conf/:"},
-		"own sharing":      {func(o *model.LaunchRequest) { o.Spec.Spark.JavaOpts = []string{"-Xshare:on"} }, "-cp /conf/:"},
+		"plain":            {func(*wire.LaunchRequest) {}, "-XX:SharedArchiveFile=/a.jsa -cp /spark/jars/*:/conf/:"},
+		"extra class path": {func(o *wire.LaunchRequest) { o.Spec.Spark.ClassPath = []string{"/mine"} }, "-cp /mine:/conf/:"},
+		"large heap":       {func(o *wire.LaunchRequest) { o.MemoryMiB = 64 << 10 }, "-cp /conf/:"},
+		"other Java":       {func(o *wire.LaunchRequest) { o.Spec.Command.Env = []string{"JAVA_HOME=/8"} }, "-cp /conf/:"},
+		"own sharing":      {func(o *wire.LaunchRequest) { o.Spec.Spark.JavaOpts = []string{"-Xshare:on"} }, "-cp /conf/:"},
 	} {
-		o := &model.LaunchRequest{Spec: model.AppSpec{Spark: &model.SparkSpec{}}}
+		o := &wire.LaunchRequest{Spec: model.AppSpec{Spark: &model.SparkSpec{}}}
 		c.change(o)
 		p, err := testInstallation().Process(o, Node{}, Paths{Archive: "/a.jsa"})
 		if err != nil || !strings.HasPrefix(strings.Join(p.Argv[1:], " "), c.want) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/submit"
 )
@@ -24,19 +25,19 @@ const (
 
 // fakeCluster has one driver, and records the calls that reach it.
 type fakeCluster struct {
-	driver model.DriverView
+	driver api.DriverView
 	err    error
 	calls  []string
 	token  model.Secret
 	spec   model.DriverSpec
 }
 
-func (c *fakeCluster) SubmitDriverWithID(_ context.Context, _ string, spec model.DriverSpec) (model.SubmitDriverResponse, error) {
+func (c *fakeCluster) SubmitDriverWithID(_ context.Context, _ string, spec model.DriverSpec) (api.SubmitDriverResponse, error) {
 	c.calls, c.spec = append(c.calls, "submit"), spec
-	return model.SubmitDriverResponse{Driver: driverID}, c.err
+	return api.SubmitDriverResponse{Driver: driverID}, c.err
 }
 
-func (c *fakeCluster) DriverFromLeader(context.Context, string) (model.DriverView, error) {
+func (c *fakeCluster) DriverFromLeader(context.Context, string) (api.DriverView, error) {
 	c.calls = append(c.calls, "status")
 	return c.driver, c.err
 }
@@ -141,7 +142,7 @@ func TestStatus_UsesSparkStates(t *testing.T) {
 		model.DriverFinished: "\"FINISHED\",\n  \"serverSparkVersion",
 		model.DriverFailed:   "\"FAILED\",\n  \"message\" : \"Exception from the cluster:\\nexit code 3\"",
 	} {
-		c := fakeCluster{driver: model.DriverView{ID: driverID, State: state, Worker: "w1", Reason: "exit code 3"}}
+		c := fakeCluster{driver: api.DriverView{ID: driverID, State: state, Worker: "w1", Reason: "exit code 3"}}
 		if got := do(t, c.handler(), "GET status/"+driverID+"/", "").Body.String(); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s in it", state, got, want)
 		}
@@ -179,7 +180,7 @@ func TestHandler_Responses(t *testing.T) {
 		{"POST create", minimal + `, "sparkProperties": {"spark.ssl.keyPassword": "x"}}`, nil, 200, "spark-env.sh", "submit"},
 		{"POST create", minimal + "}", model.ErrOutcomeUnknown, 503, "outcome unknown", "submit"},
 	} {
-		c := fakeCluster{err: tc.err, driver: model.DriverView{ID: driverID, State: model.DriverFinished}}
+		c := fakeCluster{err: tc.err, driver: api.DriverView{ID: driverID, State: model.DriverFinished}}
 		w := do(t, c.handler(), tc.request, tc.body)
 		body, calls := w.Body.String(), strings.Join(c.calls, ", ")
 		if w.Code != tc.code || !strings.Contains(body, tc.want) || calls != tc.call {

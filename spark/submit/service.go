@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -24,8 +25,8 @@ const (
 
 // Cluster is the part of client.Client that a Service uses.
 type Cluster interface {
-	SubmitDriverWithID(ctx context.Context, requestID string, spec model.DriverSpec) (model.SubmitDriverResponse, error)
-	DriverFromLeader(ctx context.Context, id string) (model.DriverView, error)
+	SubmitDriverWithID(ctx context.Context, requestID string, spec model.DriverSpec) (api.SubmitDriverResponse, error)
+	DriverFromLeader(ctx context.Context, id string) (api.DriverView, error)
 	KillDriver(ctx context.Context, id model.DriverID, reason string) error
 	KillDrivers(ctx context.Context, reason string) error
 	Close() error
@@ -114,7 +115,7 @@ func (r Request) requestID(token model.Secret, sender string) (string, error) {
 // Status asks the leader for a driver's status. A replica could miss a new driver, which clients
 // treat as a failed job. The error for an unknown driver wraps model.ErrNotFound.
 func (s Service) Status(ctx context.Context, token model.Secret, id string) (Status, error) {
-	var v model.DriverView
+	var v api.DriverView
 	err := s.callFor(ctx, token, id, func(ctx context.Context, c Cluster, id model.DriverID) (err error) {
 		v, err = c.DriverFromLeader(ctx, string(id))
 		if err == nil && v.ID != id { // Hearth accepts a prefix, but Spark does not

@@ -57,6 +57,8 @@ func HearthRules() Rules {
 		Module: ModulePath,
 		Layers: layers(),
 		Pairs: []Pair{
+			{"api", "model", "views show domain types"},
+			{"wire", "model", "messages carry domain types"},
 			{"masterd", "masterd/endpoint", "the daemon serves the API, which sits above web"},
 			{"internal/taskapp/dynalloc", "internal/taskapp/tasksched", "allocation follows the task load"},
 			{"rpc", "rpc/auth", "the interceptors enforce authorization"},
@@ -89,6 +91,7 @@ func HearthRules() Rules {
 //nolint:funlen // one row per package
 func layers() map[string]Layer {
 	return map[string]Layer{
+		"api":                           {0, "requests and views for users"},
 		"client":                        {3, "calls a cluster through rpc"},
 		"cmd/hearth":                    {7, "main"},
 		"cmd/internal/cli":              {7, "root command"},
@@ -185,6 +188,7 @@ func layers() map[string]Layer {
 		"test/testcluster":              {top, "simulated clusters"},
 		"test/testtier":                 {0, "divides tests into short and long"},
 		"web":                           {5, "web UI, JSON API and metrics"},
+		"wire":                          {0, "messages between daemons"},
 		"workerd":                       {6, "worker daemon: wires supervisor, gossip, rpc"},
 		"workerd/admin":                 {5, "a worker's HTTP server and control socket"},
 		"workerd/fetch":                 {5, "program and artifact cache"},
@@ -207,6 +211,7 @@ func bans() []Ban {
 		{"model", []string{"google.golang.org/protobuf/...", "google.golang.org/grpc/..."}, false, "domain types are plain structs; protobuf is converted at the edges, once"},
 
 		{"fsm/...", []string{"github.com/hashicorp/raft/...", "github.com/hashicorp/serf/...", "google.golang.org/grpc/..."}, false, "the state is replayed offline and fuzzed without a network"},
+		{"fsm/...", []string{"api", "wire"}, false, "the log must not change when a message or a view does"},
 		{"fsm/...", []string{"time", "math/rand/...", "crypto/rand"}, true, "replicas would diverge; commands carry times, IDs and random choices"},
 		{"fsm/...", []string{"os/...", "net/...", "io/fs"}, true, "apply must be deterministic and do no I/O"},
 		{"fsm/...", []string{"log/...", "github.com/hashicorp/go-hclog"}, true, "apply returns changes; the daemon logs them"},

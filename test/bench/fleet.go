@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // These match a real worker with default settings.
@@ -180,7 +181,7 @@ func (w *simWorker) session(ctx context.Context, addr string, finder *client.Lea
 		return err
 	}
 	sent := time.Now()
-	_ = stream.Send(model.WorkerUp{Hello: w.hello()}) // Recv returns the error
+	_ = stream.Send(wire.WorkerUp{Hello: w.hello()}) // Recv returns the error
 	for welcomed := false; ; welcomed = true {
 		down, err := stream.Recv()
 		if !welcomed && err == nil {
@@ -209,11 +210,11 @@ func (w *simWorker) session(ctx context.Context, addr string, finder *client.Lea
 }
 
 // hello returns the first message of a session. Its inventory replaces all earlier reports.
-func (w *simWorker) hello() *model.WorkerHello {
+func (w *simWorker) hello() *wire.WorkerHello {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.unsent, w.pings, w.acked = nil, nil, w.seq
-	h := &model.WorkerHello{Worker: w.id, Incarnation: w.incarnation, BootID: "simulated", Offer: w.fleet.offer, ReportSeq: w.seq}
+	h := &wire.WorkerHello{Worker: w.id, Incarnation: w.incarnation, BootID: "simulated", Offer: w.fleet.offer, ReportSeq: w.seq}
 	for ref := range w.held {
 		h.Inventory = append(h.Inventory, w.report(ref))
 	}
@@ -224,7 +225,7 @@ func (w *simWorker) report(ref model.ExecutorRef) model.ExecutorReport {
 	return model.ExecutorReport{Ref: ref, State: w.fleet.started, ExitCode: -1, PID: 1}
 }
 
-func (w *simWorker) handle(down model.WorkerDown) {
+func (w *simWorker) handle(down wire.WorkerDown) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -255,7 +256,7 @@ func (w *simWorker) sendLoop(ctx context.Context, stream rpc.WorkerSessionClient
 	defer due.Stop()
 	var number uint64
 	for {
-		var up model.WorkerUp
+		var up wire.WorkerUp
 		select {
 		case <-ctx.Done():
 			return
@@ -264,7 +265,7 @@ func (w *simWorker) sendLoop(ctx context.Context, stream rpc.WorkerSessionClient
 			w.mu.Lock()
 			w.pings = append(w.pings, time.Now())
 			w.mu.Unlock()
-			up.Heartbeat = &model.Heartbeat{Number: number}
+			up.Heartbeat = &wire.Heartbeat{Number: number}
 		case <-w.wake:
 			if up.Report = w.nextReport(); up.Report == nil {
 				continue
@@ -277,7 +278,7 @@ func (w *simWorker) sendLoop(ctx context.Context, stream rpc.WorkerSessionClient
 }
 
 // nextReport returns nil if there is nothing to send, or if a report is in flight.
-func (w *simWorker) nextReport() *model.WorkerReport {
+func (w *simWorker) nextReport() *wire.WorkerReport {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n := min(len(w.unsent), reportLimit)
@@ -285,7 +286,7 @@ func (w *simWorker) nextReport() *model.WorkerReport {
 		return nil
 	}
 	w.seq++
-	r := &model.WorkerReport{Incarnation: w.incarnation, Seq: w.seq, Executors: w.unsent[:n:n]}
+	r := &wire.WorkerReport{Incarnation: w.incarnation, Seq: w.seq, Executors: w.unsent[:n:n]}
 	w.unsent = w.unsent[n:]
 	return r
 }

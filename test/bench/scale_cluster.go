@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/internal/proc"
@@ -150,14 +151,14 @@ func (s *scaleRun) fill(ctx context.Context) error {
 		}
 		s.apps = append(s.apps, apps...)
 		if err := poll(ctx, logPoll, func() (bool, error) {
-			last, err := s.client.App(ctx, model.AppRequest{ID: string(s.apps[len(s.apps)-1])})
+			last, err := s.client.App(ctx, api.AppRequest{ID: string(s.apps[len(s.apps)-1])})
 			return last.Running == batch[len(batch)-1].Executors, err
 		}); err != nil {
 			return err
 		}
 	}
 	return poll(ctx, slowPoll, func() (bool, error) {
-		list, err := s.client.Apps(ctx, model.AppsRequest{})
+		list, err := s.client.Apps(ctx, api.AppsRequest{})
 		running := 0
 		for _, a := range list.Apps {
 			running += a.Running
@@ -235,8 +236,8 @@ func (s *scaleRun) runJob(ctx context.Context) error {
 	}
 	if s.fleet == nil {
 		return poll(ctx, pollInterval, func() (bool, error) {
-			app, err := s.client.App(ctx, model.AppRequest{ID: string(res.App), Strong: true})
-			return slices.ContainsFunc(app.Executors, func(e model.ExecutorView) bool { return e.PID != 0 }), err
+			app, err := s.client.App(ctx, api.AppRequest{ID: string(res.App), Strong: true})
+			return slices.ContainsFunc(app.Executors, func(e api.ExecutorView) bool { return e.PID != 0 }), err
 		})
 	}
 	select {
@@ -330,7 +331,7 @@ func (s *scaleRun) countLosses(ctx context.Context) error {
 		}
 	}
 	for _, id := range s.apps {
-		app, err := s.client.App(ctx, model.AppRequest{ID: string(id)})
+		app, err := s.client.App(ctx, api.AppRequest{ID: string(id)})
 		if err != nil {
 			return err
 		}

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/test/e2e/history"
 )
 
@@ -80,7 +80,7 @@ func (c *Cluster) measureFailover(t *testing.T, leader *Node, rec *history.Recor
 	defer cancel()
 	var faultAt time.Time
 	var took time.Duration
-	var r model.RegisterAppResponse
+	var r api.RegisterAppResponse
 	spec := CommandSpec(name, 4096, "true")
 	rec.Do(history.Operation{Client: probeClient, Key: name, Kind: history.Register, Target: 1}, func(op *history.Operation) {
 		faultAt = time.Now()

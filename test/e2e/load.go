@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e/history"
@@ -155,7 +156,7 @@ func (l *Load) once(n int, cl *client.Client, rnd *rand.Rand) {
 	case roll < 50:
 		op.Kind, op.Target = history.SetTarget, rnd.IntN(4)
 		l.Rec.Do(op, func(op *history.Operation) {
-			op.Outcome = l.Outcome(cl.SetTargets(ctx, model.SetTargetsRequest{
+			op.Outcome = l.Outcome(cl.SetTargets(ctx, api.SetTargetsRequest{
 				App: a.ID, Token: a.token, Totals: map[int]int{model.ProfileDefault: op.Target},
 			}))
 		})
@@ -164,7 +165,7 @@ func (l *Load) once(n int, cl *client.Client, rnd *rand.Rand) {
 		l.Rec.Do(op, func(op *history.Operation) { op.Outcome = l.Outcome(cl.KillApp(ctx, a.ID, "the load kills it")) })
 	case roll < 64:
 		// Not recorded: killing executors does not change the modeled state.
-		l.Outcome(cl.KillExecutors(ctx, model.KillExecutorsRequest{App: a.ID, Executors: []model.ExecutorID{0, 1}, Reason: "the load kills them"}))
+		l.Outcome(cl.KillExecutors(ctx, api.KillExecutorsRequest{App: a.ID, Executors: []model.ExecutorID{0, 1}, Reason: "the load kills them"}))
 	default:
 		l.Rec.Do(op, func(op *history.Operation) { strongRead(ctx, cl, op, l.Outcome) })
 	}
@@ -186,7 +187,7 @@ func (l *Load) fresh(cl *client.Client) LoadApp {
 
 // Register registers an application, or repeats that with the same request id.
 func (l *Load) Register(ctx context.Context, n int, cl *client.Client, a LoadApp) {
-	var r model.RegisterAppResponse
+	var r api.RegisterAppResponse
 	op := l.Rec.Do(history.Operation{Client: n, Key: a.Spec.Name, Kind: history.Register, Target: a.Spec.Executors},
 		func(op *history.Operation) {
 			var err error
@@ -217,7 +218,7 @@ func (l *Load) pick(rnd *rand.Rand) (LoadApp, bool) {
 // strongRead performs a linearizable read and stores the result in op.
 func strongRead(ctx context.Context, cl *client.Client, op *history.Operation, outcome func(error) history.Outcome) {
 	op.Kind = history.Read
-	v, err := cl.App(ctx, model.AppRequest{ID: op.App, Strong: true})
+	v, err := cl.App(ctx, api.AppRequest{ID: op.App, Strong: true})
 	op.Outcome = outcome(err)
 	op.GotTarget, op.GotEnded = v.Target, v.Terminal
 }

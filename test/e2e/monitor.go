@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/rpc"
 )
 
@@ -44,7 +44,7 @@ func (e *Monitor) To(t testing.TB, m *Node) *rpc.Conn {
 }
 
 // Status returns the staleness that m reports.
-func (e *Monitor) Status(t testing.TB, m *Node) (model.Staleness, error) {
+func (e *Monitor) Status(t testing.TB, m *Node) (api.Staleness, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
@@ -53,10 +53,10 @@ func (e *Monitor) Status(t testing.TB, m *Node) (model.Staleness, error) {
 
 // AwaitHealthy waits until all masters follow the same leader and have caught up with it, so that
 // the cluster can lose any one of them.
-func (e *Monitor) AwaitHealthy(t testing.TB, c *Cluster) (leader *Node, found model.Staleness) {
+func (e *Monitor) AwaitHealthy(t testing.TB, c *Cluster) (leader *Node, found api.Staleness) {
 	t.Helper()
 	Eventually(t, SettleWithin, "all masters follow one leader", func() string {
-		outputs := make([]model.Staleness, len(c.Masters))
+		outputs := make([]api.Staleness, len(c.Masters))
 		for n, m := range c.Masters {
 			var err error
 			if outputs[n], err = e.Status(t, m); err != nil {

@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/tlsconf"
-	"github.com/hearthd/hearth/model"
 )
 
 // NetnsMasters is three masters in separate network namespaces, joined by a bridge in a fourth. The
@@ -212,9 +212,9 @@ func (m *NetnsHost) Begin(t testing.TB, masters []*NetnsHost, args ...string) *C
 }
 
 // View reads the master's local replica.
-func (m *NetnsHost) View(t testing.TB) (model.ClusterView, error) {
+func (m *NetnsHost) View(t testing.TB) (api.ClusterView, error) {
 	t.Helper()
-	var v model.ClusterView
+	var v api.ClusterView
 	r := m.Hearth(t, []*NetnsHost{m}, "status", "-o", "json")
 	if r.Code != 0 && r.Code != 3 {
 		return v, fmt.Errorf("%s: hearth status: code %d: %s", m.Addr, r.Code, Clip(r.Stderr))
@@ -224,11 +224,11 @@ func (m *NetnsHost) View(t testing.TB) (model.ClusterView, error) {
 
 // AwaitHealthy waits until all masters agree on the leader and the state, and returns the leader
 // and its view.
-func (i *NetnsMasters) AwaitHealthy(t testing.TB) (leader *NetnsHost, view model.ClusterView) {
+func (i *NetnsMasters) AwaitHealthy(t testing.TB) (leader *NetnsHost, view api.ClusterView) {
 	t.Helper()
 	Eventually(t, SettleWithin, "all masters agree", func() string {
 		leader = nil
-		views := make([]model.ClusterView, len(i.Masters))
+		views := make([]api.ClusterView, len(i.Masters))
 		for n, m := range i.Masters {
 			var err error
 			if views[n], err = m.View(t); err != nil {

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/ca"
@@ -191,10 +192,10 @@ func (c *Cluster) As(t *testing.T, file string, args ...string) Result {
 }
 
 // AuditLog reads one master's audit log as an operator.
-func (c *Cluster) AuditLog(t *testing.T, m *Node, args ...string) []model.AuditView {
+func (c *Cluster) AuditLog(t *testing.T, m *Node, args ...string) []api.AuditView {
 	t.Helper()
 	var v struct {
-		Lines []model.AuditView `json:"lines"`
+		Lines []api.AuditView `json:"lines"`
 	}
 	c.Via(t, m, append([]string{"audit", "--lines", "0", "-o", "json"}, args...)...).WantCode(t, 0).Decode(t, &v)
 	return v.Lines
@@ -202,7 +203,7 @@ func (c *Cluster) AuditLog(t *testing.T, m *Node, args ...string) []model.AuditV
 
 // MissingAudit reports the first wanted event that is not in lines. Events have the form "principal:
 // action object: outcome".
-func MissingAudit(lines []model.AuditView, want []string) string {
+func MissingAudit(lines []api.AuditView, want []string) string {
 	have := map[string]bool{}
 	for _, l := range lines {
 		have[fmt.Sprintf("%s: %s %s: %s", l.Principal, l.Action, l.Object, l.Outcome)] = true

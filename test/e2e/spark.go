@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -437,7 +438,7 @@ func (d *SparkDriver) Finish(t testing.TB, c *Cluster) {
 }
 
 // WantEnded waits for an application to end and checks its state.
-func (c *Cluster) WantEnded(t testing.TB, app model.AppID, want model.AppState) model.AppView {
+func (c *Cluster) WantEnded(t testing.TB, app model.AppID, want model.AppState) api.AppView {
 	t.Helper()
 	v := c.AwaitEnded(t, app, SparkWithin)
 	if v.State != want {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -18,8 +19,8 @@ import (
 const RequestTimeout = 20 * time.Second
 
 // View reads the replica of one master.
-func (n *Node) View() (model.ClusterView, error) {
-	var v model.ClusterView
+func (n *Node) View() (api.ClusterView, error) {
+	var v api.ClusterView
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	resp, err := n.Of.Access.Get(ctx, n.HTTP, "/v1/cluster")
@@ -71,7 +72,7 @@ func (c *Cluster) Standbys(t testing.TB) []*Node {
 func (c *Cluster) SameState(t testing.TB) {
 	t.Helper()
 	Eventually(t, SettleWithin, "all replicas at one index", func() string {
-		var first model.ClusterView
+		var first api.ClusterView
 		for n, m := range Living(c.Masters) {
 			v, err := m.View()
 			if err != nil {
@@ -97,11 +98,11 @@ func (c *Cluster) SameState(t testing.TB) {
 }
 
 // Describe reads one application with its executors.
-func (c *Cluster) Describe(t testing.TB, app model.AppID) model.AppView {
+func (c *Cluster) Describe(t testing.TB, app model.AppID) api.AppView {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), RequestTimeout)
 	defer cancel()
-	v, err := c.Client.App(ctx, model.AppRequest{ID: string(app), Strong: true})
+	v, err := c.Client.App(ctx, api.AppRequest{ID: string(app), Strong: true})
 	if err != nil {
 		t.Fatalf("describe %s: %v", app, err)
 	}
@@ -109,7 +110,7 @@ func (c *Cluster) Describe(t testing.TB, app model.AppID) model.AppView {
 }
 
 // Status returns the cluster's status through its client.
-func (c *Cluster) Status(t testing.TB) model.ClusterView {
+func (c *Cluster) Status(t testing.TB) api.ClusterView {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), RequestTimeout)
 	defer cancel()
@@ -121,13 +122,13 @@ func (c *Cluster) Status(t testing.TB) model.ClusterView {
 }
 
 // FindWorker finds a worker in a view.
-func FindWorker(v model.ClusterView, id string) (model.WorkerView, bool) {
+func FindWorker(v api.ClusterView, id string) (api.WorkerView, bool) {
 	for _, w := range v.Workers {
 		if string(w.ID) == id {
 			return w, true
 		}
 	}
-	return model.WorkerView{}, false
+	return api.WorkerView{}, false
 }
 
 // AwaitWorker waits until some master reports the worker in the given state. Other masters may lag.
@@ -143,8 +144,8 @@ func (c *Cluster) AwaitWorker(t testing.TB, n *Node, state model.WorkerState) {
 }
 
 // LiveExecutors returns the non-terminal executors in ID order.
-func LiveExecutors(v model.AppView) []model.ExecutorView {
-	var out []model.ExecutorView
+func LiveExecutors(v api.AppView) []api.ExecutorView {
+	var out []api.ExecutorView
 	for _, e := range v.Executors {
 		if !e.Terminal {
 			out = append(out, e)
@@ -154,8 +155,8 @@ func LiveExecutors(v model.AppView) []model.ExecutorView {
 }
 
 // RunningExecutors returns the RUNNING executors.
-func RunningExecutors(v model.AppView) []model.ExecutorView {
-	var out []model.ExecutorView
+func RunningExecutors(v api.AppView) []api.ExecutorView {
+	var out []api.ExecutorView
 	for _, e := range v.Executors {
 		if e.State == model.ExecutorRunning {
 			out = append(out, e)
@@ -165,16 +166,16 @@ func RunningExecutors(v model.AppView) []model.ExecutorView {
 }
 
 // AwaitRunning waits until app has exactly count live executors, all running.
-func (c *Cluster) AwaitRunning(t testing.TB, app model.AppID, count int) model.AppView {
+func (c *Cluster) AwaitRunning(t testing.TB, app model.AppID, count int) api.AppView {
 	t.Helper()
-	var v model.AppView
+	var v api.AppView
 	Eventually(t, SettleWithin, fmt.Sprintf("%d running executors of %s", count, app), func() string {
 		v = c.Describe(t, app)
 		if r, l := len(RunningExecutors(v)), len(LiveExecutors(v)); r != count || l != count {
 			return fmt.Sprintf("%d run and %d live; the application is %s: %s", r, l, v.State, v.Reason)
 		}
 		// An executor can register with its driver before the worker's report is committed.
-		if slices.ContainsFunc(RunningExecutors(v), func(e model.ExecutorView) bool { return e.PID == 0 }) {
+		if slices.ContainsFunc(RunningExecutors(v), func(e api.ExecutorView) bool { return e.PID == 0 }) {
 			return "an executor has no PID yet"
 		}
 		return ""
@@ -183,7 +184,7 @@ func (c *Cluster) AwaitRunning(t testing.TB, app model.AppID, count int) model.A
 }
 
 // AwaitEnded waits for an application to terminate.
-func (c *Cluster) AwaitEnded(t testing.TB, app model.AppID, within time.Duration) model.AppView {
+func (c *Cluster) AwaitEnded(t testing.TB, app model.AppID, within time.Duration) api.AppView {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
@@ -199,7 +200,7 @@ func (c *Cluster) KillAll(t testing.TB) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), SettleWithin)
 	defer cancel()
-	r, err := c.Client.Apps(ctx, model.AppsRequest{})
+	r, err := c.Client.Apps(ctx, api.AppsRequest{})
 	if err != nil {
 		t.Fatalf("list applications: %v", err)
 	}
@@ -241,17 +242,17 @@ func (c *Cluster) AwaitIdle(t testing.TB) {
 }
 
 // Driver returns the status of a cluster-mode driver.
-func (c *Cluster) Driver(t testing.TB, id string) model.DriverView {
+func (c *Cluster) Driver(t testing.TB, id string) api.DriverView {
 	t.Helper()
-	var v model.DriverView
+	var v api.DriverView
 	c.Run(t, "driver", "status", id, "-o", "json").WantCode(t, 0).Decode(t, &v)
 	return v
 }
 
 // AwaitAttempt waits until the given attempt of a driver is running.
-func (c *Cluster) AwaitAttempt(t testing.TB, id string, attempt int) model.ExecutorView {
+func (c *Cluster) AwaitAttempt(t testing.TB, id string, attempt int) api.ExecutorView {
 	t.Helper()
-	var found model.ExecutorView
+	var found api.ExecutorView
 	Eventually(t, SettleWithin, fmt.Sprintf("attempt %d of %s runs", attempt, id), func() string {
 		v := c.Driver(t, id)
 		for _, e := range v.Attempts {
@@ -266,7 +267,7 @@ func (c *Cluster) AwaitAttempt(t testing.TB, id string, attempt int) model.Execu
 }
 
 // PIDs returns the PIDs of an application's live executors.
-func PIDs(v model.AppView) map[model.ExecutorID]int {
+func PIDs(v api.AppView) map[model.ExecutorID]int {
 	out := map[model.ExecutorID]int{}
 	for _, e := range LiveExecutors(v) {
 		out[e.ID] = e.PID

@@ -13,6 +13,7 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/e2e/history"
@@ -53,12 +54,12 @@ func (c *Cluster) ReadReplica(t *testing.T, e *Monitor, m *Node, rec *history.Re
 	ctx, cancel := context.WithTimeout(context.Background(), RequestTimeout)
 	defer cancel()
 	called := rec.Now()
-	r, err := rpc.ClusterClient(e.To(t, m)).Apps(ctx, model.AppsRequest{Ended: true})
+	r, err := rpc.ClusterClient(e.To(t, m)).Apps(ctx, api.AppsRequest{Ended: true})
 	if err != nil {
 		t.Fatalf("list the applications of %s: %v", m.Name, err)
 	}
 	returned := rec.Now()
-	named, byID := map[string][]history.Held{}, map[string]model.AppView{}
+	named, byID := map[string][]history.Held{}, map[string]api.AppView{}
 	keys := map[string]string{} // by acknowledged id
 	recorded := map[string]bool{}
 	for _, op := range ops {
@@ -117,7 +118,7 @@ func (c *Cluster) CheckAccounting(t *testing.T, e *Monitor, m *Node) string {
 	if err != nil {
 		return err.Error()
 	}
-	apps, err := svc.Apps(ctx, model.AppsRequest{Ended: true})
+	apps, err := svc.Apps(ctx, api.AppsRequest{Ended: true})
 	if err != nil {
 		return err.Error()
 	}
@@ -135,7 +136,7 @@ func (c *Cluster) CheckAccounting(t *testing.T, e *Monitor, m *Node) string {
 		if a.ExecutorCores > largest {
 			continue // never placed
 		}
-		v, err := svc.App(ctx, model.AppRequest{ID: string(a.ID)})
+		v, err := svc.App(ctx, api.AppRequest{ID: string(a.ID)})
 		if err != nil {
 			return err.Error()
 		}
@@ -148,7 +149,7 @@ func (c *Cluster) CheckAccounting(t *testing.T, e *Monitor, m *Node) string {
 			known = append(known, x.PID)
 		}
 	}
-	drivers, err := c.Client.Drivers(ctx, model.DriversRequest{})
+	drivers, err := c.Client.Drivers(ctx, api.DriversRequest{})
 	if err != nil {
 		return err.Error()
 	}

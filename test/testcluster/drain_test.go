@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
@@ -22,7 +23,7 @@ func drain(t *testing.T, c *testcluster.Cluster, w *testcluster.Worker, terms mo
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
-	req := model.DrainRequest{Workers: model.WorkerChoice{IDs: []string{string(w.ID())}}, Terms: terms}
+	req := api.DrainRequest{Workers: api.WorkerChoice{IDs: []string{string(w.ID())}}, Terms: terms}
 	if _, err := c.Client().DrainWorkers(ctx, req); err != nil {
 		t.Fatalf("drain %s: %v", w.Host, err)
 	}
@@ -32,7 +33,7 @@ func undrain(t *testing.T, c *testcluster.Cluster, w *testcluster.Worker) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
-	if _, err := c.Client().UndrainWorkers(ctx, model.WorkerChoice{IDs: []string{string(w.ID())}}); err != nil {
+	if _, err := c.Client().UndrainWorkers(ctx, api.WorkerChoice{IDs: []string{string(w.ID())}}); err != nil {
 		t.Fatalf("undrain %s: %v", w.Host, err)
 	}
 }
@@ -232,7 +233,7 @@ func TestSimDrain_ByHostname(t *testing.T) {
 			{[]string{host}, 2},
 		} {
 			ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
-			got, err := c.Client().DrainWorkers(ctx, model.DrainRequest{Workers: model.WorkerChoice{Hosts: tc.hosts}})
+			got, err := c.Client().DrainWorkers(ctx, api.DrainRequest{Workers: api.WorkerChoice{Hosts: tc.hosts}})
 			cancel()
 			if len(got.Workers) != tc.want || errors.Is(err, model.ErrNotFound) != (tc.want == 0) {
 				t.Errorf("%q: drained %v (%v), want %d workers", tc.hosts, got.Workers, err, tc.want)

@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/wire"
 )
 
 // startWithDriver starts three masters, three workers and a driver with n executors.
@@ -40,7 +41,7 @@ func end(t *testing.T, d *testcluster.Driver) {
 func work(t *testing.T, c *testcluster.Cluster, d *testcluster.Driver, n int) {
 	t.Helper()
 	for range n {
-		if r := c.Do(d, 10*time.Second, "/bin/true"); r.Outcome != model.TaskDone || r.ExitCode != 0 {
+		if r := c.Do(d, 10*time.Second, "/bin/true"); r.Outcome != wire.TaskDone || r.ExitCode != 0 {
 			t.Fatalf("task: %+v", r)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/test/testtier"
 )
@@ -81,7 +81,7 @@ func TestSimStandby_ReadSeesPrecedingWrite(t *testing.T) {
 		for want := 1; want <= 10; want++ {
 			c.Submit(testcluster.Sleepers(fmt.Sprint("app-", want), 1))
 			time.Sleep(10 * time.Millisecond) // the start of the next CLI process
-			reply, err := reader.Apps(t.Context(), model.AppsRequest{})
+			reply, err := reader.Apps(t.Context(), api.AppsRequest{})
 			if err != nil || len(reply.Apps) != want {
 				t.Fatalf("got %d applications, %v; want %d", len(reply.Apps), err, want)
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // messageTimeout limits a FakeWorker's wait for a message.
@@ -21,7 +22,7 @@ type FakeWorker struct {
 	// ID is the worker's ID and its host name.
 	ID model.WorkerID
 	// Hello opens the next session. Report advances its ReportSeq.
-	Hello model.WorkerHello
+	Hello wire.WorkerHello
 	// Mute opens sessions without heartbeats.
 	Mute bool
 	// Listener is the gRPC port. Nothing serves it unless the scenario does.
@@ -52,18 +53,18 @@ type fakeSession struct {
 }
 
 type message struct {
-	model.WorkerDown
+	wire.WorkerDown
 	at time.Time
 }
 
 // IsWelcome selects the response to a Hello.
-func IsWelcome(d model.WorkerDown) bool { return d.Welcome != nil }
+func IsWelcome(d wire.WorkerDown) bool { return d.Welcome != nil }
 
 // IsLaunch selects launch requests.
-func IsLaunch(d model.WorkerDown) bool { return d.Launch != nil }
+func IsLaunch(d wire.WorkerDown) bool { return d.Launch != nil }
 
 // IsKill selects kill requests.
-func IsKill(d model.WorkerDown) bool { return d.Kill != nil }
+func IsKill(d wire.WorkerDown) bool { return d.Kill != nil }
 
 // RunningReport returns the report of an executor that has started.
 func RunningReport(ref model.ExecutorRef) model.ExecutorReport {
@@ -81,7 +82,7 @@ func (c *Cluster) NewFakeWorker(id model.WorkerID) *FakeWorker {
 		return l
 	}
 	w := &FakeWorker{ID: id, Listener: listen(workerGRPC), serf: listen(workerSerf), c: c}
-	w.Hello = model.WorkerHello{Worker: id, Incarnation: 1, BootID: "boot", Offer: model.Offer{
+	w.Hello = wire.WorkerHello{Worker: id, Incarnation: 1, BootID: "boot", Offer: model.Offer{
 		Hostname: string(id), GRPCAddr: w.Listener.Addr().String(), SerfAddr: w.serf.Addr().String(),
 		Cores: 8, MemoryMiB: 8192,
 	}}
@@ -98,11 +99,11 @@ func (c *Cluster) StartFakeWorker(id model.WorkerID) *FakeWorker {
 }
 
 // Connect closes all sessions, opens one with the leader and returns the Welcome.
-func (w *FakeWorker) Connect(inventory ...model.ExecutorReport) model.WorkerDown {
+func (w *FakeWorker) Connect(inventory ...model.ExecutorReport) wire.WorkerDown {
 	w.c.t.Helper()
 	w.Disconnect()
 	w.Open(inventory...)
-	first := w.Next("welcome", func(d model.WorkerDown) bool { return d.HeartbeatAck == nil })
+	first := w.Next("welcome", func(d wire.WorkerDown) bool { return d.HeartbeatAck == nil })
 	if !IsWelcome(first) {
 		w.c.t.Fatalf("worker %s: got %+v, want a welcome", w.ID, first)
 	}
@@ -132,7 +133,7 @@ func (w *FakeWorker) Open(inventory ...model.ExecutorReport) {
 	s.running.Go(s.receive)
 	hello := w.Hello
 	hello.Inventory = inventory
-	w.Send(model.WorkerUp{Hello: &hello})
+	w.Send(wire.WorkerUp{Hello: &hello})
 	if !w.Mute {
 		w.StartHeartbeats()
 	}
@@ -142,7 +143,7 @@ func (w *FakeWorker) Open(inventory ...model.ExecutorReport) {
 func (w *FakeWorker) StartHeartbeats() { w.session.running.Go(w.session.heartbeat) }
 
 // Send sends a message and fails the test on error.
-func (w *FakeWorker) Send(up model.WorkerUp) {
+func (w *FakeWorker) Send(up wire.WorkerUp) {
 	w.c.t.Helper()
 	if err := w.session.send(up); err != nil {
 		w.c.t.Fatalf("worker %s sends: %v", w.ID, err)
@@ -154,14 +155,14 @@ func (w *FakeWorker) Report(reports ...model.ExecutorReport) {
 	w.c.t.Helper()
 	w.Hello.ReportSeq++
 	seq := w.Hello.ReportSeq
-	w.Send(model.WorkerUp{Report: &model.WorkerReport{Incarnation: w.Hello.Incarnation, Seq: seq, Executors: reports}})
-	w.Next(fmt.Sprintf("ack of report %d", seq), func(d model.WorkerDown) bool {
+	w.Send(wire.WorkerUp{Report: &wire.WorkerReport{Incarnation: w.Hello.Incarnation, Seq: seq, Executors: reports}})
+	w.Next(fmt.Sprintf("ack of report %d", seq), func(d wire.WorkerDown) bool {
 		return d.ReportAck != nil && d.ReportAck.Seq >= seq
 	})
 }
 
 // Next waits for the next message that pick selects, skipping the others.
-func (w *FakeWorker) Next(what string, pick func(model.WorkerDown) bool) model.WorkerDown {
+func (w *FakeWorker) Next(what string, pick func(wire.WorkerDown) bool) wire.WorkerDown {
 	w.c.t.Helper()
 	for deadline := time.After(messageTimeout); ; {
 		d, open := w.recv(what, deadline)
@@ -175,7 +176,7 @@ func (w *FakeWorker) Next(what string, pick func(model.WorkerDown) bool) model.W
 }
 
 // AwaitClose waits for the leader to close the session, and returns the unread messages.
-func (w *FakeWorker) AwaitClose() (unread []model.WorkerDown) {
+func (w *FakeWorker) AwaitClose() (unread []wire.WorkerDown) {
 	w.c.t.Helper()
 	for deadline := time.After(messageTimeout); ; {
 		d, open := w.recv("end of the session", deadline)
@@ -186,7 +187,7 @@ func (w *FakeWorker) AwaitClose() (unread []model.WorkerDown) {
 	}
 }
 
-func (w *FakeWorker) recv(what string, deadline <-chan time.Time) (d model.WorkerDown, ok bool) {
+func (w *FakeWorker) recv(what string, deadline <-chan time.Time) (d wire.WorkerDown, ok bool) {
 	w.c.t.Helper()
 	s := w.session
 	for open := true; ; {
@@ -206,7 +207,7 @@ func (w *FakeWorker) recv(what string, deadline <-chan time.Time) (d model.Worke
 }
 
 // Arrivals returns the arrival times of all messages that pick selects, read or not.
-func (w *FakeWorker) Arrivals(pick func(model.WorkerDown) bool) (times []time.Time) {
+func (w *FakeWorker) Arrivals(pick func(wire.WorkerDown) bool) (times []time.Time) {
 	for _, m := range w.session.messages() {
 		if pick(m.WorkerDown) {
 			times = append(times, m.at)
@@ -245,7 +246,7 @@ func (s *fakeSession) messages() []message {
 	return s.inbox
 }
 
-func (s *fakeSession) send(up model.WorkerUp) error {
+func (s *fakeSession) send(up wire.WorkerUp) error {
 	s.sending <- struct{}{}
 	defer func() { <-s.sending }()
 	return s.stream.Send(up)
@@ -283,7 +284,7 @@ func (s *fakeSession) heartbeat() {
 		s.mu.Lock()
 		s.sent[n] = time.Now()
 		s.mu.Unlock()
-		if s.send(model.WorkerUp{Heartbeat: &model.Heartbeat{Number: n}}) != nil {
+		if s.send(wire.WorkerUp{Heartbeat: &wire.Heartbeat{Number: n}}) != nil {
 			return
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Relay proxies worker sessions to a master and drops, duplicates, delays and reorders their
@@ -101,9 +101,9 @@ func (r *Relay) WorkerSession(ctx context.Context, down rpc.WorkerSessionStream)
 	}
 	var loops sync.WaitGroup
 	// down.Recv unblocks only after this handler returns, so do not wait for this goroutine.
-	go carry(ctx, r, cancel, down.Recv, relayed(ctx, cancel, &loops, func(m model.WorkerUp) error { return up.Send(m) }))
+	go carry(ctx, r, cancel, down.Recv, relayed(ctx, cancel, &loops, func(m wire.WorkerUp) error { return up.Send(m) }))
 	loops.Go(func() {
-		carry(ctx, r, cancel, up.Recv, relayed(ctx, cancel, &loops, func(m model.WorkerDown) error {
+		carry(ctx, r, cancel, up.Recv, relayed(ctx, cancel, &loops, func(m wire.WorkerDown) error {
 			if m.Welcome != nil { // otherwise the worker would try to bypass the relay on each reconnect
 				m.Welcome.Masters = []string{r.Addr}
 			}

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd"
-	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/testca"
 	"github.com/hearthd/hearth/test/testcluster"
@@ -54,7 +54,7 @@ func TestSimRevocation_ClosesOpenStreams(t *testing.T) {
 		defer events.Body.Close()
 		closed := make(chan string)
 		go func() {
-			_, _ = rpc.ClusterClient(conn).WaitApp(ctx, model.WaitAppRequest{App: app.App, After: app.Index + 1000})
+			_, _ = rpc.ClusterClient(conn).WaitApp(ctx, api.WaitAppRequest{App: app.App, After: app.Index + 1000})
 			closed <- "gRPC"
 		}()
 		go func() {

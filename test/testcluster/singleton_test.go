@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
@@ -41,7 +42,7 @@ func TestSimSingleton_NeverOverlaps(t *testing.T) {
 	kill := func(t *testing.T, c *testcluster.Cluster, _ *testcluster.Worker, ref model.ExecutorRef) {
 		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 		defer cancel()
-		req := model.KillExecutorsRequest{App: ref.App, Executors: []model.ExecutorID{ref.Executor}}
+		req := api.KillExecutorsRequest{App: ref.App, Executors: []model.ExecutorID{ref.Executor}}
 		if err := c.Client().KillExecutors(ctx, req); err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/tlsconf"
@@ -63,7 +64,7 @@ func submitterToken(t *testing.T, operator *client.Client, name string) string {
 	t.Helper()
 	token, err := model.NewBearer(rand.Reader)
 	if err == nil {
-		err = operator.CreateToken(t.Context(), model.CreateTokenRequest{Name: name, Role: model.RoleSubmitter, Hash: model.HashBearer(token)})
+		err = operator.CreateToken(t.Context(), api.CreateTokenRequest{Name: name, Role: model.RoleSubmitter, Hash: model.HashBearer(token)})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -75,7 +76,7 @@ func submitterToken(t *testing.T, operator *client.Client, name string) string {
 func auditOf(t *testing.T, operator *client.Client, actions ...string) (lines []string) {
 	t.Helper()
 	time.Sleep(15 * time.Second) // denials are written in batches
-	audit, err := operator.Audit(t.Context(), model.AuditRequest{Limit: model.MaxAuditResponse})
+	audit, err := operator.Audit(t.Context(), api.AuditRequest{Limit: api.MaxAuditResponse})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +183,7 @@ func TestSimSpark_ClientWithoutTokenIsNoOperator(t *testing.T) {
 			t.Errorf("kill without a token or key: got %v, want a rejection", got)
 		}
 		time.Sleep(5 * time.Second)
-		for id, want := range map[string]string{public: model.Hidden, whole: "ran longer than 1s"} {
+		for id, want := range map[string]string{public: api.Hidden, whole: "ran longer than 1s"} {
 			if got := askOverRPC(t, c, c.Master(0), sparktest.RequestDriverStatus(id)); got["state"] != "FAILED" || got["exception"] != want {
 				t.Errorf("status of %s: got %v, want FAILED with %q", id, got, want)
 			}
@@ -275,9 +276,9 @@ func wantKeyHidden(t *testing.T, c *testcluster.Cluster, operator *client.Client
 		t.Error("killed a driver as an application")
 	}
 	time.Sleep(15 * time.Second)
-	list, listErr := operator.Drivers(t.Context(), model.DriversRequest{Ended: true})
-	history, historyErr := operator.History(t.Context(), model.HistoryRequest{})
-	audit, auditErr := operator.Audit(t.Context(), model.AuditRequest{Limit: model.MaxAuditResponse})
+	list, listErr := operator.Drivers(t.Context(), api.DriversRequest{Ended: true})
+	history, historyErr := operator.History(t.Context(), api.HistoryRequest{})
+	audit, auditErr := operator.Audit(t.Context(), api.AuditRequest{Limit: api.MaxAuditResponse})
 	if err := errors.Join(listErr, historyErr, auditErr); err != nil {
 		t.Fatal(err)
 	}

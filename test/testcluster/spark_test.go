@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/message"
@@ -304,7 +305,7 @@ func TestSimSpark_DecommissionWaitsForReplacement(t *testing.T) {
 		defer d.close()
 		refs := c.Running(d.awaitApp(time.Second), 1, 5*time.Second)
 		e, _ := c.View().Executor(refs[0])
-		drain := model.DrainRequest{Workers: model.WorkerChoice{IDs: []string{string(e.Worker)}}}
+		drain := api.DrainRequest{Workers: api.WorkerChoice{IDs: []string{string(e.Worker)}}}
 		if _, err := c.Client().DrainWorkers(t.Context(), drain); err != nil {
 			t.Fatal(err)
 		}
@@ -323,11 +324,11 @@ func TestSimSpark_StopsDoNotCountAgainstTasks(t *testing.T) {
 	type cluster = testcluster.Cluster
 	for name, stop := range map[string]func(context.Context, *cluster, *model.Executor) error{
 		"kill": func(ctx context.Context, c *cluster, e *model.Executor) error {
-			return c.Client().KillExecutors(ctx, model.KillExecutorsRequest{App: e.App, Executors: []model.ExecutorID{e.ID}})
+			return c.Client().KillExecutors(ctx, api.KillExecutorsRequest{App: e.App, Executors: []model.ExecutorID{e.ID}})
 		},
 		"drain deadline": func(ctx context.Context, c *cluster, e *model.Executor) error {
-			_, err := c.Client().DrainWorkers(ctx, model.DrainRequest{
-				Workers: model.WorkerChoice{IDs: []string{string(e.Worker)}}, Terms: model.DrainTerms{DeadlineMs: 1},
+			_, err := c.Client().DrainWorkers(ctx, api.DrainRequest{
+				Workers: api.WorkerChoice{IDs: []string{string(e.Worker)}}, Terms: model.DrainTerms{DeadlineMs: 1},
 			})
 			return err
 		},

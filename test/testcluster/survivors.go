@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 )
@@ -51,13 +52,13 @@ func (c *Cluster) startOperator(s Survivors) (stop func()) {
 	cl, rnd, workers := c.ClientOn("operator"), newRand(c.Rand.Int63()), c.allWorkers().IDs
 	killExecutor := func(ctx context.Context) {
 		id := s.singleton
-		if r, err := cl.Apps(ctx, model.AppsRequest{}); err == nil && len(r.Apps) > 0 && rnd.Intn(2) == 0 {
+		if r, err := cl.Apps(ctx, api.AppsRequest{}); err == nil && len(r.Apps) > 0 && rnd.Intn(2) == 0 {
 			id = r.Apps[rnd.Intn(len(r.Apps))].ID
 		}
-		if v, err := cl.App(ctx, model.AppRequest{ID: string(id)}); err == nil {
-			if i := slices.IndexFunc(v.Executors, func(e model.ExecutorView) bool { return e.State.Live() }); i >= 0 {
+		if v, err := cl.App(ctx, api.AppRequest{ID: string(id)}); err == nil {
+			if i := slices.IndexFunc(v.Executors, func(e api.ExecutorView) bool { return e.State.Live() }); i >= 0 {
 				c.Logf("%s/%d is killed", id, v.Executors[i].ID)
-				_ = cl.KillExecutors(ctx, model.KillExecutorsRequest{App: id, Executors: []model.ExecutorID{v.Executors[i].ID}})
+				_ = cl.KillExecutors(ctx, api.KillExecutorsRequest{App: id, Executors: []model.ExecutorID{v.Executors[i].ID}})
 			}
 		}
 	}
@@ -65,12 +66,12 @@ func (c *Cluster) startOperator(s Survivors) (stop func()) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for retry.Sleep(ctx, time.Duration(rnd.Int63n(int64(maxOperatorPause)))) == nil {
-			one := model.WorkerChoice{IDs: []string{workers[rnd.Intn(len(workers))]}}
+			one := api.WorkerChoice{IDs: []string{workers[rnd.Intn(len(workers))]}}
 			switch rnd.Intn(3) {
 			case 0:
 				c.Logf("%s is drained", one.IDs[0])
 				terms := model.DrainTerms{DeadlineMs: 1000 * rnd.Int63n(3)}
-				_, _ = cl.DrainWorkers(ctx, model.DrainRequest{Workers: one, Terms: terms})
+				_, _ = cl.DrainWorkers(ctx, api.DrainRequest{Workers: one, Terms: terms})
 			case 1:
 				c.Logf("%s is undrained", one.IDs[0])
 				_, _ = cl.UndrainWorkers(ctx, one)
@@ -85,7 +86,7 @@ func (c *Cluster) startOperator(s Survivors) (stop func()) {
 	}
 }
 
-func (c *Cluster) allWorkers() (all model.WorkerChoice) {
+func (c *Cluster) allWorkers() (all api.WorkerChoice) {
 	for _, w := range c.workers {
 		all.IDs = append(all.IDs, string(w.ID()))
 	}

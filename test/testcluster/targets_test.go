@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
 )
@@ -46,7 +47,7 @@ func TestSimTargets_AbsolutePerProfile(t *testing.T) {
 		first := sizes(c, app, map[int]int{0: 4})
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 		defer cancel()
-		req := model.SetTargetsRequest{Totals: map[int]int{0: 1, 1: 2}, Profiles: map[int]model.Profile{1: {Cores: 1, MemoryMiB: 128}}}
+		req := api.SetTargetsRequest{Totals: map[int]int{0: 1, 1: 2}, Profiles: map[int]model.Profile{1: {Cores: 1, MemoryMiB: 128}}}
 		if err := d.SetTargets(ctx, req); err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +55,7 @@ func TestSimTargets_AbsolutePerProfile(t *testing.T) {
 		sizes(c, app, map[int]int{0: 4}) // at the core limit; profile 1 does not preempt
 		c.KillMaster(leader)
 		kill := func(ids ...model.ExecutorID) {
-			if err := c.Client().KillExecutors(ctx, model.KillExecutorsRequest{App: app, Executors: ids, Reason: "test"}); err != nil {
+			if err := c.Client().KillExecutors(ctx, api.KillExecutorsRequest{App: app, Executors: ids, Reason: "test"}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -68,7 +69,7 @@ func TestSimTargets_AbsolutePerProfile(t *testing.T) {
 		})
 		kill(second[1][0], second[0][0])
 		sizes(c, app, map[int]int{0: 1, 1: 2}) // both are replaced
-		if err := d.SetTargets(ctx, model.SetTargetsRequest{Totals: map[int]int{1: 3}}); err != nil {
+		if err := d.SetTargets(ctx, api.SetTargetsRequest{Totals: map[int]int{1: 3}}); err != nil {
 			t.Fatal(err)
 		}
 		third := sizes(c, app, map[int]int{0: 1, 1: 3})

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/test/testtier"
@@ -107,7 +108,7 @@ func byJSON(t *testing.T, c *testcluster.Cluster, m *testcluster.Master) map[str
 	return states(v.Workers)
 }
 
-func states(workers []model.WorkerView) map[string]string {
+func states(workers []api.WorkerView) map[string]string {
 	out := make(map[string]string)
 	for _, w := range workers {
 		out[string(w.ID)] = string(w.State)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
@@ -21,14 +22,14 @@ const (
 )
 
 // queryWhy asks a master why an application is waiting.
-func queryWhy(cl *client.Client, app model.AppID) (model.Why, error) {
+func queryWhy(cl *client.Client, app model.AppID) (api.Why, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	return cl.Why(ctx, string(app))
 }
 
 // awaitReason waits until every master gives code as the first reason and mentions text.
-func awaitReason(c *testcluster.Cluster, limit time.Duration, app model.AppID, code model.WhyCode, text string) {
+func awaitReason(c *testcluster.Cluster, limit time.Duration, app model.AppID, code api.WhyCode, text string) {
 	for i := range c.Expect {
 		cl := c.Client(c.Master(i))
 		c.Until(fmt.Sprintf("%s of %s from master %d", code, app, i+1), limit, func() error {
@@ -50,7 +51,7 @@ func placedAndGone(c *testcluster.Cluster, app model.AppID) {
 	c.Until("a placement of "+string(app), 20*time.Second, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		v, err := cl.App(ctx, model.AppRequest{ID: string(app)})
+		v, err := cl.App(ctx, api.AppRequest{ID: string(app)})
 		if err == nil && v.Live == 0 {
 			err = fmt.Errorf("it is %s", v.State)
 		}
@@ -64,7 +65,7 @@ func placedAndGone(c *testcluster.Cluster, app model.AppID) {
 				return err
 			}
 			for _, r := range v.Reasons {
-				if r.Code != model.WhyStarting {
+				if r.Code != api.WhyStarting {
 					return fmt.Errorf("still %s: %s", r.Code, r.Text)
 				}
 			}
@@ -89,15 +90,15 @@ func TestSimWhy_ReasonsStayCurrent(t *testing.T) {
 		c.StartMasters(3)
 		c.Settled(20 * time.Second)
 		first := c.Submit(sized("first", 4, 1024))
-		awaitReason(c, reasonWithin, first, model.WhyNoWorkers, "no workers are registered")
+		awaitReason(c, reasonWithin, first, api.WhyNoWorkers, "no workers are registered")
 
 		c.StartWorkerOn("w1", workerd.Config{Cores: 4, MemoryMiB: 8192})
 		placedAndGone(c, first)
 
 		large := c.Submit(sized("large", 1, 16384))
-		awaitReason(c, reasonWithin, large, model.WhyNeverFits, "needs 16 GiB per executor; the largest worker offers 8 GiB")
+		awaitReason(c, reasonWithin, large, api.WhyNeverFits, "needs 16 GiB per executor; the largest worker offers 8 GiB")
 		second := c.Submit(sized("second", 1, 1024))
-		awaitReason(c, reasonWithin, second, model.WhyBusy, fmt.Sprintf("waiting behind %s (100 %% of cores)", first))
+		awaitReason(c, reasonWithin, second, api.WhyBusy, fmt.Sprintf("waiting behind %s (100 %% of cores)", first))
 
 		leader := c.Settled(20 * time.Second)
 		c.KillMaster(leader)
@@ -123,7 +124,7 @@ func TestSimWhy_ReasonsStayCurrent(t *testing.T) {
 		c.Settled(30 * time.Second)
 		c.Kill(first)
 		placedAndGone(c, second)
-		awaitReason(c, reasonWithin, large, model.WhyNeverFits, "the largest worker offers 8 GiB")
+		awaitReason(c, reasonWithin, large, api.WhyNeverFits, "the largest worker offers 8 GiB")
 		c.Kill(large)
 	})
 }

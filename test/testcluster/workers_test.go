@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/test/testtier"
@@ -290,7 +291,7 @@ func TestSimLogs_DepartedWorker(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 		defer cancel()
-		err := c.Client().ReadLog(ctx, model.LogRequest{Ref: on[0], Stream: model.LogStdout}, func(model.LogChunk) error { return nil })
+		err := c.Client().ReadLog(ctx, api.LogRequest{Ref: on[0], Stream: api.LogStdout}, func(api.LogChunk) error { return nil })
 		if !errors.Is(err, model.ErrNotFound) || !strings.Contains(err.Error(), string(left.ID())) {
 			t.Errorf("reading %s: %v, want ErrNotFound naming the worker", on[0], err)
 		}

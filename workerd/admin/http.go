@@ -18,6 +18,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc/auth"
@@ -42,7 +43,7 @@ type StatusSource interface {
 
 // LogSource streams executor logs.
 type LogSource interface {
-	Read(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error
+	Read(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error
 }
 
 // HTTPConfig configures an HTTPServer.
@@ -237,14 +238,14 @@ func (w *HTTPServer) status(rw http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// readLog serves a log. The "offset" and "follow=1" parameters correspond to model.LogRequest.
+// readLog serves a log. The "offset" and "follow=1" parameters correspond to api.LogRequest.
 func (w *HTTPServer) readLog(rw http.ResponseWriter, r *http.Request) {
 	ref, err := model.ParseExecutorRef(r.PathValue("app") + "/" + r.PathValue("executor"))
 	if err != nil {
 		respond(rw, http.StatusBadRequest, err.Error())
 		return
 	}
-	req := model.LogRequest{Ref: ref, Stream: model.LogStream(r.PathValue("stream")), Follow: r.FormValue("follow") == "1"}
+	req := api.LogRequest{Ref: ref, Stream: api.LogStream(r.PathValue("stream")), Follow: r.FormValue("follow") == "1"}
 	if text := r.FormValue("offset"); text != "" {
 		if req.Offset, err = strconv.ParseInt(text, 10, 64); err != nil {
 			respond(rw, http.StatusBadRequest, fmt.Sprintf("offset %q is not a number", text))
@@ -255,7 +256,7 @@ func (w *HTTPServer) readLog(rw http.ResponseWriter, r *http.Request) {
 	rw.Header().Set("X-Content-Type-Options", "nosniff")
 	flush := http.NewResponseController(rw)
 	begun := false
-	err = w.logs.Read(r.Context(), req, func(c model.LogChunk) error {
+	err = w.logs.Read(r.Context(), req, func(c api.LogChunk) error {
 		begun = true
 		if _, err := rw.Write(c.Data); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/state"
 )
 
@@ -15,7 +16,7 @@ var ErrKilledDuringFetch = errors.New("killed during download")
 // pendingFetch is a launch that is waiting for its artifacts. That can take an hour, so a
 // planned restart journals the request and the next worker process repeats it.
 type pendingFetch struct {
-	request *model.LaunchRequest
+	request *wire.LaunchRequest
 	// handedOver is set once the launch belongs to the next worker process. This process then
 	// neither starts it nor reports a failure.
 	handedOver bool
@@ -24,7 +25,7 @@ type pendingFetch struct {
 	idle bool
 }
 
-func needsFetch(o *model.LaunchRequest) bool {
+func needsFetch(o *wire.LaunchRequest) bool {
 	return len(o.Spec.Artifacts) > 0
 }
 

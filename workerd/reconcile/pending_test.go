@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/state"
 )
 
@@ -60,7 +61,7 @@ func TestTable_HandOverPendingFetch(t *testing.T) {
 	})
 	t.Run("killed during the handover", func(t *testing.T) {
 		tab, records := waiting()
-		tab.Kill(&model.KillRequest{Ref: ref(0), Reason: "by ann"})
+		tab.Kill(&wire.KillRequest{Ref: ref(0), Reason: "by ann"})
 		next := testTable()
 		next.Restore(*records)
 		next.Attach(nil, start)

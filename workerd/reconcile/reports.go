@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // ResendInterval is how long a report may be unacknowledged before it is sent again.
@@ -58,7 +59,7 @@ func (q *Reports) BeginSession(incarnation uint64) {
 
 // Peek returns the next message, or nil if none is due. The caller passes it to Sent after sending
 // it. wake is the time of the next resend, or zero.
-func (q *Reports) Peek(now time.Time) (message *model.WorkerReport, wake time.Time) {
+func (q *Reports) Peek(now time.Time) (message *wire.WorkerReport, wake time.Time) {
 	var batch []model.ExecutorReport
 	for _, ref := range q.order {
 		p := q.pending[ref]
@@ -77,11 +78,11 @@ func (q *Reports) Peek(now time.Time) (message *model.WorkerReport, wake time.Ti
 	if len(batch) == 0 {
 		return nil, wake
 	}
-	return &model.WorkerReport{Incarnation: q.incarnation, Seq: q.seq + 1, Executors: batch}, wake
+	return &wire.WorkerReport{Incarnation: q.incarnation, Seq: q.seq + 1, Executors: batch}, wake
 }
 
 // Sent records that the message from the last Peek is in flight.
-func (q *Reports) Sent(message *model.WorkerReport, now time.Time) {
+func (q *Reports) Sent(message *wire.WorkerReport, now time.Time) {
 	q.seq = message.Seq
 	for _, r := range message.Executors {
 		q.pending[r.Ref].seq, q.pending[r.Ref].sentAt = message.Seq, now

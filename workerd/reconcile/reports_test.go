@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestReports_ResentUntilAcked(t *testing.T) {
 	q := NewReports(3)
 	put := func(n int, s model.ExecutorState) { q.put(model.ExecutorReport{Ref: ref(n), State: s}) }
-	send := func(now time.Time) *model.WorkerReport {
+	send := func(now time.Time) *wire.WorkerReport {
 		m, _ := q.Peek(now)
 		if m != nil {
 			q.Sent(m, now)

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/state"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
@@ -34,7 +35,7 @@ type Effect struct {
 	Kind   EffectKind
 	Ref    model.ExecutorRef
 	Grace  time.Duration
-	Launch *model.LaunchRequest
+	Launch *wire.LaunchRequest
 	App    model.AppID
 }
 
@@ -118,7 +119,7 @@ func (t *Table) record(records ...state.Record) {
 }
 
 // Launch accepts a launch request. For a duplicate it only resends the latest report.
-func (t *Table) Launch(o *model.LaunchRequest) []Effect {
+func (t *Table) Launch(o *wire.LaunchRequest) []Effect {
 	if t.resend(o.Ref) {
 		return nil
 	}
@@ -160,7 +161,7 @@ func (t *Table) resend(ref model.ExecutorRef) bool {
 
 // Kill accepts a kill request. An unknown executor is recorded as KILLED, so that a delayed
 // launch request starts nothing.
-func (t *Table) Kill(o *model.KillRequest) []Effect {
+func (t *Table) Kill(o *wire.KillRequest) []Effect {
 	e := t.execs[o.Ref]
 	if e == nil {
 		if t.resend(o.Ref) {

@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/state"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
@@ -44,8 +45,8 @@ func testTable() *Table {
 	return NewTable(discardLogger(), memoryRecorder(nil), NewReports(1))
 }
 
-func launchOf(r model.ExecutorRef) *model.LaunchRequest {
-	return &model.LaunchRequest{Ref: r, Spec: model.AppSpec{Kind: model.KindService}, MemoryMiB: 512}
+func launchOf(r model.ExecutorRef) *wire.LaunchRequest {
+	return &wire.LaunchRequest{Ref: r, Spec: model.AppSpec{Kind: model.KindService}, MemoryMiB: 512}
 }
 
 func kinds(effects []Effect) []EffectKind {
@@ -92,7 +93,7 @@ func TestTable_DuplicateLaunch(t *testing.T) {
 }
 
 func TestTable_KillWinsOverLaunch(t *testing.T) {
-	kill := &model.KillRequest{Ref: ref(0), GraceMs: 1000, Reason: "no longer wanted"}
+	kill := &wire.KillRequest{Ref: ref(0), GraceMs: 1000, Reason: "no longer wanted"}
 	t.Run("the kill comes first", func(t *testing.T) {
 		tab := testTable()
 		wantKinds(t, "kill", tab.Kill(kill))
@@ -206,7 +207,7 @@ func TestTable_AttachAfterRestart(t *testing.T) {
 		tab.Launch(launchOf(ref(i)))
 		running(tab, ref(i), 100+i)
 	}
-	tab.Kill(&model.KillRequest{Ref: ref(2)})
+	tab.Kill(&wire.KillRequest{Ref: ref(2)})
 	tab.Exited(ref(3), 103, supervisor.Exit{})
 
 	tab = NewTable(discardLogger(), memoryRecorder(&records), NewReports(2))
@@ -277,7 +278,7 @@ func TestTable_RandomOperations(t *testing.T) {
 				do(tab.Launch(launchOf(x)))
 			case 2:
 				killed[x] = true
-				do(tab.Kill(&model.KillRequest{Ref: x}))
+				do(tab.Kill(&wire.KillRequest{Ref: x}))
 			case 3:
 				if e := tab.execs[x]; e != nil && e.starting {
 					alive[x] = true

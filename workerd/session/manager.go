@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 const (
@@ -45,7 +46,7 @@ var (
 )
 
 // reregisterError ends a session in which the leader asked for a new Hello.
-type reregisterError struct{ request *model.Reregister }
+type reregisterError struct{ request *wire.Reregister }
 
 func (e *reregisterError) Error() string {
 	return "leader requested re-registration: " + e.request.Reason
@@ -54,14 +55,14 @@ func (e *reregisterError) Error() string {
 // Handler is the worker's side of a session. Its methods may block until ctx is canceled.
 type Handler interface {
 	// Hello returns the first message of a new session.
-	Hello(ctx context.Context) (model.WorkerHello, error)
+	Hello(ctx context.Context) (wire.WorkerHello, error)
 	// Welcome validates the leader's response. If it returns nil, the handler may send on up until
 	// Closed is called.
-	Welcome(ctx context.Context, leader string, w *model.WorkerWelcome, up chan<- model.WorkerUp) error
+	Welcome(ctx context.Context, leader string, w *wire.WorkerWelcome, up chan<- wire.WorkerUp) error
 	// Reregister starts a new incarnation for the next Hello.
-	Reregister(ctx context.Context, r *model.Reregister) error
+	Reregister(ctx context.Context, r *wire.Reregister) error
 	// Deliver handles all other messages except heartbeat acks.
-	Deliver(ctx context.Context, down model.WorkerDown) error
+	Deliver(ctx context.Context, down wire.WorkerDown) error
 	// Closed is called when a welcomed session ends.
 	Closed()
 	// ForeignCluster records a rejection by another cluster's masters and returns the worker's own
@@ -240,7 +241,7 @@ func (s *Manager) attempt(ctx context.Context, addr string) (welcomed bool, err 
 	if err != nil {
 		return false, err
 	}
-	down := make(chan model.WorkerDown)
+	down := make(chan wire.WorkerDown)
 	var reader sync.WaitGroup
 	reader.Go(func() { read(ctx, stream, down, cancel) })
 	defer func() {
@@ -258,7 +259,7 @@ func (s *Manager) attempt(ctx context.Context, addr string) (welcomed bool, err 
 		return false, err
 	}
 	sent := s.leases.Now()
-	if err := stream.Send(model.WorkerUp{Hello: &hello}); err != nil {
+	if err := stream.Send(wire.WorkerUp{Hello: &hello}); err != nil {
 		return false, s.sendError(ctx, err)
 	}
 	welcome, err := s.awaitWelcome(ctx, down)
@@ -269,7 +270,7 @@ func (s *Manager) attempt(ctx context.Context, addr string) (welcomed bool, err 
 		return false, err
 	}
 	s.slack.Observe(s.leases.Now() - sent)
-	up := make(chan model.WorkerUp)
+	up := make(chan wire.WorkerUp)
 	if err := s.handler.Welcome(ctx, addr, welcome, up); err != nil {
 		return false, err
 	}
@@ -305,7 +306,7 @@ func (s *Manager) handshakeTimeout() time.Duration {
 }
 
 // awaitWelcome waits for the response to Hello.
-func (s *Manager) awaitWelcome(ctx context.Context, down <-chan model.WorkerDown) (*model.WorkerWelcome, error) {
+func (s *Manager) awaitWelcome(ctx context.Context, down <-chan wire.WorkerDown) (*wire.WorkerWelcome, error) {
 	select {
 	case d := <-down:
 		switch {
@@ -331,7 +332,7 @@ func (s *Manager) sendError(ctx context.Context, err error) error {
 }
 
 // read forwards received messages to down and cancels ctx with the stream's error.
-func read(ctx context.Context, stream rpc.WorkerSessionClient, down chan<- model.WorkerDown, end context.CancelCauseFunc) {
+func read(ctx context.Context, stream rpc.WorkerSessionClient, down chan<- wire.WorkerDown, end context.CancelCauseFunc) {
 	for {
 		d, err := stream.Recv()
 		if err != nil {
@@ -354,8 +355,8 @@ type activeSession struct {
 	*Manager
 	addr        string
 	stream      rpc.WorkerSessionClient
-	down        <-chan model.WorkerDown
-	up          <-chan model.WorkerUp
+	down        <-chan wire.WorkerDown
+	up          <-chan wire.WorkerUp
 	watchdog    *time.Timer
 	heartbeat   time.Duration
 	lease       time.Duration // singleton_lease
@@ -379,7 +380,7 @@ func (l *activeSession) run(ctx context.Context) error {
 	due := time.NewTicker(l.heartbeat)
 	defer due.Stop()
 	for {
-		var up model.WorkerUp
+		var up wire.WorkerUp
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -401,7 +402,7 @@ func (l *activeSession) run(ctx context.Context) error {
 			}
 			continue
 		case <-due.C:
-			up = model.WorkerUp{Heartbeat: &model.Heartbeat{Number: l.heartbeats.next(l.leases.Now())}}
+			up = wire.WorkerUp{Heartbeat: &wire.Heartbeat{Number: l.heartbeats.next(l.leases.Now())}}
 		case up = <-l.up:
 		}
 		if err := l.stream.Send(up); err != nil {
@@ -417,7 +418,7 @@ func (l *activeSession) acked(heartbeat uint64) {
 	}
 }
 
-func (l *activeSession) received(ctx context.Context, d model.WorkerDown) error {
+func (l *activeSession) received(ctx context.Context, d wire.WorkerDown) error {
 	switch {
 	case d.HeartbeatAck != nil:
 		return nil

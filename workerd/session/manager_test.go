@@ -18,23 +18,24 @@ import (
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // scriptedStream responds to Hello with fixed messages and then closes the stream.
 type scriptedStream struct {
 	hello    chan struct{}
-	messages []model.WorkerDown
+	messages []wire.WorkerDown
 }
 
-func (l *scriptedStream) Send(model.WorkerUp) error {
+func (l *scriptedStream) Send(wire.WorkerUp) error {
 	close(l.hello)
 	return nil
 }
 
-func (l *scriptedStream) Recv() (model.WorkerDown, error) {
+func (l *scriptedStream) Recv() (wire.WorkerDown, error) {
 	<-l.hello
 	if len(l.messages) == 0 {
-		return model.WorkerDown{}, io.EOF
+		return wire.WorkerDown{}, io.EOF
 	}
 	w := l.messages[0]
 	l.messages = l.messages[1:]
@@ -49,18 +50,18 @@ type busyHandler struct {
 	stop                context.CancelFunc // called at the second Hello
 }
 
-func (o *busyHandler) Hello(context.Context) (model.WorkerHello, error) {
+func (o *busyHandler) Hello(context.Context) (wire.WorkerHello, error) {
 	if o.hellos++; o.hellos == 2 {
 		o.stop()
 	}
-	return model.WorkerHello{}, nil
+	return wire.WorkerHello{}, nil
 }
 
-func (*busyHandler) Welcome(context.Context, string, *model.WorkerWelcome, chan<- model.WorkerUp) error {
+func (*busyHandler) Welcome(context.Context, string, *wire.WorkerWelcome, chan<- wire.WorkerUp) error {
 	return nil
 }
 
-func (o *busyHandler) Reregister(ctx context.Context, _ *model.Reregister) error {
+func (o *busyHandler) Reregister(ctx context.Context, _ *wire.Reregister) error {
 	_ = retry.Sleep(ctx, time.Second)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -69,7 +70,7 @@ func (o *busyHandler) Reregister(ctx context.Context, _ *model.Reregister) error
 	return nil
 }
 
-func (*busyHandler) Deliver(context.Context, model.WorkerDown) error { return nil }
+func (*busyHandler) Deliver(context.Context, wire.WorkerDown) error { return nil }
 
 func (*busyHandler) Closed() {}
 
@@ -85,8 +86,8 @@ func TestManager_ReregistersWhileHandlerBusy(t *testing.T) {
 		defer cancel()
 		handler := &busyHandler{stop: cancel}
 		open := func(context.Context, string, bool) (rpc.WorkerSessionClient, func() error, error) {
-			reregister := model.WorkerDown{Reregister: &model.Reregister{Reason: "declared dead"}}
-			return &scriptedStream{hello: make(chan struct{}), messages: []model.WorkerDown{reregister}}, func() error { return nil }, nil
+			reregister := wire.WorkerDown{Reregister: &wire.Reregister{Reason: "declared dead"}}
+			return &scriptedStream{hello: make(chan struct{}), messages: []wire.WorkerDown{reregister}}, func() error { return nil }, nil
 		}
 		finder := client.NewLeaderFinder([]string{"m1:7070"}, nil)
 		m := NewManager(hclog.NewNullLogger(), finder, rpc.DialConfig{}, handler, NewLeaseTracker(func() time.Duration { return 0 }))
@@ -105,15 +106,15 @@ type slowStream struct {
 	welcomed bool
 }
 
-func (*slowStream) Send(model.WorkerUp) error { return nil }
+func (*slowStream) Send(wire.WorkerUp) error { return nil }
 
-func (l *slowStream) Recv() (model.WorkerDown, error) {
+func (l *slowStream) Recv() (wire.WorkerDown, error) {
 	if l.welcomed {
 		<-l.ctx.Done()
 	}
 	l.welcomed = true
-	welcome := &model.WorkerWelcome{HeartbeatMs: 1000, LeaseMs: 10_000}
-	return model.WorkerDown{Welcome: welcome}, retry.Sleep(l.ctx, l.delay)
+	welcome := &wire.WorkerWelcome{HeartbeatMs: 1000, LeaseMs: 10_000}
+	return wire.WorkerDown{Welcome: welcome}, retry.Sleep(l.ctx, l.delay)
 }
 
 func (*slowStream) Close() error { return nil }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/recordlog"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
@@ -71,8 +72,8 @@ type Record struct {
 	Infra bool `json:"infra,omitempty"`
 	// Request and Secret are set for a launch that the next worker process must repeat. The secret
 	// is stored separately because encoding the request redacts it.
-	Request *model.LaunchRequest `json:"request,omitempty"`
-	Secret  string               `json:"secret,omitempty"`
+	Request *wire.LaunchRequest `json:"request,omitempty"`
+	Secret  string              `json:"secret,omitempty"`
 }
 
 // check validates a decoded record.

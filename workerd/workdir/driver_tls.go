@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // driverTLSDir is the subdirectory of a driver's directory that holds its TLS files.
@@ -46,14 +47,14 @@ func NewDriverTLS(client *tls.Config, caBundle func() []byte) (*DriverTLS, error
 }
 
 // wanted reports whether o launches a driver that does not configure TLS itself.
-func (d *DriverTLS) wanted(o *model.LaunchRequest) bool {
+func (d *DriverTLS) wanted(o *wire.LaunchRequest) bool {
 	return d != nil && o.Spec.Kind == model.KindDriver && o.Secret != "" && !slices.ContainsFunc(o.Spec.Command.Env, func(kv string) bool {
 		return strings.HasPrefix(kv, config.EnvTLSDir+"=") || strings.HasPrefix(kv, config.EnvPrefix+"TLS_")
 	})
 }
 
 // write creates the TLS directory below dir and returns its path.
-func (d *DriverTLS) write(dir string, o *model.LaunchRequest) (string, error) {
+func (d *DriverTLS) write(dir string, o *wire.LaunchRequest) (string, error) {
 	cert, key, err := tlsconf.DriverPair(d.cluster, model.DriverRefName(o.Ref), o.Secret.Reveal())
 	if err != nil {
 		return "", err

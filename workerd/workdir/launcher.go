@@ -15,8 +15,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
@@ -67,7 +69,7 @@ type command struct {
 	limitMiB  int64
 }
 
-func (l *Launcher) command(o *model.LaunchRequest, dir string) (command, error) {
+func (l *Launcher) command(o *wire.LaunchRequest, dir string) (command, error) {
 	if o.Spec.UsesSpark() {
 		return l.sparkCommand(o, dir)
 	}
@@ -83,7 +85,7 @@ func (l *Launcher) command(o *model.LaunchRequest, dir string) (command, error) 
 
 // Prepare creates the executor's directory and files and returns the request for the supervisor.
 // masters is the default if o lists no master addresses.
-func (l *Launcher) Prepare(o *model.LaunchRequest, masters []string) (supervisor.StartRequest, error) {
+func (l *Launcher) Prepare(o *wire.LaunchRequest, masters []string) (supervisor.StartRequest, error) {
 	dir, err := l.Dir.create(o.Ref)
 	if err != nil {
 		return supervisor.StartRequest{}, err
@@ -168,7 +170,7 @@ func writeNew(root *os.Root, name string, data []byte, mode fs.FileMode) error {
 
 // environment merges, in increasing precedence, the worker's environment without HEARTH_ variables,
 // defaults that follow the allocation, the application's variables and Hearth's. tlsDir may be empty.
-func (l *Launcher) environment(o *model.LaunchRequest, c command, dir, tlsDir string, masters []string) []string {
+func (l *Launcher) environment(o *wire.LaunchRequest, c command, dir, tlsDir string, masters []string) []string {
 	env := make(map[string]string, len(c.inherited)+len(c.env)+ownVariables)
 	for _, kv := range c.inherited {
 		if name, value, ok := strings.Cut(kv, "="); ok && name != "" && !strings.HasPrefix(name, envPrefix) {
@@ -250,7 +252,7 @@ func envName(s string) string {
 // separator.
 func header(argv []string, env ...string) string {
 	var b strings.Builder
-	b.WriteString(model.LogHeaderStart)
+	b.WriteString(api.LogHeaderStart)
 	if i := slices.IndexFunc(env, func(kv string) bool { return strings.HasPrefix(kv, model.EnvJobIndex+"=") }); i >= 0 {
 		b.WriteString(" " + env[i])
 	}
@@ -258,10 +260,10 @@ func header(argv []string, env ...string) string {
 		b.WriteByte(' ')
 		b.WriteString(strconv.Quote(word))
 		if b.Len() > maxHeaderArgBytes {
-			return b.String()[:maxHeaderArgBytes] + " ...\n" + model.LogHeaderRule + "\n"
+			return b.String()[:maxHeaderArgBytes] + " ...\n" + api.LogHeaderRule + "\n"
 		}
 	}
-	b.WriteString("\n" + model.LogHeaderRule + "\n")
+	b.WriteString("\n" + api.LogHeaderRule + "\n")
 	return b.String()
 }
 
@@ -323,7 +325,7 @@ type resourceEntry struct {
 }
 
 // writeResources writes the process's resource addresses, if any, in Spark's resources file format.
-func writeResources(dir string, o *model.LaunchRequest) error {
+func writeResources(dir string, o *wire.LaunchRequest) error {
 	if len(o.Resources) == 0 {
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
@@ -39,7 +40,7 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 		Environ: []string{"PATH=/bin", "HEARTH_MASTERS=x", "HEARTH_CONFIG_TLS_KEY_FILE=y", "LANG=C"},
 		LogURL:  "http://h:1", Bind: "0.0.0.0", Advertise: "h",
 	}
-	o := &model.LaunchRequest{
+	o := &wire.LaunchRequest{
 		Ref: ref(3), Cores: 2, MemoryMiB: 512, Secret: "s3cret", MasterAddr: []string{"m1:1", "m2:2"},
 		Resources: model.Resources{"gpu": {"0", "1"}, "fpga.x": {"a"}},
 		Spec: model.AppSpec{
@@ -94,7 +95,7 @@ func TestLauncher_AllocationVariables(t *testing.T) {
 		{"Spark", true, model.KindSpark, nil, []string{"CUDA_VISIBLE_DEVICES=7"}},
 	} {
 		l := &Launcher{Dir: testWorkDir(t), GPUs: tc.gpus}
-		o := &model.LaunchRequest{Ref: ref(0), Cores: 2, Spec: model.AppSpec{Kind: tc.kind}}
+		o := &wire.LaunchRequest{Ref: ref(0), Cores: 2, Spec: model.AppSpec{Kind: tc.kind}}
 		got := l.environment(o, command{inherited: []string{"CUDA_VISIBLE_DEVICES=7"}, env: tc.env}, "", "", nil)
 		if got = slices.DeleteFunc(got, func(kv string) bool { return strings.HasPrefix(kv, envPrefix) }); !slices.Equal(got, tc.want) {
 			t.Errorf("%s: got %v, want %v", tc.name, got, tc.want)
@@ -107,7 +108,7 @@ func TestLauncher_DriverResources(t *testing.T) {
 	l := &Launcher{Worker: "worker-20261130061500-00000000", Dir: w, Bind: "0.0.0.0", Advertise: "w1.example"}
 	id := model.DriverID("driver-20261130061500-0001")
 	spec := model.DriverSpec{Name: "d", Cores: 1, MemoryMiB: 64, Command: model.Command{Argv: []string{"run"}}}
-	got, err := l.Prepare(&model.LaunchRequest{Ref: id.Ref(2), Cores: 1, MemoryMiB: 64, Resources: model.Resources{"gpu": {"1"}}, Spec: spec.Launch()}, nil)
+	got, err := l.Prepare(&wire.LaunchRequest{Ref: id.Ref(2), Cores: 1, MemoryMiB: 64, Resources: model.Resources{"gpu": {"1"}}, Spec: spec.Launch()}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +131,7 @@ func TestLauncher_RejectsInvalidRequests(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(w.path, string(foreign), "precious"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for name, o := range map[string]*model.LaunchRequest{
+	for name, o := range map[string]*wire.LaunchRequest{
 		"path traversal in the ID":        {Ref: model.ExecutorRef{App: "../etc"}},
 		"a negative executor":             {Ref: ref(-1)},
 		"no command":                      {Ref: ref(1)},
@@ -226,7 +227,7 @@ func TestLauncher_DriverEnvironment(t *testing.T) {
 	l := &Launcher{Worker: "worker-20261130061500-00000000", Dir: w, Environ: []string{"HEARTH_DRIVER_ID=forged"}}
 	id := model.DriverID("driver-20261130061500-0007")
 	spec := model.DriverSpec{Name: "d", Cores: 1, MemoryMiB: 64, Command: model.Command{Argv: []string{"./driver"}}}
-	req, err := l.Prepare(&model.LaunchRequest{Ref: id.Ref(2), Spec: spec.Launch(), Cores: 1, MemoryMiB: 64, MasterAddr: []string{"m1:1", "m2:2", "m3:3"}}, nil)
+	req, err := l.Prepare(&wire.LaunchRequest{Ref: id.Ref(2), Spec: spec.Launch(), Cores: 1, MemoryMiB: 64, MasterAddr: []string{"m1:1", "m2:2", "m3:3"}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -249,7 +250,7 @@ func TestWriteResources_SparkFormat(t *testing.T) {
 	t.Parallel()
 	for kind, component := range map[model.Kind]string{model.KindSpark: "spark.executor", model.KindDriver: "spark.driver"} {
 		dir := t.TempDir()
-		o := &model.LaunchRequest{Spec: model.AppSpec{Kind: kind}, Resources: model.Resources{"gpu": {"0", "1"}, "fpga": {"a"}}}
+		o := &wire.LaunchRequest{Spec: model.AppSpec{Kind: kind}, Resources: model.Resources{"gpu": {"0", "1"}, "fpga": {"a"}}}
 		if err := writeResources(dir, o); err != nil {
 			t.Fatal(err)
 		}
@@ -263,7 +264,7 @@ func TestWriteResources_SparkFormat(t *testing.T) {
 		}
 	}
 	dir := t.TempDir()
-	if err := writeResources(dir, &model.LaunchRequest{Ref: ref(1)}); err != nil {
+	if err := writeResources(dir, &wire.LaunchRequest{Ref: ref(1)}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, resourcesFile)); !os.IsNotExist(err) {

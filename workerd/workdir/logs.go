@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/supervisor/logfile"
 )
@@ -45,12 +46,12 @@ func NewLogReader(dir *Dir, alive func(context.Context, model.ExecutorRef) bool)
 
 // Read streams a log to send. Offsets are relative to the oldest byte retained when the call
 // starts. With Follow, they keep increasing across rotations.
-func (l *LogReader) Read(ctx context.Context, req model.LogRequest, send func(model.LogChunk) error) error {
+func (l *LogReader) Read(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
 	rel, err := RefPath(req.Ref)
 	if err != nil {
 		return fmt.Errorf("read log: %w", err)
 	}
-	if req.Stream != model.LogStdout && req.Stream != model.LogStderr {
+	if req.Stream != api.LogStdout && req.Stream != api.LogStderr {
 		return fmt.Errorf("read log of %s: stream %q: %w", req.Ref, req.Stream, model.ErrInvalid)
 	}
 	select {
@@ -73,7 +74,7 @@ func (l *LogReader) Read(ctx context.Context, req model.LogRequest, send func(mo
 type tail struct {
 	root  *os.Root
 	path  string
-	send  func(model.LogChunk) error
+	send  func(api.LogChunk) error
 	alive func() bool
 
 	segments []*os.File // unfinished segments, oldest first
@@ -82,7 +83,7 @@ type tail struct {
 }
 
 func (t *tail) run(ctx context.Context, offset int64, follow bool) error {
-	t.buf = make([]byte, model.MaxLogChunk)
+	t.buf = make([]byte, api.MaxLogChunk)
 	tick := time.NewTicker(followPoll)
 	defer tick.Stop()
 	// When following, wait for a starting process to create its log.
@@ -238,7 +239,7 @@ func (t *tail) drain(ctx context.Context) error {
 		}
 		n, err := t.segments[0].Read(t.buf)
 		if n > 0 {
-			chunk := model.LogChunk{Offset: t.offset, Data: append([]byte(nil), t.buf[:n]...)}
+			chunk := api.LogChunk{Offset: t.offset, Data: append([]byte(nil), t.buf[:n]...)}
 			if t.offset == 0 {
 				_, err := t.root.Lstat(t.path + logfile.TruncatedSuffix)
 				chunk.Truncated = err == nil
@@ -329,8 +330,8 @@ func (w *Dir) tail(name string, n int64) string {
 		return ""
 	}
 	text := strings.ToValidUTF8(string(data), "?")
-	if i := strings.LastIndex(text, model.LogHeaderRule+"\n"); i >= 0 {
-		text = text[i+len(model.LogHeaderRule)+1:]
+	if i := strings.LastIndex(text, api.LogHeaderRule+"\n"); i >= 0 {
+		text = text[i+len(api.LogHeaderRule)+1:]
 	}
 	return text
 }

@@ -17,7 +17,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/state"
 	"github.com/hearthd/hearth/workerd/supervisor"
@@ -45,24 +47,24 @@ func TestLogReader_OffsetsAcrossSegments(t *testing.T) {
 	logFiles(t, w, map[string]string{"stdout": "ghi", "stdout.1": "def", "stdout.2": "abc", "stderr": ""})
 	l := NewLogReader(w, dead)
 	for _, c := range []struct {
-		stream model.LogStream
+		stream api.LogStream
 		offset int64
 		want   string
 		first  int64
 	}{
-		{model.LogStdout, 0, "abcdefghi", 0},
-		{model.LogStdout, 4, "efghi", 4},
-		{model.LogStdout, 6, "ghi", 6},
-		{model.LogStdout, 9, "", 0},
-		{model.LogStdout, 99, "", 0},
-		{model.LogStdout, -4, "fghi", 5},
-		{model.LogStdout, -99, "abcdefghi", 0},
-		{model.LogStderr, 0, "", 0},
+		{api.LogStdout, 0, "abcdefghi", 0},
+		{api.LogStdout, 4, "efghi", 4},
+		{api.LogStdout, 6, "ghi", 6},
+		{api.LogStdout, 9, "", 0},
+		{api.LogStdout, 99, "", 0},
+		{api.LogStdout, -4, "fghi", 5},
+		{api.LogStdout, -99, "abcdefghi", 0},
+		{api.LogStderr, 0, "", 0},
 	} {
 		t.Run(fmt.Sprintf("%s from %d", c.stream, c.offset), func(t *testing.T) {
 			var got strings.Builder
 			next := c.first
-			err := l.Read(t.Context(), model.LogRequest{Ref: ref(0), Stream: c.stream, Offset: c.offset}, func(k model.LogChunk) error {
+			err := l.Read(t.Context(), api.LogRequest{Ref: ref(0), Stream: c.stream, Offset: c.offset}, func(k api.LogChunk) error {
 				if k.Offset != next {
 					t.Errorf("chunk at %d, want %d", k.Offset, next)
 				}
@@ -80,9 +82,9 @@ func TestLogReader_OffsetsAcrossSegments(t *testing.T) {
 func TestLogReader_ReportsTruncation(t *testing.T) {
 	w := testWorkDir(t)
 	logFiles(t, w, map[string]string{"stdout": "new", "stdout-truncated": "", "stderr": "all"})
-	for stream, want := range map[model.LogStream]bool{model.LogStdout: true, model.LogStderr: false} {
+	for stream, want := range map[api.LogStream]bool{api.LogStdout: true, api.LogStderr: false} {
 		got := false
-		err := NewLogReader(w, dead).Read(t.Context(), model.LogRequest{Ref: ref(0), Stream: stream}, func(c model.LogChunk) error {
+		err := NewLogReader(w, dead).Read(t.Context(), api.LogRequest{Ref: ref(0), Stream: stream}, func(c api.LogChunk) error {
 			got = c.Truncated
 			return nil
 		})
@@ -106,17 +108,17 @@ func TestLogReader_RejectsOtherFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := NewLogReader(w, dead)
-	for name, req := range map[string]model.LogRequest{
+	for name, req := range map[string]api.LogRequest{
 		"another file":                  {Ref: ref(0), Stream: ".hearth-secret"},
 		"a path in the stream":          {Ref: ref(0), Stream: "../../x"},
-		"a path in the id":              {Ref: model.ExecutorRef{App: "../.."}, Stream: model.LogStdout},
-		"a symbolic link":               {Ref: ref(0), Stream: model.LogStdout},
-		"a named pipe":                  {Ref: ref(0), Stream: model.LogStderr},
-		"an unknown executor":           {Ref: ref(7), Stream: model.LogStdout},
-		"following an unknown executor": {Ref: ref(7), Stream: model.LogStdout, Follow: true},
+		"a path in the id":              {Ref: model.ExecutorRef{App: "../.."}, Stream: api.LogStdout},
+		"a symbolic link":               {Ref: ref(0), Stream: api.LogStdout},
+		"a named pipe":                  {Ref: ref(0), Stream: api.LogStderr},
+		"an unknown executor":           {Ref: ref(7), Stream: api.LogStdout},
+		"following an unknown executor": {Ref: ref(7), Stream: api.LogStdout, Follow: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := l.Read(t.Context(), req, func(k model.LogChunk) error { return fmt.Errorf("got %q", k.Data) })
+			err := l.Read(t.Context(), req, func(k api.LogChunk) error { return fmt.Errorf("got %q", k.Data) })
 			if err == nil || strings.Contains(err.Error(), "got ") {
 				t.Errorf("got %v, want a rejection", err)
 			}
@@ -136,7 +138,7 @@ func TestLogReader_FollowsRotation(t *testing.T) {
 	done := make(chan error, 1)
 	go func() {
 		var got strings.Builder
-		done <- l.Read(t.Context(), model.LogRequest{Ref: ref(0), Stream: model.LogStdout, Follow: true}, func(k model.LogChunk) error {
+		done <- l.Read(t.Context(), api.LogRequest{Ref: ref(0), Stream: api.LogStdout, Follow: true}, func(k api.LogChunk) error {
 			if k.Offset != int64(got.Len()) {
 				return fmt.Errorf("chunk at %d after %d bytes", k.Offset, got.Len())
 			}
@@ -195,7 +197,7 @@ func TestLogReader_StopsWithClient(t *testing.T) {
 	logFiles(t, w, map[string]string{"stdout": "x"})
 	l := NewLogReader(w, func(context.Context, model.ExecutorRef) bool { return true })
 	ctx, cancel := context.WithCancel(t.Context())
-	err := l.Read(ctx, model.LogRequest{Ref: ref(0), Stream: model.LogStdout, Follow: true}, func(model.LogChunk) error {
+	err := l.Read(ctx, api.LogRequest{Ref: ref(0), Stream: api.LogStdout, Follow: true}, func(api.LogChunk) error {
 		cancel()
 		return nil
 	})
@@ -203,7 +205,7 @@ func TestLogReader_StopsWithClient(t *testing.T) {
 		t.Errorf("got %v, want context.Canceled", err)
 	}
 	gone := errors.New("reader gone")
-	err = l.Read(t.Context(), model.LogRequest{Ref: ref(0), Stream: model.LogStdout, Follow: true}, func(model.LogChunk) error { return gone })
+	err = l.Read(t.Context(), api.LogRequest{Ref: ref(0), Stream: api.LogStdout, Follow: true}, func(api.LogChunk) error { return gone })
 	if !errors.Is(err, gone) {
 		t.Errorf("got %v, want the reader's own error", err)
 	}
@@ -216,7 +218,7 @@ func TestLogReader_LimitsConcurrency(t *testing.T) {
 	for range maxLogReaders {
 		l.slots <- struct{}{}
 	}
-	err := l.Read(t.Context(), model.LogRequest{Ref: ref(0), Stream: model.LogStdout}, func(model.LogChunk) error { return nil })
+	err := l.Read(t.Context(), api.LogRequest{Ref: ref(0), Stream: api.LogStdout}, func(api.LogChunk) error { return nil })
 	if !errors.Is(err, model.ErrUnavailable) {
 		t.Errorf("got %v, want ErrUnavailable", err)
 	}
@@ -265,7 +267,7 @@ func TestStderrTail_InFailureReason(t *testing.T) {
 			reports := reconcile.NewReports(1)
 			tab := reconcile.NewTable(hclog.NewNullLogger(), nopRecorder{}, reports)
 			tab.StderrTail = w.StderrTail
-			tab.Launch(&model.LaunchRequest{Ref: r})
+			tab.Launch(&wire.LaunchRequest{Ref: r})
 			tab.Exited(r, 7, supervisor.Exit{Code: 3})
 			message, _ := reports.Peek(time.Now())
 			if diff := cmp.Diff(tc.want, message.Executors[0].Reason); diff != "" {

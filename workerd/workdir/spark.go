@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
@@ -28,7 +29,7 @@ type Spark struct {
 }
 
 // sparkCommand returns the command of a Spark executor or driver whose directory is dir.
-func (l *Launcher) sparkCommand(o *model.LaunchRequest, dir string) (command, error) {
+func (l *Launcher) sparkCommand(o *wire.LaunchRequest, dir string) (command, error) {
 	in, err := launch.Select(l.Spark.Installed, o.Spec.Require)
 	if err != nil {
 		return command{}, err

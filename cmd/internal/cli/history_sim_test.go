@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
@@ -75,12 +76,12 @@ func TestSimHistory_CommandsWorkOnEvictedWorkloads(t *testing.T) {
 		for filter, want := range map[string]int{
 			"--limit=0": 402, "--limit=7": 7, "--name=irs": 1, "--state=failed": 1, "--user=nobody": 0, "--queue=other": 0, "--since=1h": 100,
 		} {
-			if v := runJSON[model.HistoryView](s, "history", filter); len(v.Records) != want || v.More != (want == 7 || want == 100) {
+			if v := runJSON[api.HistoryView](s, "history", filter); len(v.Records) != want || v.More != (want == 7 || want == 100) {
 				t.Errorf("history %s: got %d jobs and more=%t, want %d", filter, len(v.Records), v.More, want)
 			}
 		}
 		time.Sleep(2 * time.Second)
-		if v := runJSON[model.HistoryView](s, "history", "--since=1s"); len(v.Records) != 0 {
+		if v := runJSON[api.HistoryView](s, "history", "--since=1s"); len(v.Records) != 0 {
 			t.Errorf("history --since=1s: got %d jobs, want none", len(v.Records))
 		}
 

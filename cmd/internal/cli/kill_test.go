@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
@@ -21,9 +22,9 @@ type killRecorder struct {
 	killed *[]string
 }
 
-func (w killRecorder) App(ctx context.Context, r model.AppRequest) (model.AppView, error) {
+func (w killRecorder) App(ctx context.Context, r api.AppRequest) (api.AppView, error) {
 	if r.ID == absentApp {
-		return model.AppView{}, fmt.Errorf("%w: application %q", model.ErrNotFound, r.ID)
+		return api.AppView{}, fmt.Errorf("%w: application %q", model.ErrNotFound, r.ID)
 	}
 	return w.futureMaster.App(ctx, r)
 }

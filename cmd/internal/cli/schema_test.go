@@ -12,12 +12,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/app"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
 	"github.com/hearthd/hearth/cmd/internal/demo"
 	"github.com/hearthd/hearth/cmd/internal/simulate"
-	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/admin"
 )
 
@@ -26,33 +26,33 @@ var jsonOutputs = []struct {
 	command string
 	view    any
 }{
-	{"app", model.AppView{}},
+	{"app", api.AppView{}},
 	{"apps", app.AppsView{}},
 	{"audit", operator.AuditView{}},
-	{"audit -f, for each line", model.AuditView{}},
+	{"audit -f, for each line", api.AuditView{}},
 	{"ca show", operator.CAView{}},
 	{"demo --keep --no-job", demo.Cluster{}},
 	{"drain, undrain", operator.DrainedView{}},
-	{"driver status, driver submit, driver wait", model.DriverView{}},
+	{"driver status, driver submit, driver wait", api.DriverView{}},
 	{"drivers", app.DriversView{}},
-	{"history", model.HistoryView{}},
+	{"history", api.HistoryView{}},
 	{"kill, operator raft transfer, operator raft leave", cmdutil.DoneView{}},
 	{"operator gossip keys", operator.GossipKeysView{}},
 	{"operator gossip members", operator.GossipView{}},
 	{"operator raft list", operator.RaftView{}},
 	{"operator snapshot inspect", operator.SnapshotView{}},
 	{"operator recover", operator.RecoverView{}},
-	{"queue", model.WaitingView{}},
+	{"queue", api.WaitingView{}},
 	{"settings get", operator.SettingsView{}},
 	{"settings set", operator.SettingsSetView{}},
 	{"simulate", simulate.Result{}},
-	{"status", model.ClusterView{}},
-	{"submit, wait", model.AppView{}},
+	{"status", api.ClusterView{}},
+	{"submit, wait", api.AppView{}},
 	{"token create", operator.TokenCreatedView{}},
 	{"token list", operator.TokensView{}},
 	{"version", cmdutil.VersionView{}},
 	{"worker status, worker restart", admin.Status{}},
-	{"why", model.Why{}},
+	{"why", api.Why{}},
 	{"workers", operator.WorkersView{}},
 }
 
@@ -158,7 +158,7 @@ func TestJSON_NoNulls(t *testing.T) {
 		}
 	}
 	var b strings.Builder
-	if err := cmdutil.PrintJSON(&b, app.DriversView{Drivers: []model.DriverView{{ID: "driver-1"}}}); err != nil || strings.Contains(b.String(), "null") {
+	if err := cmdutil.PrintJSON(&b, app.DriversView{Drivers: []api.DriverView{{ID: "driver-1"}}}); err != nil || strings.Contains(b.String(), "null") {
 		t.Errorf("a list with a driver in it: %v\n%s", err, b.String())
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/app"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
@@ -20,6 +21,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd"
 )
 
@@ -123,7 +125,7 @@ func checkLists(active, every []record, activeTable, everyTable string) error {
 	return errors.Join(errs...)
 }
 
-func appRecords(list []model.AppView) []record {
+func appRecords(list []api.AppView) []record {
 	var out []record
 	for _, a := range list {
 		out = append(out, record{kindApp, string(a.ID), string(a.State), 3, a.Active, a.Terminal})
@@ -131,7 +133,7 @@ func appRecords(list []model.AppView) []record {
 	return out
 }
 
-func driverRecords(list []model.DriverView) []record {
+func driverRecords(list []api.DriverView) []record {
 	var out []record
 	for _, d := range list {
 		out = append(out, record{kindDriver, string(d.ID), string(d.State), 3, d.Active, d.Terminal})
@@ -140,7 +142,7 @@ func driverRecords(list []model.DriverView) []record {
 }
 
 // attemptRecords converts the executors of an application or the attempts of a driver.
-func attemptRecords(list []model.ExecutorView) (active, every []record) {
+func attemptRecords(list []api.ExecutorView) (active, every []record) {
 	for _, e := range list {
 		r := record{kindExecutor, fmt.Sprint(e.ID), string(e.State), 1, e.Active, e.Terminal}
 		every = append(every, r)
@@ -178,7 +180,7 @@ func (s *simCLI) read() (found []record, err error) {
 			continue
 		}
 		s.over[string(a.ID)] = a.Terminal && a.Cores == 0
-		active, every := attemptRecords(runJSON[model.AppView](s, "app", string(a.ID)).Executors)
+		active, every := attemptRecords(runJSON[api.AppView](s, "app", string(a.ID)).Executors)
 		table := s.run("app", string(a.ID))
 		note(active, every, withoutEnded(table, every), table)
 	}
@@ -189,7 +191,7 @@ func (s *simCLI) read() (found []record, err error) {
 			continue
 		}
 		s.over[string(d.ID)] = d.Terminal
-		active, every := attemptRecords(runJSON[model.DriverView](s, "driver", "status", string(d.ID)).Attempts)
+		active, every := attemptRecords(runJSON[api.DriverView](s, "driver", "status", string(d.ID)).Attempts)
 		table := s.run("driver", "status", string(d.ID))
 		note(active, every, withoutEnded(table, every), table)
 	}
@@ -325,7 +327,7 @@ func (s *simCLI) restarting(w model.WorkerID, window time.Duration) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	exchange := func(up model.WorkerUp, isResponse func(model.WorkerDown) bool) {
+	exchange := func(up wire.WorkerUp, isResponse func(wire.WorkerDown) bool) {
 		if err := session.Send(up); err != nil {
 			s.t.Fatal(err)
 		}
@@ -339,11 +341,11 @@ func (s *simCLI) restarting(w model.WorkerID, window time.Duration) {
 			}
 		}
 	}
-	exchange(model.WorkerUp{Hello: &model.WorkerHello{
+	exchange(wire.WorkerUp{Hello: &wire.WorkerHello{
 		Worker: w, Incarnation: 1, BootID: "boot",
 		Offer: model.Offer{Hostname: "w9", GRPCAddr: s.c.Addr("w9") + ":7071", SerfAddr: s.c.Addr("w9") + ":7946", Cores: 1, MemoryMiB: 16},
-	}}, func(d model.WorkerDown) bool { return d.Welcome != nil })
-	exchange(model.WorkerUp{Restart: &model.WorkerRestart{WindowMs: window.Milliseconds()}}, func(d model.WorkerDown) bool { return d.RestartAck != nil })
+	}}, func(d wire.WorkerDown) bool { return d.Welcome != nil })
+	exchange(wire.WorkerUp{Restart: &wire.WorkerRestart{WindowMs: window.Milliseconds()}}, func(d wire.WorkerDown) bool { return d.RestartAck != nil })
 }
 
 // Drives applications, executors, drivers and workers through every state and checks the list
@@ -422,7 +424,7 @@ func (s *simCLI) terminateApps(p model.Profile) {
 	s.app(broken, model.AppFailed)
 	unknown, err := s.c.Client().RegisterApp(s.t.Context(), testcluster.Sleepers("unknown", 0))
 	if err == nil {
-		err = s.c.Client().FinishApp(s.t.Context(), model.FinishAppRequest{
+		err = s.c.Client().FinishApp(s.t.Context(), api.FinishAppRequest{
 			App: unknown.App, Token: unknown.Token, State: model.AppUnknown, Reason: "driver lost", ExitCode: model.ExitDriverLost,
 		})
 	}

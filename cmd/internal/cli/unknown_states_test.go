@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
@@ -24,10 +25,10 @@ const (
 	futureDriver = model.DriverID("driver-20261130061500-0002")
 )
 
-func (futureMaster) app(after uint64) model.AppView {
-	v := model.AppView{
+func (futureMaster) app(after uint64) api.AppView {
+	v := api.AppView{
 		ID: futureApp, Name: "job", State: "HIBERNATING", Active: true, StartedAt: "2026-11-30T12:00:00.000Z", ChangeIndex: 1,
-		Executors: []model.ExecutorView{
+		Executors: []api.ExecutorView{
 			{App: futureApp, ID: 0, State: "DREAMING", Active: true},
 			{App: futureApp, ID: 1, State: "EVICTED", Terminal: true, ExitCode: 9},
 		},
@@ -38,60 +39,60 @@ func (futureMaster) app(after uint64) model.AppView {
 	return v
 }
 
-func (futureMaster) driver(after uint64) model.DriverView {
-	v := model.DriverView{ID: futureDriver, Name: "job", State: "MOULTING", Active: true, Attempt: 1, ChangeIndex: 1}
+func (futureMaster) driver(after uint64) api.DriverView {
+	v := api.DriverView{ID: futureDriver, Name: "job", State: "MOULTING", Active: true, Attempt: 1, ChangeIndex: 1}
 	if after > 0 {
 		v.State, v.Active, v.Terminal, v.ExitCode, v.Reason, v.ChangeIndex = "FLOWN", false, true, 7, "grown up", 2
 	}
 	return v
 }
 
-func (futureMaster) DrainWorkers(_ context.Context, _ rpc.CallInfo, r model.DrainRequest) (model.DrainResponse, error) {
-	return model.DrainResponse{Workers: []model.WorkerID{model.WorkerID(r.Workers.IDs[0])}}, nil
+func (futureMaster) DrainWorkers(_ context.Context, _ rpc.CallInfo, r api.DrainRequest) (api.DrainResponse, error) {
+	return api.DrainResponse{Workers: []model.WorkerID{model.WorkerID(r.Workers.IDs[0])}}, nil
 }
 
-func (futureMaster) Workers(context.Context) (model.WorkersResponse, error) {
-	drain := &model.DrainView{}
-	return model.WorkersResponse{Workers: []model.WorkerView{
+func (futureMaster) Workers(context.Context) (api.WorkersResponse, error) {
+	drain := &api.DrainView{}
+	return api.WorkersResponse{Workers: []api.WorkerView{
 		{ID: "worker-empty", State: "FALLOW", Active: true, Drain: drain},
 		{ID: "worker-gone", State: "SOLD", Executors: 1, Drain: drain},
 		{ID: "worker-busy", State: "FADING", Active: true, Executors: 1, Drain: drain},
 	}}, nil
 }
 
-func (futureMaster) Staleness(context.Context) (model.Staleness, error) {
-	return model.Staleness{Master: "m1", Leader: "m1", AppliedIndex: 1}, nil
+func (futureMaster) Staleness(context.Context) (api.Staleness, error) {
+	return api.Staleness{Master: "m1", Leader: "m1", AppliedIndex: 1}, nil
 }
 
-func (futureMaster) RegisterApp(context.Context, rpc.CallInfo, model.AppSpec) (model.RegisterAppResponse, error) {
-	return model.RegisterAppResponse{App: futureApp, Index: 1}, nil
+func (futureMaster) RegisterApp(context.Context, rpc.CallInfo, model.AppSpec) (api.RegisterAppResponse, error) {
+	return api.RegisterAppResponse{App: futureApp, Index: 1}, nil
 }
 
-func (futureMaster) KillExecutors(context.Context, rpc.CallInfo, model.KillExecutorsRequest) error {
+func (futureMaster) KillExecutors(context.Context, rpc.CallInfo, api.KillExecutorsRequest) error {
 	return nil
 }
 
-func (f futureMaster) Apps(context.Context, model.AppsRequest) (model.AppsResponse, error) {
-	return model.AppsResponse{Apps: []model.AppView{f.app(0)}}, nil
+func (f futureMaster) Apps(context.Context, api.AppsRequest) (api.AppsResponse, error) {
+	return api.AppsResponse{Apps: []api.AppView{f.app(0)}}, nil
 }
 
-func (f futureMaster) App(context.Context, model.AppRequest) (model.AppView, error) {
+func (f futureMaster) App(context.Context, api.AppRequest) (api.AppView, error) {
 	return f.app(0), nil
 }
 
-func (f futureMaster) WaitApp(_ context.Context, r model.WaitAppRequest) (model.AppView, error) {
+func (f futureMaster) WaitApp(_ context.Context, r api.WaitAppRequest) (api.AppView, error) {
 	return f.app(r.After), nil
 }
 
-func (f futureMaster) Drivers(context.Context, model.DriversRequest) (model.DriversResponse, error) {
-	return model.DriversResponse{Drivers: []model.DriverView{f.driver(0)}}, nil
+func (f futureMaster) Drivers(context.Context, api.DriversRequest) (api.DriversResponse, error) {
+	return api.DriversResponse{Drivers: []api.DriverView{f.driver(0)}}, nil
 }
 
-func (f futureMaster) Driver(context.Context, model.DriverRequest) (model.DriverView, error) {
+func (f futureMaster) Driver(context.Context, api.DriverRequest) (api.DriverView, error) {
 	return f.driver(0), nil
 }
 
-func (f futureMaster) WaitDriver(_ context.Context, r model.WaitDriverRequest) (model.DriverView, error) {
+func (f futureMaster) WaitDriver(_ context.Context, r api.WaitDriverRequest) (api.DriverView, error) {
 	return f.driver(r.After), nil
 }
 

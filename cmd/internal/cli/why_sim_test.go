@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
@@ -76,11 +77,11 @@ func TestSimWhy_NeverFitsVersusBusy(t *testing.T) {
 		c.AwaitWorkers(2, 10*time.Second)
 		large := s.submit("large", model.Profile{Cores: 1, MemoryMiB: 16384}, model.KindService, "sleep", "forever")
 		s.awaitReason(m, large, "needs 16 GiB per executor; the largest worker offers 8 GiB")
-		var why model.Why
+		var why api.Why
 		if err := json.Unmarshal([]byte(s.httpGet(m, "/v1/why/"+string(large))), &why); err != nil {
 			t.Fatal(err)
 		}
-		if r := why.Reasons[0]; r.Code != model.WhyNeverFits || !r.Never || r.Missing != 8192 {
+		if r := why.Reasons[0]; r.Code != api.WhyNeverFits || !r.Never || r.Missing != 8192 {
 			t.Errorf("API returned %+v, want NEVER_FITS with 8192 MiB missing", r)
 		}
 
@@ -95,7 +96,7 @@ func TestSimWhy_NeverFitsVersusBusy(t *testing.T) {
 		for _, id := range holders {
 			s.awaitReason(m, busy, string(id))
 		}
-		if v := runJSON[model.Why](s, "why", string(busy)); v.Reasons[0].Code != model.WhyBusy || v.Reasons[0].Never {
+		if v := runJSON[api.Why](s, "why", string(busy)); v.Reasons[0].Code != api.WhyBusy || v.Reasons[0].Never {
 			t.Errorf("got reasons %+v, want BUSY", v.Reasons)
 		}
 		for _, id := range append(holders, large) {
@@ -150,13 +151,13 @@ func TestSimWhy_NoStaleReasonAfterResubmit(t *testing.T) {
 		})
 		c.Until("stale reason is gone", goneWithin, func() error {
 			for source, got := range s.explanations(m, right) {
-				if strings.Contains(got, old) || strings.Contains(got, string(model.WhyNeverFits)) {
+				if strings.Contains(got, old) || strings.Contains(got, string(api.WhyNeverFits)) {
 					return fmt.Errorf("%s output:\n%s", source, got)
 				}
 			}
 			return nil
 		})
-		if v := runJSON[model.WaitingView](s, "queue"); len(v.Waiting) > 0 {
+		if v := runJSON[api.WaitingView](s, "queue"); len(v.Waiting) > 0 {
 			t.Errorf("still waiting: %+v", v.Waiting)
 		}
 		c.Kill(right)

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/model"
@@ -215,7 +216,7 @@ var errNoLeader = errors.New("no leader")
 
 // leader queries all running masters concurrently and returns the leader of the highest term.
 func (c *cluster) leader(ctx context.Context) (*node, error) {
-	responses := make([]model.Staleness, len(c.masters))
+	responses := make([]api.Staleness, len(c.masters))
 	g, ctx := errgroup.WithContext(ctx)
 	for n, m := range c.masters {
 		if !m.Running() || m.endpoints.GRPC == "" {

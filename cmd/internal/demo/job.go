@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
@@ -51,9 +52,9 @@ type job struct {
 	killedAt time.Time
 
 	submitted int
-	inFlight  map[int]bool  // by task number
-	app       model.AppView // latest view
-	shown     int           // progress printed so far, in quarters
+	inFlight  map[int]bool // by task number
+	app       api.AppView  // latest view
+	shown     int          // progress printed so far, in quarters
 }
 
 type election struct {
@@ -92,7 +93,7 @@ func runJob(ctx context.Context, cfg Config, tl *timeline, c *cluster, in *input
 	if j.runner, err = startRunner(ctx, tl, c, standby.endpoints.GRPC, j.cores); err != nil {
 		return nil, err
 	}
-	views := make(chan model.AppView)
+	views := make(chan api.AppView)
 	var watcher sync.WaitGroup
 	watcher.Go(func() { watchApp(ctx, cl, views) })
 	err = j.collect(ctx, views)
@@ -105,17 +106,17 @@ func runJob(ctx context.Context, cfg Config, tl *timeline, c *cluster, in *input
 }
 
 // watchApp polls the job's application until ctx is done. WaitApp would miss executors that start.
-func watchApp(ctx context.Context, cl *client.Client, views chan<- model.AppView) {
+func watchApp(ctx context.Context, cl *client.Client, views chan<- api.AppView) {
 	var id model.AppID
 	for retry.Sleep(ctx, watchInterval) == nil {
 		if id == "" {
-			list, _ := cl.Apps(ctx, model.AppsRequest{}) // an error leaves it empty
-			if i := slices.IndexFunc(list.Apps, func(a model.AppView) bool { return a.Name == jobName }); i >= 0 {
+			list, _ := cl.Apps(ctx, api.AppsRequest{}) // an error leaves it empty
+			if i := slices.IndexFunc(list.Apps, func(a api.AppView) bool { return a.Name == jobName }); i >= 0 {
 				id = list.Apps[i].ID
 			}
 			continue
 		}
-		if app, err := cl.App(ctx, model.AppRequest{ID: string(id)}); err == nil {
+		if app, err := cl.App(ctx, api.AppRequest{ID: string(id)}); err == nil {
 			select {
 			case views <- app:
 			case <-ctx.Done():
@@ -142,7 +143,7 @@ func (j *job) feed() {
 }
 
 // collect processes results and events until hearth run exits.
-func (j *job) collect(ctx context.Context, views <-chan model.AppView) error {
+func (j *job) collect(ctx context.Context, views <-chan api.AppView) error {
 	for {
 		j.feed()
 		select {
@@ -251,7 +252,7 @@ func (j *job) killWorker() error {
 }
 
 // update adds the changes since the previous view to the timeline.
-func (j *job) update(app model.AppView) {
+func (j *job) update(app api.AppView) {
 	if j.app.ID == "" {
 		j.tl.logf("registered as %s", app.ID)
 	}

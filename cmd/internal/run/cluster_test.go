@@ -11,11 +11,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/executor"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // testTimeout limits every wait in these tests.
@@ -33,16 +35,16 @@ type cluster struct {
 	addr               string
 	cores              []int // one element per executor to start
 	registerErr        error // if set, registration fails with this error
-	why                model.Why
+	why                api.Why
 
 	mu      sync.Mutex
 	index   uint64
 	spec    model.AppSpec
-	list    map[model.ExecutorID]model.DriverExecutor
+	list    map[model.ExecutorID]wire.DriverExecutor
 	kill    map[model.ExecutorID]context.CancelFunc
 	next    model.ExecutorID
-	finish  *model.FinishAppRequest
-	ended   *model.DriverEnded
+	finish  *api.FinishAppRequest
+	ended   *wire.DriverEnded
 	changed chan struct{}
 	running sync.WaitGroup // executors
 }
@@ -51,7 +53,7 @@ func newCluster(t *testing.T, cores ...int) *cluster {
 	t.Helper()
 	c := &cluster{
 		t: t, cores: cores, index: 1, changed: make(chan struct{}),
-		list: map[model.ExecutorID]model.DriverExecutor{}, kill: map[model.ExecutorID]context.CancelFunc{},
+		list: map[model.ExecutorID]wire.DriverExecutor{}, kill: map[model.ExecutorID]context.CancelFunc{},
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -77,16 +79,16 @@ func newCluster(t *testing.T, cores ...int) *cluster {
 	return c
 }
 
-func (c *cluster) Staleness(context.Context) (model.Staleness, error) {
-	return model.Staleness{AppliedIndex: 1, LeaderAddr: c.addr}, nil
+func (c *cluster) Staleness(context.Context) (api.Staleness, error) {
+	return api.Staleness{AppliedIndex: 1, LeaderAddr: c.addr}, nil
 }
 
-func (c *cluster) RegisterApp(_ context.Context, _ rpc.CallInfo, spec model.AppSpec) (model.RegisterAppResponse, error) {
+func (c *cluster) RegisterApp(_ context.Context, _ rpc.CallInfo, spec model.AppSpec) (api.RegisterAppResponse, error) {
 	if err := spec.Validate(); err != nil {
-		return model.RegisterAppResponse{}, err
+		return api.RegisterAppResponse{}, err
 	}
 	if c.registerErr != nil {
-		return model.RegisterAppResponse{}, c.registerErr
+		return api.RegisterAppResponse{}, c.registerErr
 	}
 	c.mu.Lock()
 	c.spec = spec
@@ -94,11 +96,11 @@ func (c *cluster) RegisterApp(_ context.Context, _ rpc.CallInfo, spec model.AppS
 	for _, n := range c.cores {
 		c.launch(n)
 	}
-	return model.RegisterAppResponse{App: testApp, Token: testToken, Index: 1, LeaderAddr: c.addr}, nil
+	return api.RegisterAppResponse{App: testApp, Token: testToken, Index: 1, LeaderAddr: c.addr}, nil
 }
 
 // SetTargets ignores targets. It rejects exclusions, because there is only one worker.
-func (c *cluster) SetTargets(_ context.Context, _ rpc.CallInfo, req model.SetTargetsRequest) error {
+func (c *cluster) SetTargets(_ context.Context, _ rpc.CallInfo, req api.SetTargetsRequest) error {
 	if len(req.Excluded) > 0 {
 		return model.ErrConflict
 	}
@@ -106,7 +108,7 @@ func (c *cluster) SetTargets(_ context.Context, _ rpc.CallInfo, req model.SetTar
 }
 
 // KillExecutors replaces the executors, which a slow test may have left idle.
-func (c *cluster) KillExecutors(_ context.Context, _ rpc.CallInfo, req model.KillExecutorsRequest) error {
+func (c *cluster) KillExecutors(_ context.Context, _ rpc.CallInfo, req api.KillExecutorsRequest) error {
 	for _, id := range req.Executors {
 		c.mu.Lock()
 		cores := c.list[id].Cores
@@ -117,21 +119,21 @@ func (c *cluster) KillExecutors(_ context.Context, _ rpc.CallInfo, req model.Kil
 	return nil
 }
 
-func (c *cluster) Why(context.Context, string) (model.Why, error) { return c.why, nil }
+func (c *cluster) Why(context.Context, string) (api.Why, error) { return c.why, nil }
 
-func (c *cluster) Waiting(context.Context) (model.WaitingView, error) {
-	return model.WaitingView{}, nil
+func (c *cluster) Waiting(context.Context) (api.WaitingView, error) {
+	return api.WaitingView{}, nil
 }
 
-func (c *cluster) FinishApp(_ context.Context, _ rpc.CallInfo, req model.FinishAppRequest) error {
+func (c *cluster) FinishApp(_ context.Context, _ rpc.CallInfo, req api.FinishAppRequest) error {
 	c.mu.Lock()
 	c.finish = &req
 	c.mu.Unlock()
-	c.end(model.DriverEnded{State: req.State, Reason: req.Reason})
+	c.end(wire.DriverEnded{State: req.State, Reason: req.Reason})
 	return nil
 }
 
-func (c *cluster) end(e model.DriverEnded) {
+func (c *cluster) end(e wire.DriverEnded) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ended = &e
@@ -143,7 +145,7 @@ func (c *cluster) wakeLocked() {
 	c.changed = make(chan struct{})
 }
 
-func (c *cluster) setLocked(e model.DriverExecutor) {
+func (c *cluster) setLocked(e wire.DriverExecutor) {
 	c.index++
 	e.Index = c.index
 	c.list[e.ID] = e
@@ -157,7 +159,7 @@ func (c *cluster) launch(cores int) model.ExecutorID {
 	id := c.next
 	c.next++
 	secret := model.Secret(fmt.Sprintf("secret-%d", id))
-	c.setLocked(model.DriverExecutor{
+	c.setLocked(wire.DriverExecutor{
 		ID: id, Worker: "w", Host: "h", Cores: cores, MemoryMiB: 512,
 		State: model.ExecutorRunning, Secret: secret, ExitCode: -1,
 	})
@@ -176,7 +178,7 @@ func (c *cluster) launch(cores int) model.ExecutorID {
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.setLocked(model.DriverExecutor{ID: id, State: model.ExecutorLost, Reason: "executor exited"})
+		c.setLocked(wire.DriverExecutor{ID: id, State: model.ExecutorLost, Reason: "executor exited"})
 	})
 	return id
 }
@@ -186,7 +188,7 @@ func (c *cluster) DriverSession(ctx context.Context, s rpc.DriverSessionStream) 
 	if first, err := s.Recv(); err != nil || first.Hello == nil || first.Hello.Token != testToken {
 		return errors.Join(model.ErrUnauthenticated, err)
 	}
-	heartbeats := make(chan *model.Heartbeat)
+	heartbeats := make(chan *wire.Heartbeat)
 	go func() {
 		for {
 			m, err := s.Recv()
@@ -200,23 +202,23 @@ func (c *cluster) DriverSession(ctx context.Context, s rpc.DriverSessionStream) 
 			}
 		}
 	}()
-	if err := s.Send(model.DriverDown{Executors: &model.DriverExecutors{HeartbeatMs: 200}}); err != nil {
+	if err := s.Send(wire.DriverDown{Executors: &wire.DriverExecutors{HeartbeatMs: 200}}); err != nil {
 		return err
 	}
 	sent := map[model.ExecutorID]uint64{}
 	for {
 		c.mu.Lock()
-		var out []model.DriverDown
+		var out []wire.DriverDown
 		for id, e := range c.list {
 			if sent[id] != e.Index {
 				sent[id] = e.Index
-				out = append(out, model.DriverDown{Change: &e})
+				out = append(out, wire.DriverDown{Change: &e})
 			}
 		}
 		ended, changed := c.ended, c.changed
 		c.mu.Unlock()
 		if ended != nil {
-			return s.Send(model.DriverDown{Ended: ended})
+			return s.Send(wire.DriverDown{Ended: ended})
 		}
 		for _, m := range out {
 			if err := s.Send(m); err != nil {
@@ -231,7 +233,7 @@ func (c *cluster) DriverSession(ctx context.Context, s rpc.DriverSessionStream) 
 			if b == nil {
 				continue
 			}
-			if err := s.Send(model.DriverDown{HeartbeatAck: b}); err != nil {
+			if err := s.Send(wire.DriverDown{HeartbeatAck: b}); err != nil {
 				return err
 			}
 		}
@@ -239,11 +241,11 @@ func (c *cluster) DriverSession(ctx context.Context, s rpc.DriverSessionStream) 
 }
 
 // finished returns the FinishApp request that the cluster received.
-func (c *cluster) finished() model.FinishAppRequest {
+func (c *cluster) finished() api.FinishAppRequest {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.finish == nil {
-		return model.FinishAppRequest{}
+		return api.FinishAppRequest{}
 	}
 	return *c.finish
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/internal/taskapp"
 	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // shell is the default shell.
@@ -315,7 +316,7 @@ func (e *engine) result(ctx context.Context, r *tasksched.Result) error {
 	}
 	j.tries++
 	e.sum.Reruns += r.Reruns
-	if e.closing && r.Outcome == model.TaskKilled {
+	if e.closing && r.Outcome == wire.TaskKilled {
 		outputOf(r).close()
 		return e.notDone(j)
 	}
@@ -331,12 +332,12 @@ func (e *engine) result(ctx context.Context, r *tasksched.Result) error {
 		e.inFlight++
 		return nil
 	}
-	if r.Outcome == model.TaskNotRun && strings.HasPrefix(r.Error, model.NoDirectory) {
+	if r.Outcome == wire.TaskNotRun && strings.HasPrefix(r.Error, wire.NoDirectory) {
 		// The driver has tried every worker, so report it once and stop.
 		e.dirErr = fmt.Errorf("worker %s on %s: %s\n%s", r.Worker, r.Host, r.Error, noDirectoryHint)
 		return e.notDone(j)
 	}
-	if r.Outcome == model.TaskNotRun && e.p.shell != shell && strings.Contains(r.Error, e.p.shell) {
+	if r.Outcome == wire.TaskNotRun && e.p.shell != shell && strings.Contains(r.Error, e.p.shell) {
 		text += "; set PARALLEL_SHELL to a shell that the workers have"
 	}
 	if err := storeReturned(j.task.Return, r.Files); err != nil && code == 0 {
@@ -352,18 +353,18 @@ func (e *engine) result(ctx context.Context, r *tasksched.Result) error {
 // exitStatus returns the exit code of a try and an optional message for the user.
 func exitStatus(r *tasksched.Result) (code int, text string) {
 	switch r.Outcome {
-	case model.TaskDone:
+	case wire.TaskDone:
 		code = r.ExitCode
 		if r.Signal != 0 {
 			code, text = codeSignal+r.Signal, fmt.Sprintf("terminated by signal %d", r.Signal)
 		} else if code < 0 {
 			code, text = codeNotRun, "exit status unknown"
 		}
-	case model.TaskTimedOut:
+	case wire.TaskTimedOut:
 		code, text = codeTimedOut, fmt.Sprintf("timed out after %s", time.Duration(r.RuntimeMicro)*time.Microsecond)
-	case model.TaskFailed: // a file could not be returned, or the task crashed its executor
+	case wire.TaskFailed: // a file could not be returned, or the task crashed its executor
 		code = codeNotRun
-	case model.TaskKilled:
+	case wire.TaskKilled:
 		code, text = codeSignal+9, "cancelled"
 	default:
 		code, text = codeNotRun, "could not be run"

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 const joblogHeader = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand\n"
@@ -169,7 +170,7 @@ func sameCommand(was, now string) bool {
 // joblogLine formats the entry of a task that has just completed.
 func joblogLine(j *item, code int, r *tasksched.Result) string {
 	switch {
-	case r.Outcome == model.TaskTimedOut:
+	case r.Outcome == wire.TaskTimedOut:
 		code = -1
 	case r.Signal != 0:
 		code = 0

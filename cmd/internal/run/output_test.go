@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/internal/taskapp/tasksched"
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 func textOutput(out, err string) *taskOutput {
@@ -124,13 +124,13 @@ func TestExitStatus(t *testing.T) {
 		code int
 		text string
 	}{
-		"success":      {tasksched.Result{TaskResult: model.TaskResult{Outcome: model.TaskDone}}, 0, ""},
-		"nonzero exit": {tasksched.Result{TaskResult: model.TaskResult{Outcome: model.TaskDone, ExitCode: 3}}, 3, ""},
-		"a signal":     {tasksched.Result{TaskResult: model.TaskResult{Outcome: model.TaskDone, ExitCode: -1, Signal: 11}}, 139, "signal 11"},
-		"a timeout":    {tasksched.Result{TaskResult: model.TaskResult{Outcome: model.TaskTimedOut, Signal: 15, RuntimeMicro: 2e6}}, 124, "after 2s"},
-		"not run":      {tasksched.Result{TaskResult: model.TaskResult{Outcome: model.TaskNotRun, ExitCode: -1, Error: "no disk"}}, 126, "could not be run: no disk"},
+		"success":      {tasksched.Result{TaskResult: wire.TaskResult{Outcome: wire.TaskDone}}, 0, ""},
+		"nonzero exit": {tasksched.Result{TaskResult: wire.TaskResult{Outcome: wire.TaskDone, ExitCode: 3}}, 3, ""},
+		"a signal":     {tasksched.Result{TaskResult: wire.TaskResult{Outcome: wire.TaskDone, ExitCode: -1, Signal: 11}}, 139, "signal 11"},
+		"a timeout":    {tasksched.Result{TaskResult: wire.TaskResult{Outcome: wire.TaskTimedOut, Signal: 15, RuntimeMicro: 2e6}}, 124, "after 2s"},
+		"not run":      {tasksched.Result{TaskResult: wire.TaskResult{Outcome: wire.TaskNotRun, ExitCode: -1, Error: "no disk"}}, 126, "could not be run: no disk"},
 		"success without all of its output": {
-			tasksched.Result{TaskResult: model.TaskResult{Outcome: model.TaskDone}, OutputErr: errors.New("disk full")}, 126, "incomplete: disk full",
+			tasksched.Result{TaskResult: wire.TaskResult{Outcome: wire.TaskDone}, OutputErr: errors.New("disk full")}, 126, "incomplete: disk full",
 		},
 	} {
 		code, text := exitStatus(&c.res)

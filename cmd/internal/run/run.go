@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/internal/taskapp"
 	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Run runs the command on the cluster once per input. It blocks until all tasks complete, the halt
@@ -280,9 +281,9 @@ func (r *runner) driverEnded(err error) {
 
 // mayHalt reports whether a result could trigger the halt policy. Only those results pause
 // dispatch.
-func (r *runner) mayHalt(res *model.TaskResult) bool {
+func (r *runner) mayHalt(res *wire.TaskResult) bool {
 	h := r.p.Halt
-	if res.Outcome != model.TaskDone || res.ExitCode != 0 {
+	if res.Outcome != wire.TaskDone || res.ExitCode != 0 {
 		return h.Fail > 0 || h.FailPercent > 0
 	}
 	return h.Success > 0

@@ -15,10 +15,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/wire"
 )
 
 func numbers(n int) []string {
@@ -177,7 +179,7 @@ func TestRun_HaltSoonWaitsForRunningTasks(t *testing.T) {
 
 func TestRun_LongOutput(t *testing.T) {
 	t.Parallel()
-	const size = 3 * model.MaxTaskOutput
+	const size = 3 * wire.MaxTaskOutput
 	r := runOn(t.Context(), t, newCluster(t, 2), Options{
 		Command: fmt.Sprintf("head -c %d /dev/zero | tr '\\0' {}; echo; echo e{} >&2", size), Sources: lists([]string{"a", "b", "c"}), KeepOrder: true,
 	}, nil)
@@ -287,7 +289,7 @@ func TestRun_KilledAppIsFault(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
 	r := runOn(t.Context(), t, c, Options{Command: "test {} = 1 || sleep 600", Sources: lists([]string{"1", "2"})}, func(d *Deps) {
-		d.TaskEnded = func(TaskEnd) { c.end(model.DriverEnded{State: model.AppKilled, Reason: "by bob"}) }
+		d.TaskEnded = func(TaskEnd) { c.end(wire.DriverEnded{State: model.AppKilled, Reason: "by bob"}) }
 	})
 	var ended *tasksched.AppEndedError
 	if r.code != CodeFault || !errors.As(r.err, &ended) || ended.Reason != "by bob" {
@@ -313,7 +315,7 @@ func (w *whenWritten) Write(p []byte) (int, error) {
 func TestRun_ExplainsMissingExecutors(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	c.why = model.Why{Waiting: true, Never: true, Text: "needs 99 cores per executor"}
+	c.why = api.Why{Waiting: true, Never: true, Text: "needs 99 cores per executor"}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	r := runOn(ctx, t, c, Options{Command: "true", Sources: lists([]string{"1"})}, func(d *Deps) {
@@ -408,7 +410,7 @@ func TestRun_ReportsExecutorLoss(t *testing.T) {
 		d.TaskEnded = func(e TaskEnd) {
 			if e.Seq == 2 {
 				c.mu.Lock()
-				c.setLocked(model.DriverExecutor{ID: 0, State: model.ExecutorFailed, Reason: "out of memory"})
+				c.setLocked(wire.DriverExecutor{ID: 0, State: model.ExecutorFailed, Reason: "out of memory"})
 				c.mu.Unlock()
 				c.launch(1)
 			}

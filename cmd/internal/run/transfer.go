@@ -13,6 +13,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // transfer holds the files to copy to and from task directories.
@@ -142,12 +143,12 @@ func readFile(name string) (model.File, error) {
 	if !st.Mode().IsRegular() {
 		return fail(errors.New("not a regular file"))
 	}
-	data, err := io.ReadAll(io.LimitReader(f, model.MaxTransferBytes+1))
+	data, err := io.ReadAll(io.LimitReader(f, wire.MaxTransferBytes+1))
 	if err != nil {
 		return fail(err)
 	}
-	if len(data) > model.MaxTransferBytes {
-		return fail(fmt.Errorf("file exceeds %d bytes", model.MaxTransferBytes))
+	if len(data) > wire.MaxTransferBytes {
+		return fail(fmt.Errorf("file exceeds %d bytes", wire.MaxTransferBytes))
 	}
 	return model.File{Name: filepath.Clean(into), Mode: uint32(st.Mode().Perm()), Data: data}, nil
 }

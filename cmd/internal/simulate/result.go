@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/scheduler/explain"
@@ -93,7 +94,7 @@ func (s *Scenario) Run() (*Result, error) {
 func (w *world) final() Final {
 	view := w.state.View()
 	// Advance the clock so that backoffs have expired.
-	x := explain.New(view.At(w.tick+w.step), explain.Options{Reader: model.Reader{Role: model.RoleOperator}})
+	x := explain.New(view.At(w.tick+w.step), explain.Options{Reader: api.Reader{Role: model.RoleOperator}})
 	out := Final{
 		Apps: make([]App, 0, len(w.appOrder)), Drivers: make([]Driver, 0, len(w.driverOrder)),
 		Workers: make([]Worker, 0, len(w.workers)),

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 )
@@ -108,7 +109,7 @@ func (m *Manager) killIdle(ctx context.Context, ids []model.ExecutorID) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	err := m.Killer.KillExecutors(ctx, model.KillExecutorsRequest{
+	err := m.Killer.KillExecutors(ctx, api.KillExecutorsRequest{
 		App: m.App, Executors: due, Reason: fmt.Sprintf("idle for %s; removed by dynamic allocation", m.IdleTimeout),
 	})
 	if err != nil {

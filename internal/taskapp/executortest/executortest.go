@@ -9,6 +9,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Timeout limits every wait in a test.
@@ -31,23 +32,23 @@ type Executor struct {
 	id     model.ExecutorID
 	conn   *rpc.Conn
 	Stream rpc.ExecutorSessionClient
-	Down   chan model.ExecutorDown
+	Down   chan wire.ExecutorDown
 	Closed chan error
 }
 
 // Connect opens a stream and sends hello. The caller reads the welcome.
-func Connect(t T, addr string, hello model.ExecutorHello) *Executor {
+func Connect(t T, addr string, hello wire.ExecutorHello) *Executor {
 	t.Helper()
 	conn, err := rpc.Dial(addr, rpc.DialConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &Executor{t: t, id: hello.Executor, conn: conn, Down: make(chan model.ExecutorDown, 4096), Closed: make(chan error, 1)}
+	e := &Executor{t: t, id: hello.Executor, conn: conn, Down: make(chan wire.ExecutorDown, 4096), Closed: make(chan error, 1)}
 	if e.Stream, err = rpc.OpenExecutorSession(context.Background(), conn); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(e.Close)
-	_ = e.Stream.Send(model.ExecutorUp{Hello: &hello}) // Recv reports any failure
+	_ = e.Stream.Send(wire.ExecutorUp{Hello: &hello}) // Recv reports any failure
 	go func() {
 		for {
 			m, err := e.Stream.Recv()
@@ -63,8 +64,8 @@ func Connect(t T, addr string, hello model.ExecutorHello) *Executor {
 }
 
 // Hello returns a valid hello from an executor that holds the running tasks.
-func Hello(id model.ExecutorID, running ...model.TaskID) model.ExecutorHello {
-	return model.ExecutorHello{App: App, Executor: id, Secret: Secret(id), Cores: 1, Host: "h", PID: 4, Running: running}
+func Hello(id model.ExecutorID, running ...wire.TaskID) wire.ExecutorHello {
+	return wire.ExecutorHello{App: App, Executor: id, Secret: Secret(id), Cores: 1, Host: "h", PID: 4, Running: running}
 }
 
 // Close closes the stream and its connection.
@@ -74,7 +75,7 @@ func (e *Executor) Close() {
 }
 
 // Next returns the next message other than a heartbeat ack.
-func (e *Executor) Next() model.ExecutorDown {
+func (e *Executor) Next() wire.ExecutorDown {
 	e.t.Helper()
 	for {
 		select {
@@ -103,9 +104,9 @@ func (e *Executor) AwaitClose() error {
 }
 
 // Tasks waits for at least n tasks.
-func (e *Executor) Tasks(n int) []model.ExecTask {
+func (e *Executor) Tasks(n int) []wire.ExecTask {
 	e.t.Helper()
-	var out []model.ExecTask
+	var out []wire.ExecTask
 	for len(out) < n {
 		out = append(out, e.Next().Tasks...)
 	}
@@ -113,17 +114,17 @@ func (e *Executor) Tasks(n int) []model.ExecTask {
 }
 
 // Report sends results without waiting for acks.
-func (e *Executor) Report(results ...model.TaskResult) {
+func (e *Executor) Report(results ...wire.TaskResult) {
 	e.t.Helper()
-	if err := e.Stream.Send(model.ExecutorUp{Results: results}); err != nil {
+	if err := e.Stream.Send(wire.ExecutorUp{Results: results}); err != nil {
 		e.t.Fatalf("executor %d: %v", e.id, err)
 	}
 }
 
 // Done returns a successful result whose stdout is the name of the program.
-func Done(t model.ExecTask) model.TaskResult {
-	return model.TaskResult{
-		ID: t.ID, Attempt: t.Attempt, Outcome: model.TaskDone,
+func Done(t wire.ExecTask) wire.TaskResult {
+	return wire.TaskResult{
+		ID: t.ID, Attempt: t.Attempt, Outcome: wire.TaskDone,
 		Stdout: []byte(t.Argv[0]), StdoutBytes: int64(len(t.Argv[0])),
 	}
 }

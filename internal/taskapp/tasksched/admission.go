@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // parked is an executor that connected before the leader announced it.
@@ -113,13 +114,13 @@ func (l *loop) accept(ex *executorEntry, h helloMsg) {
 		ex.conn.cancel(errReplaced)
 		l.disconnect(ex.conn)
 	}
-	holds := make(map[model.TaskID]bool, len(h.hello.Running))
+	holds := make(map[wire.TaskID]bool, len(h.hello.Running))
 	for _, id := range h.hello.Running {
 		holds[id] = true
 	}
-	welcome := &model.ExecutorWelcome{HeartbeatMs: heartbeatInterval.Milliseconds(), Slots: ex.slots}
-	var again []model.ExecTask
-	var cancels []model.TaskID
+	welcome := &wire.ExecutorWelcome{HeartbeatMs: heartbeatInterval.Milliseconds(), Slots: ex.slots}
+	var again []wire.ExecTask
+	var cancels []wire.TaskID
 	for _, t := range ex.tasks() {
 		if t.state == taskFetching { // the executor will resend the result
 			ex.toRunning(t)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestAdmission_RejectsBadCredentials(t *testing.T) {
@@ -19,23 +20,23 @@ func TestAdmission_RejectsBadCredentials(t *testing.T) {
 	addr := r.addr
 	r.cluster.place(0, 1)
 	r.cluster.place(1, 1)
-	r.cluster.announce(model.DriverExecutor{ID: 3, Cores: 1, State: model.ExecutorLaunching})
+	r.cluster.announce(wire.DriverExecutor{ID: 3, Cores: 1, State: model.ExecutorLaunching})
 	for range 3 { // an executor whose updates are merged ends without an event
 		r.event(EventExecutorAdded)
 	}
 	r.cluster.lost(1)
 	r.event(EventExecutorEnded)
 	for name, c := range map[string]struct {
-		change func(*model.ExecutorHello)
+		change func(*wire.ExecutorHello)
 		want   error
 		text   string
 	}{
-		"another secret":      {func(h *model.ExecutorHello) { h.Secret = "guess" }, model.ErrUnauthenticated, "wrong secret"},
-		"no secret":           {func(h *model.ExecutorHello) { h.Secret = "" }, model.ErrUnauthenticated, "wrong secret"},
-		"no secret announced": {func(h *model.ExecutorHello) { h.Executor, h.Secret = 3, "" }, model.ErrUnauthenticated, "announced no secret"},
-		"terminated executor": {func(h *model.ExecutorHello) { h.Executor, h.Secret = 1, executortest.Secret(1) }, model.ErrEnded, "executor 1"},
-		"unknown executor":    {func(h *model.ExecutorHello) { h.Executor = 7 }, model.ErrNotFound, "not announced"},
-		"another application": {func(h *model.ExecutorHello) { h.App = "app-20261130061500-0002" }, model.ErrRejected, "0002"},
+		"another secret":      {func(h *wire.ExecutorHello) { h.Secret = "guess" }, model.ErrUnauthenticated, "wrong secret"},
+		"no secret":           {func(h *wire.ExecutorHello) { h.Secret = "" }, model.ErrUnauthenticated, "wrong secret"},
+		"no secret announced": {func(h *wire.ExecutorHello) { h.Executor, h.Secret = 3, "" }, model.ErrUnauthenticated, "announced no secret"},
+		"terminated executor": {func(h *wire.ExecutorHello) { h.Executor, h.Secret = 1, executortest.Secret(1) }, model.ErrEnded, "executor 1"},
+		"unknown executor":    {func(h *wire.ExecutorHello) { h.Executor = 7 }, model.ErrNotFound, "not announced"},
+		"another application": {func(h *wire.ExecutorHello) { h.App = "app-20261130061500-0002" }, model.ErrRejected, "0002"},
 	} {
 		hello := executortest.Hello(0)
 		c.change(&hello)
@@ -55,7 +56,7 @@ func TestAdmission_ParksUntilAnnounced(t *testing.T) {
 	r := start(t, nil)
 	addr := r.addr
 	early := executortest.Connect(t, addr, executortest.Hello(0))
-	impostor := executortest.Connect(t, addr, model.ExecutorHello{App: executortest.App, Executor: 0, Secret: "guess"})
+	impostor := executortest.Connect(t, addr, wire.ExecutorHello{App: executortest.App, Executor: 0, Secret: "guess"})
 	gone := executortest.Connect(t, addr, executortest.Hello(0))
 	gone.Close()
 	gone.AwaitClose()
@@ -102,7 +103,7 @@ func TestReconnect_AdoptsTasks(t *testing.T) {
 	if welcome == nil {
 		t.Fatal("no welcome")
 	}
-	if diff := cmp.Diff([]model.TaskID{2, 3}, welcome.Adopted); diff != "" {
+	if diff := cmp.Diff([]wire.TaskID{2, 3}, welcome.Adopted); diff != "" {
 		t.Errorf("adopted (-want +got):\n%s", diff)
 	}
 	if again := b.Next().Tasks; len(again) != 1 || again[0].ID != 4 || again[0].Attempt != 1 {
@@ -112,9 +113,9 @@ func TestReconnect_AdoptsTasks(t *testing.T) {
 		t.Errorf("message %+v, want the cancellation of 3 again", m)
 	}
 	killed := executortest.Done(tasks[2])
-	killed.Outcome = model.TaskKilled
+	killed.Outcome = wire.TaskKilled
 	b.Report(executortest.Done(tasks[0]), executortest.Done(tasks[1]), killed, executortest.Done(tasks[3]))
-	for _, want := range []model.TaskID{2, 3, 4} {
+	for _, want := range []wire.TaskID{2, 3, 4} {
 		if res := r.result(); res.ID != want || res.Reruns != 0 {
 			t.Errorf("result %+v, want task %d, never lost", res, want)
 		}
@@ -156,7 +157,7 @@ func TestAuthenticate_WaitsForAnnouncement(t *testing.T) {
 		s, announce := simScheduler(t)
 		secret, began := executortest.Secret(3), time.Now()
 		time.AfterFunc(time.Second, func() {
-			announce(model.DriverExecutor{ID: 3, Cores: 1, State: model.ExecutorLaunching, Secret: secret})
+			announce(wire.DriverExecutor{ID: 3, Cores: 1, State: model.ExecutorLaunching, Secret: secret})
 		})
 		err := s.Authenticate(t.Context(), model.ExecutorRef{App: executortest.App, Executor: 3}, secret)
 		if took := time.Since(began); err != nil || took < time.Second {

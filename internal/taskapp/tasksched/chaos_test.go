@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/internal/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // flakyExecutor completes every task, but randomly duplicates results and drops its stream.
@@ -18,7 +19,7 @@ type flakyExecutor struct {
 	addr string
 	id   model.ExecutorID
 	rnd  *rand.Rand
-	held map[model.TaskID]model.TaskResult
+	held map[wire.TaskID]wire.TaskResult
 }
 
 func (x *flakyExecutor) run(ctx context.Context) {
@@ -44,7 +45,7 @@ func (x *flakyExecutor) session(ctx context.Context, conn *rpc.Conn) error {
 	for id := range x.held {
 		hello.Running = append(hello.Running, id)
 	}
-	if err := s.Send(model.ExecutorUp{Hello: &hello}); err != nil {
+	if err := s.Send(wire.ExecutorUp{Hello: &hello}); err != nil {
 		_, err = s.Recv()
 		return err
 	}
@@ -53,9 +54,9 @@ func (x *flakyExecutor) session(ctx context.Context, conn *rpc.Conn) error {
 		if err != nil || m.Stop {
 			return err
 		}
-		var report []model.TaskResult
+		var report []wire.TaskResult
 		if m.Welcome != nil {
-			wanted := map[model.TaskID]model.TaskResult{}
+			wanted := map[wire.TaskID]wire.TaskResult{}
 			for _, id := range m.Welcome.Adopted {
 				wanted[id] = x.held[id]
 				report = append(report, x.held[id])
@@ -78,7 +79,7 @@ func (x *flakyExecutor) session(ctx context.Context, conn *rpc.Conn) error {
 		if x.rnd.IntN(4) == 0 {
 			report = append(report, report...)
 		}
-		if err := s.Send(model.ExecutorUp{Results: report}); err != nil {
+		if err := s.Send(wire.ExecutorUp{Results: report}); err != nil {
 			return err
 		}
 		if x.rnd.IntN(20) == 0 {
@@ -102,7 +103,7 @@ func TestScheduler_OneResultPerTaskUnderChaos(t *testing.T) {
 			next := model.ExecutorID(0)
 			launch := func() {
 				ctx, cancel := context.WithCancel(context.Background())
-				x := &flakyExecutor{addr: addr, id: next, rnd: rand.New(rand.NewPCG(seed, uint64(next)+1)), held: map[model.TaskID]model.TaskResult{}}
+				x := &flakyExecutor{addr: addr, id: next, rnd: rand.New(rand.NewPCG(seed, uint64(next)+1)), held: map[wire.TaskID]wire.TaskResult{}}
 				stop[next] = cancel
 				r.cluster.place(next, 1+rnd.IntN(8))
 				next++
@@ -118,12 +119,12 @@ func TestScheduler_OneResultPerTaskUnderChaos(t *testing.T) {
 					}
 				}
 			}()
-			seen := map[model.TaskID]int{}
+			seen := map[wire.TaskID]int{}
 			lost := 0
 			for len(seen) < tasks {
 				res := r.result()
 				seen[res.ID]++
-				if res.Outcome != model.TaskDone {
+				if res.Outcome != wire.TaskDone {
 					t.Errorf("task %d: %s: %s", res.ID, res.Outcome, res.Error)
 				}
 				if rnd.IntN(40) != 0 {

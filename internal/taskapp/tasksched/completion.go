@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // release unassigns a task from its executor.
@@ -24,7 +24,7 @@ func (l *loop) release(t *task) {
 
 // deliver records a task's final result. Results are large, so they are built in place: the caller
 // may fill in more fields through the returned pointer until the next deliver.
-func (l *loop) deliver(t *task, res *model.TaskResult) *Result {
+func (l *loop) deliver(t *task, res *wire.TaskResult) *Result {
 	t.state = taskFinished
 	delete(l.tasks, t.spec.ID)
 	n := len(l.completed)
@@ -40,7 +40,7 @@ func (l *loop) deliver(t *task, res *model.TaskResult) *Result {
 }
 
 // pause suspends dispatch if Config.Pause selects r, and reports whether it did.
-func (l *loop) pause(r *model.TaskResult) bool {
+func (l *loop) pause(r *wire.TaskResult) bool {
 	if l.cfg.Pause == nil || !l.cfg.Pause(r) {
 		return false
 	}
@@ -49,7 +49,7 @@ func (l *loop) pause(r *model.TaskResult) bool {
 }
 
 // drop completes a task without a result from an executor.
-func (l *loop) drop(t *task, outcome model.TaskOutcome, why string) {
+func (l *loop) drop(t *task, outcome wire.TaskOutcome, why string) {
 	res := notDone(t, outcome, why)
 	l.deliver(t, &res)
 }
@@ -59,7 +59,7 @@ func resultBytes(r *Result) int {
 }
 
 // result handles one result from a connected executor.
-func (l *loop) result(ex *executorEntry, r *model.TaskResult) {
+func (l *loop) result(ex *executorEntry, r *wire.TaskResult) {
 	t := l.heldTask(ex, r.ID)
 	switch {
 	case t == nil:
@@ -71,12 +71,12 @@ func (l *loop) result(ex *executorEntry, r *model.TaskResult) {
 		return
 	case t.state == taskFetching:
 		return // duplicate
-	case r.Outcome == model.TaskReturned:
+	case r.Outcome == wire.TaskReturned:
 		l.returned(ex, t)
 		return
 	}
 	r.Executor = ex.info.ID
-	if r.Outcome == model.TaskNotRun {
+	if r.Outcome == wire.TaskNotRun {
 		l.refused(ex, t, r)
 		return
 	}
@@ -107,14 +107,14 @@ func (l *loop) fetched(f fetchedMsg) {
 	r.StdoutFile, r.StderrFile, r.Files, r.OutputErr = f.files[0], f.files[1], f.returned, f.err
 }
 
-func (l *loop) complete(ex *executorEntry, t *task, res *model.TaskResult) *Result {
+func (l *loop) complete(ex *executorEntry, t *task, res *wire.TaskResult) *Result {
 	// Ack spilled results immediately so that the executor deletes their files.
 	spilled := res.ArchiveBytes > 0 || res.StdoutBytes > int64(len(res.Stdout)) || res.StderrBytes > int64(len(res.Stderr))
 	l.ack(ex, t.spec.ID, spilled, len(res.Stdout)+len(res.Stderr))
 	l.release(t)
 	r := l.deliver(t, res)
 	r.Host, r.Worker, l.idleCrashes = ex.info.Host, ex.info.Worker, 0
-	if res.Outcome == model.TaskDone && res.ExitCode == 0 && res.Signal == 0 {
+	if res.Outcome == wire.TaskDone && res.ExitCode == 0 && res.Signal == 0 {
 		l.succeeded(ex, t)
 	} else {
 		r.FailedOn = union(t.history().failedOn, ex.info.Worker)
@@ -124,7 +124,7 @@ func (l *loop) complete(ex *executorEntry, t *task, res *model.TaskResult) *Resu
 
 // ack lets an executor discard a result. Unless now is set, the ack may wait to be sent with the
 // next tasks.
-func (l *loop) ack(ex *executorEntry, id model.TaskID, now bool, size int) {
+func (l *loop) ack(ex *executorEntry, id wire.TaskID, now bool, size int) {
 	ex.acks = append(ex.acks, id)
 	ex.ackNow = ex.ackNow || now
 	ex.ackSize += size
@@ -140,7 +140,7 @@ func (l *loop) cancelTask(t *task) {
 	switch t.state {
 	case taskQueued:
 		l.unqueue(t)
-		l.drop(t, model.TaskKilled, "cancelled before it started")
+		l.drop(t, wire.TaskKilled, "cancelled before it started")
 	case taskRunning:
 		if t.cancelled {
 			return
@@ -155,8 +155,8 @@ func (l *loop) cancelTask(t *task) {
 }
 
 // notDone builds a result on behalf of an executor that did not report one.
-func notDone(t *task, outcome model.TaskOutcome, why string) model.TaskResult {
-	return model.TaskResult{
+func notDone(t *task, outcome wire.TaskOutcome, why string) wire.TaskResult {
+	return wire.TaskResult{
 		ID: t.spec.ID, Attempt: t.spec.Attempt, Outcome: outcome, ExitCode: -1, Error: why, Executor: -1,
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // EventKind is the type of an Event.
@@ -33,10 +34,10 @@ type Event struct {
 	Executor model.ExecutorID // executor and task events
 	Worker   model.WorkerID
 	Host     string
-	Task     model.TaskID // EventTaskRerun
-	Attempt  int          // EventTaskRerun: the new attempt
-	Tasks    int          // number of tasks lost with the executor, or waiting
-	Ready    bool         // EventExecutorEnded: the executor had connected
+	Task     wire.TaskID // EventTaskRerun
+	Attempt  int         // EventTaskRerun: the new attempt
+	Tasks    int         // number of tasks lost with the executor, or waiting
+	Ready    bool        // EventExecutorEnded: the executor had connected
 	Reason   string
 }
 

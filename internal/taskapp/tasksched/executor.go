@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // executorEntry is the loop's state for one executor.
 type executorEntry struct {
-	info        model.DriverExecutor
+	info        wire.DriverExecutor
 	conn        *conn // nil while disconnected
 	ready       bool  // has authenticated at least once
 	suspect     bool
@@ -39,18 +40,18 @@ type executorEntry struct {
 	// batch and acks are sent by the next flush.
 	touched bool
 	batch   []*task
-	acks    []model.TaskID
+	acks    []wire.TaskID
 	ackNow  bool
 	ackSize int
 }
 
-func newExecutorEntry(info model.DriverExecutor, load *loadRules) *executorEntry {
+func newExecutorEntry(info wire.DriverExecutor, load *loadRules) *executorEntry {
 	ex := &executorEntry{load: load, taskMicros: -1}
 	ex.update(info)
 	return ex
 }
 
-func (ex *executorEntry) update(info model.DriverExecutor) {
+func (ex *executorEntry) update(info wire.DriverExecutor) {
 	ex.info = info
 	ex.slots = min(info.Cores/ex.load.taskCores, MaxSlots)
 }
@@ -160,7 +161,7 @@ func (ex *executorEntry) resetPending() {
 }
 
 // heldTask returns the task if it is assigned to the executor, and nil otherwise.
-func (l *loop) heldTask(ex *executorEntry, id model.TaskID) *task {
+func (l *loop) heldTask(ex *executorEntry, id wire.TaskID) *task {
 	if t := l.tasks[id]; t != nil && t.owner == ex {
 		return t
 	}

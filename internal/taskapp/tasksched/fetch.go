@@ -11,11 +11,12 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // pendingFetch is a result whose spilled output must be fetched.
 type pendingFetch struct {
-	res model.TaskResult
+	res wire.TaskResult
 	tag any
 }
 
@@ -96,7 +97,7 @@ func (s *Scheduler) fetchStream(ctx context.Context, c *conn, j pendingFetch, st
 		return nil, fmt.Errorf("store %s of task %d: %w", name, j.res.ID, err)
 	}
 	if _, err = w.Write(head); err == nil {
-		from := model.OutputFetch{ID: j.res.ID, Stderr: stderr, Offset: int64(len(head)), Limit: fetchBytes}
+		from := wire.OutputFetch{ID: j.res.ID, Stderr: stderr, Offset: int64(len(head)), Limit: fetchBytes}
 		err = c.copyOutput(ctx, w, from, total)
 	}
 	if err != nil {
@@ -106,12 +107,12 @@ func (s *Scheduler) fetchStream(ctx context.Context, c *conn, j pendingFetch, st
 }
 
 // fetchReturned fetches and unpacks the archive of returned files.
-func (c *conn) fetchReturned(ctx context.Context, res *model.TaskResult) (files []model.File, err error) {
-	if res.ArchiveBytes > model.MaxReturnBytes {
-		return nil, fmt.Errorf("returned files: %w: the limit is %d bytes", model.ErrTooLarge, model.MaxReturnBytes)
+func (c *conn) fetchReturned(ctx context.Context, res *wire.TaskResult) (files []model.File, err error) {
+	if res.ArchiveBytes > wire.MaxReturnBytes {
+		return nil, fmt.Errorf("returned files: %w: the limit is %d bytes", model.ErrTooLarge, wire.MaxReturnBytes)
 	}
 	var archive bytes.Buffer
-	from := model.OutputFetch{ID: res.ID, Archive: true, Limit: fetchBytes}
+	from := wire.OutputFetch{ID: res.ID, Archive: true, Limit: fetchBytes}
 	if err := c.copyOutput(ctx, &archive, from, res.ArchiveBytes); err != nil {
 		return nil, fmt.Errorf("fetch returned files: %w", err)
 	}
@@ -133,7 +134,7 @@ func (c *conn) fetchReturned(ctx context.Context, res *model.TaskResult) (files 
 }
 
 // copyOutput requests chunks sequentially, starting at f.Offset.
-func (c *conn) copyOutput(ctx context.Context, w io.Writer, f model.OutputFetch, total int64) error {
+func (c *conn) copyOutput(ctx context.Context, w io.Writer, f wire.OutputFetch, total int64) error {
 	t := time.NewTimer(fetchTimeout)
 	defer t.Stop()
 	for f.Offset < total {
@@ -159,7 +160,7 @@ func (c *conn) copyOutput(ctx context.Context, w io.Writer, f model.OutputFetch,
 }
 
 // chunk waits for the response to f.
-func (c *conn) chunk(ctx context.Context, f model.OutputFetch, timeout <-chan time.Time) (model.OutputChunk, error) {
+func (c *conn) chunk(ctx context.Context, f wire.OutputFetch, timeout <-chan time.Time) (wire.OutputChunk, error) {
 	for {
 		select {
 		case got := <-c.chunks:
@@ -168,9 +169,9 @@ func (c *conn) chunk(ctx context.Context, f model.OutputFetch, timeout <-chan ti
 			}
 			// Ignore late responses to requests that timed out.
 		case <-timeout:
-			return model.OutputChunk{}, fmt.Errorf("%w: no response within %s", model.ErrUnavailable, fetchTimeout)
+			return wire.OutputChunk{}, fmt.Errorf("%w: no response within %s", model.ErrUnavailable, fetchTimeout)
 		case <-ctx.Done():
-			return model.OutputChunk{}, context.Cause(ctx)
+			return wire.OutputChunk{}, context.Cause(ctx)
 		}
 	}
 }

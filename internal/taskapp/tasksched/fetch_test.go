@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // memoryFile collects spilled output in memory.
@@ -56,7 +57,7 @@ func TestSpill_FetchesBeforeAck(t *testing.T) {
 	long := executortest.Done(task)
 	long.Stdout, long.StdoutBytes = []byte("01234"), 10
 	a.Report(long)
-	if m := a.Next(); m.Fetch == nil || *m.Fetch != (model.OutputFetch{ID: 1, Offset: 5, Limit: fetchBytes}) {
+	if m := a.Next(); m.Fetch == nil || *m.Fetch != (wire.OutputFetch{ID: 1, Offset: 5, Limit: fetchBytes}) {
 		t.Fatalf("message %+v, want a fetch from 5 on", m)
 	}
 	// Reconnecting restarts the fetch.
@@ -68,8 +69,8 @@ func TestSpill_FetchesBeforeAck(t *testing.T) {
 		t.Fatalf("message %+v, want a fetch from 5 on", m)
 	}
 	send := func(offset int64, text string) {
-		chunk := &model.OutputChunk{ID: 1, Offset: offset, Data: []byte(text)}
-		if err := b.Stream.Send(model.ExecutorUp{Chunk: chunk}); err != nil {
+		chunk := &wire.OutputChunk{ID: 1, Offset: offset, Data: []byte(text)}
+		if err := b.Stream.Send(wire.ExecutorUp{Chunk: chunk}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -122,8 +123,8 @@ func TestSpill_RerunsTaskOnExecutorLoss(t *testing.T) {
 		t.Fatal("no fetch")
 	}
 	// A fetch error must not suppress the result.
-	chunk := &model.OutputChunk{ID: 1, Stderr: true, Error: "the disk is full"}
-	if err := b.Stream.Send(model.ExecutorUp{Chunk: chunk}); err != nil {
+	chunk := &wire.OutputChunk{ID: 1, Stderr: true, Error: "the disk is full"}
+	if err := b.Stream.Send(wire.ExecutorUp{Chunk: chunk}); err != nil {
 		t.Fatal(err)
 	}
 	res := r.result()
@@ -140,7 +141,7 @@ func TestReturn_RejectsBadArchives(t *testing.T) {
 
 	r.submit("oversized")
 	res := executortest.Done(a.Tasks(1)[0])
-	res.ArchiveBytes = model.MaxReturnBytes + 1
+	res.ArchiveBytes = wire.MaxReturnBytes + 1
 	a.Report(res)
 	if got := r.result(); !errors.Is(got.OutputErr, model.ErrTooLarge) {
 		t.Errorf("result %+v, want ErrTooLarge", got)
@@ -158,7 +159,7 @@ func TestReturn_RejectsBadArchives(t *testing.T) {
 	if m := a.Next(); m.Fetch == nil || !m.Fetch.Archive {
 		t.Fatalf("message %+v, want a fetch of the archive", m)
 	}
-	if err := a.Stream.Send(model.ExecutorUp{Chunk: &model.OutputChunk{ID: res.ID, Data: archive.Bytes()}}); err != nil {
+	if err := a.Stream.Send(wire.ExecutorUp{Chunk: &wire.OutputChunk{ID: res.ID, Data: archive.Bytes()}}); err != nil {
 		t.Fatal(err)
 	}
 	if got := r.result(); !errors.Is(got.OutputErr, model.ErrInvalid) {

@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/internal/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // fuzzScheduler starts a scheduler with executor 0 announced and tasks 1 to 3 queued.
@@ -23,7 +24,7 @@ func fuzzScheduler(tb testing.TB) (s *Scheduler, stop func()) {
 	s = New(cfg)
 	_, stop = serve(s)
 	if err := s.call(context.Background(), func(l *loop) {
-		l.announced(model.DriverExecutor{ID: 0, Cores: 2, State: model.ExecutorRunning, Secret: executortest.Secret(0)})
+		l.announced(wire.DriverExecutor{ID: 0, Cores: 2, State: model.ExecutorRunning, Secret: executortest.Secret(0)})
 	}); err != nil {
 		tb.Fatal(err)
 	}
@@ -41,7 +42,7 @@ type byteStream struct {
 	ctx  context.Context
 }
 
-func (s *byteStream) Send(model.ExecutorDown) error { return nil }
+func (s *byteStream) Send(wire.ExecutorDown) error { return nil }
 
 func (s *byteStream) number() int64 {
 	n, size := binary.Varint(s.data)
@@ -53,28 +54,28 @@ func (s *byteStream) number() int64 {
 	return n
 }
 
-func (s *byteStream) Recv() (model.ExecutorUp, error) {
+func (s *byteStream) Recv() (wire.ExecutorUp, error) {
 	if len(s.data) == 0 {
-		return model.ExecutorUp{}, io.EOF
+		return wire.ExecutorUp{}, io.EOF
 	}
 	kind := s.data[0]
 	s.data = s.data[1:]
 	switch kind % 5 {
 	case 0:
-		h := executortest.Hello(0, model.TaskID(s.number()), model.TaskID(s.number()))
+		h := executortest.Hello(0, wire.TaskID(s.number()), wire.TaskID(s.number()))
 		h.Executor = model.ExecutorID(s.number())
-		return model.ExecutorUp{Hello: &h}, nil
+		return wire.ExecutorUp{Hello: &h}, nil
 	case 1:
-		return model.ExecutorUp{Heartbeat: &model.Heartbeat{Number: uint64(s.number())}}, nil
+		return wire.ExecutorUp{Heartbeat: &wire.Heartbeat{Number: uint64(s.number())}}, nil
 	case 2, 3:
-		r := model.TaskResult{
-			ID: model.TaskID(s.number()), Attempt: int(s.number()), Outcome: model.TaskDone,
+		r := wire.TaskResult{
+			ID: wire.TaskID(s.number()), Attempt: int(s.number()), Outcome: wire.TaskDone,
 			StdoutBytes: s.number(), StderrBytes: s.number(), Stdout: s.data,
 		}
-		return model.ExecutorUp{Results: []model.TaskResult{r, r}}, nil
+		return wire.ExecutorUp{Results: []wire.TaskResult{r, r}}, nil
 	}
-	return model.ExecutorUp{Chunk: &model.OutputChunk{
-		ID: model.TaskID(s.number()), Offset: s.number(), Stderr: kind > 127, Data: s.data,
+	return wire.ExecutorUp{Chunk: &wire.OutputChunk{
+		ID: wire.TaskID(s.number()), Offset: s.number(), Stderr: kind > 127, Data: s.data,
 	}}, nil
 }
 
@@ -89,9 +90,9 @@ func FuzzExecutorMessages(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s, stop := fuzzScheduler(t)
 		defer stop()
-		seen := make(chan map[model.TaskID]int)
+		seen := make(chan map[wire.TaskID]int)
 		go func() {
-			got := map[model.TaskID]int{}
+			got := map[wire.TaskID]int{}
 			for r := range s.Results() {
 				got[r.ID]++
 			}

@@ -10,14 +10,16 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // cluster is a fake leader that passes updates directly to the scheduler.
 type cluster struct {
-	announce func(model.DriverExecutor)
+	announce func(wire.DriverExecutor)
 
 	mu          sync.Mutex
 	leaderless  bool // kill requests fail
@@ -27,7 +29,7 @@ type cluster struct {
 
 func (*cluster) Confirm(...model.ExecutorID) {}
 
-func (c *cluster) KillExecutors(_ context.Context, req model.KillExecutorsRequest) error {
+func (c *cluster) KillExecutors(_ context.Context, req api.KillExecutorsRequest) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.leaderless {
@@ -45,14 +47,14 @@ func (c *cluster) setLeaderless(v bool) {
 }
 
 func (c *cluster) place(id model.ExecutorID, cores int) {
-	c.announce(model.DriverExecutor{
+	c.announce(wire.DriverExecutor{
 		ID: id, Worker: "w", Host: fmt.Sprintf("host-%d", id), Cores: cores, MemoryMiB: 512,
 		State: model.ExecutorLaunching, Secret: executortest.Secret(id), ExitCode: -1,
 	})
 }
 
 func (c *cluster) lost(id model.ExecutorID) {
-	c.announce(model.DriverExecutor{ID: id, State: model.ExecutorLost, Cause: model.CauseInfra, Reason: "its worker is dead"})
+	c.announce(wire.DriverExecutor{ID: id, State: model.ExecutorLost, Cause: model.CauseInfra, Reason: "its worker is dead"})
 }
 
 func locked[T any](c *cluster, read func() T) T {
@@ -85,7 +87,7 @@ func serve(s *Scheduler) (c *cluster, stop func()) {
 }
 
 // cancel cancels single tasks, so that tests can reach states that CancelAll passes through.
-func (s *Scheduler) cancel(ids ...model.TaskID) error {
+func (s *Scheduler) cancel(ids ...wire.TaskID) error {
 	return s.call(context.Background(), func(l *loop) {
 		for _, id := range ids {
 			if t := l.tasks[id]; t != nil {
@@ -150,7 +152,7 @@ func (r *rig) event(kind EventKind) Event {
 	}
 }
 
-func (r *rig) submit(argv ...string) model.TaskID {
+func (r *rig) submit(argv ...string) wire.TaskID {
 	r.t.Helper()
 	id, err := r.Submit(r.t.Context(), Task{Argv: argv, Tag: argv[0]})
 	if err != nil {
@@ -184,7 +186,7 @@ func (r *rig) noResult() {
 }
 
 // join connects an executor that the cluster has placed.
-func (r *rig) join(addr string, id model.ExecutorID, running ...model.TaskID) *executortest.Executor {
+func (r *rig) join(addr string, id model.ExecutorID, running ...wire.TaskID) *executortest.Executor {
 	r.t.Helper()
 	p := executortest.Connect(r.t, addr, executortest.Hello(id, running...))
 	if m := p.Next(); m.Welcome == nil {
@@ -194,7 +196,7 @@ func (r *rig) join(addr string, id model.ExecutorID, running ...model.TaskID) *e
 }
 
 // resultOf returns a successful result for the given attempt.
-func resultOf(t model.ExecTask, attempt int) model.TaskResult {
+func resultOf(t wire.ExecTask, attempt int) wire.TaskResult {
 	r := executortest.Done(t)
 	r.Attempt = attempt
 	return r

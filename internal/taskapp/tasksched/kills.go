@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 )
@@ -124,7 +125,7 @@ func (k *killList) run(ctx context.Context, c Killer, app model.AppID, log hclog
 func (k *killList) send(ctx context.Context, c Killer, app model.AppID, ids []model.ExecutorID, reason string) error {
 	ctx, cancel := context.WithTimeout(ctx, k.timeout)
 	defer cancel()
-	return c.KillExecutors(ctx, model.KillExecutorsRequest{
+	return c.KillExecutors(ctx, api.KillExecutorsRequest{
 		App: app, Executors: ids, Reason: reason,
 	})
 }

@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // applyUpdates applies the leader's pending updates. The result is non-nil once the application has
 // terminated.
-func (l *loop) applyUpdates() *model.DriverEnded {
+func (l *loop) applyUpdates() *wire.DriverEnded {
 	executors, ended := l.updates.drain()
 	for _, e := range executors {
 		l.announced(e)
@@ -21,7 +22,7 @@ func (l *loop) applyUpdates() *model.DriverEnded {
 }
 
 // announced applies the leader's update for one executor.
-func (l *loop) announced(e model.DriverExecutor) {
+func (l *loop) announced(e wire.DriverExecutor) {
 	ex := l.executors[e.ID]
 	if e.Ended() {
 		defer l.kills.drop(e.ID)
@@ -55,7 +56,7 @@ func (l *loop) announced(e model.DriverExecutor) {
 }
 
 // reportStartFailure warns about the first executor on each worker that could not be started.
-func (l *loop) reportStartFailure(e model.DriverExecutor) {
+func (l *loop) reportStartFailure(e wire.DriverExecutor) {
 	if e.Cause != model.CauseStart || l.startFailed[e.Worker] {
 		return
 	}
@@ -68,7 +69,7 @@ func (l *loop) reportStartFailure(e model.DriverExecutor) {
 
 // checkCrashLoop stops the driver if executors keep crashing without a task to blame. The leader
 // replaces executors that had connected without delay or limit.
-func (l *loop) checkCrashLoop(ex *executorEntry, e model.DriverExecutor) {
+func (l *loop) checkCrashLoop(ex *executorEntry, e wire.DriverExecutor) {
 	if e.Cause != model.CauseApp || !ex.ready || ex.count > 0 || time.Since(ex.readyAt) > model.QuickExitMs*time.Millisecond {
 		return
 	}
@@ -84,7 +85,7 @@ func (l *loop) warn(e Event) {
 }
 
 // exitReason describes how an executor terminated.
-func exitReason(e model.DriverExecutor) string {
+func exitReason(e wire.DriverExecutor) string {
 	how := ""
 	switch {
 	case e.Signal != 0:
@@ -158,7 +159,7 @@ func (l *loop) checkTimeouts(now time.Time) {
 	l.parked = slices.DeleteFunc(l.parked, func(p parked) bool {
 		if l.awaited(p.since, now) < l.cfg.AnnounceWait {
 			// Keep the executor from timing out the driver while it is parked.
-			p.c.out.put(func(o *outbox) { o.heartbeat = &model.Heartbeat{} })
+			p.c.out.put(func(o *outbox) { o.heartbeat = &wire.Heartbeat{} })
 			return false
 		}
 		l.rejectUnannounced(p)
@@ -185,15 +186,15 @@ func (l *loop) removeExecutor(ex *executorEntry, reason string, crashed bool) {
 		l.release(t)
 		switch {
 		case t.cancelled:
-			l.drop(t, model.TaskKilled, "cancelled; executor terminated: "+reason)
+			l.drop(t, wire.TaskKilled, "cancelled; executor terminated: "+reason)
 		case crashed && t.blame(ex.info.Worker, len(held) == 1):
-			res := notDone(t, model.TaskFailed, fmt.Sprintf("crashed its executor %d times; last exit: %s", MaxCrashes, reason))
+			res := notDone(t, wire.TaskFailed, fmt.Sprintf("crashed its executor %d times; last exit: %s", MaxCrashes, reason))
 			res.Executor = ex.info.ID
 			r := l.deliver(t, &res)
 			r.Host, r.Worker, r.FailedOn = ex.info.Host, ex.info.Worker, t.past.failedOn
 		case t.reruns >= MaxReruns:
 			why := fmt.Sprintf("executor lost %d times; last reason: %s", t.reruns+1, reason)
-			l.drop(t, model.TaskNotRun, why)
+			l.drop(t, wire.TaskNotRun, why)
 		default:
 			t.reruns++
 			t.spec.Attempt++

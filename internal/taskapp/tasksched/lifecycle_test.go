@@ -12,10 +12,11 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/wire"
 )
 
-func decommissioning(id model.ExecutorID) model.DriverExecutor {
-	return model.DriverExecutor{ID: id, Cores: 1, State: model.ExecutorDecommissioning, Secret: executortest.Secret(id)}
+func decommissioning(id model.ExecutorID) wire.DriverExecutor {
+	return wire.DriverExecutor{ID: id, Cores: 1, State: model.ExecutorDecommissioning, Secret: executortest.Secret(id)}
 }
 
 func TestDecommission_WaitsForReplacementAndIdle(t *testing.T) {
@@ -114,7 +115,7 @@ func (r *rig) joinResponsive(addr string, id model.ExecutorID, wg *sync.WaitGrou
 			select {
 			case m := <-p.Down:
 				for _, task := range m.Tasks {
-					if p.Stream.Send(model.ExecutorUp{Results: []model.TaskResult{executortest.Done(task)}}) != nil {
+					if p.Stream.Send(wire.ExecutorUp{Results: []wire.TaskResult{executortest.Done(task)}}) != nil {
 						return
 					}
 				}
@@ -136,10 +137,10 @@ func (r *rig) joinUnresponsive(conn *rpc.Conn, id model.ExecutorID) <-chan int {
 		r.t.Fatal(err)
 	}
 	hello := executortest.Hello(id)
-	if err := s.Send(model.ExecutorUp{Hello: &hello}); err != nil {
+	if err := s.Send(wire.ExecutorUp{Hello: &hello}); err != nil {
 		r.t.Fatal(err)
 	}
-	for m := (model.ExecutorDown{}); m.Welcome == nil; { // a parked executor receives heartbeats first
+	for m := (wire.ExecutorDown{}); m.Welcome == nil; { // a parked executor receives heartbeats first
 		if m, err = s.Recv(); err != nil {
 			r.t.Fatalf("executor %d: %v, want a welcome", id, err)
 		}
@@ -196,7 +197,7 @@ func TestExecutorLoss_RemovalIsAtomic(t *testing.T) {
 		if err := r.call(t.Context(), func(l *loop) { l.checkOwnership(t, victim) }); err != nil {
 			t.Fatal(err)
 		}
-		seen := map[model.TaskID]bool{}
+		seen := map[wire.TaskID]bool{}
 		for range tasks {
 			res := r.result()
 			if res.Executor != 0 || seen[res.ID] {

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Session is the driver's session with the leader. Confirm reports that executors have connected.
@@ -40,7 +41,7 @@ type loop struct {
 	parked    []parked
 	unknown   map[model.ExecutorID]time.Time // first connection time of unannounced executors
 
-	tasks   map[model.TaskID]*task // unfinished tasks
+	tasks   map[wire.TaskID]*task // unfinished tasks
 	rules   loadRules
 	queue   queue         // waiting tasks without a history
 	retries []*retryQueue // waiting tasks with a history; they go first
@@ -75,7 +76,7 @@ func newLoop(s *Scheduler, session Session) *loop {
 		executors:  make(map[model.ExecutorID]*executorEntry),
 		byConn:     make(map[*conn]*executorEntry),
 		unknown:    make(map[model.ExecutorID]time.Time),
-		tasks:      make(map[model.TaskID]*task),
+		tasks:      make(map[wire.TaskID]*task),
 		exclusions: newExclusions(), startFailed: make(map[model.WorkerID]bool),
 	}
 }
@@ -147,7 +148,7 @@ func (l *loop) tick(now time.Time) {
 
 // appEnded handles the leader's notice that the application has terminated. After BeginShutdown the
 // notice is expected and is not an error.
-func (l *loop) appEnded(e model.DriverEnded) error {
+func (l *loop) appEnded(e wire.DriverEnded) error {
 	l.stopExecutors()
 	if l.finishing {
 		return nil

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // An executor's window is the number of tasks it may hold: its slots plus its prefetch allowance.
@@ -46,10 +46,10 @@ func (ex *executorEntry) prefetchLimit() int {
 
 // observe updates the run time estimate from a batch of results. The estimate rises immediately and
 // falls gradually.
-func (ex *executorEntry) observe(results []model.TaskResult) {
+func (ex *executorEntry) observe(results []wire.TaskResult) {
 	sum, n := 0.0, 0
 	for i := range results {
-		if results[i].Outcome == model.TaskDone || results[i].Outcome == model.TaskFailed {
+		if results[i].Outcome == wire.TaskDone || results[i].Outcome == wire.TaskFailed {
 			sum += float64(results[i].RuntimeMicro)
 			n++
 		}
@@ -100,7 +100,7 @@ func (l *loop) maybeRecall(ex *executorEntry, now time.Time) {
 		}
 	}
 	ex.stalled = true
-	var ids []model.TaskID
+	var ids []wire.TaskID
 	// Newest first, because the oldest tasks are the ones that have started.
 	for t := ex.held; t != nil && len(ids) < waiting; t = t.next {
 		if t.state == taskRunning && !t.cancelled {
@@ -120,7 +120,7 @@ func (l *loop) returned(ex *executorEntry, t *task) {
 	l.ack(ex, t.spec.ID, true, 0)
 	l.release(t)
 	if t.cancelled {
-		l.drop(t, model.TaskKilled, "cancelled before it started")
+		l.drop(t, wire.TaskKilled, "cancelled before it started")
 		return
 	}
 	t.state = taskQueued

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // ErrUnreachable means that the scheduler stopped because workers cannot connect to the driver.
@@ -22,7 +23,7 @@ type reachability struct {
 }
 
 // record notes a terminated executor if its worker could not dial the driver.
-func (r *reachability) record(e model.DriverExecutor) {
+func (r *reachability) record(e wire.DriverExecutor) {
 	if e.ReasonCode != model.ReasonDriverUnreachable {
 		return
 	}

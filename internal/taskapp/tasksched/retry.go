@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // A task that has failed waits for a slot on another worker. If the application has no executor
@@ -72,7 +73,7 @@ func (l *loop) enqueueRetry(t *task) {
 
 // refused requeues a task that could not start, for example because the worker lacks its
 // directory. Its attempt number does not change.
-func (l *loop) refused(ex *executorEntry, t *task, r *model.TaskResult) {
+func (l *loop) refused(ex *executorEntry, t *task, r *wire.TaskResult) {
 	h := t.history()
 	h.refusedBy = union(h.refusedBy, ex.info.Worker)
 	h.refusal = Result{TaskResult: *r, Host: ex.info.Host, Worker: ex.info.Worker}

@@ -10,9 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/wire"
 )
 
 // outcome is what a task does on a simulated worker.
@@ -93,7 +95,7 @@ func (f *farm) exclude(_ context.Context, workers []model.WorkerID) (err error) 
 	return err
 }
 
-func (f *farm) KillExecutors(_ context.Context, req model.KillExecutorsRequest) error {
+func (f *farm) KillExecutors(_ context.Context, req api.KillExecutorsRequest) error {
 	for _, id := range req.Executors {
 		f.exit(id, model.CauseKill)
 	}
@@ -109,7 +111,7 @@ func (f *farm) exit(id model.ExecutorID, cause model.Cause) {
 }
 
 func (f *farm) launch(w model.WorkerID) {
-	e := model.DriverExecutor{ID: f.next, Worker: w, Host: string(w), Cores: f.cores, State: model.ExecutorRunning, Secret: executortest.Secret(f.next)}
+	e := wire.DriverExecutor{ID: f.next, Worker: w, Host: string(w), Cores: f.cores, State: model.ExecutorRunning, Secret: executortest.Secret(f.next)}
 	p := newPipe(context.Background(), 0)
 	f.next++
 	f.room[w]--
@@ -117,10 +119,10 @@ func (f *farm) launch(w model.WorkerID) {
 		p.cancel()
 		delete(f.live, e.ID)
 		f.room[w]++
-		f.updates.ExecutorChanged(model.DriverExecutor{ID: e.ID, Worker: w, State: model.ExecutorFailed, Cause: cause})
+		f.updates.ExecutorChanged(wire.DriverExecutor{ID: e.ID, Worker: w, State: model.ExecutorFailed, Cause: cause})
 	}
 	f.updates.ExecutorChanged(e)
-	p.up <- model.ExecutorUp{Hello: new(executortest.Hello(e.ID))}
+	p.up <- wire.ExecutorUp{Hello: new(executortest.Hello(e.ID))}
 	f.wg.Go(func() { _ = f.ExecutorSession(p.ctx, p) })
 	f.wg.Go(func() {
 		defer p.cancel()
@@ -131,7 +133,7 @@ func (f *farm) launch(w model.WorkerID) {
 			case <-f.Done():
 				return
 			case <-time.After(time.Second):
-				p.sendUp(model.ExecutorUp{Heartbeat: &model.Heartbeat{}})
+				p.sendUp(wire.ExecutorUp{Heartbeat: &wire.Heartbeat{}})
 			case m := <-p.down:
 				for _, task := range m.Tasks {
 					f.wg.Go(func() { f.execute(e, p, task) })
@@ -142,7 +144,7 @@ func (f *farm) launch(w model.WorkerID) {
 }
 
 // execute runs a task. A success takes five seconds, and everything else a millisecond.
-func (f *farm) execute(e model.DriverExecutor, p *pipe, task model.ExecTask) {
+func (f *farm) execute(e wire.DriverExecutor, p *pipe, task wire.ExecTask) {
 	f.locked(func() { f.runs[e.Worker]++ })
 	n, _ := strconv.Atoi(task.Argv[0])
 	r := executortest.Done(task)
@@ -153,12 +155,12 @@ func (f *farm) execute(e model.DriverExecutor, p *pipe, task model.ExecTask) {
 	case fails:
 		r.ExitCode = 1
 	case cannotStart:
-		r.Outcome, r.Error = model.TaskNotRun, "no such directory"
+		r.Outcome, r.Error = wire.TaskNotRun, "no such directory"
 	case crashes:
 		f.exit(e.ID, model.CauseApp)
 		return
 	}
-	p.sendUp(model.ExecutorUp{Results: []model.TaskResult{r}})
+	p.sendUp(wire.ExecutorUp{Results: []wire.TaskResult{r}})
 }
 
 // run runs n tasks with retries and returns the last results of those that failed, by task number.
@@ -180,7 +182,7 @@ func (f *farm) run(n, retries int) map[int]Result {
 			f.t.Fatalf("%d tasks have no result: %v", left, err)
 		}
 		r, i := buf[0], buf[0].Tag.(int)
-		ok := r.Outcome == model.TaskDone && r.ExitCode == 0
+		ok := r.Outcome == wire.TaskDone && r.ExitCode == 0
 		if tries[i]++; !ok && tries[i] <= retries {
 			submit(i, r.FailedOn)
 			continue
@@ -316,7 +318,7 @@ func TestSimRetry_FailsIfNoWorkerCanStartTheTask(t *testing.T) {
 		f := (&farm{room: threeWorkers(), target: 1, behave: on(cannotStart, "a", "b", "c")}).start(t)
 		failed := f.run(5, 0)
 		for i := range 5 {
-			if r := failed[i]; r.Outcome != model.TaskNotRun || r.Error != "no such directory (tried 3 workers)" {
+			if r := failed[i]; r.Outcome != wire.TaskNotRun || r.Error != "no such directory (tried 3 workers)" {
 				t.Errorf("task %d: got %s %q, want NOT_RUN with the executor's error", i, r.Outcome, r.Error)
 			}
 		}
@@ -353,7 +355,7 @@ func TestSimCrash_FailsOnlyTheGuiltyTasks(t *testing.T) {
 			if got := slices.Sorted(maps.Keys(failed)); !slices.Equal(got, []int{7, 27}) {
 				t.Errorf("%d slots: tasks %v failed, want [7 27]", cores, got)
 			}
-			if r := failed[7]; r.Outcome != model.TaskFailed || !strings.Contains(r.Error, "crashed its executor 3 times") {
+			if r := failed[7]; r.Outcome != wire.TaskFailed || !strings.Contains(r.Error, "crashed its executor 3 times") {
 				t.Errorf("%d slots: got %s %q", cores, r.Outcome, r.Error)
 			}
 		})
@@ -385,7 +387,7 @@ func TestSimStartFailure_IsReportedOncePerWorker(t *testing.T) {
 	leaktest.Bubble(t, func(t *testing.T) {
 		f := new(farm).start(t)
 		for id, w := range []model.WorkerID{"a", "a", "b"} {
-			f.updates.ExecutorChanged(model.DriverExecutor{ID: model.ExecutorID(id), Worker: w, State: model.ExecutorFailed, Cause: model.CauseStart})
+			f.updates.ExecutorChanged(wire.DriverExecutor{ID: model.ExecutorID(id), Worker: w, State: model.ExecutorFailed, Cause: model.CauseStart})
 		}
 		time.Sleep(time.Second)
 		if got := f.workersIn(EventStartFailed); !slices.Equal(got, []model.WorkerID{"a", "b"}) {
@@ -400,13 +402,13 @@ func TestCrash_WaitsForConfirmationOfNewExecutors(t *testing.T) {
 	r.submit("poison")
 	r.cluster.place(0, 1)
 	r.join(r.addr, 0).Tasks(1)
-	r.cluster.announce(model.DriverExecutor{ID: 0, State: model.ExecutorFailed, Cause: model.CauseApp})
+	r.cluster.announce(wire.DriverExecutor{ID: 0, State: model.ExecutorFailed, Cause: model.CauseApp})
 	r.cluster.place(1, 1)
 	next := r.join(r.addr, 1)
 	if got := r.Executors(t.Context()); got[0].Running != 0 {
 		t.Errorf("got %+v, want no task before the leader has confirmed the executor", got)
 	}
-	r.cluster.announce(model.DriverExecutor{ID: 1, Worker: "w", Cores: 1, State: model.ExecutorRunning})
+	r.cluster.announce(wire.DriverExecutor{ID: 1, Worker: "w", Cores: 1, State: model.ExecutorRunning})
 	next.Tasks(1)
 }
 
@@ -431,11 +433,11 @@ func TestSimUnreachable_StopsUnlessAnotherWorkerMayConnect(t *testing.T) {
 						exit(model.CauseInfra)
 					}
 				})
-				f.updates.ExecutorChanged(model.DriverExecutor{
+				f.updates.ExecutorChanged(wire.DriverExecutor{
 					ID: 8, Worker: "x", State: model.ExecutorFailed, Cause: model.CauseStart,
 					ReasonCode: model.ReasonDriverUnreachable, Reason: "could not be started: cannot connect to driver at h:1",
 				})
-				f.updates.ExecutorChanged(model.DriverExecutor{ID: 9, Worker: tc.starting, Cores: 1, State: model.ExecutorLaunching})
+				f.updates.ExecutorChanged(wire.DriverExecutor{ID: 9, Worker: tc.starting, Cores: 1, State: model.ExecutorLaunching})
 				time.Sleep(2 * unreachableAfter)
 				select {
 				case <-f.Done():

@@ -8,12 +8,14 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Killer sends kill requests to the leader.
 type Killer interface {
-	KillExecutors(ctx context.Context, req model.KillExecutorsRequest) error
+	KillExecutors(ctx context.Context, req api.KillExecutorsRequest) error
 }
 
 // Config configures a Scheduler. The caller validates it and fills in the defaults.
@@ -29,7 +31,7 @@ type Config struct {
 	CoresPerTask    int
 	MaxRunning      int
 	NoPrefetch      bool
-	Pause           func(*model.TaskResult) bool
+	Pause           func(*wire.TaskResult) bool
 	SuspectAfter    time.Duration
 	ExecutorTimeout time.Duration
 	AnnounceWait    time.Duration

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestDispatch_SpreadsAcrossExecutors(t *testing.T) {
@@ -59,11 +60,11 @@ func TestExecutorLoss_RerunsTasksFirst(t *testing.T) {
 	}
 	r.cluster.place(1, 4)
 	b := r.join(addr, 1)
-	var got []model.ExecTask
+	var got []wire.ExecTask
 	for _, task := range b.Tasks(4) {
-		got = append(got, model.ExecTask{ID: task.ID, Attempt: task.Attempt})
+		got = append(got, wire.ExecTask{ID: task.ID, Attempt: task.Attempt})
 	}
-	want := []model.ExecTask{{ID: 1, Attempt: 2}, {ID: 2, Attempt: 2}, {ID: 3, Attempt: 1}, {ID: 4, Attempt: 1}}
+	want := []wire.ExecTask{{ID: 1, Attempt: 2}, {ID: 2, Attempt: 2}, {ID: 3, Attempt: 1}, {ID: 4, Attempt: 1}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("dispatched (-want +got):\n%s", diff)
 	}
@@ -86,7 +87,7 @@ func TestExecutorLoss_StopsAfterMaxReruns(t *testing.T) {
 		}
 		r.cluster.lost(id)
 	}
-	if res := r.result(); res.Outcome != model.TaskNotRun || res.Reruns != MaxReruns || res.Error == "" {
+	if res := r.result(); res.Outcome != wire.TaskNotRun || res.Reruns != MaxReruns || res.Error == "" {
 		t.Errorf("result %+v", res)
 	}
 }
@@ -100,12 +101,12 @@ func TestResult_DuplicateIsAckedAndDropped(t *testing.T) {
 	r.submit("t")
 	task := p.Tasks(1)[0]
 	p.Report(executortest.Done(task))
-	p.Report(executortest.Done(task), model.TaskResult{ID: 99, Attempt: 1, Outcome: model.TaskDone})
-	var acks []model.TaskID
+	p.Report(executortest.Done(task), wire.TaskResult{ID: 99, Attempt: 1, Outcome: wire.TaskDone})
+	var acks []wire.TaskID
 	for len(acks) < 3 {
 		acks = append(acks, p.Next().Ack...)
 	}
-	if diff := cmp.Diff([]model.TaskID{1, 1, 99}, acks); diff != "" {
+	if diff := cmp.Diff([]wire.TaskID{1, 1, 99}, acks); diff != "" {
 		t.Errorf("acknowledged (-want +got):\n%s", diff)
 	}
 	if res := r.result(); res.ID != 1 {
@@ -145,16 +146,16 @@ func TestCancel_ReportsEachTaskOnce(t *testing.T) {
 	if err := r.CancelAll(); err != nil {
 		t.Fatal(err)
 	}
-	if res := r.result(); res.ID != waiting || res.Outcome != model.TaskKilled {
+	if res := r.result(); res.ID != waiting || res.Outcome != wire.TaskKilled {
 		t.Errorf("result %+v, want the waiting task killed", res)
 	}
 	if m := p.Next(); len(m.Cancel) != 1 || m.Cancel[0] != running {
 		t.Errorf("message %+v, want the running task cancelled", m)
 	}
 	killed := resultOf(task, 1)
-	killed.Outcome = model.TaskKilled
+	killed.Outcome = wire.TaskKilled
 	p.Report(killed)
-	if res := r.result(); res.ID != running || res.Outcome != model.TaskKilled {
+	if res := r.result(); res.ID != running || res.Outcome != wire.TaskKilled {
 		t.Errorf("result %+v, want the running task killed", res)
 	}
 	if err := r.cancel(running, 77); err != nil {
@@ -166,7 +167,7 @@ func TestCancel_ReportsEachTaskOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.cluster.lost(0)
-	if res := r.result(); res.ID != lost || res.Outcome != model.TaskKilled {
+	if res := r.result(); res.ID != lost || res.Outcome != wire.TaskKilled {
 		t.Errorf("result %+v, want the lost task killed and not run again", res)
 	}
 }
@@ -238,9 +239,9 @@ func TestTask_Validation(t *testing.T) {
 		want string
 	}{
 		{Task{}, model.ErrInvalid, "Argv is required"},
-		{Task{Argv: []string{strings.Repeat("x", model.MaxTaskBytes+1)}}, model.ErrTooLarge, "4194305 bytes"},
+		{Task{Argv: []string{strings.Repeat("x", wire.MaxTaskBytes+1)}}, model.ErrTooLarge, "4194305 bytes"},
 		{Task{Argv: []string{"x"}, Timeout: -1}, model.ErrInvalid, "negative"},
-		{Task{Argv: []string{strings.Repeat("x", model.MaxTaskBytes)}}, nil, ""},
+		{Task{Argv: []string{strings.Repeat("x", wire.MaxTaskBytes)}}, nil, ""},
 	} {
 		err := tc.task.check()
 		if !errors.Is(err, tc.err) || tc.err != nil && !strings.Contains(err.Error(), tc.want) {
@@ -255,7 +256,7 @@ func TestDispatch_SkipsExecutorBeingKilled(t *testing.T) {
 	addr := r.addr
 	r.cluster.place(0, 1)
 	r.join(addr, 0)
-	r.cluster.announce(model.DriverExecutor{ID: 0, Cores: 1, State: model.ExecutorKilling, Secret: executortest.Secret(0)})
+	r.cluster.announce(wire.DriverExecutor{ID: 0, Cores: 1, State: model.ExecutorKilling, Secret: executortest.Secret(0)})
 	executortest.Eventually(t, "the update is applied", func() error {
 		if got := r.Executors(t.Context())[0].State; got != ExecutorLeaving {
 			return errors.New(string(got))

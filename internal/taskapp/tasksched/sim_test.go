@@ -14,27 +14,28 @@ import (
 	"github.com/hearthd/hearth/internal/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/wire"
 )
 
 // pipe is an in-memory stream between the scheduler and a simulated executor.
 type pipe struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
-	up      chan model.ExecutorUp
-	down    chan model.ExecutorDown
+	up      chan wire.ExecutorUp
+	down    chan wire.ExecutorDown
 	latency time.Duration
 }
 
 func newPipe(ctx context.Context, latency time.Duration) *pipe {
 	ctx, cancel := context.WithCancel(ctx)
-	return &pipe{ctx: ctx, cancel: cancel, up: make(chan model.ExecutorUp, 64), down: make(chan model.ExecutorDown, 64), latency: latency}
+	return &pipe{ctx: ctx, cancel: cancel, up: make(chan wire.ExecutorUp, 64), down: make(chan wire.ExecutorDown, 64), latency: latency}
 }
 
 var errCut = errors.New("stream closed")
 
 // Send is called by the scheduler. Like gRPC, it copies the message before returning.
-func (p *pipe) Send(m model.ExecutorDown) error {
-	m.Tasks, m.Ack, m.Cancel = append([]model.ExecTask(nil), m.Tasks...), append([]model.TaskID(nil), m.Ack...), append([]model.TaskID(nil), m.Cancel...)
+func (p *pipe) Send(m wire.ExecutorDown) error {
+	m.Tasks, m.Ack, m.Cancel = append([]wire.ExecTask(nil), m.Tasks...), append([]wire.TaskID(nil), m.Ack...), append([]wire.TaskID(nil), m.Cancel...)
 	select {
 	case p.down <- m:
 		return nil
@@ -44,12 +45,12 @@ func (p *pipe) Send(m model.ExecutorDown) error {
 }
 
 // Recv is called by the scheduler.
-func (p *pipe) Recv() (model.ExecutorUp, error) {
+func (p *pipe) Recv() (wire.ExecutorUp, error) {
 	select {
 	case m := <-p.up:
 		return m, nil
 	case <-p.ctx.Done():
-		return model.ExecutorUp{}, io.EOF
+		return wire.ExecutorUp{}, io.EOF
 	}
 }
 
@@ -62,9 +63,9 @@ type simExecutor struct {
 	// life is cancelled to simulate SIGKILL.
 	life context.Context
 
-	queue []model.ExecTask
-	done  map[model.TaskID]model.TaskResult // not acknowledged
-	ran   map[string]int                    // how often each attempt was run here
+	queue []wire.ExecTask
+	done  map[wire.TaskID]wire.TaskResult // not acknowledged
+	ran   map[string]int                  // how often each attempt was run here
 }
 
 func (x *simExecutor) run() {
@@ -95,21 +96,21 @@ func (x *simExecutor) session() {
 	for id := range x.done {
 		hello.Running = append(hello.Running, id)
 	}
-	p.up <- model.ExecutorUp{Hello: &hello}
+	p.up <- wire.ExecutorUp{Hello: &hello}
 	cut := time.After(time.Duration(1+x.rnd.IntN(400)) * time.Millisecond)
 	heartbeat := time.NewTicker(100 * time.Millisecond)
 	defer heartbeat.Stop()
 	work := time.NewTimer(0)
 	defer work.Stop()
 	for {
-		var report []model.TaskResult
+		var report []wire.TaskResult
 		select {
 		case <-p.ctx.Done():
 			return
 		case <-cut:
 			return
 		case <-heartbeat.C:
-			p.sendUp(model.ExecutorUp{Heartbeat: &model.Heartbeat{Number: 1}})
+			p.sendUp(wire.ExecutorUp{Heartbeat: &wire.Heartbeat{Number: 1}})
 		case m := <-p.down:
 			if m.Stop {
 				return
@@ -127,13 +128,13 @@ func (x *simExecutor) session() {
 		if len(report) > 0 && x.rnd.IntN(50) == 0 {
 			return // disconnect before reporting
 		}
-		if len(report) > 0 && !p.sendUp(model.ExecutorUp{Results: report}) {
+		if len(report) > 0 && !p.sendUp(wire.ExecutorUp{Results: report}) {
 			return
 		}
 	}
 }
 
-func (p *pipe) sendUp(m model.ExecutorUp) bool {
+func (p *pipe) sendUp(m wire.ExecutorUp) bool {
 	select {
 	case p.up <- m:
 		return true
@@ -143,14 +144,14 @@ func (p *pipe) sendUp(m model.ExecutorUp) bool {
 }
 
 // take applies a message in the order Ack, Tasks, Cancel.
-func (x *simExecutor) take(m *model.ExecutorDown) (report []model.TaskResult) {
+func (x *simExecutor) take(m *wire.ExecutorDown) (report []wire.TaskResult) {
 	if m.Welcome != nil {
 		x.slots = max(1, m.Welcome.Slots)
-		wanted := map[model.TaskID]bool{}
+		wanted := map[wire.TaskID]bool{}
 		for _, id := range m.Welcome.Adopted {
 			wanted[id] = true
 		}
-		var queue []model.ExecTask
+		var queue []wire.ExecTask
 		for _, t := range x.queue {
 			if wanted[t.ID] {
 				queue = append(queue, t)
@@ -173,7 +174,7 @@ func (x *simExecutor) take(m *model.ExecutorDown) (report []model.TaskResult) {
 		for i, t := range x.queue {
 			if t.ID == id {
 				x.queue = append(x.queue[:i:i], x.queue[i+1:]...)
-				report = append(report, x.ended(t, model.TaskKilled))
+				report = append(report, x.ended(t, wire.TaskKilled))
 				break
 			}
 		}
@@ -182,24 +183,24 @@ func (x *simExecutor) take(m *model.ExecutorDown) (report []model.TaskResult) {
 }
 
 // work completes a random number of queued tasks.
-func (x *simExecutor) work() (report []model.TaskResult) {
+func (x *simExecutor) work() (report []wire.TaskResult) {
 	n := min(len(x.queue), 1+x.rnd.IntN(64*x.slots))
 	for _, t := range x.queue[:n] {
 		x.ran[fmt.Sprint(t.ID, "/", t.Attempt)]++
-		report = append(report, x.ended(t, model.TaskDone))
+		report = append(report, x.ended(t, wire.TaskDone))
 	}
 	x.queue = x.queue[n:]
 	return report
 }
 
-func (x *simExecutor) ended(t model.ExecTask, outcome model.TaskOutcome) model.TaskResult {
-	r := model.TaskResult{ID: t.ID, Attempt: t.Attempt, Outcome: outcome, Stdout: []byte(t.Argv[0]), RuntimeMicro: int64(x.rnd.IntN(20))}
+func (x *simExecutor) ended(t wire.ExecTask, outcome wire.TaskOutcome) wire.TaskResult {
+	r := wire.TaskResult{ID: t.ID, Attempt: t.Attempt, Outcome: outcome, Stdout: []byte(t.Argv[0]), RuntimeMicro: int64(x.rnd.IntN(20))}
 	x.done[t.ID] = r
 	return r
 }
 
 // simScheduler starts a scheduler without a network.
-func simScheduler(t *testing.T) (s *Scheduler, announce func(model.DriverExecutor)) {
+func simScheduler(t *testing.T) (s *Scheduler, announce func(wire.DriverExecutor)) {
 	t.Helper()
 	s = New(testConfig())
 	c, stop := serve(s)
@@ -226,10 +227,10 @@ func TestSimScheduler_OneResultPerTask(t *testing.T) {
 				launch := func() {
 					ctx, cancel := context.WithCancel(life)
 					kill[next] = cancel
-					announce(model.DriverExecutor{ID: next, Host: "h", Cores: 1 + rnd.IntN(4), State: model.ExecutorRunning, Secret: executortest.Secret(next)})
+					announce(wire.DriverExecutor{ID: next, Host: "h", Cores: 1 + rnd.IntN(4), State: model.ExecutorRunning, Secret: executortest.Secret(next)})
 					x := &simExecutor{
 						s: s, id: next, life: ctx, slots: 1, rnd: rand.New(rand.NewPCG(seed, uint64(next)+100)),
-						done: map[model.TaskID]model.TaskResult{}, ran: map[string]int{},
+						done: map[wire.TaskID]wire.TaskResult{}, ran: map[string]int{},
 					}
 					wg.Go(x.run)
 					next++
@@ -237,7 +238,7 @@ func TestSimScheduler_OneResultPerTask(t *testing.T) {
 				for range executors {
 					launch()
 				}
-				ids := make(chan model.TaskID, tasks)
+				ids := make(chan wire.TaskID, tasks)
 				wg.Go(func() {
 					for n := range tasks {
 						id, err := s.Submit(life, Task{Argv: []string{fmt.Sprint(n)}, Tag: n})
@@ -249,9 +250,9 @@ func TestSimScheduler_OneResultPerTask(t *testing.T) {
 					}
 				})
 				seen := make([]int, tasks)
-				cancelled := map[model.TaskID]bool{}
+				cancelled := map[wire.TaskID]bool{}
 				killed, lost := 0, 0
-				var known []model.TaskID
+				var known []wire.TaskID
 				buf := make([]Result, 100)
 				limit, stop := context.WithTimeout(context.Background(), time.Hour)
 				defer stop()
@@ -265,9 +266,9 @@ func TestSimScheduler_OneResultPerTask(t *testing.T) {
 						tag, _ := r.Tag.(int)
 						seen[tag]++
 						switch {
-						case r.Outcome == model.TaskKilled && cancelled[r.ID]:
+						case r.Outcome == wire.TaskKilled && cancelled[r.ID]:
 							killed++
-						case r.Outcome != model.TaskDone || string(r.Stdout) != fmt.Sprint(tag):
+						case r.Outcome != wire.TaskDone || string(r.Stdout) != fmt.Sprint(tag):
 							t.Errorf("task %d: %s %q: %s", r.ID, r.Outcome, r.Stdout, r.Error)
 						}
 					}
@@ -278,14 +279,14 @@ func TestSimScheduler_OneResultPerTask(t *testing.T) {
 							if rnd.IntN(2) == 0 {
 								cancel()
 							}
-							announce(model.DriverExecutor{ID: victim, State: model.ExecutorLost})
+							announce(wire.DriverExecutor{ID: victim, State: model.ExecutorLost})
 							defer cancel()
 							lost++
 							launch()
 						}
 					}
 					if rnd.IntN(4) == 0 {
-						var some []model.TaskID
+						var some []wire.TaskID
 						for len(ids) > 0 {
 							known = append(known, <-ids)
 						}

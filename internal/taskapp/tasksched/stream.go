@@ -10,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Errors with which the scheduler closes a stream.
@@ -24,7 +25,7 @@ var (
 type conn struct {
 	out    outbox
 	cancel context.CancelCauseFunc
-	chunks chan model.OutputChunk
+	chunks chan wire.OutputChunk
 	fetch  fetchList
 }
 
@@ -32,13 +33,13 @@ type conn struct {
 // The prefetch window and maxPendingAcks bound its size. Safe for concurrent use.
 type outbox struct {
 	mu        sync.Mutex
-	welcome   *model.ExecutorWelcome
-	heartbeat *model.Heartbeat
-	acks      []model.TaskID
-	tasks     []model.ExecTask
-	cancels   []model.TaskID
-	recall    []model.TaskID
-	fetch     *model.OutputFetch
+	welcome   *wire.ExecutorWelcome
+	heartbeat *wire.Heartbeat
+	acks      []wire.TaskID
+	tasks     []wire.ExecTask
+	cancels   []wire.TaskID
+	recall    []wire.TaskID
+	fetch     *wire.OutputFetch
 	stop      bool
 	wake      chan struct{}
 }
@@ -52,31 +53,31 @@ func (o *outbox) put(fill func(*outbox)) {
 
 // drain empties the outbox and returns the messages in sending order. The ack for
 // an old attempt precedes a new attempt, and a task precedes its cancellation.
-func (o *outbox) drain() (msgs []model.ExecutorDown) {
+func (o *outbox) drain() (msgs []wire.ExecutorDown) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.welcome != nil {
-		msgs = append(msgs, model.ExecutorDown{Welcome: o.welcome})
+		msgs = append(msgs, wire.ExecutorDown{Welcome: o.welcome})
 	}
 	if o.heartbeat != nil {
-		msgs = append(msgs, model.ExecutorDown{HeartbeatAck: o.heartbeat})
+		msgs = append(msgs, wire.ExecutorDown{HeartbeatAck: o.heartbeat})
 	}
 	for len(o.acks) > 0 || len(o.tasks) > 0 {
 		n := min(maxBatch, len(o.tasks))
-		msgs = append(msgs, model.ExecutorDown{Ack: o.acks, Tasks: o.tasks[:n]})
+		msgs = append(msgs, wire.ExecutorDown{Ack: o.acks, Tasks: o.tasks[:n]})
 		o.acks, o.tasks = nil, o.tasks[n:]
 	}
 	if len(o.cancels) > 0 {
-		msgs = append(msgs, model.ExecutorDown{Cancel: o.cancels})
+		msgs = append(msgs, wire.ExecutorDown{Cancel: o.cancels})
 	}
 	if len(o.recall) > 0 {
-		msgs = append(msgs, model.ExecutorDown{Recall: o.recall})
+		msgs = append(msgs, wire.ExecutorDown{Recall: o.recall})
 	}
 	if o.fetch != nil {
-		msgs = append(msgs, model.ExecutorDown{Fetch: o.fetch})
+		msgs = append(msgs, wire.ExecutorDown{Fetch: o.fetch})
 	}
 	if o.stop {
-		msgs = append(msgs, model.ExecutorDown{Stop: true})
+		msgs = append(msgs, wire.ExecutorDown{Stop: true})
 	}
 	o.welcome, o.heartbeat, o.tasks, o.cancels, o.recall, o.fetch, o.stop = nil, nil, nil, nil, nil, nil, false
 	return msgs
@@ -87,20 +88,20 @@ type (
 	// helloMsg requests admission; the loop responds on reply.
 	helloMsg struct {
 		c     *conn
-		hello model.ExecutorHello
+		hello wire.ExecutorHello
 		reply chan error // buffered
 	}
 	// upMsg carries a message from an executor.
 	upMsg struct {
 		c  *conn
-		up model.ExecutorUp
+		up wire.ExecutorUp
 	}
 	// brokenMsg reports a closed stream, accepted or not.
 	brokenMsg struct{ c *conn }
 	// fetchedMsg reports that fetching a result's spilled output finished or failed.
 	fetchedMsg struct {
 		c        *conn
-		res      model.TaskResult
+		res      wire.TaskResult
 		files    [2]io.WriteCloser // stdout, stderr; nil = not spilled
 		returned []model.File
 		err      error
@@ -113,11 +114,11 @@ func (s *Scheduler) ExecutorSession(parent context.Context, stream rpc.ExecutorS
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
 	c := &conn{
-		cancel: cancel, chunks: make(chan model.OutputChunk, maxChunks),
+		cancel: cancel, chunks: make(chan wire.OutputChunk, maxChunks),
 		out:   outbox{wake: make(chan struct{}, 1)},
 		fetch: fetchList{wake: make(chan struct{}, 1)},
 	}
-	hello := make(chan model.ExecutorHello, 1)
+	hello := make(chan wire.ExecutorHello, 1)
 	go func() { cancel(s.receive(ctx, c, stream, hello)) }()
 	go func() { cancel(c.send(ctx, stream)) }()
 	if err := s.admit(ctx, c, hello); err != nil {
@@ -133,7 +134,7 @@ func (s *Scheduler) ExecutorSession(parent context.Context, stream rpc.ExecutorS
 }
 
 // receive reads a stream until it ends; the first message is a Hello.
-func (s *Scheduler) receive(ctx context.Context, c *conn, stream rpc.ExecutorSessionStream, hello chan<- model.ExecutorHello) error {
+func (s *Scheduler) receive(ctx context.Context, c *conn, stream rpc.ExecutorSessionStream, hello chan<- wire.ExecutorHello) error {
 	first, err := stream.Recv()
 	switch {
 	case err != nil:
@@ -156,7 +157,7 @@ func (s *Scheduler) receive(ctx context.Context, c *conn, stream rpc.ExecutorSes
 				return fmt.Errorf("%w: unrequested output chunk", model.ErrInvalid)
 			}
 			// The loop only needs to know that the executor is alive.
-			up = model.ExecutorUp{}
+			up = wire.ExecutorUp{}
 		}
 		if !s.mail.put(ctx, upMsg{c, up}) {
 			return errClosing
@@ -165,7 +166,7 @@ func (s *Scheduler) receive(ctx context.Context, c *conn, stream rpc.ExecutorSes
 }
 
 // admit waits for the executor's Hello and for the loop to accept or reject it.
-func (s *Scheduler) admit(ctx context.Context, c *conn, hello <-chan model.ExecutorHello) error {
+func (s *Scheduler) admit(ctx context.Context, c *conn, hello <-chan wire.ExecutorHello) error {
 	t := time.NewTimer(helloTimeout)
 	defer t.Stop()
 	reply := make(chan error, 1)

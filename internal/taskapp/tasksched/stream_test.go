@@ -8,14 +8,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/internal/taskapp/executortest"
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 func TestOutbox_BatchesTasksBetweenAcksAndCancels(t *testing.T) {
-	ids := []model.TaskID{7}
-	tasks := make([]model.ExecTask, maxBatch+1)
+	ids := []wire.TaskID{7}
+	tasks := make([]wire.ExecTask, maxBatch+1)
 	o := outbox{acks: ids, tasks: tasks, cancels: ids}
-	want := []model.ExecutorDown{{Ack: ids, Tasks: tasks[:maxBatch]}, {Tasks: tasks[maxBatch:]}, {Cancel: ids}}
+	want := []wire.ExecutorDown{{Ack: ids, Tasks: tasks[:maxBatch]}, {Tasks: tasks[maxBatch:]}, {Cancel: ids}}
 	if diff := cmp.Diff(want, o.drain()); diff != "" {
 		t.Errorf("messages (-want +got):\n%s", diff)
 	}
@@ -32,10 +32,10 @@ func TestExecutorSession_DisconnectsExecutorThatDoesNotRead(t *testing.T) {
 	defer p.cancel()
 	closed := make(chan error, 1)
 	go func() { closed <- r.ExecutorSession(p.ctx, p) }()
-	p.up <- model.ExecutorUp{Hello: new(executortest.Hello(0))}
+	p.up <- wire.ExecutorUp{Hello: new(executortest.Hello(0))}
 	r.event(EventExecutorReady)
 
-	unknown := model.ExecutorUp{Results: make([]model.TaskResult, 1024)} // the driver acks each one
+	unknown := wire.ExecutorUp{Results: make([]wire.TaskResult, 1024)} // the driver acks each one
 	timeout := time.After(executortest.Timeout)
 	for {
 		select {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // submitQueue buffers submitted tasks so that the loop can take them in batches. It is safe for
@@ -14,7 +14,7 @@ type submitQueue struct {
 	mu     sync.Mutex
 	tasks  []*task // not yet seen by the loop
 	spare  []*task // previous batch, reused as the next buffer
-	last   model.TaskID
+	last   wire.TaskID
 	closed bool          // no more tasks are accepted
 	queued int           // tasks waiting in the loop
 	space  chan struct{} // closed when space may be available; nil without waiters
@@ -23,7 +23,7 @@ type submitQueue struct {
 
 // put assigns t an ID and passes ownership to the loop. If t does not fit, it returns a channel to wait
 // on instead.
-func (sq *submitQueue) put(t *task) (id model.TaskID, space <-chan struct{}) {
+func (sq *submitQueue) put(t *task) (id wire.TaskID, space <-chan struct{}) {
 	sq.mu.Lock()
 	defer sq.mu.Unlock()
 	if sq.closed || !t.retry && sq.queued+len(sq.tasks) >= MaxQueued {
@@ -69,7 +69,7 @@ func (sq *submitQueue) close() {
 }
 
 // Submit validates and queues a task, blocking while the queue is full.
-func (s *Scheduler) Submit(ctx context.Context, t Task) (model.TaskID, error) {
+func (s *Scheduler) Submit(ctx context.Context, t Task) (wire.TaskID, error) {
 	if err := t.check(); err != nil {
 		return 0, err
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Task is a command to run on an executor. Its slices are not copied and must not be modified until the
@@ -19,7 +20,7 @@ type Task struct {
 	// Files are written into the task's directory before it starts.
 	Files []model.File
 	// Return names files, relative to the task's directory, to deliver in Result.Files. If one is
-	// missing or they exceed model.MaxReturnBytes, a successful process gets the outcome FAILED.
+	// missing or they exceed wire.MaxReturnBytes, a successful process gets the outcome FAILED.
 	Return []string
 	// Retry marks the resubmission of a failed task. It runs before new tasks and is exempt from
 	// MaxQueued.
@@ -32,7 +33,7 @@ type Task struct {
 
 // Result is the outcome of a task; each task has exactly one.
 type Result struct {
-	model.TaskResult
+	wire.TaskResult
 	Tag    any
 	Reruns int    // times the task was rerun after executor loss
 	Host   string // host that ran the task
@@ -65,8 +66,8 @@ func (t *Task) check() error {
 			size += len(s)
 		}
 	}
-	if size > model.MaxTaskBytes {
-		return fmt.Errorf("submit task: %w: arguments and environment total %d bytes, limit is %d", model.ErrTooLarge, size, model.MaxTaskBytes)
+	if size > wire.MaxTaskBytes {
+		return fmt.Errorf("submit task: %w: arguments and environment total %d bytes, limit is %d", model.ErrTooLarge, size, wire.MaxTaskBytes)
 	}
 	size = 0
 	for i := range t.Files {
@@ -89,7 +90,7 @@ const (
 
 // task is the scheduler's record of a Task. The loop owns it after submission.
 type task struct {
-	spec      model.ExecTask
+	spec      wire.ExecTask
 	tag       any
 	state     taskState
 	cancelled bool
@@ -108,7 +109,7 @@ func newTask(t *Task) *task {
 	if t.Timeout > 0 && timeout == 0 {
 		timeout = 1
 	}
-	rec := &task{tag: t.Tag, retry: t.Retry, spec: model.ExecTask{
+	rec := &task{tag: t.Tag, retry: t.Retry, spec: wire.ExecTask{
 		Attempt: 1, TimeoutMs: timeout, Argv: t.Argv, Env: t.Env, Dir: t.Dir, Files: t.Files, Return: t.Return,
 	}}
 	if len(t.FailedOn) > 0 {
@@ -128,7 +129,7 @@ func (rec *task) bytes() int {
 
 // Spill identifies an output stream that is too long to fit in a result.
 type Spill struct {
-	Task    model.TaskID
+	Task    wire.TaskID
 	Attempt int
 	Tag     any // Task.Tag
 	Stderr  bool

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // Updates passes the leader's notifications to the loop without blocking the session. It keeps only
@@ -12,19 +13,19 @@ import (
 // safe for concurrent use.
 type Updates struct {
 	mu        sync.Mutex
-	latest    map[model.ExecutorID]model.DriverExecutor
+	latest    map[model.ExecutorID]wire.DriverExecutor
 	order     []model.ExecutorID // by first update
-	ended     *model.DriverEnded
+	ended     *wire.DriverEnded
 	connected time.Time // start of the current session; zero without one
 	wake      chan struct{}
 }
 
 func newUpdates() *Updates {
-	return &Updates{latest: make(map[model.ExecutorID]model.DriverExecutor), wake: make(chan struct{}, 1)}
+	return &Updates{latest: make(map[model.ExecutorID]wire.DriverExecutor), wake: make(chan struct{}, 1)}
 }
 
 // ExecutorChanged records the current state of an executor.
-func (b *Updates) ExecutorChanged(e model.DriverExecutor) {
+func (b *Updates) ExecutorChanged(e wire.DriverExecutor) {
 	b.mu.Lock()
 	if _, ok := b.latest[e.ID]; !ok {
 		b.order = append(b.order, e.ID)
@@ -35,7 +36,7 @@ func (b *Updates) ExecutorChanged(e model.DriverExecutor) {
 }
 
 // Ended records that the application has terminated.
-func (b *Updates) Ended(e model.DriverEnded) {
+func (b *Updates) Ended(e wire.DriverEnded) {
 	b.mu.Lock()
 	b.ended = &e
 	b.mu.Unlock()
@@ -60,10 +61,10 @@ func (b *Updates) ConnectedSince() time.Time {
 	return b.connected
 }
 
-func (b *Updates) drain() ([]model.DriverExecutor, *model.DriverEnded) {
+func (b *Updates) drain() ([]wire.DriverExecutor, *wire.DriverEnded) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	out := make([]model.DriverExecutor, 0, len(b.order))
+	out := make([]wire.DriverExecutor, 0, len(b.order))
 	for _, id := range b.order {
 		out = append(out, b.latest[id])
 	}

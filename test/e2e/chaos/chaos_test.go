@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/history"
@@ -229,7 +230,7 @@ func (c *chaosRun) round(t *testing.T, n int, schedule []fault, seed uint64) {
 // undrain ends the drains that could not be ended on time.
 func (c *chaosRun) undrain(t *testing.T) {
 	t.Helper()
-	var all model.WorkerChoice
+	var all api.WorkerChoice
 	for _, w := range c.Workers {
 		all.IDs = append(all.IDs, w.ID)
 	}
@@ -370,7 +371,7 @@ func (c *chaosRun) checkBatchJobs(t *testing.T, submissions []history.Operation)
 // again, and that no singleton has overlapped with its replacement.
 func (c *chaosRun) checkSurvivors(t *testing.T) {
 	t.Helper()
-	await := func(app model.AppID, executors int) (v model.AppView) {
+	await := func(app model.AppID, executors int) (v api.AppView) {
 		c.await(t, string(app)+" runs", func() string {
 			if v = c.Describe(t, app); v.Terminal {
 				t.Fatalf("%s (%s) is %s: %s", v.Name, app, v.State, v.Reason)
@@ -399,7 +400,7 @@ func (c *chaosRun) checkSurvivors(t *testing.T) {
 func (c *chaosRun) checkDrivers(t *testing.T) {
 	t.Helper()
 	for id, path := range c.drivers {
-		var v model.DriverView
+		var v api.DriverView
 		c.await(t, string(id)+" runs", func() string {
 			ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 			defer cancel()
@@ -411,7 +412,7 @@ func (c *chaosRun) checkDrivers(t *testing.T) {
 				t.Fatalf("%s is %s: %s", id, v.State, v.Reason)
 			}
 			procs := e2e.ScanProcs(map[string]bool{"HEARTH_DRIVER_ID=" + string(id): true})
-			if len(procs) != 1 || !slices.ContainsFunc(v.Attempts, func(a model.ExecutorView) bool {
+			if len(procs) != 1 || !slices.ContainsFunc(v.Attempts, func(a api.ExecutorView) bool {
 				return a.State == model.ExecutorRunning && a.PID == procs[0].PID
 			}) {
 				return fmt.Sprintf("it is %s at attempt %d (%s) with the processes %v", v.State, v.Attempt, v.Reason, procs)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/history"
@@ -39,7 +40,7 @@ func checkSingleton(log string) (starts int, violations []string) {
 
 // checkBatch compares the submissions of batch jobs with the cluster's applications, and with a
 // ledger to which every successful run has appended its index, if any, and the name of its job.
-func checkBatch(ops []history.Operation, apps []model.AppView, ledger string) (violations []string) {
+func checkBatch(ops []history.Operation, apps []api.AppView, ledger string) (violations []string) {
 	named := map[string][]history.Held{}
 	for _, a := range apps {
 		if !slices.ContainsFunc(ops, func(op history.Operation) bool { return op.Key == a.Name }) {
@@ -122,23 +123,23 @@ func TestChaos_DetectsSingletonOverlap(t *testing.T) {
 
 func TestChaos_DetectsBatchViolations(t *testing.T) {
 	ops := []history.Operation{{Key: "job", Kind: history.Register, Outcome: history.Done, GotApp: "app-1"}}
-	job := func(id model.AppID, state model.AppState) model.AppView {
-		return model.AppView{ID: id, Name: "job", State: state, Completions: 2}
+	job := func(id model.AppID, state model.AppState) api.AppView {
+		return api.AppView{ID: id, Name: "job", State: state, Completions: 2}
 	}
 	finished := job("app-1", model.AppFinished)
 	array := finished
-	array.Job = &model.JobView{}
+	array.Job = &api.JobView{}
 	for _, tc := range []struct {
-		apps         []model.AppView
+		apps         []api.AppView
 		ledger, want string
 	}{
-		{[]model.AppView{finished, {Name: "other"}}, "job\njob\njob\n", ""},
+		{[]api.AppView{finished, {Name: "other"}}, "job\njob\njob\n", ""},
 		{nil, "job\njob\n", "app-1 is lost"},
-		{[]model.AppView{finished}, "job\n", "after 1 of 2 runs"},
-		{[]model.AppView{job("app-1", model.AppFailed)}, "job\njob\n", "is FAILED"},
-		{[]model.AppView{finished, job("app-2", model.AppFinished)}, "job\njob\n", "exists 2 times"},
-		{[]model.AppView{array}, "1:job\n0:job\n", ""},
-		{[]model.AppView{array}, "0:job\n0:job\n", "did not run index 1"},
+		{[]api.AppView{finished}, "job\n", "after 1 of 2 runs"},
+		{[]api.AppView{job("app-1", model.AppFailed)}, "job\njob\n", "is FAILED"},
+		{[]api.AppView{finished, job("app-2", model.AppFinished)}, "job\njob\n", "exists 2 times"},
+		{[]api.AppView{array}, "1:job\n0:job\n", ""},
+		{[]api.AppView{array}, "0:job\n0:job\n", "did not run index 1"},
 	} {
 		got := strings.Join(checkBatch(ops, tc.apps, tc.ledger), "; ")
 		if !strings.Contains(got, tc.want) || (got == "") != (tc.want == "") {

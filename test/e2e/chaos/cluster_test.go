@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/internal/tlsconf"
-	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/workerd/supervisor/shim"
 )
@@ -307,12 +307,12 @@ func (c *chaosCluster) shutDown(t *testing.T) {
 }
 
 // apps lists the applications, including terminated ones, once the replicas agree.
-func (c *chaosCluster) apps(t testing.TB) []model.AppView {
+func (c *chaosCluster) apps(t testing.TB) []api.AppView {
 	t.Helper()
 	c.SameState(t)
 	ctx, cancel := context.WithTimeout(context.Background(), recoverWithin)
 	defer cancel()
-	r, err := c.Client.Apps(ctx, model.AppsRequest{Ended: true})
+	r, err := c.Client.Apps(ctx, api.AppsRequest{Ended: true})
 	if err != nil {
 		t.Fatal(err)
 	}

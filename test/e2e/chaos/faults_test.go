@@ -16,6 +16,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 )
@@ -165,10 +166,10 @@ func inBackground(t *testing.T, request func(context.Context) bool) func() bool 
 
 // injectDrain sets a deadline, so that batch jobs and Spark executors are stopped too.
 func injectDrain(t *testing.T, f fault, victim *chaosHost, _ []*chaosHost) func() bool {
-	cl, worker := victim.node.Of.Client, model.WorkerChoice{IDs: []string{victim.node.ID}}
+	cl, worker := victim.node.Of.Client, api.WorkerChoice{IDs: []string{victim.node.ID}}
 	drained := inBackground(t, func(ctx context.Context) bool {
 		terms := model.DrainTerms{DeadlineMs: (f.to - f.from).Milliseconds() / 2}
-		_, err := cl.DrainWorkers(ctx, model.DrainRequest{Workers: worker, Terms: terms})
+		_, err := cl.DrainWorkers(ctx, api.DrainRequest{Workers: worker, Terms: terms})
 		return err == nil
 	})
 	return func() bool {
@@ -190,7 +191,7 @@ func injectExecutorKills(t *testing.T, _ fault, victim *chaosHost, _ []*chaosHos
 	}
 	return inBackground(t, func(ctx context.Context) (killed bool) {
 		for app, ids := range byApp {
-			err := victim.node.Of.Client.KillExecutors(ctx, model.KillExecutorsRequest{App: app, Executors: ids})
+			err := victim.node.Of.Client.KillExecutors(ctx, api.KillExecutorsRequest{App: app, Executors: ids})
 			killed = killed || err == nil
 		}
 		return killed

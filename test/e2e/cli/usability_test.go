@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
@@ -29,7 +30,7 @@ func TestCLI_WorksThroughAnyMaster(t *testing.T) {
 	for _, m := range c.Masters {
 		app := c.Via(t, m, "submit", "--service", "--", "sh", "-c", "echo through; sleep 600").WantCode(t, 0).App(t)
 		c.AwaitRunning(t, app, 1)
-		var status model.ClusterView
+		var status api.ClusterView
 		c.Via(t, m, "status", "-o", "json").WantCode(t, 0).Decode(t, &status)
 		if got := string(status.Staleness.Leader); got != leader.ID {
 			t.Errorf("%s reports leader %q, want %s", m.Name, got, leader.ID)

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	hearthmodel "github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
@@ -51,21 +52,21 @@ func TestWeb_AgreesWithCLIAndMetrics(t *testing.T) {
 	c.Run(t, "submit", "--service", "--name", "sleepers & <co>", "--executors", "2", "--memory", "128m", "--", "sleep", "600").WantCode(t, 0)
 	ended := c.Run(t, "submit", "--wait", "--name", "done", "--memory", "64m", "--", "true").WantCode(t, 0).App(t)
 	m := c.Leader(t)
-	var cli, api hearthmodel.ClusterView
+	var cli, served api.ClusterView
 	volatile := cmp.Options{
-		cmpopts.IgnoreFields(hearthmodel.Staleness{}, "LagMs", "AppliedIndex", "LeaderlessFor"),
-		cmpopts.IgnoreFields(hearthmodel.ClusterView{}, "StateHash"),
-		cmpopts.IgnoreFields(hearthmodel.MasterView{}, "LastIndex"),
+		cmpopts.IgnoreFields(api.Staleness{}, "LagMs", "AppliedIndex", "LeaderlessFor"),
+		cmpopts.IgnoreFields(api.ClusterView{}, "StateHash"),
+		cmpopts.IgnoreFields(api.MasterView{}, "LastIndex"),
 	}
 	e2e.Eventually(t, e2e.SettleWithin, "both executors run, and command and JSON agree in every field", func() string {
 		c.Via(t, m, "status", "-o", "json").WantCode(t, 0).Decode(t, &cli)
-		fetchJSON(t, m, "/v1/cluster", &api)
+		fetchJSON(t, m, "/v1/cluster", &served)
 		if len(cli.Apps) != 1 || cli.Apps[0].Running != 2 {
 			return fmt.Sprintf("applications %+v", cli.Apps)
 		}
-		return cmp.Diff(cli, api, volatile)
+		return cmp.Diff(cli, served, volatile)
 	})
-	for _, w := range api.Workers {
+	for _, w := range served.Workers {
 		showsFields(t, m.Page(t, "/workers/"+string(w.ID)), w)
 		var detail web.WorkerDetail
 		fetchJSON(t, m, "/v1/workers/"+string(w.ID), &detail)
@@ -73,8 +74,8 @@ func TestWeb_AgreesWithCLIAndMetrics(t *testing.T) {
 			t.Errorf("a worker's detail differs from the list (-list +detail):\n%s", diff)
 		}
 	}
-	for _, id := range []hearthmodel.AppID{api.Apps[0].ID, ended} {
-		var byCommand hearthmodel.AppView
+	for _, id := range []hearthmodel.AppID{served.Apps[0].ID, ended} {
+		var byCommand api.AppView
 		c.Via(t, m, "app", string(id), "-o", "json").WantCode(t, 0).Decode(t, &byCommand)
 		var byAPI web.AppDetail
 		fetchJSON(t, m, "/v1/apps/"+string(id), &byAPI)
@@ -94,7 +95,7 @@ func TestWeb_AgreesWithCLIAndMetrics(t *testing.T) {
 			}
 		}
 	}
-	sumsAgree(t, m, api)
+	sumsAgree(t, m, served)
 }
 
 // showsFields checks that page lists every field of view with its JSON value.
@@ -127,7 +128,7 @@ func showsFields(t *testing.T, page string, view any) {
 }
 
 // sumsAgree compares metrics with the view.
-func sumsAgree(t *testing.T, m *e2e.Node, v hearthmodel.ClusterView) {
+func sumsAgree(t *testing.T, m *e2e.Node, v api.ClusterView) {
 	t.Helper()
 	metrics := m.Page(t, "/metrics")
 	cores, used, memory := 0, 0, int64(0)
@@ -198,7 +199,7 @@ func TestWeb_CrawlingIsReadOnly(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Masters: 3, Workers: 2})
 	app := c.Run(t, "submit", "--service", "--name", "target", "--executors", "2", "--memory", "64m", "--", "sleep", "600").WantCode(t, 0).App(t)
 	e2e.Eventually(t, e2e.SettleWithin, "the executors run", func() string {
-		var v hearthmodel.AppView
+		var v api.AppView
 		c.Run(t, "app", string(app), "-o", "json").WantCode(t, 0).Decode(t, &v)
 		if v.Running != 2 {
 			return fmt.Sprintf("%d run", v.Running)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/e2e"
@@ -156,7 +157,7 @@ func awaitReplicated(t *testing.T, c *e2e.Cluster, e *e2e.Monitor, name string) 
 	e2e.Eventually(t, e2e.SettleWithin, name+" is on every master", func() string {
 		for _, m := range c.Masters {
 			ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
-			r, err := rpc.ClusterClient(e.To(t, m)).Apps(ctx, model.AppsRequest{})
+			r, err := rpc.ClusterClient(e.To(t, m)).Apps(ctx, api.AppsRequest{})
 			cancel()
 			if err != nil {
 				return err.Error()

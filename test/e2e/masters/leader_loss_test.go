@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
@@ -43,7 +44,7 @@ func TestLeaderLoss_ExecutorsKeepRunning(t *testing.T) {
 func TestStandby_ServesAllCommands(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2})
 	standby := c.Standbys(t)[0]
-	var v model.ClusterView
+	var v api.ClusterView
 	c.Via(t, standby, "status", "-o", "json").WantCode(t, 0).Decode(t, &v)
 	if string(v.Staleness.Master) != standby.ID || len(v.Masters) != 3 || len(v.Workers) != 2 {
 		t.Errorf("status is of %s with %d masters and %d workers", v.Staleness.Master, len(v.Masters), len(v.Workers))
@@ -102,7 +103,7 @@ func TestLeaderLoss_StatusIsMarkedStale(t *testing.T) {
 	})
 	t.Logf("the last master knew after %s", time.Since(lost).Round(time.Millisecond))
 	r := c.Run(t, "status", "-o", "json").WantCode(t, 3).WantStderr(t, "no leader for")
-	var v model.ClusterView
+	var v api.ClusterView
 	r.Decode(t, &v)
 	if len(v.Apps) != 1 || v.Apps[0].ID != app || len(v.Workers) != 1 {
 		t.Errorf("the stale view has applications %+v and %d workers", v.Apps, len(v.Workers))

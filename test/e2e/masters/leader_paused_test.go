@@ -18,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/wire"
 )
 
 const (
@@ -73,8 +74,8 @@ func (w *stickyWorker) join(t *testing.T, m *e2e.Node) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hello := model.WorkerHello{Worker: model.WorkerID(w.id), Incarnation: 1, BootID: "boot", Offer: w.offer}
-	if err := s.Send(model.WorkerUp{Hello: &hello}); err != nil {
+	hello := wire.WorkerHello{Worker: model.WorkerID(w.id), Incarnation: 1, BootID: "boot", Offer: w.offer}
+	if err := s.Send(wire.WorkerUp{Hello: &hello}); err != nil {
 		t.Fatal(err)
 	}
 	first, err := s.Recv()
@@ -102,7 +103,7 @@ func (w *stickyWorker) join(t *testing.T, m *e2e.Node) {
 	w.ended.Go(func() {
 		tick := time.NewTicker(time.Second)
 		defer tick.Stop()
-		for n := uint64(1); s.Send(model.WorkerUp{Heartbeat: &model.Heartbeat{Number: n}}) == nil; n++ {
+		for n := uint64(1); s.Send(wire.WorkerUp{Heartbeat: &wire.Heartbeat{Number: n}}) == nil; n++ {
 			select {
 			case <-tick.C:
 			case <-ctx.Done():

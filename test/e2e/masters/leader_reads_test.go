@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
@@ -79,7 +79,7 @@ func readsFresh(t *testing.T, e *e2e.Monitor, app string, masters ...*e2e.Node) 
 				deadline := time.Now().Add(e2e.SettleWithin)
 				for responded := 0; responded < each; {
 					ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-					v, err := svc.App(ctx, model.AppRequest{ID: app, Strong: true})
+					v, err := svc.App(ctx, api.AppRequest{ID: app, Strong: true})
 					cancel()
 					switch {
 					case err == nil && !v.Terminal:

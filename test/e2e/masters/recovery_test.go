@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
@@ -27,7 +28,7 @@ func startService(t *testing.T, c *e2e.Cluster) (survived func()) {
 		probe := c.Run(t, "submit", "--service", "--detach", "--executors", "6", "--", "sleep", "600").WantCode(t, 0).App(t)
 		c.AwaitRunning(t, probe, 6)
 		c.Run(t, "kill", string(probe)).WantCode(t, 0)
-		if after := c.Describe(t, app).Executors; !slices.EqualFunc(before, after, func(a, b model.ExecutorView) bool {
+		if after := c.Describe(t, app).Executors; !slices.EqualFunc(before, after, func(a, b api.ExecutorView) bool {
 			return a.PID == b.PID && b.State == model.ExecutorRunning
 		}) {
 			t.Errorf("executors are %+v, were %+v", after, before)

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
@@ -128,7 +129,7 @@ func TestRegister_RequestIDIsIdempotent(t *testing.T) {
 		t.Errorf("the applications are %v, want one", apps)
 	}
 	c.SameState(t)
-	r, err := c.Client.Apps(ctx, model.AppsRequest{Ended: true})
+	r, err := c.Client.Apps(ctx, api.AppsRequest{Ended: true})
 	if err != nil || len(r.Apps) != 1 {
 		t.Errorf("%d applications, error %v, want one", len(r.Apps), err)
 	}

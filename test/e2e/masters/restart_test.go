@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
@@ -164,7 +165,7 @@ func TestRestart_RandomCrashes(t *testing.T) {
 	c.SameState(t)
 	actx, stop := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 	defer stop()
-	r, err := c.Client.Apps(actx, model.AppsRequest{Ended: true})
+	r, err := c.Client.Apps(actx, api.AppsRequest{Ended: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/internal/taskapp/tasksched"
@@ -57,12 +58,12 @@ func TestACL_RolesAndAuditLogSurviveFailover(t *testing.T) {
 	// A revoked token is rejected even with a valid certificate.
 	gone := c.CreateToken(t, model.RoleOperator, "gone")
 	var tokens struct {
-		Tokens []model.TokenView `json:"tokens"`
+		Tokens []api.TokenView `json:"tokens"`
 	}
 	// A standby may not have applied the new token yet.
 	e2e.Eventually(t, e2e.SettleWithin, "the new token is listed", func() string {
 		c.Run(t, "token", "list", "-o", "json").WantCode(t, 0).Decode(t, &tokens)
-		if !slices.ContainsFunc(tokens.Tokens, func(v model.TokenView) bool { return v.Name == "gone" }) {
+		if !slices.ContainsFunc(tokens.Tokens, func(v api.TokenView) bool { return v.Name == "gone" }) {
 			return fmt.Sprintf("%d tokens are listed", len(tokens.Tokens))
 		}
 		return ""
@@ -192,7 +193,7 @@ func TestSecrets_NeverInOutput(t *testing.T) {
 		t.Fatal(err)
 	}
 	secrets["session token"] = registered.Token.Reveal()
-	if err := c.Client.SetTargets(t.Context(), model.SetTargetsRequest{
+	if err := c.Client.SetTargets(t.Context(), api.SetTargetsRequest{
 		App: registered.App, Token: registered.Token,
 		Totals: map[int]int{7: 1},
 	}); err == nil {

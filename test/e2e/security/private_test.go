@@ -24,6 +24,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
@@ -60,7 +61,7 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 		for _, id := range []string{failedApp, failedDriver} {
 			c.As(t, token, "logs", id).WantCode(t, e2e.RefusedCode).WantStderr(t, `only the owner ("ann") and operators`)
 		}
-		if out := c.As(t, token, "driver", "status", failedDriver).WantCode(t, 0).Stdout; !strings.Contains(out, "command     "+model.Hidden) {
+		if out := c.As(t, token, "driver", "status", failedDriver).WantCode(t, 0).Stdout; !strings.Contains(out, "command     "+api.Hidden) {
 			t.Errorf("driver status does not tell %s that the command is hidden:\n%s", name, out)
 		}
 	}
@@ -182,7 +183,7 @@ func submitCanaries(t *testing.T, c *e2e.Cluster, token string) []string {
 		DriverAddr: "127.0.0.1:9", Profile: model.Profile{Cores: 1, MemoryMiB: 64},
 	})
 	if err == nil {
-		err = cl.FinishApp(t.Context(), model.FinishAppRequest{
+		err = cl.FinishApp(t.Context(), api.FinishAppRequest{
 			App: resp.App, Token: resp.Token, State: model.AppFailed,
 			Reason: canary + " DB_PASS=" + password,
 		})
@@ -309,7 +310,7 @@ func fill(m protoreflect.Message, id string, flag bool) {
 		case f.Kind() == protoreflect.Int64Kind && f.Name() == "executor":
 			m.Set(f, protoreflect.ValueOfInt64(int64(firstProcess(id))))
 		case f.Kind() == protoreflect.StringKind && f.Name() == "stream":
-			m.Set(f, protoreflect.ValueOfString(string(model.LogStderr)))
+			m.Set(f, protoreflect.ValueOfString(string(api.LogStderr)))
 		case f.Kind() == protoreflect.StringKind:
 			m.Set(f, protoreflect.ValueOfString(id))
 		}

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/test/e2e"
 )
 
@@ -15,7 +15,7 @@ func TestHarness_SecureMode(t *testing.T) {
 	t.Setenv(e2e.SecureVariable, "1")
 	c := e2e.NewCluster(t, e2e.Size{Workers: 1, Cores: 1})
 	c.Run(t, "run", "true", ":::", "1").WantCode(t, 0)
-	var keys model.GossipKeysView
+	var keys api.GossipKeysView
 	c.Run(t, "operator", "gossip", "keys", "list", "-o", "json").WantCode(t, 0).Decode(t, &keys)
 	if len(keys.Keys) == 0 {
 		t.Errorf("gossip has no key: %+v", keys)

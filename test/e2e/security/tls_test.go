@@ -23,6 +23,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/localcluster"
@@ -181,9 +182,9 @@ func pause(t testing.TB, c *e2e.Cluster, d time.Duration) {
 }
 
 // statusNow reads the status through the CLI, which loads the current certificate.
-func statusNow(t testing.TB, c *e2e.Cluster) model.ClusterView {
+func statusNow(t testing.TB, c *e2e.Cluster) api.ClusterView {
 	t.Helper()
-	var v model.ClusterView
+	var v api.ClusterView
 	c.Run(t, "status", "-o", "json").WantCode(t, 0).Decode(t, &v)
 	return v
 }

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 )
@@ -33,7 +34,7 @@ func submitSum(t testing.TB, s e2e.SparkInstall, url, jar string, conf e2e.Spark
 }
 
 // awaitSparkDriver waits until a cluster-mode driver satisfies done.
-func awaitSparkDriver(t testing.TB, c *e2e.Cluster, id, what string, done func(model.DriverView) bool) (v model.DriverView) {
+func awaitSparkDriver(t testing.TB, c *e2e.Cluster, id, what string, done func(api.DriverView) bool) (v api.DriverView) {
 	t.Helper()
 	e2e.Eventually(t, e2e.SparkWithin, id+" "+what, func() string {
 		if v = c.Driver(t, id); done(v) {
@@ -51,7 +52,7 @@ func awaitSparkDriver(t testing.TB, c *e2e.Cluster, id, what string, done func(m
 // wantDriverOutput waits until a driver has finished, and checks its standard output.
 func wantDriverOutput(t testing.TB, c *e2e.Cluster, id, want string) {
 	t.Helper()
-	awaitSparkDriver(t, c, id, "finishes", func(v model.DriverView) bool { return v.State == model.DriverFinished })
+	awaitSparkDriver(t, c, id, "finishes", func(v api.DriverView) bool { return v.State == model.DriverFinished })
 	if got := c.Run(t, "driver", "logs", id).WantCode(t, 0).Stdout; !strings.Contains(got, want) {
 		t.Errorf("%s printed %q, want %q in it", id, e2e.Clip(got), want)
 	}
@@ -115,7 +116,7 @@ func TestSparkClusterMode_RPC(t *testing.T) {
 		wantDriverOutput(t, c, id, sumResult)
 		p.AwaitLog(t, id+" is FINISHED")
 		p.Succeed(t)
-		var list struct{ Drivers []model.DriverView }
+		var list struct{ Drivers []api.DriverView }
 		if c.Run(t, "drivers", "--all", "-o", "json").WantCode(t, 0).Decode(t, &list); len(list.Drivers) != 1 {
 			t.Errorf("three masters created %d drivers, want 1", len(list.Drivers))
 		}
@@ -126,17 +127,17 @@ func TestSparkClusterMode_RPC(t *testing.T) {
 		id = p.AwaitLog(t, submittedAs)[1]
 		p.AwaitLog(t, "Driver running on")
 		p.Succeed(t)
-		first := awaitSparkDriver(t, c, id, "registers", func(v model.DriverView) bool { return len(v.Apps) == 1 })
+		first := awaitSparkDriver(t, c, id, "registers", func(v api.DriverView) bool { return len(v.Apps) == 1 })
 		standby.Proc.Kill9(t)
 		if err := syscall.Kill(first.Attempts[0].PID, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		second := awaitSparkDriver(t, c, id, "registers again", func(v model.DriverView) bool { return v.Attempt == 2 && len(v.Apps) == 1 })
+		second := awaitSparkDriver(t, c, id, "registers again", func(v api.DriverView) bool { return v.Attempt == 2 && len(v.Apps) == 1 })
 		c.WantEnded(t, first.Apps[0], model.AppFailed)
 
 		s.Start(t, nil, "spark-class", "org.apache.spark.deploy.Client", "kill", e2e.SparkURL(c.Others(standby)...), id).
 			AwaitLog(t, "Kill request for "+id)
-		awaitSparkDriver(t, c, id, "is killed", func(v model.DriverView) bool { return v.State == model.DriverKilled })
+		awaitSparkDriver(t, c, id, "is killed", func(v api.DriverView) bool { return v.State == model.DriverKilled })
 		c.AwaitEnded(t, second.Apps[0], e2e.SparkWithin)
 		c.Restart(t, standby)
 	})
@@ -146,23 +147,23 @@ func TestSparkClusterMode_REST(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		jar, c := sumJar(t, s), e2e.NewSparkCluster(t, e2e.Size{}, s)
 		standby := c.Standbys(t)[0]
-		url, api := "spark://"+standby.SparkREST, sparkREST{url: "http://" + standby.SparkREST}
+		url, rest := "spark://"+standby.SparkREST, sparkREST{url: "http://" + standby.SparkREST}
 		p := submitSum(t, s, url, jar, e2e.SparkConf{"spark.master.rest.enabled": "true"})
 		id := p.AwaitLog(t, submittedAs)[1]
 		p.Succeed(t)
 		wantDriverOutput(t, c, id, sumResult)
 		s.Start(t, nil, "spark-submit", "--master", url, "--status", id).AwaitLog(t, `"driverState" : "FINISHED"`)
 
-		id = api.call(t, "POST create", createRequest(jar, "Missing", e2e.SparkConf{}), http.StatusOK).SubmissionID
-		awaitSparkDriver(t, c, id, "fails", func(v model.DriverView) bool { return v.Terminal })
-		if got := api.call(t, "GET status/"+id, nil, http.StatusOK); got.DriverState != "FAILED" || !strings.Contains(got.Message, "Missing") {
+		id = rest.call(t, "POST create", createRequest(jar, "Missing", e2e.SparkConf{}), http.StatusOK).SubmissionID
+		awaitSparkDriver(t, c, id, "fails", func(v api.DriverView) bool { return v.Terminal })
+		if got := rest.call(t, "GET status/"+id, nil, http.StatusOK); got.DriverState != "FAILED" || !strings.Contains(got.Message, "Missing") {
 			t.Errorf("got %+v, want FAILED with the name of the missing class", got)
 		}
 
-		id = api.call(t, "POST create", createRequest(jar, "Missing", e2e.SparkConf{"spark.driver.supervise": "true"}), http.StatusOK).SubmissionID
-		awaitSparkDriver(t, c, id, "is relaunched", func(v model.DriverView) bool { return v.Attempt > 1 })
+		id = rest.call(t, "POST create", createRequest(jar, "Missing", e2e.SparkConf{"spark.driver.supervise": "true"}), http.StatusOK).SubmissionID
+		awaitSparkDriver(t, c, id, "is relaunched", func(v api.DriverView) bool { return v.Attempt > 1 })
 		s.Start(t, nil, "spark-submit", "--master", url, "--kill", id).AwaitLog(t, "Kill request for "+id)
-		awaitSparkDriver(t, c, id, "is killed", func(v model.DriverView) bool { return v.State == model.DriverKilled })
+		awaitSparkDriver(t, c, id, "is killed", func(v api.DriverView) bool { return v.State == model.DriverKilled })
 	})
 }
 
@@ -183,7 +184,7 @@ sys.exit(3)
 			"--driver-memory", "512m", "--executor-memory", "512m", "--total-executor-cores", "1", "--spark-version", s.Version,
 			"--driver-java-options", e2e.QuickJVM, "--conf", "spark.executor.extraJavaOptions="+e2e.QuickJVM, "--conf", "spark.ui.enabled=false",
 			app, "10").WantCode(t, 0).Stdout)
-		awaitSparkDriver(t, c, id, "exits", func(v model.DriverView) bool { return v.Terminal })
+		awaitSparkDriver(t, c, id, "exits", func(v api.DriverView) bool { return v.Terminal })
 		c.Run(t, "driver", "wait", id).WantCode(t, 3)
 		if got, want := c.Run(t, "driver", "logs", id).Stdout, `etl 90 '\xe9=\\ #'`; !strings.Contains(got, want) {
 			t.Errorf("the driver printed %q, want %s", e2e.Clip(got), want)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 )
@@ -70,7 +71,7 @@ func runDeploymentCase(t *testing.T, c deploymentCase, s e2e.SparkInstall) {
 
 	x.awaitTasks(t, client, 2)
 	app := x.onlyApp(t)
-	var before []model.ExecutorView
+	var before []api.ExecutorView
 	x.await(t, "two executors run", func() string {
 		if before = e2e.RunningExecutors(x.describe(t, app)); len(before) != 2 {
 			return fmt.Sprintf("%+v", before)
@@ -88,7 +89,7 @@ func runDeploymentCase(t *testing.T, c deploymentCase, s e2e.SparkInstall) {
 	x.pass(t, "exit")
 
 	client.Succeed(t)
-	var v model.AppView
+	var v api.AppView
 	x.await(t, "the application terminates", func() string {
 		if v = x.describe(t, app); !v.Terminal {
 			return "it is " + string(v.State)
@@ -171,7 +172,7 @@ func (x *trial) inject(t *testing.T, client *e2e.SparkProcess, app model.AppID) 
 }
 
 // wantRestarts checks that the event cost exactly the tasks and executors that it had to.
-func (x *trial) wantRestarts(t *testing.T, v model.AppView) {
+func (x *trial) wantRestarts(t *testing.T, v api.AppView) {
 	t.Helper()
 	least, most, executors := 2, 2, 2
 	if x.event == leaderPoweredOff {
@@ -188,7 +189,7 @@ func (x *trial) wantRestarts(t *testing.T, v model.AppView) {
 	}
 }
 
-func (x *trial) onVictim(e model.ExecutorView) bool { return e.WorkerName == x.victim.name }
+func (x *trial) onVictim(e api.ExecutorView) bool { return e.WorkerName == x.victim.name }
 
 func (x *trial) tasksStarted() int {
 	files, _ := filepath.Glob(filepath.Join(x.gate, "started.*")) // the pattern is valid
@@ -219,7 +220,7 @@ func (x *trial) pass(t *testing.T, name string) {
 
 func (x *trial) onlyApp(t *testing.T) model.AppID {
 	t.Helper()
-	var apps []model.AppView
+	var apps []api.AppView
 	x.await(t, "a master lists the application", func() string { // a standby may lag
 		if apps = x.apps(t); len(apps) == 0 {
 			return "there is none"
@@ -234,7 +235,7 @@ func (x *trial) onlyApp(t *testing.T) model.AppID {
 
 // submit starts the work. client is the command that waits for it, or only submits it in the case of
 // the HTTP API. output returns what the work printed, once it has ended.
-func (x *trial) submit(t *testing.T) (client *e2e.SparkProcess, output func(model.AppView) string) {
+func (x *trial) submit(t *testing.T) (client *e2e.SparkProcess, output func(api.AppView) string) {
 	t.Helper()
 	task := func(index string) string {
 		return fmt.Sprintf("mktemp %s/started.XXXXXX >/dev/null; until [ -e %[1]s/open ]; do sleep 0.2; done; "+
@@ -255,11 +256,11 @@ func (x *trial) submit(t *testing.T) (client *e2e.SparkProcess, output func(mode
 	default:
 		return x.submitSpark(t)
 	}
-	return client, func(model.AppView) string { return client.Log(t) }
+	return client, func(api.AppView) string { return client.Log(t) }
 }
 
 // submitHTTP posts the job to the leader, and later reads its logs through another master.
-func (x *trial) submitHTTP(t *testing.T, script string) (*e2e.SparkProcess, func(model.AppView) string) {
+func (x *trial) submitHTTP(t *testing.T, script string) (*e2e.SparkProcess, func(api.AppView) string) {
 	t.Helper()
 	curl := func(h *rigHost, path string, args ...string) *e2e.SparkProcess {
 		url := "https://" + addrs([]*rigHost{h}, "8080") + path
@@ -276,7 +277,7 @@ func (x *trial) submitHTTP(t *testing.T, script string) (*e2e.SparkProcess, func
 	body, _ := json.Marshal(map[string]any{
 		"command": []string{"sh", "-c", script}, "completions": 2, "prefer": map[string]string{"host": x.victim.name},
 	})
-	return curl(x.victim, "/v1/apps", "--data", string(body)), func(v model.AppView) (output string) {
+	return curl(x.victim, "/v1/apps", "--data", string(body)), func(v api.AppView) (output string) {
 		for _, e := range v.Executors {
 			if e.Cause == model.CauseClean {
 				output += curl(x.others(x.victim)[0], fmt.Sprintf("/v1/logs/%s/%d/stdout", v.ID, e.ID)).Succeed(t)
@@ -287,7 +288,7 @@ func (x *trial) submitHTTP(t *testing.T, script string) (*e2e.SparkProcess, func
 }
 
 // submitSpark lists all masters. A cluster-mode driver runs on a host that the event spares.
-func (x *trial) submitSpark(t *testing.T) (*e2e.SparkProcess, func(model.AppView) string) {
+func (x *trial) submitSpark(t *testing.T) (*e2e.SparkProcess, func(api.AppView) string) {
 	t.Helper()
 	conf := e2e.SparkConf{
 		"spark.cores.max": "2", "spark.executor.cores": "1", "spark.executor.memory": "512m", "spark.driver.memory": "512m",
@@ -302,7 +303,7 @@ func (x *trial) submitSpark(t *testing.T) (*e2e.SparkProcess, func(model.AppView
 		}
 		// Only the client host has this file.
 		x.client.write(t, "/tmp/sum.py", e2e.ReadText(t, e2e.SparkTestdata(t, "sum.py")))
-		return x.start(t, append(argv, "/tmp/sum.py", x.gate)...), func(v model.AppView) string { return x.driverOutput(t, v) }
+		return x.start(t, append(argv, "/tmp/sum.py", x.gate)...), func(v api.AppView) string { return x.driverOutput(t, v) }
 	}
 	url, mode := x.sparkURL(), "cluster"
 	conf["spark.master.rest.enabled"] = fmt.Sprint(x.submission == sparkClusterREST)
@@ -325,18 +326,18 @@ func (x *trial) submitSpark(t *testing.T) (*e2e.SparkProcess, func(model.AppView
 	client := s.Start(t, x.sparkConf(t, conf), "spark-submit",
 		"--master", url, "--deploy-mode", mode, "--class", "Sum", x.share(t, sumJar(t, x.installs[0])), x.gate)
 	if mode == "client" {
-		return client, func(model.AppView) string { return client.Log(t) }
+		return client, func(api.AppView) string { return client.Log(t) }
 	}
 	id := client.AwaitLog(t, submittedAs)[1]
 	client.Succeed(t)
-	return x.start(t, "hearth", "driver", "wait", id), func(v model.AppView) string { return x.driverOutput(t, v) }
+	return x.start(t, "hearth", "driver", "wait", id), func(v api.AppView) string { return x.driverOutput(t, v) }
 }
 
 // driverOutput checks that one cluster-mode driver ran once, and returns its stdout as its owner
 // reads it.
-func (x *trial) driverOutput(t *testing.T, app model.AppView) string {
+func (x *trial) driverOutput(t *testing.T, app api.AppView) string {
 	t.Helper()
-	var list struct{ Drivers []model.DriverView }
+	var list struct{ Drivers []api.DriverView }
 	x.operate(t, "drivers", "--all", "-o", "json").Decode(t, &list)
 	if len(list.Drivers) != 1 || list.Drivers[0].Attempt != 1 || list.Drivers[0].User != x.owner() {
 		t.Errorf("got %+v, want one driver of %s with one attempt", list.Drivers, x.owner())

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 )
@@ -22,7 +23,7 @@ func TestSparkFailover_DriversMasterKilled(t *testing.T) {
 		standby := c.Standbys(t)[0]
 		d := s.StartDriver(t, e2e.SparkURL(standby), nil)
 		duringTakeover(t, d, func() { standby.Proc.Kill9(t) })
-		wantManaged(t, d, func() model.AppView { return c.Describe(t, d.App) })
+		wantManaged(t, d, func() api.AppView { return c.Describe(t, d.App) })
 	})
 }
 
@@ -47,7 +48,7 @@ func TestSparkFailover_AllMastersRestarted(t *testing.T) {
 				c.AwaitReady(t, m)
 			}
 		})
-		wantManaged(t, d, func() model.AppView { return c.Describe(t, d.App) })
+		wantManaged(t, d, func() api.AppView { return c.Describe(t, d.App) })
 	})
 }
 
@@ -56,7 +57,7 @@ func TestSparkFailover_QuorumRecovered(t *testing.T) {
 		c := e2e.NewSparkCluster(t, e2e.Size{}, s)
 		d := s.StartDriver(t, e2e.SparkURL(c.Masters...), nil)
 		duringTakeover(t, d, func() { c.ReplaceMasters(t, c.RecoverQuorum(t)) })
-		wantManaged(t, d, func() model.AppView { return c.Describe(t, d.App) })
+		wantManaged(t, d, func() api.AppView { return c.Describe(t, d.App) })
 	})
 }
 
@@ -72,7 +73,7 @@ func TestSparkFailover_RestoredIntoNewCluster(t *testing.T) {
 			c.TakeToken(t)
 			c.Shell(t, dir, e2e.RunbookStep(t, "backup", "## Restore a snapshot"))
 		})
-		wantManaged(t, d, func() model.AppView { return c.Describe(t, d.App) })
+		wantManaged(t, d, func() api.AppView { return c.Describe(t, d.App) })
 	})
 }
 
@@ -84,7 +85,7 @@ func TestSparkFailover_HostPoweredOff(t *testing.T) {
 		r.drain(t, leader) // keeps the executor elsewhere
 		d := r.spark().StartDriver(t, "spark://"+addrs([]*rigHost{leader}, "7077"), nil)
 		duringTakeover(t, d, func() { leader.PowerOff(t) })
-		wantManaged(t, d, func() model.AppView { return r.describe(t, d.App) })
+		wantManaged(t, d, func() api.AppView { return r.describe(t, d.App) })
 	})
 }
 
@@ -100,9 +101,9 @@ func duringTakeover(t testing.TB, d *e2e.SparkDriver, fault func()) {
 
 // wantManaged checks an application with one executor after a failover: that executor has survived,
 // it is replaced when killed, the driver is told, and the application ends as FINISHED.
-func wantManaged(t testing.TB, d *e2e.SparkDriver, describe func() model.AppView) {
+func wantManaged(t testing.TB, d *e2e.SparkDriver, describe func() api.AppView) {
 	t.Helper()
-	var v model.AppView
+	var v api.AppView
 	e2e.Eventually(t, e2e.SettleWithin, "only the first executor exists", func() string {
 		if v = describe(); len(v.Executors) != 1 || len(e2e.RunningExecutors(v)) != 1 {
 			return fmt.Sprintf("%+v", v.Executors)

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 )
@@ -69,13 +70,13 @@ func TestSparkFailures_StopsDoNotCountAgainstTasks(t *testing.T) {
 		}
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 2}, s)
 		d := s.StartDriver(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{"spark.task.maxFailures": "1", "spark.executorEnv.JAVA_HOME": home})
-		for _, stop := range []func(model.ExecutorView){
-			func(e model.ExecutorView) { c.Run(t, "kill", fmt.Sprintf("%s/%d", d.App, e.ID)).WantCode(t, 0) },
-			func(e model.ExecutorView) {
+		for _, stop := range []func(api.ExecutorView){
+			func(e api.ExecutorView) { c.Run(t, "kill", fmt.Sprintf("%s/%d", d.App, e.ID)).WantCode(t, 0) },
+			func(e api.ExecutorView) {
 				c.Run(t, "drain", string(e.Worker), "--deadline", "1s", "--wait").WantCode(t, 0)
 				c.Run(t, "undrain", string(e.Worker)).WantCode(t, 0)
 			},
-			func(e model.ExecutorView) {
+			func(e api.ExecutorView) {
 				w := c.Workers[slices.IndexFunc(c.Workers, func(w *e2e.Node) bool { return w.ID == string(e.Worker) })]
 				w.Proc.Signal(t, syscall.SIGTERM)
 			},

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 )
@@ -62,7 +63,7 @@ func TestSparkDeployment_Quickstart(t *testing.T) {
 		lost.PowerOff(t)
 		r.await(t, "the lost executor is replaced", func() string {
 			now := e2e.RunningExecutors(r.describe(t, service))
-			if len(now) != 3 || slices.ContainsFunc(now, func(e model.ExecutorView) bool { return e.WorkerName == lost.name }) {
+			if len(now) != 3 || slices.ContainsFunc(now, func(e api.ExecutorView) bool { return e.WorkerName == lost.name }) {
 				return fmt.Sprintf("%+v", now)
 			}
 			return ""

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
@@ -286,10 +287,10 @@ func (r *rig) await(t testing.TB, what string, missing func() string) time.Durat
 }
 
 // awaitStatus polls hearth status until missing returns "".
-func (r *rig) awaitStatus(t testing.TB, what string, missing func(model.ClusterView) string) (v model.ClusterView) {
+func (r *rig) awaitStatus(t testing.TB, what string, missing func(api.ClusterView) string) (v api.ClusterView) {
 	t.Helper()
 	r.await(t, what, func() string {
-		v = model.ClusterView{}
+		v = api.ClusterView{}
 		if res := r.hearth(t, rigOperator, "status", "-o", "json"); json.Unmarshal([]byte(res.Stdout), &v) != nil {
 			return fmt.Sprintf("hearth status: code %d: %s", res.Code, res.Stderr)
 		}
@@ -301,9 +302,9 @@ func (r *rig) awaitStatus(t testing.TB, what string, missing func(model.ClusterV
 // AwaitHealthy waits for three healthy voters and three ALIVE workers.
 func (r *rig) awaitHealthy(t testing.TB) {
 	t.Helper()
-	r.awaitStatus(t, "the cluster is healthy", func(v model.ClusterView) string {
-		masters := slices.DeleteFunc(v.Masters, func(m model.MasterView) bool { return !m.Voter || !m.Healthy || m.Name == "" })
-		workers := slices.DeleteFunc(v.Workers, func(w model.WorkerView) bool { return w.State != model.WorkerAlive })
+	r.awaitStatus(t, "the cluster is healthy", func(v api.ClusterView) string {
+		masters := slices.DeleteFunc(v.Masters, func(m api.MasterView) bool { return !m.Voter || !m.Healthy || m.Name == "" })
+		workers := slices.DeleteFunc(v.Workers, func(w api.WorkerView) bool { return w.State != model.WorkerAlive })
 		if len(masters) != len(r.hosts) || len(workers) != len(r.hosts) {
 			return fmt.Sprintf("%d healthy masters and %d ALIVE workers", len(masters), len(workers))
 		}
@@ -314,7 +315,7 @@ func (r *rig) awaitHealthy(t testing.TB) {
 // leader waits until a running master leads, and returns its host.
 func (r *rig) leader(t testing.TB) (leader *rigHost) {
 	t.Helper()
-	r.awaitStatus(t, "a running master leads", func(v model.ClusterView) string {
+	r.awaitStatus(t, "a running master leads", func(v api.ClusterView) string {
 		for _, m := range v.Masters {
 			if m.ID == v.Staleness.Leader && r.host(t, m.Name).master.Running() {
 				leader = r.host(t, m.Name)
@@ -330,9 +331,9 @@ func (r *rig) leader(t testing.TB) (leader *rigHost) {
 func (r *rig) awaitWorker(t testing.TB, h *rigHost, state model.WorkerState) {
 	t.Helper()
 	r.await(t, fmt.Sprintf("the worker on %s is %s", h.name, state), func() string {
-		var list struct{ Workers []model.WorkerView }
+		var list struct{ Workers []api.WorkerView }
 		r.operate(t, "workers", "-o", "json").Decode(t, &list)
-		if !slices.ContainsFunc(list.Workers, func(w model.WorkerView) bool { return w.Name == h.name && w.State == state }) {
+		if !slices.ContainsFunc(list.Workers, func(w api.WorkerView) bool { return w.Name == h.name && w.State == state }) {
 			return fmt.Sprintf("%+v", list.Workers)
 		}
 		return ""
@@ -346,22 +347,22 @@ func (r *rig) drain(t testing.TB, h *rigHost) {
 }
 
 // apps lists all applications, including terminated ones, without their executors.
-func (r *rig) apps(t testing.TB) []model.AppView {
+func (r *rig) apps(t testing.TB) []api.AppView {
 	t.Helper()
-	var list struct{ Apps []model.AppView }
+	var list struct{ Apps []api.AppView }
 	r.operate(t, "apps", "--all", "-o", "json").Decode(t, &list)
 	return list.Apps
 }
 
 // describe reads one application with its executors.
-func (r *rig) describe(t testing.TB, app model.AppID) (v model.AppView) {
+func (r *rig) describe(t testing.TB, app model.AppID) (v api.AppView) {
 	t.Helper()
 	r.operate(t, "app", string(app), "-o", "json").Decode(t, &v)
 	return v
 }
 
 // driver reads a cluster-mode driver with its attempts.
-func (r *rig) driver(t testing.TB, id string) (v model.DriverView) {
+func (r *rig) driver(t testing.TB, id string) (v api.DriverView) {
 	t.Helper()
 	r.operate(t, "driver", "status", id, "-o", "json").Decode(t, &v)
 	return v

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 )
@@ -188,7 +189,7 @@ func (s *stream) relaunchAfter(t *testing.T, what string, fault func(*rigHost, t
 	began := time.Now()
 	fault(host, t)
 	s.await(t, "the next attempt starts", func() string {
-		var v model.DriverView
+		var v api.DriverView
 		s.operate(t, "driver", "status", s.id, "--masters", masters, "-o", "json").Decode(t, &v)
 		if v.Attempt > before.Attempt && syscall.Kill(old, 0) == nil {
 			t.Fatalf("attempt %d was placed while process %d of the previous one exists", v.Attempt, old)
@@ -207,7 +208,7 @@ func (s *stream) relaunchAfter(t *testing.T, what string, fault func(*rigHost, t
 }
 
 // pidOfAttempt returns the process of the driver's latest attempt, or 0 if it has none yet.
-func pidOfAttempt(v model.DriverView) int {
+func pidOfAttempt(v api.DriverView) int {
 	for _, e := range v.Attempts {
 		if int(e.ID) == v.Attempt {
 			return e.PID

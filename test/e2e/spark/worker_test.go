@@ -18,6 +18,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 )
@@ -192,7 +193,7 @@ func TestSparkAllocation_TrackingAndDrainKeepBlocks(t *testing.T) {
 		c.Run(t, "drain", string(old.Worker)).WantCode(t, 0)
 		e2e.Eventually(t, e2e.SparkWithin, "the drained executor exits by itself", func() string {
 			v := c.Describe(t, d.App)
-			e := v.Executors[slices.IndexFunc(v.Executors, func(e model.ExecutorView) bool { return e.ID == old.ID })]
+			e := v.Executors[slices.IndexFunc(v.Executors, func(e api.ExecutorView) bool { return e.ID == old.ID })]
 			if e.Terminal && e.State != model.ExecutorExited {
 				t.Fatalf("it is %s (%s), want EXITED", e.State, e.Reason)
 			}

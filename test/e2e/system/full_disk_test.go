@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
@@ -103,7 +104,7 @@ func TestFullDisk_Runbook(t *testing.T) {
 		wantFinished(t, c, app)
 	}
 	if after := e2e.RunningExecutors(c.Describe(t, service)); !slices.ContainsFunc(after,
-		func(e model.ExecutorView) bool { return e.PID == before.PID }) {
+		func(e api.ExecutorView) bool { return e.PID == before.PID }) {
 		t.Errorf("running executors: got %+v, want process %d", after, before.PID)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/tlsconf"
@@ -191,14 +192,14 @@ func (h *natNetwork) outside(t testing.TB, args ...string) e2e.Result {
 }
 
 // AwaitHealthy waits for a leader and the given numbers of live voters and workers.
-func (h *natNetwork) awaitHealthy(t testing.TB, masters, workers int) (view model.ClusterView, text string) {
+func (h *natNetwork) awaitHealthy(t testing.TB, masters, workers int) (view api.ClusterView, text string) {
 	t.Helper()
 	e2e.Eventually(t, 2*e2e.SettleWithin, "the cluster is healthy", func() string {
 		r := h.outside(t, "status", "-o", "json")
 		if r.Code != 0 {
 			return fmt.Sprintf("hearth status: code %d: %s", r.Code, e2e.Clip(r.Stderr))
 		}
-		view, text = model.ClusterView{}, r.Stdout
+		view, text = api.ClusterView{}, r.Stdout
 		if err := json.Unmarshal([]byte(text), &view); err != nil {
 			return err.Error()
 		}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
@@ -109,7 +110,7 @@ func (in installation) awaitRunning(t *testing.T, app model.AppID, id model.Exec
 	t.Helper()
 	var pid int
 	e2e.Eventually(t, emulatedWithin, fmt.Sprintf("executor %d runs", id), func() string {
-		var v model.AppView
+		var v api.AppView
 		in.run(t, "app", string(app), "-o", "json").Decode(t, &v)
 		for _, e := range v.Executors {
 			if e.ID == id && e.State == model.ExecutorRunning {

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
@@ -99,7 +100,7 @@ func TestCleanup_TerminatedAppsLeaveNothing(t *testing.T) {
 	c.SameState(t)
 	ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 	defer cancel()
-	r, err := c.Client.Apps(ctx, model.AppsRequest{Ended: true})
+	r, err := c.Client.Apps(ctx, api.AppsRequest{Ended: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,15 +11,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
 )
 
 // awaitWorkerState waits until a worker reaches the given state.
-func awaitWorkerState(t testing.TB, c *e2e.Cluster, id string, want model.WorkerState) model.WorkerView {
+func awaitWorkerState(t testing.TB, c *e2e.Cluster, id string, want model.WorkerState) api.WorkerView {
 	t.Helper()
-	var w model.WorkerView
+	var w api.WorkerView
 	e2e.Eventually(t, e2e.SettleWithin, fmt.Sprintf("worker %s is %s", id, want), func() string {
 		var ok bool
 		if w, ok = e2e.FindWorker(c.Status(t), id); !ok || w.State != want {

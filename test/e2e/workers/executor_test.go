@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
+	"github.com/hearthd/hearth/wire"
 )
 
 // The paused worker stops heartbeating while its executor stays connected to the driver.
@@ -77,7 +78,7 @@ func TestExecutor_StalledIsSuspectButNotReplaced(t *testing.T) {
 	d.Next(t, tasksched.EventExecutorRecovered, e2e.SettleWithin)
 	select {
 	case r := <-d.Results():
-		if r.Outcome != model.TaskDone || r.Reruns != 0 {
+		if r.Outcome != wire.TaskDone || r.Reruns != 0 {
 			t.Errorf("result %+v, want the task done at its first attempt", r)
 		}
 	case <-ctx.Done():

@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/e2e"
@@ -38,7 +39,7 @@ func replacedAfter(t *testing.T, svc rpc.ClusterService, app model.AppID, after 
 	ctx, cancel := context.WithTimeout(context.Background(), e2e.SettleWithin)
 	defer cancel()
 	for {
-		v, err := svc.WaitApp(ctx, model.WaitAppRequest{App: app, After: after})
+		v, err := svc.WaitApp(ctx, api.WaitAppRequest{App: app, After: after})
 		if err != nil {
 			t.Fatalf("wait for the replacement: %v", err)
 		}

@@ -8,12 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 )
 
 // perWorker counts executors on each worker.
-func perWorker(v model.AppView) map[model.WorkerID]int {
+func perWorker(v api.AppView) map[model.WorkerID]int {
 	out := map[model.WorkerID]int{}
 	for _, e := range e2e.LiveExecutors(v) {
 		out[e.Worker]++

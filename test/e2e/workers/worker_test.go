@@ -8,14 +8,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
 )
 
 // on returns an application's live executors on one worker.
-func on(v model.AppView, worker string) []model.ExecutorView {
-	var out []model.ExecutorView
+func on(v api.AppView, worker string) []api.ExecutorView {
+	var out []api.ExecutorView
 	for _, e := range e2e.LiveExecutors(v) {
 		if string(e.Worker) == worker {
 			out = append(out, e)

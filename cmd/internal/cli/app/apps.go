@@ -11,15 +11,16 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
 
 // AppsView is the output of `hearth apps -o json`.
 type AppsView struct {
-	Version   int             `json:"version"`
-	Staleness model.Staleness `json:"staleness"`
-	Apps      []model.AppView `json:"apps"`
+	Version   int           `json:"version"`
+	Staleness api.Staleness `json:"staleness"`
+	Apps      []api.AppView `json:"apps"`
 }
 
 // NewApps returns the `hearth apps` command.
@@ -33,12 +34,12 @@ func NewApps(s cmdutil.Streams) *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "include recently terminated applications, newest first; see also hearth history")
 	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
-		r, err := c.Apps(ctx, model.AppsRequest{Ended: all})
+		r, err := c.Apps(ctx, api.AppsRequest{Ended: all})
 		if err != nil {
 			return nil, nil, err
 		}
 		cmdutil.WarnIfStale(s.Err, r.Staleness)
-		v := AppsView{Version: model.ViewVersion, Staleness: r.Staleness, Apps: r.Apps}
+		v := AppsView{Version: api.ViewVersion, Staleness: r.Staleness, Apps: r.Apps}
 		return v, func(w io.Writer) error { return cmdutil.AppsTable(w, v.Apps) }, nil
 	})
 }
@@ -57,7 +58,7 @@ terminated ones. ID may be any unique prefix.`,
 		if model.IsDriver(model.AppID(args[0])) {
 			return nil, nil, cmdutil.Usagef("%s is a driver; use hearth driver status %s", args[0], args[0])
 		}
-		v, err := c.App(ctx, model.AppRequest{ID: args[0]})
+		v, err := c.App(ctx, api.AppRequest{ID: args[0]})
 		if err != nil {
 			return nil, nil, err
 		}
@@ -65,7 +66,7 @@ terminated ones. ID may be any unique prefix.`,
 	})
 }
 
-func appTable(w io.Writer, v model.AppView) error {
+func appTable(w io.Writer, v api.AppView) error {
 	_, _ = fmt.Fprintf(w, "%s  %s  %s\n", v.ID, v.Name, v.State)
 	if v.Reason != "" {
 		_, _ = fmt.Fprintf(w, "reason      %s\n", v.Reason)
@@ -123,7 +124,7 @@ func workerCell(id model.WorkerID, name string) string {
 }
 
 // appExtras formats the optional fields of an application.
-func appExtras(v model.AppView) []string {
+func appExtras(v api.AppView) []string {
 	var out []string
 	add := func(name, format string, args ...any) {
 		out = append(out, fmt.Sprintf("%-12s", name)+fmt.Sprintf(format, args...))

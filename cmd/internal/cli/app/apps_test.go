@@ -5,11 +5,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/api"
 )
 
 func TestAppExtras_SparkDriver(t *testing.T) {
-	v := model.AppView{AppSpecView: model.AppSpecView{DriverAddr: "d1:4000", UIURL: "http://d1:4040\x1b[2J"}}
+	v := api.AppView{AppSpecView: api.AppSpecView{DriverAddr: "d1:4000", UIURL: "http://d1:4040\x1b[2J"}}
 	want := []string{"driver addr d1:4000", "spark ui    http://d1:4040?[2J"}
 	if diff := cmp.Diff(want, appExtras(v)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

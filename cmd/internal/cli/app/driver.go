@@ -8,15 +8,16 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
 
 // DriversView is the output of `hearth driver list -o json`.
 type DriversView struct {
-	Version   int                `json:"version"`
-	Staleness model.Staleness    `json:"staleness"`
-	Drivers   []model.DriverView `json:"drivers"`
+	Version   int              `json:"version"`
+	Staleness api.Staleness    `json:"staleness"`
+	Drivers   []api.DriverView `json:"drivers"`
 }
 
 // NewDriver returns the `hearth driver` command.
@@ -46,12 +47,12 @@ func newDriverList(s cmdutil.Streams) *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "include recently terminated drivers, newest first; see also hearth history")
 	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
-		r, err := c.Drivers(ctx, model.DriversRequest{Ended: all})
+		r, err := c.Drivers(ctx, api.DriversRequest{Ended: all})
 		if err != nil {
 			return nil, nil, err
 		}
 		cmdutil.WarnIfStale(s.Err, r.Staleness)
-		v := DriversView{Version: model.ViewVersion, Staleness: r.Staleness, Drivers: r.Drivers}
+		v := DriversView{Version: api.ViewVersion, Staleness: r.Staleness, Drivers: r.Drivers}
 		return v, func(w io.Writer) error { return driversTable(w, v.Drivers) }, nil
 	})
 }
@@ -64,7 +65,7 @@ func NewDrivers(s cmdutil.Streams) *cobra.Command {
 	return cmd
 }
 
-func driversTable(w io.Writer, list []model.DriverView) error {
+func driversTable(w io.Writer, list []api.DriverView) error {
 	t := cmdutil.NewTable(w, "DRIVER", "NAME", "USER", "STATE", "ATTEMPT", "WORKER", "CORES", "MIB", "SUPERVISE", "SUBMITTED", "REASON")
 	for _, d := range list {
 		t.Row(d.ID, d.Name, cmdutil.OrDash(d.User), d.State, d.Attempt, workerCell(d.Worker, d.WorkerName), d.Cores, d.MemoryMiB, d.Supervise, d.SubmittedAt, cmdutil.OrDash(d.Reason))
@@ -90,7 +91,7 @@ ID may be any unique prefix.`,
 	})
 }
 
-func driverTable(w io.Writer, v model.DriverView) error {
+func driverTable(w io.Writer, v api.DriverView) error {
 	_, _ = fmt.Fprintf(w, "%s  %s  %s\n", v.ID, v.Name, v.State)
 	if v.Reason != "" {
 		_, _ = fmt.Fprintf(w, "reason      %s\n", v.Reason)

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 )
@@ -33,9 +34,9 @@ type selection struct {
 
 // pick returns the selected executors that are not in seen, by ID, and adds them to it. Evicted
 // executors have no worker.
-func (s selection) pick(p progress, seen map[model.ExecutorID]bool) []model.ExecutorView {
-	var out []model.ExecutorView
-	add := func(e model.ExecutorView) {
+func (s selection) pick(p progress, seen map[model.ExecutorID]bool) []api.ExecutorView {
+	var out []api.ExecutorView
+	add := func(e api.ExecutorView) {
 		if !seen[e.ID] && (e.ID == s.first || e.ID > s.first && !s.only) {
 			seen[e.ID], out = true, append(out, e)
 		}
@@ -48,16 +49,16 @@ func (s selection) pick(p progress, seen map[model.ExecutorID]bool) []model.Exec
 	// IDs are consecutive, so the lowest unlisted ones are the evicted executors.
 	for id, left := model.ExecutorID(0), p.evicted; left > 0; id++ {
 		if !listed[id] {
-			add(model.ExecutorView{App: model.AppID(p.id), ID: id, Terminal: true})
+			add(api.ExecutorView{App: model.AppID(p.id), ID: id, Terminal: true})
 			left--
 		}
 	}
-	slices.SortFunc(out, func(a, b model.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(out, func(a, b api.ExecutorView) int { return cmp.Compare(a.ID, b.ID) })
 	return out
 }
 
 // describe names an executor with what is known about it.
-func (p progress) describe(e model.ExecutorView) string {
+func (p progress) describe(e api.ExecutorView) string {
 	switch {
 	case e.Worker == "":
 		return refOf(e).String()
@@ -118,9 +119,9 @@ type follower struct {
 
 // followed is an executor whose logs are being copied.
 type followed struct {
-	exited  chan struct{}      // closed when final is set
-	final   model.ExecutorView // its last record
-	last    bool               // its reason is also that of the workload
+	exited  chan struct{}    // closed when final is set
+	final   api.ExecutorView // its last record
+	last    bool             // its reason is also that of the workload
 	printed chan struct{}
 }
 
@@ -130,8 +131,8 @@ func (f *follower) update(ctx context.Context, p progress, tail int64) {
 		f.start(ctx, p, e, tail)
 	}
 	for id, x := range f.active {
-		e := model.ExecutorView{App: model.AppID(p.id), ID: id, Terminal: true} // evicted, unless listed
-		if i, ok := slices.BinarySearchFunc(p.executors, id, func(e model.ExecutorView, id model.ExecutorID) int { return cmp.Compare(e.ID, id) }); ok {
+		e := api.ExecutorView{App: model.AppID(p.id), ID: id, Terminal: true} // evicted, unless listed
+		if i, ok := slices.BinarySearchFunc(p.executors, id, func(e api.ExecutorView, id model.ExecutorID) int { return cmp.Compare(e.ID, id) }); ok {
 			e = p.executors[i]
 		}
 		if !e.Terminal {
@@ -143,7 +144,7 @@ func (f *follower) update(ctx context.Context, p progress, tail int64) {
 	}
 }
 
-func (f *follower) start(ctx context.Context, p progress, e model.ExecutorView, tail int64) {
+func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, tail int64) {
 	x := &followed{exited: make(chan struct{}), printed: make(chan struct{})}
 	f.active[e.ID] = x
 	var previous *followed // the attempt whose output comes first

@@ -9,13 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
 
 // NewHistory returns the `hearth history` command.
 func NewHistory(s cmdutil.Streams) *cobra.Command {
-	var req model.HistoryRequest
+	var req api.HistoryRequest
 	var since time.Duration
 	var limit int
 	cmd := &cobra.Command{
@@ -56,8 +57,8 @@ history. The commands app, wait, why and logs accept the full ID of a workload i
 }
 
 // readHistory joins pages until it has limit records, or all of them if limit is 0.
-func readHistory(ctx context.Context, c *cmdutil.Session, req model.HistoryRequest, limit int) (model.HistoryView, error) {
-	var records []model.HistoryRecordView
+func readHistory(ctx context.Context, c *cmdutil.Session, req api.HistoryRequest, limit int) (api.HistoryView, error) {
+	var records []api.HistoryRecordView
 	for {
 		if limit > 0 {
 			req.Limit = min(limit-len(records), model.MaxHistoryPage)
@@ -73,7 +74,7 @@ func readHistory(ctx context.Context, c *cmdutil.Session, req model.HistoryReque
 }
 
 // noteTruncation says why older records that match may be missing.
-func noteTruncation(w io.Writer, v model.HistoryView, req model.HistoryRequest) {
+func noteTruncation(w io.Writer, v api.HistoryView, req api.HistoryRequest) {
 	switch {
 	case v.More:
 		_, _ = fmt.Fprintf(w, "hearth: showing the latest %d records, and more match; use --limit 0 for all\n", len(v.Records))
@@ -82,7 +83,7 @@ func noteTruncation(w io.Writer, v model.HistoryView, req model.HistoryRequest) 
 	}
 }
 
-func historyTable(w io.Writer, records []model.HistoryRecordView) error {
+func historyTable(w io.Writer, records []api.HistoryRecordView) error {
 	t := cmdutil.NewTable(w, "ID", "NAME", "USER", "STATE", "EXIT", "ENDED", "ELAPSED", "CORE SECONDS", "GIB SECONDS", "REASON")
 	for _, rec := range records {
 		t.Row(rec.ID, rec.Name, rec.User, rec.State, rec.ExitCode, rec.EndedAt, age(rec.ElapsedMs), seconds(rec.CoreMs), seconds(rec.MemoryMiBMs/1024), printable(rec.Reason))

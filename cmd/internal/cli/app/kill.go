@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
@@ -75,7 +76,7 @@ func findTarget(ctx context.Context, c *cmdutil.Session, id string) (killTarget,
 		return killTarget{}, err
 	}
 	app, number, single := strings.Cut(id, "/")
-	v, err := c.App(ctx, model.AppRequest{ID: app})
+	v, err := c.App(ctx, api.AppRequest{ID: app})
 	if err != nil {
 		return killTarget{}, err
 	}
@@ -97,7 +98,7 @@ func findTarget(ctx context.Context, c *cmdutil.Session, id string) (killTarget,
 			return killTarget{}, fmt.Errorf("executor %s: %w as %s", ref, model.ErrEnded, e.State)
 		}
 		return killTarget{id: ref.String(), kill: func(ctx context.Context, why string) error {
-			return c.KillExecutors(ctx, model.KillExecutorsRequest{App: ref.App, Executors: []model.ExecutorID{ref.Executor}, Reason: why})
+			return c.KillExecutors(ctx, api.KillExecutorsRequest{App: ref.App, Executors: []model.ExecutorID{ref.Executor}, Reason: why})
 		}}, nil
 	}
 	return killTarget{}, fmt.Errorf("%w: executor %s", model.ErrNotFound, ref)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 )
@@ -30,7 +31,7 @@ func fatal(err error) bool {
 
 // logReader is the part of client.Client that reads logs.
 type logReader interface {
-	ReadLog(ctx context.Context, req model.LogRequest, w func(model.LogChunk) error) error
+	ReadLog(ctx context.Context, req api.LogRequest, w func(api.LogChunk) error) error
 }
 
 // logPrinter copies the logs of executors to the local streams, which must be serialized. It is safe
@@ -57,7 +58,7 @@ func (l *logPrinter) noticef(format string, args ...any) {
 }
 
 // missing reports the error from reading e's logs, unless e never had a process.
-func (l *logPrinter) missing(e model.ExecutorView, err error) {
+func (l *logPrinter) missing(e api.ExecutorView, err error) {
 	if err == nil || e.Worker != "" && e.PID == 0 && errors.Is(err, model.ErrNotFound) {
 		return
 	}
@@ -65,7 +66,7 @@ func (l *logPrinter) missing(e model.ExecutorView, err error) {
 	l.noticef("warning: output of %s is missing or incomplete: %v", refOf(e), err)
 }
 
-func refOf(e model.ExecutorView) model.ExecutorRef {
+func refOf(e api.ExecutorView) model.ExecutorRef {
 	return model.ExecutorRef{App: e.App, Executor: e.ID}
 }
 
@@ -73,26 +74,26 @@ func refOf(e model.ExecutorView) model.ExecutorRef {
 type logCopy struct {
 	l     *logPrinter
 	w     io.Writer
-	req   model.LogRequest
+	req   api.LogRequest
 	lines bool   // write only whole lines
 	bare  bool   // the header is still to be removed
 	held  []byte // not written yet
 }
 
 // copies returns a logCopy for each selected stream of e.
-func (l *logPrinter) copies(e model.ExecutorView, tail int64) []*logCopy {
+func (l *logPrinter) copies(e api.ExecutorView, tail int64) []*logCopy {
 	var out []*logCopy
 	if l.stdout != nil {
-		out = append(out, &logCopy{l: l, w: l.stdout, req: model.LogRequest{Ref: refOf(e), Stream: model.LogStdout, Offset: -tail}})
+		out = append(out, &logCopy{l: l, w: l.stdout, req: api.LogRequest{Ref: refOf(e), Stream: api.LogStdout, Offset: -tail}})
 	}
 	if l.stderr != nil {
-		out = append(out, &logCopy{l: l, w: l.stderr, req: model.LogRequest{Ref: refOf(e), Stream: model.LogStderr, Offset: -tail}, bare: l.bare})
+		out = append(out, &logCopy{l: l, w: l.stderr, req: api.LogRequest{Ref: refOf(e), Stream: api.LogStderr, Offset: -tail}, bare: l.bare})
 	}
 	return out
 }
 
 // print copies what e has written so far: stdout, then stderr.
-func (l *logPrinter) print(ctx context.Context, e model.ExecutorView) error {
+func (l *logPrinter) print(ctx context.Context, e api.ExecutorView) error {
 	for _, c := range l.copies(e, l.tail) {
 		if err := l.c.ReadLog(ctx, c.req, c.add); err != nil {
 			return err
@@ -123,15 +124,15 @@ func (c *logCopy) follow(ctx context.Context, exited <-chan struct{}) error {
 	}
 }
 
-func (c *logCopy) add(chunk model.LogChunk) error {
+func (c *logCopy) add(chunk api.LogChunk) error {
 	if chunk.Truncated {
 		c.l.incomplete.Store(true)
 		c.l.noticef("warning: %s of %s is truncated: the worker keeps only the newest output", c.req.Stream, c.req.Ref)
 	}
 	c.req.Offset = chunk.Offset + int64(len(chunk.Data))
 	c.held = append(c.held, chunk.Data...)
-	if c.bare && bytes.HasPrefix(c.held, []byte(model.LogHeaderStart)) {
-		_, rest, complete := bytes.Cut(c.held, []byte("\n"+model.LogHeaderRule+"\n"))
+	if c.bare && bytes.HasPrefix(c.held, []byte(api.LogHeaderStart)) {
+		_, rest, complete := bytes.Cut(c.held, []byte("\n"+api.LogHeaderRule+"\n"))
 		if !complete && len(c.held) < maxLineBytes {
 			return nil
 		}

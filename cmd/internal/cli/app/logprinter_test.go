@@ -8,25 +8,26 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
 
-type readLogFunc func(context.Context, model.LogRequest, func(model.LogChunk) error) error
+type readLogFunc func(context.Context, api.LogRequest, func(api.LogChunk) error) error
 
-func (f readLogFunc) ReadLog(ctx context.Context, req model.LogRequest, w func(model.LogChunk) error) error {
+func (f readLogFunc) ReadLog(ctx context.Context, req api.LogRequest, w func(api.LogChunk) error) error {
 	return f(ctx, req, w)
 }
 
 func TestLogs_ReportsMissingAndTruncatedOutput(t *testing.T) {
 	var out, notices strings.Builder
-	l := &logPrinter{stdout: &out, notices: &notices, c: readLogFunc(func(_ context.Context, req model.LogRequest, w func(model.LogChunk) error) error {
+	l := &logPrinter{stdout: &out, notices: &notices, c: readLogFunc(func(_ context.Context, req api.LogRequest, w func(api.LogChunk) error) error {
 		if req.Ref.Executor == 0 {
 			return model.ErrNotFound
 		}
-		return w(model.LogChunk{Data: []byte("rest\n"), Truncated: true})
+		return w(api.LogChunk{Data: []byte("rest\n"), Truncated: true})
 	})}
-	p := progress{id: "a", evicted: 1, job: true, executors: []model.ExecutorView{{App: "a", ID: 1, JobIndex: 5, Worker: "w", State: model.ExecutorExited}}}
+	p := progress{id: "a", evicted: 1, job: true, executors: []api.ExecutorView{{App: "a", ID: 1, JobIndex: 5, Worker: "w", State: model.ExecutorExited}}}
 	if err := l.printAll(t.Context(), &out, p, selection{}, time.Minute); err != nil || !l.incomplete.Load() {
 		t.Errorf("error %v, incomplete %t; want nil, true", err, l.incomplete.Load())
 	}
@@ -41,13 +42,13 @@ func TestLogs_ReportsMissingAndTruncatedOutput(t *testing.T) {
 // lostAttempt serves a job whose first executor is lost after a minute and whose second succeeds.
 type lostAttempt struct{ waiter }
 
-func (lostAttempt) WaitApp(_ context.Context, id model.AppID, after uint64) (model.AppView, error) {
-	v := model.AppView{ID: id, StartedAt: "now", ChangeIndex: 1, Job: &model.JobView{}, Executors: []model.ExecutorView{{App: id, Worker: "w1", PID: 1}}}
+func (lostAttempt) WaitApp(_ context.Context, id model.AppID, after uint64) (api.AppView, error) {
+	v := api.AppView{ID: id, StartedAt: "now", ChangeIndex: 1, Job: &api.JobView{}, Executors: []api.ExecutorView{{App: id, Worker: "w1", PID: 1}}}
 	if after > 0 {
 		<-time.After(time.Minute)
 		v.Terminal, v.ChangeIndex = true, 2
 		v.Executors[0].State, v.Executors[0].Terminal = model.ExecutorLost, true
-		v.Executors = append(v.Executors, model.ExecutorView{App: id, ID: 1, Worker: "w2", Terminal: true, Cause: model.CauseClean})
+		v.Executors = append(v.Executors, api.ExecutorView{App: id, ID: 1, Worker: "w2", Terminal: true, Cause: model.CauseClean})
 	}
 	return v, nil
 }
@@ -57,15 +58,15 @@ func TestFollow_OutlastsWorkerRestartAndLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out, notices strings.Builder
 		s := serialized(cmdutil.Streams{Out: &out, Err: &notices})
-		l := &logPrinter{stdout: s.Out, notices: s.Err, c: readLogFunc(func(ctx context.Context, req model.LogRequest, w func(model.LogChunk) error) error {
+		l := &logPrinter{stdout: s.Out, notices: s.Err, c: readLogFunc(func(ctx context.Context, req api.LogRequest, w func(api.LogChunk) error) error {
 			switch {
 			case req.Ref.Executor == 1:
-				return w(model.LogChunk{Data: []byte("retry\n")})
+				return w(api.LogChunk{Data: []byte("retry\n")})
 			case req.Offset == 0:
-				_ = w(model.LogChunk{Data: []byte("fir")})
+				_ = w(api.LogChunk{Data: []byte("fir")})
 				return model.ErrUnavailable
 			}
-			_ = w(model.LogChunk{Offset: req.Offset, Data: fmt.Appendf(nil, "st at %d\n", req.Offset)})
+			_ = w(api.LogChunk{Offset: req.Offset, Data: fmt.Appendf(nil, "st at %d\n", req.Offset)})
 			<-ctx.Done()
 			return ctx.Err()
 		})}

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/retry"
-	"github.com/hearthd/hearth/model"
 )
 
 // stallRepeat is the time between reports of a stall that lasts.
@@ -19,8 +19,8 @@ const stallRepeat = time.Minute
 // observer is the part of client.Client that diagnoses a stall.
 type observer interface {
 	waiter
-	Staleness(ctx context.Context) (model.Staleness, error)
-	Status(ctx context.Context) (model.ClusterView, error)
+	Staleness(ctx context.Context) (api.Staleness, error)
+	Status(ctx context.Context) (api.ClusterView, error)
 }
 
 // reportStalls tells the user in the background why a wait makes no progress: the cluster has no
@@ -56,7 +56,7 @@ func (w workload[V]) stall(ctx context.Context, c observer, id string) string {
 	v, err := w.watch(ctx, c, id, 0)
 	p := w.progress(v)
 	// awaitPlacement reports on a workload that has not started.
-	if err != nil || !p.placed || slices.ContainsFunc(p.executors, func(e model.ExecutorView) bool { return !e.Terminal }) {
+	if err != nil || !p.placed || slices.ContainsFunc(p.executors, func(e api.ExecutorView) bool { return !e.Terminal }) {
 		return ""
 	}
 	if why, err := c.Why(ctx, id); err == nil && why.Waiting {

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
@@ -18,20 +19,20 @@ type stalledCluster struct {
 	running    bool
 }
 
-func (c stalledCluster) Staleness(context.Context) (model.Staleness, error) {
-	return model.Staleness{LeaderlessFor: c.leaderless.Milliseconds()}, nil
+func (c stalledCluster) Staleness(context.Context) (api.Staleness, error) {
+	return api.Staleness{LeaderlessFor: c.leaderless.Milliseconds()}, nil
 }
 
-func (stalledCluster) Status(context.Context) (model.ClusterView, error) {
-	return model.ClusterView{Masters: []model.MasterView{{Voter: true, Healthy: true}, {Voter: true}, {Voter: true}}}, nil
+func (stalledCluster) Status(context.Context) (api.ClusterView, error) {
+	return api.ClusterView{Masters: []api.MasterView{{Voter: true, Healthy: true}, {Voter: true}, {Voter: true}}}, nil
 }
 
-func (c stalledCluster) WaitApp(context.Context, model.AppID, uint64) (model.AppView, error) {
-	return model.AppView{StartedAt: "2026-11-30T12:00:00.000Z", Executors: []model.ExecutorView{{Terminal: !c.running}}}, nil
+func (c stalledCluster) WaitApp(context.Context, model.AppID, uint64) (api.AppView, error) {
+	return api.AppView{StartedAt: "2026-11-30T12:00:00.000Z", Executors: []api.ExecutorView{{Terminal: !c.running}}}, nil
 }
 
-func (stalledCluster) Why(context.Context, string) (model.Why, error) {
-	return model.Why{Waiting: true, Text: "busy"}, nil
+func (stalledCluster) Why(context.Context, string) (api.Why, error) {
+	return api.Why{Waiting: true, Text: "busy"}, nil
 }
 
 func TestWait_ReportsStalls(t *testing.T) {

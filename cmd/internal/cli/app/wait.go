@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
@@ -87,7 +88,7 @@ driver is unknown or has expired from the history, and 255 if it was lost.`,
 }
 
 // driverExit reports an unsuccessful driver on w and returns its exit code as an error.
-func driverExit(w io.Writer, v model.DriverView) error {
+func driverExit(w io.Writer, v api.DriverView) error {
 	if v.State != model.DriverFinished {
 		_, _ = fmt.Fprintf(w, "hearth: driver %s %s: %s\n", v.ID, v.State, cmdutil.OrDash(v.Reason))
 	}
@@ -95,7 +96,7 @@ func driverExit(w io.Writer, v model.DriverView) error {
 }
 
 // appExit reports an unsuccessful application on w and returns its exit code as an error.
-func appExit(w io.Writer, v model.AppView) error {
+func appExit(w io.Writer, v api.AppView) error {
 	if v.State != model.AppFinished {
 		_, _ = fmt.Fprintf(w, "hearth: application %s %s: %s\n", v.ID, v.State, cmdutil.OrDash(v.Reason))
 	}

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
@@ -19,12 +20,12 @@ type fakeWaiter struct {
 	began  time.Time
 	placed time.Duration // 0 = never
 	change time.Duration // how often its record changes; 0 = never
-	why    model.Why
+	why    api.Why
 	err    error
 }
 
-func (p *fakeWaiter) WaitApp(ctx context.Context, app model.AppID, after uint64) (model.AppView, error) {
-	v := model.AppView{ID: app, State: model.AppWaiting, ChangeIndex: after + 1}
+func (p *fakeWaiter) WaitApp(ctx context.Context, app model.AppID, after uint64) (api.AppView, error) {
+	v := api.AppView{ID: app, State: model.AppWaiting, ChangeIndex: after + 1}
 	wait := time.Hour
 	if p.placed > 0 {
 		wait = max(0, p.placed-time.Since(p.began))
@@ -37,7 +38,7 @@ func (p *fakeWaiter) WaitApp(ctx context.Context, app model.AppID, after uint64)
 	}
 	select {
 	case <-ctx.Done():
-		return model.AppView{}, ctx.Err()
+		return api.AppView{}, ctx.Err()
 	case <-time.After(wait):
 	}
 	if p.placed > 0 && time.Since(p.began) >= p.placed {
@@ -46,9 +47,9 @@ func (p *fakeWaiter) WaitApp(ctx context.Context, app model.AppID, after uint64)
 	return v, nil
 }
 
-func (p *fakeWaiter) Why(ctx context.Context, _ string) (model.Why, error) {
+func (p *fakeWaiter) Why(ctx context.Context, _ string) (api.Why, error) {
 	if p.err != nil {
-		return model.Why{}, p.err
+		return api.Why{}, p.err
 	}
 	return p.why, ctx.Err()
 }
@@ -66,22 +67,22 @@ func TestSubmit_ReportsWaitReason(t *testing.T) {
 	}{
 		{
 			"periodic until timeout",
-			fakeWaiter{why: model.Why{Text: "no workers are registered"}},
+			fakeWaiter{why: api.Why{Text: "no workers are registered"}},
 			25 * time.Second,
 			[]string{"2s: no workers are registered", "12s: no workers are registered", "22s: no workers are registered"},
 			context.DeadlineExceeded,
 		},
 		{
 			"frequent changes",
-			fakeWaiter{why: model.Why{Text: "busy"}, change: 300 * time.Millisecond, placed: 13 * time.Second},
+			fakeWaiter{why: api.Why{Text: "busy"}, change: 300 * time.Millisecond, placed: 13 * time.Second},
 			time.Hour,
 			[]string{"2s: busy", "12s: busy"},
 			nil,
 		},
-		{"placed before first notice", fakeWaiter{why: model.Why{Text: "busy"}, placed: time.Second}, time.Hour, nil, nil},
+		{"placed before first notice", fakeWaiter{why: api.Why{Text: "busy"}, placed: time.Second}, time.Hour, nil, nil},
 		{
 			"never fits",
-			fakeWaiter{why: model.Why{Text: "needs 16 GiB", Never: true}, placed: 5 * time.Second},
+			fakeWaiter{why: api.Why{Text: "needs 16 GiB", Never: true}, placed: 5 * time.Second},
 			time.Hour,
 			[]string{"2s: unschedulable on the current cluster: needs 16 GiB"},
 			nil,
@@ -120,14 +121,14 @@ func TestSubmit_ReportsWaitReason(t *testing.T) {
 func TestAppExit_Codes(t *testing.T) {
 	for _, tc := range []struct {
 		name string
-		view model.AppView
+		view api.AppView
 		want int
 	}{
-		{"all succeeded", model.AppView{State: model.AppFinished}, 0},
-		{"executor failed", model.AppView{State: model.AppFailed, ExitCode: 7}, 7},
-		{"executor killed by signal", model.AppView{State: model.AppFailed, ExitCode: 137}, 137},
-		{"cluster fault", model.AppView{State: model.AppFailed}, 255},
-		{"killed by user", model.AppView{State: model.AppKilled, ExitCode: 143}, 130},
+		{"all succeeded", api.AppView{State: model.AppFinished}, 0},
+		{"executor failed", api.AppView{State: model.AppFailed, ExitCode: 7}, 7},
+		{"executor killed by signal", api.AppView{State: model.AppFailed, ExitCode: 137}, 137},
+		{"cluster fault", api.AppView{State: model.AppFailed}, 255},
+		{"killed by user", api.AppView{State: model.AppKilled, ExitCode: 143}, 130},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var errs bytes.Buffer

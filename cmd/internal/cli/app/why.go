@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
@@ -61,7 +62,7 @@ Use it when Spark logs "Initial job has not accepted any resources".
 	})
 }
 
-func whyTable(w io.Writer, v model.Why) error {
+func whyTable(w io.Writer, v api.Why) error {
 	_, _ = fmt.Fprintf(w, "%s  %s  %s\n", v.ID, v.Name, whyState(v))
 	if len(v.Reasons) == 0 {
 		_, err := fmt.Fprintln(w, whyText(v))
@@ -80,9 +81,9 @@ func whyTable(w io.Writer, v model.Why) error {
 }
 
 // whyState formats the state with the executor count and the time spent waiting.
-func whyState(v model.Why) string {
+func whyState(v api.Why) string {
 	out := v.State
-	if v.Kind == model.WhyApp && v.Wanted != model.TargetUnlimited && !model.AppState(v.State).Terminal() {
+	if v.Kind == api.WhyApp && v.Wanted != model.TargetUnlimited && !model.AppState(v.State).Terminal() {
 		out += fmt.Sprintf("  %d of %d executors", v.Live, v.Wanted)
 	}
 	if v.Waiting {
@@ -91,7 +92,7 @@ func whyState(v model.Why) string {
 	return out
 }
 
-func whyText(v model.Why) string {
+func whyText(v api.Why) string {
 	if v.Text != "" {
 		return v.Text
 	}
@@ -121,7 +122,7 @@ main reason. Use "hearth why" for details.`,
 	})
 }
 
-func queueTable(w io.Writer, list []model.Why) error {
+func queueTable(w io.Writer, list []api.Why) error {
 	t := cmdutil.NewTable(w, "ID", "NAME", "USER", "QUEUE", "STATE", "AGE", "LIVE", "DESIRED", "CODE", "WHY")
 	for _, v := range list {
 		t.Row(v.ID, v.Name, v.User, v.Queue, v.State, age(v.AgeMs), v.Live, wants(v), whyCode(v), whyText(v))
@@ -129,7 +130,7 @@ func queueTable(w io.Writer, list []model.Why) error {
 	return t.Flush()
 }
 
-func wants(v model.Why) string {
+func wants(v api.Why) string {
 	if v.Wanted == model.TargetUnlimited {
 		return "all"
 	}
@@ -137,7 +138,7 @@ func wants(v model.Why) string {
 }
 
 // whyCode returns the code of the first reason.
-func whyCode(v model.Why) string {
+func whyCode(v api.Why) string {
 	if len(v.Reasons) == 0 {
 		return ""
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
@@ -22,9 +23,9 @@ const (
 
 // waiter is the part of client.Client needed to watch a workload.
 type waiter interface {
-	WaitApp(ctx context.Context, app model.AppID, after uint64) (model.AppView, error)
-	WaitDriver(ctx context.Context, id model.DriverID, after uint64) (model.DriverView, error)
-	Why(ctx context.Context, id string) (model.Why, error)
+	WaitApp(ctx context.Context, app model.AppID, after uint64) (api.AppView, error)
+	WaitDriver(ctx context.Context, id model.DriverID, after uint64) (api.DriverView, error)
+	Why(ctx context.Context, id string) (api.Why, error)
 }
 
 // workload lets applications and drivers share the submit and wait logic. V is the view type.
@@ -46,25 +47,25 @@ type progress struct {
 	changeIndex      uint64
 	placed, terminal bool
 	// executors are the retained executors or driver attempts, by ID. evicted counts the others.
-	executors []model.ExecutorView
+	executors []api.ExecutorView
 	evicted   int
 	job       bool // the executors have job indexes
 	serial    bool // at most one executor runs at a time
 }
 
-func appWorkload() workload[model.AppView] {
-	return workload[model.AppView]{
+func appWorkload() workload[api.AppView] {
+	return workload[api.AppView]{
 		kind: "application", killCommand: "hearth kill", unplaced: "WAITING", exit: appExit,
-		resolve: func(ctx context.Context, c *cmdutil.Session, id string) (model.AppView, error) {
+		resolve: func(ctx context.Context, c *cmdutil.Session, id string) (api.AppView, error) {
 			if model.IsDriver(model.AppID(id)) {
-				return model.AppView{}, cmdutil.Usagef("%s is a driver; use hearth driver wait %s", id, id)
+				return api.AppView{}, cmdutil.Usagef("%s is a driver; use hearth driver wait %s", id, id)
 			}
-			return c.App(ctx, model.AppRequest{ID: id})
+			return c.App(ctx, api.AppRequest{ID: id})
 		},
-		watch: func(ctx context.Context, c waiter, id string, after uint64) (model.AppView, error) {
+		watch: func(ctx context.Context, c waiter, id string, after uint64) (api.AppView, error) {
 			return c.WaitApp(ctx, model.AppID(id), after)
 		},
-		progress: func(v model.AppView) progress {
+		progress: func(v api.AppView) progress {
 			return progress{
 				id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.StartedAt != "", terminal: v.Terminal,
 				executors: v.Executors, evicted: evicted(v), job: v.Job != nil, serial: v.Target == 1,
@@ -74,7 +75,7 @@ func appWorkload() workload[model.AppView] {
 }
 
 // evicted counts the terminated executors whose records the masters no longer keep.
-func evicted(v model.AppView) int {
+func evicted(v api.AppView) int {
 	n := 0
 	for _, count := range v.EndedExecutors {
 		n += count
@@ -87,16 +88,16 @@ func evicted(v model.AppView) int {
 	return max(n, 0)
 }
 
-func driverWorkload() workload[model.DriverView] {
-	return workload[model.DriverView]{
+func driverWorkload() workload[api.DriverView] {
+	return workload[api.DriverView]{
 		kind: "driver", killCommand: "hearth driver kill", unplaced: "not placed", exit: driverExit,
-		resolve: func(ctx context.Context, c *cmdutil.Session, id string) (model.DriverView, error) {
+		resolve: func(ctx context.Context, c *cmdutil.Session, id string) (api.DriverView, error) {
 			return c.Driver(ctx, id)
 		},
-		watch: func(ctx context.Context, c waiter, id string, after uint64) (model.DriverView, error) {
+		watch: func(ctx context.Context, c waiter, id string, after uint64) (api.DriverView, error) {
 			return c.WaitDriver(ctx, model.DriverID(id), after)
 		},
-		progress: func(v model.DriverView) progress {
+		progress: func(v api.DriverView) progress {
 			return progress{id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.Attempt > 0, terminal: v.Terminal, executors: v.Attempts, serial: true}
 		},
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/api"
 )
 
 // Output formats of -o.
@@ -134,7 +134,7 @@ func OrDash(s string) string {
 }
 
 // AppsTable prints a list of applications.
-func AppsTable(w io.Writer, apps []model.AppView) error {
+func AppsTable(w io.Writer, apps []api.AppView) error {
 	t := NewTable(w, "APPLICATION", "NAME", "USER", "STATE", "CORES", "RUNNING", "LIVE", "SUBMITTED", "REASON")
 	for _, a := range apps {
 		t.Row(a.ID, a.Name, a.User, a.State, a.Cores, a.Running, a.Live, a.SubmittedAt, a.Reason)
@@ -150,7 +150,7 @@ type DoneView struct {
 
 // Done returns a one-line confirmation as the result of a ClientCommand.
 func Done(format string, args ...any) (any, func(io.Writer) error, error) {
-	v := DoneView{Version: model.ViewVersion, Done: fmt.Sprintf(format, args...)}
+	v := DoneView{Version: api.ViewVersion, Done: fmt.Sprintf(format, args...)}
 	return v, func(w io.Writer) error {
 		_, err := fmt.Fprintln(w, v.Done)
 		return err
@@ -158,7 +158,7 @@ func Done(format string, args ...any) (any, func(io.Writer) error, error) {
 }
 
 // WarnIfStale writes a warning to w if a listing may lack recent changes.
-func WarnIfStale(w io.Writer, st model.Staleness) {
+func WarnIfStale(w io.Writer, st api.Staleness) {
 	switch {
 	case st.LeaderlessFor > 0:
 		_, _ = fmt.Fprintf(w, "hearth: warning: %s has no leader, so this may be out of date; see hearth status\n", st.Master)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/localcluster"
@@ -104,7 +105,7 @@ directory, and to ready.json once it has joined a cluster.`,
 
 // accessMode describes how the master authenticates clients.
 func accessMode(c config.MasterConfig) string {
-	return model.AccessOf(c.TLS.Enabled(), c.Access.Tokens == config.TokensRequired).Text()
+	return api.AccessOf(c.TLS.Enabled(), c.Access.Tokens == config.TokensRequired).Text()
 }
 
 // raisePriority tries to raise the scheduling priority. This is optional, but avoids spurious

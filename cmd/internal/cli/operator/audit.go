@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
@@ -22,8 +23,8 @@ const (
 
 // AuditView is the output of `hearth audit -o json`. With -f, each event is a separate object.
 type AuditView struct {
-	Version int               `json:"version"`
-	Lines   []model.AuditView `json:"lines"`
+	Version int             `json:"version"`
+	Lines   []api.AuditView `json:"lines"`
 }
 
 type auditFlags struct {
@@ -78,26 +79,26 @@ func (f *auditFlags) run(cmd *cobra.Command, s cmdutil.Streams) error {
 		return err
 	}
 	defer func() { _ = c.Close() }()
-	req := model.AuditRequest{SinceMs: since, Principal: f.principal, App: model.AppID(f.app), Limit: f.lines}
+	req := api.AuditRequest{SinceMs: since, Principal: f.principal, App: model.AppID(f.app), Limit: f.lines}
 	resp, err := f.call(cmd, c, req)
 	if err != nil {
 		return err
 	}
 	if !f.follow {
-		v := AuditView{Version: model.ViewVersion, Lines: auditViews(resp.Lines)}
+		v := AuditView{Version: api.ViewVersion, Lines: auditViews(resp.Lines)}
 		return f.out.Print(s.Out, v, func(w io.Writer) error { return auditTable(w, v.Lines, true) })
 	}
 	return f.followFrom(cmd, s, c, req, resp)
 }
 
-func (f *auditFlags) call(cmd *cobra.Command, c *cmdutil.Session, req model.AuditRequest) (model.AuditResponse, error) {
+func (f *auditFlags) call(cmd *cobra.Command, c *cmdutil.Session, req api.AuditRequest) (api.AuditResponse, error) {
 	ctx, cancel := f.cluster.RequestContext(cmd)
 	defer cancel()
 	return c.Audit(ctx, req)
 }
 
 // followFrom prints resp and then polls for new events until the command is interrupted.
-func (f *auditFlags) followFrom(cmd *cobra.Command, s cmdutil.Streams, c *cmdutil.Session, req model.AuditRequest, resp model.AuditResponse) error {
+func (f *auditFlags) followFrom(cmd *cobra.Command, s cmdutil.Streams, c *cmdutil.Session, req api.AuditRequest, resp api.AuditResponse) error {
 	head := true
 	tick := time.NewTicker(auditPoll)
 	defer tick.Stop()
@@ -139,15 +140,15 @@ func (f *auditFlags) show(w io.Writer, lines []model.AuditLine, head bool) error
 	return nil
 }
 
-func auditViews(lines []model.AuditLine) []model.AuditView {
-	out := make([]model.AuditView, 0, len(lines))
+func auditViews(lines []model.AuditLine) []api.AuditView {
+	out := make([]api.AuditView, 0, len(lines))
 	for i := range lines {
-		out = append(out, lines[i].View())
+		out = append(out, api.AuditViewOf(&lines[i]))
 	}
 	return out
 }
 
-func auditTable(w io.Writer, lines []model.AuditView, head bool) error {
+func auditTable(w io.Writer, lines []api.AuditView, head bool) error {
 	t := cmdutil.NewTable(w)
 	if head {
 		t.Row("TIME", "PRINCIPAL", "CREDENTIAL", "FROM", "ACTION", "OBJECT", "OUTCOME", "COUNT", "REASON")

@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/tlsconf"
-	"github.com/hearthd/hearth/model"
 )
 
 const day = 24 * time.Hour
@@ -270,7 +270,7 @@ func newCAShow(s cmdutil.Streams) *cobra.Command {
 			if err := o.Validate(); err != nil {
 				return err
 			}
-			v := CAView{Version: model.ViewVersion, Certificates: []ca.CertInfo{}}
+			v := CAView{Version: api.ViewVersion, Certificates: []ca.CertInfo{}}
 			for _, path := range args {
 				shown, err := ca.Show(path)
 				if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
@@ -20,8 +21,8 @@ const drainPoll = 500 * time.Millisecond
 
 // DrainedView is the JSON output of drain and undrain.
 type DrainedView struct {
-	Version int                `json:"version"`
-	Workers []model.WorkerView `json:"workers"`
+	Version int              `json:"version"`
+	Workers []api.WorkerView `json:"workers"`
 }
 
 // NewDrain returns the `hearth drain` command.
@@ -61,11 +62,11 @@ or any unique prefix.`,
 		if err != nil {
 			return nil, nil, err
 		}
-		r, err := c.DrainWorkers(ctx, model.DrainRequest{Workers: choice, Terms: t})
+		r, err := c.DrainWorkers(ctx, api.DrainRequest{Workers: choice, Terms: t})
 		if err != nil {
 			return nil, nil, err
 		}
-		return awaitWorkers(ctx, c, r.Workers, func(w model.WorkerView) bool {
+		return awaitWorkers(ctx, c, r.Workers, func(w api.WorkerView) bool {
 			// Do not compare state names: newer masters may add states.
 			return w.Drain != nil && (!wait || w.Executors == 0 || !w.Active)
 		})
@@ -95,13 +96,13 @@ any unique prefix.`,
 		if err != nil {
 			return nil, nil, err
 		}
-		return awaitWorkers(ctx, c, r.Workers, func(w model.WorkerView) bool { return w.Drain == nil })
+		return awaitWorkers(ctx, c, r.Workers, func(w api.WorkerView) bool { return w.Drain == nil })
 	})
 }
 
 // selectWorkers builds and validates the worker selection.
-func selectWorkers(cmd *cobra.Command, ids, hosts []string) (model.WorkerChoice, error) {
-	choice := model.WorkerChoice{IDs: ids, Hosts: hosts}
+func selectWorkers(cmd *cobra.Command, ids, hosts []string) (api.WorkerChoice, error) {
+	choice := api.WorkerChoice{IDs: ids, Hosts: hosts}
 	if len(ids)+len(hosts) == 0 {
 		return choice, cmdutil.CommandUsage(cmd, errors.New("specify worker IDs, names or --host"))
 	}
@@ -114,7 +115,7 @@ func bindHosts(fs *pflag.FlagSet, hosts *[]string) {
 
 // awaitWorkers polls until done is true for every listed worker and returns their status. Workers
 // that the master no longer knows count as done.
-func awaitWorkers(ctx context.Context, c *cmdutil.Session, ids []model.WorkerID, done func(model.WorkerView) bool) (any, func(io.Writer) error, error) {
+func awaitWorkers(ctx context.Context, c *cmdutil.Session, ids []model.WorkerID, done func(api.WorkerView) bool) (any, func(io.Writer) error, error) {
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
 	for {
@@ -122,7 +123,7 @@ func awaitWorkers(ctx context.Context, c *cmdutil.Session, ids []model.WorkerID,
 		if err != nil {
 			return nil, nil, err
 		}
-		v := DrainedView{Version: model.ViewVersion, Workers: []model.WorkerView{}}
+		v := DrainedView{Version: api.ViewVersion, Workers: []api.WorkerView{}}
 		var open []string
 		for _, w := range r.Workers {
 			if !slices.Contains(ids, w.ID) {
@@ -144,7 +145,7 @@ func awaitWorkers(ctx context.Context, c *cmdutil.Session, ids []model.WorkerID,
 	}
 }
 
-func drainTable(w io.Writer, workers []model.WorkerView) error {
+func drainTable(w io.Writer, workers []api.WorkerView) error {
 	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "EXECUTORS", "DEADLINE", "DRAIN")
 	for _, x := range workers {
 		deadline, drain := "", ""
@@ -166,7 +167,7 @@ func drainTable(w io.Writer, workers []model.WorkerView) error {
 }
 
 // formatDrain describes who started a drain, when and why.
-func formatDrain(d model.DrainView) string {
+func formatDrain(d api.DrainView) string {
 	words := "by " + cmdutil.OrDash(d.By) + " since " + d.Since
 	if d.IdleOnly {
 		words += ", idle only"

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/internal/ca"
@@ -20,7 +21,7 @@ const maxKeyInput = 4 << 10
 // GossipKeysView is the output of `hearth operator gossip keys -o json`.
 type GossipKeysView struct {
 	Version int `json:"version"`
-	model.GossipKeysView
+	api.GossipKeysView
 }
 
 func newGossipKeys(s cmdutil.Streams) *cobra.Command {
@@ -41,8 +42,8 @@ file of new members and of members that were down.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(newGossipKeysList(s), newGossipKeysGenerate(s), newGossipKeysInstall(s),
-		newGossipKeysChange(s, model.GossipKeyUse, "Make an installed key the primary encryption key"),
-		newGossipKeysChange(s, model.GossipKeyRemove, "Remove a key from all members"))
+		newGossipKeysChange(s, api.GossipKeyUse, "Make an installed key the primary encryption key"),
+		newGossipKeysChange(s, api.GossipKeyRemove, "Remove a key from all members"))
 	return cmd
 }
 
@@ -76,17 +77,17 @@ func newGossipKeysInstall(s cmdutil.Streams) *cobra.Command {
 		if err != nil {
 			return nil, nil, err
 		}
-		v, err := c.ChangeGossipKeys(ctx, model.GossipKeyChange{Action: model.GossipKeyInstall, Key: key})
+		v, err := c.ChangeGossipKeys(ctx, api.GossipKeyChange{Action: api.GossipKeyInstall, Key: key})
 		return gossipKeysResult(v, err)
 	})
 }
 
-func newGossipKeysChange(s cmdutil.Streams, action model.GossipKeyAction, short string) *cobra.Command {
+func newGossipKeysChange(s cmdutil.Streams, action api.GossipKeyAction, short string) *cobra.Command {
 	var force bool
 	cmd := cmdutil.ClientCommand(s, &cobra.Command{
 		Use: string(action) + " ID", Short: short, Args: cobra.ExactArgs(1),
 	}, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		v, err := c.ChangeGossipKeys(ctx, model.GossipKeyChange{Action: action, ID: args[0], Force: force})
+		v, err := c.ChangeGossipKeys(ctx, api.GossipKeyChange{Action: action, ID: args[0], Force: force})
 		return gossipKeysResult(v, err)
 	})
 	cmd.Flags().BoolVar(&force, "force", false, "proceed even if a member lacks the key or is unreachable")
@@ -118,11 +119,11 @@ func readKeyInput(s cmdutil.Streams, path string) (model.Secret, error) {
 	return model.Secret(strings.TrimSpace(string(text))), nil
 }
 
-func gossipKeysResult(got model.GossipKeysView, err error) (any, func(io.Writer) error, error) {
+func gossipKeysResult(got api.GossipKeysView, err error) (any, func(io.Writer) error, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return GossipKeysView{Version: model.ViewVersion, GossipKeysView: got}, func(w io.Writer) error {
+	return GossipKeysView{Version: api.ViewVersion, GossipKeysView: got}, func(w io.Writer) error {
 		t := cmdutil.NewTable(w, "KEY", "INSTALLED", "PRIMARY")
 		for _, k := range got.Keys {
 			t.Row(k.ID, fmt.Sprintf("%d of %d", k.Holders, got.Members), k.Primary)
@@ -149,8 +150,8 @@ func gossipKeysResult(got model.GossipKeysView, err error) (any, func(io.Writer)
 
 // GossipView is the output of `hearth operator gossip members -o json`.
 type GossipView struct {
-	Version int                      `json:"version"`
-	Members []model.GossipMemberView `json:"members"`
+	Version int                    `json:"version"`
+	Members []api.GossipMemberView `json:"members"`
 }
 
 func newGossipMembers(s cmdutil.Streams) *cobra.Command {
@@ -161,7 +162,7 @@ func newGossipMembers(s cmdutil.Streams) *cobra.Command {
 		if err != nil {
 			return nil, nil, err
 		}
-		v := GossipView{Version: model.ViewVersion, Members: members}
+		v := GossipView{Version: api.ViewVersion, Members: members}
 		return v, func(w io.Writer) error {
 			t := cmdutil.NewTable(w, "MEMBER", "ROLE", "STATUS", "SERF", "GRPC")
 			for _, m := range v.Members {

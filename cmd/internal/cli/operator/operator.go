@@ -7,14 +7,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
 
 // RaftView is the output of `hearth operator raft list -o json`.
 type RaftView struct {
-	Version int                `json:"version"`
-	Masters []model.MasterView `json:"masters"`
+	Version int              `json:"version"`
+	Masters []api.MasterView `json:"masters"`
 }
 
 // NewOperator returns the `hearth operator` command.
@@ -39,7 +40,7 @@ func newRaftList(s cmdutil.Streams) *cobra.Command {
 		if err != nil {
 			return nil, nil, err
 		}
-		v := RaftView{Version: model.ViewVersion, Masters: masters}
+		v := RaftView{Version: api.ViewVersion, Masters: masters}
 		return v, func(w io.Writer) error { return mastersTable(w, v.Masters) }, nil
 	})
 }

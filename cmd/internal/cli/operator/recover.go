@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/masterd/recovery"
-	"github.com/hearthd/hearth/model"
 )
 
 // RecoverView is the output of `hearth operator recover -o json`.
@@ -62,7 +62,7 @@ return with their old data. A copy of the previous state is kept in DIR.`,
 				return err
 			}
 		}
-		v := RecoverView{Version: model.ViewVersion, DryRun: dryRun, Recovery: report}
+		v := RecoverView{Version: api.ViewVersion, DryRun: dryRun, Recovery: report}
 		return out.Print(s.Out, v, v.print)
 	}
 	return cmd

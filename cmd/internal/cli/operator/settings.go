@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
@@ -46,7 +47,7 @@ type SettingsSetView struct {
 
 func settingsOf(v model.Settings) SettingsView {
 	out := SettingsView{
-		Version: model.ViewVersion, SpreadOutApps: v.SpreadOutApps,
+		Version: api.ViewVersion, SpreadOutApps: v.SpreadOutApps,
 		WorkerSelectionPolicy: v.WorkerSelectionPolicy, DefaultCores: v.DefaultCores,
 		SpreadOutDrivers: v.SpreadOutDrivers, MaxDrivers: v.MaxDrivers, DriverShare: float64(v.DriverShareMilli) / 1000,
 		Queues: make([]QueueView, 0, len(v.Queues)), UserCores: v.UserCores, GangAfterMs: v.GangAfterMs,
@@ -123,7 +124,7 @@ unlimited.
 		if err := c.SetSettings(ctx, values); err != nil {
 			return nil, nil, err
 		}
-		v := SettingsSetView{Version: model.ViewVersion, Set: values}
+		v := SettingsSetView{Version: api.ViewVersion, Set: values}
 		return v, func(w io.Writer) error {
 			_, err := fmt.Fprintf(w, "set %s\n", strings.Join(slices.Sorted(maps.Keys(values)), ", "))
 			return err

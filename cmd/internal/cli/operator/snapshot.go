@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/masterd/recovery"
-	"github.com/hearthd/hearth/model"
 )
 
 // SnapshotView is the JSON output of the `hearth operator snapshot` commands.
@@ -126,7 +126,7 @@ func inspect(path string, data []byte) (SnapshotView, error) {
 	if err != nil {
 		return SnapshotView{}, fmt.Errorf("%s: %w", path, err)
 	}
-	return SnapshotView{Version: model.ViewVersion, File: path, Bytes: len(data), State: state}, nil
+	return SnapshotView{Version: api.ViewVersion, File: path, Bytes: len(data), State: state}, nil
 }
 
 func (v SnapshotView) print(w io.Writer) error {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/model"
 )
 
 // NewStatus returns the `hearth status` command.
@@ -57,7 +57,7 @@ Active alarms are listed last:
 }
 
 // checkLeader prints a warning and returns ExitNoLeader if the cluster has no leader.
-func checkLeader(w io.Writer, st model.Staleness, q model.Quorum) error {
+func checkLeader(w io.Writer, st api.Staleness, q api.Quorum) error {
 	if st.Leader != "" {
 		return nil
 	}
@@ -67,7 +67,7 @@ func checkLeader(w io.Writer, st model.Staleness, q model.Quorum) error {
 	return cmdutil.Exit(cmdutil.ExitNoLeader)
 }
 
-func statusTable(w io.Writer, v model.ClusterView) error {
+func statusTable(w io.Writer, v api.ClusterView) error {
 	_, _ = fmt.Fprintf(w, "cluster %s, epoch %d, served by %s at index %d, term %d, lag %d ms\n",
 		cmdutil.OrDash(v.Cluster), v.Epoch, v.Staleness.Master, v.Staleness.AppliedIndex, v.Staleness.Term, v.Staleness.LagMs)
 	if v.FeatureLevel < v.MaxFeatureLevel {
@@ -102,7 +102,7 @@ func statusTable(w io.Writer, v model.ClusterView) error {
 	return t.Flush()
 }
 
-func mastersTable(w io.Writer, masters []model.MasterView) error {
+func mastersTable(w io.Writer, masters []api.MasterView) error {
 	t := cmdutil.NewTable(w, "MASTER", "ROLE", "VOTER", "ALIVE", "LAST INDEX", "GRPC", "RAFT", "SERF", "HTTP", "VERSION", "NAME")
 	for _, m := range masters {
 		last := "" // only the leader knows its peers' indexes

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/model"
 )
 
 func TestStatus_AccessMode(t *testing.T) {
@@ -21,7 +21,7 @@ func TestStatus_AccessMode(t *testing.T) {
 		{"tls", config.TokensRequired, "client certificate and token required"},
 	} {
 		var out strings.Builder
-		view := model.ClusterView{Access: model.AccessOf(c.dir != "", c.tokens == config.TokensRequired)}
+		view := api.ClusterView{Access: api.AccessOf(c.dir != "", c.tokens == config.TokensRequired)}
 		if err := statusTable(&out, view); err != nil {
 			t.Fatal(err)
 		}
@@ -30,17 +30,17 @@ func TestStatus_AccessMode(t *testing.T) {
 		}
 	}
 	var out strings.Builder
-	if err := statusTable(&out, model.ClusterView{}); err != nil || strings.Contains(out.String(), "access:") {
+	if err := statusTable(&out, api.ClusterView{}); err != nil || strings.Contains(out.String(), "access:") {
 		t.Errorf("no access mode: got %q and %v, want no line", out.String(), err)
 	}
 }
 
 func TestStatus_WarnsWithoutLeader(t *testing.T) {
 	var errs bytes.Buffer
-	if err := checkLeader(&errs, model.Staleness{Master: "m1", Leader: "m2"}, model.Quorum{}); err != nil || errs.Len() > 0 {
+	if err := checkLeader(&errs, api.Staleness{Master: "m1", Leader: "m2"}, api.Quorum{}); err != nil || errs.Len() > 0 {
 		t.Errorf("with a leader: got error %v and %q", err, errs.String())
 	}
-	err := checkLeader(&errs, model.Staleness{Master: "m1", LeaderlessFor: 1234, AppliedIndex: 7}, model.Quorum{Voters: 3, Reachable: 1})
+	err := checkLeader(&errs, api.Staleness{Master: "m1", LeaderlessFor: 1234, AppliedIndex: 7}, api.Quorum{Voters: 3, Reachable: 1})
 	if err == nil || cmdutil.ExitCode(err) != cmdutil.ExitNoLeader {
 		t.Errorf("without a leader: got error %v, want exit code %d", err, cmdutil.ExitNoLeader)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
 )
@@ -21,8 +22,8 @@ const defaultTokenLife = 30 * 24 * time.Hour
 
 // TokensView is the output of `hearth token list -o json`.
 type TokensView struct {
-	Version int               `json:"version"`
-	Tokens  []model.TokenView `json:"tokens"`
+	Version int             `json:"version"`
+	Tokens  []api.TokenView `json:"tokens"`
 }
 
 // TokenCreatedView is the output of `hearth token create -o json`. Token is empty with --out.
@@ -89,11 +90,11 @@ stores its hash.`,
 			return nil, nil, err
 		}
 		hash := model.HashBearer(secret)
-		req := model.CreateTokenRequest{Name: name, Role: r, Hash: hash, LifetimeMs: life.Milliseconds()}
+		req := api.CreateTokenRequest{Name: name, Role: r, Hash: hash, LifetimeMs: life.Milliseconds()}
 		if err := createToken(ctx, c, req, out, secret); err != nil {
 			return nil, nil, err
 		}
-		v := TokenCreatedView{Version: model.ViewVersion, ID: hash.ID(), Name: name, Role: r, File: out}
+		v := TokenCreatedView{Version: api.ViewVersion, ID: hash.ID(), Name: name, Role: r, File: out}
 		if out == "" {
 			v.Token = secret.Reveal()
 		}
@@ -103,7 +104,7 @@ stores its hash.`,
 
 // createToken saves the secret before it registers the token, so that a failed write cannot leave a
 // valid token whose secret is lost.
-func createToken(ctx context.Context, c *cmdutil.Session, req model.CreateTokenRequest, out string, secret model.Secret) error {
+func createToken(ctx context.Context, c *cmdutil.Session, req api.CreateTokenRequest, out string, secret model.Secret) error {
 	if out != "" {
 		if err := writeToken(out, secret); err != nil {
 			return err
@@ -153,12 +154,12 @@ func newTokenList(s cmdutil.Streams) *cobra.Command {
 		if err != nil {
 			return nil, nil, err
 		}
-		v := TokensView{Version: model.ViewVersion, Tokens: list}
+		v := TokensView{Version: api.ViewVersion, Tokens: list}
 		return v, func(w io.Writer) error { return tokenTable(w, v.Tokens) }, nil
 	})
 }
 
-func tokenTable(w io.Writer, list []model.TokenView) error {
+func tokenTable(w io.Writer, list []api.TokenView) error {
 	t := cmdutil.NewTable(w, "TOKEN", "NAME", "ROLE", "EXPIRES", "CREATED", "BY")
 	for _, tok := range list {
 		expires := "never"
@@ -205,7 +206,7 @@ pass the secret.`,
 }
 
 // resolveToken resolves a token ID or unique prefix.
-func resolveToken(list []model.TokenView, arg string) (model.TokenID, error) {
+func resolveToken(list []api.TokenView, arg string) (model.TokenID, error) {
 	var found []model.TokenID
 	for _, t := range list {
 		if strings.HasPrefix(string(t.ID), arg) {

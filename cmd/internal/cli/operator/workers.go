@@ -12,15 +12,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/model"
 )
 
 // WorkersView is the output of `hearth workers -o json`.
 type WorkersView struct {
-	Version   int                `json:"version"`
-	Staleness model.Staleness    `json:"staleness"`
-	Workers   []model.WorkerView `json:"workers"`
+	Version   int              `json:"version"`
+	Staleness api.Staleness    `json:"staleness"`
+	Workers   []api.WorkerView `json:"workers"`
 }
 
 // NewWorkers returns the `hearth workers` command.
@@ -46,7 +46,7 @@ func NewWorkers(s cmdutil.Streams) *cobra.Command {
 			return nil, nil, err
 		}
 		cmdutil.WarnIfStale(s.Err, r.Staleness)
-		v := WorkersView{Version: model.ViewVersion, Staleness: r.Staleness, Workers: r.Workers}
+		v := WorkersView{Version: api.ViewVersion, Staleness: r.Staleness, Workers: r.Workers}
 		return v, func(w io.Writer) error {
 			if wide {
 				return wideWorkersTable(w, v.Workers)
@@ -57,9 +57,9 @@ func NewWorkers(s cmdutil.Streams) *cobra.Command {
 }
 
 // workerName falls back to the host name for a worker that registered without a name.
-func workerName(x model.WorkerView) string { return cmp.Or(x.Name, x.Hostname) }
+func workerName(x api.WorkerView) string { return cmp.Or(x.Name, x.Hostname) }
 
-func workersTable(w io.Writer, workers []model.WorkerView) error {
+func workersTable(w io.Writer, workers []api.WorkerView) error {
 	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "GRPC", "CORES", "MEMORY MIB", "EXECUTORS", "REASON")
 	for _, x := range workers {
 		t.Row(x.ID, x.State, workerName(x), x.GRPCAddr,
@@ -69,7 +69,7 @@ func workersTable(w io.Writer, workers []model.WorkerView) error {
 }
 
 // wideWorkersTable prints the output of `hearth workers --wide`.
-func wideWorkersTable(w io.Writer, workers []model.WorkerView) error {
+func wideWorkersTable(w io.Writer, workers []api.WorkerView) error {
 	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "HOST", "CORES", "TOTAL MIB", "RESERVED", "OFFERED", "GRANTED", "HOST USED", "EXECUTORS", "RESOURCES", "LABELS", "VERSION", "REASON")
 	for _, x := range workers {
 		total, used := "", ""
@@ -90,7 +90,7 @@ func wideWorkersTable(w io.Writer, workers []model.WorkerView) error {
 }
 
 // formatResources formats custom resources as NAME=used/offered.
-func formatResources(x model.WorkerView) string {
+func formatResources(x api.WorkerView) string {
 	var words []string
 	for _, name := range slices.Sorted(maps.Keys(x.Resources)) {
 		words = append(words, fmt.Sprintf("%s=%d/%d", name, len(x.ResourcesUsed[name]), len(x.Resources[name])))

@@ -1,4 +1,6 @@
-package model
+package api
+
+import "github.com/hearthd/hearth/model"
 
 // Why explains why an application or driver is waiting, most important reason first. It is computed
 // on demand from the responding master's state and never stored.
@@ -52,8 +54,8 @@ type WhyReason struct {
 	Missing  int64  `json:"missing"` // shortfall
 	Limit    int64  `json:"limit"`   // in cores or drivers
 	// Workers counts the affected workers. WorkerIDs lists the first few.
-	Workers   int        `json:"workers"`
-	WorkerIDs []WorkerID `json:"worker_ids"`
+	Workers   int              `json:"workers"`
+	WorkerIDs []model.WorkerID `json:"worker_ids"`
 	// Holders lists the largest users of the resource, or the first entries ahead in the queue.
 	Holders []WhyHolder `json:"holders"`
 	// LeftMs is the time until the condition clears, or 0 if unknown.

@@ -1,49 +1,21 @@
-package model
+package wire
 
-// Fence is the fencing token on every request from the leader to a worker. A worker persists the
-// cluster, epoch and term and rejects lower ones. Within a session it also ignores requests with a
-// lower ViewIndex, the index of the state the request was derived from.
-type Fence struct {
-	Cluster     ClusterIdentity
-	Term        uint64
-	Incarnation uint64
-	ViewIndex   uint64
-	// Predecessor is the ID of the cluster whose snapshot this one has restored, if any. Its workers
-	// join this cluster.
-	Predecessor string
-}
+import "github.com/hearthd/hearth/model"
 
 // WorkerHello opens a worker's session.
 type WorkerHello struct {
-	Worker      WorkerID
+	Worker      model.WorkerID
 	Incarnation uint64
 	BootID      string
-	Cluster     ClusterIdentity // last accepted identity; zero on first start
-	HighestTerm uint64          // highest term accepted so far
-	Offer       Offer
+	Cluster     model.ClusterIdentity // last accepted identity; zero on first start
+	HighestTerm uint64                // highest term accepted so far
+	Offer       model.Offer
 	// Inventory lists running processes and those whose exit is not yet acknowledged.
-	Inventory []ExecutorReport
+	Inventory []model.ExecutorReport
 	ReportSeq uint64 // last sequence this incarnation has used
 	// Apps lists the applications with scratch directories on the worker. The leader responds with
 	// AppEnded for those that have terminated.
-	Apps []AppID
-}
-
-// ExecutorReport is a worker's status update for one executor. It is resent until acknowledged;
-// duplicate and stale reports are ignored.
-type ExecutorReport struct {
-	Ref        ExecutorRef
-	State      ExecutorState // LAUNCHING, RUNNING, STUCK, EXITED, FAILED, KILLED, LOST
-	Cause      Cause
-	ExitCode   int // -1 unknown
-	Signal     int
-	PID        int
-	Reason     string
-	ReasonCode ReasonCode
-	// Progress changes whenever a slow launch advances, such as during a download. It is 0 otherwise.
-	Progress uint64
-	// NeverStarted is set on a LOST report if the worker is certain that no process was started.
-	NeverStarted bool
+	Apps []model.AppID
 }
 
 // WorkerUp is one message from worker to leader: exactly one field is set.
@@ -60,7 +32,7 @@ type WorkerUp struct {
 	// replicated or acknowledged and lasts only for the session.
 	Stopping *WorkerStopping
 	// Drain asks the leader to drain this worker. The response is WorkerDown.DrainAck.
-	Drain *DrainTerms
+	Drain *model.DrainTerms
 }
 
 // Heartbeat is a liveness message. The ack echoes Number.
@@ -72,7 +44,7 @@ type Heartbeat struct {
 type WorkerReport struct {
 	Incarnation uint64
 	Seq         uint64
-	Executors   []ExecutorReport
+	Executors   []model.ExecutorReport
 }
 
 // WorkerLeave announces that the worker is leaving the cluster.
@@ -109,8 +81,8 @@ type WorkerDown struct {
 
 // WorkerWelcome is the response to WorkerHello, sent once the registration is committed.
 type WorkerWelcome struct {
-	Fence       Fence
-	Leader      MasterID
+	Fence       model.Fence
+	Leader      model.MasterID
 	Masters     []string // gRPC addresses of all masters
 	SerfSeeds   []string // their gossip addresses
 	HeartbeatMs int64    // heartbeat interval
@@ -129,14 +101,14 @@ type ReportAck struct {
 // LaunchRequest starts an executor. It is idempotent by Ref. A KillRequest for the same Ref takes
 // precedence regardless of arrival order.
 type LaunchRequest struct {
-	Fence      Fence
-	Ref        ExecutorRef
-	Spec       AppSpec // Kind, Name, User, Command, Files, DriverAddr, Disconnect, Require, Spark are used
+	Fence      model.Fence
+	Ref        model.ExecutorRef
+	Spec       model.AppSpec // Kind, Name, User, Command, Files, DriverAddr, Disconnect, Require, Spark are used
 	Profile    int
 	Cores      int
 	MemoryMiB  int64
-	Resources  Resources
-	Secret     Secret
+	Resources  model.Resources
+	Secret     model.Secret
 	MasterAddr []string
 	// StopIfIsolated makes the worker kill the process if its host is cut off from all others.
 	StopIfIsolated bool
@@ -144,8 +116,8 @@ type LaunchRequest struct {
 
 // KillRequest terminates an executor with SIGTERM, followed by SIGKILL after GraceMs.
 type KillRequest struct {
-	Fence   Fence
-	Ref     ExecutorRef
+	Fence   model.Fence
+	Ref     model.ExecutorRef
 	GraceMs int64
 	Reason  string
 	// Overtime is set if the application or driver exceeded MaxRuntimeMs. The worker then retains
@@ -159,13 +131,13 @@ type KillRequest struct {
 // AppEndedNotice allows a worker to delete a terminated application's scratch directories once its
 // executors have exited. It does not kill them.
 type AppEndedNotice struct {
-	Fence Fence
-	App   AppID
+	Fence model.Fence
+	App   model.AppID
 }
 
 // Reregister instructs a worker that was declared dead to register again.
 type Reregister struct {
-	Fence  Fence
+	Fence  model.Fence
 	Reason string
 }
 
@@ -182,8 +154,8 @@ type RestartAck struct{}
 
 // DriverHello opens a driver's session.
 type DriverHello struct {
-	App   AppID
-	Token Secret
+	App   model.AppID
+	Token model.Secret
 	// Addr is where executors reach the driver; it may be new after a
 	// restart of the driver's listener.
 	Addr string
@@ -194,7 +166,7 @@ type DriverUp struct {
 	Hello     *DriverHello
 	Heartbeat *Heartbeat
 	// Confirm lists executors that have registered with the driver.
-	Confirm []ExecutorID
+	Confirm []model.ExecutorID
 }
 
 // DriverDown is one message from leader to driver: exactly one field is set.
@@ -213,7 +185,7 @@ type DriverDown struct {
 // DriverWorkerLost reports that a worker on which the application ran executors is DEAD or LEFT.
 // The shuffle files on that worker are no longer served.
 type DriverWorkerLost struct {
-	Worker WorkerID
+	Worker model.WorkerID
 	Host   string
 	Reason string
 }
@@ -230,22 +202,22 @@ type DriverExecutors struct {
 
 // DriverExecutor is the driver's view of one executor.
 type DriverExecutor struct {
-	ID        ExecutorID
-	Worker    WorkerID
+	ID        model.ExecutorID
+	Worker    model.WorkerID
 	Host      string
 	Cores     int
 	MemoryMiB int64
-	Resources Resources
-	State     ExecutorState
+	Resources model.Resources
+	State     model.ExecutorState
 	// Terminal is set for a final state, so that a driver can handle states added by a newer
 	// leader.
 	Terminal   bool
-	Cause      Cause
+	Cause      model.Cause
 	ExitCode   int
 	Signal     int
 	Reason     string
-	ReasonCode ReasonCode
-	Secret     Secret
+	ReasonCode model.ReasonCode
+	Secret     model.Secret
 	Profile    int
 	Index      uint64 // of the last change
 }
@@ -255,6 +227,6 @@ func (e DriverExecutor) Ended() bool { return e.Terminal || e.State.Terminal() }
 
 // DriverEnded carries the application's final state.
 type DriverEnded struct {
-	State  AppState
+	State  model.AppState
 	Reason string
 }

@@ -1,4 +1,6 @@
-package model
+package wire
+
+import "github.com/hearthd/hearth/model"
 
 // Request and response types of the RPCs between masters, workers, drivers and executors.
 
@@ -9,16 +11,16 @@ type AuthenticateRequest struct {
 
 // AuthenticateResponse is a master's signed identity.
 type AuthenticateResponse struct {
-	Master    Master          // ID, version, key, and the gRPC, Raft and HTTP addresses
-	Cluster   ClusterIdentity // zero before bootstrap
-	Signature []byte          // by Master.Key, over the fields above and the nonce
+	Master    model.Master          // ID, version, key, and the gRPC, Raft and HTTP addresses
+	Cluster   model.ClusterIdentity // zero before bootstrap
+	Signature []byte                // by Master.Key, over the fields above and the nonce
 }
 
 // LeaderGoneRequest asks a voter to confirm that the leader has failed.
 type LeaderGoneRequest struct {
-	From      MasterID
-	Cluster   ClusterIdentity
-	Leader    MasterID
+	From      model.MasterID
+	Cluster   model.ClusterIdentity
+	Leader    model.MasterID
 	Term      uint64 // the suspected leader's term
 	LastIndex uint64 // of the sender's log
 	LastTerm  uint64
@@ -27,7 +29,7 @@ type LeaderGoneRequest struct {
 
 // LeaderGoneResponse is a voter's own assessment of the leader.
 type LeaderGoneResponse struct {
-	ID        MasterID // the responder
+	ID        model.MasterID // the responder
 	Gone      bool
 	Reason    string // set if Gone is false
 	LastIndex uint64 // of the responder's log
@@ -38,10 +40,10 @@ type LeaderGoneResponse struct {
 // PromiseRequest asks a master to promise that only From may bootstrap the cluster, with this
 // identity and these members.
 type PromiseRequest struct {
-	From    MasterID
-	Cluster ClusterIdentity
+	From    model.MasterID
+	Cluster model.ClusterIdentity
 	Expect  int
-	Members []MasterID // sorted
+	Members []model.MasterID // sorted
 }
 
 // PromiseResponse grants or denies a bootstrap promise.
@@ -52,7 +54,7 @@ type PromiseResponse struct {
 
 // PeerStatsResponse is a master's replication state.
 type PeerStatsResponse struct {
-	ID              MasterID
+	ID              model.MasterID
 	Term            uint64
 	LastIndex       uint64
 	LastTerm        uint64
@@ -63,13 +65,13 @@ type PeerStatsResponse struct {
 
 // FeatureLevelRequest asks a master to record a feature level in its data directory.
 type FeatureLevelRequest struct {
-	Master MasterID // the intended receiver
+	Master model.MasterID // the intended receiver
 	Level  uint32
 }
 
 // HashReport is a master's FSM hash at one log index.
 type HashReport struct {
-	From  MasterID
+	From  model.MasterID
 	Index uint64
 	Hash  [16]byte
 }
@@ -82,12 +84,12 @@ type HashComparison struct {
 
 // RecordAuditRequest carries a standby's audit lines to the leader.
 type RecordAuditRequest struct {
-	Master MasterID
-	Lines  []AuditLine // at most MaxAuditLines
+	Master model.MasterID
+	Lines  []model.AuditLine // at most MaxAuditLines
 }
 
 // WorkerIdentity identifies a worker process.
 type WorkerIdentity struct {
-	Worker      WorkerID
+	Worker      model.WorkerID
 	Incarnation uint64
 }

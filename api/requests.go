@@ -1,15 +1,17 @@
-package model
+package api
 
 import (
 	"fmt"
 	"math"
+
+	"github.com/hearthd/hearth/model"
 )
 
 // Request and response types of the client API. Package rpc/convert maps them to protobuf.
 
 const (
 	// MaxAuditResponse is the maximum number of lines in an AuditResponse.
-	MaxAuditResponse = MaxAudit
+	MaxAuditResponse = model.MaxAudit
 	// MaxLogChunk is the maximum size of LogChunk.Data in bytes.
 	MaxLogChunk = 256 << 10
 	// maxNumber is the largest executor ID, profile ID or total that fits in the Raft log. The wire
@@ -19,25 +21,25 @@ const (
 
 // RegisterAppResponse identifies a newly registered application.
 type RegisterAppResponse struct {
-	App        AppID
-	Token      Secret // authenticates the driver session
+	App        model.AppID
+	Token      model.Secret // authenticates the driver session
 	Index      uint64
 	LeaderAddr string
 }
 
 // FinishAppRequest is a driver's report of its application's final state.
 type FinishAppRequest struct {
-	App      AppID
-	Token    Secret
-	State    AppState // FINISHED, FAILED or UNKNOWN
+	App      model.AppID
+	Token    model.Secret
+	State    model.AppState // FINISHED, FAILED or UNKNOWN
 	Reason   string
 	ExitCode int
 }
 
 // KillExecutorsRequest lists executors to kill.
 type KillExecutorsRequest struct {
-	App       AppID
-	Executors []ExecutorID
+	App       model.AppID
+	Executors []model.ExecutorID
 	Reason    string
 }
 
@@ -46,7 +48,7 @@ type KillExecutorsRequest struct {
 func (r KillExecutorsRequest) Validate() error {
 	for _, id := range r.Executors {
 		if id < 0 || id > maxNumber {
-			return fmt.Errorf("%w: executor %d: ID must be between 0 and %d", ErrInvalid, id, maxNumber)
+			return fmt.Errorf("%w: executor %d: ID must be between 0 and %d", model.ErrInvalid, id, maxNumber)
 		}
 	}
 	return nil
@@ -54,18 +56,18 @@ func (r KillExecutorsRequest) Validate() error {
 
 // SetTargetsRequest sets the target executor count per profile. Omitted profiles are unchanged.
 type SetTargetsRequest struct {
-	App      AppID
-	Token    Secret
+	App      model.AppID
+	Token    model.Secret
 	Totals   map[int]int
-	Profiles map[int]Profile
+	Profiles map[int]model.Profile
 	// Kill lists executors that the driver no longer needs. IDs of terminated or unknown executors
 	// are ignored.
-	Kill []ExecutorID
+	Kill []model.ExecutorID
 	// If SetExcluded is true, Excluded replaces the list of workers on which the driver wants no new
 	// executors. It expires after ExclusionMs. The request fails with ErrConflict if no other worker
 	// could run the application.
 	SetExcluded bool
-	Excluded    []WorkerID
+	Excluded    []model.WorkerID
 }
 
 // Validate checks that the IDs and totals fit in the Raft log; the FSM checks that the profiles
@@ -74,14 +76,14 @@ func (r SetTargetsRequest) Validate() error {
 	for id, n := range r.Totals {
 		switch {
 		case id < 0 || id > maxNumber:
-			return fmt.Errorf("%w: profile %d: ID must be between 0 and %d", ErrInvalid, id, maxNumber)
-		case n < TargetUnlimited || n > maxNumber:
-			return fmt.Errorf("%w: total %d of profile %d: must be between 0 and %d", ErrInvalid, n, id, MaxExecutors)
+			return fmt.Errorf("%w: profile %d: ID must be between 0 and %d", model.ErrInvalid, id, maxNumber)
+		case n < model.TargetUnlimited || n > maxNumber:
+			return fmt.Errorf("%w: total %d of profile %d: must be between 0 and %d", model.ErrInvalid, n, id, model.MaxExecutors)
 		}
 	}
 	for id, p := range r.Profiles {
 		if id < 0 || id > maxNumber {
-			return fmt.Errorf("%w: profile %d: ID must be between 0 and %d", ErrInvalid, id, maxNumber)
+			return fmt.Errorf("%w: profile %d: ID must be between 0 and %d", model.ErrInvalid, id, maxNumber)
 		}
 		if err := p.Validate(); err != nil {
 			return fmt.Errorf("profile %d: %w", id, err)
@@ -109,14 +111,14 @@ type AppRequest struct {
 
 // WaitAppRequest is a blocking query for one application.
 type WaitAppRequest struct {
-	App   AppID
+	App   model.AppID
 	After uint64 // last ChangeIndex the caller has seen
 }
 
 // SubmitDriverResponse identifies a newly submitted cluster-mode driver.
 type SubmitDriverResponse struct {
-	Driver     DriverID
-	Key        Secret // see Driver.Key
+	Driver     model.DriverID
+	Key        model.Secret // see Driver.Key
 	Index      uint64
 	LeaderAddr string
 }
@@ -140,7 +142,7 @@ type DriverRequest struct {
 
 // WaitDriverRequest is a blocking query for one driver.
 type WaitDriverRequest struct {
-	ID    DriverID
+	ID    model.DriverID
 	After uint64 // last ChangeIndex the caller has seen
 }
 
@@ -158,8 +160,8 @@ type WorkerChoice struct {
 
 // Validate checks the number of selectors. Errors wrap ErrInvalid.
 func (c WorkerChoice) Validate() error {
-	if n := len(c.IDs) + len(c.Hosts); n == 0 || n > MaxWorkerChoices {
-		return fmt.Errorf("%w: %d workers and hosts specified: must be between 1 and %d", ErrInvalid, n, MaxWorkerChoices)
+	if n := len(c.IDs) + len(c.Hosts); n == 0 || n > model.MaxWorkerChoices {
+		return fmt.Errorf("%w: %d workers and hosts specified: must be between 1 and %d", model.ErrInvalid, n, model.MaxWorkerChoices)
 	}
 	return nil
 }
@@ -167,7 +169,7 @@ func (c WorkerChoice) Validate() error {
 // DrainRequest takes workers out of service.
 type DrainRequest struct {
 	Workers WorkerChoice
-	Terms   DrainTerms
+	Terms   model.DrainTerms
 }
 
 // Validate checks the selectors and drain options. Errors wrap ErrInvalid.
@@ -180,7 +182,7 @@ func (r DrainRequest) Validate() error {
 
 // DrainResponse lists the workers that a WorkerChoice matched.
 type DrainResponse struct {
-	Workers []WorkerID
+	Workers []model.WorkerID
 }
 
 // LogStream selects stdout or stderr.
@@ -194,7 +196,7 @@ const (
 
 // LogRequest selects part of an executor's output.
 type LogRequest struct {
-	Ref    ExecutorRef
+	Ref    model.ExecutorRef
 	Stream LogStream
 	Offset int64 // in bytes; a negative offset is relative to the end
 	Follow bool
@@ -217,8 +219,8 @@ type LogChunk struct {
 // CreateTokenRequest describes a new access token. It carries only the hash of the secret.
 type CreateTokenRequest struct {
 	Name       string
-	Role       Role
-	Hash       TokenHash
+	Role       model.Role
+	Hash       model.TokenHash
 	LifetimeMs int64 // on the cluster clock; 0 never expires
 }
 
@@ -226,14 +228,14 @@ type CreateTokenRequest struct {
 type AuditRequest struct {
 	SinceMs   int64 // Unix time
 	Principal string
-	App       AppID  // also matches the application's executors
-	After     uint64 // Raft index, exclusive
+	App       model.AppID // also matches the application's executors
+	After     uint64      // Raft index, exclusive
 	// Limit keeps the newest lines, or the oldest if After is set. 0 means MaxAuditResponse.
 	Limit int
 }
 
 // AuditResponse holds audit lines, oldest first.
 type AuditResponse struct {
-	Lines []AuditLine
+	Lines []model.AuditLine
 	Index uint64 // last Raft index covered; pass it as After to get the next page
 }

@@ -1,8 +1,10 @@
-package model
+package api
 
 import (
 	"fmt"
 	"slices"
+
+	"github.com/hearthd/hearth/model"
 )
 
 // GossipKeyAction is a cluster-wide operation on the gossip keyring.
@@ -19,7 +21,7 @@ const (
 type GossipKeyChange struct {
 	Action GossipKeyAction
 	// Key is the key to install, in base64.
-	Key Secret
+	Key model.Secret
 	// ID names the key to use or to remove.
 	ID string
 	// Force applies the change even if it would disconnect a member.
@@ -29,10 +31,10 @@ type GossipKeyChange struct {
 // Validate checks the action and its required argument.
 func (o GossipKeyChange) Validate() error {
 	if !slices.Contains([]GossipKeyAction{GossipKeyInstall, GossipKeyUse, GossipKeyRemove}, o.Action) {
-		return fmt.Errorf("%w: gossip key action %q: must be install, use or remove", ErrInvalid, string(o.Action))
+		return fmt.Errorf("%w: gossip key action %q: must be install, use or remove", model.ErrInvalid, string(o.Action))
 	}
 	if (o.Action == GossipKeyInstall) != (o.Key != "") || (o.Action != GossipKeyInstall) != (o.ID != "") {
-		return fmt.Errorf("%w: %s gossip key: install requires a key; use and remove require a key ID", ErrInvalid, o.Action)
+		return fmt.Errorf("%w: %s gossip key: install requires a key; use and remove require a key ID", model.ErrInvalid, o.Action)
 	}
 	return nil
 }

@@ -1,8 +1,10 @@
-package model
+package api
 
 import (
 	"fmt"
 	"slices"
+
+	"github.com/hearthd/hearth/model"
 )
 
 // Hidden replaces text that a Reader may not see.
@@ -13,14 +15,14 @@ const Hidden = "(hidden: owner and operators only)"
 // stderr, program names and artifact URLs. The zero Reader sees none of these.
 type Reader struct {
 	Principal string
-	Role      Role
+	Role      model.Role
 	// Credential and From are for the audit log; see AuditLine.
 	Credential, From string
 }
 
 // Sees reports whether r may see the private data of the user owner.
 func (r Reader) Sees(owner string) bool {
-	return r.Role == RoleOperator || r.Role != RoleNone && owner != "" && r.Principal == owner
+	return r.Role == model.RoleOperator || r.Role != model.RoleNone && owner != "" && r.Principal == owner
 }
 
 // Check returns an error that wraps ErrRejected unless r may see the private data of the user owner.
@@ -29,7 +31,7 @@ func (r Reader) Check(what, owner string) error {
 	if r.Sees(owner) {
 		return nil
 	}
-	return fmt.Errorf("%w: only the owner (%q) and operators may read %s: ask one of them", ErrRejected, owner, what)
+	return fmt.Errorf("%w: only the owner (%q) and operators may read %s: ask one of them", model.ErrRejected, owner, what)
 }
 
 // Reason returns a reason that concerns the work of the user owner, or Hidden. An empty reason stays

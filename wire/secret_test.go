@@ -1,4 +1,4 @@
-package model
+package wire
 
 import (
 	"encoding/json"
@@ -6,19 +6,22 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
 )
 
 func TestSecret_RedactedInAllFormats(t *testing.T) {
 	const text = "open-sesame"
 	entities := []any{
-		Secret(text),
-		struct{ Hidden Secret }{text},
-		[]Secret{text},
-		map[string]Secret{"key": text},
-		App{ID: "app-1", Token: text},
-		&Executor{Secret: text},
-		Placement{Secret: text},
-		DriverPlacement{Secret: text},
+		model.Secret(text),
+		struct{ Hidden model.Secret }{text},
+		[]model.Secret{text},
+		map[string]model.Secret{"key": text},
+		model.App{ID: "app-1", Token: text},
+		&model.Executor{Secret: text},
+		model.Placement{Secret: text},
+		model.DriverPlacement{Secret: text},
 		LaunchRequest{Secret: text},
 		DriverHello{Token: text},
 		DriverExecutor{Secret: text},
@@ -37,17 +40,17 @@ func TestSecret_RedactedInAllFormats(t *testing.T) {
 			t.Errorf("as JSON %T is %s, %v: want no secret", e, encoded, err)
 		}
 	}
-	if got := Secret(text).Reveal(); got != text {
+	if got := model.Secret(text).Reveal(); got != text {
 		t.Errorf("Reveal() = %q, want %q", got, text)
 	}
-	if got := fmt.Sprintf("%v|%d", Secret(""), Secret("")); got != "|" {
+	if got := fmt.Sprintf("%v|%d", model.Secret(""), model.Secret("")); got != "|" {
 		t.Errorf("empty secrets format as %q, want no placeholder", got)
 	}
 }
 
 func TestSecret_UsedForSensitiveFields(t *testing.T) {
 	for _, e := range []any{
-		App{}, Executor{}, Placement{}, DriverPlacement{}, LaunchRequest{}, DriverHello{}, DriverExecutor{}, ExecutorHello{}, GossipKeyChange{},
+		model.App{}, model.Executor{}, model.Placement{}, model.DriverPlacement{}, LaunchRequest{}, DriverHello{}, DriverExecutor{}, ExecutorHello{}, api.GossipKeyChange{},
 	} {
 		typ := reflect.TypeOf(e)
 		found := 0
@@ -55,8 +58,8 @@ func TestSecret_UsedForSensitiveFields(t *testing.T) {
 			switch f.Name {
 			case "Secret", "Token", "Key":
 				found++
-				if f.Type != reflect.TypeFor[Secret]() {
-					t.Errorf("%s.%s is a %s, want a Secret", typ, f.Name, f.Type)
+				if f.Type != reflect.TypeFor[model.Secret]() {
+					t.Errorf("%s.%s is a %s, want a model.Secret", typ, f.Name, f.Type)
 				}
 			}
 		}

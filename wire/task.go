@@ -1,4 +1,6 @@
-package model
+package wire
+
+import "github.com/hearthd/hearth/model"
 
 // Task limits. Tasks never pass through a master.
 const (
@@ -25,7 +27,7 @@ type ExecTask struct {
 	// Dir is an absolute working directory. If empty, the task runs in a temporary directory.
 	Dir       string
 	TimeoutMs int64 // 0 = none
-	Files     []File
+	Files     []model.File
 	// Return names files, relative to the working directory, to send back when the process exits.
 	Return []string
 }
@@ -59,16 +61,16 @@ type TaskResult struct {
 	StdoutBytes  int64 // total size; exceeds len(Stdout) if output was spilled
 	StderrBytes  int64
 	RuntimeMicro int64
-	Executor     ExecutorID
+	Executor     model.ExecutorID
 	// ArchiveBytes is the size of the tar archive of returned files, which the driver fetches.
 	ArchiveBytes int64
 }
 
 // ExecutorHello registers an executor with its driver.
 type ExecutorHello struct {
-	App      AppID
-	Executor ExecutorID
-	Secret   Secret
+	App      model.AppID
+	Executor model.ExecutorID
+	Secret   model.Secret
 	Cores    int
 	Host     string
 	PID      int

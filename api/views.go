@@ -1,4 +1,6 @@
-package model
+package api
+
+import "github.com/hearthd/hearth/model"
 
 // Views are the only data source for CLI output and the HTTP API. JSON names are snake_case and
 // include the unit. A field is never removed or retyped within a schema version.
@@ -8,13 +10,13 @@ const ViewVersion = 1
 
 // Staleness identifies the master that served a view and how current its state is.
 type Staleness struct {
-	Master        MasterID `json:"master"`
-	Leader        MasterID `json:"leader"` // "" = none known
-	LeaderAddr    string   `json:"leader_addr"`
-	AppliedIndex  uint64   `json:"applied_index"`
-	Term          uint64   `json:"term"`
-	LagMs         int64    `json:"lag_ms"`            // since the last contact with the leader; 0 on the leader
-	LeaderlessFor int64    `json:"leaderless_for_ms"` // 0 = there is a leader
+	Master        model.MasterID `json:"master"`
+	Leader        model.MasterID `json:"leader"` // "" = none known
+	LeaderAddr    string         `json:"leader_addr"`
+	AppliedIndex  uint64         `json:"applied_index"`
+	Term          uint64         `json:"term"`
+	LagMs         int64          `json:"lag_ms"`            // since the last contact with the leader; 0 on the leader
+	LeaderlessFor int64          `json:"leaderless_for_ms"` // 0 = there is a leader
 	// CatchingUp is set until a master that was down has applied the log entries that it missed.
 	CatchingUp bool `json:"catching_up,omitempty"`
 }
@@ -104,26 +106,26 @@ const (
 
 // MasterView is one master.
 type MasterView struct {
-	ID        MasterID   `json:"id"`
-	Name      string     `json:"name"` // --name or the host name
-	Role      MasterRole `json:"role"`
-	Voter     bool       `json:"voter"`
-	Alive     bool       `json:"alive"` // by gossip
-	Healthy   bool       `json:"healthy"`
-	GRPCAddr  string     `json:"grpc_addr"`
-	RaftAddr  string     `json:"raft_addr"`
-	SerfAddr  string     `json:"serf_addr"`
-	HTTPAddr  string     `json:"http_addr"`
-	SparkAddr string     `json:"spark_addr"` // empty if the Spark RPC port is closed
-	LastIndex uint64     `json:"last_index"` // 0 = unknown
-	Version   string     `json:"build_version"`
+	ID        model.MasterID   `json:"id"`
+	Name      string           `json:"name"` // --name or the host name
+	Role      model.MasterRole `json:"role"`
+	Voter     bool             `json:"voter"`
+	Alive     bool             `json:"alive"` // by gossip
+	Healthy   bool             `json:"healthy"`
+	GRPCAddr  string           `json:"grpc_addr"`
+	RaftAddr  string           `json:"raft_addr"`
+	SerfAddr  string           `json:"serf_addr"`
+	HTTPAddr  string           `json:"http_addr"`
+	SparkAddr string           `json:"spark_addr"` // empty if the Spark RPC port is closed
+	LastIndex uint64           `json:"last_index"` // 0 = unknown
+	Version   string           `json:"build_version"`
 }
 
 // WorkerView is one worker.
 type WorkerView struct {
-	ID             WorkerID            `json:"id"`
+	ID             model.WorkerID      `json:"id"`
 	Name           string              `json:"name"` // --name or the host name
-	State          WorkerState         `json:"state"`
+	State          model.WorkerState   `json:"state"`
 	Active         bool                `json:"active"`
 	Reason         string              `json:"reason"`
 	Hostname       string              `json:"hostname"`
@@ -169,37 +171,37 @@ type DrainView struct {
 
 // AppView is one application; Executors is filled by `hearth app ID` only.
 type AppView struct {
-	Version       int      `json:"version"`
-	ID            AppID    `json:"id"`
-	Name          string   `json:"name"`
-	User          string   `json:"user"`
-	Kind          Kind     `json:"kind"`
-	State         AppState `json:"state"`
-	Active        bool     `json:"active"`
-	Terminal      bool     `json:"terminal"`
-	Reason        string   `json:"reason"`
-	ExitCode      int      `json:"exit_code"` // valid once terminal
-	Cores         int      `json:"cores"`     // granted
-	CoresMax      int      `json:"cores_max"` // 0 = no limit
-	MemoryMiB     int64    `json:"executor_memory_mib"`
-	ExecutorCores int      `json:"executor_cores"` // 0 = unset
-	Live          int      `json:"live_executors"`
-	Running       int      `json:"running_executors"`
-	Target        int      `json:"target_executors"` // -1 = unlimited
-	Completed     int      `json:"completed"`
-	Completions   int      `json:"completions"`
-	Failures      int      `json:"failures"`
-	SubmittedAt   string   `json:"submitted_at"`
-	StartedAt     string   `json:"started_at"`
-	EndedAt       string   `json:"ended_at"`
+	Version       int            `json:"version"`
+	ID            model.AppID    `json:"id"`
+	Name          string         `json:"name"`
+	User          string         `json:"user"`
+	Kind          model.Kind     `json:"kind"`
+	State         model.AppState `json:"state"`
+	Active        bool           `json:"active"`
+	Terminal      bool           `json:"terminal"`
+	Reason        string         `json:"reason"`
+	ExitCode      int            `json:"exit_code"` // valid once terminal
+	Cores         int            `json:"cores"`     // granted
+	CoresMax      int            `json:"cores_max"` // 0 = no limit
+	MemoryMiB     int64          `json:"executor_memory_mib"`
+	ExecutorCores int            `json:"executor_cores"` // 0 = unset
+	Live          int            `json:"live_executors"`
+	Running       int            `json:"running_executors"`
+	Target        int            `json:"target_executors"` // -1 = unlimited
+	Completed     int            `json:"completed"`
+	Completions   int            `json:"completions"`
+	Failures      int            `json:"failures"`
+	SubmittedAt   string         `json:"submitted_at"`
+	StartedAt     string         `json:"started_at"`
+	EndedAt       string         `json:"ended_at"`
 	AppSpecView
 	// Job is absent unless the application is a batch job.
 	Job *JobView `json:"job,omitempty"`
 	// EndedExecutors counts all terminated executors by cause, including evicted ones. Only `hearth
 	// app ID` fills it.
-	EndedExecutors map[Cause]int  `json:"ended_executors,omitempty"`
-	Executors      []ExecutorView `json:"executors,omitempty"`
-	ChangeIndex    uint64         `json:"change_index"`
+	EndedExecutors map[model.Cause]int `json:"ended_executors,omitempty"`
+	Executors      []ExecutorView      `json:"executors,omitempty"`
+	ChangeIndex    uint64              `json:"change_index"`
 	// Archived is set if only the HistoryRecord is left. The view then has at most the last executor.
 	Archived bool `json:"archived"`
 	// CoreMs and MemoryMiBMs are as in HistoryRecord. Only `hearth app ID` fills them, once terminal.
@@ -209,15 +211,15 @@ type AppView struct {
 
 // ExecutorView is one executor.
 type ExecutorView struct {
-	App        AppID               `json:"app"`
-	ID         ExecutorID          `json:"executor"`
+	App        model.AppID         `json:"app"`
+	ID         model.ExecutorID    `json:"executor"`
 	Profile    int                 `json:"profile"`
-	Worker     WorkerID            `json:"worker"`
+	Worker     model.WorkerID      `json:"worker"`
 	WorkerName string              `json:"worker_name"` // empty if the worker is no longer known
-	State      ExecutorState       `json:"state"`
+	State      model.ExecutorState `json:"state"`
 	Active     bool                `json:"active"`
 	Terminal   bool                `json:"terminal"`
-	Cause      Cause               `json:"cause"`
+	Cause      model.Cause         `json:"cause"`
 	Reason     string              `json:"reason"`
 	ExitCode   int                 `json:"exit_code"`
 	Signal     int                 `json:"signal"`

@@ -1,0 +1,53 @@
+package api
+
+import "github.com/hearthd/hearth/model"
+
+// AppSpecView holds the AppSpec options that AppView shows to any viewer. It is an allowlist: the
+// command, environment and files can contain secrets.
+type AppSpecView struct {
+	Disconnect string `json:"disconnect"` // keep or singleton
+	Queue      string `json:"queue"`
+	// MinExecutors is the gang size, or 0 for none.
+	MinExecutors int               `json:"min_executors"`
+	Require      map[string]string `json:"require"` // labels of workers
+	Prefer       map[string]string `json:"prefer"`
+	// Driver is the owning cluster-mode driver, if any.
+	Driver       model.DriverID `json:"driver"`
+	MaxRuntimeMs int64          `json:"max_runtime_ms"` // by the cluster's clock; 0 = no limit
+	// DriverAddr is the host:port of the driver, if there is one.
+	DriverAddr string `json:"driver_addr"`
+	// UIURL is the address of a Spark driver's web UI, if it has one.
+	UIURL string `json:"ui_url"`
+}
+
+// SpecViewOf returns the public options of s with defaults applied. Its maps are never nil and may be
+// shared with s.
+func SpecViewOf(s *model.AppSpec) AppSpecView {
+	nonNil := func(m map[string]string) map[string]string {
+		if m == nil {
+			return map[string]string{}
+		}
+		return m
+	}
+	v := AppSpecView{
+		Disconnect:   string(s.Disconnect.Effective()),
+		Queue:        s.QueueName(),
+		MinExecutors: s.MinExecutors,
+		Require:      nonNil(s.Require),
+		Prefer:       nonNil(s.Prefer),
+		Driver:       s.Driver,
+		MaxRuntimeMs: s.MaxRuntimeMs,
+		DriverAddr:   s.DriverAddr,
+	}
+	if s.Spark != nil {
+		v.UIURL = s.Spark.UIURL
+	}
+	return v
+}
+
+// JobView describes the indexes of a job. AppView counts the successful ones.
+type JobView struct {
+	Retries       int   `json:"retries"` // per index
+	Failed        int   `json:"failed"`
+	FailedIndexes []int `json:"failed_indexes,omitempty"` // sorted, at most MaxFailedIndexes
+}

@@ -1,0 +1,44 @@
+package api
+
+import "github.com/hearthd/hearth/model"
+
+// DriverView is one driver in cluster mode; Attempts is filled by `hearth driver
+// status ID` only.
+type DriverView struct {
+	Version    int               `json:"version"`
+	ID         model.DriverID    `json:"id"`
+	Name       string            `json:"name"`
+	User       string            `json:"user"`
+	Queue      string            `json:"queue"`
+	State      model.DriverState `json:"state"`
+	Active     bool              `json:"active"`
+	Terminal   bool              `json:"terminal"`
+	Reason     string            `json:"reason"`
+	ExitCode   int               `json:"exit_code"` // valid once terminal
+	Attempt    int               `json:"attempt"`   // latest attempt; 0 = never launched
+	Worker     model.WorkerID    `json:"worker"`    // of the last attempt
+	WorkerName string            `json:"worker_name"`
+	Cores      int               `json:"cores"`
+	MemoryMiB  int64             `json:"memory_mib"`
+	Resources  map[string]int    `json:"resources"`
+	Supervise  bool              `json:"supervise"`
+	Disconnect string            `json:"disconnect"` // keep or singleton
+	Failures   int               `json:"failures"`   // within the failure window
+	// MaxRuntimeMs is the runtime limit, or 0 for none.
+	MaxRuntimeMs int64 `json:"max_runtime_ms"`
+	// BackoffLeft is the remaining relaunch delay, or 0 for none.
+	BackoffLeft int64 `json:"backoff_left_ms"`
+	// QueuePosition is the 1-based position in the driver queue, or 0 if not queued.
+	QueuePosition int            `json:"queue_position"`
+	Command       []string       `json:"command"`
+	SubmittedAt   string         `json:"submitted_at"`
+	StartedAt     string         `json:"started_at"`
+	EndedAt       string         `json:"ended_at"`
+	Attempts      []ExecutorView `json:"attempts,omitempty"`
+	Apps          []model.AppID  `json:"apps"` // active applications
+	ChangeIndex   uint64         `json:"change_index"`
+	// Archived, CoreMs and MemoryMiBMs are as in AppView.
+	Archived    bool  `json:"archived"`
+	CoreMs      int64 `json:"core_ms"`
+	MemoryMiBMs int64 `json:"memory_mib_ms"`
+}

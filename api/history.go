@@ -1,0 +1,70 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// HistoryRequest filters the history. Zero fields match everything.
+type HistoryRequest struct {
+	User    string
+	Name    string // a substring
+	Queue   string
+	State   string
+	SinceMs int64 // earliest termination, in ms since 1970
+	// Before continues a listing: it is the last record of the previous page.
+	Before model.AppID
+	// Limit is the page size. 0 means MaxHistoryPage.
+	Limit int
+}
+
+// Validate checks the state and the limit. Errors wrap ErrInvalid.
+func (r HistoryRequest) Validate() error {
+	if r.State != "" && !model.AppState(r.State).Terminal() && !model.DriverState(r.State).Terminal() {
+		final := slices.DeleteFunc(model.DriverStates(), func(s model.DriverState) bool { return !s.Terminal() })
+		return fmt.Errorf("%w: state %.64q: must be one of %v", model.ErrInvalid, r.State, append(final, model.DriverState(model.AppUnknown)))
+	}
+	if r.Limit < 0 || r.Limit > model.MaxHistoryPage {
+		return fmt.Errorf("%w: limit %d: must be between 0 and %d", model.ErrInvalid, r.Limit, model.MaxHistoryPage)
+	}
+	return nil
+}
+
+// Matches reports whether rec passes the filters.
+func (r HistoryRequest) Matches(rec *model.HistoryRecord) bool {
+	return (r.User == "" || r.User == rec.User) && (r.Queue == "" || r.Queue == rec.Queue) && (r.State == "" || r.State == rec.State) &&
+		strings.Contains(rec.Name, r.Name) && rec.EndedWall >= r.SinceMs
+}
+
+// HistoryView is one page of the history, and the output of `hearth history`.
+type HistoryView struct {
+	Version   int                 `json:"version"`
+	Staleness Staleness           `json:"staleness"`
+	Records   []HistoryRecordView `json:"records"` // the latest termination first
+	// More is set if the limit left out older records that match.
+	More bool `json:"more"`
+	// Full is set if the history holds history_max_records, so that records expire early.
+	Full bool `json:"full"`
+	// OldestAt is when the oldest record in the whole history terminated.
+	OldestAt string `json:"oldest_at"`
+}
+
+// HistoryRecordView is one terminated application or driver.
+type HistoryRecordView struct {
+	ID          string `json:"id"`
+	Name        string `json:"name"`
+	User        string `json:"user"`
+	Queue       string `json:"queue"`
+	State       string `json:"state"`
+	Reason      string `json:"reason"`
+	ExitCode    int    `json:"exit_code"`
+	SubmittedAt string `json:"submitted_at"`
+	StartedAt   string `json:"started_at"`
+	EndedAt     string `json:"ended_at"`
+	ElapsedMs   int64  `json:"elapsed_ms"` // from the first placement; 0 if there was none
+	CoreMs      int64  `json:"core_ms"`
+	MemoryMiBMs int64  `json:"memory_mib_ms"`
+}
