@@ -40,6 +40,7 @@ linters:
     - godox
     - govet
     - ineffassign
+    - lll
     - makezero
     - misspell
     - modernize
@@ -206,6 +207,8 @@ linters:
       enable:
         - nilness
         - unusedwrite
+    lll:
+      line-length: 160
     modernize:
       disable:
         # errors.As is equally readable and more familiar.

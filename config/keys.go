@@ -71,31 +71,111 @@ func masterKeys(c *MasterConfig) []key {
 	keys = append(
 		keys,
 		key{section: "network", name: "raft_port", flag: "raft-port", usage: "Raft port", value: portValue(&c.Network.RaftPort)},
-		key{section: "cluster", name: "spread_out_apps", usage: "spread an application's executors across workers instead of packing them", value: boolValue(&c.Cluster.SpreadOutApps)},
-		key{section: "cluster", name: "worker_selection_policy", usage: "order in which eligible workers are considered", value: policyValue(&c.Cluster.WorkerSelectionPolicy)},
-		key{section: "cluster", name: "default_cores", usage: "core limit for applications that do not set one; 0 means unlimited", value: intValue(&c.Cluster.DefaultCores, 0, model.MaxCores)},
-		key{section: "cluster", name: "spread_out_drivers", usage: "place cluster-mode drivers round-robin instead of packing them", value: boolValue(&c.Cluster.SpreadOutDrivers)},
-		key{section: "cluster", name: "max_drivers", usage: "maximum number of concurrent cluster-mode drivers; 0 means unlimited", value: intValue(&c.Cluster.MaxDrivers, 0, model.MaxDriversLimit)},
-		key{section: "cluster", name: "driver_share", usage: "maximum fraction of cluster cores used by drivers, from 0 to 1; 0 means unlimited", value: shareValue(&c.Cluster.DriverShareMilli)},
-		key{section: "cluster", name: "queues", usage: "application queues, each a name with optional settings: name,weight=1,priority=0,cap_cores=0", value: queuesValue(&c.Cluster.Queues)},
-		key{section: "cluster", name: "user_cores", usage: "maximum executor cores per user; 0 means unlimited", value: intValue(&c.Cluster.UserCores, 0, model.MaxTotalCores)},
-		key{section: "cluster", name: "gang_after", usage: "how long the oldest gang-scheduled application waits before cores are reserved for it; 0 disables reservation", value: msValue(&c.Cluster.GangAfterMs, model.MaxGangAfterMs)},
-		key{section: "raft", name: "bootstrap_expect", flag: "bootstrap-expect", usage: "number of masters required to bootstrap the cluster; required with --join", value: intValue(&c.Raft.BootstrapExpect, 1, maxExpect)},
-		key{section: "raft", name: "preset", flag: "raft-preset", usage: "Raft election timeout: lan (1s), fast (50ms) or wan (2s)", value: enumValue(&c.Raft.Preset, PresetLAN, PresetFast, PresetWAN)},
-		key{section: "raft", name: "snapshot_threshold", flag: "snapshot-threshold", usage: "log entries between snapshots", value: intValue(&c.Raft.SnapshotThreshold, 1, maxSnapshotThreshold)},
-		key{section: "raft", name: "snapshot_interval", flag: "snapshot-interval", usage: "how often to check whether a snapshot is needed", value: durationValue(&c.Raft.SnapshotInterval, time.Second, maxInterval)},
-		key{section: "gossip", name: "join", flag: "join", usage: "gossip addresses to join at startup", value: addressesValue(&c.Gossip.Join, DefaultMasterSerfPort)},
-		key{section: "gossip", name: "key_file", flag: "gossip-key-file", usage: "file of base64 gossip keys, one per line, primary key first (default: gossip.key in tls.dir)", value: stringValue(&c.Gossip.KeyFile)},
-		key{section: "scheduler", name: "worker_heartbeat", flag: "worker-heartbeat", usage: "worker heartbeat interval", value: durationValue(&c.Scheduler.WorkerHeartbeat, minHeartbeat, maxHeartbeat)},
-		key{section: "scheduler", name: "worker_failed_timeout", flag: "worker-failed-timeout", usage: "time without a heartbeat until a worker that Serf reports as failed is DEAD", value: durationValue(&c.Scheduler.WorkerFailedTimeout, minTimeout, maxTimeout)},
-		key{section: "scheduler", name: "worker_unreachable_timeout", flag: "worker-unreachable-timeout", usage: "time without a heartbeat until a worker is DEAD regardless of Serf", value: durationValue(&c.Scheduler.WorkerUnreachableTimeout, minTimeout, maxTimeout)},
-		key{section: "scheduler", name: "singleton_lease", flag: "singleton-lease", usage: "time without a heartbeat until a worker's singletons are replaced", value: durationValue(&c.Scheduler.SingletonLease, minTimeout, maxTimeout)},
-		key{section: "scheduler", name: "driver_timeout", flag: "driver-timeout", usage: "time without a driver heartbeat until its application is terminated", value: durationValue(&c.Scheduler.DriverTimeout, minTimeout, maxTimeout)},
+		key{
+			section: "cluster", name: "spread_out_apps",
+			usage: "spread an application's executors across workers instead of packing them",
+			value: boolValue(&c.Cluster.SpreadOutApps),
+		},
+		key{
+			section: "cluster", name: "worker_selection_policy",
+			usage: "order in which eligible workers are considered", value: policyValue(&c.Cluster.WorkerSelectionPolicy),
+		},
+		key{
+			section: "cluster", name: "default_cores",
+			usage: "core limit for applications that do not set one; 0 means unlimited",
+			value: intValue(&c.Cluster.DefaultCores, 0, model.MaxCores),
+		},
+		key{
+			section: "cluster", name: "spread_out_drivers",
+			usage: "place cluster-mode drivers round-robin instead of packing them",
+			value: boolValue(&c.Cluster.SpreadOutDrivers),
+		},
+		key{
+			section: "cluster", name: "max_drivers",
+			usage: "maximum number of concurrent cluster-mode drivers; 0 means unlimited",
+			value: intValue(&c.Cluster.MaxDrivers, 0, model.MaxDriversLimit),
+		},
+		key{
+			section: "cluster", name: "driver_share",
+			usage: "maximum fraction of cluster cores used by drivers, from 0 to 1; 0 means unlimited",
+			value: shareValue(&c.Cluster.DriverShareMilli),
+		},
+		key{
+			section: "cluster", name: "queues",
+			usage: "application queues, each a name with optional settings: name,weight=1,priority=0,cap_cores=0",
+			value: queuesValue(&c.Cluster.Queues),
+		},
+		key{
+			section: "cluster", name: "user_cores", usage: "maximum executor cores per user; 0 means unlimited",
+			value: intValue(&c.Cluster.UserCores, 0, model.MaxTotalCores),
+		},
+		key{
+			section: "cluster", name: "gang_after",
+			usage: "how long the oldest gang-scheduled application waits before cores are reserved for it; " +
+				"0 disables reservation",
+			value: msValue(&c.Cluster.GangAfterMs, model.MaxGangAfterMs),
+		},
+		key{
+			section: "raft", name: "bootstrap_expect", flag: "bootstrap-expect",
+			usage: "number of masters required to bootstrap the cluster; required with --join",
+			value: intValue(&c.Raft.BootstrapExpect, 1, maxExpect),
+		},
+		key{
+			section: "raft", name: "preset", flag: "raft-preset",
+			usage: "Raft election timeout: lan (1s), fast (50ms) or wan (2s)",
+			value: enumValue(&c.Raft.Preset, PresetLAN, PresetFast, PresetWAN),
+		},
+		key{
+			section: "raft", name: "snapshot_threshold", flag: "snapshot-threshold",
+			usage: "log entries between snapshots", value: intValue(&c.Raft.SnapshotThreshold, 1, maxSnapshotThreshold),
+		},
+		key{
+			section: "raft", name: "snapshot_interval", flag: "snapshot-interval",
+			usage: "how often to check whether a snapshot is needed",
+			value: durationValue(&c.Raft.SnapshotInterval, time.Second, maxInterval),
+		},
+		key{
+			section: "gossip", name: "join", flag: "join", usage: "gossip addresses to join at startup",
+			value: addressesValue(&c.Gossip.Join, DefaultMasterSerfPort),
+		},
+		key{
+			section: "gossip", name: "key_file", flag: "gossip-key-file",
+			usage: "file of base64 gossip keys, one per line, primary key first (default: gossip.key in tls.dir)",
+			value: stringValue(&c.Gossip.KeyFile),
+		},
+		key{
+			section: "scheduler", name: "worker_heartbeat", flag: "worker-heartbeat", usage: "worker heartbeat interval",
+			value: durationValue(&c.Scheduler.WorkerHeartbeat, minHeartbeat, maxHeartbeat),
+		},
+		key{
+			section: "scheduler", name: "worker_failed_timeout", flag: "worker-failed-timeout",
+			usage: "time without a heartbeat until a worker that Serf reports as failed is DEAD",
+			value: durationValue(&c.Scheduler.WorkerFailedTimeout, minTimeout, maxTimeout),
+		},
+		key{
+			section: "scheduler", name: "worker_unreachable_timeout", flag: "worker-unreachable-timeout",
+			usage: "time without a heartbeat until a worker is DEAD regardless of Serf",
+			value: durationValue(&c.Scheduler.WorkerUnreachableTimeout, minTimeout, maxTimeout),
+		},
+		key{
+			section: "scheduler", name: "singleton_lease", flag: "singleton-lease",
+			usage: "time without a heartbeat until a worker's singletons are replaced",
+			value: durationValue(&c.Scheduler.SingletonLease, minTimeout, maxTimeout),
+		},
+		key{
+			section: "scheduler", name: "driver_timeout", flag: "driver-timeout",
+			usage: "time without a driver heartbeat until its application is terminated",
+			value: durationValue(&c.Scheduler.DriverTimeout, minTimeout, maxTimeout),
+		},
 	)
 	keys = append(keys, masterSparkKeys(&c.Spark)...)
 	keys = append(keys, tlsKeys(&c.TLS)...)
 	keys = append(keys, masterHTTPKeys(&c.HTTP)...)
-	keys = append(keys, key{section: "access", name: "tokens", flag: "tokens", usage: "whether clients need an access token: optional or required; must match on all masters", value: enumValue(&c.Access.Tokens, TokensOptional, TokensRequired)})
+	keys = append(keys, key{
+		section: "access", name: "tokens", flag: "tokens",
+		usage: "whether clients need an access token: optional or required; must match on all masters",
+		value: enumValue(&c.Access.Tokens, TokensOptional, TokensRequired),
+	})
 	return append(keys, logKeys(&c.Log)...)
 }
 
@@ -106,23 +186,77 @@ func workerKeys(c *WorkerConfig) []key {
 	keys = append(keys, networkKeys(&c.Network)...)
 	keys = append(
 		keys,
-		key{section: "gossip", name: "join", flag: "join", usage: "gossip addresses to join at startup", value: addressesValue(&c.Gossip.Join, DefaultMasterSerfPort)},
-		key{section: "gossip", name: "key_file", flag: "gossip-key-file", usage: "file of base64 gossip keys, one per line, primary key first (default: gossip.key in tls.dir)", value: stringValue(&c.Gossip.KeyFile)},
+		key{
+			section: "gossip", name: "join", flag: "join", usage: "gossip addresses to join at startup",
+			value: addressesValue(&c.Gossip.Join, DefaultMasterSerfPort),
+		},
+		key{
+			section: "gossip", name: "key_file", flag: "gossip-key-file",
+			usage: "file of base64 gossip keys, one per line, primary key first (default: gossip.key in tls.dir)",
+			value: stringValue(&c.Gossip.KeyFile),
+		},
 		key{section: "worker", name: "masters", flag: "masters", usage: "gRPC addresses of masters", value: addressesValue(&c.Worker.Masters, DefaultMasterGRPCPort)},
 		key{section: "worker", name: "cores", flag: "cores", usage: "cores to offer; 0 offers all", value: intValue(&c.Worker.Cores, 0, model.MaxCores)},
-		key{section: "worker", name: "memory", flag: "memory", usage: "memory to offer, such as 4g (default: total memory minus 1 GiB, but at least half)", value: memoryValue(&c.Worker.MemoryMiB)},
-		key{section: "worker", name: "resources", flag: "resources", usage: "named resource as name=address,address, or the path of a resources file (repeatable)", value: resourcesValue(&c.Worker.Resources)},
-		key{section: "worker", name: "discovery", flag: "discovery", usage: "resource discovery script as name=/path; must print {\"name\": …, \"addresses\": […]} within 30s (repeatable)", value: scriptsValue(&c.Worker.Discovery)},
+		key{
+			section: "worker", name: "memory", flag: "memory",
+			usage: "memory to offer, such as 4g (default: total memory minus 1 GiB, but at least half)",
+			value: memoryValue(&c.Worker.MemoryMiB),
+		},
+		key{
+			section: "worker", name: "resources", flag: "resources",
+			usage: "named resource as name=address,address, or the path of a resources file (repeatable)",
+			value: resourcesValue(&c.Worker.Resources),
+		},
+		key{
+			section: "worker", name: "discovery", flag: "discovery",
+			usage: "resource discovery script as name=/path; must print {\"name\": …, \"addresses\": " +
+				"[…]} within 30s (repeatable)",
+			value: scriptsValue(&c.Worker.Discovery),
+		},
 		key{section: "worker", name: "labels", flag: "label", usage: "worker label as name=value (repeatable)", value: labelsValue(&c.Worker.Labels)},
-		key{section: "worker", name: "work_dir", flag: "work-dir", usage: "parent directory of executor working directories (default: work in the data directory)", value: stringValue(&c.Worker.WorkDir)},
-		key{section: "worker", name: "work_budget", flag: "work-budget", usage: "work directory size above which finished applications' files are removed, oldest first; 0 means unlimited", value: memoryValue(&c.Worker.WorkBudgetMiB)},
-		key{section: "worker", name: "program_cache", flag: "program-cache", usage: "maximum disk space for cached artifacts", value: memoryValue(&c.Worker.ProgramCacheMiB)},
-		key{section: "worker", name: "run_as", flag: "run-as", usage: "user to run executors and drivers as; requires root and a work directory outside the data directory; read only at startup (default: the worker's user)", value: stringValue(&c.Worker.RunAs)},
-		key{section: "spark", name: "homes", flag: "spark-home", usage: "Spark distribution or pyspark package directory; the first that suits an application is used (repeatable; default: $SPARK_HOME)", value: pathsValue(&c.Spark.Homes)},
+		key{
+			section: "worker", name: "work_dir", flag: "work-dir",
+			usage: "parent directory of executor working directories (default: work in the data directory)",
+			value: stringValue(&c.Worker.WorkDir),
+		},
+		key{
+			section: "worker", name: "work_budget", flag: "work-budget",
+			usage: "work directory size above which finished applications' files are removed, oldest first; " +
+				"0 means unlimited",
+			value: memoryValue(&c.Worker.WorkBudgetMiB),
+		},
+		key{
+			section: "worker", name: "program_cache", flag: "program-cache",
+			usage: "maximum disk space for cached artifacts", value: memoryValue(&c.Worker.ProgramCacheMiB),
+		},
+		key{
+			section: "worker", name: "run_as", flag: "run-as",
+			usage: "user to run executors and drivers as; requires root and a work directory outside the data " +
+				"directory; read only at startup (default: the worker's user)",
+			value: stringValue(&c.Worker.RunAs),
+		},
+		key{
+			section: "spark", name: "homes", flag: "spark-home",
+			usage: "Spark distribution or pyspark package directory; " +
+				"the first that suits an application is used (repeatable; default: $SPARK_HOME)",
+			value: pathsValue(&c.Spark.Homes),
+		},
 		sparkSecretKey(&c.Spark.SecretFile),
-		key{section: "spark", name: "class_sharing", flag: "spark-class-sharing", usage: "start executors faster with a JVM class-data-sharing archive, created once per installation in the background", value: boolValue(&c.Spark.ClassSharing)},
-		key{section: "spark", name: "shuffle_service", flag: "spark-shuffle-service", usage: "run the external shuffle service of the first Spark installation", value: boolValue(&c.Spark.ShuffleService)},
-		key{section: "spark", name: "shuffle_port", flag: "spark-shuffle-port", usage: "port of the shuffle service; must equal spark.shuffle.service.port in applications", value: intValue(&c.Spark.ShufflePort, 1, maxPort)},
+		key{
+			section: "spark", name: "class_sharing", flag: "spark-class-sharing",
+			usage: "start executors faster with a JVM class-data-sharing archive, " +
+				"created once per installation in the background",
+			value: boolValue(&c.Spark.ClassSharing),
+		},
+		key{
+			section: "spark", name: "shuffle_service", flag: "spark-shuffle-service",
+			usage: "run the external shuffle service of the first Spark installation", value: boolValue(&c.Spark.ShuffleService),
+		},
+		key{
+			section: "spark", name: "shuffle_port", flag: "spark-shuffle-port",
+			usage: "port of the shuffle service; must equal spark.shuffle.service.port in applications",
+			value: intValue(&c.Spark.ShufflePort, 1, maxPort),
+		},
 	)
 	keys = append(keys, tlsKeys(&c.TLS)...)
 	keys = append(keys, workerHTTPKeys(&c.HTTP)...)
@@ -131,8 +265,14 @@ func workerKeys(c *WorkerConfig) []key {
 
 // clientKeys binds every setting of a client command to c.
 func clientKeys(c *ClientConfig) []key {
-	keys := []key{{section: "client", name: "masters", flag: "masters", env: EnvMasters, usage: "gRPC addresses of one or more masters", value: addressesValue(&c.Masters, DefaultMasterGRPCPort)}}
-	keys = append(keys, key{section: "client", name: "token_file", flag: "token-file", env: EnvTokenFile, usage: "access token file (mode 0600)", value: stringValue(&c.TokenFile)})
+	keys := []key{{
+		section: "client", name: "masters", flag: "masters", env: EnvMasters,
+		usage: "gRPC addresses of one or more masters", value: addressesValue(&c.Masters, DefaultMasterGRPCPort),
+	}}
+	keys = append(keys, key{
+		section: "client", name: "token_file", flag: "token-file",
+		env: EnvTokenFile, usage: "access token file (mode 0600)", value: stringValue(&c.TokenFile),
+	})
 	tls := tlsKeys(&c.TLS)
 	tls[0].env = EnvTLSDir
 	return append(keys, tls...)
@@ -140,19 +280,49 @@ func clientKeys(c *ClientConfig) []key {
 
 func masterSparkKeys(s *MasterSpark) []key {
 	return []key{
-		{section: "spark", name: "port", flag: "spark-port", usage: "port for spark:// URLs, or off; with TLS or tokens it is closed unless spark.secret_file is set", value: sparkPortValue(&s.Port)},
-		{section: "spark", name: "rest_port", flag: "spark-rest-port", usage: "port for Spark's REST submission API, or off; with TLS, tokens or a Spark secret it is closed unless set", value: sparkPortValue(&s.RESTPort)},
+		{
+			section: "spark", name: "port", flag: "spark-port",
+			usage: "port for spark:// URLs, or off; with TLS or tokens it is closed unless spark.secret_file is set",
+			value: sparkPortValue(&s.Port),
+		},
+		{
+			section: "spark", name: "rest_port", flag: "spark-rest-port",
+			usage: "port for Spark's REST submission API, or off; with TLS, " +
+				"tokens or a Spark secret it is closed unless set",
+			value: sparkPortValue(&s.RESTPort),
+		},
 		sparkSecretKey(&s.SecretFile),
-		{section: "spark", name: "tls_cert_file", flag: "spark-tls-cert-file", usage: "certificate (PEM) for Spark RPC over TLS; drivers must then set spark.ssl.rpc.enabled", value: stringValue(&s.TLS.CertFile)},
+		{
+			section: "spark", name: "tls_cert_file", flag: "spark-tls-cert-file",
+			usage: "certificate (PEM) for Spark RPC over TLS; drivers must then set spark.ssl.rpc.enabled",
+			value: stringValue(&s.TLS.CertFile),
+		},
 		{section: "spark", name: "tls_key_file", flag: "spark-tls-key-file", usage: "private key (PEM) for Spark RPC over TLS", value: stringValue(&s.TLS.KeyFile)},
-		{section: "spark", name: "tls_ca_file", flag: "spark-tls-ca-file", usage: "CA certificates (PEM) of Spark drivers (default: trust only spark.tls_cert_file)", value: stringValue(&s.TLS.CAFile)},
-		{section: "spark", name: "reverse_proxy", flag: "spark-reverse-proxy", usage: "serve the UIs of Spark drivers at /proxy/APP/, like spark.ui.reverseProxy", value: boolValue(&s.ReverseProxy)},
-		{section: "spark", name: "reverse_proxy_port", flag: "spark-reverse-proxy-port", usage: "with TLS or required tokens, the port from which browsers load proxied UIs, so that their scripts cannot use the viewer's login", value: portValue(&s.ReverseProxyPort)},
+		{
+			section: "spark", name: "tls_ca_file", flag: "spark-tls-ca-file",
+			usage: "CA certificates (PEM) of Spark drivers (default: trust only spark.tls_cert_file)",
+			value: stringValue(&s.TLS.CAFile),
+		},
+		{
+			section: "spark", name: "reverse_proxy", flag: "spark-reverse-proxy",
+			usage: "serve the UIs of Spark drivers at /proxy/APP/, like spark.ui.reverseProxy",
+			value: boolValue(&s.ReverseProxy),
+		},
+		{
+			section: "spark", name: "reverse_proxy_port", flag: "spark-reverse-proxy-port",
+			usage: "with TLS or required tokens, the port from which browsers load proxied UIs, " +
+				"so that their scripts cannot use the viewer's login",
+			value: portValue(&s.ReverseProxyPort),
+		},
 	}
 }
 
 func sparkSecretKey(file *string) key {
-	return key{section: "spark", name: "secret_file", flag: "spark-secret-file", usage: "file that holds spark.authenticate.secret (mode 0600); must match on all masters and workers", value: stringValue(file)}
+	return key{
+		section: "spark", name: "secret_file", flag: "spark-secret-file",
+		usage: "file that holds spark.authenticate.secret (mode 0600); must match on all masters and workers",
+		value: stringValue(file),
+	}
 }
 
 func nameKey(name *string) key {
@@ -173,7 +343,10 @@ func networkKeys(n *Network) []key {
 	return []key{
 		{section: "network", name: "bind", flag: "bind", usage: "address to listen on", value: stringValue(&n.Bind)},
 		{section: "network", name: "advertise", flag: "advertise", usage: "host advertised to peers (default: the bind address)", value: stringValue(&n.Advertise)},
-		{section: "network", name: "allow_insecure", flag: "allow-insecure", usage: "allow listening on a non-loopback address without TLS", value: boolValue(&n.AllowInsecure)},
+		{
+			section: "network", name: "allow_insecure", flag: "allow-insecure",
+			usage: "allow listening on a non-loopback address without TLS", value: boolValue(&n.AllowInsecure),
+		},
 		{section: "network", name: "grpc_port", flag: "grpc-port", usage: "gRPC port", value: portValue(&n.GRPCPort)},
 		{section: "network", name: "serf_port", flag: "serf-port", usage: "gossip (Serf) port", value: portValue(&n.SerfPort)},
 		{section: "network", name: "http_port", flag: "http-port", usage: "HTTP port", value: portValue(&n.HTTPPort)},
@@ -182,7 +355,11 @@ func networkKeys(n *Network) []key {
 
 func tlsKeys(t *TLS) []key {
 	return []key{
-		{section: "tls", name: "dir", flag: "tls-dir", usage: "certificate directory created by hearth ca issue; replaces the CA, certificate and key file settings", value: stringValue(&t.Dir)},
+		{
+			section: "tls", name: "dir", flag: "tls-dir",
+			usage: "certificate directory created by hearth ca issue; replaces the CA, certificate and key file settings",
+			value: stringValue(&t.Dir),
+		},
 		{section: "tls", name: "ca_file", flag: "tls-ca-file", usage: "cluster CA certificates (PEM)", value: stringValue(&t.CAFile)},
 		{section: "tls", name: "cert_file", flag: "tls-cert-file", usage: "TLS certificate (PEM)", value: stringValue(&t.CertFile)},
 		{section: "tls", name: "key_file", flag: "tls-key-file", usage: "TLS private key (PEM)", value: stringValue(&t.KeyFile)},
@@ -191,21 +368,38 @@ func tlsKeys(t *TLS) []key {
 
 func masterHTTPKeys(h *HTTP) []key {
 	return []key{
-		{section: "http", name: "client_auth", flag: "http-client-auth", usage: "whether HTTP clients need a certificate: require, optional, or auto (only if tokens are optional); /healthz and /readyz are exempt", value: enumValue(&h.ClientAuth, ClientAuthAuto, ClientAuthRequire, ClientAuthOptional)},
-		{section: "http", name: "cert_file", flag: "http-cert-file", usage: "certificate chain (PEM) that browsers trust, served to clients that dial one of its names; reloaded when it changes", value: stringValue(&h.CertFile)},
+		{
+			section: "http", name: "client_auth", flag: "http-client-auth",
+			usage: "whether HTTP clients need a certificate: require, optional, " +
+				"or auto (only if tokens are optional); /healthz and /readyz are exempt",
+			value: enumValue(&h.ClientAuth, ClientAuthAuto, ClientAuthRequire, ClientAuthOptional),
+		},
+		{
+			section: "http", name: "cert_file", flag: "http-cert-file",
+			usage: "certificate chain (PEM) that browsers trust, served to clients that dial one of its names; " +
+				"reloaded when it changes",
+			value: stringValue(&h.CertFile),
+		},
 		{section: "http", name: "key_file", flag: "http-key-file", usage: "private key (PEM) of http.cert_file", value: stringValue(&h.KeyFile)},
 	}
 }
 
 func workerHTTPKeys(h *HTTP) []key {
 	return []key{
-		{section: "http", name: "client_auth", flag: "http-client-auth", usage: "whether HTTP clients need a certificate: require or optional; /healthz and /readyz are exempt", value: enumValue(&h.ClientAuth, ClientAuthRequire, ClientAuthOptional)},
+		{
+			section: "http", name: "client_auth", flag: "http-client-auth",
+			usage: "whether HTTP clients need a certificate: require or optional; /healthz and /readyz are exempt",
+			value: enumValue(&h.ClientAuth, ClientAuthRequire, ClientAuthOptional),
+		},
 	}
 }
 
 func logKeys(l *Log) []key {
 	return []key{
-		{section: "log", name: "level", flag: "log-level", usage: "log level: trace, debug, info, warn or error", value: enumValue(&l.Level, "trace", "debug", "info", "warn", "error")},
+		{
+			section: "log", name: "level", flag: "log-level", usage: "log level: trace, debug, info, warn or error",
+			value: enumValue(&l.Level, "trace", "debug", "info", "warn", "error"),
+		},
 		{section: "log", name: "format", flag: "log-format", usage: "log format: text or json", value: enumValue(&l.Format, LogFormatText, LogFormatJSON)},
 	}
 }

@@ -97,14 +97,20 @@ func TestLoadMaster_AllKeys(t *testing.T) {
 			Queues:    []model.Queue{{Name: "batch", Weight: 2}, {Name: "prod", Weight: 1, Priority: 10, CapCores: 64}},
 			UserCores: 32, GangAfterMs: 300_000,
 		},
-		Raft:      Raft{BootstrapExpect: 3, Preset: PresetWAN, SnapshotThreshold: 1000, SnapshotInterval: 30 * time.Second},
-		Gossip:    Gossip{Join: []string{"master-2.example.com:7072", "10.0.0.3:7000", "[fd00::3]:7072", "[fd00::4]:7001"}, KeyFile: "/etc/hearth/gossip.key"},
-		HTTP:      HTTP{ClientAuth: ClientAuthOptional, CertFile: "/ui.pem", KeyFile: "/ui-key.pem"},
-		Access:    Access{Tokens: TokensRequired},
-		TLS:       TLS{Dir: "/etc/hearth/tls", CAFile: "/etc/hearth/ca.pem", CertFile: "/etc/hearth/master.pem", KeyFile: "/etc/hearth/master.key"},
-		Scheduler: Scheduler{WorkerHeartbeat: 500 * time.Millisecond, WorkerFailedTimeout: 8 * time.Second, WorkerUnreachableTimeout: 2 * time.Minute, SingletonLease: 20 * time.Second, DriverTimeout: time.Minute},
-		Spark:     MasterSpark{Port: SparkPort{Number: DefaultSparkPort, Off: true}, RESTPort: SparkPort{Number: DefaultSparkRESTPort, Off: true}, ReverseProxy: true, ReverseProxyPort: 9090},
-		Log:       Log{Level: "debug", Format: "json"},
+		Raft:   Raft{BootstrapExpect: 3, Preset: PresetWAN, SnapshotThreshold: 1000, SnapshotInterval: 30 * time.Second},
+		Gossip: Gossip{Join: []string{"master-2.example.com:7072", "10.0.0.3:7000", "[fd00::3]:7072", "[fd00::4]:7001"}, KeyFile: "/etc/hearth/gossip.key"},
+		HTTP:   HTTP{ClientAuth: ClientAuthOptional, CertFile: "/ui.pem", KeyFile: "/ui-key.pem"},
+		Access: Access{Tokens: TokensRequired},
+		TLS:    TLS{Dir: "/etc/hearth/tls", CAFile: "/etc/hearth/ca.pem", CertFile: "/etc/hearth/master.pem", KeyFile: "/etc/hearth/master.key"},
+		Scheduler: Scheduler{
+			WorkerHeartbeat: 500 * time.Millisecond, WorkerFailedTimeout: 8 * time.Second,
+			WorkerUnreachableTimeout: 2 * time.Minute, SingletonLease: 20 * time.Second, DriverTimeout: time.Minute,
+		},
+		Spark: MasterSpark{
+			Port:     SparkPort{Number: DefaultSparkPort, Off: true},
+			RESTPort: SparkPort{Number: DefaultSparkRESTPort, Off: true}, ReverseProxy: true, ReverseProxyPort: 9090,
+		},
+		Log: Log{Level: "debug", Format: "json"},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("configuration (-want +got):\n%s", diff)
@@ -294,10 +300,22 @@ func TestLoadMaster_Warnings(t *testing.T) {
 		args []string
 		want string
 	}{
-		{"an even number of masters", []string{"--bootstrap-expect=4", "--join=m2"}, "bootstrap_expect is 4: 4 masters tolerate no more failures than 3; use an odd number"},
-		{"explicitly insecure", []string{"--bootstrap-expect=1", "--bind=10.0.0.1", "--allow-insecure"}, "listening on 10.0.0.1 without TLS: anyone who reaches this address can run code on the cluster"},
+		{
+			"an even number of masters",
+			[]string{"--bootstrap-expect=4", "--join=m2"},
+			"bootstrap_expect is 4: 4 masters tolerate no more failures than 3; use an odd number",
+		},
+		{
+			"explicitly insecure",
+			[]string{"--bootstrap-expect=1", "--bind=10.0.0.1", "--allow-insecure"},
+			"listening on 10.0.0.1 without TLS: anyone who reaches this address can run code on the cluster",
+		},
 		{"explicit single master", []string{"--bootstrap-expect=1"}, ""},
-		{"optional tokens on a network", []string{"--bootstrap-expect=1", "--bind=10.0.0.1", "--tls-dir=tls"}, `access.tokens is not "required": every client certificate grants operator access; require tokens on all masters for per-user roles`},
+		{
+			"optional tokens on a network",
+			[]string{"--bootstrap-expect=1", "--bind=10.0.0.1", "--tls-dir=tls"},
+			`access.tokens is not "required": every client certificate grants operator access; require tokens on all masters for per-user roles`,
+		},
 		{"optional tokens on loopback", []string{"--bootstrap-expect=1", "--tls-dir=tls"}, ""},
 		{"required tokens", []string{"--bootstrap-expect=1", "--bind=10.0.0.1", "--tls-dir=tls", "--tokens=required"}, ""},
 	} {

@@ -48,7 +48,8 @@ func TestPlacementFlags_OverrideDefaults(t *testing.T) {
 
 func TestPlacementFlags_ReportsAllErrors(t *testing.T) {
 	t.Parallel()
-	_, _, err := placing(t, model.Placing{}, "--queue", "a b", "--min-executors", "0", "--require", "disk", "--prefer", "a=1", "--prefer", "a=2", "--resource", "gpu=0")
+	_, _, err := placing(t, model.Placing{}, "--queue", "a b", "--min-executors", "0",
+		"--require", "disk", "--prefer", "a=1", "--prefer", "a=2", "--resource", "gpu=0")
 	if !errors.Is(err, model.ErrInvalid) {
 		t.Fatalf("error %v, want ErrInvalid", err)
 	}

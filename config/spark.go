@@ -81,7 +81,9 @@ func (v *validator) masterSpark(c *MasterConfig) {
 	_, explicit := v.sources["spark.port"]
 	if c.Secured() && s.SecretFile == "" {
 		if explicit && !s.Port.Off && s.Port.Number != 0 {
-			v.bad("spark.port", strconv.Itoa(s.Port.Number), "requires spark.secret_file on a cluster with TLS or tokens, because Spark drivers could otherwise run code without authenticating")
+			v.bad("spark.port", strconv.Itoa(s.Port.Number),
+				"requires spark.secret_file on a cluster with TLS or tokens, "+
+					"because Spark drivers could otherwise run code without authenticating")
 		}
 		s.Port.Off = true
 	}
@@ -99,7 +101,8 @@ func (v *validator) sparkREST(c *MasterConfig) {
 	s := &c.Spark
 	_, explicit := v.sources["spark.rest_port"]
 	if explicit && s.Port.Off && !s.RESTPort.Off && s.RESTPort.Number != 0 {
-		v.bad("spark.rest_port", strconv.Itoa(s.RESTPort.Number), "requires spark.port, where the submitted drivers register; with TLS or tokens, also set spark.secret_file")
+		v.bad("spark.rest_port", strconv.Itoa(s.RESTPort.Number),
+			"requires spark.port, where the submitted drivers register; with TLS or tokens, also set spark.secret_file")
 	}
 	if s.Port.Off || !explicit && (c.Secured() || s.SecretFile != "" || s.TLS.Enabled()) {
 		s.RESTPort.Off = true

@@ -51,7 +51,8 @@ func ReadToken(path string) (model.Secret, error) {
 		return "", fmt.Errorf("client.token_file: must be a readable file: %w", err)
 	}
 	if perm := info.Mode().Perm(); perm&0o077 != 0 {
-		return "", fmt.Errorf("client.token_file %s: mode %04o allows access by other users; run chmod 600 and replace the token if it may have been read", path, perm)
+		return "", fmt.Errorf("client.token_file %s: mode %04o allows access by other users; "+
+			"run chmod 600 and replace the token if it may have been read", path, perm)
 	}
 	text, err := readRegular(path, model.MaxBearerBytes+2)
 	if err != nil {

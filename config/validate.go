@@ -138,7 +138,9 @@ func (v *validator) tokens(c *MasterConfig) {
 	case c.TLS.Enabled() && !required && !loopback.Host(c.Network.Bind):
 		v.warn(`access.tokens is not "required": every client certificate grants operator access; require tokens on all masters for per-user roles`)
 	case required && !c.TLS.Enabled():
-		v.warn("access.tokens is required without TLS: clients need a token, which the CLI sends only to a loopback address, and anyone who can reach this address can impersonate a worker or master")
+		v.warn("access.tokens is required without TLS: clients need a token, " +
+			"which the CLI sends only to a loopback address, and anyone who can reach this address can impersonate " +
+			"a worker or master")
 	}
 }
 

@@ -31,7 +31,11 @@ func TestConfigFromEnv_ReportsAllErrors(t *testing.T) {
 		want   []string // error substrings; empty for success
 	}{
 		{"valid", nil, nil},
-		{"missing variables", map[string]string{"HEARTH_APP_ID": "", "HEARTH_CORES": "", "HEARTH_SECRET_FILE": ""}, []string{"HEARTH_APP_ID is not set", "HEARTH_CORES is not set", "HEARTH_SECRET_FILE is not set"}},
+		{
+			"missing variables",
+			map[string]string{"HEARTH_APP_ID": "", "HEARTH_CORES": "", "HEARTH_SECRET_FILE": ""},
+			[]string{"HEARTH_APP_ID is not set", "HEARTH_CORES is not set", "HEARTH_SECRET_FILE is not set"},
+		},
 		{"invalid numbers", map[string]string{"HEARTH_EXECUTOR_ID": "-1", "HEARTH_CORES": "many"}, []string{`HEARTH_EXECUTOR_ID="-1"`, `HEARTH_CORES="many"`}},
 		{"invalid app ID", map[string]string{"HEARTH_APP_ID": "web"}, []string{`application id "web"`}},
 		{"address without a port", map[string]string{"HEARTH_DRIVER_ADDR": "h"}, []string{`driver address "h"`}},

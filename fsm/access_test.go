@@ -38,7 +38,8 @@ func TestToken_LookupAndRevoke(t *testing.T) {
 		t.Error("a revoked token is found")
 	}
 	w.rejected(revokeToken(hashOf("ann")), model.RejectUnknownToken)
-	if c := w.v().Audit(0); len(c) != 2 || c[1].Action != "create submitter token for ann" || c[0].Action != "revoke submitter token of ann" || c[0].Object != string(tokenID("ann")) {
+	if c := w.v().Audit(0); len(c) != 2 || c[1].Action != "create submitter token for ann" ||
+		c[0].Action != "revoke submitter token of ann" || c[0].Object != string(tokenID("ann")) {
 		t.Errorf("audit: %+v", c)
 	}
 }

@@ -34,7 +34,8 @@ func (t *tx) registerWorker(c *replogv1.Command, p *replogv1.RegisterWorker) Res
 	case !known:
 		t.addWorker(&model.Worker{
 			ID: id, Incarnation: p.GetIncarnation(), BootID: p.GetBootId(), Offer: offer,
-			State: model.WorkerAlive, RegisteredWall: t.wall, StateWall: t.wall, StateTick: t.tick, LastContactTick: t.tick, Certificate: p.GetCertificate(), ChangeIndex: t.index,
+			State: model.WorkerAlive, RegisteredWall: t.wall, StateWall: t.wall,
+			StateTick: t.tick, LastContactTick: t.tick, Certificate: p.GetCertificate(), ChangeIndex: t.index,
 		})
 	case fresh || !old.State.Up() || rebooted || !reflect.DeepEqual(old.Offer, offer),
 		old.Certificate == "" && p.GetCertificate() != "":
@@ -58,7 +59,9 @@ func mayRegister(w *model.Worker, p *replogv1.RegisterWorker) (Result, bool) {
 	if w.Certificate == "" || p.GetCertificate() == "" || w.Certificate == p.GetCertificate() {
 		return Result{}, true
 	}
-	return reject(model.RejectCertificate, "worker %s is registered with certificate name %q but presented %q; issue a certificate with the original name, or start the worker with an empty data directory",
+	return reject(model.RejectCertificate,
+		"worker %s is registered with certificate name %q but presented %q; "+
+			"issue a certificate with the original name, or start the worker with an empty data directory",
 		w.ID, w.Certificate, p.GetCertificate()), false
 }
 

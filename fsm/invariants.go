@@ -164,7 +164,8 @@ func (c *checker) checkApp(a *model.App) {
 		c.bad("application %s: is a singleton, but %d of its cores are released for replacements", a.ID, leaving)
 	}
 	if !maps.Equal(live, a.Live) || cores != a.CoresGranted || leaving != a.CoresLeaving {
-		c.bad("application %s: counts live %v and %d cores (%d leaving); recomputed %v, %d and %d", a.ID, a.Live, a.CoresGranted, a.CoresLeaving, live, cores, leaving)
+		c.bad("application %s: counts live %v and %d cores (%d leaving); recomputed %v, %d and %d",
+			a.ID, a.Live, a.CoresGranted, a.CoresLeaving, live, cores, leaving)
 	}
 	if a.State.Terminal() && len(live) > 0 {
 		c.bad("application %s: is %s with live executors %v", a.ID, a.State, live)

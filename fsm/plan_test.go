@@ -109,7 +109,8 @@ func (p *passes) plan() (cmds []*replogv1.Command, names []string) {
 	}
 	var ps []*replogv1.Placement
 	for _, x := range plan.Executors {
-		names = append(names, fmt.Sprintf("%d cores of profile %d of %s on %s in incarnation %d with %v", x.Cores, x.Profile, x.App, x.Worker, x.Incarnation, x.Resources))
+		names = append(names, fmt.Sprintf("%d cores of profile %d of %s on %s in incarnation %d with %v",
+			x.Cores, x.Profile, x.App, x.Worker, x.Incarnation, x.Resources))
 		x.Secret = secret
 		ps = append(ps, codec.PlacementToProto(x))
 	}

@@ -117,7 +117,10 @@ func (g gen) reportOf(app model.AppID, id int) *replogv1.ExecutorReport {
 		return stateReport(app, id, model.ExecutorLaunching)
 	}
 	state := rapid.SampledFrom(append(model.ExecutorStates(), "NONSENSE")).Draw(g.rt, "state")
-	cause := rapid.SampledFrom([]model.Cause{model.CauseNone, model.CauseClean, model.CauseApp, model.CauseStart, model.CauseInfra, model.CauseKill}).Draw(g.rt, "cause")
+	cause := rapid.SampledFrom([]model.Cause{
+		model.CauseNone, model.CauseClean,
+		model.CauseApp, model.CauseStart, model.CauseInfra, model.CauseKill,
+	}).Draw(g.rt, "cause")
 	return ended(app, id, state, cause, g.num("code", -2, 3), g.num("signal", -1, 15))
 }
 
@@ -203,7 +206,8 @@ func (g gen) workerCommand() *replogv1.Command {
 	case 12:
 		return g.stopDrained(id)
 	case 0, 1:
-		return withCertificate(regWorker(id, inc+uint64(g.num("restart", 0, 1)), g.num("offer", 1, 6), g.reportsOn(id)...), g.pick("certificate", "", "", "node-1", "node-2"))
+		return withCertificate(regWorker(id, inc+uint64(g.num("restart", 0, 1)), g.num("offer", 1, 6), g.reportsOn(id)...),
+			g.pick("certificate", "", "", "node-1", "node-2"))
 	case 2:
 		return leave(id, inc)
 	case 3, 4:
@@ -257,7 +261,8 @@ func (g gen) command() *replogv1.Command {
 func (g gen) rare() *replogv1.Command {
 	switch g.num("rare", 0, 11) {
 	case 7:
-		return createToken(g.pick("holder", "ann", "bob", "master"), rapid.SampledFrom(append(model.Roles(), "king")).Draw(g.rt, "role"), int64(g.num("life", 0, 2)*5000))
+		return createToken(g.pick("holder", "ann", "bob", "master"),
+			rapid.SampledFrom(append(model.Roles(), "king")).Draw(g.rt, "role"), int64(g.num("life", 0, 2)*5000))
 	case 8:
 		first := createToken(g.pick("holder", "op", "root"), model.RoleOperator, 20_000)
 		first.GetCreateToken().First = true
@@ -265,7 +270,10 @@ func (g gen) rare() *replogv1.Command {
 	case 9:
 		return revokeToken(hashOf(g.pick("holder", "ann", "bob", "op", "root")))
 	case 10:
-		return recordAudit(&model.AuditLine{Action: g.pick("action", "KillApp", ""), Outcome: g.pick("outcome", model.AuditOK, model.AuditRefused), Count: int64(g.num("count", -1, 3))})
+		return recordAudit(&model.AuditLine{
+			Action:  g.pick("action", "KillApp", ""),
+			Outcome: g.pick("outcome", model.AuditOK, model.AuditRefused), Count: int64(g.num("count", -1, 3)),
+		})
 	case 11:
 		return ownOnly(killApp(g.app()), g.pick("principal", "ann", "bob"))
 	case 0:
@@ -275,7 +283,8 @@ func (g gen) rare() *replogv1.Command {
 	case 2:
 		return targets(g.app(), int32(g.num("profile", 0, 1)), int32(g.num("target", -1, 3)))
 	case 3:
-		return setting(g.pick("setting", append(model.SettingNames(), "color")...), g.pick("value", "true", "3", "WORKER_ID", "a,weight=2,cap_cores=4;b,priority=1", "0.5", "1s"))
+		return setting(g.pick("setting", append(model.SettingNames(), "color")...),
+			g.pick("value", "true", "3", "WORKER_ID", "a,weight=2,cap_cores=4;b,priority=1", "0.5", "1s"))
 	case 4:
 		return regMaster(g.pick("master", "m1", "m2"), g.pick("address", "a:1", "b:1"))
 	case 5:

@@ -164,7 +164,10 @@ func TestStates_Driver(t *testing.T) {
 
 // eachState checks that every state is reachable, is listed exactly once and, unless final, can be
 // left by a legal transition.
-func eachState[S ~string](t *testing.T, states []S, paths map[S]statePath, final func(S) bool, now func(*world) S, listed func(*world) int, legal func(S, S) bool) {
+func eachState[S ~string](
+	t *testing.T, states []S, paths map[S]statePath, final func(S) bool,
+	now func(*world) S, listed func(*world) int, legal func(S, S) bool,
+) {
 	t.Helper()
 	if len(paths) != len(states) {
 		t.Errorf("%d paths for %d states", len(paths), len(states))

@@ -38,6 +38,11 @@ func (t table[T]) walk(prefix []byte, visit func(*T) bool) {
 	t.tree.walkPrefix(prefix, func(_ string, e *entry[T]) bool { return visit(e.rec) })
 }
 
+// begin starts changing the table in tx. clone may be nil if records are never edited.
+func (t table[T]) begin(tx *tx, clone func(*T) *T, hash func(*T) Hash) tableTx[T] {
+	return tableTx[T]{base: t, n: t.n, batch: tx.batch, total: &tx.hash, clone: clone, hash: hash}
+}
+
 // tableTx changes a table within one batch.
 type tableTx[T any] struct {
 	base  table[T]
@@ -178,6 +183,8 @@ type index[V any] struct {
 }
 
 func newIndex[V any]() index[V] { return index[V]{tree: newTree[V]()} }
+
+func (x index[V]) begin() indexTx[V] { return indexTx[V]{base: x, n: x.n} }
 
 // indexTx changes an index within one batch.
 type indexTx[V any] struct {

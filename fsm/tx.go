@@ -64,30 +64,21 @@ type tx struct {
 func begin(s *state, index, batch uint64) *tx {
 	t := &tx{
 		base: s, index: index, tick: s.tick, batch: batch, meta: s.meta, hash: s.hash, seq: s.seq, sums: s.sums,
-		byWorker:  indexTx[struct{}]{base: s.byWorker, n: s.byWorker.n},
-		usage:     indexTx[*model.Usage]{base: s.usage, n: s.usage.n},
-		held:      indexTx[int]{base: s.held, n: s.held.n},
-		byReq:     indexTx[uint64]{base: s.byReq, n: s.byReq.n},
-		spark:     indexTx[uint64]{base: s.spark, n: s.spark.n},
-		ended:     indexTx[uint64]{base: s.ended, n: s.ended.n},
-		idle:      indexTx[uint64]{base: s.idle, n: s.idle.n},
-		gone:      indexTx[string]{base: s.gone, n: s.gone.n},
-		reqOrder:  indexTx[string]{base: s.reqOrder, n: s.reqOrder.n},
-		refusals:  indexTx[struct{}]{base: s.refusals, n: s.refusals.n},
-		driverReq: indexTx[uint64]{base: s.driverReq, n: s.driverReq.n}, endedDrivers: indexTx[uint64]{base: s.endedDrivers, n: s.endedDrivers.n},
-		byDriver: indexTx[uint64]{base: s.byDriver, n: s.byDriver.n}, waiting: indexTx[struct{}]{base: s.waiting, n: s.waiting.n},
-		deadlines:    indexTx[struct{}]{base: s.deadlines, n: s.deadlines.n},
-		historyOrder: indexTx[*model.HistoryRecord]{base: s.historyOrder, n: s.historyOrder.n},
+		byWorker: s.byWorker.begin(), usage: s.usage.begin(), held: s.held.begin(), gone: s.gone.begin(),
+		byReq: s.byReq.begin(), spark: s.spark.begin(), ended: s.ended.begin(), idle: s.idle.begin(),
+		driverReq: s.driverReq.begin(), endedDrivers: s.endedDrivers.begin(), byDriver: s.byDriver.begin(),
+		waiting: s.waiting.begin(), reqOrder: s.reqOrder.begin(), refusals: s.refusals.begin(),
+		deadlines: s.deadlines.begin(), historyOrder: s.historyOrder.begin(),
 	}
-	t.masters = tableTx[model.Master]{base: s.masters, n: s.masters.n, batch: batch, total: &t.hash, clone: (*model.Master).Clone, hash: t.hasher.master}
-	t.workers = tableTx[model.Worker]{base: s.workers, n: s.workers.n, batch: batch, total: &t.hash, clone: cloneWorker, hash: t.hasher.worker}
-	t.apps = tableTx[model.App]{base: s.apps, n: s.apps.n, batch: batch, total: &t.hash, clone: cloneApp, hash: t.hasher.app}
-	t.executors = tableTx[model.Executor]{base: s.executors, n: s.executors.n, batch: batch, total: &t.hash, clone: (*model.Executor).Clone, hash: t.hasher.executor}
-	t.requests = tableTx[cachedResult]{base: s.requests, n: s.requests.n, batch: batch, total: &t.hash, hash: t.hasher.request}
-	t.audit = tableTx[model.AuditLine]{base: s.audit, n: s.audit.n, batch: batch, total: &t.hash, hash: t.hasher.auditLine}
-	t.tokens = tableTx[model.Token]{base: s.tokens, n: s.tokens.n, batch: batch, total: &t.hash, clone: (*model.Token).Clone, hash: t.hasher.token}
-	t.drivers = tableTx[model.Driver]{base: s.drivers, n: s.drivers.n, batch: batch, total: &t.hash, clone: (*model.Driver).Clone, hash: t.hasher.driver}
-	t.history = tableTx[model.HistoryRecord]{base: s.history, n: s.history.n, batch: batch, total: &t.hash, hash: t.hasher.history}
+	t.masters = s.masters.begin(t, (*model.Master).Clone, t.hasher.master)
+	t.workers = s.workers.begin(t, cloneWorker, t.hasher.worker)
+	t.apps = s.apps.begin(t, cloneApp, t.hasher.app)
+	t.executors = s.executors.begin(t, (*model.Executor).Clone, t.hasher.executor)
+	t.requests = s.requests.begin(t, nil, t.hasher.request)
+	t.audit = s.audit.begin(t, nil, t.hasher.auditLine)
+	t.tokens = s.tokens.begin(t, (*model.Token).Clone, t.hasher.token)
+	t.drivers = s.drivers.begin(t, (*model.Driver).Clone, t.hasher.driver)
+	t.history = s.history.begin(t, nil, t.hasher.history)
 	t.workers.reindex, t.apps.reindex, t.drivers.reindex = t.indexWorker, t.indexApp, t.indexDriver
 	return t
 }
@@ -112,11 +103,13 @@ func (t *tx) commit() *state {
 	next := &state{
 		index: t.index, tick: t.tick, meta: t.meta, seq: t.seq,
 		masters: t.masters.commit(), workers: t.workers.commit(), apps: t.apps.commit(),
-		executors: t.executors.commit(), requests: t.requests.commit(), audit: t.audit.commit(), tokens: t.tokens.commit(),
-		byWorker: t.byWorker.commit(), usage: t.usage.commit(), held: t.held.commit(), byReq: t.byReq.commit(), spark: t.spark.commit(),
-		ended: t.ended.commit(), idle: t.idle.commit(), gone: t.gone.commit(), reqOrder: t.reqOrder.commit(), refusals: t.refusals.commit(),
-		drivers: t.drivers.commit(), driverReq: t.driverReq.commit(), waiting: t.waiting.commit(), endedDrivers: t.endedDrivers.commit(), byDriver: t.byDriver.commit(),
-		history: t.history.commit(), historyOrder: t.historyOrder.commit(),
+		executors: t.executors.commit(), requests: t.requests.commit(), audit: t.audit.commit(),
+		tokens: t.tokens.commit(), drivers: t.drivers.commit(), history: t.history.commit(),
+		byWorker: t.byWorker.commit(), usage: t.usage.commit(), held: t.held.commit(), gone: t.gone.commit(),
+		byReq: t.byReq.commit(), spark: t.spark.commit(), ended: t.ended.commit(), idle: t.idle.commit(),
+		driverReq: t.driverReq.commit(), endedDrivers: t.endedDrivers.commit(), byDriver: t.byDriver.commit(),
+		waiting: t.waiting.commit(), reqOrder: t.reqOrder.commit(), refusals: t.refusals.commit(),
+		historyOrder: t.historyOrder.commit(),
 	}
 	// Committing the tables updates the deadline index and totals, so these come last.
 	next.deadlines, next.sums = t.deadlines.commit(), t.sums

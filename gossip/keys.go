@@ -168,7 +168,9 @@ func (r KeyReport) absence() error {
 }
 
 // switchKey lists the keys, checks a precondition and then runs the operation.
-func (g *Gossip) switchKey(what, id string, force bool, evaluate func(KeyReport) error, op func(*serf.KeyManager, string) (*serf.KeyResponse, error)) (KeyReport, error) {
+func (g *Gossip) switchKey(
+	what, id string, force bool, evaluate func(KeyReport) error, op func(*serf.KeyManager, string) (*serf.KeyResponse, error),
+) (KeyReport, error) {
 	s, err := g.keyed()
 	if err != nil {
 		return KeyReport{}, fmt.Errorf("%s: %w", what, err)

@@ -148,7 +148,9 @@ func (a Artifact) ValidateURL() error {
 		return fmt.Errorf("%w: artifact %s: URL has no host", ErrInvalid, RedactURL(a.URL))
 	}
 	if u.User != nil {
-		return fmt.Errorf("%w: artifact %s: URL must not contain a user or password, which masters would store unencrypted; serve the file without authentication (its digest is verified)", ErrInvalid, RedactURL(a.URL))
+		return fmt.Errorf("%w: artifact %s: URL must not contain a user or password, "+
+			"which masters would store unencrypted; serve the file without authentication (its digest is verified)",
+			ErrInvalid, RedactURL(a.URL))
 	}
 	return nil
 }

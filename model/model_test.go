@@ -109,7 +109,10 @@ func TestAppSpec_ValidateReportsAllErrors(t *testing.T) {
 	if !errors.Is(err, model.ErrInvalid) {
 		t.Fatalf("got %v, want invalid", err)
 	}
-	for _, field := range []string{"name", "cores_max -1", "retries 2", "executor_cores -2", "executor_memory_mib 0", "\"=x\"", "\"rel\"", "\"../up\"", "command: must not be empty"} {
+	for _, field := range []string{
+		"name", "cores_max -1", "retries 2", "executor_cores -2",
+		"executor_memory_mib 0", "\"=x\"", "\"rel\"", "\"../up\"", "command: must not be empty",
+	} {
 		if !strings.Contains(err.Error(), field) {
 			t.Errorf("the error does not mention %s:\n%v", field, err)
 		}

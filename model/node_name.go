@@ -16,7 +16,9 @@ func ValidNodeName(name string) error {
 	if name == "" || len(name) <= MaxNodeNameBytes && strings.Contains(alphanumeric, name[:1]) && strings.Trim(name, alphanumeric+"._-") == "" {
 		return nil
 	}
-	return fmt.Errorf("%w: node name %.80q: must be at most %d letters, digits, '.', '_' or '-', and begin with a letter or digit", ErrInvalid, name, MaxNodeNameBytes)
+	return fmt.Errorf(
+		"%w: node name %.80q: must be at most %d letters, digits, '.', '_' or '-', and begin with a letter or digit",
+		ErrInvalid, name, MaxNodeNameBytes)
 }
 
 // DisplayName returns the worker's name, or its host name if it has none.

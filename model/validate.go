@@ -172,7 +172,9 @@ func (p Profile) validate() []error {
 	}
 	for name, n := range p.Resources {
 		if name == "" || len(name) > MaxNameBytes || n < 1 || n > MaxAddresses {
-			errs = append(errs, fmt.Errorf("%w: executor_resources %q=%d: needs a name of at most %d bytes and a number between 1 and %d", ErrInvalid, name, n, MaxNameBytes, MaxAddresses))
+			errs = append(errs,
+				fmt.Errorf("%w: executor_resources %q=%d: needs a name of at most %d bytes and a number between 1 and %d",
+					ErrInvalid, name, n, MaxNameBytes, MaxAddresses))
 		}
 	}
 	return errs
@@ -206,7 +208,8 @@ func (c Command) validate() []error {
 
 func (f File) validate() error {
 	clean := path.Clean(f.Name)
-	if f.Name == "" || clean != f.Name || path.IsAbs(clean) || clean == "." || clean == ".." || strings.HasPrefix(clean, "../") || strings.ContainsRune(f.Name, 0) {
+	if f.Name == "" || clean != f.Name || path.IsAbs(clean) || clean == "." ||
+		clean == ".." || strings.HasPrefix(clean, "../") || strings.ContainsRune(f.Name, 0) {
 		return fmt.Errorf("%w: file %q: must be a clean relative path inside the executor's directory", ErrInvalid, f.Name)
 	}
 	return nil

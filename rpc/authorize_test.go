@@ -291,7 +291,11 @@ func TestForward_PreservesCallerAndToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := model.HashBearer(bearerFor(t, "submitter"))
-	if got, want := last(), (CallInfo{RequestID: "r-1", Principal: "submitter", Credential: string(h.ID()), From: "127.0.0.1", OwnOnly: true, CertRole: tlsconf.RoleClient}); got != want {
+	if got, want := last(),
+		(CallInfo{
+			RequestID: "r-1", Principal: "submitter", Credential: string(h.ID()),
+			From: "127.0.0.1", OwnOnly: true, CertRole: tlsconf.RoleClient,
+		}); got != want {
 		t.Fatalf("the leader saw %+v, want %+v", got, want)
 	}
 }
@@ -357,7 +361,8 @@ func TestAuthorize_OnlyMastersAssertIdentity(t *testing.T) {
 	if err := master.KillApp(ctx, CallInfo{RequestID: "r"}, "app-1", ""); !errors.Is(err, model.ErrRejected) {
 		t.Errorf("call forwarded for a worker: %v", err)
 	}
-	if err := master.KillApp(metadata.AppendToOutgoingContext(testContext(t), auth.HeaderForwarded, "1"), CallInfo{RequestID: "r"}, "app-1", ""); !errors.Is(err, model.ErrUnauthenticated) {
+	if err := master.KillApp(metadata.AppendToOutgoingContext(testContext(t), auth.HeaderForwarded, "1"),
+		CallInfo{RequestID: "r"}, "app-1", ""); !errors.Is(err, model.ErrUnauthenticated) {
 		t.Errorf("call forwarded without an identity: %v", err)
 	}
 }
@@ -366,7 +371,8 @@ func TestAuthorize_Plaintext(t *testing.T) {
 	t.Parallel()
 	f, last := recordCallInfo()
 	open, _ := serve(t, ServerConfig{Access: newFakePolicy(t, false)}, allServices(f))
-	if err := ClusterClient(dial(t, open.Addr().String(), DialConfig{Principal: "ann"})).KillApp(testContext(t), CallInfo{RequestID: "r"}, "app-1", ""); err != nil {
+	if err := ClusterClient(dial(t, open.Addr().String(), DialConfig{Principal: "ann"})).KillApp(testContext(t),
+		CallInfo{RequestID: "r"}, "app-1", ""); err != nil {
 		t.Fatal(err)
 	}
 	if got := last(); got.Principal != "ann" || got.Credential != "" || got.OwnOnly {
@@ -384,7 +390,8 @@ func TestAuthorize_Plaintext(t *testing.T) {
 	}
 	// Forwarding headers do not bypass the token check.
 	ctx := metadata.AppendToOutgoingContext(testContext(t), auth.HeaderForwarded, "1", auth.HeaderCallerRole, "master", auth.HeaderCallerName, "m1")
-	if err := ClusterClient(dial(t, strict.Addr().String(), DialConfig{})).KillApp(ctx, CallInfo{RequestID: "r"}, "app-1", ""); !errors.Is(err, model.ErrUnauthenticated) {
+	if err := ClusterClient(dial(t, strict.Addr().String(), DialConfig{})).KillApp(ctx,
+		CallInfo{RequestID: "r"}, "app-1", ""); !errors.Is(err, model.ErrUnauthenticated) {
 		t.Errorf("a claim without a certificate: %v", err)
 	}
 }
@@ -523,7 +530,10 @@ func TestAuthorize_DriverActsAsSubmitter(t *testing.T) {
 		if err := ClusterClient(conn).KillApp(testContext(t), CallInfo{RequestID: "r-1"}, "app-1", ""); err != nil {
 			t.Fatal(err)
 		}
-		want := CallInfo{RequestID: "r-1", Principal: "ann", Credential: "driver-20261130061500-0003/2", From: "127.0.0.1", OwnOnly: true, CertRole: tlsconf.RoleDriver}
+		want := CallInfo{
+			RequestID: "r-1", Principal: "ann", Credential: "driver-20261130061500-0003/2",
+			From: "127.0.0.1", OwnOnly: true, CertRole: tlsconf.RoleDriver,
+		}
 		if got := last(); got != want {
 			t.Errorf("the leader saw %+v, want %+v", got, want)
 		}

@@ -34,7 +34,10 @@ func TestSimRenewal_NoFailedCalls(t *testing.T) {
 			if _, err := authority.Issue(dir, ca.Request{Role: role, Name: name, Lifetime: life, SANs: []string{m1.IP().String()}}); err != nil {
 				t.Fatal(err)
 			}
-			src, err := tlsconf.Load(tlsconf.Files{CAFile: filepath.Join(dir, ca.BundleFile), CertFile: filepath.Join(dir, ca.NodeCertFile), KeyFile: filepath.Join(dir, ca.NodeKeyFile)})
+			src, err := tlsconf.Load(tlsconf.Files{
+				CAFile:   filepath.Join(dir, ca.BundleFile),
+				CertFile: filepath.Join(dir, ca.NodeCertFile), KeyFile: filepath.Join(dir, ca.NodeKeyFile),
+			})
 			if err != nil {
 				t.Fatal(err)
 			}

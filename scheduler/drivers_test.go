@@ -76,7 +76,11 @@ func TestDrivers_RoundRobin(t *testing.T) {
 		{name: "a driver that does not fit is skipped", waiting: append([]*model.Driver{driver("big", 11, 1, nil)}, equalDrivers(1, 1, 1)...), want: "d1 w1"},
 		{name: "no more than the limit", waiting: equalDrivers(3, 1, 1), max: 4, placed: 2, want: "d1 w1, d2 w2"},
 		{name: "none above the limit", waiting: equalDrivers(3, 1, 1), max: 2, placed: 5},
-		{name: "a driver above the share of cores is skipped", waiting: append([]*model.Driver{driver("big", 3, 1, nil)}, equalDrivers(3, 1, 1)...), cores: [2]int{2, 4}, want: "d1 w1, d2 w2"},
+		{
+			name:    "a driver above the share of cores is skipped",
+			waiting: append([]*model.Driver{driver("big", 3, 1, nil)}, equalDrivers(3, 1, 1)...),
+			cores:   [2]int{2, 4}, want: "d1 w1, d2 w2",
+		},
 		{name: "a share below one core leaves room for none", waiting: equalDrivers(2, 1, 1), cores: [2]int{1, 0}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -235,7 +239,8 @@ func TestDrivers_IncrementalMatchesReference(t *testing.T) {
 			}
 			if rapid.IntRange(0, 3).Draw(t, "newWorker") == 0 {
 				id := fmt.Sprintf("w%d", rapid.IntRange(1, 400).Draw(t, "id"))
-				if _, _, known := c.SchedulableWorker(model.WorkerID(id)); !known && !slices.ContainsFunc(c.workers, func(w *model.Worker) bool { return string(w.ID) == id }) {
+				if _, _, known := c.SchedulableWorker(model.WorkerID(id)); !known &&
+					!slices.ContainsFunc(c.workers, func(w *model.Worker) bool { return string(w.ID) == id }) {
 					c.worker(id, rapid.IntRange(1, 8).Draw(t, "cores"), 2048, 0)
 					changed.Workers = append(changed.Workers, model.WorkerID(id))
 				}

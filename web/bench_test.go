@@ -13,7 +13,8 @@ func large() *fakeSource {
 	s := newFake()
 	s.snap.Cluster.Workers, s.snap.Cluster.Apps = nil, nil
 	for i := range 5000 {
-		s.snap.Cluster.Workers = append(s.snap.Cluster.Workers, fakeWorker(model.WorkerID(fmt.Sprintf("worker-%06d", i)), fmt.Sprint("node-", i), model.WorkerAlive, ""))
+		s.snap.Cluster.Workers = append(s.snap.Cluster.Workers,
+			fakeWorker(model.WorkerID(fmt.Sprintf("worker-%06d", i)), fmt.Sprint("node-", i), model.WorkerAlive, ""))
 	}
 	for i := range 10_000 {
 		s.snap.Cluster.Apps = append(s.snap.Cluster.Apps, fakeApp(i, fmt.Sprint("app ", i), model.AppRunning, "", ""))

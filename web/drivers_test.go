@@ -41,7 +41,8 @@ func TestDriversPage_ListsAllStates(t *testing.T) {
 		if strings.Contains(page, "/logs/"+patient) {
 			t.Errorf("%s links to the logs of a driver that was never launched", target)
 		}
-		newest, older, ended := strings.Index(page, `<tr id="`+patient), strings.Index(page, `<tr id="`+nightly), strings.Index(page, `<tr id="driver-20261130120000-0000`)
+		newest, older, ended := strings.Index(page, `<tr id="`+patient),
+			strings.Index(page, `<tr id="`+nightly), strings.Index(page, `<tr id="driver-20261130120000-0000`)
 		if newest > older || older > ended {
 			t.Errorf("%s: rows at %d, %d, %d; want the newest first and ended ones last", target, newest, older, ended)
 		}

@@ -40,8 +40,16 @@ func newFake() *fakeSource {
 			Version: api.ViewVersion, Cluster: "cluster-0123456789abcdef", Epoch: 3, StateHash: "00112233445566778899aabbccddeeff", EndedApps: 1,
 			Staleness: api.Staleness{Master: "master-aaaaaaaaaaaa", Leader: "master-bbbbbbbbbbbb", LeaderAddr: "10.0.0.2:7070", AppliedIndex: 4711, Term: 7, LagMs: 12},
 			Masters: []api.MasterView{
-				{ID: "master-aaaaaaaaaaaa", Role: model.MasterStandby, Voter: true, Alive: true, Healthy: true, GRPCAddr: "10.0.0.1:7070", RaftAddr: "10.0.0.1:7071", SerfAddr: "10.0.0.1:7072", HTTPAddr: "10.0.0.1:8080", LastIndex: 4712, Version: "v1"},
-				{ID: "master-bbbbbbbbbbbb", Role: model.MasterLeader, Voter: true, Alive: true, Healthy: true, GRPCAddr: "10.0.0.2:7070", RaftAddr: "10.0.0.2:7071", SerfAddr: "10.0.0.2:7072", HTTPAddr: "10.0.0.2:8080", Version: "v1"},
+				{
+					ID: "master-aaaaaaaaaaaa", Role: model.MasterStandby, Voter: true, Alive: true, Healthy: true,
+					GRPCAddr: "10.0.0.1:7070", RaftAddr: "10.0.0.1:7071",
+					SerfAddr: "10.0.0.1:7072", HTTPAddr: "10.0.0.1:8080", LastIndex: 4712, Version: "v1",
+				},
+				{
+					ID: "master-bbbbbbbbbbbb", Role: model.MasterLeader, Voter: true, Alive: true, Healthy: true,
+					GRPCAddr: "10.0.0.2:7070", RaftAddr: "10.0.0.2:7071",
+					SerfAddr: "10.0.0.2:7072", HTTPAddr: "10.0.0.2:8080", Version: "v1",
+				},
 				{ID: "master-cccccccccccc", Role: model.MasterStandby, Alive: false, GRPCAddr: "10.0.0.3:7070", RaftAddr: "10.0.0.3:7071", Version: "v1"},
 			},
 			Workers: []api.WorkerView{
@@ -151,8 +159,14 @@ func (s *fakeSource) App(_ api.Reader, id string) (api.AppView, error) {
 
 func (s *fakeSource) executors(app model.AppID) []api.ExecutorView {
 	return []api.ExecutorView{
-		{App: app, ID: 0, Worker: "worker-1111111111", State: model.ExecutorFailed, Terminal: true, Cause: model.CauseApp, Reason: "exit 3", ExitCode: 3, PlacedAt: "2026-11-30T11:59:00.000Z", EndedAt: "2026-11-30T11:59:10.000Z"},
-		{App: app, ID: 1, Worker: "worker-1111111111", State: model.ExecutorRunning, Active: true, Cores: 2, MemoryMiB: 2048, PID: 77, PlacedAt: "2026-11-30T11:59:30.000Z", Resources: map[string][]string{"gpu": {"1"}}},
+		{
+			App: app, ID: 0, Worker: "worker-1111111111", State: model.ExecutorFailed, Terminal: true, Cause: model.CauseApp,
+			Reason: "exit 3", ExitCode: 3, PlacedAt: "2026-11-30T11:59:00.000Z", EndedAt: "2026-11-30T11:59:10.000Z",
+		},
+		{
+			App: app, ID: 1, Worker: "worker-1111111111", State: model.ExecutorRunning, Active: true, Cores: 2,
+			MemoryMiB: 2048, PID: 77, PlacedAt: "2026-11-30T11:59:30.000Z", Resources: map[string][]string{"gpu": {"1"}},
+		},
 	}
 }
 
@@ -186,7 +200,10 @@ func (s *fakeSource) Unready() string { return s.ready }
 func (s *fakeSource) Watch() (<-chan struct{}, func()) { return s.wake, func() {} }
 
 func handlerOf(s *fakeSource, change ...func(*Config)) *Handler {
-	cfg := Config{Source: s, Cache: NewSnapshotCache(s.Snapshot), Actions: &fakeActions{}, Usage: NewUsageHistory(func() Usage { return Usage{} }), Logger: hclog.NewNullLogger()}
+	cfg := Config{
+		Source: s, Cache: NewSnapshotCache(s.Snapshot), Actions: &fakeActions{},
+		Usage: NewUsageHistory(func() Usage { return Usage{} }), Logger: hclog.NewNullLogger(),
+	}
 	for _, f := range change {
 		f(&cfg)
 	}

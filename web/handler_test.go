@@ -113,7 +113,10 @@ func TestPages_EscapeUntrustedText(t *testing.T) {
 		if n := strings.Count(page, "<script") - strings.Count(page, `<script src="/static/`); n != 0 {
 			t.Errorf("%s: %d foreign script elements", target, n)
 		}
-		for _, bad := range []string{"<img src=x", "alert(1)</script>", "onmouseover='x'", `href="javascript:`, `<pre tabindex="0" data-log></pre>"`, "\x1b", "\x07"} {
+		for _, bad := range []string{
+			"<img src=x", "alert(1)</script>", "onmouseover='x'",
+			`href="javascript:`, `<pre tabindex="0" data-log></pre>"`, "\x1b", "\x07",
+		} {
 			if strings.Contains(page, bad) {
 				t.Errorf("%s: the page contains %q", target, bad)
 			}
@@ -130,7 +133,10 @@ func TestPages_EscapeUntrustedText(t *testing.T) {
 func TestPages_ContentSecurityPolicy(t *testing.T) {
 	h := handlerOf(newFake())
 	loads := regexp.MustCompile(`(?:src|<link [^>]*href)="([^"]*)"`)
-	for _, target := range []string{"/", "/workers", "/apps", "/apps/app-20261130120000-0001", "/drivers", "/drivers/driver-20261130120000-0001", "/logs/app-20261130120000-0001/1/stdout", "/apps/none"} {
+	for _, target := range []string{
+		"/", "/workers", "/apps", "/apps/app-20261130120000-0001", "/drivers",
+		"/drivers/driver-20261130120000-0001", "/logs/app-20261130120000-0001/1/stdout", "/apps/none",
+	} {
 		w := request(h, http.MethodGet, target)
 		if got := w.Header().Get("Content-Security-Policy"); got != contentPolicy || strings.Contains(got, "unsafe") {
 			t.Errorf("%s: policy %q", target, got)

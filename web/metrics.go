@@ -31,12 +31,16 @@ type Node struct {
 type GossipKey struct{ Role, Status string }
 
 // Known label values. All are exported, even at zero, so that the set of series is stable.
+//
+//nolint:gochecknoglobals // constants
 var (
-	raftStates     = []string{"follower", "candidate", "leader", "shutdown"}                                                                         //nolint:gochecknoglobals // a constant
-	gossipRoles    = []string{"master", "worker"}                                                                                                    //nolint:gochecknoglobals // a constant
-	gossipStatuses = []string{"alive", "leaving", "left", "failed"}                                                                                  //nolint:gochecknoglobals // a constant
-	alarmKinds     = []api.AlarmKind{api.AlarmStoreStalled, api.AlarmDiskFull, api.AlarmMasterStuck, api.AlarmStatesDiffer, api.AlarmNameUnresolved} //nolint:gochecknoglobals // a constant
-	causes         = []model.Cause{model.CauseClean, model.CauseApp, model.CauseStart, model.CauseInfra, model.CauseKill}                            //nolint:gochecknoglobals // a constant
+	raftStates     = []string{"follower", "candidate", "leader", "shutdown"}
+	gossipRoles    = []string{"master", "worker"}
+	gossipStatuses = []string{"alive", "leaving", "left", "failed"}
+	alarmKinds     = []api.AlarmKind{
+		api.AlarmStoreStalled, api.AlarmDiskFull, api.AlarmMasterStuck, api.AlarmStatesDiffer, api.AlarmNameUnresolved,
+	}
+	causes = []model.Cause{model.CauseClean, model.CauseApp, model.CauseStart, model.CauseInfra, model.CauseKill}
 )
 
 // gauge is a metric family computed at scrape time.
@@ -107,16 +111,23 @@ func nodeGauges() []gauge {
 					set(bit(n.RaftState == state), state)
 				}
 			}),
-		single("hearth_master_leading", "1 if this master is the leader and ready to serve.", func(_ *Snapshot, n Node) float64 { return bit(n.Leading) }),
+		single("hearth_master_leading", "1 if this master is the leader and ready to serve.",
+			func(_ *Snapshot, n Node) float64 { return bit(n.Leading) }),
 		single("hearth_master_ready", "1 if /readyz succeeds.", func(_ *Snapshot, n Node) float64 { return bit(n.Ready) }),
 		single("hearth_raft_term", "Current Raft term.", func(_ *Snapshot, n Node) float64 { return float64(n.Term) }),
 		single("hearth_raft_last_index", "Last index in the local Raft log.", func(_ *Snapshot, n Node) float64 { return float64(n.LastIndex) }),
-		single("hearth_raft_commit_index", "Highest index known to be committed.", func(_ *Snapshot, n Node) float64 { return float64(n.CommitIndex) }),
-		single("hearth_raft_applied_index", "Index of the last command entry applied locally.", func(_ *Snapshot, n Node) float64 { return float64(n.AppliedIndex) }),
-		single("hearth_raft_snapshot_index", "Index of the latest snapshot; 0 if there is none.", func(_ *Snapshot, n Node) float64 { return float64(n.SnapshotIndex) }),
-		single("hearth_raft_last_contact_seconds", "Time since the last contact with the leader; 0 on the leader.", func(_ *Snapshot, n Node) float64 { return n.LastContact }),
-		single("hearth_propose_queue_commands", "Commands waiting to be proposed; 0 on standbys.", func(_ *Snapshot, n Node) float64 { return float64(n.QueuedCommands) }),
-		single("hearth_propose_queue_bytes", "Size of the commands waiting to be proposed.", func(_ *Snapshot, n Node) float64 { return float64(n.QueuedBytes) }),
+		single("hearth_raft_commit_index", "Highest index known to be committed.",
+			func(_ *Snapshot, n Node) float64 { return float64(n.CommitIndex) }),
+		single("hearth_raft_applied_index", "Index of the last command entry applied locally.",
+			func(_ *Snapshot, n Node) float64 { return float64(n.AppliedIndex) }),
+		single("hearth_raft_snapshot_index", "Index of the latest snapshot; 0 if there is none.",
+			func(_ *Snapshot, n Node) float64 { return float64(n.SnapshotIndex) }),
+		single("hearth_raft_last_contact_seconds", "Time since the last contact with the leader; 0 on the leader.",
+			func(_ *Snapshot, n Node) float64 { return n.LastContact }),
+		single("hearth_propose_queue_commands", "Commands waiting to be proposed; 0 on standbys.",
+			func(_ *Snapshot, n Node) float64 { return float64(n.QueuedCommands) }),
+		single("hearth_propose_queue_bytes", "Size of the commands waiting to be proposed.",
+			func(_ *Snapshot, n Node) float64 { return float64(n.QueuedBytes) }),
 		family("hearth_sessions", "Open worker and driver sessions; 0 on standbys.", []string{"kind"},
 			func(_ *Snapshot, n Node, set func(float64, ...string)) {
 				set(float64(n.WorkerSessions), "worker")
@@ -155,7 +166,8 @@ func clusterGauges() []gauge {
 			func(s *Snapshot, _ Node, set func(float64, ...string)) {
 				each(set, model.DriverStates(), s.totals().Drivers)
 			}),
-		single("hearth_drivers_waiting", "Cluster-mode drivers waiting for a launch or relaunch.", func(s *Snapshot, _ Node) float64 { return float64(s.totals().Waiting) }),
+		single("hearth_drivers_waiting", "Cluster-mode drivers waiting for a launch or relaunch.",
+			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Waiting) }),
 		family("hearth_executors", "Non-terminal executors by state.", []string{"state"}, func(s *Snapshot, _ Node, set func(float64, ...string)) {
 			for _, state := range model.ExecutorStates() {
 				if !state.Terminal() {
@@ -165,10 +177,13 @@ func clusterGauges() []gauge {
 		}),
 		family("hearth_executors_ended", "Retained terminated executors by cause.", []string{"cause"},
 			func(s *Snapshot, _ Node, set func(float64, ...string)) { each(set, causes, s.Causes) }),
-		single("hearth_cores", "Cores offered by workers that are not DEAD or LEFT.", func(s *Snapshot, _ Node) float64 { return float64(s.totals().Cores) }),
+		single("hearth_cores", "Cores offered by workers that are not DEAD or LEFT.",
+			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Cores) }),
 		single("hearth_cores_used", "Cores allocated to executors.", func(s *Snapshot, _ Node) float64 { return float64(s.totals().Used) }),
-		single("hearth_memory_bytes", "Memory offered by workers that are not DEAD or LEFT.", func(s *Snapshot, _ Node) float64 { return float64(s.totals().Memory) * (1 << 20) }),
-		single("hearth_memory_used_bytes", "Memory allocated to executors.", func(s *Snapshot, _ Node) float64 { return float64(s.totals().MemUsed) * (1 << 20) }),
+		single("hearth_memory_bytes", "Memory offered by workers that are not DEAD or LEFT.",
+			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Memory) * (1 << 20) }),
+		single("hearth_memory_used_bytes", "Memory allocated to executors.",
+			func(s *Snapshot, _ Node) float64 { return float64(s.totals().MemUsed) * (1 << 20) }),
 	}...)
 }
 
@@ -183,11 +198,14 @@ func masterGauges() []gauge {
 		})
 	}
 	return []gauge{
-		single("hearth_leader_known", "1 if this master knows a leader.", func(s *Snapshot, _ Node) float64 { return bit(s.Cluster.Staleness.Leader != "") }),
+		single("hearth_leader_known", "1 if this master knows a leader.",
+			func(s *Snapshot, _ Node) float64 { return bit(s.Cluster.Staleness.Leader != "") }),
 		masters("hearth_peer_alive", "1 if gossip reports the peer as alive.", func(m api.MasterView) float64 { return bit(m.Alive) }),
-		masters("hearth_peer_healthy", "1 if this master considers the peer healthy and caught up.", func(m api.MasterView) float64 { return bit(m.Healthy) }),
+		masters("hearth_peer_healthy", "1 if this master considers the peer healthy and caught up.",
+			func(m api.MasterView) float64 { return bit(m.Healthy) }),
 		masters("hearth_peer_voter", "1 if the peer is a voter.", func(m api.MasterView) float64 { return bit(m.Voter) }),
-		masters("hearth_peer_last_index", "Last Raft index of the peer; 0 if unknown. Only the leader tracks other masters.", func(m api.MasterView) float64 { return float64(m.LastIndex) }),
+		masters("hearth_peer_last_index", "Last Raft index of the peer; 0 if unknown. Only the leader tracks other masters.",
+			func(m api.MasterView) float64 { return float64(m.LastIndex) }),
 	}
 }
 

@@ -134,7 +134,9 @@ func (h *Handler) proxyTarget(r *http.Request) (proxyTarget, error) {
 	}
 	id, path := model.AppID(r.PathValue("id")), "/"+r.PathValue("path")
 	if h.cfg.Proxy.Port != "" && !readsOnly(r.Method, path) {
-		return proxyTarget{}, fmt.Errorf("%w: the reverse proxy is read-only on a cluster with TLS or tokens: use the driver's own UI, or kill the application", model.ErrRejected)
+		return proxyTarget{},
+			fmt.Errorf("%w: the reverse proxy is read-only on a cluster with TLS or tokens: "+
+				"use the driver's own UI, or kill the application", model.ErrRejected)
 	}
 	spec, err := h.cfg.Proxy.Spec(who, id)
 	if err != nil {

@@ -145,7 +145,10 @@ func TestSchema_MatchesResponses(t *testing.T) {
 	schema := currentSchema()
 	for path, target := range map[string]string{
 		"/v1/cluster": "/v1/cluster", "/v1/masters": "/v1/masters", "/v1/workers": "/v1/workers?q=alpha", "/v1/workers/{id}": "/v1/workers/worker-1111111111",
-		"/v1/apps": "/v1/apps?ended=1", "/v1/apps/{id}": "/v1/apps/app-20261130120000-0001", "/v1/alarms": "/v1/alarms", "/v1/drivers": "/v1/drivers?ended=1", "/v1/drivers/{id}": "/v1/drivers/driver-20261130120000-0001", "/v1/queue": "/v1/queue", "/v1/why/{id}": "/v1/why/app-20261130120000-0002", "/v1/schema": "/v1/schema", "/json": "/json",
+		"/v1/apps": "/v1/apps?ended=1", "/v1/apps/{id}": "/v1/apps/app-20261130120000-0001", "/v1/alarms": "/v1/alarms",
+		"/v1/drivers": "/v1/drivers?ended=1", "/v1/drivers/{id}": "/v1/drivers/driver-20261130120000-0001",
+		"/v1/queue": "/v1/queue", "/v1/why/{id}": "/v1/why/app-20261130120000-0002",
+		"/v1/schema": "/v1/schema", "/json": "/json",
 	} {
 		var response map[string]any
 		if err := json.Unmarshal(request(h, http.MethodGet, target).Body.Bytes(), &response); err != nil {
@@ -192,7 +195,8 @@ func jsonKind(v any) string {
 func TestSchema_EmbeddedStructs(t *testing.T) {
 	fields := currentSchema().Responses["/json"]
 	for name, want := range map[string]string{
-		"workers": "array of object", "workers.resources": "map of object", "workers.coresused": "integer", "workers.cores_used": "integer", "resources": "array of map of object",
+		"workers": "array of object", "workers.resources": "map of object",
+		"workers.coresused": "integer", "workers.cores_used": "integer", "resources": "array of map of object",
 	} {
 		if fields[name] != want {
 			t.Errorf("%s: got %q, want %q", name, fields[name], want)

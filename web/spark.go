@@ -307,7 +307,10 @@ type sparkUtilization struct {
 
 func utilization(s *Snapshot) sparkUtilization {
 	v := sparkView(s, false)
-	u := sparkUtilization{WaitingDrivers: s.totals().Waiting, Cores: v.Cores, CoresUsed: v.CoresUsed, CoresUtilization: 100, Memory: v.Memory, MemoryUsed: v.MemoryUsed, MemoryUtilization: 100}
+	u := sparkUtilization{
+		WaitingDrivers: s.totals().Waiting, Cores: v.Cores, CoresUsed: v.CoresUsed,
+		CoresUtilization: 100, Memory: v.Memory, MemoryUsed: v.MemoryUsed, MemoryUtilization: 100,
+	}
 	if u.Cores > 0 {
 		u.CoresUtilization = 100 * u.CoresUsed / u.Cores
 	}

@@ -58,7 +58,8 @@ func TestSparkJSON_FieldsAndTotals(t *testing.T) {
 	}
 	apps, _ := v["activeapps"].([]any)
 	app, _ := apps[0].(map[string]any)
-	if _, number := app["starttime"].(float64); !number || app["name"] != "sorting" || app["duration"] != 90_000.0 || app["submitdate"] != "Mon Nov 30 11:58:30 UTC 2026" {
+	if _, number := app["starttime"].(float64); !number || app["name"] != "sorting" ||
+		app["duration"] != 90_000.0 || app["submitdate"] != "Mon Nov 30 11:58:30 UTC 2026" {
 		t.Errorf("application %v", app)
 	}
 	if n, _ := v["completedapps"].([]any); len(n) != 1 {

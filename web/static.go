@@ -24,7 +24,10 @@ type staticFile struct {
 }
 
 func loadStatic() staticFiles {
-	kinds := map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml", ".txt": "text/plain; charset=utf-8"}
+	kinds := map[string]string{
+		".css": "text/css; charset=utf-8",
+		".js":  "text/javascript; charset=utf-8", ".svg": "image/svg+xml", ".txt": "text/plain; charset=utf-8",
+	}
 	entries, err := staticFS.ReadDir("static")
 	if err != nil {
 		panic(err) // embedded

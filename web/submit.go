@@ -48,7 +48,10 @@ func invalid(format string, args ...any) error {
 // checkCounts rejects an explicit 0, which would otherwise select the default.
 func checkCounts(in *apiv1.SubmitRequest) error {
 	var errs []error
-	counts := map[string]*int32{"completions": in.Completions, "executors": in.Executors, "cores": in.Cores, "max_cores": in.MaxCores, "min_executors": in.MinExecutors}
+	counts := map[string]*int32{
+		"completions": in.Completions, "executors": in.Executors,
+		"cores": in.Cores, "max_cores": in.MaxCores, "min_executors": in.MinExecutors,
+	}
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
 		if n := counts[name]; n != nil && *n < 1 {
 			errs = append(errs, invalid("%s %d: must be at least 1; omit it for the default", name, *n))

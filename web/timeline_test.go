@@ -14,7 +14,10 @@ func TestTimeline_ReusesLanesOfAWorker(t *testing.T) {
 	s := newFake().snap
 	s.Taken = time.Unix(9, 0)
 	executor := func(id model.ExecutorID, worker model.WorkerID, state model.ExecutorState, from, to int64) api.ExecutorView {
-		return api.ExecutorView{ID: id, Worker: worker, State: state, Terminal: to > 0, ExitCode: 3, PlacedAt: model.RFC3339(from * 1000), EndedAt: model.RFC3339(to * 1000)}
+		return api.ExecutorView{
+			ID: id, Worker: worker, State: state, Terminal: to > 0,
+			ExitCode: 3, PlacedAt: model.RFC3339(from * 1000), EndedAt: model.RFC3339(to * 1000),
+		}
 	}
 	got := timelineOf(api.AppView{EndedExecutors: map[model.Cause]int{model.CauseApp: 6}, Executors: []api.ExecutorView{
 		executor(5, "worker-1111111111", model.ExecutorFailed, 1, 3), executor(6, "worker-1111111111", model.ExecutorRunning, 2, 0),

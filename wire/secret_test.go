@@ -50,7 +50,15 @@ func TestSecret_RedactedInAllFormats(t *testing.T) {
 
 func TestSecret_UsedForSensitiveFields(t *testing.T) {
 	for _, e := range []any{
-		model.App{}, model.Executor{}, model.Placement{}, model.DriverPlacement{}, LaunchRequest{}, DriverHello{}, DriverExecutor{}, ExecutorHello{}, api.GossipKeyChange{},
+		model.App{},
+		model.Executor{},
+		model.Placement{},
+		model.DriverPlacement{},
+		LaunchRequest{},
+		DriverHello{},
+		DriverExecutor{},
+		ExecutorHello{},
+		api.GossipKeyChange{},
 	} {
 		typ := reflect.TypeOf(e)
 		found := 0

@@ -140,14 +140,15 @@ func discardLogger() hclog.Logger { return hclog.NewNullLogger() }
 func savedExits(t *testing.T, dataDir string) int {
 	t.Helper()
 	n := 0
-	_, err := recordlog.Read(filepath.Join(dataDir, supervisorDir, "exits.log"), recordlog.Format{Header: "hearth-supervisor-exits 1\n", Limit: 64 << 10}, func(b []byte) error {
-		if bytes.HasPrefix(b, []byte(`{"exit":`)) {
-			n++
-		} else {
-			n--
-		}
-		return nil
-	})
+	_, err := recordlog.Read(filepath.Join(dataDir, supervisorDir, "exits.log"),
+		recordlog.Format{Header: "hearth-supervisor-exits 1\n", Limit: 64 << 10}, func(b []byte) error {
+			if bytes.HasPrefix(b, []byte(`{"exit":`)) {
+				n++
+			} else {
+				n--
+			}
+			return nil
+		})
 	if err != nil {
 		t.Fatal(err)
 	}

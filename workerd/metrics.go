@@ -61,7 +61,10 @@ func newMetrics(build string, validity func() (from, until time.Time)) *metrics 
 		sessions: prometheus.NewCounter(prometheus.CounterOpts{Name: "hearth_worker_sessions_total", Help: "Sessions opened with a leader."}),
 		crashes:  prometheus.NewCounter(prometheus.CounterOpts{Name: "hearth_worker_supervisor_crashes_total", Help: "Crashes of the process supervisor."}),
 		removed:  prometheus.NewCounter(prometheus.CounterOpts{Name: "hearth_worker_work_removed_total", Help: "Directories of finished applications removed."}),
-		freed:    prometheus.NewCounter(prometheus.CounterOpts{Name: "hearth_worker_work_freed_bytes_total", Help: "Disk space freed by pruning the work directory; 0 without a budget."}),
+		freed: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "hearth_worker_work_freed_bytes_total",
+			Help: "Disk space freed by pruning the work directory; 0 without a budget.",
+		}),
 		work: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "hearth_worker_work_bytes", Help: "Disk usage of live and ended applications at the last cleanup; 0 without a budget.",
 		}, []string{"of"}),
@@ -174,7 +177,8 @@ func (m *metrics) watch(log hclog.Logger, a *agent) {
 	single := func(name, help string) *prometheus.Desc { return prometheus.NewDesc(name, help, nil, nil) }
 	m.reg.MustRegister(&agentGauges{
 		log: log, agent: a,
-		executors:  prometheus.NewDesc("hearth_worker_executors", "Executors by state, including finished ones that the leader has not acknowledged.", []string{"state"}, nil),
+		executors: prometheus.NewDesc("hearth_worker_executors",
+			"Executors by state, including finished ones that the leader has not acknowledged.", []string{"state"}, nil),
 		session:    single("hearth_worker_session", "1 while a session with the leader is open."),
 		stopping:   single("hearth_worker_stopping", "1 while the worker is stopping."),
 		restarting: single("hearth_worker_restarting", "1 while a planned restart is in progress."),
@@ -191,7 +195,10 @@ func (m *metrics) watch(log hclog.Logger, a *agent) {
 
 // Describe implements prometheus.Collector.
 func (g *agentGauges) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{g.executors, g.session, g.stopping, g.restarting, g.cores, g.memory, g.term, g.bytes, g.records, g.reports, g.supervisor, g.diskFault} {
+	for _, d := range []*prometheus.Desc{
+		g.executors, g.session, g.stopping, g.restarting,
+		g.cores, g.memory, g.term, g.bytes, g.records, g.reports, g.supervisor, g.diskFault,
+	} {
 		ch <- d
 	}
 }

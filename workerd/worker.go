@@ -327,7 +327,8 @@ func (w *Worker) startGossip(_ context.Context, p *parts) (err error) {
 func (w *Worker) gossipOn(p *parts, port int) (err error) {
 	p.gossip, err = gossip.New(gossip.Config{
 		NodeID: string(p.id.ID), BindHost: w.cfg.Bind, BindPort: port, AdvertiseHost: w.cfg.Advertise,
-		Tags: w.tags(p), Join: w.cfg.Join, Keys: w.deps.GossipKeys, KeyringFile: filepath.Join(w.cfg.DataDir, keyringFile), Logger: w.log.Named("gossip"), Transport: w.deps.Network,
+		Tags: w.tags(p), Join: w.cfg.Join, Keys: w.deps.GossipKeys, KeyringFile: filepath.Join(w.cfg.DataDir, keyringFile),
+		Logger: w.log.Named("gossip"), Transport: w.deps.Network,
 	})
 	if err != nil {
 		return err

@@ -270,7 +270,10 @@ func TestWorker_StatusEndpoints(t *testing.T) {
 	if err != nil || id.Worker != r.worker.ID() || id.Incarnation != 1 {
 		t.Errorf("identity %+v, %v", id, err)
 	}
-	for _, path := range []string{"/logs/../x/stdout", "/logs/app/0/stdout", "/logs/" + string(app1) + "/0/secret", "/logs/" + string(app1) + "/0/stdout?offset=x"} {
+	for _, path := range []string{
+		"/logs/../x/stdout", "/logs/app/0/stdout",
+		"/logs/" + string(app1) + "/0/secret", "/logs/" + string(app1) + "/0/stdout?offset=x",
+	} {
 		if code, _ := r.get(path); code < 400 || code >= 500 {
 			t.Errorf("%s: %d, want a 4xx", path, code)
 		}
@@ -308,7 +311,8 @@ func TestWorker_ExecutorsSurviveFailover(t *testing.T) {
 	first.set(func() { first.leads, first.hint = false, second.addr })
 	s.end <- rpc.NotLeader(second.addr)
 	s2 := second.welcomed(4)
-	if inv := s2.hello.Inventory; len(inv) != 1 || inv[0].PID != pid || inv[0].State != model.ExecutorRunning || s2.hello.Incarnation != 1 || s2.hello.HighestTerm != 3 {
+	if inv := s2.hello.Inventory; len(inv) != 1 || inv[0].PID != pid ||
+		inv[0].State != model.ExecutorRunning || s2.hello.Incarnation != 1 || s2.hello.HighestTerm != 3 {
 		t.Errorf("hello to the next leader: %+v", s2.hello)
 	}
 	s2.roundTrip(ref(1))

@@ -44,7 +44,10 @@ func issue(t *testing.T, a *Authority, role tlsconf.Role, name string) string {
 
 func load(t *testing.T, dir string) *tlsconf.Source {
 	t.Helper()
-	s, err := tlsconf.Load(tlsconf.Files{CAFile: filepath.Join(dir, BundleFile), CertFile: filepath.Join(dir, NodeCertFile), KeyFile: filepath.Join(dir, NodeKeyFile)})
+	s, err := tlsconf.Load(tlsconf.Files{
+		CAFile:   filepath.Join(dir, BundleFile),
+		CertFile: filepath.Join(dir, NodeCertFile), KeyFile: filepath.Join(dir, NodeKeyFile),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +85,8 @@ func handshake(t *testing.T, server, client *tls.Config) error {
 
 func TestIssue_AcceptedByPeers(t *testing.T) {
 	a := newAuthority(t)
-	master, worker, client := load(t, issue(t, a, tlsconf.RoleMaster, "m1")), load(t, issue(t, a, tlsconf.RoleWorker, "w1")), load(t, issue(t, a, tlsconf.RoleClient, "ops"))
+	master, worker, client := load(t, issue(t, a, tlsconf.RoleMaster, "m1")),
+		load(t, issue(t, a, tlsconf.RoleWorker, "w1")), load(t, issue(t, a, tlsconf.RoleClient, "ops"))
 	for _, s := range []*tlsconf.Source{master, worker, client} {
 		if err := handshake(t, master.Server(), tlsconf.Only(s.Client(), tlsconf.RoleMaster)); err != nil {
 			t.Errorf("%s to %s: %v", s.Identity(), master.Identity(), err)

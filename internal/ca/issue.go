@@ -140,7 +140,10 @@ func (a *Authority) check(req Request) (hosts []string, addrs []net.IP, err erro
 		}
 	}
 	if end := a.now().Add(req.Lifetime); end.After(a.signer.NotAfter) {
-		errs = append(errs, fmt.Errorf("lifetime %s: must not outlive the CA, which expires on %s: use a shorter lifetime or rotate the CA (hearth ca rotate start)", req.Lifetime, a.signer.NotAfter.UTC().Format(time.RFC3339)))
+		errs = append(errs,
+			fmt.Errorf("lifetime %s: must not outlive the CA, which expires on %s: "+
+				"use a shorter lifetime or rotate the CA (hearth ca rotate start)",
+				req.Lifetime, a.signer.NotAfter.UTC().Format(time.RFC3339)))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", model.ErrInvalid, err)

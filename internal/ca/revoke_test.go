@@ -154,7 +154,8 @@ func TestRevoke_ClosesAndRejectsConnections(t *testing.T) {
 			t.Fatal(err)
 		}
 		verify := s.master.Server().VerifyConnection
-		if err := verify(tls.ConnectionState{PeerCertificates: leaf}); !errors.Is(err, tlsconf.ErrRevoked) || !strings.Contains(err.Error(), "hearth://prod/worker/w1") {
+		if err := verify(tls.ConnectionState{PeerCertificates: leaf}); !errors.Is(err, tlsconf.ErrRevoked) ||
+			!strings.Contains(err.Error(), "hearth://prod/worker/w1") {
 			t.Errorf("new connection: %v, want ErrRevoked", err)
 		}
 		if _, err := s.a.Renew(s.workerAt, 0); err != nil {

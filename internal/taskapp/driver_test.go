@@ -125,7 +125,10 @@ func TestDriver_RejectsInvalidTasksAndConfig(t *testing.T) {
 		"no program":           {tasksched.Task{}, model.ErrInvalid},
 		"a negative timeout":   {tasksched.Task{Argv: []string{"x"}, Timeout: -1}, model.ErrInvalid},
 		"an enormous argument": {tasksched.Task{Argv: []string{string(make([]byte, wire.MaxTaskBytes+1))}}, model.ErrTooLarge},
-		"oversized files":      {tasksched.Task{Argv: []string{"x"}, Files: []model.File{{Name: "f", Data: make([]byte, tasksched.MaxTaskFileBytes)}}}, model.ErrTooLarge},
+		"oversized files": {tasksched.Task{
+			Argv:  []string{"x"},
+			Files: []model.File{{Name: "f", Data: make([]byte, tasksched.MaxTaskFileBytes)}},
+		}, model.ErrTooLarge},
 	} {
 		if _, err := r.Submit(t.Context(), c.task); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
@@ -285,7 +288,10 @@ func TestDriver_RunsProcessesOnRealExecutors(t *testing.T) {
 	launch(ctx, 1)
 	const tasks = 40
 	for n := range tasks {
-		if _, err := r.Submit(ctx, tasksched.Task{Argv: []string{"sh", "-c", fmt.Sprintf("cat f; echo %d", n)}, Tag: n, Files: []model.File{{Name: "f", Data: []byte("file ")}}}); err != nil {
+		if _, err := r.Submit(ctx, tasksched.Task{
+			Argv: []string{"sh", "-c", fmt.Sprintf("cat f; echo %d", n)},
+			Tag:  n, Files: []model.File{{Name: "f", Data: []byte("file ")}},
+		}); err != nil {
 			t.Fatal(err)
 		}
 	}

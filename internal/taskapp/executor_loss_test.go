@@ -41,7 +41,11 @@ func TestExecutorLoss_StopsAndFencesExecutor(t *testing.T) {
 				Worker: "w", WorkDir: dir, Env: []string{"PATH=/usr/bin:/bin"},
 			})
 		}()
-		if _, err := r.Submit(t.Context(), tasksched.Task{Argv: []string{"sh", "-c", "sleep 300 & echo $! > " + dir + "/pid.new; mv " + dir + "/pid.new " + dir + "/pid; wait"}}); err != nil {
+		if _, err := r.Submit(t.Context(),
+			tasksched.Task{Argv: []string{
+				"sh", "-c",
+				"sleep 300 & echo $! > " + dir + "/pid.new; mv " + dir + "/pid.new " + dir + "/pid; wait",
+			}}); err != nil {
 			t.Fatal(err)
 		}
 		child := 0

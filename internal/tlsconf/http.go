@@ -17,7 +17,9 @@ func RequireClientCert(next http.Handler, open ...string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS != nil && len(r.TLS.PeerCertificates) == 0 && !slices.Contains(open, r.URL.Path) {
 			w.Header().Set("Connection", "close")
-			http.Error(w, "client certificate required: curl --cacert ca.pem --cert client.pem --key client-key.pem (browsers log in at masters that run with --tokens required and --http-client-auth auto)", http.StatusUnauthorized)
+			http.Error(w, "client certificate required: curl --cacert ca.pem --cert client.pem --key client-key.pem "+
+				"(browsers log in at masters that run with --tokens required and --http-client-auth auto)",
+				http.StatusUnauthorized)
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -65,7 +65,9 @@ func (i Identity) validate(roles []Role) error {
 	var errs []error
 	for _, part := range []struct{ what, text string }{{"cluster", i.Cluster}, {"name", i.Name}} {
 		if len(part.text) > MaxIdentityPart || !identityPart.MatchString(part.text) {
-			errs = append(errs, fmt.Errorf("%s %q: must be 1 to %d letters, digits, '-', '.' and '_', and begin and end with a letter or digit", part.what, clip(part.text), MaxIdentityPart))
+			errs = append(errs,
+				fmt.Errorf("%s %q: must be 1 to %d letters, digits, '-', '.' and '_', "+
+					"and begin and end with a letter or digit", part.what, clip(part.text), MaxIdentityPart))
 		}
 	}
 	if !slices.Contains(roles, i.Role) {
@@ -111,7 +113,8 @@ func IdentityOf(cert *x509.Certificate) (Identity, error) {
 		return Identity{}, fmt.Errorf("%w: certificate %q has %q: %w", ErrNoIdentity, clip(cert.Subject.CommonName), clip(u.String()), err)
 	}
 	if u.String() != id.String() { // rejects ports, queries and escapes
-		return Identity{}, fmt.Errorf("%w: certificate %q has %q: want hearth://CLUSTER/ROLE/NAME and nothing else", ErrNoIdentity, clip(cert.Subject.CommonName), clip(u.String()))
+		return Identity{}, fmt.Errorf("%w: certificate %q has %q: want hearth://CLUSTER/ROLE/NAME and nothing else",
+			ErrNoIdentity, clip(cert.Subject.CommonName), clip(u.String()))
 	}
 	return id, nil
 }

@@ -22,7 +22,11 @@ func TestPinned_AcceptsOnlyPinnedCert(t *testing.T) {
 	if sErr, cErr := handshake(t, server, ForHost(Pinned(pin), "10.0.0.1"), "10.0.0.1"); sErr != nil || cErr != nil {
 		t.Errorf("pinned server: got server error %v and client error %v, want none", sErr, cErr)
 	}
-	for name, bad := range map[string]*tls.Config{"another certificate": impostor, "CA-signed certificate": load(t, newAuthority(t, "a").write(t, t.TempDir(), "m1", time.Now().Add(time.Hour))).trustingServer()} {
+	for name, bad := range map[string]*tls.Config{
+		"another certificate": impostor,
+		"CA-signed certificate": load(t,
+			newAuthority(t, "a").write(t, t.TempDir(), "m1", time.Now().Add(time.Hour))).trustingServer(),
+	} {
 		bad.ClientAuth = tls.NoClientCert
 		if _, cErr := handshake(t, bad, Pinned(pin), "10.0.0.1"); !errors.Is(cErr, ErrWrongPin) {
 			t.Errorf("%s: got error %v, want ErrWrongPin", name, cErr)

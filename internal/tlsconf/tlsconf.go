@@ -93,7 +93,8 @@ func (s *Source) Require(role Role) error {
 	if s.Identity().Role == role {
 		return nil
 	}
-	return fmt.Errorf("cert_file %s: must be a certificate for a %s, got %s: create one with hearth ca issue --role %s", s.files.CertFile, role, s.Identity(), role)
+	return fmt.Errorf("cert_file %s: must be a certificate for a %s, got %s: create one with hearth ca issue --role %s",
+		s.files.CertFile, role, s.Identity(), role)
 }
 
 // Validity returns the local certificate's validity period, or zero times for a nil Source.

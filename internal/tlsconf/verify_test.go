@@ -40,9 +40,15 @@ func TestVerify_RejectsBadCertificates(t *testing.T) {
 		text string
 	}{
 		{"another CA", issue(theirs, "m1", Identity{"prod", RoleMaster, "m1"}, past, hour), 0, ErrUnknownAuthority, `is signed by "theirs", which is not in ca_file`},
-		{"another cluster with the same CA", issue(ours, "m1", Identity{"test", RoleMaster, "m1"}, past, hour), 0, ErrWrongCluster, "hearth://test/master/m1, local identity is hearth://prod/master/m1"},
+		{
+			"another cluster with the same CA", issue(ours, "m1", Identity{"test", RoleMaster, "m1"}, past, hour),
+			0, ErrWrongCluster, "hearth://test/master/m1, local identity is hearth://prod/master/m1",
+		},
 		{"another role", issue(ours, "m1", Identity{"prod", RoleWorker, "m1"}, past, hour), 0, ErrWrongRole, "hearth://prod/worker/m1 is a worker, want master"},
-		{"expired", issue(ours, "m1", Identity{"prod", RoleMaster, "m1"}, past, brief), 10 * time.Minute, ErrExpired, "certificate of hearth://prod/master/m1 expired on "},
+		{
+			"expired", issue(ours, "m1", Identity{"prod", RoleMaster, "m1"}, past, brief),
+			10 * time.Minute, ErrExpired, "certificate of hearth://prod/master/m1 expired on ",
+		},
 		{"not valid yet", issue(ours, "m1", Identity{"prod", RoleMaster, "m1"}, time.Now().Add(-time.Minute), hour), -10 * time.Minute, ErrNotYetValid, "clock skew"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -82,8 +82,10 @@ func (w *watcher) warn(now time.Time) {
 	}
 	w.left = passed
 	if left <= 0 {
-		w.log.Error("TLS certificate has expired; new connections will fail until it is renewed", "certificate", w.source.Identity().String(), "expired", formatTime(until))
+		w.log.Error("TLS certificate has expired; new connections will fail until it is renewed",
+			"certificate", w.source.Identity().String(), "expired", formatTime(until))
 		return
 	}
-	w.log.Warn("TLS certificate expires soon; renew it", "certificate", w.source.Identity().String(), "valid_until", formatTime(until), "left", until.Sub(now).Round(time.Second).String())
+	w.log.Warn("TLS certificate expires soon; renew it", "certificate", w.source.Identity().String(),
+		"valid_until", formatTime(until), "left", until.Sub(now).Round(time.Second).String())
 }

@@ -149,7 +149,8 @@ func (s *ClusterService) ChangeGossipKeys(_ context.Context, o api.GossipKeyChan
 		return api.GossipKeysView{}, o.Validate()
 	}
 	if err == nil {
-		s.Log.Info("gossip keys changed", "action", string(o.Action), "key", o.ID, "members", r.Members, "responded", r.Responded, "absent", r.Absent, "problems", r.Problems)
+		s.Log.Info("gossip keys changed", "action", string(o.Action), "key", o.ID,
+			"members", r.Members, "responded", r.Responded, "absent", r.Absent, "problems", r.Problems)
 	}
 	return gossipKeysView(r), gossipKeyError(err)
 }

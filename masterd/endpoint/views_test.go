@@ -52,8 +52,15 @@ func largeState(tb testing.TB) *fsm.FSM {
 	for n := 0; n < 10_000; n += batch {
 		var cmds []*replogv1.Command
 		for i := range batch {
-			spec := model.AppSpec{Name: fmt.Sprintf("app %d", n+i), Kind: model.KindService, Command: model.Command{Argv: []string{"true"}}, Executors: 2, Profile: model.Profile{Cores: 1, MemoryMiB: 64}}
-			cmds = append(cmds, &replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: &replogv1.RegisterApp{Spec: codec.SpecToProto(spec), Token: command.NewSecret()}}})
+			spec := model.AppSpec{
+				Name: fmt.Sprintf("app %d", n+i), Kind: model.KindService,
+				Command: model.Command{Argv: []string{"true"}}, Executors: 2, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+			}
+			cmds = append(cmds,
+				&replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: &replogv1.RegisterApp{
+					Spec:  codec.SpecToProto(spec),
+					Token: command.NewSecret(),
+				}}})
 		}
 		var plan []model.Placement
 		for i, r := range apply(cmds...) {
@@ -62,7 +69,11 @@ func largeState(tb testing.TB) *fsm.FSM {
 			}
 			if i%2 == 0 {
 				for range 2 {
-					plan = append(plan, model.Placement{App: r.App, Worker: model.WorkerID(fmt.Sprintf("worker-%06d", (n+i)%5000)), Cores: 1, MemoryMiB: 64, Secret: model.Secret(command.NewSecret())})
+					plan = append(plan, model.Placement{
+						App:    r.App,
+						Worker: model.WorkerID(fmt.Sprintf("worker-%06d", (n+i)%5000)),
+						Cores:  1, MemoryMiB: 64, Secret: model.Secret(command.NewSecret()),
+					})
 				}
 			}
 		}

@@ -72,7 +72,8 @@ func OpenIdentity(dir string) (*Identity, error) {
 	}
 	lock, err := datadir.TryLock(filepath.Join(dir, LockFile))
 	if errors.Is(err, datadir.ErrLocked) {
-		return nil, fmt.Errorf("data directory %s is in use by %s: stop it, or give each master its own --data-dir", dir, proc.FileHolder(filepath.Join(dir, LockFile)))
+		return nil, fmt.Errorf("data directory %s is in use by %s: stop it, or give each master its own --data-dir",
+			dir, proc.FileHolder(filepath.Join(dir, LockFile)))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
@@ -95,7 +96,8 @@ func (i *Identity) load() error {
 	case err != nil:
 		return fmt.Errorf("master identity: %w", err)
 	case i.rec.FeatureLevel > fsm.MaxFeatureLevel:
-		return fmt.Errorf("%s: the cluster uses feature level %d, but this version supports up to %d; a finalized upgrade cannot be rolled back, so run the newer version of Hearth",
+		return fmt.Errorf("%s: the cluster uses feature level %d, but this version supports up to %d; "+
+			"a finalized upgrade cannot be rolled back, so run the newer version of Hearth",
 			i.path, i.rec.FeatureLevel, fsm.MaxFeatureLevel)
 	case i.rec.ID == "" || len(i.rec.Seed) != ed25519.SeedSize:
 		return fmt.Errorf("%w: %s must hold a master ID and a %d-byte seed", ErrInvalidIdentity, i.path, ed25519.SeedSize)

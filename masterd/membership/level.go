@@ -130,7 +130,9 @@ func (rc *Reconciler) callPeer(ctx context.Context, addr string, req wire.Featur
 		err = calls[i](ctx, rpc.PeerClient(conn), req)
 	}
 	if err != nil && !errors.Is(err, errTooOld) {
-		return fmt.Errorf("master %s did not confirm feature level %d (%w): start it, or remove it with `hearth operator raft leave %[1]s`", req.Master, req.Level, err)
+		return fmt.Errorf(
+			"master %s did not confirm feature level %d (%w): start it, "+
+				"or remove it with `hearth operator raft leave %[1]s`", req.Master, req.Level, err)
 	}
 	return err
 }

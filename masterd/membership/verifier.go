@@ -154,7 +154,8 @@ func (c *Verifier) unverified() map[model.MasterID]endpoints {
 	out := make(map[model.MasterID]endpoints)
 	for _, mb := range c.Gossip.Masters() {
 		claim := claimOf(mb)
-		if mb.Status != gossip.StatusAlive || claim.raft == "" || claim.grpc == "" || claim.id == c.Local.Record.ID || recorded(c.View(), claim, mb.SerfAddr, members) {
+		if mb.Status != gossip.StatusAlive || claim.raft == "" || claim.grpc == "" ||
+			claim.id == c.Local.Record.ID || recorded(c.View(), claim, mb.SerfAddr, members) {
 			continue
 		}
 		if _, ok := c.lookup(claim); !ok {

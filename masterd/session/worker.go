@@ -122,7 +122,8 @@ func (s *workerSession) admit() error {
 	case theirs.ID == local.ID && theirs.Epoch < local.Epoch, theirs.ID == s.m.View().Predecessor():
 		// The Welcome moves the worker to the recovered or restored cluster.
 	case err != nil:
-		return fmt.Errorf("worker %s with %d processes belongs to cluster %s, not %s; if its cluster is permanently gone, run `hearth worker rejoin` to move the worker and its processes to this one: %w",
+		return fmt.Errorf("worker %s with %d processes belongs to cluster %s, not %s; "+
+			"if its cluster is permanently gone, run `hearth worker rejoin` to move the worker and its processes to this one: %w",
 			s.hello.Worker, len(s.hello.Inventory), s.hello.Cluster, local, err)
 	}
 	if s.hello.Cluster == local && s.hello.HighestTerm > s.m.Term {

@@ -184,7 +184,10 @@ func TestValidate_RejectsMalformedRPCs(t *testing.T) {
 		message any
 		ok      bool
 	}{
-		{"entries in order", &raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{entry(1, raft.LogConfiguration, members), entry(2, raft.LogCommand, nil)}}, true},
+		{"entries in order", &raft.AppendEntriesRequest{
+			Term:    1,
+			Entries: []*raft.Log{entry(1, raft.LogConfiguration, members), entry(2, raft.LogCommand, nil)},
+		}, true},
 		{"an entry altered in transit", &raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{altered}}, false},
 		{"an entry without a checksum", &raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{Index: 1, Term: 1}}}, false},
 		{"a vote", &raft.RequestVoteRequest{}, true},

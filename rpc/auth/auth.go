@@ -110,10 +110,11 @@ func CallerOf(ctx context.Context) Caller {
 func CertificateOf(ctx context.Context) string { return CallerOf(ctx).CertName }
 
 var (
-	errNeedsToken = fmt.Errorf("%w: this cluster requires an access token: save it in a file with mode 0600 and set --token-file or HEARTH_TOKEN_FILE", model.ErrUnauthenticated)
-	errBadToken   = fmt.Errorf("%w: unknown token: it was revoked, has expired, or belongs to another cluster", model.ErrUnauthenticated)
-	errNoDrivers  = fmt.Errorf("%w: this server does not accept driver certificates", model.ErrUnauthenticated)
-	errSpoofed    = fmt.Errorf("%w: only masters may forward calls", model.ErrRejected)
+	errNeedsToken = fmt.Errorf("%w: this cluster requires an access token: "+
+		"save it in a file with mode 0600 and set --token-file or HEARTH_TOKEN_FILE", model.ErrUnauthenticated)
+	errBadToken  = fmt.Errorf("%w: unknown token: it was revoked, has expired, or belongs to another cluster", model.ErrUnauthenticated)
+	errNoDrivers = fmt.Errorf("%w: this server does not accept driver certificates", model.ErrUnauthenticated)
+	errSpoofed   = fmt.Errorf("%w: only masters may forward calls", model.ErrRejected)
 )
 
 // Authorize authenticates the caller of the named gRPC method and applies r. It audits denials. The
@@ -238,7 +239,8 @@ func (a Authorizer) Admit(ctx context.Context, name string, r Rule, c Caller) (C
 func (a Authorizer) admitExecutor(ctx context.Context) error {
 	ref, err := model.ParseExecutorRef(Header(ctx, HeaderExecutor))
 	if err != nil {
-		return fmt.Errorf("%w: a driver accepts only its executors: set the headers %s (APP/N) and %s", model.ErrUnauthenticated, HeaderExecutor, HeaderExecutorSecret)
+		return fmt.Errorf("%w: a driver accepts only its executors: set the headers %s (APP/N) and %s",
+			model.ErrUnauthenticated, HeaderExecutor, HeaderExecutorSecret)
 	}
 	return a.AuthenticateExecutor(ctx, ref, model.Secret(Header(ctx, HeaderExecutorSecret)))
 }
@@ -260,7 +262,8 @@ func (a Authorizer) admitDriver(ctx context.Context, method string, r Rule, c Ca
 	}
 	c.Principal, c.Role = owner, model.RoleSubmitter
 	if !r.Drivers {
-		return c, fmt.Errorf("%w: %s is not allowed for drivers in cluster mode (%s, submitted by %s): use a client certificate and token (--env HEARTH_TLS_DIR=DIR)", model.ErrRejected, method, c.Credential, owner)
+		return c, fmt.Errorf("%w: %s is not allowed for drivers in cluster mode (%s, submitted by %s): "+
+			"use a client certificate and token (--env HEARTH_TLS_DIR=DIR)", model.ErrRejected, method, c.Credential, owner)
 	}
 	return c, nil
 }

@@ -42,7 +42,8 @@ var cases = []struct {
 			{ID: 2, Worker: "w1", Cause: model.CauseInfra, Reason: "lost"},
 		}
 		return "a", Options{}
-	}, false, []string{"BACKOFF backing off for 1s after 1 failure within 10m0s; last failure: executor 1 on w1: process could not be started (command not found: prog)"}},
+	}, false, []string{"BACKOFF backing off for 1s after 1 failure within 10m0s; last failure: executor 1 on w1: " +
+		"process could not be started (command not found: prog)"}},
 	{"no workers", func(s *state) (string, Options) {
 		s.app("a", 1, 1, 1024)
 		return "a", Options{}

@@ -53,11 +53,13 @@ var sparkCases = []struct {
 	}, true, []string{
 		"never NEVER_FITS needs 8 cores per executor; the largest worker with a matching Spark offers 4 cores: lower spark.executor.cores",
 		"never NEVER_FITS needs 16 GiB per executor; the largest worker with a matching Spark offers 8 GiB: lower spark.executor.memory",
-		"never NEVER_FITS needs 1 gpu per executor; no worker with a matching Spark offers any: lower spark.executor.resource.gpu.amount, or start workers with --resources",
+		"never NEVER_FITS needs 1 gpu per executor; no worker with a matching Spark offers any: " +
+			"lower spark.executor.resource.gpu.amount, or start workers with --resources",
 	}},
 	{"resource profile too large", func(_ *state, a *model.App) {
 		a.Profiles[1], a.Targets = model.Profile{Cores: 8, MemoryMiB: 1024}, map[int]int{1: 1}
-	}, true, []string{"never NEVER_FITS needs 8 cores per executor; the largest worker with a matching Spark offers 4 cores: lower the request in resource profile 1"}},
+	}, true, []string{"never NEVER_FITS needs 8 cores per executor; " +
+		"the largest worker with a matching Spark offers 4 cores: lower the request in resource profile 1"}},
 	{"other release", func(s *state, a *model.App) {
 		s.workers[1].Offer.Labels = labelsOf("any", "4.0", "4.0.5", "build/4.0")
 		a.Spec.Require = labelsOf("4.2", "build/4.1-4.2")

@@ -101,7 +101,8 @@ func TestSubmitDriver_TranslatesDescription(t *testing.T) {
 	} {
 		askAll(t, f.service(), tc.request)
 		s := f.spec
-		if got := fmt.Sprintln(s.Name, s.User, s.Cores, s.MemoryMiB, s.Supervise, s.Resources, s.Require, s.Command.Argv[3:], s.Command.Env); !strings.Contains(got, tc.want) {
+		if got := fmt.Sprintln(s.Name, s.User, s.Cores, s.MemoryMiB, s.Supervise,
+			s.Resources, s.Require, s.Command.Argv[3:], s.Command.Env); !strings.Contains(got, tc.want) {
 			t.Errorf("got %s, want %s in it", got, tc.want)
 		}
 	}

@@ -118,7 +118,8 @@ func (in *Installation) source(ctx context.Context, configure func(*exec.Cmd)) e
 	defer cancel()
 	// Spark ignores the script's status, which is only that of its last command. A syntax error or
 	// an unreadable file would silently drop settings, so check for those first.
-	cmd := exec.CommandContext(ctx, "bash", "-c", `"$BASH" -n "$0" || exit; set -a; . "$0" >&2; exec /usr/bin/env -0`, script) //nolint:gosec // the operator's script
+	const source = `"$BASH" -n "$0" || exit; set -a; . "$0" >&2; exec /usr/bin/env -0`
+	cmd := exec.CommandContext(ctx, "bash", "-c", source, script) //nolint:gosec // the operator's script
 	var stderr bytes.Buffer
 	cmd.Env, cmd.Dir, cmd.Stderr, cmd.WaitDelay = in.Env.List(), in.Home, &stderr, time.Second
 	configure(cmd)

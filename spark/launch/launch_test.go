@@ -94,7 +94,8 @@ func TestSelect_FirstMatch(t *testing.T) {
 		"spark/build/4.1-4.2":           "4.1.4",
 		"spark/build/4.1-4.2 spark/4.2": "4.2.1",
 		"spark/3.5.10":                  "3.5.10",
-		"spark/4.2 spark/3.5":           "no Spark installation on this worker matches spark/3.5 and spark/4.2 (installed: 4.1.4, 4.2.1, 3.5.10); add one with --spark-home",
+		"spark/4.2 spark/3.5": "no Spark installation on this worker matches spark/3.5 and spark/4.2 " +
+			"(installed: 4.1.4, 4.2.1, 3.5.10); add one with --spark-home",
 	} {
 		require := make(map[string]string)
 		for name := range strings.FieldsSeq(labels) {
@@ -185,10 +186,12 @@ func TestShuffleService_GetsSecret(t *testing.T) {
 
 func TestCause_SkipsNoise(t *testing.T) {
 	for tail, want := range map[string]string{
-		"Unrecognized option: -x\nError: Could not create the Java Virtual Machine.\nError: A fatal exception has occurred. Program will exit.\n": "Unrecognized option: -x",
-		"Exception in thread \"main\" A\n\tat a\nCaused by: B: why\n\tat b\n\t... 4 more\n26/01/02 03:04:05 INFO ShutdownHookManager: called\n":   "Caused by: B: why",
-		"Traceback (most recent call last):\n  File \"job.py\"\nValueError: bad\n{\"ts\":\"2026\",\"level\":\"INFO\",\"msg\":\"bye\"}\n":          "ValueError: bad",
-		"WARNING: Using incubator modules\n26/01/02 03:04:05 WARN NativeCodeLoader: no library\n":                                                 "",
+		"Unrecognized option: -x\nError: Could not create the Java Virtual Machine.\n" +
+			"Error: A fatal exception has occurred. Program will exit.\n": "Unrecognized option: -x",
+		"Exception in thread \"main\" A\n\tat a\nCaused by: B: why\n\tat b\n\t... 4 more\n" +
+			"26/01/02 03:04:05 INFO ShutdownHookManager: called\n": "Caused by: B: why",
+		"Traceback (most recent call last):\n  File \"job.py\"\nValueError: bad\n{\"ts\":\"2026\",\"level\":\"INFO\",\"msg\":\"bye\"}\n": "ValueError: bad",
+		"WARNING: Using incubator modules\n26/01/02 03:04:05 WARN NativeCodeLoader: no library\n":                                        "",
 	} {
 		diff(t, tail, Cause(tail), want)
 	}

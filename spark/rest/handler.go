@@ -75,7 +75,9 @@ func (h Handler) route(r *http.Request) response {
 		}
 		return result("KillAllSubmissionResponse", true, fields{"message": "Kill request for all drivers submitted"})
 	case "POST submissions/clear":
-		return result("ClearResponse", false, fields{"message": "Hearth does not clear its history on request; see the settings history_retention and history_max_records."})
+		return result("ClearResponse", false,
+			fields{"message": "Hearth does not clear its history on request; " +
+				"see the settings history_retention and history_max_records."})
 	case "GET submissions/readyz":
 		if !h.Ready() {
 			return errorResponse(http.StatusServiceUnavailable, "Master is not ready.")

@@ -96,7 +96,10 @@ func TestCheck_Violations(t *testing.T) {
 		},
 		{
 			"commands and generated packages need no doc.go",
-			[]Package{{Name: "high", Files: []File{{Name: "main.go", Command: true, PackageDoc: "Command x."}}}, {Name: "low", Files: []File{{Name: "a.pb.go", Generated: true}}}},
+			[]Package{
+				{Name: "high", Files: []File{{Name: "main.go", Command: true, PackageDoc: "Command x."}}},
+				{Name: "low", Files: []File{{Name: "a.pb.go", Generated: true}}},
+			},
 			nil,
 		},
 		{
@@ -131,7 +134,10 @@ func TestReadFile_Fixtures(t *testing.T) {
 	}{
 		{"doc.go", File{Name: "doc.go", PackageDoc: "Package source is read by a test.\n"}},
 		{"goroutine.go", File{Name: "goroutine.go", GoLine: 4, Calls: []string{"f"}, CalledBy: []Call{{"start", "f"}}}},
-		{"sleep_test.go", File{Name: "sleep_test.go", SleepLine: 10, Test: true, Bubbles: []string{"simulate"}, Calls: []string{"sleep"}, CalledBy: []Call{{"simulate", "sleep"}}}},
+		{"sleep_test.go", File{
+			Name: "sleep_test.go", SleepLine: 10, Test: true,
+			Bubbles: []string{"simulate"}, Calls: []string{"sleep"}, CalledBy: []Call{{"simulate", "sleep"}},
+		}},
 		{"generated.go", File{Name: "generated.go", Generated: true}},
 	} {
 		got, err := ReadFile(filepath.Join("testdata", "source", test.file))

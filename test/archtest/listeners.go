@@ -26,7 +26,10 @@ func Listeners() []Listener {
 		{"master gRPC", "masterd", []string{"rpc.FuzzClusterListener", "rpc.FuzzWorkerSessionsListener", "rpc.FuzzDriverSessionsListener", "rpc.FuzzPeerListener"}},
 		{"master Raft", "masterd", []string{"raftnode/transport.FuzzListener", "raftnode/transport.FuzzHello"}},
 		{"master HTTP", "masterd", []string{"masterd.FuzzHTTP"}},
-		{"master Spark RPC", "masterd", []string{"spark/gateway.FuzzConnection", "spark/auth.FuzzAccept", "spark/frame.FuzzRead", "spark/javaser.FuzzUnmarshal", "spark/message.FuzzDecode"}},
+		{"master Spark RPC", "masterd", []string{
+			"spark/gateway.FuzzConnection", "spark/auth.FuzzAccept",
+			"spark/frame.FuzzRead", "spark/javaser.FuzzUnmarshal", "spark/message.FuzzDecode",
+		}},
 		{"master Spark REST", "masterd", []string{"spark/rest.FuzzCreate"}},
 		{"gossip", "gossip", []string{"gossip.FuzzHostileFrames", "gossip.FuzzTags"}},
 		{"worker gRPC", "workerd", []string{"rpc.FuzzWorkerListener"}},

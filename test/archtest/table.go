@@ -208,9 +208,17 @@ func bans() []Ban {
 	return []Ban{
 		{"internal/...", []string{"masterd/...", "workerd/...", "raftnode/...", "executor/...", "cmd/..."}, false, "internal depends on no daemon"},
 
-		{"model", []string{"google.golang.org/protobuf/...", "google.golang.org/grpc/..."}, false, "domain types are plain structs; protobuf is converted at the edges, once"},
+		{
+			"model",
+			[]string{"google.golang.org/protobuf/...", "google.golang.org/grpc/..."},
+			false, "domain types are plain structs; protobuf is converted at the edges, once",
+		},
 
-		{"fsm/...", []string{"github.com/hashicorp/raft/...", "github.com/hashicorp/serf/...", "google.golang.org/grpc/..."}, false, "the state is replayed offline and fuzzed without a network"},
+		{
+			"fsm/...",
+			[]string{"github.com/hashicorp/raft/...", "github.com/hashicorp/serf/...", "google.golang.org/grpc/..."},
+			false, "the state is replayed offline and fuzzed without a network",
+		},
 		{"fsm/...", []string{"api", "wire"}, false, "the log must not change when a message or a view does"},
 		{"fsm/...", []string{"time", "math/rand/...", "crypto/rand"}, true, "replicas would diverge; commands carry times, IDs and random choices"},
 		{"fsm/...", []string{"os/...", "net/...", "io/fs"}, true, "apply must be deterministic and do no I/O"},
@@ -218,20 +226,32 @@ func bans() []Ban {
 
 		{"scheduler/...", []string{"time", "math/rand/...", "crypto/rand"}, true, "the same view must give the same plan; the view carries flags, never times"},
 		{"scheduler/...", []string{"os/...", "net/...", "sync/...", "log/...", "github.com/hashicorp/go-hclog"}, true, "planning has no side effects"},
-		{"scheduler/...", []string{"fsm/...", "github.com/hashicorp/raft/...", "google.golang.org/grpc/..."}, false, "it declares the view it needs, so that a simulation can supply one"},
+		{
+			"scheduler/...",
+			[]string{"fsm/...", "github.com/hashicorp/raft/...", "google.golang.org/grpc/..."},
+			false, "it declares the view it needs, so that a simulation can supply one",
+		},
 
 		{"raftnode/...", []string{"rpc/...", "gossip", "scheduler/...", "client", "executor/..."}, false, "masterd supplies peer RPCs through interfaces"},
 		{"internal/taskapp/...", []string{"fsm/...", "scheduler/...", "gossip"}, false, "a driver uses a cluster only through its client"},
 		{"executor/...", []string{"fsm/...", "scheduler/...", "gossip", "raftnode/..."}, false, "an executor talks only to its driver"},
 		{"cmd/internal/run", []string{"fsm/...", "scheduler/...", "gossip", "raftnode/..."}, false, "hearth run is a driver like any other"},
 
-		{"spark/...", []string{"fsm/...", "raftnode/...", "scheduler/...", "gossip", "masterd/...", "workerd/..."}, false, "Spark support uses a cluster only through its client"},
+		{
+			"spark/...",
+			[]string{"fsm/...", "raftnode/...", "scheduler/...", "gossip", "masterd/...", "workerd/..."},
+			false, "Spark support uses a cluster only through its client",
+		},
 
 		{"web/...", []string{"fsm/...", "raftnode/...", "scheduler/...", "gossip"}, false, "the web UI, JSON API, CLI and metrics share the same view types"},
 
 		{"masterd/...", []string{"workerd/...", "executor/...", "internal/taskapp/..."}, false, "masters reach workers only by RPC and never handle tasks"},
 		{"workerd/...", []string{"fsm/...", "raftnode/...", "scheduler/...", "masterd/..."}, false, "only masters hold cluster state and schedule"},
-		{"workerd/supervisor/...", []string{"rpc/...", "gossip", "config", "google.golang.org/grpc/..."}, false, "the supervisor must survive worker hangs and upgrades"},
+		{
+			"workerd/supervisor/...",
+			[]string{"rpc/...", "gossip", "config", "google.golang.org/grpc/..."},
+			false, "the supervisor must survive worker hangs and upgrades",
+		},
 		{"cmd/internal/demo", []string{"fsm/...", "raftnode/...", "scheduler/...", "masterd/...", "workerd/..."}, false, "the demo runs daemons as real processes"},
 		{"test/bench/...", []string{"fsm/...", "scheduler/...", "masterd/...", "workerd/..."}, true, "benchmarks run daemons as real processes"},
 

@@ -34,7 +34,8 @@ type RunConfig struct {
 // data before it returns.
 func Run(ctx context.Context, cfg RunConfig) (*Report, error) {
 	return withWorker(ctx, cfg, "run", func(b *shellRun) error {
-		b.report.Note("Each run executes `sh -c true` %d times, %d at a time. The time for hearth run includes registration, executor startup and shutdown.", cfg.Tasks, cfg.Jobs)
+		b.report.Note("Each run executes `sh -c true` %d times, %d at a time. "+
+			"The time for hearth run includes registration, executor startup and shutdown.", cfg.Tasks, cfg.Jobs)
 		return b.measure(ctx)
 	})
 }

@@ -86,7 +86,8 @@ func Scale(ctx context.Context, cfg ScaleConfig) (*Report, error) {
 		res.addTo(r, name)
 		curve = append(curve, res)
 	}
-	r.Note("Real workers run %d sleep processes each. Simulated workers hold %d executors each; they start no processes and do not gossip.", executorsPerRealWorker, executorsPerSimWorker)
+	r.Note("Real workers run %d sleep processes each. Simulated workers hold %d executors each; "+
+		"they start no processes and do not gossip.", executorsPerRealWorker, executorsPerSimWorker)
 	r.Note("A job has started when its launch request reaches a simulated worker, or when a real worker's report of the process is committed.")
 	if cfg.Plot == "" {
 		return r, nil

@@ -366,7 +366,10 @@ func (e *supervisorConn) check(ctx context.Context) error {
 }
 
 func (e *supervisorConn) Info() supervisor.Info {
-	return supervisor.Info{Version: supervisor.ProtocolVersion, WorkerID: e.worker, Proc: supervisor.Proc{PID: 1, BootID: e.ps.host}, MemoryLimitsWhy: "processes are simulated"}
+	return supervisor.Info{
+		Version: supervisor.ProtocolVersion, WorkerID: e.worker,
+		Proc: supervisor.Proc{PID: 1, BootID: e.ps.host}, MemoryLimitsWhy: "processes are simulated",
+	}
 }
 
 func (e *supervisorConn) Events() <-chan supervisor.Event { return e.events }

@@ -296,7 +296,8 @@ func TestArtifact_StalledDownloadFails(t *testing.T) {
 			if took < stallTimeout || took > 3*stallTimeout {
 				t.Errorf("%s: failed after %s", name, took)
 			}
-			if !errors.Is(err, errStalled) || reconcile.IsWorkerFault(err) || !strings.HasSuffix(err.Error(), "download from http://files/job: unavailable: no data received for 10s") {
+			if !errors.Is(err, errStalled) || reconcile.IsWorkerFault(err) ||
+				!strings.HasSuffix(err.Error(), "download from http://files/job: unavailable: no data received for 10s") {
 				t.Errorf("%s: err = %v", name, err)
 			}
 		}

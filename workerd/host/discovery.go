@@ -35,7 +35,9 @@ func Discover(ctx context.Context, configured model.Resources, scripts map[strin
 	return discoverWithin(ctx, discoveryTimeout, configured, scripts, environ)
 }
 
-func discoverWithin(ctx context.Context, limit time.Duration, configured model.Resources, scripts map[string]string, environ []string) (model.Resources, error) {
+func discoverWithin(
+	ctx context.Context, limit time.Duration, configured model.Resources, scripts map[string]string, environ []string,
+) (model.Resources, error) {
 	out := configured.Clone()
 	if out == nil && len(scripts) > 0 {
 		out = make(model.Resources, len(scripts))

@@ -77,7 +77,8 @@ func TestDiscover_ScriptErrors(t *testing.T) {
 			}
 		})
 	}
-	if _, err := Discover(t.Context(), model.Resources{"gpu": {"0"}}, map[string]string{"gpu": "/x"}, nil); err == nil || !strings.Contains(err.Error(), "already") {
+	if _, err := Discover(t.Context(), model.Resources{"gpu": {"0"}}, map[string]string{"gpu": "/x"}, nil); err == nil ||
+		!strings.Contains(err.Error(), "already") {
 		t.Errorf("resource both configured and discovered: %v", err)
 	}
 }

@@ -44,7 +44,14 @@ func TestFence_RejectsStaleOrForeign(t *testing.T) {
 		{"another cluster", model.Fence{Cluster: model.ClusterIdentity{ID: "b", Epoch: 9}, Term: 9, Incarnation: 7, ViewIndex: 200}, model.ErrForeignCluster},
 		{"no cluster", model.Fence{Term: 9, Incarnation: 7, ViewIndex: 200}, errNoCluster},
 		{"an earlier epoch", model.Fence{Cluster: model.ClusterIdentity{ID: "a"}, Term: 9, Incarnation: 7, ViewIndex: 200}, model.ErrStaleEpoch},
-		{"the same epoch from another recovery", model.Fence{Cluster: model.ClusterIdentity{ID: "a", Epoch: 1, EpochID: 12}, Term: 9, Incarnation: 7, ViewIndex: 200}, model.ErrStaleEpoch},
+		{
+			"the same epoch from another recovery",
+			model.Fence{
+				Cluster: model.ClusterIdentity{ID: "a", Epoch: 1, EpochID: 12},
+				Term:    9, Incarnation: 7, ViewIndex: 200,
+			},
+			model.ErrStaleEpoch,
+		},
 		{"a later epoch with a lower term", model.Fence{Cluster: clusterA2, Term: 1, Incarnation: 7, ViewIndex: 100}, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {

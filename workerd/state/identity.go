@@ -100,7 +100,8 @@ func (i *Identity) load(now time.Time) error {
 	case err != nil:
 		return fmt.Errorf("worker identity: %w", err)
 	case state.Version != identityVersion:
-		return fmt.Errorf("%s: the data directory has format %d, but this version reads format %d; run the version of Hearth that wrote it, or move the directory aside to join with a new ID",
+		return fmt.Errorf("%s: the data directory has format %d, but this version reads format %d; "+
+			"run the version of Hearth that wrote it, or move the directory aside to join with a new ID",
 			i.path(), state.Version, identityVersion)
 	case !workerIDPattern().MatchString(string(state.Worker)):
 		return fmt.Errorf("worker identity: %s: invalid worker ID %q", i.path(), state.Worker)

@@ -258,7 +258,9 @@ func (u *Account) check(c RunAs, binary string) error {
 	var errs []error
 	above := filepath.Dir(c.WorkDir)
 	if errors.Is(access(above, unix.X_OK), fs.ErrPermission) {
-		errs = append(errs, fmt.Errorf("the user cannot reach the work directory %s: choose another worker.work_dir, or chmod o+x %s and its parents", c.WorkDir, above))
+		errs = append(errs,
+			fmt.Errorf("the user cannot reach the work directory %s: choose another worker.work_dir, "+
+				"or chmod o+x %s and its parents", c.WorkDir, above))
 	}
 	if err := access(binary, unix.X_OK); err != nil {
 		errs = append(errs, fmt.Errorf("the user cannot run the executor binary %s: %w", binary, err))

@@ -59,7 +59,8 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 		"HEARTH_LOCAL_DIRS=" + filepath.Join(w.path, string(app1), "scratch"),
 		"HEARTH_LOG_URL_STDERR=http://h:1/logs/" + string(app1) + "/3/stderr",
 		"HEARTH_LOG_URL_STDOUT=http://h:1/logs/" + string(app1) + "/3/stdout",
-		"HEARTH_MASTERS=m1:1,m2:2", "HEARTH_MEMORY_MIB=512", "HEARTH_RESOURCES_FILE=" + filepath.Join(dir, resourcesFile), "HEARTH_RESOURCE_FPGA_X=a", "HEARTH_RESOURCE_GPU=0,1",
+		"HEARTH_MASTERS=m1:1,m2:2", "HEARTH_MEMORY_MIB=512", "HEARTH_RESOURCES_FILE=" + filepath.Join(dir, resourcesFile),
+		"HEARTH_RESOURCE_FPGA_X=a", "HEARTH_RESOURCE_GPU=0,1",
 		"HEARTH_SECRET_FILE=" + filepath.Join(dir, secretFile), "HEARTH_WORKER_ID=worker-20261130061500-00000000",
 		"LANG=de", "OMP_NUM_THREADS=2", "PATH=/bin",
 	}
@@ -91,7 +92,11 @@ func TestLauncher_AllocationVariables(t *testing.T) {
 	}{
 		{"no GPU allocated", true, model.KindService, nil, []string{"CUDA_VISIBLE_DEVICES=", "OMP_NUM_THREADS=2"}},
 		{"no GPU offered", false, model.KindService, nil, []string{"CUDA_VISIBLE_DEVICES=7", "OMP_NUM_THREADS=2"}},
-		{"set by the user", true, model.KindService, []string{"CUDA_VISIBLE_DEVICES=3", "OMP_NUM_THREADS=9"}, []string{"CUDA_VISIBLE_DEVICES=3", "OMP_NUM_THREADS=9"}},
+		{
+			"set by the user", true, model.KindService,
+			[]string{"CUDA_VISIBLE_DEVICES=3", "OMP_NUM_THREADS=9"},
+			[]string{"CUDA_VISIBLE_DEVICES=3", "OMP_NUM_THREADS=9"},
+		},
 		{"Spark", true, model.KindSpark, nil, []string{"CUDA_VISIBLE_DEVICES=7"}},
 	} {
 		l := &Launcher{Dir: testWorkDir(t), GPUs: tc.gpus}
@@ -113,7 +118,11 @@ func TestLauncher_DriverResources(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := filepath.Join(w.path, string(id), "2", resourcesFile)
-	for _, want := range []string{EnvResourcesFile + "=" + path, "HEARTH_RESOURCE_GPU=1", supervisor.EnvDriverID + "=" + string(id), supervisor.EnvDriverAttempt + "=2", "HEARTH_DRIVER_BIND=0.0.0.0", "HEARTH_DRIVER_ADVERTISE=w1.example"} {
+	for _, want := range []string{
+		EnvResourcesFile + "=" + path, "HEARTH_RESOURCE_GPU=1",
+		supervisor.EnvDriverID + "=" + string(id), supervisor.EnvDriverAttempt + "=2",
+		"HEARTH_DRIVER_BIND=0.0.0.0", "HEARTH_DRIVER_ADVERTISE=w1.example",
+	} {
 		if !slices.Contains(got.Env, want) {
 			t.Errorf("the environment lacks %s: %v", want, got.Env)
 		}
@@ -258,7 +267,8 @@ func TestWriteResources_SparkFormat(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := `[{"id":{"componentName":"` + component + `","resourceName":"fpga"},"addresses":["a"]},{"id":{"componentName":"` + component + `","resourceName":"gpu"},"addresses":["0","1"]}]` + "\n"
+		want := `[{"id":{"componentName":"` + component + `","resourceName":"fpga"},"addresses":["a"]},` +
+			`{"id":{"componentName":"` + component + `","resourceName":"gpu"},"addresses":["0","1"]}]` + "\n"
 		if string(got) != want {
 			t.Errorf("%s: %s, want %s", owner, got, want)
 		}

@@ -252,7 +252,10 @@ func TestStderrTail_InFailureReason(t *testing.T) {
 		{"header only", top, "exit code 3"},
 		{"no output at all", "", "exit code 3"},
 		{"control characters and invalid UTF-8", top + "\x1b[31mred\x1b[0m \xff\tend\n", "exit code 3: [31mred [0m ? end"},
-		{"a secret", top + "cannot log in with --password hunter2 TOKEN=abc\n", "exit code 3: cannot log in with --password *********(redacted) TOKEN=*********(redacted)"},
+		{
+			"a secret", top + "cannot log in with --password hunter2 TOKEN=abc\n",
+			"exit code 3: cannot log in with --password *********(redacted) TOKEN=*********(redacted)",
+		},
 		{"long line after long output", top + strings.Repeat("before\n", 10_000) + strings.Repeat("ü", 500), "exit code 3: " + strings.Repeat("ü", 197) + "..."},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

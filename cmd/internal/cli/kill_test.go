@@ -65,7 +65,12 @@ func TestKill_ResolvesAllIDsFirst(t *testing.T) {
 		{"bare app prefix", []string{"kill", "app-"}, cmdutil.ExitUsage, "is too short", ""},
 		{"bare driver prefix", []string{"kill", "driver-"}, cmdutil.ExitUsage, "is too short", ""},
 		{"bare prefix in driver kill", []string{"driver", "kill", "driver-"}, cmdutil.ExitUsage, "is too short", ""},
-		{"several prefixes", []string{"kill", string(futureApp)[:12], string(futureDriver)[:12]}, cmdutil.ExitOK, "killed " + string(futureApp) + ", " + string(futureDriver), string(futureApp) + " " + string(futureDriver)},
+		{
+			"several prefixes",
+			[]string{"kill", string(futureApp)[:12], string(futureDriver)[:12]},
+			cmdutil.ExitOK,
+			"killed " + string(futureApp) + ", " + string(futureDriver), string(futureApp) + " " + string(futureDriver),
+		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			killed = nil

@@ -70,7 +70,10 @@ func TestTree_CommandsHaveHelp(t *testing.T) {
 }
 
 func TestHelp_ExitsZero(t *testing.T) {
-	for _, command := range []string{"master", "worker", "demo", "run", "submit", "wait", "status", "apps", "app", "workers", "logs", "kill", "settings", "operator", "version", "supervisor", "executor"} {
+	for _, command := range []string{
+		"master", "worker", "demo", "run", "submit", "wait", "status",
+		"apps", "app", "workers", "logs", "kill", "settings", "operator", "version", "supervisor", "executor",
+	} {
 		code, stdout, stderr := runLine(t, command, "--help")
 		if code != cmdutil.ExitOK || !strings.Contains(stdout, "Usage:") || stderr != "" {
 			t.Errorf("%s --help: got exit code %d, output %q, errors %q", command, code, stdout, stderr)

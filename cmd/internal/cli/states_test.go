@@ -113,7 +113,9 @@ func checkLists(active, every []record, activeTable, everyTable string) error {
 			inActive = 1
 		}
 		if n, m := count(every, r.id), count(active, r.id); n != 1 || m != inActive || r.active == r.terminal {
-			errs = append(errs, fmt.Errorf("%s %s, %s: listed %d times in all and %d times as active, with active %t and terminal %t", r.kind, r.id, r.state, n, m, r.active, r.terminal))
+			errs = append(errs,
+				fmt.Errorf("%s %s, %s: listed %d times in all and %d times as active, with active %t and terminal %t",
+					r.kind, r.id, r.state, n, m, r.active, r.terminal))
 		}
 		if right, all := rows(everyTable, r); right != 1 || all != 1 {
 			errs = append(errs, fmt.Errorf("%s %s, %s: %d rows with that state of %d in\n%s", r.kind, r.id, r.state, right, all, everyTable))

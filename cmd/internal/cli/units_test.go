@@ -81,7 +81,10 @@ func TestUnits_Valid(t *testing.T) {
 		}
 	}
 	// Executors would inherit the hardening options that the master's unit uses.
-	for _, name := range []string{"NoNewPrivileges", "PrivateTmp", "MemoryDenyWriteExecute", "RestrictNamespaces", "UMask", "ProtectHome", "ProtectControlGroups", "CapabilityBoundingSet"} {
+	for _, name := range []string{
+		"NoNewPrivileges", "PrivateTmp", "MemoryDenyWriteExecute",
+		"RestrictNamespaces", "UMask", "ProtectHome", "ProtectControlGroups", "CapabilityBoundingSet",
+	} {
 		if got := worker[name]; got != nil {
 			t.Errorf("worker: %s=%v is inherited by executors", name, got)
 		}

@@ -37,7 +37,8 @@ func (c Config) secure() (*security, error) {
 		return nil, err
 	}
 	issue := func(role tlsconf.Role, name string) error {
-		_, err := a.Issue(localcluster.TLSDir(c.Dir, name), ca.Request{Role: role, Name: name, SANs: []string{"127.0.0.1", "localhost"}, Lifetime: certificateLifetime})
+		_, err := a.Issue(localcluster.TLSDir(c.Dir, name),
+			ca.Request{Role: role, Name: name, SANs: []string{"127.0.0.1", "localhost"}, Lifetime: certificateLifetime})
 		return err
 	}
 	for role, count := range map[tlsconf.Role]int{tlsconf.RoleMaster: c.Masters, tlsconf.RoleWorker: c.Workers} {

@@ -194,7 +194,8 @@ func TestSystemdUnits_Verify(t *testing.T) {
 	m := newMachine(t)
 	m.put(t, built(t, "hearth_*_"+runtime.GOARCH+".deb"), "/hearth.deb")
 	m.sh(t, "dpkg -i /hearth.deb")
-	out := m.sh(t, "systemd-analyze verify --man=no /usr/lib/systemd/system/hearth-master.service /usr/lib/systemd/system/hearth-worker.service 2>&1 | grep hearth || true")
+	out := m.sh(t, "systemd-analyze verify --man=no /usr/lib/systemd/system/hearth-master.service "+
+		"/usr/lib/systemd/system/hearth-worker.service 2>&1 | grep hearth || true")
 	if out != "" {
 		t.Errorf("systemd-analyze verify:\n%s", out)
 	}

@@ -129,7 +129,8 @@ func TestRun_ReportsTimeoutsAndSignals(t *testing.T) {
 	r := runOn(t.Context(), t, newCluster(t, 2), Options{
 		Command: "eval {}", Sources: lists([]string{"sleep 60", "kill -KILL $$"}), KeepOrder: true, Timeout: time.Second,
 	}, nil)
-	if r.code != 2 || !strings.Contains(r.stderr, `task 1 ("sleep 60"): timed out after`) || !strings.Contains(r.stderr, "task 2") || !strings.Contains(r.stderr, "signal 9") {
+	if r.code != 2 || !strings.Contains(r.stderr, `task 1 ("sleep 60"): timed out after`) ||
+		!strings.Contains(r.stderr, "task 2") || !strings.Contains(r.stderr, "signal 9") {
 		t.Errorf("code %d, stderr %q", r.code, r.stderr)
 	}
 }

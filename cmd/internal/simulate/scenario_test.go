@@ -96,26 +96,52 @@ func TestScenario_Errors(t *testing.T) {
 		{"a worker twice", `{"steps":[` + worker + `,` + worker + `]}`, `step 1: add_worker: invalid: worker "w1" already exists`},
 		{"an address twice", `{"steps":[{"op":"add_worker","id":"w1","cores":1,"memory_mib":1,"resources":{"gpu":["0","0"]}}]}`, "given twice"},
 		{"an unknown worker", `{"steps":[{"op":"remove_worker","id":"w1"}]}`, `step 0: remove_worker: invalid: unknown worker "w1"`},
-		{"an application twice", `{"steps":[{"op":"submit_app","app":"A"},{"op":"submit_app","app":"A"}]}`, `step 1: submit_app: invalid: application "A" was already submitted`},
-		{"the name of an ended application", `{"steps":[{"op":"submit_app","app":"A"},{"op":"finish_app","app":"A"},{"op":"submit_app","app":"A"}]}`, "step 2: submit_app"},
-		{"an ended application", `{"steps":[{"op":"submit_app","app":"A"},{"op":"finish_app","app":"A"},{"op":"kill_executors","app":"A","executors":[0]}]}`, `step 2: kill_executors: invalid: application "A" has terminated`},
+		{
+			"an application twice", `{"steps":[{"op":"submit_app","app":"A"},{"op":"submit_app","app":"A"}]}`,
+			`step 1: submit_app: invalid: application "A" was already submitted`,
+		},
+		{
+			"the name of an ended application",
+			`{"steps":[{"op":"submit_app","app":"A"},{"op":"finish_app","app":"A"},{"op":"submit_app","app":"A"}]}`,
+			"step 2: submit_app",
+		},
+		{
+			"an ended application",
+			`{"steps":[{"op":"submit_app","app":"A"},{"op":"finish_app","app":"A"},{"op":"kill_executors","app":"A","executors":[0]}]}`,
+			`step 2: kill_executors: invalid: application "A" has terminated`,
+		},
 		{"an unknown application", `{"steps":[{"op":"request_executors","app":"A","totals":{"0":1}}]}`, "was never submitted"},
 		{"an unknown profile", `{"steps":[{"op":"submit_app","app":"A"},{"op":"request_executors","app":"A","totals":{"1":1}}]}`, "step 1: request_executors"},
-		{"redefined profile", `{"steps":[{"op":"submit_app","app":"A"},{"op":"request_executors","app":"A","totals":{"1":1},"profiles":{"1":{"executor_cores":1}}},` +
-			`{"op":"request_executors","app":"A","totals":{"1":1},"profiles":{"1":{"executor_cores":2}}}]}`, "step 2: request_executors: application A: invalid: profile 1"},
+		{
+			"redefined profile", `{"steps":[{"op":"submit_app","app":"A"},{"op":"request_executors","app":"A","totals":{"1":1},"profiles":{"1":{"executor_cores":1}}},` +
+				`{"op":"request_executors","app":"A","totals":{"1":1},"profiles":{"1":{"executor_cores":2}}}]}`,
+			"step 2: request_executors: application A: invalid: profile 1",
+		},
 		{"a total below 0", `{"steps":[{"op":"submit_app","app":"A"},{"op":"request_executors","app":"A","totals":{"0":-1}}]}`, "must be at least 0"},
 		{"leading zero in profile ID", `{"steps":[{"op":"submit_app","app":"A"},{"op":"request_executors","app":"A","totals":{"00":1}}]}`, "must be a profile ID"},
-		{"an unknown field of a profile", `{"steps":[{"op":"submit_app","app":"A"},{"op":"request_executors","app":"A","totals":{"1":1},"profiles":{"1":{"cores":1}}}]}`, `unknown field "cores"`},
+		{
+			"an unknown field of a profile",
+			`{"steps":[{"op":"submit_app","app":"A"},{"op":"request_executors","app":"A","totals":{"1":1},"profiles":{"1":{"cores":1}}}]}`,
+			`unknown field "cores"`,
+		},
 		{"no cores per executor", `{"steps":[{"op":"submit_app","app":"A","executor_cores":0}]}`, "executor_cores: 0: must be at least 1"},
 		{"executor cores overflow", `{"steps":[{"op":"submit_app","app":"A","executor_cores":4294967297}]}`, "executor_cores: 4294967297: must be at most"},
-		{"profile cores overflow", `{"steps":[{"op":"submit_app","app":"A"},{"op":"request_executors","app":"A","totals":{"1":1},"profiles":{"1":{"executor_cores":4294967297}}}]}`, "step 1: request_executors"},
+		{
+			"profile cores overflow",
+			`{"steps":[{"op":"submit_app","app":"A"},{"op":"request_executors","app":"A","totals":{"1":1},"profiles":{"1":{"executor_cores":4294967297}}}]}`,
+			"step 1: request_executors",
+		},
 		{"driver cores overflow", `{"steps":[{"op":"submit_driver","driver":"d","cores":4294967297}]}`, "cores: 4294967297: must be at most"},
 		{"zero cores_max", `{"steps":[{"op":"submit_app","app":"A","cores_max":0}]}`, "cores_max: 0"},
 		{"an unknown queue", `{"steps":[{"op":"submit_app","app":"A","queue":"q"}]}`, `unknown queue "q"`},
 		{"gang exceeds cores_max", `{"steps":[{"op":"submit_app","app":"A","executor_cores":2,"cores_max":4,"min_executors":3}]}`, "min_executors 3"},
 		{"a driver twice", `{"steps":[{"op":"submit_driver","driver":"d"},{"op":"submit_driver","driver":"d"}]}`, "was already submitted"},
 		{"a driver without cores", `{"steps":[{"op":"submit_driver","driver":"d","cores":0}]}`, "cores: 0"},
-		{"an ended driver", `{"steps":[` + worker + `,{"op":"submit_driver","driver":"d"},{"op":"finish_driver","driver":"d"},{"op":"finish_driver","driver":"d"}]}`, `step 3: finish_driver: invalid: driver "d" has terminated`},
+		{
+			"an ended driver",
+			`{"steps":[` + worker + `,{"op":"submit_driver","driver":"d"},{"op":"finish_driver","driver":"d"},{"op":"finish_driver","driver":"d"}]}`,
+			`step 3: finish_driver: invalid: driver "d" has terminated`,
+		},
 		{"an unknown driver", `{"steps":[{"op":"finish_driver","driver":"d"}]}`, "was never submitted"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

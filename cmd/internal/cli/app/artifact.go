@@ -57,7 +57,9 @@ func parseArtifact(ctx context.Context, text string) (model.Artifact, error) {
 		ctx, cancel := context.WithTimeout(ctx, artifactTimeout)
 		defer cancel()
 		if a.SHA256, err = digestOf(ctx, u); err != nil {
-			return model.Artifact{}, fmt.Errorf("compute digest of %s (append #sha256=DIGEST if it is not readable from this machine): %w", model.RedactURL(a.URL), model.RedactURLError(err))
+			return model.Artifact{},
+				fmt.Errorf("compute digest of %s (append #sha256=DIGEST if it is not readable from this machine): %w",
+					model.RedactURL(a.URL), model.RedactURLError(err))
 		}
 	}
 	return a, nil

@@ -34,7 +34,10 @@ func TestArtifact_HashesRawBytes(t *testing.T) {
 func TestArtifact_ErrorsRedactURL(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	defer s.Close()
-	for _, base := range []string{s.URL + "/job", "http://h/%zz", "ftp://h/job", "http:///job", "file://h/job", "http://ann:sesame@h/job", "http://ann:sesame@/job", "http://ann:sesame@h/%zz"} {
+	for _, base := range []string{
+		s.URL + "/job", "http://h/%zz", "ftp://h/job", "http:///job",
+		"file://h/job", "http://ann:sesame@h/job", "http://ann:sesame@/job", "http://ann:sesame@h/%zz",
+	} {
 		url := base + "?sig=sesame"
 		_, parsed := parseArtifact(t.Context(), url)
 		for _, err := range []error{parsed, (&model.DriverSpec{Artifacts: []model.Artifact{{URL: url}}}).Validate()} {

@@ -68,7 +68,8 @@ func NewDrivers(s cmdutil.Streams) *cobra.Command {
 func driversTable(w io.Writer, list []api.DriverView) error {
 	t := cmdutil.NewTable(w, "DRIVER", "NAME", "USER", "STATE", "ATTEMPT", "WORKER", "CORES", "MIB", "SUPERVISE", "SUBMITTED", "REASON")
 	for _, d := range list {
-		t.Row(d.ID, d.Name, cmdutil.OrDash(d.User), d.State, d.Attempt, workerCell(d.Worker, d.WorkerName), d.Cores, d.MemoryMiB, d.Supervise, d.SubmittedAt, cmdutil.OrDash(d.Reason))
+		t.Row(d.ID, d.Name, cmdutil.OrDash(d.User), d.State, d.Attempt, workerCell(d.Worker, d.WorkerName),
+			d.Cores, d.MemoryMiB, d.Supervise, d.SubmittedAt, cmdutil.OrDash(d.Reason))
 	}
 	return t.Flush()
 }
@@ -96,7 +97,8 @@ func driverTable(w io.Writer, v api.DriverView) error {
 	if v.Reason != "" {
 		_, _ = fmt.Fprintf(w, "reason      %s\n", v.Reason)
 	}
-	_, _ = fmt.Fprintf(w, "user        %s\nsubmitted   %s\nstarted     %s\nended       %s\n", cmdutil.OrDash(v.User), cmdutil.OrDash(v.SubmittedAt), cmdutil.OrDash(v.StartedAt), cmdutil.OrDash(v.EndedAt))
+	_, _ = fmt.Fprintf(w, "user        %s\nsubmitted   %s\nstarted     %s\nended       %s\n",
+		cmdutil.OrDash(v.User), cmdutil.OrDash(v.SubmittedAt), cmdutil.OrDash(v.StartedAt), cmdutil.OrDash(v.EndedAt))
 	if !v.Archived {
 		_, _ = fmt.Fprintf(w, "command     %s\n", strings.Join(v.Command, " "))
 		_, _ = fmt.Fprintf(w, "size        %d cores, %d MiB\n", v.Cores, v.MemoryMiB)

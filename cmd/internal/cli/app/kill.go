@@ -42,7 +42,10 @@ type killTarget struct {
 }
 
 // killAll resolves all IDs before it kills anything, so that a typo has no effect.
-func killAll(ctx context.Context, c *cmdutil.Session, ids []string, why string, find func(context.Context, *cmdutil.Session, string) (killTarget, error)) (any, func(io.Writer) error, error) {
+func killAll(
+	ctx context.Context, c *cmdutil.Session, ids []string, why string,
+	find func(context.Context, *cmdutil.Session, string) (killTarget, error),
+) (any, func(io.Writer) error, error) {
 	targets := make([]killTarget, 0, len(ids))
 	for _, id := range ids {
 		v, err := find(ctx, c, id)

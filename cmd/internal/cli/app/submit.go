@@ -98,7 +98,9 @@ func (f *submitFlags) bind(cmd *cobra.Command) {
 	fs.StringVar(&f.chdir, "chdir", "", "working directory on the worker (default: the current directory)")
 	fs.BoolVar(&f.privateDir, "private-dir", false, "run each executor in a new directory on its worker (implied by --file)")
 	fs.StringArrayVar(&f.files, "file", nil, "small file to copy to each executor's directory, as PATH[:NAME] (repeatable)")
-	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep), "policy if a worker is disconnected: keep (leave executors running) or singleton (stop them before starting replacements)")
+	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep),
+		"policy if a worker is disconnected: keep (leave executors running) or singleton (stop them before starting "+
+			"replacements)")
 	fs.DurationVar(&f.maxRuntime, "max-runtime", 0, "fail the application if it runs longer than this (default: no limit)")
 	f.deploy.bind(fs)
 }

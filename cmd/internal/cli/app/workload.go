@@ -156,7 +156,9 @@ func (w workload[V]) awaitSubmitted(ctx context.Context, c waiter, out io.Writer
 }
 
 // submit calls register, prints the new ID and waits for the workload.
-func (w workload[V]) submit(cmd *cobra.Command, s cmdutil.Streams, f *workFlags, register func(context.Context, *cmdutil.Session) (id string, err error)) error {
+func (w workload[V]) submit(
+	cmd *cobra.Command, s cmdutil.Streams, f *workFlags, register func(context.Context, *cmdutil.Session) (id string, err error),
+) error {
 	c, err := f.cluster.Connect(cmd, s)
 	if err != nil {
 		return err

@@ -75,7 +75,10 @@ func (f *ClusterFlags) WaitContext(cmd *cobra.Command) (context.Context, context
 
 // ClientCommand adds the cluster and output flags to cmd. When cmd runs, it connects, invokes call
 // with the request timeout, and prints view as JSON or calls table.
-func ClientCommand(s Streams, cmd *cobra.Command, call func(ctx context.Context, c *Session, args []string) (view any, table func(io.Writer) error, err error)) *cobra.Command {
+func ClientCommand(
+	s Streams, cmd *cobra.Command,
+	call func(ctx context.Context, c *Session, args []string) (view any, table func(io.Writer) error, err error),
+) *cobra.Command {
 	var flags ClusterFlags
 	var out Output
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

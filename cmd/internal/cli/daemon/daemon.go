@@ -156,7 +156,10 @@ func getenv(env []string, name string) string {
 
 // runWithReadyFile runs a daemon and keeps ready.json in its data directory from the time ready is
 // closed until the daemon exits. A failure to write the file is only logged.
-func runWithReadyFile(ctx context.Context, log hclog.Logger, dataDir string, ready <-chan struct{}, endpoints func() localcluster.Endpoints, run func(context.Context) error) error {
+func runWithReadyFile(
+	ctx context.Context, log hclog.Logger, dataDir string, ready <-chan struct{},
+	endpoints func() localcluster.Endpoints, run func(context.Context) error,
+) error {
 	ended := make(chan struct{})
 	written := make(chan struct{})
 	go func() {

@@ -85,7 +85,9 @@ func checkSession(w io.Writer, v admin.Status) error {
 	case v.Leader != "":
 		return nil
 	case v.ForeignCluster != "":
-		_, _ = fmt.Fprintf(w, "hearth: the masters belong to cluster %s, but this worker belongs to cluster %s; see hearth worker rejoin --help\n", v.ForeignCluster, v.Cluster)
+		_, _ = fmt.Fprintf(w,
+			"hearth: the masters belong to cluster %s, but this worker belongs to cluster %s; "+
+				"see hearth worker rejoin --help\n", v.ForeignCluster, v.Cluster)
 	default:
 		_, _ = fmt.Fprintln(w, "hearth: no session with a leader")
 	}

@@ -110,5 +110,7 @@ func resolveMaster(ctx context.Context, c *cmdutil.Session, arg string) (model.M
 	case 1:
 		return named[0], nil
 	}
-	return "", cmdutil.Usagef("%d masters are named %q, including %s and %s: use an ID, or give them different names with --name", len(named), arg, named[0], named[1])
+	return "", cmdutil.Usagef(
+		"%d masters are named %q, including %s and %s: use an ID, or give them different names with --name",
+		len(named), arg, named[0], named[1])
 }

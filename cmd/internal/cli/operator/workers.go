@@ -70,7 +70,8 @@ func workersTable(w io.Writer, workers []api.WorkerView) error {
 
 // wideWorkersTable prints the output of `hearth workers --wide`.
 func wideWorkersTable(w io.Writer, workers []api.WorkerView) error {
-	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "HOST", "CORES", "TOTAL MIB", "RESERVED", "OFFERED", "GRANTED", "HOST USED", "EXECUTORS", "RESOURCES", "LABELS", "VERSION", "REASON")
+	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "HOST", "CORES", "TOTAL MIB", "RESERVED",
+		"OFFERED", "GRANTED", "HOST USED", "EXECUTORS", "RESOURCES", "LABELS", "VERSION", "REASON")
 	for _, x := range workers {
 		total, used := "", ""
 		if x.MemoryTotalMiB > 0 {
