@@ -59,6 +59,7 @@ TOOL_protoc-gen-go      := google.golang.org/protobuf/cmd/protoc-gen-go
 TOOL_protoc-gen-go-grpc := google.golang.org/grpc/cmd/protoc-gen-go-grpc
 TOOL_gofumpt            := mvdan.cc/gofumpt
 TOOL_golangci-lint      := github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+TOOL_deadcode           := golang.org/x/tools/cmd/deadcode
 TOOL_benchstat          := golang.org/x/perf/cmd/benchstat
 TOOL_gotestsum          := gotest.tools/gotestsum
 
@@ -213,11 +214,13 @@ golden: ## Develop: regenerate golden files and reference docs
 lint: ## Check: check the code, the generated files, the alert rules or known vulnerabilities
 $(call suites,lint,code generated alerts vuln)
 
-lint.code: $(TOOLS)/gofumpt $(TOOLS)/golangci-lint
+lint.code: $(TOOLS)/gofumpt $(TOOLS)/golangci-lint $(TOOLS)/deadcode
 	@bad="$$($(GO_FILES) | xargs $(TOOLS)/gofumpt -l)"; \
 		if [ -n "$$bad" ]; then echo "not formatted, run make fmt:" >&2; echo "$$bad" >&2; exit 1; fi
 	GOGC=400 GOMEMLIMIT=4GiB GOLANGCI_LINT_CACHE=$(CACHE)/golangci-lint \
 		$(TOOLS)/golangci-lint run --allow-parallel-runners --timeout 15m ./...
+	@dead="$$($(TOOLS)/deadcode ./cmd/hearth | sed '/^client\//d')"; \
+		if [ -n "$$dead" ]; then echo "hearth never calls these; delete them or move them to tests:" >&2; echo "$$dead" >&2; exit 1; fi
 	$(GO) test -count=1 ./test/archtest
 
 lint.generated: $(PROTO_TOOLS)
