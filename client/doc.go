@@ -3,5 +3,5 @@
 //
 // A Client discovers the leader, fails over between masters and retries each write under one
 // request ID until the outcome is known. A DriverSession streams executor updates to a driver.
-// Request and response types are in package model.
+// Requests and responses are in package api, and specs, states and errors in package model.
 package client
