@@ -332,7 +332,7 @@ func TestExplain_ReasonTexts(t *testing.T) {
 func TestExplain_CoversAllCodes(t *testing.T) {
 	t.Parallel()
 	missing := make(map[api.WhyCode]bool)
-	for _, c := range enumtest.Values[api.WhyCode](t, "../../model") {
+	for _, c := range enumtest.Values[api.WhyCode](t, "../../api") {
 		missing[c] = true
 	}
 	known := len(missing)

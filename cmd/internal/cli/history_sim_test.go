@@ -71,18 +71,18 @@ func TestSimHistory_CommandsWorkOnEvictedWorkloads(t *testing.T) {
 			}
 		}
 
-		s.want("history", 0, "showing the latest 100 jobs")
+		s.want("history", 0, "showing the latest 100 records")
 		s.want("history --state running", cmdutil.ExitUsage, "must be one of")
 		for filter, want := range map[string]int{
 			"--limit=0": 402, "--limit=7": 7, "--name=irs": 1, "--state=failed": 1, "--user=nobody": 0, "--queue=other": 0, "--since=1h": 100,
 		} {
 			if v := runJSON[api.HistoryView](s, "history", filter); len(v.Records) != want || v.More != (want == 7 || want == 100) {
-				t.Errorf("history %s: got %d jobs and more=%t, want %d", filter, len(v.Records), v.More, want)
+				t.Errorf("history %s: got %d records and more=%t, want %d", filter, len(v.Records), v.More, want)
 			}
 		}
 		time.Sleep(2 * time.Second)
 		if v := runJSON[api.HistoryView](s, "history", "--since=1s"); len(v.Records) != 0 {
-			t.Errorf("history --since=1s: got %d jobs, want none", len(v.Records))
+			t.Errorf("history --since=1s: got %d records, want none", len(v.Records))
 		}
 
 		s.run("settings", "set", "history_max_records=5")

@@ -102,7 +102,7 @@ unlimited.
   driver_share             fraction of all cores that drivers may use, 0 to 1
   gang_after               how long the oldest gang waits before free cores are
                            reserved for it; 0 disables reservation
-  history_retention        how long the history keeps a job, such as 720h
+  history_retention        how long the history keeps a record, such as 720h
   history_max_records         limit on the jobs in the history
   queues                   all queues, separated by ";", each as
                            NAME[,weight=1][,priority=0][,cap_cores=0]`,
