@@ -1,8 +1,8 @@
 // Package shim starts one executor and is its parent process. This isolates the supervisor from the
-// job in two ways:
+// executor in two ways:
 //
-//   - A job that kills its parent kills only itself, and not the worker's other jobs.
-//   - Only the shim uses the job's paths, which may be on a hung mount. The supervisor can kill a
+//   - An executor that kills its parent kills only itself, and not the worker's other executors.
+//   - Only the shim uses the executor's paths, which may be on a hung mount. The supervisor can kill a
 //     blocked shim. It could not cancel a system call of its own, and a blocked exec would stop it
 //     entirely: Go forks with vfork, and the garbage collector waits for that to return.
 //
