@@ -89,6 +89,7 @@ linters:
             - "!**/test/e2e/*.go"
             - "!**/test/testcluster/*.go"
             - "!**/test/testca/*.go"
+            - "!**/test/enumtest/*.go"
             - "!**/test/hungfile/*.go"
             - "!**/test/leaktest/*.go"
             - "!**/test/testtier/*.go"

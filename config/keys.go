@@ -71,50 +71,10 @@ func masterKeys(c *MasterConfig) []key {
 	keys = append(
 		keys,
 		key{section: "network", name: "raft_port", flag: "raft-port", usage: "Raft port", value: portValue(&c.Network.RaftPort)},
-		key{
-			section: "cluster", name: "spread_out_apps",
-			usage: "spread an application's executors across workers instead of packing them",
-			value: boolValue(&c.Cluster.SpreadOutApps),
-		},
-		key{
-			section: "cluster", name: "worker_selection_policy",
-			usage: "order in which eligible workers are considered", value: policyValue(&c.Cluster.WorkerSelectionPolicy),
-		},
-		key{
-			section: "cluster", name: "default_cores",
-			usage: "core limit for applications that do not set one; 0 means unlimited",
-			value: intValue(&c.Cluster.DefaultCores, 0, model.MaxCores),
-		},
-		key{
-			section: "cluster", name: "spread_out_drivers",
-			usage: "place cluster-mode drivers round-robin instead of packing them",
-			value: boolValue(&c.Cluster.SpreadOutDrivers),
-		},
-		key{
-			section: "cluster", name: "max_drivers",
-			usage: "maximum number of concurrent cluster-mode drivers; 0 means unlimited",
-			value: intValue(&c.Cluster.MaxDrivers, 0, model.MaxDriversLimit),
-		},
-		key{
-			section: "cluster", name: "driver_share",
-			usage: "maximum fraction of cluster cores used by drivers, from 0 to 1; 0 means unlimited",
-			value: shareValue(&c.Cluster.DriverShareMilli),
-		},
-		key{
-			section: "cluster", name: "queues",
-			usage: "application queues, each a name with optional settings: name,weight=1,priority=0,cap_cores=0",
-			value: queuesValue(&c.Cluster.Queues),
-		},
-		key{
-			section: "cluster", name: "user_cores", usage: "maximum executor cores per user; 0 means unlimited",
-			value: intValue(&c.Cluster.UserCores, 0, model.MaxTotalCores),
-		},
-		key{
-			section: "cluster", name: "gang_after",
-			usage: "how long the oldest gang-scheduled application waits before cores are reserved for it; " +
-				"0 disables reservation",
-			value: msValue(&c.Cluster.GangAfterMs, model.MaxGangAfterMs),
-		},
+	)
+	keys = append(keys, clusterKeys(c)...)
+	keys = append(
+		keys,
 		key{
 			section: "raft", name: "bootstrap_expect", flag: "bootstrap-expect",
 			usage: "number of masters required to bootstrap the cluster; required with --join",
@@ -143,31 +103,8 @@ func masterKeys(c *MasterConfig) []key {
 			usage: "file of base64 gossip keys, one per line, primary key first (default: gossip.key in tls.dir)",
 			value: stringValue(&c.Gossip.KeyFile),
 		},
-		key{
-			section: "scheduler", name: "worker_heartbeat", flag: "worker-heartbeat", usage: "worker heartbeat interval",
-			value: durationValue(&c.Scheduler.WorkerHeartbeat, minHeartbeat, maxHeartbeat),
-		},
-		key{
-			section: "scheduler", name: "worker_failed_timeout", flag: "worker-failed-timeout",
-			usage: "time without a heartbeat until a worker that Serf reports as failed is DEAD",
-			value: durationValue(&c.Scheduler.WorkerFailedTimeout, minTimeout, maxTimeout),
-		},
-		key{
-			section: "scheduler", name: "worker_unreachable_timeout", flag: "worker-unreachable-timeout",
-			usage: "time without a heartbeat until a worker is DEAD regardless of Serf",
-			value: durationValue(&c.Scheduler.WorkerUnreachableTimeout, minTimeout, maxTimeout),
-		},
-		key{
-			section: "scheduler", name: "singleton_lease", flag: "singleton-lease",
-			usage: "time without a heartbeat until a worker's singletons are replaced",
-			value: durationValue(&c.Scheduler.SingletonLease, minTimeout, maxTimeout),
-		},
-		key{
-			section: "scheduler", name: "driver_timeout", flag: "driver-timeout",
-			usage: "time without a driver heartbeat until its application is terminated",
-			value: durationValue(&c.Scheduler.DriverTimeout, minTimeout, maxTimeout),
-		},
 	)
+	keys = append(keys, schedulerKeys(c)...)
 	keys = append(keys, masterSparkKeys(&c.Spark)...)
 	keys = append(keys, tlsKeys(&c.TLS)...)
 	keys = append(keys, masterHTTPKeys(&c.HTTP)...)
@@ -235,29 +172,8 @@ func workerKeys(c *WorkerConfig) []key {
 				"directory; read only at startup (default: the worker's user)",
 			value: stringValue(&c.Worker.RunAs),
 		},
-		key{
-			section: "spark", name: "homes", flag: "spark-home",
-			usage: "Spark distribution or pyspark package directory; " +
-				"the first that suits an application is used (repeatable; default: $SPARK_HOME)",
-			value: pathsValue(&c.Spark.Homes),
-		},
-		sparkSecretKey(&c.Spark.SecretFile),
-		key{
-			section: "spark", name: "class_sharing", flag: "spark-class-sharing",
-			usage: "start executors faster with a JVM class-data-sharing archive, " +
-				"created once per installation in the background",
-			value: boolValue(&c.Spark.ClassSharing),
-		},
-		key{
-			section: "spark", name: "shuffle_service", flag: "spark-shuffle-service",
-			usage: "run the external shuffle service of the first Spark installation", value: boolValue(&c.Spark.ShuffleService),
-		},
-		key{
-			section: "spark", name: "shuffle_port", flag: "spark-shuffle-port",
-			usage: "port of the shuffle service; must equal spark.shuffle.service.port in applications",
-			value: intValue(&c.Spark.ShufflePort, 1, maxPort),
-		},
 	)
+	keys = append(keys, workerSparkKeys(c)...)
 	keys = append(keys, tlsKeys(&c.TLS)...)
 	keys = append(keys, workerHTTPKeys(&c.HTTP)...)
 	return append(keys, logKeys(&c.Log)...)
@@ -276,6 +192,111 @@ func clientKeys(c *ClientConfig) []key {
 	tls := tlsKeys(&c.TLS)
 	tls[0].env = EnvTLSDir
 	return append(keys, tls...)
+}
+
+func clusterKeys(c *MasterConfig) []key {
+	return []key{
+		{
+			section: "cluster", name: "spread_out_apps",
+			usage: "spread an application's executors across workers instead of packing them",
+			value: boolValue(&c.Cluster.SpreadOutApps),
+		},
+		{
+			section: "cluster", name: "worker_selection_policy",
+			usage: "order in which eligible workers are considered", value: policyValue(&c.Cluster.WorkerSelectionPolicy),
+		},
+		{
+			section: "cluster", name: "default_cores",
+			usage: "core limit for applications that do not set one; 0 means unlimited",
+			value: intValue(&c.Cluster.DefaultCores, 0, model.MaxCores),
+		},
+		{
+			section: "cluster", name: "spread_out_drivers",
+			usage: "place cluster-mode drivers round-robin instead of packing them",
+			value: boolValue(&c.Cluster.SpreadOutDrivers),
+		},
+		{
+			section: "cluster", name: "max_drivers",
+			usage: "maximum number of concurrent cluster-mode drivers; 0 means unlimited",
+			value: intValue(&c.Cluster.MaxDrivers, 0, model.MaxDriversLimit),
+		},
+		{
+			section: "cluster", name: "driver_share",
+			usage: "maximum fraction of cluster cores used by drivers, from 0 to 1; 0 means unlimited",
+			value: shareValue(&c.Cluster.DriverShareMilli),
+		},
+		{
+			section: "cluster", name: "queues",
+			usage: "application queues, each a name with optional settings: name,weight=1,priority=0,cap_cores=0",
+			value: queuesValue(&c.Cluster.Queues),
+		},
+		{
+			section: "cluster", name: "user_cores", usage: "maximum executor cores per user; 0 means unlimited",
+			value: intValue(&c.Cluster.UserCores, 0, model.MaxTotalCores),
+		},
+		{
+			section: "cluster", name: "gang_after",
+			usage: "how long the oldest gang-scheduled application waits before cores are reserved for it; " +
+				"0 disables reservation",
+			value: msValue(&c.Cluster.GangAfterMs, model.MaxGangAfterMs),
+		},
+	}
+}
+
+func schedulerKeys(c *MasterConfig) []key {
+	return []key{
+		{
+			section: "scheduler", name: "worker_heartbeat", flag: "worker-heartbeat", usage: "worker heartbeat interval",
+			value: durationValue(&c.Scheduler.WorkerHeartbeat, minHeartbeat, maxHeartbeat),
+		},
+		{
+			section: "scheduler", name: "worker_failed_timeout", flag: "worker-failed-timeout",
+			usage: "time without a heartbeat until a worker that Serf reports as failed is DEAD",
+			value: durationValue(&c.Scheduler.WorkerFailedTimeout, minTimeout, maxTimeout),
+		},
+		{
+			section: "scheduler", name: "worker_unreachable_timeout", flag: "worker-unreachable-timeout",
+			usage: "time without a heartbeat until a worker is DEAD regardless of Serf",
+			value: durationValue(&c.Scheduler.WorkerUnreachableTimeout, minTimeout, maxTimeout),
+		},
+		{
+			section: "scheduler", name: "singleton_lease", flag: "singleton-lease",
+			usage: "time without a heartbeat until a worker's singletons are replaced",
+			value: durationValue(&c.Scheduler.SingletonLease, minTimeout, maxTimeout),
+		},
+		{
+			section: "scheduler", name: "driver_timeout", flag: "driver-timeout",
+			usage: "time without a driver heartbeat until its application is terminated",
+			value: durationValue(&c.Scheduler.DriverTimeout, minTimeout, maxTimeout),
+		},
+	}
+}
+
+func workerSparkKeys(c *WorkerConfig) []key {
+	return []key{
+		{
+			section: "spark", name: "homes", flag: "spark-home",
+			usage: "Spark distribution or pyspark package directory; " +
+				"the first that suits an application is used (repeatable; default: $SPARK_HOME)",
+			value: pathsValue(&c.Spark.Homes),
+		},
+		sparkSecretKey(&c.Spark.SecretFile),
+		{
+			section: "spark", name: "class_sharing", flag: "spark-class-sharing",
+			usage: "start executors faster with a JVM class-data-sharing archive, " +
+				"created once per installation in the background",
+			value: boolValue(&c.Spark.ClassSharing),
+		},
+		{
+			section: "spark", name: "shuffle_service", flag: "spark-shuffle-service",
+			usage: "run the external shuffle service of the first Spark installation", value: boolValue(&c.Spark.ShuffleService),
+		},
+		{
+			section: "spark", name: "shuffle_port", flag: "spark-shuffle-port",
+			usage: "port of the shuffle service; must equal spark.shuffle.service.port in applications",
+			value: intValue(&c.Spark.ShufflePort, 1, maxPort),
+		},
+	}
 }
 
 func masterSparkKeys(s *MasterSpark) []key {

@@ -42,8 +42,9 @@ func raiseAll(nice int) error {
 		return nil
 	case unix.ENOTSUP: // a build with cgo
 		return raiseListed(nice)
+	default:
+		return errno
 	}
-	return errno
 }
 
 // raiseListed sets the nice value of the threads in procfs. An unchanged thread may start another in

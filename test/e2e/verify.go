@@ -188,9 +188,9 @@ func summary(ops []history.Operation) string {
 		counts[fmt.Sprintf("%s %s", op.Kind, op.Outcome)]++
 		keys[op.Key] = true
 	}
-	text := fmt.Sprintf("%d operations on %d applications:", len(ops), len(keys))
+	text := fmt.Appendf(nil, "%d operations on %d applications:", len(ops), len(keys))
 	for _, k := range slices.SortedFunc(maps.Keys(counts), cmp.Compare[string]) {
-		text += fmt.Sprintf(" %s %d;", k, counts[k])
+		text = fmt.Appendf(text, " %s %d;", k, counts[k])
 	}
-	return text
+	return string(text)
 }

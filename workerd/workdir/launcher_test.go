@@ -270,7 +270,7 @@ func TestWriteResources_SparkFormat(t *testing.T) {
 		want := `[{"id":{"componentName":"` + component + `","resourceName":"fpga"},"addresses":["a"]},` +
 			`{"id":{"componentName":"` + component + `","resourceName":"gpu"},"addresses":["0","1"]}]` + "\n"
 		if string(got) != want {
-			t.Errorf("%s: %s, want %s", owner, got, want)
+			t.Errorf("%s: %s, want %s", kind, got, want)
 		}
 	}
 	dir := t.TempDir()
