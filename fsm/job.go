@@ -15,12 +15,11 @@ import (
 const reasonIndexes = 20
 
 // takeIndex chooses the index for an executor on w: a retry that has not failed there, then a new
-// index, then any retry. model.Wanted guarantees that there is one. New indexes wait while there are
-// too many retries, which bounds the size of the job's record.
+// index, then any retry. model.Wanted guarantees that there is one.
 func takeIndex(a *model.App, w model.WorkerID) *model.JobIndex {
 	j := a.Job
 	i := slices.IndexFunc(j.Waiting, func(x model.JobIndex) bool { return !slices.Contains(x.FailedOn, w) })
-	if i < 0 && j.Next < a.Spec.Completions && len(j.Waiting) < model.MaxWaitingRetries {
+	if i < 0 && startsNewIndex(a) {
 		j.Next++
 		return &model.JobIndex{Index: j.Next - 1}
 	}
@@ -28,6 +27,12 @@ func takeIndex(a *model.App, w model.WorkerID) *model.JobIndex {
 	x := j.Waiting[i]
 	j.Waiting = slices.Delete(j.Waiting, i, i+1)
 	return &x
+}
+
+// startsNewIndex reports whether the job may start another index. New ones wait while there are too
+// many retries, which bounds the size of the job's record.
+func startsNewIndex(a *model.App) bool {
+	return a.Job.Next < a.Spec.Completions && len(a.Job.Waiting) < model.MaxWaitingRetries
 }
 
 // handleJobExit records the outcome of e's index, and terminates the job after the last one.
@@ -159,7 +164,7 @@ func (t *tx) steer(a *model.App) {
 		a.Excluded, a.Job.Suspects = nil, nil
 	}
 	// A gang is validated as a whole, so its exclusions must not change between its placements.
-	if len(a.Job.Waiting) == 0 || a.Job.Next < a.Spec.Completions || a.Spec.MinExecutors > 1 {
+	if len(a.Job.Waiting) == 0 || startsNewIndex(a) || a.Spec.MinExecutors > 1 {
 		return
 	}
 	suspects := a.Excluded

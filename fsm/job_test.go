@@ -203,6 +203,29 @@ func (j jobRig) failRound(worker string, n int) (indexes []int) {
 	return indexes
 }
 
+// The failures are too slow to make the worker a suspect.
+func TestJob_FullRetryListAvoidsTheFailingWorker(t *testing.T) {
+	t.Parallel()
+	const perRound = 32
+	w := newWorld(t).withWorkers(2, perRound)
+	w.f.check = false
+	j := jobRig{w, w.must(regApp(jobSpec(3*model.MaxWaitingRetries, 1))).App}
+	j.start("w2", 0)
+	for range model.MaxWaitingRetries/perRound + 4 {
+		var reports []*replogv1.ExecutorReport
+		for _, p := range j.must(place(slices.Repeat([]*replogv1.Placement{placement(j.id, "w1", 1, 1)}, perRound)...)).Placements {
+			if p.Err() == nil {
+				reports = append(reports, ended(j.id, int(p.Executor), model.ExecutorFailed, model.CauseApp, 1, 0))
+			}
+		}
+		j.after(model.QuickExitMs).report1("w1", reports...)
+	}
+	if got := j.app(j.id).Job; got.Failed != 0 || len(got.Waiting) < model.MaxWaitingRetries {
+		t.Errorf("%d indexes failed and %d wait, want all of them to wait for the other worker", got.Failed, len(got.Waiting))
+	}
+	j.wantExcluded("w1")
+}
+
 func TestJob_WaitingRetriesAreBounded(t *testing.T) {
 	t.Parallel()
 	const total, perRound = model.MaxWaitingRetries + 200, 32
