@@ -33,11 +33,11 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	if res, ok := t.driverMayRegister(c, spec); !ok {
 		return res
 	}
-	if d, ok := t.findDriver(spec.Driver); ok {
-		spec.Queue = cmp.Or(spec.Queue, d.Spec.Queue)
-	}
 	if res, ok := t.checkQueue(spec.QueueName()); !ok {
 		return res
+	}
+	if d, ok := t.findDriver(spec.Driver); ok { // its queue may have been removed since
+		spec.Queue = cmp.Or(spec.Queue, d.Spec.Queue)
 	}
 	if a, ok := t.sameSparkApp(c.GetPrincipal(), spec); ok {
 		return Result{App: a.ID, Token: a.Token, Repeated: true}

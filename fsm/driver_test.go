@@ -83,6 +83,7 @@ func TestDriver_PassesItsQueueOn(t *testing.T) {
 	w.must(setting(model.SettingQueues, "nightly;adhoc"))
 	id := w.must(submitDriver(spec)).Driver
 	w.launch(id, "w1")
+	w.must(setting(model.SettingQueues, "adhoc")) // submitted work outlives its queue
 	for chosen, want := range map[string]string{"": "nightly", "adhoc": "adhoc"} {
 		app := ofDriver(id, 1)
 		app.Queue = chosen
