@@ -33,7 +33,7 @@ history. The commands app, wait, why and logs accept the full ID of a workload i
 	cmd.Flags().StringVar(&req.User, "user", "", "only workloads of this user")
 	cmd.Flags().StringVar(&req.Name, "name", "", "only workloads whose name contains this text")
 	cmd.Flags().StringVar(&req.Queue, "queue", "", "only applications and drivers in this queue")
-	cmd.Flags().StringVar(&req.State, "state", "", "only workloads in this state: finished, failed, killed or error")
+	cmd.Flags().StringVar(&req.State, "state", "", "only workloads in this state: finished, failed, killed, unknown or error")
 	cmd.Flags().DurationVar(&since, "since", 0, "only workloads that terminated within this duration")
 	cmd.Flags().IntVar(&limit, "limit", 100, "maximum number of records; 0 means all")
 	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {

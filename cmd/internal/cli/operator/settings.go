@@ -103,7 +103,7 @@ unlimited.
   gang_after               how long the oldest gang waits before free cores are
                            reserved for it; 0 disables reservation
   history_retention        how long the history keeps a record, such as 720h
-  history_max_records         limit on the jobs in the history
+  history_max_records      limit on the records in the history
   queues                   all queues, separated by ";", each as
                            NAME[,weight=1][,priority=0][,cap_cores=0]`,
 		Example: "  hearth settings set spread_out_apps=false default_cores=8\n" +
