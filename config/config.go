@@ -233,9 +233,9 @@ type Worker struct {
 	// WorkBudgetMiB is the size of WorkDir above which the directories of finished applications are
 	// removed, oldest first. Zero means no limit.
 	WorkBudgetMiB int64
-	// ProgramCacheMiB limits the disk cache of artifacts. It defaults to
-	// DefaultProgramCacheMiB.
-	ProgramCacheMiB int64
+	// ArtifactCacheMiB limits the disk cache of artifacts. It defaults to
+	// DefaultArtifactCacheMiB.
+	ArtifactCacheMiB int64
 	// RunAs is the user that executors and drivers run as. It defaults to the worker's user.
 	RunAs string
 }
@@ -282,8 +282,8 @@ type WorkerSpark struct {
 
 // Default disk limits of a worker.
 const (
-	DefaultWorkBudgetMiB   = 20 << 10
-	DefaultProgramCacheMiB = 4 << 10
+	DefaultWorkBudgetMiB    = 20 << 10
+	DefaultArtifactCacheMiB = 4 << 10
 )
 
 // Log configures the daemon's own log.
@@ -346,7 +346,7 @@ func DefaultWorker() WorkerConfig {
 		},
 		HTTP:   HTTP{ClientAuth: ClientAuthRequire},
 		Spark:  WorkerSpark{ShufflePort: DefaultShufflePort},
-		Worker: Worker{WorkBudgetMiB: DefaultWorkBudgetMiB, ProgramCacheMiB: DefaultProgramCacheMiB},
+		Worker: Worker{WorkBudgetMiB: DefaultWorkBudgetMiB, ArtifactCacheMiB: DefaultArtifactCacheMiB},
 		Log:    Log{Level: "info", Format: LogFormatText},
 	}
 }

@@ -163,8 +163,8 @@ func workerKeys(c *WorkerConfig) []key {
 			value: memoryValue(&c.Worker.WorkBudgetMiB),
 		},
 		key{
-			section: "worker", name: "program_cache", flag: "program-cache",
-			usage: "maximum disk space for cached artifacts", value: memoryValue(&c.Worker.ProgramCacheMiB),
+			section: "worker", name: "artifact_cache", flag: "artifact-cache",
+			usage: "maximum disk space for cached artifacts", value: memoryValue(&c.Worker.ArtifactCacheMiB),
 		},
 		key{
 			section: "worker", name: "run_as", flag: "run-as",

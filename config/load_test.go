@@ -134,7 +134,7 @@ func TestLoadWorker_AllKeys(t *testing.T) {
 		Masters: []string{"master-1:7070", "master-2:17070"}, Cores: 16, MemoryMiB: 1536,
 		Resources: model.Resources{"gpu": {"0", "1"}, "fpga": {"f1"}},
 		Labels:    map[string]string{"zone": "a", "disk": "ssd"},
-		WorkDir:   "/scratch/hearth", WorkBudgetMiB: 40 << 10, ProgramCacheMiB: 512, RunAs: "hearth-jobs",
+		WorkDir:   "/scratch/hearth", WorkBudgetMiB: 40 << 10, ArtifactCacheMiB: 512, RunAs: "hearth-jobs",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("configuration (-want +got):\n%s", diff)
@@ -235,7 +235,7 @@ func TestLoad_ListsAndMappings(t *testing.T) {
 		Masters:   []string{"a:7070", "b:1"},
 		Resources: model.Resources{"gpu": {"0", "1"}, "fpga": {"f"}},
 		Labels:    map[string]string{"zone": "a", "disk": "ssd"},
-		WorkDir:   "/w", WorkBudgetMiB: DefaultWorkBudgetMiB, ProgramCacheMiB: DefaultProgramCacheMiB,
+		WorkDir:   "/w", WorkBudgetMiB: DefaultWorkBudgetMiB, ArtifactCacheMiB: DefaultArtifactCacheMiB,
 	}
 	fs := pflag.NewFlagSet("worker", pflag.ContinueOnError)
 	BindWorkerFlags(fs)

@@ -62,7 +62,7 @@ type agent struct {
 
 	supervisor     *supervisorConn
 	metrics        *metrics // may be nil
-	programs       *fetch.Cache
+	artifacts      *fetch.Cache
 	user           *workdir.Account
 	shuffle        *shuffleManager // may be nil
 	dial           func(ctx context.Context, addr string) (net.Conn, error)

@@ -44,10 +44,10 @@ type Config struct {
 	DataDir string
 	WorkDir string
 	// WorkBudgetBytes is the work directory size above which finished applications are pruned; 0
-	// means no limit. ProgramCacheBytes limits the download cache; 0 selects the
+	// means no limit. ArtifactCacheBytes limits the download cache; 0 selects the
 	// default.
-	WorkBudgetBytes   int64
-	ProgramCacheBytes int64
+	WorkBudgetBytes    int64
+	ArtifactCacheBytes int64
 	// RunAs is the user that runs executors and drivers; "" means the worker's user. PrivateFiles
 	// lists key files outside DataDir. The worker refuses to start if RunAs can read any of them.
 	RunAs        string
@@ -122,8 +122,8 @@ func FromConfig(c config.WorkerConfig, version string) Config {
 		Name:      c.Name,
 		WorkDir:   c.Worker.WorkDir,
 
-		WorkBudgetBytes:   c.Worker.WorkBudgetMiB << 20,
-		ProgramCacheBytes: c.Worker.ProgramCacheMiB << 20,
+		WorkBudgetBytes:    c.Worker.WorkBudgetMiB << 20,
+		ArtifactCacheBytes: c.Worker.ArtifactCacheMiB << 20,
 
 		RunAs:        c.Worker.RunAs,
 		PrivateFiles: slices.DeleteFunc([]string{key, c.GossipKeyFile()}, func(path string) bool { return path == "" }),
@@ -157,8 +157,8 @@ func (c Config) withDefaults() (Config, error) {
 	if c.WorkDir == "" {
 		c.WorkDir = filepath.Join(c.DataDir, "work")
 	}
-	if c.ProgramCacheBytes == 0 {
-		c.ProgramCacheBytes = config.DefaultProgramCacheMiB << 20
+	if c.ArtifactCacheBytes == 0 {
+		c.ArtifactCacheBytes = config.DefaultArtifactCacheMiB << 20
 	}
 	for _, p := range []struct {
 		name string

@@ -109,7 +109,7 @@ func TestWorkerDataDir_ByteFlips(t *testing.T) {
 			}
 			return nil
 		},
-		"work/programs/*": func(path string) error {
+		"work/artifacts/*": func(path string) error {
 			c, err := fetch.Open(filepath.Dir(path), 1<<20, discardLogger(), os.Open)
 			if err != nil {
 				return err

@@ -92,11 +92,11 @@ func (w *Worker) repairWorkDir(p *parts) error {
 		}
 		w.log.Warn("work directory was removed; created it again", "work_dir", p.dir.Path())
 	}
-	programs := filepath.Join(p.dir.Path(), workdir.ProgramsDir)
-	if _, err := os.Lstat(programs); !errors.Is(err, fs.ErrNotExist) {
+	artifacts := filepath.Join(p.dir.Path(), workdir.ArtifactsDir)
+	if _, err := os.Lstat(artifacts); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := os.Mkdir(programs, datadir.Mode); err != nil {
+	if err := os.Mkdir(artifacts, datadir.Mode); err != nil {
 		return err
 	}
 	return w.admitUser(p)

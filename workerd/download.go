@@ -63,7 +63,7 @@ func (a *agent) startArtifacts(e reconcile.Effect) {
 	watched := false
 	for _, x := range e.Launch.Spec.Artifacts {
 		fetched, end := context.WithCancel(ctx)
-		path, release, err := a.programs.Artifact(ctx, x, func() {
+		path, release, err := a.artifacts.Artifact(ctx, x, func() {
 			a.reportFetching(ctx, e.Ref, !watched, kill)
 			watched = true
 			a.background.Go(func() { a.reportProgress(fetched, e.Ref, x) })
@@ -102,7 +102,7 @@ func (a *agent) reportProgress(ctx context.Context, ref model.ExecutorRef, x mod
 			return
 		case <-tick.C:
 		}
-		got, size := a.programs.Progress(x.SHA256)
+		got, size := a.artifacts.Progress(x.SHA256)
 		if got == reported {
 			continue
 		}

@@ -100,7 +100,7 @@ type parts struct {
 	journal    state.OpenedJournal
 	masters    *state.MasterList
 	dir        *workdir.Dir
-	programs   *fetch.Cache
+	artifacts  *fetch.Cache
 	supervisor *supervisorConn
 	grpcL      net.Listener
 	httpL      net.Listener
@@ -137,7 +137,7 @@ func (w *Worker) steps() []step {
 		{"HTTP listener", w.listenHTTP, func(p *parts) error { return ignoreClosed(p.httpL.Close()) }},
 		{"gossip", w.startGossip, func(p *parts) error { return p.gossip.Close() }},
 		{"offer", w.makeOffer, nil},
-		{"programs", w.openPrograms, func(p *parts) error { p.programs.Close(); return nil }},
+		{"artifacts", w.openArtifacts, func(p *parts) error { p.artifacts.Close(); return nil }},
 		{"run_as permissions", func(_ context.Context, p *parts) error { return w.admitUser(p) }, nil},
 		{"supervisor", w.startSupervisor, func(p *parts) error { return p.supervisor.close() }},
 	}
@@ -378,10 +378,10 @@ func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 	return nil
 }
 
-func (w *Worker) openPrograms(_ context.Context, p *parts) (err error) {
-	p.programs, err = fetch.Open(filepath.Join(p.dir.Path(), workdir.ProgramsDir), w.cfg.ProgramCacheBytes, w.log.Named("programs"), p.user.Open)
+func (w *Worker) openArtifacts(_ context.Context, p *parts) (err error) {
+	p.artifacts, err = fetch.Open(filepath.Join(p.dir.Path(), workdir.ArtifactsDir), w.cfg.ArtifactCacheBytes, w.log.Named("artifacts"), p.user.Open)
 	if err == nil && w.deps.Network != nil {
-		p.programs.SetDialer(w.deps.Network.Dial)
+		p.artifacts.SetDialer(w.deps.Network.Dial)
 	}
 	return err
 }
@@ -411,18 +411,18 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 			Worker: p.id.ID, Dir: p.dir, Executor: slices.Clone(w.deps.ExecutorExe), Environ: p.user.Environ(w.deps.Environ),
 			LogURL: w.webURL(p), DriverTLS: drivers, Spark: p.spark, GPUs: len(p.offer.Resources["gpu"]) > 0,
 		},
-		programs: p.programs,
-		disks:    w.diskChecker(p),
-		dataDir:  w.cfg.DataDir,
-		dirGuard: newHangGuard(workDirTimeout),
-		user:     p.user,
-		dial:     w.dialTCP,
-		metrics:  newMetrics(w.cfg.Version, w.deps.Certificate),
-		cleanup:  cleanup,
-		calls:    make(chan func()),
-		requests: make(chan wire.WorkerDown, maxDownQueue),
-		done:     make(chan struct{}),
-		slots:    make(chan struct{}, maxStartsInFlight),
+		artifacts: p.artifacts,
+		disks:     w.diskChecker(p),
+		dataDir:   w.cfg.DataDir,
+		dirGuard:  newHangGuard(workDirTimeout),
+		user:      p.user,
+		dial:      w.dialTCP,
+		metrics:   newMetrics(w.cfg.Version, w.deps.Certificate),
+		cleanup:   cleanup,
+		calls:     make(chan func()),
+		requests:  make(chan wire.WorkerDown, maxDownQueue),
+		done:      make(chan struct{}),
+		slots:     make(chan struct{}, maxStartsInFlight),
 	}
 	a.table.StderrTail, a.table.SparkCause = a.dirGuard.logReader(p.dir.StderrTail), a.dirGuard.logReader(p.dir.SparkCause)
 	if w.cfg.Advertise != w.cfg.Bind {

@@ -24,6 +24,6 @@ worker {
   labels    = { zone = "a", disk = "ssd" }
   work_dir  = "/scratch/hearth"
   work_budget = "40g"
-  program_cache = "512m"
+  artifact_cache = "512m"
   run_as    = "hearth-jobs"
 }

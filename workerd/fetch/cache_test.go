@@ -28,7 +28,7 @@ import (
 func testCache(t *testing.T, budget int64) *Cache {
 	t.Helper()
 	var ownUser *workdir.Account
-	c, err := Open(filepath.Join(t.TempDir(), workdir.ProgramsDir), budget, testLogger(t), ownUser.Open)
+	c, err := Open(filepath.Join(t.TempDir(), workdir.ArtifactsDir), budget, testLogger(t), ownUser.Open)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/hearthd/hearth/workerd/state"
 )
 
-// ProgramsDir is the subdirectory that holds the download cache. It is never pruned.
-const ProgramsDir = "programs"
+// ArtifactsDir is the subdirectory that holds the download cache. It is never pruned.
+const ArtifactsDir = "artifacts"
 
 const (
 	// markerFile marks application directories created by a worker. Others are never removed.

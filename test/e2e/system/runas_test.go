@@ -92,7 +92,7 @@ func (c unprivileged) programs(t *testing.T) {
 	}
 	c.Run(t, "driver", "submit", "--wait", "--memory", "256m", "--artifact", "file://"+program+"#name=bin/hearth", "--",
 		"sh", "-exc", `test $(id -un) = nobody; bin/hearth run --private-dir true ::: 1 2; rm bin/hearth`).WantCode(t, 0)
-	cached, err := filepath.Glob(filepath.Join(c.work, "programs", "*"))
+	cached, err := filepath.Glob(filepath.Join(c.work, "artifacts", "*"))
 	if err != nil || len(cached) != 1 {
 		t.Fatalf("in the cache: %q, %v", cached, err)
 	}
