@@ -128,7 +128,8 @@ func (t *tx) reconcileInventory(id model.WorkerID, p *replogv1.RegisterWorker, r
 				t.editProcess(e).Incarnation = p.GetIncarnation()
 			}
 			t.applyReport(id, p.GetIncarnation(), rep)
-		case rebooted: // the end of the worker's journal may not have reached the disk
+		// After a reboot, the end of the worker's journal may not have reached the disk.
+		case rebooted, p.GetNewJournal() && e.Incarnation != p.GetIncarnation():
 			t.loseProcess(e, "process not found after worker restart", processGone)
 		case e.Incarnation != p.GetIncarnation(): // a worker journals a launch before it starts the process
 			t.loseProcess(e, "process not found after worker restart", neverStartedIfPlaced)

@@ -213,6 +213,7 @@ func samples() map[string]*replogv1.Command {
 		"kill_drivers":      killDrivers(),
 		"expire_drivers":    expireDrivers("driver-20261201044000-0001"),
 	}
+	out["register_worker"].GetRegisterWorker().NewJournal = true
 	out["raise_feature_level"] = raiseLevel(2)
 	for name, c := range out {
 		env(withID(c, "req-"+name, 3))

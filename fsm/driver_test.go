@@ -345,6 +345,8 @@ func TestDriver_UnsupervisedNeverRunsTwice(t *testing.T) {
 		c.GetRegisterWorker().BootId = "another boot"
 		return c
 	}
+	repaired := regWorker("w1", 2, 4)
+	repaired.GetRegisterWorker().NewJournal = true
 	gone := mark("w1", 1, 0, model.WorkerDead)
 	gone.GetMarkWorker().ProcessGone = true
 	for name, tc := range map[string]struct {
@@ -354,6 +356,7 @@ func TestDriver_UnsupervisedNeverRunsTwice(t *testing.T) {
 		"reported lost":               {lost, model.DriverError},
 		"host rebooted":               {rebooted(2), model.DriverError},
 		"rebooted, same incarnation":  {rebooted(1), model.DriverError},
+		"journal deleted":             {repaired, model.DriverError},
 		"worker process gone":         {gone, model.DriverError},
 		"not in the worker's journal": {regWorker("w1", 2, 4), model.DriverRelaunching},
 		"worker left":                 {leave("w1", 1), model.DriverRelaunching},

@@ -62,6 +62,7 @@ type agent struct {
 
 	supervisor     *supervisorConn
 	metrics        *metrics // may be nil
+	newJournal     bool     // see wire.WorkerHello
 	artifacts      *fetch.Cache
 	user           *workdir.Account
 	shuffle        *shuffleManager // may be nil
@@ -305,6 +306,7 @@ func (a *agent) Hello(ctx context.Context) (h wire.WorkerHello, err error) {
 			Worker:      a.id.ID,
 			Incarnation: a.id.Incarnation,
 			BootID:      a.id.BootID,
+			NewJournal:  a.newJournal,
 			Cluster:     a.fence.Cluster(),
 			HighestTerm: a.fence.Term(),
 			Offer:       a.offer.Clone(),

@@ -42,7 +42,7 @@ func RegisterWorker(h wire.WorkerHello) *replogv1.Command {
 	return &replogv1.Command{
 		Principal: string(h.Worker),
 		Kind: &replogv1.Command_RegisterWorker{RegisterWorker: &replogv1.RegisterWorker{
-			Id: string(h.Worker), Incarnation: h.Incarnation, BootId: h.BootID,
+			Id: string(h.Worker), Incarnation: h.Incarnation, BootId: h.BootID, NewJournal: h.NewJournal,
 			Offer: codec.OfferToProto(h.Offer), Inventory: codec.ReportsToProto(h.Inventory),
 		}},
 	}

@@ -2143,6 +2143,7 @@ func WorkerHelloFromProto(source *v1.WorkerHello) wire.WorkerHello {
 		wireWorkerHello.Worker = model.WorkerID((*source).Worker)
 		wireWorkerHello.Incarnation = (*source).Incarnation
 		wireWorkerHello.BootID = (*source).BootId
+		wireWorkerHello.NewJournal = (*source).NewJournal
 		wireWorkerHello.Cluster = ClusterIdentityFromProto((*source).Cluster)
 		wireWorkerHello.HighestTerm = (*source).HighestTerm
 		wireWorkerHello.Offer = pClusterv1OfferToModelOffer((*source).Offer)
@@ -2184,6 +2185,7 @@ func WorkerHelloToProto(source wire.WorkerHello) *v1.WorkerHello {
 			clusterv1WorkerHello.Apps[j] = string(source.Apps[j])
 		}
 	}
+	clusterv1WorkerHello.NewJournal = source.NewJournal
 	return &clusterv1WorkerHello
 }
 

@@ -692,6 +692,7 @@ type WorkerHello struct {
 	Inventory     []*ExecutorReport      `protobuf:"bytes,7,rep,name=inventory,proto3" json:"inventory,omitempty"`
 	ReportSeq     uint64                 `protobuf:"varint,8,opt,name=report_seq,json=reportSeq,proto3" json:"report_seq,omitempty"`
 	Apps          []string               `protobuf:"bytes,9,rep,name=apps,proto3" json:"apps,omitempty"`
+	NewJournal    bool                   `protobuf:"varint,10,opt,name=new_journal,json=newJournal,proto3" json:"new_journal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -787,6 +788,13 @@ func (x *WorkerHello) GetApps() []string {
 		return x.Apps
 	}
 	return nil
+}
+
+func (x *WorkerHello) GetNewJournal() bool {
+	if x != nil {
+		return x.NewJournal
+	}
+	return false
 }
 
 type ExecutorReport struct {
@@ -1789,7 +1797,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe5\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x86\x03\n" +
 	"\vWorkerHello\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x17\n" +
@@ -1800,7 +1808,10 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\tinventory\x18\a \x03(\v2!.hearth.cluster.v1.ExecutorReportR\tinventory\x12\x1d\n" +
 	"\n" +
 	"report_seq\x18\b \x01(\x04R\treportSeq\x12\x12\n" +
-	"\x04apps\x18\t \x03(\tR\x04apps\"\xaf\x02\n" +
+	"\x04apps\x18\t \x03(\tR\x04apps\x12\x1f\n" +
+	"\vnew_journal\x18\n" +
+	" \x01(\bR\n" +
+	"newJournal\"\xaf\x02\n" +
 	"\x0eExecutorReport\x120\n" +
 	"\x03ref\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +

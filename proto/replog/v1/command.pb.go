@@ -984,7 +984,9 @@ type RegisterWorker struct {
 	Offer       *Offer                 `protobuf:"bytes,4,opt,name=offer,proto3" json:"offer,omitempty"`
 	Inventory   []*ExecutorReport      `protobuf:"bytes,5,rep,name=inventory,proto3" json:"inventory,omitempty"`
 	// Name in the worker's certificate. Empty without TLS.
-	Certificate   string `protobuf:"bytes,6,opt,name=certificate,proto3" json:"certificate,omitempty"`
+	Certificate string `protobuf:"bytes,6,opt,name=certificate,proto3" json:"certificate,omitempty"`
+	// The worker started without a journal, so the inventory may lack processes that ran.
+	NewJournal    bool `protobuf:"varint,7,opt,name=new_journal,json=newJournal,proto3" json:"new_journal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1059,6 +1061,13 @@ func (x *RegisterWorker) GetCertificate() string {
 		return x.Certificate
 	}
 	return ""
+}
+
+func (x *RegisterWorker) GetNewJournal() bool {
+	if x != nil {
+		return x.NewJournal
+	}
+	return false
 }
 
 type LeaveWorker struct {
@@ -3131,14 +3140,16 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\bsettings\x18\x01 \x03(\v2\x19.hearth.replog.v1.SettingR\bsettings\"3\n" +
 	"\aSetting\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xec\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\x8d\x02\n" +
 	"\x0eRegisterWorker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x17\n" +
 	"\aboot_id\x18\x03 \x01(\tR\x06bootId\x12-\n" +
 	"\x05offer\x18\x04 \x01(\v2\x17.hearth.replog.v1.OfferR\x05offer\x12>\n" +
 	"\tinventory\x18\x05 \x03(\v2 .hearth.replog.v1.ExecutorReportR\tinventory\x12 \n" +
-	"\vcertificate\x18\x06 \x01(\tR\vcertificate\"W\n" +
+	"\vcertificate\x18\x06 \x01(\tR\vcertificate\x12\x1f\n" +
+	"\vnew_journal\x18\a \x01(\bR\n" +
+	"newJournal\"W\n" +
 	"\vLeaveWorker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x16\n" +
