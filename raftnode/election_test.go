@@ -127,7 +127,8 @@ func TestSimStartElection_RechecksOnDelivery(t *testing.T) {
 		}
 		r.elected([]*member{other}, time.Second)
 		term := other.node.Term()
-		time.Sleep(200 * time.Millisecond) // its heartbeats do not wait for the disk
+		// Heartbeats do not wait for the disk. The first is sent after up to a fifth of the election timeout.
+		eventually(t, "the slow master follows the new leader", time.Second, func() bool { return slow.node.Term() == term })
 		r.setDisk(nil)
 		close(release)
 		if err := <-outcome; !errors.Is(err, model.ErrRejected) {
