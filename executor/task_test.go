@@ -159,9 +159,10 @@ func TestTask_TimeoutKillsGroup(t *testing.T) {
 func TestTask_CancelIgnoresFinished(t *testing.T) {
 	t.Parallel()
 	h := newFakeDriver(t)
-	startExecutor(t, h, "")
+	p := startExecutor(t, h, "")
 	s := h.session(nil)
-	s.shell(1, "sleep 1000")
+	s.shell(1, "echo $$ > "+p.dir+"/one; exec sleep 1000")
+	pidFile(t, filepath.Join(p.dir, "one")) // a task without a process gets no signal
 	s.shell(2, "echo done")
 	first := s.result()
 	if first.ID != 2 || first.Outcome != wire.TaskDone {
