@@ -127,6 +127,7 @@ func TestSparkExecutor_DecommissionSparesOnlyThoseThatHandleIt(t *testing.T) {
 		t.Errorf("%s: got %d %q, want the executor's stdout", link, code, body)
 	}
 	for n, want := range []model.ExecutorState{model.ExecutorExited, model.ExecutorKilled} {
+		s.reported(ref(n), model.ExecutorRunning) // a process can print before the worker knows its PID
 		s.send(wire.WorkerDown{Kill: &wire.KillRequest{Fence: s.fence, Ref: ref(n), Decommission: true}})
 		s.reported(ref(n), want)
 	}
