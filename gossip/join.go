@@ -73,10 +73,15 @@ func (g *Gossip) AddSeeds(addrs []string) {
 		added = true
 	}
 	if added {
-		select {
-		case g.more <- struct{}{}:
-		default:
-		}
+		g.joinSoon()
+	}
+}
+
+// joinSoon wakes joinLoop.
+func (g *Gossip) joinSoon() {
+	select {
+	case g.more <- struct{}{}:
+	default:
 	}
 }
 
@@ -91,6 +96,9 @@ func (g *Gossip) Merge(ctx context.Context, addr string) error {
 	resolved, err := g.seedAddrs(ctx, addr)
 	for _, a := range resolved {
 		if _, err = s.Memberlist().Join([]string{a.String()}); err == nil {
+			// Pass the new members on to the seeds. A broadcast can miss a node, and that node would
+			// never learn of a member that fails in the meantime.
+			g.joinSoon()
 			break
 		}
 	}

@@ -141,3 +141,21 @@ func TestPool_IdleWorkerProbesOncePerSecond(t *testing.T) {
 		}
 	})
 }
+
+func TestMerge_PassesMembersOnToSeeds(t *testing.T) {
+	inBubble(t, 1, []string{"m1", "m2", "w1"}, func(t *testing.T, p *simPool) {
+		p.seeds = nil
+		p.start("w1", "w1")
+		p.seeds = []string{p.addr("m1"), p.addr("m2")}
+		p.start("m1", "m1")
+		p.start("m2", "m2")
+		time.Sleep(time.Minute + GossipInterval/4)
+		if err := p.nodes["m1"].Merge(t.Context(), p.addr("w1")); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(GossipInterval / 10) // before the next broadcast
+		if got := p.nodes["m2"].Members(); len(got) != 3 {
+			t.Errorf("the other master knows %v, want the worker too", got)
+		}
+	})
+}
