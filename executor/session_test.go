@@ -61,14 +61,15 @@ func TestSession_RejectionIsFatal(t *testing.T) {
 // waiting beyond the driver timeout.
 func TestSession_HeartbeatsExtendWelcomeWait(t *testing.T) {
 	t.Parallel()
-	const driverTimeout = time.Second
+	// The executor is a real process, so the timeouts must outlast a stall of this one.
+	const driverTimeout = 4 * time.Second
 	h := newFakeDriver(t)
 	h.dropHeartbeats = true
-	p := startExecutor(t, h, "driver="+driverTimeout.String()+",silence=500ms")
+	p := startExecutor(t, h, "driver="+driverTimeout.String()+",silence=3s")
 	s := <-h.accepted
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
-	for enough := time.After(3 * driverTimeout); enough != nil; {
+	for enough := time.After(2 * driverTimeout); enough != nil; {
 		select {
 		case <-tick.C:
 			s.send(wire.ExecutorDown{HeartbeatAck: &wire.Heartbeat{}})
