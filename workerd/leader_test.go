@@ -201,8 +201,11 @@ func (s *fakeSession) read() {
 	}
 }
 
+// handleReport sends the ack under the lock, so that a test that has seen the report cannot end the
+// session before the ack.
 func (s *fakeSession) handleReport(r *wire.WorkerReport) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, e := range r.Executors {
 		s.latest[e.Ref] = e
 	}
@@ -210,9 +213,7 @@ func (s *fakeSession) handleReport(r *wire.WorkerReport) {
 		s.counts = make(map[uint64]int)
 	}
 	s.counts[r.Seq]++
-	ack := s.acks
-	s.mu.Unlock()
-	if ack {
+	if s.acks {
 		s.send(wire.WorkerDown{ReportAck: &wire.ReportAck{Seq: r.Seq}})
 	}
 }

@@ -386,6 +386,9 @@ func TestWorker_ResendsReportsUntilAcked(t *testing.T) {
 	eventually(t, "the acknowledged exit leaves the inventory", func() bool {
 		s := leader.welcomed(3)
 		empty := len(s.hello.Inventory) == 0
+		if !empty { // the session ended before the worker had handled the ack
+			s.reported(ref(0), model.ExecutorFailed)
+		}
 		s.end <- nil
 		return empty
 	})
