@@ -12,9 +12,9 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
-	"go.uber.org/goleak"
 
 	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/workerd"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 		runSupervisor(os.Args[2:])
 		return
 	}
-	goleak.VerifyTestMain(withCluster{m})
+	leaktest.Main(withCluster{m})
 }
 
 func runSupervisor(args []string) {

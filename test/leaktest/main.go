@@ -1,7 +1,6 @@
 package leaktest
 
 import (
-	"testing"
 	"time"
 
 	"go.uber.org/goleak"
@@ -12,13 +11,13 @@ const settleLimit = 10 * time.Second
 
 // Main runs the tests and exits. It fails if goroutines not matched by known are still running
 // after settleLimit.
-func Main(m *testing.M, known ...goleak.Option) {
+func Main(m goleak.TestingM, known ...goleak.Option) {
 	goleak.VerifyTestMain(settled{m: m, known: known}, known...)
 }
 
-// settled wraps testing.M to wait for goroutines after the run.
+// settled wraps the tests to wait for goroutines after the run.
 type settled struct {
-	m     *testing.M
+	m     goleak.TestingM
 	known []goleak.Option
 }
 
