@@ -109,6 +109,8 @@ func (c *Conn) Addr() string { return c.addr }
 // BackoffMax even if the server has recovered, so callers with their own backoff should redial.
 func (c *Conn) Failed() bool { return c.cc.GetState() == connectivity.TransientFailure }
 
+func (c *Conn) isClosed() bool { return c.cc.GetState() == connectivity.Shutdown }
+
 // Connected reports whether the connection is established.
 func (c *Conn) Connected() bool { return c.cc.GetState() == connectivity.Ready }
 

@@ -83,7 +83,8 @@ func (f *forwarder) use(addr string) (*leaderConn, func(), error) {
 	}
 	// Rate-limit redials: many calls can see the same failure.
 	failed := f.cur != nil && f.cur.conn.Failed() && time.Since(f.cur.dialled) >= forwardRetryFirst
-	if f.cur == nil || f.cur.conn.Addr() != addr || failed {
+	// The pool closes its connection if it does not know the leader as a voter, as just after bootstrap.
+	if f.cur == nil || f.cur.conn.Addr() != addr || failed || f.cur.conn.isClosed() {
 		next, err := f.open(addr)
 		if err != nil {
 			return nil, nil, err

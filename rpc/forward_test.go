@@ -291,3 +291,27 @@ func TestForward_LeaderChangeAbortsCall(t *testing.T) {
 		t.Fatalf("got %v, want outcome unknown", err)
 	}
 }
+
+func TestForwarder_ReplacesConnectionThatThePoolClosed(t *testing.T) {
+	t.Parallel()
+	const addr = "127.0.0.1:1" // never dialed, because no call is made
+	var pooled *Conn
+	f := &forwarder{conns: func(addr string) (_ *Conn, err error) {
+		pooled, err = Dial(addr, DialConfig{})
+		return pooled, err
+	}}
+	defer f.close()
+	for range 2 {
+		lc, done, err := f.use(addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if lc.conn.isClosed() {
+			t.Error("the forwarder uses a closed connection")
+		}
+		done()
+		if err := pooled.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
