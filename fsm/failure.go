@@ -139,13 +139,7 @@ func (t *tx) setExcluded(a *model.App, workers []string) bool {
 
 // fitsElsewhere reports whether any non-excluded worker could fit p when idle.
 func (t *tx) fitsElsewhere(a *model.App, p model.Profile) bool {
-	barred := make(map[model.WorkerID]bool, len(a.Excluded)) // a failing job can exclude all workers but one
-	for _, x := range a.Excluded {
-		if t.tick < x.UntilTick {
-			barred[x.Worker] = true
-		}
-	}
-	return t.fitsExcept(a, p, barred)
+	return t.fitsExcept(a, p, a.ExcludedAt(t.tick))
 }
 
 func (t *tx) fitsExcept(a *model.App, p model.Profile, skip map[model.WorkerID]bool) bool {

@@ -60,13 +60,13 @@ func TestFailurePolicy_ExcludesWorker(t *testing.T) {
 				w.report1("w1", ended(app, id, model.ExecutorFailed, tc.cause, 3, 0))
 				w.after(model.BackoffMaxMs)
 			}
-			if got := w.v().At(w.tick).Excluded(app, "w1"); got != tc.want {
+			if got := w.v().At(w.tick).Excluded(w.app(app))["w1"]; got != tc.want {
 				t.Fatalf("excluded = %t, want %t", got, tc.want)
 			}
 			if !tc.want {
 				return
 			}
-			if w.v().At(w.tick).Excluded(app, "w2") {
+			if w.v().At(w.tick).Excluded(w.app(app))["w2"] {
 				t.Error("another worker is excluded too")
 			}
 			if v := w.must(place(placement(app, "w1", 1, 1))).Placements[0]; v.Rejection != model.RejectBlocked {
@@ -74,7 +74,7 @@ func TestFailurePolicy_ExcludesWorker(t *testing.T) {
 			}
 			w.placed(app, "w2", 1)
 			w.after(model.ExclusionMs)
-			if w.v().At(w.tick).Excluded(app, "w1") {
+			if w.v().At(w.tick).Excluded(w.app(app))["w1"] {
 				t.Error("still excluded after ten minutes")
 			}
 			w.must(settle(string(app)))
@@ -178,7 +178,7 @@ func TestFailurePolicy_StableRunResetsOnce(t *testing.T) {
 			t.Fatalf("%d failures counted, want %d", got, i+1)
 		}
 	}
-	if !w.v().At(w.tick).Excluded(app, "w1") {
+	if !w.v().At(w.tick).Excluded(w.app(app))["w1"] {
 		t.Error("a stable run elsewhere hides a worker where everything fails")
 	}
 }
@@ -318,30 +318,30 @@ func TestFailurePolicy_DocumentedThresholds(t *testing.T) {
 		}},
 		{"quick exits exclude worker", func(t *testing.T, w *world, app model.AppID) {
 			for i := range 3 {
-				wants(t, "excluded before", w.v().At(w.tick).Excluded(app, "w1"), false)
+				wants(t, "excluded before", w.v().At(w.tick).Excluded(w.app(app))["w1"], false)
 				w.runsFor(app, "w1", 9_999)
 				if i < 2 {
 					w.after(30_000)
 				}
 			}
-			wants(t, "excluded after three", w.v().At(w.tick).Excluded(app, "w1"), true)
-			wants(t, "another worker", w.v().At(w.tick).Excluded(app, "w2"), false)
-			wants(t, "after 599,999 ms", w.v().At(w.after(599_999).tick).Excluded(app, "w1"), true)
-			wants(t, "after ten minutes", w.v().At(w.after(1).tick).Excluded(app, "w1"), false)
+			wants(t, "excluded after three", w.v().At(w.tick).Excluded(w.app(app))["w1"], true)
+			wants(t, "another worker", w.v().At(w.tick).Excluded(w.app(app))["w2"], false)
+			wants(t, "after 599,999 ms", w.v().At(w.after(599_999).tick).Excluded(w.app(app))["w1"], true)
+			wants(t, "after ten minutes", w.v().At(w.after(1).tick).Excluded(w.app(app))["w1"], false)
 		}},
 		{"slow exits do not exclude worker", func(t *testing.T, w *world, app model.AppID) {
 			for range 5 {
 				w.runsFor(app, "w1", 10_000)
 				w.after(30_000)
 			}
-			wants(t, "excluded", w.v().At(w.tick).Excluded(app, "w1"), false)
+			wants(t, "excluded", w.v().At(w.tick).Excluded(w.app(app))["w1"], false)
 			wants(t, "failures", w.failures(app), 5)
 		}},
 		{"start failures exclude worker", func(t *testing.T, w *world, app model.AppID) {
 			w.fails(app, "w1", model.CauseStart)
-			wants(t, "after one", w.v().At(w.tick).Excluded(app, "w1"), false)
+			wants(t, "after one", w.v().At(w.tick).Excluded(w.app(app))["w1"], false)
 			w.after(1000).fails(app, "w1", model.CauseStart)
-			wants(t, "after two", w.v().At(w.tick).Excluded(app, "w1"), true)
+			wants(t, "after two", w.v().At(w.tick).Excluded(w.app(app))["w1"], true)
 		}},
 		{"backoff sequence", func(t *testing.T, w *world, app model.AppID) {
 			for i, pause := range []int64{1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000} {
@@ -474,7 +474,7 @@ func TestSetTargets_ExcludesWorkers(t *testing.T) {
 	}
 	want := func(w1, w2 bool) {
 		t.Helper()
-		if v := w.v().At(w.tick); v.Excluded(app, "w1") != w1 || v.Excluded(app, "w2") != w2 {
+		if v := w.v().At(w.tick); v.Excluded(w.app(app))["w1"] != w1 || v.Excluded(w.app(app))["w2"] != w2 {
 			t.Errorf("got exclusions %v, want w1 %t and w2 %t", w.app(app).Excluded, w1, w2)
 		}
 	}

@@ -51,7 +51,7 @@ func (j jobRig) wantExcluded(want ...model.WorkerID) {
 	j.t.Helper()
 	var got []model.WorkerID
 	for _, w := range []model.WorkerID{"w1", "w2", "w3"} {
-		if j.v().At(j.tick).Excluded(j.id, w) {
+		if j.v().At(j.tick).Excluded(j.app(j.id))[w] {
 			got = append(got, w)
 		}
 	}

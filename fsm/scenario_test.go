@@ -69,7 +69,7 @@ func TestFailurePolicy_OneBadWorker(t *testing.T) {
 		if a.State.Terminal() {
 			t.Fatalf("%s: %s", a.State, a.Reason)
 		}
-		if excluded == 0 && r.v().At(r.tick).Excluded(app, "w3") {
+		if excluded == 0 && r.v().At(r.tick).Excluded(r.app(app))["w3"] {
 			if excluded = r.tick; r.launches["w3"] != model.QuickFailuresLimit {
 				t.Errorf("excluded after %d launches, want %d", r.launches["w3"], model.QuickFailuresLimit)
 			}

@@ -44,11 +44,8 @@ func (v *Scheduling) AppBlocked(app model.AppID) bool {
 	return ok && blocked(a, v.tick)
 }
 
-// Excluded reports whether the application must not use the worker for now.
-func (v *Scheduling) Excluded(app model.AppID, w model.WorkerID) bool {
-	a, ok := v.s.app(app)
-	return ok && excluded(a, w, v.tick)
-}
+// Excluded returns the workers that the application must not use for now.
+func (v *Scheduling) Excluded(a *model.App) map[model.WorkerID]bool { return a.ExcludedAt(v.tick) }
 
 // QueueCores returns the cores counted against a queue's cap.
 func (v *Scheduling) QueueCores(queue string) int { return v.s.heldCores(queueKey(queue)) }

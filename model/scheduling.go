@@ -77,6 +77,21 @@ func WaitingSince(a *App) int64 {
 	return a.SubmittedTick
 }
 
+// ExcludedAt returns the workers that the application must not use at a tick, or nil if it has no
+// exclusions. It is a set because a failing job can exclude all workers but one.
+func (a *App) ExcludedAt(tick int64) map[WorkerID]bool {
+	if len(a.Excluded) == 0 {
+		return nil
+	}
+	set := make(map[WorkerID]bool, len(a.Excluded))
+	for _, x := range a.Excluded {
+		if tick < x.UntilTick {
+			set[x.Worker] = true
+		}
+	}
+	return set
+}
+
 // HasLabels reports whether w matches all of the labels.
 func HasLabels(w *Worker, labels map[string]string) bool {
 	return len(labels) == 0 || CountLabels(w, labels) == len(labels)

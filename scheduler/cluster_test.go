@@ -146,7 +146,7 @@ func (c *cluster) DueGangs(f func(*model.App) bool) {
 
 func (c *cluster) AppBlocked(app model.AppID) bool { return c.blocked[app] }
 
-func (c *cluster) Excluded(app model.AppID, w model.WorkerID) bool { return c.excluded[app][w] }
+func (c *cluster) Excluded(a *model.App) map[model.WorkerID]bool { return c.excluded[a.ID] }
 
 // worker adds an ALIVE worker with GPU addresses 0 to gpus-1.
 func (c *cluster) worker(id string, cores int, memoryMiB int64, gpus int) {

@@ -54,7 +54,7 @@ type site struct {
 // reserveFor reserves free capacity on the workers closest to fitting the gang, up to half of the
 // cluster's cores and memory. It returns false if the gang would not fit even on an idle cluster.
 func (ps *pass) reserveFor(a *model.App) bool {
-	pool, need := ps.ix.pool, model.GangNeeds(a)
+	pool, need, excluded := ps.ix.pool, model.GangNeeds(a), ps.view.Excluded(a)
 	d := Demand{Profile: a.Profiles[model.ProfileDefault]}
 	var sites []site
 	cores, memory, whole := 0, int64(0), 0
@@ -65,7 +65,7 @@ func (ps *pass) reserveFor(a *model.App) bool {
 		}
 		cores += s.worker.Offer.Cores
 		memory += s.worker.Offer.MemoryMiB
-		if !model.HasLabels(s.worker, a.Spec.Require) || len(a.Excluded) > 0 && ps.view.Excluded(a.ID, s.worker.ID) {
+		if !model.HasLabels(s.worker, a.Spec.Require) || excluded[s.worker.ID] {
 			continue
 		}
 		empty, free := model.FreeOf(s.worker.Offer, model.Usage{}), pool.free(s)

@@ -160,12 +160,7 @@ func (ps *pass) placeNext(g *group, w waiter, gang uint32) bool {
 // assign selects workers for d. It returns no shares if fewer than need executors fit. did is
 // meaningful only if there are no shares.
 func (ps *pass) assign(d *Demand, w waiter, room, need int) (shares []share, did outcome) {
-	a := w.claim.app
-	var excluded func(model.WorkerID) bool
-	if len(a.Excluded) > 0 {
-		excluded = func(id model.WorkerID) bool { return ps.view.Excluded(a.ID, id) }
-	}
-	shares, fits := ps.ix.pool.assign(d, room, excluded, ps.opt.WorkerBlocked)
+	shares, fits := ps.ix.pool.assign(d, room, ps.view.Excluded(w.claim.app), ps.opt.WorkerBlocked)
 	if fits && need > ps.ix.pool.now.started && d.oneEach() && !d.SpreadOut {
 		// Consolidation may have put all cores into too few executors for the gang.
 		spread := *d

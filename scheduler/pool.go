@@ -307,7 +307,7 @@ type Share struct {
 // assign selects workers for d without charging them. fits is false if no worker has capacity,
 // including excluded ones. Blocked workers are parked until unpark. The shares are valid until the
 // next call.
-func (p *Pool) assign(d *Demand, bound int, excluded, blocked func(model.WorkerID) bool) (shares []share, fits bool) {
+func (p *Pool) assign(d *Demand, bound int, excluded map[model.WorkerID]bool, blocked func(model.WorkerID) bool) (shares []share, fits bool) {
 	p.now.reset(d, bound)
 	if !p.now.open() {
 		return nil, true // no worker was checked
@@ -335,7 +335,7 @@ func (p *Pool) assign(d *Demand, bound int, excluded, blocked func(model.WorkerI
 			continue
 		}
 		fits = true
-		if excluded != nil && excluded(s.worker.ID) {
+		if excluded[s.worker.ID] {
 			continue
 		}
 		if d.Prefer != nil {

@@ -19,9 +19,8 @@ type View interface {
 	ActiveApp(id model.AppID) (*model.App, bool)
 	// AppBlocked reports whether the application is in backoff.
 	AppBlocked(app model.AppID) bool
-	// Excluded reports whether the application has excluded the worker. It is called only if
-	// App.Excluded is not empty.
-	Excluded(app model.AppID, w model.WorkerID) bool
+	// Excluded returns the workers that the application must not use for now. The set may be nil.
+	Excluded(a *model.App) map[model.WorkerID]bool
 	// QueueCores returns the cores counted against a queue's cap. It is called only if queues are
 	// configured.
 	QueueCores(queue string) int

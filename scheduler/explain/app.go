@@ -187,14 +187,15 @@ func (x *Explainer) overall(a *model.App) []api.WhyReason {
 
 // avoided explains the application's worker exclusions.
 func (x *Explainer) avoided(a *model.App) []api.WhyReason {
-	if len(a.Excluded) == 0 {
+	barred := x.v.Excluded(a)
+	if len(barred) == 0 {
 		return nil
 	}
 	var at []int
 	n := needOf(a, &wants(a)[0])
 	f := x.fit(n)
 	for _, i := range f.eligible {
-		if x.v.Excluded(a.ID, x.workers[i].rec.ID) {
+		if barred[x.workers[i].rec.ID] {
 			at = append(at, i)
 		}
 	}

@@ -101,10 +101,14 @@ func (x *Explainer) tooMany(f *fitting) (api.WhyReason, bool) {
 // candidates returns the eligible workers that accept placements, and reasons for the other
 // eligible workers.
 func (x *Explainer) candidates(f *fitting, a *model.App) (open []int, out []api.WhyReason) {
+	var barred map[model.WorkerID]bool
+	if a != nil {
+		barred = x.v.Excluded(a)
+	}
 	var excluded, unavailable []int
 	for _, i := range f.eligible {
 		switch {
-		case a != nil && len(a.Excluded) > 0 && x.v.Excluded(a.ID, x.workers[i].rec.ID):
+		case barred[x.workers[i].rec.ID]:
 			excluded = append(excluded, i)
 		case x.workers[i].unavailable != "":
 			unavailable = append(unavailable, i)

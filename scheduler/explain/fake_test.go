@@ -97,14 +97,8 @@ func (s *state) AppBlocked(id model.AppID) bool {
 	return a.BackoffUntil > s.tick
 }
 
-func (s *state) Excluded(id model.AppID, w model.WorkerID) bool {
-	a, _ := s.App(id)
-	for _, x := range a.Excluded {
-		if x.Worker == w && x.UntilTick > s.tick {
-			return true
-		}
-	}
-	return false
+func (s *state) Excluded(a *model.App) map[model.WorkerID]bool {
+	return a.ExcludedAt(s.tick)
 }
 
 func (s *state) cores(belongs func(*model.App) bool) int {
