@@ -7,7 +7,8 @@ type WorkerHello struct {
 	Worker      model.WorkerID
 	Incarnation uint64
 	BootID      string
-	// NewJournal is set if the worker started without a journal, so Inventory may lack processes that ran.
+	// NewJournal is set if the worker has started without a journal since it last registered, so Inventory
+	// may lack processes that ran.
 	NewJournal  bool
 	Cluster     model.ClusterIdentity // last accepted identity; zero on first start
 	HighestTerm uint64                // highest term accepted so far

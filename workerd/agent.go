@@ -62,7 +62,6 @@ type agent struct {
 
 	supervisor     *supervisorConn
 	metrics        *metrics // may be nil
-	newJournal     bool     // see wire.WorkerHello
 	artifacts      *fetch.Cache
 	user           *workdir.Account
 	shuffle        *shuffleManager // may be nil
@@ -306,7 +305,7 @@ func (a *agent) Hello(ctx context.Context) (h wire.WorkerHello, err error) {
 			Worker:      a.id.ID,
 			Incarnation: a.id.Incarnation,
 			BootID:      a.id.BootID,
-			NewJournal:  a.newJournal,
+			NewJournal:  a.id.NewJournal,
 			Cluster:     a.fence.Cluster(),
 			HighestTerm: a.fence.Term(),
 			Offer:       a.offer.Clone(),
@@ -334,6 +333,9 @@ func (a *agent) Welcome(ctx context.Context, leader string, w *wire.WorkerWelcom
 		a.stop.notified, a.stop.leaveSent = false, false
 		if err := a.masters.Update(w.Masters); err != nil {
 			a.log.Warn("failed to save master addresses", "err", err)
+		}
+		if err := a.id.Registered(); err != nil {
+			a.log.Warn("failed to save the registration", "err", err)
 		}
 		a.tokensOptional.Store(!w.TokensRequired)
 		a.failedTimeout.Store(w.FailedTimeoutMs * int64(time.Millisecond))

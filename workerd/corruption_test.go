@@ -18,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/fliptest"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/fetch"
@@ -53,6 +54,29 @@ func pausedWorker(t *testing.T) (r *rig, leader *fakeLeader, pid int) {
 		t.Fatalf("worker exited with %v, want ErrRestart", err)
 	}
 	return r, leader, pid
+}
+
+// The leader relaunches a driver that a complete journal does not know.
+func TestJournal_LossIsReportedUntilRegistration(t *testing.T) {
+	testtier.Long(t) // a worker without a leader takes seconds to stop
+	t.Parallel()
+	leader := newFakeLeader(t)
+	r := newRig(t, "127.0.0.1:1") // creates its journal, but reaches no master
+	restart := func() {
+		r.stop()
+		r.cfg.Masters = []string{leader.addr}
+		r.start()
+	}
+	restart()
+	s := leader.welcomed(1)
+	if !s.hello.NewJournal {
+		t.Error("a restart before the registration hid the loss of the journal")
+	}
+	s.roundTrip(ref(0))
+	restart()
+	if leader.welcomed(1).hello.NewJournal {
+		t.Error("the loss is still reported after the registration")
+	}
 }
 
 // startError returns the error with which a worker fails to start, or nil.

@@ -46,16 +46,20 @@ type Identity struct {
 	Incarnation uint64
 	BootID      string
 	Proc        supervisor.Proc // this process
+	// NewJournal is set from a start without a journal until Registered, also across restarts. The
+	// journal may then lack processes that ran.
+	NewJournal bool
 }
 
 type identityState struct {
 	Version     int            `json:"version"`
 	Worker      model.WorkerID `json:"worker_id"`
 	Incarnation uint64         `json:"incarnation"`
+	NewJournal  bool           `json:"new_journal,omitempty"`
 }
 
 // OpenIdentity creates dir with mode 0700 if necessary, locks it, loads or generates the worker ID,
-// and persists a new incarnation. now is the timestamp for a new ID.
+// and persists a new incarnation. now is the timestamp for a new ID. Call it before OpenJournal.
 func OpenIdentity(dir string, now time.Time) (*Identity, error) {
 	if err := datadir.CheckDaemon(dir, "worker"); err != nil {
 		return nil, err
@@ -106,17 +110,28 @@ func (i *Identity) load(now time.Time) error {
 	case !workerIDPattern().MatchString(string(state.Worker)):
 		return fmt.Errorf("worker identity: %s: invalid worker ID %q", i.path(), state.Worker)
 	}
-	i.ID, i.Incarnation = state.Worker, state.Incarnation
+	_, err = os.Stat(filepath.Join(i.dir, JournalFile))
+	i.ID, i.Incarnation, i.NewJournal = state.Worker, state.Incarnation, state.NewJournal || errors.Is(err, fs.ErrNotExist)
 	return i.Bump()
 }
 
 // Bump increments the incarnation and persists it.
-func (i *Identity) Bump() error {
-	next := identityState{Version: identityVersion, Worker: i.ID, Incarnation: i.Incarnation + 1}
-	if err := statefile.Write(i.path(), next); err != nil {
-		return fmt.Errorf("persist incarnation %d: %w", next.Incarnation, err)
+func (i *Identity) Bump() error { return i.store(i.Incarnation+1, i.NewJournal) }
+
+// Registered clears NewJournal. Call it once a leader has committed the worker's inventory.
+func (i *Identity) Registered() error {
+	if !i.NewJournal {
+		return nil
 	}
-	i.Incarnation = next.Incarnation
+	return i.store(i.Incarnation, false)
+}
+
+func (i *Identity) store(incarnation uint64, newJournal bool) error {
+	next := identityState{Version: identityVersion, Worker: i.ID, Incarnation: incarnation, NewJournal: newJournal}
+	if err := statefile.Write(i.path(), next); err != nil {
+		return fmt.Errorf("persist incarnation %d: %w", incarnation, err)
+	}
+	i.Incarnation, i.NewJournal = incarnation, newJournal
 	return nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/hearthd/hearth/internal/recordlog"
@@ -130,8 +129,6 @@ type Journal struct {
 type OpenedJournal struct {
 	Journal *Journal
 	Records []Record
-	// New is set if there was no file, as on the first start or after a corrupt one was deleted.
-	New bool
 	// Warning describes a torn write that was dropped, or is empty.
 	Warning string
 }
@@ -140,8 +137,7 @@ type OpenedJournal struct {
 // dropped. Corruption is an error: replaying only the records before it could repeat a launch or
 // forget a kill.
 func OpenJournal(path string) (OpenedJournal, error) {
-	_, err := os.Stat(path)
-	out := OpenedJournal{New: errors.Is(err, os.ErrNotExist)}
+	var out OpenedJournal
 	note, err := recordlog.Read(path, journalFormat(), func(payload []byte) error {
 		r, err := decodeRecord(payload)
 		if err == nil {

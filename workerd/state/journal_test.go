@@ -118,17 +118,3 @@ func scanJournal(b []byte) (records []Record, valid int, err error) {
 	})
 	return records, valid, err
 }
-
-func TestOpenJournal_ReportsMissingFile(t *testing.T) {
-	t.Parallel()
-	path := filepath.Join(t.TempDir(), JournalFile)
-	for _, want := range []bool{true, false} {
-		opened, err := OpenJournal(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := opened.Journal.Close(); err != nil || opened.New != want {
-			t.Errorf("New = %t, want %t; close: %v", opened.New, want, err)
-		}
-	}
-}
