@@ -10,8 +10,9 @@ import (
 
 // This file implements the lifecycle of cluster-mode drivers. Each attempt is a process (process.go).
 
-func attemptKey(driver uint64, attempt model.ExecutorID) []byte {
-	return executorKey(driver|attemptBit, attempt)
+// attemptKey returns the key of the driver's current attempt.
+func attemptKey(d *model.Driver) []byte {
+	return executorKey(d.Number|attemptBit, model.ExecutorID(d.Attempt))
 }
 
 func attemptsPrefix(driver uint64) []byte { return numKey(driver | attemptBit) }
@@ -41,7 +42,7 @@ func (s *state) attempt(ref model.ExecutorRef) (*model.Executor, bool) {
 	if !ok || ref.Executor < 1 {
 		return nil, false
 	}
-	if e, live := s.executors.get(attemptKey(d.Number, ref.Executor)); live {
+	if e, live := s.executors.get(processKey(ref)); live {
 		return e, true
 	}
 	for _, e := range d.Finished {

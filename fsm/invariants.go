@@ -332,7 +332,7 @@ func (s *state) recomputeHash() Hash {
 func (c *checker) checkDrivers() {
 	var ended, waiting, reqs, running int
 	c.s.drivers.walk(nil, func(d *model.Driver) bool {
-		e, present := c.s.executors.get(attemptKey(d.Number, model.ExecutorID(d.Attempt)))
+		e, present := c.s.executors.get(attemptKey(d))
 		c.checkDriver(d, e, present)
 		if _, cached := c.s.requests.get([]byte(d.RequestID)); !cached && d.RequestID != "" {
 			reqs++
@@ -410,7 +410,7 @@ func (c *checker) checkAttempt(k []byte, e *model.Executor) {
 	case !ok:
 		c.bad("attempt %s: its driver does not exist", e.Ref())
 		return
-	case !bytes.Equal(k, attemptKey(d.Number, e.ID)) || int(e.ID) != d.Attempt:
+	case !bytes.Equal(k, attemptKey(d)) || int(e.ID) != d.Attempt:
 		c.bad("attempt %s: invalid key or number; the latest attempt is %d", e.Ref(), d.Attempt)
 	case !slices.Contains(model.ExecutorStates(), e.State) || e.State.Terminal():
 		c.bad("attempt %s: state %q in the active table", e.Ref(), e.State)

@@ -271,7 +271,7 @@ func (v *View) DriverApps(id model.DriverID, visit func(*model.App) bool) {
 
 // Attempt finds the unfinished process of a driver, if it has one.
 func (v *View) Attempt(d *model.Driver) (*model.Executor, bool) {
-	return v.s.executors.get(attemptKey(d.Number, model.ExecutorID(d.Attempt)))
+	return v.s.executors.get(attemptKey(d))
 }
 
 func (s *state) queuedDrivers(visit func(*model.Driver) bool) {

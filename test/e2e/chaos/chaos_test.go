@@ -328,8 +328,7 @@ func (c *chaosRun) hasRole(t *testing.T, h *chaosHost, role string) bool {
 	})
 }
 
-// startBatch submits a short job every batchEvery. Every second one is a job array. Each run appends
-// INDEX:NAME to the ledger.
+// startBatch submits a short job array every batchEvery. Each run appends INDEX:NAME to the ledger.
 func (c *chaosRun) startBatch(prefix string) *e2e.Load {
 	ctx, stop := context.WithCancel(context.Background())
 	l := &e2e.Load{Rec: history.NewRecorder(), Stop: stop}
