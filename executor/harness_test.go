@@ -60,6 +60,10 @@ func (h *fakeDriver) serve(addr string) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
+	h.serveOn(l)
+}
+
+func (h *fakeDriver) serveOn(l net.Listener) {
 	h.addr = l.Addr().String()
 	srv := rpc.NewServer(rpc.ServerConfig{Listener: l}, rpc.Services{Executors: h})
 	ctx, cancel := context.WithCancel(context.Background())

@@ -3,17 +3,20 @@ package executor
 import (
 	"errors"
 	"fmt"
+	"math/rand"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/simnet"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -61,35 +64,44 @@ func TestSession_RejectionIsFatal(t *testing.T) {
 // waiting beyond the driver timeout.
 func TestSession_HeartbeatsExtendWelcomeWait(t *testing.T) {
 	t.Parallel()
-	// The executor is a real process, so the timeouts must outlast a stall of this one.
-	const driverTimeout = 4 * time.Second
-	h := newFakeDriver(t)
-	h.dropHeartbeats = true
-	p := startExecutor(t, h, "driver="+driverTimeout.String()+",silence=3s")
-	s := <-h.accepted
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for enough := time.After(2 * driverTimeout); enough != nil; {
-		select {
-		case <-tick.C:
-			s.send(wire.ExecutorDown{HeartbeatAck: &wire.Heartbeat{}})
-		case <-s.ended:
-			t.Fatal("executor closed the stream")
-		case <-p.exited:
-			t.Fatal("executor exited")
-		case <-enough:
-			enough = nil
+	synctest.Test(t, func(t *testing.T) {
+		network := simnet.New(rand.New(rand.NewSource(1)))
+		l, err := network.Host("driver").Listen(":0")
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	s.send(wire.ExecutorDown{Welcome: &wire.ExecutorWelcome{HeartbeatMs: 100}})
-	s.shell(1, "echo done")
-	if r := s.result(); string(r.Stdout) != "done\n" {
-		t.Errorf("result %+v", r)
-	}
-	// Without heartbeats the driver timeout applies.
-	if code := p.exit(); code != 1 {
-		t.Errorf("exit code %d, want 1", code)
-	}
+		h := &fakeDriver{t: t, accepted: make(chan *driverSession, 64), dropHeartbeats: true}
+		h.serveOn(l)
+		exited := make(chan error, 1)
+		go func() {
+			exited <- Run(t.Context(), Config{
+				App: "app-20260101000000-0001", DriverAddr: h.addr, Secret: "sesame", Cores: 1, WorkDir: t.TempDir(),
+				Dial: network.Host("worker").Dial,
+			})
+		}()
+		s := <-h.accepted
+		for began := time.Now(); time.Since(began) < 3*DriverTimeout; {
+			select {
+			case <-time.After(DefaultHeartbeat):
+				s.send(wire.ExecutorDown{HeartbeatAck: &wire.Heartbeat{}})
+			case <-s.ended:
+				t.Fatal("executor closed the stream")
+			case err := <-exited:
+				t.Fatalf("executor exited: %v", err)
+			}
+		}
+		s.send(wire.ExecutorDown{Welcome: &wire.ExecutorWelcome{}})
+		welcomed := time.Now()
+		select {
+		case <-s.heartbeats:
+		case <-s.ended:
+			t.Fatal("executor did not accept the welcome")
+		}
+		// Without heartbeats the driver timeout applies.
+		if err := <-exited; err == nil || time.Since(welcomed).Round(time.Second) != DriverTimeout {
+			t.Errorf("exited with %v after %s, want an error after %s", err, time.Since(welcomed), DriverTimeout)
+		}
+	})
 }
 
 func TestSession_ResendsUnackedResults(t *testing.T) {
