@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
@@ -56,7 +57,7 @@ type agent struct {
 	// disks repairs and checks the work and data directories.
 	disks        func(diskCheck) error
 	diskFaulty   atomic.Bool // offer.DiskFault is set; for other goroutines
-	dirGuard     *hangGuard  // for each use of dir that would block the agent or the session
+	dirGuard     *hang.Guard // for each use of dir that would block the agent or the session
 	helloFault   string      // offer.DiskFault in the last Hello
 	journalStale bool        // appends may have failed during a disk fault
 
@@ -290,7 +291,7 @@ func (a *agent) compact() {
 
 // Hello implements session.Handler.
 func (a *agent) Hello(ctx context.Context) (h wire.WorkerHello, err error) {
-	apps, _ := guarded(a.dirGuard, func() []model.AppID { // otherwise the next Hello lists them
+	apps, _ := hang.Call(a.dirGuard, func() []model.AppID { // otherwise the next Hello lists them
 		apps, err := a.dir.ScratchApps()
 		if err != nil {
 			a.log.Warn("failed to list scratch directories", "err", err)

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
@@ -72,9 +73,9 @@ func (w *Worker) diskChecker(p *parts) func(diskCheck) error {
 		reserved = err == nil // the reserve may be used during a fault
 		return err
 	}
-	guard := newHangGuard(diskCheckTimeout)
+	guard := hang.NewGuard(diskCheckTimeout)
 	return func(check diskCheck) error {
-		if err, ok := guarded(guard, func() error { return run(check) }); ok {
+		if err, ok := hang.Call(guard, func() error { return run(check) }); ok {
 			return err
 		}
 		return fmt.Errorf("%s or %s is unresponsive: a check has been blocked for over %s", p.dir.Path(), w.cfg.DataDir, diskCheckTimeout)
@@ -179,3 +180,11 @@ func (a *agent) watchDisks(ctx context.Context) {
 }
 
 func diskFaultError(fault string) error { return fmt.Errorf("disk fault: %s", fault) }
+
+// guardedReader returns a function like read that returns "" if the work volume hangs.
+func (a *agent) guardedReader(read func(model.ExecutorRef) string) func(model.ExecutorRef) string {
+	return func(ref model.ExecutorRef) string {
+		text, _ := hang.Call(a.dirGuard, func() string { return read(ref) })
+		return text
+	}
+}

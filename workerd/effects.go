@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
@@ -216,7 +217,7 @@ func (a *agent) startFailed(ctx context.Context, ref model.ExecutorRef, err erro
 	outage := reconcile.IsWorkerFault(err)
 	if !outage {
 		// A disk fault surfaces as many different errors, so ask the disk instead of the error.
-		removed, _ := guarded(a.dirGuard, a.dir.Removed) // before the check recreates it
+		removed, _ := hang.Call(a.dirGuard, a.dir.Removed) // before the check recreates it
 		fault = a.checkDisks(checkWritable)
 		outage = removed || fault != nil
 	}
@@ -291,7 +292,7 @@ func (a *agent) handleEvent(ev supervisor.Event) {
 
 // recordFailure protects a failed executor's logs from pruning, on a best-effort basis.
 func (a *agent) recordFailure(ref model.ExecutorRef) {
-	if err, _ := guarded(a.dirGuard, func() error { return a.dir.RecordFailure(ref) }); err != nil {
+	if err, _ := hang.Call(a.dirGuard, func() error { return a.dir.RecordFailure(ref) }); err != nil {
 		a.log.Debug("failed to record executor failure", "executor", ref.String(), "err", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
@@ -25,9 +26,9 @@ func TestAgent_DoesNotWaitForHungWorkDir(t *testing.T) {
 	if err := errors.Join(os.Mkdir(filepath.Dir(fifo), 0o700), syscall.Mkfifo(fifo, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	a := &agent{log: discardLogger(), dir: dir, dirGuard: newHangGuard(time.Millisecond)}
+	a := &agent{log: discardLogger(), dir: dir, dirGuard: hang.NewGuard(time.Millisecond)}
 	a.recordFailure(ref(0))
-	tail := a.dirGuard.logReader(func(model.ExecutorRef) string { return "last line" })
+	tail := a.guardedReader(func(model.ExecutorRef) string { return "last line" })
 	if got := tail(ref(0)); got != "" {
 		t.Errorf("while the volume hangs: got %q, want no read", got)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/lifecycle"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/internal/unixsocket"
@@ -414,7 +415,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		artifacts: p.artifacts,
 		disks:     w.diskChecker(p),
 		dataDir:   w.cfg.DataDir,
-		dirGuard:  newHangGuard(workDirTimeout),
+		dirGuard:  hang.NewGuard(workDirTimeout),
 		user:      p.user,
 		dial:      w.dialTCP,
 		metrics:   newMetrics(w.cfg.Version, w.deps.Certificate),
@@ -424,7 +425,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		done:      make(chan struct{}),
 		slots:     make(chan struct{}, maxStartsInFlight),
 	}
-	a.table.StderrTail, a.table.SparkCause = a.dirGuard.logReader(p.dir.StderrTail), a.dirGuard.logReader(p.dir.SparkCause)
+	a.table.StderrTail, a.table.SparkCause = a.guardedReader(p.dir.StderrTail), a.guardedReader(p.dir.SparkCause)
 	if w.cfg.Advertise != w.cfg.Bind {
 		a.launcher.Bind, a.launcher.Advertise = w.cfg.Bind, w.cfg.Advertise
 	}

@@ -9,8 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/hearthd/hearth/internal/dirtree"
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/wire"
@@ -20,6 +22,9 @@ import (
 // localLinkPrefix starts the name of a symlink, in an application's directory, to one of its Spark
 // local directories. The links let the cleaner find them after SPARK_LOCAL_DIRS has changed.
 const localLinkPrefix = ".hearth-local-"
+
+// localRootTimeout is how long a call to a directory in SPARK_LOCAL_DIRS may block.
+const localRootTimeout = 10 * time.Second
 
 // Spark holds what a Launcher needs for Spark executors and drivers.
 type Spark struct {
@@ -50,34 +55,21 @@ func (l *Launcher) sparkCommand(o *wire.LaunchRequest, dir string) (command, err
 }
 
 // localDirs returns the application's directory below each root, and creates it if necessary. Like
-// Spark, it skips a root that fails, so that one bad disk does not disable the worker. Without roots
-// it returns the scratch directory.
+// Spark, it skips a root that fails or hangs, so that one bad disk does not disable the worker.
+// Without roots it returns the scratch directory.
 func (w *Dir) localDirs(app model.AppID, roots []string, user *Account) ([]string, error) {
 	if len(roots) == 0 {
 		return []string{w.scratch(app)}, nil
 	}
-	w.apps.Lock()
-	defer w.apps.Unlock()
-	existing := make(map[string]string) // by root
-	for _, dir := range w.linkedDirs(app) {
-		existing[filepath.Dir(dir)] = dir
-	}
 	var dirs []string
 	var errs []error
 	for _, root := range roots {
-		var err error
-		if existing[root] == "" {
-			// The name is unpredictable because a root may be world-writable. The link comes first
-			// so that a crash cannot leak the directory.
-			id := rand.Text()[:8]
-			existing[root] = filepath.Join(root, string(app)+"-"+id)
-			err = w.root().Symlink(existing[root], filepath.Join(string(app), localLinkPrefix+id))
-		}
+		dir, err := w.linkLocalDir(app, root)
 		if err == nil {
-			err = user.impersonate(func() error { return os.MkdirAll(existing[root], 0o700) })
+			err = w.onLocalRoot(root, func() error { return user.impersonate(func() error { return w.mkdirAll(dir, 0o700) }) })
 		}
 		if errs = append(errs, err); err == nil {
-			dirs = append(dirs, existing[root])
+			dirs = append(dirs, dir)
 		}
 	}
 	if len(dirs) == 0 {
@@ -85,6 +77,33 @@ func (w *Dir) localDirs(app model.AppID, roots []string, user *Account) ([]strin
 	}
 	return dirs, nil
 }
+
+// linkLocalDir returns the path of the application's directory below root, without touching root.
+func (w *Dir) linkLocalDir(app model.AppID, root string) (string, error) {
+	w.apps.Lock()
+	defer w.apps.Unlock()
+	for _, dir := range w.linkedDirs(app) {
+		if filepath.Dir(dir) == root {
+			return dir, nil
+		}
+	}
+	// The name is unpredictable because a root may be world-writable. The link comes before the
+	// directory so that a crash cannot leak it.
+	id := rand.Text()[:8]
+	dir := filepath.Join(root, string(app)+"-"+id)
+	return dir, w.root().Symlink(dir, filepath.Join(string(app), localLinkPrefix+id))
+}
+
+// onLocalRoot runs call, which accesses root, and fails if root hangs.
+func (w *Dir) onLocalRoot(root string, call func() error) error {
+	guard, _ := w.localRoots.LoadOrStore(root, hang.NewGuard(localRootTimeout))
+	if err, ok := hang.Call(guard.(*hang.Guard), call); ok {
+		return err
+	}
+	return fmt.Errorf("%s: %w for %s; check for a hung mount", root, errNoResponse, localRootTimeout)
+}
+
+var errNoResponse = errors.New("no response")
 
 // linkedDirs returns the Spark local directories of an application.
 func (w *Dir) linkedDirs(app model.AppID) []string {
@@ -102,8 +121,12 @@ func (w *Dir) linkedDirs(app model.AppID) []string {
 func (w *Dir) removeLocalDirs(app model.AppID) error {
 	var errs []error
 	for _, dir := range w.linkedDirs(app) {
-		if _, err := os.Lstat(dir); err == nil { // localDirs may have failed to create it
+		// localDirs may have failed to create it.
+		switch err := w.onLocalRoot(filepath.Dir(dir), func() error { _, err := os.Lstat(dir); return err }); {
+		case err == nil:
 			errs = append(errs, dirtree.RemovePath(dir))
+		case errors.Is(err, errNoResponse):
+			errs = append(errs, err)
 		}
 	}
 	return errors.Join(errs...)
