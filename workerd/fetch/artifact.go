@@ -62,10 +62,18 @@ func (d *download) run(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", model.ErrInvalid, model.RedactURLError(err))
 	}
 	if u.Scheme == "file" {
-		if err := d.copy(u.Path); err != nil {
-			return err
+		// A read from a hung mount cannot be canceled. Once it returns, it finds d.part closed.
+		copied := make(chan error, 1)
+		go func() { copied <- d.copy(u.Path) }()
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case err := <-copied:
+			if err != nil {
+				return err
+			}
+			return d.check()
 		}
-		return d.check()
 	}
 	backoff, last := retry.New(backoffFirst, backoffMax), time.Now()
 	for {

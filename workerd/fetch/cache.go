@@ -87,22 +87,10 @@ func Open(dir string, budget int64, log hclog.Logger, openLocal func(path string
 	return c, nil
 }
 
-// closeWait limits how long Close waits. A copy from a hung mount cannot be canceled.
-const closeWait = 2 * time.Second
-
-// Close cancels all transfers and waits up to closeWait for them.
+// Close cancels all transfers and waits for them.
 func (c *Cache) Close() {
 	c.cancel()
-	done := make(chan struct{})
-	go func() {
-		c.wg.Wait()
-		close(done)
-	}()
-	select {
-	case <-done:
-	case <-time.After(closeWait):
-		c.log.Warn("a copy of a local artifact is blocked; check for a hung mount")
-	}
+	c.wg.Wait()
 }
 
 // Artifact blocks until a is cached and returns its path. The file is pinned until release is called.

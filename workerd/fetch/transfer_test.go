@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -114,4 +115,26 @@ func TestTransfer_YieldsWhenAbandoned(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTransfer_BlockedCopyYields(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		data, mounted := []byte("one artifact"), make(chan struct{})
+		defer close(mounted)
+		c := servedCache(t, 1<<20, func(*http.Request) ([]byte, error) { return data, nil })
+		c.openLocal = func(string) (*os.File, error) {
+			<-mounted
+			return nil, os.ErrNotExist
+		}
+		for _, tc := range []struct {
+			url  string
+			want error
+		}{{"file:///mnt/program", context.DeadlineExceeded}, {"http://host/program", nil}} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			if _, _, err := c.Artifact(ctx, artifactAt(tc.url, data), func() {}); !errors.Is(err, tc.want) {
+				t.Errorf("%s: got %v, want %v", tc.url, err, tc.want)
+			}
+			cancel()
+		}
+	})
 }
