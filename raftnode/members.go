@@ -62,7 +62,7 @@ func remaining(ctx context.Context) time.Duration {
 
 // TransferLeadership transfers leadership to the given voter, or to the most up-to-date one if to
 // is empty. It blocks until this node has stepped down, for at most 10 s. After an error this node
-// may still be the leader.
+// may still be the leader. Proposals wait meanwhile, because hashicorp/raft would reject them.
 func (n *Node) TransferLeadership(ctx context.Context, to model.MasterID) error {
 	what := "transfer leadership"
 	ask := func() raft.Future { return n.raft.LeadershipTransfer() }
@@ -79,6 +79,12 @@ func (n *Node) TransferLeadership(ctx context.Context, to model.MasterID) error 
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferLimit)
 	defer cancel()
+	select {
+	case n.appending <- struct{}{}:
+		defer func() { <-n.appending }()
+	case <-ctx.Done():
+		return fmt.Errorf("%s: %w: another transfer or a restore is in progress", what, model.ErrUnavailable)
+	}
 	return n.await(ctx, what, func() error {
 		err := ask().Error()
 		if err != nil && !errors.Is(err, raft.ErrNotLeader) && n.raft.State() != raft.Leader {

@@ -34,7 +34,7 @@ type Node struct {
 	replica  *failover.Replica
 	failover *failover.Monitor // nil without Deps.Failover
 
-	// appending is a mutex that Restore holds to keep proposals out of the log.
+	// appending is a mutex that Restore and TransferLeadership hold to keep proposals out of the log.
 	appending chan struct{}
 
 	queue    *proposalQueue

@@ -180,7 +180,7 @@ func (n *Node) collect() {
 	}
 }
 
-// append passes an entry to Raft, after any restore in progress.
+// append passes an entry to Raft, after any restore or leadership transfer in progress.
 func (n *Node) append(entry []byte) raft.ApplyFuture {
 	select {
 	case n.appending <- struct{}{}:

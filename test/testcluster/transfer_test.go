@@ -23,7 +23,9 @@ func TestSimMasters_FailedTransferKeepsSessions(t *testing.T) {
 		spec := testcluster.Sleepers("expires during the transfer", 0)
 		spec.MaxRuntimeMs = 2000
 		app := c.Submit(spec)
-		time.Sleep(2 * time.Second)
+		time.Sleep(1200 * time.Millisecond)
+		c.Submit(testcluster.Sleepers("is reported as RUNNING during the transfer", 1))
+		time.Sleep(800 * time.Millisecond)
 		failed := make(chan error, 1)
 		go func() { failed <- leader.Transfer(t.Context(), target.ID()) }()
 		for range 300 {
