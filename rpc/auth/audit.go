@@ -22,12 +22,12 @@ func (a Authorizer) Audit(c Caller, name string, req any, err error) {
 	a.Policy.Note(line)
 }
 
-// IsDenial reports whether err is a deliberate rejection, as opposed to a transport failure or a
-// redirect.
+// IsDenial reports whether err is a deliberate rejection, as opposed to a transport failure, a
+// redirect or a request that came after its application had ended.
 func IsDenial(err error) bool {
 	var rejected *model.RejectedError
 	if errors.As(err, &rejected) {
-		return rejected.Reason != model.RejectRequestExpired
+		return rejected.Reason != model.RejectRequestExpired && rejected.Reason != model.RejectAppEnded
 	}
 	return errors.Is(err, model.ErrRejected) || errors.Is(err, model.ErrUnauthenticated)
 }
