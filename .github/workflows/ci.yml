@@ -11,11 +11,14 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 40
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 101 # make repeat selects the tests of the last 100 commits
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
           cache-dependency-path: "**/go.sum"
-      - run: .ci/run
+      # The tests of deployments need root, and CI fails if they skip.
+      - run: sudo chown -R root . && sudo env "PATH=$PATH" "HOME=$HOME" .ci/run
