@@ -22,6 +22,12 @@ const (
 	unchangedWeight = 10
 )
 
+// A test whose function changed in the last freshAge commits may use freshBudgets times the budget.
+const (
+	freshAge     = 10
+	freshBudgets = 3
+)
+
 var testName = regexp.MustCompile(`^(Test|Fuzz)([^a-z]|$)`)
 
 // test is a top-level test function and the results of its runs.
@@ -29,6 +35,7 @@ type test struct {
 	dir, file, name string // dir and file are relative to the working directory
 	first, last     int    // lines of the function
 	weight          int
+	fresh           bool // see freshAge
 
 	runs, failures int
 	spent          time.Duration
@@ -114,7 +121,7 @@ func keepRecent(ctx context.Context, tests []*test, n int) ([]*test, error) {
 	blames := map[string][]string{}
 	for _, t := range tests {
 		if slices.Contains(untracked, t.file) {
-			t.weight = halfShareAge
+			t.weight, t.fresh = halfShareAge, true
 			continue
 		}
 		if blames[t.file] == nil {
@@ -129,6 +136,7 @@ func keepRecent(ctx context.Context, tests []*test, n int) ([]*test, error) {
 				t.weight = min(t.weight, halfShareAge+age)
 			}
 		}
+		t.fresh = t.weight <= halfShareAge+freshAge
 	}
 	return tests, nil
 }

@@ -119,4 +119,8 @@ func TestNext_FitsBatchIntoBudget(t *testing.T) {
 	if got, _ := r.next(); got != nil {
 		t.Errorf("got %v, which cannot finish in time", got)
 	}
+	r.budget, slow.fresh = time.Hour, true
+	if got, _ := r.next(); got != slow {
+		t.Errorf("got %v, want the slow test now that it has just changed", got)
+	}
 }

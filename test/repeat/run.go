@@ -88,15 +88,20 @@ func (r *runner) work(ctx context.Context) error {
 func (r *runner) next() (best *test, n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	left := hangTimeout
-	if !r.deadline.IsZero() {
-		left = time.Until(r.deadline)
+	left := func(t *test) time.Duration {
+		switch {
+		case r.deadline.IsZero():
+			return hangTimeout
+		case t.fresh:
+			return time.Until(r.deadline) + (freshBudgets-1)*r.budget
+		}
+		return time.Until(r.deadline)
 	}
 	// The added second orders the tests that have not run yet.
 	share := func(t *test) time.Duration { return (t.spent + time.Second) * time.Duration(t.weight) }
 	perRun := func(t *test) time.Duration { return t.spent / time.Duration(max(1, t.runs)) }
 	for _, t := range r.tests {
-		if !t.busy && !t.skipped && t.runs < r.count && perRun(t) < left && (best == nil || share(t) < share(best)) {
+		if !t.busy && !t.skipped && t.runs < r.count && perRun(t) < left(t) && (best == nil || share(t) < share(best)) {
 			best = t
 		}
 	}
@@ -107,7 +112,7 @@ func (r *runner) next() (best *test, n int) {
 	if best.runs == 0 {
 		return best, 1
 	}
-	return best, min(r.count-best.runs, max(1, int(min(batchTime, left)/perRun(best))))
+	return best, min(r.count-best.runs, max(1, int(min(batchTime, left(best))/perRun(best))))
 }
 
 // record adds the results of a batch to t, and keeps its output if it failed.
