@@ -38,7 +38,7 @@ func taskDirectory(work string, t *wire.ExecTask) (string, error) {
 		}
 		// Resolving "." requires a directory and the permission to enter it.
 		if _, err := os.Stat(t.Dir + "/."); err != nil {
-			return "", fmt.Errorf("%s %s: %w", wire.NoDirectory, t.Dir, errors.Unwrap(err))
+			return "", fmt.Errorf("working directory %s: %w", t.Dir, errors.Unwrap(err))
 		}
 		return t.Dir, nil
 	}

@@ -16,6 +16,9 @@ func (x *executor) runTask(t *heldTask) (res wire.TaskResult, output [2]*capture
 	dir, err := taskDirectory(x.cfg.WorkDir, &t.spec)
 	if err != nil {
 		res.Outcome, res.Error = wire.TaskNotRun, err.Error()
+		if t.spec.Dir != "" {
+			res.ErrorCode = wire.TaskNoDirectory
+		}
 		return res, output
 	}
 	onThread(func() { output = x.execute(t, dir, &res) })
@@ -47,6 +50,7 @@ func (x *executor) execute(t *heldTask, dir string, res *wire.TaskResult) (outpu
 	run := program{argv: t.spec.Argv, env: taskEnv(x.base, &t.spec, dir, marks), dir: dir}
 	var err error
 	if run.path, err = lookPath(t.spec.Argv[0], run.env, dir); err != nil {
+		res.ErrorCode = wire.TaskNoProgram
 		return fail(err)
 	}
 	if outcome := x.tasks.killed(t); outcome != "" { // cancelled before it started
@@ -62,6 +66,7 @@ func (x *executor) execute(t *heldTask, dir string, res *wire.TaskResult) (outpu
 	p, err := x.procs.start(&run, marks)
 	if err != nil {
 		out.close()
+		res.ErrorCode = wire.TaskNoProgram
 		return fail(err)
 	}
 	out.started()

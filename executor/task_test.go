@@ -62,17 +62,20 @@ func TestTask_Results(t *testing.T) {
 		{
 			"missing directory",
 			wire.ExecTask{Argv: []string{"true"}, Dir: missing},
-			wire.TaskResult{Outcome: wire.TaskNotRun, ExitCode: -1, Error: "working directory " + missing + ": no such file or directory"},
+			wire.TaskResult{
+				Outcome: wire.TaskNotRun, ExitCode: -1, ErrorCode: wire.TaskNoDirectory,
+				Error: "working directory " + missing + ": no such file or directory",
+			},
 		},
 		{
 			"missing program",
 			wire.ExecTask{Argv: []string{"no-such-program"}, Env: []string{"PATH=/bin"}},
-			wire.TaskResult{Outcome: wire.TaskNotRun, ExitCode: -1, Error: `program "no-such-program": not found in PATH "/bin"`},
+			wire.TaskResult{Outcome: wire.TaskNotRun, ExitCode: -1, ErrorCode: wire.TaskNoProgram, Error: `program "no-such-program": not found in PATH "/bin"`},
 		},
 		{
 			"file not executable",
 			wire.ExecTask{Argv: []string{"./text"}, Files: []model.File{{Name: "text", Mode: 0o644}}},
-			wire.TaskResult{Outcome: wire.TaskNotRun, ExitCode: -1, Error: "start process: fork/exec ./text: permission denied"},
+			wire.TaskResult{Outcome: wire.TaskNotRun, ExitCode: -1, ErrorCode: wire.TaskNoProgram, Error: "start process: fork/exec ./text: permission denied"},
 		},
 		{
 			"empty argv",

@@ -32,8 +32,14 @@ type ExecTask struct {
 	Return []string
 }
 
-// NoDirectory begins the Error of a task whose Dir the executor cannot enter.
-const NoDirectory = "working directory"
+// TaskErrorCode says why a task could not be started, if the driver acts on it.
+type TaskErrorCode string
+
+// Error codes.
+const (
+	TaskNoDirectory TaskErrorCode = "NO_DIRECTORY" // the executor cannot enter the task's Dir
+	TaskNoProgram   TaskErrorCode = "NO_PROGRAM"   // the program was not found, or exec failed
+)
 
 // TaskOutcome is the final status of a task attempt.
 type TaskOutcome string
@@ -56,6 +62,7 @@ type TaskResult struct {
 	ExitCode     int // -1 unless the process exited normally
 	Signal       int
 	Error        string
+	ErrorCode    TaskErrorCode
 	Stdout       []byte // at most MaxTaskOutput
 	Stderr       []byte
 	StdoutBytes  int64 // total size; exceeds len(Stdout) if output was spilled

@@ -1898,6 +1898,7 @@ func TaskResultFromProto(source *v1.TaskResult) wire.TaskResult {
 		wireTaskResult.ExitCode = decodeInt((*source).ExitCode)
 		wireTaskResult.Signal = decodeInt((*source).Signal)
 		wireTaskResult.Error = (*source).Error
+		wireTaskResult.ErrorCode = wire.TaskErrorCode((*source).ErrorCode)
 		wireTaskResult.Stdout = (*source).Stdout
 		wireTaskResult.Stderr = (*source).Stderr
 		wireTaskResult.StdoutBytes = (*source).StdoutBytes
@@ -1923,6 +1924,7 @@ func TaskResultToProto(source wire.TaskResult) *v1.TaskResult {
 	clusterv1TaskResult.StderrBytes = source.StderrBytes
 	clusterv1TaskResult.RuntimeUs = source.RuntimeMicro
 	clusterv1TaskResult.Executor = encodeExecutorID(source.Executor)
+	clusterv1TaskResult.ErrorCode = string(source.ErrorCode)
 	clusterv1TaskResult.ArchiveBytes = source.ArchiveBytes
 	return &clusterv1TaskResult
 }

@@ -332,12 +332,12 @@ func (e *engine) result(ctx context.Context, r *tasksched.Result) error {
 		e.inFlight++
 		return nil
 	}
-	if r.Outcome == wire.TaskNotRun && strings.HasPrefix(r.Error, wire.NoDirectory) {
+	if r.ErrorCode == wire.TaskNoDirectory {
 		// The driver has tried every worker, so report it once and stop.
 		e.dirErr = fmt.Errorf("worker %s on %s: %s\n%s", r.Worker, r.Host, r.Error, noDirectoryHint)
 		return e.notDone(j)
 	}
-	if r.Outcome == wire.TaskNotRun && e.p.shell != shell && strings.Contains(r.Error, e.p.shell) {
+	if r.ErrorCode == wire.TaskNoProgram && e.p.shell != shell {
 		text += "; set PARALLEL_SHELL to a shell that the workers have"
 	}
 	if err := storeReturned(j.task.Return, r.Files); err != nil && code == 0 {

@@ -470,6 +470,7 @@ type TaskResult struct {
 	StderrBytes int64                  `protobuf:"varint,10,opt,name=stderr_bytes,json=stderrBytes,proto3" json:"stderr_bytes,omitempty"`
 	RuntimeUs   int64                  `protobuf:"varint,11,opt,name=runtime_us,json=runtimeUs,proto3" json:"runtime_us,omitempty"`
 	Executor    int64                  `protobuf:"varint,12,opt,name=executor,proto3" json:"executor,omitempty"`
+	ErrorCode   string                 `protobuf:"bytes,13,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`
 	// Size of the tar archive of returned files.
 	ArchiveBytes  int64 `protobuf:"varint,60,opt,name=archive_bytes,json=archiveBytes,proto3" json:"archive_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -588,6 +589,13 @@ func (x *TaskResult) GetExecutor() int64 {
 		return x.Executor
 	}
 	return 0
+}
+
+func (x *TaskResult) GetErrorCode() string {
+	if x != nil {
+		return x.ErrorCode
+	}
+	return ""
 }
 
 func (x *TaskResult) GetArchiveBytes() int64 {
@@ -792,7 +800,7 @@ const file_cluster_v1_executor_proto_rawDesc = "" +
 	"\n" +
 	"timeout_ms\x18\x06 \x01(\x03R\ttimeoutMs\x12-\n" +
 	"\x05files\x18\a \x03(\v2\x17.hearth.cluster.v1.FileR\x05files\x12\x16\n" +
-	"\x06return\x18< \x03(\fR\x06return\"\xf1\x02\n" +
+	"\x06return\x18< \x03(\fR\x06return\"\x90\x03\n" +
 	"\n" +
 	"TaskResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
@@ -808,7 +816,9 @@ const file_cluster_v1_executor_proto_rawDesc = "" +
 	" \x01(\x03R\vstderrBytes\x12\x1d\n" +
 	"\n" +
 	"runtime_us\x18\v \x01(\x03R\truntimeUs\x12\x1a\n" +
-	"\bexecutor\x18\f \x01(\x03R\bexecutor\x12#\n" +
+	"\bexecutor\x18\f \x01(\x03R\bexecutor\x12\x1d\n" +
+	"\n" +
+	"error_code\x18\r \x01(\tR\terrorCode\x12#\n" +
 	"\rarchive_bytes\x18< \x01(\x03R\farchiveBytes\"}\n" +
 	"\vOutputFetch\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +

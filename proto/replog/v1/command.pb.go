@@ -1551,7 +1551,7 @@ type FinishApp struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	App           string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
 	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"` // empty only if the leader initiates the command
-	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"` // FINISHED or FAILED
+	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"` // FINISHED, FAILED or UNKNOWN
 	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	ExitCode      int32                  `protobuf:"varint,5,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
 	unknownFields protoimpl.UnknownFields
