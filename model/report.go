@@ -1,18 +1,5 @@
 package model
 
-// Fence is the fencing token on every request from the leader to a worker. A worker persists the
-// cluster, epoch and term and rejects lower ones. Within a session it also ignores requests with a
-// lower ViewIndex, the index of the state the request was derived from.
-type Fence struct {
-	Cluster     ClusterIdentity
-	Term        uint64
-	Incarnation uint64
-	ViewIndex   uint64
-	// Predecessor is the ID of the cluster whose snapshot this one has restored, if any. Its workers
-	// join this cluster.
-	Predecessor string
-}
-
 // ExecutorReport is a worker's status update for one executor. It is resent until acknowledged;
 // duplicate and stale reports are ignored.
 type ExecutorReport struct {

@@ -57,7 +57,7 @@ func drawLaunches(t *rapid.T) []wire.WorkerDown {
 			l.Spec = spec
 		}
 		specs[l.Ref.App] = l.Spec
-		l.Fence = model.Fence{Term: 3, ViewIndex: uint64(rapid.IntRange(7, 8).Draw(t, "view"))}
+		l.Fence = wire.Fence{Term: 3, ViewIndex: uint64(rapid.IntRange(7, 8).Draw(t, "view"))}
 		l.MasterAddr = []string{"10.0.0.1:7070"}
 		list[i].Launch = l
 	}

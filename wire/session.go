@@ -84,7 +84,7 @@ type WorkerDown struct {
 
 // WorkerWelcome is the response to WorkerHello, sent once the registration is committed.
 type WorkerWelcome struct {
-	Fence       model.Fence
+	Fence       Fence
 	Leader      model.MasterID
 	Masters     []string // gRPC addresses of all masters
 	SerfSeeds   []string // their gossip addresses
@@ -104,7 +104,7 @@ type ReportAck struct {
 // LaunchRequest starts an executor. It is idempotent by Ref. A KillRequest for the same Ref takes
 // precedence regardless of arrival order.
 type LaunchRequest struct {
-	Fence      model.Fence
+	Fence      Fence
 	Ref        model.ExecutorRef
 	Spec       model.AppSpec // Kind, Name, User, Command, Files, DriverAddr, Disconnect, Require, Spark are used
 	Profile    int
@@ -119,7 +119,7 @@ type LaunchRequest struct {
 
 // KillRequest terminates an executor with SIGTERM, followed by SIGKILL after GraceMs.
 type KillRequest struct {
-	Fence   model.Fence
+	Fence   Fence
 	Ref     model.ExecutorRef
 	GraceMs int64
 	Reason  string
@@ -134,13 +134,13 @@ type KillRequest struct {
 // AppEndedNotice allows a worker to delete a terminated application's scratch directories once its
 // executors have exited. It does not kill them.
 type AppEndedNotice struct {
-	Fence model.Fence
+	Fence Fence
 	App   model.AppID
 }
 
 // Reregister instructs a worker that was declared dead to register again.
 type Reregister struct {
-	Fence  model.Fence
+	Fence  Fence
 	Reason string
 }
 
@@ -232,4 +232,17 @@ func (e DriverExecutor) Ended() bool { return e.Terminal || e.State.Terminal() }
 type DriverEnded struct {
 	State  model.AppState
 	Reason string
+}
+
+// Fence is the fencing token on every request from the leader to a worker. A worker persists the
+// cluster, epoch and term and rejects lower ones. Within a session it also ignores requests with a
+// lower ViewIndex, the index of the state the request was derived from.
+type Fence struct {
+	Cluster     model.ClusterIdentity
+	Term        uint64
+	Incarnation uint64
+	ViewIndex   uint64
+	// Predecessor is the ID of the cluster whose snapshot this one has restored, if any. Its workers
+	// join this cluster.
+	Predecessor string
 }

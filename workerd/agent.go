@@ -407,7 +407,7 @@ func (a *agent) handleRequest(d wire.WorkerDown) {
 }
 
 // admit reports whether a request has a valid executor ID and passes the fence.
-func (a *agent) admit(what string, f model.Fence, ref model.ExecutorRef) bool {
+func (a *agent) admit(what string, f wire.Fence, ref model.ExecutorRef) bool {
 	_, err := workdir.RefPath(ref)
 	if err == nil {
 		err = a.fence.Admit(f)

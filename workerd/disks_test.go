@@ -34,7 +34,7 @@ func TestAgent_SavesNewEpochOnFullVolume(t *testing.T) {
 	defer a.id.Close()
 	createReserve(a.log, dir)
 
-	fence := model.Fence{Cluster: clusterA1, Term: 1, Incarnation: 7}
+	fence := wire.Fence{Cluster: clusterA1, Term: 1, Incarnation: 7}
 	welcome := func() error { return a.Welcome(t.Context(), "m1", &wire.WorkerWelcome{Fence: fence}, nil) }
 	inNewEpoch := func(call func() error) error {
 		if err := os.WriteFile(filepath.Join(dir, "ballast"), make([]byte, 2<<20), 0o600); !errors.Is(err, unix.ENOSPC) {

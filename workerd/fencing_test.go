@@ -203,7 +203,7 @@ func TestRejoin_RunningWorker(t *testing.T) {
 	if h := s2.hello; !h.Cluster.IsZero() || h.HighestTerm != 0 || len(h.Inventory) != 1 || h.Inventory[0].PID != pid {
 		t.Errorf("hello after the rejoin %+v", h)
 	}
-	s2.fence = model.Fence{Cluster: foreign, Term: 1, Incarnation: s2.hello.Incarnation, ViewIndex: 5}
+	s2.fence = wire.Fence{Cluster: foreign, Term: 1, Incarnation: s2.hello.Incarnation, ViewIndex: 5}
 	s2.send(wire.WorkerDown{Welcome: &wire.WorkerWelcome{Fence: s2.fence, Leader: "m1", HeartbeatMs: 50, LeaseMs: 2000}})
 	s2.kill(ref(0), time.Second)
 	s2.reported(ref(0), model.ExecutorKilled)

@@ -131,7 +131,7 @@ func (f *fakeLeader) welcomed(term uint64) *fakeSession {
 func (f *fakeLeader) welcomedAt(term, index uint64) *fakeSession {
 	f.t.Helper()
 	s := f.next()
-	s.fence = model.Fence{Cluster: clusterA1, Term: term, Incarnation: s.hello.Incarnation, ViewIndex: index}
+	s.fence = wire.Fence{Cluster: clusterA1, Term: term, Incarnation: s.hello.Incarnation, ViewIndex: index}
 	s.send(wire.WorkerDown{Welcome: &wire.WorkerWelcome{
 		Fence: s.fence, Leader: "m1", Masters: []string{f.addr}, HeartbeatMs: 50, LeaseMs: 2000,
 	}})
@@ -142,7 +142,7 @@ type fakeSession struct {
 	leader *fakeLeader
 	stream rpc.WorkerSessionStream
 	hello  wire.WorkerHello
-	fence  model.Fence
+	fence  wire.Fence
 	end    chan error    // closes the session from the leader's side
 	gone   chan struct{} // closed when the worker has ended it
 	sendMu sync.Mutex

@@ -348,7 +348,7 @@ func TestWorker_ReconnectsAndReregisters(t *testing.T) {
 	if s2.hello.Incarnation != 1 || s2.hello.ReportSeq == 0 {
 		t.Errorf("hello after the timeout: %+v", s2.hello)
 	}
-	s2.send(wire.WorkerDown{Reregister: &wire.Reregister{Fence: model.Fence{Cluster: clusterA1, Term: 3}, Reason: "declared dead"}})
+	s2.send(wire.WorkerDown{Reregister: &wire.Reregister{Fence: wire.Fence{Cluster: clusterA1, Term: 3}, Reason: "declared dead"}})
 	s3 := leader.welcomed(3)
 	if h := s3.hello; h.Incarnation != 2 || h.ReportSeq != 0 || len(h.Inventory) != 1 || h.Inventory[0].PID != pid {
 		t.Errorf("hello after Reregister: %+v", h)

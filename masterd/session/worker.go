@@ -157,8 +157,8 @@ func (s *workerSession) register(ctx context.Context) (reregister string, err er
 	return "", nil
 }
 
-func (s *workerSession) fence(v *fsm.View) model.Fence {
-	return model.Fence{
+func (s *workerSession) fence(v *fsm.View) wire.Fence {
+	return wire.Fence{
 		Cluster:     v.Cluster(),
 		Term:        s.m.Term,
 		Incarnation: s.hello.Incarnation,
@@ -354,7 +354,7 @@ type syncPass struct {
 	s      *workerSession
 	v      *fsm.View
 	worker *model.Worker
-	fence  model.Fence
+	fence  wire.Fence
 	now    time.Time
 	list   []wire.WorkerDown
 }
@@ -465,7 +465,7 @@ func (o *syncPass) notifyIfEnded(id model.AppID) {
 	o.list = append(o.list, wire.WorkerDown{AppEnded: &wire.AppEndedNotice{Fence: o.fence, App: id}})
 }
 
-func (s *workerSession) launch(fence model.Fence, spec model.AppSpec, e *model.Executor) *wire.LaunchRequest {
+func (s *workerSession) launch(fence wire.Fence, spec model.AppSpec, e *model.Executor) *wire.LaunchRequest {
 	if e.Job != nil {
 		spec = spec.WithIndex(e.Job.Index)
 	}
@@ -527,7 +527,7 @@ func (s *workerSession) drain(ctx context.Context, t model.DrainTerms) error {
 	return s.push(ctx, wire.WorkerDown{DrainAck: ok})
 }
 
-func killRequest(v *fsm.View, fence model.Fence, ref model.ExecutorRef, reason string) *wire.KillRequest {
+func killRequest(v *fsm.View, fence wire.Fence, ref model.ExecutorRef, reason string) *wire.KillRequest {
 	return &wire.KillRequest{Fence: fence, Ref: ref, GraceMs: model.KillGraceMs, Reason: reason, Overtime: overtime(v, ref)}
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // requestFence returns the fence of a request, or false for other messages.
-func requestFence(d wire.WorkerDown) (model.Fence, bool) {
+func requestFence(d wire.WorkerDown) (wire.Fence, bool) {
 	switch {
 	case d.Launch != nil:
 		return d.Launch.Fence, true
@@ -23,7 +23,7 @@ func requestFence(d wire.WorkerDown) (model.Fence, bool) {
 	case d.AppEnded != nil:
 		return d.AppEnded.Fence, true
 	}
-	return model.Fence{}, false
+	return wire.Fence{}, false
 }
 
 // A worker ignores requests from an older view. If two goroutines reordered theirs, messages that

@@ -195,8 +195,8 @@ type Converters interface {
 
 	WorkerIdentityToProto(wire.WorkerIdentity) *pb.WorkerIdentity
 	WorkerIdentityFromProto(*pb.WorkerIdentity) wire.WorkerIdentity
-	FenceToProto(model.Fence) *pb.Fence
-	FenceFromProto(*pb.Fence) model.Fence
+	FenceToProto(wire.Fence) *pb.Fence
+	FenceFromProto(*pb.Fence) wire.Fence
 	WorkerHelloToProto(wire.WorkerHello) *pb.WorkerHello
 	WorkerHelloFromProto(*pb.WorkerHello) wire.WorkerHello
 	WorkerReportToProto(wire.WorkerReport) *pb.WorkerReport

@@ -1174,19 +1174,19 @@ func ExecutorViewToProto(source api.ExecutorView) *v1.ExecutorView {
 	return &clusterv1ExecutorView
 }
 
-func FenceFromProto(source *v1.Fence) model.Fence {
-	var modelFence model.Fence
+func FenceFromProto(source *v1.Fence) wire.Fence {
+	var wireFence wire.Fence
 	if source != nil {
-		modelFence.Cluster = ClusterIdentityFromProto((*source).Cluster)
-		modelFence.Term = (*source).Term
-		modelFence.Incarnation = (*source).Incarnation
-		modelFence.ViewIndex = (*source).ViewIndex
-		modelFence.Predecessor = (*source).Predecessor
+		wireFence.Cluster = ClusterIdentityFromProto((*source).Cluster)
+		wireFence.Term = (*source).Term
+		wireFence.Incarnation = (*source).Incarnation
+		wireFence.ViewIndex = (*source).ViewIndex
+		wireFence.Predecessor = (*source).Predecessor
 	}
-	return modelFence
+	return wireFence
 }
 
-func FenceToProto(source model.Fence) *v1.Fence {
+func FenceToProto(source wire.Fence) *v1.Fence {
 	var clusterv1Fence v1.Fence
 	clusterv1Fence.Cluster = ClusterIdentityToProto(source.Cluster)
 	clusterv1Fence.Term = source.Term

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 // FenceFile is the name of the fence's file in the data directory.
@@ -81,7 +82,7 @@ func (f *Fence) SetIncarnation(incarnation uint64) {
 
 // Admit returns nil if a request with the fencing token o may be executed. It first persists a new
 // cluster, epoch or term, and rejects the request if a new cluster or epoch cannot be persisted.
-func (f *Fence) Admit(o model.Fence) error {
+func (f *Fence) Admit(o wire.Fence) error {
 	if o.Incarnation != f.incarnation {
 		return fmt.Errorf("%w: got %d, want %d", errIncarnation, o.Incarnation, f.incarnation)
 	}
@@ -99,7 +100,7 @@ func (f *Fence) Admit(o model.Fence) error {
 
 // AdmitTerm is like Admit but checks only the cluster, epoch and term. It is for messages such as
 // Reregister, whose sender may not know the current incarnation.
-func (f *Fence) AdmitTerm(o model.Fence) error {
+func (f *Fence) AdmitTerm(o wire.Fence) error {
 	if o.Cluster.IsZero() {
 		return errNoCluster
 	}

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 )
 
 func testFence(t *testing.T, path string) *Fence {
@@ -29,30 +30,30 @@ var (
 )
 
 func TestFence_RejectsStaleOrForeign(t *testing.T) {
-	base := model.Fence{Cluster: clusterA1, Term: 5, Incarnation: 7, ViewIndex: 100}
+	base := wire.Fence{Cluster: clusterA1, Term: 5, Incarnation: 7, ViewIndex: 100}
 	for _, c := range []struct {
 		name string
-		o    model.Fence
+		o    wire.Fence
 		want error
 	}{
 		{"an identical token", base, nil},
-		{"a later view", model.Fence{Cluster: clusterA1, Term: 5, Incarnation: 7, ViewIndex: 101}, nil},
-		{"an earlier view", model.Fence{Cluster: clusterA1, Term: 5, Incarnation: 7, ViewIndex: 99}, errStaleView},
-		{"a later term", model.Fence{Cluster: clusterA1, Term: 6, Incarnation: 7, ViewIndex: 100}, nil},
-		{"an earlier term", model.Fence{Cluster: clusterA1, Term: 4, Incarnation: 7, ViewIndex: 200}, errStaleTerm},
-		{"another incarnation", model.Fence{Cluster: clusterA1, Term: 5, Incarnation: 8, ViewIndex: 200}, errIncarnation},
-		{"another cluster", model.Fence{Cluster: model.ClusterIdentity{ID: "b", Epoch: 9}, Term: 9, Incarnation: 7, ViewIndex: 200}, model.ErrForeignCluster},
-		{"no cluster", model.Fence{Term: 9, Incarnation: 7, ViewIndex: 200}, errNoCluster},
-		{"an earlier epoch", model.Fence{Cluster: model.ClusterIdentity{ID: "a"}, Term: 9, Incarnation: 7, ViewIndex: 200}, model.ErrStaleEpoch},
+		{"a later view", wire.Fence{Cluster: clusterA1, Term: 5, Incarnation: 7, ViewIndex: 101}, nil},
+		{"an earlier view", wire.Fence{Cluster: clusterA1, Term: 5, Incarnation: 7, ViewIndex: 99}, errStaleView},
+		{"a later term", wire.Fence{Cluster: clusterA1, Term: 6, Incarnation: 7, ViewIndex: 100}, nil},
+		{"an earlier term", wire.Fence{Cluster: clusterA1, Term: 4, Incarnation: 7, ViewIndex: 200}, errStaleTerm},
+		{"another incarnation", wire.Fence{Cluster: clusterA1, Term: 5, Incarnation: 8, ViewIndex: 200}, errIncarnation},
+		{"another cluster", wire.Fence{Cluster: model.ClusterIdentity{ID: "b", Epoch: 9}, Term: 9, Incarnation: 7, ViewIndex: 200}, model.ErrForeignCluster},
+		{"no cluster", wire.Fence{Term: 9, Incarnation: 7, ViewIndex: 200}, errNoCluster},
+		{"an earlier epoch", wire.Fence{Cluster: model.ClusterIdentity{ID: "a"}, Term: 9, Incarnation: 7, ViewIndex: 200}, model.ErrStaleEpoch},
 		{
 			"the same epoch from another recovery",
-			model.Fence{
+			wire.Fence{
 				Cluster: model.ClusterIdentity{ID: "a", Epoch: 1, EpochID: 12},
 				Term:    9, Incarnation: 7, ViewIndex: 200,
 			},
 			model.ErrStaleEpoch,
 		},
-		{"a later epoch with a lower term", model.Fence{Cluster: clusterA2, Term: 1, Incarnation: 7, ViewIndex: 100}, nil},
+		{"a later epoch with a lower term", wire.Fence{Cluster: clusterA2, Term: 1, Incarnation: 7, ViewIndex: 100}, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := testFence(t, filepath.Join(t.TempDir(), "fence.json"))
@@ -68,14 +69,14 @@ func TestFence_RejectsStaleOrForeign(t *testing.T) {
 
 func TestFence_TermSurvivesRestart(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "fence.json")
-	if err := testFence(t, path).Admit(model.Fence{Cluster: clusterA1, Term: 5, Incarnation: 7}); err != nil {
+	if err := testFence(t, path).Admit(wire.Fence{Cluster: clusterA1, Term: 5, Incarnation: 7}); err != nil {
 		t.Fatal(err)
 	}
 	f := testFence(t, path)
-	if err := f.Admit(model.Fence{Cluster: clusterA1, Term: 4, Incarnation: 7}); !errors.Is(err, errStaleTerm) {
+	if err := f.Admit(wire.Fence{Cluster: clusterA1, Term: 4, Incarnation: 7}); !errors.Is(err, errStaleTerm) {
 		t.Errorf("got %v, want errStaleTerm", err)
 	}
-	if err := f.Admit(model.Fence{Cluster: clusterA1, Term: 5, Incarnation: 7}); err != nil {
+	if err := f.Admit(wire.Fence{Cluster: clusterA1, Term: 5, Incarnation: 7}); err != nil {
 		t.Error(err)
 	}
 }
@@ -84,7 +85,7 @@ func TestFence_SaveFails(t *testing.T) {
 	f := testFence(t, filepath.Join(t.TempDir(), "fence.json"))
 	full := errors.New("disk full")
 	f.save = func(string, any) error { return full }
-	o := model.Fence{Cluster: clusterA1, Term: 5, Incarnation: 7}
+	o := wire.Fence{Cluster: clusterA1, Term: 5, Incarnation: 7}
 	if err := f.Admit(o); !errors.Is(err, full) {
 		t.Errorf("got %v, want the disk error", err)
 	}
@@ -127,7 +128,7 @@ func TestFence_RandomRequests(t *testing.T) {
 			case 1: // a new session does not reset the view index
 				f.SetIncarnation(incarnation)
 			}
-			o := model.Fence{
+			o := wire.Fence{
 				Cluster:     rapid.SampledFrom([]model.ClusterIdentity{clusterA1, clusterA1, clusterA2, {ID: "b", Epoch: 3}, {}}).Draw(r, "cluster"),
 				Term:        rapid.Uint64Range(1, 6).Draw(r, "term"),
 				Incarnation: rapid.Uint64Range(max(incarnation, 2)-1, incarnation+1).Draw(r, "incarnation"),

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/state"
 	"github.com/hearthd/hearth/workerd/supervisor"
@@ -54,7 +55,7 @@ func TestJournal_PowerFailureStartsNothingTwice(t *testing.T) {
 
 	f := state.OpenTestFence(t, filepath.Join(t.TempDir(), "fence"))
 	f.SetIncarnation(2)
-	token := model.Fence{Cluster: model.ClusterIdentity{ID: "c", EpochID: 1}, Term: 1, Incarnation: 1, ViewIndex: 1}
+	token := wire.Fence{Cluster: model.ClusterIdentity{ID: "c", EpochID: 1}, Term: 1, Incarnation: 1, ViewIndex: 1}
 	if err := f.Admit(token); !errors.Is(err, state.ErrIncarnation) {
 		t.Errorf("request from before the power failure: %v, want state.ErrIncarnation", err)
 	}
