@@ -135,28 +135,30 @@ func (t *tx) attemptEnded(d *model.Driver, e *model.Executor, before model.Execu
 // The rules follow Spark's DriverRunner.
 func (t *tx) handleDriverExit(d *model.Driver, e *model.Executor, before model.ExecutorState, known evidence) {
 	ended, exited := describeAttemptExit(e), known != mayStillRun
-	mayRunAgain := known == neverStartedIfPlaced || exited && d.Spec.Supervise
+	policy := d.Spec.Policy()
+	relaunched := policy.Exit == model.ExitIsRelaunched
+	mayRunAgain := known == neverStartedIfPlaced || exited && relaunched
 	switch {
 	case e.State == model.ExecutorExited: // even if a kill was requested
 		t.concludeDriver(d, model.DriverFinished, 0, "exit code 0")
 	case d.State == model.DriverKilling:
 		end, code := haltedAs(d, e)
 		t.concludeDriver(d, end, code, d.Reason)
-	case e.Leaving && d.Spec.Supervise: // displaced by a drain
+	case e.Leaving && relaunched: // displaced by a drain
 		t.relaunch(d, e, t.tick)
 	case e.Cause == model.CauseKill && exitedGracefully(e):
 		t.concludeDriver(d, model.DriverFinished, 0, ended)
 	case e.Cause == model.CauseKill:
 		t.concludeDriver(d, model.DriverKilled, exitKilled, ended)
-	case e.Cause == model.CauseInfra && !d.Spec.Supervise && exitedGracefully(e):
+	case e.Cause == model.CauseInfra && !relaunched && exitedGracefully(e):
 		// The worker shut down, but exit code 0 still counts as success. A supervised driver is
 		// relaunched instead, as in a drain.
 		t.concludeDriver(d, model.DriverFinished, 0, fmt.Sprintf("exit code 0 on worker %s: %s", e.Worker, e.Reason))
 	case e.Cause == model.CauseInfra && before == model.ExecutorPlaced && mayRunAgain:
 		t.relaunch(d, e, t.tick+model.BackoffFirstMs)
-	case e.Cause == model.CauseInfra && !d.Spec.Supervise:
+	case e.Cause == model.CauseInfra && !relaunched:
 		t.concludeDriver(d, model.DriverError, model.ExitDriverLost, ended)
-	case e.Cause == model.CauseInfra && (exited || d.Spec.Disconnect.Singleton()):
+	case e.Cause == model.CauseInfra && (exited || policy.Singleton):
 		t.relaunch(d, e, t.tick)
 	case e.Cause == model.CauseInfra:
 		t.relaunch(d, e, t.tick+model.DriverUnconfirmedExitMs)
@@ -185,21 +187,21 @@ func describeAttemptExit(e *model.Executor) string {
 func (t *tx) countDriverFailure(d *model.Driver, e *model.Executor) {
 	d.ExitCode = exitCodeOf(e)
 	d.Failures = slices.DeleteFunc(append(d.Failures, t.tick), func(at int64) bool { return t.tick-at > model.FailureWindowMs })
-	state, policy := model.DriverFailed, d.Spec.Policy().Failure
+	state, policy := model.DriverFailed, d.Spec.Policy()
 	if e.Cause == model.CauseStart {
 		state = model.DriverError
 	}
 	switch {
-	case !d.Spec.Supervise:
+	case policy.Exit == model.ExitEndsDriver:
 		t.concludeDriver(d, state, d.ExitCode, describe(e))
 		return
-	case len(d.Failures) >= policy.Limit:
+	case len(d.Failures) >= policy.Failure.Limit:
 		t.concludeDriver(d, state, d.ExitCode, fmt.Sprintf("failed %d times within %d minutes; attempt %d: %s",
 			len(d.Failures), model.FailureWindowMs/60000, e.ID, describe(e)))
 		return
 	}
-	d.Backoff = min(max(2*d.Backoff, model.BackoffFirstMs), policy.BackoffMaxMs)
-	if e.LaunchTick > 0 && t.tick-e.LaunchTick > policy.StableRunMs {
+	d.Backoff = min(max(2*d.Backoff, model.BackoffFirstMs), policy.Failure.BackoffMaxMs)
+	if e.LaunchTick > 0 && t.tick-e.LaunchTick > policy.Failure.StableRunMs {
 		d.Backoff = model.BackoffFirstMs
 	}
 	t.relaunch(d, e, t.tick+d.Backoff)
@@ -209,7 +211,7 @@ func (t *tx) countDriverFailure(d *model.Driver, e *model.Executor) {
 // its process may still run: their executors could leave no room for the next attempt.
 func (t *tx) relaunch(d *model.Driver, e *model.Executor, at int64) {
 	t.setDriver(d, model.DriverRelaunching, fmt.Sprintf("attempt %d: %s", e.ID, describeAttemptExit(e)))
-	if d.Spec.Disconnect.Singleton() {
+	if d.Spec.Policy().Singleton {
 		d.BackoffUntil = max(d.BackoffUntil, at) // keeps the delay after a rollback
 	} else {
 		d.BackoffUntil = at

@@ -160,7 +160,7 @@ func (c *checker) checkApp(a *model.App) {
 	if stopping != a.Stopping {
 		c.bad("application %s: counts %d stopping executors; recomputed %d", a.ID, a.Stopping, stopping)
 	}
-	if leaving > 0 && a.Spec.Disconnect.Singleton() {
+	if leaving > 0 && a.Spec.Policy().Singleton {
 		c.bad("application %s: is a singleton, but %d of its cores are released for replacements", a.ID, leaving)
 	}
 	if !maps.Equal(live, a.Live) || cores != a.CoresGranted || leaving != a.CoresLeaving {

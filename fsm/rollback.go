@@ -122,7 +122,7 @@ func beginRollback(old, now *View, r Rollback) *tx {
 		}
 		own := t.editApp(a.Number)
 		own.NextExecutor = model.ExecutorID(skip(int64(a.NextExecutor), int64(later.NextExecutor)))
-		if a.Spec.Disconnect.Singleton() {
+		if a.Spec.Policy().Singleton {
 			own.BackoffUntil = max(own.BackoffUntil, singletonsGone)
 		}
 		return true
@@ -134,7 +134,7 @@ func beginRollback(old, now *View, r Rollback) *tx {
 		}
 		own := t.editDriver(d.Number)
 		own.MinAttempt = int(skip(int64(d.NextAttempt()), int64(later.NextAttempt())))
-		if d.Spec.Disconnect.Singleton() {
+		if d.Spec.Policy().Singleton {
 			own.BackoffUntil = max(own.BackoffUntil, singletonsGone)
 		}
 		return true

@@ -23,7 +23,7 @@ const (
 var policies = map[Kind]Policy{ //nolint:gochecknoglobals // a constant table
 	KindJob: {
 		Session: SessionNone, Ready: ReadyAfterSettling, Exit: ExitEndsIndex,
-		Replace: ReplaceAfterExit, Drain: DrainFinish, Stop: StopSignal,
+		Replace: ReplaceWithOtherIndex, Drain: DrainFinish, Stop: StopSignal,
 		Failure: FailurePolicy{QuickExitMs: QuickExitMs},
 	},
 	KindService: {
@@ -51,7 +51,7 @@ var policies = map[Kind]Policy{ //nolint:gochecknoglobals // a constant table
 		},
 	},
 	KindDriver: { // if supervised; see DriverSpec.Policy
-		Session: SessionNone, Ready: ReadyAfterSettling, Exit: ExitEndsAttempt,
+		Session: SessionNone, Ready: ReadyAfterSettling, Exit: ExitIsRelaunched,
 		Replace: ReplaceAfterExit, Drain: DrainRelaunch, Stop: StopFence,
 		Failure: FailurePolicy{StableRunMs: DriverStableMs, BackoffMaxMs: DriverBackoffMaxMs, Limit: DriverFailuresLimit},
 	},
@@ -67,7 +67,9 @@ func (k Kind) HasDriver() bool { return k.Policy().Session != SessionNone }
 // Policy returns the policy of the application.
 func (s *AppSpec) Policy() Policy {
 	p := s.Kind.Policy()
-	p.Singleton = s.Disconnect.Singleton()
+	if p.Singleton = s.Disconnect.Singleton(); p.Singleton {
+		p.Replace = ReplaceAfterExit
+	}
 	if s.Spark != nil && s.Spark.MaxRetries != 0 {
 		p.Failure.Limit = s.Spark.MaxRetries
 	}
@@ -80,7 +82,7 @@ func (s *DriverSpec) Policy() Policy {
 	p := KindDriver.Policy()
 	p.Singleton = s.Disconnect.Singleton()
 	if !s.Supervise {
-		p.Drain, p.Stop = DrainWait, StopSignal
+		p.Exit, p.Drain, p.Stop = ExitEndsDriver, DrainWait, StopSignal
 	}
 	return p
 }
@@ -94,8 +96,8 @@ type Policy struct {
 	Drain   DrainRule
 	Stop    StopRule
 	Failure FailurePolicy
-	// Singleton overrides Replace and Drain, so that a process never overlaps with its replacement. See
-	// DisconnectSingleton.
+	// Singleton implies ReplaceAfterExit and overrides Drain, so that a process never overlaps with its
+	// replacement. See DisconnectSingleton.
 	Singleton bool
 }
 
@@ -121,15 +123,16 @@ const (
 // ExitRule says what the exit of a process means.
 type ExitRule uint8
 
-// Exit rules. Under all of them, a kill or the loss of a worker is not a failure.
+// Exit rules. Except under ExitEndsDriver, a kill or the loss of a worker is not a failure.
 const (
 	// ExitIsReplaced means that any exit leaves the application below its target.
 	ExitIsReplaced ExitRule = iota + 1
 	// ExitEndsIndex means that exit code 0 completes an index, and that any other uses a retry.
 	ExitEndsIndex
-	// ExitEndsAttempt means that exit code 0 finishes the driver, and that any other fails it unless it
-	// is supervised.
-	ExitEndsAttempt
+	// ExitIsRelaunched means that exit code 0 finishes the driver, and that any other starts a new attempt.
+	ExitIsRelaunched
+	// ExitEndsDriver means that the driver terminates with its process, even after the loss of a worker.
+	ExitEndsDriver
 )
 
 // ReplaceRule says when the work of a process may be placed again. A LOST process counts as exited.
@@ -137,8 +140,9 @@ type ReplaceRule uint8
 
 // Replace rules.
 const (
-	ReplaceWhenStopping ReplaceRule = iota + 1 // as soon as the process is DECOMMISSIONING or KILLING
-	ReplaceAfterExit
+	ReplaceWhenStopping   ReplaceRule = iota + 1 // as soon as the process is DECOMMISSIONING or KILLING
+	ReplaceWithOtherIndex                        // the same, but its own index waits for the exit
+	ReplaceAfterExit                             // a driver has one attempt at a time, so no other rule suits it
 )
 
 // DrainRule says what the drain of a worker does to a RUNNING process. At the drain's deadline, every

@@ -19,14 +19,13 @@ func Wanted(a *App, profile int) int {
 	if c := a.Spec.Completions; c > 0 && profile == ProfileDefault {
 		target = min(target, c-a.Completed)
 	}
-	policy := a.Spec.Policy()
-	if policy.Singleton && a.Stopping > 0 && target < MaxExecutors {
+	if a.Spec.Policy().Replace == ReplaceAfterExit && a.Stopping > 0 && target < MaxExecutors {
 		target -= a.Stopping
 		if profile == ProfileDefault && target < a.Spec.MinExecutors { // a gang is not replaced piecemeal
 			target = min(target, a.Live[profile])
 		}
 	}
-	if j := a.Job; j != nil && policy.Replace == ReplaceAfterExit { // an executor that is being killed holds its index until it exits
+	if j := a.Job; j != nil { // an executor that is being killed holds its index until it exits
 		target = min(target, a.Live[profile]+len(j.Waiting)+a.Spec.Completions-j.Next)
 	}
 	return max(target, 0)
