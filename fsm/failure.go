@@ -17,7 +17,13 @@ func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorSt
 		t.handleJobExit(a, e)
 		return
 	}
-	stable := t.stableSince(a)
+	// stableSince visits every executor. Only an exit that may count as a failure needs it, once per
+	// tick. For the others, the leader settles the application when a failure expires.
+	var stable int64
+	mayCount := e.Cause == model.CauseApp || e.Cause == model.CauseStart || e.ReasonCode == model.ReasonSupervisorCrashed
+	if n := len(a.Failures); mayCount && n > 0 && a.Failures[n-1].Tick < t.tick {
+		stable = t.stableSince(a)
+	}
 	if before == model.ExecutorRunning {
 		stable = max(stable, stableAt(a, e, t.tick))
 	}
