@@ -143,7 +143,7 @@ build: ## Build: build the static binary bin/hearth
 	fi
 
 .PHONY: demo
-demo: build ## Build: run a job on a local cluster while killing the leader and a worker
+demo: build ## Build: count words on a local cluster while killing the leader and a worker
 	bin/hearth demo
 
 .PHONY: spark-demo

@@ -31,7 +31,7 @@ const (
 	workDirTimeout = 2 * time.Second
 
 	// reserveFile holds space in the data directory for the identity and the fence. Without it, a
-	// worker whose jobs have filled the volume could not start or rejoin, and so could not remove them.
+	// worker whose workloads have filled the volume could not start or rejoin, and so could not remove them.
 	reserveFile  = "reserve"
 	reserveBytes = 1 << 20
 )

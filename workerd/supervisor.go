@@ -107,7 +107,7 @@ func (a *agent) replaceSupervisor(c Runner) {
 	err := c.Err()
 	_ = k.take()
 	now := time.Now()
-	// A job can kill the supervisor, and that must not stop the worker.
+	// A workload can kill the supervisor, and that must not stop the worker.
 	if !k.used.Swap(false) {
 		k.crashes = append(slices.DeleteFunc(k.crashes, func(t time.Time) bool { return now.Sub(t) > supervisorRestartWindow }), now)
 	}

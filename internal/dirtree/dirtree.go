@@ -20,7 +20,7 @@ func Remove(root *os.Root, name string) error {
 			if !isDir(st) {
 				return unix.Unlinkat(dir, name, 0)
 			}
-			// Fchmodat follows a symlink that was swapped in. That gains nothing for a job that runs
+			// Fchmodat follows a symlink that was swapped in. That gains nothing for a workload that runs
 			// as this user, and root does not need the permissions.
 			if st.Mode&0o700 != 0o700 && os.Geteuid() != 0 {
 				return unix.Fchmodat(dir, name, 0o700, 0)

@@ -85,7 +85,7 @@ func (g *Gateway) driverStatus(ctx context.Context, c *conn, id string) []byte {
 func (g *Gateway) killDriver(ctx context.Context, c *conn, id string) []byte {
 	p := c.state()
 	drivers := g.cfg.Drivers
-	// Every job knows the Spark secret, so it must not be enough to kill a driver.
+	// Every workload knows the Spark secret, so it must not be enough to kill a driver.
 	drivers.TokenRequired = drivers.TokenRequired || g.cfg.ClusterTLS
 	if err := drivers.Kill(ctx, p.token, id); err != nil {
 		c.update(func(p *peer) { p.hangUp = submit.Unavailable(err) })

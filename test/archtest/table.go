@@ -113,7 +113,7 @@ func layers() map[string]Layer {
 		"internal/ca":                   {2, "certificate authority"},
 		"internal/cgroup":               {0, "cgroup control files"},
 		"internal/datadir":              {0, "private data directories"},
-		"internal/dirtree":              {0, "removal of directory trees that jobs have written"},
+		"internal/dirtree":              {0, "removal of directory trees that workloads have written"},
 		"internal/hang":                 {0, "timeouts for calls to a hung volume"},
 		"internal/lifecycle":            {0, "actor group"},
 		"internal/localcluster":         {2, "daemons as local processes, and their endpoint files"},

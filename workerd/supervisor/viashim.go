@@ -25,8 +25,8 @@ const (
 // launch starts e's process under a shim, and returns after the exec or a kill request. It holds no
 // lock while it waits.
 //
-// The shim is e's main process until it responds. It stays so if it is killed first, by the job or
-// because the start was blocked. Its exit status is then the one that the job would have had.
+// The shim is e's main process until it responds. It stays so if it is killed first, by the workload or
+// because the start was blocked. Its exit status is then the one that the workload would have had.
 func (s *Server) launch(e *entry, req *StartRequest) error {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -176,7 +176,7 @@ func shimError(err error) error {
 	return &Error{ReasonSpawnFailed, fmt.Sprintf("start %s: %v", shim.Name, err)}
 }
 
-// resumeShims undoes a SIGSTOP that a job has sent to its parent, which would hide the job's exit.
+// resumeShims undoes a SIGSTOP that a workload has sent to its parent, which would hide the workload's exit.
 func (s *Server) resumeShims() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -203,7 +203,7 @@ func isOutput(name string) bool {
 // size returns the disk usage of a directory tree.
 func (w *Dir) size(ctx context.Context, dir string) int64 { return dirtree.Size(ctx, w.root(), dir) }
 
-// restoreAccess gives the owner back the permissions that a job has removed from a directory.
+// restoreAccess gives the owner back the permissions that a workload has removed from a directory.
 func (w *Dir) restoreAccess(dir string) {
 	if info, err := w.root().Lstat(dir); err == nil && info.IsDir() && info.Mode()&0o700 != 0o700 {
 		_ = w.root().Chmod(dir, info.Mode()|0o700) // the caller's next step reports the error

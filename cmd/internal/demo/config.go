@@ -9,7 +9,7 @@ import (
 	"github.com/hearthd/hearth/config"
 )
 
-// Cluster sizes. The job needs a quorum and one worker to survive the kills.
+// Cluster sizes. The word count needs a quorum and one worker to survive the kills.
 const (
 	DefaultMasters     = 3
 	DefaultWorkers     = 3

@@ -84,7 +84,7 @@ func Run(ctx context.Context, cfg Config) (left *Cluster, dir string, err error)
 	return nil, "", nil
 }
 
-// play starts the cluster, runs the job and verifies the result.
+// play starts the cluster, runs the word count and verifies the result.
 func play(ctx context.Context, cfg Config, tl *timeline, c *cluster, in *input) (*Cluster, error) {
 	tl.logf("starting %d masters and %d workers in %s", cfg.Masters, cfg.Workers, cfg.Dir)
 	if err := c.start(ctx); err != nil {
@@ -119,7 +119,7 @@ func playJob(ctx context.Context, cfg Config, tl *timeline, c *cluster, in *inpu
 		times = fmt.Sprintf(", %d times each", in.passes)
 	}
 	tl.logf("counting lines, words and bytes of %d %s%s", len(in.files), in.what, times)
-	out, err := runJob(ctx, cfg, tl, c, in, standby, runtime.NumCPU())
+	out, err := runWordCount(ctx, cfg, tl, c, in, standby, runtime.NumCPU())
 	if err != nil {
 		return err
 	}

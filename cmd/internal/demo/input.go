@@ -15,7 +15,7 @@ import (
 
 const (
 	maxFilesPerTask = 16
-	// minTasks makes the job long enough for both kills. Small inputs are counted repeatedly.
+	// minTasks makes the word count long enough for both kills. Small inputs are counted repeatedly.
 	minTasks = 200
 
 	goEnvTimeout = 10 * time.Second

@@ -33,7 +33,7 @@ type taskResult struct {
 
 // startRunner starts `hearth run`, which gets SIGTERM when ctx is done. The caller must drain results.
 func startRunner(ctx context.Context, tl *timeline, c *cluster, master string, cores int) (*runner, error) {
-	cmd := exec.CommandContext(ctx, c.cfg.Exe, "run", "--name", jobName, "--jobs", strconv.Itoa(cores),
+	cmd := exec.CommandContext(ctx, c.cfg.Exe, "run", "--name", appName, "--jobs", strconv.Itoa(cores),
 		"--memory", fmt.Sprintf("%dm", executorMemoryMiB), "--private-dir", "--halt", "now,fail=1", "--null", "{}")
 	env := map[string]string{config.EnvMasters: master, "PARALLEL_SHELL": "/bin/sh"}
 	c.sec.env(env)

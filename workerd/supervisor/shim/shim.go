@@ -42,7 +42,7 @@ func run() error {
 		syscall.CloseOnExec(cgroupFD)
 	}
 	result := start(c)
-	// A signal to all of the worker's processes must not cut the job's grace period short. This follows
+	// A signal to all of the worker's processes must not cut the workload's grace period short. This follows
 	// the fork, because an ignored signal stays ignored in a child.
 	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	if _, err := socket.WriteString(result.encode()); err != nil || result.PID == 0 {

@@ -69,7 +69,7 @@ func (f *demoFlags) bind(cmd *cobra.Command) {
 	fs.StringArrayVar(&f.conf.SparkHomes, "spark-home", nil, "Spark installation for the workers (repeatable)")
 	fs.BoolVar(&f.conf.Secure, "secure", false, "enable mutual TLS, gossip encryption and access tokens")
 	fs.BoolVar(&f.conf.Keep, "keep", false, "leave the cluster running and print how to use it")
-	fs.BoolVar(&f.conf.NoJob, "no-job", false, "start the cluster without running a job (requires --keep)")
+	fs.BoolVar(&f.conf.NoJob, "no-job", false, "start the cluster without running the word count (requires --keep)")
 	fs.BoolVar(&f.stop, "stop", false, "stop the demo cluster running in --dir")
 	f.out.Bind(cmd)
 }
