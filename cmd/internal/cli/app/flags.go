@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -165,22 +164,13 @@ func passEnv(list, own []string) ([]string, error) {
 	}
 	for _, e := range out {
 		switch name, _, _ := strings.Cut(e, "="); {
-		case reservedEnv(name):
+		case model.ReservedEnv(name):
 			return nil, fmt.Errorf("--env %s: Hearth sets this variable; use another name", name)
 		case !utf8.ValidString(e):
 			return nil, fmt.Errorf("--env %q: name and value must be valid UTF-8", name)
 		}
 	}
 	return out, nil
-}
-
-// reservedEnv reports whether the cluster overrides a variable in the processes that it starts.
-func reservedEnv(name string) bool {
-	name, ok := strings.CutPrefix(name, "HEARTH_")
-	return ok && (strings.HasPrefix(name, "RESOURCE_") || slices.Contains([]string{
-		"APP_ID", "CORES", "DRIVER_ADDR", "DRIVER_ATTEMPT", "DRIVER_CERT", "DRIVER_ID", "EXECUTOR_ID", "JOB_COUNT", "JOB_INDEX",
-		"LOCAL_DIRS", "LOG_URL_STDERR", "LOG_URL_STDOUT", "MASTERS", "MEMORY_MIB", "RESOURCES_FILE", "SECRET_FILE", "WORKER_ID",
-	}, name))
 }
 
 // readFiles reads the --file arguments. Spec validation checks their total size.
