@@ -195,20 +195,29 @@ func (s *ClusterService) Workers(context.Context) (api.WorkersResponse, error) {
 
 // WaitApp blocks until the application changes or terminates.
 func (s *ClusterService) WaitApp(ctx context.Context, req api.WaitAppRequest) (api.AppView, error) {
-	wake, unwatch := s.Hub.WatchApp(req.App)
-	defer unwatch()
-	for {
+	return awaitChange(ctx, s.Hub, req.App, func() (api.AppView, bool, error) {
 		v := s.View()
 		a, err := appOrArchived(v, req.App)
-		if err != nil {
-			return api.AppView{}, err
+		if err != nil || !a.State.Terminal() && a.ChangeIndex <= req.After {
+			return api.AppView{}, false, err
 		}
-		if a.State.Terminal() || a.ChangeIndex > req.After {
-			return appDetail(v, a, readerOf(ctx)), nil
+		return appDetail(v, a, readerOf(ctx)), true, nil
+	})
+}
+
+// awaitChange calls check now and after each change of an application or driver, until it is done or
+// fails.
+func awaitChange[T any](ctx context.Context, hub *watch.Hub, id model.AppID, check func() (result T, done bool, err error)) (T, error) {
+	wake, unwatch := hub.WatchApp(id)
+	defer unwatch()
+	for {
+		result, done, err := check()
+		if done || err != nil {
+			return result, err
 		}
 		select {
 		case <-ctx.Done():
-			return api.AppView{}, ctx.Err()
+			return result, ctx.Err()
 		case <-wake:
 		}
 	}

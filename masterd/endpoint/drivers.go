@@ -118,21 +118,12 @@ func (s *DriversService) Driver(ctx context.Context, req api.DriverRequest) (api
 
 // WaitDriver blocks until the driver changes or terminates.
 func (s *DriversService) WaitDriver(ctx context.Context, req api.WaitDriverRequest) (api.DriverView, error) {
-	wake, unwatch := s.Hub.WatchApp(req.ID.Owner())
-	defer unwatch()
-	for {
+	return awaitChange(ctx, s.Hub, req.ID.Owner(), func() (api.DriverView, bool, error) {
 		v := s.View()
 		d, err := driverOrArchived(v, req.ID)
-		if err != nil {
-			return api.DriverView{}, err
+		if err != nil || !d.State.Terminal() && d.ChangeIndex <= req.After {
+			return api.DriverView{}, false, err
 		}
-		if d.State.Terminal() || d.ChangeIndex > req.After {
-			return driverDetail(v, d, readerOf(ctx)), nil
-		}
-		select {
-		case <-ctx.Done():
-			return api.DriverView{}, ctx.Err()
-		case <-wake:
-		}
-	}
+		return driverDetail(v, d, readerOf(ctx)), true, nil
+	})
 }
