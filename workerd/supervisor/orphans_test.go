@@ -23,7 +23,30 @@ func reuseRuns() int { return testtier.Size(3, 100) }
 // clockTick is the unit of start times.
 const clockTick = 10 * time.Millisecond
 
-// nextPID asks the kernel to assign pid next. It needs privileges and races with other forks.
+// inOwnPIDNamespace reports whether this process is the first of its PID namespace. If it is not, it
+// runs the test in one that is, and the caller must return.
+func inOwnPIDNamespace(t *testing.T) bool {
+	t.Helper()
+	if os.Getpid() == 1 {
+		if err := unix.Mount("proc", "/proc", "proc", 0, ""); err != nil {
+			t.Skipf("cannot mount /proc: %v", err)
+		}
+		return true
+	}
+	cmd := exec.CommandContext(t.Context(), "/proc/self/exe",
+		"-test.run=^"+t.Name()+"$", "-test.v", fmt.Sprint("-test.short=", testing.Short()))
+	cmd.SysProcAttr = &unix.SysProcAttr{Cloneflags: unix.CLONE_NEWPID, Unshareflags: unix.CLONE_NEWNS}
+	switch out, err := cmd.CombinedOutput(); {
+	case cmd.Process == nil, err == nil && strings.Contains(string(out), "--- SKIP"):
+		t.Skipf("cannot choose PIDs in a new namespace: %v\n%s", err, out)
+	case err != nil:
+		t.Errorf("%v\n%s", err, out)
+	}
+	return false
+}
+
+// nextPID asks the kernel to assign pid next. Call it only inOwnPIDNamespace: every other process in
+// the namespace would see PIDs reused within milliseconds.
 func nextPID(pid int) error {
 	return os.WriteFile("/proc/sys/kernel/ns_last_pid", []byte(strconv.Itoa(pid-1)), 0o600)
 }
@@ -58,7 +81,7 @@ func (f unrelatedProcess) end() {
 // leaves a child, so only the process group ID is reused.
 func reuse(t *testing.T, asGroup bool) (unrelatedProcess, Proc) {
 	t.Helper()
-	const attempts = 1000 // each races with every fork on the machine
+	const attempts = 1000 // each races with the new threads of this process
 	for range attempts {
 		stored := exitedProcess(t)
 		cmd := exec.Command("sleep", "300")
@@ -100,6 +123,9 @@ func reuse(t *testing.T, asGroup bool) (unrelatedProcess, Proc) {
 
 // See https://github.com/hashicorp/nomad/issues/23969.
 func TestKillOrphans_IgnoresReusedPID(t *testing.T) {
+	if !inOwnPIDNamespace(t) {
+		return
+	}
 	for name, asGroup := range map[string]bool{"PID": false, "process group ID": true} {
 		t.Run(name, func(t *testing.T) {
 			for run := range reuseRuns() {
