@@ -177,9 +177,12 @@ func TestSimRecover_KeepsExecutorsAndGrows(t *testing.T) {
 			c.WipeMaster(m)
 			c.RestartMaster(m)
 		}
+		// Not only on the leader: hashicorp/raft denies its vote to a master that it knows as a non-voter.
 		c.Until("three voters", time.Minute, func() error {
-			if got := voters(t, survivor); len(got) != 3 {
-				return fmt.Errorf("voters are %v", got)
+			for _, m := range c.Masters() {
+				if got := voters(t, m); len(got) != 3 {
+					return fmt.Errorf("%s has the voters %v", m.Host, got)
+				}
 			}
 			return nil
 		})
