@@ -107,7 +107,9 @@ func (d *Deployment) Systemctl(t *testing.T, n *Node, action string) *Node {
 func (c *Cluster) StartLongRunning(t *testing.T) (unchanged func()) {
 	t.Helper()
 	count := 2 * len(c.Workers)
-	app := c.Run(t, "submit", "--service", "--executors", strconv.Itoa(count), "--memory", "64m", "--", "sleep", "3600").WantCode(t, 0).App(t)
+	// A run_as user may not be able to enter the test's own directory.
+	app := c.Run(t, "submit", "--service", "--executors", strconv.Itoa(count), "--memory", "64m", "--chdir", "/", "--", "sleep", "3600").
+		WantCode(t, 0).App(t)
 	before := PIDs(c.AwaitRunning(t, app, count))
 	return func() {
 		t.Helper()
