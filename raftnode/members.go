@@ -90,8 +90,23 @@ func (n *Node) TransferLeadership(ctx context.Context, to model.MasterID) error 
 		if err != nil && !errors.Is(err, raft.ErrNotLeader) && n.raft.State() != raft.Leader {
 			return nil // stepped down anyway
 		}
+		if err != nil {
+			n.awaitTransferEnd()
+		}
 		return err
 	})
+}
+
+// awaitTransferEnd waits until Raft accepts commands again. hashicorp/raft reports a failed transfer
+// just before it clears its in-progress flag. If the flag stays set, transferCheck takes over.
+func (n *Node) awaitTransferEnd() {
+	const tries, pause = 100, time.Millisecond
+	for range tries {
+		if !errors.Is(n.raft.Barrier(transport.RPCTimeout).Error(), raft.ErrLeadershipTransferInProgress) {
+			return
+		}
+		time.Sleep(pause)
+	}
 }
 
 func (n *Node) voterAddress(id model.MasterID) (raft.ServerAddress, error) {
