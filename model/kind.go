@@ -142,7 +142,7 @@ type ReplaceRule uint8
 const (
 	ReplaceWhenStopping   ReplaceRule = iota + 1 // as soon as the process is DECOMMISSIONING or KILLING
 	ReplaceWithOtherIndex                        // the same, but its own index waits for the exit
-	ReplaceAfterExit                             // a driver has one attempt at a time, so no other rule suits it
+	ReplaceAfterExit                             // only once the process has exited; for singletons and drivers
 )
 
 // DrainRule says what the drain of a worker does to a RUNNING process. At the drain's deadline, every
