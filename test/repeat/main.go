@@ -43,7 +43,7 @@ func main() {
 	flag.IntVar(&o.count, "count", 100, "runs per test")
 	flag.IntVar(&o.jobs, "jobs", 1, "test processes at a time")
 	flag.IntVar(&o.recent, "recent", 0, "select test files that are uncommitted or changed in this many commits; 0 for all")
-	flag.DurationVar(&o.budget, "budget", 0, "start no run that would end after this time, or thrice that for a newly changed test; 0 for no limit")
+	flag.DurationVar(&o.budget, "budget", 0, "start no run that would end after this time, or three times that for a newly changed test; 0 for no limit")
 	flag.StringVar(&o.only, "run", "", "regular expression for test names")
 	flag.StringVar(&o.dir, "out", ".cache/repeat", "directory for the counts and the output of failures")
 	flag.Parse()
