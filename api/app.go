@@ -14,6 +14,7 @@ type AppSpecView struct {
 	// Driver is the owning cluster-mode driver, if any.
 	Driver       model.DriverID `json:"driver"`
 	MaxRuntimeMs int64          `json:"max_runtime_ms"` // by the cluster's clock; 0 = no limit
+	KillGraceMs  int64          `json:"kill_grace_ms"`  // 0 = the setting kill_grace
 	// DriverAddr is the host:port of the driver, if there is one.
 	DriverAddr string `json:"driver_addr"`
 	// UIURL is the address of a Spark driver's web UI, if it has one.
@@ -36,8 +37,8 @@ func SpecViewOf(s *model.AppSpec) AppSpecView {
 		Require:      nonNil(s.Require),
 		Prefer:       nonNil(s.Prefer),
 		Driver:       s.Driver,
-		MaxRuntimeMs: s.MaxRuntimeMs,
-		DriverAddr:   s.DriverAddr,
+		MaxRuntimeMs: s.MaxRuntimeMs, KillGraceMs: s.KillGraceMs,
+		DriverAddr: s.DriverAddr,
 	}
 	if s.Spark != nil {
 		v.UIURL = s.Spark.UIURL

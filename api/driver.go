@@ -26,6 +26,8 @@ type DriverView struct {
 	Failures   int               `json:"failures"`   // within the failure window
 	// MaxRuntimeMs is the runtime limit, or 0 for none.
 	MaxRuntimeMs int64 `json:"max_runtime_ms"`
+	// KillGraceMs is the time between SIGTERM and SIGKILL, or 0 for the setting kill_grace.
+	KillGraceMs int64 `json:"kill_grace_ms"`
 	// BackoffLeft is the remaining relaunch delay, or 0 for none.
 	BackoffLeft int64 `json:"backoff_left_ms"`
 	// QueuePosition is the 1-based position in the driver queue, or 0 if not queued.

@@ -119,6 +119,11 @@ const (
 	WhyMaxDrivers WhyCode = "MAX_DRIVERS"
 	// WhyDriverShare means driver_share has been reached.
 	WhyDriverShare WhyCode = "DRIVER_SHARE"
+	// WhyDriverHeadroom means starting the driver would leave no room for Spark executors.
+	WhyDriverHeadroom WhyCode = "DRIVER_HEADROOM"
+	// WhySparkRelease means that several Spark releases match the application, so a worker may have
+	// chosen the wrong one.
+	WhySparkRelease WhyCode = "SPARK_RELEASE"
 	// WhyEnding means terminating processes still hold the required resources.
 	WhyEnding WhyCode = "ENDING"
 	// WhyStarting means the process is placed but not yet running.

@@ -45,6 +45,7 @@ type MasterConfig struct {
 	HTTP      HTTP
 	Access    Access
 	Scheduler Scheduler
+	Uploads   Uploads
 	Spark     MasterSpark
 	Log       Log
 }
@@ -240,6 +241,22 @@ type Worker struct {
 	RunAs string
 }
 
+// Uploads configures a master's store of uploaded files.
+type Uploads struct {
+	// Dir holds the files. If it is empty, they are in the data directory.
+	Dir string
+	// UserQuotaMiB limits the files of one user. Zero means no limit.
+	UserQuotaMiB int64
+	// Retention is how long a file is kept after its last use.
+	Retention time.Duration
+}
+
+// Defaults of Uploads.
+const (
+	DefaultUploadQuotaMiB  = 32 << 10
+	DefaultUploadRetention = 7 * 24 * time.Hour
+)
+
 // MasterSpark configures a master's Spark gateway.
 type MasterSpark struct {
 	// Port is the RPC port in spark:// URLs.
@@ -283,7 +300,7 @@ type WorkerSpark struct {
 // Default disk limits of a worker.
 const (
 	DefaultWorkBudgetMiB    = 20 << 10
-	DefaultArtifactCacheMiB = 4 << 10
+	DefaultArtifactCacheMiB = 16 << 10
 )
 
 // Log configures the daemon's own log.
@@ -325,6 +342,7 @@ func DefaultMaster() MasterConfig {
 			WorkerHeartbeat: time.Second, WorkerFailedTimeout: 4 * time.Second, WorkerUnreachableTimeout: time.Minute,
 			SingletonLease: 10 * time.Second, DriverTimeout: 30 * time.Second,
 		},
+		Uploads: Uploads{UserQuotaMiB: DefaultUploadQuotaMiB, Retention: DefaultUploadRetention},
 		Spark: MasterSpark{
 			Port: SparkPort{Number: DefaultSparkPort}, RESTPort: SparkPort{Number: DefaultSparkRESTPort},
 			ReverseProxyPort: DefaultSparkProxyPort,
@@ -345,7 +363,7 @@ func DefaultWorker() WorkerConfig {
 			HTTPPort: DefaultWorkerHTTPPort,
 		},
 		HTTP:   HTTP{ClientAuth: ClientAuthRequire},
-		Spark:  WorkerSpark{ShufflePort: DefaultShufflePort},
+		Spark:  WorkerSpark{ShufflePort: DefaultShufflePort, ClassSharing: true},
 		Worker: Worker{WorkBudgetMiB: DefaultWorkBudgetMiB, ArtifactCacheMiB: DefaultArtifactCacheMiB},
 		Log:    Log{Level: "info", Format: LogFormatText},
 	}

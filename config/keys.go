@@ -35,6 +35,7 @@ const (
 	minHeartbeat = 10 * time.Millisecond
 	maxHeartbeat = time.Minute
 	maxInterval  = 24 * time.Hour
+	maxRetention = 366 * maxInterval
 
 	maxSnapshotThreshold = 1 << 30
 	maxExpect            = 9 // more voters slow down commits for little gain
@@ -105,6 +106,7 @@ func masterKeys(c *MasterConfig) []key {
 		},
 	)
 	keys = append(keys, schedulerKeys(c)...)
+	keys = append(keys, uploadKeys(&c.Uploads)...)
 	keys = append(keys, masterSparkKeys(&c.Spark)...)
 	keys = append(keys, tlsKeys(&c.TLS)...)
 	keys = append(keys, masterHTTPKeys(&c.HTTP)...)
@@ -226,6 +228,15 @@ func clusterKeys(c *MasterConfig) []key {
 			value: shareValue(&c.Cluster.DriverShareMilli),
 		},
 		{
+			section: "cluster", name: "driver_headroom",
+			usage: "hold back drivers that would leave no room for Spark executors", value: boolValue(&c.Cluster.DriverHeadroom),
+		},
+		{
+			section: "cluster", name: "kill_grace",
+			usage: "time between SIGTERM and SIGKILL for workloads that do not set their own",
+			value: msValue(&c.Cluster.KillGraceMs, model.MaxKillGraceMs),
+		},
+		{
 			section: "cluster", name: "queues",
 			usage: "application queues, each a name with optional settings: name,weight=1,priority=0,cap_cores=0",
 			value: queuesValue(&c.Cluster.Queues),
@@ -272,6 +283,23 @@ func schedulerKeys(c *MasterConfig) []key {
 	}
 }
 
+func uploadKeys(u *Uploads) []key {
+	return []key{
+		{
+			section: "uploads", name: "dir", flag: "upload-dir",
+			usage: "directory for the files that submitters upload (default: uploads in the data directory)", value: stringValue(&u.Dir),
+		},
+		{
+			section: "uploads", name: "user_quota", flag: "upload-user-quota",
+			usage: "maximum size of one user's uploaded files; 0 means unlimited", value: memoryValue(&u.UserQuotaMiB),
+		},
+		{
+			section: "uploads", name: "retention", flag: "upload-retention",
+			usage: "how long an uploaded file is kept after its last use", value: durationValue(&u.Retention, time.Minute, maxRetention),
+		},
+	}
+}
+
 func workerSparkKeys(c *WorkerConfig) []key {
 	return []key{
 		{
@@ -283,7 +311,7 @@ func workerSparkKeys(c *WorkerConfig) []key {
 		sparkSecretKey(&c.Spark.SecretFile),
 		{
 			section: "spark", name: "class_sharing", flag: "spark-class-sharing",
-			usage: "start executors faster with a JVM class-data-sharing archive, " +
+			usage: "start executors and drivers faster with a JVM class-data-sharing archive, " +
 				"created once per installation in the background",
 			value: boolValue(&c.Spark.ClassSharing),
 		},

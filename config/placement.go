@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -14,6 +15,8 @@ import (
 // Defaults that `hearth submit` and the HTTP API share.
 const (
 	DefaultSubmitMemory = "512m"
+	// DefaultDriverMemory matches spark.driver.memory.
+	DefaultDriverMemory = "1g"
 	// DefaultArrayRetries applies only to arrays. A single command may not be safe to repeat.
 	DefaultArrayRetries = 3
 )
@@ -95,6 +98,16 @@ func ParseLabels(flag string, list []string) (map[string]string, error) {
 // ParseLabelList is ParseLabels for a list that is separated by commas or spaces.
 func ParseLabelList(name, list string) (map[string]string, error) {
 	return ParseLabels(name, strings.FieldsFunc(list, func(c rune) bool { return c == ',' || c == ' ' }))
+}
+
+// ParseKillGrace parses the time between SIGTERM and SIGKILL, and returns it in ms. Errors do not name
+// the setting, and wrap model.ErrInvalid.
+func ParseKillGrace(text string) (int64, error) {
+	d, err := time.ParseDuration(text)
+	if ms := d.Milliseconds(); err == nil && ms >= 1 && ms <= model.MaxKillGraceMs {
+		return ms, nil
+	}
+	return 0, fmt.Errorf("%w: %q: must be a duration from 1ms to %s, such as 30s", model.ErrInvalid, clip(text), model.FormatMs(model.MaxKillGraceMs))
 }
 
 // ParseAmounts parses NAME=AMOUNT resource requests. Errors wrap model.ErrInvalid.

@@ -112,7 +112,7 @@ func beginRollback(old, now *View, r Rollback) *tx {
 	t.tick, t.wall = max(old.Tick(), now.Tick(), r.Tick), r.Wall
 	// A singleton that old does not know may be running. Its lease expires, or it is killed when its
 	// worker reconnects.
-	singletonsGone := t.tick + r.SingletonLeaseMs + model.KillGraceMs
+	singletonsGone := t.tick + r.SingletonLeaseMs + model.DefaultKillGraceMs
 	t.meta.nextApp = max(t.meta.nextApp, now.s.meta.nextApp) + gap
 	t.meta.lastDriver = max(t.meta.lastDriver, now.s.meta.lastDriver) + gap
 	old.ActiveApps(func(a *model.App) bool {

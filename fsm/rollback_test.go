@@ -82,7 +82,7 @@ func TestRestored_DelaysSingletons(t *testing.T) {
 	w.install(w.v().Restored(w.v(), Rollback{Wall: startWall, Tick: w.tick + 60_000, SingletonLeaseMs: lease}))
 	w.must(regWorker("w1", 1, 4)) // without the driver's process
 
-	w.after(lease+model.KillGraceMs-1).driverRejected(driver, "w1", model.RejectBlocked)
+	w.after(lease+model.DefaultKillGraceMs-1).driverRejected(driver, "w1", model.RejectBlocked)
 	if got := w.must(place(placement(app, "w1", 1, 1))).Placements[0]; got.Rejection != model.RejectBlocked {
 		t.Errorf("placement before the lease has expired: got %+v, want it blocked", got)
 	}

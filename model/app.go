@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -51,6 +52,18 @@ type File struct {
 // ExitDriverLost is the exit code of an application that lost its driver, and of a cluster-mode driver
 // that was lost with its worker. It denotes an infrastructure failure.
 const ExitDriverLost = 255
+
+// ExitUnknown is the exit code of a Spark application whose driver did not run on a worker, or was not
+// seen to exit. A driver stops its SparkContext even if its program has failed.
+const ExitUnknown = -1
+
+// FormatExitCode returns an exit code for display.
+func FormatExitCode(code int) string {
+	if code == ExitUnknown {
+		return "unknown"
+	}
+	return strconv.Itoa(code)
+}
 
 // DisconnectPolicy determines what a worker does with an executor when it loses contact with the
 // leader.
@@ -103,6 +116,8 @@ type AppSpec struct {
 	// MaxRuntimeMs fails the application this long after registration, measured on the cluster
 	// clock. Zero means no limit.
 	MaxRuntimeMs int64
+	// KillGraceMs is the time between SIGTERM and SIGKILL. Zero means Settings.KillGraceMs.
+	KillGraceMs int64
 	// DriverAddr is the host:port where executors reach the driver, if there is one.
 	DriverAddr string
 	// DriverCert is the SHA-256 fingerprint, in lower-case hex, of the certificate that the driver
@@ -124,7 +139,7 @@ type AppSpec struct {
 	// which terminates with that attempt. Driver is empty in client mode.
 	Driver  DriverID
 	Attempt int
-	// Artifacts are downloaded before the process starts. Only DriverSpec.Launch sets them.
+	// Artifacts are downloaded before each process starts. Applications with a driver have none.
 	Artifacts []Artifact
 	// Spark is set for KindSpark. DriverSpec.Launch sets it to the zero value for a Spark driver.
 	Spark *SparkSpec
@@ -173,7 +188,10 @@ type App struct {
 	Reason    string // human-readable reason for termination or quarantine
 	// Quarantined is set while the leader skips the application because handling it panicked.
 	Quarantined bool
-	ExitCode    int // overall exit code, returned by submit --wait
+	// ContextStopped is set for the application of a cluster-mode Spark driver whose SparkContext is
+	// gone. It gets no more executors, and stays active until the driver's exit decides its outcome.
+	ContextStopped bool
+	ExitCode       int // overall exit code, returned by submit --wait; may be ExitUnknown
 
 	Profiles map[int]Profile
 	Targets  map[int]int
@@ -226,6 +244,11 @@ func (a *App) Clone() *App {
 	c.Finished = slices.Clone(a.Finished)
 	c.FinishedCount = maps.Clone(a.FinishedCount)
 	return &c
+}
+
+// NeedsSession reports whether a driver must hold a session for the application.
+func (a *App) NeedsSession() bool {
+	return a.Spec.Kind.HasDriver() && !a.State.Terminal() && !a.ContextStopped
 }
 
 // Executor is the replicated record of an executor.

@@ -9,7 +9,7 @@ import (
 )
 
 // MaxArtifactBytes bounds one artifact.
-const MaxArtifactBytes = 1 << 30
+const MaxArtifactBytes = 8 << 30
 
 // DigestBytes is the length of a hex-encoded SHA-256 digest.
 const DigestBytes = 64

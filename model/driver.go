@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/url"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -122,49 +120,6 @@ func (s DriverState) Terminal() bool {
 // Queued reports whether the driver waits to be placed.
 func (s DriverState) Queued() bool { return s == DriverSubmitted || s == DriverRelaunching }
 
-// Artifact is a file that a worker downloads before starting a driver. Workers cache artifacts by
-// digest.
-type Artifact struct {
-	URL    string // http, https or file (a path on the worker); display only through RedactURL
-	SHA256 string // lower-case hexadecimal
-	Name   string // relative path in the driver's directory, clean, no ".."
-	// Executable sets the file's execute permission.
-	Executable bool
-}
-
-// ValidateURL validates the artifact's URL. Errors wrap ErrInvalid.
-func (a Artifact) ValidateURL() error {
-	u, err := url.Parse(a.URL)
-	switch {
-	case err != nil:
-		return fmt.Errorf("%w: artifact %q: not a URL: %w", ErrInvalid, a.Name, RedactURLError(err))
-	case u.Scheme == "file":
-		if u.Host != "" || !path.IsAbs(u.Path) {
-			return fmt.Errorf("%w: artifact %s: a file URL must be file:///absolute/path", ErrInvalid, RedactURL(a.URL))
-		}
-	case u.Scheme != "http" && u.Scheme != "https":
-		return fmt.Errorf("%w: artifact %s: the scheme must be http, https or file", ErrInvalid, RedactURL(a.URL))
-	case u.Host == "":
-		return fmt.Errorf("%w: artifact %s: URL has no host", ErrInvalid, RedactURL(a.URL))
-	}
-	if u.User != nil {
-		return fmt.Errorf("%w: artifact %s: URL must not contain a user or password, "+
-			"which masters would store unencrypted; serve the file without authentication (its digest is verified)",
-			ErrInvalid, RedactURL(a.URL))
-	}
-	return nil
-}
-
-func (a Artifact) validate() error {
-	if err := a.ValidateURL(); err != nil {
-		return err
-	}
-	if err := ValidDigest(a.SHA256); err != nil {
-		return fmt.Errorf("artifact %s: %w", RedactURL(a.URL), err)
-	}
-	return File{Name: a.Name}.validate()
-}
-
 // DriverSpec describes a cluster-mode driver. It is immutable after submission.
 type DriverSpec struct {
 	Name string
@@ -183,17 +138,24 @@ type DriverSpec struct {
 	// MaxRuntimeMs fails the driver this long after submission, measured on the cluster clock. Zero
 	// means no limit.
 	MaxRuntimeMs int64
+	// KillGraceMs is the time between SIGTERM and SIGKILL. Zero means Settings.KillGraceMs.
+	KillGraceMs int64
 	// Require lists the labels that a worker must have to run the driver.
 	Require map[string]string
 	// Spark marks a driver whose command is spark-submit. The worker takes that program from the
 	// Spark installation that Require selects. MemoryMiB is then the JVM heap and not a limit.
 	Spark bool
+	// ExecutorProfile and ExecutorRequire describe the executors that a Spark driver is expected to
+	// request; see Settings.DriverHeadroom. A profile without memory means that it needs none.
+	ExecutorProfile Profile
+	ExecutorRequire map[string]string
 }
 
 // Clone returns a deep copy.
 func (s DriverSpec) Clone() DriverSpec {
 	s.Resources = maps.Clone(s.Resources)
 	s.Require = maps.Clone(s.Require)
+	s.ExecutorProfile, s.ExecutorRequire = s.ExecutorProfile.Clone(), maps.Clone(s.ExecutorRequire)
 	s.Command = s.Command.Clone()
 	s.Files = slices.Clone(s.Files)
 	s.Artifacts = slices.Clone(s.Artifacts)
@@ -209,7 +171,7 @@ func (s DriverSpec) Profile() Profile {
 func (s DriverSpec) Launch() AppSpec {
 	spec := AppSpec{
 		Name: s.Name, User: s.User, Kind: KindDriver, Profile: s.Profile(), Executors: 1, Require: s.Require,
-		Command: s.Command, Files: s.Files, Disconnect: s.Disconnect, Artifacts: s.Artifacts,
+		Command: s.Command, Files: s.Files, Disconnect: s.Disconnect, Artifacts: s.Artifacts, KillGraceMs: s.KillGraceMs,
 	}
 	if s.Spark {
 		spec.Spark = &SparkSpec{}
@@ -238,7 +200,12 @@ func (s DriverSpec) Validate() error {
 		bad("max_runtime_ms %d: must not be negative", s.MaxRuntimeMs)
 	}
 	validateQueue(bad, s.Queue)
+	validateKillGrace(bad, s.KillGraceMs)
 	validateLabels(bad, "require", s.Require)
+	validateLabels(bad, "executor_require", s.ExecutorRequire)
+	if s.ExecutorProfile.MemoryMiB != 0 {
+		errs = append(errs, s.ExecutorProfile.validate()...)
+	}
 	sized := s.Profile()
 	sized.Cores, sized.MemoryMiB = 1, 1 // already validated above
 	errs = append(errs, sized.validate()...)
@@ -246,24 +213,7 @@ func (s DriverSpec) Validate() error {
 	if len(s.Command.Argv) == 0 {
 		bad("command: must not be empty")
 	}
-	if len(s.Artifacts) > MaxArtifacts {
-		bad("artifacts: %d, the limit is %d", len(s.Artifacts), MaxArtifacts)
-	}
-	names := make(map[string]bool)
-	for _, f := range s.Files {
-		errs = append(errs, f.validate())
-		if names[f.Name] {
-			bad("file %q: duplicate name", f.Name)
-		}
-		names[f.Name] = true
-	}
-	for _, a := range s.Artifacts {
-		errs = append(errs, a.validate())
-		if names[a.Name] {
-			bad("artifact %q: duplicate file name", a.Name)
-		}
-		names[a.Name] = true
-	}
+	errs = append(errs, validateInputs(s.Files, s.Artifacts)...)
 	if n := s.Launch().bytes(); n > MaxSpecBytes {
 		errs = append(errs, fmt.Errorf("%w: driver spec is %d bytes including files; the limit is %d: use artifacts for large files", ErrTooLarge, n, MaxSpecBytes))
 	}

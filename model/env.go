@@ -10,7 +10,7 @@ func ReservedEnv(name string) bool {
 	name, ok := strings.CutPrefix(name, "HEARTH_")
 	return ok && (strings.HasPrefix(name, "RESOURCE_") || slices.Contains([]string{
 		"APP_ID", "CORES", "DRIVER_ADDR", "DRIVER_ADVERTISE", "DRIVER_ATTEMPT", "DRIVER_BIND", "DRIVER_CERT", "DRIVER_ID",
-		"EXECUTOR_ID", "JOB_COUNT", "JOB_INDEX", "LOCAL_DIRS", "LOG_URL_STDERR", "LOG_URL_STDOUT", "MASTERS", "MEMORY_MIB",
+		"EXECUTOR_ID", "JOB_COUNT", "JOB_INDEX", "KILL_GRACE_MS", "LOCAL_DIRS", "LOG_URL_STDERR", "LOG_URL_STDOUT", "MASTERS", "MEMORY_MIB",
 		"RESOURCES_FILE", "SECRET_FILE", "WORKER_ID",
 	}, name))
 }

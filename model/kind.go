@@ -171,7 +171,7 @@ type StopRule uint8
 
 // Stop rules.
 const (
-	// StopSignal is SIGTERM, then SIGKILL after KillGraceMs.
+	// StopSignal is SIGTERM, then SIGKILL after the kill grace.
 	StopSignal StopRule = iota + 1
 	// StopNotifyDriver is like StopSignal, but the driver hears of a worker's shutdown before the exit.
 	// It would otherwise count the exit against the tasks that were running.

@@ -33,8 +33,8 @@ const (
 	MaxDriversLimit = 1 << 20
 	// MaxGangAfterMs bounds the gang_after setting (one week).
 	MaxGangAfterMs = 7 * 24 * 3600 * 1000
-	// MaxArtifacts bounds the artifacts of a driver.
-	MaxArtifacts = 64
+	// MaxArtifacts bounds the artifacts of an application or driver.
+	MaxArtifacts = 512
 	// MaxReasonBytes bounds a reason text kept in the state.
 	MaxReasonBytes = 1024
 
@@ -111,6 +111,12 @@ const (
 	MaxTokenMs = 5 * 366 * 24 * 3600 * 1000
 )
 
+// Time between SIGTERM and SIGKILL. See Settings.KillGraceMs.
+const (
+	DefaultKillGraceMs = 10 * 1000
+	MaxKillGraceMs     = 10 * 60 * 1000
+)
+
 // MaxRestartMs bounds the grace period of a planned worker restart.
 const MaxRestartMs = 10 * 60 * 1000
 
@@ -130,6 +136,5 @@ const (
 	PlacedResendMs  = 5 * 1000
 	PlacedLostMs    = 30 * 1000
 	LaunchingMs     = 60 * 1000
-	KillGraceMs     = 10 * 1000
 	CommandSettleMs = 1000 // uptime after which a process is RUNNING; see ReadyAfterSettling
 )

@@ -10,7 +10,7 @@ import (
 // and MaxExecutors means unlimited. The FSM rejects placements beyond it.
 func Wanted(a *App, profile int) int {
 	target, ok := a.Targets[profile]
-	if !ok || a.State.Terminal() {
+	if !ok || a.State.Terminal() || a.ContextStopped {
 		return 0
 	}
 	if target == TargetUnlimited {

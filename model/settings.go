@@ -23,6 +23,11 @@ type Settings struct {
 	// DriverShareMilli bounds the cores of placed drivers, in thousandths of
 	// the cores that ALIVE workers offer; 0 = no limit.
 	DriverShareMilli int
+	// DriverHeadroom holds back a driver if drivers alone would then leave no room for an executor of
+	// some Spark driver.
+	DriverHeadroom bool
+	// KillGraceMs is the time between SIGTERM and SIGKILL for workloads that do not set their own.
+	KillGraceMs int64
 
 	// Queues is sorted by name. If it is empty, all applications share one FIFO queue.
 	Queues []Queue
@@ -37,10 +42,11 @@ type Settings struct {
 	HistoryMaxRecords  int
 }
 
-// DefaultSettings returns the defaults of Spark Standalone.
+// DefaultSettings returns the defaults of Spark Standalone, plus DriverHeadroom.
 func DefaultSettings() Settings {
 	return Settings{
 		SpreadOutApps: true, WorkerSelectionPolicy: CoresFreeDesc, SpreadOutDrivers: true,
+		DriverHeadroom: true, KillGraceMs: DefaultKillGraceMs,
 		HistoryRetentionMs: DefaultHistoryRetentionMs, HistoryMaxRecords: DefaultHistoryMaxRecords,
 	}
 }
@@ -50,6 +56,7 @@ func (s Settings) Equal(o Settings) bool {
 	return s.SpreadOutApps == o.SpreadOutApps && s.WorkerSelectionPolicy == o.WorkerSelectionPolicy &&
 		s.DefaultCores == o.DefaultCores && s.SpreadOutDrivers == o.SpreadOutDrivers && s.MaxDrivers == o.MaxDrivers &&
 		s.DriverShareMilli == o.DriverShareMilli && slices.Equal(s.Queues, o.Queues) &&
+		s.DriverHeadroom == o.DriverHeadroom && s.KillGraceMs == o.KillGraceMs &&
 		s.UserCores == o.UserCores && s.GangAfterMs == o.GangAfterMs &&
 		s.HistoryRetentionMs == o.HistoryRetentionMs && s.HistoryMaxRecords == o.HistoryMaxRecords
 }
@@ -62,6 +69,8 @@ const (
 	SettingSpreadOutDrivers      = "spread_out_drivers"
 	SettingMaxDrivers            = "max_drivers"
 	SettingDriverShare           = "driver_share"
+	SettingDriverHeadroom        = "driver_headroom"
+	SettingKillGrace             = "kill_grace"
 	SettingQueues                = "queues"
 	SettingUserCores             = "user_cores"
 	SettingGangAfter             = "gang_after"
@@ -73,7 +82,7 @@ const (
 func SettingNames() []string {
 	return []string{
 		SettingSpreadOutApps, SettingWorkerSelectionPolicy, SettingDefaultCores,
-		SettingSpreadOutDrivers, SettingMaxDrivers, SettingDriverShare,
+		SettingSpreadOutDrivers, SettingMaxDrivers, SettingDriverShare, SettingDriverHeadroom, SettingKillGrace,
 		SettingQueues, SettingUserCores, SettingGangAfter, SettingHistoryRetention, SettingHistoryMaxRecords,
 	}
 }
@@ -101,6 +110,10 @@ func (s *Settings) Set(name, value string) error {
 		if milli, err = ParseShare(value); err == nil {
 			s.DriverShareMilli = milli
 		}
+	case SettingDriverHeadroom:
+		err = setBool(&s.DriverHeadroom, value)
+	case SettingKillGrace:
+		err = setMs(&s.KillGraceMs, value, "30s")
 	case SettingQueues:
 		var qs []Queue
 		if qs, err = ParseQueues(value); err == nil {
@@ -109,12 +122,7 @@ func (s *Settings) Set(name, value string) error {
 	case SettingUserCores:
 		err = setInt(&s.UserCores, value)
 	case SettingGangAfter:
-		var d time.Duration
-		if d, err = time.ParseDuration(value); err != nil {
-			err = fmt.Errorf("%w: %q: must be a duration with a unit, such as 5m, or 0", ErrInvalid, value)
-			break
-		}
-		s.GangAfterMs = d.Milliseconds()
+		err = setMs(&s.GangAfterMs, value, "5m, or 0")
 	case SettingHistoryRetention:
 		d, parseErr := time.ParseDuration(value)
 		if parseErr != nil || d.Milliseconds() < MinHistoryRetentionMs {
@@ -148,6 +156,10 @@ func (s Settings) Get(name string) string {
 		return strconv.Itoa(s.MaxDrivers)
 	case SettingDriverShare:
 		return FormatShare(s.DriverShareMilli)
+	case SettingDriverHeadroom:
+		return strconv.FormatBool(s.DriverHeadroom)
+	case SettingKillGrace:
+		return FormatMs(s.KillGraceMs)
 	case SettingQueues:
 		return FormatQueues(s.Queues)
 	case SettingUserCores:
@@ -177,5 +189,14 @@ func setInt(p *int, value string) error {
 		return fmt.Errorf("%w: %q: must be a number", ErrInvalid, value)
 	}
 	*p = n
+	return nil
+}
+
+func setMs(p *int64, value, example string) error {
+	d, err := time.ParseDuration(value)
+	if err != nil {
+		return fmt.Errorf("%w: %q: must be a duration with a unit, such as %s", ErrInvalid, value, example)
+	}
+	*p = d.Milliseconds()
 	return nil
 }

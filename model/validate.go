@@ -28,8 +28,9 @@ func (s AppSpec) Validate() error {
 	if !s.Disconnect.Valid() {
 		bad("disconnect %q: must be %q or %q", s.Disconnect, DisconnectKeep, DisconnectSingleton)
 	}
-	if len(s.Artifacts) > 0 {
-		bad("artifacts: supported only for cluster-mode drivers")
+	validateKillGrace(bad, s.KillGraceMs)
+	if len(s.Artifacts) > 0 && s.Kind.HasDriver() {
+		bad("artifacts: supported only for jobs, services and cluster-mode drivers")
 	}
 	if !s.validAttempt() {
 		bad("driver %q, attempt %d: must identify a cluster-mode driver attempt or be unset", s.Driver, s.Attempt)
@@ -38,11 +39,7 @@ func (s AppSpec) Validate() error {
 	s.validateJob(bad)
 	errs = append(errs, s.Profile.validate()...)
 	errs = append(errs, s.Command.validate()...)
-	for _, f := range s.Files {
-		if err := f.validate(); err != nil {
-			errs = append(errs, err)
-		}
-	}
+	errs = append(errs, validateInputs(s.Files, s.Artifacts)...)
 	switch s.Kind {
 	case KindTasks:
 		if s.DriverAddr == "" {
@@ -94,6 +91,12 @@ func (s AppSpec) validatePlace(bad func(string, ...any)) {
 	}
 	validateLabels(bad, "require", s.Require)
 	validateLabels(bad, "prefer", s.Prefer)
+}
+
+func validateKillGrace(bad func(string, ...any), ms int64) {
+	if ms < 0 || ms > MaxKillGraceMs {
+		bad("kill grace %s: must be between 1ms and %s", FormatMs(ms), FormatMs(MaxKillGraceMs))
+	}
 }
 
 func validateQueue(bad func(string, ...any), name string) {
@@ -285,6 +288,9 @@ func (s Settings) Validate() error {
 	}
 	if s.GangAfterMs < 0 || s.GangAfterMs > MaxGangAfterMs {
 		errs = append(errs, fmt.Errorf("%w: gang_after: %d ms: must be between 0 (never) and %d", ErrInvalid, s.GangAfterMs, MaxGangAfterMs))
+	}
+	if s.KillGraceMs < 1 || s.KillGraceMs > MaxKillGraceMs {
+		errs = append(errs, fmt.Errorf("%w: kill_grace %s: must be between 1ms and %s", ErrInvalid, FormatMs(s.KillGraceMs), FormatMs(MaxKillGraceMs)))
 	}
 	if ms := s.HistoryRetentionMs; ms < MinHistoryRetentionMs || ms > MaxHistoryRetentionMs {
 		errs = append(errs, fmt.Errorf("%w: history_retention %s: must be between %s and %s",

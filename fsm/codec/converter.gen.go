@@ -21,6 +21,7 @@ func AppFromProto(source *v1.App) *model.App {
 		modelApp.State = model.AppState((*source).State)
 		modelApp.Reason = (*source).Reason
 		modelApp.Quarantined = (*source).Quarantined
+		modelApp.ContextStopped = (*source).ContextStopped
 		modelApp.ExitCode = decodeInt32((*source).ExitCode)
 		modelApp.Profiles = decodeProfiles((*source).Profiles)
 		modelApp.Targets = decodeProfileCounts((*source).Targets)
@@ -102,6 +103,7 @@ func AppStatusToProto(source *model.App) *v1.App {
 		replogv1App.Quarantined = (*source).Quarantined
 		replogv1App.CoresLeaving = encodeInt32((*source).CoresLeaving)
 		replogv1App.Stopping = encodeInt32((*source).Stopping)
+		replogv1App.ContextStopped = (*source).ContextStopped
 		replogv1App.EvictedCoreMs = (*source).EvictedCoreMs
 		replogv1App.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs
 		pReplogv1App = &replogv1App
@@ -262,8 +264,11 @@ func DriverSpecFromProto(source *v1.DriverSpec) model.DriverSpec {
 		}
 		modelDriverSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
 		modelDriverSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
+		modelDriverSpec.KillGraceMs = (*source).KillGraceMs
 		modelDriverSpec.Require = decodeLabels((*source).Require)
 		modelDriverSpec.Spark = (*source).Spark
+		modelDriverSpec.ExecutorProfile = ProfileFromProto((*source).ExecutorProfile)
+		modelDriverSpec.ExecutorRequire = decodeLabels((*source).ExecutorRequire)
 	}
 	return modelDriverSpec
 }
@@ -292,6 +297,9 @@ func DriverSpecToProto(source model.DriverSpec) *v1.DriverSpec {
 	replogv1DriverSpec.Require = encodeLabels(source.Require)
 	replogv1DriverSpec.Spark = source.Spark
 	replogv1DriverSpec.Queue = source.Queue
+	replogv1DriverSpec.KillGraceMs = source.KillGraceMs
+	replogv1DriverSpec.ExecutorProfile = ProfileToProto(source.ExecutorProfile)
+	replogv1DriverSpec.ExecutorRequire = encodeLabels(source.ExecutorRequire)
 	return &replogv1DriverSpec
 }
 
@@ -632,6 +640,8 @@ func SettingsFromProto(source *v1.Settings) model.Settings {
 		modelSettings.SpreadOutDrivers = not((*source).PackDrivers)
 		modelSettings.MaxDrivers = decodeInt32((*source).MaxDrivers)
 		modelSettings.DriverShareMilli = decodeInt32((*source).DriverShareMilli)
+		modelSettings.DriverHeadroom = (*source).DriverHeadroom
+		modelSettings.KillGraceMs = (*source).KillGraceMs
 		if (*source).Queues != nil {
 			modelSettings.Queues = make([]model.Queue, len((*source).Queues))
 			for i := 0; i < len((*source).Queues); i++ {
@@ -662,6 +672,8 @@ func SettingsToProto(source model.Settings) *v1.Settings {
 	}
 	replogv1Settings.UserCores = encodeInt64(source.UserCores)
 	replogv1Settings.GangAfterMs = source.GangAfterMs
+	replogv1Settings.DriverHeadroom = source.DriverHeadroom
+	replogv1Settings.KillGraceMs = source.KillGraceMs
 	replogv1Settings.HistoryRetentionMs = source.HistoryRetentionMs
 	replogv1Settings.HistoryMaxRecords = encodeInt64(source.HistoryMaxRecords)
 	return &replogv1Settings
@@ -686,6 +698,7 @@ func SpecFromProto(source *v1.AppSpec) model.AppSpec {
 		modelAppSpec.Completions = decodeInt32((*source).Completions)
 		modelAppSpec.Retries = decodeInt32((*source).Retries)
 		modelAppSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
+		modelAppSpec.KillGraceMs = (*source).KillGraceMs
 		modelAppSpec.DriverAddr = (*source).DriverAddr
 		modelAppSpec.DriverCert = (*source).DriverCert
 		modelAppSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
@@ -695,6 +708,12 @@ func SpecFromProto(source *v1.AppSpec) model.AppSpec {
 		modelAppSpec.Prefer = decodeLabels((*source).Prefer)
 		modelAppSpec.Driver = model.DriverID((*source).Driver)
 		modelAppSpec.Attempt = decodeInt32((*source).DriverAttempt)
+		if (*source).Artifacts != nil {
+			modelAppSpec.Artifacts = make([]model.Artifact, len((*source).Artifacts))
+			for j := 0; j < len((*source).Artifacts); j++ {
+				modelAppSpec.Artifacts[j] = pReplogv1ArtifactToModelArtifact((*source).Artifacts[j])
+			}
+		}
 		modelAppSpec.Spark = pReplogv1SparkSpecToPModelSparkSpec((*source).Spark)
 	}
 	return modelAppSpec
@@ -725,6 +744,13 @@ func SpecToProto(source model.AppSpec) *v1.AppSpec {
 	replogv1AppSpec.Require = encodeLabels(source.Require)
 	replogv1AppSpec.Prefer = encodeLabels(source.Prefer)
 	replogv1AppSpec.Retries = encodeInt32(source.Retries)
+	replogv1AppSpec.KillGraceMs = source.KillGraceMs
+	if source.Artifacts != nil {
+		replogv1AppSpec.Artifacts = make([]*v1.Artifact, len(source.Artifacts))
+		for j := 0; j < len(source.Artifacts); j++ {
+			replogv1AppSpec.Artifacts[j] = modelArtifactToPReplogv1Artifact(source.Artifacts[j])
+		}
+	}
 	replogv1AppSpec.Driver = string(source.Driver)
 	replogv1AppSpec.DriverAttempt = encodeInt32(source.Attempt)
 	replogv1AppSpec.Spark = pModelSparkSpecToPReplogv1SparkSpec(source.Spark)

@@ -43,7 +43,6 @@ type Converter interface {
 	// goverter:map Command | optionalCommand
 	SpecToProto(model.AppSpec) *replogv1.AppSpec
 	// goverter:map DriverAttempt Attempt
-	// goverter:ignore Artifacts
 	SpecFromProto(*replogv1.AppSpec) model.AppSpec
 
 	// AppStatusToProto omits the spec and terminated executors, which are hashed separately.

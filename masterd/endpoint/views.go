@@ -388,9 +388,9 @@ func driverView(v *fsm.View, d *model.Driver, who api.Reader) api.DriverView {
 		Attempt: d.Attempt, Worker: d.Worker, WorkerName: workerName(v, d.Worker),
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB, Resources: d.Spec.Resources,
 		Supervise: d.Spec.Supervise, Disconnect: string(d.Spec.Disconnect.Effective()), Failures: len(d.Failures),
-		MaxRuntimeMs: d.Spec.MaxRuntimeMs,
-		Command:      model.Redact(d.Spec.Command.Argv),
-		SubmittedAt:  model.RFC3339(d.SubmittedWall), StartedAt: model.RFC3339(d.StartedWall), EndedAt: model.RFC3339(d.EndedWall),
+		MaxRuntimeMs: d.Spec.MaxRuntimeMs, KillGraceMs: d.Spec.KillGraceMs,
+		Command:     model.Redact(d.Spec.Command.Argv),
+		SubmittedAt: model.RFC3339(d.SubmittedWall), StartedAt: model.RFC3339(d.StartedWall), EndedAt: model.RFC3339(d.EndedWall),
 		Apps: []model.AppID{}, ChangeIndex: d.ChangeIndex,
 	}
 	if view.Resources == nil {

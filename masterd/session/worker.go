@@ -528,7 +528,7 @@ func (s *workerSession) drain(ctx context.Context, t model.DrainTerms) error {
 }
 
 func killRequest(v *fsm.View, fence wire.Fence, ref model.ExecutorRef, reason string) *wire.KillRequest {
-	return &wire.KillRequest{Fence: fence, Ref: ref, GraceMs: model.KillGraceMs, Reason: reason, Overtime: overtime(v, ref)}
+	return &wire.KillRequest{Fence: fence, Ref: ref, GraceMs: model.DefaultKillGraceMs, Reason: reason, Overtime: overtime(v, ref)}
 }
 
 // overtime reports whether the process is being killed because its application or driver exceeded

@@ -61,6 +61,7 @@ func AppSpecFromProto(source *v1.AppSpec) model.AppSpec {
 		modelAppSpec.Completions = decodeInt((*source).Completions)
 		modelAppSpec.Retries = decodeInt((*source).Retries)
 		modelAppSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
+		modelAppSpec.KillGraceMs = (*source).KillGraceMs
 		modelAppSpec.DriverAddr = (*source).DriverAddr
 		modelAppSpec.DriverCert = (*source).DriverCert
 		modelAppSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
@@ -115,6 +116,7 @@ func AppSpecToProto(source model.AppSpec) *v1.AppSpec {
 	}
 	clusterv1AppSpec.Spark = pModelSparkSpecToPClusterv1SparkSpec(source.Spark)
 	clusterv1AppSpec.Retries = encodeInt(source.Retries)
+	clusterv1AppSpec.KillGraceMs = source.KillGraceMs
 	return &clusterv1AppSpec
 }
 
@@ -128,6 +130,7 @@ func AppSpecViewFromProto(source *v1.AppSpecView) api.AppSpecView {
 		apiAppSpecView.Prefer = viewLabels((*source).Prefer)
 		apiAppSpecView.Driver = model.DriverID((*source).Driver)
 		apiAppSpecView.MaxRuntimeMs = (*source).MaxRuntimeMs
+		apiAppSpecView.KillGraceMs = (*source).KillGraceMs
 		apiAppSpecView.DriverAddr = (*source).DriverAddr
 		apiAppSpecView.UIURL = (*source).UiUrl
 	}
@@ -712,8 +715,11 @@ func DriverSpecFromProto(source *v1.DriverSpec) model.DriverSpec {
 		}
 		modelDriverSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
 		modelDriverSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
+		modelDriverSpec.KillGraceMs = (*source).KillGraceMs
 		modelDriverSpec.Require = (*source).Require
 		modelDriverSpec.Spark = (*source).Spark
+		modelDriverSpec.ExecutorProfile = pClusterv1ProfileToModelProfile((*source).ExecutorProfile)
+		modelDriverSpec.ExecutorRequire = (*source).ExecutorRequire
 	}
 	return modelDriverSpec
 }
@@ -749,6 +755,9 @@ func DriverSpecToProto(source model.DriverSpec) *v1.DriverSpec {
 	clusterv1DriverSpec.Require = source.Require
 	clusterv1DriverSpec.Spark = source.Spark
 	clusterv1DriverSpec.Queue = source.Queue
+	clusterv1DriverSpec.KillGraceMs = source.KillGraceMs
+	clusterv1DriverSpec.ExecutorProfile = modelProfileToPClusterv1Profile(source.ExecutorProfile)
+	clusterv1DriverSpec.ExecutorRequire = source.ExecutorRequire
 	return &clusterv1DriverSpec
 }
 
@@ -775,6 +784,7 @@ func DriverViewFromProto(source *v1.DriverView) api.DriverView {
 		apiDriverView.Disconnect = (*source).Disconnect
 		apiDriverView.Failures = decodeInt((*source).Failures)
 		apiDriverView.MaxRuntimeMs = (*source).MaxRuntimeMs
+		apiDriverView.KillGraceMs = (*source).KillGraceMs
 		apiDriverView.BackoffLeft = (*source).BackoffLeftMs
 		apiDriverView.QueuePosition = decodeInt((*source).QueuePosition)
 		apiDriverView.Command = (*source).Command
@@ -850,6 +860,7 @@ func DriverViewToProto(source api.DriverView) *v1.DriverView {
 	clusterv1DriverView.MemoryMibMs = source.MemoryMiBMs
 	clusterv1DriverView.WorkerName = source.WorkerName
 	clusterv1DriverView.Queue = source.Queue
+	clusterv1DriverView.KillGraceMs = source.KillGraceMs
 	return &clusterv1DriverView
 }
 
@@ -1806,6 +1817,8 @@ func SettingsFromProto(source *v1.SettingsView) model.Settings {
 		modelSettings.SpreadOutDrivers = (*source).SpreadOutDrivers
 		modelSettings.MaxDrivers = decodeInt((*source).MaxDrivers)
 		modelSettings.DriverShareMilli = decodeInt((*source).DriverShareMilli)
+		modelSettings.DriverHeadroom = (*source).DriverHeadroom
+		modelSettings.KillGraceMs = (*source).KillGraceMs
 		if (*source).Queues != nil {
 			modelSettings.Queues = make([]model.Queue, len((*source).Queues))
 			for i := 0; i < len((*source).Queues); i++ {
@@ -1836,6 +1849,8 @@ func SettingsToProto(source model.Settings) *v1.SettingsView {
 	}
 	clusterv1SettingsView.UserCores = encodeInt(source.UserCores)
 	clusterv1SettingsView.GangAfterMs = source.GangAfterMs
+	clusterv1SettingsView.DriverHeadroom = source.DriverHeadroom
+	clusterv1SettingsView.KillGraceMs = source.KillGraceMs
 	clusterv1SettingsView.HistoryRetentionMs = source.HistoryRetentionMs
 	clusterv1SettingsView.HistoryMaxRecords = encodeInt(source.HistoryMaxRecords)
 	return &clusterv1SettingsView
@@ -2415,6 +2430,7 @@ func apiAppSpecViewToPClusterv1AppSpecView(source api.AppSpecView) *v1.AppSpecVi
 	clusterv1AppSpecView.MaxRuntimeMs = source.MaxRuntimeMs
 	clusterv1AppSpecView.DriverAddr = source.DriverAddr
 	clusterv1AppSpecView.UiUrl = source.UIURL
+	clusterv1AppSpecView.KillGraceMs = source.KillGraceMs
 	return &clusterv1AppSpecView
 }
 

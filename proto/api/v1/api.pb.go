@@ -67,7 +67,9 @@ type SubmitRequest struct {
 	// Fail the application if it runs longer than this, such as 90m. Default: no limit.
 	MaxRuntime string `protobuf:"bytes,19,opt,name=max_runtime,json=maxRuntime,proto3" json:"max_runtime,omitempty"`
 	// Policy if a worker is disconnected: keep or singleton. Default: keep.
-	Disconnect    string `protobuf:"bytes,20,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
+	Disconnect string `protobuf:"bytes,20,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
+	// Time between SIGTERM and SIGKILL, such as 30s. Default: the cluster's kill_grace.
+	KillGrace     string `protobuf:"bytes,21,opt,name=kill_grace,json=killGrace,proto3" json:"kill_grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -242,6 +244,522 @@ func (x *SubmitRequest) GetDisconnect() string {
 	return ""
 }
 
+func (x *SubmitRequest) GetKillGrace() string {
+	if x != nil {
+		return x.KillGrace
+	}
+	return ""
+}
+
+// The fields correspond to the flags of `hearth driver submit` and `hearth spark submit`. Either
+// command or spark is required.
+type SubmitDriverRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The program and its arguments. It is executed directly, without a shell.
+	Command []string          `protobuf:"bytes,1,rep,name=command,proto3" json:"command,omitempty"`
+	Spark   *SparkApplication `protobuf:"bytes,2,opt,name=spark,proto3" json:"spark,omitempty"`
+	// Makes retries safe: the same user sending the same request again gets the same driver.
+	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Default: the program name.
+	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	// Cores of the driver. Default: 1.
+	Cores *int32 `protobuf:"varint,5,opt,name=cores,proto3,oneof" json:"cores,omitempty"`
+	// Memory of the driver, such as 4g. Default: 1g.
+	Memory string `protobuf:"bytes,6,opt,name=memory,proto3" json:"memory,omitempty"`
+	// Named resources of the driver, such as gpu.
+	Resources map[string]int32 `protobuf:"bytes,7,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Environment variables.
+	Env map[string]string `protobuf:"bytes,8,rep,name=env,proto3" json:"env,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Text files to write to the driver's directory, as content by name.
+	Files map[string]string `protobuf:"bytes,9,rep,name=files,proto3" json:"files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Default: the queue named default.
+	Queue string `protobuf:"bytes,10,opt,name=queue,proto3" json:"queue,omitempty"`
+	// Required labels of the driver's worker.
+	Require map[string]string `protobuf:"bytes,11,rep,name=require,proto3" json:"require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Restart the driver if it fails or its worker is lost.
+	Supervise bool `protobuf:"varint,12,opt,name=supervise,proto3" json:"supervise,omitempty"`
+	// Fail the driver this long after submission, such as 90m. Default: no limit.
+	MaxRuntime string `protobuf:"bytes,13,opt,name=max_runtime,json=maxRuntime,proto3" json:"max_runtime,omitempty"`
+	// Time between SIGTERM and SIGKILL, such as 30s. Default: the cluster's kill_grace.
+	KillGrace string `protobuf:"bytes,14,opt,name=kill_grace,json=killGrace,proto3" json:"kill_grace,omitempty"`
+	// Policy if the worker is disconnected: keep or singleton. Default: keep.
+	Disconnect    string `protobuf:"bytes,15,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SubmitDriverRequest) Reset() {
+	*x = SubmitDriverRequest{}
+	mi := &file_api_v1_api_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SubmitDriverRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SubmitDriverRequest) ProtoMessage() {}
+
+func (x *SubmitDriverRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SubmitDriverRequest.ProtoReflect.Descriptor instead.
+func (*SubmitDriverRequest) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SubmitDriverRequest) GetCommand() []string {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+func (x *SubmitDriverRequest) GetSpark() *SparkApplication {
+	if x != nil {
+		return x.Spark
+	}
+	return nil
+}
+
+func (x *SubmitDriverRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *SubmitDriverRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SubmitDriverRequest) GetCores() int32 {
+	if x != nil && x.Cores != nil {
+		return *x.Cores
+	}
+	return 0
+}
+
+func (x *SubmitDriverRequest) GetMemory() string {
+	if x != nil {
+		return x.Memory
+	}
+	return ""
+}
+
+func (x *SubmitDriverRequest) GetResources() map[string]int32 {
+	if x != nil {
+		return x.Resources
+	}
+	return nil
+}
+
+func (x *SubmitDriverRequest) GetEnv() map[string]string {
+	if x != nil {
+		return x.Env
+	}
+	return nil
+}
+
+func (x *SubmitDriverRequest) GetFiles() map[string]string {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *SubmitDriverRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *SubmitDriverRequest) GetRequire() map[string]string {
+	if x != nil {
+		return x.Require
+	}
+	return nil
+}
+
+func (x *SubmitDriverRequest) GetSupervise() bool {
+	if x != nil {
+		return x.Supervise
+	}
+	return false
+}
+
+func (x *SubmitDriverRequest) GetMaxRuntime() string {
+	if x != nil {
+		return x.MaxRuntime
+	}
+	return ""
+}
+
+func (x *SubmitDriverRequest) GetKillGrace() string {
+	if x != nil {
+		return x.KillGrace
+	}
+	return ""
+}
+
+func (x *SubmitDriverRequest) GetDisconnect() string {
+	if x != nil {
+		return x.Disconnect
+	}
+	return ""
+}
+
+type SparkApplication struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A jar or Python file: a URL that the worker can read, or the name of an entry in files.
+	Resource string `protobuf:"bytes,1,opt,name=resource,proto3" json:"resource,omitempty"`
+	// Default: from the jar's manifest.
+	MainClass string   `protobuf:"bytes,2,opt,name=main_class,json=mainClass,proto3" json:"main_class,omitempty"`
+	Args      []string `protobuf:"bytes,3,rep,name=args,proto3" json:"args,omitempty"`
+	// Spark properties. The other fields of the request override them.
+	Conf          map[string]string `protobuf:"bytes,4,rep,name=conf,proto3" json:"conf,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SparkApplication) Reset() {
+	*x = SparkApplication{}
+	mi := &file_api_v1_api_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SparkApplication) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SparkApplication) ProtoMessage() {}
+
+func (x *SparkApplication) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SparkApplication.ProtoReflect.Descriptor instead.
+func (*SparkApplication) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *SparkApplication) GetResource() string {
+	if x != nil {
+		return x.Resource
+	}
+	return ""
+}
+
+func (x *SparkApplication) GetMainClass() string {
+	if x != nil {
+		return x.MainClass
+	}
+	return ""
+}
+
+func (x *SparkApplication) GetArgs() []string {
+	if x != nil {
+		return x.Args
+	}
+	return nil
+}
+
+func (x *SparkApplication) GetConf() map[string]string {
+	if x != nil {
+		return x.Conf
+	}
+	return nil
+}
+
+type DriverRef struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Driver ID. Requests may use a unique prefix.
+	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DriverRef) Reset() {
+	*x = DriverRef{}
+	mi := &file_api_v1_api_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DriverRef) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DriverRef) ProtoMessage() {}
+
+func (x *DriverRef) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DriverRef.ProtoReflect.Descriptor instead.
+func (*DriverRef) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *DriverRef) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+type KillDriverRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Driver ID, or a unique prefix.
+	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KillDriverRequest) Reset() {
+	*x = KillDriverRequest{}
+	mi := &file_api_v1_api_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KillDriverRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KillDriverRequest) ProtoMessage() {}
+
+func (x *KillDriverRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KillDriverRequest.ProtoReflect.Descriptor instead.
+func (*KillDriverRequest) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *KillDriverRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+type DriverStatusResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Driver        *Driver                `protobuf:"bytes,1,opt,name=driver,proto3" json:"driver,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DriverStatusResponse) Reset() {
+	*x = DriverStatusResponse{}
+	mi := &file_api_v1_api_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DriverStatusResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DriverStatusResponse) ProtoMessage() {}
+
+func (x *DriverStatusResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DriverStatusResponse.ProtoReflect.Descriptor instead.
+func (*DriverStatusResponse) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *DriverStatusResponse) GetDriver() *Driver {
+	if x != nil {
+		return x.Driver
+	}
+	return nil
+}
+
+type Driver struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	User  string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	// SUBMITTED, RUNNING, RELAUNCHING, KILLING, FINISHED, FAILED, KILLED or ERROR. Later versions may add states.
+	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	// Set once the state is final.
+	Terminal bool `protobuf:"varint,5,opt,name=terminal,proto3" json:"terminal,omitempty"`
+	// Valid once terminal.
+	ExitCode int32 `protobuf:"varint,6,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	// Only the owner and operators see it.
+	Reason string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The latest attempt, counted from 1. Use it as the executor when reading logs.
+	Attempt int32 `protobuf:"varint,8,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// IDs of the driver's active applications.
+	Apps []string `protobuf:"bytes,9,rep,name=apps,proto3" json:"apps,omitempty"`
+	// In RFC 3339 format.
+	SubmittedAt string `protobuf:"bytes,10,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
+	// Empty until terminal.
+	EndedAt       string `protobuf:"bytes,11,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Driver) Reset() {
+	*x = Driver{}
+	mi := &file_api_v1_api_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Driver) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Driver) ProtoMessage() {}
+
+func (x *Driver) ProtoReflect() protoreflect.Message {
+	mi := &file_api_v1_api_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Driver.ProtoReflect.Descriptor instead.
+func (*Driver) Descriptor() ([]byte, []int) {
+	return file_api_v1_api_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Driver) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Driver) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Driver) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *Driver) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Driver) GetTerminal() bool {
+	if x != nil {
+		return x.Terminal
+	}
+	return false
+}
+
+func (x *Driver) GetExitCode() int32 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
+}
+
+func (x *Driver) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Driver) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *Driver) GetApps() []string {
+	if x != nil {
+		return x.Apps
+	}
+	return nil
+}
+
+func (x *Driver) GetSubmittedAt() string {
+	if x != nil {
+		return x.SubmittedAt
+	}
+	return ""
+}
+
+func (x *Driver) GetEndedAt() string {
+	if x != nil {
+		return x.EndedAt
+	}
+	return ""
+}
+
 type AppRef struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Application ID. Requests may use a unique prefix.
@@ -252,7 +770,7 @@ type AppRef struct {
 
 func (x *AppRef) Reset() {
 	*x = AppRef{}
-	mi := &file_api_v1_api_proto_msgTypes[1]
+	mi := &file_api_v1_api_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -264,7 +782,7 @@ func (x *AppRef) String() string {
 func (*AppRef) ProtoMessage() {}
 
 func (x *AppRef) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[1]
+	mi := &file_api_v1_api_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -277,7 +795,7 @@ func (x *AppRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppRef.ProtoReflect.Descriptor instead.
 func (*AppRef) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{1}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AppRef) GetId() string {
@@ -297,7 +815,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_api_v1_api_proto_msgTypes[2]
+	mi := &file_api_v1_api_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -309,7 +827,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[2]
+	mi := &file_api_v1_api_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -322,7 +840,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{2}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *KillRequest) GetId() string {
@@ -341,7 +859,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_v1_api_proto_msgTypes[3]
+	mi := &file_api_v1_api_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -353,7 +871,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[3]
+	mi := &file_api_v1_api_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -366,7 +884,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{3}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StatusResponse) GetApp() *App {
@@ -385,7 +903,7 @@ type App struct {
 	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	// Set once the state is final.
 	Terminal bool `protobuf:"varint,5,opt,name=terminal,proto3" json:"terminal,omitempty"`
-	// Valid once terminal.
+	// Valid once terminal. -1 means unknown, as for a Spark application in client mode.
 	ExitCode int32 `protobuf:"varint,6,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
 	// Only the owner and operators see it.
 	Reason string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -403,7 +921,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_api_v1_api_proto_msgTypes[4]
+	mi := &file_api_v1_api_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -415,7 +933,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[4]
+	mi := &file_api_v1_api_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -428,7 +946,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{4}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *App) GetId() string {
@@ -531,7 +1049,7 @@ type Executor struct {
 
 func (x *Executor) Reset() {
 	*x = Executor{}
-	mi := &file_api_v1_api_proto_msgTypes[5]
+	mi := &file_api_v1_api_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -543,7 +1061,7 @@ func (x *Executor) String() string {
 func (*Executor) ProtoMessage() {}
 
 func (x *Executor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[5]
+	mi := &file_api_v1_api_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -556,7 +1074,7 @@ func (x *Executor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executor.ProtoReflect.Descriptor instead.
 func (*Executor) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{5}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Executor) GetExecutor() int32 {
@@ -622,7 +1140,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_api_v1_api_proto_msgTypes[6]
+	mi := &file_api_v1_api_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -634,7 +1152,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[6]
+	mi := &file_api_v1_api_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -647,7 +1165,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{6}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LogsRequest) GetApp() string {
@@ -701,7 +1219,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_api_v1_api_proto_msgTypes[7]
+	mi := &file_api_v1_api_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -713,7 +1231,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_v1_api_proto_msgTypes[7]
+	mi := &file_api_v1_api_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -726,7 +1244,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_api_v1_api_proto_rawDescGZIP(), []int{7}
+	return file_api_v1_api_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LogsResponse) GetText() string {
@@ -740,7 +1258,7 @@ var File_api_v1_api_proto protoreflect.FileDescriptor
 
 const file_api_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x10api/v1/api.proto\x12\rhearth.api.v1\"\x90\t\n" +
+	"\x10api/v1/api.proto\x12\rhearth.api.v1\"\xaf\t\n" +
 	"\rSubmitRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x03(\tR\acommand\x12\x1d\n" +
 	"\n" +
@@ -766,7 +1284,9 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"maxRuntime\x12\x1e\n" +
 	"\n" +
 	"disconnect\x18\x14 \x01(\tR\n" +
-	"disconnect\x1a<\n" +
+	"disconnect\x12\x1d\n" +
+	"\n" +
+	"kill_grace\x18\x15 \x01(\tR\tkillGrace\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\x1a6\n" +
@@ -791,7 +1311,71 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x06_coresB\f\n" +
 	"\n" +
 	"_max_coresB\x10\n" +
-	"\x0e_min_executors\"\x18\n" +
+	"\x0e_min_executors\"\xf6\x06\n" +
+	"\x13SubmitDriverRequest\x12\x18\n" +
+	"\acommand\x18\x01 \x03(\tR\acommand\x125\n" +
+	"\x05spark\x18\x02 \x01(\v2\x1f.hearth.api.v1.SparkApplicationR\x05spark\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x03 \x01(\tR\trequestId\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12\x19\n" +
+	"\x05cores\x18\x05 \x01(\x05H\x00R\x05cores\x88\x01\x01\x12\x16\n" +
+	"\x06memory\x18\x06 \x01(\tR\x06memory\x12O\n" +
+	"\tresources\x18\a \x03(\v21.hearth.api.v1.SubmitDriverRequest.ResourcesEntryR\tresources\x12=\n" +
+	"\x03env\x18\b \x03(\v2+.hearth.api.v1.SubmitDriverRequest.EnvEntryR\x03env\x12C\n" +
+	"\x05files\x18\t \x03(\v2-.hearth.api.v1.SubmitDriverRequest.FilesEntryR\x05files\x12\x14\n" +
+	"\x05queue\x18\n" +
+	" \x01(\tR\x05queue\x12I\n" +
+	"\arequire\x18\v \x03(\v2/.hearth.api.v1.SubmitDriverRequest.RequireEntryR\arequire\x12\x1c\n" +
+	"\tsupervise\x18\f \x01(\bR\tsupervise\x12\x1f\n" +
+	"\vmax_runtime\x18\r \x01(\tR\n" +
+	"maxRuntime\x12\x1d\n" +
+	"\n" +
+	"kill_grace\x18\x0e \x01(\tR\tkillGrace\x12\x1e\n" +
+	"\n" +
+	"disconnect\x18\x0f \x01(\tR\n" +
+	"disconnect\x1a<\n" +
+	"\x0eResourcesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\x1a6\n" +
+	"\bEnvEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
+	"\n" +
+	"FilesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
+	"\fRequireEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\b\n" +
+	"\x06_cores\"\xd9\x01\n" +
+	"\x10SparkApplication\x12\x1a\n" +
+	"\bresource\x18\x01 \x01(\tR\bresource\x12\x1d\n" +
+	"\n" +
+	"main_class\x18\x02 \x01(\tR\tmainClass\x12\x12\n" +
+	"\x04args\x18\x03 \x03(\tR\x04args\x12=\n" +
+	"\x04conf\x18\x04 \x03(\v2).hearth.api.v1.SparkApplication.ConfEntryR\x04conf\x1a7\n" +
+	"\tConfEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x1b\n" +
+	"\tDriverRef\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"#\n" +
+	"\x11KillDriverRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"E\n" +
+	"\x14DriverStatusResponse\x12-\n" +
+	"\x06driver\x18\x01 \x01(\v2\x15.hearth.api.v1.DriverR\x06driver\"\x93\x02\n" +
+	"\x06Driver\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12\x14\n" +
+	"\x05state\x18\x04 \x01(\tR\x05state\x12\x1a\n" +
+	"\bterminal\x18\x05 \x01(\bR\bterminal\x12\x1b\n" +
+	"\texit_code\x18\x06 \x01(\x05R\bexitCode\x12\x16\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\x12\x18\n" +
+	"\aattempt\x18\b \x01(\x05R\aattempt\x12\x12\n" +
+	"\x04apps\x18\t \x03(\tR\x04apps\x12!\n" +
+	"\fsubmitted_at\x18\n" +
+	" \x01(\tR\vsubmittedAt\x12\x19\n" +
+	"\bended_at\x18\v \x01(\tR\aendedAt\"\x18\n" +
 	"\x06AppRef\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x1d\n" +
 	"\vKillRequest\x12\x0e\n" +
@@ -832,7 +1416,12 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x06Submit\x12\x1c.hearth.api.v1.SubmitRequest\x1a\x15.hearth.api.v1.AppRef\x12>\n" +
 	"\x06Status\x12\x15.hearth.api.v1.AppRef\x1a\x1d.hearth.api.v1.StatusResponse\x129\n" +
 	"\x04Kill\x12\x1a.hearth.api.v1.KillRequest\x1a\x15.hearth.api.v1.AppRef\x12?\n" +
-	"\x04Logs\x12\x1a.hearth.api.v1.LogsRequest\x1a\x1b.hearth.api.v1.LogsResponseB.Z,github.com/hearthd/hearth/proto/api/v1;apiv1b\x06proto3"
+	"\x04Logs\x12\x1a.hearth.api.v1.LogsRequest\x1a\x1b.hearth.api.v1.LogsResponse2\xf0\x01\n" +
+	"\aDrivers\x12L\n" +
+	"\fSubmitDriver\x12\".hearth.api.v1.SubmitDriverRequest\x1a\x18.hearth.api.v1.DriverRef\x12M\n" +
+	"\fDriverStatus\x12\x18.hearth.api.v1.DriverRef\x1a#.hearth.api.v1.DriverStatusResponse\x12H\n" +
+	"\n" +
+	"KillDriver\x12 .hearth.api.v1.KillDriverRequest\x1a\x18.hearth.api.v1.DriverRefB.Z,github.com/hearthd/hearth/proto/api/v1;apiv1b\x06proto3"
 
 var (
 	file_api_v1_api_proto_rawDescOnce sync.Once
@@ -846,43 +1435,67 @@ func file_api_v1_api_proto_rawDescGZIP() []byte {
 	return file_api_v1_api_proto_rawDescData
 }
 
-var file_api_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_api_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_api_v1_api_proto_goTypes = []any{
-	(*SubmitRequest)(nil),  // 0: hearth.api.v1.SubmitRequest
-	(*AppRef)(nil),         // 1: hearth.api.v1.AppRef
-	(*KillRequest)(nil),    // 2: hearth.api.v1.KillRequest
-	(*StatusResponse)(nil), // 3: hearth.api.v1.StatusResponse
-	(*App)(nil),            // 4: hearth.api.v1.App
-	(*Executor)(nil),       // 5: hearth.api.v1.Executor
-	(*LogsRequest)(nil),    // 6: hearth.api.v1.LogsRequest
-	(*LogsResponse)(nil),   // 7: hearth.api.v1.LogsResponse
-	nil,                    // 8: hearth.api.v1.SubmitRequest.ResourcesEntry
-	nil,                    // 9: hearth.api.v1.SubmitRequest.EnvEntry
-	nil,                    // 10: hearth.api.v1.SubmitRequest.FilesEntry
-	nil,                    // 11: hearth.api.v1.SubmitRequest.RequireEntry
-	nil,                    // 12: hearth.api.v1.SubmitRequest.PreferEntry
+	(*SubmitRequest)(nil),        // 0: hearth.api.v1.SubmitRequest
+	(*SubmitDriverRequest)(nil),  // 1: hearth.api.v1.SubmitDriverRequest
+	(*SparkApplication)(nil),     // 2: hearth.api.v1.SparkApplication
+	(*DriverRef)(nil),            // 3: hearth.api.v1.DriverRef
+	(*KillDriverRequest)(nil),    // 4: hearth.api.v1.KillDriverRequest
+	(*DriverStatusResponse)(nil), // 5: hearth.api.v1.DriverStatusResponse
+	(*Driver)(nil),               // 6: hearth.api.v1.Driver
+	(*AppRef)(nil),               // 7: hearth.api.v1.AppRef
+	(*KillRequest)(nil),          // 8: hearth.api.v1.KillRequest
+	(*StatusResponse)(nil),       // 9: hearth.api.v1.StatusResponse
+	(*App)(nil),                  // 10: hearth.api.v1.App
+	(*Executor)(nil),             // 11: hearth.api.v1.Executor
+	(*LogsRequest)(nil),          // 12: hearth.api.v1.LogsRequest
+	(*LogsResponse)(nil),         // 13: hearth.api.v1.LogsResponse
+	nil,                          // 14: hearth.api.v1.SubmitRequest.ResourcesEntry
+	nil,                          // 15: hearth.api.v1.SubmitRequest.EnvEntry
+	nil,                          // 16: hearth.api.v1.SubmitRequest.FilesEntry
+	nil,                          // 17: hearth.api.v1.SubmitRequest.RequireEntry
+	nil,                          // 18: hearth.api.v1.SubmitRequest.PreferEntry
+	nil,                          // 19: hearth.api.v1.SubmitDriverRequest.ResourcesEntry
+	nil,                          // 20: hearth.api.v1.SubmitDriverRequest.EnvEntry
+	nil,                          // 21: hearth.api.v1.SubmitDriverRequest.FilesEntry
+	nil,                          // 22: hearth.api.v1.SubmitDriverRequest.RequireEntry
+	nil,                          // 23: hearth.api.v1.SparkApplication.ConfEntry
 }
 var file_api_v1_api_proto_depIdxs = []int32{
-	8,  // 0: hearth.api.v1.SubmitRequest.resources:type_name -> hearth.api.v1.SubmitRequest.ResourcesEntry
-	9,  // 1: hearth.api.v1.SubmitRequest.env:type_name -> hearth.api.v1.SubmitRequest.EnvEntry
-	10, // 2: hearth.api.v1.SubmitRequest.files:type_name -> hearth.api.v1.SubmitRequest.FilesEntry
-	11, // 3: hearth.api.v1.SubmitRequest.require:type_name -> hearth.api.v1.SubmitRequest.RequireEntry
-	12, // 4: hearth.api.v1.SubmitRequest.prefer:type_name -> hearth.api.v1.SubmitRequest.PreferEntry
-	4,  // 5: hearth.api.v1.StatusResponse.app:type_name -> hearth.api.v1.App
-	5,  // 6: hearth.api.v1.App.executors:type_name -> hearth.api.v1.Executor
-	0,  // 7: hearth.api.v1.Apps.Submit:input_type -> hearth.api.v1.SubmitRequest
-	1,  // 8: hearth.api.v1.Apps.Status:input_type -> hearth.api.v1.AppRef
-	2,  // 9: hearth.api.v1.Apps.Kill:input_type -> hearth.api.v1.KillRequest
-	6,  // 10: hearth.api.v1.Apps.Logs:input_type -> hearth.api.v1.LogsRequest
-	1,  // 11: hearth.api.v1.Apps.Submit:output_type -> hearth.api.v1.AppRef
-	3,  // 12: hearth.api.v1.Apps.Status:output_type -> hearth.api.v1.StatusResponse
-	1,  // 13: hearth.api.v1.Apps.Kill:output_type -> hearth.api.v1.AppRef
-	7,  // 14: hearth.api.v1.Apps.Logs:output_type -> hearth.api.v1.LogsResponse
-	11, // [11:15] is the sub-list for method output_type
-	7,  // [7:11] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	14, // 0: hearth.api.v1.SubmitRequest.resources:type_name -> hearth.api.v1.SubmitRequest.ResourcesEntry
+	15, // 1: hearth.api.v1.SubmitRequest.env:type_name -> hearth.api.v1.SubmitRequest.EnvEntry
+	16, // 2: hearth.api.v1.SubmitRequest.files:type_name -> hearth.api.v1.SubmitRequest.FilesEntry
+	17, // 3: hearth.api.v1.SubmitRequest.require:type_name -> hearth.api.v1.SubmitRequest.RequireEntry
+	18, // 4: hearth.api.v1.SubmitRequest.prefer:type_name -> hearth.api.v1.SubmitRequest.PreferEntry
+	2,  // 5: hearth.api.v1.SubmitDriverRequest.spark:type_name -> hearth.api.v1.SparkApplication
+	19, // 6: hearth.api.v1.SubmitDriverRequest.resources:type_name -> hearth.api.v1.SubmitDriverRequest.ResourcesEntry
+	20, // 7: hearth.api.v1.SubmitDriverRequest.env:type_name -> hearth.api.v1.SubmitDriverRequest.EnvEntry
+	21, // 8: hearth.api.v1.SubmitDriverRequest.files:type_name -> hearth.api.v1.SubmitDriverRequest.FilesEntry
+	22, // 9: hearth.api.v1.SubmitDriverRequest.require:type_name -> hearth.api.v1.SubmitDriverRequest.RequireEntry
+	23, // 10: hearth.api.v1.SparkApplication.conf:type_name -> hearth.api.v1.SparkApplication.ConfEntry
+	6,  // 11: hearth.api.v1.DriverStatusResponse.driver:type_name -> hearth.api.v1.Driver
+	10, // 12: hearth.api.v1.StatusResponse.app:type_name -> hearth.api.v1.App
+	11, // 13: hearth.api.v1.App.executors:type_name -> hearth.api.v1.Executor
+	0,  // 14: hearth.api.v1.Apps.Submit:input_type -> hearth.api.v1.SubmitRequest
+	7,  // 15: hearth.api.v1.Apps.Status:input_type -> hearth.api.v1.AppRef
+	8,  // 16: hearth.api.v1.Apps.Kill:input_type -> hearth.api.v1.KillRequest
+	12, // 17: hearth.api.v1.Apps.Logs:input_type -> hearth.api.v1.LogsRequest
+	1,  // 18: hearth.api.v1.Drivers.SubmitDriver:input_type -> hearth.api.v1.SubmitDriverRequest
+	3,  // 19: hearth.api.v1.Drivers.DriverStatus:input_type -> hearth.api.v1.DriverRef
+	4,  // 20: hearth.api.v1.Drivers.KillDriver:input_type -> hearth.api.v1.KillDriverRequest
+	7,  // 21: hearth.api.v1.Apps.Submit:output_type -> hearth.api.v1.AppRef
+	9,  // 22: hearth.api.v1.Apps.Status:output_type -> hearth.api.v1.StatusResponse
+	7,  // 23: hearth.api.v1.Apps.Kill:output_type -> hearth.api.v1.AppRef
+	13, // 24: hearth.api.v1.Apps.Logs:output_type -> hearth.api.v1.LogsResponse
+	3,  // 25: hearth.api.v1.Drivers.SubmitDriver:output_type -> hearth.api.v1.DriverRef
+	5,  // 26: hearth.api.v1.Drivers.DriverStatus:output_type -> hearth.api.v1.DriverStatusResponse
+	3,  // 27: hearth.api.v1.Drivers.KillDriver:output_type -> hearth.api.v1.DriverRef
+	21, // [21:28] is the sub-list for method output_type
+	14, // [14:21] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_api_v1_api_proto_init() }
@@ -891,15 +1504,16 @@ func file_api_v1_api_proto_init() {
 		return
 	}
 	file_api_v1_api_proto_msgTypes[0].OneofWrappers = []any{}
+	file_api_v1_api_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_v1_api_proto_rawDesc), len(file_api_v1_api_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   24,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_api_v1_api_proto_goTypes,
 		DependencyIndexes: file_api_v1_api_proto_depIdxs,

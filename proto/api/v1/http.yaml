@@ -14,3 +14,10 @@ http:
     - selector: hearth.api.v1.Apps.Logs
       get: /v1/logs/{app}/{executor}/{stream}
       response_body: text
+    - selector: hearth.api.v1.Drivers.SubmitDriver
+      post: /v1/drivers
+      body: "*"
+    - selector: hearth.api.v1.Drivers.DriverStatus
+      get: /v1/drivers/{id}
+    - selector: hearth.api.v1.Drivers.KillDriver
+      post: /v1/drivers/{id}/kill

@@ -623,13 +623,14 @@ type AppSpec struct {
 	Require      map[string]string `protobuf:"bytes,18,rep,name=require,proto3" json:"require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Prefer       map[string]string `protobuf:"bytes,19,rep,name=prefer,proto3" json:"prefer,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The cluster-mode driver and attempt that own the application, if any.
-	Driver        string `protobuf:"bytes,20,opt,name=driver,proto3" json:"driver,omitempty"`
-	DriverAttempt int64  `protobuf:"varint,21,opt,name=driver_attempt,json=driverAttempt,proto3" json:"driver_attempt,omitempty"`
-	// Set only when launching a driver.
-	Artifacts []*Artifact `protobuf:"bytes,22,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
-	Spark     *SparkSpec  `protobuf:"bytes,23,opt,name=spark,proto3" json:"spark,omitempty"`
+	Driver        string      `protobuf:"bytes,20,opt,name=driver,proto3" json:"driver,omitempty"`
+	DriverAttempt int64       `protobuf:"varint,21,opt,name=driver_attempt,json=driverAttempt,proto3" json:"driver_attempt,omitempty"`
+	Artifacts     []*Artifact `protobuf:"bytes,22,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
+	Spark         *SparkSpec  `protobuf:"bytes,23,opt,name=spark,proto3" json:"spark,omitempty"`
 	// Per index of a job.
-	Retries       int64 `protobuf:"varint,24,opt,name=retries,proto3" json:"retries,omitempty"`
+	Retries int64 `protobuf:"varint,24,opt,name=retries,proto3" json:"retries,omitempty"`
+	// Time between SIGTERM and SIGKILL. 0 means the setting kill_grace.
+	KillGraceMs   int64 `protobuf:"varint,25,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -818,6 +819,13 @@ func (x *AppSpec) GetRetries() int64 {
 	return 0
 }
 
+func (x *AppSpec) GetKillGraceMs() int64 {
+	if x != nil {
+		return x.KillGraceMs
+	}
+	return 0
+}
+
 // model.SparkSpec documents the fields.
 type SparkSpec struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -963,6 +971,7 @@ type AppSpecView struct {
 	MaxRuntimeMs  int64                  `protobuf:"varint,7,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
 	DriverAddr    string                 `protobuf:"bytes,11,opt,name=driver_addr,json=driverAddr,proto3" json:"driver_addr,omitempty"`
 	UiUrl         string                 `protobuf:"bytes,12,opt,name=ui_url,json=uiUrl,proto3" json:"ui_url,omitempty"`
+	KillGraceMs   int64                  `protobuf:"varint,13,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1060,13 +1069,21 @@ func (x *AppSpecView) GetUiUrl() string {
 	return ""
 }
 
-// A file that the worker downloads before it starts a driver.
+func (x *AppSpecView) GetKillGraceMs() int64 {
+	if x != nil {
+		return x.KillGraceMs
+	}
+	return 0
+}
+
+// A file that the worker downloads before it starts a process.
 type Artifact struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	// Empty for a file that the submitter has uploaded to the masters.
+	Url string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
 	// Lower-case hex.
 	Sha256 string `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"`
-	// Path relative to the driver's working directory.
+	// Path relative to the process's directory.
 	Name          []byte `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	Executable    bool   `protobuf:"varint,4,opt,name=executable,proto3" json:"executable,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1359,7 +1376,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xc2\a\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xe6\a\n" +
 	"\aAppSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -1386,7 +1403,8 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x0edriver_attempt\x18\x15 \x01(\x03R\rdriverAttempt\x129\n" +
 	"\tartifacts\x18\x16 \x03(\v2\x1b.hearth.cluster.v1.ArtifactR\tartifacts\x122\n" +
 	"\x05spark\x18\x17 \x01(\v2\x1c.hearth.cluster.v1.SparkSpecR\x05spark\x12\x18\n" +
-	"\aretries\x18\x18 \x01(\x03R\aretries\x1a:\n" +
+	"\aretries\x18\x18 \x01(\x03R\aretries\x12\"\n" +
+	"\rkill_grace_ms\x18\x19 \x01(\x03R\vkillGraceMs\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
@@ -1410,7 +1428,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"driver_ref\x18\n" +
 	" \x01(\fR\tdriverRef\x12\x1b\n" +
 	"\tpeer_host\x18\v \x01(\tR\bpeerHost\x12\x1a\n" +
-	"\bsecurity\x18\f \x01(\tR\bsecurity\"\xe0\x03\n" +
+	"\bsecurity\x18\f \x01(\tR\bsecurity\"\x84\x04\n" +
 	"\vAppSpecView\x12\x1e\n" +
 	"\n" +
 	"disconnect\x18\x01 \x01(\tR\n" +
@@ -1423,7 +1441,8 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x0emax_runtime_ms\x18\a \x01(\x03R\fmaxRuntimeMs\x12\x1f\n" +
 	"\vdriver_addr\x18\v \x01(\tR\n" +
 	"driverAddr\x12\x15\n" +
-	"\x06ui_url\x18\f \x01(\tR\x05uiUrl\x1a:\n" +
+	"\x06ui_url\x18\f \x01(\tR\x05uiUrl\x12\"\n" +
+	"\rkill_grace_ms\x18\r \x01(\x03R\vkillGraceMs\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +

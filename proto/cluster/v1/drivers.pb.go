@@ -34,14 +34,19 @@ type DriverSpec struct {
 	Artifacts  []*Artifact            `protobuf:"bytes,7,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
 	Disconnect string                 `protobuf:"bytes,8,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
 	// Measured from submission on the cluster clock. 0 means no limit.
-	MaxRuntimeMs  int64             `protobuf:"varint,9,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
-	MemoryMib     int64             `protobuf:"varint,10,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
-	Resources     map[string]int64  `protobuf:"bytes,11,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	Require       map[string]string `protobuf:"bytes,12,rep,name=require,proto3" json:"require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Spark         bool              `protobuf:"varint,13,opt,name=spark,proto3" json:"spark,omitempty"`
-	Queue         string            `protobuf:"bytes,14,opt,name=queue,proto3" json:"queue,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MaxRuntimeMs int64             `protobuf:"varint,9,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
+	MemoryMib    int64             `protobuf:"varint,10,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
+	Resources    map[string]int64  `protobuf:"bytes,11,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Require      map[string]string `protobuf:"bytes,12,rep,name=require,proto3" json:"require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Spark        bool              `protobuf:"varint,13,opt,name=spark,proto3" json:"spark,omitempty"`
+	Queue        string            `protobuf:"bytes,14,opt,name=queue,proto3" json:"queue,omitempty"`
+	// Time between SIGTERM and SIGKILL. 0 means the setting kill_grace.
+	KillGraceMs int64 `protobuf:"varint,15,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
+	// What a Spark driver is expected to request.
+	ExecutorProfile *Profile          `protobuf:"bytes,16,opt,name=executor_profile,json=executorProfile,proto3" json:"executor_profile,omitempty"`
+	ExecutorRequire map[string]string `protobuf:"bytes,17,rep,name=executor_require,json=executorRequire,proto3" json:"executor_require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *DriverSpec) Reset() {
@@ -170,6 +175,27 @@ func (x *DriverSpec) GetQueue() string {
 		return x.Queue
 	}
 	return ""
+}
+
+func (x *DriverSpec) GetKillGraceMs() int64 {
+	if x != nil {
+		return x.KillGraceMs
+	}
+	return 0
+}
+
+func (x *DriverSpec) GetExecutorProfile() *Profile {
+	if x != nil {
+		return x.ExecutorProfile
+	}
+	return nil
+}
+
+func (x *DriverSpec) GetExecutorRequire() map[string]string {
+	if x != nil {
+		return x.ExecutorRequire
+	}
+	return nil
 }
 
 type SubmitDriverRequest struct {
@@ -619,6 +645,7 @@ type DriverView struct {
 	MemoryMibMs   int64  `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
 	WorkerName    string `protobuf:"bytes,43,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
 	Queue         string `protobuf:"bytes,44,opt,name=queue,proto3" json:"queue,omitempty"`
+	KillGraceMs   int64  `protobuf:"varint,45,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -877,11 +904,18 @@ func (x *DriverView) GetQueue() string {
 	return ""
 }
 
+func (x *DriverView) GetKillGraceMs() int64 {
+	if x != nil {
+		return x.KillGraceMs
+	}
+	return 0
+}
+
 var File_cluster_v1_drivers_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\n" +
-	"\x18cluster/v1/drivers.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\xa5\x05\n" +
+	"\x18cluster/v1/drivers.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\xb3\a\n" +
 	"\n" +
 	"DriverSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -901,11 +935,17 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\tresources\x18\v \x03(\v2,.hearth.cluster.v1.DriverSpec.ResourcesEntryR\tresources\x12D\n" +
 	"\arequire\x18\f \x03(\v2*.hearth.cluster.v1.DriverSpec.RequireEntryR\arequire\x12\x14\n" +
 	"\x05spark\x18\r \x01(\bR\x05spark\x12\x14\n" +
-	"\x05queue\x18\x0e \x01(\tR\x05queue\x1a<\n" +
+	"\x05queue\x18\x0e \x01(\tR\x05queue\x12\"\n" +
+	"\rkill_grace_ms\x18\x0f \x01(\x03R\vkillGraceMs\x12E\n" +
+	"\x10executor_profile\x18\x10 \x01(\v2\x1a.hearth.cluster.v1.ProfileR\x0fexecutorProfile\x12]\n" +
+	"\x10executor_require\x18\x11 \x03(\v22.hearth.cluster.v1.DriverSpec.ExecutorRequireEntryR\x0fexecutorRequire\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
+	"\x14ExecutorRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"H\n" +
 	"\x13SubmitDriverRequest\x121\n" +
@@ -931,7 +971,7 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\x06strong\x18\x02 \x01(\bR\x06strong\"9\n" +
 	"\x11WaitDriverRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x04R\x05after\"\x98\b\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\"\xbc\b\n" +
 	"\n" +
 	"DriverView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
@@ -971,7 +1011,8 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\rmemory_mib_ms\x18* \x01(\x03R\vmemoryMibMs\x12\x1f\n" +
 	"\vworker_name\x18+ \x01(\tR\n" +
 	"workerName\x12\x14\n" +
-	"\x05queue\x18, \x01(\tR\x05queue\x1a<\n" +
+	"\x05queue\x18, \x01(\tR\x05queue\x12\"\n" +
+	"\rkill_grace_ms\x18- \x01(\x03R\vkillGraceMs\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x012\xf8\x03\n" +
@@ -997,7 +1038,7 @@ func file_cluster_v1_drivers_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_drivers_proto_rawDescData
 }
 
-var file_cluster_v1_drivers_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_cluster_v1_drivers_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_cluster_v1_drivers_proto_goTypes = []any{
 	(*DriverSpec)(nil),           // 0: hearth.cluster.v1.DriverSpec
 	(*SubmitDriverRequest)(nil),  // 1: hearth.cluster.v1.SubmitDriverRequest
@@ -1011,42 +1052,46 @@ var file_cluster_v1_drivers_proto_goTypes = []any{
 	(*DriverView)(nil),           // 9: hearth.cluster.v1.DriverView
 	nil,                          // 10: hearth.cluster.v1.DriverSpec.ResourcesEntry
 	nil,                          // 11: hearth.cluster.v1.DriverSpec.RequireEntry
-	nil,                          // 12: hearth.cluster.v1.DriverView.ResourcesEntry
-	(*Command)(nil),              // 13: hearth.cluster.v1.Command
-	(*File)(nil),                 // 14: hearth.cluster.v1.File
-	(*Artifact)(nil),             // 15: hearth.cluster.v1.Artifact
-	(*StalenessView)(nil),        // 16: hearth.cluster.v1.StalenessView
-	(*ExecutorView)(nil),         // 17: hearth.cluster.v1.ExecutorView
-	(*Empty)(nil),                // 18: hearth.cluster.v1.Empty
+	nil,                          // 12: hearth.cluster.v1.DriverSpec.ExecutorRequireEntry
+	nil,                          // 13: hearth.cluster.v1.DriverView.ResourcesEntry
+	(*Command)(nil),              // 14: hearth.cluster.v1.Command
+	(*File)(nil),                 // 15: hearth.cluster.v1.File
+	(*Artifact)(nil),             // 16: hearth.cluster.v1.Artifact
+	(*Profile)(nil),              // 17: hearth.cluster.v1.Profile
+	(*StalenessView)(nil),        // 18: hearth.cluster.v1.StalenessView
+	(*ExecutorView)(nil),         // 19: hearth.cluster.v1.ExecutorView
+	(*Empty)(nil),                // 20: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_drivers_proto_depIdxs = []int32{
-	13, // 0: hearth.cluster.v1.DriverSpec.command:type_name -> hearth.cluster.v1.Command
-	14, // 1: hearth.cluster.v1.DriverSpec.files:type_name -> hearth.cluster.v1.File
-	15, // 2: hearth.cluster.v1.DriverSpec.artifacts:type_name -> hearth.cluster.v1.Artifact
+	14, // 0: hearth.cluster.v1.DriverSpec.command:type_name -> hearth.cluster.v1.Command
+	15, // 1: hearth.cluster.v1.DriverSpec.files:type_name -> hearth.cluster.v1.File
+	16, // 2: hearth.cluster.v1.DriverSpec.artifacts:type_name -> hearth.cluster.v1.Artifact
 	10, // 3: hearth.cluster.v1.DriverSpec.resources:type_name -> hearth.cluster.v1.DriverSpec.ResourcesEntry
 	11, // 4: hearth.cluster.v1.DriverSpec.require:type_name -> hearth.cluster.v1.DriverSpec.RequireEntry
-	0,  // 5: hearth.cluster.v1.SubmitDriverRequest.spec:type_name -> hearth.cluster.v1.DriverSpec
-	16, // 6: hearth.cluster.v1.DriversResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	9,  // 7: hearth.cluster.v1.DriversResponse.drivers:type_name -> hearth.cluster.v1.DriverView
-	12, // 8: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
-	17, // 9: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
-	1,  // 10: hearth.cluster.v1.Drivers.SubmitDriver:input_type -> hearth.cluster.v1.SubmitDriverRequest
-	3,  // 11: hearth.cluster.v1.Drivers.KillDriver:input_type -> hearth.cluster.v1.KillDriverRequest
-	4,  // 12: hearth.cluster.v1.Drivers.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
-	5,  // 13: hearth.cluster.v1.Drivers.Drivers:input_type -> hearth.cluster.v1.DriversRequest
-	7,  // 14: hearth.cluster.v1.Drivers.Driver:input_type -> hearth.cluster.v1.DriverRequest
-	8,  // 15: hearth.cluster.v1.Drivers.WaitDriver:input_type -> hearth.cluster.v1.WaitDriverRequest
-	2,  // 16: hearth.cluster.v1.Drivers.SubmitDriver:output_type -> hearth.cluster.v1.SubmitDriverResponse
-	18, // 17: hearth.cluster.v1.Drivers.KillDriver:output_type -> hearth.cluster.v1.Empty
-	18, // 18: hearth.cluster.v1.Drivers.KillDrivers:output_type -> hearth.cluster.v1.Empty
-	6,  // 19: hearth.cluster.v1.Drivers.Drivers:output_type -> hearth.cluster.v1.DriversResponse
-	9,  // 20: hearth.cluster.v1.Drivers.Driver:output_type -> hearth.cluster.v1.DriverView
-	9,  // 21: hearth.cluster.v1.Drivers.WaitDriver:output_type -> hearth.cluster.v1.DriverView
-	16, // [16:22] is the sub-list for method output_type
-	10, // [10:16] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	17, // 5: hearth.cluster.v1.DriverSpec.executor_profile:type_name -> hearth.cluster.v1.Profile
+	12, // 6: hearth.cluster.v1.DriverSpec.executor_require:type_name -> hearth.cluster.v1.DriverSpec.ExecutorRequireEntry
+	0,  // 7: hearth.cluster.v1.SubmitDriverRequest.spec:type_name -> hearth.cluster.v1.DriverSpec
+	18, // 8: hearth.cluster.v1.DriversResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	9,  // 9: hearth.cluster.v1.DriversResponse.drivers:type_name -> hearth.cluster.v1.DriverView
+	13, // 10: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
+	19, // 11: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
+	1,  // 12: hearth.cluster.v1.Drivers.SubmitDriver:input_type -> hearth.cluster.v1.SubmitDriverRequest
+	3,  // 13: hearth.cluster.v1.Drivers.KillDriver:input_type -> hearth.cluster.v1.KillDriverRequest
+	4,  // 14: hearth.cluster.v1.Drivers.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
+	5,  // 15: hearth.cluster.v1.Drivers.Drivers:input_type -> hearth.cluster.v1.DriversRequest
+	7,  // 16: hearth.cluster.v1.Drivers.Driver:input_type -> hearth.cluster.v1.DriverRequest
+	8,  // 17: hearth.cluster.v1.Drivers.WaitDriver:input_type -> hearth.cluster.v1.WaitDriverRequest
+	2,  // 18: hearth.cluster.v1.Drivers.SubmitDriver:output_type -> hearth.cluster.v1.SubmitDriverResponse
+	20, // 19: hearth.cluster.v1.Drivers.KillDriver:output_type -> hearth.cluster.v1.Empty
+	20, // 20: hearth.cluster.v1.Drivers.KillDrivers:output_type -> hearth.cluster.v1.Empty
+	6,  // 21: hearth.cluster.v1.Drivers.Drivers:output_type -> hearth.cluster.v1.DriversResponse
+	9,  // 22: hearth.cluster.v1.Drivers.Driver:output_type -> hearth.cluster.v1.DriverView
+	9,  // 23: hearth.cluster.v1.Drivers.WaitDriver:output_type -> hearth.cluster.v1.DriverView
+	18, // [18:24] is the sub-list for method output_type
+	12, // [12:18] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_drivers_proto_init() }
@@ -1062,7 +1107,7 @@ func file_cluster_v1_drivers_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_drivers_proto_rawDesc), len(file_cluster_v1_drivers_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -95,6 +95,8 @@ type Settings struct {
 	Queues                []*Queue               `protobuf:"bytes,7,rep,name=queues,proto3" json:"queues,omitempty"` // sorted by name
 	UserCores             int64                  `protobuf:"varint,8,opt,name=user_cores,json=userCores,proto3" json:"user_cores,omitempty"`
 	GangAfterMs           int64                  `protobuf:"varint,9,opt,name=gang_after_ms,json=gangAfterMs,proto3" json:"gang_after_ms,omitempty"`
+	DriverHeadroom        bool                   `protobuf:"varint,10,opt,name=driver_headroom,json=driverHeadroom,proto3" json:"driver_headroom,omitempty"`
+	KillGraceMs           int64                  `protobuf:"varint,11,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
 	HistoryRetentionMs    int64                  `protobuf:"varint,40,opt,name=history_retention_ms,json=historyRetentionMs,proto3" json:"history_retention_ms,omitempty"`
 	HistoryMaxRecords     int64                  `protobuf:"varint,41,opt,name=history_max_records,json=historyMaxRecords,proto3" json:"history_max_records,omitempty"`
 	unknownFields         protoimpl.UnknownFields
@@ -190,6 +192,20 @@ func (x *Settings) GetUserCores() int64 {
 func (x *Settings) GetGangAfterMs() int64 {
 	if x != nil {
 		return x.GangAfterMs
+	}
+	return 0
+}
+
+func (x *Settings) GetDriverHeadroom() bool {
+	if x != nil {
+		return x.DriverHeadroom
+	}
+	return false
+}
+
+func (x *Settings) GetKillGraceMs() int64 {
+	if x != nil {
+		return x.KillGraceMs
 	}
 	return 0
 }
@@ -1160,6 +1176,8 @@ type AppSpec struct {
 	Require      []*Label               `protobuf:"bytes,18,rep,name=require,proto3" json:"require,omitempty"` // sorted by name
 	Prefer       []*Label               `protobuf:"bytes,19,rep,name=prefer,proto3" json:"prefer,omitempty"`   // sorted by name
 	Retries      int32                  `protobuf:"varint,20,opt,name=retries,proto3" json:"retries,omitempty"`
+	KillGraceMs  int64                  `protobuf:"varint,21,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"` // 0: the cluster's setting
+	Artifacts    []*Artifact            `protobuf:"bytes,22,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
 	// The cluster-mode driver attempt that registered the application. Empty in client mode.
 	Driver        string     `protobuf:"bytes,30,opt,name=driver,proto3" json:"driver,omitempty"`
 	DriverAttempt int32      `protobuf:"varint,31,opt,name=driver_attempt,json=driverAttempt,proto3" json:"driver_attempt,omitempty"`
@@ -1322,6 +1340,20 @@ func (x *AppSpec) GetRetries() int32 {
 		return x.Retries
 	}
 	return 0
+}
+
+func (x *AppSpec) GetKillGraceMs() int64 {
+	if x != nil {
+		return x.KillGraceMs
+	}
+	return 0
+}
+
+func (x *AppSpec) GetArtifacts() []*Artifact {
+	if x != nil {
+		return x.Artifacts
+	}
+	return nil
 }
 
 func (x *AppSpec) GetDriver() string {
@@ -1789,6 +1821,8 @@ type App struct {
 	CoresLeaving int32 `protobuf:"varint,30,opt,name=cores_leaving,json=coresLeaving,proto3" json:"cores_leaving,omitempty"`
 	// The number of unfinished executors that are not live.
 	Stopping int32 `protobuf:"varint,31,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	// The application only waits for the exit of its cluster-mode Spark driver.
+	ContextStopped bool `protobuf:"varint,32,opt,name=context_stopped,json=contextStopped,proto3" json:"context_stopped,omitempty"`
 	// Usage of the executors that were evicted from finished.
 	EvictedCoreMs      int64 `protobuf:"varint,40,opt,name=evicted_core_ms,json=evictedCoreMs,proto3" json:"evicted_core_ms,omitempty"`
 	EvictedMemoryMibMs int64 `protobuf:"varint,41,opt,name=evicted_memory_mib_ms,json=evictedMemoryMibMs,proto3" json:"evicted_memory_mib_ms,omitempty"`
@@ -2041,6 +2075,13 @@ func (x *App) GetStopping() int32 {
 		return x.Stopping
 	}
 	return 0
+}
+
+func (x *App) GetContextStopped() bool {
+	if x != nil {
+		return x.ContextStopped
+	}
+	return false
 }
 
 func (x *App) GetEvictedCoreMs() int64 {
@@ -2526,9 +2567,9 @@ func (x *Suspect) GetUntilTick() int64 {
 
 type Artifact struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`       // empty: uploaded to the masters
 	Sha256        string                 `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"` // lower-case hex
-	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`     // path in the driver's directory
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`     // path in the process's directory
 	Executable    bool                   `protobuf:"varint,4,opt,name=executable,proto3" json:"executable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2593,21 +2634,25 @@ func (x *Artifact) GetExecutable() bool {
 }
 
 type DriverSpec struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	User          string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
-	Profile       *Profile               `protobuf:"bytes,3,opt,name=profile,proto3" json:"profile,omitempty"`
-	Supervise     bool                   `protobuf:"varint,4,opt,name=supervise,proto3" json:"supervise,omitempty"`
-	Command       *ProcessCommand        `protobuf:"bytes,5,opt,name=command,proto3" json:"command,omitempty"`
-	Files         []*File                `protobuf:"bytes,6,rep,name=files,proto3" json:"files,omitempty"`
-	Artifacts     []*Artifact            `protobuf:"bytes,7,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
-	Disconnect    string                 `protobuf:"bytes,8,opt,name=disconnect,proto3" json:"disconnect,omitempty"`                            // keep or singleton; empty: keep
-	MaxRuntimeMs  int64                  `protobuf:"varint,9,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"` // measured from submission; 0: no limit
-	Require       []*Label               `protobuf:"bytes,10,rep,name=require,proto3" json:"require,omitempty"`
-	Spark         bool                   `protobuf:"varint,11,opt,name=spark,proto3" json:"spark,omitempty"`
-	Queue         string                 `protobuf:"bytes,12,opt,name=queue,proto3" json:"queue,omitempty"` // empty: default
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Name         string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	User         string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	Profile      *Profile               `protobuf:"bytes,3,opt,name=profile,proto3" json:"profile,omitempty"`
+	Supervise    bool                   `protobuf:"varint,4,opt,name=supervise,proto3" json:"supervise,omitempty"`
+	Command      *ProcessCommand        `protobuf:"bytes,5,opt,name=command,proto3" json:"command,omitempty"`
+	Files        []*File                `protobuf:"bytes,6,rep,name=files,proto3" json:"files,omitempty"`
+	Artifacts    []*Artifact            `protobuf:"bytes,7,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
+	Disconnect   string                 `protobuf:"bytes,8,opt,name=disconnect,proto3" json:"disconnect,omitempty"`                            // keep or singleton; empty: keep
+	MaxRuntimeMs int64                  `protobuf:"varint,9,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"` // measured from submission; 0: no limit
+	Require      []*Label               `protobuf:"bytes,10,rep,name=require,proto3" json:"require,omitempty"`
+	Spark        bool                   `protobuf:"varint,11,opt,name=spark,proto3" json:"spark,omitempty"`
+	Queue        string                 `protobuf:"bytes,12,opt,name=queue,proto3" json:"queue,omitempty"`                                   // empty: default
+	KillGraceMs  int64                  `protobuf:"varint,13,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"` // 0: the cluster's setting
+	// What a Spark driver is expected to request.
+	ExecutorProfile *Profile `protobuf:"bytes,14,opt,name=executor_profile,json=executorProfile,proto3" json:"executor_profile,omitempty"`
+	ExecutorRequire []*Label `protobuf:"bytes,15,rep,name=executor_require,json=executorRequire,proto3" json:"executor_require,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *DriverSpec) Reset() {
@@ -2722,6 +2767,27 @@ func (x *DriverSpec) GetQueue() string {
 		return x.Queue
 	}
 	return ""
+}
+
+func (x *DriverSpec) GetKillGraceMs() int64 {
+	if x != nil {
+		return x.KillGraceMs
+	}
+	return 0
+}
+
+func (x *DriverSpec) GetExecutorProfile() *Profile {
+	if x != nil {
+		return x.ExecutorProfile
+	}
+	return nil
+}
+
+func (x *DriverSpec) GetExecutorRequire() []*Label {
+	if x != nil {
+		return x.ExecutorRequire
+	}
+	return nil
 }
 
 // A driver in cluster mode. The process of an attempt is an Executor whose app
@@ -3861,7 +3927,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0fClusterIdentity\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x19\n" +
-	"\bepoch_id\x18\x03 \x01(\x04R\aepochId\"\xd7\x03\n" +
+	"\bepoch_id\x18\x03 \x01(\x04R\aepochId\"\xa4\x04\n" +
 	"\bSettings\x12&\n" +
 	"\x0fspread_out_apps\x18\x01 \x01(\bR\rspreadOutApps\x126\n" +
 	"\x17worker_selection_policy\x18\x02 \x01(\tR\x15workerSelectionPolicy\x12#\n" +
@@ -3873,7 +3939,10 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06queues\x18\a \x03(\v2\x17.hearth.replog.v1.QueueR\x06queues\x12\x1d\n" +
 	"\n" +
 	"user_cores\x18\b \x01(\x03R\tuserCores\x12\"\n" +
-	"\rgang_after_ms\x18\t \x01(\x03R\vgangAfterMs\x120\n" +
+	"\rgang_after_ms\x18\t \x01(\x03R\vgangAfterMs\x12'\n" +
+	"\x0fdriver_headroom\x18\n" +
+	" \x01(\bR\x0edriverHeadroom\x12\"\n" +
+	"\rkill_grace_ms\x18\v \x01(\x03R\vkillGraceMs\x120\n" +
 	"\x14history_retention_ms\x18( \x01(\x03R\x12historyRetentionMs\x12.\n" +
 	"\x13history_max_records\x18) \x01(\x03R\x11historyMaxRecords\"l\n" +
 	"\x05Queue\x12\x12\n" +
@@ -3965,7 +4034,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xf4\x05\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xd2\x06\n" +
 	"\aAppSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -3988,7 +4057,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\rmin_executors\x18\x11 \x01(\x05R\fminExecutors\x121\n" +
 	"\arequire\x18\x12 \x03(\v2\x17.hearth.replog.v1.LabelR\arequire\x12/\n" +
 	"\x06prefer\x18\x13 \x03(\v2\x17.hearth.replog.v1.LabelR\x06prefer\x12\x18\n" +
-	"\aretries\x18\x14 \x01(\x05R\aretries\x12\x16\n" +
+	"\aretries\x18\x14 \x01(\x05R\aretries\x12\"\n" +
+	"\rkill_grace_ms\x18\x15 \x01(\x03R\vkillGraceMs\x128\n" +
+	"\tartifacts\x18\x16 \x03(\v2\x1a.hearth.replog.v1.ArtifactR\tartifacts\x12\x16\n" +
 	"\x06driver\x18\x1e \x01(\tR\x06driver\x12%\n" +
 	"\x0edriver_attempt\x18\x1f \x01(\x05R\rdriverAttempt\x121\n" +
 	"\x05spark\x18  \x01(\v2\x1b.hearth.replog.v1.SparkSpecR\x05spark\"\xf3\x02\n" +
@@ -4028,7 +4099,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xfc\t\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xa5\n" +
+	"\n" +
 	"\x03App\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -4064,7 +4136,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x03job\x18\x1c \x01(\v2\x1d.hearth.replog.v1.JobProgressR\x03job\x12 \n" +
 	"\vquarantined\x18\x1d \x01(\bR\vquarantined\x12#\n" +
 	"\rcores_leaving\x18\x1e \x01(\x05R\fcoresLeaving\x12\x1a\n" +
-	"\bstopping\x18\x1f \x01(\x05R\bstopping\x12&\n" +
+	"\bstopping\x18\x1f \x01(\x05R\bstopping\x12'\n" +
+	"\x0fcontext_stopped\x18  \x01(\bR\x0econtextStopped\x12&\n" +
 	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
 	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\"\x87\x06\n" +
 	"\bExecutor\x12\x10\n" +
@@ -4127,7 +4200,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
 	"executable\x18\x04 \x01(\bR\n" +
-	"executable\"\xd0\x03\n" +
+	"executable\"\xfe\x04\n" +
 	"\n" +
 	"DriverSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -4144,7 +4217,10 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\arequire\x18\n" +
 	" \x03(\v2\x17.hearth.replog.v1.LabelR\arequire\x12\x14\n" +
 	"\x05spark\x18\v \x01(\bR\x05spark\x12\x14\n" +
-	"\x05queue\x18\f \x01(\tR\x05queue\"\x8f\x06\n" +
+	"\x05queue\x18\f \x01(\tR\x05queue\x12\"\n" +
+	"\rkill_grace_ms\x18\r \x01(\x03R\vkillGraceMs\x12D\n" +
+	"\x10executor_profile\x18\x0e \x01(\v2\x19.hearth.replog.v1.ProfileR\x0fexecutorProfile\x12B\n" +
+	"\x10executor_require\x18\x0f \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\"\x8f\x06\n" +
 	"\x06Driver\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -4326,46 +4402,49 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	12, // 8: hearth.replog.v1.AppSpec.files:type_name -> hearth.replog.v1.File
 	5,  // 9: hearth.replog.v1.AppSpec.require:type_name -> hearth.replog.v1.Label
 	5,  // 10: hearth.replog.v1.AppSpec.prefer:type_name -> hearth.replog.v1.Label
-	14, // 11: hearth.replog.v1.AppSpec.spark:type_name -> hearth.replog.v1.SparkSpec
-	10, // 12: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
-	13, // 13: hearth.replog.v1.App.spec:type_name -> hearth.replog.v1.AppSpec
-	15, // 14: hearth.replog.v1.App.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	16, // 15: hearth.replog.v1.App.targets:type_name -> hearth.replog.v1.ProfileCount
-	16, // 16: hearth.replog.v1.App.live:type_name -> hearth.replog.v1.ProfileCount
-	17, // 17: hearth.replog.v1.App.failures:type_name -> hearth.replog.v1.Failure
-	18, // 18: hearth.replog.v1.App.excluded:type_name -> hearth.replog.v1.Exclusion
-	21, // 19: hearth.replog.v1.App.finished:type_name -> hearth.replog.v1.Executor
-	19, // 20: hearth.replog.v1.App.finished_count:type_name -> hearth.replog.v1.CauseCount
-	22, // 21: hearth.replog.v1.App.job:type_name -> hearth.replog.v1.JobProgress
-	3,  // 22: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	23, // 23: hearth.replog.v1.Executor.job:type_name -> hearth.replog.v1.JobIndex
-	23, // 24: hearth.replog.v1.JobProgress.waiting:type_name -> hearth.replog.v1.JobIndex
-	24, // 25: hearth.replog.v1.JobProgress.suspects:type_name -> hearth.replog.v1.Suspect
-	10, // 26: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
-	11, // 27: hearth.replog.v1.DriverSpec.command:type_name -> hearth.replog.v1.ProcessCommand
-	12, // 28: hearth.replog.v1.DriverSpec.files:type_name -> hearth.replog.v1.File
-	25, // 29: hearth.replog.v1.DriverSpec.artifacts:type_name -> hearth.replog.v1.Artifact
-	5,  // 30: hearth.replog.v1.DriverSpec.require:type_name -> hearth.replog.v1.Label
-	26, // 31: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
-	21, // 32: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
-	21, // 33: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
-	19, // 34: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
-	0,  // 35: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	1,  // 36: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
-	9,  // 37: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
-	7,  // 38: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
-	20, // 39: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
-	21, // 40: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
-	27, // 41: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
-	29, // 42: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
-	30, // 43: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
-	31, // 44: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
-	28, // 45: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
-	46, // [46:46] is the sub-list for method output_type
-	46, // [46:46] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	25, // 11: hearth.replog.v1.AppSpec.artifacts:type_name -> hearth.replog.v1.Artifact
+	14, // 12: hearth.replog.v1.AppSpec.spark:type_name -> hearth.replog.v1.SparkSpec
+	10, // 13: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
+	13, // 14: hearth.replog.v1.App.spec:type_name -> hearth.replog.v1.AppSpec
+	15, // 15: hearth.replog.v1.App.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	16, // 16: hearth.replog.v1.App.targets:type_name -> hearth.replog.v1.ProfileCount
+	16, // 17: hearth.replog.v1.App.live:type_name -> hearth.replog.v1.ProfileCount
+	17, // 18: hearth.replog.v1.App.failures:type_name -> hearth.replog.v1.Failure
+	18, // 19: hearth.replog.v1.App.excluded:type_name -> hearth.replog.v1.Exclusion
+	21, // 20: hearth.replog.v1.App.finished:type_name -> hearth.replog.v1.Executor
+	19, // 21: hearth.replog.v1.App.finished_count:type_name -> hearth.replog.v1.CauseCount
+	22, // 22: hearth.replog.v1.App.job:type_name -> hearth.replog.v1.JobProgress
+	3,  // 23: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	23, // 24: hearth.replog.v1.Executor.job:type_name -> hearth.replog.v1.JobIndex
+	23, // 25: hearth.replog.v1.JobProgress.waiting:type_name -> hearth.replog.v1.JobIndex
+	24, // 26: hearth.replog.v1.JobProgress.suspects:type_name -> hearth.replog.v1.Suspect
+	10, // 27: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
+	11, // 28: hearth.replog.v1.DriverSpec.command:type_name -> hearth.replog.v1.ProcessCommand
+	12, // 29: hearth.replog.v1.DriverSpec.files:type_name -> hearth.replog.v1.File
+	25, // 30: hearth.replog.v1.DriverSpec.artifacts:type_name -> hearth.replog.v1.Artifact
+	5,  // 31: hearth.replog.v1.DriverSpec.require:type_name -> hearth.replog.v1.Label
+	10, // 32: hearth.replog.v1.DriverSpec.executor_profile:type_name -> hearth.replog.v1.Profile
+	5,  // 33: hearth.replog.v1.DriverSpec.executor_require:type_name -> hearth.replog.v1.Label
+	26, // 34: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
+	21, // 35: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
+	21, // 36: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
+	19, // 37: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
+	0,  // 38: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	1,  // 39: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
+	9,  // 40: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
+	7,  // 41: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
+	20, // 42: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
+	21, // 43: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
+	27, // 44: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
+	29, // 45: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
+	30, // 46: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
+	31, // 47: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
+	28, // 48: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
+	49, // [49:49] is the sub-list for method output_type
+	49, // [49:49] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
