@@ -157,6 +157,7 @@ func layers() map[string]Layer {
 		"scheduler":                     {2, "placement, pure"},
 		"scheduler/explain":             {3, "explains why work is waiting"},
 		"spark/auth":                    {1, "authentication and encryption of Spark RPC connections"},
+		"spark/sparkconf":               {0, "properties files and JVM options of Spark"},
 		"spark/frame":                   {0, "frames of the Spark RPC transport"},
 		"spark/gateway":                 {5, "serves Spark drivers on a master, as a client of the leader"},
 		"spark/javaser":                 {0, "Java object streams"},

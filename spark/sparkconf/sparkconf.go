@@ -1,0 +1,90 @@
+package sparkconf
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/magiconair/properties"
+)
+
+// DefaultsFile is the name of the default properties in a configuration directory.
+const DefaultsFile = "spark-defaults.conf"
+
+// Parse reads a properties file in UTF-8 and trims its values, like Spark's Utils.getPropertiesFromFile.
+// References such as ${env:NAME} stay as they are, because Spark expands them on use.
+func Parse(data []byte) (map[string]string, error) {
+	props, err := Decode(data)
+	for key, value := range props {
+		props[key] = strings.TrimFunc(value, func(r rune) bool { return r <= ' ' && r != '\r' && r != '\n' })
+	}
+	return props, err
+}
+
+// Decode is the inverse of Encode. Unlike Parse, it keeps white space around values.
+func Decode(data []byte) (map[string]string, error) {
+	p, err := (&properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}).LoadBytes(data)
+	if err != nil {
+		return nil, err
+	}
+	return p.Map(), nil
+}
+
+// Encode returns a file in UTF-8 for java.util.Properties.load, sorted by key.
+func Encode(props map[string]string) []byte {
+	var out []byte
+	for _, key := range slices.Sorted(maps.Keys(props)) {
+		out = fmt.Appendf(out, "%s=%s\n", escape(key, `\ =:#!`), escape(props[key], `\`))
+	}
+	return out
+}
+
+// escape writes the special characters, a leading space and control characters as \uXXXX.
+func escape(text, special string) string {
+	var b strings.Builder
+	for i, r := range text {
+		if unicode.IsControl(r) || strings.ContainsRune(special, r) || i == 0 && r == ' ' {
+			fmt.Fprintf(&b, `\u%04x`, r)
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}
+
+// SplitOptions splits JVM options at white space, like Spark's launcher. Quotes group words, and a
+// backslash escapes the next character except in single quotes.
+func SplitOptions(text string) ([]string, error) {
+	var (
+		words           []string
+		word            strings.Builder
+		quote           rune
+		inWord, escaped bool
+	)
+	for _, r := range text + " " {
+		switch {
+		case escaped:
+			word.WriteRune(r)
+			escaped = false
+		case r == '\\' && quote != '\'':
+			escaped, inWord = true, true
+		case r == quote:
+			quote = 0
+		case quote == 0 && (r == '"' || r == '\''):
+			quote, inWord = r, true
+		case quote != 0 || !unicode.IsSpace(r):
+			word.WriteRune(r)
+			inWord = true
+		case inWord:
+			words, inWord = append(words, word.String()), false
+			word.Reset()
+		}
+	}
+	if inWord {
+		return nil, errors.New("a quote is not closed, or the text ends with a backslash")
+	}
+	return words, nil
+}
