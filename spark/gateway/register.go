@@ -154,13 +154,16 @@ func (s *settings) set(spec *model.AppSpec, name, value string) (err error) {
 		spec.MinExecutors, err = parseInt(value)
 	case "HEARTH_MAX_RETRIES":
 		spec.Spark.MaxRetries, err = parseInt(value)
+	case "HEARTH_KILL_GRACE":
+		spec.KillGraceMs, err = config.ParseKillGrace(value)
 	case "HEARTH_MEMORY_LIMIT":
 		spec.Spark.MemoryLimitMiB, err = config.ParseMemory(value)
 		if err == nil && spec.Spark.MemoryLimitMiB <= spec.Profile.MemoryMiB {
 			err = fmt.Errorf("%s must exceed spark.executor.memory (%dm), because it covers more than the heap", value, spec.Profile.MemoryMiB)
 		}
 	default:
-		err = errors.New("unknown setting: use HEARTH_ followed by QUEUE, REQUIRE, PREFER, MIN_EXECUTORS, MAX_RETRIES, MEMORY_LIMIT, SPARK_VERSION or TOKEN")
+		err = errors.New("unknown setting: use HEARTH_ followed by " +
+			"QUEUE, REQUIRE, PREFER, MIN_EXECUTORS, MAX_RETRIES, MEMORY_LIMIT, KILL_GRACE, SPARK_VERSION or TOKEN")
 	}
 	return err
 }

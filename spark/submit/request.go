@@ -21,6 +21,8 @@ const (
 	VersionProperty = "spark.executorEnv.HEARTH_SPARK_VERSION"
 	// DisconnectProperty selects the driver's model.DisconnectPolicy.
 	DisconnectProperty = "spark.hearth.driver.disconnect"
+	// KillGraceProperty is the time between the driver's SIGTERM and SIGKILL, such as 30s.
+	KillGraceProperty = "spark.hearth.driver.killGrace"
 	// requireProperty lists the labels of the driver's worker, as NAME=VALUE,NAME=VALUE.
 	requireProperty = "spark.hearth.driver.require"
 	queueProperty   = "spark.executorEnv.HEARTH_QUEUE"
@@ -131,12 +133,18 @@ func (r Request) readSize(spec *model.DriverSpec) error {
 	return errors.Join(errs...)
 }
 
-// readPolicy sets the driver's disconnect policy. It also rejects unknown properties of Hearth's,
-// because a misspelled policy would silently allow overlapping attempts.
-func (r Request) readPolicy(spec *model.DriverSpec) error {
+// readPolicy sets the driver's disconnect policy and kill grace. It also rejects unknown properties of
+// Hearth's, because a misspelled policy would silently allow overlapping attempts.
+func (r Request) readPolicy(spec *model.DriverSpec) (err error) {
+	known := []string{DisconnectProperty, KillGraceProperty, requireProperty}
 	for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
-		if strings.HasPrefix(key, "spark.hearth.") && key != DisconnectProperty && key != requireProperty {
-			return fmt.Errorf("%w: unknown property %.64q: use %s or %s", model.ErrInvalid, key, DisconnectProperty, requireProperty)
+		if strings.HasPrefix(key, "spark.hearth.") && !slices.Contains(known, key) {
+			return fmt.Errorf("%w: unknown property %.64q: use one of %s", model.ErrInvalid, key, strings.Join(known, ", "))
+		}
+	}
+	if grace := r.property(KillGraceProperty, ""); grace != "" {
+		if spec.KillGraceMs, err = config.ParseKillGrace(grace); err != nil {
+			return fmt.Errorf("%s: %w", KillGraceProperty, err)
 		}
 	}
 	spec.Disconnect = model.DisconnectPolicy(r.property(DisconnectProperty, ""))
