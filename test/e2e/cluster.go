@@ -58,7 +58,7 @@ func (s Size) args() []string {
 func (s Size) sparkArgs() []string {
 	var args []string
 	for _, home := range s.sparkHomes {
-		args = append(args, "--spark-home", home, "--spark-class-sharing=false") // an archive takes a minute to create
+		args = append(args, "--spark-home", home)
 	}
 	return args
 }

@@ -89,6 +89,9 @@ func (c *cluster) workerArgs() []string {
 	for _, home := range c.cfg.SparkHomes {
 		args = append(args, "--spark-home", home)
 	}
+	if len(c.cfg.SparkHomes) > 0 { // an archive takes longer to create than it would save in a temporary cluster
+		args = append(args, "--spark-class-sharing=false")
+	}
 	return args
 }
 
