@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/masterd/membership"
 	"github.com/hearthd/hearth/masterd/peer"
 	"github.com/hearthd/hearth/masterd/session"
+	"github.com/hearthd/hearth/masterd/uploads"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/web"
@@ -31,6 +32,7 @@ type components struct {
 	firstToken   *acl.FirstToken
 	access       *acl.Policy
 	audit        *acl.AuditWriter
+	uploads      *uploads.Service
 	views        *endpoint.Views
 	webSource    *endpoint.WebSource
 	services     rpc.Services
@@ -52,13 +54,14 @@ type Parts struct {
 	Access     *acl.Policy
 	Views      *endpoint.Views
 	Services   rpc.Services
+	Files      *uploads.Store
 }
 
 func (m *Master) parts() Parts {
 	return Parts{
 		Node: m.node, Gossip: m.goss, Identity: m.id, Local: m.local, Directory: m.directory, Verifier: m.verifier,
 		Runner: m.leader, Monitor: m.monitor, FirstToken: m.firstToken, Access: m.access, Views: m.views,
-		Services: m.services, FSM: m.fsm,
+		Services: m.services, FSM: m.fsm, Files: m.files,
 	}
 }
 
@@ -69,6 +72,7 @@ func (m *Master) openServices() error {
 	m.wireLeader()
 	m.wireHealth()
 	m.wireACL()
+	m.wireUploads()
 	m.wireAPI()
 	monitor := m.monitor
 	m.server = rpc.NewServer(rpc.ServerConfig{
@@ -177,7 +181,7 @@ func (m *Master) wireAPI() {
 	}
 	cluster := &endpoint.ClusterService{
 		ID: m.ID(), Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views, Committer: committer,
-		Leader: m.leader, Hub: m.hub, Gossip: m.goss, Conn: m.conns.Get, Log: m.log,
+		Leader: m.leader, Hub: m.hub, Gossip: m.goss, Conn: m.conns.Get, Uploads: m.uploads, Log: m.log,
 		RaiseFeatureLevel: m.reconciler.RaiseFeatureLevel,
 	}
 	m.services = rpc.Services{
@@ -190,8 +194,9 @@ func (m *Master) wireAPI() {
 		Snapshots: &endpoint.SnapshotService{Node: m.node, Leader: m.leader, SingletonLease: m.cfg.SingletonLease, Wall: m.deps.Wall, Log: m.log},
 		Submitted: &endpoint.DriversService{
 			Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views, Committer: committer,
-			Leader: m.leader, Hub: m.hub,
+			Leader: m.leader, Hub: m.hub, Uploads: m.uploads,
 		},
+		Uploads: m.uploads,
 	}
 	m.webSource = &endpoint.WebSource{View: view, Views: m.views, Hub: m.hub, Cluster: cluster, Policy: m.access, Wall: m.deps.Wall}
 	m.metrics.board = web.NewSnapshotCache(m.webSource.Snapshot)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/masterd/leader"
@@ -60,7 +61,8 @@ type Config struct {
 	// locally.
 	TokensRequired bool
 
-	Spark SparkConfig
+	Spark   SparkConfig
+	Uploads config.Uploads
 
 	Version string
 }
@@ -118,6 +120,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.DriverTimeout == 0 {
 		c.DriverTimeout = 30 * time.Second
+	}
+	if c.Uploads.Retention == 0 {
+		c.Uploads.Retention = config.DefaultUploadRetention
 	}
 	if c.Seeds.Equal(model.Settings{}) {
 		c.Seeds = model.DefaultSettings()

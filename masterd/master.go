@@ -20,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/masterd/leader"
 	"github.com/hearthd/hearth/masterd/membership"
 	"github.com/hearthd/hearth/masterd/peer"
+	"github.com/hearthd/hearth/masterd/uploads"
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
@@ -51,6 +52,9 @@ type Master struct {
 	fsm      *fsm.FSM
 	node     *raftnode.Node
 	goss     *gossip.Gossip
+
+	files     *uploads.Store
+	fileConns *peer.Pool // separate, so that transfers delay no other calls
 
 	// Raft calls into these, so they are created before node.
 	local         *membership.Local
@@ -139,6 +143,7 @@ func (m *Master) steps() []step {
 		{"open Spark listeners", m.openSparkListeners, m.closeSparkListeners},
 		{"open reverse proxy", m.openProxy, m.closeProxy},
 		{"open connections to voters", m.openVoters, func() error { return m.voters.Close() }},
+		{"open uploads", m.openUploads, func() error { return m.fileConns.Close() }},
 		{"open replica", m.openReplica, func() error { return m.node.Close() }},
 		{"open gossip", m.openGossip, func() error { return m.goss.Close() }},
 		{"open services", m.openServices, func() error { return m.conns.Close() }},
@@ -280,6 +285,7 @@ func (m *Master) Run(ctx context.Context) error {
 	g.Add("audit", m.audit.Run, nil)
 	g.Add("http", m.serveHTTP, nil)
 	g.Add("leader metrics", m.leader.CountChanges, nil)
+	g.Add("uploads", m.uploads.Run, nil)
 	g.Add("grpc", m.server.Run, nil)
 	g.Add("voter connections", func(ctx context.Context) error { return m.voters.KeepWarm(ctx, m.node) }, nil)
 	g.Add("terms", m.leader.Run, nil)

@@ -101,6 +101,11 @@ Explain/Why                  m     v s o C  d
 Explain/Waiting              m     v s o C  d
 Snapshots/SaveSnapshot       m         o C
 Snapshots/RestoreSnapshot    m         o C
+Uploads/Upload               m       s o C  d
+Uploads/CommitUpload         m       s o C  d
+Uploads/Download               w
+Uploads/ReplicateUpload      m
+Uploads/ReadUpload           m
 Drivers/SubmitDriver         m       s o C
 Drivers/KillDriver           m       s o C
 Drivers/KillDrivers          m         o C

@@ -137,9 +137,10 @@ type MasterClient struct {
 	AccessService
 	ExplainService
 	SnapshotService
+	UploadService
 }
 
 // NewMasterClient returns a MasterClient that calls c. See ClusterClient for timeouts and errors.
 func NewMasterClient(c *Conn) MasterClient {
-	return MasterClient{ClusterClient(c), DriversClient(c), AccessClient(c), ExplainClient(c), SnapshotClient(c)}
+	return MasterClient{ClusterClient(c), DriversClient(c), AccessClient(c), ExplainClient(c), SnapshotClient(c), UploadClient(c)}
 }

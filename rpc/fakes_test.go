@@ -264,7 +264,7 @@ func (f *fakeServices) SaveSnapshot(context.Context, bool) ([]byte, error) { ret
 func (f *fakeServices) RestoreSnapshot(context.Context, []byte) error { return nil }
 
 func allServices(f *fakeServices) Services {
-	return Services{Access: f, Cluster: f, Workers: f, Drivers: f, Peer: f, Worker: f, Executors: f, Explain: f, Submitted: f, Snapshots: f}
+	return Services{Access: f, Cluster: f, Workers: f, Drivers: f, Peer: f, Worker: f, Executors: f, Explain: f, Submitted: f, Snapshots: f, Uploads: fakeUploads{}}
 }
 
 // fakeLeader is a mutable LeaderInfo.
@@ -396,4 +396,22 @@ func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	t.Cleanup(cancel)
 	return ctx
+}
+
+// fakeUploads discards uploads and has no files.
+type fakeUploads struct{}
+
+func (fakeUploads) Upload(_ context.Context, _ model.Upload, _ int64, data io.Reader) error {
+	_, err := io.Copy(io.Discard, data)
+	return err
+}
+func (fakeUploads) CommitUpload(context.Context, model.Upload) error    { return model.ErrNotFound }
+func (fakeUploads) ReplicateUpload(context.Context, model.Upload) error { return model.ErrNotFound }
+
+func (fakeUploads) Download(context.Context, model.ExecutorRef, model.Secret, string) (UploadedFile, error) {
+	return UploadedFile{}, model.ErrNotFound
+}
+
+func (fakeUploads) ReadUpload(context.Context, model.Upload) (UploadedFile, error) {
+	return UploadedFile{}, model.ErrNotFound
 }

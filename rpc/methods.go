@@ -134,6 +134,12 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Snapshots_SaveSnapshot_FullMethodName:    {route: blocking, rule: operator, audit: true},
 		pb.Snapshots_RestoreSnapshot_FullMethodName: {route: localWrite, rule: operator, audit: true},
 
+		pb.Uploads_Upload_FullMethodName:          {route: blocking, rule: submitterOrDriver},
+		pb.Uploads_CommitUpload_FullMethodName:    {route: blocking, rule: submitterOrDriver},
+		pb.Uploads_Download_FullMethodName:        {route: blocking, rule: worker}, // the service verifies the process's secret
+		pb.Uploads_ReplicateUpload_FullMethodName: {route: blocking, rule: master},
+		pb.Uploads_ReadUpload_FullMethodName:      {route: blocking, rule: master},
+
 		pb.WorkerSessions_Session_FullMethodName: {route: leaderSession, rule: worker},
 		pb.DriverSessions_Session_FullMethodName: {route: leaderSession, rule: sessionToken},
 

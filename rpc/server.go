@@ -67,6 +67,7 @@ type Services struct {
 	Access    AccessService
 	Explain   ExplainService
 	Snapshots SnapshotService
+	Uploads   UploadService
 	// Submitted manages cluster-mode drivers, whereas Drivers serves driver sessions.
 	Submitted DriversService
 }
@@ -150,6 +151,9 @@ func (s *Server) register(v Services) {
 	}
 	if v.Explain != nil {
 		pb.RegisterExplainServer(s.grpc, &explainServer{svc: v.Explain})
+	}
+	if v.Uploads != nil {
+		pb.RegisterUploadsServer(s.grpc, &uploadsServer{svc: v.Uploads})
 	}
 	if v.Snapshots != nil {
 		pb.RegisterSnapshotsServer(s.grpc, &snapshotServer{svc: v.Snapshots})

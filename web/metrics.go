@@ -215,3 +215,13 @@ func each[K ~string](set func(float64, ...string), values []K, count map[K]int) 
 		set(float64(count[v]), string(v))
 	}
 }
+
+// RegisterUploads exports the size of a master's uploaded files, and how many needed files it lacks.
+func RegisterUploads(reg prometheus.Registerer, bytes, missing func() int64) {
+	reg.MustRegister(
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hearth_upload_bytes", Help: "Size of the uploaded files on this master."},
+			func() float64 { return float64(bytes()) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hearth_uploads_missing", Help: "Uploaded files of active work that this master lacks."},
+			func() float64 { return float64(missing()) }),
+	)
+}

@@ -49,6 +49,20 @@ func CheckWrite(dir string) error {
 	return err
 }
 
+// Space is the capacity of a volume, and the part of it that is free for any user. Both are 0 if the
+// file system does not report them.
+type Space struct{ Bytes, FreeBytes, Inodes, FreeInodes int64 }
+
+// SpaceOf returns the space of dir's volume.
+func SpaceOf(dir string) (Space, error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(dir, &st); err != nil {
+		return Space{}, fmt.Errorf("%s: %w", dir, err)
+	}
+	block := uint64(st.Frsize)
+	return Space{int64(st.Blocks * block), int64(st.Bavail * block), int64(st.Files), int64(st.Ffree)}, nil
+}
+
 func checkSpace(dir string, extra int64, margin uint64) error {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {

@@ -31,6 +31,7 @@ type ClusterService struct {
 	Leader    Leader
 	Hub       *watch.Hub
 	Gossip    Gossip
+	Uploads   Uploads
 	Conn      func(addr string) (*rpc.Conn, error) // returns a pooled connection
 	Log       hclog.Logger
 	// RaiseFeatureLevel returns the new level. Only the leader may call it.
@@ -46,6 +47,9 @@ func (s *ClusterService) RegisterApp(ctx context.Context, call rpc.CallInfo, spe
 	}
 	cmd, err := registerCommand(s.View(), call, spec)
 	if err != nil {
+		return api.RegisterAppResponse{}, err
+	}
+	if err := checkUploads(ctx, s.Uploads, call, spec.Artifacts); err != nil {
 		return api.RegisterAppResponse{}, err
 	}
 	res, err := s.Committer.commit(ctx, call, cmd)

@@ -51,3 +51,9 @@ type Gossip interface {
 	UseKey(id string, force bool) (gossip.KeyReport, error)
 	RemoveKey(id string, force bool) (gossip.KeyReport, error)
 }
+
+// Uploads verifies that the masters store the uploaded artifacts of a submission.
+// *uploads.Service implements it.
+type Uploads interface {
+	Check(ctx context.Context, owner string, artifacts []model.Artifact) error
+}

@@ -24,6 +24,7 @@ type DriversService struct {
 	Committer *Committer
 	Leader    Leader
 	Hub       *watch.Hub
+	Uploads   Uploads
 }
 
 var _ rpc.DriversService = (*DriversService)(nil)
@@ -32,6 +33,9 @@ var _ rpc.DriversService = (*DriversService)(nil)
 func (s *DriversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, spec model.DriverSpec) (api.SubmitDriverResponse, error) {
 	spec.User = userOf(call, spec.User)
 	if err := spec.Validate(); err != nil {
+		return api.SubmitDriverResponse{}, err
+	}
+	if err := checkUploads(ctx, s.Uploads, call, spec.Artifacts); err != nil {
 		return api.SubmitDriverResponse{}, err
 	}
 	cmd, forSpark := &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)}, auth.CallerOf(ctx).Gateway

@@ -57,3 +57,12 @@ func checkOwnDriver(v *fsm.View, call rpc.CallInfo, id model.DriverID) error {
 	}
 	return nil
 }
+
+// checkUploads keeps a submitter from naming a file that it has not uploaded, or that a single failure
+// could lose.
+func checkUploads(ctx context.Context, uploads Uploads, call rpc.CallInfo, artifacts []model.Artifact) error {
+	if len(artifacts) == 0 {
+		return nil
+	}
+	return uploads.Check(ctx, call.Principal, artifacts)
+}

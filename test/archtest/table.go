@@ -142,6 +142,7 @@ func layers() map[string]Layer {
 		"masterd/peer":                  {5, "outgoing connections"},
 		"masterd/recovery":              {6, "offline snapshot inspection and quorum recovery"},
 		"masterd/session":               {4, "worker and driver sessions, liveness"},
+		"masterd/uploads":               {5, "uploaded files, replicated outside the Raft log"},
 		"masterd/watch":                 {3, "state change notifications"},
 		"model":                         {0, "domain types and validation"},
 		"proto/api/v1":                  {0, "generated messages and OpenAPI document of the HTTP API"},

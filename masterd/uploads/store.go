@@ -1,0 +1,345 @@
+package uploads
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/hearthd/hearth/internal/atomicfile"
+	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc"
+)
+
+const (
+	// syncBytes limits unsynced data. One large fsync would delay those of Raft on the same volume.
+	syncBytes = 8 << 20
+	// Uploads leave this much of the volume free for Raft, or a quarter of it if that is less.
+	reservedBytes  = 4 << 30
+	reservedInodes = 4096
+	// minIdle protects a file from eviction between its upload and the submission that needs it.
+	minIdle = time.Hour
+)
+
+// fileName matches OWNER-DIGEST, and the suffix of an incomplete file. Other files are not the store's.
+var fileName = regexp.MustCompile(`^([0-9a-f]{32})-([0-9a-f]{64})(\.\d+\.part)?$`)
+
+// fileID is a model.Upload with its owner hashed, because a principal may not be a valid file name.
+type fileID struct{ owner, digest string }
+
+func idOf(key model.Upload) fileID {
+	sum := sha256.Sum256([]byte(key.Owner))
+	return fileID{hex.EncodeToString(sum[:16]), key.SHA256}
+}
+
+func (id fileID) String() string { return id.owner + "-" + id.digest }
+
+type file struct {
+	size int64
+	used time.Time // also the modification time
+}
+
+// reservation is the space promised to an upload in flight.
+type reservation struct {
+	owner   string
+	size    int64
+	written atomic.Int64
+}
+
+// Store holds one master's copies of uploaded files. A file gets its name only once it is verified and
+// durable. It is safe for concurrent use.
+type Store struct {
+	dir   string
+	quota int64 // bytes per owner; 0 means no limit
+	log   hclog.Logger
+	space func(dir string) (datadir.Space, error)
+	bytes atomic.Int64 // of files
+
+	mu       sync.Mutex
+	files    map[fileID]file
+	inFlight map[*reservation]bool
+	swept    time.Time // when Sweep last marked all referenced files as used
+}
+
+// OpenStore loads the files in dir and removes incomplete ones. The first upload creates dir. quota is
+// in bytes per owner; 0 means no limit.
+func OpenStore(dir string, quota int64, log hclog.Logger) (*Store, error) {
+	s := &Store{dir: dir, quota: quota, log: log, space: datadir.SpaceOf, files: map[fileID]file{}, inFlight: map[*reservation]bool{}}
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	for _, e := range entries {
+		match := fileName.FindStringSubmatch(e.Name())
+		info, err := e.Info()
+		switch {
+		case match == nil || err != nil:
+		case match[3] != "":
+			_ = os.Remove(filepath.Join(dir, e.Name())) // the next start tries again
+		default:
+			s.files[fileID{match[1], match[2]}] = file{info.Size(), info.ModTime()}
+			s.bytes.Add(info.Size())
+		}
+	}
+	return s, nil
+}
+
+// Bytes returns the total size of the stored files. It never blocks.
+func (s *Store) Bytes() int64 { return s.bytes.Load() }
+
+func (s *Store) path(id fileID) string { return filepath.Join(s.dir, id.String()) }
+
+// Touch reports whether the file is stored, and marks it as used.
+func (s *Store) Touch(key model.Upload) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	id, now := idOf(key), time.Now()
+	f, ok := s.files[id]
+	if !ok {
+		return false
+	}
+	if err := os.Chtimes(s.path(id), now, now); errors.Is(err, fs.ErrNotExist) {
+		s.removeLocked(id, "missing")
+		return false
+	}
+	s.files[id] = file{f.size, now}
+	return true
+}
+
+func (s *Store) removeLocked(id fileID, reason string) {
+	f, ok := s.files[id]
+	if !ok {
+		return
+	}
+	if err := os.Remove(s.path(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		s.log.Warn("failed to remove uploaded file", "reason", reason, "err", err)
+		return
+	}
+	s.log.Info("removed uploaded file", "sha256", id.digest, "bytes", f.size, "reason", reason)
+	s.bytes.Add(-f.size)
+	delete(s.files, id)
+}
+
+// Sweep marks the referenced files as used, removes those unused for retention, and returns the
+// referenced files that are not stored. Only files that a sweep has passed over can be evicted.
+func (s *Store) Sweep(referenced []model.Upload, retention time.Duration) (missing []model.Upload) {
+	began := time.Now()
+	missing = slices.DeleteFunc(slices.Clone(referenced), s.Touch)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.swept = began
+	for id, f := range s.files {
+		if began.Sub(f.used) > retention {
+			s.removeLocked(id, "expired")
+		}
+	}
+	return missing
+}
+
+// Put stores size bytes from data, unless the file is already stored. It returns model.ErrTooLarge if
+// there is no room, and model.ErrInvalid if the data does not match the size or the digest.
+func (s *Store) Put(key model.Upload, size int64, data io.Reader) error {
+	if err := model.ValidDigest(key.SHA256); err != nil {
+		return err
+	}
+	if size < 0 || size > model.MaxArtifactBytes {
+		return fmt.Errorf("%w: a file of %d bytes: the limit is %d", model.ErrInvalid, size, int64(model.MaxArtifactBytes))
+	}
+	if s.Touch(key) {
+		return nil
+	}
+	if err := datadir.Prepare(s.dir); err != nil {
+		return diskError(err)
+	}
+	r, err := s.reserve(key, size)
+	if err != nil {
+		return err
+	}
+	id := idOf(key)
+	err = s.write(id, r, data)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.inFlight, r)
+	if err == nil {
+		s.bytes.Add(size - s.files[id].size) // a concurrent Put may have stored it
+		s.files[id] = file{size, time.Now()}
+	}
+	return err
+}
+
+func (s *Store) write(id fileID, r *reservation, data io.Reader) error {
+	part, err := os.CreateTemp(s.dir, id.String()+".*.part")
+	if err != nil {
+		return diskError(err)
+	}
+	defer func() { _, _ = part.Close(), os.Remove(part.Name()) }() // the data is synced or unwanted
+	sum := sha256.New()
+	data = io.TeeReader(io.LimitReader(data, r.size+1), sum)
+	for n := int64(syncBytes); n == syncBytes; {
+		if n, err = io.Copy(part, io.LimitReader(data, syncBytes)); err != nil {
+			return diskError(err)
+		}
+		if err := part.Sync(); err != nil {
+			return diskError(err)
+		}
+		r.written.Add(n)
+		// Something else may be filling the volume.
+		if v, err := s.space(s.dir); err == nil && v.FreeBytes < keepFree(v)/2 {
+			return errNoSpace(r.size, v)
+		}
+	}
+	if got := hex.EncodeToString(sum.Sum(nil)); got != id.digest || r.written.Load() != r.size {
+		return fmt.Errorf("%w: received %d bytes with digest %s, want %d bytes with digest %s: "+
+			"the file must not change during the upload", model.ErrInvalid, r.written.Load(), got, r.size, id.digest)
+	}
+	if err := os.Rename(part.Name(), s.path(id)); err != nil {
+		return diskError(err)
+	}
+	return diskError(atomicfile.SyncDir(s.dir))
+}
+
+// diskError marks a file system error as this master's, so that the caller tries another one.
+func diskError(err error) error {
+	if err == nil {
+		return nil
+	}
+	if datadir.IsFull(err) {
+		return fmt.Errorf("%w: %w: free space on the master or change its uploads.dir", model.ErrTooLarge, err)
+	}
+	return fmt.Errorf("%w: %w", model.ErrUnavailable, err)
+}
+
+func keepFree(v datadir.Space) int64 { return min(reservedBytes, v.Bytes/4) }
+
+func mib(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
+
+func errNoSpace(size int64, v datadir.Space) error {
+	return fmt.Errorf("%w: no room for a file of %d MiB: the master's volume has %d MiB free and keeps %d MiB for Raft: "+
+		"free space on the master or change its uploads.dir", model.ErrTooLarge, mib(size), v.FreeBytes>>20, mib(keepFree(v)))
+}
+
+// reserve claims room for a file. It evicts idle files, least recently used first, but only if that
+// makes enough room.
+func (s *Store) reserve(key model.Upload, size int64) (*reservation, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := &reservation{owner: idOf(key).owner, size: size}
+	owned, needed := size, size
+	for other := range s.inFlight {
+		needed += other.size - other.written.Load()
+		if other.owner == r.owner {
+			owned += other.size
+		}
+	}
+	for id, f := range s.files {
+		if id.owner == r.owner {
+			owned += f.size
+		}
+	}
+	v, err := s.space(s.dir)
+	if err != nil {
+		return nil, diskError(err)
+	}
+	if v.FreeInodes < min(reservedInodes, v.Inodes/4) {
+		return nil, fmt.Errorf("%w: the master's volume has only %d free inodes: free some or change its uploads.dir", model.ErrTooLarge, v.FreeInodes)
+	}
+	var overQuota, overDisk int64
+	if s.quota > 0 {
+		overQuota = owned - s.quota
+	}
+	if v.Bytes > 0 {
+		overDisk = needed + keepFree(v) - v.FreeBytes
+	}
+	evict, overQuota, overDisk := s.victimsLocked(r.owner, overQuota, overDisk)
+	switch {
+	case overQuota > 0:
+		return nil, fmt.Errorf("%w: a file of %d MiB exceeds the upload quota of user %q (%d MiB) by %d MiB: "+
+			"files count until an hour after their last use; wait, or raise uploads.user_quota on the masters",
+			model.ErrTooLarge, mib(size), key.Owner, mib(s.quota), mib(overQuota))
+	case overDisk > 0:
+		return nil, errNoSpace(size, v)
+	}
+	for _, id := range evict {
+		s.removeLocked(id, "evicted")
+	}
+	s.inFlight[r] = true
+	return r, nil
+}
+
+// victimsLocked selects idle files that free the given bytes of the owner's quota and of the disk. It
+// also returns how much is still lacking of each.
+func (s *Store) victimsLocked(owner string, quota, disk int64) (evict []fileID, quotaLeft, diskLeft int64) {
+	if quota <= 0 && disk <= 0 {
+		return nil, 0, 0
+	}
+	oldestFirst := slices.SortedFunc(maps.Keys(s.files), func(a, b fileID) int {
+		return cmp.Or(s.files[a].used.Compare(s.files[b].used), cmp.Compare(a.digest, b.digest))
+	})
+	for _, id := range oldestFirst {
+		f, own := s.files[id], id.owner == owner
+		if s.swept.Sub(f.used) < minIdle || disk <= 0 && (!own || quota <= 0) {
+			continue
+		}
+		evict, disk = append(evict, id), disk-f.size
+		if own {
+			quota -= f.size
+		}
+	}
+	return evict, quota, disk
+}
+
+// Open opens a file, or returns model.ErrNotFound. If the file is corrupt, its last Read removes it
+// and fails with model.ErrUnavailable.
+func (s *Store) Open(key model.Upload) (rpc.UploadedFile, error) {
+	if !s.Touch(key) {
+		return rpc.UploadedFile{}, fmt.Errorf("%w: uploaded file %.64s", model.ErrNotFound, key.SHA256)
+	}
+	id := idOf(key)
+	f, err := os.Open(s.path(id))
+	if err != nil {
+		return rpc.UploadedFile{}, diskError(err)
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return rpc.UploadedFile{}, diskError(errors.Join(err, f.Close()))
+	}
+	return rpc.UploadedFile{ReadCloser: &verifier{ReadCloser: f, store: s, id: id, sum: sha256.New()}, Size: info.Size()}, nil
+}
+
+// verifier checks a file's digest while it is read.
+type verifier struct {
+	io.ReadCloser
+	store *Store
+	id    fileID
+	sum   hash.Hash
+}
+
+func (v *verifier) Read(p []byte) (int, error) {
+	n, err := v.ReadCloser.Read(p)
+	_, _ = v.sum.Write(p[:n]) // never fails
+	if !errors.Is(err, io.EOF) {
+		return n, diskError(err)
+	}
+	if hex.EncodeToString(v.sum.Sum(nil)) == v.id.digest {
+		return n, io.EOF
+	}
+	v.store.mu.Lock()
+	defer v.store.mu.Unlock()
+	v.store.removeLocked(v.id, "corrupt")
+	return n, fmt.Errorf("%w: this master's copy of %s was corrupt", model.ErrUnavailable, v.id.digest)
+}
