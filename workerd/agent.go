@@ -18,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/fetch"
@@ -64,6 +65,8 @@ type agent struct {
 	supervisor     *supervisorConn
 	metrics        *metrics // may be nil
 	artifacts      *fetch.Cache
+	masterDial     rpc.DialConfig // for downloads of uploaded files
+	placed         sync.Map       // the []model.Artifact in each process's directory, by model.ExecutorRef
 	user           *workdir.Account
 	shuffle        *shuffleManager // may be nil
 	dial           func(ctx context.Context, addr string) (net.Conn, error)

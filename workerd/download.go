@@ -5,9 +5,12 @@ package workerd
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
+	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/fetch"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/workdir"
@@ -51,7 +54,7 @@ func (a *agent) proceed(ctx context.Context, ref model.ExecutorRef) bool {
 	return err == nil && now
 }
 
-// startArtifacts downloads a driver's artifacts and then starts it. It holds no start slot while
+// startArtifacts downloads a process's artifacts and then starts it. It holds no start slot while
 // downloading, so other launches proceed.
 func (a *agent) startArtifacts(e reconcile.Effect) {
 	late := context.WithoutCancel(a.backgroundCtx)
@@ -59,16 +62,19 @@ func (a *agent) startArtifacts(e reconcile.Effect) {
 	defer cancel()
 	ctx, kill := context.WithCancelCause(ctx)
 	defer kill(nil)
-	paths := make([]string, 0, len(e.Launch.Spec.Artifacts))
+	artifacts := e.Launch.Spec.Artifacts
+	var current atomic.Pointer[model.Artifact] // nil while the files are copied
+	preparing, prepared := context.WithCancel(ctx)
+	defer prepared()
+	a.background.Go(func() { a.reportProgress(preparing, e.Ref, &current) })
+	paths := make([]string, 0, len(artifacts))
 	watched := false
-	for _, x := range e.Launch.Spec.Artifacts {
-		fetched, end := context.WithCancel(ctx)
-		path, release, err := a.artifacts.Artifact(ctx, x, func() {
+	for _, x := range artifacts {
+		current.Store(&x)
+		path, release, err := a.fetchArtifact(ctx, e.Launch, x, func() {
 			a.reportFetching(ctx, e.Ref, !watched, kill)
 			watched = true
-			a.background.Go(func() { a.reportProgress(fetched, e.Ref, x) })
 		})
-		end()
 		if err != nil {
 			a.startFailed(late, e.Ref, err)
 			return
@@ -76,13 +82,16 @@ func (a *agent) startArtifacts(e reconcile.Effect) {
 		defer release()
 		paths = append(paths, path)
 	}
+	current.Store(nil)
 	if !a.proceed(late, e.Ref) {
 		return
 	}
 	req, err := a.launcher.Prepare(e.Launch, a.masters.List())
 	if err == nil {
-		err = workdir.PlaceArtifacts(req.Stdout, e.Launch.Spec.Artifacts, paths)
+		a.placed.Store(e.Ref, artifacts)
+		err = workdir.PlaceArtifacts(req.Stdout, artifacts, paths)
 	}
+	prepared()
 	if err != nil {
 		a.startFailed(late, e.Ref, err)
 		return
@@ -90,24 +99,42 @@ func (a *agent) startArtifacts(e reconcile.Effect) {
 	a.start(a.backgroundCtx, preparedStart{Effect: e, prepared: &req})
 }
 
-// reportProgress reports download progress every progressInterval, which extends the leader's launch
-// deadline. A stalled download is not reported; the cache times it out.
-func (a *agent) reportProgress(ctx context.Context, ref model.ExecutorRef, x model.Artifact) {
-	tick := time.NewTicker(progressInterval)
-	defer tick.Stop()
-	var reported int64
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
+func (a *agent) fetchArtifact(ctx context.Context, o *wire.LaunchRequest, x model.Artifact, fetching func()) (string, func(), error) {
+	if !x.Uploaded() {
+		return a.artifacts.Artifact(ctx, x, fetching)
+	}
+	return a.artifacts.Upload(ctx, x, fetch.Masters{Addrs: a.masters.List, Dial: a.masterDial, Ref: o.Ref, Secret: o.Secret}, fetching)
+}
+
+// removeArtifacts removes a finished process's copies, which would let a job array fill the disk. The
+// copies of a process that was adopted after a restart stay until its directory is pruned.
+func (a *agent) removeArtifacts(ref model.ExecutorRef) {
+	placed, _ := a.placed.LoadAndDelete(ref)
+	if list, ok := placed.([]model.Artifact); ok {
+		a.background.Go(func() {
+			if err := a.dir.RemoveArtifacts(ref, list); err != nil {
+				a.log.Debug("failed to remove artifacts", "executor", ref.String(), "err", err)
+			}
+		})
+	}
+}
+
+// reportProgress reports progress every progressInterval, which extends the leader's launch deadline.
+// Verifying and copying large files count as progress, but a stalled download does not.
+func (a *agent) reportProgress(ctx context.Context, ref model.ExecutorRef, current *atomic.Pointer[model.Artifact]) {
+	for reported := ""; retry.Sleep(ctx, progressInterval) == nil; {
+		text := "copying artifacts"
+		if x := current.Load(); x != nil {
+			got, size, inFlight := a.artifacts.Progress(*x)
+			text = fetchingText(x.Name, got, size)
+			if !inFlight {
+				text = "verifying artifact " + x.Name
+			} else if got == 0 || text == reported {
+				continue
+			}
 		}
-		got, size := a.artifacts.Progress(x.SHA256)
-		if got == reported {
-			continue
-		}
-		reported = got
-		if a.do(ctx, func() { a.table.FetchProgress(ref, fetchingText(x.Name, got, size)) }) != nil {
+		reported = text
+		if a.do(ctx, func() { a.table.FetchProgress(ref, text) }) != nil {
 			return
 		}
 	}

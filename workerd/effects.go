@@ -34,6 +34,7 @@ func (a *agent) perform(effects []reconcile.Effect) {
 		case reconcile.EffectKill:
 			a.callSupervisor(func(ctx context.Context) { a.kill(ctx, e) })
 		case reconcile.EffectForget:
+			a.removeArtifacts(e.Ref)
 			a.callSupervisor(func(ctx context.Context) { a.forget(ctx, e) })
 		case reconcile.EffectClean:
 			a.clean(e.App)

@@ -412,18 +412,19 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 			Worker: p.id.ID, Dir: p.dir, Executor: slices.Clone(w.deps.ExecutorExe), Environ: p.user.Environ(w.deps.Environ),
 			LogURL: w.webURL(p), DriverTLS: drivers, Spark: p.spark, GPUs: len(p.offer.Resources["gpu"]) > 0,
 		},
-		artifacts: p.artifacts,
-		disks:     w.diskChecker(p),
-		dataDir:   w.cfg.DataDir,
-		dirGuard:  hang.NewGuard(workDirTimeout),
-		user:      p.user,
-		dial:      w.dialTCP,
-		metrics:   newMetrics(w.cfg.Version, w.deps.Certificate),
-		cleanup:   cleanup,
-		calls:     make(chan func()),
-		requests:  make(chan wire.WorkerDown, maxDownQueue),
-		done:      make(chan struct{}),
-		slots:     make(chan struct{}, maxStartsInFlight),
+		artifacts:  p.artifacts,
+		masterDial: rpc.DialConfig{TLS: w.deps.ClientTLS, Dial: w.dialer(), Principal: string(p.id.ID)},
+		disks:      w.diskChecker(p),
+		dataDir:    w.cfg.DataDir,
+		dirGuard:   hang.NewGuard(workDirTimeout),
+		user:       p.user,
+		dial:       w.dialTCP,
+		metrics:    newMetrics(w.cfg.Version, w.deps.Certificate),
+		cleanup:    cleanup,
+		calls:      make(chan func()),
+		requests:   make(chan wire.WorkerDown, maxDownQueue),
+		done:       make(chan struct{}),
+		slots:      make(chan struct{}, maxStartsInFlight),
 	}
 	a.table.StderrTail, a.table.SparkCause = a.guardedReader(p.dir.StderrTail), a.guardedReader(p.dir.SparkCause)
 	if w.cfg.Advertise != w.cfg.Bind {
@@ -477,8 +478,7 @@ func (w *Worker) webURL(p *parts) string {
 func (w *Worker) assemble(p *parts) {
 	finder := client.NewLeaderFinder(w.cfg.Masters, nil)
 	finder.AddSeeds(p.masters.List())
-	dial := rpc.DialConfig{TLS: w.deps.ClientTLS, Dial: w.dialer(), Principal: string(p.id.ID)}
-	p.sessions = session.NewManager(w.log, finder, dial, p.agent, p.agent.leases)
+	p.sessions = session.NewManager(w.log, finder, p.agent.masterDial, p.agent, p.agent.leases)
 	p.members = newMembership(w.log, p.gossip, finder, p.sessions.Suspect,
 		func() bool { return p.agent.handedOver }, w.tags(p))
 	p.agent.setTags = p.members.setIdentity

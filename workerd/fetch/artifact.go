@@ -40,7 +40,7 @@ var ErrArtifactTimeout = fmt.Errorf("%w: download did not finish within %s", mod
 // download fetches one artifact into a file.
 type download struct {
 	cache    *Cache
-	artifact model.Artifact
+	artifact request
 	part     *os.File
 	transfer *transfer
 	hash     hash.Hash
@@ -57,6 +57,9 @@ var errStalled = fmt.Errorf("%w: no data received for %s", model.ErrUnavailable,
 // run downloads the artifact and verifies its digest. It resumes interrupted transfers if the
 // server supports ranges, and gives up after stallTimeout without progress.
 func (d *download) run(ctx context.Context) error {
+	if d.artifact.Uploaded() {
+		return d.fromMasters(ctx)
+	}
 	u, err := url.Parse(d.artifact.URL)
 	if err != nil {
 		return fmt.Errorf("%w: %w", model.ErrInvalid, model.RedactURLError(err))
@@ -185,6 +188,11 @@ func (d *download) write(data []byte) error {
 	}
 	if _, err := d.part.Write(data); err != nil {
 		return diskError(err)
+	}
+	if over%syncBytes < int64(len(data)) {
+		if err := d.part.Sync(); err != nil {
+			return diskError(err)
+		}
 	}
 	_, _ = d.hash.Write(data) // never fails
 	d.transfer.mu.Lock()

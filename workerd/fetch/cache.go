@@ -36,6 +36,10 @@ const (
 
 	// partSuffix marks incomplete downloads.
 	partSuffix = ".part"
+	// uploadSuffix marks files that came from the masters.
+	uploadSuffix = ".upload"
+	// syncBytes limits unsynced data, so that the last fsync does not look like a stall.
+	syncBytes = 64 << 20
 )
 
 var errClosed = errors.New("the worker has stopped")
@@ -49,15 +53,15 @@ type Cache struct {
 	log       hclog.Logger
 	http      *http.Client
 	openLocal func(path string) (*os.File, error)
-	// verifying lets concurrent launches share one digest check, by digest.
+	// verifying lets concurrent launches share one digest check, by key.
 	verifying singleflight.Group
 
 	ctx       context.Context //nolint:containedctx // transfers outlive the launch that starts them
 	cancel    context.CancelFunc
 	wg        sync.WaitGroup
 	mu        sync.Mutex
-	transfers map[string]*transfer // by digest
-	pins      map[string]int       // pin counts by digest
+	transfers map[string]*transfer // by key
+	pins      map[string]int       // pin counts by key
 }
 
 // Open opens a cache of budget bytes in dir, creating it if necessary, and removes
@@ -93,11 +97,39 @@ func (c *Cache) Close() {
 	c.wg.Wait()
 }
 
-// Artifact blocks until a is cached and returns its path. The file is pinned until release is called.
+// request is an artifact that a launch needs.
+type request struct {
+	model.Artifact
+	key     string  // the file name in the cache
+	source  string  // launches with the same source fail together
+	masters Masters // set if the artifact is uploaded
+}
+
+// keyOf keeps uploads apart, or any URL with the right digest would yield another user's upload. Users
+// can share an uploaded entry, because the leader checks that each of them has uploaded the file.
+func keyOf(a model.Artifact) string {
+	if a.Uploaded() {
+		return a.SHA256 + uploadSuffix
+	}
+	return a.SHA256
+}
+
+// Upload is like Artifact for a file that the masters store.
+func (c *Cache) Upload(ctx context.Context, a model.Artifact, from Masters, fetching func()) (path string, release func(), err error) {
+	// A process's credential ends with it, so each process is a source of its own.
+	return c.get(ctx, request{Artifact: a, key: keyOf(a), source: from.Ref.String(), masters: from}, fetching)
+}
+
+// Artifact blocks until a, which has a URL, is cached and returns its path.
+// The file is pinned until release is called.
 // fetching is called once on a cache miss. Canceling ctx stops the wait, but the transfer continues
 // unless it blocks a launch with another URL.
 func (c *Cache) Artifact(ctx context.Context, a model.Artifact, fetching func()) (path string, release func(), err error) {
-	path = filepath.Join(c.dir, a.SHA256)
+	return c.get(ctx, request{Artifact: a, key: keyOf(a), source: a.URL}, fetching)
+}
+
+func (c *Cache) get(ctx context.Context, a request, fetching func()) (path string, release func(), err error) {
+	path = filepath.Join(c.dir, a.key)
 	for missed := false; ; {
 		pending, err := c.acquire(a) //nolint:contextcheck // the transfer is shared with other launches
 		if err != nil {
@@ -105,12 +137,12 @@ func (c *Cache) Artifact(ctx context.Context, a model.Artifact, fetching func())
 		}
 		if pending == nil {
 			if !missed { // otherwise the download has just verified it
-				_, err, _ = c.verifying.Do(a.SHA256, func() (any, error) { return nil, c.verify(a.SHA256) })
+				_, err, _ = c.verifying.Do(a.key, func() (any, error) { return nil, c.verify(path, a.SHA256) })
 			}
 			if err == nil {
-				return path, sync.OnceFunc(func() { c.unpin(a.SHA256) }), nil
+				return path, sync.OnceFunc(func() { c.unpin(a.key) }), nil
 			}
-			c.unpin(a.SHA256)
+			c.unpin(a.key)
 			if !errors.Is(err, fs.ErrNotExist) {
 				return "", nil, fmt.Errorf("artifact %s: verify the cached copy: %w", a.Name, err)
 			}
@@ -128,8 +160,7 @@ func (c *Cache) Artifact(ctx context.Context, a model.Artifact, fetching func())
 
 // verify checks a cached file against its digest. It deletes a corrupt file and returns
 // fs.ErrNotExist, so that the caller downloads it again.
-func (c *Cache) verify(digest string) error {
-	path := filepath.Join(c.dir, digest)
+func (c *Cache) verify(path, digest string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -151,17 +182,17 @@ func (c *Cache) verify(digest string) error {
 
 // acquire pins the file and returns nil if it is cached. Otherwise it joins or starts a transfer,
 // which the caller must pass to await.
-func (c *Cache) acquire(a model.Artifact) (*transfer, error) {
+func (c *Cache) acquire(a request) (*transfer, error) {
 	if err := model.ValidDigest(a.SHA256); err != nil { // used as a file name
 		return nil, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if f := c.transfers[a.SHA256]; f != nil {
+	if f := c.transfers[a.key]; f != nil {
 		f.countLocked(a, 1)
 		return f, nil
 	}
-	path := filepath.Join(c.dir, a.SHA256)
+	path := filepath.Join(c.dir, a.key)
 	st, err := os.Lstat(path)
 	switch {
 	case err == nil && st.Mode().IsRegular():
@@ -169,7 +200,7 @@ func (c *Cache) acquire(a model.Artifact) (*transfer, error) {
 		if err := os.Chtimes(path, now, now); err != nil {
 			return nil, fmt.Errorf("update access time: %w", err)
 		}
-		c.pins[a.SHA256]++
+		c.pins[a.key]++
 		return nil, nil //nolint:nilnil // documented
 	case err == nil:
 		return nil, fmt.Errorf("%w: %s is not a regular file; remove it", model.ErrInvalid, path)
@@ -183,8 +214,8 @@ func (c *Cache) acquire(a model.Artifact) (*transfer, error) {
 		return nil, err
 	}
 	ctx, end := context.WithCancel(c.ctx)
-	f := &transfer{source: a.URL, cancel: end, done: make(chan struct{}), own: 1}
-	c.transfers[a.SHA256] = f
+	f := &transfer{source: a.source, cancel: end, done: make(chan struct{}), own: 1}
+	c.transfers[a.key] = f
 	c.wg.Go(func() {
 		defer end()
 		ctx, cancel := context.WithTimeoutCause(ctx, ArtifactTimeout, ErrArtifactTimeout)
@@ -192,25 +223,25 @@ func (c *Cache) acquire(a model.Artifact) (*transfer, error) {
 		err := c.fill(ctx, a, f)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.transfers, a.SHA256)
+		delete(c.transfers, a.key)
 		f.err = err
 		close(f.done)
 	})
 	return f, nil
 }
 
-func (c *Cache) unpin(digest string) {
+func (c *Cache) unpin(key string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.pins[digest]--; c.pins[digest] <= 0 {
-		delete(c.pins, digest)
+	if c.pins[key]--; c.pins[key] <= 0 {
+		delete(c.pins, key)
 	}
 }
 
 // fill downloads a to a temporary file and renames it into the cache.
-func (c *Cache) fill(ctx context.Context, a model.Artifact, f *transfer) (err error) {
+func (c *Cache) fill(ctx context.Context, a request, f *transfer) (err error) {
 	began := time.Now()
-	part, err := os.CreateTemp(c.dir, a.SHA256+".*"+partSuffix)
+	part, err := os.CreateTemp(c.dir, a.key+".*"+partSuffix)
 	if err != nil {
 		return fmt.Errorf("create cache file: %w", err)
 	}
@@ -221,7 +252,10 @@ func (c *Cache) fill(ctx context.Context, a model.Artifact, f *transfer) (err er
 		}
 	}()
 	d := &download{cache: c, artifact: a, part: part, transfer: f, hash: sha256.New()}
-	from := model.RedactURL(a.URL)
+	from := "the masters"
+	if !a.Uploaded() {
+		from = model.RedactURL(a.URL)
+	}
 	if err := d.run(ctx); err != nil {
 		return fmt.Errorf("download from %s: %w", from, err)
 	}
@@ -232,7 +266,7 @@ func (c *Cache) fill(ctx context.Context, a model.Artifact, f *transfer) (err er
 	if err := part.Sync(); err != nil {
 		return diskError(err)
 	}
-	if err := os.Rename(part.Name(), filepath.Join(c.dir, a.SHA256)); err != nil {
+	if err := os.Rename(part.Name(), filepath.Join(c.dir, a.key)); err != nil {
 		return diskError(err)
 	}
 	if err := syncDir(c.dir); err != nil {
@@ -315,12 +349,12 @@ func (c *Cache) reserve(f *transfer, bytes int64) error {
 }
 
 // Progress returns the received and expected bytes of a transfer in flight. Unknown values are 0.
-func (c *Cache) Progress(sha256 string) (got, size int64) {
+func (c *Cache) Progress(a model.Artifact) (got, size int64, inFlight bool) {
 	c.mu.Lock()
-	f := c.transfers[sha256]
+	f := c.transfers[keyOf(a)]
 	c.mu.Unlock()
 	if f == nil {
-		return 0, 0
+		return 0, 0, false
 	}
-	return f.progress(), f.size()
+	return f.progress(), f.size(), true
 }

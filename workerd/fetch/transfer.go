@@ -6,14 +6,12 @@ import (
 	"context"
 	"fmt"
 	"sync"
-
-	"github.com/hearthd/hearth/model"
 )
 
 // transfer is one attempt to download a file from one source. All launches that need the
 // digest wait for it. If it fails, launches with a different source try their own.
 type transfer struct {
-	source string // the URL; may contain credentials, so never log it
+	source string // see request; may contain credentials, so never log it
 	cancel context.CancelFunc
 	done   chan struct{}
 	err    error // read after done
@@ -29,12 +27,12 @@ type transfer struct {
 
 // await waits for a transfer returned by acquire. On nil the caller calls acquire again: either
 // the file is cached, or a's own source has not been tried.
-func (c *Cache) await(ctx context.Context, a model.Artifact, f *transfer) error {
+func (c *Cache) await(ctx context.Context, a request, f *transfer) error {
 	select {
 	case <-f.done:
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if f.err != nil && (c.ctx.Err() != nil || !f.yielded && a.URL == f.source) {
+		if f.err != nil && (c.ctx.Err() != nil || !f.yielded && a.source == f.source) {
 			return fmt.Errorf("artifact %s: %w", a.Name, f.err)
 		}
 		return nil
@@ -48,8 +46,8 @@ func (c *Cache) await(ctx context.Context, a model.Artifact, f *transfer) error 
 
 // countLocked adjusts the number of waiters. It cancels a transfer whose remaining waiters all have
 // other sources, so that an abandoned slow source cannot block them for an hour.
-func (f *transfer) countLocked(a model.Artifact, by int) {
-	if a.URL == f.source {
+func (f *transfer) countLocked(a request, by int) {
+	if a.source == f.source {
 		f.own += by
 	} else {
 		f.foreign += by

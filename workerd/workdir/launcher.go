@@ -268,7 +268,7 @@ func header(argv []string, env ...string) string {
 }
 
 // PlaceArtifacts copies the cached files at paths into the directory that contains stdout. Each
-// driver gets its own copy, which it may modify.
+// process gets its own copy, which it may modify.
 func PlaceArtifacts(stdout string, list []model.Artifact, paths []string) error {
 	root, err := os.OpenRoot(filepath.Dir(stdout))
 	if err != nil {
@@ -283,9 +283,26 @@ func PlaceArtifacts(stdout string, list []model.Artifact, paths []string) error 
 	return nil
 }
 
+// RemoveArtifacts removes the copies that PlaceArtifacts made for a process that has finished.
+func (w *Dir) RemoveArtifacts(ref model.ExecutorRef, list []model.Artifact) error {
+	rel, err := RefPath(ref)
+	if err != nil {
+		return err
+	}
+	root, err := w.root().OpenRoot(rel)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, x := range list {
+		errs = append(errs, root.Remove(x.Name))
+	}
+	return errors.Join(append(errs, root.Close())...)
+}
+
 func placeArtifact(root *os.Root, x model.Artifact, path string) error {
 	if x.Name == "stdout" || x.Name == "stderr" || !filepath.IsLocal(x.Name) {
-		return fmt.Errorf("%w: name is reserved or outside the driver's directory", model.ErrInvalid)
+		return fmt.Errorf("%w: name is reserved or outside the process's directory", model.ErrInvalid)
 	}
 	in, err := os.Open(path)
 	if err != nil {
