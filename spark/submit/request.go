@@ -47,9 +47,10 @@ type Request struct {
 	// Properties include the driver's cores, memory, resources and supervision.
 	Properties map[string]string
 	Env        map[string]string
-	// Files are written to the driver's working directory.
-	Files []model.File
-	User  string
+	// Files and Artifacts are written to the driver's working directory.
+	Files     []model.File
+	Artifacts []model.Artifact
+	User      string
 	// Installation is the worker label that matches the submitter's Spark, if that is known.
 	// VersionProperty overrides it.
 	Installation string
@@ -81,6 +82,7 @@ func (r Request) Spec(masters []string) (model.DriverSpec, error) {
 	props["spark.driver.memory"] = fmt.Sprintf("%dm", spec.MemoryMiB) // the launcher passes it to -Xmx as is
 	spec.Command = model.Command{Argv: argv, Env: r.driverEnv()}
 	spec.Files = append([]model.File{{Name: propertiesFile, Mode: 0o600, Data: encodeProperties(props)}}, r.Files...)
+	spec.Artifacts = r.Artifacts
 	return spec, spec.Validate()
 }
 

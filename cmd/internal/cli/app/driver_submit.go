@@ -61,7 +61,7 @@ func (f *driverFlags) bind(cmd *cobra.Command) {
 	fs.StringArrayVar(&f.require, "require", nil, "required worker label as NAME=VALUE (repeatable)")
 	fs.StringArrayVar(&f.env, "env", nil, "environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
 	fs.StringVar(&f.chdir, "chdir", "", "working directory on the worker (default: a private directory)")
-	fs.StringArrayVar(&f.files, "file", nil, "small file to copy to the driver's directory, as PATH[:NAME] (repeatable)")
+	fs.StringArrayVar(&f.files, "file", nil, "local file to copy to the driver's directory, as PATH[:NAME] (repeatable)")
 	fs.StringArrayVar(&f.artifacts, "artifact", nil, "file for the worker to download, as URL[#sha256=DIGEST&name=PATH] (repeatable)")
 	fs.BoolVar(&f.supervise, "supervise", false, "restart the driver if it fails or its worker is lost")
 	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep), driverDisconnectUsage)
@@ -93,7 +93,7 @@ func (f *driverFlags) spec(ctx context.Context, s cmdutil.Streams, argv []string
 	ps.add(err)
 	spec := model.DriverSpec{
 		Name: w.name, User: client.UserName(), Cores: f.cores, MemoryMiB: w.memory, Resources: resources, Supervise: f.supervise,
-		Command: w.command, Files: w.files, Artifacts: artifacts, Require: require, Queue: f.queue,
+		Command: w.command, Files: f.local.inline, Artifacts: append(artifacts, f.local.artifacts...), Require: require, Queue: f.queue,
 		Disconnect: model.DisconnectPolicy(f.disconnect), MaxRuntimeMs: f.maxRuntime.Milliseconds(),
 	}
 	if err := ps.usageError(spec.Validate); err != nil {

@@ -3,7 +3,6 @@ package app
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -32,6 +31,8 @@ type workFlags struct {
 	wait       bool
 	detach     bool
 	follow     bool
+
+	local localFiles // filled in while the spec is built
 }
 
 // bind registers the common flags. kind is "application" or "driver".
@@ -51,7 +52,6 @@ type work struct {
 	name    string
 	memory  int64
 	command model.Command
-	files   []model.File
 }
 
 // check adds any errors in the output and wait flags to ps.
@@ -73,14 +73,13 @@ func (f *workFlags) read(s cmdutil.Streams, argv []string, ps *problems) work {
 	ps.add(err)
 	env, err := passEnv(f.env, s.Env)
 	ps.add(err)
-	files, err := readFiles(f.files)
-	ps.add(err)
+	ps.add(f.local.addFlags(f.files))
 	dir := f.chdir
 	if dir != "" && !filepath.IsAbs(dir) {
 		dir, err = filepath.Abs(dir)
 		ps.add(wrapFlag("--chdir", err))
 	}
-	w := work{name: f.name, memory: memory, command: model.Command{Argv: argv, Env: env, Dir: dir}, files: files}
+	w := work{name: f.name, memory: memory, command: model.Command{Argv: argv, Env: env, Dir: dir}}
 	if w.name == "" {
 		w.name = model.ProgramName(argv[0], "command")
 	}
@@ -171,34 +170,4 @@ func passEnv(list, own []string) ([]string, error) {
 		}
 	}
 	return out, nil
-}
-
-// readFiles reads the --file arguments. Spec validation checks their total size.
-func readFiles(list []string) ([]model.File, error) {
-	var out []model.File
-	for _, f := range list {
-		path, name, ok := strings.Cut(f, ":")
-		if !ok {
-			name = filepath.Base(path)
-		}
-		file, err := readFile(path, name)
-		if err != nil {
-			return nil, fmt.Errorf("--file %q: %w", f, err)
-		}
-		out = append(out, file)
-	}
-	return out, nil
-}
-
-// readFile reads a file that is sent with a submission under the given name.
-func readFile(path, name string) (model.File, error) {
-	st, err := os.Stat(path)
-	if err != nil {
-		return model.File{}, err
-	}
-	if !st.Mode().IsRegular() || st.Size() > model.MaxSpecBytes {
-		return model.File{}, fmt.Errorf("must be a regular file of at most %d bytes", model.MaxSpecBytes)
-	}
-	data, err := os.ReadFile(path)
-	return model.File{Name: name, Mode: uint32(st.Mode().Perm()), Data: data}, err
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -71,8 +70,8 @@ Java or Spark. The options have the same meaning as in spark-submit, but
 spark-defaults.conf is not read. Manage the driver with "hearth driver".
 
 APPLICATION is a Python file or a jar. It and the entries of --py-files, --jars,
---files and --archives may be local paths, which are sent with the submission
-(256 KiB in total), or URLs, which Spark reads on the worker. Use file:/PATH for
+--files and --archives may be local paths, which are sent to the masters
+(up to 8 GiB each), or URLs, which Spark reads on the worker. Use file:/PATH for
 a file that is already on the workers.
 
 By default, submit returns once the driver is placed. With --wait it behaves
@@ -125,7 +124,7 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 		}
 		req.Properties[key] = value
 	}
-	req.Resource = ship(&req, "application", args[0], &ps)
+	req.Resource = f.ship(&req, "application", args[0], &ps)
 	for _, o := range sparkOptions() {
 		if flag := cmd.Flags().Lookup(o.flag); flag.Changed {
 			req.Properties[o.property] = flag.Value.String()
@@ -133,7 +132,7 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 		if o.files && req.Properties[o.property] != "" {
 			entries := strings.Split(req.Properties[o.property], ",")
 			for i, entry := range entries {
-				entries[i] = ship(&req, "--"+o.flag, entry, &ps)
+				entries[i] = f.ship(&req, "--"+o.flag, entry, &ps)
 			}
 			req.Properties[o.property] = strings.Join(entries, ",")
 		}
@@ -160,18 +159,17 @@ var urlScheme = regexp.MustCompile(`^[A-Za-z][\w+.-]*:/`)
 
 // ship adds a local file to req and returns its location on the worker. It returns a URL unchanged.
 // Spark reads a #suffix as the name to give the file.
-func ship(req *submit.Request, what, location string, ps *problems) string {
+func (f *sparkFlags) ship(req *submit.Request, what, location string, ps *problems) string {
 	if urlScheme.MatchString(location) {
 		return location
 	}
 	path, _, _ := strings.Cut(location, "#")
-	file, err := readFile(path, filepath.Base(path))
-	if err != nil {
-		ps.add(fmt.Errorf("%s %q: %w; for a large or remote file, use a URL such as file:/PATH", what, path, err))
-	} else if !slices.ContainsFunc(req.Files, func(f model.File) bool { return f.Name == file.Name && slices.Equal(f.Data, file.Data) }) {
-		req.Files = append(req.Files, file)
+	name := filepath.Base(path)
+	if err := f.local.add(path, name); err != nil {
+		ps.add(fmt.Errorf("%s %q: %w; for a remote file, use a URL such as file:/PATH", what, path, err))
 	}
-	return "./" + file.Name + location[len(path):]
+	req.Files, req.Artifacts = f.local.inline, f.local.artifacts
+	return "./" + name + location[len(path):]
 }
 
 func submitSpark(ctx context.Context, c *cmdutil.Session, req submit.Request) (string, error) {

@@ -97,7 +97,7 @@ func (f *submitFlags) bind(cmd *cobra.Command) {
 	fs.StringArrayVar(&f.env, "env", nil, "environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
 	fs.StringVar(&f.chdir, "chdir", "", "working directory on the worker (default: the current directory)")
 	fs.BoolVar(&f.privateDir, "private-dir", false, "run each executor in a new directory on its worker (implied by --file)")
-	fs.StringArrayVar(&f.files, "file", nil, "small file to copy to each executor's directory, as PATH[:NAME] (repeatable)")
+	fs.StringArrayVar(&f.files, "file", nil, "local file to copy to each executor's directory, as PATH[:NAME] (repeatable)")
 	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep),
 		"policy if a worker is disconnected: keep (leave executors running) or singleton (stop them before starting "+
 			"replacements)")
@@ -136,7 +136,7 @@ func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string)
 		Name: w.name, User: client.UserName(), Kind: model.KindService,
 		CoresMax: f.maxCores, Executors: f.target(cmd),
 		Profile: model.Profile{Cores: cores, MemoryMiB: w.memory, Resources: resources},
-		Command: w.command, Files: w.files,
+		Command: w.command, Files: f.local.inline, Artifacts: f.local.artifacts,
 		MaxRuntimeMs: f.maxRuntime.Milliseconds(), Disconnect: model.DisconnectPolicy(f.disconnect),
 	}
 	place.Apply(&spec)

@@ -166,10 +166,13 @@ func (w workload[V]) submit(
 	defer func() { _ = c.Close() }()
 	ctx, done := f.cluster.WaitContext(cmd)
 	defer done()
+	wait := f.wait || f.follow
+	if err := f.local.upload(ctx, c.Client, s.Err); err != nil {
+		return faultCode(wait, err)
+	}
 	registerCtx, cancel := context.WithTimeout(ctx, f.cluster.Timeout)
 	defer cancel()
 	id, err := register(registerCtx, c)
-	wait := f.wait || f.follow
 	if err != nil {
 		return faultCode(wait, err)
 	}
