@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
 const rigMinute = 60_000
@@ -241,18 +242,34 @@ func TestFailover_KeepsDriverUsage(t *testing.T) {
 // the drivers from taking all cores and deadlocking.
 func TestDriverShare_PreventsDeadlock(t *testing.T) {
 	t.Parallel()
-	const programs, works = 6, 5000
+	runPrograms(t, driverOf(false), 6, 4, 2, setting(model.SettingDriverShare, "0.5"))
+}
+
+func TestDriverHeadroom_ThreeJobsOnTwoCoresFinish(t *testing.T) {
+	t.Parallel()
+	spec := driverOf(false)
+	spec.Spark, spec.ExecutorProfile = true, driverSpec().Profile
+	runPrograms(t, spec, 3, 2, 1)
+}
+
+// runPrograms runs drivers that each need one executor on a worker with the given cores. It checks
+// that they all finish, and never hold more than most cores.
+func runPrograms(t *testing.T, program model.DriverSpec, programs, cores, most int, setup ...*replogv1.Command) {
+	t.Helper()
+	const works = 5000
 	ends := make(map[model.AppID]bool) // drivers whose work is done
-	r := newRig(t, 1, 4, func(e *model.Executor) behavior {
+	r := newRig(t, 1, cores, func(e *model.Executor) behavior {
 		if model.IsDriver(e.App) {
 			return behavior{}
 		}
 		return behavior{after: works}
 	})
-	r.must(setting(model.SettingDriverShare, "0.5"))
+	for _, c := range setup {
+		r.must(c)
+	}
 	drivers := make(map[model.DriverID]model.AppID)
 	for range programs {
-		drivers[r.must(submitDriver(driverOf(false))).Driver] = ""
+		drivers[r.must(submitDriver(program)).Driver] = ""
 	}
 	idle := int64(0)
 	each := func() {
@@ -266,8 +283,8 @@ func TestDriverShare_PreventsDeadlock(t *testing.T) {
 			}
 			return true
 		})
-		if held > 2 {
-			t.Fatalf("drivers hold %d of 4 cores", held)
+		if held > most {
+			t.Fatalf("drivers hold %d of %d cores", held, cores)
 		}
 		if idle += rigStep; executors > 0 {
 			idle = 0

@@ -152,6 +152,15 @@ func (v *Scheduling) WaitingDriver(id model.DriverID) (*model.Driver, bool) {
 // PlacedDrivers counts the drivers that have a worker now.
 func (v *Scheduling) PlacedDrivers() int { return v.s.placedDrivers() }
 
+// HoldingDrivers visits the drivers that have a worker now, in submission order, until visit returns
+// false. It does not scan queued or terminated drivers.
+func (v *Scheduling) HoldingDrivers(visit func(*model.Driver) bool) {
+	v.s.executors.walk(numKey(attemptBit)[:1], func(e *model.Executor) bool {
+		d, ok := v.s.driver(model.DriverID(e.App))
+		return !ok || visit(d)
+	})
+}
+
 // DriverCursor returns the worker of the latest driver placement.
 func (v *Scheduling) DriverCursor() model.WorkerID { return v.s.meta.driverCursor }
 

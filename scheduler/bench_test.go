@@ -197,7 +197,7 @@ func BenchmarkDrivers(b *testing.B) {
 		p := NewPool(model.CoresFreeDesc)
 		p.setAll(c.SchedulableWorkers)
 		for name, find := range map[string]func(from int) (int32, bool){
-			"index": func(from int) (int32, bool) { return p.firstFit(&prof, nil, from, nil) },
+			"index": func(from int) (int32, bool) { return p.firstFit(&prof, nil, from, nil, nil) },
 			"scan": func(from int) (int32, bool) {
 				for i := range p.ids {
 					at := p.ids[(from+i)%len(p.ids)]
@@ -227,7 +227,7 @@ func BenchmarkDrivers(b *testing.B) {
 			before := cpuTime(b)
 			for b.Loop() {
 				for range c.waiting {
-					if _, ok := p.firstFit(&large, nil, 0, nil); ok {
+					if _, ok := p.firstFit(&large, nil, 0, nil, nil); ok {
 						b.Fatal("oversized driver fits")
 					}
 				}

@@ -18,6 +18,7 @@ type cluster struct {
 	blocked  map[model.AppID]bool
 
 	waiting        []*model.Driver
+	holding        []*model.Driver
 	placedDrivers  int
 	cursor         model.WorkerID
 	driverCores    int
@@ -131,6 +132,8 @@ func (c *cluster) WaitingDriver(id model.DriverID) (*model.Driver, bool) {
 }
 
 func (c *cluster) PlacedDrivers() int { return c.placedDrivers }
+
+func (c *cluster) HoldingDrivers(f func(*model.Driver) bool) { slices.Values(c.holding)(f) }
 
 func (c *cluster) DriverCursor() model.WorkerID { return c.cursor }
 

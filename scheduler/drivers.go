@@ -25,12 +25,22 @@ type driverClaim struct {
 	mark   uint64
 }
 
-// driverSize is a driver's resource and label request in comparable form.
+// driverSize is what the placement of a driver depends on.
 type driverSize struct {
+	driver, executor processSize
+	spark            bool
+}
+
+// processSize is a resource and label request in comparable form.
+type processSize struct {
 	cores     int
 	memoryMiB int64
 	resources string
 	require   string
+}
+
+func sizeOf(p model.Profile, require map[string]string) processSize {
+	return processSize{max(p.Cores, 1), p.MemoryMiB, joined(p.Resources), joined(require)}
 }
 
 // driverBucket holds the waiting drivers of one size in submission order. A relaunched driver keeps
@@ -57,7 +67,9 @@ func (q *driverQueue) set(d *model.Driver) {
 		}
 		return
 	}
-	size := driverSize{max(d.Spec.Cores, 1), d.Spec.MemoryMiB, joined(d.Spec.Resources), joined(d.Spec.Require)}
+	size := driverSize{
+		sizeOf(d.Spec.Profile(), d.Spec.Require), sizeOf(d.Spec.ExecutorProfile, d.Spec.ExecutorRequire), d.Spec.Spark,
+	}
 	l := q.sizes[size]
 	if l == nil {
 		l = &driverBucket{}
@@ -164,8 +176,8 @@ func (o *driverOrder) served() {
 }
 
 // placeDrivers places the waiting drivers that fit and charges them to the pool. A driver that does
-// not fit or would exceed driver_share is skipped with the rest of its bucket, since free capacity
-// only shrinks during a pass.
+// not fit or would violate driver_share or driver_headroom is skipped with the rest of its bucket,
+// since free capacity only shrinks during a pass.
 //
 // With SpreadOutDrivers, workers are tried round-robin by ID, starting after the last one used.
 // Otherwise the first fit by ID wins. Spark shuffles the workers instead, which is not
@@ -176,6 +188,7 @@ func (p *Pool) placeDrivers(q *driverQueue, v View, s *model.Settings, blocked f
 		return nil
 	}
 	var out []model.DriverPlacement
+	var room *Headroom // built only if a Spark driver fits, because that visits all workers and placed drivers
 	after, placed := v.DriverCursor(), v.PlacedDrivers()
 	cores, most := 0, 0
 	if s.DriverShareMilli > 0 {
@@ -192,7 +205,17 @@ func (p *Pool) placeDrivers(q *driverQueue, v View, s *model.Settings, blocked f
 		if s.SpreadOutDrivers {
 			from = p.firstAfter(after)
 		}
-		at, ok := p.firstFit(&prof, d.Spec.Require, from, blocked)
+		at, ok := p.firstFit(&prof, d.Spec.Require, from, nil, blocked)
+		if ok && s.DriverHeadroom && d.Spec.Spark {
+			if room == nil {
+				room = p.headroom(v, q, out)
+			}
+			if barred, all := room.Barred(&d.Spec); all {
+				ok = false
+			} else if barred[p.slots[at].worker.ID] {
+				at, ok = p.firstFit(&prof, d.Spec.Require, from, barred, blocked)
+			}
+		}
 		if !ok {
 			heap.Pop(order)
 			continue
@@ -200,6 +223,9 @@ func (p *Pool) placeDrivers(q *driverQueue, v View, s *model.Settings, blocked f
 		addrs, _ := p.charge(at, prof.Cores, &prof) // firstFit has checked that it fits
 		p.reindex(at)
 		w := p.slots[at].worker
+		if room != nil {
+			room.Add(&d.Spec, w.ID)
+		}
 		after = w.ID
 		cores += prof.Cores
 		out = append(out, model.DriverPlacement{Driver: d.ID, Worker: w.ID, Incarnation: w.Incarnation, Resources: addrs})
@@ -219,23 +245,27 @@ func (p *Pool) firstAfter(id model.WorkerID) int {
 	return i
 }
 
-// firstFit returns the first worker that fits prof and has the required labels, searching by ID from
-// position from and wrapping around. It checks the main ranking first, so that unplaceable drivers
-// do not cause the ID ranking to be built.
-func (p *Pool) firstFit(prof *model.Profile, require map[string]string, from int, blocked func(model.WorkerID) bool) (int32, bool) {
+// firstFit returns the first worker that fits prof, has the required labels and is not barred,
+// searching by ID from position from and wrapping around. It checks the main ranking first, so that
+// unplaceable drivers do not cause the ID ranking to be built.
+func (p *Pool) firstFit(
+	prof *model.Profile, require map[string]string, from int, barred map[model.WorkerID]bool, blocked func(model.WorkerID) bool,
+) (int32, bool) {
 	d := Demand{Profile: *prof, CoresLeft: prof.Cores, Wanted: 1, Require: require}
-	if shares, _ := p.assign(&d, 1, nil, blocked); len(shares) == 0 {
+	if shares, _ := p.assign(&d, 1, barred, blocked); len(shares) == 0 {
 		return 0, false
 	}
 	byID := p.byIDs()
-	if at, ok := p.fitBetween(byID, &d, from, len(p.ids), blocked); ok {
+	if at, ok := p.fitBetween(byID, &d, from, len(p.ids), barred, blocked); ok {
 		return at, true
 	}
-	return p.fitBetween(byID, &d, 0, from, blocked)
+	return p.fitBetween(byID, &d, 0, from, barred, blocked)
 }
 
 // fitBetween returns the first worker in positions [from, to) that satisfies d.
-func (p *Pool) fitBetween(byID *ranking, d *Demand, from, to int, blocked func(model.WorkerID) bool) (int32, bool) {
+func (p *Pool) fitBetween(
+	byID *ranking, d *Demand, from, to int, barred map[model.WorkerID]bool, blocked func(model.WorkerID) bool,
+) (int32, bool) {
 	prof := &d.Profile
 	need := p.need(prof)
 	parkedBefore := len(p.parked)
@@ -249,6 +279,7 @@ func (p *Pool) fitBetween(byID *ranking, d *Demand, from, to int, blocked func(m
 		s := &p.slots[at]
 		switch {
 		case !model.Fits(p.free(s), prof.Cores, prof.MemoryMiB, prof.Resources), !model.HasLabels(s.worker, d.Require):
+		case barred[s.worker.ID]:
 		case blocked != nil && blocked(s.worker.ID):
 			p.parked = append(p.parked, at)
 		default:

@@ -33,6 +33,7 @@ func (c *cluster) settle(placed []model.DriverPlacement) {
 		d := c.waiting[i]
 		c.waiting = slices.Delete(slices.Clone(c.waiting), i, i+1)
 		c.placedDrivers++
+		c.holding = append(c.holding, &model.Driver{ID: d.ID, Spec: d.Spec, Worker: p.Worker})
 		c.cursor = p.Worker
 		c.driverCores += d.Spec.Cores
 		u := c.used[p.Worker].Clone()
@@ -272,7 +273,7 @@ func TestPool_FirstFitWrapsInLargeCluster(t *testing.T) {
 					break
 				}
 			}
-			at, ok := p.firstFit(&prof, nil, from, nil)
+			at, ok := p.firstFit(&prof, nil, from, nil, nil)
 			if ok != (want >= 0) || ok && int(p.slots[at].pos) != want {
 				t.Fatalf("%s: from %d found %d (%t), want %d", policy, from, at, ok, want)
 			}

@@ -427,7 +427,7 @@ func naiveDrivers(c *cluster, opt Options, kept naiveReserved) []model.DriverPla
 					p.Resources = model.Resources{name: addrs[name][:n]}
 				}
 			}
-			if ok {
+			if ok && naiveHeadroom(c, out, p) {
 				out = append(out, p)
 				last, cores = w.ID, cores+d.Spec.Cores
 				break

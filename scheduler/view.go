@@ -38,6 +38,8 @@ type View interface {
 	WaitingDriver(id model.DriverID) (d *model.Driver, ok bool)
 	// PlacedDrivers counts the drivers that are placed.
 	PlacedDrivers() int
+	// HoldingDrivers visits the drivers that are placed until f returns false.
+	HoldingDrivers(f func(d *model.Driver) bool)
 	// DriverCursor returns the worker of the latest driver placement. The worker may no longer
 	// exist.
 	DriverCursor() model.WorkerID

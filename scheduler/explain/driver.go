@@ -3,6 +3,7 @@ package explain
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -91,7 +92,13 @@ func (x *Explainer) queued(d *model.Driver) []api.WhyReason {
 		return append(out, ahead...)
 	}
 	room, out := x.place(&n, nil)
-	switch {
+	switch held := x.driverHeadroom(d, &n); {
+	case len(held) > 0 && held[0].Never:
+		return held
+	case len(held) > 0 && room:
+		return append(held, ahead...)
+	case len(held) > 0:
+		return slices.Concat(held, out, ahead)
 	case room:
 		return x.next(string(d.ID), ahead, out)
 	case anyWithNever(out, false):

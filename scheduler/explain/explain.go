@@ -64,6 +64,7 @@ type Explainer struct {
 
 	driverQueue *waitQueue // built lazily
 	drivers     []*model.Driver
+	headroom    *headroom // built lazily
 }
 
 // worker is a worker that is not DEAD or LEFT.

@@ -271,6 +271,38 @@ var cases = []struct {
 		s.driver("driver-2", 1, 512)
 		return "driver-2", Options{}
 	}, false, []string{"DRIVER_SHARE drivers use 2 of the 2 cores allowed by driver_share 0.25; this driver needs 1"}},
+	{"no headroom", func(s *state) (string, Options) {
+		s.worker("w1", 2, 8192, 0)
+		s.sparkDriver("driver-1", "w1")
+		s.sparkDriver("driver-2", "")
+		return "driver-2", Options{}
+	}, false, []string{noHeadroom}},
+	{"no headroom and no free core", func(s *state) (string, Options) {
+		s.worker("w1", 2, 8192, 0)
+		s.sparkDriver("driver-1", "w1")
+		s.run(s.app("a", 1, 1, 512), "w1", 1, model.ExecutorRunning)
+		s.sparkDriver("driver-2", "")
+		return "driver-2", Options{}
+	}, false, []string{noHeadroom, "BUSY waiting behind a (50 % of cores), driver-1 (50 % of cores): " +
+		"needs 1 core on one worker, none is free on the only eligible worker"}},
+	{"no headroom even alone", func(s *state) (string, Options) {
+		s.worker("w1", 1, 8192, 0)
+		s.sparkDriver("driver-1", "")
+		return "driver-1", Options{}
+	}, true, []string{"DRIVER_HEADROOM the driver (1 core, 512 MiB) would leave no room for its executors " +
+		"(1 core, 512 MiB each), even in an idle cluster: " + textHeadroomFix}},
+	{"no headroom while a worker is away", func(s *state) (string, Options) {
+		s.worker("w1", 1, 8192, 0)
+		s.worker("w2", 1, 8192, 0).State = model.WorkerDrained
+		s.sparkDriver("driver-1", "")
+		return "driver-1", Options{}
+	}, false, []string{"DRIVER_HEADROOM starting the driver on w1 would leave no room for Spark executors: wait, " + textHeadroomFix}},
+	{"headroom is off", func(s *state) (string, Options) {
+		s.settings.DriverHeadroom = false
+		s.worker("w1", 1, 8192, 0)
+		s.sparkDriver("driver-1", "")
+		return "driver-1", Options{}
+	}, false, []string{"NEXT capacity is available on w1; waiting for the next scheduler pass"}},
 	{"driver label missing", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		s.driver("driver-1", 1, 512).Spec.Require = map[string]string{"zone": "a"}
@@ -289,6 +321,9 @@ var cases = []struct {
 		return "driver-1", Options{}
 	}, false, []string{"ENDING driver is terminating on w1 (STUCK)"}},
 }
+
+const noHeadroom = "DRIVER_HEADROOM starting the driver on w1 would leave no room for Spark executors " +
+	"beside 1 other driver (driver-1): wait, " + textHeadroomFix
 
 func explain(t *testing.T, s *state, id string, opt Options) api.Why {
 	t.Helper()

@@ -188,6 +188,14 @@ func (s *state) PlacedDrivers() int {
 	return n
 }
 
+func (s *state) HoldingDrivers(f func(*model.Driver) bool) {
+	for _, d := range s.drivers {
+		if d.Worker != "" && !f(d) {
+			return
+		}
+	}
+}
+
 func (s *state) DriverCursor() model.WorkerID { return "" }
 
 func (s *state) DriverCores() (cores, most int) {
@@ -254,4 +262,15 @@ func (s *state) driver(id string, cores int, memoryMiB int64) *model.Driver {
 	}
 	s.drivers = append(s.drivers, d)
 	return d
+}
+
+// sparkDriver adds a Spark driver. It and its executors each take one core and 512 MiB. It runs on
+// worker, or is queued if that is empty.
+func (s *state) sparkDriver(id string, worker model.WorkerID) {
+	d := s.driver(id, 1, 512)
+	d.Spec.Spark, d.Spec.ExecutorProfile = true, d.Spec.Profile()
+	if worker != "" {
+		d.State, d.Worker = model.DriverRunning, worker
+		s.executors = append(s.executors, &model.Executor{App: d.ID.Owner(), Worker: worker, Cores: 1, MemoryMiB: 512})
+	}
 }

@@ -27,6 +27,8 @@ const (
 	requireProperty = "spark.hearth.driver.require"
 	queueProperty   = "spark.executorEnv.HEARTH_QUEUE"
 	tokenProperty   = "spark.executorEnv." + model.SparkTokenVar
+	// executorRequireProperty is like requireProperty for the executors.
+	executorRequireProperty = "spark.executorEnv.HEARTH_REQUIRE"
 )
 
 const (
@@ -102,7 +104,7 @@ func (r Request) argv() ([]string, error) {
 	return append(argv, r.Args...), nil
 }
 
-// readSize sets the driver's cores, memory, resources and supervision, with Spark's defaults.
+// readSize sets the driver's size and supervision and the size of its executors, with Spark's defaults.
 func (r Request) readSize(spec *model.DriverSpec) error {
 	var errs []error
 	bad := func(key, rule string) {
@@ -115,22 +117,29 @@ func (r Request) readSize(spec *model.DriverSpec) error {
 		}
 		return n
 	}
-	spec.Cores = count("spark.driver.cores", 1)
-	var err error
-	if spec.MemoryMiB, err = config.ParseMemory(r.property("spark.driver.memory", "1g")); err != nil || spec.MemoryMiB == 0 {
-		bad("spark.driver.memory", "a size such as 512m or 4g")
-	}
-	if spec.Supervise, err = strconv.ParseBool(r.property("spark.driver.supervise", "false")); err != nil {
-		bad("spark.driver.supervise", "true or false")
-	}
-	spec.Resources = map[string]int{}
-	for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
-		name, isResource := strings.CutPrefix(key, "spark.driver.resource.")
-		if name, isAmount := strings.CutSuffix(name, ".amount"); isResource && isAmount {
-			if n := count(key, 0); n > 0 {
-				spec.Resources[name] = n
+	profile := func(prefix string) model.Profile {
+		p := model.Profile{Cores: count(prefix+"cores", 1), Resources: map[string]int{}}
+		var err error
+		if p.MemoryMiB, err = config.ParseMemory(r.property(prefix+"memory", "1g")); err != nil || p.MemoryMiB == 0 {
+			bad(prefix+"memory", "a size such as 512m or 4g")
+		}
+		for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
+			name, isResource := strings.CutPrefix(key, prefix+"resource.")
+			if name, isAmount := strings.CutSuffix(name, ".amount"); isResource && isAmount {
+				if n := count(key, 0); n > 0 {
+					p.Resources[name] = n
+				}
 			}
 		}
+		return p
+	}
+	driver := profile("spark.driver.")
+	spec.Cores, spec.MemoryMiB, spec.Resources = driver.Cores, driver.MemoryMiB, driver.Resources
+	spec.ExecutorProfile = profile("spark.executor.")
+	count("spark.cores.max", 0) // the driver would fail only after it has started
+	var err error
+	if spec.Supervise, err = strconv.ParseBool(r.property("spark.driver.supervise", "false")); err != nil {
+		bad("spark.driver.supervise", "true or false")
 	}
 	return errors.Join(errs...)
 }
@@ -167,6 +176,9 @@ func (r Request) readLabels(spec *model.DriverSpec) (err error) {
 	if spec.Require, err = config.ParseLabelList(requireProperty, r.Properties[requireProperty]); err != nil {
 		return err
 	}
+	if spec.ExecutorRequire, err = config.ParseLabelList(executorRequireProperty, r.Properties[executorRequireProperty]); err != nil {
+		return err
+	}
 	label := cmp.Or(r.Installation, model.SparkLabelAny)
 	if version := r.property(VersionProperty, ""); version != "" {
 		if !versionPattern.MatchString(version) {
@@ -174,6 +186,6 @@ func (r Request) readLabels(spec *model.DriverSpec) (err error) {
 		}
 		label = model.SparkVersionLabel(version)
 	}
-	spec.Require[label] = model.SparkLabelValue
+	spec.Require[label], spec.ExecutorRequire[label] = model.SparkLabelValue, model.SparkLabelValue
 	return nil
 }

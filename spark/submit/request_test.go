@@ -41,6 +41,8 @@ func TestSpec_DescribesDriver(t *testing.T) {
 	want := model.DriverSpec{
 		Name: "night ly", User: "ann", Spark: true, Cores: 2, MemoryMiB: 600, Supervise: true,
 		Resources: map[string]int{"gpu": 2}, Require: map[string]string{"spark/4.0": "true", "zone": "a", "disk": "ssd"},
+		ExecutorProfile: model.Profile{Cores: 1, MemoryMiB: 1024, Resources: map[string]int{}},
+		ExecutorRequire: map[string]string{"spark/4.0": "true"},
 		Command: model.Command{
 			Argv: strings.Fields("spark-submit --properties-file spark.properties --class App hdfs://nn/app.jar --day 1"),
 			Env:  []string{"A=b"},
@@ -100,6 +102,25 @@ func TestSpec_SelectsInstallation(t *testing.T) {
 		r.Installation = tc.submitter
 		if diff := cmp.Diff(map[string]string{tc.want: "true"}, specOf(t, r).Require); diff != "" {
 			t.Errorf("labels (-want +got):\n%s", diff)
+		}
+	}
+}
+
+func TestSpec_DescribesExecutors(t *testing.T) {
+	t.Parallel()
+	spec := specOf(t, jar("spark.executor.cores=4", "spark.executor.memory=2g", "spark.executor.resource.gpu.amount=1",
+		"spark.executorEnv.HEARTH_REQUIRE=zone=a"))
+	want := []any{
+		model.Profile{Cores: 4, MemoryMiB: 2048, Resources: map[string]int{"gpu": 1}},
+		map[string]string{"zone": "a", "spark/any": "true"},
+	}
+	if diff := cmp.Diff(want, []any{spec.ExecutorProfile, spec.ExecutorRequire}); diff != "" {
+		t.Errorf("executors (-want +got):\n%s", diff)
+	}
+	for _, key := range []string{"spark.executor.cores", "spark.executor.memory", "spark.cores.max", executorRequireProperty} {
+		_, err := jar(key + "=many").Spec([]string{"m1:7077"})
+		if !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), key) {
+			t.Errorf("got %v, want an error that names %s", err, key)
 		}
 	}
 }

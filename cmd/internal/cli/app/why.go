@@ -46,6 +46,7 @@ Use it when Spark logs "Initial job has not accepted any resources".
   QUEUE_CAP           the queue has reached cap_cores
   MAX_DRIVERS         the cluster has reached max_drivers
   DRIVER_SHARE        drivers have reached driver_share
+  DRIVER_HEADROOM     the driver would leave no room for Spark executors
   ENDING              terminating processes still hold the resources
   STARTING            placed, but the process has not started yet
   NEXT                will be placed by the next scheduler pass`,

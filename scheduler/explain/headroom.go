@@ -1,0 +1,97 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler"
+)
+
+const textHeadroomFix = "use a smaller driver or executors, add workers, " +
+	"or run `hearth settings set driver_headroom=false`"
+
+// headroom is the state for explaining driver_headroom.
+type headroom struct {
+	now     *scheduler.Headroom // schedulable workers and placed drivers, as in a pass
+	alone   *scheduler.Headroom // all workers, without drivers
+	holders []api.WhyHolder     // placed drivers
+	reasons map[string][]api.WhyReason
+}
+
+func (x *Explainer) newHeadroom() *headroom {
+	var all, open []*model.Worker
+	for i := range x.workers {
+		all = append(all, x.workers[i].rec)
+	}
+	x.v.SchedulableWorkers(func(w *model.Worker, _ model.Usage) bool {
+		open = append(open, w)
+		return true
+	})
+	h := &headroom{now: scheduler.NewHeadroom(open), alone: scheduler.NewHeadroom(all), reasons: make(map[string][]api.WhyReason)}
+	x.v.HoldingDrivers(func(d *model.Driver) bool {
+		h.now.Add(&d.Spec, d.Worker)
+		h.holders = append(h.holders, api.WhyHolder{ID: string(d.ID), Name: d.Spec.Name, User: d.Spec.User, Amount: int64(d.Spec.Cores)})
+		return true
+	})
+	return h
+}
+
+// driverHeadroom returns a reason if driver_headroom keeps a driver with request n from starting.
+func (x *Explainer) driverHeadroom(d *model.Driver, n *need) []api.WhyReason {
+	if !x.settings.DriverHeadroom || !d.Spec.Spark {
+		return nil
+	}
+	if x.headroom == nil {
+		x.headroom = x.newHeadroom()
+	}
+	p := d.Spec.ExecutorProfile
+	executor := need{cores: max(p.Cores, 1), memoryMiB: p.MemoryMiB, resources: p.Resources, require: d.Spec.ExecutorRequire}
+	key := n.key() + executor.key()
+	reasons, known := x.headroom.reasons[key]
+	if !known {
+		reasons = x.lackOfHeadroom(d, n, &executor)
+		x.headroom.reasons[key] = reasons
+	}
+	return slices.Clone(reasons)
+}
+
+func (x *Explainer) lackOfHeadroom(d *model.Driver, n, executor *need) []api.WhyReason {
+	h, eligible := x.headroom, x.fit(*n).eligible
+	barred, _ := h.alone.Barred(&d.Spec)
+	if len(eligible) > 0 && !slices.ContainsFunc(eligible, func(i int) bool { return !barred[x.workers[i].rec.ID] }) {
+		return []api.WhyReason{{
+			Code: api.WhyDriverHeadroom, Never: true, Workers: len(eligible), WorkerIDs: x.named(eligible),
+			Text: fmt.Sprintf("the driver (%s) would leave no room for its executors (%s each), even in an idle cluster: %s",
+				textNeed(n), textNeed(executor), textHeadroomFix),
+		}}
+	}
+	barred, all := h.now.Barred(&d.Spec)
+	var at []int
+	for _, i := range eligible {
+		switch w := &x.workers[i]; {
+		case w.unavailable != "":
+		case all || barred[w.rec.ID]:
+			at = append(at, i)
+		case n.fits(w.free):
+			return nil
+		}
+	}
+	if len(at) == 0 {
+		return nil
+	}
+	r := api.WhyReason{
+		Code: api.WhyDriverHeadroom, Workers: len(at), WorkerIDs: x.named(at), Holders: h.holders[:min(len(h.holders), maxNamed)],
+		Text: fmt.Sprintf("starting the driver on %s would leave no room for Spark executors", x.joinWorkers(x.named(at))),
+	}
+	if len(h.holders) > 0 {
+		var ids []string
+		for _, holder := range r.Holders {
+			ids = append(ids, holder.ID)
+		}
+		r.Text += fmt.Sprintf(" beside %s (%s)", count(int64(len(h.holders)), "other driver"), joinIDs(ids))
+	}
+	r.Text += ": wait, " + textHeadroomFix
+	return []api.WhyReason{r}
+}
