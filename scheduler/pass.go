@@ -57,13 +57,15 @@ const (
 	passOver
 )
 
-// held reports whether the application must be skipped in this pass.
+// held reports whether the application must be skipped in this pass. If not, it also reads c.excluded.
 func (ps *pass) held(c *claim) bool {
 	if c.asked == ps.ix.passes {
 		return c.held
 	}
 	c.asked = ps.ix.passes
-	c.held = ps.opt.AppHeld != nil && ps.opt.AppHeld(c.app.ID)
+	if c.held = ps.opt.AppHeld != nil && ps.opt.AppHeld(c.app.ID); !c.held {
+		c.excluded = ps.view.Excluded(c.app)
+	}
 	return c.held
 }
 
@@ -160,7 +162,7 @@ func (ps *pass) placeNext(g *group, w waiter, gang uint32) bool {
 // assign selects workers for d. It returns no shares if fewer than need executors fit. did is
 // meaningful only if there are no shares.
 func (ps *pass) assign(d *Demand, w waiter, room, need int) (shares []share, did outcome) {
-	shares, fits := ps.ix.pool.assign(d, room, ps.view.Excluded(w.claim.app), ps.opt.WorkerBlocked)
+	shares, fits := ps.ix.pool.assign(d, room, w.claim.excluded, ps.opt.WorkerBlocked)
 	if fits && need > ps.ix.pool.now.started && d.oneEach() && !d.SpreadOut {
 		// Consolidation may have put all cores into too few executors for the gang.
 		spread := *d

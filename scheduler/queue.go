@@ -31,10 +31,11 @@ type claim struct {
 	wants     []want // by ascending profile
 	left      int    // cores that it may still get; math.MaxInt = no limit
 	inBackoff bool   // in backoff, and therefore in no bucket
-	// held caches the result of Options.AppHeld for pass number asked.
-	asked uint64
-	held  bool
-	mark  uint64 // queue generation at the last update
+	// held and excluded cache the results of Options.AppHeld and View.Excluded for pass number asked.
+	asked    uint64
+	held     bool
+	excluded map[model.WorkerID]bool
+	mark     uint64 // queue generation at the last update
 }
 
 // want returns the demand for a profile, or nil.
