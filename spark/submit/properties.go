@@ -27,22 +27,6 @@ func isCredential(key, value string) bool {
 	return credentialKey.MatchString(key) && (!strings.HasPrefix(key, "spark.ssl.") || !envReference.MatchString(value))
 }
 
-// Warning tells the user about the SSL passwords that Spec leaves out. It is empty if there are
-// none. The other credentials need no warning, because the worker supplies them.
-func (r Request) Warning() string {
-	var keys []string
-	for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
-		if strings.HasPrefix(key, "spark.ssl.") && isCredential(key, r.Properties[key]) {
-			keys = append(keys, key)
-		}
-	}
-	if len(keys) == 0 {
-		return ""
-	}
-	return "the driver does not receive " + strings.Join(keys, ", ") +
-		"; export each password in spark-env.sh on the workers and set the property to ${env:NAME}"
-}
-
 // driverProperties returns the properties that are valid on a worker and safe to store.
 func (r Request) driverProperties() map[string]string {
 	props := make(map[string]string, len(r.Properties))

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
@@ -23,9 +24,12 @@ const (
 	DisconnectProperty = "spark.hearth.driver.disconnect"
 	// KillGraceProperty is the time between the driver's SIGTERM and SIGKILL, such as 30s.
 	KillGraceProperty = "spark.hearth.driver.killGrace"
+	// MaxRuntimeProperty is how long after its submission the driver fails, such as 90m.
+	MaxRuntimeProperty = "spark.hearth.driver.maxRuntime"
+	// QueueProperty names the queue of the driver and its executors.
+	QueueProperty = "spark.executorEnv.HEARTH_QUEUE"
 	// requireProperty lists the labels of the driver's worker, as NAME=VALUE,NAME=VALUE.
 	requireProperty = "spark.hearth.driver.require"
-	queueProperty   = "spark.executorEnv.HEARTH_QUEUE"
 	tokenProperty   = "spark.executorEnv." + model.SparkTokenVar
 	// executorRequireProperty is like requireProperty for the executors.
 	executorRequireProperty = "spark.executorEnv.HEARTH_REQUIRE"
@@ -36,8 +40,8 @@ const (
 	// submitClass is the main class with which REST clients run Python on Spark Standalone. The
 	// application's arguments are then those of spark-submit.
 	submitClass = "org.apache.spark.deploy.SparkSubmit"
-	// noResource makes spark-submit find the main class in spark.jars or on the class path.
-	noResource = "spark-internal"
+	// NoResource makes spark-submit find the main class in spark.jars or on the class path.
+	NoResource = "spark-internal"
 )
 
 // Request is a submission in cluster mode.
@@ -71,12 +75,13 @@ func (r Request) Spec(masters []string) (model.DriverSpec, error) {
 	spec := model.DriverSpec{
 		Name:  model.PrintableName(cmp.Or(model.RedactText(r.Properties["spark.app.name"]), r.MainClass, path.Base(model.RedactURL(r.Resource)))),
 		User:  model.PrintableName(r.User),
-		Queue: r.property(queueProperty, ""),
+		Queue: r.property(QueueProperty, ""),
 		Spark: true,
 	}
 	argv, argvErr := r.argv()
 	props := r.driverProperties()
-	if err := errors.Join(argvErr, r.readSize(&spec), r.readLabels(&spec), r.readPolicy(&spec), checkNoCredentials(argv, props)); err != nil {
+	if err := errors.Join(argvErr, r.readSize(&spec), r.readLabels(&spec), r.readPolicy(&spec), r.readMaxRuntime(&spec),
+		checkNoCredentials(argv, props)); err != nil {
 		return model.DriverSpec{}, err
 	}
 	props["spark.master"] = "spark://" + strings.Join(masters, ",")
@@ -95,7 +100,7 @@ func (r Request) argv() ([]string, error) {
 	case strings.HasPrefix(r.Resource, "-"):
 		return nil, fmt.Errorf("%w: application %q: must be a URL or a path", model.ErrInvalid, r.Resource)
 	case r.MainClass != "":
-		argv = append(argv, "--class", r.MainClass, cmp.Or(r.Resource, noResource))
+		argv = append(argv, "--class", r.MainClass, cmp.Or(r.Resource, NoResource))
 	case r.Resource != "":
 		argv = append(argv, r.Resource)
 	default:
@@ -147,7 +152,7 @@ func (r Request) readSize(spec *model.DriverSpec) error {
 // readPolicy sets the driver's disconnect policy and kill grace. It also rejects unknown properties of
 // Hearth's, because a misspelled policy would silently allow overlapping attempts.
 func (r Request) readPolicy(spec *model.DriverSpec) (err error) {
-	known := []string{DisconnectProperty, KillGraceProperty, requireProperty}
+	known := []string{DisconnectProperty, KillGraceProperty, MaxRuntimeProperty, requireProperty}
 	for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
 		if strings.HasPrefix(key, "spark.hearth.") && !slices.Contains(known, key) {
 			return fmt.Errorf("%w: unknown property %.64q: use one of %s", model.ErrInvalid, key, strings.Join(known, ", "))
@@ -163,6 +168,16 @@ func (r Request) readPolicy(spec *model.DriverSpec) (err error) {
 		return fmt.Errorf("%w: %s=%.64q: must be %s or %s",
 			model.ErrInvalid, DisconnectProperty, spec.Disconnect, model.DisconnectKeep, model.DisconnectSingleton)
 	}
+	return nil
+}
+
+func (r Request) readMaxRuntime(spec *model.DriverSpec) error {
+	limit, err := time.ParseDuration(r.property(MaxRuntimeProperty, "0"))
+	if err != nil || limit != 0 && limit < time.Millisecond {
+		return fmt.Errorf("%w: %s=%.64q: must be a duration of at least 1ms, such as 90m, or 0 for no limit",
+			model.ErrInvalid, MaxRuntimeProperty, r.Properties[MaxRuntimeProperty])
+	}
+	spec.MaxRuntimeMs = limit.Milliseconds()
 	return nil
 }
 

@@ -148,6 +148,18 @@ func TestSpec_OmitsCredentials(t *testing.T) {
 	}
 }
 
+func TestSpec_MaxRuntime(t *testing.T) {
+	t.Parallel()
+	if got := specOf(t, jar(MaxRuntimeProperty+"=90s")).MaxRuntimeMs; got != 90_000 {
+		t.Errorf("got %d ms, want 90000", got)
+	}
+	for _, value := range []string{"90", "-1s", "1us"} {
+		if _, err := jar(MaxRuntimeProperty + "=" + value).Spec([]string{"m1:7077"}); !errors.Is(err, model.ErrInvalid) {
+			t.Errorf("%s: got %v, want ErrInvalid", value, err)
+		}
+	}
+}
+
 func TestSpec_RejectsInvalid(t *testing.T) {
 	t.Parallel()
 	for want, r := range map[string]Request{

@@ -1,0 +1,43 @@
+package submit
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// placeholder is a value that the REST server of Spark 4 replaces with a variable of the master.
+// Hearth does not, because any submitter could then read the master's environment.
+var placeholder = regexp.MustCompile(`^\{\{\w+\}\}$`)
+
+// Warning names the settings that do not take effect, and the alternatives. It is empty if there are
+// none. Of the credentials that Spec leaves out, it names only those that the worker does not supply.
+func (r Request) Warning() string {
+	var warnings []string
+	warn := func(before string, keys []string, after string) {
+		if len(keys) > 0 {
+			warnings = append(warnings, before+strings.Join(keys, ", ")+after)
+		}
+	}
+	warn("the driver does not receive ", keysWhere(r.Properties, func(key, value string) bool {
+		return strings.HasPrefix(key, "spark.ssl.") && isCredential(key, value)
+	}), "; export each password in spark-env.sh on the workers and set the property to ${env:NAME}")
+
+	isPlaceholder := func(_, value string) bool { return placeholder.MatchString(value) }
+	warn("{{NAME}} is not expanded in ", append(keysWhere(r.Properties, isPlaceholder), keysWhere(r.Env, isPlaceholder)...),
+		"; send the value, or export the variable in spark-env.sh on the workers")
+
+	if r.property("spark.local.dir", "") != "" {
+		warnings = append(warnings, "spark.local.dir has no effect; set SPARK_LOCAL_DIRS on the workers")
+	}
+	if strings.EqualFold(r.property("spark.ssl.useNodeLocalConf", ""), "true") {
+		warnings = append(warnings, "spark.ssl.useNodeLocalConf has no effect; set the spark.ssl properties in the submission")
+	}
+	return strings.Join(warnings, "; ")
+}
+
+// keysWhere returns the sorted keys of the entries that match.
+func keysWhere(m map[string]string, match func(key, value string) bool) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(m)), func(key string) bool { return !match(key, m[key]) })
+}
