@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -11,12 +12,21 @@ import (
 
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/model"
 )
 
 // Open returns a client configured from conf and env (NAME=value pairs). It reads the token and TLS
 // files, and reloads the TLS files until Close because a driver can outlive its certificate. log
 // and dial may be nil. Open does not connect, so any error is a configuration error.
 func Open(conf config.ClientConfig, env []string, log hclog.Logger, dial func(ctx context.Context, addr string) (net.Conn, error)) (*Client, error) {
+	return OpenWithToken(conf, "", env, log, dial)
+}
+
+// OpenWithToken is like Open, but presents fallback if conf has no token file.
+func OpenWithToken(
+	conf config.ClientConfig, fallback model.Secret, env []string, log hclog.Logger,
+	dial func(ctx context.Context, addr string) (net.Conn, error),
+) (*Client, error) {
 	var files tlsconf.Files
 	files.CAFile, files.CertFile, files.KeyFile = conf.TLS.Paths()
 	source, err := tlsconf.Load(files)
@@ -27,7 +37,7 @@ func Open(conf config.ClientConfig, env []string, log hclog.Logger, dial func(ct
 	if err != nil {
 		return nil, err
 	}
-	cfg := Config{Masters: conf.Masters, TLS: source.Client(), Principal: UserName(), Token: token, Logger: log, Dialer: dial}
+	cfg := Config{Masters: conf.Masters, TLS: source.Client(), Principal: UserName(), Token: cmp.Or(token, fallback), Logger: log, Dialer: dial}
 	cfg.Driver, cfg.Attempt = DriverFromEnv(env)
 	c, err := New(cfg)
 	if err != nil || source == nil {

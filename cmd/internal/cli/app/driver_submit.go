@@ -55,7 +55,7 @@ func (f *driverFlags) bind(cmd *cobra.Command) {
 	f.workFlags.bind(cmd, "driver")
 	fs := cmd.Flags()
 	fs.IntVar(&f.cores, "cores", 1, "cores for the driver")
-	fs.StringVar(&f.memory, "memory", defaultDriverMemory, "memory for the driver")
+	fs.StringVar(&f.memory, "memory", config.DefaultDriverMemory, "memory for the driver")
 	fs.StringVar(&f.queue, "queue", "", "queue of the driver and its applications (default: "+model.QueueDefault+")")
 	fs.StringArrayVar(&f.resources, "resource", nil, "custom resource for the driver, as NAME=AMOUNT (repeatable)")
 	fs.StringArrayVar(&f.require, "require", nil, "required worker label as NAME=VALUE (repeatable)")

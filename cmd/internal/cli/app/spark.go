@@ -2,54 +2,37 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"maps"
+	"net/url"
+	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
-// sparkOption is a flag that sets one Spark property.
-type sparkOption struct {
-	flag, property, usage string
-	files                 bool // the value lists files, which are shipped if they are local
-}
-
-func sparkOptions() []sparkOption {
-	return []sparkOption{
-		{"driver-cores", "spark.driver.cores", "cores for the driver (default: 1)", false},
-		{"driver-memory", "spark.driver.memory", "JVM heap of the driver (default: 1g)", false},
-		{"driver-java-options", "spark.driver.extraJavaOptions", "extra JVM options for the driver", false},
-		{"driver-class-path", "spark.driver.extraClassPath", "extra class path entries on the driver's worker", false},
-		{"driver-library-path", "spark.driver.extraLibraryPath", "extra library directories on the driver's worker", false},
-		{"executor-cores", "spark.executor.cores", "cores per executor (default: all free cores of a worker)", false},
-		{"executor-memory", "spark.executor.memory", "JVM heap per executor (default: 1g)", false},
-		{"total-executor-cores", "spark.cores.max", "maximum total cores of all executors", false},
-		{"packages", "spark.jars.packages", "comma-separated Maven coordinates to download", false},
-		{"exclude-packages", "spark.jars.excludes", "comma-separated GROUP:ARTIFACT to leave out of --packages", false},
-		{"repositories", "spark.jars.repositories", "comma-separated extra Maven repositories", false},
-		{"py-files", "spark.submit.pyFiles", "comma-separated .py, .zip or .egg files for the PYTHONPATH", true},
-		{"jars", "spark.jars", "comma-separated jars for the driver and executors", true},
-		{"files", "spark.files", "comma-separated files for each executor's directory", true},
-		{"archives", "spark.archives", "comma-separated archives to unpack in each executor's directory", true},
-		{"queue", "spark.executorEnv.HEARTH_QUEUE", "queue of the driver and its executors (default: " + model.QueueDefault + ")", false},
-		{"disconnect", submit.DisconnectProperty, driverDisconnectUsage + " (default: keep)", false},
-		{"spark-version", submit.VersionProperty, "Spark release or series, such as 3.5 (default: the worker's first installation)", false},
-	}
-}
-
 // sparkFlags are the flags of `hearth spark submit`, apart from the sparkOptions.
 type sparkFlags struct {
 	workFlags
-	class     string
-	conf      []string
-	supervise bool
+	class           string
+	conf            []string
+	propertiesFile  string
+	extraProperties []string
+	loadDefaults    bool
+	supervise       bool
+	verbose         bool
+	kill, status    string
 }
 
 // NewSpark returns the `hearth spark` command.
@@ -66,8 +49,12 @@ func newSparkSubmit(s cmdutil.Streams) *cobra.Command {
 		Short: "Run a Python or JVM Spark application in cluster mode",
 		Long: `Run a Spark application with its driver on a worker, and print the driver ID.
 Unlike spark-submit, this supports Python in cluster mode and needs no local
-Java or Spark. The options have the same meaning as in spark-submit, but
-spark-defaults.conf is not read. Manage the driver with "hearth driver".
+Java or Spark. Manage the driver with "hearth driver".
+
+The command line is that of spark-submit. Options override --conf, which
+overrides the properties files. Without --properties-file, spark-defaults.conf
+is read from $SPARK_CONF_DIR or $SPARK_HOME/conf. spark-env.sh is not run, and
+the driver receives only the variables that --env names.
 
 APPLICATION is a Python file or a jar. It and the entries of --py-files, --jars,
 --files and --archives may be local paths, which are sent to the masters
@@ -78,18 +65,31 @@ By default, submit returns once the driver is placed. With --wait it behaves
 like "hearth driver wait".`,
 		Example: "  hearth spark submit --wait --py-files helpers.py etl.py 2026-11-30\n" +
 			"  hearth spark submit --supervise --class com.example.Stream https://example.org/stream.jar",
-		Args: cobra.MinimumNArgs(1),
+		Version: cmdutil.BuildVersion().String(),
+		Args: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case f.kill == "" && f.status == "":
+				return cobra.MinimumNArgs(1)(cmd, args)
+			case len(args) > 0 || f.kill != "" && f.status != "":
+				return errors.New("--kill, --status and APPLICATION are mutually exclusive")
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return f.explain(f.manage(cmd, s))
+			}
 			req, err := f.request(cmd, s, args)
 			if err != nil {
 				return err
 			}
 			if warning := req.Warning(); warning != "" {
-				cmd.PrintErrln("hearth: warning: " + warning)
+				warnf(cmd, "%s", warning)
 			}
-			return driverWorkload().submit(cmd, s, &f.workFlags, func(ctx context.Context, c *cmdutil.Session) (string, error) {
+			err = driverWorkload().submit(cmd, s, &f.workFlags, func(ctx context.Context, c *cmdutil.Session) (string, error) {
 				return submitSpark(ctx, c, req)
 			})
+			return f.explain(err)
 		},
 	}
 	f.bind(cmd)
@@ -101,47 +101,103 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.SetInterspersed(false)
 	fs.StringVar(&f.class, "class", "", "main class of a JVM application (default: from the jar's manifest)")
-	fs.StringArrayVarP(&f.conf, "conf", "c", nil, "Spark property, as KEY=VALUE (repeatable)")
+	fs.VarP(confValue{list: &f.conf}, "conf", "c", "Spark property, as `KEY=VALUE` (repeatable)")
+	fs.StringVar(&f.propertiesFile, "properties-file", "", "file of Spark properties to read instead of spark-defaults.conf")
+	fs.StringArrayVar(&f.extraProperties, "extra-properties-file", nil, "file of Spark properties that overrides earlier files (repeatable)")
+	fs.BoolVar(&f.loadDefaults, "load-spark-defaults", false, "read spark-defaults.conf even with --properties-file")
+	fs.BoolVarP(&f.verbose, "verbose", "v", false, "print the Spark properties")
+	fs.StringVar(&f.kill, "kill", "", "kill the driver with this `ID` instead of submitting")
+	fs.StringVar(&f.status, "status", "", "show the driver with this `ID` instead of submitting")
 	fs.StringArrayVar(&f.env, "env", nil, "environment variable of the driver, as NAME=VALUE, or NAME to copy the local value (repeatable)")
 	fs.BoolVar(&f.supervise, "supervise", false, "restart the driver if it fails or its worker is lost")
 	for _, o := range sparkOptions() {
-		fs.String(o.flag, "", o.usage)
+		if o.kind == confOption {
+			fs.Var(confValue{&f.conf, o.property + "="}, o.flag, o.usage)
+		} else {
+			fs.String(o.flag, "", o.usage)
+		}
 	}
+	for name, alternative := range ignoredSparkOptions() {
+		fs.String(name, "", "has no effect, as on Standalone; "+alternative)
+	}
+}
+
+// configure applies the properties that are meant for spark-submit itself, and returns the others.
+func (f *sparkFlags) configure(cmd *cobra.Command, s cmdutil.Streams, ps *problems) map[string]string {
+	f.check(ps)
+	props := f.properties(cmd, s.Env, ps)
+	for _, name := range slices.Sorted(maps.Keys(ignoredSparkOptions())) {
+		if cmd.Flags().Changed(name) {
+			warnf(cmd, "--%s %s", name, cmd.Flags().Lookup(name).Usage)
+		}
+	}
+	if f.verbose {
+		for _, key := range slices.Sorted(maps.Keys(props)) {
+			cmd.PrintErrln(model.Redact([]string{key + "=" + props[key]})[0])
+		}
+	}
+	if strings.EqualFold(props["spark.standalone.submit.waitAppCompletion"], "true") && !f.detach && !cmd.Flags().Changed("wait") {
+		f.wait = true
+	}
+	masters, err := masterHosts(props[masterProperty])
+	if f.cluster.NamesMasters(cmd, s) {
+		if cmd.Flags().Changed("master") {
+			warnf(cmd, "--master has no effect, because --masters, %s or --config names the masters", config.EnvMasters)
+		}
+	} else {
+		ps.add(err)
+		f.cluster.Fallback.Masters = masters
+	}
+	f.cluster.Fallback.Token = submit.Request{Properties: props}.Token()
+	for _, key := range []string{masterProperty, deployModeProperty, remoteProperty} {
+		delete(props, key)
+	}
+	return props
+}
+
+// explain adds the origin of the addresses to an error about masters that --master selected.
+func (f *sparkFlags) explain(err error) error {
+	if masters := f.cluster.Fallback.Masters; len(masters) > 0 && errors.Is(err, model.ErrUnavailable) {
+		return fmt.Errorf("%w\ntried %s: the hosts of --master or %s, with the default gRPC port", err, strings.Join(masters, ", "), masterProperty)
+	}
+	return err
+}
+
+// manage implements --kill and --status.
+func (f *sparkFlags) manage(cmd *cobra.Command, s cmdutil.Streams) error {
+	var ps problems
+	f.configure(cmd, s, &ps)
+	if err := ps.usageError(func() error { return nil }); err != nil {
+		return err
+	}
+	id := model.WithoutSubmissionKeys(f.kill + f.status) // the ID may come from spark-submit
+	return f.cluster.Call(cmd, s, f.out, func(ctx context.Context, c *cmdutil.Session) (any, func(io.Writer) error, error) {
+		if f.kill != "" {
+			return killAll(ctx, c, []string{id}, "", findDriver)
+		}
+		v, err := c.Driver(ctx, id)
+		return v, func(w io.Writer) error { return driverTable(w, v) }, err
+	})
 }
 
 // request builds the submission. The error lists all invalid flags.
 func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []string) (submit.Request, error) {
 	var ps problems
-	f.check(&ps)
 	req := submit.Request{
 		MainClass: f.class, Args: args[1:], User: client.UserName(),
-		Properties: map[string]string{}, Env: map[string]string{},
+		Properties: f.configure(cmd, s, &ps), Env: map[string]string{},
 	}
-	for _, conf := range f.conf {
-		key, value, ok := strings.Cut(conf, "=")
-		if !ok || !strings.HasPrefix(key, "spark.") {
-			ps.add(fmt.Errorf("--conf %q: want spark.KEY=VALUE", key))
-		}
-		req.Properties[key] = value
+	if req.Resource = args[0]; req.Resource != submit.NoResource {
+		req.Resource = f.ship(&req, "application", locate(cmd, args[0]), &ps)
 	}
-	req.Resource = f.ship(&req, "application", args[0], &ps)
 	for _, o := range sparkOptions() {
-		if flag := cmd.Flags().Lookup(o.flag); flag.Changed {
-			req.Properties[o.property] = flag.Value.String()
-		}
-		if o.files && req.Properties[o.property] != "" {
-			entries := strings.Split(req.Properties[o.property], ",")
+		if o.kind == filesOption && req.Properties[o.property] != "" {
+			entries := expandList(req.Properties[o.property])
 			for i, entry := range entries {
-				entries[i] = f.ship(&req, "--"+o.flag, entry, &ps)
+				entries[i] = f.ship(&req, "--"+o.flag, locate(cmd, entry), &ps)
 			}
 			req.Properties[o.property] = strings.Join(entries, ",")
 		}
-	}
-	if f.name != "" {
-		req.Properties["spark.app.name"] = f.name
-	}
-	if f.supervise {
-		req.Properties["spark.driver.supervise"] = "true"
 	}
 	env, err := passEnv(f.env, s.Env)
 	ps.add(err)
@@ -153,6 +209,35 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 		_, err := req.Spec([]string{"localhost:7077"}) // validate before connecting
 		return err
 	})
+}
+
+// expandList splits a list of files and expands the globs that match local files. Like Spark, it
+// trims the entries and skips empty ones.
+func expandList(list string) []string {
+	var out []string
+	for entry := range strings.SplitSeq(list, ",") {
+		entry = strings.TrimSpace(entry)
+		pattern, _, _ := strings.Cut(entry, "#")
+		matches, _ := filepath.Glob(pattern) // a malformed pattern is a plain name
+		for _, match := range matches {
+			out = append(out, match+entry[len(pattern):])
+		}
+		if len(matches) == 0 && entry != "" {
+			out = append(out, entry)
+		}
+	}
+	return out
+}
+
+// locate turns an absolute path that does not exist on this host into a URL for the workers, where
+// Standalone would look for it.
+func locate(cmd *cobra.Command, location string) string {
+	path, _, _ := strings.Cut(location, "#")
+	if _, err := os.Stat(path); !filepath.IsAbs(path) || !errors.Is(err, os.ErrNotExist) {
+		return location
+	}
+	cmd.PrintErrf("hearth: %s does not exist on this host, so it must exist on the workers\n", path)
+	return "file:" + (&url.URL{Path: filepath.Clean(path)}).EscapedPath() + location[len(path):]
 }
 
 var urlScheme = regexp.MustCompile(`^[A-Za-z][\w+.-]*:/`)

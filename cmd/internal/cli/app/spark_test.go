@@ -54,11 +54,17 @@ func TestSparkSubmit_ShipsLocalFiles(t *testing.T) {
 
 func TestSparkSubmit_RejectsInvalid(t *testing.T) {
 	for line, want := range map[string]string{
-		"--num-executors 2 DIR/app.py":    "unknown flag: --num-executors",
-		"--conf a=b DIR/app.py":           `--conf "a": want spark.KEY=VALUE`,
-		"--driver-memory lots DIR/app.py": "must be a size",
-		"--py-files DIR/no.py DIR/app.py": "no such file",
-		"DIR/big.jar":                     "use a URL",
+		"--master yarn DIR/app.py":            "must be spark://",
+		"--master spark://a:b DIR/app.py":     "must be between",
+		"-c spark.master=local DIR/app.py":    "must be spark://",
+		"--deploy-mode client DIR/app.py":     "use spark-submit for client mode",
+		"--remote sc://h DIR/app.py":          "Spark Connect",
+		"--properties-file DIR/no DIR/app.py": "--properties-file: open",
+		"--max-runtime 5 DIR/app.py":          "must be a duration",
+		"--conf a DIR/app.py":                 `--conf "a": want spark.KEY=VALUE`,
+		"--driver-memory lots DIR/app.py":     "must be a size",
+		"--py-files no.py DIR/app.py":         "no such file",
+		"DIR/big.jar":                         "use a URL",
 	} {
 		if _, err := sparkRequest(t, line); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", line, err, want)

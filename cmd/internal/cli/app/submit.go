@@ -206,9 +206,6 @@ const (
 	deployCluster = "cluster"
 )
 
-// defaultDriverMemory matches spark.driver.memory.
-const defaultDriverMemory = "1g"
-
 // deployFlags are the cluster-mode flags of `hearth submit`.
 type deployFlags struct {
 	mode      string
@@ -255,7 +252,7 @@ func (f *submitFlags) asDriver(cmd *cobra.Command) (*driverFlags, error) {
 		artifacts: f.deploy.artifacts, supervise: f.deploy.supervise,
 	}
 	if !cmd.Flags().Changed("memory") {
-		d.memory = defaultDriverMemory
+		d.memory = config.DefaultDriverMemory
 	}
 	return d, nil
 }

@@ -3,6 +3,8 @@ package cmdutil
 import (
 	"context"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/model"
 )
 
 // DefaultTimeout is the default of --timeout.
@@ -19,6 +22,16 @@ const DefaultTimeout = 30 * time.Second
 type ClusterFlags struct {
 	file    string
 	Timeout time.Duration
+	// Fallback fills gaps in the configuration.
+	Fallback Fallback
+}
+
+// Fallback holds connection settings from a source other than the client's configuration.
+type Fallback struct {
+	// Masters replace the default address. Set them only if ClusterFlags.NamesMasters is false.
+	Masters []string
+	// Token is used if there is no token file.
+	Token model.Secret
 }
 
 // Bind registers the flags on cmd.
@@ -26,6 +39,18 @@ func (f *ClusterFlags) Bind(cmd *cobra.Command) {
 	config.BindClientFlags(cmd.Flags())
 	cmd.Flags().StringVar(&f.file, "config", "", "HCL file with a client {} block")
 	cmd.Flags().DurationVar(&f.Timeout, "timeout", DefaultTimeout, "maximum time to wait")
+}
+
+// NamesMasters reports whether a flag, a variable or the configuration file selects the masters.
+func (f *ClusterFlags) NamesMasters(cmd *cobra.Command, s Streams) bool {
+	conf, _, err := config.LoadClient(f.file, s.Env, cmd.Flags())
+	if err != nil || !slices.Equal(conf.Masters, config.DefaultClient().Masters) {
+		return true // Connect reports the error
+	}
+	// The user may have named the default address.
+	return cmd.Flags().Changed("masters") || slices.ContainsFunc(s.Env, func(entry string) bool {
+		return strings.HasPrefix(entry, config.EnvMasters+"=")
+	})
 }
 
 // Session is a cluster client and the configuration it was created from.
@@ -39,12 +64,16 @@ func (f *ClusterFlags) Connect(cmd *cobra.Command, s Streams) (*Session, error) 
 	if f.Timeout <= 0 {
 		return nil, Usagef("--timeout %s: must be positive", f.Timeout)
 	}
-	return OpenSession(cmd, s, f.file)
+	return openSession(cmd, s, f.file, f.Fallback)
 }
 
 // OpenSession is like ClusterFlags.Connect for commands without a request timeout. file is the
 // value of --config.
 func OpenSession(cmd *cobra.Command, s Streams, file string) (*Session, error) {
+	return openSession(cmd, s, file, Fallback{})
+}
+
+func openSession(cmd *cobra.Command, s Streams, file string, fallback Fallback) (*Session, error) {
 	conf, warnings, err := config.LoadClient(file, s.Env, cmd.Flags())
 	if err != nil {
 		return nil, err
@@ -52,8 +81,11 @@ func OpenSession(cmd *cobra.Command, s Streams, file string) (*Session, error) {
 	for _, w := range warnings {
 		cmd.PrintErrln("hearth: warning: " + w)
 	}
+	if len(fallback.Masters) > 0 {
+		conf.Masters = fallback.Masters
+	}
 	log := hclog.New(&hclog.LoggerOptions{Name: "hearth", Output: s.Err, Level: hclog.Warn, DisableTime: true})
-	c, err := client.Open(conf, s.Env, log, s.Dialer)
+	c, err := client.OpenWithToken(conf, fallback.Token, s.Env, log, s.Dialer)
 	if err != nil {
 		return nil, &ExitError{Code: ExitUsage, Err: err}
 	}
@@ -73,8 +105,29 @@ func (f *ClusterFlags) WaitContext(cmd *cobra.Command) (context.Context, context
 	return context.WithCancel(cmd.Context())
 }
 
-// ClientCommand adds the cluster and output flags to cmd. When cmd runs, it connects, invokes call
-// with the request timeout, and prints view as JSON or calls table.
+// Call connects, invokes call with the request timeout, and prints view as JSON or calls table.
+func (f *ClusterFlags) Call(
+	cmd *cobra.Command, s Streams, out Output,
+	call func(ctx context.Context, c *Session) (view any, table func(io.Writer) error, err error),
+) error {
+	if err := out.Validate(); err != nil {
+		return err
+	}
+	c, err := f.Connect(cmd, s)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	ctx, cancel := f.RequestContext(cmd)
+	defer cancel()
+	view, table, err := call(ctx, c)
+	if err != nil {
+		return err
+	}
+	return out.Print(s.Out, view, table)
+}
+
+// ClientCommand adds the cluster and output flags to cmd, and makes it run call through ClusterFlags.Call.
 func ClientCommand(
 	s Streams, cmd *cobra.Command,
 	call func(ctx context.Context, c *Session, args []string) (view any, table func(io.Writer) error, err error),
@@ -82,21 +135,9 @@ func ClientCommand(
 	var flags ClusterFlags
 	var out Output
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := out.Validate(); err != nil {
-			return err
-		}
-		c, err := flags.Connect(cmd, s)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = c.Close() }()
-		ctx, cancel := flags.RequestContext(cmd)
-		defer cancel()
-		view, table, err := call(ctx, c, args)
-		if err != nil {
-			return err
-		}
-		return out.Print(s.Out, view, table)
+		return flags.Call(cmd, s, out, func(ctx context.Context, c *Session) (any, func(io.Writer) error, error) {
+			return call(ctx, c, args)
+		})
 	}
 	flags.Bind(cmd)
 	out.Bind(cmd)

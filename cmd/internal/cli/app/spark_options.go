@@ -1,0 +1,254 @@
+package app
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
+	"github.com/hearthd/hearth/spark/submit"
+)
+
+// Properties that tell spark-submit where to run. They do not reach the driver.
+const (
+	masterProperty     = "spark.master"
+	deployModeProperty = "spark.submit.deployMode"
+	remoteProperty     = "spark.remote"
+)
+
+// optionKind says how a sparkOption sets its property.
+type optionKind int
+
+const (
+	plainOption optionKind = iota // overrides --conf
+	filesOption                   // also lists files, which are shipped if they are local
+	confOption                    // is short for --conf, as in Spark's launcher, so the later one wins
+)
+
+// sparkOption is a flag that sets one Spark property.
+type sparkOption struct {
+	flag, property, usage string
+	kind                  optionKind
+}
+
+func sparkOptions() []sparkOption {
+	return []sparkOption{
+		{"master", masterProperty, "spark://HOST:PORT,...; only the hosts are used, and only if no masters are configured", plainOption},
+		{"deploy-mode", deployModeProperty, "must be cluster", plainOption},
+		{"remote", remoteProperty, "not supported; use spark-submit for Spark Connect", plainOption},
+		{"driver-cores", "spark.driver.cores", "cores for the driver (default: 1)", plainOption},
+		{"driver-memory", "spark.driver.memory", "JVM heap of the driver (default: " + config.DefaultDriverMemory + ")", confOption},
+		{"driver-java-options", "spark.driver.extraJavaOptions", "extra JVM options for the driver", confOption},
+		{"driver-class-path", "spark.driver.extraClassPath", "extra class path entries on the driver's worker", confOption},
+		{"driver-default-class-path", "spark.driver.defaultExtraClassPath", "class path entries after --driver-class-path (Spark 4)", confOption},
+		{"driver-library-path", "spark.driver.extraLibraryPath", "extra library directories on the driver's worker", confOption},
+		{"executor-cores", "spark.executor.cores", "cores per executor (default: all free cores of a worker)", plainOption},
+		{"executor-memory", "spark.executor.memory", "JVM heap per executor (default: 1g)", plainOption},
+		{"total-executor-cores", "spark.cores.max", "maximum total cores of all executors", plainOption},
+		{"packages", "spark.jars.packages", "comma-separated Maven coordinates to download", plainOption},
+		{"exclude-packages", "spark.jars.excludes", "comma-separated GROUP:ARTIFACT to leave out of --packages", plainOption},
+		{"repositories", "spark.jars.repositories", "comma-separated extra Maven repositories", plainOption},
+		{"py-files", "spark.submit.pyFiles", "comma-separated .py, .zip or .egg files for the PYTHONPATH", filesOption},
+		{"jars", "spark.jars", "comma-separated jars for the driver and executors", filesOption},
+		{"files", "spark.files", "comma-separated files for each executor's directory", filesOption},
+		{"archives", "spark.archives", "comma-separated archives to unpack in each executor's directory", filesOption},
+		{"queue", submit.QueueProperty, "queue of the driver and its executors (default: " + model.QueueDefault + ")", plainOption},
+		{"disconnect", submit.DisconnectProperty, driverDisconnectUsage + " (default: keep)", plainOption},
+		{"max-runtime", submit.MaxRuntimeProperty, "fail the driver this `duration` after submission (default: no limit)", plainOption},
+		{"kill-grace", submit.KillGraceProperty, "`duration` between the driver's SIGTERM and SIGKILL (default: the cluster's kill_grace)", plainOption},
+		{"spark-version", submit.VersionProperty, "Spark release or series, such as 3.5 (default: the worker's first installation)", plainOption},
+	}
+}
+
+// ignoredSparkOptions maps the options that have no effect on Standalone either to the alternative.
+func ignoredSparkOptions() map[string]string {
+	const kerberos = "obtain Kerberos tickets on the workers"
+	return map[string]string{
+		"num-executors": "use --total-executor-cores and --executor-cores",
+		"proxy-user":    "submit with that user's token",
+		"principal":     kerberos, "keytab": kerberos,
+	}
+}
+
+// confValue is a flag that appends prefix and its value to list.
+type confValue struct {
+	list   *[]string
+	prefix string
+}
+
+func (confValue) String() string { return "" }
+
+func (confValue) Type() string { return "string" }
+
+func (v confValue) Set(value string) error {
+	*v.list = append(*v.list, v.prefix+value)
+	return nil
+}
+
+// properties merges all sources of Spark properties with the precedence of SparkSubmitArguments.
+func (f *sparkFlags) properties(cmd *cobra.Command, env []string, ps *problems) map[string]string {
+	given := map[string]string{}
+	for _, conf := range f.conf {
+		key, value, ok := strings.Cut(conf, "=")
+		if !ok {
+			ps.add(fmt.Errorf("--conf %q: want spark.KEY=VALUE", key))
+			continue
+		}
+		given[key] = value
+	}
+	for _, o := range sparkOptions() {
+		if flag := cmd.Flags().Lookup(o.flag); flag.Changed && o.kind != confOption {
+			given[o.property] = flag.Value.String()
+		}
+	}
+	if f.name != "" {
+		given["spark.app.name"] = f.name
+	}
+	if f.supervise {
+		given["spark.driver.supervise"] = "true"
+	}
+	ps.add(checkClusterMode(given))
+	props := f.defaults(env, ps)
+	maps.Copy(props, given)
+	for _, key := range slices.Sorted(maps.Keys(props)) {
+		if !strings.HasPrefix(key, "spark.") {
+			warnf(cmd, "ignoring property %q, whose name does not start with spark.", key)
+			delete(props, key)
+		}
+	}
+	if props[remoteProperty] != "" || getenv(env, "SPARK_REMOTE") != "" {
+		warnf(cmd, "%s and SPARK_REMOTE have no effect in cluster mode", remoteProperty)
+	}
+	warnSparkEnv(cmd, env, props)
+	return props
+}
+
+// checkClusterMode rejects a command line that asks for something other than a driver on Hearth.
+// Defaults are exempt, because client mode or YARN often share them.
+func checkClusterMode(given map[string]string) error {
+	var errs []error
+	if master, ok := given[masterProperty]; ok && !strings.HasPrefix(master, "spark://") {
+		errs = append(errs, fmt.Errorf("--master %q: must be spark://HOST:PORT of a Hearth master; use spark-submit for other masters", master))
+	}
+	if mode, ok := given[deployModeProperty]; ok && mode != deployCluster {
+		errs = append(errs, fmt.Errorf("--deploy-mode %q: must be cluster, because the driver runs on a worker; use spark-submit for client mode", mode))
+	}
+	if _, ok := given[remoteProperty]; ok {
+		errs = append(errs, errors.New("--remote: Spark Connect has no cluster mode; use spark-submit"))
+	}
+	return errors.Join(errs...)
+}
+
+// sparkVariables maps the variables that spark-submit reads as a last resort to their properties.
+func sparkVariables() map[string]string {
+	return map[string]string{
+		"MASTER": masterProperty, "SPARK_DRIVER_MEMORY": "spark.driver.memory",
+		"SPARK_EXECUTOR_MEMORY": "spark.executor.memory", "SPARK_EXECUTOR_CORES": "spark.executor.cores",
+	}
+}
+
+// defaults returns the properties from variables and files. Later sources override earlier ones.
+func (f *sparkFlags) defaults(env []string, ps *problems) map[string]string {
+	props := map[string]string{}
+	options, err := sparkconf.SplitOptions(getenv(env, "SPARK_SUBMIT_OPTS"))
+	ps.add(wrapFlag("SPARK_SUBMIT_OPTS", err))
+	for _, option := range options {
+		if key, value, _ := strings.Cut(option, "="); strings.HasPrefix(key, "-Dspark.") {
+			props[strings.TrimPrefix(key, "-D")] = value
+		}
+	}
+	for name, key := range sparkVariables() {
+		if value := getenv(env, name); value != "" {
+			props[key] = value
+		}
+	}
+	if path := sparkConfFile(env, sparkconf.DefaultsFile); path != "" && (f.propertiesFile == "" || f.loadDefaults) {
+		if err := loadProperties(props, path); !errors.Is(err, os.ErrNotExist) {
+			ps.add(err)
+		}
+	}
+	if f.propertiesFile != "" {
+		ps.add(wrapFlag("--properties-file", loadProperties(props, f.propertiesFile)))
+	}
+	for _, path := range f.extraProperties {
+		ps.add(wrapFlag("--extra-properties-file", loadProperties(props, path)))
+	}
+	// These are meant for drivers in client mode on this host.
+	delete(props, "spark.driver.host")
+	delete(props, "spark.driver.bindAddress")
+	return props
+}
+
+func loadProperties(into map[string]string, path string) error {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	props, err := sparkconf.Parse(data)
+	maps.Copy(into, props)
+	return wrapFlag(path, err)
+}
+
+// sparkConfFile returns the path of a file in Spark's configuration directory, or "" if there is none.
+func sparkConfFile(env []string, name string) string {
+	dir, home := getenv(env, "SPARK_CONF_DIR"), getenv(env, "SPARK_HOME")
+	if dir == "" && home == "" {
+		return ""
+	}
+	return filepath.Join(cmp.Or(dir, filepath.Join(home, "conf")), name)
+}
+
+// warnSparkEnv names the variables in spark-env.sh that spark-submit would have used.
+func warnSparkEnv(cmd *cobra.Command, env []string, props map[string]string) {
+	path := sparkConfFile(env, "spark-env.sh")
+	script, _ := os.ReadFile(path) // it is optional
+	for _, m := range regexp.MustCompile(`(?m)^\s*(?:export\s+)?(\w+)=`).FindAllSubmatch(script, -1) {
+		if key := sparkVariables()[string(m[1])]; key != "" && props[key] == "" {
+			warnf(cmd, "%s in %s has no effect, because the script is not run; set %s", m[1], path, key)
+		}
+	}
+}
+
+// masterHosts returns the default gRPC addresses of the hosts in a spark:// URL, or nil for other URLs.
+func masterHosts(url string) ([]string, error) {
+	list, ok := strings.CutPrefix(url, "spark://")
+	if !ok {
+		return nil, nil
+	}
+	var addrs []string
+	for entry := range strings.SplitSeq(list, ",") {
+		addr, err := config.HostPort(strings.TrimPrefix(entry, "spark://"), config.DefaultSparkPort)
+		if err != nil {
+			return nil, fmt.Errorf("%s %q: %w", masterProperty, url, err)
+		}
+		host, _, _ := net.SplitHostPort(addr)
+		addrs = append(addrs, net.JoinHostPort(host, strconv.Itoa(config.DefaultMasterGRPCPort)))
+	}
+	return addrs, nil
+}
+
+// getenv returns the last value of a variable in env, or "".
+func getenv(env []string, name string) string {
+	for _, entry := range slices.Backward(env) {
+		if value, ok := strings.CutPrefix(entry, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
+
+func warnf(cmd *cobra.Command, format string, args ...any) {
+	cmd.PrintErrf("hearth: warning: "+format+"\n", args...)
+}

@@ -1,0 +1,52 @@
+//go:build linux
+
+package cli
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testcluster"
+)
+
+func TestSimSparkSubmit_TakesSparkCommandLine(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
+			cfg.Spark.RPC = masterd.SparkPort{Open: true, Number: config.DefaultSparkPort}
+		}
+		c.StartMasters(1)
+		m := c.Settled(20 * time.Second)
+		s := newSimCLI(t, c, m)
+		spark := func(master, line string, want int) string {
+			t.Helper()
+			var out strings.Builder
+			streams := s.s
+			streams.Out, streams.Err = &out, &out
+			if code := execute(t.Context(), strings.Fields("spark submit --master spark://"+master+" "+line), streams); code != want {
+				t.Fatalf("%s: exit code %d, want %d: %s", line, code, want, &out)
+			}
+			return strings.TrimSpace(out.String())
+		}
+		// The client presents the token in the properties, which it refuses to do without TLS.
+		if got := spark(m.SparkAddr(), "-c spark.executorEnv.HEARTH_TOKEN=t file:/app.py", cmdutil.ExitRejected); !strings.Contains(got, "token") {
+			t.Errorf("got %s, want an error about the token", got)
+		}
+		id := spark(m.SparkAddr(), "--detach --max-runtime 1h file:/app.py", cmdutil.ExitOK)
+		if v := runJSON[api.DriverView](s, "driver", "status", id); v.MaxRuntimeMs != time.Hour.Milliseconds() {
+			t.Errorf("got %+v, want a limit of 1h", v)
+		}
+		spark(m.SparkAddr(), "--kill "+id, cmdutil.ExitOK)
+		if got := spark(m.SparkAddr(), "--status "+id, cmdutil.ExitOK); !strings.Contains(got, string(model.DriverKilled)) {
+			t.Errorf("got %s, want KILLED", got)
+		}
+		if got := spark("192.0.2.1:7077", "file:/app.py", cmdutil.ExitNoLeader); !strings.Contains(got, "192.0.2.1:7070: the hosts of --master") {
+			t.Errorf("got %s, want the origin of the address", got)
+		}
+	})
+}
