@@ -8,10 +8,12 @@ plugins:
     opt: paths=source_relative
     exclude_types:
       - hearth.api.v1.Apps # served only over HTTP
+      - hearth.api.v1.Drivers
   - local: .cache/tools/bin/protoc-gen-openapiv2
     out: proto
     types:
       - hearth.api.v1.Apps
+      - hearth.api.v1.Drivers
     strategy: all
     opt:
       - grpc_api_configuration=proto/api/v1/http.yaml

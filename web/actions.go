@@ -21,6 +21,8 @@ type Actions interface {
 	// Submit registers an application. Calls with the same requestID, unless it is empty, return the
 	// same application.
 	Submit(r *http.Request, token, requestID string, spec model.AppSpec) (model.AppID, error)
+	// SubmitDriver is like Submit for a cluster-mode driver.
+	SubmitDriver(r *http.Request, token, requestID string, spec model.DriverSpec) (model.DriverID, error)
 	KillApp(r *http.Request, token string, id model.AppID) error
 	KillDriver(r *http.Request, token string, id model.DriverID) error
 	// Drain drains workers with the default deadline.

@@ -19,9 +19,10 @@ const (
 
 // fakeActions records its calls and returns err.
 type fakeActions struct {
-	calls []string
-	err   error
-	spec  model.AppSpec // of the last submission
+	calls  []string
+	err    error
+	spec   model.AppSpec // of the last submission
+	driver model.DriverSpec
 }
 
 func (k *fakeActions) MayKill(*http.Request, string, string) bool { return k.err == nil }
@@ -34,6 +35,11 @@ func (k *fakeActions) record(token string, what any) error {
 func (k *fakeActions) Submit(_ *http.Request, token, _ string, spec model.AppSpec) (model.AppID, error) {
 	k.spec = spec
 	return someApp, k.record(token, "submit")
+}
+
+func (k *fakeActions) SubmitDriver(_ *http.Request, token, _ string, spec model.DriverSpec) (model.DriverID, error) {
+	k.driver = spec
+	return "driver-1", k.record(token, "submit driver")
 }
 
 func (k *fakeActions) KillApp(_ *http.Request, token string, id model.AppID) error {

@@ -73,7 +73,7 @@ func (h *Handler) streamLog(w http.ResponseWriter, r *http.Request) error {
 	startWait := func() { _ = out.SetWriteDeadline(time.Time{}) }
 	startWait()
 	defer startWrite()
-	if req.Follow && !model.IsDriver(req.Ref.App) {
+	if req.Follow {
 		if err := h.awaitExecutor(r, req.Ref); err != nil {
 			return err
 		}
@@ -101,7 +101,7 @@ func (h *Handler) awaitExecutor(r *http.Request, ref model.ExecutorRef) error {
 	wake, stop := h.cfg.Source.Watch()
 	defer stop()
 	for {
-		app, err := h.findApp(r, string(ref.App))
+		app, err := h.findOwner(r, ref.App)
 		if err != nil || app.Terminal || !readerOf(r).Sees(app.User) { // ReadLog denies other users
 			return err
 		}
@@ -112,4 +112,13 @@ func (h *Handler) awaitExecutor(r *http.Request, ref model.ExecutorRef) error {
 			return r.Context().Err()
 		}
 	}
+}
+
+// findOwner is like findApp, but also presents a driver as an application whose executors are its attempts.
+func (h *Handler) findOwner(r *http.Request, id model.AppID) (api.AppView, error) {
+	if !model.IsDriver(id) {
+		return h.findApp(r, string(id))
+	}
+	d, err := h.findDriver(r, string(id))
+	return api.AppView{User: d.User, Terminal: d.Terminal, Executors: d.Attempts}, err
 }

@@ -19,6 +19,7 @@ import (
 func (h *Handler) registerWrites() {
 	for pattern, f := range map[string]func(http.ResponseWriter, *http.Request) error{
 		"POST /v1/apps": h.v1Submit, "POST /v1/apps/{id}/kill": h.v1Kill,
+		"POST /v1/drivers": h.v1SubmitDriver, "POST /v1/drivers/{id}/kill": h.v1KillDriver,
 	} {
 		h.mux.Handle(pattern, rejectBrowsers(h.admit(h.action(func(w http.ResponseWriter, r *http.Request) error {
 			if r.URL.RawQuery != "" {
@@ -41,17 +42,31 @@ func rejectBrowsers(next http.Handler) http.Handler {
 	})
 }
 
-func (h *Handler) v1Submit(w http.ResponseWriter, r *http.Request) error {
+// submission is the body of a request that submits work.
+type submission interface {
+	proto.Message
+	GetRequestId() string
+}
+
+func readSubmission(w http.ResponseWriter, r *http.Request, in submission) error {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxSubmitBytes))
 	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
 		return fmt.Errorf("%w: the request body exceeds %d bytes; put large files on shared storage", model.ErrTooLarge, maxSubmitBytes)
 	}
-	var in apiv1.SubmitRequest
 	if err == nil {
-		err = protojson.Unmarshal(body, &in)
+		err = protojson.Unmarshal(body, in)
 	}
 	if err != nil {
-		return invalid("request body: %v; it must be a JSON object such as %s, with the fields of SubmitRequest in /v1/openapi.json", err, exampleBody)
+		return invalid("request body: %v; it must be a JSON object such as %s, with the fields of %s in /v1/openapi.json",
+			err, exampleBody, proto.MessageName(in).Name())
+	}
+	return nil
+}
+
+func (h *Handler) v1Submit(w http.ResponseWriter, r *http.Request) error {
+	var in apiv1.SubmitRequest
+	if err := readSubmission(w, r, &in); err != nil {
+		return err
 	}
 	spec, err := specOf(&in)
 	if err != nil {
@@ -64,20 +79,50 @@ func (h *Handler) v1Submit(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, &apiv1.AppRef{Id: string(id)})
 }
 
+func (h *Handler) v1SubmitDriver(w http.ResponseWriter, r *http.Request) error {
+	var in apiv1.SubmitDriverRequest
+	if err := readSubmission(w, r, &in); err != nil {
+		return err
+	}
+	s, err := h.cfg.Cache.Snapshot()
+	if err != nil {
+		return err
+	}
+	spec, warning, err := driverSpecOf(&in, s.Cluster.Masters)
+	if err != nil {
+		return err
+	}
+	id, err := h.cfg.Actions.SubmitDriver(r, tokenOf(r), requestID(readerOf(r), tokenOf(r), &in), spec)
+	if err != nil {
+		return err
+	}
+	if warning != "" {
+		w.Header().Set("Hearth-Warning", warning)
+	}
+	return writeJSON(w, &apiv1.DriverRef{Id: string(id)})
+}
+
 // requestID returns the ID by which the FSM deduplicates a submission, or "" if the client set none.
 // It covers the user and the whole request, so that a reused request_id never returns other work. The
-// token keeps it secret: any submitter who sent the same ID over gRPC would get this application.
-func requestID(who api.Reader, token string, in *apiv1.SubmitRequest) string {
+// token keeps it secret: any submitter who sent the same ID over gRPC would get this work.
+func requestID(who api.Reader, token string, in submission) string {
 	if in.GetRequestId() == "" {
 		return ""
 	}
 	data, _ := proto.MarshalOptions{Deterministic: true}.Marshal(in) // protojson has validated the strings
-	return fmt.Sprintf("http-%x", sha256.Sum256(append([]byte(who.Principal+"\x00"+token+"\x00"), data...)))
+	return fmt.Sprintf("http-%x", sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%s\x00%s", who.Principal, token, proto.MessageName(in), data)))
+}
+
+func checkNoBody(r *http.Request) error {
+	if n, _ := r.Body.Read(make([]byte, 1)); n > 0 {
+		return invalid("a kill request takes no body")
+	}
+	return nil
 }
 
 func (h *Handler) v1Kill(w http.ResponseWriter, r *http.Request) error {
-	if n, _ := r.Body.Read(make([]byte, 1)); n > 0 {
-		return invalid("a kill request takes no body")
+	if err := checkNoBody(r); err != nil {
+		return err
 	}
 	app, err := h.findApp(r, r.PathValue("id"))
 	if err != nil {
@@ -87,4 +132,18 @@ func (h *Handler) v1Kill(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return writeJSON(w, &apiv1.AppRef{Id: string(app.ID)})
+}
+
+func (h *Handler) v1KillDriver(w http.ResponseWriter, r *http.Request) error {
+	if err := checkNoBody(r); err != nil {
+		return err
+	}
+	driver, err := h.findDriver(r, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	if err := h.cfg.Actions.KillDriver(r, tokenOf(r), driver.ID); err != nil {
+		return err
+	}
+	return writeJSON(w, &apiv1.DriverRef{Id: string(driver.ID)})
 }

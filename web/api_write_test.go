@@ -3,6 +3,7 @@ package web
 import (
 	"encoding/json"
 	"io"
+	"maps"
 	"net/http"
 	"strings"
 	"testing"
@@ -23,7 +24,8 @@ func TestSubmit_AllFields(t *testing.T) {
 	w := request(handlerOf(newFake(), func(c *Config) { c.Actions = k }), http.MethodPost, "/v1/apps", body(`{
 		"command": ["sh", "run.sh"], "name": "n", "completions": 9, "executors": 4, "retries": 0, "cores": 2, "memory": "1g",
 		"resources": {"gpu": 1}, "max_cores": 6, "min_executors": 2, "env": {"B": "2", "A": "1"}, "chdir": "/data",
-		"files": {"run.sh": "date"}, "queue": "q", "require": {"a": "b"}, "prefer": {"c": "d"}, "max_runtime": "1m", "disconnect": "singleton"}`))
+		"files": {"run.sh": "date"}, "queue": "q", "require": {"a": "b"}, "prefer": {"c": "d"}, "max_runtime": "1m",
+		"kill_grace": "30s", "disconnect": "singleton"}`))
 	wants(t, w.Body.String(), `"id": "`+someApp)
 	want := model.AppSpec{
 		Name: "n", User: "http", Kind: model.KindJob, Completions: 9, Executors: 4, CoresMax: 6, MinExecutors: 2,
@@ -31,6 +33,7 @@ func TestSubmit_AllFields(t *testing.T) {
 		Command: model.Command{Argv: []string{"sh", "run.sh"}, Env: []string{"A=1", "B=2"}, Dir: "/data"},
 		Files:   []model.File{{Name: "run.sh", Mode: 0o644, Data: []byte("date")}},
 		Queue:   "q", Require: map[string]string{"a": "b"}, Prefer: map[string]string{"c": "d"}, MaxRuntimeMs: 60_000, Disconnect: model.DisconnectSingleton,
+		KillGraceMs: 30_000,
 	}
 	if diff := cmp.Diff(want, k.spec); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -63,6 +66,18 @@ func TestWrites_RejectedRequests(t *testing.T) {
 		{"/v1/apps", header("Origin", "http://example.com"), 403, "browsers"}, // same origin
 		{kill, header("Sec-Fetch-Site", "cross-site"), 403, "browsers"},
 		{kill, body(`{"force": true}`), 400, "no body"},
+		{"/v1/apps", with(`"kill_grace": "1h"`), 400, "kill_grace: "},
+		{"/v1/apps", with(`"env": {"HEARTH_APP_ID": ""}`), 400, "Hearth sets this variable"},
+		{"/v1/drivers", body("{}"), 400, "either command or spark"},
+		{"/v1/drivers", with(`"spark": {}`), 400, "either command or spark"},
+		{"/v1/drivers", with(`"service": true`), 400, "fields of SubmitDriverRequest"},
+		{"/v1/drivers", with(`"cores": 0`), 400, "cores 0: must be at least 1"},
+		{"/v1/drivers", body(`{"spark": {"resource": "a"}, "env": {"HEARTH_MASTERS": ""}}`), 400, "Hearth sets this variable"},
+		{"/v1/drivers", body(`{"spark": {"resource": "a", "conf": {"b": ""}}}`), 400, "must start with spark."},
+		{"/v1/drivers", body(`{"spark": {"resource": "a"}}`), 400, "no master has an open Spark port"},
+		{"/v1/drivers", header("Origin", "http://example.com"), 403, "browsers"},
+		{"/v1/drivers/none/kill", body("{}"), 400, "no body"},
+		{"/v1/drivers/none/kill", body(""), 404, "none"},
 		{"/v1/apps/none/kill", body(""), 404, "none"},
 	} {
 		k := &fakeActions{}
@@ -111,9 +126,12 @@ func TestRequestID_CoversUserAndRequest(t *testing.T) {
 }
 
 func TestAPI_StandbyCatchesUpBeforeNotFound(t *testing.T) {
-	const fresh = "app-20261130120000-0009"
-	for _, target := range []string{"GET /v1/apps/" + fresh, "POST /v1/apps/" + fresh + "/kill"} {
+	const fresh, driver = "app-20261130120000-0009", "driver-20261130120000-0009"
+	for _, target := range []string{
+		"GET /v1/apps/" + fresh, "POST /v1/apps/" + fresh + "/kill", "GET /v1/drivers/" + driver, "POST /v1/drivers/" + driver + "/kill",
+	} {
 		s := newFake()
+		s.behindDrivers = []api.DriverView{fakeDriver(9, "fresh", model.DriverSubmitted, 0, "", "")}
 		s.behind = []api.AppView{fakeApp(9, "fresh", model.AppWaiting, "", "")}
 		method, path, _ := strings.Cut(target, " ")
 		if w := request(handlerOf(s), method, path); w.Code != http.StatusOK {
@@ -143,8 +161,9 @@ func TestOpenAPI_MatchesHandlers(t *testing.T) {
 			}
 		}
 	}
-	served := currentSchema().Responses["/v1/apps/{id}"]
-	for message, prefix := range map[string]string{"App": "app.", "Executor": "app.executors."} {
+	served := maps.Clone(currentSchema().Responses["/v1/apps/{id}"])
+	maps.Copy(served, currentSchema().Responses["/v1/drivers/{id}"])
+	for message, prefix := range map[string]string{"App": "app.", "Executor": "app.executors.", "Driver": "driver."} {
 		if len(doc.Definitions[message].Properties) == 0 {
 			t.Errorf("the document lacks %s", message)
 		}

@@ -83,8 +83,17 @@ func (h *Handler) v1Drivers(w http.ResponseWriter, r *http.Request, s *Snapshot)
 	return writeJSON(w, DriversView{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Drivers: t.Rows})
 }
 
+// findDriver is like findApp for a driver.
+func (h *Handler) findDriver(r *http.Request, id string) (api.DriverView, error) {
+	v, err := h.cfg.Source.Driver(readerOf(r), id)
+	if errors.Is(err, model.ErrNotFound) && h.cfg.Source.CatchUp(r.Context()) == nil {
+		return h.cfg.Source.Driver(readerOf(r), id)
+	}
+	return v, err
+}
+
 func (h *Handler) v1Driver(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	v, err := h.cfg.Source.Driver(readerOf(r), r.PathValue("id"))
+	v, err := h.findDriver(r, r.PathValue("id"))
 	if err != nil {
 		return err
 	}

@@ -18,16 +18,17 @@ import (
 
 // fakeSource is an in-memory Source.
 type fakeSource struct {
-	waiting  []api.Why
-	onWorker []api.ExecutorView // overrides the result of OnWorker
-	behind   []api.AppView      // applications that CatchUp adds
-	mu       sync.Mutex
-	snap     Snapshot
-	err      error
-	log      string
-	ready    string
-	wake     chan struct{}
-	takes    int
+	waiting       []api.Why
+	onWorker      []api.ExecutorView // overrides the result of OnWorker
+	behind        []api.AppView      // applications that CatchUp adds
+	behindDrivers []api.DriverView
+	mu            sync.Mutex
+	snap          Snapshot
+	err           error
+	log           string
+	ready         string
+	wake          chan struct{}
+	takes         int
 }
 
 func newFake() *fakeSource {
@@ -276,5 +277,6 @@ func (s *fakeSource) CatchUp(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.snap.Cluster.Apps, s.behind = append(s.snap.Cluster.Apps, s.behind...), nil
+	s.snap.Drivers, s.behindDrivers = append(s.snap.Drivers, s.behindDrivers...), nil
 	return nil
 }

@@ -34,7 +34,16 @@ func specOf(in *apiv1.SubmitRequest) (model.AppSpec, error) {
 		Queue: in.GetQueue(), Require: in.GetRequire(), Prefer: in.GetPrefer(),
 		Disconnect: model.DisconnectPolicy(in.GetDisconnect()).Effective(),
 	}
-	err := errors.Join(checkCounts(in), setTarget(&spec, in), setLimits(&spec, in), setInputs(&spec, in))
+	c, err := commonOf(in, config.DefaultSubmitMemory)
+	spec.Profile.MemoryMiB, spec.Profile.Resources, spec.Command.Env, spec.Files = c.memoryMiB, c.resources, c.env, c.files
+	spec.MaxRuntimeMs, spec.KillGraceMs = c.maxRuntimeMs, c.killGraceMs
+	if spec.CoresMax > 0 && spec.CoresMax < spec.Profile.Cores {
+		err = errors.Join(err, invalid("max_cores %d: must be at least cores (%d)", spec.CoresMax, spec.Profile.Cores))
+	}
+	err = errors.Join(checkCounts(map[string]*int32{
+		"completions": in.Completions, "executors": in.Executors,
+		"cores": in.Cores, "max_cores": in.MaxCores, "min_executors": in.MinExecutors,
+	}), setTarget(&spec, in), err)
 	if err == nil {
 		err = spec.Validate()
 	}
@@ -46,12 +55,8 @@ func invalid(format string, args ...any) error {
 }
 
 // checkCounts rejects an explicit 0, which would otherwise select the default.
-func checkCounts(in *apiv1.SubmitRequest) error {
+func checkCounts(counts map[string]*int32) error {
 	var errs []error
-	counts := map[string]*int32{
-		"completions": in.Completions, "executors": in.Executors,
-		"cores": in.Cores, "max_cores": in.MaxCores, "min_executors": in.MinExecutors,
-	}
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
 		if n := counts[name]; n != nil && *n < 1 {
 			errs = append(errs, invalid("%s %d: must be at least 1; omit it for the default", name, *n))
@@ -81,10 +86,29 @@ func setTarget(spec *model.AppSpec, in *apiv1.SubmitRequest) error {
 	return nil
 }
 
-// setLimits sets memory, named resources and the maximum runtime.
-func setLimits(spec *model.AppSpec, in *apiv1.SubmitRequest) error {
+// commonFields are the fields that applications and drivers share and that need parsing.
+type commonFields interface {
+	GetMemory() string
+	GetMaxRuntime() string
+	GetKillGrace() string
+	GetResources() map[string]int32
+	GetEnv() map[string]string
+	GetFiles() map[string]string
+}
+
+// common holds the parsed commonFields.
+type common struct {
+	memoryMiB, maxRuntimeMs, killGraceMs int64
+
+	resources map[string]int
+	env       []string
+	files     []model.File
+}
+
+// commonOf parses in. The error lists all invalid fields.
+func commonOf(in commonFields, defaultMemory string) (common, error) {
 	var errs []error
-	memory, err := config.ParseMemory(cmp.Or(in.GetMemory(), config.DefaultSubmitMemory))
+	memory, err := config.ParseMemory(cmp.Or(in.GetMemory(), defaultMemory))
 	if err != nil || memory < 1 {
 		errs = append(errs, invalid("memory %.64q: must be a size such as 512m or 4g, from 1m to %s", in.GetMemory(), config.FormatMemory(model.MaxMemoryMiB)))
 	}
@@ -92,27 +116,26 @@ func setLimits(spec *model.AppSpec, in *apiv1.SubmitRequest) error {
 	if err != nil || runtime != 0 && runtime < time.Millisecond {
 		errs = append(errs, invalid("max_runtime %.64q: must be a duration of at least 1ms, such as 30s or 2h", in.GetMaxRuntime()))
 	}
-	if spec.CoresMax > 0 && spec.CoresMax < spec.Profile.Cores {
-		errs = append(errs, invalid("max_cores %d: must be at least cores (%d)", spec.CoresMax, spec.Profile.Cores))
-	}
-	spec.Profile.MemoryMiB, spec.MaxRuntimeMs = memory, runtime.Milliseconds()
-	spec.Profile.Resources = make(map[string]int)
-	for name, amount := range in.GetResources() {
-		spec.Profile.Resources[name] = int(amount)
-	}
-	return errors.Join(errs...)
-}
-
-// setInputs sets the environment and the files.
-func setInputs(spec *model.AppSpec, in *apiv1.SubmitRequest) error {
-	for _, name := range slices.Sorted(maps.Keys(in.GetEnv())) {
-		if strings.Contains(name, "=") {
-			return invalid(`env: a name must not contain "="; write {"NAME": "value"}`)
+	c := common{memoryMiB: memory, maxRuntimeMs: runtime.Milliseconds(), resources: make(map[string]int)}
+	if in.GetKillGrace() != "" {
+		if c.killGraceMs, err = config.ParseKillGrace(in.GetKillGrace()); err != nil {
+			errs = append(errs, fmt.Errorf("kill_grace: %w", err))
 		}
-		spec.Command.Env = append(spec.Command.Env, name+"="+in.GetEnv()[name])
+	}
+	for name, amount := range in.GetResources() {
+		c.resources[name] = int(amount)
+	}
+	for _, name := range slices.Sorted(maps.Keys(in.GetEnv())) {
+		switch {
+		case strings.Contains(name, "="):
+			errs = append(errs, invalid(`env: a name must not contain "="; write {"NAME": "value"}`))
+		case model.ReservedEnv(name):
+			errs = append(errs, invalid("env %.64q: Hearth sets this variable; use another name", name))
+		}
+		c.env = append(c.env, name+"="+in.GetEnv()[name])
 	}
 	for _, name := range slices.Sorted(maps.Keys(in.GetFiles())) {
-		spec.Files = append(spec.Files, model.File{Name: name, Mode: 0o644, Data: []byte(in.GetFiles()[name])})
+		c.files = append(c.files, model.File{Name: name, Mode: 0o644, Data: []byte(in.GetFiles()[name])})
 	}
-	return nil
+	return c, errors.Join(errs...)
 }

@@ -44,6 +44,17 @@ func (k WebActions) Submit(r *http.Request, token, requestID string, spec model.
 	return id, err
 }
 
+// SubmitDriver submits a cluster-mode driver.
+func (k WebActions) SubmitDriver(r *http.Request, token, requestID string, spec model.DriverSpec) (id model.DriverID, err error) {
+	err = k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {
+		call.RequestID = cmp.Or(requestID, call.RequestID)
+		resp, err := master.SubmitDriver(ctx, call, spec)
+		id = resp.Driver
+		return err
+	})
+	return id, err
+}
+
 // KillApp kills an application.
 func (k WebActions) KillApp(r *http.Request, token string, id model.AppID) error {
 	return k.forward(withToken(r, token), func(ctx context.Context, master rpc.MasterClient, call rpc.CallInfo) error {

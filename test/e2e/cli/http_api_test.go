@@ -32,7 +32,7 @@ func TestDocs_HTTPAPI(t *testing.T) {
 	}
 	ann := c.CreateToken(t, model.RoleSubmitter, "ann")
 	var script, want string
-	for _, heading := range []string{"## Run a job", "## Retry safely", "## Kill"} {
+	for _, heading := range []string{"## Run a job", "## Retry safely", "## Kill", "## Run a driver"} {
 		script += strings.Join(e2e.DocBlocks(t, page, heading, "sh"), "")
 		want += strings.Join(e2e.DocBlocks(t, page, heading, "text"), "")
 	}

@@ -1,0 +1,92 @@
+package web
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/model"
+	apiv1 "github.com/hearthd/hearth/proto/api/v1"
+	"github.com/hearthd/hearth/spark/submit"
+)
+
+// driverSpecOf converts a request to a valid spec, with the defaults of `hearth driver submit` or
+// `hearth spark submit`. warning names the Spark settings that have no effect.
+func driverSpecOf(in *apiv1.SubmitDriverRequest, masters []api.MasterView) (spec model.DriverSpec, warning string, err error) {
+	if (len(in.GetCommand()) == 0) == (in.GetSpark() == nil) {
+		return spec, "", invalid(`set either command or spark; send a body such as %s or {"spark": {"resource": "URL"}}`, exampleBody)
+	}
+	c, err := commonOf(in, config.DefaultDriverMemory)
+	if err := errors.Join(checkCounts(map[string]*int32{"cores": in.Cores}), err); err != nil {
+		return spec, "", err
+	}
+	if in.GetSpark() != nil {
+		return sparkSpecOf(in, c.files, masters)
+	}
+	spec = model.DriverSpec{
+		Name: cmp.Or(in.GetName(), model.ProgramName(in.GetCommand()[0], "command")), User: anonymousUser,
+		Command: model.Command{Argv: in.GetCommand(), Env: c.env}, Files: c.files,
+		Cores: int(cmp.Or(in.GetCores(), 1)), MemoryMiB: c.memoryMiB, Resources: c.resources,
+		Queue: in.GetQueue(), Require: in.GetRequire(), Supervise: in.GetSupervise(),
+		MaxRuntimeMs: c.maxRuntimeMs, KillGraceMs: c.killGraceMs, Disconnect: model.DisconnectPolicy(in.GetDisconnect()).Effective(),
+	}
+	return spec, "", spec.Validate()
+}
+
+func sparkSpecOf(in *apiv1.SubmitDriverRequest, files []model.File, masters []api.MasterView) (model.DriverSpec, string, error) {
+	app := in.GetSpark()
+	for _, key := range slices.Sorted(maps.Keys(app.GetConf())) {
+		if !strings.HasPrefix(key, "spark.") {
+			return model.DriverSpec{}, "", invalid("spark.conf %.64q: a name must start with spark.", key)
+		}
+	}
+	req := submit.Request{
+		Resource: app.GetResource(), MainClass: app.GetMainClass(), Args: app.GetArgs(),
+		Properties: sparkProperties(in), Env: in.GetEnv(), Files: files, User: anonymousUser,
+	}
+	if _, ok := in.GetFiles()[req.Resource]; ok {
+		req.Resource = "./" + req.Resource
+	}
+	var addrs []string
+	for _, m := range masters {
+		if m.SparkAddr != "" {
+			addrs = append(addrs, m.SparkAddr)
+		}
+	}
+	spec, err := req.Spec(addrs)
+	if err != nil {
+		return spec, "", err
+	}
+	maps.Copy(spec.Require, in.GetRequire())
+	return spec, req.Warning(), spec.Validate()
+}
+
+// sparkProperties returns the application's conf, overridden by the fields that are set.
+func sparkProperties(in *apiv1.SubmitDriverRequest) map[string]string {
+	props := map[string]string{}
+	maps.Copy(props, in.GetSpark().GetConf())
+	for key, value := range map[string]string{
+		"spark.app.name": in.GetName(), "spark.driver.memory": in.GetMemory(), submit.QueueProperty: in.GetQueue(),
+		submit.MaxRuntimeProperty: in.GetMaxRuntime(), submit.KillGraceProperty: in.GetKillGrace(),
+		submit.DisconnectProperty: in.GetDisconnect(),
+	} {
+		if value != "" {
+			props[key] = value
+		}
+	}
+	if in.Cores != nil {
+		props["spark.driver.cores"] = strconv.Itoa(int(in.GetCores()))
+	}
+	if in.GetSupervise() {
+		props["spark.driver.supervise"] = "true"
+	}
+	for name, amount := range in.GetResources() {
+		props["spark.driver.resource."+name+".amount"] = strconv.Itoa(int(amount))
+	}
+	return props
+}

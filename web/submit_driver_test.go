@@ -1,0 +1,61 @@
+package web
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// postDriver submits a driver to a cluster with an open Spark port.
+func postDriver(t *testing.T, fields string) (model.DriverSpec, http.Header) {
+	t.Helper()
+	k, s := &fakeActions{}, newFake()
+	s.snap.Cluster.Masters[0].SparkAddr = "m1:7077"
+	w := request(handlerOf(s, func(c *Config) { c.Actions = k }), http.MethodPost, "/v1/drivers", body("{"+fields+"}"))
+	if !strings.Contains(w.Body.String(), `"id": "driver-1"`) {
+		t.Fatalf("got %d %s, want the driver's ID", w.Code, w.Body)
+	}
+	return k.driver, w.Header()
+}
+
+func TestSubmitDriver_AllFields(t *testing.T) {
+	const fields = `"name": "n", "cores": 2, "memory": "2g", "resources": {"gpu": 1}, "env": {"A": "1"}, "files": {"a.py": "pass"},
+		"queue": "q", "require": {"a": "b"}, "supervise": true, "max_runtime": "1m", "kill_grace": "30s", "disconnect": "singleton", `
+	want := model.DriverSpec{
+		Name: "n", User: "http", Cores: 2, MemoryMiB: 2048, Resources: map[string]int{"gpu": 1},
+		Command: model.Command{Argv: []string{"python3", "a.py"}, Env: []string{"A=1"}},
+		Files:   []model.File{{Name: "a.py", Mode: 0o644, Data: []byte("pass")}},
+		Queue:   "q", Require: map[string]string{"a": "b"}, Supervise: true,
+		MaxRuntimeMs: 60_000, KillGraceMs: 30_000, Disconnect: model.DisconnectSingleton,
+	}
+	got, _ := postDriver(t, fields+`"command": ["python3", "a.py"]`)
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("command (-want +got):\n%s", diff)
+	}
+
+	got, header := postDriver(t, fields+`"spark": {"resource": "a.py", "args": ["x"], "conf": {"spark.driver.cores": "9", "spark.a": "{{A}}"}}`)
+	want.Spark, want.Require[model.SparkLabelAny] = true, model.SparkLabelValue
+	properties := cmpopts.IgnoreSliceElements(func(f model.File) bool { return f.Name == "spark.properties" })
+	if diff := cmp.Diff(want, got, properties, cmpopts.IgnoreFields(model.Command{}, "Argv")); diff != "" {
+		t.Fatalf("Spark (-want +got):\n%s", diff)
+	}
+	wants(t, strings.Join(got.Command.Argv, " "), "./a.py x")
+	wants(t, string(got.Files[0].Data), "spark://m1:7077", "{{A}}")
+	wants(t, header.Get("Hearth-Warning"), "spark.a")
+}
+
+func TestSubmitDriver_Defaults(t *testing.T) {
+	for fields, memory := range map[string]int64{
+		`"command": ["/bin/job"]`: 1024,
+		`"spark": {"resource": "file:/job", "conf": {"spark.driver.memory": "2g"}}`: 2048,
+	} {
+		if got, _ := postDriver(t, fields); got.Name != "job" || got.Cores != 1 || got.MemoryMiB != memory {
+			t.Errorf("%s: got %+v, want job with 1 core and %d MiB", fields, got, memory)
+		}
+	}
+}
