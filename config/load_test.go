@@ -95,7 +95,7 @@ func TestLoadMaster_AllKeys(t *testing.T) {
 			HistoryRetentionMs: model.DefaultHistoryRetentionMs, HistoryMaxRecords: model.DefaultHistoryMaxRecords,
 			WorkerSelectionPolicy: model.MemoryFreeDesc, DefaultCores: 8, MaxDrivers: 12, DriverShareMilli: 250,
 			Queues:    []model.Queue{{Name: "batch", Weight: 2}, {Name: "prod", Weight: 1, Priority: 10, CapCores: 64}},
-			UserCores: 32, GangAfterMs: 300_000,
+			UserCores: 32, GangAfterMs: 300_000, KillGraceMs: 30_000,
 		},
 		Raft:   Raft{BootstrapExpect: 3, Preset: PresetWAN, SnapshotThreshold: 1000, SnapshotInterval: 30 * time.Second},
 		Gossip: Gossip{Join: []string{"master-2.example.com:7072", "10.0.0.3:7000", "[fd00::3]:7072", "[fd00::4]:7001"}, KeyFile: "/etc/hearth/gossip.key"},
@@ -106,6 +106,7 @@ func TestLoadMaster_AllKeys(t *testing.T) {
 			WorkerHeartbeat: 500 * time.Millisecond, WorkerFailedTimeout: 8 * time.Second,
 			WorkerUnreachableTimeout: 2 * time.Minute, SingletonLease: 20 * time.Second, DriverTimeout: time.Minute,
 		},
+		Uploads: Uploads{Dir: "/srv/uploads", UserQuotaMiB: 1024, Retention: 48 * time.Hour},
 		Spark: MasterSpark{
 			Port:     SparkPort{Number: DefaultSparkPort, Off: true},
 			RESTPort: SparkPort{Number: DefaultSparkRESTPort, Off: true}, ReverseProxy: true, ReverseProxyPort: 9090,

@@ -38,7 +38,7 @@ func TestHasher_GoldenHashes(t *testing.T) {
 		{"request", h.request(&cachedResult{id: "r1", index: 7, result: result}), "dc902d8dcb5235ef4ee142399a0f2b48"},
 		{"audit", h.auditLine(&model.AuditLine{Index: 7, Principal: "ann"}), "d70c513df7954a862ada0f3c1b43f326"},
 		{"token", h.token(&model.Token{Role: model.RoleOperator}), "d86aac5ec46f550460c1d19ab2a9e3b5"},
-		{"driver", h.driver(&model.Driver{ID: "d1", Number: 1}), "7e74a01c9d96b337675cbb02ce973647"},
+		{"driver", h.driver(&model.Driver{ID: "d1", Number: 1}), "d82d51a43d40ea154b5d546e07853509"},
 	} {
 		if got := tc.got.String(); got != tc.want {
 			t.Errorf("%s hash = %s, want %s", tc.record, got, tc.want)

@@ -16,6 +16,8 @@ cluster {
   spread_out_drivers      = false
   max_drivers             = 12
   driver_share            = 0.25
+  driver_headroom         = false
+  kill_grace              = "30s"
   queues                  = ["prod,priority=10,cap_cores=64", "batch,weight=2"]
   user_cores              = 32
   gang_after              = "5m"
@@ -38,6 +40,12 @@ tls {
   ca_file   = "/etc/hearth/ca.pem"
   cert_file = "/etc/hearth/master.pem"
   key_file  = "/etc/hearth/master.key"
+}
+
+uploads {
+  dir        = "/srv/uploads"
+  user_quota = "1g"
+  retention  = "48h"
 }
 
 access {
