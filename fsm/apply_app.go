@@ -42,6 +42,9 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	if a, ok := t.sameSparkApp(c.GetPrincipal(), spec); ok {
 		return Result{App: a.ID, Token: a.Token, Repeated: true}
 	}
+	if d, ok := t.sparkDriverOf(&spec); ok {
+		t.endStoppedContexts(d)
+	}
 	a := &model.App{
 		ID: model.AppIDFor(t.wall, t.meta.nextApp), Number: t.meta.nextApp,
 		RequestID: c.GetRequestId(), Principal: c.GetPrincipal(), Token: model.Secret(p.GetToken()),
@@ -99,7 +102,14 @@ func (t *tx) finishApp(c *replogv1.Command, p *replogv1.FinishApp) Result {
 	if res, over := alreadyEnded(a, state); over {
 		return res
 	}
-	t.endApp(a, state, int(p.GetExitCode()), p.GetReason())
+	switch d, ok := t.sparkDriverOf(&a.Spec); {
+	case a.ContextStopped:
+		return Result{App: a.ID, Repeated: true}
+	case ok && !byLeader && !t.hasLaterContext(d, a):
+		t.stopContext(a, "the SparkContext was stopped")
+	default:
+		t.endApp(a, state, int(p.GetExitCode()), p.GetReason())
+	}
 	t.auditLine(c, "finish app", string(a.ID))
 	return Result{App: a.ID}
 }
@@ -115,11 +125,18 @@ func (t *tx) killApp(c *replogv1.Command, p *replogv1.KillApp) Result {
 	if res, over := alreadyEnded(a, model.AppKilled); over {
 		return res
 	}
-	reason := p.GetReason()
-	if reason == "" {
-		reason = "killed"
+	reason := cmp.Or(p.GetReason(), "killed")
+	switch d, ok := t.sparkDriverOf(&a.Spec); {
+	case !ok:
+		t.endApp(a, model.AppKilled, exitKilled, reason)
+	case d.State != model.DriverKilling:
+		t.stopContext(a, reason)
+		t.stopDriver(c, d, reason)
+	case a.ContextStopped:
+		return Result{App: a.ID, Repeated: true}
+	default:
+		t.stopContext(a, reason)
 	}
-	t.endApp(a, model.AppKilled, exitKilled, reason)
 	t.auditLine(c, "kill app", string(a.ID))
 	return Result{App: a.ID}
 }

@@ -216,7 +216,11 @@ func (t *tx) relaunch(d *model.Driver, e *model.Executor, at int64) {
 	} else {
 		d.BackoffUntil = at
 	}
-	t.endAppsOf(d, model.AppFailed, 1, fmt.Sprintf("attempt %d of driver %s terminated: %s", e.ID, d.ID, describeAttemptExit(e)))
+	code := model.ExitDriverLost
+	if e.ExitCode > 0 || e.Signal > 0 {
+		code = exitCodeOf(e)
+	}
+	t.endAppsOf(d, model.AppFailed, code, fmt.Sprintf("attempt %d of driver %s terminated: %s", e.ID, d.ID, describeAttemptExit(e)))
 }
 
 // concludeDriver terminates a driver and its active applications.
@@ -253,17 +257,21 @@ func (t *tx) unlinkApp(a *model.App) {
 	}
 }
 
-// endAppsOf terminates a driver's active applications.
-func (t *tx) endAppsOf(d *model.Driver, state model.AppState, exitCode int, reason string) {
-	var open []uint64
-	t.byDriver.walkPrefix(numKey(d.Number), func(_ string, app uint64) bool {
-		open = append(open, app)
+// appsOf returns a driver's active applications.
+func (t *tx) appsOf(d *model.Driver) (apps []*model.App) {
+	t.byDriver.walkPrefix(numKey(d.Number), func(_ string, n uint64) bool {
+		if a, ok := t.apps.get(numKey(n)); ok {
+			apps = append(apps, a)
+		}
 		return true
 	})
-	for _, n := range open {
-		if a, ok := t.apps.get(numKey(n)); ok && !a.State.Terminal() {
-			t.endApp(a, state, exitCode, reason)
-		}
+	return apps
+}
+
+// endAppsOf terminates a driver's active applications.
+func (t *tx) endAppsOf(d *model.Driver, state model.AppState, exitCode int, reason string) {
+	for _, a := range t.appsOf(d) {
+		t.endApp(a, state, exitCode, reason)
 	}
 }
 

@@ -265,8 +265,11 @@ func (c *checker) checkIndexes() {
 				c.bad("application %s: missing from the request index", a.ID)
 			}
 		}
+		if a.ContextStopped && (a.State.Terminal() || a.Spec.Driver == "" || len(a.Live) > 0) {
+			c.bad("application %s: waits for driver %q, but is %s with live executors %v", a.ID, a.Spec.Driver, a.State, a.Live)
+		}
 		if !a.State.Terminal() {
-			if a.Spec.Spark != nil {
+			if inSparkIndex(a) {
 				spark++
 			}
 			return true

@@ -47,10 +47,11 @@ func (g gen) disconnect() model.DisconnectPolicy {
 
 func (g gen) driverCommand() *replogv1.Command {
 	id, _ := g.driver()
-	switch g.num("driver command", 0, 15) {
+	switch g.num("driver command", 0, 21) {
 	case 0, 1, 2, 3:
 		s := driverOf(rapid.Bool().Draw(g.rt, "supervise"))
 		s.Disconnect, s.MaxRuntimeMs = g.disconnect(), int64(g.num("runtime", 0, 1)*20_000)
+		s.Spark, s.KillGraceMs = g.num("Spark driver", 0, 2) > 0, int64(g.num("grace", 0, 1)*30_000)
 		return submitDriver(s)
 	case 12, 13:
 		return killDriver(id)
@@ -58,9 +59,34 @@ func (g gen) driverCommand() *replogv1.Command {
 		return expireDrivers(id)
 	case 15:
 		return killDrivers()
+	case 16, 17, 18, 19, 20, 21:
+		return g.contextCommand()
 	}
 	worker, inc := g.worker()
 	return placeDrivers(driverPlacement(id, worker, inc))
+}
+
+// contextCommand starts, stops or kills the SparkContext of a cluster-mode driver.
+func (g gen) contextCommand() *replogv1.Command {
+	var apps []model.AppID
+	g.v.ActiveApps(func(a *model.App) bool {
+		if a.Spec.Spark != nil && a.Spec.Driver != "" {
+			apps = append(apps, a.ID)
+		}
+		return true
+	})
+	action := g.num("context command", 0, 3)
+	if len(apps) == 0 || action == 3 {
+		s := sparkSpec()
+		s.Spark.Identity = g.pick("identity", "one", "two")
+		s.Driver, s.Attempt = g.driver()
+		return regApp(s)
+	}
+	app := rapid.SampledFrom(apps).Draw(g.rt, "context")
+	if action == 2 {
+		return killApp(app)
+	}
+	return finish(app, model.AppFinished, model.ExitUnknown)
 }
 
 func (g gen) worker() (string, uint64) {
@@ -150,7 +176,7 @@ func (g gen) spec() model.AppSpec {
 		s.Completions = g.num("completions", 0, 4)
 		s.Kind, s.Retries, s.MinExecutors = model.KindJob, g.num("retries", 0, 2), g.num("gang", 0, 2)
 	}
-	s.Disconnect = g.disconnect()
+	s.Disconnect, s.KillGraceMs = g.disconnect(), int64(g.num("grace", 0, 1)*30_000)
 	return s
 }
 
@@ -226,7 +252,7 @@ func (g gen) workerCommand() *replogv1.Command {
 }
 
 func (g gen) command() *replogv1.Command {
-	switch g.num("command", 0, 18) {
+	switch g.num("command", 0, 19) {
 	case 0, 1:
 		return regApp(g.spec())
 	case 2, 3, 4, 5:
@@ -251,7 +277,7 @@ func (g gen) command() *replogv1.Command {
 		return g.rare()
 	case 10:
 		return settle(string(g.app()), string(g.app()))
-	case 11, 12, 13:
+	case 11, 12, 13, 14:
 		return g.driverCommand()
 	default:
 		return g.workerCommand()

@@ -227,7 +227,9 @@ func (t *tx) executorEnded(app *model.App, e *model.Executor, before model.Execu
 		return
 	}
 	t.trimFinished(app, model.MaxFinishedExecutors)
-	t.handleExit(app, e, before)
+	if !app.ContextStopped {
+		t.handleExit(app, e, before)
+	}
 }
 
 // trimFinished evicts the oldest terminated executors beyond limit and counts them by cause. Those of
@@ -267,7 +269,7 @@ func (t *tx) trimFinished(a *model.App, limit int) {
 func (t *tx) addApp(a *model.App) {
 	t.apps.fix(t.apps.insert(numKey(a.Number), a), t.hasher.spec(a))
 	t.linkApp(a)
-	if a.Spec.Spark != nil && !a.State.Terminal() {
+	if inSparkIndex(a) {
 		t.spark.put(sparkKey(a.Principal, a.Spec.Spark), a.Number)
 	}
 	t.changed(Change{Kind: ChangeApp, App: a.ID})
@@ -276,21 +278,26 @@ func (t *tx) addApp(a *model.App) {
 // endApp terminates an active application and moves its executors to KILLING.
 func (t *tx) endApp(a *model.App, state model.AppState, exitCode int, reason string) {
 	app := t.editApp(a.Number)
+	t.releaseApp(app, "application terminated")
 	app.State, app.ExitCode, app.Reason = state, exitCode, model.TrimReason(reason)
-	app.Quarantined, app.EndedWall, app.EndedTick = false, t.wall, t.tick
+	app.ContextStopped, app.EndedWall, app.EndedTick = false, t.wall, t.tick
 	t.appTerminated(app)
-	app.Excluded, app.BackoffUntil, app.Backoff = nil, 0, 0
 	t.ended.put(endedKey(app), app.Number)
 	t.unlinkApp(app)
-	if app.Spec.Spark != nil {
-		t.spark.remove(sparkKey(app.Principal, app.Spec.Spark))
-	}
-	for _, e := range t.executors.collect(numKey(app.Number)) {
-		t.killProcess(e.Ref(), "application terminated")
-	}
 	t.trimFinished(app, model.MaxFinishedExecutorsEnded)
 	t.recordApp(app)
 	t.idleEnded(app)
+}
+
+// releaseApp kills the executors of a writable application that will get no others.
+func (t *tx) releaseApp(a *model.App, reason string) {
+	if inSparkIndex(a) {
+		t.spark.remove(sparkKey(a.Principal, a.Spec.Spark))
+	}
+	a.Quarantined, a.Excluded, a.BackoffUntil, a.Backoff = false, nil, 0, 0
+	for _, e := range t.executors.collect(numKey(a.Number)) {
+		t.killProcess(e.Ref(), reason)
+	}
 }
 
 // idleEnded makes a terminated application eligible for eviction once all its executors have

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"testing"
 
 	"github.com/hearthd/hearth/model"
@@ -51,4 +52,80 @@ func TestFailurePolicy_SparkBackoffAndRetries(t *testing.T) {
 	if got := w.app(app).State; got != model.AppFailed {
 		t.Errorf("after 7 failures: got %s, want FAILED", got)
 	}
+}
+
+// withSparkDriver returns a running Spark driver, and its application with executor 0.
+func withSparkDriver(t *testing.T, supervise bool) (*world, model.DriverID, model.AppID) {
+	t.Helper()
+	w, spec := newWorld(t).withWorkers(1, 8), driverOf(supervise)
+	spec.Spark = true
+	id := w.must(submitDriver(spec)).Driver
+	w.launch(id, "w1")
+	app := w.must(regApp(contextOf(id, "first"))).App
+	w.placed(app, "w1", 1)
+	return w, id, app
+}
+
+func contextOf(id model.DriverID, identity string) model.AppSpec {
+	spec := sparkSpec()
+	spec.Driver, spec.Attempt, spec.Spark.Identity = id, 1, identity
+	return spec
+}
+
+func (w *world) wantOutcome(id model.AppID, state model.AppState, code int) {
+	w.t.Helper()
+	if a := w.app(id); a.State != state || a.ExitCode != code {
+		w.t.Errorf("%s is %s with exit code %d (%s), want %s with %d", id, a.State, a.ExitCode, a.Reason, state, code)
+	}
+}
+
+func TestFinishApp_SparkDriverDecidesOutcome(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		reported, want model.AppState
+		code           int
+		supervise      bool
+	}{
+		{model.AppFinished, model.AppFailed, 3, false},
+		{model.AppFinished, model.AppFailed, 3, true},
+		{model.AppFailed, model.AppFinished, 0, false},
+		{model.AppUnknown, model.AppFinished, 0, true},
+	} {
+		w, id, app := withSparkDriver(t, tc.supervise)
+		w.must(finish(app, tc.reported, model.ExitUnknown))
+		w.must(finish(app, model.AppUnknown, model.ExitUnknown)) // another gateway
+		if a := w.app(app); a.State.Terminal() || a.NeedsSession() || w.executor(app, 0).State != model.ExecutorKilling {
+			t.Fatalf("%+v: got %+v, want it active without a session or executors", tc, a)
+		}
+		if _, err := ReadSnapshot(bytes.NewReader(w.snapshot())); err != nil {
+			t.Fatal(err)
+		}
+		w.report1("w1", ended(id.Owner(), 1, model.ExecutorExited, model.CauseClean, tc.code, 0))
+		w.wantOutcome(app, tc.want, tc.code)
+	}
+}
+
+func TestFinishApp_OnlyLastSparkContextWaits(t *testing.T) {
+	t.Parallel()
+	w, id, first := withSparkDriver(t, false)
+	w.must(finish(first, model.AppFinished, model.ExitUnknown))
+	second := w.must(regApp(contextOf(id, "first"))).App
+	w.wantOutcome(first, model.AppFinished, model.ExitUnknown)
+
+	w.must(regApp(contextOf(id, "third"))) // overtakes the end of the second
+	w.must(finish(second, model.AppFinished, model.ExitUnknown))
+	w.wantOutcome(second, model.AppFinished, model.ExitUnknown)
+}
+
+func TestKillApp_KillsSparkDriver(t *testing.T) {
+	t.Parallel()
+	w, id, app := withSparkDriver(t, true)
+	w.must(killApp(app))
+	w.driverIs(id, model.DriverKilling, 1)
+	if got := w.executor(app, 0).State; got != model.ExecutorKilling || !w.must(killApp(app)).Repeated {
+		t.Errorf("the executor is %s; want KILLING, and that a second kill changes nothing", got)
+	}
+	w.report1("w1", ended(id.Owner(), 1, model.ExecutorKilled, model.CauseKill, 143, 0))
+	w.driverIs(id, model.DriverKilled, 1)
+	w.wantOutcome(app, model.AppKilled, exitKilled)
 }

@@ -41,7 +41,7 @@ type state struct {
 	usage        index[*model.Usage]         // by worker id; absent = nothing in use
 	held         index[int]                  // cores by queueKey and userKey; kept while countsHeld
 	byReq        index[uint64]               // request ID -> app number, after the cached result is evicted
-	spark        index[uint64]               // sparkKey -> number of an active Spark application
+	spark        index[uint64]               // sparkKey -> application number; see inSparkIndex
 	ended        index[uint64]               // (ended tick, number) -> number
 	idle         index[uint64]               // subset of ended whose executors have all exited
 	gone         index[string]               // (state tick, id) -> worker id

@@ -65,7 +65,7 @@ func (v *View) ActiveApps(visit func(*model.App) bool) {
 	v.s.apps.walk(nil, func(a *model.App) bool { return a.State.Terminal() || visit(a) })
 }
 
-// SparkApps visits the active Spark applications until visit returns false.
+// SparkApps visits the Spark applications that have a SparkContext until visit returns false.
 func (v *View) SparkApps(visit func(*model.App) bool) {
 	v.s.spark.tree.walk(func(_ string, number uint64) bool {
 		a, ok := v.s.apps.get(numKey(number))

@@ -1,0 +1,46 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// A cluster-mode Spark driver and its application are one job, so they get one outcome. A program stops
+// its SparkContext even if it has failed. The application therefore stays active, without executors,
+// until the driver's exit ends it in endAppsOf.
+
+// sparkDriverOf returns the cluster-mode Spark driver of a Spark application, if it has one.
+func (t *tx) sparkDriverOf(spec *model.AppSpec) (*model.Driver, bool) {
+	if spec.Spark == nil || spec.Driver == "" {
+		return nil, false
+	}
+	d, ok := t.findDriver(spec.Driver)
+	return d, ok && d.Spec.Spark
+}
+
+// inSparkIndex reports whether gateways serve the application.
+func inSparkIndex(a *model.App) bool { return a.Spec.Spark != nil && a.NeedsSession() }
+
+// stopContext releases everything that an active application holds, but leaves its outcome open.
+func (t *tx) stopContext(a *model.App, reason string) {
+	app := t.editApp(a.Number)
+	t.releaseApp(app, reason)
+	app.ContextStopped = true
+	app.Reason = model.TrimReason(fmt.Sprintf("%s; waiting for driver %s to exit", reason, app.Spec.Driver))
+}
+
+// endStoppedContexts ends the applications that wait for d's exit, because d starts another one.
+func (t *tx) endStoppedContexts(d *model.Driver) {
+	for _, a := range t.appsOf(d) {
+		if a.ContextStopped {
+			t.endApp(a, model.AppFinished, model.ExitUnknown, "the SparkContext was stopped, and the driver started another")
+		}
+	}
+}
+
+// hasLaterContext reports whether d has registered a Spark application after a. That one gets d's outcome.
+func (t *tx) hasLaterContext(d *model.Driver, a *model.App) bool {
+	return slices.ContainsFunc(t.appsOf(d), func(b *model.App) bool { return b.Spec.Spark != nil && b.Number > a.Number })
+}
