@@ -72,6 +72,10 @@ func (g *Gateway) driverStatus(ctx context.Context, c *conn, id string) []byte {
 		out = message.DriverStatus{
 			Found: true, State: status.State, Worker: string(status.Worker), WorkerHostPort: status.WorkerAddr, Exception: status.Failure,
 		}
+		// Only an exception makes spark-submit exit with an error, and then it does not log the state.
+		if status.State == string(model.DriverKilled) && !p.sentKill {
+			out.Exception = fmt.Sprintf("the driver is %s: %s", status.State, status.KillReason)
+		}
 	case p.token == "" && errors.Is(err, model.ErrUnauthenticated):
 		// spark-submit has reconnected. The other masters still have its token.
 		out.Exception = standbyPrefix + err.Error()
@@ -84,6 +88,7 @@ func (g *Gateway) driverStatus(ctx context.Context, c *conn, id string) []byte {
 // killDriver handles org.apache.spark.deploy.Client. spark-submit --kill uses REST instead.
 func (g *Gateway) killDriver(ctx context.Context, c *conn, id string) []byte {
 	p := c.state()
+	c.update(func(p *peer) { p.sentKill = true })
 	drivers := g.cfg.Drivers
 	// Every workload knows the Spark secret, so it must not be enough to kill a driver.
 	drivers.TokenRequired = drivers.TokenRequired || g.cfg.ClusterTLS

@@ -19,10 +19,11 @@ import (
 
 const driverID = "driver-20261130065539-0007"
 
-// fakeDrivers is a cluster with one driver, which has failed.
+// fakeDrivers is a cluster with one driver, which has failed unless killed is set.
 type fakeDrivers struct {
 	submit.Cluster
 	err    error
+	killed bool
 	spec   model.DriverSpec
 	tokens []string
 }
@@ -33,6 +34,9 @@ func (f *fakeDrivers) SubmitDriverWithID(_ context.Context, _ string, spec model
 }
 
 func (f *fakeDrivers) DriverFromLeader(context.Context, string) (api.DriverView, error) {
+	if f.killed {
+		return api.DriverView{ID: driverID, State: model.DriverKilled, Reason: "killed by ann", Worker: "w1"}, f.err
+	}
 	return api.DriverView{ID: driverID, State: model.DriverFailed, Reason: "exit code 3"}, f.err
 }
 
@@ -46,7 +50,8 @@ func (f *fakeDrivers) service() submit.Service {
 			f.tokens = append(f.tokens, token.Reveal())
 			return f, nil
 		},
-		Masters: func() []string { return []string{"m1:7077"} },
+		Masters:    func() []string { return []string{"m1:7077"} },
+		WorkerAddr: func(model.WorkerID) string { return "w1:7070" },
 	}
 }
 
@@ -132,6 +137,17 @@ func TestSubmitDriver_RemembersToken(t *testing.T) {
 	}
 	if diff := cmp.Diff([]string{"ann", "ann", "ann", "ann"}, f.tokens); diff != "" {
 		t.Errorf("tokens that reached the cluster (-want +got):\n%s", diff)
+	}
+}
+
+func TestDriverStatus_KilledIsAnErrorExceptForTheKiller(t *testing.T) {
+	f, status := fakeDrivers{killed: true}, sparktest.RequestDriverStatus(driverID)
+	got := askAll(t, f.service(), status, sparktest.RequestKillDriver(driverID), status)
+	if want := "exception:the driver is KILLED: killed by ann"; !strings.Contains(got[0], want) {
+		t.Errorf("before the kill request: got %s, want %q in it", got[0], want)
+	}
+	if strings.Contains(got[2], "exception") || !strings.Contains(got[2], "w1:7070") {
+		t.Errorf("after the kill request: got %s, want the worker and no exception", got[2])
 	}
 }
 

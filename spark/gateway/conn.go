@@ -63,6 +63,8 @@ type peer struct {
 	app model.AppID
 	// token is the access token of the peer's cluster-mode submission.
 	token model.Secret
+	// sentKill is set once the peer has asked to kill a driver.
+	sentKill bool
 	// hangUp closes the connection after the next response.
 	hangUp bool
 }

@@ -53,11 +53,13 @@ type Service struct {
 type Status struct {
 	// State is a name from Spark's DriverState.
 	State string
-	// Worker and WorkerAddr are set while the driver is RUNNING.
+	// Worker and WorkerAddr are set unless the driver is queued or has never been placed.
 	Worker     model.WorkerID
 	WorkerAddr string
 	// Failure is the cause of the states FAILED and ERROR.
 	Failure string
+	// KillReason is the cause of the state KILLED.
+	KillReason string
 }
 
 // Unavailable reports whether err means that this master could not get a response from the leader.
@@ -129,10 +131,15 @@ func (s Service) Status(ctx context.Context, token model.Secret, id string) (Sta
 	status := Status{State: string(v.State)}
 	switch v.State {
 	case model.DriverRunning, model.DriverKilling: // Spark has no KILLING
-		status = Status{State: string(model.DriverRunning), Worker: v.Worker, WorkerAddr: s.WorkerAddr(v.Worker)}
+		status.State = string(model.DriverRunning)
 	case model.DriverFailed, model.DriverError:
 		status.Failure = v.Reason
-	case model.DriverSubmitted, model.DriverRelaunching, model.DriverFinished, model.DriverKilled:
+	case model.DriverKilled:
+		status.KillReason = v.Reason
+	case model.DriverSubmitted, model.DriverRelaunching, model.DriverFinished:
+	}
+	if v.Worker != "" && !v.State.Queued() {
+		status.Worker, status.WorkerAddr = v.Worker, s.WorkerAddr(v.Worker)
 	}
 	return status, nil
 }
