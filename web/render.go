@@ -82,6 +82,7 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 			return LogPath(d.ID.Owner(), model.ExecutorID(d.Attempt), stream)
 		},
 		"target":    target,
+		"exitcode":  model.FormatExitCode,
 		"firstcode": func(v api.Why) string { return firstCode(&v) },
 		"waited":    func(ms int64) string { return span(time.Duration(ms) * time.Millisecond) },
 		"seconds": func(ms int64) string {

@@ -71,8 +71,8 @@ func (s *driverSession) serve(ctx context.Context) error {
 		return fmt.Errorf("%w: wrong session token for application %s", model.ErrUnauthenticated, s.hello.App)
 	case !a.Spec.Kind.HasDriver():
 		return fmt.Errorf("%w: application %s has no driver", model.ErrInvalid, s.hello.App)
-	case a.State.Terminal():
-		return s.stream.Send(wire.DriverDown{Ended: &wire.DriverEnded{State: a.State, Reason: a.Reason}})
+	case !a.NeedsSession():
+		return s.stream.Send(wire.DriverDown{Ended: endOf(a)})
 	}
 	s.spark = a.Spec.Policy().Session == model.SessionGateway
 	g, gctx := errgroup.WithContext(ctx)
@@ -284,14 +284,23 @@ func (s *driverSession) sync(touched []model.ExecutorRef, all bool) (done bool, 
 // sendIfEnded sends the application's final state, if it has one.
 func (s *driverSession) sendIfEnded(v *fsm.View) (ended bool, err error) {
 	a, ok := v.App(s.hello.App)
-	if ok && !a.State.Terminal() {
+	if ok && a.NeedsSession() {
 		return false, nil
 	}
-	final := wire.DriverEnded{State: model.AppFailed, Reason: "application is no longer known to the cluster"}
+	final := &wire.DriverEnded{State: model.AppFailed, Reason: "application is no longer known to the cluster"}
 	if ok {
-		final = wire.DriverEnded{State: a.State, Reason: a.Reason}
+		final = endOf(a)
 	}
-	return true, s.stream.Send(wire.DriverDown{Ended: &final})
+	return true, s.stream.Send(wire.DriverDown{Ended: final})
+}
+
+// endOf returns the last message of a's sessions. A stopped SparkContext counts as FINISHED, so that
+// gateways do not stop a driver whose exit decides the outcome.
+func endOf(a *model.App) *wire.DriverEnded {
+	if a.ContextStopped {
+		return &wire.DriverEnded{State: model.AppFinished, Reason: a.Reason}
+	}
+	return &wire.DriverEnded{State: a.State, Reason: a.Reason}
 }
 
 // describe returns the driver's view of e.

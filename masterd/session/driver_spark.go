@@ -63,7 +63,7 @@ func (s *driverSession) describeForSpark(v *fsm.View, d *wire.DriverExecutor) {
 		}
 	}
 	// The gateway reports a kill before the exit, unless the whole application is ending.
-	if a, ok := v.App(s.hello.App); ok && !a.State.Terminal() && d.State == model.ExecutorKilling && d.Cause == model.CauseNone {
+	if a, ok := v.App(s.hello.App); ok && a.NeedsSession() && d.State == model.ExecutorKilling && d.Cause == model.CauseNone {
 		d.Cause = model.CauseKill
 	}
 }

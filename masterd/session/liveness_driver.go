@@ -33,7 +33,7 @@ func (m *Manager) checkDrivers() []lostDriver {
 			continue
 		}
 		a, ok := v.App(app)
-		if !ok || a.State.Terminal() {
+		if !ok || !a.NeedsSession() {
 			if s.session == nil {
 				s.probe = stopped(s.probe)
 				delete(m.drivers, app)

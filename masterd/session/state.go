@@ -79,7 +79,7 @@ func (m *Manager) trackNewWorkersLocked(v *fsm.View) {
 func (m *Manager) trackNewDriversLocked(v *fsm.View) {
 	v.ActiveApps(func(a *model.App) bool {
 		m.Shield(a.ID, "driver tracking", func() {
-			if a.Spec.Kind.HasDriver() {
+			if a.NeedsSession() {
 				m.driverStateLocked(a.ID)
 			}
 		})

@@ -70,6 +70,10 @@ func (x *Explainer) App(a *model.App) api.Why {
 		out.Text = fmt.Sprintf("%s: %s", a.State, cmp.Or(x.opt.Reader.Reason(a.Spec.User, a.Reason), "terminated"))
 		return out
 	}
+	if a.ContextStopped {
+		out.Text = fmt.Sprintf("needs no more executors; the exit of driver %s decides its outcome", a.Spec.Driver)
+		return out
+	}
 	var reasons []api.WhyReason
 	if out.Waiting = x.waits(a); out.Waiting {
 		reasons = x.blockers(a)

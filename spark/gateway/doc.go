@@ -36,12 +36,18 @@
 //	                any other result                      release the session         disconnected
 //	standby,      the application ends                    if KILLED or FAILED, send   stopped
 //	owner                                                 ApplicationRemoved
+//	any           the application only waits for the      -                           stopped
+//	              exit of its cluster-mode driver
 //	orphaned      the session is free twice, 4 s apart    end as UNKNOWN              stopped
 //	orphaned      the application has ended               -                           stopped
 //	orphaned      the session is taken, or no leader      -                           disconnected
 //
 // A driver's requests are not in the table, because any connected gateway serves them. That includes
-// UnregisterApplication, the only way for a gateway to end an application as FINISHED.
+// UnregisterApplication, the only way for a gateway to end an application as FINISHED. A program stops
+// its SparkContext even if it has failed, so the exit code is model.ExitUnknown.
+//
+// In cluster mode, "end as" decides nothing. The FSM sets model.App.ContextStopped and kills the
+// executors, and the driver's exit gives the application its state and exit code.
 //
 // # Why it is safe
 //

@@ -173,8 +173,8 @@ func AddressOf(addr string) message.Address {
 }
 
 func (l *link) finish(ctx context.Context, state model.AppState, reason string) error {
-	req := api.FinishAppRequest{App: l.id, Token: l.token, State: state, Reason: reason}
-	if state != model.AppFinished {
+	req := api.FinishAppRequest{App: l.id, Token: l.token, State: state, Reason: reason, ExitCode: model.ExitUnknown}
+	if state == model.AppFailed {
 		req.ExitCode = model.ExitDriverLost
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)

@@ -100,7 +100,7 @@ func (g *Gateway) handle(ctx context.Context, c *conn, body []byte) (reply []byt
 		return g.forApp(ctx, c, m.App, func(ctx context.Context, l *link) error { return l.killExecutors(ctx, m.Executors) })
 	case message.UnregisterApplication:
 		return g.forApp(ctx, c, m.App, func(ctx context.Context, l *link) error {
-			return l.finish(ctx, model.AppFinished, "the SparkContext was stopped")
+			return l.finish(ctx, model.AppFinished, "the SparkContext was stopped"+outcomeUnknown)
 		})
 	}
 	if !c.state().dialect.IsZero() {

@@ -14,7 +14,7 @@ import (
 // leaderTimeout is the time without an ack after which a session looks for a new leader.
 const leaderTimeout = 3 * time.Second
 
-// outcomeUnknown ends the reason of an application in state UNKNOWN.
+// outcomeUnknown ends the reason of an application whose exit code is model.ExitUnknown.
 const outcomeUnknown = "; see the driver's log to find out whether it succeeded"
 
 // session runs a client.DriverSession and queues its events, because its callbacks must not block on

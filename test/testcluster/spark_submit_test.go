@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sparktest"
+	"github.com/hearthd/hearth/spark/submit"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 
@@ -72,6 +73,37 @@ func wantREST(t *testing.T, c *testcluster.Cluster, addr, request, body, want st
 	if got, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(got), want) {
 		t.Errorf("%s: got %s (error %v), want %s in it", request, got, err, want)
 	}
+}
+
+func TestSimSpark_ApplicationSharesOutcomeOfItsDriver(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		leader := sparkCluster(t, c)
+		small := map[string]string{"spark.driver.memory": "64m", "spark.executor.memory": "64m"}
+		spec, err := submit.Request{MainClass: "App", Properties: small}.Spec([]string{leader.SparkAddr()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		id := submitDriver(t, c, spec)
+		awaitDriver(c, id, model.DriverRunning, 1, 5*time.Second)
+		attempt, _ := c.View().Executor(id.Ref(1))
+		env := map[string]string{model.SparkTokenVar: model.DriverToken(id.Ref(1), attempt.Secret).Reveal()}
+		d := startSparkDriver(t, c, sparktest.App{Name: "job", Env: env}, c.Masters()...)
+		defer d.close()
+		app := d.awaitApp(time.Second)
+		c.Running(app, 3, 5*time.Second)
+		d.stop(app)
+
+		time.Sleep(40 * time.Second) // longer than driver_timeout
+		if a, _ := c.View().App(app); !a.ContextStopped || a.CoresGranted > 0 {
+			t.Fatalf("it is %s (%s) with %d cores, want it to wait for its driver without any", a.State, a.Reason, a.CoresGranted)
+		}
+		crashExecutor(t, c, id.Ref(1))
+		awaitSparkEnd(c, app, model.AppFailed, time.Second)
+		if a, _ := c.View().App(app); a.ExitCode != 137 {
+			t.Errorf("got exit code %d, want the driver's 137", a.ExitCode)
+		}
+		wantREST(t, c, leader.SparkRESTAddr(), "GET status/"+string(id), "", `"workerId" : "`+string(attempt.Worker))
+	})
 }
 
 func TestSimSpark_ClusterModeThroughAnyMaster(t *testing.T) {

@@ -277,8 +277,8 @@ func TestSimSpark_DriverCrashDuringElectionIsNoSuccess(t *testing.T) {
 			c.RestartMaster(owner)
 		}
 		awaitSparkEnd(c, app, model.AppUnknown, 25*time.Second)
-		if a, _ := c.View().App(app); a.ExitCode != model.ExitDriverLost {
-			t.Errorf("got exit code %d, want %d", a.ExitCode, model.ExitDriverLost)
+		if a, _ := c.View().App(app); a.ExitCode != model.ExitUnknown {
+			t.Errorf("got exit code %d, want %d", a.ExitCode, model.ExitUnknown)
 		}
 	})
 }

@@ -427,7 +427,7 @@ func (s *simCLI) terminateApps(p model.Profile) {
 	unknown, err := s.c.Client().RegisterApp(s.t.Context(), testcluster.Sleepers("unknown", 0))
 	if err == nil {
 		err = s.c.Client().FinishApp(s.t.Context(), api.FinishAppRequest{
-			App: unknown.App, Token: unknown.Token, State: model.AppUnknown, Reason: "driver lost", ExitCode: model.ExitDriverLost,
+			App: unknown.App, Token: unknown.Token, State: model.AppUnknown, Reason: "driver lost", ExitCode: model.ExitUnknown,
 		})
 	}
 	if err != nil {
@@ -435,6 +435,7 @@ func (s *simCLI) terminateApps(p model.Profile) {
 	}
 	s.app(unknown.App, model.AppUnknown)
 	s.want("wait "+string(unknown.App), model.ExitDriverLost, "UNKNOWN")
+	s.want("app "+string(unknown.App), 0, "exit code   unknown")
 	hangs := s.submit("hangs", p, model.KindService, "undead", "20")
 	s.executor(hangs, model.ExecutorRunning)
 	s.run("kill", string(hangs))

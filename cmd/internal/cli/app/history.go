@@ -86,7 +86,7 @@ func noteTruncation(w io.Writer, v api.HistoryView, req api.HistoryRequest) {
 func historyTable(w io.Writer, records []api.HistoryRecordView) error {
 	t := cmdutil.NewTable(w, "ID", "NAME", "USER", "STATE", "EXIT", "ENDED", "ELAPSED", "CORE SECONDS", "GIB SECONDS", "REASON")
 	for _, rec := range records {
-		t.Row(rec.ID, rec.Name, rec.User, rec.State, rec.ExitCode, rec.EndedAt,
+		t.Row(rec.ID, rec.Name, rec.User, rec.State, model.FormatExitCode(rec.ExitCode), rec.EndedAt,
 			age(rec.ElapsedMs), seconds(rec.CoreMs), seconds(rec.MemoryMiBMs/1024), printable(rec.Reason))
 	}
 	return t.Flush()

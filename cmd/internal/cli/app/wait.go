@@ -103,7 +103,9 @@ func appExit(w io.Writer, v api.AppView) error {
 	switch {
 	case v.State == model.AppKilled: // regardless of the driver's exit code
 		return cmdutil.Exit(cmdutil.ExitKilled)
-	case v.State != model.AppFinished && v.ExitCode == 0: // the driver reported no exit code
+	case v.State == model.AppFinished && v.ExitCode == model.ExitUnknown:
+		return nil
+	case v.State != model.AppFinished && v.ExitCode <= 0: // the driver reported no exit code
 		return cmdutil.Exit(cmdutil.ExitFault)
 	}
 	return cmdutil.Exit(v.ExitCode)
