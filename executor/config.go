@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -29,6 +30,8 @@ type Config struct {
 	MemoryMiB  int64          // for display; enforced by the worker
 	Worker     model.WorkerID // for display
 	Host       string         // host name, for display
+	// KillGrace is the time between a task's SIGTERM and SIGKILL. Zero means DefaultKillGrace.
+	KillGrace time.Duration
 	// WorkDir is the absolute path under which task directories and spilled output are stored.
 	WorkDir string
 	// Env is the environment from which tasks inherit PATH, HOME, LANG, TMPDIR,
@@ -65,6 +68,9 @@ func ConfigFromEnv(env []string) (Config, error) {
 		Worker:      model.WorkerID(e.text("HEARTH_WORKER_ID")),
 		Env:         env,
 		OwnsProcess: true,
+	}
+	if name := "HEARTH_KILL_GRACE_MS"; e.vars[name] != "" {
+		cfg.KillGrace = time.Duration(e.number(name, 1, model.MaxKillGraceMs)) * time.Millisecond
 	}
 	if file := e.text("HEARTH_SECRET_FILE"); file != "" {
 		secret, err := readSecret(file)

@@ -23,7 +23,7 @@ func TestConfigFromEnv_ReportsAllErrors(t *testing.T) {
 	good := map[string]string{
 		"HEARTH_APP_ID": "app-20261130061500-0003", "HEARTH_EXECUTOR_ID": "4", "HEARTH_CORES": "2",
 		"HEARTH_MEMORY_MIB": "512", "HEARTH_DRIVER_ADDR": "h:1", "HEARTH_SECRET_FILE": file("secret", "s\n"),
-		"HEARTH_WORKER_ID": "w", "HEARTH_DRIVER_CERT": strings.Repeat("a", 64),
+		"HEARTH_WORKER_ID": "w", "HEARTH_DRIVER_CERT": strings.Repeat("a", 64), "HEARTH_KILL_GRACE_MS": "30000",
 	}
 	for _, tc := range []struct {
 		name   string
@@ -37,6 +37,7 @@ func TestConfigFromEnv_ReportsAllErrors(t *testing.T) {
 			[]string{"HEARTH_APP_ID is not set", "HEARTH_CORES is not set", "HEARTH_SECRET_FILE is not set"},
 		},
 		{"invalid numbers", map[string]string{"HEARTH_EXECUTOR_ID": "-1", "HEARTH_CORES": "many"}, []string{`HEARTH_EXECUTOR_ID="-1"`, `HEARTH_CORES="many"`}},
+		{"invalid grace", map[string]string{"HEARTH_KILL_GRACE_MS": "2s"}, []string{`HEARTH_KILL_GRACE_MS="2s"`}},
 		{"invalid app ID", map[string]string{"HEARTH_APP_ID": "web"}, []string{`application id "web"`}},
 		{"address without a port", map[string]string{"HEARTH_DRIVER_ADDR": "h"}, []string{`driver address "h"`}},
 		{"empty secret", map[string]string{"HEARTH_SECRET_FILE": file("empty", "\n")}, []string{"the file is empty"}},

@@ -45,10 +45,10 @@ const (
 	// flushAfter is the batching delay for results. It is less than half the duration of the work
 	// that the driver prefetches.
 	flushAfter = 3 * time.Millisecond
-	// KillGrace is the time between SIGTERM and SIGKILL.
-	KillGrace = 2 * time.Second
-	// StopTimeout limits the wait for tasks to exit at shutdown.
-	StopTimeout = 10 * time.Second
+	// DefaultKillGrace is the default of Config.KillGrace.
+	DefaultKillGrace = 2 * time.Second
+	// StopTimeout limits the wait for tasks to exit at shutdown, after their kill grace.
+	StopTimeout = 8 * time.Second
 	// groupPoll is the poll interval for a process group that outlives its leader during the grace
 	// period.
 	groupPoll = 10 * time.Millisecond
@@ -61,12 +61,11 @@ const (
 
 // timing holds the durations that tests override.
 type timing struct {
-	driver, silence, killGrace, stop, sweep time.Duration
+	driver, silence, stop, sweep time.Duration
 }
 
 func defaultTiming() timing {
 	return timing{
-		driver: DriverTimeout, silence: StreamIdleTimeout, killGrace: KillGrace,
-		stop: StopTimeout, sweep: sweepInterval,
+		driver: DriverTimeout, silence: StreamIdleTimeout, stop: StopTimeout, sweep: sweepInterval,
 	}
 }

@@ -50,7 +50,7 @@ func parseTiming(s string) (timing, error) {
 	for part := range strings.SplitSeq(s, ",") {
 		name, value, _ := strings.Cut(part, "=")
 		to, ok := map[string]*time.Duration{
-			"driver": &t.driver, "silence": &t.silence, "killGrace": &t.killGrace, "sweep": &t.sweep,
+			"driver": &t.driver, "silence": &t.silence, "sweep": &t.sweep,
 		}[name]
 		if name == "" {
 			continue

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,7 +31,7 @@ type executor struct {
 // DriverTimeout.
 //
 // Before returning, it kills all tasks (SIGTERM first) and removes their directories. The error
-// lists any that did not exit within StopTimeout.
+// lists any that did not exit within the kill grace and StopTimeout.
 func Run(ctx context.Context, cfg Config) error {
 	if err := cfg.validate(); err != nil {
 		return err
@@ -59,7 +60,7 @@ func Run(ctx context.Context, cfg Config) error {
 			logger.Warn("failed to remove spilled output", "err", err)
 		}
 	})
-	x.tasks.grace = cfg.timing.killGrace
+	x.tasks.grace = cmp.Or(cfg.KillGrace, DefaultKillGrace)
 
 	lifetime, cancel := context.WithCancelCause(ctx)
 	gone := time.AfterFunc(cfg.timing.driver, func() { cancel(errDriverTimeout) })
@@ -114,7 +115,7 @@ func (x *executor) startSweeper() func() {
 
 // shutdown kills all tasks and their orphans.
 func (x *executor) shutdown() error {
-	t := time.NewTimer(x.cfg.timing.stop)
+	t := time.NewTimer(x.tasks.grace + x.cfg.timing.stop)
 	defer t.Stop()
 	select {
 	case <-x.tasks.close():

@@ -140,7 +140,7 @@ func TestTask_Environment(t *testing.T) {
 func TestTask_TimeoutKillsGroup(t *testing.T) {
 	t.Parallel()
 	h := newFakeDriver(t)
-	p := startExecutor(t, h, "killGrace=100ms")
+	p := startExecutor(t, h, "", "HEARTH_KILL_GRACE_MS=100")
 	s := h.session(nil)
 	graceful, stubborn := shellTask(1, "sleep 1000"), shellTask(2, "trap '' TERM; sleep 1000 & echo $! > "+p.dir+"/child; wait; sleep 1000")
 	graceful.TimeoutMs, stubborn.TimeoutMs = 50, 300
@@ -286,13 +286,13 @@ func TestTask_GraceAppliesToWholeGroup(t *testing.T) {
 		name, grace, trap string
 		want              int64
 	}{
-		{"cleanup output exceeds the pipe buffer", "1h", "head -c 1000000 /dev/zero; exit", 1000000},
-		{"ignores SIGTERM", "100ms", "", 0},
+		{"cleanup output exceeds the pipe buffer", "600000", "head -c 1000000 /dev/zero; exit", 1000000},
+		{"ignores SIGTERM", "100", "", 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			h := newFakeDriver(t)
-			p := startExecutor(t, h, "killGrace="+tc.grace)
+			p := startExecutor(t, h, "", "HEARTH_KILL_GRACE_MS="+tc.grace)
 			s := h.session(nil)
 			out := filepath.Join(p.dir, "pid")
 			s.shell(1, `sh -c 'trap "`+tc.trap+`" TERM; echo $$ > `+out+`; while :; do sleep 0.05; done'; true`)

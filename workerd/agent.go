@@ -104,6 +104,8 @@ type agent struct {
 	drainReq *drainRequest
 	// reconnect closes the session so that a new one is opened. It never blocks.
 	reconnect func()
+	// extendStop tells the worker how long a graceful stop may take. It never blocks.
+	extendStop func(time.Duration)
 }
 
 // stopState is the progress of a graceful stop.
@@ -117,8 +119,8 @@ type stopState struct {
 }
 
 // run is the event loop. When ctx is canceled it kills the executors, reports their exits and waits
-// for the leader to commit LEFT, all within StopTimeout. runSessions must block until its context
-// is canceled.
+// for the leader to commit LEFT, all within the longest kill grace and stopMargin. runSessions must
+// block until its context is canceled.
 func (a *agent) run(ctx context.Context, runSessions func(context.Context)) error {
 	defer close(a.done)
 	// Background goroutines and the session outlive ctx: a graceful stop needs them.
@@ -259,9 +261,12 @@ func (a *agent) beginStop(now time.Time) {
 	if a.handover != nil {
 		a.abortHandover(fmt.Errorf("%w: the worker is stopping", model.ErrConflict))
 	}
-	a.log.Info("stopping: terminating executors", "executors", a.table.Live(), "timeout", StopTimeout)
-	a.stop = stopState{begun: true, deadline: now.Add(StopTimeout), leaderless: now.Add(leaderlessStop)}
-	a.perform(a.table.Stop(StopGrace))
+	kills, grace := a.table.Stop()
+	timeout := max(grace, defaultGrace) + stopMargin
+	a.log.Info("stopping: terminating executors", "executors", a.table.Live(), "timeout", timeout)
+	a.stop = stopState{begun: true, deadline: now.Add(timeout), leaderless: now.Add(leaderlessStop)}
+	a.extendStop(timeout)
+	a.perform(kills)
 }
 
 // stopped reports whether a graceful stop has completed or timed out.
@@ -273,7 +278,7 @@ func (a *agent) stopped(now time.Time) bool {
 		a.log.Info("left the cluster")
 		return true
 	case !now.Before(a.stop.deadline):
-		a.log.Warn("shutdown not acknowledged by leader", "waited", StopTimeout)
+		a.log.Warn("shutdown not acknowledged by leader")
 		return true
 	case a.up == nil && a.table.Live() == 0 && !now.Before(a.stop.leaderless):
 		a.log.Warn("shutting down without notifying the leader: no session")

@@ -187,7 +187,7 @@ func (a *agent) watchStart(ctx context.Context, k Runner, ref model.ExecutorRef,
 		killed = false
 		a.watchKill(ctx, ref, func(error) { killed = true })
 		if killed {
-			_ = k.Kill(ctx, ref.String(), StopGrace)
+			_ = k.Kill(ctx, ref.String(), defaultGrace)
 		}
 	}
 }

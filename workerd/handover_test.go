@@ -222,7 +222,7 @@ func handoverAgent(t *testing.T) (a *agent, reconnects *int) {
 	rep := reconcile.NewReports(1)
 	a = &agent{log: testLogger(t), table: reconcile.NewTable(testLogger(t), nopRecorder{}, rep), reports: rep, leases: session.NewLeaseTracker(nil)}
 	reconnects = new(int)
-	a.reconnect = func() { *reconnects++ }
+	a.reconnect, a.extendStop = func() { *reconnects++ }, func(time.Duration) {}
 	return a, reconnects
 }
 

@@ -4,13 +4,18 @@ package workerd
 
 import (
 	"time"
+
+	"github.com/hearthd/hearth/model"
 )
 
 const (
-	// StopTimeout bounds a graceful stop.
-	StopTimeout = 20 * time.Second
-	// StopGrace is the delay between SIGTERM and SIGKILL for executors when the worker stops.
-	StopGrace = 10 * time.Second
+	// MaxStopTime bounds a graceful stop, whatever the kill grace of the executors.
+	MaxStopTime = model.MaxKillGraceMs*time.Millisecond + stopMargin
+	// stopMargin is the time that a stopping worker has after the longest kill grace, to report the
+	// exits and leave the cluster.
+	stopMargin = 10 * time.Second
+	// defaultGrace is the kill grace of processes that have none of their own.
+	defaultGrace = model.DefaultKillGraceMs * time.Millisecond
 )
 
 const (

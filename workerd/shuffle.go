@@ -100,7 +100,7 @@ func (s *shuffleManager) sweep(ctx context.Context) (running bool, err error) {
 			running = true
 		default:
 			s.log.Info("stopping shuffle service: its configuration has changed", "pid", e.Proc.PID)
-			running, err = true, errors.Join(err, k.Kill(ctx, e.Key, StopGrace))
+			running, err = true, errors.Join(err, k.Kill(ctx, e.Key, defaultGrace))
 		}
 	}
 	return running, err

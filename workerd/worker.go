@@ -152,7 +152,7 @@ func ignoreClosed(err error) error {
 }
 
 // Run starts the worker and blocks until it exits. Canceling ctx starts a graceful stop: executors
-// get SIGTERM and StopGrace to exit, and the leader commits LEFT, all within StopTimeout. Then
+// get SIGTERM and their kill grace to exit, and the leader commits LEFT, all within MaxStopTime. Then
 // gossip, the servers and the supervisor stop.
 func (w *Worker) Run(ctx context.Context) (err error) {
 	var p parts
@@ -178,7 +178,8 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	}
 	w.assemble(&p)
 	w.announce(&p)
-	group := lifecycle.New(StopTimeout + supervisorCallTimeout)
+	group := lifecycle.New(stopMargin + supervisorCallTimeout)
+	p.agent.extendStop = group.Extend
 	group.Add("control socket", p.controller.Run, nil)
 	group.Add("web server", func(ctx context.Context) error { return p.web.Run(ctx, p.httpL) }, nil)
 	group.Add("gRPC server", p.server.Run, nil)

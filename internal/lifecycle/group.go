@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 )
 
@@ -35,6 +36,7 @@ type actor struct {
 // is not safe for concurrent use.
 type Group struct {
 	stopTimeout time.Duration
+	extension   atomic.Int64 // a time.Duration; see Extend
 	actors      []*actor
 }
 
@@ -53,6 +55,10 @@ func New(stopTimeout time.Duration) *Group {
 func (g *Group) Add(name string, run func(ctx context.Context) error, interrupt func(cause error)) {
 	g.actors = append(g.actors, &actor{name: name, run: run, interrupt: interrupt, done: make(chan struct{})})
 }
+
+// Extend gives the next actor that exceeds the stop timeout d more. An actor calls it when it learns
+// how long its shutdown will take. Unlike the other methods, it is safe for concurrent use.
+func (g *Group) Extend(d time.Duration) { g.extension.Store(int64(d)) }
 
 // Run starts the actors in order and blocks until each has returned or timed out. When ctx is done
 // or any actor returns, the rest are stopped one at a time in reverse order.
@@ -113,15 +119,17 @@ func (g *Group) stop(a *actor, cause error) error {
 	if a.interrupt != nil {
 		a.interrupt(cause)
 	}
-	timer := time.NewTimer(g.stopTimeout)
-	defer timer.Stop()
-	select {
-	case <-a.done:
-		return a.collect(true)
-	case <-timer.C:
-		a.returned = true
-		return fmt.Errorf("stop %s after %s: %w", a.name, g.stopTimeout, ErrStuck)
+	var waited time.Duration
+	for d := g.stopTimeout; d > 0; d = time.Duration(g.extension.Swap(0)) {
+		select {
+		case <-a.done:
+			return a.collect(true)
+		case <-time.After(d):
+			waited += d
+		}
 	}
+	a.returned = true
+	return fmt.Errorf("stop %s after %s: %w", a.name, waited, ErrStuck)
 }
 
 // collect returns a finished actor's error, ignoring cancellation if it was interrupted.

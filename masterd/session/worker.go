@@ -288,8 +288,10 @@ func (s *workerSession) killOrphans(ctx context.Context, reports []model.Executo
 			reason = "abandoned by the cluster"
 		}
 		req := killRequest(v, s.fence(v), r.Ref, reason)
+		// Its replacement may be running, and the delay of singletons after a restore relies on this bound.
+		req.GraceMs = min(req.GraceMs, model.DefaultKillGraceMs)
 		if v.Policy(r.Ref.App).Stop == model.StopFence {
-			req.GraceMs = model.DriverFenceGraceMs
+			req.GraceMs = min(req.GraceMs, model.DriverFenceGraceMs)
 		}
 		if err := s.push(ctx, wire.WorkerDown{Kill: req}); err != nil {
 			return err
@@ -414,7 +416,7 @@ func (o *syncPass) request(e *model.Executor) {
 	s.m.Shield(ref.App, "executor sync", func() {
 		switch {
 		case e.State == model.ExecutorPlaced && o.worker.State != model.WorkerRestarting && o.now.Sub(had.launched) >= resendInterval:
-			if spec, ok := launchSpec(o.v, e); ok {
+			if spec, ok := launchSpec(o.v, e.App); ok {
 				had.launched = o.now
 				o.list = append(o.list, wire.WorkerDown{Launch: s.launch(o.fence, spec, e)})
 			}
@@ -528,7 +530,8 @@ func (s *workerSession) drain(ctx context.Context, t model.DrainTerms) error {
 }
 
 func killRequest(v *fsm.View, fence wire.Fence, ref model.ExecutorRef, reason string) *wire.KillRequest {
-	return &wire.KillRequest{Fence: fence, Ref: ref, GraceMs: model.DefaultKillGraceMs, Reason: reason, Overtime: overtime(v, ref)}
+	spec, _ := launchSpec(v, ref.App)
+	return &wire.KillRequest{Fence: fence, Ref: ref, GraceMs: spec.KillGraceMs, Reason: reason, Overtime: overtime(v, ref)}
 }
 
 // overtime reports whether the process is being killed because its application or driver exceeded
@@ -543,17 +546,16 @@ func overtime(v *fsm.View, ref model.ExecutorRef) bool {
 	return ok && a.State == model.AppFailed && a.Overtime(a.EndedTick)
 }
 
-// launchSpec returns the spec for an executor record, which belongs to either an application or a
-// cluster-mode driver.
-func launchSpec(v *fsm.View, e *model.Executor) (model.AppSpec, bool) {
-	if d, ok := v.Driver(model.DriverID(e.App)); ok {
-		return d.Spec.Launch(), true
+// launchSpec returns the spec for the processes of an application or a cluster-mode driver. Its kill
+// grace is set even if owner is unknown.
+func launchSpec(v *fsm.View, owner model.AppID) (spec model.AppSpec, found bool) {
+	if d, ok := v.Driver(model.DriverID(owner)); ok {
+		spec, found = d.Spec.Launch(), true
+	} else if a, ok := v.App(owner); ok {
+		spec, found = a.Spec, true
 	}
-	a, ok := v.App(e.App)
-	if !ok {
-		return model.AppSpec{}, false
-	}
-	return a.Spec, true
+	spec.KillGraceMs = cmp.Or(spec.KillGraceMs, v.Settings().KillGraceMs)
+	return spec, found
 }
 
 // driverActive reports whether owner is a cluster-mode driver that has not terminated.

@@ -137,6 +137,21 @@ func TestWorkerSession_KillsOrphan(t *testing.T) {
 	})
 }
 
+// The delay of singletons after a restore assumes this.
+func TestWorkerSession_OrphanGetsNoLongGrace(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		_, ctx := startOne(t, c)
+		if err := c.Client().SetSettings(ctx, map[string]string{model.SettingKillGrace: "5m"}); err != nil {
+			t.Fatal(err)
+		}
+		w := c.NewFakeWorker("worker-a")
+		w.Connect(testcluster.RunningReport(model.ExecutorRef{App: "app-20261130061500-0099", Executor: 3}))
+		if got := w.Next("kill", testcluster.IsKill).Kill.GraceMs; got != model.DefaultKillGraceMs {
+			t.Errorf("got a grace of %d ms, want %d", got, model.DefaultKillGraceMs)
+		}
+	})
+}
+
 func TestWorkerSession_Leave(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		m, _ := startOne(t, c)

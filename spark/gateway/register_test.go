@@ -22,7 +22,7 @@ func TestSpecOf_AppliesSettings(t *testing.T) {
 	m := registration(map[string]string{
 		"TZ": "UTC", "HEARTH_TOKEN": "secret", "HEARTH_QUEUE": "nightly", "HEARTH_REQUIRE": "zone=a, disk=ssd",
 		"HEARTH_PREFER": "rack=7", "HEARTH_MIN_EXECUTORS": "2", "HEARTH_MAX_RETRIES": "-1",
-		"HEARTH_MEMORY_LIMIT": "3G", "HEARTH_SPARK_VERSION": "4.0.5",
+		"HEARTH_MEMORY_LIMIT": "3G", "HEARTH_SPARK_VERSION": "4.0.5", "HEARTH_KILL_GRACE": "30s",
 	})
 	m.Command.JavaOpts = []string{"-Dspark.authenticate=true", "-Dspark.authenticate.secret=x", "-Dspark.ssl.keyStorePassword=x"}
 	got, token, err := specOf(m)
@@ -32,7 +32,7 @@ func TestSpecOf_AppliesSettings(t *testing.T) {
 	want := model.AppSpec{
 		Name: "job", User: "ada", Kind: model.KindSpark, Executors: model.TargetUnlimited, DriverAddr: "driver:4500",
 		Profile: model.Profile{MemoryMiB: 1024}, Command: model.Command{Env: []string{"TZ=UTC"}},
-		Queue: "nightly", MinExecutors: 2, Prefer: map[string]string{"rack": "7"},
+		Queue: "nightly", MinExecutors: 2, KillGraceMs: 30_000, Prefer: map[string]string{"rack": "7"},
 		Require: map[string]string{"zone": "a", "disk": "ssd", "spark/4.0.5": "true"},
 		Spark: &model.SparkSpec{
 			MainClass: "Executor", JavaOpts: []string{"-Dspark.authenticate=true"},
@@ -49,6 +49,7 @@ func TestSpecOf_RejectsBadSettings(t *testing.T) {
 		{"HEARTH_QUEU", "nightly", "spark.executorEnv.HEARTH_QUEU: unknown setting"},
 		{"HEARTH_REQUIRE", "ssd", "want NAME=VALUE"},
 		{"HEARTH_MIN_EXECUTORS", "two", "must be an integer"},
+		{"HEARTH_KILL_GRACE", "30", "must be a duration"},
 		{"HEARTH_MEMORY_LIMIT", "3x", "unknown unit"},
 		{"HEARTH_MEMORY_LIMIT", "1g", "must exceed spark.executor.memory"},
 		{"HEARTH_MAX_RETRIES", "1000", "executor retries"},

@@ -134,6 +134,13 @@ func TestSpec_SelectsDisconnectPolicy(t *testing.T) {
 	}
 }
 
+func TestSpec_ReadsKillGrace(t *testing.T) {
+	t.Parallel()
+	if got := specOf(t, jar(KillGraceProperty+"=30s")).KillGraceMs; got != 30_000 {
+		t.Errorf("got %d ms, want 30 s", got)
+	}
+}
+
 func TestSpec_OmitsCredentials(t *testing.T) {
 	t.Parallel()
 	r := jar("spark.authenticate.secret=hunter2", "spark.executorEnv.HEARTH_TOKEN=hunter2", "spark.launcher.secret=hunter2",

@@ -205,8 +205,8 @@ func (p *SparkProcess) Running() bool {
 	}
 }
 
-// wait waits for the process to exit and returns its exit code.
-func (p *SparkProcess) wait(t testing.TB) int {
+// Wait waits for the process to exit and returns its exit code.
+func (p *SparkProcess) Wait(t testing.TB) int {
 	t.Helper()
 	select {
 	case <-p.exited:
@@ -219,7 +219,7 @@ func (p *SparkProcess) wait(t testing.TB) int {
 // Succeed waits for exit code 0 and returns the log.
 func (p *SparkProcess) Succeed(t testing.TB) string {
 	t.Helper()
-	if code := p.wait(t); code != 0 {
+	if code := p.Wait(t); code != 0 {
 		t.Fatalf("%q: exit code %d, want 0", p.Cmd.Args, code)
 	}
 	return p.Log(t)

@@ -3,6 +3,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -45,6 +46,7 @@ type executor struct {
 	kind      model.Kind
 	spark     bool // see model.AppSpec.UsesSpark
 	memoryMiB int64
+	graceMs   int64                // the workload's kill grace at launch
 	report    model.ExecutorReport // current state
 	singleton bool                 // valid while starting
 	starting  bool                 // no process yet
@@ -61,6 +63,7 @@ type executor struct {
 func (e *executor) launchRecord() state.Record {
 	return state.Record{
 		Kind: state.RecordLaunch, Ref: e.ref, Run: e.kind, Spark: e.spark, MemoryMiB: e.memoryMiB, StopIfIsolated: e.stopIfIsolated,
+		GraceMS: e.graceMs,
 	}
 }
 
@@ -130,7 +133,7 @@ func (t *Table) Launch(o *wire.LaunchRequest) []Effect {
 		return nil
 	}
 	e := &executor{ref: o.Ref, kind: o.Spec.Kind, memoryMiB: o.MemoryMiB, stopIfIsolated: o.StopIfIsolated, starting: true}
-	e.singleton, e.spark = o.Spec.Policy().Singleton, o.Spec.UsesSpark()
+	e.singleton, e.spark, e.graceMs = o.Spec.Policy().Singleton, o.Spec.UsesSpark(), o.Spec.KillGraceMs
 	e.report = model.ExecutorReport{Ref: o.Ref, State: model.ExecutorLaunching, ExitCode: -1}
 	if needsFetch(o) {
 		e.fetch = &pendingFetch{request: o}
@@ -370,10 +373,18 @@ func (t *Table) addTombstone(e *executor) {
 	}
 }
 
-// Stop kills all executors for worker shutdown. Later launch requests are ignored.
-func (t *Table) Stop(grace time.Duration) []Effect {
+// Stop kills all executors for worker shutdown, each with its own grace, and returns the longest.
+// Later launch requests are ignored.
+func (t *Table) Stop() (out []Effect, longest time.Duration) {
 	t.stopping = true
-	return t.killAll("the worker is stopping", grace, func(*executor) bool { return true })
+	for _, e := range t.sorted() {
+		if !e.report.State.Terminal() {
+			grace := graceFromMs(cmp.Or(e.graceMs, model.DefaultKillGraceMs))
+			longest = max(longest, grace)
+			out = append(out, t.requestKill(e, killIntent{reason: "the worker is stopping", grace: grace, infra: true})...)
+		}
+	}
+	return out, longest
 }
 
 // StopsIfIsolated reports whether Isolated would kill anything.

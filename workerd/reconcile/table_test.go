@@ -241,7 +241,8 @@ func TestTable_IgnoresLaunchWhileStopping(t *testing.T) {
 	tab := testTable()
 	tab.Launch(launchOf(ref(0)))
 	running(tab, ref(0), 9)
-	wantKinds(t, "stop", tab.Stop(time.Second), EffectKill)
+	kills, _ := tab.Stop()
+	wantKinds(t, "stop", kills, EffectKill)
 	wantKinds(t, "launch", tab.Launch(launchOf(ref(1))))
 	if got := tab.pendingReport(ref(1)); got.State != "" {
 		t.Errorf("reported %+v, want nothing", got)

@@ -26,6 +26,7 @@ import (
 const (
 	EnvCores          = "HEARTH_CORES"
 	EnvMemoryMiB      = "HEARTH_MEMORY_MIB"
+	EnvKillGraceMs    = "HEARTH_KILL_GRACE_MS"
 	EnvDriverAddr     = supervisor.EnvDriverAddr
 	EnvDriverCert     = "HEARTH_DRIVER_CERT" // SHA-256 of the driver's certificate
 	EnvMasters        = "HEARTH_MASTERS"
@@ -206,6 +207,9 @@ func (l *Launcher) environment(o *wire.LaunchRequest, c command, dir, tlsDir str
 	env[EnvMemoryMiB] = strconv.FormatInt(o.MemoryMiB, 10)
 	env[EnvMasters] = strings.Join(masters, ",")
 	env[EnvLocalDirs] = l.Dir.scratch(o.Ref.App)
+	if o.Spec.KillGraceMs > 0 {
+		env[EnvKillGraceMs] = strconv.FormatInt(o.Spec.KillGraceMs, 10)
+	}
 	if o.Spec.DriverAddr != "" {
 		env[EnvDriverAddr] = o.Spec.DriverAddr
 	}

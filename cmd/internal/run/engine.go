@@ -143,7 +143,7 @@ func (e *engine) drive(ctx context.Context, records <-chan record, sub *submitte
 			}
 		case <-interrupted:
 			interrupted = nil
-			timer := time.NewTimer(cancelGrace)
+			timer := time.NewTimer(time.Duration(e.p.KillGraceMs)*time.Millisecond + cancelGrace)
 			defer timer.Stop()
 			deadline = timer.C
 			if err := e.close(sub, true); err != nil {

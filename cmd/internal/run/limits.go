@@ -31,8 +31,8 @@ const (
 	// interval.
 	noticeAfter = 3 * time.Second
 	noticeAgain = 10 * time.Second
-	// cancelGrace is how long to wait for cancelled tasks to exit.
-	cancelGrace = 5 * time.Second
+	// cancelGrace is how long to wait for cancelled tasks to exit, after their kill grace.
+	cancelGrace = 3 * time.Second
 	// finishTimeout limits the time spent reporting the application's exit.
 	finishTimeout = 15 * time.Second
 	// interruptTimeout limits that time after an interrupt.

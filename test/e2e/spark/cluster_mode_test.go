@@ -135,10 +135,19 @@ func TestSparkClusterMode_RPC(t *testing.T) {
 		second := awaitSparkDriver(t, c, id, "registers again", func(v api.DriverView) bool { return v.Attempt == 2 && len(v.Apps) == 1 })
 		c.WantEnded(t, first.Apps[0], model.AppFailed)
 
-		s.Start(t, nil, "spark-class", "org.apache.spark.deploy.Client", "kill", e2e.SparkURL(c.Others(standby)...), id).
-			AwaitLog(t, "Kill request for "+id)
+		killer := s.Start(t, nil, "spark-class", "org.apache.spark.deploy.Client", "kill", e2e.SparkURL(c.Others(standby)...), id)
+		killer.AwaitLog(t, "Kill request for "+id)
 		awaitSparkDriver(t, c, id, "is killed", func(v api.DriverView) bool { return v.State == model.DriverKilled })
-		c.AwaitEnded(t, second.Apps[0], e2e.SparkWithin)
+		c.WantEnded(t, second.Apps[0], model.AppKilled)
+		killer.Succeed(t)
+
+		// No worker has this label, so the driver stays queued.
+		p = submitSum(t, s, e2e.SparkURL(c.Others(standby)...), jar,
+			e2e.SparkConf{"spark.standalone.submit.waitAppCompletion": "true", "spark.hearth.driver.require": "zone=none"})
+		c.Run(t, "driver", "kill", p.AwaitLog(t, submittedAs)[1]).WantCode(t, 0)
+		if code := p.Wait(t); code != 255 || !strings.Contains(p.Log(t), "the driver is KILLED") {
+			t.Errorf("spark-submit exited with %d after a kill, want 255 and the state:\n%s", code, e2e.Clip(p.Log(t)))
+		}
 		c.Restart(t, standby)
 	})
 }
@@ -188,6 +197,46 @@ sys.exit(3)
 		c.Run(t, "driver", "wait", id).WantCode(t, 3)
 		if got, want := c.Run(t, "driver", "logs", id).Stdout, `etl 90 '\xe9=\\ #'`; !strings.Contains(got, want) {
 			t.Errorf("the driver printed %q, want %s", e2e.Clip(got), want)
+		}
+		var history api.HistoryView
+		if c.Run(t, "history", "-o", "json").WantCode(t, 0).Decode(t, &history); len(history.Records) != 2 {
+			t.Fatalf("got history %+v, want the driver and its application", history.Records)
+		}
+		for _, r := range history.Records {
+			if r.State != string(model.AppFailed) || r.ExitCode != 3 {
+				t.Errorf("%s is %s with exit code %d, want FAILED with 3", r.ID, r.State, r.ExitCode)
+			}
+			if !model.IsDriver(model.AppID(r.ID)) {
+				c.Run(t, "wait", r.ID).WantCode(t, 3)
+			}
+		}
+	})
+}
+
+func TestSparkClusterMode_ShutdownHookGetsKillGrace(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
+		script := writeScript(t, "app.py", `
+import time
+from pyspark import SparkContext
+SparkContext._ensure_initialized()
+jvm = SparkContext._jvm
+compiler = jvm.org.codehaus.janino.SimpleCompiler()
+compiler.cook("""public class Hook extends Thread { public void run() {
+  try { Thread.sleep(20000L); System.out.println("hook completed"); } catch (InterruptedException e) {} } }""")
+jvm.Runtime.getRuntime().addShutdownHook(compiler.getClassLoader().loadClass("Hook").newInstance())
+sc = SparkContext()
+time.sleep(600)
+`)
+		id := sparkREST{url: "http://" + c.Masters[0].SparkREST}.call(t, "POST create", createRequest(script, "", e2e.SparkConf{
+			"spark.hearth.driver.killGrace": "30s", "spark.executorEnv.HEARTH_REQUIRE": "zone=none",
+		}), http.StatusOK).SubmissionID
+		app := awaitSparkDriver(t, c, id, "registers", func(v api.DriverView) bool { return len(v.Apps) == 1 }).Apps[0]
+		c.Run(t, "kill", string(app)).WantCode(t, 0)
+		c.WantEnded(t, app, model.AppKilled)
+		c.Run(t, "driver", "wait", id).WantCode(t, 130)
+		if got := c.Run(t, "driver", "logs", id).Stdout; !strings.Contains(got, "hook completed") {
+			t.Errorf("the driver printed %q, want the end of its shutdown hook", e2e.Clip(got))
 		}
 	})
 }

@@ -91,7 +91,7 @@ func appTable(w io.Writer, v api.AppView) error {
 		}
 	}
 	if v.Terminal {
-		_, _ = fmt.Fprintf(w, "exit code   %d\n", v.ExitCode)
+		_, _ = fmt.Fprintf(w, "exit code   %s\n", model.FormatExitCode(v.ExitCode))
 	}
 	printAccounting(w, v.CoreMs, v.MemoryMiBMs, v.Archived)
 	_, _ = fmt.Fprintln(w)
@@ -153,6 +153,9 @@ func appExtras(v api.AppView) []string {
 	}
 	if v.MaxRuntimeMs > 0 {
 		add("max runtime", "%s", model.FormatMs(v.MaxRuntimeMs))
+	}
+	if v.KillGraceMs > 0 {
+		add("kill grace", "%s", model.FormatMs(v.KillGraceMs))
 	}
 	if len(v.EndedExecutors) > 0 {
 		var counts []string

@@ -108,6 +108,9 @@ func driverTable(w io.Writer, v api.DriverView) error {
 	if v.MaxRuntimeMs > 0 {
 		_, _ = fmt.Fprintf(w, "max runtime %s\n", model.FormatMs(v.MaxRuntimeMs))
 	}
+	if v.KillGraceMs > 0 {
+		_, _ = fmt.Fprintf(w, "kill grace  %s\n", model.FormatMs(v.KillGraceMs))
+	}
 	if v.Queue != model.QueueDefault {
 		_, _ = fmt.Fprintf(w, "queue       %s\n", cmdutil.OrDash(v.Queue))
 	}

@@ -66,6 +66,7 @@ func (f *driverFlags) bind(cmd *cobra.Command) {
 	fs.BoolVar(&f.supervise, "supervise", false, "restart the driver if it fails or its worker is lost")
 	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep), driverDisconnectUsage)
 	fs.DurationVar(&f.maxRuntime, "max-runtime", 0, "fail the driver this long after submission (default: no limit)")
+	fs.StringVar(&f.killGrace, "kill-grace", "", killGraceUsage)
 }
 
 // submit submits a driver that runs argv.
@@ -94,7 +95,7 @@ func (f *driverFlags) spec(ctx context.Context, s cmdutil.Streams, argv []string
 	spec := model.DriverSpec{
 		Name: w.name, User: client.UserName(), Cores: f.cores, MemoryMiB: w.memory, Resources: resources, Supervise: f.supervise,
 		Command: w.command, Files: f.local.inline, Artifacts: append(artifacts, f.local.artifacts...), Require: require, Queue: f.queue,
-		Disconnect: model.DisconnectPolicy(f.disconnect), MaxRuntimeMs: f.maxRuntime.Milliseconds(),
+		Disconnect: model.DisconnectPolicy(f.disconnect), MaxRuntimeMs: f.maxRuntime.Milliseconds(), KillGraceMs: w.graceMs,
 	}
 	if err := ps.usageError(spec.Validate); err != nil {
 		return model.DriverSpec{}, err

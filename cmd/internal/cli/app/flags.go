@@ -28,6 +28,7 @@ type workFlags struct {
 	files      []string
 	disconnect string
 	maxRuntime time.Duration
+	killGrace  string
 	wait       bool
 	detach     bool
 	follow     bool
@@ -47,10 +48,13 @@ func (f *workFlags) bind(cmd *cobra.Command, kind string) {
 	fs.BoolVar(&f.detach, "detach", false, "return without waiting for placement")
 }
 
+const killGraceUsage = "`duration` between SIGTERM and SIGKILL (default: the setting kill_grace)"
+
 // work holds the parsed workFlags.
 type work struct {
 	name    string
 	memory  int64
+	graceMs int64
 	command model.Command
 }
 
@@ -80,6 +84,10 @@ func (f *workFlags) read(s cmdutil.Streams, argv []string, ps *problems) work {
 		ps.add(wrapFlag("--chdir", err))
 	}
 	w := work{name: f.name, memory: memory, command: model.Command{Argv: argv, Env: env, Dir: dir}}
+	if f.killGrace != "" {
+		w.graceMs, err = config.ParseKillGrace(f.killGrace)
+		ps.add(wrapFlag("--kill-grace", err))
+	}
 	if w.name == "" {
 		w.name = model.ProgramName(argv[0], "command")
 	}

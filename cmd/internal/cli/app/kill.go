@@ -20,8 +20,9 @@ func NewKill(s cmdutil.Streams) *cobra.Command {
 		Use:   "kill ID...",
 		Short: "Kill applications, drivers or executors",
 		Long: `Kill applications, drivers or single executors (APP/N). Processes get SIGTERM,
-then SIGKILL after 10 seconds. A killed executor is replaced if its application
-still needs it.
+then SIGKILL after their kill grace (default: 10 seconds). A killed executor is
+replaced if its application still needs it. Killing a Spark application in
+cluster mode also kills its driver.
 
 Nothing is killed unless all IDs resolve. A prefix must contain at least one
 digit.`,
@@ -129,8 +130,8 @@ func newDriverKill(s cmdutil.Streams) *cobra.Command {
 		Use:   "kill ID...",
 		Short: "Kill drivers",
 		Long: `Kill drivers. Supervised drivers are not restarted. A queued driver becomes
-KILLED immediately. A running driver gets SIGTERM, then SIGKILL after 10
-seconds, and holds its resources until it exits.`,
+KILLED immediately. A running driver gets SIGTERM, then SIGKILL after its kill
+grace (default: 10 seconds), and holds its resources until it exits.`,
 		Example: "  hearth driver kill driver-20261130061500-0003",
 		Args:    cobra.MinimumNArgs(1),
 	}

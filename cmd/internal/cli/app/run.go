@@ -26,6 +26,7 @@ type runFlags struct {
 
 	argFiles      []string
 	jobs, timeout string
+	killGrace     string
 	tries         int
 	transfer      bool
 	privateDir    bool
@@ -58,7 +59,7 @@ shared storage, use --private-dir, or --transfer and --return. The shell is
 $PARALLEL_SHELL, or $SHELL if it is bash, ksh or zsh, or else /bin/sh. Local
 environment variables are passed only with --env. Tasks on a lost worker are
 rerun elsewhere. On --timeout, --halt now or Ctrl-C, tasks get SIGTERM, then
-SIGKILL after 2 seconds.
+SIGKILL after --kill-grace.
 
 The exit code is the number of failed tasks, up to 101, or their percentage with
 --halt WHEN,fail=N%. With fail=1 it is the failing task's exit code (124 if it
@@ -108,6 +109,7 @@ func (f *runFlags) bind(cmd *cobra.Command) {
 	fs.BoolVar(&f.opts.Tag, "tag", false, "start each line of output with the input and a tab")
 	fs.IntVar(&f.tries, "retries", 1, "maximum number of tries per task, including the first")
 	fs.StringVar(&f.timeout, "timeout", "", "kill tasks that run longer than this `duration`, in seconds or as 1h30m (default: no limit)")
+	fs.StringVar(&f.killGrace, "kill-grace", "2s", "`duration` between SIGTERM and SIGKILL")
 	fs.StringVar(&f.opts.ResultsDir, "results", "", "save each task's stdout, stderr and exit code in `DIR`/1/INPUT/")
 	fs.StringVar(&f.opts.Joblog, "joblog", "", "log completed tasks to this `file`; +FILE appends")
 	fs.BoolVar(&f.opts.Resume, "resume", false, "skip the tasks in --joblog")
@@ -160,6 +162,9 @@ func (f *runFlags) options(s cmdutil.Streams, args []string) error {
 	}
 	if f.opts.MemoryMiB, err = parseMemory(f.memory); err != nil {
 		errs = append(errs, err)
+	}
+	if f.opts.KillGraceMs, err = config.ParseKillGrace(f.killGrace); err != nil {
+		errs = append(errs, wrapFlag("--kill-grace", err))
 	}
 	if f.opts.Halt, err = run.ParseHalt(f.halt); err != nil {
 		errs = append(errs, wrapFlag("--halt", err))

@@ -102,6 +102,7 @@ func (f *submitFlags) bind(cmd *cobra.Command) {
 		"policy if a worker is disconnected: keep (leave executors running) or singleton (stop them before starting "+
 			"replacements)")
 	fs.DurationVar(&f.maxRuntime, "max-runtime", 0, "fail the application if it runs longer than this (default: no limit)")
+	fs.StringVar(&f.killGrace, "kill-grace", "", killGraceUsage)
 	f.deploy.bind(fs)
 }
 
@@ -137,7 +138,7 @@ func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string)
 		CoresMax: f.maxCores, Executors: f.target(cmd),
 		Profile: model.Profile{Cores: cores, MemoryMiB: w.memory, Resources: resources},
 		Command: w.command, Files: f.local.inline, Artifacts: f.local.artifacts,
-		MaxRuntimeMs: f.maxRuntime.Milliseconds(), Disconnect: model.DisconnectPolicy(f.disconnect),
+		MaxRuntimeMs: f.maxRuntime.Milliseconds(), KillGraceMs: w.graceMs, Disconnect: model.DisconnectPolicy(f.disconnect),
 	}
 	place.Apply(&spec)
 	ps.add(f.applyJob(fs, &spec))

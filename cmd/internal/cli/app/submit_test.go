@@ -36,7 +36,7 @@ func TestSubmit_Spec(t *testing.T) {
 	got, err := specOf(t, []string{"MINE=1", "OTHER=2"},
 		"--name", "n", "--executor-cores", "2", "--max-cores", "8", "--memory", "1g", "--resource", "gpu=1",
 		"--env", "MINE", "--env", "A=b", "--file", file+":in", "--completions", "5", "--retries", "2", "--max-runtime", "1s", "--disconnect", "singleton",
-		"--", "prog", "--flag")
+		"--kill-grace", "30s", "--", "prog", "--flag")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func TestSubmit_Spec(t *testing.T) {
 		Profile:     model.Profile{Cores: 2, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}},
 		Command:     model.Command{Argv: []string{"prog", "--flag"}, Env: []string{"MINE=1", "A=b"}},
 		Files:       []model.File{{Name: "in", Mode: 0o600, Data: []byte("x")}},
-		Completions: 5, Retries: 2, MaxRuntimeMs: 1000, Disconnect: model.DisconnectSingleton,
+		Completions: 5, Retries: 2, MaxRuntimeMs: 1000, KillGraceMs: 30_000, Disconnect: model.DisconnectSingleton,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

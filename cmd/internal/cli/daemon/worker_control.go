@@ -282,7 +282,7 @@ none starts within --window, they are killed and replaced.`,
 		if err != nil {
 			return err
 		}
-		err = pollWorker(cmd.Context(), workerd.StopTimeout+stopWait, func(context.Context) (bool, error) {
+		err = pollWorker(cmd.Context(), workerd.MaxStopTime+stopWait, func(context.Context) (bool, error) {
 			running, err := supervisor.IsRunning(v.Process)
 			return !running, err
 		})

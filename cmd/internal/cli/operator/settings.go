@@ -24,6 +24,8 @@ type SettingsView struct {
 	SpreadOutDrivers      bool                  `json:"spread_out_drivers"`
 	MaxDrivers            int                   `json:"max_drivers"`
 	DriverShare           float64               `json:"driver_share"`
+	DriverHeadroom        bool                  `json:"driver_headroom"`
+	KillGraceMs           int64                 `json:"kill_grace_ms"`
 	Queues                []QueueView           `json:"queues"`
 	UserCores             int                   `json:"user_cores"`
 	GangAfterMs           int64                 `json:"gang_after_ms"`
@@ -50,6 +52,7 @@ func settingsOf(v model.Settings) SettingsView {
 		Version: api.ViewVersion, SpreadOutApps: v.SpreadOutApps,
 		WorkerSelectionPolicy: v.WorkerSelectionPolicy, DefaultCores: v.DefaultCores,
 		SpreadOutDrivers: v.SpreadOutDrivers, MaxDrivers: v.MaxDrivers, DriverShare: float64(v.DriverShareMilli) / 1000,
+		DriverHeadroom: v.DriverHeadroom, KillGraceMs: v.KillGraceMs,
 		Queues: make([]QueueView, 0, len(v.Queues)), UserCores: v.UserCores, GangAfterMs: v.GangAfterMs,
 		HistoryRetentionMs: v.HistoryRetentionMs, HistoryMaxRecords: v.HistoryMaxRecords,
 	}
@@ -100,6 +103,10 @@ unlimited.
   spread_out_drivers       place drivers round-robin (true) or first-fit
   max_drivers              limit on concurrent drivers
   driver_share             fraction of all cores that drivers may use, 0 to 1
+  driver_headroom          hold back drivers that would leave no room for Spark
+                           executors (true) or start them (false)
+  kill_grace               time between SIGTERM and SIGKILL for workloads that
+                           set none, up to 10m
   gang_after               how long the oldest gang waits before free cores are
                            reserved for it; 0 disables reservation
   history_retention        how long the history keeps a record, such as 720h
