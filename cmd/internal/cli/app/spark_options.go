@@ -121,15 +121,15 @@ func (f *sparkFlags) properties(cmd *cobra.Command, env []string, ps *problems) 
 	}
 	ps.add(checkClusterMode(given))
 	props := f.defaults(env, ps)
+	if props[remoteProperty] != "" || getenv(env, "SPARK_REMOTE") != "" {
+		warnf(cmd, "%s and SPARK_REMOTE have no effect in cluster mode", remoteProperty)
+	}
 	maps.Copy(props, given)
 	for _, key := range slices.Sorted(maps.Keys(props)) {
 		if !strings.HasPrefix(key, "spark.") {
 			warnf(cmd, "ignoring property %q, whose name does not start with spark.", key)
 			delete(props, key)
 		}
-	}
-	if props[remoteProperty] != "" || getenv(env, "SPARK_REMOTE") != "" {
-		warnf(cmd, "%s and SPARK_REMOTE have no effect in cluster mode", remoteProperty)
 	}
 	warnSparkEnv(cmd, env, props)
 	return props
