@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/auth"
 	"github.com/hearthd/hearth/spark/gateway"
+	"github.com/hearthd/hearth/spark/release"
 	"github.com/hearthd/hearth/spark/rest"
 	"github.com/hearthd/hearth/spark/submit"
 	"github.com/hearthd/hearth/web"
@@ -155,6 +156,7 @@ func (m *Master) sparkDrivers(needsToken bool) submit.Service {
 		TokenRequired: needsToken,
 		SecretIDs:     m.sparkSecured(),
 		Masters:       m.sparkMasters,
+		Workers:       m.sparkWorkers,
 		WorkerAddr: func(id model.WorkerID) string {
 			if w, ok := m.fsm.View().Worker(id); ok {
 				return w.Offer.GRPCAddr
@@ -162,6 +164,15 @@ func (m *Master) sparkDrivers(needsToken bool) submit.Service {
 			return ""
 		},
 	}
+}
+
+// sparkWorkers returns the labels of the workers in the local replica.
+func (m *Master) sparkWorkers() (workers release.Workers) {
+	m.fsm.View().Workers(func(w *model.Worker) bool {
+		workers = workers.With(w.State, w.Offer.Labels)
+		return true
+	})
+	return workers
 }
 
 // sparkMasters returns the Spark addresses of all masters, sorted. It includes this master even if

@@ -89,6 +89,9 @@ func (x *Explainer) App(a *model.App) api.Why {
 			out.Waiting, reasons = true, append(unreachable, reasons...)
 		}
 	}
+	if a.Spec.Kind == model.KindSpark && !anyWithNever(reasons, true) {
+		reasons = append(reasons, x.sparkRelease(a.Spec.Require)...)
+	}
 	if out.Waiting {
 		out.AgeMs = max(0, x.v.Tick()-x.waitingSince(a))
 	}

@@ -59,6 +59,7 @@ type Explainer struct {
 	queue       *waitQueue                   // application queue; built lazily
 	apps        []*model.App                 // waiting applications
 	shares      map[string][]api.WhyHolder   // top holders by user or queue
+	releases    map[string]string            // text of WhySparkRelease, by required labels
 	planned     map[string]bool              // IDs that a pass would place now; built lazily
 	reservedFor *model.App                   // gang for which that pass would reserve capacity, or nil
 
@@ -78,6 +79,7 @@ type worker struct {
 // New returns an Explainer for v.
 func New(v View, opt Options) *Explainer {
 	x := &Explainer{v: v, opt: opt, settings: v.Settings(), sizes: make(map[string]*fitting), shares: make(map[string][]api.WhyHolder)}
+	x.releases = make(map[string]string)
 	v.PresentWorkers(func(w *model.Worker, used model.Usage) bool {
 		x.workers = append(x.workers, worker{rec: w, free: model.FreeOf(w.Offer, used), unavailable: x.unavailable(w)})
 		return true

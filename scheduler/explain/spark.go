@@ -8,6 +8,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/release"
 )
 
 // This file explains Spark's "Initial job has not accepted any resources" in Spark's terms.
@@ -41,10 +42,32 @@ func (x *Explainer) noSpark(require map[string]string) (api.WhyReason, bool) {
 	return api.WhyReason{Code: api.WhyNoSpark, Never: true, Workers: len(x.workers), Text: text}, true
 }
 
-// textSpark names the installation that labels select, such as "Spark 3.5.10 build 3.4-3.5".
+// sparkRelease returns a reason if an application's executors may run another release than its
+// driver. Such executors fail obscurely or hang, so it applies even to an application that has them.
+func (x *Explainer) sparkRelease(require map[string]string) []api.WhyReason {
+	key := textLabels(require)
+	text, cached := x.releases[key]
+	if !cached {
+		var workers release.Workers
+		for _, w := range x.workers {
+			workers = workers.With(w.rec.State, w.rec.Offer.Labels)
+		}
+		text = workers.Warning(require)
+		x.releases[key] = text
+	}
+	if text == "" {
+		return nil
+	}
+	return []api.WhyReason{{Code: api.WhySparkRelease, Text: text}}
+}
+
+// textSpark names the installation that labels select, such as "Spark 3.5.10" or "Spark 3.5 build 3.4-3.5".
 func textSpark(labels map[string]string) string {
 	words := []string{"Spark"}
 	for _, label := range slices.Sorted(maps.Keys(labels)) {
+		if version, ok := model.SparkRelease(label); ok {
+			return "Spark " + version
+		}
 		if label != model.SparkLabelAny {
 			words = append(words, strings.ReplaceAll(strings.TrimPrefix(label, model.SparkLabelPrefix), "/", " "))
 		}

@@ -26,7 +26,7 @@ func sparkState() (*state, *model.App) {
 		s.worker(id, 4, 8192, 0).Offer.Labels = labelsOf("any", "3.5", "3.5.10", "build/3.4-3.5")
 	}
 	a := s.app("a", model.TargetUnlimited, 2, 1024)
-	a.Spec.Kind, a.Spec.Require = model.KindSpark, labelsOf("build/3.4-3.5")
+	a.Spec.Kind, a.Spec.Require = model.KindSpark, labelsOf("3.5", "build/3.4-3.5")
 	return s, a
 }
 
@@ -65,11 +65,21 @@ var sparkCases = []struct {
 		a.Spec.Require = labelsOf("4.2", "build/4.1-4.2")
 	}, true, []string{"never NO_SPARK needs Spark 4.2 build 4.1-4.2, but workers have only 3.5.10, 4.0.5: add it to a worker with --spark-home DIR, " +
 		"or submit with an installed release (spark.executorEnv.HEARTH_SPARK_VERSION must match it if set)"}},
+	{"several releases match", func(s *state, a *model.App) {
+		s.workers[1].Offer.Labels["spark/3.5.9"] = model.SparkLabelValue
+		a.Spec.Require = labelsOf("3.5", "3.5.10", "build/3.4-3.5")
+		s.run(a, "w1", 2, model.ExecutorRunning)
+	}, false, []string{"SPARK_RELEASE the driver's exact Spark release is unknown (workers have 3.5.9, 3.5.10), " +
+		"and executors run 3.5.10: set spark.executorEnv.HEARTH_SPARK_VERSION to the driver's release"}},
+	{"chosen release was removed", func(_ *state, a *model.App) { a.Spec.Require["spark/3.5.9"] = model.SparkLabelValue }, true, []string{
+		"never NO_SPARK needs Spark 3.5.9, but workers have only 3.5.10: add it to a worker with --spark-home DIR, " +
+			"or submit with an installed release (spark.executorEnv.HEARTH_SPARK_VERSION must match it if set)",
+	}},
 	{"no Spark", func(s *state, a *model.App) {
 		s.workers[0].Offer.Labels, s.workers[1].Offer.Labels, a.Spec.Require = nil, nil, labelsOf("any")
 	}, true, []string{"never NO_SPARK needs Spark, but no worker has Spark: start workers with --spark-home DIR"}},
 	{"other label missing", func(_ *state, a *model.App) { a.Spec.Require["zone"] = "a" }, true, []string{
-		"never NO_LABEL none of the 2 workers has the required labels: spark/build/3.4-3.5=true, zone=a",
+		"never NO_LABEL none of the 2 workers has the required labels: spark/3.5=true, spark/build/3.4-3.5=true, zone=a",
 	}},
 	{"unreachable in backoff", func(s *state, a *model.App) {
 		failDial(a, "w1")

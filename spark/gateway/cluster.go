@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/message"
@@ -16,6 +17,9 @@ import (
 // standbyPrefix starts the responses that spark-submit ignores, because it expects a better one
 // from another master (Utils.BACKUP_STANDALONE_MASTER_PREFIX).
 const standbyPrefix = "Current state is not alive: "
+
+// submitTimeout ends a submission before spark-submit gives up, which it does after 10 s.
+const submitTimeout = 9 * time.Second
 
 // wrapperArgs is the number of DriverWrapper's own arguments: worker URL, jar and main class.
 const wrapperArgs = 3
@@ -28,6 +32,9 @@ func (g *Gateway) submitDriver(ctx context.Context, c *conn, sender message.Addr
 		return dialect.SubmitDriverResponse(false, "", g.explain(c, err))
 	}
 	c.update(func(p *peer) { p.token = req.Token() })
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	req.Version = g.submitterSeries(ctx, c, req, m.Command.Env["SPARK_HOME"])
 	id, text, err := g.cfg.Drivers.Submit(ctx, req.Token(), sender.String(), req)
 	if err != nil {
 		// spark-submit would wait forever if every master gave a standby's response, but it exits
@@ -57,7 +64,7 @@ func requestOf(m message.RequestSubmitDriver) (submit.Request, error) {
 	return submit.Request{
 		Resource: m.JarURL, MainClass: args[wrapperArgs-1], Args: args[wrapperArgs:], Properties: props,
 		Env: submit.InheritedEnv(env), User: cmp.Or(env["SPARK_USER"], env["USER"]),
-		Installation: model.SparkScalaLabel(m.Scala),
+		Scala: m.Scala,
 	}, nil
 }
 

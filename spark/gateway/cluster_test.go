@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
+	"github.com/hearthd/hearth/spark/release"
 	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/spark/submit"
 )
@@ -52,6 +53,7 @@ func (f *fakeDrivers) service() submit.Service {
 		},
 		Masters:    func() []string { return []string{"m1:7077"} },
 		WorkerAddr: func(model.WorkerID) string { return "w1:7070" },
+		Workers:    func() release.Workers { return nil },
 	}
 }
 

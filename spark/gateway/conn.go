@@ -32,7 +32,7 @@ var (
 	errNoDriver = errors.New("no SparkContext is running at this address")
 )
 
-// conn is a Spark RPC connection in either direction. Gateway.serve reads from it. Its methods are
+// conn is a Spark RPC connection in either direction. Gateway.read reads from it. Its methods are
 // safe for concurrent use.
 type conn struct {
 	nc     net.Conn

@@ -47,6 +47,8 @@ func (g *Gateway) startRegistration(ctx context.Context, c *conn, m message.Regi
 		p.expected, p.dialect, p.addr, p.master = &spec, dialect, m.Driver, cmp.Or(p.master, g.cfg.Address)
 	})
 	g.tasks.Go(func() {
+		spec := spec // other goroutines read the original
+		spec.Require = g.executorLabels(ctx, c, m, spec.Require)
 		if err := g.register(ctx, c, spec, token); err != nil && ctx.Err() == nil {
 			g.reject(c, frame.Frame{Type: frame.OneWay}, err)
 		}

@@ -31,16 +31,10 @@ func (g *Gateway) serve(ctx context.Context, c *conn) {
 	defer close(c.closed)
 	defer cancel()
 	context.AfterFunc(ctx, c.close)
-	for {
-		f, err := frame.Read(c.nc, maxFrameBytes)
-		if err != nil {
-			g.logClosed(c.nc.RemoteAddr(), err)
-			return
-		}
-		if f.Type == frame.Response || f.Type == frame.Failure {
-			trySend(c.replies, f)
-			continue
-		}
+	// A handler can wait for a reply from the peer, which may first send another message.
+	messages := make(chan frame.Frame, 1)
+	g.tasks.Go(func() { g.read(ctx, c, messages) })
+	for f := range messages {
 		reply, err := g.handle(ctx, c, f.Body)
 		switch {
 		case ctx.Err() != nil:
@@ -52,6 +46,27 @@ func (g *Gateway) serve(ctx context.Context, c *conn) {
 			if c.state().hangUp {
 				return
 			}
+		}
+	}
+}
+
+// read passes c's replies to c.replies and everything else to messages, which it closes at the end.
+func (g *Gateway) read(ctx context.Context, c *conn, messages chan<- frame.Frame) {
+	defer close(messages)
+	for {
+		f, err := frame.Read(c.nc, maxFrameBytes)
+		if err != nil {
+			g.logClosed(c.nc.RemoteAddr(), err)
+			return
+		}
+		if f.Type == frame.Response || f.Type == frame.Failure {
+			trySend(c.replies, f)
+			continue
+		}
+		select {
+		case messages <- f:
+		case <-ctx.Done():
+			return
 		}
 	}
 }

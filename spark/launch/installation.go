@@ -86,6 +86,15 @@ func (in *Installation) load(ctx context.Context, home string, configure func(*e
 	return err
 }
 
+// VersionIn returns the release of the installation in home, or "" if there is none.
+func VersionIn(home string) string {
+	in := Installation{Home: home}
+	if home == "" || in.readVersion() != nil {
+		return ""
+	}
+	return in.Version
+}
+
 func (in *Installation) readVersion() error {
 	entries, err := os.ReadDir(filepath.Join(in.Home, "jars"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -15,6 +15,8 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/release"
+	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -62,6 +64,7 @@ func (c *fakeCluster) handler() Handler {
 				c.token = token
 				return c, nil
 			},
+			Workers:    func() release.Workers { return sparktest.Workers("4.0.5") },
 			Masters:    func() []string { return []string{"m1:7077"} },
 			WorkerAddr: func(model.WorkerID) string { return "10.0.0.5:7073" },
 		},
@@ -126,6 +129,15 @@ func TestCreate_HandwrittenRequest(t *testing.T) {
 		if want := `"unknownFields" : ["extra"]`; !strings.Contains(w.Body.String(), want) {
 			t.Errorf("got %s, want %s in it", w.Body, want)
 		}
+	}
+}
+
+func TestCreate_ClientVersionIsAPreference(t *testing.T) {
+	t.Parallel()
+	var c fakeCluster
+	body := do(t, c.handler(), "POST create", minimal+`, "clientSparkVersion": "3.5.1"}`).Body.String()
+	if want := "no worker has Spark 3.5"; !strings.Contains(body, want) || fmt.Sprint(c.spec.Require) != "map[spark/any:true]" {
+		t.Errorf("got labels %v and response %s, want any Spark and %q", c.spec.Require, body, want)
 	}
 }
 

@@ -62,8 +62,8 @@ func parseCreate(body []byte) (req submit.Request, unknown []string, err error) 
 	}
 	req.Properties, req.Env = stringMap(props), stringMap(env)
 	req.User = req.Env["SPARK_USER"]
-	if series := supportedSeries.FindString(version); series != "" {
-		req.Installation = model.SparkVersionLabel(series)
+	if supportedSeries.MatchString(version) {
+		req.Version = version
 	}
 	return req, unknown, nil
 }

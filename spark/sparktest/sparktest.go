@@ -77,6 +77,8 @@ type App struct {
 	Dynamic bool
 	// Version selects the capture to start from: "3.5.6", "4.0.1" (the default) or "4.3.0".
 	Version string
+	// Release is for a simulated driver to pass to Verify. The registration does not contain it.
+	Release string
 }
 
 // RegisterApplication returns a captured registration with the values of app.

@@ -14,12 +14,13 @@ import (
 
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/release"
 )
 
 // Properties that Hearth interprets.
 const (
 	// VersionProperty selects the Spark installation, by release ("3.5.10") or series ("3.5").
-	VersionProperty = "spark.executorEnv.HEARTH_SPARK_VERSION"
+	VersionProperty = release.Property
 	// DisconnectProperty selects the driver's model.DisconnectPolicy.
 	DisconnectProperty = "spark.hearth.driver.disconnect"
 	// KillGraceProperty is the time between the driver's SIGTERM and SIGKILL, such as 30s.
@@ -57,9 +58,10 @@ type Request struct {
 	Files     []model.File
 	Artifacts []model.Artifact
 	User      string
-	// Installation is the worker label that matches the submitter's Spark, if that is known.
-	// VersionProperty overrides it.
-	Installation string
+	// Version is the release or series of the submitter's Spark, and Scala its Scala version, if they
+	// are known. Version is a preference for SelectSpark. VersionProperty overrides both.
+	Version, Scala string
+	selected       string // the release or series that SelectSpark chose
 }
 
 // Token returns the access token in the properties, if there is one.
@@ -194,13 +196,15 @@ func (r Request) readLabels(spec *model.DriverSpec) (err error) {
 	if spec.ExecutorRequire, err = config.ParseLabelList(executorRequireProperty, r.Properties[executorRequireProperty]); err != nil {
 		return err
 	}
-	label := cmp.Or(r.Installation, model.SparkLabelAny)
+	labels := r.installation()
 	if version := r.property(VersionProperty, ""); version != "" {
 		if !versionPattern.MatchString(version) {
 			return fmt.Errorf("%w: %s=%.64q: must be a version such as 3.5 or 3.5.10", model.ErrInvalid, VersionProperty, version)
 		}
-		label = model.SparkVersionLabel(version)
+		labels = []string{model.SparkVersionLabel(version)}
 	}
-	spec.Require[label], spec.ExecutorRequire[label] = model.SparkLabelValue, model.SparkLabelValue
+	for _, label := range labels {
+		spec.Require[label], spec.ExecutorRequire[label] = model.SparkLabelValue, model.SparkLabelValue
+	}
 	return nil
 }

@@ -36,7 +36,7 @@ func TestSpec_DescribesDriver(t *testing.T) {
 		"spark.driver.host=laptop", "spark.driver.cores=2", "spark.driver.memory=600", "spark.driver.supervise=true",
 		"spark.driver.resource.gpu.amount=2", "spark.driver.resource.fpga.amount=0", "spark.jars=a.jar,hdfs://nn/app.jar",
 		"spark.hearth.driver.require=zone=a, disk=ssd", "spark.a:b= C:\\x y\né😀")
-	r.Args, r.Env, r.User, r.Installation = []string{"--day", "1"}, map[string]string{"A": "b"}, "ann", "spark/4.0"
+	r.Args, r.Env, r.User, r.selected = []string{"--day", "1"}, map[string]string{"A": "b"}, "ann", "4.0"
 	r.Files = []model.File{{Name: "lib.py"}}
 	want := model.DriverSpec{
 		Name: "night ly", User: "ann", Spark: true, Cores: 2, MemoryMiB: 600, Supervise: true,
@@ -90,19 +90,6 @@ func TestSpec_ShortensName(t *testing.T) {
 	t.Parallel()
 	if got, want := specOf(t, jar("spark.app.name=x"+strings.Repeat("é", 200))).Name, "x"+strings.Repeat("é", 127); got != want {
 		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-func TestSpec_SelectsInstallation(t *testing.T) {
-	t.Parallel()
-	for _, tc := range []struct{ submitter, property, want string }{
-		{"", "", "spark/any"}, {"spark/scala/2.12", "", "spark/scala/2.12"}, {"spark/4.3", "4.0.5", "spark/4.0.5"},
-	} {
-		r := jar(VersionProperty + "=" + tc.property)
-		r.Installation = tc.submitter
-		if diff := cmp.Diff(map[string]string{tc.want: "true"}, specOf(t, r).Require); diff != "" {
-			t.Errorf("labels (-want +got):\n%s", diff)
-		}
 	}
 }
 

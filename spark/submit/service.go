@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/release"
 )
 
 const (
@@ -45,6 +46,8 @@ type Service struct {
 	SecretIDs bool
 	// Masters returns the host:port of every master's Spark RPC port.
 	Masters func() []string
+	// Workers returns the labels of the workers, from a replica that may be stale.
+	Workers func() release.Workers
 	// WorkerAddr returns the host:port of a worker, or "" if it is unknown.
 	WorkerAddr func(model.WorkerID) string
 }
@@ -72,6 +75,7 @@ func Unavailable(err error) bool {
 // spark-submit's RPC endpoint, or empty for a REST request. All masters return the same driver for
 // the requests of one spark-submit process.
 func (s Service) Submit(ctx context.Context, token model.Secret, sender string, r Request) (id, message string, err error) {
+	r, otherSpark := r.SelectSpark(s.Workers())
 	err = s.call(ctx, token, model.PrintableName(r.User), func(ctx context.Context, c Cluster) error {
 		spec, err := r.Spec(s.Masters())
 		if err != nil {
@@ -91,8 +95,10 @@ func (s Service) Submit(ctx context.Context, token model.Secret, sender string, 
 		return "", "", err
 	}
 	message = "Driver successfully submitted as " + id
-	if warning := r.Warning(); warning != "" {
-		message += " (warning: " + warning + ")"
+	for _, warning := range []string{otherSpark, r.Warning()} {
+		if warning != "" {
+			message += " (warning: " + warning + ")"
+		}
 	}
 	return id, message, nil
 }

@@ -165,6 +165,7 @@ func layers() map[string]Layer {
 		"spark/message":                 {1, "messages between Spark drivers and a Standalone master"},
 		"spark/sparktest":               {top, "Spark driver messages for tests"},
 		"spark/launch":                  {1, "command lines of Spark executors, drivers and the shuffle service"},
+		"spark/release":                 {1, "matches Spark drivers with the releases that workers offer"},
 		"spark/rest":                    {4, "Spark's REST submission API"},
 		"spark/submit":                  {3, "Spark applications in cluster mode"},
 		"test/archtest":                 {top, "architecture checks"},

@@ -29,6 +29,7 @@ type sparkDriver struct {
 	c       *testcluster.Cluster
 	host    *simnet.Host
 	addr    message.Address
+	release string
 	lis     net.Listener
 	replies chan frame.Frame
 	readers sync.WaitGroup
@@ -40,6 +41,7 @@ type sparkDriver struct {
 	removed  bool // its AppClient endpoint has stopped
 	closed   bool
 	received []sparktest.Message
+	log      string // the failures that belong to no request
 	// firstExit is when the first update with an exit code arrived.
 	firstExit time.Time
 }
@@ -48,7 +50,7 @@ type sparkDriver struct {
 func startSparkDriver(t *testing.T, c *testcluster.Cluster, app sparktest.App, masters ...*testcluster.Master) *sparkDriver {
 	t.Helper()
 	d := &sparkDriver{
-		t: t, c: c, host: c.Net.Host("driver"), replies: make(chan frame.Frame, 16),
+		t: t, c: c, host: c.Net.Host("driver"), replies: make(chan frame.Frame, 16), release: app.Release,
 		addr: message.Address{Host: c.Addr("driver"), Port: sparkDriverPort},
 	}
 	var err error
@@ -89,6 +91,12 @@ func (d *sparkDriver) serve(nc net.Conn) {
 }
 
 func (d *sparkDriver) receive(nc net.Conn, f frame.Frame) {
+	if f.Type == frame.Failure && f.ID != 0 {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.log += string(f.Body) + "\n"
+		return
+	}
 	if f.Type == frame.Response || f.Type == frame.Failure {
 		d.replies <- f
 		return
@@ -101,6 +109,10 @@ func (d *sparkDriver) receive(nc net.Conn, f frame.Frame) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if f.Type == frame.Request && m.Fields["name"] == message.EndpointVerifier {
+		_ = frame.Write(nc, sparktest.Verify(d.release, env.Content))
+		return
+	}
 	if f.Type == frame.Request {
 		_ = frame.Write(nc, frame.Frame{Type: frame.Response, ID: f.ID, Body: message.Boolean(!d.removed)})
 		return

@@ -4,10 +4,7 @@ package testcluster_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -27,13 +24,7 @@ import (
 // returns the leader.
 func sparkCluster(t *testing.T, c *testcluster.Cluster) *testcluster.Master {
 	t.Helper()
-	home := t.TempDir()
-	for _, name := range []string{"jars/spark-core_2.13-4.0.1.jar", "bin/java"} {
-		path := filepath.Join(home, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o755)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	home := fakeSparkHome(t, "2.13-4.0.1")
 	c.Environ = []string{"JAVA_HOME=" + home}
 	c.Tune = openSparkPorts
 	c.StartMasters(3)

@@ -19,6 +19,8 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/spark/release"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -86,8 +88,9 @@ like "hearth driver wait".`,
 			if warning := req.Warning(); warning != "" {
 				warnf(cmd, "%s", warning)
 			}
+			req.Version = launch.VersionIn(launch.ParseEnv(s.Env)["SPARK_HOME"])
 			err = driverWorkload().submit(cmd, s, &f.workFlags, func(ctx context.Context, c *cmdutil.Session) (string, error) {
-				return submitSpark(ctx, c, req)
+				return submitSpark(ctx, cmd, c, req)
 			})
 			return f.explain(err)
 		},
@@ -257,7 +260,7 @@ func (f *sparkFlags) ship(req *submit.Request, what, location string, ps *proble
 	return "./" + name + location[len(path):]
 }
 
-func submitSpark(ctx context.Context, c *cmdutil.Session, req submit.Request) (string, error) {
+func submitSpark(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, req submit.Request) (string, error) {
 	cluster, err := c.Status(ctx)
 	if err != nil {
 		return "", err
@@ -267,6 +270,14 @@ func submitSpark(ctx context.Context, c *cmdutil.Session, req submit.Request) (s
 		if m.SparkAddr != "" {
 			masters = append(masters, m.SparkAddr)
 		}
+	}
+	var workers release.Workers
+	for _, w := range cluster.Workers {
+		workers = workers.With(w.State, w.Labels)
+	}
+	req, warning := req.SelectSpark(workers)
+	if warning != "" {
+		warnf(cmd, "%s", warning)
 	}
 	spec, err := req.Spec(masters)
 	if err != nil {

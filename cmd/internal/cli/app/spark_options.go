@@ -68,7 +68,7 @@ func sparkOptions() []sparkOption {
 		{"disconnect", submit.DisconnectProperty, driverDisconnectUsage + " (default: keep)", plainOption},
 		{"max-runtime", submit.MaxRuntimeProperty, "fail the driver this `duration` after submission (default: no limit)", plainOption},
 		{"kill-grace", submit.KillGraceProperty, "`duration` between the driver's SIGTERM and SIGKILL (default: the cluster's kill_grace)", plainOption},
-		{"spark-version", submit.VersionProperty, "Spark release or series, such as 3.5 (default: the worker's first installation)", plainOption},
+		{"spark-version", submit.VersionProperty, "Spark release or series, such as 3.5 (default: closest to the one in $SPARK_HOME)", plainOption},
 	}
 }
 

@@ -31,6 +31,7 @@ Use it when Spark logs "Initial job has not accepted any resources".
   NO_WORKERS          no workers are registered
   NO_LABEL            no worker has the required labels
   NO_SPARK            no worker has a matching Spark installation
+  SPARK_RELEASE       executors may run another Spark release than the driver
   DRIVER_UNREACHABLE  workers cannot connect to the driver
   NEVER_FITS          no worker is large enough, even when idle
   EXCLUDED            suitable workers are excluded after failures
