@@ -126,6 +126,8 @@ rig-tools: netns-tools # the rig's users cannot run a Python from root's home di
 
 # Oldest first. Most tests run only on the first and the last.
 SPARK_VERSIONS ?= 3.5.10 4.0.5 4.3.0
+# These get only a smoke test, on one worker and in this order.
+SPARK_SMOKE    ?= 3.4.4 4.2.1 4.1.4
 # The release for targets that use only one.
 SPARK_VERSION  ?= $(lastword $(SPARK_VERSIONS))
 
@@ -475,8 +477,8 @@ spark-test: ## End-to-end: test with real Spark; deployments need root (SPARK_VE
 $(call suites,spark-test,all short)
 
 spark-test.all: build rig-tools
-	@for version in $(SPARK_VERSIONS); do tools/install-spark.sh $$version; done
-	@HEARTH_E2E_SPARK='$(SPARK_VERSIONS)' $(SPARK_TEST) $(call run,^TestSpark)
+	@for version in $(SPARK_VERSIONS) $(SPARK_SMOKE); do tools/install-spark.sh $$version; done
+	@HEARTH_E2E_SPARK='$(SPARK_VERSIONS)' HEARTH_E2E_SPARK_SMOKE='$(SPARK_SMOKE)' $(SPARK_TEST) $(call run,^TestSpark)
 
 # Two deployments, the install guide and a failover, with one release.
 SPARK_SHORT := ^TestSpark(Deployment_Matrix|Deployment_Quickstart|Failover_DriversMasterKilled)$$

@@ -153,6 +153,12 @@ func reportSpark(out io.Writer) error {
 	if rows := sparkResults.deployments; len(rows) > 0 {
 		fmt.Fprintf(w, "\nSUBMISSION\tSECURITY\tADDRESSES\tEVENT\tSPARK\tTIME\tRESULT\n%s\n", strings.Join(rows, "\n"))
 	}
+	for version := range strings.FieldsSeq(os.Getenv(smokeVariable)) {
+		cell := sparkResults.cells[[2]string{"Releases", version}]
+		ran += cell.passed + cell.failed
+		fmt.Fprintf(w, "\nsmoke test of %s: %s", version, cell)
+	}
+	fmt.Fprintln(w)
 	if ran == 0 {
 		return errors.New("no test ran with Spark")
 	}
