@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 	"time"
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
@@ -186,18 +187,37 @@ func TestShuffleService_IsSupervised(t *testing.T) {
 	started(2)
 }
 
-func TestIgnoredSettings_OnlyWithoutEquivalent(t *testing.T) {
-	conf := t.TempDir()
-	text := "spark.local.dir /disk\n# spark.authenticate.secret x\nspark.shuffle.service.enabled true\n"
-	if err := os.WriteFile(filepath.Join(conf, "spark-defaults.conf"), []byte(text), 0o600); err != nil {
-		t.Fatal(err)
+func TestStandaloneSettings_ApplyToExecutors(t *testing.T) {
+	disk, leader := t.TempDir(), newFakeLeader(t)
+	home := newSparkHome(t, `SPARK_WORKER_OPTS="-Dspark.local.dir=`+disk+` -Dspark.executor.logs.rolling.strategy=size
+		-Dspark.executor.logs.rolling.maxSize=1024 -Dspark.executor.logs.rolling.maxRetainedFiles=1"`)
+	r := newSparkRig(t, leader, config.WorkerSpark{Homes: []string{home}})
+	s := leader.welcomed(3)
+	s.runSpark(ref(0), listenLoopback(t).Addr().String(), "seq 2000; echo $SPARK_EXECUTOR_DIRS")
+	s.reported(ref(0), model.ExecutorExited)
+	if out, _ := r.log(ref(0), api.LogStdout, false); len(out) > 2200 || !strings.Contains(out, "2000\n"+disk+"/") {
+		t.Errorf("got %d bytes of output, want two files of 1024 that end with a directory in %s:\n%s", len(out), disk, out)
 	}
-	cfg := Config{Bind: "10.0.0.1", Spark: config.WorkerSpark{ShuffleService: true}}
-	var got []string
-	for _, s := range cfg.ignoredSettings(map[string]string{"SPARK_CONF_DIR": conf, "SPARK_LOCAL_IP": "10.0.0.1", "SPARK_WORKER_PORT": "1"}) {
-		got = append(got, s.name)
+}
+
+func TestStandaloneSettings_FlagsWinAndEachInstallationWarns(t *testing.T) {
+	homes := []string{
+		newSparkHome(t, "SPARK_WORKER_OPTS='-Dspark.shuffle.service.port=7000 -Dspark.worker.cleanup.appDataTtl=60'\nSPARK_WORKER_DIR=/work"),
+		newSparkHome(t, "SPARK_WORKER_PORT=1"),
 	}
-	if want := "SPARK_WORKER_PORT spark.local.dir"; strings.Join(got, " ") != want {
-		t.Errorf("got %q, want %s", got, want)
+	for flag, want := range map[int]int{config.DefaultShufflePort: 7000, 7001: 7001} {
+		var log strings.Builder
+		var p parts
+		w := &Worker{
+			cfg:  Config{WorkDir: "/work", Spark: config.WorkerSpark{Homes: homes, ShuffleService: true, ShufflePort: flag}},
+			deps: Deps{Environ: []string{"PATH=" + os.Getenv("PATH")}},
+			log:  hclog.New(&hclog.LoggerOptions{Output: &log, Level: hclog.Warn}),
+		}
+		if err := w.loadSpark(t.Context(), &p); err != nil || w.cfg.Spark.ShufflePort != want || p.keptAge != time.Minute {
+			t.Errorf("got port %d and age %s (error %v), want %d and 1m", w.cfg.Spark.ShufflePort, p.keptAge, err, want)
+		}
+		if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "SPARK_WORKER_PORT") {
+			t.Errorf("got warnings %q, want one for SPARK_WORKER_PORT", got)
+		}
 	}
 }

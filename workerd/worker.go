@@ -94,6 +94,7 @@ func (w *Worker) Control() (admin.Worker, error) {
 type parts struct {
 	user       *workdir.Account
 	spark      workdir.Spark
+	keptAge    time.Duration // of finished applications' directories; 0 selects the default
 	id         *state.Identity
 	ports      state.Ports // saved by a planned restart
 	control    net.Listener
@@ -455,7 +456,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		w.log.Info("recovered executors", "adopted", a.recovered.Adopted, "exited", a.recovered.Ended)
 	}
 	p.agent = a
-	p.cleaner = workdir.NewCleaner(w.log, p.dir, w.cfg.WorkBudgetBytes, a, cleanup, a.metrics.cleaned)
+	p.cleaner = workdir.NewCleaner(w.log, p.dir, w.cfg.WorkBudgetBytes, p.keptAge, a, cleanup, a.metrics.cleaned)
 	return nil
 }
 

@@ -167,6 +167,7 @@ func layers() map[string]Layer {
 		"spark/launch":                  {1, "command lines of Spark executors, drivers and the shuffle service"},
 		"spark/release":                 {1, "matches Spark drivers with the releases that workers offer"},
 		"spark/rest":                    {4, "Spark's REST submission API"},
+		"spark/standalone":              {2, "settings of Spark's own master and worker"},
 		"spark/submit":                  {3, "Spark applications in cluster mode"},
 		"test/archtest":                 {top, "architecture checks"},
 		"test/bench":                    {6, "benchmark commands; starts clusters and peers as processes"},

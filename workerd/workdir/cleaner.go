@@ -3,6 +3,7 @@
 package workdir
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,9 +127,12 @@ type Apps interface {
 }
 
 // NewCleaner returns a Cleaner that removes the scratch directories of the applications received on
-// clean and prunes dir to budget bytes (0 for no limit). report, if set, is called after each prune.
-func NewCleaner(log hclog.Logger, dir *Dir, budget int64, apps Apps, clean <-chan model.AppID, report func(PruneStats)) *Cleaner {
-	keep := retention{apps: maxKeptApps, age: maxKeptAge, budget: budget}
+// clean and prunes dir to budget bytes (0 for no limit) and to age (0 for the default). report, if set,
+// is called after each prune.
+func NewCleaner(
+	log hclog.Logger, dir *Dir, budget int64, age time.Duration, apps Apps, clean <-chan model.AppID, report func(PruneStats),
+) *Cleaner {
+	keep := retention{apps: maxKeptApps, age: cmp.Or(age, maxKeptAge), budget: budget}
 	return &Cleaner{dir: dir, log: log, clean: clean, apps: apps, keep: keep, report: report, full: make(chan struct{}, 1)}
 }
 

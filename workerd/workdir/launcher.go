@@ -114,8 +114,13 @@ func (l *Launcher) Prepare(o *wire.LaunchRequest, masters []string) (supervisor.
 	if o.Spec.Command.Dir != "" {
 		cwd = o.Spec.Command.Dir
 	}
+	var rotation supervisor.Rotation
+	if o.Spec.Kind == model.KindSpark {
+		rotation = l.Spark.Rotation
+	}
 	return supervisor.StartRequest{
 		Key:            o.Ref.String(),
+		Rotation:       rotation,
 		Argv:           c.argv,
 		Env:            l.environment(o, c, dir, tlsDir, masters),
 		Dir:            cwd,

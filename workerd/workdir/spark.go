@@ -31,6 +31,7 @@ type Spark struct {
 	Installed []*launch.Installation
 	Node      launch.Node
 	User      *Account
+	Rotation  supervisor.Rotation // of executors; Spark does not rotate the output of drivers
 }
 
 // sparkCommand returns the command of a Spark executor or driver whose directory is dir.

@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/standalone"
 )
 
 // masterNice is the nice value of masters. They use little CPU, but must be scheduled well within
@@ -52,6 +53,7 @@ directory, and to ready.json once it has joined a cluster.`,
 			}
 			log := newLogger("hearth", conf.Log, s.Err)
 			warn(log, warnings)
+			standalone.WarnMaster(log, conf, s.Env)
 			log.Info(accessMode(conf))
 			if err := requireOpenFiles(); err != nil {
 				return logFatal(log, conf.Log, fmt.Errorf("start master: %w", err))
