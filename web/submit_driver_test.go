@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // postDriver submits a driver to a cluster with an open Spark port.
@@ -40,7 +41,7 @@ func TestSubmitDriver_AllFields(t *testing.T) {
 
 	got, header := postDriver(t, fields+`"spark": {"resource": "a.py", "args": ["x"], "conf": {"spark.driver.cores": "9", "spark.a": "{{A}}"}}`)
 	want.Spark, want.Require[model.SparkLabelAny] = true, model.SparkLabelValue
-	properties := cmpopts.IgnoreSliceElements(func(f model.File) bool { return f.Name == "spark.properties" })
+	properties := cmpopts.IgnoreSliceElements(func(f model.File) bool { return f.Name == sparkconf.DriverFile })
 	if diff := cmp.Diff(want, got, properties, cmpopts.IgnoreFields(model.Command{}, "Argv")); diff != "" {
 		t.Fatalf("Spark (-want +got):\n%s", diff)
 	}

@@ -26,6 +26,7 @@ func (w *Worker) loadSpark(ctx context.Context, p *parts) (err error) {
 	if p.spark.Node.Secret, err = config.ReadSparkSecret(w.cfg.Spark.SecretFile); err != nil {
 		return err
 	}
+	p.spark.Node.Encrypt = p.spark.Node.Secret != "" && w.deps.ServerTLS != nil
 	environ := p.user.Environ(w.deps.Environ)
 	homes := w.cfg.Spark.Homes
 	if home := launch.ParseEnv(environ)["SPARK_HOME"]; len(homes) == 0 && home != "" {

@@ -63,7 +63,7 @@ func requestOf(m message.RequestSubmitDriver) (submit.Request, error) {
 	props["spark.driver.supervise"] = strconv.FormatBool(m.Supervise)
 	return submit.Request{
 		Resource: m.JarURL, MainClass: args[wrapperArgs-1], Args: args[wrapperArgs:], Properties: props,
-		Env: submit.InheritedEnv(env), User: cmp.Or(env["SPARK_USER"], env["USER"]),
+		Env: submit.InheritedEnv(env, props), User: cmp.Or(env["SPARK_USER"], env["USER"]),
 		Scala: m.Scala,
 	}, nil
 }

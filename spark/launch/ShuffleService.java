@@ -24,23 +24,25 @@ import org.apache.spark.util.Utils;
 public class ShuffleService {
     private static final long SWEEP_INTERVAL_MS = 10000;
 
-    /** The arguments are the bind address, the port and the worker's work directory. */
+    /** The arguments are the bind address, the port, the worker's work directory and whether to encrypt. */
     public static void main(String[] args) {
         try {
-            serve(args[0], Integer.parseInt(args[1]), args[2]);
+            serve(args[0], Integer.parseInt(args[1]), args[2], args[3]);
         } catch (Throwable t) {
             t.printStackTrace();
             System.exit(1);
         }
     }
 
-    private static void serve(String bind, int port, String workDir) throws Exception {
+    private static void serve(String bind, int port, String workDir, String encrypt) throws Exception {
         SparkConf conf = new SparkConf();
         Utils.loadDefaultSparkProperties(conf, null);
         conf.set("spark.shuffle.service.enabled", "true");
         conf.set("spark.local.dir", new File("").getAbsolutePath()); // for the recovery database
         if (System.getenv("_SPARK_AUTH_SECRET") != null) {
             conf.set("spark.authenticate", "true");
+            // Without it, an executor that wants encryption silently falls back to plain SASL.
+            conf.setIfMissing("spark.network.crypto.enabled", encrypt);
         }
         SecurityManager security = new SecurityManager(
             conf, SecurityManager.$lessinit$greater$default$2(), SecurityManager.$lessinit$greater$default$3());

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/wire"
 )
 
 //go:embed Training.java
@@ -27,7 +26,7 @@ const maxArchiveHeapMiB = 31 << 10
 func (in *Installation) allJars() string { return filepath.Join(in.Home, "jars", "*") }
 
 // ArchiveName returns a file name for the installation's class-data-sharing archive, which changes
-// when Java or a jar does. It fails if executors cannot safely use an archive.
+// when Java or a jar does. It fails if JVMs cannot safely use an archive.
 func (in *Installation) ArchiveName() (string, error) {
 	dir := filepath.Dir(in.allJars())
 	entries, err := os.ReadDir(dir)
@@ -82,8 +81,8 @@ func PrepareArchive(dir string) error {
 }
 
 // CreateArchive runs a local Spark job in the prepared directory dir, and archives the classes that it
-// loaded. No application contributes to the archive. It takes about a minute of CPU time and
-// returns the path of a file in dir. configure is as for Load.
+// loaded. No application contributes to the archive. It takes about a minute of CPU time, at the
+// lowest priority, and returns the path of a file in dir. configure is as for Load.
 func (in *Installation) CreateArchive(ctx context.Context, dir string, configure func(*exec.Cmd)) (string, error) {
 	const classes, archive = "classes.txt", "classes.jsa"
 	// The site's configuration could make the job contact a metastore or write an event log.
@@ -93,12 +92,12 @@ func (in *Installation) CreateArchive(ctx context.Context, dir string, configure
 		{
 			filepath.Join(in.Home, "bin", "spark-submit"), "--master", "local", "--conf", "spark.ui.enabled=false",
 			"--driver-java-options", "-XX:TieredStopAtLevel=1 -XX:DumpLoadedClassList=" + classes,
-			"--class", "org.codehaus.janino.SimpleCompiler", "spark-internal", trainingFile, "Training", "a", "b",
+			"--class", janino, "spark-internal", trainingFile, "Training", "a", "b",
 		},
 		{in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:dump", "-XX:SharedClassListFile=" + classes, "-XX:SharedArchiveFile=" + archive},
-		{in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:on", "-XX:SharedArchiveFile=" + archive, "-version"},
+		slices.Concat([]string{in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:on"}, archiveOptions(archive), []string{"-version"}),
 	} {
-		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...) //nolint:gosec // the operator's installation
+		cmd := exec.CommandContext(ctx, "nice", append([]string{"-n", "19"}, argv...)...) //nolint:gosec // the operator's installation
 		cmd.Env, cmd.Dir, cmd.WaitDelay = env.List(), dir, time.Second
 		configure(cmd)
 		if out, err := cmd.CombinedOutput(); err != nil {
@@ -108,12 +107,16 @@ func (in *Installation) CreateArchive(ctx context.Context, dir string, configure
 	return filepath.Join(dir, archive), nil
 }
 
-// canShareClasses reports whether an executor can use the installation's archive.
-func canShareClasses(o *wire.LaunchRequest) bool {
-	spec := o.Spec.Spark
-	return len(spec.ClassPath) == 0 && o.MemoryMiB <= maxArchiveHeapMiB &&
-		!slices.ContainsFunc(o.Spec.Command.Env, func(kv string) bool {
-			return strings.HasPrefix(kv, "JAVA_HOME=") || strings.HasPrefix(kv, "SPARK_CONF_DIR=")
-		}) &&
-		!slices.ContainsFunc(spec.JavaOpts, func(opt string) bool { return strings.HasPrefix(opt, "-Xshare") || strings.Contains(opt, "Archive") })
+// archiveOptions make a JVM use an archive. It ignores one that is missing or does not match, and would
+// say so on the application's stdout.
+func archiveOptions(path string) []string {
+	return []string{"-XX:SharedArchiveFile=" + path, "-Xlog:cds*=off"}
+}
+
+// canShareClasses reports whether a JVM can use the installation's archive.
+func canShareClasses(j jvm, siteOptions []string) bool {
+	return len(j.classPath) == 0 && j.heapMiB <= maxArchiveHeapMiB &&
+		!slices.ContainsFunc(slices.Concat(siteOptions, j.options), func(opt string) bool {
+			return strings.HasPrefix(opt, "-Xshare") || strings.HasPrefix(opt, "-XX:") && strings.Contains(opt, "Archive")
+		})
 }

@@ -2,6 +2,5 @@
 // environment, for executors, cluster-mode drivers and the external shuffle service.
 //
 // It replaces Spark's ExecutorRunner, DriverRunner and CommandUtils. The worker starts and
-// supervises those commands. Only Load and the functions for class-data-sharing archives read files
-// or run programs.
+// supervises those commands. Only Load and Installation.CreateArchive run programs.
 package launch

@@ -28,6 +28,8 @@ type Installation struct {
 	Version string // such as "3.5.10"
 	Scala   string // binary version, such as "2.12"
 	Java    string // path of the java program
+	// ModuleOptions are the JVM options that the release needs, such as --add-opens.
+	ModuleOptions []string
 	// Env is the worker's environment after spark-env.sh.
 	Env Env
 }
@@ -70,6 +72,9 @@ func (in *Installation) load(ctx context.Context, home string, configure func(*e
 		return err
 	}
 	if err := in.readVersion(); err != nil {
+		return err
+	}
+	if in.ModuleOptions, err = in.readModuleOptions(); err != nil {
 		return err
 	}
 	in.Env["SPARK_HOME"] = in.Home

@@ -116,7 +116,21 @@ func testInstallation() *Installation {
 }
 
 func testPaths() Paths {
-	return Paths{LocalDirs: []string{"/d1", "/d2"}, ResourcesFile: "/run/gpu.json", LogURL: "http://w/logs"}
+	return Paths{LocalDirs: []string{"/d1", "/d2"}, ResourcesFile: "/run/gpu.json", LogURL: "http://w/logs", Open: os.Open}
+}
+
+func jarOf(t *testing.T, name, content string) string {
+	t.Helper()
+	var jar strings.Builder
+	w := zip.NewWriter(&jar)
+	f, err := w.Create(name)
+	if err == nil {
+		_, err = f.Write([]byte(content))
+	}
+	if err != nil || w.Close() != nil {
+		t.Fatal(err)
+	}
+	return jar.String()
 }
 
 func TestProcess_Executor(t *testing.T) {
@@ -144,38 +158,26 @@ func TestProcess_Executor(t *testing.T) {
 	})
 }
 
-func TestProcess_Driver(t *testing.T) {
-	const submitted = "spark.driver.host=mine\nunfinished=\\"
-	o := &wire.LaunchRequest{Ref: model.ExecutorRef{App: "driver-20261130061500-0001", Executor: 1}, Secret: "attempt", Spec: model.AppSpec{
-		Kind:    model.KindDriver,
-		Command: model.Command{Argv: []string{"spark-submit", "job.py"}, Env: []string{"JAVA_HOME=/laptop", "SPARK_LOCAL_IP=10.1.1.1", "SPARK_USER=ann"}},
-		Files:   []model.File{{Name: "spark.properties", Mode: 0o644, Data: []byte(submitted)}},
-	}}
-	got, err := testInstallation().Process(o, Node{Host: "node7", Bind: "10.0.0.7", Secret: "a\\ é"}, testPaths())
+func TestLoad_ReadsModuleOptions(t *testing.T) {
+	const pool = "\x01\x00\x04Code\x08\x00\x09\x01\x00\x0a-XX:+Ignor\x08\x00\x0b\x01\x00\x2d--add-opens=a/b=ALL-UNNAMED\x01\x00\x01 "
+	home := newHome(t, map[string]string{
+		coreJar: "", "jars/spark-launcher_2.12-3.5.10.jar": jarOf(t, "org/apache/spark/launcher/JavaModuleOptions.class", pool),
+	})
+	in, err := Load(t.Context(), home, []string{"JAVA_HOME=" + home + "/jdk"}, func(*exec.Cmd) {})
 	if err != nil {
 		t.Fatal(err)
 	}
-	diff(t, "command", got.Argv, []string{"/spark/bin/spark-submit", "job.py"})
-	diff(t, "environment", got.Env, Env{
-		"SPARK_HOME": "/spark", "SPARK_USER": "ann", "SPARK_EXECUTOR_DIRS": "/d1:/d2",
-		"SPARK_DRIVER_LOG_URL_STDOUT": "http://w/logs/stdout", "SPARK_DRIVER_LOG_URL_STDERR": "http://w/logs/stderr",
-	})
-	diff(t, "files", got.Files, []model.File{{Name: "spark.properties", Mode: 0o600, Data: []byte(`spark.driver.host=node7
-spark.driver.bindAddress=10.0.0.7
-spark.executorEnv.HEARTH_SPARK_VERSION=3.5.10
-` + submitted + `
+	diff(t, "options", in.ModuleOptions, []string{"-XX:+Ignor", "--add-opens=a/b=ALL-UNNAMED"})
+}
 
-spark.executorEnv.HEARTH_TOKEN=` + model.DriverToken(o.Ref, o.Secret).Reveal() + `
-spark.driver.resourcesFile=/run/gpu.json
-spark.authenticate=true
-spark.authenticate.secret=a\u005c\u0020\u00e9
-`)}})
-	diff(t, "the request's file", string(o.Spec.Files[0].Data), submitted)
-
-	o.Spec.Command.Argv = []string{"/bin/sh"}
-	if _, err := testInstallation().Process(o, Node{}, Paths{}); err == nil {
-		t.Error("a driver that does not run spark-submit was accepted")
+func TestProcess_AppliesJavaOptsFile(t *testing.T) {
+	in := testInstallation()
+	in.Env["SPARK_CONF_DIR"] = newHome(t, map[string]string{"java-opts": "-Da='b c'\n-Dd\n"})
+	p, err := in.Process(&wire.LaunchRequest{Spec: model.AppSpec{Spark: &model.SparkSpec{}}}, Node{}, testPaths())
+	if err != nil {
+		t.Fatal(err)
 	}
+	diff(t, "options", p.Argv[1:4], []string{"-Da=b c", "-Dd", "-cp"})
 }
 
 // The service authenticates its clients only if this variable is set.
@@ -202,15 +204,16 @@ func TestProcess_UsesArchiveOnlyWhereItMatches(t *testing.T) {
 		change func(*wire.LaunchRequest)
 		want   string
 	}{
-		"plain":            {func(*wire.LaunchRequest) {}, "-XX:SharedArchiveFile=/a.jsa -cp /spark/jars/*:/conf/:"},
+		"plain":            {func(*wire.LaunchRequest) {}, "-XX:SharedArchiveFile=/a.jsa -Xlog:cds*=off -cp /spark/jars/*:/conf/:"},
 		"extra class path": {func(o *wire.LaunchRequest) { o.Spec.Spark.ClassPath = []string{"/mine"} }, "-cp /mine:/conf/:"},
 		"large heap":       {func(o *wire.LaunchRequest) { o.MemoryMiB = 64 << 10 }, "-cp /conf/:"},
 		"other Java":       {func(o *wire.LaunchRequest) { o.Spec.Command.Env = []string{"JAVA_HOME=/8"} }, "-cp /conf/:"},
+		"the same Java":    {func(o *wire.LaunchRequest) { o.Spec.Command.Env = []string{"JAVA_HOME=/jdk"} }, "-XX:SharedArchiveFile"},
 		"own sharing":      {func(o *wire.LaunchRequest) { o.Spec.Spark.JavaOpts = []string{"-Xshare:on"} }, "-cp /conf/:"},
 	} {
 		o := &wire.LaunchRequest{Spec: model.AppSpec{Spark: &model.SparkSpec{}}}
 		c.change(o)
-		p, err := testInstallation().Process(o, Node{}, Paths{Archive: "/a.jsa"})
+		p, err := testInstallation().Process(o, Node{}, Paths{Archive: "/a.jsa", Open: os.Open})
 		if err != nil || !strings.HasPrefix(strings.Join(p.Argv[1:], " "), c.want) {
 			t.Errorf("%s: got %q, %v; want options that start with %q", name, p.Argv, err, c.want)
 		}
@@ -218,12 +221,8 @@ func TestProcess_UsesArchiveOnlyWhereItMatches(t *testing.T) {
 }
 
 func TestArchiveName_FollowsJarsAndProtectsConfiguration(t *testing.T) {
-	var jar strings.Builder
-	w := zip.NewWriter(&jar)
-	if _, err := w.Create("log4j2.properties"); err != nil || w.Close() != nil {
-		t.Fatal(err)
-	}
-	home := newHome(t, map[string]string{coreJar: jar.String(), "conf/core-site.xml": ""})
+	jar := jarOf(t, "log4j2.properties", "")
+	home := newHome(t, map[string]string{coreJar: jar, "conf/core-site.xml": ""})
 	in := &Installation{Home: home, Java: home + "/jdk/bin/java", Env: Env{"SPARK_CONF_DIR": home + "/conf"}}
 	after := func(file, text string) (string, error) {
 		if err := os.WriteFile(filepath.Join(home, file), []byte(text), 0o600); err != nil {
@@ -232,7 +231,7 @@ func TestArchiveName_FollowsJarsAndProtectsConfiguration(t *testing.T) {
 		return in.ArchiveName()
 	}
 	first, _ := in.ArchiveName()
-	if second, err := after("jars/new.jar", jar.String()); err != nil || second == first {
+	if second, err := after("jars/new.jar", jar); err != nil || second == first {
 		t.Errorf("after adding a jar: got %q, %v; want another name than %q", second, err, first)
 	}
 	if _, err := after("conf/log4j2.properties", ""); err == nil {

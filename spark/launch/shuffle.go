@@ -36,15 +36,15 @@ func (in *Installation) ShuffleService(s Shuffle, node Node) Process {
 		"JAVA_TOOL_OPTIONS": strings.TrimSpace(fmt.Sprintf(`%s -Djava.io.tmpdir="%s" %s %s`,
 			in.Env["JAVA_TOOL_OPTIONS"], s.TempDir, in.Env["SPARK_DAEMON_JAVA_OPTS"], in.Env["SPARK_SHUFFLE_OPTS"])),
 		"SPARK_DIST_CLASSPATH": strings.Trim(in.Env["SPARK_DAEMON_CLASSPATH"]+":"+in.Env["SPARK_DIST_CLASSPATH"], ":"),
-		"SPARK_EXECUTOR_DIRS":  strings.Join(append([]string{s.WorkDir}, s.LocalDirs...), ":"),
+		localDirsVar:           strings.Join(append([]string{s.WorkDir}, s.LocalDirs...), ":"),
 	}
 	if node.Secret != "" {
 		env[secretVar] = node.Secret.Reveal()
 	}
 	return Process{
 		Argv: []string{
-			filepath.Join(in.Home, "bin", "spark-class"), "org.codehaus.janino.SimpleCompiler",
-			filepath.Join(s.Dir, source), "ShuffleService", node.Bind, strconv.Itoa(s.Port), s.WorkDir,
+			filepath.Join(in.Home, "bin", "spark-class"), janino,
+			filepath.Join(s.Dir, source), "ShuffleService", node.Bind, strconv.Itoa(s.Port), s.WorkDir, strconv.FormatBool(node.Encrypt),
 		},
 		Env:   env,
 		Files: []model.File{{Name: source, Mode: 0o644, Data: []byte(shuffleSource)}},

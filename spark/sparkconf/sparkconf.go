@@ -14,6 +14,9 @@ import (
 // DefaultsFile is the name of the default properties in a configuration directory.
 const DefaultsFile = "spark-defaults.conf"
 
+// DriverFile holds the properties of a cluster-mode driver, in its spec and in its directory.
+const DriverFile = ".hearth-spark.properties"
+
 // Parse reads a properties file in UTF-8 and trims its values, like Spark's Utils.getPropertiesFromFile.
 // References such as ${env:NAME} stay as they are, because Spark expands them on use.
 func Parse(data []byte) (map[string]string, error) {
@@ -87,4 +90,16 @@ func SplitOptions(text string) ([]string, error) {
 		return nil, errors.New("a quote is not closed, or the text ends with a backslash")
 	}
 	return words, nil
+}
+
+// DriverOptions returns the JVM options that a driver's properties ask for.
+func DriverOptions(props map[string]string) (options []string, err error) {
+	for _, key := range []string{"spark.driver.defaultJavaOptions", "spark.driver.extraJavaOptions"} {
+		words, err := SplitOptions(props[key])
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", key, err)
+		}
+		options = append(options, words...)
+	}
+	return options, nil
 }

@@ -6,8 +6,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf16"
 
 	"github.com/hearthd/hearth/model"
 )
@@ -60,14 +58,21 @@ func (r Request) driverEnv() []string {
 	return env
 }
 
-// InheritedEnv returns the part of spark-submit's own environment that is meant for the driver.
-// Before 4.3, spark-submit sends all of it over RPC, including the user's secrets. The worker also
-// removes the variables that describe the submitter's host, such as SPARK_HOME.
-func InheritedEnv(env map[string]string) map[string]string {
+// filterProperty makes spark-submit 4.3 send only SPARK_ variables. That is its default.
+const filterProperty = "spark.standalone.submit.filterEnvironment"
+
+// InheritedEnv returns the part of spark-submit's own environment that the driver gets: all that was
+// sent, except for what describes the submitter's session. Releases before 4.3 ignore filterProperty
+// and send everything, so it is applied here if props sets it.
+func InheritedEnv(env, props map[string]string) map[string]string {
+	filter := strings.EqualFold(strings.TrimSpace(props[filterProperty]), "true")
 	out := maps.Clone(env)
 	maps.DeleteFunc(out, func(name, _ string) bool {
-		// Variables such as SPARK_SUBMIT_OPTS configure the submitter's JVM.
-		return !strings.HasPrefix(name, "SPARK_") || strings.HasSuffix(name, "_OPTS")
+		switch name {
+		case "SPARK_HOME", "SPARK_CONF_DIR", "PATH", "HOME", "PWD", "TMPDIR", "USER", "LOGNAME", "HOSTNAME", "LANG", "LC_ALL", "LC_CTYPE":
+			return true
+		}
+		return strings.HasPrefix(name, "HEARTH_") || filter && !strings.HasPrefix(name, "SPARK_")
 	})
 	return out
 }
@@ -81,26 +86,4 @@ func checkNoCredentials(argv []string, props map[string]string) error {
 		}
 	}
 	return nil
-}
-
-// encodeProperties returns a file for java.util.Properties.load, sorted by key.
-func encodeProperties(props map[string]string) []byte {
-	var out []byte
-	for _, key := range slices.Sorted(maps.Keys(props)) {
-		out = fmt.Appendf(out, "%s=%s\n", escape(key, `\ =:#!`), escape(props[key], `\`))
-	}
-	return out
-}
-
-// escape writes the special characters, a leading space and all but printable ASCII as \uXXXX.
-func escape(text, special string) string {
-	var b strings.Builder
-	for i, unit := range utf16.Encode([]rune(text)) {
-		if c := rune(unit); c < ' ' || c >= unicode.MaxASCII || strings.ContainsRune(special, c) || i == 0 && c == ' ' {
-			fmt.Fprintf(&b, `\u%04x`, unit)
-		} else {
-			b.WriteRune(c)
-		}
-	}
-	return b.String()
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/release"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // Properties that Hearth interprets.
@@ -37,7 +38,6 @@ const (
 )
 
 const (
-	propertiesFile = "spark.properties"
 	// submitClass is the main class with which REST clients run Python on Spark Standalone. The
 	// application's arguments are then those of spark-submit.
 	submitClass = "org.apache.spark.deploy.SparkSubmit"
@@ -87,16 +87,20 @@ func (r Request) Spec(masters []string) (model.DriverSpec, error) {
 		return model.DriverSpec{}, err
 	}
 	props["spark.master"] = "spark://" + strings.Join(masters, ",")
-	props["spark.submit.deployMode"] = "client"
-	props["spark.driver.memory"] = fmt.Sprintf("%dm", spec.MemoryMiB) // the launcher passes it to -Xmx as is
+	props["spark.submit.deployMode"] = "cluster"
+	// The workers' defaults must not contradict what is scheduled.
+	props["spark.driver.cores"], props["spark.driver.memory"] = strconv.Itoa(spec.Cores), fmt.Sprintf("%dm", spec.MemoryMiB)
 	spec.Command = model.Command{Argv: argv, Env: r.driverEnv()}
-	spec.Files = append([]model.File{{Name: propertiesFile, Mode: 0o600, Data: encodeProperties(props)}}, r.Files...)
+	spec.Files = append([]model.File{{Name: sparkconf.DriverFile, Mode: 0o600, Data: sparkconf.Encode(props)}}, r.Files...)
 	spec.Artifacts = r.Artifacts
 	return spec, spec.Validate()
 }
 
 func (r Request) argv() ([]string, error) {
-	argv := []string{"spark-submit", "--properties-file", propertiesFile}
+	argv := []string{"spark-submit", "--properties-file", sparkconf.DriverFile}
+	if _, err := sparkconf.DriverOptions(r.Properties); err != nil {
+		return nil, fmt.Errorf("%w: %w", model.ErrInvalid, err)
+	}
 	switch {
 	case r.MainClass == submitClass:
 	case strings.HasPrefix(r.Resource, "-"):

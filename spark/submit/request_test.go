@@ -44,10 +44,10 @@ func TestSpec_DescribesDriver(t *testing.T) {
 		ExecutorProfile: model.Profile{Cores: 1, MemoryMiB: 1024, Resources: map[string]int{}},
 		ExecutorRequire: map[string]string{"spark/4.0": "true"},
 		Command: model.Command{
-			Argv: strings.Fields("spark-submit --properties-file spark.properties --class App hdfs://nn/app.jar --day 1"),
+			Argv: strings.Fields("spark-submit --properties-file .hearth-spark.properties --class App hdfs://nn/app.jar --day 1"),
 			Env:  []string{"A=b"},
 		},
-		Files: []model.File{{Name: "spark.properties", Mode: 0o600, Data: []byte(`spark.a\u003ab=\u0020C:\u005cx y\u000a\u00e9\ud83d\ude00
+		Files: []model.File{{Name: ".hearth-spark.properties", Mode: 0o600, Data: []byte(`spark.a\u003ab=\u0020C:\u005cx y\u000aé😀
 spark.app.name=night\u0009ly
 spark.driver.cores=2
 spark.driver.memory=600m
@@ -57,7 +57,7 @@ spark.driver.supervise=true
 spark.hearth.driver.require=zone=a, disk=ssd
 spark.jars=a.jar
 spark.master=spark://m1:7077,m2:7078
-spark.submit.deployMode=client
+spark.submit.deployMode=cluster
 `)}, {Name: "lib.py"}},
 	}
 	if diff := cmp.Diff(want, specOf(t, r)); diff != "" {
@@ -166,6 +166,7 @@ func TestSpec_RejectsInvalid(t *testing.T) {
 		`unknown property "spark.hearth.x`: jar("spark.hearth.x=1"),
 		`driver.require "ssd"`:             jar(requireProperty + "=ssd"),
 		"spark.authenticate.secret is set": jar("spark.driver.extraJavaOptions=-Dspark.authenticate.secret=x"),
+		"extraJavaOptions: a quote":        jar(`spark.driver.extraJavaOptions=-Da="b`),
 		"HEARTH_TOKEN is set":              {MainClass: submitClass, Args: []string{"--conf", tokenProperty + "=x", "a.py"}},
 		"must be a URL or a path":          {Resource: "--help"},
 		"neither":                          {},
@@ -179,11 +180,17 @@ func TestSpec_RejectsInvalid(t *testing.T) {
 	}
 }
 
-func TestInheritedEnv_KeepsSparkVariables(t *testing.T) {
+func TestInheritedEnv_KeepsWhatWasSent(t *testing.T) {
 	t.Parallel()
-	got := InheritedEnv(map[string]string{"SPARK_STAGE": "test", "SPARK_SUBMIT_OPTS": "-Xmx1m", "AWS_SECRET_ACCESS_KEY": "x"})
-	if diff := cmp.Diff(map[string]string{"SPARK_STAGE": "test"}, got); diff != "" {
-		t.Errorf("environment (-want +got):\n%s", diff)
+	sent := map[string]string{"SPARK_STAGE": "test", "APP_ENV": "prod", "PATH": "/laptop", "SPARK_HOME": "/laptop", "HEARTH_TLS_DIR": "/laptop"}
+	for filter, want := range map[string]map[string]string{
+		"":      {"SPARK_STAGE": "test", "APP_ENV": "prod"},
+		"false": {"SPARK_STAGE": "test", "APP_ENV": "prod"},
+		"true":  {"SPARK_STAGE": "test"},
+	} {
+		if diff := cmp.Diff(want, InheritedEnv(sent, map[string]string{filterProperty: filter})); diff != "" {
+			t.Errorf("filter %q (-want +got):\n%s", filter, diff)
+		}
 	}
 }
 

@@ -28,9 +28,6 @@ func (r Request) Warning() string {
 	warn("{{NAME}} is not expanded in ", append(keysWhere(r.Properties, isPlaceholder), keysWhere(r.Env, isPlaceholder)...),
 		"; send the value, or export the variable in spark-env.sh on the workers")
 
-	if r.property("spark.local.dir", "") != "" {
-		warnings = append(warnings, "spark.local.dir has no effect; set SPARK_LOCAL_DIRS on the workers")
-	}
 	if strings.EqualFold(r.property("spark.ssl.useNodeLocalConf", ""), "true") {
 		warnings = append(warnings, "spark.ssl.useNodeLocalConf has no effect; set the spark.ssl properties in the submission")
 	}

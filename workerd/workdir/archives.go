@@ -23,7 +23,7 @@ const (
 )
 
 // archives holds the class-data-sharing archives of Spark installations, which shorten the startup
-// of executors. The zero value has none. Safe for concurrent use.
+// of executors and drivers. The zero value has none. Safe for concurrent use.
 type archives struct {
 	ready sync.Map // *launch.Installation to the path of its archive
 }
@@ -49,7 +49,7 @@ func (l *Launcher) CreateArchives(ctx context.Context, log hclog.Logger) {
 			return
 		}
 		if err != nil {
-			log.Warn("executors will start without a class-data-sharing archive", "home", in.Home, "err", err)
+			log.Warn("executors and drivers will start without a class-data-sharing archive", "home", in.Home, "err", err)
 			continue
 		}
 		keep = append(keep, name)

@@ -68,6 +68,16 @@ type command struct {
 	env       []string // the application's variables
 	files     []model.File
 	limitMiB  int64
+	warnings  []string
+}
+
+// preamble returns the first lines of stderr.
+func (c command) preamble() string {
+	lines := []string{header(c.argv, c.env...)}
+	for _, w := range c.warnings {
+		lines = append(lines, "WARNING: Hearth: "+sanitizeLine(w)+"\n")
+	}
+	return strings.Join(lines, "")
 }
 
 func (l *Launcher) command(o *wire.LaunchRequest, dir string) (command, error) {
@@ -126,7 +136,7 @@ func (l *Launcher) Prepare(o *wire.LaunchRequest, masters []string) (supervisor.
 		Dir:            cwd,
 		Stdout:         filepath.Join(dir, "stdout"),
 		Stderr:         filepath.Join(dir, "stderr"),
-		Header:         header(c.argv, c.env...),
+		Header:         c.preamble(),
 		MemoryLimitMiB: c.limitMiB,
 		Leased:         o.Spec.Disconnect.Singleton(),
 	}, nil

@@ -40,7 +40,7 @@ func (l *Launcher) sparkCommand(o *wire.LaunchRequest, dir string) (command, err
 	if err != nil {
 		return command{}, err
 	}
-	paths := launch.Paths{Archive: l.archives.path(in), LogURL: l.LogURL + "/link/logs/" + o.Ref.String()}
+	paths := launch.Paths{Archive: l.archives.path(in), LogURL: l.LogURL + "/link/logs/" + o.Ref.String(), Open: l.Spark.User.Open}
 	if paths.LocalDirs, err = l.Dir.localDirs(o.Ref.App, in.LocalDirs(), l.Spark.User); err != nil {
 		return command{}, err
 	}
@@ -52,7 +52,9 @@ func (l *Launcher) sparkCommand(o *wire.LaunchRequest, dir string) (command, err
 		return command{}, err
 	}
 	p.Env[supervisor.EnvManagesChildren] = "1"
-	return command{argv: p.Argv, inherited: in.Env.List(), env: p.Env.List(), files: p.Files, limitMiB: o.Spec.Spark.MemoryLimitMiB}, nil
+	return command{
+		argv: p.Argv, inherited: in.Env.List(), env: p.Env.List(), files: p.Files, limitMiB: o.Spec.Spark.MemoryLimitMiB, warnings: p.Warnings,
+	}, nil
 }
 
 // localDirs returns the application's directory below each root, and creates it if necessary. Like

@@ -183,7 +183,7 @@ func (r *rig) configure(t testing.TB, h *rigHost) {
 		}
 		if role == "worker" {
 			set("worker", "cores = 4\nmemory = \"4g\"\nlabels = { host = %q }", h.name)
-			set("spark", "homes = [%s]", strings.Join(homes, ", "))
+			set("spark", "homes = [%s]\nclass_sharing = false", strings.Join(homes, ", ")) // an archive takes a minute
 		} else {
 			set("raft", "bootstrap_expect = 3")
 			set("spark", "rest_port = 6066")

@@ -1,0 +1,140 @@
+import java.io.File;
+import java.io.FileInputStream;
+import java.io.InputStreamReader;
+import java.io.Reader;
+import java.net.URI;
+import java.nio.file.Files;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Properties;
+
+import org.apache.spark.SparkConf;
+import org.apache.spark.SparkUserAppException;
+import org.apache.spark.deploy.SparkHadoopUtil$;
+import org.apache.spark.deploy.SparkSubmit;
+import org.apache.spark.deploy.SparkSubmitArguments;
+import org.apache.spark.util.Utils;
+import scala.Option;
+import scala.Tuple4;
+
+/**
+ * Runs a cluster-mode driver. It is SparkSubmit in client mode, as on Kubernetes, with two additions:
+ * it prepares the working directory, and the application reads the deploy mode "cluster".
+ *
+ * Janino, which ships with Spark, compiles this file at startup. It has no generics or lambdas.
+ */
+public class HearthDriver extends SparkSubmit {
+    /** Holds the downloads that must not appear in the working directory. */
+    private static final String DOWNLOADS = ".hearth-downloads";
+
+    /**
+     * The arguments are "prepare" or "run", the properties file, and the arguments of spark-submit.
+     * "prepare" only fills the working directory, for a JVM that needs the files on its class path.
+     */
+    public static void main(String[] args) throws Exception {
+        String[] submitArgs = withProperties(args[1], Arrays.asList(args).subList(2, args.length));
+        HearthDriver driver = new HearthDriver();
+        if (args[0].equals("prepare")) {
+            prepareDirectory(driver.parseArguments(submitArgs));
+            System.exit(0); // a file system may have started threads
+        }
+        try {
+            driver.doSubmit(submitArgs);
+        } catch (Exception e) {
+            if (!(e instanceof SparkUserAppException)) {
+                throw e;
+            }
+            System.exit(((SparkUserAppException) e).exitCode());
+        }
+    }
+
+    /** Passes the properties as options, because Spark trims the values in a properties file. */
+    private static String[] withProperties(String file, List rest) throws Exception {
+        Properties properties = new Properties();
+        Reader in = new InputStreamReader(new FileInputStream(file), "UTF-8");
+        properties.load(in);
+        in.close();
+        List args = new ArrayList();
+        for (Object key : properties.keySet()) {
+            args.add("--conf");
+            args.add(key + "=" + properties.get(key));
+        }
+        args.addAll(rest);
+        return (String[]) args.toArray(new String[0]);
+    }
+
+    public Tuple4 prepareSubmitEnvironment(SparkSubmitArguments args, Option hadoopConf) {
+        String submitted = args.primaryResource();
+        prepareDirectory(args);
+        String local = args.primaryResource();
+        Tuple4 result = super.prepareSubmitEnvironment(args, hadoopConf);
+        SparkConf conf = (SparkConf) result._3();
+        conf.set("spark.submit.deployMode", "cluster");
+        if (!local.equals(submitted)) { // executors fetch the jar from its source, as on Standalone
+            conf.set("spark.jars", conf.get("spark.jars").replace(local, submitted));
+        }
+        return result;
+    }
+
+    /** Copies the application's jar to the working directory and unpacks the archives there, unless that is done. */
+    private static void prepareDirectory(SparkSubmitArguments args) {
+        SparkConf conf = args.toSparkConf(Option.empty());
+        String location = args.primaryResource();
+        try {
+            if (!args.isPython() && !args.isR() && !location.equals("spark-internal")) {
+                args.primaryResource_$eq(fetch(Utils.resolveURI(location), new File(""), conf).toURI().toString());
+            }
+            if (args.archives() == null || args.archives().isEmpty()) {
+                return;
+            }
+            String[] archives = args.archives().split(",");
+            for (int i = 0; i < archives.length; i++) {
+                location = archives[i];
+                archives[i] = unpack(location, new File(DOWNLOADS + "/" + i), conf);
+            }
+            args.archives_$eq(String.join(",", archives));
+        } catch (Exception e) {
+            e.printStackTrace();
+            // The worker reports this line as the driver's reason. A query may hold a signature.
+            System.err.println(("Cannot fetch " + location + " on the worker: " + e).replaceAll("\\?\\S*", ""));
+            System.exit(1);
+        }
+    }
+
+    /** Unpacks an archive under the name after its "#", or else its own. Returns where executors find it. */
+    private static String unpack(String location, File downloads, SparkConf conf) throws Exception {
+        URI uri = Utils.resolveURI(location);
+        String name = new File(uri.getPath()).getName();
+        File target = new File(uri.getFragment() == null ? name : uri.getFragment()).getAbsoluteFile();
+        File source = new File(uri.getPath()).getAbsoluteFile();
+        if (isLocal(uri) && source.getCanonicalFile().equals(target.getCanonicalFile())) {
+            // The archive came with the submission, and its directory needs its name.
+            source = new File(downloads, name).getAbsoluteFile();
+            if (downloads.mkdirs()) {
+                Files.move(target.toPath(), source.toPath());
+            }
+            location = source.toURI().toString();
+        }
+        if (!target.exists()) {
+            Utils.unpack(isLocal(uri) ? source : fetch(uri, downloads, conf), target);
+        }
+        return location;
+    }
+
+    private static boolean isLocal(URI uri) {
+        return uri.getScheme().equals("file") || uri.getScheme().equals("local");
+    }
+
+    /** Returns the copy of a file in dir. */
+    private static File fetch(URI uri, File dir, SparkConf conf) throws Exception {
+        dir = dir.getAbsoluteFile();
+        File copy = new File(dir, new File(uri.getPath()).getName());
+        if (!copy.exists()) {
+            dir.mkdirs();
+            String url = isLocal(uri) ? new File(uri.getPath()).toURI().toString() : uri.toString().split("#")[0];
+            Utils.doFetchFile(url, dir, copy.getName(), conf, SparkHadoopUtil$.MODULE$.newConfiguration(conf));
+        }
+        return copy;
+    }
+}

@@ -1,0 +1,147 @@
+package launch
+
+import (
+	_ "embed"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
+	"github.com/hearthd/hearth/wire"
+)
+
+//go:embed HearthDriver.java
+var driverSource []byte
+
+const driverSourceFile = ".hearth-driver.java"
+
+// driver returns a JVM that runs the request's spark-submit command through HearthDriver.java.
+func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (Process, error) {
+	submit, files := o.Spec.Command.Argv, slices.Clone(o.Spec.Files)
+	i := slices.IndexFunc(files, func(f model.File) bool { return f.Name == sparkconf.DriverFile })
+	if len(submit) == 0 || submit[0] != "spark-submit" || i < 0 {
+		return Process{}, fmt.Errorf("a Spark driver needs the command spark-submit and the file %s", sparkconf.DriverFile)
+	}
+	submitted, err := sparkconf.Decode(files[i].Data)
+	if err != nil {
+		return Process{}, fmt.Errorf("%s: %w", sparkconf.DriverFile, err)
+	}
+	props, err := in.driverProperties(o, submitted, node, paths)
+	if err != nil {
+		return Process{}, err
+	}
+	j := jvm{heapMiB: o.MemoryMiB}
+	var p Process
+	j.env, p.Warnings = driverEnv(o.Spec.Command.Env, paths)
+	if submitted["spark.local.dir"] == "" || len(in.LocalDirs()) > 0 { // otherwise the job's choice applies, as on Standalone
+		j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")
+	}
+	if p.Argv, err = in.driverCommand(j, props, submit[1:], paths); err != nil {
+		return Process{}, err
+	}
+	maps.DeleteFunc(props, func(key, _ string) bool { return !isSparkProperty(key) })
+	files[i].Data, files[i].Mode = sparkconf.Encode(props), 0o600
+	p.Env, p.Files = j.env, append(files, model.File{Name: driverSourceFile, Mode: 0o600, Data: driverSource})
+	return p, nil
+}
+
+func isSparkProperty(key string) bool { return strings.HasPrefix(key, "spark.") }
+
+// driverProperties merges the worker's defaults, the submitted properties and those that the worker
+// must decide, in increasing precedence.
+func (in *Installation) driverProperties(o *wire.LaunchRequest, submitted map[string]string, node Node, paths Paths) (map[string]string, error) {
+	props, err := readConf(paths, in.Env, sparkconf.DefaultsFile, sparkconf.Parse)
+	if err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(props, func(key, _ string) bool { return !isSparkProperty(key) || key == "spark.remote" })
+	props["spark.driver.host"], props["spark.driver.bindAddress"] = node.Host, node.Bind
+	maps.Copy(props, submitted)
+
+	const crypto = "spark.network.crypto.enabled"
+	if _, chosen := props[crypto]; node.Encrypt && !chosen && !strings.EqualFold(props["spark.ssl.rpc.enabled"], "true") {
+		props[crypto] = "true"
+	}
+	props["spark.submit.deployMode"] = "client" // for SparkSubmit; the application reads "cluster"
+	// Executors must have the driver's patch release, which a registration does not reveal.
+	props["spark.executorEnv.HEARTH_SPARK_VERSION"] = in.Version
+	props["spark.executorEnv."+model.SparkTokenVar] = model.DriverToken(o.Ref, o.Secret).Reveal()
+	if paths.ResourcesFile != "" {
+		props["spark.driver.resourcesFile"] = paths.ResourcesFile
+	}
+	if node.Secret != "" {
+		props["spark.authenticate"], props["spark.authenticate.secret"] = "true", node.Secret.Reveal()
+	}
+	return props, nil
+}
+
+// driverCommand completes j from the properties and returns the driver's command line. args are those of
+// spark-submit.
+func (in *Installation) driverCommand(j jvm, props map[string]string, args []string, paths Paths) ([]string, error) {
+	j.classPath = filepath.SplitList(strings.Trim(props["spark.driver.extraClassPath"]+":"+props["spark.driver.defaultExtraClassPath"], ":"))
+	j.libraryPath = filepath.SplitList(props["spark.driver.extraLibraryPath"])
+	j.options = append(slices.Clone(in.ModuleOptions), "-Dderby.connection.requireAuthentication=false") // as spark-submit does
+	if prefer := in.Env["SPARK_PREFER_IPV6"]; prefer != "" {
+		j.options = append(j.options, "-Djava.net.preferIPv6Addresses="+prefer)
+	}
+	for _, key := range slices.Sorted(maps.Keys(props)) {
+		if !isSparkProperty(key) { // only a REST request has them
+			j.options = append(j.options, "-D"+key+"="+props[key])
+		}
+	}
+	own, err := sparkconf.DriverOptions(props)
+	if err != nil {
+		return nil, err
+	}
+	command := func(j jvm, mode string) ([]string, error) {
+		java, err := in.javaCommand(j, paths)
+		return slices.Concat(java, []string{janino, driverSourceFile, "HearthDriver", mode, sparkconf.DriverFile}, args), err
+	}
+	plain := j
+	plain.env = maps.Clone(j.env)
+	j.options = slices.Concat(j.options, own)
+	run, err := command(j, "run")
+	if err != nil || !opensFilesAtStartup(j) {
+		return run, err
+	}
+	prepare, err := command(plain, "prepare")
+	// With -p, bash ignores functions and startup files in the submitter's environment.
+	const both = `"${@:1:$0}" && exec "${@:$0+1}"`
+	return slices.Concat([]string{"bash", "-p", "-c", both, strconv.Itoa(len(prepare))}, prepare, run), err
+}
+
+// opensFilesAtStartup reports whether the JVM looks for jars in its working directory before it runs any
+// code. Another JVM must then fetch them first.
+func opensFilesAtStartup(j jvm) bool {
+	return slices.ContainsFunc(j.classPath, func(entry string) bool { return !filepath.IsAbs(entry) }) ||
+		slices.ContainsFunc(j.options, func(opt string) bool {
+			agent, ok := strings.CutPrefix(opt, "-javaagent:")
+			return ok && !filepath.IsAbs(agent)
+		})
+}
+
+// driverEnv returns the submitted variables that are valid on this worker.
+func driverEnv(submitted []string, paths Paths) (env Env, warnings []string) {
+	env = ParseEnv(append([]string{"PYTHONHASHSEED=0"}, submitted...)) // as spark-submit does
+	for _, name := range []string{
+		"SPARK_LOCAL_IP", "SPARK_LOCAL_HOSTNAME", "SPARK_PUBLIC_DNS", "SPARK_LOCAL_DIRS",
+		"SPARK_ENV_LOADED", "SPARK_SCALA_VERSION", "SPARK_DIST_CLASSPATH", "SPARK_REMOTE",
+	} {
+		delete(env, name) // they describe the submitter's machine
+	}
+	for _, name := range []string{"JAVA_HOME", "HADOOP_HOME", "HADOOP_CONF_DIR", "YARN_CONF_DIR", "SPARK_CONF_DIR"} {
+		if env[name] == "" {
+			delete(env, name)
+		} else if dir, err := paths.Open(env[name]); err == nil {
+			_ = dir.Close()
+		} else {
+			warnings = append(warnings, fmt.Sprintf("ignoring the submitted %s, which this worker cannot use: %v", name, err))
+			delete(env, name)
+		}
+	}
+	return env, warnings
+}

@@ -1,0 +1,148 @@
+package launch
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
+	"github.com/hearthd/hearth/wire"
+)
+
+type props = map[string]string
+
+func driverRequest(submitted props, env ...string) *wire.LaunchRequest {
+	return &wire.LaunchRequest{
+		Ref: model.ExecutorRef{App: "driver-20261130061500-0001", Executor: 1}, Secret: "attempt", MemoryMiB: 600,
+		Spec: model.AppSpec{
+			Kind:    model.KindDriver,
+			Command: model.Command{Argv: []string{"spark-submit", "job.py"}, Env: env},
+			Files:   []model.File{{Name: sparkconf.DriverFile, Mode: 0o644, Data: sparkconf.Encode(submitted)}},
+		},
+	}
+}
+
+// driverOf returns a driver and the properties in its file.
+func driverOf(t *testing.T, in *Installation, o *wire.LaunchRequest, node Node) (Process, props) {
+	t.Helper()
+	p, err := in.Process(o, node, testPaths())
+	if err != nil {
+		t.Fatal(err)
+	}
+	written, err := sparkconf.Decode(p.Files[0].Data)
+	if err != nil || p.Files[0].Mode != 0o600 {
+		t.Fatalf("the properties have mode %o, error %v", p.Files[0].Mode, err)
+	}
+	return p, written
+}
+
+func withDefaults(t *testing.T, text string) *Installation {
+	t.Helper()
+	in := testInstallation()
+	in.Env["SPARK_CONF_DIR"] = newHome(t, map[string]string{sparkconf.DefaultsFile: text})
+	return in
+}
+
+func TestDriver_Process(t *testing.T) {
+	in := testInstallation()
+	in.ModuleOptions = []string{"--add-opens=x"}
+	o := driverRequest(props{
+		"spark.driver.extraClassPath": "/mine.jar", "spark.driver.extraLibraryPath": "/lib", "my.key": "1",
+		"spark.driver.defaultJavaOptions": "-Dfirst", "spark.driver.extraJavaOptions": "-Dsecond",
+	}, "SPARK_LOCAL_IP=10.1.1.1", "APP_ENV=prod")
+	before := slices.Clone(o.Spec.Files[0].Data)
+	p, written := driverOf(t, in, o, Node{Host: "node7", Bind: "10.0.0.7", Secret: " a\\ é"})
+	diff(t, "command", p.Argv, strings.Fields("/jdk/bin/java -cp /mine.jar:/conf/:/spark/jars/*:/hadoop/:/x.jar:/dist/* -Xmx600M "+
+		"--add-opens=x -Dderby.connection.requireAuthentication=false -Dmy.key=1 -Dfirst -Dsecond "+
+		janino+" .hearth-driver.java HearthDriver run .hearth-spark.properties job.py"))
+	diff(t, "environment", p.Env, Env{
+		"SPARK_HOME": "/spark", "APP_ENV": "prod", "PYTHONHASHSEED": "0", "SPARK_EXECUTOR_DIRS": "/d1:/d2", "LD_LIBRARY_PATH": "/lib:/worker",
+		"SPARK_DRIVER_LOG_URL_STDOUT": "http://w/logs/stdout", "SPARK_DRIVER_LOG_URL_STDERR": "http://w/logs/stderr",
+	})
+	diff(t, "properties", written, props{
+		"spark.driver.extraClassPath": "/mine.jar", "spark.driver.extraLibraryPath": "/lib",
+		"spark.driver.defaultJavaOptions": "-Dfirst", "spark.driver.extraJavaOptions": "-Dsecond",
+		"spark.driver.host": "node7", "spark.driver.bindAddress": "10.0.0.7", "spark.driver.resourcesFile": "/run/gpu.json",
+		"spark.submit.deployMode": "client", "spark.authenticate": "true", "spark.authenticate.secret": " a\\ é",
+		"spark.executorEnv.HEARTH_SPARK_VERSION": "3.5.10", "spark.executorEnv.HEARTH_TOKEN": model.DriverToken(o.Ref, o.Secret).Reveal(),
+	})
+	diff(t, "the request's file", o.Spec.Files[0].Data, before)
+
+	o.Spec.Command.Argv = []string{"/bin/sh"}
+	if _, err := in.Process(o, Node{}, testPaths()); err == nil {
+		t.Error("a driver that does not run spark-submit was accepted")
+	}
+}
+
+func TestDriver_WorkerDefaultsApplyBeneathSubmission(t *testing.T) {
+	in := withDefaults(t, "# comment\nspark.eventLog.enabled   true \nspark.a site\nspark.driver.host laptop\nspark.driver.extraJavaOptions -Dsite\n")
+	p, written := driverOf(t, in, driverRequest(props{"spark.a": "job"}), Node{Host: "node7"})
+	diff(t, "properties", []string{written["spark.eventLog.enabled"], written["spark.a"], written["spark.driver.host"]}, []string{"true", "job", "node7"})
+	if !slices.Contains(p.Argv, "-Dsite") {
+		t.Errorf("%q lacks the default JVM option", p.Argv)
+	}
+	_, err := withDefaults(t, `spark.a \u12`).Process(driverRequest(nil), Node{}, testPaths())
+	if err == nil || !strings.Contains(err.Error(), sparkconf.DefaultsFile) {
+		t.Errorf("got %v, want an error that names the malformed file", err)
+	}
+}
+
+func TestDriver_EncryptsUnlessTurnedOff(t *testing.T) {
+	const key = "spark.network.crypto.enabled"
+	for name, c := range map[string]struct {
+		encrypt   bool
+		submitted props
+		want      string
+	}{
+		"with TLS":     {true, nil, "true"},
+		"turned off":   {true, props{key: "false"}, "false"},
+		"RPC over TLS": {true, props{"spark.ssl.rpc.enabled": "true"}, ""},
+		"without TLS":  {false, nil, ""},
+	} {
+		_, written := driverOf(t, testInstallation(), driverRequest(c.submitted), Node{Secret: "s", Encrypt: c.encrypt})
+		diff(t, name, written[key], c.want)
+	}
+}
+
+func TestDriver_KeepsDirectoriesThatTheWorkerHas(t *testing.T) {
+	dir := t.TempDir()
+	p, _ := driverOf(t, testInstallation(), driverRequest(nil, "HADOOP_CONF_DIR="+dir, "JAVA_HOME="+dir+"/laptop"), Node{})
+	if p.Argv[0] != "/jdk/bin/java" || !strings.Contains(p.Argv[2], ":"+dir+"/:") || p.Env["JAVA_HOME"] != "" {
+		t.Errorf("got %q with %v, want the worker's Java and the submitter's Hadoop configuration", p.Argv, p.Env)
+	}
+	if len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0], "JAVA_HOME") {
+		t.Errorf("got the warnings %q, want one about JAVA_HOME", p.Warnings)
+	}
+}
+
+func TestDriver_HonorsLocalDirOfJob(t *testing.T) {
+	in, o := testInstallation(), driverRequest(props{"spark.local.dir": "/fast"})
+	p, _ := driverOf(t, in, o, Node{})
+	diff(t, "without SPARK_LOCAL_DIRS", p.Env[localDirsVar], "")
+	in.Env["SPARK_LOCAL_DIRS"] = "/d"
+	p, _ = driverOf(t, in, o, Node{})
+	diff(t, "with SPARK_LOCAL_DIRS", p.Env[localDirsVar], "/d1:/d2")
+}
+
+func TestDriver_PreparesFirstIfJVMNeedsFiles(t *testing.T) {
+	for value, want := range map[string]bool{
+		"ClassPath=/a.jar": false, "ClassPath=/a.jar:app.jar": true, "JavaOptions=-javaagent:/a.jar": false, "JavaOptions=-javaagent:app.jar": true,
+	} {
+		key, text, _ := strings.Cut(value, "=")
+		p, _ := driverOf(t, testInstallation(), driverRequest(props{"spark.driver.extra" + key: text}), Node{})
+		diff(t, value, slices.Contains(p.Argv, "prepare"), want)
+		if n := strings.Count(strings.Join(p.Argv, " "), "-javaagent"); n > 1 {
+			t.Errorf("%s: the agent is loaded %d times", value, n)
+		}
+	}
+}
+
+func TestDriver_SharesClasses(t *testing.T) {
+	paths := testPaths()
+	paths.Archive = "/a.jsa"
+	p, err := testInstallation().Process(driverRequest(nil), Node{}, paths)
+	if err != nil || !slices.Contains(p.Argv, "-XX:SharedArchiveFile=/a.jsa") {
+		t.Errorf("got %q, %v; want the archive", p.Argv, err)
+	}
+}

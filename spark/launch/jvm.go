@@ -1,0 +1,100 @@
+package launch
+
+import (
+	"archive/zip"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/spark/sparkconf"
+)
+
+// maxConfBytes bounds a file in the configuration directory.
+const maxConfBytes = 1 << 20
+
+// jvm holds what an application chooses for the JVM of an executor or a driver.
+type jvm struct {
+	classPath, libraryPath, options []string
+	heapMiB                         int64
+	env                             Env // on top of Installation.Env
+}
+
+// javaCommand returns the command line up to the main class, like Spark's WorkerCommandBuilder. It adds
+// the library path to j.env.
+func (in *Installation) javaCommand(j jvm, paths Paths) ([]string, error) {
+	if len(j.libraryPath) > 0 {
+		const name = "LD_LIBRARY_PATH"
+		dirs := slices.Concat(j.libraryPath, []string{j.env[name], in.Env[name]})
+		j.env[name] = strings.Join(slices.DeleteFunc(dirs, func(dir string) bool { return dir == "" }), ":")
+	}
+	env := maps.Clone(in.Env)
+	maps.Copy(env, j.env)
+	java := in.Java
+	if home := j.env["JAVA_HOME"]; home != "" {
+		java = filepath.Join(home, "bin", "java")
+	}
+	siteOptions, err := readConf(paths, env, "java-opts", func(data []byte) ([]string, error) { return sparkconf.SplitOptions(string(data)) })
+	if err != nil {
+		return nil, err
+	}
+	argv, first := append([]string{java}, siteOptions...), j.classPath
+	sameSetup := java == in.Java && env["SPARK_CONF_DIR"] == in.Env["SPARK_CONF_DIR"]
+	if paths.Archive != "" && sameSetup && canShareClasses(j, siteOptions) {
+		argv, first = append(argv, archiveOptions(paths.Archive)...), []string{in.allJars()}
+	}
+	return slices.Concat(argv, []string{"-cp", in.classPath(first, env), fmt.Sprintf("-Xmx%dM", j.heapMiB)}, j.options), nil
+}
+
+// readConf parses a file in env's configuration directory. A missing file counts as empty.
+func readConf[T any](paths Paths, env Env, name string, parse func([]byte) (T, error)) (parsed T, err error) {
+	path := filepath.Join(env["SPARK_CONF_DIR"], name)
+	var data []byte
+	f, err := paths.Open(path)
+	if err == nil {
+		data, err = io.ReadAll(io.LimitReader(f, maxConfBytes+1))
+		err = cmp.Or(err, f.Close())
+	}
+	switch {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return parsed, err
+	case len(data) > maxConfBytes:
+		return parsed, fmt.Errorf("%s: must be at most %d bytes", path, maxConfBytes)
+	}
+	if parsed, err = parse(data); err != nil {
+		return parsed, fmt.Errorf("%s: %w", path, err)
+	}
+	return parsed, nil
+}
+
+// optionConstant matches a string that starts with "-" in the constant pool of a class file: the tag 1, a
+// length of two bytes, and the text up to the next tag (JVM specification, section 4.4.7).
+var optionConstant = regexp.MustCompile(`(?s)\x01\x00.(-[!-~]+)`)
+
+// readModuleOptions returns the JVM options that spark-submit gives every driver. They differ between
+// releases. Reading them from the launcher's class saves starting a JVM to ask it.
+func (in *Installation) readModuleOptions() ([]string, error) {
+	path := filepath.Join(in.Home, "jars", fmt.Sprintf("spark-launcher_%s-%s.jar", in.Scala, in.Version))
+	jar, err := zip.OpenReader(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil // not a usable installation, as its first process will report
+	} else if err != nil {
+		return nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	defer func() { _ = jar.Close() }()
+	class, err := fs.ReadFile(jar, "org/apache/spark/launcher/JavaModuleOptions.class")
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w; use Spark 3.4 or newer", path, err)
+	}
+	var options []string
+	for _, m := range optionConstant.FindAllSubmatch(class, -1) {
+		options = append(options, string(m[1]))
+	}
+	return options, nil
+}

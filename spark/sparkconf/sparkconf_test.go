@@ -1,0 +1,46 @@
+package sparkconf
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"pgregory.net/rapid"
+)
+
+func TestParse_FollowsSpark(t *testing.T) {
+	got, err := Parse([]byte("# comment\n  spark.a   x y  \nspark.b=${env:B}\nspark.c: 1,\\\n   2\nspark.d \\n\nspark.e é\nspark.a z \n"))
+	want := map[string]string{"spark.a": "z", "spark.b": "${env:B}", "spark.c": "1,2", "spark.d": "\n", "spark.e": "é"}
+	if diff := cmp.Diff(want, got); err != nil || diff != "" {
+		t.Errorf("error %v; properties (-want +got):\n%s", err, diff)
+	}
+}
+
+func TestEncode_RoundTrips(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		text := rapid.OneOf(rapid.String(), rapid.StringOf(rapid.RuneFrom([]rune(" \t\n\r\f\\=:#!u0é😀${}"))))
+		want := rapid.MapOf(text.Filter(func(key string) bool { return key != "" }), text).Draw(t, "properties")
+		got, err := Decode(Encode(want))
+		if diff := cmp.Diff(want, got); err != nil || diff != "" {
+			t.Fatalf("error %v; properties (-want +got):\n%s", err, diff)
+		}
+	})
+}
+
+func TestSplitOptions(t *testing.T) {
+	for text, want := range map[string]string{
+		"":                     "",
+		" -a \t-b\n":           "-a|-b",
+		`-Da="b 'c'" -D'\d e'`: `-Da=b 'c'|-D\d e`,
+		`a\ b "\"" "" c`:       `a b|"||c`,
+	} {
+		if got, err := SplitOptions(text); err != nil || strings.Join(got, "|") != want {
+			t.Errorf("%q: got %q, %v; want %s", text, got, err, want)
+		}
+	}
+	for _, text := range []string{`"a`, `a'`, `a\`} {
+		if got, err := SplitOptions(text); err == nil {
+			t.Errorf("%q: got %q, want an error", text, got)
+		}
+	}
+}
