@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -69,6 +70,9 @@ func NewNetnsMasters(t *testing.T) *NetnsMasters {
 	return i
 }
 
+// networks counts the calls of NewNamespaces, so that a test can have several.
+var networks atomic.Int64
+
 // NewNamespaces is NewNetnsMasters without starting the masters.
 func NewNamespaces(t *testing.T) *NetnsMasters {
 	t.Helper()
@@ -80,7 +84,7 @@ func NewNamespaces(t *testing.T) *NetnsMasters {
 			t.Skipf("%v: make e2e installs it", err)
 		}
 	}
-	i := &NetnsMasters{Prefix: fmt.Sprintf("hearth-e2e-%d-", os.Getpid()), Dir: t.TempDir()}
+	i := &NetnsMasters{Prefix: fmt.Sprintf("hearth-e2e-%d-%d-", os.Getpid(), networks.Add(1)), Dir: t.TempDir()}
 	hub := i.Prefix + "hub"
 	if out, err := exec.Command("ip", "netns", "add", hub).CombinedOutput(); err != nil {
 		t.Skipf("cannot create a network namespace: %v: %s", err, out)

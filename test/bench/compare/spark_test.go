@@ -32,16 +32,25 @@ const (
 
 // sparkTargets are the least ratios of a peer's value to Hearth's.
 var sparkTargets = []struct {
-	metric, peer, own string
-	ratio             float64
+	metric, peer string
+	ratio        float64
 }{
-	{metricFailover, "standalone", "hearth", 100},
-	{metricFailover, "tuned", "hearth", 20},
-	{metricPowerOff, "standalone", "hearth", 10},
-	{metricStartup, "standalone", "hearth", 1 / 0.8},
-	{metricStartup, "standalone", "sharing", 1 / 0.8},
-	{metricJob, "standalone", "hearth", 1 / 1.02},
-	{metricMemory, "standalone", "hearth", 5},
+	{metricFailover, "standalone", 300},
+	{metricFailover, "tuned", 20},
+	{metricPowerOff, "standalone", 10},
+	{metricStartup, "standalone", 1 / 0.6},
+	{metricJob, "standalone", 1 / 1.02},
+	{metricMemory, "standalone", 10},
+}
+
+// sparkSamples holds one value per round, by manager and metric.
+type sparkSamples map[[2]string][]float64
+
+func (s sparkSamples) add(t *testing.T, manager string, sample map[string]float64) {
+	for metric, value := range sample {
+		t.Logf("%s, %s: %.0f", manager, metric, value)
+		s[[2]string{manager, metric}] = append(s[[2]string{manager, metric}], value)
+	}
 }
 
 // Compares Hearth with Spark Standalone and ZooKeeper. It reports missed targets without failing.
@@ -49,44 +58,55 @@ func TestStandalone_Benchmark(t *testing.T) {
 	s := e2e.StandaloneInstall(t)
 	rounds := e2e.NumberFrom(t, "HEARTH_BENCH_PAIRS", 1)
 	rows := e2e.NumberFrom(t, "HEARTH_BENCH_ROWS", 20_000_000)
-	managers := map[string]sparkManager{
-		"hearth":  hearthManager,
-		"sharing": sharingManager,
-		// Spark asks for a 60 s session, and ZooKeeper grants at most 20 ticks.
-		"standalone": standaloneManager(3*time.Second, nil),
-		"tuned":      standaloneManager(200*time.Millisecond, e2e.SparkConf{"spark.worker.timeout": "10"}),
-	}
-	samples := map[[2]string][]float64{} // by manager and metric
-	order := []string{"hearth", "standalone", "sharing", "tuned"}
-	for range rounds {
-		for _, name := range order {
-			t.Run(name, func(t *testing.T) {
-				for metric, value := range measureSpark(t, s, managers[name], rows) {
-					t.Logf("%s: %.0f", metric, value)
-					samples[[2]string{name, metric}] = append(samples[[2]string{name, metric}], value)
-				}
-			})
-		}
-		slices.Reverse(order) // slow drift affects all managers equally
-	}
+	// Spark asks for a 60 s session, and ZooKeeper grants at most 20 ticks.
+	standalone, tuned := standaloneManager(3*time.Second, nil), standaloneManager(200*time.Millisecond, e2e.SparkConf{"spark.worker.timeout": "10"})
+	samples := sparkSamples{}
 
+	// Both clusters run throughout, and take turns. Round 0 warms up the drivers, daemons and page cache.
+	t.Run("job", func(t *testing.T) {
+		clusters := []*sparkCluster{startSpark(t, s, "hearth", defaultHearthManager), startSpark(t, s, "standalone", standalone)}
+		for round := range rounds + 1 {
+			for _, c := range clusters {
+				if sample := c.measureJob(t, rows); round > 0 {
+					samples.add(t, c.name, sample)
+				}
+			}
+			slices.Reverse(clusters) // slow drift affects all managers equally
+		}
+	})
+	// Each sample needs a new cluster.
+	t.Run("recovery", func(t *testing.T) {
+		managers := map[string]sparkManager{"hearth": hearthManager, "standalone": standalone, "tuned": tuned}
+		order := slices.Sorted(maps.Keys(managers))
+		for range rounds {
+			for _, name := range order {
+				t.Run(name, func(t *testing.T) { samples.add(t, name, startSpark(t, s, name, managers[name]).measureRecovery(t)) })
+			}
+			slices.Reverse(order)
+		}
+	})
+	reportSpark(t, s, samples)
+}
+
+func reportSpark(t *testing.T, s e2e.SparkInstall, samples sparkSamples) {
 	r := bench.NewReport("spark")
 	for _, metric := range []string{metricFailover, metricPowerOff, metricStartup, metricJob, metricMemory} {
 		unit := "ms"
 		if metric == metricMemory {
 			unit = "MiB"
 		}
-		for _, name := range slices.Sorted(maps.Keys(managers)) {
-			r.Figure(metric+", "+name, unit, samples[[2]string{name, metric}])
+		for _, name := range []string{"hearth", "standalone", "tuned"} {
+			if values := samples[[2]string{name, metric}]; len(values) > 0 {
+				r.Figure(metric+", "+name, unit, values)
+			}
 		}
 	}
 	for _, target := range sparkTargets {
-		pairs := bench.Pairs{A: samples[[2]string{target.peer, target.metric}], B: samples[[2]string{target.own, target.metric}]}
+		pairs := bench.Pairs{A: samples[[2]string{target.peer, target.metric}], B: samples[[2]string{"hearth", target.metric}]}
 		if len(pairs.A) > 0 && len(pairs.B) > 0 {
-			r.AtLeast(target.metric+", "+target.peer+" / "+target.own, pairs.Ratio(), target.ratio)
+			r.AtLeast(target.metric+", "+target.peer+" / hearth", pairs.Ratio(), target.ratio)
 		}
 	}
-	r.Note("hearth has default settings; sharing adds --spark-class-sharing.")
 	r.Note("Spark %s; three masters and two workers in network namespaces; %s.", s.Version, e2e.DescribeMachine())
 	r.Note("standalone has one ZooKeeper server, a 60 s session and a 60 s worker timeout; tuned has 4 s and 10 s.")
 	r.Note("Memory is the proportional set size. A new executor counts when the driver logs the grant.")
@@ -95,13 +115,15 @@ func TestStandalone_Benchmark(t *testing.T) {
 	}
 }
 
+// hearthManager does without class sharing, which does not affect when an executor is granted.
 func hearthManager(t *testing.T, h *e2e.SparkHosts, s e2e.SparkInstall) func() int {
-	h.StartHearth(t, s)
+	h.StartHearth(t, s, "--spark-class-sharing=false")
 	return func() int { return leaderPID(t, h) }
 }
 
-func sharingManager(t *testing.T, h *e2e.SparkHosts, s e2e.SparkInstall) func() int {
-	h.StartHearth(t, s, "--spark-class-sharing")
+// defaultHearthManager waits for the archives that a worker creates after its first start.
+func defaultHearthManager(t *testing.T, h *e2e.SparkHosts, s e2e.SparkInstall) func() int {
+	h.StartHearth(t, s)
 	for _, log := range e2e.Glob(t, h.Dir, "worker-*.log") {
 		e2e.Eventually(t, 3*e2e.SparkWithin, "the worker has its archive", func() string {
 			if text := e2e.ReadText(t, log); !strings.Contains(text, "archive is ready") {
@@ -147,35 +169,49 @@ func standaloneManager(tick time.Duration, tuning e2e.SparkConf) sparkManager {
 	}
 }
 
-// measureSpark takes one sample of each metric on a new cluster. Executors use the JVM's defaults.
-func measureSpark(t *testing.T, s e2e.SparkInstall, start sparkManager, rows int) map[string]float64 {
+// sparkCluster is a running cluster manager and a driver without a SparkContext.
+type sparkCluster struct {
+	*e2e.SparkHosts
+	name, url string
+	leader    func() int
+	driver    *e2e.SparkDriver
+}
+
+// startSpark starts a cluster whose executors use the JVM's defaults.
+func startSpark(t *testing.T, s e2e.SparkInstall, name string, start sparkManager) *sparkCluster {
 	h := e2e.NewSparkHosts(t)
-	leader := start(t, h, s)
-	url, sample := e2e.NetnsSparkURL(h.Masters...), map[string]float64{}
-	job := func(rows int) string {
-		return fmt.Sprintf(`sql().range(0, %d, 1, 8).selectExpr("hash(id) AS k").distinct().count()`, rows)
-	}
-	d := s.On(h.Driver).StartDriver(t, url, e2e.SparkConf{
+	c := &sparkCluster{SparkHosts: h, name: name, url: e2e.NetnsSparkURL(h.Masters...), leader: start(t, h, s)}
+	c.driver = s.On(h.Driver).StartIdleDriver(t, e2e.SparkConf{
 		"spark.executor.memory": "1g", "spark.sql.shuffle.partitions": "8", "spark.executor.defaultJavaOptions": "",
-	})
-	// The first application warms up the driver, the daemons and the page cache.
-	d.Eval(t, job(1000))
+	}, "--master", c.url)
+	return c
+}
+
+// measureJob runs one application, and leaves the cluster idle.
+func (c *sparkCluster) measureJob(t *testing.T, rows int) map[string]float64 {
+	d, sample := c.driver, map[string]float64{metricMemory: proportionalMiB(t, slices.Concat(c.Masters, c.Workers))}
+	offset := len(d.Log(t))
+	d.StartContext(t, c.url, nil)
+	sample[metricStartup] = loggedMs(t, d.SparkProcess, offset, "Registered executor") -
+		loggedMs(t, d.SparkProcess, offset, "Connected to Spark cluster")
+	began := time.Now()
+	d.Eval(t, fmt.Sprintf(`sql().range(0, %d, 1, 8).selectExpr("hash(id) AS k").distinct().count()`, rows))
+	sample[metricJob] = float64(time.Since(began).Milliseconds())
 	d.Eval(t, "sc.stop()")
 	e2e.Eventually(t, e2e.SparkWithin, "no executor is left", func() string {
-		if pids, _ := h.Executors(t); len(pids) > 0 {
+		if pids, _ := c.Executors(t); len(pids) > 0 {
 			return fmt.Sprint(pids)
 		}
 		return ""
 	})
-	sample[metricMemory] = proportionalMiB(t, slices.Concat(h.Masters, h.Workers))
+	return sample
+}
 
-	offset := len(d.Log(t))
-	d.StartContext(t, url, nil)
-	sample[metricStartup] = loggedMs(t, d.SparkProcess, offset, "Registered executor") -
-		loggedMs(t, d.SparkProcess, offset, "Connected to Spark cluster")
-	began := time.Now()
-	d.Eval(t, job(rows))
-	sample[metricJob] = float64(time.Since(began).Milliseconds())
+// measureRecovery powers off a worker and then kills the leader.
+func (c *sparkCluster) measureRecovery(t *testing.T) map[string]float64 {
+	d, sample := c.driver, map[string]float64{}
+	d.StartContext(t, c.url, nil)
+	d.Want(t, "shuffle()", e2e.ShuffleResult) // warms up the driver and the daemons
 
 	// untilGranted times a fault that ends the only executor. The application must survive it.
 	untilGranted := func(fault func()) float64 {
@@ -188,11 +224,11 @@ func measureSpark(t *testing.T, s e2e.SparkInstall, start sparkManager, rows int
 		d.Want(t, "shuffle()", e2e.ShuffleResult)
 		return took
 	}
-	_, hosts := h.Executors(t)
+	_, hosts := c.Executors(t)
 	sample[metricPowerOff] = untilGranted(func() { hosts[0].PowerOff(t) })
 
-	pids, _ := h.Executors(t)
-	master, executor := e2e.OpenProc(t, leader()), e2e.OpenProc(t, pids[0])
+	pids, _ := c.Executors(t)
+	master, executor := e2e.OpenProc(t, c.leader()), e2e.OpenProc(t, pids[0])
 	sample[metricFailover] = untilGranted(func() {
 		master.Signal(t, syscall.SIGKILL)
 		executor.Signal(t, syscall.SIGKILL)
