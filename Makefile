@@ -487,15 +487,15 @@ spark-test.short: build rig-tools install-spark $(TOOLS)/gotestsum
 	@HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(E2E_BINARY) \
 		$(call gotest,-tags e2e$(comma)spark -short $(call timeout,2h) $(call run,$(SPARK_SHORT)) $(E2E))
 
-# ONLY selects subtests, such as examples/wordcount or doctests/RDD.map for spark-compat, and hearth,
-# sharing, standalone or tuned for the Spark benchmark.
+# ONLY selects subtests, such as rpc, examples/wordcount or doctests/RDD.map for spark-compat, and job or
+# recovery for the Spark benchmark.
 ONLY ?=
 
 # Spark's machine learning examples need NumPy.
 .PHONY: spark-compat
-spark-compat: build install-spark ## End-to-end: compare Spark's examples and doctests with Standalone (ONLY=subtest)
+spark-compat: build install-spark ## End-to-end: compare a probe, Spark's examples and doctests with Standalone (ONLY=subtest)
 	@[ -d $(CACHE)/numpy ] || python3 -m pip install --quiet --target $(CACHE)/numpy numpy==2.2.6
-	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestStandalone_SameResults$$/$(ONLY)'
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestStandalone_Same(Probe|Results)$$/$(ONLY)'
 
 CHAOS      ?= 30m
 CHAOS_SEED ?=
@@ -544,7 +544,7 @@ bench.scale: build
 	$(GO) run $(BENCH) --plot docs/images/scale.svg
 
 bench.spark: build netns-tools install-spark # needs root
-	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) HEARTH_BENCH_ROWS=$(SPARK_ROWS) \
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) HEARTH_BENCH_ROWS=$(SPARK_ROWS) \
 		$(SPARK_TEST) -run '^TestStandalone_Benchmark$$/$(ONLY)'
 
 # --- parameter checks --------------------------------------------------------

@@ -172,7 +172,7 @@ func StartLogged(t testing.TB, title string, env []string, argv ...string) *Spar
 	}
 	go func() {
 		defer close(p.exited)
-		_ = p.Cmd.Wait() // wait returns the exit code
+		_ = p.Cmd.Wait() // Wait returns the exit code
 	}()
 	t.Cleanup(func() {
 		p.Kill()

@@ -39,12 +39,18 @@ func TestSparkClientMode_PySpark(t *testing.T) {
 // sumJar compiles Sum.scala for the release's Scala version, once per test run.
 func sumJar(t testing.TB, s e2e.SparkInstall) string {
 	t.Helper()
-	jar := filepath.Join(filepath.Dir(e2e.Binary), "sum-"+s.Version+".jar")
+	return scalaJar(t, s, "Sum")
+}
+
+// scalaJar compiles a program in testdata once per release.
+func scalaJar(t testing.TB, s e2e.SparkInstall, class string) string {
+	t.Helper()
+	jar := filepath.Join(filepath.Dir(e2e.Binary), strings.ToLower(class)+"-"+s.Version+".jar")
 	if _, err := os.Stat(jar); err == nil {
 		return jar
 	}
 	s.Env = []string{"JAVA_TOOL_OPTIONS=" + e2e.QuickJVM}
-	s.Start(t, nil, "spark-class", "scala.tools.nsc.Main", "-usejavacp", "-d", jar, e2e.SparkTestdata(t, "Sum.scala")).Succeed(t)
+	s.Start(t, nil, "spark-class", "scala.tools.nsc.Main", "-usejavacp", "-d", jar, e2e.SparkTestdata(t, class+".scala")).Succeed(t)
 	return jar
 }
 
