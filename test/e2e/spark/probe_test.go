@@ -64,18 +64,37 @@ func (r probeRun) submit(t *testing.T, url, exit string, more ...string) *e2e.Sp
 	return s.Start(t, nil, "spark-submit", args...)
 }
 
-// create sends a handwritten REST request.
-func (r probeRun) create(t *testing.T, resource, mainClass string, args []string) string {
+// conf returns the properties of a handwritten request.
+func (r probeRun) conf() e2e.SparkConf {
+	return e2e.SparkConf{
+		"spark.app.name": "probe", "spark.master": r.url, "spark.submit.deployMode": "cluster", "spark.jars": r.jar, "spark.ui.enabled": "false",
+		"spark.cores.max": "1", "spark.executor.memory": "512m", "spark.executor.extraJavaOptions": e2e.QuickJVM, "spark.awkward": awkward,
+		"spark.driver.memory": "512m", "spark.driver.defaultJavaOptions": e2e.QuickJVM,
+		"spark.driver.extraJavaOptions": "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED",
+	}
+}
+
+func (r probeRun) env() map[string]string {
+	return map[string]string{"APP_ENV": awkward, "HADOOP_CONF_DIR": r.inputs}
+}
+
+// create sends a handwritten REST request, and returns the driver's ID.
+func (r probeRun) create(t *testing.T, resource, mainClass string, args []string, conf e2e.SparkConf) string {
 	t.Helper()
-	body := createRequest(resource, mainClass, e2e.SparkConf{
-		"spark.app.name": "probe", "spark.master": r.url, "spark.submit.deployMode": "cluster", "spark.jars": r.jar,
-		"spark.cores.max": "1", "spark.executor.memory": "512m", "spark.executor.extraJavaOptions": e2e.QuickJVM, "spark.ui.enabled": "false",
-		"spark.driver.extraJavaOptions": "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", "spark.awkward": awkward, "probe.plain": awkward,
-	})
-	body["appArgs"], body["clientSparkVersion"] = args, "3.5.1"
-	body["environmentVariables"] = map[string]string{"APP_ENV": awkward, "HADOOP_CONF_DIR": r.inputs}
+	body := createRequest(resource, mainClass, conf)
+	body["appArgs"], body["environmentVariables"], body["clientSparkVersion"] = args, r.env(), "3.5.1"
 	return r.rest().call(t, "POST create", body, http.StatusOK).SubmissionID
 }
+
+// post submits a driver through Hearth's HTTP API, and returns its ID.
+func (r probeRun) post(t *testing.T, body map[string]any) string {
+	t.Helper()
+	text, _ := json.Marshal(body)
+	out := e2e.StartLogged(t, "curl", nil, "curl", "-sS", "--data-binary", string(text), "http://"+r.hearth.Masters[0].HTTP+"/v1/drivers")
+	return out.AwaitLog(t, driverID)[0]
+}
+
+const driverID = `driver-\d{14}-\d{4}`
 
 func (m *probeManager) rest() sparkREST {
 	return sparkREST{url: "http://" + strings.TrimPrefix(m.restURL, "spark://")}
@@ -136,16 +155,30 @@ var probePaths = []struct {
 		}
 	}},
 	{"rest-handwritten", func(t *testing.T, r probeRun) func() probeReport {
-		id := r.create(t, r.jar, "Probe", r.arguments("3"))
+		conf := r.conf()
+		conf["probe.plain"] = awkward
+		id := r.create(t, r.jar, "Probe", r.arguments("3"), conf)
 		return func() probeReport { return probeReport{"state": r.ended(t, id).DriverState} }
 	}},
 	{"rest-python", func(t *testing.T, r probeRun) func() probeReport {
 		args := append([]string{"--master", r.url, e2e.SparkTestdata(t, "probe.py")}, r.arguments("1")...)
-		id := r.create(t, "", "org.apache.spark.deploy.SparkSubmit", args)
+		id := r.create(t, "", "org.apache.spark.deploy.SparkSubmit", args, r.conf())
+		return func() probeReport { return probeReport{"state": r.ended(t, id).DriverState} }
+	}},
+	// Hearth's own HTTP API takes the properties of the handwritten request.
+	{"http-api", func(t *testing.T, r probeRun) func() probeReport {
+		var id string
+		if r.hearth == nil {
+			id = r.create(t, r.jar, "Probe", r.arguments("0"), r.conf())
+		} else {
+			id = r.post(t, map[string]any{
+				"spark": map[string]any{"resource": r.jar, "main_class": "Probe", "args": r.arguments("0"), "conf": r.conf()}, "env": r.env(),
+			})
+		}
 		return func() probeReport { return probeReport{"state": r.ended(t, id).DriverState} }
 	}},
 	{"missing-jar", func(t *testing.T, r probeRun) func() probeReport {
-		id := r.create(t, "file:/no/such.jar", "Probe", []string{})
+		id := r.create(t, "file:/no/such.jar", "Probe", []string{}, r.conf())
 		return func() probeReport {
 			status := r.ended(t, id)
 			if err := os.WriteFile(r.report, []byte("{}"), 0o600); err != nil {
@@ -164,7 +197,7 @@ var probePaths = []struct {
 			p = e2e.StartLogged(t, "hearth", []string{"HEARTH_MASTERS=" + r.hearth.Masters[0].GRPC}, append([]string{e2e.Binary, "spark", "submit"}, args...)...)
 		}
 		return func() probeReport {
-			return probeReport{"state": r.ended(t, p.AwaitLog(t, `driver-\d{14}-\d{4}`)[0]).DriverState, "exit code": fmt.Sprint(p.Wait(t))}
+			return probeReport{"state": r.ended(t, p.AwaitLog(t, driverID)[0]).DriverState, "exit code": fmt.Sprint(p.Wait(t))}
 		}
 	}},
 }

@@ -3,6 +3,7 @@
 package spark
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -294,7 +295,7 @@ func awaitShuffleService(t *testing.T, c *e2e.Cluster, w *e2e.Node, n int) e2e.P
 func TestSparkResources_ClassSharing(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1}, withEnvScript(t, s, "# the directory is not empty\n"))
-		sharing := c.RestartWith(t, c.Workers[0], "--spark-class-sharing")
+		sharing := c.RestartWith(t, c.Workers[0], "--spark-class-sharing", "--label", "sharing=on")
 		e2e.Eventually(t, 2*e2e.SparkWithin, "the archive is ready", func() string {
 			log, _ := os.ReadFile(filepath.Join(c.Dir, sharing.Name+".log")) // retried
 			if failure := regexp.MustCompile(`without a class-data-sharing archive.*`).Find(log); failure != nil {
@@ -315,5 +316,24 @@ func TestSparkResources_ClassSharing(t *testing.T) {
 		}
 		d.Want(t, "shuffle()", e2e.ShuffleResult)
 		d.Finish(t, c)
+
+		// Drivers share classes too. An archive that cannot be used only costs speed, and prints nothing.
+		archive := e2e.Glob(t, c.DataDir(sharing), "work/spark-cds/*.jsa")[0]
+		script := writeScript(t, "app.py", "import os\nprint('/spark-cds/' in open(f'/proc/{os.getppid()}/maps').read())\n")
+		for _, step := range []struct {
+			want   string
+			change func() error
+		}{
+			{"True\n", func() error { return nil }},
+			{"False\n", func() error { return errors.Join(os.Chmod(archive, 0o600), os.Truncate(archive, 50<<20)) }},
+			{"False\n", func() error { return os.Remove(archive) }},
+		} {
+			if err := step.change(); err != nil {
+				t.Fatal(err)
+			}
+			if got := c.Run(t, "spark", "submit", "--follow", "-c", "spark.hearth.driver.require=sharing=on", script).WantCode(t, 0).Stdout; got != step.want {
+				t.Errorf("the driver maps the archive: got %q, want %q", got, step.want)
+			}
+		}
 	})
 }
