@@ -1,9 +1,13 @@
 package sparktest
 
 import (
+	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"strings"
+	"testing"
 
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/javaser"
@@ -27,6 +31,19 @@ func Workers(lists ...string) (ws release.Workers) {
 		ws = append(ws, labels)
 	}
 	return ws
+}
+
+// Home returns a directory that passes for Java and for a build such as "2.13-4.0.1".
+func Home(t testing.TB, build string) string {
+	t.Helper()
+	home := t.TempDir()
+	for _, name := range []string{"jars/spark-core_" + build + ".jar", "bin/java"} {
+		path := filepath.Join(home, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o755)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return home
 }
 
 // Verify returns the response of a JVM's EndpointVerifier to the content of a request, if the endpoint

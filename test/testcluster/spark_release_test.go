@@ -3,11 +3,8 @@
 package testcluster_test
 
 import (
-	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -27,7 +24,7 @@ func releaseCluster(t *testing.T, c *testcluster.Cluster, versions ...string) {
 	t.Helper()
 	var homes []string
 	for _, version := range versions {
-		homes = append(homes, fakeSparkHome(t, "2.12-"+version))
+		homes = append(homes, sparktest.Home(t, "2.12-"+version))
 	}
 	c.Environ, c.Tune = []string{"JAVA_HOME=" + homes[0]}, openSparkPorts
 	c.StartMasters(3)
@@ -35,19 +32,6 @@ func releaseCluster(t *testing.T, c *testcluster.Cluster, versions ...string) {
 	c.StartWorkerOn("w1", workerd.Config{Cores: 2, MemoryMiB: 1024, Spark: config.WorkerSpark{Homes: homes}})
 	c.AwaitWorkers(1, 10*time.Second)
 	time.Sleep(time.Second) // for the standbys' replicas
-}
-
-// fakeSparkHome returns a directory that passes for Java and for a build such as "2.13-4.0.1".
-func fakeSparkHome(t *testing.T, build string) string {
-	t.Helper()
-	home := t.TempDir()
-	for _, name := range []string{"jars/spark-core_" + build + ".jar", "bin/java"} {
-		path := filepath.Join(home, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o755)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return home
 }
 
 func TestSimSpark_ExecutorsMatchTheDriversSeries(t *testing.T) {

@@ -24,7 +24,7 @@ import (
 // returns the leader.
 func sparkCluster(t *testing.T, c *testcluster.Cluster) *testcluster.Master {
 	t.Helper()
-	home := fakeSparkHome(t, "2.13-4.0.1")
+	home := sparktest.Home(t, "2.13-4.0.1")
 	c.Environ = []string{"JAVA_HOME=" + home}
 	c.Tune = openSparkPorts
 	c.StartMasters(3)

@@ -12,7 +12,9 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/workerd"
 )
 
 func TestSimSparkSubmit_TakesSparkCommandLine(t *testing.T) {
@@ -47,6 +49,29 @@ func TestSimSparkSubmit_TakesSparkCommandLine(t *testing.T) {
 		}
 		if got := spark("192.0.2.1:7077", "file:/app.py", cmdutil.ExitNoLeader); !strings.Contains(got, "192.0.2.1:7070: the hosts of --master") {
 			t.Errorf("got %s, want the origin of the address", got)
+		}
+	})
+}
+
+func TestSimSparkSubmit_PrefersTheLocalRelease(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		homes := []string{sparktest.Home(t, "2.13-4.0.5"), sparktest.Home(t, "2.12-3.5.10")}
+		c.Environ = []string{"JAVA_HOME=" + homes[0]}
+		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
+			cfg.Spark.RPC = masterd.SparkPort{Open: true, Number: config.DefaultSparkPort}
+		}
+		c.StartMasters(1)
+		m := c.Settled(20 * time.Second)
+		c.StartWorkerOn("w1", workerd.Config{Cores: 2, MemoryMiB: 1024, Spark: config.WorkerSpark{Homes: homes}})
+		c.AwaitWorkers(1, 10*time.Second)
+		var out, log strings.Builder
+		streams := newSimCLI(t, c, m).s
+		streams.Out, streams.Err = &out, &log
+		streams.Env = append(streams.Env, "SPARK_HOME="+sparktest.Home(t, "2.12-3.4.4"))
+		execute(t.Context(), strings.Fields("spark submit --detach --master spark://"+m.SparkAddr()+" file:/app.py"), streams)
+		d, ok := c.View().Driver(model.DriverID(strings.TrimSpace(out.String())))
+		if !ok || d.Spec.Require["spark/3.5"] == "" || !strings.Contains(log.String(), "no worker has Spark 3.4") {
+			t.Errorf("got driver %+v and output %q, want Spark 3.5 and a warning", d, &log)
 		}
 	})
 }
