@@ -42,7 +42,7 @@ func awaitSparkDriver(t testing.TB, c *e2e.Cluster, id, what string, done func(a
 		}
 		state := fmt.Sprintf("it is %s with attempt %d (%s)", v.State, v.Attempt, v.Reason)
 		if v.Terminal {
-			t.Fatalf("want that %s %s, but %s\n%s", id, what, state, e2e.Clip(c.Run(t, "driver", "logs", "--stderr", id).Stdout))
+			t.Fatalf("want that %s %s, but %s\n%s", id, what, state, e2e.Clip(c.Run(t, "driver", "logs", "--stderr", id).Stderr))
 		}
 		return state
 	})
