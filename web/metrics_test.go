@@ -29,6 +29,7 @@ func masterRegistry(s *fakeSource, node func() Node) (*prometheus.Registry, *RPC
 	calls, activity := NewRPC(reg), NewActivity(reg)
 	RegisterCertificate(reg, func() (from, until time.Time) { return time.Time{}, time.Time{} })
 	RegisterCluster(reg, NewSnapshotCache(s.Snapshot), node, hclog.NewNullLogger())
+	RegisterUploads(reg, func() int64 { return 0 }, func() int64 { return 0 })
 	return reg, calls, activity
 }
 

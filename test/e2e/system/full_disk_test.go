@@ -177,3 +177,20 @@ func TestFullDisk_WorkerStartsOnFullVolume(t *testing.T) {
 	disk.Fill(t)
 	awaitReadyz(t, c, c.Restart(t, worker), "no space left on device")
 }
+
+func TestFullDisk_UploadsLeaveRoomForRaft(t *testing.T) {
+	testtier.Long(t)
+	c := e2e.NewCluster(t, e2e.Size{Masters: 1, Workers: 1})
+	master, _ := c.MoveToVolume(t, c.Masters[0], 64)
+	path := filepath.Join(t.TempDir(), "data")
+	submit := func(mib int) e2e.Result {
+		if err := os.WriteFile(path, make([]byte, mib<<20), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return c.Run(t, "submit", "--detach", "--file", path, "--", "test", "-s", "data")
+	}
+	wantFinished(t, c, submit(40).WantCode(t, 0).App(t))
+	submit(20).WantCode(t, 2).WantStderr(t, "keeps 16 MiB for Raft", "uploads.dir") // it would fit on the volume
+	awaitReadyz(t, c, master, "")
+	wantFinished(t, c, submitScript(t, c, "true"))
+}

@@ -52,6 +52,17 @@ func TestSparkSubmit_ShipsLocalFiles(t *testing.T) {
 	}
 }
 
+func TestSparkSubmit_UploadsLargeFiles(t *testing.T) {
+	req, err := sparkRequest(t, "--archives DIR/big.jar#env DIR/big.jar")
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec, err := req.Spec([]string{"m1:7077"})
+	if err != nil || len(spec.Artifacts) != 1 || !spec.Artifacts[0].Uploaded() || req.Resource != "./"+spec.Artifacts[0].Name {
+		t.Errorf("got %q with artifacts %+v, %v; want one uploaded file of that name", req.Resource, spec.Artifacts, err)
+	}
+}
+
 func TestSparkSubmit_RejectsInvalid(t *testing.T) {
 	for line, want := range map[string]string{
 		"--master yarn DIR/app.py":            "must be spark://",
@@ -64,7 +75,7 @@ func TestSparkSubmit_RejectsInvalid(t *testing.T) {
 		"--conf a DIR/app.py":                 `--conf "a": want spark.KEY=VALUE`,
 		"--driver-memory lots DIR/app.py":     "must be a size",
 		"--py-files no.py DIR/app.py":         "no such file",
-		"DIR/big.jar":                         "use a URL",
+		"DIR":                                 "use a URL",
 	} {
 		if _, err := sparkRequest(t, line); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", line, err, want)
