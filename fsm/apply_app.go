@@ -105,8 +105,12 @@ func (t *tx) finishApp(c *replogv1.Command, p *replogv1.FinishApp) Result {
 	switch d, ok := t.sparkDriverOf(&a.Spec); {
 	case a.ContextStopped:
 		return Result{App: a.ID, Repeated: true}
-	case ok && !byLeader && !t.hasLaterContext(d, a):
+	case ok && byLeader && state == model.AppFailed:
+		t.failApp(a, int(p.GetExitCode()), p.GetReason())
+	case ok && !t.hasLaterContext(d, a) && state == model.AppFinished:
 		t.stopContext(a, "the SparkContext was stopped")
+	case ok && !t.hasLaterContext(d, a):
+		t.stopContext(a, p.GetReason())
 	default:
 		t.endApp(a, state, int(p.GetExitCode()), p.GetReason())
 	}

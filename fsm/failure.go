@@ -78,7 +78,7 @@ func (t *tx) countFailure(a *model.App, e *model.Executor) {
 	a.BackoffUntil = max(a.BackoffUntil, last+a.Backoff)
 
 	if policy.Limit > 0 && len(a.Failures) >= policy.Limit && !t.anyRunning(a) {
-		t.endApp(a, model.AppFailed, a.ExitCode, fmt.Sprintf("%d executors failed within %d minutes and none is running; last failure: executor %d: %s",
+		t.failApp(a, a.ExitCode, fmt.Sprintf("%d executors failed within %d minutes and none is running; last failure: executor %d: %s",
 			len(a.Failures), model.FailureWindowMs/60000, e.ID, describe(e)))
 	}
 }

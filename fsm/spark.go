@@ -31,6 +31,20 @@ func (t *tx) stopContext(a *model.App, reason string) {
 	app.Reason = model.TrimReason(fmt.Sprintf("%s; waiting for driver %s to exit", reason, app.Spec.Driver))
 }
 
+// failApp fails an application for a reason that the cluster has found. If a Spark driver decides its
+// outcome, that driver's attempt fails instead: a program could ignore the error and exit with 0.
+func (t *tx) failApp(a *model.App, exitCode int, reason string) {
+	d, ok := t.sparkDriverOf(&a.Spec)
+	if !ok || t.hasLaterContext(d, a) {
+		t.endApp(a, model.AppFailed, exitCode, reason)
+		return
+	}
+	t.stopContext(a, reason)
+	if e, ok := t.killProcess(d.Ref(), fmt.Sprintf("application %s failed: %s", a.ID, reason)); ok {
+		e.Cause = model.CauseApp
+	}
+}
+
 // endStoppedContexts ends the applications that wait for d's exit, because d starts another one.
 func (t *tx) endStoppedContexts(d *model.Driver) {
 	for _, a := range t.appsOf(d) {

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 
 	"github.com/hearthd/hearth/model"
@@ -102,6 +103,35 @@ func TestFinishApp_SparkDriverDecidesOutcome(t *testing.T) {
 		}
 		w.report1("w1", ended(id.Owner(), 1, model.ExecutorExited, model.CauseClean, tc.code, 0))
 		w.wantOutcome(app, tc.want, tc.code)
+	}
+}
+
+func TestFailApp_FailsSparkDriver(t *testing.T) {
+	t.Parallel()
+	for want, fail := range map[string]func(*world, model.AppID){
+		"no master could reach": func(w *world, app model.AppID) {
+			c := finish(app, model.AppFailed, model.ExitDriverLost)
+			c.Principal, c.GetFinishApp().Token, c.GetFinishApp().Reason = "master", "", "no master could reach the driver"
+			w.must(c)
+		},
+		"10 executors failed": func(w *world, app model.AppID) {
+			w.report1("w1", ended(app, 0, model.ExecutorFailed, model.CauseApp, 1, 0))
+			for range model.FailuresLimit - 1 {
+				w.after(model.SparkBackoffMaxMs)
+				w.fails(app, "w1", model.CauseApp)
+			}
+		},
+	} {
+		w, id, app := withSparkDriver(t, false)
+		fail(w, app)
+		if e := w.executor(id.Owner(), 1); e.State != model.ExecutorKilling {
+			t.Fatalf("%s: the driver's attempt is %s, want KILLING", want, e.State)
+		}
+		w.report1("w1", ended(id.Owner(), 1, model.ExecutorKilled, model.CauseKill, 143, 0))
+		w.wantOutcome(app, model.AppFailed, 143)
+		if d, _ := w.v().Driver(id); d.State != model.DriverFailed || d.ExitCode != 143 || !strings.Contains(d.Reason, want) {
+			t.Errorf("the driver is %s with exit code %d (%s), want FAILED with 143 and %q", d.State, d.ExitCode, d.Reason, want)
+		}
 	}
 }
 
