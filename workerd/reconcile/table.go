@@ -181,7 +181,7 @@ func (t *Table) Kill(o *wire.KillRequest) []Effect {
 		t.reports.put(e.report)
 		return nil
 	}
-	return t.requestKill(e, killIntent{reason: o.Reason, grace: graceFromMs(o.GraceMs)})
+	return t.requestKill(e, killIntent{reason: o.Reason, grace: e.graceOf(o.GraceMs)})
 }
 
 func (t *Table) requestKill(e *executor, k killIntent) []Effect {
@@ -379,7 +379,7 @@ func (t *Table) Stop() (out []Effect, longest time.Duration) {
 	t.stopping = true
 	for _, e := range t.sorted() {
 		if !e.report.State.Terminal() {
-			grace := graceFromMs(cmp.Or(e.graceMs, model.DefaultKillGraceMs))
+			grace := e.graceOf(cmp.Or(e.graceMs, model.DefaultKillGraceMs))
 			longest = max(longest, grace)
 			out = append(out, t.requestKill(e, killIntent{reason: "the worker is stopping", grace: grace, infra: true})...)
 		}
@@ -507,6 +507,17 @@ func clip(s string) string {
 		return s[:model.MaxReasonBytes-3] + "..."
 	}
 	return s
+}
+
+// taskCleanup is the time that a task executor gets beyond the grace of its tasks, to remove their files.
+const taskCleanup = 5 * time.Second
+
+// graceOf returns the time between e's SIGTERM and SIGKILL for a workload's kill grace.
+func (e *executor) graceOf(ms int64) time.Duration {
+	if e.kind == model.KindTasks && ms > 0 {
+		return min(graceFromMs(ms)+taskCleanup, supervisor.MaxGrace)
+	}
+	return graceFromMs(ms)
 }
 
 // graceFromMs converts an untrusted grace period. Out-of-range values map to the maximum.
