@@ -51,7 +51,8 @@ func (r Request) driverProperties() map[string]string {
 func (r Request) driverEnv() []string {
 	var env []string
 	for _, name := range slices.Sorted(maps.Keys(r.Env)) {
-		if !isCredential(name, r.Env[name]) {
+		// Variables such as SPARK_WORKER_OPTS come from the submitter's spark-env.sh.
+		if !isCredential(name, r.Env[name]) && !credentialOption.MatchString(r.Env[name]) {
 			env = append(env, name+"="+r.Env[name])
 		}
 	}

@@ -98,10 +98,12 @@ func (r Request) Spec(masters []string) (model.DriverSpec, error) {
 
 func (r Request) argv() ([]string, error) {
 	argv := []string{"spark-submit", "--properties-file", sparkconf.DriverFile}
-	if _, err := sparkconf.DriverOptions(r.Properties); err != nil {
-		return nil, fmt.Errorf("%w: %w", model.ErrInvalid, err)
-	}
+	options, err := sparkconf.DriverOptions(r.Properties)
 	switch {
+	case err != nil:
+		return nil, fmt.Errorf("%w: %w", model.ErrInvalid, err)
+	case slices.ContainsFunc(options, func(opt string) bool { return strings.HasPrefix(opt, "-Xmx") }):
+		return nil, fmt.Errorf("%w: the driver's Java options must not contain -Xmx, which is not scheduled; set spark.driver.memory", model.ErrInvalid)
 	case r.MainClass == submitClass:
 	case strings.HasPrefix(r.Resource, "-"):
 		return nil, fmt.Errorf("%w: application %q: must be a URL or a path", model.ErrInvalid, r.Resource)

@@ -133,6 +133,7 @@ func TestSpec_OmitsCredentials(t *testing.T) {
 	r := jar("spark.authenticate.secret=hunter2", "spark.executorEnv.HEARTH_TOKEN=hunter2", "spark.launcher.secret=hunter2",
 		"spark.ssl.keyPassword=hunter2", "spark.ssl.rpc.trustStorePassword=hunter2", "spark.ssl.rpc.keyStorePassword=${env:STORE}")
 	r.Env = map[string]string{"HEARTH_TOKEN": "hunter2", "_SPARK_AUTH_SECRET": "hunter2", "_SPARK_SSL_RPC_KEY_PASSWORD": "hunter2"}
+	r.Env["SPARK_WORKER_OPTS"] = "-Da=b -Dspark.authenticate.secret=hunter2"
 	spec := specOf(t, r)
 	if stored := fmt.Sprint(spec.Command, string(spec.Files[0].Data)); strings.Contains(stored, "hunter2") || !strings.Contains(stored, "${env:STORE}") {
 		t.Errorf("got %s, want the reference and no password", stored)
@@ -167,6 +168,7 @@ func TestSpec_RejectsInvalid(t *testing.T) {
 		`driver.require "ssd"`:             jar(requireProperty + "=ssd"),
 		"spark.authenticate.secret is set": jar("spark.driver.extraJavaOptions=-Dspark.authenticate.secret=x"),
 		"extraJavaOptions: a quote":        jar(`spark.driver.extraJavaOptions=-Da="b`),
+		"set spark.driver.memory":          jar("spark.driver.extraJavaOptions=-Xmx16g"),
 		"HEARTH_TOKEN is set":              {MainClass: submitClass, Args: []string{"--conf", tokenProperty + "=x", "a.py"}},
 		"must be a URL or a path":          {Resource: "--help"},
 		"neither":                          {},
