@@ -1,6 +1,7 @@
 package sparkconf
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -20,11 +21,15 @@ const DriverFile = ".hearth-spark.properties"
 // Parse reads a properties file in UTF-8 and trims its values, like Spark's Utils.getPropertiesFromFile.
 // References such as ${env:NAME} stay as they are, because Spark expands them on use.
 func Parse(data []byte) (map[string]string, error) {
-	props, err := Decode(data)
+	// Unlike Java, the library fails on a continued last line, and ends one that has CRLF.
+	props, err := Decode(append(bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n")), '\n'))
+	if err != nil { // its text may quote a secret
+		return nil, errors.New("not a valid properties file; check its backslashes")
+	}
 	for key, value := range props {
 		props[key] = strings.TrimFunc(value, func(r rune) bool { return r <= ' ' && r != '\r' && r != '\n' })
 	}
-	return props, err
+	return props, nil
 }
 
 // Decode is the inverse of Encode. Unlike Parse, it keeps white space around values.

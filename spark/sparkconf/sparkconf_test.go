@@ -9,7 +9,7 @@ import (
 )
 
 func TestParse_FollowsSpark(t *testing.T) {
-	got, err := Parse([]byte("# comment\n  spark.a   x y  \nspark.b=${env:B}\nspark.c: 1,\\\n   2\nspark.d \\n\nspark.e é\nspark.a z \n"))
+	got, err := Parse([]byte("# comment\n  spark.a   x y  \nspark.b=${env:B}\nspark.c: 1,\\\r\n   2\nspark.d \\n\nspark.e é\nspark.a z \\"))
 	want := map[string]string{"spark.a": "z", "spark.b": "${env:B}", "spark.c": "1,2", "spark.d": "\n", "spark.e": "é"}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Errorf("error %v; properties (-want +got):\n%s", err, diff)

@@ -53,8 +53,8 @@ func Read(role Role, env map[string]string, open func(path string) (*os.File, er
 	data, err := readFile(open, s.dir, sparkconf.DefaultsFile)
 	if err != nil {
 		s.errs = append(s.errs, err)
-	} else if props, err := sparkconf.Parse(data); err != nil { // the error may quote a secret
-		s.errs = append(s.errs, errors.New(sparkconf.DefaultsFile+" is not a valid properties file"))
+	} else if props, err := sparkconf.Parse(data); err != nil {
+		s.errs = append(s.errs, fmt.Errorf("%s is %w", sparkconf.DefaultsFile, err))
 	} else {
 		maps.Copy(s.values, props)
 		maps.DeleteFunc(s.values, func(name, _ string) bool { return !strings.HasPrefix(name, "spark.") })
