@@ -3,7 +3,6 @@
 package workerd
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"strconv"
@@ -22,9 +21,7 @@ func (w *Worker) applyStandalone(p *parts) error {
 	warned := make(map[string]bool) // installations may share a configuration directory
 	for i, in := range p.spark.Installed {
 		s := standalone.Read(standalone.Worker, in.Env, p.user.Open)
-		if dirs := cmp.Or(s.Get("SPARK_LOCAL_DIRS"), s.Get("spark.local.dir")); dirs != "" {
-			in.Env["SPARK_LOCAL_DIRS"] = dirs
-		}
+		in.DefaultLocalDirs = s.Get("spark.local.dir")
 		if i == 0 {
 			if err := w.applyCapacity(s); err != nil {
 				return err

@@ -14,6 +14,7 @@ import org.apache.spark.SparkUserAppException;
 import org.apache.spark.deploy.SparkHadoopUtil$;
 import org.apache.spark.deploy.SparkSubmit;
 import org.apache.spark.deploy.SparkSubmitArguments;
+import org.apache.spark.util.DependencyUtils;
 import org.apache.spark.util.Utils;
 import scala.Option;
 import scala.Tuple4;
@@ -88,7 +89,8 @@ public class HearthDriver extends SparkSubmit {
             if (args.archives() == null || args.archives().isEmpty()) {
                 return;
             }
-            String[] archives = args.archives().split(",");
+            location = args.archives();
+            String[] archives = DependencyUtils.resolveGlobPaths(location, SparkHadoopUtil$.MODULE$.newConfiguration(conf)).split(",");
             for (int i = 0; i < archives.length; i++) {
                 location = archives[i];
                 archives[i] = unpack(location, new File(DOWNLOADS + "/" + i), conf);

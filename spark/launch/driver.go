@@ -37,7 +37,7 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	j := jvm{heapMiB: o.MemoryMiB}
 	var p Process
 	j.env, p.Warnings = driverEnv(o.Spec.Command.Env, paths)
-	if submitted["spark.local.dir"] == "" || len(in.LocalDirs()) > 0 { // otherwise the job's choice applies, as on Standalone
+	if submitted["spark.local.dir"] == "" || in.Env["SPARK_LOCAL_DIRS"] != "" { // otherwise the job's choice applies, as on Standalone
 		j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")
 	}
 	if p.Argv, err = in.driverCommand(j, props, submit[1:], paths); err != nil {

@@ -1,6 +1,8 @@
 package launch
 
 import (
+	"io/fs"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -88,6 +90,23 @@ func TestDriver_WorkerDefaultsApplyBeneathSubmission(t *testing.T) {
 	}
 }
 
+func TestDriver_SurvivesUnusableConfiguration(t *testing.T) {
+	paths := testPaths()
+	paths.Open = func(string) (*os.File, error) { return nil, fs.ErrPermission }
+	if _, err := testInstallation().Process(driverRequest(nil), Node{}, paths); err != nil {
+		t.Errorf("with unreadable files: %v", err)
+	}
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	paths.Open = func(string) (*os.File, error) { return r, nil }
+	if _, err := testInstallation().Process(driverRequest(nil), Node{}, paths); err == nil || !strings.Contains(err.Error(), "regular file") {
+		t.Errorf("with a pipe: got %v, want an error instead of a wait", err)
+	}
+}
+
 func TestDriver_EncryptsUnlessTurnedOff(t *testing.T) {
 	const key = "spark.network.crypto.enabled"
 	for name, c := range map[string]struct {
@@ -118,6 +137,7 @@ func TestDriver_KeepsDirectoriesThatTheWorkerHas(t *testing.T) {
 
 func TestDriver_HonorsLocalDirOfJob(t *testing.T) {
 	in, o := testInstallation(), driverRequest(props{"spark.local.dir": "/fast"})
+	in.DefaultLocalDirs = "/site"
 	p, _ := driverOf(t, in, o, Node{})
 	diff(t, "without SPARK_LOCAL_DIRS", p.Env[localDirsVar], "")
 	in.Env["SPARK_LOCAL_DIRS"] = "/d"

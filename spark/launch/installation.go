@@ -30,6 +30,8 @@ type Installation struct {
 	Java    string // path of the java program
 	// ModuleOptions are the JVM options that the release needs, such as --add-opens.
 	ModuleOptions []string
+	// DefaultLocalDirs is the worker's spark.local.dir, which SPARK_LOCAL_DIRS overrides. Set it before use.
+	DefaultLocalDirs string
 	// Env is the worker's environment after spark-env.sh.
 	Env Env
 }
@@ -193,10 +195,10 @@ func (in *Installation) Labels() map[string]string {
 	}
 }
 
-// LocalDirs returns the directories in SPARK_LOCAL_DIRS. Relative ones are below Home.
+// LocalDirs returns the directories in SPARK_LOCAL_DIRS or DefaultLocalDirs. Relative ones are below Home.
 func (in *Installation) LocalDirs() []string {
 	var dirs []string
-	for dir := range strings.SplitSeq(in.Env["SPARK_LOCAL_DIRS"], ",") {
+	for dir := range strings.SplitSeq(cmp.Or(in.Env["SPARK_LOCAL_DIRS"], in.DefaultLocalDirs), ",") {
 		switch dir = strings.TrimSpace(dir); {
 		case filepath.IsAbs(dir):
 			dirs = append(dirs, filepath.Clean(dir))

@@ -2,7 +2,6 @@ package launch
 
 import (
 	"archive/zip"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -52,20 +51,24 @@ func (in *Installation) javaCommand(j jvm, paths Paths) ([]string, error) {
 	return slices.Concat(argv, []string{"-cp", in.classPath(first, env), fmt.Sprintf("-Xmx%dM", j.heapMiB)}, j.options), nil
 }
 
-// readConf parses a file in env's configuration directory. A missing file counts as empty.
+// readConf parses a file in env's configuration directory. A file that is missing, or that the process
+// may not read, counts as empty. The worker warns about the latter when it starts.
 func readConf[T any](paths Paths, env Env, name string, parse func([]byte) (T, error)) (parsed T, err error) {
 	path := filepath.Join(env["SPARK_CONF_DIR"], name)
 	var data []byte
 	f, err := paths.Open(path)
-	if err == nil {
-		data, err = io.ReadAll(io.LimitReader(f, maxConfBytes+1))
-		err = cmp.Or(err, f.Close())
-	}
 	switch {
-	case err != nil && !errors.Is(err, fs.ErrNotExist):
+	case err == nil:
+		defer f.Close()
+		// The submitter can choose the directory, and a FIFO would block.
+		if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() || info.Size() > maxConfBytes {
+			return parsed, fmt.Errorf("%s: must be a regular file of at most %d bytes", path, maxConfBytes)
+		}
+		if data, err = io.ReadAll(io.LimitReader(f, maxConfBytes)); err != nil {
+			return parsed, err
+		}
+	case !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission):
 		return parsed, err
-	case len(data) > maxConfBytes:
-		return parsed, fmt.Errorf("%s: must be at most %d bytes", path, maxConfBytes)
 	}
 	if parsed, err = parse(data); err != nil {
 		return parsed, fmt.Errorf("%s: %w", path, err)

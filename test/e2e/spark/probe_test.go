@@ -47,7 +47,7 @@ func (r probeRun) options(more ...string) []string {
 		"--conf", "spark.executor.extraLibraryPath=/executor/lib", "--driver-library-path", "/driver/lib",
 		// Standalone's drivers get none of the options that Java 17 needs.
 		"--driver-java-options", e2e.QuickJVM + ` --add-opens=java.base/sun.nio.ch=ALL-UNNAMED -Dprobe.quoted="a b"`,
-		"--files", "file:" + r.inputs + "/data%20file.txt", "--archives", "file:" + r.inputs + "/env.tgz#unpacked",
+		"--files", "file:" + r.inputs + "/data%20file.txt", "--archives", "file:" + r.inputs + "/e*.tgz#unpacked",
 	}, more...)
 }
 
