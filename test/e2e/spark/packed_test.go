@@ -56,7 +56,7 @@ func TestSparkClusterMode_PackedEnvironment(t *testing.T) {
 		}
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, onWorker)
 		requireSparkSecret(t, c)
-		c.RestartWith(t, c.Workers[0], "--spark-shuffle-service")
+		c.RestartWith(t, c.Workers[0], append(c.Workers[0].Flags, "--spark-shuffle-service")...)
 
 		dir := packedEnvironment(t)
 		id := strings.TrimSpace(c.Run(t, "spark", "submit", "--archives", dir+"/env.tgz#environment,"+dir+"/plain.tgz",
