@@ -250,7 +250,7 @@ var intendedDifferences = []struct{ phrase, pattern string }{
 	{"describe the submitter's machine", `driver variable (SPARK_(CONF_DIR|LOCAL_DIRS)|LC_ALL):|driver class path: "TEMP/:JARS" -> "CONF/:JARS"`},
 	{"sets the driver's address, cores", `property spark.driver.(host|bindAddress|cores): <none>`},
 	{"unpacks `--archives` in the driver's directory", `driver directory: "[^"]*,stdout" -> "[^"]*,stdout,unpacked"`},
-	{"starts like `spark-submit`", `variable PYTHONHASHSEED: <none>`},
+	{"starts like `spark-submit`", `(PYTHONHASHSEED|spark.app.submitTime|spark.submit.pyFiles): <none>|spark.jars: "/[^"]*" -> "file:/`},
 	{"exits with 255 if the driver fails or is killed", `exit code of spark-submit after (FAILED|KILLED): "0" -> "255"`},
 	{"is FAILED, not ERROR", `state without a jar: "ERROR" -> "FAILED"`},
 }
@@ -337,9 +337,11 @@ var probeEnv = []string{"SPARK_LOCAL_IP=127.0.0.1", "WORKER_SETTING=site"}
 
 func startStandalone(t *testing.T, s e2e.SparkInstall) *probeManager {
 	t.Helper()
-	master := s.StartMaster(t, e2e.SparkConf{"spark.master.rest.enabled": "true", "spark.master.rest.port": "0"}, "0")
+	restPort := unusedPort(t) // with 0, the master could not correct the URL that a driver registers with
+	master := s.StartMaster(t, e2e.SparkConf{"spark.master.rest.enabled": "true", "spark.master.rest.port": restPort}, "0")
 	m := &probeManager{s: s, url: master.AwaitLog(t, `Starting Spark master at (\S+)\n`)[1]}
-	m.restURL = "spark://" + s.Host + ":" + master.AwaitLog(t, `Started REST server for submitting applications on .*\b(\d+)\n`)[1]
+	m.restURL = "spark://" + s.Host + ":" + restPort
+	master.AwaitLog(t, "Started REST server")
 	// Not s.StartWorker, whose spark-defaults.conf only Standalone would have.
 	conf := t.TempDir()
 	e2e.CopyInto(t, conf, e2e.SparkTestdata(t, "log4j2.properties"))
