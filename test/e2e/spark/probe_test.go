@@ -228,7 +228,7 @@ func (r probeRun) read(t *testing.T) (report probeReport) {
 }
 
 // harnessVariable matches the variables that only show how the test started each worker.
-var harnessVariable = regexp.MustCompile(`variable (_|PWD|OLDPWD|SHLVL|DEMO_OF_HEARTH)$`)
+var harnessVariable = regexp.MustCompile(`variable (_|PWD|OLDPWD|SHLVL|DEMO_OF_HEARTH|PYENV_DIR)$`)
 
 // volatile matches what changes from run to run, on either manager.
 var volatile = []struct {
@@ -237,6 +237,7 @@ var volatile = []struct {
 }{
 	{"ID", regexp.MustCompile(`(app|driver)-\d{14}-\d{4}`)},
 	{"UUID", regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)},
+	{"SECRET", regexp.MustCompile(`^[0-9a-f]{64}$`)},
 	{"TIME", regexp.MustCompile(`^\d{13}$`)},
 	{"${1}PORT", regexp.MustCompile(`(^|:)[1-6]\d{4}\b`)},
 	{"TEMP", regexp.MustCompile(regexp.QuoteMeta(os.TempDir()) + `/TestStandalone_\w+[^/]*/\d+`)},
@@ -246,11 +247,13 @@ var volatile = []struct {
 // A pattern matches "PATH: OBSERVATION: STANDALONE -> HEARTH", where a missing value is "<none>".
 var intendedDifferences = []struct{ phrase, pattern string }{
 	{"has Hearth's `HEARTH_` variables", `(variable |spark.executorEnv.)HEARTH_\w+: <none>`},
-	{"own log links and scratch directory", `variable SPARK_(\w*LOG_URL_\w+|EXECUTOR_DIRS|LAUNCH_WITH_SCALA):`},
+	{"own log links and scratch directory", `variable SPARK_(\w*LOG_URL_\w+|EXECUTOR_DIRS|LAUNCH_WITH_SCALA):|SPARK_LOCAL_DIRS: .*/scratch/`},
 	{"describe the submitter's machine", `driver variable (SPARK_(CONF_DIR|LOCAL_DIRS)|LC_ALL):|driver class path: "TEMP/:JARS" -> "CONF/:JARS"`},
 	{"sets the driver's address, cores", `property spark.driver.(host|bindAddress|cores): <none>`},
 	{"unpacks `--archives` in the driver's directory", `driver directory: "[^"]*,stdout" -> "[^"]*,stdout,unpacked"`},
-	{"starts like `spark-submit`", `(PYTHONHASHSEED|spark.app.submitTime|spark.submit.pyFiles): <none>|spark.jars: "/[^"]*" -> "file:/`},
+	{"starts like `spark-submit`", `(PYTHONHASHSEED|OMP_NUM_THREADS|spark.(app.submitTime|submit.pyFiles|repl.local.jars)): <none>`},
+	{"starts like `spark-submit`", `spark.jars: "(file:)?/[^/][^,]*" -> "file:/[^,]*"$`}, // another spelling of the URL
+	{"A Python driver reads the deploy mode `cluster`", `^rest-python: .*([mM]ode): "client" -> "cluster"`},
 	{"exits with 255 if the driver fails or is killed", `exit code of spark-submit after (FAILED|KILLED): "0" -> "255"`},
 	{"is FAILED, not ERROR", `state without a jar: "ERROR" -> "FAILED"`},
 }
