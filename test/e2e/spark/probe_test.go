@@ -255,6 +255,7 @@ var intendedDifferences = []struct{ phrase, pattern string }{
 	{"starts like `spark-submit`", `spark.jars: "(file:)?/[^/][^,]*" -> "file:/[^,]*"$`}, // another spelling of the URL
 	{"A Python driver reads the deploy mode `cluster`", `^rest-python: .*([mM]ode): "client" -> "cluster"`},
 	{"exits with 255 if the driver fails or is killed", `exit code of spark-submit after (FAILED|KILLED): "0" -> "255"`},
+	{"adds none of `spark-submit`'s own", `^hearth-spark-submit: \w+ (property spark.(driver.supervise|rpc.askTimeout)|variable \w+): "[^"]*" -> <none>`},
 	{"is FAILED, not ERROR", `state without a jar: "ERROR" -> "FAILED"`},
 }
 
