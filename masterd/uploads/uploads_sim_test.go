@@ -220,7 +220,7 @@ func TestSimUpload_OnlyTheOwnersWorkGetsAFile(t *testing.T) {
 	simulate(t, 1, nil, func(r rig) {
 		ctx, m := r.t.Context(), r.Master(0)
 		r.sendTo(m, "ann")
-		_, err := r.TrySubmit(r.Client(), r.service(), time.Minute)
+		_, err := r.Client().RegisterApp(ctx, r.service())
 		r.want("another user's application", err, model.ErrNotFound)
 		_, err = r.Client().SubmitDriver(ctx, model.DriverSpec{
 			Name: "driver", Cores: 1, MemoryMiB: 64, Command: r.service().Command, Artifacts: r.service().Artifacts,
