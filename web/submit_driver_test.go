@@ -41,6 +41,8 @@ func TestSubmitDriver_AllFields(t *testing.T) {
 
 	got, header := postDriver(t, fields+`"spark": {"resource": "a.py", "args": ["x"], "conf": {"spark.driver.cores": "9", "spark.a": "{{A}}"}}`)
 	want.Spark, want.Require[model.SparkLabelAny] = true, model.SparkLabelValue
+	want.ExecutorProfile = model.Profile{Cores: 1, MemoryMiB: 1024, Resources: map[string]int{}}
+	want.ExecutorRequire = map[string]string{model.SparkLabelAny: model.SparkLabelValue}
 	properties := cmpopts.IgnoreSliceElements(func(f model.File) bool { return f.Name == sparkconf.DriverFile })
 	if diff := cmp.Diff(want, got, properties, cmpopts.IgnoreFields(model.Command{}, "Argv")); diff != "" {
 		t.Fatalf("Spark (-want +got):\n%s", diff)
