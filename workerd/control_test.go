@@ -103,7 +103,7 @@ func FuzzControl(f *testing.F) {
 		a := &agent{
 			log: hclog.NewNullLogger(), id: &state.Identity{ID: "worker-1", Incarnation: 1}, fence: &state.Fence{}, reports: rep,
 			table: reconcile.NewTable(hclog.NewNullLogger(), nopRecorder{}, rep), leases: session.NewLeaseTracker(nil),
-			journal: &state.Journal{}, calls: make(chan func()), done: make(chan struct{}),
+			journal: &state.Journal{}, calls: make(chan func()), done: make(chan struct{}), extendStop: func(time.Duration) {},
 		}
 		ended := make(chan struct{})
 		go func() { // the agent's goroutine; it has no processes and no leader

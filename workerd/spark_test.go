@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/api"

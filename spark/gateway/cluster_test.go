@@ -102,7 +102,8 @@ func TestSubmitDriver_TranslatesDescription(t *testing.T) {
 		request []byte
 		want    string
 	}{
-		{submission(), "App ann 2 600 true map[gpu:1] map[spark/scala/2.13:true] [--class App file:/a.jar x] [SPARK_STAGE=test]"},
+		{submission(), "App ann 2 600 true map[gpu:1] map[spark/scala/2.13:true] [--class App file:/a.jar x] [AWS_SECRET_ACCESS_KEY=x SPARK_STAGE=test]"},
+		{submission("-Dspark.standalone.submit.filterEnvironment=true"), "[--class App file:/a.jar x] [SPARK_STAGE=test]"},
 		{sparktest.Content("3.5.6/RequestSubmitDriver"), "1 600 false map[] map[spark/scala/2.12:true] [--class SumApp file:"},
 		{sparktest.Content("4.3.0/RequestSubmitDriver"), "1 600 false map[] map[spark/scala/2.13:true] [--class SumApp file:"},
 	} {

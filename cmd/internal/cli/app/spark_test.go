@@ -47,7 +47,7 @@ func TestSparkSubmit_ShipsLocalFiles(t *testing.T) {
 			submit.VersionProperty: "3.5", "spark.submit.pyFiles": "./lib.py,s3a://b/deps.zip", "spark.files": "./lib.py#copy",
 		},
 	}
-	if diff := cmp.Diff(want, got); diff != "" {
+	if diff := cmp.Diff(want, got, cmp.AllowUnexported(submit.Request{})); diff != "" {
 		t.Errorf("request (-want +got):\n%s", diff)
 	}
 }
