@@ -154,6 +154,7 @@ var guards = map[string]string{
 
 	"receiveSnapshot": "withDeadline",
 	"sendSnapshot":    "withDeadline",
+	"openFile":        "within",
 }
 
 // Checking this package is sufficient: archtest keeps the generated clients inside rpc.

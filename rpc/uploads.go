@@ -21,6 +21,8 @@ const (
 	uploadStall = 30 * time.Second
 	// uploadOpen limits the wait for a download's first message. Another master may have the file.
 	uploadOpen = 5 * time.Second
+	// uploadCopy limits the wait for masters to copy a file from each other.
+	uploadCopy = model.MaxFetchMs * time.Millisecond
 )
 
 // UploadService stores large files on the masters. Transfers have no deadline, but fail with
@@ -115,9 +117,10 @@ func (c *uploadsClient) Upload(ctx context.Context, key model.Upload, size int64
 }
 
 func (c *uploadsClient) CommitUpload(ctx context.Context, key model.Upload) error {
-	ctx = withCall(ctx, c.conn, CallInfo{Principal: key.Owner})
-	_, err := c.pb.CommitUpload(ctx, &pb.CommitUploadRequest{Sha256: key.SHA256})
-	return fromStatus(err)
+	ctx, cancel := context.WithTimeout(withCall(ctx, c.conn, CallInfo{Principal: key.Owner}), uploadCopy)
+	defer cancel()
+	_, err := callRead(ctx, c.pb.CommitUpload, &pb.CommitUploadRequest{Sha256: key.SHA256})
+	return err
 }
 
 func (c *uploadsClient) Download(ctx context.Context, ref model.ExecutorRef, secret model.Secret, sha256 string) (UploadedFile, error) {
@@ -125,8 +128,10 @@ func (c *uploadsClient) Download(ctx context.Context, ref model.ExecutorRef, sec
 }
 
 func (c *uploadsClient) ReplicateUpload(ctx context.Context, key model.Upload) error {
-	_, err := c.pb.ReplicateUpload(ctx, &pb.UploadKey{Owner: key.Owner, Sha256: key.SHA256})
-	return fromStatus(err)
+	ctx, cancel := context.WithTimeout(ctx, uploadCopy)
+	defer cancel()
+	_, err := callRead(ctx, c.pb.ReplicateUpload, &pb.UploadKey{Owner: key.Owner, Sha256: key.SHA256})
+	return err
 }
 
 func (c *uploadsClient) ReadUpload(ctx context.Context, key model.Upload) (UploadedFile, error) {
