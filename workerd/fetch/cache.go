@@ -327,7 +327,7 @@ func (c *Cache) evictLocked() error {
 		c.log.Info("evicted unused artifact", "sha256", info.Name(), "bytes", info.Size())
 	}
 	if used > c.budget {
-		return fmt.Errorf("%w: artifacts in use fill the worker's cache of %d bytes", model.ErrTooLarge, c.budget)
+		return fmt.Errorf("%w: artifacts in use fill the worker's cache of %d bytes: raise worker.artifact_cache", model.ErrTooLarge, c.budget)
 	}
 	return nil
 }
@@ -338,7 +338,7 @@ func (c *Cache) reserve(f *transfer, bytes int64) error {
 		return fmt.Errorf("%w: %d bytes exceeds the limit of %d", model.ErrTooLarge, bytes, int64(model.MaxArtifactBytes))
 	}
 	if bytes > c.budget {
-		return fmt.Errorf("%w: %d bytes exceeds the worker's cache size of %d", model.ErrTooLarge, bytes, c.budget)
+		return fmt.Errorf("%w: %d bytes exceeds the worker's cache size of %d: raise worker.artifact_cache", model.ErrTooLarge, bytes, c.budget)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
