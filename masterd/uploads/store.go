@@ -32,6 +32,8 @@ const (
 	// Uploads leave this much of the volume free for Raft, or a quarter of it if that is less.
 	reservedBytes  = 4 << 30
 	reservedInodes = 4096
+	// maxFiles keeps one owner from using up the inodes with small files; see Store.charge.
+	maxFiles = 16384
 	// minIdle protects a file from eviction between its upload and the submission that needs it.
 	minIdle = time.Hour
 )
@@ -233,22 +235,25 @@ func errNoSpace(size int64, v datadir.Space) error {
 		"free space on the master or change its uploads.dir", model.ErrTooLarge, mib(size), v.FreeBytes>>20, mib(keepFree(v)))
 }
 
+// charge returns what a file counts against the quota.
+func (s *Store) charge(size int64) int64 { return max(size, s.quota/maxFiles) }
+
 // reserve claims room for a file. It evicts idle files, least recently used first, but only if that
 // makes enough room.
 func (s *Store) reserve(key model.Upload, size int64) (*reservation, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := &reservation{owner: idOf(key).owner, size: size}
-	owned, needed := size, size
+	owned, needed := s.charge(size), size
 	for other := range s.inFlight {
 		needed += other.size - other.written.Load()
 		if other.owner == r.owner {
-			owned += other.size
+			owned += s.charge(other.size)
 		}
 	}
 	for id, f := range s.files {
 		if id.owner == r.owner {
-			owned += f.size
+			owned += s.charge(f.size)
 		}
 	}
 	v, err := s.space(s.dir)
@@ -297,7 +302,7 @@ func (s *Store) victimsLocked(owner string, quota, disk int64) (evict []fileID, 
 		}
 		evict, disk = append(evict, id), disk-f.size
 		if own {
-			quota -= f.size
+			quota -= s.charge(f.size)
 		}
 	}
 	return evict, quota, disk

@@ -121,6 +121,16 @@ func TestStore_CountsUploadsInFlight(t *testing.T) {
 	}
 }
 
+func TestStore_LimitsTheNumberOfSmallFiles(t *testing.T) {
+	s := testStore(t, maxFiles<<20, 1<<40)
+	for i := range maxFiles - 1 {
+		s.files[fileID{idOf(keyOf("ann", "")).owner, fmt.Sprint(i)}] = file{1, time.Now()}
+	}
+	want(t, "the last file", put(s, "ann", "a"), nil)
+	want(t, "one more", put(s, "ann", "b"), model.ErrTooLarge)
+	want(t, "another user", put(s, "bob", "b"), nil)
+}
+
 func TestStore_EvictsOnlyIdleFiles(t *testing.T) {
 	leaktest.Bubble(t, func(t *testing.T) {
 		s := testStore(t, 6, 16) // 12 bytes for uploads
