@@ -249,10 +249,12 @@ var intendedDifferences = []struct{ phrase, pattern string }{
 	{"has Hearth's `HEARTH_` variables", `(variable |spark.executorEnv.)HEARTH_\w+: <none>`},
 	{"own log links and scratch directory", `variable SPARK_(\w*LOG_URL_\w+|EXECUTOR_DIRS|LAUNCH_WITH_SCALA):|SPARK_LOCAL_DIRS: .*/scratch/`},
 	{"describe the submitter's machine", `driver variable (SPARK_(CONF_DIR|LOCAL_DIRS)|LC_ALL):|driver class path: "TEMP/:JARS" -> "CONF/:JARS"`},
+	{"describe the submitter's machine", `^rpc: driver class path: "probe-[\d.]+jar:TEMP/:JARS" -> "probe-[\d.]+jar:CONF/:JARS"`},
 	{"sets the driver's address, cores", `property spark.driver.(host|bindAddress|cores): <none>`},
 	{"unpacks `--archives` in the driver's directory", `driver directory: "[^"]*,stdout" -> "[^"]*,stdout,unpacked"`},
 	{"starts like `spark-submit`", `(PYTHONHASHSEED|OMP_NUM_THREADS|spark.(app.submitTime|submit.pyFiles|repl.local.jars)): <none>`},
-	{"starts like `spark-submit`", `spark.jars: "(file:)?/[^/][^,]*" -> "file:/[^,]*"$`}, // another spelling of the URL
+	{"may spell a URL differently", `spark.jars: "(file:)?/[^/][^,]*" -> "file:/[^,]*"$`},
+	{"may spell a URL differently", `spark.archives: "file:TEMP/env.tgz#unpacked" -> "file://TEMP/env.tgz#unpacked"`},
 	{"A Python driver reads the deploy mode `cluster`", `^rest-python: .*([mM]ode): "client" -> "cluster"`},
 	{"exits with 255 if the driver fails or is killed", `exit code of spark-submit after (FAILED|KILLED): "0" -> "255"`},
 	{"adds none of `spark-submit`'s own", `^hearth-spark-submit: \w+ (property spark.(driver.supervise|rpc.askTimeout)|variable \w+): "[^"]*" -> <none>`},
