@@ -218,7 +218,7 @@ func (c *Cluster) AwaitIdle(t testing.TB) {
 	took := Eventually(t, SettleWithin, "no executor process left", func() string {
 		var left []FoundProc
 		for _, p := range ScanProcs(c.Markers) {
-			if p.App != "" {
+			if p.App != "" && p.App != "shuffle-service" { // that one runs until its worker stops
 				left = append(left, p)
 			}
 		}
