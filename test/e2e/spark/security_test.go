@@ -29,7 +29,8 @@ func requireSparkSecret(t *testing.T, c *e2e.Cluster, masterFlags ...string) {
 		c.RestartWith(t, m, slices.Concat(flags, masterFlags)...)
 	}
 	for _, w := range c.Workers {
-		c.RestartWith(t, w, flags...)
+		// As before the restart: creating the archives takes longer than most tests.
+		c.RestartWith(t, w, append(flags, "--spark-class-sharing=false")...)
 	}
 }
 
