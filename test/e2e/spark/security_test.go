@@ -29,8 +29,7 @@ func requireSparkSecret(t *testing.T, c *e2e.Cluster, masterFlags ...string) {
 		c.RestartWith(t, m, slices.Concat(flags, masterFlags)...)
 	}
 	for _, w := range c.Workers {
-		// As before the restart: creating the archives takes longer than most tests.
-		c.RestartWith(t, w, append(flags, "--spark-class-sharing=false")...)
+		c.RestartWith(t, w, flags...)
 	}
 }
 
