@@ -40,7 +40,8 @@ type DriverView struct {
 	Apps          []model.AppID  `json:"apps"` // active applications
 	ChangeIndex   uint64         `json:"change_index"`
 	// Archived, CoreMs and MemoryMiBMs are as in AppView.
-	Archived    bool  `json:"archived"`
-	CoreMs      int64 `json:"core_ms"`
-	MemoryMiBMs int64 `json:"memory_mib_ms"`
+	Archived    bool          `json:"archived"`
+	CoreMs      int64         `json:"core_ms"`
+	MemoryMiBMs int64         `json:"memory_mib_ms"`
+	Footprint   FootprintView `json:"footprint"`
 }

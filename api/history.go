@@ -54,17 +54,19 @@ type HistoryView struct {
 
 // HistoryRecordView is one terminated application or driver.
 type HistoryRecordView struct {
-	ID          string `json:"id"`
-	Name        string `json:"name"`
-	User        string `json:"user"`
-	Queue       string `json:"queue"`
-	State       string `json:"state"`
-	Reason      string `json:"reason"`
-	ExitCode    int    `json:"exit_code"`
-	SubmittedAt string `json:"submitted_at"`
-	StartedAt   string `json:"started_at"`
-	EndedAt     string `json:"ended_at"`
-	ElapsedMs   int64  `json:"elapsed_ms"` // from the first placement; 0 if there was none
-	CoreMs      int64  `json:"core_ms"`
-	MemoryMiBMs int64  `json:"memory_mib_ms"`
+	ID          string        `json:"id"`
+	Name        string        `json:"name"`
+	User        string        `json:"user"`
+	Queue       string        `json:"queue"`
+	State       string        `json:"state"`
+	Reason      string        `json:"reason"`
+	ExitCode    int           `json:"exit_code"`
+	SubmittedAt string        `json:"submitted_at"`
+	StartedAt   string        `json:"started_at"`
+	EndedAt     string        `json:"ended_at"`
+	ElapsedMs   int64         `json:"elapsed_ms"` // from the first placement; 0 if there was none
+	CoreMs      int64         `json:"core_ms"`
+	MemoryMiBMs int64         `json:"memory_mib_ms"`
+	Footprint   FootprintView `json:"footprint"`
+	Kind        model.Kind    `json:"kind"`
 }

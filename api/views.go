@@ -205,8 +205,9 @@ type AppView struct {
 	// Archived is set if only the HistoryRecord is left. The view then has at most the last executor.
 	Archived bool `json:"archived"`
 	// CoreMs and MemoryMiBMs are as in HistoryRecord. Only `hearth app ID` fills them, once terminal.
-	CoreMs      int64 `json:"core_ms"`
-	MemoryMiBMs int64 `json:"memory_mib_ms"`
+	CoreMs      int64         `json:"core_ms"`
+	MemoryMiBMs int64         `json:"memory_mib_ms"`
+	Footprint   FootprintView `json:"footprint"`
 }
 
 // ExecutorView is one executor.
@@ -235,6 +236,9 @@ type ExecutorView struct {
 	StderrPath string `json:"stderr_path"`
 	// JobIndex is the executor's HEARTH_JOB_INDEX. It is valid only if AppView.Job is set.
 	JobIndex int `json:"job_index"`
+	// CPUMs and MaxRSSMiB are what the process and its children used, once it has exited.
+	CPUMs     int64 `json:"cpu_ms"`
+	MaxRSSMiB int64 `json:"max_rss_mib"`
 }
 
 // GossipMemberView is one row of `hearth operator gossip members`.

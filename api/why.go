@@ -107,13 +107,17 @@ const (
 	WhyGang WhyCode = "GANG"
 	// WhyWithheld means free cores are reserved for the oldest waiting gang.
 	WhyWithheld WhyCode = "WITHHELD"
+	// WhyPreempting means that preemption is freeing capacity, or will do so after preempt_after.
+	WhyPreempting WhyCode = "PREEMPTING"
+	// WhyNoPreemption means that no executor may be preempted for the demand.
+	WhyNoPreemption WhyCode = "NO_PREEMPTION"
 	// WhyCoresMax means the application has reached its cores_max.
 	WhyCoresMax WhyCode = "CORES_MAX"
 	// WhyDefaultCores means the application has reached the cluster's default_cores.
 	WhyDefaultCores WhyCode = "DEFAULT_CORES"
-	// WhyUserCap means the user has reached user_cores.
+	// WhyUserCap means the user has reached a limit on cores or memory.
 	WhyUserCap WhyCode = "USER_CAP"
-	// WhyQueueCap means the queue has reached its cap_cores.
+	// WhyQueueCap means the queue has reached its max_cores or max_memory.
 	WhyQueueCap WhyCode = "QUEUE_CAP"
 	// WhyMaxDrivers means max_drivers has been reached.
 	WhyMaxDrivers WhyCode = "MAX_DRIVERS"

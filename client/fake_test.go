@@ -239,6 +239,12 @@ func (m *fakeMaster) Why(ctx context.Context, id string) (api.Why, error) {
 	return api.Why{ID: string(v.ID), Staleness: api.Staleness{Master: model.MasterID(m.addr)}}, err
 }
 
+func (m *fakeMaster) Queues(context.Context) (api.QueuesView, error) { return api.QueuesView{}, nil }
+
+func (m *fakeMaster) Usage(context.Context, api.UsageRequest) (api.UsageView, error) {
+	return api.UsageView{}, nil
+}
+
 func (m *fakeMaster) Waiting(context.Context) (api.WaitingView, error) {
 	return api.WaitingView{}, nil
 }

@@ -28,6 +28,16 @@ func (c *Client) Waiting(ctx context.Context) (api.WaitingView, error) {
 	})
 }
 
+// Queues returns the shares and the demand of all queues and users.
+func (c *Client) Queues(ctx context.Context) (api.QueuesView, error) {
+	return read(ctx, c, "list queues", func(ctx context.Context, m rpc.MasterClient) (api.QueuesView, error) { return m.Queues(ctx) })
+}
+
+// Usage sums past and current allocations.
+func (c *Client) Usage(ctx context.Context, req api.UsageRequest) (api.UsageView, error) {
+	return read(ctx, c, "read usage", func(ctx context.Context, m rpc.MasterClient) (api.UsageView, error) { return m.Usage(ctx, req) })
+}
+
 const reasonTimeout = time.Second
 
 // Explainer is the subset of Client that Reason uses.

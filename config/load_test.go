@@ -94,7 +94,7 @@ func TestLoadMaster_AllKeys(t *testing.T) {
 		Cluster: model.Settings{
 			HistoryRetentionMs: model.DefaultHistoryRetentionMs, HistoryMaxRecords: model.DefaultHistoryMaxRecords,
 			WorkerSelectionPolicy: model.MemoryFreeDesc, DefaultCores: 8, MaxDrivers: 12, DriverShareMilli: 250,
-			Queues:    []model.Queue{{Name: "batch", Weight: 2}, {Name: "prod", Weight: 1, Priority: 10, CapCores: 64}},
+			Queues:    []model.Queue{{Name: "batch", Weight: 2}, {Name: "prod", Weight: 1, Priority: 10, MaxCores: 64}},
 			UserCores: 32, GangAfterMs: 300_000, KillGraceMs: 30_000,
 		},
 		Raft:   Raft{BootstrapExpect: 3, Preset: PresetWAN, SnapshotThreshold: 1000, SnapshotInterval: 30 * time.Second},

@@ -103,9 +103,9 @@ func durationValue(p *time.Duration, low, high time.Duration) value {
 // memoryValue is a size in MiB. Zero selects automatic sizing, so help shows no default for it.
 func memoryValue(p *int64) value {
 	return scalarValue("size", func(s string) error {
-		v, err := parseMemory(s)
+		v, err := model.ParseMemory(s)
 		if err != nil {
-			return err
+			return errors.Unwrap(err) // the caller quotes the input
 		}
 		*p = v
 		return nil
@@ -113,7 +113,7 @@ func memoryValue(p *int64) value {
 		if *p == 0 {
 			return ""
 		}
-		return FormatMemory(*p)
+		return model.FormatMemory(*p)
 	})
 }
 
@@ -206,4 +206,13 @@ func queuesValue(p *[]model.Queue) value {
 		},
 		text: func() string { return model.FormatQueues(*p) },
 	}
+}
+
+// clip truncates s for an error message.
+func clip(s string) string {
+	const most = 64
+	if len(s) <= most {
+		return s
+	}
+	return s[:most] + "…"
 }

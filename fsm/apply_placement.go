@@ -116,8 +116,8 @@ func (t *tx) checkCaps(a *model.App, cores int) (model.Rejection, string) {
 		return model.RejectNone, ""
 	}
 	q := s.Queue(a.Spec.QueueName())
-	if held, _ := t.held.get([]byte(queueKey(q.Name))); q.CapCores > 0 && held+cores > q.CapCores {
-		return model.RejectOverCores, fmt.Sprintf("queue %s holds %d cores; %d more would exceed its cap of %d", q.Name, held, cores, q.CapCores)
+	if held, _ := t.held.get([]byte(queueKey(q.Name))); q.MaxCores > 0 && held+cores > q.MaxCores {
+		return model.RejectOverCores, fmt.Sprintf("queue %s holds %d cores; %d more would exceed its cap of %d", q.Name, held, cores, q.MaxCores)
 	}
 	user := model.AppUser(a)
 	if held, _ := t.held.get([]byte(userKey(user))); s.UserCores > 0 && held+cores > s.UserCores {

@@ -201,12 +201,16 @@ type App struct {
 	Job          *JobProgress // nil unless the application is a job
 	// CoresGranted is the sum over executors that still hold cores.
 	CoresGranted int
+	// MemoryGrantedMiB is the memory of the same executors.
+	MemoryGrantedMiB int64
 	// CoresLeaving is the part of CoresGranted held by executors marked Leaving.
 	CoresLeaving int
 	// Live counts executors per profile that count against the target.
 	Live map[int]int
 	// Stopping counts the executors that are no longer live but may still run.
 	Stopping int
+	// Holds is the capacity that preemption is freeing for the application.
+	Holds []Hold
 
 	Failures []Failure // in the window, oldest first, at most MaxFailuresKept
 	Excluded []Exclusion
@@ -222,6 +226,7 @@ type App struct {
 	// EvictedCoreMs and EvictedMemoryMiBMs sum what the evicted executors used; see HistoryRecord.CoreMs.
 	EvictedCoreMs      int64
 	EvictedMemoryMiBMs int64
+	Footprint          Footprint
 
 	SubmittedWall int64
 	SubmittedTick int64
@@ -240,6 +245,7 @@ func (a *App) Clone() *App {
 	c.Live = maps.Clone(a.Live)
 	c.Failures = slices.Clone(a.Failures)
 	c.Excluded = slices.Clone(a.Excluded)
+	c.Holds = slices.Clone(a.Holds)
 	c.Job = a.Job.Clone()
 	c.Finished = slices.Clone(a.Finished)
 	c.FinishedCount = maps.Clone(a.FinishedCount)
@@ -271,9 +277,14 @@ type Executor struct {
 	Progress    uint64 // see ExecutorReport.Progress
 	// Secret authenticates the executor to its driver.
 	Secret Secret
-	// Leaving is set when a drain displaces the executor. It no longer counts against core limits,
-	// and its exit does not count as a failure.
+	// Leaving is set when a drain or preemption displaces the executor. It no longer counts against
+	// limits, and its exit does not count as a failure.
 	Leaving bool
+	// PreemptTick is the end of a preempted executor's grace, on the cluster clock. It is 0 for others.
+	PreemptTick int64
+	// CPUMs and MaxRSSMiB are what the process and its children used. They are 0 until it has exited.
+	CPUMs     int64
+	MaxRSSMiB int64
 	// Job is the index that the executor runs, or nil if its application is not a job.
 	Job *JobIndex
 

@@ -251,6 +251,9 @@ type Driver struct {
 	// EvictedCoreMs and EvictedMemoryMiBMs sum what the evicted attempts used; see HistoryRecord.CoreMs.
 	EvictedCoreMs      int64
 	EvictedMemoryMiBMs int64
+	Footprint          Footprint
+	// Holds is the capacity that preemption is freeing for the driver. There is at most one.
+	Holds []Hold
 
 	SubmittedWall int64
 	SubmittedTick int64
@@ -271,6 +274,7 @@ func (d *Driver) NextAttempt() int { return max(d.Attempt+1, d.MinAttempt) }
 func (d *Driver) Clone() *Driver {
 	c := *d
 	c.Failures = slices.Clone(d.Failures)
+	c.Holds = slices.Clone(d.Holds)
 	c.Finished = slices.Clone(d.Finished)
 	return &c
 }

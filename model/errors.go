@@ -56,6 +56,9 @@ const (
 	RejectDriverEnded     Rejection = "DRIVER_ENDED"
 	RejectAttempt         Rejection = "STALE_ATTEMPT"
 	RejectGang            Rejection = "GANG"
+	RejectQuota           Rejection = "QUOTA"
+	RejectQueueAccess     Rejection = "QUEUE_ACCESS"
+	RejectQueueInUse      Rejection = "QUEUE_IN_USE"
 	RejectFeatureLevel    Rejection = "FEATURE_LEVEL"
 )
 

@@ -35,6 +35,7 @@ type HistoryRecord struct {
 	// CoreMs and MemoryMiBMs sum each process's allocation times the time from placement to exit.
 	CoreMs      int64
 	MemoryMiBMs int64
+	Footprint   Footprint
 	// Last is the executor or attempt that exited last, or nil. FinishedCount counts the other
 	// executors by cause. With NextExecutor they locate the logs.
 	Last          *Executor
@@ -56,7 +57,7 @@ func (rec *HistoryRecord) AsApp() *App {
 			Name: rec.Name, User: rec.User, Kind: rec.Kind, Queue: rec.Queue, Driver: rec.Driver,
 			Profile: Profile{Cores: rec.Cores, MemoryMiB: rec.MemoryMiB}, Completions: rec.Completions,
 		},
-		Completed: rec.Completed, ChangeIndex: rec.ChangeIndex,
+		Completed: rec.Completed, Footprint: rec.Footprint, ChangeIndex: rec.ChangeIndex,
 		Finished: rec.finished(), FinishedCount: rec.FinishedCount, NextExecutor: rec.NextExecutor,
 		SubmittedWall: rec.SubmittedWall, StartedWall: rec.StartedWall, EndedWall: rec.EndedWall,
 	}
@@ -67,7 +68,7 @@ func (rec *HistoryRecord) AsDriver() *Driver {
 	d := &Driver{
 		ID: DriverID(rec.ID), Key: rec.Key, Principal: rec.Principal, State: DriverState(rec.State), Reason: rec.Reason, ExitCode: rec.ExitCode,
 		Spec:     DriverSpec{Name: rec.Name, User: rec.User, Queue: rec.Queue, Cores: rec.Cores, MemoryMiB: rec.MemoryMiB},
-		Finished: rec.finished(), ChangeIndex: rec.ChangeIndex,
+		Finished: rec.finished(), Footprint: rec.Footprint, ChangeIndex: rec.ChangeIndex,
 		SubmittedWall: rec.SubmittedWall, StartedWall: rec.StartedWall, EndedWall: rec.EndedWall,
 	}
 	if rec.Last != nil {

@@ -28,16 +28,33 @@ const (
 )
 
 // Queue is a scheduling queue. Queues are served by descending priority, then by ascending ratio of
-// used cores to weight, then by name. Within a queue, applications are served in FIFO order.
+// usage to weight, then by name. See SchedulingPolicy for the measure of usage.
 type Queue struct {
 	Name     string
 	Weight   int // 1 or more
 	Priority int
-	// CapCores limits the total executor cores in the queue. Zero means no limit.
-	CapCores int
+	// MaxCores and MaxMemoryMiB limit the executors and drivers in the queue. Zero means no limit.
+	MaxCores     int
+	MaxMemoryMiB int64
+	// Users is the sorted list of those who may submit to the queue. If it is empty, anyone may.
+	Users []string
+	// Protected is set if the queue's executors are never preempted.
+	Protected bool
 }
 
-// Compare returns a negative number if q is served before o, given the cores each is using.
+// Limit returns the queue's limit.
+func (q Queue) Limit() Limit { return Limit{q.MaxCores, q.MaxMemoryMiB} }
+
+// Admits reports whether a user may submit to the queue.
+func (q Queue) Admits(user string) bool { return len(q.Users) == 0 || slices.Contains(q.Users, user) }
+
+// Equal compares queues.
+func (q Queue) Equal(o Queue) bool {
+	return q.Name == o.Name && q.Weight == o.Weight && q.Priority == o.Priority && q.Limit() == o.Limit() &&
+		q.Protected == o.Protected && slices.Equal(q.Users, o.Users)
+}
+
+// Compare returns a negative number if PolicyFIFO serves q before o, given the cores each is using.
 func (q Queue) Compare(usedQ int, o Queue, usedO int) int {
 	return cmp.Or(
 		cmp.Compare(o.Priority, q.Priority),
@@ -58,8 +75,17 @@ func (q Queue) Validate() error {
 	if q.Priority < -MaxQueuePriority || q.Priority > MaxQueuePriority {
 		errs = append(errs, fmt.Errorf("%w: queue %q: priority %d: must be between %d and %d", ErrInvalid, q.Name, q.Priority, -MaxQueuePriority, MaxQueuePriority))
 	}
-	if q.CapCores < 0 || q.CapCores > MaxTotalCores {
-		errs = append(errs, fmt.Errorf("%w: queue %q: cap_cores %d: must be between 0 (no limit) and %d", ErrInvalid, q.Name, q.CapCores, MaxTotalCores))
+	if q.MaxCores < 0 || q.MaxCores > MaxTotalCores {
+		errs = append(errs, fmt.Errorf("%w: queue %q: max_cores %d: must be between 0 (no limit) and %d", ErrInvalid, q.Name, q.MaxCores, MaxTotalCores))
+	}
+	if q.MaxMemoryMiB < 0 || q.MaxMemoryMiB > MaxMemoryMiB {
+		errs = append(errs, fmt.Errorf("%w: queue %q: max_memory %d MiB: must be between 0 (no limit) and %d", ErrInvalid, q.Name, q.MaxMemoryMiB, MaxMemoryMiB))
+	}
+	if len(q.Users) > MaxUsers {
+		errs = append(errs, fmt.Errorf("%w: queue %q: %d users: the limit is %d", ErrInvalid, q.Name, len(q.Users), MaxUsers))
+	}
+	for _, user := range q.Users {
+		errs = append(errs, validUser(user))
 	}
 	return errors.Join(errs...)
 }
@@ -157,7 +183,7 @@ func ParseQueue(entry string) (Queue, error) {
 		case "priority":
 			q.Priority = n
 		case "cap_cores":
-			q.CapCores = n
+			q.MaxCores = n
 		default:
 			return Queue{}, fmt.Errorf("%w: queue %q: %q: want weight=N, priority=N or cap_cores=N", ErrInvalid, q.Name, field)
 		}
@@ -181,8 +207,8 @@ func (q Queue) String() string {
 	if q.Priority != 0 {
 		fmt.Fprintf(&b, ",priority=%d", q.Priority)
 	}
-	if q.CapCores != 0 {
-		fmt.Fprintf(&b, ",cap_cores=%d", q.CapCores)
+	if q.MaxCores != 0 {
+		fmt.Fprintf(&b, ",cap_cores=%d", q.MaxCores)
 	}
 	return b.String()
 }

@@ -15,4 +15,7 @@ type ExecutorReport struct {
 	Progress uint64
 	// NeverStarted is set on a LOST report if the worker is certain that no process was started.
 	NeverStarted bool
+	// CPUMs and MaxRSSMiB accompany an exit; see Executor.
+	CPUMs     int64
+	MaxRSSMiB int64
 }

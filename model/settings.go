@@ -9,8 +9,7 @@ import (
 )
 
 // Settings are the scheduler's replicated settings. The HCL block cluster {}
-// seeds them at bootstrap only. They are replaced as a whole: Queues is never
-// changed in place.
+// seeds them at bootstrap only. Their slices are never changed in place.
 type Settings struct {
 	SpreadOutApps         bool
 	WorkerSelectionPolicy SelectionPolicy
@@ -29,10 +28,23 @@ type Settings struct {
 	// KillGraceMs is the time between SIGTERM and SIGKILL for workloads that do not set their own.
 	KillGraceMs int64
 
-	// Queues is sorted by name. If it is empty, all applications share one FIFO queue.
+	Policy SchedulingPolicy
+	// PreemptAfterMs is how long demand stays unmet before PolicyFair preempts for it. Zero disables
+	// preemption.
+	PreemptAfterMs int64
+	// PreemptGraceMs is how long a preempted executor may finish its tasks and migrate its data.
+	PreemptGraceMs int64
+	// Queues is sorted by name. QueueDefault exists even if it is not listed.
 	Queues []Queue
-	// UserCores limits the total executor cores per user (see AppUser). Zero means no limit.
-	UserCores int
+	// UserCores and UserMemoryMiB limit the executors and drivers of each user (see AppUser). Zero means
+	// no limit. Users holds the exceptions, sorted by name.
+	UserCores     int
+	UserMemoryMiB int64
+	Users         []UserLimits
+	// UserWaiting and UserWaitingMiB limit the number and the total size of each user's applications
+	// and drivers that have not started. Zero means no limit.
+	UserWaiting    int
+	UserWaitingMiB int64
 	// GangAfterMs is how long the oldest gang waits before free cores are reserved for it. Zero
 	// disables reservation.
 	GangAfterMs int64
@@ -47,15 +59,22 @@ func DefaultSettings() Settings {
 	return Settings{
 		SpreadOutApps: true, WorkerSelectionPolicy: CoresFreeDesc, SpreadOutDrivers: true,
 		DriverHeadroom: true, KillGraceMs: DefaultKillGraceMs,
+		Policy: PolicyFIFO, PreemptAfterMs: 5000, PreemptGraceMs: 10_000, UserWaiting: 10_000, UserWaitingMiB: 64,
 		HistoryRetentionMs: DefaultHistoryRetentionMs, HistoryMaxRecords: DefaultHistoryMaxRecords,
 	}
 }
+
+// Preempts reports whether preemption is enabled.
+func (s Settings) Preempts() bool { return s.Policy == PolicyFair && s.PreemptAfterMs > 0 }
 
 // Equal compares settings.
 func (s Settings) Equal(o Settings) bool {
 	return s.SpreadOutApps == o.SpreadOutApps && s.WorkerSelectionPolicy == o.WorkerSelectionPolicy &&
 		s.DefaultCores == o.DefaultCores && s.SpreadOutDrivers == o.SpreadOutDrivers && s.MaxDrivers == o.MaxDrivers &&
-		s.DriverShareMilli == o.DriverShareMilli && slices.Equal(s.Queues, o.Queues) &&
+		s.DriverShareMilli == o.DriverShareMilli && slices.EqualFunc(s.Queues, o.Queues, Queue.Equal) &&
+		s.Policy == o.Policy && s.PreemptAfterMs == o.PreemptAfterMs && s.PreemptGraceMs == o.PreemptGraceMs &&
+		s.UserMemoryMiB == o.UserMemoryMiB && slices.Equal(s.Users, o.Users) &&
+		s.UserWaiting == o.UserWaiting && s.UserWaitingMiB == o.UserWaitingMiB &&
 		s.DriverHeadroom == o.DriverHeadroom && s.KillGraceMs == o.KillGraceMs &&
 		s.UserCores == o.UserCores && s.GangAfterMs == o.GangAfterMs &&
 		s.HistoryRetentionMs == o.HistoryRetentionMs && s.HistoryMaxRecords == o.HistoryMaxRecords
@@ -73,6 +92,12 @@ const (
 	SettingKillGrace             = "kill_grace"
 	SettingQueues                = "queues"
 	SettingUserCores             = "user_cores"
+	SettingUserMemory            = "user_memory"
+	SettingUserWaiting           = "user_waiting"
+	SettingUserWaitingSize       = "user_waiting_size"
+	SettingPolicy                = "policy"
+	SettingPreemptAfter          = "preempt_after"
+	SettingPreemptGrace          = "preempt_grace"
 	SettingGangAfter             = "gang_after"
 	SettingHistoryRetention      = "history_retention"
 	SettingHistoryMaxRecords     = "history_max_records"
@@ -81,17 +106,19 @@ const (
 // SettingNames lists the settings in the order in which they are shown.
 func SettingNames() []string {
 	return []string{
+		SettingPolicy, SettingPreemptAfter, SettingPreemptGrace,
 		SettingSpreadOutApps, SettingWorkerSelectionPolicy, SettingDefaultCores,
 		SettingSpreadOutDrivers, SettingMaxDrivers, SettingDriverShare, SettingDriverHeadroom, SettingKillGrace,
-		SettingQueues, SettingUserCores, SettingGangAfter, SettingHistoryRetention, SettingHistoryMaxRecords,
+		SettingQueues, SettingUserCores, SettingUserMemory, SettingUserWaiting, SettingUserWaitingSize,
+		SettingGangAfter, SettingHistoryRetention, SettingHistoryMaxRecords,
 	}
 }
 
 // ErrUnknownSetting is returned for a name that is not in SettingNames.
 var ErrUnknownSetting = errors.New("unknown setting")
 
-// Set parses value into the named setting. Errors wrap ErrInvalid or ErrUnknownSetting. Call
-// Validate to check ranges.
+// Set parses value into the named setting, which may be a QueueSetting or a UserSetting. Errors wrap
+// ErrInvalid or ErrUnknownSetting. Call Validate to check ranges.
 func (s *Settings) Set(name, value string) error {
 	var err error
 	switch name {
@@ -121,6 +148,18 @@ func (s *Settings) Set(name, value string) error {
 		}
 	case SettingUserCores:
 		err = setInt(&s.UserCores, value)
+	case SettingUserMemory:
+		err = setMemory(&s.UserMemoryMiB, value)
+	case SettingUserWaiting:
+		err = setInt(&s.UserWaiting, value)
+	case SettingUserWaitingSize:
+		err = setMemory(&s.UserWaitingMiB, value)
+	case SettingPolicy:
+		s.Policy = SchedulingPolicy(value)
+	case SettingPreemptAfter:
+		err = setMs(&s.PreemptAfterMs, value, "5s, or 0")
+	case SettingPreemptGrace:
+		err = setMs(&s.PreemptGraceMs, value, "10s")
 	case SettingGangAfter:
 		err = setMs(&s.GangAfterMs, value, "5m, or 0")
 	case SettingHistoryRetention:
@@ -133,7 +172,10 @@ func (s *Settings) Set(name, value string) error {
 	case SettingHistoryMaxRecords:
 		err = setInt(&s.HistoryMaxRecords, value)
 	default:
-		return fmt.Errorf("%w %q: must be one of %v", ErrUnknownSetting, name, SettingNames())
+		var known bool
+		if known, err = s.setOption(name, value); !known {
+			return fmt.Errorf("%w %q: must be one of %v", ErrUnknownSetting, name, SettingNames())
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
@@ -164,6 +206,18 @@ func (s Settings) Get(name string) string {
 		return FormatQueues(s.Queues)
 	case SettingUserCores:
 		return strconv.Itoa(s.UserCores)
+	case SettingUserMemory:
+		return FormatMemory(s.UserMemoryMiB)
+	case SettingUserWaiting:
+		return strconv.Itoa(s.UserWaiting)
+	case SettingUserWaitingSize:
+		return FormatMemory(s.UserWaitingMiB)
+	case SettingPolicy:
+		return string(s.Policy)
+	case SettingPreemptAfter:
+		return FormatMs(s.PreemptAfterMs)
+	case SettingPreemptGrace:
+		return FormatMs(s.PreemptGraceMs)
 	case SettingGangAfter:
 		return FormatMs(s.GangAfterMs)
 	case SettingHistoryRetention:
@@ -198,5 +252,14 @@ func setMs(p *int64, value, example string) error {
 		return fmt.Errorf("%w: %q: must be a duration with a unit, such as %s", ErrInvalid, value, example)
 	}
 	*p = d.Milliseconds()
+	return nil
+}
+
+func setMemory(p *int64, value string) error {
+	mib, err := ParseMemory(value)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	*p = mib
 	return nil
 }

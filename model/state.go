@@ -177,6 +177,8 @@ const (
 	CauseStart Cause = "start" // the process could not be started
 	CauseInfra Cause = "infra" // infrastructure failure, such as a lost worker
 	CauseKill  Cause = "kill"  // killed on request
+	// CausePreempted means that the executor was stopped to give its resources to other work.
+	CausePreempted Cause = "preempted"
 )
 
 // ReasonCode refines a Cause where a decision depends on it. The accompanying reason is a message for

@@ -299,6 +299,32 @@ func (s Settings) Validate() error {
 	if n := s.HistoryMaxRecords; n < 1 || n > MaxHistoryRecords {
 		errs = append(errs, fmt.Errorf("%w: history_max_records %d: must be between 1 and %d", ErrInvalid, n, MaxHistoryRecords))
 	}
+	return errors.Join(append(errs, s.validateSharing()...)...)
+}
+
+// validateSharing checks the policy, the queues and the limits of users.
+func (s Settings) validateSharing() (errs []error) {
+	if s.Policy != PolicyFIFO && s.Policy != PolicyFair {
+		errs = append(errs, fmt.Errorf("%w: policy %q: must be %s or %s", ErrInvalid, s.Policy, PolicyFIFO, PolicyFair))
+	}
+	if s.PreemptAfterMs < 0 || s.PreemptAfterMs > MaxPreemptMs {
+		errs = append(errs, fmt.Errorf("%w: preempt_after %s: must be between 0 (never) and %s", ErrInvalid, FormatMs(s.PreemptAfterMs), FormatMs(MaxPreemptMs)))
+	}
+	if s.PreemptGraceMs < 1 || s.PreemptGraceMs > MaxPreemptMs {
+		errs = append(errs, fmt.Errorf("%w: preempt_grace %s: must be between 1ms and %s", ErrInvalid, FormatMs(s.PreemptGraceMs), FormatMs(MaxPreemptMs)))
+	}
+	if s.UserWaiting < 0 || s.UserWaitingMiB < 0 || s.UserMemoryMiB < 0 {
+		errs = append(errs, fmt.Errorf("%w: user_memory, user_waiting and user_waiting_size must not be negative; 0 means no limit", ErrInvalid))
+	}
+	if len(s.Users) > MaxUsers {
+		errs = append(errs, fmt.Errorf("%w: %d users have limits of their own: the limit is %d", ErrInvalid, len(s.Users), MaxUsers))
+	}
+	for i, u := range s.Users {
+		errs = append(errs, u.Validate())
+		if i > 0 && s.Users[i-1].Name >= u.Name {
+			errs = append(errs, fmt.Errorf("%w: users: %q: names must be unique and sorted", ErrInvalid, u.Name))
+		}
+	}
 	if len(s.Queues) > MaxQueues {
 		errs = append(errs, fmt.Errorf("%w: queues: %d, the limit is %d", ErrInvalid, len(s.Queues), MaxQueues))
 	}
@@ -308,7 +334,7 @@ func (s Settings) Validate() error {
 			errs = append(errs, fmt.Errorf("%w: queues: %q: names must be unique and sorted", ErrInvalid, q.Name))
 		}
 	}
-	return errors.Join(errs...)
+	return errs
 }
 
 func checkName(bad func(string, ...any), field, v string, required bool) {

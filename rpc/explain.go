@@ -8,12 +8,16 @@ import (
 	"github.com/hearthd/hearth/rpc/convert"
 )
 
-// ExplainService explains scheduling delays from the local replica.
+// ExplainService explains scheduling delays and shares from the local replica.
 type ExplainService interface {
 	// Why explains why an application or driver is waiting. id may be a unique prefix.
 	Why(ctx context.Context, id string) (api.Why, error)
 	// Waiting lists the waiting applications and drivers.
 	Waiting(ctx context.Context) (api.WaitingView, error)
+	// Queues returns the shares and the demand of all queues and users.
+	Queues(ctx context.Context) (api.QueuesView, error)
+	// Usage sums past and current allocations.
+	Usage(ctx context.Context, req api.UsageRequest) (api.UsageView, error)
 }
 
 type explainServer struct {
@@ -31,6 +35,16 @@ func (s *explainServer) Waiting(ctx context.Context, _ *pb.Empty) (*pb.WaitingRe
 	return convert.WaitingViewToProto(out), err
 }
 
+func (s *explainServer) Queues(ctx context.Context, _ *pb.Empty) (*pb.QueuesView, error) {
+	out, err := s.svc.Queues(ctx)
+	return convert.QueuesViewToProto(out), err
+}
+
+func (s *explainServer) Usage(ctx context.Context, in *pb.UsageRequest) (*pb.UsageView, error) {
+	out, err := s.svc.Usage(ctx, convert.UsageRequestFromProto(in))
+	return convert.UsageViewToProto(out), err
+}
+
 type explainClient struct{ pb pb.ExplainClient }
 
 var _ ExplainService = (*explainClient)(nil)
@@ -46,4 +60,14 @@ func (c *explainClient) Why(ctx context.Context, id string) (api.Why, error) {
 func (c *explainClient) Waiting(ctx context.Context) (api.WaitingView, error) {
 	out, err := callRead(ctx, c.pb.Waiting, &pb.Empty{})
 	return convert.WaitingViewFromProto(out), err
+}
+
+func (c *explainClient) Queues(ctx context.Context) (api.QueuesView, error) {
+	out, err := callRead(ctx, c.pb.Queues, &pb.Empty{})
+	return convert.QueuesViewFromProto(out), err
+}
+
+func (c *explainClient) Usage(ctx context.Context, req api.UsageRequest) (api.UsageView, error) {
+	out, err := callRead(ctx, c.pb.Usage, convert.UsageRequestToProto(req))
+	return convert.UsageViewFromProto(out), err
 }

@@ -112,6 +112,12 @@ func (f *fakeServices) Workers(context.Context) (api.WorkersResponse, error) {
 
 func (f *fakeServices) Why(context.Context, string) (api.Why, error) { return api.Why{}, nil }
 
+func (f *fakeServices) Queues(context.Context) (api.QueuesView, error) { return api.QueuesView{}, nil }
+
+func (f *fakeServices) Usage(context.Context, api.UsageRequest) (api.UsageView, error) {
+	return api.UsageView{}, nil
+}
+
 func (f *fakeServices) Waiting(context.Context) (api.WaitingView, error) {
 	return api.WaitingView{}, nil
 }

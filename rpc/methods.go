@@ -129,6 +129,8 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 
 		pb.Explain_Why_FullMethodName:     {route: local, rule: viewerOrDriver},
 		pb.Explain_Waiting_FullMethodName: {route: local, rule: viewerOrDriver},
+		pb.Explain_Queues_FullMethodName:  {route: local, rule: viewerOrDriver},
+		pb.Explain_Usage_FullMethodName:   {route: local, rule: viewerOrDriver},
 
 		// The service redirects the caller to the leader.
 		pb.Snapshots_SaveSnapshot_FullMethodName:    {route: blocking, rule: operator, audit: true},

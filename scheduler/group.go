@@ -72,10 +72,10 @@ func (q *queue) next() (first *group, shared bool) {
 
 // left is how many more cores the group may hold.
 func (g *group) left() int {
-	if g.conf.CapCores == 0 {
+	if g.conf.MaxCores == 0 {
 		return math.MaxInt
 	}
-	return g.conf.CapCores - g.used
+	return g.conf.MaxCores - g.used
 }
 
 // head returns the group's next waiter.

@@ -51,7 +51,7 @@ func drawExtensions(t *rapid.T, c *cluster) {
 			if rapid.Bool().Draw(t, "queue") {
 				c.settings.Queues = append(c.settings.Queues, model.Queue{
 					Name: name, Weight: rapid.IntRange(1, 3).Draw(t, "weight"), Priority: rapid.IntRange(-1, 1).Draw(t, "priority") / 2,
-					CapCores: rapid.SampledFrom([]int{0, 0, 2, 5, 9}).Draw(t, "capCores"),
+					MaxCores: rapid.SampledFrom([]int{0, 0, 2, 5, 9}).Draw(t, "capCores"),
 				})
 			}
 		}
@@ -174,8 +174,8 @@ func checkPlacement(t *rapid.T, c *cluster, opt Options, w *model.Worker, p mode
 		t.Fatalf("%+v: %d live of %d wanted", p, a.Live[p.Profile], model.Wanted(a, p.Profile))
 	case c.settings.UserCores > 0 && c.UserCores(a.Spec.User)+p.Cores > c.settings.UserCores:
 		t.Fatalf("%+v: the user holds %d cores of %d", p, c.UserCores(a.Spec.User), c.settings.UserCores)
-	case len(c.settings.Queues) > 0 && c.settings.Queue(a.Spec.QueueName()).CapCores > 0 &&
-		c.QueueCores(a.Spec.QueueName())+p.Cores > c.settings.Queue(a.Spec.QueueName()).CapCores:
+	case len(c.settings.Queues) > 0 && c.settings.Queue(a.Spec.QueueName()).MaxCores > 0 &&
+		c.QueueCores(a.Spec.QueueName())+p.Cores > c.settings.Queue(a.Spec.QueueName()).MaxCores:
 		t.Fatalf("%+v: the queue holds %d cores", p, c.QueueCores(a.Spec.QueueName()))
 	case !model.HasLabels(w, a.Spec.Require):
 		t.Fatalf("%+v: worker lacks required labels", p)

@@ -217,7 +217,7 @@ func (n *naive) free(w *model.Worker) (cores int, memory int64, addrs map[string
 // coresLeft returns the cores remaining under the application, queue and user limits.
 func (n *naive) coresLeft(a *model.App) int {
 	left := naiveCoresLeft(n.c, a, n.plan)
-	if limit := n.c.settings.Queue(a.Spec.QueueName()).CapCores; limit > 0 && len(n.c.settings.Queues) > 0 {
+	if limit := n.c.settings.Queue(a.Spec.QueueName()).MaxCores; limit > 0 && len(n.c.settings.Queues) > 0 {
 		left = min(left, limit-n.held(func(x *model.App) bool { return x.Spec.QueueName() == a.Spec.QueueName() }))
 	}
 	if limit := n.c.settings.UserCores; limit > 0 {

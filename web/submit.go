@@ -108,9 +108,9 @@ type common struct {
 // commonOf parses in. The error lists all invalid fields.
 func commonOf(in commonFields, defaultMemory string) (common, error) {
 	var errs []error
-	memory, err := config.ParseMemory(cmp.Or(in.GetMemory(), defaultMemory))
+	memory, err := model.ParseMemory(cmp.Or(in.GetMemory(), defaultMemory))
 	if err != nil || memory < 1 {
-		errs = append(errs, invalid("memory %.64q: must be a size such as 512m or 4g, from 1m to %s", in.GetMemory(), config.FormatMemory(model.MaxMemoryMiB)))
+		errs = append(errs, invalid("memory %.64q: must be a size such as 512m or 4g, from 1m to %s", in.GetMemory(), model.FormatMemory(model.MaxMemoryMiB)))
 	}
 	runtime, err := time.ParseDuration(cmp.Or(in.GetMaxRuntime(), "0"))
 	if err != nil || runtime != 0 && runtime < time.Millisecond {

@@ -46,7 +46,7 @@ func (w *Worker) applyCapacity(s *standalone.Settings) (err error) {
 		w.log.Info("using SPARK_WORKER_CORES; --cores overrides it", "cores", w.cfg.Cores)
 	}
 	if text := s.Get("SPARK_WORKER_MEMORY"); text != "" && w.cfg.MemoryMiB == 0 {
-		if w.cfg.MemoryMiB, err = config.ParseMemory(text); err != nil {
+		if w.cfg.MemoryMiB, err = model.ParseMemory(text); err != nil {
 			return fmt.Errorf("SPARK_WORKER_MEMORY: %w", err)
 		}
 		w.log.Info("using SPARK_WORKER_MEMORY; --memory overrides it", "memory_mib", w.cfg.MemoryMiB)

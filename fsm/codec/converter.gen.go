@@ -29,19 +29,26 @@ func AppFromProto(source *v1.App) *model.App {
 		modelApp.Completed = decodeInt32((*source).Completed)
 		modelApp.Job = pReplogv1JobProgressToPModelJobProgress((*source).Job)
 		modelApp.CoresGranted = decodeInt32((*source).CoresGranted)
+		modelApp.MemoryGrantedMiB = (*source).MemoryGrantedMib
 		modelApp.CoresLeaving = decodeInt32((*source).CoresLeaving)
 		modelApp.Live = decodeProfileCounts((*source).Live)
 		modelApp.Stopping = decodeInt32((*source).Stopping)
+		if (*source).Holds != nil {
+			modelApp.Holds = make([]model.Hold, len((*source).Holds))
+			for i := 0; i < len((*source).Holds); i++ {
+				modelApp.Holds[i] = pReplogv1HoldToModelHold((*source).Holds[i])
+			}
+		}
 		if (*source).Failures != nil {
 			modelApp.Failures = make([]model.Failure, len((*source).Failures))
-			for i := 0; i < len((*source).Failures); i++ {
-				modelApp.Failures[i] = pReplogv1FailureToModelFailure((*source).Failures[i])
+			for j := 0; j < len((*source).Failures); j++ {
+				modelApp.Failures[j] = pReplogv1FailureToModelFailure((*source).Failures[j])
 			}
 		}
 		if (*source).Excluded != nil {
 			modelApp.Excluded = make([]model.Exclusion, len((*source).Excluded))
-			for j := 0; j < len((*source).Excluded); j++ {
-				modelApp.Excluded[j] = pReplogv1ExclusionToModelExclusion((*source).Excluded[j])
+			for k := 0; k < len((*source).Excluded); k++ {
+				modelApp.Excluded[k] = pReplogv1ExclusionToModelExclusion((*source).Excluded[k])
 			}
 		}
 		modelApp.BackoffUntil = (*source).BackoffUntil
@@ -49,6 +56,7 @@ func AppFromProto(source *v1.App) *model.App {
 		modelApp.FinishedCount = decodeCauseCounts((*source).FinishedCount)
 		modelApp.EvictedCoreMs = (*source).EvictedCoreMs
 		modelApp.EvictedMemoryMiBMs = (*source).EvictedMemoryMibMs
+		modelApp.Footprint = pReplogv1FootprintToModelFootprint((*source).Footprint)
 		modelApp.SubmittedWall = (*source).SubmittedWall
 		modelApp.SubmittedTick = (*source).SubmittedTick
 		modelApp.StartedWall = (*source).StartedWall
@@ -106,6 +114,14 @@ func AppStatusToProto(source *model.App) *v1.App {
 		replogv1App.ContextStopped = (*source).ContextStopped
 		replogv1App.EvictedCoreMs = (*source).EvictedCoreMs
 		replogv1App.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs
+		replogv1App.MemoryGrantedMib = (*source).MemoryGrantedMiB
+		if (*source).Holds != nil {
+			replogv1App.Holds = make([]*v1.Hold, len((*source).Holds))
+			for k := 0; k < len((*source).Holds); k++ {
+				replogv1App.Holds[k] = modelHoldToPReplogv1Hold((*source).Holds[k])
+			}
+		}
+		replogv1App.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
 		pReplogv1App = &replogv1App
 	}
 	return pReplogv1App
@@ -147,6 +163,44 @@ func AuditToProto(source *model.AuditLine) *v1.AuditLine {
 		pReplogv1AuditLine = &replogv1AuditLine
 	}
 	return pReplogv1AuditLine
+}
+
+func ClaimFromProto(source *v1.Claim) model.Claim {
+	var modelClaim model.Claim
+	if source != nil {
+		modelClaim.Claimant = model.AppID((*source).Claimant)
+		if (*source).Holds != nil {
+			modelClaim.Holds = make([]model.Hold, len((*source).Holds))
+			for i := 0; i < len((*source).Holds); i++ {
+				modelClaim.Holds[i] = pReplogv1HoldToModelHold((*source).Holds[i])
+			}
+		}
+		if (*source).Victims != nil {
+			modelClaim.Victims = make([]model.ExecutorRef, len((*source).Victims))
+			for j := 0; j < len((*source).Victims); j++ {
+				modelClaim.Victims[j] = pReplogv1ExecutorNameToModelExecutorRef((*source).Victims[j])
+			}
+		}
+	}
+	return modelClaim
+}
+
+func ClaimToProto(source model.Claim) *v1.Claim {
+	var replogv1Claim v1.Claim
+	replogv1Claim.Claimant = string(source.Claimant)
+	if source.Holds != nil {
+		replogv1Claim.Holds = make([]*v1.Hold, len(source.Holds))
+		for i := 0; i < len(source.Holds); i++ {
+			replogv1Claim.Holds[i] = modelHoldToPReplogv1Hold(source.Holds[i])
+		}
+	}
+	if source.Victims != nil {
+		replogv1Claim.Victims = make([]*v1.ExecutorName, len(source.Victims))
+		for j := 0; j < len(source.Victims); j++ {
+			replogv1Claim.Victims[j] = modelExecutorRefToPReplogv1ExecutorName(source.Victims[j])
+		}
+	}
+	return &replogv1Claim
 }
 
 func ClusterFromProto(source *v1.ClusterIdentity) model.ClusterIdentity {
@@ -194,6 +248,13 @@ func DriverFromProto(source *v1.Driver) *model.Driver {
 		}
 		modelDriver.EvictedCoreMs = (*source).EvictedCoreMs
 		modelDriver.EvictedMemoryMiBMs = (*source).EvictedMemoryMibMs
+		modelDriver.Footprint = pReplogv1FootprintToModelFootprint((*source).Footprint)
+		if (*source).Holds != nil {
+			modelDriver.Holds = make([]model.Hold, len((*source).Holds))
+			for j := 0; j < len((*source).Holds); j++ {
+				modelDriver.Holds[j] = pReplogv1HoldToModelHold((*source).Holds[j])
+			}
+		}
 		modelDriver.SubmittedWall = (*source).SubmittedWall
 		modelDriver.SubmittedTick = (*source).SubmittedTick
 		modelDriver.StartedWall = (*source).StartedWall
@@ -336,6 +397,13 @@ func DriverToProto(source *model.Driver) *v1.Driver {
 		replogv1Driver.Key = string((*source).Key)
 		replogv1Driver.EvictedCoreMs = (*source).EvictedCoreMs
 		replogv1Driver.EvictedMemoryMibMs = (*source).EvictedMemoryMiBMs
+		if (*source).Holds != nil {
+			replogv1Driver.Holds = make([]*v1.Hold, len((*source).Holds))
+			for j := 0; j < len((*source).Holds); j++ {
+				replogv1Driver.Holds[j] = modelHoldToPReplogv1Hold((*source).Holds[j])
+			}
+		}
+		replogv1Driver.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
 		pReplogv1Driver = &replogv1Driver
 	}
 	return pReplogv1Driver
@@ -363,6 +431,9 @@ func ExecutorFromProto(source *v1.Executor) *model.Executor {
 		modelExecutor.Progress = (*source).Progress
 		modelExecutor.Secret = model.Secret((*source).Secret)
 		modelExecutor.Leaving = (*source).Leaving
+		modelExecutor.PreemptTick = (*source).PreemptTick
+		modelExecutor.CPUMs = (*source).CpuMs
+		modelExecutor.MaxRSSMiB = (*source).MaxRssMib
 		modelExecutor.Job = pReplogv1JobIndexToPModelJobIndex((*source).Job)
 		modelExecutor.PlacedTick = (*source).PlacedTick
 		modelExecutor.LaunchTick = (*source).LaunchTick
@@ -406,6 +477,9 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 		replogv1Executor.Job = pModelJobIndexToPReplogv1JobIndex((*source).Job)
 		replogv1Executor.ReasonCode = string((*source).ReasonCode)
 		replogv1Executor.Progress = (*source).Progress
+		replogv1Executor.PreemptTick = (*source).PreemptTick
+		replogv1Executor.CpuMs = (*source).CPUMs
+		replogv1Executor.MaxRssMib = (*source).MaxRSSMiB
 		pReplogv1Executor = &replogv1Executor
 	}
 	return pReplogv1Executor
@@ -432,6 +506,7 @@ func HistoryRecordFromProto(source *v1.HistoryRecord) *model.HistoryRecord {
 		modelHistoryRecord.Completions = decodeInt32((*source).Completions)
 		modelHistoryRecord.CoreMs = (*source).CoreMs
 		modelHistoryRecord.MemoryMiBMs = (*source).MemoryMibMs
+		modelHistoryRecord.Footprint = pReplogv1FootprintToModelFootprint((*source).Footprint)
 		modelHistoryRecord.Last = ExecutorFromProto((*source).Last)
 		modelHistoryRecord.FinishedCount = decodeCauseCounts((*source).FinishedCount)
 		modelHistoryRecord.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
@@ -474,6 +549,7 @@ func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
 		replogv1HistoryRecord.FinishedCount = encodeCauseCounts((*source).FinishedCount)
 		replogv1HistoryRecord.NextExecutor = encodeInt32(int((*source).NextExecutor))
 		replogv1HistoryRecord.Key = string((*source).Key)
+		replogv1HistoryRecord.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
 		pReplogv1HistoryRecord = &replogv1HistoryRecord
 	}
 	return pReplogv1HistoryRecord
@@ -600,6 +676,8 @@ func ReportFromProto(source *v1.ExecutorReport) model.ExecutorReport {
 		modelExecutorReport.ReasonCode = model.ReasonCode((*source).ReasonCode)
 		modelExecutorReport.Progress = (*source).Progress
 		modelExecutorReport.NeverStarted = (*source).NeverStarted
+		modelExecutorReport.CPUMs = (*source).CpuMs
+		modelExecutorReport.MaxRSSMiB = (*source).MaxRssMib
 	}
 	return modelExecutorReport
 }
@@ -617,6 +695,8 @@ func ReportToProto(source model.ExecutorReport) *v1.ExecutorReport {
 	replogv1ExecutorReport.NeverStarted = source.NeverStarted
 	replogv1ExecutorReport.ReasonCode = string(source.ReasonCode)
 	replogv1ExecutorReport.Progress = source.Progress
+	replogv1ExecutorReport.CpuMs = source.CPUMs
+	replogv1ExecutorReport.MaxRssMib = source.MaxRSSMiB
 	return &replogv1ExecutorReport
 }
 
@@ -642,6 +722,9 @@ func SettingsFromProto(source *v1.Settings) model.Settings {
 		modelSettings.DriverShareMilli = decodeInt32((*source).DriverShareMilli)
 		modelSettings.DriverHeadroom = (*source).DriverHeadroom
 		modelSettings.KillGraceMs = (*source).KillGraceMs
+		modelSettings.Policy = model.SchedulingPolicy((*source).Policy)
+		modelSettings.PreemptAfterMs = (*source).PreemptAfterMs
+		modelSettings.PreemptGraceMs = (*source).PreemptGraceMs
 		if (*source).Queues != nil {
 			modelSettings.Queues = make([]model.Queue, len((*source).Queues))
 			for i := 0; i < len((*source).Queues); i++ {
@@ -649,6 +732,15 @@ func SettingsFromProto(source *v1.Settings) model.Settings {
 			}
 		}
 		modelSettings.UserCores = decodeInt64((*source).UserCores)
+		modelSettings.UserMemoryMiB = (*source).UserMemoryMib
+		if (*source).Users != nil {
+			modelSettings.Users = make([]model.UserLimits, len((*source).Users))
+			for j := 0; j < len((*source).Users); j++ {
+				modelSettings.Users[j] = pReplogv1UserLimitsToModelUserLimits((*source).Users[j])
+			}
+		}
+		modelSettings.UserWaiting = decodeInt64((*source).UserWaiting)
+		modelSettings.UserWaitingMiB = (*source).UserWaitingMib
 		modelSettings.GangAfterMs = (*source).GangAfterMs
 		modelSettings.HistoryRetentionMs = (*source).HistoryRetentionMs
 		modelSettings.HistoryMaxRecords = decodeInt64((*source).HistoryMaxRecords)
@@ -676,6 +768,18 @@ func SettingsToProto(source model.Settings) *v1.Settings {
 	replogv1Settings.KillGraceMs = source.KillGraceMs
 	replogv1Settings.HistoryRetentionMs = source.HistoryRetentionMs
 	replogv1Settings.HistoryMaxRecords = encodeInt64(source.HistoryMaxRecords)
+	replogv1Settings.Policy = string(source.Policy)
+	replogv1Settings.PreemptAfterMs = source.PreemptAfterMs
+	replogv1Settings.PreemptGraceMs = source.PreemptGraceMs
+	replogv1Settings.UserMemoryMib = source.UserMemoryMiB
+	if source.Users != nil {
+		replogv1Settings.Users = make([]*v1.UserLimits, len(source.Users))
+		for j := 0; j < len(source.Users); j++ {
+			replogv1Settings.Users[j] = modelUserLimitsToPReplogv1UserLimits(source.Users[j])
+		}
+	}
+	replogv1Settings.UserWaiting = encodeInt64(source.UserWaiting)
+	replogv1Settings.UserWaitingMib = source.UserWaitingMiB
 	return &replogv1Settings
 }
 
@@ -793,6 +897,34 @@ func TokenToProto(source *model.Token) *v1.Token {
 	return pReplogv1Token
 }
 
+func UsageRecordFromProto(source *v1.UsageRecord) *model.UsageRecord {
+	var pModelUsageRecord *model.UsageRecord
+	if source != nil {
+		var modelUsageRecord model.UsageRecord
+		modelUsageRecord.Day = (*source).Day
+		modelUsageRecord.Queue = (*source).Queue
+		modelUsageRecord.User = (*source).User
+		modelUsageRecord.CoreMs = (*source).CoreMs
+		modelUsageRecord.MemoryMiBMs = (*source).MemoryMibMs
+		pModelUsageRecord = &modelUsageRecord
+	}
+	return pModelUsageRecord
+}
+
+func UsageRecordToProto(source *model.UsageRecord) *v1.UsageRecord {
+	var pReplogv1UsageRecord *v1.UsageRecord
+	if source != nil {
+		var replogv1UsageRecord v1.UsageRecord
+		replogv1UsageRecord.Day = (*source).Day
+		replogv1UsageRecord.Queue = (*source).Queue
+		replogv1UsageRecord.User = (*source).User
+		replogv1UsageRecord.CoreMs = (*source).CoreMs
+		replogv1UsageRecord.MemoryMibMs = (*source).MemoryMiBMs
+		pReplogv1UsageRecord = &replogv1UsageRecord
+	}
+	return pReplogv1UsageRecord
+}
+
 func WorkerFromProto(source *v1.Worker) *model.Worker {
 	var pModelWorker *model.Worker
 	if source != nil {
@@ -866,6 +998,13 @@ func modelExclusionToPReplogv1Exclusion(source model.Exclusion) *v1.Exclusion {
 	return &replogv1Exclusion
 }
 
+func modelExecutorRefToPReplogv1ExecutorName(source model.ExecutorRef) *v1.ExecutorName {
+	var replogv1ExecutorName v1.ExecutorName
+	replogv1ExecutorName.App = string(source.App)
+	replogv1ExecutorName.Executor = encodeInt32(int(source.Executor))
+	return &replogv1ExecutorName
+}
+
 func modelFailureToPReplogv1Failure(source model.Failure) *v1.Failure {
 	var replogv1Failure v1.Failure
 	replogv1Failure.Worker = string(source.Worker)
@@ -881,6 +1020,26 @@ func modelFileToPReplogv1File(source model.File) *v1.File {
 	replogv1File.Mode = source.Mode
 	replogv1File.Data = source.Data
 	return &replogv1File
+}
+
+func modelFootprintToPReplogv1Footprint(source model.Footprint) *v1.Footprint {
+	var replogv1Footprint v1.Footprint
+	replogv1Footprint.PeakExecutors = encodeInt64(source.PeakExecutors)
+	replogv1Footprint.PeakCores = encodeInt64(source.PeakCores)
+	replogv1Footprint.PeakMemoryMib = source.PeakMemoryMiB
+	replogv1Footprint.CpuMs = source.CPUMs
+	replogv1Footprint.MaxRssMib = source.MaxRSSMiB
+	return &replogv1Footprint
+}
+
+func modelHoldToPReplogv1Hold(source model.Hold) *v1.Hold {
+	var replogv1Hold v1.Hold
+	replogv1Hold.Profile = encodeInt32(source.Profile)
+	replogv1Hold.Worker = string(source.Worker)
+	replogv1Hold.Incarnation = source.Incarnation
+	replogv1Hold.Cores = encodeInt32(source.Cores)
+	replogv1Hold.UntilTick = source.UntilTick
+	return &replogv1Hold
 }
 
 func modelJobIndexToPReplogv1JobIndex(source model.JobIndex) *v1.JobIndex {
@@ -903,7 +1062,10 @@ func modelQueueToPReplogv1Queue(source model.Queue) *v1.Queue {
 	replogv1Queue.Name = source.Name
 	replogv1Queue.Weight = encodeInt32(source.Weight)
 	replogv1Queue.Priority = encodeInt32(source.Priority)
-	replogv1Queue.CapCores = encodeInt64(source.CapCores)
+	replogv1Queue.MaxCores = encodeInt64(source.MaxCores)
+	replogv1Queue.MaxMemoryMib = source.MaxMemoryMiB
+	replogv1Queue.Users = source.Users
+	replogv1Queue.Protected = source.Protected
 	return &replogv1Queue
 }
 
@@ -913,6 +1075,14 @@ func modelSuspectToPReplogv1Suspect(source model.Suspect) *v1.Suspect {
 	replogv1Suspect.Failures = encodeInt32(source.Failures)
 	replogv1Suspect.UntilTick = source.UntilTick
 	return &replogv1Suspect
+}
+
+func modelUserLimitsToPReplogv1UserLimits(source model.UserLimits) *v1.UserLimits {
+	var replogv1UserLimits v1.UserLimits
+	replogv1UserLimits.Name = source.Name
+	replogv1UserLimits.MaxCores = encodeInt64(source.MaxCores)
+	replogv1UserLimits.MaxMemoryMib = source.MaxMemoryMiB
+	return &replogv1UserLimits
 }
 
 func pModelDrainToPReplogv1Drain(source *model.Drain) *v1.Drain {
@@ -1037,6 +1207,15 @@ func pReplogv1ExclusionToModelExclusion(source *v1.Exclusion) model.Exclusion {
 	return modelExclusion
 }
 
+func pReplogv1ExecutorNameToModelExecutorRef(source *v1.ExecutorName) model.ExecutorRef {
+	var modelExecutorRef model.ExecutorRef
+	if source != nil {
+		modelExecutorRef.App = model.AppID((*source).App)
+		modelExecutorRef.Executor = model.ExecutorID(decodeInt32((*source).Executor))
+	}
+	return modelExecutorRef
+}
+
 func pReplogv1FailureToModelFailure(source *v1.Failure) model.Failure {
 	var modelFailure model.Failure
 	if source != nil {
@@ -1056,6 +1235,30 @@ func pReplogv1FileToModelFile(source *v1.File) model.File {
 		modelFile.Data = (*source).Data
 	}
 	return modelFile
+}
+
+func pReplogv1FootprintToModelFootprint(source *v1.Footprint) model.Footprint {
+	var modelFootprint model.Footprint
+	if source != nil {
+		modelFootprint.PeakExecutors = decodeInt64((*source).PeakExecutors)
+		modelFootprint.PeakCores = decodeInt64((*source).PeakCores)
+		modelFootprint.PeakMemoryMiB = (*source).PeakMemoryMib
+		modelFootprint.CPUMs = (*source).CpuMs
+		modelFootprint.MaxRSSMiB = (*source).MaxRssMib
+	}
+	return modelFootprint
+}
+
+func pReplogv1HoldToModelHold(source *v1.Hold) model.Hold {
+	var modelHold model.Hold
+	if source != nil {
+		modelHold.Profile = decodeInt32((*source).Profile)
+		modelHold.Worker = model.WorkerID((*source).Worker)
+		modelHold.Incarnation = (*source).Incarnation
+		modelHold.Cores = decodeInt32((*source).Cores)
+		modelHold.UntilTick = (*source).UntilTick
+	}
+	return modelHold
 }
 
 func pReplogv1JobIndexToModelJobIndex(source *v1.JobIndex) model.JobIndex {
@@ -1140,7 +1343,10 @@ func pReplogv1QueueToModelQueue(source *v1.Queue) model.Queue {
 		modelQueue.Name = (*source).Name
 		modelQueue.Weight = decodeInt32((*source).Weight)
 		modelQueue.Priority = decodeInt32((*source).Priority)
-		modelQueue.CapCores = decodeInt64((*source).CapCores)
+		modelQueue.MaxCores = decodeInt64((*source).MaxCores)
+		modelQueue.MaxMemoryMiB = (*source).MaxMemoryMib
+		modelQueue.Users = (*source).Users
+		modelQueue.Protected = (*source).Protected
 	}
 	return modelQueue
 }
@@ -1174,4 +1380,14 @@ func pReplogv1SuspectToModelSuspect(source *v1.Suspect) model.Suspect {
 		modelSuspect.UntilTick = (*source).UntilTick
 	}
 	return modelSuspect
+}
+
+func pReplogv1UserLimitsToModelUserLimits(source *v1.UserLimits) model.UserLimits {
+	var modelUserLimits model.UserLimits
+	if source != nil {
+		modelUserLimits.Name = (*source).Name
+		modelUserLimits.MaxCores = decodeInt64((*source).MaxCores)
+		modelUserLimits.MaxMemoryMiB = (*source).MaxMemoryMib
+	}
+	return modelUserLimits
 }

@@ -76,6 +76,12 @@ type Converter interface {
 	HistoryRecordToProto(*model.HistoryRecord) *replogv1.HistoryRecord
 	HistoryRecordFromProto(*replogv1.HistoryRecord) *model.HistoryRecord
 
+	UsageRecordToProto(*model.UsageRecord) *replogv1.UsageRecord
+	UsageRecordFromProto(*replogv1.UsageRecord) *model.UsageRecord
+
+	ClaimToProto(model.Claim) *replogv1.Claim
+	ClaimFromProto(*replogv1.Claim) model.Claim
+
 	DriverPlacementToProto(model.DriverPlacement) *replogv1.DriverPlacement
 	DriverPlacementFromProto(*replogv1.DriverPlacement) model.DriverPlacement
 

@@ -173,6 +173,17 @@ type Converters interface {
 	WaitingViewToProto(api.WaitingView) *pb.WaitingResponse
 	// goverter:useEmptyOnNil
 	WaitingViewFromProto(*pb.WaitingResponse) api.WaitingView
+	QueuesViewToProto(api.QueuesView) *pb.QueuesView
+	// goverter:useEmptyOnNil
+	QueuesViewFromProto(*pb.QueuesView) api.QueuesView
+	QueueViewToProto(api.QueueView) *pb.QueueView
+	// goverter:useEmptyOnNil
+	QueueViewFromProto(*pb.QueueView) api.QueueView
+	UsageRequestToProto(api.UsageRequest) *pb.UsageRequest
+	UsageRequestFromProto(*pb.UsageRequest) api.UsageRequest
+	UsageViewToProto(api.UsageView) *pb.UsageView
+	// goverter:useEmptyOnNil
+	UsageViewFromProto(*pb.UsageView) api.UsageView
 
 	// Peer service.
 

@@ -181,6 +181,7 @@ func AppViewFromProto(source *v1.AppView) api.AppView {
 		apiAppView.Archived = (*source).Archived
 		apiAppView.CoreMs = (*source).CoreMs
 		apiAppView.MemoryMiBMs = (*source).MemoryMibMs
+		apiAppView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
 	}
 	return apiAppView
 }
@@ -228,6 +229,7 @@ func AppViewToProto(source api.AppView) *v1.AppView {
 	clusterv1AppView.Archived = source.Archived
 	clusterv1AppView.CoreMs = source.CoreMs
 	clusterv1AppView.MemoryMibMs = source.MemoryMiBMs
+	clusterv1AppView.Footprint = apiFootprintViewToPClusterv1Footprint(source.Footprint)
 	return &clusterv1AppView
 }
 
@@ -807,6 +809,7 @@ func DriverViewFromProto(source *v1.DriverView) api.DriverView {
 		apiDriverView.Archived = (*source).Archived
 		apiDriverView.CoreMs = (*source).CoreMs
 		apiDriverView.MemoryMiBMs = (*source).MemoryMibMs
+		apiDriverView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
 	}
 	return apiDriverView
 }
@@ -861,6 +864,7 @@ func DriverViewToProto(source api.DriverView) *v1.DriverView {
 	clusterv1DriverView.WorkerName = source.WorkerName
 	clusterv1DriverView.Queue = source.Queue
 	clusterv1DriverView.KillGraceMs = source.KillGraceMs
+	clusterv1DriverView.Footprint = apiFootprintViewToPClusterv1Footprint(source.Footprint)
 	return &clusterv1DriverView
 }
 
@@ -1150,6 +1154,8 @@ func ExecutorViewFromProto(source *v1.ExecutorView) api.ExecutorView {
 		apiExecutorView.StdoutPath = (*source).StdoutPath
 		apiExecutorView.StderrPath = (*source).StderrPath
 		apiExecutorView.JobIndex = decodeInt((*source).JobIndex)
+		apiExecutorView.CPUMs = (*source).CpuMs
+		apiExecutorView.MaxRSSMiB = (*source).MaxRssMib
 	}
 	return apiExecutorView
 }
@@ -1182,6 +1188,8 @@ func ExecutorViewToProto(source api.ExecutorView) *v1.ExecutorView {
 	clusterv1ExecutorView.StderrPath = source.StderrPath
 	clusterv1ExecutorView.JobIndex = encodeInt(source.JobIndex)
 	clusterv1ExecutorView.WorkerName = source.WorkerName
+	clusterv1ExecutorView.CpuMs = source.CPUMs
+	clusterv1ExecutorView.MaxRssMib = source.MaxRSSMiB
 	return &clusterv1ExecutorView
 }
 
@@ -1665,6 +1673,84 @@ func PromiseResponseToProto(source wire.PromiseResponse) *v1.PromiseResponse {
 	return &clusterv1PromiseResponse
 }
 
+func QueueViewFromProto(source *v1.QueueView) api.QueueView {
+	var apiQueueView api.QueueView
+	if source != nil {
+		apiQueueView.Name = (*source).Name
+		apiQueueView.Weight = decodeInt((*source).Weight)
+		apiQueueView.Priority = decodeInt((*source).Priority)
+		apiQueueView.MaxCores = decodeInt((*source).MaxCores)
+		apiQueueView.MaxMemoryMiB = (*source).MaxMemoryMib
+		apiQueueView.AllowedUsers = (*source).AllowedUsers
+		apiQueueView.Preemptible = (*source).Preemptible
+		apiQueueView.Load = pClusterv1LoadViewToApiLoadView((*source).Load)
+		apiQueueView.Users = make([]api.UserView, len((*source).Users))
+		for i := 0; i < len((*source).Users); i++ {
+			apiQueueView.Users[i] = pClusterv1UserViewToApiUserView((*source).Users[i])
+		}
+	}
+	return apiQueueView
+}
+
+func QueueViewToProto(source api.QueueView) *v1.QueueView {
+	var clusterv1QueueView v1.QueueView
+	clusterv1QueueView.Name = source.Name
+	clusterv1QueueView.Weight = encodeInt(source.Weight)
+	clusterv1QueueView.Priority = encodeInt(source.Priority)
+	clusterv1QueueView.MaxCores = encodeInt(source.MaxCores)
+	clusterv1QueueView.MaxMemoryMib = source.MaxMemoryMiB
+	clusterv1QueueView.AllowedUsers = source.AllowedUsers
+	clusterv1QueueView.Preemptible = source.Preemptible
+	clusterv1QueueView.Load = apiLoadViewToPClusterv1LoadView(source.Load)
+	if source.Users != nil {
+		clusterv1QueueView.Users = make([]*v1.UserView, len(source.Users))
+		for i := 0; i < len(source.Users); i++ {
+			clusterv1QueueView.Users[i] = apiUserViewToPClusterv1UserView(source.Users[i])
+		}
+	}
+	return &clusterv1QueueView
+}
+
+func QueuesViewFromProto(source *v1.QueuesView) api.QueuesView {
+	var apiQueuesView api.QueuesView
+	if source != nil {
+		apiQueuesView.Version = decodeInt((*source).Version)
+		apiQueuesView.Staleness = StalenessFromProto((*source).Staleness)
+		apiQueuesView.Policy = model.SchedulingPolicy((*source).Policy)
+		apiQueuesView.Total = pClusterv1AmountViewToApiAmountView((*source).Total)
+		apiQueuesView.Queues = make([]api.QueueView, len((*source).Queues))
+		for i := 0; i < len((*source).Queues); i++ {
+			apiQueuesView.Queues[i] = QueueViewFromProto((*source).Queues[i])
+		}
+		apiQueuesView.Demand = make([]api.DemandView, len((*source).Demand))
+		for j := 0; j < len((*source).Demand); j++ {
+			apiQueuesView.Demand[j] = pClusterv1DemandViewToApiDemandView((*source).Demand[j])
+		}
+	}
+	return apiQueuesView
+}
+
+func QueuesViewToProto(source api.QueuesView) *v1.QueuesView {
+	var clusterv1QueuesView v1.QueuesView
+	clusterv1QueuesView.Version = encodeInt(source.Version)
+	clusterv1QueuesView.Staleness = StalenessToProto(source.Staleness)
+	clusterv1QueuesView.Policy = string(source.Policy)
+	clusterv1QueuesView.Total = apiAmountViewToPClusterv1AmountView(source.Total)
+	if source.Queues != nil {
+		clusterv1QueuesView.Queues = make([]*v1.QueueView, len(source.Queues))
+		for i := 0; i < len(source.Queues); i++ {
+			clusterv1QueuesView.Queues[i] = QueueViewToProto(source.Queues[i])
+		}
+	}
+	if source.Demand != nil {
+		clusterv1QueuesView.Demand = make([]*v1.DemandView, len(source.Demand))
+		for j := 0; j < len(source.Demand); j++ {
+			clusterv1QueuesView.Demand[j] = apiDemandViewToPClusterv1DemandView(source.Demand[j])
+		}
+	}
+	return &clusterv1QueuesView
+}
+
 func RecordAuditRequestFromProto(source *v1.RecordAuditRequest) wire.RecordAuditRequest {
 	var wireRecordAuditRequest wire.RecordAuditRequest
 	if source != nil {
@@ -1819,6 +1905,9 @@ func SettingsFromProto(source *v1.SettingsView) model.Settings {
 		modelSettings.DriverShareMilli = decodeInt((*source).DriverShareMilli)
 		modelSettings.DriverHeadroom = (*source).DriverHeadroom
 		modelSettings.KillGraceMs = (*source).KillGraceMs
+		modelSettings.Policy = model.SchedulingPolicy((*source).Policy)
+		modelSettings.PreemptAfterMs = (*source).PreemptAfterMs
+		modelSettings.PreemptGraceMs = (*source).PreemptGraceMs
 		if (*source).Queues != nil {
 			modelSettings.Queues = make([]model.Queue, len((*source).Queues))
 			for i := 0; i < len((*source).Queues); i++ {
@@ -1826,6 +1915,15 @@ func SettingsFromProto(source *v1.SettingsView) model.Settings {
 			}
 		}
 		modelSettings.UserCores = decodeInt((*source).UserCores)
+		modelSettings.UserMemoryMiB = (*source).UserMemoryMib
+		if (*source).Users != nil {
+			modelSettings.Users = make([]model.UserLimits, len((*source).Users))
+			for j := 0; j < len((*source).Users); j++ {
+				modelSettings.Users[j] = pClusterv1UserLimitsToModelUserLimits((*source).Users[j])
+			}
+		}
+		modelSettings.UserWaiting = decodeInt((*source).UserWaiting)
+		modelSettings.UserWaitingMiB = (*source).UserWaitingMib
 		modelSettings.GangAfterMs = (*source).GangAfterMs
 		modelSettings.HistoryRetentionMs = (*source).HistoryRetentionMs
 		modelSettings.HistoryMaxRecords = decodeInt((*source).HistoryMaxRecords)
@@ -1853,6 +1951,18 @@ func SettingsToProto(source model.Settings) *v1.SettingsView {
 	clusterv1SettingsView.KillGraceMs = source.KillGraceMs
 	clusterv1SettingsView.HistoryRetentionMs = source.HistoryRetentionMs
 	clusterv1SettingsView.HistoryMaxRecords = encodeInt(source.HistoryMaxRecords)
+	clusterv1SettingsView.Policy = string(source.Policy)
+	clusterv1SettingsView.PreemptAfterMs = source.PreemptAfterMs
+	clusterv1SettingsView.PreemptGraceMs = source.PreemptGraceMs
+	clusterv1SettingsView.UserMemoryMib = source.UserMemoryMiB
+	if source.Users != nil {
+		clusterv1SettingsView.Users = make([]*v1.UserLimits, len(source.Users))
+		for j := 0; j < len(source.Users); j++ {
+			clusterv1SettingsView.Users[j] = modelUserLimitsToPClusterv1UserLimits(source.Users[j])
+		}
+	}
+	clusterv1SettingsView.UserWaiting = encodeInt(source.UserWaiting)
+	clusterv1SettingsView.UserWaitingMib = source.UserWaitingMiB
 	return &clusterv1SettingsView
 }
 
@@ -1970,6 +2080,54 @@ func TokenViewToProto(source api.TokenView) *v1.TokenView {
 	clusterv1TokenView.CreatedAt = source.CreatedAt
 	clusterv1TokenView.CreatedBy = source.CreatedBy
 	return &clusterv1TokenView
+}
+
+func UsageRequestFromProto(source *v1.UsageRequest) api.UsageRequest {
+	var apiUsageRequest api.UsageRequest
+	if source != nil {
+		apiUsageRequest.SinceMs = (*source).SinceMs
+		apiUsageRequest.ByUser = (*source).ByUser
+		apiUsageRequest.ByQueue = (*source).ByQueue
+		apiUsageRequest.ByDay = (*source).ByDay
+	}
+	return apiUsageRequest
+}
+
+func UsageRequestToProto(source api.UsageRequest) *v1.UsageRequest {
+	var clusterv1UsageRequest v1.UsageRequest
+	clusterv1UsageRequest.SinceMs = source.SinceMs
+	clusterv1UsageRequest.ByUser = source.ByUser
+	clusterv1UsageRequest.ByQueue = source.ByQueue
+	clusterv1UsageRequest.ByDay = source.ByDay
+	return &clusterv1UsageRequest
+}
+
+func UsageViewFromProto(source *v1.UsageView) api.UsageView {
+	var apiUsageView api.UsageView
+	if source != nil {
+		apiUsageView.Version = decodeInt((*source).Version)
+		apiUsageView.Staleness = StalenessFromProto((*source).Staleness)
+		apiUsageView.Since = (*source).Since
+		apiUsageView.Rows = make([]api.UsageRow, len((*source).Rows))
+		for i := 0; i < len((*source).Rows); i++ {
+			apiUsageView.Rows[i] = pClusterv1UsageRowToApiUsageRow((*source).Rows[i])
+		}
+	}
+	return apiUsageView
+}
+
+func UsageViewToProto(source api.UsageView) *v1.UsageView {
+	var clusterv1UsageView v1.UsageView
+	clusterv1UsageView.Version = encodeInt(source.Version)
+	clusterv1UsageView.Staleness = StalenessToProto(source.Staleness)
+	clusterv1UsageView.Since = source.Since
+	if source.Rows != nil {
+		clusterv1UsageView.Rows = make([]*v1.UsageRow, len(source.Rows))
+		for i := 0; i < len(source.Rows); i++ {
+			clusterv1UsageView.Rows[i] = apiUsageRowToPClusterv1UsageRow(source.Rows[i])
+		}
+	}
+	return &clusterv1UsageView
 }
 
 func WaitAppRequestFromProto(source *v1.WaitAppRequest) api.WaitAppRequest {
@@ -2419,6 +2577,19 @@ func apiAlarmViewToPClusterv1AlarmView(source api.AlarmView) *v1.AlarmView {
 	return &clusterv1AlarmView
 }
 
+func apiAmountViewToPClusterv1AmountView(source api.AmountView) *v1.AmountView {
+	var clusterv1AmountView v1.AmountView
+	clusterv1AmountView.Cores = encodeInt(source.Cores)
+	clusterv1AmountView.MemoryMib = source.MemoryMiB
+	if source.Resources != nil {
+		clusterv1AmountView.Resources = make(map[string]int64, len(source.Resources))
+		for key, value := range source.Resources {
+			clusterv1AmountView.Resources[key] = encodeInt(value)
+		}
+	}
+	return &clusterv1AmountView
+}
+
 func apiAppSpecViewToPClusterv1AppSpecView(source api.AppSpecView) *v1.AppSpecView {
 	var clusterv1AppSpecView v1.AppSpecView
 	clusterv1AppSpecView.Disconnect = source.Disconnect
@@ -2432,6 +2603,24 @@ func apiAppSpecViewToPClusterv1AppSpecView(source api.AppSpecView) *v1.AppSpecVi
 	clusterv1AppSpecView.UiUrl = source.UIURL
 	clusterv1AppSpecView.KillGraceMs = source.KillGraceMs
 	return &clusterv1AppSpecView
+}
+
+func apiDemandViewToPClusterv1DemandView(source api.DemandView) *v1.DemandView {
+	var clusterv1DemandView v1.DemandView
+	clusterv1DemandView.Size = apiAmountViewToPClusterv1AmountView(source.Size)
+	clusterv1DemandView.Require = source.Require
+	clusterv1DemandView.Count = encodeInt(source.Count)
+	return &clusterv1DemandView
+}
+
+func apiFootprintViewToPClusterv1Footprint(source api.FootprintView) *v1.Footprint {
+	var clusterv1Footprint v1.Footprint
+	clusterv1Footprint.PeakExecutors = encodeInt(source.PeakExecutors)
+	clusterv1Footprint.PeakCores = encodeInt(source.PeakCores)
+	clusterv1Footprint.PeakMemoryMib = source.PeakMemoryMiB
+	clusterv1Footprint.CpuMs = source.CPUMs
+	clusterv1Footprint.MaxRssMib = source.MaxRSSMiB
+	return &clusterv1Footprint
 }
 
 func apiGossipKeyViewToPClusterv1GossipKeyView(source api.GossipKeyView) *v1.GossipKeyView {
@@ -2457,7 +2646,40 @@ func apiHistoryRecordViewToPClusterv1HistoryRecordView(source api.HistoryRecordV
 	clusterv1HistoryRecordView.ElapsedMs = source.ElapsedMs
 	clusterv1HistoryRecordView.CoreMs = source.CoreMs
 	clusterv1HistoryRecordView.MemoryMibMs = source.MemoryMiBMs
+	clusterv1HistoryRecordView.Footprint = apiFootprintViewToPClusterv1Footprint(source.Footprint)
+	clusterv1HistoryRecordView.Kind = string(source.Kind)
 	return &clusterv1HistoryRecordView
+}
+
+func apiLoadViewToPClusterv1LoadView(source api.LoadView) *v1.LoadView {
+	var clusterv1LoadView v1.LoadView
+	clusterv1LoadView.Share = source.Share
+	clusterv1LoadView.FairShare = source.FairShare
+	clusterv1LoadView.Used = apiAmountViewToPClusterv1AmountView(source.Used)
+	clusterv1LoadView.Waiting = apiAmountViewToPClusterv1AmountView(source.Waiting)
+	clusterv1LoadView.WantsAll = source.WantsAll
+	clusterv1LoadView.RunningWorkloads = encodeInt(source.RunningWorkloads)
+	clusterv1LoadView.WaitingWorkloads = encodeInt(source.WaitingWorkloads)
+	return &clusterv1LoadView
+}
+
+func apiUsageRowToPClusterv1UsageRow(source api.UsageRow) *v1.UsageRow {
+	var clusterv1UsageRow v1.UsageRow
+	clusterv1UsageRow.Day = source.Day
+	clusterv1UsageRow.User = source.User
+	clusterv1UsageRow.Queue = source.Queue
+	clusterv1UsageRow.CoreHours = source.CoreHours
+	clusterv1UsageRow.GibHours = source.GiBHours
+	return &clusterv1UsageRow
+}
+
+func apiUserViewToPClusterv1UserView(source api.UserView) *v1.UserView {
+	var clusterv1UserView v1.UserView
+	clusterv1UserView.Name = source.Name
+	clusterv1UserView.MaxCores = encodeInt(source.MaxCores)
+	clusterv1UserView.MaxMemoryMib = source.MaxMemoryMiB
+	clusterv1UserView.Load = apiLoadViewToPClusterv1LoadView(source.Load)
+	return &clusterv1UserView
 }
 
 func apiWhyHolderToPClusterv1WhyHolder(source api.WhyHolder) *v1.WhyHolder {
@@ -2520,6 +2742,8 @@ func modelExecutorReportToPClusterv1ExecutorReport(source model.ExecutorReport) 
 	clusterv1ExecutorReport.NeverStarted = source.NeverStarted
 	clusterv1ExecutorReport.ReasonCode = string(source.ReasonCode)
 	clusterv1ExecutorReport.Progress = source.Progress
+	clusterv1ExecutorReport.CpuMs = source.CPUMs
+	clusterv1ExecutorReport.MaxRssMib = source.MaxRSSMiB
 	return &clusterv1ExecutorReport
 }
 
@@ -2571,8 +2795,19 @@ func modelQueueToPClusterv1Queue(source model.Queue) *v1.Queue {
 	clusterv1Queue.Name = source.Name
 	clusterv1Queue.Weight = encodeInt(source.Weight)
 	clusterv1Queue.Priority = encodeInt(source.Priority)
-	clusterv1Queue.CapCores = encodeInt(source.CapCores)
+	clusterv1Queue.MaxCores = encodeInt(source.MaxCores)
+	clusterv1Queue.MaxMemoryMib = source.MaxMemoryMiB
+	clusterv1Queue.Users = source.Users
+	clusterv1Queue.Protected = source.Protected
 	return &clusterv1Queue
+}
+
+func modelUserLimitsToPClusterv1UserLimits(source model.UserLimits) *v1.UserLimits {
+	var clusterv1UserLimits v1.UserLimits
+	clusterv1UserLimits.Name = source.Name
+	clusterv1UserLimits.MaxCores = encodeInt(source.MaxCores)
+	clusterv1UserLimits.MaxMemoryMib = source.MaxMemoryMiB
+	return &clusterv1UserLimits
 }
 
 func pApiJobViewToPClusterv1JobView(source *api.JobView) *v1.JobView {
@@ -2601,6 +2836,21 @@ func pClusterv1AlarmViewToApiAlarmView(source *v1.AlarmView) api.AlarmView {
 		apiAlarmView.Text = (*source).Text
 	}
 	return apiAlarmView
+}
+
+func pClusterv1AmountViewToApiAmountView(source *v1.AmountView) api.AmountView {
+	var apiAmountView api.AmountView
+	if source != nil {
+		apiAmountView.Cores = decodeInt((*source).Cores)
+		apiAmountView.MemoryMiB = (*source).MemoryMib
+		if (*source).Resources != nil {
+			apiAmountView.Resources = make(map[string]int, len((*source).Resources))
+			for key, value := range (*source).Resources {
+				apiAmountView.Resources[key] = decodeInt(value)
+			}
+		}
+	}
+	return apiAmountView
 }
 
 func pClusterv1ArtifactToModelArtifact(source *v1.Artifact) model.Artifact {
@@ -2632,6 +2882,16 @@ func pClusterv1CommandToModelCommand(source *v1.Command) model.Command {
 		modelCommand.Dir = decodeBytes((*source).Dir)
 	}
 	return modelCommand
+}
+
+func pClusterv1DemandViewToApiDemandView(source *v1.DemandView) api.DemandView {
+	var apiDemandView api.DemandView
+	if source != nil {
+		apiDemandView.Size = pClusterv1AmountViewToApiAmountView((*source).Size)
+		apiDemandView.Require = (*source).Require
+		apiDemandView.Count = decodeInt((*source).Count)
+	}
+	return apiDemandView
 }
 
 func pClusterv1ExecutorHelloToPWireExecutorHello(source *v1.ExecutorHello) *wire.ExecutorHello {
@@ -2669,6 +2929,8 @@ func pClusterv1ExecutorReportToModelExecutorReport(source *v1.ExecutorReport) mo
 		modelExecutorReport.ReasonCode = model.ReasonCode((*source).ReasonCode)
 		modelExecutorReport.Progress = (*source).Progress
 		modelExecutorReport.NeverStarted = (*source).NeverStarted
+		modelExecutorReport.CPUMs = (*source).CpuMs
+		modelExecutorReport.MaxRSSMiB = (*source).MaxRssMib
 	}
 	return modelExecutorReport
 }
@@ -2698,6 +2960,18 @@ func pClusterv1FileToModelFile(source *v1.File) model.File {
 		modelFile.Data = (*source).Data
 	}
 	return modelFile
+}
+
+func pClusterv1FootprintToApiFootprintView(source *v1.Footprint) api.FootprintView {
+	var apiFootprintView api.FootprintView
+	if source != nil {
+		apiFootprintView.PeakExecutors = decodeInt((*source).PeakExecutors)
+		apiFootprintView.PeakCores = decodeInt((*source).PeakCores)
+		apiFootprintView.PeakMemoryMiB = (*source).PeakMemoryMib
+		apiFootprintView.CPUMs = (*source).CpuMs
+		apiFootprintView.MaxRSSMiB = (*source).MaxRssMib
+	}
+	return apiFootprintView
 }
 
 func pClusterv1GossipKeyViewToApiGossipKeyView(source *v1.GossipKeyView) api.GossipKeyView {
@@ -2736,6 +3010,8 @@ func pClusterv1HistoryRecordViewToApiHistoryRecordView(source *v1.HistoryRecordV
 		apiHistoryRecordView.ElapsedMs = (*source).ElapsedMs
 		apiHistoryRecordView.CoreMs = (*source).CoreMs
 		apiHistoryRecordView.MemoryMiBMs = (*source).MemoryMibMs
+		apiHistoryRecordView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
+		apiHistoryRecordView.Kind = model.Kind((*source).Kind)
 	}
 	return apiHistoryRecordView
 }
@@ -2755,6 +3031,20 @@ func pClusterv1JobViewToPApiJobView(source *v1.JobView) *api.JobView {
 		pApiJobView = &apiJobView
 	}
 	return pApiJobView
+}
+
+func pClusterv1LoadViewToApiLoadView(source *v1.LoadView) api.LoadView {
+	var apiLoadView api.LoadView
+	if source != nil {
+		apiLoadView.Share = (*source).Share
+		apiLoadView.FairShare = (*source).FairShare
+		apiLoadView.Used = pClusterv1AmountViewToApiAmountView((*source).Used)
+		apiLoadView.Waiting = pClusterv1AmountViewToApiAmountView((*source).Waiting)
+		apiLoadView.WantsAll = (*source).WantsAll
+		apiLoadView.RunningWorkloads = decodeInt((*source).RunningWorkloads)
+		apiLoadView.WaitingWorkloads = decodeInt((*source).WaitingWorkloads)
+	}
+	return apiLoadView
 }
 
 func pClusterv1OfferToModelOffer(source *v1.Offer) model.Offer {
@@ -2826,7 +3116,10 @@ func pClusterv1QueueToModelQueue(source *v1.Queue) model.Queue {
 		modelQueue.Name = (*source).Name
 		modelQueue.Weight = decodeInt((*source).Weight)
 		modelQueue.Priority = decodeInt((*source).Priority)
-		modelQueue.CapCores = decodeInt((*source).CapCores)
+		modelQueue.MaxCores = decodeInt((*source).MaxCores)
+		modelQueue.MaxMemoryMiB = (*source).MaxMemoryMib
+		modelQueue.Users = (*source).Users
+		modelQueue.Protected = (*source).Protected
 	}
 	return modelQueue
 }
@@ -2850,6 +3143,39 @@ func pClusterv1SparkSpecToPModelSparkSpec(source *v1.SparkSpec) *model.SparkSpec
 		pModelSparkSpec = &modelSparkSpec
 	}
 	return pModelSparkSpec
+}
+
+func pClusterv1UsageRowToApiUsageRow(source *v1.UsageRow) api.UsageRow {
+	var apiUsageRow api.UsageRow
+	if source != nil {
+		apiUsageRow.Day = (*source).Day
+		apiUsageRow.User = (*source).User
+		apiUsageRow.Queue = (*source).Queue
+		apiUsageRow.CoreHours = (*source).CoreHours
+		apiUsageRow.GiBHours = (*source).GibHours
+	}
+	return apiUsageRow
+}
+
+func pClusterv1UserLimitsToModelUserLimits(source *v1.UserLimits) model.UserLimits {
+	var modelUserLimits model.UserLimits
+	if source != nil {
+		modelUserLimits.Name = (*source).Name
+		modelUserLimits.MaxCores = decodeInt((*source).MaxCores)
+		modelUserLimits.MaxMemoryMiB = (*source).MaxMemoryMib
+	}
+	return modelUserLimits
+}
+
+func pClusterv1UserViewToApiUserView(source *v1.UserView) api.UserView {
+	var apiUserView api.UserView
+	if source != nil {
+		apiUserView.Name = (*source).Name
+		apiUserView.MaxCores = decodeInt((*source).MaxCores)
+		apiUserView.MaxMemoryMiB = (*source).MaxMemoryMib
+		apiUserView.Load = pClusterv1LoadViewToApiLoadView((*source).Load)
+	}
+	return apiUserView
 }
 
 func pClusterv1WhyHolderToApiWhyHolder(source *v1.WhyHolder) api.WhyHolder {

@@ -215,7 +215,7 @@ var cases = []struct {
 		"LEFT_OVER 1 core can't be used: executor needs 2",
 	}},
 	{"queue cap", func(s *state) (string, Options) {
-		s.settings.Queues = []model.Queue{{Name: "batch", Weight: 1, CapCores: 4}}
+		s.settings.Queues = []model.Queue{{Name: "batch", Weight: 1, MaxCores: 4}}
 		s.worker("w1", 8, 8192, 0)
 		b := s.app("b", 1, 4, 1024)
 		b.Spec.Queue = "batch"

@@ -49,11 +49,11 @@ func (x *Explainer) limits(a *model.App, n *need) []api.WhyReason {
 	if len(x.settings.Queues) == 0 {
 		return out
 	}
-	if q := x.settings.Queue(a.Spec.QueueName()); q.CapCores > 0 {
+	if q := x.settings.Queue(a.Spec.QueueName()); q.MaxCores > 0 {
 		out = append(out, x.reached(&limit{
-			code: api.WhyQueueCap, most: q.CapCores, holds: x.v.QueueCores(q.Name), name: "cap_cores for queue " + q.Name,
+			code: api.WhyQueueCap, most: q.MaxCores, holds: x.v.QueueCores(q.Name), name: "cap_cores for queue " + q.Name,
 			holders: func() []api.WhyHolder {
-				return x.holdingCores("queue "+q.Name, q.CapCores, func(o *model.App) bool { return o.Spec.QueueName() == q.Name })
+				return x.holdingCores("queue "+q.Name, q.MaxCores, func(o *model.App) bool { return o.Spec.QueueName() == q.Name })
 			},
 		}, n)...)
 	}

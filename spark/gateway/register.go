@@ -159,7 +159,7 @@ func (s *settings) set(spec *model.AppSpec, name, value string) (err error) {
 	case "HEARTH_KILL_GRACE":
 		spec.KillGraceMs, err = config.ParseKillGrace(value)
 	case "HEARTH_MEMORY_LIMIT":
-		spec.Spark.MemoryLimitMiB, err = config.ParseMemory(value)
+		spec.Spark.MemoryLimitMiB, err = model.ParseMemory(value)
 		if err == nil && spec.Spark.MemoryLimitMiB <= spec.Profile.MemoryMiB {
 			err = fmt.Errorf("%s must exceed spark.executor.memory (%dm), because it covers more than the heap", value, spec.Profile.MemoryMiB)
 		}

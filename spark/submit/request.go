@@ -133,7 +133,7 @@ func (r Request) readSize(spec *model.DriverSpec) error {
 	profile := func(prefix string) model.Profile {
 		p := model.Profile{Cores: count(prefix+"cores", 1), Resources: map[string]int{}}
 		var err error
-		if p.MemoryMiB, err = config.ParseMemory(r.property(prefix+"memory", "1g")); err != nil || p.MemoryMiB == 0 {
+		if p.MemoryMiB, err = model.ParseMemory(r.property(prefix+"memory", "1g")); err != nil || p.MemoryMiB == 0 {
 			bad(prefix+"memory", "a size such as 512m or 4g")
 		}
 		for _, key := range slices.Sorted(maps.Keys(r.Properties)) {

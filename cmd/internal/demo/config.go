@@ -6,7 +6,7 @@ import (
 	"io"
 	"path/filepath"
 
-	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/model"
 )
 
 // Cluster sizes. The word count needs a quorum and one worker to survive the kills.
@@ -88,7 +88,7 @@ func (c Config) Validate() error {
 	if c.WorkerCores < 1 {
 		bad("--worker-cores %d: must be at least 1", c.WorkerCores)
 	}
-	memory, err := config.ParseMemory(c.WorkerMemory)
+	memory, err := model.ParseMemory(c.WorkerMemory)
 	switch {
 	case err != nil:
 		bad("--worker-memory %q: %w", c.WorkerMemory, err)

@@ -121,6 +121,12 @@ func (c *cluster) KillExecutors(_ context.Context, _ rpc.CallInfo, req api.KillE
 
 func (c *cluster) Why(context.Context, string) (api.Why, error) { return c.why, nil }
 
+func (c *cluster) Queues(context.Context) (api.QueuesView, error) { return api.QueuesView{}, nil }
+
+func (c *cluster) Usage(context.Context, api.UsageRequest) (api.UsageView, error) {
+	return api.UsageView{}, nil
+}
+
 func (c *cluster) Waiting(context.Context) (api.WaitingView, error) {
 	return api.WaitingView{}, nil
 }

@@ -137,7 +137,7 @@ func readQueue(v any) (model.Queue, error) {
 		}
 		q.Priority = int(n)
 	}
-	q.CapCores = atMost(f.number("cap_cores", 0, 0), model.MaxTotalCores)
+	q.MaxCores = atMost(f.number("cap_cores", 0, 0), model.MaxTotalCores)
 	return q, f.done()
 }
 

@@ -815,6 +815,8 @@ type HistoryRecordView struct {
 	ElapsedMs     int64                  `protobuf:"varint,11,opt,name=elapsed_ms,json=elapsedMs,proto3" json:"elapsed_ms,omitempty"`
 	CoreMs        int64                  `protobuf:"varint,12,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
 	MemoryMibMs   int64                  `protobuf:"varint,13,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
+	Footprint     *Footprint             `protobuf:"bytes,14,opt,name=footprint,proto3" json:"footprint,omitempty"`
+	Kind          string                 `protobuf:"bytes,15,opt,name=kind,proto3" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -938,6 +940,20 @@ func (x *HistoryRecordView) GetMemoryMibMs() int64 {
 		return x.MemoryMibMs
 	}
 	return 0
+}
+
+func (x *HistoryRecordView) GetFootprint() *Footprint {
+	if x != nil {
+		return x.Footprint
+	}
+	return nil
+}
+
+func (x *HistoryRecordView) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
 }
 
 type WorkersResponse struct {
@@ -1750,8 +1766,15 @@ type SettingsView struct {
 	DriverHeadroom        bool                   `protobuf:"varint,10,opt,name=driver_headroom,json=driverHeadroom,proto3" json:"driver_headroom,omitempty"`
 	KillGraceMs           int64                  `protobuf:"varint,11,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
 	// 0 means the default.
-	HistoryRetentionMs int64 `protobuf:"varint,40,opt,name=history_retention_ms,json=historyRetentionMs,proto3" json:"history_retention_ms,omitempty"`
-	HistoryMaxRecords  int64 `protobuf:"varint,41,opt,name=history_max_records,json=historyMaxRecords,proto3" json:"history_max_records,omitempty"`
+	HistoryRetentionMs int64         `protobuf:"varint,40,opt,name=history_retention_ms,json=historyRetentionMs,proto3" json:"history_retention_ms,omitempty"`
+	HistoryMaxRecords  int64         `protobuf:"varint,41,opt,name=history_max_records,json=historyMaxRecords,proto3" json:"history_max_records,omitempty"`
+	Policy             string        `protobuf:"bytes,12,opt,name=policy,proto3" json:"policy,omitempty"`
+	PreemptAfterMs     int64         `protobuf:"varint,13,opt,name=preempt_after_ms,json=preemptAfterMs,proto3" json:"preempt_after_ms,omitempty"`
+	PreemptGraceMs     int64         `protobuf:"varint,14,opt,name=preempt_grace_ms,json=preemptGraceMs,proto3" json:"preempt_grace_ms,omitempty"`
+	UserMemoryMib      int64         `protobuf:"varint,15,opt,name=user_memory_mib,json=userMemoryMib,proto3" json:"user_memory_mib,omitempty"`
+	Users              []*UserLimits `protobuf:"bytes,16,rep,name=users,proto3" json:"users,omitempty"` // sorted by name
+	UserWaiting        int64         `protobuf:"varint,17,opt,name=user_waiting,json=userWaiting,proto3" json:"user_waiting,omitempty"`
+	UserWaitingMib     int64         `protobuf:"varint,18,opt,name=user_waiting_mib,json=userWaitingMib,proto3" json:"user_waiting_mib,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1877,12 +1900,64 @@ func (x *SettingsView) GetHistoryMaxRecords() int64 {
 	return 0
 }
 
+func (x *SettingsView) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
+func (x *SettingsView) GetPreemptAfterMs() int64 {
+	if x != nil {
+		return x.PreemptAfterMs
+	}
+	return 0
+}
+
+func (x *SettingsView) GetPreemptGraceMs() int64 {
+	if x != nil {
+		return x.PreemptGraceMs
+	}
+	return 0
+}
+
+func (x *SettingsView) GetUserMemoryMib() int64 {
+	if x != nil {
+		return x.UserMemoryMib
+	}
+	return 0
+}
+
+func (x *SettingsView) GetUsers() []*UserLimits {
+	if x != nil {
+		return x.Users
+	}
+	return nil
+}
+
+func (x *SettingsView) GetUserWaiting() int64 {
+	if x != nil {
+		return x.UserWaiting
+	}
+	return 0
+}
+
+func (x *SettingsView) GetUserWaitingMib() int64 {
+	if x != nil {
+		return x.UserWaitingMib
+	}
+	return 0
+}
+
 type Queue struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Weight        int64                  `protobuf:"varint,2,opt,name=weight,proto3" json:"weight,omitempty"`
 	Priority      int64                  `protobuf:"varint,3,opt,name=priority,proto3" json:"priority,omitempty"`
-	CapCores      int64                  `protobuf:"varint,4,opt,name=cap_cores,json=capCores,proto3" json:"cap_cores,omitempty"`
+	MaxCores      int64                  `protobuf:"varint,4,opt,name=max_cores,json=maxCores,proto3" json:"max_cores,omitempty"`
+	MaxMemoryMib  int64                  `protobuf:"varint,5,opt,name=max_memory_mib,json=maxMemoryMib,proto3" json:"max_memory_mib,omitempty"`
+	Users         []string               `protobuf:"bytes,6,rep,name=users,proto3" json:"users,omitempty"`
+	Protected     bool                   `protobuf:"varint,7,opt,name=protected,proto3" json:"protected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1938,11 +2013,32 @@ func (x *Queue) GetPriority() int64 {
 	return 0
 }
 
-func (x *Queue) GetCapCores() int64 {
+func (x *Queue) GetMaxCores() int64 {
 	if x != nil {
-		return x.CapCores
+		return x.MaxCores
 	}
 	return 0
+}
+
+func (x *Queue) GetMaxMemoryMib() int64 {
+	if x != nil {
+		return x.MaxMemoryMib
+	}
+	return 0
+}
+
+func (x *Queue) GetUsers() []string {
+	if x != nil {
+		return x.Users
+	}
+	return nil
+}
+
+func (x *Queue) GetProtected() bool {
+	if x != nil {
+		return x.Protected
+	}
+	return false
 }
 
 type StalenessView struct {
@@ -2692,8 +2788,9 @@ type AppView struct {
 	// Only the history still has it, with at most its last executor.
 	Archived bool `protobuf:"varint,40,opt,name=archived,proto3" json:"archived,omitempty"`
 	// Allocation multiplied by time. Set once terminal.
-	CoreMs        int64 `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
-	MemoryMibMs   int64 `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
+	CoreMs        int64      `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
+	MemoryMibMs   int64      `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
+	Footprint     *Footprint `protobuf:"bytes,43,opt,name=footprint,proto3" json:"footprint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2945,6 +3042,13 @@ func (x *AppView) GetMemoryMibMs() int64 {
 	return 0
 }
 
+func (x *AppView) GetFootprint() *Footprint {
+	if x != nil {
+		return x.Footprint
+	}
+	return nil
+}
+
 type JobView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Retries       int64                  `protobuf:"varint,1,opt,name=retries,proto3" json:"retries,omitempty"`
@@ -3028,6 +3132,8 @@ type ExecutorView struct {
 	StderrPath    string                 `protobuf:"bytes,19,opt,name=stderr_path,json=stderrPath,proto3" json:"stderr_path,omitempty"`
 	JobIndex      int64                  `protobuf:"varint,20,opt,name=job_index,json=jobIndex,proto3" json:"job_index,omitempty"`
 	WorkerName    string                 `protobuf:"bytes,40,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
+	CpuMs         int64                  `protobuf:"varint,21,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
+	MaxRssMib     int64                  `protobuf:"varint,22,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3209,6 +3315,20 @@ func (x *ExecutorView) GetWorkerName() string {
 	return ""
 }
 
+func (x *ExecutorView) GetCpuMs() int64 {
+	if x != nil {
+		return x.CpuMs
+	}
+	return 0
+}
+
+func (x *ExecutorView) GetMaxRssMib() int64 {
+	if x != nil {
+		return x.MaxRssMib
+	}
+	return 0
+}
+
 type GossipMemberView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3285,6 +3405,144 @@ func (x *GossipMemberView) GetGrpcAddr() string {
 	return ""
 }
 
+type UserLimits struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// -1 selects the limit for all users, and 0 means no limit.
+	MaxCores      int64 `protobuf:"zigzag64,2,opt,name=max_cores,json=maxCores,proto3" json:"max_cores,omitempty"`
+	MaxMemoryMib  int64 `protobuf:"zigzag64,3,opt,name=max_memory_mib,json=maxMemoryMib,proto3" json:"max_memory_mib,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UserLimits) Reset() {
+	*x = UserLimits{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UserLimits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UserLimits) ProtoMessage() {}
+
+func (x *UserLimits) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
+func (*UserLimits) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *UserLimits) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *UserLimits) GetMaxCores() int64 {
+	if x != nil {
+		return x.MaxCores
+	}
+	return 0
+}
+
+func (x *UserLimits) GetMaxMemoryMib() int64 {
+	if x != nil {
+		return x.MaxMemoryMib
+	}
+	return 0
+}
+
+// model.Footprint documents the fields.
+type Footprint struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	PeakExecutors int64                  `protobuf:"varint,1,opt,name=peak_executors,json=peakExecutors,proto3" json:"peak_executors,omitempty"`
+	PeakCores     int64                  `protobuf:"varint,2,opt,name=peak_cores,json=peakCores,proto3" json:"peak_cores,omitempty"`
+	PeakMemoryMib int64                  `protobuf:"varint,3,opt,name=peak_memory_mib,json=peakMemoryMib,proto3" json:"peak_memory_mib,omitempty"`
+	CpuMs         int64                  `protobuf:"varint,4,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
+	MaxRssMib     int64                  `protobuf:"varint,5,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Footprint) Reset() {
+	*x = Footprint{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Footprint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Footprint) ProtoMessage() {}
+
+func (x *Footprint) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
+func (*Footprint) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *Footprint) GetPeakExecutors() int64 {
+	if x != nil {
+		return x.PeakExecutors
+	}
+	return 0
+}
+
+func (x *Footprint) GetPeakCores() int64 {
+	if x != nil {
+		return x.PeakCores
+	}
+	return 0
+}
+
+func (x *Footprint) GetPeakMemoryMib() int64 {
+	if x != nil {
+		return x.PeakMemoryMib
+	}
+	return 0
+}
+
+func (x *Footprint) GetCpuMs() int64 {
+	if x != nil {
+		return x.CpuMs
+	}
+	return 0
+}
+
+func (x *Footprint) GetMaxRssMib() int64 {
+	if x != nil {
+		return x.MaxRssMib
+	}
+	return 0
+}
+
 var File_cluster_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_cluster_proto_rawDesc = "" +
@@ -3351,7 +3609,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\arecords\x18\x03 \x03(\v2$.hearth.cluster.v1.HistoryRecordViewR\arecords\x12\x12\n" +
 	"\x04more\x18\x04 \x01(\bR\x04more\x12\x12\n" +
 	"\x04full\x18\x05 \x01(\bR\x04full\x12\x1b\n" +
-	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\xe5\x02\n" +
+	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\xb5\x03\n" +
 	"\x11HistoryRecordView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -3368,7 +3626,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"elapsed_ms\x18\v \x01(\x03R\telapsedMs\x12\x17\n" +
 	"\acore_ms\x18\f \x01(\x03R\x06coreMs\x12\"\n" +
-	"\rmemory_mib_ms\x18\r \x01(\x03R\vmemoryMibMs\"\x8a\x01\n" +
+	"\rmemory_mib_ms\x18\r \x01(\x03R\vmemoryMibMs\x12:\n" +
+	"\tfootprint\x18\x0e \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x12\x12\n" +
+	"\x04kind\x18\x0f \x01(\tR\x04kind\"\x8a\x01\n" +
 	"\x0fWorkersResponse\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x127\n" +
 	"\aworkers\x18\x02 \x03(\v2\x1d.hearth.cluster.v1.WorkerViewR\aworkers\"6\n" +
@@ -3417,7 +3677,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\rGossipKeyView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aholders\x18\x02 \x01(\x03R\aholders\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\x03R\aprimary\"\xb4\x04\n" +
+	"\aprimary\x18\x03 \x01(\x03R\aprimary\"\xca\x06\n" +
 	"\fSettingsView\x12&\n" +
 	"\x0fspread_out_apps\x18\x01 \x01(\bR\rspreadOutApps\x126\n" +
 	"\x17worker_selection_policy\x18\x02 \x01(\tR\x15workerSelectionPolicy\x12#\n" +
@@ -3434,12 +3694,22 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	" \x01(\bR\x0edriverHeadroom\x12\"\n" +
 	"\rkill_grace_ms\x18\v \x01(\x03R\vkillGraceMs\x120\n" +
 	"\x14history_retention_ms\x18( \x01(\x03R\x12historyRetentionMs\x12.\n" +
-	"\x13history_max_records\x18) \x01(\x03R\x11historyMaxRecords\"l\n" +
+	"\x13history_max_records\x18) \x01(\x03R\x11historyMaxRecords\x12\x16\n" +
+	"\x06policy\x18\f \x01(\tR\x06policy\x12(\n" +
+	"\x10preempt_after_ms\x18\r \x01(\x03R\x0epreemptAfterMs\x12(\n" +
+	"\x10preempt_grace_ms\x18\x0e \x01(\x03R\x0epreemptGraceMs\x12&\n" +
+	"\x0fuser_memory_mib\x18\x0f \x01(\x03R\ruserMemoryMib\x123\n" +
+	"\x05users\x18\x10 \x03(\v2\x1d.hearth.cluster.v1.UserLimitsR\x05users\x12!\n" +
+	"\fuser_waiting\x18\x11 \x01(\x03R\vuserWaiting\x12(\n" +
+	"\x10user_waiting_mib\x18\x12 \x01(\x03R\x0euserWaitingMib\"\xc6\x01\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x03R\x06weight\x12\x1a\n" +
 	"\bpriority\x18\x03 \x01(\x03R\bpriority\x12\x1b\n" +
-	"\tcap_cores\x18\x04 \x01(\x03R\bcapCores\"\xfd\x01\n" +
+	"\tmax_cores\x18\x04 \x01(\x03R\bmaxCores\x12$\n" +
+	"\x0emax_memory_mib\x18\x05 \x01(\x03R\fmaxMemoryMib\x12\x14\n" +
+	"\x05users\x18\x06 \x03(\tR\x05users\x12\x1c\n" +
+	"\tprotected\x18\a \x01(\bR\tprotected\"\xfd\x01\n" +
 	"\rStalenessView\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x1f\n" +
@@ -3535,7 +3805,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe9\b\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa5\t\n" +
 	"\aAppView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -3569,14 +3839,15 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x03job\x18\x1c \x01(\v2\x1a.hearth.cluster.v1.JobViewR\x03job\x12\x1a\n" +
 	"\barchived\x18( \x01(\bR\barchived\x12\x17\n" +
 	"\acore_ms\x18) \x01(\x03R\x06coreMs\x12\"\n" +
-	"\rmemory_mib_ms\x18* \x01(\x03R\vmemoryMibMs\x1aA\n" +
+	"\rmemory_mib_ms\x18* \x01(\x03R\vmemoryMibMs\x12:\n" +
+	"\tfootprint\x18+ \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x1aA\n" +
 	"\x13EndedExecutorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"b\n" +
 	"\aJobView\x12\x18\n" +
 	"\aretries\x18\x01 \x01(\x03R\aretries\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\x03R\x06failed\x12%\n" +
-	"\x0efailed_indexes\x18\x03 \x03(\x03R\rfailedIndexes\"\xc4\x05\n" +
+	"\x0efailed_indexes\x18\x03 \x03(\x03R\rfailedIndexes\"\xfb\x05\n" +
 	"\fExecutorView\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
 	"\bexecutor\x18\x02 \x01(\x03R\bexecutor\x12\x18\n" +
@@ -3603,7 +3874,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"stderrPath\x12\x1b\n" +
 	"\tjob_index\x18\x14 \x01(\x03R\bjobIndex\x12\x1f\n" +
 	"\vworker_name\x18( \x01(\tR\n" +
-	"workerName\x1aZ\n" +
+	"workerName\x12\x15\n" +
+	"\x06cpu_ms\x18\x15 \x01(\x03R\x05cpuMs\x12\x1e\n" +
+	"\vmax_rss_mib\x18\x16 \x01(\x03R\tmaxRssMib\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\"\x88\x01\n" +
@@ -3612,7 +3885,19 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x16\n" +
 	"\x06status\x18\x03 \x01(\tR\x06status\x12\x1b\n" +
 	"\tserf_addr\x18\x04 \x01(\tR\bserfAddr\x12\x1b\n" +
-	"\tgrpc_addr\x18\x05 \x01(\tR\bgrpcAddr2\x8b\x0f\n" +
+	"\tgrpc_addr\x18\x05 \x01(\tR\bgrpcAddr\"c\n" +
+	"\n" +
+	"UserLimits\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
+	"\tmax_cores\x18\x02 \x01(\x12R\bmaxCores\x12$\n" +
+	"\x0emax_memory_mib\x18\x03 \x01(\x12R\fmaxMemoryMib\"\xb0\x01\n" +
+	"\tFootprint\x12%\n" +
+	"\x0epeak_executors\x18\x01 \x01(\x03R\rpeakExecutors\x12\x1d\n" +
+	"\n" +
+	"peak_cores\x18\x02 \x01(\x03R\tpeakCores\x12&\n" +
+	"\x0fpeak_memory_mib\x18\x03 \x01(\x03R\rpeakMemoryMib\x12\x15\n" +
+	"\x06cpu_ms\x18\x04 \x01(\x03R\x05cpuMs\x12\x1e\n" +
+	"\vmax_rss_mib\x18\x05 \x01(\x03R\tmaxRssMib2\x8b\x0f\n" +
 	"\aCluster\x12\\\n" +
 	"\vRegisterApp\x12%.hearth.cluster.v1.RegisterAppRequest\x1a&.hearth.cluster.v1.RegisterAppResponse\x12J\n" +
 	"\tFinishApp\x12#.hearth.cluster.v1.FinishAppRequest\x1a\x18.hearth.cluster.v1.Empty\x12F\n" +
@@ -3653,7 +3938,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_cluster_proto_rawDescData
 }
 
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*RegisterAppRequest)(nil),        // 0: hearth.cluster.v1.RegisterAppRequest
 	(*RegisterAppResponse)(nil),       // 1: hearth.cluster.v1.RegisterAppResponse
@@ -3694,112 +3979,117 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*JobView)(nil),                   // 36: hearth.cluster.v1.JobView
 	(*ExecutorView)(nil),              // 37: hearth.cluster.v1.ExecutorView
 	(*GossipMemberView)(nil),          // 38: hearth.cluster.v1.GossipMemberView
-	nil,                               // 39: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	nil,                               // 40: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
-	nil,                               // 41: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	nil,                               // 42: hearth.cluster.v1.WorkerView.ResourcesEntry
-	nil,                               // 43: hearth.cluster.v1.WorkerView.ResourcesUsedEntry
-	nil,                               // 44: hearth.cluster.v1.WorkerView.LabelsEntry
-	nil,                               // 45: hearth.cluster.v1.AppView.EndedExecutorsEntry
-	nil,                               // 46: hearth.cluster.v1.ExecutorView.ResourcesEntry
-	(*AppSpec)(nil),                   // 47: hearth.cluster.v1.AppSpec
-	(*DrainTerms)(nil),                // 48: hearth.cluster.v1.DrainTerms
-	(*AppSpecView)(nil),               // 49: hearth.cluster.v1.AppSpecView
-	(*Profile)(nil),                   // 50: hearth.cluster.v1.Profile
-	(*Addresses)(nil),                 // 51: hearth.cluster.v1.Addresses
-	(*Empty)(nil),                     // 52: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),                // 53: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),                  // 54: hearth.cluster.v1.LogChunk
+	(*UserLimits)(nil),                // 39: hearth.cluster.v1.UserLimits
+	(*Footprint)(nil),                 // 40: hearth.cluster.v1.Footprint
+	nil,                               // 41: hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	nil,                               // 42: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	nil,                               // 43: hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	nil,                               // 44: hearth.cluster.v1.WorkerView.ResourcesEntry
+	nil,                               // 45: hearth.cluster.v1.WorkerView.ResourcesUsedEntry
+	nil,                               // 46: hearth.cluster.v1.WorkerView.LabelsEntry
+	nil,                               // 47: hearth.cluster.v1.AppView.EndedExecutorsEntry
+	nil,                               // 48: hearth.cluster.v1.ExecutorView.ResourcesEntry
+	(*AppSpec)(nil),                   // 49: hearth.cluster.v1.AppSpec
+	(*DrainTerms)(nil),                // 50: hearth.cluster.v1.DrainTerms
+	(*AppSpecView)(nil),               // 51: hearth.cluster.v1.AppSpecView
+	(*Profile)(nil),                   // 52: hearth.cluster.v1.Profile
+	(*Addresses)(nil),                 // 53: hearth.cluster.v1.Addresses
+	(*Empty)(nil),                     // 54: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),                // 55: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),                  // 56: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	47, // 0: hearth.cluster.v1.RegisterAppRequest.spec:type_name -> hearth.cluster.v1.AppSpec
-	39, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
-	40, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
+	49, // 0: hearth.cluster.v1.RegisterAppRequest.spec:type_name -> hearth.cluster.v1.AppSpec
+	41, // 1: hearth.cluster.v1.SetTargetsRequest.totals:type_name -> hearth.cluster.v1.SetTargetsRequest.TotalsEntry
+	42, // 2: hearth.cluster.v1.SetTargetsRequest.profiles:type_name -> hearth.cluster.v1.SetTargetsRequest.ProfilesEntry
 	30, // 3: hearth.cluster.v1.AppsResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
 	35, // 4: hearth.cluster.v1.AppsResponse.apps:type_name -> hearth.cluster.v1.AppView
 	30, // 5: hearth.cluster.v1.HistoryView.staleness:type_name -> hearth.cluster.v1.StalenessView
 	12, // 6: hearth.cluster.v1.HistoryView.records:type_name -> hearth.cluster.v1.HistoryRecordView
-	30, // 7: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	34, // 8: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
-	14, // 9: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	48, // 10: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
-	14, // 11: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
-	41, // 12: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
-	33, // 13: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
-	38, // 14: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
-	27, // 15: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
-	29, // 16: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
-	30, // 17: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	33, // 18: hearth.cluster.v1.ClusterView.masters:type_name -> hearth.cluster.v1.MasterView
-	34, // 19: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
-	35, // 20: hearth.cluster.v1.ClusterView.apps:type_name -> hearth.cluster.v1.AppView
-	32, // 21: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
-	42, // 22: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
-	43, // 23: hearth.cluster.v1.WorkerView.resources_used:type_name -> hearth.cluster.v1.WorkerView.ResourcesUsedEntry
-	44, // 24: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
-	18, // 25: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
-	37, // 26: hearth.cluster.v1.AppView.executors:type_name -> hearth.cluster.v1.ExecutorView
-	49, // 27: hearth.cluster.v1.AppView.spec:type_name -> hearth.cluster.v1.AppSpecView
-	45, // 28: hearth.cluster.v1.AppView.ended_executors:type_name -> hearth.cluster.v1.AppView.EndedExecutorsEntry
-	36, // 29: hearth.cluster.v1.AppView.job:type_name -> hearth.cluster.v1.JobView
-	46, // 30: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
-	50, // 31: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
-	51, // 32: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	51, // 33: hearth.cluster.v1.WorkerView.ResourcesUsedEntry.value:type_name -> hearth.cluster.v1.Addresses
-	51, // 34: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	0,  // 35: hearth.cluster.v1.Cluster.RegisterApp:input_type -> hearth.cluster.v1.RegisterAppRequest
-	2,  // 36: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
-	3,  // 37: hearth.cluster.v1.Cluster.KillApp:input_type -> hearth.cluster.v1.KillAppRequest
-	4,  // 38: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
-	5,  // 39: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
-	52, // 40: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
-	52, // 41: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
-	6,  // 42: hearth.cluster.v1.Cluster.Apps:input_type -> hearth.cluster.v1.AppsRequest
-	8,  // 43: hearth.cluster.v1.Cluster.App:input_type -> hearth.cluster.v1.AppRequest
-	52, // 44: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
-	9,  // 45: hearth.cluster.v1.Cluster.WaitApp:input_type -> hearth.cluster.v1.WaitAppRequest
-	52, // 46: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
-	19, // 47: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
-	52, // 48: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
-	21, // 49: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
-	22, // 50: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
-	52, // 51: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
-	52, // 52: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
-	53, // 53: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	52, // 54: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
-	25, // 55: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
-	15, // 56: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
-	16, // 57: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
-	10, // 58: hearth.cluster.v1.Cluster.History:input_type -> hearth.cluster.v1.HistoryRequest
-	1,  // 59: hearth.cluster.v1.Cluster.RegisterApp:output_type -> hearth.cluster.v1.RegisterAppResponse
-	52, // 60: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
-	52, // 61: hearth.cluster.v1.Cluster.KillApp:output_type -> hearth.cluster.v1.Empty
-	52, // 62: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
-	52, // 63: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
-	30, // 64: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
-	31, // 65: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
-	7,  // 66: hearth.cluster.v1.Cluster.Apps:output_type -> hearth.cluster.v1.AppsResponse
-	35, // 67: hearth.cluster.v1.Cluster.App:output_type -> hearth.cluster.v1.AppView
-	13, // 68: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
-	35, // 69: hearth.cluster.v1.Cluster.WaitApp:output_type -> hearth.cluster.v1.AppView
-	28, // 70: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
-	52, // 71: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
-	20, // 72: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
-	52, // 73: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
-	52, // 74: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
-	23, // 75: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
-	24, // 76: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
-	54, // 77: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	26, // 78: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	26, // 79: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
-	17, // 80: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	17, // 81: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
-	11, // 82: hearth.cluster.v1.Cluster.History:output_type -> hearth.cluster.v1.HistoryView
-	59, // [59:83] is the sub-list for method output_type
-	35, // [35:59] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	40, // 7: hearth.cluster.v1.HistoryRecordView.footprint:type_name -> hearth.cluster.v1.Footprint
+	30, // 8: hearth.cluster.v1.WorkersResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	34, // 9: hearth.cluster.v1.WorkersResponse.workers:type_name -> hearth.cluster.v1.WorkerView
+	14, // 10: hearth.cluster.v1.DrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
+	50, // 11: hearth.cluster.v1.DrainWorkersRequest.terms:type_name -> hearth.cluster.v1.DrainTerms
+	14, // 12: hearth.cluster.v1.UndrainWorkersRequest.workers:type_name -> hearth.cluster.v1.WorkerChoice
+	43, // 13: hearth.cluster.v1.SetSettingsRequest.values:type_name -> hearth.cluster.v1.SetSettingsRequest.ValuesEntry
+	33, // 14: hearth.cluster.v1.RaftServersResponse.masters:type_name -> hearth.cluster.v1.MasterView
+	38, // 15: hearth.cluster.v1.GossipMembersResponse.members:type_name -> hearth.cluster.v1.GossipMemberView
+	27, // 16: hearth.cluster.v1.GossipKeysView.keys:type_name -> hearth.cluster.v1.GossipKeyView
+	29, // 17: hearth.cluster.v1.SettingsView.queues:type_name -> hearth.cluster.v1.Queue
+	39, // 18: hearth.cluster.v1.SettingsView.users:type_name -> hearth.cluster.v1.UserLimits
+	30, // 19: hearth.cluster.v1.ClusterView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	33, // 20: hearth.cluster.v1.ClusterView.masters:type_name -> hearth.cluster.v1.MasterView
+	34, // 21: hearth.cluster.v1.ClusterView.workers:type_name -> hearth.cluster.v1.WorkerView
+	35, // 22: hearth.cluster.v1.ClusterView.apps:type_name -> hearth.cluster.v1.AppView
+	32, // 23: hearth.cluster.v1.ClusterView.alarms:type_name -> hearth.cluster.v1.AlarmView
+	44, // 24: hearth.cluster.v1.WorkerView.resources:type_name -> hearth.cluster.v1.WorkerView.ResourcesEntry
+	45, // 25: hearth.cluster.v1.WorkerView.resources_used:type_name -> hearth.cluster.v1.WorkerView.ResourcesUsedEntry
+	46, // 26: hearth.cluster.v1.WorkerView.labels:type_name -> hearth.cluster.v1.WorkerView.LabelsEntry
+	18, // 27: hearth.cluster.v1.WorkerView.drain:type_name -> hearth.cluster.v1.DrainView
+	37, // 28: hearth.cluster.v1.AppView.executors:type_name -> hearth.cluster.v1.ExecutorView
+	51, // 29: hearth.cluster.v1.AppView.spec:type_name -> hearth.cluster.v1.AppSpecView
+	47, // 30: hearth.cluster.v1.AppView.ended_executors:type_name -> hearth.cluster.v1.AppView.EndedExecutorsEntry
+	36, // 31: hearth.cluster.v1.AppView.job:type_name -> hearth.cluster.v1.JobView
+	40, // 32: hearth.cluster.v1.AppView.footprint:type_name -> hearth.cluster.v1.Footprint
+	48, // 33: hearth.cluster.v1.ExecutorView.resources:type_name -> hearth.cluster.v1.ExecutorView.ResourcesEntry
+	52, // 34: hearth.cluster.v1.SetTargetsRequest.ProfilesEntry.value:type_name -> hearth.cluster.v1.Profile
+	53, // 35: hearth.cluster.v1.WorkerView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	53, // 36: hearth.cluster.v1.WorkerView.ResourcesUsedEntry.value:type_name -> hearth.cluster.v1.Addresses
+	53, // 37: hearth.cluster.v1.ExecutorView.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	0,  // 38: hearth.cluster.v1.Cluster.RegisterApp:input_type -> hearth.cluster.v1.RegisterAppRequest
+	2,  // 39: hearth.cluster.v1.Cluster.FinishApp:input_type -> hearth.cluster.v1.FinishAppRequest
+	3,  // 40: hearth.cluster.v1.Cluster.KillApp:input_type -> hearth.cluster.v1.KillAppRequest
+	4,  // 41: hearth.cluster.v1.Cluster.KillExecutors:input_type -> hearth.cluster.v1.KillExecutorsRequest
+	5,  // 42: hearth.cluster.v1.Cluster.SetTargets:input_type -> hearth.cluster.v1.SetTargetsRequest
+	54, // 43: hearth.cluster.v1.Cluster.Staleness:input_type -> hearth.cluster.v1.Empty
+	54, // 44: hearth.cluster.v1.Cluster.Status:input_type -> hearth.cluster.v1.Empty
+	6,  // 45: hearth.cluster.v1.Cluster.Apps:input_type -> hearth.cluster.v1.AppsRequest
+	8,  // 46: hearth.cluster.v1.Cluster.App:input_type -> hearth.cluster.v1.AppRequest
+	54, // 47: hearth.cluster.v1.Cluster.Workers:input_type -> hearth.cluster.v1.Empty
+	9,  // 48: hearth.cluster.v1.Cluster.WaitApp:input_type -> hearth.cluster.v1.WaitAppRequest
+	54, // 49: hearth.cluster.v1.Cluster.Settings:input_type -> hearth.cluster.v1.Empty
+	19, // 50: hearth.cluster.v1.Cluster.SetSettings:input_type -> hearth.cluster.v1.SetSettingsRequest
+	54, // 51: hearth.cluster.v1.Cluster.RaftServers:input_type -> hearth.cluster.v1.Empty
+	21, // 52: hearth.cluster.v1.Cluster.TransferLeadership:input_type -> hearth.cluster.v1.TransferLeadershipRequest
+	22, // 53: hearth.cluster.v1.Cluster.RemoveMaster:input_type -> hearth.cluster.v1.RemoveMasterRequest
+	54, // 54: hearth.cluster.v1.Cluster.FinalizeUpgrade:input_type -> hearth.cluster.v1.Empty
+	54, // 55: hearth.cluster.v1.Cluster.GossipMembers:input_type -> hearth.cluster.v1.Empty
+	55, // 56: hearth.cluster.v1.Cluster.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	54, // 57: hearth.cluster.v1.Cluster.GossipKeys:input_type -> hearth.cluster.v1.Empty
+	25, // 58: hearth.cluster.v1.Cluster.ChangeGossipKeys:input_type -> hearth.cluster.v1.ChangeGossipKeysRequest
+	15, // 59: hearth.cluster.v1.Cluster.DrainWorkers:input_type -> hearth.cluster.v1.DrainWorkersRequest
+	16, // 60: hearth.cluster.v1.Cluster.UndrainWorkers:input_type -> hearth.cluster.v1.UndrainWorkersRequest
+	10, // 61: hearth.cluster.v1.Cluster.History:input_type -> hearth.cluster.v1.HistoryRequest
+	1,  // 62: hearth.cluster.v1.Cluster.RegisterApp:output_type -> hearth.cluster.v1.RegisterAppResponse
+	54, // 63: hearth.cluster.v1.Cluster.FinishApp:output_type -> hearth.cluster.v1.Empty
+	54, // 64: hearth.cluster.v1.Cluster.KillApp:output_type -> hearth.cluster.v1.Empty
+	54, // 65: hearth.cluster.v1.Cluster.KillExecutors:output_type -> hearth.cluster.v1.Empty
+	54, // 66: hearth.cluster.v1.Cluster.SetTargets:output_type -> hearth.cluster.v1.Empty
+	30, // 67: hearth.cluster.v1.Cluster.Staleness:output_type -> hearth.cluster.v1.StalenessView
+	31, // 68: hearth.cluster.v1.Cluster.Status:output_type -> hearth.cluster.v1.ClusterView
+	7,  // 69: hearth.cluster.v1.Cluster.Apps:output_type -> hearth.cluster.v1.AppsResponse
+	35, // 70: hearth.cluster.v1.Cluster.App:output_type -> hearth.cluster.v1.AppView
+	13, // 71: hearth.cluster.v1.Cluster.Workers:output_type -> hearth.cluster.v1.WorkersResponse
+	35, // 72: hearth.cluster.v1.Cluster.WaitApp:output_type -> hearth.cluster.v1.AppView
+	28, // 73: hearth.cluster.v1.Cluster.Settings:output_type -> hearth.cluster.v1.SettingsView
+	54, // 74: hearth.cluster.v1.Cluster.SetSettings:output_type -> hearth.cluster.v1.Empty
+	20, // 75: hearth.cluster.v1.Cluster.RaftServers:output_type -> hearth.cluster.v1.RaftServersResponse
+	54, // 76: hearth.cluster.v1.Cluster.TransferLeadership:output_type -> hearth.cluster.v1.Empty
+	54, // 77: hearth.cluster.v1.Cluster.RemoveMaster:output_type -> hearth.cluster.v1.Empty
+	23, // 78: hearth.cluster.v1.Cluster.FinalizeUpgrade:output_type -> hearth.cluster.v1.FinalizeUpgradeResponse
+	24, // 79: hearth.cluster.v1.Cluster.GossipMembers:output_type -> hearth.cluster.v1.GossipMembersResponse
+	56, // 80: hearth.cluster.v1.Cluster.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	26, // 81: hearth.cluster.v1.Cluster.GossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	26, // 82: hearth.cluster.v1.Cluster.ChangeGossipKeys:output_type -> hearth.cluster.v1.GossipKeysView
+	17, // 83: hearth.cluster.v1.Cluster.DrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	17, // 84: hearth.cluster.v1.Cluster.UndrainWorkers:output_type -> hearth.cluster.v1.DrainResponse
+	11, // 85: hearth.cluster.v1.Cluster.History:output_type -> hearth.cluster.v1.HistoryView
+	62, // [62:86] is the sub-list for method output_type
+	38, // [38:62] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -3814,7 +4104,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   47,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -641,11 +641,12 @@ type DriverView struct {
 	// Only the history still has it, with at most its last attempt.
 	Archived bool `protobuf:"varint,40,opt,name=archived,proto3" json:"archived,omitempty"`
 	// Allocation multiplied by time. Set once terminal.
-	CoreMs        int64  `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
-	MemoryMibMs   int64  `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
-	WorkerName    string `protobuf:"bytes,43,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
-	Queue         string `protobuf:"bytes,44,opt,name=queue,proto3" json:"queue,omitempty"`
-	KillGraceMs   int64  `protobuf:"varint,45,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
+	CoreMs        int64      `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
+	MemoryMibMs   int64      `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
+	WorkerName    string     `protobuf:"bytes,43,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
+	Queue         string     `protobuf:"bytes,44,opt,name=queue,proto3" json:"queue,omitempty"`
+	KillGraceMs   int64      `protobuf:"varint,45,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
+	Footprint     *Footprint `protobuf:"bytes,46,opt,name=footprint,proto3" json:"footprint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -911,6 +912,13 @@ func (x *DriverView) GetKillGraceMs() int64 {
 	return 0
 }
 
+func (x *DriverView) GetFootprint() *Footprint {
+	if x != nil {
+		return x.Footprint
+	}
+	return nil
+}
+
 var File_cluster_v1_drivers_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_drivers_proto_rawDesc = "" +
@@ -971,7 +979,7 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\x06strong\x18\x02 \x01(\bR\x06strong\"9\n" +
 	"\x11WaitDriverRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x04R\x05after\"\xbc\b\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\"\xf8\b\n" +
 	"\n" +
 	"DriverView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
@@ -1012,7 +1020,8 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\vworker_name\x18+ \x01(\tR\n" +
 	"workerName\x12\x14\n" +
 	"\x05queue\x18, \x01(\tR\x05queue\x12\"\n" +
-	"\rkill_grace_ms\x18- \x01(\x03R\vkillGraceMs\x1a<\n" +
+	"\rkill_grace_ms\x18- \x01(\x03R\vkillGraceMs\x12:\n" +
+	"\tfootprint\x18. \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x012\xf8\x03\n" +
@@ -1060,7 +1069,8 @@ var file_cluster_v1_drivers_proto_goTypes = []any{
 	(*Profile)(nil),              // 17: hearth.cluster.v1.Profile
 	(*StalenessView)(nil),        // 18: hearth.cluster.v1.StalenessView
 	(*ExecutorView)(nil),         // 19: hearth.cluster.v1.ExecutorView
-	(*Empty)(nil),                // 20: hearth.cluster.v1.Empty
+	(*Footprint)(nil),            // 20: hearth.cluster.v1.Footprint
+	(*Empty)(nil),                // 21: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_drivers_proto_depIdxs = []int32{
 	14, // 0: hearth.cluster.v1.DriverSpec.command:type_name -> hearth.cluster.v1.Command
@@ -1075,23 +1085,24 @@ var file_cluster_v1_drivers_proto_depIdxs = []int32{
 	9,  // 9: hearth.cluster.v1.DriversResponse.drivers:type_name -> hearth.cluster.v1.DriverView
 	13, // 10: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
 	19, // 11: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
-	1,  // 12: hearth.cluster.v1.Drivers.SubmitDriver:input_type -> hearth.cluster.v1.SubmitDriverRequest
-	3,  // 13: hearth.cluster.v1.Drivers.KillDriver:input_type -> hearth.cluster.v1.KillDriverRequest
-	4,  // 14: hearth.cluster.v1.Drivers.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
-	5,  // 15: hearth.cluster.v1.Drivers.Drivers:input_type -> hearth.cluster.v1.DriversRequest
-	7,  // 16: hearth.cluster.v1.Drivers.Driver:input_type -> hearth.cluster.v1.DriverRequest
-	8,  // 17: hearth.cluster.v1.Drivers.WaitDriver:input_type -> hearth.cluster.v1.WaitDriverRequest
-	2,  // 18: hearth.cluster.v1.Drivers.SubmitDriver:output_type -> hearth.cluster.v1.SubmitDriverResponse
-	20, // 19: hearth.cluster.v1.Drivers.KillDriver:output_type -> hearth.cluster.v1.Empty
-	20, // 20: hearth.cluster.v1.Drivers.KillDrivers:output_type -> hearth.cluster.v1.Empty
-	6,  // 21: hearth.cluster.v1.Drivers.Drivers:output_type -> hearth.cluster.v1.DriversResponse
-	9,  // 22: hearth.cluster.v1.Drivers.Driver:output_type -> hearth.cluster.v1.DriverView
-	9,  // 23: hearth.cluster.v1.Drivers.WaitDriver:output_type -> hearth.cluster.v1.DriverView
-	18, // [18:24] is the sub-list for method output_type
-	12, // [12:18] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	20, // 12: hearth.cluster.v1.DriverView.footprint:type_name -> hearth.cluster.v1.Footprint
+	1,  // 13: hearth.cluster.v1.Drivers.SubmitDriver:input_type -> hearth.cluster.v1.SubmitDriverRequest
+	3,  // 14: hearth.cluster.v1.Drivers.KillDriver:input_type -> hearth.cluster.v1.KillDriverRequest
+	4,  // 15: hearth.cluster.v1.Drivers.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
+	5,  // 16: hearth.cluster.v1.Drivers.Drivers:input_type -> hearth.cluster.v1.DriversRequest
+	7,  // 17: hearth.cluster.v1.Drivers.Driver:input_type -> hearth.cluster.v1.DriverRequest
+	8,  // 18: hearth.cluster.v1.Drivers.WaitDriver:input_type -> hearth.cluster.v1.WaitDriverRequest
+	2,  // 19: hearth.cluster.v1.Drivers.SubmitDriver:output_type -> hearth.cluster.v1.SubmitDriverResponse
+	21, // 20: hearth.cluster.v1.Drivers.KillDriver:output_type -> hearth.cluster.v1.Empty
+	21, // 21: hearth.cluster.v1.Drivers.KillDrivers:output_type -> hearth.cluster.v1.Empty
+	6,  // 22: hearth.cluster.v1.Drivers.Drivers:output_type -> hearth.cluster.v1.DriversResponse
+	9,  // 23: hearth.cluster.v1.Drivers.Driver:output_type -> hearth.cluster.v1.DriverView
+	9,  // 24: hearth.cluster.v1.Drivers.WaitDriver:output_type -> hearth.cluster.v1.DriverView
+	19, // [19:25] is the sub-list for method output_type
+	13, // [13:19] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_drivers_proto_init() }

@@ -810,6 +810,8 @@ type ExecutorReport struct {
 	NeverStarted  bool   `protobuf:"varint,8,opt,name=never_started,json=neverStarted,proto3" json:"never_started,omitempty"`
 	ReasonCode    string `protobuf:"bytes,9,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
 	Progress      uint64 `protobuf:"varint,10,opt,name=progress,proto3" json:"progress,omitempty"`
+	CpuMs         int64  `protobuf:"varint,11,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
+	MaxRssMib     int64  `protobuf:"varint,12,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -910,6 +912,20 @@ func (x *ExecutorReport) GetReasonCode() string {
 func (x *ExecutorReport) GetProgress() uint64 {
 	if x != nil {
 		return x.Progress
+	}
+	return 0
+}
+
+func (x *ExecutorReport) GetCpuMs() int64 {
+	if x != nil {
+		return x.CpuMs
+	}
+	return 0
+}
+
+func (x *ExecutorReport) GetMaxRssMib() int64 {
+	if x != nil {
+		return x.MaxRssMib
 	}
 	return 0
 }
@@ -1811,7 +1827,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x04apps\x18\t \x03(\tR\x04apps\x12\x1f\n" +
 	"\vnew_journal\x18\n" +
 	" \x01(\bR\n" +
-	"newJournal\"\xaf\x02\n" +
+	"newJournal\"\xe6\x02\n" +
 	"\x0eExecutorReport\x120\n" +
 	"\x03ref\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -1824,7 +1840,9 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\vreason_code\x18\t \x01(\tR\n" +
 	"reasonCode\x12\x1a\n" +
 	"\bprogress\x18\n" +
-	" \x01(\x04R\bprogress\"\x83\x01\n" +
+	" \x01(\x04R\bprogress\x12\x15\n" +
+	"\x06cpu_ms\x18\v \x01(\x03R\x05cpuMs\x12\x1e\n" +
+	"\vmax_rss_mib\x18\f \x01(\x03R\tmaxRssMib\"\x83\x01\n" +
 	"\fWorkerReport\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12?\n" +

@@ -116,6 +116,7 @@ type Command struct {
 	//	*Command_ConfirmExecutors
 	//	*Command_ExpireExecutors
 	//	*Command_SettleApps
+	//	*Command_Preempt
 	//	*Command_PlaceDrivers
 	//	*Command_SubmitDriver
 	//	*Command_KillDriver
@@ -434,6 +435,15 @@ func (x *Command) GetSettleApps() *SettleApps {
 	return nil
 }
 
+func (x *Command) GetPreempt() *Preempt {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_Preempt); ok {
+			return x.Preempt
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetPlaceDrivers() *PlaceDrivers {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_PlaceDrivers); ok {
@@ -598,6 +608,10 @@ type Command_SettleApps struct {
 	SettleApps *SettleApps `protobuf:"bytes,55,opt,name=settle_apps,json=settleApps,proto3,oneof"`
 }
 
+type Command_Preempt struct {
+	Preempt *Preempt `protobuf:"bytes,56,opt,name=preempt,proto3,oneof"`
+}
+
 type Command_PlaceDrivers struct {
 	PlaceDrivers *PlaceDrivers `protobuf:"bytes,60,opt,name=place_drivers,json=placeDrivers,proto3,oneof"`
 }
@@ -673,6 +687,8 @@ func (*Command_ConfirmExecutors) isCommand_Kind() {}
 func (*Command_ExpireExecutors) isCommand_Kind() {}
 
 func (*Command_SettleApps) isCommand_Kind() {}
+
+func (*Command_Preempt) isCommand_Kind() {}
 
 func (*Command_PlaceDrivers) isCommand_Kind() {}
 
@@ -2141,6 +2157,112 @@ func (x *Placement) GetGang() uint32 {
 	return 0
 }
 
+// Claims are validated independently, in order. Each has a PlacementResult.
+type Preempt struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Claims        []*Claim               `protobuf:"bytes,1,rep,name=claims,proto3" json:"claims,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Preempt) Reset() {
+	*x = Preempt{}
+	mi := &file_replog_v1_command_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Preempt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Preempt) ProtoMessage() {}
+
+func (x *Preempt) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Preempt.ProtoReflect.Descriptor instead.
+func (*Preempt) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *Preempt) GetClaims() []*Claim {
+	if x != nil {
+		return x.Claims
+	}
+	return nil
+}
+
+// Atomically stops the victims and holds their capacity for an application or driver.
+type Claim struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Claimant      string                 `protobuf:"bytes,1,opt,name=claimant,proto3" json:"claimant,omitempty"`
+	Holds         []*Hold                `protobuf:"bytes,2,rep,name=holds,proto3" json:"holds,omitempty"`
+	Victims       []*ExecutorName        `protobuf:"bytes,3,rep,name=victims,proto3" json:"victims,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Claim) Reset() {
+	*x = Claim{}
+	mi := &file_replog_v1_command_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Claim) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Claim) ProtoMessage() {}
+
+func (x *Claim) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Claim.ProtoReflect.Descriptor instead.
+func (*Claim) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Claim) GetClaimant() string {
+	if x != nil {
+		return x.Claimant
+	}
+	return ""
+}
+
+func (x *Claim) GetHolds() []*Hold {
+	if x != nil {
+		return x.Holds
+	}
+	return nil
+}
+
+func (x *Claim) GetVictims() []*ExecutorName {
+	if x != nil {
+		return x.Victims
+	}
+	return nil
+}
+
 type KillExecutors struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	App       string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
@@ -2154,7 +2276,7 @@ type KillExecutors struct {
 
 func (x *KillExecutors) Reset() {
 	*x = KillExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[25]
+	mi := &file_replog_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2166,7 +2288,7 @@ func (x *KillExecutors) String() string {
 func (*KillExecutors) ProtoMessage() {}
 
 func (x *KillExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[25]
+	mi := &file_replog_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2179,7 +2301,7 @@ func (x *KillExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutors.ProtoReflect.Descriptor instead.
 func (*KillExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *KillExecutors) GetApp() string {
@@ -2224,13 +2346,15 @@ type ExecutorReport struct {
 	NeverStarted  bool   `protobuf:"varint,9,opt,name=never_started,json=neverStarted,proto3" json:"never_started,omitempty"`
 	ReasonCode    string `protobuf:"bytes,10,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
 	Progress      uint64 `protobuf:"varint,11,opt,name=progress,proto3" json:"progress,omitempty"`
+	CpuMs         int64  `protobuf:"varint,12,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
+	MaxRssMib     int64  `protobuf:"varint,13,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExecutorReport) Reset() {
 	*x = ExecutorReport{}
-	mi := &file_replog_v1_command_proto_msgTypes[26]
+	mi := &file_replog_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2242,7 +2366,7 @@ func (x *ExecutorReport) String() string {
 func (*ExecutorReport) ProtoMessage() {}
 
 func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[26]
+	mi := &file_replog_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2255,7 +2379,7 @@ func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorReport.ProtoReflect.Descriptor instead.
 func (*ExecutorReport) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExecutorReport) GetApp() string {
@@ -2335,6 +2459,20 @@ func (x *ExecutorReport) GetProgress() uint64 {
 	return 0
 }
 
+func (x *ExecutorReport) GetCpuMs() int64 {
+	if x != nil {
+		return x.CpuMs
+	}
+	return 0
+}
+
+func (x *ExecutorReport) GetMaxRssMib() int64 {
+	if x != nil {
+		return x.MaxRssMib
+	}
+	return 0
+}
+
 // A worker's report; applied once per (worker, incarnation, sequence).
 type ReportExecutors struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2348,7 +2486,7 @@ type ReportExecutors struct {
 
 func (x *ReportExecutors) Reset() {
 	*x = ReportExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[27]
+	mi := &file_replog_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2360,7 +2498,7 @@ func (x *ReportExecutors) String() string {
 func (*ReportExecutors) ProtoMessage() {}
 
 func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[27]
+	mi := &file_replog_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2373,7 +2511,7 @@ func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportExecutors.ProtoReflect.Descriptor instead.
 func (*ReportExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReportExecutors) GetWorker() string {
@@ -2415,7 +2553,7 @@ type ConfirmExecutors struct {
 
 func (x *ConfirmExecutors) Reset() {
 	*x = ConfirmExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[28]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2427,7 +2565,7 @@ func (x *ConfirmExecutors) String() string {
 func (*ConfirmExecutors) ProtoMessage() {}
 
 func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[28]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2440,7 +2578,7 @@ func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmExecutors.ProtoReflect.Descriptor instead.
 func (*ConfirmExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ConfirmExecutors) GetApp() string {
@@ -2467,7 +2605,7 @@ type ExpireExecutors struct {
 
 func (x *ExpireExecutors) Reset() {
 	*x = ExpireExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2479,7 +2617,7 @@ func (x *ExpireExecutors) String() string {
 func (*ExpireExecutors) ProtoMessage() {}
 
 func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2492,7 +2630,7 @@ func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireExecutors.ProtoReflect.Descriptor instead.
 func (*ExpireExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ExpireExecutors) GetExecutors() []*Expiry {
@@ -2514,7 +2652,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2526,7 +2664,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2539,7 +2677,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Expiry) GetApp() string {
@@ -2581,7 +2719,7 @@ type SettleApps struct {
 
 func (x *SettleApps) Reset() {
 	*x = SettleApps{}
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2593,7 +2731,7 @@ func (x *SettleApps) String() string {
 func (*SettleApps) ProtoMessage() {}
 
 func (x *SettleApps) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2606,7 +2744,7 @@ func (x *SettleApps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleApps.ProtoReflect.Descriptor instead.
 func (*SettleApps) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SettleApps) GetApps() []string {
@@ -2632,7 +2770,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2644,7 +2782,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2657,7 +2795,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Result) GetRejection() string {
@@ -2712,7 +2850,7 @@ type PlacementResult struct {
 
 func (x *PlacementResult) Reset() {
 	*x = PlacementResult{}
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2724,7 +2862,7 @@ func (x *PlacementResult) String() string {
 func (*PlacementResult) ProtoMessage() {}
 
 func (x *PlacementResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2737,7 +2875,7 @@ func (x *PlacementResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResult.ProtoReflect.Descriptor instead.
 func (*PlacementResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PlacementResult) GetRejection() string {
@@ -2764,7 +2902,7 @@ type PlaceDrivers struct {
 
 func (x *PlaceDrivers) Reset() {
 	*x = PlaceDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2776,7 +2914,7 @@ func (x *PlaceDrivers) String() string {
 func (*PlaceDrivers) ProtoMessage() {}
 
 func (x *PlaceDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2789,7 +2927,7 @@ func (x *PlaceDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceDrivers.ProtoReflect.Descriptor instead.
 func (*PlaceDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PlaceDrivers) GetPlacements() []*DriverPlacement {
@@ -2812,7 +2950,7 @@ type DriverPlacement struct {
 
 func (x *DriverPlacement) Reset() {
 	*x = DriverPlacement{}
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2824,7 +2962,7 @@ func (x *DriverPlacement) String() string {
 func (*DriverPlacement) ProtoMessage() {}
 
 func (x *DriverPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2837,7 +2975,7 @@ func (x *DriverPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriverPlacement.ProtoReflect.Descriptor instead.
 func (*DriverPlacement) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DriverPlacement) GetDriver() string {
@@ -2885,7 +3023,7 @@ type SubmitDriver struct {
 
 func (x *SubmitDriver) Reset() {
 	*x = SubmitDriver{}
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2897,7 +3035,7 @@ func (x *SubmitDriver) String() string {
 func (*SubmitDriver) ProtoMessage() {}
 
 func (x *SubmitDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2910,7 +3048,7 @@ func (x *SubmitDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitDriver.ProtoReflect.Descriptor instead.
 func (*SubmitDriver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SubmitDriver) GetSpec() *DriverSpec {
@@ -2937,7 +3075,7 @@ type KillDriver struct {
 
 func (x *KillDriver) Reset() {
 	*x = KillDriver{}
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2949,7 +3087,7 @@ func (x *KillDriver) String() string {
 func (*KillDriver) ProtoMessage() {}
 
 func (x *KillDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2962,7 +3100,7 @@ func (x *KillDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDriver.ProtoReflect.Descriptor instead.
 func (*KillDriver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *KillDriver) GetDriver() string {
@@ -2989,7 +3127,7 @@ type KillDrivers struct {
 
 func (x *KillDrivers) Reset() {
 	*x = KillDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3001,7 +3139,7 @@ func (x *KillDrivers) String() string {
 func (*KillDrivers) ProtoMessage() {}
 
 func (x *KillDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3014,7 +3152,7 @@ func (x *KillDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDrivers.ProtoReflect.Descriptor instead.
 func (*KillDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *KillDrivers) GetReason() string {
@@ -3034,7 +3172,7 @@ type ExpireDrivers struct {
 
 func (x *ExpireDrivers) Reset() {
 	*x = ExpireDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3046,7 +3184,7 @@ func (x *ExpireDrivers) String() string {
 func (*ExpireDrivers) ProtoMessage() {}
 
 func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3059,7 +3197,7 @@ func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireDrivers.ProtoReflect.Descriptor instead.
 func (*ExpireDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ExpireDrivers) GetDrivers() []string {
@@ -3075,7 +3213,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"\x17replog/v1/command.proto\x12\x10hearth.replog.v1\x1a\x18replog/v1/entities.proto\">\n" +
 	"\x05Batch\x125\n" +
-	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xe3\x12\n" +
+	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\x9a\x13\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
@@ -3116,7 +3254,8 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x11confirm_executors\x185 \x01(\v2\".hearth.replog.v1.ConfirmExecutorsH\x00R\x10confirmExecutors\x12N\n" +
 	"\x10expire_executors\x186 \x01(\v2!.hearth.replog.v1.ExpireExecutorsH\x00R\x0fexpireExecutors\x12?\n" +
 	"\vsettle_apps\x187 \x01(\v2\x1c.hearth.replog.v1.SettleAppsH\x00R\n" +
-	"settleApps\x12E\n" +
+	"settleApps\x125\n" +
+	"\apreempt\x188 \x01(\v2\x19.hearth.replog.v1.PreemptH\x00R\apreempt\x12E\n" +
 	"\rplace_drivers\x18< \x01(\v2\x1e.hearth.replog.v1.PlaceDriversH\x00R\fplaceDrivers\x12E\n" +
 	"\rsubmit_driver\x18= \x01(\v2\x1e.hearth.replog.v1.SubmitDriverH\x00R\fsubmitDriver\x12?\n" +
 	"\vkill_driver\x18> \x01(\v2\x1c.hearth.replog.v1.KillDriverH\x00R\n" +
@@ -3233,12 +3372,18 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"memory_mib\x18\x06 \x01(\x03R\tmemoryMib\x12A\n" +
 	"\tresources\x18\a \x03(\v2#.hearth.replog.v1.ResourceAddressesR\tresources\x12\x16\n" +
 	"\x06secret\x18\b \x01(\tR\x06secret\x12\x12\n" +
-	"\x04gang\x18\t \x01(\rR\x04gang\"\x7f\n" +
+	"\x04gang\x18\t \x01(\rR\x04gang\":\n" +
+	"\aPreempt\x12/\n" +
+	"\x06claims\x18\x01 \x03(\v2\x17.hearth.replog.v1.ClaimR\x06claims\"\x8b\x01\n" +
+	"\x05Claim\x12\x1a\n" +
+	"\bclaimant\x18\x01 \x01(\tR\bclaimant\x12,\n" +
+	"\x05holds\x18\x02 \x03(\v2\x16.hearth.replog.v1.HoldR\x05holds\x128\n" +
+	"\avictims\x18\x03 \x03(\v2\x1e.hearth.replog.v1.ExecutorNameR\avictims\"\x7f\n" +
 	"\rKillExecutors\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1c\n" +
 	"\texecutors\x18\x02 \x03(\x05R\texecutors\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12&\n" +
-	"\x0ffailed_to_start\x18\x04 \x01(\bR\rfailedToStart\"\xab\x02\n" +
+	"\x0ffailed_to_start\x18\x04 \x01(\bR\rfailedToStart\"\xe2\x02\n" +
 	"\x0eExecutorReport\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
 	"\bexecutor\x18\x02 \x01(\x05R\bexecutor\x12\x14\n" +
@@ -3252,7 +3397,9 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\vreason_code\x18\n" +
 	" \x01(\tR\n" +
 	"reasonCode\x12\x1a\n" +
-	"\bprogress\x18\v \x01(\x04R\bprogress\"\x9d\x01\n" +
+	"\bprogress\x18\v \x01(\x04R\bprogress\x12\x15\n" +
+	"\x06cpu_ms\x18\f \x01(\x03R\x05cpuMs\x12\x1e\n" +
+	"\vmax_rss_mib\x18\r \x01(\x03R\tmaxRssMib\"\x9d\x01\n" +
 	"\x0fReportExecutors\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x10\n" +
@@ -3317,7 +3464,7 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_replog_v1_command_proto_goTypes = []any{
 	(*Batch)(nil),             // 0: hearth.replog.v1.Batch
 	(*Command)(nil),           // 1: hearth.replog.v1.Command
@@ -3344,31 +3491,34 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*SetTargets)(nil),        // 22: hearth.replog.v1.SetTargets
 	(*PlaceExecutors)(nil),    // 23: hearth.replog.v1.PlaceExecutors
 	(*Placement)(nil),         // 24: hearth.replog.v1.Placement
-	(*KillExecutors)(nil),     // 25: hearth.replog.v1.KillExecutors
-	(*ExecutorReport)(nil),    // 26: hearth.replog.v1.ExecutorReport
-	(*ReportExecutors)(nil),   // 27: hearth.replog.v1.ReportExecutors
-	(*ConfirmExecutors)(nil),  // 28: hearth.replog.v1.ConfirmExecutors
-	(*ExpireExecutors)(nil),   // 29: hearth.replog.v1.ExpireExecutors
-	(*Expiry)(nil),            // 30: hearth.replog.v1.Expiry
-	(*SettleApps)(nil),        // 31: hearth.replog.v1.SettleApps
-	(*Result)(nil),            // 32: hearth.replog.v1.Result
-	(*PlacementResult)(nil),   // 33: hearth.replog.v1.PlacementResult
-	(*PlaceDrivers)(nil),      // 34: hearth.replog.v1.PlaceDrivers
-	(*DriverPlacement)(nil),   // 35: hearth.replog.v1.DriverPlacement
-	(*SubmitDriver)(nil),      // 36: hearth.replog.v1.SubmitDriver
-	(*KillDriver)(nil),        // 37: hearth.replog.v1.KillDriver
-	(*KillDrivers)(nil),       // 38: hearth.replog.v1.KillDrivers
-	(*ExpireDrivers)(nil),     // 39: hearth.replog.v1.ExpireDrivers
-	(*ClusterIdentity)(nil),   // 40: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),          // 41: hearth.replog.v1.Settings
-	(*Master)(nil),            // 42: hearth.replog.v1.Master
-	(*Offer)(nil),             // 43: hearth.replog.v1.Offer
-	(*AppSpec)(nil),           // 44: hearth.replog.v1.AppSpec
-	(*AuditLine)(nil),         // 45: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),      // 46: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),   // 47: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil), // 48: hearth.replog.v1.ResourceAddresses
-	(*DriverSpec)(nil),        // 49: hearth.replog.v1.DriverSpec
+	(*Preempt)(nil),           // 25: hearth.replog.v1.Preempt
+	(*Claim)(nil),             // 26: hearth.replog.v1.Claim
+	(*KillExecutors)(nil),     // 27: hearth.replog.v1.KillExecutors
+	(*ExecutorReport)(nil),    // 28: hearth.replog.v1.ExecutorReport
+	(*ReportExecutors)(nil),   // 29: hearth.replog.v1.ReportExecutors
+	(*ConfirmExecutors)(nil),  // 30: hearth.replog.v1.ConfirmExecutors
+	(*ExpireExecutors)(nil),   // 31: hearth.replog.v1.ExpireExecutors
+	(*Expiry)(nil),            // 32: hearth.replog.v1.Expiry
+	(*SettleApps)(nil),        // 33: hearth.replog.v1.SettleApps
+	(*Result)(nil),            // 34: hearth.replog.v1.Result
+	(*PlacementResult)(nil),   // 35: hearth.replog.v1.PlacementResult
+	(*PlaceDrivers)(nil),      // 36: hearth.replog.v1.PlaceDrivers
+	(*DriverPlacement)(nil),   // 37: hearth.replog.v1.DriverPlacement
+	(*SubmitDriver)(nil),      // 38: hearth.replog.v1.SubmitDriver
+	(*KillDriver)(nil),        // 39: hearth.replog.v1.KillDriver
+	(*KillDrivers)(nil),       // 40: hearth.replog.v1.KillDrivers
+	(*ExpireDrivers)(nil),     // 41: hearth.replog.v1.ExpireDrivers
+	(*ClusterIdentity)(nil),   // 42: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),          // 43: hearth.replog.v1.Settings
+	(*Master)(nil),            // 44: hearth.replog.v1.Master
+	(*Offer)(nil),             // 45: hearth.replog.v1.Offer
+	(*AppSpec)(nil),           // 46: hearth.replog.v1.AppSpec
+	(*AuditLine)(nil),         // 47: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),      // 48: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),   // 49: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil), // 50: hearth.replog.v1.ResourceAddresses
+	(*Hold)(nil),              // 51: hearth.replog.v1.Hold
+	(*DriverSpec)(nil),        // 52: hearth.replog.v1.DriverSpec
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
@@ -3389,43 +3539,47 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	20, // 15: hearth.replog.v1.Command.revoke_token:type_name -> hearth.replog.v1.RevokeToken
 	21, // 16: hearth.replog.v1.Command.record_audit:type_name -> hearth.replog.v1.RecordAudit
 	23, // 17: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
-	25, // 18: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
-	27, // 19: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
-	28, // 20: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
-	29, // 21: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
-	31, // 22: hearth.replog.v1.Command.settle_apps:type_name -> hearth.replog.v1.SettleApps
-	34, // 23: hearth.replog.v1.Command.place_drivers:type_name -> hearth.replog.v1.PlaceDrivers
-	36, // 24: hearth.replog.v1.Command.submit_driver:type_name -> hearth.replog.v1.SubmitDriver
-	37, // 25: hearth.replog.v1.Command.kill_driver:type_name -> hearth.replog.v1.KillDriver
-	38, // 26: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
-	39, // 27: hearth.replog.v1.Command.expire_drivers:type_name -> hearth.replog.v1.ExpireDrivers
-	11, // 28: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
-	12, // 29: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
-	13, // 30: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
-	40, // 31: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	41, // 32: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
-	42, // 33: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
-	7,  // 34: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
-	43, // 35: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
-	26, // 36: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
-	14, // 37: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	44, // 38: hearth.replog.v1.RegisterApp.spec:type_name -> hearth.replog.v1.AppSpec
-	45, // 39: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
-	46, // 40: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
-	47, // 41: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	24, // 42: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
-	48, // 43: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	26, // 44: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
-	30, // 45: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
-	33, // 46: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
-	35, // 47: hearth.replog.v1.PlaceDrivers.placements:type_name -> hearth.replog.v1.DriverPlacement
-	48, // 48: hearth.replog.v1.DriverPlacement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	49, // 49: hearth.replog.v1.SubmitDriver.spec:type_name -> hearth.replog.v1.DriverSpec
-	50, // [50:50] is the sub-list for method output_type
-	50, // [50:50] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	27, // 18: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
+	29, // 19: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
+	30, // 20: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
+	31, // 21: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
+	33, // 22: hearth.replog.v1.Command.settle_apps:type_name -> hearth.replog.v1.SettleApps
+	25, // 23: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
+	36, // 24: hearth.replog.v1.Command.place_drivers:type_name -> hearth.replog.v1.PlaceDrivers
+	38, // 25: hearth.replog.v1.Command.submit_driver:type_name -> hearth.replog.v1.SubmitDriver
+	39, // 26: hearth.replog.v1.Command.kill_driver:type_name -> hearth.replog.v1.KillDriver
+	40, // 27: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
+	41, // 28: hearth.replog.v1.Command.expire_drivers:type_name -> hearth.replog.v1.ExpireDrivers
+	11, // 29: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
+	12, // 30: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
+	13, // 31: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
+	42, // 32: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	43, // 33: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
+	44, // 34: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
+	7,  // 35: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
+	45, // 36: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
+	28, // 37: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
+	14, // 38: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
+	46, // 39: hearth.replog.v1.RegisterApp.spec:type_name -> hearth.replog.v1.AppSpec
+	47, // 40: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
+	48, // 41: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
+	49, // 42: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	24, // 43: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
+	50, // 44: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	26, // 45: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
+	51, // 46: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
+	14, // 47: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.ExecutorName
+	28, // 48: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
+	32, // 49: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
+	35, // 50: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
+	37, // 51: hearth.replog.v1.PlaceDrivers.placements:type_name -> hearth.replog.v1.DriverPlacement
+	50, // 52: hearth.replog.v1.DriverPlacement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	52, // 53: hearth.replog.v1.SubmitDriver.spec:type_name -> hearth.replog.v1.DriverSpec
+	54, // [54:54] is the sub-list for method output_type
+	54, // [54:54] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }
@@ -3457,6 +3611,7 @@ func file_replog_v1_command_proto_init() {
 		(*Command_ConfirmExecutors)(nil),
 		(*Command_ExpireExecutors)(nil),
 		(*Command_SettleApps)(nil),
+		(*Command_Preempt)(nil),
 		(*Command_PlaceDrivers)(nil),
 		(*Command_SubmitDriver)(nil),
 		(*Command_KillDriver)(nil),
@@ -3472,7 +3627,7 @@ func file_replog_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_command_proto_rawDesc), len(file_replog_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   40,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

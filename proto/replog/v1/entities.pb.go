@@ -99,6 +99,13 @@ type Settings struct {
 	KillGraceMs           int64                  `protobuf:"varint,11,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
 	HistoryRetentionMs    int64                  `protobuf:"varint,40,opt,name=history_retention_ms,json=historyRetentionMs,proto3" json:"history_retention_ms,omitempty"`
 	HistoryMaxRecords     int64                  `protobuf:"varint,41,opt,name=history_max_records,json=historyMaxRecords,proto3" json:"history_max_records,omitempty"`
+	Policy                string                 `protobuf:"bytes,12,opt,name=policy,proto3" json:"policy,omitempty"`
+	PreemptAfterMs        int64                  `protobuf:"varint,13,opt,name=preempt_after_ms,json=preemptAfterMs,proto3" json:"preempt_after_ms,omitempty"`
+	PreemptGraceMs        int64                  `protobuf:"varint,14,opt,name=preempt_grace_ms,json=preemptGraceMs,proto3" json:"preempt_grace_ms,omitempty"`
+	UserMemoryMib         int64                  `protobuf:"varint,15,opt,name=user_memory_mib,json=userMemoryMib,proto3" json:"user_memory_mib,omitempty"`
+	Users                 []*UserLimits          `protobuf:"bytes,16,rep,name=users,proto3" json:"users,omitempty"` // sorted by name
+	UserWaiting           int64                  `protobuf:"varint,17,opt,name=user_waiting,json=userWaiting,proto3" json:"user_waiting,omitempty"`
+	UserWaitingMib        int64                  `protobuf:"varint,18,opt,name=user_waiting_mib,json=userWaitingMib,proto3" json:"user_waiting_mib,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -224,12 +231,64 @@ func (x *Settings) GetHistoryMaxRecords() int64 {
 	return 0
 }
 
+func (x *Settings) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
+func (x *Settings) GetPreemptAfterMs() int64 {
+	if x != nil {
+		return x.PreemptAfterMs
+	}
+	return 0
+}
+
+func (x *Settings) GetPreemptGraceMs() int64 {
+	if x != nil {
+		return x.PreemptGraceMs
+	}
+	return 0
+}
+
+func (x *Settings) GetUserMemoryMib() int64 {
+	if x != nil {
+		return x.UserMemoryMib
+	}
+	return 0
+}
+
+func (x *Settings) GetUsers() []*UserLimits {
+	if x != nil {
+		return x.Users
+	}
+	return nil
+}
+
+func (x *Settings) GetUserWaiting() int64 {
+	if x != nil {
+		return x.UserWaiting
+	}
+	return 0
+}
+
+func (x *Settings) GetUserWaitingMib() int64 {
+	if x != nil {
+		return x.UserWaitingMib
+	}
+	return 0
+}
+
 type Queue struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Weight        int32                  `protobuf:"varint,2,opt,name=weight,proto3" json:"weight,omitempty"`
 	Priority      int32                  `protobuf:"varint,3,opt,name=priority,proto3" json:"priority,omitempty"`
-	CapCores      int64                  `protobuf:"varint,4,opt,name=cap_cores,json=capCores,proto3" json:"cap_cores,omitempty"`
+	MaxCores      int64                  `protobuf:"varint,4,opt,name=max_cores,json=maxCores,proto3" json:"max_cores,omitempty"`
+	MaxMemoryMib  int64                  `protobuf:"varint,5,opt,name=max_memory_mib,json=maxMemoryMib,proto3" json:"max_memory_mib,omitempty"`
+	Users         []string               `protobuf:"bytes,6,rep,name=users,proto3" json:"users,omitempty"`
+	Protected     bool                   `protobuf:"varint,7,opt,name=protected,proto3" json:"protected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -285,11 +344,32 @@ func (x *Queue) GetPriority() int32 {
 	return 0
 }
 
-func (x *Queue) GetCapCores() int64 {
+func (x *Queue) GetMaxCores() int64 {
 	if x != nil {
-		return x.CapCores
+		return x.MaxCores
 	}
 	return 0
+}
+
+func (x *Queue) GetMaxMemoryMib() int64 {
+	if x != nil {
+		return x.MaxMemoryMib
+	}
+	return 0
+}
+
+func (x *Queue) GetUsers() []string {
+	if x != nil {
+		return x.Users
+	}
+	return nil
+}
+
+func (x *Queue) GetProtected() bool {
+	if x != nil {
+		return x.Protected
+	}
+	return false
 }
 
 type ResourceAddresses struct {
@@ -1824,8 +1904,11 @@ type App struct {
 	// The application only waits for the exit of its cluster-mode Spark driver.
 	ContextStopped bool `protobuf:"varint,32,opt,name=context_stopped,json=contextStopped,proto3" json:"context_stopped,omitempty"`
 	// Usage of the executors that were evicted from finished.
-	EvictedCoreMs      int64 `protobuf:"varint,40,opt,name=evicted_core_ms,json=evictedCoreMs,proto3" json:"evicted_core_ms,omitempty"`
-	EvictedMemoryMibMs int64 `protobuf:"varint,41,opt,name=evicted_memory_mib_ms,json=evictedMemoryMibMs,proto3" json:"evicted_memory_mib_ms,omitempty"`
+	EvictedCoreMs      int64      `protobuf:"varint,40,opt,name=evicted_core_ms,json=evictedCoreMs,proto3" json:"evicted_core_ms,omitempty"`
+	EvictedMemoryMibMs int64      `protobuf:"varint,41,opt,name=evicted_memory_mib_ms,json=evictedMemoryMibMs,proto3" json:"evicted_memory_mib_ms,omitempty"`
+	MemoryGrantedMib   int64      `protobuf:"varint,33,opt,name=memory_granted_mib,json=memoryGrantedMib,proto3" json:"memory_granted_mib,omitempty"`
+	Holds              []*Hold    `protobuf:"bytes,34,rep,name=holds,proto3" json:"holds,omitempty"`
+	Footprint          *Footprint `protobuf:"bytes,35,opt,name=footprint,proto3" json:"footprint,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -2098,6 +2181,27 @@ func (x *App) GetEvictedMemoryMibMs() int64 {
 	return 0
 }
 
+func (x *App) GetMemoryGrantedMib() int64 {
+	if x != nil {
+		return x.MemoryGrantedMib
+	}
+	return 0
+}
+
+func (x *App) GetHolds() []*Hold {
+	if x != nil {
+		return x.Holds
+	}
+	return nil
+}
+
+func (x *App) GetFootprint() *Footprint {
+	if x != nil {
+		return x.Footprint
+	}
+	return nil
+}
+
 type Executor struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	App         string                 `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
@@ -2122,12 +2226,15 @@ type Executor struct {
 	PlacedWall  int64                  `protobuf:"varint,20,opt,name=placed_wall,json=placedWall,proto3" json:"placed_wall,omitempty"`
 	EndedWall   int64                  `protobuf:"varint,21,opt,name=ended_wall,json=endedWall,proto3" json:"ended_wall,omitempty"`
 	ChangeIndex uint64                 `protobuf:"varint,22,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
-	// Displaced by a drain. The executor does not count against core limits, and its exit is not a
-	// failure.
+	// Displaced by a drain or by preemption. The executor does not count against limits, and its
+	// exit is not a failure.
 	Leaving       bool      `protobuf:"varint,23,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	Job           *JobIndex `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"` // absent unless the application is a job
 	ReasonCode    string    `protobuf:"bytes,25,opt,name=reason_code,json=reasonCode,proto3" json:"reason_code,omitempty"`
 	Progress      uint64    `protobuf:"varint,26,opt,name=progress,proto3" json:"progress,omitempty"`
+	PreemptTick   int64     `protobuf:"varint,27,opt,name=preempt_tick,json=preemptTick,proto3" json:"preempt_tick,omitempty"` // end of the grace; 0: not preempted
+	CpuMs         int64     `protobuf:"varint,28,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
+	MaxRssMib     int64     `protobuf:"varint,29,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2340,6 +2447,27 @@ func (x *Executor) GetReasonCode() string {
 func (x *Executor) GetProgress() uint64 {
 	if x != nil {
 		return x.Progress
+	}
+	return 0
+}
+
+func (x *Executor) GetPreemptTick() int64 {
+	if x != nil {
+		return x.PreemptTick
+	}
+	return 0
+}
+
+func (x *Executor) GetCpuMs() int64 {
+	if x != nil {
+		return x.CpuMs
+	}
+	return 0
+}
+
+func (x *Executor) GetMaxRssMib() int64 {
+	if x != nil {
+		return x.MaxRssMib
 	}
 	return 0
 }
@@ -2817,8 +2945,10 @@ type Driver struct {
 	MinAttempt    int32                  `protobuf:"varint,21,opt,name=min_attempt,json=minAttempt,proto3" json:"min_attempt,omitempty"`
 	Key           string                 `protobuf:"bytes,30,opt,name=key,proto3" json:"key,omitempty"` // the secret suffix of a Spark submission ID
 	// Usage of the attempts that were evicted from finished.
-	EvictedCoreMs      int64 `protobuf:"varint,40,opt,name=evicted_core_ms,json=evictedCoreMs,proto3" json:"evicted_core_ms,omitempty"`
-	EvictedMemoryMibMs int64 `protobuf:"varint,41,opt,name=evicted_memory_mib_ms,json=evictedMemoryMibMs,proto3" json:"evicted_memory_mib_ms,omitempty"`
+	EvictedCoreMs      int64      `protobuf:"varint,40,opt,name=evicted_core_ms,json=evictedCoreMs,proto3" json:"evicted_core_ms,omitempty"`
+	EvictedMemoryMibMs int64      `protobuf:"varint,41,opt,name=evicted_memory_mib_ms,json=evictedMemoryMibMs,proto3" json:"evicted_memory_mib_ms,omitempty"`
+	Holds              []*Hold    `protobuf:"bytes,22,rep,name=holds,proto3" json:"holds,omitempty"`
+	Footprint          *Footprint `protobuf:"bytes,23,opt,name=footprint,proto3" json:"footprint,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -3021,6 +3151,20 @@ func (x *Driver) GetEvictedMemoryMibMs() int64 {
 	return 0
 }
 
+func (x *Driver) GetHolds() []*Hold {
+	if x != nil {
+		return x.Holds
+	}
+	return nil
+}
+
+func (x *Driver) GetFootprint() *Footprint {
+	if x != nil {
+		return x.Footprint
+	}
+	return nil
+}
+
 // A terminated application or driver in the history. model.HistoryRecord documents the fields.
 type HistoryRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3049,6 +3193,7 @@ type HistoryRecord struct {
 	FinishedCount []*CauseCount          `protobuf:"bytes,23,rep,name=finished_count,json=finishedCount,proto3" json:"finished_count,omitempty"`
 	NextExecutor  int32                  `protobuf:"varint,24,opt,name=next_executor,json=nextExecutor,proto3" json:"next_executor,omitempty"`
 	Key           string                 `protobuf:"bytes,25,opt,name=key,proto3" json:"key,omitempty"`
+	Footprint     *Footprint             `protobuf:"bytes,26,opt,name=footprint,proto3" json:"footprint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3256,6 +3401,13 @@ func (x *HistoryRecord) GetKey() string {
 		return x.Key
 	}
 	return ""
+}
+
+func (x *HistoryRecord) GetFootprint() *Footprint {
+	if x != nil {
+		return x.Footprint
+	}
+	return nil
 }
 
 // The cached result of an applied request.
@@ -3685,6 +3837,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Audit
 	//	*SnapshotRecord_Token
 	//	*SnapshotRecord_History
+	//	*SnapshotRecord_Usage
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3808,6 +3961,15 @@ func (x *SnapshotRecord) GetHistory() *HistoryRecord {
 	return nil
 }
 
+func (x *SnapshotRecord) GetUsage() *UsageRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_Usage); ok {
+			return x.Usage
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -3848,6 +4010,10 @@ type SnapshotRecord_History struct {
 	History *HistoryRecord `protobuf:"bytes,40,opt,name=history,proto3,oneof"`
 }
 
+type SnapshotRecord_Usage struct {
+	Usage *UsageRecord `protobuf:"bytes,41,opt,name=usage,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Master) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Worker) isSnapshotRecord_Kind() {}
@@ -3865,6 +4031,8 @@ func (*SnapshotRecord_Audit) isSnapshotRecord_Kind() {}
 func (*SnapshotRecord_Token) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_History) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_Usage) isSnapshotRecord_Kind() {}
 
 // Trailer of a snapshot file.
 type SnapshotTrailer struct {
@@ -3919,6 +4087,298 @@ func (x *SnapshotTrailer) GetStateHash() []byte {
 	return nil
 }
 
+type UserLimits struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// -1 selects the limit for all users, and 0 means no limit.
+	MaxCores      int64 `protobuf:"zigzag64,2,opt,name=max_cores,json=maxCores,proto3" json:"max_cores,omitempty"`
+	MaxMemoryMib  int64 `protobuf:"zigzag64,3,opt,name=max_memory_mib,json=maxMemoryMib,proto3" json:"max_memory_mib,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UserLimits) Reset() {
+	*x = UserLimits{}
+	mi := &file_replog_v1_entities_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UserLimits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UserLimits) ProtoMessage() {}
+
+func (x *UserLimits) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
+func (*UserLimits) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *UserLimits) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *UserLimits) GetMaxCores() int64 {
+	if x != nil {
+		return x.MaxCores
+	}
+	return 0
+}
+
+func (x *UserLimits) GetMaxMemoryMib() int64 {
+	if x != nil {
+		return x.MaxMemoryMib
+	}
+	return 0
+}
+
+// model.Footprint documents the fields.
+type Footprint struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	PeakExecutors int64                  `protobuf:"varint,1,opt,name=peak_executors,json=peakExecutors,proto3" json:"peak_executors,omitempty"`
+	PeakCores     int64                  `protobuf:"varint,2,opt,name=peak_cores,json=peakCores,proto3" json:"peak_cores,omitempty"`
+	PeakMemoryMib int64                  `protobuf:"varint,3,opt,name=peak_memory_mib,json=peakMemoryMib,proto3" json:"peak_memory_mib,omitempty"`
+	CpuMs         int64                  `protobuf:"varint,4,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
+	MaxRssMib     int64                  `protobuf:"varint,5,opt,name=max_rss_mib,json=maxRssMib,proto3" json:"max_rss_mib,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Footprint) Reset() {
+	*x = Footprint{}
+	mi := &file_replog_v1_entities_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Footprint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Footprint) ProtoMessage() {}
+
+func (x *Footprint) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
+func (*Footprint) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *Footprint) GetPeakExecutors() int64 {
+	if x != nil {
+		return x.PeakExecutors
+	}
+	return 0
+}
+
+func (x *Footprint) GetPeakCores() int64 {
+	if x != nil {
+		return x.PeakCores
+	}
+	return 0
+}
+
+func (x *Footprint) GetPeakMemoryMib() int64 {
+	if x != nil {
+		return x.PeakMemoryMib
+	}
+	return 0
+}
+
+func (x *Footprint) GetCpuMs() int64 {
+	if x != nil {
+		return x.CpuMs
+	}
+	return 0
+}
+
+func (x *Footprint) GetMaxRssMib() int64 {
+	if x != nil {
+		return x.MaxRssMib
+	}
+	return 0
+}
+
+// Capacity that preemption is freeing for one executor or driver.
+type Hold struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Profile       int32                  `protobuf:"varint,1,opt,name=profile,proto3" json:"profile,omitempty"`
+	Worker        string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
+	Incarnation   uint64                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Cores         int32                  `protobuf:"varint,4,opt,name=cores,proto3" json:"cores,omitempty"`
+	UntilTick     int64                  `protobuf:"varint,5,opt,name=until_tick,json=untilTick,proto3" json:"until_tick,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Hold) Reset() {
+	*x = Hold{}
+	mi := &file_replog_v1_entities_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Hold) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Hold) ProtoMessage() {}
+
+func (x *Hold) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Hold.ProtoReflect.Descriptor instead.
+func (*Hold) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *Hold) GetProfile() int32 {
+	if x != nil {
+		return x.Profile
+	}
+	return 0
+}
+
+func (x *Hold) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *Hold) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+func (x *Hold) GetCores() int32 {
+	if x != nil {
+		return x.Cores
+	}
+	return 0
+}
+
+func (x *Hold) GetUntilTick() int64 {
+	if x != nil {
+		return x.UntilTick
+	}
+	return 0
+}
+
+// The allocations of one user in one queue during one day.
+type UsageRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Day           int64                  `protobuf:"varint,1,opt,name=day,proto3" json:"day,omitempty"` // days since 1970, in UTC
+	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	User          string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	CoreMs        int64                  `protobuf:"varint,4,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
+	MemoryMibMs   int64                  `protobuf:"varint,5,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UsageRecord) Reset() {
+	*x = UsageRecord{}
+	mi := &file_replog_v1_entities_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UsageRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UsageRecord) ProtoMessage() {}
+
+func (x *UsageRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UsageRecord.ProtoReflect.Descriptor instead.
+func (*UsageRecord) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *UsageRecord) GetDay() int64 {
+	if x != nil {
+		return x.Day
+	}
+	return 0
+}
+
+func (x *UsageRecord) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *UsageRecord) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *UsageRecord) GetCoreMs() int64 {
+	if x != nil {
+		return x.CoreMs
+	}
+	return 0
+}
+
+func (x *UsageRecord) GetMemoryMibMs() int64 {
+	if x != nil {
+		return x.MemoryMibMs
+	}
+	return 0
+}
+
 var File_replog_v1_entities_proto protoreflect.FileDescriptor
 
 const file_replog_v1_entities_proto_rawDesc = "" +
@@ -3927,7 +4387,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0fClusterIdentity\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x19\n" +
-	"\bepoch_id\x18\x03 \x01(\x04R\aepochId\"\xa4\x04\n" +
+	"\bepoch_id\x18\x03 \x01(\x04R\aepochId\"\xb9\x06\n" +
 	"\bSettings\x12&\n" +
 	"\x0fspread_out_apps\x18\x01 \x01(\bR\rspreadOutApps\x126\n" +
 	"\x17worker_selection_policy\x18\x02 \x01(\tR\x15workerSelectionPolicy\x12#\n" +
@@ -3944,12 +4404,22 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	" \x01(\bR\x0edriverHeadroom\x12\"\n" +
 	"\rkill_grace_ms\x18\v \x01(\x03R\vkillGraceMs\x120\n" +
 	"\x14history_retention_ms\x18( \x01(\x03R\x12historyRetentionMs\x12.\n" +
-	"\x13history_max_records\x18) \x01(\x03R\x11historyMaxRecords\"l\n" +
+	"\x13history_max_records\x18) \x01(\x03R\x11historyMaxRecords\x12\x16\n" +
+	"\x06policy\x18\f \x01(\tR\x06policy\x12(\n" +
+	"\x10preempt_after_ms\x18\r \x01(\x03R\x0epreemptAfterMs\x12(\n" +
+	"\x10preempt_grace_ms\x18\x0e \x01(\x03R\x0epreemptGraceMs\x12&\n" +
+	"\x0fuser_memory_mib\x18\x0f \x01(\x03R\ruserMemoryMib\x122\n" +
+	"\x05users\x18\x10 \x03(\v2\x1c.hearth.replog.v1.UserLimitsR\x05users\x12!\n" +
+	"\fuser_waiting\x18\x11 \x01(\x03R\vuserWaiting\x12(\n" +
+	"\x10user_waiting_mib\x18\x12 \x01(\x03R\x0euserWaitingMib\"\xc6\x01\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x05R\x06weight\x12\x1a\n" +
 	"\bpriority\x18\x03 \x01(\x05R\bpriority\x12\x1b\n" +
-	"\tcap_cores\x18\x04 \x01(\x03R\bcapCores\"E\n" +
+	"\tmax_cores\x18\x04 \x01(\x03R\bmaxCores\x12$\n" +
+	"\x0emax_memory_mib\x18\x05 \x01(\x03R\fmaxMemoryMib\x12\x14\n" +
+	"\x05users\x18\x06 \x03(\tR\x05users\x12\x1c\n" +
+	"\tprotected\x18\a \x01(\bR\tprotected\"E\n" +
 	"\x11ResourceAddresses\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\taddresses\x18\x02 \x03(\tR\taddresses\"<\n" +
@@ -4099,8 +4569,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xa5\n" +
-	"\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xbc\v\n" +
 	"\x03App\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -4139,7 +4608,10 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\bstopping\x18\x1f \x01(\x05R\bstopping\x12'\n" +
 	"\x0fcontext_stopped\x18  \x01(\bR\x0econtextStopped\x12&\n" +
 	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
-	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\"\x87\x06\n" +
+	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\x12,\n" +
+	"\x12memory_granted_mib\x18! \x01(\x03R\x10memoryGrantedMib\x12,\n" +
+	"\x05holds\x18\" \x03(\v2\x16.hearth.replog.v1.HoldR\x05holds\x129\n" +
+	"\tfootprint\x18# \x01(\v2\x1b.hearth.replog.v1.FootprintR\tfootprint\"\xe1\x06\n" +
 	"\bExecutor\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x18\n" +
@@ -4174,7 +4646,10 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x03job\x18\x18 \x01(\v2\x1a.hearth.replog.v1.JobIndexR\x03job\x12\x1f\n" +
 	"\vreason_code\x18\x19 \x01(\tR\n" +
 	"reasonCode\x12\x1a\n" +
-	"\bprogress\x18\x1a \x01(\x04R\bprogress\"\xf2\x01\n" +
+	"\bprogress\x18\x1a \x01(\x04R\bprogress\x12!\n" +
+	"\fpreempt_tick\x18\x1b \x01(\x03R\vpreemptTick\x12\x15\n" +
+	"\x06cpu_ms\x18\x1c \x01(\x03R\x05cpuMs\x12\x1e\n" +
+	"\vmax_rss_mib\x18\x1d \x01(\x03R\tmaxRssMib\"\xf2\x01\n" +
 	"\vJobProgress\x12\x12\n" +
 	"\x04next\x18\x01 \x01(\x05R\x04next\x124\n" +
 	"\awaiting\x18\x02 \x03(\v2\x1a.hearth.replog.v1.JobIndexR\awaiting\x12\x16\n" +
@@ -4220,7 +4695,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x05queue\x18\f \x01(\tR\x05queue\x12\"\n" +
 	"\rkill_grace_ms\x18\r \x01(\x03R\vkillGraceMs\x12D\n" +
 	"\x10executor_profile\x18\x0e \x01(\v2\x19.hearth.replog.v1.ProfileR\x0fexecutorProfile\x12B\n" +
-	"\x10executor_require\x18\x0f \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\"\x8f\x06\n" +
+	"\x10executor_require\x18\x0f \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\"\xf8\x06\n" +
 	"\x06Driver\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -4250,7 +4725,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"minAttempt\x12\x10\n" +
 	"\x03key\x18\x1e \x01(\tR\x03key\x12&\n" +
 	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
-	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\"\xfb\x05\n" +
+	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\x12,\n" +
+	"\x05holds\x18\x16 \x03(\v2\x16.hearth.replog.v1.HoldR\x05holds\x129\n" +
+	"\tfootprint\x18\x17 \x01(\v2\x1b.hearth.replog.v1.FootprintR\tfootprint\"\xb6\x06\n" +
 	"\rHistoryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -4280,7 +4757,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\fchange_index\x18\x16 \x01(\x04R\vchangeIndex\x12C\n" +
 	"\x0efinished_count\x18\x17 \x03(\v2\x1c.hearth.replog.v1.CauseCountR\rfinishedCount\x12#\n" +
 	"\rnext_executor\x18\x18 \x01(\x05R\fnextExecutor\x12\x10\n" +
-	"\x03key\x18\x19 \x01(\tR\x03key\"[\n" +
+	"\x03key\x18\x19 \x01(\tR\x03key\x129\n" +
+	"\tfootprint\x18\x1a \x01(\v2\x1b.hearth.replog.v1.FootprintR\tfootprint\"[\n" +
 	"\fCachedResult\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x14\n" +
@@ -4323,7 +4801,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vlast_driver\x18\x1e \x01(\x04R\n" +
 	"lastDriver\x12#\n" +
 	"\rdriver_cursor\x18\x1f \x01(\tR\fdriverCursor\x12 \n" +
-	"\vpredecessor\x18  \x01(\tR\vpredecessor\"\xf8\x03\n" +
+	"\vpredecessor\x18  \x01(\tR\vpredecessor\"\xaf\x04\n" +
 	"\x0eSnapshotRecord\x122\n" +
 	"\x06master\x18\x01 \x01(\v2\x18.hearth.replog.v1.MasterH\x00R\x06master\x122\n" +
 	"\x06worker\x18\x02 \x01(\v2\x18.hearth.replog.v1.WorkerH\x00R\x06worker\x12)\n" +
@@ -4333,12 +4811,38 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\arequest\x18\x06 \x01(\v2\x1e.hearth.replog.v1.CachedResultH\x00R\arequest\x123\n" +
 	"\x05audit\x18\a \x01(\v2\x1b.hearth.replog.v1.AuditLineH\x00R\x05audit\x12/\n" +
 	"\x05token\x18\b \x01(\v2\x17.hearth.replog.v1.TokenH\x00R\x05token\x12;\n" +
-	"\ahistory\x18( \x01(\v2\x1f.hearth.replog.v1.HistoryRecordH\x00R\ahistoryB\x06\n" +
+	"\ahistory\x18( \x01(\v2\x1f.hearth.replog.v1.HistoryRecordH\x00R\ahistory\x125\n" +
+	"\x05usage\x18) \x01(\v2\x1d.hearth.replog.v1.UsageRecordH\x00R\x05usageB\x06\n" +
 	"\x04kind\"J\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x1d\n" +
 	"\n" +
-	"state_hash\x18\x02 \x01(\fR\tstateHashB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
+	"state_hash\x18\x02 \x01(\fR\tstateHash\"c\n" +
+	"\n" +
+	"UserLimits\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
+	"\tmax_cores\x18\x02 \x01(\x12R\bmaxCores\x12$\n" +
+	"\x0emax_memory_mib\x18\x03 \x01(\x12R\fmaxMemoryMib\"\xb0\x01\n" +
+	"\tFootprint\x12%\n" +
+	"\x0epeak_executors\x18\x01 \x01(\x03R\rpeakExecutors\x12\x1d\n" +
+	"\n" +
+	"peak_cores\x18\x02 \x01(\x03R\tpeakCores\x12&\n" +
+	"\x0fpeak_memory_mib\x18\x03 \x01(\x03R\rpeakMemoryMib\x12\x15\n" +
+	"\x06cpu_ms\x18\x04 \x01(\x03R\x05cpuMs\x12\x1e\n" +
+	"\vmax_rss_mib\x18\x05 \x01(\x03R\tmaxRssMib\"\x8f\x01\n" +
+	"\x04Hold\x12\x18\n" +
+	"\aprofile\x18\x01 \x01(\x05R\aprofile\x12\x16\n" +
+	"\x06worker\x18\x02 \x01(\tR\x06worker\x12 \n" +
+	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12\x14\n" +
+	"\x05cores\x18\x04 \x01(\x05R\x05cores\x12\x1d\n" +
+	"\n" +
+	"until_tick\x18\x05 \x01(\x03R\tuntilTick\"\x86\x01\n" +
+	"\vUsageRecord\x12\x10\n" +
+	"\x03day\x18\x01 \x01(\x03R\x03day\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12\x17\n" +
+	"\acore_ms\x18\x04 \x01(\x03R\x06coreMs\x12\"\n" +
+	"\rmemory_mib_ms\x18\x05 \x01(\x03R\vmemoryMibMsB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
 
 var (
 	file_replog_v1_entities_proto_rawDescOnce sync.Once
@@ -4352,7 +4856,7 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_replog_v1_entities_proto_goTypes = []any{
 	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
 	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
@@ -4389,62 +4893,73 @@ var file_replog_v1_entities_proto_goTypes = []any{
 	(*SnapshotHeader)(nil),    // 32: hearth.replog.v1.SnapshotHeader
 	(*SnapshotRecord)(nil),    // 33: hearth.replog.v1.SnapshotRecord
 	(*SnapshotTrailer)(nil),   // 34: hearth.replog.v1.SnapshotTrailer
+	(*UserLimits)(nil),        // 35: hearth.replog.v1.UserLimits
+	(*Footprint)(nil),         // 36: hearth.replog.v1.Footprint
+	(*Hold)(nil),              // 37: hearth.replog.v1.Hold
+	(*UsageRecord)(nil),       // 38: hearth.replog.v1.UsageRecord
 }
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
-	3,  // 1: hearth.replog.v1.Offer.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	5,  // 2: hearth.replog.v1.Offer.labels:type_name -> hearth.replog.v1.Label
-	6,  // 3: hearth.replog.v1.Worker.offer:type_name -> hearth.replog.v1.Offer
-	8,  // 4: hearth.replog.v1.Worker.drain:type_name -> hearth.replog.v1.Drain
-	4,  // 5: hearth.replog.v1.Profile.resources:type_name -> hearth.replog.v1.ResourceAmount
-	10, // 6: hearth.replog.v1.AppSpec.profile:type_name -> hearth.replog.v1.Profile
-	11, // 7: hearth.replog.v1.AppSpec.command:type_name -> hearth.replog.v1.ProcessCommand
-	12, // 8: hearth.replog.v1.AppSpec.files:type_name -> hearth.replog.v1.File
-	5,  // 9: hearth.replog.v1.AppSpec.require:type_name -> hearth.replog.v1.Label
-	5,  // 10: hearth.replog.v1.AppSpec.prefer:type_name -> hearth.replog.v1.Label
-	25, // 11: hearth.replog.v1.AppSpec.artifacts:type_name -> hearth.replog.v1.Artifact
-	14, // 12: hearth.replog.v1.AppSpec.spark:type_name -> hearth.replog.v1.SparkSpec
-	10, // 13: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
-	13, // 14: hearth.replog.v1.App.spec:type_name -> hearth.replog.v1.AppSpec
-	15, // 15: hearth.replog.v1.App.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	16, // 16: hearth.replog.v1.App.targets:type_name -> hearth.replog.v1.ProfileCount
-	16, // 17: hearth.replog.v1.App.live:type_name -> hearth.replog.v1.ProfileCount
-	17, // 18: hearth.replog.v1.App.failures:type_name -> hearth.replog.v1.Failure
-	18, // 19: hearth.replog.v1.App.excluded:type_name -> hearth.replog.v1.Exclusion
-	21, // 20: hearth.replog.v1.App.finished:type_name -> hearth.replog.v1.Executor
-	19, // 21: hearth.replog.v1.App.finished_count:type_name -> hearth.replog.v1.CauseCount
-	22, // 22: hearth.replog.v1.App.job:type_name -> hearth.replog.v1.JobProgress
-	3,  // 23: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	23, // 24: hearth.replog.v1.Executor.job:type_name -> hearth.replog.v1.JobIndex
-	23, // 25: hearth.replog.v1.JobProgress.waiting:type_name -> hearth.replog.v1.JobIndex
-	24, // 26: hearth.replog.v1.JobProgress.suspects:type_name -> hearth.replog.v1.Suspect
-	10, // 27: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
-	11, // 28: hearth.replog.v1.DriverSpec.command:type_name -> hearth.replog.v1.ProcessCommand
-	12, // 29: hearth.replog.v1.DriverSpec.files:type_name -> hearth.replog.v1.File
-	25, // 30: hearth.replog.v1.DriverSpec.artifacts:type_name -> hearth.replog.v1.Artifact
-	5,  // 31: hearth.replog.v1.DriverSpec.require:type_name -> hearth.replog.v1.Label
-	10, // 32: hearth.replog.v1.DriverSpec.executor_profile:type_name -> hearth.replog.v1.Profile
-	5,  // 33: hearth.replog.v1.DriverSpec.executor_require:type_name -> hearth.replog.v1.Label
-	26, // 34: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
-	21, // 35: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
-	21, // 36: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
-	19, // 37: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
-	0,  // 38: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	1,  // 39: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
-	9,  // 40: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
-	7,  // 41: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
-	20, // 42: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
-	21, // 43: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
-	27, // 44: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
-	29, // 45: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
-	30, // 46: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
-	31, // 47: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
-	28, // 48: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
-	49, // [49:49] is the sub-list for method output_type
-	49, // [49:49] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	35, // 1: hearth.replog.v1.Settings.users:type_name -> hearth.replog.v1.UserLimits
+	3,  // 2: hearth.replog.v1.Offer.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	5,  // 3: hearth.replog.v1.Offer.labels:type_name -> hearth.replog.v1.Label
+	6,  // 4: hearth.replog.v1.Worker.offer:type_name -> hearth.replog.v1.Offer
+	8,  // 5: hearth.replog.v1.Worker.drain:type_name -> hearth.replog.v1.Drain
+	4,  // 6: hearth.replog.v1.Profile.resources:type_name -> hearth.replog.v1.ResourceAmount
+	10, // 7: hearth.replog.v1.AppSpec.profile:type_name -> hearth.replog.v1.Profile
+	11, // 8: hearth.replog.v1.AppSpec.command:type_name -> hearth.replog.v1.ProcessCommand
+	12, // 9: hearth.replog.v1.AppSpec.files:type_name -> hearth.replog.v1.File
+	5,  // 10: hearth.replog.v1.AppSpec.require:type_name -> hearth.replog.v1.Label
+	5,  // 11: hearth.replog.v1.AppSpec.prefer:type_name -> hearth.replog.v1.Label
+	25, // 12: hearth.replog.v1.AppSpec.artifacts:type_name -> hearth.replog.v1.Artifact
+	14, // 13: hearth.replog.v1.AppSpec.spark:type_name -> hearth.replog.v1.SparkSpec
+	10, // 14: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
+	13, // 15: hearth.replog.v1.App.spec:type_name -> hearth.replog.v1.AppSpec
+	15, // 16: hearth.replog.v1.App.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	16, // 17: hearth.replog.v1.App.targets:type_name -> hearth.replog.v1.ProfileCount
+	16, // 18: hearth.replog.v1.App.live:type_name -> hearth.replog.v1.ProfileCount
+	17, // 19: hearth.replog.v1.App.failures:type_name -> hearth.replog.v1.Failure
+	18, // 20: hearth.replog.v1.App.excluded:type_name -> hearth.replog.v1.Exclusion
+	21, // 21: hearth.replog.v1.App.finished:type_name -> hearth.replog.v1.Executor
+	19, // 22: hearth.replog.v1.App.finished_count:type_name -> hearth.replog.v1.CauseCount
+	22, // 23: hearth.replog.v1.App.job:type_name -> hearth.replog.v1.JobProgress
+	37, // 24: hearth.replog.v1.App.holds:type_name -> hearth.replog.v1.Hold
+	36, // 25: hearth.replog.v1.App.footprint:type_name -> hearth.replog.v1.Footprint
+	3,  // 26: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	23, // 27: hearth.replog.v1.Executor.job:type_name -> hearth.replog.v1.JobIndex
+	23, // 28: hearth.replog.v1.JobProgress.waiting:type_name -> hearth.replog.v1.JobIndex
+	24, // 29: hearth.replog.v1.JobProgress.suspects:type_name -> hearth.replog.v1.Suspect
+	10, // 30: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
+	11, // 31: hearth.replog.v1.DriverSpec.command:type_name -> hearth.replog.v1.ProcessCommand
+	12, // 32: hearth.replog.v1.DriverSpec.files:type_name -> hearth.replog.v1.File
+	25, // 33: hearth.replog.v1.DriverSpec.artifacts:type_name -> hearth.replog.v1.Artifact
+	5,  // 34: hearth.replog.v1.DriverSpec.require:type_name -> hearth.replog.v1.Label
+	10, // 35: hearth.replog.v1.DriverSpec.executor_profile:type_name -> hearth.replog.v1.Profile
+	5,  // 36: hearth.replog.v1.DriverSpec.executor_require:type_name -> hearth.replog.v1.Label
+	26, // 37: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
+	21, // 38: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
+	37, // 39: hearth.replog.v1.Driver.holds:type_name -> hearth.replog.v1.Hold
+	36, // 40: hearth.replog.v1.Driver.footprint:type_name -> hearth.replog.v1.Footprint
+	21, // 41: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
+	19, // 42: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
+	36, // 43: hearth.replog.v1.HistoryRecord.footprint:type_name -> hearth.replog.v1.Footprint
+	0,  // 44: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	1,  // 45: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
+	9,  // 46: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
+	7,  // 47: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
+	20, // 48: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
+	21, // 49: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
+	27, // 50: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
+	29, // 51: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
+	30, // 52: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
+	31, // 53: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
+	28, // 54: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
+	38, // 55: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
+	56, // [56:56] is the sub-list for method output_type
+	56, // [56:56] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
@@ -4462,6 +4977,7 @@ func file_replog_v1_entities_proto_init() {
 		(*SnapshotRecord_Audit)(nil),
 		(*SnapshotRecord_Token)(nil),
 		(*SnapshotRecord_History)(nil),
+		(*SnapshotRecord_Usage)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4469,7 +4985,7 @@ func file_replog_v1_entities_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_entities_proto_rawDesc), len(file_replog_v1_entities_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -137,7 +137,7 @@ func checkRuntime(d time.Duration) error {
 }
 
 func parseMemory(text string) (int64, error) {
-	mib, err := config.ParseMemory(text)
+	mib, err := model.ParseMemory(text)
 	if err == nil && mib < 1 {
 		err = fmt.Errorf("%s: must be at least 1m", text)
 	}

@@ -38,7 +38,7 @@ type QueueView struct {
 	Name     string `json:"name"`
 	Weight   int    `json:"weight"`
 	Priority int    `json:"priority"`
-	CapCores int    `json:"cap_cores"`
+	MaxCores int    `json:"cap_cores"`
 }
 
 // SettingsSetView is the output of `hearth settings set -o json`.
@@ -57,7 +57,7 @@ func settingsOf(v model.Settings) SettingsView {
 		HistoryRetentionMs: v.HistoryRetentionMs, HistoryMaxRecords: v.HistoryMaxRecords,
 	}
 	for _, q := range v.Queues {
-		out.Queues = append(out.Queues, QueueView(q))
+		out.Queues = append(out.Queues, QueueView{q.Name, q.Weight, q.Priority, q.MaxCores})
 	}
 	return out
 }

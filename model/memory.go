@@ -1,12 +1,10 @@
-package config
+package model
 
 import (
 	"errors"
 	"fmt"
 	"math/big"
 	"strings"
-
-	"github.com/hearthd/hearth/model"
 )
 
 // maxMemoryText limits the length of a size string.
@@ -32,11 +30,11 @@ func kibPer(unit string) (int64, bool) {
 // ParseMemory parses a size such as "512m", "4g" or "1.5GiB" and returns MiB, rounded down. The
 // units k, m, g and t are case-insensitive powers of 1024 with an optional "b" or "ib" suffix. A
 // bare number is in MiB, and whitespace is allowed around the number and unit. The size must be
-// unsigned, and either zero or between 1 MiB and model.MaxMemoryMiB.
+// unsigned, and either zero or between 1 MiB and MaxMemoryMiB.
 func ParseMemory(text string) (mib int64, err error) {
 	mib, err = parseMemory(text)
 	if err != nil {
-		return 0, fmt.Errorf("parse memory %q: %w", clip(text), err)
+		return 0, fmt.Errorf("parse memory %.64q: %w", text, err)
 	}
 	return mib, nil
 }
@@ -72,8 +70,8 @@ func parseMemory(text string) (mib int64, err error) {
 	size.Mul(size, big.NewRat(kib, 1<<10))
 	whole := new(big.Int).Quo(size.Num(), size.Denom())
 	switch {
-	case whole.Cmp(big.NewInt(model.MaxMemoryMiB)) > 0:
-		return fail(fmt.Sprintf("too large: the limit is %d MiB", int64(model.MaxMemoryMiB)))
+	case whole.Cmp(big.NewInt(MaxMemoryMiB)) > 0:
+		return fail(fmt.Sprintf("too large: the limit is %d MiB", int64(MaxMemoryMiB)))
 	case whole.Sign() == 0 && size.Sign() > 0:
 		return fail("must be at least 1 MiB")
 	}
@@ -90,13 +88,4 @@ func FormatMemory(mib int64) string {
 	default:
 		return fmt.Sprintf("%dm", mib)
 	}
-}
-
-// clip truncates s for an error message.
-func clip(s string) string {
-	const most = 64
-	if len(s) <= most {
-		return s
-	}
-	return s[:most] + "…"
 }

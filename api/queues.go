@@ -1,0 +1,65 @@
+package api
+
+import "github.com/hearthd/hearth/model"
+
+// QueuesView is the output of `hearth queues`. It is computed on demand.
+type QueuesView struct {
+	Version   int                    `json:"version"`
+	Staleness Staleness              `json:"staleness"`
+	Policy    model.SchedulingPolicy `json:"policy"`
+	Total     AmountView             `json:"total"` // offered by schedulable workers
+	Queues    []QueueView            `json:"queues"`
+	// Demand is the waiting work that more workers would start.
+	Demand []DemandView `json:"demand"`
+}
+
+// QueueView is one queue. model.Queue documents its options.
+type QueueView struct {
+	Name         string     `json:"name"`
+	Weight       int        `json:"weight"`
+	Priority     int        `json:"priority"`
+	MaxCores     int        `json:"max_cores"`
+	MaxMemoryMiB int64      `json:"max_memory_mib"`
+	AllowedUsers []string   `json:"allowed_users"` // empty if anyone may submit
+	Preemptible  bool       `json:"preemptible"`
+	Load         LoadView   `json:"load"`
+	Users        []UserView `json:"users"` // those with work in the queue
+}
+
+// UserView is one user in a queue. The limits apply to the user's total in all queues.
+type UserView struct {
+	Name         string   `json:"name"`
+	MaxCores     int      `json:"max_cores"`
+	MaxMemoryMiB int64    `json:"max_memory_mib"`
+	Load         LoadView `json:"load"`
+}
+
+// LoadView is what a queue or a user holds and waits for.
+type LoadView struct {
+	// Share is the largest fraction of any resource in use, from 0 to 1. FairShare is the fraction due by
+	// priority and weight, given everyone's demand and limits.
+	Share     float64    `json:"share"`
+	FairShare float64    `json:"fair_share"`
+	Used      AmountView `json:"used"`
+	// Waiting is the unmet demand. It omits applications without a target or a core limit, which set
+	// WantsAll instead.
+	Waiting  AmountView `json:"waiting"`
+	WantsAll bool       `json:"wants_all"`
+	// RunningWorkloads and WaitingWorkloads count the applications and drivers with and without a process.
+	RunningWorkloads int `json:"running_workloads"`
+	WaitingWorkloads int `json:"waiting_workloads"`
+}
+
+// AmountView is a model.Amount.
+type AmountView struct {
+	Cores     int            `json:"cores"`
+	MemoryMiB int64          `json:"memory_mib"`
+	Resources map[string]int `json:"resources,omitempty"`
+}
+
+// DemandView counts the waiting executors and drivers of one size that require the same labels.
+type DemandView struct {
+	Size    AmountView        `json:"size"`
+	Require map[string]string `json:"require,omitempty"`
+	Count   int               `json:"count"`
+}

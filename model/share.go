@@ -1,0 +1,196 @@
+package model
+
+import (
+	"cmp"
+	"maps"
+	"math"
+)
+
+// SchedulingPolicy says how the cluster is shared.
+type SchedulingPolicy string
+
+// Scheduling policies.
+const (
+	// PolicyFIFO serves queues by their cores and weights, and the work in a queue in submission order.
+	PolicyFIFO SchedulingPolicy = "fifo"
+	// PolicyFair serves queues, and the users in a queue, by ascending Share. It also preempts.
+	PolicyFair SchedulingPolicy = "fair"
+)
+
+// Amount is a quantity of every resource. Its map is never modified, so copies may share it.
+type Amount struct {
+	Cores     int
+	MemoryMiB int64
+	Resources map[string]int // number of addresses by resource name; no entry is zero
+}
+
+// Plus returns a + n*b. n may be negative.
+func (a Amount) Plus(n int, b Amount) Amount {
+	sum := Amount{Cores: a.Cores + n*b.Cores, MemoryMiB: a.MemoryMiB + int64(n)*b.MemoryMiB, Resources: a.Resources}
+	if len(b.Resources) == 0 {
+		return sum
+	}
+	sum.Resources = make(map[string]int, len(b.Resources))
+	maps.Copy(sum.Resources, a.Resources)
+	for name, count := range b.Resources {
+		if sum.Resources[name] += n * count; sum.Resources[name] == 0 {
+			delete(sum.Resources, name)
+		}
+	}
+	return sum
+}
+
+// Equal compares amounts.
+func (a Amount) Equal(b Amount) bool {
+	return a.Cores == b.Cores && a.MemoryMiB == b.MemoryMiB && maps.Equal(a.Resources, b.Resources)
+}
+
+// Amount returns what one executor of the profile holds if it has the given cores.
+func (p Profile) Amount(cores int) Amount {
+	return Amount{}.Plus(1, Amount{Cores: cores, MemoryMiB: p.MemoryMiB, Resources: p.Resources})
+}
+
+// Amount returns what the process holds until it exits.
+func (e *Executor) Amount() Amount { return amountOf(e.Cores, e.MemoryMiB, e.Resources) }
+
+// Amount returns the capacity of the offer.
+func (o *Offer) Amount() Amount { return amountOf(o.Cores, o.MemoryMiB, o.Resources) }
+
+func amountOf(cores int, memoryMiB int64, addresses Resources) Amount {
+	a := Amount{Cores: cores, MemoryMiB: memoryMiB}
+	for name, list := range addresses {
+		if len(list) == 0 {
+			continue
+		}
+		if a.Resources == nil {
+			a.Resources = make(map[string]int, len(addresses))
+		}
+		a.Resources[name] = len(list)
+	}
+	return a
+}
+
+// Share is a weighted fraction of the cluster, as in Dominant Resource Fairness (Ghodsi et al., NSDI
+// 2011). Cores break ties. Every process has a core, so each one strictly raises the Share of its
+// holder, even if another resource is dominant. The termination of preemption depends on that.
+type Share struct {
+	Dominant float64 // the largest fraction of any resource
+	Cores    float64
+}
+
+// Share returns a's share of total, divided by weight. Each fraction is a single division, so all
+// masters compute the same result, and equal ratios are equal.
+func (a Amount) Share(total Amount, weight int) Share {
+	fraction := func(used, of int64) float64 { return float64(used) / float64(max(of, 1)*int64(weight)) }
+	s := Share{Cores: fraction(int64(a.Cores), int64(total.Cores))}
+	s.Dominant = max(s.Cores, fraction(a.MemoryMiB, total.MemoryMiB))
+	for name, n := range a.Resources {
+		s.Dominant = max(s.Dominant, fraction(int64(n), int64(total.Resources[name])))
+	}
+	return s
+}
+
+// Compare returns a negative number if s is smaller than o.
+func (s Share) Compare(o Share) int {
+	return cmp.Or(cmp.Compare(s.Dominant, o.Dominant), cmp.Compare(s.Cores, o.Cores))
+}
+
+// Account names a running total of the resources that count towards limits and shares: those of
+// executors that are not Leaving, of placed drivers, and of holds.
+type Account string
+
+// QueueAccount returns the account of a queue.
+func QueueAccount(queue string) Account { return Account("q" + queue) }
+
+// UserAccount returns the account of a user in all queues.
+func UserAccount(user string) Account { return Account("u" + user) }
+
+// MemberAccount returns the account of a user in one queue.
+func MemberAccount(t Tenant) Account { return Account("m" + t.Queue + "/" + t.User) }
+
+// Tenant is a user in a queue. Every application and driver has one.
+type Tenant struct {
+	Queue string
+	User  string
+}
+
+// Accounts returns the accounts to which the tenant's resources are charged.
+func (t Tenant) Accounts() [3]Account {
+	return [3]Account{QueueAccount(t.Queue), UserAccount(t.User), MemberAccount(t)}
+}
+
+// Tenant returns the application's queue and AppUser.
+func (a *App) Tenant() Tenant { return Tenant{a.Spec.QueueName(), AppUser(a)} }
+
+// Tenant returns the driver's queue and owner.
+func (d *Driver) Tenant() Tenant { return Tenant{d.Spec.QueueName(), cmp.Or(d.Principal, d.Spec.User)} }
+
+// Limit caps an account. Zero fields mean no limit.
+type Limit struct {
+	Cores     int
+	MemoryMiB int64
+}
+
+// Left returns what may be added to used: the maximum of the type if there is no limit, and a negative
+// number if the limit was lowered below used.
+func (l Limit) Left(used Amount) (cores int, memoryMiB int64) {
+	cores, memoryMiB = math.MaxInt, math.MaxInt64
+	if l.Cores > 0 {
+		cores = l.Cores - used.Cores
+	}
+	if l.MemoryMiB > 0 {
+		memoryMiB = l.MemoryMiB - used.MemoryMiB
+	}
+	return cores, memoryMiB
+}
+
+// Allows reports whether more may be added to used.
+func (l Limit) Allows(used, more Amount) bool {
+	cores, memoryMiB := l.Left(used)
+	return more.Cores <= cores && more.MemoryMiB <= memoryMiB
+}
+
+// Hold reserves capacity on a worker for one executor or driver while preempted executors stop. It
+// counts against its claimant's target and limits, and only the claimant may use the capacity.
+type Hold struct {
+	Profile     int
+	Worker      WorkerID
+	Incarnation uint64
+	Cores       int
+	UntilTick   int64 // cluster clock
+}
+
+// HoldSlackMs is how long a hold outlasts the time that its victims have to exit.
+const HoldSlackMs = 30_000
+
+// Claim is a scheduling decision to preempt executors for one executor, one gang or one driver. The
+// FSM applies it atomically and sets UntilTick.
+type Claim struct {
+	Claimant AppID // or DriverID.Owner
+	Holds    []Hold
+	Victims  []ExecutorRef
+}
+
+// Footprint compares what an application or driver reserved with what its processes used.
+type Footprint struct {
+	// PeakExecutors, PeakCores and PeakMemoryMiB are the largest allocation at any one time.
+	PeakExecutors int
+	PeakCores     int
+	PeakMemoryMiB int64
+	// CPUMs sums the CPU time of the processes that have exited. MaxRSSMiB is the most memory that one
+	// of them used. A process that was lost with its worker adds nothing.
+	CPUMs     int64
+	MaxRSSMiB int64
+}
+
+// UsageRecord sums the allocations of one user in one queue during one day. It outlives the history.
+type UsageRecord struct {
+	Day         int64 // days since 1970, in UTC
+	Queue       string
+	User        string
+	CoreMs      int64
+	MemoryMiBMs int64
+}
+
+// UsageRetentionDays is how long a UsageRecord is kept.
+const UsageRetentionDays = 400
