@@ -137,7 +137,7 @@ func (t *tx) recommission(id model.WorkerID) {
 			continue
 		}
 		rule := a.Spec.Policy().Drain
-		full := a.Live[e.Profile] >= model.Wanted(a, e.Profile) || t.overLimits(a, e.Cores)
+		full := a.Live[e.Profile] >= model.Wanted(a, e.Profile) || t.overLimits(a, e.Amount())
 		if rule == model.DrainDecommission || rule == model.DrainRelease && full {
 			continue
 		}
@@ -154,16 +154,16 @@ func (t *tx) recommission(id model.WorkerID) {
 		})
 	}
 	for _, a := range slices.Backward(copies) {
-		t.trimExecutors(a, "drain cancelled; queue or user core limit exceeded", func(now *model.App, _ *model.Executor, ended int) bool {
-			return ended < back[a.ID] && t.overLimits(now, 0)
+		t.trimExecutors(a, "drain cancelled; queue or user limit exceeded", func(now *model.App, _ *model.Executor, ended int) bool {
+			return ended < back[a.ID] && t.overLimits(now, model.Amount{})
 		})
 	}
 }
 
-// overLimits reports whether more cores would exceed the application, queue or user limit.
-func (t *tx) overLimits(a *model.App, more int) bool {
-	r, _ := t.checkCaps(a, more)
-	return r != model.RejectNone || model.CoresLeft(a, *t.meta.settings) < more
+// overLimits reports whether more would exceed the application, queue or user limit.
+func (t *tx) overLimits(a *model.App, more model.Amount) bool {
+	r, _ := t.checkLimits(a.Tenant(), more)
+	return r != model.RejectNone || model.CoresLeft(a, *t.meta.settings) < more.Cores
 }
 
 // trimExecutors kills the executors that tooMany selects, newest first, and returns their total
@@ -188,7 +188,7 @@ func (t *tx) leave(e *model.Executor) {
 	if a, ok := t.findApp(e.App); ok {
 		e.Leaving = true
 		t.editApp(a.Number).CoresLeaving += e.Cores
-		t.hold(a, -e.Cores)
+		t.account(a.Tenant(), -1, e.Amount())
 	}
 }
 
@@ -200,7 +200,7 @@ func (t *tx) stay(e *model.Executor) {
 	if a, ok := t.findApp(e.App); ok {
 		e.Leaving = false
 		t.editApp(a.Number).CoresLeaving -= e.Cores
-		t.hold(a, e.Cores)
+		t.account(a.Tenant(), 1, e.Amount())
 	}
 }
 

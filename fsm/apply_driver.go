@@ -92,6 +92,7 @@ func (t *tx) launchDriver(d *model.Driver, w *model.Worker, p model.DriverPlacem
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB, Resources: p.Resources, Secret: p.Secret,
 	}
 	t.placeProcess(e, w)
+	t.accountAttempt(d, 1, e)
 	t.setDriver(d, model.DriverRunning, "")
 	t.meta.driverCursor = w.ID
 	return e.ID

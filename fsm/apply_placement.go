@@ -69,7 +69,8 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 	t.placeProcess(e, w)
 	app.Live[e.Profile]++
 	app.CoresGranted += e.Cores
-	t.hold(app, e.Cores)
+	app.MemoryGrantedMiB += e.MemoryMiB
+	t.account(app.Tenant(), 1, e.Amount())
 	if app.Job != nil && app.Spec.MinExecutors <= 1 {
 		t.steer(app)
 	}
@@ -100,28 +101,11 @@ func (t *tx) checkApp(a *model.App, p model.Placement, together int) (model.Reje
 	if s := *t.meta.settings; model.CoresLeft(a, s) < p.Cores {
 		return model.RejectOverCores, fmt.Sprintf("holds %d cores; %d more would exceed its limit of %d", a.CoresGranted, p.Cores, model.CoresLimit(a, s))
 	}
-	if r, why := t.checkCaps(a, p.Cores); r != model.RejectNone {
+	if r, why := t.checkLimits(a.Tenant(), prof.Amount(p.Cores)); r != model.RejectNone {
 		return r, why
 	}
 	if need := model.GangNeeds(a); p.Profile == model.ProfileDefault && need > together {
 		return model.RejectGang, fmt.Sprintf("needs %d more executors for its gang of %d; the placement has %d", need, a.Spec.MinExecutors, together)
-	}
-	return model.RejectNone, ""
-}
-
-// checkCaps checks additional cores against the queue and user limits.
-func (t *tx) checkCaps(a *model.App, cores int) (model.Rejection, string) {
-	s := t.meta.settings
-	if !countsHeld(s) {
-		return model.RejectNone, ""
-	}
-	q := s.Queue(a.Spec.QueueName())
-	if held, _ := t.held.get([]byte(queueKey(q.Name))); q.MaxCores > 0 && held+cores > q.MaxCores {
-		return model.RejectOverCores, fmt.Sprintf("queue %s holds %d cores; %d more would exceed its cap of %d", q.Name, held, cores, q.MaxCores)
-	}
-	user := model.AppUser(a)
-	if held, _ := t.held.get([]byte(userKey(user))); s.UserCores > 0 && held+cores > s.UserCores {
-		return model.RejectOverCores, fmt.Sprintf("user %q holds %d cores; %d more would exceed the cap of %d", user, held, cores, s.UserCores)
 	}
 	return model.RejectNone, ""
 }
@@ -213,7 +197,7 @@ func (t *tx) checkGang(gang []model.Placement) (model.Rejection, string) {
 		return model.RejectUnknownApp, fmt.Sprintf("application %q not found", gang[0].App)
 	}
 	plan := a.Clone() // accumulates the simulated placements
-	cores := 0
+	var sum model.Amount
 	used := make(map[model.WorkerID]*model.Usage)
 	for i, p := range gang {
 		w, known := t.findWorker(p.Worker)
@@ -228,8 +212,8 @@ func (t *tx) checkGang(gang []model.Placement) (model.Rejection, string) {
 		if r, why := t.checkApp(plan, p, len(gang)-i); r != model.RejectNone {
 			return r, why
 		}
-		cores += p.Cores
-		if r, why := t.checkCaps(a, cores); r != model.RejectNone {
+		sum = sum.Plus(1, a.Profiles[p.Profile].Amount(p.Cores))
+		if r, why := t.checkLimits(a.Tenant(), sum); r != model.RejectNone {
 			return r, why
 		}
 		u := used[w.ID]

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"encoding/binary"
-	"maps"
 	"slices"
 
 	"github.com/hearthd/hearth/model"
@@ -14,8 +13,8 @@ import (
 
 // sums holds cluster-wide totals.
 type sums struct {
-	offered     int // cores of schedulable workers
-	driverCores int // cores held by placed drivers
+	offered     model.Amount // by schedulable workers
+	driverCores int          // cores held by placed drivers
 }
 
 // Key prefixes in the deadline index. Runtime limit keys continue with the deadline tick. All keys
@@ -38,7 +37,7 @@ func numberIn(key string) uint64 { return binary.BigEndian.Uint64([]byte(key[len
 
 func (t *tx) indexWorker(w *model.Worker, by int) {
 	if w.Schedulable() {
-		t.sums.offered += by * w.Offer.Cores
+		t.sums.offered = t.sums.offered.Plus(by, w.Offer.Amount())
 	}
 }
 
@@ -79,7 +78,7 @@ func (t *tx) sumsNow() sums {
 	}
 	for _, e := range t.workers.dirty {
 		if !e.gone && e.rec.Schedulable() {
-			now.offered += e.rec.Offer.Cores
+			now.offered = now.offered.Plus(1, e.rec.Offer.Amount())
 		}
 	}
 	return now
@@ -141,7 +140,7 @@ func (c *checker) checkDerived() {
 	want, due := sums{}, map[string]bool{}
 	c.s.workers.walk(nil, func(w *model.Worker) bool {
 		if w.Schedulable() {
-			want.offered += w.Offer.Cores
+			want.offered = want.offered.Plus(1, w.Offer.Amount())
 		}
 		return true
 	})
@@ -164,7 +163,7 @@ func (c *checker) checkDerived() {
 		}
 		return true
 	})
-	if c.s.sums != want {
+	if c.s.sums.driverCores != want.driverCores || !c.s.sums.offered.Equal(want.offered) {
 		c.bad("totals are %+v, recomputed %+v", c.s.sums, want)
 	}
 	if c.s.deadlines.n != len(due) {
@@ -176,47 +175,6 @@ func (c *checker) checkDerived() {
 		}
 		return true
 	})
-}
-
-// The held index counts cores per queue and per user. It is maintained only while queues or a
-// per-user limit are configured.
-
-func queueKey(queue string) string { return "q" + queue }
-
-func userKey(user string) string { return "u" + user }
-
-// countsHeld reports whether the settings require the held index.
-func countsHeld(s *model.Settings) bool { return len(s.Queues) > 0 || s.UserCores > 0 }
-
-// hold adds cores, which may be negative, to the application's queue and user.
-func (t *tx) hold(a *model.App, cores int) {
-	if cores == 0 || !countsHeld(t.meta.settings) {
-		return
-	}
-	for _, key := range []string{queueKey(a.Spec.QueueName()), userKey(model.AppUser(a))} {
-		n, _ := t.held.get([]byte(key))
-		if n += cores; n == 0 {
-			t.held.remove([]byte(key))
-		} else {
-			t.held.put([]byte(key), n)
-		}
-	}
-}
-
-// recountHeld rebuilds the held index after a settings change.
-func (t *tx) recountHeld() {
-	t.held = indexTx[int]{base: newIndex[int]()}
-	if !countsHeld(t.meta.settings) {
-		return
-	}
-	for _, a := range t.apps.collect(nil) {
-		t.hold(a, model.CoresCounted(a))
-	}
-}
-
-func (s *state) heldCores(key string) int {
-	n, _ := s.held.tree.get([]byte(key))
-	return n
 }
 
 // driverCores returns the driver's cores if it is placed, and 0 otherwise.
@@ -233,27 +191,6 @@ func maxDriverCores(s *model.Settings, offered int) int {
 	return int(int64(offered) * int64(s.DriverShareMilli) / 1000)
 }
 
-func (c *checker) checkHeld() {
-	want := map[string]int{}
-	if countsHeld(c.s.meta.settings) {
-		c.s.apps.walk(nil, func(a *model.App) bool {
-			if n := model.CoresCounted(a); n != 0 {
-				want[queueKey(a.Spec.QueueName())] += n
-				want[userKey(model.AppUser(a))] += n
-			}
-			return true
-		})
-	}
-	got := map[string]int{}
-	c.s.held.tree.walk(func(k string, n int) bool {
-		got[k] = n
-		return true
-	})
-	if !maps.Equal(got, want) {
-		c.bad("queue and user usage is %v, recomputed %v", got, want)
-	}
-}
-
 // overDriverShare reports whether placing d would exceed driver_share. It also returns the current
 // usage and the limit.
 func (t *tx) overDriverShare(d *model.Driver) (over bool, cores, most int) {
@@ -261,6 +198,6 @@ func (t *tx) overDriverShare(d *model.Driver) (over bool, cores, most int) {
 		return false, 0, 0
 	}
 	now := t.sumsNow()
-	cores, most = now.driverCores, maxDriverCores(t.meta.settings, now.offered)
+	cores, most = now.driverCores, maxDriverCores(t.meta.settings, now.offered.Cores)
 	return cores+d.Spec.Cores > most, cores, most
 }

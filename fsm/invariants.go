@@ -145,8 +145,10 @@ func (c *checker) checkApp(a *model.App) {
 		c.bad("application %s: state %q", a.ID, a.State)
 	}
 	live, stopping, cores, leaving := map[int]int{}, 0, 0, 0
+	var memoryMiB int64
 	c.s.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
 		cores += e.Cores
+		memoryMiB += e.MemoryMiB
 		if e.Leaving {
 			leaving += e.Cores
 		}
@@ -157,6 +159,9 @@ func (c *checker) checkApp(a *model.App) {
 		}
 		return true
 	})
+	if memoryMiB != a.MemoryGrantedMiB {
+		c.bad("application %s: counts %d MiB; recomputed %d", a.ID, a.MemoryGrantedMiB, memoryMiB)
+	}
 	if stopping != a.Stopping {
 		c.bad("application %s: counts %d stopping executors; recomputed %d", a.ID, a.Stopping, stopping)
 	}

@@ -43,6 +43,7 @@ func TestInvariants_DetectViolations(t *testing.T) {
 			t.editApp(a.Number).Spec.Disconnect = model.DisconnectSingleton
 			t.moveProcess(editExecutor(t, 0), model.ExecutorDecommissioning, "")
 		}, "is a singleton"},
+		{"an application miscounts its memory", app(func(a *model.App) { a.MemoryGrantedMiB-- }), "MiB; recomputed"},
 		{"an application miscounts its cores", app(func(a *model.App) { a.CoresGranted-- }), "counts live"},
 		{"an ended application has live executors", app(func(a *model.App) { a.State = model.AppKilled }), "with live executors"},
 		{"a waiting application has had executors", app(func(a *model.App) { a.State = model.AppWaiting }), "is WAITING but"},

@@ -211,10 +211,11 @@ func (t *tx) executorEnded(app *model.App, e *model.Executor, before model.Execu
 		app.Stopping--
 	}
 	app.CoresGranted -= e.Cores
+	app.MemoryGrantedMiB -= e.MemoryMiB
 	if e.Leaving {
 		app.CoresLeaving -= e.Cores
 	} else {
-		t.hold(app, -e.Cores)
+		t.account(app.Tenant(), -1, e.Amount())
 	}
 	e.Secret = "" // revoke the credential
 	t.processTerminated(TerminatedExecutor, app.ID, app.Spec.Driver, e)

@@ -71,6 +71,7 @@ func readSnapshot(r io.Reader, batch uint64) (*state, error) {
 	if err := fr.checkEnd(); err != nil {
 		return nil, err
 	}
+	b.t.recountHeld()
 	s := b.t.commit()
 	if h := s.hash.bytes(); !bytes.Equal(h[:], trailer.GetStateHash()) {
 		return nil, snapshotErrorf("state hash mismatch: stored %x, computed %x", trailer.GetStateHash(), h)
@@ -244,7 +245,6 @@ func (b *builder) addApp(a *model.App) error {
 	if a.RequestID != "" {
 		b.t.byReq.put([]byte(a.RequestID), a.Number) // removed if addRequest finds a cached result
 	}
-	b.t.hold(a, model.CoresCounted(a))
 	if a.State.Terminal() {
 		b.t.ended.put(endedKey(a), a.Number)
 		if a.CoresGranted == 0 {

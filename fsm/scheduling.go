@@ -47,11 +47,15 @@ func (v *Scheduling) AppBlocked(app model.AppID) bool {
 // Excluded returns the workers that the application must not use for now.
 func (v *Scheduling) Excluded(a *model.App) map[model.WorkerID]bool { return a.ExcludedAt(v.tick) }
 
-// QueueCores returns the cores counted against a queue's cap.
-func (v *Scheduling) QueueCores(queue string) int { return v.s.heldCores(queueKey(queue)) }
+// Held returns the total of an account. It is zero unless the settings have a queue, a user limit or
+// model.PolicyFair.
+func (v *Scheduling) Held(a model.Account) model.Amount { return v.s.heldBy(a) }
 
-// UserCores returns the cores counted against a user's cap.
-func (v *Scheduling) UserCores(user string) int { return v.s.heldCores(userKey(user)) }
+// HeldByDrivers returns the part of Held that belongs to placed drivers.
+func (v *Scheduling) HeldByDrivers(a model.Account) model.Amount { return v.s.heldBy(driversPart(a)) }
+
+// Offered returns the capacity of the schedulable workers.
+func (v *Scheduling) Offered() model.Amount { return v.s.sums.offered }
 
 // DueGangs visits the gangs that have waited for gang_after, in registration order, until visit
 // returns false.
@@ -76,7 +80,7 @@ func (v *Scheduling) DriverCores() (cores, most int) {
 	if v.s.meta.settings.DriverShareMilli == 0 {
 		return 0, 0
 	}
-	return v.s.sums.driverCores, maxDriverCores(v.s.meta.settings, v.s.sums.offered)
+	return v.s.sums.driverCores, maxDriverCores(v.s.meta.settings, v.s.sums.offered.Cores)
 }
 
 // NextWake returns the next tick at which a backoff, exclusion or gang wait expires, or 0 if there

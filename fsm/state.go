@@ -39,7 +39,7 @@ type state struct {
 
 	byWorker     index[struct{}]             // worker id, 0, executor key: unfinished ones
 	usage        index[*model.Usage]         // by worker id; absent = nothing in use
-	held         index[int]                  // cores by queueKey and userKey; kept while countsHeld
+	held         index[model.Amount]         // by model.Account; kept while countsHeld
 	byReq        index[uint64]               // request ID -> app number, after the cached result is evicted
 	spark        index[uint64]               // sparkKey -> application number; see inSparkIndex
 	ended        index[uint64]               // (ended tick, number) -> number
@@ -75,7 +75,7 @@ func newState() *state {
 		historyOrder: newIndex[*model.HistoryRecord](),
 		byWorker:     newIndex[struct{}](),
 		usage:        newIndex[*model.Usage](),
-		held:         newIndex[int](),
+		held:         newIndex[model.Amount](),
 		byReq:        newIndex[uint64](),
 		spark:        newIndex[uint64](),
 		ended:        newIndex[uint64](),

@@ -43,7 +43,7 @@ type tx struct {
 	byWorker                          indexTx[struct{}]
 	usage                             indexTx[*model.Usage]
 	ownUsage                          map[model.WorkerID]*model.Usage
-	held                              indexTx[int]
+	held                              indexTx[model.Amount]
 	byReq, spark                      indexTx[uint64]
 	ended                             indexTx[uint64]
 	idle                              indexTx[uint64]

@@ -94,24 +94,40 @@ func (c *cluster) ActiveApp(id model.AppID) (*model.App, bool) {
 	return nil, false
 }
 
-func (c *cluster) QueueCores(queue string) int {
-	n := 0
+func (c *cluster) Held(account model.Account) model.Amount {
+	sum := c.HeldByDrivers(account)
 	for _, a := range c.apps {
-		if a.Spec.QueueName() == queue {
-			n += model.CoresCounted(a)
+		if !charged(a.Tenant(), account) {
+			continue
+		}
+		sum.Cores += model.CoresCounted(a)
+		for _, p := range c.running[a.ID] {
+			sum = sum.Plus(1, a.Profiles[p.Profile].Amount(0))
 		}
 	}
-	return n
+	return sum
 }
 
-func (c *cluster) UserCores(user string) int {
-	n := 0
-	for _, a := range c.apps {
-		if model.AppUser(a) == user {
-			n += model.CoresCounted(a)
+func (c *cluster) HeldByDrivers(account model.Account) (sum model.Amount) {
+	for _, d := range c.holding {
+		if charged(d.Tenant(), account) {
+			sum = sum.Plus(1, d.Spec.Profile().Amount(d.Spec.Cores))
 		}
 	}
-	return n
+	return sum
+}
+
+func charged(t model.Tenant, account model.Account) bool {
+	accounts := t.Accounts()
+	return slices.Contains(accounts[:], account)
+}
+
+func (c *cluster) Offered() (sum model.Amount) {
+	c.SchedulableWorkers(func(w *model.Worker, _ model.Usage) bool {
+		sum = sum.Plus(1, w.Offer.Amount())
+		return true
+	})
+	return sum
 }
 
 func (c *cluster) WaitingDrivers(f func(*model.Driver) bool) {

@@ -35,7 +35,7 @@ func (ps *pass) withinLimits(a *model.App) bool {
 	cores := model.GangNeeds(a) * max(a.Profiles[model.ProfileDefault].Cores, 1)
 	queue := s.Queue(a.Spec.QueueName())
 	return cores <= model.CoresLeft(a, *s) &&
-		(queue.MaxCores == 0 || ps.view.QueueCores(queue.Name)+cores <= queue.MaxCores) &&
+		(queue.MaxCores == 0 || ps.view.Held(model.QueueAccount(queue.Name)).Cores+cores <= queue.MaxCores) &&
 		(s.UserCores == 0 || ps.userCores(a)+cores <= s.UserCores)
 }
 

@@ -43,7 +43,7 @@ func (q *queue) begin(v View, settings model.Settings) {
 		}
 		g.conf = settings.Queue(name)
 		if g.used = 0; len(settings.Queues) > 0 {
-			g.used = v.QueueCores(name)
+			g.used = v.Held(model.QueueAccount(name)).Cores
 		}
 		for i := len(g.order)/2 - 1; i >= 0; i-- {
 			g.sink(i)

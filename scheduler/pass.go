@@ -218,7 +218,7 @@ func (ps *pass) userCores(a *model.App) int {
 		if ps.users == nil {
 			ps.users = make(map[string]int)
 		}
-		n = ps.view.UserCores(user)
+		n = ps.view.Held(model.UserAccount(user)).Cores
 		ps.users[user] = n
 	}
 	return n

@@ -172,11 +172,11 @@ func checkPlacement(t *rapid.T, c *cluster, opt Options, w *model.Worker, p mode
 		t.Fatalf("%+v: does not fit into %+v", p, free)
 	case a.Live[p.Profile] >= model.Wanted(a, p.Profile):
 		t.Fatalf("%+v: %d live of %d wanted", p, a.Live[p.Profile], model.Wanted(a, p.Profile))
-	case c.settings.UserCores > 0 && c.UserCores(a.Spec.User)+p.Cores > c.settings.UserCores:
-		t.Fatalf("%+v: the user holds %d cores of %d", p, c.UserCores(a.Spec.User), c.settings.UserCores)
+	case c.settings.UserCores > 0 && c.Held(model.UserAccount(a.Spec.User)).Cores+p.Cores > c.settings.UserCores:
+		t.Fatalf("%+v: the user holds %d cores of %d", p, c.Held(model.UserAccount(a.Spec.User)).Cores, c.settings.UserCores)
 	case len(c.settings.Queues) > 0 && c.settings.Queue(a.Spec.QueueName()).MaxCores > 0 &&
-		c.QueueCores(a.Spec.QueueName())+p.Cores > c.settings.Queue(a.Spec.QueueName()).MaxCores:
-		t.Fatalf("%+v: the queue holds %d cores", p, c.QueueCores(a.Spec.QueueName()))
+		c.Held(model.QueueAccount(a.Spec.QueueName())).Cores+p.Cores > c.settings.Queue(a.Spec.QueueName()).MaxCores:
+		t.Fatalf("%+v: the queue holds %d cores", p, c.Held(model.QueueAccount(a.Spec.QueueName())).Cores)
 	case !model.HasLabels(w, a.Spec.Require):
 		t.Fatalf("%+v: worker lacks required labels", p)
 	case p.Profile == 0 && model.GangNeeds(a) > 0 && p.Gang == 0:

@@ -21,12 +21,13 @@ type View interface {
 	AppBlocked(app model.AppID) bool
 	// Excluded returns the workers that the application must not use for now. The set may be nil.
 	Excluded(a *model.App) map[model.WorkerID]bool
-	// QueueCores returns the cores counted against a queue's cap. It is called only if queues are
-	// configured.
-	QueueCores(queue string) int
-	// UserCores returns the cores counted against a user's cap (see model.AppUser). It is called
-	// only if Settings.UserCores is set.
-	UserCores(user string) int
+	// Held returns the total of an account. It may be zero if the settings have no queue, no user
+	// limit and not model.PolicyFair.
+	Held(a model.Account) model.Amount
+	// HeldByDrivers returns the part of Held that belongs to placed drivers.
+	HeldByDrivers(a model.Account) model.Amount
+	// Offered returns the capacity of the schedulable workers, of which a model.Share is a fraction.
+	Offered() model.Amount
 	// DueGangs visits the gangs that have waited for Settings.GangAfterMs, in registration order,
 	// until f returns false. It is called only if that setting is non-zero.
 	DueGangs(f func(a *model.App) bool)

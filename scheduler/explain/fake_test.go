@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -101,23 +102,36 @@ func (s *state) Excluded(a *model.App) map[model.WorkerID]bool {
 	return a.ExcludedAt(s.tick)
 }
 
-func (s *state) cores(belongs func(*model.App) bool) int {
-	n := 0
-	s.ActiveApps(func(a *model.App) bool {
-		if belongs(a) {
-			n += model.CoresCounted(a)
+func (s *state) Held(account model.Account) model.Amount {
+	sum := s.HeldByDrivers(account)
+	for _, e := range s.executors {
+		if a, ok := s.App(e.App); ok && !e.Leaving && charged(a.Tenant(), account) {
+			sum = sum.Plus(1, e.Amount())
 		}
+	}
+	return sum
+}
+
+func (s *state) HeldByDrivers(account model.Account) (sum model.Amount) {
+	for _, e := range s.executors {
+		if d, ok := s.Driver(model.DriverID(e.App)); ok && charged(d.Tenant(), account) {
+			sum = sum.Plus(1, e.Amount())
+		}
+	}
+	return sum
+}
+
+func charged(t model.Tenant, account model.Account) bool {
+	accounts := t.Accounts()
+	return slices.Contains(accounts[:], account)
+}
+
+func (s *state) Offered() (sum model.Amount) {
+	s.SchedulableWorkers(func(w *model.Worker, _ model.Usage) bool {
+		sum = sum.Plus(1, w.Offer.Amount())
 		return true
 	})
-	return n
-}
-
-func (s *state) QueueCores(queue string) int {
-	return s.cores(func(a *model.App) bool { return a.Spec.QueueName() == queue })
-}
-
-func (s *state) UserCores(user string) int {
-	return s.cores(func(a *model.App) bool { return model.AppUser(a) == user })
+	return sum
 }
 
 func (s *state) DueGangs(f func(*model.App) bool) {
@@ -244,6 +258,7 @@ func (s *state) run(a *model.App, worker string, cores int, st model.ExecutorSta
 	}
 	a.NextExecutor++
 	a.CoresGranted += cores
+	a.MemoryGrantedMiB += e.MemoryMiB
 	a.State = model.AppRunning
 	if st.Live() {
 		a.Live[0]++

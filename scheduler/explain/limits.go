@@ -40,7 +40,7 @@ func (x *Explainer) limits(a *model.App, n *need) []api.WhyReason {
 	if most := x.settings.UserCores; most > 0 {
 		user := model.AppUser(a)
 		out = append(out, x.reached(&limit{
-			code: api.WhyUserCap, most: most, holds: x.v.UserCores(user), name: "user_cores for user " + user,
+			code: api.WhyUserCap, most: most, holds: x.v.Held(model.UserAccount(user)).Cores, name: "user_cores for user " + user,
 			holders: func() []api.WhyHolder {
 				return x.holdingCores("user "+user, most, func(o *model.App) bool { return model.AppUser(o) == user })
 			},
@@ -51,7 +51,7 @@ func (x *Explainer) limits(a *model.App, n *need) []api.WhyReason {
 	}
 	if q := x.settings.Queue(a.Spec.QueueName()); q.MaxCores > 0 {
 		out = append(out, x.reached(&limit{
-			code: api.WhyQueueCap, most: q.MaxCores, holds: x.v.QueueCores(q.Name), name: "cap_cores for queue " + q.Name,
+			code: api.WhyQueueCap, most: q.MaxCores, holds: x.v.Held(model.QueueAccount(q.Name)).Cores, name: "cap_cores for queue " + q.Name,
 			holders: func() []api.WhyHolder {
 				return x.holdingCores("queue "+q.Name, q.MaxCores, func(o *model.App) bool { return o.Spec.QueueName() == q.Name })
 			},

@@ -83,7 +83,7 @@ func (x *Explainer) sortByQueue() {
 	for _, a := range x.apps {
 		name := a.Spec.QueueName()
 		if _, known := used[name]; !known {
-			used[name] = x.v.QueueCores(name)
+			used[name] = x.v.Held(model.QueueAccount(name)).Cores
 		}
 	}
 	slices.SortStableFunc(x.apps, func(a, b *model.App) int {
