@@ -43,10 +43,19 @@ func (l *loader) file(src []byte, path string) {
 			l.bad(source, block.Type, block.Labels[0], "sections must not have labels")
 		}
 		seen[block.Type] = true
-		l.attributes(path, block.Type, block.Body)
-		for _, inner := range block.Body.Blocks {
-			l.bad(at(path, inner.TypeRange.Ptr()), block.Type+"."+inner.Type, "", "sections must not be nested"+l.keyHint(block.Type, inner.Type))
+		l.section(path, block.Type, block.Body)
+	}
+}
+
+// section applies the keys and blocks of one section.
+func (l *loader) section(path, name string, body *hclsyntax.Body) {
+	l.attributes(path, name, body)
+	for _, inner := range body.Blocks {
+		if name == "cluster" && (inner.Type == "queue" || inner.Type == "user") {
+			l.object(path, inner)
+			continue
 		}
+		l.bad(at(path, inner.TypeRange.Ptr()), name+"."+inner.Type, "", "sections must not be nested"+l.keyHint(name, inner.Type))
 	}
 }
 

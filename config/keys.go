@@ -74,6 +74,7 @@ func masterKeys(c *MasterConfig) []key {
 		key{section: "network", name: "raft_port", flag: "raft-port", usage: "Raft port", value: portValue(&c.Network.RaftPort)},
 	)
 	keys = append(keys, clusterKeys(c)...)
+	keys = append(keys, sharingKeys(&c.Cluster)...)
 	keys = append(
 		keys,
 		key{
@@ -235,15 +236,6 @@ func clusterKeys(c *MasterConfig) []key {
 			section: "cluster", name: "kill_grace",
 			usage: "time between SIGTERM and SIGKILL for workloads that do not set their own",
 			value: msValue(&c.Cluster.KillGraceMs, model.MaxKillGraceMs),
-		},
-		{
-			section: "cluster", name: "queues",
-			usage: "application queues, each a name with optional settings: name,weight=1,priority=0,cap_cores=0",
-			value: queuesValue(&c.Cluster.Queues),
-		},
-		{
-			section: "cluster", name: "user_cores", usage: "maximum executor cores per user; 0 means unlimited",
-			value: intValue(&c.Cluster.UserCores, 0, model.MaxTotalCores),
 		},
 		{
 			section: "cluster", name: "gang_after",

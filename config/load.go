@@ -1,12 +1,15 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/hearthd/hearth/model"
 )
 
 // MaxFileBytes is the maximum size of a configuration file.
@@ -20,6 +23,7 @@ type loader struct {
 	keys     []key
 	others   []key             // settings of other kinds of process
 	sources  map[string]string // source of each field that was set
+	cluster  *model.Settings   // receives queue and user blocks; nil unless keys are a master's
 	problems []Problem
 }
 
@@ -37,9 +41,13 @@ func LoadMaster(path string, env []string, flags *pflag.FlagSet) (MasterConfig, 
 func loadMaster(src []byte, path string, env []string, flags *pflag.FlagSet) (MasterConfig, []string, error) {
 	c := DefaultMaster()
 	l := newLoader(masterKeys(&c))
+	l.cluster = &c.Cluster
 	l.load(src, path, env, flags)
 	v := &validator{sources: l.sources}
 	v.master(&c)
+	if err := c.Cluster.Validate(); err != nil {
+		l.bad(cmp.Or(path, "environment"), "cluster", "", err.Error())
+	}
 	abs(v, "data_dir", &c.DataDir)
 	if err := asError(append(l.problems, v.problems...)); err != nil {
 		return MasterConfig{}, nil, err

@@ -94,7 +94,15 @@ func TestLoadMaster_AllKeys(t *testing.T) {
 		Cluster: model.Settings{
 			HistoryRetentionMs: model.DefaultHistoryRetentionMs, HistoryMaxRecords: model.DefaultHistoryMaxRecords,
 			WorkerSelectionPolicy: model.MemoryFreeDesc, DefaultCores: 8, MaxDrivers: 12, DriverShareMilli: 250,
-			Queues:    []model.Queue{{Name: "batch", Weight: 2}, {Name: "prod", Weight: 1, Priority: 10, MaxCores: 64}},
+			Queues: []model.Queue{
+				{Name: "batch", Weight: 2},
+				{Name: "prod", Weight: 1, Priority: 10, MaxCores: 64, MaxMemoryMiB: 1 << 20, Users: []string{"ann", "bob"}, Protected: true},
+			},
+			Users: []model.UserLimits{
+				{Name: "ann", MaxMemoryMiB: model.Inherit}, {Name: "bob", MaxCores: model.Inherit, MaxMemoryMiB: 2048},
+			},
+			Policy: model.PolicyFair, PreemptAfterMs: 20_000, PreemptGraceMs: 60_000,
+			UserMemoryMiB: 65536, UserWaiting: 100, UserWaitingMiB: 8,
 			UserCores: 32, GangAfterMs: 300_000, KillGraceMs: 30_000,
 		},
 		Raft:   Raft{BootstrapExpect: 3, Preset: PresetWAN, SnapshotThreshold: 1000, SnapshotInterval: 30 * time.Second},

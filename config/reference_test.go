@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/hearthd/hearth/model"
 )
 
 const referencePath = "../docs/configuration.md"
@@ -36,12 +38,18 @@ func reference(t *testing.T) string {
 		t.Fatal(err)
 	}
 	m, w, c := DefaultMaster(), DefaultWorker(), DefaultClient()
+	blocks := append(queueKeys(&model.Queue{Name: "NAME", Weight: 1}), userKeys(&model.UserLimits{Name: "NAME"})...)
 	var b strings.Builder
 	b.Write(head)
 	for _, kind := range []struct {
 		title string
 		keys  []key
-	}{{"`hearth master`", masterKeys(&m)}, {"`hearth worker`", workerKeys(&w)}, {"Client commands", clientKeys(&c)}} {
+	}{
+		{"`hearth master`", masterKeys(&m)},
+		{"Queue and user blocks", blocks},
+		{"`hearth worker`", workerKeys(&w)},
+		{"Client commands", clientKeys(&c)},
+	} {
 		fmt.Fprintf(&b, "\n## %s\n\n| Key | Flag | Default | Description |\n| --- | --- | --- | --- |\n", kind.title)
 		for _, k := range kind.keys {
 			fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", code(k.field()), code(flagName(k)), code(k.value.text()), k.usage)

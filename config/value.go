@@ -184,27 +184,15 @@ func msValue(p *int64, high int64) value {
 	}, func() string { return model.FormatMs(*p) })
 }
 
-// queuesValue is a list of queues in the syntax of model.ParseQueue.
-func queuesValue(p *[]model.Queue) value {
+// namesValue is a set of names.
+func namesValue(p *[]string) value {
 	return value{
-		kind: "queues", shape: list, separator: ";",
+		kind: "names", shape: list, separator: ",",
 		set: func(parts []string) error {
-			if len(parts) > model.MaxQueues {
-				return fmt.Errorf("must be at most %d queues", model.MaxQueues)
-			}
-			qs, err := model.ParseQueues(strings.Join(parts, ";"))
-			if err != nil {
-				return err
-			}
-			s := model.DefaultSettings()
-			s.Queues = qs
-			if err := s.Validate(); err != nil {
-				return err
-			}
-			*p = qs
+			*p = slices.Compact(slices.Sorted(slices.Values(parts)))
 			return nil
 		},
-		text: func() string { return model.FormatQueues(*p) },
+		text: func() string { return strings.Join(*p, ",") },
 	}
 }
 

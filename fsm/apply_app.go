@@ -68,8 +68,8 @@ func (t *tx) checkQueue(name string) (Result, bool) {
 		return Result{}, true
 	}
 	return reject(model.RejectInvalid,
-		"unknown queue %q (available: %s); omit it to use %s, or create it with `hearth settings set %s=...`",
-		name, strings.Join(t.meta.settings.QueueNames(), ", "), model.QueueDefault, model.SettingQueues), false
+		"unknown queue %q (available: %s); omit it to use %s, or create it with `hearth queues set %s`",
+		name, strings.Join(t.meta.settings.QueueNames(), ", "), model.QueueDefault, name), false
 }
 
 // sameSparkApp finds the application that another master created for the same registration. It

@@ -224,7 +224,7 @@ func TestUndrain_RestoresExecutors(t *testing.T) {
 // Leaving executors do not count against caps, so other work may have used that allowance.
 func TestUndrain_RespectsCaps(t *testing.T) {
 	t.Parallel()
-	for name, value := range map[string]string{model.SettingQueues: "default,cap_cores=2", model.SettingUserCores: "2"} {
+	for name, value := range map[string]string{"queue.default.max_cores": "2", model.SettingUserCores: "2"} {
 		copies := serviceSpec(2)
 		job := driverSpec()
 		job.User = copies.User

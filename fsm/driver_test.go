@@ -80,10 +80,10 @@ func TestDriver_PassesItsQueueOn(t *testing.T) {
 	spec := driverOf(false)
 	spec.Queue = "nightly"
 	w.rejected(submitDriver(spec), model.RejectInvalid)
-	w.must(setting(model.SettingQueues, "nightly;adhoc"))
+	w.must(setting("queue.nightly.exists", "true"))
+	w.must(setting("queue.adhoc.exists", "true"))
 	id := w.must(submitDriver(spec)).Driver
 	w.launch(id, "w1")
-	w.must(setting(model.SettingQueues, "adhoc")) // submitted work outlives its queue
 	for chosen, want := range map[string]string{"": "nightly", "adhoc": "adhoc"} {
 		app := ofDriver(id, 1)
 		app.Queue = chosen

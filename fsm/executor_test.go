@@ -340,7 +340,7 @@ func TestPlaceExecutors_EnforcesCaps(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.must(regWorker("w1", 1, 6))
-	w.must(setting(model.SettingQueues, "a,cap_cores=2"))
+	w.must(setting("queue.a.max_cores", "2"))
 	w.must(setting(model.SettingUserCores, "3"))
 	s := driverSpec()
 	s.User, s.Queue, s.Profile.Cores, s.Executors = "ann", "a", 1, model.TargetUnlimited

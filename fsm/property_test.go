@@ -309,8 +309,10 @@ func (g gen) rare() *replogv1.Command {
 	case 2:
 		return targets(g.app(), int32(g.num("profile", 0, 1)), int32(g.num("target", -1, 3)))
 	case 3:
-		return setting(g.pick("setting", append(model.SettingNames(), "color")...),
-			g.pick("value", "true", "3", "WORKER_ID", "a,weight=2,cap_cores=4;b,priority=1", "0.5", "1s"))
+		names := append(model.SettingNames(), "color", "user.ann.max_cores",
+			"queue.a.exists", "queue.a.weight", "queue.a.max_cores", "queue.b.priority", "queue.b.users")
+		return setting(g.pick("setting", names...),
+			g.pick("value", "true", "false", "3", "WORKER_ID", "ann", "0.5", "1s"))
 	case 4:
 		return regMaster(g.pick("master", "m1", "m2"), g.pick("address", "a:1", "b:1"))
 	case 5:

@@ -98,11 +98,12 @@ func (e *RejectedError) Unwrap() error {
 	case RejectBadToken:
 		return ErrUnauthenticated
 	case RejectWorkerNotAlive, RejectIncarnation, RejectEvidence, RejectDoesNotFit,
-		RejectOverTarget, RejectOverCores, RejectBlocked, RejectTransition, RejectInitialised, RejectTokenExists, RejectAttempt, RejectGang:
+		RejectOverTarget, RejectOverCores, RejectBlocked, RejectTransition, RejectInitialised, RejectTokenExists,
+		RejectAttempt, RejectGang, RejectQueueInUse:
 		return ErrConflict
-	case RejectTooMany:
+	case RejectTooMany, RejectQuota:
 		return ErrTooLarge
-	case RejectNone, RejectMasterRemoved, RejectNotOwner, RejectCertificate, RejectFeatureLevel:
+	case RejectNone, RejectMasterRemoved, RejectNotOwner, RejectCertificate, RejectQueueAccess, RejectFeatureLevel:
 	}
 	return ErrRejected
 }

@@ -112,8 +112,8 @@ func (s AppSpec) QueueName() string { return cmp.Or(s.Queue, QueueDefault) }
 // QueueName returns the driver's queue, or QueueDefault.
 func (s DriverSpec) QueueName() string { return cmp.Or(s.Queue, QueueDefault) }
 
-// Queue returns the named queue. An unconfigured queue, such as the default or one removed after an
-// application was submitted, has priority 0, weight 1 and no cap.
+// Queue returns the named queue. An unconfigured queue, such as the default, has priority 0, weight 1
+// and no limits.
 func (s Settings) Queue(name string) Queue {
 	for _, q := range s.Queues {
 		if q.Name == name {
@@ -137,89 +137,6 @@ func (s Settings) QueueNames() []string {
 		}
 	}
 	return names
-}
-
-// ParseQueues parses a queue list such as "prod,priority=10,weight=3,cap_cores=64;batch". Entries
-// are separated by ';' and options by ','. The result is sorted by name and is nil for empty text.
-// Errors wrap ErrInvalid.
-func ParseQueues(text string) ([]Queue, error) {
-	if strings.TrimSpace(text) == "" {
-		return nil, nil
-	}
-	var out []Queue
-	for entry := range strings.SplitSeq(text, ";") {
-		q, err := ParseQueue(entry)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, q)
-	}
-	return SortQueues(out), nil
-}
-
-// ParseQueue reads one entry of ParseQueues.
-func ParseQueue(entry string) (Queue, error) {
-	name, rest, more := strings.Cut(entry, ",")
-	q := Queue{Name: strings.TrimSpace(name), Weight: 1}
-	if err := ValidQueueName(q.Name); err != nil {
-		return Queue{}, err
-	}
-	seen := make(map[string]bool)
-	for more {
-		var field string
-		field, rest, more = strings.Cut(rest, ",")
-		key, value, _ := strings.Cut(strings.TrimSpace(field), "=")
-		n, err := strconv.Atoi(value)
-		if err != nil {
-			return Queue{}, fmt.Errorf("%w: queue %q: %q: want weight=N, priority=N or cap_cores=N", ErrInvalid, q.Name, field)
-		}
-		if seen[key] {
-			return Queue{}, fmt.Errorf("%w: queue %q: %s is given twice", ErrInvalid, q.Name, key)
-		}
-		seen[key] = true
-		switch key {
-		case "weight":
-			q.Weight = n
-		case "priority":
-			q.Priority = n
-		case "cap_cores":
-			q.MaxCores = n
-		default:
-			return Queue{}, fmt.Errorf("%w: queue %q: %q: want weight=N, priority=N or cap_cores=N", ErrInvalid, q.Name, field)
-		}
-	}
-	return q, nil
-}
-
-// SortQueues sorts qs by name in place and returns it.
-func SortQueues(qs []Queue) []Queue {
-	slices.SortFunc(qs, func(a, b Queue) int { return strings.Compare(a.Name, b.Name) })
-	return qs
-}
-
-// String formats the queue in the syntax of ParseQueue.
-func (q Queue) String() string {
-	var b strings.Builder
-	b.WriteString(q.Name)
-	if q.Weight != 1 {
-		fmt.Fprintf(&b, ",weight=%d", q.Weight)
-	}
-	if q.Priority != 0 {
-		fmt.Fprintf(&b, ",priority=%d", q.Priority)
-	}
-	if q.MaxCores != 0 {
-		fmt.Fprintf(&b, ",cap_cores=%d", q.MaxCores)
-	}
-	return b.String()
-}
-
-// FormatQueues is the inverse of ParseQueues.
-func FormatQueues(qs []Queue) string {
-	entries := make([]string, len(qs))
-	for i, q := range qs {
-		entries[i] = q.String()
-	}
-	return strings.Join(entries, ";")
 }
 
 // Thousandths converts a fraction between 0 and 1 to thousandths. Errors wrap ErrInvalid.

@@ -90,7 +90,6 @@ const (
 	SettingDriverShare           = "driver_share"
 	SettingDriverHeadroom        = "driver_headroom"
 	SettingKillGrace             = "kill_grace"
-	SettingQueues                = "queues"
 	SettingUserCores             = "user_cores"
 	SettingUserMemory            = "user_memory"
 	SettingUserWaiting           = "user_waiting"
@@ -109,7 +108,7 @@ func SettingNames() []string {
 		SettingPolicy, SettingPreemptAfter, SettingPreemptGrace,
 		SettingSpreadOutApps, SettingWorkerSelectionPolicy, SettingDefaultCores,
 		SettingSpreadOutDrivers, SettingMaxDrivers, SettingDriverShare, SettingDriverHeadroom, SettingKillGrace,
-		SettingQueues, SettingUserCores, SettingUserMemory, SettingUserWaiting, SettingUserWaitingSize,
+		SettingUserCores, SettingUserMemory, SettingUserWaiting, SettingUserWaitingSize,
 		SettingGangAfter, SettingHistoryRetention, SettingHistoryMaxRecords,
 	}
 }
@@ -141,11 +140,6 @@ func (s *Settings) Set(name, value string) error {
 		err = setBool(&s.DriverHeadroom, value)
 	case SettingKillGrace:
 		err = setMs(&s.KillGraceMs, value, "30s")
-	case SettingQueues:
-		var qs []Queue
-		if qs, err = ParseQueues(value); err == nil {
-			s.Queues = qs
-		}
 	case SettingUserCores:
 		err = setInt(&s.UserCores, value)
 	case SettingUserMemory:
@@ -174,7 +168,8 @@ func (s *Settings) Set(name, value string) error {
 	default:
 		var known bool
 		if known, err = s.setOption(name, value); !known {
-			return fmt.Errorf("%w %q: must be one of %v", ErrUnknownSetting, name, SettingNames())
+			return fmt.Errorf("%w %q: must be queue.NAME.OPTION, user.NAME.OPTION or one of %v",
+				ErrUnknownSetting, name, SettingNames())
 		}
 	}
 	if err != nil {
@@ -202,8 +197,6 @@ func (s Settings) Get(name string) string {
 		return strconv.FormatBool(s.DriverHeadroom)
 	case SettingKillGrace:
 		return FormatMs(s.KillGraceMs)
-	case SettingQueues:
-		return FormatQueues(s.Queues)
 	case SettingUserCores:
 		return strconv.Itoa(s.UserCores)
 	case SettingUserMemory:

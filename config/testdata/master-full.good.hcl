@@ -18,9 +18,31 @@ cluster {
   driver_share            = 0.25
   driver_headroom         = false
   kill_grace              = "30s"
-  queues                  = ["prod,priority=10,cap_cores=64", "batch,weight=2"]
   user_cores              = 32
   gang_after              = "5m"
+  policy                  = "fair"
+  preempt_after           = "20s"
+  preempt_grace           = "1m"
+  user_memory             = "64g"
+  user_waiting            = 100
+  user_waiting_size       = "8m"
+
+  queue "prod" {
+    priority    = 10
+    max_cores   = 64
+    max_memory  = "1t"
+    users       = ["bob", "ann"]
+    preemptible = false
+  }
+  queue "batch" {
+    weight = 2
+  }
+  user "bob" {
+    max_memory = "2g"
+  }
+  user "ann" {
+    max_cores = 0
+  }
 }
 
 raft {

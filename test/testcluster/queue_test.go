@@ -68,14 +68,17 @@ func TestSimQueues_PriorityWeightAndCap(t *testing.T) {
 		all := c.Submit(testcluster.Sleepers("all", 8))
 		c.Running(all, 8, 10*time.Second)
 		// Existing allocations count under the new settings.
-		set(t, c, map[string]string{model.SettingQueues: "urgent,priority=10,cap_cores=3;heavy,weight=3;light"})
+		set(t, c, map[string]string{
+			"queue.urgent.priority": "10", "queue.urgent.max_cores": "3",
+			"queue.heavy.weight": "3", "queue.light.exists": "true",
+		})
 		light := c.Submit(queued("light", "light", 20))
 		heavy := c.Submit(queued("heavy", "heavy", 20))
 		urgent := c.Submit(queued("urgent", "urgent", 20))
 		stays(c, map[model.AppID]int{all: 8, light: 0, heavy: 0, urgent: 0})
 		c.Kill(all)
 		stays(c, map[model.AppID]int{urgent: 3, heavy: 4, light: 1}) // without priority 2, 4 and 2; without weight 3, 3 and 2
-		set(t, c, map[string]string{model.SettingQueues: "urgent,priority=10,cap_cores=4;heavy,weight=3;light"})
+		set(t, c, map[string]string{"queue.urgent.max_cores": "4"})
 		c.Kill(light)
 		stays(c, map[model.AppID]int{urgent: 4, heavy: 4})
 	})

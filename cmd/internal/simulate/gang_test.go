@@ -8,7 +8,7 @@ import (
 func TestGang_NoReservationBeyondLimit(t *testing.T) {
 	t.Parallel()
 	for _, limit := range []string{
-		`"queues":[{"name":"q","cap_cores":2}]`,
+		`"queues":[{"name":"q","max_cores":2}]`,
 		`"queues":[{"name":"q"}],"user_cores":2`,
 		`"queues":[{"name":"q"}],"default_cores":2`,
 	} {

@@ -96,20 +96,16 @@ func readSettings(v any) (model.Settings, error) {
 	s.DefaultCores = atMost(f.number("default_cores", 0, 0), model.MaxCores)
 	s.SpreadOutDrivers = f.boolean("spread_out_drivers", s.SpreadOutDrivers)
 	s.MaxDrivers = atMost(f.number("max_drivers", 0, 0), model.MaxDriversLimit)
-	for i, v := range f.list("queues") {
-		q, err := readQueue(v)
-		if err != nil {
-			f.fail("queues", "%d: %v", i, err)
-		}
-		s.Queues = append(s.Queues, q)
-	}
-	model.SortQueues(s.Queues)
 	s.UserCores = atMost(f.number("user_cores", 0, 0), model.MaxTotalCores)
-	if text := f.text("gang_after", ""); text != "" {
-		if err := s.Set(model.SettingGangAfter, text); err != nil {
-			f.fail("gang_after", "%v", err)
-		}
+	for _, name := range []string{
+		model.SettingPolicy, model.SettingPreemptAfter, model.SettingPreemptGrace, model.SettingGangAfter,
+		model.SettingUserMemory, model.SettingUserWaiting, model.SettingUserWaitingSize,
+	} {
+		f.setting(&s, name, name)
 	}
+	readObjects(f, &s, "queues", model.QueueSetting, model.OptionWeight, model.OptionPriority,
+		model.OptionMaxCores, model.OptionMaxMemory, model.OptionUsers, model.OptionPreemptible)
+	readObjects(f, &s, "users", model.UserSetting, model.OptionMaxCores, model.OptionMaxMemory)
 	if v := f.get("driver_share"); v != nil {
 		n, ok := v.(json.Number)
 		if !ok {
@@ -127,18 +123,50 @@ func readSettings(v any) (model.Settings, error) {
 	return s, s.Validate()
 }
 
-func readQueue(v any) (model.Queue, error) {
-	f := fieldsOf(v)
-	q := model.Queue{Name: f.need("name"), Weight: atMost(f.number("weight", 1, 1), model.MaxQueueWeight)}
-	if v := f.get("priority"); v != nil {
-		n, err := parseInt(v)
-		if err != nil {
-			f.fail("priority", "%v", err)
+// readObjects applies the list of queues or users under key. Each has a name and options.
+func readObjects(f *fields, s *model.Settings, key string, setting func(name, option string) string, options ...string) {
+	seen := make(map[string]bool)
+	for i, v := range f.list(key) {
+		o := fieldsOf(v)
+		name := o.need("name")
+		if seen[name] {
+			o.fail("name", "%q: names must be unique", name)
 		}
-		q.Priority = int(n)
+		seen[name] = true
+		if err := s.Set(setting(name, model.OptionExists), "true"); err != nil {
+			o.fail("name", "%v", err)
+		}
+		for _, option := range options {
+			o.setting(s, option, setting(name, option))
+		}
+		if err := o.done(); err != nil {
+			f.fail(key, "%d: %v", i, err)
+		}
 	}
-	q.MaxCores = atMost(f.number("cap_cores", 0, 0), model.MaxTotalCores)
-	return q, f.done()
+}
+
+// setting applies an optional field as `hearth settings set` would.
+func (f *fields) setting(s *model.Settings, field, name string) {
+	v := f.get(field)
+	if v == nil {
+		return
+	}
+	list, ok := v.([]any)
+	if !ok {
+		list = []any{v}
+	}
+	parts := make([]string, len(list))
+	for i, elem := range list {
+		switch elem.(type) {
+		case string, bool, json.Number:
+			parts[i] = fmt.Sprint(elem)
+		default:
+			f.fail(field, "want a string, number or boolean, not %s", describe(elem))
+		}
+	}
+	if err := s.Set(name, strings.Join(parts, ",")); err != nil {
+		f.fail(field, "%v", err)
+	}
 }
 
 // atMost clamps an effectively unlimited value to what the replicated state can hold.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,28 +18,33 @@ import (
 
 // SettingsView is the output of `hearth settings get -o json`.
 type SettingsView struct {
-	Version               int                   `json:"version"`
-	SpreadOutApps         bool                  `json:"spread_out_apps"`
-	WorkerSelectionPolicy model.SelectionPolicy `json:"worker_selection_policy"`
-	DefaultCores          int                   `json:"default_cores"`
-	SpreadOutDrivers      bool                  `json:"spread_out_drivers"`
-	MaxDrivers            int                   `json:"max_drivers"`
-	DriverShare           float64               `json:"driver_share"`
-	DriverHeadroom        bool                  `json:"driver_headroom"`
-	KillGraceMs           int64                 `json:"kill_grace_ms"`
-	Queues                []QueueView           `json:"queues"`
-	UserCores             int                   `json:"user_cores"`
-	GangAfterMs           int64                 `json:"gang_after_ms"`
-	HistoryRetentionMs    int64                 `json:"history_retention_ms"`
-	HistoryMaxRecords     int                   `json:"history_max_records"`
+	Version               int                    `json:"version"`
+	SpreadOutApps         bool                   `json:"spread_out_apps"`
+	WorkerSelectionPolicy model.SelectionPolicy  `json:"worker_selection_policy"`
+	DefaultCores          int                    `json:"default_cores"`
+	SpreadOutDrivers      bool                   `json:"spread_out_drivers"`
+	MaxDrivers            int                    `json:"max_drivers"`
+	DriverShare           float64                `json:"driver_share"`
+	DriverHeadroom        bool                   `json:"driver_headroom"`
+	KillGraceMs           int64                  `json:"kill_grace_ms"`
+	Policy                model.SchedulingPolicy `json:"policy"`
+	PreemptAfterMs        int64                  `json:"preempt_after_ms"`
+	PreemptGraceMs        int64                  `json:"preempt_grace_ms"`
+	UserCores             int                    `json:"user_cores"`
+	UserMemoryMiB         int64                  `json:"user_memory_mib"`
+	UserWaiting           int                    `json:"user_waiting"`
+	UserWaitingMiB        int64                  `json:"user_waiting_size_mib"`
+	Users                 []UserLimitView        `json:"users"`
+	GangAfterMs           int64                  `json:"gang_after_ms"`
+	HistoryRetentionMs    int64                  `json:"history_retention_ms"`
+	HistoryMaxRecords     int                    `json:"history_max_records"`
 }
 
-// QueueView describes one queue in SettingsView.
-type QueueView struct {
-	Name     string `json:"name"`
-	Weight   int    `json:"weight"`
-	Priority int    `json:"priority"`
-	MaxCores int    `json:"cap_cores"`
+// UserLimitView holds the effective limits of a user who has limits of their own.
+type UserLimitView struct {
+	Name         string `json:"name"`
+	MaxCores     int    `json:"max_cores"`
+	MaxMemoryMiB int64  `json:"max_memory_mib"`
 }
 
 // SettingsSetView is the output of `hearth settings set -o json`.
@@ -53,11 +59,14 @@ func settingsOf(v model.Settings) SettingsView {
 		WorkerSelectionPolicy: v.WorkerSelectionPolicy, DefaultCores: v.DefaultCores,
 		SpreadOutDrivers: v.SpreadOutDrivers, MaxDrivers: v.MaxDrivers, DriverShare: float64(v.DriverShareMilli) / 1000,
 		DriverHeadroom: v.DriverHeadroom, KillGraceMs: v.KillGraceMs,
-		Queues: make([]QueueView, 0, len(v.Queues)), UserCores: v.UserCores, GangAfterMs: v.GangAfterMs,
+		Policy: v.Policy, PreemptAfterMs: v.PreemptAfterMs, PreemptGraceMs: v.PreemptGraceMs,
+		UserCores: v.UserCores, UserMemoryMiB: v.UserMemoryMiB, UserWaiting: v.UserWaiting, UserWaitingMiB: v.UserWaitingMiB,
+		Users: make([]UserLimitView, 0, len(v.Users)), GangAfterMs: v.GangAfterMs,
 		HistoryRetentionMs: v.HistoryRetentionMs, HistoryMaxRecords: v.HistoryMaxRecords,
 	}
-	for _, q := range v.Queues {
-		out.Queues = append(out.Queues, QueueView{q.Name, q.Weight, q.Priority, q.MaxCores})
+	for _, u := range v.Users {
+		limit := v.UserLimit(u.Name)
+		out.Users = append(out.Users, UserLimitView{u.Name, limit.Cores, limit.MemoryMiB})
 	}
 	return out
 }
@@ -68,9 +77,47 @@ func settingsTable(v model.Settings) func(io.Writer) error {
 		for _, name := range model.SettingNames() {
 			t.Row(name, v.Get(name))
 		}
+		for _, u := range v.Users {
+			if u.MaxCores != model.Inherit {
+				t.Row(model.UserSetting(u.Name, model.OptionMaxCores), strconv.Itoa(u.MaxCores))
+			}
+			if u.MaxMemoryMiB != model.Inherit {
+				t.Row(model.UserSetting(u.Name, model.OptionMaxMemory), model.FormatMemory(u.MaxMemoryMiB))
+			}
+		}
 		return t.Flush()
 	}
 }
+
+const settingsHelp = `Change scheduler settings atomically. For limits, 0 means unlimited. To
+configure queues, use "hearth queues set".
+
+  policy                   fifo (submission order) or fair (share by queue and
+                           by user, and preempt)
+  preempt_after            how long work waits before policy=fair preempts for
+                           it; 0 disables preemption
+  preempt_grace            how long a preempted executor has to exit
+  spread_out_apps          spread executors (true) or pack them (false)
+  worker_selection_policy  CORES_FREE_DESC, CORES_FREE_ASC, MEMORY_FREE_DESC,
+                           MEMORY_FREE_ASC or WORKER_ID
+  default_cores            core limit of applications that set none
+  user_cores               core limit per user, for executors and drivers
+  user_memory              memory limit per user, such as 64g
+  user.NAME.max_cores      one user's core limit; "default" restores user_cores
+  user.NAME.max_memory     one user's memory limit, or "default"
+  user_waiting             limit on a user's waiting applications and drivers
+  user_waiting_size        limit on the size of their specifications
+  spread_out_drivers       place drivers round-robin (true) or first-fit
+  max_drivers              limit on concurrent drivers
+  driver_share             fraction of all cores that drivers may use, 0 to 1
+  driver_headroom          hold back drivers that would leave no room for Spark
+                           executors (true) or start them (false)
+  kill_grace               time between SIGTERM and SIGKILL for workloads that
+                           set none, up to 10m
+  gang_after               how long the oldest gang waits before free cores are
+                           reserved for it; 0 disables reservation
+  history_retention        how long the history keeps a record, such as 720h
+  history_max_records      limit on the records in the history`
 
 // NewSettings returns the `hearth settings` command.
 func NewSettings(s cmdutil.Streams) *cobra.Command {
@@ -92,29 +139,9 @@ func NewSettings(s cmdutil.Streams) *cobra.Command {
 	set := cmdutil.ClientCommand(s, &cobra.Command{
 		Use:   "set NAME=VALUE...",
 		Short: "Change scheduler settings",
-		Long: `Change scheduler settings atomically. For limits on cores and drivers, 0 means
-unlimited.
-
-  spread_out_apps          spread executors (true) or pack them (false)
-  worker_selection_policy  CORES_FREE_DESC, CORES_FREE_ASC, MEMORY_FREE_DESC,
-                           MEMORY_FREE_ASC or WORKER_ID
-  default_cores            core limit of applications that set none
-  user_cores               core limit per user
-  spread_out_drivers       place drivers round-robin (true) or first-fit
-  max_drivers              limit on concurrent drivers
-  driver_share             fraction of all cores that drivers may use, 0 to 1
-  driver_headroom          hold back drivers that would leave no room for Spark
-                           executors (true) or start them (false)
-  kill_grace               time between SIGTERM and SIGKILL for workloads that
-                           set none, up to 10m
-  gang_after               how long the oldest gang waits before free cores are
-                           reserved for it; 0 disables reservation
-  history_retention        how long the history keeps a record, such as 720h
-  history_max_records      limit on the records in the history
-  queues                   all queues, separated by ";", each as
-                           NAME[,weight=1][,priority=0][,cap_cores=0]`,
+		Long:  settingsHelp,
 		Example: "  hearth settings set spread_out_apps=false default_cores=8\n" +
-			"  hearth settings set 'queues=prod,priority=10,cap_cores=64;batch,weight=2'",
+			"  hearth settings set policy=fair user_cores=16 user.alice.max_cores=64",
 		Args: cobra.MinimumNArgs(1),
 	}, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		values := make(map[string]string, len(args))
