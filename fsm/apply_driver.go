@@ -91,6 +91,7 @@ func (t *tx) launchDriver(d *model.Driver, w *model.Worker, p model.DriverPlacem
 		App: d.ID.Owner(), ID: model.ExecutorID(d.Attempt),
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB, Resources: p.Resources, Secret: p.Secret,
 	}
+	d.Footprint.PeakCores, d.Footprint.PeakMemoryMiB = e.Cores, e.MemoryMiB
 	t.placeProcess(e, w)
 	t.accountAttempt(d, 1, e)
 	t.setDriver(d, model.DriverRunning, "")

@@ -71,6 +71,7 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 	app.CoresGranted += e.Cores
 	app.MemoryGrantedMiB += e.MemoryMiB
 	t.account(app.Tenant(), 1, e.Amount())
+	raisePeaks(app)
 	if app.Job != nil && app.Spec.MinExecutors <= 1 {
 		t.steer(app)
 	}

@@ -123,6 +123,7 @@ func (t *tx) endDriver(d *model.Driver) {
 // other access.
 func (t *tx) attemptEnded(d *model.Driver, e *model.Executor, before model.ExecutorState, known evidence) {
 	t.accountAttempt(d, -1, e)
+	addMeasured(&d.Footprint, e)
 	t.processTerminated(TerminatedAttempt, "", d.ID, e)
 	d.Finished = append(d.Finished, e)
 	if n := len(d.Finished) - model.MaxDriverAttempts; n > 0 {

@@ -43,6 +43,23 @@ func addEvicted(coreMs, memoryMiBMs *int64, evicted []*model.Executor) {
 	*memoryMiBMs += memory
 }
 
+// raisePeaks updates the footprint of a writable application after a placement.
+func raisePeaks(a *model.App) {
+	executors := a.Stopping
+	for _, n := range a.Live {
+		executors += n
+	}
+	f := &a.Footprint
+	f.PeakExecutors = max(f.PeakExecutors, executors)
+	f.PeakCores, f.PeakMemoryMiB = max(f.PeakCores, a.CoresGranted), max(f.PeakMemoryMiB, a.MemoryGrantedMiB)
+}
+
+// addMeasured adds what a terminated process used to its owner's footprint.
+func addMeasured(f *model.Footprint, e *model.Executor) {
+	f.CPUMs += e.CPUMs
+	f.MaxRSSMiB = max(f.MaxRSSMiB, e.MaxRSSMiB)
+}
+
 // recordApp adds a terminated application to the history, or updates it after a late executor exit.
 func (t *tx) recordApp(a *model.App) {
 	others := maps.Clone(a.FinishedCount)
@@ -55,6 +72,7 @@ func (t *tx) recordApp(a *model.App) {
 		State: string(a.State), Reason: a.Reason, ExitCode: a.ExitCode,
 		Cores: a.Spec.Profile.Cores, MemoryMiB: a.Spec.Profile.MemoryMiB, Completed: a.Completed, Completions: a.Spec.Completions,
 		CoreMs: a.EvictedCoreMs, MemoryMiBMs: a.EvictedMemoryMiBMs, FinishedCount: others, NextExecutor: a.NextExecutor,
+		Footprint:     a.Footprint,
 		SubmittedWall: a.SubmittedWall, StartedWall: a.StartedWall, EndedWall: a.EndedWall, EndedTick: a.EndedTick,
 	})
 }
@@ -65,7 +83,7 @@ func (t *tx) recordDriver(d *model.Driver) {
 		Kind: model.KindDriver, Queue: d.Spec.QueueName(),
 		State: string(d.State), Reason: d.Reason, ExitCode: d.ExitCode,
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB,
-		CoreMs: d.EvictedCoreMs, MemoryMiBMs: d.EvictedMemoryMiBMs,
+		CoreMs: d.EvictedCoreMs, MemoryMiBMs: d.EvictedMemoryMiBMs, Footprint: d.Footprint,
 		SubmittedWall: d.SubmittedWall, StartedWall: d.StartedWall, EndedWall: d.EndedWall, EndedTick: d.EndedTick,
 	})
 }

@@ -101,6 +101,35 @@ func TestHistory_CountsEvictedAndLateExecutors(t *testing.T) {
 	w.snapshot()
 }
 
+func TestFootprint_ReachesTheHistory(t *testing.T) {
+	t.Parallel()
+	w := newCluster(t, "prod").withWorkers(1, 8)
+	exit := func(owner model.AppID, id int, cpuMs, rssMiB int64) {
+		rep := ended(owner, id, model.ExecutorExited, model.CauseClean, 0, 0)
+		rep.CpuMs, rep.MaxRssMib = cpuMs, rssMiB
+		w.report1("w1", rep)
+	}
+	app := w.must(regApp(jobSpecOf(2, 3))).App
+	first, second := w.placed(app, "w1", 1), w.placed(app, "w1", 1)
+	exit(app, first, 700, 300)
+	exit(app, second, -5, -5)
+	late := w.placed(app, "w1", 1)
+	w.must(killApp(app))
+	exit(app, late, 50, 200)
+	driver := w.must(submitDriver(driverOf(false))).Driver
+	w.launch(driver, "w1")
+	exit(driver.Owner(), 1, 9, 80)
+
+	for id, want := range map[model.AppID]model.Footprint{
+		app:            {PeakExecutors: 2, PeakCores: 2, PeakMemoryMiB: 1024, CPUMs: 750, MaxRSSMiB: 300},
+		driver.Owner(): {PeakCores: 1, PeakMemoryMiB: 512, CPUMs: 9, MaxRSSMiB: 80},
+	} {
+		if rec, _ := w.v().HistoryRecord(id); rec.Footprint != want {
+			t.Errorf("%s: got %+v, want %+v", id, rec.Footprint, want)
+		}
+	}
+}
+
 func TestHistory_ExpiresByAgeAndSize(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, "prod").withWorkers(1, 8)

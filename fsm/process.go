@@ -105,6 +105,8 @@ type exitStatus struct {
 	reason   string
 	code     model.ReasonCode
 	known    evidence
+	// What the process used; 0 if no worker measured it.
+	cpuMs, maxRSSMiB int64
 }
 
 // evidence is what the cluster knows about a process that it terminates.
@@ -129,6 +131,7 @@ func (t *tx) endProcess(e *model.Executor, how exitStatus) {
 
 	e.State, e.Cause, e.ExitCode, e.Signal = how.state, how.cause, how.exitCode, how.signal
 	e.ReasonCode, e.StateTick, e.EndedWall = how.code, t.tick, t.wall
+	e.CPUMs, e.MaxRSSMiB = how.cpuMs, how.maxRSSMiB
 	if how.pid > 0 {
 		e.PID = how.pid // the exit may be the first report
 	}
@@ -183,6 +186,7 @@ const maxSignal = 127
 // already being stopped is attributed to the kill.
 func classifyExit(e *model.Executor, rep model.ExecutorReport) exitStatus {
 	end := exitStatus{state: rep.State, exitCode: max(rep.ExitCode, -1), pid: rep.PID, reason: rep.Reason, known: processGone}
+	end.cpuMs, end.maxRSSMiB = max(rep.CPUMs, 0), max(rep.MaxRSSMiB, 0)
 	if rep.NeverStarted {
 		end.known = neverStartedIfPlaced
 	}

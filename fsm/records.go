@@ -218,6 +218,7 @@ func (t *tx) executorEnded(app *model.App, e *model.Executor, before model.Execu
 		t.account(app.Tenant(), -1, e.Amount())
 	}
 	e.Secret = "" // revoke the credential
+	addMeasured(&app.Footprint, e)
 	t.processTerminated(TerminatedExecutor, app.ID, app.Spec.Driver, e)
 	app.Finished = append(app.Finished, e)
 	t.hash.add(t.hasher.finished(e))

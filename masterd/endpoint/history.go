@@ -34,10 +34,10 @@ func (s *ClusterService) History(ctx context.Context, req api.HistoryRequest) (a
 
 func historyRecordView(rec *model.HistoryRecord, who api.Reader) api.HistoryRecordView {
 	view := api.HistoryRecordView{
-		ID: string(rec.ID), Name: rec.Name, User: rec.User, Queue: rec.Queue,
+		ID: string(rec.ID), Name: rec.Name, User: rec.User, Queue: rec.Queue, Kind: rec.Kind,
 		State: rec.State, Reason: who.Reason(rec.User, rec.Reason), ExitCode: rec.ExitCode,
 		SubmittedAt: model.RFC3339(rec.SubmittedWall), StartedAt: model.RFC3339(rec.StartedWall), EndedAt: model.RFC3339(rec.EndedWall),
-		CoreMs: rec.CoreMs, MemoryMiBMs: rec.MemoryMiBMs,
+		CoreMs: rec.CoreMs, MemoryMiBMs: rec.MemoryMiBMs, Footprint: api.FootprintView(rec.Footprint),
 	}
 	if rec.StartedWall > 0 {
 		view.ElapsedMs = max(0, rec.EndedWall-rec.StartedWall)

@@ -261,7 +261,7 @@ func appView(v *fsm.View, a *model.App, who api.Reader) api.AppView {
 		MemoryMiB: a.Spec.Profile.MemoryMiB, ExecutorCores: a.Spec.Profile.Cores,
 		Completed: a.Completed, Completions: a.Spec.Completions, Failures: len(a.Failures),
 		SubmittedAt: model.RFC3339(a.SubmittedWall), StartedAt: model.RFC3339(a.StartedWall), EndedAt: model.RFC3339(a.EndedWall),
-		AppSpecView: api.SpecViewOf(&a.Spec),
+		AppSpecView: api.SpecViewOf(&a.Spec), Footprint: api.FootprintView(a.Footprint),
 		ChangeIndex: a.ChangeIndex,
 	}
 	if j := a.Job; j != nil {
@@ -332,6 +332,7 @@ func executorView(e *model.Executor) api.ExecutorView {
 		Cause: e.Cause, Reason: e.Reason, ExitCode: e.ExitCode, Signal: e.Signal, PID: e.PID,
 		Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: emptyIfNil(e.Resources),
 		PlacedAt: model.RFC3339(e.PlacedWall), EndedAt: model.RFC3339(e.EndedWall),
+		CPUMs: e.CPUMs, MaxRSSMiB: e.MaxRSSMiB,
 	}
 	if e.Job != nil {
 		view.JobIndex = e.Job.Index
@@ -391,7 +392,7 @@ func driverView(v *fsm.View, d *model.Driver, who api.Reader) api.DriverView {
 		MaxRuntimeMs: d.Spec.MaxRuntimeMs, KillGraceMs: d.Spec.KillGraceMs,
 		Command:     model.Redact(d.Spec.Command.Argv),
 		SubmittedAt: model.RFC3339(d.SubmittedWall), StartedAt: model.RFC3339(d.StartedWall), EndedAt: model.RFC3339(d.EndedWall),
-		Apps: []model.AppID{}, ChangeIndex: d.ChangeIndex,
+		Apps: []model.AppID{}, Footprint: api.FootprintView(d.Footprint), ChangeIndex: d.ChangeIndex,
 	}
 	if view.Resources == nil {
 		view.Resources = map[string]int{}
