@@ -5,6 +5,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/scheduler/explain"
 )
 
 // Queues returns the shares and the demand of all queues and users.
@@ -12,6 +13,9 @@ func (s *ExplainService) Queues(context.Context) (api.QueuesView, error) {
 	return s.Views.queues(s.View()), nil
 }
 
+// queues is the same for every reader: it holds no reasons, commands or logs.
 func (vs *Views) queues(v *fsm.View) api.QueuesView {
-	return api.QueuesView{Version: api.ViewVersion, Staleness: vs.staleness(v), Policy: v.Settings().Policy}
+	out := explain.Queues(v.At(max(v.Tick(), vs.Node.ClusterTick())))
+	out.Version, out.Staleness = api.ViewVersion, vs.staleness(v)
+	return out
 }

@@ -1,0 +1,268 @@
+package explain
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+)
+
+// load is what a user holds and waits for in one queue.
+type load struct {
+	used, waiting model.Amount
+	// usable is what the user could add to used if there were no limits on users and queues.
+	usable        model.Amount
+	wantsAll      bool
+	running, idle int // workloads with and without a process
+	fairShare     float64
+}
+
+// census is the state of one call of Queues.
+type census struct {
+	v        View
+	settings model.Settings
+	total    model.Amount
+	workers  int
+	queues   map[string]map[string]*load // by queue and user
+	// charged is what counts against the limits: the use, plus the demand that has been admitted so far.
+	charged map[model.Account]model.Amount
+	demand  map[string]*api.DemandView // by need.key
+}
+
+// Queues returns the shares and the demand of all queues and users, sorted by name. It reads each
+// worker, workload and executor once. The fields Version and Staleness are left to the caller.
+func Queues(v View) api.QueuesView {
+	c := &census{
+		v: v, settings: v.Settings(), queues: make(map[string]map[string]*load),
+		charged: make(map[model.Account]model.Amount), demand: make(map[string]*api.DemandView),
+	}
+	for _, name := range c.settings.QueueNames() {
+		c.queues[name] = make(map[string]*load)
+	}
+	v.SchedulableWorkers(func(w *model.Worker, _ model.Usage) bool {
+		c.total, c.workers = c.total.Plus(1, w.Offer.Amount()), c.workers+1
+		return true
+	})
+	c.addUse()
+	c.addQueuedDrivers() // before the applications, as in a scheduler pass
+	v.ActiveApps(func(a *model.App) bool {
+		c.addApp(a)
+		return true
+	})
+	return c.view()
+}
+
+func (c *census) load(t model.Tenant) *load {
+	if c.queues[t.Queue] == nil {
+		c.queues[t.Queue] = make(map[string]*load)
+	}
+	if c.queues[t.Queue][t.User] == nil {
+		c.queues[t.Queue][t.User] = &load{}
+	}
+	return c.queues[t.Queue][t.User]
+}
+
+// addUse counts the placed drivers and the executors that are not Leaving.
+func (c *census) addUse() {
+	c.v.HoldingDrivers(func(d *model.Driver) bool {
+		l := c.load(d.Tenant())
+		l.used, l.running = l.used.Plus(1, d.Spec.Profile().Amount(d.Spec.Cores)), l.running+1
+		return true
+	})
+	var owner model.AppID
+	var l *load
+	c.v.HoldingExecutors(func(e *model.Executor) bool {
+		if e.Leaving || model.IsDriver(e.App) {
+			return true
+		}
+		if e.App != owner {
+			owner, l = e.App, nil
+			// The last executors of a terminated application do not bring back a deleted queue.
+			if a, ok := c.v.App(owner); ok && (!a.State.Terminal() || c.settings.HasQueue(a.Spec.QueueName())) {
+				l = c.load(a.Tenant())
+			}
+		}
+		if l != nil {
+			l.used = l.used.Plus(1, e.Amount())
+		}
+		return true
+	})
+	for queue, users := range c.queues {
+		for user, l := range users {
+			c.charge(model.Tenant{Queue: queue, User: user}, l.used)
+		}
+	}
+}
+
+func (c *census) charge(t model.Tenant, a model.Amount) {
+	for _, account := range []model.Account{model.QueueAccount(t.Queue), model.UserAccount(t.User)} {
+		c.charged[account] = c.charged[account].Plus(1, a)
+	}
+}
+
+func (c *census) addQueuedDrivers() {
+	slots := math.MaxInt
+	if most := c.settings.MaxDrivers; most > 0 {
+		slots = most - c.v.PlacedDrivers()
+	}
+	c.v.QueuedDrivers(func(d *model.Driver) bool {
+		l, n := c.load(d.Tenant()), needOfDriver(d)
+		l.waiting, l.idle = l.waiting.Plus(1, n.size()), l.idle+1
+		if d.BackoffUntil <= c.v.Tick() && slots > 0 {
+			c.addUsable(l, &n, n.size())
+			slots -= c.admit(d.Tenant(), &n, 1, len(d.Holds))
+		}
+		return true
+	})
+}
+
+func (c *census) addApp(a *model.App) {
+	l := c.load(a.Tenant())
+	if a.CoresGranted > 0 {
+		l.running++
+	} else {
+		l.idle++
+	}
+	left := model.CoresLeft(a, c.settings)
+	for _, w := range wants(a) {
+		n := needOf(a, &w)
+		if left < n.cores*max(n.gang, 1) {
+			continue
+		}
+		count, amount := missing(&w, &n, left)
+		if w.wanted >= model.MaxExecutors && left == math.MaxInt {
+			l.wantsAll, amount = true, c.everything(&n)
+			if model.CoresCounted(a) > 0 {
+				count = 0 // no number of workers would be enough
+			}
+		} else {
+			l.waiting = l.waiting.Plus(1, amount)
+		}
+		if left < math.MaxInt {
+			left -= amount.Cores
+		}
+		if !a.Quarantined && !c.v.AppBlocked(a.ID) {
+			c.addUsable(l, &n, amount)
+			c.admit(a.Tenant(), &n, count, holdsOf(a, w.profile))
+		}
+	}
+}
+
+// missing returns the executors that a profile lacks within left cores, and their total size. If
+// their number depends on the workers, it counts the fewest that can start.
+func missing(w *want, n *need, left int) (count int, amount model.Amount) {
+	count = min(w.wanted-w.live, left/n.cores)
+	if w.wanted >= model.MaxExecutors && (n.oneEach || left == math.MaxInt) {
+		count = max(n.gang, 1)
+	}
+	amount = amount.Plus(count, n.size())
+	if n.oneEach && left < math.MaxInt {
+		amount.Cores = left
+	}
+	return count, amount
+}
+
+// everything returns the total size of the executors that would take all cores.
+func (c *census) everything(n *need) model.Amount {
+	count := c.total.Cores / n.cores
+	if n.oneEach {
+		count = c.workers
+	}
+	amount := model.Amount{}.Plus(count, n.size())
+	amount.Cores = c.total.Cores
+	return amount
+}
+
+func holdsOf(a *model.App, profile int) (n int) {
+	for _, h := range a.Holds {
+		if h.Profile == profile {
+			n++
+		}
+	}
+	return n
+}
+
+func (n *need) size() model.Amount {
+	return model.Profile{MemoryMiB: n.memoryMiB, Resources: n.resources}.Amount(n.cores)
+}
+
+// addUsable counts amount towards the fair share, unless one process exceeds the whole cluster.
+func (c *census) addUsable(l *load, n *need, amount model.Amount) {
+	for name, count := range n.resources {
+		if count > c.total.Resources[name] {
+			return
+		}
+	}
+	if n.cores <= c.total.Cores && n.memoryMiB <= c.total.MemoryMiB {
+		l.usable = l.usable.Plus(1, amount)
+	}
+}
+
+// admit returns how many of count processes the limits of the queue and the user allow, and adds them
+// to the demand. It omits the held ones, for which preemption is already freeing capacity.
+func (c *census) admit(t model.Tenant, n *need, count, held int) int {
+	within := func(l model.Limit, account model.Account) int {
+		cores, memoryMiB := l.Left(c.charged[account])
+		return int(min(int64(count), int64(cores/n.cores), memoryMiB/max(n.memoryMiB, 1)))
+	}
+	count = min(
+		within(c.settings.Queue(t.Queue).Limit(), model.QueueAccount(t.Queue)),
+		within(c.settings.UserLimit(t.User), model.UserAccount(t.User)),
+	)
+	if count < max(n.gang, 1) {
+		return 0
+	}
+	c.charge(t, model.Amount{}.Plus(count, n.size()))
+	if count > held {
+		key := (&need{cores: n.cores, memoryMiB: n.memoryMiB, resources: n.resources, require: n.require}).key()
+		if c.demand[key] == nil {
+			c.demand[key] = &api.DemandView{Size: api.AmountView(n.size()), Require: n.require}
+		}
+		c.demand[key].Count += count - held
+	}
+	return count
+}
+
+func (c *census) view() api.QueuesView {
+	out := api.QueuesView{Policy: c.settings.Policy, Total: api.AmountView(c.total), Demand: []api.DemandView{}}
+	names := slices.Sorted(maps.Keys(c.queues))
+	fairShares := c.divide(names)
+	for i, name := range names {
+		out.Queues = append(out.Queues, c.queueView(c.settings.Queue(name), fairShares[i]))
+	}
+	for _, key := range slices.Sorted(maps.Keys(c.demand)) {
+		out.Demand = append(out.Demand, *c.demand[key])
+	}
+	slices.SortStableFunc(out.Demand, func(a, b api.DemandView) int { return cmp.Compare(b.Count, a.Count) })
+	return out
+}
+
+func (c *census) queueView(q model.Queue, fairShare float64) api.QueueView {
+	out := api.QueueView{
+		Name: q.Name, Weight: q.Weight, Priority: q.Priority, MaxCores: q.MaxCores, MaxMemoryMiB: q.MaxMemoryMiB,
+		AllowedUsers: append([]string{}, q.Users...), Preemptible: !q.Protected, Users: []api.UserView{},
+	}
+	sum := load{fairShare: fairShare}
+	for _, user := range slices.Sorted(maps.Keys(c.queues[q.Name])) {
+		l, limit := c.queues[q.Name][user], c.settings.UserLimit(user)
+		out.Users = append(out.Users, api.UserView{
+			Name: user, MaxCores: limit.Cores, MaxMemoryMiB: limit.MemoryMiB, Load: l.view(c.total),
+		})
+		sum.used, sum.waiting = sum.used.Plus(1, l.used), sum.waiting.Plus(1, l.waiting)
+		sum.running, sum.idle, sum.wantsAll = sum.running+l.running, sum.idle+l.idle, sum.wantsAll || l.wantsAll
+	}
+	out.Load = sum.view(c.total)
+	return out
+}
+
+func (l *load) view(total model.Amount) api.LoadView {
+	return api.LoadView{
+		Share:     min(l.used.Share(total, 1).Dominant, 1), // processes on draining workers can exceed the total
+		FairShare: math.Round(l.fairShare*1e6) / 1e6,
+		Used:      api.AmountView(l.used), Waiting: api.AmountView(l.waiting), WantsAll: l.wantsAll,
+		RunningWorkloads: l.running, WaitingWorkloads: l.idle,
+	}
+}
