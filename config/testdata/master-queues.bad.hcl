@@ -4,7 +4,7 @@
 # want: master-queues.bad.hcl:14: cluster.queue "etl": duplicate block
 # want: master-queues.bad.hcl:15: cluster.queue: invalid: queue "a b": name may contain only letters, digits, '-', '_' and '.'
 # want: master-queues.bad.hcl:17: cluster.user.ann.weight: no such key
-# want: master-queues.bad.hcl: cluster: invalid: preempt_grace 0s: must be between 1ms and 1h
+# want: master-queues.bad.hcl: cluster: invalid: preempt_grace 0s: must be between 1ms and 24h0m0s
 cluster {
   queue {}
   queue "etl" {
