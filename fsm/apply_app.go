@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"strings"
 
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
@@ -33,17 +32,11 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	if res, ok := t.driverMayRegister(c, spec); !ok {
 		return res
 	}
-	if res, ok := t.checkQueue(spec.QueueName()); !ok {
-		return res
-	}
-	if d, ok := t.findDriver(spec.Driver); ok { // its queue may have been removed since
+	if d, ok := t.findDriver(spec.Driver); ok {
 		spec.Queue = cmp.Or(spec.Queue, d.Spec.Queue)
 	}
 	if a, ok := t.sameSparkApp(c.GetPrincipal(), spec); ok {
 		return Result{App: a.ID, Token: a.Token, Repeated: true}
-	}
-	if d, ok := t.sparkDriverOf(&spec); ok {
-		t.endStoppedContexts(d)
 	}
 	a := &model.App{
 		ID: model.AppIDFor(t.wall, t.meta.nextApp), Number: t.meta.nextApp,
@@ -53,6 +46,12 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 		Targets:       map[int]int{model.ProfileDefault: spec.Executors},
 		SubmittedWall: t.wall, SubmittedTick: t.tick, ChangeIndex: t.index,
 	}
+	if res, ok := t.admitApp(a); !ok {
+		return res
+	}
+	if d, ok := t.sparkDriverOf(&spec); ok {
+		t.endStoppedContexts(d)
+	}
 	if spec.Kind == model.KindJob {
 		a.Job = &model.JobProgress{}
 	}
@@ -60,16 +59,6 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	t.addApp(a)
 	t.auditLine(c, "register app", string(a.ID))
 	return Result{App: a.ID, Token: a.Token}
-}
-
-// checkQueue rejects a submission to a queue that does not exist.
-func (t *tx) checkQueue(name string) (Result, bool) {
-	if t.meta.settings.HasQueue(name) {
-		return Result{}, true
-	}
-	return reject(model.RejectInvalid,
-		"unknown queue %q (available: %s); omit it to use %s, or create it with `hearth queues set %s`",
-		name, strings.Join(t.meta.settings.QueueNames(), ", "), model.QueueDefault, name), false
 }
 
 // sameSparkApp finds the application that another master created for the same registration. It

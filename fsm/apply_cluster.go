@@ -4,13 +4,21 @@ import (
 	"errors"
 	"fmt"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-// maxIDBytes bounds the ids of clusters, masters and workers.
-const maxIDBytes = 128
+const (
+	// maxIDBytes bounds the ids of clusters, masters and workers.
+	maxIDBytes = 128
+	// maxSettingChanges bounds one SetSettings command, in which each change writes an audit line.
+	maxSettingChanges = 256
+	// maxSettingsBytes bounds the encoded settings, which must fit in a snapshot's header.
+	maxSettingsBytes = MaxEntryBytes
+)
 
 // validID validates a node-generated ID. IDs are embedded in index keys, so they must not contain
 // NUL or spaces.
@@ -117,6 +125,9 @@ func (t *tx) removeMaster(c *replogv1.Command, p *replogv1.RemoveMaster) Result 
 }
 
 func (t *tx) setSettings(c *replogv1.Command, p *replogv1.SetSettings) Result {
+	if n := len(p.GetSettings()); n > maxSettingChanges {
+		return reject(model.RejectTooMany, "%d settings in one command: the limit is %d", n, maxSettingChanges)
+	}
 	next := *t.meta.settings
 	for _, s := range p.GetSettings() {
 		if err := next.Set(s.GetName(), s.GetValue()); errors.Is(err, model.ErrUnknownSetting) {
@@ -127,6 +138,13 @@ func (t *tx) setSettings(c *replogv1.Command, p *replogv1.SetSettings) Result {
 	}
 	if err := next.Validate(); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
+	}
+	if n := proto.Size(codec.SettingsToProto(next)); n > maxSettingsBytes {
+		return reject(model.RejectTooMany, "the settings would take %d bytes, and the limit is %d: list fewer users",
+			n, maxSettingsBytes)
+	}
+	if res, ok := t.checkQueuesKept(&next); !ok {
+		return res
 	}
 	if next.Equal(*t.meta.settings) {
 		return Result{}

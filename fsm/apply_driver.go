@@ -13,14 +13,14 @@ func (t *tx) submitDriver(c *replogv1.Command, p *replogv1.SubmitDriver) Result 
 	if err := spec.Validate(); err != nil {
 		return reject(model.RejectInvalid, "%v", err)
 	}
-	if res, ok := t.checkQueue(spec.QueueName()); !ok {
-		return res
-	}
 	number := t.meta.lastDriver + 1
 	d := &model.Driver{
 		ID: model.DriverIDFor(t.wall, number), Number: number, Key: model.Secret(p.GetKey()),
 		RequestID: c.GetRequestId(), Principal: c.GetPrincipal(), Spec: spec, State: model.DriverSubmitted,
 		SubmittedWall: t.wall, SubmittedTick: t.tick, ChangeIndex: t.index,
+	}
+	if res, ok := t.admitDriver(d); !ok {
+		return res
 	}
 	t.meta.lastDriver = number
 	t.addDriver(d)

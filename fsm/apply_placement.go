@@ -61,6 +61,7 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 	}
 	app.NextExecutor++
 	if app.State == model.AppWaiting {
+		t.countWaitingApp(app, -1)
 		app.State, app.StartedWall = model.AppRunning, t.wall
 	}
 	if app.Job != nil {

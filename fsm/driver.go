@@ -78,7 +78,7 @@ func (t *tx) editDriver(number uint64) *model.Driver {
 // addDriver inserts and queues a new driver.
 func (t *tx) addDriver(d *model.Driver) {
 	t.drivers.insert(numKey(d.Number), d)
-	t.waiting.put(numKey(d.Number), struct{}{})
+	t.enqueue(d)
 	t.changed(Change{Kind: ChangeDriver, App: d.ID.Owner()})
 }
 
@@ -88,9 +88,9 @@ func (t *tx) setDriver(d *model.Driver, state model.DriverState, reason string) 
 	d.State, d.Reason = state, model.TrimReason(reason)
 	switch {
 	case state.Queued() && !was.Queued():
-		t.waiting.put(numKey(d.Number), struct{}{})
+		t.enqueue(d)
 	case !state.Queued() && was.Queued():
-		t.waiting.remove(numKey(d.Number))
+		t.dequeue(d)
 	}
 	if state.Terminal() {
 		t.endDriver(d)

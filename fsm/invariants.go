@@ -39,6 +39,7 @@ func (s *state) checkInvariants() error {
 	c.checkApps()
 	c.checkExecutors()
 	c.checkDrivers()
+	c.checkBacklogs()
 	c.checkHistory()
 	c.checkRequests()
 	c.checkAccess()

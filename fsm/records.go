@@ -271,6 +271,7 @@ func (t *tx) trimFinished(a *model.App, limit int) {
 func (t *tx) addApp(a *model.App) {
 	t.apps.fix(t.apps.insert(numKey(a.Number), a), t.hasher.spec(a))
 	t.linkApp(a)
+	t.countWaitingApp(a, 1)
 	if inSparkIndex(a) {
 		t.spark.put(sparkKey(a.Principal, a.Spec.Spark), a.Number)
 	}
@@ -281,6 +282,7 @@ func (t *tx) addApp(a *model.App) {
 func (t *tx) endApp(a *model.App, state model.AppState, exitCode int, reason string) {
 	app := t.editApp(a.Number)
 	t.releaseApp(app, "application terminated")
+	t.countWaitingApp(app, -1)
 	app.State, app.ExitCode, app.Reason = state, exitCode, model.TrimReason(reason)
 	app.ContextStopped, app.EndedWall, app.EndedTick = false, t.wall, t.tick
 	t.appTerminated(app)

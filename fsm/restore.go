@@ -263,7 +263,7 @@ func (b *builder) addDriver(d *model.Driver) error {
 		b.t.driverReq.put([]byte(d.RequestID), d.Number)
 	}
 	if d.State.Queued() {
-		b.t.waiting.put(numKey(d.Number), struct{}{})
+		b.t.enqueue(d)
 	}
 	if d.State.Terminal() {
 		b.t.endedDrivers.put(endedDriverKey(d), d.Number)

@@ -56,6 +56,7 @@ type state struct {
 	seq          uint64          // last sequence number of a request or audit line
 	// See indexes.go.
 	deadlines index[struct{}]
+	backlogs  index[backlog] // by user; see admission.go
 	sums      sums
 }
 
@@ -84,7 +85,7 @@ func newState() *state {
 		reqOrder:     newIndex[string](),
 		refusals:     newIndex[struct{}](),
 		driverReq:    newIndex[uint64](), waiting: newIndex[struct{}](), endedDrivers: newIndex[uint64](), byDriver: newIndex[uint64](),
-		deadlines: newIndex[struct{}](),
+		deadlines: newIndex[struct{}](), backlogs: newIndex[backlog](),
 	}
 	s.hash = new(hasher).meta(&s.meta)
 	return s

@@ -54,6 +54,7 @@ type tx struct {
 	waiting                           indexTx[struct{}]
 	historyOrder                      indexTx[*model.HistoryRecord]
 	deadlines                         indexTx[struct{}]
+	backlogs                          indexTx[backlog]
 	sums                              sums
 	seq                               uint64
 
@@ -67,7 +68,7 @@ func begin(s *state, index, batch uint64) *tx {
 		byWorker: s.byWorker.begin(), usage: s.usage.begin(), held: s.held.begin(), gone: s.gone.begin(),
 		byReq: s.byReq.begin(), spark: s.spark.begin(), ended: s.ended.begin(), idle: s.idle.begin(),
 		driverReq: s.driverReq.begin(), endedDrivers: s.endedDrivers.begin(), byDriver: s.byDriver.begin(),
-		waiting: s.waiting.begin(), reqOrder: s.reqOrder.begin(), refusals: s.refusals.begin(),
+		waiting: s.waiting.begin(), reqOrder: s.reqOrder.begin(), refusals: s.refusals.begin(), backlogs: s.backlogs.begin(),
 		deadlines: s.deadlines.begin(), historyOrder: s.historyOrder.begin(),
 	}
 	t.masters = s.masters.begin(t, (*model.Master).Clone, t.hasher.master)
@@ -108,7 +109,7 @@ func (t *tx) commit() *state {
 		byWorker: t.byWorker.commit(), usage: t.usage.commit(), held: t.held.commit(), gone: t.gone.commit(),
 		byReq: t.byReq.commit(), spark: t.spark.commit(), ended: t.ended.commit(), idle: t.idle.commit(),
 		driverReq: t.driverReq.commit(), endedDrivers: t.endedDrivers.commit(), byDriver: t.byDriver.commit(),
-		waiting: t.waiting.commit(), reqOrder: t.reqOrder.commit(), refusals: t.refusals.commit(),
+		waiting: t.waiting.commit(), reqOrder: t.reqOrder.commit(), refusals: t.refusals.commit(), backlogs: t.backlogs.commit(),
 		historyOrder: t.historyOrder.commit(),
 	}
 	// Committing the tables updates the deadline index and totals, so these come last.

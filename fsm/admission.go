@@ -1,0 +1,188 @@
+package fsm
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/model"
+)
+
+// A submission needs access to its queue and room in its user's quota of waiting work. Admitted work
+// is never checked again, so a relaunch cannot be refused.
+
+// admitApp checks a new application, whose queue is already resolved.
+func (t *tx) admitApp(a *model.App) (Result, bool) {
+	tenant := a.Tenant()
+	d, ofDriver := t.findDriver(a.Spec.Driver)
+	if ofDriver {
+		// Without TLS, a driver's process reports the worker's account rather than its owner.
+		tenant.User = d.Tenant().User
+	}
+	if !ofDriver || tenant != d.Tenant() {
+		if res, ok := t.checkQueue(tenant); !ok {
+			return res, false
+		}
+	}
+	// A driver that has started must not fail because its owner has queued more drivers.
+	if ofDriver && !t.hasOpenApp(d) {
+		return Result{}, true
+	}
+	return t.checkQuota(a.Tenant().User, appBytes(a))
+}
+
+// hasOpenApp reports whether d has an active application other than a stopped SparkContext.
+func (t *tx) hasOpenApp(d *model.Driver) (found bool) {
+	t.byDriver.walkPrefix(numKey(d.Number), func(_ string, n uint64) bool {
+		a, ok := t.apps.get(numKey(n))
+		found = ok && !a.ContextStopped
+		return !found
+	})
+	return found
+}
+
+func (t *tx) admitDriver(d *model.Driver) (Result, bool) {
+	if res, ok := t.checkQueue(d.Tenant()); !ok {
+		return res, false
+	}
+	return t.checkQuota(d.Tenant().User, driverBytes(d))
+}
+
+// checkQueue rejects a submission to a queue that does not exist or does not list the user.
+func (t *tx) checkQueue(tenant model.Tenant) (Result, bool) {
+	s := t.meta.settings
+	if !s.HasQueue(tenant.Queue) {
+		return reject(model.RejectInvalid,
+			"unknown queue %q (available: %s); omit it to use %s, or create it with `hearth queues set %[1]s`",
+			tenant.Queue, strings.Join(s.QueueNames(), ", "), model.QueueDefault), false
+	}
+	if s.Queue(tenant.Queue).Admits(tenant.User) {
+		return Result{}, true
+	}
+	open := slices.DeleteFunc(s.QueueNames(), func(name string) bool { return !s.Queue(name).Admits(tenant.User) })
+	other := ""
+	if len(open) > 0 {
+		other = ", or use one of these queues: " + strings.Join(open, ", ")
+	}
+	return reject(model.RejectQueueAccess,
+		"user %q may not submit to queue %s: ask an operator for access (`hearth queues set %[2]s --users`)%s",
+		tenant.User, tenant.Queue, other), false
+}
+
+// checkQueuesKept rejects settings that lack the queue of an active application or driver.
+func (t *tx) checkQueuesKept(next *model.Settings) (Result, bool) {
+	const examples = 3
+	for _, q := range t.meta.settings.Queues {
+		if next.HasQueue(q.Name) {
+			continue
+		}
+		var ids []string
+		t.drivers.walk(nil, func(d *model.Driver) bool {
+			if !d.State.Terminal() && d.Spec.Queue == q.Name {
+				ids = append(ids, string(d.ID))
+			}
+			return true
+		})
+		t.apps.walk(nil, func(a *model.App) bool {
+			if !a.State.Terminal() && a.Spec.Queue == q.Name {
+				ids = append(ids, string(a.ID))
+			}
+			return true
+		})
+		if len(ids) == 0 {
+			continue
+		}
+		list := strings.Join(ids[:min(len(ids), examples)], ", ")
+		if len(ids) > examples {
+			list += fmt.Sprintf(" and %d more", len(ids)-examples)
+		}
+		return reject(model.RejectQueueInUse,
+			"queue %s still has active work (%s): wait for it to finish or stop it with `hearth kill`", q.Name, list), false
+	}
+	return Result{}, true
+}
+
+// backlog sums one user's WAITING applications and queued drivers.
+type backlog struct {
+	count int
+	bytes int64 // of their encoded specs
+}
+
+func appBytes(a *model.App) int64 { return int64(proto.Size(codec.SpecToProto(a.Spec))) }
+
+func driverBytes(d *model.Driver) int64 { return int64(proto.Size(codec.DriverSpecToProto(d.Spec))) }
+
+// checkQuota rejects one more waiting spec of the given size if it would exceed the user's quota.
+func (t *tx) checkQuota(user string, bytes int64) (Result, bool) {
+	const fix = "wait for some to start, kill some, or ask an operator to raise the limit with `hearth settings set`"
+	s := t.meta.settings
+	b, _ := t.backlogs.get([]byte(user))
+	switch {
+	case s.UserWaiting > 0 && b.count >= s.UserWaiting:
+		return reject(model.RejectQuota, "user %q has %d waiting applications and drivers, and the limit is %s=%d: %s",
+			user, b.count, model.SettingUserWaiting, s.UserWaiting, fix), false
+	case s.UserWaitingMiB > 0 && b.bytes+bytes > s.UserWaitingMiB<<20:
+		return reject(model.RejectQuota,
+			"the waiting applications and drivers of user %q would take %d KiB, and the limit is %s=%s: %s", user,
+			(b.bytes+bytes+1023)>>10, model.SettingUserWaitingSize, model.FormatMemory(s.UserWaitingMiB), fix), false
+	}
+	return Result{}, true
+}
+
+// countWaitingApp adds a to its user's backlog, or removes it if by is -1. It ignores an application
+// that is not WAITING, so call it before a leaves that state.
+func (t *tx) countWaitingApp(a *model.App, by int) {
+	if a.State == model.AppWaiting {
+		t.addBacklog(a.Tenant().User, by, appBytes(a))
+	}
+}
+
+// enqueue adds a driver to the queue and to its owner's backlog.
+func (t *tx) enqueue(d *model.Driver) {
+	t.waiting.put(numKey(d.Number), struct{}{})
+	t.addBacklog(d.Tenant().User, 1, driverBytes(d))
+}
+
+func (t *tx) dequeue(d *model.Driver) {
+	t.waiting.remove(numKey(d.Number))
+	t.addBacklog(d.Tenant().User, -1, driverBytes(d))
+}
+
+func (t *tx) addBacklog(user string, by int, bytes int64) {
+	b, _ := t.backlogs.get([]byte(user))
+	b.count, b.bytes = b.count+by, b.bytes+int64(by)*bytes
+	if b == (backlog{}) {
+		t.backlogs.remove([]byte(user))
+	} else {
+		t.backlogs.put([]byte(user), b)
+	}
+}
+
+// checkBacklogs verifies the backlog index against a full scan.
+func (c *checker) checkBacklogs() {
+	want, got := map[string]backlog{}, map[string]backlog{}
+	add := func(user string, bytes int64) { want[user] = backlog{want[user].count + 1, want[user].bytes + bytes} }
+	c.s.apps.walk(nil, func(a *model.App) bool {
+		if a.State == model.AppWaiting {
+			add(a.Tenant().User, appBytes(a))
+		}
+		return true
+	})
+	c.s.drivers.walk(nil, func(d *model.Driver) bool {
+		if d.State.Queued() {
+			add(d.Tenant().User, driverBytes(d))
+		}
+		return true
+	})
+	c.s.backlogs.tree.walk(func(user string, b backlog) bool {
+		got[user] = b
+		return true
+	})
+	if !maps.Equal(got, want) {
+		c.bad("waiting work by user is %+v, recomputed %+v", got, want)
+	}
+}
