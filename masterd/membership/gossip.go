@@ -131,7 +131,8 @@ func (a *Announcer) warnSeeds() bool {
 	// The block cannot set the limits of the history.
 	now.HistoryRetentionMs, now.HistoryMaxRecords = a.Seeds.HistoryRetentionMs, a.Seeds.HistoryMaxRecords
 	if !a.Seeds.Equal(model.DefaultSettings()) && !a.Seeds.Equal(now) {
-		a.Log.Warn("ignoring cluster {} block that differs from the current settings; use `hearth settings set` to change them",
+		a.Log.Warn("ignoring cluster {} block that differs from the current settings; "+
+			"use `hearth settings set` and `hearth queues set` to change them",
 			"configured", fmt.Sprintf("%+v", a.Seeds), "in_force", fmt.Sprintf("%+v", now))
 	}
 	return true

@@ -117,7 +117,7 @@ func addCommands(root *cobra.Command, s cmdutil.Streams) {
 	group("run", "Run applications:", app.NewRun(s), app.NewSubmit(s), app.NewDriver(s), app.NewSpark(s), app.NewWait(s), app.NewKill(s))
 	group("inspect", "Inspect applications:", app.NewApps(s), app.NewApp(s), app.NewDrivers(s), app.NewHistory(s), app.NewLogs(s), app.NewQueue(s), app.NewWhy(s))
 	group("operate", "Operate a cluster:", operator.NewStatus(s), operator.NewWorkers(s), operator.NewDrain(s), operator.NewUndrain(s),
-		operator.NewSettings(s), operator.NewOperator(s), dev.NewSimulate(s))
+		operator.NewQueues(s), operator.NewSettings(s), operator.NewOperator(s), dev.NewSimulate(s))
 	group("secure", "Secure a cluster:", operator.NewCA(s), operator.NewToken(s), operator.NewAudit(s))
 	root.AddCommand(newVersion(s), daemon.NewSupervisor(s), daemon.NewExecutor(s))
 }

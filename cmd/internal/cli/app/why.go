@@ -111,7 +111,9 @@ func NewQueue(s cmdutil.Streams) *cobra.Command {
 		Use:   "queue",
 		Short: "List waiting applications and drivers",
 		Long: `List waiting drivers and applications in scheduling order, with their age and
-main reason. Use "hearth why" for details.`,
+main reason. Use "hearth why" for details.
+
+To see or configure the queues and their shares, use "hearth queues".`,
 		Args: cobra.NoArgs,
 	}
 	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
