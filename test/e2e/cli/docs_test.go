@@ -117,3 +117,19 @@ func TestDocs_BatchTutorial(t *testing.T) {
 		t.Errorf("output of the steps (-want +got):\n%s", diff)
 	}
 }
+
+// The cluster has four cores, so the guide's job can run only by preempting its service.
+func TestDocs_SharingGuide(t *testing.T) {
+	page, tutorial := e2e.RepoPath("docs/sharing.md"), e2e.RepoPath("docs/batch-tutorial.md")
+	steps := e2e.DocBlocks(t, tutorial, "## 1. Start a cluster", "sh")
+	steps = append(steps, "hearth submit --wait -- true") // waits for the worker
+	for _, heading := range regexp.MustCompile(`(?m)^## .*`).FindAllString(e2e.ReadText(t, page), -1) {
+		steps = append(steps, e2e.DocBlocks(t, page, heading, "sh")...)
+	}
+	r := runDocSteps(t, append(steps, e2e.DocBlocks(t, tutorial, "## 7. Stop the cluster", "sh")...))
+	for _, want := range []string{"policy fair", "airflow", "deleted queue adhoc"} {
+		if !strings.Contains(r.Stdout, want) {
+			t.Errorf("the output does not contain %q", want)
+		}
+	}
+}
