@@ -120,6 +120,24 @@ func TestSimSpark_TokensWorkWithoutTLS(t *testing.T) {
 	})
 }
 
+func TestSimSpark_RestrictedQueueRefusesOtherUsers(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		m := sparkCluster(t, c)
+		set(t, c, map[string]string{"queue.default.users": "alice"})
+		token := submitterToken(t, c.Client(), "bob")
+		const want = "may not submit to queue default"
+		// The token's name counts, not the one that Spark reports.
+		wantREST(t, c, m.SparkRESTAddr(), "POST create", fmt.Sprintf(`{"action": "CreateSubmissionRequest", "mainClass": "App",
+			"environmentVariables": {"SPARK_USER": "alice"}, "sparkProperties": {"spark.executorEnv.HEARTH_TOKEN": %q}}`, token), want)
+		d := startSparkDriver(t, c, sparktest.App{Name: "job", Env: map[string]string{model.SparkTokenVar: token}}, m)
+		defer d.close()
+		if got := fmt.Sprint(d.await(time.Second, "ApplicationRemoved").Fields["message"]); !strings.Contains(got, want) {
+			t.Errorf("got message %q, want %q in it", got, want)
+		}
+		wantApps(t, c, 0)
+	})
+}
+
 // Behind NAT, a host may be unable to reach its own advertised address.
 func TestSimSpark_GatewayReachesOwnMasterBehindNAT(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
