@@ -72,6 +72,9 @@ func (t *tx) placeDriver(p model.DriverPlacement) PlacementResult {
 		return rejectPlacement(model.RejectDoesNotFit, "worker %s lacks labels required by driver %s", w.ID, d.ID)
 	}
 	prof := d.Spec.Profile()
+	if r, why := t.checkLimits(d.Tenant(), prof.Amount(prof.Cores)); r != model.RejectNone {
+		return rejectPlacement(r, "driver %s: %s", d.ID, why)
+	}
 	if r, why := t.checkWorker(w, prof, model.Placement{
 		App: d.ID.Owner(), Worker: p.Worker, Incarnation: p.Incarnation, Cores: prof.Cores, MemoryMiB: prof.MemoryMiB, Resources: p.Resources,
 	}); r != model.RejectNone {

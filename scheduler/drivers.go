@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"container/heap"
+	"math"
 	"slices"
 	"strings"
 
@@ -16,6 +17,8 @@ type driverQueue struct {
 	sizes  map[driverSize]*driverBucket
 	order  driverOrder // scratch for a pass
 	mark   uint64      // generation, incremented by each full read
+	// byTenant is like queue.byTenant.
+	byTenant bool
 }
 
 // driverClaim is the queue entry of a waiting driver.
@@ -29,6 +32,7 @@ type driverClaim struct {
 type driverSize struct {
 	driver, executor processSize
 	spark            bool
+	tenant           model.Tenant
 }
 
 // processSize is a resource and label request in comparable form.
@@ -50,8 +54,10 @@ type driverBucket struct {
 	pos     int // next driver to place in this pass
 }
 
-func newDriverQueue() *driverQueue {
-	return &driverQueue{claims: make(map[model.DriverID]*driverClaim), sizes: make(map[driverSize]*driverBucket)}
+func newDriverQueue(byTenant bool) *driverQueue {
+	return &driverQueue{
+		claims: make(map[model.DriverID]*driverClaim), sizes: make(map[driverSize]*driverBucket), byTenant: byTenant,
+	}
 }
 
 func compareDrivers(a, b *model.Driver) int {
@@ -68,7 +74,11 @@ func (q *driverQueue) set(d *model.Driver) {
 		return
 	}
 	size := driverSize{
-		sizeOf(d.Spec.Profile(), d.Spec.Require), sizeOf(d.Spec.ExecutorProfile, d.Spec.ExecutorRequire), d.Spec.Spark,
+		driver: sizeOf(d.Spec.Profile(), d.Spec.Require), executor: sizeOf(d.Spec.ExecutorProfile, d.Spec.ExecutorRequire),
+		spark: d.Spec.Spark,
+	}
+	if q.byTenant {
+		size.tenant = d.Tenant()
 	}
 	l := q.sizes[size]
 	if l == nil {
@@ -130,7 +140,7 @@ func (q *driverQueue) read(v View, id model.DriverID) {
 }
 
 // begin rewinds the buckets for a new pass and deletes empty ones.
-func (q *driverQueue) begin() *driverOrder {
+func (q *driverQueue) begin() {
 	q.order = q.order[:0]
 	for size, l := range q.sizes {
 		if l.pos = 0; len(l.waiting) == 0 {
@@ -140,7 +150,6 @@ func (q *driverQueue) begin() *driverOrder {
 		}
 	}
 	heap.Init(&q.order)
-	return &q.order
 }
 
 // driverOrder is a heap of the buckets still active in a pass, ordered by their next driver.
@@ -175,63 +184,90 @@ func (o *driverOrder) served() {
 	}
 }
 
-// placeDrivers places the waiting drivers that fit and charges them to the pool. A driver that does
-// not fit or would violate driver_share or driver_headroom is skipped with the rest of its bucket,
-// since free capacity only shrinks during a pass.
+// driverPass is the state of driver placement in one pass.
+type driverPass struct {
+	placed []model.DriverPlacement
+	after  model.WorkerID // of the latest placement
+	// count and cores are what max_drivers and driver_share still allow.
+	count, cores int
+	// room is built only if a Spark driver fits, because that visits all workers and placed drivers.
+	room *Headroom
+}
+
+func (ps *pass) beginDrivers() {
+	if len(ps.ix.drivers.claims) == 0 {
+		return
+	}
+	ps.drivers = driverPass{after: ps.view.DriverCursor(), count: math.MaxInt, cores: math.MaxInt}
+	if most := ps.ix.settings.MaxDrivers; most > 0 {
+		ps.drivers.count = most - ps.view.PlacedDrivers()
+	}
+	if ps.ix.settings.DriverShareMilli > 0 {
+		cores, most := ps.view.DriverCores()
+		ps.drivers.cores = most - cores
+	}
+}
+
+// serveDriver places the next driver. If that does not fit or would violate a limit, it is skipped
+// with the rest of its bucket, since free capacity only shrinks during a pass.
+func (ps *pass) serveDriver(order *driverOrder) {
+	d := (*order)[0].front()
+	if at, ok := ps.workerFor(d); ok {
+		ps.placeDriver(d, at)
+		order.served()
+	} else {
+		heap.Pop(order)
+	}
+}
+
+// workerFor selects the worker for a driver, unless a limit or driver_headroom holds it back.
 //
 // With SpreadOutDrivers, workers are tried round-robin by ID, starting after the last one used.
 // Otherwise the first fit by ID wins. Spark shuffles the workers instead, which is not
 // deterministic.
-func (p *Pool) placeDrivers(q *driverQueue, v View, s *model.Settings, blocked func(model.WorkerID) bool) []model.DriverPlacement {
-	order := q.begin()
-	if order.Len() == 0 {
-		return nil
+func (ps *pass) workerFor(d *model.Driver) (at int32, ok bool) {
+	p, s, state := ps.ix.pool, &ps.ix.settings, &ps.drivers
+	prof, headroom := d.Spec.Profile(), s.DriverHeadroom && d.Spec.Spark
+	if state.count <= 0 || state.cores < prof.Cores {
+		return 0, false
 	}
-	var out []model.DriverPlacement
-	var room *Headroom // built only if a Spark driver fits, because that visits all workers and placed drivers
-	after, placed := v.DriverCursor(), v.PlacedDrivers()
-	cores, most := 0, 0
-	if s.DriverShareMilli > 0 {
-		cores, most = v.DriverCores()
+	if as := ps.accountsOf(d.Tenant()); !as.allow(prof.Amount(prof.Cores)) || headroom && !as.leaveRoom(&d.Spec) {
+		return 0, false
 	}
-	for order.Len() > 0 && (s.MaxDrivers == 0 || placed+len(out) < s.MaxDrivers) {
-		d := (*order)[0].front()
-		prof := model.Profile{Cores: max(d.Spec.Cores, 1), MemoryMiB: d.Spec.MemoryMiB, Resources: d.Spec.Resources}
-		if s.DriverShareMilli > 0 && cores+prof.Cores > most {
-			heap.Pop(order)
-			continue
-		}
-		from := 0
-		if s.SpreadOutDrivers {
-			from = p.firstAfter(after)
-		}
-		at, ok := p.firstFit(&prof, d.Spec.Require, from, nil, blocked)
-		if ok && s.DriverHeadroom && d.Spec.Spark {
-			if room == nil {
-				room = p.headroom(v, q, out)
-			}
-			if barred, all := room.Barred(&d.Spec); all {
-				ok = false
-			} else if barred[p.slots[at].worker.ID] {
-				at, ok = p.firstFit(&prof, d.Spec.Require, from, barred, blocked)
-			}
-		}
-		if !ok {
-			heap.Pop(order)
-			continue
-		}
-		addrs, _ := p.charge(at, prof.Cores, &prof) // firstFit has checked that it fits
-		p.reindex(at)
-		w := p.slots[at].worker
-		if room != nil {
-			room.Add(&d.Spec, w.ID)
-		}
-		after = w.ID
-		cores += prof.Cores
-		out = append(out, model.DriverPlacement{Driver: d.ID, Worker: w.ID, Incarnation: w.Incarnation, Resources: addrs})
-		order.served()
+	from := 0
+	if s.SpreadOutDrivers {
+		from = p.firstAfter(state.after)
 	}
-	return out
+	at, ok = p.firstFit(&prof, d.Spec.Require, from, nil, ps.opt.WorkerBlocked)
+	if !ok || !headroom {
+		return at, ok
+	}
+	if state.room == nil {
+		state.room = p.headroom(ps.view, ps.ix.drivers, state.placed)
+	}
+	barred, all := state.room.Barred(&d.Spec)
+	if barred[p.slots[at].worker.ID] {
+		return p.firstFit(&prof, d.Spec.Require, from, barred, ps.opt.WorkerBlocked)
+	}
+	return at, !all
+}
+
+// placeDriver charges a driver to a slot on which it fits, and records its placement.
+func (ps *pass) placeDriver(d *model.Driver, at int32) {
+	ix, state, prof := ps.ix, &ps.drivers, d.Spec.Profile()
+	addrs, _ := ix.pool.charge(at, prof.Cores, &prof)
+	ix.pool.reindex(at)
+	w, amount := ix.pool.slots[at].worker, prof.Amount(prof.Cores)
+	for _, a := range ps.accountsOf(d.Tenant()) {
+		a.held, a.drivers = a.held.Plus(1, amount), a.drivers.Plus(1, amount)
+	}
+	if state.room != nil {
+		state.room.Add(&d.Spec, w.ID)
+	}
+	state.after, state.count, state.cores = w.ID, state.count-1, state.cores-prof.Cores
+	state.placed = append(state.placed,
+		model.DriverPlacement{Driver: d.ID, Worker: w.ID, Incarnation: w.Incarnation, Resources: addrs})
+	ix.workers, ix.placed = append(ix.workers, w.ID), append(ix.placed, d.ID)
 }
 
 // firstAfter returns the position in p.ids of the first worker with an ID greater than id.

@@ -176,7 +176,7 @@ func TestDrivers_MatchReference(t *testing.T) {
 		drawDrivers(t, c)
 		opt := drawOptions(t, c)
 		got := NewIndex().Pass(c, Changes{}, opt).Drivers
-		if diff := cmp.Diff(showDrivers(naiveDrivers(c, opt, naiveReservation(c))), showDrivers(got)); diff != "" {
+		if diff := cmp.Diff(showDrivers(naiveDrivers(c, opt)), showDrivers(got)); diff != "" {
 			t.Fatalf("placed (-naive +got):\n%s", diff)
 		}
 	})
@@ -185,6 +185,7 @@ func TestDrivers_MatchReference(t *testing.T) {
 // drawDrivers generates waiting drivers and driver settings.
 func drawDrivers(t *rapid.T, c *cluster) {
 	c.settings.SpreadOutDrivers = rapid.Bool().Draw(t, "spreadDrivers")
+	c.settings.DriverHeadroom = rapid.Bool().Draw(t, "headroom")
 	c.settings.MaxDrivers = rapid.IntRange(0, 4).Draw(t, "maxDrivers")
 	c.placedDrivers = rapid.IntRange(0, 2).Draw(t, "placedDrivers")
 	c.cursor = model.WorkerID(fmt.Sprintf("w%d", rapid.IntRange(3, 14).Draw(t, "cursor")))
@@ -198,6 +199,10 @@ func drawDrivers(t *rapid.T, c *cluster) {
 			d.Spec.Resources = map[string]int{"gpu": rapid.IntRange(1, 2).Draw(t, "gpu")}
 		}
 		d.Spec.Require = drawLabels(t, "require")
+		d.Spec.Queue, d.Spec.User = drawTenant(t)
+		if rapid.IntRange(0, 2).Draw(t, "spark") == 0 {
+			d.Spec.Spark, d.Spec.ExecutorProfile = true, drawSize(t, 3)
+		}
 		c.waiting = append(c.waiting, d)
 	}
 }
@@ -214,7 +219,7 @@ func TestDrivers_IncrementalMatchesReference(t *testing.T) {
 		for range rapid.IntRange(1, 8).Draw(t, "passes") {
 			opt := drawOptions(t, c)
 			got := ix.Pass(c, changed, opt).Drivers
-			if diff := cmp.Diff(showDrivers(naiveDrivers(c, opt, naiveReserved{})), showDrivers(got)); diff != "" {
+			if diff := cmp.Diff(showDrivers(naiveDrivers(c, opt)), showDrivers(got)); diff != "" {
 				t.Fatalf("placed (-naive +got):\n%s", diff)
 			}
 			if rapid.Bool().Draw(t, "applied") {

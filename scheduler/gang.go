@@ -31,12 +31,9 @@ func (ps *pass) reserve() {
 // withinLimits reports whether the application, queue and user limits allow the rest of the gang. A
 // gang that is blocked by a limit must not reserve capacity.
 func (ps *pass) withinLimits(a *model.App) bool {
-	s := &ps.ix.settings
-	cores := model.GangNeeds(a) * max(a.Profiles[model.ProfileDefault].Cores, 1)
-	queue := s.Queue(a.Spec.QueueName())
-	return cores <= model.CoresLeft(a, *s) &&
-		(queue.MaxCores == 0 || ps.view.Held(model.QueueAccount(queue.Name)).Cores+cores <= queue.MaxCores) &&
-		(s.UserCores == 0 || ps.userCores(a)+cores <= s.UserCores)
+	prof := a.Profiles[model.ProfileDefault]
+	rest := model.Amount{}.Plus(model.GangNeeds(a), prof.Amount(max(prof.Cores, 1)))
+	return rest.Cores <= model.CoresLeft(a, ps.ix.settings) && ps.accountsOf(a.Tenant()).allow(rest)
 }
 
 // allowance is the capacity that may still be reserved.

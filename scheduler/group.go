@@ -1,20 +1,20 @@
 package scheduler
 
-import (
-	"math"
+import "github.com/hearthd/hearth/model"
 
-	"github.com/hearthd/hearth/model"
-)
-
-// group is the per-pass state of a configured queue. Groups are served one executor at a time in
-// model.Queue.Compare order. Within a group, service is FIFO across its buckets.
+// group is the demand of a configured queue or, under model.PolicyFair, of one user in a queue. Groups
+// are served one executor at a time; see pass.next. Within a group, service is FIFO across its buckets.
 type group struct {
-	conf model.Queue
-	used int // cores that count against the cap
 	// order is a heap of the buckets still active in this pass, ordered by their next waiter.
 	order []*bucket
 	// plan holds the head waiter's pending placements while this group alternates with others.
 	plan plan
+	lane *lane
+
+	// These matter only under model.PolicyFair.
+	drivers driverOrder // served before order
+	account *account
+	share   model.Share
 }
 
 // plan is the unplaced remainder of an assignment. Shares are consumed from the front.
@@ -23,10 +23,26 @@ type plan struct {
 	demand Demand
 }
 
-// begin rewinds the buckets for a new pass, deletes empty ones and reads each queue's usage from v.
-func (q *queue) begin(v View, settings model.Settings) {
+// group returns the group of a tenant, and creates it if needed.
+func (q *queue) group(t model.Tenant) *group {
+	if !q.byUser {
+		t.User = ""
+	}
+	if !q.byQueue {
+		t.Queue = ""
+	}
+	g := q.groups[t]
+	if g == nil {
+		g = &group{}
+		q.groups[t] = g
+	}
+	return g
+}
+
+// begin rewinds the buckets for a new pass, and deletes empty buckets and groups.
+func (q *queue) begin() {
 	for _, g := range q.groups {
-		g.order, g.plan.shares = g.order[:0], g.plan.shares[:0]
+		g.order, g.plan.shares, g.drivers = g.order[:0], g.plan.shares[:0], g.drivers[:0]
 	}
 	for key, l := range q.sizes {
 		if len(l.waiting) == 0 {
@@ -41,41 +57,10 @@ func (q *queue) begin(v View, settings model.Settings) {
 			delete(q.groups, name)
 			continue
 		}
-		g.conf = settings.Queue(name)
-		if g.used = 0; len(settings.Queues) > 0 {
-			g.used = v.Held(model.QueueAccount(name)).Cores
-		}
 		for i := len(g.order)/2 - 1; i >= 0; i-- {
 			g.sink(i)
 		}
 	}
-}
-
-// next returns the group to serve, or nil if all are done. shared reports whether another active
-// group has the same priority.
-func (q *queue) next() (first *group, shared bool) {
-	for _, g := range q.groups {
-		if len(g.order) > 0 && (first == nil || g.conf.Compare(g.used, first.conf, first.used) < 0) {
-			first = g
-		}
-	}
-	if first == nil {
-		return nil, false
-	}
-	for _, g := range q.groups {
-		if g != first && len(g.order) > 0 && g.conf.Priority == first.conf.Priority {
-			return first, true
-		}
-	}
-	return first, false
-}
-
-// left is how many more cores the group may hold.
-func (g *group) left() int {
-	if g.conf.MaxCores == 0 {
-		return math.MaxInt
-	}
-	return g.conf.MaxCores - g.used
 }
 
 // head returns the group's next waiter.

@@ -71,7 +71,7 @@ func TestHeadroom_DriversNeverStarveEachOther(t *testing.T) {
 				c.waiting = append(c.waiting, d)
 			}
 			got := ix.Pass(c, Changes{All: true}, Options{}).Drivers
-			if diff := cmp.Diff(showDrivers(naiveDrivers(c, Options{}, naiveReserved{})), showDrivers(got)); diff != "" {
+			if diff := cmp.Diff(showDrivers(naiveDrivers(c, Options{})), showDrivers(got)); diff != "" {
 				t.Fatalf("placed (-naive +got):\n%s", diff)
 			}
 			c.settle(got)

@@ -38,9 +38,10 @@ type Outcome struct {
 	ReservedFor model.AppID
 }
 
-// Pass schedules waiting drivers and then applications, like Spark's Master.schedule. Work that
-// cannot be placed does not block later work, except through a gang reservation. v should not be
-// older than the view of the previous call.
+// Pass schedules waiting drivers and then applications, like Spark's Master.schedule. Under
+// model.PolicyFair it does so for each tenant, and the tenants take turns. Work that cannot be placed
+// does not block later work, except through a gang reservation. v should not be older than the view of
+// the previous call.
 func (ix *Index) Pass(v View, changed Changes, opt Options) Outcome {
 	settings := v.Settings()
 	if changed.All || !ix.read || !settings.Equal(ix.settings) {
@@ -50,8 +51,9 @@ func (ix *Index) Pass(v View, changed Changes, opt Options) Outcome {
 	}
 	ix.workers, ix.apps, ix.placed = ix.workers[:0], ix.apps[:0], ix.placed[:0]
 	ix.passes++
-	ix.queue.begin(v, settings)
-	if first, _ := ix.queue.next(); first == nil && len(ix.drivers.claims) == 0 {
+	ix.queue.begin()
+	ix.drivers.begin()
+	if len(ix.queue.groups) == 0 && len(ix.drivers.claims) == 0 {
 		return Outcome{} // common case: no demand
 	}
 	if ix.pool == nil {
@@ -61,17 +63,14 @@ func (ix *Index) Pass(v View, changed Changes, opt Options) Outcome {
 		ix.pool.unpark(opt.WorkerBlocked)
 	}
 	ps := &pass{ix: ix, view: v, opt: opt}
+	ps.beginDrivers()
 	if settings.GangAfterMs > 0 {
 		ps.reserve()
 	}
 	out := Outcome{ReservedFor: ps.reserved.app}
-	out.Drivers = ix.pool.placeDrivers(ix.drivers, v, &settings, opt.WorkerBlocked)
-	for _, d := range out.Drivers {
-		ix.workers, ix.placed = append(ix.workers, d.Worker), append(ix.placed, d.Driver)
-	}
 	ps.run()
 	ps.releaseReservation()
-	out.Executors = ps.placed
+	out.Drivers, out.Executors = ps.drivers.placed, ps.placed
 	return out
 }
 
@@ -79,7 +78,7 @@ func (ix *Index) Pass(v View, changed Changes, opt Options) Outcome {
 func (ix *Index) readAll(v View, settings model.Settings) {
 	if !ix.read || !settings.Equal(ix.settings) {
 		ix.settings, ix.pool, ix.queue, ix.read = settings, nil, newQueue(settings), true
-		ix.drivers = newDriverQueue()
+		ix.drivers = newDriverQueue(accounted(&settings))
 	}
 	ix.drivers.readAll(v)
 	ix.queue.mark++

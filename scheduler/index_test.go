@@ -84,7 +84,7 @@ func (h *history) toApp(t *rapid.T, what string, i int) {
 	case "target":
 		a.Targets[rapid.IntRange(0, len(a.Profiles)-1).Draw(t, "profile")] = rapid.IntRange(-1, 6).Draw(t, "target")
 	case "grown": // add a profile
-		a.Profiles[len(a.Profiles)] = model.Profile{Cores: rapid.IntRange(0, 3).Draw(t, "size"), MemoryMiB: 128}
+		a.Profiles[len(a.Profiles)] = model.Profile{Cores: drawCores(t, h.cluster), MemoryMiB: 128}
 		a.Targets[len(a.Profiles)-1] = rapid.IntRange(0, 3).Draw(t, "target")
 	case "end executor":
 		if n := len(h.running[a.ID]); n > 0 {
@@ -221,8 +221,8 @@ func TestPlan_BoundedPassesMatchSinglePass(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawCluster(t)
-		c.settings.Queues, c.settings.GangAfterMs = nil, 0 // queue turns restart with each pass
-		for _, a := range c.apps {                         // no backoff or gangs
+		c.settings.Policy, c.settings.Queues, c.settings.GangAfterMs = model.PolicyFIFO, nil, 0 // turns restart with each pass
+		for _, a := range c.apps {                                                              // no backoff or gangs
 			c.blocked[a.ID], a.Spec.MinExecutors = false, 0
 			for id, p := range a.Profiles {
 				p.Cores = max(p.Cores, 1)

@@ -13,38 +13,55 @@ type pass struct {
 	opt      Options
 	placed   []model.Placement
 	gangs    uint32 // placed so far
-	users    map[string]int
+	drivers  driverPass
+	accounts map[model.Account]*account
+	lanes    []*lane
+	offered  model.Amount // only with model.PolicyFair
 	reserved reservation
 }
 
 // run serves waiters in order until capacity or demand is exhausted.
 func (ps *pass) run() {
-	for ps.ix.pool.Len() > 0 || ps.reserved.app != "" {
-		g, shared := ps.ix.queue.next()
+	for order := &ps.ix.drivers.order; order.Len() > 0 && !ps.fair(); {
+		ps.serveDriver(order)
+	}
+	if ps.exhausted() {
+		return
+	}
+	for ps.arrange(); !ps.exhausted(); {
+		g, shared := ps.next()
 		if g == nil {
 			return
 		}
-		w := g.head()
-		if ps.held(w.claim) {
-			g.skip()
-			continue
-		}
-		var did outcome
-		if shared || len(g.plan.shares) > 0 || ps.gangNeeds(w) > 0 {
-			did = ps.turn(g, w)
-		} else {
-			did = ps.serve(g, w)
-		}
-		switch did {
-		case passOver:
+		if len(g.drivers) > 0 {
+			ps.serveDriver(&g.drivers)
+		} else if ps.serveHead(g, shared) == passOver {
 			return
-		case servedBucket:
-			g.drop() // free capacity only shrinks during a pass
-		case served:
-			g.skip()
-		case servedOne:
 		}
+		ps.reorder(g)
 	}
+}
+
+func (ps *pass) exhausted() bool { return ps.ix.pool.Len() == 0 && ps.reserved.app == "" }
+
+// serveHead serves the group's next waiter, and advances past it if it is done.
+func (ps *pass) serveHead(g *group, shared bool) (did outcome) {
+	switch w := g.head(); {
+	case ps.held(w.claim):
+		did = served
+	case shared || len(g.plan.shares) > 0 || ps.gangNeeds(w) > 0:
+		did = ps.turn(g, w)
+	default:
+		did = ps.serve(w)
+	}
+	switch did {
+	case servedBucket:
+		g.drop() // free capacity only shrinks during a pass
+	case served:
+		g.skip()
+	case servedOne, passOver:
+	}
+	return did
 }
 
 // outcome is the result of serving a waiter.
@@ -57,21 +74,22 @@ const (
 	passOver
 )
 
-// held reports whether the application must be skipped in this pass. If not, it also reads c.excluded.
+// held reports whether the application must be skipped in this pass. If not, it also sets c.excluded
+// and c.accounts.
 func (ps *pass) held(c *claim) bool {
 	if c.asked == ps.ix.passes {
 		return c.held
 	}
 	c.asked = ps.ix.passes
 	if c.held = ps.opt.AppHeld != nil && ps.opt.AppHeld(c.app.ID); !c.held {
-		c.excluded = ps.view.Excluded(c.app)
+		c.excluded, c.accounts = ps.view.Excluded(c.app), ps.accountsOf(c.app.Tenant())
 	}
 	return c.held
 }
 
 // serve places as much of a waiter's demand as fits.
-func (ps *pass) serve(g *group, w waiter) outcome {
-	d, did, ok := ps.demand(g, w)
+func (ps *pass) serve(w waiter) outcome {
+	d, did, ok := ps.demand(w)
 	if !ok {
 		return did
 	}
@@ -91,7 +109,7 @@ func (ps *pass) serve(g *group, w waiter) outcome {
 	for _, s := range shares {
 		share := ps.ix.pool.share(&d, s)
 		for range share.Executors {
-			if !ps.place(g, w, &d, &share, 0) {
+			if !ps.place(w, &d, &share, 0) {
 				break // unreachable: assign applies the same fit check
 			}
 		}
@@ -115,7 +133,7 @@ func (ps *pass) turn(g *group, w waiter) outcome {
 			return servedOne
 		}
 	}
-	d, did, ok := ps.demand(g, w)
+	d, did, ok := ps.demand(w)
 	if !ok {
 		return did
 	}
@@ -123,6 +141,12 @@ func (ps *pass) turn(g *group, w waiter) outcome {
 	if need > 0 && ps.reserved.app == w.claim.app.ID {
 		ps.lend()
 		defer ps.retake()
+	}
+	if ps.fair() && d.oneEach() && need == 0 {
+		// Such an executor would take all free cores of its worker before another group has a turn.
+		if due := ps.due(g); due > 0 {
+			d.CoresLeft = min(d.CoresLeft, due)
+		}
 	}
 	shares, did := ps.assign(&d, w, math.MaxInt, need)
 	if len(shares) == 0 {
@@ -149,8 +173,9 @@ func (ps *pass) turn(g *group, w waiter) outcome {
 func (ps *pass) placeNext(g *group, w waiter, gang uint32) bool {
 	share := &g.plan.shares[0]
 	ok := false
-	if share.Cores <= ps.coresLeft(g, w.claim) {
-		ok = ps.place(g, w, &g.plan.demand, share, gang)
+	size := model.Amount{Cores: share.Cores, MemoryMiB: g.plan.demand.Profile.MemoryMiB}
+	if size.Cores <= w.claim.left && w.claim.accounts.allow(size) {
+		ok = ps.place(w, &g.plan.demand, share, gang)
 		ps.ix.pool.reindex(share.at)
 	}
 	if share.Executors--; share.Executors == 0 || !ok {
@@ -166,7 +191,7 @@ func (ps *pass) assign(d *Demand, w waiter, room, need int) (shares []share, did
 	if fits && need > ps.ix.pool.now.started && d.oneEach() && !d.SpreadOut {
 		// Consolidation may have put all cores into too few executors for the gang.
 		spread := *d
-		spread.SpreadOut, spread.Wanted = true, d.Live+need
+		spread.SpreadOut, spread.Wanted = true, min(d.Wanted, d.Live+need)
 		return ps.assign(&spread, w, room, need)
 	}
 	switch {
@@ -180,10 +205,11 @@ func (ps *pass) assign(d *Demand, w waiter, room, need int) (shares []share, did
 
 // demand returns the waiter's current demand. If a limit or the target allows no more executors, it
 // returns false and the outcome.
-func (ps *pass) demand(g *group, w waiter) (d Demand, did outcome, ok bool) {
+func (ps *pass) demand(w waiter) (d Demand, did outcome, ok bool) {
 	c := w.claim
+	cores, memoryMiB := c.accounts.left()
 	d = Demand{
-		Profile: c.app.Profiles[w.profile], CoresLeft: ps.coresLeft(g, c), SpreadOut: ps.ix.settings.SpreadOutApps,
+		Profile: c.app.Profiles[w.profile], CoresLeft: min(c.left, cores), SpreadOut: ps.ix.settings.SpreadOutApps,
 		Require: c.app.Spec.Require, Prefer: c.app.Spec.Prefer,
 	}
 	if len(d.Prefer) == 0 {
@@ -193,35 +219,14 @@ func (ps *pass) demand(g *group, w waiter) (d Demand, did outcome, ok bool) {
 		d.Live, d.Wanted = t.live, t.wanted
 	}
 	switch {
-	case g.left() < d.step():
-		return d, servedBucket, false // the queue cap applies to the whole bucket
+	case cores < d.step(), memoryMiB < d.Profile.MemoryMiB:
+		return d, servedBucket, false // the tenant's limits apply to the whole bucket
 	case d.CoresLeft < d.step(), d.Live >= d.Wanted:
 		return d, served, false
+	case d.Profile.MemoryMiB > 0:
+		d.Wanted = d.Live + int(min(int64(d.Wanted-d.Live), memoryMiB/d.Profile.MemoryMiB))
 	}
 	return d, served, true
-}
-
-// coresLeft returns the cores remaining under the application, queue and user limits.
-func (ps *pass) coresLeft(g *group, c *claim) int {
-	left := min(c.left, g.left())
-	if most := ps.ix.settings.UserCores; most > 0 {
-		left = min(left, most-ps.userCores(c.app))
-	}
-	return left
-}
-
-// userCores returns the cores held by the application's user, including this pass's placements.
-func (ps *pass) userCores(a *model.App) int {
-	user := model.AppUser(a)
-	n, known := ps.users[user]
-	if !known {
-		if ps.users == nil {
-			ps.users = make(map[string]int)
-		}
-		n = ps.view.Held(model.UserAccount(user)).Cores
-		ps.users[user] = n
-	}
-	return n
 }
 
 func (ps *pass) gangNeeds(w waiter) int {
@@ -234,7 +239,7 @@ func (ps *pass) gangNeeds(w waiter) int {
 }
 
 // place charges one executor to the pool and records its placement. gang is 0 outside a gang.
-func (ps *pass) place(g *group, w waiter, d *Demand, share *Share, gang uint32) bool {
+func (ps *pass) place(w waiter, d *Demand, share *Share, gang uint32) bool {
 	ix := ps.ix
 	addrs, ok := ix.pool.charge(share.at, share.Cores, &d.Profile)
 	if !ok {
@@ -249,9 +254,8 @@ func (ps *pass) place(g *group, w waiter, d *Demand, share *Share, gang uint32) 
 		ix.workers = append(ix.workers, share.Worker.ID)
 	}
 	w.claim.took(w.profile, share.Cores)
-	g.used += share.Cores
-	if ix.settings.UserCores > 0 {
-		ps.users[model.AppUser(w.claim.app)] += share.Cores
+	if as := w.claim.accounts; as != nil {
+		as.add(1, d.Profile.Amount(share.Cores))
 	}
 	return true
 }

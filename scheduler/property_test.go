@@ -44,20 +44,44 @@ func drawCluster(t *rapid.T) *cluster {
 	return c
 }
 
-// drawExtensions sometimes enables queues, user limits and gang reservation.
+// drawExtensions sometimes enables fair shares, queues, user limits and gang reservation.
 func drawExtensions(t *rapid.T, c *cluster) {
+	drawPolicy(t, c)
 	if rapid.IntRange(0, 2).Draw(t, "queues") == 0 {
 		for _, name := range []string{"a", "b", "default"} {
 			if rapid.Bool().Draw(t, "queue") {
 				c.settings.Queues = append(c.settings.Queues, model.Queue{
 					Name: name, Weight: rapid.IntRange(1, 3).Draw(t, "weight"), Priority: rapid.IntRange(-1, 1).Draw(t, "priority") / 2,
-					MaxCores: rapid.SampledFrom([]int{0, 0, 2, 5, 9}).Draw(t, "capCores"),
+					MaxCores:     rapid.SampledFrom([]int{0, 0, 2, 5, 9}).Draw(t, "capCores"),
+					MaxMemoryMiB: rapid.SampledFrom([]int64{0, 0, 512, 1500}).Draw(t, "maxMemory"),
 				})
 			}
 		}
 	}
 	c.settings.UserCores = rapid.SampledFrom([]int{0, 0, 0, 4, 9}).Draw(t, "userCores")
+	c.settings.UserMemoryMiB = rapid.SampledFrom([]int64{0, 0, 0, 700, 2048}).Draw(t, "userMemory")
+	if rapid.IntRange(0, 3).Draw(t, "exception") == 0 {
+		c.settings.Users = []model.UserLimits{{Name: "u", MaxCores: rapid.IntRange(-1, 6).Draw(t, "own"), MaxMemoryMiB: 1024}}
+	}
 	c.settings.GangAfterMs = rapid.SampledFrom([]int64{0, 1}).Draw(t, "gangAfter")
+}
+
+func drawPolicy(t *rapid.T, c *cluster) {
+	c.settings.Policy = rapid.SampledFrom([]model.SchedulingPolicy{model.PolicyFIFO, model.PolicyFair}).Draw(t, "sharing")
+}
+
+func drawTenant(t *rapid.T) (queue, user string) {
+	return rapid.SampledFrom([]string{"", "a", "b"}).Draw(t, "inQueue"), rapid.SampledFrom([]string{"u", "v", "w"}).Draw(t, "user")
+}
+
+// drawCores generates the cores of a profile. They are never unset under model.PolicyFair, because the
+// reference does not model pass.due. Tests without the reference call drawPolicy again.
+func drawCores(t *rapid.T, c *cluster) int {
+	cores := rapid.IntRange(0, 4).Draw(t, "size")
+	if c.settings.Policy == model.PolicyFair {
+		return max(cores, 1)
+	}
+	return cores
 }
 
 // drawLabels generates up to two labels, usually none.
@@ -78,7 +102,7 @@ func drawApp(t *rapid.T, c *cluster, id string) {
 	a := c.app(id, rapid.SampledFrom([]int{0, 1, 3, 7, 20}).Draw(t, "coresMax"), model.Profile{})
 	for p := range rapid.IntRange(1, 3).Draw(t, "profiles") {
 		prof := model.Profile{
-			Cores:     rapid.IntRange(0, 4).Draw(t, "size"),
+			Cores:     drawCores(t, c),
 			MemoryMiB: rapid.Int64Range(0, 6).Draw(t, "memory") * 128,
 		}
 		if rapid.IntRange(0, 3).Draw(t, "wantsGPU") == 0 {
@@ -88,8 +112,7 @@ func drawApp(t *rapid.T, c *cluster, id string) {
 		a.Targets[p] = rapid.IntRange(-1, 6).Draw(t, "target")
 		a.Live[p] = rapid.IntRange(0, 2).Draw(t, "live")
 	}
-	a.Spec.Queue = rapid.SampledFrom([]string{"", "a", "b"}).Draw(t, "inQueue")
-	a.Spec.User = rapid.SampledFrom([]string{"u", "v"}).Draw(t, "user")
+	a.Spec.Queue, a.Spec.User = drawTenant(t)
 	a.Spec.Require, a.Spec.Prefer = drawLabels(t, "require"), drawLabels(t, "prefer")
 	if rapid.IntRange(0, 3).Draw(t, "gang") == 0 {
 		a.Spec.MinExecutors = rapid.IntRange(1, 5).Draw(t, "minExecutors")
@@ -127,7 +150,7 @@ func TestPlan_MatchesReference(t *testing.T) {
 		if diff := cmp.Diff(naivePlan(c, opt), got.Executors, cmpopts.EquateEmpty()); diff != "" {
 			t.Fatalf("plan (-naive +got):\n%s", diff)
 		}
-		if diff := cmp.Diff(showDrivers(naiveDrivers(c, opt, naiveReservation(c))), showDrivers(got.Drivers)); diff != "" {
+		if diff := cmp.Diff(showDrivers(naiveDrivers(c, opt)), showDrivers(got.Drivers)); diff != "" {
 			t.Fatalf("drivers (-naive +got):\n%s", diff)
 		}
 	})
@@ -137,9 +160,19 @@ func TestPlan_RespectsLimits(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawCluster(t)
+		drawPolicy(t, c)
+		drawDrivers(t, c)
 		opt := drawOptions(t, c)
 		opt.MaxPlacements = rapid.SampledFrom([]int{0, 1, 2, 5}).Draw(t, "maxPlacements")
-		plan := Plan(c, opt)
+		out := NewIndex().Pass(c, Changes{}, opt)
+		for i, p := range out.Drivers {
+			d, _ := c.WaitingDriver(p.Driver)
+			if !c.withinLimits(d.Tenant(), d.Spec.Profile().Amount(d.Spec.Cores)) {
+				t.Fatalf("driver %s exceeds a limit of %+v", d.ID, d.Tenant())
+			}
+			c.settle(out.Drivers[i : i+1])
+		}
+		plan := out.Executors
 		if most := opt.MaxPlacements + len(c.workers)*12; opt.MaxPlacements > 0 && len(plan) > most {
 			t.Fatalf("%d placements, the bound is %d", len(plan), opt.MaxPlacements)
 		}
@@ -152,6 +185,11 @@ func TestPlan_RespectsLimits(t *testing.T) {
 			c.apply(plan[i : i+1])
 		}
 	})
+}
+
+func (c *cluster) withinLimits(t model.Tenant, more model.Amount) bool {
+	return c.settings.Queue(t.Queue).Limit().Allows(c.Held(model.QueueAccount(t.Queue)), more) &&
+		c.settings.UserLimit(t.User).Allows(c.Held(model.UserAccount(t.User)), more)
 }
 
 // checkPlacement validates a placement as the FSM would.
@@ -172,11 +210,8 @@ func checkPlacement(t *rapid.T, c *cluster, opt Options, w *model.Worker, p mode
 		t.Fatalf("%+v: does not fit into %+v", p, free)
 	case a.Live[p.Profile] >= model.Wanted(a, p.Profile):
 		t.Fatalf("%+v: %d live of %d wanted", p, a.Live[p.Profile], model.Wanted(a, p.Profile))
-	case c.settings.UserCores > 0 && c.Held(model.UserAccount(a.Spec.User)).Cores+p.Cores > c.settings.UserCores:
-		t.Fatalf("%+v: the user holds %d cores of %d", p, c.Held(model.UserAccount(a.Spec.User)).Cores, c.settings.UserCores)
-	case len(c.settings.Queues) > 0 && c.settings.Queue(a.Spec.QueueName()).MaxCores > 0 &&
-		c.Held(model.QueueAccount(a.Spec.QueueName())).Cores+p.Cores > c.settings.Queue(a.Spec.QueueName()).MaxCores:
-		t.Fatalf("%+v: the queue holds %d cores", p, c.Held(model.QueueAccount(a.Spec.QueueName())).Cores)
+	case !c.withinLimits(a.Tenant(), prof.Amount(p.Cores)):
+		t.Fatalf("%+v: exceeds a limit of %+v", p, a.Tenant())
 	case !model.HasLabels(w, a.Spec.Require):
 		t.Fatalf("%+v: worker lacks required labels", p)
 	case p.Profile == 0 && model.GangNeeds(a) > 0 && p.Gang == 0:
@@ -195,6 +230,7 @@ func TestPlan_SecondPassIsEmpty(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawCluster(t)
+		drawPolicy(t, c)
 		c.settings.GangAfterMs = 0 // a reservation may be released between passes
 		c.apply(Plan(c, Options{}))
 		if again := Plan(c, Options{}); len(again) != 0 {

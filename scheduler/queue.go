@@ -16,10 +16,11 @@ import (
 type queue struct {
 	claims map[model.AppID]*claim
 	sizes  map[sizeKey]*bucket
-	// groups holds the configured queues that have demand, by name.
-	groups map[string]*group
-	// several is set if queues are configured. Otherwise all applications share one group.
-	several bool
+	// groups holds the groups that have demand. byQueue and byUser select the fields of their keys.
+	groups          map[model.Tenant]*group
+	byQueue, byUser bool
+	// byTenant is set if each tenant has its own buckets, so that its limits apply to a whole bucket.
+	byTenant bool
 
 	mark uint64 // generation, incremented by each full read
 	now  []want // scratch for set
@@ -31,10 +32,11 @@ type claim struct {
 	wants     []want // by ascending profile
 	left      int    // cores that it may still get; math.MaxInt = no limit
 	inBackoff bool   // in backoff, and therefore in no bucket
-	// held and excluded cache the results of Options.AppHeld and View.Excluded for pass number asked.
+	// held, excluded and accounts are valid in pass number asked; see pass.held.
 	asked    uint64
 	held     bool
 	excluded map[model.WorkerID]bool
+	accounts accounts
 	mark     uint64 // queue generation at the last update
 }
 
@@ -63,13 +65,13 @@ type want struct {
 	bucket       *bucket
 }
 
-// sizeKey identifies a bucket: a queue plus everything that determines which workers fit.
+// sizeKey identifies a bucket: a tenant plus everything that determines which workers fit.
 type sizeKey struct {
 	cores     int
 	memoryMiB int64
 	resources string
 	require   string // labels
-	queue     string
+	tenant    model.Tenant
 	gang      uint64 // application number for a gang, which gets its own bucket
 }
 
@@ -92,16 +94,17 @@ func (w waiter) compare(o waiter) int {
 }
 
 func newQueue(s model.Settings) *queue {
+	fair := s.Policy == model.PolicyFair
 	return &queue{
-		several: len(s.Queues) > 0,
-		claims:  make(map[model.AppID]*claim), sizes: make(map[sizeKey]*bucket), groups: make(map[string]*group),
+		byQueue: fair || len(s.Queues) > 0, byUser: fair, byTenant: accounted(&s),
+		claims: make(map[model.AppID]*claim), sizes: make(map[sizeKey]*bucket), groups: make(map[model.Tenant]*group),
 	}
 }
 
 func (q *queue) sizeOf(a *model.App, profile int, p *model.Profile) sizeKey {
 	k := sizeKey{cores: p.Cores, memoryMiB: p.MemoryMiB, resources: joined(p.Resources), require: joined(a.Spec.Require)}
-	if q.several {
-		k.queue = a.Spec.QueueName()
+	if q.byTenant {
+		k.tenant = a.Tenant()
 	}
 	if profile == model.ProfileDefault && a.Spec.MinExecutors > 1 {
 		k.gang = a.Number
@@ -144,12 +147,7 @@ func (q *queue) bucket(a *model.App, profile int, p *model.Profile) *bucket {
 	key := q.sizeOf(a, profile, p)
 	l := q.sizes[key]
 	if l == nil {
-		g := q.groups[key.queue]
-		if g == nil {
-			g = &group{}
-			q.groups[key.queue] = g
-		}
-		l = &bucket{group: g}
+		l = &bucket{group: q.group(key.tenant)}
 		q.sizes[key] = l
 	}
 	return l

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 
@@ -11,29 +12,41 @@ import (
 
 // naivePlan is the reference scheduler. It shares only package model with the real one, uses no
 // indexes and recomputes everything at each step.
-func naivePlan(c *cluster, opt Options) []model.Placement {
-	n := &naive{c: c, opt: opt, promised: map[string][]model.Placement{}, done: map[naiveTurn]bool{}}
-	n.taken = driversAsPlan(c, naiveDrivers(c, opt, naiveReservation(c)))
-	n.reserved = naiveReservation(c)
+func naivePlan(c *cluster, opt Options) []model.Placement { return naivePass(c, opt).plan }
+
+// naiveDrivers is like naivePlan for the drivers.
+func naiveDrivers(c *cluster, opt Options) []model.DriverPlacement { return naivePass(c, opt).drivers }
+
+func naivePass(c *cluster, opt Options) *naive {
+	n := &naive{
+		c: c, opt: opt, reserved: naiveReservation(c),
+		promised: map[model.Tenant][]model.Placement{}, done: map[naiveTurn]bool{},
+	}
+	if !n.fair() {
+		for _, d := range c.waiting {
+			n.placeDriver(d)
+		}
+	}
 	for n.turn() {
 	}
-	return n.plan
+	return n
 }
 
 // naive is a pass in progress.
 type naive struct {
 	c        *cluster
 	opt      Options
-	taken    []model.Placement // by drivers
+	drivers  []model.DriverPlacement
 	plan     []model.Placement
 	reserved naiveReserved
 	gangs    uint32
-	promised map[string][]model.Placement // pending placements of each queue's first waiter
+	promised map[model.Tenant][]model.Placement // pending placements of each group's first waiter
 	done     map[naiveTurn]bool
 }
 
-// naiveTurn is one profile of one application.
+// naiveTurn is one profile of one application, or a driver.
 type naiveTurn struct {
+	driver  *model.Driver
 	app     *model.App
 	profile int
 }
@@ -46,90 +59,109 @@ type naiveReserved struct {
 }
 
 // all returns the driver and executor placements so far.
-func (n *naive) all() []model.Placement { return append(slices.Clone(n.taken), n.plan...) }
+func (n *naive) all() []model.Placement { return append(driversAsPlan(n.c, n.drivers), n.plan...) }
 
-func (n *naive) queueOf(a *model.App) string {
-	if len(n.c.settings.Queues) == 0 {
-		return ""
+func (n *naive) fair() bool { return n.c.settings.Policy == model.PolicyFair }
+
+// groupOf returns the unit that takes turns for a tenant.
+func (n *naive) groupOf(t model.Tenant) model.Tenant {
+	switch {
+	case n.fair():
+		return t
+	case len(n.c.settings.Queues) > 0:
+		return model.Tenant{Queue: t.Queue}
 	}
-	return a.Spec.QueueName()
+	return model.Tenant{}
 }
 
-// held returns the current and planned cores of the applications that match is.
-func (n *naive) held(is func(*model.App) bool) int {
-	sum := 0
-	for _, a := range n.c.apps {
-		if is(a) {
-			sum += a.CoresGranted
-		}
-	}
+// held returns the current and planned total of an account, and the drivers' part of it.
+func (n *naive) held(account model.Account) (all, drivers model.Amount) {
+	all, drivers = n.c.Held(account), n.c.HeldByDrivers(account)
 	for _, p := range n.plan {
-		if is(n.c.find(p.App)) {
-			sum += p.Cores
+		if a := n.c.find(p.App); charged(a.Tenant(), account) {
+			all = all.Plus(1, a.Profiles[p.Profile].Amount(p.Cores))
 		}
 	}
-	return sum
+	for _, p := range n.drivers {
+		if d, _ := n.c.WaitingDriver(p.Driver); charged(d.Tenant(), account) {
+			size := d.Spec.Profile().Amount(d.Spec.Cores)
+			all, drivers = all.Plus(1, size), drivers.Plus(1, size)
+		}
+	}
+	return all, drivers
 }
 
-// turn places one executor or gang for the next queue. It returns false when all waiters are done.
-func (n *naive) turn() bool {
-	first := map[string]naiveTurn{} // by queue
+// waiters lists the drivers that take turns and then all profiles, oldest first.
+func (n *naive) waiters() (out []naiveTurn) {
+	if n.fair() {
+		for _, d := range n.c.waiting {
+			out = append(out, naiveTurn{driver: d})
+		}
+	}
 	for _, a := range n.c.apps {
-		if a.State.Terminal() || n.c.blocked[a.ID] {
-			continue
-		}
-		var ids []int
-		for id := range a.Profiles {
-			ids = append(ids, id)
-		}
-		slices.Sort(ids)
-		for _, id := range ids {
-			if _, found := first[n.queueOf(a)]; !found && !n.done[naiveTurn{a, id}] {
-				first[n.queueOf(a)] = naiveTurn{a, id}
+		if !a.State.Terminal() && !n.c.blocked[a.ID] {
+			for _, id := range slices.Sorted(maps.Keys(a.Profiles)) {
+				out = append(out, naiveTurn{app: a, profile: id})
 			}
 		}
 	}
-	best, found := "", false
-	for name := range first {
-		if !found || n.before(name, best) {
-			best, found = name, true
-		}
+	return out
+}
+
+func (t naiveTurn) tenant() model.Tenant {
+	if t.driver != nil {
+		return t.driver.Tenant()
 	}
-	if !found {
+	return t.app.Tenant()
+}
+
+// turn places one driver, executor or gang for the next group. It returns false when all waiters are
+// done.
+func (n *naive) turn() bool {
+	left := slices.DeleteFunc(n.waiters(), func(t naiveTurn) bool { return n.done[t] })
+	if len(left) == 0 {
 		return false
 	}
-	if !n.serve(best, first[best]) {
-		n.done[first[best]] = true
+	t := slices.MinFunc(left, func(x, y naiveTurn) int { return n.compare(n.groupOf(x.tenant()), n.groupOf(y.tenant())) })
+	if t.driver != nil {
+		n.placeDriver(t.driver)
 	}
+	n.done[t] = t.driver != nil || !n.serve(n.groupOf(t.tenant()), t)
 	return true
 }
 
-// before reports whether queue x is served before y.
-func (n *naive) before(x, y string) bool {
-	qx, qy := n.c.settings.Queue(x), n.c.settings.Queue(y)
-	if qx.Priority != qy.Priority {
-		return qx.Priority > qy.Priority
+// compare returns a negative number if group x is served before y, and 0 if age decides.
+func (n *naive) compare(x, y model.Tenant) int {
+	if x == y {
+		return 0
 	}
-	share := func(q model.Queue) float64 {
-		return float64(n.held(func(a *model.App) bool { return n.queueOf(a) == q.Name })) / float64(q.Weight)
+	share := func(account model.Account, weight int) model.Share {
+		all, drivers := n.held(account)
+		if !n.fair() {
+			return model.Share{Cores: float64(all.Cores-drivers.Cores) / float64(weight)}
+		}
+		return all.Share(n.c.Offered(), weight)
 	}
-	if sx, sy := share(qx), share(qy); sx != sy {
-		return sx < sy
+	if x.Queue == y.Queue {
+		return share(model.MemberAccount(x), 1).Compare(share(model.MemberAccount(y), 1))
 	}
-	return x < y
+	qx, qy := n.c.settings.Queue(x.Queue), n.c.settings.Queue(y.Queue)
+	return cmp.Or(qy.Priority-qx.Priority,
+		share(model.QueueAccount(x.Queue), qx.Weight).Compare(share(model.QueueAccount(y.Queue), qy.Weight)),
+		cmp.Compare(x.Queue, y.Queue))
 }
 
 // serve places the next executor, or a gang.
-func (n *naive) serve(queue string, t naiveTurn) bool {
-	for len(n.promised[queue]) > 0 {
-		p := n.promised[queue][0]
-		n.promised[queue] = n.promised[queue][1:]
+func (n *naive) serve(group model.Tenant, t naiveTurn) bool {
+	for len(n.promised[group]) > 0 {
+		p := n.promised[group][0]
+		n.promised[group] = n.promised[group][1:]
 		if n.place(t, p) {
 			return true
 		}
 		// Discard the other pending placements on that worker too.
-		for len(n.promised[queue]) > 0 && n.promised[queue][0].Worker == p.Worker {
-			n.promised[queue] = n.promised[queue][1:]
+		for len(n.promised[group]) > 0 && n.promised[group][0].Worker == p.Worker {
+			n.promised[group] = n.promised[group][1:]
 		}
 	}
 	live := t.app.Live[t.profile]
@@ -176,7 +208,7 @@ func (n *naive) serve(queue string, t naiveTurn) bool {
 			panic(fmt.Sprintf("executor %d of a new assignment does not fit", i))
 		}
 	}
-	n.promised[queue] = out[max(need, 1):]
+	n.promised[group] = out[max(need, 1):]
 	return true
 }
 
@@ -185,7 +217,7 @@ func (n *naive) place(t naiveTurn, p model.Placement) bool {
 	w := n.worker(p.Worker)
 	cores, memory, addrs := n.free(w)
 	prof := t.app.Profiles[t.profile]
-	if p.Cores > cores || p.MemoryMiB > memory || p.Cores > n.coresLeft(t.app) {
+	if p.Cores > cores || p.MemoryMiB > memory || !n.allows(t.app, p.Cores, p.MemoryMiB) {
 		return false
 	}
 	p.Resources = nil
@@ -214,16 +246,32 @@ func (n *naive) free(w *model.Worker) (cores int, memory int64, addrs map[string
 	return max(cores-n.reserved.cores[w.ID], min(cores, 0)), max(memory-n.reserved.memory[w.ID], min(memory, 0)), addrs
 }
 
-// coresLeft returns the cores remaining under the application, queue and user limits.
-func (n *naive) coresLeft(a *model.App) int {
-	left := naiveCoresLeft(n.c, a, n.plan)
-	if limit := n.c.settings.Queue(a.Spec.QueueName()).MaxCores; limit > 0 && len(n.c.settings.Queues) > 0 {
-		left = min(left, limit-n.held(func(x *model.App) bool { return x.Spec.QueueName() == a.Spec.QueueName() }))
+// left returns what remains under the tenant's limits after all that it holds, or its drivers alone.
+// In the second case, an account without drivers is ignored.
+func (n *naive) left(t model.Tenant, driversAlone bool) (cores int, memory int64) {
+	cores, memory = math.MaxInt32, math.MaxInt64
+	for account, limit := range map[model.Account]model.Limit{
+		model.QueueAccount(t.Queue): n.c.settings.Queue(t.Queue).Limit(), model.UserAccount(t.User): n.c.settings.UserLimit(t.User),
+	} {
+		if limit == (model.Limit{}) {
+			continue
+		}
+		held, drivers := n.held(account)
+		if driversAlone {
+			if held = drivers; held.Cores == 0 {
+				continue
+			}
+		}
+		c, m := limit.Left(held)
+		cores, memory = min(cores, c), min(memory, m)
 	}
-	if limit := n.c.settings.UserCores; limit > 0 {
-		left = min(left, limit-n.held(func(x *model.App) bool { return x.Spec.User == a.Spec.User }))
-	}
-	return left
+	return cores, memory
+}
+
+// allows reports whether a request is within the application, queue and user limits.
+func (n *naive) allows(a *model.App, cores int, memory int64) bool {
+	coresLeft, memoryLeft := n.left(a.Tenant(), false)
+	return cores <= min(coresLeft, naiveCoresLeft(n.c, a, n.plan)) && memory <= memoryLeft
 }
 
 // naiveFree returns a worker's offer minus its usage and the plan.
@@ -281,7 +329,8 @@ func (n *naive) profile(t naiveTurn, live, target int, spread bool) []model.Plac
 	if size == 0 {
 		e = 1
 	}
-	left := n.coresLeft(a)
+	left, memoryLeft := n.left(a.Tenant(), false)
+	left = min(left, naiveCoresLeft(c, a, n.plan))
 	if left < e {
 		return nil
 	}
@@ -326,7 +375,8 @@ func (n *naive) profile(t naiveTurn, live, target int, spread bool) []model.Plac
 		for _, n := range execs {
 			all += n
 		}
-		ok := memory-int64(execs[w.ID])*prof.MemoryMiB >= prof.MemoryMiB && all < target
+		ok := memory-int64(execs[w.ID])*prof.MemoryMiB >= prof.MemoryMiB && all < target &&
+			int64(all-live+1)*prof.MemoryMiB <= memoryLeft
 		for name, n := range prof.Resources {
 			ok = ok && len(addrs[name])-execs[w.ID]*n >= n
 		}
@@ -395,46 +445,60 @@ func (n *naive) sort(workers []*model.Worker, prefer map[string]string) {
 	}
 }
 
-// naiveDrivers is the reference implementation of driver placement.
-func naiveDrivers(c *cluster, opt Options, kept naiveReserved) []model.DriverPlacement {
-	var out []model.DriverPlacement
-	last, cores := c.cursor, c.driverCores
-	for _, d := range c.waiting {
-		if c.settings.MaxDrivers > 0 && c.placedDrivers+len(out) >= c.settings.MaxDrivers {
-			continue
-		}
-		if c.settings.DriverShareMilli > 0 && cores+d.Spec.Cores > c.maxDriverCores {
-			continue
-		}
-		var order, wrapped []*model.Worker
-		for _, w := range c.workers { // by id
-			if !c.settings.SpreadOutDrivers || w.ID > last {
-				order = append(order, w)
-			} else {
-				wrapped = append(wrapped, w)
-			}
-		}
-		for _, w := range append(order, wrapped...) {
-			free, memory, addrs := naiveFree(c, w, driversAsPlan(c, out))
-			free, memory = max(free-kept.cores[w.ID], min(free, 0)), max(memory-kept.memory[w.ID], min(memory, 0))
-			ok := c.schedulable(w) && (opt.WorkerBlocked == nil || !opt.WorkerBlocked(w.ID)) && free >= d.Spec.Cores && memory >= d.Spec.MemoryMiB
-			for label, value := range d.Spec.Require {
-				ok = ok && w.Offer.Labels[label] == value
-			}
-			p := model.DriverPlacement{Driver: d.ID, Worker: w.ID, Incarnation: w.Incarnation}
-			for name, n := range d.Spec.Resources {
-				if ok = ok && len(addrs[name]) >= n; ok {
-					p.Resources = model.Resources{name: addrs[name][:n]}
-				}
-			}
-			if ok && naiveHeadroom(c, out, p) {
-				out = append(out, p)
-				last, cores = w.ID, cores+d.Spec.Cores
-				break
-			}
+// driverAllowed applies all limits to a driver.
+func (n *naive) driverAllowed(d *model.Driver) bool {
+	c, cores := n.c, n.c.driverCores+d.Spec.Cores
+	for _, p := range driversAsPlan(c, n.drivers) {
+		cores += p.Cores
+	}
+	if c.settings.MaxDrivers > 0 && c.placedDrivers+len(n.drivers) >= c.settings.MaxDrivers ||
+		c.settings.DriverShareMilli > 0 && cores > c.maxDriverCores {
+		return false
+	}
+	if e := d.Spec.ExecutorProfile; c.settings.DriverHeadroom && d.Spec.Spark {
+		if cores, memory := n.left(d.Tenant(), true); d.Spec.Cores+e.Cores > cores || d.Spec.MemoryMiB+e.MemoryMiB > memory {
+			return false
 		}
 	}
-	return out
+	cores, memory := n.left(d.Tenant(), false)
+	return d.Spec.Cores <= cores && d.Spec.MemoryMiB <= memory
+}
+
+// placeDriver places a driver if it may start.
+func (n *naive) placeDriver(d *model.Driver) {
+	if !n.driverAllowed(d) {
+		return
+	}
+	c, last := n.c, n.c.cursor
+	if len(n.drivers) > 0 {
+		last = n.drivers[len(n.drivers)-1].Worker
+	}
+	var order, wrapped []*model.Worker
+	for _, w := range c.workers { // by id
+		if !c.settings.SpreadOutDrivers || w.ID > last {
+			order = append(order, w)
+		} else {
+			wrapped = append(wrapped, w)
+		}
+	}
+	for _, w := range append(order, wrapped...) {
+		free, memory, addrs := n.free(w)
+		ok := c.schedulable(w) && (n.opt.WorkerBlocked == nil || !n.opt.WorkerBlocked(w.ID)) &&
+			free >= d.Spec.Cores && memory >= d.Spec.MemoryMiB
+		for label, value := range d.Spec.Require {
+			ok = ok && w.Offer.Labels[label] == value
+		}
+		p := model.DriverPlacement{Driver: d.ID, Worker: w.ID, Incarnation: w.Incarnation}
+		for name, need := range d.Spec.Resources {
+			if ok = ok && len(addrs[name]) >= need; ok {
+				p.Resources = model.Resources{name: addrs[name][:need]}
+			}
+		}
+		if ok && naiveHeadroom(c, n.drivers, p) {
+			n.drivers = append(n.drivers, p)
+			return
+		}
+	}
 }
 
 // driversAsPlan converts driver placements to ownerless placements for resource accounting.
@@ -459,7 +523,7 @@ func naiveReservation(c *cluster) naiveReserved {
 			continue
 		}
 		need, prof := model.GangNeeds(a), a.Profiles[0]
-		if (&naive{c: c}).coresLeft(a) < need*max(prof.Cores, 1) {
+		if !(&naive{c: c}).allows(a, need*max(prof.Cores, 1), int64(need)*prof.MemoryMiB) {
 			continue
 		}
 		fit := func(cores int, memory int64, addrs func(string) int) int {
