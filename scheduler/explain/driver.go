@@ -17,10 +17,15 @@ func (x *Explainer) waitingDrivers() *waitQueue {
 	x.driverQueue = newWaitQueue()
 	x.v.QueuedDrivers(func(d *model.Driver) bool {
 		x.drivers = append(x.drivers, d)
-		h := api.WhyHolder{ID: string(d.ID), Name: d.Spec.Name, User: d.Spec.User, Amount: 1}
-		x.driverQueue.add(h, d.BackoffUntil <= x.v.Tick())
 		return true
 	})
+	if x.fair() {
+		sortByTenant(x, x.drivers, (*model.Driver).Tenant)
+	}
+	for _, d := range x.drivers {
+		h := api.WhyHolder{ID: string(d.ID), Name: d.Spec.Name, User: d.Spec.User, Amount: 1}
+		x.driverQueue.add(h, d.BackoffUntil <= x.v.Tick())
+	}
 	return x.driverQueue
 }
 
@@ -88,6 +93,12 @@ func (x *Explainer) queued(d *model.Driver) []api.WhyReason {
 	}
 	ahead := x.waitingDrivers().ahead(string(d.ID), "driver")
 	n := needOfDriver(d)
+	if out = x.tenantLimits(d.Tenant(), &n); len(out) > 0 {
+		return out
+	}
+	if out = x.limitHeadroom(d); len(out) > 0 {
+		return out
+	}
 	if out = x.driverLimits(&n); len(out) > 0 {
 		return append(out, ahead...)
 	}

@@ -58,7 +58,7 @@ type Explainer struct {
 	held        map[model.WorkerID][]holding // built lazily
 	queue       *waitQueue                   // application queue; built lazily
 	apps        []*model.App                 // waiting applications
-	shares      map[string][]api.WhyHolder   // top holders by user or queue
+	shares      map[string][]api.WhyHolder   // top holders by name of the limit
 	releases    map[string]string            // text of WhySparkRelease, by required labels
 	planned     map[string]bool              // IDs that a pass would place now; built lazily
 	reservedFor *model.App                   // gang for which that pass would reserve capacity, or nil

@@ -222,7 +222,38 @@ var cases = []struct {
 		s.run(b, "w1", 4, model.ExecutorRunning)
 		s.app("a", 1, 2, 1024).Spec.Queue = "batch"
 		return "a", Options{}
-	}, false, []string{"QUEUE_CAP 4 of 4 cores in use, limited by cap_cores for queue batch"}},
+	}, false, []string{"QUEUE_CAP 4 of 4 cores in use, limited by max_cores for queue batch"}},
+	{"user memory", func(s *state) (string, Options) {
+		s.settings.UserMemoryMiB = 4096
+		s.worker("w1", 8, 8192, 0)
+		s.run(s.app("b", 1, 1, 3072), "w1", 1, model.ExecutorRunning)
+		s.app("a", 1, 1, 2048)
+		return "a", Options{}
+	}, false, []string{
+		"USER_CAP 3 GiB of 4 GiB in use, limited by user_memory for user ann",
+		"LEFT_OVER 1 GiB can't be used: executor needs 2 GiB",
+	}},
+	{"driver larger than its user's limit", func(s *state) (string, Options) {
+		s.settings.Users = []model.UserLimits{{Name: "ben", MaxCores: 2}}
+		s.worker("w1", 8, 8192, 0)
+		s.driver("driver-1", 4, 512)
+		return "driver-1", Options{}
+	}, true, []string{"USER_CAP needs 4 cores per driver; max_cores for user ben is 2"}},
+	{"driver at its queue's memory limit", func(s *state) (string, Options) {
+		s.settings.Queues = []model.Queue{{Name: model.QueueDefault, Weight: 1, MaxMemoryMiB: 512}}
+		s.worker("w1", 8, 8192, 0)
+		s.sparkDriver("driver-1", "w1")
+		s.driver("driver-2", 1, 512)
+		return "driver-2", Options{}
+	}, false, []string{"QUEUE_CAP 512 MiB of 512 MiB in use, limited by max_memory for queue default"}},
+	{"no room for executors within the user's limit", func(s *state) (string, Options) {
+		s.settings.UserCores = 2
+		s.worker("w1", 8, 8192, 0)
+		s.sparkDriver("driver-1", "w1")
+		s.sparkDriver("driver-2", "")
+		return "driver-2", Options{}
+	}, false, []string{"DRIVER_HEADROOM another driver would leave no room for Spark executors within the limit of " +
+		"user ben: wait for one to finish, or raise the limit"}},
 	{"placed by next pass", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		s.app("a", 1, 2, 1024)
@@ -437,6 +468,27 @@ func TestWaiting_SchedulingOrder(t *testing.T) {
 	want := "driver-1 BUSY 5000, p1 BUSY 7000, b1 BUSY 7000, b2 BUSY 7000"
 	if strings.Join(got, ", ") != want {
 		t.Errorf("got %s\nwant %s", strings.Join(got, ", "), want)
+	}
+}
+
+func TestWaiting_FairOrder(t *testing.T) {
+	t.Parallel()
+	s := newState()
+	s.settings.Policy = model.PolicyFair
+	s.worker("w1", 3, 8192, 0)
+	s.run(s.app("runs", 1, 1, 7168), "w1", 1, model.ExecutorRunning) // ann has fewer cores, but most memory
+	s.sparkDriver("driver-1", "w1")
+	s.sparkDriver("driver-2", "w1")
+	s.app("ann", 1, 1, 1024)
+	s.app("ben", 1, 1, 1024).Spec.User = "ben"
+	s.app("cat", 1, 1, 1024).Spec.User = "cat"
+	s.driver("driver-3", 1, 512)
+	var got []string
+	for _, v := range New(s, Options{}).Waiting() {
+		got = append(got, v.ID)
+	}
+	if want := "cat driver-3 ben ann"; strings.Join(got, " ") != want {
+		t.Errorf("got %v, want %s", got, want)
 	}
 }
 

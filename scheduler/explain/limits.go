@@ -4,25 +4,29 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler"
 )
 
-// limit is a core limit and its current usage.
+// limit is a limit on one resource, and its current usage.
 type limit struct {
 	code        api.WhyCode
-	most, holds int
-	name        string // display name, such as "user_cores for user ann"
-	fixed       bool   // other applications cannot free up this limit
-	holders     func() []api.WhyHolder
+	resource    string
+	most, holds int64
+	name        string        // display name, such as "user_cores for user ann"
+	account     model.Account // empty for the application's own limit, which others cannot free up
 }
 
-// limits explains the core limits that block an application: its own, then its user's and its
-// queue's.
+// limits explains the limits that block an application: its own, then its user's and its queue's.
 func (x *Explainer) limits(a *model.App, n *need) []api.WhyReason {
-	own := limit{code: api.WhyCoresMax, most: model.CoresLimit(a, x.settings), holds: model.CoresCounted(a), name: "the application's core limit", fixed: true}
+	own := limit{
+		code: api.WhyCoresMax, resource: api.ResourceCores, name: "the application's core limit",
+		most: int64(model.CoresLimit(a, x.settings)), holds: int64(model.CoresCounted(a)),
+	}
 	if n.spark {
 		own.name = "spark.cores.max"
 	}
@@ -36,82 +40,117 @@ func (x *Explainer) limits(a *model.App, n *need) []api.WhyReason {
 		}
 		return out
 	}
-	var out []api.WhyReason
-	if most := x.settings.UserCores; most > 0 {
-		user := model.AppUser(a)
-		out = append(out, x.reached(&limit{
-			code: api.WhyUserCap, most: most, holds: x.v.Held(model.UserAccount(user)).Cores, name: "user_cores for user " + user,
-			holders: func() []api.WhyHolder {
-				return x.holdingCores("user "+user, most, func(o *model.App) bool { return model.AppUser(o) == user })
-			},
-		}, n)...)
+	return x.tenantLimits(a.Tenant(), n)
+}
+
+// tenantLimits explains the limits of a user and a queue that block a request.
+func (x *Explainer) tenantLimits(t model.Tenant, n *need) (out []api.WhyReason) {
+	check := func(code api.WhyCode, account model.Account, most model.Limit, cores, memory, of string) {
+		held := x.v.Held(account)
+		out = slices.Concat(out,
+			x.reached(&limit{code, api.ResourceCores, int64(most.Cores), int64(held.Cores), cores + of, account}, n),
+			x.reached(&limit{code, api.ResourceMemory, most.MemoryMiB, held.MemoryMiB, memory + of, account}, n))
 	}
-	if len(x.settings.Queues) == 0 {
-		return out
+	user, cores, memory := x.settings.UserLimit(t.User), model.SettingUserCores, model.SettingUserMemory
+	if user.Cores != x.settings.UserCores {
+		cores = model.OptionMaxCores
 	}
-	if q := x.settings.Queue(a.Spec.QueueName()); q.MaxCores > 0 {
-		out = append(out, x.reached(&limit{
-			code: api.WhyQueueCap, most: q.MaxCores, holds: x.v.Held(model.QueueAccount(q.Name)).Cores, name: "cap_cores for queue " + q.Name,
-			holders: func() []api.WhyHolder {
-				return x.holdingCores("queue "+q.Name, q.MaxCores, func(o *model.App) bool { return o.Spec.QueueName() == q.Name })
-			},
-		}, n)...)
+	if user.MemoryMiB != x.settings.UserMemoryMiB {
+		memory = model.OptionMaxMemory
 	}
+	check(api.WhyUserCap, model.UserAccount(t.User), user, cores, memory, " for user "+t.User)
+	check(api.WhyQueueCap, model.QueueAccount(t.Queue), x.settings.Queue(t.Queue).Limit(),
+		model.OptionMaxCores, model.OptionMaxMemory, " for queue "+t.Queue)
 	return out
 }
 
-// reached explains l if it leaves too few cores for the next executor or gang.
+// limitHeadroom explains a Spark driver that scheduler.LeavesRoom holds back.
+func (x *Explainer) limitHeadroom(d *model.Driver) (out []api.WhyReason) {
+	if !x.settings.DriverHeadroom || !d.Spec.Spark {
+		return nil
+	}
+	check := func(account model.Account, most model.Limit, of string) {
+		if !scheduler.LeavesRoom(most, x.v.HeldByDrivers(account), &d.Spec) {
+			out = append(out, api.WhyReason{
+				Code: api.WhyDriverHeadroom,
+				Text: "another driver would leave no room for Spark executors within the limit of " + of +
+					": wait for one to finish, or raise the limit",
+			})
+		}
+	}
+	t := d.Tenant()
+	check(model.UserAccount(t.User), x.settings.UserLimit(t.User), "user "+t.User)
+	check(model.QueueAccount(t.Queue), x.settings.Queue(t.Queue).Limit(), "queue "+t.Queue)
+	return out
+}
+
+// reached explains l if it leaves too little for the next driver, executor or gang.
 func (x *Explainer) reached(l *limit, n *need) []api.WhyReason {
-	step := n.cores * max(n.gang, 1)
-	left := l.most - l.holds
+	step, left, fixed := n.amount(l.resource)*int64(max(n.gang, 1)), l.most-l.holds, l.account == ""
 	if l.most == 0 || left >= step {
 		return nil
 	}
 	r := api.WhyReason{
-		Code: l.code, Resource: api.ResourceCores, Need: int64(step), Have: int64(l.holds),
-		Missing: int64(step - left), Limit: int64(l.most), Never: l.fixed || step > l.most,
+		Code: l.code, Resource: l.resource, Need: step, Have: l.holds,
+		Missing: step - left, Limit: l.most, Never: fixed || step > l.most,
 	}
 	if step > l.most {
 		what := "per " + n.what
 		if n.gang > 1 {
 			what = fmt.Sprintf("for a gang of %s", count(int64(n.gang), n.what))
 		}
-		r.Text = fmt.Sprintf("needs %s %s; %s is %d", count(int64(step), "core"), what, l.name, l.most)
+		r.Text = fmt.Sprintf("needs %s %s; %s is %s", quantity(l.resource, step), what, l.name, l.number(l.most))
 		return []api.WhyReason{r}
 	}
-	r.Text = fmt.Sprintf("%d of %s in use, limited by %s", l.holds, count(int64(l.most), "core"), l.name)
-	if l.holders != nil {
-		r.Holders = l.holders()
+	r.Text = fmt.Sprintf("%s of %s in use, limited by %s", l.number(l.holds), quantity(l.resource, l.most), l.name)
+	if !fixed {
+		r.Holders = x.holdersWithin(l)
 	}
 	out := []api.WhyReason{r}
 	if left > 0 && n.gang <= 1 {
 		out = append(out, api.WhyReason{
-			Code: api.WhyLeftOver, Resource: api.ResourceCores, Need: int64(step), Have: int64(left), Never: l.fixed,
-			Text: fmt.Sprintf("%s can't be used: %s needs %d", count(int64(left), "core"), n.what, step),
+			Code: api.WhyLeftOver, Resource: l.resource, Need: step, Have: left, Never: fixed,
+			Text: fmt.Sprintf("%s can't be used: %s needs %s", quantity(l.resource, left), n.what, l.number(step)),
 		})
 	}
 	return out
 }
 
-// holdingCores returns the applications of a user or queue that hold the most cores.
-func (x *Explainer) holdingCores(key string, most int, belongs func(*model.App) bool) []api.WhyHolder {
-	if list, known := x.shares[key]; known {
+// number formats an amount in a sentence that already names the resource.
+func (l *limit) number(n int64) string {
+	if l.resource == api.ResourceMemory {
+		return size(n)
+	}
+	return strconv.FormatInt(n, 10)
+}
+
+// holdersWithin returns the applications and drivers that use the most of a user's or queue's limit.
+func (x *Explainer) holdersWithin(l *limit) []api.WhyHolder {
+	if list, known := x.shares[l.name]; known {
 		return list
 	}
 	list := []api.WhyHolder{}
-	x.v.ActiveApps(func(o *model.App) bool {
-		if n := model.CoresCounted(o); n > 0 && belongs(o) {
-			list = append(list, api.WhyHolder{
-				ID: string(o.ID), Name: o.Spec.Name, User: o.Spec.User, Amount: int64(n), Percent: 100 * n / most,
-			})
+	add := func(t model.Tenant, h api.WhyHolder, cores int, memoryMiB int64) bool {
+		h.Amount = amountOf(model.Free{Cores: cores, MemoryMiB: memoryMiB}, l.resource)
+		if accounts := t.Accounts(); h.Amount > 0 && slices.Contains(accounts[:], l.account) {
+			h.Percent = int(100 * h.Amount / l.most)
+			list = append(list, h)
 		}
 		return true
+	}
+	x.v.ActiveApps(func(a *model.App) bool {
+		h := api.WhyHolder{ID: string(a.ID), Name: a.Spec.Name, User: a.Spec.User}
+		return add(a.Tenant(), h, model.CoresCounted(a), a.MemoryGrantedMiB)
+	})
+	x.v.HoldingDrivers(func(d *model.Driver) bool {
+		h := api.WhyHolder{ID: string(d.ID), Name: d.Spec.Name, User: d.Spec.User}
+		return add(d.Tenant(), h, d.Spec.Cores, d.Spec.MemoryMiB)
 	})
 	slices.SortFunc(list, func(a, b api.WhyHolder) int {
 		return cmp.Or(cmp.Compare(b.Amount, a.Amount), strings.Compare(a.ID, b.ID))
 	})
 	list = list[:min(len(list), maxNamed)]
-	x.shares[key] = list
+	x.shares[l.name] = list
 	return list
 }
 

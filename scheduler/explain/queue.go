@@ -64,8 +64,8 @@ func (x *Explainer) waiting() *waitQueue {
 		}
 		return true
 	})
-	if len(x.settings.Queues) > 0 {
-		x.sortByQueue()
+	if x.fair() || len(x.settings.Queues) > 0 {
+		sortByTenant(x, x.apps, (*model.App).Tenant)
 	}
 	for _, a := range x.apps {
 		h := api.WhyHolder{ID: string(a.ID), Name: a.Spec.Name, User: a.Spec.User}
@@ -77,31 +77,54 @@ func (x *Explainer) waiting() *waitQueue {
 	return x.queue
 }
 
-// sortByQueue sorts applications by current queue order, then by registration.
-func (x *Explainer) sortByQueue() {
-	used := make(map[string]int)
-	for _, a := range x.apps {
-		name := a.Spec.QueueName()
-		if _, known := used[name]; !known {
-			used[name] = x.v.Held(model.QueueAccount(name)).Cores
+func (x *Explainer) fair() bool { return x.settings.Policy == model.PolicyFair }
+
+// rank is what the order of a tenant depends on.
+type rank struct {
+	queue         model.Queue
+	executorCores int         // of the queue; only with model.PolicyFIFO
+	share, member model.Share // only with model.PolicyFair
+}
+
+func (x *Explainer) rankOf(t model.Tenant) *rank {
+	r, queue := &rank{queue: x.settings.Queue(t.Queue)}, model.QueueAccount(t.Queue)
+	if x.fair() {
+		r.share = x.v.Held(queue).Share(x.v.Offered(), r.queue.Weight)
+		r.member = x.v.Held(model.MemberAccount(t)).Share(x.v.Offered(), 1)
+	} else {
+		r.executorCores = x.v.Held(queue).Cores - x.v.HeldByDrivers(queue).Cores
+	}
+	return r
+}
+
+// sortByTenant sorts work by the order in which a pass would first serve its tenants. It is stable.
+func sortByTenant[T any](x *Explainer, list []T, tenant func(T) model.Tenant) {
+	ranks := make(map[model.Tenant]*rank)
+	for _, item := range list {
+		if t := tenant(item); ranks[t] == nil {
+			ranks[t] = x.rankOf(t)
 		}
 	}
-	slices.SortStableFunc(x.apps, func(a, b *model.App) int {
-		qa, qb := x.settings.Queue(a.Spec.QueueName()), x.settings.Queue(b.Spec.QueueName())
-		return cmp.Or(qa.Compare(used[qa.Name], qb, used[qb.Name]), cmp.Compare(a.Number, b.Number))
+	slices.SortStableFunc(list, func(i, j T) int {
+		a, b := ranks[tenant(i)], ranks[tenant(j)]
+		return cmp.Or(cmp.Compare(b.queue.Priority, a.queue.Priority), a.share.Compare(b.share),
+			a.queue.Compare(a.executorCores, b.queue, b.executorCores), a.member.Compare(b.member))
 	})
 }
 
-// Waiting explains all waiting drivers and then all waiting applications, in scheduling order.
+// Waiting explains all waiting drivers and applications, in scheduling order.
 func (x *Explainer) Waiting() []api.Why {
-	out := []api.Why{}
+	out, tenants := []api.Why{}, make(map[string]model.Tenant)
 	x.waitingDrivers()
 	for _, d := range x.drivers {
-		out = append(out, x.Driver(d))
+		out, tenants[string(d.ID)] = append(out, x.Driver(d)), d.Tenant()
 	}
 	x.waiting()
 	for _, a := range x.apps {
-		out = append(out, x.App(a))
+		out, tenants[string(a.ID)] = append(out, x.App(a)), a.Tenant()
+	}
+	if x.fair() {
+		sortByTenant(x, out, func(w api.Why) model.Tenant { return tenants[w.ID] })
 	}
 	return out
 }
