@@ -43,8 +43,8 @@ Use it when Spark logs "Initial job has not accepted any resources".
   WITHHELD            free cores are reserved for the oldest gang
   CORES_MAX           the application has reached --max-cores
   DEFAULT_CORES       the application has reached default_cores
-  USER_CAP            the user has reached user_cores
-  QUEUE_CAP           the queue has reached cap_cores
+  USER_CAP            the user has reached a limit on cores or memory
+  QUEUE_CAP           the queue has reached max_cores or max_memory
   MAX_DRIVERS         the cluster has reached max_drivers
   DRIVER_SHARE        drivers have reached driver_share
   DRIVER_HEADROOM     the driver would leave no room for Spark executors
