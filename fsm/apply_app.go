@@ -291,6 +291,9 @@ func (t *tx) dropIdleProfiles(a *model.App) {
 		return
 	}
 	keep := map[int]bool{model.ProfileDefault: true}
+	for _, h := range a.Holds {
+		keep[h.Profile] = true
+	}
 	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
 		keep[e.Profile] = true
 		return true
@@ -305,7 +308,12 @@ func (t *tx) dropIdleProfiles(a *model.App) {
 
 func (t *tx) settleApps(p *replogv1.SettleApps) Result {
 	for _, id := range p.GetApps() {
-		if a, ok := t.findApp(model.AppID(id)); ok && t.due(a) {
+		a, ok := t.findApp(model.AppID(id))
+		if !ok {
+			continue
+		}
+		t.settlePreemption(a)
+		if t.due(a) {
 			t.settle(a)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
@@ -133,11 +134,11 @@ func (t *tx) recommission(id model.WorkerID) {
 	back := make(map[model.AppID]int) // cores
 	for _, e := range t.unfinishedOn(id) {
 		a, ok := t.findApp(e.App)
-		if !ok || e.State != model.ExecutorDecommissioning {
+		if !ok || e.State != model.ExecutorDecommissioning || e.PreemptTick > 0 {
 			continue
 		}
 		rule := a.Spec.Policy().Drain
-		full := a.Live[e.Profile] >= model.Wanted(a, e.Profile) || t.overLimits(a, e.Amount())
+		full := fairshare.Unmet(a, e.Profile) <= 0 || t.overLimits(a, e.Amount())
 		if rule == model.DrainDecommission || rule == model.DrainRelease && full {
 			continue
 		}
@@ -163,7 +164,7 @@ func (t *tx) recommission(id model.WorkerID) {
 // overLimits reports whether more would exceed the application, queue or user limit.
 func (t *tx) overLimits(a *model.App, more model.Amount) bool {
 	r, _ := t.checkLimits(a.Tenant(), more)
-	return r != model.RejectNone || model.CoresLeft(a, *t.meta.settings) < more.Cores
+	return r != model.RejectNone || fairshare.CoresLeft(a, *t.meta.settings) < more.Cores
 }
 
 // trimExecutors kills the executors that tooMany selects, newest first, and returns their total

@@ -49,7 +49,8 @@ func (t *tx) placeDriver(p model.DriverPlacement) PlacementResult {
 	if !ok {
 		return rejectPlacement(model.RejectUnknownWorker, "worker %q is not registered", p.Worker)
 	}
-	placed := t.drivers.n - t.endedDrivers.n - t.waiting.n
+	held := len(d.Holds) > 0 // the limits were checked for the hold
+	placed := t.admittedDrivers()
 	limit := t.meta.settings.MaxDrivers
 	switch {
 	case d.State.Terminal():
@@ -58,14 +59,16 @@ func (t *tx) placeDriver(p model.DriverPlacement) PlacementResult {
 		return rejectPlacement(model.RejectTransition, "driver %s is %s on worker %s", d.ID, d.State, d.Worker)
 	case t.tick < d.BackoffUntil:
 		return rejectPlacement(model.RejectBlocked, "driver %s is backing off for %d ms", d.ID, d.BackoffUntil-t.tick)
-	case limit > 0 && placed >= limit:
+	case held && d.Holds[0].Worker != w.ID:
+		return rejectPlacement(model.RejectBlocked, "driver %s waits for preemption on worker %s", d.ID, d.Holds[0].Worker)
+	case !held && limit > 0 && placed >= limit:
 		return rejectPlacement(model.RejectOverTarget, "%d drivers are placed, the limit is %d", placed, limit)
 	case p.Secret == "" || len(p.Secret) > maxTokenBytes:
 		return rejectPlacement(model.RejectInvalid, "driver %s: the secret has %d bytes, want 1 to %d", d.ID, len(p.Secret), maxTokenBytes)
 	case d.Attempt >= maxExecutorID:
 		return rejectPlacement(model.RejectOverTarget, "driver %s has exhausted its attempt numbers", d.ID)
 	}
-	if over, cores, most := t.overDriverShare(d); over {
+	if over, cores, most := t.overDriverShare(d); over && !held {
 		return rejectPlacement(model.RejectOverCores, "drivers hold %d cores; %d more would exceed their share of %d", cores, d.Spec.Cores, most)
 	}
 	if !model.HasLabels(w, d.Spec.Require) {
@@ -75,7 +78,7 @@ func (t *tx) placeDriver(p model.DriverPlacement) PlacementResult {
 	if r, why := t.checkLimits(d.Tenant(), prof.Amount(prof.Cores)); r != model.RejectNone {
 		return rejectPlacement(r, "driver %s: %s", d.ID, why)
 	}
-	if r, why := t.checkWorker(w, prof, model.Placement{
+	if r, why := checkWorker(w, t.usedFor(w, held), prof, model.Placement{
 		App: d.ID.Owner(), Worker: p.Worker, Incarnation: p.Incarnation, Cores: prof.Cores, MemoryMiB: prof.MemoryMiB, Resources: p.Resources,
 	}); r != model.RejectNone {
 		return rejectPlacement(r, "worker %s: %s", w.ID, why)
@@ -128,10 +131,13 @@ func (t *tx) killDrivers(c *replogv1.Command, p *replogv1.KillDrivers) Result {
 	return Result{}
 }
 
-// expireDrivers fails drivers that have exceeded their maximum runtime.
+// expireDrivers fails drivers that have exceeded their maximum runtime, and ends expired holds.
 func (t *tx) expireDrivers(c *replogv1.Command, p *replogv1.ExpireDrivers) Result {
 	for _, id := range p.GetDrivers() {
 		d, ok := t.findDriver(model.DriverID(id))
+		if ok {
+			t.expireHolds(d.ID.Owner())
+		}
 		if !ok || d.State.Terminal() || d.State == model.DriverKilling || !d.Overtime(t.tick) {
 			continue // the proposal is stale
 		}

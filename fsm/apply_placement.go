@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
@@ -51,10 +52,14 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 	if !model.HasLabels(w, a.Spec.Require) {
 		return rejectPlacement(model.RejectDoesNotFit, "worker %s lacks labels required by application %s", w.ID, a.ID)
 	}
-	if r, why := t.checkWorker(w, a.Profiles[p.Profile], p); r != model.RejectNone {
+	hold := holdFor(a.Holds, p)
+	if r, why := checkWorker(w, t.usedFor(w, hold >= 0), a.Profiles[p.Profile], p); r != model.RejectNone {
 		return rejectPlacement(r, "worker %s: %s", w.ID, why)
 	}
 	app := t.editApp(a.Number)
+	if hold >= 0 {
+		t.dropHolds(a.ID, func(i int, _ model.Hold) bool { return i == hold })
+	}
 	e := &model.Executor{
 		App: app.ID, ID: app.NextExecutor, Profile: p.Profile,
 		Cores: p.Cores, MemoryMiB: p.MemoryMiB, Resources: p.Resources, Secret: p.Secret,
@@ -82,6 +87,7 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 // checkApp validates a placement against the application's state and limits.
 func (t *tx) checkApp(a *model.App, p model.Placement, together int) (model.Rejection, string) {
 	prof, known := a.Profiles[p.Profile]
+	held := holdFor(a.Holds, p) >= 0 // the exclusions and limits were checked for the hold
 	switch {
 	case a.State.Terminal():
 		return model.RejectAppEnded, fmt.Sprintf("state is %s", a.State)
@@ -93,17 +99,17 @@ func (t *tx) checkApp(a *model.App, p model.Placement, together int) (model.Reje
 		return model.RejectInvalid, fmt.Sprintf("the secret has %d bytes, want 1 to %d", len(p.Secret), maxTokenBytes)
 	case blocked(a, t.tick):
 		return model.RejectBlocked, fmt.Sprintf("backing off for %d ms", a.BackoffUntil-t.tick)
-	case excluded(a, p.Worker, t.tick):
+	case !held && excluded(a, p.Worker, t.tick):
 		return model.RejectBlocked, fmt.Sprintf("excluded from worker %s after failures", p.Worker)
-	case a.Live[p.Profile] >= model.Wanted(a, p.Profile):
+	case a.Live[p.Profile] >= model.Wanted(a, p.Profile), !held && fairshare.Unmet(a, p.Profile) <= 0:
 		return model.RejectOverTarget, fmt.Sprintf("has %d executors of profile %d; the target is %d", a.Live[p.Profile], p.Profile, model.Wanted(a, p.Profile))
 	case a.NextExecutor >= maxExecutorID:
 		return model.RejectOverTarget, "executor IDs exhausted"
 	}
-	if s := *t.meta.settings; model.CoresLeft(a, s) < p.Cores {
+	if s := *t.meta.settings; !held && fairshare.CoresLeft(a, s) < p.Cores {
 		return model.RejectOverCores, fmt.Sprintf("holds %d cores; %d more would exceed its limit of %d", a.CoresGranted, p.Cores, model.CoresLimit(a, s))
 	}
-	if r, why := t.checkLimits(a.Tenant(), prof.Amount(p.Cores)); r != model.RejectNone {
+	if r, why := t.checkLimits(a.Tenant(), prof.Amount(p.Cores)); !held && r != model.RejectNone {
 		return r, why
 	}
 	if need := model.GangNeeds(a); p.Profile == model.ProfileDefault && need > together {
@@ -116,12 +122,7 @@ func (t *tx) checkApp(a *model.App, p model.Placement, together int) (model.Reje
 const maxExecutorID = 1<<31 - 1
 
 // checkWorker validates a placement against the worker's state and free capacity.
-func (t *tx) checkWorker(w *model.Worker, prof model.Profile, p model.Placement) (model.Rejection, string) {
-	return checkWorkerWithUsage(w, t.usedOn(w.ID), prof, p)
-}
-
-// checkWorkerWithUsage is like checkWorker with the usage given by the caller.
-func checkWorkerWithUsage(w *model.Worker, used model.Usage, prof model.Profile, p model.Placement) (model.Rejection, string) {
+func checkWorker(w *model.Worker, used model.Usage, prof model.Profile, p model.Placement) (model.Rejection, string) {
 	switch {
 	case w.State != model.WorkerAlive:
 		return model.RejectWorkerNotAlive, fmt.Sprintf("state is %s", w.State)
@@ -200,10 +201,14 @@ func (t *tx) checkGang(gang []model.Placement) (model.Rejection, string) {
 	}
 	plan := a.Clone() // accumulates the simulated placements
 	var sum model.Amount
+	held := holdFor(a.Holds, gang[0]) >= 0
 	used := make(map[model.WorkerID]*model.Usage)
 	for i, p := range gang {
 		w, known := t.findWorker(p.Worker)
+		hold := holdFor(plan.Holds, p)
 		switch {
+		case held != (hold >= 0):
+			return model.RejectInvalid, "only some of the placements have a hold"
 		case p.App != a.ID:
 			return model.RejectInvalid, fmt.Sprintf("placements are for different applications, %s and %s", a.ID, p.App)
 		case !known:
@@ -215,18 +220,21 @@ func (t *tx) checkGang(gang []model.Placement) (model.Rejection, string) {
 			return r, why
 		}
 		sum = sum.Plus(1, a.Profiles[p.Profile].Amount(p.Cores))
-		if r, why := t.checkLimits(a.Tenant(), sum); r != model.RejectNone {
+		if r, why := t.checkLimits(a.Tenant(), sum); !held && r != model.RejectNone {
 			return r, why
 		}
 		u := used[w.ID]
 		if u == nil {
-			own := t.usedOn(w.ID).Clone()
+			own := t.usedFor(w, held).Clone()
 			u, used[w.ID] = &own, &own
 		}
-		if r, why := checkWorkerWithUsage(w, *u, plan.Profiles[p.Profile], p); r != model.RejectNone {
+		if r, why := checkWorker(w, *u, plan.Profiles[p.Profile], p); r != model.RejectNone {
 			return r, fmt.Sprintf("worker %s: %s", w.ID, why)
 		}
 		charge(u, &model.Executor{Cores: p.Cores, MemoryMiB: p.MemoryMiB, Resources: p.Resources})
+		if held {
+			plan.Holds = slices.Delete(plan.Holds, hold, hold+1)
+		}
 		plan.Live[p.Profile]++
 		plan.CoresGranted += p.Cores
 		plan.NextExecutor++

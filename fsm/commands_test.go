@@ -131,7 +131,7 @@ func TestCommands_StableFieldNumbers(t *testing.T) {
 		"register_app": 40, "finish_app": 41, "kill_app": 42, "set_targets": 43, "note_app": 44,
 		"create_token": 45, "revoke_token": 46, "record_audit": 47,
 		"place_executors": 50, "kill_executors": 51, "report_executors": 52,
-		"confirm_executors": 53, "expire_executors": 54, "settle_apps": 55,
+		"confirm_executors": 53, "expire_executors": 54, "settle_apps": 55, "preempt": 56,
 		"place_drivers": 60, "submit_driver": 61, "kill_driver": 62, "kill_drivers": 63, "expire_drivers": 64,
 		"drain_workers": 70, "undrain_workers": 71, "stop_drained": 72,
 	}
@@ -214,6 +214,10 @@ func samples() map[string]*replogv1.Command {
 		"expire_drivers":    expireDrivers("driver-20261201044000-0001"),
 	}
 	out["register_worker"].GetRegisterWorker().NewJournal = true
+	out["preempt"] = claims(model.Claim{
+		Claimant: sampleApp, Victims: []model.ExecutorRef{{App: sampleApp, Executor: 2}},
+		Holds: []model.Hold{{Profile: 1, Worker: "w1", Incarnation: 1, Cores: 2, UntilTick: 9}},
+	})
 	out["raise_feature_level"] = raiseLevel(2)
 	for name, c := range out {
 		env(withID(c, "req-"+name, 3))

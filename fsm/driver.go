@@ -90,6 +90,7 @@ func (t *tx) setDriver(d *model.Driver, state model.DriverState, reason string) 
 	case state.Queued() && !was.Queued():
 		t.enqueue(d)
 	case !state.Queued() && was.Queued():
+		t.dropHolds(d.ID.Owner(), everyHold)
 		t.dequeue(d)
 	}
 	if state.Terminal() {

@@ -43,7 +43,7 @@ func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorSt
 		if e.ReasonCode == model.ReasonSupervisorCrashed && policy.Failure.CountsCrashes {
 			t.countFailure(a, e)
 		}
-	case model.CauseNone, model.CauseKill:
+	case model.CauseNone, model.CauseKill, model.CausePreempted:
 	}
 }
 

@@ -14,7 +14,8 @@ import (
 // sums holds cluster-wide totals.
 type sums struct {
 	offered     model.Amount // by schedulable workers
-	driverCores int          // cores held by placed drivers
+	driverCores int          // cores of the drivers that are placed or have a hold
+	heldDrivers int          // drivers that have a hold
 }
 
 // Key prefixes in the deadline index. Runtime limit keys continue with the deadline tick. All keys
@@ -43,6 +44,10 @@ func (t *tx) indexWorker(w *model.Worker, by int) {
 
 func (t *tx) indexDriver(d *model.Driver, by int) {
 	t.sums.driverCores += by * driverCores(d)
+	if len(d.Holds) > 0 {
+		t.sums.heldDrivers += by
+		t.indexDeadline(holdKey(dueDriver, d.Holds, d.Number), by)
+	}
 	if d.Spec.MaxRuntimeMs > 0 && !d.State.Terminal() && d.State != model.DriverKilling {
 		t.indexDeadline(limitKey(dueDriver, d.SubmittedTick+d.Spec.MaxRuntimeMs, d.Number), by)
 	}
@@ -54,6 +59,9 @@ func (t *tx) indexApp(a *model.App, by int) {
 	}
 	if a.Spec.MaxRuntimeMs > 0 {
 		t.indexDeadline(limitKey(dueApp, a.SubmittedTick+a.Spec.MaxRuntimeMs, a.Number), by)
+	}
+	if len(a.Holds) > 0 {
+		t.indexDeadline(holdKey(dueApp, a.Holds, a.Number), by)
 	}
 	if len(a.Excluded) > 0 || len(a.Failures) > 0 {
 		t.indexDeadline(failuresKey(a.Number), by)
@@ -74,6 +82,7 @@ func (t *tx) sumsNow() sums {
 	for _, e := range t.drivers.dirty {
 		if !e.gone {
 			now.driverCores += driverCores(e.rec)
+			now.heldDrivers += len(e.rec.Holds)
 		}
 	}
 	for _, e := range t.workers.dirty {
@@ -103,7 +112,7 @@ func (s *state) overdue(kind byte, tick int64) []uint64 {
 func (v *View) HasDeadlines() bool { return v.s.deadlines.n > 0 }
 
 // Due returns the applications that SettleApps would change at tick, in registration order: those
-// with an expired runtime limit, exclusion or failure. It visits only indexed applications.
+// with an expired runtime limit, exclusion, failure, hold or preemption grace.
 func (v *View) Due(tick int64) []model.AppID {
 	due := v.s.overdue(dueApp, tick)
 	v.s.deadlines.tree.walkPrefix([]byte{dueFailures}, func(key string, _ struct{}) bool {
@@ -124,7 +133,7 @@ func (v *View) Due(tick int64) []model.AppID {
 }
 
 // TimedOutDrivers returns the drivers that have exceeded their maximum runtime at tick and are not
-// yet being killed.
+// yet being killed, and those whose hold has expired.
 func (v *View) TimedOutDrivers(tick int64) []model.DriverID {
 	var out []model.DriverID
 	for _, n := range v.s.overdue(dueDriver, tick) {
@@ -146,6 +155,10 @@ func (c *checker) checkDerived() {
 	})
 	c.s.drivers.walk(nil, func(d *model.Driver) bool {
 		want.driverCores += driverCores(d)
+		if len(d.Holds) > 0 {
+			want.heldDrivers++
+			due[string(holdKey(dueDriver, d.Holds, d.Number))] = true
+		}
 		if d.Spec.MaxRuntimeMs > 0 && !d.State.Terminal() && d.State != model.DriverKilling {
 			due[string(limitKey(dueDriver, d.SubmittedTick+d.Spec.MaxRuntimeMs, d.Number))] = true
 		}
@@ -158,12 +171,21 @@ func (c *checker) checkDerived() {
 		if a.Spec.MaxRuntimeMs > 0 {
 			due[string(limitKey(dueApp, a.SubmittedTick+a.Spec.MaxRuntimeMs, a.Number))] = true
 		}
+		if len(a.Holds) > 0 {
+			due[string(holdKey(dueApp, a.Holds, a.Number))] = true
+		}
 		if len(a.Excluded)+len(a.Failures) > 0 {
 			due[string(failuresKey(a.Number))] = true
 		}
 		return true
 	})
-	if c.s.sums.driverCores != want.driverCores || !c.s.sums.offered.Equal(want.offered) {
+	c.s.executors.walk(nil, func(e *model.Executor) bool {
+		if inGrace(e) {
+			due[string(graceKey(e))] = true
+		}
+		return true
+	})
+	if c.s.sums.driverCores != want.driverCores || c.s.sums.heldDrivers != want.heldDrivers || !c.s.sums.offered.Equal(want.offered) {
 		c.bad("totals are %+v, recomputed %+v", c.s.sums, want)
 	}
 	if c.s.deadlines.n != len(due) {
@@ -177,9 +199,9 @@ func (c *checker) checkDerived() {
 	})
 }
 
-// driverCores returns the driver's cores if it is placed, and 0 otherwise.
+// driverCores returns the driver's cores if it is placed or has a hold, and 0 otherwise.
 func driverCores(d *model.Driver) int {
-	if d.State.Terminal() || d.State.Queued() {
+	if d.State.Terminal() || d.State.Queued() && len(d.Holds) == 0 {
 		return 0
 	}
 	return d.Spec.Cores
@@ -189,6 +211,15 @@ func driverCores(d *model.Driver) int {
 // caller must handle an unset share.
 func maxDriverCores(s *model.Settings, offered int) int {
 	return int(int64(offered) * int64(s.DriverShareMilli) / 1000)
+}
+
+// admittedDrivers counts the drivers that max_drivers limits: those that are placed or have a hold.
+func (t *tx) admittedDrivers() int {
+	n := t.drivers.n - t.endedDrivers.n - t.waiting.n
+	if t.holds.n > 0 {
+		n += t.sumsNow().heldDrivers
+	}
+	return n
 }
 
 // overDriverShare reports whether placing d would exceed driver_share. It also returns the current

@@ -35,6 +35,7 @@ func (s *state) checkInvariants() error {
 	}
 	c.checkWorkers()
 	c.checkHeld()
+	c.checkHolds()
 	c.checkDerived()
 	c.checkApps()
 	c.checkExecutors()

@@ -44,7 +44,7 @@ func (t *tx) handleJobExit(a *model.App, e *model.Executor) {
 		acquit(j, e.Worker)
 	case model.CauseApp, model.CauseStart:
 		t.failAttempt(a, e)
-	case model.CauseNone, model.CauseInfra, model.CauseKill:
+	case model.CauseNone, model.CauseInfra, model.CauseKill, model.CausePreempted:
 		requeue(a, e)
 	}
 	switch total := a.Spec.Completions; {

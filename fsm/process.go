@@ -69,7 +69,9 @@ func (t *tx) placeProcess(e *model.Executor, w *model.Worker) {
 func (t *tx) moveProcess(e *model.Executor, state model.ExecutorState, reason string) *model.Executor {
 	e = t.editProcess(e)
 	before := e.State
+	t.countVictim(e, -1)
 	e.State, e.StateTick = state, t.tick
+	t.countVictim(e, 1)
 	if reason != "" || state == model.ExecutorRunning { // RUNNING clears the launch's progress
 		e.Reason = model.TrimReason(reason)
 	}
@@ -91,6 +93,9 @@ func (t *tx) killProcess(ref model.ExecutorRef, reason string) (*model.Executor,
 	e, ok := t.findProcess(ref)
 	if !ok || !e.State.CanBecome(model.ExecutorKilling) {
 		return nil, false
+	}
+	if e.PreemptTick > 0 {
+		reason = "" // keep the name of the claimant
 	}
 	return t.moveProcess(e, model.ExecutorKilling, reason), true
 }
@@ -125,6 +130,10 @@ const (
 func (t *tx) endProcess(e *model.Executor, how exitStatus) {
 	e = t.editProcess(e)
 	before, key := e.State, processKey(e.Ref())
+	if e.PreemptTick > 0 {
+		t.countVictim(e, -1)
+		how = preemptedExit(e, how)
+	}
 	t.release(e)
 	t.executors.remove(key)
 	t.byWorker.remove(byWorkerKey(e.Worker, key))

@@ -298,6 +298,7 @@ func (t *tx) releaseApp(a *model.App, reason string) {
 	if inSparkIndex(a) {
 		t.spark.remove(sparkKey(a.Principal, a.Spec.Spark))
 	}
+	t.dropHolds(a.ID, everyHold)
 	a.Quarantined, a.Excluded, a.BackoffUntil, a.Backoff = false, nil, 0, 0
 	for _, e := range t.executors.collect(numKey(a.Number)) {
 		t.killProcess(e.Ref(), reason)

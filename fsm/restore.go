@@ -72,6 +72,7 @@ func readSnapshot(r io.Reader, batch uint64) (*state, error) {
 		return nil, err
 	}
 	b.t.recountHeld()
+	b.t.recountHolds()
 	s := b.t.commit()
 	if h := s.hash.bytes(); !bytes.Equal(h[:], trailer.GetStateHash()) {
 		return nil, snapshotErrorf("state hash mismatch: stored %x, computed %x", trailer.GetStateHash(), h)

@@ -15,9 +15,9 @@ type Scheduling struct {
 func (v *Scheduling) Settings() model.Settings { return *v.s.meta.settings }
 
 // SchedulableWorkers visits the ALIVE workers that are not overcommitted and have no disk fault, in
-// ID order, until visit returns false.
+// ID order, until visit returns false. Here and below, used includes the free capacity that is held.
 func (v *Scheduling) SchedulableWorkers(visit func(w *model.Worker, used model.Usage) bool) {
-	v.s.workers.walk(nil, func(w *model.Worker) bool { return !w.Schedulable() || visit(w, v.s.used(w.ID)) })
+	v.s.workers.walk(nil, func(w *model.Worker) bool { return !w.Schedulable() || visit(w, v.s.usedOrHeld(w)) })
 }
 
 // SchedulableWorker looks up a schedulable worker.
@@ -26,7 +26,7 @@ func (v *Scheduling) SchedulableWorker(id model.WorkerID) (w *model.Worker, used
 	if !ok || !w.Schedulable() {
 		return nil, model.Usage{}, false
 	}
-	return w, v.s.used(id), true
+	return w, v.s.usedOrHeld(w), true
 }
 
 // ActiveApps visits the active applications in registration order until visit returns false.
@@ -68,7 +68,7 @@ func (v *Scheduling) DueGangs(visit func(a *model.App) bool) {
 
 // gangDue returns the tick at which capacity is reserved for the application, or 0 for never.
 func gangDue(a *model.App, s *model.Settings) int64 {
-	if s.GangAfterMs == 0 || model.GangNeeds(a) == 0 {
+	if s.GangAfterMs == 0 || model.GangNeeds(a) == 0 || len(a.Holds) > 0 {
 		return 0
 	}
 	return model.WaitingSince(a) + s.GangAfterMs
@@ -141,28 +141,37 @@ func excluded(a *model.App, w model.WorkerID, tick int64) bool {
 	return false
 }
 
-// WaitingDrivers visits the queued drivers that are not in backoff, in submission order, until
+// WaitingDrivers visits the queued drivers that have no backoff or hold, in submission order, until
 // visit returns false.
 func (v *Scheduling) WaitingDrivers(visit func(*model.Driver) bool) {
-	v.s.queuedDrivers(func(d *model.Driver) bool { return d.BackoffUntil > v.tick || visit(d) })
+	v.s.queuedDrivers(func(d *model.Driver) bool { return d.BackoffUntil > v.tick || len(d.Holds) > 0 || visit(d) })
 }
 
-// WaitingDriver looks up a queued driver that is not in backoff.
+// WaitingDriver looks up a queued driver that has no backoff or hold.
 func (v *Scheduling) WaitingDriver(id model.DriverID) (*model.Driver, bool) {
 	d, ok := v.s.driver(id)
-	return d, ok && d.State.Queued() && d.BackoffUntil <= v.tick
+	return d, ok && d.State.Queued() && d.BackoffUntil <= v.tick && len(d.Holds) == 0
 }
 
-// PlacedDrivers counts the drivers that have a worker now.
-func (v *Scheduling) PlacedDrivers() int { return v.s.placedDrivers() }
+// PlacedDrivers counts the drivers that have a worker or a hold.
+func (v *Scheduling) PlacedDrivers() int { return v.s.placedDrivers() + v.s.sums.heldDrivers }
 
 // HoldingDrivers visits the drivers that have a worker now, in submission order, until visit returns
-// false. It does not scan queued or terminated drivers.
+// false. Those with a hold follow, as if they were placed. It does not scan the other drivers.
 func (v *Scheduling) HoldingDrivers(visit func(*model.Driver) bool) {
+	more := true
 	v.s.executors.walk(numKey(attemptBit)[:1], func(e *model.Executor) bool {
 		d, ok := v.s.driver(model.DriverID(e.App))
-		return !ok || visit(d)
+		more = !ok || visit(d)
+		return more
 	})
+	for _, id := range v.Holders() {
+		if d, ok := v.s.driver(model.DriverID(id)); ok && more {
+			placed := *d
+			placed.Worker = d.Holds[0].Worker
+			more = visit(&placed)
+		}
+	}
 }
 
 // DriverCursor returns the worker of the latest driver placement.
@@ -188,7 +197,7 @@ func (v *Scheduling) Tick() int64 { return v.tick }
 // PresentWorkers visits the workers that are not DEAD or LEFT, in ID order, until visit returns
 // false.
 func (v *Scheduling) PresentWorkers(visit func(w *model.Worker, used model.Usage) bool) {
-	v.s.workers.walk(nil, func(w *model.Worker) bool { return w.State.Gone() || visit(w, v.s.used(w.ID)) })
+	v.s.workers.walk(nil, func(w *model.Worker) bool { return w.State.Gone() || visit(w, v.s.usedOrHeld(w)) })
 }
 
 // HoldingExecutors visits every unfinished executor, by application number and

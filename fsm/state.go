@@ -40,6 +40,8 @@ type state struct {
 	byWorker     index[struct{}]             // worker id, 0, executor key: unfinished ones
 	usage        index[*model.Usage]         // by worker id; absent = nothing in use
 	held         index[model.Amount]         // by model.Account; kept while countsHeld
+	holds        index[model.Amount]         // by worker id, 0, owner; see holds.go
+	victims      index[model.Amount]         // by worker id
 	byReq        index[uint64]               // request ID -> app number, after the cached result is evicted
 	spark        index[uint64]               // sparkKey -> application number; see inSparkIndex
 	ended        index[uint64]               // (ended tick, number) -> number
@@ -77,6 +79,8 @@ func newState() *state {
 		byWorker:     newIndex[struct{}](),
 		usage:        newIndex[*model.Usage](),
 		held:         newIndex[model.Amount](),
+		holds:        newIndex[model.Amount](),
+		victims:      newIndex[model.Amount](),
 		byReq:        newIndex[uint64](),
 		spark:        newIndex[uint64](),
 		ended:        newIndex[uint64](),

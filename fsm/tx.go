@@ -43,7 +43,7 @@ type tx struct {
 	byWorker                          indexTx[struct{}]
 	usage                             indexTx[*model.Usage]
 	ownUsage                          map[model.WorkerID]*model.Usage
-	held                              indexTx[model.Amount]
+	held, holds, victims              indexTx[model.Amount]
 	byReq, spark                      indexTx[uint64]
 	ended                             indexTx[uint64]
 	idle                              indexTx[uint64]
@@ -70,6 +70,7 @@ func begin(s *state, index, batch uint64) *tx {
 		driverReq: s.driverReq.begin(), endedDrivers: s.endedDrivers.begin(), byDriver: s.byDriver.begin(),
 		waiting: s.waiting.begin(), reqOrder: s.reqOrder.begin(), refusals: s.refusals.begin(), backlogs: s.backlogs.begin(),
 		deadlines: s.deadlines.begin(), historyOrder: s.historyOrder.begin(),
+		holds: s.holds.begin(), victims: s.victims.begin(),
 	}
 	t.masters = s.masters.begin(t, (*model.Master).Clone, t.hasher.master)
 	t.workers = s.workers.begin(t, cloneWorker, t.hasher.worker)
@@ -81,6 +82,7 @@ func begin(s *state, index, batch uint64) *tx {
 	t.drivers = s.drivers.begin(t, (*model.Driver).Clone, t.hasher.driver)
 	t.history = s.history.begin(t, nil, t.hasher.history)
 	t.workers.reindex, t.apps.reindex, t.drivers.reindex = t.indexWorker, t.indexApp, t.indexDriver
+	t.executors.reindex = t.indexExecutor
 	return t
 }
 
@@ -111,6 +113,7 @@ func (t *tx) commit() *state {
 		driverReq: t.driverReq.commit(), endedDrivers: t.endedDrivers.commit(), byDriver: t.byDriver.commit(),
 		waiting: t.waiting.commit(), reqOrder: t.reqOrder.commit(), refusals: t.refusals.commit(), backlogs: t.backlogs.commit(),
 		historyOrder: t.historyOrder.commit(),
+		holds:        t.holds.commit(), victims: t.victims.commit(),
 	}
 	// Committing the tables updates the deadline index and totals, so these come last.
 	next.deadlines, next.sums = t.deadlines.commit(), t.sums
@@ -141,6 +144,7 @@ func (t *tx) apply(c *replogv1.Command) Result {
 	}
 	res.Index = t.index
 	if res.Rejection == model.RejectNone {
+		t.settleHolds()
 		t.cacheResult(c.GetRequestId(), res)
 		t.expireHistory()
 	}
@@ -218,6 +222,8 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 		return t.expireExecutors(k.ExpireExecutors)
 	case *replogv1.Command_SettleApps:
 		return t.settleApps(k.SettleApps)
+	case *replogv1.Command_Preempt:
+		return t.preempt(k.Preempt)
 	case *replogv1.Command_PlaceDrivers:
 		return t.placeDrivers(k.PlaceDrivers)
 	case *replogv1.Command_SubmitDriver:

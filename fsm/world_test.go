@@ -248,6 +248,14 @@ func settle(apps ...string) *replogv1.Command {
 	return &replogv1.Command{Kind: &replogv1.Command_SettleApps{SettleApps: &replogv1.SettleApps{Apps: apps}}}
 }
 
+func claims(list ...model.Claim) *replogv1.Command {
+	p := &replogv1.Preempt{}
+	for _, c := range list {
+		p.Claims = append(p.Claims, codec.ClaimToProto(c))
+	}
+	return &replogv1.Command{Kind: &replogv1.Command_Preempt{Preempt: p}}
+}
+
 func targets(app model.AppID, profile, count int32) *replogv1.Command {
 	return &replogv1.Command{Kind: &replogv1.Command_SetTargets{SetTargets: &replogv1.SetTargets{
 		App: string(app), Token: token, Totals: []*replogv1.ProfileCount{{Id: profile, Count: count}},

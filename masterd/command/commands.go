@@ -118,6 +118,15 @@ func NoteApp(app model.AppID, reason string) *replogv1.Command {
 	}
 }
 
+// Preempt stops executors and holds their capacity for the claimants.
+func Preempt(claims []model.Claim) *replogv1.Command {
+	p := &replogv1.Preempt{}
+	for _, c := range claims {
+		p.Claims = append(p.Claims, codec.ClaimToProto(c))
+	}
+	return &replogv1.Command{Principal: "master", Kind: &replogv1.Command_Preempt{Preempt: p}}
+}
+
 // SettleApps makes the FSM reevaluate applications whose deadlines have passed.
 func SettleApps(apps []model.AppID) *replogv1.Command {
 	names := make([]string, 0, len(apps))
@@ -145,7 +154,7 @@ func executorNumbers(ids []model.ExecutorID) []int32 {
 	return out
 }
 
-// ExpireDrivers terminates drivers that exceeded their maximum runtime.
+// ExpireDrivers terminates drivers that exceeded their maximum runtime, and ends expired holds.
 func ExpireDrivers(drivers []model.DriverID) *replogv1.Command {
 	names := make([]string, 0, len(drivers))
 	for _, id := range drivers {

@@ -531,6 +531,9 @@ func (s *workerSession) drain(ctx context.Context, t model.DrainTerms) error {
 
 func killRequest(v *fsm.View, fence wire.Fence, ref model.ExecutorRef, reason string) *wire.KillRequest {
 	spec, _ := launchSpec(v, ref.App)
+	if e, ok := v.Executor(ref); ok && e.PreemptTick > 0 { // its owner must not keep the claimant waiting
+		spec.KillGraceMs = min(spec.KillGraceMs, v.Settings().KillGraceMs)
+	}
 	return &wire.KillRequest{Fence: fence, Ref: ref, GraceMs: spec.KillGraceMs, Reason: reason, Overtime: overtime(v, ref)}
 }
 

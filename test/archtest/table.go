@@ -114,6 +114,7 @@ func layers() map[string]Layer {
 		"internal/cgroup":               {0, "cgroup control files"},
 		"internal/datadir":              {0, "private data directories"},
 		"internal/dirtree":              {0, "removal of directory trees that workloads have written"},
+		"internal/fairshare":            {1, "the rules of preemption, for the fsm and the scheduler"},
 		"internal/hang":                 {0, "timeouts for calls to a hung volume"},
 		"internal/lifecycle":            {0, "actor group"},
 		"internal/localcluster":         {2, "daemons as local processes, and their endpoint files"},

@@ -1,0 +1,320 @@
+package fsm
+
+import (
+	"encoding/binary"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/btree"
+
+	"github.com/hearthd/hearth/internal/fairshare"
+	"github.com/hearthd/hearth/model"
+)
+
+// A hold is stored in its owner's record. Two derived indexes give each worker's totals: holds by
+// (worker, owner), and victims by worker. On every worker, used - victims + holds <= offer.
+
+// holder is an application or a driver, as the owner of holds. Its slice is replaced, never modified.
+type holder struct {
+	id       model.AppID
+	tenant   model.Tenant
+	holds    []model.Hold
+	profiles map[int]model.Profile
+	require  map[string]string
+}
+
+func (o *holder) amount(h model.Hold) model.Amount { return o.profiles[h.Profile].Amount(h.Cores) }
+
+func (t *tx) holder(id model.AppID) holder {
+	if a, ok := t.findApp(id); ok {
+		return holder{id, a.Tenant(), a.Holds, a.Profiles, a.Spec.Require}
+	}
+	d, ok := t.findDriver(model.DriverID(id))
+	if !ok { // only in a corrupt snapshot
+		return holder{id: id}
+	}
+	return holder{id, d.Tenant(), d.Holds, map[int]model.Profile{model.ProfileDefault: d.Spec.Profile()}, d.Spec.Require}
+}
+
+func addAmount(x *indexTx[model.Amount], key []byte, n int, amount model.Amount) {
+	sum, _ := x.get(key)
+	if sum = sum.Plus(n, amount); sum.Cores == 0 {
+		x.remove(key)
+	} else {
+		x.put(key, sum)
+	}
+}
+
+func (t *tx) indexHold(o *holder, h model.Hold, n int) {
+	addAmount(&t.holds, byWorkerKey(h.Worker, []byte(o.id)), n, o.amount(h))
+}
+
+// countVictim adds e to its worker's victims, or removes it. A STUCK victim may never exit, so nobody
+// may wait for it.
+func (t *tx) countVictim(e *model.Executor, n int) {
+	if e.PreemptTick > 0 && e.State != model.ExecutorStuck {
+		addAmount(&t.victims, []byte(e.Worker), n, e.Amount())
+	}
+}
+
+// recountHolds rebuilds both indexes from the records.
+func (t *tx) recountHolds() {
+	t.holds, t.victims = newIndex[model.Amount]().begin(), newIndex[model.Amount]().begin()
+	index := func(id model.AppID, holds []model.Hold) bool {
+		for _, h := range holds {
+			o := t.holder(id)
+			t.indexHold(&o, h, 1)
+		}
+		return true
+	}
+	t.apps.walk(nil, func(a *model.App) bool { return index(a.ID, a.Holds) })
+	t.drivers.walk(nil, func(d *model.Driver) bool { return index(d.ID.Owner(), d.Holds) })
+	t.executors.walk(nil, func(e *model.Executor) bool { t.countVictim(e, 1); return true })
+}
+
+func (t *tx) chargeHold(o *holder, h model.Hold, n int) {
+	t.account(o.tenant, n, o.amount(h))
+	t.indexHold(o, h, n)
+	if _, ok := t.findWorker(h.Worker); ok {
+		t.editWorker(h.Worker) // the scheduler must read its free capacity again
+	}
+}
+
+func (t *tx) storeHolds(id model.AppID, holds []model.Hold) {
+	if a, ok := t.findApp(id); ok {
+		t.editApp(a.Number).Holds = holds
+	} else if d, ok := t.findDriver(model.DriverID(id)); ok {
+		t.editDriver(d.Number).Holds = holds
+	}
+}
+
+// addHolds gives an application or driver holds that outlast victims which are marked now.
+func (t *tx) addHolds(id model.AppID, holds ...model.Hold) {
+	o, s := t.holder(id), t.meta.settings
+	all := slices.Clip(o.holds)
+	for _, h := range holds {
+		h.UntilTick = t.tick + s.PreemptGraceMs + s.KillGraceMs + model.HoldSlackMs
+		t.chargeHold(&o, h, 1)
+		all = append(all, h)
+	}
+	t.storeHolds(id, all)
+}
+
+// dropHolds ends the holds that drop selects. It is called for each hold, newest first.
+func (t *tx) dropHolds(id model.AppID, drop func(i int, h model.Hold) bool) {
+	o := t.holder(id)
+	var kept []model.Hold
+	for i, h := range slices.Backward(o.holds) {
+		if drop(i, h) {
+			t.chargeHold(&o, h, -1)
+		} else {
+			kept = append(kept, h)
+		}
+	}
+	if len(kept) < len(o.holds) {
+		slices.Reverse(kept)
+		t.storeHolds(id, kept)
+	}
+}
+
+func everyHold(int, model.Hold) bool { return true }
+
+func (t *tx) expireHolds(id model.AppID) {
+	t.dropHolds(id, func(_ int, h model.Hold) bool { return h.UntilTick < t.tick })
+}
+
+// holdFor returns the position of the hold that a placement uses, or -1.
+func holdFor(holds []model.Hold, p model.Placement) int {
+	return slices.IndexFunc(holds, func(h model.Hold) bool {
+		return h.Worker == p.Worker && h.Profile == p.Profile && h.Cores == p.Cores
+	})
+}
+
+func holdable(w *model.Worker, h model.Hold, require map[string]string) bool {
+	return w.Schedulable() && w.Incarnation == h.Incarnation && model.HasLabels(w, require)
+}
+
+// settleHolds ends the holds that a command has made useless or impossible. It looks only at the records
+// that the batch has changed.
+func (t *tx) settleHolds() {
+	if t.holds.n == 0 {
+		return
+	}
+	if !t.meta.settings.Preempts() {
+		for _, id := range holdersOn(t.holds.now(), nil) {
+			t.dropHolds(id, everyHold)
+		}
+	}
+	for _, e := range t.workers.dirty {
+		w := e.rec
+		for _, id := range holdersOn(t.holds.now(), workerPrefix(w.ID)) {
+			require := t.holder(id).require
+			t.dropHolds(id, func(_ int, h model.Hold) bool {
+				return h.Worker == w.ID && (!holdable(w, h, require) || fairshare.Overdrawn(t.room(w.ID)))
+			})
+		}
+	}
+	for _, e := range t.apps.dirty {
+		if len(e.rec.Holds) > 0 {
+			t.trimHolds(e.rec)
+		}
+	}
+}
+
+// trimHolds ends the holds that a writable application no longer wants or may not use.
+func (t *tx) trimHolds(a *model.App) {
+	t.dropHolds(a.ID, func(_ int, h model.Hold) bool { return a.Quarantined || excluded(a, h.Worker, t.tick) })
+	unmet := make(map[int]int, len(a.Profiles))
+	for id := range a.Profiles {
+		unmet[id] = fairshare.Unmet(a, id)
+	}
+	t.dropHolds(a.ID, func(_ int, h model.Hold) bool {
+		unmet[h.Profile]++
+		return unmet[h.Profile] <= 0
+	})
+	if fairshare.Held(a, model.ProfileDefault) < model.GangNeeds(a) {
+		t.dropHolds(a.ID, func(_ int, h model.Hold) bool { return h.Profile == model.ProfileDefault })
+	}
+}
+
+type amounts = *btree.Map[string, model.Amount]
+
+// holdersOn returns the owners of the holds whose keys have a prefix, sorted by ID.
+func holdersOn(holds amounts, prefix []byte) []model.AppID {
+	var ids []model.AppID
+	walkPrefix(holds, prefix, func(key string, _ model.Amount) bool {
+		ids = append(ids, model.AppID(key[strings.IndexByte(key, 0)+1:]))
+		return true
+	})
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// promised returns a worker's holds minus its victims.
+func promised(holds, victims amounts, id model.WorkerID) model.Amount {
+	leaving, _ := victims.Get(string(id))
+	sum := model.Amount{}.Plus(-1, leaving)
+	walkPrefix(holds, workerPrefix(id), func(_ string, held model.Amount) bool {
+		sum = sum.Plus(1, held)
+		return true
+	})
+	return sum
+}
+
+func roomOf(w *model.Worker, used model.Usage, promised model.Amount) model.Amount {
+	inUse := model.Executor{Cores: used.Cores, MemoryMiB: used.MemoryMiB, Resources: used.Resources}
+	return w.Offer.Amount().Plus(-1, inUse.Amount()).Plus(-1, promised)
+}
+
+// room implements fairshare.State.Room. The worker must exist.
+func (t *tx) room(id model.WorkerID) model.Amount {
+	w, _ := t.findWorker(id)
+	return roomOf(w, t.usedOn(id), promised(t.holds.now(), t.victims.now(), id))
+}
+
+// withHolds returns the usage as work without a hold sees it: free capacity counts as used as far as the
+// victims do not cover the holds. It sets aside the last free addresses.
+func withHolds(holds, victims amounts, w *model.Worker, used model.Usage) model.Usage {
+	if holds.Len() == 0 {
+		return used
+	}
+	more := promised(holds, victims, w.ID)
+	used.Cores += max(more.Cores, 0)
+	used.MemoryMiB += max(more.MemoryMiB, 0)
+	for name, n := range more.Resources {
+		if n <= 0 {
+			continue
+		}
+		free := slices.DeleteFunc(slices.Clone(w.Offer.Resources[name]), func(a string) bool { return slices.Contains(used.Resources[name], a) })
+		if used.Resources = used.Resources.Clone(); used.Resources == nil {
+			used.Resources = model.Resources{}
+		}
+		used.Resources[name] = append(used.Resources[name], free[max(len(free)-n, 0):]...)
+	}
+	return used
+}
+
+// usedFor returns the usage against which a placement is checked.
+func (t *tx) usedFor(w *model.Worker, hasHold bool) model.Usage {
+	if hasHold {
+		return t.usedOn(w.ID)
+	}
+	return withHolds(t.holds.now(), t.victims.now(), w, t.usedOn(w.ID))
+}
+
+func (s *state) usedOrHeld(w *model.Worker) model.Usage {
+	return withHolds(s.holds.tree.m, s.victims.tree.m, w, s.used(w.ID))
+}
+
+// holdKey returns the deadline key of the first of the holds to expire.
+func holdKey(kind byte, holds []model.Hold, number uint64) []byte {
+	first := holds[0].UntilTick
+	for _, h := range holds {
+		first = min(first, h.UntilTick)
+	}
+	return limitKey(kind, first, number)
+}
+
+// graceKey returns the deadline key of a victim, which makes its application due at PreemptTick.
+func graceKey(e *model.Executor) []byte {
+	app, _ := e.App.Number()
+	return binary.BigEndian.AppendUint64(limitKey(dueApp, e.PreemptTick-1, uint64(e.ID)), app)
+}
+
+func (t *tx) indexExecutor(e *model.Executor, by int) {
+	if inGrace(e) {
+		t.indexDeadline(graceKey(e), by)
+	}
+}
+
+// Holders returns the applications and drivers that have holds, sorted by ID.
+func (v *Scheduling) Holders() []model.AppID { return holdersOn(v.s.holds.tree.m, nil) }
+
+// Room returns the capacity of a worker that is free or being freed by preemption, and is not held.
+func (v *Scheduling) Room(id model.WorkerID) model.Amount {
+	w, ok := v.s.worker(id)
+	if !ok {
+		return model.Amount{}
+	}
+	return roomOf(w, v.s.used(id), promised(v.s.holds.tree.m, v.s.victims.tree.m, id))
+}
+
+// Usage returns what the processes on a worker use. Unlike SchedulableWorker, it leaves out holds.
+func (v *Scheduling) Usage(id model.WorkerID) model.Usage { return v.s.used(id) }
+
+// WorkerExecutors visits the unfinished processes on a worker until visit returns false.
+func (v *Scheduling) WorkerExecutors(id model.WorkerID, visit func(*model.Executor) bool) {
+	v.s.walkWorker(id, visit)
+}
+
+// checkHolds verifies the holds, the victims and their indexes.
+func (c *checker) checkHolds() {
+	want := begin(c.s, c.s.index, 0)
+	want.recountHolds()
+	if !sameAmounts(c.s.holds.tree.m, want.holds.now()) || !sameAmounts(c.s.victims.tree.m, want.victims.now()) {
+		c.bad("the index of holds or of victims differs from the records")
+	}
+	for _, id := range holdersOn(want.holds.now(), nil) {
+		o := want.holder(id)
+		a, isApp := c.s.app(id)
+		d, isDriver := c.s.driver(model.DriverID(id))
+		for _, h := range o.holds {
+			switch w, ok := c.s.worker(h.Worker); {
+			case !c.s.meta.settings.Preempts(), !ok, !holdable(w, h, o.require), fairshare.Overdrawn(want.room(w.ID)):
+				c.bad("%s: hold %+v is disabled, or its worker cannot honor it", id, h)
+			case isApp && fairshare.Unmet(a, h.Profile) < 0, isDriver && (!d.State.Queued() || len(d.Holds) > 1):
+				c.bad("%s: hold %+v exceeds its demand", id, h)
+			}
+		}
+	}
+	c.s.executors.walk(nil, func(e *model.Executor) bool {
+		if e.PreemptTick != 0 && (!e.Leaving || model.IsDriver(e.App)) {
+			c.bad("process %s: is preempted, but is a driver or is not leaving", e.Ref())
+		}
+		return true
+	})
+}
+
+func sameAmounts(a, b amounts) bool {
+	return slices.Equal(a.Keys(), b.Keys()) && slices.EqualFunc(a.Values(), b.Values(), model.Amount.Equal)
+}

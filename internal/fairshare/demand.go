@@ -1,0 +1,92 @@
+package fairshare
+
+import "github.com/hearthd/hearth/model"
+
+// Demand is what a driver, or one profile of an application, may claim.
+type Demand struct {
+	Claimant model.AppID // or DriverID.Owner
+	Tenant   model.Tenant
+	Profile  int
+	Size     model.Profile
+	Require  map[string]string
+	// Count and Cores bound the processes and their total cores. Count is 0 if nothing may be claimed.
+	Count, Cores int
+	// Gang is the number of processes that must be claimed together, at least 1.
+	Gang int
+}
+
+// Held returns the number of an application's holds for a profile.
+func Held(a *model.App, profile int) (n int) {
+	for _, h := range a.Holds {
+		if h.Profile == profile {
+			n++
+		}
+	}
+	return n
+}
+
+// CoresLeft is like model.CoresLeft, but also counts the application's holds.
+func CoresLeft(a *model.App, s model.Settings) int {
+	left := model.CoresLeft(a, s)
+	if model.CoresLimit(a, s) > 0 {
+		for _, h := range a.Holds {
+			left -= h.Cores
+		}
+	}
+	return left
+}
+
+// Unmet returns how many executors of a profile the application wants beyond its live ones and holds.
+func Unmet(a *model.App, profile int) int {
+	return model.Wanted(a, profile) - a.Live[profile] - Held(a, profile)
+}
+
+// AppDemand returns the demand of one profile. An application with recent failures may claim nothing,
+// so that a crash loop evicts nobody.
+func AppDemand(a *model.App, profile int, s model.Settings) Demand {
+	d := Demand{
+		Claimant: a.ID, Tenant: a.Tenant(), Profile: profile, Size: a.Profiles[profile], Require: a.Spec.Require,
+		Count: Unmet(a, profile), Cores: CoresLeft(a, s), Gang: 1,
+	}
+	if profile == model.ProfileDefault {
+		d.Gang = max(model.GangNeeds(a)-Held(a, profile), 1)
+	}
+	if a.Backoff > 0 || a.Quarantined || d.Count < 0 || d.Cores < d.Gang*max(d.Size.Cores, 1) {
+		d.Count = 0
+	}
+	return d
+}
+
+// DriverDemand returns the demand of a driver. It does not apply max_drivers, driver_share or
+// driver_headroom. A driver keeps its last backoff after a stable run, so only a second failure in a
+// row counts as a crash loop.
+func DriverDemand(d *model.Driver) Demand {
+	out := Demand{
+		Claimant: d.ID.Owner(), Tenant: d.Tenant(), Size: d.Spec.Profile(), Require: d.Spec.Require,
+		Cores: d.Spec.Cores, Gang: 1,
+	}
+	if d.State.Queued() && len(d.Holds) == 0 && d.Backoff <= model.BackoffFirstMs {
+		out.Count = 1
+	}
+	return out
+}
+
+// Fits reports whether room covers need.
+func Fits(room, need model.Amount) bool {
+	for name, n := range need.Resources {
+		if room.Resources[name] < n {
+			return false
+		}
+	}
+	return room.Cores >= need.Cores && room.MemoryMiB >= need.MemoryMiB
+}
+
+// Overdrawn reports whether any resource of a is negative.
+func Overdrawn(a model.Amount) bool {
+	for _, n := range a.Resources {
+		if n < 0 {
+			return true
+		}
+	}
+	return a.Cores < 0 || a.MemoryMiB < 0
+}
