@@ -311,6 +311,9 @@ func (s *driverSession) describe(v *fsm.View, e *model.Executor) wire.DriverExec
 		Reason: e.Reason, ReasonCode: e.ReasonCode,
 		Secret: e.Secret, Profile: e.Profile, Index: e.ChangeIndex,
 	}
+	if e.PreemptTick > 0 && !d.Terminal {
+		d.Cause = model.CausePreempted // the state alone could also mean a drain
+	}
 	if s.spark {
 		s.describeForSpark(v, &d)
 	} else if w, ok := v.Worker(e.Worker); ok {

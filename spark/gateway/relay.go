@@ -9,13 +9,17 @@ import (
 	"github.com/hearthd/hearth/wire"
 )
 
-// A decommissioned executor drops its blocks if it finds no peer, so the notice waits until a
+// A decommissioned executor drops its blocks if it finds no peer, so a drain's notice waits until a
 // replacement has had time to register with the driver.
 const (
 	peerReadyAfter      = 15 * time.Second
 	maxDecommissionWait = 30 * time.Second
 	decommissionPoll    = time.Second
 )
+
+// preemptionRepeat is the interval between the notices for a preempted executor. A driver drops a
+// notice for an executor that has not registered yet.
+const preemptionRepeat = 2 * time.Second
 
 // blamelessExit is Spark's ExecutorExitCode.HEARTBEAT_FAILURE, which a driver does not count against
 // tasks. See StandaloneSchedulerBackend.executorRemoved.
@@ -27,9 +31,17 @@ type relay struct {
 	dialect message.Dialect
 	// executors holds the unfinished executors that the relay has seen.
 	executors map[model.ExecutorID]executor
-	// held maps the executors whose decommission notice is pending to the time of the drain.
-	held map[model.ExecutorID]time.Time
-	due  <-chan time.Time // fires when decommission should be called again
+	// notices holds the decommission notices that are still to be sent.
+	notices map[model.ExecutorID]notice
+	due     <-chan time.Time // fires when decommission should be called again
+}
+
+// notice tells a driver to stop using an executor. A drain sends it once, and a preemption repeats it
+// until the executor exits.
+type notice struct {
+	reason    string
+	due       time.Time // for a drain, the latest time
+	preempted bool
 }
 
 type executor struct {
@@ -38,17 +50,21 @@ type executor struct {
 }
 
 func newRelay(c *conn) *relay {
-	return &relay{c: c, dialect: c.state().dialect, executors: map[model.ExecutorID]executor{}, held: map[model.ExecutorID]time.Time{}}
+	return &relay{c: c, dialect: c.state().dialect, executors: map[model.ExecutorID]executor{}, notices: map[model.ExecutorID]notice{}}
 }
 
 func (r *relay) executorChanged(e wire.DriverExecutor) {
 	if e.Ended() {
 		delete(r.executors, e.ID)
-		delete(r.held, e.ID)
+		delete(r.notices, e.ID)
 		r.c.send(r.dialect.ExecutorUpdated(exitOf(e)))
 		return
 	}
 	known, seen := r.executors[e.ID]
+	preempted := e.Cause == model.CausePreempted
+	if preempted && !r.notices[e.ID].preempted {
+		r.notices[e.ID] = notice{reason: e.Reason, preempted: true}
+	}
 	switch {
 	case e.State == known.state:
 	case !seen && (e.State == model.ExecutorPlaced || e.State == model.ExecutorLaunching):
@@ -56,13 +72,15 @@ func (r *relay) executorChanged(e wire.DriverExecutor) {
 	case seen && e.State == model.ExecutorRunning:
 		known.started = time.Now()
 		r.c.send(r.dialect.ExecutorUpdated(message.ExecutorUpdate{ID: int(e.ID), State: message.ExecutorRunning}))
-	case e.State == model.ExecutorDecommissioning:
-		r.held[e.ID] = time.Now()
-	case e.State == model.ExecutorKilling && e.Cause == model.CauseKill:
+	case e.State == model.ExecutorDecommissioning && !preempted:
+		r.notices[e.ID] = notice{reason: "worker is draining", due: time.Now().Add(maxDecommissionWait)}
+	case e.State == model.ExecutorKilling && (e.Cause == model.CauseKill || preempted):
 		// Do not wait for the exit. The driver blames the running tasks if it has no explanation 5 s
 		// after the executor disconnects, and the process may take longer than that.
-		delete(r.held, e.ID)
 		r.c.send(r.dialect.ExecutorUpdated(exitOf(e)))
+		if !preempted {
+			delete(r.notices, e.ID)
+		}
 	}
 	known.state = e.State
 	r.executors[e.ID] = known
@@ -84,7 +102,7 @@ func exitOf(e wire.DriverExecutor) message.ExecutorUpdate {
 		u.State, code = message.ExecutorLost, blamelessExit
 	case e.Cause == model.CauseStart:
 		u.State, code = message.ExecutorFailed, -1
-	case e.Cause == model.CauseKill:
+	case e.Cause == model.CauseKill || e.Cause == model.CausePreempted:
 		u.State, code = message.ExecutorKilled, blamelessExit
 	case e.Reason == "":
 		u.Message = fmt.Sprintf("Command exited with code %d", code)
@@ -101,22 +119,28 @@ func (r *relay) workerLost(w wire.DriverWorkerLost) {
 	r.c.send(r.dialect.WorkerRemoved(string(w.Worker), w.Host, w.Reason))
 }
 
-// decommission sends the held notices that are due. They name no host, because the driver would
+// decommission sends the notices that are due. They name no host, because the driver would
 // forget the shuffle output that a shuffle service or another worker there still serves.
 func (r *relay) decommission() {
-	if len(r.held) == 0 {
+	if len(r.notices) == 0 {
 		return
 	}
 	peerReady := false
 	for _, e := range r.executors {
 		peerReady = peerReady || e.state == model.ExecutorRunning && time.Since(e.started) >= peerReadyAfter
 	}
-	for id, since := range r.held {
-		if peerReady || time.Since(since) >= maxDecommissionWait {
-			delete(r.held, id)
-			r.c.send(r.dialect.ExecutorUpdated(message.ExecutorUpdate{
-				ID: int(id), State: message.ExecutorDecommissioned, Message: "worker is draining",
-			}))
+	for id, n := range r.notices {
+		if time.Now().Before(n.due) && (n.preempted || !peerReady) {
+			continue
+		}
+		r.c.send(r.dialect.ExecutorUpdated(message.ExecutorUpdate{
+			ID: int(id), State: message.ExecutorDecommissioned, Message: n.reason,
+		}))
+		if n.preempted {
+			n.due = time.Now().Add(preemptionRepeat)
+			r.notices[id] = n
+		} else {
+			delete(r.notices, id)
 		}
 	}
 	r.due = time.After(decommissionPoll)
