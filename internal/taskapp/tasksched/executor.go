@@ -56,8 +56,8 @@ func (ex *executorEntry) update(info wire.DriverExecutor) {
 	ex.slots = min(info.Cores/ex.load.taskCores, MaxSlots)
 }
 
-// leaving reports whether the executor is being killed, or is on a draining worker and has a
-// replacement.
+// leaving reports whether the executor is being killed or preempted, or is on a draining worker and
+// has a replacement.
 func (ex *executorEntry) leaving() bool {
 	return ex.decommissioning() && !ex.spared || ex.info.State == model.ExecutorKilling || ex.info.State == model.ExecutorStuck
 }

@@ -1,6 +1,7 @@
 package tasksched
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -38,6 +39,9 @@ func (l *loop) announced(e wire.DriverExecutor) {
 			break
 		}
 		ex.info.State = e.State
+		if e.Cause == model.CausePreempted {
+			ex.info.Cause = e.Cause
+		}
 		l.checkCrashLoop(ex, e)
 		l.removeExecutor(ex, exitReason(e), e.Cause == model.CauseApp || e.Cause == model.CauseClean)
 	case ex == nil:
@@ -169,7 +173,9 @@ func (l *loop) checkTimeouts(now time.Time) {
 
 // removeExecutor removes an executor and requeues its tasks in a single loop step. Afterwards it
 // gets no tasks and its messages are ignored. crashed means that one of its tasks may be the cause.
+// A preempted executor's tasks are not blamed, and their reruns do not count against MaxReruns.
 func (l *loop) removeExecutor(ex *executorEntry, reason string, crashed bool) {
+	crashed = crashed && !ex.preempted()
 	if ex.conn != nil {
 		c := ex.conn
 		l.disconnect(c)
@@ -192,10 +198,13 @@ func (l *loop) removeExecutor(ex *executorEntry, reason string, crashed bool) {
 			res.Executor = ex.info.ID
 			r := l.deliver(t, &res)
 			r.Host, r.Worker, r.FailedOn = ex.info.Host, ex.info.Worker, t.past.failedOn
-		case t.reruns >= MaxReruns:
-			why := fmt.Sprintf("executor lost %d times; last reason: %s", t.reruns+1, reason)
+		case t.losses >= MaxReruns && !ex.preempted():
+			why := fmt.Sprintf("executor lost %d times; last reason: %s", t.losses+1, reason)
 			l.drop(t, wire.TaskNotRun, why)
 		default:
+			if !ex.preempted() {
+				t.losses++
+			}
 			t.reruns++
 			t.spec.Attempt++
 			again = append(again, t)
@@ -220,14 +229,16 @@ func (l *loop) executorInfos() []ExecutorInfo {
 // reasonDrained is the kill reason for an idle executor on a draining worker.
 const reasonDrained = "worker is draining and the executor is idle"
 
-// decommissioning reports whether the executor's worker is draining.
+// decommissioning reports whether the executor is preempted or its worker is draining.
 func (ex *executorEntry) decommissioning() bool {
 	return ex.info.State == model.ExecutorDecommissioning
 }
 
-// decommission retires executors on draining workers, as Spark's driver does. Such an executor
-// keeps working until another one is available. It then gets no new tasks and is killed
-// once idle.
+// preempted reports whether the leader is giving the executor's resources to other work.
+func (ex *executorEntry) preempted() bool { return ex.info.Cause == model.CausePreempted }
+
+// decommission retires drained and preempted executors, as Spark's driver does. They get no new
+// tasks and are killed once idle. A drained one first keeps working until another one is available.
 func (l *loop) decommission() {
 	var leave []*executorEntry
 	for _, ex := range l.executors {
@@ -242,8 +253,10 @@ func (l *loop) decommission() {
 		return !ex.decommissioning() && !ex.leaving() && !ex.suspect && !ex.retired
 	})
 	for _, ex := range leave {
-		ex.spared = !others
-		if others && ex.count == 0 && !ex.retired {
+		ex.spared = !others && !ex.preempted()
+		if ex.preempted() {
+			l.evict(ex, cmp.Or(ex.info.Reason, string(model.CausePreempted)))
+		} else if others && ex.count == 0 && !ex.retired {
 			ex.retired = true
 			l.kills.add(ex.info.ID, reasonDrained)
 		}

@@ -68,6 +68,60 @@ func TestDecommission_WaitsForReplacementAndIdle(t *testing.T) {
 	})
 }
 
+func TestPreemption_ReleasesOnlyExecutorOnceIdle(t *testing.T) {
+	t.Parallel()
+	r := start(t, nil)
+	r.cluster.place(0, 1)
+	victim := r.join(r.addr, 0)
+	r.submit("first")
+	first := victim.Tasks(1)[0]
+	notice := decommissioning(0)
+	notice.Cause = model.CausePreempted
+	r.cluster.announce(notice)
+	executortest.Eventually(t, "the executor is leaving", func() error {
+		if r.Executors(t.Context())[0].State != ExecutorLeaving {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	r.submit("second") // must not keep the executor busy
+	killed := func() []model.ExecutorID {
+		return locked(r.cluster, func() []model.ExecutorID { return r.cluster.killed })
+	}
+	if got := killed(); len(got) > 0 {
+		t.Fatalf("%v killed while running a task", got)
+	}
+	victim.Report(executortest.Done(first))
+	executortest.Eventually(t, "the executor is killed", func() error {
+		if !slices.Equal(killed(), []model.ExecutorID{0}) {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+}
+
+func TestPreemption_RerunsWithoutLimit(t *testing.T) {
+	t.Parallel()
+	r := start(t, nil)
+	r.submit("unlucky")
+	const preemptions = MaxReruns + 1
+	for id := range model.ExecutorID(preemptions + 2) {
+		r.cluster.place(id, 1)
+		p := r.join(r.addr, id)
+		switch task := p.Tasks(1)[0]; {
+		case id < preemptions:
+			r.cluster.announce(wire.DriverExecutor{ID: id, State: model.ExecutorKilled, Cause: model.CausePreempted})
+		case id == preemptions:
+			r.cluster.lost(id)
+		default:
+			p.Report(executortest.Done(task))
+		}
+	}
+	if res := r.result(); res.Outcome == wire.TaskNotRun || res.Error != "" || res.Reruns != preemptions+1 {
+		t.Errorf("got %+v, want success after %d reruns", res, preemptions+1)
+	}
+}
+
 // checkOwnership checks that the lost executor is gone and that every unfinished task is either
 // queued or assigned to exactly one live executor.
 func (l *loop) checkOwnership(t *testing.T, lost model.ExecutorID) {

@@ -15,6 +15,7 @@ const (
 	// MaxUndeliveredBytes is the total size of unread results at which dispatch pauses.
 	MaxUndeliveredBytes = 64 << 20
 	// MaxReruns is how often a task is rerun after executor loss before it is reported as NOT_RUN.
+	// Preemption does not count.
 	MaxReruns = 8
 	// MaxCrashes is how often a task may crash an executor that it has to itself before it is
 	// reported as FAILED.

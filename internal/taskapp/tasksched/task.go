@@ -97,6 +97,7 @@ type task struct {
 	retry     bool
 	pauses    bool // counted in loop.pauses while its output is fetched
 	reruns    int
+	losses    int            // the reruns that preemption did not cause
 	owner     *executorEntry // nil unless assigned
 	// prev and next link the owner's task list.
 	prev, next *task
