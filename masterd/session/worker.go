@@ -434,10 +434,11 @@ func (o *syncPass) request(e *model.Executor) {
 // not exit by itself. It includes up to 30 s before the driver stops sending it tasks.
 const sparkDecommissionGrace = 90 * time.Second
 
-// decommission ends a Spark executor that ignores its decommissioning. It gets no more tasks, so it
-// would otherwise idle until the drain's deadline, or for ever after an undrain.
+// decommission ends a drained Spark executor whose application has turned spark.decommission.enabled
+// off. It gets no more tasks, so it would otherwise idle until the drain's deadline, or for ever after
+// an undrain. A preempted executor has its own grace.
 func (o *syncPass) decommission(e *model.Executor, had *sentRequests) {
-	if o.v.Policy(e.App).Drain != model.DrainDecommission {
+	if o.v.Policy(e.App).Drain != model.DrainDecommission || e.PreemptTick > 0 {
 		return
 	}
 	if had.decommissioning.IsZero() {
@@ -448,7 +449,7 @@ func (o *syncPass) decommission(e *model.Executor, had *sentRequests) {
 		return
 	}
 	had.decommissioned = true
-	kill := killRequest(o.v, o.fence, e.Ref(), e.Reason+"; set spark.decommission.enabled to let executors finish and migrate their blocks")
+	kill := killRequest(o.v, o.fence, e.Ref(), e.Reason+"; leave spark.decommission.enabled on to let executors finish and migrate their blocks")
 	kill.Decommission = true
 	o.list = append(o.list, wire.WorkerDown{Kill: kill})
 }

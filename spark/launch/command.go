@@ -20,6 +20,19 @@ const localDirsVar = "SPARK_EXECUTOR_DIRS"
 // janino is the main class that compiles and runs a Java source file. It ships with Spark.
 const janino = "org.codehaus.janino.SimpleCompiler"
 
+// migrationOptions make a drained or preempted executor move its blocks to its peers and exit once it
+// is idle. The executor overlays them with its driver's settings, so an application can turn them off.
+// With the default interval, it would notice only after 30 s that its blocks have moved.
+func migrationOptions() []string {
+	return []string{
+		"-Dspark.decommission.enabled=true",
+		"-Dspark.storage.decommission.enabled=true",
+		"-Dspark.storage.decommission.rddBlocks.enabled=true",
+		"-Dspark.storage.decommission.shuffleBlocks.enabled=true",
+		"-Dspark.storage.decommission.replicationReattemptInterval=1s",
+	}
+}
+
 // Node holds the worker's settings for all Spark processes.
 type Node struct {
 	// Host is the name that Spark advertises and Bind the address it listens on, both in the form
@@ -76,6 +89,7 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 		return Process{}, errors.New("the launch request has no Spark executor command")
 	}
 	j := jvm{classPath: spec.ClassPath, libraryPath: spec.LibraryPath, heapMiB: o.MemoryMiB, env: ParseEnv(o.Spec.Command.Env)}
+	j.defaults = migrationOptions()
 	j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")
 	if node.Secret != "" {
 		j.env[secretVar] = node.Secret.Reveal()

@@ -22,7 +22,8 @@ const maxConfBytes = 1 << 20
 type jvm struct {
 	classPath, libraryPath, options []string
 	heapMiB                         int64
-	env                             Env // on top of Installation.Env
+	env                             Env      // on top of Installation.Env
+	defaults                        []string // options that the java-opts file and options override
 }
 
 // javaCommand returns the command line up to the main class, like Spark's WorkerCommandBuilder. It adds
@@ -43,7 +44,7 @@ func (in *Installation) javaCommand(j jvm, paths Paths) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	argv, first := append([]string{java}, siteOptions...), j.classPath
+	argv, first := slices.Concat([]string{java}, j.defaults, siteOptions), j.classPath
 	sameSetup := java == in.Java && env["SPARK_CONF_DIR"] == in.Env["SPARK_CONF_DIR"]
 	if paths.Archive != "" && sameSetup && canShareClasses(j, siteOptions) {
 		argv, first = append(argv, archiveOptions(paths.Archive)...), []string{in.allJars()}

@@ -149,7 +149,10 @@ func TestProcess_Executor(t *testing.T) {
 		t.Fatal(err)
 	}
 	diff(t, "process", got, Process{
-		Argv: strings.Fields("/jdk21/bin/java -cp /x.jar:/conf/:/spark/jars/*:/hadoop/:/dist/* -Xmx600M -Dlog=" + app + "-7 Backend " +
+		Argv: strings.Fields("/jdk21/bin/java -Dspark.decommission.enabled=true -Dspark.storage.decommission.enabled=true " +
+			"-Dspark.storage.decommission.rddBlocks.enabled=true -Dspark.storage.decommission.shuffleBlocks.enabled=true " +
+			"-Dspark.storage.decommission.replicationReattemptInterval=1s " +
+			"-cp /x.jar:/conf/:/spark/jars/*:/hadoop/:/dist/* -Xmx600M -Dlog=" + app + "-7 Backend " +
 			"--executor-id 7 --hostname node7 --cores 2 --app-id " + app + " --resourceProfileId 1 --bind-address 0.0.0.0 --resourcesFile /run/gpu.json"),
 		Env: Env{
 			"SPARK_HOME": "/spark", "JAVA_HOME": "/jdk21", "LD_LIBRARY_PATH": "/lib:/env:/worker", "_SPARK_AUTH_SECRET": "s3",
@@ -177,7 +180,8 @@ func TestProcess_AppliesJavaOptsFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	diff(t, "options", p.Argv[1:4], []string{"-Da=b c", "-Dd", "-cp"})
+	want := append(migrationOptions(), "-Da=b c", "-Dd", "-cp") // the last value of a property counts
+	diff(t, "options", p.Argv[1:1+len(want)], want)
 }
 
 // The service authenticates its clients only if this variable is set.

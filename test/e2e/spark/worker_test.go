@@ -169,13 +169,9 @@ func TestSparkAllocation_TrackingAndDrainKeepBlocks(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1}, s)
 		d := s.StartDriver(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{
-			"spark.dynamicAllocation.enabled":                  "true",
-			"spark.dynamicAllocation.shuffleTracking.enabled":  "true",
-			"spark.dynamicAllocation.executorIdleTimeout":      "2s",
-			"spark.decommission.enabled":                       "true",
-			"spark.storage.decommission.enabled":               "true",
-			"spark.storage.decommission.rddBlocks.enabled":     "true",
-			"spark.storage.decommission.shuffleBlocks.enabled": "true",
+			"spark.dynamicAllocation.enabled":                 "true",
+			"spark.dynamicAllocation.shuffleTracking.enabled": "true",
+			"spark.dynamicAllocation.executorIdleTimeout":     "2s",
 		})
 		if v := c.Describe(t, d.App); len(e2e.LiveExecutors(v)) != 0 {
 			t.Errorf("%d executors before the first job, want none", len(e2e.LiveExecutors(v)))
