@@ -218,7 +218,7 @@ func TestProcess_UsesArchiveOnlyWhereItMatches(t *testing.T) {
 		o := &wire.LaunchRequest{Spec: model.AppSpec{Spark: &model.SparkSpec{}}}
 		c.change(o)
 		p, err := testInstallation().Process(o, Node{}, Paths{Archive: "/a.jsa", Open: os.Open})
-		if err != nil || !strings.HasPrefix(strings.Join(p.Argv[1:], " "), c.want) {
+		if err != nil || !strings.HasPrefix(strings.Join(p.Argv[1+len(migrationOptions()):], " "), c.want) {
 			t.Errorf("%s: got %q, %v; want options that start with %q", name, p.Argv, err, c.want)
 		}
 	}
