@@ -71,7 +71,13 @@ func (c *census) divide(names []string) []float64 {
 	shares := make([]float64, len(names))
 	for i, q := range queues {
 		shares[i] = q.share()
-		fill(q.want.times(q.got), members[i])
+		// The users' mix of resources differs from that of the queue's demand, so they may also take
+		// what is left over, as long as the queue's share does not grow.
+		part := q.want.times(q.got)
+		for r := range part {
+			part[r] = min(part[r]+left[r], shares[i])
+		}
+		fill(part, members[i])
 		for j, m := range members[i] {
 			c.queues[names[i]][users[i][j]].fairShare = m.share()
 		}
@@ -105,10 +111,9 @@ func (c *census) allowed(want fractions, l model.Limit) float64 {
 // proportion to the weights until a claimant is satisfied or a resource that it needs runs out. It
 // subtracts what it grants from left.
 func fill(left fractions, claimants []*claimant) {
-	const epsilon = 1e-12 // absorbs rounding errors
 	done := func(c *claimant) bool {
 		for i, want := range c.want {
-			if want > 0 && left[i] < epsilon {
+			if want > 0 && left[i] <= 0 {
 				return true
 			}
 		}
@@ -119,19 +124,22 @@ func fill(left fractions, claimants []*claimant) {
 		if active = slices.DeleteFunc(active, done); len(active) == 0 {
 			return
 		}
-		rate, step := left.times(0), math.Inf(1)
+		rate, step, scarce := left.times(0), math.Inf(1), 0
 		for _, c := range active {
 			rate.add(c.weight/slices.Max(c.want), c.want)
 		}
 		for i := range rate {
-			if rate[i] > 0 {
-				step = min(step, left[i]/rate[i])
+			if rate[i] > 0 && left[i]/rate[i] < step {
+				step, scarce = left[i]/rate[i], i
 			}
 		}
 		for _, c := range active {
 			got := min(c.got+step*c.weight/slices.Max(c.want), 1)
 			left.add(c.got-got, c.want)
 			c.got = got
+		}
+		if !slices.ContainsFunc(active, func(c *claimant) bool { return c.got == 1 }) {
+			left[scarce] = 0 // a rounding error must not keep the loop going
 		}
 	}
 }
