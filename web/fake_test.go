@@ -72,6 +72,8 @@ func newFake() *fakeSource {
 		Ended:        []api.AppView{fakeApp(0, "done", model.AppFailed, at(time.Hour), at(59*time.Minute))},
 		Executors:    map[model.ExecutorState]int{model.ExecutorRunning: 2, model.ExecutorLaunching: 1, model.ExecutorKilling: 1},
 		Causes:       map[model.Cause]int{model.CauseApp: 3, model.CauseClean: 2},
+		Queues:       api.QueuesView{Queues: []api.QueueView{{Name: model.QueueDefault}}},
+		Removable:    map[string]bool{"alpha": false, "beta": true},
 	}
 	return s
 }

@@ -1,6 +1,8 @@
 package web
 
 import (
+	"slices"
+
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -60,7 +62,8 @@ type collector struct {
 
 // RegisterCluster exports the gauges of a master.
 func RegisterCluster(reg *prometheus.Registry, cache *SnapshotCache, node func() Node, log hclog.Logger) {
-	reg.MustRegister(&collector{log: log, cache: cache, node: node, gauges: append(nodeGauges(), clusterGauges()...)})
+	gauges := slices.Concat(nodeGauges(), clusterGauges(), sharingGauges())
+	reg.MustRegister(&collector{log: log, cache: cache, node: node, gauges: gauges})
 }
 
 // Describe implements prometheus.Collector.

@@ -55,6 +55,9 @@ type Snapshot struct {
 	Causes    map[model.Cause]int
 	// ExecutorResources holds the custom resources per executor of the applications that need any.
 	ExecutorResources map[model.AppID]map[string]int
+	// Queues holds the shares and the demand. Removable says by host name whether its workers can stop.
+	Queues    api.QueuesView
+	Removable map[string]bool
 	// Taken is the wall-clock time that displayed ages are relative to.
 	Taken time.Time
 

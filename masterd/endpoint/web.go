@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/scheduler/explain"
 	"github.com/hearthd/hearth/web"
 )
 
@@ -40,6 +41,7 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 		Cluster: cluster, Ended: []api.AppView{}, Taken: s.Wall(),
 		Executors: make(map[model.ExecutorState]int), Causes: make(map[model.Cause]int),
 		ExecutorResources: make(map[model.AppID]map[string]int),
+		Queues:            s.Views.queues(v), Removable: explain.Removable(v.At(v.Tick()), v.Workers),
 	}
 	add := func(a *model.App) bool {
 		for _, e := range a.Finished {
