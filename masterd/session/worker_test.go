@@ -77,7 +77,9 @@ func TestWorkerSession_RequestsFollowViewOrder(t *testing.T) {
 	}
 }
 
-func TestWorkerSession_DecommissionsSparkExecutorAfterGrace(t *testing.T) {
+// runSparkExecutor returns a manager with one running Spark executor, and a session of its worker.
+func runSparkExecutor(t *testing.T) (*Manager, *workerSession) {
+	t.Helper()
 	m := newTestManager(t)
 	hello(t, m, 1)
 	spec := model.AppSpec{
@@ -91,8 +93,26 @@ func TestWorkerSession_DecommissionsSparkExecutorAfterGrace(t *testing.T) {
 	commit(t, m, command.ReportExecutors(workerID, wire.WorkerReport{
 		Incarnation: 1, Seq: 1, Executors: []model.ExecutorReport{running(model.ExecutorRef{App: app})},
 	}))
+	return m, &workerSession{m: m, hello: wire.WorkerHello{Worker: workerID}, apps: map[model.AppID]int{}, open: map[model.ExecutorRef]sentRequests{}}
+}
+
+// The setting preempt_grace may be longer than the grace of a drain.
+func TestWorkerSession_LeavesPreemptedExecutorItsGrace(t *testing.T) {
+	m, s := runSparkExecutor(t)
+	var victim model.Executor
+	m.View().AllExecutors(func(e *model.Executor) bool { victim = *e; return false })
+	victim.State, victim.PreemptTick = model.ExecutorDecommissioning, 1
+	for _, after := range []time.Duration{0, sparkDecommissionGrace} {
+		o := syncPass{s: s, v: m.View(), worker: workerOf(t, m), now: time.Now().Add(after)}
+		if o.request(&victim); len(o.list) > 0 {
+			t.Errorf("got %+v after %s, want no request", o.list, after)
+		}
+	}
+}
+
+func TestWorkerSession_DecommissionsSparkExecutorAfterGrace(t *testing.T) {
+	m, s := runSparkExecutor(t)
 	commit(t, m, &replogv1.Command{Kind: &replogv1.Command_DrainWorkers{DrainWorkers: &replogv1.DrainWorkers{Workers: []string{string(workerID)}}}})
-	s := &workerSession{m: m, hello: wire.WorkerHello{Worker: workerID}, apps: map[model.AppID]int{}, open: map[model.ExecutorRef]sentRequests{}}
 	start := time.Now()
 	for _, step := range []struct {
 		after    time.Duration
