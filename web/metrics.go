@@ -42,7 +42,7 @@ var (
 	alarmKinds     = []api.AlarmKind{
 		api.AlarmStoreStalled, api.AlarmDiskFull, api.AlarmMasterStuck, api.AlarmStatesDiffer, api.AlarmNameUnresolved,
 	}
-	causes = []model.Cause{model.CauseClean, model.CauseApp, model.CauseStart, model.CauseInfra, model.CauseKill}
+	causes = []model.Cause{model.CauseClean, model.CauseApp, model.CauseStart, model.CauseInfra, model.CauseKill, model.CausePreempted}
 )
 
 // gauge is a metric family computed at scrape time.

@@ -203,6 +203,7 @@ func TestMetrics_MatchSnapshot(t *testing.T) {
 		{"hearth_drivers_waiting", nil, 2},
 		{"hearth_executors", []string{"RUNNING"}, 2},
 		{"hearth_executors_ended", []string{"app"}, 3},
+		{"hearth_executors_ended", []string{"preempted"}, 0},
 		{"hearth_cores", nil, 32},
 		{"hearth_cores_used", nil, 12},
 		{"hearth_memory_bytes", nil, 2 * 32768 * (1 << 20)},
