@@ -73,7 +73,7 @@ func TestScenario_TimeAndUserErrors(t *testing.T) {
 		`{"steps":[{"op":"advance","seconds":1.5}]}`:           "seconds",
 		`{"steps":[{"op":"advance","seconds":31622401}]}`:      "must be at most 31622400",
 		`{"steps":[{"op":"advance","seconds":1,"minutes":1}]}`: `unknown field "minutes"`,
-		`{"settings":{"gang_after":90},"steps":[]}`:            "want a string",
+		`{"settings":{"gang_after":90},"steps":[]}`:            "must be a duration with a unit",
 		`{"settings":{"gang_after":"soon"},"steps":[]}`:        "must be a duration",
 		`{"settings":{"gang_after":"-1s"},"steps":[]}`:         "settings: ",
 		`{"settings":{"gang_after":"900h"},"steps":[]}`:        "settings: ",
