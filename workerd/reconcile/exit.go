@@ -23,7 +23,7 @@ var ErrDriverUnreachable = errors.New("cannot connect to driver")
 // exitReport converts a process exit to the executor's final report. A process that exited before
 // the shutdown signal keeps its exit status.
 func (e *executor) exitReport(x supervisor.Exit) model.ExecutorReport {
-	r := model.ExecutorReport{Ref: e.ref, ExitCode: x.Code, Signal: x.Signal}
+	r := model.ExecutorReport{Ref: e.ref, ExitCode: x.Code, Signal: x.Signal, CPUMs: x.CPUMs, MaxRSSMiB: x.MaxRSSMiB}
 	switch {
 	case e.kill != nil && e.kill.infra && (x.KillRequested || x.Signal != 0):
 		r.State, r.Cause, r.Reason = model.ExecutorLost, model.CauseInfra, e.kill.reason

@@ -65,7 +65,10 @@ func TestList_FullPageFitsFrame(t *testing.T) {
 		page.Entries = append(page.Entries, Entry{
 			Key: strings.Repeat("k", MaxKeyBytes), State: StateRunning, Killing: true, Stuck: true,
 			Proc: Proc{PID: 1 << 22, StartTicks: 1 << 63, BootID: strings.Repeat("b", 36)},
-			Exit: &Exit{Code: -1, Signal: 64, Time: time.Now(), OOMKilled: true, KillRequested: true, LeaseOver: true},
+			Exit: &Exit{
+				Code: -1, Signal: 64, Time: time.Now(), OOMKilled: true, KillRequested: true, LeaseOver: true,
+				CPUMs: 1 << 62, MaxRSSMiB: 1 << 62,
+			},
 		})
 	}
 	frameOf(t, &response{ID: 1 << 63, List: page})

@@ -10,10 +10,11 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/internal/proc"
 )
 
-// reap is the only place that waits for children, including inherited orphans. SIGCHLDs coalesce,
-// so each one drains all zombies.
+// reap reaps children as they exit. SIGCHLDs coalesce, so each one drains all zombies.
 func (s *Server) reap(stop <-chan struct{}) {
 	sigchld := make(chan os.Signal, 1)
 	signal.Notify(sigchld, unix.SIGCHLD)
@@ -28,6 +29,7 @@ func (s *Server) reap(stop <-chan struct{}) {
 	}
 }
 
+// reapAll is the only place that waits for children, including inherited orphans.
 func (s *Server) reapAll() {
 	s.reapMu.Lock()
 	defer s.reapMu.Unlock()
@@ -66,6 +68,7 @@ func (s *Server) reapAll() {
 // grace period is running, it first kills the process group: that is atomic with respect to forks,
 // and safe only until the leader is reaped.
 func (s *Server) reapOne(pid int) *entry {
+	owner := s.ownerOfZombie(pid)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.byPID[pid]
@@ -73,11 +76,16 @@ func (s *Server) reapOne(pid int) *entry {
 		s.signalGroup(e, unix.SIGKILL)
 	}
 	var status unix.WaitStatus
+	var used unix.Rusage // includes the descendants that the process has waited for
 	for {
-		_, err := unix.Wait4(pid, &status, unix.WNOHANG, nil)
+		_, err := unix.Wait4(pid, &status, unix.WNOHANG, &used)
 		if !errors.Is(err, unix.EINTR) {
 			break
 		}
+	}
+	if owner != nil {
+		owner.cpu += time.Duration(used.Utime.Nano() + used.Stime.Nano())
+		owner.maxRSS = max(owner.maxRSS, int64(used.Maxrss)<<10) //nolint:unconvert // an int32 on 32-bit systems
 	}
 	delete(s.shims, pid)
 	if e == nil {
@@ -86,6 +94,32 @@ func (s *Server) reapOne(pid int) *entry {
 	delete(s.byPID, pid)
 	e.reaped, e.status, e.reapedAt = true, status, time.Now()
 	return e
+}
+
+// ownerOfZombie returns the entry whose resource usage includes the unreaped child pid, or nil. Orphans
+// matter because a kill often ends a shell before the program that did the work.
+func (s *Server) ownerOfZombie(pid int) *entry {
+	s.mu.Lock()
+	e, isShim := s.byPID[pid], s.shims[pid] != nil
+	s.mu.Unlock()
+	if e != nil || isShim {
+		return e
+	}
+	orphan, err := proc.ReadStat(pid)
+	if err != nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.owned[orphan.ID]; e != nil {
+		return e
+	}
+	for _, e := range s.entries {
+		if e.state == StateRunning && e.proc.PID == orphan.PGID {
+			return e
+		}
+	}
+	return nil
 }
 
 // waitInfo is the start of siginfo_t as filled in by waitid. The empty array gives the union its

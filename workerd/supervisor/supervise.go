@@ -41,6 +41,10 @@ type entry struct {
 	leaseOver bool // the lease expired while it was running
 	exit      *Exit
 	unsaved   bool // writing the exit log failed; sweep retries
+
+	// What the reaped processes used. Guarded by Server.mu.
+	cpu    time.Duration
+	maxRSS int64 // bytes
 }
 
 func newEntry(key string, id identity) *entry {
@@ -96,6 +100,9 @@ func (s *Server) supervise(e *entry) {
 	case <-e.killed:
 	}
 	s.stopProcesses(e)
+	if !s.nothingLeft(e) {
+		s.reapAll() // scans ignore zombies, whose resource usage is not counted yet
+	}
 	s.collectOutput(e)
 	s.recordExit(e)
 }
@@ -302,9 +309,9 @@ func (s *Server) collectOutput(e *entry) {
 // recordExit saves the exit and then reports it. It reports the exit even if the write fails, so that a
 // full disk does not block the agent; sweep retries the write.
 func (s *Server) recordExit(e *entry) {
-	oom := false
+	oom, cpu, peak := false, time.Duration(0), int64(0)
 	if e.cgroup != nil {
-		oom = e.cgroup.OOMKilled()
+		oom, cpu, peak = e.cgroup.OOMKilled(), e.cgroup.CPUTime(), e.cgroup.PeakMemory()
 		e.cgroup.Remove()
 	}
 	s.mu.Lock()
@@ -315,6 +322,8 @@ func (s *Server) recordExit(e *entry) {
 	view.State, view.Killing, view.Stuck = StateExited, false, false
 	view.Exit = exitOf(e.status, e.reapedAt, oom, e.requested)
 	view.Exit.LeaseOver = e.leaseOver
+	view.Exit.CPUMs = max(cpu, e.cpu).Milliseconds()
+	view.Exit.MaxRSSMiB = (max(peak, e.maxRSS) + 1<<20 - 1) >> 20 // rounded up, since 0 means unknown
 	s.mu.Unlock()
 
 	err := s.exits.save(view)

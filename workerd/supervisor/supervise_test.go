@@ -34,7 +34,7 @@ func TestExit_CodesAndSignals(t *testing.T) {
 			r.t = t
 			started := r.start(key, c.script)
 			got := r.exit(key)
-			diff(t, "exit", got, c.want, cmpopts.IgnoreFields(Exit{}, "Time"))
+			diff(t, "exit", got, c.want, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB"))
 			if age := time.Since(got.Time); age < 0 || age > testTimeout {
 				t.Errorf("exit at %v, %v ago", got.Time, age)
 			}
@@ -177,7 +177,7 @@ func TestSignal_ReachesMainProcess(t *testing.T) {
 	if err := r.c.Signal(r.ctx(), "a/0", unix.SIGUSR1); err != nil {
 		t.Fatal(err)
 	}
-	diff(t, "exit", r.exit("a/0"), Exit{Code: 9}, cmpopts.IgnoreFields(Exit{}, "Time"))
+	diff(t, "exit", r.exit("a/0"), Exit{Code: 9}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB"))
 }
 
 // See https://github.com/hashicorp/nomad/issues/1110.
@@ -190,7 +190,7 @@ func TestKill_TerminatesWholeTree(t *testing.T) {
 	begun := time.Now()
 	r.kill("a/0", 10*time.Second)
 	got := r.exit("a/0")
-	diff(t, "exit", got, Exit{Code: 7, KillRequested: true}, cmpopts.IgnoreFields(Exit{}, "Time"))
+	diff(t, "exit", got, Exit{Code: 7, KillRequested: true}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB"))
 	if took := time.Since(begun); took > 5*time.Second {
 		t.Errorf("graceful exit took %v", took)
 	}
@@ -224,7 +224,7 @@ func TestKill_EscalatesToSIGKILL(t *testing.T) {
 	r.kill("a/0", time.Hour) // must not extend the grace period
 	got := r.exit("a/0")
 	took := time.Since(begun)
-	diff(t, "exit", got, Exit{Code: -1, Signal: 9, KillRequested: true}, cmpopts.IgnoreFields(Exit{}, "Time"))
+	diff(t, "exit", got, Exit{Code: -1, Signal: 9, KillRequested: true}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB"))
 	if took < grace || took > grace+2*time.Second {
 		t.Errorf("gone after %v, want %v to %v", took, grace, grace+2*time.Second)
 	}
@@ -243,7 +243,7 @@ func TestKill_ResumesStoppedProcess(t *testing.T) {
 func TestExit_KillsLeftovers(t *testing.T) {
 	r := newRig(t)
 	r.start("a/0", `trap '' TERM; sleep 300 & (setsid sleep 300 &) ; env -i sleep 300 & sleep 0.1; exit 5`)
-	diff(t, "exit", r.exit("a/0"), Exit{Code: 5}, cmpopts.IgnoreFields(Exit{}, "Time"))
+	diff(t, "exit", r.exit("a/0"), Exit{Code: 5}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB"))
 	diff(t, "left", workerProcs(t, r.worker), []Proc(nil))
 	poll(t, "the supervisor has no children", func() bool { return len(below(t, r.c.Info().Proc.PID)) == 0 })
 }
@@ -394,4 +394,21 @@ func TestKill_ReportsStuckProcess(t *testing.T) {
 	diff(t, "list", r.entry("a/0"), r.stuck["a/0"])
 	thaw()
 	diff(t, "signal", r.exit("a/0").Signal, 9)
+}
+
+func TestExit_MeasuresChildren(t *testing.T) {
+	// The child holds 24 MB, and spins until it has used 5 clock ticks of 10 ms.
+	const child = `sh -c 'big=$(head -c 24000000 /dev/zero | tr "\0" x); u=0 s=0
+		while [ $((u + s)) -lt 5 ]; do read -r _ _ _ _ _ _ _ _ _ _ _ _ _ u s _ < /proc/$$/stat; done
+		touch done; [ $0 = exits ] || exec sleep 100' `
+	r := newRig(t)
+	for key, script := range map[string]string{
+		"awaited/0": child + "exits; true",
+		"orphan/0":  child + "stays & until [ -e done ]; do sleep 0.01; done",
+	} {
+		r.start(key, script)
+		if got := r.exit(key); got.CPUMs < 50 || got.MaxRSSMiB < 22 || got.MaxRSSMiB > 1000 {
+			t.Errorf("%s: got %d ms and %d MiB, want at least 50 ms, and 22 to 1000 MiB", key, got.CPUMs, got.MaxRSSMiB)
+		}
+	}
 }

@@ -94,6 +94,10 @@ type Exit struct {
 	KillRequested bool `json:"kill_requested"`
 	// LeaseOver means that the process was killed because its Lease expired.
 	LeaseOver bool `json:"lease_over,omitempty"`
+	// CPUMs is the user and system time of the process tree. MaxRSSMiB is its peak memory if it has a
+	// cgroup, and otherwise that of its largest process.
+	CPUMs     int64 `json:"cpu_ms,omitempty"`
+	MaxRSSMiB int64 `json:"max_rss_mib,omitempty"`
 }
 
 // Entry is the status of a supervised process tree.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -275,6 +276,18 @@ func (g *Group) Kill() { _ = g.dir.Write("cgroup.kill", "1") }
 
 // OOMKilled reports whether the OOM killer has killed a process in the Group.
 func (g *Group) OOMKilled() bool { return g.dir.OOMKills() > 0 }
+
+// CPUTime returns the user and system time of all processes that have run in the Group, or 0 if unknown.
+func (g *Group) CPUTime() time.Duration {
+	return time.Duration(g.dir.Value("cpu.stat", "usage_usec")) * time.Microsecond
+}
+
+// PeakMemory estimates the most bytes that the Group's processes held together. It is 0 before Linux 5.19.
+// The kernel's peak includes the page cache, so the cache that remains is subtracted.
+func (g *Group) PeakMemory() int64 {
+	peak, _ := g.dir.Int("memory.peak")
+	return max(0, peak-g.dir.Value("memory.stat", "file"))
+}
 
 // Remove deletes the Group and its nested cgroups, except those that still have processes.
 func (g *Group) Remove() {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -170,5 +171,19 @@ func diff(t *testing.T, what string, got, want any) {
 	t.Helper()
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("%s (-want +got):\n%s", what, d)
+	}
+}
+
+func TestGroup_ReportsUsageWithoutPageCache(t *testing.T) {
+	g := &Group{dir: cgroup.Dir(t.TempDir())}
+	for name, text := range map[string]string{
+		"cpu.stat": "usage_usec 2500000\nuser_usec 7\n", "memory.peak": "9000\n", "memory.stat": "anon 0\nfile 2000\n",
+	} {
+		if err := os.WriteFile(filepath.Join(string(g.dir), name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if cpu, peak := g.CPUTime(), g.PeakMemory(); cpu != 2500*time.Millisecond || peak != 7000 {
+		t.Errorf("got %v and %d bytes, want 2.5s and 7000", cpu, peak)
 	}
 }
