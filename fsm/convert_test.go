@@ -80,6 +80,7 @@ func TestConvert_RoundTrip(t *testing.T) {
 		{"executor", filled(&replogv1.Executor{}), codec.ExecutorToProto(codec.ExecutorFromProto(filled(&replogv1.Executor{})))},
 		{"driver", filled(&replogv1.Driver{}), codec.DriverToProto(codec.DriverFromProto(filled(&replogv1.Driver{})))},
 		{"job", filled(&replogv1.HistoryRecord{}), codec.HistoryRecordToProto(codec.HistoryRecordFromProto(filled(&replogv1.HistoryRecord{})))},
+		{"usage", filled(&replogv1.UsageRecord{}), codec.UsageRecordToProto(codec.UsageRecordFromProto(filled(&replogv1.UsageRecord{})))},
 		{"driver placement", filled(&replogv1.DriverPlacement{}), codec.DriverPlacementToProto(codec.DriverPlacementFromProto(filled(&replogv1.DriverPlacement{})))},
 		{"placement", filled(&replogv1.Placement{}), codec.PlacementToProto(codec.PlacementFromProto(filled(&replogv1.Placement{})))},
 		{"report", filled(&replogv1.ExecutorReport{}), codec.ReportToProto(codec.ReportFromProto(filled(&replogv1.ExecutorReport{})))},

@@ -61,6 +61,7 @@ const (
 	tagToken
 	tagDriver
 	tagHistory
+	tagLedger
 )
 
 // hasher hashes records, reusing one encoding buffer.
@@ -147,6 +148,10 @@ func (h *hasher) history(j *model.HistoryRecord) Hash {
 	p := codec.HistoryRecordToProto(j)
 	p.Reason = "" // Last has none
 	return h.sum(tagHistory, p)
+}
+
+func (h *hasher) usageRecord(r *model.UsageRecord) Hash {
+	return h.sum(tagLedger, codec.UsageRecordToProto(r))
 }
 
 func (h *hasher) meta(m *meta) Hash {

@@ -42,6 +42,7 @@ func (s *state) checkInvariants() error {
 	c.checkDrivers()
 	c.checkBacklogs()
 	c.checkHistory()
+	c.checkLedger()
 	c.checkRequests()
 	c.checkAccess()
 	c.checkIndexes()
@@ -335,6 +336,7 @@ func (s *state) recomputeHash() Hash {
 	s.tokens.walk(nil, func(t *model.Token) bool { h.add(hr.token(t)); return true })
 	s.drivers.walk(nil, func(d *model.Driver) bool { h.add(hr.driver(d)); return true })
 	s.history.walk(nil, func(j *model.HistoryRecord) bool { h.add(hr.history(j)); return true })
+	s.ledger.walk(nil, func(r *model.UsageRecord) bool { h.add(hr.usageRecord(r)); return true })
 	return h
 }
 

@@ -148,8 +148,10 @@ func (t *tx) endProcess(e *model.Executor, how exitStatus) {
 		e.Reason = model.TrimReason(how.reason)
 	}
 	if a, ok := t.findApp(e.App); ok {
+		t.recordUsage(a.Tenant(), e)
 		t.executorEnded(t.editApp(a.Number), e, before)
 	} else if d, ok := t.findDriver(model.DriverID(e.App)); ok {
+		t.recordUsage(d.Tenant(), e)
 		t.attemptEnded(t.editDriver(d.Number), e, before, how.known)
 	}
 }

@@ -232,6 +232,8 @@ func (b *builder) add(rec *replogv1.SnapshotRecord) error {
 		return b.addToken(k.Token)
 	case *replogv1.SnapshotRecord_History:
 		return b.addHistoryRecord(codec.HistoryRecordFromProto(k.History))
+	case *replogv1.SnapshotRecord_Usage:
+		return b.addUsageRecord(codec.UsageRecordFromProto(k.Usage))
 	default:
 		return errors.New("unknown record type")
 	}

@@ -175,6 +175,9 @@ func (f *frameWriter) records(s *state) {
 	s.history.walk(nil, func(j *model.HistoryRecord) bool {
 		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_History{History: codec.HistoryRecordToProto(j)}})
 	})
+	s.ledger.walk(nil, func(r *model.UsageRecord) bool {
+		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Usage{Usage: codec.UsageRecordToProto(r)}})
+	})
 }
 
 func (f *frameWriter) executor(e *model.Executor) bool {

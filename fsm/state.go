@@ -36,6 +36,7 @@ type state struct {
 	tokens    table[model.Token]         // by id
 	drivers   table[model.Driver]        // by number
 	history   table[model.HistoryRecord] // the history, by historyKey
+	ledger    table[model.UsageRecord]   // by ledgerKey
 
 	byWorker     index[struct{}]             // worker id, 0, executor key: unfinished ones
 	usage        index[*model.Usage]         // by worker id; absent = nothing in use
@@ -50,6 +51,7 @@ type state struct {
 	reqOrder     index[string]               // sequence number -> request ID
 	refusals     index[struct{}]             // sequence numbers of audit lines for denied calls
 	historyOrder index[*model.HistoryRecord] // by historyOrderKey
+	ledgerDays   index[int]                  // day -> number of ledger records
 	// Driver indexes.
 	driverReq    index[uint64]   // request ID -> driver number, after the cached result is evicted
 	waiting      index[struct{}] // the queue, by number
@@ -76,6 +78,8 @@ func newState() *state {
 		drivers:      newTable[model.Driver](),
 		history:      newTable[model.HistoryRecord](),
 		historyOrder: newIndex[*model.HistoryRecord](),
+		ledger:       newTable[model.UsageRecord](),
+		ledgerDays:   newIndex[int](),
 		byWorker:     newIndex[struct{}](),
 		usage:        newIndex[*model.Usage](),
 		held:         newIndex[model.Amount](),

@@ -39,6 +39,7 @@ type tx struct {
 	tokens    tableTx[model.Token]
 	drivers   tableTx[model.Driver]
 	history   tableTx[model.HistoryRecord]
+	ledger    tableTx[model.UsageRecord]
 
 	byWorker                          indexTx[struct{}]
 	usage                             indexTx[*model.Usage]
@@ -53,6 +54,7 @@ type tx struct {
 	driverReq, endedDrivers, byDriver indexTx[uint64]
 	waiting                           indexTx[struct{}]
 	historyOrder                      indexTx[*model.HistoryRecord]
+	ledgerDays                        indexTx[int]
 	deadlines                         indexTx[struct{}]
 	backlogs                          indexTx[backlog]
 	sums                              sums
@@ -69,7 +71,7 @@ func begin(s *state, index, batch uint64) *tx {
 		byReq: s.byReq.begin(), spark: s.spark.begin(), ended: s.ended.begin(), idle: s.idle.begin(),
 		driverReq: s.driverReq.begin(), endedDrivers: s.endedDrivers.begin(), byDriver: s.byDriver.begin(),
 		waiting: s.waiting.begin(), reqOrder: s.reqOrder.begin(), refusals: s.refusals.begin(), backlogs: s.backlogs.begin(),
-		deadlines: s.deadlines.begin(), historyOrder: s.historyOrder.begin(),
+		deadlines: s.deadlines.begin(), historyOrder: s.historyOrder.begin(), ledgerDays: s.ledgerDays.begin(),
 		holds: s.holds.begin(), victims: s.victims.begin(),
 	}
 	t.masters = s.masters.begin(t, (*model.Master).Clone, t.hasher.master)
@@ -81,6 +83,7 @@ func begin(s *state, index, batch uint64) *tx {
 	t.tokens = s.tokens.begin(t, (*model.Token).Clone, t.hasher.token)
 	t.drivers = s.drivers.begin(t, (*model.Driver).Clone, t.hasher.driver)
 	t.history = s.history.begin(t, nil, t.hasher.history)
+	t.ledger = s.ledger.begin(t, cloneUsageRecord, t.hasher.usageRecord)
 	t.workers.reindex, t.apps.reindex, t.drivers.reindex = t.indexWorker, t.indexApp, t.indexDriver
 	t.executors.reindex = t.indexExecutor
 	return t
@@ -112,8 +115,8 @@ func (t *tx) commit() *state {
 		byReq: t.byReq.commit(), spark: t.spark.commit(), ended: t.ended.commit(), idle: t.idle.commit(),
 		driverReq: t.driverReq.commit(), endedDrivers: t.endedDrivers.commit(), byDriver: t.byDriver.commit(),
 		waiting: t.waiting.commit(), reqOrder: t.reqOrder.commit(), refusals: t.refusals.commit(), backlogs: t.backlogs.commit(),
-		historyOrder: t.historyOrder.commit(),
-		holds:        t.holds.commit(), victims: t.victims.commit(),
+		historyOrder: t.historyOrder.commit(), ledger: t.ledger.commit(), ledgerDays: t.ledgerDays.commit(),
+		holds: t.holds.commit(), victims: t.victims.commit(),
 	}
 	// Committing the tables updates the deadline index and totals, so these come last.
 	next.deadlines, next.sums = t.deadlines.commit(), t.sums

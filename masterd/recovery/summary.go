@@ -23,6 +23,8 @@ type Summary struct {
 	EndedApps     int `json:"ended_apps"`
 	ActiveDrivers int `json:"active_drivers"`
 	Executors     int `json:"executors"`
+	// UsageDays counts the days in the usage ledger.
+	UsageDays int `json:"usage_days"`
 }
 
 // Inspect verifies a snapshot as a restore would, and describes it.
@@ -40,6 +42,6 @@ func summarize(v *fsm.View) Summary {
 		Cluster: v.Cluster().ID, Epoch: v.Cluster().Epoch, Index: v.Index(), FeatureLevel: v.FeatureLevel(),
 		LastEvent: strings.TrimSpace(last.Action + " " + last.Object), LastEventAt: model.RFC3339(last.Wall),
 		Workers: v.CountWorkers(), ActiveApps: v.CountActive(), EndedApps: v.CountEnded(),
-		ActiveDrivers: v.CountActiveDrivers(), Executors: v.CountExecutors(),
+		ActiveDrivers: v.CountActiveDrivers(), Executors: v.CountExecutors(), UsageDays: v.CountLedgerDays(),
 	}
 }

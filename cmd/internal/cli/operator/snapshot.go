@@ -142,5 +142,7 @@ workers       %d
 applications  %d active, %d ended
 drivers       %d active
 executors     %d
-`, s.Cluster, s.Epoch, s.FeatureLevel, s.Index, s.LastEventAt, s.LastEvent, s.Workers, s.ActiveApps, s.EndedApps, s.ActiveDrivers, s.Executors)
+usage         %d days
+`, s.Cluster, s.Epoch, s.FeatureLevel, s.Index, s.LastEventAt, s.LastEvent, s.Workers, s.ActiveApps, s.EndedApps,
+		s.ActiveDrivers, s.Executors, s.UsageDays)
 }

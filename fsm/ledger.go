@@ -1,0 +1,143 @@
+package fsm
+
+import (
+	"fmt"
+	"iter"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// This file implements the usage ledger. See docs/adr/0024-job-history.md.
+
+// DayMs is the length of the day of a model.UsageRecord.
+const DayMs = 24 * 3600 * 1000
+
+const (
+	// maxLedgerTenants bounds the records of one day, because user names are self-declared without
+	// authentication. One more record, named otherTenants, sums the rest.
+	maxLedgerTenants = 500
+	otherTenants     = "(other)" // not a valid queue name
+)
+
+func ledgerKey(r *model.UsageRecord) []byte {
+	return []byte(string(numKey(uint64(r.Day))) + r.Queue + "\x00" + r.User)
+}
+
+func cloneUsageRecord(r *model.UsageRecord) *model.UsageRecord {
+	c := *r
+	return &c
+}
+
+// dailyUsage splits by day what e has held from its placement until tick, which is at the time wall.
+// The cluster clock gives the duration, and the wall clock only the date.
+func dailyUsage(who model.Tenant, e *model.Executor, tick, wall int64) iter.Seq[model.UsageRecord] {
+	return func(yield func(model.UsageRecord) bool) {
+		held := tick - e.PlacedTick
+		// The earlier of two readings keeps one clock that is ahead from filling days in the future.
+		end := max(0, min(e.PlacedWall, wall-held)) + held
+		for at := end - min(held, model.UsageRetentionDays*DayMs); at < end; {
+			ms := min(end-at, DayMs-at%DayMs)
+			if !yield(model.UsageRecord{
+				Day: at / DayMs, Queue: who.Queue, User: who.User,
+				CoreMs: int64(e.Cores) * ms, MemoryMiBMs: e.MemoryMiB * ms,
+			}) {
+				return
+			}
+			at += ms
+		}
+	}
+}
+
+// recordUsage adds a process that has just terminated to the ledger.
+func (t *tx) recordUsage(who model.Tenant, e *model.Executor) {
+	for part := range dailyUsage(who, e, t.tick, t.wall) {
+		r, _ := t.ledger.edit(ledgerKey(&part))
+		if r == nil {
+			r = t.openUsageRecord(part)
+		}
+		r.CoreMs += part.CoreMs
+		r.MemoryMiBMs += part.MemoryMiBMs
+	}
+	// Days are counted instead of compared with the date, so that a wrong clock cannot expire them all.
+	for t.ledgerDays.n > model.UsageRetentionDays {
+		day, _, _ := t.ledgerDays.first()
+		t.ledgerDays.remove(day)
+		for _, r := range t.ledger.collect(day) {
+			t.ledger.remove(ledgerKey(r))
+		}
+	}
+}
+
+// openUsageRecord returns a writable record for a tenant that has none on the day of part.
+func (t *tx) openUsageRecord(part model.UsageRecord) *model.UsageRecord {
+	r := &model.UsageRecord{Day: part.Day, Queue: part.Queue, User: part.User}
+	if n, _ := t.ledgerDays.get(numKey(uint64(r.Day))); n >= maxLedgerTenants {
+		r.Queue, r.User = otherTenants, otherTenants
+		if other, _ := t.ledger.edit(ledgerKey(r)); other != nil {
+			return other
+		}
+	}
+	t.addUsageRecord(r)
+	return r
+}
+
+func (t *tx) addUsageRecord(r *model.UsageRecord) {
+	day := numKey(uint64(r.Day))
+	n, _ := t.ledgerDays.get(day)
+	t.ledgerDays.put(day, n+1)
+	t.ledger.insert(ledgerKey(r), r)
+}
+
+// Ledger visits the usage since the start of firstDay: the ledger's records, and then what each unfinished
+// process has held until tick, which is at the time wall. A day and tenant may be visited many times.
+func (v *View) Ledger(firstDay, tick, wall int64, visit func(model.UsageRecord)) {
+	v.s.ledger.tree.m.Ascend(string(numKey(uint64(max(0, firstDay)))), func(_ string, e *entry[model.UsageRecord]) bool {
+		visit(*e.rec)
+		return true
+	})
+	v.AllExecutors(func(e *model.Executor) bool {
+		var who model.Tenant
+		if a, ok := v.App(e.App); ok {
+			who = a.Tenant()
+		} else if d, ok := v.Driver(model.DriverID(e.App)); ok {
+			who = d.Tenant()
+		}
+		for part := range dailyUsage(who, e, tick, wall) {
+			if part.Day >= firstDay {
+				visit(part)
+			}
+		}
+		return true
+	})
+}
+
+// CountLedgerDays counts the days for which the ledger has records.
+func (v *View) CountLedgerDays() int { return v.s.ledgerDays.n }
+
+func (b *builder) addUsageRecord(r *model.UsageRecord) error {
+	if _, ok := b.t.ledger.get(ledgerKey(r)); ok {
+		return fmt.Errorf("usage of %q in queue %q on day %d %w", r.User, r.Queue, r.Day, errTwice)
+	}
+	b.t.addUsageRecord(r)
+	return nil
+}
+
+func (c *checker) checkLedger() {
+	indexed := 0
+	c.s.ledgerDays.tree.walk(func(day string, want int) bool {
+		n := 0
+		c.s.ledger.walk([]byte(day), func(r *model.UsageRecord) bool {
+			if n++; r.Day < 0 {
+				c.bad("ledger: negative day %d", r.Day)
+			}
+			return true
+		})
+		if indexed += n; n != want || n == 0 || n > maxLedgerTenants+1 {
+			c.bad("ledger: day %x has %d records and counts %d; the limit is %d", day, n, want, maxLedgerTenants+1)
+		}
+		return true
+	})
+	if indexed != c.s.ledger.n || c.s.ledgerDays.n > model.UsageRetentionDays {
+		c.bad("ledger: %d records, %d of them indexed, in %d days", c.s.ledger.n, indexed, c.s.ledgerDays.n)
+	}
+}
