@@ -190,7 +190,7 @@ func (m *Master) wireAPI() {
 		Drivers:   m.leader,
 		Peer:      &endpoint.PeerService{Node: m.node, Local: m.local, Bootstrapper: m.bootstrapper, Hashes: m.hashChecker, Log: m.log},
 		Access:    &endpoint.AccessService{Node: m.node, View: view, Committer: committer, Leader: m.leader},
-		Explain:   &endpoint.ExplainService{View: view, Views: m.views},
+		Explain:   &endpoint.ExplainService{View: view, Views: m.views, Wall: m.deps.Wall},
 		Snapshots: &endpoint.SnapshotService{Node: m.node, Leader: m.leader, SingletonLease: m.cfg.SingletonLease, Wall: m.deps.Wall, Log: m.log},
 		Submitted: &endpoint.DriversService{
 			Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views, Committer: committer,

@@ -268,6 +268,10 @@ func (s *fakeSource) Waiting(api.Reader) api.WaitingView {
 	return api.WaitingView{Version: api.ViewVersion, Staleness: s.snap.Cluster.Staleness, Waiting: append([]api.Why{}, s.waiting...)}
 }
 
+func (s *fakeSource) UsageReport(api.UsageRequest) (api.UsageView, error) {
+	return api.UsageView{Version: api.ViewVersion, Rows: []api.UsageRow{}}, nil
+}
+
 func (s *fakeSource) Explainer(who api.Reader) func(model.AppID) api.Why {
 	return func(id model.AppID) api.Why {
 		why, _ := s.Why(who, string(id))

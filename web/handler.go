@@ -121,6 +121,7 @@ func (h *Handler) registerProtected() {
 	route("GET /v1/drivers/{id}", h.v1Driver)
 	route("GET /v1/queue", h.v1Queue)
 	route("GET /v1/why/{id}", h.v1Why)
+	route("GET /v1/usage", h.v1Usage)
 	route("GET /v1/alarms", h.v1Alarms)
 	h.mux.Handle("GET /v1/openapi.json", h.admit(h.bounded(v1OpenAPI)))
 	h.mux.Handle("GET /v1/schema", h.admit(h.bounded(h.v1Schema)))

@@ -32,6 +32,7 @@ func currentSchema() apiSchema {
 		"/v1/workers/{id}": WorkerDetail{},
 		"/v1/apps":         AppsView{},
 		"/v1/apps/{id}":    AppDetail{},
+		"/v1/usage":        api.UsageView{},
 		"/v1/alarms":       AlarmsView{},
 		"/v1/drivers":      DriversView{},
 		"/v1/drivers/{id}": DriverDetail{},
@@ -148,7 +149,7 @@ func TestSchema_MatchesResponses(t *testing.T) {
 		"/v1/apps": "/v1/apps?ended=1", "/v1/apps/{id}": "/v1/apps/app-20261130120000-0001", "/v1/alarms": "/v1/alarms",
 		"/v1/drivers": "/v1/drivers?ended=1", "/v1/drivers/{id}": "/v1/drivers/driver-20261130120000-0001",
 		"/v1/queue": "/v1/queue", "/v1/why/{id}": "/v1/why/app-20261130120000-0002",
-		"/v1/schema": "/v1/schema", "/json": "/json",
+		"/v1/schema": "/v1/schema", "/json": "/json", "/v1/usage": "/v1/usage",
 	} {
 		var response map[string]any
 		if err := json.Unmarshal(request(h, http.MethodGet, target).Body.Bytes(), &response); err != nil {

@@ -27,6 +27,8 @@ type Source interface {
 	Explainer(who api.Reader) func(model.AppID) api.Why
 	// Waiting lists waiting drivers and applications in scheduling order.
 	Waiting(who api.Reader) api.WaitingView
+	// UsageReport sums past and current allocations.
+	UsageReport(req api.UsageRequest) (api.UsageView, error)
 	// OnWorker lists the unfinished executors on a worker.
 	OnWorker(who api.Reader, id model.WorkerID) []api.ExecutorView
 	// ReadLog streams the output of an executor from its worker. It returns model.ErrRejected unless

@@ -2,6 +2,7 @@ package endpoint
 
 import (
 	"context"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
@@ -14,6 +15,7 @@ import (
 type ExplainService struct {
 	View  func() *fsm.View
 	Views *Views
+	Wall  func() time.Time
 }
 
 var _ rpc.ExplainService = (*ExplainService)(nil)
