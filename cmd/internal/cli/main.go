@@ -115,7 +115,8 @@ func addCommands(root *cobra.Command, s cmdutil.Streams) {
 
 	group("start", "Start a cluster:", dev.NewDemo(s), daemon.NewMaster(s), worker)
 	group("run", "Run applications:", app.NewRun(s), app.NewSubmit(s), app.NewDriver(s), app.NewSpark(s), app.NewWait(s), app.NewKill(s))
-	group("inspect", "Inspect applications:", app.NewApps(s), app.NewApp(s), app.NewDrivers(s), app.NewHistory(s), app.NewLogs(s), app.NewQueue(s), app.NewWhy(s))
+	group("inspect", "Inspect applications:", app.NewApps(s), app.NewApp(s), app.NewDrivers(s), app.NewHistory(s), app.NewUsage(s),
+		app.NewLogs(s), app.NewQueue(s), app.NewWhy(s))
 	group("operate", "Operate a cluster:", operator.NewStatus(s), operator.NewWorkers(s), operator.NewDrain(s), operator.NewUndrain(s),
 		operator.NewQueues(s), operator.NewSettings(s), operator.NewOperator(s), dev.NewSimulate(s))
 	group("secure", "Secure a cluster:", operator.NewCA(s), operator.NewToken(s), operator.NewAudit(s))

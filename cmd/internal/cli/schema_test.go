@@ -51,6 +51,7 @@ var jsonOutputs = []struct {
 	{"submit, wait", api.AppView{}},
 	{"token create", operator.TokenCreatedView{}},
 	{"token list", operator.TokensView{}},
+	{"usage", api.UsageView{}},
 	{"version", cmdutil.VersionView{}},
 	{"worker status, worker restart", admin.Status{}},
 	{"why", api.Why{}},

@@ -193,6 +193,8 @@ func newMask(t *testing.T) []masking {
 		{`\b(true|false)(\s+)(true|false)(\s+)(\d+|-)`, "$1$2$3${4}N"}, // VOTER, ALIVE, LAST INDEX
 		{`(WORKER \(\S+\)\s+\d+\s+)\d+\b`, "${1}PID"},
 		{`[\d.]+ (core|GiB)-seconds`, "N $1-seconds"},
+		{`[\d.]+ seconds, \d+%`, "N seconds, N%"},
+		{`peak memory \d+`, "peak memory N"},
 		{`\b\d+(\.\d+)?(µs|ms|s)\b`, "DURATION"},
 		{`(?m)\b` + regexp.QuoteMeta(host) + `\b`, "HOST"},
 		{`\b` + regexp.QuoteMeta(who.Username) + `\b`, "USER"},

@@ -93,7 +93,10 @@ func appTable(w io.Writer, v api.AppView) error {
 	if v.Terminal {
 		_, _ = fmt.Fprintf(w, "exit code   %s\n", model.FormatExitCode(v.ExitCode))
 	}
-	printAccounting(w, v.CoreMs, v.MemoryMiBMs, v.Archived)
+	accounting{
+		FootprintView: v.Footprint, coreMs: v.CoreMs, memoryMiBMs: v.MemoryMiBMs, memoryMiB: v.MemoryMiB,
+		processes: v.Executors, lost: v.EndedExecutors[model.CauseInfra] > 0, archived: v.Archived,
+	}.print(w)
 	_, _ = fmt.Fprintln(w)
 	t := cmdutil.NewTable(w, "EXECUTOR", "INDEX", "STATE", "WORKER", "CORES", "PID", "EXIT", "SIGNAL", "REASON")
 	for _, e := range v.Executors {

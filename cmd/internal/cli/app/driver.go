@@ -123,7 +123,10 @@ func driverTable(w io.Writer, v api.DriverView) error {
 	if v.Terminal {
 		_, _ = fmt.Fprintf(w, "exit code   %d\n", v.ExitCode)
 	}
-	printAccounting(w, v.CoreMs, v.MemoryMiBMs, v.Archived)
+	accounting{
+		FootprintView: v.Footprint, coreMs: v.CoreMs, memoryMiBMs: v.MemoryMiBMs, memoryMiB: v.MemoryMiB,
+		processes: v.Attempts, archived: v.Archived,
+	}.print(w)
 	for _, a := range v.Apps {
 		_, _ = fmt.Fprintf(w, "application %s\n", a)
 	}

@@ -2,8 +2,10 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"time"
 
@@ -17,7 +19,7 @@ import (
 // NewHistory returns the `hearth history` command.
 func NewHistory(s cmdutil.Streams) *cobra.Command {
 	var req api.HistoryRequest
-	var since time.Duration
+	var since period
 	var limit int
 	cmd := &cobra.Command{
 		Use:   "history",
@@ -34,14 +36,14 @@ history. The commands app, wait, why and logs accept the full ID of a workload i
 	cmd.Flags().StringVar(&req.Name, "name", "", "only workloads whose name contains this text")
 	cmd.Flags().StringVar(&req.Queue, "queue", "", "only applications and drivers in this queue")
 	cmd.Flags().StringVar(&req.State, "state", "", "only workloads in this state: finished, failed, killed, unknown or error")
-	cmd.Flags().DurationVar(&since, "since", 0, "only workloads that terminated within this duration")
+	cmd.Flags().Var(&since, "since", "only workloads that terminated within this duration, such as 12h or 7d")
 	cmd.Flags().IntVar(&limit, "limit", 100, "maximum number of records; 0 means all")
 	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
-		if limit < 0 || since < 0 {
-			return nil, nil, cmdutil.Usagef("--limit and --since must not be negative")
+		if limit < 0 {
+			return nil, nil, cmdutil.Usagef("--limit must not be negative")
 		}
 		if since > 0 {
-			req.SinceMs = time.Now().Add(-since).UnixMilli()
+			req.SinceMs = time.Now().Add(-time.Duration(since)).UnixMilli()
 		}
 		req.State = strings.ToUpper(req.State)
 		v, err := readHistory(ctx, c, req, limit)
@@ -54,6 +56,38 @@ history. The commands app, wait, why and logs accept the full ID of a workload i
 			return historyTable(w, v.Records)
 		}, nil
 	})
+}
+
+const day = 24 * time.Hour
+
+// period is the flag --since: a duration, or a number of days such as 30d.
+type period time.Duration
+
+func (p *period) Type() string { return "duration" }
+
+func (p *period) String() string {
+	switch d := time.Duration(*p); {
+	case d == 0:
+		return "0" // the help omits this default
+	case d%day == 0:
+		return fmt.Sprintf("%dd", d/day)
+	default:
+		return d.String()
+	}
+}
+
+func (p *period) Set(text string) error {
+	if number, ok := strings.CutSuffix(text, "d"); ok {
+		if days, err := strconv.ParseInt(number, 10, 32); err == nil {
+			text = fmt.Sprintf("%dh", 24*days)
+		}
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d < 0 {
+		return errors.New("must be a duration such as 90m, 12h or 30d, and not negative")
+	}
+	*p = period(d)
+	return nil
 }
 
 // readHistory joins pages until it has limit records, or all of them if limit is 0.
@@ -94,12 +128,49 @@ func historyTable(w io.Writer, records []api.HistoryRecordView) error {
 
 func seconds(milli int64) string { return fmt.Sprintf("%.1f", float64(milli)/1000) }
 
-// printAccounting prints what the history knows about an application or driver.
-func printAccounting(w io.Writer, coreMs, memoryMiBMs int64, archived bool) {
-	if coreMs > 0 {
-		_, _ = fmt.Fprintf(w, "used        %s core-seconds, %s GiB-seconds\n", seconds(coreMs), seconds(memoryMiBMs/1024))
+// accounting is what the history knows about an application or driver.
+type accounting struct {
+	api.FootprintView
+	coreMs, memoryMiBMs int64
+	memoryMiB           int64 // reserved for one process
+	processes           []api.ExecutorView
+	lost                bool // a process was lost, perhaps one that is no longer listed
+	archived            bool
+}
+
+func (a accounting) print(w io.Writer) {
+	if a.coreMs > 0 {
+		if a.PeakExecutors > 0 {
+			_, _ = fmt.Fprintf(w, "peak size   %s, %s, %d MiB\n", count(a.PeakExecutors, "executor"), count(a.PeakCores, "core"), a.PeakMemoryMiB)
+		}
+		_, _ = fmt.Fprintf(w, "reserved    %s core-seconds, %s GiB-seconds\n", seconds(a.coreMs), seconds(a.memoryMiBMs/1024))
+		if a.MaxRSSMiB > 0 { // otherwise no process was measured
+			a.printMeasured(w)
+		}
 	}
-	if archived {
+	if a.archived {
 		_, _ = fmt.Fprintln(w, "archived    the history keeps only this summary and the last process")
 	}
+}
+
+func (a accounting) printMeasured(w io.Writer) {
+	partial, reserved := a.lost, a.memoryMiB
+	for _, e := range a.processes {
+		partial = partial || !e.Terminal || e.MaxRSSMiB == 0 && e.PID > 0
+		if e.MaxRSSMiB == a.MaxRSSMiB {
+			reserved = e.MemoryMiB // resource profiles differ in size
+		}
+	}
+	cpu := fmt.Sprintf("%s seconds, %d%% of the reserved core-seconds", seconds(a.CPUMs), (100*a.CPUMs+a.coreMs/2)/a.coreMs)
+	if partial {
+		cpu = fmt.Sprintf("at least %s seconds; processes that were lost or still run may be missing", seconds(a.CPUMs))
+	}
+	_, _ = fmt.Fprintf(w, "CPU time    %s\npeak memory %d MiB in the largest process, which reserved %d MiB\n", cpu, a.MaxRSSMiB, reserved)
+}
+
+func count(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
 }

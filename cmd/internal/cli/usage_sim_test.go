@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/workerd"
+)
+
+func TestSimUsage_SumsEndedAndRunningProcesses(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(1)
+		m := c.Settled(20 * time.Second)
+		s := newSimCLI(t, c, m)
+		c.StartWorkerOn("w1", workerd.Config{Cores: 8, MemoryMiB: 16384})
+		c.AwaitWorkers(1, 10*time.Second)
+		job, service := testcluster.Sleepers("job", 1), testcluster.Sleepers("service", 1)
+		job.Kind, job.Completions, job.Command.Argv = model.KindJob, 1, []string{"sleep", "36"}
+		job.User, job.Profile = "ann", model.Profile{Cores: 2, MemoryMiB: 4096}
+		service.User, service.Profile = "=1,2", model.Profile{Cores: 1, MemoryMiB: 1024}
+		c.Submit(service)
+		id := string(c.Submit(job))
+		s.want("wait "+id, 0)
+
+		date := func(daysAgo int) string { return time.Now().UTC().AddDate(0, 0, -daysAgo).Format(time.DateOnly) }
+		s.want("usage", 0, "since "+date(30)+"T00:00:00Z", "ann    0.02        0.04", "TOTAL  0.03        0.05")
+		s.want("usage --by queue --since 1000d", 0, "since "+date(model.UsageRetentionDays-1), "default  0.03        0.05")
+		s.want("usage --by user,day --since 1h -o csv", 0, "day,user,core_hours,gib_hours\n", date(0)+`,"'=1,2",0.0`)
+		for _, bad := range []string{"--by host", "--since -1d", "--since 1y", "-o xml"} {
+			s.want("usage "+bad, cmdutil.ExitUsage, "must be")
+		}
+		if rows := runJSON[api.UsageView](s, "usage", "--by", "day,queue,user").Rows; len(rows) != 2 || rows[1].Queue != "default" {
+			t.Errorf("got rows %+v, want two in the default queue", rows)
+		}
+		if body := s.httpGet(m, "/v1/usage?by=queue&since="+date(2)); !strings.Contains(body, `"default"`) || !strings.Contains(body, date(2)) {
+			t.Errorf("/v1/usage lacks the queue or the date:\n%s", body)
+		}
+
+		s.want("app "+id, 0, "peak size   1 executor, 2 cores, 4096 MiB")
+		if recs := runJSON[api.HistoryView](s, "history", "--since=1d").Records; recs[0].Kind != model.KindJob || recs[0].Footprint.PeakCores != 2 {
+			t.Errorf("got history %+v, want a job with a peak of 2 cores", recs)
+		}
+	})
+}
