@@ -42,7 +42,7 @@ func scalar(fd protoreflect.FieldDescriptor, n *int) protoreflect.Value {
 		return protoreflect.ValueOfBool(true)
 	case protoreflect.Int32Kind, protoreflect.Sint32Kind:
 		return protoreflect.ValueOfInt32(int32(*n))
-	case protoreflect.Int64Kind:
+	case protoreflect.Int64Kind, protoreflect.Sint64Kind:
 		return protoreflect.ValueOfInt64(int64(*n))
 	case protoreflect.Uint32Kind:
 		return protoreflect.ValueOfUint32(uint32(*n))
