@@ -29,12 +29,17 @@ func (t *tx) account(tenant model.Tenant, n int, amount model.Amount) {
 
 // accountAttempt is like account for the process of a driver.
 func (t *tx) accountAttempt(d *model.Driver, n int, e *model.Executor) {
+	t.accountDriver(d.Tenant(), n, e.Amount())
+}
+
+// accountDriver is like account for the process or the hold of a driver.
+func (t *tx) accountDriver(tenant model.Tenant, n int, amount model.Amount) {
 	if !countsHeld(t.meta.settings) {
 		return
 	}
-	for _, a := range d.Tenant().Accounts() {
-		t.addHeld(a, n, e.Amount())
-		t.addHeld(driversPart(a), n, e.Amount())
+	for _, a := range tenant.Accounts() {
+		t.addHeld(a, n, amount)
+		t.addHeld(driversPart(a), n, amount)
 	}
 }
 
@@ -79,7 +84,7 @@ func (t *tx) recountHeld() {
 	})
 	t.drivers.walk(nil, func(d *model.Driver) bool {
 		for _, h := range d.Holds {
-			t.account(d.Tenant(), 1, d.Spec.Profile().Amount(h.Cores))
+			t.accountDriver(d.Tenant(), 1, d.Spec.Profile().Amount(h.Cores))
 		}
 		return true
 	})

@@ -75,7 +75,7 @@ func (t *tx) placeDriver(p model.DriverPlacement) PlacementResult {
 		return rejectPlacement(model.RejectDoesNotFit, "worker %s lacks labels required by driver %s", w.ID, d.ID)
 	}
 	prof := d.Spec.Profile()
-	if r, why := t.checkLimits(d.Tenant(), prof.Amount(prof.Cores)); r != model.RejectNone {
+	if r, why := t.checkLimits(d.Tenant(), prof.Amount(prof.Cores)); !held && r != model.RejectNone {
 		return rejectPlacement(r, "driver %s: %s", d.ID, why)
 	}
 	if r, why := checkWorker(w, t.usedFor(w, held), prof, model.Placement{

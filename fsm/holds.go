@@ -73,7 +73,11 @@ func (t *tx) recountHolds() {
 }
 
 func (t *tx) chargeHold(o *holder, h model.Hold, n int) {
-	t.account(o.tenant, n, o.amount(h))
+	if model.IsDriver(o.id) {
+		t.accountDriver(o.tenant, n, o.amount(h))
+	} else {
+		t.account(o.tenant, n, o.amount(h))
+	}
 	t.indexHold(o, h, n)
 	if _, ok := t.findWorker(h.Worker); ok {
 		t.editWorker(h.Worker) // the scheduler must read its free capacity again
