@@ -9,6 +9,7 @@ import (
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/scheduler"
 	"go.uber.org/goleak"
 )
 
@@ -30,6 +31,8 @@ type world struct {
 	index uint64
 	tick  int64
 	last  Outcome
+	// changes, if set, collects what a leader would pass to the scheduler.
+	changes *scheduler.Changes
 }
 
 func newWorld(t testing.TB) *world {
@@ -63,6 +66,11 @@ func (w *world) do(cmds ...*replogv1.Command) []Result {
 		w.t.Fatalf("apply %v: %v", cmds, err)
 	}
 	w.last = out
+	for _, c := range out.Changes {
+		if w.changes != nil {
+			w.changes.Apps, w.changes.Workers = append(w.changes.Apps, c.App), append(w.changes.Workers, c.Worker)
+		}
+	}
 	return out.Results
 }
 

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -123,6 +124,6 @@ func (ix *Index) readChanges(v View, changed Changes) {
 }
 
 func (ix *Index) readApp(v View, a *model.App) {
-	left := model.CoresLeft(a, ix.settings)
+	left := fairshare.CoresLeft(a, ix.settings)
 	ix.queue.set(a, left, func() bool { return v.AppBlocked(a.ID) })
 }

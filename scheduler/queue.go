@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -129,10 +130,11 @@ func joined[V any](m map[string]V) string {
 func (q *queue) wanting(a *model.App, left int) []want {
 	out := q.now[:0]
 	for id, p := range a.Profiles {
-		if left < max(p.Cores, 1) {
-			continue
+		held := fairshare.Held(a, id)
+		if left < max(p.Cores, 1) || held > 0 && id == model.ProfileDefault && model.GangNeeds(a) > 0 {
+			continue // a gang with holds starts on them
 		}
-		if live, wanted := a.Live[id], model.Wanted(a, id); live < wanted {
+		if live, wanted := a.Live[id]+held, model.Wanted(a, id); live < wanted {
 			out = append(out, want{profile: id, live: live, wanted: wanted, bucket: q.bucket(a, id, &p)})
 		}
 	}

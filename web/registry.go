@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
 
@@ -95,6 +96,7 @@ type Activity struct {
 	commands        *prometheus.CounterVec
 	passSeconds     prometheus.Histogram
 	placements      *prometheus.CounterVec
+	preemptions     *prometheus.CounterVec
 	snapshotSeconds prometheus.Histogram
 	snapshots       *prometheus.CounterVec
 	snapshotBytes   prometheus.Gauge
@@ -124,6 +126,8 @@ func NewActivity(reg *prometheus.Registry) *Activity {
 		passSeconds:   histogram("hearth_scheduler_pass_seconds", "Duration of a scheduler pass, excluding the commit.", fastBuckets),
 		placements: counter("hearth_scheduler_placements_total",
 			"Placements committed by this master, by FSM result: accepted or refused.", "outcome", outcomeAccepted, outcomeRefused),
+		preemptions: counter("hearth_preemptions_total",
+			"Executors preempted by this master, by the queue of the victim.", "queue", model.QueueDefault),
 		snapshotSeconds: histogram("hearth_snapshot_seconds", "Time to write a snapshot.",
 			slowBuckets),
 		snapshots: counter("hearth_snapshots_total", "Snapshot attempts by outcome: ok or failed.", "outcome", outcomeOK, outcomeFailed),
@@ -188,6 +192,9 @@ func (a *Activity) Placed(accepted, refused int) {
 	a.placements.WithLabelValues(outcomeAccepted).Add(float64(accepted))
 	a.placements.WithLabelValues(outcomeRefused).Add(float64(refused))
 }
+
+// Preempted records the preemption of an executor in a queue.
+func (a *Activity) Preempted(queue string) { a.preemptions.WithLabelValues(queue).Inc() }
 
 // LeaderChanged records a leader change. own is set if this master was elected.
 func (a *Activity) LeaderChanged(own bool) {

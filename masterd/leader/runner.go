@@ -39,6 +39,7 @@ type Node interface {
 type Metrics interface {
 	Planned(took time.Duration)
 	Placed(accepted, rejected int)
+	Preempted(queue string)
 	LeaderChanged(local bool)
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/scheduler"
+	"github.com/hearthd/hearth/scheduler/preempt"
 )
 
 const (
@@ -34,6 +35,7 @@ type planner struct {
 	wake       watch.Notifier // worker availability changed
 
 	index   *scheduler.Index
+	claims  preempt.Planner
 	changes *watch.RecordWatch
 	// wakeAt is the cluster time in ms at which a time-based scheduling flag changes, or 0.
 	wakeAt int64
@@ -95,9 +97,17 @@ func (p *planner) pass(ctx context.Context) (time.Duration, error) {
 	if p.wakeAt > now {
 		next = min(next, time.Duration(p.wakeAt-now)*time.Millisecond)
 	}
-	if len(plan.Drivers)+len(plan.Executors) == 0 {
-		return next, nil
+	if len(plan.Drivers)+len(plan.Executors) > 0 {
+		if next, err = p.place(ctx, plan); err != nil {
+			return 0, err
+		}
 	}
+	wait, err := p.preempt(ctx, plan.ReservedFor)
+	return min(next, wait), err
+}
+
+// place proposes a plan and returns the longest wait before the next pass.
+func (p *planner) place(ctx context.Context, plan scheduler.Outcome) (time.Duration, error) {
 	for i := range plan.Drivers {
 		plan.Drivers[i].Secret = model.Secret(command.NewSecret())
 	}
@@ -105,26 +115,30 @@ func (p *planner) pass(ctx context.Context) (time.Duration, error) {
 		plan.Executors[i].Secret = model.Secret(command.NewSecret())
 	}
 	// Use one proposal, so that no other command lands between drivers and executors.
-	cmds := append(driverPlacements(plan.Drivers), placements(plan.Executors)...)
+	results, err := p.propose(ctx, append(driverPlacements(plan.Drivers), placements(plan.Executors)...))
+	if len(results) == 0 || p.count(results) > 0 {
+		return watch.Tick, err
+	}
+	return 0, nil
+}
+
+// propose commits the scheduler's commands. It returns no results and no error if a later pass can retry.
+func (p *planner) propose(ctx context.Context, cmds []*replogv1.Command) ([]fsm.Result, error) {
 	pctx, cancel := context.WithTimeout(ctx, command.Timeout)
 	defer cancel()
 	results, err := p.node.ProposeAll(pctx, cmds)
-	if err != nil {
-		if errors.Is(err, model.ErrOutcomeUnknown) || errors.Is(err, model.ErrUnavailable) || ctx.Err() != nil {
-			p.log.Debug("placements not confirmed", "err", err)
-			return watch.Tick, nil
-		}
-		if errors.Is(err, model.ErrTooLarge) || errors.Is(err, model.ErrInvalid) {
-			// One bad application must not end the term.
-			p.log.Error("placements cannot be committed", "err", err)
-			return watch.Tick, nil
-		}
-		return 0, err
+	switch {
+	case err == nil:
+		return results, nil
+	case errors.Is(err, model.ErrOutcomeUnknown) || errors.Is(err, model.ErrUnavailable) || ctx.Err() != nil:
+		p.log.Debug("placements not confirmed", "err", err)
+	case errors.Is(err, model.ErrTooLarge) || errors.Is(err, model.ErrInvalid):
+		// One bad application must not end the term.
+		p.log.Error("placements cannot be committed", "err", err)
+	default:
+		return nil, err
 	}
-	if p.count(results) > 0 {
-		return watch.Tick, nil
-	}
-	return 0, nil
+	return nil, nil
 }
 
 // count records the results of placements in the metrics and returns how many were rejected.
@@ -204,13 +218,13 @@ func (p *planner) plan(view *fsm.Scheduling, changed scheduler.Changes) (plan sc
 		v := &shieldedView{Scheduling: view, q: p.quarantine}
 		opt := scheduler.Options{MaxPlacements: maxPlacementsPass, WorkerBlocked: p.workers.WorkerBlocked, AppHeld: v.held}
 		err := panics.Guard(p.log, "scheduler", func() error {
-			plan = p.index.Pass(v, changed, opt)
+			plan = p.claims.Pass(p.index, v, changed, opt)
 			return nil
 		})
 		if err == nil {
 			return plan, nil
 		}
-		p.index = scheduler.NewIndex()
+		p.index, changed = scheduler.NewIndex(), scheduler.Changes{All: true}
 		if v.at == "" || !p.quarantine.isolate(v.at, err) {
 			return scheduler.Outcome{}, err
 		}

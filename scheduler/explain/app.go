@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -113,8 +114,9 @@ func (x *Explainer) blockers(a *model.App) []api.WhyReason {
 	if len(reasons) > 0 {
 		return reasons
 	}
+	reasons = x.stopping(a.Holds)
 	for _, w := range wants(a) {
-		if len(reasons) < maxReasons {
+		if len(reasons) < maxReasons && fairshare.Unmet(a, w.profile) > 0 {
 			reasons = append(reasons, x.profile(a, &w)...)
 		}
 	}
@@ -260,6 +262,10 @@ func (x *Explainer) profile(a *model.App, w *want) []api.WhyReason {
 		} else if anyWithNever(reasons, false) {
 			out = append(reasons, x.waiting().ahead(string(a.ID), "application")...)
 		}
+	}
+	if len(a.Holds) == 0 {
+		d := fairshare.AppDemand(a, w.profile, x.settings)
+		out = append(out, x.preemption(&d, x.waitingSince(a), out)...)
 	}
 	for i := range out {
 		out[i].Profile = w.profile

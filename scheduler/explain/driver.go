@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -43,7 +44,8 @@ func (x *Explainer) Driver(d *model.Driver) api.Why {
 	case d.State.Queued():
 		out.Waiting = true
 		out.AgeMs = max(0, x.v.Tick()-driverSince(d))
-		return finish(out, x.queued(d))
+		reasons, demand := x.queued(d), fairshare.DriverDemand(d)
+		return finish(out, append(reasons, x.preemption(&demand, driverSince(d), reasons)...))
 	}
 	out.Live, out.Cores = 1, d.Spec.Cores
 	return finish(out, x.process(d))
@@ -88,7 +90,7 @@ func (x *Explainer) queued(d *model.Driver) []api.WhyReason {
 			Text: fmt.Sprintf("relaunching in %s: %s", seconds(left), cmp.Or(x.opt.Reader.Reason(d.Spec.User, d.Reason), "previous attempt exited")),
 		})
 	}
-	if len(out) > 0 {
+	if out = append(out, x.stopping(d.Holds)...); len(out) > 0 {
 		return out
 	}
 	ahead := x.waitingDrivers().ahead(string(d.ID), "driver")

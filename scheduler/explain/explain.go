@@ -3,7 +3,7 @@ package explain
 import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/scheduler"
+	"github.com/hearthd/hearth/scheduler/preempt"
 )
 
 // Size limits of an explanation.
@@ -14,24 +14,16 @@ const (
 	maxNamed = 5
 )
 
-// View extends scheduler.View with unschedulable workers and resource holders. *fsm.Scheduling
+// View extends preempt.View with unschedulable workers and resource holders. *fsm.Scheduling
 // implements it.
 type View interface {
-	scheduler.View
-	// Tick returns the view's cluster clock reading in ms.
-	Tick() int64
-	// App looks up an application, including retained terminated ones.
-	App(id model.AppID) (*model.App, bool)
+	preempt.View
 	// PresentWorkers visits the workers that are not DEAD or LEFT, in ID order.
 	PresentWorkers(f func(w *model.Worker, used model.Usage) bool)
 	// HoldingExecutors visits all non-terminal executors.
 	HoldingExecutors(f func(*model.Executor) bool)
-	// ExecutorsOf visits one application's non-terminal executors in ID order.
-	ExecutorsOf(app model.AppID, f func(*model.Executor) bool)
 
-	// Driver looks up a driver, including retained terminated ones. Attempt returns its current
-	// process, if any.
-	Driver(id model.DriverID) (*model.Driver, bool)
+	// Attempt returns the current process of a driver, if any.
 	Attempt(d *model.Driver) (*model.Executor, bool)
 	// QueuedDrivers visits the queued drivers in order, including those in backoff.
 	QueuedDrivers(f func(*model.Driver) bool)
@@ -66,6 +58,9 @@ type Explainer struct {
 	driverQueue *waitQueue // built lazily
 	drivers     []*model.Driver
 	headroom    *headroom // built lazily
+
+	search    *preempt.Search // built lazily
+	prospects map[string]prospect
 }
 
 // worker is a worker that is not DEAD or LEFT.

@@ -10,6 +10,19 @@ import (
 	"github.com/hearthd/hearth/test/enumtest"
 )
 
+const busyBehindB = "BUSY waiting behind b (100 % of cores): needs 2 cores on one worker, none is free on the only eligible worker"
+
+// contended fills a worker with two executors of ben's application b, for which ann's a waits.
+func (s *state) contended(policy model.SchedulingPolicy) (a, b *model.App) {
+	s.settings.Policy = policy
+	s.worker("w1", 4, 8192, 0)
+	b = s.app("b", 2, 2, 1024)
+	b.Spec.User = "ben"
+	s.run(b, "w1", 2, model.ExecutorRunning)
+	s.run(b, "w1", 2, model.ExecutorRunning)
+	return s.app("a", 1, 2, 1024), b
+}
+
 // cases covers every reason code with its expected text.
 var cases = []struct {
 	name  string
@@ -105,6 +118,39 @@ var cases = []struct {
 		"BUSY waiting behind c (100 % of cores): needs 2 cores on one worker, none is free on 1 of 2 eligible workers",
 		"BUSY waiting behind b (100 % of memory): needs 1 GiB on one worker, none is free on 1 of 2 eligible workers",
 	}},
+	{"another user holds everything under fifo", func(s *state) (string, Options) {
+		s.contended(model.PolicyFIFO)
+		return "a", Options{}
+	}, false, []string{
+		busyBehindB,
+		"NO_PREEMPTION policy is fifo, so nothing is preempted (an operator can run `hearth settings set policy=fair`)",
+	}},
+	{"preemption will start", func(s *state) (string, Options) {
+		a, _ := s.contended(model.PolicyFair)
+		a.SubmittedTick = s.tick - 2000
+		return "a", Options{}
+	}, false, []string{busyBehindB, "PREEMPTING preemption starts in 3s, probably with b/1"}},
+	{"victim is stopping", func(s *state) (string, Options) {
+		a, _ := s.contended(model.PolicyFair)
+		a.Holds, s.executors[1].PreemptTick = []model.Hold{{Worker: "w1", Cores: 2}}, s.tick+4000
+		return "a", Options{}
+	}, false, []string{"PREEMPTING 2 cores are held for it on w1; 1 preempted executor is stopping (b/1) and will exit within 14s"}},
+	{"holder is at its fair share", func(s *state) (string, Options) {
+		s.contended(model.PolicyFair)
+		s.settings.Queues = []model.Queue{{Name: "heavy", Weight: 2}}
+		s.apps[0].Spec.Queue = "heavy"
+		return "a", Options{}
+	}, false, []string{busyBehindB, "NO_PREEMPTION cannot preempt: queue heavy would be left with a smaller share than queue default"}},
+	{"holder is protected", func(s *state) (string, Options) {
+		_, b := s.contended(model.PolicyFair)
+		s.settings.Queues, b.Spec.Queue = []model.Queue{{Name: "prod", Weight: 1, Protected: true}}, "prod"
+		return "a", Options{}
+	}, false, []string{busyBehindB, "NO_PREEMPTION cannot preempt: queue prod is not preemptible"}},
+	{"holder is the same user", func(s *state) (string, Options) {
+		_, b := s.contended(model.PolicyFair)
+		b.Spec.User = "ann"
+		return "a", Options{}
+	}, false, []string{busyBehindB, "NO_PREEMPTION cannot preempt: user ann does not preempt their own work"}},
 	{"only worker excluded", func(s *state) (string, Options) {
 		s.worker("w1", 4, 8192, 0)
 		s.app("a", 1, 1, 1024).Excluded = []model.Exclusion{{Worker: "w1", UntilTick: s.tick + 90_000}}

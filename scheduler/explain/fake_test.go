@@ -153,6 +153,24 @@ func (s *state) ExecutorsOf(id model.AppID, f func(*model.Executor) bool) {
 	s.HoldingExecutors(func(e *model.Executor) bool { return e.App != id || f(e) })
 }
 
+func (s *state) WorkerExecutors(id model.WorkerID, f func(*model.Executor) bool) {
+	s.HoldingExecutors(func(e *model.Executor) bool { return e.Worker != id || f(e) })
+}
+
+func (s *state) Holders() []model.AppID { return nil }
+
+func (s *state) Usage(id model.WorkerID) model.Usage { return s.used(id) }
+
+func (s *state) Room(id model.WorkerID) model.Amount {
+	w, _, _ := s.SchedulableWorker(id)
+	room := w.Offer.Amount()
+	s.WorkerExecutors(id, func(e *model.Executor) bool {
+		room = room.Plus(-1, e.Amount())
+		return true
+	})
+	return room
+}
+
 func (s *state) Driver(id model.DriverID) (*model.Driver, bool) {
 	for _, d := range s.drivers {
 		if d.ID == id {

@@ -38,6 +38,9 @@ func show(r *simulate.Result) string {
 	var lines []string
 	for _, st := range r.Steps {
 		var out []string
+		for _, p := range st.Preemptions {
+			out = append(out, fmt.Sprintf("%s/%d for %s", p.App, p.Executor, p.For))
+		}
 		for _, p := range st.Placements {
 			what := p.Driver
 			if p.Executor != nil {
@@ -133,6 +136,16 @@ func TestScenario_Golden(t *testing.T) {
 		{"queues-cap", "1: A/0 w1=2, A/1 w1=2\n2: B/0 w1=1\n3: C/0 w1=1, C/1 w1=1, C/2 w1=1", "A RUNNING 4 [0 1], B RUNNING 1 [0], C RUNNING 3 [0 1 2]"},
 		{"gang", "2: B/0 w1=1\n3: A/0 w2=2, A/1 w2=2, A/2 w1=2", "A RUNNING 6 [0 1 2], B RUNNING 1 [0]"},
 		{"require-and-prefer", "3: A/0 w2=4\n4: B/0 w1=4", "A RUNNING 4 [0], B RUNNING 4 [0] why, C WAITING 0 [] why"},
+		{"preempt-shell", "1: A/0 w1=8\n2: A/0 for B, A/1 w1=4, B/0 w1=4", "A RUNNING 4 [1], B RUNNING 4 [0]"},
+		{
+			"preempt-split-once", "1: A/0 w1=8\n2: A/0 for d, d w1=1, A/1 w1=7\n3: A/1 for B, A/2 w1=4, B/0 w1=1, B/1 w1=1, B/2 w1=1",
+			"A RUNNING 4 [2], B RUNNING 3 [0 1 2], d RUNNING w1",
+		},
+		{
+			"preempt-priority", "1: A/0 w1=2, A/1 w1=2, A/2 w1=2, A/3 w1=2\n2: A/3 for B, A/2 for B, A/1 for B, B/0 w1=3, B/1 w1=3",
+			"A RUNNING 2 [0], B RUNNING 6 [0 1]",
+		},
+		{"preempt-capped-queue", "1: A/0 w1=2, A/1 w1=2\n2: A/1 for B, B/0 w1=2", "A RUNNING 2 [0], B RUNNING 2 [0]"},
 		{"driver-share", "2: d1 w1=2\n3: d2 w2=2", "d1 RUNNING w1, d2 RUNNING w2, d3 SUBMITTED why"},
 	} {
 		t.Run(tc.file, func(t *testing.T) {

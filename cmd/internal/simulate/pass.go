@@ -18,8 +18,9 @@ const maxPlacedTogether = 64
 // ErrRejected means that the FSM rejected the scheduler's plan, which is a bug in one of them.
 var ErrRejected = errors.New("internal error: the state machine rejected the scheduler's plan")
 
-// pass runs the scheduler once, commits its plan and starts the placed processes.
-func (w *world) pass() ([]Placement, error) {
+// pass runs the scheduler once, commits its plan and starts the placed processes. again is true if
+// there were holds, which may have displaced the ordinary placements.
+func (w *world) pass() (out []Placement, again bool, err error) {
 	w.tick += w.step // let backoffs expire
 	// Schedule incrementally, like a master, to keep the cost per step constant. Elapsed time needs
 	// no rescan, because executors never fail in a scenario.
@@ -28,12 +29,14 @@ func (w *world) pass() ([]Placement, error) {
 		Workers: slices.Compact(slices.Sorted(slices.Values(w.changes.Workers))),
 	}
 	w.changes = scheduler.Changes{}
-	plan := w.index.Pass(w.state.View().At(w.tick), changes, scheduler.Options{})
-	out := make([]Placement, 0, len(plan.Drivers)+len(plan.Executors))
+	view := w.state.View().At(w.tick)
+	plan := w.claims.Pass(w.index, view, changes, scheduler.Options{})
+	w.reservedFor = plan.ReservedFor
+	out = make([]Placement, 0, len(plan.Drivers)+len(plan.Executors))
 	for _, p := range plan.Drivers {
 		placed, err := w.placeDriver(p)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		out = append(out, placed)
 	}
@@ -44,11 +47,11 @@ func (w *world) pass() ([]Placement, error) {
 		}
 		placed, err := w.placeExecutors(rest[:n])
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		out, rest = append(out, placed...), rest[n:]
 	}
-	return out, nil
+	return out, len(out) > 0 && len(view.Holders()) > 0, nil
 }
 
 func (w *world) placeDriver(p model.DriverPlacement) (Placement, error) {

@@ -22,6 +22,16 @@ type Result struct {
 type Step struct {
 	Step       int         `json:"step"`
 	Placements []Placement `json:"placements"` // in scheduling order
+	// Preemptions lists the executors that were stopped to make room for some of the placements.
+	Preemptions []Preemption `json:"preemptions,omitempty"`
+}
+
+// Preemption is an executor that was stopped for another application or a driver.
+type Preemption struct {
+	App      string           `json:"app"`
+	Executor model.ExecutorID `json:"executor"`
+	Worker   model.WorkerID   `json:"worker"`
+	For      string           `json:"for"`
 }
 
 // Placement is a placed driver if Driver is set, and a placed executor otherwise.
@@ -81,11 +91,11 @@ func (s *Scenario) Run() (*Result, error) {
 			return nil, &StepError{Step: i, Op: st.op, Err: err}
 		}
 		w.recordTerminated()
-		placed, err := w.pass()
-		if err != nil {
+		step := Step{Step: i, Placements: []Placement{}}
+		if err := w.settle(&step); err != nil {
 			return nil, &StepError{Step: i, Op: st.op, Err: err}
 		}
-		out.Steps = append(out.Steps, Step{Step: i, Placements: placed})
+		out.Steps = append(out.Steps, step)
 	}
 	out.Final = w.final()
 	return out, nil

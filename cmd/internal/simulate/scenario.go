@@ -324,7 +324,7 @@ func readSubmitDriver(f *fields) func(w *world) error {
 	spec := model.DriverSpec{
 		Name: name, Cores: f.cores("cores", f.number("cores", 1, 1)), MemoryMiB: f.number("memory_mib", 1, defaultMemoryMiB),
 		Resources: f.amounts("resources"), Supervise: f.boolean("supervise", false),
-		Command: model.Command{Argv: []string{"simulated"}},
+		User: f.text("user", ""), Queue: f.text("queue", ""), Command: model.Command{Argv: []string{"simulated"}},
 	}
 	return func(w *world) error { return w.submitDriver(name, spec) }
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/scheduler"
+	"github.com/hearthd/hearth/scheduler/preempt"
 )
 
 // The cluster clock advances by stepTick between steps, so that every backoff and exclusion
@@ -27,13 +28,15 @@ const (
 
 // world holds the FSM and maps scenario names to generated IDs.
 type world struct {
-	state   *fsm.FSM
-	index   *scheduler.Index
-	changes scheduler.Changes // since the last pass
-	entry   uint64            // last applied log index
-	tick    int64
-	step    int64  // clock increment between steps
-	seq     uint64 // counter for report numbers and incarnations
+	state       *fsm.FSM
+	index       *scheduler.Index
+	claims      preempt.Planner
+	reservedFor model.AppID       // by the last pass
+	changes     scheduler.Changes // since the last pass
+	entry       uint64            // last applied log index
+	tick        int64
+	step        int64  // clock increment between steps
+	seq         uint64 // counter for report numbers and incarnations
 
 	workers  map[string]uint64 // incarnations of the current workers
 	apps     map[string]model.AppID

@@ -41,6 +41,8 @@ Use it when Spark logs "Initial job has not accepted any resources".
   AHEAD               other applications are ahead in the queue
   GANG                --min-executors cannot be placed together
   WITHHELD            free cores are reserved for the oldest gang
+  PREEMPTING          preemption is freeing capacity, or will start soon
+  NO_PREEMPTION       why preemption cannot free the capacity
   CORES_MAX           the application has reached --max-cores
   DEFAULT_CORES       the application has reached default_cores
   USER_CAP            the user has reached a limit on cores or memory

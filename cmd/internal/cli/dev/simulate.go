@@ -29,9 +29,10 @@ Launches and kills take effect immediately.
 The operations are add_worker, remove_worker, submit_app, request_executors,
 kill_executors, finish_app, submit_driver, finish_driver and advance.
 
-Backoffs expire between steps. If gang_after is set, time passes only in
-{"op":"advance","seconds":N} steps. For user_cores, submit_app accepts a "user";
-applications without one share a user.
+Backoffs expire between steps, and with "policy":"fair" preemption completes
+after each. If gang_after is set, time passes only in {"op":"advance","seconds":N}
+steps. submit_app and submit_driver accept a "user" and a "queue"; work without
+a user shares one.
 
 An invalid scenario is reported with its step number and exit code 2.`,
 		Example: `  echo '{"steps":[{"op":"add_worker","id":"w1","cores":8,"memory_mib":8192},
@@ -87,6 +88,9 @@ func simulationTable(r *simulate.Result) func(io.Writer) error {
 		for _, st := range r.Steps {
 			if len(st.Placements) == 0 {
 				t.Row(st.Step, "", "", "", "", "", "")
+			}
+			for _, p := range st.Preemptions {
+				t.Row(st.Step, fmt.Sprintf("(%s/%d preempted for %s)", p.App, p.Executor, p.For), p.Worker, "", "", "", "")
 			}
 			for _, p := range st.Placements {
 				what, profile := "driver "+p.Driver, ""

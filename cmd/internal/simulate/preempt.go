@@ -1,0 +1,63 @@
+package simulate
+
+import (
+	"fmt"
+
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/scheduler/preempt"
+)
+
+// settle schedules and preempts until nothing changes. Victims exit immediately.
+func (w *world) settle(step *Step) error {
+	for {
+		placed, again, err := w.pass()
+		if step.Placements = append(step.Placements, placed...); err != nil {
+			return err
+		}
+		if again {
+			continue
+		}
+		if !w.state.View().Settings().Preempts() {
+			return nil
+		}
+		w.tick += w.step // let preempt_after pass
+		w.claims.NotBefore = 0
+		wave, _ := w.claims.Plan(w.state.View().At(w.tick), preempt.Options{ReservedFor: w.reservedFor})
+		if len(wave) == 0 {
+			return nil
+		}
+		if err := w.preempt(step, wave); err != nil {
+			return err
+		}
+	}
+}
+
+func (w *world) preempt(step *Step, wave []model.Claim) error {
+	var victims []*model.Executor
+	for _, c := range wave {
+		res, err := w.commit(&replogv1.Command{Kind: &replogv1.Command_Preempt{Preempt: &replogv1.Preempt{
+			Claims: []*replogv1.Claim{codec.ClaimToProto(c)},
+		}}})
+		if err != nil {
+			return err
+		}
+		if v := res.Placements[0]; v.Rejection != model.RejectNone {
+			return fmt.Errorf("%w: %s", ErrRejected, v.Text)
+		}
+		for _, ref := range c.Victims {
+			e, _ := w.state.View().Executor(ref)
+			victims = append(victims, e)
+			step.Preemptions = append(step.Preemptions, Preemption{
+				App: w.names[string(e.App)], Executor: e.ID, Worker: e.Worker, For: w.names[string(c.Claimant)],
+			})
+		}
+	}
+	for _, e := range victims {
+		if err := w.report(e, model.ExecutorKilled); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,290 @@
+package fsm
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/internal/fairshare"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/scheduler"
+	"github.com/hearthd/hearth/scheduler/preempt"
+	"github.com/hearthd/hearth/test/testtier"
+)
+
+// sharing drives the FSM with the scheduler and the planner, as a leader does. Processes exit only
+// if they are stopped, after a random delay and in a random way.
+type sharing struct {
+	*rig
+	rnd     *rand.Rand
+	planner preempt.Planner
+	wakeAt  int64 // of the next full pass, or 0
+	victims int
+	apps    []model.AppID
+}
+
+func pickOf[T any](s *sharing, list ...T) T { return list[s.rnd.IntN(len(list))] }
+
+func newSharing(t *testing.T, seed uint64) *sharing {
+	s := &sharing{rig: newRig(t, 0, 0, nil), rnd: rand.New(rand.NewPCG(seed, 26))}
+	s.f.check, s.changes = false, &scheduler.Changes{} // second checks the invariants
+	for i := range 1 + s.rnd.IntN(4) {
+		s.must(regWorker(fmt.Sprintf("w%d", i+1), 1, pickOf(s, 4, 8, 12)))
+	}
+	s.must(setting(model.SettingPolicy, "fair"))
+	s.must(setting("queue.x.weight", pickOf(s, "1", "1", "2", "3")))
+	s.must(setting("queue.y.priority", pickOf(s, "0", "0", "0", "1", "-1")))
+	for _, option := range [][2]string{
+		{"queue.x.max_cores", "6"},
+		{"queue.y.preemptible", "false"},
+		{"queue.default.max_memory", "12g"},
+		{model.SettingUserCores, "9"},
+		{model.SettingMaxDrivers, "1"},
+		{model.SettingDriverShare, "0.2"},
+		{model.SettingGangAfter, "8s"},
+	} {
+		if s.rnd.IntN(6) == 0 {
+			s.must(setting(option[0], option[1]))
+		}
+	}
+	return s
+}
+
+func (s *sharing) arrive() {
+	user, queue := pickOf(s, "ann", "ben", "cy"), pickOf(s, "default", "default", "x", "y")
+	size := model.Profile{Cores: pickOf(s, 0, 1, 1, 2, 4), MemoryMiB: pickOf[int64](s, 512, 512, 2048, 6144)}
+	if s.rnd.IntN(6) == 0 {
+		size.Resources = map[string]int{"gpu": 1}
+	}
+	if s.rnd.IntN(6) == 0 {
+		d := driverOf(true)
+		d.Queue, d.Cores, d.Resources = queue, pickOf(s, 1, 2), size.Resources
+		d.Spark, d.ExecutorProfile = true, size
+		s.must(fromUser(user, submitDriver(d)))
+		return
+	}
+	n := 1 + s.rnd.IntN(10)
+	spec := pickOf(s, sparkSpec(), sparkSpec(), serviceSpec(n), jobSpecOf(n, 20))
+	spec.Queue, spec.Profile = queue, size
+	if spec.Spark != nil {
+		spec.Spark.Identity, spec.CoresMax = fmt.Sprint(len(s.apps)), pickOf(s, 0, 0, 6)
+	} else if k := s.rnd.IntN(6); k == 0 {
+		spec.Disconnect = model.DisconnectSingleton
+	} else if k == 1 {
+		spec.MinExecutors = min(n, 3)
+	}
+	s.apps = append(s.apps, s.must(fromUser(user, regApp(spec))).App)
+}
+
+// disturb changes the demand, a worker or the leader.
+func (s *sharing) disturb() {
+	switch k := s.rnd.IntN(12); {
+	case k < 6 || len(s.apps) == 0:
+		s.arrive()
+	case k == 6:
+		s.do(killApp(pickOf(s, s.apps...)))
+	case k == 7:
+		s.do(targets(pickOf(s, s.apps...), 0, s.rnd.Int32N(6)))
+	case k == 8:
+		s.powerOff("w1")
+		s.powerOn("w1", pickOf(s, 4, 8))
+	case k == 9:
+		s.failover() // compares the hashes, which cover holds
+		s.f.check, s.planner = false, preempt.Planner{}
+	}
+}
+
+// second runs one second of the cluster and reports whether a claim or a hold was in progress.
+func (s *sharing) second() (active bool) {
+	s.tick += 1000
+	s.v().AllExecutors(func(e *model.Executor) bool {
+		app, id := e.App, int(e.ID)
+		switch {
+		case e.State == model.ExecutorPlaced:
+			s.report1(string(e.Worker), stateReport(app, id, model.ExecutorRunning))
+		case !e.State.Live() && (s.rnd.IntN(4) == 0 || s.tick-e.StateTick > 10_000):
+			rep := ended(app, id, model.ExecutorKilled, model.CauseKill, -1, 15)
+			if e.PreemptTick > 0 {
+				rep = pickOf(s, rep, ended(app, id, model.ExecutorExited, model.CauseClean, 0, 0), ended(app, id, model.ExecutorFailed, model.CauseApp, 1, 0))
+			}
+			s.report1(string(e.Worker), rep)
+		}
+		return true
+	})
+	for _, id := range s.v().Due(s.tick) {
+		s.must(settle(string(id)))
+	}
+	out := s.pass()
+	for len(out.Drivers)+len(out.Executors) > 0 {
+		out = s.pass()
+	}
+	s.checkHoldsWait()
+	wave, _ := s.planner.Plan(s.v().At(s.tick), preempt.Options{ReservedFor: out.ReservedFor})
+	for _, c := range wave {
+		s.claimed(c)
+		s.checkClaim(c)
+	}
+	if active = len(s.v().At(s.tick).Holders()) > 0; active {
+		if err := s.v().CheckInvariants(); err != nil { // includes used - victims + holds <= offer
+			s.t.Fatal(err)
+		}
+	}
+	return active
+}
+
+// pass commits one incremental pass, which must equal a full one and be accepted.
+func (s *sharing) pass() scheduler.Outcome {
+	v, changed := s.v().At(s.tick), *s.changes
+	changed.All = s.wakeAt > 0 && s.wakeAt <= s.tick
+	*s.changes, s.wakeAt = scheduler.Changes{}, v.NextWake()
+	out := s.planner.Pass(s.index, v, changed, scheduler.Options{})
+	if want := new(preempt.Planner).Pass(scheduler.NewIndex(), v, changed, scheduler.Options{}); !reflect.DeepEqual(out, want) {
+		s.t.Fatalf("the incremental pass gave %+v, a full one %+v", out, want)
+	}
+	var drivers []*replogv1.DriverPlacement
+	var executors []*replogv1.Placement
+	for _, p := range out.Drivers {
+		p.Secret = secret
+		drivers = append(drivers, codec.DriverPlacementToProto(p))
+	}
+	for _, p := range out.Executors {
+		p.Secret = secret
+		executors = append(executors, codec.PlacementToProto(p))
+	}
+	if len(drivers)+len(executors) == 0 {
+		return out
+	}
+	for _, res := range s.do(placeDrivers(drivers...), place(executors...)) {
+		for _, p := range res.Placements {
+			if p.Err() != nil {
+				s.t.Fatalf("a placement of %+v was rejected: %v", out, p.Err())
+			}
+		}
+	}
+	return out
+}
+
+func (s *sharing) holdsOf(id model.AppID) (model.Tenant, []model.Hold) {
+	if a, ok := s.v().App(id); ok {
+		return a.Tenant(), a.Holds
+	}
+	d := s.driver(model.DriverID(id))
+	return d.Tenant(), d.Holds
+}
+
+// checkHoldsWait checks that a hold remains only while a victim on its worker, or on one of its gang, runs.
+func (s *sharing) checkHoldsWait() {
+	stopping := func(h model.Hold) bool {
+		_, ok := s.v().s.victims.tree.get([]byte(h.Worker))
+		return ok
+	}
+	for _, id := range s.v().At(s.tick).Holders() {
+		_, holds := s.holdsOf(id)
+		a, isApp := s.v().App(id)
+		gang := isApp && model.GangNeeds(a) > 0 && slices.ContainsFunc(holds, stopping)
+		if !gang && slices.ContainsFunc(holds, func(h model.Hold) bool { return !stopping(h) }) {
+			s.t.Fatalf("%s was not placed on its holds %+v", id, holds)
+		}
+	}
+}
+
+// checkClaim checks the victims of a claim that was just applied, without package fairshare.
+func (s *sharing) checkClaim(c model.Claim) {
+	v, set := s.v().At(s.tick), s.v().Settings()
+	claimant, _ := s.holdsOf(c.Claimant)
+	for _, ref := range c.Victims {
+		s.victims++
+		e, a := s.executor(ref.App, ref.Executor), s.app(ref.App)
+		victim, from, to := a.Tenant(), set.Queue(a.Spec.QueueName()), set.Queue(claimant.Queue)
+		if victim == claimant || from.Protected || from.Priority > to.Priority || a.Spec.Policy().Singleton || model.GangNeeds(a) > 0 ||
+			!slices.ContainsFunc(c.Holds, func(h model.Hold) bool { return h.Worker == e.Worker }) {
+			s.t.Fatalf("%+v: %s may not be a victim", c, ref)
+		}
+		own, other := v.Held(model.QueueAccount(to.Name)).Share(v.Offered(), to.Weight), v.Held(model.QueueAccount(from.Name)).Share(v.Offered(), from.Weight)
+		if from.Name == to.Name {
+			own, other = v.Held(model.MemberAccount(claimant)).Share(v.Offered(), 1), v.Held(model.MemberAccount(victim)).Share(v.Offered(), 1)
+		}
+		if from.Priority == to.Priority && own.Compare(other) > 0 {
+			s.t.Fatalf("%+v leaves the claimant at %v and the owner of %s at %v", c, own, ref, other)
+		}
+		limited := to.Limit() != model.Limit{} || set.UserCores > 0
+		if !limited && fairshare.Fits(v.Room(e.Worker), e.Amount()) {
+			s.t.Fatalf("%+v does not need %s", c, ref)
+		}
+	}
+}
+
+// checkSettled checks that preemption has penalized nobody, and that no claim with one victim remains.
+func (s *sharing) checkSettled() {
+	v := s.v().At(s.tick)
+	ledger := fairshare.NewLedger(v)
+	v.ActiveApps(func(a *model.App) bool {
+		if len(a.Failures)+len(a.Excluded) > 0 || a.BackoffUntil > 0 || a.Job != nil && a.Job.Failed+len(a.Job.Suspects) > 0 {
+			s.t.Fatalf("%s was penalized: %+v", a.ID, a)
+		}
+		d := fairshare.AppDemand(a, model.ProfileDefault, v.Settings())
+		v.HoldingExecutors(func(e *model.Executor) bool {
+			holds := []model.Hold{{Worker: e.Worker, Cores: max(d.Size.Cores, 1)}}
+			if f := ledger.Weigh(&d, holds, []*model.Executor{e}); d.Count > 0 && d.Gang == 1 && f.Problem == "" && f.Spare < 0 {
+				s.t.Fatalf("%s could still preempt %s", a.ID, e.Ref())
+			}
+			return true
+		})
+		return true
+	})
+}
+
+func TestPreemption_InvariantsAndTermination(t *testing.T) {
+	t.Parallel()
+	victims := 0
+	for seed := range uint64(testtier.Scale(testtier.Size(20, 500), 20_000)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			s := newSharing(t, seed)
+			for range 40 {
+				if s.rnd.IntN(2) == 0 {
+					s.disturb()
+				}
+				s.second()
+			}
+			for quiet, left := 0, 600; quiet < 20; quiet++ {
+				if s.second() {
+					quiet = 0
+				}
+				if left--; left == 0 {
+					t.Fatalf("preemption has not stopped after %d victims", s.victims)
+				}
+			}
+			s.checkSettled()
+			victims += s.victims
+		})
+	}
+	if t.Logf("%d victims", victims); victims == 0 {
+		t.Error("nothing was preempted")
+	}
+}
+
+func TestPreemption_WaitsAndNeedsTheFairPolicy(t *testing.T) {
+	t.Parallel()
+	w, _, _ := contended(t, serviceSpec(4))
+	var p preempt.Planner
+	plan := func(ms int64) (int, int64) {
+		v := w.after(ms).v().At(w.tick)
+		p.Pass(scheduler.NewIndex(), v, scheduler.Changes{All: true}, scheduler.Options{})
+		wave, wakeAt := p.Plan(v, preempt.Options{})
+		return len(wave), wakeAt
+	}
+	if n, wakeAt := plan(0); n != 0 || wakeAt != w.tick+5000 {
+		t.Errorf("at first: %d claims, wake in %d ms; want none and 5000", n, wakeAt-w.tick)
+	}
+	if n, _ := plan(5000); n != 2 {
+		t.Errorf("after preempt_after: %d claims, want 2", n)
+	}
+	w.must(setting(model.SettingPolicy, "fifo"))
+	if n, wakeAt := plan(5000); n != 0 || wakeAt != 0 {
+		t.Errorf("with policy fifo: %d claims, wake at %d; want neither", n, wakeAt)
+	}
+}

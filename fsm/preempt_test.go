@@ -1,0 +1,182 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+// contended returns a fair cluster whose only worker runs four executors of ann, and ben's waiting
+// service of two.
+func contended(t *testing.T, spec model.AppSpec) (w *world, anns, bens model.AppID) {
+	t.Helper()
+	w = newWorld(t).withWorkers(1, 4)
+	w.must(setting(model.SettingPolicy, "fair"))
+	anns = w.must(regApp(spec)).App
+	var four []*replogv1.Placement
+	for range 4 {
+		p := placement(anns, "w1", 1, 1)
+		p.Gang = 1
+		four = append(four, p)
+	}
+	w.must(place(four...))
+	for id := range 4 {
+		w.report1("w1", stateReport(anns, id, model.ExecutorRunning))
+	}
+	return w, anns, w.must(fromUser("ben", regApp(serviceSpec(2)))).App
+}
+
+func fromUser(user string, c *replogv1.Command) *replogv1.Command {
+	c.Principal = user
+	return c
+}
+
+// takes returns a claim for n cores on w1.
+func takes(claimant model.AppID, n int, owner model.AppID, victims ...model.ExecutorID) model.Claim {
+	c := model.Claim{Claimant: claimant, Holds: slices.Repeat([]model.Hold{{Worker: "w1", Incarnation: 1, Cores: 1}}, n)}
+	for _, id := range victims {
+		c.Victims = append(c.Victims, model.ExecutorRef{App: owner, Executor: id})
+	}
+	return c
+}
+
+func (w *world) claimed(c model.Claim) {
+	w.t.Helper()
+	if err := w.must(claims(c)).Placements[0].Err(); err != nil {
+		w.t.Fatalf("claim %+v: %v", c, err)
+	}
+}
+
+func TestPreempt_Rejections(t *testing.T) {
+	t.Parallel()
+	singleton, gang := serviceSpec(4), serviceSpec(4)
+	singleton.Disconnect, gang.MinExecutors = model.DisconnectSingleton, 4
+	for _, tc := range []struct {
+		name    string
+		spec    model.AppSpec
+		set     []string
+		holds   int
+		victims []model.ExecutorID
+		want    model.Rejection
+	}{
+		{"fifo", serviceSpec(4), []string{model.SettingPolicy, "fifo"}, 1, []model.ExecutorID{3}, model.RejectBlocked},
+		{"protected", serviceSpec(4), []string{"queue.default.preemptible", "false"}, 1, []model.ExecutorID{3}, model.RejectDoesNotFit},
+		{"over the user's limit", serviceSpec(4), []string{model.SettingUserCores, "1"}, 2, []model.ExecutorID{2, 3}, model.RejectDoesNotFit},
+		{"singleton", singleton, nil, 1, []model.ExecutorID{3}, model.RejectDoesNotFit},
+		{"gang minimum", gang, nil, 1, []model.ExecutorID{3}, model.RejectDoesNotFit},
+		{"too few victims", serviceSpec(4), nil, 2, []model.ExecutorID{3}, model.RejectDoesNotFit},
+		{"too many victims", serviceSpec(4), nil, 1, []model.ExecutorID{2, 3}, model.RejectDoesNotFit},
+		{"one victim twice", serviceSpec(4), nil, 2, []model.ExecutorID{3, 3}, model.RejectUnknownExecutor},
+		{"over the target", serviceSpec(4), nil, 3, []model.ExecutorID{1, 2, 3}, model.RejectOverTarget},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			w, anns, bens := contended(t, tc.spec)
+			if tc.set != nil {
+				w.must(setting(tc.set[0], tc.set[1]))
+			}
+			before := w.v().Hash()
+			got := w.must(claims(takes(bens, tc.holds, anns, tc.victims...))).Placements[0]
+			if got.Rejection != tc.want || w.v().Hash() != before {
+				t.Errorf("got %q (%s), want %q and no change", got.Rejection, got.Text, tc.want)
+			}
+		})
+	}
+}
+
+func TestPreempt_VictimHasGraceAndCapacityIsHeld(t *testing.T) {
+	t.Parallel()
+	w, anns, bens := contended(t, sparkSpec())
+	w.claimed(takes(bens, 1, anns, 3))
+	if got := w.must(claims(takes(bens, 1, anns, 3))).Placements[0]; got.Err() == nil {
+		t.Error("the same claim was applied twice")
+	}
+	if due := w.v().Due(w.tick + 9999); len(due) > 0 || w.executor(anns, 3).State != model.ExecutorDecommissioning {
+		t.Fatalf("the victim is %s and %v are due, want it DECOMMISSIONING for 10 s", w.executor(anns, 3).State, due)
+	}
+	if diff := cmp.Diff([]model.AppID{anns}, w.after(10_000).v().Due(w.tick)); diff != "" {
+		t.Fatalf("due after the grace (-want +got):\n%s", diff)
+	}
+	w.must(settle(string(anns)))
+	if got := w.executor(anns, 3).State; got != model.ExecutorKilling {
+		t.Fatalf("the victim is %s after its grace, want KILLING", got)
+	}
+	w.report1("w1", ended(anns, 3, model.ExecutorFailed, model.CauseApp, 1, 0))
+	want := fmt.Sprintf("preempted for %s of user ben in queue default", bens)
+	if e := w.executor(anns, 3); e.Cause != model.CausePreempted || e.Reason != want {
+		t.Errorf("the victim exited with cause %q and reason %q, want %q", e.Cause, e.Reason, want)
+	}
+	if got := w.must(place(placement(anns, "w1", 1, 1))).Placements[0]; got.Rejection != model.RejectDoesNotFit {
+		t.Errorf("placing the victim's replacement on held capacity: got %q, want a rejection", got.Rejection)
+	}
+	if w.placed(bens, "w1", 1); len(w.app(bens).Holds) > 0 {
+		t.Error("the placement did not use the hold")
+	}
+}
+
+func TestPreempt_UndrainDoesNotReviveVictim(t *testing.T) {
+	t.Parallel()
+	w, anns, bens := contended(t, driverSpec())
+	w.must(confirm(anns, 3))
+	w.claimed(takes(bens, 1, anns, 3))
+	w.must(drain(model.Drain{IdleOnly: true}, "w1"))
+	w.must(undrain("w1"))
+	if got := w.executor(anns, 3).State; got != model.ExecutorDecommissioning {
+		t.Errorf("the victim is %s, want DECOMMISSIONING", got)
+	}
+}
+
+func TestPreempt_JobKeepsItsRetriesAndSuccesses(t *testing.T) {
+	t.Parallel()
+	w, anns, bens := contended(t, jobSpecOf(4, 4))
+	w.claimed(takes(bens, 2, anns, 2, 3))
+	w.report1("w1", ended(anns, 2, model.ExecutorExited, model.CauseClean, 0, 0), ended(anns, 3, model.ExecutorFailed, model.CauseApp, 1, 0))
+	a := w.app(anns)
+	if diff := cmp.Diff([]model.JobIndex{{Index: 3}}, a.Job.Waiting); diff != "" || a.Completed != 1 {
+		t.Errorf("%d completed, want 1; waiting indexes (-want +got):\n%s", a.Completed, diff)
+	}
+}
+
+func TestPreempt_HoldEnds(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(w *world, anns, bens model.AppID){
+		"target lowered":  func(w *world, _, bens model.AppID) { w.must(targets(bens, 0, 0)) },
+		"claimant killed": func(w *world, _, bens model.AppID) { w.must(killApp(bens)) },
+		"worker drained":  func(w *world, _, _ model.AppID) { w.must(drain(model.Drain{}, "w1")) },
+		"policy changed":  func(w *world, _, _ model.AppID) { w.must(setting(model.SettingPolicy, "fifo")) },
+		"victim is stuck": func(w *world, anns, _ model.AppID) { w.report1("w1", stateReport(anns, 3, model.ExecutorStuck)) },
+		"expired": func(w *world, _, bens model.AppID) {
+			w.tick = w.app(bens).Holds[0].UntilTick + 1
+			w.must(settle(string(w.v().Due(w.tick)[0])))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w, anns, bens := contended(t, serviceSpec(4))
+			w.claimed(takes(bens, 1, anns, 3))
+			if end(w, anns, bens); len(w.app(bens).Holds) > 0 {
+				t.Errorf("holds = %+v, want none", w.app(bens).Holds)
+			}
+		})
+	}
+}
+
+func TestPreempt_DriverHoldCountsAndExpires(t *testing.T) {
+	t.Parallel()
+	w, anns, _ := contended(t, serviceSpec(4))
+	w.must(setting(model.SettingMaxDrivers, "1"))
+	first, second := w.must(fromUser("ben", submitDriver(driverOf(false)))).Driver, w.must(fromUser("cy", submitDriver(driverOf(false)))).Driver
+	w.claimed(takes(first.Owner(), 1, anns, 3))
+	if got := w.must(claims(takes(second.Owner(), 1, anns, 2))).Placements[0]; got.Rejection != model.RejectOverTarget {
+		t.Errorf("a claim beyond max_drivers: got %q, want a rejection", got.Rejection)
+	}
+	w.mayPlace(second)
+	w.tick = w.driver(first).Holds[0].UntilTick + 1
+	w.must(expireDrivers(w.v().TimedOutDrivers(w.tick)...))
+	w.mayPlace(first, second)
+}

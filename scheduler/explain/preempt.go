@@ -1,0 +1,167 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/fairshare"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler/preempt"
+)
+
+// stopping explains the holds of an application or driver.
+func (x *Explainer) stopping(holds []model.Hold) []api.WhyReason {
+	if len(holds) == 0 {
+		return nil
+	}
+	r := api.WhyReason{Code: api.WhyPreempting, Resource: api.ResourceCores}
+	var victims []*model.Executor
+	seen := make(map[model.WorkerID]bool)
+	for _, h := range holds {
+		if r.Have += int64(h.Cores); seen[h.Worker] {
+			continue
+		}
+		seen[h.Worker] = true
+		if r.Workers++; r.Workers <= maxNamed {
+			r.WorkerIDs = append(r.WorkerIDs, h.Worker)
+		}
+		x.v.WorkerExecutors(h.Worker, func(e *model.Executor) bool {
+			if e.PreemptTick > 0 {
+				victims = append(victims, e)
+				r.LeftMs = max(r.LeftMs, e.PreemptTick+x.settings.KillGraceMs-x.v.Tick())
+			}
+			return true
+		})
+	}
+	r.Text = fmt.Sprintf("%s held for it on %s", isAre(int(r.Have), "core"), x.joinWorkers(r.WorkerIDs))
+	if len(victims) > 0 {
+		r.Text += fmt.Sprintf("; %s stopping (%s)", isAre(len(victims), "preempted executor"), textVictims(victims))
+	}
+	if r.LeftMs > 0 {
+		r.Text += " and will exit within " + seconds(r.LeftMs)
+	}
+	return []api.WhyReason{r}
+}
+
+func textVictims(victims []*model.Executor) string {
+	var names []string
+	for _, e := range victims[:min(len(victims), maxNamed)] {
+		names = append(names, e.Ref().String())
+	}
+	if more := len(victims) - len(names); more > 0 {
+		return fmt.Sprintf("%s and %d more", joinIDs(names), more)
+	}
+	return joinIDs(names)
+}
+
+// prospect is the result of a search for a claim.
+type prospect struct {
+	victims []*model.Executor
+	ok      bool
+}
+
+// preemption says when preemption will free the capacity that the reasons show as taken, or why it
+// cannot. since is when the demand began to wait. The leader's own time starts later after a failover.
+func (x *Explainer) preemption(d *fairshare.Demand, since int64, reasons []api.WhyReason) []api.WhyReason {
+	var holders []model.AppID
+	for _, r := range reasons {
+		if r.Code == api.WhyDriverHeadroom {
+			return nil // only the exit of a driver helps
+		}
+		for _, h := range r.Holders {
+			if r.Code == api.WhyBusy || r.Code == api.WhyGang || r.Code == api.WhyQueueCap {
+				holders = append(holders, model.AppID(h.ID))
+			}
+		}
+	}
+	rival := slices.ContainsFunc(holders, func(id model.AppID) bool {
+		a, ok := x.v.App(id)
+		return ok && a.Tenant() != d.Tenant
+	})
+	no := func(text string) []api.WhyReason { return []api.WhyReason{{Code: api.WhyNoPreemption, Text: text}} }
+	switch {
+	case len(holders) == 0, !x.settings.Preempts() && !rival:
+		return nil
+	case !x.fair():
+		return no("policy is fifo, so nothing is preempted (an operator can run `hearth settings set policy=fair`)")
+	case !x.settings.Preempts():
+		return no("preempt_after is 0, so nothing is preempted (an operator can run `hearth settings set preempt_after=5s`)")
+	case d.Count == 0:
+		return no("cannot preempt after recent failures")
+	}
+	p := x.prospectOf(d)
+	if !p.ok {
+		return no("cannot preempt: " + x.obstacles(d.Tenant, holders))
+	}
+	r := api.WhyReason{Code: api.WhyPreempting, LeftMs: max(0, since+x.settings.PreemptAfterMs-x.v.Tick())}
+	if r.Text = "preemption is due"; r.LeftMs > 0 {
+		r.Text = "preemption starts in " + seconds(r.LeftMs)
+	}
+	if len(p.victims) > 0 {
+		r.Text += ", probably with " + textVictims(p.victims)
+	}
+	return []api.WhyReason{r}
+}
+
+func (x *Explainer) prospectOf(d *fairshare.Demand) prospect {
+	if x.search == nil {
+		x.search = preempt.NewSearch(x.v, preempt.Options{WorkerBlocked: x.opt.WorkerBlocked})
+		x.prospects = make(map[string]prospect)
+	}
+	a, isApp := x.v.App(d.Claimant)
+	key := fmt.Sprint(d.Tenant, d.Size, d.Require, d.Gang, isApp)
+	if isApp {
+		key += fmt.Sprint(a.Excluded)
+	}
+	p, known := x.prospects[key]
+	if known {
+		return p
+	}
+	if isApp {
+		p.victims, p.ok = x.search.ForApp(a, d.Profile)
+	} else if driver, ok := x.v.Driver(model.DriverID(d.Claimant)); ok {
+		p.victims, p.ok = x.search.ForDriver(driver)
+	}
+	x.prospects[key] = p
+	return p
+}
+
+// obstacles says why none of the holders can be preempted.
+func (x *Explainer) obstacles(t model.Tenant, holders []model.AppID) string {
+	var texts []string
+	for _, id := range holders {
+		if text := x.obstacle(t, id); !slices.Contains(texts, text) {
+			texts = append(texts, text)
+		}
+	}
+	return strings.Join(texts, ", and ")
+}
+
+func (x *Explainer) obstacle(t model.Tenant, holder model.AppID) string {
+	a, ok := x.v.App(holder)
+	if !ok {
+		return "drivers are never preempted"
+	}
+	q := x.settings.Queue(a.Spec.QueueName())
+	switch {
+	case len(a.Live) == 0:
+		return fmt.Sprintf("%s is already stopping", a.ID)
+	case a.Tenant() == t:
+		return fmt.Sprintf("user %s does not preempt their own work", t.User)
+	case q.Protected:
+		return fmt.Sprintf("queue %s is not preemptible", q.Name)
+	case q.Priority > x.settings.Queue(t.Queue).Priority:
+		return fmt.Sprintf("queue %s has a higher priority", q.Name)
+	case a.Spec.Policy().Singleton:
+		return "singletons are never preempted"
+	case a.Spec.MinExecutors > 1 && a.Live[model.ProfileDefault] <= a.Spec.MinExecutors:
+		return "the minimum of a gang is never preempted"
+	case q.Priority < x.settings.Queue(t.Queue).Priority:
+		return fmt.Sprintf("stopping %s would not free enough on one worker", a.ID)
+	case q.Name == t.Queue:
+		return fmt.Sprintf("user %s would be left with a smaller share than user %s", model.AppUser(a), t.User)
+	}
+	return fmt.Sprintf("queue %s would be left with a smaller share than queue %s", q.Name, t.Queue)
+}
