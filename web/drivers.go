@@ -67,7 +67,7 @@ func (h *Handler) driver(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 	whole := query{Page: 1, Rows: PageRows, path: "/apps"}
 	h.render(w, r, http.StatusOK, "driver", frame{Title: v.Name, Nav: "drivers", Snap: s, Body: driverBody{
 		Driver: v, Why: why, Killable: !v.Terminal && h.mayKill(r, v.User), Fields: fieldsOf(v), Apps: appPage(apps, whole),
-		Attempts: executorPage(attempts, readQuery(r)), States: texts(model.ExecutorStates()),
+		Attempts: executorPage(attempts, readQuery(r)), States: shownStates(),
 	}})
 	return nil
 }
@@ -105,10 +105,13 @@ func driverPage(list []api.DriverView, q query) table[api.DriverView] {
 	return page(
 		list, q,
 		func(d *D) string { return string(d.State) },
-		func(d *D) []string { return []string{string(d.ID), d.Name, d.User, string(d.Worker), d.Reason} },
+		func(d *D) []string {
+			return []string{string(d.ID), d.Name, d.User, d.Queue, d.WorkerName, string(d.Worker), d.Reason}
+		},
 		map[string]func(a, b *D) int{
 			"name":      func(a, b *D) int { return cmp.Compare(a.Name, b.Name) },
 			"user":      func(a, b *D) int { return cmp.Compare(a.User, b.User) },
+			"queue":     func(a, b *D) int { return cmp.Compare(a.Queue, b.Queue) },
 			"state":     func(a, b *D) int { return cmp.Compare(a.State, b.State) },
 			"attempt":   func(a, b *D) int { return cmp.Compare(a.Attempt, b.Attempt) },
 			"worker":    func(a, b *D) int { return cmp.Compare(a.Worker, b.Worker) },

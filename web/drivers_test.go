@@ -36,8 +36,8 @@ func TestDriversPage_ListsAllStates(t *testing.T) {
 		wants(t, page,
 			"nightly", "patient", "yesterday", `href="/drivers/`+nightly+`"`, `data-v="RUNNING 2"`, `data-v="SUBMITTED 0"`, `data-v="ERROR 1"`,
 			`<span class="pill bad">ERROR</span>`, `<span class="pill busy">SUBMITTED</span>`,
-			`href="/workers/worker-1111111111"`, "20 min 0 s ago", "1 min 15 s ago", "took 1 h 0 min", "position 1 in the queue", ">yes<",
-			`href="/logs/`+nightly+`/2/stdout"`, `href="/logs/`+nightly+`/2/stderr"`, `href="/apps?q=`+nightly+`">1 active`)
+			`href="/workers/worker-1111111111"`, "20 min 0 s ago", "1 min 15 s ago", "took 1 h 0 min", "position 1 in the queue", ">supervised<",
+			`href="/logs/`+nightly+`/2/stdout"`, `href="/logs/`+nightly+`/2/stderr"`, `href="/apps?q=`+nightly+`">1 application<`)
 		if strings.Contains(page, "/logs/"+patient) {
 			t.Errorf("%s links to the logs of a driver that was never launched", target)
 		}

@@ -95,13 +95,13 @@ func fakeApp(n int, name string, state model.AppState, submitted, ended string) 
 		Version: api.ViewVersion, ID: model.AppID(fmt.Sprintf("app-20261130120000-%04d", n)), Name: name, User: "ada", Kind: model.KindService,
 		State: state, Active: !state.Terminal(), Terminal: state.Terminal(), Cores: 6, CoresMax: 12, MemoryMiB: 2048, ExecutorCores: 2,
 		Live: 3, Running: 2, Target: 4, Completed: 1, Completions: 9, Failures: 2, SubmittedAt: submitted, EndedAt: ended,
-		AppSpecView: api.AppSpecView{Disconnect: "keep"},
+		AppSpecView: api.AppSpecView{Disconnect: "keep", Queue: "batch"},
 	}
 }
 
 func fakeDriver(n int, name string, state model.DriverState, attempt int, submitted, ended string) api.DriverView {
 	d := api.DriverView{
-		Version: api.ViewVersion, ID: model.DriverID(fmt.Sprintf("driver-20261130120000-%04d", n)), Name: name, User: "ada",
+		Version: api.ViewVersion, ID: model.DriverID(fmt.Sprintf("driver-20261130120000-%04d", n)), Name: name, User: "ada", Queue: "batch",
 		State: state, Active: !state.Terminal(), Terminal: state.Terminal(), Attempt: attempt, Cores: 1, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1},
 		Supervise: n != 2, Disconnect: "keep", Command: []string{"/opt/nightly", "--day", "7"}, SubmittedAt: submitted, EndedAt: ended, Apps: []model.AppID{},
 	}
@@ -153,7 +153,9 @@ func (s *fakeSource) App(_ api.Reader, id string) (api.AppView, error) {
 	defer s.mu.Unlock()
 	for _, a := range append(append([]api.AppView{}, s.snap.Cluster.Apps...), s.snap.Ended...) {
 		if string(a.ID) == id {
-			a.Executors = s.executors(a.ID)
+			if a.Executors == nil {
+				a.Executors = s.executors(a.ID)
+			}
 			return a, nil
 		}
 	}
@@ -240,6 +242,16 @@ func wants(t *testing.T, page string, texts ...string) {
 	for _, text := range texts {
 		if !strings.Contains(page, text) {
 			t.Errorf("the page lacks %q", text)
+		}
+	}
+}
+
+// lacks checks that page contains none of texts.
+func lacks(t *testing.T, page string, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if strings.Contains(page, text) {
+			t.Errorf("the page contains %q", text)
 		}
 	}
 }

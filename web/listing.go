@@ -169,10 +169,13 @@ func appPage(list []api.AppView, q query) table[api.AppView] {
 	return page(
 		list, q,
 		func(a *A) string { return string(a.State) },
-		func(a *A) []string { return []string{string(a.ID), a.Name, a.User, a.Reason, string(a.Driver)} },
+		func(a *A) []string {
+			return []string{string(a.ID), a.Name, a.User, a.Queue, a.Reason, string(a.Driver)}
+		},
 		map[string]func(a, b *A) int{
 			"name":      func(a, b *A) int { return cmp.Compare(a.Name, b.Name) },
 			"user":      func(a, b *A) int { return cmp.Compare(a.User, b.User) },
+			"queue":     func(a, b *A) int { return cmp.Compare(a.Queue, b.Queue) },
 			"state":     func(a, b *A) int { return cmp.Compare(a.State, b.State) },
 			"cores":     func(a, b *A) int { return cmp.Compare(a.Cores, b.Cores) },
 			"executors": func(a, b *A) int { return cmp.Compare(a.Running, b.Running) },
@@ -185,13 +188,18 @@ func executorPage(list []api.ExecutorView, q query) table[api.ExecutorView] {
 	type E = api.ExecutorView
 	return page(
 		list, q,
-		func(e *E) string { return string(e.State) },
-		func(e *E) []string { return []string{string(e.App), string(e.Worker), e.Reason, string(e.Cause)} },
+		func(e *E) string { return shownState(*e) },
+		func(e *E) []string {
+			return []string{string(e.App), e.WorkerName, string(e.Worker), e.Reason, string(e.Cause)}
+		},
 		map[string]func(a, b *E) int{
 			"executor": func(a, b *E) int { return cmp.Compare(a.ID, b.ID) },
-			"state":    func(a, b *E) int { return cmp.Compare(a.State, b.State) },
-			"worker":   func(a, b *E) int { return cmp.Compare(a.Worker, b.Worker) },
-			"placed":   func(a, b *E) int { return cmp.Compare(a.PlacedAt, b.PlacedAt) },
+			"index":    func(a, b *E) int { return cmp.Compare(a.JobIndex, b.JobIndex) },
+			"state":    func(a, b *E) int { return cmp.Compare(shownState(*a), shownState(*b)) },
+			"worker": func(a, b *E) int {
+				return cmp.Or(cmp.Compare(a.WorkerName, b.WorkerName), cmp.Compare(a.Worker, b.Worker))
+			},
+			"placed": func(a, b *E) int { return cmp.Compare(a.PlacedAt, b.PlacedAt) },
 		},
 	)
 }

@@ -81,15 +81,23 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"driverlog": func(d api.DriverView, stream string) string {
 			return LogPath(d.ID.Owner(), model.ExecutorID(d.Attempt), stream)
 		},
-		"target":    target,
-		"exitcode":  model.FormatExitCode,
-		"firstcode": func(v api.Why) string { return firstCode(&v) },
-		"waited":    func(ms int64) string { return span(time.Duration(ms) * time.Millisecond) },
+		"wanted":     wanted,
+		"counted":    counted,
+		"amount":     amount,
+		"coretime":   coreTime,
+		"exits":      DescribeExits,
+		"indexes":    model.FormatIndexes,
+		"shownstate": shownState,
+		"exitnote":   exitNote,
+		"minus":      func(a, b int) int { return a - b },
+		"exitcode":   model.FormatExitCode,
+		"firstcode":  func(v api.Why) string { return firstCode(&v) },
+		"waited":     func(ms int64) string { return span(time.Duration(ms) * time.Millisecond) },
 		"seconds": func(ms int64) string {
 			return (time.Duration(ms) * time.Millisecond).Round(100 * time.Millisecond).String()
 		},
 		"pathseg": url.PathEscape,
-		"ended":   func(e api.ExecutorView) string { return exitStatus(e) },
+		"ended":   exitStatus,
 		"dict":    dict,
 		"json": func(v any) (string, error) {
 			data, err := json.Marshal(v)
@@ -185,7 +193,7 @@ func tone(state string) string {
 	case string(model.AppWaiting), string(model.ExecutorPlaced), string(model.ExecutorLaunching), string(model.WorkerRestarting),
 		string(model.DriverSubmitted), string(model.DriverRelaunching):
 		return "busy"
-	case string(model.WorkerUnreachable), string(model.ExecutorKilling), string(model.ExecutorStuck),
+	case string(model.WorkerUnreachable), string(model.DriverKilling), stateStopping, string(model.ExecutorStuck),
 		string(model.WorkerDraining), string(model.WorkerDrained), string(model.ExecutorDecommissioning),
 		string(model.AppUnknown):
 		return "warn"
@@ -226,26 +234,6 @@ func short(id string) string {
 		return kind + "-" + rest[:8]
 	}
 	return id
-}
-
-func target(n int) string {
-	if n == model.TargetUnlimited {
-		return "∞"
-	}
-	return strconv.Itoa(n)
-}
-
-// exitStatus formats an executor's exit code or signal, if it has one.
-func exitStatus(e api.ExecutorView) string {
-	switch {
-	case !e.Terminal:
-		return ""
-	case e.Signal > 0:
-		return fmt.Sprintf("signal %d", e.Signal)
-	case e.ExitCode >= 0:
-		return fmt.Sprintf("exit %d", e.ExitCode)
-	}
-	return ""
 }
 
 // dict builds a template argument from key-value pairs.

@@ -73,8 +73,8 @@ func barOf(e api.ExecutorView, now time.Time) timelineBar {
 		to = from
 	}
 	return timelineBar{
-		From: unixSeconds(from), To: unixSeconds(to), Tone: tone(string(e.State)),
-		Text: strings.TrimSuffix(fmt.Sprintf("executor %d: %s, %s, %s", e.ID, e.State, span(to.Sub(from)), exitStatus(e)), ", "),
+		From: unixSeconds(from), To: unixSeconds(to), Tone: tone(shownState(e)),
+		Text: strings.TrimSuffix(fmt.Sprintf("executor %d: %s, %s, %s", e.ID, shownState(e), span(to.Sub(from)), exitStatus(e)), ", "),
 	}
 }
 

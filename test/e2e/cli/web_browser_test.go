@@ -257,8 +257,8 @@ func TestWeb_Browser(t *testing.T) {
 	huge := submitShell(t, c, "huge", 1, 1<<20, "true")
 	b.until(t, "the new application runs", fmt.Sprintf(`document.getElementById(%[1]q)?.dataset.v.startsWith("RUNNING 3") && `+
 		`document.getElementById(%[1]q).textContent.includes("seen <live>")`, app))
-	b.until(t, "the waiting one has a reason",
-		fmt.Sprintf(`!!document.getElementById(%q)?.querySelector(".note").textContent.includes("largest worker")`, huge))
+	b.until(t, "the waiting one has a reason", fmt.Sprintf(
+		`!!document.getElementById(%q)?.nextElementSibling?.querySelector("p.note")?.textContent.includes("largest worker")`, huge))
 	b.until(t, "the charts have the allocation", `(d => d.cores_used.at(-1) === 3 && d.cores.at(-1) === 8 && d.memory_used_mib.at(-1) === 6144)(
 		JSON.parse(document.querySelector('[data-live="usage"]').dataset.json))`)
 	b.painted(t, "cores", "ember")

@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/web"
 )
 
 // AppsView is the output of `hearth apps -o json`.
@@ -161,11 +162,7 @@ func appExtras(v api.AppView) []string {
 		add("kill grace", "%s", model.FormatMs(v.KillGraceMs))
 	}
 	if len(v.EndedExecutors) > 0 {
-		var counts []string
-		for _, cause := range slices.Sorted(maps.Keys(v.EndedExecutors)) {
-			counts = append(counts, fmt.Sprintf("%d %s", v.EndedExecutors[cause], cause))
-		}
-		add("exits", "%s", strings.Join(counts, ", "))
+		add("exits", "%s", web.DescribeExits(v.EndedExecutors))
 	}
 	return out
 }

@@ -1,0 +1,119 @@
+package web
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+)
+
+// Hearth kills every executor that is no longer needed, also when an application succeeds. The API calls
+// that KILLED, which reads as a failure, so the pages show these states instead.
+const (
+	stateStopping  = "STOPPING"
+	stateStopped   = "STOPPED"
+	statePreempted = "PREEMPTED"
+)
+
+// shownState returns the state that the pages show for an executor.
+func shownState(e api.ExecutorView) string {
+	switch {
+	case e.State == model.ExecutorKilling:
+		return stateStopping
+	case e.Terminal && e.Cause == model.CausePreempted:
+		return statePreempted
+	case e.Terminal && e.Cause == model.CauseKill, e.State == model.ExecutorKilled:
+		return stateStopped
+	}
+	return string(e.State)
+}
+
+// shownStates lists the results of shownState.
+func shownStates() []string {
+	var out []string
+	for _, s := range model.ExecutorStates() {
+		out = append(out, shownState(api.ExecutorView{State: s}))
+	}
+	return append(out, statePreempted)
+}
+
+// exitStatus formats an executor's exit code or signal, unless Hearth caused it.
+func exitStatus(e api.ExecutorView) string {
+	switch state := shownState(e); {
+	case !e.Terminal, state == stateStopped, state == statePreempted:
+		return ""
+	case e.Signal > 0:
+		return fmt.Sprintf("signal %d", e.Signal)
+	case e.ExitCode >= 0:
+		return fmt.Sprintf("exit %d", e.ExitCode)
+	}
+	return ""
+}
+
+// exitNote returns the part of an executor's reason that its state and exit status do not say.
+func exitNote(e api.ExecutorView) string {
+	if e.Cause == model.CauseClean {
+		return ""
+	}
+	return strings.TrimPrefix(e.Reason, "killed: ")
+}
+
+// DescribeExits formats the counts of terminated executors by cause, as in "2 failed, 11 succeeded".
+func DescribeExits(counts map[model.Cause]int) string {
+	words := map[model.Cause]string{
+		model.CauseNone: "unknown", model.CauseClean: "succeeded", model.CauseApp: "failed",
+		model.CauseStart: "failed to start", model.CauseInfra: "lost", model.CauseKill: "stopped",
+		model.CausePreempted: "preempted",
+	}
+	var list []string
+	for _, cause := range slices.Sorted(maps.Keys(counts)) {
+		list = append(list, fmt.Sprintf("%d %s", counts[cause], words[cause]))
+	}
+	return strings.Join(list, ", ")
+}
+
+// wanted formats a target, to follow the number of executors.
+func wanted(target int) string {
+	if target == model.TargetUnlimited {
+		return "(as many as fit)"
+	}
+	return fmt.Sprintf("of %d", target)
+}
+
+// counted formats n with a regular noun.
+func counted(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return number(n) + " " + noun
+}
+
+// amount formats cores, memory and named resources. It returns "" if there are none.
+func amount(a api.AmountView) string {
+	var list []string
+	if a.Cores > 0 {
+		list = append(list, counted(a.Cores, "core"))
+	}
+	if a.MemoryMiB > 0 {
+		list = append(list, memory(a.MemoryMiB))
+	}
+	for _, name := range slices.Sorted(maps.Keys(a.Resources)) {
+		list = append(list, fmt.Sprintf("%s × %d", name, a.Resources[name]))
+	}
+	return strings.Join(list, ", ")
+}
+
+// coreTime formats CPU time, or cores multiplied by time. Unlike span, it does not round to days.
+func coreTime(ms int64) string {
+	switch s := float64(ms) / 1000; {
+	case s < 60:
+		return fmt.Sprintf("%.1f s", s)
+	case s < 3600:
+		return fmt.Sprintf("%.1f min", s/60)
+	default:
+		return fmt.Sprintf("%.1f h", s/3600)
+	}
+}

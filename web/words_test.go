@@ -1,0 +1,64 @@
+package web
+
+import (
+	"testing"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+)
+
+const endedApp = "/apps/app-20261130120000-0000"
+
+func TestAppPage_StoppedExecutorsAreNotFailures(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	a := &s.snap.Ended[0]
+	a.State = model.AppFinished
+	a.EndedExecutors = map[model.Cause]int{model.CauseKill: 2, model.CausePreempted: 1, model.CauseClean: 11}
+	a.Executors = []api.ExecutorView{
+		{ID: 0, Terminal: true, State: model.ExecutorKilled, Cause: model.CauseKill, Signal: 15, Reason: "killed: released"},
+		{ID: 1, Terminal: true, State: model.ExecutorFailed, Cause: model.CauseKill, ExitCode: 143},
+		{ID: 2, Terminal: true, State: model.ExecutorFailed, Cause: model.CausePreempted, ExitCode: 56},
+	}
+	h := handlerOf(s)
+	page := get(t, h, endedApp)
+	wants(t, page, `"pill calm">STOPPED<`, `"pill calm">PREEMPTED<`, ">released<", "11 succeeded, 2 stopped, 1 preempted")
+	lacks(t, page, "KILLED", "killed", "signal 15", "exit 143", "exit 56", `bad">FAILED`, "&#34;bad&#34;")
+	wants(t, get(t, h, endedApp+"?state=STOPPED"), "1–2 of 2, 3 total", "<option selected>STOPPED<")
+}
+
+func TestAppPage_IndexColumn(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	s.snap.Ended[0].Job = &api.JobView{Failed: 1, FailedIndexes: []int{7}}
+	s.snap.Ended[0].EndedExecutors = map[model.Cause]int{model.CauseApp: 2}
+	s.snap.Ended[0].Executors = []api.ExecutorView{{ID: 12, JobIndex: 7}}
+	h := handlerOf(s)
+	wants(t, get(t, h, endedApp), `"Index">7<`, "2 failed. Failed indexes: 7")
+	lacks(t, get(t, h, "/apps/app-20261130120000-0001"), `"Index"`)
+}
+
+func TestPages_Footprint(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	const driver = "/drivers/driver-20261130120000-0000"
+	wants(t, get(t, handlerOf(s), driver), `CPU time</h2><p class="big">unknown`, "unknown<small> 1 GiB reserved")
+	used := api.FootprintView{PeakExecutors: 3, PeakCores: 6, PeakMemoryMiB: 6144, CPUMs: 90_000, MaxRSSMiB: 700}
+	s.snap.Ended[0].Footprint, s.snap.Ended[0].CoreMs = used, 7_200_000
+	s.snap.EndedDrivers[0].Footprint, s.snap.EndedDrivers[0].CoreMs = used, 180_000
+	h := handlerOf(s)
+	wants(t, get(t, h, endedApp),
+		"3<small> executors", "6 cores, 6 GiB", "1.5 min<small> of 2.0 h reserved", "700 MiB<small> of 2 GiB reserved each")
+	wants(t, get(t, h, driver), "1.5 min<small> of 3.0 min reserved", "700 MiB<small> of 1 GiB reserved")
+}
+
+func TestLists_QueueColumnAndUnlimitedTarget(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	s.snap.Cluster.Apps[0].Queue, s.snap.Drivers[0].Queue = "etl", "etl"
+	s.snap.Cluster.Apps[0].Target = model.TargetUnlimited
+	h := handlerOf(s)
+	wants(t, get(t, h, "/"), `"Queue">etl<`, "(as many as fit)")
+	wants(t, get(t, h, "/apps?q=etl"), `"Queue">etl<`, "1–1 of 1")
+	wants(t, get(t, h, "/drivers?q=etl"), `"Queue">etl<`, "1–1 of 1")
+}
