@@ -41,6 +41,7 @@ func TestAuth_RequiresToken(t *testing.T) {
 	for _, target := range []string{
 		"/", "/workers", "/workers/worker-1111111111", "/apps", "/apps/app-20261130120000-0001", "/json", "/json/workers", "/v1/cluster", "/v1/masters",
 		"/v1/workers", "/v1/apps", "/v1/alarms", "/v1/schema", "/events", someLog, "/v1" + someLog, "/app/?appId=" + someApp, "/metrics/master/json",
+		"/queues", "/v1/queues", "/history",
 	} {
 		w := request(h, http.MethodGet, target, program)
 		if w.Code != http.StatusUnauthorized || !strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Bearer") {

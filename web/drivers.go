@@ -3,8 +3,10 @@ package web
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
+	"sync"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -30,9 +32,20 @@ type DriverDetail struct {
 // drivers lists active drivers, newest first, followed by terminated ones.
 func (h *Handler) drivers(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	h.render(w, r, http.StatusOK, "drivers", frame{Title: "Drivers", Nav: "drivers", Snap: s, Body: listBody[api.DriverView]{
-		Totals: s.totals(), Table: driverPage(s.newestDrivers, readQuery(r)), States: texts(model.DriverStates()),
+		Totals: s.totals(), Table: h.withDriverReasons(r, driverPage(s.newestDrivers, readQuery(r))), States: texts(model.DriverStates()),
 	}})
 	return nil
+}
+
+// withDriverReasons is like withReasons for the drivers that have no reason from an earlier attempt.
+func (h *Handler) withDriverReasons(r *http.Request, t table[api.DriverView]) table[api.DriverView] {
+	why := sync.OnceValue(func() func(model.AppID) api.Why { return h.cfg.Source.Explainer(readerOf(r)) })
+	for i := range t.Rows {
+		if d := &t.Rows[i]; d.State.Queued() && d.Reason == "" {
+			d.Reason = why()(d.ID.Owner()).Text
+		}
+	}
+	return t
 }
 
 type driverBody struct {
@@ -122,8 +135,8 @@ func driverPage(list []api.DriverView, q query) table[api.DriverView] {
 }
 
 // ownerPath returns the URL prefix for the application or driver that owns a process.
-func ownerPath(owner model.AppID) string {
-	if model.IsDriver(owner) {
+func ownerPath(owner any) string {
+	if model.IsDriver(model.AppID(fmt.Sprint(owner))) {
 		return "/drivers/"
 	}
 	return "/apps/"

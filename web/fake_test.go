@@ -19,6 +19,8 @@ import (
 // fakeSource is an in-memory Source.
 type fakeSource struct {
 	waiting       []api.Why
+	history       api.HistoryView
+	historyAsked  api.HistoryRequest
 	onWorker      []api.ExecutorView // overrides the result of OnWorker
 	behind        []api.AppView      // applications that CatchUp adds
 	behindDrivers []api.DriverView
@@ -74,6 +76,22 @@ func newFake() *fakeSource {
 		Causes:       map[model.Cause]int{model.CauseApp: 3, model.CauseClean: 2},
 		Queues:       api.QueuesView{Queues: []api.QueueView{{Name: model.QueueDefault}}},
 		Removable:    map[string]bool{"alpha": false, "beta": true},
+	}
+	load := api.LoadView{
+		Share: 0.75, FairShare: 0.5, Used: api.AmountView{Cores: 24, MemoryMiB: 6144}, WantsAll: true,
+		Waiting: api.AmountView{Cores: 1, Resources: map[string]int{"gpu": 2}}, RunningWorkloads: 2, WaitingWorkloads: 1,
+	}
+	s.snap.Queues = api.QueuesView{
+		Version: api.ViewVersion, Policy: model.PolicyFair, Total: api.AmountView{Cores: 32, MemoryMiB: 65536},
+		Queues: []api.QueueView{{Name: "default", Weight: 1, Preemptible: true}, {
+			Name: "batch", Weight: 3, Priority: 10, MaxCores: 28, AllowedUsers: []string{"ada", "bob"}, Load: load,
+			Users: []api.UserView{{Name: "ada", MaxMemoryMiB: 8192, Load: api.LoadView{Share: 0.001}}},
+		}},
+		Demand: []api.DemandView{{Size: api.AmountView{Cores: 4, MemoryMiB: 16384}, Require: map[string]string{"zone": "west"}, Count: 5}},
+	}
+	s.history.Records = []api.HistoryRecordView{
+		{ID: string(s.snap.Ended[0].ID), Name: "done", User: "ada", Queue: "batch", State: "FAILED", EndedAt: at(59 * time.Minute)},
+		{ID: string(s.snap.EndedDrivers[0].ID), Name: "yesterday", User: "bob", State: "ERROR", EndedAt: at(time.Hour)},
 	}
 	return s
 }
@@ -198,6 +216,16 @@ func (s *fakeSource) ReadLog(_ context.Context, _ api.Reader, req api.LogRequest
 		from = end
 	}
 	return nil
+}
+
+func (s *fakeSource) History(who api.Reader, req api.HistoryRequest) (api.HistoryView, error) {
+	v := s.history
+	v.Records = mapped(v.Records, func(rec api.HistoryRecordView) api.HistoryRecordView {
+		rec.Reason = who.Reason(rec.User, rec.Reason)
+		return rec
+	})
+	s.historyAsked = req
+	return v, nil
 }
 
 func (s *fakeSource) Unready() string { return s.ready }

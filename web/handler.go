@@ -19,7 +19,7 @@ type Config struct {
 	Source Source
 	// Cache caches Source.Snapshot and is shared with the metrics collector.
 	Cache *SnapshotCache
-	// Usage feeds the charts on the overview. The caller runs it.
+	// Usage feeds the charts. The caller runs it.
 	Usage *UsageHistory
 	// Metrics serves /metrics.
 	Metrics http.Handler
@@ -105,6 +105,8 @@ func (h *Handler) registerProtected() {
 	route("GET /drivers", h.drivers)
 	route("GET /drivers/{id}", h.driver)
 	route("GET /queue", h.queue)
+	route("GET /queues", h.queues)
+	route("GET /history", h.history)
 	route("GET /json", h.sparkJSON)
 	route("GET /json/{$}", h.sparkJSON)
 	route("GET /json/{field}", h.sparkJSON)
@@ -120,6 +122,7 @@ func (h *Handler) registerProtected() {
 	route("GET /v1/drivers", h.v1Drivers)
 	route("GET /v1/drivers/{id}", h.v1Driver)
 	route("GET /v1/queue", h.v1Queue)
+	route("GET /v1/queues", h.v1Queues)
 	route("GET /v1/why/{id}", h.v1Why)
 	route("GET /v1/usage", h.v1Usage)
 	route("GET /v1/alarms", h.v1Alarms)

@@ -103,11 +103,21 @@ func TestPages_EscapeUntrustedText(t *testing.T) {
 	}
 	s.snap.Cluster.Alarms[0].Text = hostile
 	s.log = hostile + "\x1b[31m\x07\xff"
-	h := handlerOf(s)
+	q := &s.snap.Queues.Queues[1]
+	q.Name, q.AllowedUsers, q.Users[0].Name = hostile, []string{hostile}, hostile
+	s.snap.Queues.Demand[0].Require, s.snap.Queues.Total.Resources = map[string]string{hostile: hostile}, map[string]int{hostile: 1}
+	rec := &s.history.Records[0]
+	rec.Name, rec.User, rec.Queue, rec.Reason = hostile, hostile, hostile, hostile
+	var usage Usage
+	usage.Attribute(map[model.Tenant]model.Amount{{Queue: hostile, User: hostile}: {Cores: 1}})
+	h := handlerOf(s, func(c *Config) { c.Usage = NewUsageHistory(func() Usage { return usage }) })
+	param := url.QueryEscape(hostile)
 	for _, target := range []string{
 		"/", "/workers", "/workers/worker-1111111111", "/apps", "/apps/app-20261130120000-0001", "/logs/app-20261130120000-0001/1/stdout",
 		"/drivers", "/drivers/driver-20261130120000-0001", "/drivers/driver-20261130120000-0002",
-		"/apps?q=" + url.QueryEscape(hostile) + "&sort=" + url.QueryEscape(hostile) + "&state=" + url.QueryEscape(hostile),
+		"/apps?q=" + param + "&sort=" + param + "&state=" + param,
+		"/queues?by=user", "/queues?by=" + param + "&window=" + param,
+		"/history?name=" + param + "&user=" + param + "&queue=" + param + "&since=" + param + "&before=" + param,
 	} {
 		page := get(t, h, target)
 		if n := strings.Count(page, "<script") - strings.Count(page, `<script src="/static/`); n != 0 {
@@ -122,7 +132,7 @@ func TestPages_EscapeUntrustedText(t *testing.T) {
 			}
 		}
 	}
-	for _, target := range []string{"/v1/cluster", "/json"} {
+	for _, target := range []string{"/v1/cluster", "/v1/queues", "/json"} {
 		w := request(h, http.MethodGet, target)
 		if body := w.Body.String(); strings.Contains(body, "<script>") || w.Header().Get("X-Content-Type-Options") != "nosniff" {
 			t.Errorf("%s could be sniffed as HTML", target)
@@ -134,7 +144,7 @@ func TestPages_ContentSecurityPolicy(t *testing.T) {
 	h := handlerOf(newFake())
 	loads := regexp.MustCompile(`(?:src|<link [^>]*href)="([^"]*)"`)
 	for _, target := range []string{
-		"/", "/workers", "/apps", "/apps/app-20261130120000-0001", "/drivers",
+		"/", "/workers", "/apps", "/apps/app-20261130120000-0001", "/drivers", "/queues", "/history",
 		"/drivers/driver-20261130120000-0001", "/logs/app-20261130120000-0001/1/stdout", "/apps/none",
 	} {
 		w := request(h, http.MethodGet, target)

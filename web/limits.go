@@ -42,11 +42,13 @@ const (
 	minFresh    = 20 * time.Millisecond
 	maxFresh    = time.Second
 
-	// usageInterval and maxUsageSamples keep a day of samples in about 1 MB. A chart has about
-	// usagePoints points.
+	// usageInterval and maxUsageSamples keep a day of samples: 2 MB, or 11 MB if the allocations of
+	// many queues and users change all the time. A chart has about usagePoints points.
 	usageInterval   = 5 * time.Second
 	maxUsageSamples = int(24 * time.Hour / usageInterval)
 	usagePoints     = 180
+	// maxBands limits the queues or users in a sample and in a stacked chart. hearth.css has as many colors.
+	maxBands = 8
 	// maxTimelineBars limits the executors in an application's timeline.
 	maxTimelineBars = 1000
 

@@ -24,7 +24,8 @@ type query struct {
 	values url.Values
 }
 
-func readQuery(r *http.Request) query {
+// readQuery parses the parameters of a list. Links to other pages also keep the parameters in more.
+func readQuery(r *http.Request, more ...string) query {
 	v := r.URL.Query()
 	q := query{
 		Text: strings.ToLower(trim(v.Get("q"), maxQuery)), State: strings.ToUpper(trim(v.Get("state"), maxQuery)), Sort: trim(v.Get("sort"), maxQuery),
@@ -36,7 +37,7 @@ func readQuery(r *http.Request) query {
 	if n, err := strconv.Atoi(v.Get("rows")); err == nil && n > 0 {
 		q.Rows = min(n, MaxPageRows)
 	}
-	for _, name := range []string{"q", "state", "sort", "rows"} {
+	for _, name := range append(more, "q", "state", "sort", "rows") {
 		if text := trim(v.Get(name), maxQuery); text != "" {
 			q.values.Set(name, text)
 		}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -18,23 +17,18 @@ type overviewBody struct {
 	Ended   table[api.AppView]
 	Drivers table[api.DriverView] // terminated drivers last
 	Usage   usageChart
-	Window  string // the period of Usage, one of Windows
-	Windows []string
 }
 
 // overview shows the totals and the first rows of each table.
 func (h *Handler) overview(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	windows := usageWindows()
-	chosen := windows[max(0, slices.Index(windows, r.URL.Query().Get("window")))]
-	window, _ := time.ParseDuration(chosen)
 	all := func(path string) query { return query{Page: 1, Rows: overviewRows, path: path} }
 	h.render(w, r, http.StatusOK, "overview", frame{Title: "Overview", Nav: "overview", Snap: s, Charts: true, Body: overviewBody{
 		Totals: s.totals(), Masters: s.Cluster.Masters,
 		Workers: workerPage(s.sortedWorkers, all("/workers")),
 		Apps:    h.withReasons(r, appPage(s.newest[:len(s.Cluster.Apps)], all("/apps"))),
 		Ended:   appPage(s.Ended, all("/apps")),
-		Drivers: driverPage(s.newestDrivers, all("/drivers")),
-		Usage:   h.cfg.Usage.chart(window), Window: chosen, Windows: windows,
+		Drivers: h.withDriverReasons(r, driverPage(s.newestDrivers, all("/drivers"))),
+		Usage:   h.usageChart(r, nil),
 	}})
 	return nil
 }

@@ -23,7 +23,7 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request, s *Snapshot) err
 			never++
 		}
 	}
-	h.render(w, r, http.StatusOK, "queue", frame{Title: "Queue", Nav: "queue", Snap: s, Body: queueBody{
+	h.render(w, r, http.StatusOK, "queue", frame{Title: "Waiting", Nav: "queue", Snap: s, Body: queueBody{
 		Table: waitingPage(list, readQuery(r)), States: firstCodes(list), Never: never,
 	}})
 	return nil

@@ -2,11 +2,13 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"html/template"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -57,14 +59,20 @@ func loadPages(static staticFiles, secure, proxied bool) map[string]*template.Te
 	base := template.New("").Funcs(functions(static, secure, proxied))
 	base = template.Must(base.ParseFS(templateFS, "templates/layout.html", "templates/parts.html"))
 	out := make(map[string]*template.Template)
-	for _, name := range []string{"overview", "workers", "worker", "apps", "app", "drivers", "driver", "queue", "log", "error", "login", "self"} {
+	for _, name := range []string{
+		"overview", "workers", "worker", "apps", "app", "drivers", "driver", "queue", "queues", "history", "log", "error", "login", "self",
+	} {
 		out[name] = template.Must(template.Must(base.Clone()).ParseFS(templateFS, "templates/"+name+".html"))
 	}
 	return out
 }
 
 func functions(static staticFiles, secure, proxied bool) template.FuncMap {
+	ids := regexp.MustCompile(`\b(app|driver|worker)-[0-9a-f-]+`)
 	return template.FuncMap{
+		"named": func(text any, s *Snapshot) string {
+			return ids.ReplaceAllStringFunc(fmt.Sprint(text), func(id string) string { return cmp.Or(s.names()[id], id) })
+		},
 		"asset":     static.url,
 		"ago":       ago,
 		"lasted":    lasted,
@@ -77,6 +85,8 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"sparkui":   func(a api.AppView) string { return sparkUILink(a, proxied) },
 		"short":     func(id any) string { return short(fmt.Sprint(id)) },
 		"logs":      func(e api.ExecutorView, stream string) string { return LogPath(e.App, e.ID, stream) },
+		"share":     sharePercent,
+		"limit":     limit,
 		"ownerpath": ownerPath,
 		"driverlog": func(d api.DriverView, stream string) string {
 			return LogPath(d.ID.Owner(), model.ExecutorID(d.Attempt), stream)

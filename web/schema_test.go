@@ -37,6 +37,7 @@ func currentSchema() apiSchema {
 		"/v1/drivers":      DriversView{},
 		"/v1/drivers/{id}": DriverDetail{},
 		"/v1/queue":        api.WaitingView{},
+		"/v1/queues":       api.QueuesView{},
 		"/v1/why/{id}":     api.Why{},
 		"/v1/schema":       apiSchema{},
 		"/json":            sparkMaster{},
@@ -88,6 +89,8 @@ func jsonType(t reflect.Type) (kind string, nested reflect.Type) {
 		return "string", nil
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64, reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
 		return "integer", nil
+	case reflect.Float64:
+		return "number", nil
 	case reflect.Slice:
 		inner, nested := jsonType(t.Elem())
 		return "array of " + inner, nested
@@ -148,8 +151,8 @@ func TestSchema_MatchesResponses(t *testing.T) {
 		"/v1/cluster": "/v1/cluster", "/v1/masters": "/v1/masters", "/v1/workers": "/v1/workers?q=alpha", "/v1/workers/{id}": "/v1/workers/worker-1111111111",
 		"/v1/apps": "/v1/apps?ended=1", "/v1/apps/{id}": "/v1/apps/app-20261130120000-0001", "/v1/alarms": "/v1/alarms",
 		"/v1/drivers": "/v1/drivers?ended=1", "/v1/drivers/{id}": "/v1/drivers/driver-20261130120000-0001",
-		"/v1/queue": "/v1/queue", "/v1/why/{id}": "/v1/why/app-20261130120000-0002",
 		"/v1/schema": "/v1/schema", "/json": "/json", "/v1/usage": "/v1/usage",
+		"/v1/queue": "/v1/queue", "/v1/queues": "/v1/queues", "/v1/why/{id}": "/v1/why/app-20261130120000-0002",
 	} {
 		var response map[string]any
 		if err := json.Unmarshal(request(h, http.MethodGet, target).Body.Bytes(), &response); err != nil {

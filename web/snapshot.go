@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"sync"
@@ -42,6 +43,7 @@ func (c *SnapshotCache) Snapshot() (*Snapshot, error) {
 	snap.sums = snap.sumUp()
 	snap.sortWork()
 	snap.sortedWorkers = degradedFirst(snap.Cluster.Workers)
+	snap.names = sync.OnceValue(snap.namesByID)
 	c.snap, c.taken, c.cost = &snap, time.Now(), time.Since(began)
 	return c.snap, nil
 }
@@ -49,6 +51,21 @@ func (c *SnapshotCache) Snapshot() (*Snapshot, error) {
 func (s *Snapshot) sortWork() {
 	s.newest = append(newestFirst(s.Cluster.Apps), s.Ended...)
 	s.newestDrivers = append(newestFirst(s.Drivers), s.EndedDrivers...)
+}
+
+func (s *Snapshot) namesByID() map[string]string {
+	names := make(map[string]string)
+	for i := range s.newest {
+		names[string(s.newest[i].ID)] = s.newest[i].Name
+	}
+	for i := range s.newestDrivers {
+		names[string(s.newestDrivers[i].ID)] = s.newestDrivers[i].Name
+	}
+	for i := range s.Cluster.Workers {
+		w := &s.Cluster.Workers[i]
+		names[string(w.ID)] = cmp.Or(w.Name, w.Hostname)
+	}
+	return names
 }
 
 // visibleTo returns the snapshot without what who may not see. Handlers filter and sort the result,

@@ -22,13 +22,15 @@ type Source interface {
 	Driver(who api.Reader, id string) (api.DriverView, error)
 	// Why explains why an application or driver is waiting. It resolves id like App.
 	Why(who api.Reader, id string) (api.Why, error)
-	// Explainer returns a function like Why that shares its work between calls. It returns the zero
-	// value for an unknown ID and is not safe for concurrent use.
+	// Explainer returns a function like Why for full IDs that shares its work between calls. It
+	// returns the zero value for an unknown ID and is not safe for concurrent use.
 	Explainer(who api.Reader) func(model.AppID) api.Why
 	// Waiting lists waiting drivers and applications in scheduling order.
 	Waiting(who api.Reader) api.WaitingView
 	// UsageReport sums past and current allocations.
 	UsageReport(req api.UsageRequest) (api.UsageView, error)
+	// History lists one page of terminated applications and drivers.
+	History(who api.Reader, req api.HistoryRequest) (api.HistoryView, error)
 	// OnWorker lists the unfinished executors on a worker.
 	OnWorker(who api.Reader, id model.WorkerID) []api.ExecutorView
 	// ReadLog streams the output of an executor from its worker. It returns model.ErrRejected unless
@@ -68,6 +70,7 @@ type Snapshot struct {
 	newest        []api.AppView
 	newestDrivers []api.DriverView
 	sortedWorkers []api.WorkerView
+	names         func() map[string]string // by ID; built on first use
 }
 
 // Gate authenticates and authorizes HTTP requests.

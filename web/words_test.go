@@ -62,3 +62,15 @@ func TestLists_QueueColumnAndUnlimitedTarget(t *testing.T) {
 	wants(t, get(t, h, "/apps?q=etl"), `"Queue">etl<`, "1–1 of 1")
 	wants(t, get(t, h, "/drivers?q=etl"), `"Queue">etl<`, "1–1 of 1")
 }
+
+func TestLists_NamesInsteadOfIDs(t *testing.T) {
+	t.Parallel()
+	s := fakeWithDrivers()
+	s.waiting[0].Text = "behind app-20261130120000-0001, " + nightly + " and app-9 on worker-1111111111"
+	s.snap.Cluster.Apps[0].Name = "<sorting>"
+	h := handlerOf(s)
+	for _, path := range []string{"/", "/drivers", "/queue"} {
+		wants(t, get(t, h, path), ">behind &lt;sorting&gt;, nightly and app-9 on alpha<", `title="`+s.waiting[0].Text)
+	}
+	wants(t, get(t, h, "/workers/worker-1111111111"), ">&lt;sorting&gt;</a>")
+}

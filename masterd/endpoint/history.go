@@ -12,7 +12,11 @@ import (
 
 // History lists one page of the history from this replica.
 func (s *ClusterService) History(ctx context.Context, req api.HistoryRequest) (api.HistoryView, error) {
-	v, who := s.View(), readerOf(ctx)
+	return s.historyAs(readerOf(ctx), req)
+}
+
+func (s *ClusterService) historyAs(who api.Reader, req api.HistoryRequest) (api.HistoryView, error) {
+	v := s.View()
 	if v.Cluster().IsZero() {
 		return api.HistoryView{}, fmt.Errorf("%w: this master has not joined a cluster yet", model.ErrUnavailable)
 	}

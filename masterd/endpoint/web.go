@@ -147,7 +147,7 @@ func (s *WebSource) Why(who api.Reader, id string) (api.Why, error) {
 	return s.Views.why(s.View(), who, id)
 }
 
-// Explainer explains applications at one index.
+// Explainer explains applications and drivers at one index.
 func (s *WebSource) Explainer(who api.Reader) func(model.AppID) api.Why {
 	v := s.View()
 	x := s.Views.explainer(v, who)
@@ -155,11 +155,15 @@ func (s *WebSource) Explainer(who api.Reader) func(model.AppID) api.Why {
 		if a, ok := v.App(id); ok {
 			return x.App(a)
 		}
+		if d, ok := v.Driver(model.DriverID(id)); ok {
+			return x.Driver(d)
+		}
 		return api.Why{}
 	}
 }
 
-// Usage sums the offers and allocations of the workers. It is much cheaper than Snapshot.
+// Usage sums the offers and allocations of the workers, and the allocations by queue and user. It is
+// much cheaper than Snapshot.
 func (s *WebSource) Usage() web.Usage {
 	v, u := s.View(), web.Usage{At: s.Wall()}
 	v.At(v.Tick()).PresentWorkers(func(w *model.Worker, used model.Usage) bool {
@@ -167,7 +171,26 @@ func (s *WebSource) Usage() web.Usage {
 		u.MemoryMiB, u.MemoryUsedMiB = u.MemoryMiB+w.Offer.MemoryMiB, u.MemoryUsedMiB+used.MemoryMiB
 		return true
 	})
+	held := make(map[model.Tenant]model.Amount)
+	v.ActiveApps(func(a *model.App) bool {
+		if a.CoresGranted > 0 {
+			held[a.Tenant()] = held[a.Tenant()].Plus(1, model.Amount{Cores: a.CoresGranted, MemoryMiB: a.MemoryGrantedMiB})
+		}
+		return true
+	})
+	v.ActiveDrivers(func(d *model.Driver) bool {
+		if !d.State.Queued() {
+			held[d.Tenant()] = held[d.Tenant()].Plus(1, model.Amount{Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB})
+		}
+		return true
+	})
+	u.Attribute(held)
 	return u
+}
+
+// History lists one page of the history.
+func (s *WebSource) History(who api.Reader, req api.HistoryRequest) (api.HistoryView, error) {
+	return s.Cluster.historyAs(who, req)
 }
 
 // Waiting lists the waiting applications and drivers.

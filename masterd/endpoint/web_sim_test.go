@@ -115,6 +115,10 @@ func TestHTTP_Drivers(t *testing.T) {
 			"/apps/" + string(d.app):        {"/drivers/" + string(d.running)},
 			"/workers/worker-a":             {"/drivers/" + string(d.running), "/apps/" + string(d.app)},
 			"/queue":                        {"/drivers/" + string(d.waiting)},
+			"/history?state=FAILED":         {"/drivers/" + string(d.failed)},
+			"/drivers?state=SUBMITTED":      {"needs 64 cores"},
+			"/history?user=nobody":          {"No records match"},
+			"/queues?by=queue":              {"&#34;name&#34;:&#34;default&#34;,&#34;cores&#34;:[", "2],&#34;memory_mib&#34;"}, // a driver and an executor
 			"/metrics": {
 				`hearth_drivers{state="RUNNING"} 1`, `hearth_drivers{state="SUBMITTED"} 1`, `hearth_drivers{state="FAILED"} 1`, "hearth_drivers_waiting 1",
 				`hearth_queue_used{queue="default",resource="cores"} 2`, `hearth_queue_waiting{queue="default",resource="cores"} 64`,

@@ -42,6 +42,22 @@
     };
   }
 
+  // Each band is filled from its running total down to zero, so the lower ones are drawn last.
+  function stacked(seconds, bands, offered, unit) {
+    let sum = seconds.map(() => 0);
+    const totals = bands.map((b) => (sum = sum.map((n, i) => n + b.values[i])));
+    const chart = usage(seconds, sum, offered, unit), [time, used, limit] = chart.options.series;
+    const fills = bands.map((b, i) => ({ ...used, width: 0, fill: color("band" + i) }));
+    return {
+      data: [seconds, ...totals.toReversed(), offered],
+      hover(u) {
+        const at = u.cursor.idx, y = u.posToVal(u.cursor.top, "y"), band = bands.find((b, i) => y <= totals[i][at]);
+        return band ? `${clock(seconds[at], true)}: ${band.name} has ${round(band.values[at])} of ${round(offered[at])} ${unit}` : chart.hover(u);
+      },
+      options: { ...chart.options, height: 220, series: [time, ...fills.toReversed(), limit] },
+    };
+  }
+
   function timeline({ workers }) {
     const lanes = workers.flatMap((w) => w.lanes), bars = lanes.flat();
     const owners = workers.flatMap((w) => w.lanes.map(() => w));
@@ -84,8 +100,12 @@
 
   const gib = (mib) => mib.map((n) => n / 1024);
   const kinds = {
-    cores: (d) => usage(d.seconds, d.cores_used, d.cores, "cores"),
-    memory: (d) => usage(d.seconds, gib(d.memory_used_mib), gib(d.memory_mib), "GiB"),
+    cores: (d) => d.bands
+      ? stacked(d.seconds, d.bands.map((b) => ({ name: b.name, values: b.cores })), d.cores, "cores")
+      : usage(d.seconds, d.cores_used, d.cores, "cores"),
+    memory: (d) => d.bands
+      ? stacked(d.seconds, d.bands.map((b) => ({ name: b.name, values: gib(b.memory_mib) })), gib(d.memory_mib), "GiB")
+      : usage(d.seconds, gib(d.memory_used_mib), gib(d.memory_mib), "GiB"),
     timeline: (d) => (d.workers.length ? timeline(d) : null),
   };
   const plots = new Map();

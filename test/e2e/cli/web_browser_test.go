@@ -292,6 +292,13 @@ func TestWeb_Browser(t *testing.T) {
 	b.painted(t, "timeline", "good")
 	b.painted(t, "timeline", "calm") // the executors that the drain replaced
 	b.shots(t, "app")
+
+	b.open(t, site+"/queues", "table.rows")
+	b.painted(t, "cores", "band0")
+	b.painted(t, "memory", "band0")
+	b.shots(t, "queues")
+	b.open(t, site+"/history", "table.rows")
+	b.shots(t, "history")
 	b.wantQuiet(t, site)
 
 	b.press(t, "/logout", ".login")

@@ -1,0 +1,41 @@
+package web
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+)
+
+func TestHistoryPage_FiltersAndPages(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	s.history.More = true
+	page := get(t, handlerOf(s), "/history?user=Ada&name=ETL&queue=batch&state=failed&since=7d&rows=2&before=app-9")
+	want := api.HistoryRequest{
+		User: "Ada", Name: "ETL", Queue: "batch", State: "FAILED", Before: "app-9", Limit: 2,
+		SinceMs: s.snap.Taken.Add(-7 * 24 * time.Hour).UnixMilli(),
+	}
+	if s.historyAsked != want {
+		t.Errorf("got request %+v, want %+v", s.historyAsked, want)
+	}
+	const filters = "name=ETL&amp;queue=batch&amp;rows=2&amp;since=7d&amp;state=failed&amp;user=Ada"
+	wants(t, page, `href="/apps/app-20261130120000-0000"`, `href="/drivers/driver-20261130120000-0000"`,
+		`"7d" selected`, "<option selected>FAILED", `href="/history?`+filters+`">← newest`,
+		`href="/history?before=driver-20261130120000-0000&amp;`+filters+`">older`)
+	lacks(t, get(t, handlerOf(newFake()), "/history"), "← newest", "older →")
+	if code := request(handlerOf(s), http.MethodGet, "/history?state=RUNNING").Code; code != http.StatusBadRequest {
+		t.Errorf("a state that is not terminal: status %d, want 400", code)
+	}
+}
+
+func TestHistoryPage_HidesReasonsOfOthers(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	s.history.Records[0].Reason, s.history.Records[1].Reason = "stderr of ada", "stderr of bob"
+	h := handlerOf(s, func(c *Config) { c.Gate = tokenGate{} })
+	page := request(h, http.MethodGet, "/history", bearer("right")).Body.String()
+	wants(t, page, "stderr of ada", api.Hidden)
+	lacks(t, page, "stderr of bob")
+}

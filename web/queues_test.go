@@ -1,0 +1,32 @@
+package web
+
+import (
+	"testing"
+
+	"github.com/hearthd/hearth/api"
+)
+
+func TestQueuesPage_SharesAndDemand(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	wants(t, get(t, handlerOf(s), "/queues"),
+		"of 32 cores, 64 GiB", "weight 3, priority 10, never preempted, only for ada, bob", ">75%<", ">50%<", ">1%<",
+		">24 cores, 6 GiB<", ">1 core, gpu × 2<small>and whatever is free", "2 running, 1 waiting", ">28 cores<",
+		">8 GiB<small>in all queues", ">4 cores, 16 GiB<", "zone=west")
+	s.snap.Queues.Queues[0].Users = append(make([]api.UserView, PageRows+1), api.UserView{Name: "hog", Load: api.LoadView{Share: 1}})
+	wants(t, get(t, handlerOf(s), "/queues"), ">hog<", "and 2 more users")
+}
+
+func TestQueuesPage_ChartHasEarlierSamples(t *testing.T) {
+	t.Parallel()
+	s := newFake()
+	sampled := func(c *Config) {
+		c.Usage = NewUsageHistory(func() Usage { return usersFrom(190, 2, 2) })
+		c.Usage.add(usersFrom(100, 1, 1))
+	}
+	h := handlerOf(s, sampled)
+	wants(t, get(t, h, "/queues"), `band0">etl<`, "Covers the 1 min 30 s since this master started")
+	wants(t, get(t, h, "/queues?by=user"), `band0">u01<`, `band1">u02<`, `href="/queues?by=user&amp;window=2h"`)
+	s.snap.Queues.Queues = s.snap.Queues.Queues[:1] // a single queue would be a single band
+	wants(t, get(t, handlerOf(s, sampled), "/queues"), `band0">u01<`)
+}
