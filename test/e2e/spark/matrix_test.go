@@ -34,6 +34,7 @@ var sparkTopics = []sparkTopic{
 	{"Failover", "failover", true},
 	{"Resources", "cores, memory, GPUs, environment, queues", false},
 	{"Allocation", "dynamic allocation, shuffle service, drains", false},
+	{"Preemption", "preemption, with and without the shuffle service", false},
 	{"ClusterMode", "cluster mode over RPC and REST", false},
 	{"Failures", "executor, worker and driver failures", false},
 	{"UI", "web UI, reverse proxy, monitoring", false},
