@@ -4,6 +4,7 @@ package testcluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"syscall"
@@ -30,6 +31,15 @@ const (
 func (c *Cluster) Chaos(duration time.Duration) Survivors {
 	c.t.Helper()
 	survivors := c.startSurvivors()
+	if len(c.queues) > 0 {
+		// Faults could otherwise keep the cluster without a leader for the whole of a short run.
+		c.Until("the survivors preempt executors", callTimeout, func() error {
+			if c.Preemptions() == 0 {
+				return errors.New("none yet")
+			}
+			return nil
+		})
+	}
 	load := c.StartLoad(2)
 	stopOperator := c.startOperator(survivors)
 	end := time.Now().Add(duration)
@@ -53,6 +63,52 @@ func (c *Cluster) Chaos(duration time.Duration) Survivors {
 	stopOperator()
 	load.Stop()
 	return survivors
+}
+
+// Contend prepares Chaos for preemption. It turns on the fair policy with short timings, adds queues
+// for the load, and lets one user fill the given number of cores.
+func (c *Cluster) Contend(cores int) {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+	defer cancel()
+	cl := c.clientAs("greedy", "client")
+	err := cl.SetSettings(ctx, map[string]string{
+		model.SettingPolicy: string(model.PolicyFair), model.SettingPreemptAfter: "200ms", model.SettingPreemptGrace: "1s",
+		model.QueueSetting("heavy", model.OptionWeight): "2", model.QueueSetting("urgent", model.OptionPriority): "10",
+	})
+	if err != nil {
+		c.t.Fatalf("turn on the fair policy: %v", err)
+	}
+	c.queues = []string{"", "heavy", "urgent"}
+	spec := Sleepers("greedy", cores)
+	spec.Command.Argv = []string{"lingering", "1"} // so that faults meet holds
+	app, err := c.TrySubmit(cl, spec, callTimeout)
+	if err != nil {
+		c.t.Fatalf("fill the cluster: %v", err)
+	}
+	c.Running(app, cores, callTimeout)
+}
+
+// Preemptions returns the number of executors that have been preempted, including those still stopping.
+func (c *Cluster) Preemptions() (n int) {
+	v := c.View()
+	executor := func(e *model.Executor) bool {
+		if e.PreemptTick > 0 {
+			n++
+		}
+		return true
+	}
+	app := func(a *model.App) bool {
+		n += a.FinishedCount[model.CausePreempted]
+		for _, e := range a.Finished {
+			executor(e)
+		}
+		return true
+	}
+	v.AllExecutors(executor)
+	v.ActiveApps(app)
+	v.EndedApps(app)
+	return n
 }
 
 // repair is the scheduled reversal of a fault.
@@ -233,8 +289,9 @@ func (c *Cluster) StartLoad(callers int) *Load {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &Load{cancel: cancel}
 	for i := range callers {
-		cl, seed := c.ClientOn(fmt.Sprintf("client%d", i+1)), c.Rand.Int63()
-		l.wg.Go(func() { c.caller(ctx, cl, fmt.Sprintf("caller%d", i+1), seed) })
+		user := fmt.Sprintf("caller%d", i+1)
+		cl, seed := c.clientAs(user, fmt.Sprintf("client%d", i+1)), c.Rand.Int63()
+		l.wg.Go(func() { c.caller(ctx, cl, user, seed) })
 	}
 	return l
 }
@@ -257,6 +314,9 @@ func (c *Cluster) caller(ctx context.Context, cl *client.Client, name string, se
 			spec.Kind, spec.Completions, spec.Retries = model.KindJob, spec.Executors, model.MaxRetries
 		case 1:
 			spec.Executors, spec.Disconnect, spec.Command.Argv = 1, model.DisconnectSingleton, slowToStop()
+		}
+		if len(c.queues) > 0 {
+			spec.Queue = c.queues[rnd.Intn(len(c.queues))]
 		}
 		if app, err := c.TrySubmit(cl, spec, loadTimeout); err == nil { //nolint:contextcheck // Stop lets it end
 			mine = append(mine, app)

@@ -10,6 +10,7 @@ import (
 )
 
 // After random faults, no work may be lost, duplicated or stuck.
+// Odd seeds use the fair policy on a full cluster.
 func TestSimChaos_RandomFaults(t *testing.T) { testcluster.Run(t, randomFaults) }
 
 // Most runs are short so that many seeds fit. One in eight is long enough for timeouts to expire.
@@ -27,7 +28,15 @@ func randomFaults(t *testing.T, c *testcluster.Cluster) {
 	if c.Rand.Intn(8) == 0 {
 		duration = longChaos
 	}
+	fair := c.Seed%2 == 1
+	if fair {
+		c.Contend(3 * 4)
+	}
 	c.CheckSurvivors(c.Chaos(duration))
-	t.Logf("%s; %d processes were started", c.SubmitSummary(), c.Starts())
+	preempted := c.Preemptions()
+	if (preempted > 0) != fair {
+		t.Errorf("%d executors were preempted, want some with the fair policy and none without", preempted)
+	}
+	t.Logf("%s; %d processes were started and %d preempted", c.SubmitSummary(), c.Starts(), preempted)
 	c.Kill(c.Submit(testcluster.Sleepers("last", 1)))
 }

@@ -29,6 +29,12 @@ func (c *Cluster) Client(masters ...*Master) *client.Client {
 // ClientOn is Client on another host.
 func (c *Cluster) ClientOn(host string, masters ...*Master) *client.Client {
 	c.t.Helper()
+	return c.clientAs("", host, masters...)
+}
+
+// clientAs is ClientOn for a named user.
+func (c *Cluster) clientAs(user, host string, masters ...*Master) *client.Client {
+	c.t.Helper()
 	var addrs []string
 	for _, m := range masters {
 		addrs = append(addrs, fmt.Sprintf("%s:%d", c.Addr(m.Host), masterGRPC))
@@ -37,7 +43,7 @@ func (c *Cluster) ClientOn(host string, masters ...*Master) *client.Client {
 		addrs = append(addrs, fmt.Sprintf("%s:%d", c.Addr(fmt.Sprintf("m%d", i+1)), masterGRPC))
 	}
 	cl, err := client.New(client.Config{
-		Masters: addrs, Dialer: c.Net.Host(host).Dial,
+		Masters: addrs, Dialer: c.Net.Host(host).Dial, Principal: user,
 		Rand: randv2.New(randv2.NewPCG(c.Rand.Uint64(), c.Rand.Uint64())), //nolint:gosec // replayable on purpose
 	})
 	if err != nil {

@@ -43,6 +43,8 @@ type Cluster struct {
 	Net *simnet.Network
 	// Rand is the seeded source for the scenario's random choices.
 	Rand *rand.Rand
+	// Seed is the seed of Rand and of the network.
+	Seed int64
 	// Expect is the masters' bootstrap_expect. StartMasters sets it.
 	Expect int
 	// FailedTimeout, UnreachableTimeout and SingletonLease are the masters' default worker timeouts.
@@ -75,6 +77,7 @@ type Cluster struct {
 	poweredOff map[string]bool // by host name
 	disks      diskFaults
 	history    ledger
+	queues     []string // that the load submits to, if any
 }
 
 // Run runs a scenario once per seed, each in its own synctest bubble, and then checks the cluster's
@@ -102,6 +105,7 @@ func RunSeed(t *testing.T, seed int64, scenario func(t *testing.T, c *Cluster), 
 			t: t, dir: dir, log: log,
 			Net:           simnet.New(newRand(seed)),
 			Rand:          newRand(seed),
+			Seed:          seed,
 			poweredOff:    make(map[string]bool),
 			FailedTimeout: 4 * time.Second, UnreachableTimeout: time.Minute, SingletonLease: 10 * time.Second, ClockRate: 1,
 		}
