@@ -497,13 +497,14 @@ spark-compat: build install-spark ## End-to-end: compare a probe, Spark's exampl
 	@[ -d $(CACHE)/numpy ] || python3 -m pip install --quiet --target $(CACHE)/numpy numpy==2.2.6
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestStandalone_Same(Probe|Results)$$/$(ONLY)'
 
-CHAOS      ?= 30m
-CHAOS_SEED ?=
+CHAOS        ?= 30m
+CHAOS_SEED   ?=
+CHAOS_POLICY ?= fair
 
 # Every wait in the test has its own limit. Logs of a failed run stay in .cache/chaos.
 .PHONY: chaos
-chaos: build netns-tools install-spark ## End-to-end: inject random faults under load; needs root (CHAOS=30m, CHAOS_SEED=n)
-	@HEARTH_CHAOS=$(CHAOS) HEARTH_CHAOS_SEED=$(CHAOS_SEED) HEARTH_CHAOS_SPARK=$(SPARK_VERSION) \
+chaos: build netns-tools install-spark ## End-to-end: inject random faults under load; needs root (CHAOS=30m, CHAOS_SEED=n, CHAOS_POLICY=fair)
+	@HEARTH_CHAOS=$(CHAOS) HEARTH_CHAOS_SEED=$(CHAOS_SEED) HEARTH_CHAOS_POLICY=$(CHAOS_POLICY) HEARTH_CHAOS_SPARK=$(SPARK_VERSION) \
 		$(SPARK_TEST) -timeout 0 -exec $(CURDIR)/tools/isolate.sh -run '^TestChaos_'
 
 # --- benchmarks --------------------------------------------------------------

@@ -5,6 +5,7 @@ package chaos
 import (
 	"cmp"
 	"context"
+	cryptorand "crypto/rand"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -18,6 +19,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/history"
@@ -30,6 +32,8 @@ const (
 	// conclusiveRun is long enough for every kind of fault to take effect.
 	conclusiveRun = 10 * time.Minute
 	batchEvery    = 5 * time.Second
+	// gpus is the number on all workers. Only they are scarce, so preemption spares the other load.
+	gpus = 6
 )
 
 // sparkJobs runs shuffles until a file exists and returns their results. Job n multiplies the input
@@ -55,6 +59,9 @@ type chaosRun struct {
 	// drivers are supervised. The value is the path of the log of a singleton, and otherwise empty.
 	drivers map[model.DriverID]string
 	seen    map[string]int
+	// greedy holds the GPUs that Spark leaves. It exists only with the fair policy.
+	greedy model.AppID
+	urgent *client.Client // of the user who submits to the urgent queue
 }
 
 // TestChaos_RandomFaults runs rounds of random faults under load, and checks the guarantees in
@@ -71,7 +78,8 @@ func TestChaos_RandomFaults(t *testing.T) {
 	if err != nil {
 		t.Fatalf("CHAOS_SEED: want a non-negative integer: %v", err)
 	}
-	t.Logf("make chaos CHAOS=%s CHAOS_SEED=%d", total, seed)
+	policy := model.SchedulingPolicy(os.Getenv("HEARTH_CHAOS_POLICY"))
+	t.Logf("make chaos CHAOS=%s CHAOS_SEED=%d CHAOS_POLICY=%s", total, seed, policy)
 	install := e2e.FindSpark(t, os.Getenv("HEARTH_CHAOS_SPARK"))
 	c := &chaosRun{chaosCluster: newChaosCluster(t, chaosLogs(t, seed), install), seen: map[string]int{}}
 	c.awaitRecovery(t)
@@ -79,6 +87,7 @@ func TestChaos_RandomFaults(t *testing.T) {
 	c.startSingletons(t)
 	c.startDrivers(t)
 	c.startSpark(t, install)
+	c.share(t, policy)
 
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	for n, left := 1, total; left > 0; n, left = n+1, left-roundLength {
@@ -162,9 +171,11 @@ func (c *chaosRun) startSpark(t *testing.T, s e2e.SparkInstall) {
 	t.Helper()
 	s.Host = clientAddr
 	c.spark = s.StartIdleDriver(t, e2e.SparkAuthenticated(e2e.SparkConf{
-		"spark.network.crypto.enabled":   "true",
-		"spark.executorEnv.HEARTH_TOKEN": c.Access.Token.Reveal(),
-		"spark.cores.max":                "2",
+		"spark.network.crypto.enabled":       "true",
+		"spark.executorEnv.HEARTH_TOKEN":     c.Access.Token.Reveal(),
+		"spark.cores.max":                    "2",
+		"spark.executor.resource.gpu.amount": "1",
+		"spark.task.resource.gpu.amount":     "1",
 		// By default Spark gives up after four failures, and waits minutes for a lost host's blocks.
 		"spark.task.maxFailures":                     "1000",
 		"spark.stage.maxConsecutiveAttempts":         "1000",
@@ -175,6 +186,52 @@ func (c *chaosRun) startSpark(t *testing.T, s e2e.SparkInstall) {
 	t.Cleanup(func() { _ = os.WriteFile(filepath.Join(c.Dir, "spark-driver.txt"), []byte(c.spark.Log(t)), 0o600) })
 	c.spark.StartContext(t, e2e.SparkURL(c.Masters...), nil)
 	c.spark.AwaitExecutors(t, 2)
+}
+
+// share sets the policy and adds a queue and users. With the fair policy, one of them takes the free
+// GPUs, so that urgent jobs must preempt its executors, and the large ones also Spark's.
+func (c *chaosRun) share(t *testing.T, policy model.SchedulingPolicy) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), recoverWithin)
+	defer cancel()
+	err := c.Client.SetSettings(ctx, map[string]string{
+		model.SettingPolicy: string(policy), model.SettingPreemptAfter: "1s", model.SettingPreemptGrace: "5s",
+		model.QueueSetting("urgent", model.OptionPriority): "10",
+	})
+	if err != nil {
+		t.Fatalf("CHAOS_POLICY=%s: %v", policy, err)
+	}
+	c.urgent = c.newUser(ctx, t, "hurried")
+	if policy != model.PolicyFair {
+		return
+	}
+	spec := e2e.CommandSpec("greedy", 1, "sleep", "infinity")
+	spec.Executors, spec.Profile.Resources = gpus, map[string]int{"gpu": 1}
+	r, err := c.newUser(ctx, t, "greedy").RegisterApp(ctx, spec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.greedy = r.App
+	c.AwaitRunning(t, c.greedy, gpus-2)
+}
+
+// newUser creates a submitter's token and returns a client that uses it.
+func (c *chaosRun) newUser(ctx context.Context, t *testing.T, name string) *client.Client {
+	t.Helper()
+	access := c.Access
+	var err error
+	if access.Token, err = model.NewBearer(cryptorand.Reader); err == nil {
+		err = c.Client.CreateToken(ctx, api.CreateTokenRequest{Name: name, Role: model.RoleSubmitter, Hash: model.HashBearer(access.Token)})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	cl, err := access.Client(name, e2e.GRPCAddrs(c.Masters)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cl.Close() })
+	return cl
 }
 
 // round plays a schedule under load, waits for the cluster to recover and checks the results.
@@ -329,6 +386,7 @@ func (c *chaosRun) hasRole(t *testing.T, h *chaosHost, role string) bool {
 }
 
 // startBatch submits a short job array every batchEvery. Each run appends INDEX:NAME to the ledger.
+// Every third job is urgent and needs GPUs.
 func (c *chaosRun) startBatch(prefix string) *e2e.Load {
 	ctx, stop := context.WithCancel(context.Background())
 	l := &e2e.Load{Rec: history.NewRecorder(), Stop: stop}
@@ -338,8 +396,14 @@ func (c *chaosRun) startBatch(prefix string) *e2e.Load {
 			spec := e2e.CommandSpec(name, 1, "sh", "-c", `sleep 3 && echo "$HEARTH_JOB_INDEX:$1" >>"$0"`, c.ledger(), name)
 			spec.Executors, spec.Completions = 2, 3
 			spec.Kind, spec.Retries = model.KindJob, 3
+			cl := c.Client
+			if n%3 == 0 {
+				cl, spec.Queue, spec.Profile.Resources = c.urgent, "urgent", map[string]int{"gpu": 1}
+				spec.Executors = 1 + n/3%(gpus-1)
+				spec.Completions = spec.Executors
+			}
 			limited, cancel := context.WithTimeout(context.Background(), e2e.LoadTimeout)
-			l.Register(limited, 0, c.Client, e2e.LoadApp{Spec: spec, Request: c.Client.NewRequestID()})
+			l.Register(limited, 0, cl, e2e.LoadApp{Spec: spec, Request: cl.NewRequestID()})
 			cancel()
 			select {
 			case <-ctx.Done():
@@ -382,7 +446,17 @@ func (c *chaosRun) checkSurvivors(t *testing.T) {
 		})
 		return v
 	}
-	c.seen["Spark executors replaced"] = len(await(c.spark.App, 2).Executors) - 2
+	c.seen["Spark executors replaced"] = 0
+	for cause, n := range await(c.spark.App, 2).EndedExecutors {
+		if cause == model.CausePreempted {
+			c.seen["Spark executors preempted"] = n
+		} else {
+			c.seen["Spark executors replaced"] += n
+		}
+	}
+	if c.greedy != "" {
+		c.seen["service executors preempted"] = await(c.greedy, gpus-2).EndedExecutors[model.CausePreempted]
+	}
 	c.seen["singletons replaced"] = 0
 	for app, path := range c.singletons {
 		await(app, 1)
@@ -452,6 +526,12 @@ func (c *chaosRun) checkCoverage(t *testing.T, total time.Duration) {
 	_, status := c.monitor.AwaitHealthy(t, c.Cluster)
 	c.seen["elections"] = int(status.Term) - 2 // the first leader has term 2
 	want := []string{"batch jobs", "acknowledged: register", "acknowledged: set target", "acknowledged: read"}
+	if c.greedy != "" {
+		want = append(want, "service executors preempted")
+	}
+	if c.greedy != "" && total >= conclusiveRun {
+		want = append(want, "Spark executors preempted")
+	}
 	if total >= conclusiveRun {
 		want = append(want, "acknowledged: kill", "Spark jobs", "Spark executors replaced", "singletons replaced", "elections")
 		want = append(want, "default driver relaunched", "singleton driver relaunched")
