@@ -109,6 +109,8 @@ func amount(a api.AmountView) string {
 // coreTime formats CPU time, or cores multiplied by time. Unlike span, it does not round to days.
 func coreTime(ms int64) string {
 	switch s := float64(ms) / 1000; {
+	case s < 1:
+		return fmt.Sprintf("%d ms", ms)
 	case s < 60:
 		return fmt.Sprintf("%.1f s", s)
 	case s < 3600:

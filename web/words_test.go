@@ -46,10 +46,11 @@ func TestPages_Footprint(t *testing.T) {
 	used := api.FootprintView{PeakExecutors: 3, PeakCores: 6, PeakMemoryMiB: 6144, CPUMs: 90_000, MaxRSSMiB: 700}
 	s.snap.Ended[0].Footprint, s.snap.Ended[0].CoreMs = used, 7_200_000
 	s.snap.EndedDrivers[0].Footprint, s.snap.EndedDrivers[0].CoreMs = used, 180_000
+	s.snap.EndedDrivers[0].Footprint.CPUMs = 40
 	h := handlerOf(s)
 	wants(t, get(t, h, endedApp),
 		"3<small> executors", "6 cores, 6 GiB", "1.5 min<small> of 2.0 h reserved", "700 MiB<small> of 2 GiB reserved each")
-	wants(t, get(t, h, driver), "1.5 min<small> of 3.0 min reserved", "700 MiB<small> of 1 GiB reserved")
+	wants(t, get(t, h, driver), "40 ms<small> of 3.0 min reserved", "700 MiB<small> of 1 GiB reserved")
 }
 
 func TestLists_QueueColumnAndUnlimitedTarget(t *testing.T) {
