@@ -201,9 +201,7 @@ func workerReason(v *fsm.View, w *model.Worker) string {
 	}
 	var apps []string
 	v.ActiveApps(func(a *model.App) bool {
-		// If records were evicted, any of them may have been on this worker.
-		ranHere := func(e *model.Executor) bool { return e.Worker == w.ID }
-		if a.Spec.Kind == model.KindSpark && (len(a.FinishedCount) > 0 || slices.ContainsFunc(a.Finished, ranHere)) {
+		if needsShuffleService(a, w.Offer.Hostname, v.Worker) {
 			apps = append(apps, string(a.ID))
 		}
 		return true
@@ -212,6 +210,19 @@ func workerReason(v *fsm.View, w *model.Worker) string {
 		return w.StateReason
 	}
 	return model.TrimReason("Spark may have to recompute shuffle data if this worker stops; its shuffle service serves " + strings.Join(apps, ", "))
+}
+
+// needsShuffleService reports whether an application may have shuffle output on a host. All workers of
+// a host share its service.
+func needsShuffleService(a *model.App, host string, worker func(model.WorkerID) (*model.Worker, bool)) bool {
+	if a.Spec.Kind != model.KindSpark || a.ContextStopped {
+		return false
+	}
+	// If records were evicted, any of them may have been on this host.
+	return len(a.FinishedCount) > 0 || slices.ContainsFunc(a.Finished, func(e *model.Executor) bool {
+		w, ok := worker(e.Worker)
+		return ok && w.Offer.Hostname == host
+	})
 }
 
 // withFree fills in the worker's schedulable capacity.

@@ -14,6 +14,22 @@ import (
 	"github.com/hearthd/hearth/wire"
 )
 
+func TestNeedsShuffleService_CoversAllWorkersOfTheHost(t *testing.T) {
+	worker := func(id model.WorkerID) (*model.Worker, bool) {
+		host, ok := map[model.WorkerID]string{"first": "node7", "second": "node7", "other": "node8"}[id]
+		return &model.Worker{ID: id, Offer: model.Offer{Hostname: host}}, ok
+	}
+	for ranOn, want := range map[model.WorkerID]bool{"first": true, "second": true, "other": false, "unknown": false} {
+		a := &model.App{Spec: model.AppSpec{Kind: model.KindSpark}, Finished: []*model.Executor{{Worker: ranOn}}}
+		if got := needsShuffleService(a, "node7", worker); got != want {
+			t.Errorf("after an executor on worker %s: got %v, want %v", ranOn, got, want)
+		}
+		if a.ContextStopped = true; needsShuffleService(a, "node7", worker) {
+			t.Errorf("after an executor on worker %s: a stopped SparkContext needs the service", ranOn)
+		}
+	}
+}
+
 // largeState has 5,000 workers and 10,000 applications, every second one with two executors.
 func largeState(tb testing.TB) *fsm.FSM {
 	tb.Helper()
