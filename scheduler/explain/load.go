@@ -16,7 +16,7 @@ type load struct {
 	// usable is what the user could add to used if there were no limits on users and queues.
 	usable        model.Amount
 	wantsAll      bool
-	running, idle int // workloads with and without a process
+	running, idle int // workloads with a process, and those without that want one
 	fairShare     float64
 }
 
@@ -120,14 +120,14 @@ func (c *census) addQueuedDrivers() {
 }
 
 func (c *census) addApp(a *model.App) {
-	l := c.load(a.Tenant())
+	l, unmet := c.load(a.Tenant()), wants(a)
 	if a.CoresGranted > 0 {
 		l.running++
-	} else {
+	} else if len(unmet) > 0 {
 		l.idle++
 	}
 	left := model.CoresLeft(a, c.settings)
-	for _, w := range wants(a) {
+	for _, w := range unmet {
 		n := needOf(a, &w)
 		if left < n.cores*max(n.gang, 1) {
 			continue

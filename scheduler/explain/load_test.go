@@ -63,6 +63,16 @@ func TestQueues_Load(t *testing.T) {
 	}
 }
 
+// With dynamic allocation, an idle Spark application has a target of 0.
+func TestQueues_IdleApplicationDoesNotWait(t *testing.T) {
+	s := newState()
+	s.app("idle", 0, 1, 64)
+	s.app("waiting", 1, 1, 64)
+	if got := Queues(s).Queues[0].Load.WaitingWorkloads; got != 1 {
+		t.Errorf("got %d waiting workloads, want 1", got)
+	}
+}
+
 // JSON cannot encode the NaN that a division by an empty cluster would give.
 func TestQueues_WithoutWorkers(t *testing.T) {
 	s := newState()
