@@ -14,7 +14,7 @@ func countsHeld(s *model.Settings) bool {
 	return s.Policy == model.PolicyFair || len(s.Queues) > 0 || s.UserCores > 0 || s.UserMemoryMiB > 0 || len(s.Users) > 0
 }
 
-// driversPart names the part of an account that placed drivers hold.
+// driversPart names the part of an account that drivers hold.
 func driversPart(a model.Account) model.Account { return "d" + a }
 
 // account adds n times amount to the tenant's accounts. n may be negative.

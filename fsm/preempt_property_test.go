@@ -288,3 +288,76 @@ func TestPreemption_WaitsAndNeedsTheFairPolicy(t *testing.T) {
 		t.Errorf("with policy fifo: %d claims, wake at %d; want neither", n, wakeAt)
 	}
 }
+
+func TestPreemption_Claimants(t *testing.T) {
+	t.Parallel()
+	sparkDriver := func(executorCores int) *replogv1.Command {
+		d := driverOf(false)
+		d.Spark, d.ExecutorProfile = true, model.Profile{Cores: executorCores, MemoryMiB: 512}
+		return submitDriver(d)
+	}
+	gang := func(n int) *replogv1.Command {
+		spec := serviceSpec(n)
+		spec.MinExecutors = n
+		return regApp(spec)
+	}
+	for _, tc := range []struct {
+		name   string
+		submit []*replogv1.Command // by one user each
+		want   []int               // victims of each claim
+	}{
+		{"one wave serves all users", []*replogv1.Command{regApp(serviceSpec(4)), regApp(serviceSpec(4))}, []int{1, 1}},
+		{"gang within its share", []*replogv1.Command{gang(2)}, []int{2}},
+		{"gang above its share", []*replogv1.Command{gang(3)}, nil},
+		{"driver", []*replogv1.Command{sparkDriver(3)}, []int{1}},
+		{"driver without headroom", []*replogv1.Command{sparkDriver(4)}, nil},
+		{"second driver without headroom", []*replogv1.Command{sparkDriver(3), sparkDriver(3)}, []int{1}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			w, _, bens := contended(t, serviceSpec(4))
+			w.must(killApp(bens))
+			for i, c := range tc.submit {
+				w.must(fromUser(fmt.Sprint("user", i), c))
+			}
+			var p preempt.Planner
+			p.Pass(scheduler.NewIndex(), w.v().At(w.tick), scheduler.Changes{}, scheduler.Options{})
+			wave, _ := p.Plan(w.after(5000).v().At(w.tick), preempt.Options{})
+			var got []int
+			for _, c := range wave {
+				w.claimed(c)
+				got = append(got, len(c.Victims))
+			}
+			if !slices.Equal(got, tc.want) {
+				t.Errorf("victims by claim = %v, want %v", got, tc.want)
+			}
+		})
+	}
+}
+
+// BenchmarkPreemptionWave plans one wave in which 20 users claim 4096 of another's 16,000 executors.
+func BenchmarkPreemptionWave(b *testing.B) {
+	r := newRig(b, 0, 0, forever)
+	r.f.check = false
+	r.withWorkers(1000, 16).must(setting(model.SettingPolicy, "fair"))
+	r.must(regApp(driverSpec()))
+	for range 16 {
+		var ps []*replogv1.Placement
+		for _, p := range r.index.Pass(r.v().At(r.tick), scheduler.Changes{All: true}, scheduler.Options{MaxPlacements: 1000}).Executors {
+			p.Secret = secret
+			ps = append(ps, codec.PlacementToProto(p))
+		}
+		r.must(place(ps...))
+	}
+	for i := range 20 {
+		r.must(fromUser(fmt.Sprint("user", i), regApp(driverSpec())))
+	}
+	var p preempt.Planner
+	p.Pass(r.index, r.v().At(r.tick), scheduler.Changes{All: true}, scheduler.Options{})
+	for b.Loop() {
+		p.NotBefore = 0
+		if wave, _ := p.Plan(r.v().At(r.tick+5000), preempt.Options{MaxHolds: 4096}); len(wave) != 4096 {
+			b.Fatalf("%d claims, want 4096", len(wave))
+		}
+	}
+}

@@ -51,7 +51,7 @@ func (v *Scheduling) Excluded(a *model.App) map[model.WorkerID]bool { return a.E
 // model.PolicyFair.
 func (v *Scheduling) Held(a model.Account) model.Amount { return v.s.heldBy(a) }
 
-// HeldByDrivers returns the part of Held that belongs to placed drivers.
+// HeldByDrivers returns the part of Held that belongs to drivers.
 func (v *Scheduling) HeldByDrivers(a model.Account) model.Amount { return v.s.heldBy(driversPart(a)) }
 
 // Offered returns the capacity of the schedulable workers.

@@ -24,7 +24,7 @@ type View interface {
 	// Held returns the total of an account. It may be zero if the settings have no queue, no user
 	// limit and not model.PolicyFair.
 	Held(a model.Account) model.Amount
-	// HeldByDrivers returns the part of Held that belongs to placed drivers.
+	// HeldByDrivers returns the part of Held that belongs to drivers.
 	HeldByDrivers(a model.Account) model.Amount
 	// Offered returns the capacity of the schedulable workers, of which a model.Share is a fraction.
 	Offered() model.Amount

@@ -4,6 +4,7 @@ package testcluster_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -24,6 +25,13 @@ func TestSimPreemption_HoldSurvivesFailover(t *testing.T) {
 		c.Until("capacity is held", 6*time.Second, func() error {
 			if len(describe(t, c, second).Holds) != 2 {
 				return errors.New("the second application does not have two holds")
+			}
+			return nil
+		})
+		c.Until("the victims are counted", time.Second, func() error {
+			const want = `hearth_preemptions_total{queue="default"} 2`
+			if _, metrics := get(t, c, c.AwaitLeader(time.Second), "/metrics"); !strings.Contains(metrics, want) {
+				return errors.New("the leader's metrics lack " + want)
 			}
 			return nil
 		})
