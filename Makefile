@@ -414,7 +414,7 @@ e2e.upgrade: E2E = ./test/e2e/masters
 e2e.soak: E2E = ./test/e2e/system
 spark-test.all spark-test.short spark-compat: E2E = ./test/e2e/spark
 chaos: E2E = ./test/e2e/chaos
-bench.failover bench.spark: E2E = ./test/bench/compare
+bench.failover bench.spark bench.yarn: E2E = ./test/bench/compare
 
 e2e: ## End-to-end: test with real processes; soak and vm need root (RUN=regexp, SOAK=5m)
 $(call suites,e2e,plain secure short soak upgrade package vm)
@@ -516,7 +516,7 @@ BENCH       = ./test/bench/hearth-bench $(@:bench.%=%) --dir $(BENCH_DIR)
 pairs       = $(or $(PAIRS),9)
 
 bench: ## End-to-end: run Go benchmarks (RUN=regexp) or those of docs/performance.md (PAIRS=n)
-$(call suites,bench,go failover place run array scale spark)
+$(call suites,bench,go failover place run array scale spark yarn)
 
 bench.go: $(TOOLS)/benchstat
 	$(GO) test -run '^$$' -bench '$(or $(value RUN),.)' -benchmem -count $(or $(COUNT),6) $(PACKAGES) | tee $(CACHE)/bench.txt
@@ -547,6 +547,12 @@ bench.scale: build
 bench.spark: build netns-tools install-spark # needs root
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) HEARTH_BENCH_ROWS=$(SPARK_ROWS) \
 		$(SPARK_TEST) -run '^TestStandalone_Benchmark$$/$(ONLY)'
+
+bench.yarn: build install-spark
+	@$(call need,mvn,maven)
+	@tools/install-yarn.sh $(CACHE)/peers/yarn
+	@HEARTH_BENCH_YARN=$(CACHE)/peers/yarn HEARTH_BENCH_SPARK=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) \
+		$(SPARK_TEST) -run '^TestYARN_Benchmark$$'
 
 # --- parameter checks --------------------------------------------------------
 
