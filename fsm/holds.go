@@ -138,8 +138,14 @@ func holdable(w *model.Worker, h model.Hold, require map[string]string) bool {
 	return w.Schedulable() && w.Incarnation == h.Incarnation && model.HasLabels(w, require)
 }
 
+// unsettled lists the records that a command has edited while holds existed. It may have duplicates.
+type unsettled struct {
+	workers []model.WorkerID
+	apps    []uint64
+}
+
 // settleHolds ends the holds that a command has made useless or impossible. It looks only at the records
-// that the batch has changed.
+// that this command has edited: those of the whole batch would make a batch quadratic.
 func (t *tx) settleHolds() {
 	if t.holds.n == 0 {
 		return
@@ -149,20 +155,23 @@ func (t *tx) settleHolds() {
 			t.dropHolds(id, everyHold)
 		}
 	}
-	for _, e := range t.workers.dirty {
-		w := e.rec
-		for _, id := range holdersOn(t.holds.now(), workerPrefix(w.ID)) {
+	slices.Sort(t.unsettled.workers)
+	for _, worker := range slices.Compact(t.unsettled.workers) {
+		w, known := t.findWorker(worker)
+		for _, id := range holdersOn(t.holds.now(), workerPrefix(worker)) {
 			require := t.holder(id).require
 			t.dropHolds(id, func(_ int, h model.Hold) bool {
-				return h.Worker == w.ID && (!holdable(w, h, require) || fairshare.Overdrawn(t.room(w.ID)))
+				return h.Worker == worker && (!known || !holdable(w, h, require) || fairshare.Overdrawn(t.room(worker)))
 			})
 		}
 	}
-	for _, e := range t.apps.dirty {
-		if len(e.rec.Holds) > 0 {
-			t.trimHolds(e.rec)
+	slices.Sort(t.unsettled.apps)
+	for _, number := range slices.Compact(t.unsettled.apps) {
+		if a, ok := t.apps.get(numKey(number)); ok && len(a.Holds) > 0 {
+			t.trimHolds(a)
 		}
 	}
+	t.unsettled = unsettled{}
 }
 
 // trimHolds ends the holds that a writable application no longer wants or may not use.

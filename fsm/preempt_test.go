@@ -166,6 +166,19 @@ func TestPreempt_HoldEnds(t *testing.T) {
 	}
 }
 
+// A batch may have a report from every worker, so a command must not revisit what earlier ones edited.
+func TestPreempt_CommandSettlesOnlyItsOwnRecords(t *testing.T) {
+	w, anns, bens := contended(t, serviceSpec(4))
+	w.claimed(takes(bens, 1, anns, 3))
+	batch := begin(w.v().s, w.index+1, rollbackBatch)
+	if err := batch.apply(report("w1", 1, 1000)).Err(); err != nil {
+		t.Fatal(err)
+	}
+	if n := testing.AllocsPerRun(10, batch.settleHolds); n > 0 {
+		t.Errorf("settling a later command that edits nothing made %v allocations, want 0", n)
+	}
+}
+
 func TestPreempt_DriverHoldCountsAndExpires(t *testing.T) {
 	t.Parallel()
 	w, anns, _ := contended(t, serviceSpec(4))

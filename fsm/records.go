@@ -43,6 +43,9 @@ func (t *tx) editApp(number uint64) *model.App {
 	if first {
 		t.changed(Change{Kind: ChangeApp, App: a.ID})
 	}
+	if t.holds.n > 0 {
+		t.unsettled.apps = append(t.unsettled.apps, number)
+	}
 	a.ChangeIndex = t.index
 	return a
 }
@@ -67,6 +70,9 @@ func (t *tx) editWorker(id model.WorkerID) *model.Worker {
 	w, first := t.workers.edit([]byte(id))
 	if first {
 		t.changed(Change{Kind: ChangeWorker, Worker: id})
+	}
+	if t.holds.n > 0 {
+		t.unsettled.workers = append(t.unsettled.workers, id)
 	}
 	w.ChangeIndex = t.index
 	return w

@@ -62,6 +62,7 @@ type tx struct {
 
 	changes      []Change
 	terminations []Termination
+	unsettled    unsettled
 }
 
 func begin(s *state, index, batch uint64) *tx {
