@@ -107,16 +107,21 @@ func (t *tx) addHolds(id model.AppID, holds ...model.Hold) {
 // dropHolds ends the holds that drop selects. It is called for each hold, newest first.
 func (t *tx) dropHolds(id model.AppID, drop func(i int, h model.Hold) bool) {
 	o := t.holder(id)
-	var kept []model.Hold
+	kept := o.holds
 	for i, h := range slices.Backward(o.holds) {
-		if drop(i, h) {
-			t.chargeHold(&o, h, -1)
-		} else {
-			kept = append(kept, h)
+		if !drop(i, h) {
+			continue
 		}
+		if len(kept) == len(o.holds) { // an owner may have thousands, and most calls drop none
+			kept = slices.Clone(kept)
+		}
+		kept = slices.Delete(kept, i, i+1)
+		t.chargeHold(&o, h, -1)
+	}
+	if len(kept) == 0 {
+		kept = nil
 	}
 	if len(kept) < len(o.holds) {
-		slices.Reverse(kept)
 		t.storeHolds(id, kept)
 	}
 }

@@ -179,6 +179,19 @@ func TestPreempt_CommandSettlesOnlyItsOwnRecords(t *testing.T) {
 	}
 }
 
+func TestPreempt_KeepingHoldsDoesNotCopyThem(t *testing.T) {
+	w, anns, bens := contended(t, serviceSpec(4))
+	allocations := func() float64 {
+		batch := begin(w.v().s, w.index+1, rollbackBatch)
+		return testing.AllocsPerRun(10, func() { batch.expireHolds(bens) })
+	}
+	without := allocations()
+	w.claimed(takes(bens, 2, anns, 2, 3))
+	if with := allocations(); with > without {
+		t.Errorf("checking two holds made %v allocations, and checking none %v", with, without)
+	}
+}
+
 func TestPreempt_DriverHoldCountsAndExpires(t *testing.T) {
 	t.Parallel()
 	w, anns, _ := contended(t, serviceSpec(4))
