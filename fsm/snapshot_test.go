@@ -189,7 +189,7 @@ func TestSnapshot_WriteError(t *testing.T) {
 func TestRestore_GoldenSnapshots(t *testing.T) {
 	t.Parallel()
 	for format, hash := range map[string]string{
-		"format-1": "6b7006b9eacc391e326f1ad88604815f",
+		"format-1": "6cb1a322e14330b29f359d045789c49f",
 	} {
 		t.Run(format, func(t *testing.T) {
 			t.Parallel()
