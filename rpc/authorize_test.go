@@ -99,6 +99,8 @@ Access/Audit                 m         o C
 Access/RecordAudit           m
 Explain/Why                  m     v s o C  d
 Explain/Waiting              m     v s o C  d
+Explain/Queues               m     v s o C  d
+Explain/Usage                m     v s o C  d
 Snapshots/SaveSnapshot       m         o C
 Snapshots/RestoreSnapshot    m         o C
 Uploads/Upload               m       s o C  d
