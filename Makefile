@@ -512,7 +512,8 @@ chaos: build netns-tools install-spark ## End-to-end: inject random faults under
 BENCH_DIR  ?= /var/tmp
 SPARK_ROWS ?= 20000000
 ETCD       := $(CACHE)/peers/etcd
-BENCH       = ./test/bench/hearth-bench $(@:bench.%=%) --dir $(BENCH_DIR)
+POLICY     ?= fifo
+BENCH       = ./test/bench/hearth-bench $(@:bench.%=%) --dir $(BENCH_DIR) --policy $(POLICY)
 pairs       = $(or $(PAIRS),9)
 
 bench: ## End-to-end: run Go benchmarks (RUN=regexp) or those of docs/performance.md (PAIRS=n)

@@ -32,6 +32,7 @@ type Rig struct {
 	Env      []string  // environment of child processes; HEARTH_ variables are removed
 	Dir      string    // parent of the data directory; defaults to os.TempDir
 	Pairs    int       // number of runs per side
+	Policy   string    // the cluster's scheduling policy; empty for the default
 	Progress io.Writer // optional
 }
 
@@ -110,10 +111,10 @@ type cluster struct {
 	serf  string   // gossip address of the first master
 }
 
-// startMasters starts three masters with default settings and waits until they are ready. The
+// startMasters starts three masters with the rig's policy and waits until they are ready. The
 // caller must stop the result even on error.
-func startMasters(ctx context.Context, exe string, env []string, dir string) (*cluster, error) {
-	c := &cluster{exe: exe, env: env, dir: dir}
+func startMasters(ctx context.Context, rig Rig, dir string) (*cluster, error) {
+	c := &cluster{exe: rig.Exe, env: rig.Env, dir: dir}
 	for n := range masters {
 		args := masterArgs()
 		if n > 0 {
@@ -137,6 +138,13 @@ func startMasters(ctx context.Context, exe string, env []string, dir string) (*c
 			return c, err
 		}
 		c.grpc = append(c.grpc, endpoints.GRPC)
+	}
+	if rig.Policy == "" {
+		return c, nil
+	}
+	set := command(c.env, []string{c.exe, "settings", "set", "--masters", strings.Join(c.grpc, ","), "policy=" + rig.Policy})
+	if out, err := set.CombinedOutput(); err != nil {
+		return c, fmt.Errorf("set the policy: %w: %s", err, out)
 	}
 	return c, nil
 }

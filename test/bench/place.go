@@ -80,7 +80,7 @@ type place struct {
 
 func (p *place) start(ctx context.Context) (err error) {
 	p.cfg.progress("starting three masters in %s", p.dir)
-	if p.cluster, err = startMasters(ctx, p.cfg.Exe, p.cfg.Env, p.dir); err != nil {
+	if p.cluster, err = startMasters(ctx, p.cfg.Rig, p.dir); err != nil {
 		return err
 	}
 	if p.client, err = client.New(client.Config{Masters: p.cluster.grpc, Principal: "bench"}); err != nil {

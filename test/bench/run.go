@@ -65,7 +65,7 @@ type shellRun struct {
 }
 
 func (b *shellRun) start(ctx context.Context) (err error) {
-	if b.cluster, err = startMasters(ctx, b.cfg.Exe, b.cfg.Env, b.dir); err != nil {
+	if b.cluster, err = startMasters(ctx, b.cfg.Rig, b.dir); err != nil {
 		return err
 	}
 	if err := b.cluster.startWorker(ctx, b.cfg.Jobs); err != nil {

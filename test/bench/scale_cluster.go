@@ -56,7 +56,7 @@ func measureCluster(ctx context.Context, cfg ScaleConfig, n int, simulated bool)
 	if s.load, err = loadAverage(); err != nil {
 		return scaleResult{}, err
 	}
-	s.cluster, err = startMasters(ctx, cfg.Exe, cfg.Env, dir)
+	s.cluster, err = startMasters(ctx, cfg.Rig, dir)
 	defer s.cluster.stop()
 	if err != nil {
 		return scaleResult{}, err

@@ -41,6 +41,7 @@ func benchmark(cmd *cobra.Command, rig *bench.Rig, run func(context.Context) (*b
 	format := fs.StringP("output", "o", "table", "output format: table or json")
 	check := fs.Bool("check", false, "exit with 1 if a target is missed")
 	fs.StringVar(&rig.Exe, "hearth", "bin/hearth", "path of the hearth binary")
+	fs.StringVar(&rig.Policy, "policy", "", "scheduling policy: fifo or fair (default: the cluster's)")
 	fs.StringVar(&rig.Dir, "dir", "", "data directory on a disk (default: the temporary directory)")
 	cmd.Args = cobra.NoArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
