@@ -93,6 +93,7 @@ linters:
             - "!**/test/hungfile/*.go"
             - "!**/test/leaktest/*.go"
             - "!**/test/testtier/*.go"
+            - "!**/spark/sparktest/*.go"
           list-mode: lax
           deny:
             - pkg: testing

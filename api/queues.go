@@ -45,7 +45,7 @@ type LoadView struct {
 	// WantsAll instead.
 	Waiting  AmountView `json:"waiting"`
 	WantsAll bool       `json:"wants_all"`
-	// RunningWorkloads and WaitingWorkloads count the applications and drivers with and without a process.
+	// RunningWorkloads and WaitingWorkloads count the workloads that have a process, or wait for a first one.
 	RunningWorkloads int `json:"running_workloads"`
 	WaitingWorkloads int `json:"waiting_workloads"`
 }

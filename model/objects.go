@@ -32,7 +32,7 @@ func QueueSetting(queue, option string) string { return "queue." + queue + "." +
 // UserSetting returns the setting name of a user's option.
 func UserSetting(user, option string) string { return "user." + user + "." + option }
 
-// Inherit, as a field of UserLimits, selects the cluster's limit for all users. Its text is "default".
+// Inherit in a field of UserLimits selects the cluster's limit for all users. Its text is "default".
 const Inherit = -1
 
 // UserLimits overrides user_cores and user_memory for one user. Zero means no limit.

@@ -270,7 +270,10 @@ func (f *fakeServices) SaveSnapshot(context.Context, bool) ([]byte, error) { ret
 func (f *fakeServices) RestoreSnapshot(context.Context, []byte) error { return nil }
 
 func allServices(f *fakeServices) Services {
-	return Services{Access: f, Cluster: f, Workers: f, Drivers: f, Peer: f, Worker: f, Executors: f, Explain: f, Submitted: f, Snapshots: f, Uploads: fakeUploads{}}
+	return Services{
+		Access: f, Cluster: f, Workers: f, Drivers: f, Peer: f, Worker: f, Executors: f, Explain: f, Submitted: f,
+		Snapshots: f, Uploads: fakeUploads{},
+	}
 }
 
 // fakeLeader is a mutable LeaderInfo.

@@ -142,7 +142,7 @@ func (s *Service) Check(ctx context.Context, owner string, artifacts []model.Art
 }
 
 // CommitUpload makes all voters copy the file, and returns once a majority has it.
-func (s *Service) CommitUpload(ctx context.Context, key model.Upload) error {
+func (s *Service) CommitUpload(ctx context.Context, key model.Upload) error { //nolint:contextcheck // see stragglerWait
 	if err := model.ValidDigest(key.SHA256); err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (s *Service) CommitUpload(ctx context.Context, key model.Upload) error {
 	for _, server := range servers {
 		if server.Voter {
 			t.voters++
-			go func() { results <- s.replicateOn(calls, server.ID, key) }() //nolint:contextcheck // see stragglerWait
+			go func() { results <- s.replicateOn(calls, server.ID, key) }()
 		}
 	}
 	for range t.voters {
@@ -235,7 +235,7 @@ func (s *Service) ReplicateUpload(ctx context.Context, key model.Upload) error {
 	if p == nil && s.ctx.Err() == nil {
 		p = &pull{done: make(chan struct{})}
 		s.pulls[key] = p
-		s.running.Go(func() { //nolint:contextcheck // shared with other calls
+		s.running.Go(func() {
 			p.err = s.pull(s.ctx, key)
 			s.mu.Lock()
 			defer s.mu.Unlock()

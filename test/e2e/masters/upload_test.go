@@ -35,7 +35,8 @@ func TestUpload_SurvivesTheReceivingMaster(t *testing.T) {
 	}
 	id := strings.TrimSpace(r.Stdout)
 	first := c.AwaitAttempt(t, id, 1)
-	if again := c.Run(t, "submit", "--detach", "--require", "never=placed", "--file", path, "--", "true").WantCode(t, 0); strings.Contains(again.Stderr, "uploading") {
+	again := c.Run(t, "submit", "--detach", "--require", "never=placed", "--file", path, "--", "true").WantCode(t, 0)
+	if strings.Contains(again.Stderr, "uploading") {
 		t.Errorf("an unchanged file was sent again: %s", again.Stderr)
 	}
 	if err := os.Remove(path); err != nil {
