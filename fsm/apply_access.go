@@ -180,3 +180,13 @@ func (t *tx) dropAudit(key []byte) {
 	t.refusals.remove(key)
 	t.audit.remove(key)
 }
+
+// verified reports whether the command's principal is authenticated. A driver's credential is only as
+// good as the name that submitted the driver.
+func (t *tx) verified(c *replogv1.Command) bool {
+	if ref, is := callingAttempt(c); is {
+		d, ok := t.findDriver(model.DriverID(ref.App))
+		return ok && d.Verified
+	}
+	return c.GetCredential() != ""
+}

@@ -42,8 +42,9 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 		ID: model.AppIDFor(t.wall, t.meta.nextApp), Number: t.meta.nextApp,
 		RequestID: c.GetRequestId(), Principal: c.GetPrincipal(), Token: model.Secret(p.GetToken()),
 		Spec: spec, State: model.AppWaiting, Live: map[int]int{}, FinishedCount: map[model.Cause]int{},
-		Profiles:      map[int]model.Profile{model.ProfileDefault: spec.Profile},
-		Targets:       map[int]int{model.ProfileDefault: spec.Executors},
+		Profiles:   map[int]model.Profile{model.ProfileDefault: spec.Profile},
+		Targets:    map[int]int{model.ProfileDefault: spec.Executors},
+		Credential: c.GetCredential(), Verified: t.verified(c),
 		SubmittedWall: t.wall, SubmittedTick: t.tick, ChangeIndex: t.index,
 	}
 	if res, ok := t.admitApp(a); !ok {

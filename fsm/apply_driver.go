@@ -17,6 +17,7 @@ func (t *tx) submitDriver(c *replogv1.Command, p *replogv1.SubmitDriver) Result 
 	d := &model.Driver{
 		ID: model.DriverIDFor(t.wall, number), Number: number, Key: model.Secret(p.GetKey()),
 		RequestID: c.GetRequestId(), Principal: c.GetPrincipal(), Spec: spec, State: model.DriverSubmitted,
+		Credential: c.GetCredential(), Verified: t.verified(c),
 		SubmittedWall: t.wall, SubmittedTick: t.tick, ChangeIndex: t.index,
 	}
 	if res, ok := t.admitDriver(d); !ok {

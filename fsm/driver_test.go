@@ -672,3 +672,22 @@ func TestDriver_FetchProgressExtendsTimeout(t *testing.T) {
 		t.Errorf("it is %s (%q)", e.State, e.Reason)
 	}
 }
+
+func TestVerifiedOwner_DriverCannotVerifyADeclaredName(t *testing.T) {
+	t.Parallel()
+	for credential, want := range map[string]string{"": "", "token-1": "ann"} {
+		w, _ := withDriver()(t, false)
+		as := func(c *replogv1.Command) *replogv1.Command {
+			c.Principal, c.Credential = "ann", credential
+			return c
+		}
+		driver := w.must(as(submitDriver(driverOf(false)))).Driver
+		w.launch(driver, "w1")
+		direct, indirect := w.must(as(regApp(driverSpec()))).App, w.must(by(driver, 1, regApp(driverSpec()))).App
+		for _, id := range []model.AppID{driver.Owner(), direct, indirect} {
+			if got := w.v().VerifiedOwner(id); got != want {
+				t.Errorf("credential %q: the owner of %s is %q, want %q", credential, id, got, want)
+			}
+		}
+	}
+}

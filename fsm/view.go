@@ -132,6 +132,18 @@ func (v *View) Policy(owner model.AppID) model.Policy {
 	return model.Policy{}
 }
 
+// VerifiedOwner returns the authenticated user who submitted an application or cluster-mode driver. It
+// returns "" if the name is unverified or the workload is unknown.
+func (v *View) VerifiedOwner(id model.AppID) string {
+	if a, ok := v.s.app(id); ok && a.Verified {
+		return a.Principal
+	}
+	if d, ok := v.s.driver(model.DriverID(id)); ok && d.Verified {
+		return d.Principal
+	}
+	return ""
+}
+
 // Executors visits an application's unfinished executors by id until visit
 // returns false.
 func (v *View) Executors(app model.AppID, visit func(*model.Executor) bool) {

@@ -234,6 +234,11 @@ type App struct {
 	EndedWall     int64
 	EndedTick     int64
 	ChangeIndex   uint64
+	// Credential authenticated the registration; see AuditLine.
+	Credential string
+	// Verified is set if Principal is an authenticated name, and not one that the client declared. An
+	// application inherits it from the cluster-mode driver whose credential registered it.
+	Verified bool
 }
 
 // Clone returns a copy whose maps and slices may be changed. Finished

@@ -261,6 +261,9 @@ type Driver struct {
 	EndedWall     int64
 	EndedTick     int64
 	ChangeIndex   uint64
+	// Credential and Verified are as in App.
+	Credential string
+	Verified   bool
 }
 
 // Ref returns the ID of the latest attempt's process.

@@ -121,6 +121,8 @@ type Offer struct {
 	DiskFault string
 	// Name is chosen by the operator. It may be empty and need not be unique.
 	Name string
+	// SharedAccount is set if the worker runs the work of all users under one Unix account.
+	SharedAccount bool
 }
 
 // Clone returns a deep copy.

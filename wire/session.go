@@ -115,6 +115,10 @@ type LaunchRequest struct {
 	MasterAddr []string
 	// StopIfIsolated makes the worker kill the process if its host is cut off from all others.
 	StopIfIsolated bool
+	// Owner is the authenticated user who submitted the work. It is empty for an unverified name.
+	Owner string
+	// SparkSecret is the process's spark.authenticate.secret. If it is empty, the worker's own applies.
+	SparkSecret model.Secret
 }
 
 // KillRequest terminates an executor with SIGTERM, followed by SIGKILL after GraceMs.

@@ -63,6 +63,8 @@ func AppFromProto(source *v1.App) *model.App {
 		modelApp.EndedWall = (*source).EndedWall
 		modelApp.EndedTick = (*source).EndedTick
 		modelApp.ChangeIndex = (*source).ChangeIndex
+		modelApp.Credential = (*source).Credential
+		modelApp.Verified = (*source).Verified
 		pModelApp = &modelApp
 	}
 	return pModelApp
@@ -122,6 +124,8 @@ func AppStatusToProto(source *model.App) *v1.App {
 			}
 		}
 		replogv1App.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
+		replogv1App.Credential = (*source).Credential
+		replogv1App.Verified = (*source).Verified
 		pReplogv1App = &replogv1App
 	}
 	return pReplogv1App
@@ -261,6 +265,8 @@ func DriverFromProto(source *v1.Driver) *model.Driver {
 		modelDriver.EndedWall = (*source).EndedWall
 		modelDriver.EndedTick = (*source).EndedTick
 		modelDriver.ChangeIndex = (*source).ChangeIndex
+		modelDriver.Credential = (*source).Credential
+		modelDriver.Verified = (*source).Verified
 		pModelDriver = &modelDriver
 	}
 	return pModelDriver
@@ -404,6 +410,8 @@ func DriverToProto(source *model.Driver) *v1.Driver {
 			}
 		}
 		replogv1Driver.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
+		replogv1Driver.Credential = (*source).Credential
+		replogv1Driver.Verified = (*source).Verified
 		pReplogv1Driver = &replogv1Driver
 	}
 	return pReplogv1Driver
@@ -611,6 +619,7 @@ func OfferFromProto(source *v1.Offer) model.Offer {
 		modelOffer.MemoryTotalMiB = (*source).MemoryTotalMib
 		modelOffer.DiskFault = (*source).DiskFault
 		modelOffer.Name = (*source).Name
+		modelOffer.SharedAccount = (*source).SharedAccount
 	}
 	return modelOffer
 }
@@ -630,6 +639,7 @@ func OfferToProto(source model.Offer) *v1.Offer {
 	replogv1Offer.MemoryTotalMib = source.MemoryTotalMiB
 	replogv1Offer.DiskFault = source.DiskFault
 	replogv1Offer.Name = source.Name
+	replogv1Offer.SharedAccount = source.SharedAccount
 	return &replogv1Offer
 }
 

@@ -476,7 +476,7 @@ func (s *workerSession) launch(fence wire.Fence, spec model.AppSpec, e *model.Ex
 	return &wire.LaunchRequest{
 		Fence: fence, Ref: e.Ref(), Spec: spec, Profile: e.Profile,
 		Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: e.Resources,
-		Secret: e.Secret, MasterAddr: masterAddrs(s.m.View()),
+		Secret: e.Secret, MasterAddr: masterAddrs(s.m.View()), Owner: s.m.View().VerifiedOwner(e.App),
 		StopIfIsolated: policy.Stop == model.StopFence && !policy.Singleton, // a singleton has its lease
 	}
 }

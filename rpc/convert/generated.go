@@ -1456,6 +1456,8 @@ func LaunchRequestFromProto(source *v1.LaunchRequest) wire.LaunchRequest {
 		wireLaunchRequest.Secret = model.Secret((*source).Secret)
 		wireLaunchRequest.MasterAddr = (*source).MasterAddrs
 		wireLaunchRequest.StopIfIsolated = (*source).StopIfIsolated
+		wireLaunchRequest.Owner = (*source).Owner
+		wireLaunchRequest.SparkSecret = model.Secret((*source).SparkSecret)
 	}
 	return wireLaunchRequest
 }
@@ -1472,6 +1474,8 @@ func LaunchRequestToProto(source wire.LaunchRequest) *v1.LaunchRequest {
 	clusterv1LaunchRequest.Secret = encodeSecret(source.Secret)
 	clusterv1LaunchRequest.MasterAddrs = source.MasterAddr
 	clusterv1LaunchRequest.StopIfIsolated = source.StopIfIsolated
+	clusterv1LaunchRequest.Owner = source.Owner
+	clusterv1LaunchRequest.SparkSecret = encodeSecret(source.SparkSecret)
 	return &clusterv1LaunchRequest
 }
 
@@ -2774,6 +2778,7 @@ func modelOfferToPClusterv1Offer(source model.Offer) *v1.Offer {
 	clusterv1Offer.MemoryTotalMib = source.MemoryTotalMiB
 	clusterv1Offer.DiskFault = source.DiskFault
 	clusterv1Offer.Name = source.Name
+	clusterv1Offer.SharedAccount = source.SharedAccount
 	return &clusterv1Offer
 }
 
@@ -3063,6 +3068,7 @@ func pClusterv1OfferToModelOffer(source *v1.Offer) model.Offer {
 		modelOffer.MemoryTotalMiB = (*source).MemoryTotalMib
 		modelOffer.DiskFault = (*source).DiskFault
 		modelOffer.Name = (*source).Name
+		modelOffer.SharedAccount = (*source).SharedAccount
 	}
 	return modelOffer
 }

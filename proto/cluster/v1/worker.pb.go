@@ -556,6 +556,7 @@ type Offer struct {
 	MemoryTotalMib int64                  `protobuf:"varint,11,opt,name=memory_total_mib,json=memoryTotalMib,proto3" json:"memory_total_mib,omitempty"`
 	DiskFault      string                 `protobuf:"bytes,12,opt,name=disk_fault,json=diskFault,proto3" json:"disk_fault,omitempty"`
 	Name           string                 `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
+	SharedAccount  bool                   `protobuf:"varint,41,opt,name=shared_account,json=sharedAccount,proto3" json:"shared_account,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -679,6 +680,13 @@ func (x *Offer) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *Offer) GetSharedAccount() bool {
+	if x != nil {
+		return x.SharedAccount
+	}
+	return false
 }
 
 type WorkerHello struct {
@@ -1194,8 +1202,12 @@ type LaunchRequest struct {
 	MasterAddrs []string               `protobuf:"bytes,9,rep,name=master_addrs,json=masterAddrs,proto3" json:"master_addrs,omitempty"`
 	// Kill the process if the host is cut off from all others.
 	StopIfIsolated bool `protobuf:"varint,10,opt,name=stop_if_isolated,json=stopIfIsolated,proto3" json:"stop_if_isolated,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The authenticated user who submitted the work. Empty for an unverified name.
+	Owner string `protobuf:"bytes,11,opt,name=owner,proto3" json:"owner,omitempty"`
+	// The process's spark.authenticate.secret. If empty, the worker's own applies.
+	SparkSecret   string `protobuf:"bytes,12,opt,name=spark_secret,json=sparkSecret,proto3" json:"spark_secret,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LaunchRequest) Reset() {
@@ -1296,6 +1308,20 @@ func (x *LaunchRequest) GetStopIfIsolated() bool {
 		return x.StopIfIsolated
 	}
 	return false
+}
+
+func (x *LaunchRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *LaunchRequest) GetSparkSecret() string {
+	if x != nil {
+		return x.SparkSecret
+	}
+	return ""
 }
 
 // A batch of launch requests.
@@ -1789,7 +1815,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12\x1d\n" +
 	"\n" +
 	"view_index\x18\x04 \x01(\x04R\tviewIndex\x12 \n" +
-	"\vpredecessor\x18\x05 \x01(\tR\vpredecessor\"\xe3\x04\n" +
+	"\vpredecessor\x18\x05 \x01(\tR\vpredecessor\"\x8a\x05\n" +
 	"\x05Offer\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x12\x1b\n" +
 	"\tgrpc_addr\x18\x02 \x01(\tR\bgrpcAddr\x12\x1b\n" +
@@ -1807,7 +1833,8 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x10memory_total_mib\x18\v \x01(\x03R\x0ememoryTotalMib\x12\x1d\n" +
 	"\n" +
 	"disk_fault\x18\f \x01(\tR\tdiskFault\x12\x12\n" +
-	"\x04name\x18( \x01(\tR\x04name\x1aZ\n" +
+	"\x04name\x18( \x01(\tR\x04name\x12%\n" +
+	"\x0eshared_account\x18) \x01(\bR\rsharedAccount\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
@@ -1860,7 +1887,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x0ftokens_required\x18\a \x01(\bR\x0etokensRequired\x12*\n" +
 	"\x11failed_timeout_ms\x18\b \x01(\x03R\x0ffailedTimeoutMs\"\x1d\n" +
 	"\tReportAck\x12\x10\n" +
-	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\x80\x04\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xb9\x04\n" +
 	"\rLaunchRequest\x12.\n" +
 	"\x05fence\x18\x01 \x01(\v2\x18.hearth.cluster.v1.FenceR\x05fence\x120\n" +
 	"\x03ref\x18\x02 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x12.\n" +
@@ -1873,7 +1900,9 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x06secret\x18\b \x01(\tR\x06secret\x12!\n" +
 	"\fmaster_addrs\x18\t \x03(\tR\vmasterAddrs\x12(\n" +
 	"\x10stop_if_isolated\x18\n" +
-	" \x01(\bR\x0estopIfIsolated\x1aZ\n" +
+	" \x01(\bR\x0estopIfIsolated\x12\x14\n" +
+	"\x05owner\x18\v \x01(\tR\x05owner\x12!\n" +
+	"\fspark_secret\x18\f \x01(\tR\vsparkSecret\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\"\xa1\x01\n" +

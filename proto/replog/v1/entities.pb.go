@@ -545,6 +545,7 @@ type Offer struct {
 	// Why the worker cannot write to its directories; empty: it can.
 	DiskFault     string `protobuf:"bytes,12,opt,name=disk_fault,json=diskFault,proto3" json:"disk_fault,omitempty"`
 	Name          string `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
+	SharedAccount bool   `protobuf:"varint,41,opt,name=shared_account,json=sharedAccount,proto3" json:"shared_account,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -668,6 +669,13 @@ func (x *Offer) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *Offer) GetSharedAccount() bool {
+	if x != nil {
+		return x.SharedAccount
+	}
+	return false
 }
 
 type Worker struct {
@@ -1909,6 +1917,8 @@ type App struct {
 	MemoryGrantedMib   int64      `protobuf:"varint,33,opt,name=memory_granted_mib,json=memoryGrantedMib,proto3" json:"memory_granted_mib,omitempty"`
 	Holds              []*Hold    `protobuf:"bytes,34,rep,name=holds,proto3" json:"holds,omitempty"`
 	Footprint          *Footprint `protobuf:"bytes,35,opt,name=footprint,proto3" json:"footprint,omitempty"`
+	Credential         string     `protobuf:"bytes,50,opt,name=credential,proto3" json:"credential,omitempty"`
+	Verified           bool       `protobuf:"varint,51,opt,name=verified,proto3" json:"verified,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -2200,6 +2210,20 @@ func (x *App) GetFootprint() *Footprint {
 		return x.Footprint
 	}
 	return nil
+}
+
+func (x *App) GetCredential() string {
+	if x != nil {
+		return x.Credential
+	}
+	return ""
+}
+
+func (x *App) GetVerified() bool {
+	if x != nil {
+		return x.Verified
+	}
+	return false
 }
 
 type Executor struct {
@@ -2949,6 +2973,8 @@ type Driver struct {
 	EvictedMemoryMibMs int64      `protobuf:"varint,41,opt,name=evicted_memory_mib_ms,json=evictedMemoryMibMs,proto3" json:"evicted_memory_mib_ms,omitempty"`
 	Holds              []*Hold    `protobuf:"bytes,22,rep,name=holds,proto3" json:"holds,omitempty"`
 	Footprint          *Footprint `protobuf:"bytes,23,opt,name=footprint,proto3" json:"footprint,omitempty"`
+	Credential         string     `protobuf:"bytes,50,opt,name=credential,proto3" json:"credential,omitempty"`
+	Verified           bool       `protobuf:"varint,51,opt,name=verified,proto3" json:"verified,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -3163,6 +3189,20 @@ func (x *Driver) GetFootprint() *Footprint {
 		return x.Footprint
 	}
 	return nil
+}
+
+func (x *Driver) GetCredential() string {
+	if x != nil {
+		return x.Credential
+	}
+	return ""
+}
+
+func (x *Driver) GetVerified() bool {
+	if x != nil {
+		return x.Verified
+	}
+	return false
 }
 
 // A terminated application or driver in the history. model.HistoryRecord documents the fields.
@@ -4428,7 +4468,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06amount\x18\x02 \x01(\x05R\x06amount\"1\n" +
 	"\x05Label\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xbb\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xe2\x03\n" +
 	"\x05Offer\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x12\x1b\n" +
 	"\tgrpc_addr\x18\x02 \x01(\tR\bgrpcAddr\x12\x1b\n" +
@@ -4446,7 +4486,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x10memory_total_mib\x18\v \x01(\x03R\x0ememoryTotalMib\x12\x1d\n" +
 	"\n" +
 	"disk_fault\x18\f \x01(\tR\tdiskFault\x12\x12\n" +
-	"\x04name\x18( \x01(\tR\x04name\"\xac\x04\n" +
+	"\x04name\x18( \x01(\tR\x04name\x12%\n" +
+	"\x0eshared_account\x18) \x01(\bR\rsharedAccount\"\xac\x04\n" +
 	"\x06Worker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x17\n" +
@@ -4569,7 +4610,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"CauseCount\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x03R\x05count\"\xbc\v\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\"\xf8\v\n" +
 	"\x03App\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -4611,7 +4652,11 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\x12,\n" +
 	"\x12memory_granted_mib\x18! \x01(\x03R\x10memoryGrantedMib\x12,\n" +
 	"\x05holds\x18\" \x03(\v2\x16.hearth.replog.v1.HoldR\x05holds\x129\n" +
-	"\tfootprint\x18# \x01(\v2\x1b.hearth.replog.v1.FootprintR\tfootprint\"\xe1\x06\n" +
+	"\tfootprint\x18# \x01(\v2\x1b.hearth.replog.v1.FootprintR\tfootprint\x12\x1e\n" +
+	"\n" +
+	"credential\x182 \x01(\tR\n" +
+	"credential\x12\x1a\n" +
+	"\bverified\x183 \x01(\bR\bverified\"\xe1\x06\n" +
 	"\bExecutor\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x18\n" +
@@ -4695,7 +4740,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x05queue\x18\f \x01(\tR\x05queue\x12\"\n" +
 	"\rkill_grace_ms\x18\r \x01(\x03R\vkillGraceMs\x12D\n" +
 	"\x10executor_profile\x18\x0e \x01(\v2\x19.hearth.replog.v1.ProfileR\x0fexecutorProfile\x12B\n" +
-	"\x10executor_require\x18\x0f \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\"\xf8\x06\n" +
+	"\x10executor_require\x18\x0f \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\"\xb4\a\n" +
 	"\x06Driver\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -4727,7 +4772,11 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0fevicted_core_ms\x18( \x01(\x03R\revictedCoreMs\x121\n" +
 	"\x15evicted_memory_mib_ms\x18) \x01(\x03R\x12evictedMemoryMibMs\x12,\n" +
 	"\x05holds\x18\x16 \x03(\v2\x16.hearth.replog.v1.HoldR\x05holds\x129\n" +
-	"\tfootprint\x18\x17 \x01(\v2\x1b.hearth.replog.v1.FootprintR\tfootprint\"\xb6\x06\n" +
+	"\tfootprint\x18\x17 \x01(\v2\x1b.hearth.replog.v1.FootprintR\tfootprint\x12\x1e\n" +
+	"\n" +
+	"credential\x182 \x01(\tR\n" +
+	"credential\x12\x1a\n" +
+	"\bverified\x183 \x01(\bR\bverified\"\xb6\x06\n" +
 	"\rHistoryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
