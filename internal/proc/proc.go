@@ -171,6 +171,16 @@ func readWithin(name string, timeout time.Duration) []byte {
 	return nil
 }
 
+// RunsAs reports whether a process exists and has the given real user ID.
+func RunsAs(pid int, uid uint32) bool {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return false
+	}
+	status, err := p.NewStatus()
+	return err == nil && status.UIDs[0] == uint64(uid)
+}
+
 // Catches reports whether a process has installed a handler for sig.
 func Catches(pid int, sig unix.Signal) bool {
 	status, _ := os.ReadFile(path(pid, "status")) // a process that is gone has no handlers

@@ -36,7 +36,7 @@ const (
 	compactMinRecords  = 4096     // minimum exit log length for compaction
 	compactGarbage     = 4        // minimum ratio of records to live exits for compaction
 	maxQueuedCalls     = 256      // unsent client requests
-	maxExtraGroups     = 64
+	maxExtraGroups     = 65_536   // NGROUPS_MAX
 	smallFrameBytes    = 16 << 10 // larger frames are not preallocated
 	readBufferBytes    = 16 << 10 // per connection
 	scansForGone       = 2        // consecutive empty scans that confirm an exit

@@ -38,6 +38,8 @@ const (
 	envKeep        = "SUPERVISOR_TEST_KEEP"
 	roleSupervisor = "supervisor"
 	roleAgent      = "agent"
+	roleSibling    = "sibling"
+	roleKeyring    = "keyring"
 
 	testTimeout = 20 * time.Second
 	testPoll    = 5 * time.Millisecond
@@ -49,6 +51,11 @@ func TestMain(m *testing.M) {
 		os.Exit(runSupervisor(os.Args[1], os.Args[2]))
 	case roleAgent:
 		os.Exit(runAgent(os.Args[1], os.Args[2]))
+	case roleSibling, roleKeyring:
+		if err := runWorkload(os.Getenv(envRole)); err != nil {
+			panic(err)
+		}
+		return
 	}
 	goleak.VerifyTestMain(m)
 }

@@ -118,13 +118,15 @@ func (s *Server) groupByEntry(below []proc.Stat) map[*entry][]proc.Stat {
 	return groups
 }
 
+// byEnviron returns the entry that a process names in its environment. Any process can forge that, so
+// it must also run as the entry's user.
 func byEnviron(pid int, active []*entry) *entry {
 	id, err := identityOf(proc.Environ(pid))
 	if err != nil {
 		return nil
 	}
 	for _, e := range active {
-		if e.id == id {
+		if e.id == id && (e.user == nil || proc.RunsAs(pid, e.user.UID)) {
 			return e
 		}
 	}
@@ -132,8 +134,8 @@ func byEnviron(pid int, active []*entry) *entry {
 }
 
 // sweep does periodic maintenance. It resumes stopped shims, records which entry owns each process
-// while the ancestry is still visible, kills unattributed processes when no entry is active, retries
-// failed exit writes and rotates the log.
+// while the ancestry is still visible, kills unattributed processes when no entry is active, retires
+// idle shims, retries failed exit writes and rotates the log.
 func (s *Server) sweep(stop <-chan struct{}) {
 	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
@@ -145,6 +147,7 @@ func (s *Server) sweep(stop <-chan struct{}) {
 		}
 		s.resumeShims()
 		s.sweepProcesses()
+		s.retireShims()
 		s.saveExits()
 		s.rotateOwnLog()
 	}
@@ -182,11 +185,12 @@ func (s *Server) sweepProcesses() {
 			active++
 		}
 	}
+	strays := slices.DeleteFunc(groups[nil], func(p proc.Stat) bool { return s.shims[p.PID] != nil })
 	s.mu.Unlock()
 	if active > 0 {
 		return
 	}
-	for _, p := range groups[nil] {
+	for _, p := range strays {
 		s.log.Warn("killing unattributed process", "pid", p.PID)
 		_ = p.Signal(unix.SIGKILL) // retried on the next sweep
 	}

@@ -173,6 +173,9 @@ func checkStart(r *StartRequest, workerID string) error {
 	if r.RunAs != nil && len(r.RunAs.Groups) > maxExtraGroups {
 		return invalid("%s: %d extra groups, at most %d", r.Key, len(r.RunAs.Groups), maxExtraGroups)
 	}
+	if u := r.RunAs; u != nil && u.Passwd != "" && !filepath.IsAbs(u.Passwd) {
+		return invalid("%s: path %q is not absolute", r.Key, u.Passwd)
+	}
 	id, err := identityOf(r.Env)
 	if err != nil {
 		return invalid("%s: %v", r.Key, err)
@@ -190,9 +193,12 @@ func invalid(format string, args ...any) error {
 func (r *StartRequest) managesChildren() bool { return slices.Contains(r.Env, EnvManagesChildren+"=1") }
 
 func (r *StartRequest) texts() []string {
-	texts := make([]string, 0, len(r.Argv)+len(r.Env)+4)
+	texts := make([]string, 0, len(r.Argv)+len(r.Env)+5)
 	texts = append(texts, r.Argv...)
 	texts = append(texts, r.Env...)
+	if r.RunAs != nil {
+		texts = append(texts, r.RunAs.Passwd)
+	}
 	return append(texts, r.Dir, r.Stdout, r.Stderr, r.Header)
 }
 

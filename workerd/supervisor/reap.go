@@ -49,9 +49,13 @@ func (s *Server) reapAll() {
 		}
 		found = true
 	}
-	if !found {
-		return
+	if found {
+		s.announceReaped(ended)
 	}
+}
+
+// announceReaped wakes the goroutines that wait for a process to be reaped. The caller holds reapMu.
+func (s *Server) announceReaped(ended []*entry) {
 	if len(ended) > 0 {
 		s.markGone(ended)
 	}
@@ -64,16 +68,14 @@ func (s *Server) reapAll() {
 	s.reaped = make(chan struct{})
 }
 
-// reapOne reaps the zombie pid and returns its entry, or nil if it is not a main process. Unless a
-// grace period is running, it first kills the process group: that is atomic with respect to forks,
-// and safe only until the leader is reaped.
+// reapOne reaps the zombie pid and returns its entry, or nil if it is not a main process.
 func (s *Server) reapOne(pid int) *entry {
 	owner := s.ownerOfZombie(pid)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.byPID[pid]
-	if e != nil && (!e.killing || !time.Now().Before(e.killAt)) {
-		s.signalGroup(e, unix.SIGKILL)
+	if e != nil {
+		s.killGroupOfZombie(e)
 	}
 	var status unix.WaitStatus
 	var used unix.Rusage // includes the descendants that the process has waited for
@@ -84,16 +86,33 @@ func (s *Server) reapOne(pid int) *entry {
 		}
 	}
 	if owner != nil {
-		owner.cpu += time.Duration(used.Utime.Nano() + used.Stime.Nano())
-		owner.maxRSS = max(owner.maxRSS, int64(used.Maxrss)<<10) //nolint:unconvert // an int32 on 32-bit systems
+		//nolint:unconvert // Maxrss is an int32 on 32-bit systems
+		owner.addUsage(time.Duration(used.Utime.Nano()+used.Stime.Nano()), int64(used.Maxrss)<<10)
 	}
 	delete(s.shims, pid)
-	if e == nil {
-		return nil
+	if e != nil {
+		s.markReaped(e, status)
 	}
-	delete(s.byPID, pid)
-	e.reaped, e.status, e.reapedAt = true, status, time.Now()
 	return e
+}
+
+// killGroupOfZombie kills the process group of e unless a grace period is running. That is atomic with
+// respect to forks, and safe only until the leader is reaped. The caller holds mu.
+func (s *Server) killGroupOfZombie(e *entry) {
+	if !e.killing || !time.Now().Before(e.killAt) {
+		s.signalGroup(e, unix.SIGKILL)
+	}
+}
+
+// markReaped records the status of e's main process, whose PID may now be reused. The caller holds mu.
+func (s *Server) markReaped(e *entry, status unix.WaitStatus) {
+	delete(s.byPID, e.proc.PID)
+	e.reaped, e.status, e.reapedAt = true, status, time.Now()
+}
+
+// addUsage counts a reaped process, whose peak memory is in bytes. The caller holds mu.
+func (e *entry) addUsage(cpu time.Duration, maxRSS int64) {
+	e.cpu, e.maxRSS = e.cpu+cpu, max(e.maxRSS, maxRSS)
 }
 
 // ownerOfZombie returns the entry whose resource usage includes the unreaped child pid, or nil. Orphans
@@ -102,7 +121,10 @@ func (s *Server) ownerOfZombie(pid int) *entry {
 	s.mu.Lock()
 	e, isShim := s.byPID[pid], s.shims[pid] != nil
 	s.mu.Unlock()
-	if e != nil || isShim {
+	if isShim {
+		return nil // its usage includes the processes of earlier entries
+	}
+	if e != nil {
 		return e
 	}
 	orphan, err := proc.ReadStat(pid)

@@ -116,7 +116,8 @@ type Server struct {
 	mu        sync.Mutex
 	entries   map[string]*entry
 	byPID     map[int]*entry      // unreaped main processes
-	shims     map[int]*entry      // unreaped shims
+	shims     map[int]*shimProc   // unreaped shims
+	idleShims []*shimProc         // see takeShim
 	byID      map[identity]*entry // entries that have not exited
 	owned     map[proc.ID]*entry
 	reaped    chan struct{} // closed and replaced when a child was reaped
@@ -161,7 +162,7 @@ func newServer(cfg Config, spawn func(spawnSpec) (int, error)) *Server {
 		spawn:   spawn,
 		entries: make(map[string]*entry),
 		byPID:   make(map[int]*entry),
-		shims:   make(map[int]*entry),
+		shims:   make(map[int]*shimProc),
 		byID:    make(map[identity]*entry),
 		owned:   make(map[proc.ID]*entry),
 		reaped:  make(chan struct{}),
@@ -259,6 +260,9 @@ func (s *Server) prepare(ctx context.Context) (_ *datadir.Lock, err error) {
 	}
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return nil, fmt.Errorf("become child subreaper: %w", err)
+	}
+	if err := sealDescriptors(); err != nil {
+		return nil, err
 	}
 	s.setUpCgroups()
 	s.childLists = proc.HasChildrenFiles()

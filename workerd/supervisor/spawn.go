@@ -3,7 +3,10 @@
 package supervisor
 
 import (
+	"fmt"
+	"os"
 	"runtime"
+	"strconv"
 	"syscall"
 
 	"github.com/hearthd/hearth/workerd/supervisor/shim"
@@ -61,4 +64,36 @@ func fork(spec spawnSpec) (int, error) {
 		Env: []string{"GOMAXPROCS=1"}, Files: spec,
 		Sys: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL},
 	})
+}
+
+// sealDescriptors keeps children from inheriting files that the worker's parent left open.
+func sealDescriptors() error {
+	open, err := os.ReadDir("/proc/self/fd")
+	if err != nil {
+		return fmt.Errorf("list inherited descriptors: %w", err)
+	}
+	for _, file := range open {
+		if fd, _ := strconv.Atoi(file.Name()); fd > syscall.Stderr {
+			syscall.CloseOnExec(fd)
+		}
+	}
+	return nil
+}
+
+// WithPasswd calls f on a thread that sees file as /etc/passwd, as do the processes that f starts. See
+// User.Passwd. It fails without CAP_SYS_ADMIN. The thread exits when f returns.
+func WithPasswd(file string, f func() error) error {
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread()
+		if syscall.Gettid() == os.Getpid() { // the runtime cannot discard the main thread
+			defer runtime.UnlockOSThread()
+			done <- WithPasswd(file, f)
+		} else if err := shim.MountPasswd(file); err != nil {
+			done <- fmt.Errorf("mount %s on /etc/passwd: %w", file, err)
+		} else {
+			done <- f()
+		}
+	}()
+	return <-done
 }

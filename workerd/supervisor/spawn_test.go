@@ -90,10 +90,11 @@ func TestSpawn_IntoCgroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	socket := os.NewFile(uintptr(pair[0]), "shim")
-	_, err = sp.spawn(spawnSpec{fd, fd, fd, uintptr(pair[1]), uintptr(cg.Fd())})
+	_, err = sp.spawn(spawnSpec{fd, fd, fd, uintptr(pair[1])})
+	c := shim.Command{Dir: "/", Argv: []string{"sh", "-c", "setsid sleep 300 & sleep 300"}, Env: os.Environ()}
+	c.Files = []int{int(fd), int(fd), cg.Fd()}
+	writeErr := c.Send(socket)
 	cg.CloseFd()
-	c := shim.Command{Dir: "/", Argv: []string{"sh", "-c", "setsid sleep 300 & sleep 300"}, Env: os.Environ(), InCgroup: true}
-	_, writeErr := socket.WriteString(c.Encode())
 	if err := errors.Join(err, writeErr, unix.Close(pair[1])); err != nil {
 		t.Fatal(err)
 	}

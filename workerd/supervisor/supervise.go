@@ -18,6 +18,7 @@ import (
 type entry struct {
 	key     string
 	id      identity
+	user    *User // nil for the supervisor's own
 	leased  bool
 	manages bool // see EnvManagesChildren
 	limit   memlimit.Limit
@@ -29,7 +30,7 @@ type entry struct {
 	// Guarded by Server.mu.
 	state     State
 	proc      Proc
-	shim      int // PID of the main process's parent, or 0 if that is the supervisor
+	shim      *shimProc // the main process's parent, or nil if that is the supervisor
 	reaped    bool
 	gone      bool // no descendants remained when it was reaped
 	status    unix.WaitStatus
@@ -234,8 +235,8 @@ func (s *Server) kill(e *entry, left []proc.Stat) {
 	}
 	s.mu.Lock()
 	s.signalGroup(e, unix.SIGKILL)
-	if s.shims[e.shim] == e {
-		_ = unix.Kill(e.shim, unix.SIGKILL) // a stopped shim would never release the main process
+	if e.shim != nil && s.shims[e.shim.PID] == e.shim && !e.reusesShim() {
+		_ = unix.Kill(e.shim.PID, unix.SIGKILL) // a stopped shim would never release the main process
 	}
 	s.mu.Unlock()
 	for _, p := range left {

@@ -30,11 +30,16 @@ type Rotation struct {
 	KeepFiles int `json:"keep_files,omitempty"`
 }
 
-// User holds the credentials of a process. Switching users requires a root supervisor.
+// User holds the credentials of a process. Switching users requires a root supervisor. The process
+// gets its own session and session keyring.
 type User struct {
 	UID    uint32   `json:"uid"`
 	GID    uint32   `json:"gid"`
 	Groups []uint32 `json:"groups,omitempty"`
+	// Passwd, if set, is the absolute path of a file that the process sees as /etc/passwd, in a mount
+	// namespace of its own. Only root may be able to write the file or its directories. The kernel
+	// removes the mount if the host's /etc/passwd is replaced.
+	Passwd string `json:"passwd,omitempty"`
 }
 
 // StartRequest describes one process. Standard input is always empty.

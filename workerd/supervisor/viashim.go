@@ -5,7 +5,6 @@ package supervisor
 import (
 	"errors"
 	"fmt"
-	"os"
 	"syscall"
 	"time"
 
@@ -28,66 +27,57 @@ const (
 // The shim is e's main process until it responds. It stays so if it is killed first, by the workload or
 // because the start was blocked. Its exit status is then the one that the workload would have had.
 func (s *Server) launch(e *entry, req *StartRequest) error {
-	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return shimError(err)
-	}
-	_ = unix.SetNonblock(pair[0], true) // lets Close interrupt a read
-	socket := os.NewFile(uintptr(pair[0]), "shim")
-	defer func() { _ = socket.Close() }()
-	c := shim.Command{Dir: req.Dir, Argv: req.Argv, Env: req.Env, InCgroup: e.cgroup != nil}
+	c := shim.Command{Dir: req.Dir, Argv: req.Argv, Env: req.Env, Files: []int{int(e.streams[0].Fd()), int(e.streams[1].Fd())}}
 	if u := req.RunAs; u != nil {
-		c.User = &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups}
+		c.User, c.Passwd = &syscall.Credential{Uid: u.UID, Gid: u.GID, Groups: u.Groups}, u.Passwd
 	}
-	spec := spawnSpec{s.devNull.Fd(), e.streams[0].Fd(), e.streams[1].Fd(), uintptr(pair[1])}
-	if c.InCgroup {
-		spec = append(spec, uintptr(e.cgroup.Fd()))
+	if e.cgroup != nil {
+		c.Files = append(c.Files, e.cgroup.Fd())
 	}
-	err = s.spawnShim(e, spec)
-	_ = unix.Close(pair[1])
+	sh, err := s.assignShim(e)
 	if err != nil {
 		return err
 	}
 	response := make(chan shim.Result, 1)
 	go func() {
 		defer close(response)
-		_, _ = socket.WriteString(c.Encode()) // if this fails, so does the read
-		if r, err := shim.ReadResult(socket); err == nil {
+		if c.Send(sh.socket) != nil {
+			_ = sh.socket.Close()
+		} else if r, err := shim.ReadResult(sh.socket); err == nil {
 			response <- r
 		}
 	}()
-	if err := s.awaitShim(e, response); err != nil {
-		return err
-	}
+	err = s.awaitShim(e, response)
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	e.state = StateRunning
-	return nil
+	if err == nil {
+		e.state = StateRunning
+	}
+	adopted := e.shim != nil
+	s.mu.Unlock()
+	if adopted && e.reusesShim() {
+		go s.awaitExit(e, sh)
+	} else {
+		_ = sh.socket.Close() // waits for Send, so the caller may close c.Files
+	}
+	return err
 }
 
-// spawnShim forks e's shim and records its PID before the reaper can see it.
-func (s *Server) spawnShim(e *entry, spec spawnSpec) error {
+// assignShim makes a shim the main process of e before the reaper can see it.
+func (s *Server) assignShim(e *entry) (*shimProc, error) {
 	s.reapMu.Lock()
 	defer s.reapMu.Unlock()
 	if err := s.killedEarly(e); err != nil {
-		return err
+		return nil, err
 	}
-	pid, err := s.spawn(spec)
+	sh, err := s.takeShim(e)
 	if err != nil {
-		return shimError(err)
-	}
-	stat, err := proc.ReadStat(pid)
-	if err != nil {
-		// An unreaped child always has a /proc entry, so /proc is unusable and the process cannot
-		// be tracked.
-		_ = unix.Kill(pid, unix.SIGKILL)
-		return shimError(err)
+		return nil, shimError(err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e.proc = Proc{PID: pid, StartTicks: stat.StartTicks, BootID: s.info.Proc.BootID}
-	s.byPID[pid] = e
-	return nil
+	e.proc = Proc{PID: sh.PID, StartTicks: sh.StartTicks, BootID: s.info.Proc.BootID}
+	s.byPID[sh.PID], s.shims[sh.PID] = e, sh
+	return sh, nil
 }
 
 // killedEarly returns an error if e was killed before it had a process.
@@ -167,7 +157,7 @@ func (s *Server) adopt(e *entry, pid int) {
 		return
 	}
 	delete(s.byPID, e.proc.PID)
-	s.shims[e.proc.PID], e.shim = e, e.proc.PID
+	e.shim = s.shims[e.proc.PID]
 	e.proc.PID, e.proc.StartTicks = pid, stat.StartTicks
 	s.byPID[pid] = e
 }

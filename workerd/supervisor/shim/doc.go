@@ -1,4 +1,4 @@
-// Package shim starts one executor and is its parent process. This isolates the supervisor from the
+// Package shim is the parent process of one executor at a time. This isolates the supervisor from the
 // executor in two ways:
 //
 //   - An executor that kills its parent kills only itself, and not the worker's other executors.
@@ -11,6 +11,9 @@
 // supervisor has closed the socket and the process has exited, and exits without reaping it. The
 // supervisor, which is a child subreaper, inherits the zombie and so gets the real exit status.
 // Pdeathsig kills the process if the shim dies.
+//
+// After a Command with a User, the shim also writes an Exit. The supervisor may then call Release
+// instead of closing the socket, and send another Command with a User.
 //
 // The package is Linux only.
 package shim

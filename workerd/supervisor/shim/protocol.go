@@ -5,9 +5,11 @@ package shim
 import (
 	"errors"
 	"io"
+	"os"
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 )
 
 const (
@@ -15,6 +17,8 @@ const (
 	fixedFields = 4
 	// lengthBytes is the size of the decimal length that precedes a message.
 	lengthBytes = 8
+	// minFiles and maxFiles bound the length of Command.Files.
+	minFiles, maxFiles = 2, 3
 )
 
 var errMalformed = errors.New("malformed message")
@@ -23,19 +27,60 @@ var errMalformed = errors.New("malformed message")
 type Command struct {
 	Dir       string
 	Argv, Env []string
-	InCgroup  bool                // descriptor 4 is the cgroup v2 directory to start in
+	Files     []int               // descriptors of stdout, stderr and, optionally, the cgroup v2 directory to start in
 	User      *syscall.Credential // nil for the shim's own
+	Passwd    string              // if set, the file that User sees as /etc/passwd
 }
 
-// Encode returns c as the shim reads it.
-func (c Command) Encode() string {
+// Send writes c to a shim's socket. It blocks if c is large and the shim does not read.
+func (c Command) Send(socket *os.File) error {
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var sendErr error
+	err = raw.Write(func(fd uintptr) bool {
+		sendErr = syscall.Sendmsg(int(fd), []byte{0}, syscall.UnixRights(c.Files...), nil, syscall.MSG_NOSIGNAL)
+		return !errors.Is(sendErr, syscall.EAGAIN)
+	})
+	if err := errors.Join(err, sendErr); err != nil {
+		return err
+	}
+	_, err = socket.WriteString(c.encode())
+	return err
+}
+
+// receive reads what Send wrote. It returns io.EOF if the supervisor has closed the socket.
+func receive(socket *os.File) (Command, error) {
+	control := make([]byte, syscall.CmsgSpace(4*maxFiles))
+	n, size, flags, _, err := syscall.Recvmsg(int(socket.Fd()), make([]byte, 1), control, syscall.MSG_CMSG_CLOEXEC)
+	if err != nil {
+		return Command{}, err
+	}
+	if n == 0 {
+		return Command{}, io.EOF
+	}
+	messages, err := syscall.ParseSocketControlMessage(control[:size])
+	if err != nil || len(messages) != 1 || flags&syscall.MSG_CTRUNC != 0 {
+		return Command{}, errMalformed
+	}
+	files, err := syscall.ParseUnixRights(&messages[0])
+	if err != nil || len(files) < minFiles {
+		return Command{}, errMalformed
+	}
+	c, err := readCommand(socket)
+	c.Files = files
+	return c, err
+}
+
+func (c Command) encode() string {
 	var ids []string
 	if u := c.User; u != nil {
 		for _, id := range append([]uint32{u.Uid, u.Gid}, u.Groups...) {
 			ids = append(ids, strconv.FormatUint(uint64(id), 10))
 		}
 	}
-	fields := []string{c.Dir, strings.Join(ids, " "), strconv.FormatBool(c.InCgroup), strconv.Itoa(len(c.Argv))}
+	fields := []string{c.Dir, strings.Join(ids, " "), c.Passwd, strconv.Itoa(len(c.Argv))}
 	return encode(append(append(fields, c.Argv...), c.Env...)...)
 }
 
@@ -52,7 +97,7 @@ func readCommand(r io.Reader) (Command, error) {
 	if err != nil || argc < 1 || argc > len(rest) {
 		return Command{}, errMalformed
 	}
-	c := Command{Dir: fields[0], InCgroup: fields[2] == "true", Argv: rest[:argc], Env: rest[argc:]}
+	c := Command{Dir: fields[0], Passwd: fields[2], Argv: rest[:argc], Env: rest[argc:]}
 	if fields[1] == "" {
 		return c, nil
 	}
@@ -100,6 +145,42 @@ func ReadResult(r io.Reader) (Result, error) {
 	}
 	pid, err := strconv.Atoi(fields[0])
 	return Result{PID: pid, Reason: fields[1], Detail: fields[2]}, err
+}
+
+// Exit describes a process that has exited. Its PID stays reserved until Release.
+type Exit struct {
+	Status syscall.WaitStatus
+	// CPU and MaxRSS, in bytes, include the descendants that the process has waited for.
+	CPU    time.Duration
+	MaxRSS int64
+}
+
+func (e Exit) encode() string {
+	return encode(strconv.Itoa(int(e.Status)), strconv.FormatInt(int64(e.CPU), 10), strconv.FormatInt(e.MaxRSS, 10))
+}
+
+// ReadExit blocks until the process of the last Result has exited. It fails if the shim exits instead.
+func ReadExit(r io.Reader) (Exit, error) {
+	fields, err := read(r)
+	if err != nil {
+		return Exit{}, err
+	}
+	var numbers [3]int64
+	if len(fields) != len(numbers) {
+		return Exit{}, errMalformed
+	}
+	for i, text := range fields {
+		if numbers[i], err = strconv.ParseInt(text, 10, 64); err != nil {
+			return Exit{}, errMalformed
+		}
+	}
+	return Exit{Status: syscall.WaitStatus(numbers[0]), CPU: time.Duration(numbers[1]), MaxRSS: numbers[2]}, nil
+}
+
+// Release tells a shim that has reported an Exit to reap the process and read the next Command.
+func Release(w io.Writer) error {
+	_, err := w.Write([]byte{0})
+	return err
 }
 
 func encode(fields ...string) string {

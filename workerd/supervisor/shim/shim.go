@@ -4,18 +4,26 @@ package shim
 
 // Each import delays the shim until that package, and many that sort before it, are initialized.
 import (
+	"errors"
+	"io"
 	"os"
 	"os/signal"
+	"runtime"
+	"strconv"
 	"syscall"
+	"time"
+	"unsafe"
 )
 
 const (
 	// Name is the argv[0] that makes a binary run as a shim.
 	Name = "hearth-shim"
-	// The shim's descriptors after stdin, stdout and stderr.
-	socketFD, cgroupFD = 3, 4
+	// socketFD is the shim's connection to the supervisor.
+	socketFD = 3
 	// pPID is P_PID of waitid(2).
 	pPID = 1
+	// Values of si_code for a child that has exited.
+	cldExited, cldKilled, cldDumped = 1, 2, 3
 )
 
 // The shim runs during package initialization, because initializing the rest of the binary would
@@ -24,7 +32,7 @@ func init() { //nolint:gochecknoinits // see above
 	if len(os.Args) != 1 || os.Args[0] != Name {
 		return
 	}
-	if err := run(); err != nil {
+	if err := run(); err != nil && !errors.Is(err, io.EOF) {
 		_, _ = os.Stderr.WriteString(Name + ": " + err.Error() + "\n")
 		syscall.Exit(1)
 	}
@@ -32,32 +40,87 @@ func init() { //nolint:gochecknoinits // see above
 }
 
 func run() error {
+	syscall.CloseOnExec(socketFD)
 	socket := os.NewFile(socketFD, "socket")
-	c, err := readCommand(socket)
+	_ = os.WriteFile("/proc/self/comm", []byte(Name), 0) // otherwise top shows "exe"
+	c, err := receive(socket)
 	if err != nil {
 		return err
 	}
-	syscall.CloseOnExec(socketFD)
-	if c.InCgroup {
-		syscall.CloseOnExec(cgroupFD)
+	// A signal to all of the worker's processes must not cut the workload's grace period short.
+	stopSignals := []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP}
+	if c.User == nil {
+		result := start(c)
+		signal.Ignore(stopSignals...) // after the only fork, because a child would inherit this
+		attend(socket, c, result)
+		return nil
 	}
-	result := start(c)
-	// A signal to all of the worker's processes must not cut the workload's grace period short. This follows
-	// the fork, because an ignored signal stays ignored in a child.
-	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
-	if _, err := socket.WriteString(result.encode()); err != nil || result.PID == 0 {
-		return err
-	}
-	_ = os.WriteFile("/proc/self/comm", []byte(Name), 0) // otherwise top shows "exe"
-	// The supervisor must not inherit the zombie before it has recorded the PID.
-	_, _ = socket.Read(make([]byte, 1))
-	for {
-		_, _, errno := syscall.Syscall6(syscall.SYS_WAITID, pPID, uintptr(result.PID), 0, syscall.WEXITED|syscall.WNOWAIT, 0, 0)
-		if errno == 0 {
+	signal.Notify(make(chan os.Signal, 1), stopSignals...)
+	released := make(chan bool)
+	for err == nil {
+		// Each process gets a thread that the runtime then discards, with its mounts and credentials. A
+		// change of credentials would also clear the main thread's Pdeathsig.
+		go func() {
+			runtime.LockOSThread()
+			released <- attend(socket, c, start(c))
+		}()
+		if !<-released {
 			return nil
 		}
-		if errno != syscall.EINTR {
-			return errno
-		}
+		c, err = receive(socket)
 	}
+	return err
+}
+
+// attend reports the result of a start and then the exit. It returns true if the supervisor released
+// the process. Otherwise the shim must exit, so that the supervisor inherits its children.
+func attend(socket *os.File, c Command, result Result) bool {
+	for _, fd := range c.Files {
+		_ = syscall.Close(fd)
+	}
+	if _, err := socket.WriteString(result.encode()); err != nil || result.PID == 0 {
+		return false
+	}
+	if exit, ok := awaitExit(result.PID); ok && c.User != nil && onlyChild(result.PID) {
+		_, _ = socket.WriteString(exit.encode()) // if this fails, so does the read
+	} else {
+		_ = syscall.Shutdown(socketFD, syscall.SHUT_WR)
+	}
+	// The supervisor must not inherit the zombie before it has recorded the PID.
+	if _, err := socket.Read(make([]byte, 1)); err != nil {
+		return false
+	}
+	pid, _ := syscall.Wait4(result.PID, nil, syscall.WNOHANG, nil)
+	return pid == result.PID
+}
+
+// awaitExit waits for a child without reaping it. ok is false if the child has only stopped, which
+// waitid reports after PTRACE_TRACEME.
+func awaitExit(pid int) (exit Exit, ok bool) {
+	var info struct { // siginfo_t
+		_, _, code   int32
+		_            [0]uintptr
+		_, _, status int32
+		_            [128]byte
+	}
+	var used syscall.Rusage
+	for errno := syscall.EINTR; errno == syscall.EINTR; {
+		_, _, errno = syscall.Syscall6(syscall.SYS_WAITID, pPID, uintptr(pid), uintptr(unsafe.Pointer(&info)),
+			syscall.WEXITED|syscall.WNOWAIT, uintptr(unsafe.Pointer(&used)), 0)
+	}
+	exit = Exit{
+		Status: syscall.WaitStatus(info.status), CPU: time.Duration(used.Utime.Nano() + used.Stime.Nano()),
+		MaxRSS: int64(used.Maxrss) << 10, //nolint:unconvert // an int32 on 32-bit systems
+	}
+	if info.code == cldExited {
+		exit.Status <<= 8
+	}
+	return exit, info.code == cldExited || info.code == cldKilled || info.code == cldDumped
+}
+
+// onlyChild reports whether the calling thread is known to have no child but pid. A process can
+// create siblings with CLONE_PARENT, and they must not outlive it.
+func onlyChild(pid int) bool {
+	children, _ := os.ReadFile("/proc/thread-self/children")
+	return string(children) == strconv.Itoa(pid)+" "
 }

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -19,42 +18,18 @@ func start(c Command) Result {
 	if failure.Reason != "" {
 		return failure
 	}
+	// Within one session, a process could join the process group of another user, or send it SIGCONT.
+	sys := &syscall.SysProcAttr{Setsid: c.User != nil, Setpgid: c.User == nil, Pdeathsig: syscall.SIGKILL, Credential: c.User}
+	if len(c.Files) == maxFiles {
+		sys.UseCgroupFD, sys.CgroupFD = true, c.Files[2]
+	}
 	pid, err := syscall.ForkExec(program, c.Argv, &syscall.ProcAttr{
-		Dir: c.Dir, Env: c.Env, Files: []uintptr{0, 1, 2},
-		Sys: &syscall.SysProcAttr{
-			Setpgid: true, Pdeathsig: syscall.SIGKILL, Credential: c.User, UseCgroupFD: c.InCgroup, CgroupFD: cgroupFD,
-		},
+		Dir: c.Dir, Env: c.Env, Files: []uintptr{0, uintptr(c.Files[0]), uintptr(c.Files[1])}, Sys: sys,
 	})
 	if err != nil {
 		return execFailure(program, c, err)
 	}
 	return Result{PID: pid}
-}
-
-// resolveAsUser is resolve with the file system permissions of c.User. It uses another thread,
-// because a change of credentials would clear the main thread's Pdeathsig.
-func resolveAsUser(c Command) (program string, failure Result) {
-	u := c.User
-	if u == nil {
-		return resolve(c)
-	}
-	groups := make([]int, len(u.Groups))
-	for i, g := range u.Groups {
-		groups[i] = int(g)
-	}
-	if err := syscall.Setgroups(groups); err != nil {
-		return "", execFailure(c.Argv[0], c, err)
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		runtime.LockOSThread() // never unlocked, so the runtime discards the thread
-		// These calls do not report failure. The exec checks the permissions again.
-		_, _ = syscall.Setfsgid(int(u.Gid)), syscall.Setfsuid(int(u.Uid))
-		program, failure = resolve(c)
-	}()
-	<-done
-	return program, failure
 }
 
 // resolve checks the working directory and finds the program.

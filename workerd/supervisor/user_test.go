@@ -1,0 +1,223 @@
+//go:build linux
+
+package supervisor
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/internal/proc"
+)
+
+var (
+	ann = User{UID: 70001, GID: 70001, Groups: []uint32{70003}}
+	bob = User{UID: 70002, GID: 70002}
+)
+
+func needRoot(t *testing.T) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+}
+
+// startAs starts a script as u. The script "role NAME" runs the test binary in that role.
+func (r *rig) startAs(u User, key, script string) Started {
+	r.t.Helper()
+	req := r.request(key, script)
+	req.Dir, req.RunAs = "/", &u
+	if role, ok := strings.CutPrefix(script, "role "); ok {
+		req.Argv, req.Env = []string{"/proc/self/exe"}, append(req.Env, envRole+"="+role)
+	}
+	started, err := r.c.Start(r.ctx(), req)
+	if err != nil {
+		r.t.Fatalf("start %s: %v", key, err)
+	}
+	return started
+}
+
+// outputAs runs a script that must succeed, and returns its trimmed stdout.
+func (r *rig) outputAs(u User, key, script string) string {
+	r.t.Helper()
+	r.startAs(u, key, script)
+	if exit := r.exit(key); exit.Code != 0 {
+		r.t.Fatalf("%s: %+v: %s", script, exit, r.content(r.file(key, "stderr")))
+	}
+	return strings.TrimSpace(r.content(r.file(key, "stdout")))
+}
+
+// runWorkload does what a shell script cannot.
+func runWorkload(role string) (err error) {
+	var id int
+	switch role {
+	case roleSibling:
+		id, err = syscall.ForkExec("/bin/sleep", []string{"sleep", "300"}, &syscall.ProcAttr{
+			Env: os.Environ(), Sys: &syscall.SysProcAttr{Cloneflags: unix.CLONE_PARENT, Setsid: true},
+		})
+		for err == nil && len(proc.Environ(id)) == 0 { // the exec is not complete
+			runtime.Gosched()
+		}
+	case roleKeyring:
+		id, err = unix.KeyctlGetKeyringID(unix.KEY_SPEC_SESSION_KEYRING, false)
+	}
+	fmt.Fprintln(os.Stdout, id)
+	return err
+}
+
+func TestRunAs_ReusesShimAndInheritsNothing(t *testing.T) {
+	needRoot(t)
+	leaked, err := unix.FcntlInt(os.Stdin.Fd(), unix.F_DUPFD, 100)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(leaked)
+	r := newRig(t)
+	const runs = 10
+	shims, ignored := map[string]bool{}, map[string]bool{}
+	for i := range runs {
+		u, want := ann, "70001 70003\n0\n1\n2"
+		if i%2 == 1 {
+			u, want = bob, "70002\n0\n1\n2"
+		}
+		got := strings.SplitN(r.outputAs(u, fmt.Sprint("a/", i),
+			`echo $PPID; grep SigIgn /proc/$$/status; id -G; ls /proc/$$/fd; ! kill -CONT $PPID`), "\n", 3)
+		shims[got[0]], ignored[got[1]] = true, true
+		diff(t, "groups and descriptors", got[2], want)
+	}
+	if len(shims) > runs/2 || len(ignored) != 1 { // a sweep retires idle shims
+		t.Errorf("got shims %v and %v, want few shims and one set of ignored signals", shims, ignored)
+	}
+	r.start("own/0", "echo $PPID")
+	r.exit("own/0")
+	if shims[strings.TrimSpace(r.content(r.file("own/0", "stdout")))] {
+		t.Error("a process that can kill its shim got a shared one")
+	}
+}
+
+func TestRunAs_ExitAndUsage(t *testing.T) {
+	needRoot(t)
+	r := newRig(t)
+	r.startAs(ann, "a/0", `big=$(head -c 24000000 /dev/zero | tr "\0" x); u=0 s=0
+		while [ $((u + s)) -lt 10 ]; do read -r _ _ _ _ _ _ _ _ _ _ _ _ _ u s _ < /proc/$$/stat; done; exit 137`)
+	first := r.exit("a/0")
+	if first.Code != 137 || first.CPUMs < 100 || first.MaxRSSMiB < 22 {
+		t.Errorf("got %+v, want code 137, at least 100 ms and 22 MiB", first)
+	}
+	r.startAs(bob, "b/0", "sleep 300 & exec sleep 300")
+	r.kill("b/0", 0)
+	if got := r.exit("b/0"); got.Signal != 9 || got.CPUMs >= first.CPUMs {
+		t.Errorf("got %+v, want signal 9 and none of the previous process's %d ms", got, first.CPUMs)
+	}
+	diff(t, "leftovers", workerProcs(t, r.worker), []Proc{})
+}
+
+func TestRunAs_SiblingIsKilled(t *testing.T) {
+	needRoot(t)
+	r := newRig(t)
+	r.outputAs(bob, "b/0", "role "+roleSibling)
+	diff(t, "leftovers", workerProcs(t, r.worker), []Proc{})
+}
+
+func TestRunAs_DiesWithShimOrSupervisor(t *testing.T) {
+	needRoot(t)
+	r := newRig(t)
+	r.outputAs(ann, "a/0", "true")
+	main, err := proc.ReadStat(r.startAs(ann, "a/1", "exec sleep 300").PID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = unix.Kill(main.PPID, unix.SIGKILL)
+	diff(t, "signal", r.exit("a/1").Signal, 9)
+	r.outputAs(ann, "a/2", "true")
+	p := r.startAs(bob, "b/0", "exec sleep 300")
+	signalIt(t, r.c.Info().Proc, unix.SIGKILL)
+	r.gone(p.Proc)
+}
+
+func TestRunAs_OwnKeyring(t *testing.T) {
+	needRoot(t)
+	if _, err := unix.KeyctlGetKeyringID(unix.KEY_SPEC_SESSION_KEYRING, false); err != nil {
+		t.Skipf("no keyrings: %v", err)
+	}
+	r := newRig(t)
+	if first := r.outputAs(ann, "a/0", "role "+roleKeyring); first == r.outputAs(ann, "a/1", "role "+roleKeyring) {
+		t.Errorf("both processes have the session keyring %s", first)
+	}
+}
+
+func TestRunAs_ManyGroups(t *testing.T) {
+	needRoot(t)
+	u := bob
+	for i := range uint32(2000) {
+		u.Groups = append(u.Groups, 100_000+i)
+	}
+	diff(t, "groups", newRig(t).outputAs(u, "b/0", "id -G | wc -w"), "2001")
+}
+
+func TestRunAs_ForgedMarkersAreIgnored(t *testing.T) {
+	needRoot(t)
+	r := newRig(t)
+	pid := r.startAs(bob, "b/0", "while :; do sleep 300; done").PID
+	poll(t, "the exec is complete", func() bool { return len(proc.Environ(pid)) > 0 })
+	e := newEntry("b/0", identity{worker: r.worker, app: "b", executor: "0"})
+	for _, e.user = range []*User{&ann, &bob} {
+		diff(t, fmt.Sprint("attributed to an entry of ", e.user.UID), byEnviron(pid, []*entry{e}) == e, e.user == &bob)
+	}
+}
+
+func writePasswd(t *testing.T) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "passwd")
+	if err := errors.Join(os.WriteFile(file, []byte("ann:x:70001:70001::/:/bin/sh\n"), 0o600), os.Chmod(file, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+func TestRunAs_PrivatePasswd(t *testing.T) {
+	// The supervisor inherits this thread's mounts, which are shared as under systemd, but not with the host.
+	runtime.LockOSThread()
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		t.Skipf("no mount namespaces: %v", err)
+	}
+	for _, mode := range []uintptr{unix.MS_PRIVATE, unix.MS_SHARED} {
+		if err := unix.Mount("", "/", "", unix.MS_REC|mode, ""); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r, u := newRig(t), ann
+	u.Passwd = writePasswd(t)
+	host := strings.TrimSpace(r.content("/etc/passwd"))
+	diff(t, "name", r.outputAs(u, "a/0", "id -un"), "ann")
+	diff(t, "accounts of the next process", r.outputAs(bob, "b/0", "cat /etc/passwd"), host)
+
+	p, later := r.startAs(u, "a/1", "exec sleep 300"), t.TempDir()
+	if err := unix.Mount("later", later, "tmpfs", 0, ""); err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Unmount(later, unix.MNT_DETACH)
+	if !strings.Contains(r.content("/proc/"+strconv.Itoa(p.PID)+"/mounts"), later) {
+		t.Error("the process does not see a later mount of the host")
+	}
+
+	if err := WithPasswd(u.Passwd, exec.Command("id", "70001").Run); err != nil {
+		t.Errorf("look up the account under WithPasswd: %v", err)
+	}
+	req := r.request("a/2", "true")
+	req.Dir, req.RunAs = "/", &u
+	if err := os.Chown(u.Passwd, int(u.UID), 0); err != nil {
+		t.Fatal(err)
+	}
+	_, err := r.c.Start(r.ctx(), req)
+	diff(t, "start with a file that the user owns", ReasonOf(err), ReasonSpawnFailed)
+}
