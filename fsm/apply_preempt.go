@@ -114,6 +114,8 @@ func (t *tx) checkHolds(d *fairshare.Demand, holds []model.Hold) (model.Rejectio
 		}
 	}
 	switch {
+	case t.tick < d.NotBefore:
+		return model.RejectBlocked, "it has failed repeatedly"
 	case len(holds) > d.Count || cores > d.Cores:
 		return model.RejectOverTarget, fmt.Sprintf("it may not claim %d more processes with %d cores", len(holds), cores)
 	case len(holds) < d.Gang:

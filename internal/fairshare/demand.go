@@ -13,6 +13,8 @@ type Demand struct {
 	Count, Cores int
 	// Gang is the number of processes that must be claimed together, at least 1.
 	Gang int
+	// NotBefore is the tick before which recent failures rule out a claim.
+	NotBefore int64
 }
 
 // Held returns the number of an application's holds for a profile.
@@ -41,8 +43,14 @@ func Unmet(a *model.App, profile int) int {
 	return model.Wanted(a, profile) - a.Live[profile] - Held(a, profile)
 }
 
-// AppDemand returns the demand of one profile. An application with recent failures may claim nothing,
-// so that a crash loop evicts nobody.
+// cooldown returns for how many ms after its last failure work with the given backoff may not claim. One
+// failure costs nothing. A crash loop evicts ever more rarely, but a ban would starve work that has recovered.
+func cooldown(backoffMs int64) int64 {
+	const factor = 30
+	return min(factor*max(backoffMs-model.BackoffFirstMs, 0), model.FailureWindowMs)
+}
+
+// AppDemand returns the demand of one profile.
 func AppDemand(a *model.App, profile int, s model.Settings) Demand {
 	d := Demand{
 		Claimant: a.ID, Tenant: a.Tenant(), Profile: profile, Size: a.Profiles[profile], Require: a.Spec.Require,
@@ -51,21 +59,26 @@ func AppDemand(a *model.App, profile int, s model.Settings) Demand {
 	if profile == model.ProfileDefault {
 		d.Gang = max(model.GangNeeds(a)-Held(a, profile), 1)
 	}
-	if a.Backoff > 0 || a.Quarantined || d.Count < 0 || d.Cores < d.Gang*max(d.Size.Cores, 1) {
+	if n := len(a.Failures); n > 0 {
+		d.NotBefore = a.Failures[n-1].Tick + cooldown(a.Backoff)
+	}
+	if a.Quarantined || d.Count < 0 || d.Cores < d.Gang*max(d.Size.Cores, 1) {
 		d.Count = 0
 	}
 	return d
 }
 
 // DriverDemand returns the demand of a driver. It does not apply max_drivers, driver_share or
-// driver_headroom. A driver keeps its last backoff after a stable run, so only a second failure in a
-// row counts as a crash loop.
+// driver_headroom.
 func DriverDemand(d *model.Driver) Demand {
 	out := Demand{
 		Claimant: d.ID.Owner(), Tenant: d.Tenant(), Size: d.Spec.Profile(), Require: d.Spec.Require,
 		Cores: d.Spec.Cores, Gang: 1,
 	}
-	if d.State.Queued() && len(d.Holds) == 0 && d.Backoff <= model.BackoffFirstMs {
+	if n := len(d.Failures); n > 0 {
+		out.NotBefore = d.Failures[n-1] + cooldown(d.Backoff)
+	}
+	if d.State.Queued() && len(d.Holds) == 0 {
 		out.Count = 1
 	}
 	return out

@@ -88,8 +88,10 @@ func (x *Explainer) preemption(d *fairshare.Demand, since int64, reasons []api.W
 		return no("policy is fifo, so nothing is preempted (an operator can run `hearth settings set policy=fair`)")
 	case !x.settings.Preempts():
 		return no("preempt_after is 0, so nothing is preempted (an operator can run `hearth settings set preempt_after=5s`)")
+	case d.NotBefore > x.v.Tick():
+		return no("cannot preempt for another " + seconds(d.NotBefore-x.v.Tick()) + " after repeated failures")
 	case d.Count == 0:
-		return no("cannot preempt after recent failures")
+		return nil // its own limit or quarantine is among the reasons
 	}
 	p := x.prospectOf(d)
 	if !p.ok {

@@ -55,6 +55,8 @@ type wait struct {
 	tenant model.Tenant
 	since  int64
 	mark   uint64
+	// notBefore is fairshare.Demand.NotBefore.
+	notBefore int64
 }
 
 // Pass wraps ix.Pass, and notes which work has unmet demand. If the capacity of any hold is free, the
@@ -77,9 +79,9 @@ func (p *Planner) observe(v View, changed scheduler.Changes) {
 	if p.waits != nil && !changed.All {
 		for _, id := range changed.Apps {
 			if a, ok := v.ActiveApp(id); ok && claims(v, a, s) {
-				p.keep(v, id, a.Number, a.Tenant())
+				p.keep(v, a.Number, fairshare.AppDemand(a, model.ProfileDefault, s))
 			} else if d, ok := v.WaitingDriver(model.DriverID(id)); ok {
-				p.keep(v, id, d.Number, d.Tenant())
+				p.keep(v, d.Number, fairshare.DriverDemand(d))
 			} else {
 				p.forget(id)
 			}
@@ -92,12 +94,12 @@ func (p *Planner) observe(v View, changed scheduler.Changes) {
 	p.mark++
 	v.ActiveApps(func(a *model.App) bool {
 		if claims(v, a, s) {
-			p.keep(v, a.ID, a.Number, a.Tenant())
+			p.keep(v, a.Number, fairshare.AppDemand(a, model.ProfileDefault, s))
 		}
 		return true
 	})
 	v.WaitingDrivers(func(d *model.Driver) bool {
-		p.keep(v, d.ID.Owner(), d.Number, d.Tenant())
+		p.keep(v, d.Number, fairshare.DriverDemand(d))
 		return true
 	})
 	for id, w := range p.waits {
@@ -117,14 +119,14 @@ func claims(v View, a *model.App, s model.Settings) bool {
 	return false
 }
 
-func (p *Planner) keep(v View, id model.AppID, number uint64, t model.Tenant) {
-	w := p.waits[id]
+func (p *Planner) keep(v View, number uint64, d fairshare.Demand) {
+	w := p.waits[d.Claimant]
 	if w == nil {
-		w = &wait{id: id, number: number, tenant: t, since: v.Tick()}
-		p.waits[id] = w
-		p.tenants[t]++
+		w = &wait{id: d.Claimant, number: number, tenant: d.Tenant, since: v.Tick()}
+		p.waits[w.id] = w
+		p.tenants[w.tenant]++
 	}
-	w.mark = p.mark
+	w.mark, w.notBefore = p.mark, d.NotBefore
 }
 
 func (p *Planner) forget(id model.AppID) {
@@ -157,7 +159,7 @@ func (p *Planner) Plan(v View, opt Options) (wave []model.Claim, wakeAt int64) {
 	found := false
 	for _, w := range p.waits {
 		list, rival := due[w.tenant]
-		switch at := w.since + s.PreemptAfterMs; {
+		switch at := max(w.since+s.PreemptAfterMs, w.notBefore); {
 		case !rival:
 		case at <= now:
 			due[w.tenant], found = append(list, w), true

@@ -131,7 +131,7 @@ func (s *Search) find(r *request) (c draft, ok bool) {
 		key.rest = fmt.Sprint(r.Size.Resources, r.Require, r.barred)
 	}
 	sc := s.scans[key]
-	if r.Count == 0 || sc != nil && sc.failed {
+	if r.Count == 0 || s.v.Tick() < r.NotBefore || sc != nil && sc.failed {
 		return draft{}, false
 	}
 	if sc == nil || r.Gang > 1 { // which workers a gang can use depends on its other holds
