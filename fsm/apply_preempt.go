@@ -37,6 +37,8 @@ func (s claimState) Offered() model.Amount                 { return s.offered }
 func (s claimState) App(id model.AppID) (*model.App, bool) { return s.t.findApp(id) }
 func (s claimState) Room(id model.WorkerID) model.Amount   { return s.t.room(id) }
 
+func (s claimState) HeldByDrivers(a model.Account) model.Amount { return s.t.heldBy(driversPart(a)) }
+
 func (s claimState) Excluded(a *model.App) map[model.WorkerID]bool { return a.ExcludedAt(s.t.tick) }
 
 func (t *tx) claim(state claimState, c model.Claim) (model.Rejection, string) {

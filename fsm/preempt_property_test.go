@@ -125,8 +125,9 @@ func (s *sharing) second() (active bool) {
 	s.checkHoldsWait()
 	wave, _ := s.planner.Plan(s.v().At(s.tick), preempt.Options{ReservedFor: out.ReservedFor})
 	for _, c := range wave {
+		before := s.v().At(s.tick)
 		s.claimed(c)
-		s.checkClaim(c)
+		s.checkClaim(c, before)
 	}
 	if active = len(s.v().At(s.tick).Holders()) > 0; active {
 		if err := s.v().CheckInvariants(); err != nil { // includes used - victims + holds <= offer
@@ -193,7 +194,7 @@ func (s *sharing) checkHoldsWait() {
 }
 
 // checkClaim checks the victims of a claim that was just applied, without package fairshare.
-func (s *sharing) checkClaim(c model.Claim) {
+func (s *sharing) checkClaim(c model.Claim, before *Scheduling) {
 	v, set := s.v().At(s.tick), s.v().Settings()
 	claimant, _ := s.holdsOf(c.Claimant)
 	for _, ref := range c.Victims {
@@ -204,11 +205,16 @@ func (s *sharing) checkClaim(c model.Claim) {
 			!slices.ContainsFunc(c.Holds, func(h model.Hold) bool { return h.Worker == e.Worker }) {
 			s.t.Fatalf("%+v: %s may not be a victim", c, ref)
 		}
-		own, other := v.Held(model.QueueAccount(to.Name)).Share(v.Offered(), to.Weight), v.Held(model.QueueAccount(from.Name)).Share(v.Offered(), from.Weight)
+		gainer, loser := model.QueueAccount(to.Name), model.QueueAccount(from.Name)
 		if from.Name == to.Name {
-			own, other = v.Held(model.MemberAccount(claimant)).Share(v.Offered(), 1), v.Held(model.MemberAccount(victim)).Share(v.Offered(), 1)
+			gainer, loser = model.MemberAccount(claimant), model.MemberAccount(victim)
 		}
-		if from.Priority == to.Priority && own.Compare(other) > 0 {
+		counted := v.Held(gainer)
+		if drivers := v.HeldByDrivers(gainer); drivers.Equal(before.Held(gainer)) { // their first executor
+			counted = counted.Plus(-1, drivers)
+		}
+		own, other := counted.Share(v.Offered(), to.Weight), v.Held(loser).Share(v.Offered(), from.Weight)
+		if from.Priority == to.Priority && (own.Compare(other) > 0 || v.Held(loser).Equal(v.HeldByDrivers(loser))) {
 			s.t.Fatalf("%+v leaves the claimant at %v and the owner of %s at %v", c, own, ref, other)
 		}
 		limited := to.Limit() != model.Limit{} || set.UserCores > 0

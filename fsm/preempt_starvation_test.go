@@ -58,3 +58,19 @@ func TestPreemption_FailuresOnlyDelayAClaim(t *testing.T) {
 		})
 	}
 }
+
+func TestPreemption_DriversThatFillAShareGetOneExecutor(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 1, 8)
+	s.must(regApp(serviceSpec(8)))
+	s.expect(2, "ann", 8)
+	for range 6 {
+		s.must(fromUser("ben", submitDriver(driverOf(false))))
+	}
+	s.expect(30, "ben", 4)
+	s.must(fromUser("ben", regApp(serviceSpec(8))))
+	s.expect(120, "ben", 5)
+	if s.victims != 5 {
+		t.Errorf("%d victims, want 5: ann must not take the executor back", s.victims)
+	}
+}

@@ -13,6 +13,8 @@ type State interface {
 	// Held returns the total of an account, and Offered the capacity of the schedulable workers.
 	Held(model.Account) model.Amount
 	Offered() model.Amount
+	// HeldByDrivers returns the part of Held that belongs to drivers.
+	HeldByDrivers(model.Account) model.Amount
 	// App looks up an application, and Excluded returns the workers that it must not use.
 	App(model.AppID) (*model.App, bool)
 	Excluded(*model.App) map[model.WorkerID]bool
@@ -26,6 +28,7 @@ type Ledger struct {
 	settings model.Settings
 	total    model.Amount
 	accounts map[model.Account]model.Amount
+	drivers  map[model.Account]model.Amount // part of accounts
 	rooms    map[model.WorkerID]model.Amount
 	apps     map[model.AppID]*model.App // copies that this ledger has changed
 }
@@ -33,7 +36,8 @@ type Ledger struct {
 // NewLedger returns a ledger without claims. The state must not change while it is in use.
 func NewLedger(s State) *Ledger {
 	return &Ledger{
-		state: s, settings: s.Settings(), total: s.Offered(), accounts: make(map[model.Account]model.Amount),
+		state: s, settings: s.Settings(), total: s.Offered(),
+		accounts: make(map[model.Account]model.Amount), drivers: make(map[model.Account]model.Amount),
 		rooms: make(map[model.WorkerID]model.Amount), apps: make(map[model.AppID]*model.App),
 	}
 }
@@ -49,6 +53,11 @@ func cached[K comparable](m map[K]model.Amount, key K, read func(K) model.Amount
 
 // Held is like State.Held.
 func (l *Ledger) Held(a model.Account) model.Amount { return cached(l.accounts, a, l.state.Held) }
+
+// HeldByDrivers is like State.HeldByDrivers.
+func (l *Ledger) HeldByDrivers(a model.Account) model.Amount {
+	return cached(l.drivers, a, l.state.HeldByDrivers)
+}
 
 // Room is like State.Room.
 func (l *Ledger) Room(w model.WorkerID) model.Amount { return cached(l.rooms, w, l.state.Room) }
@@ -87,24 +96,31 @@ func (s Standing) Compare(o Standing) int {
 	return s.User.Compare(o.User)
 }
 
-// MayTake reports whether a claimant may gain one amount while the victim loses another.
+// MayTake reports whether any claim could gain one amount while the victim loses another.
 func (l *Ledger) MayTake(claimant model.Tenant, gain model.Amount, victim model.Tenant, loss model.Amount) bool {
-	return l.fair(claimant, gain, victim, func(a model.Account) model.Amount { return l.Held(a).Plus(-1, loss) })
+	return l.fair(claimant, gain, true, victim, func(a model.Account) model.Amount { return l.Held(a).Plus(-1, loss) })
 }
 
 // fair compares shares after the move, where after returns the victim's accounts. The victim never ends
 // up below the claimant, so it cannot take the capacity back.
-func (l *Ledger) fair(claimant model.Tenant, gain model.Amount, victim model.Tenant, after func(model.Account) model.Amount) bool {
-	if claimant.Queue == victim.Queue {
-		own := l.Held(model.MemberAccount(claimant)).Plus(1, gain).Share(l.total, 1)
-		return claimant != victim && own.Compare(after(model.MemberAccount(victim)).Share(l.total, 1)) <= 0
-	}
+//
+// Drivers without an executor never finish. An account that holds only drivers therefore counts as empty:
+// for the victim always, and for the claimant if gain is minimal, the least that lets an application run.
+func (l *Ledger) fair(claimant model.Tenant, gain model.Amount, minimal bool, victim model.Tenant, after func(model.Account) model.Amount) bool {
 	from, to := l.settings.Queue(victim.Queue), l.settings.Queue(claimant.Queue)
 	if from.Priority != to.Priority {
 		return from.Priority < to.Priority
 	}
-	own := l.Held(model.QueueAccount(claimant.Queue)).Plus(1, gain).Share(l.total, to.Weight)
-	return own.Compare(after(model.QueueAccount(victim.Queue)).Share(l.total, from.Weight)) <= 0
+	gainer, loser := model.QueueAccount(claimant.Queue), model.QueueAccount(victim.Queue)
+	if gainer == loser {
+		gainer, loser = model.MemberAccount(claimant), model.MemberAccount(victim)
+	}
+	own, left := l.Held(gainer), after(loser)
+	if minimal && own.Cores == l.HeldByDrivers(gainer).Cores {
+		own = model.Amount{}
+	}
+	return gainer != loser && left.Cores > l.HeldByDrivers(loser).Cores &&
+		own.Plus(1, gain).Share(l.total, to.Weight).Compare(left.Share(l.total, from.Weight)) <= 0
 }
 
 // Exempt reports whether none of an application's executors may be preempted.
@@ -220,8 +236,9 @@ func (l *Ledger) Weigh(d *Demand, holds []model.Hold, victims []*model.Executor)
 			f.giveBack(owners[i], e, taken)
 		}
 	}
+	minimal := !model.IsDriver(d.Claimant) && gain.Cores == d.Gang*max(d.Size.Cores, 1)
 	for _, a := range owners {
-		if !l.fair(d.Tenant, gain, a.Tenant(), f.held) {
+		if !l.fair(d.Tenant, gain, minimal, a.Tenant(), f.held) {
 			f.Problem = Unfair
 		}
 	}
@@ -263,7 +280,11 @@ func (l *Ledger) Apply(d *Demand, holds []model.Hold, victims []*model.Executor)
 		a := l.edit(r.App)
 		a.Holds = append(a.Holds, r.Hold)
 	}
-	if !model.IsDriver(d.Claimant) {
+	if model.IsDriver(d.Claimant) {
+		for _, a := range d.Tenant.Accounts() {
+			l.drivers[a] = l.HeldByDrivers(a).Plus(1, d.Size.Amount(d.Cores))
+		}
+	} else {
 		a := l.edit(d.Claimant)
 		a.Holds = append(a.Holds, holds...)
 	}

@@ -146,7 +146,7 @@ func (x *Explainer) obstacle(t model.Tenant, holder model.AppID) string {
 	if !ok {
 		return "drivers are never preempted"
 	}
-	q := x.settings.Queue(a.Spec.QueueName())
+	q, member := x.settings.Queue(a.Spec.QueueName()), model.MemberAccount(a.Tenant())
 	switch {
 	case len(a.Live) == 0:
 		return fmt.Sprintf("%s is already stopping", a.ID)
@@ -162,6 +162,9 @@ func (x *Explainer) obstacle(t model.Tenant, holder model.AppID) string {
 		return "the minimum of a gang is never preempted"
 	case q.Priority < x.settings.Queue(t.Queue).Priority:
 		return fmt.Sprintf("stopping %s would not free enough on one worker", a.ID)
+	case a.Spec.Driver != "" && a.Live[model.ProfileDefault] == 1 &&
+		x.v.Held(member).Cores-x.v.HeldByDrivers(member).Cores == model.CoresCounted(a):
+		return fmt.Sprintf("the drivers of user %s need their last executor", model.AppUser(a))
 	case q.Name == t.Queue:
 		return fmt.Sprintf("user %s would be left with a smaller share than user %s", model.AppUser(a), t.User)
 	}

@@ -42,6 +42,7 @@ type owner struct {
 // scanKey is what the result of a search depends on.
 type scanKey struct {
 	tenant      model.Tenant
+	driver      bool
 	cores, gang int
 	memoryMiB   int64
 	rest        string
@@ -64,7 +65,7 @@ func newScan() *scan {
 func NewSearch(v View, opt Options) *Search {
 	s := &Search{
 		v: v, opt: opt, settings: v.Settings(), ledger: fairshare.NewLedger(v),
-		drivers: drivers{served: make(map[model.AppID]bool), byAccount: make(map[model.Account]model.Amount)},
+		drivers: drivers{served: make(map[model.AppID]bool)},
 		freeing: make(map[model.WorkerID]bool), taken: make(map[*model.Executor]bool), scans: make(map[scanKey]*scan),
 	}
 	v.SchedulableWorkers(func(w *model.Worker, used model.Usage) bool {
@@ -126,7 +127,7 @@ func (c draft) lost() (cores int) {
 
 // find returns the next claim for a request, without applying it.
 func (s *Search) find(r *request) (c draft, ok bool) {
-	key := scanKey{tenant: r.Tenant, cores: r.Size.Cores, gang: r.Gang, memoryMiB: r.Size.MemoryMiB}
+	key := scanKey{tenant: r.Tenant, driver: model.IsDriver(r.Claimant), cores: r.Size.Cores, gang: r.Gang, memoryMiB: r.Size.MemoryMiB}
 	if len(r.Size.Resources)+len(r.Require)+len(r.barred) > 0 {
 		key.rest = fmt.Sprint(r.Size.Resources, r.Require, r.barred)
 	}

@@ -123,7 +123,6 @@ func (s *Search) appRequest(a *model.App, profile int) request {
 type drivers struct {
 	count, cores int
 	served       map[model.AppID]bool
-	byAccount    map[model.Account]model.Amount
 	headroom     *scheduler.Headroom // built on first use
 }
 
@@ -143,7 +142,7 @@ func (s *Search) driverRequest(d *model.Driver) request {
 	}
 	limits := [3]model.Limit{s.settings.Queue(r.Tenant.Queue).Limit(), s.settings.UserLimit(r.Tenant.User)}
 	for i, account := range r.Tenant.Accounts() {
-		if !scheduler.LeavesRoom(limits[i], s.v.HeldByDrivers(account).Plus(1, s.byAccount[account]), &d.Spec) {
+		if !scheduler.LeavesRoom(limits[i], s.ledger.HeldByDrivers(account), &d.Spec) {
 			return request{}
 		}
 	}
@@ -172,8 +171,5 @@ func (s *Search) room() *scheduler.Headroom {
 
 func (s *Search) admit(d *model.Driver, worker model.WorkerID) {
 	s.count, s.cores, s.served[d.ID.Owner()] = s.count+1, s.cores+d.Spec.Cores, true
-	for _, account := range d.Tenant().Accounts() {
-		s.byAccount[account] = s.byAccount[account].Plus(1, d.Spec.Profile().Amount(d.Spec.Cores))
-	}
 	s.room().Add(&d.Spec, worker)
 }
