@@ -59,8 +59,8 @@ func (t *tx) claim(state claimState, c model.Claim) (model.Rejection, string) {
 	victims := make([]*model.Executor, 0, len(c.Victims))
 	for _, ref := range c.Victims {
 		e, ok := t.findProcess(ref)
-		if !ok || slices.Contains(victims, e) || !slices.ContainsFunc(c.Holds, func(h model.Hold) bool { return h.Worker == e.Worker }) {
-			return model.RejectUnknownExecutor, fmt.Sprintf("victim %s has exited, is listed twice or is on another worker", ref)
+		if !ok || slices.Contains(victims, e) {
+			return model.RejectUnknownExecutor, fmt.Sprintf("victim %s has exited or is listed twice", ref)
 		}
 		victims = append(victims, e)
 	}

@@ -201,8 +201,9 @@ func (s *sharing) checkClaim(c model.Claim, before *Scheduling) {
 		s.victims++
 		e, a := s.executor(ref.App, ref.Executor), s.app(ref.App)
 		victim, from, to := a.Tenant(), set.Queue(a.Spec.QueueName()), set.Queue(claimant.Queue)
+		capped := from.Name == to.Name && to.Limit() != model.Limit{}
 		if victim == claimant || from.Protected || from.Priority > to.Priority || a.Spec.Policy().Singleton || model.GangNeeds(a) > 0 ||
-			!slices.ContainsFunc(c.Holds, func(h model.Hold) bool { return h.Worker == e.Worker }) {
+			!capped && !slices.ContainsFunc(c.Holds, func(h model.Hold) bool { return h.Worker == e.Worker }) {
 			s.t.Fatalf("%+v: %s may not be a victim", c, ref)
 		}
 		gainer, loser := model.QueueAccount(to.Name), model.QueueAccount(from.Name)

@@ -74,3 +74,16 @@ func TestPreemption_DriversThatFillAShareGetOneExecutor(t *testing.T) {
 		t.Errorf("%d victims, want 5: ann must not take the executor back", s.victims)
 	}
 }
+
+func TestPreemption_CappedQueueTakesVictimsOnAnyWorker(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 4, 4)
+	s.must(setting("queue.default.max_cores", "4"))
+	s.must(regApp(serviceSpec(8)))
+	s.expect(2, "ann", 4) // one on each worker
+	wide := serviceSpec(2)
+	wide.Profile.Cores = 2
+	s.must(fromUser("ben", regApp(wide)))
+	s.expect(30, "ben", 2)
+	s.expect(30, "ann", 2)
+}

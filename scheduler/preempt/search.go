@@ -15,6 +15,9 @@ import (
 // cores. Comparing all of them would make a wave quadratic.
 const maxCompared = 16
 
+// maxInQueue bounds the victims on other workers that one hold considers, for the same reason.
+const maxInQueue = 256
+
 // Search finds the claims of one wave. It is not safe for concurrent use.
 type Search struct {
 	v        View
@@ -277,7 +280,12 @@ func (s *Search) holdOn(r *request, c draft, id model.WorkerID, cores int) (draf
 	c = c.with(model.Hold{Profile: r.Profile, Worker: id, Incarnation: w.Incarnation, Cores: cores})
 	effect := s.ledger.Weigh(&r.Demand, c.holds, c.victims)
 	if effect.Problem != "" {
-		c.victims, effect = s.addVictims(r, c, id, effect)
+		c.victims, effect = s.addVictims(r, c, s.victimsOn(r, c, id), effect)
+	}
+	if effect.Problem == fairshare.OverLimit && r.capped != cores {
+		if c.victims, effect = s.addVictims(r, c, s.victimsInQueue(r, c), effect); effect.Problem != "" {
+			r.capped = cores
+		}
 	}
 	for effect.Problem == "" && effect.Spare >= 0 {
 		c.victims = slices.Delete(slices.Clone(c.victims), effect.Spare, effect.Spare+1)
@@ -289,9 +297,8 @@ func (s *Search) holdOn(r *request, c draft, id model.WorkerID, cores int) (draf
 	return c, effect.Problem == ""
 }
 
-// addVictims adds the victims on a worker that help and are allowed, until the claim has no problem.
-func (s *Search) addVictims(r *request, c draft, id model.WorkerID, effect *fairshare.Effect) ([]*model.Executor, *fairshare.Effect) {
-	var list []*model.Executor
+// victimsOn returns the executors on a worker that a claim could add, best victim first.
+func (s *Search) victimsOn(r *request, c draft, id model.WorkerID) (list []*model.Executor) {
 	s.v.WorkerExecutors(id, func(e *model.Executor) bool {
 		if a, ok := s.ledger.App(e.App); ok && e.State.Live() && a.Tenant() != r.Tenant && !s.taken[e] && !slices.Contains(c.victims, e) {
 			list = append(list, e)
@@ -299,6 +306,29 @@ func (s *Search) addVictims(r *request, c draft, id model.WorkerID, effect *fair
 		return true
 	})
 	s.sortVictims(list, r.Size.Resources)
+	return list
+}
+
+// victimsInQueue is like victimsOn for the claimant's queue, whose limit a victim on any worker relieves.
+func (s *Search) victimsInQueue(r *request, c draft) (list []*model.Executor) {
+	for _, o := range s.takeable(r.Tenant, r.Size.Amount(max(r.Size.Cores, 1))) {
+		if o.tenant.Queue != r.Tenant.Queue {
+			continue
+		}
+		for _, e := range s.executorsOf(o) {
+			if len(list) == maxInQueue {
+				return list
+			}
+			if !s.taken[e] && !slices.Contains(c.victims, e) {
+				list = append(list, e)
+			}
+		}
+	}
+	return list
+}
+
+// addVictims adds those of list that help and are allowed, until the claim has no problem.
+func (s *Search) addVictims(r *request, c draft, list []*model.Executor, effect *fairshare.Effect) ([]*model.Executor, *fairshare.Effect) {
 	before := c.victims
 	for _, e := range list {
 		if a, _ := s.ledger.App(e.App); !helps(effect, r.Tenant, a.Tenant(), e) {
@@ -359,6 +389,9 @@ func (s *Search) repeat(r *request, c draft) draft {
 	effect := s.ledger.Weigh(&r.Demand, c.holds, c.victims)
 	for len(effect.Returns) > 0 && len(c.holds) < min(r.Count, r.Cores/r.Size.Cores) {
 		h := effect.Returns[0].Hold
+		if !slices.ContainsFunc(c.holds, func(own model.Hold) bool { return own.Worker == h.Worker }) {
+			h = c.holds[0] // the victim only relieves a limit, and its worker may not suit the claimant
+		}
 		h.Profile, h.Cores = r.Profile, r.Size.Cores
 		next := c.with(h)
 		if effect = s.ledger.Weigh(&r.Demand, next.holds, next.victims); effect.Problem != "" {

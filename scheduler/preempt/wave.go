@@ -113,10 +113,13 @@ func (s *Search) ForDriver(d *model.Driver) (victims []*model.Executor, ok bool)
 type request struct {
 	fairshare.Demand
 	barred map[model.WorkerID]bool
+	// capped is the size in cores for which no victims relieved the queue's limit, or 0. The search does
+	// not try them again for each worker.
+	capped int
 }
 
 func (s *Search) appRequest(a *model.App, profile int) request {
-	return request{fairshare.AppDemand(a, profile, s.settings), s.v.Excluded(a)}
+	return request{Demand: fairshare.AppDemand(a, profile, s.settings), barred: s.v.Excluded(a)}
 }
 
 // drivers is what the claims of this wave have added to the placed drivers.
