@@ -106,7 +106,10 @@ func (t *tx) checkQueuesKept(next *model.Settings) (Result, bool) {
 	return Result{}, true
 }
 
-// backlog sums one user's WAITING applications and queued drivers.
+// inBacklog reports whether a is active and has no executor. The cluster's capacity bounds the others.
+func inBacklog(a *model.App) bool { return !a.State.Terminal() && a.CoresGranted == 0 }
+
+// backlog sums one user's applications without executors and queued drivers.
 type backlog struct {
 	count int
 	bytes int64 // of their encoded specs
@@ -134,9 +137,9 @@ func (t *tx) checkQuota(user string, bytes int64) (Result, bool) {
 }
 
 // countWaitingApp adds a to its user's backlog, or removes it if by is -1. It ignores an application
-// that is not WAITING, so call it before a leaves that state.
+// that is not in the backlog, so call it before a leaves it.
 func (t *tx) countWaitingApp(a *model.App, by int) {
-	if a.State == model.AppWaiting {
+	if inBacklog(a) {
 		t.addBacklog(a.Tenant().User, by, appBytes(a))
 	}
 }
@@ -167,7 +170,7 @@ func (c *checker) checkBacklogs() {
 	want, got := map[string]backlog{}, map[string]backlog{}
 	add := func(user string, bytes int64) { want[user] = backlog{want[user].count + 1, want[user].bytes + bytes} }
 	c.s.apps.walk(nil, func(a *model.App) bool {
-		if a.State == model.AppWaiting {
+		if inBacklog(a) {
 			add(a.Tenant().User, appBytes(a))
 		}
 		return true

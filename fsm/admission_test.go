@@ -157,3 +157,15 @@ func TestQuota_CountsBytes(t *testing.T) {
 	w.refused(submitDriver(driver), model.RejectQuota, "user_waiting_size=1m")
 	w.must(regApp(serviceSpec(1)))
 }
+
+func TestQuota_CountsAnApplicationThatLostItsExecutors(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 4)
+	w.must(setting(model.SettingUserWaiting, "1"))
+	app := w.must(regApp(serviceSpec(1))).App
+	w.running(app, "w1")
+	w.report1("w1", ended(app, 0, model.ExecutorExited, model.CauseClean, 0, 0))
+	w.refused(regApp(serviceSpec(1)), model.RejectQuota)
+	w.must(killApp(app))
+	w.must(regApp(serviceSpec(1)))
+}

@@ -65,8 +65,8 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 		Cores: p.Cores, MemoryMiB: p.MemoryMiB, Resources: p.Resources, Secret: p.Secret,
 	}
 	app.NextExecutor++
+	t.countWaitingApp(app, -1)
 	if app.State == model.AppWaiting {
-		t.countWaitingApp(app, -1)
 		app.State, app.StartedWall = model.AppRunning, t.wall
 	}
 	if app.Job != nil {

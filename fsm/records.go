@@ -218,6 +218,7 @@ func (t *tx) executorEnded(app *model.App, e *model.Executor, before model.Execu
 	}
 	app.CoresGranted -= e.Cores
 	app.MemoryGrantedMiB -= e.MemoryMiB
+	t.countWaitingApp(app, 1)
 	if e.Leaving {
 		app.CoresLeaving -= e.Cores
 	} else {
