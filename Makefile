@@ -491,11 +491,15 @@ spark-test.short: build rig-tools install-spark $(TOOLS)/gotestsum
 # recovery for the Spark benchmark.
 ONLY ?=
 
-# Spark's machine learning examples need NumPy.
+# Spark's machine learning examples need NumPy. The oldest release runs only the probe.
 .PHONY: spark-compat
-spark-compat: build install-spark ## End-to-end: compare a probe, Spark's examples and doctests with Standalone (ONLY=subtest)
+spark-compat: build ## End-to-end: compare a probe, Spark's examples and doctests with Standalone (ONLY=subtest)
 	@[ -d $(CACHE)/numpy ] || python3 -m pip install --quiet --target $(CACHE)/numpy numpy==2.2.6
-	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestStandalone_Same(Probe|Results)$$/$(ONLY)'
+	@for version in $(sort $(firstword $(SPARK_VERSIONS)) $(SPARK_VERSION)); do \
+		tools/install-spark.sh $$version; \
+		tests=Probe; [ $$version != $(SPARK_VERSION) ] || tests='(Probe|Results)'; \
+		HEARTH_E2E_STANDALONE=$$version $(SPARK_TEST) -run "^TestStandalone_Same$$tests\$$"'/$(ONLY)'; \
+	done
 
 CHAOS        ?= 30m
 CHAOS_SEED   ?=
