@@ -119,6 +119,7 @@ func batchLaunches(list []wire.WorkerDown) *pb.LaunchRequests {
 		req := &pb.LaunchRequest{
 			Ref: convert.ExecutorRefToProto(l.Ref), Profile: int64(l.Profile), Cores: int64(l.Cores), MemoryMib: l.MemoryMiB,
 			Resources: convert.ResourcesToProto(l.Resources), Secret: l.Secret.Reveal(), StopIfIsolated: l.StopIfIsolated,
+			Owner: l.Owner, SparkSecret: l.SparkSecret.Reveal(),
 		}
 		// An application's spec is immutable, so consecutive requests can share it. Only the
 		// environment differs, between the indexes of a job.
