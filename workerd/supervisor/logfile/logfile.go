@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"strconv"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -20,7 +21,7 @@ type Options struct {
 	MaxBytes int64
 	// KeepFiles is the number of files to keep, including the current one.
 	KeepFiles int
-	// Owner, if set, owns the pipe. A process of another user needs that to open /dev/stdout.
+	// Owner, if set, owns the files and the pipe. A process of another user needs that to open /dev/stdout.
 	Owner *Owner
 }
 
@@ -32,19 +33,20 @@ type Owner struct{ UID, GID int }
 
 // logFile is a size-rotated output file. It is not safe for concurrent use.
 type logFile struct {
-	path string
-	max  int64 // 0 means never rotate
-	keep int
-	f    *os.File // nil after a failed reopen
-	size int64
-	lost int64 // bytes dropped since the last successful write
-	bol  bool  // the last byte written ended a line
+	path  string
+	owner *Owner
+	max   int64 // 0 means never rotate
+	keep  int
+	f     *os.File // nil after a failed reopen
+	size  int64
+	lost  int64 // bytes dropped since the last successful write
+	bol   bool  // the last byte written ended a line
 }
 
 // openLog opens path for appending. It rejects symlinks and special files, because the directory
 // may be writable by an untrusted user.
 func openLog(path string, opts Options) (*logFile, error) {
-	l := &logFile{path: path, max: opts.MaxBytes, keep: opts.KeepFiles, bol: true}
+	l := &logFile{path: path, owner: opts.Owner, max: opts.MaxBytes, keep: opts.KeepFiles, bol: true}
 	if err := l.open(); err != nil {
 		return nil, fmt.Errorf("open output file: %w", err)
 	}
@@ -52,14 +54,25 @@ func openLog(path string, opts Options) (*logFile, error) {
 }
 
 func (l *logFile) open() error {
-	flags := os.O_WRONLY | os.O_APPEND | os.O_CREATE | unix.O_NOFOLLOW | unix.O_NONBLOCK
-	f, err := os.OpenFile(l.path, flags, 0o600)
+	flags := os.O_WRONLY | os.O_APPEND | unix.O_NOFOLLOW | unix.O_NONBLOCK
+	f, err := os.OpenFile(l.path, flags|os.O_CREATE|os.O_EXCL, 0o600)
+	created := err == nil
+	if errors.Is(err, fs.ErrExist) {
+		f, err = os.OpenFile(l.path, flags, 0)
+	}
 	if err != nil {
 		return err
 	}
 	info, err := f.Stat()
-	if err == nil && !info.Mode().IsRegular() {
+	switch {
+	case err != nil:
+	case !info.Mode().IsRegular():
 		err = fmt.Errorf("%s is not a regular file", l.path)
+	case l.owner == nil:
+	case created:
+		err = f.Chown(l.owner.UID, l.owner.GID)
+	case int(info.Sys().(*syscall.Stat_t).Uid) != l.owner.UID: // the process moved it here
+		err = fmt.Errorf("%s belongs to another user", l.path)
 	}
 	if err == nil {
 		// The process may inherit this file description and expects blocking I/O.

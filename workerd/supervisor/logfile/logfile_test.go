@@ -144,3 +144,20 @@ func diff(t *testing.T, what string, got, want any) {
 		t.Errorf("%s (-want +got):\n%s", what, d)
 	}
 }
+
+func TestLogFile_BelongsToOwner(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	path := filepath.Join(t.TempDir(), "stdout")
+	for _, uid := range []int{5001, 5001, 5002} {
+		l, err := openLog(path, Options{MaxBytes: 4, KeepFiles: 2, Owner: &Owner{UID: uid}})
+		if (err == nil) != (uid == 5001) {
+			t.Fatalf("UID %d opens the log of UID 5001: %v", uid, err)
+		}
+		if err == nil {
+			l.write([]byte("one\ntwo\n"))
+			l.close()
+		}
+	}
+}
