@@ -195,7 +195,7 @@ func (t *tx) countDriverFailure(d *model.Driver, e *model.Executor) {
 		state = model.DriverError
 	}
 	switch {
-	case policy.Exit == model.ExitEndsDriver:
+	case policy.Exit == model.ExitEndsDriver, e.ReasonCode == model.ReasonOwnerRefused && e.ID == 1:
 		t.concludeDriver(d, state, d.ExitCode, describe(e))
 		return
 	case len(d.Failures) >= policy.Failure.Limit:

@@ -12,6 +12,11 @@ import (
 // handleExit applies the failure policy to an active application after executor e exits. before is
 // e's last non-terminal state.
 func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorState) {
+	// Other workers would refuse the owner too. After the first executor, a refusal may be one worker's fault.
+	if e.ReasonCode == model.ReasonOwnerRefused && e.ID == 0 && !t.anyRunning(a) {
+		t.failApp(a, exitCodeOf(e), describe(e))
+		return
+	}
 	policy := a.Spec.Policy()
 	if policy.Exit == model.ExitEndsIndex {
 		t.handleJobExit(a, e)

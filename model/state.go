@@ -191,6 +191,8 @@ const (
 	ReasonSupervisorCrashed ReasonCode = "supervisor-crashed"
 	// ReasonDriverUnreachable means that the worker could not connect to the application's driver.
 	ReasonDriverUnreachable ReasonCode = "driver-unreachable"
+	// ReasonOwnerRefused means that the worker runs no work under the owner's name, such as root.
+	ReasonOwnerRefused ReasonCode = "owner-refused"
 )
 
 // Cause returns the cause that c refines, or CauseNone if c is empty or unknown.
@@ -198,7 +200,7 @@ func (c ReasonCode) Cause() Cause {
 	switch c {
 	case ReasonSupervisorCrashed:
 		return CauseInfra
-	case ReasonDriverUnreachable:
+	case ReasonDriverUnreachable, ReasonOwnerRefused:
 		return CauseStart
 	}
 	return CauseNone

@@ -61,6 +61,11 @@ func lost(ref model.ExecutorRef, reason string) model.ExecutorReport {
 	return model.ExecutorReport{Ref: ref, State: model.ExecutorLost, Cause: model.CauseInfra, ExitCode: -1, Reason: reason}
 }
 
+// OwnerRefusedError is the start error of work whose owner's name the worker refuses.
+type OwnerRefusedError struct{ Err error }
+
+func (e OwnerRefusedError) Error() string { return e.Err.Error() }
+
 // UncertainStartError wraps the error of a start request that may have started a process anyway.
 type UncertainStartError struct{ Err error }
 
@@ -92,6 +97,8 @@ func startFailure(ref model.ExecutorRef, err error) model.ExecutorReport {
 	}
 	if errors.Is(err, ErrDriverUnreachable) {
 		r.ReasonCode = model.ReasonDriverUnreachable
+	} else if errors.As(err, new(OwnerRefusedError)) {
+		r.ReasonCode = model.ReasonOwnerRefused
 	}
 	return r
 }
