@@ -237,8 +237,12 @@ type Worker struct {
 	// ArtifactCacheMiB limits the disk cache of artifacts. It defaults to
 	// DefaultArtifactCacheMiB.
 	ArtifactCacheMiB int64
-	// RunAs is the user that executors and drivers run as. It defaults to the worker's user.
+	// RunAs is the account of work without a verified owner, or of all work with SharedAccount.
 	RunAs string
+	// SharedAccount keeps a root worker that has TLS or RunAs from running work as its owner.
+	SharedAccount bool
+	// MinUID is the lowest UID that an owner's account may have.
+	MinUID int
 }
 
 // Uploads configures a master's store of uploaded files.
@@ -303,6 +307,9 @@ const (
 	DefaultArtifactCacheMiB = 16 << 10
 )
 
+// DefaultMinUID is where the accounts of people start on common Linux distributions.
+const DefaultMinUID = 1000
+
 // Log configures the daemon's own log.
 type Log struct {
 	Level  string // trace, debug, info, warn or error
@@ -364,7 +371,7 @@ func DefaultWorker() WorkerConfig {
 		},
 		HTTP:   HTTP{ClientAuth: ClientAuthRequire},
 		Spark:  WorkerSpark{ShufflePort: DefaultShufflePort, ClassSharing: true},
-		Worker: Worker{WorkBudgetMiB: DefaultWorkBudgetMiB, ArtifactCacheMiB: DefaultArtifactCacheMiB},
+		Worker: Worker{WorkBudgetMiB: DefaultWorkBudgetMiB, ArtifactCacheMiB: DefaultArtifactCacheMiB, MinUID: DefaultMinUID},
 		Log:    Log{Level: "info", Format: LogFormatText},
 	}
 }

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -169,17 +170,32 @@ func workerKeys(c *WorkerConfig) []key {
 			section: "worker", name: "artifact_cache", flag: "artifact-cache",
 			usage: "maximum disk space for cached artifacts", value: memoryValue(&c.Worker.ArtifactCacheMiB),
 		},
-		key{
-			section: "worker", name: "run_as", flag: "run-as",
-			usage: "user to run executors and drivers as; requires root and a work directory outside the data " +
-				"directory; read only at startup (default: the worker's user)",
-			value: stringValue(&c.Worker.RunAs),
-		},
 	)
+	keys = append(keys, accountKeys(&c.Worker)...)
 	keys = append(keys, workerSparkKeys(c)...)
 	keys = append(keys, tlsKeys(&c.TLS)...)
 	keys = append(keys, workerHTTPKeys(&c.HTTP)...)
 	return append(keys, logKeys(&c.Log)...)
+}
+
+func accountKeys(w *Worker) []key {
+	return []key{
+		{
+			section: "worker", name: "run_as", flag: "run-as",
+			usage: "account for work without an authenticated owner; other work runs as its owner; requires root and a " +
+				"work directory outside the data directory (default: hearth-jobs for a root worker with TLS)",
+			value: stringValue(&w.RunAs),
+		},
+		{
+			section: "worker", name: "shared_account", flag: "shared-account",
+			usage: "run all users' work under one account: that of --run-as, or the worker's own",
+			value: boolValue(&w.SharedAccount),
+		},
+		{
+			section: "worker", name: "min_uid", flag: "min-uid",
+			usage: "refuse work whose owner has an account with a lower UID", value: intValue(&w.MinUID, 1, math.MaxInt32),
+		},
+	}
 }
 
 // clientKeys binds every setting of a client command to c.

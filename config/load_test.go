@@ -144,6 +144,7 @@ func TestLoadWorker_AllKeys(t *testing.T) {
 		Resources: model.Resources{"gpu": {"0", "1"}, "fpga": {"f1"}},
 		Labels:    map[string]string{"zone": "a", "disk": "ssd"},
 		WorkDir:   "/scratch/hearth", WorkBudgetMiB: 40 << 10, ArtifactCacheMiB: 512, RunAs: "hearth-jobs",
+		SharedAccount: true, MinUID: 500,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("configuration (-want +got):\n%s", diff)
@@ -244,7 +245,7 @@ func TestLoad_ListsAndMappings(t *testing.T) {
 		Masters:   []string{"a:7070", "b:1"},
 		Resources: model.Resources{"gpu": {"0", "1"}, "fpga": {"f"}},
 		Labels:    map[string]string{"zone": "a", "disk": "ssd"},
-		WorkDir:   "/w", WorkBudgetMiB: DefaultWorkBudgetMiB, ArtifactCacheMiB: DefaultArtifactCacheMiB,
+		WorkDir:   "/w", WorkBudgetMiB: DefaultWorkBudgetMiB, ArtifactCacheMiB: DefaultArtifactCacheMiB, MinUID: DefaultMinUID,
 	}
 	fs := pflag.NewFlagSet("worker", pflag.ContinueOnError)
 	BindWorkerFlags(fs)

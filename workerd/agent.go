@@ -65,9 +65,8 @@ type agent struct {
 	supervisor     *supervisorConn
 	metrics        *metrics // may be nil
 	artifacts      *fetch.Cache
-	masterDial     rpc.DialConfig // for downloads of uploaded files
-	placed         sync.Map       // the []model.Artifact in each process's directory, by model.ExecutorRef
-	user           *workdir.Account
+	masterDial     rpc.DialConfig  // for downloads of uploaded files
+	placed         sync.Map        // the []model.Artifact in each process's directory, by model.ExecutorRef
 	shuffle        *shuffleManager // may be nil
 	dial           func(ctx context.Context, addr string) (net.Conn, error)
 	initialEffects []reconcile.Effect // performed when run starts
@@ -558,7 +557,7 @@ func (a *agent) watchCABundle(ctx context.Context) error {
 			continue // the worker is stopping
 		}
 		for _, ref := range drivers {
-			if err := a.launcher.DriverTLS.Refresh(a.dir, a.user, ref); err != nil && !errors.Is(err, fs.ErrNotExist) { // no file: the driver configures TLS itself
+			if err := a.launcher.DriverTLS.Refresh(a.dir, ref); err != nil && !errors.Is(err, fs.ErrNotExist) { // no file: the driver configures TLS itself
 				a.log.Warn("failed to update driver's CA bundle", "driver", ref.String(), "err", err)
 			}
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/session"
 	"github.com/hearthd/hearth/workerd/state"
+	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 // batchAgent returns an agent with a real journal and no supervisor. The test drives its loop.
@@ -32,7 +33,8 @@ func batchAgent(t *testing.T) (*agent, string) {
 	t.Cleanup(func() { _ = opened.Journal.Close() })
 	rep := reconcile.NewReports(1)
 	a := &agent{
-		log: discardLogger(), fence: testFence(t, filepath.Join(t.TempDir(), "fence")), reports: rep, journal: opened.Journal,
+		launcher: &workdir.Launcher{},
+		log:      discardLogger(), fence: testFence(t, filepath.Join(t.TempDir(), "fence")), reports: rep, journal: opened.Journal,
 		table: reconcile.NewTable(discardLogger(), opened.Journal, rep), supervisor: newSupervisorConn(discardLogger(), nil, "worker-1"),
 		calls: make(chan func()), requests: make(chan wire.WorkerDown, maxDownQueue), done: make(chan struct{}), slots: make(chan struct{}, 1),
 		leases: session.NewLeaseTracker(nil),

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -19,7 +20,6 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/workerd/host"
-	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 // Config configures a worker. Optional fields have usable zero values.
@@ -48,9 +48,12 @@ type Config struct {
 	// default.
 	WorkBudgetBytes    int64
 	ArtifactCacheBytes int64
-	// RunAs is the user that runs executors and drivers; "" means the worker's user. PrivateFiles
-	// lists key files outside DataDir. The worker refuses to start if RunAs can read any of them.
-	RunAs        string
+	// OwnerAccounts runs work under the Unix account of its owner, whose UID must be at least MinUID. It
+	// requires root. RunAs is the account of all other work. Without either, that is the worker's user.
+	OwnerAccounts bool
+	MinUID        int
+	RunAs         string
+	// PrivateFiles lists key files outside DataDir. The worker uses no account that can read one.
 	PrivateFiles []string
 	// Bind is the host to listen on, Advertise the one that others dial ("" means Bind). A port of
 	// 0 lets the kernel choose.
@@ -125,8 +128,10 @@ func FromConfig(c config.WorkerConfig, version string) Config {
 		WorkBudgetBytes:    c.Worker.WorkBudgetMiB << 20,
 		ArtifactCacheBytes: c.Worker.ArtifactCacheMiB << 20,
 
-		RunAs:        c.Worker.RunAs,
-		PrivateFiles: slices.DeleteFunc([]string{key, c.GossipKeyFile()}, func(path string) bool { return path == "" }),
+		OwnerAccounts: os.Geteuid() == 0 && (c.TLS.Enabled() || c.Worker.RunAs != "") && !c.Worker.SharedAccount,
+		MinUID:        c.Worker.MinUID,
+		RunAs:         c.Worker.RunAs,
+		PrivateFiles:  slices.DeleteFunc([]string{key, c.GossipKeyFile()}, func(path string) bool { return path == "" }),
 
 		Bind:      c.Network.Bind,
 		Advertise: c.Network.Advertise,
@@ -193,15 +198,4 @@ func (d Deps) check() error {
 		errs = append(errs, errors.New("executor command is required"))
 	}
 	return errors.Join(errs...)
-}
-
-// CheckRunAs verifies that a worker with this binary can run processes as c.RunAs and that this
-// user cannot compromise the worker. It has no side effects.
-func (c Config) CheckRunAs(binary string) error {
-	_, err := c.account(binary)
-	return err
-}
-
-func (c Config) account(binary string) (*workdir.Account, error) {
-	return workdir.RunAs{User: c.RunAs, DataDir: c.DataDir, WorkDir: c.WorkDir, PrivateFiles: c.PrivateFiles}.Resolve(binary)
 }

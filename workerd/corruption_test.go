@@ -134,12 +134,12 @@ func TestWorkerDataDir_ByteFlips(t *testing.T) {
 			return nil
 		},
 		"work/artifacts/*": func(path string) error {
-			c, err := fetch.Open(filepath.Dir(path), 1<<20, discardLogger(), os.Open)
+			c, err := fetch.Open(filepath.Dir(path), 1<<20, discardLogger())
 			if err != nil {
 				return err
 			}
 			defer c.Close()
-			if _, _, err := c.Artifact(t.Context(), program, func() {}); err != nil {
+			if _, _, err := c.Artifact(t.Context(), program, fetch.Owner{Open: os.Open}, func() {}); err != nil {
 				return err
 			}
 			if got, _ := os.ReadFile(path); !bytes.Equal(got, data) {

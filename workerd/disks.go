@@ -85,7 +85,7 @@ func (w *Worker) diskChecker(p *parts) func(diskCheck) error {
 // repairWorkDir recreates a work directory that was removed or emptied, with the checks of a start.
 func (w *Worker) repairWorkDir(p *parts) error {
 	if p.dir.Removed() {
-		if err := w.prepareForUser(p); err != nil {
+		if err := w.prepareForAccounts(p); err != nil {
 			return err
 		}
 		if err := p.dir.Reopen(); err != nil {
@@ -100,7 +100,7 @@ func (w *Worker) repairWorkDir(p *parts) error {
 	if err := os.Mkdir(artifacts, datadir.Mode); err != nil {
 		return err
 	}
-	return w.admitUser(p)
+	return admitAccounts(p)
 }
 
 // createReserve reserves as much of reserveBytes as fits.

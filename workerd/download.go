@@ -56,7 +56,7 @@ func (a *agent) proceed(ctx context.Context, ref model.ExecutorRef) bool {
 
 // startArtifacts downloads a process's artifacts and then starts it. It holds no start slot while
 // downloading, so other launches proceed.
-func (a *agent) startArtifacts(e reconcile.Effect) {
+func (a *agent) startArtifacts(e preparedStart) {
 	late := context.WithoutCancel(a.backgroundCtx)
 	ctx, cancel := context.WithTimeoutCause(a.backgroundCtx, fetch.ArtifactTimeout, fetch.ErrArtifactTimeout)
 	defer cancel()
@@ -66,12 +66,12 @@ func (a *agent) startArtifacts(e reconcile.Effect) {
 	var current atomic.Pointer[model.Artifact] // nil while the files are copied
 	preparing, prepared := context.WithCancel(ctx)
 	defer prepared()
-	a.background.Go(func() { a.reportProgress(preparing, e.Ref, &current) })
+	a.background.Go(func() { a.reportProgress(preparing, e.Launch, &current) })
 	paths := make([]string, 0, len(artifacts))
 	watched := false
 	for _, x := range artifacts {
 		current.Store(&x)
-		path, release, err := a.fetchArtifact(ctx, e.Launch, x, func() {
+		path, release, err := a.fetchArtifact(ctx, e, x, func() {
 			a.reportFetching(ctx, e.Ref, !watched, kill)
 			watched = true
 		})
@@ -86,7 +86,7 @@ func (a *agent) startArtifacts(e reconcile.Effect) {
 	if !a.proceed(late, e.Ref) {
 		return
 	}
-	req, err := a.launcher.Prepare(e.Launch, a.masters.List())
+	req, err := a.launcher.Prepare(e.Launch, e.user, a.masters.List())
 	if err == nil {
 		a.placed.Store(e.Ref, artifacts)
 		err = workdir.PlaceArtifacts(req.Stdout, artifacts, paths)
@@ -96,14 +96,17 @@ func (a *agent) startArtifacts(e reconcile.Effect) {
 		a.startFailed(late, e.Ref, err)
 		return
 	}
-	a.start(a.backgroundCtx, preparedStart{Effect: e, prepared: &req})
+	e.prepared = &req
+	a.start(a.backgroundCtx, e)
 }
 
-func (a *agent) fetchArtifact(ctx context.Context, o *wire.LaunchRequest, x model.Artifact, fetching func()) (string, func(), error) {
+func (a *agent) fetchArtifact(ctx context.Context, e preparedStart, x model.Artifact, fetching func()) (string, func(), error) {
+	o := e.Launch
+	owner := fetch.Owner{Name: o.Owner, Open: e.user.Open}
 	if !x.Uploaded() {
-		return a.artifacts.Artifact(ctx, x, fetching)
+		return a.artifacts.Artifact(ctx, x, owner, fetching)
 	}
-	return a.artifacts.Upload(ctx, x, fetch.Masters{Addrs: a.masters.List, Dial: a.masterDial, Ref: o.Ref, Secret: o.Secret}, fetching)
+	return a.artifacts.Upload(ctx, x, owner, fetch.Masters{Addrs: a.masters.List, Dial: a.masterDial, Ref: o.Ref, Secret: o.Secret}, fetching)
 }
 
 // removeArtifacts removes a finished process's copies, which would let a job array fill the disk. The
@@ -121,11 +124,11 @@ func (a *agent) removeArtifacts(ref model.ExecutorRef) {
 
 // reportProgress reports progress every progressInterval, which extends the leader's launch deadline.
 // Verifying and copying large files count as progress, but a stalled download does not.
-func (a *agent) reportProgress(ctx context.Context, ref model.ExecutorRef, current *atomic.Pointer[model.Artifact]) {
+func (a *agent) reportProgress(ctx context.Context, o *wire.LaunchRequest, current *atomic.Pointer[model.Artifact]) {
 	for reported := ""; retry.Sleep(ctx, progressInterval) == nil; {
 		text := "copying artifacts"
 		if x := current.Load(); x != nil {
-			got, size, inFlight := a.artifacts.Progress(*x)
+			got, size, inFlight := a.artifacts.Progress(*x, o.Owner)
 			text = fetchingText(x.Name, got, size)
 			if !inFlight {
 				text = "verifying artifact " + x.Name
@@ -134,7 +137,7 @@ func (a *agent) reportProgress(ctx context.Context, ref model.ExecutorRef, curre
 			}
 		}
 		reported = text
-		if a.do(ctx, func() { a.table.FetchProgress(ref, text) }) != nil {
+		if a.do(ctx, func() { a.table.FetchProgress(o.Ref, text) }) != nil {
 			return
 		}
 	}

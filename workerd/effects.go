@@ -18,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/supervisor"
+	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 // perform executes effects, or defers them to the end of the current batch. It never blocks:
@@ -42,7 +43,8 @@ func (a *agent) perform(effects []reconcile.Effect) {
 	}
 }
 
-// launch checks the disks and the driver, and then starts an executor. It must run in the background.
+// launch checks the disks, the owner and the driver, and then starts an executor. It must run in the
+// background.
 func (a *agent) launch(e reconcile.Effect) {
 	if err := a.checkDisks(checkSpace); err != nil {
 		_ = a.do(context.WithoutCancel(a.backgroundCtx), func() {
@@ -51,13 +53,19 @@ func (a *agent) launch(e reconcile.Effect) {
 		})
 		return
 	}
-	switch err := a.probeDriver(a.backgroundCtx, &e.Launch.Spec); {
+	user, err := a.launcher.Accounts.For(a.backgroundCtx, e.Launch.Owner)
+	if err == nil {
+		err = a.probeDriver(a.backgroundCtx, &e.Launch.Spec)
+	}
+	switch start := (preparedStart{Effect: e, user: user}); {
+	case errors.Is(err, workdir.ErrRefused):
+		a.startFailed(context.WithoutCancel(a.backgroundCtx), e.Ref, reconcile.OwnerRefusedError{Err: err})
 	case err != nil:
 		a.startFailed(context.WithoutCancel(a.backgroundCtx), e.Ref, err)
 	case len(e.Launch.Spec.Artifacts) > 0:
-		a.startArtifacts(e)
+		a.startArtifacts(start)
 	default:
-		a.start(a.backgroundCtx, preparedStart{Effect: e})
+		a.start(a.backgroundCtx, start)
 	}
 }
 
@@ -100,9 +108,10 @@ func (a *agent) callSupervisor(f func(context.Context)) {
 	})
 }
 
-// preparedStart is a start effect and the results of its downloads.
+// preparedStart is a start effect, its account and the results of its downloads.
 type preparedStart struct {
 	reconcile.Effect
+	user     *workdir.Account
 	prepared *supervisor.StartRequest // set if the directory is already prepared
 }
 
@@ -131,7 +140,7 @@ func (a *agent) start(ctx context.Context, e preparedStart) {
 	a.background.Go(func() { a.watchStart(watched, k, e.Ref, release) })
 	req, err := a.prepare(e)
 	if err == nil {
-		err = a.user.Assign(&req)
+		err = a.launcher.Assign(e.Launch, e.user, &req)
 	}
 	if err == nil && req.Leased {
 		a.leases.Need()
@@ -157,7 +166,7 @@ func (a *agent) start(ctx context.Context, e preparedStart) {
 		if reason := supervisor.ReasonOf(err); reason == "" || reason == supervisor.ReasonDuplicateKey {
 			err = reconcile.UncertainStartError{Err: err}
 		}
-		a.startFailed(context.WithoutCancel(ctx), e.Ref, a.withDirHint(e.Launch, err))
+		a.startFailed(context.WithoutCancel(ctx), e.Ref, withDirHint(e.Launch, e.user, err))
 		return
 	}
 	a.metrics.launched(time.Since(began))
@@ -196,16 +205,16 @@ func (a *agent) prepare(e preparedStart) (supervisor.StartRequest, error) {
 	if e.prepared != nil {
 		return *e.prepared, nil
 	}
-	return a.launcher.Prepare(e.Launch, a.masters.List())
+	return a.launcher.Prepare(e.Launch, e.user, a.masters.List())
 }
 
 // withDirHint adds the user and the fix to an error about the working directory that a submitter chose.
-func (a *agent) withDirHint(o *wire.LaunchRequest, err error) error {
+func withDirHint(o *wire.LaunchRequest, user *workdir.Account, err error) error {
 	if o.Spec.Command.Dir == "" || supervisor.ReasonOf(err) != supervisor.ReasonBadDirectory {
 		return err
 	}
-	if a.user != nil {
-		err = fmt.Errorf("%w for user %s", err, a.user.Name)
+	if user != nil {
+		err = fmt.Errorf("%w for user %s", err, user.Name)
 	}
 	if o.Spec.Kind == model.KindDriver {
 		return fmt.Errorf("%w (change or omit --chdir)", err)

@@ -21,19 +21,19 @@ import (
 
 // loadSpark loads the Spark installations and the secret.
 func (w *Worker) loadSpark(ctx context.Context, p *parts) (err error) {
-	p.spark.User = p.user
+	p.spark.ShuffleService = w.cfg.Spark.ShuffleService
 	p.spark.Node = launch.Node{Host: model.SparkHost(w.cfg.Advertise), Bind: model.SparkHost(w.cfg.Bind)}
 	if p.spark.Node.Secret, err = config.ReadSparkSecret(w.cfg.Spark.SecretFile); err != nil {
 		return err
 	}
 	p.spark.Node.Encrypt = p.spark.Node.Secret != "" && w.deps.ServerTLS != nil
-	environ := p.user.Environ(w.deps.Environ)
+	environ := p.accounts.Setup().Environ(p.accounts.Environ(w.deps.Environ))
 	homes := w.cfg.Spark.Homes
 	if home := launch.ParseEnv(environ)["SPARK_HOME"]; len(homes) == 0 && home != "" {
 		homes = []string{home}
 	}
 	for _, home := range homes {
-		in, err := launch.Load(ctx, home, environ, p.user.Configure)
+		in, err := launch.Load(ctx, home, environ, p.accounts.Setup().Configure)
 		if err != nil && len(w.cfg.Spark.Homes) == 0 { // a stale variable must not stop a worker that runs other work
 			w.log.Warn("ignoring SPARK_HOME; this worker cannot run Spark", "err", err)
 			break
@@ -53,15 +53,15 @@ func (w *Worker) loadSpark(ctx context.Context, p *parts) (err error) {
 	return nil
 }
 
-// CheckSpark verifies that a worker with this binary and environment can load its Spark
-// installations.
-func (c Config) CheckSpark(ctx context.Context, binary string, environ []string) error {
-	user, err := c.account(binary)
+// Check verifies that a worker with this binary and environment can use its accounts safely and load
+// its Spark installations. It has no side effects.
+func (c Config) Check(ctx context.Context, binary string, environ []string) error {
+	accounts, err := c.accounts(ctx, binary)
 	if err != nil {
 		return err
 	}
 	w := &Worker{cfg: c, deps: Deps{Environ: environ}, log: hclog.NewNullLogger()}
-	return w.loadSpark(ctx, &parts{user: user})
+	return w.loadSpark(ctx, &parts{accounts: accounts})
 }
 
 // labels returns the configured labels and those of the Spark installations.

@@ -20,7 +20,7 @@ import (
 func (w *Worker) applyStandalone(p *parts) error {
 	warned := make(map[string]bool) // installations may share a configuration directory
 	for i, in := range p.spark.Installed {
-		s := standalone.Read(standalone.Worker, in.Env, p.user.Open)
+		s := standalone.Read(standalone.Worker, in.Env, p.accounts.Setup().Open)
 		in.DefaultLocalDirs = s.Get("spark.local.dir")
 		if i == 0 {
 			if err := w.applyCapacity(s); err != nil {

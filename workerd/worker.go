@@ -19,7 +19,6 @@ import (
 
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/gossip"
-	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/lifecycle"
 	"github.com/hearthd/hearth/internal/tlsconf"
@@ -92,7 +91,7 @@ func (w *Worker) Control() (admin.Worker, error) {
 
 // parts holds the components created during startup.
 type parts struct {
-	user       *workdir.Account
+	accounts   *workdir.Accounts
 	spark      workdir.Spark
 	keptAge    time.Duration // of finished applications' directories; 0 selects the default
 	id         *state.Identity
@@ -128,7 +127,7 @@ type step struct {
 // steps returns the startup steps in order. They are undone in reverse.
 func (w *Worker) steps() []step {
 	return []step{
-		{"user", w.findUser, nil},
+		{"accounts", w.openAccounts, nil},
 		{"Spark", w.loadSpark, nil},
 		{"identity", w.openIdentity, func(p *parts) error { return p.id.Close() }},
 		{"control socket", w.openControl, func(p *parts) error { return closeControl(p.control, w.cfg.DataDir) }},
@@ -140,7 +139,7 @@ func (w *Worker) steps() []step {
 		{"gossip", w.startGossip, func(p *parts) error { return p.gossip.Close() }},
 		{"offer", w.makeOffer, nil},
 		{"artifacts", w.openArtifacts, func(p *parts) error { p.artifacts.Close(); return nil }},
-		{"run_as permissions", func(_ context.Context, p *parts) error { return w.admitUser(p) }, nil},
+		{"work directory permissions", func(_ context.Context, p *parts) error { return admitAccounts(p) }, nil},
 		{"supervisor", w.startSupervisor, func(p *parts) error { return p.supervisor.close() }},
 	}
 }
@@ -214,35 +213,6 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	return err
 }
 
-// findUser must run before anything is written to paths that the run_as user might control.
-func (w *Worker) findUser(_ context.Context, p *parts) (err error) {
-	if p.user, err = w.cfg.account(w.deps.ExecutorExe[0]); p.user == nil {
-		return err
-	}
-	w.log.Info("executors and drivers run as another user", "user", p.user.Name, "uid", p.user.UID)
-	return w.prepareForUser(p)
-}
-
-// prepareForUser creates the directories so that the run_as user, if any, cannot control them.
-func (w *Worker) prepareForUser(p *parts) error {
-	if p.user == nil {
-		return nil
-	}
-	if err := errors.Join(workdir.MkdirTraversable(w.cfg.WorkDir), datadir.Prepare(w.cfg.DataDir)); err != nil {
-		return err
-	}
-	// Check again: in a world-writable parent, the user could have created a directory first.
-	return w.cfg.CheckRunAs(w.deps.ExecutorExe[0])
-}
-
-// admitUser lets the run_as user traverse the work directory.
-func (w *Worker) admitUser(p *parts) error {
-	if p.user == nil {
-		return nil
-	}
-	return os.Chmod(p.dir.Path(), workdir.TraverseMode)
-}
-
 func (w *Worker) openIdentity(_ context.Context, p *parts) (err error) {
 	_ = os.Remove(filepath.Join(w.cfg.DataDir, reserveFile)) // the first successful disk check creates it
 	p.id, err = state.OpenIdentity(w.cfg.DataDir, time.Now())
@@ -250,7 +220,7 @@ func (w *Worker) openIdentity(_ context.Context, p *parts) (err error) {
 		return err
 	}
 	w.log = w.log.With("worker", p.id.ID)
-	if os.Geteuid() == 0 && p.user == nil {
+	if os.Geteuid() == 0 && p.accounts == nil {
 		w.log.Warn("executors will run as root; set worker.run_as to use another user")
 	}
 	if p.ports, err = state.TakePorts(w.cfg.DataDir); err != nil {
@@ -376,13 +346,13 @@ func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 		GRPCAddr: w.advertised(p.grpcL), SerfAddr: p.gossip.AdvertiseAddr(), HTTPAddr: w.advertised(p.httpL),
 		Cores: int(cores.Value), MemoryMiB: memory.Value,
 		Resources: resources, Labels: labels, Version: w.cfg.Version,
-		CoresTotal: int(machine.Cores(0).Value), MemoryTotalMiB: total.Value,
+		CoresTotal: int(machine.Cores(0).Value), MemoryTotalMiB: total.Value, SharedAccount: !w.cfg.OwnerAccounts,
 	}
 	return nil
 }
 
 func (w *Worker) openArtifacts(_ context.Context, p *parts) (err error) {
-	p.artifacts, err = fetch.Open(filepath.Join(p.dir.Path(), workdir.ArtifactsDir), w.cfg.ArtifactCacheBytes, w.log.Named("artifacts"), p.user.Open)
+	p.artifacts, err = fetch.Open(filepath.Join(p.dir.Path(), workdir.ArtifactsDir), w.cfg.ArtifactCacheBytes, w.log.Named("artifacts"))
 	if err == nil && w.deps.Network != nil {
 		p.artifacts.SetDialer(w.deps.Network.Dial)
 	}
@@ -411,15 +381,14 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		table: reconcile.NewTable(w.log, p.journal.Journal, reports), dir: p.dir, masters: p.masters, supervisor: p.supervisor,
 		leases: session.NewLeaseTracker(w.deps.SinceBoot),
 		launcher: &workdir.Launcher{
-			Worker: p.id.ID, Dir: p.dir, Executor: slices.Clone(w.deps.ExecutorExe), Environ: p.user.Environ(w.deps.Environ),
-			LogURL: w.webURL(p), DriverTLS: drivers, Spark: p.spark, GPUs: len(p.offer.Resources["gpu"]) > 0,
+			Worker: p.id.ID, Dir: p.dir, Executor: slices.Clone(w.deps.ExecutorExe), Environ: p.accounts.Environ(w.deps.Environ),
+			Accounts: p.accounts, LogURL: w.webURL(p), DriverTLS: drivers, Spark: p.spark, GPUs: len(p.offer.Resources["gpu"]) > 0,
 		},
 		artifacts:  p.artifacts,
 		masterDial: rpc.DialConfig{TLS: w.deps.ClientTLS, Dial: w.dialer(), Principal: string(p.id.ID)},
 		disks:      w.diskChecker(p),
 		dataDir:    w.cfg.DataDir,
 		dirGuard:   hang.NewGuard(workDirTimeout),
-		user:       p.user,
 		dial:       w.dialTCP,
 		metrics:    newMetrics(w.cfg.Version, w.deps.Certificate),
 		cleanup:    cleanup,

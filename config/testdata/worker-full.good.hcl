@@ -26,4 +26,7 @@ worker {
   work_budget = "40g"
   artifact_cache = "512m"
   run_as    = "hearth-jobs"
+  min_uid   = 500
+
+  shared_account = true
 }

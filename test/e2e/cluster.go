@@ -233,7 +233,7 @@ func (c *Cluster) launchOn(t testing.TB, old *Node, at localcluster.Endpoints) *
 		}
 	} else {
 		args = append(args, "--masters", c.MasterList, "--join", strings.Join(join, ","), "--cores", s[5], "--memory", s[7])
-		args = slices.Concat(args, c.size.sparkArgs(), []string{"--spark-class-sharing=false"}, c.WorkerArgs) // as in the demo
+		args = slices.Concat(args, c.size.sparkArgs(), []string{"--spark-class-sharing=false", "--shared-account"}, c.WorkerArgs) // as in the demo
 	}
 	cmd := exec.Command(c.Binary, slices.Concat(args, c.TLSArgs(old), old.Flags)...)
 	cmd.Env = CleanEnv("DEMO_OF_HEARTH=" + c.Dir)

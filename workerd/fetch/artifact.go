@@ -216,7 +216,7 @@ func (d *download) restart() error {
 
 // copy reads a local file. A link would let the file's owner change it after verification.
 func (d *download) copy(path string) error {
-	in, err := d.cache.openLocal(path)
+	in, err := d.artifact.owner.Open(path)
 	if err != nil {
 		return err
 	}

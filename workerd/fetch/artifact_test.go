@@ -45,7 +45,7 @@ func fetchArtifact(t *testing.T, c *Cache, a model.Artifact) ([]byte, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	path, release, err := c.Artifact(ctx, a, func() {})
+	path, release, err := c.Artifact(ctx, a, anyone, func() {})
 	if err != nil {
 		return nil, err
 	}
@@ -266,7 +266,7 @@ func timedFetch(t *testing.T, c *Cache, url string, data []byte) (time.Duration,
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*ArtifactTimeout)
 	defer cancel()
-	_, release, err := c.Artifact(ctx, artifactAt(url, data), func() {})
+	_, release, err := c.Artifact(ctx, artifactAt(url, data), anyone, func() {})
 	if err == nil {
 		release()
 	} else if left := c.files(t); len(left) != 0 {

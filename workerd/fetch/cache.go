@@ -44,15 +44,14 @@ const (
 
 var errClosed = errors.New("the worker has stopped")
 
-// Cache stores artifacts by SHA-256 digest. A file gets its final name only
+// Cache stores artifacts by owner and SHA-256 digest. A file gets its final name only
 // after it is complete and verified. Concurrent requests for a digest share one transfer. Files
 // survive restarts, and unused ones are evicted in LRU order. Safe for concurrent use.
 type Cache struct {
-	dir       string
-	budget    int64
-	log       hclog.Logger
-	http      *http.Client
-	openLocal func(path string) (*os.File, error)
+	dir    string
+	budget int64
+	log    hclog.Logger
+	http   *http.Client
 	// verifying lets concurrent launches share one digest check, by key.
 	verifying singleflight.Group
 
@@ -65,8 +64,8 @@ type Cache struct {
 }
 
 // Open opens a cache of budget bytes in dir, creating it if necessary, and removes
-// incomplete downloads. openLocal opens the local paths named in launch requests.
-func Open(dir string, budget int64, log hclog.Logger, openLocal func(path string) (*os.File, error)) (*Cache, error) {
+// incomplete downloads.
+func Open(dir string, budget int64, log hclog.Logger) (*Cache, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create download cache: %w", err)
 	}
@@ -83,7 +82,7 @@ func Open(dir string, budget int64, log hclog.Logger, openLocal func(path string
 		}
 	}
 	c := &Cache{
-		dir: dir, budget: budget, log: log, openLocal: openLocal,
+		dir: dir, budget: budget, log: log,
 		http:      &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}},
 		transfers: make(map[string]*transfer), pins: make(map[string]int),
 	}
@@ -100,32 +99,46 @@ func (c *Cache) Close() {
 // request is an artifact that a launch needs.
 type request struct {
 	model.Artifact
+	owner   Owner
 	key     string  // the file name in the cache
 	source  string  // launches with the same source fail together
 	masters Masters // set if the artifact is uploaded
 }
 
-// keyOf keeps uploads apart, or any URL with the right digest would yield another user's upload. Users
-// can share an uploaded entry, because the leader checks that each of them has uploaded the file.
-func keyOf(a model.Artifact) string {
-	if a.Uploaded() {
-		return a.SHA256 + uploadSuffix
+// Owner is the user for whom an artifact is fetched.
+type Owner struct {
+	// Name is empty if it is not verified. Owners share no cached files, because knowing a digest does not
+	// prove access to the content.
+	Name string
+	// Open opens a local file with the user's permissions.
+	Open func(path string) (*os.File, error)
+}
+
+// keyOf also keeps uploads apart, or among unverified users any URL with the right digest would yield one.
+func keyOf(a model.Artifact, owner string) string {
+	key := a.SHA256
+	if owner != "" {
+		digest := sha256.Sum256([]byte(owner))
+		key += "." + hex.EncodeToString(digest[:16])
 	}
-	return a.SHA256
+	if a.Uploaded() {
+		key += uploadSuffix
+	}
+	return key
 }
 
 // Upload is like Artifact for a file that the masters store.
-func (c *Cache) Upload(ctx context.Context, a model.Artifact, from Masters, fetching func()) (path string, release func(), err error) {
+func (c *Cache) Upload(ctx context.Context, a model.Artifact, owner Owner, from Masters, fetching func()) (path string, release func(), err error) {
 	// A process's credential ends with it, so each process is a source of its own.
-	return c.get(ctx, request{Artifact: a, key: keyOf(a), source: from.Ref.String(), masters: from}, fetching)
+	return c.get(ctx, request{Artifact: a, owner: owner, key: keyOf(a, owner.Name), source: from.Ref.String(), masters: from}, fetching)
 }
 
 // Artifact blocks until a, which has a URL, is cached and returns its path.
 // The file is pinned until release is called.
 // fetching is called once on a cache miss. Canceling ctx stops the wait, but the transfer continues
 // unless it blocks a launch with another URL.
-func (c *Cache) Artifact(ctx context.Context, a model.Artifact, fetching func()) (path string, release func(), err error) {
-	return c.get(ctx, request{Artifact: a, key: keyOf(a), source: a.URL}, fetching)
+func (c *Cache) Artifact(ctx context.Context, a model.Artifact, owner Owner, fetching func()) (path string, release func(), err error) {
+	return c.get(ctx, request{Artifact: a, owner: owner, key: keyOf(a, owner.Name), source: a.URL}, fetching)
 }
 
 func (c *Cache) get(ctx context.Context, a request, fetching func()) (path string, release func(), err error) {
@@ -349,9 +362,9 @@ func (c *Cache) reserve(f *transfer, bytes int64) error {
 }
 
 // Progress returns the received and expected bytes of a transfer in flight. Unknown values are 0.
-func (c *Cache) Progress(a model.Artifact) (got, size int64, inFlight bool) {
+func (c *Cache) Progress(a model.Artifact, owner string) (got, size int64, inFlight bool) {
 	c.mu.Lock()
-	f := c.transfers[keyOf(a)]
+	f := c.transfers[keyOf(a, owner)]
 	c.mu.Unlock()
 	if f == nil {
 		return 0, 0, false

@@ -25,10 +25,12 @@ import (
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
+// anyone is an unverified owner on a worker that does not switch users.
+var anyone = Owner{Open: (*workdir.Account)(nil).Open}
+
 func testCache(t *testing.T, budget int64) *Cache {
 	t.Helper()
-	var ownUser *workdir.Account
-	c, err := Open(filepath.Join(t.TempDir(), workdir.ArtifactsDir), budget, testLogger(t), ownUser.Open)
+	c, err := Open(filepath.Join(t.TempDir(), workdir.ArtifactsDir), budget, testLogger(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,12 +80,12 @@ func TestCache_SurvivesRestart(t *testing.T) {
 	if _, err := fetchArtifact(t, c, a); err != nil {
 		t.Fatal(err)
 	}
-	again, err := Open(c.dir, 1<<20, testLogger(t), nil)
+	again, err := Open(c.dir, 1<<20, testLogger(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer again.Close()
-	_, release, err := again.Artifact(t.Context(), a, func() { t.Error("cache miss after a restart") })
+	_, release, err := again.Artifact(t.Context(), a, anyone, func() { t.Error("cache miss after a restart") })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +146,7 @@ func TestCache_EvictsLeastRecentlyUsed(t *testing.T) {
 	c := servedCache(t, 3500, func(r *http.Request) ([]byte, error) { return bytes.Repeat([]byte(r.Host), 1000), nil })
 	pin := func(name string) (path string, release func()) {
 		t.Helper()
-		path, release, err := c.Artifact(t.Context(), artifact(name), func() {})
+		path, release, err := c.Artifact(t.Context(), artifact(name), anyone, func() {})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -196,7 +198,7 @@ func TestCache_RemovesPartialFilesOnOpen(t *testing.T) {
 	if err := os.WriteFile(part, []byte("half"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c, err := Open(dir, 1<<20, testLogger(t), nil)
+	c, err := Open(dir, 1<<20, testLogger(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -214,7 +216,7 @@ func TestCache_TransferOutlivesWaiter(t *testing.T) {
 		return data, nil
 	})
 	ctx, cancel := context.WithCancelCause(t.Context())
-	_, _, err := c.Artifact(ctx, a, func() { cancel(reconcile.ErrKilledDuringFetch) })
+	_, _, err := c.Artifact(ctx, a, anyone, func() { cancel(reconcile.ErrKilledDuringFetch) })
 	if !errors.Is(err, reconcile.ErrKilledDuringFetch) || !strings.Contains(err.Error(), "download incomplete") {
 		t.Errorf("err = %v", err)
 	}
@@ -224,32 +226,21 @@ func TestCache_TransferOutlivesWaiter(t *testing.T) {
 	}
 }
 
-func TestAccount_RestrictsLocalFetch(t *testing.T) {
-	u, dir := testAccount(t)
-	data := []byte("the worker's key")
-	key := dir + "/key"
-	if err := errors.Join(os.WriteFile(key, data, 0o600), os.Chmod(key, 0o640)); err != nil {
+func TestCache_DigestYieldsNothingToAnotherOwner(t *testing.T) {
+	data, path := []byte("ann's data"), filepath.Join(t.TempDir(), "data")
+	if err := os.WriteFile(path, data, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := testCache(t, 1<<20)
-	c.openLocal = u.Open
-	if _, err := fetchArtifact(t, c, artifactAt("file://"+key, data)); !errors.Is(err, fs.ErrPermission) {
-		t.Errorf("got %v, want ErrPermission", err)
-	}
-}
-
-// testAccount returns the user "nobody" and a root-owned directory that it can traverse.
-func testAccount(t *testing.T) (u *workdir.Account, dir string) {
-	t.Helper()
-	u, err := workdir.LookupAccount("nobody", os.Geteuid())
-	if err != nil {
-		t.Skip(err)
-	}
-	dir = t.TempDir()
-	if err := errors.Join(os.Chmod(filepath.Dir(dir), workdir.TraverseMode), os.Chmod(dir, workdir.TraverseMode)); err != nil {
+	c, a := testCache(t, 1<<20), artifactAt("file://"+path, data)
+	if _, _, err := c.Artifact(t.Context(), a, Owner{Name: "ann", Open: os.Open}, func() {}); err != nil {
 		t.Fatal(err)
 	}
-	return u, dir
+	denied := func(string) (*os.File, error) { return nil, fs.ErrPermission }
+	for name, want := range map[string]error{"ann": nil, "bob": fs.ErrPermission, "": fs.ErrPermission} {
+		if _, _, err := c.Artifact(t.Context(), a, Owner{Name: name, Open: denied}, func() {}); !errors.Is(err, want) {
+			t.Errorf("owner %q: got %v, want %v", name, err, want)
+		}
+	}
 }
 
 func testLogger(t *testing.T) hclog.Logger {
@@ -261,13 +252,13 @@ func TestClose_DoesNotWaitForBlockedCopy(t *testing.T) {
 		a := artifactAt("file:///mnt/program", []byte("on a hung mount"))
 		c, mounted := testCache(t, 1<<20), make(chan struct{})
 		defer close(mounted)
-		c.openLocal = func(string) (*os.File, error) {
+		blocked := Owner{Open: func(string) (*os.File, error) {
 			<-mounted
 			return nil, os.ErrNotExist
-		}
+		}}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, _, err := c.Artifact(ctx, a, func() {}); !errors.Is(err, context.DeadlineExceeded) {
+		if _, _, err := c.Artifact(ctx, a, blocked, func() {}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v, want a timeout", err)
 		}
 		c.Close() // synctest fails on a deadlock

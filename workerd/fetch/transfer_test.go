@@ -22,7 +22,7 @@ import (
 func waitFor(ctx context.Context, c *Cache, a model.Artifact) <-chan error {
 	done := make(chan error, 1)
 	go func() {
-		_, release, err := c.Artifact(ctx, a, func() {})
+		_, release, err := c.Artifact(ctx, a, anyone, func() {})
 		if err == nil {
 			release()
 		}
@@ -60,11 +60,11 @@ func TestTransfer_FallsBackToOwnURL(t *testing.T) {
 	c := testCache(t, 1<<20)
 	failed := make(chan error)
 	go func() {
-		_, _, err := c.Artifact(t.Context(), artifactAt(url+"?expired", data), func() { close(first) })
+		_, _, err := c.Artifact(t.Context(), artifactAt(url+"?expired", data), anyone, func() { close(first) })
 		failed <- err
 	}()
 	<-first
-	if _, _, err := c.Artifact(t.Context(), artifactAt(url+"?valid", data), func() { close(second) }); err != nil {
+	if _, _, err := c.Artifact(t.Context(), artifactAt(url+"?valid", data), anyone, func() { close(second) }); err != nil {
 		t.Errorf("the good URL: %v", err)
 	}
 	if err := <-failed; !errors.Is(err, model.ErrNotFound) {
@@ -122,16 +122,16 @@ func TestTransfer_BlockedCopyYields(t *testing.T) {
 		data, mounted := []byte("one artifact"), make(chan struct{})
 		defer close(mounted)
 		c := servedCache(t, 1<<20, func(*http.Request) ([]byte, error) { return data, nil })
-		c.openLocal = func(string) (*os.File, error) {
+		blocked := Owner{Open: func(string) (*os.File, error) {
 			<-mounted
 			return nil, os.ErrNotExist
-		}
+		}}
 		for _, tc := range []struct {
 			url  string
 			want error
 		}{{"file:///mnt/program", context.DeadlineExceeded}, {"http://host/program", nil}} {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			if _, _, err := c.Artifact(ctx, artifactAt(tc.url, data), func() {}); !errors.Is(err, tc.want) {
+			if _, _, err := c.Artifact(ctx, artifactAt(tc.url, data), blocked, func() {}); !errors.Is(err, tc.want) {
 				t.Errorf("%s: got %v, want %v", tc.url, err, tc.want)
 			}
 			cancel()

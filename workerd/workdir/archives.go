@@ -5,6 +5,7 @@ package workdir
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -40,6 +41,9 @@ func (l *Launcher) CreateArchives(ctx context.Context, log hclog.Logger) {
 	var keep []string
 	for _, in := range l.Spark.Installed {
 		name, err := in.ArchiveName()
+		if user := l.Accounts.Setup(); user != nil { // an archive from a shared account cannot be trusted
+			name = fmt.Sprintf("%d-%s", user.UID, name)
+		}
 		path := filepath.Join(l.Dir.path, archivesDir, name)
 		if _, missing := os.Stat(path); err == nil && missing != nil {
 			log.Info("creating class-data-sharing archive", "home", in.Home)
@@ -62,8 +66,8 @@ func (l *Launcher) CreateArchives(ctx context.Context, log hclog.Logger) {
 }
 
 func (l *Launcher) createArchive(ctx context.Context, in *launch.Installation, path string) error {
-	user, build := l.Spark.User, path+".build"
-	if err := errors.Join(MkdirTraversable(filepath.Dir(path)), os.RemoveAll(build), os.Mkdir(build, 0o700)); err != nil {
+	user, build := l.Accounts.Setup(), path+".build"
+	if err := errors.Join(l.Accounts.MkdirTrusted(filepath.Dir(path)), os.RemoveAll(build), os.Mkdir(build, 0o700)); err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(build) }() // the next start removes what is left
@@ -72,11 +76,15 @@ func (l *Launcher) createArchive(ctx context.Context, in *launch.Installation, p
 	}
 	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 	defer cancel()
-	made, err := in.CreateArchive(ctx, build, user.Configure)
+	var made string
+	err := l.Accounts.withPasswd(user, func() (err error) {
+		made, err = in.CreateArchive(ctx, build, user.Configure)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	// Copy it, so that the run_as user cannot change it later. A JVM crashes on a truncated archive,
+	// Copy it, so that only the worker can change it later. A JVM crashes on a truncated archive,
 	// so it must be on disk before it gets its name.
 	src, err := user.Open(made)
 	if err != nil {

@@ -34,9 +34,8 @@ type Dir struct {
 	path string
 	open atomic.Pointer[openDir] // replaced by Reopen
 
-	apps       sync.Mutex                      // serializes createApp and linkLocalDir
-	localRoots sync.Map                        // a *hang.Guard for each directory in SPARK_LOCAL_DIRS
-	mkdirAll   func(string, fs.FileMode) error // for those directories; tests replace it
+	apps       sync.Mutex // serializes createApp and linkLocalDir
+	localRoots sync.Map   // a *hang.Guard for each directory in SPARK_LOCAL_DIRS
 }
 
 // Open creates path with mode 0700 if necessary and locks it.
@@ -45,7 +44,7 @@ func Open(path string) (*Dir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open work directory: %w", err)
 	}
-	w := &Dir{path: path, mkdirAll: os.MkdirAll}
+	w := &Dir{path: path}
 	if err := w.Reopen(); err != nil {
 		return nil, err
 	}

@@ -14,7 +14,6 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
@@ -78,9 +77,8 @@ func (d *DriverTLS) write(dir string, o *wire.LaunchRequest) (string, error) {
 	return filepath.Join(dir, driverTLSDir), nil
 }
 
-// Refresh replaces a driver's CA bundle if it is out of date. The driver controls its
-// directory, so the file is written with the permissions of user.
-func (d *DriverTLS) Refresh(dir *Dir, user *Account, ref model.ExecutorRef) error {
+// Refresh replaces a driver's CA bundle if it is out of date.
+func (d *DriverTLS) Refresh(dir *Dir, ref model.ExecutorRef) error {
 	rel, err := RefPath(ref)
 	if err != nil {
 		return err
@@ -95,5 +93,5 @@ func (d *DriverTLS) Refresh(dir *Dir, user *Account, ref model.ExecutorRef) erro
 	if err := errors.Join(err, f.Close()); err != nil || bytes.Equal(has, want) {
 		return err
 	}
-	return user.impersonate(func() error { return atomicfile.Write(filepath.Join(dir.path, rel), want, 0o600) })
+	return replaceFile(dir.root(), rel, want)
 }

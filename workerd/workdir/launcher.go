@@ -49,6 +49,7 @@ const maxHeaderArgBytes = 32 << 10
 type Launcher struct {
 	Worker    model.WorkerID
 	Dir       *Dir
+	Accounts  *Accounts
 	Executor  []string // executor command for applications with a driver
 	Environ   []string // the worker's environment
 	LogURL    string   // "http://host:port", "" without a web server
@@ -80,9 +81,9 @@ func (c command) preamble() string {
 	return strings.Join(lines, "")
 }
 
-func (l *Launcher) command(o *wire.LaunchRequest, dir string) (command, error) {
+func (l *Launcher) command(o *wire.LaunchRequest, user *Account, dir string) (command, error) {
 	if o.Spec.UsesSpark() {
-		return l.sparkCommand(o, dir)
+		return l.sparkCommand(o, user, dir)
 	}
 	c := command{argv: o.Spec.Command.Argv, inherited: l.Environ, env: o.Spec.Command.Env, files: o.Spec.Files, limitMiB: o.MemoryMiB}
 	if o.Spec.Kind == model.KindTasks {
@@ -95,16 +96,17 @@ func (l *Launcher) command(o *wire.LaunchRequest, dir string) (command, error) {
 }
 
 // Prepare creates the executor's directory and files and returns the request for the supervisor.
-// masters is the default if o lists no master addresses.
-func (l *Launcher) Prepare(o *wire.LaunchRequest, masters []string) (supervisor.StartRequest, error) {
+// masters is the default if o lists no master addresses. Assign must follow.
+func (l *Launcher) Prepare(o *wire.LaunchRequest, user *Account, masters []string) (supervisor.StartRequest, error) {
 	dir, err := l.Dir.create(o.Ref)
 	if err != nil {
 		return supervisor.StartRequest{}, err
 	}
-	c, err := l.command(o, dir)
+	c, err := l.command(o, user, dir)
 	if err != nil {
 		return supervisor.StartRequest{}, err
 	}
+	c.inherited = user.Environ(c.inherited)
 	if err := writeFiles(dir, o.Secret, c.files); err != nil {
 		return supervisor.StartRequest{}, fmt.Errorf("prepare %s: %w", o.Ref, err)
 	}
@@ -140,6 +142,23 @@ func (l *Launcher) Prepare(o *wire.LaunchRequest, masters []string) (supervisor.
 		MemoryLimitMiB: c.limitMiB,
 		Leased:         o.Spec.Disconnect.Singleton(),
 	}, nil
+}
+
+// Assign makes req run as user and gives it the executor directory and the scratch directory. It must be
+// the last preparation step, because the user can then plant symlinks. The application's directory stays
+// root's, so that neither directory can be replaced.
+func (l *Launcher) Assign(o *wire.LaunchRequest, user *Account, req *supervisor.StartRequest) error {
+	if user == nil {
+		return nil
+	}
+	req.RunAs = l.Accounts.credentials(user)
+	err := errors.Join(
+		l.Accounts.provision(user), user.mkdirPrivate(l.Dir.scratch(o.Ref.App), l.blockReader(o)), user.give(filepath.Dir(req.Stdout)),
+	)
+	if err != nil {
+		return fmt.Errorf("prepare the directories of user %s: %w", user.Name, err)
+	}
+	return nil
 }
 
 // writeFiles writes the secret and the application's files. It never overwrites a file or writes

@@ -49,7 +49,7 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 			Files:   []model.File{{Name: "bin/run.sh", Mode: 0o750, Data: []byte("#!")}, {Name: "conf", Mode: 0o400}},
 		},
 	}
-	got, err := l.Prepare(o, []string{"other:1"})
+	got, err := l.Prepare(o, nil, []string{"other:1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 			t.Errorf("%q: %v, %v; want mode %o", path, info, err, mode)
 		}
 	}
-	if _, err := l.Prepare(o, nil); err == nil {
+	if _, err := l.Prepare(o, nil, nil); err == nil {
 		t.Error("the same executor was prepared twice")
 	}
 }
@@ -113,7 +113,7 @@ func TestLauncher_DriverResources(t *testing.T) {
 	l := &Launcher{Worker: "worker-20261130061500-00000000", Dir: w, Bind: "0.0.0.0", Advertise: "w1.example"}
 	id := model.DriverID("driver-20261130061500-0001")
 	spec := model.DriverSpec{Name: "d", Cores: 1, MemoryMiB: 64, Command: model.Command{Argv: []string{"run"}}}
-	got, err := l.Prepare(&wire.LaunchRequest{Ref: id.Ref(2), Cores: 1, MemoryMiB: 64, Resources: model.Resources{"gpu": {"1"}}, Spec: spec.Launch()}, nil)
+	got, err := l.Prepare(&wire.LaunchRequest{Ref: id.Ref(2), Cores: 1, MemoryMiB: 64, Resources: model.Resources{"gpu": {"1"}}, Spec: spec.Launch()}, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +155,7 @@ func TestLauncher_RejectsInvalidRequests(t *testing.T) {
 				o.Spec.Command.Argv = []string{"true"}
 			}
 			o.Spec.Kind = model.KindService
-			if _, err := l.Prepare(o, nil); err == nil {
+			if _, err := l.Prepare(o, nil, nil); err == nil {
 				t.Error("Prepare succeeded, want an error")
 			}
 		})
@@ -236,7 +236,7 @@ func TestLauncher_DriverEnvironment(t *testing.T) {
 	l := &Launcher{Worker: "worker-20261130061500-00000000", Dir: w, Environ: []string{"HEARTH_DRIVER_ID=forged"}}
 	id := model.DriverID("driver-20261130061500-0007")
 	spec := model.DriverSpec{Name: "d", Cores: 1, MemoryMiB: 64, Command: model.Command{Argv: []string{"./driver"}}}
-	req, err := l.Prepare(&wire.LaunchRequest{Ref: id.Ref(2), Spec: spec.Launch(), Cores: 1, MemoryMiB: 64, MasterAddr: []string{"m1:1", "m2:2", "m3:3"}}, nil)
+	req, err := l.Prepare(&wire.LaunchRequest{Ref: id.Ref(2), Spec: spec.Launch(), Cores: 1, MemoryMiB: 64, MasterAddr: []string{"m1:1", "m2:2", "m3:3"}}, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,8 +16,6 @@ import (
 	"time"
 	"unicode"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/supervisor/logfile"
@@ -172,23 +170,27 @@ func (t *tail) open(after fs.FileInfo) error {
 	return nil
 }
 
-// openRegular opens name only if it is a regular file. The executor controls its directory and
-// could substitute a symlink or FIFO.
+// openRegular opens name only if it is a regular file of the directory's user. The executor controls its
+// directory and could substitute a symlink, a FIFO, or a file that it can move but not read.
 func openRegular(root *os.Root, name string) (*os.File, fs.FileInfo, error) {
-	dir, err := root.OpenFile(filepath.Dir(name), os.O_RDONLY|unix.O_DIRECTORY, 0)
+	dir, err := openSubdir(root, filepath.Dir(name))
 	if err != nil {
 		return nil, nil, err
 	}
-	defer func() { _ = dir.Close() }()
-	// os.Root follows symlinks within the root even with O_NOFOLLOW.
-	fd, err := unix.Openat(int(dir.Fd()), filepath.Base(name), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	defer dir.Close()
+	f, err := openNoFollow(dir, filepath.Base(name), readFlags)
 	if err != nil {
-		return nil, nil, &fs.PathError{Op: "open", Path: name, Err: err}
+		return nil, nil, err
 	}
-	f := os.NewFile(uintptr(fd), name)
+	parent, parentErr := dir.Stat()
 	info, err := f.Stat()
-	if err == nil && !info.Mode().IsRegular() {
+	switch err = errors.Join(parentErr, err); {
+	case err != nil:
+	case !info.Mode().IsRegular():
 		err = fmt.Errorf("%s is not a regular file: %w", name, model.ErrRejected)
+	case owner(parent) != os.Geteuid() && owner(parent) != owner(info):
+		// It counts as missing, because a new log is root's until the supervisor hands it over.
+		err = fmt.Errorf("%s belongs to another user: %w", name, fs.ErrNotExist)
 	}
 	if err != nil {
 		_ = f.Close()

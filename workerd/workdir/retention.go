@@ -128,7 +128,8 @@ func (w *Dir) prune(ctx context.Context, now time.Time, keep retention, inUse fu
 			sizes[i] = w.size(ctx, a.name)
 			k.Ended += sizes[i]
 		}
-		k.Live = max(0, w.size(ctx, ".")-w.size(ctx, ArtifactsDir)-k.Ended) // the cache has its own budget
+		// The cache has its own budget. A large home directory must not displace everyone's logs.
+		k.Live = max(0, w.size(ctx, ".")-w.size(ctx, ArtifactsDir)-w.size(ctx, homesDir)-k.Ended)
 	}
 	var errs []error
 	for i := len(finished) - 1; i >= 0 && ctx.Err() == nil; i-- {

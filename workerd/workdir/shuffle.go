@@ -31,9 +31,10 @@ type ShuffleService struct {
 	// Request starts the service. Its key changes with the configuration.
 	Request supervisor.StartRequest
 
-	dir   *Dir
-	user  *Account
-	files []model.File
+	dir      *Dir
+	accounts *Accounts
+	user     *Account
+	files    []model.File
 }
 
 // ShuffleService returns the shuffle service of the first Spark installation. It serves the
@@ -45,27 +46,33 @@ func (l *Launcher) ShuffleService(port int) *ShuffleService {
 		conf.LocalDirs = append(conf.LocalDirs, other.LocalDirs()...)
 	}
 	p := in.ShuffleService(conf, l.Spark.Node)
-	env := maps.Clone(in.Env)
+	user := l.Accounts.Shuffle()
+	env := launch.ParseEnv(user.Environ(in.Env.List()))
 	maps.DeleteFunc(env, func(name, _ string) bool { return strings.HasPrefix(name, envPrefix) })
 	maps.Copy(env, p.Env)
 	maps.Copy(env, launch.Env{supervisor.EnvWorkerID: string(l.Worker), supervisor.EnvAppID: ShuffleName, supervisor.EnvExecutorID: "0"})
 	digest := sha256.Sum256(fmt.Append(nil, in.Version, p.Argv, env.List(), p.Files))
-	s := &ShuffleService{dir: l.Dir, user: l.Spark.User, files: p.Files, Request: supervisor.StartRequest{
+	return &ShuffleService{dir: l.Dir, accounts: l.Accounts, user: user, files: p.Files, Request: supervisor.StartRequest{
 		Key: fmt.Sprintf("%s/%x", ShuffleName, digest[:4]), Argv: p.Argv, Env: env.List(), Dir: filepath.Join(dir, shuffleStateDir),
 		Stdout: filepath.Join(dir, "stdout"), Stderr: filepath.Join(dir, "stderr"), Header: header(p.Argv),
+		RunAs: l.Accounts.credentials(user),
 	}}
-	if s.user != nil {
-		s.Request.RunAs = s.user.credentials()
-	}
-	return s
 }
 
 // Prepare creates the service's files before each start. It keeps the recovery database.
 func (s *ShuffleService) Prepare() error {
 	root := s.dir.root()
 	errs := []error{
-		root.MkdirAll(ShuffleName, 0o700), root.Chmod(ShuffleName, TraverseMode),
+		s.accounts.provision(s.user), root.MkdirAll(ShuffleName, 0o700), root.Chmod(ShuffleName, TraverseMode),
 		dirtree.Remove(root, filepath.Join(ShuffleName, shuffleTempDir)), // a killed JVM leaves native libraries
+	}
+	if s.user != nil { // the service cannot use what it wrote under another account
+		for _, name := range []string{shuffleStateDir, "stdout", "stderr"} {
+			name = filepath.Join(ShuffleName, name)
+			if info, err := root.Lstat(name); err == nil && owner(info) != s.user.UID {
+				errs = append(errs, dirtree.Remove(root, name))
+			}
+		}
 	}
 	for _, name := range []string{shuffleStateDir, shuffleTempDir} {
 		name = filepath.Join(ShuffleName, name)

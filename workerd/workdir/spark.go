@@ -28,20 +28,21 @@ const localRootTimeout = 10 * time.Second
 
 // Spark holds what a Launcher needs for Spark executors and drivers.
 type Spark struct {
-	Installed []*launch.Installation
-	Node      launch.Node
-	User      *Account
-	Rotation  supervisor.Rotation // of executors; Spark does not rotate the output of drivers
+	Installed      []*launch.Installation
+	Node           launch.Node
+	ShuffleService bool                // the worker runs one
+	Rotation       supervisor.Rotation // of executors; Spark does not rotate the output of drivers
 }
 
 // sparkCommand returns the command of a Spark executor or driver whose directory is dir.
-func (l *Launcher) sparkCommand(o *wire.LaunchRequest, dir string) (command, error) {
+func (l *Launcher) sparkCommand(o *wire.LaunchRequest, user *Account, dir string) (command, error) {
 	in, err := launch.Select(l.Spark.Installed, o.Spec.Require)
 	if err != nil {
 		return command{}, err
 	}
-	paths := launch.Paths{Archive: l.archives.path(in), LogURL: l.LogURL + "/link/logs/" + o.Ref.String(), Open: l.Spark.User.Open}
-	if paths.LocalDirs, err = l.Dir.localDirs(o.Ref.App, in.LocalDirs(), l.Spark.User); err != nil {
+	paths := launch.Paths{Archive: l.archives.path(in), LogURL: l.LogURL + "/link/logs/" + o.Ref.String(), Open: user.Open}
+	mkdir := func(dir string) error { return l.mkdirLocal(dir, o, user) }
+	if paths.LocalDirs, err = l.Dir.localDirs(o.Ref.App, in.LocalDirs(), mkdir); err != nil {
 		return command{}, err
 	}
 	if len(o.Resources) > 0 {
@@ -57,10 +58,35 @@ func (l *Launcher) sparkCommand(o *wire.LaunchRequest, dir string) (command, err
 	}, nil
 }
 
-// localDirs returns the application's directory below each root, and creates it if necessary. Like
+// mkdirLocal creates a scratch directory in SPARK_LOCAL_DIRS. As in the work directory, its parent is root's.
+func (l *Launcher) mkdirLocal(dir string, o *wire.LaunchRequest, user *Account) error {
+	if user == nil {
+		return os.MkdirAll(dir, 0o700)
+	}
+	if err := l.Accounts.MkdirTrusted(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	if err := user.mkdirPrivate(dir, l.blockReader(o)); err != nil {
+		return err
+	}
+	if user.cannotEnter(dir) {
+		return fmt.Errorf("user %s cannot reach %s; chmod o+x its parents", user.Name, filepath.Dir(dir))
+	}
+	return nil
+}
+
+// blockReader returns the account of the shuffle service if it may have to serve the files of o.
+func (l *Launcher) blockReader(o *wire.LaunchRequest) *Account {
+	if !l.Spark.ShuffleService || o.Spec.Kind != model.KindSpark {
+		return nil
+	}
+	return l.Accounts.Shuffle()
+}
+
+// localDirs returns the application's scratch directory below each root, which mkdir creates. Like
 // Spark, it skips a root that fails or hangs, so that one bad disk does not disable the worker.
 // Without roots it returns the scratch directory.
-func (w *Dir) localDirs(app model.AppID, roots []string, user *Account) ([]string, error) {
+func (w *Dir) localDirs(app model.AppID, roots []string, mkdir func(string) error) ([]string, error) {
 	if len(roots) == 0 {
 		return []string{w.scratch(app)}, nil
 	}
@@ -69,7 +95,8 @@ func (w *Dir) localDirs(app model.AppID, roots []string, user *Account) ([]strin
 	for _, root := range roots {
 		dir, err := w.linkLocalDir(app, root)
 		if err == nil {
-			err = w.onLocalRoot(root, func() error { return user.impersonate(func() error { return w.mkdirAll(dir, 0o700) }) })
+			dir = filepath.Join(dir, scratchDir)
+			err = w.onLocalRoot(root, func() error { return mkdir(dir) })
 		}
 		if errs = append(errs, err); err == nil {
 			dirs = append(dirs, dir)

@@ -23,19 +23,19 @@ func TestLocalDirs_HungRootAffectsOnlyItself(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer w.Close()
-		w.mkdirAll = func(dir string, mode fs.FileMode) error {
-			if filepath.Dir(dir) == hung {
+		mkdir := func(dir string) error {
+			if filepath.Dir(filepath.Dir(dir)) == hung {
 				<-mounted
 				return nil
 			}
-			return os.MkdirAll(dir, mode)
+			return os.MkdirAll(dir, 0o700)
 		}
 		if err := w.createApp(string(spark)); err != nil {
 			t.Fatal(err)
 		}
 		result := make(chan []string)
 		go func() {
-			dirs, _ := w.localDirs(spark, []string{hung, healthy}, nil)
+			dirs, _ := w.localDirs(spark, []string{hung, healthy}, mkdir)
 			result <- dirs
 		}()
 		synctest.Wait()
@@ -43,13 +43,13 @@ func TestLocalDirs_HungRootAffectsOnlyItself(t *testing.T) {
 			t.Errorf("another application: %v", err)
 		}
 		dirs := <-result
-		if len(dirs) != 1 || filepath.Dir(dirs[0]) != healthy {
+		if len(dirs) != 1 || filepath.Dir(filepath.Dir(dirs[0])) != healthy {
 			t.Fatalf("got %v, want one directory in %s", dirs, healthy)
 		}
 		if err := w.removeLocalDirs(spark); !errors.Is(err, errNoResponse) {
 			t.Errorf("cleanup: got %v, want %v", err, errNoResponse)
 		}
-		if _, err := os.Stat(dirs[0]); !errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(filepath.Dir(dirs[0])); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("the directory in the healthy root remains: %v", err)
 		}
 	})

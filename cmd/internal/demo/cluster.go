@@ -85,6 +85,7 @@ func (c *cluster) workerArgs() []string {
 	args := append([]string{"worker"}, localcluster.LoopbackArgs(
 		"--masters", strings.Join(c.addresses(), ","), "--join", c.masters[0].endpoints.Serf,
 		"--cores", strconv.Itoa(c.cfg.WorkerCores), "--memory", c.cfg.WorkerMemory,
+		"--shared-account", // other accounts cannot enter the demo's directory
 	)...)
 	for _, home := range c.cfg.SparkHomes {
 		args = append(args, "--spark-home", home)

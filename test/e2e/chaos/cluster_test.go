@@ -89,7 +89,7 @@ func newChaosCluster(t *testing.T, logs string, s e2e.SparkInstall) *chaosCluste
 	}
 	for n := 1; n <= 3; n++ {
 		c.Workers = append(c.Workers, add(spaces.AddHost(t, hub, 10+n), tlsconf.RoleWorker, n,
-			"--cores", "64", "--memory", "16g", "--resources", "gpu=0,1", "--spark-home", s.Home, "--spark-class-sharing=false"))
+			"--cores", "64", "--memory", "16g", "--resources", "gpu=0,1", "--spark-home", s.Home, "--spark-class-sharing=false", "--shared-account"))
 	}
 	c.connect(t, caDir)
 	return c

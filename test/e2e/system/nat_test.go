@@ -248,7 +248,7 @@ func TestNAT_AdvertisedNames(t *testing.T) {
 		h.start(t, m, nil, "master", "--bootstrap-expect", "3", "--join", "m1.example:7072,m2.example:7072,m3.example:7072")
 	}
 	for _, w := range workers {
-		h.start(t, w, nil, "worker", "--cores", "4", "--memory", "1g", "--masters", "m1.example:7070,m2.example:7070,m3.example:7070")
+		h.start(t, w, nil, "worker", "--shared-account", "--cores", "4", "--memory", "1g", "--masters", "m1.example:7070,m2.example:7070,m3.example:7070")
 	}
 	view, text := h.awaitHealthy(t, 3, 2)
 	if regexp.MustCompile(`172\.31\.|0\.0\.0\.0`).MatchString(text) {
@@ -306,7 +306,7 @@ func TestNAT_UnresolvableNameIsReported(t *testing.T) {
 	for _, m := range h.containers[:3] {
 		h.start(t, m, []string{"w1"}, "master", "--bootstrap-expect", "3", "--join", "m1.example:7072,m2.example:7072,m3.example:7072")
 	}
-	h.start(t, w, nil, "worker", "--cores", "1", "--memory", "1g", "--masters", "m1.example:7070,m2.example:7070,m3.example:7070")
+	h.start(t, w, nil, "worker", "--shared-account", "--cores", "1", "--memory", "1g", "--masters", "m1.example:7070,m2.example:7070,m3.example:7070")
 	e2e.Eventually(t, 2*e2e.SettleWithin, "a master's status names the setting", func() string {
 		r := h.outside(t, "status", "-o", "json")
 		if !strings.Contains(r.Stdout, "NAME_UNRESOLVED") || !strings.Contains(r.Stdout, "network.advertise") ||

@@ -11,6 +11,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -21,20 +22,21 @@ import (
 	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/internal/unixsocket"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testca"
 	"github.com/hearthd/hearth/test/testtier"
 )
 
-// unprivileged is a cluster whose worker runs processes as the user "nobody".
+// unprivileged is a cluster whose worker runs processes under other accounts.
 type unprivileged struct {
 	*e2e.Cluster
 	open       string // a directory that the user can traverse
 	work, data string // the worker's directories
 }
 
-func TestWorker_RunAs(t *testing.T) {
-	testtier.Long(t)
+func newUnprivileged(t *testing.T, flags ...string) unprivileged {
+	t.Helper()
 	if _, err := user.Lookup("nobody"); err != nil || os.Geteuid() != 0 {
 		t.Skip("needs root, and the user nobody")
 	}
@@ -51,10 +53,52 @@ func TestWorker_RunAs(t *testing.T) {
 	}
 	c.Workers[0].Proc.Signal(t, syscall.SIGTERM)
 	c.Workers[0].Proc.AwaitEnd(t, e2e.SettleWithin)
-	c.WorkerArgs = []string{"--run-as", "nobody", "--work-dir", c.work}
+	c.WorkerArgs = append(flags, "--work-dir", c.work)
 	if n := c.LogLines(t, c.Restart(t, c.Workers[0]), "will run as root"); n != 1 {
 		t.Errorf("%d warnings, want only that of the first start", n)
 	}
+	return c
+}
+
+func TestWorker_RunsWorkAsOwner(t *testing.T) {
+	t.Setenv(e2e.SecureVariable, "1")
+	c := newUnprivileged(t, "--shared-account=false")
+	ann, bob := c.CreateToken(t, model.RoleSubmitter, "test-ann"), c.CreateToken(t, model.RoleSubmitter, "test-bob")
+	submit := func(token, script string, flags ...string) e2e.Result {
+		return c.As(t, token, slices.Concat([]string{"submit", "--private-dir", "--memory", "64m"}, flags, []string{"--", "sh", "-exc", script})...)
+	}
+	service := submit(ann, "sleep 600", "--service", "--detach", "--executors", "1").WantCode(t, 0).App(t)
+	pid := c.AwaitRunning(t, service, 1).Executors[0].PID
+	file := strings.TrimSpace(submit(ann, `test $(id -un) = test-ann; echo data >~/file; echo ~test-ann/file`, "--follow").WantCode(t, 0).Stdout)
+	c.Control(t, c.Workers[0], "restart").WantCode(t, 0)
+	submit(ann, fmt.Sprintf("kill -0 %d; cat ~/file", pid), "--follow").WantCode(t, 0)
+	submit(bob, fmt.Sprintf("if kill -0 %d || cat /proc/%[1]d/environ || cat %s || cd ../../%s; then exit 1; fi", pid, file, service), "--follow").
+		WantCode(t, 0)
+
+	fetch := []string{
+		"driver", "submit", "--wait", "--memory", "64m", "--artifact", fmt.Sprintf("file://%s#sha256=%x", file, sha256.Sum256([]byte("data\n"))),
+		"--", "sh", "-ec", "cat file; " + c.Binary + " submit --wait --private-dir --memory 64m -- cat " + file,
+	}
+	c.As(t, ann, fetch...).WantCode(t, 0)
+	c.As(t, bob, fetch...).WantStderr(t, "download from", "permission denied")
+
+	// None of these may go through its retry policy.
+	system := c.CreateToken(t, model.RoleSubmitter, "daemon")
+	for _, r := range []e2e.Result{
+		submit(system, "true", "--wait", "--completions", "10000"),
+		submit(system, "true", "--wait", "--service", "--executors", "2"),
+		c.As(t, system, "driver", "submit", "--wait", "--supervise", "--memory", "64m", "--", "true"),
+		c.As(t, system, "run", "--private-dir", "true", ":::", "1"),
+	} {
+		if r.WantStderr(t, `"daemon"`, "system account"); r.Code == 0 {
+			t.Errorf("%v succeeded", r.Args)
+		}
+	}
+}
+
+func TestWorker_RunAs(t *testing.T) {
+	testtier.Long(t)
+	c := newUnprivileged(t, "--run-as", "nobody", "--shared-account")
 	t.Run("commands and tasks", c.commands)
 	t.Run("programs and drivers", c.programs)
 	t.Run("worker files are inaccessible", c.closed)

@@ -55,7 +55,7 @@ func (c *netnsCluster) startWorker(t *testing.T, n int) {
 	w := c.AddHost(t, c.Prefix+"hub", 10+n)
 	w.Log = filepath.Join(c.Dir, name+".log")
 	certs, _ := e2e.IssueFrom(t, filepath.Join(c.Dir, "tls", "authority"), tlsconf.RoleWorker, name, w.Addr)
-	w.Launch(t, nil, "worker",
+	w.Launch(t, nil, "worker", "--shared-account",
 		"--data-dir", filepath.Join(c.Dir, name), "--bind", w.Addr, "--tls-dir", certs, "--cores", "4", "--memory", "16g",
 		"--join", c.Masters[0].Addr+","+c.Masters[1].Addr+","+c.Masters[2].Addr)
 	t.Cleanup(func() {

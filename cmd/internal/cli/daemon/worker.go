@@ -99,11 +99,7 @@ func runWorker(cmd *cobra.Command, s cmdutil.Streams, file string) error {
 			if _, err := gossipKeys(c.GossipKeyFile()); err != nil {
 				return err
 			}
-			cfg := workerd.FromConfig(c, "")
-			if err := cfg.CheckRunAs(next.path); err != nil {
-				return err
-			}
-			return cfg.CheckSpark(ctx, next.path, s.Env)
+			return workerd.FromConfig(c, "").Check(ctx, next.path, s.Env)
 		})
 	}}
 	err = d.serve(cmd.Context(), false)

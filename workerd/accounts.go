@@ -1,0 +1,61 @@
+//go:build linux
+
+package workerd
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/workerd/workdir"
+)
+
+func (c Config) accounts(ctx context.Context, binary string) (*workdir.Accounts, error) {
+	private := c.PrivateFiles
+	if c.OwnerAccounts && c.Spark.SecretFile != "" {
+		private = append(slices.Clip(private), c.Spark.SecretFile)
+	}
+	return workdir.AccountConfig{
+		PerOwner: c.OwnerAccounts, RunAs: c.RunAs, MinUID: c.MinUID, DataDir: c.DataDir, WorkDir: c.WorkDir,
+		Binary: binary, Scripts: slices.Sorted(maps.Values(c.Discovery)), PrivateFiles: private,
+	}.Resolve(ctx)
+}
+
+// openAccounts must run before anything is written to paths that a job might control.
+func (w *Worker) openAccounts(ctx context.Context, p *parts) (err error) {
+	if p.accounts, err = w.cfg.accounts(ctx, w.deps.ExecutorExe[0]); p.accounts == nil {
+		return err
+	}
+	if w.cfg.OwnerAccounts {
+		w.log.Info("executors and drivers run as their owners", "min_uid", w.cfg.MinUID)
+	} else {
+		w.log.Info("executors and drivers run as another user", "user", w.cfg.RunAs)
+	}
+	if err := p.accounts.CheckPasswd(); err != nil {
+		w.log.Warn("Spark will fail for users without a Unix account; give the worker CAP_SYS_ADMIN or create the accounts", "err", err)
+	}
+	return w.prepareForAccounts(p)
+}
+
+// prepareForAccounts creates the directories so that jobs of other accounts cannot control them.
+func (w *Worker) prepareForAccounts(p *parts) error {
+	if p.accounts == nil {
+		return nil
+	}
+	if err := errors.Join(p.accounts.MkdirTrusted(w.cfg.WorkDir), datadir.Prepare(w.cfg.DataDir)); err != nil {
+		return err
+	}
+	// Check again: in a world-writable parent, a user could have created a directory first.
+	return p.accounts.CheckPaths()
+}
+
+// admitAccounts lets other accounts traverse the work directory.
+func admitAccounts(p *parts) error {
+	if p.accounts == nil {
+		return nil
+	}
+	return os.Chmod(p.dir.Path(), workdir.TraverseMode)
+}

@@ -1,0 +1,86 @@
+//go:build linux
+
+package workdir
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// nssTimeout bounds one query of the name service.
+const nssTimeout = 5 * time.Second
+
+var (
+	errNoEntry     = errors.New("unknown user")
+	errNameService = errors.New("the worker's name service failed")
+)
+
+// loginName matches names that are safe in a passwd file and that getent cannot take for a UID or an option.
+var loginName = regexp.MustCompile(`^(\w[\w.@-]*)?[A-Za-z_][\w.@-]*$`)
+
+// queryNSS runs getent or id, because a static binary cannot load the modules of the name service.
+func queryNSS(ctx context.Context, program string, args ...string) (string, error) {
+	const getentNotFound = 2
+	ctx, cancel := context.WithTimeout(ctx, nssTimeout)
+	defer cancel()
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Stderr, cmd.WaitDelay = &stderr, time.Second
+	out, err := cmd.Output()
+	switch {
+	case err == nil:
+		line, _, _ := strings.Cut(string(out), "\n")
+		return line, nil
+	case ctx.Err() != nil: // not wrapped, or the leader would relaunch the process forever
+		return "", fmt.Errorf("%w: %s: no response within %s", errNameService, cmd, nssTimeout)
+	case program == "getent" && cmd.ProcessState.ExitCode() == getentNotFound:
+		return "", errNoEntry
+	}
+	return "", fmt.Errorf("%w: %s: %s", errNameService, cmd, sanitizeLine(err.Error()+" "+stderr.String()))
+}
+
+// lookupAccount returns the account that the name service has for name, whose Name may be spelled
+// differently. Errors wrap errNoEntry or errNameService.
+func lookupAccount(ctx context.Context, name string) (*Account, error) {
+	if !loginName.MatchString(name) {
+		return nil, errNoEntry
+	}
+	entry, err := queryNSS(ctx, "getent", "passwd", name)
+	if err != nil {
+		return nil, err
+	}
+	fields := strings.Split(entry, ":")
+	if len(fields) != 7 {
+		return nil, fmt.Errorf("%w: the passwd entry of %s has %d fields, want 7", errNameService, name, len(fields))
+	}
+	groups, err := queryNSS(ctx, "id", "-G", name)
+	if err != nil {
+		return nil, err
+	}
+	var ids []int
+	for _, text := range append([]string{fields[2], fields[3]}, strings.Fields(groups)...) {
+		id, err := strconv.ParseUint(text, 10, 32)
+		if err != nil {
+			return nil, fmt.Errorf("%w: IDs of %s: %w", errNameService, name, err)
+		}
+		ids = append(ids, int(id))
+	}
+	return &Account{Name: fields[0], home: fields[5], UID: ids[0], gid: ids[1], groups: ids[2:]}, nil
+}
+
+// idInUse reports whether the name service has a user or a group with this number.
+func idInUse(ctx context.Context, id int) (bool, error) {
+	for _, database := range []string{"passwd", "group"} {
+		if _, err := queryNSS(ctx, "getent", database, strconv.Itoa(id)); !errors.Is(err, errNoEntry) {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}

@@ -1,0 +1,186 @@
+//go:build linux
+
+package workdir
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/hearthd/hearth/internal/atomicfile"
+	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/internal/statefile"
+	"github.com/hearthd/hearth/workerd/supervisor"
+)
+
+// Allocated UIDs lie above the default ranges of SSSD, FreeIPA, systemd's containers and /etc/subuid, and
+// below 2^31, which some programs take for a negative number.
+const (
+	firstFixedUID = 2_010_000_000
+	firstOwnerUID = firstFixedUID + 100
+	ownerUIDs     = 100_000_000
+	maxUIDProbes  = 16
+)
+
+const (
+	// uidsDir, in the data directory, has one uidRecord for each owner.
+	uidsDir = "uids"
+	// homesDir, in the work directory, has the home and the passwd file of each allocated UID.
+	homesDir     = "homes"
+	systemPasswd = "/etc/passwd"
+)
+
+// uidRecord is the UID under which an owner's work last ran.
+type uidRecord struct {
+	UID       int  `json:"uid"`
+	Allocated bool `json:"allocated"` // otherwise it came from the name service
+}
+
+func (a *Accounts) recordPath(owner string) string {
+	return filepath.Join(a.conf.DataDir, uidsDir, url.PathEscape(owner)+".json")
+}
+
+var errUIDTaken = errors.New("belongs to another user")
+
+// record saves r, unless another owner has its UID.
+func (a *Accounts) record(owner string, r uidRecord) error {
+	a.records.Lock()
+	defer a.records.Unlock()
+	own := a.recordPath(owner)
+	if err := datadir.Prepare(filepath.Dir(own)); err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(filepath.Dir(own))
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		path := filepath.Join(filepath.Dir(own), e.Name())
+		if path == own || filepath.Ext(path) != ".json" {
+			continue
+		}
+		var other uidRecord
+		if err := statefile.Read(path, &other); err != nil {
+			return err
+		}
+		if other.UID == r.UID {
+			return fmt.Errorf("UID %d %w; if that user is gone, remove %s on the worker", r.UID, errUIDTaken, path)
+		}
+	}
+	return statefile.Write(own, r)
+}
+
+// claim records that the name service gave uid to owner.
+func (a *Accounts) claim(owner string, uid int) error {
+	var has uidRecord
+	want := uidRecord{UID: uid}
+	if statefile.Read(a.recordPath(owner), &has) == nil && has == want {
+		return nil
+	}
+	return a.record(owner, want)
+}
+
+// allocate returns the account of an owner whom the name service does not know. The UID is a hash of
+// the name, so workers agree on it unless it collides.
+func (a *Accounts) allocate(ctx context.Context, owner string) (*Account, error) {
+	var has uidRecord
+	switch err := statefile.Read(a.recordPath(owner), &has); {
+	case err == nil && has.Allocated:
+		return a.fixedAccount(ctx, owner, has.UID)
+	case err == nil: // getent also reports an unreachable directory server as a missing entry
+		return nil, fmt.Errorf("the name service no longer has that account (UID %d); restore it, or remove %s on the worker to allocate a UID",
+			has.UID, a.recordPath(owner))
+	case !errors.Is(err, fs.ErrNotExist):
+		return nil, err
+	}
+	for probe := 0; ; probe++ {
+		digest := sha256.Sum256(fmt.Appendf(nil, "%d:%s", probe, owner))
+		u, err := a.fixedAccount(ctx, owner, firstOwnerUID+int(binary.BigEndian.Uint64(digest[:])%ownerUIDs))
+		if err == nil {
+			err = a.record(owner, uidRecord{UID: u.UID, Allocated: true})
+		}
+		if !errors.Is(err, errUIDTaken) || probe == maxUIDProbes {
+			return u, err
+		}
+	}
+}
+
+// fixedAccount returns an account whose UID and GID are id, which the name service must not use.
+func (a *Accounts) fixedAccount(ctx context.Context, name string, id int) (*Account, error) {
+	if used, err := idInUse(ctx, id); err != nil {
+		return nil, err
+	} else if used {
+		return nil, fmt.Errorf("UID %d %w; create an account named %s", id, errUIDTaken, name)
+	}
+	if !loginName.MatchString(name) {
+		name = "uid" + strconv.Itoa(id)
+	}
+	home := filepath.Join(a.conf.WorkDir, homesDir, strconv.Itoa(id), "home")
+	return &Account{Name: name, home: home, UID: id, gid: id, groups: []int{id}, allocated: true}, nil
+}
+
+// CheckPasswd returns the reason why allocated UIDs get no passwd entry, if any. Their processes then run
+// without one. It must be called before the first launch.
+func (a *Accounts) CheckPasswd() error {
+	if a.conf.PerOwner {
+		a.noPasswd = supervisor.WithPasswd(systemPasswd, func() error { return nil })
+	}
+	return a.noPasswd
+}
+
+// credentials returns what the supervisor needs to start a process as u, or nil for the worker's user.
+func (a *Accounts) credentials(u *Account) *supervisor.User {
+	if u == nil {
+		return nil
+	}
+	c := u.credential()
+	user := &supervisor.User{UID: c.Uid, GID: c.Gid, Groups: c.Groups}
+	if u.allocated && a.noPasswd == nil {
+		user.Passwd = u.passwd()
+	}
+	return user
+}
+
+func (u *Account) passwd() string { return filepath.Join(filepath.Dir(u.home), "passwd") }
+
+// provision creates the home directory and the passwd file of an allocated UID. Hadoop's login, and so
+// Spark, fails for a UID without a name.
+func (a *Accounts) provision(u *Account) error {
+	if u == nil || !u.allocated {
+		return nil
+	}
+	a.homes.Lock()
+	defer a.homes.Unlock()
+	system, err := os.ReadFile(systemPasswd)
+	if err != nil {
+		return err
+	}
+	want := fmt.Appendf(nil, "%s\n%s:x:%d:%d::%s:/bin/sh\n", bytes.TrimSpace(system), u.Name, u.UID, u.gid, u.home)
+	has, _ := os.ReadFile(u.passwd()) // it is replaced after any error
+	if info, err := os.Lstat(u.home); err == nil && owner(info) == u.UID && bytes.Equal(has, want) {
+		return nil
+	}
+	if err := a.MkdirTrusted(filepath.Dir(u.home)); err != nil {
+		return err
+	}
+	return errors.Join(u.mkdirPrivate(u.home, nil), atomicfile.Write(u.passwd(), want, 0o644))
+}
+
+// withPasswd calls f so that the commands which it starts see the passwd entry of u.
+func (a *Accounts) withPasswd(u *Account, f func() error) error {
+	if err := a.provision(u); err != nil {
+		return err
+	}
+	if user := a.credentials(u); user != nil && user.Passwd != "" {
+		return supervisor.WithPasswd(user.Passwd, f)
+	}
+	return f()
+}
