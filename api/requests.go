@@ -224,6 +224,14 @@ type CreateTokenRequest struct {
 	LifetimeMs int64 // on the cluster clock; 0 never expires
 }
 
+// SparkSecretResponse tells a user how to connect to the masters' Spark port.
+type SparkSecretResponse struct {
+	// Secret is the user's spark.authenticate.secret, or empty if Spark's authentication is off.
+	Secret model.Secret
+	// TLS is set if Spark RPC uses TLS.
+	TLS bool
+}
+
 // AuditRequest filters the audit log. Zero fields match everything.
 type AuditRequest struct {
 	SinceMs   int64 // Unix time

@@ -31,6 +31,14 @@ func (c *Client) Tokens(ctx context.Context) ([]api.TokenView, error) {
 	})
 }
 
+// SparkSecret returns the spark.authenticate.secret that identifies the user of the client's token.
+// It is valid for as long as that token is.
+func (c *Client) SparkSecret(ctx context.Context) (api.SparkSecretResponse, error) {
+	return read(ctx, c, "get Spark secret", func(ctx context.Context, m rpc.MasterClient) (api.SparkSecretResponse, error) {
+		return m.SparkSecret(ctx)
+	})
+}
+
 // Audit reads the audit log.
 func (c *Client) Audit(ctx context.Context, req api.AuditRequest) (api.AuditResponse, error) {
 	return read(ctx, c, "read audit log", func(ctx context.Context, m rpc.MasterClient) (api.AuditResponse, error) {

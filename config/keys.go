@@ -316,7 +316,7 @@ func workerSparkKeys(c *WorkerConfig) []key {
 				"the first that suits an application is used (repeatable; default: $SPARK_HOME)",
 			value: pathsValue(&c.Spark.Homes),
 		},
-		sparkSecretKey(&c.Spark.SecretFile),
+		sparkSecretKey(&c.Spark.SecretFile, "file (mode 0600) with the shared spark.authenticate.secret; not needed with TLS and required tokens"),
 		{
 			section: "spark", name: "class_sharing", flag: "spark-class-sharing",
 			usage: "start executors and drivers faster with a JVM class-data-sharing archive, " +
@@ -348,7 +348,8 @@ func masterSparkKeys(s *MasterSpark) []key {
 				"tokens or a Spark secret it is closed unless set",
 			value: sparkPortValue(&s.RESTPort),
 		},
-		sparkSecretKey(&s.SecretFile),
+		sparkSecretKey(&s.SecretFile, "file (mode 0600) with the key of users' Spark secrets, the same on all masters; "+
+			"with optional tokens, also the shared spark.authenticate.secret"),
 		{
 			section: "spark", name: "tls_cert_file", flag: "spark-tls-cert-file",
 			usage: "certificate (PEM) for Spark RPC over TLS; drivers must then set spark.ssl.rpc.enabled",
@@ -374,12 +375,8 @@ func masterSparkKeys(s *MasterSpark) []key {
 	}
 }
 
-func sparkSecretKey(file *string) key {
-	return key{
-		section: "spark", name: "secret_file", flag: "spark-secret-file",
-		usage: "file that holds spark.authenticate.secret (mode 0600); must match on all masters and workers",
-		value: stringValue(file),
-	}
+func sparkSecretKey(file *string, usage string) key {
+	return key{section: "spark", name: "secret_file", flag: "spark-secret-file", usage: usage, value: stringValue(file)}
 }
 
 func nameKey(name *string) key {

@@ -103,9 +103,6 @@ func (v *validator) worker(c *WorkerConfig) {
 		ports = append(ports, port{"spark.shuffle_port", c.Spark.ShufflePort})
 	}
 	v.ports(ports)
-	if c.Spark.ShuffleService && c.TLS.Enabled() && c.Spark.SecretFile == "" {
-		v.bad("spark.shuffle_service", "true", "requires spark.secret_file on a cluster with TLS; otherwise anyone could read shuffle data")
-	}
 	v.tls(c.TLS)
 	if len(c.Worker.Masters) == 0 && len(c.Gossip.Join) == 0 {
 		v.bad("worker.masters", "", "required unless gossip.join is set")

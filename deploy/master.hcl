@@ -21,7 +21,7 @@ access {
   tokens = "required"
 }
 
-# With TLS or tokens, Spark's port 7077 stays closed until masters and workers have Spark's secret.
+# With TLS or tokens, Spark's port 7077 stays closed until all masters have the key of users' Spark secrets.
 # spark {
 #   secret_file = "/etc/hearth/spark-secret"
 # }

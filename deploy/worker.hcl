@@ -16,6 +16,5 @@ tls {
 
 # To run Apache Spark, list its installations. Each one's conf/spark-env.sh is honoured.
 # spark {
-#   homes       = ["/opt/spark"]
-#   secret_file = "/etc/hearth/spark-secret"
+#   homes = ["/opt/spark"]
 # }

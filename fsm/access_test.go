@@ -84,12 +84,15 @@ func TestToken_LimitEvictsExpired(t *testing.T) {
 	w := newWorld(t)
 	for i := range model.MaxTokens {
 		life := int64(0)
-		if i < 2 {
+		if i < 3 {
 			life = 5000
 		}
 		w.f.check = i == model.MaxTokens-1
 		w.must(createToken(fmt.Sprintf("n%d", i), model.RoleViewer, life))
 	}
+	app := regApp(sparkSpec())
+	app.Credential = string(model.TokenHash(hashOf("n0")).ID()) // its Spark secret must outlive the token
+	w.must(app)
 	w.rejected(createToken("one-more", model.RoleViewer, 0), model.RejectTooMany)
 	w.after(5000).must(createToken("one-more", model.RoleViewer, 0))
 	n := 0

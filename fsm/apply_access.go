@@ -69,11 +69,18 @@ func (t *tx) operatorToken() (model.TokenID, bool) {
 	return "", false
 }
 
-// dropExpired removes expired tokens and reports whether there were any.
+// dropExpired removes expired tokens and reports whether there were any. It keeps those from which the
+// secret of a running Spark application is derived.
 func (t *tx) dropExpired() bool {
+	inUse := map[model.TokenID]bool{}
+	for _, a := range t.apps.collect(nil) {
+		if inSparkIndex(a) {
+			inUse[model.TokenID(a.Credential)] = true
+		}
+	}
 	dropped := false
 	for _, tok := range t.tokens.collect(nil) {
-		if tok.Expired(t.tick) {
+		if tok.Expired(t.tick) && !inUse[tok.ID] {
 			t.removeToken(tok.ID)
 			dropped = true
 		}

@@ -35,7 +35,7 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	if d, ok := t.findDriver(spec.Driver); ok {
 		spec.Queue = cmp.Or(spec.Queue, d.Spec.Queue)
 	}
-	if a, ok := t.sameSparkApp(c.GetPrincipal(), spec); ok {
+	if a, ok := t.sameSparkApp(c, spec); ok {
 		return Result{App: a.ID, Token: a.Token, Repeated: true}
 	}
 	a := &model.App{
@@ -64,11 +64,11 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 
 // sameSparkApp finds the application that another master created for the same registration. It
 // ignores terminated ones, because successive SparkContexts can send identical registrations.
-func (t *tx) sameSparkApp(principal string, spec model.AppSpec) (*model.App, bool) {
+func (t *tx) sameSparkApp(c *replogv1.Command, spec model.AppSpec) (*model.App, bool) {
 	if spec.Spark == nil {
 		return nil, false
 	}
-	n, ok := t.spark.get(sparkKey(principal, spec.Spark))
+	n, ok := t.spark.get(sparkKey(c.GetPrincipal(), c.GetCredential(), spec.Spark))
 	if !ok {
 		return nil, false
 	}

@@ -280,7 +280,7 @@ func (t *tx) addApp(a *model.App) {
 	t.linkApp(a)
 	t.countWaitingApp(a, 1)
 	if inSparkIndex(a) {
-		t.spark.put(sparkKey(a.Principal, a.Spec.Spark), a.Number)
+		t.spark.put(sparkKey(a.Principal, a.Credential, a.Spec.Spark), a.Number)
 	}
 	t.changed(Change{Kind: ChangeApp, App: a.ID})
 }
@@ -303,7 +303,7 @@ func (t *tx) endApp(a *model.App, state model.AppState, exitCode int, reason str
 // releaseApp kills the executors of a writable application that will get no others.
 func (t *tx) releaseApp(a *model.App, reason string) {
 	if inSparkIndex(a) {
-		t.spark.remove(sparkKey(a.Principal, a.Spec.Spark))
+		t.spark.remove(sparkKey(a.Principal, a.Credential, a.Spec.Spark))
 	}
 	t.dropHolds(a.ID, everyHold)
 	a.Quarantined, a.Excluded, a.BackoffUntil, a.Backoff = false, nil, 0, 0

@@ -26,6 +26,11 @@ func TestRegisterApp_SparkIdentityMatchesOwnActiveApp(t *testing.T) {
 	if got := w.must(foreign).App; got == first.App {
 		t.Errorf("another principal got %s", got)
 	}
+	namesake := regApp(sparkSpec())
+	namesake.Credential = "token-other"
+	if got := w.must(namesake).App; got == first.App {
+		t.Errorf("another credential with the same name got %s", got)
+	}
 	w.must(killApp(first.App))
 	if got := w.must(regApp(sparkSpec())).App; got == first.App {
 		t.Errorf("registration after the end: got the terminated %s", got)

@@ -107,9 +107,10 @@ func executorKey(app uint64, id model.ExecutorID) []byte {
 	return binary.BigEndian.AppendUint32(k, uint32(id))
 }
 
-// sparkKey includes the principal because a repeated registration returns the session token.
-func sparkKey(principal string, s *model.SparkSpec) []byte {
-	return []byte(s.Identity + "\x00" + principal)
+// sparkKey includes the caller because a repeated registration returns the session token. The principal
+// alone may be a name that another client has declared.
+func sparkKey(principal, credential string, s *model.SparkSpec) []byte {
+	return []byte(s.Identity + "\x00" + principal + "\x00" + credential)
 }
 
 // workerPrefix appends a NUL terminator so that a prefix scan for "w1" does not match "w11".

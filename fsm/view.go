@@ -211,6 +211,9 @@ func (v *View) Token(h model.TokenHash) (*model.Token, bool) {
 	return t, true
 }
 
+// TokenByID looks up a token, which may have expired.
+func (v *View) TokenByID(id model.TokenID) (*model.Token, bool) { return v.s.tokens.get([]byte(id)) }
+
 // Tokens visits the tokens by id until visit returns false.
 func (v *View) Tokens(visit func(*model.Token) bool) { v.s.tokens.walk(nil, visit) }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/masterd/peer"
 	"github.com/hearthd/hearth/masterd/session"
 	"github.com/hearthd/hearth/masterd/uploads"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/web"
@@ -124,6 +125,7 @@ func (m *Master) wireLeader() {
 	sessionDeps := session.Deps{
 		ID: m.ID(), Node: m.node, View: m.fsm.View, Hub: m.hub,
 		Members: m.goss.Members, Merge: m.goss.Merge, Dial: m.deps.dial, Conn: m.conns.Get,
+		SparkSecret: func(ref model.ExecutorRef) model.Secret { return m.access.LaunchSparkSecret(ref) }, // wireACL runs later
 	}
 	m.leader = leader.NewRunner(leader.Deps{
 		ID: m.ID(), Node: m.node, View: m.fsm.View, Hub: m.hub, GRPCAddr: m.directory.GRPCAddr,
@@ -165,7 +167,7 @@ func (m *Master) wireACL() {
 	queue := acl.NewAuditQueue()
 	m.access = &acl.Policy{
 		Required: m.cfg.TokensRequired, Node: m.node, View: m.fsm.View, Applied: m.applied, Leader: m.leader,
-		Conn: m.conns.Get, Unready: m.monitor.Unready, Audit: queue, Wall: m.deps.Wall,
+		Conn: m.conns.Get, Unready: m.monitor.Unready, Audit: queue, Wall: m.deps.Wall, SparkKey: m.cfg.Spark.Secret,
 	}
 	m.audit = &acl.AuditWriter{ID: m.ID(), Queue: queue, Node: m.node, Leader: m.leader, Conn: m.conns.Get, Log: m.log}
 }
@@ -185,11 +187,13 @@ func (m *Master) wireAPI() {
 		RaiseFeatureLevel: m.reconciler.RaiseFeatureLevel,
 	}
 	m.services = rpc.Services{
-		Cluster:   cluster,
-		Workers:   m.leader,
-		Drivers:   m.leader,
-		Peer:      &endpoint.PeerService{Node: m.node, Local: m.local, Bootstrapper: m.bootstrapper, Hashes: m.hashChecker, Log: m.log},
-		Access:    &endpoint.AccessService{Node: m.node, View: view, Committer: committer, Leader: m.leader},
+		Cluster: cluster,
+		Workers: m.leader,
+		Drivers: m.leader,
+		Peer:    &endpoint.PeerService{Node: m.node, Local: m.local, Bootstrapper: m.bootstrapper, Hashes: m.hashChecker, Log: m.log},
+		Access: &endpoint.AccessService{
+			Node: m.node, View: view, Committer: committer, Leader: m.leader, Policy: m.access, SparkTLS: m.cfg.Spark.TLS != nil,
+		},
 		Explain:   &endpoint.ExplainService{View: view, Views: m.views, Wall: m.deps.Wall},
 		Snapshots: &endpoint.SnapshotService{Node: m.node, Leader: m.leader, SingletonLease: m.cfg.SingletonLease, Wall: m.deps.Wall, Log: m.log},
 		Submitted: &endpoint.DriversService{

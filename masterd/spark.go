@@ -13,7 +13,6 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/auth"
 	"github.com/hearthd/hearth/spark/gateway"
 	"github.com/hearthd/hearth/spark/release"
 	"github.com/hearthd/hearth/spark/rest"
@@ -26,7 +25,8 @@ type SparkConfig struct {
 	RPC SparkPort
 	// REST is the port of the REST submission API. It is open only if RPC is.
 	REST SparkPort
-	// Secret is spark.authenticate.secret. If it is set, drivers must authenticate.
+	// Secret, if it is set, makes drivers authenticate. Users' secrets are derived from it. Unless tokens
+	// are required, it is also Standalone's shared spark.authenticate.secret.
 	Secret model.Secret
 	// TLS, if not nil, makes Spark RPC use TLS.
 	TLS *tls.Config
@@ -111,8 +111,7 @@ func (m *Master) serveSpark(ctx context.Context) error {
 	}
 	return gateway.New(gateway.Config{
 		Listener: m.sparkLis, Address: gateway.AddressOf(m.SparkAddr()), WebUIURL: scheme + m.HTTPAddr(),
-		Auth:           auth.Config{Secret: m.cfg.Spark.Secret.Reveal(), TLS: m.cfg.Spark.TLS},
-		TokensRequired: m.cfg.TokensRequired, ClusterTLS: m.deps.ServerTLS != nil,
+		Secrets: m.access, TLS: m.cfg.Spark.TLS, ClusterTLS: m.deps.ServerTLS != nil,
 		Dial: m.deps.dial, Connect: m.localClient, Apps: m.sparkApps, Log: m.log.Named("spark"),
 		Drivers: m.sparkDrivers(m.cfg.TokensRequired), REST: m.sparkREST(),
 	}).Run(ctx)
@@ -125,7 +124,7 @@ func (m *Master) sparkREST() (r gateway.REST) {
 	if m.restLis == nil {
 		return r
 	}
-	// REST has no client certificates, so with TLS a token is the caller's only possible credential.
+	// REST has no client certificates, so with TLS the caller needs a token or its own Spark secret.
 	needsToken := m.cfg.TokensRequired || m.deps.ServerTLS != nil
 	r.Listener = m.restLis
 	r.Handler = rest.Handler{Service: m.sparkDrivers(needsToken), Ready: func() bool {
@@ -193,8 +192,8 @@ func (m *Master) sparkMasters() []string {
 // client with the given token or, without one, the unverified name user.
 func (m *Master) localClient(token model.Secret, user string) (*client.Client, error) {
 	// The leader would take a blank token for none.
-	_, _, isDriver := model.ParseDriverToken(token)
-	if _, _, isSubmission := model.ParseSubmissionID(token); token != "" && !isDriver && !isSubmission {
+	isSpark := model.SparkCredential(token) != ""
+	if _, _, isSubmission := model.ParseSubmissionID(token); token != "" && !isSpark && !isSubmission {
 		if _, err := model.ParseBearer(token.Reveal()); err != nil {
 			return nil, fmt.Errorf("%w: %w", model.ErrUnauthenticated, err)
 		}

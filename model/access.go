@@ -119,10 +119,15 @@ type TokenHash [sha256.Size]byte
 func HashBearer(s Secret) TokenHash { return sha256.Sum256([]byte(s)) }
 
 // ID returns the token's public ID, which is a prefix of the hash.
-func (h TokenHash) ID() TokenID { return TokenID("token-" + hex.EncodeToString(h[:6])) }
+func (h TokenHash) ID() TokenID { return TokenID(tokenIDPrefix + hex.EncodeToString(h[:6])) }
 
 // TokenID identifies a token in listings and in the audit log.
 type TokenID string
+
+const tokenIDPrefix = "token-"
+
+// IsTokenID reports whether a credential, as in AuditLine, is a TokenID.
+func IsTokenID(credential string) bool { return strings.HasPrefix(credential, tokenIDPrefix) }
 
 // Token is the replicated record of an access token. It does not contain the secret.
 type Token struct {

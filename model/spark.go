@@ -1,7 +1,9 @@
 package model
 
 import (
-	"fmt"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
 	"net"
 	"regexp"
 	"slices"
@@ -163,21 +165,32 @@ func SparkHost(addr string) string {
 	return host
 }
 
-// SparkTokenVar is the executor environment variable in which a Spark application sends its access
-// token. Masters remove it from the environment before they store the application.
-const SparkTokenVar = "HEARTH_TOKEN"
+// SparkDriverVar is the executor environment variable in which a cluster-mode driver names its attempt
+// if Spark's authentication is off. Otherwise the driver's secret names it.
+const SparkDriverVar = "HEARTH_SPARK_DRIVER"
 
-// DriverToken returns the access token of a cluster-mode driver attempt. It is valid while that
-// attempt is current, and authenticates the caller like the attempt's certificate.
-func DriverToken(ref ExecutorRef, secret Secret) Secret {
-	return Secret(fmt.Sprintf("%s:%s", DriverRefName(ref), secret.Reveal()))
+const sparkSecretPrefix = "hearth-spark:" //nolint:gosec // the public part
+
+// NewSparkSecret derives the spark.authenticate.secret of a credential, which is a TokenID or a driver
+// attempt (ExecutorRef.String). seed is the token's hash or the attempt's secret, and key is the
+// masters' Spark secret. Neither is enough alone: users may know the key from a time when it was
+// shared, and every snapshot has the seed.
+func NewSparkSecret(key Secret, credential string, seed []byte) Secret {
+	public := sparkSecretPrefix + credential + ":"
+	mac := hmac.New(sha256.New, []byte(key))
+	mac.Write([]byte(public))
+	mac.Write(seed)
+	return Secret(public + hex.EncodeToString(mac.Sum(nil)))
 }
 
-// ParseDriverToken splits a DriverToken into the attempt's name and secret, without verifying them.
-// ok is false for any other kind of token.
-func ParseDriverToken(token Secret) (attempt string, secret Secret, ok bool) {
-	attempt, text, found := strings.Cut(token.Reveal(), ":")
-	return attempt, Secret(text), found && IsDriver(AppID(attempt))
+// SparkCredential returns the credential that a result of NewSparkSecret names, without verifying it.
+// It returns "" for any other secret.
+func SparkCredential(secret Secret) string {
+	rest, derived := strings.CutPrefix(secret.Reveal(), sparkSecretPrefix)
+	if credential, _, found := strings.Cut(rest, ":"); derived && found {
+		return credential
+	}
+	return ""
 }
 
 // submissionPattern matches a SubmissionID. Its groups are the driver's ID and the key.

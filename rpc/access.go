@@ -19,6 +19,8 @@ type AccessService interface {
 	RevokeToken(ctx context.Context, call CallInfo, id model.TokenID) error
 	// Tokens lists the tokens in the local replica.
 	Tokens(ctx context.Context) ([]api.TokenView, error)
+	// SparkSecret returns the Spark secret of the caller's token.
+	SparkSecret(ctx context.Context) (api.SparkSecretResponse, error)
 	// Audit reads the audit log from the local replica.
 	Audit(ctx context.Context, req api.AuditRequest) (api.AuditResponse, error)
 	// RecordAudit commits a standby's audit lines. It is not forwarded: a standby returns
@@ -47,6 +49,11 @@ func (s *accessServer) RevokeToken(ctx context.Context, in *pb.RevokeTokenReques
 func (s *accessServer) Tokens(ctx context.Context, _ *pb.Empty) (*pb.TokensResponse, error) {
 	out, err := s.svc.Tokens(ctx)
 	return &pb.TokensResponse{Tokens: each(out, convert.TokenViewToProto)}, err
+}
+
+func (s *accessServer) SparkSecret(ctx context.Context, _ *pb.Empty) (*pb.SparkSecretResponse, error) {
+	out, err := s.svc.SparkSecret(ctx)
+	return &pb.SparkSecretResponse{Secret: out.Secret.Reveal(), Tls: out.TLS}, err
 }
 
 func (s *accessServer) Audit(ctx context.Context, in *pb.AuditRequest) (*pb.AuditResponse, error) {
@@ -90,6 +97,11 @@ func (c *accessClient) RevokeToken(ctx context.Context, call CallInfo, id model.
 func (c *accessClient) Tokens(ctx context.Context) ([]api.TokenView, error) {
 	out, err := callRead(ctx, c.pb.Tokens, &pb.Empty{})
 	return each(out.GetTokens(), convert.TokenViewFromProto), err
+}
+
+func (c *accessClient) SparkSecret(ctx context.Context) (api.SparkSecretResponse, error) {
+	out, err := callRead(ctx, c.pb.SparkSecret, &pb.Empty{})
+	return api.SparkSecretResponse{Secret: model.Secret(out.GetSecret()), TLS: out.GetTls()}, err
 }
 
 func (c *accessClient) Audit(ctx context.Context, req api.AuditRequest) (api.AuditResponse, error) {

@@ -95,6 +95,7 @@ Cluster/TransferLeadership   m         o C
 Access/CreateToken           m         o C
 Access/RevokeToken           m         o C
 Access/Tokens                m         o C
+Access/SparkSecret           m       s o C
 Access/Audit                 m         o C
 Access/RecordAudit           m
 Explain/Why                  m     v s o C  d

@@ -46,9 +46,9 @@ func (p *fakePolicy) Driver(_ context.Context, name string) (string, error) {
 	return owner, nil
 }
 
-func (p *fakePolicy) DriverSecret(string) (string, bool) { return "attempt-secret", true }
-
-func (p *fakePolicy) CatchUp(context.Context) error { return nil }
+func (p *fakePolicy) SparkUser(context.Context, model.Secret) (string, error) {
+	return "", model.ErrUnauthenticated
+}
 
 func (p *fakePolicy) Note(l model.AuditLine) {
 	p.mu.Lock()

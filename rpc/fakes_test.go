@@ -235,6 +235,10 @@ func (f *fakeServices) CreateToken(context.Context, CallInfo, api.CreateTokenReq
 
 func (f *fakeServices) RevokeToken(context.Context, CallInfo, model.TokenID) error { return nil }
 
+func (f *fakeServices) SparkSecret(context.Context) (api.SparkSecretResponse, error) {
+	return api.SparkSecretResponse{}, nil
+}
+
 func (f *fakeServices) Tokens(context.Context) ([]api.TokenView, error) { return nil, nil }
 
 func (f *fakeServices) Audit(context.Context, api.AuditRequest) (api.AuditResponse, error) {

@@ -124,6 +124,7 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Access_CreateToken_FullMethodName: {route: proposal, rule: operator},
 		pb.Access_RevokeToken_FullMethodName: {route: proposal, rule: operator},
 		pb.Access_Tokens_FullMethodName:      {route: local, rule: operator},
+		pb.Access_SparkSecret_FullMethodName: {route: local, rule: submitter, audit: true},
 		pb.Access_Audit_FullMethodName:       {route: local, rule: operator},
 		pb.Access_RecordAudit_FullMethodName: {route: local, rule: master}, // the sender retries
 

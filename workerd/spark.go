@@ -26,8 +26,8 @@ func (w *Worker) loadSpark(ctx context.Context, p *parts) (err error) {
 	if p.spark.Node.Secret, err = config.ReadSparkSecret(w.cfg.Spark.SecretFile); err != nil {
 		return err
 	}
-	p.spark.Node.Encrypt = p.spark.Node.Secret != "" && w.deps.ServerTLS != nil
 	environ := p.accounts.Setup().Environ(p.accounts.Environ(w.deps.Environ))
+	p.spark.Node.Secure = w.deps.ServerTLS != nil
 	homes := w.cfg.Spark.Homes
 	if home := launch.ParseEnv(environ)["SPARK_HOME"]; len(homes) == 0 && home != "" {
 		homes = []string{home}

@@ -1,6 +1,5 @@
-# want: worker-spark.bad.hcl:5: worker.labels "spark/3.5=true": names that start with spark/ are reserved for Spark installations; use --spark-home
-# want: worker-spark.bad.hcl:12: spark.shuffle_port "8081": must differ from network.http_port
-# want: worker-spark.bad.hcl:11: spark.shuffle_service "true": requires spark.secret_file on a cluster with TLS; otherwise anyone could read shuffle data
+# want: worker-spark.bad.hcl:4: worker.labels "spark/3.5=true": names that start with spark/ are reserved for Spark installations; use --spark-home
+# want: worker-spark.bad.hcl:11: spark.shuffle_port "8081": must differ from network.http_port
 worker {
   labels = ["spark/3.5=true"]
 }

@@ -3,6 +3,7 @@ package acl
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -48,8 +49,11 @@ type Policy struct {
 	Unready  func() string                        // why this master is not ready, or ""
 	Audit    *AuditQueue
 	Wall     func() time.Time
+	SparkKey model.Secret // from spark.secret_file; may be empty
 
 	waiting atomic.Int32
+	// searching limits unauthenticated Spark handshakes to one CPU core.
+	searching sync.Mutex
 }
 
 var _ auth.Policy = (*Policy)(nil)
@@ -119,7 +123,7 @@ func (a *Policy) CatchUp(ctx context.Context) error {
 	return nil
 }
 
-// DriverSecret returns a driver attempt's secret, to verify its certificate or token. Earlier
+// DriverSecret returns a driver attempt's secret, to verify its certificate. Earlier
 // attempts still on record may connect too, so that they learn they were superseded. If this replica
 // lags, a new attempt fails the TLS handshake and tries another master.
 func (a *Policy) DriverSecret(name string) (string, bool) {

@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/rpc/auth"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -21,6 +22,8 @@ type AccessService struct {
 	View      func() *fsm.View
 	Committer *Committer
 	Leader    Leader
+	Policy    *acl.Policy
+	SparkTLS  bool // Spark RPC uses TLS
 }
 
 var _ rpc.AccessService = (*AccessService)(nil)
@@ -57,6 +60,16 @@ func tokenView(t *model.Token, tick int64) api.TokenView {
 		v.ExpiresIn = max(t.ExpiresTick-tick, 0)
 	}
 	return v
+}
+
+// SparkSecret returns the Spark secret of the caller's token, and never the shared one.
+func (s *AccessService) SparkSecret(ctx context.Context) (api.SparkSecretResponse, error) {
+	credential := auth.CallerOf(ctx).Credential
+	if s.Policy.SparkAuthenticates() && !model.IsTokenID(credential) {
+		return api.SparkSecretResponse{}, fmt.Errorf("%w: a Spark secret belongs to an access token: "+
+			"get one from `hearth token create` and set --token-file", model.ErrUnauthenticated)
+	}
+	return api.SparkSecretResponse{Secret: s.Policy.SparkSecret(credential), TLS: s.SparkTLS}, nil
 }
 
 // Audit reads the audit log from the local replica.

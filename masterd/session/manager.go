@@ -61,6 +61,8 @@ type Deps struct {
 	Merge   func(ctx context.Context, serfAddr string) error // see gossip.Gossip.Merge
 	Dial    func(ctx context.Context, addr string) (net.Conn, error)
 	Conn    func(addr string) (*rpc.Conn, error) // returns a pooled connection
+	// SparkSecret returns the wire.LaunchRequest.SparkSecret of a Spark process.
+	SparkSecret func(model.ExecutorRef) model.Secret
 }
 
 // Leader connects a Manager to the term that it serves.

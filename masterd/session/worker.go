@@ -473,8 +473,12 @@ func (s *workerSession) launch(fence wire.Fence, spec model.AppSpec, e *model.Ex
 		spec = spec.WithIndex(e.Job.Index)
 	}
 	policy := s.m.View().Policy(e.App)
+	var sparkSecret model.Secret
+	if spec.UsesSpark() {
+		sparkSecret = s.m.SparkSecret(e.Ref())
+	}
 	return &wire.LaunchRequest{
-		Fence: fence, Ref: e.Ref(), Spec: spec, Profile: e.Profile,
+		Fence: fence, Ref: e.Ref(), Spec: spec, Profile: e.Profile, SparkSecret: sparkSecret,
 		Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: e.Resources,
 		Secret: e.Secret, MasterAddr: masterAddrs(s.m.View()), Owner: s.m.View().VerifiedOwner(e.App),
 		StopIfIsolated: policy.Stop == model.StopFence && !policy.Singleton, // a singleton has its lease

@@ -60,11 +60,9 @@ type Policy interface {
 	// Driver returns the submitter of the cluster-mode driver with the given certificate name
 	// (model.DriverRefName). It returns model.ErrUnauthenticated unless that attempt is current.
 	Driver(ctx context.Context, name string) (owner string, err error)
-	// DriverSecret returns the secret of the driver attempt with the given name, if it is known.
-	DriverSecret(name string) (secret string, ok bool)
-	// CatchUp waits briefly until the replica has all credentials created before the call, or
-	// returns model.ErrUnavailable.
-	CatchUp(ctx context.Context) error
+	// SparkUser verifies a result of model.NewSparkSecret and returns its user. It returns
+	// model.ErrUnauthenticated, or model.ErrUnavailable if the replica is too stale to tell.
+	SparkUser(ctx context.Context, secret model.Secret) (string, error)
 	// Note records an audit event that has no Raft command, such as a denial. It must not block.
 	Note(line model.AuditLine)
 }
@@ -212,18 +210,8 @@ func (a Authorizer) Admit(ctx context.Context, name string, r Rule, c Caller) (C
 		c.Submission, c.Credential = model.Secret(bearer), credentialSubmission
 		return c, nil
 	}
-	if attempt, secret, ok := model.ParseDriverToken(model.Secret(bearer)); ok && a.Policy != nil {
-		want, known := a.Policy.DriverSecret(attempt)
-		if !known {
-			if err := a.Policy.CatchUp(ctx); err != nil {
-				return c, err
-			}
-			want, known = a.Policy.DriverSecret(attempt)
-		}
-		if !known || !secret.Is(model.Secret(want)) {
-			return c, errBadToken
-		}
-		return a.admitDriver(ctx, method, r, c, attempt)
+	if model.SparkCredential(model.Secret(bearer)) != "" {
+		return a.admitSparkSecret(ctx, method, r, c, model.Secret(bearer))
 	}
 	c, err := resolveUser(ctx, a.Policy, c, bearer)
 	if err != nil {
@@ -232,6 +220,25 @@ func (a Authorizer) Admit(ctx context.Context, name string, r Rule, c Caller) (C
 	if !c.Role.Includes(r.MinRole) {
 		return c, fmt.Errorf("%w: %s requires the role %s; %s has the role %s", model.ErrRejected, method, r.MinRole, c.Principal, c.Role)
 	}
+	return c, nil
+}
+
+// admitSparkSecret authorizes a Spark client by its secret. Every executor knows that secret, so it
+// works only through a gateway and gives even an operator only the role of a submitter.
+func (a Authorizer) admitSparkSecret(ctx context.Context, method string, r Rule, c Caller, secret model.Secret) (Caller, error) {
+	if !c.Gateway || a.Policy == nil || !model.RoleSubmitter.Includes(r.MinRole) {
+		return c, fmt.Errorf("%w: a Spark secret allows only a submitter's requests to the Spark ports: "+
+			"use an access token for %s", model.ErrRejected, method)
+	}
+	user, err := a.Policy.SparkUser(ctx, secret)
+	if err != nil {
+		return c, err
+	}
+	credential := model.SparkCredential(secret)
+	if ref, err := model.ParseExecutorRef(credential); err == nil {
+		return a.admitDriver(ctx, method, r, c, model.DriverRefName(ref))
+	}
+	c.Principal, c.Credential, c.Role = user, credential, model.RoleSubmitter
 	return c, nil
 }
 

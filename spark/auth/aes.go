@@ -10,9 +10,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	"net"
 	"slices"
 
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/frame"
 )
 
@@ -23,35 +25,43 @@ import (
 const keySize = 16
 
 // acceptAES serves the handshake and then detects the mode from the client's first encrypted bytes.
-func acceptAES(c *stream, secret string) (net.Conn, Mode, error) {
+func acceptAES(c *stream, secrets iter.Seq[string]) (net.Conn, Peer, error) {
 	req, err := c.request()
 	if err != nil {
-		return nil, None, err
+		return nil, Peer{}, err
+	}
+	if len(req.Body) > maxTriedBytes {
+		return nil, Peer{}, c.refuse(req, errMalformed)
 	}
 	private := must(ecdh.X25519().GenerateKey(rand.Reader))
-	shared, err := openKey(req.Body, secret, nil, private)
+	var shared []byte
+	err = errWrongSecret
+	secret := find(secrets, func(secret string) bool {
+		shared, err = openKey(req.Body, secret, nil, private)
+		return !errors.Is(err, errWrongSecret)
+	})
 	if err != nil {
-		return nil, None, c.refuse(req, err)
+		return nil, Peer{}, c.refuse(req, err)
 	}
 	response := sealKey(private.PublicKey(), secret, req.Body)
 	if err := c.respond(req, response); err != nil {
-		return nil, None, err
+		return nil, Peer{}, err
 	}
 	s := session{shared: shared, transcript: slices.Concat(req.Body, response)}
 	prefix, err := c.r.Peek(9)
 	if err != nil {
-		return nil, None, err
+		return nil, Peer{}, err
 	}
 	mode, err := s.detect(prefix)
 	if err != nil {
-		return nil, None, err
+		return nil, Peer{}, err
 	}
 	// Anyone can replay the request, so the client is authenticated only once its data decrypts.
 	plain := s.wrap(c, mode, clientIV, serverIV)
 	if _, err := plain.r.Peek(1); err != nil {
-		return nil, None, err
+		return nil, Peer{}, err
 	}
-	return plain, mode, nil
+	return plain, Peer{mode, model.Secret(secret)}, nil
 }
 
 func connectAES(c *stream, secret string, mode Mode) (net.Conn, error) {

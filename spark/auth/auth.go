@@ -7,9 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"net"
+	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/frame"
 )
 
@@ -17,10 +20,22 @@ import (
 type Config struct {
 	// Secret is spark.authenticate.secret. If it is set, peers must authenticate.
 	Secret string
+	// Secrets, if not nil, replaces Secret in Accept. A handshake does not name its user, so Accept
+	// tries each one, which takes a few microseconds.
+	Secrets iter.Seq[string]
+	// Master makes Connect mark its SASL handshakes, and Accept refuse marked ones. Otherwise a process
+	// on a dead driver's port could relay one to a master and act as that driver's user.
+	Master bool
 	// TLS, if not nil, makes TLS mandatory. Connect verifies a driver's certificate against RootCAs,
 	// or against this configuration's own Certificates if RootCAs is nil. Like Spark, it does not
 	// check the host name.
 	TLS *tls.Config
+}
+
+// Peer describes how a client has authenticated.
+type Peer struct {
+	Mode   Mode
+	Secret model.Secret // empty without authentication
 }
 
 // Mode names the authentication and encryption of a connection. Modes are stored in the Raft log.
@@ -44,11 +59,12 @@ var (
 	errNoTLS   = errors.New("the Spark client uses TLS, but this Hearth master has no --spark-tls-cert-file")
 
 	errNeedSecret = errors.New("this Hearth master requires authentication; " +
-		"set spark.authenticate=true and spark.authenticate.secret")
+		"use the file that `hearth spark properties` writes, or set spark.authenticate=true and spark.authenticate.secret")
 	errNoSecret = errors.New("this Hearth master has no Spark secret; " +
 		"unset spark.authenticate, or start the masters with --spark-secret-file")
-	errWrongSecret = errors.New("authentication failed: spark.authenticate.secret differs from " +
-		"the Hearth master's --spark-secret-file")
+	errWrongSecret = errors.New("authentication failed: Hearth does not accept this spark.authenticate.secret; " +
+		"get yours with `hearth spark properties` (it ends with your token, and a shared one works only if tokens are optional)")
+	errRelayed = errors.New("authentication failed: the peer has relayed a master's own handshake")
 
 	errSASLEncryption = errors.New("SASL encryption is not supported by Hearth; " +
 		"replace spark.authenticate.enableSaslEncryption with spark.network.crypto.enabled")
@@ -64,7 +80,9 @@ const (
 
 	// maxHandshakeFrame bounds what an unauthenticated peer can make a master buffer.
 	maxHandshakeFrame = 16 << 10
-	tlsRecordType     = 0x16
+	// maxTriedBytes bounds the part of a handshake that is hashed once per secret. Spark sends about 100.
+	maxTriedBytes = 256
+	tlsRecordType = 0x16
 )
 
 // Accept runs the server side of the handshake and returns a connection that carries plain frames.
@@ -73,58 +91,72 @@ const (
 // Accept blocks until the client sends its first frame, so the caller should set a deadline. If the
 // client's settings do not match cfg, Accept sends it an RpcFailure that names the fix, waits for
 // it to give up, and returns the same error. The caller closes conn after an error.
-func Accept(conn net.Conn, cfg Config) (net.Conn, Mode, error) {
+func Accept(conn net.Conn, cfg Config) (net.Conn, Peer, error) {
 	c := newStream(conn, conn, conn)
 	first, err := c.r.Peek(1)
 	switch {
 	case err != nil:
-		return nil, None, err
+		return nil, Peer{}, err
 	case cfg.TLS == nil && first[0] == tlsRecordType:
-		return nil, None, errNoTLS
+		return nil, Peer{}, errNoTLS
 	case cfg.TLS == nil:
 		return authenticate(c, cfg)
 	case first[0] != tlsRecordType:
-		return nil, None, c.refuseNext(errNeedTLS)
+		return nil, Peer{}, c.refuseNext(errNeedTLS)
 	}
 	server := tls.Server(c, cfg.TLS)
 	if err := server.Handshake(); err != nil { //nolint:noctx // the caller's deadline bounds it
-		return nil, None, fmt.Errorf("TLS handshake: %w", err)
+		return nil, Peer{}, fmt.Errorf("TLS handshake: %w", err)
 	}
-	plain, mode, err := authenticate(newStream(server, server, server), cfg)
+	plain, peer, err := authenticate(newStream(server, server, server), cfg)
 	switch {
 	case err != nil:
-		return nil, None, err
-	case mode == SASL:
-		return plain, TLSSASL, nil
+		return nil, Peer{}, err
+	case peer.Mode == SASL:
+		return plain, Peer{TLSSASL, peer.Secret}, nil
 	}
-	return plain, TLS, nil
+	return plain, Peer{Mode: TLS}, nil
 }
 
-func authenticate(c *stream, cfg Config) (net.Conn, Mode, error) {
+func authenticate(c *stream, cfg Config) (net.Conn, Peer, error) {
+	if cfg.Secrets == nil && cfg.Secret != "" {
+		cfg.Secrets = slices.Values([]string{cfg.Secret})
+	}
 	tag, err := c.peekTag()
 	switch {
 	case err != nil:
-		return nil, None, err
-	case cfg.Secret == "" && isHandshake(tag):
-		return nil, None, c.refuseNext(errNoSecret)
-	case cfg.Secret == "":
-		return c, None, nil
+		return nil, Peer{}, err
+	case cfg.Secrets == nil && isHandshake(tag):
+		return nil, Peer{}, c.refuseNext(errNoSecret)
+	case cfg.Secrets == nil:
+		return c, Peer{}, nil
 	case tag == tagAES && cfg.TLS == nil:
-		return acceptAES(c, cfg.Secret)
+		return acceptAES(c, cfg.Secrets)
 	case tag == tagAES:
 		// The client falls back to SASL, and TLS still encrypts the connection.
 		req, err := c.request()
 		if err != nil {
-			return nil, None, err
+			return nil, Peer{}, err
 		}
 		c.sendFailure(req, errAESInTLS)
 	case tag != tagSASL:
-		return nil, None, c.refuseNext(errNeedSecret)
+		return nil, Peer{}, c.refuseNext(errNeedSecret)
 	}
-	if err := acceptSASL(c, cfg.Secret); err != nil {
-		return nil, None, err
+	secret, err := acceptSASL(c, cfg)
+	if err != nil {
+		return nil, Peer{}, err
 	}
-	return c, SASL, nil
+	return c, Peer{SASL, model.Secret(secret)}, nil
+}
+
+// find returns the first secret that matches, or "".
+func find(secrets iter.Seq[string], matches func(secret string) bool) string {
+	for secret := range secrets {
+		if matches(secret) {
+			return secret
+		}
+	}
+	return ""
 }
 
 // Connect runs the client side of the handshake with a peer for which Accept returned mode. It
@@ -134,7 +166,7 @@ func Connect(conn net.Conn, cfg Config, mode Mode) (net.Conn, error) {
 	useTLS, useSecret := strings.HasPrefix(string(mode), string(TLS)), mode != None && mode != TLS
 	if useTLS != (cfg.TLS != nil) || useSecret != (cfg.Secret != "") {
 		return nil, fmt.Errorf("the driver's security mode %q does not match this master; "+
-			"give all masters the same --spark-secret-file and --spark-tls-cert-file settings", mode)
+			"give all masters the same --tokens, --spark-secret-file and --spark-tls-cert-file settings", mode)
 	}
 	if useTLS {
 		client := tls.Client(conn, clientTLS(cfg.TLS))
@@ -148,7 +180,7 @@ func Connect(conn net.Conn, cfg Config, mode Mode) (net.Conn, error) {
 		return conn, nil
 	case SASL, TLSSASL:
 		c := newStream(conn, conn, conn)
-		if err := connectSASL(c, cfg.Secret); err != nil {
+		if err := connectSASL(c, cfg); err != nil {
 			return nil, err
 		}
 		return c, nil

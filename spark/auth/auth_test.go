@@ -33,8 +33,8 @@ func selfSigned() *tls.Config {
 }
 
 type accepted struct {
-	mode Mode
-	err  error
+	Peer
+	err error
 }
 
 // dialEcho connects to a server that runs Accept and echoes one frame. The function it returns
@@ -48,14 +48,14 @@ func dialEcho(t *testing.T, cfg Config) (net.Conn, func() accepted) {
 	client.SetDeadline(time.Now().Add(time.Minute))
 	done := make(chan accepted)
 	go func() {
-		c, mode, err := Accept(server, cfg)
+		c, peer, err := Accept(server, cfg)
 		if err == nil {
 			if f, err := frame.Read(c, 1<<20); err == nil {
 				frame.Write(c, f)
 			}
 		}
 		server.Close()
-		done <- accepted{mode, err}
+		done <- accepted{peer, err}
 	}()
 	return client, func() accepted {
 		client.Close()
@@ -89,9 +89,22 @@ func TestAccept_DetectsMode(t *testing.T) {
 			if err == nil {
 				err = echo(c, size)
 			}
-			if got := wait(); err != nil || got.err != nil || got.mode != mode {
+			if got := wait(); err != nil || got.err != nil || got.Mode != mode {
 				t.Errorf("mode %q, %d bytes: client got %v, server got %+v", mode, size, err, got)
 			}
+		}
+	}
+}
+
+func TestAccept_FindsTheClientsSecret(t *testing.T) {
+	for mode, cert := range map[Mode]*tls.Config{SASL: nil, CTRV1: nil, CTRV2: nil, GCMV1: nil, GCMV2: nil, TLSSASL: selfSigned()} {
+		conn, wait := dialEcho(t, Config{Secrets: slices.Values([]string{"ann", "bob", "eve"}), TLS: cert, Master: true})
+		c, err := Connect(conn, Config{Secret: "bob", TLS: cert}, mode)
+		if err == nil {
+			err = echo(c, 1)
+		}
+		if got := wait(); err != nil || got != (accepted{Peer: Peer{mode, "bob"}}) {
+			t.Errorf("mode %q: client got %v, server got %+v for %q; want bob", mode, err, got, got.Secret.Reveal())
 		}
 	}
 }
@@ -107,6 +120,8 @@ func TestAccept_TellsClientWhy(t *testing.T) {
 		{Config{Secret: "s", TLS: cert}, Config{TLS: cert}, TLS, errNeedSecret},
 		{Config{}, secret, SASL, errNoSecret},
 		{Config{}, secret, CTRV1, errNoSecret},
+		{Config{Secret: "s", Master: true}, Config{Secret: "s", Master: true}, SASL, errRelayed},
+		{Config{Secrets: slices.Values([]string{})}, secret, CTRV1, errWrongSecret},
 		{secret, wrong, SASL, errWrongSecret},
 		{secret, wrong, GCMV2, errWrongSecret},
 		{Config{TLS: cert}, Config{}, None, errNeedTLS},
@@ -131,8 +146,8 @@ func TestAccept_SASLFallback(t *testing.T) {
 		want      accepted
 	}{
 		// Without TLS, the fallback would leave a client that asked for encryption without it.
-		{nil, "wrong", accepted{None, errWrongSecret}},
-		{cert, "s", accepted{TLSSASL, nil}},
+		{nil, "wrong", accepted{Peer{}, errWrongSecret}},
+		{cert, "s", accepted{Peer{TLSSASL, "s"}, nil}},
 	} {
 		conn, wait := dialEcho(t, Config{Secret: "s", TLS: tc.tls})
 		if tc.tls != nil {
@@ -140,7 +155,7 @@ func TestAccept_SASLFallback(t *testing.T) {
 		}
 		c := newStream(conn, conn, conn)
 		_, aesErr := connectAES(c, tc.aesSecret, CTRV1)
-		saslErr := connectSASL(c, "s")
+		saslErr := connectSASL(c, Config{Secret: "s"})
 		if got := wait(); got != tc.want || aesErr == nil || (saslErr == nil) != (tc.want.err == nil) {
 			t.Errorf("client got %v and %v, server got %+v; want %+v", aesErr, saslErr, got, tc.want)
 		}
@@ -176,6 +191,8 @@ func TestAccept_Rejects(t *testing.T) {
 		{"one-way message", frames(frame.OneWay, encode(tagSASL, nil)), errNeedSecret},
 		{"short message", frames(frame.Request, []byte{tagAES, 0, 0, 0, 9}), errMalformed},
 		{"SASL encryption", frames(frame.Request, encode(tagSASL, nil), encode(tagSASL, []byte("qop=auth-conf"))), errSASLEncryption},
+		{"long salt", frames(frame.Request, encode(tagAES, make([]byte, maxTriedBytes), nil)), errMalformed},
+		{"long nonce", frames(frame.Request, encode(tagSASL, nil), encode(tagSASL, []byte("cnonce="+strings.Repeat("n", 300)))), errMalformed},
 		{"no digest", frames(frame.Request, encode(tagSASL, nil), encode(tagSASL, nil)), errWrongSecret},
 	} {
 		if _, _, err := Accept(script(tc.input), Config{Secret: "s"}); !errors.Is(err, tc.want) {

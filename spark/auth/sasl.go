@@ -18,42 +18,54 @@ const (
 	nonceCount = "00000001"
 )
 
-// acceptSASL serves the two requests of a SASL handshake.
-func acceptSASL(c *stream, secret string) error {
+// masterMark is part of a master's client nonce, which the digest covers. See Config.Master.
+const masterMark = "hearth-master-"
+
+// acceptSASL serves the two requests of a SASL handshake, and returns the client's secret.
+func acceptSASL(c *stream, cfg Config) (string, error) {
 	req, err := c.request()
 	if err != nil {
-		return err
+		return "", err
 	}
 	if _, err := decode(req.Body, tagSASL, 1); err != nil {
-		return c.refuse(req, err)
+		return "", c.refuse(req, err)
 	}
 	// The challenge offers auth-conf only so that a client that wants it can be told why it fails.
 	nonce := rand.Text()
 	challenge := fmt.Appendf(nil,
 		`realm=%q,nonce=%q,qop="auth,auth-conf",charset=utf-8,cipher="3des,rc4",algorithm=md5-sess`, realm, nonce)
 	if err := c.respond(req, challenge); err != nil {
-		return err
+		return "", err
 	}
 
 	if req, err = c.request(); err != nil {
-		return err
+		return "", err
 	}
 	parts, err := decode(req.Body, tagSASL, 1)
 	if err != nil {
-		return c.refuse(req, err)
+		return "", c.refuse(req, err)
 	}
 	got := directives(parts[0])
-	if qop := got["qop"]; qop != "" && qop != "auth" {
-		return c.refuse(req, errSASLEncryption)
+	switch qop, cnonce := got["qop"], got["cnonce"]; {
+	case qop != "" && qop != "auth":
+		return "", c.refuse(req, errSASLEncryption)
+	case len(cnonce)+len(got["response"]) > maxTriedBytes:
+		return "", c.refuse(req, errMalformed)
+	case cfg.Master && strings.Contains(cnonce, masterMark): // a relay can move text from the nonce to its start
+		return "", c.refuse(req, errRelayed)
 	}
-	response, rspauth := digests(secret, nonce, got["cnonce"])
-	if !equal(got["response"], response) {
-		return c.refuse(req, errWrongSecret)
+	var response, rspauth string
+	secret := find(cfg.Secrets, func(secret string) bool {
+		response, rspauth = digests(secret, nonce, got["cnonce"])
+		return equal(got["response"], response)
+	})
+	if secret == "" {
+		return "", c.refuse(req, errWrongSecret)
 	}
-	return c.respond(req, []byte("rspauth="+rspauth))
+	return secret, c.respond(req, []byte("rspauth="+rspauth))
 }
 
-func connectSASL(c *stream, secret string) error {
+func connectSASL(c *stream, cfg Config) error {
 	body, err := c.call(1, encode(tagSASL, nil))
 	if err != nil {
 		return err
@@ -63,7 +75,10 @@ func connectSASL(c *stream, secret string) error {
 		return errSASLEncryption
 	}
 	nonce, cnonce := challenge["nonce"], rand.Text()
-	response, rspauth := digests(secret, nonce, cnonce)
+	if cfg.Master {
+		cnonce = masterMark + cnonce
+	}
+	response, rspauth := digests(cfg.Secret, nonce, cnonce)
 	token := fmt.Appendf(nil, `charset=utf-8,username=%q,realm=%q,nonce=%q,nc=%s,cnonce=%q,digest-uri=%q,response=%s,qop=auth`,
 		nettyBase64(user), realm, nonce, nonceCount, cnonce, digestURI, response)
 	if body, err = c.call(2, encode(tagSASL, token)); err != nil {

@@ -31,11 +31,10 @@ func (g *Gateway) submitDriver(ctx context.Context, c *conn, sender message.Addr
 	if err != nil {
 		return dialect.SubmitDriverResponse(false, "", g.explain(c, err))
 	}
-	c.update(func(p *peer) { p.token = req.Token() })
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
 	req.Version = g.submitterSeries(ctx, c, req, m.Command.Env["SPARK_HOME"])
-	id, text, err := g.cfg.Drivers.Submit(ctx, req.Token(), sender.String(), req)
+	id, text, err := g.cfg.Drivers.Submit(ctx, c.token(), sender.String(), req)
 	if err != nil {
 		// spark-submit would wait forever if every master gave a standby's response, but it exits
 		// once all have disconnected.
@@ -68,11 +67,10 @@ func requestOf(m message.RequestSubmitDriver) (submit.Request, error) {
 	}, nil
 }
 
-// driverStatus responds to the polls that follow a submission. They carry no token, so it uses the
-// submission's, or else the key in id.
+// driverStatus responds to the polls that follow a submission.
 func (g *Gateway) driverStatus(ctx context.Context, c *conn, id string) []byte {
 	p := c.state()
-	status, err := g.cfg.Drivers.Status(ctx, p.token, id)
+	status, err := g.cfg.Drivers.Status(ctx, c.tokenFor(id), id)
 	var out message.DriverStatus
 	switch {
 	case err == nil:
@@ -83,9 +81,6 @@ func (g *Gateway) driverStatus(ctx context.Context, c *conn, id string) []byte {
 		if status.State == string(model.DriverKilled) && !p.sentKill {
 			out.Exception = fmt.Sprintf("the driver is %s: %s", status.State, status.KillReason)
 		}
-	case p.token == "" && errors.Is(err, model.ErrUnauthenticated):
-		// spark-submit has reconnected. The other masters still have its token.
-		out.Exception = standbyPrefix + err.Error()
 	case !errors.Is(err, model.ErrNotFound):
 		out.Exception = g.explain(c, err)
 	}
@@ -97,9 +92,9 @@ func (g *Gateway) killDriver(ctx context.Context, c *conn, id string) []byte {
 	p := c.state()
 	c.update(func(p *peer) { p.sentKill = true })
 	drivers := g.cfg.Drivers
-	// Every workload knows the Spark secret, so it must not be enough to kill a driver.
+	// Every workload knows the shared secret, so it must not be enough to kill a driver.
 	drivers.TokenRequired = drivers.TokenRequired || g.cfg.ClusterTLS
-	if err := drivers.Kill(ctx, p.token, id); err != nil {
+	if err := drivers.Kill(ctx, c.tokenFor(id), id); err != nil {
 		c.update(func(p *peer) { p.hangUp = submit.Unavailable(err) })
 		return p.dialect.KillDriverResponse(id, false, g.explain(c, err))
 	}

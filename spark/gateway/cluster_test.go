@@ -116,11 +116,10 @@ func TestSubmitDriver_TranslatesDescription(t *testing.T) {
 	}
 }
 
-func TestSubmitDriver_RemembersToken(t *testing.T) {
+func TestSubmitDriver_NeedsCredentialIfRequired(t *testing.T) {
 	var f fakeDrivers
 	s := f.service()
-	s.TokenRequired = true
-	got := askAll(t, s, submission("-Dspark.executorEnv.HEARTH_TOKEN=ann"),
+	got := askAll(t, s, submission(),
 		sparktest.RequestDriverStatus(driverID), sparktest.RequestDriverStatus("other"), sparktest.RequestKillDriver(driverID))
 	want := []string{
 		"map[driverId:" + driverID + " message:Driver successfully submitted as " + driverID + " success:true]",
@@ -132,14 +131,14 @@ func TestSubmitDriver_RemembersToken(t *testing.T) {
 		t.Errorf("responses (-want +got):\n%s", diff)
 	}
 
-	got = askAll(t, s, sparktest.RequestDriverStatus(driverID), submission(), sparktest.RequestKillDriver(driverID))
-	for i, want := range []string{standbyPrefix, "Hearth rejected", "Hearth rejected"} {
-		if !strings.Contains(got[i], want) || !strings.Contains(got[i], "requires an access token") {
-			t.Errorf("without a token: got %s, want %q and the cause", got[i], want)
+	s.TokenRequired, f.tokens = true, nil
+	for _, got := range askAll(t, s, sparktest.RequestDriverStatus(driverID), submission(), sparktest.RequestKillDriver(driverID)) {
+		if !strings.Contains(got, "Hearth rejected") || !strings.Contains(got, "hearth spark properties") {
+			t.Errorf("without a credential: got %s, want a rejection and the fix", got)
 		}
 	}
-	if diff := cmp.Diff([]string{"ann", "ann", "ann", "ann"}, f.tokens); diff != "" {
-		t.Errorf("tokens that reached the cluster (-want +got):\n%s", diff)
+	if len(f.tokens) > 0 {
+		t.Errorf("%d requests without a credential reached the cluster", len(f.tokens))
 	}
 }
 

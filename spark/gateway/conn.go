@@ -36,7 +36,7 @@ var (
 // safe for concurrent use.
 type conn struct {
 	nc     net.Conn
-	mode   auth.Mode
+	auth   auth.Peer
 	dialed bool
 	closed chan struct{} // closed once every received message has been handled
 
@@ -61,8 +61,6 @@ type peer struct {
 	expected *model.AppSpec
 	// app is the application whose driver uses this connection as its master.
 	app model.AppID
-	// token is the access token of the peer's cluster-mode submission.
-	token model.Secret
 	// sentKill is set once the peer has asked to kill a driver.
 	sentKill bool
 	// hangUp closes the connection after the next response.

@@ -23,6 +23,7 @@
 //	disconnected  dial refused, was connected before      -                           orphaned
 //	disconnected  dial fails otherwise                    -                           disconnected
 //	disconnected  the local replica shows the end         -                           stopped
+//	disconnected  the secret's token is revoked           end as FAILED               stopped
 //	standby       granted first, driver registered here   send RegisteredApplication  owner
 //	standby       granted otherwise                       send MasterChanged, and:
 //	                the driver names this application     -                           owner
@@ -60,10 +61,14 @@
 // A new owner needs nothing from the old one. Executors are replicated state, and every session starts
 // with a list of them. Executors talk only to the driver, so they work on while there is no owner.
 //
-// Only evidence from the driver's own address ends an application. A timeout is not evidence, and
-// neither is a refusal on a gateway that never reached the driver, which may be behind a firewall. A
-// firewall can also appear later, so a standby whose connection closes defers to any other gateway: it
-// acts only if it gets the session twice. Between the two attempts it waits longer than a connected
+// A connection controls only an application that has the connection's secret, and a link dials only
+// with its own application's. Revoking a token closes the connections of its secret.
+//
+// Otherwise, only evidence from the driver's own address ends an application. A timeout is not
+// evidence, and neither is a refusal on a gateway that never reached the driver, which may be behind a
+// firewall. A firewall can also appear later, so a standby whose connection closes defers to any other
+// gateway: it acts only if it gets the session twice.
+// Between the two attempts it waits longer than a connected
 // gateway takes to find a new leader. This rests on timing: if all connected gateways are slower, and
 // this one is refused although the driver lives, the application ends wrongly.
 //

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -34,9 +35,9 @@ type Config struct {
 	Address message.Address
 	// WebUIURL is the address of this master's web UI.
 	WebUIURL string
-	Auth     auth.Config
-	// TokensRequired rejects submissions that carry no access token.
-	TokensRequired bool
+	Secrets  Secrets
+	// TLS, if not nil, makes Spark RPC use TLS.
+	TLS *tls.Config
 	// ClusterTLS is set if Hearth's own ports require certificates.
 	ClusterTLS bool
 
@@ -122,12 +123,12 @@ func (g *Gateway) accept(ctx context.Context, l net.Listener, serve func(context
 }
 
 func (g *Gateway) serveInbound(ctx context.Context, nc net.Conn) {
-	var mode auth.Mode
+	var who auth.Peer
 	var isREST bool
 	c, err := open(ctx, nc, func(nc net.Conn) (net.Conn, error) {
 		nc, first, err := sniff(nc)
 		if isREST = g.cfg.REST.OnRPCPort != nil && isHTTP(first); err == nil && !isREST {
-			nc, mode, err = auth.Accept(nc, g.cfg.Auth)
+			nc, who, err = auth.Accept(nc, g.inboundAuth(ctx))
 		}
 		return nc, err
 	})
@@ -137,7 +138,7 @@ func (g *Gateway) serveInbound(ctx context.Context, nc net.Conn) {
 	case isREST:
 		g.serveHTTP(ctx, c.nc, g.cfg.REST.OnRPCPort)
 	default:
-		c.mode = mode
+		c.auth = who
 		g.serve(ctx, c)
 	}
 }
@@ -150,7 +151,7 @@ func (g *Gateway) scan(ctx context.Context) {
 		for _, a := range g.cfg.Apps() {
 			l := previous[a.ID] // not restarted if it has seen the application end before the replica
 			if l == nil {
-				l = g.link(a.ID, a.Token, a.Spec, nil)
+				l = g.link(a, nil)
 			}
 			active[a.ID] = l
 		}
@@ -165,13 +166,13 @@ func (g *Gateway) scan(ctx context.Context) {
 
 // link returns the application's link, starting it if needed. registered is the connection on which
 // the driver registered with this master, or nil.
-func (g *Gateway) link(id model.AppID, token model.Secret, spec model.AppSpec, registered *conn) *link {
+func (g *Gateway) link(a *model.App, registered *conn) *link {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	l, running := g.links[id]
+	l, running := g.links[a.ID]
 	if !running {
-		l = newLink(g, id, token, spec)
-		g.links[id] = l
+		l = newLink(g, a)
+		g.links[l.id] = l
 	}
 	if registered != nil {
 		l.offer(registered)
@@ -182,7 +183,7 @@ func (g *Gateway) link(id model.AppID, token model.Secret, spec model.AppSpec, r
 			l.run(g.ctx)
 			g.mu.Lock()
 			defer g.mu.Unlock()
-			delete(g.links, id)
+			delete(g.links, l.id)
 		})
 	}
 	return l

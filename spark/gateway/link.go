@@ -36,6 +36,8 @@ type link struct {
 	token model.Secret
 	spec  model.AppSpec
 	log   hclog.Logger
+	// credential has registered the application, and selects its Spark secret.
+	credential string
 
 	next     chan *conn  // a connection to use when there is no other
 	unlisted atomic.Bool // the application is not active in the local replica
@@ -45,9 +47,9 @@ type link struct {
 	wasConnected bool
 }
 
-func newLink(g *Gateway, id model.AppID, token model.Secret, spec model.AppSpec) *link {
+func newLink(g *Gateway, a *model.App) *link {
 	return &link{
-		g: g, id: id, token: token, spec: spec, log: g.cfg.Log.With("app", string(id)),
+		g: g, id: a.ID, token: a.Token, spec: a.Spec, credential: a.Credential, log: g.cfg.Log.With("app", string(a.ID)),
 		next: make(chan *conn, 1), done: make(chan struct{}),
 	}
 }
@@ -83,7 +85,7 @@ func (l *link) connect(ctx context.Context) *conn {
 			return nil
 		case <-time.After(pause):
 		}
-		if l.unlisted.Load() {
+		if l.unlisted.Load() || l.g.cfg.Secrets.Revoked(l.credential) && l.finishGone(ctx, model.AppFailed, revokedReason) {
 			return nil
 		}
 		c, err := l.dial(ctx)
@@ -142,6 +144,10 @@ func (l *link) dialOnce(ctx context.Context, addr string) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	who := auth.Peer{Mode: auth.Mode(l.spec.Spark.Security), Secret: l.g.cfg.Secrets.SparkSecret(l.credential)}
+	if who.Secret == "" && l.g.cfg.Secrets.SparkAuthenticates() {
+		return nil, errors.New("the application's Spark secret is no longer accepted; restart it with that of `hearth spark properties`")
+	}
 	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	nc, err := l.g.cfg.Dial(dialCtx, addr)
@@ -149,12 +155,13 @@ func (l *link) dialOnce(ctx context.Context, addr string) (*conn, error) {
 		return nil, err
 	}
 	c, err := open(ctx, nc, func(nc net.Conn) (net.Conn, error) {
-		return auth.Connect(nc, l.g.cfg.Auth, auth.Mode(l.spec.Spark.Security))
+		return auth.Connect(nc, auth.Config{Secret: who.Secret.Reveal(), TLS: l.g.cfg.TLS, Master: true}, who.Mode)
 	})
 	if err != nil {
 		return nil, err
 	}
-	c.dialed, c.peer = true, peer{expected: &l.spec, dialect: dialect, addr: AddressOf(addr), master: l.g.cfg.Address}
+	c.dialed, c.auth = true, who
+	c.peer = peer{expected: &l.spec, dialect: dialect, addr: AddressOf(addr), master: l.g.cfg.Address}
 	l.g.tasks.Go(func() { l.g.serve(l.g.ctx, c) }) // the connection can outlive the link
 	probeCtx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -221,10 +228,11 @@ func (g *Gateway) identify(ctx context.Context, c *conn) (id model.AppID, runnin
 }
 
 // adopt lets the driver on c control the application that it has named in an acknowledgment. That
-// may be a successor of the expected application on the same port.
+// may be a successor of the expected application on the same port, but must have the same secret:
+// anyone can copy a registration.
 func (g *Gateway) adopt(c *conn, id model.AppID) {
 	l, want := g.find(id), c.state().expected
-	if l == nil || want == nil {
+	if l == nil || want == nil || !c.auth.Secret.Is(g.cfg.Secrets.SparkSecret(l.credential)) {
 		return
 	}
 	samePort := l.spec.DriverAddr == want.DriverAddr && l.spec.Spark.PeerHost == want.Spark.PeerHost

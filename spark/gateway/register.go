@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/frame"
@@ -34,14 +33,11 @@ func (g *Gateway) startRegistration(ctx context.Context, c *conn, m message.Regi
 	if err != nil {
 		return err
 	}
-	spec, token, err := specOf(m)
+	spec, attempt, err := specOf(m)
 	if err != nil {
 		return err
 	}
-	if token == "" && g.cfg.TokensRequired {
-		return fmt.Errorf("this cluster requires an access token: set spark.executorEnv.%s", model.SparkTokenVar)
-	}
-	spec.Spark.Security = string(c.mode)
+	spec.Spark.Security = string(c.auth.Mode)
 	spec.Spark.PeerHost = hostOf(c.nc)
 	c.update(func(p *peer) {
 		p.expected, p.dialect, p.addr, p.master = &spec, dialect, m.Driver, cmp.Or(p.master, g.cfg.Address)
@@ -49,7 +45,7 @@ func (g *Gateway) startRegistration(ctx context.Context, c *conn, m message.Regi
 	g.tasks.Go(func() {
 		spec := spec // other goroutines read the original
 		spec.Require = g.executorLabels(ctx, c, m, spec.Require)
-		if err := g.register(ctx, c, spec, token); err != nil && ctx.Err() == nil {
+		if err := g.register(ctx, c, spec, attempt); err != nil && ctx.Err() == nil {
 			g.reject(c, frame.Frame{Type: frame.OneWay}, err)
 		}
 	})
@@ -60,9 +56,9 @@ func (g *Gateway) startRegistration(ctx context.Context, c *conn, m message.Regi
 //
 // Successive SparkContexts on a fixed port send identical registrations, so the result can be the
 // previous context's application, shortly before that one ends. register then submits again.
-func (g *Gateway) register(ctx context.Context, c *conn, spec model.AppSpec, token model.Secret) error {
+func (g *Gateway) register(ctx context.Context, c *conn, spec model.AppSpec, attempt string) error {
 	for {
-		app, err := g.submit(ctx, spec, token)
+		app, err := g.submit(ctx, c, spec, attempt)
 		if submit.Unavailable(err) && sleep(ctx, stopGrace) {
 			continue // a rejection would stop a driver that another master has registered
 		}
@@ -72,7 +68,7 @@ func (g *Gateway) register(ctx context.Context, c *conn, spec model.AppSpec, tok
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-g.link(app.App, app.Token, spec, c).done:
+		case <-g.link(app, c).done:
 		}
 		if id, running := g.identify(ctx, c); !running || id != "" {
 			return nil
@@ -80,17 +76,26 @@ func (g *Gateway) register(ctx context.Context, c *conn, spec model.AppSpec, tok
 	}
 }
 
-func (g *Gateway) submit(ctx context.Context, spec model.AppSpec, token model.Secret) (api.RegisterAppResponse, error) {
+// submit registers spec, and returns the fields of the application that a link needs.
+func (g *Gateway) submit(ctx context.Context, c *conn, spec model.AppSpec, attempt string) (*model.App, error) {
+	token, err := g.registrant(ctx, c, attempt)
+	if err != nil {
+		return nil, err
+	}
 	cluster, err := g.cfg.Connect(token, spec.User)
 	if err != nil {
-		return api.RegisterAppResponse{}, err
+		return nil, err
 	}
 	defer func() { _ = cluster.Close() }()
-	return cluster.RegisterApp(ctx, spec)
+	resp, err := cluster.RegisterApp(ctx, spec)
+	if err != nil {
+		return nil, err
+	}
+	return &model.App{ID: resp.App, Token: resp.Token, Spec: spec, Credential: model.SparkCredential(token)}, nil
 }
 
-// specOf translates a registration. It also returns the submitter's access token, if there is one.
-func specOf(m message.RegisterApplication) (model.AppSpec, model.Secret, error) {
+// specOf translates a registration. It also returns the driver attempt that it names, if any.
+func specOf(m message.RegisterApplication) (model.AppSpec, string, error) {
 	spec := model.AppSpec{
 		Name: cmp.Or(model.PrintableName(model.RedactText(m.Name)), "(unnamed)"), User: model.PrintableName(m.User), Kind: model.KindSpark,
 		CoresMax: min(m.MaxCores, model.MaxCores), Executors: m.InitialExecutors, DriverAddr: m.Driver.String(),
@@ -127,23 +132,25 @@ func specOf(m message.RegisterApplication) (model.AppSpec, model.Secret, error) 
 	if len(errs) > 0 {
 		return spec, "", errors.Join(errs...)
 	}
-	return spec, s.token, spec.Validate()
+	return spec, s.attempt, spec.Validate()
 }
 
-// secretOption matches the Java options that must not be stored. Workers supply their own secrets.
+// secretOption matches the Java options that must not be stored. Workers supply the secrets.
 var secretOption = regexp.MustCompile(`^-Dspark\.(authenticate\.secret|ssl\.[^=]*Password)=`)
 
 // settings holds the HEARTH_ variables that have no field in the spec. Users configure Hearth
 // through spark.executorEnv because a driver sends no other custom properties to its master.
 type settings struct {
-	token   model.Secret
+	attempt string
 	version string
 }
 
 func (s *settings) set(spec *model.AppSpec, name, value string) (err error) {
 	switch name {
-	case model.SparkTokenVar:
-		s.token = model.Secret(value)
+	case "HEARTH_TOKEN":
+		err = submit.ErrTokenProperty
+	case model.SparkDriverVar:
+		s.attempt = value
 	case "HEARTH_SPARK_VERSION":
 		s.version = value
 	case "HEARTH_QUEUE":
@@ -165,7 +172,7 @@ func (s *settings) set(spec *model.AppSpec, name, value string) (err error) {
 		}
 	default:
 		err = errors.New("unknown setting: use HEARTH_ followed by " +
-			"QUEUE, REQUIRE, PREFER, MIN_EXECUTORS, MAX_RETRIES, MEMORY_LIMIT, KILL_GRACE, SPARK_VERSION or TOKEN")
+			"QUEUE, REQUIRE, PREFER, MIN_EXECUTORS, MAX_RETRIES, MEMORY_LIMIT, KILL_GRACE or SPARK_VERSION")
 	}
 	return err
 }

@@ -20,14 +20,14 @@ func registration(env map[string]string) message.RegisterApplication {
 
 func TestSpecOf_AppliesSettings(t *testing.T) {
 	m := registration(map[string]string{
-		"TZ": "UTC", "HEARTH_TOKEN": "secret", "HEARTH_QUEUE": "nightly", "HEARTH_REQUIRE": "zone=a, disk=ssd",
+		"TZ": "UTC", model.SparkDriverVar: "driver-1/1", "HEARTH_QUEUE": "nightly", "HEARTH_REQUIRE": "zone=a, disk=ssd",
 		"HEARTH_PREFER": "rack=7", "HEARTH_MIN_EXECUTORS": "2", "HEARTH_MAX_RETRIES": "-1",
 		"HEARTH_MEMORY_LIMIT": "3G", "HEARTH_SPARK_VERSION": "4.0.5", "HEARTH_KILL_GRACE": "30s",
 	})
 	m.Command.JavaOpts = []string{"-Dspark.authenticate=true", "-Dspark.authenticate.secret=x", "-Dspark.ssl.keyStorePassword=x"}
-	got, token, err := specOf(m)
-	if err != nil || token != "secret" {
-		t.Fatalf("got token %q and error %v", token.Reveal(), err)
+	got, attempt, err := specOf(m)
+	if err != nil || attempt != "driver-1/1" {
+		t.Fatalf("got attempt %q and error %v", attempt, err)
 	}
 	want := model.AppSpec{
 		Name: "job", User: "ada", Kind: model.KindSpark, Executors: model.TargetUnlimited, DriverAddr: "driver:4500",

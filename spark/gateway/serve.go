@@ -31,6 +31,7 @@ func (g *Gateway) serve(ctx context.Context, c *conn) {
 	defer close(c.closed)
 	defer cancel()
 	context.AfterFunc(ctx, c.close)
+	g.tasks.Go(func() { g.closeIfRevoked(ctx, c) })
 	// A handler can wait for a reply from the peer, which may first send another message.
 	messages := make(chan frame.Frame, 1)
 	g.tasks.Go(func() { g.read(ctx, c, messages) })

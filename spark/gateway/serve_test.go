@@ -29,6 +29,7 @@ func exchange(t *testing.T, cfg Config, input []byte) (output, log string) {
 	if cfg.Drivers.Connect == nil {
 		cfg.Drivers = new(fakeDrivers).service()
 	}
+	cfg.Secrets = noSecrets{}
 	g := New(cfg)
 	near, far := net.Pipe()
 	defer far.Close()
@@ -36,6 +37,12 @@ func exchange(t *testing.T, cfg Config, input []byte) (output, log string) {
 	g.tasks.Wait()
 	return received.String(), logged.String()
 }
+
+// noSecrets turns authentication off.
+type noSecrets struct{ Secrets }
+
+func (noSecrets) SparkAuthenticates() bool { return false }
+func (noSecrets) Revoked(string) bool      { return false }
 
 // scripted is a connection with fixed input.
 type scripted struct {
@@ -59,21 +66,20 @@ func greeting() []byte {
 
 func TestServe_ReportsErrorsToBothSides(t *testing.T) {
 	register := sparktest.RegisterApplication(sparktest.App{Name: "job", Driver: message.Address{Host: "driver", Port: 4500}})
+	withToken := sparktest.RegisterApplication(sparktest.App{
+		Driver: message.Address{Host: "driver", Port: 4500}, Env: map[string]string{"HEARTH_TOKEN": "t"},
+	})
 	otherScala := sparktest.CheckExistence(message.EndpointMaster)
 	otherScala[bytes.Index(otherScala, []byte("CheckExistence"))+len("CheckExistence")]++ // its serialVersionUID
 	for name, tc := range map[string]struct {
-		cfg   Config
 		input []byte
 		want  string
 	}{
-		"unknown build":          {input: framed(frame.Request, otherScala), want: "unsupported Spark build"},
-		"truncated registration": {input: append(greeting(), framed(frame.OneWay, register[:len(register)/2])...), want: "Java"},
-		"missing token": {
-			cfg: Config{TokensRequired: true}, input: append(greeting(), framed(frame.OneWay, register)...),
-			want: "spark.executorEnv.HEARTH_TOKEN",
-		},
+		"unknown build":           {input: framed(frame.Request, otherScala), want: "unsupported Spark build"},
+		"truncated registration":  {input: append(greeting(), framed(frame.OneWay, register[:len(register)/2])...), want: "Java"},
+		"token in the properties": {input: append(greeting(), framed(frame.OneWay, withToken)...), want: "hearth spark properties"},
 	} {
-		if output, log := exchange(t, tc.cfg, tc.input); !strings.Contains(output, tc.want) || !strings.Contains(log, tc.want) {
+		if output, log := exchange(t, Config{}, tc.input); !strings.Contains(output, tc.want) || !strings.Contains(log, tc.want) {
 			t.Errorf("%s: want %q in the output %q and in the log %q", name, tc.want, output, log)
 		}
 	}

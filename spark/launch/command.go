@@ -38,12 +38,15 @@ type Node struct {
 	// Host is the name that Spark advertises and Bind the address it listens on, both in the form
 	// of model.SparkHost.
 	Host, Bind string
-	// Secret is spark.authenticate.secret, or empty without authentication.
+	// Secret is the shared spark.authenticate.secret, or empty.
 	Secret model.Secret
-	// Encrypt turns on spark.network.crypto.enabled for drivers and the shuffle service, unless their
-	// properties decide otherwise. It requires Secret.
-	Encrypt bool
+	// Secure is set on a cluster with TLS. The shuffle service then authenticates even without Secret,
+	// and drivers that have a secret encrypt unless their properties decide otherwise.
+	Secure bool
 }
+
+// SecretOf returns the spark.authenticate.secret of a process, or "" without authentication.
+func (n Node) SecretOf(o *wire.LaunchRequest) model.Secret { return cmp.Or(o.SparkSecret, n.Secret) }
 
 // Paths holds what the worker has prepared for one process.
 type Paths struct {
@@ -91,12 +94,13 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 	j := jvm{classPath: spec.ClassPath, libraryPath: spec.LibraryPath, heapMiB: o.MemoryMiB, env: ParseEnv(o.Spec.Command.Env)}
 	j.defaults = migrationOptions()
 	j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")
-	if node.Secret != "" {
-		j.env[secretVar] = node.Secret.Reveal()
+	secret := node.SecretOf(o)
+	if secret != "" {
+		j.env[secretVar] = secret.Reveal()
 	}
 	ids := strings.NewReplacer("{{APP_ID}}", string(o.Ref.App), "{{EXECUTOR_ID}}", strconv.Itoa(int(o.Ref.Executor)))
 	for _, opt := range spec.JavaOpts {
-		if node.Secret == "" || !strings.HasPrefix(opt, "-Dspark.authenticate.secret") {
+		if secret == "" || !strings.HasPrefix(opt, "-Dspark.authenticate.secret") {
 			j.options = append(j.options, ids.Replace(opt))
 		}
 	}

@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"maps"
@@ -62,19 +63,20 @@ func (in *Installation) driverProperties(o *wire.LaunchRequest, submitted map[st
 	props["spark.driver.host"], props["spark.driver.bindAddress"] = node.Host, node.Bind
 	maps.Copy(props, submitted)
 
-	const crypto = "spark.network.crypto.enabled"
-	if _, chosen := props[crypto]; node.Encrypt && !chosen && !strings.EqualFold(props["spark.ssl.rpc.enabled"], "true") {
-		props[crypto] = "true"
-	}
 	props["spark.submit.deployMode"] = "client" // for SparkSubmit; the application reads "cluster"
 	// Executors must have the driver's patch release, which a registration does not reveal.
 	props["spark.executorEnv.HEARTH_SPARK_VERSION"] = in.Version
-	props["spark.executorEnv."+model.SparkTokenVar] = model.DriverToken(o.Ref, o.Secret).Reveal()
 	if paths.ResourcesFile != "" {
 		props["spark.driver.resourcesFile"] = paths.ResourcesFile
 	}
-	if node.Secret != "" {
-		props["spark.authenticate"], props["spark.authenticate.secret"] = "true", node.Secret.Reveal()
+	secret := node.SecretOf(o)
+	if secret == "" {
+		props["spark.executorEnv."+model.SparkDriverVar] = o.Ref.String()
+		return props, nil
+	}
+	props["spark.authenticate"], props[sparkconf.Secret] = "true", secret.Reveal()
+	if _, chosen := props[sparkconf.Encrypt]; node.Secure && !chosen && !strings.EqualFold(props["spark.ssl.rpc.enabled"], "true") {
+		props[sparkconf.Encrypt], props[sparkconf.SASLFallback] = "true", cmp.Or(props[sparkconf.SASLFallback], "false")
 	}
 	return props, nil
 }

@@ -67,7 +67,7 @@ func TestDriver_Process(t *testing.T) {
 		"spark.driver.defaultJavaOptions": "-Dfirst", "spark.driver.extraJavaOptions": "-Dsecond",
 		"spark.driver.host": "node7", "spark.driver.bindAddress": "10.0.0.7", "spark.driver.resourcesFile": "/run/gpu.json",
 		"spark.submit.deployMode": "client", "spark.authenticate": "true", "spark.authenticate.secret": " a\\ é",
-		"spark.executorEnv.HEARTH_SPARK_VERSION": "3.5.10", "spark.executorEnv.HEARTH_TOKEN": model.DriverToken(o.Ref, o.Secret).Reveal(),
+		"spark.executorEnv.HEARTH_SPARK_VERSION": "3.5.10",
 	})
 	diff(t, "the request's file", o.Spec.Files[0].Data, before)
 
@@ -119,9 +119,19 @@ func TestDriver_EncryptsUnlessTurnedOff(t *testing.T) {
 		"RPC over TLS": {true, props{"spark.ssl.rpc.enabled": "true"}, ""},
 		"without TLS":  {false, nil, ""},
 	} {
-		_, written := driverOf(t, testInstallation(), driverRequest(c.submitted), Node{Secret: "s", Encrypt: c.encrypt})
+		_, written := driverOf(t, testInstallation(), driverRequest(c.submitted), Node{Secret: "s", Secure: c.encrypt})
 		diff(t, name, written[key], c.want)
+		diff(t, name+": no fallback", written["spark.network.crypto.saslFallback"] == "false", c.want == "true")
 	}
+}
+
+func TestDriver_IdentifiesItsAttempt(t *testing.T) {
+	o := driverRequest(nil)
+	_, written := driverOf(t, testInstallation(), o, Node{})
+	diff(t, "without authentication", written["spark.executorEnv."+model.SparkDriverVar], o.Ref.String())
+	o.SparkSecret = "its own"
+	_, written = driverOf(t, testInstallation(), o, Node{Secret: "shared"})
+	diff(t, "secret", written["spark.authenticate.secret"], "its own")
 }
 
 func TestDriver_KeepsDirectoriesThatTheWorkerHas(t *testing.T) {

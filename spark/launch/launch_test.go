@@ -144,7 +144,8 @@ func TestProcess_Executor(t *testing.T) {
 				"--worker-url {{WORKER_URL}} --resourceProfileId {{RESOURCE_PROFILE_ID}}"),
 		},
 	}}
-	got, err := testInstallation().Process(o, Node{Host: "node7", Bind: "0.0.0.0", Secret: "s3"}, testPaths())
+	o.SparkSecret = "s3"
+	got, err := testInstallation().Process(o, Node{Host: "node7", Bind: "0.0.0.0", Secret: "shared"}, testPaths())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -184,10 +185,12 @@ func TestProcess_AppliesJavaOptsFile(t *testing.T) {
 	diff(t, "options", p.Argv[1:1+len(want)], want)
 }
 
-// The service authenticates its clients only if this variable is set.
-func TestShuffleService_GetsSecret(t *testing.T) {
-	p := testInstallation().ShuffleService(Shuffle{}, Node{Secret: "sesame"})
-	diff(t, "secret", p.Env["_SPARK_AUTH_SECRET"], "sesame")
+func TestShuffleService_AuthenticatesWithTLSOrSecret(t *testing.T) {
+	for node, want := range map[Node]string{{}: "false", {Secret: "sesame"}: "true", {Secure: true}: "true"} {
+		p := testInstallation().ShuffleService(Shuffle{}, node)
+		diff(t, "authenticate", p.Argv[len(p.Argv)-1], want)
+		diff(t, "shared secret", p.Env["_SPARK_AUTH_SECRET"], "")
+	}
 }
 
 func TestCause_SkipsNoise(t *testing.T) {

@@ -14,16 +14,23 @@ import (
 //go:embed ShuffleService.java
 var shuffleSource string
 
+// GrantFile tells the shuffle service about one application, which must not be able to change it. The
+// service forgets the application when the file is removed.
+const GrantFile = ".hearth-shuffle"
+
+// Grant returns the content of a GrantFile: the application's secret, and the only directories in which
+// it may read and remove blocks.
+func Grant(secret model.Secret, dirs []string) []byte {
+	return []byte(secret.Reveal() + "\x00" + strings.Join(dirs, "\x00"))
+}
+
 // Shuffle configures the external shuffle service.
 type Shuffle struct {
 	Port int
 	// Dir receives Process.Files, and TempDir the JVM's temporary files.
 	Dir, TempDir string
-	// WorkDir is the worker's work directory. The service forgets an application when
-	// WorkDir/APP/scratch no longer exists.
+	// WorkDir is the worker's work directory, in which the service looks for APP/GrantFile.
 	WorkDir string
-	// LocalDirs lists the other roots of executors' files. Spark serves nothing outside them.
-	LocalDirs []string
 }
 
 // ShuffleService returns the external shuffle service. It keeps its recovery database in its working
@@ -36,15 +43,12 @@ func (in *Installation) ShuffleService(s Shuffle, node Node) Process {
 		"JAVA_TOOL_OPTIONS": strings.TrimSpace(fmt.Sprintf(`%s -Djava.io.tmpdir="%s" %s %s`,
 			in.Env["JAVA_TOOL_OPTIONS"], s.TempDir, in.Env["SPARK_DAEMON_JAVA_OPTS"], in.Env["SPARK_SHUFFLE_OPTS"])),
 		"SPARK_DIST_CLASSPATH": strings.Trim(in.Env["SPARK_DAEMON_CLASSPATH"]+":"+in.Env["SPARK_DIST_CLASSPATH"], ":"),
-		localDirsVar:           strings.Join(append([]string{s.WorkDir}, s.LocalDirs...), ":"),
 	}
-	if node.Secret != "" {
-		env[secretVar] = node.Secret.Reveal()
-	}
+	authenticate := node.Secure || node.Secret != ""
 	return Process{
 		Argv: []string{
 			filepath.Join(in.Home, "bin", "spark-class"), janino,
-			filepath.Join(s.Dir, source), "ShuffleService", node.Bind, strconv.Itoa(s.Port), s.WorkDir, strconv.FormatBool(node.Encrypt),
+			filepath.Join(s.Dir, source), "ShuffleService", node.Bind, strconv.Itoa(s.Port), s.WorkDir, strconv.FormatBool(authenticate),
 		},
 		Env:   env,
 		Files: []model.File{{Name: source, Mode: 0o644, Data: []byte(shuffleSource)}},

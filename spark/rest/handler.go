@@ -98,7 +98,7 @@ func (h Handler) create(r *http.Request) response {
 	if err != nil {
 		return failure(err)
 	}
-	id, message, err := h.Service.Submit(r.Context(), cmp.Or(bearer(r), req.Token()), "", req)
+	id, message, err := h.Service.Submit(r.Context(), cmp.Or(bearer(r), req.OwnSecret()), "", req)
 	if err != nil {
 		return failure(err)
 	}

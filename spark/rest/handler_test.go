@@ -229,10 +229,13 @@ func TestHandler_RequiresToken(t *testing.T) {
 			t.Errorf("%s: got %d with token %q, want 200 with ann", request, w.Code, c.token.Reveal())
 		}
 	}
-	var c fakeCluster
-	do(t, c.handler(), "POST create", minimal+`, "sparkProperties": {"spark.executorEnv.HEARTH_TOKEN": "ben"}}`)
-	if c.token != "ben" {
-		t.Errorf("got token %q, want the one in the properties", c.token.Reveal())
+	own := model.NewSparkSecret("key", "token-1", nil)
+	for secret, want := range map[model.Secret]model.Secret{own: own, "shared": ""} {
+		var c fakeCluster
+		do(t, c.handler(), "POST create", minimal+`, "sparkProperties": {"spark.authenticate.secret": "`+secret.Reveal()+`"}}`)
+		if c.token != want {
+			t.Errorf("got credential %q, want %q", c.token.Reveal(), want.Reveal())
+		}
 	}
 }
 
@@ -263,5 +266,5 @@ func TestHandler_BySubmissionID(t *testing.T) {
 			t.Errorf("got panic %v and calls %q, want an aborted connection and one kill", got, c.calls)
 		}
 	}()
-	do(t, h, "POST create", minimal+`, "sparkProperties": {"spark.executorEnv.HEARTH_TOKEN": "ann"}}`)
+	do(t, h, "POST create", minimal+`, "sparkProperties": {"spark.authenticate.secret": "hearth-spark:token-1:0"}}`)
 }

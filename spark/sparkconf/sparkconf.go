@@ -18,6 +18,15 @@ const DefaultsFile = "spark-defaults.conf"
 // DriverFile holds the properties of a cluster-mode driver, in its spec and in its directory.
 const DriverFile = ".hearth-spark.properties"
 
+// Properties that secure Spark's connections.
+const (
+	Secret  = "spark.authenticate.secret" //nolint:gosec // the name of a property
+	Encrypt = "spark.network.crypto.enabled"
+	// SASLFallback, which is on by default, lets a server turn Encrypt off. A server that lacks the
+	// secret can then relay the handshake to another and act as the client.
+	SASLFallback = "spark.network.crypto.saslFallback"
+)
+
 // Parse reads a properties file in UTF-8 and trims its values, like Spark's Utils.getPropertiesFromFile.
 // References such as ${env:NAME} stay as they are, because Spark expands them on use.
 func Parse(data []byte) (map[string]string, error) {

@@ -79,6 +79,8 @@ type App struct {
 	Version string
 	// Release is for a simulated driver to pass to Verify. The registration does not contain it.
 	Release string
+	// Secret is for a simulated driver to authenticate with.
+	Secret string
 }
 
 // RegisterApplication returns a captured registration with the values of app.

@@ -12,7 +12,7 @@ import (
 
 // credentialNames matches the properties and variables that hold credentials for Spark's or
 // Hearth's own connections.
-const credentialNames = `(spark\.authenticate\.secret|spark\.ssl\.[\w.]*Password|` + model.SparkTokenVar + `|_SPARK_AUTH_SECRET|_SPARK_SSL_\w+)`
+const credentialNames = `(spark\.authenticate\.secret|spark\.ssl\.[\w.]*Password|HEARTH_TOKEN|_SPARK_AUTH_SECRET|_SPARK_SSL_\w+)`
 
 var (
 	credentialKey    = regexp.MustCompile(credentialNames + `$`)

@@ -32,7 +32,8 @@ const (
 	QueueProperty = "spark.executorEnv.HEARTH_QUEUE"
 	// requireProperty lists the labels of the driver's worker, as NAME=VALUE,NAME=VALUE.
 	requireProperty = "spark.hearth.driver.require"
-	tokenProperty   = "spark.executorEnv." + model.SparkTokenVar
+	// TokenProperty is rejected with ErrTokenProperty.
+	TokenProperty = "spark.executorEnv.HEARTH_TOKEN" //nolint:gosec // the name of a property
 	// executorRequireProperty is like requireProperty for the executors.
 	executorRequireProperty = "spark.executorEnv.HEARTH_REQUIRE"
 )
@@ -43,6 +44,14 @@ const (
 	submitClass = "org.apache.spark.deploy.SparkSubmit"
 	// NoResource makes spark-submit find the main class in spark.jars or on the class path.
 	NoResource = "spark-internal"
+)
+
+var (
+	// ErrNoSparkPort means that Spark cannot use the cluster.
+	ErrNoSparkPort = fmt.Errorf("%w: no master has an open Spark port; check --spark-port and --spark-secret-file on the masters", model.ErrInvalid)
+	// ErrTokenProperty explains why TokenProperty must not be set.
+	ErrTokenProperty = errors.New("not allowed, because PySpark gives it to every task: " +
+		"remove it, and use the file that `hearth spark properties` writes")
 )
 
 // Request is a submission in cluster mode.
@@ -64,15 +73,24 @@ type Request struct {
 	selected       string // the release or series that SelectSpark chose
 }
 
-// Token returns the access token in the properties, if there is one.
-func (r Request) Token() model.Secret { return model.Secret(r.Properties[tokenProperty]) }
+// OwnSecret returns the unverified Spark secret in the properties, or "" unless it is one that
+// identifies a user. It is the only credential that spark-submit can send over REST.
+func (r Request) OwnSecret() model.Secret {
+	if secret := model.Secret(r.Properties[sparkconf.Secret]); model.SparkCredential(secret) != "" {
+		return secret
+	}
+	return ""
+}
 
 // Spec returns the driver that runs the application. masters lists the host:port of every master's
 // Spark RPC port. The spec contains none of Spark's or Hearth's own credentials, because masters
 // store it unencrypted. Errors wrap model.ErrInvalid or model.ErrTooLarge.
 func (r Request) Spec(masters []string) (model.DriverSpec, error) {
 	if len(masters) == 0 {
-		return model.DriverSpec{}, fmt.Errorf("%w: no master has an open Spark port; check --spark-port and --spark-secret-file on the masters", model.ErrInvalid)
+		return model.DriverSpec{}, ErrNoSparkPort
+	}
+	if _, set := r.Properties[TokenProperty]; set {
+		return model.DriverSpec{}, fmt.Errorf("%w: %s: %w", model.ErrInvalid, TokenProperty, ErrTokenProperty)
 	}
 	spec := model.DriverSpec{
 		Name:  model.PrintableName(cmp.Or(model.RedactText(r.Properties["spark.app.name"]), r.MainClass, path.Base(model.RedactURL(r.Resource)))),

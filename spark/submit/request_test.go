@@ -130,7 +130,7 @@ func TestSpec_ReadsKillGrace(t *testing.T) {
 
 func TestSpec_OmitsCredentials(t *testing.T) {
 	t.Parallel()
-	r := jar("spark.authenticate.secret=hunter2", "spark.executorEnv.HEARTH_TOKEN=hunter2", "spark.launcher.secret=hunter2",
+	r := jar("spark.authenticate.secret=hunter2", "spark.launcher.secret=hunter2",
 		"spark.ssl.keyPassword=hunter2", "spark.ssl.rpc.trustStorePassword=hunter2", "spark.ssl.rpc.keyStorePassword=${env:STORE}")
 	r.Env = map[string]string{"HEARTH_TOKEN": "hunter2", "_SPARK_AUTH_SECRET": "hunter2", "_SPARK_SSL_RPC_KEY_PASSWORD": "hunter2"}
 	r.Env["SPARK_WORKER_OPTS"] = "-Da=b -Dspark.authenticate.secret=hunter2"
@@ -169,7 +169,8 @@ func TestSpec_RejectsInvalid(t *testing.T) {
 		"spark.authenticate.secret is set": jar("spark.driver.extraJavaOptions=-Dspark.authenticate.secret=x"),
 		"extraJavaOptions: a quote":        jar(`spark.driver.extraJavaOptions=-Da="b`),
 		"set spark.driver.memory":          jar("spark.driver.extraJavaOptions=-Xmx16g"),
-		"HEARTH_TOKEN is set":              {MainClass: submitClass, Args: []string{"--conf", tokenProperty + "=x", "a.py"}},
+		"hearth spark properties":          jar(TokenProperty + "=x"),
+		"HEARTH_TOKEN is set":              {MainClass: submitClass, Args: []string{"--conf", TokenProperty + "=x", "a.py"}},
 		"must be a URL or a path":          {Resource: "--help"},
 		"neither":                          {},
 	} {

@@ -39,7 +39,7 @@ type Service struct {
 	// Connect returns a client that presents token. If token is empty, user is the caller's
 	// unverified name.
 	Connect func(token model.Secret, user string) (Cluster, error)
-	// TokenRequired rejects calls without a token.
+	// TokenRequired rejects calls without a token. A user's own Spark secret counts as one.
 	TokenRequired bool
 	// SecretIDs makes Submit return a model.SubmissionID, which Status and Kill accept in place of a
 	// token.
@@ -188,9 +188,10 @@ func (s Service) callFor(ctx context.Context, token model.Secret, id string, f f
 
 func (s Service) call(ctx context.Context, token model.Secret, user string, f func(context.Context, Cluster) error) error {
 	if token == "" && s.TokenRequired {
-		return fmt.Errorf("%w: this cluster requires an access token: submit with %s; in other requests, "+
+		return fmt.Errorf("%w: this cluster requires an access token or a user's Spark secret: "+
+			"submit with the file that `hearth spark properties` writes; in other requests, "+
 			"use the whole ID that spark-submit printed, or send \"Authorization: Bearer TOKEN\" to the REST port",
-			model.ErrUnauthenticated, tokenProperty)
+			model.ErrUnauthenticated)
 	}
 	c, err := s.Connect(token, user)
 	if err != nil {

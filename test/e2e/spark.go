@@ -20,6 +20,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // SparkWithin is a generous limit for anything that waits for a JVM.
@@ -460,12 +461,31 @@ func FindSpark(t testing.TB, version string) SparkInstall {
 	return SparkInstall{Version: version, Home: home, Host: "127.0.0.1"}
 }
 
-// SparkSecret is the value of spark.authenticate.secret in secured clusters.
+// SparkSecret is the content of spark.secret_file. It authenticates only if tokens are optional.
 const SparkSecret = "correct-horse-battery-staple"
 
 // SparkAuthenticated returns the settings of spark.authenticate, plus more.
 func SparkAuthenticated(more SparkConf) SparkConf {
 	conf := SparkConf{"spark.authenticate": "true", "spark.authenticate.secret": SparkSecret}
+	maps.Copy(conf, more)
+	return conf
+}
+
+// SparkConfOf returns the properties that `hearth spark properties` writes for a token, plus more.
+func (c *Cluster) SparkConfOf(t *testing.T, tokenFile string, more SparkConf) SparkConf {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "spark.conf")
+	c.As(t, tokenFile, "spark", "properties", "--out", path).WantCode(t, 0)
+	return ReadSparkConf(t, path, more)
+}
+
+// ReadSparkConf returns the properties in a file, plus more.
+func ReadSparkConf(t testing.TB, path string, more SparkConf) SparkConf {
+	t.Helper()
+	conf, err := sparkconf.Parse([]byte(ReadText(t, path)))
+	if err != nil {
+		t.Fatal(err)
+	}
 	maps.Copy(conf, more)
 	return conf
 }

@@ -3,7 +3,6 @@
 package testcluster_test
 
 import (
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"regexp"
@@ -18,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/test/testca"
@@ -60,18 +60,6 @@ func connect(t *testing.T, cfg client.Config) *client.Client {
 	return cl
 }
 
-func submitterToken(t *testing.T, operator *client.Client, name string) string {
-	t.Helper()
-	token, err := model.NewBearer(rand.Reader)
-	if err == nil {
-		err = operator.CreateToken(t.Context(), api.CreateTokenRequest{Name: name, Role: model.RoleSubmitter, Hash: model.HashBearer(token)})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return token.Reveal()
-}
-
 // auditOf returns "ACTION OUTCOME PRINCIPAL CREDENTIAL FROM" for each audit line whose action is listed.
 func auditOf(t *testing.T, operator *client.Client, actions ...string) (lines []string) {
 	t.Helper()
@@ -90,14 +78,14 @@ func auditOf(t *testing.T, operator *client.Client, actions ...string) (lines []
 }
 
 // Simulated hosts have their own addresses, as hosts with --allow-insecure do.
-func TestSimSpark_TokensWorkWithoutTLS(t *testing.T) {
+func TestSimSpark_OwnSecretsWorkWithoutTLS(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
-		leader := sparkCluster(t, c)
-		token := submitterToken(t, c.Client(), "ann")
+		leader := sparkCluster(t, c, withSharedSecret)
+		secret := submitterSecret(t, c.Client(), "ann")
 		wantREST(t, c, c.Masters(leader)[0].SparkRESTAddr(), "POST create", fmt.Sprintf(`{"action": "CreateSubmissionRequest",
-			"mainClass": "App", "sparkProperties": {"spark.driver.memory": "64m", "spark.executorEnv.HEARTH_TOKEN": %q}}`, token), `"success" : true`)
+			"mainClass": "App", "sparkProperties": {"spark.driver.memory": "64m", "spark.authenticate.secret": %q}}`, secret), `"success" : true`)
 
-		// The worker gives each attempt a token of its own, even if the cluster has no others.
+		// Each attempt has a secret of its own, even if the cluster has a shared one.
 		var attempt *model.Executor
 		c.Until("the driver is placed", 5*time.Second, func() error {
 			c.View().ActiveDrivers(func(d *model.Driver) bool {
@@ -109,27 +97,38 @@ func TestSimSpark_TokensWorkWithoutTLS(t *testing.T) {
 			}
 			return nil
 		})
-		env := map[string]string{model.SparkTokenVar: model.DriverToken(attempt.Ref(), attempt.Secret).Reveal()}
-		d := startSparkDriver(t, c, sparktest.App{Name: "job", MaxCores: 1, Env: env}, c.Masters()...)
+		own := leader.Access.LaunchSparkSecret(attempt.Ref()).Reveal()
+		d := startSparkDriver(t, c, sparktest.App{Name: "job", MaxCores: 1, Secret: own}, c.Masters()...)
 		defer d.close()
 		app := d.awaitApp(time.Second)
 		if a, _ := c.View().App(app); a.Spec.User != "ann" {
 			t.Errorf("the application belongs to %q, want ann", a.Spec.User)
 		}
 		wantApps(t, c, 1)
+		if got := leader.Access.LaunchSparkSecret(model.ExecutorRef{App: app}).Reveal(); got != own || own == secret {
+			t.Errorf("executors get %q and the driver %q, want the same and not the user's", got, own)
+		}
+		if got := submitWithSecret(t, c, leader, own, 1); got != "<nil>" {
+			t.Errorf("a driver's secret submitted %s", got)
+		}
+		if err := c.Client().KillDriver(t.Context(), model.DriverID(attempt.App), ""); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(15 * time.Second)
+		wantRefused(t, c, "an ended driver's secret", own)
 	})
 }
 
 func TestSimSpark_RestrictedQueueRefusesOtherUsers(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
-		m := sparkCluster(t, c)
+		m := sparkCluster(t, c, withSharedSecret)
 		set(t, c, map[string]string{"queue.default.users": "alice"})
-		token := submitterToken(t, c.Client(), "bob")
+		secret := submitterSecret(t, c.Client(), "bob")
 		const want = "may not submit to queue default"
 		// The token's name counts, not the one that Spark reports.
 		wantREST(t, c, m.SparkRESTAddr(), "POST create", fmt.Sprintf(`{"action": "CreateSubmissionRequest", "mainClass": "App",
-			"environmentVariables": {"SPARK_USER": "alice"}, "sparkProperties": {"spark.executorEnv.HEARTH_TOKEN": %q}}`, token), want)
-		d := startSparkDriver(t, c, sparktest.App{Name: "job", Env: map[string]string{model.SparkTokenVar: token}}, m)
+			"environmentVariables": {"SPARK_USER": "alice"}, "sparkProperties": {"spark.authenticate.secret": %q}}`, secret), want)
+		d := startSparkDriver(t, c, sparktest.App{Name: "job", Secret: secret}, m)
 		defer d.close()
 		if got := fmt.Sprint(d.await(time.Second, "ApplicationRemoved").Fields["message"]); !strings.Contains(got, want) {
 			t.Errorf("got message %q, want %q in it", got, want)
@@ -221,12 +220,15 @@ func TestSimSpark_SubmissionsNeedToken(t *testing.T) {
 			if !tokensRequired {
 				return
 			}
-			if got := submitOverRPC(t, c, m, 1); got != "<nil>" {
-				t.Errorf("cluster mode without a token submitted %s", got)
+			nc, err := dialSpark(c.Net.Host("client"), m, "")
+			if err != nil {
+				t.Fatal(err)
 			}
-			d := startSparkDriver(t, c, sparktest.App{Name: "job"}, m)
-			defer d.close()
-			d.await(time.Second, "ApplicationRemoved")
+			defer nc.Close()
+			_ = frame.Write(nc, frame.Frame{Type: frame.Request, Body: []byte{0}}) // Read fails too
+			if f, err := frame.Read(nc, 1<<20); !strings.Contains(string(f.Body), "requires authentication") {
+				t.Errorf("RPC without a secret: got %q (error %v), want a refusal", f.Body, err)
+			}
 			wantApps(t, c, 0)
 		})
 	}
@@ -234,15 +236,16 @@ func TestSimSpark_SubmissionsNeedToken(t *testing.T) {
 
 func TestSimSpark_SubmissionIDAuthorizesStatusAndKill(t *testing.T) {
 	testcluster.RunSeed(t, 0, func(t *testing.T, c *testcluster.Cluster) {
-		operator := connect(t, secureSparkMasters(t, c, true))
+		cfg := secureSparkMasters(t, c, true, withSharedSecret)
+		operator := connect(t, cfg)
 		defer operator.Close()
-		token := "-Dspark.executorEnv.HEARTH_TOKEN=" + submitterToken(t, operator, "ann")
-		id, other := submitOverRPC(t, c, c.Master(0), 1, token), submitOverRPC(t, c, c.Master(0), 2, token)
+		ann, bob := submitterSecret(t, operator, "ann"), submitterSecret(t, operator, "bob")
+		id, other := submitWithSecret(t, c, c.Master(0), ann, 1), submitWithSecret(t, c, c.Master(0), ann, 2)
 		if !regexp.MustCompile(`^driver-\d{14}-\d{4}-\d{39}$`).MatchString(id) {
 			t.Fatalf("got submission ID %s, want a driver ID and 39 digits", id)
 		}
 		for _, m := range c.Masters() {
-			if got := submitOverRPC(t, c, m, 1, token); got != id {
+			if got := submitWithSecret(t, c, m, ann, 1); got != id {
 				t.Errorf("%s returned %s for the same request, want %s", m.Host, got, id)
 			}
 		}
@@ -259,16 +262,20 @@ func TestSimSpark_SubmissionIDAuthorizesStatusAndKill(t *testing.T) {
 				wantREST(t, c, m.SparkAddr(), action+forged, "", `"success" : false`)
 				wantREST(t, c, m.SparkAddr(), action+id[:len(id)-1], "", `"success" : false`)
 			}
-			// The ID is not a token for anything else.
-			if got := submitOverRPC(t, c, m, 3, "-Dspark.executorEnv.HEARTH_TOKEN="+id); got != "<nil>" {
-				t.Errorf("a submission ID authorized the submission of %s", got)
-			}
+		}
+		// The ID is not a credential for anything else.
+		wantRefused(t, c, "a submission ID", id)
+		cfg.Masters, cfg.Gateway, cfg.Token = []string{c.Masters()[0].GRPCAddr()}, true, model.Secret(id)
+		holder := connect(t, cfg)
+		defer holder.Close()
+		if _, err := holder.Status(t.Context()); !errors.Is(err, model.ErrRejected) {
+			t.Errorf("a submission ID as a token: got error %v, want ErrRejected", err)
 		}
 		near, far := c.Masters()[0], c.Masters()[1]
-		if got := askOverRPC(t, c, near, sparktest.RequestDriverStatus(other)); got["state"] != "SUBMITTED" {
+		if got := askWithSecret(t, c, near, bob, sparktest.RequestDriverStatus(other)); got["state"] != "SUBMITTED" {
 			t.Errorf("status over RPC: got %v, want SUBMITTED", got)
 		}
-		if got := askOverRPC(t, c, far, sparktest.RequestKillDriver(other)); got["success"] != true {
+		if got := askWithSecret(t, c, far, bob, sparktest.RequestKillDriver(other)); got["success"] != true {
 			t.Errorf("kill over RPC: got %v, want success", got)
 		}
 		wantREST(t, c, near.SparkAddr(), "POST kill/"+id, "", `"success" : true`)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/auth"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/gateway"
 	"github.com/hearthd/hearth/spark/message"
@@ -59,12 +60,18 @@ func startSparkDriver(t *testing.T, c *testcluster.Cluster, app sparktest.App, m
 	}
 	d.readers.Go(func() {
 		for nc, err := d.lis.Accept(); err == nil; nc, err = d.lis.Accept() {
-			d.serve(nc)
+			if app.Secret == "" {
+				d.serve(nc)
+			} else if plain, _, err := auth.Accept(nc, auth.Config{Secret: app.Secret}); err == nil {
+				d.serve(plain)
+			} else {
+				_ = nc.Close()
+			}
 		}
 	})
 	app.Driver, app.Profile = d.addr, message.Profile{Cores: 1, MemoryMiB: 64}
 	for _, m := range masters {
-		nc, err := d.host.DialTimeout(m.SparkAddr(), time.Second)
+		nc, err := dialSpark(d.host, m, app.Secret)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -73,6 +80,19 @@ func startSparkDriver(t *testing.T, c *testcluster.Cluster, app sparktest.App, m
 		d.write(nc, frame.OneWay, message.EndpointMaster, sparktest.RegisterApplication(app))
 	}
 	return d
+}
+
+// dialSpark connects to a master's Spark port, and authenticates unless secret is empty.
+func dialSpark(from *simnet.Host, m *testcluster.Master, secret string) (net.Conn, error) {
+	nc, err := from.DialTimeout(m.SparkAddr(), time.Second)
+	if err != nil || secret == "" {
+		return nc, err
+	}
+	plain, err := auth.Connect(nc, auth.Config{Secret: secret}, auth.SASL)
+	if err != nil {
+		_ = nc.Close()
+	}
+	return plain, err
 }
 
 func (d *sparkDriver) serve(nc net.Conn) {

@@ -23,7 +23,12 @@ import (
 // askOverRPC sends one request on a new connection to a master and returns the response's fields.
 func askOverRPC(t *testing.T, c *testcluster.Cluster, m *testcluster.Master, request []byte) map[string]any {
 	t.Helper()
-	nc, err := c.Net.Host("client").DialTimeout(m.SparkAddr(), time.Second)
+	return askWithSecret(t, c, m, "", request)
+}
+
+func askWithSecret(t *testing.T, c *testcluster.Cluster, m *testcluster.Master, secret string, request []byte) map[string]any {
+	t.Helper()
+	nc, err := dialSpark(c.Net.Host("client"), m, secret)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,10 +49,15 @@ func askOverRPC(t *testing.T, c *testcluster.Cluster, m *testcluster.Master, req
 
 // submitOverRPC sends spark-submit's request to a master and returns the submission ID. No worker
 // has its Scala version, so the driver stays queued.
-func submitOverRPC(t *testing.T, c *testcluster.Cluster, m *testcluster.Master, submitTime int, javaOpts ...string) string {
+func submitOverRPC(t *testing.T, c *testcluster.Cluster, m *testcluster.Master, submitTime int) string {
 	t.Helper()
-	javaOpts = append(javaOpts, fmt.Sprint("-Dspark.app.submitTime=", submitTime))
-	return fmt.Sprint(askOverRPC(t, c, m, sparktest.RequestSubmitDriver(message.RequestSubmitDriver{
+	return submitWithSecret(t, c, m, "", submitTime)
+}
+
+func submitWithSecret(t *testing.T, c *testcluster.Cluster, m *testcluster.Master, secret string, submitTime int) string {
+	t.Helper()
+	javaOpts := []string{fmt.Sprint("-Dspark.app.submitTime=", submitTime)}
+	return fmt.Sprint(askWithSecret(t, c, m, secret, sparktest.RequestSubmitDriver(message.RequestSubmitDriver{
 		JarURL: "file:/a.jar", Cores: 1, MemoryMiB: 64, Scala: "2.12",
 		Command: message.Command{Args: []string{"", "", "App"}, JavaOpts: javaOpts},
 	}))["driverId"])
@@ -86,7 +96,7 @@ func TestSimSpark_ApplicationSharesOutcomeOfItsDriver(t *testing.T) {
 		id := submitDriver(t, c, spec)
 		awaitDriver(c, id, model.DriverRunning, 1, 5*time.Second)
 		attempt, _ := c.View().Executor(id.Ref(1))
-		env := map[string]string{model.SparkTokenVar: model.DriverToken(id.Ref(1), attempt.Secret).Reveal()}
+		env := map[string]string{model.SparkDriverVar: id.Ref(1).String()}
 		d := startSparkDriver(t, c, sparktest.App{Name: "job", Env: env}, c.Masters()...)
 		defer d.close()
 		app := d.awaitApp(time.Second)
@@ -128,9 +138,9 @@ func TestSimSpark_ClusterModeThroughAnyMaster(t *testing.T) {
 				t.Errorf("the driver does not list master %s:\n%s", m.SparkAddr(), props)
 			}
 		}
-		// A blank token must not fall back to the master's own rights.
+		// A forged secret must not fall back to the master's own rights.
 		wantREST(t, c, near.SparkRESTAddr(), "POST create",
-			`{"action": "CreateSubmissionRequest", "mainClass": "App", "sparkProperties": {"spark.executorEnv.HEARTH_TOKEN": " "}}`, "unauthenticated")
+			`{"action": "CreateSubmissionRequest", "mainClass": "App", "sparkProperties": {"spark.authenticate.secret": "hearth-spark: :"}}`, "unauthenticated")
 
 		c.KillMaster(leader)
 		wantREST(t, c, near.SparkRESTAddr(), "GET status/"+id, "", `"driverState" : "SUBMITTED"`)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sparktest"
@@ -22,11 +23,16 @@ import (
 
 // sparkCluster starts three masters with Spark ports and two workers with a fake Spark 4.0, and
 // returns the leader.
-func sparkCluster(t *testing.T, c *testcluster.Cluster) *testcluster.Master {
+func sparkCluster(t *testing.T, c *testcluster.Cluster, change ...func(*masterd.Config)) *testcluster.Master {
 	t.Helper()
 	home := sparktest.Home(t, "2.13-4.0.1")
 	c.Environ = []string{"JAVA_HOME=" + home}
-	c.Tune = openSparkPorts
+	c.Tune = func(host string, cfg *masterd.Config, deps *masterd.Deps) {
+		openSparkPorts(host, cfg, deps)
+		for _, f := range change {
+			f(cfg)
+		}
+	}
 	c.StartMasters(3)
 	leader := c.Settled(20 * time.Second)
 	for _, host := range []string{"w1", "w2"} {

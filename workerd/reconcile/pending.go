@@ -51,7 +51,7 @@ func (t *Table) HandOver() {
 			continue
 		}
 		launch := e.launchRecord()
-		launch.Request, launch.Secret = e.fetch.request, e.fetch.request.Secret.Reveal()
+		launch.SetRequest(e.fetch.request)
 		if err := t.rec.Append(launch); err != nil {
 			t.log.Error("failed to journal pending launch; it will be reported lost after the restart", "app", e.ref.App, "executor", e.ref.Executor, "err", err)
 			continue

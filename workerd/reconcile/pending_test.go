@@ -13,7 +13,7 @@ import (
 
 func TestTable_HandOverPendingFetch(t *testing.T) {
 	request := launchOf(ref(0))
-	request.Secret = "open sesame"
+	request.Secret, request.SparkSecret = "open sesame", "for Spark"
 	request.Spec.Artifacts = []model.Artifact{{URL: "http://files/x", Name: "x"}}
 	waiting := func() (*Table, *[]state.Record) {
 		var records []state.Record
@@ -43,7 +43,7 @@ func TestTable_HandOverPendingFetch(t *testing.T) {
 		next.Restore(*records)
 		got := next.Attach(nil, start)
 		wantKinds(t, "attached", got, EffectStart)
-		if o := got[0].Launch; o.Secret != request.Secret || len(o.Spec.Artifacts) != 1 {
+		if o := got[0].Launch; o.Secret != request.Secret || o.SparkSecret != request.SparkSecret || len(o.Spec.Artifacts) != 1 {
 			t.Errorf("launch request = %+v", o)
 		}
 		crashed := testTable()

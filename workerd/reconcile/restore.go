@@ -25,7 +25,7 @@ func (t *Table) Restore(records []state.Record) {
 				t.execs[r.Ref] = e
 			}
 			if e != nil && r.Request != nil {
-				r.Request.Secret = model.Secret(r.Secret)
+				r.Request.Secret, r.Request.SparkSecret = model.Secret(r.Secret), model.Secret(r.SparkSecret)
 				e.fetch = &pendingFetch{request: r.Request, handedOver: true}
 			}
 		case state.RecordResumed:
@@ -78,7 +78,7 @@ func (t *Table) Records() []state.Record {
 		}
 		launch := e.launchRecord()
 		if e.fetch != nil && e.fetch.handedOver {
-			launch.Request, launch.Secret = e.fetch.request, e.fetch.request.Secret.Reveal()
+			launch.SetRequest(e.fetch.request)
 		}
 		out = append(out, launch)
 		if e.proc != nil {

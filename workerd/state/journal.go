@@ -70,10 +70,16 @@ type Record struct {
 	StopIfIsolated bool `json:"stop_if_isolated,omitempty"`
 	// Infra marks a kill caused by worker shutdown or isolation.
 	Infra bool `json:"infra,omitempty"`
-	// Request and Secret are set for a launch that the next worker process must repeat. The secret
-	// is stored separately because encoding the request redacts it.
-	Request *wire.LaunchRequest `json:"request,omitempty"`
-	Secret  string              `json:"secret,omitempty"`
+	// Request and its secrets are set for a launch that the next worker process must repeat. The secrets
+	// are stored separately because encoding the request redacts them.
+	Request     *wire.LaunchRequest `json:"request,omitempty"`
+	Secret      string              `json:"secret,omitempty"`
+	SparkSecret string              `json:"spark_secret,omitempty"`
+}
+
+// SetRequest stores o and its secrets in a launch record.
+func (r *Record) SetRequest(o *wire.LaunchRequest) {
+	r.Request, r.Secret, r.SparkSecret = o, o.Secret.Reveal(), o.SparkSecret.Reveal()
 }
 
 // check validates a decoded record.

@@ -44,7 +44,7 @@ func (w *Dir) removeScratch(app model.AppID) error {
 	if err := w.removeLocalDirs(app); err != nil {
 		return fmt.Errorf("remove Spark local directories of %s: %w", app, err)
 	}
-	if err := dirtree.Remove(w.root(), filepath.Join(string(app), scratchDir)); err != nil {
+	if err := errors.Join(w.revokeShuffle(app), dirtree.Remove(w.root(), filepath.Join(string(app), scratchDir))); err != nil {
 		return fmt.Errorf("remove scratch directory of %s: %w", app, err)
 	}
 	return nil

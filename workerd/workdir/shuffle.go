@@ -42,9 +42,6 @@ type ShuffleService struct {
 func (l *Launcher) ShuffleService(port int) *ShuffleService {
 	in, dir := l.Spark.Installed[0], filepath.Join(l.Dir.path, ShuffleName)
 	conf := launch.Shuffle{Port: port, Dir: dir, TempDir: filepath.Join(dir, shuffleTempDir), WorkDir: l.Dir.path}
-	for _, other := range l.Spark.Installed {
-		conf.LocalDirs = append(conf.LocalDirs, other.LocalDirs()...)
-	}
 	p := in.ShuffleService(conf, l.Spark.Node)
 	user := l.Accounts.Shuffle()
 	env := launch.ParseEnv(user.Environ(in.Env.List()))

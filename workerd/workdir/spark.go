@@ -52,6 +52,11 @@ func (l *Launcher) sparkCommand(o *wire.LaunchRequest, user *Account, dir string
 	if err != nil {
 		return command{}, err
 	}
+	if l.Spark.ShuffleService && o.Spec.Kind == model.KindSpark {
+		if err := l.Dir.grantShuffle(o.Ref.App, l.Spark.Node.SecretOf(o), l.blockReader(o)); err != nil {
+			return command{}, err
+		}
+	}
 	p.Env[supervisor.EnvManagesChildren] = "1"
 	return command{
 		argv: p.Argv, inherited: in.Env.List(), env: p.Env.List(), files: p.Files, limitMiB: o.Spec.Spark.MemoryLimitMiB, warnings: p.Warnings,

@@ -35,9 +35,8 @@ func TestSimSparkSubmit_TakesSparkCommandLine(t *testing.T) {
 			}
 			return strings.TrimSpace(out.String())
 		}
-		// The client presents the token in the properties, which it refuses to do without TLS.
-		if got := spark(m.SparkAddr(), "-c spark.executorEnv.HEARTH_TOKEN=t file:/app.py", cmdutil.ExitRejected); !strings.Contains(got, "token") {
-			t.Errorf("got %s, want an error about the token", got)
+		if got := spark(m.SparkAddr(), "-c spark.executorEnv.HEARTH_TOKEN=t file:/app.py", cmdutil.ExitUsage); !strings.Contains(got, "spark properties") {
+			t.Errorf("got %s, want an error that names the replacement", got)
 		}
 		id := spark(m.SparkAddr(), "--detach --max-runtime 1h file:/app.py", cmdutil.ExitOK)
 		if v := runJSON[api.DriverView](s, "driver", "status", id); v.MaxRuntimeMs != time.Hour.Milliseconds() {

@@ -281,6 +281,60 @@ func (x *TokenView) GetCreatedBy() string {
 	return ""
 }
 
+type SparkSecretResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// spark.authenticate.secret. Empty if Spark's authentication is off.
+	Secret string `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
+	// Spark RPC uses TLS.
+	Tls           bool `protobuf:"varint,2,opt,name=tls,proto3" json:"tls,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SparkSecretResponse) Reset() {
+	*x = SparkSecretResponse{}
+	mi := &file_cluster_v1_access_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SparkSecretResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SparkSecretResponse) ProtoMessage() {}
+
+func (x *SparkSecretResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_access_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SparkSecretResponse.ProtoReflect.Descriptor instead.
+func (*SparkSecretResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *SparkSecretResponse) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
+func (x *SparkSecretResponse) GetTls() bool {
+	if x != nil {
+		return x.Tls
+	}
+	return false
+}
+
 type AuditRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	SinceUnixMs int64                  `protobuf:"varint,1,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"`
@@ -295,7 +349,7 @@ type AuditRequest struct {
 
 func (x *AuditRequest) Reset() {
 	*x = AuditRequest{}
-	mi := &file_cluster_v1_access_proto_msgTypes[4]
+	mi := &file_cluster_v1_access_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -307,7 +361,7 @@ func (x *AuditRequest) String() string {
 func (*AuditRequest) ProtoMessage() {}
 
 func (x *AuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[4]
+	mi := &file_cluster_v1_access_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -320,7 +374,7 @@ func (x *AuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRequest.ProtoReflect.Descriptor instead.
 func (*AuditRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *AuditRequest) GetSinceUnixMs() int64 {
@@ -369,7 +423,7 @@ type AuditResponse struct {
 
 func (x *AuditResponse) Reset() {
 	*x = AuditResponse{}
-	mi := &file_cluster_v1_access_proto_msgTypes[5]
+	mi := &file_cluster_v1_access_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -381,7 +435,7 @@ func (x *AuditResponse) String() string {
 func (*AuditResponse) ProtoMessage() {}
 
 func (x *AuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[5]
+	mi := &file_cluster_v1_access_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -394,7 +448,7 @@ func (x *AuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditResponse.ProtoReflect.Descriptor instead.
 func (*AuditResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *AuditResponse) GetLines() []*AuditLine {
@@ -429,7 +483,7 @@ type AuditLine struct {
 
 func (x *AuditLine) Reset() {
 	*x = AuditLine{}
-	mi := &file_cluster_v1_access_proto_msgTypes[6]
+	mi := &file_cluster_v1_access_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -441,7 +495,7 @@ func (x *AuditLine) String() string {
 func (*AuditLine) ProtoMessage() {}
 
 func (x *AuditLine) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[6]
+	mi := &file_cluster_v1_access_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -454,7 +508,7 @@ func (x *AuditLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditLine.ProtoReflect.Descriptor instead.
 func (*AuditLine) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AuditLine) GetIndex() uint64 {
@@ -537,7 +591,7 @@ type RecordAuditRequest struct {
 
 func (x *RecordAuditRequest) Reset() {
 	*x = RecordAuditRequest{}
-	mi := &file_cluster_v1_access_proto_msgTypes[7]
+	mi := &file_cluster_v1_access_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -549,7 +603,7 @@ func (x *RecordAuditRequest) String() string {
 func (*RecordAuditRequest) ProtoMessage() {}
 
 func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[7]
+	mi := &file_cluster_v1_access_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -562,7 +616,7 @@ func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditRequest.ProtoReflect.Descriptor instead.
 func (*RecordAuditRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RecordAuditRequest) GetMaster() string {
@@ -605,7 +659,10 @@ const file_cluster_v1_access_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\a \x01(\tR\tcreatedAt\x12\x1d\n" +
 	"\n" +
-	"created_by\x18\b \x01(\tR\tcreatedBy\"\x8e\x01\n" +
+	"created_by\x18\b \x01(\tR\tcreatedBy\"?\n" +
+	"\x13SparkSecretResponse\x12\x16\n" +
+	"\x06secret\x18\x01 \x01(\tR\x06secret\x12\x10\n" +
+	"\x03tls\x18\x02 \x01(\bR\x03tls\"\x8e\x01\n" +
 	"\fAuditRequest\x12\"\n" +
 	"\rsince_unix_ms\x18\x01 \x01(\x03R\vsinceUnixMs\x12\x1c\n" +
 	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12\x10\n" +
@@ -632,11 +689,12 @@ const file_cluster_v1_access_proto_rawDesc = "" +
 	" \x01(\x03R\x05count\"`\n" +
 	"\x12RecordAuditRequest\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x122\n" +
-	"\x05lines\x18\x02 \x03(\v2\x1c.hearth.cluster.v1.AuditLineR\x05lines2\x8b\x03\n" +
+	"\x05lines\x18\x02 \x03(\v2\x1c.hearth.cluster.v1.AuditLineR\x05lines2\xdc\x03\n" +
 	"\x06Access\x12N\n" +
 	"\vCreateToken\x12%.hearth.cluster.v1.CreateTokenRequest\x1a\x18.hearth.cluster.v1.Empty\x12N\n" +
 	"\vRevokeToken\x12%.hearth.cluster.v1.RevokeTokenRequest\x1a\x18.hearth.cluster.v1.Empty\x12E\n" +
-	"\x06Tokens\x12\x18.hearth.cluster.v1.Empty\x1a!.hearth.cluster.v1.TokensResponse\x12J\n" +
+	"\x06Tokens\x12\x18.hearth.cluster.v1.Empty\x1a!.hearth.cluster.v1.TokensResponse\x12O\n" +
+	"\vSparkSecret\x12\x18.hearth.cluster.v1.Empty\x1a&.hearth.cluster.v1.SparkSecretResponse\x12J\n" +
 	"\x05Audit\x12\x1f.hearth.cluster.v1.AuditRequest\x1a .hearth.cluster.v1.AuditResponse\x12N\n" +
 	"\vRecordAudit\x12%.hearth.cluster.v1.RecordAuditRequest\x1a\x18.hearth.cluster.v1.EmptyB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
 
@@ -652,34 +710,37 @@ func file_cluster_v1_access_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_access_proto_rawDescData
 }
 
-var file_cluster_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_cluster_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_cluster_v1_access_proto_goTypes = []any{
-	(*CreateTokenRequest)(nil), // 0: hearth.cluster.v1.CreateTokenRequest
-	(*RevokeTokenRequest)(nil), // 1: hearth.cluster.v1.RevokeTokenRequest
-	(*TokensResponse)(nil),     // 2: hearth.cluster.v1.TokensResponse
-	(*TokenView)(nil),          // 3: hearth.cluster.v1.TokenView
-	(*AuditRequest)(nil),       // 4: hearth.cluster.v1.AuditRequest
-	(*AuditResponse)(nil),      // 5: hearth.cluster.v1.AuditResponse
-	(*AuditLine)(nil),          // 6: hearth.cluster.v1.AuditLine
-	(*RecordAuditRequest)(nil), // 7: hearth.cluster.v1.RecordAuditRequest
-	(*Empty)(nil),              // 8: hearth.cluster.v1.Empty
+	(*CreateTokenRequest)(nil),  // 0: hearth.cluster.v1.CreateTokenRequest
+	(*RevokeTokenRequest)(nil),  // 1: hearth.cluster.v1.RevokeTokenRequest
+	(*TokensResponse)(nil),      // 2: hearth.cluster.v1.TokensResponse
+	(*TokenView)(nil),           // 3: hearth.cluster.v1.TokenView
+	(*SparkSecretResponse)(nil), // 4: hearth.cluster.v1.SparkSecretResponse
+	(*AuditRequest)(nil),        // 5: hearth.cluster.v1.AuditRequest
+	(*AuditResponse)(nil),       // 6: hearth.cluster.v1.AuditResponse
+	(*AuditLine)(nil),           // 7: hearth.cluster.v1.AuditLine
+	(*RecordAuditRequest)(nil),  // 8: hearth.cluster.v1.RecordAuditRequest
+	(*Empty)(nil),               // 9: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_access_proto_depIdxs = []int32{
 	3, // 0: hearth.cluster.v1.TokensResponse.tokens:type_name -> hearth.cluster.v1.TokenView
-	6, // 1: hearth.cluster.v1.AuditResponse.lines:type_name -> hearth.cluster.v1.AuditLine
-	6, // 2: hearth.cluster.v1.RecordAuditRequest.lines:type_name -> hearth.cluster.v1.AuditLine
+	7, // 1: hearth.cluster.v1.AuditResponse.lines:type_name -> hearth.cluster.v1.AuditLine
+	7, // 2: hearth.cluster.v1.RecordAuditRequest.lines:type_name -> hearth.cluster.v1.AuditLine
 	0, // 3: hearth.cluster.v1.Access.CreateToken:input_type -> hearth.cluster.v1.CreateTokenRequest
 	1, // 4: hearth.cluster.v1.Access.RevokeToken:input_type -> hearth.cluster.v1.RevokeTokenRequest
-	8, // 5: hearth.cluster.v1.Access.Tokens:input_type -> hearth.cluster.v1.Empty
-	4, // 6: hearth.cluster.v1.Access.Audit:input_type -> hearth.cluster.v1.AuditRequest
-	7, // 7: hearth.cluster.v1.Access.RecordAudit:input_type -> hearth.cluster.v1.RecordAuditRequest
-	8, // 8: hearth.cluster.v1.Access.CreateToken:output_type -> hearth.cluster.v1.Empty
-	8, // 9: hearth.cluster.v1.Access.RevokeToken:output_type -> hearth.cluster.v1.Empty
-	2, // 10: hearth.cluster.v1.Access.Tokens:output_type -> hearth.cluster.v1.TokensResponse
-	5, // 11: hearth.cluster.v1.Access.Audit:output_type -> hearth.cluster.v1.AuditResponse
-	8, // 12: hearth.cluster.v1.Access.RecordAudit:output_type -> hearth.cluster.v1.Empty
-	8, // [8:13] is the sub-list for method output_type
-	3, // [3:8] is the sub-list for method input_type
+	9, // 5: hearth.cluster.v1.Access.Tokens:input_type -> hearth.cluster.v1.Empty
+	9, // 6: hearth.cluster.v1.Access.SparkSecret:input_type -> hearth.cluster.v1.Empty
+	5, // 7: hearth.cluster.v1.Access.Audit:input_type -> hearth.cluster.v1.AuditRequest
+	8, // 8: hearth.cluster.v1.Access.RecordAudit:input_type -> hearth.cluster.v1.RecordAuditRequest
+	9, // 9: hearth.cluster.v1.Access.CreateToken:output_type -> hearth.cluster.v1.Empty
+	9, // 10: hearth.cluster.v1.Access.RevokeToken:output_type -> hearth.cluster.v1.Empty
+	2, // 11: hearth.cluster.v1.Access.Tokens:output_type -> hearth.cluster.v1.TokensResponse
+	4, // 12: hearth.cluster.v1.Access.SparkSecret:output_type -> hearth.cluster.v1.SparkSecretResponse
+	6, // 13: hearth.cluster.v1.Access.Audit:output_type -> hearth.cluster.v1.AuditResponse
+	9, // 14: hearth.cluster.v1.Access.RecordAudit:output_type -> hearth.cluster.v1.Empty
+	9, // [9:15] is the sub-list for method output_type
+	3, // [3:9] is the sub-list for method input_type
 	3, // [3:3] is the sub-list for extension type_name
 	3, // [3:3] is the sub-list for extension extendee
 	0, // [0:3] is the sub-list for field type_name
@@ -697,7 +758,7 @@ func file_cluster_v1_access_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_access_proto_rawDesc), len(file_cluster_v1_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

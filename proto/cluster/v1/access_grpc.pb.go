@@ -24,6 +24,7 @@ const (
 	Access_CreateToken_FullMethodName = "/hearth.cluster.v1.Access/CreateToken"
 	Access_RevokeToken_FullMethodName = "/hearth.cluster.v1.Access/RevokeToken"
 	Access_Tokens_FullMethodName      = "/hearth.cluster.v1.Access/Tokens"
+	Access_SparkSecret_FullMethodName = "/hearth.cluster.v1.Access/SparkSecret"
 	Access_Audit_FullMethodName       = "/hearth.cluster.v1.Access/Audit"
 	Access_RecordAudit_FullMethodName = "/hearth.cluster.v1.Access/RecordAudit"
 )
@@ -35,6 +36,8 @@ type AccessClient interface {
 	CreateToken(ctx context.Context, in *CreateTokenRequest, opts ...grpc.CallOption) (*Empty, error)
 	RevokeToken(ctx context.Context, in *RevokeTokenRequest, opts ...grpc.CallOption) (*Empty, error)
 	Tokens(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*TokensResponse, error)
+	// Returns the Spark secret of the caller's token.
+	SparkSecret(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*SparkSecretResponse, error)
 	Audit(ctx context.Context, in *AuditRequest, opts ...grpc.CallOption) (*AuditResponse, error)
 	// Sends a standby's audit lines to the leader.
 	RecordAudit(ctx context.Context, in *RecordAuditRequest, opts ...grpc.CallOption) (*Empty, error)
@@ -78,6 +81,16 @@ func (c *accessClient) Tokens(ctx context.Context, in *Empty, opts ...grpc.CallO
 	return out, nil
 }
 
+func (c *accessClient) SparkSecret(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*SparkSecretResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SparkSecretResponse)
+	err := c.cc.Invoke(ctx, Access_SparkSecret_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *accessClient) Audit(ctx context.Context, in *AuditRequest, opts ...grpc.CallOption) (*AuditResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AuditResponse)
@@ -105,6 +118,8 @@ type AccessServer interface {
 	CreateToken(context.Context, *CreateTokenRequest) (*Empty, error)
 	RevokeToken(context.Context, *RevokeTokenRequest) (*Empty, error)
 	Tokens(context.Context, *Empty) (*TokensResponse, error)
+	// Returns the Spark secret of the caller's token.
+	SparkSecret(context.Context, *Empty) (*SparkSecretResponse, error)
 	Audit(context.Context, *AuditRequest) (*AuditResponse, error)
 	// Sends a standby's audit lines to the leader.
 	RecordAudit(context.Context, *RecordAuditRequest) (*Empty, error)
@@ -126,6 +141,9 @@ func (UnimplementedAccessServer) RevokeToken(context.Context, *RevokeTokenReques
 }
 func (UnimplementedAccessServer) Tokens(context.Context, *Empty) (*TokensResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Tokens not implemented")
+}
+func (UnimplementedAccessServer) SparkSecret(context.Context, *Empty) (*SparkSecretResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SparkSecret not implemented")
 }
 func (UnimplementedAccessServer) Audit(context.Context, *AuditRequest) (*AuditResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Audit not implemented")
@@ -208,6 +226,24 @@ func _Access_Tokens_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Access_SparkSecret_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(Empty)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AccessServer).SparkSecret(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Access_SparkSecret_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AccessServer).SparkSecret(ctx, req.(*Empty))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Access_Audit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(AuditRequest)
 	if err := dec(in); err != nil {
@@ -262,6 +298,10 @@ var Access_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Tokens",
 			Handler:    _Access_Tokens_Handler,
+		},
+		{
+			MethodName: "SparkSecret",
+			Handler:    _Access_SparkSecret_Handler,
 		},
 		{
 			MethodName: "Audit",

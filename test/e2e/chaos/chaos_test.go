@@ -170,9 +170,13 @@ func (c *chaosRun) startDrivers(t *testing.T) {
 func (c *chaosRun) startSpark(t *testing.T, s e2e.SparkInstall) {
 	t.Helper()
 	s.Host = clientAddr
+	own, err := c.Client.SparkSecret(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
 	c.spark = s.StartIdleDriver(t, e2e.SparkAuthenticated(e2e.SparkConf{
 		"spark.network.crypto.enabled":       "true",
-		"spark.executorEnv.HEARTH_TOKEN":     c.Access.Token.Reveal(),
+		"spark.authenticate.secret":          own.Secret.Reveal(),
 		"spark.cores.max":                    "2",
 		"spark.executor.resource.gpu.amount": "1",
 		"spark.task.resource.gpu.amount":     "1",

@@ -75,7 +75,7 @@ func newChaosCluster(t *testing.T, logs string, s e2e.SparkInstall) *chaosCluste
 		e2e.RunTool(t, "", "mount", "-o", "remount,nr_inodes=1m", h.disk.Dir)
 		h.args = append([]string{
 			string(role), "--data-dir", h.disk.Dir, "--bind", h.Addr, "--join", "10.77.0.1,10.77.0.2,10.77.0.3",
-			"--tls-dir", certs, "--spark-secret-file", secret,
+			"--tls-dir", certs,
 		}, flags...)
 		h.start(t)
 		t.Cleanup(func() { h.abort(t) })
@@ -84,7 +84,7 @@ func newChaosCluster(t *testing.T, logs string, s e2e.SparkInstall) *chaosCluste
 	}
 	for n, m := range spaces.Masters {
 		// Frequent snapshots make restarts and full disks meet them.
-		c.Masters = append(c.Masters, add(m, tlsconf.RoleMaster, n+1,
+		c.Masters = append(c.Masters, add(m, tlsconf.RoleMaster, n+1, "--spark-secret-file", secret,
 			"--bootstrap-expect", "3", "--tokens", "required", "--snapshot-threshold", "128", "--snapshot-interval", "10s"))
 	}
 	for n := 1; n <= 3; n++ {

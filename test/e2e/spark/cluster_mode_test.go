@@ -247,15 +247,16 @@ func TestSparkClusterMode_Tokens(t *testing.T) {
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
 		requireSparkSecret(t, c, "--spark-rest-port", "0")
 		m := c.Masters[0]
-		token := func(name string) string {
-			return e2e.ReadToken(t, c.CreateToken(t, model.RoleSubmitter, name)).Reveal()
-		}
-		alice, bob := sparkREST{url: "http://" + m.SparkREST, token: token("alice")}, sparkREST{url: "http://" + m.Spark, token: token("bob")}
+		aliceFile, bobFile := c.CreateToken(t, model.RoleSubmitter, "alice"), c.CreateToken(t, model.RoleSubmitter, "bob")
+		alice := sparkREST{url: "http://" + m.SparkREST, token: e2e.ReadToken(t, aliceFile).Reveal()}
+		bob := sparkREST{url: "http://" + m.Spark, token: e2e.ReadToken(t, bobFile).Reveal()}
 
-		// No worker has this version, so the driver stays queued and needs no jar.
-		p := submitSum(t, s, e2e.SparkURL(m), "file:/none.jar", e2e.SparkAuthenticated(e2e.SparkConf{
-			"spark.executorEnv.HEARTH_TOKEN": alice.token, "spark.executorEnv.HEARTH_SPARK_VERSION": "9.9",
-		}))
+		// No worker has this version, so the drivers stay queued and need no jar.
+		conf := c.SparkConfOf(t, aliceFile, e2e.SparkConf{"spark.executorEnv.HEARTH_SPARK_VERSION": "9.9"})
+		p := submitSum(t, s, e2e.SparkURL(m), "file:/none.jar", conf)
+		conf["spark.master.rest.enabled"] = "true"
+		overREST := submitSum(t, s, "spark://"+m.SparkREST, "file:/none.jar", conf).AwaitLog(t, submittedAs)[1]
+		c.As(t, aliceFile, "driver", "kill", overREST).WantCode(t, 0)
 		id := p.AwaitLog(t, submittedAs)[1]
 		p.AwaitLog(t, id+" is SUBMITTED")
 		p.Succeed(t)
@@ -278,7 +279,7 @@ func TestSparkClusterMode_Tokens(t *testing.T) {
 			t.Errorf("the master logged the secret part of %s", id)
 		}
 
-		// The worker supplies the Spark secret, and the attempt's token for the registration.
+		// The driver registers with a Spark secret of its own.
 		app := writeScript(t, "app.py", "from pyspark import SparkContext\nprint('registered', SparkContext().applicationId)\n")
 		id = alice.call(t, "POST create", createRequest(app, "",
 			e2e.SparkConf{"spark.executorEnv.HEARTH_REQUIRE": "zone=none"}), http.StatusOK).SubmissionID
@@ -286,7 +287,7 @@ func TestSparkClusterMode_Tokens(t *testing.T) {
 		if got := c.Driver(t, id).User; got != "alice" {
 			t.Errorf("the driver belongs to %q, want alice", got)
 		}
-		grep := exec.Command("grep", "-rlF", "-e", e2e.SparkSecret, "-e", alice.token, c.DataDir(m), c.DataDir(m)+".log")
+		grep := exec.Command("grep", "-rlF", "-e", e2e.SparkSecret, "-e", "hearth-spark:", "-e", alice.token, c.DataDir(m), c.DataDir(m)+".log")
 		if files, _ := grep.Output(); grep.ProcessState.ExitCode() != 1 {
 			t.Errorf("grep exited with %d; files with credentials: %s", grep.ProcessState.ExitCode(), files)
 		}
@@ -305,8 +306,7 @@ func TestSparkTools_Airflow(t *testing.T) {
 		t.Setenv(e2e.SecureVariable, "1")
 		jar, c := sumJar(t, s), e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, s)
 		requireSparkSecret(t, c)
-		token := e2e.ReadToken(t, c.CreateToken(t, model.RoleSubmitter, "airflow"))
-		conf := e2e.SparkAuthenticated(e2e.SparkConf{"spark.executorEnv.HEARTH_TOKEN": token.Reveal()})
+		conf := c.SparkConfOf(t, c.CreateToken(t, model.RoleSubmitter, "airflow"), nil)
 		s.Env = []string{"AIRFLOW_HOME=" + t.TempDir(), "PYTHONPATH=" + strings.TrimSpace(string(packages))}
 		// The shell receives the path of spark-submit as $0, and Airflow looks for it in PATH.
 		s.Wrapper = []string{"sh", "-c", `PATH=${0%/*}:$PATH exec python3 "$@"`}

@@ -313,7 +313,7 @@ func (x *trial) submitSpark(t *testing.T) (*e2e.SparkProcess, func(api.AppView) 
 	case sparkClusterREST:
 		url = "spark://" + addrs(x.hosts, "6066")
 		if x.security != noSecurity {
-			conf["spark.executorEnv.HEARTH_TOKEN"] = x.submitterToken(t)
+			conf = x.ownSparkConf(t, conf)
 		}
 	}
 	if x.submission == sparkClientMode && x.addresses == behindNAT {

@@ -72,7 +72,7 @@ func TestSparkDeployment_Quickstart(t *testing.T) {
 		exports, _, _ := strings.Cut(use, "\n")
 		spark := step("7. Run Spark as another user")
 		r.client.shell(t, rigOperator, exports+"\n"+spark[0])
-		send(r.client, rigSubmitter, "ann spark.secret")
+		send(r.client, rigSubmitter, "ann")
 		out = e2e.StartLogged(t, "Ann's shell", nil, append(r.client.as(rigSubmitter), "bash", "-euc", spark[1])...).Succeed(t)
 		for _, want := range []string{`Pi is roughly 3\.1`, `(?m)^app-\S+ +PythonPi +ann .*FINISHED`} {
 			if !regexp.MustCompile(want).MatchString(out) {

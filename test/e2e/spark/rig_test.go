@@ -143,6 +143,9 @@ func (r *rig) issueCertificates(t *testing.T) {
 			mv %[1]s-master master-tls && chown -R hearth-master: master-tls
 			mv %[1]s-worker worker-tls && chown -R hearth: worker-tls
 			echo %[2]s | install -m 640 -g hearth /dev/stdin spark-secret`, filepath.Join(r.shared, h.name), e2e.SparkSecret))
+		if r.security == requiredTokens {
+			h.shell(t, "root", "cd /etc/hearth && chown hearth-master: spark-secret && chmod 600 spark-secret")
+		}
 	}
 }
 
@@ -179,6 +182,8 @@ func (r *rig) configure(t testing.TB, h *rigHost) {
 			set("network", "allow_insecure = true")
 		} else {
 			set("tls", `dir = "/etc/hearth/%s-tls"`, role)
+		}
+		if r.security != noSecurity && (role == "master" || r.security != requiredTokens) {
 			set("spark", `secret_file = "/etc/hearth/spark-secret"`)
 		}
 		if role == "worker" {
@@ -381,15 +386,23 @@ func (r *rig) spark() e2e.SparkInstall {
 // SparkConf returns the properties that docs/spark.md prescribes for the rig's security, plus more.
 func (r *rig) sparkConf(t testing.TB, more e2e.SparkConf) e2e.SparkConf {
 	t.Helper()
+	if r.security == requiredTokens {
+		return r.ownSparkConf(t, more)
+	}
 	conf := e2e.SparkConf{}
 	if r.security != noSecurity {
 		conf = e2e.SparkAuthenticated(e2e.SparkConf{"spark.network.crypto.enabled": "true"})
 	}
-	if r.security == requiredTokens {
-		conf["spark.executorEnv.HEARTH_TOKEN"] = r.submitterToken(t)
-	}
 	maps.Copy(conf, more)
 	return conf
+}
+
+// ownSparkConf returns the properties of the submitter's token, plus more.
+func (r *rig) ownSparkConf(t testing.TB, more e2e.SparkConf) e2e.SparkConf {
+	t.Helper()
+	home := "/home/" + rigSubmitter
+	r.hearth(t, rigSubmitter, "spark", "properties", "--token-file", home+"/token", "--out", home+"/spark.conf").WantCode(t, 0)
+	return e2e.ReadSparkConf(t, r.client.path(home+"/spark.conf"), more)
 }
 
 func (r *rig) submitterToken(t testing.TB) string {

@@ -17,7 +17,7 @@ import (
 	"github.com/hearthd/hearth/test/e2e"
 )
 
-// requireSparkSecret restarts every daemon with SparkSecret. Masters also get masterFlags.
+// requireSparkSecret restarts the daemons that need it with SparkSecret. Masters also get masterFlags.
 func requireSparkSecret(t *testing.T, c *e2e.Cluster, masterFlags ...string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "secret")
@@ -27,6 +27,9 @@ func requireSparkSecret(t *testing.T, c *e2e.Cluster, masterFlags ...string) {
 	flags := []string{"--spark-secret-file", path}
 	for _, m := range c.Masters {
 		c.RestartWith(t, m, slices.Concat(flags, masterFlags)...)
+	}
+	if os.Getenv(e2e.SecureVariable) != "" {
+		return // tokens are required
 	}
 	for _, w := range c.Workers {
 		c.RestartWith(t, w, flags...)
@@ -66,9 +69,7 @@ func TestSparkSecurity_AES(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, s)
 		requireSparkSecret(t, c)
-		d := s.StartIdleDriver(t, e2e.SparkAuthenticated(e2e.SparkConf{
-			"spark.network.crypto.enabled": "true", "spark.network.crypto.saslFallback": "false",
-		}))
+		d := s.StartIdleDriver(t, c.SparkConfOf(t, c.CreateToken(t, model.RoleSubmitter, "ann"), nil))
 		wantSecureTakeover(t, d, c, nil)
 		// Spark's documentation recommends these over the defaults.
 		wantSecureTakeover(t, d, c, e2e.SparkConf{
@@ -91,9 +92,9 @@ func TestSparkSecurity_TLS(t *testing.T) {
 		c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, s)
 		requireSparkSecret(t, c, "--spark-tls-cert-file", cert, "--spark-tls-key-file", key, "--spark-tls-ca-file", caFile)
 		// With PEM files, Spark trusts the certificates of its own chain.
-		d := s.StartIdleDriver(t, e2e.SparkAuthenticated(e2e.SparkConf{
-			"spark.ssl.rpc.enabled": "true", "spark.ssl.rpc.openSslEnabled": "true",
-			"spark.ssl.rpc.certChain": cert, "spark.ssl.rpc.privateKey": key,
+		d := s.StartIdleDriver(t, c.SparkConfOf(t, c.CreateToken(t, model.RoleSubmitter, "ann"), e2e.SparkConf{
+			"spark.ssl.rpc.openSslEnabled": "true",
+			"spark.ssl.rpc.certChain":      cert, "spark.ssl.rpc.privateKey": key,
 		}))
 		wantSecureTakeover(t, d, c, nil)
 	})
@@ -112,26 +113,34 @@ func TestSparkSecurity_SecuredCluster(t *testing.T) {
 		}
 
 		alice, bob := c.CreateToken(t, model.RoleSubmitter, "alice"), c.CreateToken(t, model.RoleSubmitter, "bob")
-		token := e2e.ReadToken(t, alice).Reveal()
-		d := s.StartIdleDriver(t, e2e.SparkAuthenticated(nil))
-		d.StartContext(t, e2e.SparkURL(c.Masters...), e2e.SparkConf{"spark.executorEnv.HEARTH_TOKEN": token})
+		token := e2e.ReadToken(t, alice)
+		d := s.StartDriver(t, e2e.SparkURL(c.Masters...), c.SparkConfOf(t, alice, nil))
 		if got := c.Describe(t, d.App).User; got != "alice" {
 			t.Errorf("the application belongs to %q, want alice", got)
 		}
-		d.Want(t, `sc.parallelize([0], 1).map(lambda _: "ran").first()`, `"ran"`)
+		env := d.Eval(t, `sc.parallelize([0], 1).map(lambda _: str(os.environ)).first()`)
 		pid := e2e.RunningExecutors(c.AwaitRunning(t, d.App, 1))[0].PID
-		if strings.Contains(e2e.ReadText(t, fmt.Sprintf("/proc/%d/environ", pid)), token) {
-			t.Error("the executor's environment contains the token")
+		if env += e2e.ReadText(t, fmt.Sprintf("/proc/%d/environ", pid)); strings.Contains(env, token.Reveal()) || strings.Contains(env, e2e.SparkSecret) {
+			t.Error("the environment of the task or its executor contains the token or the masters' secret")
+		}
+		logs := c.Run(t, "logs", "--stderr", string(d.App)).WantCode(t, 0)
+		if strings.Contains(e2e.ReadText(t, fmt.Sprintf("/proc/%d/cmdline", pid))+logs.Stdout+logs.Stderr+d.Log(t), "hearth-spark:") {
+			t.Error("the executor's command line or a log contains the user's secret")
 		}
 		c.As(t, bob, "kill", string(d.App)).WantCode(t, e2e.RefusedCode)
 		c.As(t, alice, "kill", string(d.App)).WantCode(t, 0)
 		c.WantEnded(t, d.App, model.AppKilled)
 
-		anonymous := s.StartIdleDriver(t, e2e.SparkAuthenticated(nil))
-		anonymous.Send(t, e2e.StartSnippet(e2e.SparkURL(c.Masters...), nil))
-		anonymous.AwaitLog(t, `spark\.executorEnv\.HEARTH_TOKEN`)
-		if v, err := c.Leader(t).View(); err != nil || len(v.Apps) != 0 || v.EndedApps != 1 {
-			t.Errorf("a driver without a token registered: %+v, %d ended (error %v)", v.Apps, v.EndedApps, err)
+		d = s.StartDriver(t, e2e.SparkURL(c.Masters...), c.SparkConfOf(t, alice, e2e.NoExecutors()))
+		c.Run(t, "token", "revoke", string(model.HashBearer(token).ID())).WantCode(t, 0)
+		d.AwaitLog(t, "Spark secret was revoked")
+		c.WantEnded(t, d.App, model.AppFailed)
+
+		shared := s.StartIdleDriver(t, e2e.SparkAuthenticated(nil))
+		shared.Send(t, e2e.StartSnippet(e2e.SparkURL(c.Masters...), nil))
+		shared.AwaitLog(t, "hearth spark properties")
+		if v, err := c.Leader(t).View(); err != nil || len(v.Apps) != 0 || v.EndedApps != 2 {
+			t.Errorf("a driver with the shared secret registered: %+v, %d ended (error %v)", v.Apps, v.EndedApps, err)
 		}
 	})
 }

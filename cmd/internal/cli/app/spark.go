@@ -39,8 +39,8 @@ type sparkFlags struct {
 
 // NewSpark returns the `hearth spark` command.
 func NewSpark(s cmdutil.Streams) *cobra.Command {
-	cmd := &cobra.Command{Use: "spark", Short: "Run Apache Spark applications in cluster mode", Args: cobra.NoArgs}
-	cmd.AddCommand(newSparkSubmit(s))
+	cmd := &cobra.Command{Use: "spark", Short: "Configure and submit Apache Spark applications", Args: cobra.NoArgs}
+	cmd.AddCommand(newSparkProperties(s), newSparkSubmit(s))
 	return cmd
 }
 
@@ -149,9 +149,8 @@ func (f *sparkFlags) configure(cmd *cobra.Command, s cmdutil.Streams, ps *proble
 		}
 	} else {
 		ps.add(err)
-		f.cluster.Fallback.Masters = masters
+		f.cluster.FallbackMasters = masters
 	}
-	f.cluster.Fallback.Token = submit.Request{Properties: props}.Token()
 	for _, key := range []string{masterProperty, deployModeProperty, remoteProperty} {
 		delete(props, key)
 	}
@@ -160,7 +159,7 @@ func (f *sparkFlags) configure(cmd *cobra.Command, s cmdutil.Streams, ps *proble
 
 // explain adds the origin of the addresses to an error about masters that --master selected.
 func (f *sparkFlags) explain(err error) error {
-	if masters := f.cluster.Fallback.Masters; len(masters) > 0 && errors.Is(err, model.ErrUnavailable) {
+	if masters := f.cluster.FallbackMasters; len(masters) > 0 && errors.Is(err, model.ErrUnavailable) {
 		return fmt.Errorf("%w\ntried %s: the hosts of --master or %s, with the default gRPC port", err, strings.Join(masters, ", "), masterProperty)
 	}
 	return err
@@ -265,12 +264,6 @@ func submitSpark(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, re
 	if err != nil {
 		return "", err
 	}
-	var masters []string
-	for _, m := range cluster.Masters {
-		if m.SparkAddr != "" {
-			masters = append(masters, m.SparkAddr)
-		}
-	}
 	var workers release.Workers
 	for _, w := range cluster.Workers {
 		workers = workers.With(w.State, w.Labels)
@@ -279,7 +272,7 @@ func submitSpark(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, re
 	if warning != "" {
 		warnf(cmd, "%s", warning)
 	}
-	spec, err := req.Spec(masters)
+	spec, err := req.Spec(sparkMasters(cluster))
 	if err != nil {
 		return "", err
 	}

@@ -81,8 +81,8 @@ func TestSparkSubmit_SharedDefaults(t *testing.T) {
 		"conf/spark-env.sh": "# SPARK_DRIVER_MEMORY=2g\nexport SPARK_EXECUTOR_CORES=2",
 	})
 	f, req, stderr := parseSpark(t, "SPARK_HOME=. --num-executors 2 --keytab k --principal p --proxy-user u file:/app.py")
-	if diff := cmp.Diff(map[string]string{"spark.kept": "1"}, req.Properties); diff != "" || f.cluster.Fallback.Masters != nil {
-		t.Errorf("masters %v, want none; properties (-want +got):\n%s", f.cluster.Fallback.Masters, diff)
+	if diff := cmp.Diff(map[string]string{"spark.kept": "1"}, req.Properties); diff != "" || f.cluster.FallbackMasters != nil {
+		t.Errorf("masters %v, want none; properties (-want +got):\n%s", f.cluster.FallbackMasters, diff)
 	}
 	names := []string{`"other"`, "spark.remote", "SPARK_EXECUTOR_CORES", "--num-executors", "--keytab", "--principal", "--proxy-user"}
 	for _, name := range names {
@@ -102,7 +102,7 @@ func TestSparkSubmit_SelectsMasters(t *testing.T) {
 		"--master spark://a:7077 --config client.hcl":      "",
 	} {
 		f, _, stderr := parseSpark(t, line+" file:/app.py")
-		if got := strings.Join(f.cluster.Fallback.Masters, " "); got != want || strings.Contains(stderr, "no effect") != (want == "") {
+		if got := strings.Join(f.cluster.FallbackMasters, " "); got != want || strings.Contains(stderr, "no effect") != (want == "") {
 			t.Errorf("%s: got %q and output %q, want %q", line, got, stderr, want)
 		}
 	}
@@ -127,7 +127,7 @@ func TestSparkSubmit_GlobsAndWorkerPaths(t *testing.T) {
 }
 
 func TestSparkSubmit_VerboseHidesSecrets(t *testing.T) {
-	_, _, stderr := parseSpark(t, "-v -c spark.a=1 -c spark.executorEnv.HEARTH_TOKEN=hunter2 -c spark.ssl.keyPassword=hunter2 "+
+	_, _, stderr := parseSpark(t, "-v -c spark.a=1 -c spark.authenticate.secret=hunter2 -c spark.ssl.keyPassword=hunter2 "+
 		"-c spark.hadoop.fs.s3a.secret.key=hunter2 --driver-java-options=-Dpassword=hunter2 file:/app.py")
 	if !strings.Contains(stderr, "spark.a=1") || strings.Contains(stderr, "hunter2") {
 		t.Errorf("got %q, want the properties without secrets", stderr)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/model"
 )
 
 // DefaultTimeout is the default of --timeout.
@@ -22,16 +21,8 @@ const DefaultTimeout = 30 * time.Second
 type ClusterFlags struct {
 	file    string
 	Timeout time.Duration
-	// Fallback fills gaps in the configuration.
-	Fallback Fallback
-}
-
-// Fallback holds connection settings from a source other than the client's configuration.
-type Fallback struct {
-	// Masters replace the default address. Set them only if ClusterFlags.NamesMasters is false.
-	Masters []string
-	// Token is used if there is no token file.
-	Token model.Secret
+	// FallbackMasters replace the default address. Set them only if NamesMasters is false.
+	FallbackMasters []string
 }
 
 // Bind registers the flags on cmd.
@@ -64,16 +55,16 @@ func (f *ClusterFlags) Connect(cmd *cobra.Command, s Streams) (*Session, error) 
 	if f.Timeout <= 0 {
 		return nil, Usagef("--timeout %s: must be positive", f.Timeout)
 	}
-	return openSession(cmd, s, f.file, f.Fallback)
+	return openSession(cmd, s, f.file, f.FallbackMasters)
 }
 
 // OpenSession is like ClusterFlags.Connect for commands without a request timeout. file is the
 // value of --config.
 func OpenSession(cmd *cobra.Command, s Streams, file string) (*Session, error) {
-	return openSession(cmd, s, file, Fallback{})
+	return openSession(cmd, s, file, nil)
 }
 
-func openSession(cmd *cobra.Command, s Streams, file string, fallback Fallback) (*Session, error) {
+func openSession(cmd *cobra.Command, s Streams, file string, fallbackMasters []string) (*Session, error) {
 	conf, warnings, err := config.LoadClient(file, s.Env, cmd.Flags())
 	if err != nil {
 		return nil, err
@@ -81,11 +72,11 @@ func openSession(cmd *cobra.Command, s Streams, file string, fallback Fallback) 
 	for _, w := range warnings {
 		cmd.PrintErrln("hearth: warning: " + w)
 	}
-	if len(fallback.Masters) > 0 {
-		conf.Masters = fallback.Masters
+	if len(fallbackMasters) > 0 {
+		conf.Masters = fallbackMasters
 	}
 	log := hclog.New(&hclog.LoggerOptions{Name: "hearth", Output: s.Err, Level: hclog.Warn, DisableTime: true})
-	c, err := client.OpenWithToken(conf, fallback.Token, s.Env, log, s.Dialer)
+	c, err := client.Open(conf, s.Env, log, s.Dialer)
 	if err != nil {
 		return nil, &ExitError{Code: ExitUsage, Err: err}
 	}

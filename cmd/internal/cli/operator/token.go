@@ -179,7 +179,10 @@ func newTokenRevoke(s cmdutil.Streams) *cobra.Command {
 		Use:   "revoke TOKEN...",
 		Short: "Revoke tokens",
 		Long: `Revoke tokens by ID or unique prefix, as shown by "hearth token list". Never
-pass the secret.`,
+pass the secret.
+
+This also ends the token's Spark secret, and fails the client-mode Spark
+applications that use it. They keep running if the token only expires.`,
 		Example: "  hearth token revoke token-0123456789ab",
 		Args:    cobra.MinimumNArgs(1),
 	}

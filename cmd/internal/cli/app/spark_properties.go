@@ -1,0 +1,106 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/atomicfile"
+	"github.com/hearthd/hearth/spark/sparkconf"
+	"github.com/hearthd/hearth/spark/submit"
+)
+
+func newSparkProperties(s cmdutil.Streams) *cobra.Command {
+	var out string
+	cmd := &cobra.Command{
+		Use:   "properties --out FILE",
+		Short: "Write your Spark properties file",
+		Long: `Write the properties with which spark-submit uses this cluster as you: the master
+URL, your Spark secret and encryption. Keep the file private, because the secret
+lets anyone run Spark applications under your name.
+
+The secret belongs to your token and ends with it. Run this command again when
+you get a new token. It keeps the other properties of an existing file, but not
+its comments.`,
+		Example: "  hearth spark properties --out spark.conf\n  spark-submit --properties-file spark.conf job.py",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if out == "" {
+				return errors.New("--out is required: name the file to write")
+			}
+			return cobra.NoArgs(cmd, args)
+		},
+	}
+	cmd.Flags().StringVar(&out, "out", "", "file to create or update (mode 0600)")
+	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+		cluster, err := c.Status(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		masters := sparkMasters(cluster)
+		if len(masters) == 0 {
+			return nil, nil, submit.ErrNoSparkPort
+		}
+		access, err := c.SparkSecret(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		if err := updateProperties(out, connectionProperties(masters, access)); err != nil {
+			return nil, nil, cmdutil.Usagef("--out %s: %w", out, err)
+		}
+		return cmdutil.Done("wrote %s; pass it to spark-submit as --properties-file", out)
+	})
+}
+
+// sparkMasters returns the addresses of the open Spark ports.
+func sparkMasters(cluster api.ClusterView) (addrs []string) {
+	for _, m := range cluster.Masters {
+		if m.SparkAddr != "" {
+			addrs = append(addrs, m.SparkAddr)
+		}
+	}
+	return addrs
+}
+
+func connectionProperties(masters []string, access api.SparkSecretResponse) map[string]string {
+	props := map[string]string{masterProperty: "spark://" + strings.Join(masters, ",")}
+	if access.TLS {
+		props["spark.ssl.rpc.enabled"] = "true"
+	}
+	if access.Secret == "" {
+		return props
+	}
+	props["spark.authenticate"], props[sparkconf.Secret] = "true", access.Secret.Reveal()
+	// From Spark 4.1, cluster mode first tries REST, which sends all properties over plain HTTP.
+	props["spark.master.rest.enabled"] = "false"
+	if !access.TLS {
+		props[sparkconf.Encrypt], props[sparkconf.SASLFallback] = "true", "false"
+	}
+	return props
+}
+
+// updateProperties replaces the file at path, because others may have the old one open.
+func updateProperties(path string, changes map[string]string) error {
+	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
+		return errors.New("must be a regular file")
+	}
+	old, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	props, err := sparkconf.Parse(old)
+	if err != nil {
+		return fmt.Errorf("cannot update it: %w", err)
+	}
+	delete(props, submit.TokenProperty)
+	maps.Copy(props, changes)
+	return atomicfile.Write(path, sparkconf.Encode(props), 0o600)
+}

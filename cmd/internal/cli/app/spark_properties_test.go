@@ -1,0 +1,33 @@
+package app
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/hearthd/hearth/api"
+)
+
+func TestSparkProperties_UpdatesFileAndMakesItPrivate(t *testing.T) {
+	const common = "spark.a=1\nspark.authenticate=true\nspark.authenticate.secret=new\n" +
+		"spark.master=spark://m1:7077,m2:7077\nspark.master.rest.enabled=false\n"
+	for useTLS, want := range map[bool]string{
+		false: common + "spark.network.crypto.enabled=true\nspark.network.crypto.saslFallback=false\n",
+		true:  common + "spark.ssl.rpc.enabled=true\n",
+	} {
+		path := filepath.Join(t.TempDir(), "spark.conf")
+		if err := os.WriteFile(path, []byte("spark.a 1\nspark.authenticate.secret old\nspark.executorEnv.HEARTH_TOKEN t\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		props := connectionProperties([]string{"m1:7077", "m2:7077"}, api.SparkSecretResponse{Secret: "new", TLS: useTLS})
+		if err := updateProperties(path, props); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := os.ReadFile(path); string(got) != want {
+			t.Errorf("got %q (error %v), want %q", got, err, want)
+		}
+		if info, err := os.Stat(path); err != nil || info.Mode() != 0o600 {
+			t.Errorf("got %v (error %v), want mode 0600", info, err)
+		}
+	}
+}

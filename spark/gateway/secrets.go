@@ -1,0 +1,79 @@
+package gateway
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/auth"
+)
+
+// revokedReason ends an application whose secret may be in the wrong hands.
+const revokedReason = "the token of its Spark secret was revoked"
+
+// Secrets looks up Spark secrets in the local replica. A credential is as in model.App. It must be safe
+// for concurrent use.
+type Secrets interface {
+	// SparkAuthenticates reports whether connections need a secret.
+	SparkAuthenticates() bool
+	// SparkSecrets lists the secrets that may open a connection.
+	SparkSecrets(ctx context.Context) iter.Seq[string]
+	// SparkSecret returns the secret of the applications that a credential has registered, or "".
+	SparkSecret(credential string) model.Secret
+	// AwaitSparkSecret returns a credential's own secret, even if connections need none.
+	AwaitSparkSecret(ctx context.Context, credential string) (model.Secret, error)
+	// Revoked reports whether a credential is a revoked token.
+	Revoked(credential string) bool
+}
+
+// inboundAuth returns the configuration of an inbound handshake.
+func (g *Gateway) inboundAuth(ctx context.Context) auth.Config {
+	cfg := auth.Config{TLS: g.cfg.TLS, Master: true}
+	if g.cfg.Secrets.SparkAuthenticates() {
+		cfg.Secrets = g.cfg.Secrets.SparkSecrets(ctx)
+	}
+	return cfg
+}
+
+// token returns the secret that identifies c's peer to the leader. The shared secret identifies nobody.
+func (c *conn) token() model.Secret {
+	if model.SparkCredential(c.auth.Secret) == "" {
+		return ""
+	}
+	return c.auth.Secret
+}
+
+// tokenFor is token for a request about one driver. A whole submission ID needs none, and so keeps
+// working for a spark-submit that waits beyond the expiry of its token.
+func (c *conn) tokenFor(id string) model.Secret {
+	if _, _, whole := model.ParseSubmissionID(model.Secret(id)); whole {
+		return ""
+	}
+	return c.token()
+}
+
+// registrant is token for a registration, which may name a driver attempt. The name counts only without
+// authentication. The cluster then has neither TLS nor required tokens, so every client is an operator.
+func (g *Gateway) registrant(ctx context.Context, c *conn, attempt string) (model.Secret, error) {
+	if g.cfg.Secrets.SparkAuthenticates() || !model.IsDriver(model.AppID(attempt)) {
+		return c.token(), nil
+	}
+	return g.cfg.Secrets.AwaitSparkSecret(ctx, attempt)
+}
+
+// closeIfRevoked closes c once the token of its secret is revoked. It blocks until then, or until ctx is
+// canceled.
+func (g *Gateway) closeIfRevoked(ctx context.Context, c *conn) {
+	credential := model.SparkCredential(c.auth.Secret)
+	for !g.cfg.Secrets.Revoked(credential) {
+		if !model.IsTokenID(credential) || !sleep(ctx, scanInterval) {
+			return
+		}
+	}
+	defer time.AfterFunc(stopGrace, c.close).Stop() // the peer may not be reading
+	if p := c.state(); p.app != "" {
+		c.send(p.dialect.ApplicationRemoved(string(model.AppFailed) + ": " + revokedReason))
+	}
+	c.close()
+}
