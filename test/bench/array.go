@@ -21,8 +21,10 @@ while [ -n "$(squeue --noheader --jobs "$id")" ]; do sleep 0.5; done
 // scheduler parameters and then with tuned ones. It needs root. It stops all processes and removes
 // their data before it returns.
 func Array(ctx context.Context, cfg RunConfig) (*Report, error) {
+	cfg.packaged = true
 	return withWorker(ctx, cfg, "array", func(b *shellRun) error {
 		b.report.Note("Each run is one array of %d `true`, from submission until the last has exited. One worker offers %d cores.", cfg.Tasks, cfg.Jobs)
+		b.report.Note("Hearth is set up as packaged: TLS, required tokens, and a root worker that runs work as its owner.")
 		b.report.Note("Hearth has three masters, and Slurm one controller without accounting. Tuned Slurm has %s.", slurmTuned)
 		if err := b.compareWithSlurm(ctx, "Slurm", slurmDefault); err != nil {
 			return err

@@ -34,6 +34,8 @@ type Rig struct {
 	Pairs    int       // number of runs per side
 	Policy   string    // the cluster's scheduling policy; empty for the default
 	Progress io.Writer // optional
+
+	packaged bool // TLS, required tokens, and a root worker that runs work as its owner
 }
 
 func (r Rig) progress(format string, args ...any) {
@@ -109,12 +111,19 @@ type cluster struct {
 	procs []*localcluster.Process
 	grpc  []string // master addresses
 	serf  string   // gossip address of the first master
+
+	packaged bool // see Rig
 }
 
 // startMasters starts three masters with the rig's policy and waits until they are ready. The
 // caller must stop the result even on error.
 func startMasters(ctx context.Context, rig Rig, dir string) (*cluster, error) {
-	c := &cluster{exe: rig.Exe, env: rig.Env, dir: dir}
+	c := &cluster{exe: rig.Exe, env: rig.Env, dir: dir, packaged: rig.packaged}
+	if c.packaged {
+		if err := c.prepareSecurity(ctx); err != nil {
+			return c, err
+		}
+	}
 	for n := range masters {
 		args := masterArgs()
 		if n > 0 {
@@ -139,14 +148,15 @@ func startMasters(ctx context.Context, rig Rig, dir string) (*cluster, error) {
 		}
 		c.grpc = append(c.grpc, endpoints.GRPC)
 	}
+	if c.packaged {
+		if err := c.script(ctx, createToken); err != nil {
+			return c, err
+		}
+	}
 	if rig.Policy == "" {
 		return c, nil
 	}
-	set := command(c.env, []string{c.exe, "settings", "set", "--masters", strings.Join(c.grpc, ","), "policy=" + rig.Policy})
-	if out, err := set.CombinedOutput(); err != nil {
-		return c, fmt.Errorf("set the policy: %w: %s", err, out)
-	}
-	return c, nil
+	return c, c.script(ctx, `"$0" settings set "policy=$1"`, rig.Policy)
 }
 
 func masterArgs() []string {
@@ -166,6 +176,9 @@ func (c *cluster) startWorker(ctx context.Context, cores int) error {
 
 func (c *cluster) daemon(name, role string, args []string) (*localcluster.Process, error) {
 	argv := append([]string{c.exe, role, "--data-dir", filepath.Join(c.dir, name)}, args...)
+	if c.packaged {
+		argv = append(argv, c.packagedArgs(name, role)...)
+	}
 	p, err := localcluster.Start(c.dir, name, command(c.env, argv))
 	if err != nil {
 		return nil, err

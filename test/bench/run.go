@@ -10,8 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/hearthd/hearth/internal/localcluster"
 )
 
 // runTimeout limits one run.
@@ -111,8 +109,7 @@ func (b *shellRun) measure(ctx context.Context) error {
 
 // hearth returns a Measure that runs a hearth subcommand against the cluster.
 func (b *shellRun) hearth(args ...string) Measure {
-	env := append(localcluster.CleanEnv(b.cfg.Env), "HEARTH_MASTERS="+strings.Join(b.cluster.grpc, ","))
-	return b.timed(env, b.cfg.Exe, args...)
+	return b.timed(b.cluster.clientEnv("client-1"), b.cfg.Exe, args...)
 }
 
 // timed returns a Measure that pipes the inputs to a program and reports tasks per second.
