@@ -9,9 +9,15 @@ gossip {
   join = ["10.0.0.1:7072", "10.0.0.2:7072", "10.0.0.3:7072"]
 }
 
-# The output of hearth ca issue, owned by the user hearth.
+# The output of hearth ca issue, owned by root.
 tls {
   dir = "/etc/hearth/worker-tls"
+}
+
+# Work runs as its owner, or as hearth-jobs if the owner is not authenticated.
+# Its directories must be outside the data directory, which only root may enter.
+worker {
+  work_dir = "/var/lib/hearth-work"
 }
 
 # To run Apache Spark, list its installations. Each one's conf/spark-env.sh is honoured.

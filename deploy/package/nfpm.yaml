@@ -27,7 +27,7 @@ contents:
     dst: /usr/lib/systemd/system/hearth-worker.service
     file_info: { mode: 0644 }
 
-  # This directory also holds keys, so only root and the daemons may read it.
+  # This directory also holds keys, so only root and the master may read it.
   - dst: /etc/hearth
     type: dir
     file_info: { mode: 0750, owner: root, group: hearth }
@@ -44,7 +44,7 @@ contents:
     file_info: { mode: 0700, owner: hearth-master, group: hearth }
   - dst: /var/lib/hearth-worker
     type: dir
-    file_info: { mode: 0700, owner: hearth, group: hearth }
+    file_info: { mode: 0700, owner: root, group: root }
 
   - src: ${GENERATED}/man/man1/*.gz
     dst: /usr/share/man/man1/

@@ -4,5 +4,5 @@ set -e
 
 [ ! -d /run/systemd/system ] || systemctl daemon-reload
 if [ "$1" = purge ]; then
-	echo "hearth: data is left in /var/lib/hearth-master and /var/lib/hearth-worker"
+	echo "hearth: data is left in /var/lib/hearth-master, /var/lib/hearth-worker and /var/lib/hearth-work"
 fi

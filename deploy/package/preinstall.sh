@@ -1,9 +1,12 @@
 #!/bin/sh
-# Creates the users that own the packaged files.
+# Creates the master's user, and the user for work without an authenticated owner.
+# The group hearth may read /etc/hearth, so hearth-jobs must not be in it.
 set -e
 
-getent group hearth >/dev/null || groupadd --system hearth
-for user in hearth hearth-master; do
-	getent passwd $user >/dev/null || useradd --system --gid hearth --no-create-home \
-		--home-dir /nonexistent --shell /usr/sbin/nologin --comment Hearth $user
-done
+add_user() {
+	getent group "$2" >/dev/null || groupadd --system "$2"
+	getent passwd "$1" >/dev/null || useradd --system --gid "$2" --no-create-home \
+		--home-dir /nonexistent --shell /usr/sbin/nologin --comment Hearth "$1"
+}
+add_user hearth-master hearth
+add_user hearth-jobs hearth-jobs

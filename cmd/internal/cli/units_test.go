@@ -74,11 +74,14 @@ func TestUnits_Valid(t *testing.T) {
 	}
 	worker := readUnit(t, filepath.Join(deploy, "hearth-worker.service"))["Service"]
 	for name, want := range map[string]string{
-		"KillMode": "process", "Delegate": "yes", "OOMPolicy": "continue", "Restart": "on-failure", "Type": "exec",
+		"KillMode": "process", "Delegate": "yes", "OOMPolicy": "continue", "Restart": "on-failure", "Type": "exec", "User": "root",
 	} {
 		if got := worker[name]; len(got) != 1 || got[0] != want {
 			t.Errorf("worker: %s=%v, want %s", name, got, want)
 		}
+	}
+	if got := worker["ExecStart"][0]; !strings.Contains(got, " --run-as hearth-jobs") {
+		t.Errorf("worker: ExecStart=%s would run work as root without TLS", got)
 	}
 	// Executors would inherit the hardening options that the master's unit uses.
 	for _, name := range []string{

@@ -154,7 +154,7 @@ func TestDeb_InstallUpgradeRemove(t *testing.T) {
 640 root:hearth /etc/hearth/master.hcl
 640 root:hearth /etc/hearth/worker.hcl
 700 hearth-master:hearth /var/lib/hearth-master
-700 hearth:hearth /var/lib/hearth-worker
+700 root:root /var/lib/hearth-worker
 755 root:root /usr/bin/hearth
 644 root:root /usr/lib/systemd/system/hearth-master.service
 644 root:root /usr/lib/systemd/system/hearth-worker.service
@@ -162,7 +162,8 @@ func TestDeb_InstallUpgradeRemove(t *testing.T) {
 	if diff := cmp.Diff(want, modes); diff != "" {
 		t.Errorf("owners and modes (-want +got):\n%s", diff)
 	}
-	m.sh(t, "getent passwd hearth | grep -q ':/nonexistent:/usr/sbin/nologin$' && dpkg --verify hearth && hearth version")
+	m.sh(t, `test "$(id -Gn hearth-jobs)" = hearth-jobs`)
+	m.sh(t, "getent passwd hearth-jobs | grep -q ':/nonexistent:/usr/sbin/nologin$' && dpkg --verify hearth && hearth version")
 	m.sh(t, "test -s /usr/share/man/man1/hearth-worker-restart.1.gz && test -s /usr/share/man/man5/hearth.hcl.5.gz")
 	m.sh(t, "bash -ec '. /usr/share/bash-completion/completions/hearth; complete -p hearth'")
 

@@ -40,7 +40,7 @@ func TestSparkDeployment_Quickstart(t *testing.T) {
 			files := e2e.DocBlocks(t, page, "## 3. Settings", "hcl")
 			own = strings.NewReplacer(`"10.0.0.1"`, `"`+h.Addr+`"`, `"`+h.Addr+`"`, `"10.0.0.1"`)
 			h.write(t, "/etc/hearth/master.hcl", own.Replace(files[0]))
-			h.write(t, "/etc/hearth/worker.hcl", own.Replace(files[1])+"worker { cores = 4 }\n") // however small this machine is
+			h.write(t, "/etc/hearth/worker.hcl", strings.Replace(own.Replace(files[1]), "worker {", "worker {\ncores = 4", 1)) // on any machine
 
 			if got, want := step("4. Start")[0], "systemctl enable --now hearth-master hearth-worker\n"; got != want {
 				t.Fatalf("the guide runs %q, but this test emulates %q", got, want)

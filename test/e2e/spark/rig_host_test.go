@@ -70,7 +70,7 @@ func (h *rigHost) as(user string) []string {
 		home = "/"
 	}
 	group := user
-	if strings.HasPrefix(user, "hearth") {
+	if user == "hearth-master" {
 		group = "hearth"
 	}
 	return []string{

@@ -119,7 +119,7 @@ func newRigHosts(t *testing.T, o rigOptions) *rig {
 func (r *rig) dumpWork(t *testing.T) {
 	t.Helper()
 	for _, h := range r.hosts {
-		logs, _ := filepath.Glob(h.path("/var/lib/hearth-worker/work/*/*/stderr")) // the pattern is valid
+		logs, _ := filepath.Glob(h.path("/var/lib/hearth-work/*/*/stderr")) // the pattern is valid
 		for _, path := range logs {
 			text := e2e.StackFrames.ReplaceAllString(e2e.ReadText(t, path), "")
 			t.Logf("=== %s:%s\n%s", h.name, strings.TrimPrefix(path, h.path("")), text[max(0, len(text)-4000):])
@@ -141,7 +141,7 @@ func (r *rig) issueCertificates(t *testing.T) {
 	for _, h := range r.hosts {
 		h.shell(t, "root", fmt.Sprintf(`cd /etc/hearth
 			mv %[1]s-master master-tls && chown -R hearth-master: master-tls
-			mv %[1]s-worker worker-tls && chown -R hearth: worker-tls
+			mv %[1]s-worker worker-tls
 			echo %[2]s | install -m 640 -g hearth /dev/stdin spark-secret`, filepath.Join(r.shared, h.name), e2e.SparkSecret))
 		if r.security == requiredTokens {
 			h.shell(t, "root", "cd /etc/hearth && chown hearth-master: spark-secret && chmod 600 spark-secret")
@@ -188,6 +188,7 @@ func (r *rig) configure(t testing.TB, h *rigHost) {
 		}
 		if role == "worker" {
 			set("worker", "cores = 4\nmemory = \"4g\"\nlabels = { host = %q }", h.name)
+			set("worker", `work_dir = "/var/lib/hearth-work"`)
 			set("spark", "homes = [%s]\nclass_sharing = false", strings.Join(homes, ", ")) // an archive takes a minute
 		} else {
 			set("raft", "bootstrap_expect = 3")

@@ -41,14 +41,17 @@ hearth ca init ca
 hearth ca issue --role master --name m --san 127.0.0.1 --out master-tls
 hearth ca issue --role worker --name w --san 127.0.0.1 --out worker-tls
 hearth ca issue --role client --name me
-chown -R hearth-master: master-tls && chown -R hearth: worker-tls
+chown -R hearth-master: master-tls
 cat >master.hcl <<END
 tls { dir = "/etc/hearth/master-tls" }
 access { tokens = "required" }
 END
 cat >worker.hcl <<END
 tls { dir = "/etc/hearth/worker-tls" }
-worker { masters = ["127.0.0.1"] }
+worker {
+  masters  = ["127.0.0.1"]
+  work_dir = "/var/lib/hearth-work"
+}
 END
 systemctl enable --now hearth-master hearth-worker
 `
@@ -57,7 +60,7 @@ systemctl enable --now hearth-master hearth-worker
 const removeScript = `
 dpkg --purge hearth
 systemctl reset-failed
-rm -rf /etc/hearth /var/lib/hearth-master /var/lib/hearth-worker
+rm -rf /etc/hearth /var/lib/hearth-master /var/lib/hearth-worker /var/lib/hearth-work
 `
 
 // installation is a master and a worker from the package.
@@ -170,6 +173,48 @@ func TestSystemd_TaskCannotReadMasterSecrets(t *testing.T) {
 	}
 }
 
+// as returns the installation as seen by a new submitter.
+func (in installation) as(t *testing.T, name string) installation {
+	t.Helper()
+	token := filepath.Join(t.TempDir(), "token")
+	in.run(t, "token", "create", "--role", "submitter", "--name", name, "--out", token).WantCode(t, 0)
+	return installation{append(slices.Clone(in.env), config.EnvTokenFile+"="+token)}
+}
+
+// Ann has a Unix account, and Bob has none.
+func TestSystemd_UsersAreSeparated(t *testing.T) {
+	in := install(t)
+	asRoot(t, "useradd -m -U -G users -K HOME_MODE=0700 ann")
+	ann, bob := in.as(t, "ann"), in.as(t, "bob")
+	wantOutput := func(user installation, script, want string) {
+		t.Helper()
+		if got := user.run(t, "run", "--private-dir", script+" #", ":::", "1").WantCode(t, 0).Stdout; got != want {
+			t.Errorf("%s: got %q, want %q", script, got, want)
+		}
+	}
+	wantOutput(ann, "id -Gn && cd && touch notes && pwd", "ann users\n/home/ann\n")
+	wantOutput(bob, "id -un; grep CapPrm /proc/self/status", "bob\nCapPrm:\t0000000000000000\n")
+	asRoot(t, "! id bob")
+
+	service := []string{"submit", "--private-dir", "--service", "--executors", "1", "--", "sleep", "600"}
+	victim := in.awaitRunning(t, ann.run(t, service...).App(t), 0)
+	dir := strings.TrimSpace(asRoot(t, fmt.Sprintf("readlink /proc/%d/cwd", victim.PID)))
+	for _, file := range []string{
+		"/home/ann/notes", dir + "/stderr", fmt.Sprintf("/proc/%d/environ", victim.PID),
+		"/etc/hearth/worker-tls/key.pem", "/etc/hearth/worker-tls/gossip.key", workerData + "/supervisor/supervisor.log",
+	} {
+		bob.run(t, "run", "--private-dir", "cat", ":::", file).WantCode(t, 1).WantStderr(t, "Permission denied")
+	}
+	bob.run(t, "run", "--private-dir", "kill -CONT", ":::", fmt.Sprint(victim.PID)).WantCode(t, 1).WantStderr(t, "not permitted")
+
+	// A mount, as by autofs, must pass through the unit's namespace and Bob's.
+	running := in.awaitRunning(t, bob.run(t, service...).App(t), 0)
+	asRoot(t, fmt.Sprintf("mount -t tmpfs later /srv; grep ^later /proc/%d/mounts; umount /srv", running.PID))
+	if out := in.run(t, "status").WantCode(t, 0).Stdout; strings.Contains(out, "ALARM") {
+		t.Errorf("the packaged set-up raises an alarm:\n%s", out)
+	}
+}
+
 func TestSystemd_DaemonizedChildIsKilled(t *testing.T) {
 	in := install(t)
 	// With a second executor running, only the cgroup identifies an orphan's owner.
@@ -214,7 +259,7 @@ func TestSystemd_WorkerRestartsAfterCrash(t *testing.T) {
 	executor := in.awaitRunning(t, app, 0)
 	for i, script := range []string{
 		"systemctl kill --kill-who main -s KILL " + workerUnit,
-		"pkill -KILL -u hearth -f 'hearth.* [s]upervisor'",
+		"pkill -KILL -u root -f 'hearth.* [s]upervisor'",
 		"systemctl restart " + workerUnit,
 	} {
 		t.Log(script)

@@ -44,12 +44,12 @@ preinstall=$(cat "$deploy/package/preinstall.sh")
 overlay /var
 mount -t tmpfs -o mode=755 home /home
 sh -c "$preinstall"
-rm -rf /etc/hearth /var/lib/hearth-master /var/lib/hearth-worker
+rm -rf /etc/hearth /var/lib/hearth-master /var/lib/hearth-worker /var/lib/hearth-work
 install -d -m 750 -g hearth /etc/hearth
 install -m 640 -g hearth /dev/null /etc/hearth/master.hcl
 install -m 640 -g hearth /dev/null /etc/hearth/worker.hcl
 install -d -m 700 -o hearth-master -g hearth /var/lib/hearth-master
-install -d -m 700 -o hearth -g hearth /var/lib/hearth-worker
+install -d -m 700 /var/lib/hearth-worker
 
 # The shared directory is the only part of /tmp that other hosts see.
 mkdir -m 1777 "$scratch/tmp"
