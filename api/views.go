@@ -87,6 +87,11 @@ type AlarmView struct {
 	Text    string    `json:"text"`
 }
 
+// SharedAccountAdvice explains AlarmSharedAccount.
+const SharedAccountAdvice = "all users' work runs under one Unix account, so a job can read the files and credentials " +
+	"of other jobs and kill them, and without worker.run_as also read the worker's keys: " +
+	"run the worker as root with worker.run_as and without worker.shared_account"
+
 // AlarmKind is the type of an alarm.
 type AlarmKind string
 
@@ -102,6 +107,9 @@ const (
 	AlarmStatesDiffer AlarmKind = "STATES_DIFFER"
 	// AlarmNameUnresolved is raised by a master that cannot resolve a member's advertised hostname.
 	AlarmNameUnresolved AlarmKind = "NAME_UNRESOLVED"
+	// AlarmSharedAccount is raised by every master that requires tokens while a worker runs all
+	// users' work under one Unix account.
+	AlarmSharedAccount AlarmKind = "SHARED_ACCOUNT"
 )
 
 // MasterView is one master.

@@ -156,6 +156,9 @@ func (m *Master) wireHealth() {
 		Masters:    goss.Masters,
 		Unresolved: goss.Unresolved,
 		Quorum:     func() api.Quorum { return m.views.Quorum() }, // wireAPI runs later
+
+		TokensRequired: m.cfg.TokensRequired,
+		Workers:        func(visit func(*model.Worker) bool) { m.fsm.View().Workers(visit) },
 	}
 	m.hashChecker = &health.HashChecker{
 		ID: m.ID(), Hashes: m.hash, Node: m.node, View: m.fsm.View, Leader: m.leader,

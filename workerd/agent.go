@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
@@ -346,6 +347,9 @@ func (a *agent) Welcome(ctx context.Context, leader string, w *wire.WorkerWelcom
 			a.log.Warn("failed to save the registration", "err", err)
 		}
 		a.tokensOptional.Store(!w.TokensRequired)
+		if w.TokensRequired && a.offer.SharedAccount {
+			a.log.Warn("alarm", "alarm", string(api.AlarmSharedAccount), "what", api.SharedAccountAdvice)
+		}
 		a.failedTimeout.Store(w.FailedTimeoutMs * int64(time.Millisecond))
 		a.metrics.welcomed()
 		a.log.Info("session open", "leader", leader, "term", w.Fence.Term, "cluster", w.Fence.Cluster.ID, "incarnation", a.id.Incarnation)

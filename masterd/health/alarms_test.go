@@ -2,6 +2,7 @@ package health
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -104,5 +105,22 @@ func TestProgress_DetectsStuckVoter(t *testing.T) {
 		if got := len(stuck) > 0; got != c.stuck {
 			t.Errorf("%s: stuck = %v, want %v", name, got, c.stuck)
 		}
+	}
+}
+
+func TestSharedAccounts_OneAlarmForPresentWorkers(t *testing.T) {
+	workers := []*model.Worker{
+		{State: model.WorkerAlive, Offer: model.Offer{Name: "separate"}},
+		{State: model.WorkerLeft, Offer: model.Offer{Name: "left", SharedAccount: true}},
+	}
+	if got := (&Monitor{Workers: slices.Values(workers)}).sharedAccounts(); got != nil {
+		t.Errorf("got %v, want no alarm", got)
+	}
+	for _, name := range []string{"a", "b", "c", "d", "e"} {
+		workers = append(workers, &model.Worker{State: model.WorkerAlive, Offer: model.Offer{Name: name, SharedAccount: true}})
+	}
+	want := map[string]string{"workers": "on a, b, c and 2 more, " + api.SharedAccountAdvice}
+	if diff := cmp.Diff(want, (&Monitor{Workers: slices.Values(workers)}).sharedAccounts()); diff != "" {
+		t.Errorf("alarms (-want +got):\n%s", diff)
 	}
 }

@@ -1,3 +1,3 @@
-// Package health reports a master's readiness, raises alarms for disk, DNS and replication faults,
-// and detects replicas whose state has diverged.
+// Package health reports a master's readiness, raises alarms for disk, DNS and replication faults
+// and for workers that do not separate users, and detects replicas whose state has diverged.
 package health

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -17,6 +18,10 @@ import (
 const (
 	// alarmTick is the interval between health checks.
 	alarmTick = time.Second
+	// workerScanTicks is the number of health checks per scan of all workers.
+	workerScanTicks = 3
+	// maxNamedWorkers bounds the names in one alarm.
+	maxNamedWorkers = 3
 	// stuckLimit is how long a live voter's log may lag without advancing.
 	stuckLimit = 10 * time.Second
 	// readyLag is how long a standby stays ready without contact with the leader.
@@ -53,6 +58,9 @@ type Monitor struct {
 	Quorum     func() api.Quorum
 	Alarms     *Alarms
 	Log        hclog.Logger
+
+	TokensRequired bool
+	Workers        func(visit func(*model.Worker) bool)
 }
 
 // Stale returns an error while a full or unresponsive disk keeps this master from following the log,
@@ -109,7 +117,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	tick := time.NewTicker(alarmTick)
 	defer tick.Stop()
 	voters := newProgress()
-	for {
+	for n := 0; ; n++ {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -118,6 +126,9 @@ func (m *Monitor) Run(ctx context.Context) error {
 		m.Alarms.set(api.AlarmStoreStalled, m.stalledStore())
 		m.Alarms.set(api.AlarmDiskFull, m.fullDisks())
 		m.Alarms.set(api.AlarmNameUnresolved, unresolvedNames(m.Unresolved()))
+		if m.TokensRequired && n%workerScanTicks == 0 {
+			m.Alarms.set(api.AlarmSharedAccount, m.sharedAccounts())
+		}
 		if !m.Leader.Leading() {
 			voters = newProgress()
 			m.Alarms.set(api.AlarmMasterStuck, nil)
@@ -155,6 +166,27 @@ func (m *Monitor) fullDisks() map[string]string {
 		out[string(m.ID)] = err.Error()
 	}
 	return out
+}
+
+// sharedAccounts returns one alarm for all workers that do not separate users. There may be thousands.
+func (m *Monitor) sharedAccounts() map[string]string {
+	var names []string
+	count := 0
+	for w := range m.Workers {
+		if w.Offer.SharedAccount && !w.State.Gone() {
+			if count++; count <= maxNamedWorkers {
+				names = append(names, w.Offer.DisplayName())
+			}
+		}
+	}
+	if count == 0 {
+		return nil
+	}
+	list := strings.Join(names, ", ")
+	if count > len(names) {
+		list += fmt.Sprintf(" and %d more", count-len(names))
+	}
+	return map[string]string{"workers": "on " + list + ", " + api.SharedAccountAdvice}
 }
 
 // unresolvedNames returns an alarm for each member whose advertised name does not resolve locally.

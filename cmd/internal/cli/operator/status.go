@@ -27,7 +27,8 @@ Active alarms are listed last:
   DISK_FULL         a master is out of service because its disk is full
   MASTER_STUCK      a live voter is making no progress
   STATES_DIFFER     the masters' states differ and no majority agrees
-  NAME_UNRESOLVED   a member's advertised host name does not resolve`,
+  NAME_UNRESOLVED   a member's advertised host name does not resolve
+  SHARED_ACCOUNT    tokens are required, but a worker does not separate users`,
 		Example: "  hearth status --masters m1:7070,m2:7070,m3:7070",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
