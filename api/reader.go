@@ -18,6 +18,8 @@ type Reader struct {
 	Role      model.Role
 	// Credential and From are for the audit log; see AuditLine.
 	Credential, From string
+	// ExpiresInMs is the remaining lifetime of a token that expires soon, and otherwise 0.
+	ExpiresInMs int64
 }
 
 // Sees reports whether r may see the private data of the user owner.

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
@@ -101,6 +103,9 @@ func (c *Client) loop(ctx context.Context, f *LeaderFinder, k call) error {
 		case v == ambiguous && !k.readOnly && !k.idempotent:
 			return t.unknownError(err)
 		}
+		if fix := t.misconfigured(f, addr, err); fix != nil {
+			return fmt.Errorf("%s: %w: %s: %w", k.what, model.ErrUnauthenticated, addr, fix)
+		}
 		f.Failed(addr, err)
 		c.log.Debug("retrying request", "call", k.what, "master", addr, "err", err)
 		if werr := f.Wait(ctx); werr != nil {
@@ -116,12 +121,29 @@ type attemptHistory struct {
 	leader   bool // a master responded but was not the leader
 	last     error
 	readOnly bool
+	refusing []string // masters that need TLS or a certificate, which the client lacks
+}
+
+// misconfigured returns the fix once all masters have refused the client's TLS settings. Masters can
+// differ during a rolling restart.
+func (t *attemptHistory) misconfigured(f *LeaderFinder, addr string, err error) error {
+	fix := tlsconf.Misconfigured(err)
+	if fix == nil || t.unknown || rpc.FromService(err) {
+		return nil
+	}
+	if !slices.Contains(t.refusing, addr) {
+		t.refusing = append(t.refusing, addr)
+	}
+	if len(t.refusing) < len(f.Seeds()) {
+		return nil
+	}
+	return fix
 }
 
 func (t *attemptHistory) record(err error, v errorClass) {
 	// Prefer an earlier, more specific error to a timeout. A master that explains why there is no leader
-	// says more than the failed connections to the others.
-	explained := errors.Is(t.last, model.ErrNoLeader) && !rpc.FromService(err)
+	// says more than the failed connections to the others, and so does one that needs TLS.
+	explained := (errors.Is(t.last, model.ErrNoLeader) || len(t.refusing) > 0) && !rpc.FromService(err)
 	if t.last == nil || !explained && !errors.Is(err, context.DeadlineExceeded) {
 		t.last = err
 	}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -29,7 +30,7 @@ type Config struct {
 	Rand *rand.Rand
 	// Principal identifies the caller in the audit log if it has no certificate or token.
 	Principal string
-	// Token is the access token, if the cluster requires one.
+	// Token is the access token, if the cluster requires one. Logger gets one warning if it expires soon.
 	Token model.Secret
 	// Gateway is only for a master's Spark gateway; see rpc.DialConfig.
 	Gateway bool
@@ -60,6 +61,7 @@ type Client struct {
 	reader *LeaderFinder // for reads; sticks to the last master that responded
 	// unwatch stops the TLS file watcher, if there is one. It is idempotent.
 	unwatch func()
+	warned  sync.Once // that the token expires soon
 
 	mu    sync.Mutex
 	rnd   *rand.Rand
@@ -146,6 +148,7 @@ func (c *Client) conn(addr string) (*rpc.Conn, error) {
 	}
 	conn, err := rpc.Dial(addr, rpc.DialConfig{
 		TLS: c.cfg.TLS, Dial: c.cfg.Dialer, Principal: c.cfg.Principal, Token: c.cfg.Token, Gateway: c.cfg.Gateway,
+		OnExpiry: c.warnExpiry,
 	})
 	if err != nil {
 		return nil, err
@@ -155,6 +158,13 @@ func (c *Client) conn(addr string) (*rpc.Conn, error) {
 	}
 	c.conns[addr] = conn
 	return conn, nil
+}
+
+func (c *Client) warnExpiry(left time.Duration) {
+	c.warned.Do(func() {
+		c.log.Warn("the access token expires soon; ask an operator for a new one and run `hearth login`",
+			"token", string(model.HashBearer(c.cfg.Token).ID()), "left", left.Round(time.Second).String())
+	})
 }
 
 // evictLocked closes one connection to a discovered master. Calls using it are retried.

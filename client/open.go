@@ -40,7 +40,7 @@ func OpenWithToken(
 	cfg := Config{Masters: conf.Masters, TLS: source.Client(), Principal: UserName(), Token: cmp.Or(token, fallback), Logger: log, Dialer: dial}
 	cfg.Driver, cfg.Attempt = DriverFromEnv(env)
 	c, err := New(cfg)
-	if err != nil || source == nil {
+	if err != nil || source == nil || conf.Login { // the next login may be to another cluster
 		return c, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -72,6 +72,8 @@ type ClientConfig struct {
 	TLS     TLS
 	// TokenFile is the optional path of the user's access token. See ReadToken.
 	TokenFile string
+	// Login is set if LoadClient took the cluster from the stored login; see SaveLogin.
+	Login bool
 }
 
 // Network holds a daemon's listen and advertise addresses.
@@ -165,7 +167,7 @@ const (
 )
 
 // TLS configures mutual TLS. Set Dir or all three files; the zero value disables TLS. An explicit
-// file overrides the one in Dir.
+// file overrides the one in Dir. A client with a token may set only CAFile.
 type TLS struct {
 	// Dir holds ca.pem, cert.pem, key.pem and, for daemons, gossip.key.
 	Dir      string

@@ -86,7 +86,8 @@ func loadWorker(src []byte, path string, env []string, flags *pflag.FlagSet) (Wo
 }
 
 // LoadClient is LoadMaster for a client command. HEARTH_MASTERS sets the masters
-// too, and HEARTH_CONFIG_CLIENT_MASTERS takes precedence over it.
+// too, and HEARTH_CONFIG_CLIENT_MASTERS takes precedence over it. Without TLS settings, it uses the
+// stored login, unless other masters are named or env is that of a cluster-mode driver.
 func LoadClient(path string, env []string, flags *pflag.FlagSet) (ClientConfig, []string, error) {
 	src, err := readFile(path)
 	if err != nil {
@@ -101,7 +102,10 @@ func LoadClient(path string, env []string, flags *pflag.FlagSet) (ClientConfig, 
 		return ClientConfig{}, nil, err
 	}
 	if c.TokenFile == "" {
-		c.TokenFile = findToken(c.TLS, env)
+		c.TokenFile = findToken(c.TLS)
+	}
+	if err := c.useLogin(env, l.sources["client.masters"] != ""); err != nil {
+		return ClientConfig{}, nil, err
 	}
 	return c, v.warnings, nil
 }
@@ -175,12 +179,7 @@ func (l *loader) bad(source, field, value, rule string) {
 // environment applies environment variables; the last duplicate wins. Settings for other kinds of
 // process are ignored, so that processes can share an environment.
 func (l *loader) environment(env []string) {
-	vars := make(map[string]string)
-	for _, entry := range env {
-		if name, val, ok := strings.Cut(entry, "="); ok {
-			vars[name] = val
-		}
-	}
+	vars := variables(env)
 	known := make(map[string]bool)
 	for _, k := range l.others {
 		known[k.envName()] = true
@@ -202,6 +201,16 @@ func (l *loader) environment(env []string) {
 	for _, name := range names {
 		l.bad(name, "", "", "no such setting"+didYouMean(name, envNames(l.keys)))
 	}
+}
+
+func variables(env []string) map[string]string {
+	vars := make(map[string]string)
+	for _, entry := range env {
+		if name, val, ok := strings.Cut(entry, "="); ok {
+			vars[name] = val
+		}
+	}
+	return vars
 }
 
 // split splits a list or mapping at its separator. Blank text has no elements.

@@ -12,32 +12,14 @@ import (
 // tokenName is the default name of a token file.
 const tokenName = "token"
 
-// findToken looks for a token file next to the client certificate, then in $XDG_CONFIG_HOME/hearth
-// or ~/.config/hearth. It returns "" if there is none. It does not search without TLS, so that a
-// production token is never sent to a local test cluster.
-func findToken(tls TLS, env []string) string {
-	if !tls.Enabled() {
+// findToken returns the token file next to the client certificate, or "" if there is none.
+func findToken(tls TLS) string {
+	_, cert, _ := tls.Paths()
+	path := filepath.Join(filepath.Dir(cert), tokenName)
+	if _, err := os.Stat(path); cert == "" || err != nil {
 		return ""
 	}
-	_, cert, _ := tls.Paths()
-	places := []string{filepath.Join(filepath.Dir(cert), tokenName)}
-	vars := make(map[string]string)
-	for _, e := range env {
-		name, value, _ := strings.Cut(e, "=")
-		vars[name] = value
-	}
-	switch xdg, home := vars["XDG_CONFIG_HOME"], vars["HOME"]; {
-	case filepath.IsAbs(xdg):
-		places = append(places, filepath.Join(xdg, "hearth", tokenName))
-	case filepath.IsAbs(home):
-		places = append(places, filepath.Join(home, ".config", "hearth", tokenName))
-	}
-	for _, path := range places {
-		if _, err := os.Stat(path); err == nil {
-			return path
-		}
-	}
-	return ""
+	return path
 }
 
 // ReadToken reads an access token, or returns "" if path is empty. It rejects a file that other

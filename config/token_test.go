@@ -57,7 +57,7 @@ func TestReadToken_ValidatesModeAndContent(t *testing.T) {
 	}
 }
 
-// An explicit path wins, then the certificate directory, then the user's configuration directory.
+// An explicit path wins, then the certificate directory.
 func TestLoadClient_FindsToken(t *testing.T) {
 	t.Parallel()
 	home, tls := t.TempDir(), t.TempDir()
@@ -84,8 +84,7 @@ func TestLoadClient_FindsToken(t *testing.T) {
 	}
 	find("", secure...)
 	put(own, 0o600)
-	find(own, secure...)
-	find(own, append(secure, "XDG_CONFIG_HOME="+filepath.Join(home, ".config"), "HOME=/nowhere")...)
+	find("", secure...) // it could belong to another cluster
 	put(beside, 0o600)
 	find(beside, secure...)
 	find(named, append(secure, "HEARTH_TOKEN_FILE="+named)...)

@@ -126,7 +126,9 @@ func (v *validator) client(c *ClientConfig) {
 	if len(c.Masters) == 0 {
 		v.bad("client.masters", "", "must list at least one master")
 	}
-	v.tls(c.TLS)
+	if c.TLS != (TLS{CAFile: c.TLS.CAFile}) {
+		v.tls(c.TLS)
+	}
 }
 
 // tokens warns if only one of TLS and tokens is enabled. network warns if neither is.

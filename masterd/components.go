@@ -76,9 +76,13 @@ func (m *Master) openServices() error {
 	m.wireUploads()
 	m.wireAPI()
 	monitor := m.monitor
+	serverTLS := tlsconf.Drivers(m.deps.ServerTLS, m.access.DriverSecret)
+	if m.cfg.TokensRequired {
+		serverTLS = tlsconf.Optional(serverTLS) // a user's token is enough
+	}
 	m.server = rpc.NewServer(rpc.ServerConfig{
 		Listener:   m.grpcLis,
-		TLS:        tlsconf.Drivers(m.deps.ServerTLS, m.access.DriverSecret),
+		TLS:        serverTLS,
 		ForwardTLS: m.deps.ClientTLS,
 		Dial:       m.deps.dial,
 		Logger:     m.log.Named("rpc"),

@@ -150,6 +150,13 @@ func (t *Token) Clone() *Token { c := *t; return &c }
 // Expired reports whether the token has expired at tick.
 func (t *Token) Expired(tick int64) bool { return t.ExpiresTick != 0 && tick >= t.ExpiresTick }
 
+// ExpiresSoon reports whether to warn about a token: in the last quarter of its lifetime, and for at
+// most a week.
+func ExpiresSoon(leftMs, lifetimeMs int64) bool {
+	const weekMs = 7 * 24 * 3600 * 1000
+	return leftMs > 0 && leftMs <= min(lifetimeMs/4, weekMs)
+}
+
 // ValidTokenName validates a token's principal name. Names of cluster components are reserved to
 // keep the audit log unambiguous.
 func ValidTokenName(s string) error {

@@ -5,12 +5,12 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
@@ -33,6 +33,8 @@ type DialConfig struct {
 	Principal string
 	// Token is the access token. It requires TLS, a loopback address or Gateway.
 	Token model.Secret
+	// OnExpiry, if set, is called concurrently after each unary call while Token expires soon.
+	OnExpiry func(left time.Duration)
 	// Gateway is for a master's Spark gateway, whose calls are those of Spark's clients. Like a
 	// standby that forwards a call, it passes their tokens on even if the cluster has no TLS.
 	Gateway bool
@@ -54,7 +56,7 @@ func Dial(addr string, cfg DialConfig) (*Conn, error) {
 	if cfg.Token != "" && cfg.TLS == nil && !cfg.Gateway && !loopback.Addr(addr) {
 		return nil, fmt.Errorf("dial %s: %w: refusing to send a token in plaintext to a remote host: use TLS", addr, model.ErrRejected)
 	}
-	creds, renew := insecure.NewCredentials(), &renewal{addr: addr, cfg: cfg.TLS}
+	creds, renew := plaintextCredentials(), &renewal{addr: addr, cfg: cfg.TLS}
 	if cfg.TLS != nil {
 		host, _, err := net.SplitHostPort(addr)
 		if err != nil {
@@ -94,6 +96,9 @@ func Dial(addr string, cfg DialConfig) (*Conn, error) {
 	}
 	if cfg.Token != "" || cfg.Gateway {
 		options = append(options, grpc.WithPerRPCCredentials(auth.Credentials{Token: cfg.Token, Gateway: cfg.Gateway}))
+	}
+	if cfg.Token != "" && cfg.OnExpiry != nil {
+		options = append(options, grpc.WithUnaryInterceptor(watchExpiry(cfg.OnExpiry)))
 	}
 	cc, err := grpc.NewClient(targetScheme+":///"+addr, options...)
 	if err != nil {

@@ -34,6 +34,7 @@ func (s *Server) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 	if err != nil {
 		return nil, toStatus(err)
 	}
+	announceExpiry(ctx)
 	if m.needsRequestID {
 		if err := model.ValidRequestID(callInfo(ctx).RequestID); err != nil {
 			return nil, toStatus(err)

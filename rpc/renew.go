@@ -53,7 +53,7 @@ func (r *renewal) Build(_ resolver.Target, cc resolver.ClientConn, _ resolver.Bu
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.cc, r.own = cc, tlsconf.LocalCert(r.cfg)
-	if r.own != nil {
+	if r.cfg != nil && r.cfg.GetClientCertificate != nil { // from a tlsconf.Source, with or without a certificate
 		r.timer = time.AfterFunc(RenewInterval, r.check)
 	}
 	return r, r.publishLocked()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/hearthd/hearth/internal/tlsconf"
 )
@@ -42,7 +43,7 @@ func (c tlsCredentials) ClientHandshake(ctx context.Context, authority string, r
 }
 
 func (c tlsCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	conn, info, err := c.TransportCredentials.ServerHandshake(raw)
+	conn, info, err := c.TransportCredentials.ServerHandshake(tlsconf.AlertPlaintext(raw))
 	if err != nil {
 		c.rejections.Add(raw.RemoteAddr(), err)
 		return nil, nil, err
@@ -62,3 +63,18 @@ func (c tlsCredentials) Clone() credentials.TransportCredentials {
 	c.TransportCredentials = c.TransportCredentials.Clone()
 	return c
 }
+
+// plaintext wraps gRPC's insecure credentials to explain the failure if the server uses TLS.
+type plaintext struct {
+	credentials.TransportCredentials
+}
+
+func plaintextCredentials() credentials.TransportCredentials {
+	return plaintext{insecure.NewCredentials()}
+}
+
+func (c plaintext) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return c.TransportCredentials.ClientHandshake(ctx, authority, tlsconf.ExplainConn(raw, nil))
+}
+
+func (c plaintext) Clone() credentials.TransportCredentials { return c }

@@ -1,6 +1,7 @@
 package tlsconf
 
 import (
+	"bytes"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -11,6 +12,46 @@ import (
 	"syscall"
 )
 
+var (
+	errNeedsTLS = errors.New("the server uses TLS: run `hearth login --masters ADDRESSES --ca-file ca.pem`, " +
+		"or set --tls-dir if you have a certificate")
+	errNeedsCert = errors.New("the server requires a client certificate: set --tls-dir; " +
+		"a token is enough only at masters that run with --tokens required")
+)
+
+// Misconfigured returns the explanation in err if it says that the client lacks TLS or a certificate,
+// and otherwise nil. It matches by text, because gRPC keeps only that of a connection error.
+func Misconfigured(err error) error {
+	for _, known := range []error{errNeedsTLS, errNeedsCert} {
+		if strings.Contains(err.Error(), known.Error()) {
+			return known
+		}
+	}
+	return nil
+}
+
+// plaintextAlert is a TLS record with the fatal alert unexpected_message (RFC 8446, section 6).
+const plaintextAlert = "\x15\x03\x03\x00\x02\x02\x0a"
+
+// AlertPlaintext wraps a server's connection, before the handshake, to send an alert to a client that
+// speaks HTTP/2 without TLS. crypto/tls only closes the connection, as a server that crashes would.
+func AlertPlaintext(conn net.Conn) net.Conn { return &alertingConn{Conn: conn} }
+
+type alertingConn struct {
+	net.Conn
+	received bool
+}
+
+// Read implements net.Conn.
+func (c *alertingConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if !c.received && bytes.HasPrefix(p[:n], []byte("PRI * ")) {
+		_, _ = io.WriteString(c.Conn, plaintextAlert) // the handshake fails either way
+	}
+	c.received = true
+	return n, err
+}
+
 // Explain adds details of the local certificate to err if the peer rejected it, since a TLS alert
 // carries no reason. Other errors are returned unchanged.
 func Explain(cfg *tls.Config, err error) error {
@@ -19,7 +60,7 @@ func Explain(cfg *tls.Config, err error) error {
 	}
 	leaf := LocalCert(cfg)
 	if leaf == nil {
-		return fmt.Errorf("peer requires a client certificate: set ca_file, cert_file and key_file: %w", err)
+		return fmt.Errorf("%w: %w", errNeedsCert, err)
 	}
 	return fmt.Errorf("peer rejected our certificate (%s, valid from %s until %s, signed by %q); see the peer's log: %w",
 		holder(leaf), formatTime(leaf.NotBefore), formatTime(leaf.NotAfter), clip(leaf.Issuer.CommonName), err)
@@ -27,7 +68,8 @@ func Explain(cfg *tls.Config, err error) error {
 
 // ExplainConn wraps a client connection to apply Explain to errors that precede the first byte
 // read. In TLS 1.3 a client learns of a rejected certificate only after the handshake, from an
-// alert or, if it has already written data, a connection reset.
+// alert or, if it has already written data, a connection reset. If cfg is nil, the connection is
+// plaintext, and the wrapper recognizes the response of AlertPlaintext.
 func ExplainConn(conn net.Conn, cfg *tls.Config) net.Conn {
 	return &explainedConn{Conn: conn, cfg: cfg}
 }
@@ -41,7 +83,10 @@ type explainedConn struct {
 // Read implements net.Conn.
 func (c *explainedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if n > 0 {
+	if n > 0 && !c.received.Load() {
+		if c.cfg == nil && p[0] == plaintextAlert[0] { // HTTP/2 starts with the length of a short frame
+			return 0, errNeedsTLS
+		}
 		c.received.Store(true)
 	}
 	return n, c.explain(err)
@@ -50,6 +95,9 @@ func (c *explainedConn) Read(p []byte) (int, error) {
 // Write implements net.Conn.
 func (c *explainedConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
+	if !c.received.Load() && (errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)) && LocalCert(c.cfg) == nil {
+		return len(p), nil // the next Read fails too, and finds the alert if there is one
+	}
 	return n, c.explain(err)
 }
 

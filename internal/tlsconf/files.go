@@ -35,7 +35,10 @@ func read(files Files, now time.Time) (*material, error) {
 	// Stat before reading, so that a concurrent change triggers another reload.
 	mark := stampOf(files)
 	authorities, caErr := readAuthorities(files.CAFile)
-	cert, certErr := readPair(files.CertFile, files.KeyFile, now)
+	cert, certErr := &tls.Certificate{}, error(nil)
+	if files.CertFile != "" || files.KeyFile != "" {
+		cert, certErr = readPair(files.CertFile, files.KeyFile, now)
+	}
 	if err := errors.Join(caErr, certErr); err != nil {
 		return nil, err
 	}
@@ -44,6 +47,9 @@ func read(files Files, now time.Time) (*material, error) {
 	var err error
 	if m.revoked, err = readRevoked(files.CAFile, authorities); err != nil {
 		return nil, err
+	}
+	if cert.Leaf == nil {
+		return m, nil
 	}
 	if m.self, err = IdentityOf(cert.Leaf); err != nil {
 		return nil, fmt.Errorf("cert_file %s: %w", files.CertFile, err)

@@ -14,7 +14,8 @@ import (
 // maxFileBytes limits each file. A CA bundle is typically a few KiB.
 const maxFileBytes = 1 << 20
 
-// Files holds the paths of a process's PEM files. The zero value disables TLS.
+// Files holds the paths of a process's PEM files. The zero value disables TLS. A client that
+// authenticates with a token may set only CAFile.
 type Files struct {
 	CAFile   string
 	CertFile string
@@ -34,7 +35,7 @@ type Source struct {
 type material struct {
 	pool        *x509.CertPool
 	authorities []*x509.Certificate // the certificates in pool
-	cert        *tls.Certificate
+	cert        *tls.Certificate    // empty if there is only a CAFile
 	self        Identity
 	revoked     revoked
 	stamp       stamp
@@ -87,7 +88,7 @@ func (s *Source) Require(role Role) error {
 	if s == nil {
 		return nil
 	}
-	if m := s.state.Load(); m.revoked.has(m.cert.Leaf) {
+	if m := s.state.Load(); m.cert.Leaf != nil && m.revoked.has(m.cert.Leaf) {
 		return fmt.Errorf("cert_file %s: is revoked in %s: create a new one with hearth ca issue --role %s", s.files.CertFile, revokedPath(s.files.CAFile), role)
 	}
 	if s.Identity().Role == role {
@@ -97,9 +98,9 @@ func (s *Source) Require(role Role) error {
 		s.files.CertFile, role, s.Identity(), role)
 }
 
-// Validity returns the local certificate's validity period, or zero times for a nil Source.
+// Validity returns the local certificate's validity period, or zero times if there is none.
 func (s *Source) Validity() (from, until time.Time) {
-	if s == nil {
+	if s.Identity() == (Identity{}) {
 		return time.Time{}, time.Time{}
 	}
 	leaf := s.state.Load().cert.Leaf

@@ -127,7 +127,7 @@ func (s *Source) verify(chain []*x509.Certificate, name string, usage x509.ExtKe
 	if id.Role == RoleDriver {
 		return fmt.Errorf("%w: %s: a CA must not issue this role", ErrWrongRole, id)
 	}
-	if id.Cluster != m.self.Cluster {
+	if m.cert.Leaf != nil && id.Cluster != m.self.Cluster {
 		return fmt.Errorf("%w: peer is %s, local identity is %s", ErrWrongCluster, id, m.self)
 	}
 	return nil

@@ -67,6 +67,9 @@ func (w *watcher) reload() {
 // warn logs once for each expiry threshold crossed.
 func (w *watcher) warn(now time.Time) {
 	from, until := w.source.Validity()
+	if until.IsZero() {
+		return
+	}
 	if !until.Equal(w.until) {
 		w.until, w.left = until, math.Inf(1)
 	}

@@ -61,6 +61,9 @@ var _ auth.Policy = (*Policy)(nil)
 // TokensRequired reports whether users must present a token.
 func (a *Policy) TokensRequired() bool { return a.Required }
 
+// ClusterTick returns the local estimate of the cluster clock in ms.
+func (a *Policy) ClusterTick() int64 { return a.Node.ClusterTick() }
+
 // Note queues an audit event. It never blocks.
 func (a *Policy) Note(line model.AuditLine) {
 	// A denied request may have named a driver by its submission ID.

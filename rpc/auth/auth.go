@@ -57,6 +57,8 @@ type Policy interface {
 	// Token returns the valid token with hash h. A lagging replica may wait briefly for it. It
 	// returns model.ErrNotFound, or model.ErrUnavailable if the replica is too stale to tell.
 	Token(ctx context.Context, h model.TokenHash) (model.Token, error)
+	// ClusterTick returns the cluster clock in ms, by which tokens expire.
+	ClusterTick() int64
 	// Driver returns the submitter of the cluster-mode driver with the given certificate name
 	// (model.DriverRefName). It returns model.ErrUnauthenticated unless that attempt is current.
 	Driver(ctx context.Context, name string) (owner string, err error)
@@ -69,7 +71,8 @@ type Policy interface {
 
 // Caller is the identity behind a request.
 type Caller struct {
-	// CertRole and CertName come from the peer certificate. They are empty without TLS.
+	// CertRole and CertName come from the peer certificate. They are empty without TLS. A TLS peer
+	// without a certificate is a client with no name.
 	CertRole tlsconf.Role
 	CertName string
 	// Principal is the token name, else the certificate name, else an unverified self-reported
@@ -83,11 +86,16 @@ type Caller struct {
 	Gateway bool
 	// Submission is the unverified model.SubmissionID of a Spark client that has no other credential.
 	Submission model.Secret
+	// ExpiresInMs is the remaining lifetime of a token that expires soon, and otherwise 0.
+	ExpiresInMs int64
 }
+
+// tokenOnly reports whether the caller uses TLS without a certificate.
+func (c Caller) tokenOnly() bool { return c.CertRole == tlsconf.RoleClient && c.CertName == "" }
 
 // Reader returns the caller as the audience of a view.
 func (c Caller) Reader() api.Reader {
-	return api.Reader{Principal: c.Principal, Role: c.Role, Credential: c.Credential, From: c.From}
+	return api.Reader{Principal: c.Principal, Role: c.Role, Credential: c.Credential, From: c.From, ExpiresInMs: c.ExpiresInMs}
 }
 
 // CredentialCertificate is the Credential of a caller authenticated by certificate.
@@ -109,7 +117,7 @@ func CertificateOf(ctx context.Context) string { return CallerOf(ctx).CertName }
 
 var (
 	errNeedsToken = fmt.Errorf("%w: this cluster requires an access token: "+
-		"save it in a file with mode 0600 and set --token-file or HEARTH_TOKEN_FILE", model.ErrUnauthenticated)
+		"run `hearth login`, or save it in a file with mode 0600 and set --token-file or HEARTH_TOKEN_FILE", model.ErrUnauthenticated)
 	errBadToken  = fmt.Errorf("%w: unknown token: it was revoked, has expired, or belongs to another cluster", model.ErrUnauthenticated)
 	errNoDrivers = fmt.Errorf("%w: this server does not accept driver certificates", model.ErrUnauthenticated)
 	errSpoofed   = fmt.Errorf("%w: only masters may forward calls", model.ErrRejected)
@@ -144,6 +152,13 @@ func (a Authorizer) identify(ctx context.Context, r Rule) (Caller, error) {
 		}
 		return caller, nil
 	}
+	if len(state.PeerCertificates) == 0 {
+		caller = Caller{CertRole: tlsconf.RoleClient, From: caller.From}
+		if Forwarded(ctx) || assertsCaller(ctx) {
+			return caller, errSpoofed
+		}
+		return caller, nil
+	}
 	id, err := tlsconf.RoleOf(state)
 	if err != nil {
 		return caller, fmt.Errorf("%w: %w", model.ErrUnauthenticated, err)
@@ -156,6 +171,9 @@ func (a Authorizer) identify(ctx context.Context, r Rule) (Caller, error) {
 		return caller, errSpoofed
 	}
 	original := tlsconf.Identity{Cluster: id.Cluster, Role: tlsconf.Role(Header(ctx, HeaderCallerRole)), Name: Header(ctx, HeaderCallerName)}
+	if original.Role == tlsconf.RoleClient && original.Name == "" {
+		return Caller{CertRole: tlsconf.RoleClient, From: Printable(Header(ctx, HeaderCallerFrom))}, nil
+	}
 	if err := original.ValidatePeer(); err != nil {
 		return caller, fmt.Errorf("%w: master %s forwarded a call without a valid caller identity: %w", model.ErrUnauthenticated, id.Name, err)
 	}
@@ -197,6 +215,9 @@ func (a Authorizer) Admit(ctx context.Context, name string, r Rule, c Caller) (C
 		return a.admitDriver(ctx, method, r, c, c.CertName)
 	case c.Gateway && !slices.Contains(r.Certs, tlsconf.RoleClient):
 		return c, fmt.Errorf("%w: %s is not allowed through the Spark gateway", model.ErrRejected, method)
+	case c.tokenOnly() && !slices.Contains(r.Certs, tlsconf.RoleClient):
+		return c, fmt.Errorf("%w: %s requires a %s certificate: set --tls-dir", model.ErrRejected, method, r.Certs[0])
+	case c.tokenOnly(): // needs a token even if the rule has no MinRole
 	case c.CertRole != "" && !slices.Contains(r.Certs, c.CertRole):
 		return c, fmt.Errorf("%w: %s is not allowed with a %s certificate (%s)", model.ErrRejected, method, c.CertRole, c.CertName)
 	case c.CertRole == tlsconf.RoleWorker, r.MinRole == model.RoleNone:
@@ -280,7 +301,7 @@ func (a Authorizer) admitDriver(ctx context.Context, method string, r Rule, c Ca
 // Spark client on a cluster with TLS, which has no certificate of its own and is a submitter.
 func resolveUser(ctx context.Context, policy Policy, c Caller, text string) (Caller, error) {
 	if text == "" || policy == nil {
-		if policy != nil && policy.TokensRequired() && (c.CertRole != tlsconf.RoleMaster || c.Gateway) {
+		if c.tokenOnly() || policy != nil && policy.TokensRequired() && (c.CertRole != tlsconf.RoleMaster || c.Gateway) {
 			return c, errNeedsToken
 		}
 		c.Role = model.RoleOperator
@@ -301,6 +322,9 @@ func resolveUser(ctx context.Context, policy Policy, c Caller, text string) (Cal
 		return c, fmt.Errorf("look up the token: %w", err)
 	}
 	c.Principal, c.Credential, c.Role = token.Name, string(token.ID), token.Role
+	if left := token.ExpiresTick - policy.ClusterTick(); model.ExpiresSoon(left, token.ExpiresWall-token.CreatedWall) {
+		c.ExpiresInMs = left
+	}
 	return c, nil
 }
 

@@ -47,7 +47,7 @@ func ForwardHTTP(policy Policy, r *http.Request) (context.Context, error) {
 	}
 	c.Principal = cmp.Or(c.Principal, webPrincipal)
 	if r.TLS != nil && c.CertRole == "" {
-		c.CertRole, c.CertName = tlsconf.RoleClient, webPrincipal // the token overrides both
+		c.CertRole = tlsconf.RoleClient
 	}
 	return metadata.NewOutgoingContext(r.Context(), callerHeaders(c, r.Header.Get("Authorization"))), nil
 }

@@ -78,7 +78,7 @@ func Clip(s string) string {
 	return s
 }
 
-// CleanEnv returns the test's environment without HEARTH_ variables, plus extra.
+// CleanEnv returns the test's environment without HEARTH_ variables and the developer's login, plus extra.
 func CleanEnv(extra ...string) []string {
 	var env []string
 	for _, kv := range os.Environ() {
@@ -86,7 +86,7 @@ func CleanEnv(extra ...string) []string {
 			env = append(env, kv)
 		}
 	}
-	return append(env, extra...)
+	return append(append(env, "XDG_CONFIG_HOME=/nonexistent"), extra...)
 }
 
 // Command is a running CLI command.

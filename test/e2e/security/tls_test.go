@@ -229,7 +229,7 @@ func TestTLS_ListenersCheckCertificateRole(t *testing.T) {
 		opens      string // accepted roles
 	}{
 		{"a master's Raft", m.Raft, "master"},
-		{"a master's gRPC", m.GRPC, "master worker client"},
+		{"a master's gRPC", m.GRPC, "master worker client none"}, // every call then needs a token
 		{"a worker's gRPC", w.GRPC, "master"},
 	} {
 		for who, cfg := range configs {

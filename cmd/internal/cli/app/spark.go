@@ -145,7 +145,7 @@ func (f *sparkFlags) configure(cmd *cobra.Command, s cmdutil.Streams, ps *proble
 	masters, err := masterHosts(props[masterProperty])
 	if f.cluster.NamesMasters(cmd, s) {
 		if cmd.Flags().Changed("master") {
-			warnf(cmd, "--master has no effect, because --masters, %s or --config names the masters", config.EnvMasters)
+			warnf(cmd, "--master has no effect, because --masters, %s, --config or hearth login names the masters", config.EnvMasters)
 		}
 	} else {
 		ps.add(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/model"
 )
 
 // DefaultTimeout is the default of --timeout.
@@ -32,10 +33,10 @@ func (f *ClusterFlags) Bind(cmd *cobra.Command) {
 	cmd.Flags().DurationVar(&f.Timeout, "timeout", DefaultTimeout, "maximum time to wait")
 }
 
-// NamesMasters reports whether a flag, a variable or the configuration file selects the masters.
+// NamesMasters reports whether a flag, a variable, the configuration file or a login selects the masters.
 func (f *ClusterFlags) NamesMasters(cmd *cobra.Command, s Streams) bool {
 	conf, _, err := config.LoadClient(f.file, s.Env, cmd.Flags())
-	if err != nil || !slices.Equal(conf.Masters, config.DefaultClient().Masters) {
+	if err != nil || conf.Login || !slices.Equal(conf.Masters, config.DefaultClient().Masters) {
 		return true // Connect reports the error
 	}
 	// The user may have named the default address.
@@ -75,8 +76,13 @@ func openSession(cmd *cobra.Command, s Streams, file string, fallbackMasters []s
 	if len(fallbackMasters) > 0 {
 		conf.Masters = fallbackMasters
 	}
+	return NewSession(s, conf, "")
+}
+
+// NewSession creates a client from conf. It presents token if conf has no token file.
+func NewSession(s Streams, conf config.ClientConfig, token model.Secret) (*Session, error) {
 	log := hclog.New(&hclog.LoggerOptions{Name: "hearth", Output: s.Err, Level: hclog.Warn, DisableTime: true})
-	c, err := client.Open(conf, s.Env, log, s.Dialer)
+	c, err := client.OpenWithToken(conf, token, s.Env, log, s.Dialer)
 	if err != nil {
 		return nil, &ExitError{Code: ExitUsage, Err: err}
 	}

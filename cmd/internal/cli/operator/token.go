@@ -47,7 +47,9 @@ func NewToken(s cmdutil.Streams) *cobra.Command {
   submitter   also submit applications and kill their own
   operator    full access
 
-Pass a token with --token-file or HEARTH_TOKEN_FILE, or as an HTTP bearer token.
+Store a token with "hearth login", or pass it with --token-file, with
+HEARTH_TOKEN_FILE or as an HTTP bearer token.
+
 If the masters run with --tokens required, every client needs one. The first
 leader writes the initial token to operator.token in its data directory. A
 master's TLS certificate also grants the operator role.`,
@@ -168,6 +170,11 @@ func tokenTable(w io.Writer, list []api.TokenView) error {
 			expires = "expired"
 		case tok.ExpiresAt != "":
 			expires = "in " + (time.Duration(tok.ExpiresIn) * time.Millisecond).Round(time.Minute).String()
+			from, _ := time.Parse(time.RFC3339, tok.CreatedAt)
+			until, _ := time.Parse(time.RFC3339, tok.ExpiresAt)
+			if model.ExpiresSoon(tok.ExpiresIn, until.Sub(from).Milliseconds()) {
+				expires += " (soon)"
+			}
 		}
 		t.Row(tok.ID, tok.Name, tok.Role, expires, tok.CreatedAt, oneLine(tok.CreatedBy))
 	}

@@ -1,0 +1,85 @@
+//go:build linux
+
+package cli
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/testcluster"
+)
+
+func TestSimLogin_FromFirstUseToExpiry(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		ca := testca.New(t)
+		c.Tune = func(host string, cfg *masterd.Config, deps *masterd.Deps) {
+			src := ca.Source(t, tlsconf.RoleMaster, host, c.Addr(host))
+			deps.ServerTLS, deps.ClientTLS = src.Server(), src.Client()
+			cfg.TokensRequired = true
+		}
+		c.StartMasters(1)
+		m := c.Settled(20 * time.Second)
+		dir := ca.Issue(t, tlsconf.RoleMaster, "admin", time.Hour)
+		operator, ann := newSimCLI(t, c, m), newSimCLI(t, c, m)
+		operator.s.Env, ann.s.Env = []string{config.EnvTLSDir + "=" + dir}, []string{"HOME=" + t.TempDir()}
+		token := operator.run("token", "create", "--role", "submitter", "--name", "ann", "--expires", "100s")
+		login := func(input, flags string, code int, want string) {
+			t.Helper()
+			ann.s.In = strings.NewReader(input)
+			ann.want("login --timeout 1s "+flags, code, want)
+		}
+		own := "--ca-file " + testca.Files(dir).CAFile
+		foreign := "--ca-file " + testca.Files(testca.New(t).Issue(t, tlsconf.RoleClient, "x", time.Hour)).CAFile
+		login(token, "", cmdutil.ExitUsage, "--ca-file are required")
+		login("", own, cmdutil.ExitUsage, "no token given")
+		login("", own+" "+token, cmdutil.ExitUsage, "takes no arguments")
+		login(token, foreign, cmdutil.ExitNoLeader, "unknown authority")
+		ann.want("apps", cmdutil.ExitRejected, "the server uses TLS: run `hearth login")
+		login(token, own, 0, "logged in")
+		ann.want("token list", cmdutil.ExitRejected, "ann has the role submitter")
+
+		transport := &http.Transport{
+			DisableKeepAlives: true, TLSClientConfig: tlsconf.ForHost(testca.Load(t, dir).Client(), c.Addr(m.Host)),
+			DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return ann.s.Dialer(ctx, addr) },
+		}
+		wantWarnings := func(want int) {
+			t.Helper()
+			var text strings.Builder
+			streams := ann.s
+			streams.Out, streams.Err = io.Discard, &text
+			execute(t.Context(), []string{"apps"}, streams)
+			text.WriteString(operator.run("token", "list"))
+			req, _ := http.NewRequest(http.MethodGet, "https://"+m.HTTPAddr(), nil)
+			req.Header.Set("Cookie", "__Host-hearth_token="+strings.TrimSpace(token))
+			resp, err := transport.RoundTrip(req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer resp.Body.Close()
+			io.Copy(&text, resp.Body)
+			for _, warning := range []string{"token expires soon", "(soon)", "Your token expires in"} {
+				if got := strings.Count(text.String(), warning); got != want {
+					t.Errorf("got %q %d times, want %d", warning, got, want)
+				}
+			}
+		}
+		wantWarnings(0)
+		time.Sleep(80 * time.Second)
+		wantWarnings(1)
+		time.Sleep(30 * time.Second)
+		ann.want("apps", cmdutil.ExitRejected, "has expired")
+		login(operator.run("token", "create", "--role", "viewer", "--name", "ann"), "", 0, "logged in")
+		login(token, "", cmdutil.ExitRejected, "has expired")
+		ann.want("apps", 0) // the failure kept the login
+	})
+}

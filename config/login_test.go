@@ -1,0 +1,38 @@
+package config
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func TestLoadClient_UsesLoginOnlyForItsCluster(t *testing.T) {
+	t.Parallel()
+	home := t.TempDir()
+	dir, ca, masters := LoginDir([]string{"HOME=" + home}), filepath.Join(home, "ca.pem"), []string{"a:7070", "b:7070"}
+	if err := os.WriteFile(ca, []byte("ca"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := SaveLogin(dir, masters, ca, "secret"); err != nil {
+		t.Fatal(err)
+	}
+	tls, token, local := TLS{CAFile: filepath.Join(dir, "ca.pem")}, filepath.Join(dir, "token"), DefaultClient().Masters
+	for variable, want := range map[string]ClientConfig{
+		"LANG=C":                          {Masters: masters, TLS: tls, TokenFile: token, Login: true},
+		"HEARTH_MASTERS=b":                {Masters: masters[1:], TLS: tls, TokenFile: token, Login: true},
+		"HEARTH_TOKEN_FILE=other":         {Masters: masters, TLS: tls, TokenFile: "other", Login: true},
+		"HEARTH_MASTERS=a,c":              {Masters: []string{"a:7070", "c:7070"}},
+		"HEARTH_MASTERS=127.0.0.1":        {Masters: local},
+		"HEARTH_TLS_DIR=other":            {Masters: local, TLS: TLS{Dir: "other"}},
+		"HEARTH_CONFIG_TLS_CA_FILE=other": {Masters: local, TLS: TLS{CAFile: "other"}},
+		"HEARTH_DRIVER_ID=driver-1":       {Masters: local},
+		"XDG_CONFIG_HOME=" + home:         {Masters: local},
+	} {
+		got, _, err := LoadClient("", []string{"HOME=" + home, variable}, nil)
+		if diff := cmp.Diff(want, got); err != nil || diff != "" {
+			t.Errorf("with %s: error %v (-want +got):\n%s", variable, err, diff)
+		}
+	}
+}
