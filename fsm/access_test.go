@@ -144,8 +144,7 @@ func TestRegisterWorker_PinsCertificate(t *testing.T) {
 	w.rejected(withCertificate(regWorker("w1", 1, 4), "node-2"), model.RejectCertificate)
 	w.rejected(withCertificate(regWorker("w1", 2, 4), "node-2"), model.RejectCertificate)
 	w.must(withCertificate(regWorker("w1", 2, 4), "node-1"))
-	w.must(withCertificate(regWorker("w2", 1, 4), "node-1")) // several workers on one machine
-	w.must(regWorker("w1", 3, 4))                            // TLS was switched off again
+	w.must(regWorker("w1", 3, 4)) // TLS was switched off again
 	if got := w.worker("w1").Certificate; got != "node-1" {
 		t.Errorf("then bound to %q", got)
 	}
@@ -248,4 +247,26 @@ func TestAudit_RejectsInvalidLines(t *testing.T) {
 		many[i] = &model.AuditLine{Action: "a", Outcome: model.AuditOK}
 	}
 	w.rejected(recordAudit(many...), model.RejectInvalid)
+}
+
+func TestRegisterWorker_CertificateAdmitsOneLiveWorker(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	register := func(id string, incarnation uint64) *replogv1.Command {
+		return withCertificate(regWorker(id, incarnation, 4), "node-1")
+	}
+	w.must(register("w1", 1))
+	w.rejected(register("w2", 1), model.RejectCertificate)
+	w.must(regWorker("plain", 1, 4)) // before the cluster had TLS
+	w.rejected(register("plain", 1), model.RejectCertificate)
+	w.must(register("w1", 2)) // a restart
+	w.must(mark("w1", 2, 0, model.WorkerUnreachable))
+	w.rejected(register("w2", 1), model.RejectCertificate)
+	w.must(mark("w1", 2, 0, model.WorkerDead))
+	w.must(register("w2", 1)) // a new machine or an empty data directory
+	w.rejected(register("w1", 3), model.RejectCertificate)
+	w.must(leave("w2", 1))
+	if res := w.do(register("w1", 3), register("w3", 1)); res[0].Err() != nil || res[1].Rejection != model.RejectCertificate {
+		t.Errorf("two registrations in one entry: got %+v, want only the first accepted", res)
+	}
 }

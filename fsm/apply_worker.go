@@ -28,6 +28,14 @@ func (t *tx) registerWorker(c *replogv1.Command, p *replogv1.RegisterWorker) Res
 		return reject(model.RejectIncarnation, "worker %s is %s in incarnation %d (%s); it must register with a higher incarnation",
 			id, old.State, old.Incarnation, old.StateReason)
 	}
+	// The scan is skipped for the reconnections that follow every failover.
+	if !known || old.State.Gone() || old.Certificate == "" {
+		if other := t.liveWorkerWith(p.GetCertificate()); other != nil {
+			return reject(model.RejectCertificate, "certificate %q is in use by worker %s at %s, which is %s; a certificate admits one worker: "+
+				"issue another with `hearth ca issue --role worker`, or wait until that worker is DEAD or LEFT",
+				other.Certificate, other.ID, other.Offer.GRPCAddr, other.State)
+		}
+	}
 	fresh := !known || p.GetIncarnation() > old.Incarnation
 	rebooted := known && old.BootID != p.GetBootId()
 	switch {
@@ -63,6 +71,20 @@ func mayRegister(w *model.Worker, p *replogv1.RegisterWorker) (Result, bool) {
 		"worker %s is registered with certificate name %q but presented %q; "+
 			"issue a certificate with the original name, or start the worker with an empty data directory",
 		w.ID, w.Certificate, p.GetCertificate()), false
+}
+
+// liveWorkerWith returns the worker that holds a certificate name and is neither DEAD nor LEFT, or nil.
+func (t *tx) liveWorkerWith(certificate string) (holder *model.Worker) {
+	if certificate == "" {
+		return nil
+	}
+	t.workers.walk(nil, func(w *model.Worker) bool {
+		if w.Certificate == certificate && !w.State.Gone() {
+			holder = w
+		}
+		return holder == nil
+	})
+	return holder
 }
 
 func checkRegistration(p *replogv1.RegisterWorker, offer model.Offer) Result {

@@ -20,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/rpc/auth"
 )
 
 const (
@@ -98,7 +99,7 @@ func (s *Service) Download(ctx context.Context, ref model.ExecutorRef, secret mo
 	}
 	v := s.View()
 	var keys []model.Upload
-	if e, ok := v.Executor(ref); ok && !e.State.Terminal() && e.Secret.Is(secret) {
+	if e, ok := v.Executor(ref); ok && !e.State.Terminal() && e.Secret.Is(secret) && calledBy(ctx, v, e.Worker) {
 		if a, ok := v.App(ref.App); ok {
 			keys = keysOf(a.Principal, a.Spec.Artifacts)
 		} else if d, ok := v.Driver(model.DriverID(ref.App)); ok {
@@ -110,7 +111,14 @@ func (s *Service) Download(ctx context.Context, ref model.ExecutorRef, secret mo
 			return s.Store.Open(key)
 		}
 	}
-	return rpc.UploadedFile{}, fmt.Errorf("%w: only an unfinished process whose spec lists a file may download it", model.ErrRejected)
+	return rpc.UploadedFile{}, fmt.Errorf("%w: only the worker of an unfinished process whose spec lists a file may download it", model.ErrRejected)
+}
+
+// calledBy reports whether the caller has the worker's certificate. Without TLS, any caller passes.
+func calledBy(ctx context.Context, v *fsm.View, id model.WorkerID) bool {
+	w, ok := v.Worker(id)
+	name := auth.CertificateOf(ctx)
+	return name == "" || ok && w.Certificate == name
 }
 
 func keysOf(owner string, artifacts []model.Artifact) (keys []model.Upload) {

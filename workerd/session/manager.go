@@ -188,7 +188,8 @@ func (s *Manager) afterAttempt(ctx context.Context, addr string, welcomed bool, 
 	}
 	hint, hinted := rpc.LeaderHint(err)
 	s.trackHint(addr, hint, welcomed, err)
-	if hinted || (!welcomed && !again) || lived > backoffMax {
+	rejected := errors.Is(err, model.ErrRejected) // each rejected Hello costs a Raft entry
+	if hinted || (!welcomed && !again && !rejected) || lived > backoffMax {
 		s.backoff.Reset()
 		return
 	}
@@ -224,11 +225,14 @@ func (s *Manager) logProblem(ctx context.Context, what string, err error) {
 		return
 	}
 	s.lastLogged = text
-	if err != nil {
+	switch {
+	case errors.Is(err, model.ErrRejected):
+		s.log.Warn(what, "err", err)
+	case err != nil:
 		s.log.Info(what, "err", err)
-		return
+	default:
+		s.log.Info(what)
 	}
-	s.log.Info(what)
 }
 
 // attempt runs one session with the master at addr until it closes. welcomed reports whether the
