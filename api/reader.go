@@ -16,29 +16,65 @@ const Hidden = "(hidden: owner and operators only)"
 type Reader struct {
 	Principal string
 	Role      model.Role
+	// OnlyDriver restricts the credential of a cluster-mode driver to that driver and its applications.
+	OnlyDriver model.DriverID
+	// Unverified is set if the client declared Principal. Such a name owns nothing.
+	Unverified bool
 	// Credential and From are for the audit log; see AuditLine.
 	Credential, From string
 	// ExpiresInMs is the remaining lifetime of a token that expires soon, and otherwise 0.
 	ExpiresInMs int64
 }
 
-// Sees reports whether r may see the private data of the user owner.
-func (r Reader) Sees(owner string) bool {
-	return r.Role == model.RoleOperator || r.Role != model.RoleNone && owner != "" && r.Principal == owner
+// Owner says whom an application or driver belongs to.
+type Owner struct {
+	User   string
+	Driver model.DriverID // the driver itself, or the cluster-mode driver of an application, if any
 }
 
-// Check returns an error that wraps ErrRejected unless r may see the private data of the user owner.
+// AppOwner returns the owner of an application.
+func AppOwner(a *model.App) Owner { return Owner{a.Spec.User, a.Spec.Driver} }
+
+// DriverOwner returns the owner of a driver.
+func DriverOwner(d *model.Driver) Owner { return Owner{d.Spec.User, d.ID} }
+
+// RecordOwner returns the owner of a record in the history.
+func RecordOwner(rec *model.HistoryRecord) Owner {
+	if model.IsDriver(rec.ID) {
+		return Owner{rec.User, model.DriverID(rec.ID)}
+	}
+	return Owner{rec.User, rec.Driver}
+}
+
+// Sees reports whether r may see the private data of owner.
+func (r Reader) Sees(owner Owner) bool {
+	switch {
+	case r.Role == model.RoleOperator:
+		return true
+	case r.Role == model.RoleNone, owner.User == "", r.Principal != owner.User:
+		return false
+	case r.OnlyDriver != "":
+		return r.OnlyDriver == owner.Driver
+	}
+	return !r.Unverified
+}
+
+// Check returns an error that wraps ErrRejected unless r may see the private data of owner.
 // what names that data.
-func (r Reader) Check(what, owner string) error {
+func (r Reader) Check(what string, owner Owner) error {
 	if r.Sees(owner) {
 		return nil
 	}
-	return fmt.Errorf("%w: only the owner (%q) and operators may read %s: ask one of them", model.ErrRejected, owner, what)
+	if r.OnlyDriver != "" {
+		return fmt.Errorf("%w: the credential of %s covers only that driver and its applications, not %s: use an access token",
+			model.ErrRejected, r.OnlyDriver, what)
+	}
+	return fmt.Errorf("%w: only the owner (%q) and operators may read %s: ask one of them", model.ErrRejected, owner.User, what)
 }
 
-// Reason returns a reason that concerns the work of the user owner, or Hidden. An empty reason stays
+// Reason returns a reason that concerns the work of owner, or Hidden. An empty reason stays
 // empty.
-func (r Reader) Reason(owner, reason string) string {
+func (r Reader) Reason(owner Owner, reason string) string {
 	if reason == "" || r.Sees(owner) {
 		return reason
 	}
@@ -47,20 +83,22 @@ func (r Reader) Reason(owner, reason string) string {
 
 // App returns v without what r may not see. It does not modify v's executors.
 func (r Reader) App(v AppView) AppView {
-	v.Reason, v.Executors = r.Reason(v.User, v.Reason), r.executors(v.User, v.Executors)
+	owner := Owner{v.User, v.Driver}
+	v.Reason, v.Executors = r.Reason(owner, v.Reason), r.executors(owner, v.Executors)
 	return v
 }
 
 // Driver returns v without what r may not see. It does not modify v's attempts.
 func (r Reader) Driver(v DriverView) DriverView {
-	v.Reason, v.Attempts = r.Reason(v.User, v.Reason), r.executors(v.User, v.Attempts)
-	if !r.Sees(v.User) {
+	owner := Owner{v.User, v.ID}
+	v.Reason, v.Attempts = r.Reason(owner, v.Reason), r.executors(owner, v.Attempts)
+	if !r.Sees(owner) {
 		v.Command = []string{Hidden}
 	}
 	return v
 }
 
-func (r Reader) executors(owner string, list []ExecutorView) []ExecutorView {
+func (r Reader) executors(owner Owner, list []ExecutorView) []ExecutorView {
 	if r.Sees(owner) {
 		return list
 	}

@@ -270,3 +270,20 @@ func TestRegisterWorker_CertificateAdmitsOneLiveWorker(t *testing.T) {
 		t.Errorf("two registrations in one entry: got %+v, want only the first accepted", res)
 	}
 }
+
+func TestOwnership_NeedsTheVerifiedName(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 8)
+	app := w.must(as(regApp(driverSpec()), "ann", "token-1")).App
+	driver := w.must(as(submitDriver(driverOf(false)), "ann", "token-1")).Driver
+	w.launch(driver, "w1")
+	for _, c := range []*replogv1.Command{regApp(ofDriver(driver, 1)), killExecs(app), killApp(app), killDriver(driver)} {
+		w.rejected(as(c, "bob", "token-2"), model.RejectNotOwner)
+		w.rejected(as(c, "ann", ""), model.RejectNotOwner)
+		w.must(as(c, "ann", "token-3"))
+	}
+	if rec, _ := w.v().HistoryRecord(app); !rec.AsApp().Verified {
+		t.Error("the history forgot that the owner is verified")
+	}
+	w.must(as(killApp(w.must(as(regApp(driverSpec()), "ann", "")).App), "ann", "token-1"))
+}

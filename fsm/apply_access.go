@@ -103,17 +103,27 @@ func (t *tx) revokeToken(c *replogv1.Command, p *replogv1.RevokeToken) Result {
 	return Result{}
 }
 
+// mayManage reports whether the caller may act on the work of owner. An unverified name does not match
+// a verified owner. The reverse holds, so that users keep the work they submitted before they had tokens.
+func (t *tx) mayManage(c *replogv1.Command, owner string, verified bool) bool {
+	return !c.GetOwnOnly() || c.GetPrincipal() == owner && (!verified || t.verified(c))
+}
+
+func (t *tx) callerName(c *replogv1.Command) string {
+	return model.QualifiedName(c.GetPrincipal(), t.verified(c))
+}
+
 // authorizeKill checks that the caller may kill a. A submitter may kill only its own applications,
 // and a driver attempt only those that it registered.
-func authorizeKill(c *replogv1.Command, a *model.App) (Result, bool) {
+func (t *tx) authorizeKill(c *replogv1.Command, a *model.App) (Result, bool) {
 	if ref, is := callingAttempt(c); is && ref != a.Spec.Driver.Ref(a.Spec.Attempt) {
 		return reject(model.RejectNotOwner, "application %s was not registered by %s; a driver may kill only its own applications", a.ID, ref), false
 	}
-	if !c.GetOwnOnly() || c.GetPrincipal() == a.Principal {
+	if t.mayManage(c, a.Principal, a.Verified) {
 		return Result{}, true
 	}
 	return reject(model.RejectNotOwner, "application %s belongs to %s; %s may kill only their own applications: ask %s or an operator",
-		a.ID, a.Principal, c.GetPrincipal(), a.Principal), false
+		a.ID, a.Principal, t.callerName(c), a.Principal), false
 }
 
 // recordAudit appends the given lines. The proposer must truncate client-supplied text; an

@@ -113,7 +113,7 @@ func (t *tx) killApp(c *replogv1.Command, p *replogv1.KillApp) Result {
 	if !ok {
 		return reject(model.RejectUnknownApp, "application %q not found", p.GetApp())
 	}
-	if res, ok := authorizeKill(c, a); !ok {
+	if res, ok := t.authorizeKill(c, a); !ok {
 		return res
 	}
 	if res, over := alreadyEnded(a, model.AppKilled); over {

@@ -111,9 +111,9 @@ func (t *tx) killDriver(c *replogv1.Command, p *replogv1.KillDriver) Result {
 	switch {
 	case !ok:
 		return reject(model.RejectUnknownDriver, "driver %q not found", p.GetDriver())
-	case c.GetOwnOnly() && c.GetPrincipal() != d.Principal:
+	case !t.mayManage(c, d.Principal, d.Verified):
 		return reject(model.RejectNotOwner, "driver %s belongs to %s; %s may kill only their own drivers: ask %s or an operator",
-			d.ID, d.Principal, c.GetPrincipal(), d.Principal)
+			d.ID, d.Principal, t.callerName(c), d.Principal)
 	case d.State == model.DriverKilled || d.State == model.DriverKilling:
 		return Result{Driver: d.ID, Repeated: true}
 	case d.State.Terminal():

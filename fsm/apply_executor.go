@@ -40,7 +40,7 @@ func (t *tx) mayKillExecutors(c *replogv1.Command, p *replogv1.KillExecutors) Re
 	if !ok {
 		return reject(model.RejectUnknownApp, "application %q not found", p.GetApp())
 	}
-	if res, ok := authorizeKill(c, a); !ok {
+	if res, ok := t.authorizeKill(c, a); !ok {
 		return res
 	}
 	for _, id := range p.GetExecutors() {

@@ -8,7 +8,7 @@ import (
 
 // cachedResult is the result of an applied request.
 type cachedResult struct {
-	id     string
+	id     string // see requestKey
 	index  uint64 // log index at which the request was applied
 	seq    uint64 // eviction order; not replicated
 	result []byte // an encoded replogv1.Result
@@ -18,6 +18,24 @@ func requestToProto(r *cachedResult) *replogv1.CachedResult {
 	return &replogv1.CachedResult{RequestId: r.id, Index: r.index, Result: r.result}
 }
 
+// requestKey scopes a request ID to its caller, because a repeated request returns secrets such as a
+// session token. A user's tokens share one scope. A driver attempt and an unverified name each have
+// their own. Request IDs contain no spaces.
+func requestKey(id, principal, credential string) string {
+	if model.IsDriver(model.AppID(credential)) {
+		return id + " " + credential
+	}
+	return id + " " + model.QualifiedName(principal, credential != "")
+}
+
+func commandRequest(c *replogv1.Command) string {
+	return requestKey(c.GetRequestId(), c.GetPrincipal(), c.GetCredential())
+}
+
+func appRequest(a *model.App) string { return requestKey(a.RequestID, a.Principal, a.Credential) }
+
+func driverRequest(d *model.Driver) string { return requestKey(d.RequestID, d.Principal, d.Credential) }
+
 // deduplicate returns the cached result of a retried command, or rejects a request that is too old
 // to check. done is false if the command must be applied.
 func (t *tx) deduplicate(c *replogv1.Command) (res Result, done bool) {
@@ -25,15 +43,16 @@ func (t *tx) deduplicate(c *replogv1.Command) (res Result, done bool) {
 	if id == "" {
 		return Result{}, false
 	}
-	if r, ok := t.requests.get([]byte(id)); ok {
+	key := []byte(commandRequest(c))
+	if r, ok := t.requests.get(key); ok {
 		return r.decode(), true
 	}
-	if n, ok := t.byReq.get([]byte(id)); ok {
+	if n, ok := t.byReq.get(key); ok {
 		if a, found := t.apps.get(numKey(n)); found {
 			return Result{Index: a.ChangeIndex, App: a.ID, Token: a.Token, Repeated: true}, true
 		}
 	}
-	if n, ok := t.driverReq.get([]byte(id)); ok {
+	if n, ok := t.driverReq.get(key); ok {
 		if d, found := t.drivers.get(numKey(n)); found {
 			return Result{Index: d.ChangeIndex, Driver: d.ID, Repeated: true}, true
 		}
@@ -52,10 +71,11 @@ func (t *tx) deduplicate(c *replogv1.Command) (res Result, done bool) {
 }
 
 // cacheResult stores the result of an accepted request and evicts the oldest beyond the limit.
-func (t *tx) cacheResult(id string, res Result) {
-	if id == "" {
+func (t *tx) cacheResult(c *replogv1.Command, res Result) {
+	if c.GetRequestId() == "" {
 		return
 	}
+	id := commandRequest(c)
 	t.seq++
 	r := &cachedResult{id: id, index: t.index, seq: t.seq, result: encodeResult(res)}
 	t.requests.insert([]byte(id), r)
@@ -79,12 +99,12 @@ func (t *tx) cacheResult(id string, res Result) {
 func (t *tx) indexByRequest(r *cachedResult) {
 	res := r.decode()
 	if res.App != "" {
-		if a, ok := t.findApp(res.App); ok && a.RequestID == r.id {
+		if a, ok := t.findApp(res.App); ok && appRequest(a) == r.id {
 			t.byReq.put([]byte(r.id), a.Number)
 		}
 	}
 	if res.Driver != "" {
-		if d, ok := t.findDriver(res.Driver); ok && d.RequestID == r.id {
+		if d, ok := t.findDriver(res.Driver); ok && driverRequest(d) == r.id {
 			t.driverReq.put([]byte(r.id), d.Number)
 		}
 	}

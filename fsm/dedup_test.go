@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"fmt"
 	"testing"
 
@@ -67,6 +68,8 @@ func TestDedup_Eviction(t *testing.T) {
 	if res := w.must(withID(submitDriver(driverOf(false)), "driver", 0)); res.Driver != driver || !res.Repeated {
 		t.Errorf("retried submission = %+v, want driver %s", res, driver)
 	}
+	w.rejected(as(withID(regApp(driverSpec()), "app", 0), "bob", "token-2"), model.RejectRequestExpired)
+	w.rejected(as(withID(submitDriver(driverOf(false)), "driver", 0), "bob", "token-2"), model.RejectRequestExpired)
 	w.rejected(withID(killApp(app), "kill", 0), model.RejectRequestExpired)
 	w.rejected(withID(killApp(app), "other", 2), model.RejectRequestExpired)
 	w.must(withID(killApp(app), "other", 3))
@@ -97,5 +100,32 @@ func TestDedup_TruncatesLargeResults(t *testing.T) {
 	few := w.must(withID(place(placement(app, "w1", 1, 1)), "r2", 0))
 	if again := w.must(withID(place(placement(app, "w1", 1, 1)), "r2", 0)); !cmp.Equal(few.Placements, again.Placements) {
 		t.Errorf("cached small result = %+v, want %+v", again.Placements, few.Placements)
+	}
+}
+
+// as sets the caller of c, a submitter.
+func as(c *replogv1.Command, principal, credential string) *replogv1.Command {
+	c.Credential = credential
+	return ownOnly(c, principal)
+}
+
+func TestDedup_ScopedToCaller(t *testing.T) {
+	t.Parallel()
+	request := func() *replogv1.Command { return withID(regApp(driverSpec()), "r1", 0) }
+	w := newWorld(t).withWorkers(1, 8)
+	driver := w.must(as(submitDriver(driverOf(false)), "ann", "token-1")).Driver
+	w.launch(driver, "w1")
+	first := w.must(as(request(), "ann", "token-1")).App
+	for _, caller := range [][2]string{{"bob", "token-2"}, {"ann", ""}, {"ann", driver.Ref(1).String()}} {
+		own := w.must(as(request(), caller[0], caller[1]))
+		if again := w.must(as(request(), caller[0], caller[1])); own.Repeated || again.App != own.App {
+			t.Errorf("from %q: got %+v and then %+v, want one new application", caller, own, again)
+		}
+	}
+	if err := w.f.Restore(bytes.NewReader(w.snapshot())); err != nil {
+		t.Fatal(err)
+	}
+	if got := w.must(as(request(), "ann", "token-3")).App; got != first {
+		t.Errorf("with the owner's next token: got %s, want %s", got, first)
 	}
 }

@@ -112,7 +112,7 @@ func (t *tx) endDriver(d *model.Driver) {
 		}
 		t.endedDrivers.remove(key)
 		if old, found := t.drivers.get(numKey(n)); found {
-			t.driverReq.remove([]byte(old.RequestID))
+			t.driverReq.remove([]byte(driverRequest(old)))
 			t.drivers.remove(numKey(n))
 			t.changed(Change{Kind: ChangeDriver, App: old.ID.Owner()})
 		}
@@ -300,6 +300,9 @@ func (t *tx) driverMayRegister(c *replogv1.Command, spec model.AppSpec) (Result,
 	switch {
 	case !ok:
 		return reject(model.RejectUnknownDriver, "driver %q not found", spec.Driver), false
+	case !t.mayManage(c, d.Principal, d.Verified): // killing the application can kill the driver
+		return reject(model.RejectNotOwner, "driver %s belongs to %s; %s may register applications only for their own drivers: "+
+			"use the driver's own credentials", d.ID, d.Principal, t.callerName(c)), false
 	case d.State.Terminal():
 		return reject(model.RejectDriverEnded, "driver %s is already %s: %s", d.ID, d.State, d.Reason), false
 	case spec.Attempt != d.Attempt || d.State != model.DriverRunning:

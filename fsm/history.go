@@ -67,7 +67,7 @@ func (t *tx) recordApp(a *model.App) {
 		others[e.Cause]++
 	}
 	t.recordHistory(a.Finished, model.HistoryRecord{
-		ID: a.ID, Name: a.Spec.Name, User: a.Spec.User, Principal: a.Principal,
+		ID: a.ID, Name: a.Spec.Name, User: a.Spec.User, Principal: a.Principal, Verified: a.Verified,
 		Kind: a.Spec.Kind, Queue: a.Spec.QueueName(), Driver: a.Spec.Driver,
 		State: string(a.State), Reason: a.Reason, ExitCode: a.ExitCode,
 		Cores: a.Spec.Profile.Cores, MemoryMiB: a.Spec.Profile.MemoryMiB, Completed: a.Completed, Completions: a.Spec.Completions,
@@ -79,7 +79,7 @@ func (t *tx) recordApp(a *model.App) {
 
 func (t *tx) recordDriver(d *model.Driver) {
 	t.recordHistory(d.Finished, model.HistoryRecord{
-		ID: d.ID.Owner(), Name: d.Spec.Name, User: d.Spec.User, Principal: d.Principal, Key: d.Key,
+		ID: d.ID.Owner(), Name: d.Spec.Name, User: d.Spec.User, Principal: d.Principal, Verified: d.Verified, Key: d.Key,
 		Kind: model.KindDriver, Queue: d.Spec.QueueName(),
 		State: string(d.State), Reason: d.Reason, ExitCode: d.ExitCode,
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB,

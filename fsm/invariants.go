@@ -267,9 +267,9 @@ func (c *checker) checkRequests() {
 func (c *checker) checkIndexes() {
 	var ended, idle, reqs, gone, spark int
 	c.s.apps.walk(nil, func(a *model.App) bool {
-		if _, cached := c.s.requests.get([]byte(a.RequestID)); !cached && a.RequestID != "" {
+		if _, cached := c.s.requests.get([]byte(appRequest(a))); !cached && a.RequestID != "" {
 			reqs++
-			if n, ok := c.s.byReq.tree.get([]byte(a.RequestID)); !ok || n != a.Number {
+			if n, ok := c.s.byReq.tree.get([]byte(appRequest(a))); !ok || n != a.Number {
 				c.bad("application %s: missing from the request index", a.ID)
 			}
 		}
@@ -346,9 +346,9 @@ func (c *checker) checkDrivers() {
 	c.s.drivers.walk(nil, func(d *model.Driver) bool {
 		e, present := c.s.executors.get(attemptKey(d))
 		c.checkDriver(d, e, present)
-		if _, cached := c.s.requests.get([]byte(d.RequestID)); !cached && d.RequestID != "" {
+		if _, cached := c.s.requests.get([]byte(driverRequest(d))); !cached && d.RequestID != "" {
 			reqs++
-			if n, ok := c.s.driverReq.tree.get([]byte(d.RequestID)); !ok || n != d.Number {
+			if n, ok := c.s.driverReq.tree.get([]byte(driverRequest(d))); !ok || n != d.Number {
 				c.bad("driver %s: missing from the request index", d.ID)
 			}
 		}

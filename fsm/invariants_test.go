@@ -60,9 +60,9 @@ func TestInvariants_DetectViolations(t *testing.T) {
 			editExecutor(t, 0).Resources = model.Resources{"gpu": {"0"}}
 			editExecutor(t, 2).Resources = model.Resources{"gpu": {"0"}}
 		}, "held twice"},
-		{"missing cached result", func(t *tx) { t.requests.remove([]byte("register-1")) }, "in the eviction order but not cached"},
-		{"request with future index", func(t *tx) { t.cacheResult("r9", Result{}); t.index = 2 }, "applied at index"},
-		{"application missing from request index", func(t *tx) { t.requests.remove([]byte("register-1")) }, "missing from the request index"},
+		{"missing cached result", func(t *tx) { t.requests.remove([]byte(requestKey("register-1", "ann", ""))) }, "in the eviction order but not cached"},
+		{"request with future index", func(t *tx) { t.cacheResult(withID(killDrivers(), "r9", 0), Result{}); t.index = 2 }, "applied at index"},
+		{"application missing from request index", func(t *tx) { t.requests.remove([]byte(requestKey("register-1", "ann", ""))) }, "missing from the request index"},
 		{"application missing from ended index", func(t *tx) {
 			k, _, _ := t.ended.first()
 			t.ended.remove(k)

@@ -334,7 +334,7 @@ func (t *tx) idleEnded(a *model.App) {
 
 func (t *tx) evictApp(a *model.App) {
 	if a.RequestID != "" {
-		t.byReq.remove([]byte(a.RequestID))
+		t.byReq.remove([]byte(appRequest(a)))
 	}
 	for _, e := range a.Finished {
 		t.hash.sub(t.hasher.finished(e))

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"strings"
 
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
@@ -246,7 +247,7 @@ func (b *builder) addApp(a *model.App) error {
 	}
 	b.t.addApp(a)
 	if a.RequestID != "" {
-		b.t.byReq.put([]byte(a.RequestID), a.Number) // removed if addRequest finds a cached result
+		b.t.byReq.put([]byte(appRequest(a)), a.Number) // removed if addRequest finds a cached result
 	}
 	if a.State.Terminal() {
 		b.t.ended.put(endedKey(a), a.Number)
@@ -263,7 +264,7 @@ func (b *builder) addDriver(d *model.Driver) error {
 	}
 	b.t.drivers.insert(numKey(d.Number), d)
 	if d.RequestID != "" {
-		b.t.driverReq.put([]byte(d.RequestID), d.Number)
+		b.t.driverReq.put([]byte(driverRequest(d)), d.Number)
 	}
 	if d.State.Queued() {
 		b.t.enqueue(d)
@@ -309,7 +310,8 @@ func (b *builder) addToken(p *replogv1.Token) error {
 }
 
 func (b *builder) addRequest(p *replogv1.CachedResult) error {
-	if err := model.ValidRequestID(p.GetRequestId()); err != nil {
+	id, _, _ := strings.Cut(p.GetRequestId(), " ") // see requestKey
+	if err := model.ValidRequestID(id); err != nil {
 		return err
 	}
 	if _, ok := b.t.requests.get([]byte(p.GetRequestId())); ok {

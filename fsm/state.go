@@ -31,7 +31,7 @@ type state struct {
 	workers   table[model.Worker]        // by id
 	apps      table[model.App]           // by number
 	executors table[model.Executor]      // unfinished ones, by (app number, id)
-	requests  table[cachedResult]        // by request id
+	requests  table[cachedResult]        // by requestKey
 	audit     table[model.AuditLine]     // by sequence number
 	tokens    table[model.Token]         // by id
 	drivers   table[model.Driver]        // by number
@@ -43,17 +43,17 @@ type state struct {
 	held         index[model.Amount]         // by model.Account; kept while countsHeld
 	holds        index[model.Amount]         // by worker id, 0, owner; see holds.go
 	victims      index[model.Amount]         // by worker id
-	byReq        index[uint64]               // request ID -> app number, after the cached result is evicted
+	byReq        index[uint64]               // requestKey -> app number, after the cached result is evicted
 	spark        index[uint64]               // sparkKey -> application number; see inSparkIndex
 	ended        index[uint64]               // (ended tick, number) -> number
 	idle         index[uint64]               // subset of ended whose executors have all exited
 	gone         index[string]               // (state tick, id) -> worker id
-	reqOrder     index[string]               // sequence number -> request ID
+	reqOrder     index[string]               // sequence number -> requestKey
 	refusals     index[struct{}]             // sequence numbers of audit lines for denied calls
 	historyOrder index[*model.HistoryRecord] // by historyOrderKey
 	ledgerDays   index[int]                  // day -> number of ledger records
 	// Driver indexes.
-	driverReq    index[uint64]   // request ID -> driver number, after the cached result is evicted
+	driverReq    index[uint64]   // requestKey -> driver number, after the cached result is evicted
 	waiting      index[struct{}] // the queue, by number
 	endedDrivers index[uint64]   // (ended tick, number) -> number
 	byDriver     index[uint64]   // (driver, application) -> active application

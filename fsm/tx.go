@@ -149,7 +149,7 @@ func (t *tx) apply(c *replogv1.Command) Result {
 	res.Index = t.index
 	if res.Rejection == model.RejectNone {
 		t.settleHolds()
-		t.cacheResult(c.GetRequestId(), res)
+		t.cacheResult(c, res)
 		t.expireHistory()
 	}
 	return res

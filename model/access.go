@@ -157,6 +157,15 @@ func ExpiresSoon(leftMs, lifetimeMs int64) bool {
 	return leftMs > 0 && leftMs <= min(lifetimeMs/4, weekMs)
 }
 
+// QualifiedName marks a name that a client declared, so that it equals no authenticated one. Those
+// contain no spaces.
+func QualifiedName(principal string, verified bool) string {
+	if verified {
+		return principal
+	}
+	return principal + " (unverified)"
+}
+
 // ValidTokenName validates a token's principal name. Names of cluster components are reserved to
 // keep the audit log unambiguous.
 func ValidTokenName(s string) error {

@@ -24,7 +24,7 @@ func (a Artifact) Uploaded() bool { return a.URL == "" }
 // Upload identifies a file that the masters store. The owner is part of the key, so knowing a digest
 // gives no access to another user's file.
 type Upload struct {
-	Owner  string // the principal that uploaded it
+	Owner  string // the QualifiedName of the principal that uploaded it
 	SHA256 string // lower-case hexadecimal
 }
 

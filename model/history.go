@@ -20,6 +20,7 @@ type HistoryRecord struct {
 	Name      string
 	User      string
 	Principal string
+	Verified  bool // see App.Verified
 	Kind      Kind
 	Queue     string
 	Driver    DriverID // the cluster-mode driver that registered the application, if any
@@ -52,7 +53,8 @@ type HistoryRecord struct {
 // AsApp returns the fields of the application that rec has kept.
 func (rec *HistoryRecord) AsApp() *App {
 	return &App{
-		ID: rec.ID, Principal: rec.Principal, State: AppState(rec.State), Reason: rec.Reason, ExitCode: rec.ExitCode,
+		ID: rec.ID, Principal: rec.Principal, Verified: rec.Verified,
+		State: AppState(rec.State), Reason: rec.Reason, ExitCode: rec.ExitCode,
 		Spec: AppSpec{
 			Name: rec.Name, User: rec.User, Kind: rec.Kind, Queue: rec.Queue, Driver: rec.Driver,
 			Profile: Profile{Cores: rec.Cores, MemoryMiB: rec.MemoryMiB}, Completions: rec.Completions,
@@ -66,7 +68,8 @@ func (rec *HistoryRecord) AsApp() *App {
 // AsDriver returns the fields of the driver that rec has kept.
 func (rec *HistoryRecord) AsDriver() *Driver {
 	d := &Driver{
-		ID: DriverID(rec.ID), Key: rec.Key, Principal: rec.Principal, State: DriverState(rec.State), Reason: rec.Reason, ExitCode: rec.ExitCode,
+		ID: DriverID(rec.ID), Key: rec.Key, Principal: rec.Principal, Verified: rec.Verified,
+		State: DriverState(rec.State), Reason: rec.Reason, ExitCode: rec.ExitCode,
 		Spec:     DriverSpec{Name: rec.Name, User: rec.User, Queue: rec.Queue, Cores: rec.Cores, MemoryMiB: rec.MemoryMiB},
 		Finished: rec.finished(), Footprint: rec.Footprint, ChangeIndex: rec.ChangeIndex,
 		SubmittedWall: rec.SubmittedWall, StartedWall: rec.StartedWall, EndedWall: rec.EndedWall,

@@ -38,14 +38,14 @@ func (p *fakePolicy) Token(_ context.Context, h model.TokenHash) (model.Token, e
 	return t, nil
 }
 
-func (p *fakePolicy) Driver(_ context.Context, name string) (string, error) {
+func (p *fakePolicy) Driver(_ context.Context, name string) (string, bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	owner, ok := p.drivers[name]
 	if !ok {
-		return "", fmt.Errorf("%w: %s is over", model.ErrUnauthenticated, name)
+		return "", false, fmt.Errorf("%w: %s is over", model.ErrUnauthenticated, name)
 	}
-	return owner, nil
+	return owner, true, nil
 }
 
 func (p *fakePolicy) SparkUser(context.Context, model.Secret) (string, error) {

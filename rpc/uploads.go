@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
+	"github.com/hearthd/hearth/rpc/auth"
 	"github.com/hearthd/hearth/rpc/convert"
 )
 
@@ -59,7 +60,7 @@ func (s *uploadsServer) Upload(ss grpc.ClientStreamingServer[pb.UploadChunk, pb.
 	if err != nil {
 		return err
 	}
-	key := model.Upload{Owner: callInfo(ss.Context()).Principal, SHA256: first.GetSha256()}
+	key := model.Upload{Owner: auth.CallerOf(ss.Context()).QualifiedName(), SHA256: first.GetSha256()}
 	if err := s.svc.Upload(ss.Context(), key, first.GetSize(), &chunkReader{recv: ss.Recv, data: first.GetData()}); err != nil {
 		return err
 	}
@@ -67,7 +68,7 @@ func (s *uploadsServer) Upload(ss grpc.ClientStreamingServer[pb.UploadChunk, pb.
 }
 
 func (s *uploadsServer) CommitUpload(ctx context.Context, in *pb.CommitUploadRequest) (*pb.Empty, error) {
-	return &pb.Empty{}, s.svc.CommitUpload(ctx, model.Upload{Owner: callInfo(ctx).Principal, SHA256: in.GetSha256()})
+	return &pb.Empty{}, s.svc.CommitUpload(ctx, model.Upload{Owner: auth.CallerOf(ctx).QualifiedName(), SHA256: in.GetSha256()})
 }
 
 func (s *uploadsServer) Download(in *pb.DownloadRequest, ss grpc.ServerStreamingServer[pb.UploadChunk]) error {

@@ -102,7 +102,7 @@ func (h *Handler) awaitExecutor(r *http.Request, ref model.ExecutorRef) error {
 	defer stop()
 	for {
 		app, err := h.findOwner(r, ref.App)
-		if err != nil || app.Terminal || !readerOf(r).Sees(app.User) { // ReadLog denies other users
+		if err != nil || app.Terminal || !readerOf(r).Sees(api.Owner{User: app.User, Driver: app.Driver}) { // ReadLog denies other users
 			return err
 		}
 		if slices.ContainsFunc(app.Executors, func(e api.ExecutorView) bool { return e.ID >= ref.Executor }) {

@@ -103,8 +103,7 @@ func (h *Handler) v1SubmitDriver(w http.ResponseWriter, r *http.Request) error {
 }
 
 // requestID returns the ID by which the FSM deduplicates a submission, or "" if the client set none.
-// It covers the user and the whole request, so that a reused request_id never returns other work. The
-// token keeps it secret: any submitter who sent the same ID over gRPC would get this work.
+// It covers the user and the whole request, so that a reused request_id never returns other work.
 func requestID(who api.Reader, token string, in submission) string {
 	if in.GetRequestId() == "" {
 		return ""

@@ -221,7 +221,7 @@ func (s *fakeSource) ReadLog(_ context.Context, _ api.Reader, req api.LogRequest
 func (s *fakeSource) History(who api.Reader, req api.HistoryRequest) (api.HistoryView, error) {
 	v := s.history
 	v.Records = mapped(v.Records, func(rec api.HistoryRecordView) api.HistoryRecordView {
-		rec.Reason = who.Reason(rec.User, rec.Reason)
+		rec.Reason = who.Reason(api.Owner{User: rec.User}, rec.Reason)
 		return rec
 	})
 	s.historyAsked = req

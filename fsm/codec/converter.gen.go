@@ -501,6 +501,7 @@ func HistoryRecordFromProto(source *v1.HistoryRecord) *model.HistoryRecord {
 		modelHistoryRecord.Name = (*source).Name
 		modelHistoryRecord.User = (*source).User
 		modelHistoryRecord.Principal = (*source).Principal
+		modelHistoryRecord.Verified = (*source).Verified
 		modelHistoryRecord.Kind = model.Kind((*source).Kind)
 		modelHistoryRecord.Queue = (*source).Queue
 		modelHistoryRecord.Driver = model.DriverID((*source).Driver)
@@ -558,6 +559,7 @@ func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
 		replogv1HistoryRecord.NextExecutor = encodeInt32(int((*source).NextExecutor))
 		replogv1HistoryRecord.Key = string((*source).Key)
 		replogv1HistoryRecord.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
+		replogv1HistoryRecord.Verified = (*source).Verified
 		pReplogv1HistoryRecord = &replogv1HistoryRecord
 	}
 	return pReplogv1HistoryRecord

@@ -143,12 +143,14 @@ func (a *Policy) DriverSecret(name string) (string, bool) {
 
 // Driver returns the principal that a driver attempt acts for. It fails unless the attempt is
 // current.
-func (a *Policy) Driver(_ context.Context, name string) (string, error) {
+func (a *Policy) Driver(_ context.Context, name string) (owner string, verified bool, err error) {
 	ref, err := model.ParseDriverRefName(name)
 	if err != nil {
-		return "", fmt.Errorf("%w: %w", model.ErrUnauthenticated, err)
+		return "", false, fmt.Errorf("%w: %w", model.ErrUnauthenticated, err)
 	}
-	return attemptOwner(a.View(), ref)
+	v := a.View()
+	owner, err = attemptOwner(v, ref)
+	return owner, v.VerifiedOwner(ref.App) != "", err
 }
 
 // attemptOwner returns the driver's submitter if the attempt is the latest and has not terminated.

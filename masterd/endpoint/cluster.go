@@ -45,11 +45,11 @@ func (s *ClusterService) RegisterApp(ctx context.Context, call rpc.CallInfo, spe
 	if err := spec.Validate(); err != nil {
 		return api.RegisterAppResponse{}, err
 	}
-	cmd, err := registerCommand(s.View(), call, spec)
+	cmd, err := registerCommand(call, spec)
 	if err != nil {
 		return api.RegisterAppResponse{}, err
 	}
-	if err := checkUploads(ctx, s.Uploads, call, spec.Artifacts); err != nil {
+	if err := checkUploads(ctx, s.Uploads, spec.Artifacts); err != nil {
 		return api.RegisterAppResponse{}, err
 	}
 	res, err := s.Committer.commit(ctx, call, cmd)
@@ -59,11 +59,8 @@ func (s *ClusterService) RegisterApp(ctx context.Context, call rpc.CallInfo, spe
 	return api.RegisterAppResponse{App: res.App, Token: res.Token, Index: res.Index, LeaderAddr: s.Addr}, nil
 }
 
-func registerCommand(v *fsm.View, call rpc.CallInfo, spec model.AppSpec) (*replogv1.Command, error) {
+func registerCommand(call rpc.CallInfo, spec model.AppSpec) (*replogv1.Command, error) {
 	if err := model.ValidRequestID(call.RequestID); err != nil {
-		return nil, err
-	}
-	if err := checkOwnDriver(v, call, spec.Driver); err != nil {
 		return nil, err
 	}
 	spec.User = userOf(call, spec.User)

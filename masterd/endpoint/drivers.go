@@ -35,7 +35,7 @@ func (s *DriversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, sp
 	if err := spec.Validate(); err != nil {
 		return api.SubmitDriverResponse{}, err
 	}
-	if err := checkUploads(ctx, s.Uploads, call, spec.Artifacts); err != nil {
+	if err := checkUploads(ctx, s.Uploads, spec.Artifacts); err != nil {
 		return api.SubmitDriverResponse{}, err
 	}
 	cmd, forSpark := &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)}, auth.CallerOf(ctx).Gateway
@@ -47,8 +47,8 @@ func (s *DriversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, sp
 		return api.SubmitDriverResponse{}, err
 	}
 	resp := api.SubmitDriverResponse{Driver: res.Driver, Index: res.Index, LeaderAddr: s.Addr}
-	// A repeated request gets the key of the first one, unless it comes from another user.
-	if d, err := driverOrArchived(s.View(), res.Driver); err == nil && forSpark && d.Principal == call.Principal {
+	// A repeated request gets the key of the first one.
+	if d, err := driverOrArchived(s.View(), res.Driver); err == nil && forSpark {
 		resp.Key = d.Key
 	}
 	return resp, nil

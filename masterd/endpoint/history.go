@@ -39,7 +39,7 @@ func (s *ClusterService) historyAs(who api.Reader, req api.HistoryRequest) (api.
 func historyRecordView(rec *model.HistoryRecord, who api.Reader) api.HistoryRecordView {
 	view := api.HistoryRecordView{
 		ID: string(rec.ID), Name: rec.Name, User: rec.User, Queue: rec.Queue, Kind: rec.Kind,
-		State: rec.State, Reason: who.Reason(rec.User, rec.Reason), ExitCode: rec.ExitCode,
+		State: rec.State, Reason: who.Reason(api.RecordOwner(rec), rec.Reason), ExitCode: rec.ExitCode,
 		SubmittedAt: model.RFC3339(rec.SubmittedWall), StartedAt: model.RFC3339(rec.StartedWall), EndedAt: model.RFC3339(rec.EndedWall),
 		CoreMs: rec.CoreMs, MemoryMiBMs: rec.MemoryMiBMs, Footprint: api.FootprintView(rec.Footprint),
 	}

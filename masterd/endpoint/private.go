@@ -2,30 +2,28 @@ package endpoint
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
 )
 
 // readerOf returns the authenticated caller of an RPC.
 func readerOf(ctx context.Context) api.Reader { return auth.CallerOf(ctx).Reader() }
 
-// ownerOf returns the user who submitted an application or driver, or "" if it is unknown.
-func ownerOf(v *fsm.View, id model.AppID) string {
+// ownerOf returns the owner of an application or driver, or the zero value if it is unknown.
+func ownerOf(v *fsm.View, id model.AppID) api.Owner {
 	if a, ok := v.App(id); ok {
-		return a.Spec.User
+		return api.AppOwner(a)
 	}
 	if d, ok := v.Driver(model.DriverID(id)); ok {
-		return d.Spec.User
+		return api.DriverOwner(d)
 	}
 	if j, ok := v.HistoryRecord(id); ok {
-		return j.User
+		return api.RecordOwner(j)
 	}
-	return ""
+	return api.Owner{}
 }
 
 // authorizeRead admits only the owner of an application or driver and operators, and audits a
@@ -41,28 +39,11 @@ func (vs *Views) authorizeRead(v *fsm.View, who api.Reader, what string, id mode
 	return err
 }
 
-// checkOwnDriver keeps a submitter from registering an application under another user's driver. The
-// application would inherit that driver's reason. id may be empty.
-func checkOwnDriver(v *fsm.View, call rpc.CallInfo, id model.DriverID) error {
-	if id == "" || !call.OwnOnly {
-		return nil
-	}
-	d, ok := v.Driver(id)
-	switch {
-	case !ok:
-		return fmt.Errorf("%w: driver %q", model.ErrNotFound, id)
-	case d.Principal != call.Principal:
-		return fmt.Errorf("%w: driver %s belongs to %s; %s may register applications only for their own drivers: use the driver's own credentials",
-			model.ErrRejected, id, d.Principal, call.Principal)
-	}
-	return nil
-}
-
 // checkUploads keeps a submitter from naming a file that it has not uploaded, or that a single failure
 // could lose.
-func checkUploads(ctx context.Context, uploads Uploads, call rpc.CallInfo, artifacts []model.Artifact) error {
+func checkUploads(ctx context.Context, uploads Uploads, artifacts []model.Artifact) error {
 	if len(artifacts) == 0 {
 		return nil
 	}
-	return uploads.Check(ctx, call.Principal, artifacts)
+	return uploads.Check(ctx, auth.CallerOf(ctx).QualifiedName(), artifacts)
 }

@@ -101,9 +101,9 @@ func (s *Service) Download(ctx context.Context, ref model.ExecutorRef, secret mo
 	var keys []model.Upload
 	if e, ok := v.Executor(ref); ok && !e.State.Terminal() && e.Secret.Is(secret) && calledBy(ctx, v, e.Worker) {
 		if a, ok := v.App(ref.App); ok {
-			keys = keysOf(a.Principal, a.Spec.Artifacts)
+			keys = keysOf(model.QualifiedName(a.Principal, a.Verified), a.Spec.Artifacts)
 		} else if d, ok := v.Driver(model.DriverID(ref.App)); ok {
-			keys = keysOf(d.Principal, d.Spec.Artifacts)
+			keys = keysOf(model.QualifiedName(d.Principal, d.Verified), d.Spec.Artifacts)
 		}
 	}
 	for _, key := range keys {
@@ -330,7 +330,11 @@ func referenced(v *fsm.View) []model.Upload {
 		}
 		return true
 	}
-	v.ActiveApps(func(a *model.App) bool { return add(keysOf(a.Principal, a.Spec.Artifacts)) })
-	v.ActiveDrivers(func(d *model.Driver) bool { return add(keysOf(d.Principal, d.Spec.Artifacts)) })
+	v.ActiveApps(func(a *model.App) bool {
+		return add(keysOf(model.QualifiedName(a.Principal, a.Verified), a.Spec.Artifacts))
+	})
+	v.ActiveDrivers(func(d *model.Driver) bool {
+		return add(keysOf(model.QualifiedName(d.Principal, d.Verified), d.Spec.Artifacts))
+	})
 	return slices.Collect(maps.Keys(set))
 }

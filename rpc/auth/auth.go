@@ -61,7 +61,8 @@ type Policy interface {
 	ClusterTick() int64
 	// Driver returns the submitter of the cluster-mode driver with the given certificate name
 	// (model.DriverRefName). It returns model.ErrUnauthenticated unless that attempt is current.
-	Driver(ctx context.Context, name string) (owner string, err error)
+	// verified is model.Driver.Verified.
+	Driver(ctx context.Context, name string) (owner string, verified bool, err error)
 	// SparkUser verifies a result of model.NewSparkSecret and returns its user. It returns
 	// model.ErrUnauthenticated, or model.ErrUnavailable if the replica is too stale to tell.
 	SparkUser(ctx context.Context, secret model.Secret) (string, error)
@@ -88,14 +89,27 @@ type Caller struct {
 	Submission model.Secret
 	// ExpiresInMs is the remaining lifetime of a token that expires soon, and otherwise 0.
 	ExpiresInMs int64
+
+	driver          model.DriverID // the cluster-mode driver whose credential this is, if any
+	unverifiedOwner bool           // that driver was submitted under an unverified name
 }
+
+func (c Caller) verified() bool {
+	return c.Credential != "" && c.Submission == "" && !c.unverifiedOwner
+}
+
+// QualifiedName returns the caller's model.QualifiedName.
+func (c Caller) QualifiedName() string { return model.QualifiedName(c.Principal, c.verified()) }
 
 // tokenOnly reports whether the caller uses TLS without a certificate.
 func (c Caller) tokenOnly() bool { return c.CertRole == tlsconf.RoleClient && c.CertName == "" }
 
 // Reader returns the caller as the audience of a view.
 func (c Caller) Reader() api.Reader {
-	return api.Reader{Principal: c.Principal, Role: c.Role, Credential: c.Credential, From: c.From, ExpiresInMs: c.ExpiresInMs}
+	return api.Reader{
+		Principal: c.Principal, Role: c.Role, OnlyDriver: c.driver, Unverified: !c.verified(),
+		Credential: c.Credential, From: c.From, ExpiresInMs: c.ExpiresInMs,
+	}
 }
 
 // CredentialCertificate is the Credential of a caller authenticated by certificate.
@@ -284,11 +298,12 @@ func (a Authorizer) admitDriver(ctx context.Context, method string, r Rule, c Ca
 	if a.Policy == nil {
 		return c, errNoDrivers
 	}
-	owner, err := a.Policy.Driver(ctx, attempt)
+	owner, verified, err := a.Policy.Driver(ctx, attempt)
 	if err != nil {
 		return c, err
 	}
 	c.Principal, c.Role = owner, model.RoleSubmitter
+	c.driver, c.unverifiedOwner = model.DriverID(ref.App), !verified
 	if !r.Drivers {
 		return c, fmt.Errorf("%w: %s is not allowed for drivers in cluster mode (%s, submitted by %s): "+
 			"use a client certificate and token (--env HEARTH_TLS_DIR=DIR)", model.ErrRejected, method, c.Credential, owner)

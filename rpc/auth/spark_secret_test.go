@@ -21,11 +21,11 @@ func (driverPolicy) SparkUser(_ context.Context, secret model.Secret) (string, e
 	return "ada", nil
 }
 
-func (driverPolicy) Driver(_ context.Context, name string) (string, error) {
+func (driverPolicy) Driver(_ context.Context, name string) (string, bool, error) {
 	if ref, _ := model.ParseDriverRefName(name); ref.Executor != 2 {
-		return "", model.ErrUnauthenticated
+		return "", false, model.ErrUnauthenticated
 	}
-	return "ada", nil
+	return "ada", true, nil
 }
 
 func TestAdmit_SparkSecret(t *testing.T) {

@@ -68,7 +68,7 @@ func (x *Explainer) App(a *model.App) api.Why {
 	stopped.Stopping = 0
 	out.Wanted, out.Live = totals(&stopped)
 	if a.State.Terminal() {
-		out.Text = fmt.Sprintf("%s: %s", a.State, cmp.Or(x.opt.Reader.Reason(a.Spec.User, a.Reason), "terminated"))
+		out.Text = fmt.Sprintf("%s: %s", a.State, cmp.Or(x.opt.Reader.Reason(api.AppOwner(a), a.Reason), "terminated"))
 		return out
 	}
 	if a.ContextStopped {
@@ -184,7 +184,7 @@ func (x *Explainer) overall(a *model.App) []api.WhyReason {
 		out = append(out, api.WhyReason{Code: api.WhyNoLeader, Text: textNoLeader})
 	}
 	if a.Quarantined {
-		out = append(out, api.WhyReason{Code: api.WhyQuarantine, Text: x.opt.Reader.Reason(a.Spec.User, a.Reason)})
+		out = append(out, api.WhyReason{Code: api.WhyQuarantine, Text: x.opt.Reader.Reason(api.AppOwner(a), a.Reason)})
 	}
 	if x.v.AppBlocked(a.ID) {
 		left := max(0, a.BackoffUntil-x.v.Tick())
@@ -229,7 +229,7 @@ func (x *Explainer) lastFailure(a *model.App) string {
 			break // has its own reason
 		}
 		if e.Cause == model.CauseApp || e.Cause == model.CauseStart {
-			return "; last failure: " + x.opt.Reader.Reason(a.Spec.User, x.textEnd(e))
+			return "; last failure: " + x.opt.Reader.Reason(api.AppOwner(a), x.textEnd(e))
 		}
 	}
 	return ""

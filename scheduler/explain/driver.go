@@ -39,7 +39,7 @@ func (x *Explainer) Driver(d *model.Driver) api.Why {
 	}
 	switch {
 	case d.State.Terminal():
-		out.Text = fmt.Sprintf("%s: %s", d.State, cmp.Or(x.opt.Reader.Reason(d.Spec.User, d.Reason), "terminated"))
+		out.Text = fmt.Sprintf("%s: %s", d.State, cmp.Or(x.opt.Reader.Reason(api.DriverOwner(d), d.Reason), "terminated"))
 		return out
 	case d.State.Queued():
 		out.Waiting = true
@@ -87,7 +87,7 @@ func (x *Explainer) queued(d *model.Driver) []api.WhyReason {
 	if left := d.BackoffUntil - x.v.Tick(); left > 0 {
 		out = append(out, api.WhyReason{
 			Code: api.WhyBackoff, LeftMs: left,
-			Text: fmt.Sprintf("relaunching in %s: %s", seconds(left), cmp.Or(x.opt.Reader.Reason(d.Spec.User, d.Reason), "previous attempt exited")),
+			Text: fmt.Sprintf("relaunching in %s: %s", seconds(left), cmp.Or(x.opt.Reader.Reason(api.DriverOwner(d), d.Reason), "previous attempt exited")),
 		})
 	}
 	if out = append(out, x.stopping(d.Holds)...); len(out) > 0 {

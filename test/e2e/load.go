@@ -78,7 +78,7 @@ func (l *Load) Start(t testing.TB, c *Cluster, seed uint64, clients int) {
 	l.Stop = cancel
 	l.More()
 	for n := range clients {
-		cl, err := c.Access.Client(fmt.Sprintf("load-%d", n), strings.Split(c.MasterList, ",")...)
+		cl, err := c.Access.Client("load", strings.Split(c.MasterList, ",")...) // one user, who may retry any request
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/workerd"
 )
 
 const (
@@ -58,6 +59,8 @@ type Cluster struct {
 	Environ []string
 	// Tune, if set, adjusts a master's configuration before each start.
 	Tune func(host string, cfg *masterd.Config, deps *masterd.Deps)
+	// TuneWorker is like Tune for a worker.
+	TuneWorker func(host string, deps *workerd.Deps)
 	// OnRestart, if set, runs the masters started from now on under masterd.Serve, which calls it
 	// on its own goroutine.
 	OnRestart func(*masterd.Master)

@@ -116,12 +116,15 @@ func (c *Cluster) RestartWorker(w *Worker) {
 	c.powerOn(w.Host)
 	host := c.Net.Restart(c.Net.Host(w.Host).Name())
 	w.incarnation = &incarnation{ps: w.procs}
-	var err error
-	w.Worker, err = workerd.New(w.cfg, workerd.Deps{
+	deps := workerd.Deps{
 		Logger: c.log.Named(w.Host), ExecutorExe: []string{executorProgram}, Network: host, Runner: w.incarnation.open,
 		SinceBoot: w.procs.sinceBoot, Environ: c.Environ, Disk: func() error { return c.disks.access(w.Host) },
-	})
-	if err != nil {
+	}
+	if c.TuneWorker != nil {
+		c.TuneWorker(w.Host, &deps)
+	}
+	var err error
+	if w.Worker, err = workerd.New(w.cfg, deps); err != nil {
 		c.t.Fatalf("start worker %s: %v", w.Host, err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -3234,6 +3234,7 @@ type HistoryRecord struct {
 	NextExecutor  int32                  `protobuf:"varint,24,opt,name=next_executor,json=nextExecutor,proto3" json:"next_executor,omitempty"`
 	Key           string                 `protobuf:"bytes,25,opt,name=key,proto3" json:"key,omitempty"`
 	Footprint     *Footprint             `protobuf:"bytes,26,opt,name=footprint,proto3" json:"footprint,omitempty"`
+	Verified      bool                   `protobuf:"varint,50,opt,name=verified,proto3" json:"verified,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3450,10 +3451,17 @@ func (x *HistoryRecord) GetFootprint() *Footprint {
 	return nil
 }
 
+func (x *HistoryRecord) GetVerified() bool {
+	if x != nil {
+		return x.Verified
+	}
+	return false
+}
+
 // The cached result of an applied request.
 type CachedResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	RequestId     string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	RequestId     string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"` // followed by a space and the caller
 	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	Result        []byte                 `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"` // a Result message, at most 256 bytes
 	unknownFields protoimpl.UnknownFields
@@ -4776,7 +4784,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"credential\x182 \x01(\tR\n" +
 	"credential\x12\x1a\n" +
-	"\bverified\x183 \x01(\bR\bverified\"\xb6\x06\n" +
+	"\bverified\x183 \x01(\bR\bverified\"\xd2\x06\n" +
 	"\rHistoryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -4807,7 +4815,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0efinished_count\x18\x17 \x03(\v2\x1c.hearth.replog.v1.CauseCountR\rfinishedCount\x12#\n" +
 	"\rnext_executor\x18\x18 \x01(\x05R\fnextExecutor\x12\x10\n" +
 	"\x03key\x18\x19 \x01(\tR\x03key\x129\n" +
-	"\tfootprint\x18\x1a \x01(\v2\x1b.hearth.replog.v1.FootprintR\tfootprint\"[\n" +
+	"\tfootprint\x18\x1a \x01(\v2\x1b.hearth.replog.v1.FootprintR\tfootprint\x12\x1a\n" +
+	"\bverified\x182 \x01(\bR\bverified\"[\n" +
 	"\fCachedResult\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x14\n" +

@@ -1,0 +1,169 @@
+//go:build linux
+
+package testcluster_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/workerd"
+)
+
+// tlsRig has TLS, optional tokens, one master and a worker. All workers get the same certificate name.
+type tlsRig struct {
+	*testcluster.Cluster
+	t   *testing.T
+	ca  *testca.Authority
+	ann *client.Client
+}
+
+func withTLS(t *testing.T, scenario func(t *testing.T, r tlsRig)) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		r := tlsRig{Cluster: c, t: t, ca: testca.New(t)}
+		c.Tune = func(host string, _ *masterd.Config, deps *masterd.Deps) {
+			src := r.ca.Source(t, tlsconf.RoleMaster, host, c.Addr(host))
+			deps.ServerTLS, deps.ClientTLS = src.Server(), src.Client()
+		}
+		c.TuneWorker = func(host string, deps *workerd.Deps) {
+			src := r.ca.Source(t, tlsconf.RoleWorker, "node", c.Addr(host))
+			deps.ServerTLS, deps.ClientTLS = src.Server(), src.Client()
+		}
+		c.StartMasters(1)
+		c.Settled(20 * time.Second)
+		c.StartWorkerOn("w1", workerd.Config{Cores: 8, MemoryMiB: 8192})
+		c.AwaitWorkers(1, 10*time.Second)
+		r.ann = r.connect(client.Config{TLS: r.ca.Source(t, tlsconf.RoleClient, "ann").Client()})
+		scenario(t, r)
+	})
+}
+
+func (r tlsRig) want(what string, got, want error) {
+	r.t.Helper()
+	if !errors.Is(got, want) {
+		r.t.Fatalf("%s: got %v, want %v", what, got, want)
+	}
+}
+
+func (r tlsRig) connect(cfg client.Config) *client.Client {
+	cfg.Masters, cfg.Dialer = []string{r.Master(0).GRPCAddr()}, r.Net.Host("client").Dial
+	cl := connect(r.t, cfg)
+	r.t.Cleanup(func() { cl.Close() })
+	return cl
+}
+
+// driverOf submits a driver and returns a client with its credential.
+func (r tlsRig) driverOf(owner *client.Client) (*client.Client, model.ExecutorRef) {
+	resp, err := owner.SubmitDriver(r.t.Context(), model.DriverSpec{
+		Name: "driver", User: "ann", Cores: 1, MemoryMiB: 64, Command: model.Command{Argv: []string{"sleep", "forever"}},
+	})
+	r.want("submit a driver", err, nil)
+	time.Sleep(3 * time.Second)
+	e, _ := r.View().Executor(resp.Driver.Ref(1))
+	cert, key, err := tlsconf.DriverPair(testca.Cluster, model.DriverRefName(e.Ref()), e.Secret.Reveal())
+	dir := r.ca.Issue(r.t, tlsconf.RoleClient, "replaced", time.Hour)
+	files := testca.Files(dir)
+	r.want("write its files", errors.Join(err, os.WriteFile(files.CertFile, cert, 0o600), os.WriteFile(files.KeyFile, key, 0o600)), nil)
+	return r.connect(client.Config{TLS: testca.Load(r.t, dir).Client()}), e.Ref()
+}
+
+// upload returns a service that needs a file of ann.
+func (r tlsRig) upload() model.AppSpec {
+	path := filepath.Join(r.t.TempDir(), "input")
+	r.want("write", os.WriteFile(path, []byte("private"), 0o600), nil)
+	file, err := client.HashFile(path)
+	r.want("upload", errors.Join(err, r.ann.Upload(r.t.Context(), file, nil)), nil)
+	spec := testcluster.Sleepers("service", 1)
+	spec.Artifacts = []model.Artifact{file.Artifact("input")}
+	return spec
+}
+
+func (r tlsRig) run(cl *client.Client, spec model.AppSpec) model.ExecutorRef {
+	app, err := r.TrySubmit(cl, spec, time.Minute)
+	r.want("submit", err, nil)
+	return r.Running(app, 1, 10*time.Second)[0]
+}
+
+func TestSimPrivilege_WorkerCertificateActsForOneWorker(t *testing.T) {
+	withTLS(t, func(t *testing.T, r tlsRig) {
+		spec := r.upload()
+		ref := r.run(r.ann, spec)
+		e, _ := r.View().Executor(ref)
+		conn, err := rpc.Dial(r.Master(0).GRPCAddr(), rpc.DialConfig{
+			TLS: r.ca.Source(t, tlsconf.RoleWorker, "other").Client(), Dial: r.Net.Host("client").Dial,
+		})
+		r.want("dial", err, nil)
+		defer conn.Close()
+		_, err = rpc.UploadClient(conn).Download(t.Context(), e.Ref(), e.Secret, spec.Artifacts[0].SHA256)
+		r.want("download by another worker", err, model.ErrRejected)
+
+		second := r.StartWorkerOn("w2", workerd.Config{Cores: 8, MemoryMiB: 8192})
+		time.Sleep(20 * time.Second)
+		if r.WorkerState(second).Up() {
+			t.Fatal("a second worker registered with the same certificate")
+		}
+		r.PowerOff("w1")
+		r.Until("the second worker replaces the first", 90*time.Second, func() error {
+			if len(second.Runs()) == 0 {
+				return errors.New("it runs nothing")
+			}
+			return nil
+		})
+	})
+}
+
+func TestSimPrivilege_DriverReadsOnlyItsOwnWork(t *testing.T) {
+	withTLS(t, func(t *testing.T, r tlsRig) {
+		ctx := t.Context()
+		driver, self := r.driverOf(r.ann)
+		_, sibling := r.driverOf(r.ann)
+		own, other := r.run(driver, testcluster.Sleepers("own", 1)), r.run(r.ann, testcluster.Sleepers("other", 1))
+		r.want("kill other work of the owner", driver.KillApp(ctx, other.App, ""), model.ErrRejected)
+		r.want("kill", errors.Join(driver.KillApp(ctx, own.App, "own reason"), r.ann.KillApp(ctx, other.App, "private"),
+			r.ann.KillDriver(ctx, model.DriverID(sibling.App), "private")), nil)
+		time.Sleep(time.Second)
+		apps, appsErr := driver.Apps(ctx, api.AppsRequest{Ended: true})
+		drivers, driversErr := driver.Drivers(ctx, api.DriversRequest{Ended: true})
+		history, historyErr := driver.History(ctx, api.HistoryRequest{})
+		r.want("list", errors.Join(appsErr, driversErr, historyErr), nil)
+		views := []any{apps, drivers, history}
+		for ref, denied := range map[model.ExecutorRef]bool{self: false, own: false, sibling: true, other: true} {
+			err := driver.ReadLog(ctx, api.LogRequest{Ref: ref, Stream: api.LogStdout}, func(api.LogChunk) error { return nil })
+			if errors.Is(err, model.ErrRejected) != denied {
+				t.Errorf("logs of %s: got %v, want denied = %t", ref, err, denied)
+			}
+			why, err := driver.Why(ctx, string(ref.App))
+			r.want("why", err, nil)
+			views = append(views, why)
+		}
+		if text := fmt.Sprint(views...); strings.Contains(text, "private") || !strings.Contains(text, "own reason") {
+			t.Errorf("want only the driver's own reason in: %s", text)
+		}
+	})
+}
+
+func TestSimPrivilege_UnverifiedNameGetsNoUploads(t *testing.T) {
+	withTLS(t, func(_ *testing.T, r tlsRig) {
+		spec := r.upload()
+		spark := r.connect(client.Config{TLS: r.ca.Source(r.t, tlsconf.RoleMaster, "m1").Client(), Gateway: true, Principal: "ann"})
+		driver, _ := r.driverOf(spark)
+		for who, cl := range map[string]*client.Client{"a Spark client named ann": spark, "its driver": driver} {
+			_, err := cl.RegisterApp(r.t.Context(), spec)
+			r.want(who, err, model.ErrNotFound)
+		}
+		genuine, _ := r.driverOf(r.ann)
+		r.run(genuine, spec)
+	})
+}
