@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -131,7 +130,7 @@ func (r *registry) finishLocked(t *heldTask, res *wire.TaskResult, output [2]*ca
 	t.result = *res
 	t.result.ID, t.result.Attempt = t.spec.ID, t.spec.Attempt
 	// File names can hold arbitrary bytes, but protobuf strings must be UTF-8.
-	t.result.Error = model.TrimReason(strings.ToValidUTF8(res.Error, "\uFFFD"))
+	t.result.Error = model.TrimReason(res.Error)
 	r.results.push(t)
 }
 

@@ -97,13 +97,8 @@ func checkRegistration(p *replogv1.RegisterWorker, offer model.Offer) Result {
 	if len(p.GetBootId()) > model.MaxNameBytes || len(p.GetCertificate()) > model.MaxNameBytes {
 		return reject(model.RejectInvalid, "worker %s: boot id or certificate name has more than %d bytes", p.GetId(), model.MaxNameBytes)
 	}
-	for _, s := range []string{offer.GRPCAddr, offer.SerfAddr, offer.HTTPAddr, offer.Version} {
-		if len(s) > model.MaxNameBytes {
-			return reject(model.RejectInvalid, "worker %s: an address or the version has more than %d bytes", p.GetId(), model.MaxNameBytes)
-		}
-	}
 	if offer.DiskFault != model.TrimReason(offer.DiskFault) {
-		return reject(model.RejectInvalid, "worker %s: the description of the disk fault is too long", p.GetId())
+		return reject(model.RejectInvalid, "worker %s: the description of the disk fault is too long or not printable", p.GetId())
 	}
 	if err := offer.Validate(); err != nil {
 		return reject(model.RejectInvalid, "worker %s: %v", p.GetId(), err)

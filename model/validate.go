@@ -6,6 +6,8 @@ import (
 	"path"
 	"strings"
 	"unicode"
+
+	"github.com/hearthd/hearth/internal/safetext"
 )
 
 // Validate returns all validation errors, joined. Each wraps ErrInvalid or ErrTooLarge.
@@ -16,6 +18,7 @@ func (s AppSpec) Validate() error {
 	}
 	checkName(bad, "name", s.Name, true)
 	checkName(bad, "user", s.User, false)
+	checkName(bad, "driver_addr", s.DriverAddr, false)
 	if s.CoresMax < 0 || s.CoresMax > MaxCores {
 		bad("cores_max %d: must be between 0 (no limit) and %d", s.CoresMax, MaxCores)
 	}
@@ -174,9 +177,9 @@ func (p Profile) validate() []error {
 		errs = append(errs, fmt.Errorf("%w: executor_resources: %d names, the limit is %d", ErrInvalid, len(p.Resources), MaxResourceNames))
 	}
 	for name, n := range p.Resources {
-		if name == "" || len(name) > MaxNameBytes || n < 1 || n > MaxAddresses {
+		if name == "" || len(name) > MaxNameBytes || strings.ContainsFunc(name, unprintable) || n < 1 || n > MaxAddresses {
 			errs = append(errs,
-				fmt.Errorf("%w: executor_resources %q=%d: needs a name of at most %d bytes and a number between 1 and %d",
+				fmt.Errorf("%w: executor_resources %q=%d: needs a printable name of at most %d bytes and a number between 1 and %d",
 					ErrInvalid, name, n, MaxNameBytes, MaxAddresses))
 		}
 	}
@@ -226,6 +229,9 @@ func (o Offer) Validate() error {
 	}
 	checkName(bad, "hostname", o.Hostname, true)
 	errs = append(errs, ValidNodeName(o.Name))
+	for _, s := range []string{o.GRPCAddr, o.SerfAddr, o.HTTPAddr, o.Version} {
+		checkName(bad, "address or version", s, false)
+	}
 	if o.GRPCAddr == "" {
 		bad("grpc_addr: must be host:port")
 	}
@@ -248,8 +254,8 @@ func (o Offer) Validate() error {
 		}
 		seen := make(map[string]bool, len(addrs))
 		for _, a := range addrs {
-			if a == "" || len(a) > MaxNameBytes || seen[a] {
-				bad("resource %s: address %q is empty, too long or given twice", name, a)
+			if a == "" || len(a) > MaxNameBytes || strings.ContainsFunc(a, unprintable) || seen[a] {
+				bad("resource %s: address %q is empty, too long, unprintable or given twice", name, a)
 			}
 			seen[a] = true
 		}
@@ -344,19 +350,18 @@ func checkName(bad func(string, ...any), field, v string, required bool) {
 	if len(v) > MaxNameBytes {
 		bad("%s: %d bytes, the limit is %d", field, len(v), MaxNameBytes)
 	}
-	for _, r := range v {
-		if r < 0x20 || r == 0x7f || r == '\uFFFD' {
-			bad("%s %q: must be printable UTF-8", field, v)
-			return
-		}
+	if strings.ContainsFunc(v, unprintable) {
+		bad("%s %q: must be printable UTF-8", safetext.Line(field), v)
 	}
 }
+
+func unprintable(r rune) bool { return safetext.Unsafe(r) || r == unicode.ReplacementChar }
 
 // PrintableName makes any string a valid name. It truncates it to MaxNameBytes and replaces control
 // characters and invalid UTF-8 with spaces.
 func PrintableName(name string) string {
 	name = strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) || r == unicode.ReplacementChar {
+		if unprintable(r) {
 			return ' '
 		}
 		return r
@@ -377,10 +382,12 @@ func ValidRequestID(id string) error {
 	return nil
 }
 
-// TrimReason truncates s to MaxReasonBytes at a rune boundary.
-func TrimReason(s string) string { return TrimText(s, MaxReasonBytes) }
+// TrimReason makes s one line that is safe to display, of at most MaxReasonBytes. It is idempotent.
+func TrimReason(s string) string {
+	return TrimText(safetext.Line(TrimText(s, MaxReasonBytes)), MaxReasonBytes)
+}
 
-// TrimText is like TrimReason for another limit, in bytes.
+// TrimText truncates s to limit bytes at a rune boundary.
 func TrimText(s string, limit int) string {
 	if len(s) <= limit {
 		return s

@@ -41,7 +41,7 @@ func withCall(ctx context.Context, c *Conn, call CallInfo) context.Context {
 	}
 	kv := []string{mdRequestID, call.RequestID, mdBase, strconv.FormatUint(call.Base, 10)}
 	if principal != "" {
-		kv = append(kv, auth.HeaderPrincipal, auth.Printable(principal))
+		kv = append(kv, auth.HeaderPrincipal, auth.HeaderValue(principal))
 	}
 	return metadata.AppendToOutgoingContext(ctx, kv...)
 }
@@ -52,7 +52,7 @@ func callInfo(ctx context.Context) CallInfo {
 	base, _ := strconv.ParseUint(auth.Header(ctx, mdBase), 10, 64)
 	return CallInfo{
 		RequestID: auth.Header(ctx, mdRequestID), Base: base,
-		Principal: auth.Printable(caller.Principal), Credential: caller.Credential, From: caller.From,
+		Principal: auth.HeaderValue(caller.Principal), Credential: caller.Credential, From: caller.From,
 		OwnOnly:  caller.Role == model.RoleSubmitter,
 		CertRole: caller.CertRole,
 	}

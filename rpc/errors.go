@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 )
@@ -150,11 +151,11 @@ func encodeError(err error) (codes.Code, string, *pb.ErrorDetail) {
 	var rejected *model.RejectedError
 	if errors.As(err, &rejected) {
 		detail.Rejection = validText(string(rejected.Reason))
-		detail.RejectionText = validText(model.TrimReason(rejected.Text))
+		detail.RejectionText = model.TrimReason(rejected.Text)
 	}
 	detail.LeaderAddr, _ = LeaderHint(err)
 	detail.LeaderAddr = validText(detail.LeaderAddr)
-	text := validText(err.Error())
+	text := safetext.Lines(model.TrimText(err.Error(), 2*MaxErrorBytes))
 	if len(text) > MaxErrorBytes {
 		text = validText(text[:MaxErrorBytes]) + "…"
 	}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -67,7 +68,7 @@ func writeJSON(w http.ResponseWriter, v any) error {
 		return fmt.Errorf("encode response: %w", err)
 	}
 	w.Header().Set("Content-Type", "application/json; charset=utf-8")
-	_, _ = w.Write(append(data, '\n'))
+	_, _ = w.Write(append(safetext.JSON(data), '\n'))
 	return nil
 }
 

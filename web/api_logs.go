@@ -2,12 +2,14 @@ package web
 
 import (
 	"cmp"
+	"io"
 	"net/http"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -57,7 +59,11 @@ func (h *Handler) logRange(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	w.Header().Set("Hearth-Log-Next", strconv.FormatInt(part.To, 10))
-	_, _ = w.Write(part.Text)
+	out := io.Writer(w)
+	if r.Header.Get("Hearth-Log-Escape") != "" { // the log page is following
+		out = safetext.NewWriter(w)
+	}
+	_, _ = out.Write(part.Text)
 	return nil
 }
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
-	"strings"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -111,7 +110,7 @@ func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 	}
 	link := LogPath(part.Ref.App, part.Ref.Executor, string(part.Stream))
 	b := logBody{
-		logPart: part, Text: readable(part.Text), Tail: !given, Link: link, Raw: "/v1" + link,
+		logPart: part, Text: string(part.Text), Tail: !given, Link: link, Raw: "/v1" + link,
 		Other: LogPath(part.Ref.App, part.Ref.Executor, string(other)),
 	}
 	if part.From > 0 {
@@ -126,14 +125,4 @@ func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 	}
 	h.render(w, r, http.StatusOK, "log", frame{Title: part.Ref.String() + " " + string(part.Stream), Nav: nav, Snap: snap, Body: b})
 	return nil
-}
-
-// readable replaces control characters and invalid UTF-8 with visible placeholders.
-func readable(b []byte) string {
-	return strings.Map(func(c rune) rune {
-		if c < ' ' && c != '\n' && c != '\t' {
-			return '·'
-		}
-		return c
-	}, strings.ReplaceAll(strings.ToValidUTF8(string(b), "\uFFFD"), "\r\n", "\n"))
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -51,7 +52,7 @@ func (h *Handler) render(w http.ResponseWriter, r *http.Request, code int, name 
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(code)
-	_, _ = w.Write(b.Bytes())
+	_, _ = safetext.NewWriter(w).Write(b.Bytes())
 }
 
 // loadPages parses one template set per page. It panics if an embedded template is invalid.
@@ -111,7 +112,7 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"dict":    dict,
 		"json": func(v any) (string, error) {
 			data, err := json.Marshal(v)
-			return string(data), err
+			return string(safetext.JSON(data)), err
 		},
 		"head": func(q query, by, label, class string) map[string]any {
 			return map[string]any{"q": q, "by": by, "label": label, "class": class}

@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -147,7 +146,7 @@ func (a *agent) checkDisks(check diskCheck) error {
 func (a *agent) setDiskFault(err error) {
 	fault := ""
 	if err != nil {
-		fault = model.TrimReason(strings.ToValidUTF8(err.Error(), "?"))
+		fault = model.TrimReason(err.Error())
 	}
 	switch {
 	case fault == a.offer.DiskFault:

@@ -1,3 +1,3 @@
-// Package logline truncates overlong log lines. It sits between go-hclog, which writes one line per
+// Package logline escapes and truncates log lines. It sits between go-hclog, which writes one line per
 // call, and the log output. A truncated line is marked as such, and a JSON line remains valid JSON.
 package logline

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/hearthd/hearth/internal/safetext"
 )
 
 // Line limits. The longest value that Hearth logs is an 8 KiB panic stack.
@@ -17,7 +19,7 @@ const (
 	keepFields = 12
 )
 
-// Writer truncates lines to Max bytes. Each Write makes one call to the underlying writer, so it is
+// Writer escapes unsafe text and truncates lines to Max bytes. Each Write makes one call to the underlying writer, so it is
 // safe for concurrent use if that writer is.
 type Writer struct {
 	out  io.Writer
@@ -29,18 +31,34 @@ func NewWriter(out io.Writer, asJSON bool) *Writer { return &Writer{out: out, js
 
 // Write treats p as a single line, even if it has embedded newlines.
 func (w *Writer) Write(p []byte) (int, error) {
-	line := p
+	line := w.escape(p)
 	if len(line) > Max {
 		if w.json {
-			line = shortJSON(p)
+			line = shortJSON(line)
 		} else {
-			line = shortText(p)
+			line = shortText(line)
 		}
 	}
 	if _, err := w.out.Write(line); err != nil {
 		return 0, err
 	}
 	return len(p), nil // truncation is not a short write
+}
+
+// escape makes one record safe. It indents the lines after the first, as hclog does only for values,
+// so that they cannot pass for records.
+func (w *Writer) escape(p []byte) []byte {
+	if w.json {
+		return safetext.JSON(p)
+	}
+	out := make([]byte, 0, len(p))
+	for line := range strings.Lines(safetext.Lines(string(p))) {
+		if len(out) > 0 && !strings.HasPrefix(line, "  ") {
+			out = append(out, "  | "...)
+		}
+		out = append(out, line...)
+	}
+	return out
 }
 
 func shortText(p []byte) []byte {
@@ -69,7 +87,7 @@ func shortJSON(p []byte) []byte {
 	}
 	kept["bytes_cut"] = len(p)
 	line, err := json.Marshal(kept)
-	if err != nil || len(line) >= Max {
+	if line = safetext.JSON(line); err != nil || len(line) >= Max {
 		line = []byte(`{"@level":"error","@message":"log line too long"}`)
 	}
 	return append(line, '\n')

@@ -72,3 +72,16 @@ func FuzzJSONLine(f *testing.F) {
 		}
 	})
 }
+
+func TestWriter_EscapesHostileText(t *testing.T) {
+	const hostile = "x\x1b[2J\u009b\u202e\xff\r\nFORGED"
+	for _, asJSON := range []bool{false, true} {
+		var out bytes.Buffer
+		log := hclog.New(&hclog.LoggerOptions{JSONFormat: asJSON, Output: NewWriter(&out, asJSON)})
+		log.Info(hostile, hostile, hostile, "err", errors.New(hostile), "list", []error{errors.New(hostile)})
+		log.Info(strings.Repeat(hostile, 1000))
+		if got := out.String(); !utf8.ValidString(got) || strings.ContainsAny(got, "\x1b\u009b\u202e\r") || strings.Contains(got, "\nFORGED") {
+			t.Errorf("JSON = %t: got %.500q", asJSON, got)
+		}
+	}
+}

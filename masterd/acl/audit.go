@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
@@ -93,10 +93,7 @@ func (b *AuditQueue) addLocked(l model.AuditLine) {
 // ClipAudit truncates an event to the FSM's size limits, since callers control some of its fields.
 func ClipAudit(l *model.AuditLine) {
 	for _, s := range []*string{&l.Principal, &l.Credential, &l.From, &l.Action} {
-		if len(*s) > model.MaxNameBytes {
-			*s = (*s)[:model.MaxNameBytes]
-		}
-		*s = strings.ToValidUTF8(*s, "?")
+		*s = model.TrimText(safetext.Line(*s), model.MaxNameBytes)
 	}
 	if l.Action == "" {
 		l.Action = "unknown"

@@ -88,7 +88,7 @@ func (s *ClusterService) FinishApp(ctx context.Context, call rpc.CallInfo, req a
 	if req.Token == "" {
 		return fmt.Errorf("%w: finishing application %s needs its session token", model.ErrUnauthenticated, req.App)
 	}
-	cmd := command.FinishApp(req.App, req.State, model.RedactText(model.TrimReason(req.Reason)), req.ExitCode)
+	cmd := command.FinishApp(req.App, req.State, model.RedactText(model.TrimText(req.Reason, model.MaxReasonBytes)), req.ExitCode)
 	cmd.GetFinishApp().Token = req.Token.Reveal()
 	_, err := s.Committer.commit(ctx, call, cmd)
 	return err

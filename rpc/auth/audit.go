@@ -36,7 +36,7 @@ func IsDenial(err error) bool {
 func (c Caller) line(name string, req any) model.AuditLine {
 	return model.AuditLine{
 		Principal: c.Principal, Credential: c.Credential, From: c.From,
-		Action: actionOf(name), Object: Printable(objectOf(req)), Count: 1,
+		Action: actionOf(name), Object: HeaderValue(objectOf(req)), Count: 1,
 	}
 }
 

@@ -158,11 +158,11 @@ func (a Authorizer) Authorize(ctx context.Context, name string, r Rule, req any)
 
 // identify authenticates the peer. Over TLS, only a master may assert another caller's identity.
 func (a Authorizer) identify(ctx context.Context, r Rule) (Caller, error) {
-	caller := Caller{From: peerHost(ctx), Principal: Printable(Header(ctx, HeaderPrincipal))}
+	caller := Caller{From: peerHost(ctx), Principal: HeaderValue(Header(ctx, HeaderPrincipal))}
 	state, encrypted := tlsState(ctx)
 	if !encrypted || r.ExecutorSecret {
 		if from := Header(ctx, HeaderCallerFrom); from != "" && !encrypted {
-			caller.From = Printable(from)
+			caller.From = HeaderValue(from)
 		}
 		return caller, nil
 	}
@@ -186,14 +186,14 @@ func (a Authorizer) identify(ctx context.Context, r Rule) (Caller, error) {
 	}
 	original := tlsconf.Identity{Cluster: id.Cluster, Role: tlsconf.Role(Header(ctx, HeaderCallerRole)), Name: Header(ctx, HeaderCallerName)}
 	if original.Role == tlsconf.RoleClient && original.Name == "" {
-		return Caller{CertRole: tlsconf.RoleClient, From: Printable(Header(ctx, HeaderCallerFrom))}, nil
+		return Caller{CertRole: tlsconf.RoleClient, From: HeaderValue(Header(ctx, HeaderCallerFrom))}, nil
 	}
 	if err := original.ValidatePeer(); err != nil {
 		return caller, fmt.Errorf("%w: master %s forwarded a call without a valid caller identity: %w", model.ErrUnauthenticated, id.Name, err)
 	}
 	return Caller{
 		CertRole: original.Role, CertName: original.Name, Principal: original.Name, Credential: CredentialCertificate,
-		From: Printable(Header(ctx, HeaderCallerFrom)),
+		From: HeaderValue(Header(ctx, HeaderCallerFrom)),
 	}, nil
 }
 
@@ -206,8 +206,8 @@ func behindGateway(ctx context.Context, c Caller) (Caller, error) {
 	if c.CertRole != "" && c.CertRole != tlsconf.RoleMaster {
 		return c, errSpoofed
 	}
-	c.Gateway, c.Principal, c.Credential = true, cmp.Or(Printable(Header(ctx, HeaderPrincipal)), sparkPrincipal), ""
-	c.From = cmp.Or(Printable(Header(ctx, HeaderOrigin)), c.From)
+	c.Gateway, c.Principal, c.Credential = true, cmp.Or(HeaderValue(Header(ctx, HeaderPrincipal)), sparkPrincipal), ""
+	c.From = cmp.Or(HeaderValue(Header(ctx, HeaderOrigin)), c.From)
 	return c, nil
 }
 
@@ -369,7 +369,7 @@ func peerHost(ctx context.Context) string {
 	}
 	host, _, err := net.SplitHostPort(p.Addr.String())
 	if err != nil {
-		return Printable(p.Addr.String())
+		return HeaderValue(p.Addr.String())
 	}
-	return Printable(host)
+	return HeaderValue(host)
 }

@@ -23,7 +23,7 @@ func AuthorizeHTTP(policy Policy, r *http.Request, want model.Role) (Caller, err
 	}
 	if err != nil && policy != nil && IsDenial(err) {
 		line := c.line(r.Method, nil)
-		line.Action, line.Object = "http "+Printable(r.Method), Printable(r.URL.Path)
+		line.Action, line.Object = "http "+HeaderValue(r.Method), HeaderValue(r.URL.Path)
 		line.Outcome, line.Reason = model.AuditRefused, model.TrimReason(err.Error())
 		policy.Note(line)
 	}
@@ -55,7 +55,7 @@ func ForwardHTTP(policy Policy, r *http.Request) (context.Context, error) {
 func httpCaller(policy Policy, r *http.Request) (Caller, error) {
 	var c Caller
 	if host, _, err := net.SplitHostPort(r.RemoteAddr); err == nil {
-		c.From = Printable(host)
+		c.From = HeaderValue(host)
 	}
 	bearer := bearerOf(r.Header.Get("Authorization"))
 	if r.TLS == nil {

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -61,7 +62,7 @@ func ForwardContext(ctx context.Context, keep ...string) context.Context {
 func callerHeaders(caller Caller, authorization string) metadata.MD {
 	headers := map[string]string{
 		HeaderAuthorization: authorization,
-		HeaderPrincipal:     Printable(caller.Principal),
+		HeaderPrincipal:     HeaderValue(caller.Principal),
 		HeaderCallerRole:    string(caller.CertRole),
 		HeaderCallerName:    caller.CertName,
 		HeaderCallerFrom:    caller.From,
@@ -73,20 +74,8 @@ func callerHeaders(caller Caller, authorization string) metadata.MD {
 	return metadata.New(headers)
 }
 
-// Printable makes s safe for headers and audit lines. It replaces bytes outside printable ASCII and
-// truncates to model.MaxNameBytes.
-func Printable(s string) string {
-	out := []byte(s)
-	for i, b := range out {
-		if b < ' ' || b > '~' {
-			out[i] = '?'
-		}
-	}
-	if len(out) > model.MaxNameBytes {
-		out = out[:model.MaxNameBytes]
-	}
-	return string(out)
-}
+// HeaderValue makes s a valid metadata value of at most model.MaxNameBytes.
+func HeaderValue(s string) string { return safetext.ASCII(s[:min(len(s), model.MaxNameBytes)]) }
 
 type originKey struct{}
 
@@ -111,7 +100,7 @@ func (c Credentials) GetRequestMetadata(ctx context.Context, _ ...string) (map[s
 	}
 	if c.Gateway {
 		origin, _ := ctx.Value(originKey{}).(string)
-		headers[HeaderGateway], headers[HeaderOrigin] = "1", Printable(origin)
+		headers[HeaderGateway], headers[HeaderOrigin] = "1", HeaderValue(origin)
 	}
 	return headers, nil
 }

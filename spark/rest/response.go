@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/submit"
 )
@@ -58,7 +59,7 @@ func (r response) write(w http.ResponseWriter) {
 	lines := make([]string, 0, len(r.fields))
 	for _, key := range slices.Sorted(maps.Keys(r.fields)) {
 		value, _ := json.Marshal(r.fields[key]) //nolint:errchkjson // the types in fields always encode
-		lines = append(lines, fmt.Sprintf("  %q : %s", key, value))
+		lines = append(lines, fmt.Sprintf("  %q : %s", key, safetext.JSON(value)))
 	}
 	w.Header().Set("Content-Type", "application/json;charset=utf-8")
 	w.Header().Set("X-Content-Type-Options", "nosniff")

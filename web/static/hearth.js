@@ -86,7 +86,8 @@
       if (!box.checked || busy || document.hidden) return;
       busy = true;
       try {
-        const response = await fetch(box.dataset.follow + "?offset=" + next + "&limit=262144", { cache: "no-store" });
+        const response = await fetch(box.dataset.follow + "?offset=" + next + "&limit=262144",
+          { cache: "no-store", headers: { "Hearth-Log-Escape": "1" } });
         const after = Number(response.headers.get("Hearth-Log-Next"));
         if (response.ok && after > next) {
           const atEnd = pre.scrollTop + pre.clientHeight >= pre.scrollHeight - 20;

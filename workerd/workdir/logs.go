@@ -14,9 +14,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/supervisor/logfile"
 )
@@ -341,7 +341,7 @@ func (w *Dir) tail(name string, n int64) string {
 // sanitizeLine removes secrets and control characters from a line of output and truncates it.
 func sanitizeLine(line string) string {
 	line = strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) {
+		if safetext.Unsafe(r) {
 			return ' '
 		}
 		return r

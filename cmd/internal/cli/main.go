@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/daemon"
 	"github.com/hearthd/hearth/cmd/internal/cli/dev"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -50,7 +51,7 @@ func execute(ctx context.Context, args []string, s cmdutil.Streams) int {
 	var coded *cmdutil.ExitError
 	if !errors.As(err, &coded) || coded.Err != nil {
 		for line := range strings.SplitSeq(strings.TrimRight(err.Error(), "\n"), "\n") {
-			_, _ = fmt.Fprintln(s.Err, "hearth: "+line)
+			_, _ = fmt.Fprintln(s.Err, "hearth: "+safetext.Lines(line))
 		}
 		if errors.Is(err, model.ErrUnavailable) && errors.Is(err, context.DeadlineExceeded) {
 			_, _ = fmt.Fprintln(s.Err, "hearth: no response from any master; check --masters or HEARTH_MASTERS and, with TLS, --tls-dir or HEARTH_TLS_DIR")

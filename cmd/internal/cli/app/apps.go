@@ -7,12 +7,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/web"
 )
@@ -132,7 +132,7 @@ func workerCell(id model.WorkerID, name string) string {
 func appExtras(v api.AppView) []string {
 	var out []string
 	add := func(name, format string, args ...any) {
-		out = append(out, fmt.Sprintf("%-12s", name)+fmt.Sprintf(format, args...))
+		out = append(out, fmt.Sprintf("%-12s", name)+safetext.Line(fmt.Sprintf(format, args...)))
 	}
 	if v.Queue != "" && v.Queue != model.QueueDefault {
 		add("queue", "%s", v.Queue)
@@ -150,10 +150,10 @@ func appExtras(v api.AppView) []string {
 		add("driver", "%s", v.Driver)
 	}
 	if v.DriverAddr != "" {
-		add("driver addr", "%s", printable(v.DriverAddr))
+		add("driver addr", "%s", v.DriverAddr)
 	}
 	if v.UIURL != "" && !v.Terminal {
-		add("spark ui", "%s", printable(v.UIURL))
+		add("spark ui", "%s", v.UIURL)
 	}
 	if v.MaxRuntimeMs > 0 {
 		add("max runtime", "%s", model.FormatMs(v.MaxRuntimeMs))
@@ -165,16 +165,6 @@ func appExtras(v api.AppView) []string {
 		add("exits", "%s", web.DescribeExits(v.EndedExecutors))
 	}
 	return out
-}
-
-// printable replaces the control characters in text from a driver, which could drive the terminal.
-func printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return '?'
-		}
-		return r
-	}, s)
 }
 
 // formatLabels formats labels as a sorted list of NAME=VALUE.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -100,7 +101,7 @@ func driverTable(w io.Writer, v api.DriverView) error {
 	_, _ = fmt.Fprintf(w, "user        %s\nsubmitted   %s\nstarted     %s\nended       %s\n",
 		cmdutil.OrDash(v.User), cmdutil.OrDash(v.SubmittedAt), cmdutil.OrDash(v.StartedAt), cmdutil.OrDash(v.EndedAt))
 	if !v.Archived {
-		_, _ = fmt.Fprintf(w, "command     %s\n", strings.Join(v.Command, " "))
+		_, _ = fmt.Fprintf(w, "command     %s\n", safetext.Line(strings.Join(v.Command, " ")))
 		_, _ = fmt.Fprintf(w, "size        %d cores, %d MiB\n", v.Cores, v.MemoryMiB)
 		_, _ = fmt.Fprintf(w, "supervise   %t, %d counted failures\n", v.Supervise, v.Failures)
 		_, _ = fmt.Fprintf(w, "disconnect  %s\n", cmdutil.OrDash(v.Disconnect))

@@ -121,7 +121,7 @@ func historyTable(w io.Writer, records []api.HistoryRecordView) error {
 	t := cmdutil.NewTable(w, "ID", "NAME", "USER", "STATE", "EXIT", "ENDED", "ELAPSED", "CORE SECONDS", "GIB SECONDS", "REASON")
 	for _, rec := range records {
 		t.Row(rec.ID, rec.Name, rec.User, rec.State, model.FormatExitCode(rec.ExitCode), rec.EndedAt,
-			age(rec.ElapsedMs), seconds(rec.CoreMs), seconds(rec.MemoryMiBMs/1024), printable(rec.Reason))
+			age(rec.ElapsedMs), seconds(rec.CoreMs), seconds(rec.MemoryMiBMs/1024), rec.Reason)
 	}
 	return t.Flush()
 }

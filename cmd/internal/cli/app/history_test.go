@@ -34,11 +34,3 @@ peak memory 300 MiB in the largest process, which reserved 1024 MiB
 		}
 	}
 }
-
-func TestNotFormula(t *testing.T) {
-	for name, want := range map[string]string{"": "", "a-b@c": "a-b@c", "=1": "'=1", " @x": "' @x", "a;+1": "a;'+1"} {
-		if got := notFormula(name); got != want {
-			t.Errorf("%q: got %q, want %q", name, got, want)
-		}
-	}
-}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -96,6 +97,7 @@ func (w workload[V]) logs(ctx context.Context, c *cmdutil.Session, s cmdutil.Str
 	} else if n := len(p.executors); n > 0 && model.IsDriver(model.AppID(p.id)) {
 		chosen.first = p.executors[n-1].ID
 	}
+	s.Out, s.Err = guardTerminal(s.Out), guardTerminal(s.Err)
 	s = serialized(s)
 	if f.follow {
 		stop := w.reportStalls(ctx, c, s, p.id)
@@ -122,6 +124,15 @@ func (w workload[V]) logs(ctx context.Context, c *cmdutil.Session, s cmdutil.Str
 		return fmt.Errorf("the output of %s is incomplete; see the warnings above", target)
 	}
 	return err
+}
+
+// guardTerminal escapes what is written to a terminal, because operators read other users' logs. A
+// pipe or file gets the exact bytes.
+func guardTerminal(w io.Writer) io.Writer {
+	if isTerminal(w) {
+		return safetext.NewWriter(w)
+	}
+	return w
 }
 
 func neverLaunched(id string) error {

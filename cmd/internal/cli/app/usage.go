@@ -13,6 +13,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/internal/safetext"
 )
 
 const formatCSV = "csv"
@@ -88,7 +89,7 @@ func usageTable(w io.Writer, req api.UsageRequest, v api.UsageView) error {
 	line := func(names []string, row api.UsageRow) {
 		var cells []any
 		for _, name := range names {
-			cells = append(cells, printable(name))
+			cells = append(cells, name)
 		}
 		t.Row(append(cells, fmt.Sprintf("%.2f", row.CoreHours), fmt.Sprintf("%.2f", row.GiBHours))...)
 	}
@@ -104,23 +105,11 @@ func usageTable(w io.Writer, req api.UsageRequest, v api.UsageView) error {
 func usageCSV(w io.Writer, req api.UsageRequest, v api.UsageView) error {
 	lines := [][]string{append(usageNames(req, api.UsageRow{Day: "day", Queue: "queue", User: "user"}), "core_hours", "gib_hours")}
 	for _, row := range v.Rows {
-		row.User, row.Queue = notFormula(row.User), notFormula(row.Queue)
+		row.User, row.Queue = safetext.Cell(row.User), safetext.Cell(row.Queue)
 		lines = append(lines, append(usageNames(req, row), fmt.Sprintf("%.6f", row.CoreHours), fmt.Sprintf("%.6f", row.GiBHours)))
 	}
 	if err := csv.NewWriter(w).WriteAll(lines); err != nil {
 		return fmt.Errorf("write CSV: %w", err)
 	}
 	return nil
-}
-
-// notFormula keeps a spreadsheet from evaluating a name that a user chose. In many locales a
-// semicolon also starts a cell.
-func notFormula(name string) string {
-	cells := strings.Split(name, ";")
-	for i, cell := range cells {
-		if strings.IndexAny(strings.TrimLeft(cell, ` "`), "=+-@") == 0 {
-			cells[i] = "'" + cell
-		}
-	}
-	return strings.Join(cells, ";")
 }

@@ -1,6 +1,7 @@
 package cmdutil
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/safetext"
 )
 
 // Output formats of -o.
@@ -40,19 +42,28 @@ func (o *Output) Print(w io.Writer, v any, table func(w io.Writer) error) error 
 	if o.Format == FormatJSON {
 		return PrintJSON(w, v)
 	}
-	return table(w)
+	return table(safetext.NewWriter(w))
 }
 
 // PrintJSON writes v as indented JSON. Nil slices and maps are written as [] and {}, because
 // protobuf does not distinguish nil from empty.
-func PrintJSON(w io.Writer, v any) error {
-	enc := json.NewEncoder(w)
+func PrintJSON(w io.Writer, v any) error { return printJSON(w, v, "  ") }
+
+// PrintJSONLine is like PrintJSON, but writes a single line.
+func PrintJSONLine(w io.Writer, v any) error { return printJSON(w, v, "") }
+
+func printJSON(w io.Writer, v any, indent string) error {
+	var data bytes.Buffer
+	enc := json.NewEncoder(&data)
 	enc.SetEscapeHTML(false)
-	enc.SetIndent("", "  ")
+	enc.SetIndent("", indent)
 	whole := reflect.New(reflect.TypeOf(v)).Elem()
 	whole.Set(reflect.ValueOf(v))
 	fillNil(whole)
 	if err := enc.Encode(whole.Interface()); err != nil {
+		return fmt.Errorf("encode JSON: %w", err)
+	}
+	if _, err := w.Write(safetext.JSON(data.Bytes())); err != nil {
 		return fmt.Errorf("write JSON: %w", err)
 	}
 	return nil
@@ -105,11 +116,11 @@ func toAny(s []string) []any {
 	return out
 }
 
-// Row adds a row. Empty cells are shown as "-".
+// Row adds a row. Unsafe text is escaped, and empty cells are shown as "-".
 func (t *Table) Row(cells ...any) {
 	text := make([]string, len(cells))
 	for i, c := range cells {
-		text[i] = fmt.Sprint(c)
+		text[i] = safetext.Line(fmt.Sprint(c))
 		if text[i] == "" {
 			text[i] = "-"
 		}

@@ -2,10 +2,7 @@ package operator
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -130,11 +127,9 @@ func (f *auditFlags) show(w io.Writer, lines []model.AuditLine, head bool) error
 		}
 		return auditTable(w, views, head)
 	}
-	enc := json.NewEncoder(w)
-	enc.SetEscapeHTML(false)
 	for _, v := range views {
-		if err := enc.Encode(v); err != nil {
-			return fmt.Errorf("write JSON: %w", err)
+		if err := cmdutil.PrintJSONLine(w, v); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -154,19 +149,9 @@ func auditTable(w io.Writer, lines []api.AuditView, head bool) error {
 		t.Row("TIME", "PRINCIPAL", "CREDENTIAL", "FROM", "ACTION", "OBJECT", "OUTCOME", "COUNT", "REASON")
 	}
 	for _, l := range lines {
-		t.Row(l.At, oneLine(l.Principal), l.Credential, l.From, oneLine(l.Action), oneLine(l.Object), l.Outcome, l.Count, oneLine(l.Reason))
+		t.Row(l.At, l.Principal, l.Credential, l.From, l.Action, l.Object, l.Outcome, l.Count, l.Reason)
 	}
 	return t.Flush()
-}
-
-// oneLine replaces control characters so that untrusted text cannot corrupt a table or terminal.
-func oneLine(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r < ' ' || r >= 0x7f && r < 0xa0 {
-			return ' '
-		}
-		return r
-	}, s)
 }
 
 // parseSince converts a timestamp or a duration before now to Unix milliseconds. It returns 0 for

@@ -176,7 +176,7 @@ func tokenTable(w io.Writer, list []api.TokenView) error {
 				expires += " (soon)"
 			}
 		}
-		t.Row(tok.ID, tok.Name, tok.Role, expires, tok.CreatedAt, oneLine(tok.CreatedBy))
+		t.Row(tok.ID, tok.Name, tok.Role, expires, tok.CreatedAt, tok.CreatedBy)
 	}
 	return t.Flush()
 }
