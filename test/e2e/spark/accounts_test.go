@@ -11,7 +11,7 @@ import (
 )
 
 // The submitter has no account on the workers, and neither have the shuffle service and the archive's JVM.
-func TestSparkAccounts_OwnerWithoutAccount(t *testing.T) {
+func TestSparkDeployment_OwnerWithoutAccount(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}})
 		h := r.hosts[0]

@@ -9,7 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -107,6 +109,7 @@ func runDeploymentCase(t *testing.T, c deploymentCase, s e2e.SparkInstall) {
 	}
 	x.onlyApp(t)
 	x.wantRestarts(t, v)
+	x.wantAccount(t)
 }
 
 func (c deploymentCase) usesSpark() bool { return c.submission <= hearthSparkSubmit }
@@ -186,6 +189,28 @@ func (x *trial) wantRestarts(t *testing.T, v api.AppView) {
 	}
 	if n := x.tasksStarted(); n < least || n > most || len(v.Executors) != executors {
 		t.Errorf("%d tasks started, want %d to %d; want %d executors, got %+v", n, least, most, executors, v.Executors)
+	}
+}
+
+// wantAccount checks that all tasks ran under one UID: an allocated one if their owner is authenticated,
+// because the workers have no accounts for users, and otherwise that of hearth-jobs.
+func (x *trial) wantAccount(t *testing.T) {
+	t.Helper()
+	const firstAllocated = 2_010_000_100
+	var uids []int
+	for _, path := range e2e.Glob(t, x.gate, "started.*") {
+		info, err := os.Stat(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		uids = append(uids, int(info.Sys().(*syscall.Stat_t).Uid))
+	}
+	ok := uids[0] >= firstAllocated
+	if !strings.HasPrefix(x.owner(), rigSubmitter+"-") {
+		ok = strconv.Itoa(uids[0])+"\n" == x.client.shell(t, "root", "id -u hearth-jobs")
+	}
+	if !ok || slices.Min(uids) != slices.Max(uids) {
+		t.Errorf("the tasks of %s ran under the UIDs %v", x.owner(), uids)
 	}
 }
 
