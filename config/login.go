@@ -61,6 +61,9 @@ func SaveLogin(dir string, masters []string, caFile string, token model.Secret) 
 		return err
 	}
 	revoked, err := os.ReadFile(filepath.Join(filepath.Dir(caFile), tlsRevokedName))
+	if old, _ := os.ReadFile(filepath.Join(dir, tlsCAName)); errors.Is(err, fs.ErrNotExist) && slices.Equal(old, ca) {
+		revoked, err = os.ReadFile(filepath.Join(dir, tlsRevokedName)) // still applies
+	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

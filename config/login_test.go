@@ -36,3 +36,19 @@ func TestLoadClient_UsesLoginOnlyForItsCluster(t *testing.T) {
 		}
 	}
 }
+
+func TestSaveLogin_KeepsRevocationsOfTheSameCA(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for _, step := range []struct{ ca, revoked, want string }{{"a", "list", "list"}, {"a", "", "list"}, {"b", "", ""}} {
+		from := t.TempDir()
+		os.WriteFile(filepath.Join(from, tlsCAName), []byte(step.ca), 0o600)
+		if step.revoked != "" {
+			os.WriteFile(filepath.Join(from, tlsRevokedName), []byte(step.revoked), 0o600)
+		}
+		err := SaveLogin(dir, []string{"a:7070"}, filepath.Join(from, tlsCAName), "secret")
+		if got, _ := os.ReadFile(filepath.Join(dir, tlsRevokedName)); err != nil || string(got) != step.want {
+			t.Errorf("%+v: got %q, error %v", step, got, err)
+		}
+	}
+}

@@ -82,7 +82,7 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		driverStatus = auth.Rule{Certs: users, MinRole: model.RoleViewer, Drivers: true, SubmissionID: true}
 		driverKill   = auth.Rule{Certs: users, MinRole: model.RoleSubmitter, SubmissionID: true}
 		// The service verifies the application's session token in the request.
-		sessionToken = auth.Rule{Certs: users, Drivers: true}
+		sessionToken = auth.Rule{Certs: users, TokenOnlyRole: model.RoleSubmitter, Drivers: true}
 		// Every process needs to discover the leader.
 		anyMember = auth.Rule{Certs: members, Drivers: true}
 		// A worker reads the status before it rejoins a different cluster.

@@ -26,6 +26,9 @@ func TestAuthorize_WithoutCertificateOnlyTheTokenCounts(t *testing.T) {
 		"submission ID": model.SubmissionID("driver-20261130061500-0003", model.Secret(strings.Repeat("1", 39))),
 	}
 	want := parsePolicy()
+	for _, name := range []string{"Cluster/FinishApp", "Cluster/SetTargets", "DriverSessions/Session"} {
+		want[name] = []string{"s", "o"} // a viewer's token alone must not reach the Raft log
+	}
 	// During a rolling restart, a standby can require tokens before the leader does.
 	for _, required := range []bool{true, false} {
 		cfg := ServerConfig{TLS: tlsconf.Optional(master.Server()), Access: newFakePolicy(t, required)}

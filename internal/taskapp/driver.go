@@ -129,7 +129,7 @@ func (d *Driver) fail(ctx context.Context, cause error) error {
 	defer cancel()
 	app := d.app.Load()
 	return d.cfg.Client.FinishApp(ctx, api.FinishAppRequest{
-		App: app.App, Token: app.Token, State: model.AppFailed, Reason: model.TrimReason(cause.Error()), ExitCode: codeFault,
+		App: app.App, Token: app.Token, State: model.AppFailed, Reason: clipReason(cause.Error()), ExitCode: codeFault,
 	})
 }
 
@@ -210,7 +210,7 @@ func (d *Driver) Finish(ctx context.Context, state model.AppState, reason string
 	}
 	app := d.app.Load()
 	err := d.cfg.Client.FinishApp(ctx, api.FinishAppRequest{
-		App: app.App, Token: app.Token, State: state, Reason: model.TrimReason(reason), ExitCode: exit,
+		App: app.App, Token: app.Token, State: state, Reason: clipReason(reason), ExitCode: exit,
 	})
 	d.sched.Stop(ctx) // even if the leader could not be reached
 	return err
@@ -246,3 +246,6 @@ func (d *Driver) allocate(ctx context.Context) {
 	}
 	m.Run(ctx)
 }
+
+// clipReason leaves the escaping to the master, which must redact the text first.
+func clipReason(reason string) string { return model.TrimText(reason, model.MaxReasonBytes) }

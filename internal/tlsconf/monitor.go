@@ -2,6 +2,7 @@ package tlsconf
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"math/rand/v2"
 	"net"
@@ -28,7 +29,7 @@ func MonitorPeer(conn net.Conn, cfg *tls.Config, state func() tls.ConnectionStat
 	if cfg == nil || cfg.VerifyConnection == nil {
 		return conn
 	}
-	f := &monitoredConn{Conn: conn, cfg: cfg, state: state, local: any(LocalCert(cfg))}
+	f := &monitoredConn{Conn: conn, cfg: cfg, state: state, local: LocalCert(cfg)}
 	f.lastIO.Store(time.Now().UnixNano())
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -49,9 +50,9 @@ type monitoredConn struct {
 
 	mu           sync.Mutex
 	timer        *time.Timer
-	local        any       // local certificate at the last check; changes on every reload
-	until        time.Time // expiry of the peer certificate; zero before the handshake
-	invalidSince time.Time // when the peer certificate was found invalid
+	local        *x509.Certificate // local certificate at the last check; changes on every reload
+	until        time.Time         // expiry of the peer certificate; zero before the handshake
+	invalidSince time.Time         // when the peer certificate was found invalid
 	closed       bool
 }
 
@@ -109,8 +110,8 @@ func (f *monitoredConn) check() {
 
 // verify verifies the peer again, unless nothing was reloaded and its certificate has not expired.
 func (f *monitoredConn) verify(now time.Time) error {
-	local := any(LocalCert(f.cfg))
-	if local == f.local && !f.until.IsZero() && now.Before(f.until) {
+	local := LocalCert(f.cfg) // without one, a reload cannot be detected
+	if local != nil && local == f.local && !f.until.IsZero() && now.Before(f.until) {
 		return nil
 	}
 	cs := f.state()

@@ -32,6 +32,8 @@ type Rule struct {
 	// MinRole is the user role required. It is RoleNone for calls between daemons and for calls
 	// that carry an application's session token.
 	MinRole model.Role
+	// TokenOnlyRole replaces an unset MinRole for a TLS client without a certificate.
+	TokenOnlyRole model.Role
 	// ExecutorSecret skips the checks above. The caller has no cluster certificate; the service
 	// verifies the executor secret in the request.
 	ExecutorSecret bool
@@ -232,6 +234,7 @@ func (a Authorizer) Admit(ctx context.Context, name string, r Rule, c Caller) (C
 	case c.tokenOnly() && !slices.Contains(r.Certs, tlsconf.RoleClient):
 		return c, fmt.Errorf("%w: %s requires a %s certificate: set --tls-dir", model.ErrRejected, method, r.Certs[0])
 	case c.tokenOnly(): // needs a token even if the rule has no MinRole
+		r.MinRole = cmp.Or(r.MinRole, r.TokenOnlyRole)
 	case c.CertRole != "" && !slices.Contains(r.Certs, c.CertRole):
 		return c, fmt.Errorf("%w: %s is not allowed with a %s certificate (%s)", model.ErrRejected, method, c.CertRole, c.CertName)
 	case c.CertRole == tlsconf.RoleWorker, r.MinRole == model.RoleNone:
