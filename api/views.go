@@ -90,7 +90,7 @@ type AlarmView struct {
 // SharedAccountAdvice explains AlarmSharedAccount.
 const SharedAccountAdvice = "all users' work runs under one Unix account, so a job can read the files and credentials " +
 	"of other jobs and kill them, and without worker.run_as also read the worker's keys: " +
-	"run the worker as root with worker.run_as and without worker.shared_account"
+	"run the worker as root with TLS and without worker.shared_account"
 
 // AlarmKind is the type of an alarm.
 type AlarmKind string

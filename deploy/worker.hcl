@@ -14,7 +14,7 @@ tls {
   dir = "/etc/hearth/worker-tls"
 }
 
-# Work runs as its owner, or as hearth-jobs if the owner is not authenticated.
+# With TLS, work runs as its authenticated owner. Other work runs as hearth-jobs.
 # Its directories must be outside the data directory, which only root may enter.
 worker {
   work_dir = "/var/lib/hearth-work"
