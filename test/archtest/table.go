@@ -121,6 +121,7 @@ func layers() map[string]Layer {
 		"internal/fairshare":            {1, "the rules of preemption, for the fsm and the scheduler"},
 		"internal/hang":                 {0, "timeouts for calls to a hung volume"},
 		"internal/lifecycle":            {0, "actor group"},
+		"internal/limit":                {1, "limits on listeners and shared pools"},
 		"internal/localcluster":         {2, "daemons as local processes, and their endpoint files"},
 		"internal/logline":              {1, "safe, size-limited log lines"},
 		"internal/loopback":             {0, "loopback address detection"},
