@@ -11,6 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
+
+	"github.com/hearthd/hearth/internal/limit"
 )
 
 // Failure detector settings. Masters detect a failure in 1 to 2 s in a small pool, compared with 7 to
@@ -94,6 +96,8 @@ type Config struct {
 	// KeyringFile, if set, persists key rotations across restarts. It is ignored without Keys.
 	KeyringFile string
 	Logger      hclog.Logger
+	// Limited is told when a limit closes a connection.
+	Limited limit.Observer
 	// Rand supplies join jitter and must not be shared. It defaults to a time-seeded source.
 	Rand *rand.Rand
 	// Transport defaults to the operating system's network.

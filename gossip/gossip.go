@@ -103,7 +103,7 @@ func (g *Gossip) Start() error {
 	if g.serf != nil {
 		return errors.New("gossip is already started")
 	}
-	w, err := openTransport(g.cfg.Transport, g.cfg.bindAddr(), g.names)
+	w, err := openTransport(g.cfg.Transport, g.cfg.bindAddr(), g.names, g.cfg.Limited)
 	if err != nil {
 		return err
 	}

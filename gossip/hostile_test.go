@@ -105,25 +105,16 @@ func TestTransport_LimitsInboundStreams(t *testing.T) {
 			_ = c.Close()
 		}
 	}()
-	for range MaxInboundStreams {
+	for range MaxInboundStreams + 1 {
 		c, err := net.DialTimeout("tcp", a.LocalAddr(), hostileLimit)
 		if err != nil {
 			t.Fatal(err)
 		}
 		idle = append(idle, c)
 	}
-	eventually(t, realLimit, "the excess stream is closed", func() bool {
-		c, err := net.DialTimeout("tcp", a.LocalAddr(), hostileLimit)
-		if err != nil {
-			return false
-		}
-		defer c.Close()
-		_ = c.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
-		_, err = c.Read(make([]byte, 1))
-		return !isTimeout(err)
-	}, func() any { return "it stays open" })
-	for _, c := range idle {
-		_ = c.Close()
+	_ = idle[0].SetReadDeadline(time.Now().Add(StreamTimeout * 2 / 3))
+	if _, err := idle[0].Read(make([]byte, 1)); isTimeout(err) {
+		t.Error("the oldest stream stays open")
 	}
 	start(t, worker("b", clusterA, a.LocalAddr()))
 	waitStatus(t, realLimit, a, "b", StatusAlive)

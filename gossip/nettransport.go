@@ -12,13 +12,17 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/retry"
 )
 
 // Network limits.
 const (
-	// MaxInboundStreams bounds inbound TCP connections. Further ones are closed immediately.
+	// MaxInboundStreams bounds inbound TCP connections. They stay anonymous, because memberlist
+	// authenticates a message only once it has all of it.
 	MaxInboundStreams = 256
+	// maxInboundBytes holds three of memberlist's largest messages.
+	maxInboundBytes = 64 << 20
 	// bindAttempts bounds the search for a port that is free for both TCP and UDP.
 	bindAttempts   = 10
 	maxPacketBytes = 65536
@@ -43,10 +47,9 @@ type netTransport struct {
 	cancel context.CancelFunc
 	loops  sync.WaitGroup
 
-	mu      sync.Mutex
-	open    map[net.Conn]struct{}
-	inbound int
-	down    bool
+	mu   sync.Mutex
+	open map[net.Conn]struct{}
+	down bool
 
 	advertised netip.AddrPort // the last result of FinalAdvertiseAddr
 	resolveErr error          // set if the advertised name does not resolve locally
@@ -55,7 +58,7 @@ type netTransport struct {
 var _ memberlist.NodeAwareTransport = (*netTransport)(nil)
 
 // openTransport binds both sockets and starts reading them.
-func openTransport(t Transport, addr string, n *resolver) (*netTransport, error) {
+func openTransport(t Transport, addr string, n *resolver, limited limit.Observer) (*netTransport, error) {
 	listener, socket, err := bind(t, addr)
 	if err != nil {
 		return nil, err
@@ -68,7 +71,7 @@ func openTransport(t Transport, addr string, n *resolver) (*netTransport, error)
 	w := &netTransport{
 		transport: t,
 		names:     n,
-		listener:  listener,
+		listener:  limit.Listen(listener, limit.Port{Name: "gossip", Conns: MaxInboundStreams, Bytes: maxInboundBytes, Observe: limited}),
 		socket:    socket,
 		packets:   make(chan *memberlist.Packet),
 		streams:   make(chan net.Conn),
@@ -119,7 +122,7 @@ func (w *netTransport) acceptStreams() {
 			}
 			continue
 		}
-		stream := w.track(conn, true)
+		stream := w.track(conn)
 		if stream == nil {
 			_ = conn.Close()
 			continue
@@ -158,17 +161,14 @@ func (w *netTransport) readPackets() {
 	}
 }
 
-// track registers a connection. It returns nil after Shutdown or at the inbound limit.
-func (w *netTransport) track(conn net.Conn, inbound bool) net.Conn {
+// track registers a connection. It returns nil after Shutdown.
+func (w *netTransport) track(conn net.Conn) net.Conn {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.down || inbound && w.inbound >= MaxInboundStreams {
+	if w.down {
 		return nil
 	}
-	if inbound {
-		w.inbound++
-	}
-	s := &stream{Conn: conn, owner: w, inbound: inbound}
+	s := &stream{Conn: conn, owner: w}
 	w.open[s] = struct{}{}
 	return s
 }
@@ -176,9 +176,8 @@ func (w *netTransport) track(conn net.Conn, inbound bool) net.Conn {
 // stream deregisters itself when it is closed.
 type stream struct {
 	net.Conn
-	owner   *netTransport
-	inbound bool
-	once    sync.Once
+	owner *netTransport
+	once  sync.Once
 }
 
 // Close closes the connection; calling it again does nothing.
@@ -189,9 +188,6 @@ func (s *stream) Close() error {
 		s.owner.mu.Lock()
 		defer s.owner.mu.Unlock()
 		delete(s.owner.open, s)
-		if s.inbound {
-			s.owner.inbound--
-		}
 	})
 	return err
 }
@@ -272,7 +268,7 @@ func (w *netTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn
 	if err != nil {
 		return nil, err
 	}
-	stream := w.track(conn, false)
+	stream := w.track(conn)
 	if stream == nil {
 		_ = conn.Close()
 		return nil, net.ErrClosed

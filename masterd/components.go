@@ -92,6 +92,7 @@ func (m *Master) openServices() error {
 		CatchUp:    (&endpoint.CatchUp{Node: m.node, Applied: m.applied}).Wait,
 		Access:     m.access,
 		Observe:    m.metrics.rpc.Observe,
+		Limited:    m.limited,
 		Fault:      monitor.Stale,
 		Ready:      func(context.Context) bool { return monitor.Unready() == "" },
 	}, m.services)

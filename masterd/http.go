@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd/endpoint"
 	"github.com/hearthd/hearth/rpc"
@@ -23,6 +24,7 @@ import (
 const (
 	httpHeaderTimeout = 5 * time.Second
 	httpReadTimeout   = 15 * time.Second
+	httpWriteTimeout  = 30 * time.Second // streams extend it
 	httpIdleTimeout   = time.Minute
 	httpMaxHeader     = 16 << 10
 )
@@ -33,7 +35,7 @@ func healthPaths() []string { return []string{"/healthz", "/readyz"} }
 // openProxy opens the reverse proxy's own port if viewers have credentials to protect.
 func (m *Master) openProxy() (err error) {
 	if m.cfg.SparkProxy && (m.deps.ServerTLS != nil || m.cfg.TokensRequired) {
-		m.uiLis, err = m.listen(m.cfg.SparkProxyPort)
+		m.uiLis, err = m.listenLimited(m.cfg.SparkProxyPort, "proxy", proxyShare)
 	}
 	return err
 }
@@ -64,8 +66,8 @@ func (m *Master) serveHTTP(ctx context.Context) error {
 	usage := web.NewUsageHistory(m.webSource.Usage)
 	handler := web.New(web.Config{
 		Source: m.webSource, Cache: m.metrics.board, Usage: usage, Metrics: m.metrics.handler(), Gate: endpoint.WebGate{Policy: m.access},
-		Actions:   endpoint.WebActions{Policy: m.access, Conn: func() (*rpc.Conn, error) { return m.conns.Get(m.GRPCAddr()) }},
-		Proxy:     m.proxyConfig(),
+		Actions: endpoint.WebActions{Policy: m.access, Conn: func() (*rpc.Conn, error) { return m.conns.Get(m.GRPCAddr()) }},
+		Proxy:   m.proxyConfig(), Limited: m.limited,
 		SparkAddr: m.SparkAddr(), Secure: m.deps.ServerTLS != nil, Logger: m.log.Named("http"),
 		Profiles: &web.ProfileConfig{
 			Admit: endpoint.WebGate{Policy: m.access}.AdmitOperator, WorkerAddr: m.webSource.WorkerHTTPAddr,
@@ -101,9 +103,9 @@ func (m *Master) serveOn(ctx context.Context, lis net.Listener, handler http.Han
 	}
 	srv := &http.Server{
 		Handler: handler, ReadHeaderTimeout: httpHeaderTimeout, ReadTimeout: httpReadTimeout, IdleTimeout: httpIdleTimeout,
-		MaxHeaderBytes: httpMaxHeader,
-		ConnState:      tlsconf.NewRejectionLog(m.log.Named("http")).ConnState,
-		ErrorLog:       m.log.Named("http").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
+		WriteTimeout: httpWriteTimeout, MaxHeaderBytes: httpMaxHeader,
+		ConnState: limit.ConnState(tlsconf.NewRejectionLog(m.log.Named("http")).ConnState),
+		ErrorLog:  m.log.Named("http").StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	stop := context.AfterFunc(ctx, func() {
 		if err := srv.Close(); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/internal/lifecycle"
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/masterd/health"
 	"github.com/hearthd/hearth/masterd/leader"
 	"github.com/hearthd/hearth/masterd/membership"
@@ -27,6 +28,7 @@ import (
 	"github.com/hearthd/hearth/raftnode/failover"
 	"github.com/hearthd/hearth/raftnode/store"
 	"github.com/hearthd/hearth/raftnode/transport"
+	"github.com/hearthd/hearth/web"
 )
 
 // Master is a master daemon. Create it with New, then call Run once.
@@ -62,6 +64,7 @@ type Master struct {
 	hub           *watch.Hub
 	hash          *health.HashLog
 	metrics       *metrics
+	limited       limit.Observer
 	leaderChanged *watch.Signal
 	applied       *watch.Signal
 	terminations  *leader.TerminationLog
@@ -96,6 +99,7 @@ func New(cfg Config, deps Deps) (*Master, error) {
 		ready:         ready,
 		markReady:     sync.OnceFunc(func() { close(ready) }),
 	}
+	m.limited = web.ObserveLimits(m.metrics.reg, m.log)
 	steps := m.steps()
 	for n, s := range steps {
 		if err := s.do(); err != nil {
@@ -166,10 +170,10 @@ func (m *Master) openListeners() (err error) {
 	if m.grpcLis, err = m.listen(m.cfg.GRPCPort); err != nil {
 		return err
 	}
-	if m.raftLis, err = m.listen(m.cfg.RaftPort); err != nil {
+	if m.raftLis, err = m.listenLimited(m.cfg.RaftPort, "Raft", raftShare); err != nil {
 		return errors.Join(err, m.grpcLis.Close())
 	}
-	if m.httpLis, err = m.listen(m.cfg.HTTPPort); err != nil {
+	if m.httpLis, err = m.listenLimited(m.cfg.HTTPPort, "HTTP", httpShare); err != nil {
 		return errors.Join(err, m.grpcLis.Close(), m.raftLis.Close())
 	}
 	return nil
@@ -250,6 +254,7 @@ func (m *Master) openGossip() (err error) {
 		KeyringFile:   filepath.Join(m.cfg.DataDir, keyringFile),
 		Transport:     m.deps.Network,
 		Logger:        m.log.Named("gossip"),
+		Limited:       m.limited,
 	})
 	if err != nil {
 		return err

@@ -6,9 +6,29 @@ import (
 	"net"
 	"strconv"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/rpc"
 )
+
+// Each port gets this fraction of the open files. gRPC takes a half, and gossip 256. The rest is for
+// storage and outgoing connections.
+const (
+	sparkShare = 8
+	httpShare  = 16
+	raftShare  = 32
+	restShare  = 64
+	proxyShare = 64
+)
+
+// listenLimited is listen for at most 1/share of the open files.
+func (m *Master) listenLimited(port int, name string, share int) (net.Listener, error) {
+	l, err := m.listen(port)
+	if err != nil {
+		return nil, err
+	}
+	return limit.Listen(l, limit.Port{Name: name, Conns: limit.OpenFiles() / share, Observe: m.limited}), nil
+}
 
 // listen opens a stream listener on the bind address.
 func (m *Master) listen(port int) (net.Listener, error) {

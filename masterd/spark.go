@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/gateway"
@@ -50,24 +51,24 @@ func (p SparkPort) pinned(l net.Listener) SparkPort {
 }
 
 func (m *Master) openSparkListeners() (err error) {
-	m.sparkLis, err = m.listenSpark(m.cfg.Spark.RPC, "--spark-port")
+	m.sparkLis, err = m.listenSpark(m.cfg.Spark.RPC, "--spark-port", "Spark RPC", sparkShare)
 	if m.sparkLis == nil {
 		return err
 	}
-	if m.restLis, err = m.listenSpark(m.cfg.Spark.REST, "--spark-rest-port"); err != nil {
+	if m.restLis, err = m.listenSpark(m.cfg.Spark.REST, "--spark-rest-port", "Spark REST", restShare); err != nil {
 		return errors.Join(err, m.sparkLis.Close())
 	}
 	return nil
 }
 
 // listenSpark returns nil if the port is closed.
-func (m *Master) listenSpark(p SparkPort, flag string) (net.Listener, error) {
+func (m *Master) listenSpark(p SparkPort, flag, name string, share int) (net.Listener, error) {
 	if !p.Open {
 		return nil, nil
 	}
-	l, err := m.listen(p.Number)
+	l, err := m.listenLimited(p.Number, name, share)
 	if p.Fallback && errors.Is(err, unix.EADDRINUSE) {
-		if l, err = m.listen(0); err == nil {
+		if l, err = m.listenLimited(0, name, share); err == nil {
 			m.log.Warn("default Spark port is in use; listening on a random port (set "+flag+" to choose one)", "default", p.Number, "addr", m.cfg.advertised(l))
 		}
 	}
@@ -113,7 +114,7 @@ func (m *Master) serveSpark(ctx context.Context) error {
 		Listener: m.sparkLis, Address: gateway.AddressOf(m.SparkAddr()), WebUIURL: scheme + m.HTTPAddr(),
 		Secrets: m.access, TLS: m.cfg.Spark.TLS, ClusterTLS: m.deps.ServerTLS != nil,
 		Dial: m.deps.dial, Connect: m.localClient, Apps: m.sparkApps, Log: m.log.Named("spark"),
-		Drivers: m.sparkDrivers(m.cfg.TokensRequired), REST: m.sparkREST(),
+		Drivers: m.sparkDrivers(m.cfg.TokensRequired), REST: m.sparkREST(), Limited: m.limited,
 	}).Run(ctx)
 }
 
@@ -127,7 +128,7 @@ func (m *Master) sparkREST() (r gateway.REST) {
 	// REST has no client certificates, so with TLS the caller needs a token or its own Spark secret.
 	needsToken := m.cfg.TokensRequired || m.deps.ServerTLS != nil
 	r.Listener = m.restLis
-	r.Handler = rest.Handler{Service: m.sparkDrivers(needsToken), Ready: func() bool {
+	r.Handler = rest.Handler{Service: m.sparkDrivers(needsToken), User: m.restUser, Ready: func() bool {
 		leader, _ := m.node.Leader()
 		return leader != ""
 	}}
@@ -142,6 +143,16 @@ func (m *Master) sparkREST() (r gateway.REST) {
 		r.TLS = tlsconf.Optional(m.deps.ServerTLS)
 	}
 	return r
+}
+
+// restUser verifies the Spark secret or access token of a REST request.
+func (m *Master) restUser(ctx context.Context, token model.Secret) (limit.User, error) {
+	if model.SparkCredential(token) != "" {
+		name, err := m.access.SparkUser(ctx, token)
+		return limit.User(name), err
+	}
+	t, err := m.access.Token(ctx, model.HashBearer(token))
+	return limit.UserOf(t.Name, string(t.ID), t.Role), err
 }
 
 // sparkSecured reports whether Spark's clients need any credential.

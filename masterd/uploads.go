@@ -24,8 +24,12 @@ func (m *Master) openUploads() (err error) {
 	}
 	dir := cmp.Or(cfg.Dir, filepath.Join(m.cfg.DataDir, uploadsDir))
 	m.files, err = uploads.OpenStore(dir, cfg.UserQuotaMiB<<20, m.log.Named("uploads"))
+	if err != nil {
+		return err
+	}
+	m.files.Shared = m.cfg.TokensRequired
 	m.fileConns = peer.NewPool(m.deps.masterDialConfig(), m.log)
-	return err
+	return nil
 }
 
 func (m *Master) wireUploads() {

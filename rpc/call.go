@@ -18,7 +18,8 @@ import (
 const (
 	mdRequestID = "hearth-request-id"
 	mdBase      = "hearth-base"
-	mdProxy     = "hearth-proxy" // asks a standby to relay a stream to the leader
+	mdReader    = "hearth-reader-bin" // the limit.User for whom a master reads a worker's log
+	mdProxy     = "hearth-proxy"      // asks a standby to relay a stream to the leader
 )
 
 // CallInfo is the metadata of a mutating call.

@@ -15,6 +15,7 @@ import (
 // rawFrame is an encoded message that is proxied without decoding.
 type rawFrame struct {
 	data []byte
+	pool mem.BufferPool // if set, gets data back once gRPC has sent it
 }
 
 // codec wraps gRPC's protobuf codec. It passes rawFrames through for proxying, and
@@ -32,7 +33,7 @@ func (c codec) Name() string { return encproto.Name }
 // Marshal encodes a message or a rawFrame.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	if f, ok := v.(*rawFrame); ok {
-		return mem.BufferSlice{mem.SliceBuffer(f.data)}, nil
+		return mem.BufferSlice{mem.NewBuffer(&f.data, f.pool)}, nil
 	}
 	out, err := c.inner.Marshal(v)
 	if err == nil {

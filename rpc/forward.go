@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc/auth"
 )
@@ -204,7 +205,7 @@ func (s *Server) tryLeader(ctx context.Context, name string, h *heldCall, handle
 
 // forward sends a unary call to addr without retrying.
 func (s *Server) forward(ctx context.Context, name string, m method, req any, addr string) (any, error) {
-	lc, done, err := s.fwd.use(addr)
+	lc, done, err := s.useLeader(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -256,7 +257,7 @@ func (s *Server) leaderStream(ctx context.Context, ss grpc.ServerStream, name st
 			return NotLeader(addr)
 		}
 		if until.IsZero() {
-			rank, done, ok := s.held.session()
+			rank, done, ok := s.held.session(limit.UserFrom(ctx))
 			if !ok {
 				return NotLeader("")
 			}
@@ -271,7 +272,7 @@ func (s *Server) leaderStream(ctx context.Context, ss grpc.ServerStream, name st
 
 // proxy relays a stream to the leader without decoding it.
 func (s *Server) proxy(ctx context.Context, down grpc.ServerStream, name, addr string) error {
-	lc, done, err := s.fwd.use(addr)
+	lc, done, err := s.useLeader(ctx, addr)
 	if err != nil {
 		return err
 	}

@@ -9,49 +9,46 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 )
 
 // holdLimiter bounds the calls and sessions that are waiting for a leader.
 type holdLimiter struct {
-	mu       sync.Mutex
-	calls    int
-	bytes    int
-	sessions int
+	calls, bytes, sessions *limit.Pool
+	ranking                sync.Mutex // makes ranks distinct
+}
+
+func newHoldLimiter(observe limit.Observer) holdLimiter {
+	return holdLimiter{
+		calls:    limit.NewPool("held calls", MaxHeldCalls, observe),
+		bytes:    limit.NewPool("held bytes", MaxHeldBytes, observe),
+		sessions: limit.NewPool("held sessions", MaxHeldSessions, observe),
+	}
 }
 
 // call reserves capacity for a request of the given size. done releases it.
-func (h *holdLimiter) call(bytes int) (done func(), ok bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.calls >= MaxHeldCalls || h.bytes+bytes > MaxHeldBytes {
+func (h *holdLimiter) call(user limit.User, bytes int) (done func(), ok bool) {
+	releaseCall, err := h.calls.Take(user, 1)
+	if err != nil {
 		return nil, false
 	}
-	h.calls++
-	h.bytes += bytes
-	return func() {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		h.calls--
-		h.bytes -= bytes
-	}, true
+	releaseBytes, err := h.bytes.Take(user, bytes)
+	if err != nil {
+		releaseCall()
+		return nil, false
+	}
+	return func() { releaseBytes(); releaseCall() }, true
 }
 
-// session reserves capacity for a session. rank is the number already waiting.
-func (h *holdLimiter) session() (rank int, done func(), ok bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.sessions >= MaxHeldSessions {
-		return 0, nil, false
-	}
-	rank = h.sessions
-	h.sessions++
-	return rank, func() {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		h.sessions--
-	}, true
+// session reserves capacity for a session. rank is the number of the user's that are already waiting.
+func (h *holdLimiter) session(user limit.User) (rank int, done func(), ok bool) {
+	h.ranking.Lock()
+	defer h.ranking.Unlock()
+	rank = h.sessions.Held(user)
+	done, err := h.sessions.Take(user, 1)
+	return rank, done, err == nil
 }
 
 // holdUntil returns the hold deadline, leaving time to respond before the caller's deadline.
@@ -119,11 +116,8 @@ func (h *heldCall) retryable(ctx context.Context, err error) bool {
 // expired or too many calls are held.
 func (h *heldCall) wait(ctx context.Context, changed <-chan struct{}) bool {
 	if h.until.IsZero() {
-		size := 0
-		if msg, ok := h.req.(proto.Message); ok {
-			size = proto.Size(msg)
-		}
-		done, ok := h.s.held.call(size)
+		msg, _ := h.req.(proto.Message)
+		done, ok := h.s.held.call(limit.UserFrom(ctx), proto.Size(msg))
 		if !ok {
 			return false
 		}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
 )
@@ -23,9 +24,7 @@ func untilHeld(t *testing.T, s *Server, calls, sessions int) {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for ctx := testContext(t); ; {
-		s.held.mu.Lock()
-		c, n := s.held.calls, s.held.sessions
-		s.held.mu.Unlock()
+		c, n := s.held.calls.Held(limit.Operator), s.held.sessions.Held(limit.Operator)
 		if c == calls && n == sessions {
 			return
 		}
@@ -230,7 +229,7 @@ func TestHold_Limits(t *testing.T) {
 			t.Errorf("got %v after %s, want no leader after %s", err, took, CallHold)
 		}
 		for range MaxHeldCalls {
-			if _, ok := s.held.call(0); !ok {
+			if _, ok := s.held.call(limit.Operator, 0); !ok {
 				t.Fatal("refused below the limit")
 			}
 		}
@@ -239,11 +238,11 @@ func TestHold_Limits(t *testing.T) {
 		if took := time.Since(began); !errors.Is(err, model.ErrNoLeader) || took != 0 {
 			t.Errorf("got %v after %s with %d calls held, want ErrNoLeader immediately", err, took, MaxHeldCalls)
 		}
-		h := &holdLimiter{}
-		if _, ok := h.call(MaxHeldBytes); !ok {
+		h := newHoldLimiter(nil)
+		if _, ok := h.call(limit.Operator, MaxHeldBytes); !ok {
 			t.Error("rejected a call within MaxHeldBytes")
 		}
-		if _, ok := h.call(1); ok {
+		if _, ok := h.call(limit.Operator, 1); ok {
 			t.Error("accepted a call beyond MaxHeldBytes")
 		}
 	})

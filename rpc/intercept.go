@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc/auth"
 )
@@ -26,14 +27,15 @@ func (s *Server) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 			resp, err = nil, s.panicked(info.FullMethod, p, m.mutating)
 		}
 	}()
-	if err := s.fault(info.FullMethod); err != nil {
+	if ctx, err = s.admit(ctx, info.FullMethod, m); err != nil {
+		s.auditDenial(ctx, info.FullMethod, req, err)
 		return nil, toStatus(err)
 	}
-	s.catchUp(ctx, m, req)
-	ctx, err = s.authz.Authorize(ctx, info.FullMethod, m.rule, req)
+	release, err := s.receive(ctx, limit.UserFrom(ctx), req)
 	if err != nil {
 		return nil, toStatus(err)
 	}
+	defer release()
 	announceExpiry(ctx)
 	if m.needsRequestID {
 		if err := model.ValidRequestID(callInfo(ctx).RequestID); err != nil {
@@ -50,12 +52,15 @@ func (s *Server) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 	default:
 		resp, err = s.serve(ctx, info.FullMethod, m, req, handler)
 	}
+	if err == nil {
+		resp, err = s.respond(ctx, m, resp)
+	}
 	return resp, toStatus(err)
 }
 
 // catchUp runs before authorization, which also reads the local replica.
-func (s *Server) catchUp(ctx context.Context, m method, req any) {
-	if s.cfg.CatchUp != nil && m.rule.MinRole != model.RoleNone && !s.needsLeader(m, req) {
+func (s *Server) catchUp(ctx context.Context, m method) {
+	if s.cfg.CatchUp != nil && m.rule.MinRole != model.RoleNone && !s.needsLeader(m, nil) {
 		s.cfg.CatchUp(ctx)
 	}
 }
@@ -81,6 +86,23 @@ func (s *Server) audit(ctx context.Context, name string, m method, req any, err 
 	}
 }
 
+// auditDenial records a call that admit denied. It reads the request, which names the object, only if
+// the caller has authenticated. req is nil for a stream.
+func (s *Server) auditDenial(ctx context.Context, name string, req any, err error) {
+	if !auth.IsDenial(err) {
+		return
+	}
+	c := auth.CallerOf(ctx)
+	var received any
+	if req != nil && c.Credential != "" {
+		if release, err := s.receive(ctx, limit.UserOf(c.Principal, c.Credential, c.Role), req); err == nil {
+			defer release()
+			received = req
+		}
+	}
+	s.authz.Audit(c, name, received, err)
+}
+
 // stream is the streaming counterpart of unary.
 func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
 	m := s.methods[info.FullMethod]
@@ -89,14 +111,16 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 			err = s.panicked(info.FullMethod, p, m.mutating)
 		}
 	}()
-	if err := s.fault(info.FullMethod); err != nil {
+	ctx, err := s.admit(ss.Context(), info.FullMethod, m)
+	if err != nil {
+		s.auditDenial(ctx, info.FullMethod, nil, err)
 		return toStatus(err)
 	}
-	s.catchUp(ss.Context(), m, nil)
-	ctx, err := s.authz.Authorize(ss.Context(), info.FullMethod, m.rule, nil)
+	ss, release, err := s.limitStream(ctx, ss, m, info.IsClientStream)
 	if err != nil {
 		return toStatus(err)
 	}
+	defer release()
 	ctx, done := s.handlerContext(ctx, m)
 	defer done()
 	if m.rule.MinRole != model.RoleNone {

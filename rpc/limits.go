@@ -21,6 +21,29 @@ const (
 	batchBytes = 1 << 20
 )
 
+// Limits on peers. The costs estimate the memory that gRPC and the handlers need, in bytes.
+const (
+	// maxAnonymousConns and maxAnonymousBytes let 5,000 workers shake hands at the same time.
+	maxAnonymousConns = 8192
+	maxAnonymousBytes = 64 << 20
+	anonymousConnCost = 32 << 10 // after the TLS handshake
+	anonymousCallCost = 8 << 10
+	// anonymousTimeout is how long a TLS connection may stay open without an authorized call.
+	anonymousTimeout = time.Minute
+	// maxRequestBytes is shared by the calls in flight of all users but operators.
+	maxRequestBytes = 512 << 20
+	callCost        = 32 << 10
+	sessionCost     = 128 << 10
+	// decodeGrowth covers a list of empty messages, each of which takes two bytes on the wire.
+	decodeGrowth = 64
+	// maxUserMessage is four times model.MaxSpecBytes.
+	maxUserMessage = 1 << 20
+	// minResponseCost must exceed 1 KiB, because gRPC returns no smaller buffer to its pool.
+	minResponseCost = 4 << 10
+	// messageTimeout is how long a user may take to send a request or to read a stream's next message.
+	messageTimeout = time.Minute
+)
+
 // Connection settings.
 const (
 	// DialTimeout limits one connection attempt, including the TLS and HTTP/2 handshakes.

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/reflection"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/auth"
@@ -45,6 +46,8 @@ type ServerConfig struct {
 	Peers func(addr string) (*Conn, error)
 	// Observe, if set, is called after each RPC. It must not block.
 	Observe func(Served)
+	// Limited is told when a limit refuses a call or closes a connection.
+	Limited limit.Observer
 	// Ready reports readiness to the gRPC health service. It is called concurrently.
 	// If it is nil, the server is always ready.
 	Ready func(context.Context) bool
@@ -81,6 +84,8 @@ type Server struct {
 	authz   auth.Authorizer
 	fwd     *forwarder
 	held    holdLimiter
+	// requests holds the bytes of users' calls, and forwarded those calls that are at the leader.
+	requests, forwarded *limit.Pool
 
 	stopping context.Context //nolint:containedctx // canceled when shutdown begins
 	stop     context.CancelFunc
@@ -93,6 +98,9 @@ func NewServer(cfg ServerConfig, services Services) *Server {
 	if s.log == nil {
 		s.log = hclog.NewNullLogger()
 	}
+	s.cfg.Listener, s.held = limitListener(cfg, services), newHoldLimiter(cfg.Limited)
+	s.requests = limit.NewPool("gRPC request bytes", maxRequestBytes, cfg.Limited)
+	s.forwarded = limit.NewPool("forwarded calls", MaxStreamsPerConn, cfg.Limited)
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	s.fwd = &forwarder{cfg: DialConfig{TLS: cfg.ForwardTLS, Dial: cfg.Dial}, conns: cfg.Peers}
 	opts := []grpc.ServerOption{
@@ -123,40 +131,41 @@ func NewServer(cfg ServerConfig, services Services) *Server {
 }
 
 func (s *Server) register(v Services) {
-	healthpb.RegisterHealthServer(s.grpc, &healthServer{server: s})
+	r := lazyDecoder{s.grpc}
+	healthpb.RegisterHealthServer(r, &healthServer{server: s})
 	reflection.Register(s.grpc)
 	if v.Cluster != nil {
-		pb.RegisterClusterServer(s.grpc, &clusterServer{svc: v.Cluster})
+		pb.RegisterClusterServer(r, &clusterServer{svc: v.Cluster})
 	}
 	if v.Workers != nil {
-		pb.RegisterWorkerSessionsServer(s.grpc, &workerSessionsServer{svc: v.Workers})
+		pb.RegisterWorkerSessionsServer(r, &workerSessionsServer{svc: v.Workers})
 	}
 	if v.Drivers != nil {
-		pb.RegisterDriverSessionsServer(s.grpc, &driverSessionsServer{svc: v.Drivers})
+		pb.RegisterDriverSessionsServer(r, &driverSessionsServer{svc: v.Drivers})
 	}
 	if v.Peer != nil {
-		pb.RegisterPeerServer(s.grpc, &peerServer{svc: v.Peer})
+		pb.RegisterPeerServer(r, &peerServer{svc: v.Peer})
 	}
 	if v.Worker != nil {
-		pb.RegisterWorkerServer(s.grpc, &workerServer{svc: v.Worker})
+		pb.RegisterWorkerServer(r, &workerServer{svc: v.Worker})
 	}
 	if v.Executors != nil {
-		pb.RegisterExecutorsServer(s.grpc, &executorsServer{svc: v.Executors})
+		pb.RegisterExecutorsServer(r, &executorsServer{svc: v.Executors})
 	}
 	if v.Submitted != nil {
-		pb.RegisterDriversServer(s.grpc, &driversServer{svc: v.Submitted})
+		pb.RegisterDriversServer(r, &driversServer{svc: v.Submitted})
 	}
 	if v.Access != nil {
-		pb.RegisterAccessServer(s.grpc, &accessServer{svc: v.Access})
+		pb.RegisterAccessServer(r, &accessServer{svc: v.Access})
 	}
 	if v.Explain != nil {
-		pb.RegisterExplainServer(s.grpc, &explainServer{svc: v.Explain})
+		pb.RegisterExplainServer(r, &explainServer{svc: v.Explain})
 	}
 	if v.Uploads != nil {
-		pb.RegisterUploadsServer(s.grpc, &uploadsServer{svc: v.Uploads})
+		pb.RegisterUploadsServer(r, &uploadsServer{svc: v.Uploads})
 	}
 	if v.Snapshots != nil {
-		pb.RegisterSnapshotsServer(s.grpc, &snapshotServer{svc: v.Snapshots})
+		pb.RegisterSnapshotsServer(r, &snapshotServer{svc: v.Snapshots})
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/tlsconf"
 )
 
@@ -48,6 +49,12 @@ func (c tlsCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.Aut
 		c.rejections.Add(raw.RemoteAddr(), err)
 		return nil, nil, err
 	}
+	limited := limit.ConnOf(raw.LocalAddr())
+	agreed, _ := info.(credentials.TLSInfo)
+	if id, err := tlsconf.RoleOf(agreed.State); err == nil && isDaemon(id.Role) {
+		_ = limited.Admit(limit.Operator) // never fails
+	}
+	limited.Charge(anonymousConnCost)
 	return follow(conn, c.cfg, info), info, nil
 }
 

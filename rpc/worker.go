@@ -4,9 +4,12 @@ import (
 	"context"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/limit"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
+	"github.com/hearthd/hearth/rpc/auth"
 	"github.com/hearthd/hearth/rpc/convert"
 	"github.com/hearthd/hearth/wire"
 )
@@ -30,7 +33,9 @@ func (s *workerServer) Identify(ctx context.Context, _ *pb.Empty) (*pb.WorkerIde
 }
 
 func (s *workerServer) ReadLog(in *pb.LogRequest, ss grpc.ServerStreamingServer[pb.LogChunk]) error {
-	return serveLog(in, ss, s.svc.ReadLog)
+	return serveLog(in, ss, func(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
+		return s.svc.ReadLog(limit.WithUser(ctx, limit.User(auth.Header(ctx, mdReader))), req, send)
+	})
 }
 
 type workerClient struct{ pb pb.WorkerClient }
@@ -46,5 +51,6 @@ func (c *workerClient) Identify(ctx context.Context) (wire.WorkerIdentity, error
 }
 
 func (c *workerClient) ReadLog(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
+	ctx = metadata.AppendToOutgoingContext(ctx, mdReader, string(limit.UserFrom(ctx)))
 	return receiveLog(ctx, c.pb.ReadLog, req, send)
 }

@@ -53,14 +53,14 @@ func (h *Handler) registerActions() {
 // slow clients cannot block operators.
 func (h *Handler) action(f func(http.ResponseWriter, *http.Request) error) http.Handler {
 	next := h.limited(h.actions, f)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return h.limited(h.bodies, func(w http.ResponseWriter, r *http.Request) error {
 		body, err := io.ReadAll(io.LimitReader(r.Body, maxSubmitBytes+1)) // f rejects a body that is too large
 		if err != nil {
-			h.fail(w, r, invalid("read request body: %v", err))
-			return
+			return invalid("read request body: %v", err)
 		}
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		next.ServeHTTP(w, r)
+		return nil
 	})
 }
 

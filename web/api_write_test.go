@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
 )
@@ -100,7 +101,7 @@ func TestAPI_SlowBodyHoldsNoSlot(t *testing.T) {
 	if _, err := client.Write([]byte("{")); err != nil { // returns once the handler is reading
 		t.Fatal(err)
 	}
-	if n := len(h.actions); n != 0 {
+	if n := h.actions.Held(limit.Operator); n != 0 {
 		t.Errorf("%d slots are taken", n)
 	}
 	_ = client.Close()

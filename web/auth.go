@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -60,12 +61,23 @@ func readerOf(r *http.Request) api.Reader {
 	return who
 }
 
+// identify authenticates r and admits its connection. The returned request carries the user.
+func (h *Handler) identify(r *http.Request) (*http.Request, error) {
+	who, err := h.authorize(r)
+	if err != nil {
+		return r, err
+	}
+	user := limit.UserOf(who.Principal, who.Credential, who.Role)
+	ctx := limit.WithUser(context.WithValue(r.Context(), readerKey{}, who), user)
+	return r.WithContext(ctx), limit.AdmitHTTP(ctx, user)
+}
+
 // admit wraps next with authentication. Browsers get the login form on failure.
 func (h *Handler) admit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		who, err := h.authorize(r)
+		r, err := h.identify(r)
 		if err == nil {
-			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), readerKey{}, who)))
+			next.ServeHTTP(w, r)
 			return
 		}
 		code := statusOf(err)

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/retry"
 )
 
@@ -12,14 +13,13 @@ import (
 // carry no content; the browser refetches the page. The stream is closed if the client is too slow
 // or its credentials are no longer valid.
 func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
-	select {
-	case h.viewers <- struct{}{}:
-		defer func() { <-h.viewers }()
-	default:
+	release, err := h.viewers.Take(limit.UserFrom(r.Context()), 1)
+	if err != nil {
 		w.Header().Set("Retry-After", "30")
-		plain(w, http.StatusServiceUnavailable, fmt.Sprintf("too many event streams (limit %d)", maxViewers))
+		plain(w, http.StatusServiceUnavailable, err.Error())
 		return
 	}
+	defer release()
 	wake, stop := h.cfg.Source.Watch()
 	defer stop()
 	w.Header().Set("Content-Type", "text/event-stream")

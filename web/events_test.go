@@ -2,6 +2,7 @@ package web
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"net"
 	"net/http"
@@ -12,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/limit"
+	"github.com/hearthd/hearth/model"
 )
 
 // viewer opens an in-memory event stream.
@@ -97,9 +100,9 @@ func TestEvents_ClosedOnTokenExpiry(t *testing.T) {
 		h := handlerOf(newFake(), func(c *Config) { c.Gate = expiringGate{until: time.Now().Add(time.Minute)} })
 		viewer(t.Context(), t, h)
 		time.Sleep(59 * time.Second)
-		before := len(h.viewers)
+		before := h.viewers.Held(limit.Unverified)
 		time.Sleep(3 * time.Second)
-		if after := len(h.viewers); before != 1 || after != 0 {
+		if after := h.viewers.Held(limit.Unverified); before != 1 || after != 0 {
 			t.Errorf("%d viewers before token expiry and %d after, want 1 and 0", before, after)
 		}
 	})
@@ -163,8 +166,8 @@ func TestEvents_DisconnectFreesSlot(t *testing.T) {
 	if err != nil || !strings.Contains(line, "200") {
 		t.Fatalf("%q, %v", line, err)
 	}
-	if len(h.viewers) != 1 {
-		t.Errorf("%d viewers, want one", len(h.viewers))
+	if h.viewers.Held(limit.Operator) != 1 {
+		t.Errorf("%d viewers, want one", h.viewers.Held(limit.Operator))
 	}
 	if err := c.Close(); err != nil {
 		t.Fatal(err)
@@ -172,7 +175,7 @@ func TestEvents_DisconnectFreesSlot(t *testing.T) {
 	deadline := time.After(10 * time.Second)
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for len(h.viewers) > 0 {
+	for h.viewers.Held(limit.Operator) > 0 {
 		s.change(func(*Snapshot) {})
 		select {
 		case <-tick.C:
@@ -180,4 +183,27 @@ func TestEvents_DisconnectFreesSlot(t *testing.T) {
 			t.Fatal("slot was not released after disconnect")
 		}
 	}
+}
+
+// nameGate admits each token as a viewer of that name, and requests without one as bob.
+type nameGate struct{ tokenGate }
+
+func (nameGate) Admit(_ *http.Request, token string) (api.Reader, error) {
+	return api.Reader{Principal: cmp.Or(token, "bob"), Credential: "token", Role: model.RoleViewer}, nil
+}
+
+func TestEvents_OneUserCannotTakeAll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := handlerOf(newFake(), func(c *Config) { c.Gate = nameGate{} })
+		for range maxViewers {
+			viewer(t.Context(), t, h)
+		}
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		w := request(h, http.MethodGet, "/events", header("Authorization", "Bearer ann"), func(r *http.Request) { *r = *r.WithContext(ctx) })
+		if w.Code != http.StatusOK {
+			t.Errorf("another user got %d %q", w.Code, w.Body)
+		}
+	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 )
@@ -38,28 +39,32 @@ type Config struct {
 	// Secure is set if the listener uses TLS. It affects links and cookies.
 	Secure bool
 	Logger hclog.Logger
+	// Limited is told when a limit refuses a request.
+	Limited limit.Observer
 }
 
 // Handler serves a master's web UI, JSON API, metrics and health checks.
 type Handler struct {
-	cfg      Config
-	pages    func() map[string]*template.Template // parsed on first use
-	static   staticFiles
-	mux      *http.ServeMux
-	requests chan struct{} // semaphore for regular requests
-	viewers  chan struct{} // semaphore for event streams
-	logs     chan struct{} // semaphore for log reads
-	actions  chan struct{} // semaphore for Actions
-	follows  chan struct{} // semaphore for log streams
-	proxied  chan struct{} // semaphore for proxied requests
+	cfg    Config
+	pages  func() map[string]*template.Template // parsed on first use
+	static staticFiles
+	mux    *http.ServeMux
+
+	requests, scrapes, viewers, logs, follows, bodies, actions, proxied *limit.Pool
 }
 
 // New returns a Handler for cfg.
 func New(cfg Config) *Handler {
 	h := &Handler{
 		cfg: cfg, static: loadStatic(),
-		requests: make(chan struct{}, maxRequests), viewers: make(chan struct{}, maxViewers), logs: make(chan struct{}, maxLogReads),
-		actions: make(chan struct{}, maxActions), follows: make(chan struct{}, maxLogStreams), proxied: make(chan struct{}, maxProxied),
+		requests: limit.NewPool("HTTP requests", maxRequests, cfg.Limited),
+		scrapes:  limit.NewPool("scrapes", maxScrapes, cfg.Limited),
+		viewers:  limit.NewPool("event streams", maxViewers, cfg.Limited),
+		logs:     limit.NewPool("HTTP log reads", maxLogReads, cfg.Limited),
+		follows:  limit.NewPool("HTTP log streams", maxLogStreams, cfg.Limited),
+		bodies:   limit.NewPool("HTTP request bodies", maxBodies, cfg.Limited),
+		actions:  limit.NewPool("HTTP changes", maxActions, cfg.Limited),
+		proxied:  limit.NewPool("proxied requests", maxProxied, cfg.Limited),
 	}
 	h.pages = sync.OnceValue(func() map[string]*template.Template { return loadPages(h.static, cfg.Secure, cfg.Proxy != nil) })
 	h.mux = http.NewServeMux()
@@ -133,7 +138,7 @@ func (h *Handler) registerProtected() {
 	h.mux.Handle("GET /v1/logs/{app}/{executor}/{stream}", h.admit(http.HandlerFunc(h.v1Logs)))
 	h.mux.Handle("GET /events", h.admit(http.HandlerFunc(h.events)))
 	if h.cfg.Metrics != nil {
-		h.mux.Handle("GET /metrics", h.admit(h.bounded(func(w http.ResponseWriter, r *http.Request) error {
+		h.mux.Handle("GET /metrics", h.admit(h.limited(h.scrapes, func(w http.ResponseWriter, r *http.Request) error {
 			h.cfg.Metrics.ServeHTTP(w, r)
 			return nil
 		})))
@@ -162,18 +167,18 @@ func (h *Handler) bounded(f func(http.ResponseWriter, *http.Request) error) http
 	return h.limited(h.requests, f)
 }
 
-func (h *Handler) limited(slots chan struct{}, f func(http.ResponseWriter, *http.Request) error) http.Handler {
+// limited runs f within the user's share of slots.
+func (h *Handler) limited(slots *limit.Pool, f func(http.ResponseWriter, *http.Request) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), maxRequestWait)
 		defer cancel()
-		select {
-		case slots <- struct{}{}:
-			defer func() { <-slots }()
-		case <-ctx.Done():
+		release, err := slots.Wait(ctx, limit.UserFrom(ctx))
+		if err != nil {
 			w.Header().Set("Retry-After", "5")
-			plain(w, http.StatusServiceUnavailable, fmt.Sprintf("server is busy: %d requests in flight", cap(slots)))
+			plain(w, http.StatusServiceUnavailable, err.Error())
 			return
 		}
+		defer release()
 		if err := f(w, r); err != nil {
 			h.fail(w, r, err)
 		}

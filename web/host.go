@@ -16,16 +16,21 @@ import (
 func RequireLocalHost(next http.Handler, advertise string) http.Handler {
 	machine, _ := os.Hostname() // the other names work without it
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+		local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 		host := strings.TrimSuffix(strings.ToLower((&url.URL{Host: r.Host}).Hostname()), ".")
 		known := strings.EqualFold(host, advertise) || strings.EqualFold(host, machine)
-		if r.TLS == nil && local != nil && local.IP.IsLoopback() && isDomain(host) && !known {
+		if r.TLS == nil && local != nil && isLoopback(local) && isDomain(host) && !known {
 			plain(w, http.StatusMisdirectedRequest, fmt.Sprintf(
 				"host %q is not a name of this machine: use http://%s, and make a reverse proxy send that address as the Host header", host, local))
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+func isLoopback(addr net.Addr) bool {
+	parsed, err := netip.ParseAddrPort(addr.String())
+	return err == nil && parsed.Addr().IsLoopback()
 }
 
 // isDomain reports whether an attacker could own host. Nobody can register a name without a dot, or

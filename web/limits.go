@@ -19,10 +19,13 @@ const (
 	maxLogReads = 16
 	// maxLogStreams limits concurrent requests for a whole log, which may last as long as its executor.
 	maxLogStreams = 256
+	// maxBodies limits the changes whose body is being read or waits for its turn.
+	maxBodies = 128
 	// maxActions limits concurrent changes, which wait for the leader.
 	maxActions = 16
 	// maxProxied limits concurrent requests to the UIs of Spark drivers.
 	maxProxied       = 64
+	maxProxiedHeader = 64 << 10
 	proxyDialTimeout = 3 * time.Second
 	// maxQuery is the maximum length of a filter value.
 	maxQuery = 128

@@ -26,6 +26,7 @@ import (
 // masterRegistry registers all metrics of a master.
 func masterRegistry(s *fakeSource, node func() Node) (*prometheus.Registry, *RPC, *Activity) {
 	reg := NewRegistry("master", "v1")
+	ObserveLimits(reg, hclog.NewNullLogger())
 	calls, activity := NewRPC(reg), NewActivity(reg)
 	RegisterCertificate(reg, func() (from, until time.Time) { return time.Time{}, time.Time{} })
 	RegisterCluster(reg, NewSnapshotCache(s.Snapshot), node, hclog.NewNullLogger())

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 )
@@ -49,6 +50,7 @@ func (h *Handler) registerProfiles() {
 				plain(w, statusOf(err), err.Error())
 				return
 			}
+			_ = limit.AdmitHTTP(r.Context(), limit.Operator) // never fails
 			// The client chooses how long a profile takes. Only test recorders have no deadline.
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 			next.ServeHTTP(w, r)

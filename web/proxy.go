@@ -91,12 +91,17 @@ func (h *Handler) IsolatedProxy() http.Handler {
 
 // serveProxy forwards a viewer's request to a driver. policy is the response's Content-Security-Policy.
 func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy string) {
+	r, err := h.identify(r)
+	if err != nil {
+		if errors.Is(err, model.ErrUnauthenticated) {
+			err = fmt.Errorf("%w (in a browser, log in to the master's web UI first)", err)
+		}
+		plain(w, statusOf(err), err.Error())
+		return
+	}
 	h.limited(h.proxied, func(w http.ResponseWriter, r *http.Request) error {
 		target, err := h.proxyTarget(r)
 		if err != nil {
-			if errors.Is(err, model.ErrUnauthenticated) {
-				err = fmt.Errorf("%w (in a browser, log in to the master's web UI first)", err)
-			}
 			plain(w, statusOf(err), err.Error())
 			return nil
 		}
@@ -104,7 +109,9 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy stri
 		defer cancel()
 		clear(w.Header()) // Spark's pages do not work under the web UI's policy
 		(&httputil.ReverseProxy{
-			Transport:      &http.Transport{DialContext: target.dial, DisableKeepAlives: true, DisableCompression: true},
+			Transport: &http.Transport{
+				DialContext: target.dial, DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: maxProxiedHeader,
+			},
 			Rewrite:        target.rewriteRequest,
 			ModifyResponse: func(resp *http.Response) error { return target.rewriteResponse(resp, policy) },
 			ErrorLog:       h.cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
@@ -128,17 +135,13 @@ type proxyTarget struct {
 
 // proxyTarget authorizes r and finds its driver.
 func (h *Handler) proxyTarget(r *http.Request) (proxyTarget, error) {
-	who, err := h.authorize(r)
-	if err != nil {
-		return proxyTarget{}, err
-	}
 	id, path := model.AppID(r.PathValue("id")), "/"+r.PathValue("path")
 	if h.cfg.Proxy.Port != "" && !readsOnly(r.Method, path) {
 		return proxyTarget{},
 			fmt.Errorf("%w: the reverse proxy is read-only on a cluster with TLS or tokens: "+
 				"use the driver's own UI, or kill the application", model.ErrRejected)
 	}
-	spec, err := h.cfg.Proxy.Spec(who, id)
+	spec, err := h.cfg.Proxy.Spec(readerOf(r), id)
 	if err != nil {
 		return proxyTarget{}, err
 	}

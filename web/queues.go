@@ -48,7 +48,7 @@ func sharePercent(share float64) int {
 	return int(max(math.Round(share*100), min(1, math.Ceil(share))))
 }
 
-// limit formats the limits of a queue or user. It returns "" if there are none.
-func limit(cores int, memoryMiB int64) string {
+// quotaText formats the limits of a queue or user. It returns "" if there are none.
+func quotaText(cores int, memoryMiB int64) string {
 	return amount(api.AmountView{Cores: cores, MemoryMiB: memoryMiB})
 }

@@ -2,12 +2,15 @@ package web
 
 import (
 	"net/http"
+	"sync"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
@@ -57,6 +60,26 @@ func RegisterCertificate(reg *prometheus.Registry, validity func() (from, until 
 			Name: "hearth_tls_certificate_not_after_timestamp_seconds", Help: "Expiry of the local certificate; 0 without TLS.",
 		}, func() float64 { _, until := validity(); return stamp(until) }),
 	)
+}
+
+// ObserveLimits returns an observer that counts refusals in reg, and logs one per limit and minute.
+func ObserveLimits(reg *prometheus.Registry, log hclog.Logger) limit.Observer {
+	refusals := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "hearth_limit_refusals_total", Help: "Requests refused and connections closed because a limit was reached.",
+	}, []string{"limit"})
+	reg.MustRegister(refusals)
+	refusals.WithLabelValues("gRPC connections") // export the family before the first refusal
+	var mu sync.Mutex
+	logged := map[string]time.Time{}
+	return func(name string, reason error) {
+		refusals.WithLabelValues(name).Inc()
+		mu.Lock()
+		defer mu.Unlock()
+		if time.Since(logged[name]) >= time.Minute {
+			logged[name] = time.Now()
+			log.Warn("limit reached", "err", reason)
+		}
+	}
 }
 
 // RPC records the rate, status and duration of served gRPC calls.

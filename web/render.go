@@ -87,7 +87,7 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 		"short":     func(id any) string { return short(fmt.Sprint(id)) },
 		"logs":      func(e api.ExecutorView, stream string) string { return LogPath(e.App, e.ID, stream) },
 		"share":     sharePercent,
-		"limit":     limit,
+		"limit":     quotaText,
 		"ownerpath": ownerPath,
 		"driverlog": func(d api.DriverView, stream string) string {
 			return LogPath(d.ID.Owner(), model.ExecutorID(d.Attempt), stream)

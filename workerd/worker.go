@@ -21,10 +21,12 @@ import (
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/lifecycle"
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/internal/unixsocket"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/web"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/fetch"
@@ -105,6 +107,8 @@ type parts struct {
 	supervisor *supervisorConn
 	grpcL      net.Listener
 	httpL      net.Listener
+	metrics    *metrics
+	limited    limit.Observer
 	gossip     *gossip.Gossip
 	offer      model.Offer
 	agent      *agent
@@ -155,7 +159,8 @@ func ignoreClosed(err error) error {
 // get SIGTERM and their kill grace to exit, and the leader commits LEFT, all within MaxStopTime. Then
 // gossip, the servers and the supervisor stop.
 func (w *Worker) Run(ctx context.Context) (err error) {
-	var p parts
+	p := parts{metrics: newMetrics(w.cfg.Version, w.deps.Certificate)}
+	p.limited = web.ObserveLimits(p.metrics.reg, w.log)
 	var taken []step
 	defer func() {
 		for _, s := range slices.Backward(taken) {
@@ -301,7 +306,7 @@ func (w *Worker) gossipOn(p *parts, port int) (err error) {
 	p.gossip, err = gossip.New(gossip.Config{
 		NodeID: string(p.id.ID), BindHost: w.cfg.Bind, BindPort: port, AdvertiseHost: w.cfg.Advertise,
 		Tags: w.tags(p), Join: w.cfg.Join, Keys: w.deps.GossipKeys, KeyringFile: filepath.Join(w.cfg.DataDir, keyringFile),
-		Logger: w.log.Named("gossip"), Transport: w.deps.Network,
+		Logger: w.log.Named("gossip"), Transport: w.deps.Network, Limited: p.limited,
 	})
 	if err != nil {
 		return err
@@ -390,7 +395,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		dataDir:    w.cfg.DataDir,
 		dirGuard:   hang.NewGuard(workDirTimeout),
 		dial:       w.dialTCP,
-		metrics:    newMetrics(w.cfg.Version, w.deps.Certificate),
+		metrics:    p.metrics,
 		cleanup:    cleanup,
 		calls:      make(chan func()),
 		requests:   make(chan wire.WorkerDown, maxDownQueue),
@@ -455,10 +460,10 @@ func (w *Worker) assemble(p *parts) {
 	p.agent.setTags = p.members.setIdentity
 	p.agent.addSeeds = p.members.gossip.AddSeeds
 	p.agent.reconnect = p.sessions.Reconnect
-	logs := workdir.NewLogReader(p.dir, p.agent.alive)
+	logs := workdir.NewLogReader(p.dir, p.agent.alive, p.limited)
 	p.server = rpc.NewServer(rpc.ServerConfig{
 		Listener: p.grpcL, TLS: w.deps.ServerTLS, Logger: w.log.Named("rpc"), Observe: p.agent.metrics.rpc.Observe,
-		Ready: func(ctx context.Context) bool { return p.agent.Ready(ctx) == nil },
+		Ready: func(ctx context.Context) bool { return p.agent.Ready(ctx) == nil }, Limited: p.limited,
 	}, rpc.Services{Worker: &service{agent: p.agent, logs: logs}})
 	p.controller = admin.NewControlServer(w.log.Named("control"), p.control, p.agent, w.deps.CheckSuccessor)
 	p.agent.metrics.watch(w.log, p.agent)
@@ -466,7 +471,7 @@ func (w *Worker) assemble(p *parts) {
 	p.web = admin.NewHTTPServer(admin.HTTPConfig{
 		Logger: w.log.Named("web"), Worker: p.agent, Logs: logs, Metrics: p.agent.metrics.handler(),
 		Masters: func() []string { return p.members.masterHTTPAddrs(p.masters.List()) },
-		TLS:     w.deps.HTTPTLS, CertOptional: w.cfg.HTTPCertOptional,
+		TLS:     w.deps.HTTPTLS, CertOptional: w.cfg.HTTPCertOptional, Limited: p.limited,
 		Advertise: w.cfg.Advertise, Hostname: p.offer.DisplayName(), Version: w.cfg.Version,
 	})
 }

@@ -95,7 +95,8 @@ func TestSimAudit_DenialReplicatesPromptly(t *testing.T) {
 			return nil
 		})
 		l := c.Master(0).View().Audit(1)[0]
-		if l.Action != "kill app" || l.Object != "app-20261130061500-0001" || l.From == "" || !strings.Contains(l.Reason, "token") {
+		// A master does not read the request of an unauthenticated caller.
+		if l.Action != "kill app" || l.Object != "" || l.From == "" || !strings.Contains(l.Reason, "token") {
 			t.Errorf("unexpected audit event %+v", l)
 		}
 	})

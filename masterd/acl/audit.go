@@ -22,9 +22,11 @@ import (
 const peerCallTimeout = 5 * time.Second
 
 // These limits bound the log writes that unauthorized callers can cause: one command of at most
-// auditKinds+1 events per pause. The pause grows to auditPauseMax while denials continue.
+// auditUsers+1 events per pause. The pause grows to auditPauseMax while denials continue.
 const (
-	auditKinds    = 32
+	auditKinds = 32
+	// Up to auditUsers, each authenticated user still gets one event, so that a flood hides nobody.
+	auditUsers    = 48
 	auditPause    = time.Second
 	auditPauseMax = time.Minute
 	// auditChanges limits queued events for authorized changes, which are not aggregated.
@@ -78,7 +80,8 @@ func (b *AuditQueue) addLocked(l model.AuditLine) {
 		known.Wall = min(known.Wall, l.Wall)
 		return
 	}
-	if len(b.denied) < auditKinds {
+	sameUser := func(k auditKind) bool { return k.credential != "" && k.principal == l.Principal }
+	if n := len(b.denied); n < auditKinds || n < auditUsers && l.Credential != "" && !slices.ContainsFunc(b.order, sameUser) {
 		b.denied[kind] = &l
 		b.order = append(b.order, kind)
 		return

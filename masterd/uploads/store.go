@@ -66,6 +66,9 @@ type reservation struct {
 // Store holds one master's copies of uploaded files. A file gets its name only once it is verified and
 // durable. It is safe for concurrent use.
 type Store struct {
+	// Shared lowers a quota that exceeds half of the room on the volume. Set it before the first Put.
+	Shared bool
+
 	dir   string
 	quota int64 // bytes per owner; 0 means no limit
 	log   hclog.Logger
@@ -238,6 +241,14 @@ func errNoSpace(size int64, v datadir.Space) error {
 // charge returns what a file counts against the quota.
 func (s *Store) charge(size int64) int64 { return max(size, s.quota/maxFiles) }
 
+// quotaOn returns the bytes that one owner may store on v, or 0 for no limit, and how to raise that.
+func (s *Store) quotaOn(v datadir.Space) (quota int64, fix string) {
+	if half := (s.Bytes() + v.FreeBytes - keepFree(v)) / 2; s.Shared && half > 0 && half < s.quota {
+		return half, "free space on the masters, where one user may fill half of the room"
+	}
+	return s.quota, "raise uploads.user_quota on the masters"
+}
+
 // reserve claims room for a file. It evicts idle files, least recently used first, but only if that
 // makes enough room.
 func (s *Store) reserve(key model.Upload, size int64) (*reservation, error) {
@@ -264,8 +275,9 @@ func (s *Store) reserve(key model.Upload, size int64) (*reservation, error) {
 		return nil, fmt.Errorf("%w: the master's volume has only %d free inodes: free some or change its uploads.dir", model.ErrTooLarge, v.FreeInodes)
 	}
 	var overQuota, overDisk int64
-	if s.quota > 0 {
-		overQuota = owned - s.quota
+	quota, fix := s.quotaOn(v)
+	if quota > 0 {
+		overQuota = owned - quota
 	}
 	if v.Bytes > 0 {
 		overDisk = needed + keepFree(v) - v.FreeBytes
@@ -274,8 +286,8 @@ func (s *Store) reserve(key model.Upload, size int64) (*reservation, error) {
 	switch {
 	case overQuota > 0:
 		return nil, fmt.Errorf("%w: a file of %d MiB exceeds the upload quota of user %q (%d MiB) by %d MiB: "+
-			"files count until an hour after their last use; wait, or raise uploads.user_quota on the masters",
-			model.ErrTooLarge, mib(size), key.Owner, mib(s.quota), mib(overQuota))
+			"files count until an hour after their last use; wait, or %s",
+			model.ErrTooLarge, mib(size), key.Owner, mib(quota), mib(overQuota), fix)
 	case overDisk > 0:
 		return nil, errNoSpace(size, v)
 	}

@@ -174,3 +174,11 @@ func TestStore_StopsIfTheVolumeFillsUp(t *testing.T) {
 	want(t, "put", put(s, "ann", "data"), model.ErrTooLarge)
 	wantFiles(t, s, 0, 0)
 }
+
+func TestStore_OneUserCannotFillSharedVolume(t *testing.T) {
+	s := testStore(t, 1000, 80) // 60 bytes of room
+	s.Shared = true
+	want(t, "half", put(s, "bob", strings.Repeat("x", 30)), nil)
+	want(t, "more", put(s, "bob", "y"), model.ErrTooLarge)
+	want(t, "another user", put(s, "ann", "y"), nil)
+}

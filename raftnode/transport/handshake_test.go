@@ -2,7 +2,6 @@ package transport
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"io"
 	"net"
@@ -13,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode/store"
 )
@@ -69,6 +69,7 @@ func streamPair(t *testing.T, a, b Identity) (*handshakeStream, *handshakeStream
 		if err != nil {
 			t.Fatal(err)
 		}
+		listener = limit.Listen(listener, limit.Port{Conns: maxInbound})
 		s := newHandshakeStream(NewTCPStream(listener, "", TLS{}), id, identity, log)
 		t.Cleanup(func() {
 			if err := s.Close(); err != nil {
@@ -146,27 +147,27 @@ func TestHandshake_IdleClientBlocksNoPeer(t *testing.T) {
 	}
 }
 
-func TestListener_LimitsConnections(t *testing.T) {
-	_, listener, _ := streamPair(t, ourCluster(), ourCluster())
-	var open []net.Conn
-	defer func() {
-		for _, conn := range open {
-			_ = conn.Close()
-		}
-	}()
-	for range maxInbound + 1 {
-		conn, err := net.Dial("tcp", listener.Addr().String())
+const maxInbound = 128
+
+func TestListener_SilentConnectionsDisplaceNoMaster(t *testing.T) {
+	dialer, listener, _ := streamPair(t, ourCluster(), ourCluster())
+	keep := func(conn net.Conn, err error) net.Conn {
+		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
-		open = append(open, conn)
+		t.Cleanup(func() { _ = conn.Close() })
+		return conn
 	}
-	last := open[maxInbound]
-	if err := last.SetReadDeadline(time.Now().Add(2 * time.Second)); err != nil {
-		t.Fatal(err)
+	addr := listener.Addr().String()
+	keep(dialer.Dial(Route("m2", addr), dialTimeout))
+	established := keep(listener.Accept())
+	for range 2 * maxInbound {
+		keep(net.Dial("tcp", addr))
 	}
-	if _, err := last.Read(make([]byte, 1)); err == nil || errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("the connection over the limit: got %v, want it closed", err)
+	keep(dialer.Dial(Route("m2", addr), dialTimeout))
+	if _, err := established.Write([]byte{0}); err != nil {
+		t.Errorf("the connection from before the flood: %v", err)
 	}
 }
 

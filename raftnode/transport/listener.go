@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
@@ -23,8 +24,6 @@ const (
 	helloTimeout = 5 * time.Second
 	// dialTimeout includes the TLS handshake.
 	dialTimeout = 5 * time.Second
-	// maxInbound bounds inbound connections, including those still in the handshake.
-	maxInbound = 128
 )
 
 // handshakeStream is a raft.StreamLayer that performs the identity handshake on every connection.
@@ -46,7 +45,6 @@ type handshakeStream struct {
 	mu           sync.Mutex
 	closed       bool
 	conns        map[*trackedConn]struct{}
-	inbound      int
 	links        map[model.MasterID]int                 // established inbound connections per peer
 	onLink       func(peer model.MasterID, opened bool) // called with mu held
 	linksChanged chan struct{}                          // closed and replaced when links changes
@@ -96,7 +94,7 @@ func (s *handshakeStream) acceptLoop() {
 func (s *handshakeStream) admit(conn net.Conn) {
 	tracked := s.track(conn, true)
 	if tracked == nil {
-		_ = conn.Close() // over the limit, or closing
+		_ = conn.Close() // the stream is closing
 		return
 	}
 	s.tasks.Go(func() {
@@ -137,6 +135,7 @@ func (s *handshakeStream) acceptHandshake(conn *trackedConn) error {
 	if rejection != nil {
 		return fmt.Errorf("master %s: %w", theirs.From, rejection)
 	}
+	_ = limit.ConnOf(conn.LocalAddr()).Admit(limit.Operator) // never fails
 	s.link(conn, theirs.From)
 	return conn.SetDeadline(time.Time{})
 }
@@ -244,18 +243,15 @@ func (s *handshakeStream) Close() error {
 	return nil
 }
 
-// track registers a connection. It returns nil if the stream is closed or at its limit.
+// track registers a connection. It returns nil if the stream is closed.
 func (s *handshakeStream) track(conn net.Conn, inbound bool) *trackedConn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || (inbound && s.inbound >= maxInbound) {
+	if s.closed {
 		return nil
 	}
 	tracked := &trackedConn{Conn: conn, owner: s, inbound: inbound}
 	s.conns[tracked] = struct{}{}
-	if inbound {
-		s.inbound++
-	}
 	return tracked
 }
 
@@ -266,9 +262,6 @@ func (s *handshakeStream) untrack(conn *trackedConn) {
 		return
 	}
 	delete(s.conns, conn)
-	if conn.inbound {
-		s.inbound--
-	}
 	s.unlinkLocked(conn)
 }
 

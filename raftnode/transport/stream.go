@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/tlsconf"
 )
 
@@ -44,7 +45,7 @@ func (advertised) Network() string  { return "tcp" }
 func (a advertised) String() string { return string(a) }
 
 // NewStream builds a StreamLayer. advertise is the host:port that other masters dial, and defaults
-// to the listener's address.
+// to the listener's address. listener should come from limit.Listen.
 func NewStream(listener net.Listener, dial DialFunc, advertise string, secure TLS) StreamLayer {
 	secure.Server, secure.Client = tlsconf.Only(secure.Server, tlsconf.RoleMaster), tlsconf.Only(secure.Client, tlsconf.RoleMaster)
 	s := &stream{Listener: listener, dial: dial, advertise: listener.Addr(), tls: secure}
@@ -70,7 +71,7 @@ func (s *stream) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if tcp, ok := conn.(*net.TCPConn); ok {
+	if tcp, ok := limit.TCP(conn); ok {
 		// Without keepalives the connection still works; a vanished peer is only detected later.
 		_ = tcp.SetKeepAliveConfig(keepAlive())
 	}

@@ -139,9 +139,9 @@ var (
 	errSpoofed   = fmt.Errorf("%w: only masters may forward calls", model.ErrRejected)
 )
 
-// Authorize authenticates the caller of the named gRPC method and applies r. It audits denials. The
-// returned context carries the Caller.
-func (a Authorizer) Authorize(ctx context.Context, name string, r Rule, req any) (context.Context, error) {
+// Authorize authenticates the caller of the named gRPC method and applies r. The returned context
+// carries the Caller, after an error too, for the audit log.
+func (a Authorizer) Authorize(ctx context.Context, name string, r Rule) (context.Context, error) {
 	caller, err := a.identify(ctx, r)
 	if err == nil && Header(ctx, HeaderGateway) != "" {
 		caller, err = behindGateway(ctx, caller)
@@ -149,13 +149,7 @@ func (a Authorizer) Authorize(ctx context.Context, name string, r Rule, req any)
 	if err == nil {
 		caller, err = a.Admit(ctx, name, r, caller)
 	}
-	if err != nil {
-		if IsDenial(err) {
-			a.Audit(caller, name, req, err)
-		}
-		return ctx, err
-	}
-	return context.WithValue(ctx, callerKey{}, caller), nil
+	return context.WithValue(ctx, callerKey{}, caller), err
 }
 
 // identify authenticates the peer. Over TLS, only a master may assert another caller's identity.

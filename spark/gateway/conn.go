@@ -8,8 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/auth"
 	"github.com/hearthd/hearth/spark/frame"
@@ -37,6 +36,7 @@ var (
 type conn struct {
 	nc     net.Conn
 	auth   auth.Peer
+	user   limit.User
 	dialed bool
 	closed chan struct{} // closed once every received message has been handled
 
@@ -88,19 +88,12 @@ func open(ctx context.Context, nc net.Conn, handshake func(net.Conn) (net.Conn, 
 
 // keepAlive makes the kernel close nc after unreachableAfter, whether or not it has data in flight.
 func keepAlive(nc net.Conn) error {
-	tcp, ok := nc.(*net.TCPConn)
+	tcp, ok := limit.TCP(nc)
 	if !ok {
 		return nil
 	}
-	raw, err := tcp.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var optErr error
-	err = raw.Control(func(fd uintptr) {
-		optErr = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(unreachableAfter.Milliseconds()))
-	})
-	return errors.Join(err, optErr, tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAliveInterval, Interval: keepAliveInterval}))
+	return errors.Join(limit.SetAckTimeout(tcp, unreachableAfter),
+		tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAliveInterval, Interval: keepAliveInterval}))
 }
 
 // hostOf returns the IP address of nc's peer.

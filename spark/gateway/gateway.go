@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/auth"
@@ -20,7 +21,6 @@ import (
 )
 
 const (
-	maxConns = 8192 // inbound; a driver has one to each master
 	// scanInterval is how often the gateway looks for applications that registered elsewhere.
 	scanInterval = 500 * time.Millisecond
 	// acceptPause follows a failed Accept, such as when file descriptors are exhausted.
@@ -29,7 +29,7 @@ const (
 
 // Config configures a Gateway.
 type Config struct {
-	// Listener accepts Spark RPC connections. Run closes it.
+	// Listener accepts Spark RPC connections, and should come from limit.Listen. Run closes it.
 	Listener net.Listener
 	// Address is the listener's advertised address.
 	Address message.Address
@@ -53,6 +53,8 @@ type Config struct {
 	Drivers submit.Service
 	REST    REST
 	Log     hclog.Logger
+	// Limited is told when a limit closes a connection.
+	Limited limit.Observer
 }
 
 // Gateway serves Spark's RPC protocol on one master.
@@ -63,13 +65,19 @@ type Gateway struct {
 	ctx   context.Context //nolint:containedctx // see above
 	tasks sync.WaitGroup
 
+	drivers, buffered *limit.Pool
+
 	mu    sync.Mutex
 	links map[model.AppID]*link
 }
 
 // New returns a gateway. Call Run once.
 func New(cfg Config) *Gateway {
-	return &Gateway{cfg: cfg, links: map[model.AppID]*link{}}
+	return &Gateway{
+		cfg: cfg, links: map[model.AppID]*link{},
+		drivers:  limit.NewPool("Spark drivers", maxDrivers(), cfg.Limited),
+		buffered: limit.NewPool("Spark frame bytes", maxBufferedBytes, cfg.Limited),
+	}
 }
 
 // Run serves until ctx is canceled, then closes all connections. Applications keep running, and
@@ -96,7 +104,6 @@ func (g *Gateway) Run(ctx context.Context) (err error) {
 
 func (g *Gateway) accept(ctx context.Context, l net.Listener, serve func(context.Context, net.Conn)) error {
 	context.AfterFunc(ctx, func() { _ = l.Close() }) // unblocks Accept
-	slots := make(chan struct{}, maxConns)
 	for {
 		nc, err := l.Accept()
 		switch {
@@ -109,16 +116,7 @@ func (g *Gateway) accept(ctx context.Context, l net.Listener, serve func(context
 			sleep(ctx, acceptPause)
 			continue
 		}
-		select {
-		case slots <- struct{}{}:
-			g.tasks.Go(func() {
-				defer func() { <-slots }()
-				serve(ctx, nc)
-			})
-		default:
-			g.cfg.Log.Warn("too many Spark connections; closing a new one", "peer", nc.RemoteAddr().String(), "limit", maxConns)
-			_ = nc.Close()
-		}
+		g.tasks.Go(func() { serve(ctx, nc) })
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/rpc/auth"
 )
 
@@ -77,11 +78,11 @@ func (g *Gateway) serveHTTP(ctx context.Context, nc net.Conn, h http.Handler) {
 		Handler: h, ReadTimeout: httpTimeout, WriteTimeout: httpTimeout, MaxHeaderBytes: maxHeaderBytes,
 		ErrorLog:    g.cfg.Log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 		BaseContext: func(net.Listener) context.Context { return auth.WithOrigin(ctx, hostOf(nc)) },
-		ConnState: func(_ net.Conn, state http.ConnState) {
+		ConnState: limit.ConnState(func(_ net.Conn, state http.ConnState) {
 			if state == http.StateClosed {
 				close(closed)
 			}
-		},
+		}),
 	}
 	_ = srv.Serve(&oneConn{conn: nc}) // returns as soon as it has started serving nc
 	<-closed

@@ -23,6 +23,8 @@ type Secrets interface {
 	SparkSecret(credential string) model.Secret
 	// AwaitSparkSecret returns a credential's own secret, even if connections need none.
 	AwaitSparkSecret(ctx context.Context, credential string) (model.Secret, error)
+	// SparkUser returns the user that a secret identifies.
+	SparkUser(ctx context.Context, secret model.Secret) (string, error)
 	// Revoked reports whether a credential is a revoked token.
 	Revoked(credential string) bool
 }

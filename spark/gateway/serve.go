@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"strconv"
 	"time"
 
@@ -31,6 +32,12 @@ func (g *Gateway) serve(ctx context.Context, c *conn) {
 	defer close(c.closed)
 	defer cancel()
 	context.AfterFunc(ctx, c.close)
+	release, err := g.admit(ctx, c)
+	if err != nil {
+		c.refuse(err)
+		return
+	}
+	defer release()
 	g.tasks.Go(func() { g.closeIfRevoked(ctx, c) })
 	// A handler can wait for a reply from the peer, which may first send another message.
 	messages := make(chan frame.Frame, 1)
@@ -55,7 +62,7 @@ func (g *Gateway) serve(ctx context.Context, c *conn) {
 func (g *Gateway) read(ctx context.Context, c *conn, messages chan<- frame.Frame) {
 	defer close(messages)
 	for {
-		f, err := frame.Read(c.nc, maxFrameBytes)
+		f, err := g.readFrame(c)
 		if err != nil {
 			g.logClosed(c.nc.RemoteAddr(), err)
 			return
@@ -73,7 +80,8 @@ func (g *Gateway) read(ctx context.Context, c *conn, messages chan<- frame.Frame
 }
 
 func (g *Gateway) logClosed(addr net.Addr, err error) {
-	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, unix.ECONNRESET) {
+	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, unix.ECONNRESET) ||
+		errors.Is(err, os.ErrDeadlineExceeded) {
 		return
 	}
 	g.cfg.Log.Warn("closing Spark connection", "peer", addr.String(), "err", err)

@@ -2,12 +2,14 @@ package rest
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
 
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/submit"
 )
@@ -27,6 +29,9 @@ type Handler struct {
 	Ready func() bool
 	// BySubmissionID limits the API to status and kill requests that name a model.SubmissionID.
 	BySubmissionID bool
+	// User, if set, verifies a token or Spark secret in the local replica, and returns the holder of its
+	// share of the connections.
+	User func(ctx context.Context, token model.Secret) (limit.User, error)
 }
 
 // ServeHTTP implements http.Handler.
@@ -62,6 +67,9 @@ func (h Handler) route(r *http.Request) response {
 	if (action == "status" || action == "kill") && id == "" {
 		return errorResponse(http.StatusBadRequest, fmt.Sprintf("The submission ID is missing; use /v1/submissions/%s/ID.", action))
 	}
+	if r.ContentLength == 0 {
+		h.admit(r, bearer(r))
+	}
 	switch r.Method + " " + collection + "/" + action {
 	case "POST submissions/create":
 		return h.create(r)
@@ -87,6 +95,18 @@ func (h Handler) route(r *http.Request) response {
 	return errorResponse(http.StatusBadRequest, "Unknown request; under /v1/submissions, use POST create, kill/ID or killall, or GET status/ID or readyz.")
 }
 
+// admit protects a complete request from eviction while it waits for the leader. Until then its body
+// counts as anonymous, because spark-submit's credential is in the body. A request that is not admitted
+// still goes to the leader, which decides and audits it.
+func (h Handler) admit(r *http.Request, token model.Secret) {
+	if h.User == nil || token == "" {
+		return
+	}
+	if user, err := h.User(r.Context(), token); err == nil {
+		_ = limit.AdmitHTTP(r.Context(), user) // see above
+	}
+}
+
 func (h Handler) create(r *http.Request) response {
 	body, err := io.ReadAll(r.Body)
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
@@ -98,7 +118,9 @@ func (h Handler) create(r *http.Request) response {
 	if err != nil {
 		return failure(err)
 	}
-	id, message, err := h.Service.Submit(r.Context(), cmp.Or(bearer(r), req.OwnSecret()), "", req)
+	token := cmp.Or(bearer(r), req.OwnSecret())
+	h.admit(r, token)
+	id, message, err := h.Service.Submit(r.Context(), token, "", req)
 	if err != nil {
 		return failure(err)
 	}

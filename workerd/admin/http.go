@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc/auth"
@@ -27,6 +28,8 @@ import (
 
 const (
 	httpHeaderTimeout = 5 * time.Second
+	httpTimeout       = 30 * time.Second // to read a request, and to write a response or a chunk of a log
+	httpShare         = 32               // the port gets this fraction of the open files
 	httpIdleTimeout   = time.Minute
 	maxHTTPHeader     = 16 << 10
 	shutdownTimeout   = 2 * time.Second
@@ -58,6 +61,7 @@ type HTTPConfig struct {
 	Advertise    string          // the host that others dial
 	Hostname     string
 	Version      string
+	Limited      limit.Observer
 }
 
 // HTTPServer serves the worker's web UI, health checks, status, metrics and executor logs.
@@ -66,12 +70,14 @@ type HTTPServer struct {
 	worker StatusSource
 	logs   LogSource
 	server *http.Server
+	port   limit.Port
 }
 
 // NewHTTPServer returns a server that is started with Run.
 func NewHTTPServer(cfg HTTPConfig) *HTTPServer {
 	log, conf := cfg.Logger, cfg.TLS
 	w := &HTTPServer{log: log, worker: cfg.Worker, logs: cfg.Logs}
+	w.port = limit.Port{Name: "HTTP", Conns: limit.OpenFiles() / httpShare, Observe: cfg.Limited}
 	mux := http.NewServeMux()
 	pages := web.NewWorkerPages(func(ctx context.Context) (web.WorkerSelf, error) { return w.self(ctx, cfg.Hostname, cfg.Version) }, conf != nil, log)
 	mux.Handle("GET /{$}", w.private(model.RoleViewer, pages.ServeHTTP))
@@ -93,7 +99,8 @@ func NewHTTPServer(cfg HTTPConfig) *HTTPServer {
 	w.server = &http.Server{
 		Handler: web.RequireLocalHost(outer, cfg.Advertise), TLSConfig: tlsconf.Optional(conf),
 		ReadHeaderTimeout: httpHeaderTimeout, IdleTimeout: httpIdleTimeout, MaxHeaderBytes: maxHTTPHeader,
-		ConnState: tlsconf.NewRejectionLog(log).ConnState,
+		ReadTimeout: httpTimeout, WriteTimeout: httpTimeout,
+		ConnState: limit.ConnState(tlsconf.NewRejectionLog(log).ConnState),
 		ErrorLog:  log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	return w
@@ -137,6 +144,9 @@ func requireRole(role model.Role, next http.HandlerFunc, open func() bool, hint 
 		case c.CertRole != tlsconf.RoleMaster && !open():
 			respond(rw, http.StatusForbidden, "workers cannot verify access tokens; "+hint(r))
 		default:
+			if role == model.RoleOperator { // logs and profiles take long; the other pages can stay anonymous
+				_ = limit.AdmitHTTP(r.Context(), limit.Operator) // never fails
+			}
 			next(rw, r)
 		}
 	}
@@ -182,6 +192,7 @@ func (w *HTTPServer) self(ctx context.Context, hostname, version string) (web.Wo
 
 // Run serves on l until ctx is canceled.
 func (w *HTTPServer) Run(ctx context.Context, l net.Listener) error {
+	l = limit.Listen(l, w.port)
 	if w.server.TLSConfig != nil {
 		l = tls.NewListener(l, w.server.TLSConfig)
 	}
@@ -255,9 +266,12 @@ func (w *HTTPServer) readLog(rw http.ResponseWriter, r *http.Request) {
 	rw.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	rw.Header().Set("X-Content-Type-Options", "nosniff")
 	flush := http.NewResponseController(rw)
+	extend := func() { _ = flush.SetWriteDeadline(time.Now().Add(httpTimeout)) } // test recorders have none
+	defer extend()
 	begun := false
 	err = w.logs.Read(r.Context(), req, func(c api.LogChunk) error {
 		begun = true
+		extend()
 		if _, err := rw.Write(c.Data); err != nil {
 			return err
 		}

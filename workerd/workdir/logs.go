@@ -16,34 +16,34 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/supervisor/logfile"
 )
 
 const (
-	maxLogReaders      = 64
+	maxLogReaders      = 160 // 70 for one user
 	maxRotatedSegments = 100
 	followPoll         = 100 * time.Millisecond
 )
-
-var errTooManyReaders = fmt.Errorf("too many concurrent log readers (limit %d): %w", maxLogReaders, model.ErrUnavailable)
 
 // LogReader reads the output of executors. Safe for concurrent use.
 type LogReader struct {
 	dir   *Dir
 	alive func(context.Context, model.ExecutorRef) bool // whether the executor may still write
-	slots chan struct{}                                 // one per log being read
+	slots *limit.Pool                                   // one per log being read
 }
 
 // NewLogReader returns a reader for the logs in dir. alive reports whether an executor may still
 // write to its logs.
-func NewLogReader(dir *Dir, alive func(context.Context, model.ExecutorRef) bool) *LogReader {
-	return &LogReader{dir: dir, alive: alive, slots: make(chan struct{}, maxLogReaders)}
+func NewLogReader(dir *Dir, alive func(context.Context, model.ExecutorRef) bool, limited limit.Observer) *LogReader {
+	return &LogReader{dir: dir, alive: alive, slots: limit.NewPool("log streams", maxLogReaders, limited)}
 }
 
 // Read streams a log to send. Offsets are relative to the oldest byte retained when the call
-// starts. With Follow, they keep increasing across rotations.
+// starts. With Follow, they keep increasing across rotations. The stream counts against the share of
+// limit.UserFrom(ctx).
 func (l *LogReader) Read(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
 	rel, err := RefPath(req.Ref)
 	if err != nil {
@@ -52,12 +52,11 @@ func (l *LogReader) Read(ctx context.Context, req api.LogRequest, send func(api.
 	if req.Stream != api.LogStdout && req.Stream != api.LogStderr {
 		return fmt.Errorf("read log of %s: stream %q: %w", req.Ref, req.Stream, model.ErrInvalid)
 	}
-	select {
-	case l.slots <- struct{}{}:
-		defer func() { <-l.slots }()
-	default:
-		return errTooManyReaders
+	release, err := l.slots.Take(limit.UserFrom(ctx), 1)
+	if err != nil {
+		return err
 	}
+	defer release()
 	alive := func() bool { return l.alive(ctx, req.Ref) }
 	t := &tail{root: l.dir.root(), path: rel + "/" + string(req.Stream), send: send, alive: alive}
 	defer t.close()

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/reconcile"
@@ -45,7 +46,7 @@ func dead(context.Context, model.ExecutorRef) bool { return false }
 func TestLogReader_OffsetsAcrossSegments(t *testing.T) {
 	w := testWorkDir(t)
 	logFiles(t, w, map[string]string{"stdout": "ghi", "stdout.1": "def", "stdout.2": "abc", "stderr": ""})
-	l := NewLogReader(w, dead)
+	l := NewLogReader(w, dead, nil)
 	for _, c := range []struct {
 		stream api.LogStream
 		offset int64
@@ -84,7 +85,7 @@ func TestLogReader_ReportsTruncation(t *testing.T) {
 	logFiles(t, w, map[string]string{"stdout": "new", "stdout-truncated": "", "stderr": "all"})
 	for stream, want := range map[api.LogStream]bool{api.LogStdout: true, api.LogStderr: false} {
 		got := false
-		err := NewLogReader(w, dead).Read(t.Context(), api.LogRequest{Ref: ref(0), Stream: stream}, func(c api.LogChunk) error {
+		err := NewLogReader(w, dead, nil).Read(t.Context(), api.LogRequest{Ref: ref(0), Stream: stream}, func(c api.LogChunk) error {
 			got = c.Truncated
 			return nil
 		})
@@ -107,7 +108,7 @@ func TestLogReader_RejectsOtherFiles(t *testing.T) {
 	if err := unix.Mkfifo(filepath.Join(dir, "stderr"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	l := NewLogReader(w, dead)
+	l := NewLogReader(w, dead, nil)
 	for name, req := range map[string]api.LogRequest{
 		"another file":                  {Ref: ref(0), Stream: ".hearth-secret"},
 		"a path in the stream":          {Ref: ref(0), Stream: "../../x"},
@@ -133,7 +134,7 @@ func TestLogReader_FollowsRotation(t *testing.T) {
 	path := filepath.Join(dir, "stdout")
 	var alive atomic.Bool
 	alive.Store(true)
-	l := NewLogReader(w, func(context.Context, model.ExecutorRef) bool { return alive.Load() })
+	l := NewLogReader(w, func(context.Context, model.ExecutorRef) bool { return alive.Load() }, nil)
 	seen := make(chan string, 1024)
 	done := make(chan error, 1)
 	go func() {
@@ -195,7 +196,7 @@ func TestLogReader_FollowsRotation(t *testing.T) {
 func TestLogReader_StopsWithClient(t *testing.T) {
 	w := testWorkDir(t)
 	logFiles(t, w, map[string]string{"stdout": "x"})
-	l := NewLogReader(w, func(context.Context, model.ExecutorRef) bool { return true })
+	l := NewLogReader(w, func(context.Context, model.ExecutorRef) bool { return true }, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	err := l.Read(ctx, api.LogRequest{Ref: ref(0), Stream: api.LogStdout, Follow: true}, func(api.LogChunk) error {
 		cancel()
@@ -214,9 +215,9 @@ func TestLogReader_StopsWithClient(t *testing.T) {
 func TestLogReader_LimitsConcurrency(t *testing.T) {
 	w := testWorkDir(t)
 	logFiles(t, w, map[string]string{"stdout": "x"})
-	l := NewLogReader(w, dead)
-	for range maxLogReaders {
-		l.slots <- struct{}{}
+	l := NewLogReader(w, dead, nil)
+	if _, err := l.slots.Take(limit.Operator, maxLogReaders); err != nil {
+		t.Fatal(err)
 	}
 	err := l.Read(t.Context(), api.LogRequest{Ref: ref(0), Stream: api.LogStdout}, func(api.LogChunk) error { return nil })
 	if !errors.Is(err, model.ErrUnavailable) {

@@ -176,7 +176,7 @@ func TestMetrics_MatchDocs(t *testing.T) {
 				t.Errorf("%s exports %s as %s; the docs have %q", n.Name, name, kind, documented[name])
 			}
 		}
-		both := regexp.MustCompile(`^hearth_(build|rpc|tls)_`)
+		both := regexp.MustCompile(`^hearth_(build|limit|rpc|tls)_`)
 		for name := range documented {
 			if own := strings.HasPrefix(name, "hearth_worker_"); (own == worker || both.MatchString(name)) && have[name] == "" {
 				t.Errorf("%s does not export %s", n.Name, name)

@@ -18,7 +18,7 @@ import (
 const (
 	// followPause limits how often a follower fetches the list of executors.
 	followPause = 100 * time.Millisecond
-	// followPerWorker limits the executors that are followed on one worker, which serves 64 streams.
+	// followPerWorker limits the executors that are followed on one worker, which serves a user 70 streams.
 	followPerWorker = 16
 	// followEvicted limits the concurrent reads from executors whose worker is unknown.
 	followEvicted = 4

@@ -1,0 +1,134 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"math/rand"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/limit"
+	"github.com/hearthd/hearth/model"
+	pb "github.com/hearthd/hearth/proto/cluster/v1"
+	"github.com/hearthd/hearth/test/simnet"
+)
+
+// guarded serves f on a simulated network, and returns a function that connects with a role's token.
+func guarded(t *testing.T, f *fakeServices) (s *Server, as func(role string) *Conn) {
+	t.Helper()
+	host := simnet.New(rand.New(rand.NewSource(1))).Host("m")
+	lis, err := host.Listen(":7070")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, _ = serve(t, ServerConfig{Listener: lis, Access: newFakePolicy(t, true)}, allServices(f))
+	return s, func(role string) *Conn {
+		return dial(t, "127.0.0.1:7070", DialConfig{Dial: host.Dial, Token: bearerFor(t, role)})
+	}
+}
+
+// withhold opens a call and never sends its request. wait returns the server's error.
+func withhold(t *testing.T, c *Conn, method string) (wait func() error) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*messageTimeout)
+	t.Cleanup(cancel)
+	stream, err := c.cc.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, method)
+	if err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(10 * time.Millisecond) // beyond the latency of the network
+	return func() error { return fromStatus(stream.RecvMsg(&pb.Empty{})) }
+}
+
+func TestAdmit_AuthenticatesBeforeReading(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, as := guarded(t, &fakeServices{})
+		if err := withhold(t, as("eve"), pb.Cluster_RegisterApp_FullMethodName)(); !errors.Is(err, model.ErrUnauthenticated) {
+			t.Errorf("got %v, want ErrUnauthenticated", err)
+		}
+	})
+}
+
+func TestAdmit_UnfinishedRequestsBlockOnlyTheirUser(t *testing.T) {
+	for _, method := range []string{pb.Cluster_RegisterApp_FullMethodName, pb.Cluster_ReadLog_FullMethodName} {
+		synctest.Test(t, func(t *testing.T) {
+			_, as := guarded(t, &fakeServices{})
+			bob := as("submitter")
+			first := withhold(t, bob, method)
+			for range maxRequestBytes / MaxMessageBytes {
+				withhold(t, bob, method)
+			}
+			status := func(c *Conn) error {
+				_, err := ClusterClient(c).Status(t.Context())
+				return err
+			}
+			if err := status(bob); !errors.Is(err, model.ErrUnavailable) || !strings.Contains(err.Error(), "gRPC request bytes") {
+				t.Errorf("%s: got %v, want a refusal that names the limit", method, err)
+			}
+			if err := errors.Join(status(as("viewer")), status(as("operator"))); err != nil {
+				t.Errorf("%s: other users: %v", method, err)
+			}
+			if err := first(); !errors.Is(err, model.ErrUnavailable) {
+				t.Errorf("%s: got %v, want a stalled transfer", method, err)
+			}
+			time.Sleep(time.Second)
+			if err := status(bob); err != nil {
+				t.Errorf("%s: after the timeout: %v", method, err)
+			}
+		})
+	}
+}
+
+func TestAdmit_EndsStreamOfSlowReader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ended := make(chan error, 1)
+		_, as := guarded(t, &fakeServices{readLog: func(_ context.Context, _ api.LogRequest, send func(api.LogChunk) error) (err error) {
+			for err == nil {
+				err = send(api.LogChunk{Data: make([]byte, api.MaxLogChunk)})
+			}
+			ended <- err
+			return err
+		}})
+		req := api.LogRequest{Stream: api.LogStdout, Follow: true}
+		_ = ClusterClient(as("viewer")).ReadLog(t.Context(), req, func(api.LogChunk) error {
+			if time.Sleep(messageTimeout + time.Second); len(ended) == 0 {
+				t.Error("the handler still waits for the reader")
+			}
+			return context.Canceled
+		})
+	})
+}
+
+func TestAdmit_CountsDecodedRequestAndUnreadResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s *Server
+		var during int
+		user := limit.Unverified
+		s, as := guarded(t, &fakeServices{app: func(ctx context.Context, _ api.AppRequest) (api.AppView, error) {
+			user = limit.UserFrom(ctx)
+			during = s.requests.Held(user)
+			return api.AppView{Name: strings.Repeat("x", 8*streamWindow)}, nil
+		}})
+		conn := as("viewer")
+		stream, err := conn.cc.NewStream(t.Context(), &grpc.StreamDesc{}, pb.Cluster_App_FullMethodName)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = stream.SendMsg(&pb.CommitUploadRequest{Sha256: strings.Repeat("x", 10_000)}) // any string field
+		time.Sleep(time.Second)
+		unread := s.requests.Held(user)
+		_, small := ClusterClient(conn).Status(t.Context())
+		if err := errors.Join(small, stream.RecvMsg(&pb.Empty{})); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		if after := s.requests.Held(user); during < 10_000*decodeGrowth || unread < 8*streamWindow || after != 0 {
+			t.Errorf("held %d bytes in the handler, %d before reading and %d after; want request, response and 0", during, unread, after)
+		}
+	})
+}

@@ -1,0 +1,75 @@
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"io"
+	"time"
+
+	"github.com/hearthd/hearth/internal/limit"
+	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/spark/frame"
+)
+
+const (
+	// frameTimeout limits the time from a frame's first byte to its last.
+	frameTimeout = 30 * time.Second
+	// Frames above smallFrame share maxBufferedBytes while they arrive.
+	smallFrame       = 16 << 10
+	maxBufferedBytes = 128 << 20
+)
+
+// maxDrivers is the number of connections, inbound or dialed, that users share. Each takes a descriptor,
+// and a session on the gateway's one connection to the leader.
+func maxDrivers() int { return min(rpc.MaxStreamsPerConn, limit.OpenFiles()/8) }
+
+// admit sets c.user and counts c against that user's share until release. c has completed its handshake.
+func (g *Gateway) admit(ctx context.Context, c *conn) (release func(), err error) {
+	release = func() {}
+	if token := c.token(); token != "" { // the shared secret tells no users apart
+		name, err := g.cfg.Secrets.SparkUser(ctx, token)
+		if c.user = limit.User(name); err != nil {
+			c.user = limit.Unverified // an application outlives the expiry of its token
+		}
+		if release, err = g.drivers.Take(c.user, 1); err != nil {
+			return nil, err
+		}
+	}
+	if err := limit.ConnOf(c.nc.LocalAddr()).Admit(c.user); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+// refuse fails the first request on an inbound connection, which puts reason in the peer's log.
+func (c *conn) refuse(reason error) {
+	if c.dialed || c.nc.SetReadDeadline(time.Now().Add(frameTimeout)) != nil {
+		return
+	}
+	if f, err := frame.Read(c.nc, smallFrame); err == nil && f.Type == frame.Request {
+		c.write(frame.Frame{Type: frame.Failure, ID: f.ID, Body: []byte("Hearth: " + reason.Error())})
+	}
+}
+
+// readFrame reads c's next frame. It has no deadline until the first byte, because drivers send no
+// heartbeats.
+func (g *Gateway) readFrame(c *conn) (frame.Frame, error) {
+	var length [8]byte
+	if _, err := io.ReadFull(c.nc, length[:1]); err != nil {
+		return frame.Frame{}, err
+	}
+	defer time.AfterFunc(frameTimeout, c.close).Stop()
+	if _, err := io.ReadFull(c.nc, length[1:]); err != nil {
+		return frame.Frame{}, err
+	}
+	if size := binary.BigEndian.Uint64(length[:]); size > smallFrame && size <= maxFrameBytes {
+		release, err := g.buffered.Take(c.user, int(size))
+		if err != nil {
+			return frame.Frame{}, err
+		}
+		defer release()
+	}
+	return frame.Read(io.MultiReader(bytes.NewReader(length[:]), c.nc), maxFrameBytes)
+}

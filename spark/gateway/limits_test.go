@@ -1,0 +1,73 @@
+package gateway
+
+import (
+	"context"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/hearthd/hearth/internal/limit"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/auth"
+	"github.com/hearthd/hearth/spark/frame"
+	"github.com/hearthd/hearth/test/leaktest"
+)
+
+// ownSecrets takes each secret for a user of its own.
+type ownSecrets struct{ noSecrets }
+
+func (ownSecrets) SparkUser(_ context.Context, s model.Secret) (string, error) {
+	return s.Reveal(), nil
+}
+
+// connectAs returns the peer's end of an authenticated connection that has sent input.
+func connectAs(t *testing.T, g *Gateway, user string, input []byte) net.Conn {
+	near, far := net.Pipe()
+	secret := model.NewSparkSecret("key", "driver-20261130061500-0003/1", []byte(user))
+	go g.serve(t.Context(), &conn{nc: near, auth: auth.Peer{Secret: secret}, closed: make(chan struct{})})
+	go far.Write(input)
+	synctest.Wait()
+	return far
+}
+
+func isOpen(nc net.Conn) bool { return nc.SetDeadline(time.Time{}) == nil }
+
+func TestServe_BoundsPartialFrames(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		g := New(Config{Secrets: ownSecrets{}, Log: hclog.NewNullLogger()})
+		partial := framed(frame.Request, make([]byte, maxFrameBytes-1024))[:100]
+		idle := connectAs(t, g, "bob", nil)
+		var last net.Conn
+		for range maxBufferedBytes / maxFrameBytes {
+			last = connectAs(t, g, "bob", partial)
+		}
+		other := connectAs(t, g, "ann", partial)
+		if isOpen(last) || !isOpen(other) {
+			t.Errorf("open: bob's last %t, ann's %t; want only ann's", isOpen(last), isOpen(other))
+		}
+		time.Sleep(frameTimeout + time.Second)
+		if isOpen(other) || !isOpen(idle) {
+			t.Errorf("open after the timeout: partial %t, idle %t; want only the idle one", isOpen(other), isOpen(idle))
+		}
+	})
+}
+
+func TestServe_OneUserCannotTakeAllConnections(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		g := New(Config{Secrets: ownSecrets{}, Log: hclog.NewNullLogger()})
+		g.drivers = limit.NewPool("Spark drivers", 8, nil)
+		for range 8 {
+			connectAs(t, g, "bob", nil)
+		}
+		for user, refused := range map[string]bool{"bob": true, "ann": false} {
+			f, err := frame.Read(connectAs(t, g, user, greeting()), maxFrameBytes)
+			if err != nil || strings.Contains(string(f.Body), "too many Spark drivers") != refused {
+				t.Errorf("%s: got %q, %v; want refused = %t", user, f.Body, err, refused)
+			}
+		}
+	})
+}
