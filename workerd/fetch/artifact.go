@@ -30,7 +30,7 @@ func (c *Cache) SetDialer(dial rpc.DialFunc) {
 	}}
 }
 
-// growStep is how much space is reserved at a time if the server sends no Content-Length.
+// growStep is the most space that is reserved ahead of the data received.
 const growStep = 16 << 20
 
 // ErrArtifactTimeout fails a download that exceeds ArtifactTimeout. It deliberately does not wrap
@@ -135,7 +135,7 @@ func (d *download) attempt(ctx context.Context) error {
 		return fmt.Errorf("%w: server returned %s", model.ErrNotFound, resp.Status)
 	}
 	if resp.ContentLength >= 0 {
-		if err := d.cache.reserve(d.transfer, at+resp.ContentLength); err != nil {
+		if err := d.cache.expect(d.transfer, at+resp.ContentLength); err != nil {
 			return err
 		}
 	}
@@ -179,8 +179,12 @@ func (d *download) readFrom(from io.Reader, onData func()) error {
 
 func (d *download) write(data []byte) error {
 	over := d.transfer.progress() + int64(len(data))
-	if over > d.transfer.size() {
-		if err := d.cache.reserve(d.transfer, over+growStep); err != nil {
+	if over > d.transfer.reserved {
+		ahead := over + min(over, growStep)
+		if size := d.transfer.size(); size >= over {
+			ahead = min(ahead, size)
+		}
+		if err := d.cache.reserve(d.transfer, ahead); err != nil {
 			if err := d.cache.reserve(d.transfer, over); err != nil { // the file may fit although a full step does not
 				return err
 			}
@@ -228,7 +232,7 @@ func (d *download) copy(path string) error {
 	case !st.Mode().IsRegular():
 		return fmt.Errorf("%w: not a regular file", model.ErrInvalid)
 	}
-	if err := d.cache.reserve(d.transfer, st.Size()); err != nil {
+	if err := d.cache.expect(d.transfer, st.Size()); err != nil {
 		return err
 	}
 	return d.readFrom(in, func() {})

@@ -135,8 +135,8 @@ func (c *Cache) Upload(ctx context.Context, a model.Artifact, owner Owner, from 
 
 // Artifact blocks until a, which has a URL, is cached and returns its path.
 // The file is pinned until release is called.
-// fetching is called once on a cache miss. Canceling ctx stops the wait, but the transfer continues
-// unless it blocks a launch with another URL.
+// fetching is called once on a cache miss. Canceling ctx stops the wait, and the transfer too
+// unless another launch waits for the same URL.
 func (c *Cache) Artifact(ctx context.Context, a model.Artifact, owner Owner, fetching func()) (path string, release func(), err error) {
 	return c.get(ctx, request{Artifact: a, owner: owner, key: keyOf(a, owner.Name), source: a.URL}, fetching)
 }
@@ -314,7 +314,7 @@ func (c *Cache) evictLocked() error {
 	var files []fs.FileInfo
 	var used int64
 	for _, f := range c.transfers {
-		used += f.size()
+		used += f.reserved
 	}
 	for _, e := range entries {
 		info, err := e.Info()
@@ -345,20 +345,38 @@ func (c *Cache) evictLocked() error {
 	return nil
 }
 
-// reserve raises the space reserved for a transfer to bytes, evicting files if necessary.
-func (c *Cache) reserve(f *transfer, bytes int64) error {
+func (c *Cache) checkSize(bytes int64) error {
 	if bytes > model.MaxArtifactBytes {
 		return fmt.Errorf("%w: %d bytes exceeds the limit of %d", model.ErrTooLarge, bytes, int64(model.MaxArtifactBytes))
 	}
 	if bytes > c.budget {
 		return fmt.Errorf("%w: %d bytes exceeds the worker's cache size of %d: raise worker.artifact_cache", model.ErrTooLarge, bytes, c.budget)
 	}
+	return nil
+}
+
+// expect records the size that a source announces. It reserves nothing, because the source may lie.
+func (c *Cache) expect(f *transfer, bytes int64) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.bytes = bytes
+	return c.checkSize(bytes)
+}
+
+// reserve sets the space reserved for a transfer to bytes, evicting files if necessary.
+func (c *Cache) reserve(f *transfer, bytes int64) error {
+	if err := c.checkSize(bytes); err != nil {
+		return err
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	f.mu.Lock()
-	f.bytes = max(f.bytes, bytes)
-	f.mu.Unlock()
-	return c.evictLocked()
+	before := f.reserved
+	f.reserved = bytes
+	err := c.evictLocked()
+	if err != nil {
+		f.reserved = before
+	}
+	return err
 }
 
 // Progress returns the received and expected bytes of a transfer in flight. Unknown values are 0.

@@ -133,7 +133,7 @@ func TestCache_DiskFull(t *testing.T) {
 	}
 	defer full.Close()
 	data := []byte("data")
-	w := &download{part: full, hash: sha256.New(), transfer: &transfer{bytes: int64(len(data))}}
+	w := &download{part: full, hash: sha256.New(), transfer: &transfer{reserved: int64(len(data))}}
 	if err := w.write(data); err == nil || !strings.Contains(err.Error(), "no space left") {
 		t.Errorf("writing to a full device: %v", err)
 	}
@@ -208,7 +208,7 @@ func TestCache_RemovesPartialFilesOnOpen(t *testing.T) {
 	}
 }
 
-func TestCache_TransferOutlivesWaiter(t *testing.T) {
+func TestCache_FetchesAgainAfterKill(t *testing.T) {
 	data, slow := []byte("slow"), make(chan struct{})
 	a := artifactAt("http://files/job", data)
 	c := servedCache(t, 1<<20, func(*http.Request) ([]byte, error) {

@@ -64,7 +64,7 @@ func (d *download) fromMaster(ctx context.Context, addr string) error {
 		return retryableError{err}
 	}
 	defer f.Close()
-	if err := errors.Join(d.restart(), d.cache.reserve(d.transfer, f.Size)); err != nil {
+	if err := errors.Join(d.restart(), d.cache.expect(d.transfer, f.Size)); err != nil {
 		return err
 	}
 	if err := d.readFrom(f, func() {}); err != nil {

@@ -17,8 +17,9 @@ type transfer struct {
 	err    error // read after done
 
 	// Guarded by the cache's mutex.
-	own, foreign int  // waiting launches with this source, and with other sources
-	yielded      bool // canceled in favor of another source
+	own      int   // waiting launches with this source
+	yielded  bool  // canceled because none is left
+	reserved int64 // bytes of the cache; only the download changes it
 
 	mu    sync.Mutex
 	bytes int64 // expected size; 0 if unknown
@@ -44,15 +45,13 @@ func (c *Cache) await(ctx context.Context, a request, f *transfer) error {
 	return fmt.Errorf("artifact %s: download incomplete, %d of %d bytes received: %w", a.Name, f.progress(), f.size(), context.Cause(ctx))
 }
 
-// countLocked adjusts the number of waiters. It cancels a transfer whose remaining waiters all have
-// other sources, so that an abandoned slow source cannot block them for an hour.
+// countLocked adjusts the number of waiters. It cancels a transfer when no launch with its source is
+// left, so that an abandoned slow source cannot hold space or block other sources for an hour.
 func (f *transfer) countLocked(a request, by int) {
 	if a.source == f.source {
 		f.own += by
-	} else {
-		f.foreign += by
 	}
-	if f.own == 0 && f.foreign > 0 {
+	if f.own == 0 {
 		f.yielded = true
 		f.cancel()
 	}

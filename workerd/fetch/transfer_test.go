@@ -138,3 +138,22 @@ func TestTransfer_BlockedCopyYields(t *testing.T) {
 		}
 	})
 }
+
+func TestTransfer_HoldsOnlyWhatItReceivedWhileAwaited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, url := slowCache(t, [][]byte{[]byte("x")}, 64<<20, 0) // announces the size of the whole cache
+		ctx, kill := context.WithCancel(t.Context())
+		defer kill()
+		waitFor(ctx, c, artifactAt(url, nil))
+		time.Sleep(time.Second)
+		if _, err := fetchArtifact(t, c, artifactAt("file:///etc/passwd", []byte("other"))); !errors.Is(err, model.ErrInvalid) ||
+			errors.Is(err, model.ErrTooLarge) {
+			t.Errorf("another download: got %v, want it to get as far as the digest check", err)
+		}
+		kill()
+		synctest.Wait()
+		if left := c.files(t); len(left) != 0 {
+			t.Errorf("the abandoned transfer still has %q", left)
+		}
+	})
+}
