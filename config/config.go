@@ -239,9 +239,9 @@ type Worker struct {
 	// ArtifactCacheMiB limits the disk cache of artifacts. It defaults to
 	// DefaultArtifactCacheMiB.
 	ArtifactCacheMiB int64
-	// RunAs is the account of work without a verified owner, or of all work with SharedAccount.
+	// RunAs is the account of work without a verified owner, or of all work with SharedAccount or without TLS.
 	RunAs string
-	// SharedAccount keeps a root worker that has TLS or RunAs from running work as its owner.
+	// SharedAccount keeps a root worker that has TLS from running work as its owner.
 	SharedAccount bool
 	// MinUID is the lowest UID that an owner's account may have.
 	MinUID int

@@ -182,7 +182,7 @@ func accountKeys(w *Worker) []key {
 	return []key{
 		{
 			section: "worker", name: "run_as", flag: "run-as",
-			usage: "account for work without an authenticated owner; other work runs as its owner; requires root and a " +
+			usage: "account for work without an authenticated owner, and for all work without TLS; requires root and a " +
 				"work directory outside the data directory (default: hearth-jobs for a root worker with TLS)",
 			value: stringValue(&w.RunAs),
 		},

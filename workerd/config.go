@@ -128,7 +128,8 @@ func FromConfig(c config.WorkerConfig, version string) Config {
 		WorkBudgetBytes:    c.Worker.WorkBudgetMiB << 20,
 		ArtifactCacheBytes: c.Worker.ArtifactCacheMiB << 20,
 
-		OwnerAccounts: os.Geteuid() == 0 && (c.TLS.Enabled() || c.Worker.RunAs != "") && !c.Worker.SharedAccount,
+		// Without TLS, anyone could create a token in any name, or pose as a master.
+		OwnerAccounts: os.Geteuid() == 0 && c.TLS.Enabled() && !c.Worker.SharedAccount,
 		MinUID:        c.Worker.MinUID,
 		RunAs:         c.Worker.RunAs,
 		PrivateFiles:  slices.DeleteFunc([]string{key, c.GossipKeyFile()}, func(path string) bool { return path == "" }),

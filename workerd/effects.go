@@ -53,7 +53,7 @@ func (a *agent) launch(e reconcile.Effect) {
 		})
 		return
 	}
-	user, err := a.launcher.Accounts.For(a.backgroundCtx, e.Launch.Owner)
+	user, err := a.launcher.Account(a.backgroundCtx, e.Launch)
 	if err == nil {
 		err = a.probeDriver(a.backgroundCtx, &e.Launch.Spec)
 	}

@@ -324,3 +324,25 @@ func TestDir_RootIgnoresWhatJobsPlant(t *testing.T) {
 	}
 	m.run(ann, "grep new "+hers["PWD"]+"/.hearth-tls/ca.pem")
 }
+
+func TestAccounts_WorkerStartsDuringOutage(t *testing.T) {
+	m := newMachine(t)
+	m.run(nil, "touch down")
+	for _, m.conf.RunAs = range []string{"", "nobody"} {
+		m.start()
+	}
+}
+
+func TestLauncher_ApplicationKeepsAllocatedUID(t *testing.T) {
+	m := newMachine(t)
+	l := m.launcher()
+	first, _ := m.prepare(l, "carol", 1)
+	m.run(nil, "echo carol:x:5003:100::/:/bin/sh >>passwd")
+	l.Accounts = m.start()
+	for app, want := range map[int]int{1: first.UID, 2: 5003} {
+		u, err := l.Account(t.Context(), &wire.LaunchRequest{Ref: model.ExecutorRef{App: appN(app), Executor: 1}, Owner: "carol"})
+		if err != nil || u.UID != want {
+			t.Errorf("application %d: got %+v (%v), want UID %d", app, u, err, want)
+		}
+	}
+}

@@ -23,7 +23,8 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// The worker's own accounts. Each gets a fixed UID unless the name service has it.
+// The worker's own accounts. Each gets a fixed UID unless it is in /etc/passwd, so that the worker starts
+// while a directory server is down.
 const (
 	jobsAccount    = "hearth-jobs"    // unverified work, unless worker.run_as names another
 	shuffleAccount = "hearth-shuffle" // the shuffle service
@@ -98,9 +99,11 @@ func (c AccountConfig) Resolve(ctx context.Context) (*Accounts, error) {
 func (a *Accounts) resolveOwn(ctx context.Context) error {
 	var own []*Account
 	for i, name := range []string{cmp.Or(a.conf.RunAs, jobsAccount), shuffleAccount, setupAccount} {
-		u, err := lookupAccount(ctx, name)
-		if errors.Is(err, errNoEntry) && name != a.conf.RunAs {
-			u, err = a.fixedAccount(ctx, name, firstFixedUID+i)
+		u, err := localAccount(name)
+		if errors.Is(err, errNoEntry) && name == a.conf.RunAs {
+			u, err = lookupAccount(ctx, name)
+		} else if errors.Is(err, errNoEntry) {
+			u, err = a.allocatedAccount(name, firstFixedUID+i), nil
 		}
 		switch {
 		case errors.Is(err, errNoEntry):

@@ -3,6 +3,7 @@
 package workdir
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -93,6 +94,21 @@ func (l *Launcher) command(o *wire.LaunchRequest, user *Account, dir string) (co
 		return command{}, fmt.Errorf("empty command: %w", model.ErrInvalid)
 	}
 	return c, nil
+}
+
+// Account returns the account for o; see Accounts.For. An application that has an allocated UID here keeps
+// it after its owner gets an account, because its executors share files.
+func (l *Launcher) Account(ctx context.Context, o *wire.LaunchRequest) (*Account, error) {
+	user, err := l.Accounts.For(ctx, o.Owner)
+	if user == nil || user.allocated || user == l.Accounts.jobs {
+		return user, err
+	}
+	if info, err := l.Dir.root().Lstat(filepath.Join(string(o.Ref.App), scratchDir)); err == nil {
+		if uid := owner(info); uid != user.UID && uid >= firstOwnerUID && uid < firstOwnerUID+ownerUIDs {
+			return l.Accounts.allocatedAccount(o.Owner, uid), nil
+		}
+	}
+	return user, nil
 }
 
 // Prepare creates the executor's directory and files and returns the request for the supervisor.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"os/user"
 	"regexp"
 	"strconv"
 	"strings"
@@ -64,15 +65,34 @@ func lookupAccount(ctx context.Context, name string) (*Account, error) {
 	if err != nil {
 		return nil, err
 	}
+	return newAccount(&user.User{Username: fields[0], Uid: fields[2], Gid: fields[3], HomeDir: fields[5]}, strings.Fields(groups))
+}
+
+// localAccount is like lookupAccount, but in a static binary it reads only /etc/passwd and /etc/group.
+func localAccount(name string) (*Account, error) {
+	u, err := user.Lookup(name)
+	if errors.As(err, new(user.UnknownUserError)) {
+		return nil, errNoEntry
+	} else if err != nil {
+		return nil, err
+	}
+	groups, err := u.GroupIds()
+	if err != nil {
+		return nil, err
+	}
+	return newAccount(u, groups)
+}
+
+func newAccount(u *user.User, groups []string) (*Account, error) {
 	var ids []int
-	for _, text := range append([]string{fields[2], fields[3]}, strings.Fields(groups)...) {
+	for _, text := range append([]string{u.Uid, u.Gid}, groups...) {
 		id, err := strconv.ParseUint(text, 10, 32)
 		if err != nil {
-			return nil, fmt.Errorf("%w: IDs of %s: %w", errNameService, name, err)
+			return nil, fmt.Errorf("%w: IDs of %s: %w", errNameService, u.Username, err)
 		}
 		ids = append(ids, int(id))
 	}
-	return &Account{Name: fields[0], home: fields[5], UID: ids[0], gid: ids[1], groups: ids[2:]}, nil
+	return &Account{Name: u.Username, home: u.HomeDir, UID: ids[0], gid: ids[1], groups: ids[2:]}, nil
 }
 
 // idInUse reports whether the name service has a user or a group with this number.

@@ -94,7 +94,7 @@ func (a *Accounts) allocate(ctx context.Context, owner string) (*Account, error)
 	var has uidRecord
 	switch err := statefile.Read(a.recordPath(owner), &has); {
 	case err == nil && has.Allocated:
-		return a.fixedAccount(ctx, owner, has.UID)
+		return a.unusedAccount(ctx, owner, has.UID)
 	case err == nil: // getent also reports an unreachable directory server as a missing entry
 		return nil, fmt.Errorf("the name service no longer has that account (UID %d); restore it, or remove %s on the worker to allocate a UID",
 			has.UID, a.recordPath(owner))
@@ -103,7 +103,7 @@ func (a *Accounts) allocate(ctx context.Context, owner string) (*Account, error)
 	}
 	for probe := 0; ; probe++ {
 		digest := sha256.Sum256(fmt.Appendf(nil, "%d:%s", probe, owner))
-		u, err := a.fixedAccount(ctx, owner, firstOwnerUID+int(binary.BigEndian.Uint64(digest[:])%ownerUIDs))
+		u, err := a.unusedAccount(ctx, owner, firstOwnerUID+int(binary.BigEndian.Uint64(digest[:])%ownerUIDs))
 		if err == nil {
 			err = a.record(owner, uidRecord{UID: u.UID, Allocated: true})
 		}
@@ -113,18 +113,22 @@ func (a *Accounts) allocate(ctx context.Context, owner string) (*Account, error)
 	}
 }
 
-// fixedAccount returns an account whose UID and GID are id, which the name service must not use.
-func (a *Accounts) fixedAccount(ctx context.Context, name string, id int) (*Account, error) {
+// unusedAccount returns an account whose UID and GID are id, which the name service must not use.
+func (a *Accounts) unusedAccount(ctx context.Context, name string, id int) (*Account, error) {
 	if used, err := idInUse(ctx, id); err != nil {
 		return nil, err
 	} else if used {
 		return nil, fmt.Errorf("UID %d %w; create an account named %s", id, errUIDTaken, name)
 	}
+	return a.allocatedAccount(name, id), nil
+}
+
+func (a *Accounts) allocatedAccount(name string, id int) *Account {
 	if !loginName.MatchString(name) {
 		name = "uid" + strconv.Itoa(id)
 	}
 	home := filepath.Join(a.conf.WorkDir, homesDir, strconv.Itoa(id), "home")
-	return &Account{Name: name, home: home, UID: id, gid: id, groups: []int{id}, allocated: true}, nil
+	return &Account{Name: name, home: home, UID: id, gid: id, groups: []int{id}, allocated: true}
 }
 
 // CheckPasswd returns the reason why allocated UIDs get no passwd entry, if any. Their processes then run
