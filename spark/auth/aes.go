@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"bytes"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/ecdh"
@@ -10,7 +11,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"iter"
 	"net"
 	"slices"
 
@@ -25,7 +25,7 @@ import (
 const keySize = 16
 
 // acceptAES serves the handshake and then detects the mode from the client's first encrypted bytes.
-func acceptAES(c *stream, secrets iter.Seq[string]) (net.Conn, Peer, error) {
+func acceptAES(c *stream, cfg Config) (net.Conn, Peer, error) {
 	req, err := c.request()
 	if err != nil {
 		return nil, Peer{}, err
@@ -33,17 +33,20 @@ func acceptAES(c *stream, secrets iter.Seq[string]) (net.Conn, Peer, error) {
 	if len(req.Body) > maxTriedBytes {
 		return nil, Peer{}, c.refuse(req, errMalformed)
 	}
+	if cfg.Master && bytes.Contains(req.Body, []byte(masterMark)) {
+		return nil, Peer{}, c.refuse(req, errRelayed)
+	}
 	private := must(ecdh.X25519().GenerateKey(rand.Reader))
 	var shared []byte
 	err = errWrongSecret
-	secret := find(secrets, func(secret string) bool {
+	secret := find(cfg.Secrets, func(secret string) bool {
 		shared, err = openKey(req.Body, secret, nil, private)
 		return !errors.Is(err, errWrongSecret)
 	})
 	if err != nil {
 		return nil, Peer{}, c.refuse(req, err)
 	}
-	response := sealKey(private.PublicKey(), secret, req.Body)
+	response := sealKey(private.PublicKey(), secret, random(keySize), req.Body)
 	if err := c.respond(req, response); err != nil {
 		return nil, Peer{}, err
 	}
@@ -64,14 +67,18 @@ func acceptAES(c *stream, secrets iter.Seq[string]) (net.Conn, Peer, error) {
 	return plain, Peer{mode, model.Secret(secret)}, nil
 }
 
-func connectAES(c *stream, secret string, mode Mode) (net.Conn, error) {
+func connectAES(c *stream, cfg Config, mode Mode) (net.Conn, error) {
 	private := must(ecdh.X25519().GenerateKey(rand.Reader))
-	request := sealKey(private.PublicKey(), secret, nil)
+	salt := random(keySize)
+	if cfg.Master {
+		salt = append(salt, masterMark...)
+	}
+	request := sealKey(private.PublicKey(), cfg.Secret, salt, nil)
 	response, err := c.call(1, request)
 	if err != nil {
 		return nil, err
 	}
-	shared, err := openKey(response, secret, request, private)
+	shared, err := openKey(response, cfg.Secret, request, private)
 	if err != nil {
 		return nil, err
 	}
@@ -80,8 +87,7 @@ func connectAES(c *stream, secret string, mode Mode) (net.Conn, error) {
 }
 
 // sealKey returns the handshake message that carries public. The transcript is the previous message.
-func sealKey(public *ecdh.PublicKey, secret string, transcript []byte) []byte {
-	salt := random(keySize)
+func sealKey(public *ecdh.PublicKey, secret string, salt, transcript []byte) []byte {
 	aead, aad := keyCipher(secret, salt, transcript)
 	return encode(tagAES, salt, aead.Seal(nil, nil, public.Bytes(), aad))
 }

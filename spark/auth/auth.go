@@ -23,8 +23,9 @@ type Config struct {
 	// Secrets, if not nil, replaces Secret in Accept. A handshake does not name its user, so Accept
 	// tries each one, which takes a few microseconds.
 	Secrets iter.Seq[string]
-	// Master makes Connect mark its SASL handshakes, and Accept refuse marked ones. Otherwise a process
-	// on a dead driver's port could relay one to a master and act as that driver's user.
+	// Master makes Connect mark its handshakes, and Accept refuse marked ones. Otherwise a process
+	// on a dead driver's port could relay one to a master and act as that driver's user. AES-CTR
+	// does not prevent that, because a relay can rewrite any frame whose content it knows.
 	Master bool
 	// TLS, if not nil, makes TLS mandatory. Connect verifies a driver's certificate against RootCAs,
 	// or against this configuration's own Certificates if RootCAs is nil. Like Spark, it does not
@@ -77,6 +78,8 @@ const (
 	tagAES  = 0xfb
 	// user is the application ID in every Standalone handshake.
 	user = "sparkSaslUser"
+	// masterMark is in a master's SASL nonce and AES salt, which the handshake authenticates.
+	masterMark = "hearth-master-"
 
 	// maxHandshakeFrame bounds what an unauthenticated peer can make a master buffer.
 	maxHandshakeFrame = 16 << 10
@@ -131,7 +134,7 @@ func authenticate(c *stream, cfg Config) (net.Conn, Peer, error) {
 	case cfg.Secrets == nil:
 		return c, Peer{}, nil
 	case tag == tagAES && cfg.TLS == nil:
-		return acceptAES(c, cfg.Secrets)
+		return acceptAES(c, cfg)
 	case tag == tagAES:
 		// The client falls back to SASL, and TLS still encrypts the connection.
 		req, err := c.request()
@@ -185,7 +188,7 @@ func Connect(conn net.Conn, cfg Config, mode Mode) (net.Conn, error) {
 		}
 		return c, nil
 	case CTRV1, CTRV2, GCMV1, GCMV2:
-		return connectAES(newStream(conn, conn, conn), cfg.Secret, mode)
+		return connectAES(newStream(conn, conn, conn), cfg, mode)
 	}
 	return nil, fmt.Errorf("unknown security mode %q; upgrade this master", mode)
 }

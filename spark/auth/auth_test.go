@@ -121,6 +121,7 @@ func TestAccept_TellsClientWhy(t *testing.T) {
 		{Config{}, secret, SASL, errNoSecret},
 		{Config{}, secret, CTRV1, errNoSecret},
 		{Config{Secret: "s", Master: true}, Config{Secret: "s", Master: true}, SASL, errRelayed},
+		{Config{Secret: "s", Master: true}, Config{Secret: "s", Master: true}, CTRV1, errRelayed},
 		{Config{Secrets: slices.Values([]string{})}, secret, CTRV1, errWrongSecret},
 		{secret, wrong, SASL, errWrongSecret},
 		{secret, wrong, GCMV2, errWrongSecret},
@@ -154,7 +155,7 @@ func TestAccept_SASLFallback(t *testing.T) {
 			conn = tls.Client(conn, clientTLS(tc.tls))
 		}
 		c := newStream(conn, conn, conn)
-		_, aesErr := connectAES(c, tc.aesSecret, CTRV1)
+		_, aesErr := connectAES(c, Config{Secret: tc.aesSecret}, CTRV1)
 		saslErr := connectSASL(c, Config{Secret: "s"})
 		if got := wait(); got != tc.want || aesErr == nil || (saslErr == nil) != (tc.want.err == nil) {
 			t.Errorf("client got %v and %v, server got %+v; want %+v", aesErr, saslErr, got, tc.want)

@@ -18,9 +18,6 @@ const (
 	nonceCount = "00000001"
 )
 
-// masterMark is part of a master's client nonce, which the digest covers. See Config.Master.
-const masterMark = "hearth-master-"
-
 // acceptSASL serves the two requests of a SASL handshake, and returns the client's secret.
 func acceptSASL(c *stream, cfg Config) (string, error) {
 	req, err := c.request()

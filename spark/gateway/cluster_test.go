@@ -164,3 +164,20 @@ func TestSubmitDriver_WithoutLeaderDefersToOtherMasters(t *testing.T) {
 		t.Errorf("responses (-want +got):\n%s", diff)
 	}
 }
+
+func TestHandle_DialedConnectionCannotManageDrivers(t *testing.T) {
+	var f fakeDrivers
+	g, c := New(Config{Drivers: f.service()}), &conn{dialed: true}
+	handle := func(content []byte) error {
+		_, err := g.handle(t.Context(), c, message.Envelope{Content: content}.Marshal())
+		return err
+	}
+	if err := handle(sparktest.CheckExistence(message.EndpointMaster)); err != nil {
+		t.Fatal(err)
+	}
+	for i, request := range [][]byte{submission(), sparktest.RequestDriverStatus(driverID), sparktest.RequestKillDriver(driverID)} {
+		if err := handle(request); err == nil || len(f.tokens) > 0 {
+			t.Errorf("request %d: got error %v after %d calls to the cluster, want a rejection", i, err, len(f.tokens))
+		}
+	}
+}

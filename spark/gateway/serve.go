@@ -127,7 +127,8 @@ func (g *Gateway) handle(ctx context.Context, c *conn, body []byte) (reply []byt
 			return l.finish(ctx, model.AppFinished, "the SparkContext was stopped"+outcomeUnknown)
 		})
 	}
-	if !c.state().dialect.IsZero() {
+	// A master dials only drivers, and whoever listens on the port may be relaying to another one.
+	if !c.state().dialect.IsZero() && !c.dialed {
 		switch m := content.(type) {
 		case message.RequestSubmitDriver:
 			return g.submitDriver(ctx, c, env.Sender, m), nil
