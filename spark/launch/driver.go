@@ -75,8 +75,12 @@ func (in *Installation) driverProperties(o *wire.LaunchRequest, submitted map[st
 		return props, nil
 	}
 	props["spark.authenticate"], props[sparkconf.Secret] = "true", secret.Reveal()
-	if _, chosen := props[sparkconf.Encrypt]; node.Secure && !chosen && !strings.EqualFold(props["spark.ssl.rpc.enabled"], "true") {
-		props[sparkconf.Encrypt], props[sparkconf.SASLFallback] = "true", cmp.Or(props[sparkconf.SASLFallback], "false")
+	overTLS := strings.EqualFold(props["spark.ssl.rpc.enabled"], "true")
+	if _, chosen := props[sparkconf.Encrypt]; node.Secure && !chosen && !overTLS {
+		props[sparkconf.Encrypt] = "true"
+	}
+	if node.Secure && !overTLS && strings.EqualFold(props[sparkconf.Encrypt], "true") {
+		props[sparkconf.SASLFallback] = cmp.Or(props[sparkconf.SASLFallback], "false")
 	}
 	return props, nil
 }

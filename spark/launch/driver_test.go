@@ -115,6 +115,7 @@ func TestDriver_EncryptsUnlessTurnedOff(t *testing.T) {
 		want      string
 	}{
 		"with TLS":     {true, nil, "true"},
+		"turned on":    {true, props{key: "true"}, "true"},
 		"turned off":   {true, props{key: "false"}, "false"},
 		"RPC over TLS": {true, props{"spark.ssl.rpc.enabled": "true"}, ""},
 		"without TLS":  {false, nil, ""},
