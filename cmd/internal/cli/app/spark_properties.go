@@ -3,7 +3,6 @@ package app
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"maps"
@@ -30,7 +29,8 @@ lets anyone run Spark applications under your name.
 
 The secret belongs to your token and ends with it. Run this command again when
 you get a new token. It keeps the other properties of an existing file, but not
-its comments.`,
+its comments. Spark reads the file instead of spark-defaults.conf, so a new one
+starts as a copy of that in $SPARK_CONF_DIR or $SPARK_HOME/conf.`,
 		Example: "  hearth spark properties --out spark.conf\n  spark-submit --properties-file spark.conf job.py",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if out == "" {
@@ -53,7 +53,8 @@ its comments.`,
 		if err != nil {
 			return nil, nil, err
 		}
-		if err := updateProperties(out, connectionProperties(masters, access)); err != nil {
+		defaults := sparkConfFile(s.Env, sparkconf.DefaultsFile)
+		if err := updateProperties(out, defaults, connectionProperties(masters, access)); err != nil {
 			return nil, nil, cmdutil.Usagef("--out %s: %w", out, err)
 		}
 		return cmdutil.Done("wrote %s; pass it to spark-submit as --properties-file", out)
@@ -87,18 +88,19 @@ func connectionProperties(masters []string, access api.SparkSecretResponse) map[
 	return props
 }
 
-// updateProperties replaces the file at path, because others may have the old one open.
-func updateProperties(path string, changes map[string]string) error {
+// updateProperties replaces the file at path, because others may have the old one open. If there is
+// none, it starts from the file defaults, which may be missing too.
+func updateProperties(path, defaults string, changes map[string]string) error {
 	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
 		return errors.New("must be a regular file")
 	}
-	old, err := os.ReadFile(path)
+	props := map[string]string{}
+	err := loadProperties(props, path)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = loadProperties(props, defaults)
+	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
-	}
-	props, err := sparkconf.Parse(old)
-	if err != nil {
-		return fmt.Errorf("cannot update it: %w", err)
 	}
 	delete(props, submit.TokenProperty)
 	maps.Copy(props, changes)

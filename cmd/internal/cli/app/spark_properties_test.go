@@ -20,7 +20,7 @@ func TestSparkProperties_UpdatesFileAndMakesItPrivate(t *testing.T) {
 			t.Fatal(err)
 		}
 		props := connectionProperties([]string{"m1:7077", "m2:7077"}, api.SparkSecretResponse{Secret: "new", TLS: useTLS})
-		if err := updateProperties(path, props); err != nil {
+		if err := updateProperties(path, "", props); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(path); string(got) != want {
@@ -28,6 +28,22 @@ func TestSparkProperties_UpdatesFileAndMakesItPrivate(t *testing.T) {
 		}
 		if info, err := os.Stat(path); err != nil || info.Mode() != 0o600 {
 			t.Errorf("got %v (error %v), want mode 0600", info, err)
+		}
+	}
+}
+
+func TestSparkProperties_NewFileStartsFromDefaults(t *testing.T) {
+	site := filepath.Join(t.TempDir(), "spark-defaults.conf")
+	if err := os.WriteFile(site, []byte("spark.a 1\nspark.master local\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for defaults, want := range map[string]string{site: "spark.a=1\nspark.master=m\n", "": "spark.master=m\n"} {
+		path := filepath.Join(t.TempDir(), "spark.conf")
+		if err := updateProperties(path, defaults, map[string]string{masterProperty: "m"}); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := os.ReadFile(path); string(got) != want {
+			t.Errorf("defaults %q: got %q (error %v), want %q", defaults, got, err, want)
 		}
 	}
 }
