@@ -469,7 +469,7 @@ vm-tools:
 e2e.vm: $(VM)/root.ext4
 	@$(MAKE) package SUITE= PACKAGES_FOR=amd64 PACKAGE_DIR=$(VM)/dist >/dev/null
 	@mkdir -p $(VM)/payload && cp $(VM)/dist/*.deb $(VM)/payload/hearth.deb
-	GOARCH=amd64 $(GO) test -c -trimpath -tags e2e -o $(VM)/payload/e2e.test $(call packages_with,TestSystemd)
+	GOARCH=amd64 $(GO) test -c -trimpath -tags e2e -o $(VM)/payload/e2e.test $(call packages_with,TestSystemd_)
 	@echo "HEARTH_E2E_BINARY=/usr/bin/hearth ./e2e.test -test.v -test.run '$(or $(value RUN),$(VM_TESTS))'" >$(VM)/payload/main
 	test/e2e/vm/boot.sh $(VM) $(VM)/payload
 
