@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -113,6 +114,7 @@ func scanFile(fset *token.FileSet, pkg string, file *ast.File, test bool, opens 
 			}
 		case *ast.CallExpr:
 			sel, ok := x.Fun.(*ast.SelectorExpr)
+			ok = ok && types.ExprString(sel) != "limit.Listen" // it wraps an open listener
 			if ok && !test && usesNet && strings.HasPrefix(sel.Sel.Name, "Listen") && sel.Sel.Name != "Listener" {
 				opens[pkg] = append(opens[pkg], fset.Position(x.Pos()).String())
 			}
