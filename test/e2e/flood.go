@@ -48,35 +48,39 @@ func (f *Flood) Stop() {
 }
 
 // FloodSilent opens n connections to addr that send nothing.
-func FloodSilent(t testing.TB, addr string, n int) *Flood {
+func (a Access) FloodSilent(t testing.TB, addr string, n int) *Flood {
 	t.Helper()
-	return FloodWith(t, addr, n, false, nil)
+	return a.flood(t, addr, n, false, nil)
 }
 
 // FloodREST sends n Spark submissions of 1 MiB to addr, without a credential and without their last byte.
-func FloodREST(t testing.TB, addr string, n int) *Flood {
+func (a Access) FloodREST(t testing.TB, addr string, n int) *Flood {
 	t.Helper()
 	const size = 1 << 20
 	request := fmt.Appendf(nil, "POST /v1/submissions/create HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s",
 		addr, size, strings.Repeat(" ", size-1))
-	return FloodWith(t, addr, n, false, request)
+	return a.flood(t, addr, n, false, request)
 }
 
 // FloodIdleHTTP opens n keep-alive connections to addr that stay idle after a health check.
-func FloodIdleHTTP(t testing.TB, addr string, n int, useTLS bool) *Flood {
+func (a Access) FloodIdleHTTP(t testing.TB, addr string, n int) *Flood {
 	t.Helper()
-	return FloodWith(t, addr, n, useTLS, fmt.Appendf(nil, "GET /healthz HTTP/1.1\r\nHost: %s\r\n\r\n", addr))
+	return a.flood(t, addr, n, a.TLS != nil, fmt.Appendf(nil, "GET /healthz HTTP/1.1\r\nHost: %s\r\n\r\n", addr))
 }
 
-// FloodWith opens n connections to addr, and returns once each has sent payload or has been closed.
-func FloodWith(t testing.TB, addr string, n int, useTLS bool, payload []byte) *Flood {
+// flood opens n connections to addr, and returns once each has sent payload or has been closed.
+func (a Access) flood(t testing.TB, addr string, n int, useTLS bool, payload []byte) *Flood {
 	t.Helper()
 	f := newFlood(t)
+	dial := a.Dialer
+	if dial == nil {
+		dial = dialTCP
+	}
 	dials, ctx := errgroup.WithContext(f.ctx)
 	dials.SetLimit(floodDials)
 	for range n {
 		dials.Go(func() error {
-			raw, err := (&net.Dialer{Timeout: SettleWithin}).DialContext(ctx, "tcp", addr)
+			raw, err := dial(ctx, addr)
 			if err != nil {
 				return err
 			}
@@ -106,9 +110,9 @@ func FloodWith(t testing.TB, addr string, n int, useTLS bool, payload []byte) *F
 
 // FloodLogs follows the stderr of a running executor up to n times through the master with the gRPC
 // address addr. It stops at the first refusal, which it returns.
-func FloodLogs(t testing.TB, addr string, as Access, ref model.ExecutorRef, n int) (f *Flood, refusal error) {
+func (a Access) FloodLogs(t testing.TB, addr string, ref model.ExecutorRef, n int) (f *Flood, refusal error) {
 	t.Helper()
-	conn, err := as.Dial(addr, "")
+	conn, err := a.Dial(addr, "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,17 +3,22 @@
 package e2e
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
@@ -318,4 +323,29 @@ func (c *Container) ReadLog(t testing.TB) string {
 		t.Fatal(err)
 	}
 	return string(text)
+}
+
+func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
+	return (&net.Dialer{Timeout: SettleWithin}).DialContext(ctx, "tcp", addr)
+}
+
+// Dial connects from the host's network namespace. addr must have an IP address, not a name.
+func (m *NetnsHost) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	there, err := os.Open("/run/netns/" + m.Space)
+	if err != nil {
+		return nil, err
+	}
+	defer there.Close()
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	here, err := os.Open("/proc/thread-self/ns/net")
+	if err != nil {
+		return nil, err
+	}
+	defer here.Close()
+	if err := unix.Setns(int(there.Fd()), unix.CLONE_NEWNET); err != nil {
+		return nil, err
+	}
+	conn, err := dialTCP(ctx, addr)
+	return conn, errors.Join(err, unix.Setns(int(here.Fd()), unix.CLONE_NEWNET))
 }

@@ -36,6 +36,8 @@ type Access struct {
 	Env   []string // for CLI commands
 	TLS   *tls.Config
 	Token model.Secret
+	// Dialer replaces TCP from the test's own network namespace, for gRPC and floods.
+	Dialer rpc.DialFunc
 }
 
 // accessOf loads credentials from the environment that hearth demo printed.
@@ -72,12 +74,12 @@ func ReadToken(t testing.TB, path string) model.Secret {
 
 // Client returns a new client. The caller must close it.
 func (a Access) Client(principal string, masters ...string) (*client.Client, error) {
-	return client.New(client.Config{Masters: masters, Principal: principal, TLS: a.TLS, Token: a.Token})
+	return client.New(client.Config{Masters: masters, Principal: principal, TLS: a.TLS, Token: a.Token, Dialer: a.Dialer})
 }
 
 // Dial returns a new connection. The caller must close it.
 func (a Access) Dial(addr, principal string) (*rpc.Conn, error) {
-	return rpc.Dial(addr, rpc.DialConfig{TLS: a.TLS, Principal: principal, Token: a.Token})
+	return rpc.Dial(addr, rpc.DialConfig{TLS: a.TLS, Principal: principal, Token: a.Token, Dial: a.Dialer})
 }
 
 // Get sends an HTTP GET to a daemon. The caller must close the body.

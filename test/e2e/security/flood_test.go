@@ -39,8 +39,8 @@ func TestFloods_LockNobodyOut(t *testing.T) {
 
 	t.Run("unfinished REST bodies", func(t *testing.T) {
 		before := e2e.PeakMiB(t, m.PID)
-		e2e.FloodREST(t, m.SparkREST, 100)
-		e2e.FloodREST(t, m.Spark, 500) // this port has room for all the connections
+		c.Access.FloodREST(t, m.SparkREST, 100)
+		c.Access.FloodREST(t, m.Spark, 500) // this port has room for all the connections
 		awaitRefusal(t, m, "anonymous Spark RPC bytes")
 		after := e2e.PeakMiB(t, m.PID)
 		t.Logf("peak memory: %d MiB before, %d MiB after", before, after)
@@ -53,7 +53,7 @@ func TestFloods_LockNobodyOut(t *testing.T) {
 			app := c.As(t, token, "submit", "--service", "--", "sleep", "600").WantCode(t, 0).App(t)
 			c.AwaitRunning(t, app, 1)
 			as := e2e.Access{TLS: c.Access.TLS, Token: e2e.ReadToken(t, token)}
-			f, refusal := e2e.FloodLogs(t, m.GRPC, as, model.ExecutorRef{App: app}, 200)
+			f, refusal := as.FloodLogs(t, m.GRPC, model.ExecutorRef{App: app}, 200)
 			return app, f.Open(), refusal
 		}
 		app, held, refusal := follow(bob)
@@ -73,9 +73,9 @@ func TestFloods_LockNobodyOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		established := dialSpark(t, m.Spark, conf[sparkconf.Secret])
-		e2e.FloodIdleHTTP(t, m.HTTP, 300, true)
+		c.Access.FloodIdleHTTP(t, m.HTTP, 300)
 		for addr, n := range map[string]int{m.Spark: 8300, m.HTTP: 4100, m.GRPC: 2100, m.Raft: 200, m.Serf: 300} {
-			e2e.FloodSilent(t, addr, n)
+			c.Access.FloodSilent(t, addr, n)
 		}
 		c.Run(t, "operator", "snapshot", "save", filepath.Join(t.TempDir(), "backup.snap")).WantCode(t, 0)
 		registerDriver(t, established, 1)

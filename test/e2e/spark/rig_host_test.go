@@ -76,7 +76,7 @@ func (h *rigHost) as(user string) []string {
 	return []string{
 		"nsenter", "--target", strconv.Itoa(h.holder), "--mount", "--uts", "--net=/run/netns/" + h.Space,
 		"setpriv", "--reuid", user, "--regid", group, "--init-groups",
-		"env", "--chdir", home, "HOME=" + home, "USER=" + user, "LOGNAME=" + user, "TMPDIR=/tmp",
+		"env", "--unset", "XDG_CONFIG_HOME", "--chdir", home, "HOME=" + home, "USER=" + user, "LOGNAME=" + user, "TMPDIR=/tmp",
 		"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "JAVA_TOOL_OPTIONS=" + e2e.QuickJVM,
 	}
 }

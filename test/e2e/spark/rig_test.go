@@ -32,6 +32,8 @@ type rigOptions struct {
 	security  security
 	addresses addresses
 	installs  []e2e.SparkInstall // the workers offer all; the client uses the first
+	// largeFirstWorker gives the first worker 16 cores and the shuffle service.
+	largeFirstWorker bool
 }
 
 // rig is a deployment as docs/quickstart.md describes it: three hosts that each run a master and a
@@ -187,7 +189,12 @@ func (r *rig) configure(t testing.TB, h *rigHost) {
 			set("spark", `secret_file = "/etc/hearth/spark-secret"`)
 		}
 		if role == "worker" {
-			set("worker", "cores = 4\nmemory = \"4g\"\nlabels = { host = %q }", h.name)
+			cores := 4
+			if r.largeFirstWorker && h == r.hosts[0] {
+				cores = 16
+				set("spark", "shuffle_service = true")
+			}
+			set("worker", "cores = %d\nmemory = \"%[1]dg\"\nlabels = { host = %q }", cores, h.name)
 			set("worker", `work_dir = "/var/lib/hearth-work"`)
 			set("spark", "homes = [%s]\nclass_sharing = false", strings.Join(homes, ", ")) // an archive takes a minute
 		} else {
