@@ -493,13 +493,11 @@ ONLY ?=
 
 # Spark's machine learning examples need NumPy. The oldest release runs only the probe.
 .PHONY: spark-compat
-spark-compat: build ## End-to-end: compare a probe, Spark's examples and doctests with Standalone (ONLY=subtest)
+spark-compat: build install-spark ## End-to-end: compare a probe, Spark's examples and doctests with Standalone (ONLY=subtest)
 	@[ -d $(CACHE)/numpy ] || python3 -m pip install --quiet --target $(CACHE)/numpy numpy==2.2.6
-	@for version in $(sort $(firstword $(SPARK_VERSIONS)) $(SPARK_VERSION)); do \
-		tools/install-spark.sh $$version; \
-		tests=Probe; [ $$version != $(SPARK_VERSION) ] || tests='(Probe|Results)'; \
-		HEARTH_E2E_STANDALONE=$$version $(SPARK_TEST) -run "^TestStandalone_Same$$tests\$$"'/$(ONLY)'; \
-	done
+	@tools/install-spark.sh $(firstword $(SPARK_VERSIONS))
+	@HEARTH_E2E_STANDALONE=$(firstword $(SPARK_VERSIONS)) $(SPARK_TEST) -run '^TestStandalone_SameProbe$$/$(ONLY)'
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestStandalone_Same(Probe|Results)$$/$(ONLY)'
 
 CHAOS        ?= 30m
 CHAOS_SEED   ?=
