@@ -17,6 +17,8 @@ const (
 	// maxNumber is the largest executor ID, profile ID or total that fits in the Raft log. The wire
 	// format is wider, and a truncated ID would refer to a different executor.
 	maxNumber = math.MaxInt32
+	// maxListed limits each list of a SetTargetsRequest.
+	maxListed = 1 << 16
 )
 
 // RegisterAppResponse identifies a newly registered application.
@@ -73,6 +75,9 @@ type SetTargetsRequest struct {
 // Validate checks that the IDs and totals fit in the Raft log; the FSM checks that the profiles
 // exist. Errors wrap ErrInvalid.
 func (r SetTargetsRequest) Validate() error {
+	if n := max(len(r.Totals), len(r.Profiles), len(r.Kill), len(r.Excluded)); n > maxListed {
+		return fmt.Errorf("%w: %d profiles, executors or workers in one request: list at most %d", model.ErrInvalid, n, maxListed)
+	}
 	for id, n := range r.Totals {
 		switch {
 		case id < 0 || id > maxNumber:
