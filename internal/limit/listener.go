@@ -139,8 +139,8 @@ func (l *listener) busiestLocked(load func(*host) int) (top *host) {
 	return top
 }
 
-// Conn is a connection accepted through Listen. It is safe for concurrent use. Admit and Charge do
-// nothing on a nil Conn.
+// Conn is a connection accepted through Listen. It is safe for concurrent use. Admit, Charge and
+// CancelOnClose do nothing on a nil Conn.
 type Conn struct {
 	net.Conn
 	l         *listener
@@ -154,6 +154,7 @@ type Conn struct {
 	timer   *time.Timer
 	release func() // while admitted
 	closed  bool
+	onClose func()
 }
 
 // localAddr leads back to a Conn. TLS, gRPC and net/http hide a connection, but pass on its address.
@@ -191,8 +192,11 @@ func (c *Conn) Admit(user User) error {
 	if !c.anonymous.Load() {
 		return nil
 	}
+	if l := c.l; user != Operator && l.open-l.anonymous >= l.port.Conns*7/8 {
+		return l.port.Observe.refuse(l.admitted.name, l.port.Conns, "the rest is kept for operators and masters; retry later")
+	}
 	release := func() {}
-	if user != Operator {
+	if user != Operator && user != Workers {
 		var err error
 		if release, err = c.l.admitted.Take(user, 1); err != nil {
 			return err
@@ -216,6 +220,18 @@ func (c *Conn) Charge(bytes int) {
 	}
 	c.l.mu.Unlock()
 	c.l.evict()
+}
+
+// CancelOnClose calls cancel once c is closed or evicted. It replaces an earlier one.
+func (c *Conn) CancelOnClose(cancel context.CancelFunc) {
+	if c == nil {
+		return
+	}
+	c.l.mu.Lock()
+	defer c.l.mu.Unlock()
+	if c.onClose = cancel; c.closed {
+		cancel()
+	}
 }
 
 // Read charges what it reads.
@@ -245,6 +261,9 @@ func (c *Conn) closeLocked() {
 	if !c.closed {
 		c.closed = true
 		c.l.open--
+		if c.onClose != nil {
+			c.onClose()
+		}
 		c.delistLocked()
 	}
 }

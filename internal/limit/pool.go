@@ -18,6 +18,8 @@ const (
 	Operator User = ""
 	// Unverified is the one share of all other callers that are allowed in without a credential.
 	Unverified User = "(unverified)"
+	// Workers is for Conn.Admit. Their connections take no share, but leave an eighth of the port free.
+	Workers User = "(workers)"
 )
 
 // UserOf returns the holder of an authorized caller's share. credential is empty if the caller chose
