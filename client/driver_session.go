@@ -377,11 +377,13 @@ func (d *DriverSession) sendConfirm(s rpc.DriverSessionClient, all bool) error {
 		}
 	}
 	d.mu.Unlock()
-	if len(ids) == 0 {
-		return nil
-	}
 	slices.Sort(ids)
-	return s.Send(wire.DriverUp{Confirm: ids})
+	for part := range slices.Chunk(ids, rpc.MaxConfirm) {
+		if err := s.Send(wire.DriverUp{Confirm: part}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 type received struct {

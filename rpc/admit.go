@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
@@ -68,8 +69,23 @@ func (s *Server) admit(ctx context.Context, name string, m method) (context.Cont
 	if err != nil || m.rule.ExecutorSecret && !m.rule.ExecutorHeaders { // see executorStream
 		return ctx, err
 	}
-	user := s.userOf(auth.CallerOf(ctx))
-	return limit.WithUser(ctx, user), conn.Admit(user)
+	c := auth.CallerOf(ctx)
+	user := s.userOf(c)
+	if c.Role == model.RoleNone && c.CertRole == tlsconf.RoleClient && c.CertName != "" {
+		// The rule ignores tokens, but only they tell the users of one certificate apart.
+		user = limit.User("(certificate " + c.CertName + ")")
+		if holder, err := s.authz.Admit(ctx, name, auth.Rule{Certs: m.rule.Certs, MinRole: model.RoleViewer}, c); err == nil {
+			user = s.userOf(holder)
+		}
+	}
+	return limit.WithUser(ctx, user), admitConn(conn, c.CertRole, user)
+}
+
+func admitConn(conn *limit.Conn, role tlsconf.Role, user limit.User) error {
+	if role == tlsconf.RoleWorker {
+		user = limit.Workers
+	}
+	return conn.Admit(user)
 }
 
 // executorStream admits an executor's connection at the driver's first message, which shows that the
@@ -110,7 +126,7 @@ func (s *Server) receive(ctx context.Context, user limit.User, req any) (release
 	if user == limit.Operator {
 		return func() {}, decode(req)
 	}
-	return share{s.requests, user}.receive(decode, req)
+	return s.shareOf(user).receive(ctx, decode, req)
 }
 
 // respond counts a user's unary response against their share until they have read it.
@@ -119,7 +135,7 @@ func (s *Server) respond(ctx context.Context, m method, resp any) (any, error) {
 	if user == limit.Operator {
 		return resp, nil
 	}
-	f, err := share{s.requests, user}.encode(resp)
+	f, err := s.shareOf(user).encode(resp, func() {})
 	if err != nil && m.mutating {
 		err = fmt.Errorf("%w: %w", model.ErrOutcomeUnknown, err)
 	}
@@ -138,15 +154,19 @@ func (s *Server) limitStream(
 		return ss, func() {}, nil
 	}
 	session := m.by == byLeaderStream
-	limited := &userStream{ServerStream: ss, share: share{s.requests, user}, session: session, bulk: clientStreams && !session}
-	cost := callCost
+	limited := &userStream{ServerStream: ss, share: s.shareOf(user), session: session, bulk: clientStreams && !session}
+	pool, cost := s.requests, callCost
 	if limited.bulk {
 		cost = MaxMessageBytes + streamWindow
 	} else if session {
-		cost = sessionCost
+		pool, cost = s.userSessions, 1
 	}
-	releaseCost, err := s.requests.Take(user, cost)
-	return limited, func() { limited.close(); releaseCost() }, err
+	if release, err = pool.Take(user, cost); err != nil {
+		return nil, nil, err
+	}
+	limited.cost = &streamCost{release: sync.OnceFunc(release)}
+	limited.cost.holders.Add(1)
+	return limited, limited.close, nil
 }
 
 // useLeader is forwarder.use within the caller's share of the one connection to the leader.

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/limit"
+	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/test/simnet"
@@ -67,7 +69,7 @@ func TestAdmit_UnfinishedRequestsBlockOnlyTheirUser(t *testing.T) {
 				_, err := ClusterClient(c).Status(t.Context())
 				return err
 			}
-			if err := status(bob); !errors.Is(err, model.ErrUnavailable) || !strings.Contains(err.Error(), "gRPC request bytes") {
+			if err := status(bob); !errors.Is(err, model.ErrUnavailable) || !strings.Contains(err.Error(), "arriving gRPC requests") {
 				t.Errorf("%s: got %v, want a refusal that names the limit", method, err)
 			}
 			if err := errors.Join(status(as("viewer")), status(as("operator"))); err != nil {
@@ -131,4 +133,92 @@ func TestAdmit_CountsDecodedRequestAndUnreadResponse(t *testing.T) {
 			t.Errorf("held %d bytes in the handler, %d before reading and %d after; want request, response and 0", during, unread, after)
 		}
 	})
+}
+
+func TestAdmit_BurstWaitsForItsTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := guarded(t, &fakeServices{})
+		errs := make(chan error, 200)
+		slow := func(any) error { time.Sleep(time.Millisecond); return nil }
+		for range cap(errs) {
+			go func() {
+				_, err := s.shareOf("bob").receive(t.Context(), slow, &pb.Empty{})
+				errs <- err
+			}()
+		}
+		for range cap(errs) {
+			if err := <-errs; err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}
+
+// unreadStream keeps the last response.
+type unreadStream struct {
+	grpc.ServerStream
+	last *rawFrame
+}
+
+func (s *unreadStream) SendMsg(m any) error {
+	s.last, _ = m.(*rawFrame)
+	return nil
+}
+
+func TestAdmit_EndedStreamCountsUntilWritten(t *testing.T) {
+	s, peer := &Server{requests: limit.NewPool("bytes", maxRequestBytes, nil)}, &unreadStream{}
+	ss, end, _ := s.limitStream(limit.WithUser(t.Context(), "bob"), peer, method{}, true)
+	_ = ss.SendMsg(&pb.Empty{})
+	end()
+	unread := s.requests.Held("bob")
+	peer.last.pool.Put(nil)
+	if after := s.requests.Held("bob"); unread < streamWindow || after != 0 {
+		t.Errorf("held %d bytes, then %d; want at least the window, then 0", unread, after)
+	}
+}
+
+func TestAdmit_BoundsSessionMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := simnet.New(rand.New(rand.NewSource(1))).Host("m")
+		lis, _ := host.Listen(":7070")
+		s := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, ss grpc.ServerStream) error {
+			if _, err := readSessionMessage(ss.Context()); err != nil {
+				return toStatus(err)
+			}
+			return ss.SendMsg(&pb.Empty{})
+		}))
+		go s.Serve(lis)
+		defer s.Stop()
+		c := dial(t, "127.0.0.1:7070", DialConfig{Dial: host.Dial})
+		for size, want := range map[int]error{0: nil, 5 * MaxConfirm: nil, maxSessionMessage: model.ErrTooLarge} {
+			err := c.cc.Invoke(t.Context(), "/any/Method", &pb.CommitUploadRequest{Sha256: strings.Repeat("x", size)}, &pb.Empty{})
+			if !errors.Is(err, want) && !errors.Is(fromStatus(err), want) {
+				t.Errorf("%d bytes: got %v, want %v", size, err, want)
+			}
+		}
+	})
+}
+
+func TestAdmit_TokenSelectsShareOfSharedCertificate(t *testing.T) {
+	ca := newPKI(t, "prod")
+	cfg := ServerConfig{TLS: ca.issue(tlsconf.RoleMaster, "m1").Server(), Access: newFakePolicy(t, true)}
+	s, _ := serve(t, cfg, allServices(&fakeServices{}))
+	shared := ca.issue(tlsconf.RoleClient, "team").Client()
+	if _, err := s.requests.Take("viewer", maxRequestBytes/2); err != nil {
+		t.Fatal(err)
+	}
+	for who, want := range map[string]error{"viewer": model.ErrUnavailable, "submitter": nil, "eve": nil} {
+		c := dial(t, s.Addr().String(), DialConfig{TLS: shared, Token: bearerFor(t, who)})
+		if _, err := ClusterClient(c).Staleness(testContext(t)); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", who, err, want)
+		}
+	}
+}
+
+func TestAdmit_DropsOversizedRequest(t *testing.T) {
+	var f userFrame
+	err := newCodec().Unmarshal(mem.BufferSlice{make(mem.SliceBuffer, maxUserMessage+1)}, &f)
+	if err != nil || f.data != nil || f.size <= maxUserMessage {
+		t.Errorf("kept %d of %d bytes, %v; want only the size", len(f.data), f.size, err)
+	}
 }

@@ -18,6 +18,13 @@ type rawFrame struct {
 	pool mem.BufferPool // if set, gets data back once gRPC has sent it
 }
 
+// userFrame is a user's encoded request. data is dropped if size exceeds maxUserMessage, because gRPC
+// goes on to wait for the end of the stream.
+type userFrame struct {
+	data []byte
+	size int
+}
+
 // codec wraps gRPC's protobuf codec. It passes rawFrames through for proxying, and
 // replaces invalid UTF-8 (in a program's error text, for example), which would
 // otherwise fail the whole message.
@@ -52,8 +59,14 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	return out, nil
 }
 
-// Unmarshal decodes into a message or a rawFrame.
+// Unmarshal decodes into a message, a userFrame or a rawFrame.
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
+	if f, ok := v.(*userFrame); ok {
+		if f.size = data.Len(); f.size <= maxUserMessage {
+			f.data = data.Materialize()
+		}
+		return nil
+	}
 	if f, ok := v.(*rawFrame); ok {
 		f.data = data.Materialize()
 		return nil

@@ -17,6 +17,8 @@ const (
 	MaxStreamsPerConn = 4096
 	// MaxErrorBytes is the length at which error messages are truncated.
 	MaxErrorBytes = 4 << 10
+	// MaxConfirm is the number of executors that a driver should confirm in one message at most.
+	MaxConfirm = 1024
 	// batchBytes is the target size of a batch of tasks, results or launch requests.
 	batchBytes = 1 << 20
 )
@@ -33,7 +35,13 @@ const (
 	// maxRequestBytes is shared by the calls in flight of all users but operators.
 	maxRequestBytes = 512 << 20
 	callCost        = 32 << 10
-	sessionCost     = 128 << 10
+	// maxArriving requests, each of up to MaxMessageBytes, are read at a time. Others wait for arrivalWait.
+	maxArriving = 64
+	arrivalWait = 5 * time.Second
+	// maxUserSessions is shared by the driver sessions of users. Each can buffer streamWindow.
+	maxUserSessions = 1024
+	// maxSessionMessage has room for MaxConfirm IDs.
+	maxSessionMessage = 8 << 10
 	// decodeGrowth covers a list of empty messages, each of which takes two bytes on the wire.
 	decodeGrowth = 64
 	// maxUserMessage is four times model.MaxSpecBytes.

@@ -77,9 +77,12 @@ type Services struct {
 
 // Server serves gRPC on one listener.
 type Server struct {
-	cfg     ServerConfig
-	log     hclog.Logger
-	grpc    *grpc.Server
+	cfg  ServerConfig
+	log  hclog.Logger
+	grpc *grpc.Server
+
+	arriving, userSessions *limit.Pool
+
 	methods map[string]method
 	authz   auth.Authorizer
 	fwd     *forwarder
@@ -100,6 +103,8 @@ func NewServer(cfg ServerConfig, services Services) *Server {
 	}
 	s.cfg.Listener, s.held = limitListener(cfg, services), newHoldLimiter(cfg.Limited)
 	s.requests = limit.NewPool("gRPC request bytes", maxRequestBytes, cfg.Limited)
+	s.arriving = limit.NewPool("arriving gRPC requests", maxArriving, cfg.Limited)
+	s.userSessions = limit.NewPool("driver sessions", maxUserSessions, cfg.Limited)
 	s.forwarded = limit.NewPool("forwarded calls", MaxStreamsPerConn, cfg.Limited)
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	s.fwd = &forwarder{cfg: DialConfig{TLS: cfg.ForwardTLS, Dial: cfg.Dial}, conns: cfg.Peers}

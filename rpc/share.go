@@ -1,9 +1,13 @@
 package rpc
 
 import (
+	"context"
+	"encoding/binary"
+	"errors"
 	"fmt"
 	"runtime"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
@@ -14,30 +18,66 @@ import (
 
 // share accounts for the memory of one user's messages.
 type share struct {
-	pool *limit.Pool
-	user limit.User
+	pool, arriving *limit.Pool
+	user           limit.User
 }
 
-// receive reads a message with recv and decodes it into m. Until it has arrived, it counts as the
-// largest possible one.
-func (s share) receive(recv func(any) error, m any) (release func(), err error) {
-	if release, err = s.pool.Take(s.user, MaxMessageBytes); err != nil {
-		return nil, err
-	}
-	var f rawFrame
-	err = unlessStalled(recv, &f)
-	release()
+func (s *Server) shareOf(user limit.User) share { return share{s.requests, s.arriving, user} }
+
+// receive waits for its turn, reads a request with recv and decodes it into m.
+func (s share) receive(ctx context.Context, recv func(any) error, m any) (release func(), err error) {
+	arrived, err := s.awaitTurn(ctx)
 	if err != nil {
 		return nil, err
+	}
+	defer arrived()
+	var f userFrame
+	if err := unlessStalled(recv, &f); err != nil {
+		return nil, err
+	}
+	if f.size > maxUserMessage {
+		return nil, fmt.Errorf("%w: a request of %d bytes: the limit is %d", model.ErrTooLarge, f.size, maxUserMessage)
 	}
 	return s.decode(f.data, m)
 }
 
+// awaitTurn takes a unit of s.arriving. Until then, the call counts as what gRPC can buffer for it.
+func (s share) awaitTurn(ctx context.Context) (release func(), err error) {
+	waited, err := s.pool.Take(s.user, streamWindow)
+	if err != nil {
+		return nil, err
+	}
+	defer waited()
+	ctx, cancel := context.WithTimeout(ctx, arrivalWait)
+	defer cancel()
+	return s.arriving.Wait(ctx, s.user)
+}
+
+// readSessionMessage reads the next message of ctx's stream, and refuses a large one by its header. It
+// bypasses RecvMsg, which has one limit for all methods and would buffer MaxMessageBytes.
+func readSessionMessage(ctx context.Context) ([]byte, error) {
+	stream, ok := grpc.ServerTransportStreamFromContext(ctx).(interface {
+		ReadMessageHeader(header []byte) error
+		Read(n int) (mem.BufferSlice, error)
+	})
+	if !ok {
+		return nil, errors.New("read session message: this build has an unsupported version of gRPC")
+	}
+	var header [5]byte // a compression flag and the length
+	if err := stream.ReadMessageHeader(header[:]); err != nil {
+		return nil, err
+	}
+	size := binary.BigEndian.Uint32(header[1:])
+	if size > maxSessionMessage {
+		return nil, fmt.Errorf("%w: a session message of %d bytes: the limit is %d", model.ErrTooLarge, size, maxSessionMessage)
+	}
+	data, err := stream.Read(int(size))
+	defer data.Free()
+	return data.Materialize(), err
+}
+
 // decode decodes data into m, which counts until release.
 func (s share) decode(data []byte, m any) (release func(), err error) {
-	if len(data) > maxUserMessage {
-		return nil, fmt.Errorf("%w: a request of %d bytes: the limit is %d", model.ErrTooLarge, len(data), maxUserMessage)
-	}
 	if release, err = s.pool.Take(s.user, callCost+decodeGrowth*len(data)); err != nil {
 		return nil, err
 	}
@@ -49,8 +89,9 @@ func (s share) decode(data []byte, m any) (release func(), err error) {
 }
 
 // encode returns m as a frame that counts until gRPC has written or dropped it. gRPC queues a response
-// for as long as the peer grants no window, even after the handler has returned.
-func (s share) encode(m any) (*rawFrame, error) {
+// for as long as the peer grants no window, even after the handler has returned. Unless encode
+// fails, written is called when the frame stops counting.
+func (s share) encode(m any, written func()) (*rawFrame, error) {
 	encoded, err := newCodec().Marshal(m)
 	if err != nil {
 		return nil, err
@@ -61,7 +102,7 @@ func (s share) encode(m any) (*rawFrame, error) {
 	if err != nil {
 		return nil, err
 	}
-	data, freed := make([]byte, size), onFree(sync.OnceFunc(release))
+	data, freed := make([]byte, size), onFree(sync.OnceFunc(func() { release(); written() }))
 	runtime.AddCleanup(&data[0], func(f onFree) { f() }, freed) // a broken connection may free nothing
 	return &rawFrame{data: data[:encoded.CopyTo(data)], pool: freed}, nil
 }
@@ -77,13 +118,26 @@ func unlessStalled(transfer func(any) error, m any) error {
 	return err
 }
 
+// streamCost is held by a stream's handler and by each unwritten response, because gRPC buffers what
+// the peer sends until it has written them all.
+type streamCost struct {
+	holders atomic.Int64
+	release func() // idempotent
+}
+
+func (c *streamCost) drop() {
+	if c.holders.Add(-1) == 0 {
+		c.release()
+	}
+}
+
 // userStream counts a stream's messages against its user's share, and ends it if the user stalls.
 type userStream struct {
 	grpc.ServerStream
 	share
-	bulk     bool // such as an upload; the stream's own cost covers what it receives
-	session  bool // heartbeats detect a stalled peer
-	received bool
+	bulk    bool // such as an upload; the stream's own cost covers what it receives
+	session bool // heartbeats detect a stalled peer
+	cost    *streamCost
 
 	mu      sync.Mutex // RecvMsg can outlive the handler
 	release func()     // of the last message received
@@ -95,24 +149,25 @@ func (s *userStream) RecvMsg(m any) (err error) {
 	switch {
 	case s.bulk:
 		return s.ServerStream.RecvMsg(m)
-	case !s.received:
-		s.received = true
-		release, err = s.receive(s.ServerStream.RecvMsg, m)
-	default:
+	case s.session:
 		s.hold(nil)
-		var f rawFrame
-		if err = s.ServerStream.RecvMsg(&f); err == nil {
-			release, err = s.decode(f.data, m)
+		var data []byte
+		if data, err = readSessionMessage(s.Context()); err == nil {
+			release, err = s.decode(data, m)
 		}
+	default:
+		release, err = s.receive(s.Context(), s.ServerStream.RecvMsg, m)
 	}
 	s.hold(release)
 	return err
 }
 
 func (s *userStream) SendMsg(m any) error {
-	f, err := s.encode(m)
+	s.cost.holders.Add(1)
+	f, err := s.encode(m, s.cost.drop)
 	switch {
 	case err != nil:
+		s.cost.drop()
 		return err
 	case s.session:
 		return s.ServerStream.SendMsg(f)
@@ -133,6 +188,7 @@ func (s *userStream) hold(release func()) {
 }
 
 func (s *userStream) close() {
+	s.cost.drop()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed = true; s.release != nil {

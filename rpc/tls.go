@@ -52,7 +52,7 @@ func (c tlsCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.Aut
 	limited := limit.ConnOf(raw.LocalAddr())
 	agreed, _ := info.(credentials.TLSInfo)
 	if id, err := tlsconf.RoleOf(agreed.State); err == nil && isDaemon(id.Role) {
-		_ = limited.Admit(limit.Operator) // never fails
+		_ = admitConn(limited, id.Role, limit.Operator) // the first call reports a refusal
 	}
 	limited.Charge(anonymousConnCost)
 	return follow(conn, c.cfg, info), info, nil

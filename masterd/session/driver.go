@@ -121,6 +121,8 @@ func (s *driverSession) recvLoop(ctx context.Context) error {
 			case <-ctx.Done():
 				return ctx.Err()
 			}
+		case len(up.Confirm) > rpc.MaxConfirm:
+			return fmt.Errorf("%w: %d executors in one message: confirm at most %d", model.ErrInvalid, len(up.Confirm), rpc.MaxConfirm)
 		case up.Confirm != nil:
 			select {
 			case s.confirms <- up.Confirm:
