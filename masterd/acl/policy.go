@@ -53,7 +53,8 @@ type Policy struct {
 
 	waiting atomic.Int32
 	// searching limits unauthenticated Spark handshakes to one CPU core.
-	searching sync.Mutex
+	searching     chan struct{}
+	initSearching sync.Once
 }
 
 var _ auth.Policy = (*Policy)(nil)

@@ -77,17 +77,23 @@ func (a *Policy) SparkSecrets(ctx context.Context) iter.Seq[string] {
 			return
 		}
 		v := a.View()
-		if a.eachSparkSecret(v, yield) && a.CatchUp(ctx) == nil && a.View().Index() != v.Index() {
-			a.eachSparkSecret(a.View(), yield)
+		if a.eachSparkSecret(ctx, v, yield) && a.CatchUp(ctx) == nil && a.View().Index() != v.Index() {
+			a.eachSparkSecret(ctx, a.View(), yield)
 		}
 	}
 }
 
 // eachSparkSecret visits the secrets of unexpired tokens and live attempts until visit returns false.
-func (a *Policy) eachSparkSecret(v *fsm.View, visit func(string) bool) (more bool) {
+// It visits none if ctx ends before its turn.
+func (a *Policy) eachSparkSecret(ctx context.Context, v *fsm.View, visit func(string) bool) (more bool) {
 	tick := a.Node.ClusterTick()
-	a.searching.Lock()
-	defer a.searching.Unlock()
+	a.initSearching.Do(func() { a.searching = make(chan struct{}, 1) })
+	select {
+	case a.searching <- struct{}{}:
+		defer func() { <-a.searching }()
+	case <-ctx.Done():
+		return false
+	}
 	more = true
 	try := func(credential string) bool {
 		secret := a.ownSparkSecret(v, credential)

@@ -124,6 +124,9 @@ func (g *Gateway) serveInbound(ctx context.Context, nc net.Conn) {
 	var who auth.Peer
 	var isREST bool
 	c, err := open(ctx, nc, func(nc net.Conn) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+		defer cancel()
+		limit.ConnOf(nc.LocalAddr()).CancelOnClose(cancel)
 		nc, first, err := sniff(nc)
 		if isREST = g.cfg.REST.OnRPCPort != nil && isHTTP(first); err == nil && !isREST {
 			nc, who, err = auth.Accept(nc, g.inboundAuth(ctx))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/internal/limit"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/spark/frame"
 )
@@ -15,7 +16,7 @@ import (
 const (
 	// frameTimeout limits the time from a frame's first byte to its last.
 	frameTimeout = 30 * time.Second
-	// Frames above smallFrame share maxBufferedBytes while they arrive.
+	// Frames above smallFrame share maxBufferedBytes until they have been handled.
 	smallFrame       = 16 << 10
 	maxBufferedBytes = 128 << 20
 )
@@ -24,14 +25,35 @@ const (
 // and a session on the gateway's one connection to the leader.
 func maxDrivers() int { return min(rpc.MaxStreamsPerConn, limit.OpenFiles()/8) }
 
+// unidentified returns the share of peers without a secret of their own.
+func (g *Gateway) unidentified() limit.User {
+	if g.cfg.ClusterTLS {
+		return limit.Unverified
+	}
+	return limit.Operator
+}
+
+// userOf returns the share of a peer with a secret of its own.
+func (g *Gateway) userOf(ctx context.Context, token model.Secret) limit.User {
+	name, err := g.cfg.Secrets.SparkUser(ctx, token)
+	if err != nil {
+		return limit.Unverified // an application outlives the expiry of its token
+	}
+	if ref, err := model.ParseExecutorRef(model.SparkCredential(token)); err == nil {
+		if _, verified, _ := g.cfg.Secrets.Driver(ctx, model.DriverRefName(ref)); !verified {
+			return limit.Unverified
+		}
+	}
+	return limit.User(name)
+}
+
 // admit sets c.user and counts c against that user's share until release. c has completed its handshake.
 func (g *Gateway) admit(ctx context.Context, c *conn) (release func(), err error) {
-	release = func() {}
+	release, c.user = func() {}, g.unidentified()
 	if token := c.token(); token != "" { // the shared secret tells no users apart
-		name, err := g.cfg.Secrets.SparkUser(ctx, token)
-		if c.user = limit.User(name); err != nil {
-			c.user = limit.Unverified // an application outlives the expiry of its token
-		}
+		c.user = g.userOf(ctx, token)
+	}
+	if c.user != limit.Operator {
 		if release, err = g.drivers.Take(c.user, 1); err != nil {
 			return nil, err
 		}
@@ -53,23 +75,31 @@ func (c *conn) refuse(reason error) {
 	}
 }
 
+// heldFrame counts against its sender's share until release.
+type heldFrame struct {
+	frame.Frame
+	release func()
+}
+
 // readFrame reads c's next frame. It has no deadline until the first byte, because drivers send no
 // heartbeats.
-func (g *Gateway) readFrame(c *conn) (frame.Frame, error) {
+func (g *Gateway) readFrame(c *conn) (f heldFrame, err error) {
+	f.release = func() {}
 	var length [8]byte
 	if _, err := io.ReadFull(c.nc, length[:1]); err != nil {
-		return frame.Frame{}, err
+		return f, err
 	}
 	defer time.AfterFunc(frameTimeout, c.close).Stop()
 	if _, err := io.ReadFull(c.nc, length[1:]); err != nil {
-		return frame.Frame{}, err
+		return f, err
 	}
 	if size := binary.BigEndian.Uint64(length[:]); size > smallFrame && size <= maxFrameBytes {
-		release, err := g.buffered.Take(c.user, int(size))
-		if err != nil {
-			return frame.Frame{}, err
+		if f.release, err = g.buffered.Take(c.user, int(size)); err != nil {
+			return f, err
 		}
-		defer release()
 	}
-	return frame.Read(io.MultiReader(bytes.NewReader(length[:]), c.nc), maxFrameBytes)
+	if f.Frame, err = frame.Read(io.MultiReader(bytes.NewReader(length[:]), c.nc), maxFrameBytes); err != nil {
+		f.release()
+	}
+	return f, err
 }

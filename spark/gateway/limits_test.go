@@ -24,6 +24,11 @@ func (ownSecrets) SparkUser(_ context.Context, s model.Secret) (string, error) {
 	return s.Reveal(), nil
 }
 
+// Driver knows a verified owner only for the driver of connectAs.
+func (ownSecrets) Driver(_ context.Context, name string) (string, bool, error) {
+	return "", strings.Contains(name, "-0003"), nil
+}
+
 // connectAs returns the peer's end of an authenticated connection that has sent input.
 func connectAs(t *testing.T, g *Gateway, user string, input []byte) net.Conn {
 	near, far := net.Pipe()
@@ -70,4 +75,35 @@ func TestServe_OneUserCannotTakeAllConnections(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestServe_CountsSharedSecretAndUnhandledFrames(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		g := New(Config{Secrets: ownSecrets{}, ClusterTLS: true, Log: hclog.NewNullLogger()})
+		near, far := net.Pipe()
+		c := &conn{nc: near, closed: make(chan struct{}), replies: make(chan frame.Frame, 1)}
+		go g.serve(t.Context(), c)
+		body := make([]byte, 2*smallFrame)
+		_, _ = far.Write(framed(frame.Response, body))
+		for range 3 {
+			_, _ = far.Write(framed(frame.Request, body))
+		}
+		synctest.Wait()
+		if n := len((<-c.replies).Body); n > smallFrame {
+			t.Errorf("kept a reply of %d bytes", n)
+		}
+		held := g.buffered.Held(limit.Unverified)
+		_ = far.Close()
+		synctest.Wait()
+		if after := g.buffered.Held(limit.Unverified); held < 3*len(body) || after != 0 {
+			t.Errorf("held %d bytes, then %d; want three requests, then 0", held, after)
+		}
+	})
+}
+
+func TestUserOf_UnverifiedOwnerHasNoShareOfItsOwn(t *testing.T) {
+	secret := model.NewSparkSecret("key", "driver-20261130061500-0004/1", []byte("ann"))
+	if got := New(Config{Secrets: ownSecrets{}}).userOf(t.Context(), secret); got != limit.Unverified {
+		t.Errorf("got %q, want the unverified share", got)
+	}
 }

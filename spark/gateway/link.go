@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/auth"
 	"github.com/hearthd/hearth/spark/message"
@@ -38,6 +39,7 @@ type link struct {
 	log   hclog.Logger
 	// credential has registered the application, and selects its Spark secret.
 	credential string
+	owner      limit.User
 
 	next     chan *conn  // a connection to use when there is no other
 	unlisted atomic.Bool // the application is not active in the local replica
@@ -48,9 +50,13 @@ type link struct {
 }
 
 func newLink(g *Gateway, a *model.App) *link {
+	owner := g.unidentified()
+	if a.Verified {
+		owner = limit.User(a.Principal)
+	}
 	return &link{
 		g: g, id: a.ID, token: a.Token, spec: a.Spec, credential: a.Credential, log: g.cfg.Log.With("app", string(a.ID)),
-		next: make(chan *conn, 1), done: make(chan struct{}),
+		owner: owner, next: make(chan *conn, 1), done: make(chan struct{}),
 	}
 }
 
@@ -148,15 +154,21 @@ func (l *link) dialOnce(ctx context.Context, addr string) (*conn, error) {
 	if who.Secret == "" && l.g.cfg.Secrets.SparkAuthenticates() {
 		return nil, errors.New("the application's Spark secret is no longer accepted; restart it with that of `hearth spark properties`")
 	}
+	release, err := l.g.drivers.Take(l.owner, 1) // until serve counts the connection
+	if err != nil {
+		return nil, err
+	}
 	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	nc, err := l.g.cfg.Dial(dialCtx, addr)
 	if err != nil {
+		release()
 		return nil, err
 	}
 	c, err := open(ctx, nc, func(nc net.Conn) (net.Conn, error) {
 		return auth.Connect(nc, auth.Config{Secret: who.Secret.Reveal(), TLS: l.g.cfg.TLS, Master: true}, who.Mode)
 	})
+	release()
 	if err != nil {
 		return nil, err
 	}

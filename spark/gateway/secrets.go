@@ -25,6 +25,8 @@ type Secrets interface {
 	AwaitSparkSecret(ctx context.Context, credential string) (model.Secret, error)
 	// SparkUser returns the user that a secret identifies.
 	SparkUser(ctx context.Context, secret model.Secret) (string, error)
+	// Driver returns the owner of the attempt with the given model.DriverRefName.
+	Driver(ctx context.Context, name string) (owner string, verified bool, err error)
 	// Revoked reports whether a credential is a revoked token.
 	Revoked(credential string) bool
 }

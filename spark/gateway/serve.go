@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -40,26 +41,33 @@ func (g *Gateway) serve(ctx context.Context, c *conn) {
 	defer release()
 	g.tasks.Go(func() { g.closeIfRevoked(ctx, c) })
 	// A handler can wait for a reply from the peer, which may first send another message.
-	messages := make(chan frame.Frame, 1)
+	messages := make(chan heldFrame, 1)
 	g.tasks.Go(func() { g.read(ctx, c, messages) })
 	for f := range messages {
-		reply, err := g.handle(ctx, c, f.Body)
-		switch {
-		case ctx.Err() != nil:
-			return
-		case err != nil:
-			g.reject(c, f, err)
-		case f.Type == frame.Request:
-			c.write(frame.Frame{Type: frame.Response, ID: f.ID, Body: reply})
-			if c.state().hangUp {
-				return
-			}
+		if ctx.Err() == nil && !g.respond(ctx, c, f.Frame) {
+			cancel() // ends read
 		}
+		f.release()
 	}
 }
 
+// respond handles f and reports whether c should stay open.
+func (g *Gateway) respond(ctx context.Context, c *conn, f frame.Frame) bool {
+	reply, err := g.handle(ctx, c, f.Body)
+	switch {
+	case ctx.Err() != nil:
+		return false
+	case err != nil:
+		g.reject(c, f, err)
+	case f.Type == frame.Request:
+		c.write(frame.Frame{Type: frame.Response, ID: f.ID, Body: reply})
+		return !c.state().hangUp
+	}
+	return true
+}
+
 // read passes c's replies to c.replies and everything else to messages, which it closes at the end.
-func (g *Gateway) read(ctx context.Context, c *conn, messages chan<- frame.Frame) {
+func (g *Gateway) read(ctx context.Context, c *conn, messages chan<- heldFrame) {
 	defer close(messages)
 	for {
 		f, err := g.readFrame(c)
@@ -68,12 +76,15 @@ func (g *Gateway) read(ctx context.Context, c *conn, messages chan<- frame.Frame
 			return
 		}
 		if f.Type == frame.Response || f.Type == frame.Failure {
-			trySend(c.replies, f)
+			f.Body = bytes.Clone(f.Body[:min(len(f.Body), smallFrame)]) // only a stack trace is longer
+			f.release()
+			trySend(c.replies, f.Frame)
 			continue
 		}
 		select {
 		case messages <- f:
 		case <-ctx.Done():
+			f.release()
 			return
 		}
 	}
