@@ -20,6 +20,10 @@ const (
 	followPause = 100 * time.Millisecond
 	// followPerWorker limits the executors that are followed on one worker, which serves a user 70 streams.
 	followPerWorker = 16
+	// followTotal keeps the streams well within a user's share of a master.
+	followTotal = 512
+	// followPace staggers the opening of streams, in groups of followPerWorker executors.
+	followPace = 20 * time.Millisecond
 	// followEvicted limits the concurrent reads from executors whose worker is unknown.
 	followEvicted = 4
 	// lostGrace is how long the output of a lost executor may take to arrive.
@@ -78,7 +82,7 @@ func (w workload[V]) follow(ctx context.Context, c waiter, out *logPrinter, id s
 	g, ctx := errgroup.WithContext(ctx)
 	f := &follower{
 		out: out, chosen: chosen, group: g, seen: map[model.ExecutorID]bool{}, active: map[model.ExecutorID]*followed{},
-		latest: map[int]*followed{}, slots: map[model.WorkerID]chan struct{}{},
+		latest: map[int]*followed{}, slots: map[model.WorkerID]chan struct{}{}, total: make(chan struct{}, followTotal),
 	}
 	g.Go(func() error {
 		for tail := out.tail; ; tail = 0 {
@@ -115,6 +119,7 @@ type follower struct {
 	active map[model.ExecutorID]*followed // not yet known to have terminated
 	latest map[int]*followed              // by job index
 	slots  map[model.WorkerID]chan struct{}
+	total  chan struct{}
 }
 
 // followed is an executor whose logs are being copied.
@@ -168,7 +173,13 @@ func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, ta
 			f.out.noticef("warning: already following %d executors on worker %s; %s has to wait", cap(slots), e.Worker, refOf(e))
 		}
 		slots <- struct{}{} // holders return when ctx is canceled
+		if len(f.total) == followTotal && !p.job && !e.Terminal {
+			f.out.noticef("warning: already following %d executors; %s has to wait", followTotal, refOf(e))
+		}
+		f.total <- struct{}{}
+		_ = retry.Sleep(ctx, time.Duration(len(f.total)/followPerWorker)*followPace) // copy reports a canceled ctx
 		err := x.copy(ctx, f.out.copies(e, tail), !p.serial)
+		<-f.total
 		<-slots
 		if fatal(err) {
 			return err
