@@ -200,6 +200,8 @@ func (h *Handler) fail(w http.ResponseWriter, r *http.Request, err error) {
 
 func statusOf(err error) int {
 	switch {
+	case errors.Is(err, model.ErrUnauthenticated): // a corrupt token is also ErrInvalid
+		return http.StatusUnauthorized
 	case errors.Is(err, model.ErrNotFound):
 		return http.StatusNotFound
 	case errors.Is(err, model.ErrInvalid):
@@ -208,8 +210,6 @@ func statusOf(err error) int {
 		return http.StatusRequestEntityTooLarge
 	case errors.Is(err, model.ErrEnded), errors.Is(err, model.ErrConflict):
 		return http.StatusConflict
-	case errors.Is(err, model.ErrUnauthenticated):
-		return http.StatusUnauthorized
 	case errors.Is(err, model.ErrRejected):
 		return http.StatusForbidden
 	case errors.Is(err, model.ErrUnavailable), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled),
