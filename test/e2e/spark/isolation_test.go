@@ -17,9 +17,10 @@ import (
 )
 
 // Bob attacks Ann's work and the cluster's keys in the packaged set-up. Her Spark jobs must still finish.
-func TestSparkDeployment_Isolation(t *testing.T) {
-	installs := sparkInstalls(t)
-	x := newTenants(t, installs[len(installs)-1])
+func TestSparkDeployment_Isolation(t *testing.T) { forEachSpark(t, attackAnn) }
+
+func attackAnn(t *testing.T, s e2e.SparkInstall) {
+	x := newTenants(t, s)
 	for _, attack := range []struct {
 		name string
 		run  func(*testing.T)
@@ -137,7 +138,7 @@ func (x *tenants) searchJobs(t *testing.T) {
 }
 
 func (x *tenants) borrowCredentials(t *testing.T) {
-	worker := "hearth worker --tls-dir /etc/hearth/worker-tls --cores 1000 --grpc-port 0 --http-port 0 --gossip-port 0" +
+	worker := "hearth worker --tls-dir /etc/hearth/worker-tls --cores 1000 --grpc-port 0 --http-port 0 --serf-port 0" +
 		" --bind " + x.target.public + " --join " + x.target.public
 	annsDir := strings.TrimSpace(x.cli(t, ann, "driver", "logs", x.driver).WantCode(t, 0).Stdout)
 	for _, script := range []string{
@@ -184,7 +185,7 @@ func (x *tenants) callHTTP(t *testing.T) {
 // dialSpark leaves the shuffle service to TestSparkSecurity_ShuffleServiceSeparatesApplications.
 func (x *tenants) dialSpark(t *testing.T) {
 	var ports []string // the driver's RPC port, and the block managers of the driver and the executor
-	x.annShell.Decode(t, `[sc._jsc.sc().env().rpcEnv().address().hostPort()] + `+
+	x.annShell.Decode(t, `[":".join(sc.getConf().get("spark.driver." + key) for key in ("host", "port"))] + `+
 		`sc._jsc.sc().getExecutorMemoryStatus().keys().mkString(" ").split()`, &ports)
 	if len(ports) != 3 {
 		t.Errorf("Ann's application listens on %q, want three ports", ports)

@@ -123,7 +123,8 @@ func (r *rig) dumpWork(t *testing.T) {
 	for _, h := range r.hosts {
 		logs, _ := filepath.Glob(h.path("/var/lib/hearth-work/*/*/stderr")) // the pattern is valid
 		for _, path := range logs {
-			text := e2e.StackFrames.ReplaceAllString(e2e.ReadText(t, path), "")
+			data, _ := os.ReadFile(path) // a job may have replaced it
+			text := e2e.StackFrames.ReplaceAllString(string(data), "")
 			t.Logf("=== %s:%s\n%s", h.name, strings.TrimPrefix(path, h.path("")), text[max(0, len(text)-4000):])
 		}
 	}
