@@ -75,6 +75,9 @@ func (in *Installation) driverProperties(o *wire.LaunchRequest, submitted map[st
 		return props, nil
 	}
 	props["spark.authenticate"], props[sparkconf.Secret] = "true", secret.Reveal()
+	if o.SparkSecret != "" {
+		props[sparkconf.UIKill] = cmp.Or(props[sparkconf.UIKill], "false")
+	}
 	overTLS := strings.EqualFold(props["spark.ssl.rpc.enabled"], "true")
 	if _, chosen := props[sparkconf.Encrypt]; node.Secure && !chosen && !overTLS {
 		props[sparkconf.Encrypt] = "true"

@@ -177,3 +177,12 @@ func TestDriver_SharesClasses(t *testing.T) {
 		t.Errorf("got %q, %v; want the archive", p.Argv, err)
 	}
 }
+
+func TestDriver_OwnSecretDisablesKillsFromTheUI(t *testing.T) {
+	for submitted, want := range map[string]string{"": "false", "true": "true"} {
+		req := driverRequest(map[string]string{"spark.ui.killEnabled": submitted})
+		req.SparkSecret = "own"
+		_, written := driverOf(t, testInstallation(), req, Node{})
+		diff(t, "submitted "+submitted, written["spark.ui.killEnabled"], want)
+	}
+}

@@ -25,6 +25,8 @@ const (
 	// SASLFallback, which is on by default, lets a server turn Encrypt off. A server that lacks the
 	// secret can then relay the handshake to another and act as the client.
 	SASLFallback = "spark.network.crypto.saslFallback"
+	// UIKill lets anyone who reaches a driver's UI port cancel its jobs. Spark's default is true.
+	UIKill = "spark.ui.killEnabled"
 )
 
 // Parse reads a properties file in UTF-8 and trims its values, like Spark's Utils.getPropertiesFromFile.

@@ -82,6 +82,7 @@ func connectionProperties(masters []string, access api.SparkSecretResponse) map[
 	props["spark.authenticate"], props[sparkconf.Secret] = "true", access.Secret.Reveal()
 	// From Spark 4.1, cluster mode first tries REST, which sends all properties over plain HTTP.
 	props["spark.master.rest.enabled"] = "false"
+	props[sparkconf.UIKill] = "false"
 	if !access.TLS {
 		props[sparkconf.Encrypt], props[sparkconf.SASLFallback] = "true", "false"
 	}

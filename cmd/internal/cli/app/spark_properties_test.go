@@ -12,8 +12,8 @@ func TestSparkProperties_UpdatesFileAndMakesItPrivate(t *testing.T) {
 	const common = "spark.a=1\nspark.authenticate=true\nspark.authenticate.secret=new\n" +
 		"spark.master=spark://m1:7077,m2:7077\nspark.master.rest.enabled=false\n"
 	for useTLS, want := range map[bool]string{
-		false: common + "spark.network.crypto.enabled=true\nspark.network.crypto.saslFallback=false\n",
-		true:  common + "spark.ssl.rpc.enabled=true\n",
+		false: common + "spark.network.crypto.enabled=true\nspark.network.crypto.saslFallback=false\nspark.ui.killEnabled=false\n",
+		true:  common + "spark.ssl.rpc.enabled=true\nspark.ui.killEnabled=false\n",
 	} {
 		path := filepath.Join(t.TempDir(), "spark.conf")
 		if err := os.WriteFile(path, []byte("spark.a 1\nspark.authenticate.secret old\nspark.executorEnv.HEARTH_TOKEN t\n"), 0o644); err != nil {
