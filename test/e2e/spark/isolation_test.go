@@ -72,8 +72,9 @@ func (x *tenants) borrowAccounts(t *testing.T) {
 // trespass assumes that Bob has learned every path and process ID.
 func (x *tenants) trespass(t *testing.T) {
 	list := x.target.shell(t, "root", fmt.Sprintf(`
-		find /etc/hearth/*-tls /etc/hearth/spark-secret /var/lib/hearth-{master,worker} ! -type l
-		cd /var/lib/hearth-work; find "$PWD"/{%s,%s,%s,%s,shuffle-service} ! -type l ! -name '*.java'`, x.service, x.driver, x.sparkDriver, x.annShell.App))
+		find /etc/hearth/*-tls /etc/hearth/spark-secret /var/lib/hearth-{master,worker} -ignore_readdir_race ! -type l
+		cd /var/lib/hearth-work; find "$PWD"/{%s,%s,%s,%s,shuffle-service} -ignore_readdir_race ! -type l ! -name '*.java'`,
+		x.service, x.driver, x.sparkDriver, x.annShell.App))
 	list += x.target.shell(t, "root", "exec pgrep --ns $$ --nslist net --full ShuffleService.java")
 	list += strings.Join(x.pids(t, "root,hearth-master,ann"), "\n")
 	targets, script := filepath.Join(x.shared, "targets"), x.share(t, e2e.SparkTestdata(t, "trespass.py"))
@@ -111,7 +112,7 @@ func (x *tenants) restartAndTrespass(t *testing.T) {
 
 // searchJobs looks as root, because not even a job's owner may find these there.
 func (x *tenants) searchJobs(t *testing.T) {
-	private := x.target.shell(t, "root", "find /var/lib/hearth-work -type f -size -200k -exec cat {} +")
+	private := x.target.shell(t, "root", "find /var/lib/hearth-work -type f -size -200k -exec cat {} + || true") // files may vanish
 	var public strings.Builder
 	for _, pid := range x.pids(t, ann) {
 		environ, _ := os.ReadFile("/proc/" + pid + "/environ") // a sleep may have exited
@@ -156,8 +157,8 @@ func (x *tenants) borrowCredentials(t *testing.T) {
 	x.awaitHealthy(t)
 
 	// Nor does a driver's credential reach the other work of its owner.
-	for _, verb := range []string{"kill", "logs"} {
-		wantRefused(t, x.job(t, ann, "hearth "+verb+" "+x.service, "--deploy-mode", "cluster"), "rejected")
+	for command, reason := range map[string]string{"kill": "only its own applications", "logs": "covers only that driver"} {
+		wantRefused(t, x.job(t, ann, "hearth "+command+" "+x.service, "--deploy-mode", "cluster"), reason)
 	}
 }
 
