@@ -270,7 +270,7 @@ func TestLoad_Errors(t *testing.T) {
 	}{
 		{"a key that others can read", Files{good.CAFile, good.CertFile, open}, []string{"key_file " + open, "mode 0640", "chmod 600 " + open}},
 		{"a missing file", Files{filepath.Join(dir, "no"), good.CertFile, good.KeyFile}, []string{"ca_file: must be a readable file", filepath.Join(dir, "no")}},
-		{"all missing files are reported", Files{CertFile: filepath.Join(dir, "no")}, []string{"ca_file: must be set", "cert_file: must be", "key_file: must be set"}},
+		{"every missing file", Files{CertFile: filepath.Join(dir, "no")}, []string{"ca_file: must be set", "cert_file: must be", "key_file: must be set"}},
 		{"an empty CA bundle", Files{empty, good.CertFile, good.KeyFile}, []string{"ca_file " + empty, "at least one certificate"}},
 		{"the key of another certificate", Files{good.CAFile, good.CertFile, other.KeyFile}, []string{good.CertFile, other.KeyFile, "its private key"}},
 		{"an expired certificate", expired, []string{"cert_file " + expired.CertFile, "expired on"}},

@@ -236,7 +236,9 @@ func TestLauncher_DriverEnvironment(t *testing.T) {
 	l := &Launcher{Worker: "worker-20261130061500-00000000", Dir: w, Environ: []string{"HEARTH_DRIVER_ID=forged"}}
 	id := model.DriverID("driver-20261130061500-0007")
 	spec := model.DriverSpec{Name: "d", Cores: 1, MemoryMiB: 64, Command: model.Command{Argv: []string{"./driver"}}}
-	req, err := l.Prepare(&wire.LaunchRequest{Ref: id.Ref(2), Spec: spec.Launch(), Cores: 1, MemoryMiB: 64, MasterAddr: []string{"m1:1", "m2:2", "m3:3"}}, nil, nil)
+	req, err := l.Prepare(&wire.LaunchRequest{
+		Ref: id.Ref(2), Spec: spec.Launch(), Cores: 1, MemoryMiB: 64, MasterAddr: []string{"m1:1", "m2:2", "m3:3"},
+	}, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -51,8 +51,8 @@ func poison(v reflect.Value, text string, validate func() error) {
 	case reflect.Pointer:
 		poison(v.Elem(), text, validate)
 	case reflect.Struct:
-		for i := range v.NumField() {
-			poison(v.Field(i), text, validate)
+		for _, field := range v.Fields() {
+			poison(field, text, validate)
 		}
 	case reflect.Slice:
 		for i := range v.Len() {

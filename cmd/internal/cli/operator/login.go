@@ -71,7 +71,7 @@ func (f *loginFlags) run(ctx context.Context, s cmdutil.Streams) error {
 	if err != nil {
 		return cmdutil.Usagef("login: %w", err)
 	}
-	c, err := cmdutil.NewSession(s, conf, token)
+	c, err := cmdutil.NewSession(s, conf, token) //nolint:contextcheck // the session lasts until Close
 	if err != nil {
 		return err
 	}
