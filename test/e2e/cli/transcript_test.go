@@ -203,6 +203,9 @@ func newMask(t *testing.T) []masking {
 	} {
 		out = append(out, masking{regexp.MustCompile(m[0]), m[1]})
 	}
+	if e2e.Secure() { // the test's workers rightly raise this alarm, a few seconds after they start
+		out = append(out, masking{regexp.MustCompile(`\nALARM .*\nSHARED_ACCOUNT .*\n$`), ""})
+	}
 	return out
 }
 
