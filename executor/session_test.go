@@ -200,13 +200,27 @@ func TestSession_ReconnectsWhenIdle(t *testing.T) {
 	h := newFakeDriver(t)
 	h.dropHeartbeats = true
 	p := startExecutor(t, h, "silence=300ms")
-	first := h.session(nil)
-	first.shell(1, "sleep 1000")
-	second := h.session(nil)
-	if diff := cmp.Diff([]wire.TaskID{1}, second.hello.Running); diff != "" {
+	// Any session can time out before its first message arrives. So, like a real driver, act on each hello.
+	var held []wire.TaskID
+	for deadline, running := time.After(testTimeout), true; running; {
+		select {
+		case s := <-h.accepted:
+			held = s.hello.Running
+			s.send(wire.ExecutorDown{Welcome: &wire.ExecutorWelcome{HeartbeatMs: 100, Adopted: held}})
+			if len(held) == 0 {
+				s.shell(1, "sleep 1000")
+			} else {
+				s.send(wire.ExecutorDown{Stop: true})
+			}
+		case <-p.exited:
+			running = false
+		case <-deadline:
+			t.Fatal("the executor did not reconnect with its task")
+		}
+	}
+	if diff := cmp.Diff([]wire.TaskID{1}, held); diff != "" {
 		t.Errorf("the executor holds (-want +got):\n%s", diff)
 	}
-	second.send(wire.ExecutorDown{Stop: true})
 	if code := p.exit(); code != 0 {
 		t.Errorf("exit code %d, want 0", code)
 	}
