@@ -110,10 +110,10 @@ func TestAdmit_CountsDecodedRequestAndUnreadResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s *Server
 		var during int
-		user := limit.Unverified
+		caller := make(chan limit.User, 1)
 		s, as := guarded(t, &fakeServices{app: func(ctx context.Context, _ api.AppRequest) (api.AppView, error) {
-			user = limit.UserFrom(ctx)
-			during = s.requests.Held(user)
+			during = s.requests.Held(limit.UserFrom(ctx))
+			caller <- limit.UserFrom(ctx)
 			return api.AppView{Name: strings.Repeat("x", 8*streamWindow)}, nil
 		}})
 		conn := as("viewer")
@@ -122,6 +122,7 @@ func TestAdmit_CountsDecodedRequestAndUnreadResponse(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = stream.SendMsg(&pb.CommitUploadRequest{Sha256: strings.Repeat("x", 10_000)}) // any string field
+		user := <-caller
 		time.Sleep(time.Second)
 		unread := s.requests.Held(user)
 		_, small := ClusterClient(conn).Status(t.Context())
