@@ -61,7 +61,7 @@ func TestYARN_Benchmark(t *testing.T) {
 		r.AtLeast(metric+", yarn / hearth", pairs.Ratio(), 2)
 	}
 	r.Note("Spark %s; one node that offers four cores; %s.", s.Version, e2e.DescribeMachine())
-	r.Note("Both have their default timings. YARN may preempt 25 %% of the cluster per round instead of 10 %%.")
+	r.Note("Both have their default timings. Per round, YARN may preempt the whole excess, up to 25 %% of the cluster.")
 	if err := r.WriteTable(os.Stdout); err != nil {
 		t.Fatal(err)
 	}
@@ -78,6 +78,7 @@ threading.Thread(target=lambda: tasks.foreach(lambda _: time.sleep(3600)), daemo
 func (n sharedNode) measurePreemption(t *testing.T) float64 {
 	start := func(user string, executors int) *e2e.SparkDriver {
 		conf := n.conf(user, executors)
+		conf["spark.executor.memory"] = "1g" // Spark's default, with which memory is contended on YARN too
 		conf["spark.driver.extraJavaOptions"] = "-Duser.name=" + user
 		return n.install.StartDriver(t, n.url, conf)
 	}
@@ -162,6 +163,8 @@ func writeYARNConf(t *testing.T, confDir, dir, host string) {
 	scheduler := map[string]string{
 		// A victim must fit into one round's part of the cluster, so the default of 0.1 preempts nothing.
 		rm + "monitor.capacity.preemption.total_preemption_per_round": "0.25",
+		// By default a round takes a fifth of the excess, which here is less than one core.
+		rm + "monitor.capacity.preemption.natural_termination_factor": "1",
 
 		capacity + "resource-calculator":         "org.apache.hadoop.yarn.util.resource.DominantResourceCalculator",
 		capacity + "maximum-am-resource-percent": "0.5",
