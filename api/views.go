@@ -74,7 +74,7 @@ func (a Access) Text() string {
 	case AccessCertificate:
 		return "client certificate required; all certificate holders have operator access"
 	case AccessBoth:
-		return "client certificate and token required"
+		return "TLS and token required"
 	}
 	return ""
 }

@@ -88,7 +88,7 @@ func TestMaster_AccessMode(t *testing.T) {
 		{"", config.TokensOptional, "authentication is disabled; all clients have operator access"},
 		{"", config.TokensRequired, "token required; TLS is disabled"},
 		{"tls", config.TokensOptional, "client certificate required; all certificate holders have operator access"},
-		{"tls", config.TokensRequired, "client certificate and token required"},
+		{"tls", config.TokensRequired, "TLS and token required"},
 	} {
 		conf := config.MasterConfig{}
 		conf.TLS.Dir, conf.Access.Tokens = c.dir, c.tokens

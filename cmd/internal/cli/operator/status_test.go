@@ -18,7 +18,7 @@ func TestStatus_AccessMode(t *testing.T) {
 		{"", config.TokensOptional, "authentication is disabled; all clients have operator access"},
 		{"", config.TokensRequired, "token required; TLS is disabled"},
 		{"tls", config.TokensOptional, "client certificate required; all certificate holders have operator access"},
-		{"tls", config.TokensRequired, "client certificate and token required"},
+		{"tls", config.TokensRequired, "TLS and token required"},
 	} {
 		var out strings.Builder
 		view := api.ClusterView{Access: api.AccessOf(c.dir != "", c.tokens == config.TokensRequired)}
