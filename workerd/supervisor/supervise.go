@@ -109,12 +109,12 @@ func (s *Server) supervise(e *entry) {
 }
 
 // stopProcesses blocks until the main process is reaped and no other process of e remains. Before
-// killAt, each process gets one SIGTERM; afterwards all get SIGKILL in every round. Each round
+// killAt, a process gets at most one SIGTERM; afterwards all get SIGKILL in every round. Each round
 // scans before signalling, because ancestry is lost when parents die. A scan can miss the child of
 // a process that exits during it, so two empty scans are required.
 func (s *Server) stopProcesses(e *entry) {
 	signalled := make(map[proc.ID]bool)
-	emptyScans, failed := 0, false
+	emptyScans, failed, rescan := 0, false, false
 	backoff := retry.New(firstMemberPoll, lastMemberPoll)
 	for !s.nothingLeft(e) {
 		poll := backoff.Next()
@@ -135,11 +135,15 @@ func (s *Server) stopProcesses(e *entry) {
 		emptyScans = 0
 		now := time.Now()
 		hard := !now.Before(killAt)
-		if hard {
+		switch {
+		case hard:
 			s.kill(e, left)
-		} else {
+		case rescan:
+			s.terminate(e, outsideHandlers(left, signalled), signalled)
+		default:
 			s.terminate(e, left, signalled)
 		}
+		rescan = rescan || !failed
 		stuckAt := killAt.Add(s.cfg.StuckAfter)
 		if hard && !now.Before(stuckAt) {
 			s.reportStuck(e, left)
@@ -158,6 +162,19 @@ func (s *Server) stopProcesses(e *entry) {
 			backoff.Reset()
 		}
 	}
+}
+
+// outsideHandlers returns the processes that neither got SIGTERM nor descend from a live process that
+// did. Such a descendant is probably a command of a signal handler, which needs the grace period to
+// clean up. procs lists parents before children.
+func outsideHandlers(procs []proc.Stat, signalled map[proc.ID]bool) (others []proc.Stat) {
+	stopping := make(map[int]bool)
+	for _, p := range procs {
+		if stopping[p.PID] = signalled[p.ID] || stopping[p.PPID]; !stopping[p.PID] {
+			others = append(others, p)
+		}
+	}
+	return others
 }
 
 // scan returns the live processes of e. Reading /proc blocks if a process hangs in the kernel with a

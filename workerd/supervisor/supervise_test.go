@@ -214,6 +214,30 @@ func TestKill_TerminatesWholeTree(t *testing.T) {
 	diff(t, "other executor", r.entry("a/1").State, StateRunning)
 }
 
+// The helper cleans up until the orphan that it leaves gets SIGTERM, which takes another scan.
+func TestKill_SparesCommandsOfSignalHandler(t *testing.T) {
+	r := newRig(t)
+	r.start("a/0", `
+cat > orphan.sh <<'END'
+trap 'echo > scanned; exit' TERM
+echo > trapped
+while :; do sleep 0.01; done
+END
+cat > cleanup.sh <<'END'
+(sh orphan.sh & until [ -e trapped ]; do sleep 0.01; done)
+until [ -e scanned ]; do sleep 0.01; done
+echo > clean
+END
+sh -c 'trap "sh cleanup.sh; exit" TERM; echo > up; while :; do sleep 0.01; done' &
+wait`)
+	r.waitFiles("a/0", "up")
+	r.kill("a/0", time.Hour)
+	r.exit("a/0")
+	if _, err := os.Stat(r.file("a/0", "clean")); err != nil {
+		t.Errorf("the handler's command was interrupted: %v", err)
+	}
+}
+
 func TestKill_EscalatesToSIGKILL(t *testing.T) {
 	r := newRig(t)
 	r.start("a/0", `trap '' TERM; (setsid sleep 300 &); touch up; while :; do sleep 1; done`)
