@@ -48,14 +48,14 @@ const (
 	AccessOpen        Access = "OPEN"
 	AccessToken       Access = "TOKEN" // token without TLS
 	AccessCertificate Access = "CERTIFICATE"
-	AccessBoth        Access = "CERTIFICATE_AND_TOKEN"
+	AccessTLSToken    Access = "TOKEN_OVER_TLS"
 )
 
 // AccessOf returns the mode for the given TLS and token settings.
 func AccessOf(tls, tokens bool) Access {
 	switch {
 	case tls && tokens:
-		return AccessBoth
+		return AccessTLSToken
 	case tls:
 		return AccessCertificate
 	case tokens:
@@ -73,7 +73,7 @@ func (a Access) Text() string {
 		return "token required; TLS is disabled"
 	case AccessCertificate:
 		return "client certificate required; all certificate holders have operator access"
-	case AccessBoth:
+	case AccessTLSToken:
 		return "TLS and token required"
 	}
 	return ""
