@@ -297,17 +297,12 @@ func TestSparkClusterMode_Tokens(t *testing.T) {
 // The cluster requires tokens, which Airflow cannot send when it polls.
 func TestSparkTools_Airflow(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
-		install := exec.Command(e2e.RepoPath("tools/install-airflow.sh"))
-		install.Stderr = os.Stderr
-		packages, err := install.Output()
-		if err != nil {
-			t.Fatalf("install Airflow: %v", err)
-		}
+		env := e2e.PythonEnv(t, "airflow")
 		t.Setenv(e2e.SecureVariable, "1")
 		jar, c := sumJar(t, s), e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, s)
 		requireSparkSecret(t, c)
 		conf := c.SparkConfOf(t, c.CreateToken(t, model.RoleSubmitter, "airflow"), nil)
-		s.Env = []string{"AIRFLOW_HOME=" + t.TempDir(), "PYTHONPATH=" + strings.TrimSpace(string(packages))}
+		s.Env = []string{"AIRFLOW_HOME=" + t.TempDir(), "PATH=" + env + "/bin:" + os.Getenv("PATH")}
 		// The shell receives the path of spark-submit as $0, and Airflow looks for it in PATH.
 		s.Wrapper = []string{"sh", "-c", `PATH=${0%/*}:$PATH exec python3 "$@"`}
 		leader := c.Leader(t)

@@ -2,7 +2,7 @@
 # Turns new mount and UTS namespaces into a machine on which the package is installed, prints
 # "ready", and keeps the namespaces alive until stdin closes. All changes go to a tmpfs.
 #
-# usage: host.sh NAME SCRATCH SHARED BINARY DEPLOY [SPARK_VERSION SPARK_HOME]...
+# usage: host.sh NAME SCRATCH SHARED BINARY REPOSITORY [SPARK_VERSION SPARK_HOME]...
 set -eu
 umask 022
 for kind in mnt uts; do
@@ -11,7 +11,7 @@ for kind in mnt uts; do
 		exit 1
 	fi
 done
-name=$1 scratch=$2 shared=$3 binary=$4 deploy=$5
+name=$1 scratch=$2 shared=$3 binary=$4 repository=$5
 shift 5
 
 echo "$name" >/proc/sys/kernel/hostname
@@ -29,6 +29,9 @@ while [ $# != 0 ]; do
 	mount --bind "$2" "/opt/spark-$1"
 	shift 2
 done
+python=$(realpath -m "$repository/.cache/tools/python")
+mkdir -p "$python" /opt/hearth-python
+mount --bind "$python" /opt/hearth-python
 rm -f /usr/bin/hearth
 touch /usr/bin/hearth
 mount --bind "$binary" /usr/bin/hearth
@@ -40,7 +43,7 @@ printf '127.0.0.1 localhost\n::1 ip6-localhost\n127.0.1.1 %s\n' "$name" >/etc/ho
 echo 'nameserver 127.0.0.1' >/etc/resolv.conf
 
 # The users and directories of deploy/package/nfpm.yaml.
-preinstall=$(cat "$deploy/package/preinstall.sh")
+preinstall=$(cat "$repository/deploy/package/preinstall.sh")
 overlay /var
 mount -t tmpfs -o mode=755 home /home
 sh -c "$preinstall"
@@ -56,6 +59,16 @@ mkdir -m 1777 "$scratch/tmp"
 mkdir "$scratch$shared"
 mount --bind "$shared" "$scratch$shared"
 mount --rbind "$scratch/tmp" /tmp
+
+# Virtual environments work only at their own path. Replace the private directories above them.
+parent=$python
+while parent=$(dirname "$parent") && [ "$parent" != / ]; do
+	if [ -d "$parent" ] && [ -z "$(find "$parent" -maxdepth 0 -perm -o=x)" ]; then
+		mount -t tmpfs -o mode=755 public "$parent"
+	fi
+done
+mkdir -p "$python"
+mount --bind /opt/hearth-python "$python"
 
 echo ready
 exec cat
