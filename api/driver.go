@@ -44,4 +44,6 @@ type DriverView struct {
 	CoreMs      int64         `json:"core_ms"`
 	MemoryMiBMs int64         `json:"memory_mib_ms"`
 	Footprint   FootprintView `json:"footprint"`
+	// HistoryURL is set once terminal. It is that of the driver's last application with an event log.
+	HistoryURL string `json:"history_url"`
 }

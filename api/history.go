@@ -69,4 +69,5 @@ type HistoryRecordView struct {
 	MemoryMiBMs int64         `json:"memory_mib_ms"`
 	Footprint   FootprintView `json:"footprint"`
 	Kind        model.Kind    `json:"kind"`
+	HistoryURL  string        `json:"history_url"` // as in AppView and DriverView
 }

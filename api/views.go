@@ -216,6 +216,9 @@ type AppView struct {
 	CoreMs      int64         `json:"core_ms"`
 	MemoryMiBMs int64         `json:"memory_mib_ms"`
 	Footprint   FootprintView `json:"footprint"`
+	// HistoryURL is the page on Spark's History Server. It is set once the application is terminal, if it
+	// wrote an event log and the cluster has the setting history_server_url.
+	HistoryURL string `json:"history_url"`
 }
 
 // ExecutorView is one executor.

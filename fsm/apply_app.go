@@ -53,6 +53,9 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	if d, ok := t.sparkDriverOf(&spec); ok {
 		t.endStoppedContexts(d)
 	}
+	if d, ok := t.findDriver(spec.Driver); ok && a.EventLogApp() != "" {
+		t.editDriver(d.Number).EventLogApp = a.ID
+	}
 	if spec.Kind == model.KindJob {
 		a.Job = &model.JobProgress{}
 	}

@@ -72,7 +72,7 @@ func (t *tx) recordApp(a *model.App) {
 		State: string(a.State), Reason: a.Reason, ExitCode: a.ExitCode,
 		Cores: a.Spec.Profile.Cores, MemoryMiB: a.Spec.Profile.MemoryMiB, Completed: a.Completed, Completions: a.Spec.Completions,
 		CoreMs: a.EvictedCoreMs, MemoryMiBMs: a.EvictedMemoryMiBMs, FinishedCount: others, NextExecutor: a.NextExecutor,
-		Footprint:     a.Footprint,
+		Footprint: a.Footprint, EventLogApp: a.EventLogApp(),
 		SubmittedWall: a.SubmittedWall, StartedWall: a.StartedWall, EndedWall: a.EndedWall, EndedTick: a.EndedTick,
 	})
 }
@@ -83,7 +83,7 @@ func (t *tx) recordDriver(d *model.Driver) {
 		Kind: model.KindDriver, Queue: d.Spec.QueueName(),
 		State: string(d.State), Reason: d.Reason, ExitCode: d.ExitCode,
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB,
-		CoreMs: d.EvictedCoreMs, MemoryMiBMs: d.EvictedMemoryMiBMs, Footprint: d.Footprint,
+		CoreMs: d.EvictedCoreMs, MemoryMiBMs: d.EvictedMemoryMiBMs, Footprint: d.Footprint, EventLogApp: d.EventLogApp,
 		SubmittedWall: d.SubmittedWall, StartedWall: d.StartedWall, EndedWall: d.EndedWall, EndedTick: d.EndedTick,
 	})
 }

@@ -254,6 +254,8 @@ type Driver struct {
 	Footprint          Footprint
 	// Holds is the capacity that preemption is freeing for the driver. There is at most one.
 	Holds []Hold
+	// EventLogApp is the latest of the driver's applications with SparkSpec.EventLog, if any.
+	EventLogApp AppID
 
 	SubmittedWall int64
 	SubmittedTick int64

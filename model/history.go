@@ -1,5 +1,11 @@
 package model
 
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
 // Limits of the history.
 const (
 	DefaultHistoryRetentionMs = 7 * 24 * 3600 * 1000
@@ -42,6 +48,8 @@ type HistoryRecord struct {
 	Last          *Executor
 	FinishedCount map[Cause]int
 	NextExecutor  ExecutorID
+	// EventLogApp is App.EventLogApp or Driver.EventLogApp.
+	EventLogApp AppID
 
 	SubmittedWall int64
 	StartedWall   int64
@@ -71,7 +79,7 @@ func (rec *HistoryRecord) AsDriver() *Driver {
 		ID: DriverID(rec.ID), Key: rec.Key, Principal: rec.Principal, Verified: rec.Verified,
 		State: DriverState(rec.State), Reason: rec.Reason, ExitCode: rec.ExitCode,
 		Spec:     DriverSpec{Name: rec.Name, User: rec.User, Queue: rec.Queue, Cores: rec.Cores, MemoryMiB: rec.MemoryMiB},
-		Finished: rec.finished(), Footprint: rec.Footprint, ChangeIndex: rec.ChangeIndex,
+		Finished: rec.finished(), Footprint: rec.Footprint, EventLogApp: rec.EventLogApp, ChangeIndex: rec.ChangeIndex,
 		SubmittedWall: rec.SubmittedWall, StartedWall: rec.StartedWall, EndedWall: rec.EndedWall,
 	}
 	if rec.Last != nil {
@@ -85,4 +93,36 @@ func (rec *HistoryRecord) finished() []*Executor {
 		return nil
 	}
 	return []*Executor{rec.Last}
+}
+
+// EventLogApp returns the application's ID if it writes a Spark event log, and otherwise "".
+func (a *App) EventLogApp() AppID {
+	if a.Spec.Spark != nil && a.Spec.Spark.EventLog {
+		return a.ID
+	}
+	return ""
+}
+
+// HistoryURL returns the page of app on Spark's History Server, or "" if app or HistoryServerURL is empty.
+func (s Settings) HistoryURL(app AppID) string {
+	if s.HistoryServerURL == "" || app == "" {
+		return ""
+	}
+	return strings.TrimRight(s.HistoryServerURL, "/") + "/history/" + string(app) + "/"
+}
+
+const maxHistoryServerURLBytes = 256
+
+// historyServerURL replaces url.Parse, whose rules change between Go releases. All replicas must
+// accept the same settings.
+var historyServerURL = regexp.MustCompile(
+	`^https?://(\w[\w.-]*|\[[[:xdigit:]:.]+\])(:[1-9]\d{0,4})?(/([\w.~:@+=,-]|%[[:xdigit:]]{2})*)*$`)
+
+// validateHistoryServer does not quote the URL in its error, because it may contain a password.
+func (s Settings) validateHistoryServer() error {
+	if u := s.HistoryServerURL; u == "" || len(u) <= maxHistoryServerURLBytes && historyServerURL.MatchString(u) {
+		return nil
+	}
+	return fmt.Errorf("%w: %s: must be empty or http[s]://HOST[:PORT][/PATH] in at most %d bytes, "+
+		"such as http://history.example.org:18080", ErrInvalid, SettingHistoryServerURL, maxHistoryServerURLBytes)
 }

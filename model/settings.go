@@ -52,6 +52,8 @@ type Settings struct {
 	// HistoryRetentionMs is how long the history keeps a record, on the cluster clock.
 	HistoryRetentionMs int64
 	HistoryMaxRecords  int
+	// HistoryServerURL is the address at which browsers reach Spark's History Server, or empty.
+	HistoryServerURL string
 }
 
 // DefaultSettings returns the defaults of Spark Standalone, plus DriverHeadroom.
@@ -77,7 +79,8 @@ func (s Settings) Equal(o Settings) bool {
 		s.UserWaiting == o.UserWaiting && s.UserWaitingMiB == o.UserWaitingMiB &&
 		s.DriverHeadroom == o.DriverHeadroom && s.KillGraceMs == o.KillGraceMs &&
 		s.UserCores == o.UserCores && s.GangAfterMs == o.GangAfterMs &&
-		s.HistoryRetentionMs == o.HistoryRetentionMs && s.HistoryMaxRecords == o.HistoryMaxRecords
+		s.HistoryRetentionMs == o.HistoryRetentionMs && s.HistoryMaxRecords == o.HistoryMaxRecords &&
+		s.HistoryServerURL == o.HistoryServerURL
 }
 
 // Setting names, as used in the CLI and in log commands.
@@ -100,6 +103,7 @@ const (
 	SettingGangAfter             = "gang_after"
 	SettingHistoryRetention      = "history_retention"
 	SettingHistoryMaxRecords     = "history_max_records"
+	SettingHistoryServerURL      = "history_server_url"
 )
 
 // SettingNames lists the settings in the order in which they are shown.
@@ -109,7 +113,7 @@ func SettingNames() []string {
 		SettingSpreadOutApps, SettingWorkerSelectionPolicy, SettingDefaultCores,
 		SettingSpreadOutDrivers, SettingMaxDrivers, SettingDriverShare, SettingDriverHeadroom, SettingKillGrace,
 		SettingUserCores, SettingUserMemory, SettingUserWaiting, SettingUserWaitingSize,
-		SettingGangAfter, SettingHistoryRetention, SettingHistoryMaxRecords,
+		SettingGangAfter, SettingHistoryRetention, SettingHistoryMaxRecords, SettingHistoryServerURL,
 	}
 }
 
@@ -165,6 +169,8 @@ func (s *Settings) Set(name, value string) error {
 		s.HistoryRetentionMs = d.Milliseconds()
 	case SettingHistoryMaxRecords:
 		err = setInt(&s.HistoryMaxRecords, value)
+	case SettingHistoryServerURL:
+		s.HistoryServerURL = value
 	default:
 		var known bool
 		if known, err = s.setOption(name, value); !known {
@@ -217,6 +223,8 @@ func (s Settings) Get(name string) string {
 		return FormatMs(s.HistoryRetentionMs)
 	case SettingHistoryMaxRecords:
 		return strconv.Itoa(s.HistoryMaxRecords)
+	case SettingHistoryServerURL:
+		return s.HistoryServerURL
 	}
 	return ""
 }

@@ -28,6 +28,8 @@ type SparkSpec struct {
 	MaxRetries int
 	// UIURL is the address of the driver's web UI, or empty if it is disabled.
 	UIURL string
+	// EventLog is set if the driver writes an event log, which Spark's History Server can show.
+	EventLog bool
 
 	// Identity is a digest of the registration. A driver sends the same one to every master, so at
 	// most one active application has it.

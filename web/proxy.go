@@ -101,6 +101,9 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy stri
 	}
 	h.limited(h.proxied, func(w http.ResponseWriter, r *http.Request) error {
 		target, err := h.proxyTarget(r)
+		if errors.Is(err, model.ErrNotFound) && h.redirectToHistory(w, r) {
+			return nil
+		}
 		if err != nil {
 			plain(w, statusOf(err), err.Error())
 			return nil
@@ -122,6 +125,18 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy stri
 		}).ServeHTTP(w, r.WithContext(ctx))
 		return nil
 	}).ServeHTTP(w, r)
+}
+
+// redirectToHistory sends a request for the UI of a terminated application to the same page on Spark's
+// History Server. It reports false, and writes nothing, if the application has no page there.
+func (h *Handler) redirectToHistory(w http.ResponseWriter, r *http.Request) bool {
+	a, err := h.cfg.Source.App(readerOf(r), r.PathValue("id"))
+	if err != nil || a.HistoryURL == "" {
+		return false
+	}
+	page := url.URL{Path: "/" + r.PathValue("path"), RawQuery: r.URL.RawQuery}
+	http.Redirect(w, r, strings.TrimSuffix(a.HistoryURL, "/")+page.RequestURI(), http.StatusFound)
+	return true
 }
 
 // proxyTarget is the destination of one proxied request.

@@ -173,3 +173,22 @@ func TestSparkAppPage_LinksToDriverUI(t *testing.T) {
 		}
 	}
 }
+
+func TestProxy_RedirectsTerminatedAppToHistoryServer(t *testing.T) {
+	for link, want := range map[string]string{"": "", "http://h/history/a/": "http://h/history/a/jobs/job/?id=1"} {
+		s := newFake()
+		s.snap.Ended[0].HistoryURL = link
+		h := handlerOf(s, func(c *Config) {
+			c.Gate = tokenGate{}
+			c.Proxy = &ProxyConfig{Port: "8090", Spec: func(api.Reader, model.AppID) (model.AppSpec, error) {
+				return model.AppSpec{}, model.ErrNotFound
+			}}
+		})
+		path := proxyPrefix(s.snap.Ended[0].ID) + "/jobs/job/?id=1"
+		for token, want := range map[string]string{"right": want, "wrong": ""} {
+			if got := request(h, http.MethodGet, path, bearer(token)).Header().Get("Location"); got != want {
+				t.Errorf("link %q and the %s token: got a redirect to %q, want %q", link, token, got, want)
+			}
+		}
+	}
+}

@@ -259,6 +259,7 @@ func DriverFromProto(source *v1.Driver) *model.Driver {
 				modelDriver.Holds[j] = pReplogv1HoldToModelHold((*source).Holds[j])
 			}
 		}
+		modelDriver.EventLogApp = model.AppID((*source).EventLogApp)
 		modelDriver.SubmittedWall = (*source).SubmittedWall
 		modelDriver.SubmittedTick = (*source).SubmittedTick
 		modelDriver.StartedWall = (*source).StartedWall
@@ -412,6 +413,7 @@ func DriverToProto(source *model.Driver) *v1.Driver {
 		replogv1Driver.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
 		replogv1Driver.Credential = (*source).Credential
 		replogv1Driver.Verified = (*source).Verified
+		replogv1Driver.EventLogApp = string((*source).EventLogApp)
 		pReplogv1Driver = &replogv1Driver
 	}
 	return pReplogv1Driver
@@ -519,6 +521,7 @@ func HistoryRecordFromProto(source *v1.HistoryRecord) *model.HistoryRecord {
 		modelHistoryRecord.Last = ExecutorFromProto((*source).Last)
 		modelHistoryRecord.FinishedCount = decodeCauseCounts((*source).FinishedCount)
 		modelHistoryRecord.NextExecutor = model.ExecutorID(decodeInt32((*source).NextExecutor))
+		modelHistoryRecord.EventLogApp = model.AppID((*source).EventLogApp)
 		modelHistoryRecord.SubmittedWall = (*source).SubmittedWall
 		modelHistoryRecord.StartedWall = (*source).StartedWall
 		modelHistoryRecord.EndedWall = (*source).EndedWall
@@ -533,7 +536,7 @@ func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
 	var pReplogv1HistoryRecord *v1.HistoryRecord
 	if source != nil {
 		var replogv1HistoryRecord v1.HistoryRecord
-		replogv1HistoryRecord.Id = string((*source).ID)
+		replogv1HistoryRecord.Id = modelAppIDToString((*source).ID)
 		replogv1HistoryRecord.Name = (*source).Name
 		replogv1HistoryRecord.User = (*source).User
 		replogv1HistoryRecord.Principal = (*source).Principal
@@ -560,6 +563,7 @@ func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
 		replogv1HistoryRecord.Key = string((*source).Key)
 		replogv1HistoryRecord.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
 		replogv1HistoryRecord.Verified = (*source).Verified
+		replogv1HistoryRecord.EventLogApp = modelAppIDToString((*source).EventLogApp)
 		pReplogv1HistoryRecord = &replogv1HistoryRecord
 	}
 	return pReplogv1HistoryRecord
@@ -663,7 +667,7 @@ func PlacementFromProto(source *v1.Placement) model.Placement {
 
 func PlacementToProto(source model.Placement) *v1.Placement {
 	var replogv1Placement v1.Placement
-	replogv1Placement.App = string(source.App)
+	replogv1Placement.App = modelAppIDToString(source.App)
 	replogv1Placement.Profile = encodeInt32(source.Profile)
 	replogv1Placement.Worker = string(source.Worker)
 	replogv1Placement.Incarnation = source.Incarnation
@@ -696,7 +700,7 @@ func ReportFromProto(source *v1.ExecutorReport) model.ExecutorReport {
 
 func ReportToProto(source model.ExecutorReport) *v1.ExecutorReport {
 	var replogv1ExecutorReport v1.ExecutorReport
-	replogv1ExecutorReport.App = string(source.Ref.App)
+	replogv1ExecutorReport.App = modelAppIDToString(source.Ref.App)
 	replogv1ExecutorReport.Executor = encodeInt32(int(source.Ref.Executor))
 	replogv1ExecutorReport.State = string(source.State)
 	replogv1ExecutorReport.Cause = string(source.Cause)
@@ -756,6 +760,7 @@ func SettingsFromProto(source *v1.Settings) model.Settings {
 		modelSettings.GangAfterMs = (*source).GangAfterMs
 		modelSettings.HistoryRetentionMs = (*source).HistoryRetentionMs
 		modelSettings.HistoryMaxRecords = decodeInt64((*source).HistoryMaxRecords)
+		modelSettings.HistoryServerURL = (*source).HistoryServerUrl
 	}
 	return modelSettings
 }
@@ -792,6 +797,7 @@ func SettingsToProto(source model.Settings) *v1.Settings {
 	}
 	replogv1Settings.UserWaiting = encodeInt64(source.UserWaiting)
 	replogv1Settings.UserWaitingMib = source.UserWaitingMiB
+	replogv1Settings.HistoryServerUrl = source.HistoryServerURL
 	return &replogv1Settings
 }
 
@@ -986,6 +992,10 @@ func WorkerStatusToProto(source *model.Worker) *v1.Worker {
 	return pReplogv1Worker
 }
 
+func modelAppIDToString(source model.AppID) string {
+	return string(source)
+}
+
 func modelArtifactToPReplogv1Artifact(source model.Artifact) *v1.Artifact {
 	var replogv1Artifact v1.Artifact
 	replogv1Artifact.Url = source.URL
@@ -1178,6 +1188,7 @@ func pModelSparkSpecToPReplogv1SparkSpec(source *model.SparkSpec) *v1.SparkSpec 
 		replogv1SparkSpec.DriverRef = (*source).DriverRef
 		replogv1SparkSpec.PeerHost = (*source).PeerHost
 		replogv1SparkSpec.Security = (*source).Security
+		replogv1SparkSpec.EventLog = (*source).EventLog
 		pReplogv1SparkSpec = &replogv1SparkSpec
 	}
 	return pReplogv1SparkSpec
@@ -1375,6 +1386,7 @@ func pReplogv1SparkSpecToPModelSparkSpec(source *v1.SparkSpec) *model.SparkSpec 
 		modelSparkSpec.MemoryLimitMiB = (*source).MemoryLimitMib
 		modelSparkSpec.MaxRetries = decodeInt32((*source).MaxRetries)
 		modelSparkSpec.UIURL = (*source).UiUrl
+		modelSparkSpec.EventLog = (*source).EventLog
 		modelSparkSpec.Identity = (*source).Identity
 		modelSparkSpec.DriverRef = (*source).DriverRef
 		modelSparkSpec.PeerHost = (*source).PeerHost

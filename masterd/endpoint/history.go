@@ -29,24 +29,34 @@ func (s *ClusterService) historyAs(who api.Reader, req api.HistoryRequest) (api.
 			return true
 		}
 		if out.More = len(out.Records) == cmp.Or(req.Limit, model.MaxHistoryPage); !out.More {
-			out.Records = append(out.Records, historyRecordView(rec, who))
+			out.Records = append(out.Records, historyRecordView(v, rec, who))
 		}
 		return !out.More
 	})
 	return out, nil
 }
 
-func historyRecordView(rec *model.HistoryRecord, who api.Reader) api.HistoryRecordView {
+func historyRecordView(v *fsm.View, rec *model.HistoryRecord, who api.Reader) api.HistoryRecordView {
 	view := api.HistoryRecordView{
 		ID: string(rec.ID), Name: rec.Name, User: rec.User, Queue: rec.Queue, Kind: rec.Kind,
 		State: rec.State, Reason: who.Reason(api.RecordOwner(rec), rec.Reason), ExitCode: rec.ExitCode,
 		SubmittedAt: model.RFC3339(rec.SubmittedWall), StartedAt: model.RFC3339(rec.StartedWall), EndedAt: model.RFC3339(rec.EndedWall),
 		CoreMs: rec.CoreMs, MemoryMiBMs: rec.MemoryMiBMs, Footprint: api.FootprintView(rec.Footprint),
+		HistoryURL: v.Settings().HistoryURL(rec.EventLogApp),
 	}
 	if rec.StartedWall > 0 {
 		view.ElapsedMs = max(0, rec.EndedWall-rec.StartedWall)
 	}
 	return view
+}
+
+// historyURL returns the page of a terminated application on Spark's History Server, or "". Either
+// its full record or the one in the history can expire first.
+func historyURL(v *fsm.View, a *model.App) string {
+	if rec, ok := v.HistoryRecord(a.ID); ok {
+		return v.Settings().HistoryURL(rec.EventLogApp)
+	}
+	return v.Settings().HistoryURL(a.EventLogApp())
 }
 
 // appOrArchived looks up an application by its full ID, and falls back to the history.

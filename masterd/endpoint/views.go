@@ -275,6 +275,9 @@ func appView(v *fsm.View, a *model.App, who api.Reader) api.AppView {
 		AppSpecView: api.SpecViewOf(&a.Spec), Footprint: api.FootprintView(a.Footprint),
 		ChangeIndex: a.ChangeIndex,
 	}
+	if av.Terminal {
+		av.HistoryURL = historyURL(v, a)
+	}
 	if j := a.Job; j != nil {
 		av.Job = &api.JobView{Retries: a.Spec.Retries, Failed: j.Failed, FailedIndexes: j.FailedIndexes}
 	}
@@ -407,6 +410,9 @@ func driverView(v *fsm.View, d *model.Driver, who api.Reader) api.DriverView {
 	}
 	if view.Resources == nil {
 		view.Resources = map[string]int{}
+	}
+	if view.Terminal {
+		view.HistoryURL = v.Settings().HistoryURL(d.EventLogApp)
 	}
 	if d.State.Queued() && d.BackoffUntil > v.Tick() {
 		view.BackoffLeft = d.BackoffUntil - v.Tick()

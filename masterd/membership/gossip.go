@@ -128,8 +128,9 @@ func (a *Announcer) SyncIdentity(ctx context.Context) error {
 // warnSeeds warns if the configured initial settings differ from the replicated ones.
 func (a *Announcer) warnSeeds() bool {
 	now := a.View().Settings()
-	// The block cannot set the limits of the history.
+	// The block cannot set the limits of the history, or the History Server.
 	now.HistoryRetentionMs, now.HistoryMaxRecords = a.Seeds.HistoryRetentionMs, a.Seeds.HistoryMaxRecords
+	now.HistoryServerURL = a.Seeds.HistoryServerURL
 	if !a.Seeds.Equal(model.DefaultSettings()) && !a.Seeds.Equal(now) {
 		a.Log.Warn("ignoring cluster {} block that differs from the current settings; "+
 			"use `hearth settings set` and `hearth queues set` to change them",

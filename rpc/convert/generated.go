@@ -182,6 +182,7 @@ func AppViewFromProto(source *v1.AppView) api.AppView {
 		apiAppView.CoreMs = (*source).CoreMs
 		apiAppView.MemoryMiBMs = (*source).MemoryMibMs
 		apiAppView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
+		apiAppView.HistoryURL = (*source).HistoryUrl
 	}
 	return apiAppView
 }
@@ -230,6 +231,7 @@ func AppViewToProto(source api.AppView) *v1.AppView {
 	clusterv1AppView.CoreMs = source.CoreMs
 	clusterv1AppView.MemoryMibMs = source.MemoryMiBMs
 	clusterv1AppView.Footprint = apiFootprintViewToPClusterv1Footprint(source.Footprint)
+	clusterv1AppView.HistoryUrl = source.HistoryURL
 	return &clusterv1AppView
 }
 
@@ -810,6 +812,7 @@ func DriverViewFromProto(source *v1.DriverView) api.DriverView {
 		apiDriverView.CoreMs = (*source).CoreMs
 		apiDriverView.MemoryMiBMs = (*source).MemoryMibMs
 		apiDriverView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
+		apiDriverView.HistoryURL = (*source).HistoryUrl
 	}
 	return apiDriverView
 }
@@ -865,6 +868,7 @@ func DriverViewToProto(source api.DriverView) *v1.DriverView {
 	clusterv1DriverView.Queue = source.Queue
 	clusterv1DriverView.KillGraceMs = source.KillGraceMs
 	clusterv1DriverView.Footprint = apiFootprintViewToPClusterv1Footprint(source.Footprint)
+	clusterv1DriverView.HistoryUrl = source.HistoryURL
 	return &clusterv1DriverView
 }
 
@@ -1931,6 +1935,7 @@ func SettingsFromProto(source *v1.SettingsView) model.Settings {
 		modelSettings.GangAfterMs = (*source).GangAfterMs
 		modelSettings.HistoryRetentionMs = (*source).HistoryRetentionMs
 		modelSettings.HistoryMaxRecords = decodeInt((*source).HistoryMaxRecords)
+		modelSettings.HistoryServerURL = (*source).HistoryServerUrl
 	}
 	return modelSettings
 }
@@ -1967,6 +1972,7 @@ func SettingsToProto(source model.Settings) *v1.SettingsView {
 	}
 	clusterv1SettingsView.UserWaiting = encodeInt(source.UserWaiting)
 	clusterv1SettingsView.UserWaitingMib = source.UserWaitingMiB
+	clusterv1SettingsView.HistoryServerUrl = source.HistoryServerURL
 	return &clusterv1SettingsView
 }
 
@@ -2652,6 +2658,7 @@ func apiHistoryRecordViewToPClusterv1HistoryRecordView(source api.HistoryRecordV
 	clusterv1HistoryRecordView.MemoryMibMs = source.MemoryMiBMs
 	clusterv1HistoryRecordView.Footprint = apiFootprintViewToPClusterv1Footprint(source.Footprint)
 	clusterv1HistoryRecordView.Kind = string(source.Kind)
+	clusterv1HistoryRecordView.HistoryUrl = source.HistoryURL
 	return &clusterv1HistoryRecordView
 }
 
@@ -3017,6 +3024,7 @@ func pClusterv1HistoryRecordViewToApiHistoryRecordView(source *v1.HistoryRecordV
 		apiHistoryRecordView.MemoryMiBMs = (*source).MemoryMibMs
 		apiHistoryRecordView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
 		apiHistoryRecordView.Kind = model.Kind((*source).Kind)
+		apiHistoryRecordView.HistoryURL = (*source).HistoryUrl
 	}
 	return apiHistoryRecordView
 }
@@ -3142,6 +3150,7 @@ func pClusterv1SparkSpecToPModelSparkSpec(source *v1.SparkSpec) *model.SparkSpec
 		modelSparkSpec.MemoryLimitMiB = (*source).MemoryLimitMib
 		modelSparkSpec.MaxRetries = decodeInt((*source).MaxRetries)
 		modelSparkSpec.UIURL = (*source).UiUrl
+		modelSparkSpec.EventLog = (*source).EventLog
 		modelSparkSpec.Identity = (*source).Identity
 		modelSparkSpec.DriverRef = (*source).DriverRef
 		modelSparkSpec.PeerHost = (*source).PeerHost
@@ -3212,6 +3221,7 @@ func pModelSparkSpecToPClusterv1SparkSpec(source *model.SparkSpec) *v1.SparkSpec
 		clusterv1SparkSpec.DriverRef = (*source).DriverRef
 		clusterv1SparkSpec.PeerHost = (*source).PeerHost
 		clusterv1SparkSpec.Security = (*source).Security
+		clusterv1SparkSpec.EventLog = (*source).EventLog
 		pClusterv1SparkSpec = &clusterv1SparkSpec
 	}
 	return pClusterv1SparkSpec

@@ -69,6 +69,7 @@ func (d *decoder) registerApplication(o *javaser.Object) RegisterApplication {
 		Name:             d.text(app, "name"),
 		User:             d.text(app, "user"),
 		UIURL:            d.text(app, "appUiUrl"),
+		EventLog:         className(app.Fields["eventLogDir"]) == "scala.Some",
 		MaxCores:         d.optionalInt(d.field(app, "maxCores"), 0),
 		InitialExecutors: d.optionalInt(d.field(app, "initialExecutorLimit"), -1),
 		Command:          d.command(d.child(app, "command")),

@@ -108,7 +108,8 @@ func TestDecode_RegisterApplication(t *testing.T) {
 		got.Command, got.DriverRef = message.Command{}, nil
 		check(t, tc.capture, got, message.RegisterApplication{
 			Name: "go-proto", User: "root", InitialExecutors: tc.initial,
-			Profile: message.Profile{Cores: 1, MemoryMiB: 512}, Driver: tc.driver, Build: tc.build,
+			EventLog: strings.HasSuffix(tc.capture, "-dynamic"), // these drivers also wrote an event log
+			Profile:  message.Profile{Cores: 1, MemoryMiB: 512}, Driver: tc.driver, Build: tc.build,
 		})
 	}
 }

@@ -13,6 +13,8 @@ type CheckExistence struct {
 // RegisteredApplication.
 type RegisterApplication struct {
 	Name, User, UIURL string
+	// EventLog is spark.eventLog.enabled.
+	EventLog bool
 	// MaxCores is spark.cores.max, or 0 if unset.
 	MaxCores int
 	// InitialExecutors is set with dynamic allocation, and is otherwise -1.

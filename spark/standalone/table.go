@@ -59,7 +59,8 @@ func masterRows() []row {
 		{"spark.deploy.maxExecutorRetries", "`HEARTH_MAX_RETRIES`, per application", "10"},
 		{"spark.deploy.retained*", "`history_retention`, `history_max_records` in `hearth settings`", "200"},
 		{"spark.master.rest.maxThreads spark.master.rest.virtualThread.enabled", notNeeded, ""},
-		{"spark.master.ui.historyServerUrl spark.ui.reverseProxyUrl spark.dead.worker.persistence", none, ""},
+		{"spark.master.ui.historyServerUrl", "`history_server_url` in `hearth settings`", ""},
+		{"spark.ui.reverseProxyUrl spark.dead.worker.persistence", none, ""},
 		{"spark.deploy.* spark.master.*", none, ""},
 	}
 }

@@ -648,7 +648,9 @@ type Driver struct {
 	// In RFC 3339 format.
 	SubmittedAt string `protobuf:"bytes,10,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
 	// Empty until terminal.
-	EndedAt       string `protobuf:"bytes,11,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	EndedAt string `protobuf:"bytes,11,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	// Once terminal, the history_url of the driver's last application that has one.
+	HistoryUrl    string `protobuf:"bytes,12,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -756,6 +758,13 @@ func (x *Driver) GetSubmittedAt() string {
 func (x *Driver) GetEndedAt() string {
 	if x != nil {
 		return x.EndedAt
+	}
+	return ""
+}
+
+func (x *Driver) GetHistoryUrl() string {
+	if x != nil {
+		return x.HistoryUrl
 	}
 	return ""
 }
@@ -913,8 +922,11 @@ type App struct {
 	// In RFC 3339 format.
 	SubmittedAt string `protobuf:"bytes,10,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
 	// Empty until terminal.
-	EndedAt       string      `protobuf:"bytes,11,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
-	Executors     []*Executor `protobuf:"bytes,12,rep,name=executors,proto3" json:"executors,omitempty"`
+	EndedAt   string      `protobuf:"bytes,11,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	Executors []*Executor `protobuf:"bytes,12,rep,name=executors,proto3" json:"executors,omitempty"`
+	// The page on Spark's History Server. Set once terminal, if the application wrote an event log and
+	// the cluster has the setting history_server_url.
+	HistoryUrl    string `protobuf:"bytes,13,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1031,6 +1043,13 @@ func (x *App) GetExecutors() []*Executor {
 		return x.Executors
 	}
 	return nil
+}
+
+func (x *App) GetHistoryUrl() string {
+	if x != nil {
+		return x.HistoryUrl
+	}
+	return ""
 }
 
 type Executor struct {
@@ -1362,7 +1381,7 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x11KillDriverRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"E\n" +
 	"\x14DriverStatusResponse\x12-\n" +
-	"\x06driver\x18\x01 \x01(\v2\x15.hearth.api.v1.DriverR\x06driver\"\x93\x02\n" +
+	"\x06driver\x18\x01 \x01(\v2\x15.hearth.api.v1.DriverR\x06driver\"\xb4\x02\n" +
 	"\x06Driver\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1375,13 +1394,15 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x04apps\x18\t \x03(\tR\x04apps\x12!\n" +
 	"\fsubmitted_at\x18\n" +
 	" \x01(\tR\vsubmittedAt\x12\x19\n" +
-	"\bended_at\x18\v \x01(\tR\aendedAt\"\x18\n" +
+	"\bended_at\x18\v \x01(\tR\aendedAt\x12\x1f\n" +
+	"\vhistory_url\x18\f \x01(\tR\n" +
+	"historyUrl\"\x18\n" +
 	"\x06AppRef\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x1d\n" +
 	"\vKillRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"6\n" +
 	"\x0eStatusResponse\x12$\n" +
-	"\x03app\x18\x01 \x01(\v2\x12.hearth.api.v1.AppR\x03app\"\xd9\x02\n" +
+	"\x03app\x18\x01 \x01(\v2\x12.hearth.api.v1.AppR\x03app\"\xfa\x02\n" +
 	"\x03App\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1395,7 +1416,9 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\fsubmitted_at\x18\n" +
 	" \x01(\tR\vsubmittedAt\x12\x19\n" +
 	"\bended_at\x18\v \x01(\tR\aendedAt\x125\n" +
-	"\texecutors\x18\f \x03(\v2\x17.hearth.api.v1.ExecutorR\texecutors\"\xaa\x01\n" +
+	"\texecutors\x18\f \x03(\v2\x17.hearth.api.v1.ExecutorR\texecutors\x12\x1f\n" +
+	"\vhistory_url\x18\r \x01(\tR\n" +
+	"historyUrl\"\xaa\x01\n" +
 	"\bExecutor\x12\x1a\n" +
 	"\bexecutor\x18\x01 \x01(\x05R\bexecutor\x12\x1b\n" +
 	"\tjob_index\x18\x02 \x01(\x05R\bjobIndex\x12\x16\n" +

@@ -817,6 +817,7 @@ type HistoryRecordView struct {
 	MemoryMibMs   int64                  `protobuf:"varint,13,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
 	Footprint     *Footprint             `protobuf:"bytes,14,opt,name=footprint,proto3" json:"footprint,omitempty"`
 	Kind          string                 `protobuf:"bytes,15,opt,name=kind,proto3" json:"kind,omitempty"`
+	HistoryUrl    string                 `protobuf:"bytes,16,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -952,6 +953,13 @@ func (x *HistoryRecordView) GetFootprint() *Footprint {
 func (x *HistoryRecordView) GetKind() string {
 	if x != nil {
 		return x.Kind
+	}
+	return ""
+}
+
+func (x *HistoryRecordView) GetHistoryUrl() string {
+	if x != nil {
+		return x.HistoryUrl
 	}
 	return ""
 }
@@ -1775,6 +1783,7 @@ type SettingsView struct {
 	Users              []*UserLimits `protobuf:"bytes,16,rep,name=users,proto3" json:"users,omitempty"` // sorted by name
 	UserWaiting        int64         `protobuf:"varint,17,opt,name=user_waiting,json=userWaiting,proto3" json:"user_waiting,omitempty"`
 	UserWaitingMib     int64         `protobuf:"varint,18,opt,name=user_waiting_mib,json=userWaitingMib,proto3" json:"user_waiting_mib,omitempty"`
+	HistoryServerUrl   string        `protobuf:"bytes,42,opt,name=history_server_url,json=historyServerUrl,proto3" json:"history_server_url,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1947,6 +1956,13 @@ func (x *SettingsView) GetUserWaitingMib() int64 {
 		return x.UserWaitingMib
 	}
 	return 0
+}
+
+func (x *SettingsView) GetHistoryServerUrl() string {
+	if x != nil {
+		return x.HistoryServerUrl
+	}
+	return ""
 }
 
 type Queue struct {
@@ -2791,6 +2807,7 @@ type AppView struct {
 	CoreMs        int64      `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
 	MemoryMibMs   int64      `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
 	Footprint     *Footprint `protobuf:"bytes,43,opt,name=footprint,proto3" json:"footprint,omitempty"`
+	HistoryUrl    string     `protobuf:"bytes,44,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3047,6 +3064,13 @@ func (x *AppView) GetFootprint() *Footprint {
 		return x.Footprint
 	}
 	return nil
+}
+
+func (x *AppView) GetHistoryUrl() string {
+	if x != nil {
+		return x.HistoryUrl
+	}
+	return ""
 }
 
 type JobView struct {
@@ -3609,7 +3633,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\arecords\x18\x03 \x03(\v2$.hearth.cluster.v1.HistoryRecordViewR\arecords\x12\x12\n" +
 	"\x04more\x18\x04 \x01(\bR\x04more\x12\x12\n" +
 	"\x04full\x18\x05 \x01(\bR\x04full\x12\x1b\n" +
-	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\xb5\x03\n" +
+	"\toldest_at\x18\x06 \x01(\tR\boldestAt\"\xd6\x03\n" +
 	"\x11HistoryRecordView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -3628,7 +3652,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\acore_ms\x18\f \x01(\x03R\x06coreMs\x12\"\n" +
 	"\rmemory_mib_ms\x18\r \x01(\x03R\vmemoryMibMs\x12:\n" +
 	"\tfootprint\x18\x0e \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x12\x12\n" +
-	"\x04kind\x18\x0f \x01(\tR\x04kind\"\x8a\x01\n" +
+	"\x04kind\x18\x0f \x01(\tR\x04kind\x12\x1f\n" +
+	"\vhistory_url\x18\x10 \x01(\tR\n" +
+	"historyUrl\"\x8a\x01\n" +
 	"\x0fWorkersResponse\x12>\n" +
 	"\tstaleness\x18\x01 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x127\n" +
 	"\aworkers\x18\x02 \x03(\v2\x1d.hearth.cluster.v1.WorkerViewR\aworkers\"6\n" +
@@ -3677,7 +3703,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\rGossipKeyView\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aholders\x18\x02 \x01(\x03R\aholders\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\x03R\aprimary\"\xca\x06\n" +
+	"\aprimary\x18\x03 \x01(\x03R\aprimary\"\xf8\x06\n" +
 	"\fSettingsView\x12&\n" +
 	"\x0fspread_out_apps\x18\x01 \x01(\bR\rspreadOutApps\x126\n" +
 	"\x17worker_selection_policy\x18\x02 \x01(\tR\x15workerSelectionPolicy\x12#\n" +
@@ -3701,7 +3727,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x0fuser_memory_mib\x18\x0f \x01(\x03R\ruserMemoryMib\x123\n" +
 	"\x05users\x18\x10 \x03(\v2\x1d.hearth.cluster.v1.UserLimitsR\x05users\x12!\n" +
 	"\fuser_waiting\x18\x11 \x01(\x03R\vuserWaiting\x12(\n" +
-	"\x10user_waiting_mib\x18\x12 \x01(\x03R\x0euserWaitingMib\"\xc6\x01\n" +
+	"\x10user_waiting_mib\x18\x12 \x01(\x03R\x0euserWaitingMib\x12,\n" +
+	"\x12history_server_url\x18* \x01(\tR\x10historyServerUrl\"\xc6\x01\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x03R\x06weight\x12\x1a\n" +
@@ -3805,7 +3832,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa5\t\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc6\t\n" +
 	"\aAppView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -3840,7 +3867,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\barchived\x18( \x01(\bR\barchived\x12\x17\n" +
 	"\acore_ms\x18) \x01(\x03R\x06coreMs\x12\"\n" +
 	"\rmemory_mib_ms\x18* \x01(\x03R\vmemoryMibMs\x12:\n" +
-	"\tfootprint\x18+ \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x1aA\n" +
+	"\tfootprint\x18+ \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x12\x1f\n" +
+	"\vhistory_url\x18, \x01(\tR\n" +
+	"historyUrl\x1aA\n" +
 	"\x13EndedExecutorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"b\n" +

@@ -647,6 +647,7 @@ type DriverView struct {
 	Queue         string     `protobuf:"bytes,44,opt,name=queue,proto3" json:"queue,omitempty"`
 	KillGraceMs   int64      `protobuf:"varint,45,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
 	Footprint     *Footprint `protobuf:"bytes,46,opt,name=footprint,proto3" json:"footprint,omitempty"`
+	HistoryUrl    string     `protobuf:"bytes,47,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -919,6 +920,13 @@ func (x *DriverView) GetFootprint() *Footprint {
 	return nil
 }
 
+func (x *DriverView) GetHistoryUrl() string {
+	if x != nil {
+		return x.HistoryUrl
+	}
+	return ""
+}
+
 var File_cluster_v1_drivers_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_drivers_proto_rawDesc = "" +
@@ -979,7 +987,7 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\x06strong\x18\x02 \x01(\bR\x06strong\"9\n" +
 	"\x11WaitDriverRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x04R\x05after\"\xf8\b\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\"\x99\t\n" +
 	"\n" +
 	"DriverView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
@@ -1021,7 +1029,9 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"workerName\x12\x14\n" +
 	"\x05queue\x18, \x01(\tR\x05queue\x12\"\n" +
 	"\rkill_grace_ms\x18- \x01(\x03R\vkillGraceMs\x12:\n" +
-	"\tfootprint\x18. \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x1a<\n" +
+	"\tfootprint\x18. \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x12\x1f\n" +
+	"\vhistory_url\x18/ \x01(\tR\n" +
+	"historyUrl\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x012\xf8\x03\n" +

@@ -106,6 +106,7 @@ type Settings struct {
 	Users                 []*UserLimits          `protobuf:"bytes,16,rep,name=users,proto3" json:"users,omitempty"` // sorted by name
 	UserWaiting           int64                  `protobuf:"varint,17,opt,name=user_waiting,json=userWaiting,proto3" json:"user_waiting,omitempty"`
 	UserWaitingMib        int64                  `protobuf:"varint,18,opt,name=user_waiting_mib,json=userWaitingMib,proto3" json:"user_waiting_mib,omitempty"`
+	HistoryServerUrl      string                 `protobuf:"bytes,42,opt,name=history_server_url,json=historyServerUrl,proto3" json:"history_server_url,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -278,6 +279,13 @@ func (x *Settings) GetUserWaitingMib() int64 {
 		return x.UserWaitingMib
 	}
 	return 0
+}
+
+func (x *Settings) GetHistoryServerUrl() string {
+	if x != nil {
+		return x.HistoryServerUrl
+	}
+	return ""
 }
 
 type Queue struct {
@@ -1480,6 +1488,7 @@ type SparkSpec struct {
 	DriverRef      []byte                 `protobuf:"bytes,10,opt,name=driver_ref,json=driverRef,proto3" json:"driver_ref,omitempty"`
 	PeerHost       string                 `protobuf:"bytes,11,opt,name=peer_host,json=peerHost,proto3" json:"peer_host,omitempty"`
 	Security       string                 `protobuf:"bytes,12,opt,name=security,proto3" json:"security,omitempty"`
+	EventLog       bool                   `protobuf:"varint,13,opt,name=event_log,json=eventLog,proto3" json:"event_log,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1596,6 +1605,13 @@ func (x *SparkSpec) GetSecurity() string {
 		return x.Security
 	}
 	return ""
+}
+
+func (x *SparkSpec) GetEventLog() bool {
+	if x != nil {
+		return x.EventLog
+	}
+	return false
 }
 
 type NumberedProfile struct {
@@ -2975,6 +2991,7 @@ type Driver struct {
 	Footprint          *Footprint `protobuf:"bytes,23,opt,name=footprint,proto3" json:"footprint,omitempty"`
 	Credential         string     `protobuf:"bytes,50,opt,name=credential,proto3" json:"credential,omitempty"`
 	Verified           bool       `protobuf:"varint,51,opt,name=verified,proto3" json:"verified,omitempty"`
+	EventLogApp        string     `protobuf:"bytes,42,opt,name=event_log_app,json=eventLogApp,proto3" json:"event_log_app,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -3205,6 +3222,13 @@ func (x *Driver) GetVerified() bool {
 	return false
 }
 
+func (x *Driver) GetEventLogApp() string {
+	if x != nil {
+		return x.EventLogApp
+	}
+	return ""
+}
+
 // A terminated application or driver in the history. model.HistoryRecord documents the fields.
 type HistoryRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3235,6 +3259,7 @@ type HistoryRecord struct {
 	Key           string                 `protobuf:"bytes,25,opt,name=key,proto3" json:"key,omitempty"`
 	Footprint     *Footprint             `protobuf:"bytes,26,opt,name=footprint,proto3" json:"footprint,omitempty"`
 	Verified      bool                   `protobuf:"varint,50,opt,name=verified,proto3" json:"verified,omitempty"`
+	EventLogApp   string                 `protobuf:"bytes,27,opt,name=event_log_app,json=eventLogApp,proto3" json:"event_log_app,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3456,6 +3481,13 @@ func (x *HistoryRecord) GetVerified() bool {
 		return x.Verified
 	}
 	return false
+}
+
+func (x *HistoryRecord) GetEventLogApp() string {
+	if x != nil {
+		return x.EventLogApp
+	}
+	return ""
 }
 
 // The cached result of an applied request.
@@ -4435,7 +4467,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0fClusterIdentity\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x19\n" +
-	"\bepoch_id\x18\x03 \x01(\x04R\aepochId\"\xb9\x06\n" +
+	"\bepoch_id\x18\x03 \x01(\x04R\aepochId\"\xe7\x06\n" +
 	"\bSettings\x12&\n" +
 	"\x0fspread_out_apps\x18\x01 \x01(\bR\rspreadOutApps\x126\n" +
 	"\x17worker_selection_policy\x18\x02 \x01(\tR\x15workerSelectionPolicy\x12#\n" +
@@ -4459,7 +4491,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x0fuser_memory_mib\x18\x0f \x01(\x03R\ruserMemoryMib\x122\n" +
 	"\x05users\x18\x10 \x03(\v2\x1c.hearth.replog.v1.UserLimitsR\x05users\x12!\n" +
 	"\fuser_waiting\x18\x11 \x01(\x03R\vuserWaiting\x12(\n" +
-	"\x10user_waiting_mib\x18\x12 \x01(\x03R\x0euserWaitingMib\"\xc6\x01\n" +
+	"\x10user_waiting_mib\x18\x12 \x01(\x03R\x0euserWaitingMib\x12,\n" +
+	"\x12history_server_url\x18* \x01(\tR\x10historyServerUrl\"\xc6\x01\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\x05R\x06weight\x12\x1a\n" +
@@ -4581,7 +4614,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\tartifacts\x18\x16 \x03(\v2\x1a.hearth.replog.v1.ArtifactR\tartifacts\x12\x16\n" +
 	"\x06driver\x18\x1e \x01(\tR\x06driver\x12%\n" +
 	"\x0edriver_attempt\x18\x1f \x01(\x05R\rdriverAttempt\x121\n" +
-	"\x05spark\x18  \x01(\v2\x1b.hearth.replog.v1.SparkSpecR\x05spark\"\xf3\x02\n" +
+	"\x05spark\x18  \x01(\v2\x1b.hearth.replog.v1.SparkSpecR\x05spark\"\x90\x03\n" +
 	"\tSparkSpec\x12\x1d\n" +
 	"\n" +
 	"main_class\x18\x01 \x01(\tR\tmainClass\x12\x12\n" +
@@ -4599,7 +4632,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"driver_ref\x18\n" +
 	" \x01(\fR\tdriverRef\x12\x1b\n" +
 	"\tpeer_host\x18\v \x01(\tR\bpeerHost\x12\x1a\n" +
-	"\bsecurity\x18\f \x01(\tR\bsecurity\"V\n" +
+	"\bsecurity\x18\f \x01(\tR\bsecurity\x12\x1b\n" +
+	"\tevent_log\x18\r \x01(\bR\beventLog\"V\n" +
 	"\x0fNumberedProfile\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x05R\x02id\x123\n" +
 	"\aprofile\x18\x02 \x01(\v2\x19.hearth.replog.v1.ProfileR\aprofile\"4\n" +
@@ -4748,7 +4782,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x05queue\x18\f \x01(\tR\x05queue\x12\"\n" +
 	"\rkill_grace_ms\x18\r \x01(\x03R\vkillGraceMs\x12D\n" +
 	"\x10executor_profile\x18\x0e \x01(\v2\x19.hearth.replog.v1.ProfileR\x0fexecutorProfile\x12B\n" +
-	"\x10executor_require\x18\x0f \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\"\xb4\a\n" +
+	"\x10executor_require\x18\x0f \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\"\xd8\a\n" +
 	"\x06Driver\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1d\n" +
@@ -4784,7 +4818,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"credential\x182 \x01(\tR\n" +
 	"credential\x12\x1a\n" +
-	"\bverified\x183 \x01(\bR\bverified\"\xd2\x06\n" +
+	"\bverified\x183 \x01(\bR\bverified\x12\"\n" +
+	"\revent_log_app\x18* \x01(\tR\veventLogApp\"\xf6\x06\n" +
 	"\rHistoryRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -4816,7 +4851,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\rnext_executor\x18\x18 \x01(\x05R\fnextExecutor\x12\x10\n" +
 	"\x03key\x18\x19 \x01(\tR\x03key\x129\n" +
 	"\tfootprint\x18\x1a \x01(\v2\x1b.hearth.replog.v1.FootprintR\tfootprint\x12\x1a\n" +
-	"\bverified\x182 \x01(\bR\bverified\"[\n" +
+	"\bverified\x182 \x01(\bR\bverified\x12\"\n" +
+	"\revent_log_app\x18\x1b \x01(\tR\veventLogApp\"[\n" +
 	"\fCachedResult\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x14\n" +

@@ -155,6 +155,9 @@ func appExtras(v api.AppView) []string {
 	if v.UIURL != "" && !v.Terminal {
 		add("spark ui", "%s", v.UIURL)
 	}
+	if v.HistoryURL != "" {
+		add("history ui", "%s", v.HistoryURL)
+	}
 	if v.MaxRuntimeMs > 0 {
 		add("max runtime", "%s", model.FormatMs(v.MaxRuntimeMs))
 	}

@@ -106,6 +106,9 @@ func driverTable(w io.Writer, v api.DriverView) error {
 		_, _ = fmt.Fprintf(w, "supervise   %t, %d counted failures\n", v.Supervise, v.Failures)
 		_, _ = fmt.Fprintf(w, "disconnect  %s\n", cmdutil.OrDash(v.Disconnect))
 	}
+	if v.HistoryURL != "" {
+		_, _ = fmt.Fprintf(w, "history ui  %s\n", v.HistoryURL)
+	}
 	if v.MaxRuntimeMs > 0 {
 		_, _ = fmt.Fprintf(w, "max runtime %s\n", model.FormatMs(v.MaxRuntimeMs))
 	}

@@ -38,6 +38,7 @@ type SettingsView struct {
 	GangAfterMs           int64                  `json:"gang_after_ms"`
 	HistoryRetentionMs    int64                  `json:"history_retention_ms"`
 	HistoryMaxRecords     int                    `json:"history_max_records"`
+	HistoryServerURL      string                 `json:"history_server_url"`
 }
 
 // UserLimitView holds the effective limits of a user who has limits of their own.
@@ -62,7 +63,7 @@ func settingsOf(v model.Settings) SettingsView {
 		Policy: v.Policy, PreemptAfterMs: v.PreemptAfterMs, PreemptGraceMs: v.PreemptGraceMs,
 		UserCores: v.UserCores, UserMemoryMiB: v.UserMemoryMiB, UserWaiting: v.UserWaiting, UserWaitingMiB: v.UserWaitingMiB,
 		Users: make([]UserLimitView, 0, len(v.Users)), GangAfterMs: v.GangAfterMs,
-		HistoryRetentionMs: v.HistoryRetentionMs, HistoryMaxRecords: v.HistoryMaxRecords,
+		HistoryRetentionMs: v.HistoryRetentionMs, HistoryMaxRecords: v.HistoryMaxRecords, HistoryServerURL: v.HistoryServerURL,
 	}
 	for _, u := range v.Users {
 		limit := v.UserLimit(u.Name)
@@ -117,7 +118,9 @@ configure queues, use "hearth queues set".
   gang_after               how long the oldest gang waits before free cores are
                            reserved for it; 0 disables reservation
   history_retention        how long the history keeps a record, such as 720h
-  history_max_records      limit on the records in the history`
+  history_max_records      limit on the records in the history
+  history_server_url       address of Spark's History Server, to which finished
+                           Spark applications link; empty for none`
 
 // NewSettings returns the `hearth settings` command.
 func NewSettings(s cmdutil.Streams) *cobra.Command {
