@@ -74,7 +74,7 @@ func (s *Server) admit(ctx context.Context, name string, m method) (context.Cont
 	if c.Role == model.RoleNone && c.CertRole == tlsconf.RoleClient && c.CertName != "" {
 		// The rule ignores tokens, but only they tell the users of one certificate apart.
 		user = limit.User("(certificate " + c.CertName + ")")
-		if holder, err := s.authz.Admit(ctx, name, auth.Rule{Certs: m.rule.Certs, MinRole: model.RoleViewer}, c); err == nil {
+		if holder, err := s.authz.ResolveUser(ctx, c); err == nil {
 			user = s.userOf(holder)
 		}
 	}

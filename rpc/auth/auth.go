@@ -255,6 +255,12 @@ func (a Authorizer) Admit(ctx context.Context, name string, r Rule, c Caller) (C
 	return c, nil
 }
 
+// ResolveUser returns c with the name and role of the call's token, for a call whose rule ignored it.
+// It applies no rule. It fails if the token is invalid, or is required and missing.
+func (a Authorizer) ResolveUser(ctx context.Context, c Caller) (Caller, error) {
+	return resolveUser(ctx, a.Policy, c, bearerOf(Header(ctx, HeaderAuthorization)))
+}
+
 // admitSparkSecret authorizes a Spark client by its secret. Every executor knows that secret, so it
 // works only through a gateway and gives even an operator only the role of a submitter.
 func (a Authorizer) admitSparkSecret(ctx context.Context, method string, r Rule, c Caller, secret model.Secret) (Caller, error) {
