@@ -101,27 +101,38 @@ func (l *Ledger) MayTake(claimant model.Tenant, gain model.Amount, victim model.
 	return l.fair(claimant, gain, true, victim, func(a model.Account) model.Amount { return l.Held(a).Plus(-1, loss) })
 }
 
-// fair compares shares after the move, where after returns the victim's accounts. The victim never ends
-// up below the claimant, so it cannot take the capacity back.
+// fair reports whether the claimant may gain an amount, where after returns what the victim's accounts
+// then hold. Between priorities, the higher one always may. Otherwise it compares the shares of the Rivals
+// after the move: the victim must not end up below the claimant, or it could take the capacity back.
 //
-// Drivers without an executor never finish. An account that holds only drivers therefore counts as empty:
-// for the victim always, and for the claimant if gain is minimal, the least that lets an application run.
+// Drivers without an executor never finish, so the victim must keep one; see KeepsExecutor. For the same
+// reason, a claimant that holds only drivers counts as empty if gain is minimal, the least that lets an
+// application run. It can then end up above the victim, and KeepsExecutor prevents the reverse claim.
 func (l *Ledger) fair(claimant model.Tenant, gain model.Amount, minimal bool, victim model.Tenant, after func(model.Account) model.Amount) bool {
 	from, to := l.settings.Queue(victim.Queue), l.settings.Queue(claimant.Queue)
 	if from.Priority != to.Priority {
 		return from.Priority < to.Priority
 	}
-	gainer, loser := model.QueueAccount(claimant.Queue), model.QueueAccount(victim.Queue)
-	if gainer == loser {
-		gainer, loser = model.MemberAccount(claimant), model.MemberAccount(victim)
-	}
+	gainer, loser := Rivals(claimant, victim)
 	own, left := l.Held(gainer), after(loser)
 	if minimal && own.Cores == l.HeldByDrivers(gainer).Cores {
 		own = model.Amount{}
 	}
-	return gainer != loser && left.Cores > l.HeldByDrivers(loser).Cores &&
+	return gainer != loser && KeepsExecutor(left, l.HeldByDrivers(loser)) &&
 		own.Plus(1, gain).Share(l.total, to.Weight).Compare(left.Share(l.total, from.Weight)) <= 0
 }
+
+// Rivals returns the accounts whose shares decide a claim at equal priority: those of the two queues, or
+// within one queue those of the two users.
+func Rivals(claimant, victim model.Tenant) (gainer, loser model.Account) {
+	if claimant.Queue == victim.Queue {
+		return model.MemberAccount(claimant), model.MemberAccount(victim)
+	}
+	return model.QueueAccount(claimant.Queue), model.QueueAccount(victim.Queue)
+}
+
+// KeepsExecutor reports whether an account still has an executor if it holds left, including its drivers.
+func KeepsExecutor(left, drivers model.Amount) bool { return left.Cores > drivers.Cores }
 
 // Exempt reports whether none of an application's executors may be preempted.
 func (l *Ledger) Exempt(a *model.App) bool {

@@ -441,6 +441,29 @@ func TestExplain_ReasonTexts(t *testing.T) {
 	}
 }
 
+// The executor's own application has no cluster-mode driver, and between queues its user has none.
+func TestExplain_LastExecutorOfAnAccount(t *testing.T) {
+	for account, tc := range map[string]struct{ holder, claimantQueue string }{
+		"user ben":      {"ben", ""},
+		"queue default": {"cat", "other"},
+	} {
+		s := newState()
+		s.settings.Policy, s.settings.Queues = model.PolicyFair, []model.Queue{{Name: "other", Weight: 1}}
+		s.worker("w1", 3, 8192, 0)
+		s.sparkDriver("driver-1", "w1")
+		s.sparkDriver("driver-2", "w1")
+		b := s.app("b", 1, 1, 512)
+		b.Spec.User = tc.holder
+		s.run(b, "w1", 1, model.ExecutorRunning)
+		s.app("a", 1, 1, 512).Spec.Queue = tc.claimantQueue
+		reasons := explain(t, s, "a", Options{}).Reasons
+		got, want := reasons[len(reasons)-1].Text, "the drivers of "+account+" need their last executor"
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q, want it to contain %q", got, want)
+		}
+	}
+}
+
 func TestExplain_CoversAllCodes(t *testing.T) {
 	t.Parallel()
 	missing := make(map[api.WhyCode]bool)

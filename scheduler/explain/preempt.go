@@ -95,7 +95,7 @@ func (x *Explainer) preemption(d *fairshare.Demand, since int64, reasons []api.W
 	}
 	p := x.prospectOf(d)
 	if !p.ok {
-		return no("cannot preempt: " + x.obstacles(d.Tenant, holders))
+		return no("cannot preempt: " + x.obstacles(d, holders))
 	}
 	r := api.WhyReason{Code: api.WhyPreempting, LeftMs: max(0, since+x.settings.PreemptAfterMs-x.v.Tick())}
 	if r.Text = "preemption is due"; r.LeftMs > 0 {
@@ -131,22 +131,22 @@ func (x *Explainer) prospectOf(d *fairshare.Demand) prospect {
 }
 
 // obstacles says why none of the holders can be preempted.
-func (x *Explainer) obstacles(t model.Tenant, holders []model.AppID) string {
+func (x *Explainer) obstacles(d *fairshare.Demand, holders []model.AppID) string {
 	var texts []string
 	for _, id := range holders {
-		if text := x.obstacle(t, id); !slices.Contains(texts, text) {
+		if text := x.obstacle(d, id); !slices.Contains(texts, text) {
 			texts = append(texts, text)
 		}
 	}
 	return strings.Join(texts, ", and ")
 }
 
-func (x *Explainer) obstacle(t model.Tenant, holder model.AppID) string {
+func (x *Explainer) obstacle(d *fairshare.Demand, holder model.AppID) string {
 	a, ok := x.v.App(holder)
 	if !ok {
 		return "drivers are never preempted"
 	}
-	q, member := x.settings.Queue(a.Spec.QueueName()), model.MemberAccount(a.Tenant())
+	t, q := d.Tenant, x.settings.Queue(a.Spec.QueueName())
 	switch {
 	case len(a.Live) == 0:
 		return fmt.Sprintf("%s is already stopping", a.ID)
@@ -162,11 +162,31 @@ func (x *Explainer) obstacle(t model.Tenant, holder model.AppID) string {
 		return "the minimum of a gang is never preempted"
 	case q.Priority < x.settings.Queue(t.Queue).Priority:
 		return fmt.Sprintf("stopping %s would not free enough on one worker", a.ID)
-	case a.Spec.Driver != "" && a.Live[model.ProfileDefault] == 1 &&
-		x.v.Held(member).Cores-x.v.HeldByDrivers(member).Cores == model.CoresCounted(a):
-		return fmt.Sprintf("the drivers of user %s need their last executor", model.AppUser(a))
-	case q.Name == t.Queue:
-		return fmt.Sprintf("user %s would be left with a smaller share than user %s", model.AppUser(a), t.User)
 	}
-	return fmt.Sprintf("queue %s would be left with a smaller share than queue %s", q.Name, t.Queue)
+	gainer, loser := "queue "+t.Queue, "queue "+q.Name
+	if q.Name == t.Queue {
+		gainer, loser = "user "+t.User, "user "+model.AppUser(a)
+	}
+	if x.strandsDrivers(d, a) {
+		return fmt.Sprintf("the drivers of %s need their last executor", loser)
+	}
+	return fmt.Sprintf("%s would be left with a smaller share than %s", loser, gainer)
+}
+
+// strandsDrivers reports whether preempting any executor of a for d would leave its account only drivers.
+func (x *Explainer) strandsDrivers(d *fairshare.Demand, a *model.App) bool {
+	_, loser := fairshare.Rivals(d.Tenant, a.Tenant())
+	held, drivers := x.v.Held(loser), x.v.HeldByDrivers(loser)
+	strands := drivers.Cores > 0
+	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
+		loss := model.Amount{Cores: e.Cores}
+		if fairshare.Splits(a, e.Profile) {
+			loss.Cores = min(e.Cores, max(d.Size.Cores, 1))
+		}
+		if e.State.Live() && fairshare.KeepsExecutor(held.Plus(-1, loss), drivers) {
+			strands = false
+		}
+		return strands
+	})
+	return strands
 }
