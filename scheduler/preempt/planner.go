@@ -78,8 +78,8 @@ func (p *Planner) observe(v View, changed scheduler.Changes) {
 	}
 	if p.waits != nil && !changed.All {
 		for _, id := range changed.Apps {
-			if a, ok := v.ActiveApp(id); ok && claims(v, a, s) {
-				p.keep(v, a.Number, fairshare.AppDemand(a, model.ProfileDefault, s))
+			if a, ok := v.ActiveApp(id); ok {
+				p.observeApp(v, a, s)
 			} else if d, ok := v.WaitingDriver(model.DriverID(id)); ok {
 				p.keep(v, d.Number, fairshare.DriverDemand(d))
 			} else {
@@ -93,9 +93,7 @@ func (p *Planner) observe(v View, changed scheduler.Changes) {
 	}
 	p.mark++
 	v.ActiveApps(func(a *model.App) bool {
-		if claims(v, a, s) {
-			p.keep(v, a.Number, fairshare.AppDemand(a, model.ProfileDefault, s))
-		}
+		p.observeApp(v, a, s)
 		return true
 	})
 	v.WaitingDrivers(func(d *model.Driver) bool {
@@ -109,14 +107,16 @@ func (p *Planner) observe(v View, changed scheduler.Changes) {
 	}
 }
 
-// claims reports whether an application has demand for which it may claim.
-func claims(v View, a *model.App, s model.Settings) bool {
+// observeApp keeps an application's wait while it has demand for which it may claim. A wait uses only
+// the fields that the demands of all profiles have in common.
+func (p *Planner) observeApp(v View, a *model.App, s model.Settings) {
 	for profile := range a.Profiles {
-		if fairshare.AppDemand(a, profile, s).Count > 0 {
-			return a.BackoffUntil <= v.Tick()
+		if d := fairshare.AppDemand(a, profile, s); d.Count > 0 && a.BackoffUntil <= v.Tick() {
+			p.keep(v, a.Number, d)
+			return
 		}
 	}
-	return false
+	p.forget(a.ID)
 }
 
 func (p *Planner) keep(v View, number uint64, d fairshare.Demand) {
