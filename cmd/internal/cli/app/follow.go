@@ -169,14 +169,18 @@ func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, ta
 		if previous != nil {
 			<-previous.printed
 		}
-		if len(slots) == cap(slots) && !p.job && !e.Terminal {
-			f.out.noticef("warning: already following %d executors on worker %s; %s has to wait", cap(slots), e.Worker, refOf(e))
+		acquire := func(pool chan struct{}, where string) {
+			select {
+			case pool <- struct{}{}:
+			default:
+				if !p.job && !e.Terminal {
+					f.out.noticef("warning: already following %d executors%s; %s has to wait", cap(pool), where, refOf(e))
+				}
+				pool <- struct{}{} // holders return when ctx is canceled
+			}
 		}
-		slots <- struct{}{} // holders return when ctx is canceled
-		if len(f.total) == followTotal && !p.job && !e.Terminal {
-			f.out.noticef("warning: already following %d executors; %s has to wait", followTotal, refOf(e))
-		}
-		f.total <- struct{}{}
+		acquire(slots, " on worker "+string(e.Worker))
+		acquire(f.total, "")
 		_ = retry.Sleep(ctx, time.Duration(len(f.total)/followPerWorker)*followPace) // copy reports a canceled ctx
 		err := x.copy(ctx, f.out.copies(e, tail), !p.serial)
 		<-f.total

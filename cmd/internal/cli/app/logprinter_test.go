@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -78,4 +79,52 @@ func TestFollow_OutlastsWorkerRestartAndLoss(t *testing.T) {
 			t.Errorf("warnings are %q", notices.String())
 		}
 	})
+}
+
+// wideService serves a service whose executors all exit after a minute.
+type wideService struct {
+	waiter
+	executors, workers int
+}
+
+func (s wideService) WaitApp(_ context.Context, id model.AppID, after uint64) (api.AppView, error) {
+	v := api.AppView{ID: id, StartedAt: "now", ChangeIndex: after + 1, Terminal: after > 0}
+	if v.Terminal {
+		<-time.After(time.Minute)
+	}
+	for i := range s.executors {
+		v.Executors = append(v.Executors, api.ExecutorView{
+			App: id, ID: model.ExecutorID(i), Worker: model.WorkerID(fmt.Sprint("w", i%s.workers)), PID: 1,
+			Terminal: v.Terminal, Cause: model.CauseClean,
+		})
+	}
+	return v, nil
+}
+
+func TestFollow_LimitsConcurrentExecutors(t *testing.T) {
+	for workers, limit := range map[int]int{1: 16, 100: 512} {
+		synctest.Test(t, func(t *testing.T) {
+			var out, notices strings.Builder
+			var early atomic.Int64
+			exit := time.Now().Add(time.Minute)
+			s := serialized(cmdutil.Streams{Out: &out, Err: &notices})
+			read := func(_ context.Context, _ api.LogRequest, w func(api.LogChunk) error) error {
+				if left := time.Until(exit); left > 0 {
+					early.Add(1)
+					<-time.After(left + time.Second)
+				}
+				return w(api.LogChunk{Data: []byte("line\n")})
+			}
+			l := &logPrinter{stdout: s.Out, notices: s.Err, c: readLogFunc(read)}
+			service := wideService{executors: limit + 3, workers: workers}
+			if _, err := appWorkload().follow(t.Context(), service, l, "a", selection{}); err != nil {
+				t.Fatal(err)
+			}
+			warnings := strings.Count(notices.String(), fmt.Sprintf("already following %d executors", limit))
+			got := [3]int{int(early.Load()), warnings, strings.Count(out.String(), "line")}
+			if want := [3]int{limit, 3, limit + 3}; got != want {
+				t.Errorf("%d workers: got %v concurrent streams, warnings and lines, want %v", workers, got, want)
+			}
+		})
+	}
 }

@@ -33,7 +33,8 @@ worker. The remote stdout and stderr go to the local stdout and stderr.
 
 With --follow, logs waits for the launch, includes retries and new executors,
 and returns when the application, driver or selected executor has terminated.
-Lines from concurrent executors are interleaved.
+Lines from concurrent executors are interleaved. It follows at most 512 executors
+concurrently, and 16 per worker. The others wait until one of those exits.
 
 Output that is missing or truncated is reported, and the exit code is then 1.`,
 		Example: "  hearth logs -f app-20261130061500-0003\n  hearth logs --stderr app-20261130061500-0003/0",
