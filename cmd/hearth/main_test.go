@@ -39,11 +39,18 @@ func TestMain(m *testing.M) {
 }
 
 func TestCLI_Scripts(t *testing.T) {
-	testscript.Run(t, testscript.Params{
-		Dir:                 "../testdata",
+	p := scriptParams(t)
+	p.Dir = "../testdata"
+	testscript.Run(t, p)
+}
+
+// scriptParams returns the settings of all scripts. vars are added to their environment.
+func scriptParams(t *testing.T, vars ...string) testscript.Params {
+	return testscript.Params{
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
 		Setup: func(env *testscript.Env) error {
+			env.Vars = append(env.Vars, vars...)
 			// Stop a demo cluster left behind by a failed script.
 			env.Defer(func() {
 				if err := demo.Stop(context.Background(), filepath.Join(env.WorkDir, "kept")); err != nil && !errors.Is(err, demo.ErrUsage) {
@@ -57,8 +64,9 @@ func TestCLI_Scripts(t *testing.T) {
 			"ready":   ready,
 			"appears": appears,
 			"capture": capture,
+			"retains": retains,
 		},
-	})
+	}
 }
 
 // exits asserts a program's exit code: exits CODE PROGRAM [ARG...].
