@@ -149,6 +149,10 @@ build: ## Build: build the static binary bin/hearth
 demo: build ## Build: count words on a local cluster while killing the leader and a worker
 	bin/hearth demo
 
+.PHONY: record-demo
+record-demo: build ## Develop: record the README's terminal demo; needs Python
+	tools/record-demo.sh docs/images/demo.svg
+
 .PHONY: spark-demo
 spark-demo: build install-spark ## Build: run a PySpark job on a local cluster while killing the leader (SPARK_VERSION=x)
 	@tools/spark-demo.py bin/hearth $(CACHE)/spark/$(SPARK_VERSION)/pyspark
@@ -159,7 +163,7 @@ PACKAGE_DIR  ?= $(CURDIR)/dist
 export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
 
 .PHONY: package
-package: $(TOOLS)/nfpm ## Build: build deb, rpm and OCI images in dist/ (PACKAGES_FOR=architectures)
+package: $(TOOLS)/nfpm ## Build: build archives, deb, rpm and OCI images in dist/ (PACKAGES_FOR=architectures)
 	@rm -rf $(PACKAGE_DIR) $(CACHE)/package && mkdir -p $(PACKAGE_DIR) $(CACHE)/package
 	@for arch in $(PACKAGES_FOR); do \
 		echo "build for $$arch"; \
@@ -170,6 +174,7 @@ package: $(TOOLS)/nfpm ## Build: build deb, rpm and OCI images in dist/ (PACKAGE
 	version="$${version#v}"; \
 	$(CACHE)/package/dist manual -version "$$version" -configuration docs/configuration.md $(CACHE)/package; \
 	for arch in $(PACKAGES_FOR); do \
+		deploy/package/archive.sh $(CACHE)/package/hearth-$$arch $(CACHE)/package "$(PACKAGE_DIR)/hearth_$${version}_linux_$$arch.tar.gz"; \
 		for kind in deb rpm; do \
 			VERSION="$$version" ARCH=$$arch BINARY=$(CACHE)/package/hearth-$$arch GENERATED=$(CACHE)/package \
 				$(TOOLS)/nfpm package --config deploy/package/nfpm.yaml --packager $$kind --target $(PACKAGE_DIR)/; \
@@ -179,6 +184,31 @@ package: $(TOOLS)/nfpm ## Build: build deb, rpm and OCI images in dist/ (PACKAGE
 	done
 	@$(CACHE)/package/dist sums $(PACKAGE_DIR)
 	@cat $(PACKAGE_DIR)/SHA256SUMS
+
+# --- release -----------------------------------------------------------------
+# See docs/checklists/release.md.
+
+TAG ?=
+RELEASES := cmd/testdata/releases
+
+.PHONY: valid-tag release-fixture release
+valid-tag:
+	@[[ "$$TAG" =~ ^v[0-9]+\.[0-9]+\.[0-9]+$$ ]] || { echo "TAG=$$TAG: must be a version such as v0.1.0" >&2; exit 1; }
+valid-tag: export TAG := $(TAG)
+
+release-fixture: valid-tag ## Develop: store the data and interfaces that later versions must support (TAG=v0.1.0)
+	@[ -z "$$(git tag --list $(TAG))" ] || { echo "$(TAG) is released, so its fixture must not change" >&2; exit 1; }
+	$(GO) test -count=1 -run '^TestReleases_' ./cmd/hearth -record $(TAG)
+
+# Go takes the binary's version from the tag, and package names the files after the binary's version.
+release: valid-tag ## Build: build the files and notes of a tagged release in dist/ (TAG=v0.1.0)
+	@[ "$$(git describe --tags --exact-match)" = $(TAG) ] || { echo "HEAD is not $(TAG): check out the tag" >&2; exit 1; }
+	@[ -z "$$(git status --porcelain)" ] || { echo "the work tree has changes: build from a clean clone" >&2; exit 1; }
+	@[ -d $(RELEASES)/$(TAG) ] || { echo "$(TAG) has no fixture: run make release-fixture before tagging" >&2; exit 1; }
+	@grep -qxF '## $(TAG:v%=%)' CHANGELOG.md || { echo "CHANGELOG.md needs a section $(TAG:v%=%)" >&2; exit 1; }
+	@$(MAKE) package
+	@grep -qF ' hearth_$(TAG:v%=%)_' $(PACKAGE_DIR)/SHA256SUMS || { echo "Go did not stamp $(TAG): see go version -m" >&2; exit 1; }
+	@awk '/^## / { on = $$2 == "$(TAG:v%=%)"; next } on' CHANGELOG.md >$(PACKAGE_DIR)/NOTES.md
 
 # --- generate ----------------------------------------------------------------
 

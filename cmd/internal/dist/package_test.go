@@ -188,6 +188,18 @@ func TestDeb_InstallUpgradeRemove(t *testing.T) {
 	m.sh(t, "dpkg -P hearth && ! test -e /etc/hearth/worker.hcl && test -e /var/lib/hearth-worker/identity")
 }
 
+func TestArchive_InstallsInHome(t *testing.T) {
+	archive, prefix := built(t, "hearth_*_linux_"+runtime.GOARCH+".tar.gz"), t.TempDir()
+	command(t, "tar", "-xzf", archive, "-C", prefix, "--strip-components=1")
+	want := "hearth v" + strings.Split(filepath.Base(archive), "_")[1] + " "
+	if got := command(t, filepath.Join(prefix, "bin/hearth"), "version"); !strings.HasPrefix(got, want) {
+		t.Errorf("got %q, want the prefix %q", got, want)
+	}
+	for _, name := range []string{"man/man1/hearth.1.gz", "doc/hearth/LICENSE", "hearth/hearth-worker.service"} {
+		command(t, "test", "-s", filepath.Join(prefix, "share", name))
+	}
+}
+
 func TestSystemdUnits_Verify(t *testing.T) {
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
 		t.Skip(err)

@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# Builds a reproducible archive whose top directory is laid out like /usr/local or ~/.local.
+# "make package" runs it, and sets SOURCE_DATE_EPOCH.
+set -euo pipefail
+
+archive=${3:?usage: $0 BINARY GENERATED ARCHIVE} binary=$1 generated=$2
+name=$(basename "$archive" .tar.gz)
+top=$generated/$name
+
+install -D "$binary" "$top/bin/hearth"
+install -Dm 644 "$generated/completions/hearth.bash" "$top/share/bash-completion/completions/hearth"
+install -Dm 644 -t "$top/share/fish/vendor_completions.d" "$generated/completions/hearth.fish"
+install -Dm 644 -t "$top/share/zsh/site-functions" "$generated/completions/_hearth"
+install -Dm 644 -t "$top/share/doc/hearth" LICENSE web/static/uplot.LICENSE.txt CHANGELOG.md docs/configuration.md
+install -Dm 644 -t "$top/share/hearth" deploy/*.hcl deploy/*.service
+cp -r "$generated/man" "$top/share"
+
+# Without entries for directories, extraction leaves the modes and symbolic links of existing ones alone.
+(cd "$generated" && find "$name" -type f | LC_ALL=C sort |
+	tar -c --format=gnu --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner --mode=u+w,go=rX -T -) |
+	gzip -n >"$archive"
