@@ -33,6 +33,8 @@ type workFlags struct {
 	detach     bool
 	follow     bool
 
+	killOnInterrupt bool
+
 	local localFiles // filled in while the spec is built
 }
 
@@ -46,6 +48,7 @@ func (f *workFlags) bind(cmd *cobra.Command, kind string) {
 	fs.BoolVar(&f.wait, "wait", false, "wait until the "+kind+" terminates and exit with its exit code")
 	fs.BoolVarP(&f.follow, "follow", "f", false, "like --wait, and stream the output; the ID goes to stderr")
 	fs.BoolVar(&f.detach, "detach", false, "return without waiting for placement")
+	fs.BoolVar(&f.killOnInterrupt, "kill-on-interrupt", false, "kill the "+kind+" if this command gets SIGINT or SIGTERM")
 }
 
 const killGraceUsage = "`duration` between SIGTERM and SIGKILL (default: the setting kill_grace)"
@@ -63,6 +66,9 @@ func (f *workFlags) check(ps *problems) {
 	ps.add(f.out.Validate())
 	if f.wait && f.detach {
 		ps.add(errors.New("--wait and --detach are mutually exclusive"))
+	}
+	if f.killOnInterrupt && f.detach {
+		ps.add(errors.New("--kill-on-interrupt and --detach are mutually exclusive"))
 	}
 	if f.follow && (f.detach || f.out.Format == cmdutil.FormatJSON) {
 		ps.add(errors.New("--follow cannot be combined with --detach or -o json"))

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -25,7 +26,7 @@ replaced if its application still needs it. Killing a Spark application in
 cluster mode also kills its driver.
 
 Nothing is killed unless all IDs resolve. A prefix must contain at least one
-digit.`,
+digit. If one has already terminated, the others are still killed.`,
 		Example: "  hearth kill app-20261130061500-0003\n  hearth kill app-20261130061500-0003/2",
 		Args:    cobra.MinimumNArgs(1),
 	}
@@ -42,7 +43,8 @@ type killTarget struct {
 	kill func(ctx context.Context, why string) error
 }
 
-// killAll resolves all IDs before it kills anything, so that a typo has no effect.
+// killAll resolves all IDs before it kills anything, so that a typo has no effect. A target that cannot
+// be killed, usually because it has just terminated, does not spare the others.
 func killAll(
 	ctx context.Context, c *cmdutil.Session, ids []string, why string,
 	find func(context.Context, *cmdutil.Session, string) (killTarget, error),
@@ -56,17 +58,24 @@ func killAll(
 		targets = append(targets, v)
 	}
 	names := make([]string, 0, len(targets))
+	var errs []error
 	for _, v := range targets {
 		if err := v.kill(ctx, why); err != nil {
-			if len(names) > 0 {
-				err = fmt.Errorf("%w; already killed: %s", err, strings.Join(names, ", "))
+			if errs = append(errs, err); ctx.Err() != nil {
+				break
 			}
-			return nil, nil, err
+			continue
 		}
 		if v.was != "" {
 			v.id += " (already " + v.was + ")"
 		}
 		names = append(names, v.id)
+	}
+	if err := errors.Join(errs...); err != nil {
+		if len(names) > 0 {
+			err = fmt.Errorf("%w; killed: %s", err, strings.Join(names, ", "))
+		}
+		return nil, nil, err
 	}
 	return cmdutil.Done("killed %s", strings.Join(names, ", "))
 }
@@ -98,10 +107,10 @@ func findTarget(ctx context.Context, c *cmdutil.Session, id string) (killTarget,
 		if e.ID != ref.Executor {
 			continue
 		}
-		if e.Terminal {
-			return killTarget{}, fmt.Errorf("executor %s: %w as %s", ref, model.ErrEnded, e.State)
-		}
 		return killTarget{id: ref.String(), kill: func(ctx context.Context, why string) error {
+			if e.Terminal {
+				return fmt.Errorf("executor %s: %w as %s", ref, model.ErrEnded, e.State)
+			}
 			return c.KillExecutors(ctx, api.KillExecutorsRequest{App: ref.App, Executors: []model.ExecutorID{ref.Executor}, Reason: why})
 		}}, nil
 	}

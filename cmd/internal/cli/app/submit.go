@@ -52,8 +52,8 @@ or has had ten failures in ten minutes with none running.
 
 By default, submit returns once the first executor is placed, and periodically
 prints why it is waiting. With --wait it behaves like "hearth wait", and
---follow also prints the output. The application stays active if submit is
-interrupted or --timeout expires.
+--follow also prints the output. The application stays active if --timeout
+expires, or if submit is interrupted without --kill-on-interrupt.
 
 With --deploy-mode cluster, this is the same as "hearth driver submit".`,
 		Example: "  hearth submit --follow -- make test\n" +

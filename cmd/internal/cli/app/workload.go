@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -170,7 +171,11 @@ func (w workload[V]) submit(
 	if err := f.local.upload(ctx, c.Client, s.Err); err != nil {
 		return faultCode(wait, err)
 	}
-	registerCtx, cancel := context.WithTimeout(ctx, f.cluster.Timeout)
+	registerCtx := ctx
+	if f.killOnInterrupt {
+		registerCtx = context.WithoutCancel(ctx) // the kill needs the ID
+	}
+	registerCtx, cancel := context.WithTimeout(registerCtx, f.cluster.Timeout)
 	defer cancel()
 	id, err := register(registerCtx, c)
 	if err != nil {
@@ -189,6 +194,9 @@ func (w workload[V]) submit(
 		}
 		v, err = w.awaitSubmitted(ctx, c, s.Err, id, f)
 	}
+	if err != nil && f.killOnInterrupt && cmd.Context().Err() != nil {
+		return w.killInterrupted(ctx, c, id, f.cluster.Timeout)
+	}
 	if err != nil {
 		return waitAborted(err, wait, f.cluster.Timeout, w.kind+" "+id, w.killCommand+" "+id)
 	}
@@ -196,6 +204,23 @@ func (w workload[V]) submit(
 		w.exit = func(io.Writer, V) error { return nil } // the result must not depend on how quickly the command exits
 	}
 	return w.report(s, f.out, v)
+}
+
+// killInterrupted kills a submission although ctx is canceled, and returns the command's error.
+func (w workload[V]) killInterrupted(ctx context.Context, c *cmdutil.Session, id string, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	defer cancel()
+	target, err := findTarget(ctx, c, id)
+	if err == nil {
+		err = target.kill(ctx, "the submitting command was interrupted")
+	}
+	switch {
+	case err == nil:
+		err = fmt.Errorf("killed %s %s", w.kind, id)
+	case !errors.Is(err, model.ErrEnded):
+		err = fmt.Errorf("%s %s may still be active: %w; stop it with %s %[2]s", w.kind, id, err, w.killCommand)
+	}
+	return &cmdutil.ExitError{Code: cmdutil.ExitKilled, Err: fmt.Errorf("interrupted: %w", err)}
 }
 
 // report prints v if JSON was requested, and returns the exit code of a terminal workload.

@@ -1,0 +1,61 @@
+package cli
+
+import (
+	"context"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/test/testcluster"
+)
+
+func withOneWorker(t *testing.T, test func(*testing.T, *simCLI)) {
+	t.Helper()
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(1)
+		s := newSimCLI(t, c, c.Settled(20*time.Second))
+		c.StartWorkers(1)
+		c.AwaitWorkers(1, 10*time.Second)
+		test(t, s)
+	})
+}
+
+// A workflow engine cancels all jobs that were active at its last poll.
+func TestSimKill_ContinuesAfterTerminatedTarget(t *testing.T) {
+	withOneWorker(t, func(_ *testing.T, s *simCLI) {
+		driver, app := string(s.submitDriver(false, 1, 64, "fail", "7")), string(s.c.Submit(testcluster.Sleepers("old", 1)))
+		s.want("driver wait "+driver, 7)
+		s.want("kill "+app+"/0", 0)
+		time.Sleep(20 * time.Second)
+		s.want("kill "+driver+" "+app+"/0 "+app, cmdutil.ExitFailed, "already FAILED", "killed: "+app)
+		s.want("wait --timeout 1m "+app, cmdutil.ExitKilled)
+	})
+}
+
+func TestSimSubmit_KillOnInterrupt(t *testing.T) {
+	withOneWorker(t, func(t *testing.T, s *simCLI) {
+		for _, tc := range []struct {
+			submit, wait string
+			code         int
+		}{
+			{"submit --private-dir --wait --kill-on-interrupt", "wait", cmdutil.ExitKilled},
+			{"submit --cores 99 --kill-on-interrupt", "wait", cmdutil.ExitKilled},
+			{"driver submit --follow --kill-on-interrupt", "driver wait", cmdutil.ExitKilled},
+			{"submit --private-dir --wait", "wait", cmdutil.ExitTimeout},
+		} {
+			ctx, interrupt := context.WithCancel(t.Context())
+			time.AfterFunc(5*time.Second, interrupt)
+			var out strings.Builder
+			streams := s.s
+			streams.Out, streams.Err = &out, &out
+			args := strings.Fields(tc.submit + " --memory 64m --masters " + s.addr + " -- sleep forever")
+			if got := execute(ctx, args, streams); got != cmdutil.ExitKilled {
+				t.Errorf("%s: got exit code %d, want 130:\n%s", tc.submit, got, &out)
+			}
+			s.want(tc.wait+" --timeout 20s "+regexp.MustCompile(`(app|driver)-[\d-]+`).FindString(out.String()), tc.code)
+		}
+		s.want("submit --detach --kill-on-interrupt true", cmdutil.ExitUsage, "mutually exclusive")
+	})
+}
