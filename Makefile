@@ -122,7 +122,7 @@ e2e-tools: netns-tools
 
 rig-tools: netns-tools # the rig's users cannot run a Python from root's home directory
 	@$(call need,curl jq,curl jq)
-	@PATH=/usr/sbin:/usr/bin:/sbin:/bin; $(call need,python3 useradd,python3 passwd)
+	@PATH=/usr/sbin:/usr/bin:/sbin:/bin; $(call need,python3 useradd setfacl,python3 passwd acl)
 	@/usr/bin/python3 -c 'import ensurepip' 2>/dev/null || { $(call need,ensurepip,python3-venv); }
 
 # Oldest first. Most tests run only on the first and the last.

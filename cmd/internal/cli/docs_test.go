@@ -44,7 +44,7 @@ func commandsIn(text string) []string {
 func TestDocs_UseExistingFlags(t *testing.T) {
 	const top = "../../.."
 	paths := []string{filepath.Join(top, "README.md")}
-	for _, dir := range []string{"docs", "docs/adr", "docs/formats", "deploy"} {
+	for _, dir := range []string{"docs", "docs/adr", "docs/formats", "docs/integrations", "deploy"} {
 		more, err := filepath.Glob(filepath.Join(top, dir, "*.md"))
 		if err != nil {
 			t.Fatal(err)

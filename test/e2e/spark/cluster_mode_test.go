@@ -293,27 +293,3 @@ func TestSparkClusterMode_Tokens(t *testing.T) {
 		}
 	})
 }
-
-// The cluster requires tokens, which Airflow cannot send when it polls.
-func TestSparkTools_Airflow(t *testing.T) {
-	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
-		env := e2e.PythonEnv(t, "airflow")
-		t.Setenv(e2e.SecureVariable, "1")
-		jar, c := sumJar(t, s), e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, s)
-		requireSparkSecret(t, c)
-		conf := c.SparkConfOf(t, c.CreateToken(t, model.RoleSubmitter, "airflow"), nil)
-		s.Env = []string{"AIRFLOW_HOME=" + t.TempDir(), "PATH=" + env + "/bin:" + os.Getenv("PATH")}
-		// The shell receives the path of spark-submit as $0, and Airflow looks for it in PATH.
-		s.Wrapper = []string{"sh", "-c", `PATH=${0%/*}:$PATH exec python3 "$@"`}
-		leader := c.Leader(t)
-		task := s.Start(t, conf, "spark-submit", e2e.SparkTestdata(t, "airflow_task.py"),
-			e2e.SparkURL(append([]*e2e.Node{leader}, c.Others(leader)...)...), jar)
-		id := task.AwaitLog(t, `(?m)^submitted (driver-[\d-]+)`)[1]
-		leader.Proc.Kill9(t)
-		wantDriverOutput(t, c, id, sumResult)
-		if got := task.AwaitLog(t, `final state (\w+)`)[1]; got != "FINISHED" {
-			t.Errorf("Airflow saw the state %s, want FINISHED", got)
-		}
-		c.Restart(t, leader)
-	})
-}
