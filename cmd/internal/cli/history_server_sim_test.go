@@ -50,6 +50,11 @@ func TestSimHistoryServer_LinksTerminatedAppsWithEventLog(t *testing.T) {
 					t.Errorf("%s does not link to %s", path, link)
 				}
 			}
+			for _, path := range []string{"/v1/apps/" + logged, "/v1/drivers/" + driver} {
+				if body := s.httpGet(m, path); !strings.Contains(body, link) {
+					t.Errorf("%s lacks %s: %s", path, link, body)
+				}
+			}
 			wantNoLink("without an event log", "/apps/"+unlogged)
 		}
 
@@ -59,9 +64,11 @@ func TestSimHistoryServer_LinksTerminatedAppsWithEventLog(t *testing.T) {
 		s.want("kill "+driver, 0)
 		s.want("driver wait "+driver, 130)
 		wantLinks()
-		s.evictTerminated()
-		s.want("app "+logged, 0, "archived")
-		wantLinks()
+		if !testing.Short() { // eviction takes 400 submissions
+			s.evictTerminated()
+			s.want("app "+logged, 0, "archived")
+			wantLinks()
+		}
 		s.want("settings set history_server_url=", 0)
 		wantNoLink("without a server", pages...)
 	})
