@@ -59,6 +59,9 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	if spec.Kind == model.KindJob {
 		a.Job = &model.JobProgress{}
 	}
+	if spec.IsGangJob() {
+		a.Job.Gang = &model.Gang{}
+	}
 	t.meta.nextApp++
 	t.addApp(a)
 	t.auditLine(c, "register app", string(a.ID))
@@ -181,6 +184,9 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 	}
 	if a.State.Terminal() {
 		return reject(model.RejectAppEnded, "application %s is already %s: %s", a.ID, a.State, a.Reason)
+	}
+	if a.Gang() != nil {
+		return reject(model.RejectInvalid, "application %s: a gang job cannot be resized; submit another", a.ID)
 	}
 	added, err := newProfiles(a, p.GetProfiles())
 	if err != nil {

@@ -78,7 +78,11 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 	app.MemoryGrantedMiB += e.MemoryMiB
 	t.account(app.Tenant(), 1, e.Amount())
 	raisePeaks(app)
-	if app.Job != nil && app.Spec.MinExecutors <= 1 {
+	if app.Gang() != nil && together == 1 {
+		t.startGang(app)
+	}
+	// A gang is validated as a whole, so its exclusions must not change between its placements.
+	if app.Job != nil && together == 1 {
 		t.steer(app)
 	}
 	return PlacementResult{Executor: e.ID}

@@ -148,19 +148,44 @@ func (t *tx) setExcluded(a *model.App, workers []string) bool {
 	return true
 }
 
-// fitsElsewhere reports whether any non-excluded worker could fit p when idle.
+// fitsElsewhere reports whether the workers that are not excluded could fit p when idle. For a job or
+// service, they must fit its whole gang.
 func (t *tx) fitsElsewhere(a *model.App, p model.Profile) bool {
 	return t.fitsExcept(a, p, a.ExcludedAt(t.tick))
 }
 
 func (t *tx) fitsExcept(a *model.App, p model.Profile, skip map[model.WorkerID]bool) bool {
-	found := false
+	need := 1
+	switch {
+	case a.Job != nil:
+		need = max(need, min(a.Spec.MinExecutors, a.Spec.Completions-a.Completed-a.Job.Failed))
+	case !a.Spec.Kind.HasDriver():
+		need = max(need, a.Spec.MinExecutors)
+	}
 	t.workers.walk(nil, func(w *model.Worker) bool {
-		found = w.Schedulable() && !skip[w.ID] && model.HasLabels(w, a.Spec.Require) &&
-			model.Fits(model.FreeOf(w.Offer, model.Usage{}), max(1, p.Cores), p.MemoryMiB, p.Resources)
-		return !found
+		if w.Schedulable() && !skip[w.ID] && model.HasLabels(w, a.Spec.Require) {
+			need -= idleCapacity(w.Offer, p)
+		}
+		return need > 0
 	})
-	return found
+	return need <= 0
+}
+
+// idleCapacity returns how many executors of a profile fit on an idle worker.
+func idleCapacity(o model.Offer, p model.Profile) int {
+	n := min(o.Cores, 1)
+	if p.Cores > 0 {
+		n = o.Cores / p.Cores
+	}
+	if p.MemoryMiB > 0 {
+		n = int(min(int64(n), o.MemoryMiB/p.MemoryMiB))
+	}
+	for name, each := range p.Resources {
+		if each > 0 {
+			n = min(n, len(o.Resources[name])/each)
+		}
+	}
+	return n
 }
 
 // backoff returns the current delay (1 s, 2 s, ... maxMs) and the tick at which it started. Failures

@@ -38,6 +38,10 @@ func startsNewIndex(a *model.App) bool {
 // handleJobExit records the outcome of e's index, and terminates the job after the last one.
 func (t *tx) handleJobExit(a *model.App, e *model.Executor) {
 	j := a.Job
+	if j.Gang != nil && (j.Gang.Aborted || e.Cause != model.CauseClean) {
+		t.abortGang(a, e)
+		return
+	}
 	switch e.Cause {
 	case model.CauseClean:
 		a.Completed++
@@ -79,7 +83,7 @@ func requeue(a *model.App, e *model.Executor) {
 func (t *tx) failAttempt(a *model.App, e *model.Executor) {
 	j, x := a.Job, *e.Job
 	// The failure of a retry says more about its index than about the worker.
-	if e.Cause == model.CauseStart || x.Failures == 0 && t.tick-max(e.LaunchTick, e.PlacedTick) < a.Spec.Policy().Failure.QuickExitMs {
+	if e.Cause == model.CauseStart || x.Failures == 0 && e.StateTick-max(e.LaunchTick, e.PlacedTick) < a.Spec.Policy().Failure.QuickExitMs {
 		t.suspect(j, e.Worker)
 	}
 	x.FailedTick = t.tick
@@ -152,7 +156,7 @@ func avoidedBy(j *model.JobProgress, x model.JobIndex, tick int64) map[model.Wor
 }
 
 // steer derives a.Excluded, which the scheduler reads, from the job's suspects and retries. It
-// never excludes all the workers that could run the job.
+// always leaves enough workers to run the job.
 func (t *tx) steer(a *model.App) {
 	a.Excluded = nil
 	for _, s := range a.Job.Suspects {
@@ -163,8 +167,7 @@ func (t *tx) steer(a *model.App) {
 	if len(a.Excluded) > 0 && !t.fitsElsewhere(a, a.Spec.Profile) {
 		a.Excluded, a.Job.Suspects = nil, nil
 	}
-	// A gang is validated as a whole, so its exclusions must not change between its placements.
-	if len(a.Job.Waiting) == 0 || startsNewIndex(a) || a.Spec.MinExecutors > 1 {
+	if len(a.Job.Waiting) == 0 || startsNewIndex(a) {
 		return
 	}
 	suspects := a.Excluded
@@ -202,11 +205,16 @@ func (t *tx) avoidedUntil(a *model.App, w model.WorkerID) int64 {
 // checkJob verifies that each started index is in exactly one place.
 func (c *checker) checkJob(a *model.App) {
 	j := a.Job
-	if (j != nil) != (a.Spec.Kind == model.KindJob) {
+	if (j != nil) != (a.Spec.Kind == model.KindJob) || (a.Gang() != nil) != a.Spec.IsGangJob() {
 		c.bad("application %s: kind %q does not match its job record", a.ID, a.Spec.Kind)
 	}
 	if j == nil || a.State.Terminal() {
 		return
+	}
+	if j.Gang != nil {
+		if c.checkGangJob(a); j.Gang.Aborted {
+			return
+		}
 	}
 	open := make([]int, 0, len(j.Waiting))
 	for _, x := range j.Waiting {

@@ -76,6 +76,8 @@ func (s *sharing) arrive() {
 		spec.Disconnect = model.DisconnectSingleton
 	} else if k == 1 {
 		spec.MinExecutors = min(n, 3)
+	} else if k == 2 && spec.Kind == model.KindJob {
+		spec.MinExecutors, spec.Completions = min(n, 3), min(n, 3)
 	}
 	s.apps = append(s.apps, s.must(fromUser(user, regApp(spec))).App)
 }

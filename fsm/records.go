@@ -192,6 +192,9 @@ func (t *tx) executorMoved(a *model.App, e *model.Executor, before model.Executo
 		a = t.editApp(a.Number)
 		t.countLive(a, e.Profile, by)
 		a.Stopping -= by
+		if a.Gang() != nil { // a job's executor never becomes live again
+			t.abortGang(a, e)
+		}
 	}
 	switch e.State { //nolint:exhaustive // other states do not affect Leaving
 	case model.ExecutorDecommissioning:
@@ -242,7 +245,7 @@ func (t *tx) executorEnded(app *model.App, e *model.Executor, before model.Execu
 }
 
 // trimFinished evicts the oldest terminated executors beyond limit and counts them by cause. Those of
-// a job's failed indexes go last, because users look for their logs.
+// a job's failed indexes go last, because users look for their logs. So does a gang's culprit.
 func (t *tx) trimFinished(a *model.App, limit int) {
 	drop := len(a.Finished) - limit
 	if drop <= 0 {
@@ -253,7 +256,8 @@ func (t *tx) trimFinished(a *model.App, limit int) {
 			return false
 		}
 		_, found := slices.BinarySearch(a.Job.FailedIndexes, e.Job.Index)
-		return found
+		g := a.Gang()
+		return found || g != nil && g.Aborted && g.Culprit == e.ID
 	}
 	evicted, kept := make([]*model.Executor, 0, drop), make([]*model.Executor, 0, limit)
 	for i, e := range a.Finished {

@@ -171,6 +171,9 @@ func (r *rig) advance(e *model.Executor) *replogv1.ExecutorReport {
 	app, id := e.App, int(e.ID)
 	p := r.procs[e.Ref()]
 	if p == nil {
+		if e.State == model.ExecutorKilling && e.LaunchTick == 0 {
+			return ended(app, id, model.ExecutorKilled, model.CauseKill, -1, 0)
+		}
 		if e.State != model.ExecutorPlaced {
 			return ended(app, id, model.ExecutorLost, model.CauseInfra, -1, 0)
 		}

@@ -63,6 +63,7 @@ type tx struct {
 	changes      []Change
 	terminations []Termination
 	unsettled    unsettled
+	abortedGangs []model.AppID // by the current command; may have duplicates
 }
 
 func begin(s *state, index, batch uint64) *tx {
@@ -148,6 +149,7 @@ func (t *tx) apply(c *replogv1.Command) Result {
 	}
 	res.Index = t.index
 	if res.Rejection == model.RejectNone {
+		t.settleGangs()
 		t.settleHolds()
 		t.cacheResult(c, res)
 		t.expireHistory()

@@ -129,6 +129,7 @@ type AppSpec struct {
 	Queue string
 	// MinExecutors is the gang size for the default profile, capped at the current target. The
 	// executors needed to reach it are placed atomically. Values below 2 disable gang scheduling.
+	// See also IsGangJob.
 	MinExecutors int
 	// Require lists the labels that a worker must have to run this application.
 	Require map[string]string

@@ -31,7 +31,8 @@ const (
 )
 
 // JobProgress is the progress of a job. Each of its indexes is either not
-// started, waiting for a retry, held by one executor, succeeded (App.Completed) or failed.
+// started, waiting for a retry, held by one executor, succeeded (App.Completed) or failed. While a
+// gang is aborted, the indexes of its exited members are none of these.
 type JobProgress struct {
 	Next          int        // lowest index that was never placed
 	Waiting       []JobIndex // oldest first
@@ -39,6 +40,7 @@ type JobProgress struct {
 	FailedIndexes []int      // the first MaxFailedIndexes of them, sorted
 	FirstFailure  string     // describes the first of them
 	Suspects      []Suspect
+	Gang          *Gang // nil unless AppSpec.IsGangJob
 }
 
 // JobIndex is an unfinished index of a job. It is immutable.
@@ -64,6 +66,10 @@ func (j *JobProgress) Clone() *JobProgress {
 	}
 	c := *j
 	c.Waiting, c.FailedIndexes, c.Suspects = slices.Clone(j.Waiting), slices.Clone(j.FailedIndexes), slices.Clone(j.Suspects)
+	if j.Gang != nil {
+		g := *j.Gang
+		c.Gang = &g
+	}
 	return &c
 }
 

@@ -44,7 +44,7 @@ var policies = map[Kind]Policy{ //nolint:gochecknoglobals // a constant table
 	},
 	KindSpark: {
 		Session: SessionGateway, Ready: ReadyAfterSettling, Exit: ExitIsReplaced,
-		Replace: ReplaceWhenStopping, Drain: DrainDecommission, Stop: StopNotifyDriver,
+		Replace: ReplaceWhenStopping, Drain: DrainDecommission, Stop: StopAnnounce,
 		Failure: FailurePolicy{
 			QuickExitMs: SparkQuickExitMs, StableRunMs: SparkStableRunMs, BackoffMaxMs: SparkBackoffMaxMs, Limit: FailuresLimit,
 			Immediate: 1,
@@ -69,6 +69,9 @@ func (s *AppSpec) Policy() Policy {
 	p := s.Kind.Policy()
 	if p.Singleton = s.Disconnect.Singleton(); p.Singleton {
 		p.Replace = ReplaceAfterExit
+	}
+	if s.IsGangJob() {
+		p.Stop = StopAnnounce
 	}
 	if s.Spark != nil && s.Spark.MaxRetries != 0 {
 		p.Failure.Limit = s.Spark.MaxRetries
@@ -173,9 +176,9 @@ type StopRule uint8
 const (
 	// StopSignal is SIGTERM, then SIGKILL after the kill grace.
 	StopSignal StopRule = iota + 1
-	// StopNotifyDriver is like StopSignal, but the driver hears of a worker's shutdown before the exit.
-	// It would otherwise count the exit against the tasks that were running.
-	StopNotifyDriver
+	// StopAnnounce is like StopSignal, but the process becomes KILLING as soon as its worker begins to
+	// shut down. Otherwise a Spark driver would blame its tasks, and a gang the first peer to fail.
+	StopAnnounce
 	// StopFence is like StopSignal, but a process whose successor may be about to start gets only
 	// DriverFenceGraceMs. Its worker also stops it if the host is cut off from all others.
 	StopFence

@@ -462,7 +462,7 @@ func ExecutorToProto(source *model.Executor) *v1.Executor {
 	if source != nil {
 		var replogv1Executor v1.Executor
 		replogv1Executor.App = string((*source).App)
-		replogv1Executor.Id = encodeInt32(int((*source).ID))
+		replogv1Executor.Id = modelExecutorIDToInt32((*source).ID)
 		replogv1Executor.Profile = encodeInt32((*source).Profile)
 		replogv1Executor.Worker = string((*source).Worker)
 		replogv1Executor.Incarnation = (*source).Incarnation
@@ -559,7 +559,7 @@ func HistoryRecordToProto(source *model.HistoryRecord) *v1.HistoryRecord {
 		replogv1HistoryRecord.EndedTick = (*source).EndedTick
 		replogv1HistoryRecord.ChangeIndex = (*source).ChangeIndex
 		replogv1HistoryRecord.FinishedCount = encodeCauseCounts((*source).FinishedCount)
-		replogv1HistoryRecord.NextExecutor = encodeInt32(int((*source).NextExecutor))
+		replogv1HistoryRecord.NextExecutor = modelExecutorIDToInt32((*source).NextExecutor)
 		replogv1HistoryRecord.Key = string((*source).Key)
 		replogv1HistoryRecord.Footprint = modelFootprintToPReplogv1Footprint((*source).Footprint)
 		replogv1HistoryRecord.Verified = (*source).Verified
@@ -701,7 +701,7 @@ func ReportFromProto(source *v1.ExecutorReport) model.ExecutorReport {
 func ReportToProto(source model.ExecutorReport) *v1.ExecutorReport {
 	var replogv1ExecutorReport v1.ExecutorReport
 	replogv1ExecutorReport.App = modelAppIDToString(source.Ref.App)
-	replogv1ExecutorReport.Executor = encodeInt32(int(source.Ref.Executor))
+	replogv1ExecutorReport.Executor = modelExecutorIDToInt32(source.Ref.Executor)
 	replogv1ExecutorReport.State = string(source.State)
 	replogv1ExecutorReport.Cause = string(source.Cause)
 	replogv1ExecutorReport.ExitCode = encodeInt32(source.ExitCode)
@@ -1020,10 +1020,14 @@ func modelExclusionToPReplogv1Exclusion(source model.Exclusion) *v1.Exclusion {
 	return &replogv1Exclusion
 }
 
+func modelExecutorIDToInt32(source model.ExecutorID) int32 {
+	return encodeInt32(int(source))
+}
+
 func modelExecutorRefToPReplogv1ExecutorName(source model.ExecutorRef) *v1.ExecutorName {
 	var replogv1ExecutorName v1.ExecutorName
 	replogv1ExecutorName.App = string(source.App)
-	replogv1ExecutorName.Executor = encodeInt32(int(source.Executor))
+	replogv1ExecutorName.Executor = modelExecutorIDToInt32(source.Executor)
 	return &replogv1ExecutorName
 }
 
@@ -1123,6 +1127,21 @@ func pModelDrainToPReplogv1Drain(source *model.Drain) *v1.Drain {
 	return pReplogv1Drain
 }
 
+func pModelGangToPReplogv1Gang(source *model.Gang) *v1.Gang {
+	var pReplogv1Gang *v1.Gang
+	if source != nil {
+		var replogv1Gang v1.Gang
+		replogv1Gang.Hosts = (*source).Hosts
+		replogv1Gang.Port = encodeInt32((*source).Port)
+		replogv1Gang.Aborted = (*source).Aborted
+		replogv1Gang.Culprit = modelExecutorIDToInt32((*source).Culprit)
+		replogv1Gang.Attempt = encodeInt32((*source).Attempt)
+		replogv1Gang.First = modelExecutorIDToInt32((*source).First)
+		pReplogv1Gang = &replogv1Gang
+	}
+	return pReplogv1Gang
+}
+
 func pModelJobIndexToPReplogv1JobIndex(source *model.JobIndex) *v1.JobIndex {
 	var pReplogv1JobIndex *v1.JobIndex
 	if source != nil {
@@ -1167,6 +1186,7 @@ func pModelJobProgressToPReplogv1JobProgress(source *model.JobProgress) *v1.JobP
 				replogv1JobProgress.Suspects[k] = modelSuspectToPReplogv1Suspect((*source).Suspects[k])
 			}
 		}
+		replogv1JobProgress.Gang = pModelGangToPReplogv1Gang((*source).Gang)
 		pReplogv1JobProgress = &replogv1JobProgress
 	}
 	return pReplogv1JobProgress
@@ -1272,6 +1292,21 @@ func pReplogv1FootprintToModelFootprint(source *v1.Footprint) model.Footprint {
 	return modelFootprint
 }
 
+func pReplogv1GangToPModelGang(source *v1.Gang) *model.Gang {
+	var pModelGang *model.Gang
+	if source != nil {
+		var modelGang model.Gang
+		modelGang.Attempt = decodeInt32((*source).Attempt)
+		modelGang.First = model.ExecutorID(decodeInt32((*source).First))
+		modelGang.Hosts = (*source).Hosts
+		modelGang.Port = decodeInt32((*source).Port)
+		modelGang.Aborted = (*source).Aborted
+		modelGang.Culprit = model.ExecutorID(decodeInt32((*source).Culprit))
+		pModelGang = &modelGang
+	}
+	return pModelGang
+}
+
 func pReplogv1HoldToModelHold(source *v1.Hold) model.Hold {
 	var modelHold model.Hold
 	if source != nil {
@@ -1345,6 +1380,7 @@ func pReplogv1JobProgressToPModelJobProgress(source *v1.JobProgress) *model.JobP
 				modelJobProgress.Suspects[k] = pReplogv1SuspectToModelSuspect((*source).Suspects[k])
 			}
 		}
+		modelJobProgress.Gang = pReplogv1GangToPModelGang((*source).Gang)
 		pModelJobProgress = &modelJobProgress
 	}
 	return pModelJobProgress

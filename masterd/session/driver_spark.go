@@ -68,12 +68,12 @@ func (s *driverSession) describeForSpark(v *fsm.View, d *wire.DriverExecutor) {
 	}
 }
 
-// killSparkExecutors marks the Spark executors of a stopping worker as KILLING. The worker has
-// already signalled them, but their drivers must learn the reason before they exit.
-func (s *workerSession) killSparkExecutors(ctx context.Context) error {
+// announceStop marks the Spark executors and gang members of a stopping worker as KILLING. The
+// worker has already signalled them; see model.StopAnnounce.
+func (s *workerSession) announceStop(ctx context.Context) error {
 	v, byApp := s.m.View(), map[model.AppID][]model.ExecutorID{}
 	v.WorkerExecutors(s.hello.Worker, func(e *model.Executor) bool {
-		if v.Policy(e.App).Stop == model.StopNotifyDriver && e.State.CanBecome(model.ExecutorKilling) {
+		if v.Policy(e.App).Stop == model.StopAnnounce && e.State.CanBecome(model.ExecutorKilling) {
 			byApp[e.App] = append(byApp[e.App], e.ID)
 		}
 		return true

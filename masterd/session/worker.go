@@ -200,7 +200,7 @@ func (s *workerSession) recvLoop(ctx context.Context) error {
 			err = s.restart(ctx, up.Restart.WindowMs)
 		case up.Stopping != nil:
 			s.m.stoppingWorker(s.hello.Worker)
-			err = s.killSparkExecutors(ctx)
+			err = s.announceStop(ctx)
 		case up.Drain != nil:
 			err = s.drain(ctx, *up.Drain)
 		default:
@@ -418,6 +418,9 @@ func (o *syncPass) request(e *model.Executor) {
 		case e.State == model.ExecutorPlaced && o.worker.State != model.WorkerRestarting && o.now.Sub(had.launched) >= resendInterval:
 			if spec, ok := launchSpec(o.v, e.App); ok {
 				had.launched = o.now
+				if a, ok := o.v.App(e.App); ok && a.Gang() != nil {
+					spec = spec.WithGang(a.Gang(), e.ID)
+				}
 				o.list = append(o.list, wire.WorkerDown{Launch: s.launch(o.fence, spec, e)})
 			}
 		case e.State == model.ExecutorKilling && o.now.Sub(had.killed) >= resendInterval:

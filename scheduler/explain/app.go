@@ -84,6 +84,9 @@ func (x *Explainer) App(a *model.App) api.Why {
 	if wanted, _ := totals(a); wanted < out.Wanted && out.Live < out.Wanted {
 		out.Waiting, reasons = true, append(x.stoppingSingletons(a), reasons...)
 	}
+	if g := a.Gang(); g != nil && g.Aborted {
+		out.Waiting, out.Wanted, reasons = true, a.Spec.Completions, []api.WhyReason{x.abortedGang(a)}
+	}
 	if a.Spec.Kind.HasDriver() {
 		// An attempt in flight counts as live, but it will probably fail like the previous one.
 		if unreachable, running := x.unreachable(a); len(unreachable) > 0 && (out.Waiting || !running) {
@@ -106,6 +109,22 @@ func (x *Explainer) stoppingSingletons(a *model.App) []api.WhyReason {
 		reasons[i].Text = "a singleton is replaced only after it has exited; " + reasons[i].Text
 	}
 	return reasons
+}
+
+// abortedGang names the members that keep a gang job from restarting or failing.
+func (x *Explainer) abortedGang(a *model.App) api.WhyReason {
+	r := api.WhyReason{Code: api.WhyEnding}
+	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
+		if !slices.Contains(r.WorkerIDs, e.Worker) {
+			r.WorkerIDs = append(r.WorkerIDs, e.Worker)
+		}
+		return true
+	})
+	r.Workers = len(r.WorkerIDs)
+	r.WorkerIDs = r.WorkerIDs[:min(r.Workers, maxNamed)]
+	r.Text = fmt.Sprintf("rank %d stopped the gang, which restarts or fails once all members have exited; %s still stopping on %s%s",
+		a.Gang().Rank(a.Gang().Culprit), isAre(a.Stopping, "member"), x.joinWorkers(r.WorkerIDs), x.lastFailure(a))
+	return r
 }
 
 // blockers explains a waiting application.

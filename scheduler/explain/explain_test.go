@@ -250,6 +250,16 @@ var cases = []struct {
 		s.run(a, "w1", 4, model.ExecutorKilling)
 		return "a", Options{}
 	}, false, []string{"ENDING a singleton is replaced only after it has exited; 4 cores still held by 1 terminating executor"}},
+	{"aborted gang", func(s *state) (string, Options) {
+		s.worker("w1", 8, 8192, 0)
+		a := s.app("a", 2, 4, 1024)
+		a.Spec.Kind, a.Spec.Completions, a.Spec.MinExecutors = model.KindJob, 2, 2
+		a.Job = &model.JobProgress{Next: 2, Gang: &model.Gang{Aborted: true, Culprit: 1}}
+		s.run(a, "w1", 4, model.ExecutorKilling)
+		return "a", Options{}
+	}, false, []string{
+		"ENDING rank 1 stopped the gang, which restarts or fails once all members have exited; 1 member is still stopping on w1",
+	}},
 	{"user cap", func(s *state) (string, Options) {
 		s.settings.UserCores = 4
 		s.worker("w1", 8, 8192, 0)

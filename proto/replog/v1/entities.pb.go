@@ -2521,6 +2521,7 @@ type JobProgress struct {
 	FailedIndexes []int32                `protobuf:"varint,4,rep,packed,name=failed_indexes,json=failedIndexes,proto3" json:"failed_indexes,omitempty"`
 	FirstFailure  string                 `protobuf:"bytes,5,opt,name=first_failure,json=firstFailure,proto3" json:"first_failure,omitempty"`
 	Suspects      []*Suspect             `protobuf:"bytes,6,rep,name=suspects,proto3" json:"suspects,omitempty"`
+	Gang          *Gang                  `protobuf:"bytes,7,opt,name=gang,proto3" json:"gang,omitempty"` // set only for a gang job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2597,6 +2598,98 @@ func (x *JobProgress) GetSuspects() []*Suspect {
 	return nil
 }
 
+func (x *JobProgress) GetGang() *Gang {
+	if x != nil {
+		return x.Gang
+	}
+	return nil
+}
+
+// The latest attempt of a gang job.
+type Gang struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Hosts         []string               `protobuf:"bytes,1,rep,name=hosts,proto3" json:"hosts,omitempty"` // by rank
+	Port          int32                  `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
+	Aborted       bool                   `protobuf:"varint,3,opt,name=aborted,proto3" json:"aborted,omitempty"`
+	Culprit       int32                  `protobuf:"varint,4,opt,name=culprit,proto3" json:"culprit,omitempty"` // an executor ID; valid if aborted
+	Attempt       int32                  `protobuf:"varint,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	First         int32                  `protobuf:"varint,6,opt,name=first,proto3" json:"first,omitempty"` // the executor ID of rank 0
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Gang) Reset() {
+	*x = Gang{}
+	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Gang) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Gang) ProtoMessage() {}
+
+func (x *Gang) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Gang.ProtoReflect.Descriptor instead.
+func (*Gang) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Gang) GetHosts() []string {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+func (x *Gang) GetPort() int32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
+func (x *Gang) GetAborted() bool {
+	if x != nil {
+		return x.Aborted
+	}
+	return false
+}
+
+func (x *Gang) GetCulprit() int32 {
+	if x != nil {
+		return x.Culprit
+	}
+	return 0
+}
+
+func (x *Gang) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *Gang) GetFirst() int32 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
 type JobIndex struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         int32                  `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
@@ -2610,7 +2703,7 @@ type JobIndex struct {
 
 func (x *JobIndex) Reset() {
 	*x = JobIndex{}
-	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	mi := &file_replog_v1_entities_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +2715,7 @@ func (x *JobIndex) String() string {
 func (*JobIndex) ProtoMessage() {}
 
 func (x *JobIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	mi := &file_replog_v1_entities_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +2728,7 @@ func (x *JobIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobIndex.ProtoReflect.Descriptor instead.
 func (*JobIndex) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{23}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *JobIndex) GetIndex() int32 {
@@ -2684,7 +2777,7 @@ type Suspect struct {
 
 func (x *Suspect) Reset() {
 	*x = Suspect{}
-	mi := &file_replog_v1_entities_proto_msgTypes[24]
+	mi := &file_replog_v1_entities_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2696,7 +2789,7 @@ func (x *Suspect) String() string {
 func (*Suspect) ProtoMessage() {}
 
 func (x *Suspect) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[24]
+	mi := &file_replog_v1_entities_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2709,7 +2802,7 @@ func (x *Suspect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suspect.ProtoReflect.Descriptor instead.
 func (*Suspect) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{24}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Suspect) GetWorker() string {
@@ -2745,7 +2838,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_replog_v1_entities_proto_msgTypes[25]
+	mi := &file_replog_v1_entities_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2757,7 +2850,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[25]
+	mi := &file_replog_v1_entities_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2770,7 +2863,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{25}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Artifact) GetUrl() string {
@@ -2825,7 +2918,7 @@ type DriverSpec struct {
 
 func (x *DriverSpec) Reset() {
 	*x = DriverSpec{}
-	mi := &file_replog_v1_entities_proto_msgTypes[26]
+	mi := &file_replog_v1_entities_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2837,7 +2930,7 @@ func (x *DriverSpec) String() string {
 func (*DriverSpec) ProtoMessage() {}
 
 func (x *DriverSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[26]
+	mi := &file_replog_v1_entities_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2850,7 +2943,7 @@ func (x *DriverSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriverSpec.ProtoReflect.Descriptor instead.
 func (*DriverSpec) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{26}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DriverSpec) GetName() string {
@@ -2998,7 +3091,7 @@ type Driver struct {
 
 func (x *Driver) Reset() {
 	*x = Driver{}
-	mi := &file_replog_v1_entities_proto_msgTypes[27]
+	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3010,7 +3103,7 @@ func (x *Driver) String() string {
 func (*Driver) ProtoMessage() {}
 
 func (x *Driver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[27]
+	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3023,7 +3116,7 @@ func (x *Driver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Driver.ProtoReflect.Descriptor instead.
 func (*Driver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{27}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Driver) GetId() string {
@@ -3266,7 +3359,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[28]
+	mi := &file_replog_v1_entities_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3278,7 +3371,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[28]
+	mi := &file_replog_v1_entities_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3291,7 +3384,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{28}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *HistoryRecord) GetId() string {
@@ -3502,7 +3595,7 @@ type CachedResult struct {
 
 func (x *CachedResult) Reset() {
 	*x = CachedResult{}
-	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3514,7 +3607,7 @@ func (x *CachedResult) String() string {
 func (*CachedResult) ProtoMessage() {}
 
 func (x *CachedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3527,7 +3620,7 @@ func (x *CachedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CachedResult.ProtoReflect.Descriptor instead.
 func (*CachedResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{29}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CachedResult) GetRequestId() string {
@@ -3569,7 +3662,7 @@ type AuditLine struct {
 
 func (x *AuditLine) Reset() {
 	*x = AuditLine{}
-	mi := &file_replog_v1_entities_proto_msgTypes[30]
+	mi := &file_replog_v1_entities_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3581,7 +3674,7 @@ func (x *AuditLine) String() string {
 func (*AuditLine) ProtoMessage() {}
 
 func (x *AuditLine) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[30]
+	mi := &file_replog_v1_entities_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3594,7 +3687,7 @@ func (x *AuditLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditLine.ProtoReflect.Descriptor instead.
 func (*AuditLine) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AuditLine) GetIndex() uint64 {
@@ -3685,7 +3778,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_replog_v1_entities_proto_msgTypes[31]
+	mi := &file_replog_v1_entities_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3697,7 +3790,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[31]
+	mi := &file_replog_v1_entities_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3710,7 +3803,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Token) GetId() string {
@@ -3799,7 +3892,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_replog_v1_entities_proto_msgTypes[32]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3811,7 +3904,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[32]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3824,7 +3917,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{32}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -3925,7 +4018,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[33]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3937,7 +4030,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[33]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3950,7 +4043,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{33}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -4125,7 +4218,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_replog_v1_entities_proto_msgTypes[34]
+	mi := &file_replog_v1_entities_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4137,7 +4230,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[34]
+	mi := &file_replog_v1_entities_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4150,7 +4243,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{34}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -4179,7 +4272,7 @@ type UserLimits struct {
 
 func (x *UserLimits) Reset() {
 	*x = UserLimits{}
-	mi := &file_replog_v1_entities_proto_msgTypes[35]
+	mi := &file_replog_v1_entities_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4191,7 +4284,7 @@ func (x *UserLimits) String() string {
 func (*UserLimits) ProtoMessage() {}
 
 func (x *UserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[35]
+	mi := &file_replog_v1_entities_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4204,7 +4297,7 @@ func (x *UserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
 func (*UserLimits) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{35}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *UserLimits) GetName() string {
@@ -4242,7 +4335,7 @@ type Footprint struct {
 
 func (x *Footprint) Reset() {
 	*x = Footprint{}
-	mi := &file_replog_v1_entities_proto_msgTypes[36]
+	mi := &file_replog_v1_entities_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4254,7 +4347,7 @@ func (x *Footprint) String() string {
 func (*Footprint) ProtoMessage() {}
 
 func (x *Footprint) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[36]
+	mi := &file_replog_v1_entities_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4267,7 +4360,7 @@ func (x *Footprint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
 func (*Footprint) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{36}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Footprint) GetPeakExecutors() int64 {
@@ -4319,7 +4412,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_replog_v1_entities_proto_msgTypes[37]
+	mi := &file_replog_v1_entities_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4331,7 +4424,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[37]
+	mi := &file_replog_v1_entities_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4344,7 +4437,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{37}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Hold) GetProfile() int32 {
@@ -4396,7 +4489,7 @@ type UsageRecord struct {
 
 func (x *UsageRecord) Reset() {
 	*x = UsageRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[38]
+	mi := &file_replog_v1_entities_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4408,7 +4501,7 @@ func (x *UsageRecord) String() string {
 func (*UsageRecord) ProtoMessage() {}
 
 func (x *UsageRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[38]
+	mi := &file_replog_v1_entities_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4421,7 +4514,7 @@ func (x *UsageRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRecord.ProtoReflect.Descriptor instead.
 func (*UsageRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{38}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *UsageRecord) GetDay() int64 {
@@ -4736,14 +4829,22 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\bprogress\x18\x1a \x01(\x04R\bprogress\x12!\n" +
 	"\fpreempt_tick\x18\x1b \x01(\x03R\vpreemptTick\x12\x15\n" +
 	"\x06cpu_ms\x18\x1c \x01(\x03R\x05cpuMs\x12\x1e\n" +
-	"\vmax_rss_mib\x18\x1d \x01(\x03R\tmaxRssMib\"\xf2\x01\n" +
+	"\vmax_rss_mib\x18\x1d \x01(\x03R\tmaxRssMib\"\x9e\x02\n" +
 	"\vJobProgress\x12\x12\n" +
 	"\x04next\x18\x01 \x01(\x05R\x04next\x124\n" +
 	"\awaiting\x18\x02 \x03(\v2\x1a.hearth.replog.v1.JobIndexR\awaiting\x12\x16\n" +
 	"\x06failed\x18\x03 \x01(\x05R\x06failed\x12%\n" +
 	"\x0efailed_indexes\x18\x04 \x03(\x05R\rfailedIndexes\x12#\n" +
 	"\rfirst_failure\x18\x05 \x01(\tR\ffirstFailure\x125\n" +
-	"\bsuspects\x18\x06 \x03(\v2\x19.hearth.replog.v1.SuspectR\bsuspects\"\x94\x01\n" +
+	"\bsuspects\x18\x06 \x03(\v2\x19.hearth.replog.v1.SuspectR\bsuspects\x12*\n" +
+	"\x04gang\x18\a \x01(\v2\x16.hearth.replog.v1.GangR\x04gang\"\x94\x01\n" +
+	"\x04Gang\x12\x14\n" +
+	"\x05hosts\x18\x01 \x03(\tR\x05hosts\x12\x12\n" +
+	"\x04port\x18\x02 \x01(\x05R\x04port\x12\x18\n" +
+	"\aaborted\x18\x03 \x01(\bR\aaborted\x12\x18\n" +
+	"\aculprit\x18\x04 \x01(\x05R\aculprit\x12\x18\n" +
+	"\aattempt\x18\x05 \x01(\x05R\aattempt\x12\x14\n" +
+	"\x05first\x18\x06 \x01(\x05R\x05first\"\x94\x01\n" +
 	"\bJobIndex\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x05R\x05index\x12\x1a\n" +
 	"\bfailures\x18\x02 \x01(\x05R\bfailures\x12\x1b\n" +
@@ -4950,7 +5051,7 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_replog_v1_entities_proto_goTypes = []any{
 	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
 	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
@@ -4975,26 +5076,27 @@ var file_replog_v1_entities_proto_goTypes = []any{
 	(*App)(nil),               // 20: hearth.replog.v1.App
 	(*Executor)(nil),          // 21: hearth.replog.v1.Executor
 	(*JobProgress)(nil),       // 22: hearth.replog.v1.JobProgress
-	(*JobIndex)(nil),          // 23: hearth.replog.v1.JobIndex
-	(*Suspect)(nil),           // 24: hearth.replog.v1.Suspect
-	(*Artifact)(nil),          // 25: hearth.replog.v1.Artifact
-	(*DriverSpec)(nil),        // 26: hearth.replog.v1.DriverSpec
-	(*Driver)(nil),            // 27: hearth.replog.v1.Driver
-	(*HistoryRecord)(nil),     // 28: hearth.replog.v1.HistoryRecord
-	(*CachedResult)(nil),      // 29: hearth.replog.v1.CachedResult
-	(*AuditLine)(nil),         // 30: hearth.replog.v1.AuditLine
-	(*Token)(nil),             // 31: hearth.replog.v1.Token
-	(*SnapshotHeader)(nil),    // 32: hearth.replog.v1.SnapshotHeader
-	(*SnapshotRecord)(nil),    // 33: hearth.replog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),   // 34: hearth.replog.v1.SnapshotTrailer
-	(*UserLimits)(nil),        // 35: hearth.replog.v1.UserLimits
-	(*Footprint)(nil),         // 36: hearth.replog.v1.Footprint
-	(*Hold)(nil),              // 37: hearth.replog.v1.Hold
-	(*UsageRecord)(nil),       // 38: hearth.replog.v1.UsageRecord
+	(*Gang)(nil),              // 23: hearth.replog.v1.Gang
+	(*JobIndex)(nil),          // 24: hearth.replog.v1.JobIndex
+	(*Suspect)(nil),           // 25: hearth.replog.v1.Suspect
+	(*Artifact)(nil),          // 26: hearth.replog.v1.Artifact
+	(*DriverSpec)(nil),        // 27: hearth.replog.v1.DriverSpec
+	(*Driver)(nil),            // 28: hearth.replog.v1.Driver
+	(*HistoryRecord)(nil),     // 29: hearth.replog.v1.HistoryRecord
+	(*CachedResult)(nil),      // 30: hearth.replog.v1.CachedResult
+	(*AuditLine)(nil),         // 31: hearth.replog.v1.AuditLine
+	(*Token)(nil),             // 32: hearth.replog.v1.Token
+	(*SnapshotHeader)(nil),    // 33: hearth.replog.v1.SnapshotHeader
+	(*SnapshotRecord)(nil),    // 34: hearth.replog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),   // 35: hearth.replog.v1.SnapshotTrailer
+	(*UserLimits)(nil),        // 36: hearth.replog.v1.UserLimits
+	(*Footprint)(nil),         // 37: hearth.replog.v1.Footprint
+	(*Hold)(nil),              // 38: hearth.replog.v1.Hold
+	(*UsageRecord)(nil),       // 39: hearth.replog.v1.UsageRecord
 }
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
-	35, // 1: hearth.replog.v1.Settings.users:type_name -> hearth.replog.v1.UserLimits
+	36, // 1: hearth.replog.v1.Settings.users:type_name -> hearth.replog.v1.UserLimits
 	3,  // 2: hearth.replog.v1.Offer.resources:type_name -> hearth.replog.v1.ResourceAddresses
 	5,  // 3: hearth.replog.v1.Offer.labels:type_name -> hearth.replog.v1.Label
 	6,  // 4: hearth.replog.v1.Worker.offer:type_name -> hearth.replog.v1.Offer
@@ -5005,7 +5107,7 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	12, // 9: hearth.replog.v1.AppSpec.files:type_name -> hearth.replog.v1.File
 	5,  // 10: hearth.replog.v1.AppSpec.require:type_name -> hearth.replog.v1.Label
 	5,  // 11: hearth.replog.v1.AppSpec.prefer:type_name -> hearth.replog.v1.Label
-	25, // 12: hearth.replog.v1.AppSpec.artifacts:type_name -> hearth.replog.v1.Artifact
+	26, // 12: hearth.replog.v1.AppSpec.artifacts:type_name -> hearth.replog.v1.Artifact
 	14, // 13: hearth.replog.v1.AppSpec.spark:type_name -> hearth.replog.v1.SparkSpec
 	10, // 14: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
 	13, // 15: hearth.replog.v1.App.spec:type_name -> hearth.replog.v1.AppSpec
@@ -5017,43 +5119,44 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	21, // 21: hearth.replog.v1.App.finished:type_name -> hearth.replog.v1.Executor
 	19, // 22: hearth.replog.v1.App.finished_count:type_name -> hearth.replog.v1.CauseCount
 	22, // 23: hearth.replog.v1.App.job:type_name -> hearth.replog.v1.JobProgress
-	37, // 24: hearth.replog.v1.App.holds:type_name -> hearth.replog.v1.Hold
-	36, // 25: hearth.replog.v1.App.footprint:type_name -> hearth.replog.v1.Footprint
+	38, // 24: hearth.replog.v1.App.holds:type_name -> hearth.replog.v1.Hold
+	37, // 25: hearth.replog.v1.App.footprint:type_name -> hearth.replog.v1.Footprint
 	3,  // 26: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	23, // 27: hearth.replog.v1.Executor.job:type_name -> hearth.replog.v1.JobIndex
-	23, // 28: hearth.replog.v1.JobProgress.waiting:type_name -> hearth.replog.v1.JobIndex
-	24, // 29: hearth.replog.v1.JobProgress.suspects:type_name -> hearth.replog.v1.Suspect
-	10, // 30: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
-	11, // 31: hearth.replog.v1.DriverSpec.command:type_name -> hearth.replog.v1.ProcessCommand
-	12, // 32: hearth.replog.v1.DriverSpec.files:type_name -> hearth.replog.v1.File
-	25, // 33: hearth.replog.v1.DriverSpec.artifacts:type_name -> hearth.replog.v1.Artifact
-	5,  // 34: hearth.replog.v1.DriverSpec.require:type_name -> hearth.replog.v1.Label
-	10, // 35: hearth.replog.v1.DriverSpec.executor_profile:type_name -> hearth.replog.v1.Profile
-	5,  // 36: hearth.replog.v1.DriverSpec.executor_require:type_name -> hearth.replog.v1.Label
-	26, // 37: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
-	21, // 38: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
-	37, // 39: hearth.replog.v1.Driver.holds:type_name -> hearth.replog.v1.Hold
-	36, // 40: hearth.replog.v1.Driver.footprint:type_name -> hearth.replog.v1.Footprint
-	21, // 41: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
-	19, // 42: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
-	36, // 43: hearth.replog.v1.HistoryRecord.footprint:type_name -> hearth.replog.v1.Footprint
-	0,  // 44: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	1,  // 45: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
-	9,  // 46: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
-	7,  // 47: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
-	20, // 48: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
-	21, // 49: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
-	27, // 50: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
-	29, // 51: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
-	30, // 52: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
-	31, // 53: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
-	28, // 54: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
-	38, // 55: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
-	56, // [56:56] is the sub-list for method output_type
-	56, // [56:56] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	24, // 27: hearth.replog.v1.Executor.job:type_name -> hearth.replog.v1.JobIndex
+	24, // 28: hearth.replog.v1.JobProgress.waiting:type_name -> hearth.replog.v1.JobIndex
+	25, // 29: hearth.replog.v1.JobProgress.suspects:type_name -> hearth.replog.v1.Suspect
+	23, // 30: hearth.replog.v1.JobProgress.gang:type_name -> hearth.replog.v1.Gang
+	10, // 31: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
+	11, // 32: hearth.replog.v1.DriverSpec.command:type_name -> hearth.replog.v1.ProcessCommand
+	12, // 33: hearth.replog.v1.DriverSpec.files:type_name -> hearth.replog.v1.File
+	26, // 34: hearth.replog.v1.DriverSpec.artifacts:type_name -> hearth.replog.v1.Artifact
+	5,  // 35: hearth.replog.v1.DriverSpec.require:type_name -> hearth.replog.v1.Label
+	10, // 36: hearth.replog.v1.DriverSpec.executor_profile:type_name -> hearth.replog.v1.Profile
+	5,  // 37: hearth.replog.v1.DriverSpec.executor_require:type_name -> hearth.replog.v1.Label
+	27, // 38: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
+	21, // 39: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
+	38, // 40: hearth.replog.v1.Driver.holds:type_name -> hearth.replog.v1.Hold
+	37, // 41: hearth.replog.v1.Driver.footprint:type_name -> hearth.replog.v1.Footprint
+	21, // 42: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
+	19, // 43: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
+	37, // 44: hearth.replog.v1.HistoryRecord.footprint:type_name -> hearth.replog.v1.Footprint
+	0,  // 45: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	1,  // 46: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
+	9,  // 47: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
+	7,  // 48: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
+	20, // 49: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
+	21, // 50: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
+	28, // 51: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
+	30, // 52: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
+	31, // 53: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
+	32, // 54: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
+	29, // 55: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
+	39, // 56: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
+	57, // [57:57] is the sub-list for method output_type
+	57, // [57:57] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
@@ -5061,7 +5164,7 @@ func file_replog_v1_entities_proto_init() {
 	if File_replog_v1_entities_proto != nil {
 		return
 	}
-	file_replog_v1_entities_proto_msgTypes[33].OneofWrappers = []any{
+	file_replog_v1_entities_proto_msgTypes[34].OneofWrappers = []any{
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Worker)(nil),
 		(*SnapshotRecord_App)(nil),
@@ -5079,7 +5182,7 @@ func file_replog_v1_entities_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_entities_proto_rawDesc), len(file_replog_v1_entities_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -86,7 +86,11 @@ func appTable(w io.Writer, v api.AppView) error {
 		_, _ = fmt.Fprintf(w, "completed   %d of %d\n", v.Completed, v.Completions)
 	}
 	if j := v.Job; j != nil {
-		_, _ = fmt.Fprintf(w, "retries     %d per index\n", j.Retries)
+		scope := "per index"
+		if v.MinExecutors >= v.Completions {
+			scope = "for the gang"
+		}
+		_, _ = fmt.Fprintf(w, "retries     %d %s\n", j.Retries, scope)
 		if j.Failed > 0 {
 			_, _ = fmt.Fprintf(w, "failed      %d of %d: index %s\n", j.Failed, v.Completions, model.FormatIndexes(j.FailedIndexes, j.Failed))
 		}

@@ -47,6 +47,10 @@ once for each HEARTH_JOB_INDEX from 0 to N-1, and the job succeeds if all of
 them do. A failed index is retried, on another worker if possible, and does not
 stop the others. An index whose worker is lost runs again without using a retry.
 
+With --executors N --min-executors N, the job is a gang: its members start, fail
+and restart together, and a restart after a failure uses one retry. They find
+each other through HEARTH_GANG_RANK, _SIZE, _HOSTS, _ADDR and _PORT.
+
 With --service, executors that exit are replaced until the application is killed
 or has had ten failures in ten minutes with none running.
 

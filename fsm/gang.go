@@ -1,0 +1,134 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// This file implements gang jobs. An attempt places all indexes atomically. The first member that
+// fails, is lost or is killed aborts it, and the others are killed. No index waits until all have
+// exited, so model.Wanted keeps attempts from overlapping. The retry rules of job.go then apply once,
+// to the culprit, and all indexes share the result. Every *model.App here must be writable.
+
+// startGang records the addresses of an attempt whose last member has just been placed.
+func (t *tx) startGang(a *model.App) {
+	hosts := make([]string, 0, a.Spec.Completions)
+	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
+		w, _ := t.findWorker(e.Worker)
+		hosts = append(hosts, hostOf(w.Offer.GRPCAddr))
+		return true
+	})
+	a.Job.Gang = &model.Gang{
+		Attempt: a.Gang().Attempt + 1, First: a.NextExecutor - model.ExecutorID(len(hosts)),
+		Hosts: hosts, Port: t.freeGangPort(),
+	}
+}
+
+// hostOf returns the host of a "host:port" address. The FSM must not import package net.
+func hostOf(addr string) string {
+	if i := strings.LastIndexByte(addr, ':'); i >= 0 {
+		addr = addr[:i]
+	}
+	return strings.Trim(addr, "[]")
+}
+
+// freeGangPort returns a port that no gang with executors has, unless all are taken. That rules out
+// the caller's previous port, which a lost member may still use. The search starts from the command's
+// time, so that ports are not reused soon.
+func (t *tx) freeGangPort() int {
+	taken := make(map[int]bool)
+	t.apps.walk(nil, func(a *model.App) bool {
+		if g := a.Gang(); g != nil && a.CoresGranted > 0 {
+			taken[g.Port] = true
+		}
+		return true
+	})
+	var port int
+	for i := range int64(model.GangPorts) {
+		if port = model.GangPortFirst + int((t.wall+i)%model.GangPorts); !taken[port] {
+			break
+		}
+	}
+	return port
+}
+
+// abortGang notes that e will not complete its attempt. settleGangs acts on it.
+func (t *tx) abortGang(a *model.App, e *model.Executor) {
+	// Members often fail on a broken connection before the leader knows that their peer's worker is lost.
+	if g := a.Gang(); !g.Aborted || e.Cause == model.CauseInfra {
+		g.Aborted, g.Culprit = true, e.ID
+	}
+	t.abortedGangs = append(t.abortedGangs, a.ID)
+}
+
+// settleGangs advances the aborted attempts that a command has touched. It runs after the command,
+// whose loops over processes do not expect one exit to change other processes.
+func (t *tx) settleGangs() {
+	for _, id := range t.abortedGangs {
+		switch a, ok := t.findApp(id); {
+		case !ok || a.State.Terminal() || !a.Gang().Aborted:
+		case a.Live[model.ProfileDefault] > 0:
+			reason := fmt.Sprintf("stopped with rank %d of its gang", a.Gang().Rank(a.Gang().Culprit))
+			for _, e := range t.executors.collect(numKey(a.Number)) {
+				t.killProcess(e.Ref(), reason)
+			}
+		case a.Stopping == 0:
+			t.restartGang(t.editApp(a.Number))
+		}
+	}
+	t.abortedGangs = nil
+}
+
+// restartGang queues all indexes again, including those that have succeeded, or fails the job.
+func (t *tx) restartGang(a *model.App) {
+	j, e := a.Job, exitedCulprit(a)
+	// The attempt counts as one index, which either ends up in j.Waiting or fails.
+	j.Gang.Aborted, a.Completed = false, 0
+	if e.Cause == model.CauseApp || e.Cause == model.CauseStart {
+		t.failAttempt(a, e)
+	} else {
+		requeue(a, e)
+	}
+	if j.Failed > 0 {
+		t.endApp(a, model.AppFailed, a.ExitCode, fmt.Sprintf("the gang failed; rank %d: %s", e.Job.Index, describe(e)))
+		return
+	}
+	j.Waiting = slices.Repeat(j.Waiting, a.Spec.Completions)
+	for rank := range j.Waiting {
+		j.Waiting[rank].Index = rank
+	}
+	t.steer(a)
+}
+
+// exitedCulprit returns the culprit's record, which trimFinished retains, or nil if it has not exited.
+func exitedCulprit(a *model.App) *model.Executor {
+	for _, e := range a.Finished {
+		if e.ID == a.Gang().Culprit {
+			return e
+		}
+	}
+	return nil
+}
+
+// checkGangJob verifies that an active gang job waits, runs or stops as a whole, one attempt at a time.
+func (c *checker) checkGangJob(a *model.App) {
+	g, size, live := a.Gang(), a.Spec.Completions, a.Live[model.ProfileDefault]
+	hasCulprit := exitedCulprit(a) != nil
+	c.s.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
+		hasCulprit = hasCulprit || e.ID == g.Culprit
+		if len(g.Hosts) != size || e.Job == nil || e.Job.Index != g.Rank(e.ID) {
+			c.bad("executor %s: is not a rank of its gang's latest attempt", e.Ref())
+		}
+		return true
+	})
+	waits := !g.Aborted && a.Stopping == 0 && live+a.Completed == 0
+	runs := !g.Aborted && a.Stopping == 0 && live+a.Completed == size
+	stops := g.Aborted && a.Stopping > 0 && live == 0 && len(a.Job.Waiting) == 0 && hasCulprit
+	if !waits && !runs && !stops {
+		c.bad("application %s: gang of %d has %d live, %d stopping and %d completed members with aborted=%t",
+			a.ID, size, live, a.Stopping, a.Completed, g.Aborted)
+	}
+}

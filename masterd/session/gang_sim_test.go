@@ -1,0 +1,63 @@
+package session_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/wire"
+)
+
+// placeGang submits a gang job without retries, and returns its two workers by rank.
+func placeGang(c *testcluster.Cluster) (workers [2]*testcluster.FakeWorker, launches [2]*wire.LaunchRequest) {
+	c.StartMasters(3)
+	c.Settled(20 * time.Second)
+	started := []*testcluster.FakeWorker{c.StartFakeWorker("w1"), c.StartFakeWorker("w2")}
+	spec := testcluster.Sleepers("gang", 2)
+	spec.Kind, spec.Completions, spec.MinExecutors = model.KindJob, 2, 2
+	c.Submit(spec)
+	for _, w := range started {
+		l := w.Next("launch", testcluster.IsLaunch).Launch
+		workers[l.Ref.Executor], launches[l.Ref.Executor] = w, l
+	}
+	return workers, launches
+}
+
+func TestSimGang_EveryLeaderSendsTheSameEnvironment(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		workers, launches := placeGang(c)
+		a, _ := c.View().App(launches[0].Ref.App)
+		first, second := c.Addr(string(workers[0].ID)), c.Addr(string(workers[1].ID))
+		want := []string{
+			"HEARTH_GANG_RANK=1", "HEARTH_GANG_SIZE=2", "HEARTH_GANG_HOSTS=" + first + "," + second,
+			"HEARTH_GANG_ADDR=" + first, fmt.Sprint("HEARTH_GANG_PORT=", a.Gang().Port), "HEARTH_GANG_ATTEMPT=1",
+			"HEARTH_JOB_INDEX=1", "HEARTH_JOB_COUNT=2",
+		}
+		if got := launches[1].Spec.Command.Env; !slices.Equal(got, want) {
+			t.Errorf("environment = %q, want %q", got, want)
+		}
+		workers[0].Report(model.ExecutorReport{Ref: launches[0].Ref, State: model.ExecutorExited})
+		c.Transfer(10 * time.Second)
+		workers[1].Connect()
+		if diff := cmp.Diff(launches[1].Spec, workers[1].Next("launch", testcluster.IsLaunch).Launch.Spec); diff != "" {
+			t.Errorf("launch request (-old leader +new leader):\n%s", diff)
+		}
+	})
+}
+
+// The peer fails on the closed connection before the member on the stopping worker has exited.
+func TestSimGang_StoppingWorkerUsesNoRetry(t *testing.T) {
+	testcluster.Run(t, func(_ *testing.T, c *testcluster.Cluster) {
+		workers, launches := placeGang(c)
+		workers[0].Send(wire.WorkerUp{Stopping: &wire.WorkerStopping{}})
+		workers[1].Next("kill", testcluster.IsKill)
+		workers[1].Report(model.ExecutorReport{Ref: launches[1].Ref, State: model.ExecutorFailed, ExitCode: 1})
+		workers[0].Report(model.ExecutorReport{Ref: launches[0].Ref, State: model.ExecutorKilled})
+		workers[1].Next("restart", func(d wire.WorkerDown) bool { return d.Launch != nil && d.Launch.Ref.Executor >= 2 })
+	})
+}

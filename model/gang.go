@@ -1,0 +1,57 @@
+package model
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Range of rendezvous ports. It lies below Linux's ephemeral ports.
+const (
+	GangPortFirst = 20000
+	GangPorts     = 10000
+)
+
+// Gang is the latest attempt of a gang job. Hosts and Port are fixed at placement, so that every
+// leader sends the same launch requests, even after a member has exited.
+type Gang struct {
+	Attempt int        // from 1; 0 before the first placement
+	First   ExecutorID // of rank 0; the other ranks follow
+	Hosts   []string   // by rank; replaced, never modified
+	Port    int
+	// Aborted is set from the time that a member fails, is lost or is killed, until all have exited.
+	Aborted bool
+	// Culprit is the member whose exit decides whether an aborted attempt uses a retry.
+	Culprit ExecutorID
+}
+
+// IsGangJob reports whether s is a job whose gang covers all of its indexes. They are then the ranks of
+// one program, and fail and restart together.
+func (s *AppSpec) IsGangJob() bool {
+	return s.Kind == KindJob && s.MinExecutors >= s.Completions &&
+		(s.Executors >= s.Completions || s.Executors == TargetUnlimited)
+}
+
+// Gang returns the latest attempt of a gang job, or nil for any other application.
+func (a *App) Gang() *Gang {
+	if a.Job == nil {
+		return nil
+	}
+	return a.Job.Gang
+}
+
+// Rank returns the rank of a member.
+func (g *Gang) Rank(id ExecutorID) int { return int(id - g.First) }
+
+// WithGang returns s with the environment of one member of a placed gang. It does not modify s.
+func (s AppSpec) WithGang(g *Gang, id ExecutorID) AppSpec {
+	s.Command.Env = append(slices.Clip(s.Command.Env),
+		"HEARTH_GANG_RANK="+strconv.Itoa(g.Rank(id)),
+		"HEARTH_GANG_SIZE="+strconv.Itoa(len(g.Hosts)),
+		"HEARTH_GANG_HOSTS="+strings.Join(g.Hosts, ","),
+		"HEARTH_GANG_ADDR="+g.Hosts[0],
+		"HEARTH_GANG_PORT="+strconv.Itoa(g.Port),
+		"HEARTH_GANG_ATTEMPT="+strconv.Itoa(g.Attempt),
+	)
+	return s
+}
