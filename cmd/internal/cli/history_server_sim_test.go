@@ -22,7 +22,7 @@ func TestSimHistoryServer_LinksTerminatedAppsWithEventLog(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		register := func(eventLog bool) string {
 			return string(c.Submit(model.AppSpec{
-				Name: "etl", Kind: model.KindSpark, Profile: model.Profile{MemoryMiB: 64},
+				Name: fmt.Sprint("etl-", eventLog), Kind: model.KindSpark, Profile: model.Profile{MemoryMiB: 64},
 				Driver: model.DriverID(driver), Attempt: 1, DriverAddr: "driver:1",
 				Spark: &model.SparkSpec{MainClass: "Main", Identity: fmt.Sprint(eventLog), EventLog: eventLog},
 			}))
