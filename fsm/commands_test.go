@@ -132,7 +132,7 @@ func TestCommands_StableFieldNumbers(t *testing.T) {
 		"create_token": 45, "revoke_token": 46, "record_audit": 47,
 		"place_executors": 50, "kill_executors": 51, "report_executors": 52,
 		"confirm_executors": 53, "expire_executors": 54, "settle_apps": 55, "preempt": 56,
-		"place_drivers": 60, "submit_driver": 61, "kill_driver": 62, "kill_drivers": 63, "expire_drivers": 64,
+		"place_drivers": 60, "submit_driver": 61, "kill_driver": 62, "kill_drivers": 63, "expire_drivers": 64, "start_connect_server": 65,
 		"drain_workers": 70, "undrain_workers": 71, "stop_drained": 72,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -218,6 +218,7 @@ func samples() map[string]*replogv1.Command {
 		Claimant: sampleApp, Victims: []model.ExecutorRef{{App: sampleApp, Executor: 2}},
 		Holds: []model.Hold{{Profile: 1, Worker: "w1", Incarnation: 1, Cores: 2, UntilTick: 9}},
 	})
+	out["start_connect_server"] = startConnect("ann", true, "1")
 	out["raise_feature_level"] = raiseLevel(2)
 	for name, c := range out {
 		env(withID(c, "req-"+name, 3))
@@ -258,5 +259,6 @@ func populatedWorld(t testing.TB) *world {
 	w.must(createToken("ann", model.RoleSubmitter, 0))
 	w.must(createToken("op", model.RoleOperator, 60_000))
 	w.must(recordAudit(&model.AuditLine{Action: "KillApp", Outcome: model.AuditRefused, Count: 3}))
+	w.must(startConnect("bob", true, "1"))
 	return w
 }

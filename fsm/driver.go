@@ -103,6 +103,7 @@ func (t *tx) endDriver(d *model.Driver) {
 	d.EndedWall, d.EndedTick = t.wall, t.tick
 	t.driverTerminated(d)
 	t.recordDriver(d)
+	t.releaseConnectServer(d)
 	d.BackoffUntil, d.Backoff, d.Failures = 0, 0, nil
 	t.endedDrivers.put(endedDriverKey(d), d.Number)
 	for t.endedDrivers.n > model.MaxEndedDrivers {

@@ -62,6 +62,7 @@ const (
 	tagDriver
 	tagHistory
 	tagLedger
+	tagConnectServer
 )
 
 // hasher hashes records, reusing one encoding buffer.
@@ -152,6 +153,10 @@ func (h *hasher) history(j *model.HistoryRecord) Hash {
 
 func (h *hasher) usageRecord(r *model.UsageRecord) Hash {
 	return h.sum(tagLedger, codec.UsageRecordToProto(r))
+}
+
+func (h *hasher) connectServer(s *model.ConnectServer) Hash {
+	return h.sum(tagConnectServer, codec.ConnectServerToProto(s))
 }
 
 func (h *hasher) meta(m *meta) Hash {

@@ -52,6 +52,9 @@ func (g gen) driverCommand() *replogv1.Command {
 		s := driverOf(rapid.Bool().Draw(g.rt, "supervise"))
 		s.Disconnect, s.MaxRuntimeMs = g.disconnect(), int64(g.num("runtime", 0, 1)*20_000)
 		s.Spark, s.KillGraceMs = g.num("Spark driver", 0, 2) > 0, int64(g.num("grace", 0, 1)*30_000)
+		if kind := g.num("Connect server", 0, 11); kind > 7 {
+			return startConnect("ann", kind%2 == 0, []string{"", "1"}[kind/10])
+		}
 		return submitDriver(s)
 	case 12, 13:
 		return killDriver(id)

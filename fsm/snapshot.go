@@ -172,6 +172,9 @@ func (f *frameWriter) records(s *state) {
 	s.tokens.walk(nil, func(t *model.Token) bool {
 		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Token{Token: codec.TokenToProto(t)}})
 	})
+	s.connect.walk(nil, func(c *model.ConnectServer) bool {
+		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_ConnectServer{ConnectServer: codec.ConnectServerToProto(c)}})
+	})
 	s.history.walk(nil, func(j *model.HistoryRecord) bool {
 		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_History{History: codec.HistoryRecordToProto(j)}})
 	})

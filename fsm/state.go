@@ -33,6 +33,7 @@ type state struct {
 	executors table[model.Executor]      // unfinished ones, by (app number, id)
 	requests  table[cachedResult]        // by requestKey
 	audit     table[model.AuditLine]     // by sequence number
+	connect   table[model.ConnectServer] // by owner
 	tokens    table[model.Token]         // by id
 	drivers   table[model.Driver]        // by number
 	history   table[model.HistoryRecord] // the history, by historyKey
@@ -74,6 +75,7 @@ func newState() *state {
 		executors:    newTable[model.Executor](),
 		requests:     newTable[cachedResult](),
 		audit:        newTable[model.AuditLine](),
+		connect:      newTable[model.ConnectServer](),
 		tokens:       newTable[model.Token](),
 		drivers:      newTable[model.Driver](),
 		history:      newTable[model.HistoryRecord](),

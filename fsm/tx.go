@@ -36,6 +36,7 @@ type tx struct {
 	executors tableTx[model.Executor]
 	requests  tableTx[cachedResult]
 	audit     tableTx[model.AuditLine]
+	connect   tableTx[model.ConnectServer]
 	tokens    tableTx[model.Token]
 	drivers   tableTx[model.Driver]
 	history   tableTx[model.HistoryRecord]
@@ -84,6 +85,7 @@ func begin(s *state, index, batch uint64) *tx {
 	t.audit = s.audit.begin(t, nil, t.hasher.auditLine)
 	t.tokens = s.tokens.begin(t, (*model.Token).Clone, t.hasher.token)
 	t.drivers = s.drivers.begin(t, (*model.Driver).Clone, t.hasher.driver)
+	t.connect = s.connect.begin(t, nil, t.hasher.connectServer)
 	t.history = s.history.begin(t, nil, t.hasher.history)
 	t.ledger = s.ledger.begin(t, cloneUsageRecord, t.hasher.usageRecord)
 	t.workers.reindex, t.apps.reindex, t.drivers.reindex = t.indexWorker, t.indexApp, t.indexDriver
@@ -112,7 +114,7 @@ func (t *tx) commit() *state {
 		index: t.index, tick: t.tick, meta: t.meta, seq: t.seq,
 		masters: t.masters.commit(), workers: t.workers.commit(), apps: t.apps.commit(),
 		executors: t.executors.commit(), requests: t.requests.commit(), audit: t.audit.commit(),
-		tokens: t.tokens.commit(), drivers: t.drivers.commit(), history: t.history.commit(),
+		tokens: t.tokens.commit(), drivers: t.drivers.commit(), history: t.history.commit(), connect: t.connect.commit(),
 		byWorker: t.byWorker.commit(), usage: t.usage.commit(), held: t.held.commit(), gone: t.gone.commit(),
 		byReq: t.byReq.commit(), spark: t.spark.commit(), ended: t.ended.commit(), idle: t.idle.commit(),
 		driverReq: t.driverReq.commit(), endedDrivers: t.endedDrivers.commit(), byDriver: t.byDriver.commit(),
@@ -234,6 +236,8 @@ func (t *tx) dispatch(c *replogv1.Command) Result {
 		return t.placeDrivers(k.PlaceDrivers)
 	case *replogv1.Command_SubmitDriver:
 		return t.submitDriver(c, k.SubmitDriver)
+	case *replogv1.Command_StartConnectServer:
+		return t.startConnectServer(c, k.StartConnectServer)
 	case *replogv1.Command_KillDriver:
 		return t.killDriver(c, k.KillDriver)
 	case *replogv1.Command_KillDrivers:

@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"math"
 	"net"
 	"regexp"
 	"slices"
@@ -30,6 +31,8 @@ type SparkSpec struct {
 	UIURL string
 	// EventLog is set if the driver writes an event log, which Spark's History Server can show.
 	EventLog bool
+	// ConnectPort is where a Spark Connect server accepts the masters, or 0 for other drivers.
+	ConnectPort int
 
 	// Identity is a digest of the registration. A driver sends the same one to every master, so at
 	// most one active application has it.
@@ -88,6 +91,9 @@ func (s AppSpec) validateSparkKind(bad func(string, ...any)) {
 	checkName(bad, "spark: identity", sp.Identity, true)
 	if sp.MemoryLimitMiB < 0 || sp.MemoryLimitMiB > MaxMemoryMiB {
 		bad("spark: memory limit of %d MiB: must be between 0 (none) and %d", sp.MemoryLimitMiB, MaxMemoryMiB)
+	}
+	if sp.ConnectPort < 0 || sp.ConnectPort > math.MaxUint16 {
+		bad("spark: Connect port %d: must be between 0 (none) and %d", sp.ConnectPort, math.MaxUint16)
 	}
 	if sp.MaxRetries < -1 || sp.MaxRetries > MaxFailuresKept {
 		bad("spark: %d executor retries: must be between 1 and %d, or -1 for no limit", sp.MaxRetries, MaxFailuresKept)

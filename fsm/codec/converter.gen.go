@@ -225,6 +225,32 @@ func ClusterToProto(source model.ClusterIdentity) *v1.ClusterIdentity {
 	return &replogv1ClusterIdentity
 }
 
+func ConnectServerFromProto(source *v1.ConnectServer) *model.ConnectServer {
+	var pModelConnectServer *model.ConnectServer
+	if source != nil {
+		var modelConnectServer model.ConnectServer
+		modelConnectServer.User = (*source).User
+		modelConnectServer.Verified = (*source).Verified
+		modelConnectServer.Driver = model.DriverID((*source).Driver)
+		modelConnectServer.Properties = decodeLabels((*source).Properties)
+		pModelConnectServer = &modelConnectServer
+	}
+	return pModelConnectServer
+}
+
+func ConnectServerToProto(source *model.ConnectServer) *v1.ConnectServer {
+	var pReplogv1ConnectServer *v1.ConnectServer
+	if source != nil {
+		var replogv1ConnectServer v1.ConnectServer
+		replogv1ConnectServer.User = (*source).User
+		replogv1ConnectServer.Verified = (*source).Verified
+		replogv1ConnectServer.Driver = string((*source).Driver)
+		replogv1ConnectServer.Properties = encodeLabels((*source).Properties)
+		pReplogv1ConnectServer = &replogv1ConnectServer
+	}
+	return pReplogv1ConnectServer
+}
+
 func DriverFromProto(source *v1.Driver) *model.Driver {
 	var pModelDriver *model.Driver
 	if source != nil {
@@ -1209,6 +1235,7 @@ func pModelSparkSpecToPReplogv1SparkSpec(source *model.SparkSpec) *v1.SparkSpec 
 		replogv1SparkSpec.PeerHost = (*source).PeerHost
 		replogv1SparkSpec.Security = (*source).Security
 		replogv1SparkSpec.EventLog = (*source).EventLog
+		replogv1SparkSpec.ConnectPort = encodeInt32((*source).ConnectPort)
 		pReplogv1SparkSpec = &replogv1SparkSpec
 	}
 	return pReplogv1SparkSpec
@@ -1423,6 +1450,7 @@ func pReplogv1SparkSpecToPModelSparkSpec(source *v1.SparkSpec) *model.SparkSpec 
 		modelSparkSpec.MaxRetries = decodeInt32((*source).MaxRetries)
 		modelSparkSpec.UIURL = (*source).UiUrl
 		modelSparkSpec.EventLog = (*source).EventLog
+		modelSparkSpec.ConnectPort = decodeInt32((*source).ConnectPort)
 		modelSparkSpec.Identity = (*source).Identity
 		modelSparkSpec.DriverRef = (*source).DriverRef
 		modelSparkSpec.PeerHost = (*source).PeerHost

@@ -95,6 +95,9 @@ type Converter interface {
 	AuditToProto(*model.AuditLine) *replogv1.AuditLine
 	AuditFromProto(*replogv1.AuditLine) *model.AuditLine
 
+	ConnectServerToProto(*model.ConnectServer) *replogv1.ConnectServer
+	ConnectServerFromProto(*replogv1.ConnectServer) *model.ConnectServer
+
 	TokenToProto(*model.Token) *replogv1.Token
 	TokenFromProto(*replogv1.Token) *model.Token
 }

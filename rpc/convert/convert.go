@@ -129,6 +129,10 @@ type Converters interface {
 	DriverSpecFromProto(*pb.DriverSpec) model.DriverSpec
 	SubmitDriverResponseToProto(api.SubmitDriverResponse) *pb.SubmitDriverResponse
 	SubmitDriverResponseFromProto(*pb.SubmitDriverResponse) api.SubmitDriverResponse
+	StartConnectServerRequestToProto(api.StartConnectServerRequest) *pb.StartConnectServerRequest
+	StartConnectServerRequestFromProto(*pb.StartConnectServerRequest) api.StartConnectServerRequest
+	ConnectServersViewToProto(api.ConnectServersView) *pb.ConnectServersView
+	ConnectServersViewFromProto(*pb.ConnectServersView) api.ConnectServersView
 	DriversRequestToProto(api.DriversRequest) *pb.DriversRequest
 	DriversRequestFromProto(*pb.DriversRequest) api.DriversRequest
 	DriversResponseToProto(api.DriversResponse) *pb.DriversResponse

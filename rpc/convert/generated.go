@@ -465,6 +465,34 @@ func ClusterViewToProto(source api.ClusterView) *v1.ClusterView {
 	return &clusterv1ClusterView
 }
 
+func ConnectServersViewFromProto(source *v1.ConnectServersView) api.ConnectServersView {
+	var apiConnectServersView api.ConnectServersView
+	if source != nil {
+		apiConnectServersView.Version = decodeInt((*source).Version)
+		apiConnectServersView.Staleness = StalenessFromProto((*source).Staleness)
+		if (*source).Servers != nil {
+			apiConnectServersView.Servers = make([]api.ConnectServerView, len((*source).Servers))
+			for i := 0; i < len((*source).Servers); i++ {
+				apiConnectServersView.Servers[i] = pClusterv1ConnectServerViewToApiConnectServerView((*source).Servers[i])
+			}
+		}
+	}
+	return apiConnectServersView
+}
+
+func ConnectServersViewToProto(source api.ConnectServersView) *v1.ConnectServersView {
+	var clusterv1ConnectServersView v1.ConnectServersView
+	clusterv1ConnectServersView.Version = encodeInt(source.Version)
+	clusterv1ConnectServersView.Staleness = StalenessToProto(source.Staleness)
+	if source.Servers != nil {
+		clusterv1ConnectServersView.Servers = make([]*v1.ConnectServerView, len(source.Servers))
+		for i := 0; i < len(source.Servers); i++ {
+			clusterv1ConnectServersView.Servers[i] = apiConnectServerViewToPClusterv1ConnectServerView(source.Servers[i])
+		}
+	}
+	return &clusterv1ConnectServersView
+}
+
 func DrainAckFromProto(source *v1.DrainAck) wire.DrainAck {
 	var wireDrainAck wire.DrainAck
 	if source != nil {
@@ -2004,6 +2032,24 @@ func StalenessToProto(source api.Staleness) *v1.StalenessView {
 	return &clusterv1StalenessView
 }
 
+func StartConnectServerRequestFromProto(source *v1.StartConnectServerRequest) api.StartConnectServerRequest {
+	var apiStartConnectServerRequest api.StartConnectServerRequest
+	if source != nil {
+		apiStartConnectServerRequest.Restart = (*source).Restart
+		apiStartConnectServerRequest.ResetProperties = (*source).ResetProperties
+		apiStartConnectServerRequest.Properties = (*source).Properties
+	}
+	return apiStartConnectServerRequest
+}
+
+func StartConnectServerRequestToProto(source api.StartConnectServerRequest) *v1.StartConnectServerRequest {
+	var clusterv1StartConnectServerRequest v1.StartConnectServerRequest
+	clusterv1StartConnectServerRequest.Restart = source.Restart
+	clusterv1StartConnectServerRequest.ResetProperties = source.ResetProperties
+	clusterv1StartConnectServerRequest.Properties = source.Properties
+	return &clusterv1StartConnectServerRequest
+}
+
 func SubmitDriverResponseFromProto(source *v1.SubmitDriverResponse) api.SubmitDriverResponse {
 	var apiSubmitDriverResponse api.SubmitDriverResponse
 	if source != nil {
@@ -2615,6 +2661,18 @@ func apiAppSpecViewToPClusterv1AppSpecView(source api.AppSpecView) *v1.AppSpecVi
 	return &clusterv1AppSpecView
 }
 
+func apiConnectServerViewToPClusterv1ConnectServerView(source api.ConnectServerView) *v1.ConnectServerView {
+	var clusterv1ConnectServerView v1.ConnectServerView
+	clusterv1ConnectServerView.User = source.User
+	clusterv1ConnectServerView.Own = source.Own
+	clusterv1ConnectServerView.Driver = string(source.Driver)
+	clusterv1ConnectServerView.State = string(source.State)
+	clusterv1ConnectServerView.Queue = source.Queue
+	clusterv1ConnectServerView.SubmittedAt = source.SubmittedAt
+	clusterv1ConnectServerView.Properties = source.Properties
+	return &clusterv1ConnectServerView
+}
+
 func apiDemandViewToPClusterv1DemandView(source api.DemandView) *v1.DemandView {
 	var clusterv1DemandView v1.DemandView
 	clusterv1DemandView.Size = apiAmountViewToPClusterv1AmountView(source.Size)
@@ -2896,6 +2954,20 @@ func pClusterv1CommandToModelCommand(source *v1.Command) model.Command {
 	return modelCommand
 }
 
+func pClusterv1ConnectServerViewToApiConnectServerView(source *v1.ConnectServerView) api.ConnectServerView {
+	var apiConnectServerView api.ConnectServerView
+	if source != nil {
+		apiConnectServerView.User = (*source).User
+		apiConnectServerView.Own = (*source).Own
+		apiConnectServerView.Driver = model.DriverID((*source).Driver)
+		apiConnectServerView.State = model.DriverState((*source).State)
+		apiConnectServerView.Queue = (*source).Queue
+		apiConnectServerView.SubmittedAt = (*source).SubmittedAt
+		apiConnectServerView.Properties = (*source).Properties
+	}
+	return apiConnectServerView
+}
+
 func pClusterv1DemandViewToApiDemandView(source *v1.DemandView) api.DemandView {
 	var apiDemandView api.DemandView
 	if source != nil {
@@ -3151,6 +3223,7 @@ func pClusterv1SparkSpecToPModelSparkSpec(source *v1.SparkSpec) *model.SparkSpec
 		modelSparkSpec.MaxRetries = decodeInt((*source).MaxRetries)
 		modelSparkSpec.UIURL = (*source).UiUrl
 		modelSparkSpec.EventLog = (*source).EventLog
+		modelSparkSpec.ConnectPort = decodeInt((*source).ConnectPort)
 		modelSparkSpec.Identity = (*source).Identity
 		modelSparkSpec.DriverRef = (*source).DriverRef
 		modelSparkSpec.PeerHost = (*source).PeerHost
@@ -3222,6 +3295,7 @@ func pModelSparkSpecToPClusterv1SparkSpec(source *model.SparkSpec) *v1.SparkSpec
 		clusterv1SparkSpec.PeerHost = (*source).PeerHost
 		clusterv1SparkSpec.Security = (*source).Security
 		clusterv1SparkSpec.EventLog = (*source).EventLog
+		clusterv1SparkSpec.ConnectPort = encodeInt((*source).ConnectPort)
 		pClusterv1SparkSpec = &clusterv1SparkSpec
 	}
 	return pClusterv1SparkSpec

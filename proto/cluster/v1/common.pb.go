@@ -842,6 +842,7 @@ type SparkSpec struct {
 	PeerHost       string                 `protobuf:"bytes,11,opt,name=peer_host,json=peerHost,proto3" json:"peer_host,omitempty"`
 	Security       string                 `protobuf:"bytes,12,opt,name=security,proto3" json:"security,omitempty"`
 	EventLog       bool                   `protobuf:"varint,13,opt,name=event_log,json=eventLog,proto3" json:"event_log,omitempty"`
+	ConnectPort    int64                  `protobuf:"varint,14,opt,name=connect_port,json=connectPort,proto3" json:"connect_port,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -965,6 +966,13 @@ func (x *SparkSpec) GetEventLog() bool {
 		return x.EventLog
 	}
 	return false
+}
+
+func (x *SparkSpec) GetConnectPort() int64 {
+	if x != nil {
+		return x.ConnectPort
+	}
+	return 0
 }
 
 // The AppSpec options that any viewer may see.
@@ -1418,7 +1426,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
 	"\vPreferEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x90\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb3\x03\n" +
 	"\tSparkSpec\x12\x1d\n" +
 	"\n" +
 	"main_class\x18\x01 \x01(\tR\tmainClass\x12\x12\n" +
@@ -1437,7 +1445,8 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	" \x01(\fR\tdriverRef\x12\x1b\n" +
 	"\tpeer_host\x18\v \x01(\tR\bpeerHost\x12\x1a\n" +
 	"\bsecurity\x18\f \x01(\tR\bsecurity\x12\x1b\n" +
-	"\tevent_log\x18\r \x01(\bR\beventLog\"\x84\x04\n" +
+	"\tevent_log\x18\r \x01(\bR\beventLog\x12!\n" +
+	"\fconnect_port\x18\x0e \x01(\x03R\vconnectPort\"\x84\x04\n" +
 	"\vAppSpecView\x12\x1e\n" +
 	"\n" +
 	"disconnect\x18\x01 \x01(\tR\n" +

@@ -927,6 +927,223 @@ func (x *DriverView) GetHistoryUrl() string {
 	return ""
 }
 
+// Starts the caller's Spark Connect server, or returns the existing one.
+type StartConnectServerRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Replaces an existing server. The other fields require it.
+	Restart         bool `protobuf:"varint,1,opt,name=restart,proto3" json:"restart,omitempty"`
+	ResetProperties bool `protobuf:"varint,2,opt,name=reset_properties,json=resetProperties,proto3" json:"reset_properties,omitempty"`
+	// Spark properties to save, up to 16 KiB in all. An empty value removes one.
+	Properties    map[string]string `protobuf:"bytes,3,rep,name=properties,proto3" json:"properties,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartConnectServerRequest) Reset() {
+	*x = StartConnectServerRequest{}
+	mi := &file_cluster_v1_drivers_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartConnectServerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartConnectServerRequest) ProtoMessage() {}
+
+func (x *StartConnectServerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_drivers_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartConnectServerRequest.ProtoReflect.Descriptor instead.
+func (*StartConnectServerRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_drivers_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *StartConnectServerRequest) GetRestart() bool {
+	if x != nil {
+		return x.Restart
+	}
+	return false
+}
+
+func (x *StartConnectServerRequest) GetResetProperties() bool {
+	if x != nil {
+		return x.ResetProperties
+	}
+	return false
+}
+
+func (x *StartConnectServerRequest) GetProperties() map[string]string {
+	if x != nil {
+		return x.Properties
+	}
+	return nil
+}
+
+type ConnectServersView struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Version       int64                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Staleness     *StalenessView         `protobuf:"bytes,2,opt,name=staleness,proto3" json:"staleness,omitempty"`
+	Servers       []*ConnectServerView   `protobuf:"bytes,3,rep,name=servers,proto3" json:"servers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConnectServersView) Reset() {
+	*x = ConnectServersView{}
+	mi := &file_cluster_v1_drivers_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConnectServersView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConnectServersView) ProtoMessage() {}
+
+func (x *ConnectServersView) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_drivers_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConnectServersView.ProtoReflect.Descriptor instead.
+func (*ConnectServersView) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_drivers_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ConnectServersView) GetVersion() int64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *ConnectServersView) GetStaleness() *StalenessView {
+	if x != nil {
+		return x.Staleness
+	}
+	return nil
+}
+
+func (x *ConnectServersView) GetServers() []*ConnectServerView {
+	if x != nil {
+		return x.Servers
+	}
+	return nil
+}
+
+type ConnectServerView struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	User  string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	Own   bool                   `protobuf:"varint,2,opt,name=own,proto3" json:"own,omitempty"`
+	// Empty if the user only has saved properties.
+	Driver      string `protobuf:"bytes,3,opt,name=driver,proto3" json:"driver,omitempty"`
+	State       string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	Queue       string `protobuf:"bytes,5,opt,name=queue,proto3" json:"queue,omitempty"`
+	SubmittedAt string `protobuf:"bytes,6,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
+	// Redacted NAME=VALUE, for the owner and operators.
+	Properties    []string `protobuf:"bytes,7,rep,name=properties,proto3" json:"properties,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConnectServerView) Reset() {
+	*x = ConnectServerView{}
+	mi := &file_cluster_v1_drivers_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConnectServerView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConnectServerView) ProtoMessage() {}
+
+func (x *ConnectServerView) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_drivers_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConnectServerView.ProtoReflect.Descriptor instead.
+func (*ConnectServerView) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_drivers_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ConnectServerView) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *ConnectServerView) GetOwn() bool {
+	if x != nil {
+		return x.Own
+	}
+	return false
+}
+
+func (x *ConnectServerView) GetDriver() string {
+	if x != nil {
+		return x.Driver
+	}
+	return ""
+}
+
+func (x *ConnectServerView) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *ConnectServerView) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *ConnectServerView) GetSubmittedAt() string {
+	if x != nil {
+		return x.SubmittedAt
+	}
+	return ""
+}
+
+func (x *ConnectServerView) GetProperties() []string {
+	if x != nil {
+		return x.Properties
+	}
+	return nil
+}
+
 var File_cluster_v1_drivers_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_drivers_proto_rawDesc = "" +
@@ -1034,7 +1251,30 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"historyUrl\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x012\xf8\x03\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xfd\x01\n" +
+	"\x19StartConnectServerRequest\x12\x18\n" +
+	"\arestart\x18\x01 \x01(\bR\arestart\x12)\n" +
+	"\x10reset_properties\x18\x02 \x01(\bR\x0fresetProperties\x12\\\n" +
+	"\n" +
+	"properties\x18\x03 \x03(\v2<.hearth.cluster.v1.StartConnectServerRequest.PropertiesEntryR\n" +
+	"properties\x1a=\n" +
+	"\x0fPropertiesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xae\x01\n" +
+	"\x12ConnectServersView\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x03R\aversion\x12>\n" +
+	"\tstaleness\x18\x02 \x01(\v2 .hearth.cluster.v1.StalenessViewR\tstaleness\x12>\n" +
+	"\aservers\x18\x03 \x03(\v2$.hearth.cluster.v1.ConnectServerViewR\aservers\"\xc0\x01\n" +
+	"\x11ConnectServerView\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x10\n" +
+	"\x03own\x18\x02 \x01(\bR\x03own\x12\x16\n" +
+	"\x06driver\x18\x03 \x01(\tR\x06driver\x12\x14\n" +
+	"\x05state\x18\x04 \x01(\tR\x05state\x12\x14\n" +
+	"\x05queue\x18\x05 \x01(\tR\x05queue\x12!\n" +
+	"\fsubmitted_at\x18\x06 \x01(\tR\vsubmittedAt\x12\x1e\n" +
+	"\n" +
+	"properties\x18\a \x03(\tR\n" +
+	"properties2\xb8\x05\n" +
 	"\aDrivers\x12_\n" +
 	"\fSubmitDriver\x12&.hearth.cluster.v1.SubmitDriverRequest\x1a'.hearth.cluster.v1.SubmitDriverResponse\x12L\n" +
 	"\n" +
@@ -1043,7 +1283,9 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\aDrivers\x12!.hearth.cluster.v1.DriversRequest\x1a\".hearth.cluster.v1.DriversResponse\x12I\n" +
 	"\x06Driver\x12 .hearth.cluster.v1.DriverRequest\x1a\x1d.hearth.cluster.v1.DriverView\x12Q\n" +
 	"\n" +
-	"WaitDriver\x12$.hearth.cluster.v1.WaitDriverRequest\x1a\x1d.hearth.cluster.v1.DriverViewB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
+	"WaitDriver\x12$.hearth.cluster.v1.WaitDriverRequest\x1a\x1d.hearth.cluster.v1.DriverView\x12k\n" +
+	"\x12StartConnectServer\x12,.hearth.cluster.v1.StartConnectServerRequest\x1a'.hearth.cluster.v1.SubmitDriverResponse\x12Q\n" +
+	"\x0eConnectServers\x12\x18.hearth.cluster.v1.Empty\x1a%.hearth.cluster.v1.ConnectServersViewB6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
 
 var (
 	file_cluster_v1_drivers_proto_rawDescOnce sync.Once
@@ -1057,62 +1299,73 @@ func file_cluster_v1_drivers_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_drivers_proto_rawDescData
 }
 
-var file_cluster_v1_drivers_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_cluster_v1_drivers_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_cluster_v1_drivers_proto_goTypes = []any{
-	(*DriverSpec)(nil),           // 0: hearth.cluster.v1.DriverSpec
-	(*SubmitDriverRequest)(nil),  // 1: hearth.cluster.v1.SubmitDriverRequest
-	(*SubmitDriverResponse)(nil), // 2: hearth.cluster.v1.SubmitDriverResponse
-	(*KillDriverRequest)(nil),    // 3: hearth.cluster.v1.KillDriverRequest
-	(*KillDriversRequest)(nil),   // 4: hearth.cluster.v1.KillDriversRequest
-	(*DriversRequest)(nil),       // 5: hearth.cluster.v1.DriversRequest
-	(*DriversResponse)(nil),      // 6: hearth.cluster.v1.DriversResponse
-	(*DriverRequest)(nil),        // 7: hearth.cluster.v1.DriverRequest
-	(*WaitDriverRequest)(nil),    // 8: hearth.cluster.v1.WaitDriverRequest
-	(*DriverView)(nil),           // 9: hearth.cluster.v1.DriverView
-	nil,                          // 10: hearth.cluster.v1.DriverSpec.ResourcesEntry
-	nil,                          // 11: hearth.cluster.v1.DriverSpec.RequireEntry
-	nil,                          // 12: hearth.cluster.v1.DriverSpec.ExecutorRequireEntry
-	nil,                          // 13: hearth.cluster.v1.DriverView.ResourcesEntry
-	(*Command)(nil),              // 14: hearth.cluster.v1.Command
-	(*File)(nil),                 // 15: hearth.cluster.v1.File
-	(*Artifact)(nil),             // 16: hearth.cluster.v1.Artifact
-	(*Profile)(nil),              // 17: hearth.cluster.v1.Profile
-	(*StalenessView)(nil),        // 18: hearth.cluster.v1.StalenessView
-	(*ExecutorView)(nil),         // 19: hearth.cluster.v1.ExecutorView
-	(*Footprint)(nil),            // 20: hearth.cluster.v1.Footprint
-	(*Empty)(nil),                // 21: hearth.cluster.v1.Empty
+	(*DriverSpec)(nil),                // 0: hearth.cluster.v1.DriverSpec
+	(*SubmitDriverRequest)(nil),       // 1: hearth.cluster.v1.SubmitDriverRequest
+	(*SubmitDriverResponse)(nil),      // 2: hearth.cluster.v1.SubmitDriverResponse
+	(*KillDriverRequest)(nil),         // 3: hearth.cluster.v1.KillDriverRequest
+	(*KillDriversRequest)(nil),        // 4: hearth.cluster.v1.KillDriversRequest
+	(*DriversRequest)(nil),            // 5: hearth.cluster.v1.DriversRequest
+	(*DriversResponse)(nil),           // 6: hearth.cluster.v1.DriversResponse
+	(*DriverRequest)(nil),             // 7: hearth.cluster.v1.DriverRequest
+	(*WaitDriverRequest)(nil),         // 8: hearth.cluster.v1.WaitDriverRequest
+	(*DriverView)(nil),                // 9: hearth.cluster.v1.DriverView
+	(*StartConnectServerRequest)(nil), // 10: hearth.cluster.v1.StartConnectServerRequest
+	(*ConnectServersView)(nil),        // 11: hearth.cluster.v1.ConnectServersView
+	(*ConnectServerView)(nil),         // 12: hearth.cluster.v1.ConnectServerView
+	nil,                               // 13: hearth.cluster.v1.DriverSpec.ResourcesEntry
+	nil,                               // 14: hearth.cluster.v1.DriverSpec.RequireEntry
+	nil,                               // 15: hearth.cluster.v1.DriverSpec.ExecutorRequireEntry
+	nil,                               // 16: hearth.cluster.v1.DriverView.ResourcesEntry
+	nil,                               // 17: hearth.cluster.v1.StartConnectServerRequest.PropertiesEntry
+	(*Command)(nil),                   // 18: hearth.cluster.v1.Command
+	(*File)(nil),                      // 19: hearth.cluster.v1.File
+	(*Artifact)(nil),                  // 20: hearth.cluster.v1.Artifact
+	(*Profile)(nil),                   // 21: hearth.cluster.v1.Profile
+	(*StalenessView)(nil),             // 22: hearth.cluster.v1.StalenessView
+	(*ExecutorView)(nil),              // 23: hearth.cluster.v1.ExecutorView
+	(*Footprint)(nil),                 // 24: hearth.cluster.v1.Footprint
+	(*Empty)(nil),                     // 25: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_drivers_proto_depIdxs = []int32{
-	14, // 0: hearth.cluster.v1.DriverSpec.command:type_name -> hearth.cluster.v1.Command
-	15, // 1: hearth.cluster.v1.DriverSpec.files:type_name -> hearth.cluster.v1.File
-	16, // 2: hearth.cluster.v1.DriverSpec.artifacts:type_name -> hearth.cluster.v1.Artifact
-	10, // 3: hearth.cluster.v1.DriverSpec.resources:type_name -> hearth.cluster.v1.DriverSpec.ResourcesEntry
-	11, // 4: hearth.cluster.v1.DriverSpec.require:type_name -> hearth.cluster.v1.DriverSpec.RequireEntry
-	17, // 5: hearth.cluster.v1.DriverSpec.executor_profile:type_name -> hearth.cluster.v1.Profile
-	12, // 6: hearth.cluster.v1.DriverSpec.executor_require:type_name -> hearth.cluster.v1.DriverSpec.ExecutorRequireEntry
+	18, // 0: hearth.cluster.v1.DriverSpec.command:type_name -> hearth.cluster.v1.Command
+	19, // 1: hearth.cluster.v1.DriverSpec.files:type_name -> hearth.cluster.v1.File
+	20, // 2: hearth.cluster.v1.DriverSpec.artifacts:type_name -> hearth.cluster.v1.Artifact
+	13, // 3: hearth.cluster.v1.DriverSpec.resources:type_name -> hearth.cluster.v1.DriverSpec.ResourcesEntry
+	14, // 4: hearth.cluster.v1.DriverSpec.require:type_name -> hearth.cluster.v1.DriverSpec.RequireEntry
+	21, // 5: hearth.cluster.v1.DriverSpec.executor_profile:type_name -> hearth.cluster.v1.Profile
+	15, // 6: hearth.cluster.v1.DriverSpec.executor_require:type_name -> hearth.cluster.v1.DriverSpec.ExecutorRequireEntry
 	0,  // 7: hearth.cluster.v1.SubmitDriverRequest.spec:type_name -> hearth.cluster.v1.DriverSpec
-	18, // 8: hearth.cluster.v1.DriversResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	22, // 8: hearth.cluster.v1.DriversResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
 	9,  // 9: hearth.cluster.v1.DriversResponse.drivers:type_name -> hearth.cluster.v1.DriverView
-	13, // 10: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
-	19, // 11: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
-	20, // 12: hearth.cluster.v1.DriverView.footprint:type_name -> hearth.cluster.v1.Footprint
-	1,  // 13: hearth.cluster.v1.Drivers.SubmitDriver:input_type -> hearth.cluster.v1.SubmitDriverRequest
-	3,  // 14: hearth.cluster.v1.Drivers.KillDriver:input_type -> hearth.cluster.v1.KillDriverRequest
-	4,  // 15: hearth.cluster.v1.Drivers.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
-	5,  // 16: hearth.cluster.v1.Drivers.Drivers:input_type -> hearth.cluster.v1.DriversRequest
-	7,  // 17: hearth.cluster.v1.Drivers.Driver:input_type -> hearth.cluster.v1.DriverRequest
-	8,  // 18: hearth.cluster.v1.Drivers.WaitDriver:input_type -> hearth.cluster.v1.WaitDriverRequest
-	2,  // 19: hearth.cluster.v1.Drivers.SubmitDriver:output_type -> hearth.cluster.v1.SubmitDriverResponse
-	21, // 20: hearth.cluster.v1.Drivers.KillDriver:output_type -> hearth.cluster.v1.Empty
-	21, // 21: hearth.cluster.v1.Drivers.KillDrivers:output_type -> hearth.cluster.v1.Empty
-	6,  // 22: hearth.cluster.v1.Drivers.Drivers:output_type -> hearth.cluster.v1.DriversResponse
-	9,  // 23: hearth.cluster.v1.Drivers.Driver:output_type -> hearth.cluster.v1.DriverView
-	9,  // 24: hearth.cluster.v1.Drivers.WaitDriver:output_type -> hearth.cluster.v1.DriverView
-	19, // [19:25] is the sub-list for method output_type
-	13, // [13:19] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	16, // 10: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
+	23, // 11: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
+	24, // 12: hearth.cluster.v1.DriverView.footprint:type_name -> hearth.cluster.v1.Footprint
+	17, // 13: hearth.cluster.v1.StartConnectServerRequest.properties:type_name -> hearth.cluster.v1.StartConnectServerRequest.PropertiesEntry
+	22, // 14: hearth.cluster.v1.ConnectServersView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	12, // 15: hearth.cluster.v1.ConnectServersView.servers:type_name -> hearth.cluster.v1.ConnectServerView
+	1,  // 16: hearth.cluster.v1.Drivers.SubmitDriver:input_type -> hearth.cluster.v1.SubmitDriverRequest
+	3,  // 17: hearth.cluster.v1.Drivers.KillDriver:input_type -> hearth.cluster.v1.KillDriverRequest
+	4,  // 18: hearth.cluster.v1.Drivers.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
+	5,  // 19: hearth.cluster.v1.Drivers.Drivers:input_type -> hearth.cluster.v1.DriversRequest
+	7,  // 20: hearth.cluster.v1.Drivers.Driver:input_type -> hearth.cluster.v1.DriverRequest
+	8,  // 21: hearth.cluster.v1.Drivers.WaitDriver:input_type -> hearth.cluster.v1.WaitDriverRequest
+	10, // 22: hearth.cluster.v1.Drivers.StartConnectServer:input_type -> hearth.cluster.v1.StartConnectServerRequest
+	25, // 23: hearth.cluster.v1.Drivers.ConnectServers:input_type -> hearth.cluster.v1.Empty
+	2,  // 24: hearth.cluster.v1.Drivers.SubmitDriver:output_type -> hearth.cluster.v1.SubmitDriverResponse
+	25, // 25: hearth.cluster.v1.Drivers.KillDriver:output_type -> hearth.cluster.v1.Empty
+	25, // 26: hearth.cluster.v1.Drivers.KillDrivers:output_type -> hearth.cluster.v1.Empty
+	6,  // 27: hearth.cluster.v1.Drivers.Drivers:output_type -> hearth.cluster.v1.DriversResponse
+	9,  // 28: hearth.cluster.v1.Drivers.Driver:output_type -> hearth.cluster.v1.DriverView
+	9,  // 29: hearth.cluster.v1.Drivers.WaitDriver:output_type -> hearth.cluster.v1.DriverView
+	2,  // 30: hearth.cluster.v1.Drivers.StartConnectServer:output_type -> hearth.cluster.v1.SubmitDriverResponse
+	11, // 31: hearth.cluster.v1.Drivers.ConnectServers:output_type -> hearth.cluster.v1.ConnectServersView
+	24, // [24:32] is the sub-list for method output_type
+	16, // [16:24] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_drivers_proto_init() }
@@ -1128,7 +1381,7 @@ func file_cluster_v1_drivers_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_drivers_proto_rawDesc), len(file_cluster_v1_drivers_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,12 +21,14 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Drivers_SubmitDriver_FullMethodName = "/hearth.cluster.v1.Drivers/SubmitDriver"
-	Drivers_KillDriver_FullMethodName   = "/hearth.cluster.v1.Drivers/KillDriver"
-	Drivers_KillDrivers_FullMethodName  = "/hearth.cluster.v1.Drivers/KillDrivers"
-	Drivers_Drivers_FullMethodName      = "/hearth.cluster.v1.Drivers/Drivers"
-	Drivers_Driver_FullMethodName       = "/hearth.cluster.v1.Drivers/Driver"
-	Drivers_WaitDriver_FullMethodName   = "/hearth.cluster.v1.Drivers/WaitDriver"
+	Drivers_SubmitDriver_FullMethodName       = "/hearth.cluster.v1.Drivers/SubmitDriver"
+	Drivers_KillDriver_FullMethodName         = "/hearth.cluster.v1.Drivers/KillDriver"
+	Drivers_KillDrivers_FullMethodName        = "/hearth.cluster.v1.Drivers/KillDrivers"
+	Drivers_Drivers_FullMethodName            = "/hearth.cluster.v1.Drivers/Drivers"
+	Drivers_Driver_FullMethodName             = "/hearth.cluster.v1.Drivers/Driver"
+	Drivers_WaitDriver_FullMethodName         = "/hearth.cluster.v1.Drivers/WaitDriver"
+	Drivers_StartConnectServer_FullMethodName = "/hearth.cluster.v1.Drivers/StartConnectServer"
+	Drivers_ConnectServers_FullMethodName     = "/hearth.cluster.v1.Drivers/ConnectServers"
 )
 
 // DriversClient is the client API for Drivers service.
@@ -39,6 +41,8 @@ type DriversClient interface {
 	Drivers(ctx context.Context, in *DriversRequest, opts ...grpc.CallOption) (*DriversResponse, error)
 	Driver(ctx context.Context, in *DriverRequest, opts ...grpc.CallOption) (*DriverView, error)
 	WaitDriver(ctx context.Context, in *WaitDriverRequest, opts ...grpc.CallOption) (*DriverView, error)
+	StartConnectServer(ctx context.Context, in *StartConnectServerRequest, opts ...grpc.CallOption) (*SubmitDriverResponse, error)
+	ConnectServers(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*ConnectServersView, error)
 }
 
 type driversClient struct {
@@ -109,6 +113,26 @@ func (c *driversClient) WaitDriver(ctx context.Context, in *WaitDriverRequest, o
 	return out, nil
 }
 
+func (c *driversClient) StartConnectServer(ctx context.Context, in *StartConnectServerRequest, opts ...grpc.CallOption) (*SubmitDriverResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SubmitDriverResponse)
+	err := c.cc.Invoke(ctx, Drivers_StartConnectServer_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *driversClient) ConnectServers(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*ConnectServersView, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConnectServersView)
+	err := c.cc.Invoke(ctx, Drivers_ConnectServers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // DriversServer is the server API for Drivers service.
 // All implementations must embed UnimplementedDriversServer
 // for forward compatibility.
@@ -119,6 +143,8 @@ type DriversServer interface {
 	Drivers(context.Context, *DriversRequest) (*DriversResponse, error)
 	Driver(context.Context, *DriverRequest) (*DriverView, error)
 	WaitDriver(context.Context, *WaitDriverRequest) (*DriverView, error)
+	StartConnectServer(context.Context, *StartConnectServerRequest) (*SubmitDriverResponse, error)
+	ConnectServers(context.Context, *Empty) (*ConnectServersView, error)
 	mustEmbedUnimplementedDriversServer()
 }
 
@@ -146,6 +172,12 @@ func (UnimplementedDriversServer) Driver(context.Context, *DriverRequest) (*Driv
 }
 func (UnimplementedDriversServer) WaitDriver(context.Context, *WaitDriverRequest) (*DriverView, error) {
 	return nil, status.Error(codes.Unimplemented, "method WaitDriver not implemented")
+}
+func (UnimplementedDriversServer) StartConnectServer(context.Context, *StartConnectServerRequest) (*SubmitDriverResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StartConnectServer not implemented")
+}
+func (UnimplementedDriversServer) ConnectServers(context.Context, *Empty) (*ConnectServersView, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConnectServers not implemented")
 }
 func (UnimplementedDriversServer) mustEmbedUnimplementedDriversServer() {}
 func (UnimplementedDriversServer) testEmbeddedByValue()                 {}
@@ -276,6 +308,42 @@ func _Drivers_WaitDriver_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Drivers_StartConnectServer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StartConnectServerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DriversServer).StartConnectServer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Drivers_StartConnectServer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DriversServer).StartConnectServer(ctx, req.(*StartConnectServerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Drivers_ConnectServers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(Empty)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DriversServer).ConnectServers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Drivers_ConnectServers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DriversServer).ConnectServers(ctx, req.(*Empty))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Drivers_ServiceDesc is the grpc.ServiceDesc for Drivers service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -306,6 +374,14 @@ var Drivers_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "WaitDriver",
 			Handler:    _Drivers_WaitDriver_Handler,
+		},
+		{
+			MethodName: "StartConnectServer",
+			Handler:    _Drivers_StartConnectServer_Handler,
+		},
+		{
+			MethodName: "ConnectServers",
+			Handler:    _Drivers_ConnectServers_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

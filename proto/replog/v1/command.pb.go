@@ -122,6 +122,7 @@ type Command struct {
 	//	*Command_KillDriver
 	//	*Command_KillDrivers
 	//	*Command_ExpireDrivers
+	//	*Command_StartConnectServer
 	//	*Command_DrainWorkers
 	//	*Command_UndrainWorkers
 	//	*Command_StopDrained
@@ -489,6 +490,15 @@ func (x *Command) GetExpireDrivers() *ExpireDrivers {
 	return nil
 }
 
+func (x *Command) GetStartConnectServer() *StartConnectServer {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_StartConnectServer); ok {
+			return x.StartConnectServer
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetDrainWorkers() *DrainWorkers {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_DrainWorkers); ok {
@@ -632,6 +642,10 @@ type Command_ExpireDrivers struct {
 	ExpireDrivers *ExpireDrivers `protobuf:"bytes,64,opt,name=expire_drivers,json=expireDrivers,proto3,oneof"`
 }
 
+type Command_StartConnectServer struct {
+	StartConnectServer *StartConnectServer `protobuf:"bytes,65,opt,name=start_connect_server,json=startConnectServer,proto3,oneof"`
+}
+
 type Command_DrainWorkers struct {
 	DrainWorkers *DrainWorkers `protobuf:"bytes,70,opt,name=drain_workers,json=drainWorkers,proto3,oneof"`
 }
@@ -699,6 +713,8 @@ func (*Command_KillDriver) isCommand_Kind() {}
 func (*Command_KillDrivers) isCommand_Kind() {}
 
 func (*Command_ExpireDrivers) isCommand_Kind() {}
+
+func (*Command_StartConnectServer) isCommand_Kind() {}
 
 func (*Command_DrainWorkers) isCommand_Kind() {}
 
@@ -3065,6 +3081,67 @@ func (x *SubmitDriver) GetKey() string {
 	return ""
 }
 
+// Submits a driver as the caller's Spark Connect server, unless the caller has one.
+type StartConnectServer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Spec          *DriverSpec            `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Restart       bool                   `protobuf:"varint,2,opt,name=restart,proto3" json:"restart,omitempty"`      // kills and replaces an existing server
+	Properties    []*Label               `protobuf:"bytes,3,rep,name=properties,proto3" json:"properties,omitempty"` // the caller's own, to be saved
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartConnectServer) Reset() {
+	*x = StartConnectServer{}
+	mi := &file_replog_v1_command_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartConnectServer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartConnectServer) ProtoMessage() {}
+
+func (x *StartConnectServer) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartConnectServer.ProtoReflect.Descriptor instead.
+func (*StartConnectServer) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *StartConnectServer) GetSpec() *DriverSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *StartConnectServer) GetRestart() bool {
+	if x != nil {
+		return x.Restart
+	}
+	return false
+}
+
+func (x *StartConnectServer) GetProperties() []*Label {
+	if x != nil {
+		return x.Properties
+	}
+	return nil
+}
+
 type KillDriver struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Driver        string                 `protobuf:"bytes,1,opt,name=driver,proto3" json:"driver,omitempty"`
@@ -3075,7 +3152,7 @@ type KillDriver struct {
 
 func (x *KillDriver) Reset() {
 	*x = KillDriver{}
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3087,7 +3164,7 @@ func (x *KillDriver) String() string {
 func (*KillDriver) ProtoMessage() {}
 
 func (x *KillDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3100,7 +3177,7 @@ func (x *KillDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDriver.ProtoReflect.Descriptor instead.
 func (*KillDriver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *KillDriver) GetDriver() string {
@@ -3127,7 +3204,7 @@ type KillDrivers struct {
 
 func (x *KillDrivers) Reset() {
 	*x = KillDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3139,7 +3216,7 @@ func (x *KillDrivers) String() string {
 func (*KillDrivers) ProtoMessage() {}
 
 func (x *KillDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3152,7 +3229,7 @@ func (x *KillDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDrivers.ProtoReflect.Descriptor instead.
 func (*KillDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *KillDrivers) GetReason() string {
@@ -3172,7 +3249,7 @@ type ExpireDrivers struct {
 
 func (x *ExpireDrivers) Reset() {
 	*x = ExpireDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3184,7 +3261,7 @@ func (x *ExpireDrivers) String() string {
 func (*ExpireDrivers) ProtoMessage() {}
 
 func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3197,7 +3274,7 @@ func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireDrivers.ProtoReflect.Descriptor instead.
 func (*ExpireDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ExpireDrivers) GetDrivers() []string {
@@ -3213,7 +3290,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"\x17replog/v1/command.proto\x12\x10hearth.replog.v1\x1a\x18replog/v1/entities.proto\">\n" +
 	"\x05Batch\x125\n" +
-	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\x9a\x13\n" +
+	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xf4\x13\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
@@ -3261,11 +3338,12 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\vkill_driver\x18> \x01(\v2\x1c.hearth.replog.v1.KillDriverH\x00R\n" +
 	"killDriver\x12B\n" +
 	"\fkill_drivers\x18? \x01(\v2\x1d.hearth.replog.v1.KillDriversH\x00R\vkillDrivers\x12H\n" +
-	"\x0eexpire_drivers\x18@ \x01(\v2\x1f.hearth.replog.v1.ExpireDriversH\x00R\rexpireDrivers\x12E\n" +
+	"\x0eexpire_drivers\x18@ \x01(\v2\x1f.hearth.replog.v1.ExpireDriversH\x00R\rexpireDrivers\x12X\n" +
+	"\x14start_connect_server\x18A \x01(\v2$.hearth.replog.v1.StartConnectServerH\x00R\x12startConnectServer\x12E\n" +
 	"\rdrain_workers\x18F \x01(\v2\x1e.hearth.replog.v1.DrainWorkersH\x00R\fdrainWorkers\x12K\n" +
 	"\x0fundrain_workers\x18G \x01(\v2 .hearth.replog.v1.UndrainWorkersH\x00R\x0eundrainWorkers\x12B\n" +
 	"\fstop_drained\x18H \x01(\v2\x1d.hearth.replog.v1.StopDrainedH\x00R\vstopDrainedB\x06\n" +
-	"\x04kindJ\x04\bA\x10FJ\x04\bI\x10d\"\x82\x01\n" +
+	"\x04kindJ\x04\bB\x10FJ\x04\bI\x10d\"\x82\x01\n" +
 	"\vInitCluster\x12;\n" +
 	"\acluster\x18\x01 \x01(\v2!.hearth.replog.v1.ClusterIdentityR\acluster\x126\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.hearth.replog.v1.SettingsR\bsettings\")\n" +
@@ -3442,7 +3520,13 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x06secret\x18\x05 \x01(\tR\x06secret\"R\n" +
 	"\fSubmitDriver\x120\n" +
 	"\x04spec\x18\x01 \x01(\v2\x1c.hearth.replog.v1.DriverSpecR\x04spec\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\tR\x03key\"<\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\"\x99\x01\n" +
+	"\x12StartConnectServer\x120\n" +
+	"\x04spec\x18\x01 \x01(\v2\x1c.hearth.replog.v1.DriverSpecR\x04spec\x12\x18\n" +
+	"\arestart\x18\x02 \x01(\bR\arestart\x127\n" +
+	"\n" +
+	"properties\x18\x03 \x03(\v2\x17.hearth.replog.v1.LabelR\n" +
+	"properties\"<\n" +
 	"\n" +
 	"KillDriver\x12\x16\n" +
 	"\x06driver\x18\x01 \x01(\tR\x06driver\x12\x16\n" +
@@ -3464,61 +3548,63 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_replog_v1_command_proto_goTypes = []any{
-	(*Batch)(nil),             // 0: hearth.replog.v1.Batch
-	(*Command)(nil),           // 1: hearth.replog.v1.Command
-	(*InitCluster)(nil),       // 2: hearth.replog.v1.InitCluster
-	(*RaiseFeatureLevel)(nil), // 3: hearth.replog.v1.RaiseFeatureLevel
-	(*RegisterMaster)(nil),    // 4: hearth.replog.v1.RegisterMaster
-	(*RemoveMaster)(nil),      // 5: hearth.replog.v1.RemoveMaster
-	(*SetSettings)(nil),       // 6: hearth.replog.v1.SetSettings
-	(*Setting)(nil),           // 7: hearth.replog.v1.Setting
-	(*RegisterWorker)(nil),    // 8: hearth.replog.v1.RegisterWorker
-	(*LeaveWorker)(nil),       // 9: hearth.replog.v1.LeaveWorker
-	(*MarkWorker)(nil),        // 10: hearth.replog.v1.MarkWorker
-	(*DrainWorkers)(nil),      // 11: hearth.replog.v1.DrainWorkers
-	(*UndrainWorkers)(nil),    // 12: hearth.replog.v1.UndrainWorkers
-	(*StopDrained)(nil),       // 13: hearth.replog.v1.StopDrained
-	(*ExecutorName)(nil),      // 14: hearth.replog.v1.ExecutorName
-	(*RegisterApp)(nil),       // 15: hearth.replog.v1.RegisterApp
-	(*FinishApp)(nil),         // 16: hearth.replog.v1.FinishApp
-	(*KillApp)(nil),           // 17: hearth.replog.v1.KillApp
-	(*NoteApp)(nil),           // 18: hearth.replog.v1.NoteApp
-	(*CreateToken)(nil),       // 19: hearth.replog.v1.CreateToken
-	(*RevokeToken)(nil),       // 20: hearth.replog.v1.RevokeToken
-	(*RecordAudit)(nil),       // 21: hearth.replog.v1.RecordAudit
-	(*SetTargets)(nil),        // 22: hearth.replog.v1.SetTargets
-	(*PlaceExecutors)(nil),    // 23: hearth.replog.v1.PlaceExecutors
-	(*Placement)(nil),         // 24: hearth.replog.v1.Placement
-	(*Preempt)(nil),           // 25: hearth.replog.v1.Preempt
-	(*Claim)(nil),             // 26: hearth.replog.v1.Claim
-	(*KillExecutors)(nil),     // 27: hearth.replog.v1.KillExecutors
-	(*ExecutorReport)(nil),    // 28: hearth.replog.v1.ExecutorReport
-	(*ReportExecutors)(nil),   // 29: hearth.replog.v1.ReportExecutors
-	(*ConfirmExecutors)(nil),  // 30: hearth.replog.v1.ConfirmExecutors
-	(*ExpireExecutors)(nil),   // 31: hearth.replog.v1.ExpireExecutors
-	(*Expiry)(nil),            // 32: hearth.replog.v1.Expiry
-	(*SettleApps)(nil),        // 33: hearth.replog.v1.SettleApps
-	(*Result)(nil),            // 34: hearth.replog.v1.Result
-	(*PlacementResult)(nil),   // 35: hearth.replog.v1.PlacementResult
-	(*PlaceDrivers)(nil),      // 36: hearth.replog.v1.PlaceDrivers
-	(*DriverPlacement)(nil),   // 37: hearth.replog.v1.DriverPlacement
-	(*SubmitDriver)(nil),      // 38: hearth.replog.v1.SubmitDriver
-	(*KillDriver)(nil),        // 39: hearth.replog.v1.KillDriver
-	(*KillDrivers)(nil),       // 40: hearth.replog.v1.KillDrivers
-	(*ExpireDrivers)(nil),     // 41: hearth.replog.v1.ExpireDrivers
-	(*ClusterIdentity)(nil),   // 42: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),          // 43: hearth.replog.v1.Settings
-	(*Master)(nil),            // 44: hearth.replog.v1.Master
-	(*Offer)(nil),             // 45: hearth.replog.v1.Offer
-	(*AppSpec)(nil),           // 46: hearth.replog.v1.AppSpec
-	(*AuditLine)(nil),         // 47: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),      // 48: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),   // 49: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil), // 50: hearth.replog.v1.ResourceAddresses
-	(*Hold)(nil),              // 51: hearth.replog.v1.Hold
-	(*DriverSpec)(nil),        // 52: hearth.replog.v1.DriverSpec
+	(*Batch)(nil),              // 0: hearth.replog.v1.Batch
+	(*Command)(nil),            // 1: hearth.replog.v1.Command
+	(*InitCluster)(nil),        // 2: hearth.replog.v1.InitCluster
+	(*RaiseFeatureLevel)(nil),  // 3: hearth.replog.v1.RaiseFeatureLevel
+	(*RegisterMaster)(nil),     // 4: hearth.replog.v1.RegisterMaster
+	(*RemoveMaster)(nil),       // 5: hearth.replog.v1.RemoveMaster
+	(*SetSettings)(nil),        // 6: hearth.replog.v1.SetSettings
+	(*Setting)(nil),            // 7: hearth.replog.v1.Setting
+	(*RegisterWorker)(nil),     // 8: hearth.replog.v1.RegisterWorker
+	(*LeaveWorker)(nil),        // 9: hearth.replog.v1.LeaveWorker
+	(*MarkWorker)(nil),         // 10: hearth.replog.v1.MarkWorker
+	(*DrainWorkers)(nil),       // 11: hearth.replog.v1.DrainWorkers
+	(*UndrainWorkers)(nil),     // 12: hearth.replog.v1.UndrainWorkers
+	(*StopDrained)(nil),        // 13: hearth.replog.v1.StopDrained
+	(*ExecutorName)(nil),       // 14: hearth.replog.v1.ExecutorName
+	(*RegisterApp)(nil),        // 15: hearth.replog.v1.RegisterApp
+	(*FinishApp)(nil),          // 16: hearth.replog.v1.FinishApp
+	(*KillApp)(nil),            // 17: hearth.replog.v1.KillApp
+	(*NoteApp)(nil),            // 18: hearth.replog.v1.NoteApp
+	(*CreateToken)(nil),        // 19: hearth.replog.v1.CreateToken
+	(*RevokeToken)(nil),        // 20: hearth.replog.v1.RevokeToken
+	(*RecordAudit)(nil),        // 21: hearth.replog.v1.RecordAudit
+	(*SetTargets)(nil),         // 22: hearth.replog.v1.SetTargets
+	(*PlaceExecutors)(nil),     // 23: hearth.replog.v1.PlaceExecutors
+	(*Placement)(nil),          // 24: hearth.replog.v1.Placement
+	(*Preempt)(nil),            // 25: hearth.replog.v1.Preempt
+	(*Claim)(nil),              // 26: hearth.replog.v1.Claim
+	(*KillExecutors)(nil),      // 27: hearth.replog.v1.KillExecutors
+	(*ExecutorReport)(nil),     // 28: hearth.replog.v1.ExecutorReport
+	(*ReportExecutors)(nil),    // 29: hearth.replog.v1.ReportExecutors
+	(*ConfirmExecutors)(nil),   // 30: hearth.replog.v1.ConfirmExecutors
+	(*ExpireExecutors)(nil),    // 31: hearth.replog.v1.ExpireExecutors
+	(*Expiry)(nil),             // 32: hearth.replog.v1.Expiry
+	(*SettleApps)(nil),         // 33: hearth.replog.v1.SettleApps
+	(*Result)(nil),             // 34: hearth.replog.v1.Result
+	(*PlacementResult)(nil),    // 35: hearth.replog.v1.PlacementResult
+	(*PlaceDrivers)(nil),       // 36: hearth.replog.v1.PlaceDrivers
+	(*DriverPlacement)(nil),    // 37: hearth.replog.v1.DriverPlacement
+	(*SubmitDriver)(nil),       // 38: hearth.replog.v1.SubmitDriver
+	(*StartConnectServer)(nil), // 39: hearth.replog.v1.StartConnectServer
+	(*KillDriver)(nil),         // 40: hearth.replog.v1.KillDriver
+	(*KillDrivers)(nil),        // 41: hearth.replog.v1.KillDrivers
+	(*ExpireDrivers)(nil),      // 42: hearth.replog.v1.ExpireDrivers
+	(*ClusterIdentity)(nil),    // 43: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),           // 44: hearth.replog.v1.Settings
+	(*Master)(nil),             // 45: hearth.replog.v1.Master
+	(*Offer)(nil),              // 46: hearth.replog.v1.Offer
+	(*AppSpec)(nil),            // 47: hearth.replog.v1.AppSpec
+	(*AuditLine)(nil),          // 48: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),       // 49: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),    // 50: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil),  // 51: hearth.replog.v1.ResourceAddresses
+	(*Hold)(nil),               // 52: hearth.replog.v1.Hold
+	(*DriverSpec)(nil),         // 53: hearth.replog.v1.DriverSpec
+	(*Label)(nil),              // 54: hearth.replog.v1.Label
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
@@ -3547,39 +3633,42 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	25, // 23: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
 	36, // 24: hearth.replog.v1.Command.place_drivers:type_name -> hearth.replog.v1.PlaceDrivers
 	38, // 25: hearth.replog.v1.Command.submit_driver:type_name -> hearth.replog.v1.SubmitDriver
-	39, // 26: hearth.replog.v1.Command.kill_driver:type_name -> hearth.replog.v1.KillDriver
-	40, // 27: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
-	41, // 28: hearth.replog.v1.Command.expire_drivers:type_name -> hearth.replog.v1.ExpireDrivers
-	11, // 29: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
-	12, // 30: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
-	13, // 31: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
-	42, // 32: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	43, // 33: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
-	44, // 34: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
-	7,  // 35: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
-	45, // 36: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
-	28, // 37: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
-	14, // 38: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	46, // 39: hearth.replog.v1.RegisterApp.spec:type_name -> hearth.replog.v1.AppSpec
-	47, // 40: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
-	48, // 41: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
-	49, // 42: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	24, // 43: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
-	50, // 44: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	26, // 45: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
-	51, // 46: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
-	14, // 47: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.ExecutorName
-	28, // 48: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
-	32, // 49: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
-	35, // 50: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
-	37, // 51: hearth.replog.v1.PlaceDrivers.placements:type_name -> hearth.replog.v1.DriverPlacement
-	50, // 52: hearth.replog.v1.DriverPlacement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	52, // 53: hearth.replog.v1.SubmitDriver.spec:type_name -> hearth.replog.v1.DriverSpec
-	54, // [54:54] is the sub-list for method output_type
-	54, // [54:54] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	40, // 26: hearth.replog.v1.Command.kill_driver:type_name -> hearth.replog.v1.KillDriver
+	41, // 27: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
+	42, // 28: hearth.replog.v1.Command.expire_drivers:type_name -> hearth.replog.v1.ExpireDrivers
+	39, // 29: hearth.replog.v1.Command.start_connect_server:type_name -> hearth.replog.v1.StartConnectServer
+	11, // 30: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
+	12, // 31: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
+	13, // 32: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
+	43, // 33: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	44, // 34: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
+	45, // 35: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
+	7,  // 36: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
+	46, // 37: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
+	28, // 38: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
+	14, // 39: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
+	47, // 40: hearth.replog.v1.RegisterApp.spec:type_name -> hearth.replog.v1.AppSpec
+	48, // 41: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
+	49, // 42: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
+	50, // 43: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	24, // 44: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
+	51, // 45: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	26, // 46: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
+	52, // 47: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
+	14, // 48: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.ExecutorName
+	28, // 49: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
+	32, // 50: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
+	35, // 51: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
+	37, // 52: hearth.replog.v1.PlaceDrivers.placements:type_name -> hearth.replog.v1.DriverPlacement
+	51, // 53: hearth.replog.v1.DriverPlacement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	53, // 54: hearth.replog.v1.SubmitDriver.spec:type_name -> hearth.replog.v1.DriverSpec
+	53, // 55: hearth.replog.v1.StartConnectServer.spec:type_name -> hearth.replog.v1.DriverSpec
+	54, // 56: hearth.replog.v1.StartConnectServer.properties:type_name -> hearth.replog.v1.Label
+	57, // [57:57] is the sub-list for method output_type
+	57, // [57:57] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }
@@ -3617,6 +3706,7 @@ func file_replog_v1_command_proto_init() {
 		(*Command_KillDriver)(nil),
 		(*Command_KillDrivers)(nil),
 		(*Command_ExpireDrivers)(nil),
+		(*Command_StartConnectServer)(nil),
 		(*Command_DrainWorkers)(nil),
 		(*Command_UndrainWorkers)(nil),
 		(*Command_StopDrained)(nil),
@@ -3627,7 +3717,7 @@ func file_replog_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_command_proto_rawDesc), len(file_replog_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   42,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

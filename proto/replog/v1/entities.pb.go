@@ -1489,6 +1489,7 @@ type SparkSpec struct {
 	PeerHost       string                 `protobuf:"bytes,11,opt,name=peer_host,json=peerHost,proto3" json:"peer_host,omitempty"`
 	Security       string                 `protobuf:"bytes,12,opt,name=security,proto3" json:"security,omitempty"`
 	EventLog       bool                   `protobuf:"varint,13,opt,name=event_log,json=eventLog,proto3" json:"event_log,omitempty"`
+	ConnectPort    int32                  `protobuf:"varint,14,opt,name=connect_port,json=connectPort,proto3" json:"connect_port,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1612,6 +1613,13 @@ func (x *SparkSpec) GetEventLog() bool {
 		return x.EventLog
 	}
 	return false
+}
+
+func (x *SparkSpec) GetConnectPort() int32 {
+	if x != nil {
+		return x.ConnectPort
+	}
+	return 0
 }
 
 type NumberedProfile struct {
@@ -4009,6 +4017,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Request
 	//	*SnapshotRecord_Audit
 	//	*SnapshotRecord_Token
+	//	*SnapshotRecord_ConnectServer
 	//	*SnapshotRecord_History
 	//	*SnapshotRecord_Usage
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
@@ -4125,6 +4134,15 @@ func (x *SnapshotRecord) GetToken() *Token {
 	return nil
 }
 
+func (x *SnapshotRecord) GetConnectServer() *ConnectServer {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_ConnectServer); ok {
+			return x.ConnectServer
+		}
+	}
+	return nil
+}
+
 func (x *SnapshotRecord) GetHistory() *HistoryRecord {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotRecord_History); ok {
@@ -4179,6 +4197,10 @@ type SnapshotRecord_Token struct {
 	Token *Token `protobuf:"bytes,8,opt,name=token,proto3,oneof"`
 }
 
+type SnapshotRecord_ConnectServer struct {
+	ConnectServer *ConnectServer `protobuf:"bytes,9,opt,name=connect_server,json=connectServer,proto3,oneof"`
+}
+
 type SnapshotRecord_History struct {
 	History *HistoryRecord `protobuf:"bytes,40,opt,name=history,proto3,oneof"`
 }
@@ -4202,6 +4224,8 @@ func (*SnapshotRecord_Request) isSnapshotRecord_Kind() {}
 func (*SnapshotRecord_Audit) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Token) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_ConnectServer) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_History) isSnapshotRecord_Kind() {}
 
@@ -4552,6 +4576,75 @@ func (x *UsageRecord) GetMemoryMibMs() int64 {
 	return 0
 }
 
+// One user's Spark Connect server and saved properties.
+type ConnectServer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	Verified      bool                   `protobuf:"varint,2,opt,name=verified,proto3" json:"verified,omitempty"`
+	Driver        string                 `protobuf:"bytes,3,opt,name=driver,proto3" json:"driver,omitempty"` // empty while there is none
+	Properties    []*Label               `protobuf:"bytes,4,rep,name=properties,proto3" json:"properties,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConnectServer) Reset() {
+	*x = ConnectServer{}
+	mi := &file_replog_v1_entities_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConnectServer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConnectServer) ProtoMessage() {}
+
+func (x *ConnectServer) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConnectServer.ProtoReflect.Descriptor instead.
+func (*ConnectServer) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *ConnectServer) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *ConnectServer) GetVerified() bool {
+	if x != nil {
+		return x.Verified
+	}
+	return false
+}
+
+func (x *ConnectServer) GetDriver() string {
+	if x != nil {
+		return x.Driver
+	}
+	return ""
+}
+
+func (x *ConnectServer) GetProperties() []*Label {
+	if x != nil {
+		return x.Properties
+	}
+	return nil
+}
+
 var File_replog_v1_entities_proto protoreflect.FileDescriptor
 
 const file_replog_v1_entities_proto_rawDesc = "" +
@@ -4707,7 +4800,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\tartifacts\x18\x16 \x03(\v2\x1a.hearth.replog.v1.ArtifactR\tartifacts\x12\x16\n" +
 	"\x06driver\x18\x1e \x01(\tR\x06driver\x12%\n" +
 	"\x0edriver_attempt\x18\x1f \x01(\x05R\rdriverAttempt\x121\n" +
-	"\x05spark\x18  \x01(\v2\x1b.hearth.replog.v1.SparkSpecR\x05spark\"\x90\x03\n" +
+	"\x05spark\x18  \x01(\v2\x1b.hearth.replog.v1.SparkSpecR\x05spark\"\xb3\x03\n" +
 	"\tSparkSpec\x12\x1d\n" +
 	"\n" +
 	"main_class\x18\x01 \x01(\tR\tmainClass\x12\x12\n" +
@@ -4726,7 +4819,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	" \x01(\fR\tdriverRef\x12\x1b\n" +
 	"\tpeer_host\x18\v \x01(\tR\bpeerHost\x12\x1a\n" +
 	"\bsecurity\x18\f \x01(\tR\bsecurity\x12\x1b\n" +
-	"\tevent_log\x18\r \x01(\bR\beventLog\"V\n" +
+	"\tevent_log\x18\r \x01(\bR\beventLog\x12!\n" +
+	"\fconnect_port\x18\x0e \x01(\x05R\vconnectPort\"V\n" +
 	"\x0fNumberedProfile\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x05R\x02id\x123\n" +
 	"\aprofile\x18\x02 \x01(\v2\x19.hearth.replog.v1.ProfileR\aprofile\"4\n" +
@@ -4996,7 +5090,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vlast_driver\x18\x1e \x01(\x04R\n" +
 	"lastDriver\x12#\n" +
 	"\rdriver_cursor\x18\x1f \x01(\tR\fdriverCursor\x12 \n" +
-	"\vpredecessor\x18  \x01(\tR\vpredecessor\"\xaf\x04\n" +
+	"\vpredecessor\x18  \x01(\tR\vpredecessor\"\xf9\x04\n" +
 	"\x0eSnapshotRecord\x122\n" +
 	"\x06master\x18\x01 \x01(\v2\x18.hearth.replog.v1.MasterH\x00R\x06master\x122\n" +
 	"\x06worker\x18\x02 \x01(\v2\x18.hearth.replog.v1.WorkerH\x00R\x06worker\x12)\n" +
@@ -5005,7 +5099,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06driver\x18\x05 \x01(\v2\x18.hearth.replog.v1.DriverH\x00R\x06driver\x12:\n" +
 	"\arequest\x18\x06 \x01(\v2\x1e.hearth.replog.v1.CachedResultH\x00R\arequest\x123\n" +
 	"\x05audit\x18\a \x01(\v2\x1b.hearth.replog.v1.AuditLineH\x00R\x05audit\x12/\n" +
-	"\x05token\x18\b \x01(\v2\x17.hearth.replog.v1.TokenH\x00R\x05token\x12;\n" +
+	"\x05token\x18\b \x01(\v2\x17.hearth.replog.v1.TokenH\x00R\x05token\x12H\n" +
+	"\x0econnect_server\x18\t \x01(\v2\x1f.hearth.replog.v1.ConnectServerH\x00R\rconnectServer\x12;\n" +
 	"\ahistory\x18( \x01(\v2\x1f.hearth.replog.v1.HistoryRecordH\x00R\ahistory\x125\n" +
 	"\x05usage\x18) \x01(\v2\x1d.hearth.replog.v1.UsageRecordH\x00R\x05usageB\x06\n" +
 	"\x04kind\"J\n" +
@@ -5037,7 +5132,14 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x17\n" +
 	"\acore_ms\x18\x04 \x01(\x03R\x06coreMs\x12\"\n" +
-	"\rmemory_mib_ms\x18\x05 \x01(\x03R\vmemoryMibMsB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
+	"\rmemory_mib_ms\x18\x05 \x01(\x03R\vmemoryMibMs\"\x90\x01\n" +
+	"\rConnectServer\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1a\n" +
+	"\bverified\x18\x02 \x01(\bR\bverified\x12\x16\n" +
+	"\x06driver\x18\x03 \x01(\tR\x06driver\x127\n" +
+	"\n" +
+	"properties\x18\x04 \x03(\v2\x17.hearth.replog.v1.LabelR\n" +
+	"propertiesB4Z2github.com/hearthd/hearth/proto/replog/v1;replogv1b\x06proto3"
 
 var (
 	file_replog_v1_entities_proto_rawDescOnce sync.Once
@@ -5051,7 +5153,7 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_replog_v1_entities_proto_goTypes = []any{
 	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
 	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
@@ -5093,6 +5195,7 @@ var file_replog_v1_entities_proto_goTypes = []any{
 	(*Footprint)(nil),         // 37: hearth.replog.v1.Footprint
 	(*Hold)(nil),              // 38: hearth.replog.v1.Hold
 	(*UsageRecord)(nil),       // 39: hearth.replog.v1.UsageRecord
+	(*ConnectServer)(nil),     // 40: hearth.replog.v1.ConnectServer
 }
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
@@ -5150,13 +5253,15 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	30, // 52: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
 	31, // 53: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
 	32, // 54: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
-	29, // 55: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
-	39, // 56: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
-	57, // [57:57] is the sub-list for method output_type
-	57, // [57:57] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	40, // 55: hearth.replog.v1.SnapshotRecord.connect_server:type_name -> hearth.replog.v1.ConnectServer
+	29, // 56: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
+	39, // 57: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
+	5,  // 58: hearth.replog.v1.ConnectServer.properties:type_name -> hearth.replog.v1.Label
+	59, // [59:59] is the sub-list for method output_type
+	59, // [59:59] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
@@ -5173,6 +5278,7 @@ func file_replog_v1_entities_proto_init() {
 		(*SnapshotRecord_Request)(nil),
 		(*SnapshotRecord_Audit)(nil),
 		(*SnapshotRecord_Token)(nil),
+		(*SnapshotRecord_ConnectServer)(nil),
 		(*SnapshotRecord_History)(nil),
 		(*SnapshotRecord_Usage)(nil),
 	}
@@ -5182,7 +5288,7 @@ func file_replog_v1_entities_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_entities_proto_rawDesc), len(file_replog_v1_entities_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

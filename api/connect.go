@@ -1,0 +1,34 @@
+package api
+
+import "github.com/hearthd/hearth/model"
+
+// StartConnectServerRequest starts the caller's Spark Connect server. The zero value keeps a server that
+// is already there.
+type StartConnectServerRequest struct {
+	// Restart replaces an existing server, whose sessions are lost. The other fields require it.
+	Restart bool
+	// ResetProperties removes the caller's saved properties before Properties are added.
+	ResetProperties bool
+	// Properties are Spark properties to save. An empty value removes one.
+	Properties map[string]string
+}
+
+// ConnectServersView lists the users who have a Spark Connect server or saved properties, by name.
+type ConnectServersView struct {
+	Version   int                 `json:"version"`
+	Staleness Staleness           `json:"staleness"`
+	Servers   []ConnectServerView `json:"servers"`
+}
+
+// ConnectServerView describes one user's Spark Connect server.
+type ConnectServerView struct {
+	User string `json:"user"`
+	Own  bool   `json:"own"` // it is the caller's
+	// Driver and the fields up to Properties describe the server's driver. They are empty without one.
+	Driver      model.DriverID    `json:"driver"`
+	State       model.DriverState `json:"state"`
+	Queue       string            `json:"queue"`
+	SubmittedAt string            `json:"submitted_at"`
+	// Properties are the user's saved ones, as sorted and redacted NAME=VALUE, or Hidden.
+	Properties []string `json:"properties"`
+}

@@ -1,0 +1,83 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+)
+
+// startConnect returns the command of an unverified user. It saves one property unless value is empty.
+func startConnect(user string, restart bool, value string) *replogv1.Command {
+	p := &replogv1.StartConnectServer{Spec: codec.DriverSpecToProto(driverOf(true)), Restart: restart}
+	if value != "" {
+		p.Properties = codec.ConnectServerToProto(&model.ConnectServer{Properties: map[string]string{"spark.a": value}}).GetProperties()
+	}
+	return &replogv1.Command{Principal: user, Kind: &replogv1.Command_StartConnectServer{StartConnectServer: p}}
+}
+
+func (w *world) connectIs(user string, driver model.DriverID, value string) {
+	w.t.Helper()
+	s, ok := w.v().ConnectServer(model.QualifiedName(user, false))
+	if ok != (driver != "" || value != "") || ok && (s.Driver != driver || s.Properties["spark.a"] != value) {
+		w.t.Fatalf("the record of %s is %+v, want driver %q and property %q", user, s, driver, value)
+	}
+}
+
+func TestConnect_OneServerPerUser(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	verified := startConnect("ann", false, "")
+	verified.Credential = "certificate"
+	res := w.do(startConnect("ann", false, ""), startConnect("ann", false, "stale"), startConnect("bob", false, ""), verified)
+	if res[0].Driver != res[1].Driver || w.v().CountActiveDrivers() != 3 {
+		t.Fatalf("got %+v, want one driver each for ann, bob and the verified ann", res)
+	}
+	w.connectIs("ann", res[0].Driver, "")
+	w.must(killDriver(res[0].Driver))
+	w.connectIs("ann", "", "")
+}
+
+func TestConnect_RestartReplacesAtomically(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t).withWorkers(1, 4)
+	old := w.must(startConnect("ann", false, "")).Driver
+	w.launch(old, "w1")
+
+	bad := startConnect("ann", true, "1")
+	bad.GetStartConnectServer().Spec.Queue = "missing"
+	w.rejected(bad, model.RejectInvalid)
+	w.rejected(startConnect("ann", true, strings.Repeat("x", model.MaxConnectPropertyBytes)), model.RejectInvalid)
+	w.driverIs(old, model.DriverRunning, 1)
+
+	next := w.must(startConnect("ann", true, "1")).Driver
+	w.driverIs(old, model.DriverKilling, 1)
+	w.report1("w1", ended(old.Owner(), 1, model.ExecutorKilled, model.CauseKill, -1, 15))
+	w.connectIs("ann", next, "1")
+
+	w.launch(next, "w1")
+	w.must(killDriver(next))
+	last := w.must(startConnect("ann", false, "1")).Driver
+	if last == next {
+		t.Fatal("got the server that is being killed")
+	}
+	w.must(killDriver(last))
+	w.connectIs("ann", "", "1")
+}
+
+func TestConnect_BoundsSavedProperties(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	var all []*replogv1.Command
+	for n := range model.MaxConnectServers {
+		all = append(all, startConnect(fmt.Sprint("u", n), true, "1"))
+	}
+	w.do(all...)
+	res := w.do(startConnect("ann", false, ""), startConnect("ann", true, "1"), startConnect("u0", true, "2"))
+	if res[0].Err() != nil || res[1].Rejection != model.RejectTooMany || res[2].Err() != nil {
+		t.Errorf("got %+v, want only the properties of a further user rejected", res)
+	}
+}

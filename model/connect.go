@@ -1,0 +1,29 @@
+package model
+
+// Limits on the properties that users save for their Spark Connect servers.
+const (
+	// MaxConnectPropertyBytes bounds the names and values of one user's properties.
+	MaxConnectPropertyBytes = 16 << 10
+	// MaxConnectServers is the number of ConnectServer records beyond which no further user can save
+	// properties.
+	MaxConnectServers = 4096
+)
+
+// SparkConnectPortVar is the executor environment variable in which a Spark Connect server announces its
+// port when it registers its application.
+const SparkConnectPortVar = "HEARTH_SPARK_CONNECT_PORT"
+
+// ConnectServer is the replicated record of one user's Spark Connect server. It exists while it has a
+// driver or properties, and is immutable.
+type ConnectServer struct {
+	// User and Verified are the Principal and Verified of the driver.
+	User     string
+	Verified bool
+	// Driver is the active driver that runs the server, or empty.
+	Driver DriverID
+	// Properties are the user's own Spark properties. They also apply to the next driver.
+	Properties map[string]string
+}
+
+// Owner returns the user's QualifiedName, which is the key of the record.
+func (s *ConnectServer) Owner() string { return QualifiedName(s.User, s.Verified) }
