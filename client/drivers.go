@@ -105,3 +105,23 @@ func (c *Client) DriverFromLeader(ctx context.Context, id string) (api.DriverVie
 		return m.Driver(ctx, api.DriverRequest{ID: id, Strong: true})
 	})
 }
+
+// StartConnectServer returns the driver of the caller's Spark Connect server, which it queues if necessary.
+// It does not wait for the driver to start. Stop the server with KillDriver.
+func (c *Client) StartConnectServer(ctx context.Context, req api.StartConnectServerRequest) (api.SubmitDriverResponse, error) {
+	var out api.SubmitDriverResponse
+	err := c.mutate(ctx, "start your Spark Connect server", c.NewRequestID(),
+		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) (err error) {
+			out, err = m.StartConnectServer(ctx, info, req)
+			return err
+		})
+	c.sawIndex(out.Index)
+	return out, err
+}
+
+// ConnectServers lists the Spark Connect servers of all users.
+func (c *Client) ConnectServers(ctx context.Context) (api.ConnectServersView, error) {
+	return read(ctx, c, "list Spark Connect servers", func(ctx context.Context, m rpc.MasterClient) (api.ConnectServersView, error) {
+		return m.ConnectServers(ctx)
+	})
+}

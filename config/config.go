@@ -276,6 +276,17 @@ type MasterSpark struct {
 	// ReverseProxy serves the UIs of Spark drivers, like spark.ui.reverseProxy.
 	ReverseProxy     bool
 	ReverseProxyPort int
+	Connect          SparkConnect
+}
+
+// SparkConnect configures a master's Spark Connect port and the users' servers.
+type SparkConnect struct {
+	Port SparkPort
+	// Version is a Spark release or series, or empty for the one that most workers have.
+	Version string
+	// PropertiesFile has the format of spark-defaults.conf.
+	PropertiesFile            string
+	IdleTimeout, StartTimeout time.Duration
 }
 
 // SparkPort is a port that can be turned off.
@@ -354,6 +365,7 @@ func DefaultMaster() MasterConfig {
 		Uploads: Uploads{UserQuotaMiB: DefaultUploadQuotaMiB, Retention: DefaultUploadRetention},
 		Spark: MasterSpark{
 			Port: SparkPort{Number: DefaultSparkPort}, RESTPort: SparkPort{Number: DefaultSparkRESTPort},
+			Connect:          SparkConnect{Port: SparkPort{Off: true}, IdleTimeout: time.Hour, StartTimeout: 3 * time.Minute},
 			ReverseProxyPort: DefaultSparkProxyPort,
 		},
 		Log: Log{Level: "info", Format: LogFormatText},

@@ -110,6 +110,7 @@ func masterKeys(c *MasterConfig) []key {
 	keys = append(keys, schedulerKeys(c)...)
 	keys = append(keys, uploadKeys(&c.Uploads)...)
 	keys = append(keys, masterSparkKeys(&c.Spark)...)
+	keys = append(keys, sparkConnectKeys(&c.Spark.Connect)...)
 	keys = append(keys, tlsKeys(&c.TLS)...)
 	keys = append(keys, masterHTTPKeys(&c.HTTP)...)
 	keys = append(keys, key{
@@ -371,6 +372,34 @@ func masterSparkKeys(s *MasterSpark) []key {
 			usage: "with TLS or required tokens, the port from which browsers load proxied UIs, " +
 				"so that their scripts cannot use the viewer's login",
 			value: portValue(&s.ReverseProxyPort),
+		},
+	}
+}
+
+func sparkConnectKeys(c *SparkConnect) []key {
+	return []key{
+		{
+			section: "spark", name: "connect_port", flag: "spark-connect-port",
+			usage: "port for Spark Connect's sc:// URLs, usually 15002, or off", value: sparkPortValue(&c.Port),
+		},
+		{
+			section: "spark", name: "connect_version", flag: "spark-connect-version",
+			usage: "Spark release or series of Spark Connect servers (default: the series from 4.0 on that most workers have)",
+			value: stringValue(&c.Version),
+		},
+		{
+			section: "spark", name: "connect_properties_file", flag: "spark-connect-properties-file",
+			usage: "default properties of Spark Connect servers, in the format of spark-defaults.conf", value: stringValue(&c.PropertiesFile),
+		},
+		{
+			section: "spark", name: "connect_idle_timeout", flag: "spark-connect-idle-timeout",
+			usage: "time without a request, query or streaming query after which a Spark Connect server stops",
+			value: durationValue(&c.IdleTimeout, 5*time.Second, 365*24*time.Hour),
+		},
+		{
+			section: "spark", name: "connect_start_timeout", flag: "spark-connect-start-timeout",
+			usage: "time that a Spark Connect client waits for its server",
+			value: durationValue(&c.StartTimeout, time.Second, 9*time.Minute), // clients have their own deadline of 10 minutes
 		},
 	}
 }

@@ -116,8 +116,12 @@ func TestLoadMaster_AllKeys(t *testing.T) {
 		},
 		Uploads: Uploads{Dir: "/srv/uploads", UserQuotaMiB: 1024, Retention: 48 * time.Hour},
 		Spark: MasterSpark{
-			Port:     SparkPort{Number: DefaultSparkPort, Off: true},
+			Port: SparkPort{Number: DefaultSparkPort}, SecretFile: "/etc/hearth/spark.secret",
 			RESTPort: SparkPort{Number: DefaultSparkRESTPort, Off: true}, ReverseProxy: true, ReverseProxyPort: 9090,
+			Connect: SparkConnect{
+				Port: SparkPort{Number: 15002, Explicit: true}, Version: "4.3", PropertiesFile: "/etc/hearth/connect.conf",
+				IdleTimeout: 2 * time.Hour, StartTimeout: time.Minute,
+			},
 		},
 		Log: Log{Level: "debug", Format: "json"},
 	}

@@ -91,6 +91,10 @@ func (v *validator) masterSpark(c *MasterConfig) {
 		s.Port.Number = 0
 	}
 	v.sparkREST(c)
+	if s.Port.Off && !s.Connect.Port.Off {
+		v.bad("spark.connect_port", strconv.Itoa(s.Connect.Port.Number),
+			"requires spark.port, where the users' servers register; with TLS or tokens, also set spark.secret_file")
+	}
 	if s.TLS.Enabled() && (s.TLS.CertFile == "" || s.TLS.KeyFile == "") {
 		v.bad("spark.tls_cert_file", s.TLS.CertFile, "Spark RPC over TLS requires both spark.tls_cert_file and spark.tls_key_file")
 	}

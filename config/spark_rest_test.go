@@ -16,6 +16,7 @@ func TestMaster_SparkRESTPort(t *testing.T) {
 		{tokens, secret, "off"},
 		{tokens, secret + "rest_port = 6067", "6067"},
 		{tokens, "rest_port = 6067", "requires spark.port"},
+		{tokens, "connect_port = 15002", "requires spark.port"},
 	} {
 		src := tc.other + "spark {\n" + tc.spark + "\n}\n"
 		c, _, err := loadMaster([]byte(src), "master.hcl", []string{"HEARTH_DATA_DIR=" + t.TempDir()}, nil)

@@ -206,7 +206,7 @@ func (m *Master) wireAPI() {
 		Snapshots: &endpoint.SnapshotService{Node: m.node, Leader: m.leader, SingletonLease: m.cfg.SingletonLease, Wall: m.deps.Wall, Log: m.log},
 		Submitted: &endpoint.DriversService{
 			Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views, Committer: committer,
-			Leader: m.leader, Hub: m.hub, Uploads: m.uploads,
+			Leader: m.leader, Hub: m.hub, Uploads: m.uploads, ConnectSpec: m.connectSpec,
 		},
 		Uploads: m.uploads,
 	}

@@ -42,18 +42,19 @@ type Master struct {
 	began time.Time
 
 	// Resources, opened by steps.
-	id       *membership.Identity
-	grpcLis  net.Listener
-	raftLis  net.Listener
-	httpLis  net.Listener
-	sparkLis net.Listener // nil if the Spark port is closed
-	uiLis    net.Listener // of the isolated reverse proxy, or nil
-	restLis  net.Listener // nil if the Spark REST port is closed
-	voters   *peer.Voters
-	conns    *peer.Pool
-	fsm      *fsm.FSM
-	node     *raftnode.Node
-	goss     *gossip.Gossip
+	id         *membership.Identity
+	grpcLis    net.Listener
+	raftLis    net.Listener
+	httpLis    net.Listener
+	sparkLis   net.Listener // nil if the Spark port is closed
+	uiLis      net.Listener // of the isolated reverse proxy, or nil
+	restLis    net.Listener // nil if the Spark REST port is closed
+	connectLis net.Listener // nil if Spark Connect is off
+	voters     *peer.Voters
+	conns      *peer.Pool
+	fsm        *fsm.FSM
+	node       *raftnode.Node
+	goss       *gossip.Gossip
 
 	files     *uploads.Store
 	fileConns *peer.Pool // separate, so that transfers delay no other calls
@@ -145,6 +146,7 @@ func (m *Master) steps() []step {
 		{"load identity", m.openIdentity, func() error { return m.id.Close() }},
 		{"open listeners", m.openListeners, m.closeListeners},
 		{"open Spark listeners", m.openSparkListeners, m.closeSparkListeners},
+		{"open Spark Connect listener", m.openConnect, m.closeConnect},
 		{"open reverse proxy", m.openProxy, m.closeProxy},
 		{"open connections to voters", m.openVoters, func() error { return m.voters.Close() }},
 		{"open uploads", m.openUploads, func() error { return m.fileConns.Close() }},
@@ -295,11 +297,12 @@ func (m *Master) Run(ctx context.Context) error {
 	g.Add("voter connections", func(ctx context.Context) error { return m.voters.KeepWarm(ctx, m.node) }, nil)
 	g.Add("terms", m.leader.Run, nil)
 	g.Add("Spark gateway", m.serveSpark, nil)
+	g.Add("Spark Connect", m.serveConnect, nil)
 	g.Add("faults", m.waitFault, nil)
 	m.log.Info("master started",
 		"grpc", m.GRPCAddr(), "raft", m.RaftAddr(), "serf", m.SerfAddr(), "http", m.HTTPAddr(),
 		"spark", cmp.Or(m.SparkAddr(), "closed"), "spark_rest", cmp.Or(m.SparkRESTAddr(), "closed"),
-		"cluster", m.id.Current().String())
+		"spark_connect", cmp.Or(m.SparkConnectAddr(), "closed"), "cluster", m.id.Current().String())
 	return errors.Join(g.Run(ctx), m.Close())
 }
 

@@ -14,11 +14,12 @@ import (
 // Each port gets this fraction of the open files. gRPC takes a half, and gossip 256. The rest is for
 // storage and outgoing connections.
 const (
-	sparkShare = 8
-	httpShare  = 16
-	raftShare  = 32
-	restShare  = 64
-	proxyShare = 64
+	sparkShare   = 8
+	httpShare    = 16
+	raftShare    = 32
+	restShare    = 64
+	proxyShare   = 64
+	connectShare = 64
 )
 
 // listenLimited is listen for at most 1/share of the open files.

@@ -35,6 +35,7 @@ func Serve(ctx context.Context, m *Master, replaced func(*Master)) error {
 func (m *Master) restartConfig() (Config, error) {
 	cfg := m.cfg
 	cfg.Spark.RPC, cfg.Spark.REST = cfg.Spark.RPC.pinned(m.sparkLis), cfg.Spark.REST.pinned(m.restLis)
+	cfg.Spark.Connect.Port = cfg.Spark.Connect.Port.pinned(m.connectLis)
 	var errs []error
 	for _, p := range []struct {
 		addr string

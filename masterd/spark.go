@@ -30,7 +30,8 @@ type SparkConfig struct {
 	// are required, it is also Standalone's shared spark.authenticate.secret.
 	Secret model.Secret
 	// TLS, if not nil, makes Spark RPC use TLS.
-	TLS *tls.Config
+	TLS     *tls.Config
+	Connect ConnectConfig
 }
 
 // SparkPort is an optional port.

@@ -110,6 +110,8 @@ Uploads/Download               w
 Uploads/ReplicateUpload      m
 Uploads/ReadUpload           m
 Drivers/SubmitDriver         m       s o C
+Drivers/StartConnectServer   m       s o C
+Drivers/ConnectServers       m     v s o C
 Drivers/KillDriver           m       s o C
 Drivers/KillDrivers          m         o C
 Drivers/Drivers              m     v s o C  d

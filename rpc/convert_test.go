@@ -129,6 +129,8 @@ func TestConvert_RoundTrip(t *testing.T) {
 	for name, run := range map[string]func(*testing.T){
 		"application spec":       roundTrip(convert.AppSpecToProto, convert.AppSpecFromProto),
 		"driver spec":            roundTrip(convert.DriverSpecToProto, convert.DriverSpecFromProto),
+		"start Connect server":   roundTrip(convert.StartConnectServerRequestToProto, convert.StartConnectServerRequestFromProto),
+		"Connect servers":        roundTrip(convert.ConnectServersViewToProto, convert.ConnectServersViewFromProto),
 		"driver view":            roundTrip(convert.DriverViewToProto, convert.DriverViewFromProto),
 		"submit driver response": roundTrip(convert.SubmitDriverResponseToProto, convert.SubmitDriverResponseFromProto),
 		"cluster identity":       roundTrip(convert.ClusterIdentityToProto, convert.ClusterIdentityFromProto),

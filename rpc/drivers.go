@@ -26,6 +26,11 @@ type DriversService interface {
 	// WaitDriver blocks until the driver's ChangeIndex exceeds req.After, the driver terminates or
 	// ctx is done.
 	WaitDriver(ctx context.Context, req api.WaitDriverRequest) (api.DriverView, error)
+	// StartConnectServer returns the driver of the caller's Spark Connect server, which it queues if
+	// necessary. Leader only.
+	StartConnectServer(ctx context.Context, call CallInfo, req api.StartConnectServerRequest) (api.SubmitDriverResponse, error)
+	// ConnectServers lists the Spark Connect servers in the local replica.
+	ConnectServers(ctx context.Context) (api.ConnectServersView, error)
 }
 
 type driversServer struct {
@@ -68,6 +73,16 @@ func (s *driversServer) WaitDriver(ctx context.Context, in *pb.WaitDriverRequest
 	return convert.DriverViewToProto(out), err
 }
 
+func (s *driversServer) StartConnectServer(ctx context.Context, in *pb.StartConnectServerRequest) (*pb.SubmitDriverResponse, error) {
+	out, err := s.svc.StartConnectServer(ctx, callInfo(ctx), convert.StartConnectServerRequestFromProto(in))
+	return convert.SubmitDriverResponseToProto(out), err
+}
+
+func (s *driversServer) ConnectServers(ctx context.Context, _ *pb.Empty) (*pb.ConnectServersView, error) {
+	out, err := s.svc.ConnectServers(ctx)
+	return convert.ConnectServersViewToProto(out), err
+}
+
 type driversClient struct {
 	conn *Conn
 	pb   pb.DriversClient
@@ -108,4 +123,14 @@ func (c *driversClient) Driver(ctx context.Context, req api.DriverRequest) (api.
 func (c *driversClient) WaitDriver(ctx context.Context, req api.WaitDriverRequest) (api.DriverView, error) {
 	out, err := callRead(ctx, c.pb.WaitDriver, convert.WaitDriverRequestToProto(req))
 	return convert.DriverViewFromProto(out), err
+}
+
+func (c *driversClient) StartConnectServer(ctx context.Context, call CallInfo, req api.StartConnectServerRequest) (api.SubmitDriverResponse, error) {
+	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.StartConnectServer, convert.StartConnectServerRequestToProto(req))
+	return convert.SubmitDriverResponseFromProto(out), err
+}
+
+func (c *driversClient) ConnectServers(ctx context.Context) (api.ConnectServersView, error) {
+	out, err := callRead(withCall(ctx, c.conn, CallInfo{}), c.pb.ConnectServers, &pb.Empty{}) // Own needs an unverified name too
+	return convert.ConnectServersViewFromProto(out), err
 }

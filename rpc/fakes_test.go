@@ -428,3 +428,11 @@ func (fakeUploads) Download(context.Context, model.ExecutorRef, model.Secret, st
 func (fakeUploads) ReadUpload(context.Context, model.Upload) (UploadedFile, error) {
 	return UploadedFile{}, model.ErrNotFound
 }
+
+func (f *fakeServices) StartConnectServer(context.Context, CallInfo, api.StartConnectServerRequest) (api.SubmitDriverResponse, error) {
+	return api.SubmitDriverResponse{}, nil
+}
+
+func (f *fakeServices) ConnectServers(context.Context) (api.ConnectServersView, error) {
+	return api.ConnectServersView{}, nil
+}

@@ -121,6 +121,9 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Drivers_Driver_FullMethodName:       {route: optionallyStrong, rule: driverStatus},
 		pb.Drivers_WaitDriver_FullMethodName:   {route: blocking, rule: viewerOrDriver},
 
+		pb.Drivers_StartConnectServer_FullMethodName: {route: leaderWrite, rule: submitter},
+		pb.Drivers_ConnectServers_FullMethodName:     {route: local, rule: viewer},
+
 		pb.Access_CreateToken_FullMethodName: {route: proposal, rule: operator},
 		pb.Access_RevokeToken_FullMethodName: {route: proposal, rule: operator},
 		pb.Access_Tokens_FullMethodName:      {route: local, rule: operator},

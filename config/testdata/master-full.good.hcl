@@ -91,8 +91,15 @@ scheduler {
 }
 
 spark {
+  secret_file        = "/etc/hearth/spark.secret"
   reverse_proxy      = true
   reverse_proxy_port = 9090
+
+  connect_port            = 15002
+  connect_version         = "4.3"
+  connect_properties_file = "/etc/hearth/connect.conf"
+  connect_idle_timeout    = "2h"
+  connect_start_timeout   = "1m"
 }
 
 log {

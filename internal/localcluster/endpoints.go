@@ -34,6 +34,8 @@ type Endpoints struct {
 	// Spark and SparkREST are a master's Spark RPC and REST addresses, or empty if closed.
 	Spark     string `json:"spark,omitempty"`
 	SparkREST string `json:"spark_rest,omitempty"`
+	// SparkConnect is the address for sc:// URLs, or empty if Spark Connect is off.
+	SparkConnect string `json:"spark_connect,omitempty"`
 }
 
 // WriteEndpoints atomically writes e to the named file in dataDir.

@@ -101,6 +101,22 @@ func Drivers(cfg *tls.Config, secretOf func(name string) (secret string, ok bool
 	return c
 }
 
+// ToDriver returns a client config that accepts only the server whose DriverPair has the given secret. It
+// presents no certificate.
+func ToDriver(secret string) *tls.Config {
+	return &tls.Config{
+		MinVersion:         tls.VersionTLS13,
+		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection checks the key instead of a chain
+		VerifyConnection: func(cs tls.ConnectionState) error {
+			key, err := driverKey(secret)
+			if err != nil || len(cs.PeerCertificates) == 0 || !key.PublicKey.Equal(cs.PeerCertificates[0].PublicKey) {
+				return fmt.Errorf("verify driver: %w: another process has its port", ErrUnknownDriver)
+			}
+			return nil
+		},
+	}
+}
+
 // verifyDriver checks that leaf's key is the one derived from the attempt's secret. The TLS
 // handshake checks that the peer holds the private key.
 func verifyDriver(leaf *x509.Certificate, id Identity, local *x509.Certificate, secretOf func(string) (string, bool)) error {

@@ -25,6 +25,8 @@ type DriversService struct {
 	Leader    Leader
 	Hub       *watch.Hub
 	Uploads   Uploads
+	// ConnectSpec returns the driver of a user's Spark Connect server, given that user's own properties.
+	ConnectSpec func(user string, properties map[string]string) (model.DriverSpec, error)
 }
 
 var _ rpc.DriversService = (*DriversService)(nil)

@@ -22,7 +22,7 @@ var _ rpc.ExplainService = (*ExplainService)(nil)
 
 // Why explains why an application or driver is waiting.
 func (s *ExplainService) Why(ctx context.Context, id string) (api.Why, error) {
-	return s.Views.why(s.View(), readerOf(ctx), id)
+	return s.Views.Why(s.View(), readerOf(ctx), id)
 }
 
 // Waiting lists the waiting applications and drivers.
@@ -30,7 +30,8 @@ func (s *ExplainService) Waiting(ctx context.Context) (api.WaitingView, error) {
 	return s.Views.waiting(s.View(), readerOf(ctx)), nil
 }
 
-func (vs *Views) why(v *fsm.View, who api.Reader, id string) (api.Why, error) {
+// Why explains to who why the application or driver with the given ID or prefix is waiting.
+func (vs *Views) Why(v *fsm.View, who api.Reader, id string) (api.Why, error) {
 	out, err := vs.explain(v, who, id)
 	if err != nil {
 		return api.Why{}, err

@@ -144,7 +144,7 @@ func (s *WebSource) Watch() (wake <-chan struct{}, stop func()) { return s.Hub.W
 
 // Why explains why an application or driver is waiting.
 func (s *WebSource) Why(who api.Reader, id string) (api.Why, error) {
-	return s.Views.why(s.View(), who, id)
+	return s.Views.Why(s.View(), who, id)
 }
 
 // Explainer explains applications and drivers at one index.

@@ -52,6 +52,11 @@ func ForwardHTTP(policy Policy, r *http.Request) (context.Context, error) {
 	return metadata.NewOutgoingContext(r.Context(), callerHeaders(c, r.Header.Get("Authorization"))), nil
 }
 
+// BearerOfHTTP returns the unverified token of a request, or "".
+func BearerOfHTTP(r *http.Request) model.Secret {
+	return model.Secret(bearerOf(r.Header.Get("Authorization")))
+}
+
 func httpCaller(policy Policy, r *http.Request) (Caller, error) {
 	var c Caller
 	if host, _, err := net.SplitHostPort(r.RemoteAddr); err == nil {

@@ -151,6 +151,8 @@ func (s *settings) set(spec *model.AppSpec, name, value string) (err error) {
 		err = submit.ErrTokenProperty
 	case model.SparkDriverVar:
 		s.attempt = value
+	case model.SparkConnectPortVar:
+		spec.Spark.ConnectPort, err = parseInt(value)
 	case "HEARTH_SPARK_VERSION":
 		s.version = value
 	case "HEARTH_QUEUE":

@@ -92,7 +92,7 @@ func (in *Installation) CreateArchive(ctx context.Context, dir string, configure
 		{
 			filepath.Join(in.Home, "bin", "spark-submit"), "--master", "local", "--conf", "spark.ui.enabled=false",
 			"--driver-java-options", "-XX:TieredStopAtLevel=1 -XX:DumpLoadedClassList=" + classes,
-			"--class", janino, "spark-internal", trainingFile, "Training", "a", "b",
+			"--class", Janino, "spark-internal", trainingFile, "Training", "a", "b",
 		},
 		{in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:dump", "-XX:SharedClassListFile=" + classes, "-XX:SharedArchiveFile=" + archive},
 		slices.Concat([]string{in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:on"}, archiveOptions(archive), []string{"-version"}),

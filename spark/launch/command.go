@@ -17,8 +17,8 @@ const secretVar = "_SPARK_AUTH_SECRET" //nolint:gosec // the name of a variable
 // localDirsVar lists the directories for shuffle and spill files. Drivers read it too.
 const localDirsVar = "SPARK_EXECUTOR_DIRS"
 
-// janino is the main class that compiles and runs a Java source file. It ships with Spark.
-const janino = "org.codehaus.janino.SimpleCompiler"
+// Janino is the main class that compiles and runs a Java source file. It ships with Spark.
+const Janino = "org.codehaus.janino.SimpleCompiler"
 
 // migrationOptions make a drained or preempted executor move its blocks to its peers and exit once it
 // is idle. The executor overlays them with its driver's settings, so an application can turn them off.

@@ -108,7 +108,7 @@ func (in *Installation) driverCommand(j jvm, props map[string]string, args []str
 	}
 	command := func(j jvm, mode string) ([]string, error) {
 		java, err := in.javaCommand(j, paths)
-		return slices.Concat(java, []string{janino, driverSourceFile, "HearthDriver", mode, sparkconf.DriverFile}, args), err
+		return slices.Concat(java, []string{Janino, driverSourceFile, "HearthDriver", mode, sparkconf.DriverFile}, args), err
 	}
 	plain := j
 	plain.env = maps.Clone(j.env)

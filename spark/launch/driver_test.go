@@ -57,7 +57,7 @@ func TestDriver_Process(t *testing.T) {
 	p, written := driverOf(t, in, o, Node{Host: "node7", Bind: "10.0.0.7", Secret: " a\\ é"})
 	diff(t, "command", p.Argv, strings.Fields("/jdk/bin/java -cp /mine.jar:/conf/:/spark/jars/*:/hadoop/:/x.jar:/dist/* -Xmx600M "+
 		"--add-opens=x -Dderby.connection.requireAuthentication=false -Dmy.key=1 -Dfirst -Dsecond "+
-		janino+" .hearth-driver.java HearthDriver run .hearth-spark.properties job.py"))
+		Janino+" .hearth-driver.java HearthDriver run .hearth-spark.properties job.py"))
 	diff(t, "environment", p.Env, Env{
 		"SPARK_HOME": "/spark", "APP_ENV": "prod", "PYTHONHASHSEED": "0", "SPARK_EXECUTOR_DIRS": "/d1:/d2", "LD_LIBRARY_PATH": "/lib:/worker",
 		"SPARK_DRIVER_LOG_URL_STDOUT": "http://w/logs/stdout", "SPARK_DRIVER_LOG_URL_STDERR": "http://w/logs/stderr",

@@ -47,7 +47,7 @@ func (in *Installation) ShuffleService(s Shuffle, node Node) Process {
 	authenticate := node.Secure || node.Secret != ""
 	return Process{
 		Argv: []string{
-			filepath.Join(in.Home, "bin", "spark-class"), janino,
+			filepath.Join(in.Home, "bin", "spark-class"), Janino,
 			filepath.Join(s.Dir, source), "ShuffleService", node.Bind, strconv.Itoa(s.Port), s.WorkDir, strconv.FormatBool(authenticate),
 		},
 		Env:   env,

@@ -21,7 +21,9 @@ var (
 	envReference = regexp.MustCompile(`^\$\{env:\w+\}$`)
 )
 
-func isCredential(key, value string) bool {
+// IsCredential reports whether a property or variable holds a credential of Spark or Hearth, which masters
+// must not store.
+func IsCredential(key, value string) bool {
 	return credentialKey.MatchString(key) && (!strings.HasPrefix(key, "spark.ssl.") || !envReference.MatchString(value))
 }
 
@@ -40,7 +42,7 @@ func (r Request) driverProperties() map[string]string {
 				props[key] = strings.Join(jars, ",")
 			}
 		default:
-			if !isCredential(key, value) {
+			if !IsCredential(key, value) {
 				props[key] = value
 			}
 		}
@@ -52,7 +54,7 @@ func (r Request) driverEnv() []string {
 	var env []string
 	for _, name := range slices.Sorted(maps.Keys(r.Env)) {
 		// Variables such as SPARK_WORKER_OPTS come from the submitter's spark-env.sh.
-		if !isCredential(name, r.Env[name]) && !credentialOption.MatchString(r.Env[name]) {
+		if !IsCredential(name, r.Env[name]) && !credentialOption.MatchString(r.Env[name]) {
 			env = append(env, name+"="+r.Env[name])
 		}
 	}

@@ -21,7 +21,7 @@ func (r Request) Warning() string {
 		}
 	}
 	warn("the driver does not receive ", keysWhere(r.Properties, func(key, value string) bool {
-		return strings.HasPrefix(key, "spark.ssl.") && isCredential(key, value)
+		return strings.HasPrefix(key, "spark.ssl.") && IsCredential(key, value)
 	}), "; export each password in spark-env.sh on the workers and set the property to ${env:NAME}")
 
 	isPlaceholder := func(_, value string) bool { return placeholder.MatchString(value) }

@@ -167,6 +167,7 @@ func layers() map[string]Layer {
 		"scheduler/preempt":             {3, "chooses victims and places their claimants, pure"},
 		"spark/auth":                    {1, "authentication and encryption of Spark RPC connections"},
 		"spark/sparkconf":               {0, "properties files and JVM options of Spark"},
+		"spark/connect":                 {4, "per-user Spark Connect servers and their proxy"},
 		"spark/frame":                   {0, "frames of the Spark RPC transport"},
 		"spark/gateway":                 {5, "serves Spark drivers on a master, as a client of the leader"},
 		"spark/javaser":                 {0, "Java object streams"},

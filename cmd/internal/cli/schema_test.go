@@ -33,6 +33,7 @@ var jsonOutputs = []struct {
 	{"ca show", operator.CAView{}},
 	{"demo --keep --no-job", demo.Cluster{}},
 	{"drain, undrain", operator.DrainedView{}},
+	{"spark connect list", api.ConnectServersView{}},
 	{"driver status, driver submit, driver wait", api.DriverView{}},
 	{"drivers", app.DriversView{}},
 	{"history", api.HistoryView{}},

@@ -78,6 +78,12 @@ func (c *cluster) masterArgs() []string {
 	if !c.cfg.Secure { // the flag would open the REST port of a secured cluster
 		args = append(args, "--spark-rest-port", "0")
 	}
+	if len(c.cfg.SparkHomes) > 0 {
+		args = append(args, "--spark-connect-port", "0")
+		if c.cfg.Secure {
+			args = append(args, "--spark-secret-file", c.cfg.sparkSecretFile())
+		}
+	}
 	return args
 }
 

@@ -23,6 +23,8 @@ type Master struct {
 	// Spark and SparkREST are empty if the port is closed.
 	Spark     string `json:"spark,omitempty"`
 	SparkREST string `json:"spark_rest,omitempty"`
+	// SparkConnect is the address for sc:// URLs, or empty if Spark Connect is off.
+	SparkConnect string `json:"spark_connect,omitempty"`
 }
 
 // Worker describes a running worker.
@@ -201,7 +203,7 @@ func (c *cluster) describe(ctx context.Context) (*Cluster, error) {
 		w := m.endpoints
 		out.Masters = append(out.Masters, Master{
 			ID: w.ID, PID: w.PID, GRPC: w.GRPC, Raft: w.Raft, Serf: w.Serf, HTTP: w.HTTP, Leader: m == leader,
-			Spark: w.Spark, SparkREST: w.SparkREST,
+			Spark: w.Spark, SparkREST: w.SparkREST, SparkConnect: w.SparkConnect,
 		})
 	}
 	for _, x := range c.workers {

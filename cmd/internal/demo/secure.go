@@ -1,9 +1,11 @@
 package demo
 
 import (
+	"crypto/rand"
 	"crypto/tls"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -51,11 +53,18 @@ func (c Config) secure() (*security, error) {
 	if err := issue(tlsconf.RoleClient, localcluster.ClientName); err != nil {
 		return nil, err
 	}
+	if err := os.WriteFile(c.sparkSecretFile(), []byte(rand.Text()), 0o600); err != nil {
+		return nil, err
+	}
 	client, err := localcluster.ClientTLS(c.Dir)
 	if err != nil {
 		return nil, err
 	}
 	return &security{dir: c.Dir, client: client}, nil
+}
+
+func (c Config) sparkSecretFile() string {
+	return filepath.Join(localcluster.TLSDir(c.Dir, caDir), "spark.secret")
 }
 
 func (s *security) clientTLS() *tls.Config {

@@ -40,7 +40,7 @@ type sparkFlags struct {
 // NewSpark returns the `hearth spark` command.
 func NewSpark(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{Use: "spark", Short: "Configure and submit Apache Spark applications", Args: cobra.NoArgs}
-	cmd.AddCommand(newSparkProperties(s), newSparkSubmit(s))
+	cmd.AddCommand(newSparkConnect(s), newSparkProperties(s), newSparkSubmit(s))
 	return cmd
 }
 

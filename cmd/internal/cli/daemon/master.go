@@ -17,6 +17,8 @@ import (
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/connect"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/standalone"
 )
 
@@ -87,7 +89,7 @@ directory, and to ready.json once it has joined a cluster.`,
 			endpoints := localcluster.Endpoints{
 				ID: string(m.ID()), PID: os.Getpid(),
 				GRPC: m.GRPCAddr(), Raft: m.RaftAddr(), Serf: m.SerfAddr(), HTTP: m.HTTPAddr(),
-				Spark: m.SparkAddr(), SparkREST: m.SparkRESTAddr(),
+				Spark: m.SparkAddr(), SparkREST: m.SparkRESTAddr(), SparkConnect: m.SparkConnectAddr(),
 			}
 			if err := localcluster.WriteEndpoints(conf.DataDir, localcluster.ListeningFile, endpoints); err != nil {
 				log.Warn("failed to write listening file", "err", err)
@@ -173,8 +175,29 @@ func sparkConfig(c config.MasterSpark) (masterd.SparkConfig, error) {
 	if err != nil {
 		return masterd.SparkConfig{}, err
 	}
+	sparkConnect, err := connectConfig(c.Connect)
+	if err != nil {
+		return masterd.SparkConfig{}, err
+	}
 	tls, err := config.ReadSparkTLS(c.TLS)
-	return masterd.SparkConfig{RPC: sparkPort(c.Port), REST: sparkPort(c.RESTPort), Secret: secret, TLS: tls}, err
+	return masterd.SparkConfig{RPC: sparkPort(c.Port), REST: sparkPort(c.RESTPort), Secret: secret, TLS: tls, Connect: sparkConnect}, err
+}
+
+func connectConfig(c config.SparkConnect) (masterd.ConnectConfig, error) {
+	servers := connect.Template{Version: c.Version, IdleTimeout: c.IdleTimeout, StartTimeout: c.StartTimeout}
+	if c.PropertiesFile != "" {
+		data, err := os.ReadFile(c.PropertiesFile)
+		if err == nil {
+			servers.Properties, err = sparkconf.Parse(data)
+		}
+		if err != nil {
+			return masterd.ConnectConfig{}, fmt.Errorf("spark.connect_properties_file: %w", err)
+		}
+	}
+	if err := servers.Validate(); err != nil {
+		return masterd.ConnectConfig{}, fmt.Errorf("spark.connect_version or spark.connect_properties_file: %w", err)
+	}
+	return masterd.ConnectConfig{Port: sparkPort(c.Port), Servers: servers}, nil
 }
 
 func sparkPort(p config.SparkPort) masterd.SparkPort {

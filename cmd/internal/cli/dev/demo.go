@@ -35,8 +35,8 @@ SIGKILL. It then verifies the result and stops the cluster. It prints a timeline
 and exits with 1 on failure.
 
 Use --keep to leave the cluster running in the background, and add --no-job to
-only start it. With --spark-home, that cluster can run Spark applications. With
---secure, the CA is in DIR/tls/authority and Spark's ports are closed.`,
+only start it. With --spark-home, that cluster can run Spark applications and
+serves Spark Connect. With --secure, the CA is in DIR/tls/authority.`,
 		Example: "  hearth demo\n" +
 			"  hearth demo --input /usr/share/doc\n" +
 			"  hearth demo --keep --no-job --dir /tmp/cluster -o json\n" +
@@ -109,16 +109,23 @@ func (f *demoFlags) run(ctx context.Context, s cmdutil.Streams) error {
 	return f.out.Print(s.Out, left, func(w io.Writer) error { return demoTable(w, left, dir, f.sparkHint(left)) })
 }
 
-// sparkHint returns a line that shows how to submit to the cluster, or "" if it cannot run Spark.
+// sparkHint returns the commands with which Spark uses the cluster, or "" if it cannot run Spark.
 func (f *demoFlags) sparkHint(c *demo.Cluster) string {
-	if len(f.conf.SparkHomes) == 0 || f.conf.Secure {
+	if len(f.conf.SparkHomes) == 0 {
 		return ""
 	}
-	var addrs []string
+	var addrs, remotes []string
 	for _, m := range c.Masters {
-		addrs = append(addrs, m.Spark)
+		addrs, remotes = append(addrs, m.Spark), append(remotes, "  sc://"+m.SparkConnect+"\n")
 	}
-	return fmt.Sprintf("  %s --master spark://%s APP\n", filepath.Join(f.conf.SparkHomes[0], "bin", "spark-submit"), strings.Join(addrs, ","))
+	submit := filepath.Join(f.conf.SparkHomes[0], "bin", "spark-submit")
+	connect := "\nSpark Connect, with Spark 4, is at each of:\n\n" + strings.Join(remotes, "")
+	if f.conf.Secure {
+		return fmt.Sprintf("  hearth spark properties --out spark.conf\n  %s --properties-file spark.conf APP\n%s\nPython then needs:\n\n"+
+			"  export GRPC_DEFAULT_SSL_ROOTS_FILE_PATH=$HEARTH_TLS_DIR/ca.pem\n"+
+			"  export SPARK_CONNECT_AUTHENTICATE_TOKEN=$(cat $HEARTH_TOKEN_FILE)\n", submit, connect)
+	}
+	return fmt.Sprintf("  %s --master spark://%s APP\n%s", submit, strings.Join(addrs, ","), connect)
 }
 
 // demoTable prints the processes of a running demo cluster and how to connect to it.

@@ -32,14 +32,17 @@ func TestDemo_ExitCodes(t *testing.T) {
 }
 
 func TestDemo_SparkHint(t *testing.T) {
-	c := &demo.Cluster{Masters: []demo.Master{{Spark: "a:1"}, {Spark: "b:2"}}}
+	c := &demo.Cluster{Masters: []demo.Master{{Spark: "a:1", SparkConnect: "a:3"}, {Spark: "b:2", SparkConnect: "b:4"}}}
+	const connect = "\nSpark Connect, with Spark 4, is at each of:\n\n  sc://a:3\n  sc://b:4\n"
 	for _, tc := range []struct {
 		conf demo.Config
 		want string
 	}{
 		{demo.Config{}, ""},
-		{demo.Config{SparkHomes: []string{"/opt/spark"}}, "  /opt/spark/bin/spark-submit --master spark://a:1,b:2 APP\n"},
-		{demo.Config{SparkHomes: []string{"/opt/spark"}, Secure: true}, ""},
+		{demo.Config{SparkHomes: []string{"/opt/spark"}}, "  /opt/spark/bin/spark-submit --master spark://a:1,b:2 APP\n" + connect},
+		{demo.Config{SparkHomes: []string{"/opt/spark"}, Secure: true}, "  hearth spark properties --out spark.conf\n" +
+			"  /opt/spark/bin/spark-submit --properties-file spark.conf APP\n" + connect + "\nPython then needs:\n\n" +
+			"  export GRPC_DEFAULT_SSL_ROOTS_FILE_PATH=$HEARTH_TLS_DIR/ca.pem\n  export SPARK_CONNECT_AUTHENTICATE_TOKEN=$(cat $HEARTH_TOKEN_FILE)\n"},
 	} {
 		if got := (&demoFlags{conf: tc.conf}).sparkHint(c); got != tc.want {
 			t.Errorf("%+v: got %q, want %q", tc.conf, got, tc.want)

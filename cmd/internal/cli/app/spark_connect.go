@@ -1,0 +1,128 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+)
+
+func newSparkConnect(s cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "connect",
+		Short: "Manage your Spark Connect server",
+		Long: `Manage your Spark Connect server. Your first request to a master's Spark Connect
+port starts it, and it stops when it is idle. It is an ordinary driver, so
+"hearth logs", "hearth why" and "hearth kill" accept its ID.`,
+		Args: cobra.NoArgs,
+	}
+	cmd.AddCommand(newConnectList(s), newConnectRestart(s), newConnectStop(s))
+	return cmd
+}
+
+func newConnectList(s cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List Spark Connect servers and their saved properties",
+		Example: "  hearth spark connect list -o json",
+		Args:    cobra.NoArgs,
+	}
+	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+		v, err := c.ConnectServers(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		cmdutil.WarnIfStale(s.Err, v.Staleness)
+		return v, func(w io.Writer) error {
+			t := cmdutil.NewTable(w, "USER", "DRIVER", "STATE", "QUEUE", "SUBMITTED", "PROPERTIES")
+			for _, server := range v.Servers {
+				t.Row(server.User, cmdutil.OrDash(string(server.Driver)), cmp.Or(server.State, "stopped"), cmdutil.OrDash(server.Queue),
+					cmdutil.OrDash(server.SubmittedAt), cmdutil.OrDash(strings.Join(server.Properties, " ")))
+			}
+			return t.Flush()
+		}, nil
+	})
+}
+
+func newConnectStop(s cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "stop",
+		Short: "Stop your Spark Connect server",
+		Long: `Stop your Spark Connect server, with its sessions and queries. Your next request
+starts a new one with the same properties.`,
+		Example: "  hearth spark connect stop",
+		Args:    cobra.NoArgs,
+	}
+	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+		v, err := c.ConnectServers(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		cmdutil.WarnIfStale(s.Err, v.Staleness)
+		i := slices.IndexFunc(v.Servers, func(server api.ConnectServerView) bool { return server.Own && server.Driver != "" })
+		if i < 0 {
+			return cmdutil.Done("you have no running Spark Connect server")
+		}
+		if err := c.KillDriver(ctx, v.Servers[i].Driver, ""); err != nil {
+			return nil, nil, err
+		}
+		return cmdutil.Done("stopping %s", v.Servers[i].Driver)
+	})
+}
+
+func newConnectRestart(s cmdutil.Streams) *cobra.Command {
+	req := api.StartConnectServerRequest{Restart: true, Properties: map[string]string{}}
+	var conf []string
+	var file string
+	cmd := &cobra.Command{
+		Use:   "restart",
+		Short: "Start or replace your Spark Connect server, optionally with other properties",
+		Long: `Start a new Spark Connect server for yourself, and stop the previous one with its
+sessions and queries. This command does not wait; your next request does.
+
+The masters save your properties and use them for all your later servers. They
+override the operator's defaults. An empty value, as in -c spark.jars=, removes
+a saved property. Paths in properties refer to the workers.`,
+		Example: "  hearth spark connect restart --executor-memory 8g --queue research\n  hearth spark connect restart --reset",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if file != "" {
+				if err := loadProperties(req.Properties, file); err != nil {
+					return wrapFlag("--properties-file", err)
+				}
+			}
+			for _, entry := range conf {
+				key, value, ok := strings.Cut(entry, "=")
+				if !ok {
+					return fmt.Errorf("--conf %q: want spark.KEY=VALUE", key)
+				}
+				req.Properties[key] = value
+			}
+			return cobra.NoArgs(cmd, args)
+		},
+	}
+	fs := cmd.Flags()
+	fs.VarP(confValue{list: &conf}, "conf", "c", "Spark property, as `KEY=VALUE` (repeatable)")
+	fs.StringVar(&file, "properties-file", "", "file of Spark properties, which other flags override")
+	fs.BoolVar(&req.ResetProperties, "reset", false, "remove all saved properties first")
+	shared := []string{"driver-cores", "driver-memory", "executor-cores", "executor-memory", "total-executor-cores", "packages", "queue", "spark-version"}
+	for _, o := range sparkOptions() {
+		if slices.Contains(shared, o.flag) {
+			fs.Var(confValue{&conf, o.property + "="}, o.flag, "set "+o.property)
+		}
+	}
+	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+		resp, err := c.StartConnectServer(ctx, req)
+		if err != nil {
+			return nil, nil, err
+		}
+		return cmdutil.Done("starting %s", resp.Driver)
+	})
+}

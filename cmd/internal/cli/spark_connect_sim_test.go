@@ -1,0 +1,49 @@
+//go:build linux
+
+package cli
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/test/testcluster"
+)
+
+func TestSimSparkConnect_SavesProperties(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
+			cfg.Spark.RPC.Open, cfg.Spark.Connect.Port.Open, cfg.Spark.Connect.Servers.Version = true, true, "4.0"
+		}
+		c.StartMasters(1)
+		s := newSimCLI(t, c, c.Settled(20*time.Second))
+		wantServer := func(memoryMiB int64, properties ...string) {
+			t.Helper()
+			server := runJSON[api.ConnectServersView](s, "spark", "connect", "list").Servers[0]
+			d := runJSON[api.DriverView](s, "driver", "status", string(server.Driver))
+			if d.MemoryMiB != memoryMiB || !slices.Equal(server.Properties, properties) || c.View().CountActiveDrivers() != 1 {
+				t.Errorf("got %+v with %d MiB, want one driver with %d MiB and %q", server, d.MemoryMiB, memoryMiB, properties)
+			}
+		}
+		s.want("spark connect stop", cmdutil.ExitOK, "no running")
+		s.want("spark connect restart --driver-memory 2g -c spark.a=1", cmdutil.ExitOK, "starting driver-")
+		s.want("spark connect stop", cmdutil.ExitOK, "stopping driver-")
+		s.want("spark connect list", cmdutil.ExitOK, "stopped", "spark.a=1 spark.driver.memory=2g")
+		s.want("spark connect restart -c spark.a= -c spark.b=2", cmdutil.ExitOK)
+		s.want("spark connect restart -c spark.b", cmdutil.ExitUsage, "KEY=VALUE")
+		s.want("spark connect restart --driver-memory much", cmdutil.ExitUsage, "spark.driver.memory")
+		wantServer(2048, "spark.b=2", "spark.driver.memory=2g")
+		s.want("spark connect restart --reset", cmdutil.ExitOK)
+		wantServer(1024)
+	})
+}
+
+func TestSimSparkConnect_OffByDefault(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(1)
+		newSimCLI(t, c, c.Settled(20*time.Second)).want("spark connect restart", cmdutil.ExitUsage, "spark.connect_port")
+	})
+}

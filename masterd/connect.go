@@ -1,0 +1,170 @@
+package masterd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/fsm"
+	"github.com/hearthd/hearth/internal/limit"
+	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/spark/connect"
+)
+
+// connectSubmitTimeout covers an election. After it, Spark's client retries.
+const connectSubmitTimeout = 10 * time.Second
+
+// ConnectConfig configures Spark Connect, which needs the Spark RPC port. The zero value turns it off.
+type ConnectConfig struct {
+	Port SparkPort
+	// Servers applies to the servers that start while this master leads.
+	Servers connect.Template
+}
+
+func (m *Master) openConnect() error {
+	if !m.cfg.Spark.Connect.Port.Open {
+		return nil
+	}
+	l, err := m.listen(m.cfg.Spark.Connect.Port.Number)
+	if err == nil {
+		m.connectLis = limit.Listen(l, limit.Port{
+			Name: "Spark Connect", Conns: limit.OpenFiles() / connectShare, Timeout: connect.HandshakeTimeout, Observe: m.limited,
+		})
+	}
+	return err
+}
+
+func (m *Master) closeConnect() error {
+	if m.connectLis != nil {
+		_ = m.connectLis.Close() // the proxy has usually closed it
+	}
+	return nil
+}
+
+// SparkConnectAddr is the advertised host:port for sc:// URLs, or empty if Spark Connect is off.
+func (m *Master) SparkConnectAddr() string {
+	if m.connectLis == nil {
+		return ""
+	}
+	return m.cfg.advertised(m.connectLis)
+}
+
+// serveConnect runs the Spark Connect proxy until ctx is canceled.
+func (m *Master) serveConnect(ctx context.Context) error {
+	if m.connectLis == nil {
+		<-ctx.Done()
+		return nil
+	}
+	return connect.NewProxy(connect.Config{
+		Listener: m.connectLis, TLS: cmp.Or(m.deps.HTTPTLS, tlsconf.Optional(m.deps.ServerTLS)), Cluster: connectCluster{m},
+		Dial: m.deps.dial, StartTimeout: m.cfg.Spark.Connect.Servers.StartTimeout, Limited: m.limited, Log: m.log.Named("connect"),
+	}).Run(ctx)
+}
+
+// connectSpec returns the driver of a user's Spark Connect server.
+func (m *Master) connectSpec(user string, own map[string]string) (model.DriverSpec, error) {
+	if m.connectLis == nil {
+		return model.DriverSpec{}, fmt.Errorf("%w: Spark Connect is off on the leader at %s: set spark.connect_port on all masters",
+			model.ErrInvalid, m.GRPCAddr())
+	}
+	return m.cfg.Spark.Connect.Servers.Spec(user, own, connect.Site{
+		Masters: m.sparkMasters(), Workers: m.sparkWorkers(), Settings: m.fsm.View().Settings(),
+	})
+}
+
+// connectCluster implements connect.Cluster with the local replica.
+type connectCluster struct{ m *Master }
+
+var errConnectNeedsToken = fmt.Errorf("%w: this cluster requires an access token: "+
+	"connect to sc://HOST:PORT/;token=TOKEN, or set SPARK_CONNECT_AUTHENTICATE_TOKEN", model.ErrUnauthenticated)
+
+func (c connectCluster) Authenticate(r *http.Request) (connect.Caller, error) {
+	token := auth.BearerOfHTTP(r)
+	if token == "" && c.m.sparkSecured() {
+		return connect.Caller{}, errConnectNeedsToken
+	}
+	who, err := auth.AuthorizeHTTP(c.m.access, r, model.RoleSubmitter)
+	return connect.Caller{User: who.Principal, Token: token, From: who.From, Share: limit.UserOf(who.Principal, who.Credential, who.Role)}, err
+}
+
+func (c connectCluster) Current(caller connect.Caller) model.DriverID {
+	v := c.m.fsm.View()
+	if s, ok := v.ConnectServer(model.QualifiedName(caller.User, caller.Token != "")); ok {
+		if d, ok := v.Driver(s.Driver); ok && d.State != model.DriverKilling {
+			return d.ID
+		}
+	}
+	return ""
+}
+
+func (c connectCluster) Start(ctx context.Context, caller connect.Caller) (model.DriverID, error) {
+	leader, err := c.m.localClient(caller.Token, caller.User)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = leader.Close() }()
+	ctx, cancel := context.WithTimeout(auth.WithOrigin(ctx, caller.From), connectSubmitTimeout)
+	defer cancel()
+	resp, err := leader.StartConnectServer(ctx, api.StartConnectServerRequest{})
+	return resp.Driver, err
+}
+
+func (c connectCluster) CatchUp(ctx context.Context) error { return c.m.access.CatchUp(ctx) }
+
+func (c connectCluster) Server(id model.DriverID) (s connect.Server) {
+	v := c.m.fsm.View()
+	d, ok := v.Driver(id)
+	if !ok {
+		return s
+	}
+	if failedOrKilled(d) {
+		return connect.Server{Failure: cmp.Or(d.Reason, string(d.State))}
+	}
+	attempt, running := v.Attempt(d)
+	worker, known := v.Worker(d.Worker)
+	app := connectApp(v, id)
+	if !running || !known || app == nil || awaitsFirstExecutor(app) {
+		return s
+	}
+	// The host is the worker's, so that a user cannot point a master at another machine.
+	addr := model.SparkHost(worker.Offer.GRPCAddr) + ":" + strconv.Itoa(app.Spec.Spark.ConnectPort)
+	return connect.Server{Addr: addr, Attempt: d.Ref(), Secret: attempt.Secret}
+}
+
+// connectApp returns the application that a server has registered, or nil.
+func connectApp(v *fsm.View, id model.DriverID) (app *model.App) {
+	v.DriverApps(id, func(a *model.App) bool {
+		if a.Spec.Spark != nil && a.Spec.Spark.ConnectPort != 0 && !a.ContextStopped {
+			app = a
+		}
+		return app == nil
+	})
+	return app
+}
+
+func awaitsFirstExecutor(a *model.App) bool { return a.NextExecutor == 0 && a.Targets[0] != 0 }
+
+// failedOrKilled reports whether waiting for d would hide a problem from its user. A driver that only moves
+// to another worker is worth waiting for.
+func failedOrKilled(d *model.Driver) bool {
+	if d.State == model.DriverRelaunching && len(d.Finished) > 0 {
+		last := d.Finished[len(d.Finished)-1]
+		return last.Cause != model.CauseInfra && !last.Leaving
+	}
+	return d.State == model.DriverKilling || d.State.Terminal() && d.State != model.DriverFinished
+}
+
+func (c connectCluster) Why(caller connect.Caller, id model.DriverID) string {
+	v, waiting := c.m.fsm.View(), id.Owner()
+	if app := connectApp(v, id); app != nil {
+		waiting = app.ID
+	}
+	why, _ := c.m.views.Why(v, api.Reader{Principal: caller.User, Role: model.RoleSubmitter}, string(waiting)) // empty on error
+	return why.Text
+}

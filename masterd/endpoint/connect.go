@@ -1,0 +1,63 @@
+package endpoint
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/fsm/codec"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/rpc/auth"
+)
+
+// StartConnectServer submits the caller's Spark Connect server with the caller's saved properties.
+func (s *DriversService) StartConnectServer(ctx context.Context, call rpc.CallInfo, req api.StartConnectServerRequest) (api.SubmitDriverResponse, error) {
+	if !req.Restart && (req.ResetProperties || len(req.Properties) > 0) {
+		return api.SubmitDriverResponse{}, fmt.Errorf("%w: a running server cannot change its properties: also set restart", model.ErrInvalid)
+	}
+	if !s.Leader.Leading() { // a new leader may not have applied the saved properties yet
+		return api.SubmitDriverResponse{}, s.Leader.NotLeader()
+	}
+	props := map[string]string{}
+	if saved, ok := s.View().ConnectServer(auth.CallerOf(ctx).QualifiedName()); ok && !req.ResetProperties {
+		maps.Copy(props, saved.Properties)
+	}
+	maps.Copy(props, req.Properties)
+	maps.DeleteFunc(props, func(_, value string) bool { return value == "" })
+	spec, err := s.ConnectSpec(call.Principal, props)
+	if err != nil {
+		return api.SubmitDriverResponse{}, err
+	}
+	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_StartConnectServer{StartConnectServer: &replogv1.StartConnectServer{
+		Spec: codec.DriverSpecToProto(spec), Restart: req.Restart,
+		Properties: codec.ConnectServerToProto(&model.ConnectServer{Properties: props}).GetProperties(),
+	}}})
+	return api.SubmitDriverResponse{Driver: res.Driver, Index: res.Index, LeaderAddr: s.Addr}, err
+}
+
+// ConnectServers lists the Spark Connect servers in this replica.
+func (s *DriversService) ConnectServers(ctx context.Context) (api.ConnectServersView, error) {
+	v, caller := s.View(), auth.CallerOf(ctx)
+	out := api.ConnectServersView{Version: api.ViewVersion, Staleness: s.Views.staleness(v)}
+	v.ConnectServers(func(server *model.ConnectServer) bool {
+		view := api.ConnectServerView{User: server.User, Own: server.Owner() == caller.QualifiedName(), Driver: server.Driver}
+		if d, ok := v.Driver(server.Driver); ok {
+			view.State, view.Queue, view.SubmittedAt = d.State, d.Spec.QueueName(), model.RFC3339(d.SubmittedWall)
+		}
+		if caller.Reader().Sees(api.Owner{User: server.User}) {
+			for _, name := range slices.Sorted(maps.Keys(server.Properties)) {
+				view.Properties = append(view.Properties, name+"="+server.Properties[name])
+			}
+			view.Properties = model.Redact(view.Properties)
+		} else if len(server.Properties) > 0 {
+			view.Properties = []string{api.Hidden}
+		}
+		out.Servers = append(out.Servers, view)
+		return true
+	})
+	return out, nil
+}

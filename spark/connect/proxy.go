@@ -1,0 +1,225 @@
+package connect
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/hearthd/hearth/internal/limit"
+	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/model"
+)
+
+const (
+	// HandshakeTimeout is how long a connection may stay open without an authenticated call.
+	HandshakeTimeout = 30 * time.Second
+	// maxCalls is shared by all users. Each call buffers at most window and copyBytes of its response.
+	maxCalls       = 1024
+	window         = 1 << 20
+	copyBytes      = 256 << 10
+	maxHeaderBytes = 16 << 10
+	// requestFrameBytes is the least that HTTP/2 allows, because anyone can make the proxy allocate one frame.
+	requestFrameBytes = 16 << 10
+	// anonymousCallCost estimates the memory of a call before it is authenticated.
+	anonymousCallCost = 32 << 10
+	idleTimeout       = 5 * time.Minute
+	// A connection is closed if it is silent for pingAfter and then for pingTimeout.
+	pingAfter   = 15 * time.Second
+	pingTimeout = 30 * time.Second
+	// recheckInterval is how long a call can outlive its token.
+	recheckInterval = 5 * time.Second
+
+	servicePath = "/spark.connect.SparkConnectService/"
+)
+
+// Config configures a Proxy.
+type Config struct {
+	// Listener should come from limit.Listen. Run closes it.
+	Listener net.Listener
+	// TLS, if not nil, secures the listener. Servers must then use TLS too.
+	TLS     *tls.Config
+	Cluster Cluster
+	Dial    func(ctx context.Context, addr string) (net.Conn, error)
+	// StartTimeout is how long a call waits for its server to listen.
+	StartTimeout time.Duration
+	Limited      limit.Observer
+	Log          hclog.Logger
+}
+
+// Proxy forwards each Spark Connect call to the server of the user who makes it.
+type Proxy struct {
+	cfg       Config
+	calls     *limit.Pool
+	transport *http.Transport
+	buffers   sync.Pool
+}
+
+// NewProxy returns a proxy that serves once Run is called.
+func NewProxy(cfg Config) *Proxy {
+	return &Proxy{
+		cfg: cfg, calls: limit.NewPool("Spark Connect calls", maxCalls, cfg.Limited),
+		buffers: sync.Pool{New: func() any { return new([copyBytes]byte) }},
+	}
+}
+
+// Run serves until ctx is done. It then closes all connections, so that clients reattach through another
+// master. Call it once.
+func (p *Proxy) Run(ctx context.Context) error {
+	p.transport = newTransport(ctx)
+	srv := &http.Server{
+		Handler: http.HandlerFunc(p.handle), Protocols: new(http.Protocols), HTTP2: http2Config(requestFrameBytes),
+		ReadHeaderTimeout: HandshakeTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
+		ConnState: tlsconf.NewRejectionLog(p.cfg.Log).ConnState,
+		ErrorLog:  p.cfg.Log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
+	}
+	srv.Protocols.SetHTTP1(true) // to tell a browser what this port is
+	srv.Protocols.SetHTTP2(true)
+	srv.Protocols.SetUnencryptedHTTP2(true)
+	listener := p.cfg.Listener
+	if p.cfg.TLS != nil {
+		listener = tls.NewListener(listener, forGRPC(p.cfg.TLS))
+	}
+	defer context.AfterFunc(ctx, func() { _ = srv.Close() })()
+	if err := srv.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+		return fmt.Errorf("serve Spark Connect: %w", err)
+	}
+	return nil
+}
+
+func http2Config(frameBytes int) *http.HTTP2Config {
+	return &http.HTTP2Config{
+		MaxReadFrameSize: frameBytes, MaxReceiveBufferPerStream: window, SendPingTimeout: pingAfter, PingTimeout: pingTimeout,
+	}
+}
+
+// forGRPC returns a copy of a server config that negotiates HTTP/2. It requests no client certificate,
+// because only a token identifies a user here.
+func forGRPC(cfg *tls.Config) *tls.Config {
+	c := cfg.Clone()
+	c.NextProtos, c.ClientAuth = []string{"h2", "http/1.1"}, tls.NoClientCert
+	if choose := cfg.GetConfigForClient; choose != nil {
+		c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			chosen, err := choose(hello)
+			if err != nil {
+				return nil, err
+			}
+			return forGRPC(chosen), nil
+		}
+	}
+	return c
+}
+
+func (p *Proxy) handle(w http.ResponseWriter, r *http.Request) {
+	connOf(r).Charge(anonymousCallCost)
+	if r.ProtoMajor != 2 || r.Method != http.MethodPost || !strings.HasPrefix(r.Header.Get("Content-Type"), contentType) {
+		http.Error(w, "this is the Spark Connect port of a Hearth master: use a Spark client with an sc:// URL", http.StatusUnsupportedMediaType)
+		return
+	}
+	if err := p.forward(w, r); err != nil {
+		p.cfg.Log.Debug("call failed", "from", r.RemoteAddr, "err", err)
+		w.Header().Set("Content-Type", contentType)
+		maps.Copy(w.Header(), statusOf(err))
+	}
+}
+
+// forward serves one call. It returns an error only if it has written nothing.
+func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
+	if !strings.HasPrefix(r.URL.Path, servicePath) {
+		return errOtherService
+	}
+	caller, err := p.cfg.Cluster.Authenticate(r)
+	if err != nil {
+		return err
+	}
+	if err := connOf(r).Admit(caller.Share); err != nil {
+		return err
+	}
+	release, err := p.calls.Take(caller.Share, 1)
+	if err != nil {
+		return err
+	}
+	defer release()
+	ctx, cancel := context.WithCancelCause(r.Context())
+	defer cancel(nil)
+	call := r.Clone(ctx)
+	if caller.Token != "" {
+		go p.watchToken(r, cancel)
+	} else if caller.User, err = peekUser(call); err != nil {
+		return err
+	}
+	resp, err := p.send(call, caller)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	p.respond(w, resp)
+	return nil
+}
+
+// connOf returns the connection of a request, or nil if the listener has no limits.
+func connOf(r *http.Request) *limit.Conn {
+	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+	return limit.ConnOf(local)
+}
+
+// watchToken cancels a call once its token has expired or was revoked. It returns when the call ends.
+func (p *Proxy) watchToken(r *http.Request, cancel context.CancelCauseFunc) {
+	for sleep(r.Context(), recheckInterval) {
+		if _, err := p.cfg.Cluster.Authenticate(r); errors.Is(err, model.ErrUnauthenticated) {
+			cancel(err)
+			break
+		}
+	}
+	if conn := connOf(r); conn != nil && sleep(r.Context(), recheckInterval) {
+		_ = conn.Close() // the client does not read, which blocks the call
+	}
+}
+
+// respond copies a response. Unlike httputil.ReverseProxy, it ends an interrupted one with a status that
+// the client retries. It flushes only data, because gRPC sends an early error as one final HEADERS frame.
+func (p *Proxy) respond(w http.ResponseWriter, resp *http.Response) {
+	maps.Copy(w.Header(), resp.Header)
+	w.WriteHeader(resp.StatusCode)
+	buffer, _ := p.buffers.Get().(*[copyBytes]byte)
+	_, err := io.CopyBuffer(flushWriter{w}, resp.Body, buffer[:])
+	var trailer http.Header
+	if err != nil {
+		trailer = statusOf(interrupted(resp.Request, err))
+	} else {
+		trailer = resp.Trailer
+		p.buffers.Put(buffer) // after an error, the connection may still be writing from it
+	}
+	for name, values := range trailer {
+		w.Header()[http.TrailerPrefix+name] = values
+	}
+}
+
+type flushWriter struct{ w http.ResponseWriter }
+
+func (f flushWriter) Write(data []byte) (int, error) {
+	n, err := f.w.Write(data)
+	if err != nil {
+		return n, err
+	}
+	return n, http.NewResponseController(f.w).Flush()
+}
+
+// sleep waits for d, and reports false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

@@ -1,0 +1,108 @@
+package connect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/hearthd/hearth/internal/limit"
+	"github.com/hearthd/hearth/model"
+)
+
+// pollInterval is how often a waiting call checks the local replica.
+const pollInterval = 100 * time.Millisecond
+
+// Cluster is a master's view of its cluster. It must be safe for concurrent use.
+type Cluster interface {
+	// Authenticate returns the caller of a request without reading its body. The caller has no User unless
+	// it has a Token.
+	Authenticate(r *http.Request) (Caller, error)
+	// Current returns the driver of the caller's server, or "" if there is none or it is being killed.
+	Current(c Caller) model.DriverID
+	// CatchUp waits until the local replica is as recent as the leader's.
+	CatchUp(ctx context.Context) error
+	// Start is Current on the leader, which submits a driver if necessary.
+	Start(ctx context.Context, c Caller) (model.DriverID, error)
+	// Server describes a driver that Current or Start has returned.
+	Server(id model.DriverID) Server
+	// Why explains to the caller what a driver or its application is waiting for, or returns "".
+	Why(c Caller, id model.DriverID) string
+}
+
+// Caller is the user who makes a call.
+type Caller struct {
+	User  string
+	Token model.Secret // empty if User is unverified
+	From  string       // the client's host
+	Share limit.User
+}
+
+// Server is the state of a server's driver.
+type Server struct {
+	// Addr is the host:port of the running attempt, or empty until its application has registered and got
+	// a first executor. Spark would let a query wait for that without a word.
+	Addr string
+	// Attempt and Secret identify the running attempt.
+	Attempt model.ExecutorRef
+	Secret  model.Secret
+	// Failure is the driver's reason if it was killed, or if it has failed and is not running again yet.
+	Failure string
+}
+
+// send waits until the caller's server accepts a connection, and sends the call to it.
+func (p *Proxy) send(call *http.Request, c Caller) (*http.Response, error) {
+	deadline := time.Now().Add(p.cfg.StartTimeout)
+	for id := model.DriverID(""); ; {
+		var err error
+		if id, err = p.follow(call, c, id); err != nil {
+			return nil, err
+		}
+		server, obstacle := p.cfg.Cluster.Server(id), ""
+		if server.Failure != "" {
+			return nil, failure(id, server)
+		}
+		if server.Addr != "" {
+			resp, err := p.roundTrip(call, server)
+			if !errors.Is(err, errUnreachable) {
+				return resp, err
+			}
+			obstacle = err.Error()
+		}
+		if !time.Now().Before(deadline) {
+			return nil, fmt.Errorf("your Spark Connect server %s is not ready after %s: %s (see `hearth why` and `hearth logs %[1]s`)",
+				id, p.cfg.StartTimeout, cmp.Or(obstacle, p.cfg.Cluster.Why(c, id), "Spark is still starting"))
+		}
+		if !sleep(call.Context(), pollInterval) {
+			return nil, context.Cause(call.Context())
+		}
+	}
+}
+
+// follow returns the driver to wait for, given the one that the call has waited for so far, if any. It
+// replaces a server that has stopped because it was idle, but not one that has just failed or was killed.
+func (p *Proxy) follow(call *http.Request, c Caller, previous model.DriverID) (model.DriverID, error) {
+	cluster := p.cfg.Cluster
+	if id := cluster.Current(c); id != "" {
+		return id, nil
+	}
+	if err := cluster.CatchUp(call.Context()); err != nil {
+		return "", err
+	}
+	switch id := cluster.Current(c); {
+	case id != "":
+		return id, nil
+	case previous != "" && cluster.Server(previous).Failure != "":
+		return previous, nil
+	case continuesSession(call): // such as a client that exits, or reattaches to a killed server
+		return "", errSessionEnded
+	}
+	return cluster.Start(call.Context(), c)
+}
+
+func failure(id model.DriverID, s Server) error {
+	return fmt.Errorf("your Spark Connect server %s has stopped: %s (see `hearth logs %[1]s`; "+
+		"`hearth spark connect restart` changes its properties)", id, s.Failure)
+}

@@ -1,0 +1,144 @@
+package connect
+
+import (
+	"cmp"
+	_ "embed"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/spark/release"
+	"github.com/hearthd/hearth/spark/submit"
+)
+
+//go:embed ConnectServer.java
+var serverSource []byte
+
+const (
+	serverFile = ".hearth-connect.java"
+	// oldestSeries is the first that includes the server and can authenticate its clients.
+	oldestSeries = "4.0"
+)
+
+// Template holds the operator's settings for all servers.
+type Template struct {
+	// Version is a Spark release or series. By default, a server runs the series that most workers have.
+	Version string
+	// Properties override Hearth's defaults and the workers' spark-defaults.conf.
+	Properties map[string]string
+	// IdleTimeout is how long a server runs without a call, a query or a streaming query.
+	IdleTimeout time.Duration
+	// StartTimeout is how long a server that is still starting Spark holds a call.
+	StartTimeout time.Duration
+}
+
+// Site is the part of the cluster's state that a server's spec depends on.
+type Site struct {
+	Masters  []string // host:port of the Spark RPC ports
+	Workers  release.Workers
+	Settings model.Settings
+}
+
+func milliseconds(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
+
+func (t Template) defaultProperties() map[string]string {
+	return map[string]string{
+		"spark.app.name":         "Spark Connect",
+		"spark.driver.supervise": "true",
+
+		"spark.dynamicAllocation.enabled":          "true",
+		"spark.dynamicAllocation.initialExecutors": "1", // starts while the first query is planned
+		"spark.executor.cores":                     "1", // unset, each executor would take a whole worker
+
+		// Spark's default of one hour must not cut a longer idle timeout short.
+		"spark.connect.session.manager.defaultSessionTimeout": milliseconds(max(t.IdleTimeout, time.Hour)) + "ms",
+		// As in Spark's SparkConnectServer.
+		"spark.sql.artifact.isolation.enabled":                "true",
+		"spark.sql.artifact.isolation.alwaysApplyClassloader": "true",
+	}
+}
+
+// Validate reports a template from which no server could start.
+func (t Template) Validate() error {
+	if t.Properties[submit.VersionProperty] == "" {
+		t.Version = cmp.Or(t.Version, oldestSeries)
+	}
+	_, err := t.Spec("", nil, Site{Masters: []string{"master:7077"}})
+	return err
+}
+
+// Spec returns the driver that runs a user's server. own holds that user's properties, which override the
+// template's. Errors wrap model.ErrInvalid or model.ErrTooLarge.
+func (t Template) Spec(user string, own map[string]string, site Site) (model.DriverSpec, error) {
+	props := map[string]string{}
+	maps.Copy(props, t.Properties)
+	if t.Version != "" {
+		props[submit.VersionProperty] = t.Version
+	}
+	maps.Copy(props, own)
+	if err := checkProperties(props); err != nil {
+		return model.DriverSpec{}, err
+	}
+	all := t.defaultProperties()
+	all[submit.VersionProperty], all[submit.QueueProperty] = usualSeries(site.Workers), queueOf(user, site.Settings)
+	maps.Copy(all, props)
+	switch version := all[submit.VersionProperty]; {
+	case version == "":
+		return model.DriverSpec{}, fmt.Errorf("%w: no worker has Spark %s or later, which Spark Connect needs: add it with --spark-home",
+			model.ErrInvalid, oldestSeries)
+	case release.Compare(version, oldestSeries) < 0:
+		return model.DriverSpec{}, fmt.Errorf("%w: Spark version %.64q: Spark Connect needs %s or later", model.ErrInvalid, version, oldestSeries)
+	}
+	env := map[string]string{}
+	if python := all["spark.pyspark.python"]; python != "" {
+		env["PYSPARK_PYTHON"] = python // the server ignores the property
+	}
+	return submit.Request{
+		MainClass: launch.Janino, Args: []string{serverFile, "ConnectServer", milliseconds(t.IdleTimeout), milliseconds(t.StartTimeout)},
+		Files: []model.File{{Name: serverFile, Mode: 0o600, Data: serverSource}}, Properties: all, Env: env, User: user,
+	}.Spec(site.Masters)
+}
+
+// checkProperties rejects the properties that would have no effect, or must not be stored.
+func checkProperties(props map[string]string) error {
+	reserved := []string{
+		"spark.master", "spark.remote", "spark.submit.deployMode", "spark.driver.host", "spark.driver.bindAddress",
+		"spark.connect.grpc.binding.address", "spark.connect.grpc.binding.port", "spark.connect.authenticate.token",
+	}
+	for _, name := range slices.Sorted(maps.Keys(props)) {
+		switch {
+		case !strings.HasPrefix(name, "spark."):
+			return fmt.Errorf("%w: property %.64q: the name must start with \"spark.\"", model.ErrInvalid, name)
+		case slices.Contains(reserved, name):
+			return fmt.Errorf("%w: property %s: Hearth decides how a Spark Connect server is reached; remove it", model.ErrInvalid, name)
+		case submit.IsCredential(name, props[name]):
+			return fmt.Errorf("%w: property %.64q: masters do not store this credential; remove it, or use ${env:NAME} for a password",
+				model.ErrInvalid, name)
+		}
+	}
+	return nil
+}
+
+// usualSeries returns the most common series on the workers that can run a server, or "".
+func usualSeries(workers release.Workers) string {
+	for _, series := range workers.MatchingSeries(map[string]string{model.SparkLabelAny: model.SparkLabelValue}) {
+		if release.Compare(series, oldestSeries) >= 0 {
+			return series
+		}
+	}
+	return ""
+}
+
+// queueOf returns the default queue or, if that is closed to the user, the first one that lists the user.
+func queueOf(user string, s model.Settings) string {
+	i := slices.IndexFunc(s.Queues, func(q model.Queue) bool { return slices.Contains(q.Users, user) })
+	if i < 0 || s.Queue(model.QueueDefault).Admits(user) {
+		return model.QueueDefault
+	}
+	return s.Queues[i].Name
+}

@@ -1,0 +1,71 @@
+package connect
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/release"
+	"github.com/hearthd/hearth/spark/submit"
+)
+
+// siteWith has one worker for each release.
+func siteWith(releases ...string) Site {
+	site := Site{Masters: []string{"m:7077"}}
+	for _, r := range releases {
+		site.Workers = append(site.Workers, map[string]string{model.SparkLabelAny: "true", "spark/" + r: "true", "spark/" + release.Series(r): "true"})
+	}
+	return site
+}
+
+func TestTemplate_UserOverridesOperator(t *testing.T) {
+	template := Template{Properties: map[string]string{"spark.driver.memory": "2g", "spark.executor.cores": "4"}}
+	spec, err := template.Spec("ann", map[string]string{"spark.driver.memory": "3g", "spark.pyspark.python": "/env/python"}, siteWith("4.0.1"))
+	if err != nil || spec.MemoryMiB != 3072 || spec.ExecutorProfile.Cores != 4 || !spec.Supervise ||
+		!slices.Contains(spec.Command.Env, "PYSPARK_PYTHON=/env/python") {
+		t.Errorf("got %d MiB, executors %+v, supervise %t, %q, error %v", spec.MemoryMiB, spec.ExecutorProfile, spec.Supervise, spec.Command.Env, err)
+	}
+}
+
+func TestTemplate_SelectsSpark(t *testing.T) {
+	site := siteWith("3.5.10", "3.5.10", "3.5.10", "4.0.1", "4.2.0", "4.2.0", "4.3.0")
+	for _, tc := range []struct {
+		operator string
+		own      map[string]string
+		want     string
+	}{{"", nil, "4.2"}, {"4.0", nil, "4.0"}, {"4.0", map[string]string{submit.VersionProperty: "4.3.0"}, "4.3.0"}} {
+		if spec, err := (Template{Version: tc.operator}).Spec("ann", tc.own, site); err != nil || spec.Require["spark/"+tc.want] == "" {
+			t.Errorf("%+v: got labels %v, error %v", tc, spec.Require, err)
+		}
+	}
+	if _, err := (Template{}).Spec("ann", nil, siteWith("3.5.10")); err == nil || !strings.Contains(err.Error(), "--spark-home") {
+		t.Errorf("with only Spark 3: got error %v, want the fix", err)
+	}
+}
+
+func TestTemplate_SelectsQueue(t *testing.T) {
+	site := siteWith("4.0.1")
+	site.Settings.Queues = []model.Queue{{Name: "default", Users: []string{"ann"}}, {Name: "open"}, {Name: "team", Users: []string{"ann", "bob"}}}
+	for user, want := range map[string]string{"ann": "default", "bob": "team", "eve": "default"} {
+		if spec, err := (Template{}).Spec(user, nil, site); err != nil || spec.Queue != want {
+			t.Errorf("%s: got queue %q, error %v, want %s", user, spec.Queue, err, want)
+		}
+	}
+}
+
+func TestTemplate_RejectsBadProperties(t *testing.T) {
+	for _, tc := range [][3]string{
+		{"executor.memory", "1g", "must start with"},
+		{"spark.master", "local", "remove it"},
+		{"spark.authenticate.secret", "x", "do not store"},
+		{"spark.driver.memory", "much", "a size such as"},
+		{submit.VersionProperty, "3.5", "4.0 or later"},
+	} {
+		err := Template{Properties: map[string]string{tc[0]: tc[1]}}.Validate()
+		if !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), tc[2]) {
+			t.Errorf("%s=%s: got error %v, want %q", tc[0], tc[1], err, tc[2])
+		}
+	}
+}

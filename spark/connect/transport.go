@@ -1,0 +1,116 @@
+package connect
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/model"
+)
+
+const (
+	dialTimeout = 10 * time.Second // a starting JVM is slow to shake hands
+	// maxServerConns bounds the sockets that a user's code could take. One carries all calls to Spark.
+	maxServerConns = 4
+)
+
+// errUnreachable means that a call was not sent, and can be sent again.
+var errUnreachable = errors.New("this master cannot connect to it")
+
+// dialerKey is the context key of the function that dials a call's server. Unlike the transport's own
+// context, it ends with the call, so that canceled calls leave no sockets behind.
+type dialerKey struct{}
+
+// serverToken derives the token that a server expects, like ConnectServer.java.
+func serverToken(secret model.Secret) string {
+	return fmt.Sprintf("%x", sha256.Sum256([]byte("spark-connect:"+secret.Reveal())))
+}
+
+// newTransport returns the pool of connections to servers, which close when running is done. Its dialer
+// adds TLS, because each server has its own key.
+func newTransport(running context.Context) *http.Transport {
+	t := &http.Transport{
+		Protocols: new(http.Protocols), HTTP2: http2Config(copyBytes), IdleConnTimeout: idleTimeout, DisableCompression: true,
+		MaxResponseHeaderBytes: 4 * maxHeaderBytes, MaxConnsPerHost: maxServerConns,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			dial, _ := ctx.Value(dialerKey{}).(func() (net.Conn, error))
+			conn, err := dial()
+			if err != nil {
+				return nil, fmt.Errorf("%w: %w", errUnreachable, err)
+			}
+			return boundConn{conn, context.AfterFunc(running, func() { _ = conn.Close() })}, nil
+		},
+	}
+	t.Protocols.SetUnencryptedHTTP2(true)
+	return t
+}
+
+// boundConn is a connection that also closes with a context.
+type boundConn struct {
+	net.Conn
+	unbind func() bool
+}
+
+func (c boundConn) Close() error {
+	c.unbind()
+	return c.Conn.Close()
+}
+
+func (p *Proxy) dial(ctx context.Context, s Server) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	conn, err := p.cfg.Dial(ctx, s.Addr)
+	if err != nil || p.cfg.TLS == nil {
+		return conn, err
+	}
+	cfg := tlsconf.ToDriver(s.Secret.Reveal())
+	cfg.NextProtos = []string{"h2"}
+	secure := tls.Client(conn, cfg)
+	if err := secure.HandshakeContext(ctx); err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return secure, nil
+}
+
+// roundTrip sends a call with the server's token in place of the user's.
+func (p *Proxy) roundTrip(call *http.Request, s Server) (*http.Response, error) {
+	out := call.Clone(context.WithValue(call.Context(), dialerKey{}, func() (net.Conn, error) { return p.dial(call.Context(), s) }))
+	// The pool's key is the attempt, because another user's process can take over its address.
+	out.URL.Scheme, out.URL.Host, out.Host = "http", model.DriverRefName(s.Attempt), s.Addr
+	out.RequestURI, out.Body = "", &reusableBody{ReadCloser: call.Body}
+	out.Header.Set("Authorization", "Bearer "+serverToken(s.Secret))
+	resp, err := p.transport.RoundTrip(out)
+	if err != nil && !errors.Is(err, errUnreachable) {
+		return nil, interrupted(out, err)
+	}
+	return resp, err
+}
+
+// reusableBody leaves an unread body open, because the transport also closes it after a failed dial.
+type reusableBody struct {
+	io.ReadCloser
+	read, closed atomic.Bool
+}
+
+func (b *reusableBody) Read(p []byte) (int, error) {
+	if b.read.Store(true); b.closed.Load() {
+		return 0, http.ErrBodyReadAfterClose
+	}
+	return b.ReadCloser.Read(p)
+}
+
+func (b *reusableBody) Close() error {
+	if b.closed.Store(true); b.read.Load() {
+		return b.ReadCloser.Close() // interrupts a Read
+	}
+	return nil
+}

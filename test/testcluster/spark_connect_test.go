@@ -1,0 +1,181 @@
+//go:build linux
+
+package testcluster_test
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparktest"
+	"github.com/hearthd/hearth/test/testcluster"
+)
+
+func withConnect(cfg *masterd.Config) {
+	c := &cfg.Spark.Connect
+	c.Port, c.Servers.StartTimeout, c.Servers.Version = masterd.SparkPort{Open: true, Number: 15002}, 10*time.Second, "4.0"
+	c.Servers.Properties = map[string]string{"spark.driver.memory": "64m", "spark.executor.memory": "64m"}
+}
+
+// connectClient makes Spark Connect calls.
+type connectClient struct {
+	t     *testing.T
+	c     *testcluster.Cluster
+	creds credentials.TransportCredentials
+}
+
+// call starts a call, and returns a function that waits for it and checks its status.
+func (cc connectClient) call(m *testcluster.Master, token string) func(codes.Code, string) {
+	conn, err := grpc.NewClient("passthrough:///"+m.SparkConnectAddr(),
+		grpc.WithContextDialer(cc.c.Net.Host("client").Dial), grpc.WithTransportCredentials(cc.creds))
+	if err != nil {
+		cc.t.Fatal(err)
+	}
+	ctx, done := context.Background(), make(chan error, 1)
+	if token != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+token)
+	}
+	go func() {
+		defer conn.Close()
+		done <- conn.Invoke(ctx, "/spark.connect.SparkConnectService/Config", &emptypb.Empty{}, &emptypb.Empty{})
+	}()
+	return func(code codes.Code, text string) {
+		cc.t.Helper()
+		if got := status.Convert(<-done); got.Code() != code || !strings.Contains(got.Message(), text) {
+			cc.t.Errorf("through %s: got %v, want %s with %q", m.Host, got, code, text)
+		}
+	}
+}
+
+// awaitConnectServer waits until the first attempt of an anonymous client's server runs.
+func awaitConnectServer(c *testcluster.Cluster) (id model.DriverID) {
+	c.Until("the server runs", 5*time.Second, func() error {
+		s, ok := c.View().ConnectServer(model.QualifiedName("spark-client", false))
+		if !ok {
+			return model.ErrNotFound
+		}
+		id = s.Driver
+		if e, ok := c.View().Executor(id.Ref(1)); !ok || e.State != model.ExecutorRunning {
+			return fmt.Errorf("its attempt is %+v", e)
+		}
+		return nil
+	})
+	return id
+}
+
+func TestSimSparkConnect_OneServerThroughAllMasters(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		leader, cc := sparkCluster(t, c, withConnect), connectClient{t, c, insecure.NewCredentials()}
+		var calls []func(codes.Code, string)
+		for _, m := range c.Masters() {
+			calls = append(calls, cc.call(m, ""))
+		}
+		id := awaitConnectServer(c)
+		driver, _ := c.View().Driver(id)
+		worker, _ := c.View().Worker(driver.Worker)
+		host := map[string]string{c.Addr("w1"): "w1", c.Addr("w2"): "w2"}[model.SparkHost(worker.Offer.GRPCAddr)]
+		listener, err := c.Net.Host(host).Listen(c.Addr(host) + ":4000")
+		if err != nil {
+			t.Fatal(err)
+		}
+		server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error { return s.SendMsg(&emptypb.Empty{}) }))
+		go server.Serve(listener)
+		defer server.Stop()
+		env := map[string]string{model.SparkDriverVar: id.Ref(1).String(), model.SparkConnectPortVar: "4000"}
+		d := startSparkDriver(t, c, sparktest.App{Name: "server", MaxCores: 1, Env: env}, c.Masters()...)
+		defer d.close()
+		for _, want := range calls {
+			want(codes.OK, "")
+		}
+		if n := c.View().CountActiveDrivers() + c.View().CountEndedDrivers(); n != 1 {
+			t.Errorf("got %d drivers, want 1", n)
+		}
+
+		// A running server needs no quorum.
+		standbys := c.Masters(leader)
+		c.KillMaster(leader)
+		c.KillMaster(standbys[0])
+		time.Sleep(3 * time.Second)
+		cc.call(standbys[1], "")(codes.OK, "")
+		c.RestartMaster(leader)
+		c.RestartMaster(standbys[0])
+		c.Settled(20 * time.Second)
+	})
+}
+
+func TestSimSparkConnect_ReportsFailureAndKill(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		leader, cc := sparkCluster(t, c, withConnect), connectClient{t, c, insecure.NewCredentials()}
+		want := cc.call(leader, "")
+		id := awaitConnectServer(c)
+		crashExecutor(t, c, id.Ref(1))
+		want(codes.FailedPrecondition, string(id)+" has stopped: attempt 1")
+
+		awaitDriver(c, id, model.DriverRunning, 2, 5*time.Second)
+		env := map[string]string{model.SparkDriverVar: id.Ref(2).String(), model.SparkConnectPortVar: "4000", "HEARTH_REQUIRE": "rack=none"}
+		d := startSparkDriver(t, c, sparktest.App{Name: "server", Env: env}, leader)
+		defer d.close()
+		cc.call(leader, "")(codes.FailedPrecondition, "rack=none")
+
+		want = cc.call(leader, "")
+		time.Sleep(time.Second)
+		if err := c.Client().KillDriver(t.Context(), id, "not today"); err != nil {
+			t.Fatal(err)
+		}
+		want(codes.FailedPrecondition, "not today")
+	})
+}
+
+func TestSimSparkConnect_NeedsSubmitterToken(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		cfg := secureSparkMasters(t, c, true, withSharedSecret, withConnect)
+		operator := connect(t, cfg)
+		defer operator.Close()
+		m, cc := c.Masters()[0], connectClient{t, c, credentials.NewTLS(&tls.Config{InsecureSkipVerify: true})}
+		ann, annsSecret := sparkUser(t, operator, api.CreateTokenRequest{Name: "ann", Role: model.RoleSubmitter})
+		viewer, _ := sparkUser(t, operator, api.CreateTokenRequest{Name: "vic", Role: model.RoleViewer})
+		cc.call(m, "")(codes.Unauthenticated, ";token=")
+		cc.call(m, "guess")(codes.Unauthenticated, "token")
+		cc.call(m, annsSecret)(codes.Unauthenticated, "token")
+		cc.call(m, viewer.Reveal())(codes.FailedPrecondition, "requires the role submitter")
+		if n := c.View().CountActiveDrivers(); n != 0 {
+			t.Fatalf("got %d drivers, want none", n)
+		}
+
+		cfg.Token = ann
+		asAnn := connect(t, cfg)
+		defer asAnn.Close()
+		resp, err := asAnn.StartConnectServer(t.Context(), api.StartConnectServerRequest{Restart: true, Properties: map[string]string{"spark.a": "private"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		why, err := asAnn.Why(t.Context(), string(resp.Driver))
+		if err != nil || why.Text == "" {
+			t.Fatalf("got %+v, error %v, want a reason", why, err)
+		}
+		cc.call(m, ann.Reveal())(codes.FailedPrecondition, string(resp.Driver)+" is not ready after 10s: "+why.Text)
+
+		cfg.Token = viewer
+		asViewer := connect(t, cfg)
+		defer asViewer.Close()
+		list, err := asViewer.ConnectServers(t.Context())
+		if err != nil || len(list.Servers) != 1 || list.Servers[0].Own || !slices.Equal(list.Servers[0].Properties, []string{api.Hidden}) {
+			t.Errorf("another user sees %+v, error %v", list.Servers, err)
+		}
+	})
+}
