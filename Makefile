@@ -445,7 +445,7 @@ e2e.upgrade: E2E = ./test/e2e/masters
 e2e.soak: E2E = ./test/e2e/system
 spark-test.all spark-test.short spark-compat: E2E = ./test/e2e/spark
 chaos: E2E = ./test/e2e/chaos
-bench.failover bench.spark bench.yarn: E2E = ./test/bench/compare
+bench.failover bench.spark bench.connect bench.yarn: E2E = ./test/bench/compare
 
 e2e: ## End-to-end: test with real processes; soak and vm need root (RUN=regexp, SOAK=5m)
 $(call suites,e2e,plain secure short soak upgrade package vm)
@@ -518,7 +518,7 @@ spark-test.short: build rig-tools install-spark $(TOOLS)/gotestsum
 	@HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(E2E_BINARY) \
 		$(call gotest,-tags e2e$(comma)spark -short $(call timeout,2h) $(call run,$(SPARK_SHORT)) $(E2E))
 
-# ONLY selects subtests, such as rpc, examples/wordcount or doctests/RDD.map for spark-compat, and job or
+# ONLY selects subtests, such as rpc, connect, examples/wordcount or doctests/RDD.map for spark-compat, and job or
 # recovery for the Spark benchmark.
 ONLY ?=
 
@@ -529,6 +529,7 @@ spark-compat: build install-spark ## End-to-end: compare a probe, Spark's exampl
 	@tools/install-spark.sh $(firstword $(SPARK_VERSIONS))
 	@HEARTH_E2E_STANDALONE=$(firstword $(SPARK_VERSIONS)) $(SPARK_TEST) -run '^TestStandalone_SameProbe$$/$(ONLY)'
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestStandalone_Same(Probe|Results)$$/$(ONLY)'
+	@$(if $(filter-out connect,$(ONLY)),,HEARTH_E2E_STANDALONE=$(SPARK_VERSION) $(SPARK_TEST) -run '^TestStandalone_SameConnectDoctests$$')
 
 CHAOS        ?= 30m
 CHAOS_SEED   ?=
@@ -550,7 +551,7 @@ BENCH       = ./test/bench/hearth-bench $(@:bench.%=%) --dir $(BENCH_DIR) --poli
 pairs       = $(or $(PAIRS),9)
 
 bench: ## End-to-end: run Go benchmarks (RUN=regexp) or those of docs/performance.md (PAIRS=n)
-$(call suites,bench,go failover place run array scale spark yarn)
+$(call suites,bench,go failover place run array scale spark connect yarn)
 
 bench.go: $(TOOLS)/benchstat
 	$(GO) test -run '^$$' -bench '$(or $(value RUN),.)' -benchmem -count $(or $(COUNT),6) $(PACKAGES) | tee $(CACHE)/bench.txt
@@ -581,6 +582,9 @@ bench.scale: build
 bench.spark: build netns-tools install-spark # needs root
 	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) HEARTH_BENCH_ROWS=$(SPARK_ROWS) \
 		$(SPARK_TEST) -run '^TestStandalone_Benchmark$$/$(ONLY)'
+
+bench.connect: build rig-tools install-spark # needs root
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) $(SPARK_TEST) -run '^TestConnect_Benchmark$$/$(ONLY)'
 
 bench.yarn: build install-spark
 	@$(call need,mvn,maven)

@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -33,6 +34,8 @@ type NetnsMasters struct {
 	Dir     string
 	access  Access // for CLI commands
 	Masters []*NetnsHost
+	// MasterFlags are extra flags for the masters that start from now on.
+	MasterFlags []string
 }
 
 // NetnsHost is one daemon and its namespace.
@@ -127,10 +130,10 @@ func (i *NetnsMasters) start(t *testing.T, m *NetnsHost) {
 			join = append(join, other.Addr+":7072")
 		}
 	}
-	m.Launch(t, nil, append([]string{
+	m.Launch(t, nil, slices.Concat([]string{
 		"master", "--data-dir", strings.TrimSuffix(m.Log, ".log"), "--bind", m.Addr,
 		"--bootstrap-expect", "3", "--join", strings.Join(join, ","),
-	}, i.security(t, m)...)...)
+	}, i.security(t, m), i.MasterFlags)...)
 }
 
 // Launch starts a daemon on the host, with extra environment variables. It appends to m.log.

@@ -30,7 +30,7 @@ func NewReservation(t testing.TB) *Reservation {
 // Keep reserves the ports of a stopped daemon.
 func (r *Reservation) Keep(t testing.TB, n *Node) {
 	t.Helper()
-	for _, addr := range []string{n.GRPC, n.Raft, n.Serf, n.HTTP, n.Spark, n.SparkREST} {
+	for _, addr := range []string{n.GRPC, n.Raft, n.Serf, n.HTTP, n.Spark, n.SparkREST, n.SparkConnect} {
 		if addr != "" {
 			r.Hold(t, addr)
 		}

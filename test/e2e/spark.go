@@ -286,6 +286,14 @@ func (s SparkInstall) StartDriver(t testing.TB, url string, conf SparkConf, args
 // StartIdleDriver is StartDriver without a SparkContext.
 func (s SparkInstall) StartIdleDriver(t testing.TB, conf SparkConf, args ...string) *SparkDriver {
 	t.Helper()
+	return s.startSnippets(t, func(script ...string) *SparkProcess {
+		return s.Start(t, conf, "spark-submit", append(args, script...)...)
+	})
+}
+
+// startSnippets calls start with driver.py and its argument, and waits until that script connects.
+func (s SparkInstall) startSnippets(t testing.TB, start func(script ...string) *SparkProcess) *SparkDriver {
+	t.Helper()
 	// t.TempDir can exceed the length limit of socket paths.
 	dir, err := os.MkdirTemp(s.Shared, "hearth-spark-")
 	if err != nil {
@@ -302,10 +310,10 @@ func (s SparkInstall) StartIdleDriver(t testing.TB, conf SparkConf, args ...stri
 		RunTool(t, "", "chmod", "-R", "a+rwx", dir)
 	}
 	script := CopyInto(t, s.TempDir(t), SparkTestdata(t, "driver.py"))
-	d := &SparkDriver{SparkProcess: s.Start(t, conf, "spark-submit", append(args, script, addr.Name)...), install: s}
+	d := &SparkDriver{SparkProcess: start(script, addr.Name), install: s}
 	Eventually(t, SparkWithin, "the driver starts", func() string {
 		if !d.Running() {
-			t.Fatalf("spark-submit exited with code %d", d.Cmd.ProcessState.ExitCode())
+			t.Fatalf("the driver exited with code %d", d.Cmd.ProcessState.ExitCode())
 		}
 		listener.SetDeadline(time.Now().Add(time.Second))
 		if d.conn, err = listener.Accept(); err != nil {

@@ -198,13 +198,17 @@ func (c *sparkCluster) measureJob(t *testing.T, rows int) map[string]float64 {
 	d.Eval(t, fmt.Sprintf(`sql().range(0, %d, 1, 8).selectExpr("hash(id) AS k").distinct().count()`, rows))
 	sample[metricJob] = float64(time.Since(began).Milliseconds())
 	d.Eval(t, "sc.stop()")
+	awaitNoExecutors(t, c.SparkHosts)
+	return sample
+}
+
+func awaitNoExecutors(t *testing.T, h *e2e.SparkHosts) {
 	e2e.Eventually(t, e2e.SparkWithin, "no executor is left", func() string {
-		if pids, _ := c.Executors(t); len(pids) > 0 {
+		if pids, _ := h.Executors(t); len(pids) > 0 {
 			return fmt.Sprint(pids)
 		}
 		return ""
 	})
-	return sample
 }
 
 // measureRecovery powers off a worker and then kills the leader.

@@ -39,6 +39,7 @@ var sparkTopics = []sparkTopic{
 	{"Failures", "executor, worker and driver failures", false},
 	{"UI", "web UI, reverse proxy, monitoring", false},
 	{"Security", "SASL, AES, TLS, tokens", false},
+	{"Connect", "Spark Connect: start, failure, idle stop", true},
 	{"Tools", "spark-shell, Connect, streaming, Airflow, History Server", false},
 	{"Deployment", "three hosts: the cases below, install guide, streaming", false},
 }

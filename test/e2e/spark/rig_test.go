@@ -135,7 +135,8 @@ func (r *rig) issueCertificates(t *testing.T) {
 	t.Helper()
 	script := "cd " + r.shared + "; hearth ca init ca --cluster rig\n"
 	for _, h := range r.hosts {
-		script += fmt.Sprintf("for role in master worker; do hearth ca issue --role $role --name %s-$role --san %s; done\n", h.name, h.public)
+		script += fmt.Sprintf("hearth ca issue --role master --name %s-master --san %s --san %s\n"+
+			"hearth ca issue --role worker --name %[1]s-worker --san %[2]s\n", h.name, h.public, mastersName)
 	}
 	r.client.shell(t, "root", script+fmt.Sprintf(`for user in %s %s; do
 		hearth ca issue --role client --name $user-cert --out /home/$user/tls

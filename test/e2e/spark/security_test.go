@@ -104,7 +104,8 @@ func TestSparkSecurity_SecuredCluster(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		t.Setenv(e2e.SecureVariable, "1")
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
-		if m := c.Masters[0]; m.Spark != "" || m.SparkREST != "" {
+		c.Masters[0].Spark = "" // restart it without the port and the secret that the demo gave it
+		if m := c.RestartWith(t, c.Masters[0]); m.Spark != "" || m.SparkREST != "" {
 			t.Fatalf("Spark RPC listens on %q and REST on %q, want both closed", m.Spark, m.SparkREST)
 		}
 		requireSparkSecret(t, c)

@@ -5,6 +5,7 @@ string, and it responds with the value of the last expression. Snippets share th
 """
 
 import ast
+import contextlib
 import json
 import os
 import socket
@@ -12,8 +13,10 @@ import sys
 import time
 import traceback
 
-from pyspark import SparkConf, SparkContext
 from pyspark.sql import SparkSession
+
+with contextlib.suppress(ImportError):  # pyspark-client has neither
+    from pyspark import SparkConf, SparkContext
 
 sc = None
 

@@ -1,0 +1,207 @@
+//go:build e2e && spark
+
+package spark
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/spark/sparkconf"
+	"github.com/hearthd/hearth/test/e2e"
+)
+
+// mastersName resolves to all masters on the client host.
+const mastersName = "masters.example.org"
+
+// newConnectRig turns Spark Connect on as its guide says. Ann and Bob have a token and the CA in their homes.
+func newConnectRig(t *testing.T, s e2e.SparkInstall, conf e2e.SparkConf) *rig {
+	t.Helper()
+	r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}})
+	block := e2e.DocBlocks(t, e2e.RepoPath("docs/spark-connect.md"), "## Turn it on", "hcl")[0]
+	names := e2e.ReadText(t, r.client.path("/etc/hosts"))
+	for _, h := range r.hosts {
+		const file = "/etc/hearth/master.hcl"
+		h.write(t, file, strings.Replace(e2e.ReadText(t, h.path(file)), "spark {\n", strings.TrimRight(block, "}\n")+"\n", 1))
+		h.write(t, "/etc/hearth/connect.conf", string(sparkconf.Encode(conf)))
+		h.stopMaster(t)
+		h.startMaster(t)
+		r.awaitHealthy(t)
+		names += h.Addr + " " + mastersName + "\n"
+	}
+	r.client.write(t, "/etc/hosts", names)
+	r.client.shell(t, "root", "useradd -m -U -K HOME_MODE=0700 "+bob)
+	for _, user := range []string{ann, bob} {
+		r.operate(t, "token", "create", "--role", "submitter", "--name", user, "--out", user)
+		r.client.shell(t, "root", fmt.Sprintf("cd /home; install -m 600 -o %s admin/%[1]s %[1]s/token; install -m 644 admin/tls/ca.pem %[1]s", user))
+		r.client.shell(t, user, "hearth login --ca-file ca.pem --token-file token --masters "+addrs(r.hosts, "7070"))
+	}
+	return r
+}
+
+func (r *rig) connectClient(t *testing.T, user, options string) *e2e.SparkDriver {
+	t.Helper()
+	s, token := r.spark(), e2e.ReadToken(t, r.client.path("/home/"+user+"/token")).Reveal()
+	s.Wrapper = append(r.client.as(user), "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH=ca.pem")
+	return s.StartConnectClient(t, "sc://"+mastersName+":15002/;token="+token+options)
+}
+
+// carrier returns the master through which all clients are connected.
+func (r *rig) carrier(t *testing.T) (only *rigHost) {
+	t.Helper()
+	r.await(t, "both clients use one master", func() string {
+		sockets := r.client.shell(t, "root", "ss -Htn state established dport = 15002")
+		for _, only = range r.hosts {
+			if len(regexp.MustCompile(regexp.QuoteMeta(only.Addr)+`\]?:15002`).FindAllString(sockets, -1)) == 2 {
+				return ""
+			}
+		}
+		return "connections: " + sockets
+	})
+	return only
+}
+
+// gatedQuery sums 0 and 1 in two tasks. Each records its UID in a new file and waits for the file "open".
+const gatedQuery = `def wait(n, gate=%q):
+    open(f"{gate}/task.{os.getuid()}.{time.time_ns()}", "w").close()
+    while not os.path.exists(gate + "/open"): time.sleep(0.1)
+    return n
+from pyspark.sql.functions import udf
+sum(row[0] for row in spark.range(0, 2, 1, 2).select(udf(wait, "long", useArrow=False)("id")).collect())`
+
+func awaitTasks(t *testing.T, gate string, want int) (files []string) {
+	t.Helper()
+	e2e.Eventually(t, e2e.SparkWithin, fmt.Sprintf("%d tasks have started", want), func() string {
+		if files, _ = filepath.Glob(gate + "/task.*"); len(files) < want {
+			return fmt.Sprint(files)
+		}
+		return ""
+	})
+	return files
+}
+
+func openGate(t *testing.T, gate string, clients ...*e2e.SparkDriver) {
+	t.Helper()
+	if err := os.WriteFile(gate+"/open", nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range clients {
+		if got, traceback := c.Receive(t); got != "1" {
+			t.Fatalf("got %s, want 1\n%s", got, e2e.Clip(traceback))
+		}
+	}
+}
+
+// All work runs on host3, whose four cores hold two servers and two executors. The other two hosts fail.
+func TestSparkDeployment_ConnectTwoUsers(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		conf := quickServers(t)
+		conf["spark.cores.max"], conf["spark.task.maxFailures"] = "2", "1"
+		r := newConnectRig(t, s, conf)
+		r.operate(t, "settings", "set", "policy=fair", "preempt_after=1s", "preempt_grace=1s")
+		r.operate(t, "drain", "host1", "host2")
+		// Bob has the client's default keepalive.
+		a, b := r.connectClient(t, ann, ";grpc_keepalive_time_ms=10000;grpc_keepalive_timeout_ms=5000"), r.connectClient(t, bob, "")
+
+		gate := r.tempDir(t)
+		a.Send(t, fmt.Sprintf(gatedQuery, gate))
+		awaitTasks(t, gate, 2)
+		b.Send(t, fmt.Sprintf(gatedQuery, gate))
+		tasks := awaitTasks(t, gate, 3) // needs one of Ann's executors
+		if uid := func(i int) string { return strings.Split(filepath.Base(tasks[i]), ".")[1] }; uid(0) == uid(2) {
+			t.Errorf("both users' tasks have one UID: %q", tasks)
+		}
+		wantOneExecutorEach(t, r)
+
+		first := r.carrier(t)
+		if r.leader(t) != first {
+			r.operate(t, "operator", "raft", "transfer", first.name)
+		}
+		first.master.Kill()
+		second := r.carrier(t)
+		first.startMaster(t)
+		openGate(t, gate, a, b)
+		if got := awaitTasks(t, gate, 0); len(got) != 5 {
+			t.Errorf("got tasks %q, want four and the preempted one", got)
+		}
+
+		a.Eval(t, `spark.range(1).createTempView("a"); spark.range(1).createGlobalTempView("ga")`)
+		b.Eval(t, `spark.range(1).createTempView("b"); spark.range(1).createGlobalTempView("gb")`)
+		gate = r.tempDir(t)
+		a.Send(t, fmt.Sprintf(gatedQuery, gate))
+		b.Send(t, fmt.Sprintf(gatedQuery, gate))
+		awaitTasks(t, gate, 2)
+		second.PowerOff(t)
+		openGate(t, gate, a, b)
+		if got := awaitTasks(t, gate, 0); len(got) != 4 {
+			t.Errorf("got tasks %q, want four", got)
+		}
+		const views = `sorted(row.viewName for row in spark.sql("SHOW VIEWS IN global_temp").collect())`
+		a.Want(t, views, `["a","ga"]`)
+		b.Want(t, views, `["b","gb"]`)
+		wantOnlyProxy(t, r, a)
+	})
+}
+
+func wantOneExecutorEach(t *testing.T, r *rig) {
+	t.Helper()
+	cores := map[string]int{}
+	for _, app := range r.apps(t) {
+		cores[app.User] += app.Cores
+	}
+	if len(cores) != 2 || cores[ann] != 1 || cores[bob] != 1 {
+		t.Errorf("got executor cores %v, want one each for ann and bob", cores)
+	}
+}
+
+// wantOnlyProxy calls a user's server directly from its own host, on both of its listeners.
+func wantOnlyProxy(t *testing.T, r *rig, owner *e2e.SparkDriver) {
+	t.Helper()
+	var port string
+	owner.Decode(t, `spark.conf.get("spark.executorEnv.HEARTH_SPARK_CONNECT_PORT")`, &port)
+	h := r.hosts[2]
+	urls := []string{"https://" + h.Addr + ":" + port}
+	for _, m := range regexp.MustCompile(`127\.0\.0\.1\]?:(\d+) .*"java"`).FindAllStringSubmatch(h.shell(t, "root", "ss -Hltnp"), -1) {
+		urls = append(urls, "http://127.0.0.1:"+m[1])
+	}
+	refused := 0
+	for _, url := range urls {
+		headers := h.shell(t, "root", "curl -sik -m 5 --http2-prior-knowledge -H content-type:application/grpc -H 'authorization: Bearer "+
+			r.submitterToken(t)+"' -d '' "+url+"/spark.connect.SparkConnectService/Config || true")
+		if strings.Contains(headers, "grpc-status: 16") {
+			refused++
+		}
+	}
+	if refused != 3 {
+		t.Errorf("%d of %q refused the user's own token, want the masters' listener and both users' loopback listeners", refused, urls)
+	}
+}
+
+func TestSparkTools_Jupyter(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		env, page := e2e.PythonEnv(t, "jupyter"), e2e.RepoPath("docs/integrations/jupyter.md")
+		r := newConnectRig(t, s, quickServers(t))
+		run := func(script string) string {
+			return e2e.StartLogged(t, "jupyter", nil, append(r.client.as(bob), "bash", "-euc", "PATH="+env+"/bin:$PATH\n"+script)...).Succeed(t)
+		}
+		run(e2e.DocBlocks(t, page, "## Add a kernel", "sh")[0] + "\ntouch report.ipynb")
+		r.client.write(t, "/home/bob/report.ipynb", fmt.Sprintf(`{"nbformat": 4, "nbformat_minor": 4, "metadata": {}, "cells": [
+			{"cell_type": "code", "metadata": {}, "outputs": [], "execution_count": null, "source": %q}]}`,
+			e2e.DocBlocks(t, page, "## Run a notebook", "python")[0]))
+		run(e2e.DocBlocks(t, page, "## Run a notebook", "sh")[0])
+		if got := e2e.ReadText(t, r.client.path("/home/bob/report.ipynb")); !strings.Contains(got, "<td>166833</td>") {
+			t.Errorf("the notebook has no table of sums:\n%s", got)
+		}
+
+		r.operate(t, "queues", "set", "research")
+		run(e2e.DocBlocks(t, e2e.RepoPath("docs/spark-connect.md"), "## Manage your server", "sh")[0])
+		var list api.ConnectServersView
+		if r.operate(t, "spark", "connect", "list", "-o", "json").Decode(t, &list); len(list.Servers) != 1 || len(list.Servers[0].Properties) != 3 {
+			t.Errorf("got %+v, want Bob's three saved properties", list.Servers)
+		}
+	})
+}

@@ -1,0 +1,187 @@
+//go:build e2e && spark
+
+package spark
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
+	"github.com/hearthd/hearth/test/e2e"
+)
+
+const smallQuery, smallResult = `spark.range(1000).selectExpr("sum(id)").first()[0]`, "499500"
+
+// forEachConnect is forEachSpark for the releases that include a Connect server.
+func forEachConnect(t *testing.T, test func(*testing.T, e2e.SparkInstall)) {
+	t.Helper()
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		if strings.HasPrefix(s.Version, "3.") {
+			t.Skip("Spark Connect needs Spark 4")
+		}
+		test(t, s)
+	})
+}
+
+// quickServers returns the properties of servers that start quickly and can run Python functions.
+func quickServers(t *testing.T) e2e.SparkConf {
+	t.Helper()
+	return e2e.SparkConf{
+		"spark.pyspark.python": e2e.ConnectPython(t), "spark.ui.enabled": "false", "spark.cores.max": "1",
+		"spark.driver.defaultJavaOptions": e2e.QuickJVM, "spark.executor.defaultJavaOptions": e2e.QuickJVM,
+	}
+}
+
+// newConnectCluster starts one master with the given default properties and flags, and returns its URL.
+func newConnectCluster(t *testing.T, s e2e.SparkInstall, conf e2e.SparkConf, flags ...string) (*e2e.Cluster, string) {
+	t.Helper()
+	c, file := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s), filepath.Join(t.TempDir(), "connect.conf")
+	if err := os.WriteFile(file, sparkconf.Encode(conf), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, port, _ := strings.Cut(c.Masters[0].SparkConnect, ":")
+	m := c.RestartWith(t, c.Masters[0], append(flags, "--spark-connect-port", port, "--spark-connect-properties-file", file)...)
+	c.AwaitWorker(t, c.Workers[0], model.WorkerAlive)
+	return c, "sc://" + m.SparkConnect
+}
+
+func wantTraceback(t *testing.T, d *e2e.SparkDriver, code, text string) {
+	t.Helper()
+	d.Send(t, code)
+	if value, traceback := d.Receive(t); !strings.Contains(traceback, text) {
+		t.Fatalf("%s: got %s, want an error with %q\n%s", code, value, text, e2e.StackFrames.ReplaceAllString(traceback, ""))
+	}
+}
+
+// awaitIdleStop waits until the only server, which must be Ann's, has exited cleanly after last has run.
+func awaitIdleStop(t *testing.T, c *e2e.Cluster, last func()) {
+	t.Helper()
+	list, err := c.Client.ConnectServers(t.Context())
+	if err != nil || len(list.Servers) != 1 || list.Servers[0].User != ann {
+		t.Fatalf("got servers %+v, error %v, want one of ann", list.Servers, err)
+	}
+	app := c.Driver(t, string(list.Servers[0].Driver)).Apps[0]
+	last()
+	c.WantEnded(t, app, model.AppFinished)
+}
+
+func TestSparkConnect_StopsOnlyWhenIdle(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		c, url := newConnectCluster(t, s, quickServers(t), "--spark-connect-idle-timeout", "5s")
+		client, gate := s.StartConnectClient(t, url+"/;user_id=ann"), t.TempDir()
+		client.Send(t, fmt.Sprintf(gatedQuery, gate))
+		awaitTasks(t, gate, 1)
+		awaitIdleStop(t, c, func() {
+			// Without a master, the query has no call for longer than the timeout.
+			m := c.Masters[0]
+			m.Proc.Kill9(t)
+			e2e.NewReservation(t).Keep(t, m)
+			<-time.After(7 * time.Second)
+			c.AwaitReady(t, c.LaunchOnSamePorts(t, m))
+			openGate(t, gate, client)
+		})
+
+		wantTraceback(t, client, smallQuery, "call getOrCreate()")
+		if list, err := c.Client.ConnectServers(t.Context()); err != nil || len(list.Servers) != 0 {
+			t.Errorf("an old session started %+v, error %v", list.Servers, err)
+		}
+		client.Want(t, "spark = SparkSession.builder.remote(url).getOrCreate(); spark.version", strconv.Quote(s.Version))
+	})
+}
+
+func TestSparkConnect_StreamingKeepsServerAndSession(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		conf := quickServers(t)
+		conf["spark.connect.session.manager.defaultSessionTimeout"], conf["spark.connect.session.manager.maintenanceInterval"] = "45s", "1s"
+		c, url := newConnectCluster(t, s, conf, "--spark-connect-idle-timeout", "15s")
+		client := s.StartConnectClient(t, url+"/;user_id=ann")
+		// The function connects to Spark's own listener.
+		client.Want(t, fmt.Sprintf(`seen = %q
+rows = spark.readStream.format("rate").option("numPartitions", 1).load()
+query = rows.writeStream.foreachBatch(lambda batch, _: open(seen, "w").write(str(batch.count()))).trigger(processingTime="1000 days").start()
+while query.isActive and not query.lastProgress: time.sleep(0.1)
+time.sleep(50)
+query.isActive, open(seen).read().isdigit()`, filepath.Join(t.TempDir(), "seen")), "[true,true]")
+		awaitIdleStop(t, c, func() { client.Eval(t, "query.stop()") })
+	})
+}
+
+func TestSparkConnect_RestartEndsSessions(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		me, err := user.Current()
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, url := newConnectCluster(t, s, quickServers(t))
+		s.Env = []string{"USER=" + me.Username}
+		client := s.StartConnectClient(t, url)
+		client.Want(t, `spark.conf.get("spark.a", "unset")`, `"unset"`)
+		c.Run(t, "spark", "connect", "restart", "-c", "spark.a=1").WantCode(t, 0)
+		wantTraceback(t, client, smallQuery, "SESSION_CHANGED")
+		client.Want(t, `spark = SparkSession.builder.remote(url).getOrCreate(); spark.conf.get("spark.a")`, `"1"`)
+		client.Want(t, smallQuery, smallResult)
+	})
+}
+
+func TestSparkConnect_ReportsFailedStart(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		conf := quickServers(t)
+		conf["spark.serializer"] = "org.example.Missing"
+		_, url := newConnectCluster(t, s, conf)
+		wantTraceback(t, s.StartConnectClient(t, url), `spark.version`, "org.example.Missing")
+	})
+}
+
+// The doctests expect the parallelism of local[4].
+func TestStandalone_SameConnectDoctests(t *testing.T) {
+	s, conf := e2e.StandaloneInstall(t), quickServers(t)
+	conf["spark.cores.max"], conf["spark.executor.cores"], conf["spark.default.parallelism"] = "3", "3", "4"
+	conf["spark.sql.shuffle.partitions"], conf["spark.executor.memory"] = "200", "1g"
+	s.Env = []string{"PYSPARK_PYTHON=" + e2e.ConnectPython(t)}
+	type outcome struct{ Failed, Attempted int }
+	run := func(url string) (outcomes map[string]outcome) {
+		out := filepath.Join(t.TempDir(), "out.json")
+		p := e2e.StartLogged(t, "doctests", nil, e2e.ConnectPython(t), e2e.SparkTestdata(t, "connect_doctests.py"), url, out)
+		e2e.Eventually(t, 20*time.Minute, "the doctests finish", func() string {
+			if p.Running() {
+				return "they are running"
+			}
+			return ""
+		})
+		p.Succeed(t)
+		if err := json.Unmarshal([]byte(e2e.ReadText(t, out)), &outcomes); err != nil {
+			t.Fatal(err)
+		}
+		return outcomes
+	}
+	c, url := newConnectCluster(t, s, conf)
+	proxied := run(url)
+	if err := c.Client.KillDrivers(t.Context(), ""); err != nil {
+		t.Fatal(err)
+	}
+	direct := run(s.StartConnectServer(t, e2e.SparkURL(c.Masters...), conf))
+	if diff := cmp.Diff(direct, proxied); diff != "" {
+		t.Errorf("outcomes (-direct +proxied):\n%s", diff)
+	}
+	var total outcome
+	for name, o := range direct {
+		total.Failed, total.Attempted = total.Failed+o.Failed, total.Attempted+o.Attempted
+		if o.Failed > 0 {
+			t.Logf("fails on Spark's own server: %s", name)
+		}
+	}
+	t.Logf("%d doctests: %+v", len(direct), total)
+	if total.Attempted < 300 || total.Failed*20 > total.Attempted {
+		t.Error("too few examples pass for the comparison to mean anything")
+	}
+}

@@ -1,0 +1,34 @@
+//go:build e2e && spark
+
+package e2e
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+)
+
+// ConnectPython returns a Python that has the released pyspark-client.
+func ConnectPython(t testing.TB) string {
+	t.Helper()
+	return PythonEnv(t, "connect") + "/bin/python"
+}
+
+// StartConnectClient runs snippets in ConnectPython, with the session spark for an sc:// URL. The first
+// request is up to the caller.
+func (s SparkInstall) StartConnectClient(t testing.TB, url string) *SparkDriver {
+	t.Helper()
+	d := s.startSnippets(t, func(script ...string) *SparkProcess {
+		return StartLogged(t, "Connect client", s.Env, slices.Concat(s.Wrapper, []string{ConnectPython(t)}, script)...)
+	})
+	d.Eval(t, fmt.Sprintf("url = %q; spark = SparkSession.builder.remote(url).getOrCreate()", url))
+	return d
+}
+
+// StartConnectServer starts Spark's own Connect server in client mode, and returns its sc:// URL.
+func (s SparkInstall) StartConnectServer(t testing.TB, master string, conf SparkConf) string {
+	t.Helper()
+	server := s.Start(t, conf, "spark-submit", "--master", master, "--class", "org.apache.spark.sql.connect.service.SparkConnectServer",
+		"-c", "spark.connect.grpc.binding.address="+s.Host, "-c", "spark.connect.grpc.binding.port=0")
+	return "sc://" + s.Host + ":" + server.AwaitLog(t, `Spark Connect server started at: \S+:(\d+)\n`)[1]
+}
