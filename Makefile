@@ -169,6 +169,7 @@ package: $(TOOLS)/nfpm ## Build: build archives, deb, rpm and OCI images in dist
 		echo "build for $$arch"; \
 		CGO_ENABLED=0 GOOS=linux GOARCH=$$arch $(GO) build -trimpath -buildvcs=true -ldflags '-s -w' -o $(CACHE)/package/hearth-$$arch ./cmd/hearth; \
 	done
+	@GO=$(GO) deploy/package/licenses.sh >$(CACHE)/package/THIRD-PARTY-LICENSES
 	@$(GO) build -o $(CACHE)/package/dist ./cmd/internal/dist
 	@version="$$($(GO) version -m $(CACHE)/package/hearth-$(firstword $(PACKAGES_FOR)) | awk '$$1 == "mod" { print $$3 }')"; \
 	version="$${version#v}"; \
@@ -179,7 +180,8 @@ package: $(TOOLS)/nfpm ## Build: build archives, deb, rpm and OCI images in dist
 			VERSION="$$version" ARCH=$$arch BINARY=$(CACHE)/package/hearth-$$arch GENERATED=$(CACHE)/package \
 				$(TOOLS)/nfpm package --config deploy/package/nfpm.yaml --packager $$kind --target $(PACKAGE_DIR)/; \
 		done; \
-		$(CACHE)/package/dist image -version "$$version" -arch $$arch -binary $(CACHE)/package/hearth-$$arch $(PACKAGE_DIR)/image-$$arch; \
+		$(CACHE)/package/dist image -version "$$version" -arch $$arch -binary $(CACHE)/package/hearth-$$arch \
+			-licenses $(CACHE)/package/THIRD-PARTY-LICENSES $(PACKAGE_DIR)/image-$$arch; \
 		mv $(PACKAGE_DIR)/image-$$arch/image.tar "$(PACKAGE_DIR)/hearth_$${version//+/-}_$$arch.oci.tar"; \
 	done
 	@$(CACHE)/package/dist sums $(PACKAGE_DIR)

@@ -76,8 +76,9 @@ contents:
   - src: LICENSE
     dst: /usr/share/doc/hearth/copyright
     file_info: { mode: 0644 }
-  - src: web/static/uplot.LICENSE.txt
-    dst: /usr/share/doc/hearth/copyright.uplot
+  - src: ${GENERATED}/THIRD-PARTY-LICENSES
+    dst: /usr/share/doc/hearth/THIRD-PARTY-LICENSES
+    expand: true
     file_info: { mode: 0644 }
   - src: deploy/README.md
     dst: /usr/share/doc/hearth/README.md

@@ -29,10 +29,11 @@ const (
 
 // image holds the inputs of an image build.
 type image struct {
-	version string
-	arch    string
-	binary  string
-	at      time.Time
+	version  string
+	arch     string
+	binary   string
+	licenses string // path of the third-party licenses
+	at       time.Time
 }
 
 // ports returns the default ports from package config.
@@ -43,7 +44,7 @@ func ports() []string {
 // writeImage writes image.tar, an OCI image layout, to dir. It also writes rootfs.tar and a
 // Dockerfile for building the same image offline with other tools.
 func writeImage(dir string, im image) error {
-	if im.version == "" || im.arch == "" || im.binary == "" {
+	if im.version == "" || im.arch == "" || im.binary == "" || im.licenses == "" {
 		return errUsage
 	}
 	root, err := im.root()
@@ -62,14 +63,19 @@ func writeImage(dir string, im image) error {
 	return nil
 }
 
-// root builds the only layer: the binary, a user and a data directory.
+// root builds the only layer: the binary, its licenses, a user and a data directory.
 func (im image) root() ([]byte, error) {
 	binary, err := os.ReadFile(filepath.Clean(im.binary))
 	if err != nil {
 		return nil, fmt.Errorf("read binary: %w", err)
 	}
+	licenses, err := os.ReadFile(filepath.Clean(im.licenses))
+	if err != nil {
+		return nil, fmt.Errorf("read licenses: %w", err)
+	}
 	id := strconv.Itoa(imageUID)
 	t := newArchive(im.at)
+	t.file("THIRD-PARTY-LICENSES", 0o644, licenses)
 	t.dir("etc/", 0o755, 0)
 	t.file("etc/group", 0o644, []byte("root:x:0:\n"+imageUser+":x:"+id+":\n"))
 	t.file("etc/passwd", 0o644, []byte("root:x:0:0:root:/:/nologin\n"+imageUser+":x:"+id+":"+id+":Hearth:"+imageHome+":/nologin\n"))

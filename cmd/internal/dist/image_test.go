@@ -56,7 +56,7 @@ func buildImage(t *testing.T, at time.Time) map[string][]byte {
 		t.Fatal(err)
 	}
 	out := filepath.Join(dir, "out")
-	if err := writeImage(out, image{version: "1.2.3", arch: "arm64", binary: binary, at: at}); err != nil {
+	if err := writeImage(out, image{version: "1.2.3", arch: "arm64", binary: binary, licenses: binary, at: at}); err != nil {
 		t.Fatal(err)
 	}
 	files := map[string][]byte{}
@@ -90,7 +90,8 @@ func TestImage_RootFS(t *testing.T) {
 	entries, files := untar(t, out["rootfs.tar"])
 	want := map[string]entry{
 		"etc/": {0o755, 0, at.Unix()}, "etc/group": {0o644, 0, at.Unix()}, "etc/passwd": {0o644, 0, at.Unix()},
-		"tmp/": {0o1777, 0, at.Unix()}, "usr/": {0o755, 0, at.Unix()}, "usr/bin/": {0o755, 0, at.Unix()},
+		"THIRD-PARTY-LICENSES": {0o644, 0, at.Unix()},
+		"tmp/":                 {0o1777, 0, at.Unix()}, "usr/": {0o755, 0, at.Unix()}, "usr/bin/": {0o755, 0, at.Unix()},
 		"usr/bin/hearth": {0o755, 0, at.Unix()}, "var/": {0o755, 0, at.Unix()}, "var/lib/": {0o755, 0, at.Unix()},
 		"var/lib/hearth/": {0o700, imageUID, at.Unix()},
 	}

@@ -26,7 +26,8 @@ func main() {
 	}
 }
 
-var errUsage = errors.New("usage: dist manual -version V -configuration FILE DIR | dist image -version V -arch A -binary FILE DIR | dist sums DIR")
+var errUsage = errors.New("usage: dist manual -version V -configuration FILE DIR | " +
+	"dist image -version V -arch A -binary FILE -licenses FILE DIR | dist sums DIR")
 
 // run executes one subcommand.
 func run(args []string, getenv func(string) string, stderr io.Writer) error {
@@ -37,6 +38,7 @@ func run(args []string, getenv func(string) string, stderr io.Writer) error {
 	fs.SetOutput(stderr)
 	version := fs.String("version", "", "version to stamp")
 	arch := fs.String("arch", "", "GOARCH of the binary")
+	licenses := fs.String("licenses", "", "path of the third-party licenses")
 	binary := fs.String("binary", "", "path of the hearth binary")
 	configuration := fs.String("configuration", "", "path of the Markdown configuration reference")
 	if err := fs.Parse(args[1:]); err != nil {
@@ -61,7 +63,7 @@ func run(args []string, getenv func(string) string, stderr io.Writer) error {
 	case "manual":
 		return writeManual(dir, *version, *configuration, at)
 	case "image":
-		return writeImage(dir, image{version: *version, arch: *arch, binary: *binary, at: at})
+		return writeImage(dir, image{version: *version, arch: *arch, binary: *binary, licenses: *licenses, at: at})
 	}
 	return errUsage
 }

@@ -195,7 +195,7 @@ func TestArchive_InstallsInHome(t *testing.T) {
 	if got := command(t, filepath.Join(prefix, "bin/hearth"), "version"); !strings.HasPrefix(got, want) {
 		t.Errorf("got %q, want the prefix %q", got, want)
 	}
-	for _, name := range []string{"man/man1/hearth.1.gz", "doc/hearth/LICENSE", "hearth/hearth-worker.service"} {
+	for _, name := range []string{"man/man1/hearth.1.gz", "doc/hearth/LICENSE", "doc/hearth/THIRD-PARTY-LICENSES", "hearth/hearth-worker.service"} {
 		command(t, "test", "-s", filepath.Join(prefix, "share", name))
 	}
 }
