@@ -31,8 +31,8 @@ import (
 )
 
 const (
-	testDriver model.DriverID = "driver-20261130061500-0001"
-	testSecret                = "the attempt's secret"
+	testDriver = model.DriverID("driver-20261130061500-0001")
+	testSecret = "the attempt's secret"
 )
 
 // fakeCluster has one user, whose server starts immediately.

@@ -83,7 +83,8 @@ func (p *Proxy) dial(ctx context.Context, s Server) (net.Conn, error) {
 
 // roundTrip sends a call with the server's token in place of the user's.
 func (p *Proxy) roundTrip(call *http.Request, s Server) (*http.Response, error) {
-	out := call.Clone(context.WithValue(call.Context(), dialerKey{}, func() (net.Conn, error) { return p.dial(call.Context(), s) }))
+	ctx := call.Context()
+	out := call.Clone(context.WithValue(ctx, dialerKey{}, func() (net.Conn, error) { return p.dial(ctx, s) }))
 	// The pool's key is the attempt, because another user's process can take over its address.
 	out.URL.Scheme, out.URL.Host, out.Host = "http", model.DriverRefName(s.Attempt), s.Addr
 	out.RequestURI, out.Body = "", &reusableBody{ReadCloser: call.Body}

@@ -127,7 +127,7 @@ func TestSparkConnect_RestartEndsSessions(t *testing.T) {
 		client := s.StartConnectClient(t, url)
 		client.Want(t, `spark.conf.get("spark.a", "unset")`, `"unset"`)
 		c.Run(t, "spark", "connect", "restart", "-c", "spark.a=1").WantCode(t, 0)
-		wantTraceback(t, client, smallQuery, "SESSION_CHANGED")
+		wantTraceback(t, client, "spark.version", "SESSION_CHANGED")
 		client.Want(t, `spark = SparkSession.builder.remote(url).getOrCreate(); spark.conf.get("spark.a")`, `"1"`)
 		client.Want(t, smallQuery, smallResult)
 	})
