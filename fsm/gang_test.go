@@ -93,6 +93,17 @@ func TestGang_RestartsTogether(t *testing.T) {
 	}
 }
 
+// A worker reports a clean exit only for a process that it has not signalled.
+func TestGang_SuccessOutranksLateAbort(t *testing.T) {
+	t.Parallel()
+	j := newJob(t, 2, gangSpec(2, 0))
+	j.startGang("w1", "w2")
+	j.must(killExecs(j.id, 1))
+	j.exit(0, model.CauseClean)
+	j.exit(1, model.CauseClean)
+	j.wantEnd(model.AppFinished, 0, "all 2")
+}
+
 // The largest gang has more members than an application retains.
 func TestGang_FailsWithItsFirstFailure(t *testing.T) {
 	t.Parallel()

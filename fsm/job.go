@@ -40,7 +40,9 @@ func (t *tx) handleJobExit(a *model.App, e *model.Executor) {
 	j := a.Job
 	if j.Gang != nil && (j.Gang.Aborted || e.Cause != model.CauseClean) {
 		t.abortGang(a, e)
-		return
+		if e.Cause != model.CauseClean { // otherwise it finished before the kill, and so may all others
+			return
+		}
 	}
 	switch e.Cause {
 	case model.CauseClean:
