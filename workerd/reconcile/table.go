@@ -185,7 +185,9 @@ func (t *Table) Kill(o *wire.KillRequest) []Effect {
 }
 
 func (t *Table) requestKill(e *executor, k killIntent) []Effect {
-	if e.kill == nil || (e.kill.infra && !k.infra) {
+	// A shutdown remains the cause, so that it costs a gang no retry if a peer's failure is reported first.
+	// The leader kills Spark's executors as a part of the shutdown.
+	if e.kill == nil || (e.kill.infra && !k.infra && (!t.stopping || e.spark)) {
 		e.kill = &k
 		t.record(state.Record{Kind: state.RecordKill, Ref: e.ref, Reason: k.reason, Infra: k.infra, GraceMS: k.grace.Milliseconds()})
 		t.log.Info("killing executor", "app", e.ref.App, "executor", e.ref.Executor, "reason", k.reason, "grace", k.grace)

@@ -237,6 +237,18 @@ func TestTable_AttachAfterRestart(t *testing.T) {
 }
 
 // Reporting a failure would make the leader place a replacement on the same worker.
+func TestTable_ShutdownOutranksLaterKill(t *testing.T) {
+	tab := testTable()
+	tab.Launch(launchOf(ref(0)))
+	running(tab, ref(0), 9)
+	tab.Stop()
+	tab.Kill(&wire.KillRequest{Ref: ref(0), Reason: "stopped with rank 1 of its gang"})
+	tab.Exited(ref(0), 9, supervisor.Exit{Code: -1, Signal: 15, KillRequested: true})
+	if got := tab.pendingReport(ref(0)); got.Cause != model.CauseInfra {
+		t.Errorf("reported %+v, want the cause infra", got)
+	}
+}
+
 func TestTable_IgnoresLaunchWhileStopping(t *testing.T) {
 	tab := testTable()
 	tab.Launch(launchOf(ref(0)))
