@@ -171,11 +171,11 @@ func (w workload[V]) submit(
 	if err := f.local.upload(ctx, c.Client, s.Err); err != nil {
 		return faultCode(wait, err)
 	}
-	registerCtx := ctx
-	if f.killOnInterrupt {
-		registerCtx = context.WithoutCancel(ctx) // the kill needs the ID
+	registerCtx, timeout := ctx, f.cluster.Timeout
+	if f.killOnInterrupt && ctx.Err() == nil { // the kill needs the ID, but --timeout can be hours
+		registerCtx, timeout = context.WithoutCancel(ctx), min(timeout, cmdutil.DefaultTimeout)
 	}
-	registerCtx, cancel := context.WithTimeout(registerCtx, f.cluster.Timeout)
+	registerCtx, cancel := context.WithTimeout(registerCtx, timeout)
 	defer cancel()
 	id, err := register(registerCtx, c)
 	if err != nil {
