@@ -17,7 +17,7 @@ func TestDocs_RelativeLinksResolve(t *testing.T) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (d.Name() == ".cache" || d.Name() == "trial"):
+		case d.IsDir() && (d.Name() == ".cache" || d.Name() == "trial" || path == "../../dist"):
 			return fs.SkipDir
 		case !strings.HasSuffix(path, ".md"):
 			return nil
