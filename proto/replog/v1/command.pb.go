@@ -3290,7 +3290,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"\x17replog/v1/command.proto\x12\x10hearth.replog.v1\x1a\x18replog/v1/entities.proto\">\n" +
 	"\x05Batch\x125\n" +
-	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xf4\x13\n" +
+	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xe8\x13\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
@@ -3343,7 +3343,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\rdrain_workers\x18F \x01(\v2\x1e.hearth.replog.v1.DrainWorkersH\x00R\fdrainWorkers\x12K\n" +
 	"\x0fundrain_workers\x18G \x01(\v2 .hearth.replog.v1.UndrainWorkersH\x00R\x0eundrainWorkers\x12B\n" +
 	"\fstop_drained\x18H \x01(\v2\x1d.hearth.replog.v1.StopDrainedH\x00R\vstopDrainedB\x06\n" +
-	"\x04kindJ\x04\bB\x10FJ\x04\bI\x10d\"\x82\x01\n" +
+	"\x04kind\"\x82\x01\n" +
 	"\vInitCluster\x12;\n" +
 	"\acluster\x18\x01 \x01(\v2!.hearth.replog.v1.ClusterIdentityR\acluster\x126\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1a.hearth.replog.v1.SettingsR\bsettings\")\n" +
