@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/hearthd/hearth/model"
@@ -28,11 +27,18 @@ func TestUpload_SurvivesTheReceivingMaster(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Masters: 3, Workers: 2})
 	path, digest := randomFile(t, uploadBytes)
 	submit := c.Start(t, "driver", "submit", "--supervise", "--memory", "256m", "--file", path, "--", "sh", "-c", "sha256sum app.jar; exec sleep 600")
+	// The client's ru_maxrss would start at this process's own peak, which it inherits through vfork.
+	var clientKiB int64
+	e2e.Eventually(t, e2e.CommandTimeout, "the client exits", func() string {
+		if kib := peakKiB(submit.Cmd.Process.Pid); kib > 0 {
+			clientKiB = kib
+			return "it is running"
+		}
+		return ""
+	})
+	checkPeak(t, "the client", clientKiB)
 	r := submit.Wait(t).WantCode(t, 0).WantStderr(t, "hearth: uploading "+path)
 	t.Logf("submitted in %s", r.Took)
-	if usage, ok := submit.Cmd.ProcessState.SysUsage().(*syscall.Rusage); ok {
-		checkPeak(t, "the client", usage.Maxrss)
-	}
 	id := strings.TrimSpace(r.Stdout)
 	first := c.AwaitAttempt(t, id, 1)
 	again := c.Run(t, "submit", "--detach", "--require", "never=placed", "--file", path, "--", "true").WantCode(t, 0)
@@ -44,7 +50,7 @@ func TestUpload_SurvivesTheReceivingMaster(t *testing.T) {
 	}
 	for _, n := range c.Nodes() {
 		if c.LogLines(t, n, "received upload") > 0 || model.WorkerID(n.ID) == first.Worker {
-			checkPeak(t, n.Name+" (killed)", peakKiB(t, n))
+			checkPeak(t, n.Name+" (killed)", peakKiB(n.Proc.PID))
 			n.Proc.Kill9(t)
 		}
 	}
@@ -62,7 +68,7 @@ func TestUpload_SurvivesTheReceivingMaster(t *testing.T) {
 		return ""
 	})
 	for _, n := range living {
-		checkPeak(t, n.Name, peakKiB(t, n))
+		checkPeak(t, n.Name, peakKiB(n.Proc.PID))
 	}
 	c.Run(t, "driver", "kill", id).WantCode(t, 0)
 	c.KillAll(t)
@@ -82,24 +88,18 @@ func randomFile(t *testing.T, size int64) (path, digest string) {
 	return f.Name(), fmt.Sprintf("%x", sum.Sum(nil))
 }
 
-// peakKiB returns the highest resident set size that a daemon has had.
-func peakKiB(t *testing.T, n *e2e.Node) (kib int64) {
-	t.Helper()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Proc.PID))
-	if err == nil {
-		_, rest, _ := strings.Cut(string(status), "VmHWM:")
-		_, err = fmt.Sscan(rest, &kib)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+// peakKiB returns the highest resident set size that a process has had, or 0 once it has exited.
+func peakKiB(pid int) (kib int64) {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, rest, _ := strings.Cut(string(status), "VmHWM:")
+	_, _ = fmt.Sscan(rest, &kib)
 	return kib
 }
 
 func checkPeak(t *testing.T, who string, kib int64) {
 	t.Helper()
 	t.Logf("peak RSS of %s: %d MiB", who, kib>>10)
-	if kib > maxPeakKiB {
-		t.Errorf("peak RSS of %s: got %d MiB, want at most %d", who, kib>>10, maxPeakKiB>>10)
+	if kib == 0 || kib > maxPeakKiB {
+		t.Errorf("peak RSS of %s: got %d MiB, want 1 to %d", who, kib>>10, maxPeakKiB>>10)
 	}
 }
