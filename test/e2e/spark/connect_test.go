@@ -127,7 +127,8 @@ func TestSparkConnect_RestartEndsSessions(t *testing.T) {
 		client := s.StartConnectClient(t, url)
 		client.Want(t, `spark.conf.get("spark.a", "unset")`, `"unset"`)
 		c.Run(t, "spark", "connect", "restart", "-c", "spark.a=1").WantCode(t, 0)
-		wantTraceback(t, client, "spark.version", "SESSION_CHANGED")
+		// On Spark's SESSION_CHANGED, the client closes itself and then fails to fetch that error's details.
+		wantTraceback(t, client, smallQuery, "NO_ACTIVE_SESSION")
 		client.Want(t, `spark = SparkSession.builder.remote(url).getOrCreate(); spark.conf.get("spark.a")`, `"1"`)
 		client.Want(t, smallQuery, smallResult)
 	})
