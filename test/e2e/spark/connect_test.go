@@ -148,6 +148,7 @@ func TestStandalone_SameConnectDoctests(t *testing.T) {
 	s, conf := e2e.StandaloneInstall(t), quickServers(t)
 	conf["spark.cores.max"], conf["spark.executor.cores"], conf["spark.default.parallelism"] = "3", "3", "4"
 	conf["spark.sql.shuffle.partitions"], conf["spark.executor.memory"] = "200", "1g"
+	conf["spark.dynamicAllocation.enabled"] = "false" // on both: two examples use barrier mode, which Spark refuses otherwise
 	s.Env = []string{"PYSPARK_PYTHON=" + e2e.ConnectPython(t)}
 	type outcome struct{ Failed, Attempted int }
 	run := func(url string) (outcomes map[string]outcome) {
