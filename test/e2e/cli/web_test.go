@@ -189,6 +189,13 @@ func TestMetrics_MatchDocs(t *testing.T) {
 		}
 	}
 	for _, m := range c.Masters {
+		// A standby applies the worker's registration later than the leader, and has no series by host until then.
+		e2e.Eventually(t, e2e.SettleWithin, m.Name+" exports the worker's host", func() string {
+			if exportedMetrics(t, m)["hearth_host_removable"] == "" {
+				return "it has no hearth_host_removable"
+			}
+			return ""
+		})
 		check(m, false)
 	}
 	check(c.Workers[0], true)
