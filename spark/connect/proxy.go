@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/internal/limit"
+	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 )
@@ -174,13 +175,13 @@ func connOf(r *http.Request) *limit.Conn {
 
 // watchToken cancels a call once its token has expired or was revoked. It returns when the call ends.
 func (p *Proxy) watchToken(r *http.Request, cancel context.CancelCauseFunc) {
-	for sleep(r.Context(), recheckInterval) {
+	for retry.Sleep(r.Context(), recheckInterval) == nil {
 		if _, err := p.cfg.Cluster.Authenticate(r); errors.Is(err, model.ErrUnauthenticated) {
 			cancel(err)
 			break
 		}
 	}
-	if conn := connOf(r); conn != nil && sleep(r.Context(), recheckInterval) {
+	if conn := connOf(r); conn != nil && retry.Sleep(r.Context(), recheckInterval) == nil {
 		_ = conn.Close() // the client does not read, which blocks the call
 	}
 }
@@ -212,14 +213,4 @@ func (f flushWriter) Write(data []byte) (int, error) {
 		return n, err
 	}
 	return n, http.NewResponseController(f.w).Flush()
-}
-
-// sleep waits for d, and reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

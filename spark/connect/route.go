@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/internal/limit"
+	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -75,7 +76,7 @@ func (p *Proxy) send(call *http.Request, c Caller) (*http.Response, error) {
 			return nil, fmt.Errorf("your Spark Connect server %s is not ready after %s: %s (see `hearth why` and `hearth logs %[1]s`)",
 				id, p.cfg.StartTimeout, cmp.Or(obstacle, p.cfg.Cluster.Why(c, id), "Spark is still starting"))
 		}
-		if !sleep(call.Context(), pollInterval) {
+		if retry.Sleep(call.Context(), pollInterval) != nil {
 			return nil, context.Cause(call.Context())
 		}
 	}
