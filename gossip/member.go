@@ -28,6 +28,11 @@ const (
 	StatusUnknown Status = "unknown"
 )
 
+// Down reports whether the member has failed or left. Failure detection must treat both alike: Serf
+// can apply the leave of a member's previous process to the current one, whose crash then appears as
+// a leave.
+func (s Status) Down() bool { return s == StatusFailed || s == StatusLeft }
+
 // Member is one participant as this node sees it.
 type Member struct {
 	// ID is stable across address changes.

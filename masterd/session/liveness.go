@@ -149,13 +149,13 @@ func idleInterval(heartbeat time.Duration) time.Duration {
 	return max(livenessTick, min(livenessIdle, heartbeat/checksPerHeartbeat))
 }
 
-// recordGossip records which workers Serf reports as failed or left, and which of them share a host
-// with a failed master.
+// recordGossip records which workers Serf reports as down, and which of them share a host with a
+// master that is down.
 func (m *Manager) recordGossip(members []gossip.Member) {
-	failedMasters := make(map[string]bool) // by host
+	downMasters := make(map[string]bool) // by host
 	for _, mb := range members {
-		if mb.Role == gossip.RoleMaster && mb.Status == gossip.StatusFailed {
-			failedMasters[mb.Host()] = true
+		if mb.Role == gossip.RoleMaster && mb.Status.Down() {
+			downMasters[mb.Host()] = true
 		}
 	}
 	m.mu.Lock()
@@ -167,13 +167,13 @@ func (m *Manager) recordGossip(members []gossip.Member) {
 		}
 		s.inPool = true
 		var down uint64
-		if mb.Status == gossip.StatusFailed || mb.Status == gossip.StatusLeft {
+		if mb.Status.Down() {
 			down = mb.Tags.Incarnation
 		}
 		if s.serfDown != down {
 			s.serfDown, s.serfDownAt = down, m.clock.now()
 		}
-		s.masterFailed = failedMasters[mb.Host()]
+		s.masterDown = downMasters[mb.Host()]
 	}
 }
 
@@ -217,7 +217,7 @@ func (s *workerState) serfFailed(w *model.Worker) bool {
 // missing heartbeats do not corroborate a Serf failure. The failure of a master on the same host
 // does, if that host also ignores several dial-backs in a row.
 func (s *workerState) findingLeader(now time.Duration) bool {
-	hostDown := s.masterFailed && s.probeFailures >= maxProbeFailures
+	hostDown := s.masterDown && s.probeFailures >= maxProbeFailures
 	return s.gen == 0 && now <= reconnectGrace && !hostDown
 }
 

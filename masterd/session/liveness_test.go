@@ -194,6 +194,25 @@ func TestLiveness_SerfStatusAndHeartbeats(t *testing.T) {
 	}
 }
 
+// A new leader skips the reconnect grace of a worker whose whole host is down.
+func TestLiveness_MasterOnSameHostIsDown(t *testing.T) {
+	for status, waits := range map[gossip.Status]bool{
+		gossip.StatusAlive: true, gossip.StatusLeaving: true, gossip.StatusFailed: false, gossip.StatusLeft: false,
+	} {
+		m := newTestManager(t)
+		hello(t, m, 1)
+		s := m.workers[workerID]
+		s.session, s.gen, s.probeFailures = nil, 0, maxProbeFailures
+		m.recordGossip([]gossip.Member{
+			{ID: "master-a", Role: gossip.RoleMaster, SerfAddr: "10.0.0.1:7072", Status: status},
+			{ID: string(workerID), Role: gossip.RoleWorker, SerfAddr: "10.0.0.1:7074", Status: gossip.StatusFailed},
+		})
+		if got := s.findingLeader(reconnectGrace / 2); got != waits {
+			t.Errorf("master is %s: leader waits for the worker = %t, want %t", status, got, waits)
+		}
+	}
+}
+
 func TestSinceOverload_LeaderStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newTestManager(t)

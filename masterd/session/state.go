@@ -32,10 +32,10 @@ type workerState struct {
 	probeFailures int           // since the last successful dial-back
 	late          time.Time     // when a heartbeat or Hello last arrived overdue
 	// serfDown is the incarnation that Serf reports as failed or left, or 0.
-	serfDown     uint64
-	serfDownAt   time.Duration // when serfDown last changed
-	inPool       bool          // Serf has listed the worker, or mergeGossip has tried its address
-	masterFailed bool          // Serf reports a master on the worker's host as failed
+	serfDown   uint64
+	serfDownAt time.Duration // when serfDown last changed
+	inPool     bool          // Serf has listed the worker, or mergeGossip has tried its address
+	masterDown bool          // Serf reports a master on the worker's host as failed or left
 	// probe cancels the running probe. It is nil if there is none.
 	probe context.CancelFunc
 }
