@@ -59,3 +59,25 @@ func TestSimSubmit_KillOnInterrupt(t *testing.T) {
 		s.want("submit --detach --kill-on-interrupt true", cmdutil.ExitUsage, "mutually exclusive")
 	})
 }
+
+// --timeout covers the whole job, so it must not also be how long an interrupted command lingers.
+func TestSimSubmit_KillOnInterruptGivesUpWithoutMasters(t *testing.T) {
+	withOneWorker(t, func(t *testing.T, s *simCLI) {
+		time.AfterFunc(3*time.Second, func() { s.c.Net.Isolate(s.c.Master(0).Host) })
+		for _, stage := range []string{"waiting", "submitting"} {
+			ctx, interrupt := context.WithCancel(t.Context())
+			time.AfterFunc(5*time.Second, interrupt)
+			var out strings.Builder
+			streams, began := s.s, time.Now()
+			streams.Out, streams.Err = &out, &out
+			args := "submit --private-dir --wait --kill-on-interrupt --timeout 3m --memory 64m --masters " + s.addr + " -- sleep forever"
+			code := execute(ctx, strings.Fields(args), streams)
+			if took := time.Since(began); code == 0 || took > 6*time.Second+cmdutil.DefaultTimeout {
+				t.Errorf("interrupted while %s: got exit code %d after %s:\n%s", stage, code, took, &out)
+			}
+			if stage == "waiting" && !strings.Contains(out.String(), "may still be active") {
+				t.Errorf("no warning about the job in:\n%s", &out)
+			}
+		}
+	})
+}

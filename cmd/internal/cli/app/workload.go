@@ -171,9 +171,10 @@ func (w workload[V]) submit(
 	if err := f.local.upload(ctx, c.Client, s.Err); err != nil {
 		return faultCode(wait, err)
 	}
+	afterInterrupt := min(f.cluster.Timeout, cmdutil.DefaultTimeout) // --timeout can be hours
 	registerCtx, timeout := ctx, f.cluster.Timeout
-	if f.killOnInterrupt && ctx.Err() == nil { // the kill needs the ID, but --timeout can be hours
-		registerCtx, timeout = context.WithoutCancel(ctx), min(timeout, cmdutil.DefaultTimeout)
+	if f.killOnInterrupt && ctx.Err() == nil { // the kill needs the ID
+		registerCtx, timeout = context.WithoutCancel(ctx), afterInterrupt
 	}
 	registerCtx, cancel := context.WithTimeout(registerCtx, timeout)
 	defer cancel()
@@ -195,7 +196,7 @@ func (w workload[V]) submit(
 		v, err = w.awaitSubmitted(ctx, c, s.Err, id, f)
 	}
 	if err != nil && f.killOnInterrupt && cmd.Context().Err() != nil {
-		return w.killInterrupted(ctx, c, id, f.cluster.Timeout)
+		return w.killInterrupted(ctx, c, id, afterInterrupt)
 	}
 	if err != nil {
 		return waitAborted(err, wait, f.cluster.Timeout, w.kind+" "+id, w.killCommand+" "+id)
