@@ -27,6 +27,8 @@ const (
 	rigSubmitter = "ann"
 )
 
+const packagedMasterDir = "/var/lib/hearth-master"
+
 // rigOptions describes a deployment. The zero value has IPv4, no security and no Spark.
 type rigOptions struct {
 	security  security
@@ -59,7 +61,7 @@ func newRig(t *testing.T, o rigOptions) *rig {
 		h.startWorker(t)
 	}
 	if r.security == requiredTokens {
-		r.copyOperatorToken(t, rigOperator, "tls/token")
+		r.copyOperatorToken(t, packagedMasterDir, "tls/token")
 	}
 	r.awaitHealthy(t)
 	if r.security != noSecurity {
@@ -214,13 +216,14 @@ func (r *rig) configure(t testing.TB, h *rigHost) {
 	}
 }
 
-// copyOperatorToken waits for the first leader's token and copies it below a user's home directory.
-func (r *rig) copyOperatorToken(t testing.TB, user, name string) {
+// copyOperatorToken waits for the first leader's token in a master's data directory, and copies it
+// below the operator's home directory.
+func (r *rig) copyOperatorToken(t testing.TB, dataDir, name string) {
 	t.Helper()
 	e2e.Eventually(t, e2e.SettleWithin, "the first leader writes an operator token", func() string {
 		for _, h := range r.hosts {
-			if token, err := os.ReadFile(h.path("/var/lib/hearth-master/operator.token")); err == nil {
-				r.client.shell(t, user, fmt.Sprintf("umask 077; echo %q >%s", strings.TrimSpace(string(token)), name))
+			if token, err := os.ReadFile(h.path(dataDir + "/operator.token")); err == nil {
+				r.client.shell(t, rigOperator, fmt.Sprintf("umask 077; echo %q >%s", strings.TrimSpace(string(token)), name))
 				return ""
 			}
 		}
