@@ -513,8 +513,8 @@ spark-test.all: build rig-tools
 	@for version in $(SPARK_VERSIONS) $(SPARK_SMOKE); do tools/install-spark.sh $$version; done
 	@HEARTH_E2E_SPARK='$(SPARK_VERSIONS)' HEARTH_E2E_SPARK_SMOKE='$(SPARK_SMOKE)' $(SPARK_TEST) $(call run,^TestSpark)
 
-# Two deployments, the install guide, attacks between users and a failover, with one release.
-SPARK_SHORT := ^TestSpark(Deployment_(Matrix|Quickstart|Isolation)|Security_ShuffleServiceSeparatesApplications|Failover_DriversMasterKilled)$$
+# Two deployments, the install guide, attacks between users, a failover and Spark Connect, with one release.
+SPARK_SHORT := ^TestSpark(Deployment_(Matrix|Quickstart|Isolation)|Security_ShuffleServiceSeparatesApplications|Failover_DriversMasterKilled|Connect_RestartEndsSessions)$$
 
 spark-test.short: build rig-tools install-spark $(TOOLS)/gotestsum
 	@HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(E2E_BINARY) \
