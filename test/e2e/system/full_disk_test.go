@@ -181,7 +181,8 @@ func TestFullDisk_WorkerStartsOnFullVolume(t *testing.T) {
 func TestFullDisk_UploadsLeaveRoomForRaft(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Masters: 1, Workers: 1})
-	master, _ := c.MoveToVolume(t, c.Masters[0], 64)
+	// With tokens, one user would reach their quota before the space that is kept for Raft.
+	master, _ := c.MoveToVolume(t, c.RestartWith(t, c.Masters[0], "--upload-user-quota", "0"), 64)
 	path := filepath.Join(t.TempDir(), "data")
 	submit := func(mib int) e2e.Result {
 		if err := os.WriteFile(path, make([]byte, mib<<20), 0o600); err != nil {
