@@ -41,5 +41,8 @@ def run_doctest(name):
 
         report_unexpected_exception = report_failure
 
+    # These return a partial result after 1,000 ms, so the outcome would depend on the machine's speed.
+    for example in doctests[name].examples:
+        example.source = example.source.replace("Approx(1000", "Approx(60000")
     Runner(optionflags=doctest.ELLIPSIS).run(doctests[name])
     return failed
