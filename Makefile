@@ -520,8 +520,8 @@ spark-test.short: build rig-tools install-spark $(TOOLS)/gotestsum
 	@HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(E2E_BINARY) \
 		$(call gotest,-tags e2e$(comma)spark -short $(call timeout,2h) $(call run,$(SPARK_SHORT)) $(E2E))
 
-# ONLY selects subtests, such as rpc, connect, examples/wordcount or doctests/RDD.map for spark-compat, and job or
-# recovery for the Spark benchmark.
+# ONLY selects subtests, such as rpc, connect, examples/wordcount or doctests/RDD.map for spark-compat, and job,
+# recovery or relaunch for the Spark benchmark.
 ONLY ?=
 
 # Spark's machine learning examples need NumPy. The oldest release runs only the probe.

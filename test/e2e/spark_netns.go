@@ -61,10 +61,16 @@ func (h *SparkHosts) StartHearth(t *testing.T, s SparkInstall, workerFlags ...st
 // Executors returns the executor JVMs on the workers, and the host of each.
 func (h *SparkHosts) Executors(t testing.TB) (pids []int, hosts []*NetnsHost) {
 	t.Helper()
+	return h.Processes(t, "CoarseGrainedExecutorBackend")
+}
+
+// Processes returns the processes on the workers whose command line contains text, and the host of each.
+func (h *SparkHosts) Processes(t testing.TB, text string) (pids []int, hosts []*NetnsHost) {
+	t.Helper()
 	for _, w := range h.Workers {
 		for _, pid := range w.PIDs(t) {
 			line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // it may have exited
-			if strings.Contains(string(line), "CoarseGrainedExecutorBackend") {
+			if strings.Contains(string(line), text) {
 				pids, hosts = append(pids, pid), append(hosts, w)
 			}
 		}

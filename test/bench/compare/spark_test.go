@@ -25,9 +25,16 @@ type sparkManager func(*testing.T, *e2e.SparkHosts, e2e.SparkInstall) (leader fu
 const (
 	metricFailover = "leader killed to new executor"
 	metricPowerOff = "worker powered off to new executor"
+	metricRelaunch = "worker powered off to next attempt of a supervised driver"
 	metricStartup  = "application registered to executor registered"
 	metricJob      = "SQL job with a shuffle"
 	metricMemory   = "memory of the idle daemons"
+)
+
+// Spark ships a ZooKeeper server, but not what its admin server needs.
+const (
+	zookeeperClass   = "org.apache.zookeeper.server.ZooKeeperServerMain"
+	zookeeperOptions = "-Dzookeeper.admin.enableServer=false"
 )
 
 // sparkTargets are the least ratios of a peer's value to Hearth's.
@@ -38,6 +45,7 @@ var sparkTargets = []struct {
 	{metricFailover, "standalone", 300},
 	{metricFailover, "tuned", 20},
 	{metricPowerOff, "standalone", 10},
+	{metricRelaunch, "standalone", 5},
 	{metricStartup, "standalone", 1 / 0.6},
 	{metricJob, "standalone", 1 / 1.02},
 	{metricMemory, "standalone", 10},
@@ -74,23 +82,31 @@ func TestStandalone_Benchmark(t *testing.T) {
 			slices.Reverse(clusters) // slow drift affects all managers equally
 		}
 	})
-	// Each sample needs a new cluster.
-	t.Run("recovery", func(t *testing.T) {
-		managers := map[string]sparkManager{"hearth": hearthManager, "standalone": standalone, "tuned": tuned}
+	// Each of these samples needs a new cluster.
+	managers := map[string]sparkManager{"hearth": hearthManager, "standalone": standalone, "tuned": tuned}
+	alternate := func(t *testing.T, measure func(t *testing.T, name string) map[string]float64) {
 		order := slices.Sorted(maps.Keys(managers))
 		for range rounds {
 			for _, name := range order {
-				t.Run(name, func(t *testing.T) { samples.add(t, name, startSpark(t, s, name, managers[name]).measureRecovery(t)) })
+				t.Run(name, func(t *testing.T) { samples.add(t, name, measure(t, name)) })
 			}
 			slices.Reverse(order)
 		}
+	}
+	t.Run("recovery", func(t *testing.T) {
+		alternate(t, func(t *testing.T, name string) map[string]float64 {
+			return startSpark(t, s, name, managers[name]).measureRecovery(t)
+		})
+	})
+	t.Run("relaunch", func(t *testing.T) {
+		alternate(t, func(t *testing.T, name string) map[string]float64 { return measureRelaunch(t, s, managers[name]) })
 	})
 	reportSpark(t, s, samples)
 }
 
 func reportSpark(t *testing.T, s e2e.SparkInstall, samples sparkSamples) {
 	r := bench.NewReport("spark")
-	for _, metric := range []string{metricFailover, metricPowerOff, metricStartup, metricJob, metricMemory} {
+	for _, metric := range []string{metricFailover, metricPowerOff, metricRelaunch, metricStartup, metricJob, metricMemory} {
 		unit := "ms"
 		if metric == metricMemory {
 			unit = "MiB"
@@ -144,8 +160,8 @@ func leaderPID(t testing.TB, h *e2e.SparkHosts) int {
 func standaloneManager(tick time.Duration, tuning e2e.SparkConf) sparkManager {
 	return func(t *testing.T, h *e2e.SparkHosts, s e2e.SparkInstall) func() int {
 		zookeeper := s.On(h.Masters[0])
-		zookeeper.Env = []string{"JAVA_TOOL_OPTIONS=-Dzookeeper.admin.enableServer=false"}
-		zookeeper.Start(t, nil, "spark-class", "org.apache.zookeeper.server.ZooKeeperServerMain",
+		zookeeper.Env = []string{"JAVA_TOOL_OPTIONS=" + zookeeperOptions}
+		zookeeper.Start(t, nil, "spark-class", zookeeperClass,
 			"2181", t.TempDir(), fmt.Sprint(tick.Milliseconds())).AwaitLog(t, "binding to port")
 		conf := e2e.SparkConf{"spark.deploy.recoveryMode": "ZOOKEEPER", "spark.deploy.zookeeper.url": zookeeper.Host + ":2181"}
 		maps.Copy(conf, tuning)
@@ -239,6 +255,32 @@ func (c *sparkCluster) measureRecovery(t *testing.T) map[string]float64 {
 	})
 	d.Eval(t, "sc.stop()")
 	return sample
+}
+
+// measureRelaunch powers off the host of a supervised driver, and waits for its JVM on the other worker.
+// The driver is a ZooKeeper server, because that runs until it is killed and needs no compiler.
+func measureRelaunch(t *testing.T, s e2e.SparkInstall, start sparkManager) map[string]float64 {
+	h, data := e2e.NewSparkHosts(t), t.TempDir()
+	start(t, h, s)
+	conf := e2e.SparkConf{"spark.master.rest.enabled": "false", "spark.driver.extraJavaOptions": zookeeperOptions}
+	s.On(h.Driver).Start(t, conf, "spark-submit", "--master", e2e.NetnsSparkURL(h.Masters...), "--deploy-mode", "cluster",
+		"--supervise", "--class", zookeeperClass, e2e.Glob(t, s.Home, "jars/zookeeper-[0-9]*.jar")[0], "2181", data).Succeed(t)
+	awaitDriver := func(except *e2e.NetnsHost) (host *e2e.NetnsHost) {
+		e2e.Eventually(t, e2e.SparkWithin, "the driver runs", func() string {
+			_, hosts := h.Processes(t, zookeeperClass)
+			if len(hosts) == 0 || hosts[0] == except {
+				return "no worker has started it"
+			}
+			host = hosts[0]
+			return ""
+		})
+		return host
+	}
+	first := awaitDriver(nil)
+	began := time.Now()
+	first.PowerOff(t)
+	awaitDriver(first)
+	return map[string]float64{metricRelaunch: float64(time.Since(began).Milliseconds())}
 }
 
 // loggedMs waits for a log line after offset and returns Spark's timestamp of it, in Unix
