@@ -51,6 +51,11 @@ func startAgent(t *testing.T, env ...string) *agentProcess {
 		t.Fatalf("agent failed to start: %v", err)
 	}
 	a.supervisor = procOf(t, pid)
+	t.Cleanup(func() { // a test that skips or fails leaves the supervisor running
+		_ = a.supervisor.id().Signal(unix.SIGTERM)
+		waitGone(t, a.supervisor)
+		diff(t, "processes after the test", workerProcs(t, a.worker), []Proc(nil))
+	})
 	for _, key := range agentKeys {
 		for _, name := range family {
 			path := filepath.Join(a.dir, "work", key, name)
