@@ -18,7 +18,6 @@ import (
 	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/internal/tlsconf"
-	"github.com/hearthd/hearth/model"
 )
 
 const (
@@ -176,7 +175,8 @@ func connOf(r *http.Request) *limit.Conn {
 // watchToken cancels a call once its token has expired or was revoked. It returns when the call ends.
 func (p *Proxy) watchToken(r *http.Request, cancel context.CancelCauseFunc) {
 	for retry.Sleep(r.Context(), recheckInterval) == nil {
-		if _, err := p.cfg.Cluster.Authenticate(r); errors.Is(err, model.ErrUnauthenticated) {
+		// A valid token needs no leader, so even model.ErrUnavailable means that this one is gone.
+		if _, err := p.cfg.Cluster.Authenticate(r); err != nil {
 			cancel(err)
 			break
 		}

@@ -40,10 +40,14 @@ type fakeCluster struct {
 	addr             string
 	started, revoked atomic.Bool
 	lagging          atomic.Bool // the leader knows of a server
+	leaderless       atomic.Bool // nobody can confirm that a missing token was revoked
 }
 
 func (f *fakeCluster) Authenticate(r *http.Request) (Caller, error) {
 	if f.revoked.Load() {
+		if f.leaderless.Load() {
+			return Caller{}, model.ErrUnavailable
+		}
 		return Caller{}, model.ErrUnauthenticated
 	}
 	return Caller{User: "ann", Token: model.Secret(r.Header.Get("Authorization"))}, nil
@@ -252,9 +256,13 @@ func TestProxy_EndsInterruptedCall(t *testing.T) {
 		"server exits":  {func(_ *rig, s *grpc.Server) { s.Stop() }, codes.Unavailable},
 		"silent worker": {func(r *rig, _ *grpc.Server) { r.net.Isolate("worker") }, codes.Unavailable},
 		"revoked token": {func(r *rig, _ *grpc.Server) { r.cluster.revoked.Store(true) }, codes.Unauthenticated},
+		"revoked token without a leader": {func(r *rig, _ *grpc.Server) {
+			r.cluster.leaderless.Store(true)
+			r.cluster.revoked.Store(true)
+		}, codes.Unavailable},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withRig(t, func(_ *testing.T, r *rig) {
+			withRig(t, func(t *testing.T, r *rig) {
 				server := r.serve(testSecret, func(s grpc.ServerStream) error {
 					err := s.SendMsg(wrapperspb.String("row"))
 					<-s.Context().Done()
@@ -263,7 +271,11 @@ func TestProxy_EndsInterruptedCall(t *testing.T) {
 				stream := r.call(executePlan)
 				r.check(stream.RecvMsg(&wrapperspb.StringValue{}))
 				tc.fault(r, server)
+				start := time.Now()
 				r.wantStatus(stream, tc.want, "hearth: ")
+				if took := time.Since(start); r.cluster.revoked.Load() && took > 10*time.Second {
+					t.Errorf("the call outlived its token by %s, want at most 10s", took)
+				}
 			})
 		})
 	}
