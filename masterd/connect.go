@@ -148,7 +148,11 @@ func connectApp(v *fsm.View, id model.DriverID) (app *model.App) {
 	return app
 }
 
-func awaitsFirstExecutor(a *model.App) bool { return a.NextExecutor == 0 && a.Targets[0] != 0 }
+// awaitsFirstExecutor is false for a server without initial executors. That one requests its first for a
+// query, which the client must still be able to interrupt.
+func awaitsFirstExecutor(a *model.App) bool {
+	return a.Spec.Executors != 0 && a.NextExecutor == 0 && a.Targets[model.ProfileDefault] != 0
+}
 
 // failedOrKilled reports whether waiting for d would hide a problem from its user. A driver that only moves
 // to another worker is worth waiting for.

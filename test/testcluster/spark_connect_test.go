@@ -22,6 +22,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/test/testcluster"
 )
@@ -78,6 +79,21 @@ func awaitConnectServer(c *testcluster.Cluster) (id model.DriverID) {
 	return id
 }
 
+// serveConnect responds to every call on port 4000 of a driver's worker.
+func serveConnect(t *testing.T, c *testcluster.Cluster, id model.DriverID) *grpc.Server {
+	t.Helper()
+	driver, _ := c.View().Driver(id)
+	worker, _ := c.View().Worker(driver.Worker)
+	host := map[string]string{c.Addr("w1"): "w1", c.Addr("w2"): "w2"}[model.SparkHost(worker.Offer.GRPCAddr)]
+	listener, err := c.Net.Host(host).Listen(c.Addr(host) + ":4000")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error { return s.SendMsg(&emptypb.Empty{}) }))
+	go server.Serve(listener)
+	return server
+}
+
 func TestSimSparkConnect_OneServerThroughAllMasters(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
 		leader, cc := sparkCluster(t, c, withConnect), connectClient{t, c, insecure.NewCredentials()}
@@ -86,16 +102,7 @@ func TestSimSparkConnect_OneServerThroughAllMasters(t *testing.T) {
 			calls = append(calls, cc.call(m, ""))
 		}
 		id := awaitConnectServer(c)
-		driver, _ := c.View().Driver(id)
-		worker, _ := c.View().Worker(driver.Worker)
-		host := map[string]string{c.Addr("w1"): "w1", c.Addr("w2"): "w2"}[model.SparkHost(worker.Offer.GRPCAddr)]
-		listener, err := c.Net.Host(host).Listen(c.Addr(host) + ":4000")
-		if err != nil {
-			t.Fatal(err)
-		}
-		server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error { return s.SendMsg(&emptypb.Empty{}) }))
-		go server.Serve(listener)
-		defer server.Stop()
+		defer serveConnect(t, c, id).Stop()
 		env := map[string]string{model.SparkDriverVar: id.Ref(1).String(), model.SparkConnectPortVar: "4000"}
 		d := startSparkDriver(t, c, sparktest.App{Name: "server", MaxCores: 1, Env: env}, c.Masters()...)
 		defer d.close()
@@ -115,6 +122,26 @@ func TestSimSparkConnect_OneServerThroughAllMasters(t *testing.T) {
 		c.RestartMaster(leader)
 		c.RestartMaster(standbys[0])
 		c.Settled(20 * time.Second)
+	})
+}
+
+// A server without initial executors accepts a query before it requests one. Its user must be able to
+// interrupt that query.
+func TestSimSparkConnect_StaysReachableWhileQueryWaits(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		leader, cc := sparkCluster(t, c, withConnect), connectClient{t, c, insecure.NewCredentials()}
+		want := cc.call(leader, "")
+		id := awaitConnectServer(c)
+		defer serveConnect(t, c, id).Stop()
+		env := map[string]string{model.SparkDriverVar: id.Ref(1).String(), model.SparkConnectPortVar: "4000", "HEARTH_REQUIRE": "rack=none"}
+		d := startSparkDriver(t, c, sparktest.App{Name: "server", Dynamic: true, Env: env}, leader)
+		defer d.close()
+		want(codes.OK, "")
+
+		if !d.askMaster(sparktest.RequestExecutors(string(d.awaitApp(5*time.Second)), message.Target{Total: 1})) {
+			t.Fatal("RequestExecutors: got false")
+		}
+		cc.call(leader, "")(codes.OK, "")
 	})
 }
 
