@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
@@ -100,7 +101,15 @@ func (t *tx) revokeToken(c *replogv1.Command, p *replogv1.RevokeToken) Result {
 	}
 	t.removeToken(tok.ID)
 	t.auditLine(c, fmt.Sprintf("revoke %s token of %s", tok.Role, tok.Name), string(tok.ID))
+	if !t.hasToken(tok.Name) {
+		t.removeConnectProperties(c, tok.Name)
+	}
 	return Result{}
+}
+
+// hasToken reports whether a user has an unexpired token.
+func (t *tx) hasToken(user string) bool {
+	return slices.ContainsFunc(t.tokens.collect(nil), func(tok *model.Token) bool { return tok.Name == user && !tok.Expired(t.tick) })
 }
 
 // mayManage reports whether the caller may act on the work of owner. An unverified name does not match

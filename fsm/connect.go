@@ -77,6 +77,17 @@ func (t *tx) releaseConnectServer(d *model.Driver) {
 	}
 }
 
+// removeConnectProperties removes what a verified user has saved. Properties can load code and hold keys, so
+// they must not pass from a stolen token to its replacement, or to the next holder of a name.
+func (t *tx) removeConnectProperties(c *replogv1.Command, user string) {
+	if s, ok := t.connect.get([]byte(model.QualifiedName(user, true))); ok && len(s.Properties) > 0 {
+		reset := *s
+		reset.Properties = nil
+		t.putConnectServer(&reset)
+		t.auditLine(c, "remove saved Spark Connect properties", user)
+	}
+}
+
 func (b *builder) addConnectServer(s *model.ConnectServer) error {
 	if _, ok := b.t.connect.get([]byte(s.Owner())); ok {
 		return fmt.Errorf("duplicate Spark Connect server of %q", s.Owner())

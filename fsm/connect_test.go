@@ -81,3 +81,34 @@ func TestConnect_BoundsSavedProperties(t *testing.T) {
 		t.Errorf("got %+v, want only the properties of a further user rejected", res)
 	}
 }
+
+func TestConnect_RevokingLastTokenRemovesProperties(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	for secret, life := range map[string]int64{"old": 0, "new": 0, "expired": 60_000} {
+		create := createToken(secret, model.RoleSubmitter, life)
+		create.GetCreateToken().Name = "ann"
+		w.must(create)
+	}
+	w.must(createToken("bob", model.RoleSubmitter, 0))
+	start := startConnect("ann", true, "1")
+	start.Credential = string(tokenID("old"))
+	driver, ann := w.must(start).Driver, model.QualifiedName("ann", true)
+	w.tick += 60_000
+
+	w.must(revokeToken(hashOf("old")))
+	if s, ok := w.v().ConnectServer(ann); !ok || s.Properties["spark.a"] != "1" {
+		t.Fatalf("with a token left, the record is %+v, want its property", s)
+	}
+	w.must(revokeToken(hashOf("new")))
+	if s, ok := w.v().ConnectServer(ann); !ok || s.Driver != driver || len(s.Properties) > 0 {
+		t.Fatalf("without a valid token, the record is %+v, want only its driver", s)
+	}
+	if action := w.v().Audit(0)[0].Action; !strings.Contains(action, "Spark Connect properties") {
+		t.Errorf("the audit log ends with %q, want the removal", action)
+	}
+	w.must(killDriver(driver))
+	if s, ok := w.v().ConnectServer(ann); ok {
+		t.Errorf("a removed user has the record %+v", s)
+	}
+}

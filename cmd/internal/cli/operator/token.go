@@ -189,7 +189,10 @@ func newTokenRevoke(s cmdutil.Streams) *cobra.Command {
 pass the secret.
 
 This also ends the token's Spark secret, and fails the client-mode Spark
-applications that use it. They keep running if the token only expires.`,
+applications that use it. They keep running if the token only expires.
+
+If the user has no valid token left, their saved Spark Connect properties are
+removed. To keep them, create the new token first.`,
 		Example: "  hearth token revoke token-0123456789ab",
 		Args:    cobra.MinimumNArgs(1),
 	}
