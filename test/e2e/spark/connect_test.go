@@ -143,6 +143,25 @@ func TestSparkConnect_ReportsFailedStart(t *testing.T) {
 	})
 }
 
+// Spark waits here for more executors than the cluster has, after the masters consider the server ready.
+func TestSparkConnect_ReportsStalledStart(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		conf := quickServers(t)
+		conf["spark.dynamicAllocation.enabled"], conf["spark.cores.max"] = "false", "100"
+		conf["spark.scheduler.minRegisteredResourcesRatio"] = "1"
+		conf["spark.scheduler.maxRegisteredResourcesWaitingTime"] = "1h"
+		_, url := newConnectCluster(t, s, conf, "--spark-connect-start-timeout", "3s")
+		client := s.StartConnectClient(t, url)
+		e2e.Eventually(t, 3*time.Minute, "the server itself reports the timeout", func() string {
+			client.Send(t, `spark.version`)
+			if value, traceback := client.Receive(t); !strings.Contains(traceback, "still starting Spark (see `hearth logs driver-") {
+				return fmt.Sprintf("got %s\n%s", value, traceback)
+			}
+			return ""
+		})
+	})
+}
+
 // The doctests expect the parallelism of local[4].
 func TestStandalone_SameConnectDoctests(t *testing.T) {
 	s, conf := e2e.StandaloneInstall(t), quickServers(t)
