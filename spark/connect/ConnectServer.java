@@ -96,6 +96,7 @@ public class ConnectServer extends HandlerRegistry implements ServerInterceptor,
 
     /** Returns once the server has been idle for idleMs. */
     private void serve(SparkSession spark, long idleMs) throws Exception {
+        spark.sessionState(); // rejects an invalid SQL property now; in a call, that leaves the client hanging
         SparkConnectService.start(spark.sparkContext());
         service.complete(ServerInterceptors.intercept(new SparkConnectService(false).bindService(),
             CollectionConverters.asJava((scala.collection.Seq) SparkConnectInterceptorRegistry.createConfiguredInterceptors())));

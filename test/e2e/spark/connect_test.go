@@ -136,10 +136,14 @@ func TestSparkConnect_RestartEndsSessions(t *testing.T) {
 
 func TestSparkConnect_ReportsFailedStart(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
-		conf := quickServers(t)
-		conf["spark.serializer"] = "org.example.Missing"
-		_, url := newConnectCluster(t, s, conf)
-		wantTraceback(t, s.StartConnectClient(t, url), `spark.version`, "org.example.Missing")
+		for property, value := range map[string]string{"spark.serializer": "org.example.Missing", "spark.sql.shuffle.partitions": "plenty"} {
+			t.Run(property, func(t *testing.T) {
+				conf := quickServers(t)
+				conf[property] = value
+				_, url := newConnectCluster(t, s, conf)
+				wantTraceback(t, s.StartConnectClient(t, url), smallQuery, value)
+			})
+		}
 	})
 }
 
