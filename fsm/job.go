@@ -37,6 +37,9 @@ func startsNewIndex(a *model.App) bool {
 
 // handleJobExit records the outcome of e's index, and terminates the job after the last one.
 func (t *tx) handleJobExit(a *model.App, e *model.Executor) {
+	if e.Cause == model.CauseStart && t.failUnstartable(a, e) {
+		return
+	}
 	j := a.Job
 	if j.Gang != nil && (j.Gang.Aborted || e.Cause != model.CauseClean) {
 		t.abortGang(a, e)
@@ -169,6 +172,7 @@ func (t *tx) steer(a *model.App) {
 	if len(a.Excluded) > 0 && !t.fitsElsewhere(a, a.Spec.Profile) {
 		a.Excluded, a.Job.Suspects = nil, nil
 	}
+	t.shortenExclusions(a)
 	if len(a.Job.Waiting) == 0 || startsNewIndex(a) {
 		return
 	}

@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -247,5 +248,64 @@ func TestJob_WaitingRetriesAreBounded(t *testing.T) {
 	j.wantEnd(model.AppFailed, 1, "1200 of 1200 indexes failed")
 	if _, err := ReadSnapshot(bytes.NewReader(j.snapshot())); err != nil {
 		t.Error(err)
+	}
+}
+
+// newRigWithBusyWorker has the given number of workers. A job fills the last one for a minute.
+func newRigWithBusyWorker(t *testing.T, workers, cores int, job func(*model.Executor) behavior) *rig {
+	t.Helper()
+	var hog model.AppID
+	r := newRig(t, workers, cores, func(e *model.Executor) behavior {
+		if e.App == hog {
+			return behavior{after: rigMinute}
+		}
+		return job(e)
+	})
+	hog = r.must(regApp(jobSpec(cores, 0))).App
+	for range cores {
+		r.placed(hog, "w"+strconv.Itoa(workers), 1)
+	}
+	return r
+}
+
+func TestJob_UnstartableCommandDoesNotWaitForBusyWorkers(t *testing.T) {
+	t.Parallel()
+	serial := jobSpec(50, 3)
+	serial.Executors = 1
+	for name, spec := range map[string]model.AppSpec{"single": jobSpec(1, 0), "gang": gangSpec(2, 3), "array": jobSpec(50, 3), "serial": serial} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRigWithBusyWorker(t, 3, 2, func(*model.Executor) behavior { return behavior{missing: true} })
+			j := jobRig{r.world, r.must(regApp(spec)).App}
+			r.until("the job ends", 2*model.RetryWaitMs, func() bool { return r.app(j.id).State.Terminal() })
+			j.wantEnd(model.AppFailed, 1, "failed to start on 2 workers")
+		})
+	}
+}
+
+func TestJob_OutwaitsOneBrokenWorker(t *testing.T) {
+	t.Parallel()
+	r := newRigWithBusyWorker(t, 2, 1, func(e *model.Executor) behavior { return behavior{missing: e.Worker == "w1", after: 1000} })
+	j := jobRig{r.world, r.must(regApp(jobSpec(3, 0))).App}
+	r.until("the job ends", 2*rigMinute, func() bool { return r.app(j.id).State.Terminal() })
+	j.wantEnd(model.AppFinished, 0, "all 3")
+}
+
+func TestJob_StartElsewhereClearsTheCommand(t *testing.T) {
+	t.Parallel()
+	for name, onW3 := range map[string]func(jobRig, int){
+		"is launching": func(jobRig, int) {},
+		"succeeded":    func(j jobRig, id int) { j.exit(id, model.CauseClean) },
+		"failed":       func(j jobRig, id int) { j.exit(id, model.CauseApp) },
+	} {
+		j := newJob(t, 3, jobSpec(2, 0))
+		onW3(j, j.start("w3", 0))
+		j.exit(j.start("w1", 1), model.CauseStart)
+		j.exit(j.start("w2", 1), model.CauseStart)
+		j.after(model.ExclusionMs)
+		j.exit(j.start("w1", 1), model.CauseStart)
+		if a := j.app(j.id); a.State.Terminal() {
+			t.Errorf("another index %s: the job is %s: %s", name, a.State, a.Reason)
+		}
 	}
 }

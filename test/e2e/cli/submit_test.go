@@ -131,6 +131,13 @@ func TestSubmit_FailedIndexAndMissingDirectory(t *testing.T) {
 		WantStderr(t, "working directory /no/such", "--private-dir", c.Workers[0].ID, c.Workers[1].ID)
 }
 
+func TestSubmit_MistypedGangFailsOnBusyCluster(t *testing.T) {
+	c := e2e.NewCluster(t, e2e.Size{Workers: 3, Cores: 2})
+	c.Run(t, "submit", "--cores", "2", "--", "sleep", "600").WantCode(t, 0)
+	c.Run(t, "submit", "--wait", "--executors", "2", "--min-executors", "2", "--", "no-such-command").WantCode(t, 127).
+		WantStderr(t, "failed to start on 2 workers", "no-such-command")
+}
+
 func TestSubmit_FilesAndEnvironment(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Workers: 1, Cores: 4})
 	file := filepath.Join(t.TempDir(), "given.sh")

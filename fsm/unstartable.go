@@ -1,0 +1,60 @@
+package fsm
+
+import (
+	"fmt"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// A job that fails to start on a worker tries the others, however long they are busy. That protects it from
+// a broken worker, but would keep a mistyped command in the queue. This file limits the wait to
+// model.RetryWaitMs for a job that has failed to start on several workers and has started on none.
+
+// unstartable returns the workers on which such a job has failed and the tick of its latest failure, or nil
+// for any other job. Only the failures of executors that were placed up to the given tick count.
+func (t *tx) unstartable(a *model.App, placedUpTo int64) (failedOn map[model.WorkerID]bool, latest int64) {
+	if a.Completed > 0 {
+		return nil, 0
+	}
+	failedOn = map[model.WorkerID]bool{}
+	for _, e := range a.Finished {
+		switch {
+		case e.PID != 0 || e.RunningTick != 0 || e.Cause == model.CauseApp || e.Cause == model.CauseClean:
+			return nil, 0
+		case e.State == model.ExecutorFailed && e.PlacedTick <= placedUpTo: // in a gang, only the first has CauseStart
+			failedOn[e.Worker], latest = true, max(latest, e.StateTick)
+		}
+	}
+	mayStart := len(failedOn) < 2
+	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
+		mayStart = mayStart || e.PID != 0 || e.RunningTick != 0 || !failedOn[e.Worker]
+		return !mayStart
+	})
+	if mayStart {
+		return nil, 0
+	}
+	return failedOn, latest
+}
+
+// shortenExclusions lets an unstartable job return to its workers after the wait. a must be writable.
+func (t *tx) shortenExclusions(a *model.App) {
+	if len(a.Excluded) == 0 {
+		return
+	}
+	if failedOn, latest := t.unstartable(a, t.tick); failedOn != nil {
+		for i := range a.Excluded {
+			a.Excluded[i].UntilTick = min(a.Excluded[i].UntilTick, latest+model.RetryWaitMs)
+		}
+	}
+}
+
+// failUnstartable fails the job and returns true if e, which failed to start, was its try after the wait.
+func (t *tx) failUnstartable(a *model.App, e *model.Executor) bool {
+	failedOn, latest := t.unstartable(a, e.PlacedTick-1)
+	if !failedOn[e.Worker] || e.PlacedTick < latest+model.RetryWaitMs {
+		return false
+	}
+	t.endApp(a, model.AppFailed, exitCodeOf(e),
+		fmt.Sprintf("the command failed to start on %d workers and has started on none; last failure: %s", len(failedOn), describe(e)))
+	return true
+}
