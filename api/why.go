@@ -14,7 +14,7 @@ type Why struct {
 	Queue     string    `json:"queue"`
 	State     string    `json:"state"`
 	// Waiting is set if there is unmet demand. An application with no target and no core limit
-	// stops waiting once it has an executor.
+	// stops waiting once it has an executor. A running driver waits while one of its applications does.
 	Waiting bool `json:"waiting"`
 	// Never is set if the demand cannot be met unless the cluster, a setting or the application
 	// changes.

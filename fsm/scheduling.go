@@ -218,6 +218,11 @@ func (v *Scheduling) App(id model.AppID) (*model.App, bool) { return v.s.app(id)
 // Driver looks up a driver, including retained terminated ones.
 func (v *Scheduling) Driver(id model.DriverID) (*model.Driver, bool) { return v.s.driver(id) }
 
+// DriverApps is View.DriverApps.
+func (v *Scheduling) DriverApps(id model.DriverID, visit func(*model.App) bool) {
+	(&View{s: v.s}).DriverApps(id, visit)
+}
+
 // Attempt finds the unfinished process of a driver, if it has one.
 func (v *Scheduling) Attempt(d *model.Driver) (*model.Executor, bool) {
 	return (&View{s: v.s}).Attempt(d)

@@ -165,10 +165,6 @@ func failedOrKilled(d *model.Driver) bool {
 }
 
 func (c connectCluster) Why(caller connect.Caller, id model.DriverID) string {
-	v, waiting := c.m.fsm.View(), id.Owner()
-	if app := connectApp(v, id); app != nil {
-		waiting = app.ID
-	}
-	why, _ := c.m.views.Why(v, api.Reader{Principal: caller.User, Role: model.RoleSubmitter}, string(waiting)) // empty on error
+	why, _ := c.m.views.Why(c.m.fsm.View(), api.Reader{Principal: caller.User, Role: model.RoleSubmitter}, string(id)) // empty on error
 	return why.Text
 }

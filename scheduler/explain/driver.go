@@ -30,8 +30,8 @@ func (x *Explainer) waitingDrivers() *waitQueue {
 	return x.driverQueue
 }
 
-// Driver explains one driver in cluster mode. The fields Version and Staleness
-// are left to the caller.
+// Driver explains one driver in cluster mode. A running driver waits while one of its applications
+// does. The fields Version and Staleness are left to the caller.
 func (x *Explainer) Driver(d *model.Driver) api.Why {
 	out := api.Why{
 		ID: string(d.ID), Kind: api.WhyDriver, Name: d.Spec.Name, User: d.Spec.User, Queue: d.Spec.QueueName(),
@@ -48,7 +48,18 @@ func (x *Explainer) Driver(d *model.Driver) api.Why {
 		return finish(out, append(reasons, x.preemption(&demand, driverSince(d), reasons)...))
 	}
 	out.Live, out.Cores = 1, d.Spec.Cores
-	return finish(out, x.process(d))
+	reasons := x.process(d)
+	if len(reasons) > 0 {
+		return finish(out, reasons)
+	}
+	x.v.DriverApps(d.ID, func(a *model.App) bool {
+		if app := x.App(a); app.Waiting && len(app.Reasons) > 0 {
+			app.Reasons[0].Text = fmt.Sprintf("application %s: %s", a.ID, app.Reasons[0].Text)
+			out.Waiting, out.AgeMs, reasons = true, max(out.AgeMs, app.AgeMs), append(reasons, app.Reasons...)
+		}
+		return len(reasons) < maxReasons
+	})
+	return finish(out, reasons)
 }
 
 // driverSince is when a driver began to wait.

@@ -25,6 +25,8 @@ type View interface {
 
 	// Attempt returns the current process of a driver, if any.
 	Attempt(d *model.Driver) (*model.Executor, bool)
+	// DriverApps visits the active applications of a driver.
+	DriverApps(id model.DriverID, f func(*model.App) bool)
 	// QueuedDrivers visits the queued drivers in order, including those in backoff.
 	QueuedDrivers(f func(*model.Driver) bool)
 }

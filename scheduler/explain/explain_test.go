@@ -510,6 +510,22 @@ func TestExplain_AgeStartsAtDecommission(t *testing.T) {
 	}
 }
 
+func TestExplain_DriverWaitsWithItsApplication(t *testing.T) {
+	s := newState()
+	s.worker("w1", 4, 4096, 0)
+	s.sparkDriver("driver-1", "w1")
+	s.executors[0].State = model.ExecutorRunning
+	a := s.app("app-1", 1, 8, 512)
+	if got := New(s, Options{}).Driver(s.drivers[0]); got.Waiting {
+		t.Errorf("without an application: got %+v", got)
+	}
+	a.Spec.Driver = "driver-1"
+	got, app := New(s, Options{}).Driver(s.drivers[0]), New(s, Options{}).App(a)
+	if !got.Waiting || !got.Never || got.AgeMs != app.AgeMs || got.Text != "application app-1: "+app.Text {
+		t.Errorf("got %+v, want the reasons of %+v", got, app)
+	}
+}
+
 func TestExplain_NumericFields(t *testing.T) {
 	t.Parallel()
 	s := newState()

@@ -180,6 +180,10 @@ func (s *state) Driver(id model.DriverID) (*model.Driver, bool) {
 	return nil, false
 }
 
+func (s *state) DriverApps(id model.DriverID, f func(*model.App) bool) {
+	s.ActiveApps(func(a *model.App) bool { return a.Spec.Driver != id || f(a) })
+}
+
 func (s *state) Attempt(d *model.Driver) (*model.Executor, bool) {
 	for _, e := range s.executors {
 		if e.App == d.ID.Owner() {
