@@ -129,8 +129,14 @@ func (c connectCluster) Server(id model.DriverID) (s connect.Server) {
 	attempt, running := v.Attempt(d)
 	worker, known := v.Worker(d.Worker)
 	app := connectApp(v, id)
-	if !running || !known || app == nil || awaitsFirstExecutor(app) {
+	since := func(tick int64) time.Duration { return time.Duration(c.m.node.ClusterTick()-tick) * time.Millisecond }
+	switch {
+	case d.State.Queued():
+		return connect.Server{Starting: since(d.WaitingSince())}
+	case !running || !known || app != nil && app.ContextStopped: // calls wait for its successor
 		return s
+	case app == nil || awaitsFirstExecutor(app):
+		return connect.Server{Starting: since(attempt.PlacedTick)}
 	}
 	// The host is the worker's, so that a user cannot point a master at another machine.
 	addr := model.SparkHost(worker.Offer.GRPCAddr) + ":" + strconv.Itoa(app.Spec.Spark.ConnectPort)
@@ -140,7 +146,7 @@ func (c connectCluster) Server(id model.DriverID) (s connect.Server) {
 // connectApp returns the application that a server has registered, or nil.
 func connectApp(v *fsm.View, id model.DriverID) (app *model.App) {
 	v.DriverApps(id, func(a *model.App) bool {
-		if a.Spec.Spark != nil && a.Spec.Spark.ConnectPort != 0 && !a.ContextStopped {
+		if a.Spec.Spark != nil && a.Spec.Spark.ConnectPort != 0 {
 			app = a
 		}
 		return app == nil

@@ -271,6 +271,15 @@ type Driver struct {
 // Ref returns the ID of the latest attempt's process.
 func (d *Driver) Ref() ExecutorRef { return d.ID.Ref(d.Attempt) }
 
+// WaitingSince returns the tick at which the driver was last queued.
+func (d *Driver) WaitingSince() int64 {
+	since := d.SubmittedTick
+	for _, e := range d.Finished {
+		since = max(since, e.StateTick)
+	}
+	return since
+}
+
 // NextAttempt returns the number of the next launch.
 func (d *Driver) NextAttempt() int { return max(d.Attempt+1, d.MinAttempt) }
 

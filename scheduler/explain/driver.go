@@ -43,9 +43,9 @@ func (x *Explainer) Driver(d *model.Driver) api.Why {
 		return out
 	case d.State.Queued():
 		out.Waiting = true
-		out.AgeMs = max(0, x.v.Tick()-driverSince(d))
+		out.AgeMs = max(0, x.v.Tick()-d.WaitingSince())
 		reasons, demand := x.queued(d), fairshare.DriverDemand(d)
-		return finish(out, append(reasons, x.preemption(&demand, driverSince(d), reasons)...))
+		return finish(out, append(reasons, x.preemption(&demand, d.WaitingSince(), reasons)...))
 	}
 	out.Live, out.Cores = 1, d.Spec.Cores
 	reasons := x.process(d)
@@ -60,15 +60,6 @@ func (x *Explainer) Driver(d *model.Driver) api.Why {
 		return len(reasons) < maxReasons
 	})
 	return finish(out, reasons)
-}
-
-// driverSince is when a driver began to wait.
-func driverSince(d *model.Driver) int64 {
-	since := d.SubmittedTick
-	for _, e := range d.Finished {
-		since = max(since, e.StateTick)
-	}
-	return since
 }
 
 // process reports a placed driver that is starting or terminating.

@@ -42,7 +42,7 @@ import scala.jdk.javaapi.CollectionConverters;
 public class ConnectServer extends HandlerRegistry implements ServerInterceptor, Context.CancellationListener {
     /** The ServerServiceDefinition, once Spark has started. */
     private final CompletableFuture service = new CompletableFuture();
-    private final long startMs;
+    private final long startDeadlineNanos;
 
     // Guarded by this.
     private int calls;
@@ -50,7 +50,7 @@ public class ConnectServer extends HandlerRegistry implements ServerInterceptor,
     private boolean stopping;
 
     ConnectServer(long startMs) {
-        this.startMs = startMs;
+        startDeadlineNanos = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(startMs);
     }
 
     public static void main(String[] args) throws Exception {
@@ -140,7 +140,7 @@ public class ConnectServer extends HandlerRegistry implements ServerInterceptor,
     /** Holds a call until Spark has started. */
     public ServerMethodDefinition lookupMethod(String name, String authority) {
         try {
-            return ((ServerServiceDefinition) service.get(startMs, TimeUnit.MILLISECONDS)).getMethod(name);
+            return ((ServerServiceDefinition) service.get(startDeadlineNanos - System.nanoTime(), TimeUnit.NANOSECONDS)).getMethod(name);
         } catch (Exception e) {
             throw Status.FAILED_PRECONDITION.withDescription("hearth: your Spark Connect server is still starting Spark"
                 + " (see `hearth logs " + System.getenv("HEARTH_DRIVER_ID") + "`)").asRuntimeException();

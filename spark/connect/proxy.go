@@ -50,7 +50,7 @@ type Config struct {
 	TLS     *tls.Config
 	Cluster Cluster
 	Dial    func(ctx context.Context, addr string) (net.Conn, error)
-	// StartTimeout is how long a call waits for its server to listen.
+	// StartTimeout limits how long a call waits for its server to listen, and Server.Starting.
 	StartTimeout time.Duration
 	Limited      limit.Observer
 	Log          hclog.Logger

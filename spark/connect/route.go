@@ -44,8 +44,10 @@ type Caller struct {
 // Server is the state of a server's driver.
 type Server struct {
 	// Addr is the host:port of the running attempt, or empty until its application has registered and got
-	// a first executor. Spark would let a query wait for that without a word.
+	// the first of its initial executors, if it has any. Spark would let a query wait for that silently.
 	Addr string
+	// Starting is how long a server that has had no Addr yet has been queued or, once placed, been starting.
+	Starting time.Duration
 	// Attempt and Secret identify the running attempt.
 	Attempt model.ExecutorRef
 	Secret  model.Secret
@@ -72,7 +74,8 @@ func (p *Proxy) send(call *http.Request, c Caller) (*http.Response, error) {
 			}
 			obstacle = err.Error()
 		}
-		if !time.Now().Before(deadline) {
+		// Python ignores the error of its first call, so the next must not wait for the same start again.
+		if !time.Now().Before(deadline) || server.Starting >= p.cfg.StartTimeout {
 			return nil, fmt.Errorf("your Spark Connect server %s is not ready after %s: %s (see `hearth why` and `hearth logs %[1]s`)",
 				id, p.cfg.StartTimeout, cmp.Or(obstacle, p.cfg.Cluster.Why(c, id), "Spark is still starting"))
 		}

@@ -33,7 +33,7 @@ type Template struct {
 	Properties map[string]string
 	// IdleTimeout is how long a server runs without a call, a query or a streaming query.
 	IdleTimeout time.Duration
-	// StartTimeout is how long a server that is still starting Spark holds a call.
+	// StartTimeout is how long after its launch a server that is still starting Spark holds calls.
 	StartTimeout time.Duration
 }
 

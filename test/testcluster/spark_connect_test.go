@@ -30,7 +30,7 @@ import (
 func withConnect(cfg *masterd.Config) {
 	c := &cfg.Spark.Connect
 	c.Port, c.Servers.StartTimeout, c.Servers.Version = masterd.SparkPort{Open: true, Number: 15002}, 10*time.Second, "4.0"
-	c.Servers.Properties = map[string]string{"spark.driver.memory": "64m", "spark.executor.memory": "64m"}
+	c.Servers.Properties = map[string]string{"spark.driver.memory": "64m", "spark.executor.memory": "64m", "spark.testing.reservedMemory": "0"}
 }
 
 // connectClient makes Spark Connect calls.
@@ -159,12 +159,39 @@ func TestSimSparkConnect_ReportsFailureAndKill(t *testing.T) {
 		defer d.close()
 		cc.call(leader, "")(codes.FailedPrecondition, "rack=none")
 
+		crashExecutor(t, c, id.Ref(2))
+		awaitDriver(c, id, model.DriverRunning, 3, 5*time.Second)
 		want = cc.call(leader, "")
 		time.Sleep(time.Second)
 		if err := c.Client().KillDriver(t.Context(), id, "not today"); err != nil {
 			t.Fatal(err)
 		}
 		want(codes.FailedPrecondition, "not today")
+	})
+}
+
+// Python ignores the error of its first call, so a timeout per call would add up.
+func TestSimSparkConnect_CallsShareStartTimeout(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		leader, cc := sparkCluster(t, c, withConnect), connectClient{t, c, insecure.NewCredentials()}
+		wantOneTimeout := func(reason string) {
+			t.Helper()
+			start := time.Now()
+			for _, m := range c.Masters() {
+				cc.call(m, "")(codes.FailedPrecondition, reason)
+			}
+			if took := time.Since(start); took < 9*time.Second || took > 11*time.Second {
+				t.Errorf("%s: three calls took %s, want 10s", reason, took)
+			}
+		}
+		hog := startSparkDriver(t, c, sparktest.App{Name: "hog"}, leader)
+		hog.awaitApp(5 * time.Second)
+		time.Sleep(time.Second)
+		wantOneTimeout("is not ready after 10s")
+
+		hog.close()
+		awaitConnectServer(c) // and the time starts again
+		wantOneTimeout("Spark is still starting")
 	})
 }
 
