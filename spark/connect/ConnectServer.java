@@ -98,9 +98,9 @@ public class ConnectServer extends HandlerRegistry implements ServerInterceptor,
     private void serve(SparkSession spark, long idleMs) throws Exception {
         spark.sessionState(); // rejects an invalid SQL property now; in a call, that leaves the client hanging
         SparkConnectService.start(spark.sparkContext());
+        startIdleTimer();
         service.complete(ServerInterceptors.intercept(new SparkConnectService(false).bindService(),
             CollectionConverters.asJava((scala.collection.Seq) SparkConnectInterceptorRegistry.createConfiguredInterceptors())));
-        markBusy();
         while (!stopIfIdle(idleMs)) {
             Thread.sleep(500L);
             if (spark.sparkContext().isStopped()) {
@@ -126,6 +126,11 @@ public class ConnectServer extends HandlerRegistry implements ServerInterceptor,
                 sessions.getIsolatedSessionIfPresent(((SessionHolderInfo) session).key()); // counts as an access
             }
         }
+    }
+
+    /** Until the start deadline, a master may hold the first call for want of an executor. */
+    private synchronized void startIdleTimer() {
+        lastBusyNanos = Math.max(System.nanoTime(), startDeadlineNanos);
     }
 
     private synchronized void markBusy() {

@@ -147,6 +147,21 @@ func TestSparkConnect_ReportsFailedStart(t *testing.T) {
 	})
 }
 
+// The masters hold the request, so the server sees no call.
+func TestSparkConnect_ReportsMissingExecutor(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		conf := quickServers(t)
+		conf["spark.executor.cores"], conf["spark.cores.max"] = "2", "2"
+		c, url := newConnectCluster(t, s, conf, "--spark-connect-idle-timeout", "5s", "--spark-connect-start-timeout", "45s")
+		c.Run(t, "settings", "set", "user_cores=2").WantCode(t, 0)
+		wantTraceback(t, s.StartConnectClient(t, url+"/;user_id=ann"), smallQuery, "user_cores")
+		awaitIdleStop(t, c, func() {})
+		if out := c.Run(t, "drivers", "--all").WantCode(t, 0).Stdout; strings.Count(out, "Spark Connect") != 1 {
+			t.Errorf("want one server, got:\n%s", out)
+		}
+	})
+}
+
 // Spark waits here for more executors than the cluster has, after the masters consider the server ready.
 func TestSparkConnect_ReportsStalledStart(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
