@@ -23,6 +23,8 @@ const (
 	serverFile = ".hearth-connect.java"
 	// oldestSeries is the first that includes the server and can authenticate its clients.
 	oldestSeries = "4.0"
+	// minHeapMiB is enforced by Spark's UnifiedMemoryManager.
+	minHeapMiB = 450
 )
 
 // Template holds the operator's settings for all servers.
@@ -98,10 +100,30 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Dri
 	if python := all["spark.pyspark.python"]; python != "" {
 		env["PYSPARK_PYTHON"] = python // the server ignores the property
 	}
-	return submit.Request{
+	spec, err := submit.Request{
 		MainClass: launch.Janino, Args: []string{serverFile, "ConnectServer", milliseconds(t.IdleTimeout), milliseconds(t.StartTimeout)},
 		Files: []model.File{{Name: serverFile, Mode: 0o600, Data: serverSource}}, Properties: all, Env: env, User: user,
 	}.Spec(site.Masters)
+	if err != nil {
+		return model.DriverSpec{}, err
+	}
+	return spec, checkSize(&spec, all)
+}
+
+// checkSize rejects sizes with which Spark cannot run, before they replace a server that works.
+func checkSize(spec *model.DriverSpec, props map[string]string) error {
+	if most, _ := strconv.Atoi(props["spark.cores.max"]); most > 0 && most < spec.ExecutorProfile.Cores {
+		return fmt.Errorf("%w: spark.cores.max=%d: must be at least spark.executor.cores=%d, or no executor could start",
+			model.ErrInvalid, most, spec.ExecutorProfile.Cores)
+	}
+	name, heapMiB := "spark.driver.memory", spec.MemoryMiB
+	if spec.ExecutorProfile.MemoryMiB < heapMiB {
+		name, heapMiB = "spark.executor.memory", spec.ExecutorProfile.MemoryMiB
+	}
+	if heapMiB < minHeapMiB && props["spark.testing.reservedMemory"] == "" { // which changes the minimum
+		return fmt.Errorf("%w: %s=%s: Spark needs at least %dm; use a size such as 2g", model.ErrInvalid, name, props[name], minHeapMiB)
+	}
+	return nil
 }
 
 // checkProperties rejects the properties that would have no effect, or must not be stored.

@@ -61,9 +61,12 @@ func TestTemplate_RejectsBadProperties(t *testing.T) {
 		{"spark.master", "local", "remove it"},
 		{"spark.authenticate.secret", "x", "do not store"},
 		{"spark.driver.memory", "much", "a size such as"},
+		{"spark.driver.memory", "100m", "at least 450m"},
+		{"spark.executor.memory", "2", "at least 450m"},
+		{"spark.executor.cores", "3", "no executor could start"},
 		{submit.VersionProperty, "3.5", "4.0 or later"},
 	} {
-		err := Template{Properties: map[string]string{tc[0]: tc[1]}}.Validate()
+		err := Template{Properties: map[string]string{tc[0]: tc[1], "spark.cores.max": "2"}}.Validate()
 		if !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), tc[2]) {
 			t.Errorf("%s=%s: got error %v, want %q", tc[0], tc[1], err, tc[2])
 		}
