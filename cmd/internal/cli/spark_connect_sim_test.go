@@ -35,9 +35,14 @@ func TestSimSparkConnect_SavesProperties(t *testing.T) {
 		s.want("spark connect restart -c spark.a= -c spark.b=2", cmdutil.ExitOK)
 		s.want("spark connect restart -c spark.b", cmdutil.ExitUsage, "KEY=VALUE")
 		s.want("spark connect restart --driver-memory much", cmdutil.ExitUsage, "spark.driver.memory")
+		s.want("spark connect restart --driver-memory 100m", cmdutil.ExitUsage, "at least 450m")
 		wantServer(2048, "spark.b=2", "spark.driver.memory=2g")
 		s.want("spark connect restart --reset", cmdutil.ExitOK)
 		wantServer(1024)
+
+		c.StartWorkers(1) // without Spark
+		c.AwaitWorkers(1, 10*time.Second)
+		s.want("spark connect restart", cmdutil.ExitOK, "cannot start on the current cluster", "--spark-home")
 	})
 }
 

@@ -123,6 +123,9 @@ a saved property. Paths in properties refer to the workers.`,
 		if err != nil {
 			return nil, nil, err
 		}
+		if why, err := c.Why(ctx, string(resp.Driver)); err == nil && why.Never {
+			_, _ = fmt.Fprintf(s.Err, "hearth: warning: %s cannot start on the current cluster: %s\n", resp.Driver, why.Text)
+		}
 		return cmdutil.Done("starting %s", resp.Driver)
 	})
 }
