@@ -75,9 +75,9 @@ func (a *Authority) Issue(out string, req Request) (*x509.Certificate, error) {
 }
 
 // Renew replaces the key, certificate and CA bundle in a node directory, keeping the identity and
-// SANs. A zero lifetime reuses the previous one. The gossip key is untouched, because it is rotated
-// through the running cluster.
-func (a *Authority) Renew(dir string, lifetime time.Duration) (*x509.Certificate, error) {
+// SANs and adding moreSANs. A zero lifetime reuses the previous one. The gossip key is untouched, because
+// it is rotated through the running cluster.
+func (a *Authority) Renew(dir string, lifetime time.Duration, moreSANs ...string) (*x509.Certificate, error) {
 	what := "renew certificate in " + dir
 	if err := datadir.Check(dir); err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
@@ -97,6 +97,11 @@ func (a *Authority) Renew(dir string, lifetime time.Duration) (*x509.Certificate
 	req := Request{Role: id.Role, Name: id.Name, SANs: slices.Clone(old.DNSNames), Lifetime: lifetime}
 	for _, ip := range old.IPAddresses {
 		req.SANs = append(req.SANs, ip.String())
+	}
+	for _, san := range moreSANs {
+		if !slices.Contains(req.SANs, san) {
+			req.SANs = append(req.SANs, san)
+		}
 	}
 	if req.Lifetime == 0 {
 		// Subtract the backdating to recover the requested lifetime.

@@ -148,13 +148,14 @@ func bindCA(cmd *cobra.Command, dir *string) {
 
 func newCARenew(s cmdutil.Streams) *cobra.Command {
 	var dir string
+	var sans []string
 	var life lifetimeFlags
 	cmd := &cobra.Command{
 		Use:   "renew DIR...",
 		Short: "Renew certificates",
 		Long: `Replace the key, certificate and CA bundle in directories created by "hearth ca
-issue". The role, name and hosts stay the same. Daemons load the new files
-within seconds, or immediately on SIGHUP.`,
+issue". The role, name and hosts stay the same, and --san adds hosts. Daemons
+load the new files within seconds, or immediately on SIGHUP.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			lifetime, err := life.get()
@@ -166,7 +167,7 @@ within seconds, or immediately on SIGHUP.`,
 				return err
 			}
 			for _, node := range args {
-				cert, err := a.Renew(node, lifetime)
+				cert, err := a.Renew(node, lifetime, sans...)
 				if err != nil {
 					return err
 				}
@@ -178,6 +179,7 @@ within seconds, or immediately on SIGHUP.`,
 		},
 	}
 	bindCA(cmd, &dir)
+	cmd.Flags().StringSliceVar(&sans, "san", nil, "host name or IP address to add to each certificate (repeatable)")
 	life.bind(cmd, 0, "validity in days (default: same as the current certificate)")
 	return cmd
 }
