@@ -147,10 +147,14 @@ func newHelp(root *cobra.Command) *cobra.Command {
 func usageArgs(cmd *cobra.Command) {
 	if check := cmd.Args; check != nil {
 		cmd.Args = func(c *cobra.Command, args []string) error {
-			if err := check(c, args); err != nil {
-				return cmdutil.CommandUsage(c, err)
+			err := check(c, args)
+			if err == nil {
+				return nil
 			}
-			return nil
+			if !c.HasSubCommands() && strings.HasPrefix(err.Error(), "unknown command") { // from cobra.NoArgs
+				err = fmt.Errorf("unexpected argument %q", args[0])
+			}
+			return cmdutil.CommandUsage(c, err)
 		}
 	}
 	if cmd.Run == nil && cmd.RunE == nil { // cobra validates arguments only for runnable commands

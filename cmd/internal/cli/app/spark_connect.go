@@ -57,7 +57,8 @@ func newConnectStop(s cmdutil.Streams) *cobra.Command {
 		Use:   "stop",
 		Short: "Stop your Spark Connect server",
 		Long: `Stop your Spark Connect server, with its sessions and queries. Your next request
-starts a new one with the same properties.`,
+starts a new one with the same properties. An operator stops another user's
+server with "hearth kill DRIVER".`,
 		Example: "  hearth spark connect stop",
 		Args:    cobra.NoArgs,
 	}
