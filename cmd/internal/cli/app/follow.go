@@ -168,6 +168,9 @@ func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, ta
 		defer close(x.printed)
 		if previous != nil {
 			<-previous.printed
+			if p.gang && e.JobIndex == 0 {
+				f.out.noticef("the gang has restarted")
+			}
 		}
 		acquire := func(pool chan struct{}, where string) {
 			select {

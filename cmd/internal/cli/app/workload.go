@@ -51,6 +51,7 @@ type progress struct {
 	executors []api.ExecutorView
 	evicted   int
 	job       bool // the executors have job indexes
+	gang      bool // they restart together
 	serial    bool // at most one executor runs at a time
 }
 
@@ -70,6 +71,7 @@ func appWorkload() workload[api.AppView] {
 			return progress{
 				id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.StartedAt != "", terminal: v.Terminal,
 				executors: v.Executors, evicted: evicted(v), job: v.Job != nil, serial: v.Target == 1,
+				gang: v.Job != nil && v.MinExecutors >= v.Completions,
 			}
 		},
 	}
