@@ -91,7 +91,7 @@ func statusTable(w io.Writer, v api.ClusterView) error {
 	if err := cmdutil.AppsTable(w, v.Apps); err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintf(w, "\n%d recently terminated applications (hearth apps --all, hearth history)\n", v.EndedApps)
+	_, _ = fmt.Fprintf(w, "\nrecently terminated applications: %d (hearth apps --all, hearth history)\n", v.EndedApps)
 	if len(v.Alarms) == 0 {
 		return nil
 	}
