@@ -276,7 +276,7 @@ lint.alerts: $(TOOLS)/promtool
 	$(TOOLS)/promtool test rules deploy/prometheus/alerts_test.yml
 
 lint.vuln: # needs network access
-	-$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0 ./...
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0 ./...
 
 # 29 runs catch a test that fails one time in ten with a probability of 95 %.
 .PHONY: ci
