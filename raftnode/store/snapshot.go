@@ -99,7 +99,7 @@ func (k *snapshotSink) Close() error {
 }
 
 // List implements raft.SnapshotStore. The metadata is verified by Open, not here. It returns
-// [ErrCorrupt] if the newest snapshot has disappeared.
+// [ErrCorrupt] if the newest snapshot has disappeared, or if two have the same ID.
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,7 +110,11 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	if want := s.mark.snapshotIndex; want > 0 && (len(list) == 0 || list[0].Index < want) {
 		return nil, corrupt(s.path(snapshotsDir), fmt.Errorf("the snapshot at index %d is missing or unreadable", want))
 	}
-	for _, meta := range list {
+	for i, meta := range list {
+		// hashicorp/raft opens and reaps a snapshot by the ID in its metadata, which has no checksum.
+		if slices.ContainsFunc(list[:i], func(m *raft.SnapshotMeta) bool { return m.ID == meta.ID }) {
+			return nil, corrupt(s.path(snapshotsDir), fmt.Errorf("two snapshots have the ID %s", meta.ID))
+		}
 		meta.Size -= crc32.Size
 	}
 	return list, nil

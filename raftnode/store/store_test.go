@@ -155,6 +155,18 @@ func TestOpen_ByteFlips(t *testing.T) {
 	t.Logf("%d files, %d flips, %d rejected", len(files), flips, rejected)
 }
 
+// The IDs of two snapshots from the same millisecond can differ in one bit.
+func TestOpen_SnapshotWithAnothersID(t *testing.T) {
+	dir := t.TempDir()
+	s := populate(t, dir)
+	list, err := s.List()
+	must(t, errors.Join(err, s.Close()))
+	path := s.path(snapshotsDir, list[0].ID, "meta.json")
+	overwrite(t, path, bytes.Replace(readFiles(t, dir)[path], []byte(list[0].ID), []byte(list[1].ID), 1))
+	_, err = Open(dir, hclog.NewNullLogger())
+	wantCorrupt(t, err, dir)
+}
+
 func TestOpen_LostOrTruncatedFiles(t *testing.T) {
 	for name, damage := range map[string]func(s *Store) error{
 		"database deleted":   func(s *Store) error { return os.Remove(s.path(databaseFile)) },
