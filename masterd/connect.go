@@ -135,7 +135,7 @@ func (c connectCluster) Server(id model.DriverID) (s connect.Server) {
 		return connect.Server{Starting: since(d.WaitingSince())}
 	case !running || !known || app != nil && app.ContextStopped: // calls wait for its successor
 		return s
-	case app == nil || awaitsFirstExecutor(app):
+	case app == nil || connect.AwaitsFirstExecutor(d, app):
 		return connect.Server{Starting: since(attempt.PlacedTick)}
 	}
 	// The host is the worker's, so that a user cannot point a master at another machine.
@@ -152,12 +152,6 @@ func connectApp(v *fsm.View, id model.DriverID) (app *model.App) {
 		return app == nil
 	})
 	return app
-}
-
-// awaitsFirstExecutor is false for a server without initial executors. That one requests its first for a
-// query, which the client must still be able to interrupt.
-func awaitsFirstExecutor(a *model.App) bool {
-	return a.Spec.Executors != 0 && a.NextExecutor == 0 && a.Targets[model.ProfileDefault] != 0
 }
 
 // failedOrKilled reports whether waiting for d would hide a problem from its user. A driver that only moves

@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/spark/release"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -108,6 +109,31 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Dri
 		return model.DriverSpec{}, err
 	}
 	return spec, checkSize(&spec, all)
+}
+
+// AwaitsFirstExecutor reports whether a server's application has got none of its initial executors. It is
+// false for a server that asks for none: only a query makes that one request an executor.
+func AwaitsFirstExecutor(d *model.Driver, a *model.App) bool {
+	if a.NextExecutor > 0 {
+		return false
+	}
+	if a.Spec.Executors != 0 {
+		return true
+	}
+	// With dynamic allocation, Spark always registers for 0 executors, so only the properties tell.
+	return slices.ContainsFunc(d.Spec.Files, func(f model.File) bool {
+		return f.Name == sparkconf.DriverFile && initialExecutors(f.Data) > 0
+	})
+}
+
+// initialExecutors is Spark's Utils.getDynamicAllocationInitialExecutors for a properties file.
+func initialExecutors(file []byte) (most int) {
+	props, _ := sparkconf.Parse(file) // Spec has encoded it
+	for _, name := range []string{"spark.dynamicAllocation.initialExecutors", "spark.dynamicAllocation.minExecutors", "spark.executor.instances"} {
+		n, _ := strconv.Atoi(props[name]) // Spark rejects an invalid number
+		most = max(most, n)
+	}
+	return most
 }
 
 // checkSize rejects sizes with which Spark cannot run, before they replace a server that works.

@@ -129,7 +129,10 @@ func TestSimSparkConnect_OneServerThroughAllMasters(t *testing.T) {
 // interrupt that query.
 func TestSimSparkConnect_StaysReachableWhileQueryWaits(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
-		leader, cc := sparkCluster(t, c, withConnect), connectClient{t, c, insecure.NewCredentials()}
+		leader := sparkCluster(t, c, withConnect, func(cfg *masterd.Config) {
+			cfg.Spark.Connect.Servers.Properties["spark.dynamicAllocation.initialExecutors"] = "0"
+		})
+		cc := connectClient{t, c, insecure.NewCredentials()}
 		want := cc.call(leader, "")
 		id := awaitConnectServer(c)
 		defer serveConnect(t, c, id).Stop()
@@ -155,9 +158,13 @@ func TestSimSparkConnect_ReportsFailureAndKill(t *testing.T) {
 
 		awaitDriver(c, id, model.DriverRunning, 2, 5*time.Second)
 		env := map[string]string{model.SparkDriverVar: id.Ref(2).String(), model.SparkConnectPortVar: "4000", "HEARTH_REQUIRE": "rack=none"}
-		d := startSparkDriver(t, c, sparktest.App{Name: "server", Env: env}, leader)
+		d := startSparkDriver(t, c, sparktest.App{Name: "server", Dynamic: true, Env: env}, leader)
 		defer d.close()
-		cc.call(leader, "")(codes.FailedPrecondition, "rack=none")
+		app := d.awaitApp(5 * time.Second)
+		want = cc.call(leader, "")
+		time.Sleep(time.Second) // Spark requests its initial executors only after it has registered
+		d.askMaster(sparktest.RequestExecutors(string(app), message.Target{Total: 1}))
+		want(codes.FailedPrecondition, "rack=none")
 
 		crashExecutor(t, c, id.Ref(2))
 		awaitDriver(c, id, model.DriverRunning, 3, 5*time.Second)

@@ -162,6 +162,24 @@ func TestSparkConnect_ReportsMissingExecutor(t *testing.T) {
 	})
 }
 
+func TestSparkConnect_InterruptsQueryWithoutInitialExecutors(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		conf := quickServers(t)
+		conf["spark.dynamicAllocation.initialExecutors"], conf["spark.executor.cores"], conf["spark.cores.max"] = "0", "2", "2"
+		c, url := newConnectCluster(t, s, conf)
+		c.Run(t, "settings", "set", "user_cores=2").WantCode(t, 0)
+		client := s.StartConnectClient(t, url)
+		client.Eval(t, "import threading; threading.Thread(target=spark.range(9).count, daemon=True).start()")
+		e2e.Eventually(t, e2e.SparkWithin, "the query waits for an executor", func() string {
+			if out := c.Run(t, "queue").Stdout; !strings.Contains(out, "USER_CAP") {
+				return "the queue is " + out
+			}
+			return ""
+		})
+		client.Want(t, "len(spark.interruptAll())", "1")
+	})
+}
+
 // Spark waits here for more executors than the cluster has, after the masters consider the server ready.
 func TestSparkConnect_ReportsStalledStart(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
