@@ -151,10 +151,13 @@ func (t *tx) setExcluded(a *model.App, workers []string) bool {
 // fitsElsewhere reports whether the workers that are not excluded could fit p when idle. For a job or
 // service, they must fit its whole gang.
 func (t *tx) fitsElsewhere(a *model.App, p model.Profile) bool {
-	return t.fitsExcept(a, p, a.ExcludedAt(t.tick))
+	return t.fitsExcept(a, p, a.ExcludedAt(t.tick), noUsage)
 }
 
-func (t *tx) fitsExcept(a *model.App, p model.Profile, skip map[model.WorkerID]bool) bool {
+func noUsage(model.WorkerID) model.Usage { return model.Usage{} }
+
+// fitsExcept is like fitsElsewhere for the workers that are not in skip, with the given usage.
+func (t *tx) fitsExcept(a *model.App, p model.Profile, skip map[model.WorkerID]bool, used func(model.WorkerID) model.Usage) bool {
 	need := 1
 	switch {
 	case a.Job != nil:
@@ -164,25 +167,25 @@ func (t *tx) fitsExcept(a *model.App, p model.Profile, skip map[model.WorkerID]b
 	}
 	t.workers.walk(nil, func(w *model.Worker) bool {
 		if w.Schedulable() && !skip[w.ID] && model.HasLabels(w, a.Spec.Require) {
-			need -= idleCapacity(w.Offer, p)
+			need -= capacity(model.FreeOf(w.Offer, used(w.ID)), p)
 		}
 		return need > 0
 	})
 	return need <= 0
 }
 
-// idleCapacity returns how many executors of a profile fit on an idle worker.
-func idleCapacity(o model.Offer, p model.Profile) int {
-	n := min(o.Cores, 1)
+// capacity returns how many executors of a profile fit into free.
+func capacity(free model.Free, p model.Profile) int {
+	n := min(free.Cores, 1)
 	if p.Cores > 0 {
-		n = o.Cores / p.Cores
+		n = free.Cores / p.Cores
 	}
 	if p.MemoryMiB > 0 {
-		n = int(min(int64(n), o.MemoryMiB/p.MemoryMiB))
+		n = int(min(int64(n), free.MemoryMiB/p.MemoryMiB))
 	}
 	for name, each := range p.Resources {
 		if each > 0 {
-			n = min(n, len(o.Resources[name])/each)
+			n = min(n, free.FreeAddresses(name)/each)
 		}
 	}
 	return n

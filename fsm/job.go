@@ -95,7 +95,7 @@ func (t *tx) failAttempt(a *model.App, e *model.Executor) {
 	if !slices.Contains(x.FailedOn, e.Worker) {
 		x.FailedOn = append(slices.Clip(x.FailedOn), e.Worker)
 	}
-	untried := len(x.FailedOn) < model.MaxWorkersTried && t.fitsExcept(a, a.Spec.Profile, avoidedBy(j, x, t.tick))
+	untried := len(x.FailedOn) < model.MaxWorkersTried && t.fitsExcept(a, a.Spec.Profile, avoidedBy(j, x, t.tick), noUsage)
 	// A command that never started can try the other workers without using a retry.
 	if e.Cause == model.CauseApp || !untried {
 		x.Failures++

@@ -300,6 +300,7 @@ func TestJob_StartElsewhereClearsTheCommand(t *testing.T) {
 	} {
 		j := newJob(t, 3, jobSpec(2, 0))
 		onW3(j, j.start("w3", 0))
+		j.must(place(slices.Repeat([]*replogv1.Placement{placement(j.must(regApp(jobSpec(8, 0))).App, "w3", 1, 1)}, 8)...)) // fills w3
 		j.exit(j.start("w1", 1), model.CauseStart)
 		j.exit(j.start("w2", 1), model.CauseStart)
 		j.after(model.ExclusionMs)
@@ -308,4 +309,17 @@ func TestJob_StartElsewhereClearsTheCommand(t *testing.T) {
 			t.Errorf("another index %s: the job is %s: %s", name, a.State, a.Reason)
 		}
 	}
+}
+
+// All workers became free together, and the scheduler chose one on which the job had failed.
+func TestJob_TriesAFreeWorkerBeforeGivingUp(t *testing.T) {
+	t.Parallel()
+	j := newJob(t, 3, jobSpec(1, 0))
+	j.exit(j.start("w1", 0), model.CauseStart)
+	j.exit(j.start("w2", 0), model.CauseStart)
+	j.after(model.RetryWaitMs)
+	j.exit(j.start("w1", 0), model.CauseStart)
+	j.wantExcluded("w1", "w2")
+	j.exit(j.start("w3", 0), model.CauseClean)
+	j.wantEnd(model.AppFinished, 0, "")
 }

@@ -48,10 +48,11 @@ func (t *tx) shortenExclusions(a *model.App) {
 	}
 }
 
-// failUnstartable fails the job and returns true if e, which failed to start, was its try after the wait.
+// failUnstartable fails the job and returns true if e, which failed to start, was its try after the wait
+// and the other workers still have no room.
 func (t *tx) failUnstartable(a *model.App, e *model.Executor) bool {
 	failedOn, latest := t.unstartable(a, e.PlacedTick-1)
-	if !failedOn[e.Worker] || e.PlacedTick < latest+model.RetryWaitMs {
+	if !failedOn[e.Worker] || e.PlacedTick < latest+model.RetryWaitMs || t.fitsExcept(a, a.Spec.Profile, failedOn, t.usedOn) {
 		return false
 	}
 	t.endApp(a, model.AppFailed, exitCodeOf(e),
