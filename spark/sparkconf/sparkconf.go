@@ -61,11 +61,11 @@ func Encode(props map[string]string) []byte {
 	return out
 }
 
-// escape writes the special characters, a leading space and control characters as \uXXXX.
+// escape writes the special characters, a leading space or byte order mark, and control characters as \uXXXX.
 func escape(text, special string) string {
 	var b strings.Builder
 	for i, r := range text {
-		if unicode.IsControl(r) || strings.ContainsRune(special, r) || i == 0 && r == ' ' {
+		if unicode.IsControl(r) || strings.ContainsRune(special, r) || i == 0 && (r == ' ' || r == '\ufeff') {
 			fmt.Fprintf(&b, `\u%04x`, r)
 		} else {
 			b.WriteRune(r)

@@ -27,6 +27,13 @@ func TestEncode_RoundTrips(t *testing.T) {
 	})
 }
 
+func TestEncode_KeepsByteOrderMark(t *testing.T) {
+	want := map[string]string{"\ufeffa": "b"}
+	if got, err := Decode(Encode(want)); err != nil || !cmp.Equal(want, got) {
+		t.Errorf("got %q, error %v, want %q", got, err, want)
+	}
+}
+
 func TestSplitOptions(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                     "",
