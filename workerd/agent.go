@@ -132,6 +132,7 @@ func (a *agent) run(ctx context.Context, runSessions func(context.Context)) erro
 	sess.Go(func() { runSessions(background) })
 	a.watchSupervisor()
 	a.background.Go(func() { a.renewLeases(background) })
+	a.background.Go(func() { a.removeStaleTemps(background) })
 	a.perform(a.initialEffects)
 	defer func() {
 		cancel()

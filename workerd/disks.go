@@ -92,6 +92,7 @@ func (w *Worker) repairWorkDir(p *parts) error {
 		}
 		w.log.Warn("work directory was removed; created it again", "work_dir", p.dir.Path())
 	}
+	_ = p.dir.LinkTemps() // openWorkDir has warned
 	artifacts := filepath.Join(p.dir.Path(), workdir.ArtifactsDir)
 	if _, err := os.Lstat(artifacts); !errors.Is(err, fs.ErrNotExist) {
 		return err

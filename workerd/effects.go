@@ -36,6 +36,7 @@ func (a *agent) perform(effects []reconcile.Effect) {
 			a.callSupervisor(func(ctx context.Context) { a.kill(ctx, e) })
 		case reconcile.EffectForget:
 			a.removeArtifacts(e.Ref)
+			a.background.Go(func() { a.logTempError(a.dir.RemoveTemp(e.Ref.String())) })
 			a.callSupervisor(func(ctx context.Context) { a.forget(ctx, e) })
 		case reconcile.EffectClean:
 			a.clean(e.App)
@@ -268,6 +269,28 @@ func (a *agent) forget(ctx context.Context, e reconcile.Effect) {
 	}
 	if err != nil && supervisor.ReasonOf(err) != supervisor.ReasonUnknownKey {
 		a.log.Warn("failed to release exit record in supervisor", "app", e.Ref.App, "executor", e.Ref.Executor, "err", err)
+	}
+}
+
+// removeStaleTemps removes the temporary directories that an earlier worker process has left. It must run
+// in the background.
+func (a *agent) removeStaleTemps(ctx context.Context) {
+	a.logTempError(a.dir.RemoveStaleTemps(func() (keys []string, err error) {
+		if a.launcher.Spark.ShuffleService {
+			keys = append(keys, workdir.ShuffleName)
+		}
+		err = a.do(context.WithoutCancel(ctx), func() {
+			for _, r := range a.table.Inventory() { // EffectForget removes theirs
+				keys = append(keys, r.Ref.String())
+			}
+		})
+		return keys, err
+	}))
+}
+
+func (a *agent) logTempError(err error) {
+	if err != nil {
+		a.log.Warn("failed to remove temporary directory; the next start of the worker tries again", "err", err)
 	}
 }
 

@@ -137,7 +137,7 @@ func (w *Worker) steps() []step {
 		{"control socket", w.openControl, func(p *parts) error { return closeControl(p.control, w.cfg.DataDir) }},
 		{"fence", w.openFence, nil},
 		{"journal", w.openJournal, func(p *parts) error { return p.journal.Journal.Close() }},
-		{"storage", w.openWorkDir, func(p *parts) error { return p.dir.Close() }},
+		{"storage", w.openWorkDir, closeWorkDir},
 		{"gRPC listener", w.listenGRPC, func(p *parts) error { return ignoreClosed(p.grpcL.Close()) }},
 		{"HTTP listener", w.listenHTTP, func(p *parts) error { return ignoreClosed(p.httpL.Close()) }},
 		{"gossip", w.startGossip, func(p *parts) error { return p.gossip.Close() }},
@@ -251,8 +251,21 @@ func (w *Worker) openJournal(_ context.Context, p *parts) (err error) {
 }
 
 func (w *Worker) openWorkDir(_ context.Context, p *parts) (err error) {
-	p.dir, err = workdir.Open(w.cfg.WorkDir)
-	return err
+	if p.dir, err = workdir.Open(w.cfg.WorkDir); err != nil {
+		return err
+	}
+	if err := p.dir.LinkTemps(); err != nil {
+		w.log.Warn("the TMPDIR of processes may be too long for Unix sockets; choose a shorter worker.work_dir", "err", err)
+	}
+	return nil
+}
+
+func closeWorkDir(p *parts) error {
+	if a := p.agent; a != nil && !a.handedOver { // the supervisor has killed all processes
+		err, _ := hang.Call(a.dirGuard, p.dir.RemoveTemps)
+		a.logTempError(err)
+	}
+	return p.dir.Close()
 }
 
 func (w *Worker) listenGRPC(ctx context.Context, p *parts) (err error) {

@@ -88,6 +88,7 @@ func (in *Installation) CreateArchive(ctx context.Context, dir string, configure
 	// The site's configuration could make the job contact a metastore or write an event log.
 	env := maps.Clone(in.Env)
 	maps.Copy(env, Env{"SPARK_CONF_DIR": dir, "HADOOP_CONF_DIR": dir, "YARN_CONF_DIR": dir, "SPARK_LOCAL_DIRS": dir, "SPARK_LOCAL_IP": "127.0.0.1"})
+	env["TMPDIR"], env["JAVA_TOOL_OPTIONS"] = dir, fmt.Sprintf(`%s -Djava.io.tmpdir="%s"`, env["JAVA_TOOL_OPTIONS"], dir)
 	for _, argv := range [][]string{
 		{
 			filepath.Join(in.Home, "bin", "spark-submit"), "--master", "local", "--conf", "spark.ui.enabled=false",

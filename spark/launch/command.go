@@ -51,6 +51,7 @@ func (n Node) SecretOf(o *wire.LaunchRequest) model.Secret { return cmp.Or(o.Spa
 // Paths holds what the worker has prepared for one process.
 type Paths struct {
 	LocalDirs     []string
+	TempDir       string // private to the process
 	ResourcesFile string // empty without resources
 	Archive       string // class-data-sharing archive; may be empty
 	// LogURL is the address of the process's logs, to which "/stdout" or "/stderr" is appended.

@@ -55,7 +55,8 @@ func TestDriver_Process(t *testing.T) {
 	}, "SPARK_LOCAL_IP=10.1.1.1", "APP_ENV=prod")
 	before := slices.Clone(o.Spec.Files[0].Data)
 	p, written := driverOf(t, in, o, Node{Host: "node7", Bind: "10.0.0.7", Secret: " a\\ é"})
-	diff(t, "command", p.Argv, strings.Fields("/jdk/bin/java -cp /mine.jar:/conf/:/spark/jars/*:/hadoop/:/x.jar:/dist/* -Xmx600M "+
+	diff(t, "command", p.Argv, strings.Fields("/jdk/bin/java -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t "+
+		"-cp /mine.jar:/conf/:/spark/jars/*:/hadoop/:/x.jar:/dist/* -Xmx600M "+
 		"--add-opens=x -Dderby.connection.requireAuthentication=false -Dmy.key=1 -Dfirst -Dsecond "+
 		Janino+" .hearth-driver.java HearthDriver run .hearth-spark.properties job.py"))
 	diff(t, "environment", p.Env, Env{
@@ -138,7 +139,7 @@ func TestDriver_IdentifiesItsAttempt(t *testing.T) {
 func TestDriver_KeepsDirectoriesThatTheWorkerHas(t *testing.T) {
 	dir := t.TempDir()
 	p, _ := driverOf(t, testInstallation(), driverRequest(nil, "HADOOP_CONF_DIR="+dir, "JAVA_HOME="+dir+"/laptop"), Node{})
-	if p.Argv[0] != "/jdk/bin/java" || !strings.Contains(p.Argv[2], ":"+dir+"/:") || p.Env["JAVA_HOME"] != "" {
+	if p.Argv[0] != "/jdk/bin/java" || !strings.Contains(p.Argv[slices.Index(p.Argv, "-cp")+1], ":"+dir+"/:") || p.Env["JAVA_HOME"] != "" {
 		t.Errorf("got %q with %v, want the worker's Java and the submitter's Hadoop configuration", p.Argv, p.Env)
 	}
 	if len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0], "JAVA_HOME") {

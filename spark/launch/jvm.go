@@ -44,12 +44,18 @@ func (in *Installation) javaCommand(j jvm, paths Paths) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	argv, first := slices.Concat([]string{java}, j.defaults, siteOptions), j.classPath
+	argv, first := slices.Concat([]string{java}, tempOptions(paths.TempDir), j.defaults, siteOptions), j.classPath
 	sameSetup := java == in.Java && env["SPARK_CONF_DIR"] == in.Env["SPARK_CONF_DIR"]
 	if paths.Archive != "" && sameSetup && canShareClasses(j, siteOptions) {
 		argv, first = append(argv, archiveOptions(paths.Archive)...), []string{in.allJars()}
 	}
 	return slices.Concat(argv, []string{"-cp", in.classPath(first, env), fmt.Sprintf("-Xmx%dM", j.heapMiB)}, j.options), nil
+}
+
+// tempOptions move a JVM's temporary files to dir. Java ignores TMPDIR. Hadoop, whose S3 and Azure clients
+// buffer uploads on disk, also ignores java.io.tmpdir.
+func tempOptions(dir string) []string {
+	return []string{"-Djava.io.tmpdir=" + dir, "-Dhadoop.tmp.dir=" + dir}
 }
 
 // readConf parses a file in env's configuration directory. A file that is missing, or that the process

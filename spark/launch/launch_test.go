@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -116,7 +117,7 @@ func testInstallation() *Installation {
 }
 
 func testPaths() Paths {
-	return Paths{LocalDirs: []string{"/d1", "/d2"}, ResourcesFile: "/run/gpu.json", LogURL: "http://w/logs", Open: os.Open}
+	return Paths{LocalDirs: []string{"/d1", "/d2"}, TempDir: "/t", ResourcesFile: "/run/gpu.json", LogURL: "http://w/logs", Open: os.Open}
 }
 
 func jarOf(t *testing.T, name, content string) string {
@@ -150,7 +151,8 @@ func TestProcess_Executor(t *testing.T) {
 		t.Fatal(err)
 	}
 	diff(t, "process", got, Process{
-		Argv: strings.Fields("/jdk21/bin/java -Dspark.decommission.enabled=true -Dspark.storage.decommission.enabled=true " +
+		Argv: strings.Fields("/jdk21/bin/java -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t " +
+			"-Dspark.decommission.enabled=true -Dspark.storage.decommission.enabled=true " +
 			"-Dspark.storage.decommission.rddBlocks.enabled=true -Dspark.storage.decommission.shuffleBlocks.enabled=true " +
 			"-Dspark.storage.decommission.replicationReattemptInterval=1s " +
 			"-cp /x.jar:/conf/:/spark/jars/*:/hadoop/:/dist/* -Xmx600M -Dlog=" + app + "-7 Backend " +
@@ -181,7 +183,7 @@ func TestProcess_AppliesJavaOptsFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := append(migrationOptions(), "-Da=b c", "-Dd", "-cp") // the last value of a property counts
+	want := slices.Concat(tempOptions("/t"), migrationOptions(), []string{"-Da=b c", "-Dd", "-cp"}) // the last value of a property counts
 	diff(t, "options", p.Argv[1:1+len(want)], want)
 }
 
@@ -221,7 +223,7 @@ func TestProcess_UsesArchiveOnlyWhereItMatches(t *testing.T) {
 		o := &wire.LaunchRequest{Spec: model.AppSpec{Spark: &model.SparkSpec{}}}
 		c.change(o)
 		p, err := testInstallation().Process(o, Node{}, Paths{Archive: "/a.jsa", Open: os.Open})
-		if err != nil || !strings.HasPrefix(strings.Join(p.Argv[1+len(migrationOptions()):], " "), c.want) {
+		if err != nil || !strings.HasPrefix(strings.Join(p.Argv[1+len(tempOptions(""))+len(migrationOptions()):], " "), c.want) {
 			t.Errorf("%s: got %q, %v; want options that start with %q", name, p.Argv, err, c.want)
 		}
 	}
@@ -244,4 +246,15 @@ func TestArchiveName_FollowsJarsAndProtectsConfiguration(t *testing.T) {
 	if _, err := after("conf/log4j2.properties", ""); err == nil {
 		t.Error("got no error although a jar would hide a configuration file")
 	}
+}
+
+func TestHelperJVMs_HavePrivateTempDir(t *testing.T) {
+	home := newHome(t, map[string]string{"bin/spark-submit": "#!/bin/sh\necho $TMPDIR $JAVA_TOOL_OPTIONS; exit 1"})
+	in, dir := &Installation{Home: home, Env: Env{"TMPDIR": "/tmp"}}, t.TempDir()
+	want := dir + ` -Djava.io.tmpdir="` + dir + `"`
+	if _, err := in.CreateArchive(t.Context(), dir, func(*exec.Cmd) {}); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("training: got %v, want %s", err, want)
+	}
+	env := in.ShuffleService(Shuffle{TempDir: dir}, Node{}).Env
+	diff(t, "shuffle service", env["TMPDIR"]+" "+env["JAVA_TOOL_OPTIONS"], want)
 }

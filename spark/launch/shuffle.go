@@ -38,6 +38,7 @@ type Shuffle struct {
 func (in *Installation) ShuffleService(s Shuffle, node Node) Process {
 	const source = "ShuffleService.java"
 	env := Env{
+		"TMPDIR": s.TempDir,
 		// spark-class applies the daemon variables only to the classes that it knows.
 		"SPARK_DRIVER_MEMORY": cmp.Or(in.Env["SPARK_DAEMON_MEMORY"], "1g"),
 		"JAVA_TOOL_OPTIONS": strings.TrimSpace(fmt.Sprintf(`%s -Djava.io.tmpdir="%s" %s %s`,

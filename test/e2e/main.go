@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -34,6 +35,7 @@ func Main(m *testing.M) int {
 		return 1
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
+	defer removeTempLinks()
 	if err := makeBinary(dir); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
@@ -46,6 +48,19 @@ func Main(m *testing.M) int {
 		return 1
 	}
 	return 0
+}
+
+// removeTempLinks removes the links that killed workers have left to their tests' directories.
+func removeTempLinks() {
+	for _, pattern := range []string{"/run/hearth-*", "/tmp/hearth-*"} {
+		links, _ := filepath.Glob(pattern)
+		for _, link := range links {
+			target, _ := os.Readlink(link)
+			if _, err := os.Stat(filepath.Dir(target)); err != nil && strings.HasPrefix(target, os.TempDir()) {
+				_ = os.Remove(link)
+			}
+		}
+	}
 }
 
 // makeBinary puts the binary under test into dir, named hearth.

@@ -288,7 +288,7 @@ func TestLauncher_OnlyOwnerAndShuffleServiceReachFiles(t *testing.T) {
 			m.run(u, "cd "+dir+"; test ! -w ..; umask 077; mkdir -p blocks/0a; chmod 770 blocks/0a; echo x >blocks/0a/data")
 			m.run(l.Accounts.Shuffle(), "cd "+dir+"; ls; cat blocks/0a/data; rm blocks/0a/data; test ! -x "+env["PWD"])
 		}
-		private := []string{local, env[EnvLocalDirs], env["PWD"]}
+		private := []string{local, env[EnvLocalDirs], env["PWD"], env["TMPDIR"]}
 		if u.allocated {
 			private = append(private, env["HOME"])
 			m.run(u, fmt.Sprintf("grep ^carol:x:%d: %s; test ! -w %[2]s", u.UID, u.passwd()))

@@ -34,6 +34,8 @@ type Dir struct {
 	path string
 	open atomic.Pointer[openDir] // replaced by Reopen
 
+	tempsLink atomic.Pointer[string] // set by LinkTemps
+
 	apps       sync.Mutex // serializes createApp and linkLocalDir
 	localRoots sync.Map   // a *hang.Guard for each directory in SPARK_LOCAL_DIRS
 }
@@ -95,7 +97,10 @@ func (d *openDir) close() error { return errors.Join(d.root.Close(), d.lock.Clos
 func (w *Dir) Path() string { return w.path }
 
 // Close unlocks the directory. It is idempotent.
-func (w *Dir) Close() error { return w.open.Load().close() }
+func (w *Dir) Close() error {
+	w.unlinkTemps()
+	return w.open.Load().close()
+}
 
 // RefPath returns an executor's directory relative to the work directory. IDs come from the
 // network, so it rejects malformed ones to prevent path traversal.

@@ -122,7 +122,10 @@ func (l *Launcher) Prepare(o *wire.LaunchRequest, user *Account, masters []strin
 	if err != nil {
 		return supervisor.StartRequest{}, err
 	}
-	c.inherited = user.Environ(c.inherited)
+	if err := l.Dir.createTemp(o.Ref.String(), user); err != nil {
+		return supervisor.StartRequest{}, err
+	}
+	c.inherited = append(slices.Clip(user.Environ(c.inherited)), "TMPDIR="+l.Dir.tempPath(o.Ref.String(), user))
 	if err := writeFiles(dir, o.Secret, c.files); err != nil {
 		return supervisor.StartRequest{}, fmt.Errorf("prepare %s: %w", o.Ref, err)
 	}

@@ -37,7 +37,7 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 	w := testWorkDir(t)
 	l := &Launcher{
 		Worker: "worker-20261130061500-00000000", Dir: w, Executor: []string{"hearth", "executor"},
-		Environ: []string{"PATH=/bin", "HEARTH_MASTERS=x", "HEARTH_CONFIG_TLS_KEY_FILE=y", "LANG=C"},
+		Environ: []string{"PATH=/bin", "HEARTH_MASTERS=x", "HEARTH_CONFIG_TLS_KEY_FILE=y", "LANG=C", "TMPDIR=/tmp"},
 		LogURL:  "http://h:1", Bind: "0.0.0.0", Advertise: "h",
 	}
 	o := &wire.LaunchRequest{
@@ -62,7 +62,7 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 		"HEARTH_MASTERS=m1:1,m2:2", "HEARTH_MEMORY_MIB=512", "HEARTH_RESOURCES_FILE=" + filepath.Join(dir, resourcesFile),
 		"HEARTH_RESOURCE_FPGA_X=a", "HEARTH_RESOURCE_GPU=0,1",
 		"HEARTH_SECRET_FILE=" + filepath.Join(dir, secretFile), "HEARTH_WORKER_ID=worker-20261130061500-00000000",
-		"LANG=de", "OMP_NUM_THREADS=2", "PATH=/bin",
+		"LANG=de", "OMP_NUM_THREADS=2", "PATH=/bin", "TMPDIR=" + w.tempPath(ref(3).String(), nil),
 	}
 	if diff := cmp.Diff(want, got.Env); diff != "" {
 		t.Errorf("environment (-want +got):\n%s", diff)

@@ -20,11 +20,8 @@ import (
 // ShuffleName is the shuffle service's subdirectory, and the start of its key in the supervisor.
 const ShuffleName = "shuffle-service"
 
-// The subdirectories that the service writes to.
-const (
-	shuffleStateDir = "state"
-	shuffleTempDir  = "tmp"
-)
+// shuffleStateDir is the subdirectory that the service writes to.
+const shuffleStateDir = "state"
 
 // ShuffleService is the external shuffle service of a worker.
 type ShuffleService struct {
@@ -41,9 +38,9 @@ type ShuffleService struct {
 // executors of all installations.
 func (l *Launcher) ShuffleService(port int) *ShuffleService {
 	in, dir := l.Spark.Installed[0], filepath.Join(l.Dir.path, ShuffleName)
-	conf := launch.Shuffle{Port: port, Dir: dir, TempDir: filepath.Join(dir, shuffleTempDir), WorkDir: l.Dir.path}
-	p := in.ShuffleService(conf, l.Spark.Node)
 	user := l.Accounts.Shuffle()
+	conf := launch.Shuffle{Port: port, Dir: dir, TempDir: l.Dir.tempPath(ShuffleName, user), WorkDir: l.Dir.path}
+	p := in.ShuffleService(conf, l.Spark.Node)
 	env := launch.ParseEnv(user.Environ(in.Env.List()))
 	maps.DeleteFunc(env, func(name, _ string) bool { return strings.HasPrefix(name, envPrefix) })
 	maps.Copy(env, p.Env)
@@ -61,7 +58,7 @@ func (s *ShuffleService) Prepare() error {
 	root := s.dir.root()
 	errs := []error{
 		s.accounts.provision(s.user), root.MkdirAll(ShuffleName, 0o700), root.Chmod(ShuffleName, TraverseMode),
-		dirtree.Remove(root, filepath.Join(ShuffleName, shuffleTempDir)), // a killed JVM leaves native libraries
+		s.dir.RemoveTemp(ShuffleName), s.dir.createTemp(ShuffleName, s.user),
 	}
 	if s.user != nil { // the service cannot use what it wrote under another account
 		for _, name := range []string{shuffleStateDir, "stdout", "stderr"} {
@@ -71,12 +68,10 @@ func (s *ShuffleService) Prepare() error {
 			}
 		}
 	}
-	for _, name := range []string{shuffleStateDir, shuffleTempDir} {
-		name = filepath.Join(ShuffleName, name)
-		errs = append(errs, root.MkdirAll(name, 0o700))
-		if s.user != nil {
-			errs = append(errs, root.Lchown(name, s.user.UID, s.user.gid))
-		}
+	state := filepath.Join(ShuffleName, shuffleStateDir)
+	errs = append(errs, root.MkdirAll(state, 0o700))
+	if s.user != nil {
+		errs = append(errs, root.Lchown(state, s.user.UID, s.user.gid))
 	}
 	for _, f := range s.files {
 		name := filepath.Join(ShuffleName, f.Name)

@@ -40,7 +40,10 @@ func (l *Launcher) sparkCommand(o *wire.LaunchRequest, user *Account, dir string
 	if err != nil {
 		return command{}, err
 	}
-	paths := launch.Paths{Archive: l.archives.path(in), LogURL: l.LogURL + "/link/logs/" + o.Ref.String(), Open: user.Open}
+	paths := launch.Paths{
+		TempDir: l.Dir.tempPath(o.Ref.String(), user), Archive: l.archives.path(in),
+		LogURL: l.LogURL + "/link/logs/" + o.Ref.String(), Open: user.Open,
+	}
 	mkdir := func(dir string) error { return l.mkdirLocal(dir, o, user) }
 	if paths.LocalDirs, err = l.Dir.localDirs(o.Ref.App, in.LocalDirs(), mkdir); err != nil {
 		return command{}, err
