@@ -60,7 +60,7 @@ func startSecuredWeb(ctx context.Context, t *testing.T) securedWeb {
 	return s
 }
 
-// browse sends a request to the standby with a user's login cookie, and follows redirects. The user
+// browse sends a request to the standby with a user's token, and follows redirects. The user
 // "certificate" presents alice's certificate instead.
 func (s securedWeb) browse(ctx context.Context, t *testing.T, user, method, path string) (code int, host string) {
 	t.Helper()
@@ -71,7 +71,7 @@ func (s securedWeb) browse(ctx context.Context, t *testing.T, user, method, path
 	conf := tlsconf.ForHost(s.alice, "127.0.0.1").Clone()
 	if user != "certificate" {
 		conf.Certificates, conf.GetClientCertificate = nil, nil
-		req.AddCookie(&http.Cookie{Name: "__Host-hearth_token", Value: s.tokens[user]})
+		req.Header.Set("Authorization", "Bearer "+s.tokens[user])
 	}
 	resp, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true}}).Do(req)
 	if err != nil {
@@ -114,8 +114,11 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 			t.Errorf("proxy as %s: status %d, want 403", user, code)
 		}
 	}
-	if code, host := s.browse(ctx, t, "alice", http.MethodGet, proxy); code != http.StatusTeapot || host == s.standby.HTTPAddr() {
+	if code, host := s.browse(ctx, t, "certificate", http.MethodGet, proxy); code != http.StatusTeapot || host == s.standby.HTTPAddr() {
 		t.Errorf("proxy: status %d from %s, want the driver's 418 from another port", code, host)
+	}
+	if code, _ := s.browse(ctx, t, "alice", http.MethodGet, proxy); code != http.StatusTeapot {
+		t.Errorf("proxy as the owner: status %d, want the driver's 418", code)
 	}
 	killApp, killDriver := "/app/kill/?terminate=true&id="+string(app.App), "/driver/kill/?terminate=true&id="+string(driver.Driver)
 	for _, step := range []struct {

@@ -65,7 +65,7 @@ func (h *Handler) action(f func(http.ResponseWriter, *http.Request) error) http.
 }
 
 func (h *Handler) mayKill(r *http.Request, owner string) bool {
-	return h.cfg.Actions.MayKill(r, tokenOf(r), owner)
+	return h.cfg.Actions.MayKill(r, h.tokenOf(r), owner)
 }
 
 // killTarget returns the ID in a kill form.
@@ -82,7 +82,7 @@ func (h *Handler) killApp(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := h.cfg.Actions.KillApp(r, tokenOf(r), model.AppID(id)); err != nil {
+	if err := h.cfg.Actions.KillApp(r, h.tokenOf(r), model.AppID(id)); err != nil {
 		return err
 	}
 	http.Redirect(w, r, "/apps/"+url.PathEscape(id), http.StatusSeeOther)
@@ -94,7 +94,7 @@ func (h *Handler) killDriver(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := h.cfg.Actions.KillDriver(r, tokenOf(r), model.DriverID(id)); err != nil {
+	if err := h.cfg.Actions.KillDriver(r, h.tokenOf(r), model.DriverID(id)); err != nil {
 		return err
 	}
 	http.Redirect(w, r, "/drivers/"+url.PathEscape(id), http.StatusSeeOther)
@@ -106,7 +106,7 @@ func (h *Handler) drainHosts(w http.ResponseWriter, r *http.Request) error {
 	if len(hosts) == 0 {
 		return fmt.Errorf("%w: %s needs at least one parameter host=HOST", model.ErrInvalid, r.URL.Path)
 	}
-	if err := h.cfg.Actions.Drain(r, tokenOf(r), api.WorkerChoice{Hosts: hosts}); err != nil {
+	if err := h.cfg.Actions.Drain(r, h.tokenOf(r), api.WorkerChoice{Hosts: hosts}); err != nil {
 		return err
 	}
 	plain(w, http.StatusOK, "draining")
@@ -117,7 +117,7 @@ func (h *Handler) drainHosts(w http.ResponseWriter, r *http.Request) error {
 func (h *Handler) changeWorker(change func(Actions, *http.Request, string, api.WorkerChoice) error) func(http.ResponseWriter, *http.Request) error {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		id := r.PathValue("id")
-		if err := change(h.cfg.Actions, r, tokenOf(r), api.WorkerChoice{IDs: []string{id}}); err != nil {
+		if err := change(h.cfg.Actions, r, h.tokenOf(r), api.WorkerChoice{IDs: []string{id}}); err != nil {
 			return err
 		}
 		http.Redirect(w, r, "/workers/"+url.PathEscape(id), http.StatusSeeOther)

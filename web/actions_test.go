@@ -63,7 +63,7 @@ func header(name, value string) func(*http.Request) {
 }
 
 func TestActions_Requests(t *testing.T) {
-	cookie := header("Cookie", plainCookie+"=right")
+	cookie := session(logIn(t))
 	const killApp = "/app/kill/?terminate=true&id=a"
 	for _, tc := range []struct {
 		name, method, target string

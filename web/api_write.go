@@ -38,6 +38,8 @@ func rejectBrowsers(next http.Handler) http.Handler {
 			plain(w, http.StatusForbidden, "browsers may not post to the API: send the request without the headers Origin and Sec-Fetch-Site")
 			return
 		}
+		r = r.Clone(r.Context())
+		r.Header.Del("Cookie") // a stolen session must not run code either
 		next.ServeHTTP(w, r)
 	})
 }
@@ -72,7 +74,7 @@ func (h *Handler) v1Submit(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	id, err := h.cfg.Actions.Submit(r, tokenOf(r), requestID(readerOf(r), tokenOf(r), &in), spec)
+	id, err := h.cfg.Actions.Submit(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), spec)
 	if err != nil {
 		return err
 	}
@@ -92,7 +94,7 @@ func (h *Handler) v1SubmitDriver(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	id, err := h.cfg.Actions.SubmitDriver(r, tokenOf(r), requestID(readerOf(r), tokenOf(r), &in), spec)
+	id, err := h.cfg.Actions.SubmitDriver(r, h.tokenOf(r), requestID(readerOf(r), h.tokenOf(r), &in), spec)
 	if err != nil {
 		return err
 	}
@@ -127,7 +129,7 @@ func (h *Handler) v1Kill(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := h.cfg.Actions.KillApp(r, tokenOf(r), app.ID); err != nil {
+	if err := h.cfg.Actions.KillApp(r, h.tokenOf(r), app.ID); err != nil {
 		return err
 	}
 	return writeJSON(w, &apiv1.AppRef{Id: string(app.ID)})
@@ -141,7 +143,7 @@ func (h *Handler) v1KillDriver(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := h.cfg.Actions.KillDriver(r, tokenOf(r), driver.ID); err != nil {
+	if err := h.cfg.Actions.KillDriver(r, h.tokenOf(r), driver.ID); err != nil {
 		return err
 	}
 	return writeJSON(w, &apiv1.DriverRef{Id: string(driver.ID)})

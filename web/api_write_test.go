@@ -83,7 +83,7 @@ func TestWrites_RejectedRequests(t *testing.T) {
 	} {
 		k := &fakeActions{}
 		h := handlerOf(newFake(), func(c *Config) { c.Gate, c.Actions = tokenGate{}, k })
-		w := request(h, http.MethodPost, tc.path, header("Cookie", plainCookie+"=right"), tc.change)
+		w := request(h, http.MethodPost, tc.path, bearer("right"), tc.change)
 		if w.Code != tc.code || !strings.Contains(w.Body.String(), tc.text) || k.calls != nil {
 			t.Errorf("got %d %q and calls %v; want %d %q and none", w.Code, w.Body, k.calls, tc.code, tc.text)
 		}

@@ -11,17 +11,6 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-const plainCookie = "hearth_token"
-
-// cookieName returns the name of the login cookie. The prefix __Host- needs TLS. It keeps a page on
-// another port, such as a Spark UI, from overriding the cookie with one that has a longer path.
-func cookieName(r *http.Request) string {
-	if r.TLS != nil {
-		return "__Host-" + plainCookie
-	}
-	return plainCookie
-}
-
 // contentPolicy forbids inline scripts and styles, external resources and framing.
 const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"form-action 'self'; base-uri 'none'; " + framePolicy
@@ -50,7 +39,7 @@ func (h *Handler) authorize(r *http.Request) (api.Reader, error) {
 	if h.cfg.Gate == nil {
 		return api.Reader{Role: model.RoleOperator}, nil
 	}
-	return h.cfg.Gate.Admit(r, tokenOf(r))
+	return h.cfg.Gate.Admit(r, h.tokenOf(r))
 }
 
 type readerKey struct{}
@@ -85,30 +74,30 @@ func (h *Handler) admit(next http.Handler) http.Handler {
 			w.Header().Set("WWW-Authenticate", `Bearer realm="hearth"`)
 		}
 		if wantsPage(r) && h.cfg.Gate.Login() {
-			h.render(w, r, code, "login", frame{Title: "Log in", Bare: true, Body: loginBody{Next: r.URL.RequestURI(), Error: loginError(r, err)}})
+			h.render(w, r, code, "login", frame{Title: "Log in", Bare: true, Body: loginBody{Next: r.URL.RequestURI(), Error: h.loginError(r, err)}})
 			return
 		}
 		plain(w, code, err.Error())
 	})
 }
 
-// loginError returns the message for the login form. It is empty if no token was presented.
-func loginError(r *http.Request, err error) string {
-	if tokenOf(r) == "" {
-		return ""
+// loginError returns the message for the login form. It is empty if no credential was presented.
+func (h *Handler) loginError(r *http.Request, err error) string {
+	switch {
+	case h.tokenOf(r) != "":
+		return err.Error()
+	case len(r.CookiesNamed(cookieName(r))) > 0:
+		return "your session has expired, its token was revoked, or your address has changed: log in again"
 	}
-	return err.Error()
+	return ""
 }
 
-// tokenOf returns the token from the Authorization header or the login cookie.
-func tokenOf(r *http.Request) string {
+// tokenOf returns the token from the Authorization header or the session.
+func (h *Handler) tokenOf(r *http.Request) string {
 	if token, ok := bearerOf(r); ok {
 		return token
 	}
-	if c, err := r.Cookie(cookieName(r)); err == nil {
-		return c.Value
-	}
-	return ""
+	return h.sessionToken(r)
 }
 
 func bearerOf(r *http.Request) (token string, ok bool) {
@@ -131,8 +120,7 @@ func (h *Handler) loginForm(w http.ResponseWriter, r *http.Request) {
 	h.render(w, r, http.StatusOK, "login", frame{Title: "Log in", Bare: true, Body: loginBody{Next: "/"}})
 }
 
-// login validates a token and stores it in an HttpOnly, SameSite cookie. There is no server-side
-// session.
+// login validates a token and opens a session.
 func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 	if h.cfg.Gate == nil || !h.cfg.Gate.Login() {
 		plain(w, http.StatusForbidden, "login is not enabled")
@@ -148,22 +136,21 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 		h.render(w, r, http.StatusForbidden, "login", frame{Title: "Log in", Bare: true, Body: loginBody{Next: next, Error: text}})
 		return
 	}
-	http.SetCookie(w, h.cookie(r, token))
+	session, err := h.newSession(r, token)
+	if err != nil {
+		h.fail(w, r, err)
+		return
+	}
+	http.SetCookie(w, h.cookie(r, session))
 	http.Redirect(w, r, next, http.StatusSeeOther)
 }
 
-// logout deletes the login cookie. The token stays valid.
+// logout deletes the session cookie. The token stays valid.
 func (h *Handler) logout(w http.ResponseWriter, r *http.Request) {
 	c := h.cookie(r, "")
 	c.MaxAge = -1
 	http.SetCookie(w, c)
 	http.Redirect(w, r, "/login", http.StatusSeeOther)
-}
-
-func (h *Handler) cookie(r *http.Request, token string) *http.Cookie {
-	return &http.Cookie{ //nolint:gosec // Secure follows the listener: on loopback there may be no TLS
-		Name: cookieName(r), Value: token, Path: "/", HttpOnly: true, Secure: h.cfg.Secure, SameSite: http.SameSiteStrictMode,
-	}
 }
 
 // localRedirect returns next if it is a local path, and "/" otherwise, to prevent open redirects.

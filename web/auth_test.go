@@ -3,9 +3,12 @@ package web
 import (
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -27,6 +30,21 @@ func (tokenGate) Admit(_ *http.Request, token string) (api.Reader, error) {
 }
 
 func (tokenGate) Login() bool { return true }
+
+func (tokenGate) SessionKey(model.TokenID) ([]byte, error) { return make([]byte, 32), nil }
+
+// logIn posts the login form and returns the cookie's value.
+func logIn(t *testing.T, change ...func(*http.Request)) string {
+	t.Helper()
+	w := request(guarded(), http.MethodPost, "/login", append(change, func(r *http.Request) { r.PostForm = url.Values{"token": {"right"}} })...)
+	c, err := http.ParseSetCookie(w.Header().Get("Set-Cookie"))
+	if err != nil {
+		t.Fatalf("status %d: %v", w.Code, err)
+	}
+	return c.Value
+}
+
+func session(value string) func(*http.Request) { return header("Cookie", plainCookie+"="+value) }
 
 func guarded() *Handler { return handlerOf(newFake(), func(c *Config) { c.Gate = tokenGate{} }) }
 
@@ -131,10 +149,47 @@ func TestSearch_CannotProbeHiddenReasons(t *testing.T) {
 }
 
 func TestLogout_DeletesCookie(t *testing.T) {
-	h, cookie := guarded(), header("Cookie", plainCookie+"=right")
+	h, cookie := guarded(), session(logIn(t))
 	wants(t, request(h, http.MethodGet, "/apps", cookie).Body.String(), `action="/logout"`, ">ada<")
 	wants(t, request(h, http.MethodPost, "/logout", cookie).Header().Get("Set-Cookie"), plainCookie+"=;", "Max-Age=0")
 	if w := request(h, http.MethodPost, "/logout", cookie, header("Sec-Fetch-Site", "cross-site")); w.Code != http.StatusForbidden {
 		t.Errorf("from another site: status %d, want 403", w.Code)
 	}
+}
+
+func TestSession_StolenCookieIsNoCredential(t *testing.T) {
+	h, stolen := guarded(), logIn(t)
+	if strings.Contains(stolen, "right") {
+		t.Errorf("the cookie %q contains the token", stolen)
+	}
+	elsewhere := func(r *http.Request) { r.RemoteAddr = "192.0.2.99:1" }
+	balanced := header("X-Forwarded-For", "192.0.2.1")
+	for name, tc := range map[string]struct {
+		got  *httptest.ResponseRecorder
+		want int
+	}{
+		"its browser":            {request(h, "GET", "/", session(stolen)), 200},
+		"as a token":             {request(h, "GET", "/", bearer(stolen)), 401},
+		"a token as a cookie":    {request(h, "GET", "/", session("right")), 401},
+		"truncated":              {request(h, "GET", "/", session(stolen[:len(stolen)-2])), 401},
+		"another address":        {request(h, "GET", "/", session(stolen), elsewhere), 401},
+		"a forged address":       {request(h, "GET", "/", session(stolen), elsewhere, balanced), 401},
+		"to submit a job":        {request(h, "POST", "/v1/apps", session(stolen)), 401},
+		"to submit a driver":     {request(h, "POST", "/v1/drivers", session(stolen)), 401},
+		"behind a load balancer": {request(h, "GET", "/", session(logIn(t, balanced)), elsewhere, balanced), 200},
+	} {
+		if tc.got.Code != tc.want {
+			t.Errorf("%s: status %d, want %d", name, tc.got.Code, tc.want)
+		}
+	}
+}
+
+func TestSession_Expires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, cookie := guarded(), session(logIn(t))
+		time.Sleep(12*time.Hour - time.Second)
+		wants(t, request(h, http.MethodGet, "/apps", cookie).Body.String(), ">ada<")
+		time.Sleep(time.Second)
+		wants(t, request(h, http.MethodGet, "/apps", cookie).Body.String(), `name="token"`, "your session has expired")
+	})
 }

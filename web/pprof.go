@@ -46,7 +46,7 @@ func (h *Handler) registerProfiles() {
 	}
 	route := func(pattern string, next http.Handler) {
 		h.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-			if err := h.cfg.Profiles.Admit(r, tokenOf(r)); err != nil {
+			if err := h.cfg.Profiles.Admit(r, h.tokenOf(r)); err != nil {
 				plain(w, statusOf(err), err.Error())
 				return
 			}

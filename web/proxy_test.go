@@ -136,7 +136,7 @@ func TestProxy_Access(t *testing.T) {
 
 func TestProxy_ScriptsNeverRunOnTheMainOrigin(t *testing.T) {
 	h, _ := proxyTo(t, "8090")
-	w := request(h, http.MethodGet, "http://m1:8080/proxy/a/jobs/?id=1", header("Cookie", plainCookie+"=right"))
+	w := request(h, http.MethodGet, "http://m1:8080/proxy/a/jobs/?id=1", session(logIn(t)))
 	if got, want := w.Header().Get("Location"), "http://m1:8090/proxy/a/jobs/?id=1"; got != want {
 		t.Errorf("a browser is sent to %q, want %q", got, want)
 	}

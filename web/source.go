@@ -80,4 +80,7 @@ type Gate interface {
 	Admit(r *http.Request, token string) (api.Reader, error)
 	// Login reports whether rejected browsers should be offered the token login form.
 	Login() bool
+	// SessionKey returns the AES key of a token's browser sessions, which is the same on all masters.
+	// It returns model.ErrUnauthenticated for an unknown token.
+	SessionKey(id model.TokenID) ([]byte, error)
 }

@@ -2,6 +2,8 @@ package endpoint
 
 import (
 	"context"
+	"crypto/hkdf"
+	"crypto/sha256"
 	"fmt"
 	"net/http"
 	"slices"
@@ -201,7 +203,7 @@ func (s *WebSource) Waiting(who api.Reader) api.WaitingView {
 // WebGate applies the gRPC access rules to the web UI.
 type WebGate struct{ Policy *acl.Policy }
 
-// Admit requires the viewer role. A token from the login cookie is treated as a bearer token.
+// Admit requires the viewer role. The token of a browser session is treated as a bearer token.
 func (g WebGate) Admit(r *http.Request, token string) (api.Reader, error) {
 	c, err := auth.AuthorizeHTTP(g.Policy, withToken(r, token), model.RoleViewer)
 	return c.Reader(), err
@@ -224,3 +226,12 @@ func withToken(r *http.Request, token string) *http.Request {
 
 // Login reports whether the web UI should offer a login form.
 func (g WebGate) Login() bool { return g.Policy.Required }
+
+// SessionKey derives a key from the token's hash, which only masters have.
+func (g WebGate) SessionKey(id model.TokenID) ([]byte, error) {
+	t, ok := g.Policy.View().TokenByID(id)
+	if !ok {
+		return nil, fmt.Errorf("%w: unknown token", model.ErrUnauthenticated)
+	}
+	return hkdf.Key(sha256.New, t.Hash[:], []byte(g.Policy.SparkKey), "hearth web session", sha256.Size)
+}

@@ -7,6 +7,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/cookiejar"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -59,9 +61,9 @@ func TestSimLogin_FromFirstUseToExpiry(t *testing.T) {
 			streams.Out, streams.Err = io.Discard, &text
 			execute(t.Context(), []string{"apps"}, streams)
 			text.WriteString(operator.run("token", "list"))
-			req, _ := http.NewRequest(http.MethodGet, "https://"+m.HTTPAddr(), nil)
-			req.Header.Set("Cookie", "__Host-hearth_token="+strings.TrimSpace(token))
-			resp, err := transport.RoundTrip(req)
+			jar, _ := cookiejar.New(nil)
+			browser := http.Client{Transport: transport, Jar: jar}
+			resp, err := browser.PostForm("https://"+m.HTTPAddr()+"/login", url.Values{"token": {token}})
 			if err != nil {
 				t.Fatal(err)
 			}
