@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -29,8 +30,26 @@ func Compare(a, b string) int {
 	return cmp.Or(order, cmp.Compare(a, b))
 }
 
+// Required returns the release that an application's required labels name, or "".
+func Required(require map[string]string) string {
+	for _, label := range slices.Sorted(maps.Keys(require)) {
+		if version, ok := model.SparkRelease(label); ok {
+			return version
+		}
+	}
+	return ""
+}
+
 // Workers holds the labels of each worker. Its methods do not modify them.
 type Workers []map[string]string
+
+// WorkersOf returns the workers of a cluster that are in service.
+func WorkersOf(cluster api.ClusterView) (ws Workers) {
+	for _, w := range cluster.Workers {
+		ws = ws.With(w.State, w.Labels)
+	}
+	return ws
+}
 
 // With returns ws and one more worker, unless that worker is gone or is being taken out of service.
 func (ws Workers) With(state model.WorkerState, labels map[string]string) Workers {

@@ -1,0 +1,68 @@
+package guard
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
+)
+
+const (
+	filtersProperty   = "spark.ui.filters"
+	filterClass       = "org.apache.spark.ui.JWSFilter"
+	keyProperty       = "spark." + filterClass + ".param.secretKey"
+	optionsProperty   = "spark.driver.defaultJavaOptions"
+	redactionProperty = "spark.redaction.regex"
+	// redacted extends a user's redactionProperty, which replaces the default that hides both secrets.
+	redacted = `|spark[.]authenticate[.]secret|JWSFilter[.]param`
+)
+
+// Configure adds to a driver's properties what guards its UI and its file server. secret is the driver's
+// own spark.authenticate.secret. Spark 3 also needs [FilterJar] on its class path.
+func Configure(props map[string]string, secret model.Secret) {
+	Unconfigure(props)
+	props[filtersProperty] = strings.Join(append([]string{filterClass}, otherFilters(props)...), ",")
+	props[keyProperty] = uiKey(secret)
+	props[StreamAuthProperty] = "true"
+	props[sparkconf.UIKill] = cmp.Or(props[sparkconf.UIKill], "false")
+	if own, set := props[redactionProperty]; set {
+		props[redactionProperty] = strings.TrimSuffix(own, redacted) + redacted
+	}
+}
+
+// Unconfigure removes the properties of [Configure] and [UseFilterJar] that are valid only for one secret or
+// on one machine. It keeps a JWSFilter that the user has set up.
+func Unconfigure(props map[string]string) {
+	if !strings.HasPrefix(props[keyProperty], keyPrefix) {
+		return
+	}
+	for key, value := range map[string]string{
+		keyProperty:     "",
+		filtersProperty: strings.Join(otherFilters(props), ","),
+		optionsProperty: agentOption.ReplaceAllString(props[optionsProperty], ""),
+	} {
+		if props[key] = value; value == "" {
+			delete(props, key)
+		}
+	}
+}
+
+func otherFilters(props map[string]string) []string {
+	all := strings.Fields(strings.ReplaceAll(props[filtersProperty], ",", " "))
+	return slices.DeleteFunc(all, func(class string) bool { return class == filterClass })
+}
+
+var agentOption = regexp.MustCompile(` ?"-javaagent:(\\.|[^"\\])*` + regexp.QuoteMeta(FilterJarName) + `"`)
+
+// UseFilterJar makes a client-mode driver load [FilterJar] from path, which must be absolute, end in
+// FilterJarName and contain no "=". Call it after Configure.
+//
+// The jar is named as a Java agent that does nothing. That is the only way to the class path that --jars
+// and --driver-class-path do not replace. It also leads to the end, so Spark 4 keeps its own filter.
+func UseFilterJar(props map[string]string, path string) {
+	path = strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(path)
+	props[optionsProperty] = strings.TrimSpace(props[optionsProperty] + ` "-javaagent:` + path + `"`)
+}
