@@ -17,7 +17,8 @@ type AppSpecView struct {
 	KillGraceMs  int64          `json:"kill_grace_ms"`  // 0 = the setting kill_grace
 	// DriverAddr is the host:port of the driver, if there is one.
 	DriverAddr string `json:"driver_addr"`
-	// UIURL is the address of a Spark driver's web UI, if it has one.
+	// UIURL is where to open a Spark driver's web UI, if it has one. With TLS or required tokens, that is
+	// never an address that the driver has chosen.
 	UIURL string `json:"ui_url"`
 }
 

@@ -275,7 +275,7 @@ type MasterSpark struct {
 	TLS TLS
 	// ReverseProxy serves the UIs of Spark drivers, like spark.ui.reverseProxy.
 	ReverseProxy     bool
-	ReverseProxyPort int
+	ReverseProxyPort SparkPort
 	Connect          SparkConnect
 }
 
@@ -366,7 +366,7 @@ func DefaultMaster() MasterConfig {
 		Spark: MasterSpark{
 			Port: SparkPort{Number: DefaultSparkPort}, RESTPort: SparkPort{Number: DefaultSparkRESTPort},
 			Connect:          SparkConnect{Port: SparkPort{Off: true}, IdleTimeout: time.Hour, StartTimeout: 3 * time.Minute},
-			ReverseProxyPort: DefaultSparkProxyPort,
+			ReverseProxyPort: SparkPort{Number: DefaultSparkProxyPort},
 		},
 		Log: Log{Level: "info", Format: LogFormatText},
 	}

@@ -364,14 +364,15 @@ func masterSparkKeys(s *MasterSpark) []key {
 		},
 		{
 			section: "spark", name: "reverse_proxy", flag: "spark-reverse-proxy",
-			usage: "serve the UIs of Spark drivers at /proxy/APP/, like spark.ui.reverseProxy",
+			usage: "serve the UIs of Spark drivers at /proxy/APP/, like spark.ui.reverseProxy; " +
+				"on by default with spark.secret_file, because the UIs then answer only this proxy",
 			value: boolValue(&s.ReverseProxy),
 		},
 		{
 			section: "spark", name: "reverse_proxy_port", flag: "spark-reverse-proxy-port",
 			usage: "with TLS or required tokens, the port from which browsers load proxied UIs, " +
 				"so that their scripts cannot use the viewer's login",
-			value: portValue(&s.ReverseProxyPort),
+			value: portValue(&s.ReverseProxyPort.Number),
 		},
 	}
 }

@@ -117,7 +117,7 @@ func TestLoadMaster_AllKeys(t *testing.T) {
 		Uploads: Uploads{Dir: "/srv/uploads", UserQuotaMiB: 1024, Retention: 48 * time.Hour},
 		Spark: MasterSpark{
 			Port: SparkPort{Number: DefaultSparkPort}, SecretFile: "/etc/hearth/spark.secret",
-			RESTPort: SparkPort{Number: DefaultSparkRESTPort, Off: true}, ReverseProxy: true, ReverseProxyPort: 9090,
+			RESTPort: SparkPort{Number: DefaultSparkRESTPort, Off: true}, ReverseProxy: true, ReverseProxyPort: SparkPort{Number: 9090, Explicit: true},
 			Connect: SparkConnect{
 				Port: SparkPort{Number: 15002, Explicit: true}, Version: "4.3", PropertiesFile: "/etc/hearth/connect.conf",
 				IdleTimeout: 2 * time.Hour, StartTimeout: time.Minute,

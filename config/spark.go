@@ -91,6 +91,7 @@ func (v *validator) masterSpark(c *MasterConfig) {
 		s.Port.Number = 0
 	}
 	v.sparkREST(c)
+	v.sparkProxy(c)
 	if s.Port.Off && !s.Connect.Port.Off {
 		v.bad("spark.connect_port", strconv.Itoa(s.Connect.Port.Number),
 			"requires spark.port, where the users' servers register; with TLS or tokens, also set spark.secret_file")
@@ -113,5 +114,17 @@ func (v *validator) sparkREST(c *MasterConfig) {
 	}
 	if !explicit && c.Network.GRPCPort == 0 {
 		s.RESTPort.Number = 0
+	}
+}
+
+// sparkProxy turns the reverse proxy on by default wherever drivers guard their UIs.
+func (v *validator) sparkProxy(c *MasterConfig) {
+	s := &c.Spark
+	if _, explicit := v.sources["spark.reverse_proxy"]; !explicit {
+		s.ReverseProxy = s.SecretFile != ""
+	}
+	_, s.ReverseProxyPort.Explicit = v.sources["spark.reverse_proxy_port"]
+	if !s.ReverseProxyPort.Explicit && c.Network.GRPCPort == 0 {
+		s.ReverseProxyPort.Number = 0
 	}
 }

@@ -189,6 +189,9 @@ func (m *Master) wireAPI() {
 		TLS: m.deps.ServerTLS != nil, TokensRequired: m.cfg.TokensRequired, Audit: m.access.Note,
 		Connected: m.voters.Connected,
 	}
+	if m.cfg.SparkProxy.Open {
+		m.views.ProxyURL = m.webURL()
+	}
 	cluster := &endpoint.ClusterService{
 		ID: m.ID(), Addr: m.GRPCAddr(), Node: m.node, View: view, Views: m.views, Committer: committer,
 		Leader: m.leader, Hub: m.hub, Gossip: m.goss, Conn: m.conns.Get, Uploads: m.uploads, Log: m.log,

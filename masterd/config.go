@@ -52,10 +52,9 @@ type Config struct {
 
 	// HTTPCertOptional serves the web UI over TLS without requiring a client certificate.
 	HTTPCertOptional bool
-	// SparkProxy serves the UIs of Spark drivers at /proxy/APP/. With TLS or required tokens,
-	// browsers load them from SparkProxyPort; see web.ProxyConfig.
-	SparkProxy     bool
-	SparkProxyPort int
+	// SparkProxy, if it is open, serves the UIs of Spark drivers at /proxy/APP/. It has a port of its own
+	// only with TLS or required tokens; see web.ProxyConfig.
+	SparkProxy SparkPort
 
 	// TokensRequired makes users present a token even if they have a certificate or connect
 	// locally.

@@ -34,8 +34,8 @@ func healthPaths() []string { return []string{"/healthz", "/readyz"} }
 
 // openProxy opens the reverse proxy's own port if viewers have credentials to protect.
 func (m *Master) openProxy() (err error) {
-	if m.cfg.SparkProxy && (m.deps.ServerTLS != nil || m.cfg.TokensRequired) {
-		m.uiLis, err = m.listenLimited(m.cfg.SparkProxyPort, "proxy", proxyShare)
+	if m.deps.ServerTLS != nil || m.cfg.TokensRequired {
+		m.uiLis, err = m.listenSpark(m.cfg.SparkProxy, "--spark-reverse-proxy-port", "proxy", proxyShare)
 	}
 	return err
 }
@@ -51,14 +51,22 @@ func (m *Master) closeProxy() error {
 }
 
 func (m *Master) proxyConfig() *web.ProxyConfig {
-	if !m.cfg.SparkProxy {
+	if !m.cfg.SparkProxy.Open {
 		return nil
 	}
-	cfg := &web.ProxyConfig{Spec: m.webSource.SparkSpec}
+	cfg := &web.ProxyConfig{Driver: m.webSource.SparkDriver}
 	if m.uiLis != nil {
 		_, cfg.Port, _ = net.SplitHostPort(m.uiLis.Addr().String())
 	}
 	return cfg
+}
+
+// webURL returns the address of this master's web UI.
+func (m *Master) webURL() string {
+	if m.deps.ServerTLS != nil {
+		return "https://" + m.HTTPAddr()
+	}
+	return "http://" + m.HTTPAddr()
 }
 
 // serveHTTP serves the web UI, JSON API, metrics and health checks until ctx is canceled.

@@ -36,6 +36,7 @@ func (m *Master) restartConfig() (Config, error) {
 	cfg := m.cfg
 	cfg.Spark.RPC, cfg.Spark.REST = cfg.Spark.RPC.pinned(m.sparkLis), cfg.Spark.REST.pinned(m.restLis)
 	cfg.Spark.Connect.Port = cfg.Spark.Connect.Port.pinned(m.connectLis)
+	cfg.SparkProxy = cfg.SparkProxy.pinned(m.uiLis)
 	var errs []error
 	for _, p := range []struct {
 		addr string

@@ -107,12 +107,8 @@ func (m *Master) serveSpark(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	scheme := "http://"
-	if m.deps.ServerTLS != nil {
-		scheme = "https://"
-	}
 	return gateway.New(gateway.Config{
-		Listener: m.sparkLis, Address: gateway.AddressOf(m.SparkAddr()), WebUIURL: scheme + m.HTTPAddr(),
+		Listener: m.sparkLis, Address: gateway.AddressOf(m.SparkAddr()), WebUIURL: m.webURL(),
 		Secrets: m.access, TLS: m.cfg.Spark.TLS, ClusterTLS: m.deps.ServerTLS != nil,
 		Dial: m.deps.dial, Connect: m.localClient, Apps: m.sparkApps, Log: m.log.Named("spark"),
 		Drivers: m.sparkDrivers(m.cfg.TokensRequired), REST: m.sparkREST(), Limited: m.limited,

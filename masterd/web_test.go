@@ -31,7 +31,7 @@ func startSecuredWeb(ctx context.Context, t *testing.T) securedWeb {
 	t.Helper()
 	ca := testca.New(t)
 	src := ca.Source(t, tlsconf.RoleMaster, "m1")
-	cfg := masterd.Config{BootstrapExpect: 2, HTTPCertOptional: true, SparkProxy: true}
+	cfg := masterd.Config{BootstrapExpect: 2, HTTPCertOptional: true, SparkProxy: masterd.SparkPort{Open: true}}
 	var ms []*masterd.Master
 	for range 2 {
 		ms = append(ms, startMaster(t, cfg, func(d *masterd.Deps) { d.ServerTLS, d.ClientTLS = src.Server(), src.Client() }))

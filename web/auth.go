@@ -142,6 +142,11 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	http.SetCookie(w, h.cookie(r, session))
+	if strings.HasPrefix(next, "/proxy/") { // contentPolicy stops a form's redirects at the proxy's origin
+		w.Header().Set("Refresh", "0; url="+next)
+		plain(w, http.StatusOK, "logged in")
+		return
+	}
 	http.Redirect(w, r, next, http.StatusSeeOther)
 }
 

@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
@@ -12,25 +13,28 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/guard"
 )
 
 // ProxyConfig enables the reverse proxy for the web UIs of Spark drivers at /proxy/APP/.
 type ProxyConfig struct {
-	// Spec returns the spec of the active Spark application with exactly this ID. Spark's UI shows
-	// properties and the environment, so it returns model.ErrRejected unless who may see those.
-	Spec func(who api.Reader, id model.AppID) (model.AppSpec, error)
+	// Driver returns the spec of the active Spark application with exactly this ID, and its own Spark
+	// secret if it has one. Spark's UI shows properties and the environment, so it returns
+	// model.ErrRejected unless who may see those.
+	Driver func(who api.Reader, id model.AppID) (model.AppSpec, model.Secret, error)
 	// Port is the port on which [Handler.IsolatedProxy] is served. It must be set if the cluster
 	// authenticates users.
 	//
 	// A submitter controls the scripts in the proxied pages. On the web UI's origin they could press
 	// kill buttons as the viewer, so browsers are redirected to this port, which is another origin.
-	// A CSP sandbox is no alternative: Spark's pages need localStorage and authenticated XHR. All
-	// applications share the second origin, so the proxy is then read-only.
+	// An opaque origin is no alternative: Spark's pages need localStorage and authenticated XHR. All
+	// applications share the second origin, so the proxy is then read-only and confines each page.
 	//
 	// Without authentication every submitter is already an operator. Port is then empty, and the
 	// proxy works like Spark's.
@@ -54,12 +58,13 @@ func sparkUILink(a api.AppView, proxied bool) string {
 	case ui == nil || a.Terminal:
 		return ""
 	case proxied:
-		return proxyPrefix(a.ID) + "/"
+		return ProxyPath(a.ID) + "/"
 	}
 	return ui.String()
 }
 
-func proxyPrefix(id model.AppID) string { return "/proxy/" + string(id) }
+// ProxyPath returns the path below which the proxy serves an application's UI, without a final slash.
+func ProxyPath(id model.AppID) string { return "/proxy/" + string(id) }
 
 // proxyOnMainPort serves /proxy/ on the web UI's own origin.
 func (h *Handler) proxyOnMainPort(w http.ResponseWriter, r *http.Request) {
@@ -72,22 +77,49 @@ func (h *Handler) proxyOnMainPort(w http.ResponseWriter, r *http.Request) {
 		// API clients drop their token on a redirect. They run no scripts, and the sandbox ensures it.
 		h.serveProxy(w, r, "sandbox; "+framePolicy)
 	default:
-		to := *r.URL
-		to.Scheme, to.Host = "http", net.JoinHostPort((&url.URL{Host: r.Host}).Hostname(), h.cfg.Proxy.Port)
-		if h.cfg.Secure {
-			to.Scheme = "https"
-		}
-		http.Redirect(w, r, to.String(), http.StatusTemporaryRedirect)
+		h.admit(http.HandlerFunc(h.redirectToProxyPort)).ServeHTTP(w, r) // that port has no login form
 	}
+}
+
+func (h *Handler) redirectToProxyPort(w http.ResponseWriter, r *http.Request) {
+	to := *r.URL
+	to.Scheme, to.Host = "http", net.JoinHostPort((&url.URL{Host: r.Host}).Hostname(), h.cfg.Proxy.Port)
+	if h.cfg.Secure {
+		to.Scheme = "https"
+	}
+	http.Redirect(w, r, to.String(), http.StatusTemporaryRedirect)
 }
 
 // IsolatedProxy returns the handler for [ProxyConfig.Port]. It serves nothing but /proxy/, because
 // proxied scripts can read everything on their origin, including a login form.
 func (h *Handler) IsolatedProxy() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /proxy/{id}/{path...}", func(w http.ResponseWriter, r *http.Request) { h.serveProxy(w, r, framePolicy) })
-	return h.hardened(mux)
+	mux.HandleFunc("GET /proxy/{id}/{path...}", func(w http.ResponseWriter, r *http.Request) {
+		h.serveProxy(w, r, confinedPolicy(model.AppID(r.PathValue("id"))))
+	})
+	return h.hardened(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if leavesDirectory(r.URL) { // mux would redirect
+			plain(w, http.StatusBadRequest, "the path must not contain ..")
+			return
+		}
+		mux.ServeHTTP(w, r)
+	}))
 }
+
+// confinedPolicy keeps an application's pages from reading the other UIs on their origin. They may load only
+// what is below their own path, and may open no window, frame or worker. It consists of two policies, which
+// both apply, because a source with a path cannot name an IPv6 host or 'self'.
+//
+// Browsers ignore the path after a redirect, so the proxy must never redirect to another application.
+func confinedPolicy(id model.AppID) string {
+	const inline = " 'unsafe-inline' 'unsafe-eval' data:"
+	return "default-src *:*" + ProxyPath(id) + "/" + inline + ", default-src 'self'" + inline +
+		"; child-src 'none'; object-src 'none'; form-action 'self'; " + framePolicy +
+		"; sandbox allow-scripts allow-same-origin allow-forms allow-downloads"
+}
+
+// leavesDirectory reports whether a path has the segment "..", even an escaped one.
+func leavesDirectory(u *url.URL) bool { return slices.Contains(strings.Split(u.Path, "/"), "..") }
 
 // serveProxy forwards a viewer's request to a driver. policy is the response's Content-Security-Policy.
 func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy string) {
@@ -112,9 +144,7 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy stri
 		defer cancel()
 		clear(w.Header()) // Spark's pages do not work under the web UI's policy
 		(&httputil.ReverseProxy{
-			Transport: &http.Transport{
-				DialContext: target.dial, DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: maxProxiedHeader,
-			},
+			Transport:      target,
 			Rewrite:        target.rewriteRequest,
 			ModifyResponse: func(resp *http.Response) error { return target.rewriteResponse(resp, policy) },
 			ErrorLog:       h.cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
@@ -143,9 +173,11 @@ func (h *Handler) redirectToHistory(w http.ResponseWriter, r *http.Request) bool
 type proxyTarget struct {
 	ui     *url.URL // its host name is used for the Host header and TLS, but never dialed
 	prefix string
-	path   string // below prefix, decoded
-	host   string // of the driver's RPC address; the same as peer if users are authenticated
-	peer   string // model.SparkSpec.PeerHost
+	path   string       // below prefix, decoded
+	host   string       // of the driver's RPC address; the same as peer if users are authenticated
+	peer   string       // model.SparkSpec.PeerHost
+	secret model.Secret // empty if the driver has none of its own
+	verify bool         // the UI must show that it has the secret's key
 }
 
 // proxyTarget authorizes r and finds its driver.
@@ -154,9 +186,9 @@ func (h *Handler) proxyTarget(r *http.Request) (proxyTarget, error) {
 	if h.cfg.Proxy.Port != "" && !readsOnly(r.Method, path) {
 		return proxyTarget{},
 			fmt.Errorf("%w: the reverse proxy is read-only on a cluster with TLS or tokens: "+
-				"use the driver's own UI, or kill the application", model.ErrRejected)
+				"cancel the job in your program, or kill the application", model.ErrRejected)
 	}
-	spec, err := h.cfg.Proxy.Spec(readerOf(r), id)
+	spec, secret, err := h.cfg.Proxy.Driver(readerOf(r), id)
 	if err != nil {
 		return proxyTarget{}, err
 	}
@@ -168,7 +200,10 @@ func (h *Handler) proxyTarget(r *http.Request) (proxyTarget, error) {
 	if h.cfg.Proxy.Port != "" {
 		host = spec.Spark.PeerHost // the owner chooses DriverAddr, and could name another user's driver
 	}
-	return proxyTarget{ui: ui, prefix: proxyPrefix(id), path: path, host: host, peer: spec.Spark.PeerHost}, nil
+	return proxyTarget{
+		ui: ui, prefix: ProxyPath(id), path: path, host: host, peer: spec.Spark.PeerHost,
+		secret: secret, verify: secret != "" && h.cfg.Proxy.Port != "",
+	}, nil
 }
 
 // readsOnly reports whether a request leaves the driver unchanged. Spark kills jobs and stages on
@@ -176,6 +211,45 @@ func (h *Handler) proxyTarget(r *http.Request) (proxyTarget, error) {
 func readsOnly(method, path string) bool {
 	return (method == http.MethodGet || method == http.MethodHead) &&
 		!strings.Contains(strings.ToLower(path), "/kill") && !strings.ContainsAny(path, `%;\`)
+}
+
+// RoundTrip sends r to the driver's UI.
+func (t proxyTarget) RoundTrip(r *http.Request) (*http.Response, error) {
+	if t.verify {
+		if err := t.checkKey(r.Context()); err != nil {
+			return nil, err
+		}
+	}
+	return t.send(r.Clone(r.Context()), t.secret)
+}
+
+// checkKey verifies that the port tells the driver's key from a wrong one. The owner has chosen the port,
+// and could name any service on the driver's host.
+func (t proxyTarget) checkKey(ctx context.Context) error {
+	for _, secret := range []model.Secret{model.Secret(rand.Text()), t.secret} {
+		probe := &http.Request{Method: http.MethodHead, URL: t.ui, Header: http.Header{}}
+		resp, err := t.send(probe.WithContext(ctx), secret)
+		if err != nil {
+			return err
+		}
+		_ = resp.Body.Close()
+		switch {
+		case secret != t.secret && resp.StatusCode != http.StatusForbidden:
+			return errors.New("its port does not check the application's key: " +
+				"submit with the file of `hearth spark properties`, and do not replace spark.ui.filters")
+		case secret == t.secret && resp.StatusCode >= http.StatusBadRequest:
+			return errors.New("its port rejects the application's key: check the clocks of this master and the driver")
+		}
+	}
+	return nil
+}
+
+func (t proxyTarget) send(r *http.Request, secret model.Secret) (*http.Response, error) {
+	if secret != "" {
+		r.Header.Set("Authorization", "Bearer "+guard.UIToken(secret, time.Now()))
+	}
+	transport := &http.Transport{DialContext: t.dial, DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: maxProxiedHeader}
+	return transport.RoundTrip(r)
 }
 
 // dial connects to the UI port on the driver's host, or else on the address that it registered from.
@@ -226,8 +300,10 @@ func (t proxyTarget) rewriteResponse(resp *http.Response, policy string) error {
 		return fmt.Errorf("invalid redirect: %w", err)
 	case to.Host != t.ui.Host:
 		return fmt.Errorf("the driver redirects to another server, %s", to.Host)
+	case leavesDirectory(to):
+		return errors.New("the driver redirects to a path outside its UI")
 	}
-	path := t.prefix + strings.TrimPrefix(to.EscapedPath(), t.prefix)
+	path := t.prefix + "/" + strings.TrimPrefix(strings.TrimPrefix(to.EscapedPath(), t.prefix), "/")
 	if to.RawQuery != "" {
 		path += "?" + to.RawQuery
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparktest"
 )
 
 // proxyTo returns a handler that requires a token, and the spec of its application "a". The driver's
@@ -35,11 +36,11 @@ func proxyTo(t *testing.T, isolatedPort string) (*Handler, *model.AppSpec) {
 	}}
 	return handlerOf(newFake(), func(c *Config) {
 		c.Gate = tokenGate{}
-		c.Proxy = &ProxyConfig{Port: isolatedPort, Spec: func(_ api.Reader, id model.AppID) (model.AppSpec, error) {
+		c.Proxy = &ProxyConfig{Port: isolatedPort, Driver: func(_ api.Reader, id model.AppID) (model.AppSpec, model.Secret, error) {
 			if id != "a" {
-				return model.AppSpec{}, model.ErrNotFound
+				return model.AppSpec{}, "", model.ErrNotFound
 			}
-			return *spec, nil
+			return *spec, "", nil
 		}}
 	}), spec
 }
@@ -61,6 +62,7 @@ func TestProxy_RewritesRedirects(t *testing.T) {
 	for to, want := range map[string]string{
 		"http://SELF/jobs/?id=1": "/proxy/a/jobs/?id=1", "/jobs/": "/proxy/a/jobs/", "job/": "/proxy/a/stages/job/",
 		"http://SELF/proxy/a/jobs/": "/proxy/a/jobs/", "//evil.example/": "",
+		"/%2e%2e/b/": "", "/proxy/a1/": "/proxy/a/1/",
 	} {
 		w := request(h, http.MethodGet, "/proxy/a/stages/?to="+url.QueryEscape(to), bearer("right"))
 		if got := w.Header().Get("Location"); got != want {
@@ -103,6 +105,35 @@ func TestProxy_IgnoresChosenHostWithAuthentication(t *testing.T) {
 	}
 }
 
+// An owner could otherwise read any service on the driver's host, such as another user's UI.
+func TestProxy_RelaysOnlyPortWithTheDriversKey(t *testing.T) {
+	private := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, "canary") })
+	forbiddenRoot := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/" {
+			w.WriteHeader(http.StatusForbidden)
+		}
+		private(w, r)
+	})
+	for name, tc := range map[string]struct {
+		port http.Handler
+		want string
+	}{
+		"own UI":              {sparktest.GuardedUI("bob", private), "canary"},
+		"another user's UI":   {sparktest.GuardedUI("ann", private), "rejects the application's key"},
+		"open service":        {private, "does not check the application's key"},
+		"partly open service": {forbiddenRoot, "rejects the application's key"},
+	} {
+		server := httptest.NewServer(tc.port)
+		h, spec := proxyTo(t, "8090")
+		spec.Spark.UIURL = server.URL
+		h.cfg.Proxy.Driver = func(api.Reader, model.AppID) (model.AppSpec, model.Secret, error) { return *spec, "bob", nil }
+		if got := request(h, http.MethodGet, "/proxy/a/connect/", bearer("right")).Body.String(); !strings.Contains(got, tc.want) {
+			t.Errorf("%s: got %q, want %q", name, got, tc.want)
+		}
+		server.Close()
+	}
+}
+
 func TestProxy_Access(t *testing.T) {
 	open, _ := proxyTo(t, "")
 	secured, _ := proxyTo(t, "8090")
@@ -118,6 +149,7 @@ func TestProxy_Access(t *testing.T) {
 		{isolated, "GET", "/proxy/a/", "right", 200},
 		{isolated, "GET", "/proxy/a/", "", 401},
 		{isolated, "GET", "/proxy/a/", "weak", 403},
+		{isolated, "GET", "/proxy/a/..%2fb/|%2f..%2f", "right", 400},
 		{isolated, "GET", "/", "right", 404},
 		{isolated, "GET", "/login", "", 404},
 		{isolated, "POST", "/app/kill/?id=a&terminate=true", "right", 404},
@@ -140,6 +172,7 @@ func TestProxy_ScriptsNeverRunOnTheMainOrigin(t *testing.T) {
 	if got, want := w.Header().Get("Location"), "http://m1:8090/proxy/a/jobs/?id=1"; got != want {
 		t.Errorf("a browser is sent to %q, want %q", got, want)
 	}
+	wants(t, request(h, http.MethodGet, "/proxy/a/").Body.String(), `name="token"`, `value="/proxy/a/"`)
 	w = request(h, http.MethodGet, "/proxy/a/", bearer("right"))
 	if policy := w.Header().Get("Content-Security-Policy"); w.Code != http.StatusOK || !strings.HasPrefix(policy, "sandbox;") {
 		t.Errorf("an API client gets status %d with policy %q, want 200 in a sandbox", w.Code, policy)
@@ -180,11 +213,11 @@ func TestProxy_RedirectsTerminatedAppToHistoryServer(t *testing.T) {
 		s.snap.Ended[0].HistoryURL = link
 		h := handlerOf(s, func(c *Config) {
 			c.Gate = tokenGate{}
-			c.Proxy = &ProxyConfig{Port: "8090", Spec: func(api.Reader, model.AppID) (model.AppSpec, error) {
-				return model.AppSpec{}, model.ErrNotFound
+			c.Proxy = &ProxyConfig{Port: "8090", Driver: func(api.Reader, model.AppID) (model.AppSpec, model.Secret, error) {
+				return model.AppSpec{}, "", model.ErrNotFound
 			}}
 		})
-		path := proxyPrefix(s.snap.Ended[0].ID) + "/jobs/job/?id=1"
+		path := ProxyPath(s.snap.Ended[0].ID) + "/jobs/job/?id=1"
 		for token, want := range map[string]string{"right": want, "wrong": ""} {
 			if got := request(h, http.MethodGet, path, bearer(token)).Header().Get("Location"); got != want {
 				t.Errorf("link %q and the %s token: got a redirect to %q, want %q", link, token, got, want)

@@ -142,12 +142,12 @@ func (s *ClusterService) Apps(ctx context.Context, req api.AppsRequest) (api.App
 	v, who := s.View(), readerOf(ctx)
 	r := api.AppsResponse{Staleness: s.Views.staleness(v)}
 	v.ActiveApps(func(a *model.App) bool {
-		r.Apps = append(r.Apps, appView(v, a, who))
+		r.Apps = append(r.Apps, s.Views.appView(v, a, who))
 		return true
 	})
 	if req.Ended {
 		v.EndedApps(func(a *model.App) bool {
-			r.Apps = append(r.Apps, appView(v, a, who))
+			r.Apps = append(r.Apps, s.Views.appView(v, a, who))
 			return true
 		})
 	}
@@ -169,7 +169,7 @@ func (s *ClusterService) App(ctx context.Context, req api.AppRequest) (api.AppVi
 	if err != nil {
 		return api.AppView{}, err
 	}
-	return appDetail(v, a, readerOf(ctx)), nil
+	return s.Views.appDetail(v, a, readerOf(ctx)), nil
 }
 
 // findApp resolves a full ID or a unique prefix. Only a full ID matches in the history.
@@ -202,7 +202,7 @@ func (s *ClusterService) WaitApp(ctx context.Context, req api.WaitAppRequest) (a
 		if err != nil || !a.State.Terminal() && a.ChangeIndex <= req.After {
 			return api.AppView{}, false, err
 		}
-		return appDetail(v, a, readerOf(ctx)), true, nil
+		return s.Views.appDetail(v, a, readerOf(ctx)), true, nil
 	})
 }
 

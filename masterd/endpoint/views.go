@@ -32,6 +32,7 @@ type Views struct {
 	Unready        func() string // why this master is not ready, or ""
 	TLS            bool          // clients connect over TLS
 	TokensRequired bool
+	ProxyURL       string                // of the web UI, if it proxies the UIs of Spark drivers
 	Audit          func(model.AuditLine) // queues an audit event
 	Connected      func(voter model.MasterID) bool
 
@@ -104,7 +105,7 @@ func (vs *Views) clusterViewAt(v *fsm.View, who api.Reader) (api.ClusterView, er
 		MaxFeatureLevel: fsm.MaxFeatureLevel,
 	}
 	v.ActiveApps(func(a *model.App) bool {
-		cv.Apps = append(cv.Apps, appView(v, a, who))
+		cv.Apps = append(cv.Apps, vs.appView(v, a, who))
 		return true
 	})
 	return cv, nil
@@ -262,7 +263,7 @@ func labels(m map[string]string) map[string]string {
 }
 
 // appView describes an application without its executors.
-func appView(v *fsm.View, a *model.App, who api.Reader) api.AppView {
+func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView {
 	av := api.AppView{
 		Version: api.ViewVersion,
 		ID:      a.ID, Name: a.Spec.Name, User: a.Spec.User, Kind: a.Spec.Kind,
@@ -274,6 +275,12 @@ func appView(v *fsm.View, a *model.App, who api.Reader) api.AppView {
 		SubmittedAt: model.RFC3339(a.SubmittedWall), StartedAt: model.RFC3339(a.StartedWall), EndedAt: model.RFC3339(a.EndedWall),
 		AppSpecView: api.SpecViewOf(&a.Spec), Footprint: api.FootprintView(a.Footprint),
 		ChangeIndex: a.ChangeIndex,
+	}
+	switch {
+	case av.UIURL != "" && vs.ProxyURL != "":
+		av.UIURL = vs.ProxyURL + web.ProxyPath(a.ID) + "/"
+	case vs.TLS || vs.TokensRequired:
+		av.UIURL = "" // the owner has chosen it, and could lure viewers to a server of their own
 	}
 	if av.Terminal {
 		av.HistoryURL = historyURL(v, a)
@@ -301,8 +308,8 @@ func appView(v *fsm.View, a *model.App, who api.Reader) api.AppView {
 }
 
 // appDetail describes an application with its executors, sorted by ID.
-func appDetail(v *fsm.View, a *model.App, who api.Reader) api.AppView {
-	av := appView(v, a, who)
+func (vs *Views) appDetail(v *fsm.View, a *model.App, who api.Reader) api.AppView {
+	av := vs.appView(v, a, who)
 	av.Executors = []api.ExecutorView{}
 	av.EndedExecutors = make(map[model.Cause]int)
 	maps.Copy(av.EndedExecutors, a.FinishedCount)

@@ -111,7 +111,7 @@ func BenchmarkViews_LargeCluster(b *testing.B) {
 		}
 		apps := 0
 		v.ActiveApps(func(a *model.App) bool {
-			_ = appView(v, a, api.Reader{})
+			_ = new(Views).appView(v, a, api.Reader{})
 			apps++
 			return true
 		})

@@ -55,7 +55,7 @@ func (s *WebSource) Snapshot() (web.Snapshot, error) {
 		return true
 	}
 	v.EndedApps(func(a *model.App) bool {
-		snap.Ended = append(snap.Ended, appView(v, a, who))
+		snap.Ended = append(snap.Ended, s.Views.appView(v, a, who))
 		return add(a)
 	})
 	for _, d := range driverViews(v, true, who) {
@@ -82,20 +82,20 @@ func (s *WebSource) App(who api.Reader, id string) (api.AppView, error) {
 	if err != nil {
 		return api.AppView{}, err
 	}
-	return appDetail(v, a, who), nil
+	return s.Views.appDetail(v, a, who), nil
 }
 
-// SparkSpec implements web.ProxyConfig.Spec. The caller must not modify the result.
-func (s *WebSource) SparkSpec(who api.Reader, id model.AppID) (model.AppSpec, error) {
+// SparkDriver implements web.ProxyConfig.Driver. The caller must not modify the spec.
+func (s *WebSource) SparkDriver(who api.Reader, id model.AppID) (model.AppSpec, model.Secret, error) {
 	v := s.View()
 	a, ok := v.App(id)
 	if !ok || a.State.Terminal() || a.Spec.Kind != model.KindSpark {
-		return model.AppSpec{}, fmt.Errorf("%w: no active Spark application %.64q", model.ErrNotFound, id)
+		return model.AppSpec{}, "", fmt.Errorf("%w: no active Spark application %.64q", model.ErrNotFound, id)
 	}
 	if err := s.Views.authorizeRead(v, who, "Spark UI", id); err != nil {
-		return model.AppSpec{}, err
+		return model.AppSpec{}, "", err
 	}
-	return a.Spec, nil
+	return a.Spec, s.Policy.LaunchSparkSecret(model.ExecutorRef{App: id}), nil
 }
 
 // Driver describes a cluster-mode driver with its attempts.

@@ -29,6 +29,7 @@ import (
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
+	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/test/e2e"
 )
 
@@ -51,10 +52,10 @@ func TestPrivateData_OnlyForOwnerAndOperators(t *testing.T) {
 		t.Fatal(err)
 	}
 	standby := c.RestartWith(t, c.Standbys(t)[0],
-		"--spark-secret-file", secret, "--spark-rest-port", "0", "--spark-reverse-proxy", "--spark-reverse-proxy-port", "0")
+		"--spark-secret-file", secret, "--spark-rest-port", "0")
 	ann, olga := c.CreateToken(t, model.RoleSubmitter, "ann"), c.CreateToken(t, model.RoleOperator, "olga")
 	others := map[string]string{"vera": c.CreateToken(t, model.RoleViewer, "vera"), "bob": c.CreateToken(t, model.RoleSubmitter, "bob")}
-	ids := submitCanaries(t, c, ann)
+	ids := submitCanaries(t, c, standby, ann)
 	failedApp, failedDriver := ids[0], ids[1]
 
 	for name, token := range others {
@@ -131,10 +132,12 @@ func clientAs(t *testing.T, c *e2e.Cluster, tokenFile string) *client.Client {
 
 // submitCanaries submits work in every state that has private data. It returns all IDs, beginning
 // with those of an application and a driver that have failed.
-func submitCanaries(t *testing.T, c *e2e.Cluster, token string) []string {
+func submitCanaries(t *testing.T, c *e2e.Cluster, proxy *e2e.Node, token string) []string {
 	t.Helper()
 	cl := clientAs(t, c, token)
-	ui := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, canary) }))
+	page := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, canary) })
+	files, ui := httptest.NewServer(page), httptest.NewServer(sparktest.GuardedUI(sparkSecretOf(t, c, proxy, token), page))
+	t.Cleanup(files.Close)
 	t.Cleanup(ui.Close)
 	shell := func(then string) model.Command {
 		return model.Command{
@@ -143,7 +146,7 @@ func submitCanaries(t *testing.T, c *e2e.Cluster, token string) []string {
 		}
 	}
 	fails, runs, absent := shell("exit 3"), shell("exec sleep 600"), model.Command{Argv: []string{canary + " DB_PASS=" + password}}
-	artifact := model.Artifact{Name: "a", URL: ui.URL + "/" + canary + "?sig=" + password, SHA256: strings.Repeat("0", 64)}
+	artifact := model.Artifact{Name: "a", URL: files.URL + "/" + canary + "?sig=" + password, SHA256: strings.Repeat("0", 64)}
 	var apps, drivers []string
 	for _, spec := range []model.DriverSpec{
 		{Command: fails},
@@ -200,6 +203,23 @@ func submitCanaries(t *testing.T, c *e2e.Cluster, token string) []string {
 		return ""
 	})
 	return slices.Concat(apps[:1], drivers, apps[1:])
+}
+
+// sparkSecretOf returns the Spark secret that a master derives for a token.
+func sparkSecretOf(t *testing.T, c *e2e.Cluster, master *e2e.Node, tokenFile string) model.Secret {
+	t.Helper()
+	access := c.Access
+	access.Token = e2e.ReadToken(t, tokenFile)
+	cl, err := access.Client("", master.GRPC)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	resp, err := cl.SparkSecret(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp.Secret
 }
 
 // walkRoutes calls every RPC and HTTP route of a master and a worker with every ID, and returns all

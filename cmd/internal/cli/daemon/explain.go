@@ -24,7 +24,7 @@ func networkPorts(n config.Network) portFlags {
 
 func masterPorts(c config.MasterConfig) portFlags {
 	ports := portFlags{c.Spark.Port.Number: "--spark-port", c.Spark.RESTPort.Number: "--spark-rest-port", c.Spark.Connect.Port.Number: "--spark-connect-port"}
-	ports[c.Spark.ReverseProxyPort], ports[c.Network.RaftPort] = "--spark-reverse-proxy-port", "--raft-port"
+	ports[c.Spark.ReverseProxyPort.Number], ports[c.Network.RaftPort] = "--spark-reverse-proxy-port", "--raft-port"
 	maps.Copy(ports, networkPorts(c.Network.Network))
 	return ports
 }

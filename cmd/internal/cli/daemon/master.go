@@ -166,7 +166,7 @@ func masterConfig(c config.MasterConfig) masterd.Config {
 		TokensRequired:   c.Access.Tokens == config.TokensRequired,
 		Version:          cmdutil.BuildVersion().Build,
 
-		SparkProxy: c.Spark.ReverseProxy, SparkProxyPort: c.Spark.ReverseProxyPort,
+		SparkProxy: masterd.SparkPort{Open: c.Spark.ReverseProxy, Number: c.Spark.ReverseProxyPort.Number, Fallback: !c.Spark.ReverseProxyPort.Explicit},
 	}
 }
 
