@@ -161,7 +161,7 @@ func (m *Master) sparkDrivers(needsToken bool) submit.Service {
 	return submit.Service{
 		Connect:       func(token model.Secret, user string) (submit.Cluster, error) { return m.localClient(token, user) },
 		TokenRequired: needsToken,
-		SecretIDs:     m.sparkSecured(),
+		Secured:       m.sparkSecured(),
 		Masters:       m.sparkMasters,
 		Workers:       m.sparkWorkers,
 		WorkerAddr: func(id model.WorkerID) string {

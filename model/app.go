@@ -140,7 +140,7 @@ type AppSpec struct {
 	// which terminates with that attempt. Driver is empty in client mode.
 	Driver  DriverID
 	Attempt int
-	// Artifacts are downloaded before each process starts. Applications with a driver have none.
+	// Artifacts are downloaded before each process starts. Applications with a driver register none.
 	Artifacts []Artifact
 	// Spark is set for KindSpark. DriverSpec.Launch sets it to the zero value for a Spark driver.
 	Spark *SparkSpec

@@ -90,7 +90,7 @@ func (h *Handler) v1SubmitDriver(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	spec, warning, err := driverSpecOf(&in, s.Cluster.Masters)
+	spec, warning, err := driverSpecOf(&in, s.Cluster)
 	if err != nil {
 		return err
 	}

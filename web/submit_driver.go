@@ -12,12 +12,13 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
+	"github.com/hearthd/hearth/spark/release"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
 // driverSpecOf converts a request to a valid spec, with the defaults of `hearth driver submit` or
-// `hearth spark submit`. warning names the Spark settings that have no effect.
-func driverSpecOf(in *apiv1.SubmitDriverRequest, masters []api.MasterView) (spec model.DriverSpec, warning string, err error) {
+// `hearth spark submit`. warning names the Spark settings that have no effect, and exposed files.
+func driverSpecOf(in *apiv1.SubmitDriverRequest, cluster api.ClusterView) (spec model.DriverSpec, warning string, err error) {
 	if (len(in.GetCommand()) == 0) == (in.GetSpark() == nil) {
 		return spec, "", invalid(`set either command or spark; send a body such as %s or {"spark": {"resource": "URL"}}`, exampleBody)
 	}
@@ -26,7 +27,7 @@ func driverSpecOf(in *apiv1.SubmitDriverRequest, masters []api.MasterView) (spec
 		return spec, "", err
 	}
 	if in.GetSpark() != nil {
-		return sparkSpecOf(in, c.files, masters)
+		return sparkSpecOf(in, c.files, cluster)
 	}
 	spec = model.DriverSpec{
 		Name: cmp.Or(in.GetName(), model.ProgramName(in.GetCommand()[0], "command")), User: anonymousUser,
@@ -38,7 +39,7 @@ func driverSpecOf(in *apiv1.SubmitDriverRequest, masters []api.MasterView) (spec
 	return spec, "", spec.Validate()
 }
 
-func sparkSpecOf(in *apiv1.SubmitDriverRequest, files []model.File, masters []api.MasterView) (model.DriverSpec, string, error) {
+func sparkSpecOf(in *apiv1.SubmitDriverRequest, files []model.File, cluster api.ClusterView) (model.DriverSpec, string, error) {
 	app := in.GetSpark()
 	for _, key := range slices.Sorted(maps.Keys(app.GetConf())) {
 		if !strings.HasPrefix(key, "spark.") {
@@ -53,7 +54,7 @@ func sparkSpecOf(in *apiv1.SubmitDriverRequest, files []model.File, masters []ap
 		req.Resource = "./" + req.Resource
 	}
 	var addrs []string
-	for _, m := range masters {
+	for _, m := range cluster.Masters {
 		if m.SparkAddr != "" {
 			addrs = append(addrs, m.SparkAddr)
 		}
@@ -63,7 +64,11 @@ func sparkSpecOf(in *apiv1.SubmitDriverRequest, files []model.File, masters []ap
 		return spec, "", err
 	}
 	maps.Copy(spec.Require, in.GetRequire())
-	return spec, req.Warning(), spec.Validate()
+	warning := req.Warning()
+	if cluster.Access != api.AccessOpen {
+		warning = strings.Trim(warning+"; "+req.ExposureWarning(spec, release.WorkersOf(cluster)), "; ")
+	}
+	return spec, warning, spec.Validate()
 }
 
 // sparkProperties returns the application's conf, overridden by the fields that are set.

@@ -18,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -479,6 +480,11 @@ func (s *workerSession) launch(fence wire.Fence, spec model.AppSpec, e *model.Ex
 	var sparkSecret model.Secret
 	if spec.UsesSpark() {
 		sparkSecret = s.m.SparkSecret(e.Ref())
+	}
+	if sparkSecret != "" && spec.Kind == model.KindSpark {
+		if d, ok := s.m.View().Driver(spec.Driver); ok {
+			spec = guard.WithUploads(spec, &d.Spec)
+		}
 	}
 	return &wire.LaunchRequest{
 		Fence: fence, Ref: e.Ref(), Spec: spec, Profile: e.Profile, SparkSecret: sparkSecret,

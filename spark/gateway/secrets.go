@@ -2,11 +2,15 @@ package gateway
 
 import (
 	"context"
+	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/auth"
+	"github.com/hearthd/hearth/spark/guard"
+	"github.com/hearthd/hearth/spark/release"
 )
 
 // revokedReason ends an application whose secret may be in the wrong hands.
@@ -80,4 +84,23 @@ func (g *Gateway) closeIfRevoked(ctx context.Context, c *conn) {
 		c.send(p.dialect.ApplicationRemoved(string(model.AppFailed) + ": " + revokedReason))
 	}
 	c.close()
+}
+
+// exposureWarnings returns what the owner of an authenticated driver must know about its ports. Entries may
+// be empty.
+func (l *link) exposureWarnings() (warnings []string) {
+	if !l.g.cfg.Secrets.SparkAuthenticates() {
+		return nil
+	}
+	served := guard.ServedInClientMode
+	switch {
+	case model.IsDriver(model.AppID(l.credential)):
+		served = guard.ServedInClusterMode
+	case !slices.Contains(l.spec.Spark.JavaOpts, "-D"+guard.StreamAuthProperty+"=true"):
+		warnings = append(warnings, "this driver's UI and files may be open to anyone who reaches its ports: "+
+			"use the whole file that `hearth spark properties` writes")
+	case l.spec.Spark.UIURL != "" && model.IsTokenID(l.credential): // Spark has just logged an address that returns 403
+		warnings = append(warnings, fmt.Sprintf("the Spark UI is at %s/proxy/%s/", l.g.cfg.WebUIURL, l.id))
+	}
+	return append(warnings, guard.FileServerWarning(served, release.Required(l.spec.Require)))
 }

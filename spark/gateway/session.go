@@ -158,8 +158,10 @@ func (l *link) announce(ctx context.Context, c *conn, resumed bool) role {
 	c.update(func(p *peer) { p.app = l.id })
 	p := c.state()
 	c.send(p.dialect.RegisteredApplication(string(l.id), p.master))
-	if warning := l.g.cfg.Drivers.Workers().Warning(l.spec.Require); warning != "" {
-		c.warn(warning)
+	for _, warning := range append(l.exposureWarnings(), l.g.cfg.Drivers.Workers().Warning(l.spec.Require)) {
+		if warning != "" {
+			c.warn(warning)
+		}
 	}
 	l.log.Info("registered Spark application", "name", l.spec.Name, "driver", l.spec.DriverAddr)
 	return owner

@@ -20,14 +20,20 @@ import scala.Option;
 import scala.Tuple4;
 
 /**
- * Runs a cluster-mode driver. It is SparkSubmit in client mode, as on Kubernetes, with two additions:
- * it prepares the working directory, and the application reads the deploy mode "cluster".
+ * Runs a cluster-mode driver. It is SparkSubmit in client mode, as on Kubernetes, with three additions:
+ * it prepares the working directory, the application reads the deploy mode "cluster", and uploaded files
+ * stay off a file server that does not authenticate.
  *
  * Janino, which ships with Spark, compiles this file at startup. It has no generics or lambdas.
  */
 public class HearthDriver extends SparkSubmit {
     /** Holds the downloads that must not appear in the working directory. */
     private static final String DOWNLOADS = ".hearth-downloads";
+    /** guard.UploadsDir. The driver and each executor have their own. */
+    private static final String UPLOADS = ".hearth-uploads";
+
+    /** The names of the files in UPLOADS. */
+    private final List uploads = new ArrayList();
 
     /**
      * The arguments are "prepare" or "run", the properties file, and the arguments of spark-submit.
@@ -36,6 +42,7 @@ public class HearthDriver extends SparkSubmit {
     public static void main(String[] args) throws Exception {
         String[] submitArgs = withProperties(args[1], Arrays.asList(args).subList(2, args.length));
         HearthDriver driver = new HearthDriver();
+        driver.linkUploads();
         if (args[0].equals("prepare")) {
             prepareDirectory(driver.parseArguments(submitArgs));
             System.exit(0); // a file system may have started threads
@@ -75,7 +82,64 @@ public class HearthDriver extends SparkSubmit {
         if (!local.equals(submitted)) { // executors fetch the jar from its source, as on Standalone
             conf.set("spark.jars", conf.get("spark.jars").replace(local, submitted));
         }
+        try {
+            bypassFileServer(conf);
+        } catch (Exception e) {
+            throw new IllegalStateException("cannot keep uploaded files off Spark's file server", e);
+        }
         return result;
+    }
+
+    /** Fills UPLOADS if the worker has listed files for it. */
+    private void linkUploads() throws Exception {
+        File list = new File(UPLOADS + ".list");
+        if (list.length() == 0L) {
+            return;
+        }
+        for (String name : new String(Files.readAllBytes(list.toPath()), "UTF-8").split("\0")) {
+            uploads.add(name);
+            // SparkContext.addJar looks for a jar without decoding its URL.
+            for (File link : new File[] {new File(UPLOADS, name), new File(UPLOADS, uploadURI(name, null).getRawPath())}) {
+                if (!link.exists()) {
+                    link.getParentFile().mkdirs();
+                    Files.createLink(link.toPath(), new File(name).toPath());
+                }
+            }
+        }
+    }
+
+    /** Spark serves only file: URLs itself. This Hadoop mount point resolves to UPLOADS in every process. */
+    private static URI uploadURI(String name, String fragment) throws Exception {
+        return new URI("viewfs", "hearth", "/" + name, null, fragment);
+    }
+
+    /** Replaces the paths of uploaded files with their uploadURI. */
+    private void bypassFileServer(SparkConf conf) throws Exception {
+        for (String key : new String[] {"spark.files", "spark.jars", "spark.archives"}) {
+            String[] entries = conf.get(key, "").split(",");
+            for (int i = 0; i < entries.length; i++) {
+                URI uri = Utils.resolveURI(entries[i]);
+                String name = findUpload(uri);
+                if (name != null) {
+                    entries[i] = uploadURI(name, uri.getFragment()).toString();
+                    conf.set(key, String.join(",", entries));
+                    conf.set("spark.hadoop.fs.viewfs.mounttable.hearth.linkMergeSlash", "file:///proc/self/cwd/" + UPLOADS);
+                }
+            }
+        }
+    }
+
+    /** Returns the name of the uploaded file at uri, or null. */
+    private String findUpload(URI uri) throws Exception {
+        if (!uri.getScheme().equals("file") || !new File(uri.getPath()).isFile()) {
+            return null;
+        }
+        for (Object name : uploads) {
+            if (Files.isSameFile(new File(uri.getPath()).toPath(), new File(UPLOADS, (String) name).toPath())) {
+                return (String) name;
+            }
+        }
+        return null;
     }
 
     /** Copies the application's jar to the working directory and unpacks the archives there, unless that is done. */

@@ -62,6 +62,7 @@ public class ShuffleService {
         Utils.loadDefaultSparkProperties(conf, null);
         conf.set("spark.shuffle.service.enabled", "true");
         conf.set("spark.local.dir", new File("").getAbsolutePath()); // for the recovery database
+        conf.set("spark.network.auth.requireAuthForStreamRequests", "true");
         conf.setIfMissing("spark.network.crypto.enabled", String.valueOf(authenticate)); // SASL still works
         SecurityManager security = new SecurityManager(
             conf, SecurityManager.$lessinit$greater$default$2(), SecurityManager.$lessinit$greater$default$3());

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/wire"
 )
@@ -41,6 +42,13 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	if submitted["spark.local.dir"] == "" || in.Env["SPARK_LOCAL_DIRS"] != "" { // otherwise the job's choice applies, as on Standalone
 		j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")
 	}
+	if o.SparkSecret != "" && guard.NeedsFilterJar(in.Version) {
+		j.lastJar = guard.FilterJarName
+		files = append(files, model.File{Name: j.lastJar, Mode: 0o600, Data: guard.FilterJar()})
+	}
+	if o.SparkSecret != "" && guard.OpenFileServer(in.Version) {
+		files = append(files, uploadsList(o.Spec))
+	}
 	if p.Argv, err = in.driverCommand(j, props, submit[1:], paths); err != nil {
 		return Process{}, err
 	}
@@ -48,6 +56,20 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	files[i].Data, files[i].Mode = sparkconf.Encode(props), 0o600
 	p.Env, p.Files = j.env, append(files, model.File{Name: driverSourceFile, Mode: 0o600, Data: driverSource})
 	return p, nil
+}
+
+// uploadsList tells HearthDriver.java which files its executors get from guard.WithUploads.
+func uploadsList(spec model.AppSpec) model.File {
+	var names []string
+	for _, f := range spec.Files {
+		if f.Name != sparkconf.DriverFile {
+			names = append(names, f.Name)
+		}
+	}
+	for _, a := range spec.Artifacts {
+		names = append(names, a.Name)
+	}
+	return model.File{Name: guard.UploadsDir + ".list", Mode: 0o600, Data: []byte(strings.Join(names, "\x00"))}
 }
 
 func isSparkProperty(key string) bool { return strings.HasPrefix(key, "spark.") }
@@ -75,8 +97,9 @@ func (in *Installation) driverProperties(o *wire.LaunchRequest, submitted map[st
 		return props, nil
 	}
 	props["spark.authenticate"], props[sparkconf.Secret] = "true", secret.Reveal()
+	props[guard.StreamAuthProperty] = "true"
 	if o.SparkSecret != "" {
-		props[sparkconf.UIKill] = cmp.Or(props[sparkconf.UIKill], "false")
+		guard.Configure(props, o.SparkSecret)
 	}
 	overTLS := strings.EqualFold(props["spark.ssl.rpc.enabled"], "true")
 	if _, chosen := props[sparkconf.Encrypt]; node.Secure && !chosen && !overTLS {

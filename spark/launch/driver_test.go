@@ -68,7 +68,7 @@ func TestDriver_Process(t *testing.T) {
 		"spark.driver.defaultJavaOptions": "-Dfirst", "spark.driver.extraJavaOptions": "-Dsecond",
 		"spark.driver.host": "node7", "spark.driver.bindAddress": "10.0.0.7", "spark.driver.resourcesFile": "/run/gpu.json",
 		"spark.submit.deployMode": "client", "spark.authenticate": "true", "spark.authenticate.secret": " a\\ é",
-		"spark.executorEnv.HEARTH_SPARK_VERSION": "3.5.10",
+		"spark.executorEnv.HEARTH_SPARK_VERSION": "3.5.10", "spark.network.auth.requireAuthForStreamRequests": "true",
 	})
 	diff(t, "the request's file", o.Spec.Files[0].Data, before)
 

@@ -24,6 +24,7 @@ type jvm struct {
 	heapMiB                         int64
 	env                             Env      // on top of Installation.Env
 	defaults                        []string // options that the java-opts file and options override
+	lastJar                         string   // ends the class path, where it does not prevent class sharing
 }
 
 // javaCommand returns the command line up to the main class, like Spark's WorkerCommandBuilder. It adds
@@ -49,7 +50,8 @@ func (in *Installation) javaCommand(j jvm, paths Paths) ([]string, error) {
 	if paths.Archive != "" && sameSetup && canShareClasses(j, siteOptions) {
 		argv, first = append(argv, archiveOptions(paths.Archive)...), []string{in.allJars()}
 	}
-	return slices.Concat(argv, []string{"-cp", in.classPath(first, env), fmt.Sprintf("-Xmx%dM", j.heapMiB)}, j.options), nil
+	classPath := strings.TrimSuffix(in.classPath(first, env)+":"+j.lastJar, ":")
+	return slices.Concat(argv, []string{"-cp", classPath, fmt.Sprintf("-Xmx%dM", j.heapMiB)}, j.options), nil
 }
 
 // tempOptions move a JVM's temporary files to dir. Java ignores TMPDIR. Hadoop, whose S3 and Azure clients

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/guard"
 )
 
 // credentialNames matches the properties and variables that hold credentials for Spark's or
@@ -47,6 +48,7 @@ func (r Request) driverProperties() map[string]string {
 			}
 		}
 	}
+	guard.Unconfigure(props) // the worker guards the driver with its own key
 	return props
 }
 

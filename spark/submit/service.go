@@ -41,9 +41,9 @@ type Service struct {
 	Connect func(token model.Secret, user string) (Cluster, error)
 	// TokenRequired rejects calls without a token. A user's own Spark secret counts as one.
 	TokenRequired bool
-	// SecretIDs makes Submit return a model.SubmissionID, which Status and Kill accept in place of a
-	// token.
-	SecretIDs bool
+	// Secured makes Submit return a model.SubmissionID, which Status and Kill accept in place of a
+	// token, and warn about exposed files.
+	Secured bool
 	// Masters returns the host:port of every master's Spark RPC port.
 	Masters func() []string
 	// Workers returns the labels of the workers, from a replica that may be stale.
@@ -75,18 +75,22 @@ func Unavailable(err error) bool {
 // spark-submit's RPC endpoint, or empty for a REST request. All masters return the same driver for
 // the requests of one spark-submit process.
 func (s Service) Submit(ctx context.Context, token model.Secret, sender string, r Request) (id, message string, err error) {
-	r, otherSpark := r.SelectSpark(s.Workers())
+	workers, exposure := s.Workers(), ""
+	r, otherSpark := r.SelectSpark(workers)
 	err = s.call(ctx, token, model.PrintableName(r.User), func(ctx context.Context, c Cluster) error {
 		spec, err := r.Spec(s.Masters())
 		if err != nil {
 			return err
+		}
+		if s.Secured {
+			exposure = r.ExposureWarning(spec, workers)
 		}
 		requestID, err := r.requestID(token, sender)
 		if err != nil {
 			return err
 		}
 		resp, err := c.SubmitDriverWithID(ctx, requestID, spec)
-		if id = string(resp.Driver); s.SecretIDs && resp.Key != "" {
+		if id = string(resp.Driver); s.Secured && resp.Key != "" {
 			id = model.SubmissionID(resp.Driver, resp.Key).Reveal()
 		}
 		return err
@@ -95,7 +99,7 @@ func (s Service) Submit(ctx context.Context, token model.Secret, sender string, 
 		return "", "", err
 	}
 	message = "Driver successfully submitted as " + id
-	for _, warning := range []string{otherSpark, r.Warning()} {
+	for _, warning := range []string{otherSpark, r.Warning(), exposure} {
 		if warning != "" {
 			message += " (warning: " + warning + ")"
 		}

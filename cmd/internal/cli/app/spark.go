@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
@@ -264,10 +265,7 @@ func submitSpark(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, re
 	if err != nil {
 		return "", err
 	}
-	var workers release.Workers
-	for _, w := range cluster.Workers {
-		workers = workers.With(w.State, w.Labels)
-	}
+	workers := release.WorkersOf(cluster)
 	req, warning := req.SelectSpark(workers)
 	if warning != "" {
 		warnf(cmd, "%s", warning)
@@ -275,6 +273,9 @@ func submitSpark(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, re
 	spec, err := req.Spec(sparkMasters(cluster))
 	if err != nil {
 		return "", err
+	}
+	if warning := req.ExposureWarning(spec, workers); warning != "" && cluster.Access != api.AccessOpen {
+		warnf(cmd, "%s", warning)
 	}
 	resp, err := c.SubmitDriver(ctx, spec)
 	return string(resp.Driver), err

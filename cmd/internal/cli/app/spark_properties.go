@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +16,10 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/atomicfile"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/guard"
+	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/spark/release"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
 )
@@ -24,8 +30,10 @@ func newSparkProperties(s cmdutil.Streams) *cobra.Command {
 		Use:   "properties --out FILE",
 		Short: "Write your Spark properties file",
 		Long: `Write the properties with which spark-submit uses this cluster as you: the master
-URL, your Spark secret and encryption. Keep the file private, because the secret
-lets anyone run Spark applications under your name.
+URL, your Spark secret, encryption, and a filter that admits only the masters'
+proxy to your Spark UI. Keep the file private, because the secret lets anyone run
+Spark applications under your name. If you or the workers have Spark 3, the file
+needs a small jar, which is written beside it and must stay there.
 
 The secret belongs to your token and ends with it. Run this command again when
 you get a new token. It keeps the other properties of an existing file, but not
@@ -54,8 +62,16 @@ starts as a copy of that in $SPARK_CONF_DIR or $SPARK_HOME/conf.`,
 			return nil, nil, err
 		}
 		defaults := sparkConfFile(s.Env, sparkconf.DefaultsFile)
-		if err := updateProperties(out, defaults, connectionProperties(masters, access)); err != nil {
+		versions, local := release.WorkersOf(cluster).Matching(nil), launch.VersionIn(getenv(s.Env, "SPARK_HOME"))
+		spark3 := guard.NeedsFilterJar(local) || slices.ContainsFunc(versions, guard.NeedsFilterJar)
+		if err := updateProperties(out, defaults, connectionProperties(masters, access), spark3); err != nil {
 			return nil, nil, cmdutil.Usagef("--out %s: %w", out, err)
+		}
+		if local != "" {
+			versions = []string{local}
+		}
+		if warning := guard.FileServerWarning(guard.ServedInClientMode, versions...); warning != "" && access.Secret != "" {
+			warnf(cmd, "%s", warning)
 		}
 		return cmdutil.Done("wrote %s; pass it to spark-submit as --properties-file", out)
 	})
@@ -82,7 +98,6 @@ func connectionProperties(masters []string, access api.SparkSecretResponse) map[
 	props["spark.authenticate"], props[sparkconf.Secret] = "true", access.Secret.Reveal()
 	// From Spark 4.1, cluster mode first tries REST, which sends all properties over plain HTTP.
 	props["spark.master.rest.enabled"] = "false"
-	props[sparkconf.UIKill] = "false"
 	if !access.TLS {
 		props[sparkconf.Encrypt], props[sparkconf.SASLFallback] = "true", "false"
 	}
@@ -91,7 +106,7 @@ func connectionProperties(masters []string, access api.SparkSecretResponse) map[
 
 // updateProperties replaces the file at path, because others may have the old one open. If there is
 // none, it starts from the file defaults, which may be missing too.
-func updateProperties(path, defaults string, changes map[string]string) error {
+func updateProperties(path, defaults string, changes map[string]string, spark3 bool) error {
 	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
 		return errors.New("must be a regular file")
 	}
@@ -105,5 +120,26 @@ func updateProperties(path, defaults string, changes map[string]string) error {
 	}
 	delete(props, submit.TokenProperty)
 	maps.Copy(props, changes)
+	if secret := changes[sparkconf.Secret]; secret != "" {
+		guard.Configure(props, model.Secret(secret))
+		if spark3 {
+			if err := writeFilterJar(path+guard.FilterJarName, props); err != nil {
+				return err
+			}
+		}
+	}
 	return atomicfile.Write(path, sparkconf.Encode(props), 0o600)
+}
+
+// writeFilterJar writes the UI filter of Spark 3 and adds it to props.
+func writeFilterJar(path string, props map[string]string) error {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return err
+	}
+	if strings.ContainsAny(path, "=:") {
+		return errors.New(`the path must not contain "=" or ":", because Java could not load the jar beside it`)
+	}
+	guard.UseFilterJar(props, path)
+	return atomicfile.Write(path, guard.FilterJar(), 0o600)
 }

@@ -10,17 +10,19 @@ import (
 
 func TestSparkProperties_UpdatesFileAndMakesItPrivate(t *testing.T) {
 	const common = "spark.a=1\nspark.authenticate=true\nspark.authenticate.secret=new\n" +
-		"spark.master=spark://m1:7077,m2:7077\nspark.master.rest.enabled=false\n"
+		"spark.master=spark://m1:7077,m2:7077\nspark.master.rest.enabled=false\nspark.network.auth.requireAuthForStreamRequests=true\n"
+	const key = "spark.org.apache.spark.ui.JWSFilter.param.secretKey=hearthUItZ6CgM6f_oXgyeL9MjSXZ25RoxeUHttkuL2Bf7l6EgQ\n"
+	const ui = "spark.ui.filters=org.apache.spark.ui.JWSFilter\nspark.ui.killEnabled=false\n"
 	for useTLS, want := range map[bool]string{
-		false: common + "spark.network.crypto.enabled=true\nspark.network.crypto.saslFallback=false\nspark.ui.killEnabled=false\n",
-		true:  common + "spark.ssl.rpc.enabled=true\nspark.ui.killEnabled=false\n",
+		false: common + "spark.network.crypto.enabled=true\nspark.network.crypto.saslFallback=false\n" + key + ui,
+		true:  common + key + "spark.ssl.rpc.enabled=true\n" + ui,
 	} {
 		path := filepath.Join(t.TempDir(), "spark.conf")
 		if err := os.WriteFile(path, []byte("spark.a 1\nspark.authenticate.secret old\nspark.executorEnv.HEARTH_TOKEN t\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		props := connectionProperties([]string{"m1:7077", "m2:7077"}, api.SparkSecretResponse{Secret: "new", TLS: useTLS})
-		if err := updateProperties(path, "", props); err != nil {
+		if err := updateProperties(path, "", props, false); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(path); string(got) != want {
@@ -39,7 +41,7 @@ func TestSparkProperties_NewFileStartsFromDefaults(t *testing.T) {
 	}
 	for defaults, want := range map[string]string{site: "spark.a=1\nspark.master=m\n", "": "spark.master=m\n"} {
 		path := filepath.Join(t.TempDir(), "spark.conf")
-		if err := updateProperties(path, defaults, map[string]string{masterProperty: "m"}); err != nil {
+		if err := updateProperties(path, defaults, map[string]string{masterProperty: "m"}, false); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(path); string(got) != want {
