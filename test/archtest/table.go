@@ -186,6 +186,7 @@ func layers() map[string]Layer {
 		"test/bench/compare":            {top, "benchmarks on the end-to-end harness"},
 		"test/bench/hearth-bench":       {7, "benchmark command"},
 		"test/e2e":                      {top, "harness of the tests on real processes"},
+		"test/e2e/browser":              {top, "a headless browser for end-to-end tests"},
 		"test/e2e/chaos":                {top, "random faults on real processes"},
 		"test/e2e/cli":                  {top, "end-to-end tests of the CLI, web UI and docs"},
 		"test/e2e/history":              {top, "linearizability checker"},

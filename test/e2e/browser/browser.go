@@ -1,0 +1,196 @@
+//go:build e2e
+
+package browser
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/base64"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/log"
+	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/cdproto/runtime"
+	"github.com/chromedp/chromedp"
+
+	"github.com/hearthd/hearth/model"
+)
+
+// timeout allows for a busy machine.
+const timeout = time.Minute
+
+// Browser is a headless Chromium that records console errors and network requests.
+type Browser struct {
+	ctx context.Context
+
+	mu       sync.Mutex
+	errors   []string
+	requests []string
+	notes    sync.WaitGroup
+}
+
+// New starts Chromium, or skips the test if it is not installed. The browser has no client
+// certificate and trusts no server certificate but the given one.
+func New(t *testing.T, trusted *x509.Certificate, more ...chromedp.ExecAllocatorOption) *Browser {
+	t.Helper()
+	path := ""
+	for _, name := range []string{"chromium", "chromium-browser", "google-chrome", "chrome"} {
+		if p, err := exec.LookPath(name); err == nil {
+			path = p
+			break
+		}
+	}
+	if path == "" {
+		t.Skip("no Chromium on this machine: `make e2e` installs it as root on Debian")
+	}
+	opts := append(slices.Clone(chromedp.DefaultExecAllocatorOptions[:]), chromedp.ExecPath(path), chromedp.NoSandbox,
+		chromedp.DisableGPU, chromedp.UserDataDir(t.TempDir()), chromedp.WSURLReadTimeout(timeout))
+	pin := sha256.Sum256(trusted.RawSubjectPublicKeyInfo)
+	opts = append(opts, chromedp.Flag("ignore-certificate-errors-spki-list", base64.StdEncoding.EncodeToString(pin[:])))
+	alloc, endAlloc := chromedp.NewExecAllocator(context.Background(), append(opts, more...)...)
+	ctx, end := chromedp.NewContext(alloc)
+	b := &Browser{ctx: ctx}
+	t.Cleanup(func() {
+		end()
+		endAlloc()
+		b.notes.Wait()
+	})
+	if err := chromedp.Do(ctx, chromedp.Func(b.listen)); err != nil {
+		t.Fatalf("start %s: %v", path, err)
+	}
+	return b
+}
+
+// listen starts recording page events.
+func (b *Browser) listen(ctx context.Context, target *chromedp.Target) error {
+	if _, err := cdp.Call(ctx, target, network.Enable, network.EnableParams{}); err != nil {
+		return err
+	}
+	if _, err := cdp.Call(ctx, target, runtime.Enable, cdp.Empty{}); err != nil {
+		return err
+	}
+	if _, err := cdp.Call(ctx, target, log.Enable, cdp.Empty{}); err != nil { // reports CSP violations
+		return err
+	}
+	subscribe(b, target, log.EntryAdded, func(e log.EventEntryAdded) {
+		if level := fmt.Sprint(e.Entry.Level); level == "error" || level == "warning" {
+			b.errors = append(b.errors, e.Entry.Text+" "+e.Entry.URL)
+		}
+	})
+	subscribe(b, target, network.RequestWillBeSent, func(e network.EventRequestWillBeSent) { b.requests = append(b.requests, e.Request.URL) })
+	subscribe(b, target, runtime.ExceptionThrown, func(e runtime.EventExceptionThrown) { b.errors = append(b.errors, e.ExceptionDetails.Text) })
+	subscribe(b, target, runtime.ConsoleAPICalled, func(e runtime.EventConsoleAPICalled) {
+		if text := fmt.Sprint(e.Type); text == "error" || text == "warning" {
+			b.errors = append(b.errors, text)
+		}
+	})
+	return nil
+}
+
+// subscribe handles one kind of event until the browser exits.
+func subscribe[E any](b *Browser, target *chromedp.Target, kind cdp.Event[E], take func(E)) {
+	events := cdp.Events(b.ctx, target, kind)
+	b.notes.Go(func() {
+		for e, err := range events {
+			if err != nil {
+				return
+			}
+			b.mu.Lock()
+			take(e)
+			b.mu.Unlock()
+		}
+	})
+}
+
+// Do runs actions within timeout.
+func (b *Browser) Do(t *testing.T, actions ...chromedp.Action[chromedp.Void]) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(b.ctx, timeout)
+	defer cancel()
+	if err := chromedp.Do(ctx, actions...); err != nil {
+		t.Fatalf("in the browser: %v", err)
+	}
+}
+
+// Open loads a page and waits until element is visible.
+func (b *Browser) Open(t *testing.T, address, element string) {
+	t.Helper()
+	b.Do(t, chromedp.Navigate(address), chromedp.WaitVisible(chromedp.CSS(element)))
+}
+
+// Eval evaluates JavaScript in the page.
+func Eval[T any](t *testing.T, b *Browser, js string) T {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(b.ctx, timeout)
+	defer cancel()
+	v, err := chromedp.Run(ctx, chromedp.Evaluate[T](js))
+	if err != nil {
+		t.Fatalf("%s: %v", js, err)
+	}
+	return v
+}
+
+// Until waits for js to become true without reloading the page.
+func (b *Browser) Until(t *testing.T, what, js string) {
+	t.Helper()
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(b.ctx, timeout)
+	defer cancel()
+	if _, err := chromedp.Run(ctx, chromedp.Poll[bool](js, chromedp.WithPollingTimeout(timeout),
+		chromedp.WithPollingInterval(50*time.Millisecond))); err != nil {
+		t.Fatalf("waiting until %s: %v", what, err)
+	}
+	t.Logf("%s after %s", what, time.Since(began).Round(time.Millisecond))
+}
+
+// Shot saves a screenshot in $HEARTH_WEB_SHOTS, if set.
+func (b *Browser) Shot(t *testing.T, name string) {
+	t.Helper()
+	dir := os.Getenv("HEARTH_WEB_SHOTS")
+	if dir == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(b.ctx, timeout)
+	defer cancel()
+	png, err := chromedp.Run(ctx, chromedp.FullScreenshot(100))
+	if err == nil {
+		err = os.MkdirAll(dir, 0o700)
+	}
+	if err == nil {
+		err = os.WriteFile(filepath.Join(dir, name+".png"), png, 0o600)
+	}
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+// Press clicks the button of the form that posts to a path ending in action, and waits until the
+// next page shows element.
+func (b *Browser) Press(t *testing.T, action, element string) {
+	t.Helper()
+	Eval[bool](t, b, fmt.Sprintf(`window.confirm = () => true; document.querySelector('form[action$=%q] button').click(); true`, action))
+	b.Do(t, chromedp.WaitVisible(chromedp.CSS(element)))
+}
+
+// LogIn submits a token on the login form, and waits until the next page shows element.
+func (b *Browser) LogIn(t *testing.T, token model.Secret, element string) {
+	t.Helper()
+	Eval[string](t, b, fmt.Sprintf(`document.querySelector("[name=token]").value = %q`, token.Reveal()))
+	b.Press(t, "/login", element)
+}
+
+// Recorded returns the console's errors and warnings, and the URLs of all requests so far.
+func (b *Browser) Recorded() (errors, requests []string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Clone(b.errors), slices.Clone(b.requests)
+}
