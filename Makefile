@@ -120,8 +120,7 @@ e2e-tools: netns-tools
 	@$(call want,python3,python3)
 	@command -v google-chrome >/dev/null || $(call want,chromium,chromium)
 
-rig-tools: netns-tools # the rig's users cannot run a Python from root's home directory
-	@$(call need,curl jq,curl jq)
+rig-tools: e2e-tools # the rig's users cannot run a Python from root's home directory
 	@PATH=/usr/sbin:/usr/bin:/sbin:/bin; $(call need,python3 useradd setfacl,python3 passwd acl)
 	@/usr/bin/python3 -c 'import ensurepip' 2>/dev/null || { $(call need,ensurepip,python3-venv); }
 
@@ -514,7 +513,7 @@ spark-test.all: build rig-tools
 	@HEARTH_E2E_SPARK='$(SPARK_VERSIONS)' HEARTH_E2E_SPARK_SMOKE='$(SPARK_SMOKE)' $(SPARK_TEST) $(call run,^TestSpark)
 
 # Two deployments, the install guide, attacks between users, a failover and Spark Connect, with one release.
-SPARK_SHORT := ^TestSpark(Deployment_(Matrix|Quickstart|Isolation)|Security_ShuffleServiceSeparatesApplications|Failover_DriversMasterKilled|Connect_RestartEndsSessions)$$
+SPARK_SHORT := ^TestSpark(Deployment_(Matrix|Quickstart|Isolation|Exposure)|Security_(ShuffleServiceSeparatesApplications|FilterJarIsCurrent)|Failover_DriversMasterKilled|Connect_RestartEndsSessions)$$
 
 spark-test.short: build rig-tools install-spark $(TOOLS)/gotestsum
 	@HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(E2E_BINARY) \

@@ -5,6 +5,7 @@ package e2e
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"net/http"
@@ -100,7 +101,21 @@ func (a Access) Get(ctx context.Context, addr, path string) (*http.Response, err
 		req.Header.Set("Authorization", "Bearer "+a.Token.Reveal())
 	}
 	tr := &http.Transport{DisableKeepAlives: true, TLSClientConfig: own}
+	if a.Dialer != nil {
+		tr.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) { return a.Dialer(ctx, addr) }
+	}
 	return (&http.Client{Transport: tr}).Do(req)
+}
+
+// ServerCertificate returns the verified certificate of a master's HTTP port.
+func (a Access) ServerCertificate(t testing.TB, addr string) *x509.Certificate {
+	t.Helper()
+	resp, err := a.Get(t.Context(), addr, "/healthz")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	return resp.TLS.PeerCertificates[0]
 }
 
 // PassOn returns submit flags that pass the credentials to the submitted command.

@@ -21,7 +21,11 @@ const mastersName = "masters.example.org"
 // newConnectRig turns Spark Connect on as its guide says. Ann and Bob have a token and the CA in their homes.
 func newConnectRig(t *testing.T, s e2e.SparkInstall, conf e2e.SparkConf) *rig {
 	t.Helper()
-	r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}})
+	return newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}}).withConnect(t, conf)
+}
+
+func (r *rig) withConnect(t *testing.T, conf e2e.SparkConf) *rig {
+	t.Helper()
 	block := e2e.DocBlocks(t, e2e.RepoPath("docs/spark-connect.md"), "## Turn it on", "hcl")[0]
 	names := e2e.ReadText(t, r.client.path("/etc/hosts"))
 	for _, h := range r.hosts {

@@ -127,17 +127,17 @@ func (x *tenants) handshake(t *testing.T, addr, secret string) error {
 	return err
 }
 
-func (x *tenants) token(t *testing.T, user string) model.Secret {
+func (r *rig) token(t *testing.T, user string) model.Secret {
 	t.Helper()
-	return e2e.ReadToken(t, x.client.path("/home/"+user+"/token"))
+	return e2e.ReadToken(t, r.client.path("/home/"+user+"/token"))
 }
 
 // access connects from the client host.
-func (x *tenants) access(t *testing.T, user string) e2e.Access {
+func (r *rig) access(t *testing.T, user string) e2e.Access {
 	t.Helper()
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM([]byte(e2e.ReadText(t, x.client.path("/tmp/ca.pem"))))
-	return e2e.Access{TLS: &tls.Config{RootCAs: roots}, Token: x.token(t, user), Dialer: x.client.Dial}
+	roots.AppendCertsFromPEM([]byte(e2e.ReadText(t, r.client.path("/home/admin/tls/ca.pem"))))
+	return e2e.Access{TLS: &tls.Config{RootCAs: roots}, Token: r.token(t, user), Dialer: r.client.Dial}
 }
 
 // pids lists the target's processes of some accounts, separated by commas.
