@@ -38,7 +38,7 @@ type User struct {
 	Groups []uint32 `json:"groups,omitempty"`
 	// Passwd, if set, is the absolute path of a file that the process sees as /etc/passwd, in a mount
 	// namespace of its own. Only root may be able to write the file or its directories. The kernel
-	// removes the mount if the host's /etc/passwd is replaced.
+	// removes the mount if the host's /etc/passwd is replaced. The process has no_new_privs.
 	Passwd string `json:"passwd,omitempty"`
 }
 

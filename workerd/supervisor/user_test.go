@@ -198,7 +198,11 @@ func TestRunAs_PrivatePasswd(t *testing.T) {
 	r, u := newRig(t), ann
 	u.Passwd = writePasswd(t)
 	host := strings.TrimSpace(r.content("/etc/passwd"))
+	const privileges = "grep NoNewPrivs /proc/self/status"
+	usual := r.outputAs(bob, "b/1", privileges)
 	diff(t, "name", r.outputAs(u, "a/0", "id -un"), "ann")
+	diff(t, "setuid programs", r.outputAs(u, "a/3", privileges), "NoNewPrivs:\t1")
+	diff(t, "setuid programs of the next process", r.outputAs(bob, "b/2", privileges), usual)
 	diff(t, "accounts of the next process", r.outputAs(bob, "b/0", "cat /etc/passwd"), host)
 
 	p, later := r.startAs(u, "a/1", "exec sleep 300"), t.TempDir()

@@ -12,6 +12,8 @@ import (
 const (
 	// joinSessionKeyring is KEYCTL_JOIN_SESSION_KEYRING of keyctl(2).
 	joinSessionKeyring = 1
+	// setNoNewPrivs is PR_SET_NO_NEW_PRIVS of prctl(2).
+	setNoNewPrivs = 38
 	// nscdSocket is where glibc asks for accounts before it reads /etc/passwd.
 	nscdSocket = "/var/run/nscd/socket"
 )
@@ -58,13 +60,19 @@ func setGroups(ids []uint32) error {
 
 // MountPasswd moves the calling thread to a new mount namespace in which file is /etc/passwd. The
 // goroutine must stay locked to the thread until it exits.
+//
+// Setuid programs then gain no privileges. sg and sudo would trust the names in file, and grant what
+// /etc/group or sudoers still say about a former user of that name.
 func MountPasswd(file string) error {
 	var info syscall.Stat_t
 	if err := syscall.Lstat(file, &info); err != nil {
 		return err
 	}
-	if info.Mode&syscall.S_IFMT != syscall.S_IFREG || info.Uid != 0 || info.Mode&0o022 != 0 { // su trusts it
+	if info.Mode&syscall.S_IFMT != syscall.S_IFREG || info.Uid != 0 || info.Mode&0o022 != 0 {
 		return errors.New("it must be a regular file that only root can write")
+	}
+	if _, _, errno := syscall.RawSyscall6(syscall.SYS_PRCTL, setNoNewPrivs, 1, 0, 0, 0, 0); errno != 0 {
+		return errno
 	}
 	if err := syscall.Unshare(syscall.CLONE_NEWNS); err != nil {
 		return err
