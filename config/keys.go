@@ -196,6 +196,11 @@ func accountKeys(w *Worker) []key {
 			section: "worker", name: "min_uid", flag: "min-uid",
 			usage: "refuse work whose owner has an account with a lower UID", value: intValue(&w.MinUID, 1, math.MaxInt32),
 		},
+		{
+			section: "worker", name: "pass_env", flag: "pass-env",
+			usage: "further variables of the worker that work under another account inherits, as names or patterns such as 'AWS_*'",
+			value: namesValue(&w.PassEnv),
+		},
 	}
 }
 

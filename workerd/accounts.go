@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/workerd/workdir"
@@ -20,7 +21,7 @@ func (c Config) accounts(ctx context.Context, binary string) (*workdir.Accounts,
 	}
 	return workdir.AccountConfig{
 		PerOwner: c.OwnerAccounts, RunAs: c.RunAs, MinUID: c.MinUID, DataDir: c.DataDir, WorkDir: c.WorkDir,
-		Binary: binary, Scripts: slices.Sorted(maps.Values(c.Discovery)), PrivateFiles: private,
+		Binary: binary, Scripts: slices.Sorted(maps.Values(c.Discovery)), PrivateFiles: private, PassEnv: c.PassEnv,
 	}.Resolve(ctx)
 }
 
@@ -33,6 +34,9 @@ func (w *Worker) openAccounts(ctx context.Context, p *parts) (err error) {
 		w.log.Info("executors and drivers run as their owners", "min_uid", w.cfg.MinUID)
 	} else {
 		w.log.Info("executors and drivers run as another user", "user", w.cfg.RunAs)
+	}
+	if names := p.accounts.Withheld(w.deps.Environ); len(names) > 0 {
+		w.log.Info("withholding variables or their credentials from jobs; --pass-env passes them", "names", strings.Join(names, ","))
 	}
 	if err := p.accounts.CheckPasswd(); err != nil {
 		w.log.Warn("Spark will fail for users without a Unix account; give the worker CAP_SYS_ADMIN or create the accounts", "err", err)

@@ -53,6 +53,8 @@ type Config struct {
 	OwnerAccounts bool
 	MinUID        int
 	RunAs         string
+	// PassEnv has the patterns of further variables that processes under other accounts inherit.
+	PassEnv []string
 	// PrivateFiles lists key files outside DataDir. The worker uses no account that can read one.
 	PrivateFiles []string
 	// Bind is the host to listen on, Advertise the one that others dial ("" means Bind). A port of
@@ -91,7 +93,7 @@ type Deps struct {
 	// GossipKeys encrypt gossip. An empty list disables encryption.
 	GossipKeys [][]byte
 	// Environ is the worker's environment, which launched processes inherit without its HEARTH_
-	// variables.
+	// variables. See also Config.PassEnv.
 	Environ []string
 	// CheckSuccessor, if set, verifies before a planned restart that the new worker process can
 	// start.
@@ -132,6 +134,7 @@ func FromConfig(c config.WorkerConfig, version string) Config {
 		OwnerAccounts: os.Geteuid() == 0 && c.TLS.Enabled() && !c.Worker.SharedAccount,
 		MinUID:        c.Worker.MinUID,
 		RunAs:         c.Worker.RunAs,
+		PassEnv:       slices.Clone(c.Worker.PassEnv),
 		PrivateFiles:  slices.DeleteFunc([]string{key, c.GossipKeyFile()}, func(path string) bool { return path == "" }),
 
 		Bind:      c.Network.Bind,

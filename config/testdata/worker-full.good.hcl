@@ -27,6 +27,7 @@ worker {
   artifact_cache = "512m"
   run_as    = "hearth-jobs"
   min_uid   = 500
+  pass_env  = ["AWS_*", "SITE"]
 
   shared_account = true
 }

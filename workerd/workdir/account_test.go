@@ -240,12 +240,19 @@ func TestAccounts_OutageAllocatesNothing(t *testing.T) {
 
 func TestAccount_Environ(t *testing.T) {
 	m := newMachine(t)
+	m.conf.PassEnv = []string{"SITE_*", "ALL_PROXY"}
 	a := m.start()
 	got := m.account(a, "ann").Environ(a.Environ([]string{
 		"HOME=/root", "XDG_CONFIG_HOME=/root/.config", "LANG=C", "PATH=" + m.dir + "/closed:/bin", "TMPDIR=" + m.dir + "/closed",
 		"SSH_AUTH_SOCK=/s", "AWS_SECRET_ACCESS_KEY=k", "_SPARK_AUTH_SECRET=s", "_SPARK_SSL_RPC_KEY_PASSWORD=p",
+		"DATABASE_URL=x://u:p@h", "DSN=p", "SPARK_DB=x://u:p@h", "SPARK_SECRET=s", "SPARK_WORKER_OPTS=-Da=b -Dspark.authenticate.secret=s",
+		"SPARK_HOME=/spark", "FTP_PROXY=http://u:p@/#@h:1", "https_proxy=u:p@h:1", "no_proxy=a,b", "SITE_TOKEN=t", "ALL_PROXY=u:p@h",
 	}))
-	want := []string{"LANG=C", "PATH=/bin", "_SPARK_SSL_RPC_KEY_PASSWORD=p", "HOME=/home/ann", "USER=ann", "LOGNAME=ann"}
+	want := []string{
+		"LANG=C", "PATH=/bin", "_SPARK_SSL_RPC_KEY_PASSWORD=p",
+		"SPARK_HOME=/spark", "FTP_PROXY=http://h:1", "https_proxy=h:1", "no_proxy=a,b", "SITE_TOKEN=t", "ALL_PROXY=u:p@h",
+		"HOME=/home/ann", "USER=ann", "LOGNAME=ann",
+	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}

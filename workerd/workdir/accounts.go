@@ -11,7 +11,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -19,8 +18,6 @@ import (
 
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/sys/unix"
-
-	"github.com/hearthd/hearth/model"
 )
 
 // The worker's own accounts. Each gets a fixed UID unless it is in /etc/passwd, so that the worker starts
@@ -49,6 +46,7 @@ type AccountConfig struct {
 	Binary           string   // every account must be able to run it
 	Scripts          []string // the worker runs them as root
 	PrivateFiles     []string // no account may read them
+	PassEnv          []string // patterns of further variables that processes inherit
 
 	hardLinksSysctl string // replaced in tests
 }
@@ -256,32 +254,3 @@ func (a *Accounts) CheckPaths() error {
 	}
 	return errors.Join(errs...)
 }
-
-// Environ returns the part of the worker's environment that processes inherit.
-func (a *Accounts) Environ(own []string) []string {
-	if a == nil {
-		return own
-	}
-	var out []string
-	for _, kv := range own {
-		switch name, value, _ := strings.Cut(kv, "="); {
-		case name == "PATH": // an inaccessible entry would turn "not found" into "permission denied"
-			out = append(out, "PATH="+strings.Join(slices.DeleteFunc(filepath.SplitList(value), a.jobs.cannotEnter), ":"))
-		case name == "TMPDIR" && a.jobs.cannotEnter(value), sessionVariable.MatchString(name):
-		case a.conf.PerOwner && isRootSecret(name):
-		default:
-			out = append(out, kv)
-		}
-	}
-	return out
-}
-
-// isRootSecret reports whether a variable's name suggests a credential that is not meant for Spark.
-func isRootSecret(name string) bool {
-	probe := name + "=value"
-	return model.Redact([]string{probe})[0] != probe && !strings.HasPrefix(name, "_SPARK_SSL_RPC_")
-}
-
-// sessionVariable matches the variables that describe root's login session or systemd unit.
-var sessionVariable = regexp.MustCompile(`^(HOME|USER|LOGNAME|MAIL|PWD|OLDPWD|KRB5CCNAME|XAUTHORITY|NOTIFY_SOCKET|JOURNAL_STREAM` +
-	`|(XDG|SSH|SUDO|DBUS|LISTEN)_.*|(STATE|RUNTIME|CONFIGURATION|CREDENTIALS)_DIRECTORY)$`)
