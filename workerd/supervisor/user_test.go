@@ -225,3 +225,27 @@ func TestRunAs_PrivatePasswd(t *testing.T) {
 	_, err := r.c.Start(r.ctx(), req)
 	diff(t, "start with a file that the user owns", ReasonOf(err), ReasonSpawnFailed)
 }
+
+func TestRunAs_CannotProbeThroughProc(t *testing.T) {
+	needRoot(t)
+	r := newRig(t)
+	hers := fmt.Sprintf("/proc/%d/cwd/", r.startAs(ann, "a/0", "exec sleep 300").PID)
+	for i, name := range []string{"etc/passwd", "missing"} {
+		program, dir := r.request(fmt.Sprint("b/", i), "true"), r.request(fmt.Sprint("c/", i), "true")
+		program.Dir, program.Argv, dir.Dir = "/", []string{hers + name}, hers+name
+		for _, req := range []StartRequest{program, dir} {
+			req.RunAs = &bob
+			if _, err := r.c.Start(r.ctx(), req); err == nil || !strings.Contains(err.Error(), "permission denied") {
+				t.Errorf("%q in %s: got %v, want permission denied", req.Argv, req.Dir, err)
+			}
+		}
+	}
+	// A process can name its shim's directory as /proc/self/cwd.
+	own := r.request("b/2", "pwd -P")
+	own.Dir, own.RunAs = "/proc/self/cwd", &bob
+	if _, err := r.c.Start(r.ctx(), own); err != nil {
+		t.Fatal(err)
+	}
+	r.exit("b/2")
+	diff(t, "the shim's directory", r.content(r.file("b/2", "stdout")), "/\n")
+}

@@ -11,10 +11,11 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/workerd/supervisor/shim"
 )
 
 // TraverseMode lets the account traverse a root-owned directory but not list or modify it.
@@ -45,7 +46,10 @@ func (u *Account) impersonate(f func() error) error {
 		runtime.LockOSThread()
 		err := setFSCredentials(u.UID, u.gid, u.groups)
 		if err == nil {
-			err = f()
+			if capErr := shim.WithoutCapabilities(func() { err = f() }); capErr != nil {
+				done <- capErr
+				return
+			}
 		}
 		if setFSCredentials(os.Geteuid(), os.Getegid(), own) == nil {
 			runtime.UnlockOSThread() // otherwise the runtime discards the thread
@@ -81,16 +85,18 @@ func (u *Account) Open(path string) (f *os.File, err error) {
 		return nil, err
 	}
 	defer top.Close()
-	// In /proc, this thread has the worker's privileges, and magic links bypass directory permissions.
+	// In /proc/self, this thread is still the worker, and magic links bypass directory permissions.
 	// So the kernel must not follow any link, even one that appears after the path was resolved.
 	err = u.impersonate(func() error {
-		resolved, err := filepath.EvalSymlinks("/" + strings.TrimPrefix(path, "/"))
+		resolved, err := resolvePath(path, rejectProcLink)
 		if err == nil {
 			f, err = openNoFollow(top, resolved, readFlags)
 		}
 		return err
 	})
-	if err != nil {
+	if errno, ok := errors.AsType[unix.Errno](err); ok { // without the targets of links
+		return nil, &fs.PathError{Op: "open", Path: path, Err: errno}
+	} else if err != nil {
 		return nil, err
 	}
 	var volume unix.Statfs_t
@@ -98,6 +104,15 @@ func (u *Account) Open(path string) (f *os.File, err error) {
 		return nil, errors.Join(&fs.PathError{Op: "open", Path: path, Err: unix.EACCES}, f.Close())
 	}
 	return f, nil
+}
+
+// rejectProcLink fails for a symlink in /proc, which could reveal the files that the worker has open.
+func rejectProcLink(path string, info fs.FileInfo) error {
+	var volume unix.Statfs_t
+	if info.Mode()&fs.ModeSymlink != 0 && (unix.Statfs(filepath.Dir(path), &volume) != nil || volume.Type == unix.PROC_SUPER_MAGIC) {
+		return unix.EACCES
+	}
+	return nil
 }
 
 // Environ returns env followed by the variables that name the account.

@@ -270,9 +270,11 @@ func TestAccount_OpensOnlyItsFiles(t *testing.T) {
 	for path, want := range map[string]error{
 		"/": nil, m.dir + "/link": nil, m.dir + "/key": fs.ErrPermission, "/proc/self/maps": fs.ErrPermission,
 		fmt.Sprint("/proc/self/fd/", closed.Fd()): fs.ErrPermission,
+
+		"/proc/self/root/etc/passwd": fs.ErrPermission, fmt.Sprintf("/proc/%d/root/missing", os.Getppid()): fs.ErrPermission,
 	} {
 		f, err := ann.Open(path)
-		if f.Close(); !errors.Is(err, want) {
+		if f.Close(); !errors.Is(err, want) || strings.Contains(fmt.Sprint(err), "closed") {
 			t.Errorf("%s: got %v, want %v", path, err, want)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"syscall"
+	"unsafe"
 )
 
 const (
@@ -14,6 +15,8 @@ const (
 	joinSessionKeyring = 1
 	// setNoNewPrivs is PR_SET_NO_NEW_PRIVS of prctl(2).
 	setNoNewPrivs = 38
+	// capabilityVersion is _LINUX_CAPABILITY_VERSION_3 of capget(2).
+	capabilityVersion = 0x20080522
 	// nscdSocket is where glibc asks for accounts before it reads /etc/passwd.
 	nscdSocket = "/var/run/nscd/socket"
 )
@@ -42,7 +45,35 @@ func resolveAsUser(c Command) (program string, failure Result) {
 	// These calls do not report failure. The exec checks the permissions again.
 	_, _ = syscall.Setfsgid(int(u.Gid)), syscall.Setfsuid(int(u.Uid))
 	defer func() { _ = syscall.Setfsuid(os.Geteuid()) }() // to enter the cgroup
-	return resolve(c)
+	if err := WithoutCapabilities(func() { program, failure = resolve(c) }); err != nil {
+		return "", failed(SpawnFailed, err.Error())
+	}
+	return program, failure
+}
+
+// WithoutCapabilities calls f while the calling thread, which must be locked, has no effective capability.
+// setfsuid alone keeps CAP_SYS_PTRACE, which opens the links in /proc of every process. After an error the
+// thread must be discarded.
+func WithoutCapabilities(f func()) error {
+	type sets [2]struct{ Effective, Permitted, Inheritable uint32 }
+	call := func(trap uintptr, data *sets) error {
+		header := [2]uint32{capabilityVersion}
+		if _, _, errno := syscall.RawSyscall(trap, uintptr(unsafe.Pointer(&header)), uintptr(unsafe.Pointer(data)), 0); errno != 0 {
+			return os.NewSyscallError("change capabilities", errno)
+		}
+		return nil
+	}
+	var own sets
+	if err := call(syscall.SYS_CAPGET, &own); err != nil {
+		return err
+	}
+	none := own
+	none[0].Effective, none[1].Effective = 0, 0
+	if err := call(syscall.SYS_CAPSET, &none); err != nil {
+		return err
+	}
+	f()
+	return call(syscall.SYS_CAPSET, &own)
 }
 
 // setGroups sets the shim's supplementary groups. It avoids a needless call, which interrupts all threads.
