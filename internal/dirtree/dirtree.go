@@ -44,12 +44,17 @@ func RemovePath(path string) error {
 	return errors.Join(Remove(root, filepath.Base(path)), root.Close())
 }
 
-// Size returns the bytes on disk of name and everything below it. It skips what it cannot read,
-// counts each hard link, and returns early if ctx is done.
-func Size(ctx context.Context, root *os.Root, name string) (bytes int64) {
+// Size returns the bytes on disk of name and everything below it. Each inode counts as at least
+// inodeBytes, and a file's hard links share its size. It skips what it cannot read, and returns early
+// if ctx is done.
+func Size(ctx context.Context, root *os.Root, name string, inodeBytes int64) (bytes int64) {
 	_ = walker{
 		enter: func(_ int, _ string, st *unix.Stat_t) error {
-			bytes += st.Blocks * 512 // st_blocks is always in 512-byte units
+			size := max(st.Blocks*512, inodeBytes) // st_blocks is always in 512-byte units
+			if !isDir(st) && st.Nlink > 1 {
+				size /= int64(st.Nlink)
+			}
+			bytes += size
 			return nil
 		},
 		leave: func(int, string) error { return nil },

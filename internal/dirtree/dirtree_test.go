@@ -72,7 +72,7 @@ func TestRemove_StaysInsideTheTree(t *testing.T) {
 	defer root.Close()
 	must(t, root.Mkdir("job", 0o700), root.Mkdir("other", 0o700), root.WriteFile("other/file", make([]byte, 1<<20), 0o600),
 		root.Symlink("../other", "job/link"), root.Symlink("loop", "job/loop"), unix.Mkfifo(filepath.Join(dir, "job", "fifo"), 0o600))
-	if got := Size(t.Context(), root, "job"); got >= 1<<20 {
+	if got := Size(t.Context(), root, "job", 0); got >= 1<<20 {
 		t.Errorf("size: got %d, want less than the link's target", got)
 	}
 	wantRemoved(t, root, "job")

@@ -191,7 +191,8 @@ func (c *Cleaner) reclaim(ctx context.Context) {
 	if began.Before(c.nextReclaim) {
 		return
 	}
-	err := c.dir.reclaim(ctx, began,
+	volume, _ := datadir.SpaceOf(c.dir.path) // after an error, users keep no share
+	err := c.dir.reclaim(ctx, began, volume,
 		func(ref model.ExecutorRef) bool { return c.apps.Running(ctx, ref) },
 		func() bool { return !datadir.IsFull(datadir.CheckHeadroom(c.dir.path, 0)) })
 	// The volume may stay full for days, so limit the share of time spent here.

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/model"
@@ -28,6 +31,8 @@ const (
 	maxKeptAge  = 7 * 24 * time.Hour
 	// maxFailureAge is how long the logs of the last failed executor are exempt from all limits.
 	maxFailureAge = 24 * time.Hour
+	// keptVolumeShare is the part of a full volume, one hundredth, that users' terminated executors keep.
+	keptVolumeShare = 100
 )
 
 // failureFile, in an application's directory, holds the ID of the last executor that failed. Its
@@ -106,50 +111,94 @@ func (w *Dir) names(dir string) []string {
 	return names
 }
 
-// prune removes the directories of finished applications, oldest first, until the age, count and
-// size limits hold. It keeps the logs of recent failures. It skips directories that are in use,
-// have no marker or still have a scratch directory, and never follows symlinks.
-func (w *Dir) prune(ctx context.Context, now time.Time, keep retention, inUse func(model.AppID) bool) (PruneStats, error) {
-	apps, err := w.listApps(inUse)
-	if err != nil {
-		return PruneStats{}, err
-	}
-	var finished []appDir
-	for _, a := range apps {
-		if _, err := w.root().Lstat(filepath.Join(a.name, scratchDir)); err == nil {
-			continue // the application may still be running
+// usage is an amount by UID.
+type usage map[int]int64
+
+// fairShare returns the largest amount to which users can be limited so that together they have at most
+// total (max-min fairness). A user below it loses nothing, however much the others have.
+func (u usage) fairShare(total int64) int64 {
+	for i, amount := range slices.Sorted(maps.Values(u)) {
+		if share := total / int64(len(u)-i); amount > share {
+			return share
 		}
-		finished = append(finished, a)
+		total -= amount
 	}
-	var k PruneStats
-	sizes := make([]int64, len(finished))
-	if keep.budget > 0 {
-		for i, a := range finished {
-			sizes[i] = w.size(ctx, a.name)
-			k.Ended += sizes[i]
-		}
-		// The cache has its own budget. A large home directory must not displace everyone's logs.
-		k.Live = max(0, w.size(ctx, ".")-w.size(ctx, ArtifactsDir)-w.size(ctx, homesDir)-k.Ended)
-	}
-	var errs []error
-	for i := len(finished) - 1; i >= 0 && ctx.Err() == nil; i-- {
-		a := finished[i]
-		if i < keep.apps && now.Sub(a.used) <= keep.age && (keep.budget == 0 || k.Live+k.Ended <= keep.budget) {
+	return math.MaxInt64
+}
+
+// ownerOf returns the UID under which an application has run.
+func (w *Dir) ownerOf(app string) int {
+	for _, name := range w.names(app) {
+		if _, err := strconv.Atoi(name); err != nil {
 			continue
 		}
+		if info, err := w.root().Lstat(filepath.Join(app, name)); err == nil && owner(info) != os.Geteuid() {
+			return owner(info)
+		}
+	}
+	return os.Geteuid()
+}
+
+// measure returns the bytes of each entry of the work directory, and of each user. What belongs to no
+// application counts as the worker's. The cache has its own budget, and homes have none.
+func (w *Dir) measure(ctx context.Context) (entries map[string]int64, users usage) {
+	entries, users = map[string]int64{}, usage{}
+	for _, name := range w.names(".") {
+		if name != ArtifactsDir && name != homesDir {
+			entries[name] = w.size(ctx, name)
+			users[w.ownerOf(name)] += entries[name]
+		}
+	}
+	return entries, users
+}
+
+// prune removes the directories of finished applications, oldest first, that are too old or whose owners
+// exceed their fair share of the count or size limit. It keeps the logs of recent failures. It skips
+// directories that are in use, have no marker or still have a scratch directory, and never follows symlinks.
+func (w *Dir) prune(ctx context.Context, now time.Time, keep retention, inUse func(model.AppID) bool) (k PruneStats, err error) {
+	finished, err := w.listApps(inUse)
+	if err != nil {
+		return k, err
+	}
+	finished = slices.DeleteFunc(finished, func(a appDir) bool {
+		_, err := w.root().Lstat(filepath.Join(a.name, scratchDir))
+		return err == nil // the application may still be running
+	})
+	sizes, bytes, counts, owners := map[string]int64{}, usage{}, usage{}, make([]int, len(finished))
+	if keep.budget > 0 {
+		sizes, bytes = w.measure(ctx)
+	}
+	for _, size := range sizes {
+		k.Live += size
+	}
+	for i, a := range finished {
+		owners[i] = w.ownerOf(a.name)
+		counts[owners[i]]++
+		k.Ended += sizes[a.name]
+	}
+	k.Live -= k.Ended
+	maxBytes, maxCount := bytes.fairShare(keep.budget), max(1, counts.fairShare(int64(keep.apps)))
+	var errs []error
+	for i := len(finished) - 1; i >= 0 && ctx.Err() == nil; i-- {
+		a, uid := finished[i], owners[i]
+		if counts[uid] <= maxCount && now.Sub(a.used) <= keep.age && bytes[uid] <= maxBytes {
+			continue
+		}
+		counts[uid]--
 		whole, err := w.removeApp(a, now)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("remove directory of %s: %w", a.name, err))
 			continue
 		}
-		left := int64(0)
+		freed := sizes[a.name]
 		if whole {
 			k.Removed++
 		} else if keep.budget > 0 {
-			left = w.size(ctx, a.name)
+			freed -= w.size(ctx, a.name)
 		}
-		k.Ended -= sizes[i] - left
-		k.Freed += sizes[i] - left
+		bytes[uid] -= freed
+		k.Ended -= freed
+		k.Freed += freed
 	}
 	return k, errors.Join(errs...)
 }
@@ -202,7 +251,7 @@ func isOutput(name string) bool {
 }
 
 // size returns the disk usage of a directory tree.
-func (w *Dir) size(ctx context.Context, dir string) int64 { return dirtree.Size(ctx, w.root(), dir) }
+func (w *Dir) size(ctx context.Context, dir string) int64 { return dirtree.Size(ctx, w.root(), dir, 0) }
 
 // restoreAccess gives the owner back the permissions that a workload has removed from a directory.
 func (w *Dir) restoreAccess(dir string) {
@@ -211,26 +260,64 @@ func (w *Dir) restoreAccess(dir string) {
 	}
 }
 
-// reclaim frees space until enough returns true. It removes the files of terminated executors, oldest
-// application first, and then their logs too, except those protected by RecordFailure.
-func (w *Dir) reclaim(ctx context.Context, now time.Time, running func(model.ExecutorRef) bool, enough func() bool) error {
+// leftover is the directory of a terminated executor.
+type leftover struct {
+	dir       string
+	uid       int
+	bytes     int64
+	protected bool // see RecordFailure
+}
+
+// leftovers lists the directories of terminated executors, without sizes, oldest application first.
+func (w *Dir) leftovers(now time.Time, running func(model.ExecutorRef) bool) (list []*leftover, err error) {
 	apps, err := w.listApps(func(model.AppID) bool { return false })
-	for _, keepLogs := range []bool{true, false} {
-		for _, a := range slices.Backward(apps) {
-			protected, _ := w.ProtectedExecutor(a.name, now)
-			for _, name := range w.names(a.name) {
-				if enough() || ctx.Err() != nil {
-					return err
-				}
-				ref, parseErr := model.ParseExecutorRef(a.name + "/" + name)
-				switch dir := filepath.Join(a.name, name); {
-				case parseErr != nil || running(ref):
-				case keepLogs || name == protected:
-					err = cmp.Or(err, w.removeBut(dir, isOutput))
-				default:
-					err = cmp.Or(err, dirtree.Remove(w.root(), dir))
-				}
+	for _, a := range slices.Backward(apps) {
+		protected, _ := w.ProtectedExecutor(a.name, now)
+		uid := w.ownerOf(a.name)
+		for _, name := range w.names(a.name) {
+			if ref, err := model.ParseExecutorRef(a.name + "/" + name); err == nil && !running(ref) {
+				list = append(list, &leftover{dir: filepath.Join(a.name, name), uid: uid, protected: name == protected})
 			}
+		}
+	}
+	return list, err
+}
+
+// reclaim frees space until enough returns true. It removes the files of terminated executors, oldest
+// application first, and then their logs too, except those protected by RecordFailure. Accounts other
+// than the worker's keep their fair share of keptVolumeShare. Otherwise one user could erase all logs by
+// filling the volume.
+func (w *Dir) reclaim(ctx context.Context, now time.Time, volume datadir.Space, running func(model.ExecutorRef) bool, enough func() bool) error {
+	var inodeBytes int64
+	if volume.Inodes > 0 { // the volume may be out of those
+		inodeBytes = volume.Bytes / volume.Inodes
+	}
+	users := usage{}
+	measure := func(l *leftover) {
+		if l.uid != os.Geteuid() {
+			before := l.bytes
+			l.bytes = dirtree.Size(ctx, w.root(), l.dir, inodeBytes)
+			users[l.uid] += l.bytes - before
+		}
+	}
+	list, err := w.leftovers(now, running)
+	for _, l := range list {
+		measure(l)
+	}
+	kept := users.fairShare(volume.Bytes / keptVolumeShare)
+	for _, keepLogs := range []bool{true, false} {
+		for _, l := range list {
+			switch bytes, measured := users[l.uid]; {
+			case enough() || ctx.Err() != nil:
+				return err
+			case measured && bytes <= kept:
+				continue
+			case keepLogs || l.protected:
+				err = cmp.Or(err, w.removeBut(l.dir, isOutput))
+			default:
+				err = cmp.Or(err, dirtree.Remove(w.root(), l.dir))
+			}
+			measure(l)
 		}
 	}
 	return err

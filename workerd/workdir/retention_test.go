@@ -16,6 +16,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -313,7 +314,7 @@ func TestReclaim_RemovesFilesBeforeLogs(t *testing.T) {
 	exists := func(name string) bool { _, err := os.Lstat(filepath.Join(app, name)); return err == nil }
 	check := func(enough func() bool, want map[string]bool) {
 		t.Helper()
-		if err := w.reclaim(t.Context(), now, func(ref model.ExecutorRef) bool { return ref.Executor == 2 }, enough); err != nil {
+		if err := w.reclaim(t.Context(), now, datadir.Space{Bytes: 1 << 40}, func(ref model.ExecutorRef) bool { return ref.Executor == 2 }, enough); err != nil {
 			t.Fatal(err)
 		}
 		for name, kept := range want {
@@ -324,4 +325,62 @@ func TestReclaim_RemovesFilesBeforeLogs(t *testing.T) {
 	}
 	check(func() bool { return exists("0/stdout") && !exists("0/data") && !exists("1/data") }, map[string]bool{"0/data": false, "0/stdout": true})
 	check(func() bool { return false }, map[string]bool{"0": false, "7": false, "1/stderr": true, "2/data": true})
+}
+
+// ownedApp is endedApp for one executor of a user. A higher n is newer. It returns the executor's directory.
+func ownedApp(t *testing.T, w *Dir, n, uid int) string {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	endedApp(t, w, n, 1, time.Now(), time.Hour-time.Duration(n)*time.Minute)
+	dir := filepath.Join(w.path, string(appN(n)), "0")
+	if err := os.Chown(dir, uid, uid); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+func TestPrune_OwnerDisplacesOnlyOwnLogs(t *testing.T) {
+	const ann, bob = 5001, 5002
+	for name, c := range map[string]struct {
+		keep   retention
+		script string // runs in the directory of bob's running application, number 4
+		want   []int
+	}{
+		"hard links":        {budgetOnly(6 * mib), "for i in 1 2 3 4 5 6 7; do ln data $i; done", []int{0, 1, 2, 3, 4}},
+		"sparse file":       {budgetOnly(6 * mib), "truncate -s 1G big", []int{0, 1, 2, 3, 4}},
+		"large file":        {budgetOnly(6 * mib), "head -c 7M /dev/urandom >big", []int{0, 4}},
+		"temporary file":    {budgetOnly(6 * mib), "head -c 7M /dev/urandom >../../" + tempsDir, []int{0, 3, 4}},
+		"finished usage":    {budgetOnly(4 * mib), "", []int{0, 3, 4}},
+		"many applications": {retention{apps: 2, age: maxKeptAge}, "", []int{0, 3, 4}},
+	} {
+		w, dir := testWorkDir(t), ""
+		for n, uid := range []int{ann, bob, bob, bob, bob} {
+			dir = ownedApp(t, w, n, uid)
+		}
+		machine{T: t, dir: dir}.run(nil, c.script)
+		if _, err := w.prune(t.Context(), time.Now(), c.keep, func(a model.AppID) bool { return a == appN(4) }); err != nil {
+			t.Fatal(err)
+		}
+		got := slices.DeleteFunc([]int{0, 1, 2, 3, 4}, func(n int) bool { return len(w.names(string(appN(n)))) == 0 })
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: kept applications %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestReclaim_SparesSmallUsers(t *testing.T) {
+	w := testWorkDir(t)
+	small, large, many := ownedApp(t, w, 0, 5001), ownedApp(t, w, 1, 5002), ownedApp(t, w, 2, 5003)
+	machine{T: t, dir: many}.run(nil, "seq -f stdout.%g 100 | xargs touch; head -c 7M /dev/urandom >"+large+"/stdout")
+	volume := datadir.Space{Bytes: 600 * mib, Inodes: 6000}
+	if err := w.reclaim(t.Context(), time.Now(), volume, func(model.ExecutorRef) bool { return false }, func() bool { return false }); err != nil {
+		t.Fatal(err)
+	}
+	for dir, want := range map[string]bool{small: true, large: false, many: false} {
+		if _, err := os.Stat(dir + "/stdout"); (err == nil) != want {
+			t.Errorf("%s: got %v, want kept: %t", dir, err, want)
+		}
+	}
 }
