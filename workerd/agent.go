@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -69,7 +68,7 @@ type agent struct {
 	masterDial     rpc.DialConfig  // for downloads of uploaded files
 	placed         sync.Map        // the []model.Artifact in each process's directory, by model.ExecutorRef
 	shuffle        *shuffleManager // may be nil
-	dial           func(ctx context.Context, addr string) (net.Conn, error)
+	dialAs         func(*workdir.Account) rpc.DialFunc
 	initialEffects []reconcile.Effect // performed when run starts
 	recovered      admin.Recovered
 	foreign        model.ClusterIdentity // cluster of the masters that rejected this worker, if any

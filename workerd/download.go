@@ -10,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/fetch"
 	"github.com/hearthd/hearth/workerd/reconcile"
@@ -102,7 +103,7 @@ func (a *agent) startArtifacts(e preparedStart) {
 
 func (a *agent) fetchArtifact(ctx context.Context, e preparedStart, x model.Artifact, fetching func()) (string, func(), error) {
 	o := e.Launch
-	owner := fetch.Owner{Name: o.Owner, Open: e.user.Open}
+	owner := fetch.Owner{Name: o.Owner, Open: e.user.Open, Dial: a.dialAs(e.user), Env: launch.ParseEnv(a.launcher.Environ)}
 	if !x.Uploaded() {
 		return a.artifacts.Artifact(ctx, x, owner, fetching)
 	}

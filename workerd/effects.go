@@ -56,7 +56,7 @@ func (a *agent) launch(e reconcile.Effect) {
 	}
 	user, err := a.launcher.Account(a.backgroundCtx, e.Launch)
 	if err == nil {
-		err = a.probeDriver(a.backgroundCtx, &e.Launch.Spec)
+		err = a.probeDriver(a.backgroundCtx, &e.Launch.Spec, user)
 	}
 	switch start := (preparedStart{Effect: e, user: user}); {
 	case errors.Is(err, workdir.ErrRefused):
@@ -70,15 +70,15 @@ func (a *agent) launch(e reconcile.Effect) {
 	}
 }
 
-// probeDriver returns an error if the application has a driver that this worker cannot reach. The
+// probeDriver returns an error if the application has a driver that user cannot reach from here. The
 // executor itself would take up to minutes to give up, and only its log would say why.
-func (a *agent) probeDriver(ctx context.Context, spec *model.AppSpec) error {
+func (a *agent) probeDriver(ctx context.Context, spec *model.AppSpec, user *workdir.Account) error {
 	if spec.DriverAddr == "" {
 		return nil
 	}
 	dialCtx, cancel := context.WithTimeout(ctx, driverDialTimeout)
 	defer cancel()
-	conn, err := a.dial(dialCtx, spec.DriverAddr)
+	conn, err := a.dialAs(user)(dialCtx, spec.DriverAddr)
 	if err == nil {
 		_ = conn.Close()
 		return nil

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
@@ -15,8 +14,10 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/workerd/supervisor"
+	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 // loadSpark loads the Spark installations and the secret.
@@ -91,11 +92,10 @@ func decommissionJVM(p supervisor.Proc) bool {
 	return proc.Catches(p.PID, unix.SIGPWR) && id.Signal(unix.SIGPWR) == nil
 }
 
-// dialTCP connects through the simulated network, if there is one.
-func (w *Worker) dialTCP(ctx context.Context, addr string) (net.Conn, error) {
+// dialAs connects as user, or through the simulated network if there is one.
+func (w *Worker) dialAs(user *workdir.Account) rpc.DialFunc {
 	if w.deps.Network != nil {
-		return w.deps.Network.Dial(ctx, addr)
+		return w.deps.Network.Dial
 	}
-	var d net.Dialer
-	return d.DialContext(ctx, "tcp", addr)
+	return user.Dial
 }

@@ -371,9 +371,6 @@ func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 
 func (w *Worker) openArtifacts(_ context.Context, p *parts) (err error) {
 	p.artifacts, err = fetch.Open(filepath.Join(p.dir.Path(), workdir.ArtifactsDir), w.cfg.ArtifactCacheBytes, w.log.Named("artifacts"))
-	if err == nil && w.deps.Network != nil {
-		p.artifacts.SetDialer(w.deps.Network.Dial)
-	}
 	return err
 }
 
@@ -407,7 +404,7 @@ func (w *Worker) startSupervisor(ctx context.Context, p *parts) error {
 		disks:      w.diskChecker(p),
 		dataDir:    w.cfg.DataDir,
 		dirGuard:   hang.NewGuard(workDirTimeout),
-		dial:       w.dialTCP,
+		dialAs:     w.dialAs,
 		metrics:    p.metrics,
 		cleanup:    cleanup,
 		calls:      make(chan func()),

@@ -3,6 +3,7 @@
 package fetch
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -16,16 +17,20 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/net/http/httpproxy"
+
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/rpc"
 )
 
-// SetDialer routes artifact downloads through dial, for simulated networks. It must be called before
-// the cache is used.
-func (c *Cache) SetDialer(dial rpc.DialFunc) {
-	c.http = &http.Client{Transport: &http.Transport{
-		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) },
+// client returns an HTTP client that reaches what the owner's jobs can, also after a redirect. It never
+// reuses a connection.
+func (o Owner) client() *http.Client {
+	env := func(name string) string { return cmp.Or(o.Env[name], o.Env[strings.ToLower(name)]) }
+	proxy := (&httpproxy.Config{HTTPProxy: env("HTTP_PROXY"), HTTPSProxy: env("HTTPS_PROXY"), NoProxy: env("NO_PROXY")}).ProxyFunc()
+	return &http.Client{Transport: &http.Transport{
+		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return o.Dial(ctx, addr) },
+		Proxy:             func(r *http.Request) (*url.URL, error) { return proxy(r.URL) },
 		DisableKeepAlives: true,
 	}}
 }
@@ -117,7 +122,7 @@ func (d *download) attempt(ctx context.Context) error {
 	if at > 0 {
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", at))
 	}
-	resp, err := d.cache.http.Do(req)
+	resp, err := d.cache.client(d.artifact.owner).Do(req)
 	if err != nil {
 		return requestError(ctx, err)
 	}

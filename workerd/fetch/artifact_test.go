@@ -10,10 +10,12 @@ import (
 	"encoding/hex"
 	"errors"
 	"math/rand"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -256,7 +258,7 @@ func slowCache(t *testing.T, pieces [][]byte, size int, pause time.Duration) (c 
 	go func() { _ = s.Serve(l) }()
 	t.Cleanup(func() { _ = s.Close() })
 	c = testCache(t, 64<<20)
-	c.SetDialer(network.Host("worker").Dial)
+	c.client = func(Owner) *http.Client { return Owner{Dial: network.Host("worker").Dial}.client() }
 	return c, "http://files/job"
 }
 
@@ -319,4 +321,24 @@ func TestArtifact_TimesOutAfterOneHour(t *testing.T) {
 			t.Errorf("err = %v", err)
 		}
 	})
+}
+
+func TestArtifact_OwnerDialsRedirectsAndProxies(t *testing.T) {
+	server := startServer(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Host == "direct" {
+			http.Redirect(w, r, "http://proxied/", http.StatusFound)
+		}
+	})
+	var dialed []string
+	owner := Owner{
+		Env: map[string]string{"http_proxy": "proxy:3128", "NO_PROXY": "direct"},
+		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+			dialed = append(dialed, addr)
+			return anyone.Dial(ctx, strings.TrimPrefix(server, "http://"))
+		},
+	}
+	_, _, err := testCache(t, 1<<20).Artifact(t.Context(), artifactAt("http://direct/", nil), owner, func() {})
+	if want := []string{"direct:80", "proxy:3128"}; err != nil || !slices.Equal(dialed, want) {
+		t.Errorf("dialed %q (%v), want %q", dialed, err, want)
+	}
 }

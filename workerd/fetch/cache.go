@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/rpc"
 )
 
 // ArtifactTimeout bounds the download of an artifact, even if it is making progress.
@@ -51,7 +52,7 @@ type Cache struct {
 	dir    string
 	budget int64
 	log    hclog.Logger
-	http   *http.Client
+	client func(Owner) *http.Client // replaced in tests
 	// verifying lets concurrent launches share one digest check, by key.
 	verifying singleflight.Group
 
@@ -82,8 +83,7 @@ func Open(dir string, budget int64, log hclog.Logger) (*Cache, error) {
 		}
 	}
 	c := &Cache{
-		dir: dir, budget: budget, log: log,
-		http:      &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}},
+		dir: dir, budget: budget, log: log, client: Owner.client,
 		transfers: make(map[string]*transfer), pins: make(map[string]int),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -112,6 +112,10 @@ type Owner struct {
 	Name string
 	// Open opens a local file with the user's permissions.
 	Open func(path string) (*os.File, error)
+	// Dial connects to a server or a proxy as the user.
+	Dial rpc.DialFunc
+	// Env is the environment that the user's jobs inherit. It selects the proxy.
+	Env map[string]string
 }
 
 // keyOf also keeps uploads apart, or among unverified users any URL with the right digest would yield one.

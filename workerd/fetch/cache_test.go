@@ -26,7 +26,7 @@ import (
 )
 
 // anyone is an unverified owner on a worker that does not switch users.
-var anyone = Owner{Open: (*workdir.Account)(nil).Open}
+var anyone = Owner{Open: (*workdir.Account)(nil).Open, Dial: (*workdir.Account)(nil).Dial}
 
 func testCache(t *testing.T, budget int64) *Cache {
 	t.Helper()
@@ -69,7 +69,7 @@ func (f serverFunc) RoundTrip(r *http.Request) (*http.Response, error) {
 func servedCache(t *testing.T, budget int64, serve serverFunc) *Cache {
 	t.Helper()
 	c := testCache(t, budget)
-	c.http = &http.Client{Transport: serve}
+	c.client = func(Owner) *http.Client { return &http.Client{Transport: serve} }
 	return c
 }
 

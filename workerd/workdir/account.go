@@ -3,14 +3,17 @@
 package workdir
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -113,6 +116,39 @@ func rejectProcLink(path string, info fs.FileInfo) error {
 		return unix.EACCES
 	}
 	return nil
+}
+
+// Dial opens a TCP connection to a submitter-supplied address. Its socket and those of the DNS queries
+// belong to the account, so that firewall and routing rules by UID apply as they do to the account's jobs.
+func (u *Account) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	var d net.Dialer
+	if u != nil {
+		d.Control = u.replaceSocket
+		d.Resolver = &net.Resolver{PreferGo: true, Dial: (&net.Dialer{Control: u.replaceSocket}).DialContext}
+	}
+	return d.DialContext(ctx, "tcp", addr)
+}
+
+// replaceSocket replaces a new socket with one that the account has created. Netfilter matches the
+// credentials of the creating thread, and package net dials on goroutines of its own.
+func (u *Account) replaceSocket(network, _ string, conn syscall.RawConn) (err error) {
+	family, kind := unix.AF_INET, unix.SOCK_STREAM
+	if strings.HasSuffix(network, "6") {
+		family = unix.AF_INET6
+	}
+	if strings.HasPrefix(network, "udp") {
+		kind = unix.SOCK_DGRAM
+	}
+	controlErr := conn.Control(func(fd uintptr) {
+		err = u.impersonate(func() error {
+			own, err := unix.Socket(family, kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+			if err != nil {
+				return err
+			}
+			return errors.Join(unix.Dup3(own, int(fd), unix.O_CLOEXEC), unix.Close(own))
+		})
+	})
+	return errors.Join(controlErr, err)
 }
 
 // Environ returns env followed by the variables that name the account.

@@ -7,9 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
 	"os"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -94,6 +98,21 @@ func TestWorker_RunsWorkAsOwner(t *testing.T) {
 			t.Errorf("%v succeeded", r.Args)
 		}
 	}
+}
+
+func TestWorker_DownloadsAsOwner(t *testing.T) {
+	c := newUnprivileged(t, "--run-as", "nobody", "--shared-account")
+	// Like a firewall rule by UID, the server looks at the owner of the client's socket.
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		sockets, _ := os.ReadFile("/proc/net/tcp")
+		port := netip.MustParseAddrPort(r.RemoteAddr).Port()
+		if !regexp.MustCompile(fmt.Sprintf(`: 0100007F:%04X( +\S+){5} +65534 `, port)).Match(sockets) {
+			w.WriteHeader(http.StatusForbidden)
+		}
+	}))
+	defer server.Close()
+	artifact := fmt.Sprintf("%s/empty#sha256=%x", server.URL, sha256.Sum256(nil))
+	c.Run(t, "driver", "submit", "--wait", "--memory", "64m", "--artifact", artifact, "--", "true").WantCode(t, 0)
 }
 
 func TestWorker_RunAs(t *testing.T) {
