@@ -59,7 +59,7 @@ type agent struct {
 	disks        func(diskCheck) error
 	diskFaulty   atomic.Bool // offer.DiskFault is set; for other goroutines
 	dirGuard     *hang.Guard // for each use of dir that would block the agent or the session
-	helloFault   string      // offer.DiskFault in the last Hello
+	helloOffer   model.Offer // the offer in the last Hello
 	journalStale bool        // appends may have failed during a disk fault
 
 	supervisor     *supervisorConn
@@ -309,7 +309,7 @@ func (a *agent) Hello(ctx context.Context) (h wire.WorkerHello, err error) {
 	doErr := a.do(ctx, func() {
 		a.fence.SetIncarnation(a.id.Incarnation)
 		a.reports.BeginSession(a.id.Incarnation)
-		a.helloFault = a.offer.DiskFault
+		a.helloOffer = a.offer
 		h = wire.WorkerHello{
 			Worker:      a.id.ID,
 			Incarnation: a.id.Incarnation,

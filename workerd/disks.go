@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"time"
@@ -142,8 +143,7 @@ func (a *agent) checkDisks(check diskCheck) error {
 	return a.disks(check)
 }
 
-// setDiskFault updates the offer. The leader learns an offer only from a Hello, so a new session is
-// opened when a fault appears or clears.
+// setDiskFault updates the offer.
 func (a *agent) setDiskFault(err error) {
 	fault := ""
 	if err != nil {
@@ -159,7 +159,14 @@ func (a *agent) setDiskFault(err error) {
 	}
 	a.offer.DiskFault = fault
 	a.diskFaulty.Store(err != nil)
-	if (fault == "") != (a.helloFault == "") && a.up != nil && !a.stop.begun && a.handover == nil {
+	a.announceOffer()
+}
+
+// announceOffer opens a new session if a disk fault has appeared or cleared, or the labels have changed.
+// The leader learns an offer only from a Hello.
+func (a *agent) announceOffer() {
+	changed := (a.offer.DiskFault == "") != (a.helloOffer.DiskFault == "") || !maps.Equal(a.offer.Labels, a.helloOffer.Labels)
+	if changed && a.up != nil && !a.stop.begun && a.handover == nil {
 		a.reconnect()
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/supervisor"
@@ -225,7 +226,7 @@ func withDirHint(o *wire.LaunchRequest, user *workdir.Account, err error) error 
 
 func (a *agent) startFailed(ctx context.Context, ref model.ExecutorRef, err error) {
 	var fault error
-	outage := reconcile.IsWorkerFault(err)
+	outage := reconcile.IsWorkerFault(err) || errors.Is(err, launch.ErrChanged)
 	if !outage {
 		// A disk fault surfaces as many different errors, so ask the disk instead of the error.
 		removed, _ := hang.Call(a.dirGuard, a.dir.Removed) // before the check recreates it

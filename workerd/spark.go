@@ -5,20 +5,26 @@ package workerd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
+	"slices"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/internal/proc"
+	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/workerd/supervisor"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
+
+// sparkCheckInterval is the time between checks of the installations. Each launch checks its own too.
+const sparkCheckInterval = 2 * time.Second
 
 // loadSpark loads the Spark installations and the secret.
 func (w *Worker) loadSpark(ctx context.Context, p *parts) (err error) {
@@ -66,22 +72,44 @@ func (c Config) Check(ctx context.Context, binary string, environ []string) erro
 }
 
 // labels returns the configured labels and those of the Spark installations.
-func (w *Worker) labels(p *parts) (map[string]string, error) {
-	if len(p.spark.Installed) == 0 {
-		return w.cfg.Labels, nil
-	}
+func (w *Worker) labels(installed []*launch.Installation) map[string]string {
 	labels := make(map[string]string)
 	maps.Copy(labels, w.cfg.Labels)
-	for _, in := range p.spark.Installed {
+	for _, in := range installed {
 		maps.Copy(labels, in.Labels())
 	}
 	if w.cfg.Spark.ShuffleService {
 		labels[model.SparkLabelShuffle] = model.SparkLabelValue
 	}
-	if len(labels) > model.MaxLabels {
-		return nil, fmt.Errorf("%d labels including those of Spark installations, at most %d", len(labels), model.MaxLabels)
+	return labels
+}
+
+// watchSpark keeps the installations that were replaced or removed out of the offer, until ctx is canceled.
+// It does not load their replacements, which may be incomplete.
+func (w *Worker) watchSpark(ctx context.Context, p *parts) error {
+	a, guard := p.agent, hang.NewGuard(workDirTimeout)
+	for retry.Sleep(ctx, sparkCheckInterval) == nil {
+		var changes error
+		unchanged, ok := hang.Call(guard, func() []*launch.Installation {
+			return slices.DeleteFunc(slices.Clone(p.spark.Installed), func(in *launch.Installation) bool {
+				err := in.Check()
+				changes = errors.Join(changes, err)
+				return err != nil
+			})
+		})
+		if !ok {
+			continue
+		}
+		labels := w.labels(unchanged)
+		_ = a.do(ctx, func() {
+			if changes != nil && !maps.Equal(labels, a.offer.Labels) {
+				w.log.Error("no longer offering a Spark installation", "err", changes)
+			}
+			a.offer.Labels = labels
+			a.announceOffer()
+		})
 	}
-	return labels, nil
+	return nil
 }
 
 // decommissionJVM reports whether a Spark executor decommissions itself, and makes sure that it has

@@ -222,3 +222,32 @@ func TestStandaloneSettings_FlagsWinAndEachInstallationWarns(t *testing.T) {
 		}
 	}
 }
+
+func TestSparkHome_WorkerRunsWhatItOffers(t *testing.T) {
+	leader, driver := newFakeLeader(t), listenLoopback(t).Addr().String()
+	home, link := newSparkHome(t, ""), filepath.Join(t.TempDir(), "spark")
+	if err := os.Symlink(home, link); err != nil {
+		t.Fatal(err)
+	}
+	r := newSparkRig(t, leader, config.WorkerSpark{Homes: []string{link}})
+	s := leader.welcomed(3)
+	if err := errors.Join(os.Remove(link), os.Symlink(newSparkHome(t, ""), link)); err != nil {
+		t.Fatal(err)
+	}
+	s.runSpark(ref(0), driver, "realpath $SPARK_HOME")
+	if got := r.awaitOutput(t, ref(0)); got != home {
+		t.Errorf("after the link was switched, an executor ran %s, want %s", got, home)
+	}
+
+	if err := os.Rename(home+"/jars/spark-core_2.13-4.0.5.jar", home+"/jars/spark-core_2.13-4.2.1.jar"); err != nil {
+		t.Fatal(err)
+	}
+	s = leader.welcomed(3)
+	if got := s.hello.Offer.Labels; len(got) != len(r.cfg.Labels) {
+		t.Errorf("after Spark was replaced in place, got labels %v, want %v", got, r.cfg.Labels)
+	}
+	s.runSpark(ref(1), driver, "true")
+	if got := s.reported(ref(1), model.ExecutorLost).Reason; !strings.Contains(got, "no longer holds Spark 4.0.5") {
+		t.Errorf("got reason %q", got)
+	}
+}

@@ -200,6 +200,9 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	if p.agent.shuffle != nil {
 		group.Add("shuffle service", p.agent.shuffle.run, nil)
 	}
+	if len(p.spark.Installed) > 0 {
+		group.Add("Spark installations", func(ctx context.Context) error { return w.watchSpark(ctx, &p) }, nil)
+	}
 	if w.cfg.Spark.ClassSharing {
 		group.Add("Spark archives", func(ctx context.Context) error {
 			p.agent.launcher.CreateArchives(ctx, w.log)
@@ -355,9 +358,9 @@ func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 	if err != nil {
 		hostname = w.cfg.Advertise
 	}
-	labels, err := w.labels(p)
-	if err != nil {
-		return err
+	labels := w.labels(p.spark.Installed)
+	if len(labels) > model.MaxLabels {
+		return fmt.Errorf("%d labels including those of Spark installations, at most %d", len(labels), model.MaxLabels)
 	}
 	p.offer = model.Offer{
 		Hostname: hostname, Name: w.cfg.Name,

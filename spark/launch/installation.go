@@ -24,7 +24,7 @@ const sourceTimeout = 30 * time.Second
 
 // Installation is a Spark distribution or a pyspark package. It is immutable after Load.
 type Installation struct {
-	Home    string
+	Home    string // without symlinks
 	Version string // such as "3.5.10"
 	Scala   string // binary version, such as "2.12"
 	Java    string // path of the java program
@@ -73,6 +73,10 @@ func (in *Installation) load(ctx context.Context, home string, configure func(*e
 	if in.Home, err = filepath.Abs(home); err != nil {
 		return err
 	}
+	// Switching a link must change neither what the worker runs nor the files of running executors.
+	if resolved, err := filepath.EvalSymlinks(in.Home); err == nil { // otherwise readVersion explains
+		in.Home = resolved
+	}
 	if err := in.readVersion(); err != nil {
 		return err
 	}
@@ -91,6 +95,18 @@ func (in *Installation) load(ctx context.Context, home string, configure func(*e
 	ensureUTF8(in.Env)
 	in.Java, err = findJava(in.Env)
 	return err
+}
+
+// ErrChanged means that an installation was replaced or removed after Load.
+var ErrChanged = errors.New("run `hearth worker restart` to load the installation again")
+
+// Check returns an error that wraps ErrChanged if Home no longer holds the release that Load found.
+func (in *Installation) Check() error {
+	now := Installation{Home: in.Home}
+	if now.readVersion() != nil || now.Version != in.Version || now.Scala != in.Scala {
+		return fmt.Errorf("%s no longer holds Spark %s; %w", in.Home, in.Version, ErrChanged)
+	}
+	return nil
 }
 
 // VersionIn returns the release of the installation in home, or "" if there is none.

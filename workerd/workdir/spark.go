@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,9 +35,24 @@ type Spark struct {
 	Rotation       supervisor.Rotation // of executors; Spark does not rotate the output of drivers
 }
 
+// selectUnchanged is like launch.Select, but skips installations that have changed.
+func selectUnchanged(installed []*launch.Installation, require map[string]string) (*launch.Installation, error) {
+	in, err := launch.Select(installed, require)
+	if err != nil {
+		return nil, err
+	}
+	if err = in.Check(); err == nil {
+		return in, nil
+	}
+	if next, _ := selectUnchanged(installed[slices.Index(installed, in)+1:], require); next != nil {
+		return next, nil
+	}
+	return nil, err
+}
+
 // sparkCommand returns the command of a Spark executor or driver whose directory is dir.
 func (l *Launcher) sparkCommand(o *wire.LaunchRequest, user *Account, dir string) (command, error) {
-	in, err := launch.Select(l.Spark.Installed, o.Spec.Require)
+	in, err := selectUnchanged(l.Spark.Installed, o.Spec.Require)
 	if err != nil {
 		return command{}, err
 	}
