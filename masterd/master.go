@@ -46,6 +46,7 @@ type Master struct {
 	grpcLis    net.Listener
 	raftLis    net.Listener
 	httpLis    net.Listener
+	sparkHost  string       // see sparkconf.URLHost
 	sparkLis   net.Listener // nil if the Spark port is closed
 	uiLis      net.Listener // of the isolated reverse proxy, or nil
 	restLis    net.Listener // nil if the Spark REST port is closed

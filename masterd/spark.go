@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/spark/gateway"
 	"github.com/hearthd/hearth/spark/release"
 	"github.com/hearthd/hearth/spark/rest"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
 	"github.com/hearthd/hearth/web"
 )
@@ -56,6 +57,7 @@ func (m *Master) openSparkListeners() (err error) {
 	if m.sparkLis == nil {
 		return err
 	}
+	m.sparkHost = sparkconf.URLHost(context.Background(), net.DefaultResolver.LookupNetIP, m.cfg.Advertise, m.cfg.Bind)
 	if m.restLis, err = m.listenSpark(m.cfg.Spark.REST, "--spark-rest-port", "Spark REST", restShare); err != nil {
 		return errors.Join(err, m.sparkLis.Close())
 	}
@@ -86,19 +88,17 @@ func (m *Master) closeSparkListeners() error {
 }
 
 // SparkAddr is the advertised host:port for spark:// URLs, or empty if that port is closed.
-func (m *Master) SparkAddr() string {
-	if m.sparkLis == nil {
-		return ""
-	}
-	return m.cfg.advertised(m.sparkLis)
-}
+func (m *Master) SparkAddr() string { return m.sparkAddrOf(m.sparkLis) }
 
 // SparkRESTAddr is the advertised host:port of the REST submission API, or empty if it is closed.
-func (m *Master) SparkRESTAddr() string {
-	if m.restLis == nil {
+func (m *Master) SparkRESTAddr() string { return m.sparkAddrOf(m.restLis) }
+
+func (m *Master) sparkAddrOf(l net.Listener) string {
+	if l == nil {
 		return ""
 	}
-	return m.cfg.advertised(m.restLis)
+	_, port, _ := net.SplitHostPort(l.Addr().String()) // the address of a TCP listener has a port
+	return net.JoinHostPort(m.sparkHost, port)
 }
 
 // serveSpark runs the Spark gateway until ctx is canceled.

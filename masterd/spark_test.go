@@ -55,6 +55,13 @@ func TestSparkPort_RequiresSecret(t *testing.T) {
 	}
 }
 
+func TestSparkAddr_HasHostThatSparkAccepts(t *testing.T) {
+	m := startMaster(t, masterd.Config{Advertise: "spark_master-", Spark: masterd.SparkConfig{RPC: masterd.SparkPort{Open: true}}})
+	if got := m.SparkAddr(); !strings.HasPrefix(got, "127.0.0.1:") {
+		t.Errorf("got %s, want the bind address", got)
+	}
+}
+
 func TestSparkREST_RejectsDNSRebinding(t *testing.T) {
 	m := startWithSpark(t, "")
 	for _, addr := range []string{m.SparkRESTAddr(), m.SparkAddr()} {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net"
 	"slices"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/workerd/supervisor"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
@@ -30,6 +32,7 @@ const sparkCheckInterval = 2 * time.Second
 func (w *Worker) loadSpark(ctx context.Context, p *parts) (err error) {
 	p.spark.ShuffleService = w.cfg.Spark.ShuffleService
 	p.spark.Node = launch.Node{Host: model.SparkHost(w.cfg.Advertise), Bind: model.SparkHost(w.cfg.Bind)}
+	p.spark.Node.DriverHost = model.SparkHost(sparkconf.URLHost(ctx, net.DefaultResolver.LookupNetIP, w.cfg.Advertise, w.cfg.Bind))
 	if p.spark.Node.Secret, err = config.ReadSparkSecret(w.cfg.Spark.SecretFile); err != nil {
 		return err
 	}

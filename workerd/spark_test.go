@@ -20,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 )
@@ -250,4 +251,21 @@ func TestSparkHome_WorkerRunsWhatItOffers(t *testing.T) {
 	if got := s.reported(ref(1), model.ExecutorLost).Reason; !strings.Contains(got, "no longer holds Spark 4.0.5") {
 		t.Errorf("got reason %q", got)
 	}
+}
+
+func TestSparkDriver_AdvertisesHostThatSparkAccepts(t *testing.T) {
+	leader := newFakeLeader(t)
+	r := &rig{t: t, logger: testLogger(t), cfg: rigConfig(t, leader.addr)}
+	r.cfg.Spark.Homes, r.cfg.Advertise = []string{newSparkHome(t, "")}, "spark_worker-" // invalid in DNS, so that nothing is queried
+	r.start()
+	t.Cleanup(r.stop)
+	s := leader.welcomed(3)
+	spec := model.DriverSpec{
+		Spark: true, Files: []model.File{{Name: sparkconf.DriverFile}},
+		Command: model.Command{Argv: []string{"spark-submit", "grep spark.driver.host.*127.0.0.1 " + sparkconf.DriverFile}},
+	}
+	o := s.launch(model.DriverID("driver-20261130061500-0001").Ref(1))
+	o.Spec = spec.Launch()
+	s.send(wire.WorkerDown{Launch: o})
+	s.reported(o.Ref, model.ExecutorExited)
 }

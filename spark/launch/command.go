@@ -38,6 +38,8 @@ type Node struct {
 	// Host is the name that Spark advertises and Bind the address it listens on, both in the form
 	// of model.SparkHost.
 	Host, Bind string
+	// DriverHost, if set, replaces Host for drivers; see sparkconf.URLHost.
+	DriverHost string
 	// Secret is the shared spark.authenticate.secret, or empty.
 	Secret model.Secret
 	// Secure is set on a cluster with TLS. The shuffle service then authenticates even without Secret,

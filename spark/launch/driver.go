@@ -82,7 +82,7 @@ func (in *Installation) driverProperties(o *wire.LaunchRequest, submitted map[st
 		return nil, err
 	}
 	maps.DeleteFunc(props, func(key, _ string) bool { return !isSparkProperty(key) || key == "spark.remote" })
-	props["spark.driver.host"], props["spark.driver.bindAddress"] = node.Host, node.Bind
+	props["spark.driver.host"], props["spark.driver.bindAddress"] = cmp.Or(node.DriverHost, node.Host), node.Bind
 	maps.Copy(props, submitted)
 
 	props["spark.submit.deployMode"] = "client" // for SparkSubmit; the application reads "cluster"
