@@ -113,6 +113,8 @@ const (
 	SparkLabelAny    = SparkLabelPrefix + "any"
 	// SparkLabelShuffle marks a worker that runs the external shuffle service.
 	SparkLabelShuffle = SparkLabelPrefix + "shuffle-service"
+	// SparkLabelShufflePort has that service's port as its value, if applications need no other setting to use it.
+	SparkLabelShufflePort = SparkLabelPrefix + "shuffle-port"
 )
 
 // SparkVersionLabel returns the label of a release such as "3.5.10" or a series such as "3.5".
@@ -172,6 +174,9 @@ func SparkHost(addr string) string {
 	}
 	return host
 }
+
+// SparkShufflePortVar is the executor environment variable that requires SparkLabelShufflePort.
+const SparkShufflePortVar = "HEARTH_SHUFFLE_PORT"
 
 // SparkDriverVar is the executor environment variable in which a cluster-mode driver names its attempt
 // if Spark's authentication is off. Otherwise the driver's secret names it.

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -75,7 +76,7 @@ func (c Config) Check(ctx context.Context, binary string, environ []string) erro
 }
 
 // labels returns the configured labels and those of the Spark installations.
-func (w *Worker) labels(installed []*launch.Installation) map[string]string {
+func (w *Worker) labels(p *parts, installed []*launch.Installation) map[string]string {
 	labels := make(map[string]string)
 	maps.Copy(labels, w.cfg.Labels)
 	for _, in := range installed {
@@ -83,6 +84,9 @@ func (w *Worker) labels(installed []*launch.Installation) map[string]string {
 	}
 	if w.cfg.Spark.ShuffleService {
 		labels[model.SparkLabelShuffle] = model.SparkLabelValue
+		if !p.customEncryption {
+			labels[model.SparkLabelShufflePort] = strconv.Itoa(w.cfg.Spark.ShufflePort)
+		}
 	}
 	return labels
 }
@@ -103,7 +107,7 @@ func (w *Worker) watchSpark(ctx context.Context, p *parts) error {
 		if !ok {
 			continue
 		}
-		labels := w.labels(unchanged)
+		labels := w.labels(p, unchanged)
 		_ = a.do(ctx, func() {
 			if changes != nil && !maps.Equal(labels, a.offer.Labels) {
 				w.log.Error("no longer offering a Spark installation", "err", changes)

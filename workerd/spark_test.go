@@ -269,3 +269,17 @@ func TestSparkDriver_AdvertisesHostThatSparkAccepts(t *testing.T) {
 	s.send(wire.WorkerDown{Launch: o})
 	s.reported(o.Ref, model.ExecutorExited)
 }
+
+func TestShuffleService_OffersPortWithDefaultEncryption(t *testing.T) {
+	for option, want := range map[string]string{
+		"spark.shuffle.service.port=7000": "7000", "spark.network.crypto.authEngineVersion=2": "", "spark.network.crypto.enabled=false": "",
+	} {
+		homes := []string{newSparkHome(t, "SPARK_DAEMON_JAVA_OPTS=-D"+option)}
+		w := &Worker{cfg: Config{Spark: config.WorkerSpark{Homes: homes, ShuffleService: true, ShufflePort: config.DefaultShufflePort}}, log: discardLogger()}
+		var p parts
+		err := w.loadSpark(t.Context(), &p)
+		if got := w.labels(&p, nil)[model.SparkLabelShufflePort]; err != nil || got != want {
+			t.Errorf("%s: got port %q (error %v), want %q", option, got, err, want)
+		}
+	}
+}

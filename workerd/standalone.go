@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/standalone"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
@@ -22,6 +23,7 @@ func (w *Worker) applyStandalone(p *parts) error {
 	for i, in := range p.spark.Installed {
 		s := standalone.Read(standalone.Worker, in.Env, p.accounts.Setup().Open)
 		in.DefaultLocalDirs = s.Get("spark.local.dir")
+		p.customEncryption = p.customEncryption || sparkconf.CustomEncryption(s.Get) || strings.EqualFold(s.Get(sparkconf.Encrypt), "false")
 		if i == 0 {
 			if err := w.applyCapacity(s); err != nil {
 				return err

@@ -119,6 +119,8 @@ type parts struct {
 	web        *admin.HTTPServer
 
 	controller *admin.ControlServer
+	// customEncryption means that the shuffle service may reject applications with default settings.
+	customEncryption bool
 }
 
 // step is one startup step. undo, if set, releases its resources.
@@ -358,7 +360,7 @@ func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 	if err != nil {
 		hostname = w.cfg.Advertise
 	}
-	labels := w.labels(p.spark.Installed)
+	labels := w.labels(p, p.spark.Installed)
 	if len(labels) > model.MaxLabels {
 		return fmt.Errorf("%d labels including those of Spark installations, at most %d", len(labels), model.MaxLabels)
 	}

@@ -26,6 +26,15 @@ func (x *Explainer) noSpark(require map[string]string) (api.WhyReason, bool) {
 	if slices.ContainsFunc(x.workers, func(w worker) bool { return model.HasLabels(w.rec, wanted) }) {
 		return api.WhyReason{}, false
 	}
+	if port, ok := wanted[model.SparkLabelShufflePort]; ok {
+		delete(wanted, model.SparkLabelShufflePort)
+		if reason, missing := x.noSpark(wanted); missing {
+			return reason, true
+		}
+		text := fmt.Sprintf("needs the shuffle service on port %s, but no worker with %s offers it: start workers with "+
+			"--spark-shuffle-service, or run `hearth spark properties` and submit again", port, textSpark(wanted))
+		return api.WhyReason{Code: api.WhyNoSpark, Never: true, Workers: len(x.workers), Text: text}, true
+	}
 	installed := make(map[string]bool)
 	for _, w := range x.workers {
 		for label := range w.rec.Offer.Labels {

@@ -65,6 +65,10 @@ var sparkCases = []struct {
 		a.Spec.Require = labelsOf("4.2", "build/4.1-4.2")
 	}, true, []string{"never NO_SPARK needs Spark 4.2 build 4.1-4.2, but workers have only 3.5.10, 4.0.5: add it to a worker with --spark-home DIR, " +
 		"or submit with an installed release (spark.executorEnv.HEARTH_SPARK_VERSION must match it if set)"}},
+	{"shuffle service was removed", func(_ *state, a *model.App) { a.Spec.Require[model.SparkLabelShufflePort] = "7337" }, true, []string{
+		"never NO_SPARK needs the shuffle service on port 7337, but no worker with Spark 3.5 build 3.4-3.5 offers it: " +
+			"start workers with --spark-shuffle-service, or run `hearth spark properties` and submit again",
+	}},
 	{"several releases match", func(s *state, a *model.App) {
 		s.workers[1].Offer.Labels["spark/3.5.9"] = model.SparkLabelValue
 		a.Spec.Require = labelsOf("3.5", "3.5.10", "build/3.4-3.5")

@@ -104,7 +104,7 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Dri
 	spec, err := submit.Request{
 		MainClass: launch.Janino, Args: []string{serverFile, "ConnectServer", milliseconds(t.IdleTimeout), milliseconds(t.StartTimeout)},
 		Files: []model.File{{Name: serverFile, Mode: 0o600, Data: serverSource}}, Properties: all, Env: env, User: user,
-	}.Spec(site.Masters)
+	}.WithShuffleService(site.Workers).Spec(site.Masters)
 	if err != nil {
 		return model.DriverSpec{}, err
 	}

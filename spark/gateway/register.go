@@ -129,6 +129,9 @@ func specOf(m message.RegisterApplication) (model.AppSpec, string, error) {
 		spec.Require = map[string]string{}
 	}
 	spec.Require[installation] = model.SparkLabelValue
+	if s.shufflePort != "" {
+		spec.Require[model.SparkLabelShufflePort] = s.shufflePort
+	}
 	if len(errs) > 0 {
 		return spec, "", errors.Join(errs...)
 	}
@@ -141,8 +144,9 @@ var secretOption = regexp.MustCompile(`^-Dspark\.(authenticate\.secret|ssl\.[^=]
 // settings holds the HEARTH_ variables that have no field in the spec. Users configure Hearth
 // through spark.executorEnv because a driver sends no other custom properties to its master.
 type settings struct {
-	attempt string
-	version string
+	attempt     string
+	version     string
+	shufflePort string
 }
 
 func (s *settings) set(spec *model.AppSpec, name, value string) (err error) {
@@ -153,6 +157,8 @@ func (s *settings) set(spec *model.AppSpec, name, value string) (err error) {
 		s.attempt = value
 	case model.SparkConnectPortVar:
 		spec.Spark.ConnectPort, err = parseInt(value)
+	case model.SparkShufflePortVar:
+		s.shufflePort = value
 	case "HEARTH_SPARK_VERSION":
 		s.version = value
 	case "HEARTH_QUEUE":

@@ -22,7 +22,7 @@ func TestSpecOf_AppliesSettings(t *testing.T) {
 	m := registration(map[string]string{
 		"TZ": "UTC", model.SparkDriverVar: "driver-1/1", "HEARTH_QUEUE": "nightly", "HEARTH_REQUIRE": "zone=a, disk=ssd",
 		"HEARTH_PREFER": "rack=7", "HEARTH_MIN_EXECUTORS": "2", "HEARTH_MAX_RETRIES": "-1",
-		"HEARTH_MEMORY_LIMIT": "3G", "HEARTH_SPARK_VERSION": "4.0.5", "HEARTH_KILL_GRACE": "30s",
+		"HEARTH_MEMORY_LIMIT": "3G", "HEARTH_SPARK_VERSION": "4.0.5", "HEARTH_KILL_GRACE": "30s", "HEARTH_SHUFFLE_PORT": "7337",
 	})
 	m.Command.JavaOpts = []string{"-Dspark.authenticate=true", "-Dspark.authenticate.secret=x", "-Dspark.ssl.keyStorePassword=x"}
 	got, attempt, err := specOf(m)
@@ -33,7 +33,7 @@ func TestSpecOf_AppliesSettings(t *testing.T) {
 		Name: "job", User: "ada", Kind: model.KindSpark, Executors: model.TargetUnlimited, DriverAddr: "driver:4500",
 		Profile: model.Profile{MemoryMiB: 1024}, Command: model.Command{Env: []string{"TZ=UTC"}},
 		Queue: "nightly", MinExecutors: 2, KillGraceMs: 30_000, Prefer: map[string]string{"rack": "7"},
-		Require: map[string]string{"zone": "a", "disk": "ssd", "spark/4.0.5": "true"},
+		Require: map[string]string{"zone": "a", "disk": "ssd", "spark/4.0.5": "true", "spark/shuffle-port": "7337"},
 		Spark: &model.SparkSpec{
 			MainClass: "Executor", JavaOpts: []string{"-Dspark.authenticate=true"},
 			MemoryLimitMiB: 3072, MaxRetries: -1, Identity: got.Spark.Identity,

@@ -229,7 +229,7 @@ func (in *Installation) LocalDirs() []string {
 func Select(installed []*Installation, require map[string]string) (*Installation, error) {
 	var wanted, versions []string
 	for _, name := range slices.Sorted(maps.Keys(require)) {
-		if strings.HasPrefix(name, model.SparkLabelPrefix) && name != model.SparkLabelShuffle {
+		if strings.HasPrefix(name, model.SparkLabelPrefix) && name != model.SparkLabelShuffle && name != model.SparkLabelShufflePort {
 			wanted = append(wanted, name)
 		}
 	}

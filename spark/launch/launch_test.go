@@ -92,6 +92,7 @@ func TestSelect_FirstMatch(t *testing.T) {
 	installed := []*Installation{{Version: "4.1.4", Scala: "2.13"}, {Version: "4.2.1", Scala: "2.13"}, {Version: "3.5.10", Scala: "2.12"}}
 	for labels, want := range map[string]string{
 		"rack spark/shuffle-service":    "4.1.4",
+		"spark/shuffle-port":            "4.1.4",
 		"spark/build/4.1-4.2":           "4.1.4",
 		"spark/build/4.1-4.2 spark/4.2": "4.2.1",
 		"spark/3.5.10":                  "3.5.10",

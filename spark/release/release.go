@@ -90,7 +90,8 @@ func (ws Workers) MatchingSeries(require map[string]string) (all []string) {
 func satisfies(version string, labels, require map[string]string) bool {
 	series := Series(version)
 	own := []string{
-		model.SparkLabelAny, model.SparkLabelShuffle, model.SparkVersionLabel(version), model.SparkVersionLabel(series),
+		model.SparkLabelAny, model.SparkLabelShuffle, model.SparkLabelShufflePort,
+		model.SparkVersionLabel(version), model.SparkVersionLabel(series),
 	}
 	scalas := []string{"2.13"}
 	if strings.HasPrefix(series, "3.") {
@@ -108,6 +109,21 @@ func satisfies(version string, labels, require map[string]string) bool {
 		}
 	}
 	return true
+}
+
+// ShufflePort returns the port on which all Spark workers that satisfy require offer the shuffle service, or "".
+func (ws Workers) ShufflePort(require map[string]string) (port string) {
+	for _, labels := range ws {
+		if len(Workers{labels}.Matching(require)) == 0 {
+			continue
+		}
+		own := labels[model.SparkLabelShufflePort]
+		if own == "" || port != "" && own != port {
+			return ""
+		}
+		port = own
+	}
+	return port
 }
 
 // Pin adds the first Matching release to an application's required labels, so that all its executors

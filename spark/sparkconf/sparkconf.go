@@ -29,6 +29,20 @@ const (
 	UIKill = "spark.ui.killEnabled"
 )
 
+// CustomEncryption reports whether properties change the encryption in a way that a peer must match. get
+// returns "" for an unset property.
+func CustomEncryption(get func(name string) string) bool {
+	for name, usual := range map[string]string{
+		"spark.network.crypto.cipher": "AES/CTR/NoPadding", "spark.network.crypto.authEngineVersion": "1",
+		"spark.network.sasl.serverAlwaysEncrypt": "false", "spark.ssl.rpc.enabled": "false",
+	} {
+		if value := get(name); value != "" && !strings.EqualFold(value, usual) {
+			return true
+		}
+	}
+	return false
+}
+
 // Parse reads a properties file in UTF-8 and trims its values, like Spark's Utils.getPropertiesFromFile.
 // References such as ${env:NAME} stay as they are, because Spark expands them on use.
 func Parse(data []byte) (map[string]string, error) {

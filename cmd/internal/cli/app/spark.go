@@ -270,7 +270,7 @@ func submitSpark(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, re
 	if warning != "" {
 		warnf(cmd, "%s", warning)
 	}
-	spec, err := req.Spec(sparkMasters(cluster))
+	spec, err := req.WithShuffleService(workers).Spec(sparkMasters(cluster))
 	if err != nil {
 		return "", err
 	}

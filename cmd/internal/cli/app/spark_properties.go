@@ -62,9 +62,10 @@ starts as a copy of that in $SPARK_CONF_DIR or $SPARK_HOME/conf.`,
 			return nil, nil, err
 		}
 		defaults := sparkConfFile(s.Env, sparkconf.DefaultsFile)
-		versions, local := release.WorkersOf(cluster).Matching(nil), launch.VersionIn(getenv(s.Env, "SPARK_HOME"))
+		workers := release.WorkersOf(cluster)
+		versions, local := workers.Matching(nil), launch.VersionIn(getenv(s.Env, "SPARK_HOME"))
 		spark3 := guard.NeedsFilterJar(local) || slices.ContainsFunc(versions, guard.NeedsFilterJar)
-		if err := updateProperties(out, defaults, connectionProperties(masters, access), spark3); err != nil {
+		if err := updateProperties(out, defaults, connectionProperties(masters, access), workers, spark3); err != nil {
 			return nil, nil, cmdutil.Usagef("--out %s: %w", out, err)
 		}
 		if local != "" {
@@ -106,7 +107,7 @@ func connectionProperties(masters []string, access api.SparkSecretResponse) map[
 
 // updateProperties replaces the file at path, because others may have the old one open. If there is
 // none, it starts from the file defaults, which may be missing too.
-func updateProperties(path, defaults string, changes map[string]string, spark3 bool) error {
+func updateProperties(path, defaults string, changes map[string]string, workers release.Workers, spark3 bool) error {
 	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
 		return errors.New("must be a regular file")
 	}
@@ -120,6 +121,7 @@ func updateProperties(path, defaults string, changes map[string]string, spark3 b
 	}
 	delete(props, submit.TokenProperty)
 	maps.Copy(props, changes)
+	props = submit.Request{Properties: props}.WithShuffleService(workers).Properties
 	if secret := changes[sparkconf.Secret]; secret != "" {
 		guard.Configure(props, model.Secret(secret))
 		if spark3 {

@@ -3,9 +3,12 @@ package app
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparktest"
 )
 
 func TestSparkProperties_UpdatesFileAndMakesItPrivate(t *testing.T) {
@@ -22,7 +25,7 @@ func TestSparkProperties_UpdatesFileAndMakesItPrivate(t *testing.T) {
 			t.Fatal(err)
 		}
 		props := connectionProperties([]string{"m1:7077", "m2:7077"}, api.SparkSecretResponse{Secret: "new", TLS: useTLS})
-		if err := updateProperties(path, "", props, false); err != nil {
+		if err := updateProperties(path, "", props, nil, false); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(path); string(got) != want {
@@ -34,6 +37,17 @@ func TestSparkProperties_UpdatesFileAndMakesItPrivate(t *testing.T) {
 	}
 }
 
+func TestSparkProperties_FollowShuffleService(t *testing.T) {
+	path, workers := filepath.Join(t.TempDir(), "spark.conf"), sparktest.Workers("4.0.5")
+	for _, port := range []string{"7337", ""} {
+		workers[0][model.SparkLabelShufflePort] = port
+		err := updateProperties(path, "", nil, workers, false)
+		if got, _ := os.ReadFile(path); err != nil || strings.Contains(string(got), "spark.shuffle.service.enabled=true") != (port != "") {
+			t.Errorf("port %q: got %q (error %v)", port, got, err)
+		}
+	}
+}
+
 func TestSparkProperties_NewFileStartsFromDefaults(t *testing.T) {
 	site := filepath.Join(t.TempDir(), "spark-defaults.conf")
 	if err := os.WriteFile(site, []byte("spark.a 1\nspark.master local\n"), 0o644); err != nil {
@@ -41,7 +55,7 @@ func TestSparkProperties_NewFileStartsFromDefaults(t *testing.T) {
 	}
 	for defaults, want := range map[string]string{site: "spark.a=1\nspark.master=m\n", "": "spark.master=m\n"} {
 		path := filepath.Join(t.TempDir(), "spark.conf")
-		if err := updateProperties(path, defaults, map[string]string{masterProperty: "m"}, false); err != nil {
+		if err := updateProperties(path, defaults, map[string]string{masterProperty: "m"}, nil, false); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(path); string(got) != want {

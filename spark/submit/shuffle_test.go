@@ -1,0 +1,39 @@
+package submit
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/sparktest"
+)
+
+func TestWithShuffleService_NeedsAllEligibleWorkers(t *testing.T) {
+	type props = map[string]string
+	for _, c := range []struct {
+		second string // the port of the second worker; the first has 7000
+		given  props
+		want   string
+	}{
+		{"7000", nil, "true,7000,7000"},
+		{"7001", nil, ",,"},
+		{"", nil, ",,"},
+		{"", props{VersionProperty: "4.0"}, "true,7000,7000"},
+		{"", props{executorRequireProperty: "zone=a"}, "true,7000,7000"},
+		{"7000", props{VersionProperty: "4.3"}, ",,"},
+		{"7000", props{shuffleProperty: "false"}, "false,,"},
+		{"", props{shuffleProperty: "true"}, "true,,"},
+		{"7000", props{shufflePortProperty: "1"}, ",1,"},
+		{"7000", props{"spark.network.crypto.cipher": "AES/GCM/NoPadding"}, ",,"},
+		{"7000", props{shuffleProperty: "true", shufflePortProperty: "1", shuffleRequireProperty: "1"}, "true,7000,7000"},
+		{"", props{shuffleProperty: "true", shufflePortProperty: "1", shuffleRequireProperty: "1"}, ",,"},
+		{"7000", props{shuffleProperty: "false", shufflePortProperty: "1", shuffleRequireProperty: "1"}, "false,,"},
+	} {
+		workers := sparktest.Workers("4.0.5", "3.5.10", "")
+		workers[0]["zone"], workers[0][model.SparkLabelShufflePort], workers[1][model.SparkLabelShufflePort] = "a", "7000", c.second
+		p := Request{Properties: c.given}.WithShuffleService(workers).Properties
+		if got := strings.Join([]string{p[shuffleProperty], p[shufflePortProperty], p[shuffleRequireProperty]}, ","); got != c.want {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
