@@ -140,9 +140,10 @@ func (m *Master) wireLeader() {
 			return session.NewManager(ctx, sessionCfg, sessionDeps, l)
 		},
 		Loops: map[string]leader.Loop{
-			"membership":  m.reconciler.Run,
-			"autopilot":   m.reconciler.RunAutopilot,
-			"first token": m.firstToken.Run,
+			"membership":    m.reconciler.Run,
+			"autopilot":     m.reconciler.RunAutopilot,
+			"first token":   m.firstToken.Run,
+			"Spark Connect": m.retireConnectServers,
 		},
 	})
 	// A term outlives Raft leadership briefly, which covers the entries applied while stepping down.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/api"
@@ -95,7 +96,7 @@ func (c connectCluster) Authenticate(r *http.Request) (connect.Caller, error) {
 
 func (c connectCluster) Current(caller connect.Caller) model.DriverID {
 	v := c.m.fsm.View()
-	if s, ok := v.ConnectServer(model.QualifiedName(caller.User, caller.Token != "")); ok {
+	if s, ok := v.ConnectServer(caller.Owner()); ok {
 		if d, ok := v.Driver(s.Driver); ok && d.State != model.DriverKilling {
 			return d.ID
 		}
@@ -131,16 +132,18 @@ func (c connectCluster) Server(id model.DriverID) (s connect.Server) {
 	app := connectApp(v, id)
 	since := func(tick int64) time.Duration { return time.Duration(c.m.node.ClusterTick()-tick) * time.Millisecond }
 	switch {
+	case d.State == model.DriverKilling || c.m.connectStranded(v, d) != "": // calls wait for its successor
+		return s
 	case d.State.Queued():
-		return connect.Server{Starting: since(d.WaitingSince())}
-	case !running || !known || app != nil && app.ContextStopped: // calls wait for its successor
+		return connect.Server{Age: since(d.WaitingSince())}
+	case !running || !known || app != nil && app.ContextStopped: // likewise
 		return s
 	case app == nil || connect.AwaitsFirstExecutor(d, app):
-		return connect.Server{Starting: since(attempt.PlacedTick)}
+		return connect.Server{Age: since(attempt.PlacedTick)}
 	}
 	// The host is the worker's, so that a user cannot point a master at another machine.
 	addr := model.SparkHost(worker.Offer.GRPCAddr) + ":" + strconv.Itoa(app.Spec.Spark.ConnectPort)
-	return connect.Server{Addr: addr, Attempt: d.Ref(), Secret: attempt.Secret}
+	return connect.Server{Addr: addr, Age: since(attempt.PlacedTick), Attempt: d.Ref(), Secret: attempt.Secret}
 }
 
 // connectApp returns the application that a server has registered, or nil.
@@ -154,12 +157,11 @@ func connectApp(v *fsm.View, id model.DriverID) (app *model.App) {
 	return app
 }
 
-// failedOrKilled reports whether waiting for d would hide a problem from its user. A driver that only moves
-// to another worker is worth waiting for.
+// failedOrKilled reports whether replacing d would hide a problem from its user. The loss of its worker is none.
 func failedOrKilled(d *model.Driver) bool {
-	if d.State == model.DriverRelaunching && len(d.Finished) > 0 {
-		last := d.Finished[len(d.Finished)-1]
-		return last.Cause != model.CauseInfra && !last.Leaving
+	lost := d.State == model.DriverError && d.ExitCode == model.ExitDriverLost
+	if lost || strings.HasPrefix(d.Reason, connectRetired) {
+		return false
 	}
 	return d.State == model.DriverKilling || d.State.Terminal() && d.State != model.DriverFinished
 }

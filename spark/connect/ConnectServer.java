@@ -1,69 +1,71 @@
 import java.io.File;
+import java.net.InetAddress;
 import java.net.InetSocketAddress;
+import java.net.URLDecoder;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.security.MessageDigest;
 import java.util.HexFormat;
-import java.util.UUID;
-import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.TimeUnit;
 
+import io.netty.bootstrap.Bootstrap;
+import io.netty.bootstrap.ServerBootstrap;
+import io.netty.buffer.Unpooled;
+import io.netty.channel.*;
+import io.netty.channel.nio.NioEventLoopGroup;
+import io.netty.channel.socket.nio.NioServerSocketChannel;
+import io.netty.channel.socket.nio.NioSocketChannel;
+import io.netty.handler.ssl.ApplicationProtocolConfig;
+import io.netty.handler.ssl.SslContext;
+import io.netty.handler.ssl.SslContextBuilder;
+import io.netty.handler.timeout.ReadTimeoutHandler;
 import org.apache.spark.SparkConf;
+import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSession;
-import org.apache.spark.sql.connect.service.PreSharedKeyAuthenticationInterceptor;
 import org.apache.spark.sql.connect.service.SessionHolderInfo;
-import org.apache.spark.sql.connect.service.SparkConnectInterceptorRegistry;
 import org.apache.spark.sql.connect.service.SparkConnectService;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
 import org.apache.spark.sql.connect.service.SparkConnectSessionManager;
 import org.apache.spark.sql.streaming.StreamingQuery;
 import org.sparkproject.connect.grpc.Context;
-import org.sparkproject.connect.grpc.HandlerRegistry;
 import org.sparkproject.connect.grpc.Metadata;
 import org.sparkproject.connect.grpc.ServerCall;
 import org.sparkproject.connect.grpc.ServerCallHandler;
 import org.sparkproject.connect.grpc.ServerInterceptor;
-import org.sparkproject.connect.grpc.ServerInterceptors;
-import org.sparkproject.connect.grpc.ServerMethodDefinition;
-import org.sparkproject.connect.grpc.ServerServiceDefinition;
 import org.sparkproject.connect.grpc.Status;
-import org.sparkproject.connect.grpc.netty.NettyServerBuilder;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Serves Spark's own Connect service to the masters, and exits with 0 once it is idle. The arguments are the
- * idle timeout and the start timeout, in ms.
- *
- * Spark's listener has no TLS, and gets its port only after the application has registered. This class
- * therefore opens a second one. Spark's stays on loopback, where foreachBatch functions need it.
+ * Runs Spark's own Connect server on loopback, relays the masters' connections to it, and exits with 0 once it
+ * is idle. The first two arguments are the idle timeout and the start timeout, in ms.
  *
  * Janino, which ships with Spark, compiles this file at startup. It has no generics or lambdas.
  */
-public class ConnectServer extends HandlerRegistry implements ServerInterceptor, Context.CancellationListener {
-    /** The ServerServiceDefinition, once Spark has started. */
-    private final CompletableFuture service = new CompletableFuture();
-    private final long startDeadlineNanos;
+public class ConnectServer {
+    /** The idle timeout of a server that should leave. It spans the gaps between the queries of one cell. */
+    private static final long LEAVE_IDLE_MS = 3000L;
+    private static final String INTERCEPTORS = "spark.connect.grpc.interceptor.classes";
+    private static final String REDACTION = "spark.redaction.regex";
 
-    // Guarded by this.
-    private int calls;
-    private long lastBusyNanos;
-    private boolean stopping;
+    static volatile String token;
+    static volatile SparkContext context;
+    /** The port of Spark's listener, or 0 until Spark has started. */
+    static volatile int sparkPort;
 
-    ConnectServer(long startMs) {
-        startDeadlineNanos = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(startMs);
-    }
+    // Guarded by the class.
+    private static int calls;
+    private static boolean used;
+    private static long lastBusyNanos;
+    private static String leaveReason;
+    private static boolean stopping;
 
     public static void main(String[] args) throws Exception {
-        ConnectServer server = new ConnectServer(Long.parseLong(args[1]));
-        SparkConf conf = new SparkConf();
-        conf.setExecutorEnv("HEARTH_SPARK_CONNECT_PORT", String.valueOf(server.listen(conf)));
-        conf.set("spark.connect.grpc.binding.address", "localhost");
-        conf.set("spark.connect.grpc.binding.port", "0");
-        conf.set("spark.connect.authenticate.token", UUID.randomUUID().toString());
+        long startDeadlineNanos = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(Long.parseLong(args[1]));
         try {
-            server.serve(SparkSession.builder().config(conf).getOrCreate(), Long.parseLong(args[0]));
+            serve(start(), Long.parseLong(args[0]), startDeadlineNanos);
         } catch (Throwable e) {
-            // The listener's threads would keep the JVM alive. The worker reports this line as the reason.
+            // The relay's thread would keep the JVM alive. The worker reports this line as the reason.
             System.err.print("Exception in thread \"main\" ");
             e.printStackTrace();
             System.exit(1);
@@ -71,39 +73,41 @@ public class ConnectServer extends HandlerRegistry implements ServerInterceptor,
         System.exit(0);
     }
 
-    /** Opens the port for the masters and returns its number. */
-    private int listen(SparkConf conf) throws Exception {
-        NettyServerBuilder builder = NettyServerBuilder.forAddress(new InetSocketAddress(conf.get("spark.driver.bindAddress"), 0));
-        String tls = System.getenv("HEARTH_TLS_DIR");
-        if (tls != null) {
-            builder.useTransportSecurity(new File(tls, "cert.pem"), new File(tls, "key.pem"));
+    private static SparkSession start() throws Exception {
+        token = deriveToken();
+        SparkConf conf = new SparkConf();
+        conf.setExecutorEnv("HEARTH_SPARK_CONNECT_PORT", String.valueOf(new Relay().listen(conf.get("spark.driver.bindAddress"))));
+        conf.set("spark.connect.grpc.binding.address", InetAddress.getLoopbackAddress().getHostAddress());
+        conf.set("spark.connect.grpc.binding.port", "0");
+        conf.set("spark.connect.authenticate.token", token);
+        if (conf.contains(REDACTION)) { // Spark's default keeps the token out of the UI and event logs
+            conf.set(REDACTION, conf.get(REDACTION) + "|connect.authenticate.token");
         }
-        builder.maxInboundMessageSize((int) conf.getSizeAsBytes("spark.connect.grpc.maxInboundMessageSize", "128m"));
-        builder.keepAliveTime(30L, TimeUnit.SECONDS); // ends the calls of a master that lost power
-        builder.permitKeepAliveTime(1L, TimeUnit.SECONDS);
-        builder.permitKeepAliveWithoutCalls(true);
-        builder.fallbackHandlerRegistry(this);
-        builder.intercept(this);
-        builder.intercept(new PreSharedKeyAuthenticationInterceptor(token())); // the last one runs first
-        return builder.build().start().getPort();
+        // The last one runs first, so the others see no heartbeats.
+        conf.set(INTERCEPTORS, (conf.contains(INTERCEPTORS) ? conf.get(INTERCEPTORS) + "," : "") + Calls.class.getName());
+        SparkSession spark = SparkSession.builder().config(conf).getOrCreate();
+        spark.sessionState(); // rejects an invalid SQL property now; in a call, that leaves the client hanging
+        context = spark.sparkContext();
+        Thread.currentThread().setContextClassLoader(ConnectServer.class.getClassLoader()); // where Spark finds Calls
+        SparkConnectService.start(context);
+        synchronized (ConnectServer.class) {
+            lastBusyNanos = System.nanoTime();
+        }
+        sparkPort = SparkConnectService$.MODULE$.localPort();
+        return spark;
     }
 
     /** Derives the masters' token from this attempt's secret, like serverToken in transport.go. */
-    private static String token() throws Exception {
+    private static String deriveToken() throws Exception {
         String secret = Files.readString(new File(System.getenv("HEARTH_SECRET_FILE")).toPath()).trim();
         return HexFormat.of().formatHex(MessageDigest.getInstance("SHA-256").digest(("spark-connect:" + secret).getBytes("UTF-8")));
     }
 
-    /** Returns once the server has been idle for idleMs. */
-    private void serve(SparkSession spark, long idleMs) throws Exception {
-        spark.sessionState(); // rejects an invalid SQL property now; in a call, that leaves the client hanging
-        SparkConnectService.start(spark.sparkContext());
-        startIdleTimer();
-        service.complete(ServerInterceptors.intercept(new SparkConnectService(false).bindService(),
-            CollectionConverters.asJava((scala.collection.Seq) SparkConnectInterceptorRegistry.createConfiguredInterceptors())));
-        while (!stopIfIdle(idleMs)) {
+    /** Returns once the server is stopping. */
+    private static void serve(SparkSession spark, long idleMs, long startDeadlineNanos) throws Exception {
+        while (true) {
             Thread.sleep(500L);
-            if (spark.sparkContext().isStopped()) {
+            if (context.isStopped()) {
                 throw new IllegalStateException("the SparkContext has stopped");
             }
             if (SparkConnectService.listActiveExecutions().isRight()) { // a query has no call while its client reattaches
@@ -113,8 +117,10 @@ public class ConnectServer extends HandlerRegistry implements ServerInterceptor,
                 markBusy();
                 renewSession((StreamingQuery) query);
             }
+            if (stopIfIdle(idleMs, startDeadlineNanos)) {
+                return;
+            }
         }
-        System.err.println("Stopping the Spark Connect server, which has been idle for " + idleMs / 1000L + " s");
     }
 
     /** Keeps a session from expiring, which would stop its streaming query. */
@@ -128,46 +134,168 @@ public class ConnectServer extends HandlerRegistry implements ServerInterceptor,
         }
     }
 
-    /** Until the start deadline, a master may hold the first call for want of an executor. */
-    private synchronized void startIdleTimer() {
-        lastBusyNanos = Math.max(System.nanoTime(), startDeadlineNanos);
+    private static long msSince(long nanos) {
+        return TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - nanos);
     }
 
-    private synchronized void markBusy() {
+    private static synchronized void markBusy() {
+        used = true;
         lastBusyNanos = System.nanoTime();
     }
 
-    private synchronized boolean stopIfIdle(long idleMs) {
-        stopping = calls == 0 && TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - lastBusyNanos) >= idleMs;
+    /** Until the start deadline, a master may hold the first call for want of an executor. */
+    private static synchronized boolean stopIfIdle(long idleMs, long startDeadlineNanos) {
+        String reason = leaveReason;
+        leaveReason = null; // the leader repeats it for as long as it applies
+        if (reason == null && msSince(lastBusyNanos) >= idleMs && (used || msSince(startDeadlineNanos) >= idleMs)) {
+            reason = "it has been idle for " + idleMs / 1000L + " s";
+        }
+        stopping = reason != null && calls == 0 && msSince(lastBusyNanos) >= Math.min(idleMs, LEAVE_IDLE_MS);
+        if (stopping) {
+            System.err.println("Stopping the Spark Connect server: " + reason);
+        }
         return stopping;
     }
 
-    /** Holds a call until Spark has started. */
-    public ServerMethodDefinition lookupMethod(String name, String authority) {
-        try {
-            return ((ServerServiceDefinition) service.get(startDeadlineNanos - System.nanoTime(), TimeUnit.NANOSECONDS)).getMethod(name);
-        } catch (Exception e) {
-            throw Status.FAILED_PRECONDITION.withDescription("hearth: your Spark Connect server is still starting Spark"
-                + " (see `hearth logs " + System.getenv("HEARTH_DRIVER_ID") + "`)").asRuntimeException();
-        }
+    static synchronized void leave(String reason) {
+        leaveReason = reason;
     }
 
-    /** Counts a call. While the server stops, the client retries, and that starts the next server. */
-    public ServerCall.Listener interceptCall(ServerCall call, Metadata headers, ServerCallHandler next) {
-        synchronized (this) {
-            if (stopping) {
-                call.close(Status.UNAVAILABLE.withDescription("the idle Spark Connect server is stopping"), new Metadata());
-                return new ServerCall.Listener() {};
-            }
-            calls++;
-        }
-        Context.current().addListener(this, ForkJoinPool.commonPool());
-        return next.startCall(call, headers);
+    static synchronized boolean beginCall() {
+        calls++;
+        return !stopping;
     }
 
-    /** gRPC cancels a call's context when the call ends in any way. */
-    public synchronized void cancelled(Context context) {
+    static synchronized void endCall() {
         calls--;
         markBusy();
+    }
+
+    /** Counts the calls to Spark's listener, and handles the masters' heartbeats (heartbeat.go). */
+    public static class Calls implements ServerInterceptor, Context.CancellationListener {
+        public ServerCall.Listener interceptCall(ServerCall call, Metadata headers, ServerCallHandler next) {
+            // Spark checks the token too, but may do so only after this interceptor.
+            if (!MessageDigest.isEqual(("Bearer " + ConnectServer.token).getBytes(), header(headers, "authorization").getBytes())) {
+                return end(call, Status.UNAUTHENTICATED.withDescription("connect through a Hearth master"));
+            }
+            if (!header(headers, "hearth-heartbeat").isEmpty()) {
+                handleNotice(headers);
+                return end(call, Status.OK);
+            }
+            if (!ConnectServer.beginCall()) { // the client retries, and that starts the next server
+                return end(call, Status.UNAVAILABLE.withDescription("the idle Spark Connect server is stopping"));
+            }
+            Context.current().addListener(this, ForkJoinPool.commonPool());
+            return next.startCall(call, headers);
+        }
+
+        /** gRPC cancels a call's context when the call ends in any way. */
+        public void cancelled(Context context) {
+            ConnectServer.endCall();
+        }
+
+        static void handleNotice(Metadata headers) {
+            String leave = URLDecoder.decode(header(headers, "hearth-leave"), StandardCharsets.UTF_8);
+            if (!leave.isEmpty()) {
+                ConnectServer.leave(leave);
+            }
+            String failJobs = URLDecoder.decode(header(headers, "hearth-fail-jobs"), StandardCharsets.UTF_8);
+            if (!failJobs.isEmpty()) {
+                for (int job : ConnectServer.context.statusTracker().getActiveJobIds()) {
+                    ConnectServer.context.cancelJob(job, "because " + failJobs);
+                }
+            }
+        }
+
+        static String header(Metadata headers, String name) {
+            Object value = headers.get(Metadata.Key.of(name, Metadata.ASCII_STRING_MARSHALLER));
+            return value == null ? "" : (String) value;
+        }
+
+        static ServerCall.Listener end(ServerCall call, Status status) {
+            call.close(status, new Metadata());
+            return new ServerCall.Listener() {};
+        }
+    }
+
+    /** The port for the masters. Spark's listener has no TLS, and gets its port only after the application has registered. */
+    static class Relay extends ChannelInitializer {
+        /** Ends the calls of a master that has lost power. The others send heartbeats. */
+        static final int SILENCE_SECONDS = 45;
+        /** Sent in place of HTTP/2 until Spark has started, like stillStarting in transport.go. */
+        static final byte STILL_STARTING = (byte) 'S';
+
+        SslContext tls;
+
+        /** Opens the port and returns its number. */
+        int listen(String address) throws Exception {
+            String dir = System.getenv("HEARTH_TLS_DIR");
+            if (dir != null) {
+                ApplicationProtocolConfig http2 = new ApplicationProtocolConfig(ApplicationProtocolConfig.Protocol.ALPN,
+                    ApplicationProtocolConfig.SelectorFailureBehavior.NO_ADVERTISE,
+                    ApplicationProtocolConfig.SelectedListenerFailureBehavior.ACCEPT, new String[] {"h2"});
+                tls = SslContextBuilder.forServer(new File(dir, "cert.pem"), new File(dir, "key.pem")).applicationProtocolConfig(http2).build();
+            }
+            ServerBootstrap server = new ServerBootstrap();
+            server.group(new NioEventLoopGroup(1));
+            server.channel(NioServerSocketChannel.class);
+            server.childHandler(this);
+            ChannelFuture bound = server.bind(address, 0);
+            bound.get();
+            return ((InetSocketAddress) bound.channel().localAddress()).getPort();
+        }
+
+        protected void initChannel(Channel master) {
+            master.pipeline().addLast("timeout", new ReadTimeoutHandler(SILENCE_SECONDS));
+            if (tls != null) {
+                master.pipeline().addLast("tls", tls.newHandler(master.alloc()));
+            }
+            if (ConnectServer.sparkPort == 0) {
+                master.pipeline().addLast("refuse", new Quiet() {
+                    public void channelActive(ChannelHandlerContext ctx) {
+                        ctx.writeAndFlush(Unpooled.wrappedBuffer(new byte[] {Relay.STILL_STARTING})); // the master disconnects
+                    }
+                });
+                return;
+            }
+            master.config().setAutoRead(false); // until the other connection is active
+            Bootstrap client = new Bootstrap();
+            client.group(master.eventLoop());
+            client.channel(NioSocketChannel.class);
+            client.handler(new Pipe(master));
+            master.pipeline().addLast("pipe", new Pipe(client.connect(InetAddress.getLoopbackAddress(), ConnectServer.sparkPort).channel()));
+        }
+    }
+
+    /** Closes a connection after an error. Logging it would let anyone fill the log. */
+    static class Quiet extends ChannelInboundHandlerAdapter {
+        public void exceptionCaught(ChannelHandlerContext ctx, Throwable cause) {
+            ctx.close();
+        }
+    }
+
+    /** Copies the bytes of its connection to a peer, and pauses the peer while its own connection is full. */
+    static class Pipe extends Quiet {
+        final Channel peer;
+
+        Pipe(Channel peer) {
+            this.peer = peer;
+        }
+
+        public void channelActive(ChannelHandlerContext ctx) {
+            peer.config().setAutoRead(true);
+        }
+
+        public void channelRead(ChannelHandlerContext ctx, Object bytes) {
+            peer.writeAndFlush(bytes);
+        }
+
+        public void channelWritabilityChanged(ChannelHandlerContext ctx) {
+            peer.config().setAutoRead(ctx.channel().isWritable());
+        }
+
+        public void channelUnregistered(ChannelHandlerContext ctx) {
+            peer.close();
+        }
     }
 }

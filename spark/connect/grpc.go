@@ -50,7 +50,7 @@ var errOtherService = errors.New("this port serves only Spark Connect; Hearth's 
 const sessionChanged = "INVALID_HANDLE.SESSION_CHANGED"
 
 var errSessionEnded = errors.New("[" + sessionChanged + "] this session has ended with your Spark Connect server, which was idle, " +
-	"was stopped or has failed (see `hearth drivers --all`): call getOrCreate() for a new one")
+	"had to leave its worker or Spark release, was stopped or has failed (see `hearth drivers --all`): call getOrCreate() for a new one")
 
 // interrupted explains why a call to a server has ended with err.
 func interrupted(call *http.Request, err error) error {

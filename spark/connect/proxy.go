@@ -50,7 +50,7 @@ type Config struct {
 	TLS     *tls.Config
 	Cluster Cluster
 	Dial    func(ctx context.Context, addr string) (net.Conn, error)
-	// StartTimeout limits how long a call waits for its server to listen, and Server.Starting.
+	// StartTimeout limits how long a call waits for its server to listen, and the Server.Age until which calls wait.
 	StartTimeout time.Duration
 	Limited      limit.Observer
 	Log          hclog.Logger
@@ -62,6 +62,7 @@ type Proxy struct {
 	calls     *limit.Pool
 	transport *http.Transport
 	buffers   sync.Pool
+	failed    sync.Map // by Caller.Owner, the driver whose start has failed within restartDelay
 }
 
 // NewProxy returns a proxy that serves once Run is called.
@@ -75,7 +76,12 @@ func NewProxy(cfg Config) *Proxy {
 // Run serves until ctx is done. It then closes all connections, so that clients reattach through another
 // master. Call it once.
 func (p *Proxy) Run(ctx context.Context) error {
+	var heartbeats sync.WaitGroup
+	defer heartbeats.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	p.transport = newTransport(ctx)
+	heartbeats.Go(func() { p.sendHeartbeats(ctx) })
 	srv := &http.Server{
 		Handler: http.HandlerFunc(p.handle), Protocols: new(http.Protocols), HTTP2: http2Config(requestFrameBytes),
 		ReadHeaderTimeout: HandshakeTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,

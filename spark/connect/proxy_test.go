@@ -78,6 +78,8 @@ func (f *fakeCluster) CatchUp(context.Context) error {
 
 func (*fakeCluster) Why(Caller, model.DriverID) string { return "" }
 
+func (*fakeCluster) Notices() map[model.DriverID]Notice { return nil }
+
 // rig is a client and a proxy with TLS on a simulated network.
 type rig struct {
 	t         *testing.T

@@ -16,6 +16,9 @@ import (
 // pollInterval is how often a waiting call checks the local replica.
 const pollInterval = 100 * time.Millisecond
 
+// restartDelay is how long calls repeat the error of a failed start, before one starts another server.
+const restartDelay = 2 * time.Second
+
 // Cluster is a master's view of its cluster. It must be safe for concurrent use.
 type Cluster interface {
 	// Authenticate returns the caller of a request without reading its body. The caller has no User unless
@@ -31,6 +34,8 @@ type Cluster interface {
 	Server(id model.DriverID) Server
 	// Why explains to the caller what a driver or its application is waiting for, or returns "".
 	Why(c Caller, id model.DriverID) string
+	// Notices has an entry for every server. They are all empty unless this master leads.
+	Notices() map[model.DriverID]Notice
 }
 
 // Caller is the user who makes a call.
@@ -41,17 +46,20 @@ type Caller struct {
 	Share limit.User
 }
 
+// Owner returns the key of the caller's model.ConnectServer.
+func (c Caller) Owner() string { return model.QualifiedName(c.User, c.Token != "") }
+
 // Server is the state of a server's driver.
 type Server struct {
 	// Addr is the host:port of the running attempt, or empty until its application has registered and got
 	// the first of its initial executors, if it has any. Spark would let a query wait for that silently.
 	Addr string
-	// Starting is how long a server that has had no Addr yet has been queued or, once placed, been starting.
-	Starting time.Duration
+	// Age is how long the server has been queued or, once placed, on its worker.
+	Age time.Duration
 	// Attempt and Secret identify the running attempt.
 	Attempt model.ExecutorRef
 	Secret  model.Secret
-	// Failure is the driver's reason if it was killed, or if it has failed and is not running again yet.
+	// Failure is the driver's reason if it was killed or has failed.
 	Failure string
 }
 
@@ -65,17 +73,24 @@ func (p *Proxy) send(call *http.Request, c Caller) (*http.Response, error) {
 		}
 		server, obstacle := p.cfg.Cluster.Server(id), ""
 		if server.Failure != "" {
+			if old, _ := p.failed.Swap(c.Owner(), id); old != id {
+				time.AfterFunc(restartDelay, func() { p.failed.CompareAndDelete(c.Owner(), id) })
+			}
 			return nil, failure(id, server)
 		}
-		if server.Addr != "" {
-			resp, err := p.roundTrip(call, server)
-			if !errors.Is(err, errUnreachable) {
-				return resp, err
-			}
-			obstacle = err.Error()
-		}
 		// Python ignores the error of its first call, so the next must not wait for the same start again.
-		if !time.Now().Before(deadline) || server.Starting >= p.cfg.StartTimeout {
+		overdue := server.Age >= p.cfg.StartTimeout
+		if server.Addr != "" {
+			switch resp, err := p.roundTrip(call, server); {
+			case !errors.Is(err, errUnreachable):
+				return resp, err
+			case !errors.Is(err, errStarting):
+				obstacle, overdue = err.Error(), false
+			case overdue:
+				return nil, fmt.Errorf("your Spark Connect server is %w (see `hearth logs %s`)", errStarting, id)
+			}
+		}
+		if overdue || !time.Now().Before(deadline) {
 			return nil, fmt.Errorf("your Spark Connect server %s is not ready after %s: %s (see `hearth why` and `hearth logs %[1]s`)",
 				id, p.cfg.StartTimeout, cmp.Or(obstacle, p.cfg.Cluster.Why(c, id), "Spark is still starting"))
 		}
@@ -86,7 +101,7 @@ func (p *Proxy) send(call *http.Request, c Caller) (*http.Response, error) {
 }
 
 // follow returns the driver to wait for, given the one that the call has waited for so far, if any. It
-// replaces a server that has stopped because it was idle, but not one that has just failed or was killed.
+// replaces a server that has stopped because it was idle or had to move, but not one that has just failed or was killed.
 func (p *Proxy) follow(call *http.Request, c Caller, previous model.DriverID) (model.DriverID, error) {
 	cluster := p.cfg.Cluster
 	if id := cluster.Current(c); id != "" {
@@ -102,6 +117,10 @@ func (p *Proxy) follow(call *http.Request, c Caller, previous model.DriverID) (m
 		return previous, nil
 	case continuesSession(call): // such as a client that exits, or reattaches to a killed server
 		return "", errSessionEnded
+	}
+	failed, _ := p.failed.Load(c.Owner())
+	if id, ok := failed.(model.DriverID); ok {
+		return id, nil
 	}
 	return cluster.Start(call.Context(), c)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/spark/release"
-	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
@@ -26,6 +25,8 @@ const (
 	oldestSeries = "4.0"
 	// minHeapMiB is enforced by Spark's UnifiedMemoryManager.
 	minHeapMiB = 450
+	// initialExecutorsArg is the last argument of a server that starts with executors. Only masters read it.
+	initialExecutorsArg = "initial-executors"
 )
 
 // Template holds the operator's settings for all servers.
@@ -36,7 +37,7 @@ type Template struct {
 	Properties map[string]string
 	// IdleTimeout is how long a server runs without a call, a query or a streaming query.
 	IdleTimeout time.Duration
-	// StartTimeout is how long after its launch a server that is still starting Spark holds calls.
+	// StartTimeout is how long a call waits for its server, and a query for an executor that cannot start.
 	StartTimeout time.Duration
 }
 
@@ -51,8 +52,7 @@ func milliseconds(d time.Duration) string { return strconv.FormatInt(d.Milliseco
 
 func (t Template) defaultProperties() map[string]string {
 	return map[string]string{
-		"spark.app.name":         "Spark Connect",
-		"spark.driver.supervise": "true",
+		"spark.app.name": "Spark Connect",
 
 		"spark.dynamicAllocation.enabled":          "true",
 		"spark.dynamicAllocation.initialExecutors": "1", // starts while the first query is planned
@@ -101,8 +101,12 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Dri
 	if python := all["spark.pyspark.python"]; python != "" {
 		env["PYSPARK_PYTHON"] = python // the server ignores the property
 	}
+	args := []string{serverFile, "ConnectServer", milliseconds(t.IdleTimeout), milliseconds(t.StartTimeout)}
+	if initialExecutors(all) > 0 {
+		args = append(args, initialExecutorsArg)
+	}
 	spec, err := submit.Request{
-		MainClass: launch.Janino, Args: []string{serverFile, "ConnectServer", milliseconds(t.IdleTimeout), milliseconds(t.StartTimeout)},
+		MainClass: launch.Janino, Args: args,
 		Files: []model.File{{Name: serverFile, Mode: 0o600, Data: serverSource}}, Properties: all, Env: env, User: user,
 	}.WithShuffleService(site.Workers).Spec(site.Masters)
 	if err != nil {
@@ -114,21 +118,12 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Dri
 // AwaitsFirstExecutor reports whether a server's application has got none of its initial executors. It is
 // false for a server that asks for none: only a query makes that one request an executor.
 func AwaitsFirstExecutor(d *model.Driver, a *model.App) bool {
-	if a.NextExecutor > 0 {
-		return false
-	}
-	if a.Spec.Executors != 0 {
-		return true
-	}
-	// With dynamic allocation, Spark always registers for 0 executors, so only the properties tell.
-	return slices.ContainsFunc(d.Spec.Files, func(f model.File) bool {
-		return f.Name == sparkconf.DriverFile && initialExecutors(f.Data) > 0
-	})
+	// With dynamic allocation, Spark always registers for 0 executors.
+	return a.NextExecutor == 0 && (a.Spec.Executors != 0 || slices.Contains(d.Spec.Command.Argv, initialExecutorsArg))
 }
 
-// initialExecutors is Spark's Utils.getDynamicAllocationInitialExecutors for a properties file.
-func initialExecutors(file []byte) (most int) {
-	props, _ := sparkconf.Parse(file) // Spec has encoded it
+// initialExecutors is Spark's Utils.getDynamicAllocationInitialExecutors.
+func initialExecutors(props map[string]string) (most int) {
 	for _, name := range []string{"spark.dynamicAllocation.initialExecutors", "spark.dynamicAllocation.minExecutors", "spark.executor.instances"} {
 		n, _ := strconv.Atoi(props[name]) // Spark rejects an invalid number
 		most = max(most, n)
@@ -155,7 +150,7 @@ func checkSize(spec *model.DriverSpec, props map[string]string) error {
 // checkProperties rejects the properties that would have no effect, or must not be stored.
 func checkProperties(props map[string]string) error {
 	reserved := []string{
-		"spark.master", "spark.remote", "spark.submit.deployMode", "spark.driver.host", "spark.driver.bindAddress",
+		"spark.master", "spark.remote", "spark.submit.deployMode", "spark.driver.host", "spark.driver.bindAddress", "spark.driver.supervise",
 		"spark.connect.grpc.binding.address", "spark.connect.grpc.binding.port", "spark.connect.authenticate.token",
 	}
 	for _, name := range slices.Sorted(maps.Keys(props)) {
@@ -163,7 +158,7 @@ func checkProperties(props map[string]string) error {
 		case !strings.HasPrefix(name, "spark."):
 			return fmt.Errorf("%w: property %.64q: the name must start with \"spark.\"", model.ErrInvalid, name)
 		case slices.Contains(reserved, name):
-			return fmt.Errorf("%w: property %s: Hearth decides how a Spark Connect server is reached; remove it", model.ErrInvalid, name)
+			return fmt.Errorf("%w: property %s: Hearth decides how a Spark Connect server is started and reached; remove it", model.ErrInvalid, name)
 		case submit.IsCredential(name, props[name]):
 			return fmt.Errorf("%w: property %.64q: masters do not store this credential; remove it, or use ${env:NAME} for a password",
 				model.ErrInvalid, name)

@@ -23,7 +23,7 @@ func siteWith(releases ...string) Site {
 func TestTemplate_UserOverridesOperator(t *testing.T) {
 	template := Template{Properties: map[string]string{"spark.driver.memory": "2g", "spark.executor.cores": "4"}}
 	spec, err := template.Spec("ann", map[string]string{"spark.driver.memory": "3g", "spark.pyspark.python": "/env/python"}, siteWith("4.0.1"))
-	if err != nil || spec.MemoryMiB != 3072 || spec.ExecutorProfile.Cores != 4 || !spec.Supervise ||
+	if err != nil || spec.MemoryMiB != 3072 || spec.ExecutorProfile.Cores != 4 || spec.Supervise ||
 		!slices.Contains(spec.Command.Env, "PYSPARK_PYTHON=/env/python") {
 		t.Errorf("got %d MiB, executors %+v, supervise %t, %q, error %v", spec.MemoryMiB, spec.ExecutorProfile, spec.Supervise, spec.Command.Env, err)
 	}
@@ -66,6 +66,7 @@ func TestTemplate_SelectsQueue(t *testing.T) {
 func TestTemplate_RejectsBadProperties(t *testing.T) {
 	for _, tc := range [][3]string{
 		{"executor.memory", "1g", "must start with"},
+		{"spark.driver.supervise", "true", "remove it"},
 		{"spark.master", "local", "remove it"},
 		{"spark.authenticate.secret", "x", "do not store"},
 		{"spark.driver.memory", "much", "a size such as"},

@@ -1,6 +1,8 @@
 package connect
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
@@ -20,10 +22,14 @@ const (
 	dialTimeout = 10 * time.Second // a starting JVM is slow to shake hands
 	// maxServerConns bounds the sockets that a user's code could take. One carries all calls to Spark.
 	maxServerConns = 4
+	// stillStarting is what a server sends until Spark listens. HTTP/2 would start with a zero.
+	stillStarting = 'S'
 )
 
 // errUnreachable means that a call was not sent, and can be sent again.
 var errUnreachable = errors.New("this master cannot connect to it")
+
+var errStarting = errors.New("still starting Spark")
 
 // dialerKey is the context key of the function that dials a call's server. Unlike the transport's own
 // context, it ends with the call, so that canceled calls leave no sockets behind.
@@ -64,22 +70,40 @@ func (c boundConn) Close() error {
 	return c.Conn.Close()
 }
 
+// dial returns a connection on which Spark itself has responded. A call that was sent earlier could not be sent again.
 func (p *Proxy) dial(ctx context.Context, s Server) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	conn, err := p.cfg.Dial(ctx, s.Addr)
-	if err != nil || p.cfg.TLS == nil {
-		return conn, err
-	}
-	cfg := tlsconf.ToDriver(s.Secret.Reveal())
-	cfg.NextProtos = []string{"h2"}
-	secure := tls.Client(conn, cfg)
-	if err := secure.HandshakeContext(ctx); err != nil {
-		_ = conn.Close()
+	raw, err := p.cfg.Dial(ctx, s.Addr)
+	if err != nil {
 		return nil, err
 	}
-	return secure, nil
+	keep := context.AfterFunc(ctx, func() { _ = raw.Close() })
+	conn := raw
+	if p.cfg.TLS != nil {
+		cfg := tlsconf.ToDriver(s.Secret.Reveal())
+		cfg.NextProtos = []string{"h2"}
+		conn = tls.Client(raw, cfg)
+	}
+	first := make([]byte, 1)
+	switch _, err := io.ReadFull(conn, first); {
+	case err != nil:
+		return nil, cmp.Or(ctx.Err(), err)
+	case first[0] == stillStarting:
+		return nil, errStarting
+	case !keep():
+		return nil, ctx.Err()
+	}
+	return peekedConn{conn, io.MultiReader(bytes.NewReader(first), conn)}, nil
 }
+
+// peekedConn is a connection whose first bytes are read again.
+type peekedConn struct {
+	net.Conn
+	all io.Reader
+}
+
+func (c peekedConn) Read(p []byte) (int, error) { return c.all.Read(p) }
 
 // roundTrip sends a call with the server's token in place of the user's.
 func (p *Proxy) roundTrip(call *http.Request, s Server) (*http.Response, error) {
@@ -87,7 +111,10 @@ func (p *Proxy) roundTrip(call *http.Request, s Server) (*http.Response, error) 
 	out := call.Clone(context.WithValue(ctx, dialerKey{}, func() (net.Conn, error) { return p.dial(ctx, s) }))
 	// The pool's key is the attempt, because another user's process can take over its address.
 	out.URL.Scheme, out.URL.Host, out.Host = "http", model.DriverRefName(s.Attempt), s.Addr
-	out.RequestURI, out.Body = "", &reusableBody{ReadCloser: call.Body}
+	out.RequestURI = ""
+	if call.Body != http.NoBody {
+		out.Body = &reusableBody{ReadCloser: call.Body}
+	}
 	out.Header.Set("Authorization", "Bearer "+serverToken(s.Secret))
 	resp, err := p.transport.RoundTrip(out)
 	if err != nil && !errors.Is(err, errUnreachable) {

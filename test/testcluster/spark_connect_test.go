@@ -6,8 +6,10 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -20,16 +22,19 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/workerd"
 )
 
 func withConnect(cfg *masterd.Config) {
 	c := &cfg.Spark.Connect
 	c.Port, c.Servers.StartTimeout, c.Servers.Version = masterd.SparkPort{Open: true, Number: 15002}, 10*time.Second, "4.0"
+	c.Servers.IdleTimeout = 20 * time.Second
 	c.Servers.Properties = map[string]string{"spark.driver.memory": "64m", "spark.executor.memory": "64m", "spark.testing.reservedMemory": "0"}
 }
 
@@ -79,8 +84,41 @@ func awaitConnectServer(c *testcluster.Cluster) (id model.DriverID) {
 	return id
 }
 
+func awaitConnectDriver(c *testcluster.Cluster) *model.Driver {
+	id := awaitConnectServer(c)
+	d, _ := c.View().Driver(id)
+	return d
+}
+
+// connectServer stands in for ConnectServer.java.
+type connectServer struct {
+	*grpc.Server
+	notices sync.Map // the text by header
+}
+
+// wantNotice checks what the next heartbeats have in a header. An empty text means nothing.
+func (s *connectServer) wantNotice(t *testing.T, header, text string) {
+	t.Helper()
+	time.Sleep(time.Second)
+	s.notices.Clear()
+	time.Sleep(2 * time.Second)
+	if got, sent := s.notices.Load(header); sent != (text != "") || !strings.Contains(fmt.Sprint(got), text) {
+		t.Errorf("%s: got %v, want %q", header, got, text)
+	}
+}
+
+func (s *connectServer) handle(_ any, stream grpc.ServerStream) error {
+	headers, _ := metadata.FromIncomingContext(stream.Context())
+	for name, values := range headers {
+		if text, _ := url.QueryUnescape(values[0]); text != "" {
+			s.notices.Store(name, text)
+		}
+	}
+	return stream.SendMsg(&emptypb.Empty{})
+}
+
 // serveConnect responds to every call on port 4000 of a driver's worker.
-func serveConnect(t *testing.T, c *testcluster.Cluster, id model.DriverID) *grpc.Server {
+func serveConnect(t *testing.T, c *testcluster.Cluster, id model.DriverID) *connectServer {
 	t.Helper()
 	driver, _ := c.View().Driver(id)
 	worker, _ := c.View().Worker(driver.Worker)
@@ -89,7 +127,8 @@ func serveConnect(t *testing.T, c *testcluster.Cluster, id model.DriverID) *grpc
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error { return s.SendMsg(&emptypb.Empty{}) }))
+	server := &connectServer{}
+	server.Server = grpc.NewServer(grpc.UnknownServiceHandler(server.handle))
 	go server.Serve(listener)
 	return server
 }
@@ -154,22 +193,24 @@ func TestSimSparkConnect_ReportsFailureAndKill(t *testing.T) {
 		want := cc.call(leader, "")
 		id := awaitConnectServer(c)
 		crashExecutor(t, c, id.Ref(1))
-		want(codes.FailedPrecondition, string(id)+" has stopped: attempt 1")
+		want(codes.FailedPrecondition, string(id)+" has stopped: ")
+		cc.call(leader, "")(codes.FailedPrecondition, string(id)+" has stopped: ") // Python's second call
 
-		awaitDriver(c, id, model.DriverRunning, 2, 5*time.Second)
-		env := map[string]string{model.SparkDriverVar: id.Ref(2).String(), model.SparkConnectPortVar: "4000", "HEARTH_REQUIRE": "rack=none"}
+		time.Sleep(3 * time.Second)
+		want = cc.call(leader, "")
+		id = awaitConnectServer(c)
+		env := map[string]string{model.SparkDriverVar: id.Ref(1).String(), model.SparkConnectPortVar: "4000", "HEARTH_REQUIRE": "rack=none"}
 		d := startSparkDriver(t, c, sparktest.App{Name: "server", Dynamic: true, Env: env}, leader)
 		defer d.close()
 		app := d.awaitApp(5 * time.Second)
-		want = cc.call(leader, "")
 		time.Sleep(time.Second) // Spark requests its initial executors only after it has registered
 		d.askMaster(sparktest.RequestExecutors(string(app), message.Target{Total: 1}))
 		want(codes.FailedPrecondition, "rack=none")
 
-		crashExecutor(t, c, id.Ref(2))
-		awaitDriver(c, id, model.DriverRunning, 3, 5*time.Second)
+		crashExecutor(t, c, id.Ref(1))
+		awaitDriver(c, id, model.DriverFailed, 1, 5*time.Second)
 		want = cc.call(leader, "")
-		time.Sleep(time.Second)
+		id = awaitConnectServer(c)
 		if err := c.Client().KillDriver(t.Context(), id, "not today"); err != nil {
 			t.Fatal(err)
 		}
@@ -238,5 +279,101 @@ func TestSimSparkConnect_NeedsSubmitterToken(t *testing.T) {
 		if err != nil || len(list.Servers) != 1 || list.Servers[0].Own || !slices.Equal(list.Servers[0].Properties, []string{api.Hidden}) {
 			t.Errorf("another user sees %+v, error %v", list.Servers, err)
 		}
+	})
+}
+
+// withServingConnect runs a test with a server that has responded to a call and has no executor.
+func withServingConnect(t *testing.T, test func(*testing.T, *testcluster.Cluster, *model.Driver, *connectServer, *sparkDriver)) {
+	t.Helper()
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		leader := sparkCluster(t, c, withConnect, func(cfg *masterd.Config) {
+			cfg.Spark.Connect.Servers.Properties["spark.dynamicAllocation.initialExecutors"] = "0"
+		})
+		want := connectClient{t, c, insecure.NewCredentials()}.call(leader, "")
+		id := awaitConnectServer(c)
+		server := serveConnect(t, c, id)
+		defer server.Stop()
+		env := map[string]string{model.SparkDriverVar: id.Ref(1).String(), model.SparkConnectPortVar: "4000"}
+		spark := startSparkDriver(t, c, sparktest.App{Name: "server", Dynamic: true, Env: env}, leader)
+		defer spark.close()
+		want(codes.OK, "")
+		d, _ := c.View().Driver(id)
+		test(t, c, d, server, spark)
+	})
+}
+
+func drainConnect(t *testing.T, c *testcluster.Cluster, terms model.DrainTerms, only ...model.WorkerID) {
+	t.Helper()
+	for _, w := range c.Workers() {
+		if len(only) == 0 || slices.Contains(only, w.ID()) {
+			if err := w.Decommission(t.Context(), terms); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+func TestSimSparkConnect_DrainAsksUntilDeadline(t *testing.T) {
+	withServingConnect(t, func(t *testing.T, c *testcluster.Cluster, d *model.Driver, server *connectServer, _ *sparkDriver) {
+		drainConnect(t, c, model.DrainTerms{IdleOnly: true}, d.Worker)
+		server.wantNotice(t, "hearth-leave", "")
+		drainConnect(t, c, model.DrainTerms{DeadlineMs: 6000}, d.Worker)
+		server.wantNotice(t, "hearth-leave", "draining")
+		awaitDriver(c, d.ID, model.DriverRunning, 1, time.Second)
+		awaitDriver(c, d.ID, model.DriverKilled, 1, 10*time.Second)
+	})
+}
+
+func TestSimSparkConnect_FailsJobsOnlyWithoutProspect(t *testing.T) {
+	withServingConnect(t, func(t *testing.T, c *testcluster.Cluster, _ *model.Driver, server *connectServer, spark *sparkDriver) {
+		if _, err := c.Client().RegisterApp(t.Context(), model.AppSpec{
+			Name: "hog", Kind: model.KindService, Executors: 3, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+			Command: model.Command{Argv: []string{"sleep", "3600"}},
+		}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		spark.askMaster(sparktest.RequestExecutors(string(spark.awaitApp(time.Second)), message.Target{Total: 1}))
+		time.Sleep(10 * time.Second)
+		server.wantNotice(t, "hearth-fail-jobs", "")
+		drainConnect(t, c, model.DrainTerms{IdleOnly: true})
+		server.wantNotice(t, "hearth-fail-jobs", "DRAINING")
+	})
+}
+
+func TestSimSparkConnect_WaitingCallFollowsMovedServer(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		leader := sparkCluster(t, c, withConnect)
+		want := connectClient{t, c, insecure.NewCredentials()}.call(leader, "")
+		old := awaitConnectDriver(c)
+		drainConnect(t, c, model.DrainTerms{}, old.Worker)
+		want(codes.FailedPrecondition, "Spark is still starting")
+		if d := awaitConnectDriver(c); d.Worker == old.Worker {
+			t.Errorf("%s is still on the drained worker", d.ID)
+		}
+	})
+}
+
+func TestSimSparkConnect_RetiresQueuedServer(t *testing.T) {
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		leader := sparkCluster(t, c, withConnect, func(cfg *masterd.Config) {
+			cfg.Spark.Connect.Servers.Version, cfg.Spark.Connect.Servers.Properties["spark.driver.cores"] = "", "3"
+		})
+		cc := connectClient{t, c, insecure.NewCredentials()}
+		cc.call(leader, "")(codes.FailedPrecondition, "3 cores")
+		time.Sleep(22 * time.Second)
+		if n := c.View().CountActiveDrivers(); n != 0 {
+			t.Errorf("got %d drivers after the idle timeout, want none", n)
+		}
+
+		cc.call(leader, "")(codes.FailedPrecondition, "3 cores")
+		drainConnect(t, c, model.DrainTerms{})
+		c.StartWorkerOn("w3", workerd.Config{Cores: 4, MemoryMiB: 1024, Spark: config.WorkerSpark{Homes: []string{sparktest.Home(t, "2.13-4.1.0")}}})
+		time.Sleep(3 * time.Second)
+		want := cc.call(leader, "")
+		if d := awaitConnectDriver(c); d.Spec.Require["spark/4.1"] == "" {
+			t.Errorf("got labels %v, want Spark 4.1", d.Spec.Require)
+		}
+		want(codes.FailedPrecondition, "Spark is still starting")
 	})
 }

@@ -42,6 +42,7 @@ until it is empty, then DRAINED. The drain survives restarts and lasts until
   - Spark executors finish their tasks, migrate their blocks and exit. With
     spark.decommission.enabled=false they are killed after 90s.
   - Supervised drivers and singleton executors are stopped and relaunched.
+  - Spark Connect servers finish their queries and exit.
   - Batch jobs and other drivers run to completion.
 
 Anything left at --deadline is killed, and executors that are still needed are
