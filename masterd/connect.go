@@ -142,8 +142,13 @@ func (c connectCluster) Server(id model.DriverID) (s connect.Server) {
 		return connect.Server{Age: since(attempt.PlacedTick)}
 	}
 	// The host is the worker's, so that a user cannot point a master at another machine.
-	addr := model.SparkHost(worker.Offer.GRPCAddr) + ":" + strconv.Itoa(app.Spec.Spark.ConnectPort)
-	return connect.Server{Addr: addr, Age: since(attempt.PlacedTick), Attempt: d.Ref(), Secret: attempt.Secret}
+	host := model.SparkHost(worker.Offer.GRPCAddr)
+	return connect.Server{
+		Addr: host + ":" + strconv.Itoa(app.Spec.Spark.ConnectPort), Age: since(attempt.PlacedTick), Attempt: d.Ref(), Secret: attempt.Secret,
+		OtherHosts: anyWorker(v, func(w *model.Worker) bool {
+			return model.HasLabels(w, app.Spec.Require) && model.SparkHost(w.Offer.GRPCAddr) != host
+		}),
+	}
 }
 
 // connectApp returns the application that a server has registered, or nil.

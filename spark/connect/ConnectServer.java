@@ -1,6 +1,7 @@
 import java.io.File;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
+import java.net.URI;
 import java.net.URLDecoder;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
@@ -23,10 +24,13 @@ import io.netty.handler.timeout.ReadTimeoutHandler;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSession;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.connect.service.SessionHolderInfo;
 import org.apache.spark.sql.connect.service.SparkConnectService;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
 import org.apache.spark.sql.connect.service.SparkConnectSessionManager;
+import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
 import org.apache.spark.sql.streaming.StreamingQuery;
 import org.sparkproject.connect.grpc.Context;
 import org.sparkproject.connect.grpc.Metadata;
@@ -35,6 +39,8 @@ import org.sparkproject.connect.grpc.ServerCallHandler;
 import org.sparkproject.connect.grpc.ServerInterceptor;
 import org.sparkproject.connect.grpc.Status;
 import scala.jdk.javaapi.CollectionConverters;
+import scala.runtime.AbstractFunction1;
+import scala.runtime.BoxedUnit;
 
 /**
  * Runs Spark's own Connect server on loopback, relays the masters' connections to it, and exits with 0 once it
@@ -52,6 +58,8 @@ public class ConnectServer {
     static volatile SparkContext context;
     /** The port of Spark's listener, or 0 until Spark has started. */
     static volatile int sparkPort;
+    /** Whether executors could run on another host, according to the latest call from a master. */
+    static volatile boolean otherHosts;
 
     // Guarded by the class.
     private static int calls;
@@ -86,6 +94,11 @@ public class ConnectServer {
         // The last one runs first, so the others see no heartbeats.
         conf.set(INTERCEPTORS, (conf.contains(INTERCEPTORS) ? conf.get(INTERCEPTORS) + "," : "") + Calls.class.getName());
         SparkSession spark = SparkSession.builder().config(conf).getOrCreate();
+        ((org.apache.spark.sql.classic.SparkSession) spark).extensions().injectCheckRule(new AbstractFunction1() {
+            public Object apply(Object session) {
+                return new LocalWriteCheck((SparkSession) session);
+            }
+        });
         spark.sessionState(); // rejects an invalid SQL property now; in a call, that leaves the client hanging
         context = spark.sparkContext();
         Thread.currentThread().setContextClassLoader(ConnectServer.class.getClassLoader()); // where Spark finds Calls
@@ -178,6 +191,10 @@ public class ConnectServer {
             if (!MessageDigest.isEqual(("Bearer " + ConnectServer.token).getBytes(), header(headers, "authorization").getBytes())) {
                 return end(call, Status.UNAUTHENTICATED.withDescription("connect through a Hearth master"));
             }
+            String otherHosts = header(headers, "hearth-other-hosts");
+            if (!otherHosts.isEmpty()) { // foreachBatch functions call directly
+                ConnectServer.otherHosts = Boolean.parseBoolean(otherHosts);
+            }
             if (!header(headers, "hearth-heartbeat").isEmpty()) {
                 handleNotice(headers);
                 return end(call, Status.OK);
@@ -215,6 +232,42 @@ public class ConnectServer {
         static ServerCall.Listener end(ServerCall call, Status status) {
             call.close(status, new Metadata());
             return new ServerCall.Listener() {};
+        }
+    }
+
+    /**
+     * Rejects a plan that writes to the server's working directory, which holds Spark's default warehouse. An
+     * executor on another host would fail to create that directory, or leave its rows there.
+     */
+    static class LocalWriteCheck extends AbstractFunction1 {
+        final SparkSession session;
+
+        LocalWriteCheck(SparkSession session) {
+            this.session = session;
+        }
+
+        public Object apply(Object plan) {
+            URI target = ConnectServer.otherHosts ? targetOf((LogicalPlan) plan) : null;
+            if (target != null && "file".equals(target.getScheme()) && target.getPath().startsWith(new File("").getAbsolutePath() + "/")) {
+                throw new UnsupportedOperationException("hearth: executors on other hosts cannot write to " + target
+                    + ", in the directory of your Spark Connect server. Use storage that all workers share: for tables, run"
+                    + " `hearth spark connect restart -c spark.sql.warehouse.dir=URL`, or have that property set in the masters'"
+                    + " connect_properties_file");
+            }
+            return BoxedUnit.UNIT;
+        }
+
+        /** Returns where a plan writes files or creates a managed table, or null. */
+        URI targetOf(LogicalPlan plan) {
+            if (plan instanceof InsertIntoHadoopFsRelationCommand) {
+                return ((InsertIntoHadoopFsRelationCommand) plan).outputPath().toUri();
+            }
+            // Several commands create tables, and Hive's may not be on the class path.
+            Object first = plan.nodeName().startsWith("Create") ? ((scala.Product) plan).productElement(0) : null;
+            if (first instanceof CatalogTable && ((CatalogTable) first).tableType().name().equals("MANAGED")) {
+                return session.sessionState().catalog().defaultTablePath(((CatalogTable) first).identifier());
+            }
+            return null;
         }
     }
 

@@ -59,6 +59,8 @@ type Server struct {
 	// Attempt and Secret identify the running attempt.
 	Attempt model.ExecutorRef
 	Secret  model.Secret
+	// OtherHosts is set if the server's executors could run on another host.
+	OtherHosts bool
 	// Failure is the driver's reason if it was killed or has failed.
 	Failure string
 }
