@@ -9,8 +9,10 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/test/e2e"
 )
@@ -183,6 +185,68 @@ func wantOnlyProxy(t *testing.T, r *rig, owner *e2e.SparkDriver) {
 	if refused != 3 {
 		t.Errorf("%d of %q refused the user's own token, want the masters' listener and both users' loopback listeners", refused, urls)
 	}
+}
+
+// connectServer returns the driver of the only server.
+func (r *rig) connectServer(t *testing.T) api.DriverView {
+	t.Helper()
+	var list api.ConnectServersView
+	if r.operate(t, "spark", "connect", "list", "-o", "json").Decode(t, &list); len(list.Servers) != 1 {
+		t.Fatalf("got servers %+v, want one", list.Servers)
+	}
+	return r.driver(t, string(list.Servers[0].Driver))
+}
+
+// The server and its executor start on host3.
+func TestSparkDeployment_ConnectDrain(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		r := newConnectRig(t, s, quickServers(t))
+		r.operate(t, "drain", "host1", "host2")
+		client, gate := r.connectClient(t, ann, ""), r.tempDir(t)
+		client.Send(t, fmt.Sprintf(gatedQuery, gate))
+		awaitTasks(t, gate, 1)
+		old := r.connectServer(t)
+		r.operate(t, "undrain", "host1", "host2")
+		r.operate(t, "drain", "--deadline", "1h", "host3")
+		<-time.After(8 * time.Second) // an idle server would have left
+		openGate(t, gate, client)
+		r.awaitWorker(t, r.hosts[2], model.WorkerDrained)
+
+		wantTraceback(t, client, smallQuery, "call getOrCreate()")
+		client.Want(t, newSession+smallQuery, smallResult)
+		if next := r.connectServer(t); next.Worker == old.Worker {
+			t.Errorf("%s is on the drained worker", next.ID)
+		}
+	})
+}
+
+// Both servers run on host3, and both executors on host2.
+func TestSparkDeployment_ConnectTablesAndModels(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		conf := quickServers(t)
+		conf["spark.hearth.driver.require"], conf["spark.executorEnv.HEARTH_REQUIRE"] = "host=host3", "host=host2"
+		r := newConnectRig(t, s, conf)
+		unconfigured := r.connectClient(t, ann, "")
+		for _, code := range []string{
+			`spark.range(3).write.saveAsTable("t")`, `spark.sql("CREATE TABLE t (id INT)")`, `spark.range(3).write.parquet("relative")`,
+		} {
+			wantTraceback(t, unconfigured, code, "restart -c spark.sql.warehouse.dir=")
+		}
+
+		shared := r.tempDir(t)
+		guide := e2e.DocBlocks(t, e2e.RepoPath("docs/spark-connect.md"), "## Save tables", "properties")[0]
+		r.client.write(t, "/etc/tables.conf", strings.ReplaceAll(guide, "/shared/warehouse", shared))
+		for _, user := range []string{ann, bob} {
+			r.client.shell(t, user, "hearth spark connect restart --properties-file /etc/tables.conf")
+			client := r.connectClient(t, user, "")
+			client.Want(t, fmt.Sprintf(`spark.sql("SELECT '%s' AS name").write.saveAsTable("t")
+from pyspark.ml.feature import StringIndexer
+StringIndexer(inputCol="name", outputCol="index").fit(spark.table("t")).labels`, user), `["`+user+`"]`)
+			if info, err := os.Stat(filepath.Join(shared, user)); err != nil || info.Mode().Perm() != 0o700 {
+				t.Errorf("the warehouse of %s: got %+v, error %v, want mode 0700", user, info, err)
+			}
+		}
+	})
 }
 
 func TestSparkTools_Jupyter(t *testing.T) {

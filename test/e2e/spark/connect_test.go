@@ -4,10 +4,14 @@ package spark
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -197,6 +201,97 @@ func TestSparkConnect_ReportsStalledStart(t *testing.T) {
 			return ""
 		})
 	})
+}
+
+const newSession = "spark = SparkSession.builder.remote(url).getOrCreate(); "
+
+// The client compresses a large plan, and one of Spark's own interceptors expands it.
+func TestSparkConnect_LargeMessages(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		_, url := newConnectCluster(t, s, quickServers(t))
+		client := s.StartConnectClient(t, url)
+		client.Want(t, `from pyspark.sql.functions import length, lit
+spark.range(1).select(length(lit("x" * 12_000_000))).first()[0]`, "12000000")
+		client.Want(t, `spark.range(0, 10**7, 1, 4).toArrow().num_rows`, "10000000")
+	})
+}
+
+// Spark 4.0 disconnects a client at its third ping during a silent call, which would run this one again.
+func TestSparkConnect_DropsOnlySilentMasters(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		_, url := newConnectCluster(t, s, quickServers(t))
+		client, port := s.StartConnectClient(t, url), ""
+		client.Decode(t, `spark.conf.get("spark.executorEnv.`+model.SparkConnectPortVar+`")`, &port)
+		silent, err := net.Dial("tcp", "127.0.0.1:"+port)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer silent.Close()
+		client.Want(t, fmt.Sprintf(`from pyspark.sql.functions import udtf, AnalyzeResult
+from pyspark.sql.types import StructType
+runs = %q
+class Slow:
+    @staticmethod
+    def analyze():
+        with open(runs, "a") as f: f.write("x")
+        time.sleep(65)
+        return AnalyzeResult(StructType().add("a", "long"))
+    def eval(self): yield 1,
+udtf(Slow)().columns, open(runs).read()`, filepath.Join(t.TempDir(), "runs")), `[["a"],"x"]`)
+		_ = silent.SetReadDeadline(time.Now().Add(time.Second))
+		if _, err := io.Copy(io.Discard, silent); err != nil {
+			t.Errorf("the silent connection is still open: %v", err)
+		}
+	})
+}
+
+func TestSparkConnect_RedactsServerToken(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		conf := quickServers(t)
+		conf["spark.redaction.regex"] = "password"
+		_, url := newConnectCluster(t, s, conf)
+		s.StartConnectClient(t, url).Want(t, `"redacted" in spark.sql("SET spark.connect.authenticate.token").collect()[0].value`, "true")
+	})
+}
+
+func TestSparkConnect_LaterQueryReportsMissingExecutor(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		conf := quickServers(t)
+		conf["spark.dynamicAllocation.initialExecutors"] = "0"
+		c, url := newConnectCluster(t, s, conf, "--spark-connect-start-timeout", "45s")
+		client := s.StartConnectClient(t, url)
+		client.Eval(t, `spark.range(3).createTempView("kept")`)
+		c.Run(t, "settings", "set", "user_cores=1").WantCode(t, 0)
+		wantTraceback(t, client, smallQuery, "limited by user_cores")
+		c.Run(t, "settings", "set", "user_cores=2").WantCode(t, 0)
+		client.Want(t, `spark.table("kept").count()`, "3")
+	})
+}
+
+// The worker restarts in place, so the old server keeps running.
+func TestSparkConnect_FollowsReplacedRelease(t *testing.T) {
+	installs := slices.DeleteFunc(sparkInstalls(t), func(s e2e.SparkInstall) bool { return strings.HasPrefix(s.Version, "3.") })
+	if len(installs) < 2 {
+		t.Skip("needs two releases of Spark 4")
+	}
+	old, next, link := installs[0], installs[len(installs)-1], filepath.Join(t.TempDir(), "spark")
+	if err := os.Symlink(old.Home, link); err != nil {
+		t.Fatal(err)
+	}
+	old.Home = link
+	c, url := newConnectCluster(t, old, quickServers(t))
+	client := old.StartConnectClient(t, url+"/;user_id=ann")
+	client.Want(t, "spark.version", strconv.Quote(old.Version))
+	client.Want(t, smallQuery, smallResult)
+	awaitIdleStop(t, c, func() {
+		if err := errors.Join(os.Remove(link), os.Symlink(next.Home, link)); err != nil {
+			t.Fatal(err)
+		}
+		e2e.Hearth(t, "worker", "restart", "--data-dir", c.DataDir(c.Workers[0])).WantCode(t, 0)
+	})
+	wantTraceback(t, client, smallQuery, "call getOrCreate()")
+	client.Want(t, newSession+"spark.version", strconv.Quote(next.Version))
+	client.Want(t, smallQuery, smallResult)
 }
 
 // The doctests expect the parallelism of local[4].
