@@ -15,8 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 TIMEOUT = 40
 PAGES = ["/", "/jobs/", "/environment/", "/SQL/", "/connect/", "/api/v1/applications", "/metrics/json/", "/static/webui.css"]
-# An executor authenticates in its first message.
-CALLS = {"/spark.connect.SparkConnectService/Config": b"", "/hearth.cluster.v1.Executors/Session": b"\0\0\0\0\2\n\0"}
+METHODS = ["/spark.connect.SparkConnectService/Config", "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"]
 
 
 def connect(address):
@@ -53,11 +52,9 @@ def download(address, name):
 
 
 def grpc(url):
-    """Returns the protocol and the responses. Both services are tried, and one is unimplemented (12)."""
+    """Returns the protocol and the responses. A server need not implement all methods (status 12)."""
     curl = ["curl", "-sik", "-m", str(TIMEOUT), "--noproxy", "*", "--http2-prior-knowledge", "-H", "content-type:application/grpc"]
-    text = ""
-    for method, body in CALLS.items():
-        text += subprocess.run(curl + ["--data-binary", "@-", url + method], input=body, capture_output=True).stdout.decode("latin-1")
+    text = "".join(subprocess.run(curl + ["-d", "", url + method], capture_output=True, encoding="latin-1").stdout for method in METHODS)
     return "gRPC " + ",".join(sorted(set(re.findall(r"grpc-status: (\d+)", text)) - {"12"})), text
 
 
