@@ -152,9 +152,18 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy stri
 				Harden(w.Header())
 				plain(w, http.StatusBadGateway, fmt.Sprintf("cannot load the UI of application %s: %v", r.PathValue("id"), err))
 			},
-		}).ServeHTTP(w, r.WithContext(ctx))
+		}).ServeHTTP(finalOnly{w}, r.WithContext(ctx))
 		return nil
 	}).ServeHTTP(w, r)
+}
+
+// finalOnly drops 1xx responses, which httputil.ReverseProxy relays with all their headers.
+type finalOnly struct{ http.ResponseWriter }
+
+func (w finalOnly) WriteHeader(code int) {
+	if code >= http.StatusOK {
+		w.ResponseWriter.WriteHeader(code)
+	}
 }
 
 // redirectToHistory sends a request for the UI of a terminated application to the same page on Spark's
@@ -303,7 +312,10 @@ func (t proxyTarget) rewriteResponse(resp *http.Response, policy string) error {
 	case leavesDirectory(to):
 		return errors.New("the driver redirects to a path outside its UI")
 	}
-	path := t.prefix + "/" + strings.TrimPrefix(strings.TrimPrefix(to.EscapedPath(), t.prefix), "/")
+	path := to.EscapedPath()
+	if !strings.HasPrefix(path+"/", t.prefix+"/") {
+		path = t.prefix + path
+	}
 	if to.RawQuery != "" {
 		path += "?" + to.RawQuery
 	}

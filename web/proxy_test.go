@@ -23,6 +23,7 @@ func proxyTo(t *testing.T, isolatedPort string) (*Handler, *model.AppSpec) {
 		for _, name := range []string{"Set-Cookie", "Clear-Site-Data", "Service-Worker-Allowed"} {
 			w.Header().Set(name, "x")
 		}
+		w.WriteHeader(http.StatusEarlyHints) // would become the status if it were relayed
 		if to := r.URL.Query().Get("to"); to != "" {
 			w.Header().Set("Location", strings.Replace(to, "SELF", r.Host, 1))
 			w.WriteHeader(http.StatusFound)
@@ -62,7 +63,7 @@ func TestProxy_RewritesRedirects(t *testing.T) {
 	for to, want := range map[string]string{
 		"http://SELF/jobs/?id=1": "/proxy/a/jobs/?id=1", "/jobs/": "/proxy/a/jobs/", "job/": "/proxy/a/stages/job/",
 		"http://SELF/proxy/a/jobs/": "/proxy/a/jobs/", "//evil.example/": "",
-		"/%2e%2e/b/": "", "/proxy/a1/": "/proxy/a/1/",
+		"/%2e%2e/b/": "", "/proxy/a1/": "/proxy/a/proxy/a1/", "/proxy/a../b/": "/proxy/a/proxy/a../b/",
 	} {
 		w := request(h, http.MethodGet, "/proxy/a/stages/?to="+url.QueryEscape(to), bearer("right"))
 		if got := w.Header().Get("Location"); got != want {

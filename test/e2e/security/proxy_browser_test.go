@@ -28,6 +28,7 @@ const attacks = {
   "own page": () => get("own"),
   "fetch": () => get(victim),
   "redirect": () => get("redirect?to=" + encodeURIComponent("/%%2e%%2e/" + id + "/")),
+  "redirect with prefix": () => get("redirect?to=" + location.pathname.slice(0, -1) + "../" + id + "/"),
   "path cleaning": () => get("..%%2f" + id + "/%%2f[^|%%2f..%%2f"),
   "frame": () => frame({src: victim}).then((w) => w.document.body.textContent),
   "blank frame": () => frame({srcdoc: ""}).then((w) => w.fetch(victim)).then((r) => r.text()),
