@@ -26,10 +26,29 @@ func OpenFileServer(version string) bool {
 	})
 }
 
+// ExposesAllFiles reports whether drivers of a release may serve to anyone every file that they can read. The
+// first SQL query of Spark 4 puts a directory on the file server, and Spark 4.0.5 follows ".." out of it.
+func ExposesAllFiles(version string) bool {
+	return OpenFileServer(version) && slices.Contains([]string{"4.0", "4.1", "4.2"}, release.Series(version))
+}
+
+// AllowExposureProperty lets a cluster-mode driver run although its release ExposesAllFiles.
+const AllowExposureProperty = "spark.hearth.driver.allowFileExposure"
+
+// CheckRelease returns an error if a driver would give away its owner's files and credentials, unless its
+// properties allow that.
+func CheckRelease(version string, props map[string]string) error {
+	if !ExposesAllFiles(version) || strings.EqualFold(props[AllowExposureProperty], "true") {
+		return nil
+	}
+	return fmt.Errorf("%w: with Spark %s, anyone who reaches a driver's port may be able to read all its owner's files: "+
+		"use one of %s or 4.3, or accept that with %s=true", model.ErrRejected, version, strings.Join(fixedReleases(), ", "), AllowExposureProperty)
+}
+
 // What a driver puts on its file server, for FileServerWarning.
 const (
 	ServedInClientMode  = "the application's jar, --files, --py-files, --jars, --archives and spark-shell's classes"
-	ServedInClusterMode = "files from addFile or addJar, and from paths on the worker (but none that were uploaded)"
+	ServedInClusterMode = "the files of addFile, addJar and file: URLs"
 )
 
 // FileServerWarning tells a submitter that the files described by what are exposed if the driver runs one of
@@ -40,12 +59,17 @@ func FileServerWarning(what string, versions ...string) string {
 		return ""
 	}
 	slices.SortFunc(open, release.Compare)
-	if what == ServedInClientMode && strings.HasPrefix(open[0], "3.") {
+	fix := "use a release that authenticates downloads (" + strings.Join(fixedReleases(), ", ") + ")"
+	if i := slices.IndexFunc(open, ExposesAllFiles); i >= 0 {
+		what += ", and with Spark " + open[i] + " every other file that you can read"
+	} else {
+		fix += ", or upload private files with `hearth spark submit`"
+	}
+	if strings.HasPrefix(what, ServedInClientMode) && strings.HasPrefix(open[0], "3.") {
 		what += ", and through the spark-shell of Spark 3 every file that you can read"
 	}
-	return fmt.Sprintf("with Spark %s, anyone who reaches the driver's port may be able to download %s; "+
-		"upload private files with `hearth spark submit`, or use a release that authenticates downloads (%s)",
-		strings.Join(slices.Compact(open), " or "), what, strings.Join(fixedReleases(), ", "))
+	return fmt.Sprintf("with Spark %s, anyone who reaches the driver's port may be able to download %s; %s",
+		strings.Join(slices.Compact(open), " or "), what, fix)
 }
 
 // UploadsDir is where an executor has its own copy of the files that were submitted with its driver.

@@ -99,6 +99,9 @@ func (in *Installation) driverProperties(o *wire.LaunchRequest, submitted map[st
 	props["spark.authenticate"], props[sparkconf.Secret] = "true", secret.Reveal()
 	props[guard.StreamAuthProperty] = "true"
 	if o.SparkSecret != "" {
+		if err := guard.CheckRelease(in.Version, props); err != nil {
+			return nil, err
+		}
 		guard.Configure(props, o.SparkSecret)
 	}
 	overTLS := strings.EqualFold(props["spark.ssl.rpc.enabled"], "true")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/wire"
 )
@@ -185,5 +186,27 @@ func TestDriver_OwnSecretDisablesKillsFromTheUI(t *testing.T) {
 		req.SparkSecret = "own"
 		_, written := driverOf(t, testInstallation(), req, Node{})
 		diff(t, "submitted "+submitted, written["spark.ui.killEnabled"], want)
+	}
+}
+
+func TestDriver_RefusesReleaseThatExposesAllFiles(t *testing.T) {
+	const allow = guard.AllowExposureProperty
+	for name, tc := range map[string]struct {
+		version, defaults string
+		submitted         props
+		secret            model.Secret
+		refused           bool
+	}{
+		"by default":              {"4.0.5", "", nil, "own", true},
+		"allowed by the user":     {"4.0.5", "", props{allow: "true"}, "own", false},
+		"allowed by the operator": {"4.0.5", allow + " true", nil, "own", false},
+		"without security":        {"4.0.5", "", nil, "", false},
+		"a fixed release":         {"4.1.4", "", nil, "own", false},
+	} {
+		in, o := withDefaults(t, tc.defaults), driverRequest(tc.submitted)
+		in.Version, o.SparkSecret = tc.version, tc.secret
+		if _, err := in.Process(o, Node{}, testPaths()); (err != nil) != tc.refused {
+			t.Errorf("%s: got %v, want a refusal: %t", name, err, tc.refused)
+		}
 	}
 }

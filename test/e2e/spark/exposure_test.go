@@ -35,8 +35,13 @@ const makeInputs = `echo ` + inputCanary + ` >creds.conf; echo 'SECRET = "` + in
 const inputFlags = ` --files creds.conf,large.conf --py-files helper.py --jars 'lib.jar,my lib.jar' --archives 'env.tgz#env,plain.tgz' ` +
 	`--total-executor-cores 1 `
 
-// inputStreams are the names of those files on a driver's file server.
-var inputStreams = []string{"/files/creds.conf", "/files/large.conf", "/files/helper.py", "/files/env.tgz", "/files/plain.tgz", "/jars/lib.jar"}
+// inputStreams are the names of those files on a driver's file server, and ways out of its directories.
+var inputStreams = []string{
+	"/files/creds.conf", "/files/large.conf", "/files/helper.py", "/files/env.tgz", "/files/plain.tgz", "/jars/lib.jar",
+	"/artifacts" + traversal, "/classes" + traversal, "/files" + traversal,
+}
+
+var traversal = strings.Repeat("/..", 20) + "/etc/passwd"
 
 // accountedPorts lists, for each kind of process, how its listening sockets respond to a second user on its
 // host. The first pattern that matches a command line applies. Add a port here only together with its row in
@@ -250,6 +255,9 @@ func (x *exposure) attackSockets(t *testing.T, daemons map[*rigHost]map[string]s
 			}
 			if ports[pid] = append(ports[pid], port); second[address].leaked() || stranger[address].leaked() {
 				leaks[h.name+" "+port] = true
+			}
+			if strings.Contains(second[address].Text, "root:") {
+				t.Errorf("%s serves files outside its directories", address)
 			}
 		}
 		for pid, list := range ports {

@@ -59,12 +59,19 @@ func TestSparkSecurity_FileServerOfEachRelease(t *testing.T) {
 			d.Finish(t, c)
 
 			env := []string{config.EnvMasters + "=" + c.Leader(t).GRPC, config.EnvTokenFile + "=" + token, "JAVA_TOOL_OPTIONS=" + e2e.QuickJVM}
-			job := e2e.StartLogged(t, "cluster mode", env, "bash", "-c", "cd "+dir+`; exec "$0" spark submit --follow --env JAVA_TOOL_OPTIONS`+inputFlags+`"$@"`,
-				e2e.Binary, "--spark-version", s.Version, "-c", "spark.ui.port=0", "-c", "spark.executor.defaultJavaOptions="+e2e.QuickJVM,
-				e2e.SparkTestdata(t, "inputs.py"))
+			submit := func(allow string) *e2e.SparkProcess {
+				return e2e.StartLogged(t, "cluster mode", env, "bash", "-c", "cd "+dir+`; exec "$0" spark submit --follow --env JAVA_TOOL_OPTIONS`+inputFlags+`"$@"`,
+					e2e.Binary, "--spark-version", s.Version, "-c", "spark.ui.port=0", "-c", "spark.executor.defaultJavaOptions="+e2e.QuickJVM,
+					"-c", guard.AllowExposureProperty+"="+allow, e2e.SparkTestdata(t, "inputs.py"))
+			}
+			job, exposesAll := submit("false"), guard.ExposesAllFiles(s.Version)
+			if exposesAll {
+				job.AwaitLog(t, "accept that with "+guard.AllowExposureProperty+"=true")
+				job = submit("true")
+			}
 			app := job.AwaitLog(t, `inputs read by (app-\S+)\n`)[1]
-			if leaks(t, model.AppID(app)) {
-				t.Error("in cluster mode, a stranger gets the uploaded files")
+			if got := leaks(t, model.AppID(app)); got != exposesAll {
+				t.Errorf("in cluster mode, a stranger gets files: %t, want %t", got, exposesAll)
 			}
 			c.Run(t, "kill", app).WantCode(t, 0)
 			job.Wait(t)
