@@ -38,7 +38,7 @@ func Listeners() []Listener {
 		{"worker HTTP", "workerd", []string{"workerd.FuzzHTTP"}},
 		{"worker control socket", "workerd", []string{"workerd.FuzzControl"}},
 		{"supervisor socket", "workerd/supervisor", []string{"workerd/supervisor.FuzzServerConnection", "workerd/supervisor.FuzzFrame"}},
-		{"driver gRPC", "internal/taskapp", []string{"rpc.FuzzExecutorsListener", "internal/taskapp/tasksched.FuzzListener"}},
+		{"driver gRPC", "executor/taskapp", []string{"rpc.FuzzExecutorsListener", "executor/taskapp/tasksched.FuzzListener"}},
 	}
 }
 

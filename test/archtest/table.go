@@ -61,7 +61,7 @@ func HearthRules() Rules {
 			{"model", "internal/safetext", "names and reasons are safe to display"},
 			{"wire", "model", "messages carry domain types"},
 			{"masterd", "masterd/endpoint", "the daemon serves the API, which sits above web"},
-			{"internal/taskapp/dynalloc", "internal/taskapp/tasksched", "allocation follows the task load"},
+			{"executor/taskapp/dynalloc", "executor/taskapp/tasksched", "allocation follows the task load"},
 			{"scheduler/explain", "scheduler/preempt", "an explanation searches for victims"},
 			{"spark/launch", "spark/guard", "cluster-mode drivers are guarded"},
 			{"spark/guard", "spark/release", "releases differ in what they leave open"},
@@ -112,6 +112,10 @@ func layers() map[string]Layer {
 		"cmd/internal/simulate":         {5, "what-if scheduling: fsm and scheduler on a scenario"},
 		"config":                        {1, "configuration loading"},
 		"executor":                      {3, "runs tasks for a driver, through rpc"},
+		"executor/taskapp":              {4, "the driver of a task application"},
+		"executor/taskapp/dynalloc":     {3, "scales executors with the backlog"},
+		"executor/taskapp/executortest": {top, "fake executor for tests"},
+		"executor/taskapp/tasksched":    {3, "assigns tasks to executors"},
 		"fsm":                           {2, "replicated state, pure"},
 		"fsm/codec":                     {1, "converts between model and the log format"},
 		"gossip":                        {2, "Serf adapter"},
@@ -134,10 +138,6 @@ func layers() map[string]Layer {
 		"internal/retry":                {0, "exponential backoff"},
 		"internal/safetext":             {0, "escapes untrusted text"},
 		"internal/statefile":            {1, "checksummed JSON files"},
-		"internal/taskapp":              {4, "the driver of a task application"},
-		"internal/taskapp/dynalloc":     {3, "scales executors with the backlog"},
-		"internal/taskapp/executortest": {top, "fake executor for tests"},
-		"internal/taskapp/tasksched":    {3, "assigns tasks to executors"},
 		"internal/tlsconf":              {1, "TLS from files"},
 		"internal/unixsocket":           {0, "same-user Unix sockets"},
 		"masterd":                       {6, "master daemon: wires fsm, raftnode, gossip, rpc, scheduler"},
@@ -224,7 +224,14 @@ func layers() map[string]Layer {
 
 func bans() []Ban {
 	return []Ban{
-		{"internal/...", []string{"masterd/...", "workerd/...", "raftnode/...", "executor/...", "cmd/..."}, false, "internal depends on no daemon"},
+		{
+			"internal/...",
+			[]string{
+				"api", "wire", "client", "rpc/...", "fsm/...", "scheduler/...", "spark/...", "gossip", "web",
+				"masterd/...", "workerd/...", "raftnode/...", "executor/...", "cmd/...",
+			},
+			false, "internal holds only leaves",
+		},
 
 		{
 			"model",
@@ -251,8 +258,7 @@ func bans() []Ban {
 		},
 
 		{"raftnode/...", []string{"rpc/...", "gossip", "scheduler/...", "client", "executor/..."}, false, "masterd supplies peer RPCs through interfaces"},
-		{"internal/taskapp/...", []string{"fsm/...", "scheduler/...", "gossip"}, false, "a driver uses a cluster only through its client"},
-		{"executor/...", []string{"fsm/...", "scheduler/...", "gossip", "raftnode/..."}, false, "an executor talks only to its driver"},
+		{"executor/...", []string{"fsm/...", "scheduler/...", "gossip", "raftnode/..."}, false, "executors and drivers use a cluster only through its client"},
 		{"cmd/internal/run", []string{"fsm/...", "scheduler/...", "gossip", "raftnode/..."}, false, "hearth run is a driver like any other"},
 
 		{
@@ -263,7 +269,7 @@ func bans() []Ban {
 
 		{"web/...", []string{"fsm/...", "raftnode/...", "scheduler/...", "gossip"}, false, "the web UI, JSON API, CLI and metrics share the same view types"},
 
-		{"masterd/...", []string{"workerd/...", "executor/...", "internal/taskapp/..."}, false, "masters reach workers only by RPC and never handle tasks"},
+		{"masterd/...", []string{"workerd/...", "executor/..."}, false, "masters reach workers only by RPC and never handle tasks"},
 		{"workerd/...", []string{"fsm/...", "raftnode/...", "scheduler/...", "masterd/..."}, false, "only masters hold cluster state and schedule"},
 		{
 			"workerd/supervisor/...",

@@ -17,8 +17,8 @@ import (
 
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/taskapp"
-	"github.com/hearthd/hearth/internal/taskapp/tasksched"
+	"github.com/hearthd/hearth/executor/taskapp"
+	"github.com/hearthd/hearth/executor/taskapp/tasksched"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 )

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/internal/taskapp"
-	"github.com/hearthd/hearth/internal/taskapp/tasksched"
+	"github.com/hearthd/hearth/executor/taskapp"
+	"github.com/hearthd/hearth/executor/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )

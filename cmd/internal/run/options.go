@@ -15,8 +15,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/internal/taskapp"
-	"github.com/hearthd/hearth/internal/taskapp/tasksched"
+	"github.com/hearthd/hearth/executor/taskapp"
+	"github.com/hearthd/hearth/executor/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 )
 

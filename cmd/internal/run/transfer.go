@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hearthd/hearth/internal/taskapp/tasksched"
+	"github.com/hearthd/hearth/executor/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/internal/taskapp/executortest"
+	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/wire"

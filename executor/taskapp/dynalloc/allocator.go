@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hearthd/hearth/internal/taskapp/tasksched"
+	"github.com/hearthd/hearth/executor/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/internal/taskapp/dynalloc"
-	"github.com/hearthd/hearth/internal/taskapp/tasksched"
+	"github.com/hearthd/hearth/executor/taskapp/dynalloc"
+	"github.com/hearthd/hearth/executor/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
 )

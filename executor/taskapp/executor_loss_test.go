@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/executor"
-	"github.com/hearthd/hearth/internal/taskapp/executortest"
-	"github.com/hearthd/hearth/internal/taskapp/tasksched"
+	"github.com/hearthd/hearth/executor/taskapp/executortest"
+	"github.com/hearthd/hearth/executor/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/hearthd/hearth/executor"
-	"github.com/hearthd/hearth/internal/taskapp/executortest"
+	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
 )
