@@ -11,8 +11,8 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/model/release"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
-	"github.com/hearthd/hearth/spark/release"
 	"github.com/hearthd/hearth/spark/submit"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/release"
+	"github.com/hearthd/hearth/model/release"
 )
 
 // This file explains Spark's "Initial job has not accepted any resources" in Spark's terms.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/launch"
-	"github.com/hearthd/hearth/spark/release"
 	"github.com/hearthd/hearth/spark/submit"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/release"
+	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/submit"
 )
 

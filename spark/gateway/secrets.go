@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/auth"
 	"github.com/hearthd/hearth/spark/guard"
-	"github.com/hearthd/hearth/spark/release"
 )
 
 // revokedReason ends an application whose secret may be in the wrong hands.

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/javaser"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/spark/message"
-	"github.com/hearthd/hearth/spark/release"
 )
 
 // Workers returns one worker for each list of releases, such as "3.5.10 4.0.5". Releases have their

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/release"
+	"github.com/hearthd/hearth/model/release"
 )
 
 // SelectSpark resolves r.Version against the workers' installations, for Spec. It selects the same

@@ -14,8 +14,8 @@ import (
 
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/guard"
-	"github.com/hearthd/hearth/spark/release"
 	"github.com/hearthd/hearth/spark/sparkconf"
 )
 

@@ -4,7 +4,7 @@ import (
 	"maps"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/release"
+	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/sparkconf"
 )
 

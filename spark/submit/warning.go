@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/guard"
-	"github.com/hearthd/hearth/spark/release"
 )
 
 // placeholder is a value that the REST server of Spark 4 replaces with a variable of the master.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/release"
+	"github.com/hearthd/hearth/model/release"
 )
 
 func TestWarning_NamesSettingsWithoutEffect(t *testing.T) {

@@ -64,7 +64,7 @@ func HearthRules() Rules {
 			{"executor/taskapp/dynalloc", "executor/taskapp/tasksched", "allocation follows the task load"},
 			{"scheduler/explain", "scheduler/preempt", "an explanation searches for victims"},
 			{"spark/launch", "spark/guard", "cluster-mode drivers are guarded"},
-			{"spark/guard", "spark/release", "releases differ in what they leave open"},
+			{"spark/guard", "model/release", "releases differ in what they leave open"},
 			{"rpc", "rpc/auth", "the interceptors enforce authorization"},
 			{"cmd/hearth", "cmd/internal/cli", "main only calls cli.Main"},
 			{"workerd/state", "workerd/supervisor", "the journal records process identities"},
@@ -154,6 +154,7 @@ func layers() map[string]Layer {
 		"masterd/uploads":               {5, "uploaded files, replicated outside the Raft log"},
 		"masterd/watch":                 {3, "state change notifications"},
 		"model":                         {0, "domain types and validation"},
+		"model/release":                 {1, "matches Spark drivers with the releases that workers offer"},
 		"proto/api/v1":                  {0, "generated messages and OpenAPI document of the HTTP API"},
 		"proto/cluster/v1":              {0, "generated RPC code"},
 		"proto/replog/v1":               {0, "generated Raft log and snapshot types"},
@@ -177,7 +178,6 @@ func layers() map[string]Layer {
 		"spark/message":                 {1, "messages between Spark drivers and a Standalone master"},
 		"spark/sparktest":               {top, "Spark driver messages for tests"},
 		"spark/launch":                  {1, "command lines of Spark executors, drivers and the shuffle service"},
-		"spark/release":                 {1, "matches Spark drivers with the releases that workers offer"},
 		"spark/rest":                    {4, "Spark's REST submission API"},
 		"spark/standalone":              {2, "settings of Spark's own master and worker"},
 		"spark/submit":                  {3, "Spark applications in cluster mode"},
@@ -251,6 +251,7 @@ func bans() []Ban {
 
 		{"scheduler/...", []string{"time", "math/rand/...", "crypto/rand"}, true, "the same view must give the same plan; the view carries flags, never times"},
 		{"scheduler/...", []string{"os/...", "net/...", "sync/...", "log/...", "github.com/hashicorp/go-hclog"}, true, "planning has no side effects"},
+		{"scheduler/...", []string{"spark/..."}, false, "it knows Spark only by the labels in model"},
 		{
 			"scheduler/...",
 			[]string{"fsm/...", "github.com/hashicorp/raft/...", "google.golang.org/grpc/..."},

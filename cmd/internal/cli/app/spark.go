@@ -20,8 +20,8 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/launch"
-	"github.com/hearthd/hearth/spark/release"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
