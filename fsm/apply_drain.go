@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
@@ -138,7 +137,7 @@ func (t *tx) recommission(id model.WorkerID) {
 			continue
 		}
 		rule := a.Spec.Policy().Drain
-		full := fairshare.Unmet(a, e.Profile) <= 0 || t.overLimits(a, e.Amount())
+		full := model.Unmet(a, e.Profile) <= 0 || t.overLimits(a, e.Amount())
 		if rule == model.DrainDecommission || rule == model.DrainRelease && full {
 			continue
 		}
@@ -164,7 +163,7 @@ func (t *tx) recommission(id model.WorkerID) {
 // overLimits reports whether more would exceed the application, queue or user limit.
 func (t *tx) overLimits(a *model.App, more model.Amount) bool {
 	r, _ := t.checkLimits(a.Tenant(), more)
-	return r != model.RejectNone || fairshare.CoresLeft(a, *t.meta.settings) < more.Cores
+	return r != model.RejectNone || model.UnheldCores(a, *t.meta.settings) < more.Cores
 }
 
 // trimExecutors kills the executors that tooMany selects, newest first, and returns their total

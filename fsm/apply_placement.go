@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/fsm/codec"
-	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
@@ -105,12 +104,12 @@ func (t *tx) checkApp(a *model.App, p model.Placement, together int) (model.Reje
 		return model.RejectBlocked, fmt.Sprintf("backing off for %d ms", a.BackoffUntil-t.tick)
 	case !held && excluded(a, p.Worker, t.tick):
 		return model.RejectBlocked, fmt.Sprintf("excluded from worker %s after failures", p.Worker)
-	case a.Live[p.Profile] >= model.Wanted(a, p.Profile), !held && fairshare.Unmet(a, p.Profile) <= 0:
+	case a.Live[p.Profile] >= model.Wanted(a, p.Profile), !held && model.Unmet(a, p.Profile) <= 0:
 		return model.RejectOverTarget, fmt.Sprintf("has %d executors of profile %d; the target is %d", a.Live[p.Profile], p.Profile, model.Wanted(a, p.Profile))
 	case a.NextExecutor >= maxExecutorID:
 		return model.RejectOverTarget, "executor IDs exhausted"
 	}
-	if s := *t.meta.settings; !held && fairshare.CoresLeft(a, s) < p.Cores {
+	if s := *t.meta.settings; !held && model.UnheldCores(a, s) < p.Cores {
 		return model.RejectOverCores, fmt.Sprintf("holds %d cores; %d more would exceed its limit of %d", a.CoresGranted, p.Cores, model.CoresLimit(a, s))
 	}
 	if r, why := t.checkLimits(a.Tenant(), prof.Amount(p.Cores)); !held && r != model.RejectNone {

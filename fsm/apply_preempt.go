@@ -5,19 +5,18 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/fsm/codec"
-	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-// preempt validates and applies each claim atomically, in order.
+// preempt validates and applies each claim atomically, in order. The leader has judged its fairness.
+// Apply checks only existence, exemptions, capacity and limits, which may have changed since.
 func (t *tx) preempt(p *replogv1.Preempt) Result {
 	res := Result{Placements: make([]PlacementResult, 0, len(p.GetClaims()))}
-	state := claimState{t, t.sumsNow().offered}
 	for _, c := range p.GetClaims() {
 		claim := codec.ClaimFromProto(c)
 		var out PlacementResult
-		if r, why := t.claim(state, claim); r != model.RejectNone {
+		if r, why := t.claim(claim); r != model.RejectNone {
 			out = PlacementResult{Rejection: r, Text: model.TrimReason(fmt.Sprintf("claim of %s: %s", claim.Claimant, why))}
 		}
 		res.Placements = append(res.Placements, out)
@@ -25,105 +24,136 @@ func (t *tx) preempt(p *replogv1.Preempt) Result {
 	return res
 }
 
-// claimState implements fairshare.State.
-type claimState struct {
-	t       *tx
-	offered model.Amount
+// victim is a model.Victim with its records.
+type victim struct {
+	*model.Executor
+	owner    *model.App
+	returned int // cores
 }
 
-func (s claimState) Settings() model.Settings              { return *s.t.meta.settings }
-func (s claimState) Held(a model.Account) model.Amount     { return s.t.heldBy(a) }
-func (s claimState) Offered() model.Amount                 { return s.offered }
-func (s claimState) App(id model.AppID) (*model.App, bool) { return s.t.findApp(id) }
-func (s claimState) Room(id model.WorkerID) model.Amount   { return s.t.room(id) }
-
-func (s claimState) HeldByDrivers(a model.Account) model.Amount { return s.t.heldBy(driversPart(a)) }
-
-func (s claimState) Excluded(a *model.App) map[model.WorkerID]bool { return a.ExcludedAt(s.t.tick) }
-
-func (t *tx) claim(state claimState, c model.Claim) (model.Rejection, string) {
-	s := t.meta.settings
+func (t *tx) claim(c model.Claim) (model.Rejection, string) {
 	switch {
-	case !s.Preempts():
+	case !t.meta.settings.Preempts():
 		return model.RejectBlocked, "preemption is disabled"
 	case len(c.Holds) == 0:
 		return model.RejectInvalid, "it has no holds"
 	}
-	d, r, why := t.demandOf(c)
-	if r == model.RejectNone {
-		r, why = t.checkHolds(&d, c.Holds)
+	o := t.holder(c.Claimant)
+	if r, why := t.checkHolds(&o, c.Holds); r != model.RejectNone {
+		return r, why
 	}
+	victims, r, why := t.findVictims(c.Victims)
 	if r != model.RejectNone {
 		return r, why
 	}
-	victims := make([]*model.Executor, 0, len(c.Victims))
-	for _, ref := range c.Victims {
-		e, ok := t.findProcess(ref)
-		if !ok || slices.Contains(victims, e) {
-			return model.RejectUnknownExecutor, fmt.Sprintf("victim %s has exited or is listed twice", ref)
+	if why := t.checkCapacity(&o, c.Holds, victims); why != "" {
+		return model.RejectDoesNotFit, why
+	}
+	t.addHolds(o.id, c.Holds...)
+	for _, v := range victims {
+		t.evict(v.Executor, fmt.Sprintf("preempted for %s of user %s in queue %s", o.id, o.tenant.User, o.tenant.Queue))
+		if v.returned > 0 { // settleHolds drops it if the owner no longer wants it
+			t.addHolds(v.App, model.Hold{Profile: v.Profile, Worker: v.Worker, Incarnation: v.Incarnation, Cores: v.returned})
 		}
-		victims = append(victims, e)
-	}
-	effect := fairshare.NewLedger(state).Weigh(&d, c.Holds, victims)
-	switch {
-	case effect.Problem != "":
-		return model.RejectDoesNotFit, string(effect.Problem)
-	case effect.Spare >= 0:
-		return model.RejectDoesNotFit, fmt.Sprintf("victim %s is not needed", c.Victims[effect.Spare])
-	}
-	for _, e := range victims {
-		t.evict(e, fmt.Sprintf("preempted for %s of user %s in queue %s", d.Claimant, d.Tenant.User, d.Tenant.Queue))
-	}
-	t.addHolds(d.Claimant, c.Holds...)
-	for _, back := range effect.Returns {
-		t.addHolds(back.App, back.Hold)
 	}
 	return model.RejectNone, ""
 }
 
-// demandOf returns what the claimant may claim now.
-func (t *tx) demandOf(c model.Claim) (d fairshare.Demand, r model.Rejection, why string) {
-	if a, ok := t.findApp(c.Claimant); ok {
-		if blocked(a, t.tick) || slices.ContainsFunc(c.Holds, func(h model.Hold) bool { return excluded(a, h.Worker, t.tick) }) {
-			return d, model.RejectBlocked, "it is backing off, or is excluded from the worker"
-		}
-		return fairshare.AppDemand(a, c.Holds[0].Profile, *t.meta.settings), model.RejectNone, ""
+// checkHolds checks that the claimant wants the holds, and that their workers could run it.
+func (t *tx) checkHolds(o *holder, holds []model.Hold) (model.Rejection, string) {
+	s, profile, cores := t.meta.settings, holds[0].Profile, 0
+	size, known := o.profiles[profile]
+	if !known {
+		return model.RejectUnknownApp, fmt.Sprintf("not found, or has no profile %d", profile)
 	}
-	driver, ok := t.findDriver(model.DriverID(c.Claimant))
-	if !ok {
-		return d, model.RejectUnknownApp, "not found"
-	}
-	if t.tick < driver.BackoffUntil {
-		return d, model.RejectBlocked, "it is backing off"
-	}
-	limit := t.meta.settings.MaxDrivers
-	if over, _, _ := t.overDriverShare(driver); over || limit > 0 && t.admittedDrivers() >= limit {
-		return d, model.RejectOverTarget, "it would exceed max_drivers or driver_share"
-	}
-	return fairshare.DriverDemand(driver), model.RejectNone, ""
-}
-
-// checkHolds checks that the holds match the demand and are on workers that could run it.
-func (t *tx) checkHolds(d *fairshare.Demand, holds []model.Hold) (model.Rejection, string) {
-	cores := 0
 	for _, h := range holds {
 		cores += h.Cores
 		switch w, ok := t.findWorker(h.Worker); {
-		case h.Profile != d.Profile || h.Cores < 1 || h.Cores > model.MaxCores || d.Size.Cores > 0 && h.Cores != d.Size.Cores:
-			return model.RejectInvalid, fmt.Sprintf("a hold of %d cores does not match profile %d", h.Cores, d.Profile)
-		case !ok || !holdable(w, h, d.Require):
+		case h.Profile != profile || h.Cores < 1 || h.Cores > model.MaxCores || size.Cores > 0 && h.Cores != size.Cores:
+			return model.RejectInvalid, fmt.Sprintf("a hold of %d cores does not match profile %d", h.Cores, profile)
+		case !ok || !holdable(w, h, o.require):
 			return model.RejectWorkerNotAlive, fmt.Sprintf("worker %s is not schedulable, has restarted or lacks labels", h.Worker)
 		}
 	}
-	switch {
-	case t.tick < d.NotBefore:
-		return model.RejectBlocked, "it has failed repeatedly"
-	case len(holds) > d.Count || cores > d.Cores:
-		return model.RejectOverTarget, fmt.Sprintf("it may not claim %d more processes with %d cores", len(holds), cores)
-	case len(holds) < d.Gang:
-		return model.RejectGang, fmt.Sprintf("its gang needs %d holds, not %d", d.Gang, len(holds))
+	if d, ok := t.findDriver(model.DriverID(o.id)); ok {
+		switch over, _, _ := t.overDriverShare(d); {
+		case t.tick < d.BackoffUntil:
+			return model.RejectBlocked, "it is backing off"
+		case !d.State.Queued() || len(d.Holds)+len(holds) > 1 || over || s.MaxDrivers > 0 && t.admittedDrivers() >= s.MaxDrivers:
+			return model.RejectOverTarget, "it needs no further hold, or would exceed max_drivers or driver_share"
+		}
+		return model.RejectNone, ""
+	}
+	switch a, _ := t.findApp(o.id); {
+	case a.Quarantined || blocked(a, t.tick) || slices.ContainsFunc(holds, func(h model.Hold) bool { return excluded(a, h.Worker, t.tick) }):
+		return model.RejectBlocked, "it is quarantined, backing off or excluded from the worker"
+	case len(holds) > model.Unmet(a, profile) || cores > model.UnheldCores(a, *s):
+		return model.RejectOverTarget, fmt.Sprintf("it may not claim %d more executors with %d cores", len(holds), cores)
+	case profile == model.ProfileDefault && model.HoldCount(a, profile)+len(holds) < model.GangNeeds(a):
+		return model.RejectGang, fmt.Sprintf("its gang needs %d holds", model.GangNeeds(a))
 	}
 	return model.RejectNone, ""
+}
+
+// findVictims looks up the victims of a claim, and checks that none is exempt.
+func (t *tx) findVictims(list []model.Victim) (victims []victim, r model.Rejection, why string) {
+	members := make(map[model.AppID]int) // victims with the default profile, which gangs have
+	for _, v := range list {
+		e, ok := t.findProcess(v.Ref)
+		if !ok || slices.ContainsFunc(victims, func(other victim) bool { return other.Executor == e }) {
+			return nil, model.RejectUnknownExecutor, fmt.Sprintf("victim %s has exited or is listed twice", v.Ref)
+		}
+		if e.Profile == model.ProfileDefault {
+			members[e.App]++
+		}
+		a, ok := t.findApp(e.App) // a driver has none
+		if !ok || !e.State.Live() || model.Exempt(a, t.meta.settings) || model.BreaksGang(a, e.Profile, members[e.App]) {
+			return nil, model.RejectDoesNotFit, fmt.Sprintf("victim %s is stopping or exempt from preemption", v.Ref)
+		}
+		if n := v.ReturnedCores; n < 0 || n >= e.Cores || n > 0 && a.Profiles[e.Profile].Cores > 0 {
+			return nil, model.RejectInvalid, fmt.Sprintf("victim %s cannot shrink to %d cores", v.Ref, n)
+		}
+		victims = append(victims, victim{e, a, v.ReturnedCores})
+	}
+	return victims, model.RejectNone, ""
+}
+
+// checkCapacity returns "" if the holds fit on their workers and within the claimant's limits, and would
+// not with fewer victims. Otherwise it says why.
+func (t *tx) checkCapacity(o *holder, holds []model.Hold, victims []victim) string {
+	onWorker, inAccount := make(map[model.WorkerID]model.Amount), make(map[model.Account]model.Amount)
+	add := func(tenant model.Tenant, w model.WorkerID, n int, amount model.Amount) {
+		onWorker[w] = onWorker[w].Plus(n, amount)
+		for _, a := range tenant.Accounts() {
+			inAccount[a] = inAccount[a].Plus(n, amount)
+		}
+	}
+	s, queue, user := t.meta.settings, model.QueueAccount(o.tenant.Queue), model.UserAccount(o.tenant.User)
+	fits := func(w model.WorkerID) bool {
+		return t.room(w).Covers(onWorker[w]) && s.Queue(o.tenant.Queue).Limit().Allows(t.heldBy(queue), inAccount[queue]) &&
+			s.UserLimit(o.tenant.User).Allows(t.heldBy(user), inAccount[user])
+	}
+	for _, h := range holds {
+		add(o.tenant, h.Worker, 1, o.amount(h))
+	}
+	for _, v := range victims {
+		add(v.owner.Tenant(), v.Worker, -1, v.Amount())
+	}
+	for _, v := range victims {
+		if add(v.owner.Tenant(), v.Worker, 1, v.Amount()); fits(v.Worker) {
+			return fmt.Sprintf("it fits without victim %s", v.Ref())
+		}
+		add(v.owner.Tenant(), v.Worker, -1, v.Amount())
+	}
+	for _, v := range victims {
+		if v.returned > 0 {
+			add(v.owner.Tenant(), v.Worker, 1, v.owner.Profiles[v.Profile].Amount(v.returned))
+		}
+	}
+	if slices.ContainsFunc(holds, func(h model.Hold) bool { return !fits(h.Worker) }) {
+		return "the victims do not free enough capacity, or it would exceed the limit of its queue or user"
+	}
+	return ""
 }
 
 // evict starts to stop a victim. Only an executor with a driver can use the grace.

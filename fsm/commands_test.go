@@ -215,7 +215,7 @@ func samples() map[string]*replogv1.Command {
 	}
 	out["register_worker"].GetRegisterWorker().NewJournal = true
 	out["preempt"] = claims(model.Claim{
-		Claimant: sampleApp, Victims: []model.ExecutorRef{{App: sampleApp, Executor: 2}},
+		Claimant: sampleApp, Victims: []model.Victim{{Ref: model.ExecutorRef{App: sampleApp, Executor: 2}, ReturnedCores: 1}},
 		Holds: []model.Hold{{Profile: 1, Worker: "w1", Incarnation: 1, Cores: 2, UntilTick: 9}},
 	})
 	out["start_connect_server"] = startConnect("ann", true, "1")

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -30,7 +29,7 @@ func (t *tx) holder(id model.AppID) holder {
 		return holder{id, a.Tenant(), a.Holds, a.Profiles, a.Spec.Require}
 	}
 	d, ok := t.findDriver(model.DriverID(id))
-	if !ok { // only in a corrupt snapshot
+	if !ok { // in a stale claim or a corrupt snapshot
 		return holder{id: id}
 	}
 	return holder{id, d.Tenant(), d.Holds, map[int]model.Profile{model.ProfileDefault: d.Spec.Profile()}, d.Spec.Require}
@@ -166,7 +165,7 @@ func (t *tx) settleHolds() {
 		for _, id := range holdersOn(t.holds.now(), workerPrefix(worker)) {
 			require := t.holder(id).require
 			t.dropHolds(id, func(_ int, h model.Hold) bool {
-				return h.Worker == worker && (!known || !holdable(w, h, require) || fairshare.Overdrawn(t.room(worker)))
+				return h.Worker == worker && (!known || !holdable(w, h, require) || t.room(worker).Overdrawn())
 			})
 		}
 	}
@@ -184,13 +183,13 @@ func (t *tx) trimHolds(a *model.App) {
 	t.dropHolds(a.ID, func(_ int, h model.Hold) bool { return a.Quarantined || excluded(a, h.Worker, t.tick) })
 	unmet := make(map[int]int, len(a.Profiles))
 	for id := range a.Profiles {
-		unmet[id] = fairshare.Unmet(a, id)
+		unmet[id] = model.Unmet(a, id)
 	}
 	t.dropHolds(a.ID, func(_ int, h model.Hold) bool {
 		unmet[h.Profile]++
 		return unmet[h.Profile] <= 0
 	})
-	if fairshare.Held(a, model.ProfileDefault) < model.GangNeeds(a) {
+	if model.HoldCount(a, model.ProfileDefault) < model.GangNeeds(a) {
 		t.dropHolds(a.ID, func(_ int, h model.Hold) bool { return h.Profile == model.ProfileDefault })
 	}
 }
@@ -224,7 +223,7 @@ func roomOf(w *model.Worker, used model.Usage, promised model.Amount) model.Amou
 	return w.Offer.Amount().Plus(-1, inUse.Amount()).Plus(-1, promised)
 }
 
-// room implements fairshare.State.Room. The worker must exist.
+// room is like Scheduling.Room. The worker must exist.
 func (t *tx) room(id model.WorkerID) model.Amount {
 	w, _ := t.findWorker(id)
 	return roomOf(w, t.usedOn(id), promised(t.holds.now(), t.victims.now(), id))
@@ -318,9 +317,9 @@ func (c *checker) checkHolds() {
 		d, isDriver := c.s.driver(model.DriverID(id))
 		for _, h := range o.holds {
 			switch w, ok := c.s.worker(h.Worker); {
-			case !c.s.meta.settings.Preempts(), !ok, !holdable(w, h, o.require), fairshare.Overdrawn(want.room(w.ID)):
+			case !c.s.meta.settings.Preempts(), !ok, !holdable(w, h, o.require), want.room(w.ID).Overdrawn():
 				c.bad("%s: hold %+v is disabled, or its worker cannot honor it", id, h)
-			case isApp && fairshare.Unmet(a, h.Profile) < 0, isDriver && (!d.State.Queued() || len(d.Holds) > 1):
+			case isApp && model.Unmet(a, h.Profile) < 0, isDriver && (!d.State.Queued() || len(d.Holds) > 1):
 				c.bad("%s: hold %+v exceeds its demand", id, h)
 			}
 		}

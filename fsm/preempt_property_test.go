@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/fsm/codec"
-	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/scheduler"
+	"github.com/hearthd/hearth/scheduler/fairshare"
 	"github.com/hearthd/hearth/scheduler/preempt"
 	"github.com/hearthd/hearth/test/testtier"
 )
@@ -199,7 +199,8 @@ func (s *sharing) checkHoldsWait() {
 func (s *sharing) checkClaim(c model.Claim, before *Scheduling) {
 	v, set := s.v().At(s.tick), s.v().Settings()
 	claimant, _ := s.holdsOf(c.Claimant)
-	for _, ref := range c.Victims {
+	for _, taken := range c.Victims {
+		ref := taken.Ref
 		s.victims++
 		e, a := s.executor(ref.App, ref.Executor), s.app(ref.App)
 		victim, from, to := a.Tenant(), set.Queue(a.Spec.QueueName()), set.Queue(claimant.Queue)
@@ -221,7 +222,7 @@ func (s *sharing) checkClaim(c model.Claim, before *Scheduling) {
 			s.t.Fatalf("%+v leaves the claimant at %v and the owner of %s at %v", c, own, ref, other)
 		}
 		limited := to.Limit() != model.Limit{} || set.UserCores > 0
-		if !limited && fairshare.Fits(v.Room(e.Worker), e.Amount()) {
+		if !limited && v.Room(e.Worker).Covers(e.Amount()) {
 			s.t.Fatalf("%+v does not need %s", c, ref)
 		}
 	}

@@ -40,7 +40,7 @@ func fromUser(user string, c *replogv1.Command) *replogv1.Command {
 func takes(claimant model.AppID, n int, owner model.AppID, victims ...model.ExecutorID) model.Claim {
 	c := model.Claim{Claimant: claimant, Holds: slices.Repeat([]model.Hold{{Worker: "w1", Incarnation: 1, Cores: 1}}, n)}
 	for _, id := range victims {
-		c.Victims = append(c.Victims, model.ExecutorRef{App: owner, Executor: id})
+		c.Victims = append(c.Victims, model.Victim{Ref: model.ExecutorRef{App: owner, Executor: id}})
 	}
 	return c
 }
@@ -86,6 +86,53 @@ func TestPreempt_Rejections(t *testing.T) {
 				t.Errorf("got %q (%s), want %q and no change", got.Rejection, got.Text, tc.want)
 			}
 		})
+	}
+}
+
+// A leader of another version may have other rules.
+func TestPreempt_DoesNotJudgeFairness(t *testing.T) {
+	t.Parallel()
+	w, anns, bens := contended(t, serviceSpec(4))
+	w.must(targets(bens, 0, 4))
+	w.claimed(takes(bens, 4, anns, 0, 1, 2, 3))
+}
+
+// splitting returns a claim of two cores from an executor that has all four of w1.
+func (w *world) splitting(returned int) model.Claim {
+	w.t.Helper()
+	w.withWorkers(1, 4).must(setting(model.SettingPolicy, "fair"))
+	wide := serviceSpec(1)
+	wide.Profile.Cores = 0
+	anns := w.must(regApp(wide)).App
+	w.must(place(placement(anns, "w1", 1, 4)))
+	c := takes(w.must(fromUser("ben", regApp(serviceSpec(2)))).App, 2, anns, 0)
+	c.Victims[0].ReturnedCores = returned
+	return c
+}
+
+func TestPreempt_ReturnsTheCoresThatTheLeaderChose(t *testing.T) {
+	t.Parallel()
+	for cores, want := range map[int]model.Rejection{
+		-1: model.RejectInvalid, 1: model.RejectNone, 2: model.RejectNone, 3: model.RejectDoesNotFit, 4: model.RejectInvalid,
+	} {
+		w := newWorld(t)
+		c := w.splitting(cores)
+		got := w.must(claims(c)).Placements[0].Rejection
+		holds := w.app(c.Victims[0].Ref.App).Holds
+		if held := len(holds) == 1 && holds[0].Cores == cores; got != want || held != (want == model.RejectNone) {
+			t.Errorf("returning %d cores: got %q and holds %+v, want %q", cores, got, holds, want)
+		}
+	}
+}
+
+func TestPreempt_DropsAnUnwantedReturn(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	c := w.splitting(2)
+	anns := c.Victims[0].Ref.App
+	w.must(noteApp(anns, "quarantined"))
+	if w.claimed(c); len(w.app(anns).Holds) > 0 {
+		t.Errorf("holds = %+v, want none", w.app(anns).Holds)
 	}
 }
 

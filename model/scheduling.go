@@ -198,3 +198,40 @@ type Placing struct {
 func (p Placing) Apply(s *AppSpec) {
 	s.Queue, s.MinExecutors, s.Require, s.Prefer = p.Queue, p.MinExecutors, p.Require, p.Prefer
 }
+
+// HoldCount returns the number of an application's holds for a profile.
+func HoldCount(a *App, profile int) (n int) {
+	for _, h := range a.Holds {
+		if h.Profile == profile {
+			n++
+		}
+	}
+	return n
+}
+
+// UnheldCores is like CoresLeft, but also counts the application's holds.
+func UnheldCores(a *App, s Settings) int {
+	left := CoresLeft(a, s)
+	if CoresLimit(a, s) > 0 {
+		for _, h := range a.Holds {
+			left -= h.Cores
+		}
+	}
+	return left
+}
+
+// Unmet returns how many executors of a profile the application wants beyond its live ones and holds.
+func Unmet(a *App, profile int) int {
+	return Wanted(a, profile) - a.Live[profile] - HoldCount(a, profile)
+}
+
+// Exempt reports whether none of an application's executors may be preempted.
+func Exempt(a *App, s *Settings) bool {
+	return a.Spec.Policy().Singleton || s.Queue(a.Spec.QueueName()).Protected
+}
+
+// BreaksGang reports whether taking executors of a profile would leave the application below its minimum.
+func BreaksGang(a *App, profile, taken int) bool {
+	return profile == ProfileDefault && a.Spec.MinExecutors > 1 &&
+		a.Live[profile]-taken < min(a.Spec.MinExecutors, Wanted(a, profile))
+}

@@ -45,6 +45,19 @@ func (a Amount) Equal(b Amount) bool {
 	return a.Cores == b.Cores && a.MemoryMiB == b.MemoryMiB && maps.Equal(a.Resources, b.Resources)
 }
 
+// Overdrawn reports whether any resource is negative.
+func (a Amount) Overdrawn() bool {
+	for _, n := range a.Resources {
+		if n < 0 {
+			return true
+		}
+	}
+	return a.Cores < 0 || a.MemoryMiB < 0
+}
+
+// Covers reports whether need can be taken from a.
+func (a Amount) Covers(need Amount) bool { return !a.Plus(-1, need).Overdrawn() }
+
 // Amount returns what one executor of the profile holds if it has the given cores.
 func (p Profile) Amount(cores int) Amount {
 	return Amount{}.Plus(1, Amount{Cores: cores, MemoryMiB: p.MemoryMiB, Resources: p.Resources})
@@ -168,7 +181,14 @@ const HoldSlackMs = 30_000
 type Claim struct {
 	Claimant AppID // or DriverID.Owner
 	Holds    []Hold
-	Victims  []ExecutorRef
+	Victims  []Victim
+}
+
+// Victim is an executor that a claim stops.
+type Victim struct {
+	Ref ExecutorRef
+	// ReturnedCores, if not 0, are held on its worker for a smaller replacement.
+	ReturnedCores int
 }
 
 // Footprint compares what an application or driver reserved with what its processes used.

@@ -35,8 +35,8 @@ const (
 	ExecutorPlaced    ExecutorState = "PLACED"
 	ExecutorLaunching ExecutorState = "LAUNCHING"
 	ExecutorRunning   ExecutorState = "RUNNING"
-	// ExecutorDecommissioning means the worker is draining. The executor keeps running without new
-	// tasks while it is replaced. It returns to RUNNING only if the drain is cancelled.
+	// ExecutorDecommissioning means that the executor is drained or preempted, and gets no new tasks.
+	// It returns to RUNNING only if it is not preempted and the drain is cancelled.
 	ExecutorDecommissioning ExecutorState = "DECOMMISSIONING"
 
 	ExecutorKilling ExecutorState = "KILLING"

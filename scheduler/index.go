@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -124,6 +123,6 @@ func (ix *Index) readChanges(v View, changed Changes) {
 }
 
 func (ix *Index) readApp(v View, a *model.App) {
-	left := fairshare.CoresLeft(a, ix.settings)
+	left := model.UnheldCores(a, ix.settings)
 	ix.queue.set(a, left, func() bool { return v.AppBlocked(a.ID) })
 }

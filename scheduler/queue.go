@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -130,7 +129,7 @@ func joined[V any](m map[string]V) string {
 func (q *queue) wanting(a *model.App, left int) []want {
 	out := q.now[:0]
 	for id, p := range a.Profiles {
-		held := fairshare.Held(a, id)
+		held := model.HoldCount(a, id)
 		if left < max(p.Cores, 1) || held > 0 && id == model.ProfileDefault && model.GangNeeds(a) > 0 {
 			continue // a gang with holds starts on them
 		}

@@ -180,9 +180,9 @@ func ClaimFromProto(source *v1.Claim) model.Claim {
 			}
 		}
 		if (*source).Victims != nil {
-			modelClaim.Victims = make([]model.ExecutorRef, len((*source).Victims))
+			modelClaim.Victims = make([]model.Victim, len((*source).Victims))
 			for j := 0; j < len((*source).Victims); j++ {
-				modelClaim.Victims[j] = pReplogv1ExecutorNameToModelExecutorRef((*source).Victims[j])
+				modelClaim.Victims[j] = pReplogv1VictimToModelVictim((*source).Victims[j])
 			}
 		}
 	}
@@ -199,9 +199,9 @@ func ClaimToProto(source model.Claim) *v1.Claim {
 		}
 	}
 	if source.Victims != nil {
-		replogv1Claim.Victims = make([]*v1.ExecutorName, len(source.Victims))
+		replogv1Claim.Victims = make([]*v1.Victim, len(source.Victims))
 		for j := 0; j < len(source.Victims); j++ {
-			replogv1Claim.Victims[j] = modelExecutorRefToPReplogv1ExecutorName(source.Victims[j])
+			replogv1Claim.Victims[j] = modelVictimToPReplogv1Victim(source.Victims[j])
 		}
 	}
 	return &replogv1Claim
@@ -1137,6 +1137,13 @@ func modelUserLimitsToPReplogv1UserLimits(source model.UserLimits) *v1.UserLimit
 	return &replogv1UserLimits
 }
 
+func modelVictimToPReplogv1Victim(source model.Victim) *v1.Victim {
+	var replogv1Victim v1.Victim
+	replogv1Victim.Ref = modelExecutorRefToPReplogv1ExecutorName(source.Ref)
+	replogv1Victim.ReturnedCores = encodeInt32(source.ReturnedCores)
+	return &replogv1Victim
+}
+
 func pModelDrainToPReplogv1Drain(source *model.Drain) *v1.Drain {
 	var pReplogv1Drain *v1.Drain
 	if source != nil {
@@ -1478,4 +1485,13 @@ func pReplogv1UserLimitsToModelUserLimits(source *v1.UserLimits) model.UserLimit
 		modelUserLimits.MaxMemoryMiB = (*source).MaxMemoryMib
 	}
 	return modelUserLimits
+}
+
+func pReplogv1VictimToModelVictim(source *v1.Victim) model.Victim {
+	var modelVictim model.Victim
+	if source != nil {
+		modelVictim.Ref = pReplogv1ExecutorNameToModelExecutorRef((*source).Ref)
+		modelVictim.ReturnedCores = decodeInt32((*source).ReturnedCores)
+	}
+	return modelVictim
 }

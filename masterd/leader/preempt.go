@@ -47,8 +47,8 @@ func (p *planner) preempt(ctx context.Context, reservedFor model.AppID) (time.Du
 				p.log.Debug("claim rejected", "reason", string(v.Rejection), "text", v.Text)
 				continue
 			}
-			for _, ref := range wave[i].Victims {
-				a, _ := view.App(ref.App)
+			for _, victim := range wave[i].Victims {
+				a, _ := view.App(victim.Ref.App)
 				p.metrics.Preempted(a.Spec.QueueName())
 			}
 		}

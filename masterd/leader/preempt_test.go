@@ -9,7 +9,7 @@ import (
 
 func TestClaimCommands_SplitsBetweenClaims(t *testing.T) {
 	t.Parallel()
-	small := model.Claim{Holds: make([]model.Hold, 1), Victims: make([]model.ExecutorRef, 1)}
+	small := model.Claim{Holds: make([]model.Hold, 1), Victims: make([]model.Victim, 1)}
 	wave := slices.Repeat([]model.Claim{small}, maxPlacementsCmd+1)
 	wave = append(wave, model.Claim{Holds: make([]model.Hold, model.MaxGang)}, small)
 	var got []int

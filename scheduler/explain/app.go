@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
 // want is the demand of a profile that is below its target.
@@ -135,7 +135,7 @@ func (x *Explainer) blockers(a *model.App) []api.WhyReason {
 	}
 	reasons = x.stopping(a.Holds)
 	for _, w := range wants(a) {
-		if len(reasons) < maxReasons && fairshare.Unmet(a, w.profile) > 0 {
+		if len(reasons) < maxReasons && model.Unmet(a, w.profile) > 0 {
 			reasons = append(reasons, x.profile(a, &w)...)
 		}
 	}

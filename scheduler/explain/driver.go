@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
 // waitingDrivers returns the driver queue, building it on first use.

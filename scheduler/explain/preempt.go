@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler/fairshare"
 	"github.com/hearthd/hearth/scheduler/preempt"
 )
 

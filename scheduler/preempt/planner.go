@@ -1,9 +1,9 @@
 package preempt
 
 import (
-	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/scheduler"
+	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
 // View extends scheduler.View with holds and executors. *fsm.Scheduling implements it.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
 // maxCompared is the number of possible workers among which a claim takes the one that loses the fewest
@@ -80,7 +80,7 @@ func NewSearch(v View, opt Options) *Search {
 	})
 	byTenant := make(map[model.Tenant]*owner)
 	v.ActiveApps(func(a *model.App) bool {
-		if len(a.Live) == 0 || s.ledger.Exempt(a) {
+		if len(a.Live) == 0 || model.Exempt(a, &s.settings) {
 			return true
 		}
 		o := byTenant[a.Tenant()]
@@ -187,7 +187,7 @@ func (s *Search) candidates(r *request, sc *scan, c draft) iter.Seq[model.Worker
 			return
 		}
 		for ; sc.whole < len(s.roomy); sc.whole++ {
-			if id := s.roomy[sc.whole]; fairshare.Fits(s.ledger.Room(id), size) && !yield(id) {
+			if id := s.roomy[sc.whole]; s.ledger.Room(id).Covers(size) && !yield(id) {
 				return
 			}
 		}
@@ -274,7 +274,7 @@ func (s *Search) sortVictims(list []*model.Executor, needed map[string]int) {
 func (s *Search) holdOn(r *request, c draft, id model.WorkerID, cores int) (draft, bool) {
 	w, _, ok := s.v.SchedulableWorker(id)
 	if !ok || r.barred[id] || !model.HasLabels(w, r.Require) || s.opt.WorkerBlocked != nil && s.opt.WorkerBlocked(id) ||
-		!fairshare.Fits(w.Offer.Amount(), r.Size.Amount(cores)) {
+		!w.Offer.Amount().Covers(r.Size.Amount(cores)) {
 		return draft{}, false
 	}
 	c = c.with(model.Hold{Profile: r.Profile, Worker: id, Incarnation: w.Incarnation, Cores: cores})

@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/hearthd/hearth/internal/fairshare"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/scheduler"
+	"github.com/hearthd/hearth/scheduler/fairshare"
 )
 
 // line is the work of one tenant that is due, in the order of service.
@@ -84,12 +84,15 @@ func (s *Search) claim(id model.AppID) (model.Claim, bool) {
 }
 
 func (s *Search) apply(r *request, c draft) model.Claim {
-	s.ledger.Apply(&r.Demand, c.holds, c.victims)
+	effect := s.ledger.Apply(&r.Demand, c.holds, c.victims)
 	out := model.Claim{Claimant: r.Claimant, Holds: c.holds}
 	for _, e := range c.victims {
-		out.Victims = append(out.Victims, e.Ref())
+		out.Victims = append(out.Victims, model.Victim{Ref: e.Ref()})
 		s.taken[e], s.freeing[e.Worker] = true, true
 		s.roomy = append(s.roomy, e.Worker)
+	}
+	for _, back := range effect.Returns {
+		out.Victims[slices.Index(c.victims, back.Victim)].ReturnedCores = back.Hold.Cores
 	}
 	return out
 }

@@ -46,8 +46,8 @@ func (w *world) preempt(step *Step, wave []model.Claim) error {
 		if v := res.Placements[0]; v.Rejection != model.RejectNone {
 			return fmt.Errorf("%w: %s", ErrRejected, v.Text)
 		}
-		for _, ref := range c.Victims {
-			e, _ := w.state.View().Executor(ref)
+		for _, v := range c.Victims {
+			e, _ := w.state.View().Executor(v.Ref)
 			victims = append(victims, e)
 			step.Preemptions = append(step.Preemptions, Preemption{
 				App: w.names[string(e.App)], Executor: e.ID, Worker: e.Worker, For: w.names[string(c.Claimant)],

@@ -2223,7 +2223,7 @@ type Claim struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Claimant      string                 `protobuf:"bytes,1,opt,name=claimant,proto3" json:"claimant,omitempty"`
 	Holds         []*Hold                `protobuf:"bytes,2,rep,name=holds,proto3" json:"holds,omitempty"`
-	Victims       []*ExecutorName        `protobuf:"bytes,3,rep,name=victims,proto3" json:"victims,omitempty"`
+	Victims       []*Victim              `protobuf:"bytes,3,rep,name=victims,proto3" json:"victims,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2272,11 +2272,63 @@ func (x *Claim) GetHolds() []*Hold {
 	return nil
 }
 
-func (x *Claim) GetVictims() []*ExecutorName {
+func (x *Claim) GetVictims() []*Victim {
 	if x != nil {
 		return x.Victims
 	}
 	return nil
+}
+
+type Victim struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ref           *ExecutorName          `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
+	ReturnedCores int32                  `protobuf:"varint,2,opt,name=returned_cores,json=returnedCores,proto3" json:"returned_cores,omitempty"` // held on its worker for a smaller replacement
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Victim) Reset() {
+	*x = Victim{}
+	mi := &file_replog_v1_command_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Victim) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Victim) ProtoMessage() {}
+
+func (x *Victim) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Victim.ProtoReflect.Descriptor instead.
+func (*Victim) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *Victim) GetRef() *ExecutorName {
+	if x != nil {
+		return x.Ref
+	}
+	return nil
+}
+
+func (x *Victim) GetReturnedCores() int32 {
+	if x != nil {
+		return x.ReturnedCores
+	}
+	return 0
 }
 
 type KillExecutors struct {
@@ -2292,7 +2344,7 @@ type KillExecutors struct {
 
 func (x *KillExecutors) Reset() {
 	*x = KillExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[27]
+	mi := &file_replog_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2304,7 +2356,7 @@ func (x *KillExecutors) String() string {
 func (*KillExecutors) ProtoMessage() {}
 
 func (x *KillExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[27]
+	mi := &file_replog_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2317,7 +2369,7 @@ func (x *KillExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutors.ProtoReflect.Descriptor instead.
 func (*KillExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *KillExecutors) GetApp() string {
@@ -2370,7 +2422,7 @@ type ExecutorReport struct {
 
 func (x *ExecutorReport) Reset() {
 	*x = ExecutorReport{}
-	mi := &file_replog_v1_command_proto_msgTypes[28]
+	mi := &file_replog_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2382,7 +2434,7 @@ func (x *ExecutorReport) String() string {
 func (*ExecutorReport) ProtoMessage() {}
 
 func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[28]
+	mi := &file_replog_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2395,7 +2447,7 @@ func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorReport.ProtoReflect.Descriptor instead.
 func (*ExecutorReport) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExecutorReport) GetApp() string {
@@ -2502,7 +2554,7 @@ type ReportExecutors struct {
 
 func (x *ReportExecutors) Reset() {
 	*x = ReportExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2514,7 +2566,7 @@ func (x *ReportExecutors) String() string {
 func (*ReportExecutors) ProtoMessage() {}
 
 func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2527,7 +2579,7 @@ func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportExecutors.ProtoReflect.Descriptor instead.
 func (*ReportExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReportExecutors) GetWorker() string {
@@ -2569,7 +2621,7 @@ type ConfirmExecutors struct {
 
 func (x *ConfirmExecutors) Reset() {
 	*x = ConfirmExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2581,7 +2633,7 @@ func (x *ConfirmExecutors) String() string {
 func (*ConfirmExecutors) ProtoMessage() {}
 
 func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2594,7 +2646,7 @@ func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmExecutors.ProtoReflect.Descriptor instead.
 func (*ConfirmExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ConfirmExecutors) GetApp() string {
@@ -2621,7 +2673,7 @@ type ExpireExecutors struct {
 
 func (x *ExpireExecutors) Reset() {
 	*x = ExpireExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2633,7 +2685,7 @@ func (x *ExpireExecutors) String() string {
 func (*ExpireExecutors) ProtoMessage() {}
 
 func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2646,7 +2698,7 @@ func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireExecutors.ProtoReflect.Descriptor instead.
 func (*ExpireExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExpireExecutors) GetExecutors() []*Expiry {
@@ -2668,7 +2720,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2680,7 +2732,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2693,7 +2745,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Expiry) GetApp() string {
@@ -2735,7 +2787,7 @@ type SettleApps struct {
 
 func (x *SettleApps) Reset() {
 	*x = SettleApps{}
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2747,7 +2799,7 @@ func (x *SettleApps) String() string {
 func (*SettleApps) ProtoMessage() {}
 
 func (x *SettleApps) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2760,7 +2812,7 @@ func (x *SettleApps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleApps.ProtoReflect.Descriptor instead.
 func (*SettleApps) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SettleApps) GetApps() []string {
@@ -2786,7 +2838,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2798,7 +2850,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2811,7 +2863,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Result) GetRejection() string {
@@ -2866,7 +2918,7 @@ type PlacementResult struct {
 
 func (x *PlacementResult) Reset() {
 	*x = PlacementResult{}
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2878,7 +2930,7 @@ func (x *PlacementResult) String() string {
 func (*PlacementResult) ProtoMessage() {}
 
 func (x *PlacementResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2891,7 +2943,7 @@ func (x *PlacementResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResult.ProtoReflect.Descriptor instead.
 func (*PlacementResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PlacementResult) GetRejection() string {
@@ -2918,7 +2970,7 @@ type PlaceDrivers struct {
 
 func (x *PlaceDrivers) Reset() {
 	*x = PlaceDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2930,7 +2982,7 @@ func (x *PlaceDrivers) String() string {
 func (*PlaceDrivers) ProtoMessage() {}
 
 func (x *PlaceDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2943,7 +2995,7 @@ func (x *PlaceDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceDrivers.ProtoReflect.Descriptor instead.
 func (*PlaceDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PlaceDrivers) GetPlacements() []*DriverPlacement {
@@ -2966,7 +3018,7 @@ type DriverPlacement struct {
 
 func (x *DriverPlacement) Reset() {
 	*x = DriverPlacement{}
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2978,7 +3030,7 @@ func (x *DriverPlacement) String() string {
 func (*DriverPlacement) ProtoMessage() {}
 
 func (x *DriverPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2991,7 +3043,7 @@ func (x *DriverPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriverPlacement.ProtoReflect.Descriptor instead.
 func (*DriverPlacement) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DriverPlacement) GetDriver() string {
@@ -3039,7 +3091,7 @@ type SubmitDriver struct {
 
 func (x *SubmitDriver) Reset() {
 	*x = SubmitDriver{}
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3051,7 +3103,7 @@ func (x *SubmitDriver) String() string {
 func (*SubmitDriver) ProtoMessage() {}
 
 func (x *SubmitDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3064,7 +3116,7 @@ func (x *SubmitDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitDriver.ProtoReflect.Descriptor instead.
 func (*SubmitDriver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SubmitDriver) GetSpec() *DriverSpec {
@@ -3093,7 +3145,7 @@ type StartConnectServer struct {
 
 func (x *StartConnectServer) Reset() {
 	*x = StartConnectServer{}
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3105,7 +3157,7 @@ func (x *StartConnectServer) String() string {
 func (*StartConnectServer) ProtoMessage() {}
 
 func (x *StartConnectServer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3118,7 +3170,7 @@ func (x *StartConnectServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartConnectServer.ProtoReflect.Descriptor instead.
 func (*StartConnectServer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *StartConnectServer) GetSpec() *DriverSpec {
@@ -3152,7 +3204,7 @@ type KillDriver struct {
 
 func (x *KillDriver) Reset() {
 	*x = KillDriver{}
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3164,7 +3216,7 @@ func (x *KillDriver) String() string {
 func (*KillDriver) ProtoMessage() {}
 
 func (x *KillDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3177,7 +3229,7 @@ func (x *KillDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDriver.ProtoReflect.Descriptor instead.
 func (*KillDriver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *KillDriver) GetDriver() string {
@@ -3204,7 +3256,7 @@ type KillDrivers struct {
 
 func (x *KillDrivers) Reset() {
 	*x = KillDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3216,7 +3268,7 @@ func (x *KillDrivers) String() string {
 func (*KillDrivers) ProtoMessage() {}
 
 func (x *KillDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3229,7 +3281,7 @@ func (x *KillDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDrivers.ProtoReflect.Descriptor instead.
 func (*KillDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *KillDrivers) GetReason() string {
@@ -3249,7 +3301,7 @@ type ExpireDrivers struct {
 
 func (x *ExpireDrivers) Reset() {
 	*x = ExpireDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[42]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3261,7 +3313,7 @@ func (x *ExpireDrivers) String() string {
 func (*ExpireDrivers) ProtoMessage() {}
 
 func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[42]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3274,7 +3326,7 @@ func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireDrivers.ProtoReflect.Descriptor instead.
 func (*ExpireDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ExpireDrivers) GetDrivers() []string {
@@ -3452,11 +3504,14 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x06secret\x18\b \x01(\tR\x06secret\x12\x12\n" +
 	"\x04gang\x18\t \x01(\rR\x04gang\":\n" +
 	"\aPreempt\x12/\n" +
-	"\x06claims\x18\x01 \x03(\v2\x17.hearth.replog.v1.ClaimR\x06claims\"\x8b\x01\n" +
+	"\x06claims\x18\x01 \x03(\v2\x17.hearth.replog.v1.ClaimR\x06claims\"\x85\x01\n" +
 	"\x05Claim\x12\x1a\n" +
 	"\bclaimant\x18\x01 \x01(\tR\bclaimant\x12,\n" +
-	"\x05holds\x18\x02 \x03(\v2\x16.hearth.replog.v1.HoldR\x05holds\x128\n" +
-	"\avictims\x18\x03 \x03(\v2\x1e.hearth.replog.v1.ExecutorNameR\avictims\"\x7f\n" +
+	"\x05holds\x18\x02 \x03(\v2\x16.hearth.replog.v1.HoldR\x05holds\x122\n" +
+	"\avictims\x18\x03 \x03(\v2\x18.hearth.replog.v1.VictimR\avictims\"a\n" +
+	"\x06Victim\x120\n" +
+	"\x03ref\x18\x01 \x01(\v2\x1e.hearth.replog.v1.ExecutorNameR\x03ref\x12%\n" +
+	"\x0ereturned_cores\x18\x02 \x01(\x05R\rreturnedCores\"\x7f\n" +
 	"\rKillExecutors\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1c\n" +
 	"\texecutors\x18\x02 \x03(\x05R\texecutors\x12\x16\n" +
@@ -3548,7 +3603,7 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_replog_v1_command_proto_goTypes = []any{
 	(*Batch)(nil),              // 0: hearth.replog.v1.Batch
 	(*Command)(nil),            // 1: hearth.replog.v1.Command
@@ -3577,34 +3632,35 @@ var file_replog_v1_command_proto_goTypes = []any{
 	(*Placement)(nil),          // 24: hearth.replog.v1.Placement
 	(*Preempt)(nil),            // 25: hearth.replog.v1.Preempt
 	(*Claim)(nil),              // 26: hearth.replog.v1.Claim
-	(*KillExecutors)(nil),      // 27: hearth.replog.v1.KillExecutors
-	(*ExecutorReport)(nil),     // 28: hearth.replog.v1.ExecutorReport
-	(*ReportExecutors)(nil),    // 29: hearth.replog.v1.ReportExecutors
-	(*ConfirmExecutors)(nil),   // 30: hearth.replog.v1.ConfirmExecutors
-	(*ExpireExecutors)(nil),    // 31: hearth.replog.v1.ExpireExecutors
-	(*Expiry)(nil),             // 32: hearth.replog.v1.Expiry
-	(*SettleApps)(nil),         // 33: hearth.replog.v1.SettleApps
-	(*Result)(nil),             // 34: hearth.replog.v1.Result
-	(*PlacementResult)(nil),    // 35: hearth.replog.v1.PlacementResult
-	(*PlaceDrivers)(nil),       // 36: hearth.replog.v1.PlaceDrivers
-	(*DriverPlacement)(nil),    // 37: hearth.replog.v1.DriverPlacement
-	(*SubmitDriver)(nil),       // 38: hearth.replog.v1.SubmitDriver
-	(*StartConnectServer)(nil), // 39: hearth.replog.v1.StartConnectServer
-	(*KillDriver)(nil),         // 40: hearth.replog.v1.KillDriver
-	(*KillDrivers)(nil),        // 41: hearth.replog.v1.KillDrivers
-	(*ExpireDrivers)(nil),      // 42: hearth.replog.v1.ExpireDrivers
-	(*ClusterIdentity)(nil),    // 43: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),           // 44: hearth.replog.v1.Settings
-	(*Master)(nil),             // 45: hearth.replog.v1.Master
-	(*Offer)(nil),              // 46: hearth.replog.v1.Offer
-	(*AppSpec)(nil),            // 47: hearth.replog.v1.AppSpec
-	(*AuditLine)(nil),          // 48: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),       // 49: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),    // 50: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil),  // 51: hearth.replog.v1.ResourceAddresses
-	(*Hold)(nil),               // 52: hearth.replog.v1.Hold
-	(*DriverSpec)(nil),         // 53: hearth.replog.v1.DriverSpec
-	(*Label)(nil),              // 54: hearth.replog.v1.Label
+	(*Victim)(nil),             // 27: hearth.replog.v1.Victim
+	(*KillExecutors)(nil),      // 28: hearth.replog.v1.KillExecutors
+	(*ExecutorReport)(nil),     // 29: hearth.replog.v1.ExecutorReport
+	(*ReportExecutors)(nil),    // 30: hearth.replog.v1.ReportExecutors
+	(*ConfirmExecutors)(nil),   // 31: hearth.replog.v1.ConfirmExecutors
+	(*ExpireExecutors)(nil),    // 32: hearth.replog.v1.ExpireExecutors
+	(*Expiry)(nil),             // 33: hearth.replog.v1.Expiry
+	(*SettleApps)(nil),         // 34: hearth.replog.v1.SettleApps
+	(*Result)(nil),             // 35: hearth.replog.v1.Result
+	(*PlacementResult)(nil),    // 36: hearth.replog.v1.PlacementResult
+	(*PlaceDrivers)(nil),       // 37: hearth.replog.v1.PlaceDrivers
+	(*DriverPlacement)(nil),    // 38: hearth.replog.v1.DriverPlacement
+	(*SubmitDriver)(nil),       // 39: hearth.replog.v1.SubmitDriver
+	(*StartConnectServer)(nil), // 40: hearth.replog.v1.StartConnectServer
+	(*KillDriver)(nil),         // 41: hearth.replog.v1.KillDriver
+	(*KillDrivers)(nil),        // 42: hearth.replog.v1.KillDrivers
+	(*ExpireDrivers)(nil),      // 43: hearth.replog.v1.ExpireDrivers
+	(*ClusterIdentity)(nil),    // 44: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),           // 45: hearth.replog.v1.Settings
+	(*Master)(nil),             // 46: hearth.replog.v1.Master
+	(*Offer)(nil),              // 47: hearth.replog.v1.Offer
+	(*AppSpec)(nil),            // 48: hearth.replog.v1.AppSpec
+	(*AuditLine)(nil),          // 49: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),       // 50: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),    // 51: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil),  // 52: hearth.replog.v1.ResourceAddresses
+	(*Hold)(nil),               // 53: hearth.replog.v1.Hold
+	(*DriverSpec)(nil),         // 54: hearth.replog.v1.DriverSpec
+	(*Label)(nil),              // 55: hearth.replog.v1.Label
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
@@ -3625,50 +3681,51 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	20, // 15: hearth.replog.v1.Command.revoke_token:type_name -> hearth.replog.v1.RevokeToken
 	21, // 16: hearth.replog.v1.Command.record_audit:type_name -> hearth.replog.v1.RecordAudit
 	23, // 17: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
-	27, // 18: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
-	29, // 19: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
-	30, // 20: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
-	31, // 21: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
-	33, // 22: hearth.replog.v1.Command.settle_apps:type_name -> hearth.replog.v1.SettleApps
+	28, // 18: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
+	30, // 19: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
+	31, // 20: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
+	32, // 21: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
+	34, // 22: hearth.replog.v1.Command.settle_apps:type_name -> hearth.replog.v1.SettleApps
 	25, // 23: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
-	36, // 24: hearth.replog.v1.Command.place_drivers:type_name -> hearth.replog.v1.PlaceDrivers
-	38, // 25: hearth.replog.v1.Command.submit_driver:type_name -> hearth.replog.v1.SubmitDriver
-	40, // 26: hearth.replog.v1.Command.kill_driver:type_name -> hearth.replog.v1.KillDriver
-	41, // 27: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
-	42, // 28: hearth.replog.v1.Command.expire_drivers:type_name -> hearth.replog.v1.ExpireDrivers
-	39, // 29: hearth.replog.v1.Command.start_connect_server:type_name -> hearth.replog.v1.StartConnectServer
+	37, // 24: hearth.replog.v1.Command.place_drivers:type_name -> hearth.replog.v1.PlaceDrivers
+	39, // 25: hearth.replog.v1.Command.submit_driver:type_name -> hearth.replog.v1.SubmitDriver
+	41, // 26: hearth.replog.v1.Command.kill_driver:type_name -> hearth.replog.v1.KillDriver
+	42, // 27: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
+	43, // 28: hearth.replog.v1.Command.expire_drivers:type_name -> hearth.replog.v1.ExpireDrivers
+	40, // 29: hearth.replog.v1.Command.start_connect_server:type_name -> hearth.replog.v1.StartConnectServer
 	11, // 30: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
 	12, // 31: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
 	13, // 32: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
-	43, // 33: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	44, // 34: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
-	45, // 35: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
+	44, // 33: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	45, // 34: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
+	46, // 35: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
 	7,  // 36: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
-	46, // 37: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
-	28, // 38: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
+	47, // 37: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
+	29, // 38: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
 	14, // 39: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	47, // 40: hearth.replog.v1.RegisterApp.spec:type_name -> hearth.replog.v1.AppSpec
-	48, // 41: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
-	49, // 42: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
-	50, // 43: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	48, // 40: hearth.replog.v1.RegisterApp.spec:type_name -> hearth.replog.v1.AppSpec
+	49, // 41: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
+	50, // 42: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
+	51, // 43: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
 	24, // 44: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
-	51, // 45: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	52, // 45: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
 	26, // 46: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
-	52, // 47: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
-	14, // 48: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.ExecutorName
-	28, // 49: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
-	32, // 50: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
-	35, // 51: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
-	37, // 52: hearth.replog.v1.PlaceDrivers.placements:type_name -> hearth.replog.v1.DriverPlacement
-	51, // 53: hearth.replog.v1.DriverPlacement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	53, // 54: hearth.replog.v1.SubmitDriver.spec:type_name -> hearth.replog.v1.DriverSpec
-	53, // 55: hearth.replog.v1.StartConnectServer.spec:type_name -> hearth.replog.v1.DriverSpec
-	54, // 56: hearth.replog.v1.StartConnectServer.properties:type_name -> hearth.replog.v1.Label
-	57, // [57:57] is the sub-list for method output_type
-	57, // [57:57] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	53, // 47: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
+	27, // 48: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
+	14, // 49: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
+	29, // 50: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
+	33, // 51: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
+	36, // 52: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
+	38, // 53: hearth.replog.v1.PlaceDrivers.placements:type_name -> hearth.replog.v1.DriverPlacement
+	52, // 54: hearth.replog.v1.DriverPlacement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	54, // 55: hearth.replog.v1.SubmitDriver.spec:type_name -> hearth.replog.v1.DriverSpec
+	54, // 56: hearth.replog.v1.StartConnectServer.spec:type_name -> hearth.replog.v1.DriverSpec
+	55, // 57: hearth.replog.v1.StartConnectServer.properties:type_name -> hearth.replog.v1.Label
+	58, // [58:58] is the sub-list for method output_type
+	58, // [58:58] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }
@@ -3717,7 +3774,7 @@ func file_replog_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_command_proto_rawDesc), len(file_replog_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   43,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -17,32 +17,6 @@ type Demand struct {
 	NotBefore int64
 }
 
-// Held returns the number of an application's holds for a profile.
-func Held(a *model.App, profile int) (n int) {
-	for _, h := range a.Holds {
-		if h.Profile == profile {
-			n++
-		}
-	}
-	return n
-}
-
-// CoresLeft is like model.CoresLeft, but also counts the application's holds.
-func CoresLeft(a *model.App, s model.Settings) int {
-	left := model.CoresLeft(a, s)
-	if model.CoresLimit(a, s) > 0 {
-		for _, h := range a.Holds {
-			left -= h.Cores
-		}
-	}
-	return left
-}
-
-// Unmet returns how many executors of a profile the application wants beyond its live ones and holds.
-func Unmet(a *model.App, profile int) int {
-	return model.Wanted(a, profile) - a.Live[profile] - Held(a, profile)
-}
-
 // cooldown returns for how many ms after its last failure work with the given backoff may not claim. One
 // failure costs nothing. A crash loop evicts ever more rarely, but a ban would starve work that has recovered.
 func cooldown(backoffMs int64) int64 {
@@ -54,10 +28,10 @@ func cooldown(backoffMs int64) int64 {
 func AppDemand(a *model.App, profile int, s model.Settings) Demand {
 	d := Demand{
 		Claimant: a.ID, Tenant: a.Tenant(), Profile: profile, Size: a.Profiles[profile], Require: a.Spec.Require,
-		Count: Unmet(a, profile), Cores: CoresLeft(a, s), Gang: 1,
+		Count: model.Unmet(a, profile), Cores: model.UnheldCores(a, s), Gang: 1,
 	}
 	if profile == model.ProfileDefault {
-		d.Gang = max(model.GangNeeds(a)-Held(a, profile), 1)
+		d.Gang = max(model.GangNeeds(a)-model.HoldCount(a, profile), 1)
 	}
 	if n := len(a.Failures); n > 0 {
 		d.NotBefore = a.Failures[n-1].Tick + cooldown(a.Backoff)
@@ -82,24 +56,4 @@ func DriverDemand(d *model.Driver) Demand {
 		out.Count = 1
 	}
 	return out
-}
-
-// Fits reports whether room covers need.
-func Fits(room, need model.Amount) bool {
-	for name, n := range need.Resources {
-		if room.Resources[name] < n {
-			return false
-		}
-	}
-	return room.Cores >= need.Cores && room.MemoryMiB >= need.MemoryMiB
-}
-
-// Overdrawn reports whether any resource of a is negative.
-func Overdrawn(a model.Amount) bool {
-	for _, n := range a.Resources {
-		if n < 0 {
-			return true
-		}
-	}
-	return a.Cores < 0 || a.MemoryMiB < 0
 }

@@ -134,11 +134,6 @@ func Rivals(claimant, victim model.Tenant) (gainer, loser model.Account) {
 // KeepsExecutor reports whether an account still has an executor if it holds left, including its drivers.
 func KeepsExecutor(left, drivers model.Amount) bool { return left.Cores > drivers.Cores }
 
-// Exempt reports whether none of an application's executors may be preempted.
-func (l *Ledger) Exempt(a *model.App) bool {
-	return a.Spec.Policy().Singleton || l.settings.Queue(a.Spec.QueueName()).Protected
-}
-
 // Splits reports whether a preempted executor of the profile gets back the cores that its claimant does
 // not need. Such an executor may fill a worker, which two users could otherwise never share. A job is
 // not split, because its index must wait for the exit anyway.
@@ -170,8 +165,8 @@ type Effect struct {
 
 // Return is a hold for the owner of a victim.
 type Return struct {
-	App  model.AppID
-	Hold model.Hold
+	Victim *model.Executor
+	Hold   model.Hold
 }
 
 func (f *Effect) held(a model.Account) model.Amount { return cached(f.accounts, a, f.ledger.Held) }
@@ -220,7 +215,7 @@ func (l *Ledger) Weigh(d *Demand, holds []model.Hold, victims []*model.Executor)
 	for i, e := range victims {
 		a, ok := l.App(e.App) // a driver has none
 		taken[appProfile{e.App, e.Profile}]++
-		if !ok || !e.State.Live() || l.Exempt(a) || breaksGang(a, e.Profile, taken[appProfile{e.App, e.Profile}]) {
+		if !ok || !e.State.Live() || model.Exempt(a, &l.settings) || model.BreaksGang(a, e.Profile, taken[appProfile{e.App, e.Profile}]) {
 			f.Problem = Exempted
 			return f
 		}
@@ -233,13 +228,13 @@ func (l *Ledger) Weigh(d *Demand, holds []model.Hold, victims []*model.Executor)
 		f.charge(d.Tenant, h.Worker, 1, d.Size.Amount(h.Cores))
 	}
 	switch {
-	case slices.ContainsFunc(holds, func(h model.Hold) bool { return Overdrawn(f.Room(h.Worker)) }):
+	case slices.ContainsFunc(holds, func(h model.Hold) bool { return f.Room(h.Worker).Overdrawn() }):
 		f.Problem = NoRoom
 	case !f.withinLimits(d.Tenant, d.Tenant, model.Amount{}):
 		f.Problem = OverLimit
 	default:
 		for i, e := range victims {
-			if Fits(f.Room(e.Worker), e.Amount()) && f.withinLimits(d.Tenant, owners[i].Tenant(), e.Amount()) {
+			if f.Room(e.Worker).Covers(e.Amount()) && f.withinLimits(d.Tenant, owners[i].Tenant(), e.Amount()) {
 				f.Spare = i
 			}
 		}
@@ -256,25 +251,20 @@ func (l *Ledger) Weigh(d *Demand, holds []model.Hold, victims []*model.Executor)
 	return f
 }
 
-func breaksGang(a *model.App, profile, taken int) bool {
-	return profile == model.ProfileDefault && a.Spec.MinExecutors > 1 &&
-		a.Live[profile]-taken < min(a.Spec.MinExecutors, model.Wanted(a, profile))
-}
-
 // giveBack holds the rest of a victim's cores for its replacement, if it splits.
 func (f *Effect) giveBack(a *model.App, e *model.Executor, taken map[appProfile]int) {
 	key := appProfile{e.App, e.Profile}
-	if !Splits(a, e.Profile) || Unmet(a, e.Profile)+taken[key] <= 0 || a.Quarantined || f.ledger.state.Excluded(a)[e.Worker] {
+	if !Splits(a, e.Profile) || model.Unmet(a, e.Profile)+taken[key] <= 0 || a.Quarantined || f.ledger.state.Excluded(a)[e.Worker] {
 		return
 	}
 	cores, memoryMiB := f.left(a.Tenant(), a.Tenant(), model.Amount{})
 	size := a.Profiles[e.Profile].Amount(min(e.Cores-1, cores, f.Room(e.Worker).Cores))
-	if size.Cores < 1 || size.MemoryMiB > memoryMiB || !Fits(f.Room(e.Worker), size) {
+	if size.Cores < 1 || size.MemoryMiB > memoryMiB || !f.Room(e.Worker).Covers(size) {
 		return
 	}
 	taken[key]--
 	f.charge(a.Tenant(), e.Worker, 1, size)
-	f.Returns = append(f.Returns, Return{a.ID, model.Hold{Profile: e.Profile, Worker: e.Worker, Incarnation: e.Incarnation, Cores: size.Cores}})
+	f.Returns = append(f.Returns, Return{e, model.Hold{Profile: e.Profile, Worker: e.Worker, Incarnation: e.Incarnation, Cores: size.Cores}})
 }
 
 // Apply records an allowed claim, as the FSM would, and returns its effect.
@@ -288,7 +278,7 @@ func (l *Ledger) Apply(d *Demand, holds []model.Hold, victims []*model.Executor)
 		a.CoresLeaving += e.Cores
 	}
 	for _, r := range f.Returns {
-		a := l.edit(r.App)
+		a := l.edit(r.Victim.App)
 		a.Holds = append(a.Holds, r.Hold)
 	}
 	if model.IsDriver(d.Claimant) {
