@@ -53,7 +53,7 @@ func (t *tx) initCluster(c *replogv1.InitCluster) Result {
 		return reject(model.RejectInvalid, "%v", err)
 	}
 	t.meta.cluster, t.meta.settings = id, &settings
-	t.recountHeld()
+	t.recountAllocated()
 	t.changedOnce(ChangeCluster)
 	t.changedOnce(ChangeSettings)
 	return Result{}
@@ -150,7 +150,7 @@ func (t *tx) setSettings(c *replogv1.Command, p *replogv1.SetSettings) Result {
 		return Result{}
 	}
 	t.meta.settings = &next
-	t.recountHeld()
+	t.recountAllocated()
 	t.changedOnce(ChangeSettings)
 	for _, s := range p.GetSettings() {
 		t.auditLine(c, "set setting", model.TrimReason(s.GetName()+"="+s.GetValue()))

@@ -188,7 +188,7 @@ func (t *tx) leave(e *model.Executor) {
 	if a, ok := t.findApp(e.App); ok {
 		e.Leaving = true
 		t.editApp(a.Number).CoresLeaving += e.Cores
-		t.account(a.Tenant(), -1, e.Amount())
+		t.allocate(a.Tenant(), -1, e.Amount())
 	}
 }
 
@@ -200,7 +200,7 @@ func (t *tx) stay(e *model.Executor) {
 	if a, ok := t.findApp(e.App); ok {
 		e.Leaving = false
 		t.editApp(a.Number).CoresLeaving -= e.Cores
-		t.account(a.Tenant(), 1, e.Amount())
+		t.allocate(a.Tenant(), 1, e.Amount())
 	}
 }
 

@@ -100,7 +100,7 @@ func (t *tx) launchDriver(d *model.Driver, w *model.Worker, p model.DriverPlacem
 	}
 	d.Footprint.PeakCores, d.Footprint.PeakMemoryMiB = e.Cores, e.MemoryMiB
 	t.placeProcess(e, w)
-	t.accountAttempt(d, 1, e)
+	t.allocateAttempt(d, 1, e)
 	t.setDriver(d, model.DriverRunning, "")
 	t.meta.driverCursor = w.ID
 	return e.ID

@@ -75,7 +75,7 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 	app.Live[e.Profile]++
 	app.CoresGranted += e.Cores
 	app.MemoryGrantedMiB += e.MemoryMiB
-	t.account(app.Tenant(), 1, e.Amount())
+	t.allocate(app.Tenant(), 1, e.Amount())
 	raisePeaks(app)
 	if app.Gang() != nil && together == 1 {
 		t.startGang(app)

@@ -121,17 +121,17 @@ func (t *tx) findVictims(list []model.Victim) (victims []victim, r model.Rejecti
 // checkCapacity returns "" if the holds fit on their workers and within the claimant's limits, and would
 // not with fewer victims. Otherwise it says why.
 func (t *tx) checkCapacity(o *holder, holds []model.Hold, victims []victim) string {
-	onWorker, inAccount := make(map[model.WorkerID]model.Amount), make(map[model.Account]model.Amount)
+	onWorker, inScope := make(map[model.WorkerID]model.Amount), make(map[model.Scope]model.Amount)
 	add := func(tenant model.Tenant, w model.WorkerID, n int, amount model.Amount) {
 		onWorker[w] = onWorker[w].Plus(n, amount)
-		for _, a := range tenant.Accounts() {
-			inAccount[a] = inAccount[a].Plus(n, amount)
+		for _, a := range tenant.Scopes() {
+			inScope[a] = inScope[a].Plus(n, amount)
 		}
 	}
-	s, queue, user := t.meta.settings, model.QueueAccount(o.tenant.Queue), model.UserAccount(o.tenant.User)
+	s, queue, user := t.meta.settings, model.QueueScope(o.tenant.Queue), model.UserScope(o.tenant.User)
 	fits := func(w model.WorkerID) bool {
-		return t.room(w).Covers(onWorker[w]) && s.Queue(o.tenant.Queue).Limit().Allows(t.heldBy(queue), inAccount[queue]) &&
-			s.UserLimit(o.tenant.User).Allows(t.heldBy(user), inAccount[user])
+		return t.room(w).Covers(onWorker[w]) && s.Queue(o.tenant.Queue).Limit().Allows(t.allocatedTo(queue), inScope[queue]) &&
+			s.UserLimit(o.tenant.User).Allows(t.allocatedTo(user), inScope[user])
 	}
 	for _, h := range holds {
 		add(o.tenant, h.Worker, 1, o.amount(h))

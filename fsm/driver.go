@@ -124,7 +124,7 @@ func (t *tx) endDriver(d *model.Driver) {
 // e keeps its secret: a surviving process needs it to learn that it was superseded, and it grants no
 // other access.
 func (t *tx) attemptEnded(d *model.Driver, e *model.Executor, before model.ExecutorState, known evidence) {
-	t.accountAttempt(d, -1, e)
+	t.allocateAttempt(d, -1, e)
 	addMeasured(&d.Footprint, e)
 	t.processTerminated(TerminatedAttempt, "", d.ID, e)
 	d.Finished = append(d.Finished, e)

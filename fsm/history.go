@@ -26,12 +26,12 @@ func historyOrderKey(rec *model.HistoryRecord) []byte {
 	return append(numKey(uint64(rec.EndedTick)), historyKey(rec.ID)...)
 }
 
-// usageOf returns the resources that terminated processes held, multiplied by time.
+// usageOf returns the resources that terminated processes used, multiplied by time.
 func usageOf(finished []*model.Executor) (coreMs, memoryMiBMs int64) {
 	for _, e := range finished {
-		held := e.StateTick - e.PlacedTick
-		coreMs += int64(e.Cores) * held
-		memoryMiBMs += e.MemoryMiB * held
+		elapsed := e.StateTick - e.PlacedTick
+		coreMs += int64(e.Cores) * elapsed
+		memoryMiBMs += e.MemoryMiB * elapsed
 	}
 	return coreMs, memoryMiBMs
 }

@@ -73,9 +73,9 @@ func (t *tx) recountHolds() {
 
 func (t *tx) chargeHold(o *holder, h model.Hold, n int) {
 	if model.IsDriver(o.id) {
-		t.accountDriver(o.tenant, n, o.amount(h))
+		t.allocateDriver(o.tenant, n, o.amount(h))
 	} else {
-		t.account(o.tenant, n, o.amount(h))
+		t.allocate(o.tenant, n, o.amount(h))
 	}
 	t.indexHold(o, h, n)
 	if _, ok := t.findWorker(h.Worker); ok {

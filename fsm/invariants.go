@@ -34,7 +34,7 @@ func (s *state) checkInvariants() error {
 		c.bad("settings or counters: next application %d: %v", s.meta.nextApp, err)
 	}
 	c.checkWorkers()
-	c.checkHeld()
+	c.checkAllocated()
 	c.checkHolds()
 	c.checkDerived()
 	c.checkApps()
@@ -117,7 +117,7 @@ func (c *checker) checkWorker(w *model.Worker, want model.Usage) {
 	}
 	for name, addrs := range want.Resources {
 		if len(slices.Compact(slices.Sorted(slices.Values(addrs)))) != len(addrs) {
-			c.bad("worker %s: an address of %s is held twice: %v", w.ID, name, addrs)
+			c.bad("worker %s: an address of %s is allocated twice: %v", w.ID, name, addrs)
 		}
 	}
 }
@@ -410,10 +410,10 @@ func (c *checker) checkDriver(d *model.Driver, e *model.Executor, present bool) 
 		}
 		last = old.ID
 	}
-	held := 0
-	c.s.executors.walk(attemptsPrefix(d.Number), func(*model.Executor) bool { held++; return true })
-	if held > 1 || held == 1 && !present {
-		c.bad("driver %s: %d active processes at attempt %d", d.ID, held, d.Attempt)
+	active := 0
+	c.s.executors.walk(attemptsPrefix(d.Number), func(*model.Executor) bool { active++; return true })
+	if active > 1 || active == 1 && !present {
+		c.bad("driver %s: %d active processes at attempt %d", d.ID, active, d.Attempt)
 	}
 }
 

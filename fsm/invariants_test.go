@@ -56,10 +56,10 @@ func TestInvariants_DetectViolations(t *testing.T) {
 		{"an executor of a profile that is not known", executor(func(e *model.Executor) { e.Profile = 5 }), "profile 5"},
 		{"future incarnation", executor(func(e *model.Executor) { e.Incarnation = 9 }), "incarnation 9 is ahead"},
 		{"an executor moved to another worker", executor(func(e *model.Executor) { e.Worker = "w2" }), "missing from the index"},
-		{"an address is held twice", func(t *tx) {
+		{"an address is allocated twice", func(t *tx) {
 			editExecutor(t, 0).Resources = model.Resources{"gpu": {"0"}}
 			editExecutor(t, 2).Resources = model.Resources{"gpu": {"0"}}
-		}, "held twice"},
+		}, "allocated twice"},
 		{"missing cached result", func(t *tx) { t.requests.remove([]byte(requestKey("register-1", "ann", ""))) }, "in the eviction order but not cached"},
 		{"request with future index", func(t *tx) { t.cacheResult(withID(killDrivers(), "r9", 0), Result{}); t.index = 2 }, "applied at index"},
 		{"application missing from request index", func(t *tx) { t.requests.remove([]byte(requestKey("register-1", "ann", ""))) }, "missing from the request index"},

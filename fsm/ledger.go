@@ -28,14 +28,14 @@ func cloneUsageRecord(r *model.UsageRecord) *model.UsageRecord {
 	return &c
 }
 
-// dailyUsage splits by day what e has held from its placement until tick, which is at the time wall.
+// dailyUsage splits by day what e has used from its placement until tick, which is at the time wall.
 // The cluster clock gives the duration, and the wall clock only the date.
 func dailyUsage(who model.Tenant, e *model.Executor, tick, wall int64) iter.Seq[model.UsageRecord] {
 	return func(yield func(model.UsageRecord) bool) {
-		held := tick - e.PlacedTick
+		elapsed := tick - e.PlacedTick
 		// The earlier of two readings keeps one clock that is ahead from filling days in the future.
-		end := max(0, min(e.PlacedWall, wall-held)) + held
-		for at := end - min(held, model.UsageRetentionDays*DayMs); at < end; {
+		end := max(0, min(e.PlacedWall, wall-elapsed)) + elapsed
+		for at := end - min(elapsed, model.UsageRetentionDays*DayMs); at < end; {
 			ms := min(end-at, DayMs-at%DayMs)
 			if !yield(model.UsageRecord{
 				Day: at / DayMs, Queue: who.Queue, User: who.User,
@@ -89,7 +89,7 @@ func (t *tx) addUsageRecord(r *model.UsageRecord) {
 }
 
 // Ledger visits the usage since the start of firstDay: the ledger's records, and then what each unfinished
-// process has held until tick, which is at the time wall. A day and tenant may be visited many times.
+// process has used until tick, which is at the time wall. A day and tenant may be visited many times.
 func (v *View) Ledger(firstDay, tick, wall int64, visit func(model.UsageRecord)) {
 	v.s.ledger.tree.m.Ascend(string(numKey(uint64(max(0, firstDay)))), func(_ string, e *entry[model.UsageRecord]) bool {
 		visit(*e.rec)

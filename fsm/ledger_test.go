@@ -17,8 +17,8 @@ func (w *world) ledger(firstDay int64) (out []model.UsageRecord) {
 	return out
 }
 
-// heldBy returns the usage of one core and 512 MiB in the default queue.
-func heldBy(user string, day, ms int64) model.UsageRecord {
+// usedBy returns the usage of one core and 512 MiB in the default queue.
+func usedBy(user string, day, ms int64) model.UsageRecord {
 	return model.UsageRecord{Day: day, Queue: model.QueueDefault, User: user, CoreMs: ms, MemoryMiBMs: 512 * ms}
 }
 
@@ -29,7 +29,7 @@ func TestLedger_SplitsDaysAndSurvivesRestore(t *testing.T) {
 	app := w.must(regApp(jobSpecOf(1, 1))).App
 	id := w.placed(app, "w1", 1)
 	w.after(300 + DayMs + 40)
-	want := []model.UsageRecord{heldBy("ann", startDay, 300), heldBy("ann", startDay+1, DayMs), heldBy("ann", startDay+2, 40)}
+	want := []model.UsageRecord{usedBy("ann", startDay, 300), usedBy("ann", startDay+1, DayMs), usedBy("ann", startDay+2, 40)}
 	check := func(when string) {
 		t.Helper()
 		if diff := cmp.Diff([][]model.UsageRecord{want, want[1:]}, [][]model.UsageRecord{w.ledger(0), w.ledger(startDay + 1)}); diff != "" {
@@ -51,7 +51,7 @@ func TestLedger_SplitsDaysAndSurvivesRestore(t *testing.T) {
 	if err := w.f.Restore(bytes.NewReader(w.snapshot())); err != nil {
 		t.Fatal(err)
 	}
-	want[2] = heldBy("ann", startDay+2, 45)
+	want[2] = usedBy("ann", startDay+2, 45)
 	check("after a driver, the history's expiry and a restore")
 }
 
@@ -82,7 +82,7 @@ func TestLedger_SurvivesWrongClocks(t *testing.T) {
 		w.after(1000).must(killing)
 		w.after(3600_000).must(regWorker("w1", inc+1, 8))
 	}
-	want := []model.UsageRecord{heldBy("ann", 0, 1000), heldBy("ann", startDay, 3000), heldBy("ann", startDay+9000, 1000)}
+	want := []model.UsageRecord{usedBy("ann", 0, 1000), usedBy("ann", startDay, 3000), usedBy("ann", startDay+9000, 1000)}
 	if diff := cmp.Diff(want, w.ledger(0)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
@@ -99,9 +99,9 @@ func TestLedger_FoldsExcessTenants(t *testing.T) {
 	if err := tx.commit().checkInvariants(); err != nil {
 		t.Fatal(err)
 	}
-	other := heldBy(otherTenants, startDay, 30)
+	other := usedBy(otherTenants, startDay, 30)
 	other.Queue = otherTenants
-	if all := tx.ledger.collect(nil); len(all) != maxLedgerTenants+1 || *all[0] != other || *all[1] != heldBy("u0", startDay, 20) {
+	if all := tx.ledger.collect(nil); len(all) != maxLedgerTenants+1 || *all[0] != other || *all[1] != usedBy("u0", startDay, 20) {
 		t.Errorf("got %d records, starting with %+v and %+v", len(all), *all[0], *all[1])
 	}
 }

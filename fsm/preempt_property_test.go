@@ -209,16 +209,16 @@ func (s *sharing) checkClaim(c model.Claim, before *Scheduling) {
 			!capped && !slices.ContainsFunc(c.Holds, func(h model.Hold) bool { return h.Worker == e.Worker }) {
 			s.t.Fatalf("%+v: %s may not be a victim", c, ref)
 		}
-		gainer, loser := model.QueueAccount(to.Name), model.QueueAccount(from.Name)
+		gainer, loser := model.QueueScope(to.Name), model.QueueScope(from.Name)
 		if from.Name == to.Name {
-			gainer, loser = model.MemberAccount(claimant), model.MemberAccount(victim)
+			gainer, loser = model.MemberScope(claimant), model.MemberScope(victim)
 		}
-		counted := v.Held(gainer)
-		if drivers := v.HeldByDrivers(gainer); drivers.Equal(before.Held(gainer)) { // their first executor
+		counted := v.Allocated(gainer)
+		if drivers := v.AllocatedToDrivers(gainer); drivers.Equal(before.Allocated(gainer)) { // their first executor
 			counted = counted.Plus(-1, drivers)
 		}
-		own, other := counted.Share(v.Offered(), to.Weight), v.Held(loser).Share(v.Offered(), from.Weight)
-		if from.Priority == to.Priority && (own.Compare(other) > 0 || v.Held(loser).Equal(v.HeldByDrivers(loser))) {
+		own, other := counted.Share(v.Offered(), to.Weight), v.Allocated(loser).Share(v.Offered(), from.Weight)
+		if from.Priority == to.Priority && (own.Compare(other) > 0 || v.Allocated(loser).Equal(v.AllocatedToDrivers(loser))) {
 			s.t.Fatalf("%+v leaves the claimant at %v and the owner of %s at %v", c, own, ref, other)
 		}
 		limited := to.Limit() != model.Limit{} || set.UserCores > 0
@@ -231,7 +231,7 @@ func (s *sharing) checkClaim(c model.Claim, before *Scheduling) {
 // checkSettled checks that preemption has penalized nobody, and that no claim with one victim remains.
 func (s *sharing) checkSettled() {
 	v := s.v().At(s.tick)
-	ledger := fairshare.NewLedger(v)
+	trial := fairshare.NewTrial(v)
 	v.ActiveApps(func(a *model.App) bool {
 		if len(a.Failures)+len(a.Excluded) > 0 || a.BackoffUntil > 0 || a.Job != nil && a.Job.Failed+len(a.Job.Suspects) > 0 {
 			s.t.Fatalf("%s was penalized: %+v", a.ID, a)
@@ -239,7 +239,7 @@ func (s *sharing) checkSettled() {
 		d := fairshare.AppDemand(a, model.ProfileDefault, v.Settings())
 		v.HoldingExecutors(func(e *model.Executor) bool {
 			holds := []model.Hold{{Worker: e.Worker, Cores: max(d.Size.Cores, 1)}}
-			if f := ledger.Weigh(&d, holds, []*model.Executor{e}); d.Count > 0 && d.Gang == 1 && f.Problem == "" && f.Spare < 0 {
+			if f := trial.Weigh(&d, holds, []*model.Executor{e}); d.Count > 0 && d.Gang == 1 && f.Problem == "" && f.Spare < 0 {
 				s.t.Fatalf("%s could still preempt %s", a.ID, e.Ref())
 			}
 			return true

@@ -225,7 +225,7 @@ func (t *tx) executorEnded(app *model.App, e *model.Executor, before model.Execu
 	if e.Leaving {
 		app.CoresLeaving -= e.Cores
 	} else {
-		t.account(app.Tenant(), -1, e.Amount())
+		t.allocate(app.Tenant(), -1, e.Amount())
 	}
 	e.Secret = "" // revoke the credential
 	addMeasured(&app.Footprint, e)

@@ -72,7 +72,7 @@ func readSnapshot(r io.Reader, batch uint64) (*state, error) {
 	if err := fr.checkEnd(); err != nil {
 		return nil, err
 	}
-	b.t.recountHeld()
+	b.t.recountAllocated()
 	b.t.recountHolds()
 	s := b.t.commit()
 	if h := s.hash.bytes(); !bytes.Equal(h[:], trailer.GetStateHash()) {

@@ -47,12 +47,14 @@ func (v *Scheduling) AppBlocked(app model.AppID) bool {
 // Excluded returns the workers that the application must not use for now.
 func (v *Scheduling) Excluded(a *model.App) map[model.WorkerID]bool { return a.ExcludedAt(v.tick) }
 
-// Held returns the total of an account. It is zero unless the settings have a queue, a user limit or
+// Allocated returns the total of a scope. It is zero unless the settings have a queue, a user limit or
 // model.PolicyFair.
-func (v *Scheduling) Held(a model.Account) model.Amount { return v.s.heldBy(a) }
+func (v *Scheduling) Allocated(a model.Scope) model.Amount { return v.s.allocatedTo(a) }
 
-// HeldByDrivers returns the part of Held that belongs to drivers.
-func (v *Scheduling) HeldByDrivers(a model.Account) model.Amount { return v.s.heldBy(driversPart(a)) }
+// AllocatedToDrivers returns the part of Allocated that belongs to drivers.
+func (v *Scheduling) AllocatedToDrivers(a model.Scope) model.Amount {
+	return v.s.allocatedTo(driversPart(a))
+}
 
 // Offered returns the capacity of the schedulable workers.
 func (v *Scheduling) Offered() model.Amount { return v.s.sums.offered }
@@ -74,7 +76,7 @@ func gangDue(a *model.App, s *model.Settings) int64 {
 	return model.WaitingSince(a) + s.GangAfterMs
 }
 
-// DriverCores returns the cores held by placed drivers and their limit. Both are 0 if driver_share
+// DriverCores returns the cores of placed drivers and their limit. Both are 0 if driver_share
 // is unset.
 func (v *Scheduling) DriverCores() (cores, most int) {
 	if v.s.meta.settings.DriverShareMilli == 0 {

@@ -41,7 +41,7 @@ type state struct {
 
 	byWorker     index[struct{}]             // worker id, 0, executor key: unfinished ones
 	usage        index[*model.Usage]         // by worker id; absent = nothing in use
-	held         index[model.Amount]         // by model.Account; kept while countsHeld
+	allocated    index[model.Amount]         // by model.Scope; kept while countsAllocated
 	holds        index[model.Amount]         // by worker id, 0, owner; see holds.go
 	victims      index[model.Amount]         // by worker id
 	byReq        index[uint64]               // requestKey -> app number, after the cached result is evicted
@@ -84,7 +84,7 @@ func newState() *state {
 		ledgerDays:   newIndex[int](),
 		byWorker:     newIndex[struct{}](),
 		usage:        newIndex[*model.Usage](),
-		held:         newIndex[model.Amount](),
+		allocated:    newIndex[model.Amount](),
 		holds:        newIndex[model.Amount](),
 		victims:      newIndex[model.Amount](),
 		byReq:        newIndex[uint64](),

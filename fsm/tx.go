@@ -45,7 +45,7 @@ type tx struct {
 	byWorker                          indexTx[struct{}]
 	usage                             indexTx[*model.Usage]
 	ownUsage                          map[model.WorkerID]*model.Usage
-	held, holds, victims              indexTx[model.Amount]
+	allocated, holds, victims         indexTx[model.Amount]
 	byReq, spark                      indexTx[uint64]
 	ended                             indexTx[uint64]
 	idle                              indexTx[uint64]
@@ -70,7 +70,7 @@ type tx struct {
 func begin(s *state, index, batch uint64) *tx {
 	t := &tx{
 		base: s, index: index, tick: s.tick, batch: batch, meta: s.meta, hash: s.hash, seq: s.seq, sums: s.sums,
-		byWorker: s.byWorker.begin(), usage: s.usage.begin(), held: s.held.begin(), gone: s.gone.begin(),
+		byWorker: s.byWorker.begin(), usage: s.usage.begin(), allocated: s.allocated.begin(), gone: s.gone.begin(),
 		byReq: s.byReq.begin(), spark: s.spark.begin(), ended: s.ended.begin(), idle: s.idle.begin(),
 		driverReq: s.driverReq.begin(), endedDrivers: s.endedDrivers.begin(), byDriver: s.byDriver.begin(),
 		waiting: s.waiting.begin(), reqOrder: s.reqOrder.begin(), refusals: s.refusals.begin(), backlogs: s.backlogs.begin(),
@@ -115,7 +115,7 @@ func (t *tx) commit() *state {
 		masters: t.masters.commit(), workers: t.workers.commit(), apps: t.apps.commit(),
 		executors: t.executors.commit(), requests: t.requests.commit(), audit: t.audit.commit(),
 		tokens: t.tokens.commit(), drivers: t.drivers.commit(), history: t.history.commit(), connect: t.connect.commit(),
-		byWorker: t.byWorker.commit(), usage: t.usage.commit(), held: t.held.commit(), gone: t.gone.commit(),
+		byWorker: t.byWorker.commit(), usage: t.usage.commit(), allocated: t.allocated.commit(), gone: t.gone.commit(),
 		byReq: t.byReq.commit(), spark: t.spark.commit(), ended: t.ended.commit(), idle: t.idle.commit(),
 		driverReq: t.driverReq.commit(), endedDrivers: t.endedDrivers.commit(), byDriver: t.byDriver.commit(),
 		waiting: t.waiting.commit(), reqOrder: t.reqOrder.commit(), refusals: t.refusals.commit(), backlogs: t.backlogs.commit(),

@@ -108,18 +108,18 @@ func (s Share) Compare(o Share) int {
 	return cmp.Or(cmp.Compare(s.Dominant, o.Dominant), cmp.Compare(s.Cores, o.Cores))
 }
 
-// Account names a running total of the resources that count towards limits and shares: those of
-// executors that are not Leaving, of placed drivers, and of holds.
-type Account string
+// Scope names a queue, a user, or a user in one queue. Limits and shares count what is allocated to
+// it: executors that are not Leaving, placed drivers, and holds.
+type Scope string
 
-// QueueAccount returns the account of a queue.
-func QueueAccount(queue string) Account { return Account("q" + queue) }
+// QueueScope returns the scope of a queue.
+func QueueScope(queue string) Scope { return Scope("q" + queue) }
 
-// UserAccount returns the account of a user in all queues.
-func UserAccount(user string) Account { return Account("u" + user) }
+// UserScope returns the scope of a user in all queues.
+func UserScope(user string) Scope { return Scope("u" + user) }
 
-// MemberAccount returns the account of a user in one queue.
-func MemberAccount(t Tenant) Account { return Account("m" + t.Queue + "/" + t.User) }
+// MemberScope returns the scope of a user in one queue.
+func MemberScope(t Tenant) Scope { return Scope("m" + t.Queue + "/" + t.User) }
 
 // Tenant is a user in a queue. Every application and driver has one.
 type Tenant struct {
@@ -127,9 +127,9 @@ type Tenant struct {
 	User  string
 }
 
-// Accounts returns the accounts to which the tenant's resources are charged.
-func (t Tenant) Accounts() [3]Account {
-	return [3]Account{QueueAccount(t.Queue), UserAccount(t.User), MemberAccount(t)}
+// Scopes returns the scopes to which the tenant's resources are charged.
+func (t Tenant) Scopes() [3]Scope {
+	return [3]Scope{QueueScope(t.Queue), UserScope(t.User), MemberScope(t)}
 }
 
 // Tenant returns the application's queue and AppUser.
@@ -138,7 +138,7 @@ func (a *App) Tenant() Tenant { return Tenant{a.Spec.QueueName(), AppUser(a)} }
 // Tenant returns the driver's queue and owner.
 func (d *Driver) Tenant() Tenant { return Tenant{d.Spec.QueueName(), cmp.Or(d.Principal, d.Spec.User)} }
 
-// Limit caps an account. Zero fields mean no limit.
+// Limit caps a scope. Zero fields mean no limit.
 type Limit struct {
 	Cores     int
 	MemoryMiB int64

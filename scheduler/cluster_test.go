@@ -94,10 +94,10 @@ func (c *cluster) ActiveApp(id model.AppID) (*model.App, bool) {
 	return nil, false
 }
 
-func (c *cluster) Held(account model.Account) model.Amount {
-	sum := c.HeldByDrivers(account)
+func (c *cluster) Allocated(scope model.Scope) model.Amount {
+	sum := c.AllocatedToDrivers(scope)
 	for _, a := range c.apps {
-		if !charged(a.Tenant(), account) {
+		if !charged(a.Tenant(), scope) {
 			continue
 		}
 		sum.Cores += model.CoresCounted(a)
@@ -108,18 +108,18 @@ func (c *cluster) Held(account model.Account) model.Amount {
 	return sum
 }
 
-func (c *cluster) HeldByDrivers(account model.Account) (sum model.Amount) {
+func (c *cluster) AllocatedToDrivers(scope model.Scope) (sum model.Amount) {
 	for _, d := range c.holding {
-		if charged(d.Tenant(), account) {
+		if charged(d.Tenant(), scope) {
 			sum = sum.Plus(1, d.Spec.Profile().Amount(d.Spec.Cores))
 		}
 	}
 	return sum
 }
 
-func charged(t model.Tenant, account model.Account) bool {
-	accounts := t.Accounts()
-	return slices.Contains(accounts[:], account)
+func charged(t model.Tenant, scope model.Scope) bool {
+	scopes := t.Scopes()
+	return slices.Contains(scopes[:], scope)
 }
 
 func (c *cluster) Offered() (sum model.Amount) {

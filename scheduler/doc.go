@@ -7,6 +7,6 @@
 // revalidates each placement with the same rules (model.Fits, model.Wanted).
 //
 // The entry point is Index.Pass. Pending demand is in queue.go and group.go, its order in lane.go,
-// limits in accounts.go, free capacity in pool.go and tree.go, and Spark's core assignment algorithm
+// limits in scopes.go, free capacity in pool.go and tree.go, and Spark's core assignment algorithm
 // in assign.go.
 package scheduler

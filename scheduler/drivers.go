@@ -231,7 +231,7 @@ func (ps *pass) workerFor(d *model.Driver) (at int32, ok bool) {
 	if state.count <= 0 || state.cores < prof.Cores {
 		return 0, false
 	}
-	if as := ps.accountsOf(d.Tenant()); !as.allow(prof.Amount(prof.Cores)) || headroom && !as.leaveRoom(&d.Spec) {
+	if as := ps.scopesOf(d.Tenant()); !as.allow(prof.Amount(prof.Cores)) || headroom && !as.leaveRoom(&d.Spec) {
 		return 0, false
 	}
 	from := 0
@@ -258,8 +258,8 @@ func (ps *pass) placeDriver(d *model.Driver, at int32) {
 	addrs, _ := ix.pool.charge(at, prof.Cores, &prof)
 	ix.pool.reindex(at)
 	w, amount := ix.pool.slots[at].worker, prof.Amount(prof.Cores)
-	for _, a := range ps.accountsOf(d.Tenant()) {
-		a.held, a.drivers = a.held.Plus(1, amount), a.drivers.Plus(1, amount)
+	for _, a := range ps.scopesOf(d.Tenant()) {
+		a.allocated, a.drivers = a.allocated.Plus(1, amount), a.drivers.Plus(1, amount)
 	}
 	if state.room != nil {
 		state.room.Add(&d.Spec, w.ID)

@@ -24,7 +24,7 @@ type reservedSlot struct {
 // on the cluster.
 func (ps *pass) reserve() {
 	ps.view.DueGangs(func(a *model.App) bool {
-		return ps.opt.AppHeld != nil && ps.opt.AppHeld(a.ID) || !ps.withinLimits(a) || !ps.reserveFor(a)
+		return ps.opt.SkipApp != nil && ps.opt.SkipApp(a.ID) || !ps.withinLimits(a) || !ps.reserveFor(a)
 	})
 }
 
@@ -33,7 +33,7 @@ func (ps *pass) reserve() {
 func (ps *pass) withinLimits(a *model.App) bool {
 	prof := a.Profiles[model.ProfileDefault]
 	rest := model.Amount{}.Plus(model.GangNeeds(a), prof.Amount(max(prof.Cores, 1)))
-	return rest.Cores <= model.CoresLeft(a, ps.ix.settings) && ps.accountsOf(a.Tenant()).allow(rest)
+	return rest.Cores <= model.CoresLeft(a, ps.ix.settings) && ps.scopesOf(a.Tenant()).allow(rest)
 }
 
 // allowance is the capacity that may still be reserved.

@@ -13,7 +13,7 @@ type group struct {
 
 	// These matter only under model.PolicyFair.
 	drivers driverOrder // served before order
-	account *account
+	scope   *scope
 	share   model.Share
 }
 

@@ -11,10 +11,10 @@ import (
 // model.Settings.DriverHeadroom. It counts only what drivers hold, because executors finish
 // eventually, while a driver without executors does not. It is not safe for concurrent use.
 type Headroom struct {
-	workers []*model.Worker
-	held    map[model.WorkerID]model.Profile // by drivers
-	rooms   map[processSize]*room
-	wanted  []*room // of the drivers that were added
+	workers   []*model.Worker
+	allocated map[model.WorkerID]model.Profile // by drivers
+	rooms     map[processSize]*room
+	wanted    []*room // of the drivers that were added
 }
 
 // room is the search for workers on which one size of executor fits beside the drivers. Drivers are
@@ -31,12 +31,12 @@ type room struct {
 
 // NewHeadroom returns the headroom of workers that run no drivers. It retains the slice.
 func NewHeadroom(workers []*model.Worker) *Headroom {
-	return &Headroom{workers: workers, held: make(map[model.WorkerID]model.Profile), rooms: make(map[processSize]*room)}
+	return &Headroom{workers: workers, allocated: make(map[model.WorkerID]model.Profile), rooms: make(map[processSize]*room)}
 }
 
 // Add records a placed driver of any kind. Its worker need not be one of the Headroom's.
 func (h *Headroom) Add(spec *model.DriverSpec, worker model.WorkerID) {
-	h.held[worker] = plus(h.held[worker], spec.Profile())
+	h.allocated[worker] = plus(h.allocated[worker], spec.Profile())
 	if r := h.roomOf(spec); r != nil && !r.wanted {
 		r.wanted = true
 		h.wanted = append(h.wanted, r)
@@ -95,7 +95,7 @@ func (h *Headroom) search(r *room) {
 
 // fits reports whether p fits on w beside its drivers.
 func (h *Headroom) fits(w *model.Worker, p model.Profile) bool {
-	return offers(w, plus(p, h.held[w.ID]))
+	return offers(w, plus(p, h.allocated[w.ID]))
 }
 
 func offers(w *model.Worker, p model.Profile) bool {

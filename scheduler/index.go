@@ -78,7 +78,7 @@ func (ix *Index) Pass(v View, changed Changes, opt Options) Outcome {
 func (ix *Index) readAll(v View, settings model.Settings) {
 	if !ix.read || !settings.Equal(ix.settings) {
 		ix.settings, ix.pool, ix.queue, ix.read = settings, nil, newQueue(settings), true
-		ix.drivers = newDriverQueue(accounted(&settings))
+		ix.drivers = newDriverQueue(scopeed(&settings))
 	}
 	ix.drivers.readAll(v)
 	ix.queue.mark++

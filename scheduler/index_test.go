@@ -18,7 +18,7 @@ type history struct {
 	*cluster
 	changed Changes
 	blocked map[model.WorkerID]bool // backs Options.WorkerBlocked; not part of Changes
-	held    map[model.AppID]bool    // backs Options.AppHeld; not part of Changes
+	held    map[model.AppID]bool    // backs Options.SkipApp; not part of Changes
 }
 
 func newHistory(c *cluster) *history {
@@ -121,7 +121,7 @@ func (h *history) toWorker(t *rapid.T, what string, i, app int) {
 func (h *history) options() Options {
 	return Options{
 		WorkerBlocked: func(id model.WorkerID) bool { return h.blocked[id] },
-		AppHeld:       func(id model.AppID) bool { return h.held[id] },
+		SkipApp:       func(id model.AppID) bool { return h.held[id] },
 	}
 }
 

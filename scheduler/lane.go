@@ -12,10 +12,10 @@ import (
 // lane is the per-pass state of a configured queue. There are few, so a pass scans them. There may be
 // many users, so the groups of a lane form a heap. A placement moves only the first of them.
 type lane struct {
-	conf    model.Queue
-	account *account    // nil if the settings need no accounting
-	share   model.Share // only with model.PolicyFair
-	groups  groupOrder  // still active in this pass
+	conf   model.Queue
+	scope  *scope      // nil if the settings need no accounting
+	share  model.Share // only with model.PolicyFair
+	groups groupOrder  // still active in this pass
 }
 
 func (ps *pass) fair() bool { return ps.ix.settings.Policy == model.PolicyFair }
@@ -35,8 +35,8 @@ func (ps *pass) arrange() {
 			i, ps.lanes = len(ps.lanes), append(ps.lanes, &lane{conf: ps.ix.settings.Queue(tenant.Queue)})
 		}
 		g.lane = ps.lanes[i]
-		if as := ps.accountsOf(tenant); as != nil {
-			g.lane.account, g.account = as.queue(), as.member()
+		if as := ps.scopesOf(tenant); as != nil {
+			g.lane.scope, g.scope = as.queue(), as.member()
 		}
 		ps.measure(g)
 		heap.Push(&g.lane.groups, g)
@@ -46,8 +46,8 @@ func (ps *pass) arrange() {
 // measure updates the shares of a group and its lane.
 func (ps *pass) measure(g *group) {
 	if ps.fair() {
-		g.share = g.account.held.Share(ps.offered, 1)
-		g.lane.share = g.lane.account.held.Share(ps.offered, g.lane.conf.Weight)
+		g.share = g.scope.allocated.Share(ps.offered, 1)
+		g.lane.share = g.lane.scope.allocated.Share(ps.offered, g.lane.conf.Weight)
 	}
 }
 
@@ -69,7 +69,7 @@ func (ps *pass) next() (g *group, shared bool) {
 // compare returns a negative number if x is served before y.
 func (ps *pass) compare(x, y *lane) int {
 	if !ps.fair() {
-		cores := func(l *lane) int { return l.account.held.Cores - l.account.drivers.Cores }
+		cores := func(l *lane) int { return l.scope.allocated.Cores - l.scope.drivers.Cores }
 		return x.conf.Compare(cores(x), y.conf, cores(y))
 	}
 	return cmp.Or(
@@ -89,7 +89,7 @@ func (ps *pass) weights(l *lane) (sum int) {
 // due returns how many more cores g would hold if the active groups divided the cluster's cores.
 func (ps *pass) due(g *group) int {
 	parts := ps.weights(g.lane) * len(g.lane.groups)
-	return (ps.offered.Cores*g.lane.conf.Weight+parts-1)/parts - g.account.held.Cores
+	return (ps.offered.Cores*g.lane.conf.Weight+parts-1)/parts - g.scope.allocated.Cores
 }
 
 // reorder moves the group that was just served to its new position, or removes it if it is done.

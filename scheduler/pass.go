@@ -14,7 +14,7 @@ type pass struct {
 	placed   []model.Placement
 	gangs    uint32 // placed so far
 	drivers  driverPass
-	accounts map[model.Account]*account
+	scopes   map[model.Scope]*scope
 	lanes    []*lane
 	offered  model.Amount // only with model.PolicyFair
 	reserved reservation
@@ -47,7 +47,7 @@ func (ps *pass) exhausted() bool { return ps.ix.pool.Len() == 0 && ps.reserved.a
 // serveHead serves the group's next waiter, and advances past it if it is done.
 func (ps *pass) serveHead(g *group, shared bool) (did outcome) {
 	switch w := g.head(); {
-	case ps.held(w.claim):
+	case ps.skipped(w.claim):
 		did = served
 	case shared || len(g.plan.shares) > 0 || ps.gangNeeds(w) > 0:
 		did = ps.turn(g, w)
@@ -74,17 +74,17 @@ const (
 	passOver
 )
 
-// held reports whether the application must be skipped in this pass. If not, it also sets c.excluded
-// and c.accounts.
-func (ps *pass) held(c *claim) bool {
+// skipped reports whether the application must be skipped in this pass. If not, it also sets c.excluded
+// and c.scopes.
+func (ps *pass) skipped(c *claim) bool {
 	if c.asked == ps.ix.passes {
-		return c.held
+		return c.skipped
 	}
 	c.asked = ps.ix.passes
-	if c.held = ps.opt.AppHeld != nil && ps.opt.AppHeld(c.app.ID); !c.held {
-		c.excluded, c.accounts = ps.view.Excluded(c.app), ps.accountsOf(c.app.Tenant())
+	if c.skipped = ps.opt.SkipApp != nil && ps.opt.SkipApp(c.app.ID); !c.skipped {
+		c.excluded, c.scopes = ps.view.Excluded(c.app), ps.scopesOf(c.app.Tenant())
 	}
-	return c.held
+	return c.skipped
 }
 
 // serve places as much of a waiter's demand as fits.
@@ -174,7 +174,7 @@ func (ps *pass) placeNext(g *group, w waiter, gang uint32) bool {
 	share := &g.plan.shares[0]
 	ok := false
 	size := model.Amount{Cores: share.Cores, MemoryMiB: g.plan.demand.Profile.MemoryMiB}
-	if size.Cores <= w.claim.left && w.claim.accounts.allow(size) {
+	if size.Cores <= w.claim.left && w.claim.scopes.allow(size) {
 		ok = ps.place(w, &g.plan.demand, share, gang)
 		ps.ix.pool.reindex(share.at)
 	}
@@ -207,7 +207,7 @@ func (ps *pass) assign(d *Demand, w waiter, room, need int) (shares []share, did
 // returns false and the outcome.
 func (ps *pass) demand(w waiter) (d Demand, did outcome, ok bool) {
 	c := w.claim
-	cores, memoryMiB := c.accounts.left()
+	cores, memoryMiB := c.scopes.left()
 	d = Demand{
 		Profile: c.app.Profiles[w.profile], CoresLeft: min(c.left, cores), SpreadOut: ps.ix.settings.SpreadOutApps,
 		Require: c.app.Spec.Require, Prefer: c.app.Spec.Prefer,
@@ -254,7 +254,7 @@ func (ps *pass) place(w waiter, d *Demand, share *Share, gang uint32) bool {
 		ix.workers = append(ix.workers, share.Worker.ID)
 	}
 	w.claim.took(w.profile, share.Cores)
-	if as := w.claim.accounts; as != nil {
+	if as := w.claim.scopes; as != nil {
 		as.add(1, d.Profile.Amount(share.Cores))
 	}
 	return true

@@ -478,7 +478,7 @@ func TestIndex_SkipsUnplaceableBucket(t *testing.T) {
 		c.app(fmt.Sprintf("a%d", i), 0, model.Profile{Cores: 9, MemoryMiB: 1024})
 	}
 	asked := 0
-	opt := Options{AppHeld: func(model.AppID) bool { asked++; return false }}
+	opt := Options{SkipApp: func(model.AppID) bool { asked++; return false }}
 	ix := NewIndex()
 	ix.Plan(c, Changes{}, opt)
 	if asked != 1 {

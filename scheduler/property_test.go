@@ -188,8 +188,8 @@ func TestPlan_RespectsLimits(t *testing.T) {
 }
 
 func (c *cluster) withinLimits(t model.Tenant, more model.Amount) bool {
-	return c.settings.Queue(t.Queue).Limit().Allows(c.Held(model.QueueAccount(t.Queue)), more) &&
-		c.settings.UserLimit(t.User).Allows(c.Held(model.UserAccount(t.User)), more)
+	return c.settings.Queue(t.Queue).Limit().Allows(c.Allocated(model.QueueScope(t.Queue)), more) &&
+		c.settings.UserLimit(t.User).Allows(c.Allocated(model.UserScope(t.User)), more)
 }
 
 // checkPlacement validates a placement as the FSM would.

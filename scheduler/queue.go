@@ -32,11 +32,11 @@ type claim struct {
 	wants     []want // by ascending profile
 	left      int    // cores that it may still get; math.MaxInt = no limit
 	inBackoff bool   // in backoff, and therefore in no bucket
-	// held, excluded and accounts are valid in pass number asked; see pass.held.
+	// skipped, excluded and scopes are valid in pass number asked; see pass.skipped.
 	asked    uint64
-	held     bool
+	skipped  bool
 	excluded map[model.WorkerID]bool
-	accounts accounts
+	scopes   scopes
 	mark     uint64 // queue generation at the last update
 }
 
@@ -96,7 +96,7 @@ func (w waiter) compare(o waiter) int {
 func newQueue(s model.Settings) *queue {
 	fair := s.Policy == model.PolicyFair
 	return &queue{
-		byQueue: fair || len(s.Queues) > 0, byUser: fair, byTenant: accounted(&s),
+		byQueue: fair || len(s.Queues) > 0, byUser: fair, byTenant: scopeed(&s),
 		claims: make(map[model.AppID]*claim), sizes: make(map[sizeKey]*bucket), groups: make(map[model.Tenant]*group),
 	}
 }

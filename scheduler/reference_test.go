@@ -74,16 +74,16 @@ func (n *naive) groupOf(t model.Tenant) model.Tenant {
 	return model.Tenant{}
 }
 
-// held returns the current and planned total of an account, and the drivers' part of it.
-func (n *naive) held(account model.Account) (all, drivers model.Amount) {
-	all, drivers = n.c.Held(account), n.c.HeldByDrivers(account)
+// held returns the current and planned total of a scope, and the drivers' part of it.
+func (n *naive) held(scope model.Scope) (all, drivers model.Amount) {
+	all, drivers = n.c.Allocated(scope), n.c.AllocatedToDrivers(scope)
 	for _, p := range n.plan {
-		if a := n.c.find(p.App); charged(a.Tenant(), account) {
+		if a := n.c.find(p.App); charged(a.Tenant(), scope) {
 			all = all.Plus(1, a.Profiles[p.Profile].Amount(p.Cores))
 		}
 	}
 	for _, p := range n.drivers {
-		if d, _ := n.c.WaitingDriver(p.Driver); charged(d.Tenant(), account) {
+		if d, _ := n.c.WaitingDriver(p.Driver); charged(d.Tenant(), scope) {
 			size := d.Spec.Profile().Amount(d.Spec.Cores)
 			all, drivers = all.Plus(1, size), drivers.Plus(1, size)
 		}
@@ -135,19 +135,19 @@ func (n *naive) compare(x, y model.Tenant) int {
 	if x == y {
 		return 0
 	}
-	share := func(account model.Account, weight int) model.Share {
-		all, drivers := n.held(account)
+	share := func(scope model.Scope, weight int) model.Share {
+		all, drivers := n.held(scope)
 		if !n.fair() {
 			return model.Share{Cores: float64(all.Cores-drivers.Cores) / float64(weight)}
 		}
 		return all.Share(n.c.Offered(), weight)
 	}
 	if x.Queue == y.Queue {
-		return share(model.MemberAccount(x), 1).Compare(share(model.MemberAccount(y), 1))
+		return share(model.MemberScope(x), 1).Compare(share(model.MemberScope(y), 1))
 	}
 	qx, qy := n.c.settings.Queue(x.Queue), n.c.settings.Queue(y.Queue)
 	return cmp.Or(qy.Priority-qx.Priority,
-		share(model.QueueAccount(x.Queue), qx.Weight).Compare(share(model.QueueAccount(y.Queue), qy.Weight)),
+		share(model.QueueScope(x.Queue), qx.Weight).Compare(share(model.QueueScope(y.Queue), qy.Weight)),
 		cmp.Compare(x.Queue, y.Queue))
 }
 
@@ -247,16 +247,16 @@ func (n *naive) free(w *model.Worker) (cores int, memory int64, addrs map[string
 }
 
 // left returns what remains under the tenant's limits after all that it holds, or its drivers alone.
-// In the second case, an account without drivers is ignored.
+// In the second case, a scope without drivers is ignored.
 func (n *naive) left(t model.Tenant, driversAlone bool) (cores int, memory int64) {
 	cores, memory = math.MaxInt32, math.MaxInt64
-	for account, limit := range map[model.Account]model.Limit{
-		model.QueueAccount(t.Queue): n.c.settings.Queue(t.Queue).Limit(), model.UserAccount(t.User): n.c.settings.UserLimit(t.User),
+	for scope, limit := range map[model.Scope]model.Limit{
+		model.QueueScope(t.Queue): n.c.settings.Queue(t.Queue).Limit(), model.UserScope(t.User): n.c.settings.UserLimit(t.User),
 	} {
 		if limit == (model.Limit{}) {
 			continue
 		}
-		held, drivers := n.held(account)
+		held, drivers := n.held(scope)
 		if driversAlone {
 			if held = drivers; held.Cores == 0 {
 				continue

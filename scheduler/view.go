@@ -21,11 +21,11 @@ type View interface {
 	AppBlocked(app model.AppID) bool
 	// Excluded returns the workers that the application must not use for now. The set may be nil.
 	Excluded(a *model.App) map[model.WorkerID]bool
-	// Held returns the total of an account. It may be zero if the settings have no queue, no user
+	// Allocated returns the total of a scope. It may be zero if the settings have no queue, no user
 	// limit and not model.PolicyFair.
-	Held(a model.Account) model.Amount
-	// HeldByDrivers returns the part of Held that belongs to drivers.
-	HeldByDrivers(a model.Account) model.Amount
+	Allocated(a model.Scope) model.Amount
+	// AllocatedToDrivers returns the part of Allocated that belongs to drivers.
+	AllocatedToDrivers(a model.Scope) model.Amount
 	// Offered returns the capacity of the schedulable workers, of which a model.Share is a fraction.
 	Offered() model.Amount
 	// DueGangs visits the gangs that have waited for Settings.GangAfterMs, in registration order,
@@ -44,7 +44,7 @@ type View interface {
 	// DriverCursor returns the worker of the latest driver placement. The worker may no longer
 	// exist.
 	DriverCursor() model.WorkerID
-	// DriverCores returns the cores held by placed drivers and their limit, which may be zero
+	// DriverCores returns the cores of placed drivers and their limit, which may be zero
 	// cores. It is called only if Settings.DriverShareMilli is non-zero.
 	DriverCores() (cores, most int)
 }
@@ -59,9 +59,9 @@ type Options struct {
 	MaxPlacements int
 	// WorkerBlocked, if set, reports ALIVE workers to skip, such as those the leader cannot reach.
 	WorkerBlocked func(model.WorkerID) bool
-	// AppHeld, if set, is called before a pass processes an application and reports whether to skip
+	// SkipApp, if set, is called before a pass processes an application and reports whether to skip
 	// it.
-	AppHeld func(model.AppID) bool
+	SkipApp func(model.AppID) bool
 }
 
 // Changes lists the records that may have changed since the last pass. Listing unchanged records is

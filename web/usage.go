@@ -31,9 +31,9 @@ type holding struct {
 const others = "(others)"
 
 // Attribute records which queues and users hold the allocation.
-func (u *Usage) Attribute(held map[model.Tenant]model.Amount) {
+func (u *Usage) Attribute(allocated map[model.Tenant]model.Amount) {
 	queues, users := make(holdings), make(holdings)
-	for t, a := range held {
+	for t, a := range allocated {
 		queues.add(holding{t.Queue, int64(a.Cores), a.MemoryMiB})
 		users.add(holding{cmp.Or(t.User, "unknown"), int64(a.Cores), a.MemoryMiB})
 	}

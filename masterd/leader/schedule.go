@@ -216,7 +216,7 @@ func driverPlacements(plan []model.DriverPlacement) []*replogv1.Command {
 func (p *planner) plan(view *fsm.Scheduling, changed scheduler.Changes) (plan scheduler.Outcome, err error) {
 	for {
 		v := &shieldedView{Scheduling: view, q: p.quarantine}
-		opt := scheduler.Options{MaxPlacements: maxPlacementsPass, WorkerBlocked: p.workers.WorkerBlocked, AppHeld: v.held}
+		opt := scheduler.Options{MaxPlacements: maxPlacementsPass, WorkerBlocked: p.workers.WorkerBlocked, SkipApp: v.skipped}
 		err := panics.Guard(p.log, "scheduler", func() error {
 			plan = p.claims.Pass(p.index, v, changed, opt)
 			return nil
@@ -242,7 +242,7 @@ type shieldedView struct {
 // ActiveApps skips quarantined applications.
 func (v *shieldedView) ActiveApps(f func(*model.App) bool) {
 	v.Scheduling.ActiveApps(func(a *model.App) bool {
-		if v.held(a.ID) {
+		if v.skipped(a.ID) {
 			return true
 		}
 		more := f(a)
@@ -253,14 +253,14 @@ func (v *shieldedView) ActiveApps(f func(*model.App) bool) {
 
 // ActiveApp treats a quarantined application as missing.
 func (v *shieldedView) ActiveApp(id model.AppID) (*model.App, bool) {
-	if v.held(id) {
+	if v.skipped(id) {
 		return nil, false
 	}
 	return v.Scheduling.ActiveApp(id)
 }
 
-// held reports whether an application is quarantined. If not, it becomes the current one.
-func (v *shieldedView) held(id model.AppID) bool {
+// skipped reports whether an application is quarantined. If not, it becomes the current one.
+func (v *shieldedView) skipped(id model.AppID) bool {
 	if v.q.holds(id, time.Now()) {
 		return true
 	}

@@ -160,11 +160,11 @@ func (x *Explainer) unavailableReason(at []int, of int) api.WhyReason {
 func (x *Explainer) busy(n *need, full, open []int) []api.WhyReason {
 	var out []api.WhyReason
 	for _, s := range x.shortages(n, full) {
-		held := s.at
+		occupied := s.at
 		if len(full) < len(open) {
-			held = open
+			occupied = open
 		}
-		holders, more := x.holders(s.resource, held)
+		holders, more := x.holders(s.resource, occupied)
 		r := api.WhyReason{
 			Code: api.WhyBusy, Resource: s.resource, Need: s.need, Have: s.have, Missing: s.need - s.have,
 			Workers: len(s.at), WorkerIDs: x.named(s.at), Holders: holders,

@@ -107,13 +107,13 @@ func (x *Explainer) queued(d *model.Driver) []api.WhyReason {
 		return append(out, ahead...)
 	}
 	room, out := x.place(&n, nil)
-	switch held := x.driverHeadroom(d, &n); {
-	case len(held) > 0 && held[0].Never:
-		return held
-	case len(held) > 0 && room:
-		return append(held, ahead...)
-	case len(held) > 0:
-		return slices.Concat(held, out, ahead)
+	switch headroom := x.driverHeadroom(d, &n); {
+	case len(headroom) > 0 && headroom[0].Never:
+		return headroom
+	case len(headroom) > 0 && room:
+		return append(headroom, ahead...)
+	case len(headroom) > 0:
+		return slices.Concat(headroom, out, ahead)
 	case room:
 		return x.next(string(d.ID), ahead, out)
 	case anyWithNever(out, false):

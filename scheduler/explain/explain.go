@@ -49,7 +49,7 @@ type Explainer struct {
 	settings    model.Settings
 	workers     []worker // sorted by ID
 	sizes       map[string]*fitting
-	held        map[model.WorkerID][]holding // built lazily
+	allocated   map[model.WorkerID][]holding // built lazily
 	queue       *waitQueue                   // application queue; built lazily
 	apps        []*model.App                 // waiting applications
 	shares      map[string][]api.WhyHolder   // top holders by name of the limit

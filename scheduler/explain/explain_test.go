@@ -241,7 +241,7 @@ var cases = []struct {
 	}, false, []string{
 		"CORES_MAX 4 of 5 cores in use, limited by the application's core limit",
 		"LEFT_OVER 1 core can't be used: executor needs 4",
-		"ENDING 4 cores still held by 1 terminating executor, 1 of them STUCK",
+		"ENDING 4 cores still used by 1 terminating executor, 1 of them STUCK",
 	}},
 	{"singleton that is still stopping", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
@@ -249,7 +249,7 @@ var cases = []struct {
 		a.Spec.Disconnect = model.DisconnectSingleton
 		s.run(a, "w1", 4, model.ExecutorKilling)
 		return "a", Options{}
-	}, false, []string{"ENDING a singleton is replaced only after it has exited; 4 cores still held by 1 terminating executor"}},
+	}, false, []string{"ENDING a singleton is replaced only after it has exited; 4 cores still used by 1 terminating executor"}},
 	{"aborted gang", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		a := s.app("a", 2, 4, 1024)
@@ -452,8 +452,8 @@ func TestExplain_ReasonTexts(t *testing.T) {
 }
 
 // The executor's own application has no cluster-mode driver, and between queues its user has none.
-func TestExplain_LastExecutorOfAnAccount(t *testing.T) {
-	for account, tc := range map[string]struct{ holder, claimantQueue string }{
+func TestExplain_LastExecutorOfAScope(t *testing.T) {
+	for scope, tc := range map[string]struct{ holder, claimantQueue string }{
 		"user ben":      {"ben", ""},
 		"queue default": {"cat", "other"},
 	} {
@@ -467,7 +467,7 @@ func TestExplain_LastExecutorOfAnAccount(t *testing.T) {
 		s.run(b, "w1", 1, model.ExecutorRunning)
 		s.app("a", 1, 1, 512).Spec.Queue = tc.claimantQueue
 		reasons := explain(t, s, "a", Options{}).Reasons
-		got, want := reasons[len(reasons)-1].Text, "the drivers of "+account+" need their last executor"
+		got, want := reasons[len(reasons)-1].Text, "the drivers of "+scope+" need their last executor"
 		if !strings.Contains(got, want) {
 			t.Errorf("got %q, want it to contain %q", got, want)
 		}

@@ -102,28 +102,28 @@ func (s *state) Excluded(a *model.App) map[model.WorkerID]bool {
 	return a.ExcludedAt(s.tick)
 }
 
-func (s *state) Held(account model.Account) model.Amount {
-	sum := s.HeldByDrivers(account)
+func (s *state) Allocated(scope model.Scope) model.Amount {
+	sum := s.AllocatedToDrivers(scope)
 	for _, e := range s.executors {
-		if a, ok := s.App(e.App); ok && !e.Leaving && charged(a.Tenant(), account) {
+		if a, ok := s.App(e.App); ok && !e.Leaving && charged(a.Tenant(), scope) {
 			sum = sum.Plus(1, e.Amount())
 		}
 	}
 	return sum
 }
 
-func (s *state) HeldByDrivers(account model.Account) (sum model.Amount) {
+func (s *state) AllocatedToDrivers(scope model.Scope) (sum model.Amount) {
 	for _, e := range s.executors {
-		if d, ok := s.Driver(model.DriverID(e.App)); ok && charged(d.Tenant(), account) {
+		if d, ok := s.Driver(model.DriverID(e.App)); ok && charged(d.Tenant(), scope) {
 			sum = sum.Plus(1, e.Amount())
 		}
 	}
 	return sum
 }
 
-func charged(t model.Tenant, account model.Account) bool {
-	accounts := t.Accounts()
-	return slices.Contains(accounts[:], account)
+func charged(t model.Tenant, scope model.Scope) bool {
+	scopes := t.Scopes()
+	return slices.Contains(scopes[:], scope)
 }
 
 func (s *state) Offered() (sum model.Amount) {

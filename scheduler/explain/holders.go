@@ -17,17 +17,17 @@ type holding struct {
 
 // holdings returns the allocations by worker, building the map on first use.
 func (x *Explainer) holdings() map[model.WorkerID][]holding {
-	if x.held != nil {
-		return x.held
+	if x.allocated != nil {
+		return x.allocated
 	}
-	x.held = make(map[model.WorkerID][]holding)
+	x.allocated = make(map[model.WorkerID][]holding)
 	x.v.HoldingExecutors(func(e *model.Executor) bool {
-		x.held[e.Worker] = append(x.held[e.Worker], holding{
+		x.allocated[e.Worker] = append(x.allocated[e.Worker], holding{
 			id: string(e.App), free: model.Free{Cores: e.Cores, MemoryMiB: e.MemoryMiB, Offered: e.Resources},
 		})
 		return true
 	})
-	return x.held
+	return x.allocated
 }
 
 // holders returns the largest users of a resource on the given workers, and the number omitted.

@@ -17,8 +17,8 @@ type limit struct {
 	code        api.WhyCode
 	resource    string
 	most, holds int64
-	name        string        // display name, such as "user_cores for user ann"
-	account     model.Account // empty for the application's own limit, which others cannot free up
+	name        string      // display name, such as "user_cores for user ann"
+	scope       model.Scope // empty for the application's own limit, which others cannot free up
 }
 
 // limits explains the limits that block an application: its own, then its user's and its queue's.
@@ -45,11 +45,11 @@ func (x *Explainer) limits(a *model.App, n *need) []api.WhyReason {
 
 // tenantLimits explains the limits of a user and a queue that block a request.
 func (x *Explainer) tenantLimits(t model.Tenant, n *need) (out []api.WhyReason) {
-	check := func(code api.WhyCode, account model.Account, most model.Limit, cores, memory, of string) {
-		held := x.v.Held(account)
+	check := func(code api.WhyCode, scope model.Scope, most model.Limit, cores, memory, of string) {
+		allocated := x.v.Allocated(scope)
 		out = slices.Concat(out,
-			x.reached(&limit{code, api.ResourceCores, int64(most.Cores), int64(held.Cores), cores + of, account}, n),
-			x.reached(&limit{code, api.ResourceMemory, most.MemoryMiB, held.MemoryMiB, memory + of, account}, n))
+			x.reached(&limit{code, api.ResourceCores, int64(most.Cores), int64(allocated.Cores), cores + of, scope}, n),
+			x.reached(&limit{code, api.ResourceMemory, most.MemoryMiB, allocated.MemoryMiB, memory + of, scope}, n))
 	}
 	user, cores, memory := x.settings.UserLimit(t.User), model.SettingUserCores, model.SettingUserMemory
 	if user.Cores != x.settings.UserCores {
@@ -58,8 +58,8 @@ func (x *Explainer) tenantLimits(t model.Tenant, n *need) (out []api.WhyReason) 
 	if user.MemoryMiB != x.settings.UserMemoryMiB {
 		memory = model.OptionMaxMemory
 	}
-	check(api.WhyUserCap, model.UserAccount(t.User), user, cores, memory, " for user "+t.User)
-	check(api.WhyQueueCap, model.QueueAccount(t.Queue), x.settings.Queue(t.Queue).Limit(),
+	check(api.WhyUserCap, model.UserScope(t.User), user, cores, memory, " for user "+t.User)
+	check(api.WhyQueueCap, model.QueueScope(t.Queue), x.settings.Queue(t.Queue).Limit(),
 		model.OptionMaxCores, model.OptionMaxMemory, " for queue "+t.Queue)
 	return out
 }
@@ -69,8 +69,8 @@ func (x *Explainer) limitHeadroom(d *model.Driver) (out []api.WhyReason) {
 	if !x.settings.DriverHeadroom || !d.Spec.Spark {
 		return nil
 	}
-	check := func(account model.Account, most model.Limit, of string) {
-		if !scheduler.LeavesRoom(most, x.v.HeldByDrivers(account), &d.Spec) {
+	check := func(scope model.Scope, most model.Limit, of string) {
+		if !scheduler.LeavesRoom(most, x.v.AllocatedToDrivers(scope), &d.Spec) {
 			out = append(out, api.WhyReason{
 				Code: api.WhyDriverHeadroom,
 				Text: "another driver would leave no room for Spark executors within the limit of " + of +
@@ -79,14 +79,14 @@ func (x *Explainer) limitHeadroom(d *model.Driver) (out []api.WhyReason) {
 		}
 	}
 	t := d.Tenant()
-	check(model.UserAccount(t.User), x.settings.UserLimit(t.User), "user "+t.User)
-	check(model.QueueAccount(t.Queue), x.settings.Queue(t.Queue).Limit(), "queue "+t.Queue)
+	check(model.UserScope(t.User), x.settings.UserLimit(t.User), "user "+t.User)
+	check(model.QueueScope(t.Queue), x.settings.Queue(t.Queue).Limit(), "queue "+t.Queue)
 	return out
 }
 
 // reached explains l if it leaves too little for the next driver, executor or gang.
 func (x *Explainer) reached(l *limit, n *need) []api.WhyReason {
-	step, left, fixed := n.amount(l.resource)*int64(max(n.gang, 1)), l.most-l.holds, l.account == ""
+	step, left, fixed := n.amount(l.resource)*int64(max(n.gang, 1)), l.most-l.holds, l.scope == ""
 	if l.most == 0 || left >= step {
 		return nil
 	}
@@ -132,7 +132,7 @@ func (x *Explainer) holdersWithin(l *limit) []api.WhyHolder {
 	list := []api.WhyHolder{}
 	add := func(t model.Tenant, h api.WhyHolder, cores int, memoryMiB int64) bool {
 		h.Amount = amountOf(model.Free{Cores: cores, MemoryMiB: memoryMiB}, l.resource)
-		if accounts := t.Accounts(); h.Amount > 0 && slices.Contains(accounts[:], l.account) {
+		if scopes := t.Scopes(); h.Amount > 0 && slices.Contains(scopes[:], l.scope) {
 			h.Percent = int(100 * h.Amount / l.most)
 			list = append(list, h)
 		}
@@ -176,7 +176,7 @@ func (x *Explainer) ending(a *model.App) []api.WhyReason {
 		return nil
 	}
 	r.Workers = len(r.WorkerIDs)
-	r.Text = fmt.Sprintf("%s still held by %s", count(r.Have, "core"), count(int64(n), "terminating executor"))
+	r.Text = fmt.Sprintf("%s still used by %s", count(r.Have, "core"), count(int64(n), "terminating executor"))
 	if stuck > 0 {
 		r.Text += fmt.Sprintf(", %d of them %s", stuck, model.ExecutorStuck)
 	}

@@ -28,7 +28,7 @@ type census struct {
 	workers  int
 	queues   map[string]map[string]*load // by queue and user
 	// charged is what counts against the limits: the use, plus the demand that has been admitted so far.
-	charged map[model.Account]model.Amount
+	charged map[model.Scope]model.Amount
 	demand  map[string]*api.DemandView // by need.key
 }
 
@@ -37,7 +37,7 @@ type census struct {
 func Queues(v View) api.QueuesView {
 	c := &census{
 		v: v, settings: v.Settings(), queues: make(map[string]map[string]*load),
-		charged: make(map[model.Account]model.Amount), demand: make(map[string]*api.DemandView),
+		charged: make(map[model.Scope]model.Amount), demand: make(map[string]*api.DemandView),
 	}
 	for _, name := range c.settings.QueueNames() {
 		c.queues[name] = make(map[string]*load)
@@ -98,8 +98,8 @@ func (c *census) addUse() {
 }
 
 func (c *census) charge(t model.Tenant, a model.Amount) {
-	for _, account := range []model.Account{model.QueueAccount(t.Queue), model.UserAccount(t.User)} {
-		c.charged[account] = c.charged[account].Plus(1, a)
+	for _, scope := range []model.Scope{model.QueueScope(t.Queue), model.UserScope(t.User)} {
+		c.charged[scope] = c.charged[scope].Plus(1, a)
 	}
 }
 
@@ -204,13 +204,13 @@ func (c *census) addUsable(l *load, n *need, amount model.Amount) {
 // admit returns how many of count processes the limits of the queue and the user allow, and adds them
 // to the demand. It omits the held ones, for which preemption is already freeing capacity.
 func (c *census) admit(t model.Tenant, n *need, count, held int) int {
-	within := func(l model.Limit, account model.Account) int {
-		cores, memoryMiB := l.Left(c.charged[account])
+	within := func(l model.Limit, scope model.Scope) int {
+		cores, memoryMiB := l.Left(c.charged[scope])
 		return int(min(int64(count), int64(cores/n.cores), memoryMiB/max(n.memoryMiB, 1)))
 	}
 	count = min(
-		within(c.settings.Queue(t.Queue).Limit(), model.QueueAccount(t.Queue)),
-		within(c.settings.UserLimit(t.User), model.UserAccount(t.User)),
+		within(c.settings.Queue(t.Queue).Limit(), model.QueueScope(t.Queue)),
+		within(c.settings.UserLimit(t.User), model.UserScope(t.User)),
 	)
 	if count < max(n.gang, 1) {
 		return 0

@@ -173,17 +173,17 @@ func (x *Explainer) obstacle(d *fairshare.Demand, holder model.AppID) string {
 	return fmt.Sprintf("%s would be left with a smaller share than %s", loser, gainer)
 }
 
-// strandsDrivers reports whether preempting any executor of a for d would leave its account only drivers.
+// strandsDrivers reports whether preempting any executor of a for d would leave its scope only drivers.
 func (x *Explainer) strandsDrivers(d *fairshare.Demand, a *model.App) bool {
 	_, loser := fairshare.Rivals(d.Tenant, a.Tenant())
-	held, drivers := x.v.Held(loser), x.v.HeldByDrivers(loser)
+	allocated, drivers := x.v.Allocated(loser), x.v.AllocatedToDrivers(loser)
 	strands := drivers.Cores > 0
 	x.v.ExecutorsOf(a.ID, func(e *model.Executor) bool {
 		loss := model.Amount{Cores: e.Cores}
 		if fairshare.Splits(a, e.Profile) {
 			loss.Cores = min(e.Cores, max(d.Size.Cores, 1))
 		}
-		if e.State.Live() && fairshare.KeepsExecutor(held.Plus(-1, loss), drivers) {
+		if e.State.Live() && fairshare.KeepsExecutor(allocated.Plus(-1, loss), drivers) {
 			strands = false
 		}
 		return strands

@@ -87,12 +87,12 @@ type rank struct {
 }
 
 func (x *Explainer) rankOf(t model.Tenant) *rank {
-	r, queue := &rank{queue: x.settings.Queue(t.Queue)}, model.QueueAccount(t.Queue)
+	r, queue := &rank{queue: x.settings.Queue(t.Queue)}, model.QueueScope(t.Queue)
 	if x.fair() {
-		r.share = x.v.Held(queue).Share(x.v.Offered(), r.queue.Weight)
-		r.member = x.v.Held(model.MemberAccount(t)).Share(x.v.Offered(), 1)
+		r.share = x.v.Allocated(queue).Share(x.v.Offered(), r.queue.Weight)
+		r.member = x.v.Allocated(model.MemberScope(t)).Share(x.v.Offered(), 1)
 	} else {
-		r.executorCores = x.v.Held(queue).Cores - x.v.HeldByDrivers(queue).Cores
+		r.executorCores = x.v.Allocated(queue).Cores - x.v.AllocatedToDrivers(queue).Cores
 	}
 	return r
 }

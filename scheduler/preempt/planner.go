@@ -179,11 +179,11 @@ func (p *Planner) Plan(v View, opt Options) (wave []model.Claim, wakeAt int64) {
 func (p *Planner) rivals(v View, s model.Settings) map[model.Tenant][]*wait {
 	inUse := 0
 	for _, name := range s.QueueNames() {
-		inUse += v.Held(model.QueueAccount(name)).Cores
+		inUse += v.Allocated(model.QueueScope(name)).Cores
 	}
 	out := make(map[model.Tenant][]*wait)
 	for t := range p.tenants {
-		if v.Held(model.MemberAccount(t)).Cores != inUse {
+		if v.Allocated(model.MemberScope(t)).Cores != inUse {
 			out[t] = nil
 		}
 	}

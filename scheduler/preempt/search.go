@@ -23,7 +23,7 @@ type Search struct {
 	v        View
 	opt      Options
 	settings model.Settings
-	ledger   *fairshare.Ledger
+	trial    *fairshare.Trial
 	drivers
 
 	owners  []*owner
@@ -67,7 +67,7 @@ func newScan() *scan {
 // NewSearch prepares a search. It visits every worker and application, but no executor.
 func NewSearch(v View, opt Options) *Search {
 	s := &Search{
-		v: v, opt: opt, settings: v.Settings(), ledger: fairshare.NewLedger(v),
+		v: v, opt: opt, settings: v.Settings(), trial: fairshare.NewTrial(v),
 		drivers: drivers{served: make(map[model.AppID]bool)},
 		freeing: make(map[model.WorkerID]bool), taken: make(map[*model.Executor]bool), scans: make(map[scanKey]*scan),
 	}
@@ -105,8 +105,8 @@ func NewSearch(v View, opt Options) *Search {
 // that is shared fairly there are none, so no executor is visited.
 func (s *Search) takeable(t model.Tenant, gain model.Amount) (out []*owner) {
 	for _, o := range s.owners {
-		if s.ledger.MayTake(t, gain, o.tenant, o.least) {
-			o.standing, out = s.ledger.Standing(o.tenant), append(out, o)
+		if s.trial.MayTake(t, gain, o.tenant, o.least) {
+			o.standing, out = s.trial.Standing(o.tenant), append(out, o)
 		}
 	}
 	slices.SortStableFunc(out, func(a, b *owner) int { return b.standing.Compare(a.standing) })
@@ -171,7 +171,7 @@ func (s *Search) extend(r *request, sc *scan, c draft) (best draft, ok bool) {
 		}
 		compared[id] = true
 		// Only workers with room can do better than an exact fit, and they come first.
-		if lost := best.lost() - c.lost(); lost <= 0 || lost <= cores && s.ledger.Room(id).Cores == 0 || len(compared) == maxCompared {
+		if lost := best.lost() - c.lost(); lost <= 0 || lost <= cores && s.trial.Room(id).Cores == 0 || len(compared) == maxCompared {
 			break
 		}
 	}
@@ -187,13 +187,13 @@ func (s *Search) candidates(r *request, sc *scan, c draft) iter.Seq[model.Worker
 			return
 		}
 		for ; sc.whole < len(s.roomy); sc.whole++ {
-			if id := s.roomy[sc.whole]; s.ledger.Room(id).Covers(size) && !yield(id) {
+			if id := s.roomy[sc.whole]; s.trial.Room(id).Covers(size) && !yield(id) {
 				return
 			}
 		}
 		owners := s.takeable(r.Tenant, model.Amount{}.Plus(r.Gang, size))
 		if len(owners) == 0 || !resume(s.roomy, &sc.parts, yield, func(id model.WorkerID) (model.WorkerID, bool) {
-			room := s.ledger.Room(id).Cores
+			room := s.trial.Room(id).Cores
 			return id, !sc.useless[id] && room > 0 && room < size.Cores
 		}) {
 			return
@@ -256,8 +256,8 @@ func (s *Search) sortVictims(list []*model.Executor, needed map[string]int) {
 		if _, known := ranks[kind{e.App, e.Profile}]; known {
 			continue
 		}
-		a, _ := s.ledger.App(e.App)
-		r := rank{standing: s.ledger.Standing(a.Tenant()), surplus: a.Live[e.Profile] > model.Wanted(a, e.Profile)}
+		a, _ := s.trial.App(e.App)
+		r := rank{standing: s.trial.Standing(a.Tenant()), surplus: a.Live[e.Profile] > model.Wanted(a, e.Profile)}
 		for name := range needed {
 			r.needed = r.needed || len(e.Resources[name]) > 0
 		}
@@ -278,7 +278,7 @@ func (s *Search) holdOn(r *request, c draft, id model.WorkerID, cores int) (draf
 		return draft{}, false
 	}
 	c = c.with(model.Hold{Profile: r.Profile, Worker: id, Incarnation: w.Incarnation, Cores: cores})
-	effect := s.ledger.Weigh(&r.Demand, c.holds, c.victims)
+	effect := s.trial.Weigh(&r.Demand, c.holds, c.victims)
 	if effect.Problem != "" {
 		c.victims, effect = s.addVictims(r, c, s.victimsOn(r, c, id), effect)
 	}
@@ -289,7 +289,7 @@ func (s *Search) holdOn(r *request, c draft, id model.WorkerID, cores int) (draf
 	}
 	for effect.Problem == "" && effect.Spare >= 0 {
 		c.victims = slices.Delete(slices.Clone(c.victims), effect.Spare, effect.Spare+1)
-		effect = s.ledger.Weigh(&r.Demand, c.holds, c.victims)
+		effect = s.trial.Weigh(&r.Demand, c.holds, c.victims)
 	}
 	if gang := s.opt.ReservedFor; gang != "" && gang != r.Claimant && len(c.victims) == 0 && !s.freeing[id] {
 		return draft{}, false // the pass left this capacity free for the gang
@@ -300,7 +300,7 @@ func (s *Search) holdOn(r *request, c draft, id model.WorkerID, cores int) (draf
 // victimsOn returns the executors on a worker that a claim could add, best victim first.
 func (s *Search) victimsOn(r *request, c draft, id model.WorkerID) (list []*model.Executor) {
 	s.v.WorkerExecutors(id, func(e *model.Executor) bool {
-		if a, ok := s.ledger.App(e.App); ok && e.State.Live() && a.Tenant() != r.Tenant && !s.taken[e] && !slices.Contains(c.victims, e) {
+		if a, ok := s.trial.App(e.App); ok && e.State.Live() && a.Tenant() != r.Tenant && !s.taken[e] && !slices.Contains(c.victims, e) {
 			list = append(list, e)
 		}
 		return true
@@ -331,11 +331,11 @@ func (s *Search) victimsInQueue(r *request, c draft) (list []*model.Executor) {
 func (s *Search) addVictims(r *request, c draft, list []*model.Executor, effect *fairshare.Effect) ([]*model.Executor, *fairshare.Effect) {
 	before := c.victims
 	for _, e := range list {
-		if a, _ := s.ledger.App(e.App); !helps(effect, r.Tenant, a.Tenant(), e) {
+		if a, _ := s.trial.App(e.App); !helps(effect, r.Tenant, a.Tenant(), e) {
 			continue
 		}
 		more := append(slices.Clip(c.victims), e)
-		if next := s.ledger.Weigh(&r.Demand, c.holds, more); next.Problem != fairshare.Exempted && next.Problem != fairshare.Unfair {
+		if next := s.trial.Weigh(&r.Demand, c.holds, more); next.Problem != fairshare.Exempted && next.Problem != fairshare.Unfair {
 			c.victims, effect = more, next
 		}
 		if effect.Problem == "" {
@@ -345,7 +345,7 @@ func (s *Search) addVictims(r *request, c draft, list []*model.Executor, effect 
 	// Small victims may have used up what their tenant may lose, although a large one would do alone.
 	for _, e := range list {
 		alone := append(slices.Clip(before), e)
-		if next := s.ledger.Weigh(&r.Demand, c.holds, alone); next.Problem == "" {
+		if next := s.trial.Weigh(&r.Demand, c.holds, alone); next.Problem == "" {
 			return alone, next
 		}
 	}
@@ -386,7 +386,7 @@ func (s *Search) widen(r *request, narrow draft) draft {
 // repeat adds holds while they fit into what a split victim would get back. Otherwise its replacement
 // would be preempted again for each executor.
 func (s *Search) repeat(r *request, c draft) draft {
-	effect := s.ledger.Weigh(&r.Demand, c.holds, c.victims)
+	effect := s.trial.Weigh(&r.Demand, c.holds, c.victims)
 	for len(effect.Returns) > 0 && len(c.holds) < min(r.Count, r.Cores/r.Size.Cores) {
 		h := effect.Returns[0].Hold
 		if !slices.ContainsFunc(c.holds, func(own model.Hold) bool { return own.Worker == h.Worker }) {
@@ -394,7 +394,7 @@ func (s *Search) repeat(r *request, c draft) draft {
 		}
 		h.Profile, h.Cores = r.Profile, r.Size.Cores
 		next := c.with(h)
-		if effect = s.ledger.Weigh(&r.Demand, next.holds, next.victims); effect.Problem != "" {
+		if effect = s.trial.Weigh(&r.Demand, next.holds, next.victims); effect.Problem != "" {
 			break
 		}
 		c = next

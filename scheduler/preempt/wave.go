@@ -43,7 +43,7 @@ func (s *Search) serve(due map[model.Tenant][]*wait) (wave []model.Claim) {
 	}
 	for holds := 0; len(lines) > 0 && (s.opt.MaxHolds == 0 || holds < s.opt.MaxHolds); {
 		for _, l := range lines {
-			l.standing = s.ledger.Standing(l.tenant)
+			l.standing = s.trial.Standing(l.tenant)
 		}
 		l := slices.MinFunc(lines, func(a, b *line) int {
 			return cmp.Or(a.standing.Compare(b.standing), compareWaits(a.waits[0], b.waits[0]))
@@ -73,7 +73,7 @@ func (s *Search) claim(id model.AppID) (model.Claim, bool) {
 	if _, active := s.v.ActiveApp(id); !active || s.v.AppBlocked(id) {
 		return model.Claim{}, false
 	}
-	a, _ := s.ledger.App(id)
+	a, _ := s.trial.App(id)
 	for _, profile := range slices.Sorted(maps.Keys(a.Profiles)) {
 		r := s.appRequest(a, profile)
 		if c, found := s.find(&r); found {
@@ -84,7 +84,7 @@ func (s *Search) claim(id model.AppID) (model.Claim, bool) {
 }
 
 func (s *Search) apply(r *request, c draft) model.Claim {
-	effect := s.ledger.Apply(&r.Demand, c.holds, c.victims)
+	effect := s.trial.Apply(&r.Demand, c.holds, c.victims)
 	out := model.Claim{Claimant: r.Claimant, Holds: c.holds}
 	for _, e := range c.victims {
 		out.Victims = append(out.Victims, model.Victim{Ref: e.Ref()})
@@ -147,8 +147,8 @@ func (s *Search) driverRequest(d *model.Driver) request {
 		return r
 	}
 	limits := [3]model.Limit{s.settings.Queue(r.Tenant.Queue).Limit(), s.settings.UserLimit(r.Tenant.User)}
-	for i, account := range r.Tenant.Accounts() {
-		if !scheduler.LeavesRoom(limits[i], s.ledger.HeldByDrivers(account), &d.Spec) {
+	for i, scope := range r.Tenant.Scopes() {
+		if !scheduler.LeavesRoom(limits[i], s.trial.AllocatedToDrivers(scope), &d.Spec) {
 			return request{}
 		}
 	}

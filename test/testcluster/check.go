@@ -22,9 +22,9 @@ type submission struct {
 	err     error
 }
 
-// ledger records what actually happened, for comparison with the replicated state. It is safe for
+// observations records what actually happened, for comparison with the replicated state. It is safe for
 // concurrent use.
-type ledger struct {
+type observations struct {
 	mu       sync.Mutex
 	subs     []submission
 	starts   map[string]string // executor -> host that started it
@@ -37,13 +37,13 @@ type ledger struct {
 	launched int
 }
 
-func (l *ledger) init() {
+func (l *observations) init() {
 	l.starts, l.living = make(map[string]string), make(map[string]int)
 	l.single, l.dials = make(map[string]int), make(map[string]int)
 	l.alive, l.most = make(map[string]int), make(map[string]int)
 }
 
-func (l *ledger) submitted(s submission) {
+func (l *observations) submitted(s submission) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.subs = append(l.subs, s)
@@ -51,7 +51,7 @@ func (l *ledger) submitted(s submission) {
 
 // started records a launch and checks that no executor is launched twice and no singleton overlaps
 // its replacement. It assumes that singleton applications have one executor.
-func (l *ledger) started(host, executor string, leased bool) {
+func (l *observations) started(host, executor string, leased bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if before, twice := l.starts[executor]; twice {
@@ -70,7 +70,7 @@ func (l *ledger) started(host, executor string, leased bool) {
 	}
 }
 
-func (l *ledger) ended(executor string, leased bool) {
+func (l *observations) ended(executor string, leased bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.living[executor]--
@@ -81,7 +81,7 @@ func (l *ledger) ended(executor string, leased bool) {
 	}
 }
 
-func (l *ledger) dialled(host string) {
+func (l *observations) dialled(host string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.dials[host]++

@@ -79,7 +79,7 @@ type Cluster struct {
 	killed     []*process      // killed daemons that may still be shutting down
 	poweredOff map[string]bool // by host name
 	disks      diskFaults
-	history    ledger
+	history    observations
 	queues     []string // that the load submits to, if any
 }
 

@@ -28,7 +28,7 @@ type processes struct {
 	host    string
 	rate    float64 // clock speed
 	run     func(req supervisor.StartRequest) program
-	history *ledger
+	history *observations
 
 	mu         sync.Mutex
 	all        map[string]*simProcess
@@ -53,7 +53,7 @@ type simProcess struct {
 	gone  chan struct{} // closed on exit
 }
 
-func newProcesses(host string, rate float64, history *ledger, run func(supervisor.StartRequest) program) *processes {
+func newProcesses(host string, rate float64, history *observations, run func(supervisor.StartRequest) program) *processes {
 	return &processes{host: host, rate: rate, run: run, history: history, all: make(map[string]*simProcess), nextPID: firstPID}
 }
 

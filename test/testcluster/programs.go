@@ -50,7 +50,7 @@ func Sleepers(name string, n int) model.AppSpec {
 //	hearth-executor           is a real executor
 //
 // Anything else is a "sleep forever".
-func programs(host func() *simnet.Host, history *ledger, log hclog.Logger) func(supervisor.StartRequest) program {
+func programs(host func() *simnet.Host, history *observations, log hclog.Logger) func(supervisor.StartRequest) program {
 	return func(req supervisor.StartRequest) program {
 		switch {
 		case req.Argv[0] == "sleep" && len(req.Argv) == 2:
@@ -149,7 +149,7 @@ func sleeper(d time.Duration) program {
 
 // executorOf runs a real executor in the bubble. Its tasks are real processes, and virtual time
 // does not advance while they run.
-func executorOf(req supervisor.StartRequest, host *simnet.Host, history *ledger, log hclog.Logger) program {
+func executorOf(req supervisor.StartRequest, host *simnet.Host, history *observations, log hclog.Logger) program {
 	env := make(map[string]string)
 	for _, kv := range req.Env {
 		name, value, _ := strings.Cut(kv, "=")

@@ -6,70 +6,70 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// account is the total of a model.Account, including this pass's placements.
-type account struct {
-	held    model.Amount
-	drivers model.Amount // part of held
-	limit   model.Limit
+// scope is the total of a model.Scope, including this pass's placements.
+type scope struct {
+	allocated model.Amount
+	drivers   model.Amount // part of allocated
+	limit     model.Limit
 }
 
-// accounts are those of one tenant, in the order of model.Tenant.Accounts. There are none if the
+// scopes are those of one tenant, in the order of model.Tenant.Scopes. There are none if the
 // settings need no accounting.
-type accounts []*account
+type scopes []*scope
 
-func (as accounts) queue() *account  { return as[0] }
-func (as accounts) member() *account { return as[2] }
+func (as scopes) queue() *scope  { return as[0] }
+func (as scopes) member() *scope { return as[2] }
 
-// accounted reports whether a limit or the order depends on who holds what.
-func accounted(s *model.Settings) bool {
+// scopeed reports whether a limit or the order depends on who holds what.
+func scopeed(s *model.Settings) bool {
 	return s.Policy == model.PolicyFair || len(s.Queues) > 0 || s.UserCores > 0 || s.UserMemoryMiB > 0 || len(s.Users) > 0
 }
 
-// accountsOf returns a tenant's accounts. A pass reads each one from the view once.
-func (ps *pass) accountsOf(t model.Tenant) accounts {
+// scopesOf returns a tenant's scopes. A pass reads each one from the view once.
+func (ps *pass) scopesOf(t model.Tenant) scopes {
 	s := &ps.ix.settings
-	if !accounted(s) {
+	if !scopeed(s) {
 		return nil
 	}
-	if ps.accounts == nil {
-		ps.accounts = make(map[model.Account]*account)
+	if ps.scopes == nil {
+		ps.scopes = make(map[model.Scope]*scope)
 	}
 	limits := [3]model.Limit{s.Queue(t.Queue).Limit(), s.UserLimit(t.User)}
-	as := make(accounts, len(limits))
-	for i, name := range t.Accounts() {
-		if as[i] = ps.accounts[name]; as[i] == nil {
-			as[i] = &account{held: ps.view.Held(name), drivers: ps.view.HeldByDrivers(name), limit: limits[i]}
-			ps.accounts[name] = as[i]
+	as := make(scopes, len(limits))
+	for i, name := range t.Scopes() {
+		if as[i] = ps.scopes[name]; as[i] == nil {
+			as[i] = &scope{allocated: ps.view.Allocated(name), drivers: ps.view.AllocatedToDrivers(name), limit: limits[i]}
+			ps.scopes[name] = as[i]
 		}
 	}
 	return as
 }
 
 // add charges n times amount. n may be negative.
-func (as accounts) add(n int, amount model.Amount) {
+func (as scopes) add(n int, amount model.Amount) {
 	for _, a := range as {
-		a.held = a.held.Plus(n, amount)
+		a.allocated = a.allocated.Plus(n, amount)
 	}
 }
 
 // left is like model.Limit.Left for the tightest limits.
-func (as accounts) left() (cores int, memoryMiB int64) {
+func (as scopes) left() (cores int, memoryMiB int64) {
 	cores, memoryMiB = math.MaxInt, math.MaxInt64
 	for _, a := range as {
-		c, m := a.limit.Left(a.held)
+		c, m := a.limit.Left(a.allocated)
 		cores, memoryMiB = min(cores, c), min(memoryMiB, m)
 	}
 	return cores, memoryMiB
 }
 
 // allow reports whether more is within all limits.
-func (as accounts) allow(more model.Amount) bool {
+func (as scopes) allow(more model.Amount) bool {
 	cores, memoryMiB := as.left()
 	return more.Cores <= cores && more.MemoryMiB <= memoryMiB
 }
 
 // leaveRoom reports whether LeavesRoom holds for all limits.
-func (as accounts) leaveRoom(spec *model.DriverSpec) bool {
+func (as scopes) leaveRoom(spec *model.DriverSpec) bool {
 	for _, a := range as {
 		if !LeavesRoom(a.limit, a.drivers, spec) {
 			return false

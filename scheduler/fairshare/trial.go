@@ -10,11 +10,11 @@ import (
 // State is the part of the cluster that the rules read.
 type State interface {
 	Settings() model.Settings
-	// Held returns the total of an account, and Offered the capacity of the schedulable workers.
-	Held(model.Account) model.Amount
+	// Allocated returns the total of a scope, and Offered the capacity of the schedulable workers.
+	Allocated(model.Scope) model.Amount
 	Offered() model.Amount
-	// HeldByDrivers returns the part of Held that belongs to drivers.
-	HeldByDrivers(model.Account) model.Amount
+	// AllocatedToDrivers returns the part of Allocated that belongs to drivers.
+	AllocatedToDrivers(model.Scope) model.Amount
 	// App looks up an application, and Excluded returns the workers that it must not use.
 	App(model.AppID) (*model.App, bool)
 	Excluded(*model.App) map[model.WorkerID]bool
@@ -22,22 +22,22 @@ type State interface {
 	Room(model.WorkerID) model.Amount
 }
 
-// Ledger is a State plus the claims that were applied to it. It is not safe for concurrent use.
-type Ledger struct {
+// Trial is a State plus the claims that were applied to it. It is not safe for concurrent use.
+type Trial struct {
 	state    State
 	settings model.Settings
 	total    model.Amount
-	accounts map[model.Account]model.Amount
-	drivers  map[model.Account]model.Amount // part of accounts
+	scopes   map[model.Scope]model.Amount
+	drivers  map[model.Scope]model.Amount // part of scopes
 	rooms    map[model.WorkerID]model.Amount
-	apps     map[model.AppID]*model.App // copies that this ledger has changed
+	apps     map[model.AppID]*model.App // copies that this trial has changed
 }
 
-// NewLedger returns a ledger without claims. The state must not change while it is in use.
-func NewLedger(s State) *Ledger {
-	return &Ledger{
+// NewTrial returns a trial without claims. The state must not change while it is in use.
+func NewTrial(s State) *Trial {
+	return &Trial{
 		state: s, settings: s.Settings(), total: s.Offered(),
-		accounts: make(map[model.Account]model.Amount), drivers: make(map[model.Account]model.Amount),
+		scopes: make(map[model.Scope]model.Amount), drivers: make(map[model.Scope]model.Amount),
 		rooms: make(map[model.WorkerID]model.Amount), apps: make(map[model.AppID]*model.App),
 	}
 }
@@ -51,23 +51,25 @@ func cached[K comparable](m map[K]model.Amount, key K, read func(K) model.Amount
 	return a
 }
 
-// Held is like State.Held.
-func (l *Ledger) Held(a model.Account) model.Amount { return cached(l.accounts, a, l.state.Held) }
+// Allocated is like State.Allocated.
+func (tr *Trial) Allocated(a model.Scope) model.Amount {
+	return cached(tr.scopes, a, tr.state.Allocated)
+}
 
-// HeldByDrivers is like State.HeldByDrivers.
-func (l *Ledger) HeldByDrivers(a model.Account) model.Amount {
-	return cached(l.drivers, a, l.state.HeldByDrivers)
+// AllocatedToDrivers is like State.AllocatedToDrivers.
+func (tr *Trial) AllocatedToDrivers(a model.Scope) model.Amount {
+	return cached(tr.drivers, a, tr.state.AllocatedToDrivers)
 }
 
 // Room is like State.Room.
-func (l *Ledger) Room(w model.WorkerID) model.Amount { return cached(l.rooms, w, l.state.Room) }
+func (tr *Trial) Room(w model.WorkerID) model.Amount { return cached(tr.rooms, w, tr.state.Room) }
 
 // App is like State.App.
-func (l *Ledger) App(id model.AppID) (*model.App, bool) {
-	if a, ok := l.apps[id]; ok {
+func (tr *Trial) App(id model.AppID) (*model.App, bool) {
+	if a, ok := tr.apps[id]; ok {
 		return a, true
 	}
-	return l.state.App(id)
+	return tr.state.App(id)
 }
 
 // Standing is a tenant's place in the order of service.
@@ -77,11 +79,11 @@ type Standing struct {
 }
 
 // Standing returns the current standing of a tenant.
-func (l *Ledger) Standing(t model.Tenant) Standing {
-	q := l.settings.Queue(t.Queue)
+func (tr *Trial) Standing(t model.Tenant) Standing {
+	q := tr.settings.Queue(t.Queue)
 	return Standing{
-		Priority: q.Priority, Queue: l.Held(model.QueueAccount(t.Queue)).Share(l.total, q.Weight),
-		User: l.Held(model.MemberAccount(t)).Share(l.total, 1),
+		Priority: q.Priority, Queue: tr.Allocated(model.QueueScope(t.Queue)).Share(tr.total, q.Weight),
+		User: tr.Allocated(model.MemberScope(t)).Share(tr.total, 1),
 	}
 }
 
@@ -97,41 +99,41 @@ func (s Standing) Compare(o Standing) int {
 }
 
 // MayTake reports whether any claim could gain one amount while the victim loses another.
-func (l *Ledger) MayTake(claimant model.Tenant, gain model.Amount, victim model.Tenant, loss model.Amount) bool {
-	return l.fair(claimant, gain, true, victim, func(a model.Account) model.Amount { return l.Held(a).Plus(-1, loss) })
+func (tr *Trial) MayTake(claimant model.Tenant, gain model.Amount, victim model.Tenant, loss model.Amount) bool {
+	return tr.fair(claimant, gain, true, victim, func(a model.Scope) model.Amount { return tr.Allocated(a).Plus(-1, loss) })
 }
 
-// fair reports whether the claimant may gain an amount, where after returns what the victim's accounts
+// fair reports whether the claimant may gain an amount, where after returns what the victim's scopes
 // then hold. Between priorities, the higher one always may. Otherwise it compares the shares of the Rivals
 // after the move: the victim must not end up below the claimant, or it could take the capacity back.
 //
 // Drivers without an executor never finish, so the victim must keep one; see KeepsExecutor. For the same
 // reason, a claimant that holds only drivers counts as empty if gain is minimal, the least that lets an
 // application run. It can then end up above the victim, and KeepsExecutor prevents the reverse claim.
-func (l *Ledger) fair(claimant model.Tenant, gain model.Amount, minimal bool, victim model.Tenant, after func(model.Account) model.Amount) bool {
-	from, to := l.settings.Queue(victim.Queue), l.settings.Queue(claimant.Queue)
+func (tr *Trial) fair(claimant model.Tenant, gain model.Amount, minimal bool, victim model.Tenant, after func(model.Scope) model.Amount) bool {
+	from, to := tr.settings.Queue(victim.Queue), tr.settings.Queue(claimant.Queue)
 	if from.Priority != to.Priority {
 		return from.Priority < to.Priority
 	}
 	gainer, loser := Rivals(claimant, victim)
-	own, left := l.Held(gainer), after(loser)
-	if minimal && own.Cores == l.HeldByDrivers(gainer).Cores {
+	own, left := tr.Allocated(gainer), after(loser)
+	if minimal && own.Cores == tr.AllocatedToDrivers(gainer).Cores {
 		own = model.Amount{}
 	}
-	return gainer != loser && KeepsExecutor(left, l.HeldByDrivers(loser)) &&
-		own.Plus(1, gain).Share(l.total, to.Weight).Compare(left.Share(l.total, from.Weight)) <= 0
+	return gainer != loser && KeepsExecutor(left, tr.AllocatedToDrivers(loser)) &&
+		own.Plus(1, gain).Share(tr.total, to.Weight).Compare(left.Share(tr.total, from.Weight)) <= 0
 }
 
-// Rivals returns the accounts whose shares decide a claim at equal priority: those of the two queues, or
+// Rivals returns the scopes whose shares decide a claim at equal priority: those of the two queues, or
 // within one queue those of the two users.
-func Rivals(claimant, victim model.Tenant) (gainer, loser model.Account) {
+func Rivals(claimant, victim model.Tenant) (gainer, loser model.Scope) {
 	if claimant.Queue == victim.Queue {
-		return model.MemberAccount(claimant), model.MemberAccount(victim)
+		return model.MemberScope(claimant), model.MemberScope(victim)
 	}
-	return model.QueueAccount(claimant.Queue), model.QueueAccount(victim.Queue)
+	return model.QueueScope(claimant.Queue), model.QueueScope(victim.Queue)
 }
 
-// KeepsExecutor reports whether an account still has an executor if it holds left, including its drivers.
+// KeepsExecutor reports whether a scope still has an executor if it holds left, including its drivers.
 func KeepsExecutor(left, drivers model.Amount) bool { return left.Cores > drivers.Cores }
 
 // Splits reports whether a preempted executor of the profile gets back the cores that its claimant does
@@ -158,9 +160,9 @@ type Effect struct {
 	// Returns are the holds for the smaller replacements of victims; see Splits.
 	Returns []Return
 
-	ledger   *Ledger
-	accounts map[model.Account]model.Amount  // after the claim
-	rooms    map[model.WorkerID]model.Amount // after the claim
+	trial  *Trial
+	scopes map[model.Scope]model.Amount    // after the claim
+	rooms  map[model.WorkerID]model.Amount // after the claim
 }
 
 // Return is a hold for the owner of a victim.
@@ -169,29 +171,29 @@ type Return struct {
 	Hold   model.Hold
 }
 
-func (f *Effect) held(a model.Account) model.Amount { return cached(f.accounts, a, f.ledger.Held) }
+func (f *Effect) allocated(a model.Scope) model.Amount { return cached(f.scopes, a, f.trial.Allocated) }
 
 // Room returns what the claim leaves of a worker's room. It is overdrawn if the claim does not fit.
-func (f *Effect) Room(w model.WorkerID) model.Amount { return cached(f.rooms, w, f.ledger.Room) }
+func (f *Effect) Room(w model.WorkerID) model.Amount { return cached(f.rooms, w, f.trial.Room) }
 
 func (f *Effect) charge(t model.Tenant, w model.WorkerID, n int, amount model.Amount) {
-	for _, a := range t.Accounts() {
-		f.accounts[a] = f.held(a).Plus(n, amount)
+	for _, a := range t.Scopes() {
+		f.scopes[a] = f.allocated(a).Plus(n, amount)
 	}
 	f.rooms[w] = f.Room(w).Plus(-n, amount)
 }
 
-// left returns what the tenant's limits allow beyond the claim, if the executors of keeper held more.
+// left returns what the tenant's limits allow beyond the claim, if the executors of keeper had more.
 func (f *Effect) left(t, keeper model.Tenant, more model.Amount) (cores int, memoryMiB int64) {
-	queue, user := f.held(model.QueueAccount(t.Queue)), f.held(model.UserAccount(t.User))
+	queue, user := f.allocated(model.QueueScope(t.Queue)), f.allocated(model.UserScope(t.User))
 	if keeper.Queue == t.Queue {
 		queue = queue.Plus(1, more)
 	}
 	if keeper.User == t.User {
 		user = user.Plus(1, more)
 	}
-	cores, memoryMiB = f.ledger.settings.Queue(t.Queue).Limit().Left(queue)
-	userCores, userMiB := f.ledger.settings.UserLimit(t.User).Left(user)
+	cores, memoryMiB = f.trial.settings.Queue(t.Queue).Limit().Left(queue)
+	userCores, userMiB := f.trial.settings.UserLimit(t.User).Left(user)
 	return min(cores, userCores), min(memoryMiB, userMiB)
 }
 
@@ -207,15 +209,15 @@ type appProfile struct {
 
 // Weigh returns the effect of a claim without applying it. The victims must be distinct and unfinished.
 // If the holds are only part of a gang, fairness is judged as if it were complete.
-func (l *Ledger) Weigh(d *Demand, holds []model.Hold, victims []*model.Executor) *Effect {
+func (tr *Trial) Weigh(d *Demand, holds []model.Hold, victims []*model.Executor) *Effect {
 	f := &Effect{
-		Spare: -1, ledger: l, accounts: make(map[model.Account]model.Amount), rooms: make(map[model.WorkerID]model.Amount),
+		Spare: -1, trial: tr, scopes: make(map[model.Scope]model.Amount), rooms: make(map[model.WorkerID]model.Amount),
 	}
 	owners, taken := make([]*model.App, len(victims)), make(map[appProfile]int)
 	for i, e := range victims {
-		a, ok := l.App(e.App) // a driver has none
+		a, ok := tr.App(e.App) // a driver has none
 		taken[appProfile{e.App, e.Profile}]++
-		if !ok || !e.State.Live() || model.Exempt(a, &l.settings) || model.BreaksGang(a, e.Profile, taken[appProfile{e.App, e.Profile}]) {
+		if !ok || !e.State.Live() || model.Exempt(a, &tr.settings) || model.BreaksGang(a, e.Profile, taken[appProfile{e.App, e.Profile}]) {
 			f.Problem = Exempted
 			return f
 		}
@@ -244,7 +246,7 @@ func (l *Ledger) Weigh(d *Demand, holds []model.Hold, victims []*model.Executor)
 	}
 	minimal := !model.IsDriver(d.Claimant) && gain.Cores == d.Gang*max(d.Size.Cores, 1)
 	for _, a := range owners {
-		if !l.fair(d.Tenant, gain, minimal, a.Tenant(), f.held) {
+		if !tr.fair(d.Tenant, gain, minimal, a.Tenant(), f.allocated) {
 			f.Problem = Unfair
 		}
 	}
@@ -254,7 +256,7 @@ func (l *Ledger) Weigh(d *Demand, holds []model.Hold, victims []*model.Executor)
 // giveBack holds the rest of a victim's cores for its replacement, if it splits.
 func (f *Effect) giveBack(a *model.App, e *model.Executor, taken map[appProfile]int) {
 	key := appProfile{e.App, e.Profile}
-	if !Splits(a, e.Profile) || model.Unmet(a, e.Profile)+taken[key] <= 0 || a.Quarantined || f.ledger.state.Excluded(a)[e.Worker] {
+	if !Splits(a, e.Profile) || model.Unmet(a, e.Profile)+taken[key] <= 0 || a.Quarantined || f.trial.state.Excluded(a)[e.Worker] {
 		return
 	}
 	cores, memoryMiB := f.left(a.Tenant(), a.Tenant(), model.Amount{})
@@ -268,34 +270,34 @@ func (f *Effect) giveBack(a *model.App, e *model.Executor, taken map[appProfile]
 }
 
 // Apply records an allowed claim, as the FSM would, and returns its effect.
-func (l *Ledger) Apply(d *Demand, holds []model.Hold, victims []*model.Executor) *Effect {
-	f := l.Weigh(d, holds, victims)
-	maps.Copy(l.accounts, f.accounts)
-	maps.Copy(l.rooms, f.rooms)
+func (tr *Trial) Apply(d *Demand, holds []model.Hold, victims []*model.Executor) *Effect {
+	f := tr.Weigh(d, holds, victims)
+	maps.Copy(tr.scopes, f.scopes)
+	maps.Copy(tr.rooms, f.rooms)
 	for _, e := range victims {
-		a := l.edit(e.App)
+		a := tr.edit(e.App)
 		a.Live[e.Profile]--
 		a.CoresLeaving += e.Cores
 	}
 	for _, r := range f.Returns {
-		a := l.edit(r.Victim.App)
+		a := tr.edit(r.Victim.App)
 		a.Holds = append(a.Holds, r.Hold)
 	}
 	if model.IsDriver(d.Claimant) {
-		for _, a := range d.Tenant.Accounts() {
-			l.drivers[a] = l.HeldByDrivers(a).Plus(1, d.Size.Amount(d.Cores))
+		for _, a := range d.Tenant.Scopes() {
+			tr.drivers[a] = tr.AllocatedToDrivers(a).Plus(1, d.Size.Amount(d.Cores))
 		}
 	} else {
-		a := l.edit(d.Claimant)
+		a := tr.edit(d.Claimant)
 		a.Holds = append(a.Holds, holds...)
 	}
 	return f
 }
 
-func (l *Ledger) edit(id model.AppID) *model.App {
-	if l.apps[id] == nil {
-		a, _ := l.state.App(id)
-		l.apps[id] = a.Clone()
+func (tr *Trial) edit(id model.AppID) *model.App {
+	if tr.apps[id] == nil {
+		a, _ := tr.state.App(id)
+		tr.apps[id] = a.Clone()
 	}
-	return l.apps[id]
+	return tr.apps[id]
 }
