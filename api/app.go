@@ -2,19 +2,39 @@ package api
 
 import "github.com/hearthd/hearth/model"
 
-// AppSpecView holds the AppSpec options that AppView shows to any viewer. It is an allowlist: the
-// command, environment and files can contain secrets.
+// ProcessView holds the ProcessSpec options that any viewer may see. It is an allowlist: the command,
+// environment and files can contain secrets.
+type ProcessView struct {
+	Disconnect   string            `json:"disconnect"`     // keep or singleton
+	Require      map[string]string `json:"require"`        // labels of workers
+	MaxRuntimeMs int64             `json:"max_runtime_ms"` // by the cluster's clock; 0 = no limit
+	KillGraceMs  int64             `json:"kill_grace_ms"`  // 0 = the setting kill_grace
+}
+
+// ProcessViewOf is like SpecViewOf.
+func ProcessViewOf(s *model.ProcessSpec) ProcessView {
+	return ProcessView{
+		Disconnect: string(s.Disconnect.Effective()), Require: nonNil(s.Require),
+		MaxRuntimeMs: s.MaxRuntimeMs, KillGraceMs: s.KillGraceMs,
+	}
+}
+
+func nonNil(m map[string]string) map[string]string {
+	if m == nil {
+		return map[string]string{}
+	}
+	return m
+}
+
+// AppSpecView holds the AppSpec options that AppView shows to any viewer.
 type AppSpecView struct {
-	Disconnect string `json:"disconnect"` // keep or singleton
-	Queue      string `json:"queue"`
+	ProcessView
+	Queue string `json:"queue"`
 	// MinExecutors is the gang size, or 0 for none.
 	MinExecutors int               `json:"min_executors"`
-	Require      map[string]string `json:"require"` // labels of workers
 	Prefer       map[string]string `json:"prefer"`
 	// Driver is the owning cluster-mode driver, if any.
-	Driver       model.DriverID `json:"driver"`
-	MaxRuntimeMs int64          `json:"max_runtime_ms"` // by the cluster's clock; 0 = no limit
-	KillGraceMs  int64          `json:"kill_grace_ms"`  // 0 = the setting kill_grace
+	Driver model.DriverID `json:"driver"`
 	// DriverAddr is the host:port of the driver, if there is one.
 	DriverAddr string `json:"driver_addr"`
 	// UIURL is where to open a Spark driver's web UI, if it has one. With TLS or required tokens, that is
@@ -25,21 +45,9 @@ type AppSpecView struct {
 // SpecViewOf returns the public options of s with defaults applied. Its maps are never nil and may be
 // shared with s.
 func SpecViewOf(s *model.AppSpec) AppSpecView {
-	nonNil := func(m map[string]string) map[string]string {
-		if m == nil {
-			return map[string]string{}
-		}
-		return m
-	}
 	v := AppSpecView{
-		Disconnect:   string(s.Disconnect.Effective()),
-		Queue:        s.QueueName(),
-		MinExecutors: s.MinExecutors,
-		Require:      nonNil(s.Require),
-		Prefer:       nonNil(s.Prefer),
-		Driver:       s.Driver,
-		MaxRuntimeMs: s.MaxRuntimeMs, KillGraceMs: s.KillGraceMs,
-		DriverAddr: s.DriverAddr,
+		ProcessView: ProcessViewOf(&s.ProcessSpec), Queue: s.QueueName(), MinExecutors: s.MinExecutors,
+		Prefer: nonNil(s.Prefer), Driver: s.Driver, DriverAddr: s.DriverAddr,
 	}
 	if s.Spark != nil {
 		v.UIURL = s.Spark.UIURL
@@ -49,7 +57,8 @@ func SpecViewOf(s *model.AppSpec) AppSpecView {
 
 // JobView describes the indexes of a job. AppView counts the successful ones.
 type JobView struct {
-	Retries       int   `json:"retries"` // per index
+	Retries       int   `json:"retries"` // per index, or for the whole gang
+	Gang          bool  `json:"gang"`    // the indexes fail and restart together
 	Failed        int   `json:"failed"`
 	FailedIndexes []int `json:"failed_indexes,omitempty"` // sorted, at most MaxFailedIndexes
 }

@@ -22,12 +22,8 @@ type DriverView struct {
 	MemoryMiB  int64             `json:"memory_mib"`
 	Resources  map[string]int    `json:"resources"`
 	Supervise  bool              `json:"supervise"`
-	Disconnect string            `json:"disconnect"` // keep or singleton
-	Failures   int               `json:"failures"`   // within the failure window
-	// MaxRuntimeMs is the runtime limit, or 0 for none.
-	MaxRuntimeMs int64 `json:"max_runtime_ms"`
-	// KillGraceMs is the time between SIGTERM and SIGKILL, or 0 for the setting kill_grace.
-	KillGraceMs int64 `json:"kill_grace_ms"`
+	ProcessView
+	Failures int `json:"failures"` // within the failure window
 	// BackoffLeft is the remaining relaunch delay, or 0 for none.
 	BackoffLeft int64 `json:"backoff_left_ms"`
 	// QueuePosition is the 1-based position in the driver queue, or 0 if not queued.

@@ -23,9 +23,9 @@ func Example() {
 
 	job, err := c.RegisterApp(ctx, model.AppSpec{
 		Name: "hello", Kind: model.KindJob,
-		Command:   model.Command{Argv: []string{"echo", "hello from a worker"}},
 		Profile:   model.Profile{Cores: 1, MemoryMiB: 64},
 		Executors: 1, Completions: 1,
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"echo", "hello from a worker"}}},
 	})
 	if err != nil {
 		panic(err)
@@ -61,10 +61,10 @@ func Example_jobArray() {
 
 	job, err := c.RegisterApp(ctx, model.AppSpec{
 		Name: "array", Kind: model.KindJob,
-		Command:     model.Command{Argv: []string{"sh", "-c", "test $HEARTH_JOB_INDEX != 3"}},
 		Profile:     model.Profile{Cores: 1, MemoryMiB: 64},
 		Completions: 5, // indexes 0 to 4
 		Executors:   2, // at most two at a time
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sh", "-c", "test $HEARTH_JOB_INDEX != 3"}}},
 	})
 	if err != nil {
 		panic(err)
@@ -89,9 +89,9 @@ func ExampleClient_WaitApp() {
 
 	service, err := c.RegisterApp(ctx, model.AppSpec{
 		Name: "service", Kind: model.KindService,
-		Command:   model.Command{Argv: []string{"sleep", "600"}},
-		Profile:   model.Profile{Cores: 1, MemoryMiB: 64},
-		Executors: 2,
+		Profile:     model.Profile{Cores: 1, MemoryMiB: 64},
+		Executors:   2,
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sleep", "600"}}},
 	})
 	if err != nil {
 		panic(err)
@@ -128,9 +128,9 @@ func ExampleClient_RegisterAppWithID() {
 
 	spec := model.AppSpec{
 		Name: "once", Kind: model.KindJob,
-		Command:   model.Command{Argv: []string{"true"}},
 		Profile:   model.Profile{Cores: 1, MemoryMiB: 64},
 		Executors: 1, Completions: 1,
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 	}
 	requestID := c.NewRequestID()
 	first, err := c.RegisterAppWithID(ctx, requestID, spec)

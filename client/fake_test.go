@@ -317,5 +317,6 @@ func deadAddr(t *testing.T) string {
 
 var spec = model.AppSpec{
 	Name: "app", Kind: model.KindService, Executors: 1,
-	Profile: model.Profile{MemoryMiB: 1}, Command: model.Command{Argv: []string{"true"}},
+	Profile:     model.Profile{MemoryMiB: 1},
+	ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 }

@@ -59,7 +59,7 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	if spec.Kind == model.KindJob {
 		a.Job = &model.JobProgress{}
 	}
-	if spec.IsGangJob() {
+	if spec.Policy().Gang {
 		a.Job.Gang = &model.Gang{}
 	}
 	t.meta.nextApp++

@@ -305,7 +305,10 @@ func TestDrain_MovesOnlySupervisedDrivers(t *testing.T) {
 	w := newWorld(t)
 	w.must(initCluster("c1"))
 	w.withWorkers(2, 8)
-	spec := model.DriverSpec{Name: "d", User: "ann", Cores: 1, MemoryMiB: 512, Command: model.Command{Argv: []string{"/bin/true"}}}
+	spec := model.DriverSpec{
+		Name: "d", User: "ann", Cores: 1, MemoryMiB: 512,
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"/bin/true"}}},
+	}
 	plain := w.must(withID(submitDriver(spec), "plain", 0)).Driver
 	spec.Supervise = true
 	supervised := w.must(withID(submitDriver(spec), "supervised", 0)).Driver

@@ -211,7 +211,7 @@ func (t *tx) avoidedUntil(a *model.App, w model.WorkerID) int64 {
 // checkJob verifies that each started index is in exactly one place.
 func (c *checker) checkJob(a *model.App) {
 	j := a.Job
-	if (j != nil) != (a.Spec.Kind == model.KindJob) || (a.Gang() != nil) != a.Spec.IsGangJob() {
+	if (j != nil) != (a.Spec.Kind == model.KindJob) || (a.Gang() != nil) != a.Spec.Policy().Gang {
 		c.bad("application %s: kind %q does not match its job record", a.ID, a.Spec.Kind)
 	}
 	if j == nil || a.State.Terminal() {

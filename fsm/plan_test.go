@@ -27,7 +27,8 @@ func TestScheduler_PlansAreAccepted(t *testing.T) {
 			if rapid.IntRange(0, 3).Draw(rt, "driver") == 0 {
 				w.do(submitDriver(model.DriverSpec{
 					Name: "d", Cores: rapid.IntRange(1, 2).Draw(rt, "driver cores"), MemoryMiB: 64,
-					Supervise: rapid.Bool().Draw(rt, "supervise"), Command: model.Command{Argv: []string{"true"}},
+					Supervise:   rapid.Bool().Draw(rt, "supervise"),
+					ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 				}))
 			}
 			pass := scheduler.NewIndex().Pass(w.v().At(w.v().Tick()), scheduler.Changes{}, scheduler.Options{})

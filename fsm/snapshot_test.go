@@ -189,7 +189,7 @@ func TestSnapshot_WriteError(t *testing.T) {
 func TestRestore_GoldenSnapshots(t *testing.T) {
 	t.Parallel()
 	for format, hash := range map[string]string{
-		"format-1": "6cb1a322e14330b29f359d045789c49f",
+		"format-1": "74df7e94479391d85c5298950909d03f",
 	} {
 		t.Run(format, func(t *testing.T) {
 			t.Parallel()

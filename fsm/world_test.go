@@ -180,8 +180,10 @@ func jobSpecOf(executors, completions int) model.AppSpec {
 func serviceSpec(copies int) model.AppSpec {
 	return model.AppSpec{
 		Name: "copies", User: "ann", Kind: model.KindService, Profile: model.Profile{Cores: 1, MemoryMiB: 512}, Executors: copies,
-		Command: model.Command{Argv: []string{"/bin/true"}, Env: []string{"A=b"}},
-		Files:   []model.File{{Name: "in/data", Mode: 0o600, Data: []byte{0, 1, 2}}},
+		ProcessSpec: model.ProcessSpec{
+			Command: model.Command{Argv: []string{"/bin/true"}, Env: []string{"A=b"}},
+			Files:   []model.File{{Name: "in/data", Mode: 0o600, Data: []byte{0, 1, 2}}},
+		},
 	}
 }
 
@@ -371,7 +373,7 @@ func (w *world) fails(app model.AppID, worker string, cause model.Cause) {
 func driverOf(supervise bool) model.DriverSpec {
 	return model.DriverSpec{
 		Name: "driver", User: "ann", Cores: 1, MemoryMiB: 512, Supervise: supervise,
-		Command: model.Command{Argv: []string{"./driver", "--fast"}},
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"./driver", "--fast"}}},
 	}
 }
 

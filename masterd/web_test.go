@@ -88,7 +88,10 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 	s := startSecuredWeb(ctx, t)
 	ui := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) }))
 	defer ui.Close()
-	driver, err := s.client.SubmitDriver(ctx, model.DriverSpec{Name: "d", Cores: 1, MemoryMiB: 64, Command: model.Command{Argv: []string{"true"}}})
+	driver, err := s.client.SubmitDriver(ctx, model.DriverSpec{
+		Name: "d", Cores: 1, MemoryMiB: 64,
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,28 +27,6 @@ func (p Profile) Clone() Profile {
 	return p
 }
 
-// Command is a process to run: argv is executed directly, never by a shell.
-type Command struct {
-	Argv []string
-	Env  []string // "NAME=value", added to the worker's minimal base environment
-	Dir  string   // "" = the executor's own directory
-}
-
-// Clone returns a deep copy.
-func (c Command) Clone() Command {
-	c.Argv = slices.Clone(c.Argv)
-	c.Env = slices.Clone(c.Env)
-	return c
-}
-
-// File is a small file embedded in a spec. The worker writes it to each executor's directory before
-// starting the process.
-type File struct {
-	Name string // relative, clean, no ".."
-	Mode uint32 // permission bits
-	Data []byte
-}
-
 // ExitDriverLost is the exit code of an application that lost its driver, and of a cluster-mode driver
 // that was lost with its worker. It denotes an infrastructure failure.
 const ExitDriverLost = 255
@@ -65,74 +43,33 @@ func FormatExitCode(code int) string {
 	return strconv.Itoa(code)
 }
 
-// DisconnectPolicy determines what a worker does with an executor when it loses contact with the
-// leader.
-type DisconnectPolicy string
-
-// Disconnect policies. The default is DisconnectKeep.
-const (
-	// DisconnectKeep keeps the executor running. Its state is reconciled when the worker
-	// reconnects. A supervised driver is the exception: it is killed if its host is also cut off from
-	// all other hosts.
-	DisconnectKeep DisconnectPolicy = "keep"
-	// DisconnectSingleton prevents an executor from overlapping with its replacement. The
-	// leader replaces it only after it has exited or singleton_lease has passed. A disconnected
-	// worker kills it before then.
-	DisconnectSingleton DisconnectPolicy = "singleton"
-)
-
-// Singleton reports whether the policy is DisconnectSingleton.
-func (p DisconnectPolicy) Singleton() bool { return p == DisconnectSingleton }
-
-// Valid reports whether p is a known policy or empty.
-func (p DisconnectPolicy) Valid() bool { return p.Effective() == DisconnectKeep || p.Singleton() }
-
-// Effective returns p, or the default policy if p is empty.
-func (p DisconnectPolicy) Effective() DisconnectPolicy {
-	if p == "" {
-		return DisconnectKeep
-	}
-	return p
-}
-
 // AppSpec describes an application. It is immutable after registration.
 type AppSpec struct {
+	ProcessSpec
 	Name string
 	User string
-	Kind Kind // KindDriver only in the result of DriverSpec.Launch
+	Kind Kind // never KindDriver
 	// CoresMax limits the total cores of all executors. Zero uses the cluster default.
 	CoresMax int
 	Profile  Profile
 	// Executors is the initial target of the default profile, or
 	// TargetUnlimited.
 	Executors int
-	// Command is the process that each executor of a job or service runs.
-	Command Command
-	Files   []File
 	// Completions is the number of indexes of a job.
 	Completions int
 	// Retries is how often a job runs a failed index again.
 	Retries int
-	// MaxRuntimeMs fails the application this long after registration, measured on the cluster
-	// clock. Zero means no limit.
-	MaxRuntimeMs int64
-	// KillGraceMs is the time between SIGTERM and SIGKILL. Zero means Settings.KillGraceMs.
-	KillGraceMs int64
 	// DriverAddr is the host:port where executors reach the driver, if there is one.
 	DriverAddr string
 	// DriverCert is the SHA-256 fingerprint, in lower-case hex, of the certificate that the driver
 	// presents to its executors. Empty means no TLS.
 	DriverCert string
-	// Disconnect applies to executors on a disconnected worker. Empty means DisconnectKeep.
-	Disconnect DisconnectPolicy
 	// Queue is the scheduling queue. Empty means QueueDefault.
 	Queue string
 	// MinExecutors is the gang size for the default profile, capped at the current target. The
 	// executors needed to reach it are placed atomically. Values below 2 disable gang scheduling.
-	// See also IsGangJob.
+	// See also Policy.Gang.
 	MinExecutors int
-	// Require lists the labels that a worker must have to run this application.
-	Require map[string]string
 	// Prefer lists labels that break ties in the worker selection policy. Workers with more matches
 	// come first.
 	Prefer map[string]string
@@ -140,24 +77,14 @@ type AppSpec struct {
 	// which terminates with that attempt. Driver is empty in client mode.
 	Driver  DriverID
 	Attempt int
-	// Artifacts are downloaded before each process starts. Applications with a driver register none.
-	Artifacts []Artifact
-	// Spark is set for KindSpark. DriverSpec.Launch sets it to the zero value for a Spark driver.
+	// Spark is set for KindSpark.
 	Spark *SparkSpec
-}
-
-// UsesSpark reports whether the processes run from one of the worker's Spark installations.
-func (s *AppSpec) UsesSpark() bool {
-	return s.Kind == KindSpark || s.Kind == KindDriver && s.Spark != nil
 }
 
 // Clone returns a deep copy.
 func (s AppSpec) Clone() AppSpec {
 	s.Profile = s.Profile.Clone()
-	s.Command = s.Command.Clone()
-	s.Files = slices.Clone(s.Files)
-	s.Artifacts = slices.Clone(s.Artifacts)
-	s.Require = maps.Clone(s.Require)
+	s.ProcessSpec = s.clone()
 	s.Prefer = maps.Clone(s.Prefer)
 	s.Spark = s.Spark.Clone()
 	return s

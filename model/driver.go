@@ -122,6 +122,7 @@ func (s DriverState) Queued() bool { return s == DriverSubmitted || s == DriverR
 
 // DriverSpec describes a cluster-mode driver. It is immutable after submission.
 type DriverSpec struct {
+	ProcessSpec
 	Name string
 	User string
 	// Queue is the driver's queue, and the default for its applications. Empty means QueueDefault.
@@ -130,18 +131,7 @@ type DriverSpec struct {
 	MemoryMiB int64
 	Resources map[string]int // number of addresses by resource name
 	// Supervise relaunches the driver if it fails or its worker is lost.
-	Supervise  bool
-	Command    Command
-	Files      []File
-	Artifacts  []Artifact
-	Disconnect DisconnectPolicy // "" = DisconnectKeep
-	// MaxRuntimeMs fails the driver this long after submission, measured on the cluster clock. Zero
-	// means no limit.
-	MaxRuntimeMs int64
-	// KillGraceMs is the time between SIGTERM and SIGKILL. Zero means Settings.KillGraceMs.
-	KillGraceMs int64
-	// Require lists the labels that a worker must have to run the driver.
-	Require map[string]string
+	Supervise bool
 	// Spark marks a driver whose command is spark-submit. The worker takes that program from the
 	// Spark installation that Require selects. MemoryMiB is then the JVM heap and not a limit.
 	Spark bool
@@ -154,11 +144,8 @@ type DriverSpec struct {
 // Clone returns a deep copy.
 func (s DriverSpec) Clone() DriverSpec {
 	s.Resources = maps.Clone(s.Resources)
-	s.Require = maps.Clone(s.Require)
 	s.ExecutorProfile, s.ExecutorRequire = s.ExecutorProfile.Clone(), maps.Clone(s.ExecutorRequire)
-	s.Command = s.Command.Clone()
-	s.Files = slices.Clone(s.Files)
-	s.Artifacts = slices.Clone(s.Artifacts)
+	s.ProcessSpec = s.clone()
 	return s
 }
 
@@ -167,24 +154,10 @@ func (s DriverSpec) Profile() Profile {
 	return Profile{Cores: s.Cores, MemoryMiB: s.MemoryMiB, Resources: s.Resources}
 }
 
-// Launch returns the spec sent to the worker, which runs an attempt like an executor.
-func (s DriverSpec) Launch() AppSpec {
-	spec := AppSpec{
-		Name: s.Name, User: s.User, Kind: KindDriver, Profile: s.Profile(), Executors: 1, Require: s.Require,
-		Command: s.Command, Files: s.Files, Disconnect: s.Disconnect, Artifacts: s.Artifacts, KillGraceMs: s.KillGraceMs,
-	}
-	if s.Spark {
-		spec.Spark = &SparkSpec{}
-	}
-	return spec
-}
-
 // Validate returns all validation errors, joined. Each wraps ErrInvalid or ErrTooLarge.
 func (s DriverSpec) Validate() error {
 	var errs []error
-	bad := func(format string, args ...any) {
-		errs = append(errs, fmt.Errorf("%w: "+format, append([]any{ErrInvalid}, args...)...))
-	}
+	bad := appendInvalid(&errs)
 	checkName(bad, "name", s.Name, true)
 	checkName(bad, "user", s.User, false)
 	if s.Cores < 1 || s.Cores > MaxCores {
@@ -193,15 +166,7 @@ func (s DriverSpec) Validate() error {
 	if s.MemoryMiB < 1 || s.MemoryMiB > MaxMemoryMiB {
 		bad("driver memory_mib %d: must be between 1 and %d", s.MemoryMiB, MaxMemoryMiB)
 	}
-	if !s.Disconnect.Valid() {
-		bad("disconnect %q: must be %q or %q", s.Disconnect, DisconnectKeep, DisconnectSingleton)
-	}
-	if s.MaxRuntimeMs < 0 {
-		bad("max_runtime_ms %d: must not be negative", s.MaxRuntimeMs)
-	}
 	validateQueue(bad, s.Queue)
-	validateKillGrace(bad, s.KillGraceMs)
-	validateLabels(bad, "require", s.Require)
 	validateLabels(bad, "executor_require", s.ExecutorRequire)
 	if s.ExecutorProfile.MemoryMiB != 0 {
 		errs = append(errs, s.ExecutorProfile.validate()...)
@@ -209,12 +174,11 @@ func (s DriverSpec) Validate() error {
 	sized := s.Profile()
 	sized.Cores, sized.MemoryMiB = 1, 1 // already validated above
 	errs = append(errs, sized.validate()...)
-	errs = append(errs, s.Command.validate()...)
+	errs = append(errs, s.validate()...)
 	if len(s.Command.Argv) == 0 {
 		bad("command: must not be empty")
 	}
-	errs = append(errs, validateInputs(s.Files, s.Artifacts)...)
-	if n := s.Launch().bytes(); n > MaxSpecBytes {
+	if n := len(s.Name) + len(s.User) + s.bytes(); n > MaxSpecBytes {
 		errs = append(errs, fmt.Errorf("%w: driver spec is %d bytes including files; the limit is %d: use artifacts for large files", ErrTooLarge, n, MaxSpecBytes))
 	}
 	return errors.Join(errs...)

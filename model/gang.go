@@ -1,11 +1,5 @@
 package model
 
-import (
-	"slices"
-	"strconv"
-	"strings"
-)
-
 // Range of rendezvous ports. It lies below Linux's ephemeral ports.
 const (
 	GangPortFirst = 20000
@@ -25,13 +19,6 @@ type Gang struct {
 	Culprit ExecutorID
 }
 
-// IsGangJob reports whether s is a job whose gang covers all of its indexes. They are then the ranks of
-// one program, and fail and restart together.
-func (s *AppSpec) IsGangJob() bool {
-	return s.Kind == KindJob && s.MinExecutors >= s.Completions &&
-		(s.Executors >= s.Completions || s.Executors == TargetUnlimited)
-}
-
 // Gang returns the latest attempt of a gang job, or nil for any other application.
 func (a *App) Gang() *Gang {
 	if a.Job == nil {
@@ -42,16 +29,3 @@ func (a *App) Gang() *Gang {
 
 // Rank returns the rank of a member.
 func (g *Gang) Rank(id ExecutorID) int { return int(id - g.First) }
-
-// WithGang returns s with the environment of one member of a placed gang. It does not modify s.
-func (s AppSpec) WithGang(g *Gang, id ExecutorID) AppSpec {
-	s.Command.Env = append(slices.Clip(s.Command.Env),
-		"HEARTH_GANG_RANK="+strconv.Itoa(g.Rank(id)),
-		"HEARTH_GANG_SIZE="+strconv.Itoa(len(g.Hosts)),
-		"HEARTH_GANG_HOSTS="+strings.Join(g.Hosts, ","),
-		"HEARTH_GANG_ADDR="+g.Hosts[0],
-		"HEARTH_GANG_PORT="+strconv.Itoa(g.Port),
-		"HEARTH_GANG_ATTEMPT="+strconv.Itoa(g.Attempt),
-	)
-	return s
-}

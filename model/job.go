@@ -40,7 +40,7 @@ type JobProgress struct {
 	FailedIndexes []int      // the first MaxFailedIndexes of them, sorted
 	FirstFailure  string     // describes the first of them
 	Suspects      []Suspect
-	Gang          *Gang // nil unless AppSpec.IsGangJob
+	Gang          *Gang // nil unless Policy.Gang
 }
 
 // JobIndex is an unfinished index of a job. It is immutable.
@@ -71,12 +71,6 @@ func (j *JobProgress) Clone() *JobProgress {
 		c.Gang = &g
 	}
 	return &c
-}
-
-// WithIndex returns s with the environment of one index. It does not modify s.
-func (s AppSpec) WithIndex(index int) AppSpec {
-	s.Command.Env = append(slices.Clip(s.Command.Env), EnvJobIndex+"="+strconv.Itoa(index), EnvJobCount+"="+strconv.Itoa(s.Completions))
-	return s
 }
 
 // FormatIndexes formats sorted indexes as "1,4-7". If total is larger than their number, it says how

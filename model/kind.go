@@ -17,6 +17,8 @@ const (
 	KindSpark Kind = "spark"
 	// KindDriver is a cluster-mode driver: a process on a worker that registers applications.
 	KindDriver Kind = "driver"
+	// kindGangJob is a job whose gang covers all of its indexes. Its spec and views say KindJob.
+	kindGangJob Kind = "gang job"
 )
 
 // policies is explained in docs/architecture.md.
@@ -24,6 +26,11 @@ var policies = map[Kind]Policy{ //nolint:gochecknoglobals // a constant table
 	KindJob: {
 		Session: SessionNone, Ready: ReadyAfterSettling, Exit: ExitEndsIndex,
 		Replace: ReplaceWithOtherIndex, Drain: DrainFinish, Stop: StopSignal,
+		Failure: FailurePolicy{QuickExitMs: QuickExitMs},
+	},
+	kindGangJob: {
+		Session: SessionNone, Ready: ReadyAfterSettling, Exit: ExitEndsIndex,
+		Replace: ReplaceWithOtherIndex, Drain: DrainFinish, Stop: StopAnnounce, Gang: true,
 		Failure: FailurePolicy{QuickExitMs: QuickExitMs},
 	},
 	KindService: {
@@ -67,11 +74,11 @@ func (k Kind) HasDriver() bool { return k.Policy().Session != SessionNone }
 // Policy returns the policy of the application.
 func (s *AppSpec) Policy() Policy {
 	p := s.Kind.Policy()
+	if s.Kind == KindJob && s.MinExecutors >= s.Completions && (s.Executors >= s.Completions || s.Executors == TargetUnlimited) {
+		p = kindGangJob.Policy()
+	}
 	if p.Singleton = s.Disconnect.Singleton(); p.Singleton {
 		p.Replace = ReplaceAfterExit
-	}
-	if s.IsGangJob() {
-		p.Stop = StopAnnounce
 	}
 	if s.Spark != nil && s.Spark.MaxRetries != 0 {
 		p.Failure.Limit = s.Spark.MaxRetries
@@ -102,6 +109,8 @@ type Policy struct {
 	// Singleton implies ReplaceAfterExit and overrides Drain, so that a process never overlaps with its
 	// replacement. See DisconnectSingleton.
 	Singleton bool
+	// Gang means that the indexes are the ranks of one program, and fail and restart together.
+	Gang bool
 }
 
 // SessionRule says who holds the driver session with the leader.

@@ -103,8 +103,11 @@ func TestAppSpec_ValidateReportsAllErrors(t *testing.T) {
 	t.Parallel()
 	err := model.AppSpec{
 		Kind: model.KindService, CoresMax: -1, Executors: 1, Retries: 2,
-		Profile: model.Profile{Cores: -2}, Command: model.Command{Env: []string{"=x"}, Dir: "rel"},
-		Files: []model.File{{Name: "../up"}},
+		Profile: model.Profile{Cores: -2},
+		ProcessSpec: model.ProcessSpec{
+			Command: model.Command{Env: []string{"=x"}, Dir: "rel"},
+			Files:   []model.File{{Name: "../up"}},
+		},
 	}.Validate()
 	if !errors.Is(err, model.ErrInvalid) {
 		t.Fatalf("got %v, want invalid", err)
@@ -119,8 +122,11 @@ func TestAppSpec_ValidateReportsAllErrors(t *testing.T) {
 	}
 	big := model.AppSpec{
 		Name: "big", Kind: model.KindService, Executors: 1,
-		Profile: model.Profile{Cores: 1, MemoryMiB: 1}, Command: model.Command{Argv: []string{"true"}},
-		Files: []model.File{{Name: "blob", Data: make([]byte, model.MaxSpecBytes+1)}},
+		Profile: model.Profile{Cores: 1, MemoryMiB: 1},
+		ProcessSpec: model.ProcessSpec{
+			Command: model.Command{Argv: []string{"true"}},
+			Files:   []model.File{{Name: "blob", Data: make([]byte, model.MaxSpecBytes+1)}},
+		},
 	}
 	if err := big.Validate(); !errors.Is(err, model.ErrTooLarge) {
 		t.Errorf("got %v, want too large", err)

@@ -13,9 +13,7 @@ import (
 // Validate returns all validation errors, joined. Each wraps ErrInvalid or ErrTooLarge.
 func (s AppSpec) Validate() error {
 	var errs []error
-	bad := func(format string, args ...any) {
-		errs = append(errs, fmt.Errorf("%w: "+format, append([]any{ErrInvalid}, args...)...))
-	}
+	bad := appendInvalid(&errs)
 	checkName(bad, "name", s.Name, true)
 	checkName(bad, "user", s.User, false)
 	checkName(bad, "driver_addr", s.DriverAddr, false)
@@ -25,13 +23,6 @@ func (s AppSpec) Validate() error {
 	if s.Executors != TargetUnlimited && (s.Executors < 0 || s.Executors > MaxExecutors) {
 		bad("executors %d: must be between 0 and %d, or unlimited", s.Executors, MaxExecutors)
 	}
-	if s.MaxRuntimeMs < 0 {
-		bad("max_runtime_ms %d: must not be negative", s.MaxRuntimeMs)
-	}
-	if !s.Disconnect.Valid() {
-		bad("disconnect %q: must be %q or %q", s.Disconnect, DisconnectKeep, DisconnectSingleton)
-	}
-	validateKillGrace(bad, s.KillGraceMs)
 	if len(s.Artifacts) > 0 && s.Kind.HasDriver() {
 		bad("artifacts: supported only for jobs, services and cluster-mode drivers")
 	}
@@ -41,8 +32,7 @@ func (s AppSpec) Validate() error {
 	s.validatePlace(bad)
 	s.validateJob(bad)
 	errs = append(errs, s.Profile.validate()...)
-	errs = append(errs, s.Command.validate()...)
-	errs = append(errs, validateInputs(s.Files, s.Artifacts)...)
+	errs = append(errs, s.validate()...)
 	switch s.Kind {
 	case KindTasks:
 		if s.DriverAddr == "" {
@@ -63,7 +53,7 @@ func (s AppSpec) Validate() error {
 	if s.Spark != nil && s.Kind != KindSpark {
 		bad("spark: supported only for kind %q", KindSpark)
 	}
-	if n := s.bytes(); n > MaxSpecBytes {
+	if n := len(s.Name) + len(s.User) + len(s.DriverAddr) + len(s.DriverCert) + s.Spark.bytes() + s.bytes(); n > MaxSpecBytes {
 		errs = append(errs, fmt.Errorf("%w: application spec is %d bytes including files; the limit is %d", ErrTooLarge, n, MaxSpecBytes))
 	}
 	return errors.Join(errs...)
@@ -83,7 +73,7 @@ func (s AppSpec) validateJob(bad func(string, ...any)) {
 	}
 }
 
-// validatePlace validates the queue, gang size and label constraints.
+// validatePlace validates the queue, gang size and preferred labels.
 func (s AppSpec) validatePlace(bad func(string, ...any)) {
 	validateQueue(bad, s.Queue)
 	switch {
@@ -92,13 +82,13 @@ func (s AppSpec) validatePlace(bad func(string, ...any)) {
 	case s.MinExecutors > 0 && s.CoresMax > 0 && s.MinExecutors*max(s.Profile.Cores, 1) > s.CoresMax:
 		bad("min_executors %d: %d executors of %d cores need more than cores_max %d", s.MinExecutors, s.MinExecutors, max(s.Profile.Cores, 1), s.CoresMax)
 	}
-	validateLabels(bad, "require", s.Require)
 	validateLabels(bad, "prefer", s.Prefer)
 }
 
-func validateKillGrace(bad func(string, ...any), ms int64) {
-	if ms < 0 || ms > MaxKillGraceMs {
-		bad("kill grace %s: must be between 1ms and %s", FormatMs(ms), FormatMs(MaxKillGraceMs))
+// appendInvalid returns a function that adds a formatted ErrInvalid to errs.
+func appendInvalid(errs *[]error) func(format string, args ...any) {
+	return func(format string, args ...any) {
+		*errs = append(*errs, fmt.Errorf("%w: "+format, append([]any{ErrInvalid}, args...)...))
 	}
 }
 
@@ -143,23 +133,6 @@ func (s AppSpec) validateCommandKind(bad func(string, ...any)) {
 	if s.DriverCert != "" {
 		bad("driver_cert: not supported for jobs and services")
 	}
-}
-
-func (s AppSpec) bytes() int {
-	n := len(s.Name) + len(s.User) + len(s.DriverAddr) + len(s.DriverCert) + len(s.Command.Dir) + s.Spark.bytes()
-	for _, a := range s.Command.Argv {
-		n += len(a)
-	}
-	for _, e := range s.Command.Env {
-		n += len(e)
-	}
-	for _, f := range s.Files {
-		n += len(f.Name) + len(f.Data)
-	}
-	for _, a := range s.Artifacts {
-		n += len(a.URL) + len(a.SHA256) + len(a.Name)
-	}
-	return n
 }
 
 // Validate validates the profile. Errors wrap ErrInvalid.
@@ -224,9 +197,7 @@ func (f File) validate() error {
 // Validate returns all validation errors, joined. Each wraps ErrInvalid.
 func (o Offer) Validate() error {
 	var errs []error
-	bad := func(format string, args ...any) {
-		errs = append(errs, fmt.Errorf("%w: "+format, append([]any{ErrInvalid}, args...)...))
-	}
+	bad := appendInvalid(&errs)
 	checkName(bad, "hostname", o.Hostname, true)
 	errs = append(errs, ValidNodeName(o.Name))
 	for _, s := range []string{o.GRPCAddr, o.SerfAddr, o.HTTPAddr, o.Version} {

@@ -57,7 +57,8 @@ func shortContext(t *testing.T) context.Context {
 
 var commandSpec = model.AppSpec{
 	Name: "app", Kind: model.KindService, Executors: 1,
-	Profile: model.Profile{MemoryMiB: 1}, Command: model.Command{Argv: []string{"true"}},
+	Profile:     model.Profile{MemoryMiB: 1},
+	ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 }
 
 func TestForward_PreservesRequestAndMetadata(t *testing.T) {

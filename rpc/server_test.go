@@ -156,7 +156,10 @@ func TestServer_RejectsOversizedRequest(t *testing.T) {
 	if !errors.Is(err, model.ErrTooLarge) || errors.Is(err, model.ErrOutcomeUnknown) {
 		t.Fatalf("got %v", err)
 	}
-	spec := model.AppSpec{Name: "big", Kind: model.KindService, Files: []model.File{{Name: "f", Data: make([]byte, model.MaxSpecBytes+1)}}}
+	spec := model.AppSpec{
+		Name: "big", Kind: model.KindService,
+		ProcessSpec: model.ProcessSpec{Files: []model.File{{Name: "f", Data: make([]byte, model.MaxSpecBytes+1)}}},
+	}
 	if _, err := c.RegisterApp(testContext(t), CallInfo{RequestID: "r"}, spec); !errors.Is(err, model.ErrTooLarge) || !errors.Is(err, model.ErrInvalid) {
 		t.Fatalf("got %v", err)
 	}

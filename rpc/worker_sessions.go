@@ -3,12 +3,12 @@ package rpc
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/convert"
 	"github.com/hearthd/hearth/wire"
@@ -116,16 +116,10 @@ func batchLaunches(list []wire.WorkerDown) *pb.LaunchRequests {
 		if l == nil || l.Fence != first.Fence || !slices.Equal(l.MasterAddr, first.MasterAddr) {
 			break
 		}
-		req := &pb.LaunchRequest{
-			Ref: convert.ExecutorRefToProto(l.Ref), Profile: int64(l.Profile), Cores: int64(l.Cores), MemoryMib: l.MemoryMiB,
-			Resources: convert.ResourcesToProto(l.Resources), Secret: l.Secret.Reveal(), StopIfIsolated: l.StopIfIsolated,
-			Owner: l.Owner, SparkSecret: l.SparkSecret.Reveal(),
-		}
-		// An application's spec is immutable, so consecutive requests can share it. Only the
-		// environment differs, between the indexes of a job.
-		if i == 0 || l.Ref.App != list[i-1].Launch.Ref.App || model.IsDriver(l.Ref.App) ||
-			!slices.Equal(l.Spec.Command.Env, list[i-1].Launch.Spec.Command.Env) {
-			req.Spec = convert.AppSpecToProto(l.Spec)
+		req := convert.LaunchRequestToProto(*l)
+		req.Fence, req.MasterAddrs = nil, nil
+		if i > 0 && reflect.DeepEqual(&l.Spec, &list[i-1].Launch.Spec) { // fast: equal specs share their slices
+			req.Spec = nil
 		}
 		if size += proto.Size(req); i > 0 && size > batchBytes {
 			break
@@ -139,7 +133,7 @@ func batchLaunches(list []wire.WorkerDown) *pb.LaunchRequests {
 type launchReader struct {
 	rawStream[pb.WorkerUp, pb.WorkerDown]
 	batch *pb.LaunchRequests // unread part of the current batch
-	spec  *pb.AppSpec        // spec of the previous request
+	spec  *pb.LaunchSpec     // spec of the previous request
 }
 
 func (r *launchReader) Recv() (*pb.WorkerDown, error) {

@@ -43,7 +43,7 @@ func pop[M any](list *[]*M) (*M, error) {
 // drawLaunches generates requests for a few applications, each with a fixed spec.
 func drawLaunches(t *rapid.T) []wire.WorkerDown {
 	rnd := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1))
-	specs := make(map[model.AppID]model.AppSpec)
+	specs := make(map[model.AppID]wire.LaunchSpec)
 	list := make([]wire.WorkerDown, rapid.IntRange(1, 20).Draw(t, "requests"))
 	for i := range list {
 		if rapid.IntRange(0, 9).Draw(t, "kind") == 0 {
@@ -98,7 +98,8 @@ func TestLaunchBatch_SendsSpecOnce(t *testing.T) {
 	var list []wire.WorkerDown
 	for n := range 64 {
 		list = append(list, wire.WorkerDown{Launch: &wire.LaunchRequest{
-			Ref: model.ExecutorRef{App: "app-20261130061500-0001", Executor: model.ExecutorID(n)}, Spec: model.AppSpec{Name: "a"},
+			Ref:  model.ExecutorRef{App: "app-20261130061500-0001", Executor: model.ExecutorID(n)},
+			Spec: wire.LaunchSpec{Kind: model.KindJob, Gang: &wire.Gang{Hosts: []string{"a"}}}, Index: n,
 		}})
 	}
 	if err := leader.SendAll(list); err != nil {

@@ -31,10 +31,13 @@ func TestSubmit_AllFields(t *testing.T) {
 	want := model.AppSpec{
 		Name: "n", User: "http", Kind: model.KindJob, Completions: 9, Executors: 4, CoresMax: 6, MinExecutors: 2,
 		Profile: model.Profile{Cores: 2, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}},
-		Command: model.Command{Argv: []string{"sh", "run.sh"}, Env: []string{"A=1", "B=2"}, Dir: "/data"},
-		Files:   []model.File{{Name: "run.sh", Mode: 0o644, Data: []byte("date")}},
-		Queue:   "q", Require: map[string]string{"a": "b"}, Prefer: map[string]string{"c": "d"}, MaxRuntimeMs: 60_000, Disconnect: model.DisconnectSingleton,
-		KillGraceMs: 30_000,
+		Queue:   "q", Prefer: map[string]string{"c": "d"},
+		ProcessSpec: model.ProcessSpec{
+			Command: model.Command{Argv: []string{"sh", "run.sh"}, Env: []string{"A=1", "B=2"}, Dir: "/data"},
+			Files:   []model.File{{Name: "run.sh", Mode: 0o644, Data: []byte("date")}},
+			Require: map[string]string{"a": "b"}, MaxRuntimeMs: 60_000, Disconnect: model.DisconnectSingleton,
+			KillGraceMs: 30_000,
+		},
 	}
 	if diff := cmp.Diff(want, k.spec); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

@@ -113,7 +113,7 @@ func fakeApp(n int, name string, state model.AppState, submitted, ended string) 
 		Version: api.ViewVersion, ID: model.AppID(fmt.Sprintf("app-20261130120000-%04d", n)), Name: name, User: "ada", Kind: model.KindService,
 		State: state, Active: !state.Terminal(), Terminal: state.Terminal(), Cores: 6, CoresMax: 12, MemoryMiB: 2048, ExecutorCores: 2,
 		Live: 3, Running: 2, Target: 4, Completed: 1, Completions: 9, Failures: 2, SubmittedAt: submitted, EndedAt: ended,
-		AppSpecView: api.AppSpecView{Disconnect: "keep", Queue: "batch"},
+		AppSpecView: api.AppSpecView{Queue: "batch", ProcessView: api.ProcessView{Disconnect: "keep"}},
 	}
 }
 
@@ -121,7 +121,8 @@ func fakeDriver(n int, name string, state model.DriverState, attempt int, submit
 	d := api.DriverView{
 		Version: api.ViewVersion, ID: model.DriverID(fmt.Sprintf("driver-20261130120000-%04d", n)), Name: name, User: "ada", Queue: "batch",
 		State: state, Active: !state.Terminal(), Terminal: state.Terminal(), Attempt: attempt, Cores: 1, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1},
-		Supervise: n != 2, Disconnect: "keep", Command: []string{"/opt/nightly", "--day", "7"}, SubmittedAt: submitted, EndedAt: ended, Apps: []model.AppID{},
+		Supervise: n != 2, Command: []string{"/opt/nightly", "--day", "7"}, SubmittedAt: submitted, EndedAt: ended, Apps: []model.AppID{},
+		ProcessView: api.ProcessView{Disconnect: "keep"},
 	}
 	if attempt > 0 {
 		d.Worker, d.StartedAt = "worker-1111111111", submitted

@@ -27,16 +27,13 @@ func specOf(in *apiv1.SubmitRequest) (model.AppSpec, error) {
 	if len(in.GetCommand()) == 0 {
 		return model.AppSpec{}, invalid("command: must not be empty; send a body such as %s", exampleBody)
 	}
+	process, profile, err := processOf(in, config.DefaultSubmitMemory)
+	process.Command.Dir = in.GetChdir()
 	spec := model.AppSpec{
 		Kind: model.KindService, User: anonymousUser, Name: cmp.Or(in.GetName(), model.ProgramName(in.GetCommand()[0], "command")),
-		Command: model.Command{Argv: in.GetCommand(), Dir: in.GetChdir()}, Profile: model.Profile{Cores: int(cmp.Or(in.GetCores(), 1))},
+		ProcessSpec: process, Profile: profile, Queue: in.GetQueue(), Prefer: in.GetPrefer(),
 		CoresMax: int(in.GetMaxCores()), MinExecutors: int(in.GetMinExecutors()),
-		Queue: in.GetQueue(), Require: in.GetRequire(), Prefer: in.GetPrefer(),
-		Disconnect: model.DisconnectPolicy(in.GetDisconnect()).Effective(),
 	}
-	c, err := commonOf(in, config.DefaultSubmitMemory)
-	spec.Profile.MemoryMiB, spec.Profile.Resources, spec.Command.Env, spec.Files = c.memoryMiB, c.resources, c.env, c.files
-	spec.MaxRuntimeMs, spec.KillGraceMs = c.maxRuntimeMs, c.killGraceMs
 	if spec.CoresMax > 0 && spec.CoresMax < spec.Profile.Cores {
 		err = errors.Join(err, invalid("max_cores %d: must be at least cores (%d)", spec.CoresMax, spec.Profile.Cores))
 	}
@@ -86,8 +83,12 @@ func setTarget(spec *model.AppSpec, in *apiv1.SubmitRequest) error {
 	return nil
 }
 
-// commonFields are the fields that applications and drivers share and that need parsing.
-type commonFields interface {
+// processFields are the fields that the requests for applications and drivers share.
+type processFields interface {
+	GetCommand() []string
+	GetRequire() map[string]string
+	GetDisconnect() string
+	GetCores() int32
 	GetMemory() string
 	GetMaxRuntime() string
 	GetKillGrace() string
@@ -96,17 +97,8 @@ type commonFields interface {
 	GetFiles() map[string]string
 }
 
-// common holds the parsed commonFields.
-type common struct {
-	memoryMiB, maxRuntimeMs, killGraceMs int64
-
-	resources map[string]int
-	env       []string
-	files     []model.File
-}
-
-// commonOf parses in. The error lists all invalid fields.
-func commonOf(in commonFields, defaultMemory string) (common, error) {
+// processOf parses in. The error lists all invalid fields.
+func processOf(in processFields, defaultMemory string) (model.ProcessSpec, model.Profile, error) {
 	var errs []error
 	memory, err := model.ParseMemory(cmp.Or(in.GetMemory(), defaultMemory))
 	if err != nil || memory < 1 {
@@ -116,14 +108,18 @@ func commonOf(in commonFields, defaultMemory string) (common, error) {
 	if err != nil || runtime != 0 && runtime < time.Millisecond {
 		errs = append(errs, invalid("max_runtime %.64q: must be a duration of at least 1ms, such as 30s or 2h", in.GetMaxRuntime()))
 	}
-	c := common{memoryMiB: memory, maxRuntimeMs: runtime.Milliseconds(), resources: make(map[string]int)}
+	profile := model.Profile{Cores: int(cmp.Or(in.GetCores(), 1)), MemoryMiB: memory, Resources: make(map[string]int)}
+	p := model.ProcessSpec{
+		Command: model.Command{Argv: in.GetCommand()}, Require: in.GetRequire(),
+		Disconnect: model.DisconnectPolicy(in.GetDisconnect()).Effective(), MaxRuntimeMs: runtime.Milliseconds(),
+	}
 	if in.GetKillGrace() != "" {
-		if c.killGraceMs, err = config.ParseKillGrace(in.GetKillGrace()); err != nil {
+		if p.KillGraceMs, err = config.ParseKillGrace(in.GetKillGrace()); err != nil {
 			errs = append(errs, fmt.Errorf("kill_grace: %w", err))
 		}
 	}
 	for name, amount := range in.GetResources() {
-		c.resources[name] = int(amount)
+		profile.Resources[name] = int(amount)
 	}
 	for _, name := range slices.Sorted(maps.Keys(in.GetEnv())) {
 		switch {
@@ -132,10 +128,10 @@ func commonOf(in commonFields, defaultMemory string) (common, error) {
 		case model.ReservedEnv(name):
 			errs = append(errs, invalid("env %.64q: Hearth sets this variable; use another name", name))
 		}
-		c.env = append(c.env, name+"="+in.GetEnv()[name])
+		p.Command.Env = append(p.Command.Env, name+"="+in.GetEnv()[name])
 	}
 	for _, name := range slices.Sorted(maps.Keys(in.GetFiles())) {
-		c.files = append(c.files, model.File{Name: name, Mode: 0o644, Data: []byte(in.GetFiles()[name])})
+		p.Files = append(p.Files, model.File{Name: name, Mode: 0o644, Data: []byte(in.GetFiles()[name])})
 	}
-	return c, errors.Join(errs...)
+	return p, profile, errors.Join(errs...)
 }

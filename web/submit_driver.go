@@ -22,19 +22,17 @@ func driverSpecOf(in *apiv1.SubmitDriverRequest, cluster api.ClusterView) (spec 
 	if (len(in.GetCommand()) == 0) == (in.GetSpark() == nil) {
 		return spec, "", invalid(`set either command or spark; send a body such as %s or {"spark": {"resource": "URL"}}`, exampleBody)
 	}
-	c, err := commonOf(in, config.DefaultDriverMemory)
+	process, profile, err := processOf(in, config.DefaultDriverMemory)
 	if err := errors.Join(checkCounts(map[string]*int32{"cores": in.Cores}), err); err != nil {
 		return spec, "", err
 	}
 	if in.GetSpark() != nil {
-		return sparkSpecOf(in, c.files, cluster)
+		return sparkSpecOf(in, process.Files, cluster)
 	}
 	spec = model.DriverSpec{
 		Name: cmp.Or(in.GetName(), model.ProgramName(in.GetCommand()[0], "command")), User: anonymousUser,
-		Command: model.Command{Argv: in.GetCommand(), Env: c.env}, Files: c.files,
-		Cores: int(cmp.Or(in.GetCores(), 1)), MemoryMiB: c.memoryMiB, Resources: c.resources,
-		Queue: in.GetQueue(), Require: in.GetRequire(), Supervise: in.GetSupervise(),
-		MaxRuntimeMs: c.maxRuntimeMs, KillGraceMs: c.killGraceMs, Disconnect: model.DisconnectPolicy(in.GetDisconnect()).Effective(),
+		ProcessSpec: process, Cores: profile.Cores, MemoryMiB: profile.MemoryMiB, Resources: profile.Resources,
+		Queue: in.GetQueue(), Supervise: in.GetSupervise(),
 	}
 	return spec, "", spec.Validate()
 }

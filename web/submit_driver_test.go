@@ -29,10 +29,13 @@ func TestSubmitDriver_AllFields(t *testing.T) {
 		"queue": "q", "require": {"a": "b"}, "supervise": true, "max_runtime": "1m", "kill_grace": "30s", "disconnect": "singleton", `
 	want := model.DriverSpec{
 		Name: "n", User: "http", Cores: 2, MemoryMiB: 2048, Resources: map[string]int{"gpu": 1},
-		Command: model.Command{Argv: []string{"python3", "a.py"}, Env: []string{"A=1"}},
-		Files:   []model.File{{Name: "a.py", Mode: 0o644, Data: []byte("pass")}},
-		Queue:   "q", Require: map[string]string{"a": "b"}, Supervise: true,
-		MaxRuntimeMs: 60_000, KillGraceMs: 30_000, Disconnect: model.DisconnectSingleton,
+		Queue: "q", Supervise: true,
+		ProcessSpec: model.ProcessSpec{
+			Command:      model.Command{Argv: []string{"python3", "a.py"}, Env: []string{"A=1"}},
+			Files:        []model.File{{Name: "a.py", Mode: 0o644, Data: []byte("pass")}},
+			Require:      map[string]string{"a": "b"},
+			MaxRuntimeMs: 60_000, KillGraceMs: 30_000, Disconnect: model.DisconnectSingleton,
+		},
 	}
 	got, _ := postDriver(t, fields+`"command": ["python3", "a.py"]`)
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -106,7 +106,8 @@ type ReportAck struct {
 type LaunchRequest struct {
 	Fence      Fence
 	Ref        model.ExecutorRef
-	Spec       model.AppSpec // Kind, Name, User, Command, Files, DriverAddr, Disconnect, Require, Spark are used
+	Spec       LaunchSpec
+	Index      int // of a job; in a gang, also the rank
 	Profile    int
 	Cores      int
 	MemoryMiB  int64
@@ -119,6 +120,28 @@ type LaunchRequest struct {
 	Owner string
 	// SparkSecret is the process's spark.authenticate.secret. If it is empty, the worker's own applies.
 	SparkSecret model.Secret
+}
+
+// LaunchSpec is the part of a LaunchRequest that the processes of a workload share.
+type LaunchSpec struct {
+	model.ProcessSpec
+	Kind model.Kind
+	// Completions, DriverAddr and DriverCert are as in model.AppSpec.
+	Completions int
+	DriverAddr  string
+	DriverCert  string
+	Gang        *Gang            // nil unless the workload is a gang job
+	Spark       *model.SparkSpec // empty for a Spark driver; nil without Spark
+}
+
+// UsesSpark reports whether the process runs from one of the worker's Spark installations.
+func (s *LaunchSpec) UsesSpark() bool { return s.Kind == model.KindSpark || s.Spark != nil }
+
+// Gang tells the members of a gang job where to meet; see model.Gang.
+type Gang struct {
+	Attempt int
+	Hosts   []string
+	Port    int
 }
 
 // KillRequest terminates an executor with SIGTERM, followed by SIGKILL after GraceMs.

@@ -205,7 +205,7 @@ func testFence(t *testing.T, path string) *state.Fence {
 }
 
 func launchOf(r model.ExecutorRef) *wire.LaunchRequest {
-	return &wire.LaunchRequest{Ref: r, Spec: model.AppSpec{Kind: model.KindService}, MemoryMiB: 512}
+	return &wire.LaunchRequest{Ref: r, Spec: wire.LaunchSpec{Kind: model.KindService}, MemoryMiB: 512}
 }
 
 // countRecords counts journal records without state.OpenJournal, which would replace the file.

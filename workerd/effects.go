@@ -73,7 +73,7 @@ func (a *agent) launch(e reconcile.Effect) {
 
 // probeDriver returns an error if the application has a driver that user cannot reach from here. The
 // executor itself would take up to minutes to give up, and only its log would say why.
-func (a *agent) probeDriver(ctx context.Context, spec *model.AppSpec, user *workdir.Account) error {
+func (a *agent) probeDriver(ctx context.Context, spec *wire.LaunchSpec, user *workdir.Account) error {
 	if spec.DriverAddr == "" {
 		return nil
 	}

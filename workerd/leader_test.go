@@ -268,7 +268,7 @@ func (s *fakeSession) run(r model.ExecutorRef, argv ...string) {
 func (s *fakeSession) launch(r model.ExecutorRef, argv ...string) *wire.LaunchRequest {
 	return &wire.LaunchRequest{
 		Fence: s.fence, Ref: r, Cores: 1, MemoryMiB: 64, MasterAddr: []string{s.leader.addr},
-		Spec: model.AppSpec{Name: "test", Kind: model.KindService, Command: model.Command{Argv: argv}},
+		Spec: wire.LaunchSpec{Kind: model.KindService, ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: argv}}},
 	}
 }
 

@@ -261,11 +261,14 @@ func TestSparkDriver_AdvertisesHostThatSparkAccepts(t *testing.T) {
 	t.Cleanup(r.stop)
 	s := leader.welcomed(3)
 	spec := model.DriverSpec{
-		Spark: true, Files: []model.File{{Name: sparkconf.DriverFile}},
-		Command: model.Command{Argv: []string{"spark-submit", "grep spark.driver.host.*127.0.0.1 " + sparkconf.DriverFile}},
+		Spark: true,
+		ProcessSpec: model.ProcessSpec{
+			Files:   []model.File{{Name: sparkconf.DriverFile}},
+			Command: model.Command{Argv: []string{"spark-submit", "grep spark.driver.host.*127.0.0.1 " + sparkconf.DriverFile}},
+		},
 	}
 	o := s.launch(model.DriverID("driver-20261130061500-0001").Ref(1))
-	o.Spec = spec.Launch()
+	o.Spec = wire.LaunchSpec{ProcessSpec: spec.ProcessSpec, Kind: model.KindDriver, Spark: &model.SparkSpec{}}
 	s.send(wire.WorkerDown{Launch: o})
 	s.reported(o.Ref, model.ExecutorExited)
 }

@@ -324,6 +324,7 @@ func DriverPlacementToProto(source model.DriverPlacement) *v1.DriverPlacement {
 func DriverSpecFromProto(source *v1.DriverSpec) model.DriverSpec {
 	var modelDriverSpec model.DriverSpec
 	if source != nil {
+		modelDriverSpec.ProcessSpec = pReplogv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
 		modelDriverSpec.Name = (*source).Name
 		modelDriverSpec.User = (*source).User
 		modelDriverSpec.Queue = (*source).Queue
@@ -343,23 +344,6 @@ func DriverSpecFromProto(source *v1.DriverSpec) model.DriverSpec {
 		}
 		modelDriverSpec.Resources = profileResources((*source).Profile)
 		modelDriverSpec.Supervise = (*source).Supervise
-		modelDriverSpec.Command = pReplogv1ProcessCommandToModelCommand((*source).Command)
-		if (*source).Files != nil {
-			modelDriverSpec.Files = make([]model.File, len((*source).Files))
-			for i := 0; i < len((*source).Files); i++ {
-				modelDriverSpec.Files[i] = pReplogv1FileToModelFile((*source).Files[i])
-			}
-		}
-		if (*source).Artifacts != nil {
-			modelDriverSpec.Artifacts = make([]model.Artifact, len((*source).Artifacts))
-			for j := 0; j < len((*source).Artifacts); j++ {
-				modelDriverSpec.Artifacts[j] = pReplogv1ArtifactToModelArtifact((*source).Artifacts[j])
-			}
-		}
-		modelDriverSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
-		modelDriverSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
-		modelDriverSpec.KillGraceMs = (*source).KillGraceMs
-		modelDriverSpec.Require = decodeLabels((*source).Require)
 		modelDriverSpec.Spark = (*source).Spark
 		modelDriverSpec.ExecutorProfile = ProfileFromProto((*source).ExecutorProfile)
 		modelDriverSpec.ExecutorRequire = decodeLabels((*source).ExecutorRequire)
@@ -373,25 +357,9 @@ func DriverSpecToProto(source model.DriverSpec) *v1.DriverSpec {
 	replogv1DriverSpec.User = source.User
 	replogv1DriverSpec.Profile = ProfileToProto(source.Profile())
 	replogv1DriverSpec.Supervise = source.Supervise
-	replogv1DriverSpec.Command = modelCommandToPReplogv1ProcessCommand(source.Command)
-	if source.Files != nil {
-		replogv1DriverSpec.Files = make([]*v1.File, len(source.Files))
-		for i := 0; i < len(source.Files); i++ {
-			replogv1DriverSpec.Files[i] = modelFileToPReplogv1File(source.Files[i])
-		}
-	}
-	if source.Artifacts != nil {
-		replogv1DriverSpec.Artifacts = make([]*v1.Artifact, len(source.Artifacts))
-		for j := 0; j < len(source.Artifacts); j++ {
-			replogv1DriverSpec.Artifacts[j] = modelArtifactToPReplogv1Artifact(source.Artifacts[j])
-		}
-	}
-	replogv1DriverSpec.Disconnect = string(source.Disconnect)
-	replogv1DriverSpec.MaxRuntimeMs = source.MaxRuntimeMs
-	replogv1DriverSpec.Require = encodeLabels(source.Require)
+	replogv1DriverSpec.ProcessSpec = modelProcessSpecToPReplogv1ProcessSpec(source.ProcessSpec)
 	replogv1DriverSpec.Spark = source.Spark
 	replogv1DriverSpec.Queue = source.Queue
-	replogv1DriverSpec.KillGraceMs = source.KillGraceMs
 	replogv1DriverSpec.ExecutorProfile = ProfileToProto(source.ExecutorProfile)
 	replogv1DriverSpec.ExecutorRequire = encodeLabels(source.ExecutorRequire)
 	return &replogv1DriverSpec
@@ -830,38 +798,22 @@ func SettingsToProto(source model.Settings) *v1.Settings {
 func SpecFromProto(source *v1.AppSpec) model.AppSpec {
 	var modelAppSpec model.AppSpec
 	if source != nil {
+		modelAppSpec.ProcessSpec = pReplogv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
 		modelAppSpec.Name = (*source).Name
 		modelAppSpec.User = (*source).User
 		modelAppSpec.Kind = model.Kind((*source).Kind)
 		modelAppSpec.CoresMax = decodeInt32((*source).CoresMax)
 		modelAppSpec.Profile = ProfileFromProto((*source).Profile)
 		modelAppSpec.Executors = decodeInt32((*source).Executors)
-		modelAppSpec.Command = pReplogv1ProcessCommandToModelCommand((*source).Command)
-		if (*source).Files != nil {
-			modelAppSpec.Files = make([]model.File, len((*source).Files))
-			for i := 0; i < len((*source).Files); i++ {
-				modelAppSpec.Files[i] = pReplogv1FileToModelFile((*source).Files[i])
-			}
-		}
 		modelAppSpec.Completions = decodeInt32((*source).Completions)
 		modelAppSpec.Retries = decodeInt32((*source).Retries)
-		modelAppSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
-		modelAppSpec.KillGraceMs = (*source).KillGraceMs
 		modelAppSpec.DriverAddr = (*source).DriverAddr
 		modelAppSpec.DriverCert = (*source).DriverCert
-		modelAppSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
 		modelAppSpec.Queue = (*source).Queue
 		modelAppSpec.MinExecutors = decodeInt32((*source).MinExecutors)
-		modelAppSpec.Require = decodeLabels((*source).Require)
 		modelAppSpec.Prefer = decodeLabels((*source).Prefer)
 		modelAppSpec.Driver = model.DriverID((*source).Driver)
 		modelAppSpec.Attempt = decodeInt32((*source).DriverAttempt)
-		if (*source).Artifacts != nil {
-			modelAppSpec.Artifacts = make([]model.Artifact, len((*source).Artifacts))
-			for j := 0; j < len((*source).Artifacts); j++ {
-				modelAppSpec.Artifacts[j] = pReplogv1ArtifactToModelArtifact((*source).Artifacts[j])
-			}
-		}
 		modelAppSpec.Spark = pReplogv1SparkSpecToPModelSparkSpec((*source).Spark)
 	}
 	return modelAppSpec
@@ -875,30 +827,14 @@ func SpecToProto(source model.AppSpec) *v1.AppSpec {
 	replogv1AppSpec.CoresMax = encodeInt32(source.CoresMax)
 	replogv1AppSpec.Profile = ProfileToProto(source.Profile)
 	replogv1AppSpec.Executors = encodeInt32(source.Executors)
-	replogv1AppSpec.Command = optionalCommand(source.Command)
-	if source.Files != nil {
-		replogv1AppSpec.Files = make([]*v1.File, len(source.Files))
-		for i := 0; i < len(source.Files); i++ {
-			replogv1AppSpec.Files[i] = modelFileToPReplogv1File(source.Files[i])
-		}
-	}
+	replogv1AppSpec.ProcessSpec = modelProcessSpecToPReplogv1ProcessSpec(source.ProcessSpec)
 	replogv1AppSpec.Completions = encodeInt32(source.Completions)
-	replogv1AppSpec.MaxRuntimeMs = source.MaxRuntimeMs
 	replogv1AppSpec.DriverAddr = source.DriverAddr
-	replogv1AppSpec.Disconnect = string(source.Disconnect)
 	replogv1AppSpec.DriverCert = source.DriverCert
 	replogv1AppSpec.Queue = source.Queue
 	replogv1AppSpec.MinExecutors = encodeInt32(source.MinExecutors)
-	replogv1AppSpec.Require = encodeLabels(source.Require)
 	replogv1AppSpec.Prefer = encodeLabels(source.Prefer)
 	replogv1AppSpec.Retries = encodeInt32(source.Retries)
-	replogv1AppSpec.KillGraceMs = source.KillGraceMs
-	if source.Artifacts != nil {
-		replogv1AppSpec.Artifacts = make([]*v1.Artifact, len(source.Artifacts))
-		for j := 0; j < len(source.Artifacts); j++ {
-			replogv1AppSpec.Artifacts[j] = modelArtifactToPReplogv1Artifact(source.Artifacts[j])
-		}
-	}
 	replogv1AppSpec.Driver = string(source.Driver)
 	replogv1AppSpec.DriverAttempt = encodeInt32(source.Attempt)
 	replogv1AppSpec.Spark = pModelSparkSpecToPReplogv1SparkSpec(source.Spark)
@@ -1107,6 +1043,28 @@ func modelJobIndexToPReplogv1JobIndex(source model.JobIndex) *v1.JobIndex {
 	replogv1JobIndex.FailedTick = source.FailedTick
 	replogv1JobIndex.Crashes = encodeInt32(source.Crashes)
 	return &replogv1JobIndex
+}
+
+func modelProcessSpecToPReplogv1ProcessSpec(source model.ProcessSpec) *v1.ProcessSpec {
+	var replogv1ProcessSpec v1.ProcessSpec
+	replogv1ProcessSpec.Command = modelCommandToPReplogv1ProcessCommand(source.Command)
+	if source.Files != nil {
+		replogv1ProcessSpec.Files = make([]*v1.File, len(source.Files))
+		for i := 0; i < len(source.Files); i++ {
+			replogv1ProcessSpec.Files[i] = modelFileToPReplogv1File(source.Files[i])
+		}
+	}
+	if source.Artifacts != nil {
+		replogv1ProcessSpec.Artifacts = make([]*v1.Artifact, len(source.Artifacts))
+		for j := 0; j < len(source.Artifacts); j++ {
+			replogv1ProcessSpec.Artifacts[j] = modelArtifactToPReplogv1Artifact(source.Artifacts[j])
+		}
+	}
+	replogv1ProcessSpec.Require = encodeLabels(source.Require)
+	replogv1ProcessSpec.Disconnect = string(source.Disconnect)
+	replogv1ProcessSpec.MaxRuntimeMs = source.MaxRuntimeMs
+	replogv1ProcessSpec.KillGraceMs = source.KillGraceMs
+	return &replogv1ProcessSpec
 }
 
 func modelQueueToPReplogv1Queue(source model.Queue) *v1.Queue {
@@ -1428,6 +1386,30 @@ func pReplogv1ProcessCommandToModelCommand(source *v1.ProcessCommand) model.Comm
 		modelCommand.Dir = (*source).Dir
 	}
 	return modelCommand
+}
+
+func pReplogv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.ProcessSpec {
+	var modelProcessSpec model.ProcessSpec
+	if source != nil {
+		modelProcessSpec.Command = pReplogv1ProcessCommandToModelCommand((*source).Command)
+		if (*source).Files != nil {
+			modelProcessSpec.Files = make([]model.File, len((*source).Files))
+			for i := 0; i < len((*source).Files); i++ {
+				modelProcessSpec.Files[i] = pReplogv1FileToModelFile((*source).Files[i])
+			}
+		}
+		if (*source).Artifacts != nil {
+			modelProcessSpec.Artifacts = make([]model.Artifact, len((*source).Artifacts))
+			for j := 0; j < len((*source).Artifacts); j++ {
+				modelProcessSpec.Artifacts[j] = pReplogv1ArtifactToModelArtifact((*source).Artifacts[j])
+			}
+		}
+		modelProcessSpec.Require = decodeLabels((*source).Require)
+		modelProcessSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
+		modelProcessSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
+		modelProcessSpec.KillGraceMs = (*source).KillGraceMs
+	}
+	return modelProcessSpec
 }
 
 func pReplogv1QueueToModelQueue(source *v1.Queue) model.Queue {

@@ -40,7 +40,6 @@ type Converter interface {
 	WorkerFromProto(*replogv1.Worker) *model.Worker
 
 	// goverter:map Attempt DriverAttempt
-	// goverter:map Command | optionalCommand
 	SpecToProto(model.AppSpec) *replogv1.AppSpec
 	// goverter:map DriverAttempt Attempt
 	SpecFromProto(*replogv1.AppSpec) model.AppSpec

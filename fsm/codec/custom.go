@@ -39,14 +39,6 @@ func reportRef(p *replogv1.ExecutorReport) model.ExecutorRef {
 	return model.ExecutorRef{App: model.AppID(p.GetApp()), Executor: model.ExecutorID(p.GetExecutor())}
 }
 
-// optionalCommand omits an empty command. An empty message would change the spec's hash.
-func optionalCommand(c model.Command) *replogv1.ProcessCommand {
-	if len(c.Argv) == 0 && len(c.Env) == 0 && c.Dir == "" {
-		return nil
-	}
-	return &replogv1.ProcessCommand{Argv: c.Argv, Env: c.Env, Dir: c.Dir}
-}
-
 // ProfileToProto converts an executor profile.
 func ProfileToProto(p model.Profile) *replogv1.Profile {
 	resources := sortedList(p.Resources, func(name string, n int) *replogv1.ResourceAmount {

@@ -286,7 +286,7 @@ func (vs *Views) appView(v *fsm.View, a *model.App, who api.Reader) api.AppView 
 		av.HistoryURL = historyURL(v, a)
 	}
 	if j := a.Job; j != nil {
-		av.Job = &api.JobView{Retries: a.Spec.Retries, Failed: j.Failed, FailedIndexes: j.FailedIndexes}
+		av.Job = &api.JobView{Retries: a.Spec.Retries, Gang: j.Gang != nil, Failed: j.Failed, FailedIndexes: j.FailedIndexes}
 	}
 	for _, n := range a.Live {
 		av.Live += n
@@ -409,8 +409,7 @@ func driverView(v *fsm.View, d *model.Driver, who api.Reader) api.DriverView {
 		State: d.State, Active: !d.State.Terminal(), Terminal: d.State.Terminal(), Reason: d.Reason, ExitCode: d.ExitCode,
 		Attempt: d.Attempt, Worker: d.Worker, WorkerName: workerName(v, d.Worker),
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB, Resources: d.Spec.Resources,
-		Supervise: d.Spec.Supervise, Disconnect: string(d.Spec.Disconnect.Effective()), Failures: len(d.Failures),
-		MaxRuntimeMs: d.Spec.MaxRuntimeMs, KillGraceMs: d.Spec.KillGraceMs,
+		Supervise: d.Spec.Supervise, ProcessView: api.ProcessViewOf(&d.Spec.ProcessSpec), Failures: len(d.Failures),
 		Command:     model.Redact(d.Spec.Command.Argv),
 		SubmittedAt: model.RFC3339(d.SubmittedWall), StartedAt: model.RFC3339(d.StartedWall), EndedAt: model.RFC3339(d.EndedWall),
 		Apps: []model.AppID{}, Footprint: api.FootprintView(d.Footprint), ChangeIndex: d.ChangeIndex,

@@ -70,7 +70,8 @@ func largeState(tb testing.TB) *fsm.FSM {
 		for i := range batch {
 			spec := model.AppSpec{
 				Name: fmt.Sprintf("app %d", n+i), Kind: model.KindService,
-				Command: model.Command{Argv: []string{"true"}}, Executors: 2, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+				Executors: 2, Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+				ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 			}
 			cmds = append(cmds,
 				&replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: &replogv1.RegisterApp{

@@ -60,7 +60,8 @@ func startDrivers(ctx context.Context, t *testing.T, c *client.Client, w *testcl
 	t.Helper()
 	submit := func(name string, cores int, supervise bool) model.DriverID {
 		resp, err := c.SubmitDriver(ctx, model.DriverSpec{
-			Name: name, User: "ada", Cores: cores, MemoryMiB: 64, Supervise: supervise, Command: model.Command{Argv: []string{"/opt/" + name, "now"}},
+			Name: name, User: "ada", Cores: cores, MemoryMiB: 64, Supervise: supervise,
+			ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"/opt/" + name, "now"}}},
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -18,7 +18,8 @@ func TestDriverSession_IncrementalMatchesFullDiff(t *testing.T) {
 	hello(t, m, 1)
 	spec := model.AppSpec{
 		Name: "two", Kind: model.KindService, Executors: 2,
-		Profile: model.Profile{Cores: 1, MemoryMiB: 64}, Command: model.Command{Argv: []string{"true"}},
+		Profile:     model.Profile{Cores: 1, MemoryMiB: 64},
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 	}
 	app := commit(t, m, &replogv1.Command{Kind: &replogv1.Command_RegisterApp{RegisterApp: &replogv1.RegisterApp{
 		Spec: codec.SpecToProto(spec), Token: command.NewSecret(),

@@ -1,8 +1,6 @@
 package session_test
 
 import (
-	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -33,13 +31,9 @@ func TestSimGang_EveryLeaderSendsTheSameEnvironment(t *testing.T) {
 		workers, launches := placeGang(c)
 		a, _ := c.View().App(launches[0].Ref.App)
 		first, second := c.Addr(string(workers[0].ID)), c.Addr(string(workers[1].ID))
-		want := []string{
-			"HEARTH_GANG_RANK=1", "HEARTH_GANG_SIZE=2", "HEARTH_GANG_HOSTS=" + first + "," + second,
-			"HEARTH_GANG_ADDR=" + first, fmt.Sprint("HEARTH_GANG_PORT=", a.Gang().Port), "HEARTH_GANG_ATTEMPT=1",
-			"HEARTH_JOB_INDEX=1", "HEARTH_JOB_COUNT=2",
-		}
-		if got := launches[1].Spec.Command.Env; !slices.Equal(got, want) {
-			t.Errorf("environment = %q, want %q", got, want)
+		want := &wire.Gang{Attempt: 1, Hosts: []string{first, second}, Port: a.Gang().Port}
+		if l := launches[1]; l.Index != 1 || l.Spec.Completions != 2 || !cmp.Equal(l.Spec.Gang, want) {
+			t.Errorf("got index %d of %d in %+v, want 1 of 2 in %+v", l.Index, l.Spec.Completions, l.Spec.Gang, want)
 		}
 		workers[0].Report(model.ExecutorReport{Ref: launches[0].Ref, State: model.ExecutorExited})
 		c.Transfer(10 * time.Second)

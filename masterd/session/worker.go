@@ -419,9 +419,6 @@ func (o *syncPass) request(e *model.Executor) {
 		case e.State == model.ExecutorPlaced && o.worker.State != model.WorkerRestarting && o.now.Sub(had.launched) >= resendInterval:
 			if spec, ok := launchSpec(o.v, e.App); ok {
 				had.launched = o.now
-				if a, ok := o.v.App(e.App); ok && a.Gang() != nil {
-					spec = spec.WithGang(a.Gang(), e.ID)
-				}
 				o.list = append(o.list, wire.WorkerDown{Launch: s.launch(o.fence, spec, e)})
 			}
 		case e.State == model.ExecutorKilling && o.now.Sub(had.killed) >= resendInterval:
@@ -472,22 +469,23 @@ func (o *syncPass) notifyIfEnded(id model.AppID) {
 	o.list = append(o.list, wire.WorkerDown{AppEnded: &wire.AppEndedNotice{Fence: o.fence, App: id}})
 }
 
-func (s *workerSession) launch(fence wire.Fence, spec model.AppSpec, e *model.Executor) *wire.LaunchRequest {
+func (s *workerSession) launch(fence wire.Fence, spec wire.LaunchSpec, e *model.Executor) *wire.LaunchRequest {
+	index := 0
 	if e.Job != nil {
-		spec = spec.WithIndex(e.Job.Index)
+		index = e.Job.Index
 	}
 	policy := s.m.View().Policy(e.App)
 	var sparkSecret model.Secret
 	if spec.UsesSpark() {
 		sparkSecret = s.m.SparkSecret(e.Ref())
 	}
-	if sparkSecret != "" && spec.Kind == model.KindSpark {
-		if d, ok := s.m.View().Driver(spec.Driver); ok {
-			spec = guard.WithUploads(spec, &d.Spec)
+	if a, ok := s.m.View().App(e.App); ok && sparkSecret != "" {
+		if d, ok := s.m.View().Driver(a.Spec.Driver); ok {
+			spec.ProcessSpec = guard.WithUploads(spec.ProcessSpec, &d.Spec)
 		}
 	}
 	return &wire.LaunchRequest{
-		Fence: fence, Ref: e.Ref(), Spec: spec, Profile: e.Profile, SparkSecret: sparkSecret,
+		Fence: fence, Ref: e.Ref(), Spec: spec, Index: index, Profile: e.Profile, SparkSecret: sparkSecret,
 		Cores: e.Cores, MemoryMiB: e.MemoryMiB, Resources: e.Resources,
 		Secret: e.Secret, MasterAddr: masterAddrs(s.m.View()), Owner: s.m.View().VerifiedOwner(e.App),
 		StopIfIsolated: policy.Stop == model.StopFence && !policy.Singleton, // a singleton has its lease
@@ -565,11 +563,20 @@ func overtime(v *fsm.View, ref model.ExecutorRef) bool {
 
 // launchSpec returns the spec for the processes of an application or a cluster-mode driver. Its kill
 // grace is set even if owner is unknown.
-func launchSpec(v *fsm.View, owner model.AppID) (spec model.AppSpec, found bool) {
+func launchSpec(v *fsm.View, owner model.AppID) (spec wire.LaunchSpec, found bool) {
 	if d, ok := v.Driver(model.DriverID(owner)); ok {
-		spec, found = d.Spec.Launch(), true
+		spec, found = wire.LaunchSpec{ProcessSpec: d.Spec.ProcessSpec, Kind: model.KindDriver}, true
+		if d.Spec.Spark {
+			spec.Spark = &model.SparkSpec{}
+		}
 	} else if a, ok := v.App(owner); ok {
-		spec, found = a.Spec, true
+		spec, found = wire.LaunchSpec{
+			ProcessSpec: a.Spec.ProcessSpec, Kind: a.Spec.Kind, Completions: a.Spec.Completions,
+			DriverAddr: a.Spec.DriverAddr, DriverCert: a.Spec.DriverCert, Spark: a.Spec.Spark,
+		}, true
+		if g := a.Gang(); g != nil {
+			spec.Gang = &wire.Gang{Attempt: g.Attempt, Hosts: g.Hosts, Port: g.Port}
+		}
 	}
 	spec.KillGraceMs = cmp.Or(spec.KillGraceMs, v.Settings().KillGraceMs)
 	return spec, found

@@ -223,7 +223,8 @@ func TestSimUpload_OnlyTheOwnersWorkGetsAFile(t *testing.T) {
 		_, err := r.Client().RegisterApp(ctx, r.service())
 		r.want("another user's application", err, model.ErrNotFound)
 		_, err = r.Client().SubmitDriver(ctx, model.DriverSpec{
-			Name: "driver", Cores: 1, MemoryMiB: 64, Command: r.service().Command, Artifacts: r.service().Artifacts,
+			Name: "driver", Cores: 1, MemoryMiB: 64,
+			ProcessSpec: model.ProcessSpec{Command: r.service().Command, Artifacts: r.service().Artifacts},
 		})
 		r.want("another user's driver", err, model.ErrNotFound)
 

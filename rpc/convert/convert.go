@@ -24,7 +24,6 @@ type Converters interface {
 
 	ExecutorIDsToProto([]model.ExecutorID) []int64
 	ExecutorIDsFromProto([]int64) []model.ExecutorID
-	ResourcesToProto(model.Resources) map[string]*pb.Addresses
 	// goverter:map Attempt DriverAttempt
 	AppSpecToProto(model.AppSpec) *pb.AppSpec
 	// goverter:map DriverAttempt Attempt
@@ -116,6 +115,7 @@ type Converters interface {
 	// goverter:map Spec AppSpecView
 	AppViewFromProto(*pb.AppView) api.AppView
 	// goverter:map Require | viewLabels
+	ProcessViewFromProto(*pb.ProcessView) api.ProcessView
 	// goverter:map Prefer | viewLabels
 	AppSpecViewFromProto(*pb.AppSpecView) api.AppSpecView
 	// goverter:map ID Executor

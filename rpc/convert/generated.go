@@ -45,38 +45,22 @@ func AppRequestToProto(source api.AppRequest) *v1.AppRequest {
 func AppSpecFromProto(source *v1.AppSpec) model.AppSpec {
 	var modelAppSpec model.AppSpec
 	if source != nil {
+		modelAppSpec.ProcessSpec = pClusterv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
 		modelAppSpec.Name = (*source).Name
 		modelAppSpec.User = (*source).User
 		modelAppSpec.Kind = model.Kind((*source).Kind)
 		modelAppSpec.CoresMax = decodeInt((*source).CoresMax)
 		modelAppSpec.Profile = pClusterv1ProfileToModelProfile((*source).Profile)
 		modelAppSpec.Executors = decodeInt((*source).Executors)
-		modelAppSpec.Command = pClusterv1CommandToModelCommand((*source).Command)
-		if (*source).Files != nil {
-			modelAppSpec.Files = make([]model.File, len((*source).Files))
-			for i := 0; i < len((*source).Files); i++ {
-				modelAppSpec.Files[i] = pClusterv1FileToModelFile((*source).Files[i])
-			}
-		}
 		modelAppSpec.Completions = decodeInt((*source).Completions)
 		modelAppSpec.Retries = decodeInt((*source).Retries)
-		modelAppSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
-		modelAppSpec.KillGraceMs = (*source).KillGraceMs
 		modelAppSpec.DriverAddr = (*source).DriverAddr
 		modelAppSpec.DriverCert = (*source).DriverCert
-		modelAppSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
 		modelAppSpec.Queue = (*source).Queue
 		modelAppSpec.MinExecutors = decodeInt((*source).MinExecutors)
-		modelAppSpec.Require = (*source).Require
 		modelAppSpec.Prefer = (*source).Prefer
 		modelAppSpec.Driver = model.DriverID((*source).Driver)
 		modelAppSpec.Attempt = decodeInt((*source).DriverAttempt)
-		if (*source).Artifacts != nil {
-			modelAppSpec.Artifacts = make([]model.Artifact, len((*source).Artifacts))
-			for j := 0; j < len((*source).Artifacts); j++ {
-				modelAppSpec.Artifacts[j] = pClusterv1ArtifactToModelArtifact((*source).Artifacts[j])
-			}
-		}
 		modelAppSpec.Spark = pClusterv1SparkSpecToPModelSparkSpec((*source).Spark)
 	}
 	return modelAppSpec
@@ -90,47 +74,28 @@ func AppSpecToProto(source model.AppSpec) *v1.AppSpec {
 	clusterv1AppSpec.CoresMax = encodeInt(source.CoresMax)
 	clusterv1AppSpec.Profile = modelProfileToPClusterv1Profile(source.Profile)
 	clusterv1AppSpec.Executors = encodeInt(source.Executors)
-	clusterv1AppSpec.Command = modelCommandToPClusterv1Command(source.Command)
-	if source.Files != nil {
-		clusterv1AppSpec.Files = make([]*v1.File, len(source.Files))
-		for i := 0; i < len(source.Files); i++ {
-			clusterv1AppSpec.Files[i] = modelFileToPClusterv1File(source.Files[i])
-		}
-	}
+	clusterv1AppSpec.ProcessSpec = modelProcessSpecToPClusterv1ProcessSpec(source.ProcessSpec)
 	clusterv1AppSpec.Completions = encodeInt(source.Completions)
-	clusterv1AppSpec.MaxRuntimeMs = source.MaxRuntimeMs
 	clusterv1AppSpec.DriverAddr = source.DriverAddr
-	clusterv1AppSpec.Disconnect = string(source.Disconnect)
 	clusterv1AppSpec.DriverCert = source.DriverCert
 	clusterv1AppSpec.Queue = source.Queue
 	clusterv1AppSpec.MinExecutors = encodeInt(source.MinExecutors)
-	clusterv1AppSpec.Require = source.Require
 	clusterv1AppSpec.Prefer = source.Prefer
 	clusterv1AppSpec.Driver = string(source.Driver)
 	clusterv1AppSpec.DriverAttempt = encodeInt(source.Attempt)
-	if source.Artifacts != nil {
-		clusterv1AppSpec.Artifacts = make([]*v1.Artifact, len(source.Artifacts))
-		for j := 0; j < len(source.Artifacts); j++ {
-			clusterv1AppSpec.Artifacts[j] = modelArtifactToPClusterv1Artifact(source.Artifacts[j])
-		}
-	}
 	clusterv1AppSpec.Spark = pModelSparkSpecToPClusterv1SparkSpec(source.Spark)
 	clusterv1AppSpec.Retries = encodeInt(source.Retries)
-	clusterv1AppSpec.KillGraceMs = source.KillGraceMs
 	return &clusterv1AppSpec
 }
 
 func AppSpecViewFromProto(source *v1.AppSpecView) api.AppSpecView {
 	var apiAppSpecView api.AppSpecView
 	if source != nil {
-		apiAppSpecView.Disconnect = (*source).Disconnect
+		apiAppSpecView.ProcessView = ProcessViewFromProto((*source).ProcessView)
 		apiAppSpecView.Queue = (*source).Queue
 		apiAppSpecView.MinExecutors = decodeInt((*source).MinExecutors)
-		apiAppSpecView.Require = viewLabels((*source).Require)
 		apiAppSpecView.Prefer = viewLabels((*source).Prefer)
 		apiAppSpecView.Driver = model.DriverID((*source).Driver)
-		apiAppSpecView.MaxRuntimeMs = (*source).MaxRuntimeMs
-		apiAppSpecView.KillGraceMs = (*source).KillGraceMs
 		apiAppSpecView.DriverAddr = (*source).DriverAddr
 		apiAppSpecView.UIURL = (*source).UiUrl
 	}
@@ -639,7 +604,7 @@ func DriverExecutorToProto(source wire.DriverExecutor) *v1.DriverExecutor {
 	clusterv1DriverExecutor.Host = source.Host
 	clusterv1DriverExecutor.Cores = encodeInt(source.Cores)
 	clusterv1DriverExecutor.MemoryMib = source.MemoryMiB
-	clusterv1DriverExecutor.Resources = ResourcesToProto(source.Resources)
+	clusterv1DriverExecutor.Resources = modelResourcesToMapStringPClusterv1Addresses(source.Resources)
 	clusterv1DriverExecutor.State = string(source.State)
 	clusterv1DriverExecutor.Cause = string(source.Cause)
 	clusterv1DriverExecutor.ExitCode = encodeInt(source.ExitCode)
@@ -720,6 +685,7 @@ func DriverRequestToProto(source api.DriverRequest) *v1.DriverRequest {
 func DriverSpecFromProto(source *v1.DriverSpec) model.DriverSpec {
 	var modelDriverSpec model.DriverSpec
 	if source != nil {
+		modelDriverSpec.ProcessSpec = pClusterv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
 		modelDriverSpec.Name = (*source).Name
 		modelDriverSpec.User = (*source).User
 		modelDriverSpec.Queue = (*source).Queue
@@ -732,23 +698,6 @@ func DriverSpecFromProto(source *v1.DriverSpec) model.DriverSpec {
 			}
 		}
 		modelDriverSpec.Supervise = (*source).Supervise
-		modelDriverSpec.Command = pClusterv1CommandToModelCommand((*source).Command)
-		if (*source).Files != nil {
-			modelDriverSpec.Files = make([]model.File, len((*source).Files))
-			for i := 0; i < len((*source).Files); i++ {
-				modelDriverSpec.Files[i] = pClusterv1FileToModelFile((*source).Files[i])
-			}
-		}
-		if (*source).Artifacts != nil {
-			modelDriverSpec.Artifacts = make([]model.Artifact, len((*source).Artifacts))
-			for j := 0; j < len((*source).Artifacts); j++ {
-				modelDriverSpec.Artifacts[j] = pClusterv1ArtifactToModelArtifact((*source).Artifacts[j])
-			}
-		}
-		modelDriverSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
-		modelDriverSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
-		modelDriverSpec.KillGraceMs = (*source).KillGraceMs
-		modelDriverSpec.Require = (*source).Require
 		modelDriverSpec.Spark = (*source).Spark
 		modelDriverSpec.ExecutorProfile = pClusterv1ProfileToModelProfile((*source).ExecutorProfile)
 		modelDriverSpec.ExecutorRequire = (*source).ExecutorRequire
@@ -762,21 +711,7 @@ func DriverSpecToProto(source model.DriverSpec) *v1.DriverSpec {
 	clusterv1DriverSpec.User = source.User
 	clusterv1DriverSpec.Cores = encodeInt(source.Cores)
 	clusterv1DriverSpec.Supervise = source.Supervise
-	clusterv1DriverSpec.Command = modelCommandToPClusterv1Command(source.Command)
-	if source.Files != nil {
-		clusterv1DriverSpec.Files = make([]*v1.File, len(source.Files))
-		for i := 0; i < len(source.Files); i++ {
-			clusterv1DriverSpec.Files[i] = modelFileToPClusterv1File(source.Files[i])
-		}
-	}
-	if source.Artifacts != nil {
-		clusterv1DriverSpec.Artifacts = make([]*v1.Artifact, len(source.Artifacts))
-		for j := 0; j < len(source.Artifacts); j++ {
-			clusterv1DriverSpec.Artifacts[j] = modelArtifactToPClusterv1Artifact(source.Artifacts[j])
-		}
-	}
-	clusterv1DriverSpec.Disconnect = string(source.Disconnect)
-	clusterv1DriverSpec.MaxRuntimeMs = source.MaxRuntimeMs
+	clusterv1DriverSpec.ProcessSpec = modelProcessSpecToPClusterv1ProcessSpec(source.ProcessSpec)
 	clusterv1DriverSpec.MemoryMib = source.MemoryMiB
 	if source.Resources != nil {
 		clusterv1DriverSpec.Resources = make(map[string]int64, len(source.Resources))
@@ -784,10 +719,8 @@ func DriverSpecToProto(source model.DriverSpec) *v1.DriverSpec {
 			clusterv1DriverSpec.Resources[key] = encodeInt(value)
 		}
 	}
-	clusterv1DriverSpec.Require = source.Require
 	clusterv1DriverSpec.Spark = source.Spark
 	clusterv1DriverSpec.Queue = source.Queue
-	clusterv1DriverSpec.KillGraceMs = source.KillGraceMs
 	clusterv1DriverSpec.ExecutorProfile = modelProfileToPClusterv1Profile(source.ExecutorProfile)
 	clusterv1DriverSpec.ExecutorRequire = source.ExecutorRequire
 	return &clusterv1DriverSpec
@@ -813,10 +746,8 @@ func DriverViewFromProto(source *v1.DriverView) api.DriverView {
 		apiDriverView.MemoryMiB = (*source).MemoryMib
 		apiDriverView.Resources = viewCounts((*source).Resources)
 		apiDriverView.Supervise = (*source).Supervise
-		apiDriverView.Disconnect = (*source).Disconnect
+		apiDriverView.ProcessView = ProcessViewFromProto((*source).ProcessView)
 		apiDriverView.Failures = decodeInt((*source).Failures)
-		apiDriverView.MaxRuntimeMs = (*source).MaxRuntimeMs
-		apiDriverView.KillGraceMs = (*source).KillGraceMs
 		apiDriverView.BackoffLeft = (*source).BackoffLeftMs
 		apiDriverView.QueuePosition = decodeInt((*source).QueuePosition)
 		apiDriverView.Command = (*source).Command
@@ -867,7 +798,7 @@ func DriverViewToProto(source api.DriverView) *v1.DriverView {
 		}
 	}
 	clusterv1DriverView.Supervise = source.Supervise
-	clusterv1DriverView.Disconnect = source.Disconnect
+	clusterv1DriverView.ProcessView = apiProcessViewToPClusterv1ProcessView(source.ProcessView)
 	clusterv1DriverView.Failures = encodeInt(source.Failures)
 	clusterv1DriverView.BackoffLeftMs = source.BackoffLeft
 	clusterv1DriverView.QueuePosition = encodeInt(source.QueuePosition)
@@ -888,13 +819,11 @@ func DriverViewToProto(source api.DriverView) *v1.DriverView {
 		}
 	}
 	clusterv1DriverView.ChangeIndex = source.ChangeIndex
-	clusterv1DriverView.MaxRuntimeMs = source.MaxRuntimeMs
 	clusterv1DriverView.Archived = source.Archived
 	clusterv1DriverView.CoreMs = source.CoreMs
 	clusterv1DriverView.MemoryMibMs = source.MemoryMiBMs
 	clusterv1DriverView.WorkerName = source.WorkerName
 	clusterv1DriverView.Queue = source.Queue
-	clusterv1DriverView.KillGraceMs = source.KillGraceMs
 	clusterv1DriverView.Footprint = apiFootprintViewToPClusterv1Footprint(source.Footprint)
 	clusterv1DriverView.HistoryUrl = source.HistoryURL
 	return &clusterv1DriverView
@@ -1480,7 +1409,8 @@ func LaunchRequestFromProto(source *v1.LaunchRequest) wire.LaunchRequest {
 	if source != nil {
 		wireLaunchRequest.Fence = FenceFromProto((*source).Fence)
 		wireLaunchRequest.Ref = ExecutorRefFromProto((*source).Ref)
-		wireLaunchRequest.Spec = AppSpecFromProto((*source).Spec)
+		wireLaunchRequest.Spec = pClusterv1LaunchSpecToWireLaunchSpec((*source).Spec)
+		wireLaunchRequest.Index = decodeInt((*source).Index)
 		wireLaunchRequest.Profile = decodeInt((*source).Profile)
 		wireLaunchRequest.Cores = decodeInt((*source).Cores)
 		wireLaunchRequest.MemoryMiB = (*source).MemoryMib
@@ -1498,16 +1428,17 @@ func LaunchRequestToProto(source wire.LaunchRequest) *v1.LaunchRequest {
 	var clusterv1LaunchRequest v1.LaunchRequest
 	clusterv1LaunchRequest.Fence = FenceToProto(source.Fence)
 	clusterv1LaunchRequest.Ref = ExecutorRefToProto(source.Ref)
-	clusterv1LaunchRequest.Spec = AppSpecToProto(source.Spec)
+	clusterv1LaunchRequest.Spec = wireLaunchSpecToPClusterv1LaunchSpec(source.Spec)
 	clusterv1LaunchRequest.Profile = encodeInt(source.Profile)
 	clusterv1LaunchRequest.Cores = encodeInt(source.Cores)
 	clusterv1LaunchRequest.MemoryMib = source.MemoryMiB
-	clusterv1LaunchRequest.Resources = ResourcesToProto(source.Resources)
+	clusterv1LaunchRequest.Resources = modelResourcesToMapStringPClusterv1Addresses(source.Resources)
 	clusterv1LaunchRequest.Secret = encodeSecret(source.Secret)
 	clusterv1LaunchRequest.MasterAddrs = source.MasterAddr
 	clusterv1LaunchRequest.StopIfIsolated = source.StopIfIsolated
 	clusterv1LaunchRequest.Owner = source.Owner
 	clusterv1LaunchRequest.SparkSecret = encodeSecret(source.SparkSecret)
+	clusterv1LaunchRequest.Index = encodeInt(source.Index)
 	return &clusterv1LaunchRequest
 }
 
@@ -1661,6 +1592,17 @@ func PeerStatsResponseToProto(source wire.PeerStatsResponse) *v1.PeerStatsRespon
 	clusterv1PeerStatsResponse.LastTerm = source.LastTerm
 	clusterv1PeerStatsResponse.MaxFeatureLevel = source.MaxFeatureLevel
 	return &clusterv1PeerStatsResponse
+}
+
+func ProcessViewFromProto(source *v1.ProcessView) api.ProcessView {
+	var apiProcessView api.ProcessView
+	if source != nil {
+		apiProcessView.Disconnect = (*source).Disconnect
+		apiProcessView.Require = viewLabels((*source).Require)
+		apiProcessView.MaxRuntimeMs = (*source).MaxRuntimeMs
+		apiProcessView.KillGraceMs = (*source).KillGraceMs
+	}
+	return apiProcessView
 }
 
 func PromiseRequestFromProto(source *v1.PromiseRequest) wire.PromiseRequest {
@@ -1861,17 +1803,6 @@ func ReregisterToProto(source wire.Reregister) *v1.Reregister {
 	clusterv1Reregister.Fence = FenceToProto(source.Fence)
 	clusterv1Reregister.Reason = source.Reason
 	return &clusterv1Reregister
-}
-
-func ResourcesToProto(source model.Resources) map[string]*v1.Addresses {
-	var mapStringPClusterv1Addresses map[string]*v1.Addresses
-	if source != nil {
-		mapStringPClusterv1Addresses = make(map[string]*v1.Addresses, len(source))
-		for key, value := range source {
-			mapStringPClusterv1Addresses[key] = encodeAddresses(value)
-		}
-	}
-	return mapStringPClusterv1Addresses
 }
 
 func SetTargetsRequestFromProto(source *v1.SetTargetsRequest) api.SetTargetsRequest {
@@ -2648,16 +2579,13 @@ func apiAmountViewToPClusterv1AmountView(source api.AmountView) *v1.AmountView {
 
 func apiAppSpecViewToPClusterv1AppSpecView(source api.AppSpecView) *v1.AppSpecView {
 	var clusterv1AppSpecView v1.AppSpecView
-	clusterv1AppSpecView.Disconnect = source.Disconnect
+	clusterv1AppSpecView.ProcessView = apiProcessViewToPClusterv1ProcessView(source.ProcessView)
 	clusterv1AppSpecView.Queue = source.Queue
 	clusterv1AppSpecView.MinExecutors = encodeInt(source.MinExecutors)
-	clusterv1AppSpecView.Require = source.Require
 	clusterv1AppSpecView.Prefer = source.Prefer
 	clusterv1AppSpecView.Driver = string(source.Driver)
-	clusterv1AppSpecView.MaxRuntimeMs = source.MaxRuntimeMs
 	clusterv1AppSpecView.DriverAddr = source.DriverAddr
 	clusterv1AppSpecView.UiUrl = source.UIURL
-	clusterv1AppSpecView.KillGraceMs = source.KillGraceMs
 	return &clusterv1AppSpecView
 }
 
@@ -2730,6 +2658,15 @@ func apiLoadViewToPClusterv1LoadView(source api.LoadView) *v1.LoadView {
 	clusterv1LoadView.RunningWorkloads = encodeInt(source.RunningWorkloads)
 	clusterv1LoadView.WaitingWorkloads = encodeInt(source.WaitingWorkloads)
 	return &clusterv1LoadView
+}
+
+func apiProcessViewToPClusterv1ProcessView(source api.ProcessView) *v1.ProcessView {
+	var clusterv1ProcessView v1.ProcessView
+	clusterv1ProcessView.Require = source.Require
+	clusterv1ProcessView.Disconnect = source.Disconnect
+	clusterv1ProcessView.MaxRuntimeMs = source.MaxRuntimeMs
+	clusterv1ProcessView.KillGraceMs = source.KillGraceMs
+	return &clusterv1ProcessView
 }
 
 func apiUsageRowToPClusterv1UsageRow(source api.UsageRow) *v1.UsageRow {
@@ -2836,7 +2773,7 @@ func modelOfferToPClusterv1Offer(source model.Offer) *v1.Offer {
 	clusterv1Offer.HttpAddr = source.HTTPAddr
 	clusterv1Offer.Cores = encodeInt(source.Cores)
 	clusterv1Offer.MemoryMib = source.MemoryMiB
-	clusterv1Offer.Resources = ResourcesToProto(source.Resources)
+	clusterv1Offer.Resources = modelResourcesToMapStringPClusterv1Addresses(source.Resources)
 	clusterv1Offer.Labels = source.Labels
 	clusterv1Offer.Version = source.Version
 	clusterv1Offer.CoresTotal = encodeInt(source.CoresTotal)
@@ -2845,6 +2782,28 @@ func modelOfferToPClusterv1Offer(source model.Offer) *v1.Offer {
 	clusterv1Offer.Name = source.Name
 	clusterv1Offer.SharedAccount = source.SharedAccount
 	return &clusterv1Offer
+}
+
+func modelProcessSpecToPClusterv1ProcessSpec(source model.ProcessSpec) *v1.ProcessSpec {
+	var clusterv1ProcessSpec v1.ProcessSpec
+	clusterv1ProcessSpec.Command = modelCommandToPClusterv1Command(source.Command)
+	if source.Files != nil {
+		clusterv1ProcessSpec.Files = make([]*v1.File, len(source.Files))
+		for i := 0; i < len(source.Files); i++ {
+			clusterv1ProcessSpec.Files[i] = modelFileToPClusterv1File(source.Files[i])
+		}
+	}
+	if source.Artifacts != nil {
+		clusterv1ProcessSpec.Artifacts = make([]*v1.Artifact, len(source.Artifacts))
+		for j := 0; j < len(source.Artifacts); j++ {
+			clusterv1ProcessSpec.Artifacts[j] = modelArtifactToPClusterv1Artifact(source.Artifacts[j])
+		}
+	}
+	clusterv1ProcessSpec.Require = source.Require
+	clusterv1ProcessSpec.Disconnect = string(source.Disconnect)
+	clusterv1ProcessSpec.MaxRuntimeMs = source.MaxRuntimeMs
+	clusterv1ProcessSpec.KillGraceMs = source.KillGraceMs
+	return &clusterv1ProcessSpec
 }
 
 func modelProfileToPClusterv1Profile(source model.Profile) *v1.Profile {
@@ -2872,6 +2831,17 @@ func modelQueueToPClusterv1Queue(source model.Queue) *v1.Queue {
 	return &clusterv1Queue
 }
 
+func modelResourcesToMapStringPClusterv1Addresses(source model.Resources) map[string]*v1.Addresses {
+	var mapStringPClusterv1Addresses map[string]*v1.Addresses
+	if source != nil {
+		mapStringPClusterv1Addresses = make(map[string]*v1.Addresses, len(source))
+		for key, value := range source {
+			mapStringPClusterv1Addresses[key] = encodeAddresses(value)
+		}
+	}
+	return mapStringPClusterv1Addresses
+}
+
 func modelUserLimitsToPClusterv1UserLimits(source model.UserLimits) *v1.UserLimits {
 	var clusterv1UserLimits v1.UserLimits
 	clusterv1UserLimits.Name = source.Name
@@ -2892,6 +2862,7 @@ func pApiJobViewToPClusterv1JobView(source *api.JobView) *v1.JobView {
 				clusterv1JobView.FailedIndexes[i] = encodeInt((*source).FailedIndexes[i])
 			}
 		}
+		clusterv1JobView.Gang = (*source).Gang
 		pClusterv1JobView = &clusterv1JobView
 	}
 	return pClusterv1JobView
@@ -3058,6 +3029,18 @@ func pClusterv1FootprintToApiFootprintView(source *v1.Footprint) api.FootprintVi
 	return apiFootprintView
 }
 
+func pClusterv1GangToPWireGang(source *v1.Gang) *wire.Gang {
+	var pWireGang *wire.Gang
+	if source != nil {
+		var wireGang wire.Gang
+		wireGang.Attempt = decodeInt((*source).Attempt)
+		wireGang.Hosts = (*source).Hosts
+		wireGang.Port = decodeInt((*source).Port)
+		pWireGang = &wireGang
+	}
+	return pWireGang
+}
+
 func pClusterv1GossipKeyViewToApiGossipKeyView(source *v1.GossipKeyView) api.GossipKeyView {
 	var apiGossipKeyView api.GossipKeyView
 	if source != nil {
@@ -3106,6 +3089,7 @@ func pClusterv1JobViewToPApiJobView(source *v1.JobView) *api.JobView {
 	if source != nil {
 		var apiJobView api.JobView
 		apiJobView.Retries = decodeInt((*source).Retries)
+		apiJobView.Gang = (*source).Gang
 		apiJobView.Failed = decodeInt((*source).Failed)
 		if (*source).FailedIndexes != nil {
 			apiJobView.FailedIndexes = make([]int, len((*source).FailedIndexes))
@@ -3116,6 +3100,20 @@ func pClusterv1JobViewToPApiJobView(source *v1.JobView) *api.JobView {
 		pApiJobView = &apiJobView
 	}
 	return pApiJobView
+}
+
+func pClusterv1LaunchSpecToWireLaunchSpec(source *v1.LaunchSpec) wire.LaunchSpec {
+	var wireLaunchSpec wire.LaunchSpec
+	if source != nil {
+		wireLaunchSpec.ProcessSpec = pClusterv1ProcessSpecToModelProcessSpec((*source).ProcessSpec)
+		wireLaunchSpec.Kind = model.Kind((*source).Kind)
+		wireLaunchSpec.Completions = decodeInt((*source).Completions)
+		wireLaunchSpec.DriverAddr = (*source).DriverAddr
+		wireLaunchSpec.DriverCert = (*source).DriverCert
+		wireLaunchSpec.Gang = pClusterv1GangToPWireGang((*source).Gang)
+		wireLaunchSpec.Spark = pClusterv1SparkSpecToPModelSparkSpec((*source).Spark)
+	}
+	return wireLaunchSpec
 }
 
 func pClusterv1LoadViewToApiLoadView(source *v1.LoadView) api.LoadView {
@@ -3179,6 +3177,30 @@ func pClusterv1OutputFetchToPWireOutputFetch(source *v1.OutputFetch) *wire.Outpu
 		pWireOutputFetch = &wireOutputFetch
 	}
 	return pWireOutputFetch
+}
+
+func pClusterv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.ProcessSpec {
+	var modelProcessSpec model.ProcessSpec
+	if source != nil {
+		modelProcessSpec.Command = pClusterv1CommandToModelCommand((*source).Command)
+		if (*source).Files != nil {
+			modelProcessSpec.Files = make([]model.File, len((*source).Files))
+			for i := 0; i < len((*source).Files); i++ {
+				modelProcessSpec.Files[i] = pClusterv1FileToModelFile((*source).Files[i])
+			}
+		}
+		if (*source).Artifacts != nil {
+			modelProcessSpec.Artifacts = make([]model.Artifact, len((*source).Artifacts))
+			for j := 0; j < len((*source).Artifacts); j++ {
+				modelProcessSpec.Artifacts[j] = pClusterv1ArtifactToModelArtifact((*source).Artifacts[j])
+			}
+		}
+		modelProcessSpec.Require = (*source).Require
+		modelProcessSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
+		modelProcessSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
+		modelProcessSpec.KillGraceMs = (*source).KillGraceMs
+	}
+	return modelProcessSpec
 }
 
 func pClusterv1ProfileToModelProfile(source *v1.Profile) model.Profile {
@@ -3340,6 +3362,18 @@ func pWireExecutorWelcomeToPClusterv1ExecutorWelcome(source *wire.ExecutorWelcom
 	return pClusterv1ExecutorWelcome
 }
 
+func pWireGangToPClusterv1Gang(source *wire.Gang) *v1.Gang {
+	var pClusterv1Gang *v1.Gang
+	if source != nil {
+		var clusterv1Gang v1.Gang
+		clusterv1Gang.Attempt = encodeInt((*source).Attempt)
+		clusterv1Gang.Hosts = (*source).Hosts
+		clusterv1Gang.Port = encodeInt((*source).Port)
+		pClusterv1Gang = &clusterv1Gang
+	}
+	return pClusterv1Gang
+}
+
 func pWireHeartbeatToPClusterv1Heartbeat(source *wire.Heartbeat) *v1.Heartbeat {
 	var pClusterv1Heartbeat *v1.Heartbeat
 	if source != nil {
@@ -3376,6 +3410,18 @@ func pWireOutputFetchToPClusterv1OutputFetch(source *wire.OutputFetch) *v1.Outpu
 		pClusterv1OutputFetch = &clusterv1OutputFetch
 	}
 	return pClusterv1OutputFetch
+}
+
+func wireLaunchSpecToPClusterv1LaunchSpec(source wire.LaunchSpec) *v1.LaunchSpec {
+	var clusterv1LaunchSpec v1.LaunchSpec
+	clusterv1LaunchSpec.ProcessSpec = modelProcessSpecToPClusterv1ProcessSpec(source.ProcessSpec)
+	clusterv1LaunchSpec.Kind = string(source.Kind)
+	clusterv1LaunchSpec.Completions = encodeInt(source.Completions)
+	clusterv1LaunchSpec.Gang = pWireGangToPClusterv1Gang(source.Gang)
+	clusterv1LaunchSpec.DriverAddr = source.DriverAddr
+	clusterv1LaunchSpec.DriverCert = source.DriverCert
+	clusterv1LaunchSpec.Spark = pModelSparkSpecToPClusterv1SparkSpec(source.Spark)
+	return &clusterv1LaunchSpec
 }
 
 func wireTaskIDToUint64(source wire.TaskID) uint64 {

@@ -31,12 +31,16 @@ func TestSpecOf_AppliesSettings(t *testing.T) {
 	}
 	want := model.AppSpec{
 		Name: "job", User: "ada", Kind: model.KindSpark, Executors: model.TargetUnlimited, DriverAddr: "driver:4500",
-		Profile: model.Profile{MemoryMiB: 1024}, Command: model.Command{Env: []string{"TZ=UTC"}},
-		Queue: "nightly", MinExecutors: 2, KillGraceMs: 30_000, Prefer: map[string]string{"rack": "7"},
-		Require: map[string]string{"zone": "a", "disk": "ssd", "spark/4.0.5": "true", "spark/shuffle-port": "7337"},
+		Profile: model.Profile{MemoryMiB: 1024},
+		Queue:   "nightly", MinExecutors: 2, Prefer: map[string]string{"rack": "7"},
 		Spark: &model.SparkSpec{
 			MainClass: "Executor", JavaOpts: []string{"-Dspark.authenticate=true"},
 			MemoryLimitMiB: 3072, MaxRetries: -1, Identity: got.Spark.Identity,
+		},
+		ProcessSpec: model.ProcessSpec{
+			Command:     model.Command{Env: []string{"TZ=UTC"}},
+			KillGraceMs: 30_000,
+			Require:     map[string]string{"zone": "a", "disk": "ssd", "spark/4.0.5": "true", "spark/shuffle-port": "7337"},
 		},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -78,7 +78,7 @@ const UploadsDir = ".hearth-uploads"
 
 // WithUploads returns an executor's spec with the files and artifacts of its cluster-mode driver in
 // UploadsDir, unless its release does not need them. It modifies neither argument.
-func WithUploads(executor model.AppSpec, driver *model.DriverSpec) model.AppSpec {
+func WithUploads(executor model.ProcessSpec, driver *model.DriverSpec) model.ProcessSpec {
 	if !driver.Spark || !OpenFileServer(release.Required(executor.Require)) {
 		return executor
 	}

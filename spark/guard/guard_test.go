@@ -66,7 +66,7 @@ func TestWithUploads_OnlyForOpenFileServers(t *testing.T) {
 	driver := &model.DriverSpec{Spark: true}
 	driver.Files, driver.Artifacts = []model.File{{Name: sparkconf.DriverFile}, {Name: "small"}}, []model.Artifact{{Name: "large"}}
 	for version, open := range map[string]bool{"4.3.0": true, "4.2.1": false} {
-		spec := model.AppSpec{Require: map[string]string{model.SparkVersionLabel(version): model.SparkLabelValue}}
+		spec := model.ProcessSpec{Require: map[string]string{model.SparkVersionLabel(version): model.SparkLabelValue}}
 		want := spec
 		if open {
 			want.Files, want.Artifacts = []model.File{{Name: UploadsDir + "/small"}}, []model.Artifact{{Name: UploadsDir + "/large"}}

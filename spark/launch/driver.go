@@ -59,7 +59,7 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 }
 
 // uploadsList tells HearthDriver.java which files its executors get from guard.WithUploads.
-func uploadsList(spec model.AppSpec) model.File {
+func uploadsList(spec wire.LaunchSpec) model.File {
 	var names []string
 	for _, f := range spec.Files {
 		if f.Name != sparkconf.DriverFile {

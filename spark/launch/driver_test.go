@@ -18,10 +18,12 @@ type props = map[string]string
 func driverRequest(submitted props, env ...string) *wire.LaunchRequest {
 	return &wire.LaunchRequest{
 		Ref: model.ExecutorRef{App: "driver-20261130061500-0001", Executor: 1}, Secret: "attempt", MemoryMiB: 600,
-		Spec: model.AppSpec{
-			Kind:    model.KindDriver,
-			Command: model.Command{Argv: []string{"spark-submit", "job.py"}, Env: env},
-			Files:   []model.File{{Name: sparkconf.DriverFile, Mode: 0o644, Data: sparkconf.Encode(submitted)}},
+		Spec: wire.LaunchSpec{
+			Kind: model.KindDriver,
+			ProcessSpec: model.ProcessSpec{
+				Command: model.Command{Argv: []string{"spark-submit", "job.py"}, Env: env},
+				Files:   []model.File{{Name: sparkconf.DriverFile, Mode: 0o644, Data: sparkconf.Encode(submitted)}},
+			},
 		},
 	}
 }

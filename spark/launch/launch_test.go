@@ -137,13 +137,15 @@ func jarOf(t *testing.T, name, content string) string {
 
 func TestProcess_Executor(t *testing.T) {
 	const app = "app-20261130061500-0001"
-	o := &wire.LaunchRequest{Ref: model.ExecutorRef{App: app, Executor: 7}, Cores: 2, MemoryMiB: 600, Profile: 1, Spec: model.AppSpec{
-		Command: model.Command{Env: []string{"SPARK_HOME=/laptop", "JAVA_HOME=/jdk21", "LD_LIBRARY_PATH=/env"}},
+	o := &wire.LaunchRequest{Ref: model.ExecutorRef{App: app, Executor: 7}, Cores: 2, MemoryMiB: 600, Profile: 1, Spec: wire.LaunchSpec{
 		Spark: &model.SparkSpec{
 			MainClass: "Backend", ClassPath: []string{"/x.jar"}, LibraryPath: []string{"/lib"},
 			JavaOpts: []string{"-Dlog={{APP_ID}}-{{EXECUTOR_ID}}", "-Dspark.authenticate.secret=old"},
 			Args: strings.Fields("--executor-id {{EXECUTOR_ID}} --hostname {{HOSTNAME}} --cores {{CORES}} --app-id {{APP_ID}} " +
 				"--worker-url {{WORKER_URL}} --resourceProfileId {{RESOURCE_PROFILE_ID}}"),
+		},
+		ProcessSpec: model.ProcessSpec{
+			Command: model.Command{Env: []string{"SPARK_HOME=/laptop", "JAVA_HOME=/jdk21", "LD_LIBRARY_PATH=/env"}},
 		},
 	}}
 	o.SparkSecret = "s3"
@@ -180,7 +182,7 @@ func TestLoad_ReadsModuleOptions(t *testing.T) {
 func TestProcess_AppliesJavaOptsFile(t *testing.T) {
 	in := testInstallation()
 	in.Env["SPARK_CONF_DIR"] = newHome(t, map[string]string{"java-opts": "-Da='b c'\n-Dd\n"})
-	p, err := in.Process(&wire.LaunchRequest{Spec: model.AppSpec{Spark: &model.SparkSpec{}}}, Node{}, testPaths())
+	p, err := in.Process(&wire.LaunchRequest{Spec: wire.LaunchSpec{Spark: &model.SparkSpec{}}}, Node{}, testPaths())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -221,7 +223,7 @@ func TestProcess_UsesArchiveOnlyWhereItMatches(t *testing.T) {
 		"the same Java":    {func(o *wire.LaunchRequest) { o.Spec.Command.Env = []string{"JAVA_HOME=/jdk"} }, "-XX:SharedArchiveFile"},
 		"own sharing":      {func(o *wire.LaunchRequest) { o.Spec.Spark.JavaOpts = []string{"-Xshare:on"} }, "-cp /conf/:"},
 	} {
-		o := &wire.LaunchRequest{Spec: model.AppSpec{Spark: &model.SparkSpec{}}}
+		o := &wire.LaunchRequest{Spec: wire.LaunchSpec{Spark: &model.SparkSpec{}}}
 		c.change(o)
 		p, err := testInstallation().Process(o, Node{}, Paths{Archive: "/a.jsa", Open: os.Open})
 		if err != nil || !strings.HasPrefix(strings.Join(p.Argv[1+len(tempOptions(""))+len(migrationOptions()):], " "), c.want) {

@@ -40,14 +40,16 @@ func TestSpec_DescribesDriver(t *testing.T) {
 	r.Files = []model.File{{Name: "lib.py"}}
 	want := model.DriverSpec{
 		Name: "night ly", User: "ann", Spark: true, Cores: 2, MemoryMiB: 600, Supervise: true,
-		Resources: map[string]int{"gpu": 2}, Require: map[string]string{"spark/4.0": "true", "zone": "a", "disk": "ssd"},
+		Resources:       map[string]int{"gpu": 2},
 		ExecutorProfile: model.Profile{Cores: 1, MemoryMiB: 1024, Resources: map[string]int{}},
 		ExecutorRequire: map[string]string{"spark/4.0": "true"},
-		Command: model.Command{
-			Argv: strings.Fields("spark-submit --properties-file .hearth-spark.properties --class App hdfs://nn/app.jar --day 1"),
-			Env:  []string{"A=b"},
-		},
-		Files: []model.File{{Name: ".hearth-spark.properties", Mode: 0o600, Data: []byte(`spark.a\u003ab=\u0020C:\u005cx y\u000aé😀
+		ProcessSpec: model.ProcessSpec{
+			Require: map[string]string{"spark/4.0": "true", "zone": "a", "disk": "ssd"},
+			Command: model.Command{
+				Argv: strings.Fields("spark-submit --properties-file .hearth-spark.properties --class App hdfs://nn/app.jar --day 1"),
+				Env:  []string{"A=b"},
+			},
+			Files: []model.File{{Name: ".hearth-spark.properties", Mode: 0o600, Data: []byte(`spark.a\u003ab=\u0020C:\u005cx y\u000aé😀
 spark.app.name=night\u0009ly
 spark.driver.cores=2
 spark.driver.memory=600m
@@ -59,6 +61,7 @@ spark.jars=a.jar
 spark.master=spark://m1:7077,m2:7078
 spark.submit.deployMode=cluster
 `)}, {Name: "lib.py"}},
+		},
 	}
 	if diff := cmp.Diff(want, specOf(t, r)); diff != "" {
 		t.Errorf("spec (-want +got):\n%s", diff)

@@ -114,8 +114,8 @@ func (p *place) spec(n int) model.AppSpec {
 	p.apps++
 	s := model.AppSpec{
 		Name: fmt.Sprintf("bench-%09d", p.apps), Kind: model.KindJob, Executors: n, Completions: n,
-		Profile: model.Profile{Cores: 1, MemoryMiB: 1},
-		Command: model.Command{Argv: []string{"true"}, Env: []string{"P="}},
+		Profile:     model.Profile{Cores: 1, MemoryMiB: 1},
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}, Env: []string{"P="}}},
 	}
 	s.Command.Env[0] += strings.Repeat("x", max(0, payloadBytes-proto.Size(convert.AppSpecToProto(s))-1))
 	return s

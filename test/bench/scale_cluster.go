@@ -124,7 +124,8 @@ func (s *scaleRun) startSimulated(ctx context.Context) error {
 func sleepers(n int) model.AppSpec {
 	return model.AppSpec{
 		Name: "bench", Kind: model.KindService, Executors: n,
-		Profile: model.Profile{Cores: 1, MemoryMiB: 1}, Command: model.Command{Argv: []string{"sleep", "600"}},
+		Profile:     model.Profile{Cores: 1, MemoryMiB: 1},
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sleep", "600"}}},
 	}
 }
 

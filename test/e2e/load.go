@@ -289,7 +289,7 @@ func BusyMachine(t *testing.T, during time.Duration) {
 func CommandSpec(name string, cores int, argv ...string) model.AppSpec {
 	return model.AppSpec{
 		Name: name, Kind: model.KindService, Executors: 1,
-		Profile: model.Profile{Cores: cores, MemoryMiB: 64},
-		Command: model.Command{Argv: argv},
+		Profile:     model.Profile{Cores: cores, MemoryMiB: 64},
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: argv}},
 	}
 }

@@ -15,7 +15,8 @@ import (
 // driverSpec returns a spec for a one-core cluster-mode driver.
 func driverSpec(supervise bool, policy model.DisconnectPolicy, argv ...string) model.DriverSpec {
 	return model.DriverSpec{
-		Name: "driver", Cores: 1, MemoryMiB: 64, Supervise: supervise, Disconnect: policy, Command: model.Command{Argv: argv},
+		Name: "driver", Cores: 1, MemoryMiB: 64, Supervise: supervise,
+		ProcessSpec: model.ProcessSpec{Disconnect: policy, Command: model.Command{Argv: argv}},
 	}
 }
 

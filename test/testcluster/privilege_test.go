@@ -67,7 +67,8 @@ func (r tlsRig) connect(cfg client.Config) *client.Client {
 // driverOf submits a driver and returns a client with its credential.
 func (r tlsRig) driverOf(owner *client.Client) (*client.Client, model.ExecutorRef) {
 	resp, err := owner.SubmitDriver(r.t.Context(), model.DriverSpec{
-		Name: "driver", User: "ann", Cores: 1, MemoryMiB: 64, Command: model.Command{Argv: []string{"sleep", "forever"}},
+		Name: "driver", User: "ann", Cores: 1, MemoryMiB: 64,
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sleep", "forever"}}},
 	})
 	r.want("submit a driver", err, nil)
 	time.Sleep(3 * time.Second)

@@ -32,8 +32,8 @@ const executorProgram = "hearth-executor"
 func Sleepers(name string, n int) model.AppSpec {
 	return model.AppSpec{
 		Name: name, Kind: model.KindService, Executors: n,
-		Profile: model.Profile{Cores: 1, MemoryMiB: 64},
-		Command: model.Command{Argv: []string{"sleep", "forever"}},
+		Profile:     model.Profile{Cores: 1, MemoryMiB: 64},
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sleep", "forever"}}},
 	}
 }
 

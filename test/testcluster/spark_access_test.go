@@ -190,7 +190,10 @@ func TestSimSpark_ClientWithoutTokenIsNoOperator(t *testing.T) {
 		gateway := connect(t, cfg)
 		defer gateway.Close()
 		// Spark's own requests cannot describe a driver that fails without a worker.
-		spec := model.DriverSpec{Name: "job", User: "ann", Cores: 1, MemoryMiB: 1, MaxRuntimeMs: 1000, Command: model.Command{Argv: []string{"true"}}}
+		spec := model.DriverSpec{
+			Name: "job", User: "ann", Cores: 1, MemoryMiB: 1,
+			ProcessSpec: model.ProcessSpec{MaxRuntimeMs: 1000, Command: model.Command{Argv: []string{"true"}}},
+		}
 		resp, err := gateway.SubmitDriver(t.Context(), spec)
 		if err != nil {
 			t.Fatal(err)

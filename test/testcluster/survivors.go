@@ -35,7 +35,8 @@ func (c *Cluster) startSurvivors() Survivors {
 		ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 		defer cancel()
 		reply, err := c.Client().SubmitDriver(ctx, model.DriverSpec{
-			Name: "supervised", Cores: 1, MemoryMiB: 64, Supervise: true, Disconnect: policy, Command: spec.Command,
+			Name: "supervised", Cores: 1, MemoryMiB: 64, Supervise: true,
+			ProcessSpec: model.ProcessSpec{Disconnect: policy, Command: spec.Command},
 		})
 		if err != nil {
 			c.t.Fatalf("submit a supervised driver: %v", err)

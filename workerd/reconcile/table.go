@@ -44,7 +44,7 @@ type Effect struct {
 type executor struct {
 	ref       model.ExecutorRef
 	kind      model.Kind
-	spark     bool // see model.AppSpec.UsesSpark
+	spark     bool // see wire.LaunchSpec.UsesSpark
 	memoryMiB int64
 	graceMs   int64                // the workload's kill grace at launch
 	report    model.ExecutorReport // current state
@@ -133,7 +133,7 @@ func (t *Table) Launch(o *wire.LaunchRequest) []Effect {
 		return nil
 	}
 	e := &executor{ref: o.Ref, kind: o.Spec.Kind, memoryMiB: o.MemoryMiB, stopIfIsolated: o.StopIfIsolated, starting: true}
-	e.singleton, e.spark, e.graceMs = o.Spec.Policy().Singleton, o.Spec.UsesSpark(), o.Spec.KillGraceMs
+	e.singleton, e.spark, e.graceMs = o.Spec.Disconnect.Singleton(), o.Spec.UsesSpark(), o.Spec.KillGraceMs
 	e.report = model.ExecutorReport{Ref: o.Ref, State: model.ExecutorLaunching, ExitCode: -1}
 	if needsFetch(o) {
 		e.fetch = &pendingFetch{request: o}

@@ -46,7 +46,7 @@ func testTable() *Table {
 }
 
 func launchOf(r model.ExecutorRef) *wire.LaunchRequest {
-	return &wire.LaunchRequest{Ref: r, Spec: model.AppSpec{Kind: model.KindService}, MemoryMiB: 512}
+	return &wire.LaunchRequest{Ref: r, Spec: wire.LaunchSpec{Kind: model.KindService}, MemoryMiB: 512}
 }
 
 func kinds(effects []Effect) []EffectKind {

@@ -117,7 +117,7 @@ func (m machine) launcher() *Launcher {
 func (m machine) prepare(l *Launcher, owner string, app int) (*Account, launch.Env) {
 	m.Helper()
 	u := m.account(l.Accounts, owner)
-	o := &wire.LaunchRequest{Ref: model.ExecutorRef{App: appN(app)}, Spec: model.AppSpec{Kind: model.KindSpark, Spark: &model.SparkSpec{}}}
+	o := &wire.LaunchRequest{Ref: model.ExecutorRef{App: appN(app)}, Spec: wire.LaunchSpec{Kind: model.KindSpark, Spark: &model.SparkSpec{}}}
 	req, err := l.Prepare(o, u, nil)
 	if err == nil {
 		err = l.Assign(o, u, &req)

@@ -74,8 +74,12 @@ type command struct {
 }
 
 // preamble returns the first lines of stderr.
-func (c command) preamble() string {
-	lines := []string{header(c.argv, c.env...)}
+func (c command) preamble(o *wire.LaunchRequest) string {
+	var shown []string
+	if o.Spec.Kind == model.KindJob {
+		shown = []string{model.EnvJobIndex + "=" + strconv.Itoa(o.Index)}
+	}
+	lines := []string{header(c.argv, shown...)}
 	for _, w := range c.warnings {
 		lines = append(lines, "WARNING: Hearth: "+sanitizeLine(w)+"\n")
 	}
@@ -157,7 +161,7 @@ func (l *Launcher) Prepare(o *wire.LaunchRequest, user *Account, masters []strin
 		Dir:            cwd,
 		Stdout:         filepath.Join(dir, "stdout"),
 		Stderr:         filepath.Join(dir, "stderr"),
-		Header:         c.preamble(),
+		Header:         c.preamble(o),
 		MemoryLimitMiB: c.limitMiB,
 		Leased:         o.Spec.Disconnect.Singleton(),
 	}, nil
@@ -256,6 +260,7 @@ func (l *Launcher) environment(o *wire.LaunchRequest, c command, dir, tlsDir str
 		env[supervisor.EnvAppID] = string(o.Ref.App)
 		env[supervisor.EnvExecutorID] = strconv.Itoa(int(o.Ref.Executor))
 	}
+	setJobVariables(env, o)
 	env[EnvCores] = strconv.Itoa(o.Cores)
 	env[EnvMemoryMiB] = strconv.FormatInt(o.MemoryMiB, 10)
 	env[EnvMasters] = strings.Join(masters, ",")
@@ -292,6 +297,19 @@ func (l *Launcher) environment(o *wire.LaunchRequest, c command, dir, tlsDir str
 	return out
 }
 
+// setJobVariables tells the executor of a job its index, and the member of a gang its peers.
+func setJobVariables(env map[string]string, o *wire.LaunchRequest) {
+	index, count := strconv.Itoa(o.Index), strconv.Itoa(o.Spec.Completions)
+	if o.Spec.Kind == model.KindJob {
+		env[model.EnvJobIndex], env[model.EnvJobCount] = index, count
+	}
+	if g := o.Spec.Gang; g != nil && len(g.Hosts) > 0 {
+		env["HEARTH_GANG_RANK"], env["HEARTH_GANG_SIZE"] = index, count
+		env["HEARTH_GANG_HOSTS"], env["HEARTH_GANG_ADDR"] = strings.Join(g.Hosts, ","), g.Hosts[0]
+		env["HEARTH_GANG_PORT"], env["HEARTH_GANG_ATTEMPT"] = strconv.Itoa(g.Port), strconv.Itoa(g.Attempt)
+	}
+}
+
 // envName converts a resource name to a variable name: "gpu.a100" becomes "GPU_A100".
 func envName(s string) string {
 	return strings.Map(func(r rune) rune {
@@ -305,13 +323,12 @@ func envName(s string) string {
 	}, s)
 }
 
-// header returns the first lines of stderr: the redacted command line with its job index, and a
-// separator.
+// header returns the first lines of stderr: env, the redacted command line and a separator.
 func header(argv []string, env ...string) string {
 	var b strings.Builder
 	b.WriteString(api.LogHeaderStart)
-	if i := slices.IndexFunc(env, func(kv string) bool { return strings.HasPrefix(kv, model.EnvJobIndex+"=") }); i >= 0 {
-		b.WriteString(" " + env[i])
+	for _, kv := range env {
+		b.WriteString(" " + kv)
 	}
 	for _, word := range model.Redact(argv) {
 		b.WriteByte(' ')

@@ -43,10 +43,12 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 	o := &wire.LaunchRequest{
 		Ref: ref(3), Cores: 2, MemoryMiB: 512, Secret: "s3cret", MasterAddr: []string{"m1:1", "m2:2"},
 		Resources: model.Resources{"gpu": {"0", "1"}, "fpga.x": {"a"}},
-		Spec: model.AppSpec{
+		Spec: wire.LaunchSpec{
 			Kind: model.KindTasks, DriverAddr: "d:9",
-			Command: model.Command{Env: []string{"LANG=de", "HEARTH_WORKER_ID=forged", "EMPTY="}},
-			Files:   []model.File{{Name: "bin/run.sh", Mode: 0o750, Data: []byte("#!")}, {Name: "conf", Mode: 0o400}},
+			ProcessSpec: model.ProcessSpec{
+				Command: model.Command{Env: []string{"LANG=de", "HEARTH_WORKER_ID=forged", "EMPTY="}},
+				Files:   []model.File{{Name: "bin/run.sh", Mode: 0o750, Data: []byte("#!")}, {Name: "conf", Mode: 0o400}},
+			},
 		},
 	}
 	got, err := l.Prepare(o, nil, []string{"other:1"})
@@ -83,6 +85,21 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 	}
 }
 
+func TestLauncher_JobVariables(t *testing.T) {
+	o := &wire.LaunchRequest{Index: 1, Spec: wire.LaunchSpec{
+		Kind: model.KindJob, Completions: 2, Gang: &wire.Gang{Attempt: 3, Hosts: []string{"a", "b"}, Port: 9},
+	}}
+	want := map[string]string{
+		"HEARTH_GANG_RANK": "1", "HEARTH_GANG_SIZE": "2", "HEARTH_GANG_HOSTS": "a,b", "HEARTH_GANG_ADDR": "a",
+		"HEARTH_GANG_PORT": "9", "HEARTH_GANG_ATTEMPT": "3", "HEARTH_JOB_INDEX": "1", "HEARTH_JOB_COUNT": "2",
+	}
+	got := map[string]string{}
+	setJobVariables(got, o)
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("environment (-want +got):\n%s", diff)
+	}
+}
+
 func TestLauncher_AllocationVariables(t *testing.T) {
 	for _, tc := range []struct {
 		name      string
@@ -100,7 +117,7 @@ func TestLauncher_AllocationVariables(t *testing.T) {
 		{"Spark", true, model.KindSpark, nil, []string{"CUDA_VISIBLE_DEVICES=7"}},
 	} {
 		l := &Launcher{Dir: testWorkDir(t), GPUs: tc.gpus}
-		o := &wire.LaunchRequest{Ref: ref(0), Cores: 2, Spec: model.AppSpec{Kind: tc.kind}}
+		o := &wire.LaunchRequest{Ref: ref(0), Cores: 2, Spec: wire.LaunchSpec{Kind: tc.kind}}
 		got := l.environment(o, command{inherited: []string{"CUDA_VISIBLE_DEVICES=7"}, env: tc.env}, "", "", nil)
 		if got = slices.DeleteFunc(got, func(kv string) bool { return strings.HasPrefix(kv, envPrefix) }); !slices.Equal(got, tc.want) {
 			t.Errorf("%s: got %v, want %v", tc.name, got, tc.want)
@@ -112,8 +129,11 @@ func TestLauncher_DriverResources(t *testing.T) {
 	w := testWorkDir(t)
 	l := &Launcher{Worker: "worker-20261130061500-00000000", Dir: w, Bind: "0.0.0.0", Advertise: "w1.example"}
 	id := model.DriverID("driver-20261130061500-0001")
-	spec := model.DriverSpec{Name: "d", Cores: 1, MemoryMiB: 64, Command: model.Command{Argv: []string{"run"}}}
-	got, err := l.Prepare(&wire.LaunchRequest{Ref: id.Ref(2), Cores: 1, MemoryMiB: 64, Resources: model.Resources{"gpu": {"1"}}, Spec: spec.Launch()}, nil, nil)
+	spec := wire.LaunchSpec{
+		Kind:        model.KindDriver,
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"run"}}},
+	}
+	got, err := l.Prepare(&wire.LaunchRequest{Ref: id.Ref(2), Cores: 1, MemoryMiB: 64, Resources: model.Resources{"gpu": {"1"}}, Spec: spec}, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,9 +164,9 @@ func TestLauncher_RejectsInvalidRequests(t *testing.T) {
 		"path traversal in the ID":        {Ref: model.ExecutorRef{App: "../etc"}},
 		"a negative executor":             {Ref: ref(-1)},
 		"no command":                      {Ref: ref(1)},
-		"a file outside the directory":    {Ref: ref(2), Spec: model.AppSpec{Files: []model.File{{Name: "../x"}}}},
-		"a file named like the output":    {Ref: ref(3), Spec: model.AppSpec{Files: []model.File{{Name: "stdout"}}}},
-		"a file in place of the secret":   {Ref: ref(4), Secret: "s", Spec: model.AppSpec{Files: []model.File{{Name: secretFile}}}},
+		"a file outside the directory":    {Ref: ref(2), Spec: wire.LaunchSpec{ProcessSpec: model.ProcessSpec{Files: []model.File{{Name: "../x"}}}}},
+		"a file named like the output":    {Ref: ref(3), Spec: wire.LaunchSpec{ProcessSpec: model.ProcessSpec{Files: []model.File{{Name: "stdout"}}}}},
+		"a file in place of the secret":   {Ref: ref(4), Secret: "s", Spec: wire.LaunchSpec{ProcessSpec: model.ProcessSpec{Files: []model.File{{Name: secretFile}}}}},
 		"a foreign directory":             {Ref: model.ExecutorRef{App: foreign}},
 		"an application id with a suffix": {Ref: model.ExecutorRef{App: app1 + "/.."}},
 	} {
@@ -235,9 +255,12 @@ func TestLauncher_DriverEnvironment(t *testing.T) {
 	w := testWorkDir(t)
 	l := &Launcher{Worker: "worker-20261130061500-00000000", Dir: w, Environ: []string{"HEARTH_DRIVER_ID=forged"}}
 	id := model.DriverID("driver-20261130061500-0007")
-	spec := model.DriverSpec{Name: "d", Cores: 1, MemoryMiB: 64, Command: model.Command{Argv: []string{"./driver"}}}
+	spec := wire.LaunchSpec{
+		Kind:        model.KindDriver,
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"./driver"}}},
+	}
 	req, err := l.Prepare(&wire.LaunchRequest{
-		Ref: id.Ref(2), Spec: spec.Launch(), Cores: 1, MemoryMiB: 64, MasterAddr: []string{"m1:1", "m2:2", "m3:3"},
+		Ref: id.Ref(2), Spec: spec, Cores: 1, MemoryMiB: 64, MasterAddr: []string{"m1:1", "m2:2", "m3:3"},
 	}, nil, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -261,7 +284,7 @@ func TestWriteResources_SparkFormat(t *testing.T) {
 	t.Parallel()
 	for kind, component := range map[model.Kind]string{model.KindSpark: "spark.executor", model.KindDriver: "spark.driver"} {
 		dir := t.TempDir()
-		o := &wire.LaunchRequest{Spec: model.AppSpec{Kind: kind}, Resources: model.Resources{"gpu": {"0", "1"}, "fpga": {"a"}}}
+		o := &wire.LaunchRequest{Spec: wire.LaunchSpec{Kind: kind}, Resources: model.Resources{"gpu": {"0", "1"}, "fpga": {"a"}}}
 		if err := writeResources(dir, o); err != nil {
 			t.Fatal(err)
 		}

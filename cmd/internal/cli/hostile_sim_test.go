@@ -93,7 +93,10 @@ func submitHostile(t *testing.T, c *testcluster.Cluster) (ids []string) {
 	for _, spec := range []model.AppSpec{testcluster.Sleepers("service", 1), job, spark} {
 		ids = append(ids, string(c.Submit(poisoned(spec))))
 	}
-	spec := model.DriverSpec{Name: "driver", Cores: 1, MemoryMiB: 64, Command: model.Command{Argv: []string{"sleep"}}}
+	spec := model.DriverSpec{
+		Name: "driver", Cores: 1, MemoryMiB: 64,
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sleep"}}},
+	}
 	resp, err := c.Client().SubmitDriver(t.Context(), poisoned(spec))
 	if err != nil {
 		t.Fatal(err)

@@ -307,7 +307,8 @@ func (s *simCLI) submitDriver(supervise bool, cores int, memoryMiB int64, argv .
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	r, err := s.c.Client().SubmitDriver(ctx, model.DriverSpec{
-		Name: "driver", Cores: cores, MemoryMiB: memoryMiB, Supervise: supervise, Command: model.Command{Argv: argv},
+		Name: "driver", Cores: cores, MemoryMiB: memoryMiB, Supervise: supervise,
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: argv}},
 	})
 	if err != nil {
 		s.t.Fatal(err)

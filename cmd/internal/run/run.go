@@ -135,8 +135,9 @@ type runner struct {
 // spec gives each executor one slot, so that its memory and resources belong to one task at a time.
 func (r *runner) spec() model.AppSpec {
 	spec := model.AppSpec{
-		Name: r.p.Name, User: r.p.User, CoresMax: r.p.Jobs * r.p.Cores, KillGraceMs: r.p.KillGraceMs,
-		Profile: model.Profile{Cores: r.p.Cores, MemoryMiB: r.p.MemoryMiB, Resources: r.p.Resources},
+		Name: r.p.Name, User: r.p.User, CoresMax: r.p.Jobs * r.p.Cores,
+		Profile:     model.Profile{Cores: r.p.Cores, MemoryMiB: r.p.MemoryMiB, Resources: r.p.Resources},
+		ProcessSpec: model.ProcessSpec{KillGraceMs: r.p.KillGraceMs},
 	}
 	r.p.Placing.Apply(&spec)
 	return spec

@@ -222,7 +222,8 @@ func readSubmitApp(f *fields) func(w *world) error {
 		Name: name, Kind: model.KindTasks, DriverAddr: "simulated:1", Executors: model.TargetUnlimited,
 		Profile: f.profile(model.Profile{MemoryMiB: defaultMemoryMiB}),
 		User:    f.text("user", ""),
-		Queue:   f.text("queue", ""), Require: f.labels("require"), Prefer: f.labels("prefer"),
+		Queue:   f.text("queue", ""), Prefer: f.labels("prefer"),
+		ProcessSpec: model.ProcessSpec{Require: f.labels("require")},
 	}
 	if n, ok := f.optional("cores_max", 1); ok {
 		spec.CoresMax = atMost(n, model.MaxCores)
@@ -324,7 +325,8 @@ func readSubmitDriver(f *fields) func(w *world) error {
 	spec := model.DriverSpec{
 		Name: name, Cores: f.cores("cores", f.number("cores", 1, 1)), MemoryMiB: f.number("memory_mib", 1, defaultMemoryMiB),
 		Resources: f.amounts("resources"), Supervise: f.boolean("supervise", false),
-		User: f.text("user", ""), Queue: f.text("queue", ""), Command: model.Command{Argv: []string{"simulated"}},
+		User: f.text("user", ""), Queue: f.text("queue", ""),
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"simulated"}}},
 	}
 	return func(w *world) error { return w.submitDriver(name, spec) }
 }

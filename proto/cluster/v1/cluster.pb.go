@@ -3078,6 +3078,7 @@ type JobView struct {
 	Retries       int64                  `protobuf:"varint,1,opt,name=retries,proto3" json:"retries,omitempty"`
 	Failed        int64                  `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"`
 	FailedIndexes []int64                `protobuf:"varint,3,rep,packed,name=failed_indexes,json=failedIndexes,proto3" json:"failed_indexes,omitempty"`
+	Gang          bool                   `protobuf:"varint,4,opt,name=gang,proto3" json:"gang,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3131,6 +3132,13 @@ func (x *JobView) GetFailedIndexes() []int64 {
 		return x.FailedIndexes
 	}
 	return nil
+}
+
+func (x *JobView) GetGang() bool {
+	if x != nil {
+		return x.Gang
+	}
+	return false
 }
 
 type ExecutorView struct {
@@ -3872,11 +3880,12 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"historyUrl\x1aA\n" +
 	"\x13EndedExecutorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"b\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"v\n" +
 	"\aJobView\x12\x18\n" +
 	"\aretries\x18\x01 \x01(\x03R\aretries\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\x03R\x06failed\x12%\n" +
-	"\x0efailed_indexes\x18\x03 \x03(\x03R\rfailedIndexes\"\xfb\x05\n" +
+	"\x0efailed_indexes\x18\x03 \x03(\x03R\rfailedIndexes\x12\x12\n" +
+	"\x04gang\x18\x04 \x01(\bR\x04gang\"\xfb\x05\n" +
 	"\fExecutorView\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1a\n" +
 	"\bexecutor\x18\x02 \x01(\x03R\bexecutor\x12\x18\n" +

@@ -601,43 +601,198 @@ func (x *File) GetData() []byte {
 	return nil
 }
 
+// Describes the processes of an application or a driver. model.ProcessSpec documents the fields.
+type ProcessSpec struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Command       *Command               `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
+	Files         []*File                `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"`
+	Artifacts     []*Artifact            `protobuf:"bytes,3,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
+	Require       map[string]string      `protobuf:"bytes,4,rep,name=require,proto3" json:"require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Disconnect    string                 `protobuf:"bytes,5,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
+	MaxRuntimeMs  int64                  `protobuf:"varint,6,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
+	KillGraceMs   int64                  `protobuf:"varint,7,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProcessSpec) Reset() {
+	*x = ProcessSpec{}
+	mi := &file_cluster_v1_common_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProcessSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProcessSpec) ProtoMessage() {}
+
+func (x *ProcessSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_common_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProcessSpec.ProtoReflect.Descriptor instead.
+func (*ProcessSpec) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ProcessSpec) GetCommand() *Command {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+func (x *ProcessSpec) GetFiles() []*File {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *ProcessSpec) GetArtifacts() []*Artifact {
+	if x != nil {
+		return x.Artifacts
+	}
+	return nil
+}
+
+func (x *ProcessSpec) GetRequire() map[string]string {
+	if x != nil {
+		return x.Require
+	}
+	return nil
+}
+
+func (x *ProcessSpec) GetDisconnect() string {
+	if x != nil {
+		return x.Disconnect
+	}
+	return ""
+}
+
+func (x *ProcessSpec) GetMaxRuntimeMs() int64 {
+	if x != nil {
+		return x.MaxRuntimeMs
+	}
+	return 0
+}
+
+func (x *ProcessSpec) GetKillGraceMs() int64 {
+	if x != nil {
+		return x.KillGraceMs
+	}
+	return 0
+}
+
+// The ProcessSpec options that any viewer may see.
+type ProcessView struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Require       map[string]string      `protobuf:"bytes,1,rep,name=require,proto3" json:"require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Disconnect    string                 `protobuf:"bytes,2,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
+	MaxRuntimeMs  int64                  `protobuf:"varint,3,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
+	KillGraceMs   int64                  `protobuf:"varint,4,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProcessView) Reset() {
+	*x = ProcessView{}
+	mi := &file_cluster_v1_common_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProcessView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProcessView) ProtoMessage() {}
+
+func (x *ProcessView) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_common_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProcessView.ProtoReflect.Descriptor instead.
+func (*ProcessView) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ProcessView) GetRequire() map[string]string {
+	if x != nil {
+		return x.Require
+	}
+	return nil
+}
+
+func (x *ProcessView) GetDisconnect() string {
+	if x != nil {
+		return x.Disconnect
+	}
+	return ""
+}
+
+func (x *ProcessView) GetMaxRuntimeMs() int64 {
+	if x != nil {
+		return x.MaxRuntimeMs
+	}
+	return 0
+}
+
+func (x *ProcessView) GetKillGraceMs() int64 {
+	if x != nil {
+		return x.KillGraceMs
+	}
+	return 0
+}
+
 // Describes an application. model.AppSpec documents the fields.
 type AppSpec struct {
-	state        protoimpl.MessageState `protogen:"open.v1"`
-	Name         string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	User         string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
-	Kind         string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
-	CoresMax     int64                  `protobuf:"varint,4,opt,name=cores_max,json=coresMax,proto3" json:"cores_max,omitempty"`
-	Profile      *Profile               `protobuf:"bytes,5,opt,name=profile,proto3" json:"profile,omitempty"`
-	Executors    int64                  `protobuf:"zigzag64,6,opt,name=executors,proto3" json:"executors,omitempty"`
-	Command      *Command               `protobuf:"bytes,7,opt,name=command,proto3" json:"command,omitempty"`
-	Files        []*File                `protobuf:"bytes,8,rep,name=files,proto3" json:"files,omitempty"`
-	Completions  int64                  `protobuf:"varint,9,opt,name=completions,proto3" json:"completions,omitempty"`
-	MaxRuntimeMs int64                  `protobuf:"varint,11,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
-	DriverAddr   string                 `protobuf:"bytes,12,opt,name=driver_addr,json=driverAddr,proto3" json:"driver_addr,omitempty"`
-	Disconnect   string                 `protobuf:"bytes,13,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	User        string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	Kind        string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	CoresMax    int64                  `protobuf:"varint,4,opt,name=cores_max,json=coresMax,proto3" json:"cores_max,omitempty"`
+	Profile     *Profile               `protobuf:"bytes,5,opt,name=profile,proto3" json:"profile,omitempty"`
+	Executors   int64                  `protobuf:"zigzag64,6,opt,name=executors,proto3" json:"executors,omitempty"`
+	ProcessSpec *ProcessSpec           `protobuf:"bytes,7,opt,name=process_spec,json=processSpec,proto3" json:"process_spec,omitempty"`
+	Completions int64                  `protobuf:"varint,9,opt,name=completions,proto3" json:"completions,omitempty"`
+	DriverAddr  string                 `protobuf:"bytes,12,opt,name=driver_addr,json=driverAddr,proto3" json:"driver_addr,omitempty"`
 	// SHA-256 of the driver's certificate in lower-case hex. Empty for plaintext.
 	DriverCert   string            `protobuf:"bytes,14,opt,name=driver_cert,json=driverCert,proto3" json:"driver_cert,omitempty"`
 	Queue        string            `protobuf:"bytes,16,opt,name=queue,proto3" json:"queue,omitempty"`
 	MinExecutors int64             `protobuf:"varint,17,opt,name=min_executors,json=minExecutors,proto3" json:"min_executors,omitempty"`
-	Require      map[string]string `protobuf:"bytes,18,rep,name=require,proto3" json:"require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Prefer       map[string]string `protobuf:"bytes,19,rep,name=prefer,proto3" json:"prefer,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The cluster-mode driver and attempt that own the application, if any.
-	Driver        string      `protobuf:"bytes,20,opt,name=driver,proto3" json:"driver,omitempty"`
-	DriverAttempt int64       `protobuf:"varint,21,opt,name=driver_attempt,json=driverAttempt,proto3" json:"driver_attempt,omitempty"`
-	Artifacts     []*Artifact `protobuf:"bytes,22,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
-	Spark         *SparkSpec  `protobuf:"bytes,23,opt,name=spark,proto3" json:"spark,omitempty"`
+	Driver        string     `protobuf:"bytes,20,opt,name=driver,proto3" json:"driver,omitempty"`
+	DriverAttempt int64      `protobuf:"varint,21,opt,name=driver_attempt,json=driverAttempt,proto3" json:"driver_attempt,omitempty"`
+	Spark         *SparkSpec `protobuf:"bytes,23,opt,name=spark,proto3" json:"spark,omitempty"`
 	// Per index of a job.
-	Retries int64 `protobuf:"varint,24,opt,name=retries,proto3" json:"retries,omitempty"`
-	// Time between SIGTERM and SIGKILL. 0 means the setting kill_grace.
-	KillGraceMs   int64 `protobuf:"varint,25,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
+	Retries       int64 `protobuf:"varint,24,opt,name=retries,proto3" json:"retries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AppSpec) Reset() {
 	*x = AppSpec{}
-	mi := &file_cluster_v1_common_proto_msgTypes[9]
+	mi := &file_cluster_v1_common_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +804,7 @@ func (x *AppSpec) String() string {
 func (*AppSpec) ProtoMessage() {}
 
 func (x *AppSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[9]
+	mi := &file_cluster_v1_common_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +817,7 @@ func (x *AppSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppSpec.ProtoReflect.Descriptor instead.
 func (*AppSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AppSpec) GetName() string {
@@ -707,16 +862,9 @@ func (x *AppSpec) GetExecutors() int64 {
 	return 0
 }
 
-func (x *AppSpec) GetCommand() *Command {
+func (x *AppSpec) GetProcessSpec() *ProcessSpec {
 	if x != nil {
-		return x.Command
-	}
-	return nil
-}
-
-func (x *AppSpec) GetFiles() []*File {
-	if x != nil {
-		return x.Files
+		return x.ProcessSpec
 	}
 	return nil
 }
@@ -728,23 +876,9 @@ func (x *AppSpec) GetCompletions() int64 {
 	return 0
 }
 
-func (x *AppSpec) GetMaxRuntimeMs() int64 {
-	if x != nil {
-		return x.MaxRuntimeMs
-	}
-	return 0
-}
-
 func (x *AppSpec) GetDriverAddr() string {
 	if x != nil {
 		return x.DriverAddr
-	}
-	return ""
-}
-
-func (x *AppSpec) GetDisconnect() string {
-	if x != nil {
-		return x.Disconnect
 	}
 	return ""
 }
@@ -770,13 +904,6 @@ func (x *AppSpec) GetMinExecutors() int64 {
 	return 0
 }
 
-func (x *AppSpec) GetRequire() map[string]string {
-	if x != nil {
-		return x.Require
-	}
-	return nil
-}
-
 func (x *AppSpec) GetPrefer() map[string]string {
 	if x != nil {
 		return x.Prefer
@@ -798,13 +925,6 @@ func (x *AppSpec) GetDriverAttempt() int64 {
 	return 0
 }
 
-func (x *AppSpec) GetArtifacts() []*Artifact {
-	if x != nil {
-		return x.Artifacts
-	}
-	return nil
-}
-
 func (x *AppSpec) GetSpark() *SparkSpec {
 	if x != nil {
 		return x.Spark
@@ -815,13 +935,6 @@ func (x *AppSpec) GetSpark() *SparkSpec {
 func (x *AppSpec) GetRetries() int64 {
 	if x != nil {
 		return x.Retries
-	}
-	return 0
-}
-
-func (x *AppSpec) GetKillGraceMs() int64 {
-	if x != nil {
-		return x.KillGraceMs
 	}
 	return 0
 }
@@ -849,7 +962,7 @@ type SparkSpec struct {
 
 func (x *SparkSpec) Reset() {
 	*x = SparkSpec{}
-	mi := &file_cluster_v1_common_proto_msgTypes[10]
+	mi := &file_cluster_v1_common_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -861,7 +974,7 @@ func (x *SparkSpec) String() string {
 func (*SparkSpec) ProtoMessage() {}
 
 func (x *SparkSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[10]
+	mi := &file_cluster_v1_common_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -874,7 +987,7 @@ func (x *SparkSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SparkSpec.ProtoReflect.Descriptor instead.
 func (*SparkSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SparkSpec) GetMainClass() string {
@@ -978,23 +1091,20 @@ func (x *SparkSpec) GetConnectPort() int64 {
 // The AppSpec options that any viewer may see.
 type AppSpecView struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Disconnect    string                 `protobuf:"bytes,1,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
+	ProcessView   *ProcessView           `protobuf:"bytes,1,opt,name=process_view,json=processView,proto3" json:"process_view,omitempty"`
 	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	MinExecutors  int64                  `protobuf:"varint,3,opt,name=min_executors,json=minExecutors,proto3" json:"min_executors,omitempty"`
-	Require       map[string]string      `protobuf:"bytes,4,rep,name=require,proto3" json:"require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Prefer        map[string]string      `protobuf:"bytes,5,rep,name=prefer,proto3" json:"prefer,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Driver        string                 `protobuf:"bytes,6,opt,name=driver,proto3" json:"driver,omitempty"`
-	MaxRuntimeMs  int64                  `protobuf:"varint,7,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
 	DriverAddr    string                 `protobuf:"bytes,11,opt,name=driver_addr,json=driverAddr,proto3" json:"driver_addr,omitempty"`
 	UiUrl         string                 `protobuf:"bytes,12,opt,name=ui_url,json=uiUrl,proto3" json:"ui_url,omitempty"`
-	KillGraceMs   int64                  `protobuf:"varint,13,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AppSpecView) Reset() {
 	*x = AppSpecView{}
-	mi := &file_cluster_v1_common_proto_msgTypes[11]
+	mi := &file_cluster_v1_common_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1006,7 +1116,7 @@ func (x *AppSpecView) String() string {
 func (*AppSpecView) ProtoMessage() {}
 
 func (x *AppSpecView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[11]
+	mi := &file_cluster_v1_common_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1019,14 +1129,14 @@ func (x *AppSpecView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppSpecView.ProtoReflect.Descriptor instead.
 func (*AppSpecView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{13}
 }
 
-func (x *AppSpecView) GetDisconnect() string {
+func (x *AppSpecView) GetProcessView() *ProcessView {
 	if x != nil {
-		return x.Disconnect
+		return x.ProcessView
 	}
-	return ""
+	return nil
 }
 
 func (x *AppSpecView) GetQueue() string {
@@ -1043,13 +1153,6 @@ func (x *AppSpecView) GetMinExecutors() int64 {
 	return 0
 }
 
-func (x *AppSpecView) GetRequire() map[string]string {
-	if x != nil {
-		return x.Require
-	}
-	return nil
-}
-
 func (x *AppSpecView) GetPrefer() map[string]string {
 	if x != nil {
 		return x.Prefer
@@ -1064,13 +1167,6 @@ func (x *AppSpecView) GetDriver() string {
 	return ""
 }
 
-func (x *AppSpecView) GetMaxRuntimeMs() int64 {
-	if x != nil {
-		return x.MaxRuntimeMs
-	}
-	return 0
-}
-
 func (x *AppSpecView) GetDriverAddr() string {
 	if x != nil {
 		return x.DriverAddr
@@ -1083,13 +1179,6 @@ func (x *AppSpecView) GetUiUrl() string {
 		return x.UiUrl
 	}
 	return ""
-}
-
-func (x *AppSpecView) GetKillGraceMs() int64 {
-	if x != nil {
-		return x.KillGraceMs
-	}
-	return 0
 }
 
 // A file that the worker downloads before it starts a process.
@@ -1108,7 +1197,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_cluster_v1_common_proto_msgTypes[12]
+	mi := &file_cluster_v1_common_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1120,7 +1209,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[12]
+	mi := &file_cluster_v1_common_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1133,7 +1222,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Artifact) GetUrl() string {
@@ -1176,7 +1265,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_cluster_v1_common_proto_msgTypes[13]
+	mi := &file_cluster_v1_common_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1188,7 +1277,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[13]
+	mi := &file_cluster_v1_common_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1201,7 +1290,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LogRequest) GetRef() *ExecutorRef {
@@ -1244,7 +1333,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_cluster_v1_common_proto_msgTypes[14]
+	mi := &file_cluster_v1_common_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1256,7 +1345,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[14]
+	mi := &file_cluster_v1_common_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1269,7 +1358,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LogChunk) GetOffset() int64 {
@@ -1305,7 +1394,7 @@ type DrainTerms struct {
 
 func (x *DrainTerms) Reset() {
 	*x = DrainTerms{}
-	mi := &file_cluster_v1_common_proto_msgTypes[15]
+	mi := &file_cluster_v1_common_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1317,7 +1406,7 @@ func (x *DrainTerms) String() string {
 func (*DrainTerms) ProtoMessage() {}
 
 func (x *DrainTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_common_proto_msgTypes[15]
+	mi := &file_cluster_v1_common_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1330,7 +1419,7 @@ func (x *DrainTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainTerms.ProtoReflect.Descriptor instead.
 func (*DrainTerms) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_common_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_common_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DrainTerms) GetDeadlineMs() int64 {
@@ -1392,38 +1481,50 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xe6\a\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\x9a\x03\n" +
+	"\vProcessSpec\x124\n" +
+	"\acommand\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.CommandR\acommand\x12-\n" +
+	"\x05files\x18\x02 \x03(\v2\x17.hearth.cluster.v1.FileR\x05files\x129\n" +
+	"\tartifacts\x18\x03 \x03(\v2\x1b.hearth.cluster.v1.ArtifactR\tartifacts\x12E\n" +
+	"\arequire\x18\x04 \x03(\v2+.hearth.cluster.v1.ProcessSpec.RequireEntryR\arequire\x12\x1e\n" +
+	"\n" +
+	"disconnect\x18\x05 \x01(\tR\n" +
+	"disconnect\x12$\n" +
+	"\x0emax_runtime_ms\x18\x06 \x01(\x03R\fmaxRuntimeMs\x12\"\n" +
+	"\rkill_grace_ms\x18\a \x01(\x03R\vkillGraceMs\x1a:\n" +
+	"\fRequireEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfa\x01\n" +
+	"\vProcessView\x12E\n" +
+	"\arequire\x18\x01 \x03(\v2+.hearth.cluster.v1.ProcessView.RequireEntryR\arequire\x12\x1e\n" +
+	"\n" +
+	"disconnect\x18\x02 \x01(\tR\n" +
+	"disconnect\x12$\n" +
+	"\x0emax_runtime_ms\x18\x03 \x01(\x03R\fmaxRuntimeMs\x12\"\n" +
+	"\rkill_grace_ms\x18\x04 \x01(\x03R\vkillGraceMs\x1a:\n" +
+	"\fRequireEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x05\n" +
 	"\aAppSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x1b\n" +
 	"\tcores_max\x18\x04 \x01(\x03R\bcoresMax\x124\n" +
 	"\aprofile\x18\x05 \x01(\v2\x1a.hearth.cluster.v1.ProfileR\aprofile\x12\x1c\n" +
-	"\texecutors\x18\x06 \x01(\x12R\texecutors\x124\n" +
-	"\acommand\x18\a \x01(\v2\x1a.hearth.cluster.v1.CommandR\acommand\x12-\n" +
-	"\x05files\x18\b \x03(\v2\x17.hearth.cluster.v1.FileR\x05files\x12 \n" +
-	"\vcompletions\x18\t \x01(\x03R\vcompletions\x12$\n" +
-	"\x0emax_runtime_ms\x18\v \x01(\x03R\fmaxRuntimeMs\x12\x1f\n" +
+	"\texecutors\x18\x06 \x01(\x12R\texecutors\x12A\n" +
+	"\fprocess_spec\x18\a \x01(\v2\x1e.hearth.cluster.v1.ProcessSpecR\vprocessSpec\x12 \n" +
+	"\vcompletions\x18\t \x01(\x03R\vcompletions\x12\x1f\n" +
 	"\vdriver_addr\x18\f \x01(\tR\n" +
-	"driverAddr\x12\x1e\n" +
-	"\n" +
-	"disconnect\x18\r \x01(\tR\n" +
-	"disconnect\x12\x1f\n" +
+	"driverAddr\x12\x1f\n" +
 	"\vdriver_cert\x18\x0e \x01(\tR\n" +
 	"driverCert\x12\x14\n" +
 	"\x05queue\x18\x10 \x01(\tR\x05queue\x12#\n" +
-	"\rmin_executors\x18\x11 \x01(\x03R\fminExecutors\x12A\n" +
-	"\arequire\x18\x12 \x03(\v2'.hearth.cluster.v1.AppSpec.RequireEntryR\arequire\x12>\n" +
+	"\rmin_executors\x18\x11 \x01(\x03R\fminExecutors\x12>\n" +
 	"\x06prefer\x18\x13 \x03(\v2&.hearth.cluster.v1.AppSpec.PreferEntryR\x06prefer\x12\x16\n" +
 	"\x06driver\x18\x14 \x01(\tR\x06driver\x12%\n" +
-	"\x0edriver_attempt\x18\x15 \x01(\x03R\rdriverAttempt\x129\n" +
-	"\tartifacts\x18\x16 \x03(\v2\x1b.hearth.cluster.v1.ArtifactR\tartifacts\x122\n" +
+	"\x0edriver_attempt\x18\x15 \x01(\x03R\rdriverAttempt\x122\n" +
 	"\x05spark\x18\x17 \x01(\v2\x1c.hearth.cluster.v1.SparkSpecR\x05spark\x12\x18\n" +
-	"\aretries\x18\x18 \x01(\x03R\aretries\x12\"\n" +
-	"\rkill_grace_ms\x18\x19 \x01(\x03R\vkillGraceMs\x1a:\n" +
-	"\fRequireEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
+	"\aretries\x18\x18 \x01(\x03R\aretries\x1a9\n" +
 	"\vPreferEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb3\x03\n" +
@@ -1446,24 +1547,16 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\tpeer_host\x18\v \x01(\tR\bpeerHost\x12\x1a\n" +
 	"\bsecurity\x18\f \x01(\tR\bsecurity\x12\x1b\n" +
 	"\tevent_log\x18\r \x01(\bR\beventLog\x12!\n" +
-	"\fconnect_port\x18\x0e \x01(\x03R\vconnectPort\"\x84\x04\n" +
-	"\vAppSpecView\x12\x1e\n" +
-	"\n" +
-	"disconnect\x18\x01 \x01(\tR\n" +
-	"disconnect\x12\x14\n" +
+	"\fconnect_port\x18\x0e \x01(\x03R\vconnectPort\"\xda\x02\n" +
+	"\vAppSpecView\x12A\n" +
+	"\fprocess_view\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ProcessViewR\vprocessView\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12#\n" +
-	"\rmin_executors\x18\x03 \x01(\x03R\fminExecutors\x12E\n" +
-	"\arequire\x18\x04 \x03(\v2+.hearth.cluster.v1.AppSpecView.RequireEntryR\arequire\x12B\n" +
+	"\rmin_executors\x18\x03 \x01(\x03R\fminExecutors\x12B\n" +
 	"\x06prefer\x18\x05 \x03(\v2*.hearth.cluster.v1.AppSpecView.PreferEntryR\x06prefer\x12\x16\n" +
-	"\x06driver\x18\x06 \x01(\tR\x06driver\x12$\n" +
-	"\x0emax_runtime_ms\x18\a \x01(\x03R\fmaxRuntimeMs\x12\x1f\n" +
+	"\x06driver\x18\x06 \x01(\tR\x06driver\x12\x1f\n" +
 	"\vdriver_addr\x18\v \x01(\tR\n" +
 	"driverAddr\x12\x15\n" +
-	"\x06ui_url\x18\f \x01(\tR\x05uiUrl\x12\"\n" +
-	"\rkill_grace_ms\x18\r \x01(\x03R\vkillGraceMs\x1a:\n" +
-	"\fRequireEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
+	"\x06ui_url\x18\f \x01(\tR\x05uiUrl\x1a9\n" +
 	"\vPreferEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"h\n" +
@@ -1522,7 +1615,7 @@ func file_cluster_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_cluster_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_cluster_v1_common_proto_goTypes = []any{
 	(ErrorCode)(0),          // 0: hearth.cluster.v1.ErrorCode
 	(*Empty)(nil),           // 1: hearth.cluster.v1.Empty
@@ -1534,37 +1627,41 @@ var file_cluster_v1_common_proto_goTypes = []any{
 	(*Profile)(nil),         // 7: hearth.cluster.v1.Profile
 	(*Command)(nil),         // 8: hearth.cluster.v1.Command
 	(*File)(nil),            // 9: hearth.cluster.v1.File
-	(*AppSpec)(nil),         // 10: hearth.cluster.v1.AppSpec
-	(*SparkSpec)(nil),       // 11: hearth.cluster.v1.SparkSpec
-	(*AppSpecView)(nil),     // 12: hearth.cluster.v1.AppSpecView
-	(*Artifact)(nil),        // 13: hearth.cluster.v1.Artifact
-	(*LogRequest)(nil),      // 14: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),        // 15: hearth.cluster.v1.LogChunk
-	(*DrainTerms)(nil),      // 16: hearth.cluster.v1.DrainTerms
-	nil,                     // 17: hearth.cluster.v1.Profile.ResourcesEntry
-	nil,                     // 18: hearth.cluster.v1.AppSpec.RequireEntry
-	nil,                     // 19: hearth.cluster.v1.AppSpec.PreferEntry
-	nil,                     // 20: hearth.cluster.v1.AppSpecView.RequireEntry
-	nil,                     // 21: hearth.cluster.v1.AppSpecView.PreferEntry
+	(*ProcessSpec)(nil),     // 10: hearth.cluster.v1.ProcessSpec
+	(*ProcessView)(nil),     // 11: hearth.cluster.v1.ProcessView
+	(*AppSpec)(nil),         // 12: hearth.cluster.v1.AppSpec
+	(*SparkSpec)(nil),       // 13: hearth.cluster.v1.SparkSpec
+	(*AppSpecView)(nil),     // 14: hearth.cluster.v1.AppSpecView
+	(*Artifact)(nil),        // 15: hearth.cluster.v1.Artifact
+	(*LogRequest)(nil),      // 16: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),        // 17: hearth.cluster.v1.LogChunk
+	(*DrainTerms)(nil),      // 18: hearth.cluster.v1.DrainTerms
+	nil,                     // 19: hearth.cluster.v1.Profile.ResourcesEntry
+	nil,                     // 20: hearth.cluster.v1.ProcessSpec.RequireEntry
+	nil,                     // 21: hearth.cluster.v1.ProcessView.RequireEntry
+	nil,                     // 22: hearth.cluster.v1.AppSpec.PreferEntry
+	nil,                     // 23: hearth.cluster.v1.AppSpecView.PreferEntry
 }
 var file_cluster_v1_common_proto_depIdxs = []int32{
 	0,  // 0: hearth.cluster.v1.ErrorDetail.codes:type_name -> hearth.cluster.v1.ErrorCode
-	17, // 1: hearth.cluster.v1.Profile.resources:type_name -> hearth.cluster.v1.Profile.ResourcesEntry
-	7,  // 2: hearth.cluster.v1.AppSpec.profile:type_name -> hearth.cluster.v1.Profile
-	8,  // 3: hearth.cluster.v1.AppSpec.command:type_name -> hearth.cluster.v1.Command
-	9,  // 4: hearth.cluster.v1.AppSpec.files:type_name -> hearth.cluster.v1.File
-	18, // 5: hearth.cluster.v1.AppSpec.require:type_name -> hearth.cluster.v1.AppSpec.RequireEntry
-	19, // 6: hearth.cluster.v1.AppSpec.prefer:type_name -> hearth.cluster.v1.AppSpec.PreferEntry
-	13, // 7: hearth.cluster.v1.AppSpec.artifacts:type_name -> hearth.cluster.v1.Artifact
-	11, // 8: hearth.cluster.v1.AppSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
-	20, // 9: hearth.cluster.v1.AppSpecView.require:type_name -> hearth.cluster.v1.AppSpecView.RequireEntry
-	21, // 10: hearth.cluster.v1.AppSpecView.prefer:type_name -> hearth.cluster.v1.AppSpecView.PreferEntry
-	4,  // 11: hearth.cluster.v1.LogRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	19, // 1: hearth.cluster.v1.Profile.resources:type_name -> hearth.cluster.v1.Profile.ResourcesEntry
+	8,  // 2: hearth.cluster.v1.ProcessSpec.command:type_name -> hearth.cluster.v1.Command
+	9,  // 3: hearth.cluster.v1.ProcessSpec.files:type_name -> hearth.cluster.v1.File
+	15, // 4: hearth.cluster.v1.ProcessSpec.artifacts:type_name -> hearth.cluster.v1.Artifact
+	20, // 5: hearth.cluster.v1.ProcessSpec.require:type_name -> hearth.cluster.v1.ProcessSpec.RequireEntry
+	21, // 6: hearth.cluster.v1.ProcessView.require:type_name -> hearth.cluster.v1.ProcessView.RequireEntry
+	7,  // 7: hearth.cluster.v1.AppSpec.profile:type_name -> hearth.cluster.v1.Profile
+	10, // 8: hearth.cluster.v1.AppSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
+	22, // 9: hearth.cluster.v1.AppSpec.prefer:type_name -> hearth.cluster.v1.AppSpec.PreferEntry
+	13, // 10: hearth.cluster.v1.AppSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
+	11, // 11: hearth.cluster.v1.AppSpecView.process_view:type_name -> hearth.cluster.v1.ProcessView
+	23, // 12: hearth.cluster.v1.AppSpecView.prefer:type_name -> hearth.cluster.v1.AppSpecView.PreferEntry
+	4,  // 13: hearth.cluster.v1.LogRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_common_proto_init() }
@@ -1578,7 +1675,7 @@ func file_cluster_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_common_proto_rawDesc), len(file_cluster_v1_common_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   21,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -24,24 +24,16 @@ const (
 )
 
 type DriverSpec struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Name       string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	User       string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
-	Cores      int64                  `protobuf:"varint,3,opt,name=cores,proto3" json:"cores,omitempty"`
-	Supervise  bool                   `protobuf:"varint,4,opt,name=supervise,proto3" json:"supervise,omitempty"`
-	Command    *Command               `protobuf:"bytes,5,opt,name=command,proto3" json:"command,omitempty"`
-	Files      []*File                `protobuf:"bytes,6,rep,name=files,proto3" json:"files,omitempty"`
-	Artifacts  []*Artifact            `protobuf:"bytes,7,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
-	Disconnect string                 `protobuf:"bytes,8,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
-	// Measured from submission on the cluster clock. 0 means no limit.
-	MaxRuntimeMs int64             `protobuf:"varint,9,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
-	MemoryMib    int64             `protobuf:"varint,10,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
-	Resources    map[string]int64  `protobuf:"bytes,11,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	Require      map[string]string `protobuf:"bytes,12,rep,name=require,proto3" json:"require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Spark        bool              `protobuf:"varint,13,opt,name=spark,proto3" json:"spark,omitempty"`
-	Queue        string            `protobuf:"bytes,14,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Time between SIGTERM and SIGKILL. 0 means the setting kill_grace.
-	KillGraceMs int64 `protobuf:"varint,15,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	User        string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	Cores       int64                  `protobuf:"varint,3,opt,name=cores,proto3" json:"cores,omitempty"`
+	Supervise   bool                   `protobuf:"varint,4,opt,name=supervise,proto3" json:"supervise,omitempty"`
+	ProcessSpec *ProcessSpec           `protobuf:"bytes,5,opt,name=process_spec,json=processSpec,proto3" json:"process_spec,omitempty"`
+	MemoryMib   int64                  `protobuf:"varint,10,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
+	Resources   map[string]int64       `protobuf:"bytes,11,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Spark       bool                   `protobuf:"varint,13,opt,name=spark,proto3" json:"spark,omitempty"`
+	Queue       string                 `protobuf:"bytes,14,opt,name=queue,proto3" json:"queue,omitempty"`
 	// What a Spark driver is expected to request.
 	ExecutorProfile *Profile          `protobuf:"bytes,16,opt,name=executor_profile,json=executorProfile,proto3" json:"executor_profile,omitempty"`
 	ExecutorRequire map[string]string `protobuf:"bytes,17,rep,name=executor_require,json=executorRequire,proto3" json:"executor_require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -107,39 +99,11 @@ func (x *DriverSpec) GetSupervise() bool {
 	return false
 }
 
-func (x *DriverSpec) GetCommand() *Command {
+func (x *DriverSpec) GetProcessSpec() *ProcessSpec {
 	if x != nil {
-		return x.Command
+		return x.ProcessSpec
 	}
 	return nil
-}
-
-func (x *DriverSpec) GetFiles() []*File {
-	if x != nil {
-		return x.Files
-	}
-	return nil
-}
-
-func (x *DriverSpec) GetArtifacts() []*Artifact {
-	if x != nil {
-		return x.Artifacts
-	}
-	return nil
-}
-
-func (x *DriverSpec) GetDisconnect() string {
-	if x != nil {
-		return x.Disconnect
-	}
-	return ""
-}
-
-func (x *DriverSpec) GetMaxRuntimeMs() int64 {
-	if x != nil {
-		return x.MaxRuntimeMs
-	}
-	return 0
 }
 
 func (x *DriverSpec) GetMemoryMib() int64 {
@@ -156,13 +120,6 @@ func (x *DriverSpec) GetResources() map[string]int64 {
 	return nil
 }
 
-func (x *DriverSpec) GetRequire() map[string]string {
-	if x != nil {
-		return x.Require
-	}
-	return nil
-}
-
 func (x *DriverSpec) GetSpark() bool {
 	if x != nil {
 		return x.Spark
@@ -175,13 +132,6 @@ func (x *DriverSpec) GetQueue() string {
 		return x.Queue
 	}
 	return ""
-}
-
-func (x *DriverSpec) GetKillGraceMs() int64 {
-	if x != nil {
-		return x.KillGraceMs
-	}
-	return 0
 }
 
 func (x *DriverSpec) GetExecutorProfile() *Profile {
@@ -626,7 +576,7 @@ type DriverView struct {
 	MemoryMib     int64                  `protobuf:"varint,13,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
 	Resources     map[string]int64       `protobuf:"bytes,14,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	Supervise     bool                   `protobuf:"varint,15,opt,name=supervise,proto3" json:"supervise,omitempty"`
-	Disconnect    string                 `protobuf:"bytes,16,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
+	ProcessView   *ProcessView           `protobuf:"bytes,16,opt,name=process_view,json=processView,proto3" json:"process_view,omitempty"`
 	Failures      int64                  `protobuf:"varint,17,opt,name=failures,proto3" json:"failures,omitempty"`
 	BackoffLeftMs int64                  `protobuf:"varint,18,opt,name=backoff_left_ms,json=backoffLeftMs,proto3" json:"backoff_left_ms,omitempty"`
 	QueuePosition int64                  `protobuf:"varint,19,opt,name=queue_position,json=queuePosition,proto3" json:"queue_position,omitempty"`
@@ -637,7 +587,6 @@ type DriverView struct {
 	Attempts      []*ExecutorView        `protobuf:"bytes,24,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	Apps          []string               `protobuf:"bytes,25,rep,name=apps,proto3" json:"apps,omitempty"`
 	ChangeIndex   uint64                 `protobuf:"varint,26,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
-	MaxRuntimeMs  int64                  `protobuf:"varint,27,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
 	// Only the history still has it, with at most its last attempt.
 	Archived bool `protobuf:"varint,40,opt,name=archived,proto3" json:"archived,omitempty"`
 	// Allocation multiplied by time. Set once terminal.
@@ -645,7 +594,6 @@ type DriverView struct {
 	MemoryMibMs   int64      `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
 	WorkerName    string     `protobuf:"bytes,43,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
 	Queue         string     `protobuf:"bytes,44,opt,name=queue,proto3" json:"queue,omitempty"`
-	KillGraceMs   int64      `protobuf:"varint,45,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
 	Footprint     *Footprint `protobuf:"bytes,46,opt,name=footprint,proto3" json:"footprint,omitempty"`
 	HistoryUrl    string     `protobuf:"bytes,47,opt,name=history_url,json=historyUrl,proto3" json:"history_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -787,11 +735,11 @@ func (x *DriverView) GetSupervise() bool {
 	return false
 }
 
-func (x *DriverView) GetDisconnect() string {
+func (x *DriverView) GetProcessView() *ProcessView {
 	if x != nil {
-		return x.Disconnect
+		return x.ProcessView
 	}
-	return ""
+	return nil
 }
 
 func (x *DriverView) GetFailures() int64 {
@@ -864,13 +812,6 @@ func (x *DriverView) GetChangeIndex() uint64 {
 	return 0
 }
 
-func (x *DriverView) GetMaxRuntimeMs() int64 {
-	if x != nil {
-		return x.MaxRuntimeMs
-	}
-	return 0
-}
-
 func (x *DriverView) GetArchived() bool {
 	if x != nil {
 		return x.Archived
@@ -904,13 +845,6 @@ func (x *DriverView) GetQueue() string {
 		return x.Queue
 	}
 	return ""
-}
-
-func (x *DriverView) GetKillGraceMs() int64 {
-	if x != nil {
-		return x.KillGraceMs
-	}
-	return 0
 }
 
 func (x *DriverView) GetFootprint() *Footprint {
@@ -1148,36 +1082,25 @@ var File_cluster_v1_drivers_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\n" +
-	"\x18cluster/v1/drivers.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\xb3\a\n" +
+	"\x18cluster/v1/drivers.proto\x12\x11hearth.cluster.v1\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/common.proto\"\xea\x04\n" +
 	"\n" +
 	"DriverSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x14\n" +
 	"\x05cores\x18\x03 \x01(\x03R\x05cores\x12\x1c\n" +
-	"\tsupervise\x18\x04 \x01(\bR\tsupervise\x124\n" +
-	"\acommand\x18\x05 \x01(\v2\x1a.hearth.cluster.v1.CommandR\acommand\x12-\n" +
-	"\x05files\x18\x06 \x03(\v2\x17.hearth.cluster.v1.FileR\x05files\x129\n" +
-	"\tartifacts\x18\a \x03(\v2\x1b.hearth.cluster.v1.ArtifactR\tartifacts\x12\x1e\n" +
-	"\n" +
-	"disconnect\x18\b \x01(\tR\n" +
-	"disconnect\x12$\n" +
-	"\x0emax_runtime_ms\x18\t \x01(\x03R\fmaxRuntimeMs\x12\x1d\n" +
+	"\tsupervise\x18\x04 \x01(\bR\tsupervise\x12A\n" +
+	"\fprocess_spec\x18\x05 \x01(\v2\x1e.hearth.cluster.v1.ProcessSpecR\vprocessSpec\x12\x1d\n" +
 	"\n" +
 	"memory_mib\x18\n" +
 	" \x01(\x03R\tmemoryMib\x12J\n" +
-	"\tresources\x18\v \x03(\v2,.hearth.cluster.v1.DriverSpec.ResourcesEntryR\tresources\x12D\n" +
-	"\arequire\x18\f \x03(\v2*.hearth.cluster.v1.DriverSpec.RequireEntryR\arequire\x12\x14\n" +
+	"\tresources\x18\v \x03(\v2,.hearth.cluster.v1.DriverSpec.ResourcesEntryR\tresources\x12\x14\n" +
 	"\x05spark\x18\r \x01(\bR\x05spark\x12\x14\n" +
-	"\x05queue\x18\x0e \x01(\tR\x05queue\x12\"\n" +
-	"\rkill_grace_ms\x18\x0f \x01(\x03R\vkillGraceMs\x12E\n" +
+	"\x05queue\x18\x0e \x01(\tR\x05queue\x12E\n" +
 	"\x10executor_profile\x18\x10 \x01(\v2\x1a.hearth.cluster.v1.ProfileR\x0fexecutorProfile\x12]\n" +
 	"\x10executor_require\x18\x11 \x03(\v22.hearth.cluster.v1.DriverSpec.ExecutorRequireEntryR\x0fexecutorRequire\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a:\n" +
-	"\fRequireEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1aB\n" +
 	"\x14ExecutorRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"H\n" +
@@ -1204,7 +1127,7 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\x06strong\x18\x02 \x01(\bR\x06strong\"9\n" +
 	"\x11WaitDriverRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x04R\x05after\"\x99\t\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\"\xf2\b\n" +
 	"\n" +
 	"DriverView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
@@ -1223,10 +1146,8 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\n" +
 	"memory_mib\x18\r \x01(\x03R\tmemoryMib\x12J\n" +
 	"\tresources\x18\x0e \x03(\v2,.hearth.cluster.v1.DriverView.ResourcesEntryR\tresources\x12\x1c\n" +
-	"\tsupervise\x18\x0f \x01(\bR\tsupervise\x12\x1e\n" +
-	"\n" +
-	"disconnect\x18\x10 \x01(\tR\n" +
-	"disconnect\x12\x1a\n" +
+	"\tsupervise\x18\x0f \x01(\bR\tsupervise\x12A\n" +
+	"\fprocess_view\x18\x10 \x01(\v2\x1e.hearth.cluster.v1.ProcessViewR\vprocessView\x12\x1a\n" +
 	"\bfailures\x18\x11 \x01(\x03R\bfailures\x12&\n" +
 	"\x0fbackoff_left_ms\x18\x12 \x01(\x03R\rbackoffLeftMs\x12%\n" +
 	"\x0equeue_position\x18\x13 \x01(\x03R\rqueuePosition\x12\x18\n" +
@@ -1237,15 +1158,13 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\bended_at\x18\x17 \x01(\tR\aendedAt\x12;\n" +
 	"\battempts\x18\x18 \x03(\v2\x1f.hearth.cluster.v1.ExecutorViewR\battempts\x12\x12\n" +
 	"\x04apps\x18\x19 \x03(\tR\x04apps\x12!\n" +
-	"\fchange_index\x18\x1a \x01(\x04R\vchangeIndex\x12$\n" +
-	"\x0emax_runtime_ms\x18\x1b \x01(\x03R\fmaxRuntimeMs\x12\x1a\n" +
+	"\fchange_index\x18\x1a \x01(\x04R\vchangeIndex\x12\x1a\n" +
 	"\barchived\x18( \x01(\bR\barchived\x12\x17\n" +
 	"\acore_ms\x18) \x01(\x03R\x06coreMs\x12\"\n" +
 	"\rmemory_mib_ms\x18* \x01(\x03R\vmemoryMibMs\x12\x1f\n" +
 	"\vworker_name\x18+ \x01(\tR\n" +
 	"workerName\x12\x14\n" +
-	"\x05queue\x18, \x01(\tR\x05queue\x12\"\n" +
-	"\rkill_grace_ms\x18- \x01(\x03R\vkillGraceMs\x12:\n" +
+	"\x05queue\x18, \x01(\tR\x05queue\x12:\n" +
 	"\tfootprint\x18. \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x12\x1f\n" +
 	"\vhistory_url\x18/ \x01(\tR\n" +
 	"historyUrl\x1a<\n" +
@@ -1299,7 +1218,7 @@ func file_cluster_v1_drivers_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_drivers_proto_rawDescData
 }
 
-var file_cluster_v1_drivers_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_cluster_v1_drivers_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_cluster_v1_drivers_proto_goTypes = []any{
 	(*DriverSpec)(nil),                // 0: hearth.cluster.v1.DriverSpec
 	(*SubmitDriverRequest)(nil),       // 1: hearth.cluster.v1.SubmitDriverRequest
@@ -1315,57 +1234,53 @@ var file_cluster_v1_drivers_proto_goTypes = []any{
 	(*ConnectServersView)(nil),        // 11: hearth.cluster.v1.ConnectServersView
 	(*ConnectServerView)(nil),         // 12: hearth.cluster.v1.ConnectServerView
 	nil,                               // 13: hearth.cluster.v1.DriverSpec.ResourcesEntry
-	nil,                               // 14: hearth.cluster.v1.DriverSpec.RequireEntry
-	nil,                               // 15: hearth.cluster.v1.DriverSpec.ExecutorRequireEntry
-	nil,                               // 16: hearth.cluster.v1.DriverView.ResourcesEntry
-	nil,                               // 17: hearth.cluster.v1.StartConnectServerRequest.PropertiesEntry
-	(*Command)(nil),                   // 18: hearth.cluster.v1.Command
-	(*File)(nil),                      // 19: hearth.cluster.v1.File
-	(*Artifact)(nil),                  // 20: hearth.cluster.v1.Artifact
-	(*Profile)(nil),                   // 21: hearth.cluster.v1.Profile
-	(*StalenessView)(nil),             // 22: hearth.cluster.v1.StalenessView
-	(*ExecutorView)(nil),              // 23: hearth.cluster.v1.ExecutorView
-	(*Footprint)(nil),                 // 24: hearth.cluster.v1.Footprint
-	(*Empty)(nil),                     // 25: hearth.cluster.v1.Empty
+	nil,                               // 14: hearth.cluster.v1.DriverSpec.ExecutorRequireEntry
+	nil,                               // 15: hearth.cluster.v1.DriverView.ResourcesEntry
+	nil,                               // 16: hearth.cluster.v1.StartConnectServerRequest.PropertiesEntry
+	(*ProcessSpec)(nil),               // 17: hearth.cluster.v1.ProcessSpec
+	(*Profile)(nil),                   // 18: hearth.cluster.v1.Profile
+	(*StalenessView)(nil),             // 19: hearth.cluster.v1.StalenessView
+	(*ProcessView)(nil),               // 20: hearth.cluster.v1.ProcessView
+	(*ExecutorView)(nil),              // 21: hearth.cluster.v1.ExecutorView
+	(*Footprint)(nil),                 // 22: hearth.cluster.v1.Footprint
+	(*Empty)(nil),                     // 23: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_drivers_proto_depIdxs = []int32{
-	18, // 0: hearth.cluster.v1.DriverSpec.command:type_name -> hearth.cluster.v1.Command
-	19, // 1: hearth.cluster.v1.DriverSpec.files:type_name -> hearth.cluster.v1.File
-	20, // 2: hearth.cluster.v1.DriverSpec.artifacts:type_name -> hearth.cluster.v1.Artifact
-	13, // 3: hearth.cluster.v1.DriverSpec.resources:type_name -> hearth.cluster.v1.DriverSpec.ResourcesEntry
-	14, // 4: hearth.cluster.v1.DriverSpec.require:type_name -> hearth.cluster.v1.DriverSpec.RequireEntry
-	21, // 5: hearth.cluster.v1.DriverSpec.executor_profile:type_name -> hearth.cluster.v1.Profile
-	15, // 6: hearth.cluster.v1.DriverSpec.executor_require:type_name -> hearth.cluster.v1.DriverSpec.ExecutorRequireEntry
-	0,  // 7: hearth.cluster.v1.SubmitDriverRequest.spec:type_name -> hearth.cluster.v1.DriverSpec
-	22, // 8: hearth.cluster.v1.DriversResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
-	9,  // 9: hearth.cluster.v1.DriversResponse.drivers:type_name -> hearth.cluster.v1.DriverView
-	16, // 10: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
-	23, // 11: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
-	24, // 12: hearth.cluster.v1.DriverView.footprint:type_name -> hearth.cluster.v1.Footprint
-	17, // 13: hearth.cluster.v1.StartConnectServerRequest.properties:type_name -> hearth.cluster.v1.StartConnectServerRequest.PropertiesEntry
-	22, // 14: hearth.cluster.v1.ConnectServersView.staleness:type_name -> hearth.cluster.v1.StalenessView
-	12, // 15: hearth.cluster.v1.ConnectServersView.servers:type_name -> hearth.cluster.v1.ConnectServerView
-	1,  // 16: hearth.cluster.v1.Drivers.SubmitDriver:input_type -> hearth.cluster.v1.SubmitDriverRequest
-	3,  // 17: hearth.cluster.v1.Drivers.KillDriver:input_type -> hearth.cluster.v1.KillDriverRequest
-	4,  // 18: hearth.cluster.v1.Drivers.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
-	5,  // 19: hearth.cluster.v1.Drivers.Drivers:input_type -> hearth.cluster.v1.DriversRequest
-	7,  // 20: hearth.cluster.v1.Drivers.Driver:input_type -> hearth.cluster.v1.DriverRequest
-	8,  // 21: hearth.cluster.v1.Drivers.WaitDriver:input_type -> hearth.cluster.v1.WaitDriverRequest
-	10, // 22: hearth.cluster.v1.Drivers.StartConnectServer:input_type -> hearth.cluster.v1.StartConnectServerRequest
-	25, // 23: hearth.cluster.v1.Drivers.ConnectServers:input_type -> hearth.cluster.v1.Empty
-	2,  // 24: hearth.cluster.v1.Drivers.SubmitDriver:output_type -> hearth.cluster.v1.SubmitDriverResponse
-	25, // 25: hearth.cluster.v1.Drivers.KillDriver:output_type -> hearth.cluster.v1.Empty
-	25, // 26: hearth.cluster.v1.Drivers.KillDrivers:output_type -> hearth.cluster.v1.Empty
-	6,  // 27: hearth.cluster.v1.Drivers.Drivers:output_type -> hearth.cluster.v1.DriversResponse
-	9,  // 28: hearth.cluster.v1.Drivers.Driver:output_type -> hearth.cluster.v1.DriverView
-	9,  // 29: hearth.cluster.v1.Drivers.WaitDriver:output_type -> hearth.cluster.v1.DriverView
-	2,  // 30: hearth.cluster.v1.Drivers.StartConnectServer:output_type -> hearth.cluster.v1.SubmitDriverResponse
-	11, // 31: hearth.cluster.v1.Drivers.ConnectServers:output_type -> hearth.cluster.v1.ConnectServersView
-	24, // [24:32] is the sub-list for method output_type
-	16, // [16:24] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	17, // 0: hearth.cluster.v1.DriverSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
+	13, // 1: hearth.cluster.v1.DriverSpec.resources:type_name -> hearth.cluster.v1.DriverSpec.ResourcesEntry
+	18, // 2: hearth.cluster.v1.DriverSpec.executor_profile:type_name -> hearth.cluster.v1.Profile
+	14, // 3: hearth.cluster.v1.DriverSpec.executor_require:type_name -> hearth.cluster.v1.DriverSpec.ExecutorRequireEntry
+	0,  // 4: hearth.cluster.v1.SubmitDriverRequest.spec:type_name -> hearth.cluster.v1.DriverSpec
+	19, // 5: hearth.cluster.v1.DriversResponse.staleness:type_name -> hearth.cluster.v1.StalenessView
+	9,  // 6: hearth.cluster.v1.DriversResponse.drivers:type_name -> hearth.cluster.v1.DriverView
+	15, // 7: hearth.cluster.v1.DriverView.resources:type_name -> hearth.cluster.v1.DriverView.ResourcesEntry
+	20, // 8: hearth.cluster.v1.DriverView.process_view:type_name -> hearth.cluster.v1.ProcessView
+	21, // 9: hearth.cluster.v1.DriverView.attempts:type_name -> hearth.cluster.v1.ExecutorView
+	22, // 10: hearth.cluster.v1.DriverView.footprint:type_name -> hearth.cluster.v1.Footprint
+	16, // 11: hearth.cluster.v1.StartConnectServerRequest.properties:type_name -> hearth.cluster.v1.StartConnectServerRequest.PropertiesEntry
+	19, // 12: hearth.cluster.v1.ConnectServersView.staleness:type_name -> hearth.cluster.v1.StalenessView
+	12, // 13: hearth.cluster.v1.ConnectServersView.servers:type_name -> hearth.cluster.v1.ConnectServerView
+	1,  // 14: hearth.cluster.v1.Drivers.SubmitDriver:input_type -> hearth.cluster.v1.SubmitDriverRequest
+	3,  // 15: hearth.cluster.v1.Drivers.KillDriver:input_type -> hearth.cluster.v1.KillDriverRequest
+	4,  // 16: hearth.cluster.v1.Drivers.KillDrivers:input_type -> hearth.cluster.v1.KillDriversRequest
+	5,  // 17: hearth.cluster.v1.Drivers.Drivers:input_type -> hearth.cluster.v1.DriversRequest
+	7,  // 18: hearth.cluster.v1.Drivers.Driver:input_type -> hearth.cluster.v1.DriverRequest
+	8,  // 19: hearth.cluster.v1.Drivers.WaitDriver:input_type -> hearth.cluster.v1.WaitDriverRequest
+	10, // 20: hearth.cluster.v1.Drivers.StartConnectServer:input_type -> hearth.cluster.v1.StartConnectServerRequest
+	23, // 21: hearth.cluster.v1.Drivers.ConnectServers:input_type -> hearth.cluster.v1.Empty
+	2,  // 22: hearth.cluster.v1.Drivers.SubmitDriver:output_type -> hearth.cluster.v1.SubmitDriverResponse
+	23, // 23: hearth.cluster.v1.Drivers.KillDriver:output_type -> hearth.cluster.v1.Empty
+	23, // 24: hearth.cluster.v1.Drivers.KillDrivers:output_type -> hearth.cluster.v1.Empty
+	6,  // 25: hearth.cluster.v1.Drivers.Drivers:output_type -> hearth.cluster.v1.DriversResponse
+	9,  // 26: hearth.cluster.v1.Drivers.Driver:output_type -> hearth.cluster.v1.DriverView
+	9,  // 27: hearth.cluster.v1.Drivers.WaitDriver:output_type -> hearth.cluster.v1.DriverView
+	2,  // 28: hearth.cluster.v1.Drivers.StartConnectServer:output_type -> hearth.cluster.v1.SubmitDriverResponse
+	11, // 29: hearth.cluster.v1.Drivers.ConnectServers:output_type -> hearth.cluster.v1.ConnectServersView
+	22, // [22:30] is the sub-list for method output_type
+	14, // [14:22] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_drivers_proto_init() }
@@ -1381,7 +1296,7 @@ func file_cluster_v1_drivers_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_drivers_proto_rawDesc), len(file_cluster_v1_drivers_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

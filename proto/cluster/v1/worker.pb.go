@@ -1193,7 +1193,7 @@ type LaunchRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Fence       *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
 	Ref         *ExecutorRef           `protobuf:"bytes,2,opt,name=ref,proto3" json:"ref,omitempty"`
-	Spec        *AppSpec               `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec        *LaunchSpec            `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	Profile     int64                  `protobuf:"varint,4,opt,name=profile,proto3" json:"profile,omitempty"`
 	Cores       int64                  `protobuf:"varint,5,opt,name=cores,proto3" json:"cores,omitempty"`
 	MemoryMib   int64                  `protobuf:"varint,6,opt,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
@@ -1206,6 +1206,7 @@ type LaunchRequest struct {
 	Owner string `protobuf:"bytes,11,opt,name=owner,proto3" json:"owner,omitempty"`
 	// The process's spark.authenticate.secret. If empty, the worker's own applies.
 	SparkSecret   string `protobuf:"bytes,12,opt,name=spark_secret,json=sparkSecret,proto3" json:"spark_secret,omitempty"`
+	Index         int64  `protobuf:"varint,13,opt,name=index,proto3" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1254,7 +1255,7 @@ func (x *LaunchRequest) GetRef() *ExecutorRef {
 	return nil
 }
 
-func (x *LaunchRequest) GetSpec() *AppSpec {
+func (x *LaunchRequest) GetSpec() *LaunchSpec {
 	if x != nil {
 		return x.Spec
 	}
@@ -1324,6 +1325,166 @@ func (x *LaunchRequest) GetSparkSecret() string {
 	return ""
 }
 
+func (x *LaunchRequest) GetIndex() int64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+// wire.LaunchSpec documents the fields.
+type LaunchSpec struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ProcessSpec   *ProcessSpec           `protobuf:"bytes,1,opt,name=process_spec,json=processSpec,proto3" json:"process_spec,omitempty"`
+	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Completions   int64                  `protobuf:"varint,3,opt,name=completions,proto3" json:"completions,omitempty"`
+	Gang          *Gang                  `protobuf:"bytes,4,opt,name=gang,proto3" json:"gang,omitempty"`
+	DriverAddr    string                 `protobuf:"bytes,5,opt,name=driver_addr,json=driverAddr,proto3" json:"driver_addr,omitempty"`
+	DriverCert    string                 `protobuf:"bytes,6,opt,name=driver_cert,json=driverCert,proto3" json:"driver_cert,omitempty"`
+	Spark         *SparkSpec             `protobuf:"bytes,7,opt,name=spark,proto3" json:"spark,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LaunchSpec) Reset() {
+	*x = LaunchSpec{}
+	mi := &file_cluster_v1_worker_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LaunchSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LaunchSpec) ProtoMessage() {}
+
+func (x *LaunchSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_worker_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LaunchSpec.ProtoReflect.Descriptor instead.
+func (*LaunchSpec) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *LaunchSpec) GetProcessSpec() *ProcessSpec {
+	if x != nil {
+		return x.ProcessSpec
+	}
+	return nil
+}
+
+func (x *LaunchSpec) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *LaunchSpec) GetCompletions() int64 {
+	if x != nil {
+		return x.Completions
+	}
+	return 0
+}
+
+func (x *LaunchSpec) GetGang() *Gang {
+	if x != nil {
+		return x.Gang
+	}
+	return nil
+}
+
+func (x *LaunchSpec) GetDriverAddr() string {
+	if x != nil {
+		return x.DriverAddr
+	}
+	return ""
+}
+
+func (x *LaunchSpec) GetDriverCert() string {
+	if x != nil {
+		return x.DriverCert
+	}
+	return ""
+}
+
+func (x *LaunchSpec) GetSpark() *SparkSpec {
+	if x != nil {
+		return x.Spark
+	}
+	return nil
+}
+
+type Gang struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Attempt       int64                  `protobuf:"varint,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Hosts         []string               `protobuf:"bytes,2,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	Port          int64                  `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Gang) Reset() {
+	*x = Gang{}
+	mi := &file_cluster_v1_worker_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Gang) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Gang) ProtoMessage() {}
+
+func (x *Gang) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_worker_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Gang.ProtoReflect.Descriptor instead.
+func (*Gang) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Gang) GetAttempt() int64 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *Gang) GetHosts() []string {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+func (x *Gang) GetPort() int64 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
 // A batch of launch requests.
 type LaunchRequests struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -1337,7 +1498,7 @@ type LaunchRequests struct {
 
 func (x *LaunchRequests) Reset() {
 	*x = LaunchRequests{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[12]
+	mi := &file_cluster_v1_worker_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1349,7 +1510,7 @@ func (x *LaunchRequests) String() string {
 func (*LaunchRequests) ProtoMessage() {}
 
 func (x *LaunchRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[12]
+	mi := &file_cluster_v1_worker_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1362,7 +1523,7 @@ func (x *LaunchRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchRequests.ProtoReflect.Descriptor instead.
 func (*LaunchRequests) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LaunchRequests) GetFence() *Fence {
@@ -1402,7 +1563,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[13]
+	mi := &file_cluster_v1_worker_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1414,7 +1575,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[13]
+	mi := &file_cluster_v1_worker_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1427,7 +1588,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *KillRequest) GetFence() *Fence {
@@ -1482,7 +1643,7 @@ type AppEndedNotice struct {
 
 func (x *AppEndedNotice) Reset() {
 	*x = AppEndedNotice{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[14]
+	mi := &file_cluster_v1_worker_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1494,7 +1655,7 @@ func (x *AppEndedNotice) String() string {
 func (*AppEndedNotice) ProtoMessage() {}
 
 func (x *AppEndedNotice) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[14]
+	mi := &file_cluster_v1_worker_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1507,7 +1668,7 @@ func (x *AppEndedNotice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppEndedNotice.ProtoReflect.Descriptor instead.
 func (*AppEndedNotice) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AppEndedNotice) GetFence() *Fence {
@@ -1534,7 +1695,7 @@ type Reregister struct {
 
 func (x *Reregister) Reset() {
 	*x = Reregister{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[15]
+	mi := &file_cluster_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1546,7 +1707,7 @@ func (x *Reregister) String() string {
 func (*Reregister) ProtoMessage() {}
 
 func (x *Reregister) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[15]
+	mi := &file_cluster_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1559,7 +1720,7 @@ func (x *Reregister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reregister.ProtoReflect.Descriptor instead.
 func (*Reregister) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Reregister) GetFence() *Fence {
@@ -1584,7 +1745,7 @@ type LeaveAck struct {
 
 func (x *LeaveAck) Reset() {
 	*x = LeaveAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[16]
+	mi := &file_cluster_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1596,7 +1757,7 @@ func (x *LeaveAck) String() string {
 func (*LeaveAck) ProtoMessage() {}
 
 func (x *LeaveAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[16]
+	mi := &file_cluster_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1609,7 +1770,7 @@ func (x *LeaveAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAck.ProtoReflect.Descriptor instead.
 func (*LeaveAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 type WorkerRestart struct {
@@ -1621,7 +1782,7 @@ type WorkerRestart struct {
 
 func (x *WorkerRestart) Reset() {
 	*x = WorkerRestart{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[17]
+	mi := &file_cluster_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1633,7 +1794,7 @@ func (x *WorkerRestart) String() string {
 func (*WorkerRestart) ProtoMessage() {}
 
 func (x *WorkerRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[17]
+	mi := &file_cluster_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1646,7 +1807,7 @@ func (x *WorkerRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerRestart.ProtoReflect.Descriptor instead.
 func (*WorkerRestart) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WorkerRestart) GetWindowMs() int64 {
@@ -1664,7 +1825,7 @@ type WorkerStopping struct {
 
 func (x *WorkerStopping) Reset() {
 	*x = WorkerStopping{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[18]
+	mi := &file_cluster_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1676,7 +1837,7 @@ func (x *WorkerStopping) String() string {
 func (*WorkerStopping) ProtoMessage() {}
 
 func (x *WorkerStopping) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[18]
+	mi := &file_cluster_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1689,7 +1850,7 @@ func (x *WorkerStopping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStopping.ProtoReflect.Descriptor instead.
 func (*WorkerStopping) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 type RestartAck struct {
@@ -1700,7 +1861,7 @@ type RestartAck struct {
 
 func (x *RestartAck) Reset() {
 	*x = RestartAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[19]
+	mi := &file_cluster_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1712,7 +1873,7 @@ func (x *RestartAck) String() string {
 func (*RestartAck) ProtoMessage() {}
 
 func (x *RestartAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[19]
+	mi := &file_cluster_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1725,7 +1886,7 @@ func (x *RestartAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartAck.ProtoReflect.Descriptor instead.
 func (*RestartAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 type DrainAck struct {
@@ -1738,7 +1899,7 @@ type DrainAck struct {
 
 func (x *DrainAck) Reset() {
 	*x = DrainAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[20]
+	mi := &file_cluster_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1750,7 +1911,7 @@ func (x *DrainAck) String() string {
 func (*DrainAck) ProtoMessage() {}
 
 func (x *DrainAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[20]
+	mi := &file_cluster_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1763,7 +1924,7 @@ func (x *DrainAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainAck.ProtoReflect.Descriptor instead.
 func (*DrainAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DrainAck) GetRefused() string {
@@ -1887,11 +2048,11 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x0ftokens_required\x18\a \x01(\bR\x0etokensRequired\x12*\n" +
 	"\x11failed_timeout_ms\x18\b \x01(\x03R\x0ffailedTimeoutMs\"\x1d\n" +
 	"\tReportAck\x12\x10\n" +
-	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xb9\x04\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xd2\x04\n" +
 	"\rLaunchRequest\x12.\n" +
 	"\x05fence\x18\x01 \x01(\v2\x18.hearth.cluster.v1.FenceR\x05fence\x120\n" +
-	"\x03ref\x18\x02 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x12.\n" +
-	"\x04spec\x18\x03 \x01(\v2\x1a.hearth.cluster.v1.AppSpecR\x04spec\x12\x18\n" +
+	"\x03ref\x18\x02 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x121\n" +
+	"\x04spec\x18\x03 \x01(\v2\x1d.hearth.cluster.v1.LaunchSpecR\x04spec\x12\x18\n" +
 	"\aprofile\x18\x04 \x01(\x03R\aprofile\x12\x14\n" +
 	"\x05cores\x18\x05 \x01(\x03R\x05cores\x12\x1d\n" +
 	"\n" +
@@ -1902,10 +2063,26 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x10stop_if_isolated\x18\n" +
 	" \x01(\bR\x0estopIfIsolated\x12\x14\n" +
 	"\x05owner\x18\v \x01(\tR\x05owner\x12!\n" +
-	"\fspark_secret\x18\f \x01(\tR\vsparkSecret\x1aZ\n" +
+	"\fspark_secret\x18\f \x01(\tR\vsparkSecret\x12\x14\n" +
+	"\x05index\x18\r \x01(\x03R\x05index\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
-	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\"\xa1\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\"\xa8\x02\n" +
+	"\n" +
+	"LaunchSpec\x12A\n" +
+	"\fprocess_spec\x18\x01 \x01(\v2\x1e.hearth.cluster.v1.ProcessSpecR\vprocessSpec\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12 \n" +
+	"\vcompletions\x18\x03 \x01(\x03R\vcompletions\x12+\n" +
+	"\x04gang\x18\x04 \x01(\v2\x17.hearth.cluster.v1.GangR\x04gang\x12\x1f\n" +
+	"\vdriver_addr\x18\x05 \x01(\tR\n" +
+	"driverAddr\x12\x1f\n" +
+	"\vdriver_cert\x18\x06 \x01(\tR\n" +
+	"driverCert\x122\n" +
+	"\x05spark\x18\a \x01(\v2\x1c.hearth.cluster.v1.SparkSpecR\x05spark\"J\n" +
+	"\x04Gang\x12\x18\n" +
+	"\aattempt\x18\x01 \x01(\x03R\aattempt\x12\x14\n" +
+	"\x05hosts\x18\x02 \x03(\tR\x05hosts\x12\x12\n" +
+	"\x04port\x18\x03 \x01(\x03R\x04port\"\xa1\x01\n" +
 	"\x0eLaunchRequests\x12.\n" +
 	"\x05fence\x18\x01 \x01(\v2\x18.hearth.cluster.v1.FenceR\x05fence\x12!\n" +
 	"\fmaster_addrs\x18\x02 \x03(\tR\vmasterAddrs\x12<\n" +
@@ -1951,7 +2128,7 @@ func file_cluster_v1_worker_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_worker_proto_rawDescData
 }
 
-var file_cluster_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_cluster_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_cluster_v1_worker_proto_goTypes = []any{
 	(*WorkerIdentity)(nil),  // 0: hearth.cluster.v1.WorkerIdentity
 	(*WorkerUp)(nil),        // 1: hearth.cluster.v1.WorkerUp
@@ -1965,79 +2142,85 @@ var file_cluster_v1_worker_proto_goTypes = []any{
 	(*WorkerWelcome)(nil),   // 9: hearth.cluster.v1.WorkerWelcome
 	(*ReportAck)(nil),       // 10: hearth.cluster.v1.ReportAck
 	(*LaunchRequest)(nil),   // 11: hearth.cluster.v1.LaunchRequest
-	(*LaunchRequests)(nil),  // 12: hearth.cluster.v1.LaunchRequests
-	(*KillRequest)(nil),     // 13: hearth.cluster.v1.KillRequest
-	(*AppEndedNotice)(nil),  // 14: hearth.cluster.v1.AppEndedNotice
-	(*Reregister)(nil),      // 15: hearth.cluster.v1.Reregister
-	(*LeaveAck)(nil),        // 16: hearth.cluster.v1.LeaveAck
-	(*WorkerRestart)(nil),   // 17: hearth.cluster.v1.WorkerRestart
-	(*WorkerStopping)(nil),  // 18: hearth.cluster.v1.WorkerStopping
-	(*RestartAck)(nil),      // 19: hearth.cluster.v1.RestartAck
-	(*DrainAck)(nil),        // 20: hearth.cluster.v1.DrainAck
-	nil,                     // 21: hearth.cluster.v1.Offer.ResourcesEntry
-	nil,                     // 22: hearth.cluster.v1.Offer.LabelsEntry
-	nil,                     // 23: hearth.cluster.v1.LaunchRequest.ResourcesEntry
-	(*Heartbeat)(nil),       // 24: hearth.cluster.v1.Heartbeat
-	(*DrainTerms)(nil),      // 25: hearth.cluster.v1.DrainTerms
-	(*ClusterIdentity)(nil), // 26: hearth.cluster.v1.ClusterIdentity
-	(*ExecutorRef)(nil),     // 27: hearth.cluster.v1.ExecutorRef
-	(*AppSpec)(nil),         // 28: hearth.cluster.v1.AppSpec
-	(*Addresses)(nil),       // 29: hearth.cluster.v1.Addresses
-	(*Empty)(nil),           // 30: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),      // 31: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),        // 32: hearth.cluster.v1.LogChunk
+	(*LaunchSpec)(nil),      // 12: hearth.cluster.v1.LaunchSpec
+	(*Gang)(nil),            // 13: hearth.cluster.v1.Gang
+	(*LaunchRequests)(nil),  // 14: hearth.cluster.v1.LaunchRequests
+	(*KillRequest)(nil),     // 15: hearth.cluster.v1.KillRequest
+	(*AppEndedNotice)(nil),  // 16: hearth.cluster.v1.AppEndedNotice
+	(*Reregister)(nil),      // 17: hearth.cluster.v1.Reregister
+	(*LeaveAck)(nil),        // 18: hearth.cluster.v1.LeaveAck
+	(*WorkerRestart)(nil),   // 19: hearth.cluster.v1.WorkerRestart
+	(*WorkerStopping)(nil),  // 20: hearth.cluster.v1.WorkerStopping
+	(*RestartAck)(nil),      // 21: hearth.cluster.v1.RestartAck
+	(*DrainAck)(nil),        // 22: hearth.cluster.v1.DrainAck
+	nil,                     // 23: hearth.cluster.v1.Offer.ResourcesEntry
+	nil,                     // 24: hearth.cluster.v1.Offer.LabelsEntry
+	nil,                     // 25: hearth.cluster.v1.LaunchRequest.ResourcesEntry
+	(*Heartbeat)(nil),       // 26: hearth.cluster.v1.Heartbeat
+	(*DrainTerms)(nil),      // 27: hearth.cluster.v1.DrainTerms
+	(*ClusterIdentity)(nil), // 28: hearth.cluster.v1.ClusterIdentity
+	(*ExecutorRef)(nil),     // 29: hearth.cluster.v1.ExecutorRef
+	(*ProcessSpec)(nil),     // 30: hearth.cluster.v1.ProcessSpec
+	(*SparkSpec)(nil),       // 31: hearth.cluster.v1.SparkSpec
+	(*Addresses)(nil),       // 32: hearth.cluster.v1.Addresses
+	(*Empty)(nil),           // 33: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),      // 34: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),        // 35: hearth.cluster.v1.LogChunk
 }
 var file_cluster_v1_worker_proto_depIdxs = []int32{
 	5,  // 0: hearth.cluster.v1.WorkerUp.hello:type_name -> hearth.cluster.v1.WorkerHello
-	24, // 1: hearth.cluster.v1.WorkerUp.heartbeat:type_name -> hearth.cluster.v1.Heartbeat
+	26, // 1: hearth.cluster.v1.WorkerUp.heartbeat:type_name -> hearth.cluster.v1.Heartbeat
 	7,  // 2: hearth.cluster.v1.WorkerUp.report:type_name -> hearth.cluster.v1.WorkerReport
 	8,  // 3: hearth.cluster.v1.WorkerUp.leave:type_name -> hearth.cluster.v1.WorkerLeave
-	17, // 4: hearth.cluster.v1.WorkerUp.restart:type_name -> hearth.cluster.v1.WorkerRestart
-	18, // 5: hearth.cluster.v1.WorkerUp.stopping:type_name -> hearth.cluster.v1.WorkerStopping
-	25, // 6: hearth.cluster.v1.WorkerUp.drain:type_name -> hearth.cluster.v1.DrainTerms
+	19, // 4: hearth.cluster.v1.WorkerUp.restart:type_name -> hearth.cluster.v1.WorkerRestart
+	20, // 5: hearth.cluster.v1.WorkerUp.stopping:type_name -> hearth.cluster.v1.WorkerStopping
+	27, // 6: hearth.cluster.v1.WorkerUp.drain:type_name -> hearth.cluster.v1.DrainTerms
 	9,  // 7: hearth.cluster.v1.WorkerDown.welcome:type_name -> hearth.cluster.v1.WorkerWelcome
-	24, // 8: hearth.cluster.v1.WorkerDown.heartbeat_ack:type_name -> hearth.cluster.v1.Heartbeat
+	26, // 8: hearth.cluster.v1.WorkerDown.heartbeat_ack:type_name -> hearth.cluster.v1.Heartbeat
 	10, // 9: hearth.cluster.v1.WorkerDown.report_ack:type_name -> hearth.cluster.v1.ReportAck
 	11, // 10: hearth.cluster.v1.WorkerDown.launch:type_name -> hearth.cluster.v1.LaunchRequest
-	13, // 11: hearth.cluster.v1.WorkerDown.kill:type_name -> hearth.cluster.v1.KillRequest
-	14, // 12: hearth.cluster.v1.WorkerDown.app_ended:type_name -> hearth.cluster.v1.AppEndedNotice
-	15, // 13: hearth.cluster.v1.WorkerDown.reregister:type_name -> hearth.cluster.v1.Reregister
-	16, // 14: hearth.cluster.v1.WorkerDown.leave_ack:type_name -> hearth.cluster.v1.LeaveAck
-	19, // 15: hearth.cluster.v1.WorkerDown.restart_ack:type_name -> hearth.cluster.v1.RestartAck
-	20, // 16: hearth.cluster.v1.WorkerDown.drain_ack:type_name -> hearth.cluster.v1.DrainAck
-	12, // 17: hearth.cluster.v1.WorkerDown.launches:type_name -> hearth.cluster.v1.LaunchRequests
-	26, // 18: hearth.cluster.v1.Fence.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	21, // 19: hearth.cluster.v1.Offer.resources:type_name -> hearth.cluster.v1.Offer.ResourcesEntry
-	22, // 20: hearth.cluster.v1.Offer.labels:type_name -> hearth.cluster.v1.Offer.LabelsEntry
-	26, // 21: hearth.cluster.v1.WorkerHello.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	15, // 11: hearth.cluster.v1.WorkerDown.kill:type_name -> hearth.cluster.v1.KillRequest
+	16, // 12: hearth.cluster.v1.WorkerDown.app_ended:type_name -> hearth.cluster.v1.AppEndedNotice
+	17, // 13: hearth.cluster.v1.WorkerDown.reregister:type_name -> hearth.cluster.v1.Reregister
+	18, // 14: hearth.cluster.v1.WorkerDown.leave_ack:type_name -> hearth.cluster.v1.LeaveAck
+	21, // 15: hearth.cluster.v1.WorkerDown.restart_ack:type_name -> hearth.cluster.v1.RestartAck
+	22, // 16: hearth.cluster.v1.WorkerDown.drain_ack:type_name -> hearth.cluster.v1.DrainAck
+	14, // 17: hearth.cluster.v1.WorkerDown.launches:type_name -> hearth.cluster.v1.LaunchRequests
+	28, // 18: hearth.cluster.v1.Fence.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	23, // 19: hearth.cluster.v1.Offer.resources:type_name -> hearth.cluster.v1.Offer.ResourcesEntry
+	24, // 20: hearth.cluster.v1.Offer.labels:type_name -> hearth.cluster.v1.Offer.LabelsEntry
+	28, // 21: hearth.cluster.v1.WorkerHello.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
 	4,  // 22: hearth.cluster.v1.WorkerHello.offer:type_name -> hearth.cluster.v1.Offer
 	6,  // 23: hearth.cluster.v1.WorkerHello.inventory:type_name -> hearth.cluster.v1.ExecutorReport
-	27, // 24: hearth.cluster.v1.ExecutorReport.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	29, // 24: hearth.cluster.v1.ExecutorReport.ref:type_name -> hearth.cluster.v1.ExecutorRef
 	6,  // 25: hearth.cluster.v1.WorkerReport.executors:type_name -> hearth.cluster.v1.ExecutorReport
 	3,  // 26: hearth.cluster.v1.WorkerWelcome.fence:type_name -> hearth.cluster.v1.Fence
 	3,  // 27: hearth.cluster.v1.LaunchRequest.fence:type_name -> hearth.cluster.v1.Fence
-	27, // 28: hearth.cluster.v1.LaunchRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	28, // 29: hearth.cluster.v1.LaunchRequest.spec:type_name -> hearth.cluster.v1.AppSpec
-	23, // 30: hearth.cluster.v1.LaunchRequest.resources:type_name -> hearth.cluster.v1.LaunchRequest.ResourcesEntry
-	3,  // 31: hearth.cluster.v1.LaunchRequests.fence:type_name -> hearth.cluster.v1.Fence
-	11, // 32: hearth.cluster.v1.LaunchRequests.requests:type_name -> hearth.cluster.v1.LaunchRequest
-	3,  // 33: hearth.cluster.v1.KillRequest.fence:type_name -> hearth.cluster.v1.Fence
-	27, // 34: hearth.cluster.v1.KillRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	3,  // 35: hearth.cluster.v1.AppEndedNotice.fence:type_name -> hearth.cluster.v1.Fence
-	3,  // 36: hearth.cluster.v1.Reregister.fence:type_name -> hearth.cluster.v1.Fence
-	29, // 37: hearth.cluster.v1.Offer.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	29, // 38: hearth.cluster.v1.LaunchRequest.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	1,  // 39: hearth.cluster.v1.WorkerSessions.Session:input_type -> hearth.cluster.v1.WorkerUp
-	30, // 40: hearth.cluster.v1.Worker.Identify:input_type -> hearth.cluster.v1.Empty
-	31, // 41: hearth.cluster.v1.Worker.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	2,  // 42: hearth.cluster.v1.WorkerSessions.Session:output_type -> hearth.cluster.v1.WorkerDown
-	0,  // 43: hearth.cluster.v1.Worker.Identify:output_type -> hearth.cluster.v1.WorkerIdentity
-	32, // 44: hearth.cluster.v1.Worker.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	42, // [42:45] is the sub-list for method output_type
-	39, // [39:42] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	29, // 28: hearth.cluster.v1.LaunchRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	12, // 29: hearth.cluster.v1.LaunchRequest.spec:type_name -> hearth.cluster.v1.LaunchSpec
+	25, // 30: hearth.cluster.v1.LaunchRequest.resources:type_name -> hearth.cluster.v1.LaunchRequest.ResourcesEntry
+	30, // 31: hearth.cluster.v1.LaunchSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
+	13, // 32: hearth.cluster.v1.LaunchSpec.gang:type_name -> hearth.cluster.v1.Gang
+	31, // 33: hearth.cluster.v1.LaunchSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
+	3,  // 34: hearth.cluster.v1.LaunchRequests.fence:type_name -> hearth.cluster.v1.Fence
+	11, // 35: hearth.cluster.v1.LaunchRequests.requests:type_name -> hearth.cluster.v1.LaunchRequest
+	3,  // 36: hearth.cluster.v1.KillRequest.fence:type_name -> hearth.cluster.v1.Fence
+	29, // 37: hearth.cluster.v1.KillRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	3,  // 38: hearth.cluster.v1.AppEndedNotice.fence:type_name -> hearth.cluster.v1.Fence
+	3,  // 39: hearth.cluster.v1.Reregister.fence:type_name -> hearth.cluster.v1.Fence
+	32, // 40: hearth.cluster.v1.Offer.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	32, // 41: hearth.cluster.v1.LaunchRequest.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	1,  // 42: hearth.cluster.v1.WorkerSessions.Session:input_type -> hearth.cluster.v1.WorkerUp
+	33, // 43: hearth.cluster.v1.Worker.Identify:input_type -> hearth.cluster.v1.Empty
+	34, // 44: hearth.cluster.v1.Worker.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	2,  // 45: hearth.cluster.v1.WorkerSessions.Session:output_type -> hearth.cluster.v1.WorkerDown
+	0,  // 46: hearth.cluster.v1.Worker.Identify:output_type -> hearth.cluster.v1.WorkerIdentity
+	35, // 47: hearth.cluster.v1.Worker.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	45, // [45:48] is the sub-list for method output_type
+	42, // [42:45] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_worker_proto_init() }
@@ -2074,7 +2257,7 @@ func file_cluster_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_worker_proto_rawDesc), len(file_cluster_v1_worker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

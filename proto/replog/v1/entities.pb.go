@@ -1252,6 +1252,98 @@ func (x *File) GetData() []byte {
 	return nil
 }
 
+type ProcessSpec struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Command       *ProcessCommand        `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
+	Files         []*File                `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"`
+	Artifacts     []*Artifact            `protobuf:"bytes,3,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
+	Require       []*Label               `protobuf:"bytes,4,rep,name=require,proto3" json:"require,omitempty"`                                  // sorted by name
+	Disconnect    string                 `protobuf:"bytes,5,opt,name=disconnect,proto3" json:"disconnect,omitempty"`                            // keep or singleton; empty: keep
+	MaxRuntimeMs  int64                  `protobuf:"varint,6,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"` // measured from submission; 0: no limit
+	KillGraceMs   int64                  `protobuf:"varint,7,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`    // 0: the cluster's setting
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProcessSpec) Reset() {
+	*x = ProcessSpec{}
+	mi := &file_replog_v1_entities_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProcessSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProcessSpec) ProtoMessage() {}
+
+func (x *ProcessSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProcessSpec.ProtoReflect.Descriptor instead.
+func (*ProcessSpec) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ProcessSpec) GetCommand() *ProcessCommand {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+func (x *ProcessSpec) GetFiles() []*File {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *ProcessSpec) GetArtifacts() []*Artifact {
+	if x != nil {
+		return x.Artifacts
+	}
+	return nil
+}
+
+func (x *ProcessSpec) GetRequire() []*Label {
+	if x != nil {
+		return x.Require
+	}
+	return nil
+}
+
+func (x *ProcessSpec) GetDisconnect() string {
+	if x != nil {
+		return x.Disconnect
+	}
+	return ""
+}
+
+func (x *ProcessSpec) GetMaxRuntimeMs() int64 {
+	if x != nil {
+		return x.MaxRuntimeMs
+	}
+	return 0
+}
+
+func (x *ProcessSpec) GetKillGraceMs() int64 {
+	if x != nil {
+		return x.KillGraceMs
+	}
+	return 0
+}
+
 type AppSpec struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Name         string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1260,20 +1352,14 @@ type AppSpec struct {
 	CoresMax     int32                  `protobuf:"varint,4,opt,name=cores_max,json=coresMax,proto3" json:"cores_max,omitempty"`
 	Profile      *Profile               `protobuf:"bytes,5,opt,name=profile,proto3" json:"profile,omitempty"`
 	Executors    int32                  `protobuf:"varint,6,opt,name=executors,proto3" json:"executors,omitempty"`
-	Command      *ProcessCommand        `protobuf:"bytes,7,opt,name=command,proto3" json:"command,omitempty"`
-	Files        []*File                `protobuf:"bytes,8,rep,name=files,proto3" json:"files,omitempty"`
+	ProcessSpec  *ProcessSpec           `protobuf:"bytes,7,opt,name=process_spec,json=processSpec,proto3" json:"process_spec,omitempty"`
 	Completions  int32                  `protobuf:"varint,9,opt,name=completions,proto3" json:"completions,omitempty"`
-	MaxRuntimeMs int64                  `protobuf:"varint,11,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
 	DriverAddr   string                 `protobuf:"bytes,12,opt,name=driver_addr,json=driverAddr,proto3" json:"driver_addr,omitempty"`
-	Disconnect   string                 `protobuf:"bytes,13,opt,name=disconnect,proto3" json:"disconnect,omitempty"`                   // keep or singleton; empty: keep
 	DriverCert   string                 `protobuf:"bytes,14,opt,name=driver_cert,json=driverCert,proto3" json:"driver_cert,omitempty"` // SHA-256 of the driver's certificate in lower-case hex; empty: no TLS
 	Queue        string                 `protobuf:"bytes,16,opt,name=queue,proto3" json:"queue,omitempty"`                             // empty: default
 	MinExecutors int32                  `protobuf:"varint,17,opt,name=min_executors,json=minExecutors,proto3" json:"min_executors,omitempty"`
-	Require      []*Label               `protobuf:"bytes,18,rep,name=require,proto3" json:"require,omitempty"` // sorted by name
-	Prefer       []*Label               `protobuf:"bytes,19,rep,name=prefer,proto3" json:"prefer,omitempty"`   // sorted by name
+	Prefer       []*Label               `protobuf:"bytes,19,rep,name=prefer,proto3" json:"prefer,omitempty"` // sorted by name
 	Retries      int32                  `protobuf:"varint,20,opt,name=retries,proto3" json:"retries,omitempty"`
-	KillGraceMs  int64                  `protobuf:"varint,21,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"` // 0: the cluster's setting
-	Artifacts    []*Artifact            `protobuf:"bytes,22,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
 	// The cluster-mode driver attempt that registered the application. Empty in client mode.
 	Driver        string     `protobuf:"bytes,30,opt,name=driver,proto3" json:"driver,omitempty"`
 	DriverAttempt int32      `protobuf:"varint,31,opt,name=driver_attempt,json=driverAttempt,proto3" json:"driver_attempt,omitempty"`
@@ -1284,7 +1370,7 @@ type AppSpec struct {
 
 func (x *AppSpec) Reset() {
 	*x = AppSpec{}
-	mi := &file_replog_v1_entities_proto_msgTypes[13]
+	mi := &file_replog_v1_entities_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1296,7 +1382,7 @@ func (x *AppSpec) String() string {
 func (*AppSpec) ProtoMessage() {}
 
 func (x *AppSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[13]
+	mi := &file_replog_v1_entities_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1309,7 +1395,7 @@ func (x *AppSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppSpec.ProtoReflect.Descriptor instead.
 func (*AppSpec) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{13}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AppSpec) GetName() string {
@@ -1354,16 +1440,9 @@ func (x *AppSpec) GetExecutors() int32 {
 	return 0
 }
 
-func (x *AppSpec) GetCommand() *ProcessCommand {
+func (x *AppSpec) GetProcessSpec() *ProcessSpec {
 	if x != nil {
-		return x.Command
-	}
-	return nil
-}
-
-func (x *AppSpec) GetFiles() []*File {
-	if x != nil {
-		return x.Files
+		return x.ProcessSpec
 	}
 	return nil
 }
@@ -1375,23 +1454,9 @@ func (x *AppSpec) GetCompletions() int32 {
 	return 0
 }
 
-func (x *AppSpec) GetMaxRuntimeMs() int64 {
-	if x != nil {
-		return x.MaxRuntimeMs
-	}
-	return 0
-}
-
 func (x *AppSpec) GetDriverAddr() string {
 	if x != nil {
 		return x.DriverAddr
-	}
-	return ""
-}
-
-func (x *AppSpec) GetDisconnect() string {
-	if x != nil {
-		return x.Disconnect
 	}
 	return ""
 }
@@ -1417,13 +1482,6 @@ func (x *AppSpec) GetMinExecutors() int32 {
 	return 0
 }
 
-func (x *AppSpec) GetRequire() []*Label {
-	if x != nil {
-		return x.Require
-	}
-	return nil
-}
-
 func (x *AppSpec) GetPrefer() []*Label {
 	if x != nil {
 		return x.Prefer
@@ -1436,20 +1494,6 @@ func (x *AppSpec) GetRetries() int32 {
 		return x.Retries
 	}
 	return 0
-}
-
-func (x *AppSpec) GetKillGraceMs() int64 {
-	if x != nil {
-		return x.KillGraceMs
-	}
-	return 0
-}
-
-func (x *AppSpec) GetArtifacts() []*Artifact {
-	if x != nil {
-		return x.Artifacts
-	}
-	return nil
 }
 
 func (x *AppSpec) GetDriver() string {
@@ -1496,7 +1540,7 @@ type SparkSpec struct {
 
 func (x *SparkSpec) Reset() {
 	*x = SparkSpec{}
-	mi := &file_replog_v1_entities_proto_msgTypes[14]
+	mi := &file_replog_v1_entities_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1508,7 +1552,7 @@ func (x *SparkSpec) String() string {
 func (*SparkSpec) ProtoMessage() {}
 
 func (x *SparkSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[14]
+	mi := &file_replog_v1_entities_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1521,7 +1565,7 @@ func (x *SparkSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SparkSpec.ProtoReflect.Descriptor instead.
 func (*SparkSpec) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{14}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SparkSpec) GetMainClass() string {
@@ -1632,7 +1676,7 @@ type NumberedProfile struct {
 
 func (x *NumberedProfile) Reset() {
 	*x = NumberedProfile{}
-	mi := &file_replog_v1_entities_proto_msgTypes[15]
+	mi := &file_replog_v1_entities_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1644,7 +1688,7 @@ func (x *NumberedProfile) String() string {
 func (*NumberedProfile) ProtoMessage() {}
 
 func (x *NumberedProfile) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[15]
+	mi := &file_replog_v1_entities_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1657,7 +1701,7 @@ func (x *NumberedProfile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NumberedProfile.ProtoReflect.Descriptor instead.
 func (*NumberedProfile) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{15}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NumberedProfile) GetId() int32 {
@@ -1684,7 +1728,7 @@ type ProfileCount struct {
 
 func (x *ProfileCount) Reset() {
 	*x = ProfileCount{}
-	mi := &file_replog_v1_entities_proto_msgTypes[16]
+	mi := &file_replog_v1_entities_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1696,7 +1740,7 @@ func (x *ProfileCount) String() string {
 func (*ProfileCount) ProtoMessage() {}
 
 func (x *ProfileCount) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[16]
+	mi := &file_replog_v1_entities_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1709,7 +1753,7 @@ func (x *ProfileCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileCount.ProtoReflect.Descriptor instead.
 func (*ProfileCount) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{16}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ProfileCount) GetId() int32 {
@@ -1738,7 +1782,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_replog_v1_entities_proto_msgTypes[17]
+	mi := &file_replog_v1_entities_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1750,7 +1794,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[17]
+	mi := &file_replog_v1_entities_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1763,7 +1807,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{17}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Failure) GetWorker() string {
@@ -1804,7 +1848,7 @@ type Exclusion struct {
 
 func (x *Exclusion) Reset() {
 	*x = Exclusion{}
-	mi := &file_replog_v1_entities_proto_msgTypes[18]
+	mi := &file_replog_v1_entities_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1816,7 +1860,7 @@ func (x *Exclusion) String() string {
 func (*Exclusion) ProtoMessage() {}
 
 func (x *Exclusion) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[18]
+	mi := &file_replog_v1_entities_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1829,7 +1873,7 @@ func (x *Exclusion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exclusion.ProtoReflect.Descriptor instead.
 func (*Exclusion) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{18}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Exclusion) GetWorker() string {
@@ -1856,7 +1900,7 @@ type CauseCount struct {
 
 func (x *CauseCount) Reset() {
 	*x = CauseCount{}
-	mi := &file_replog_v1_entities_proto_msgTypes[19]
+	mi := &file_replog_v1_entities_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1868,7 +1912,7 @@ func (x *CauseCount) String() string {
 func (*CauseCount) ProtoMessage() {}
 
 func (x *CauseCount) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[19]
+	mi := &file_replog_v1_entities_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1881,7 +1925,7 @@ func (x *CauseCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CauseCount.ProtoReflect.Descriptor instead.
 func (*CauseCount) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{19}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CauseCount) GetCause() string {
@@ -1949,7 +1993,7 @@ type App struct {
 
 func (x *App) Reset() {
 	*x = App{}
-	mi := &file_replog_v1_entities_proto_msgTypes[20]
+	mi := &file_replog_v1_entities_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1961,7 +2005,7 @@ func (x *App) String() string {
 func (*App) ProtoMessage() {}
 
 func (x *App) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[20]
+	mi := &file_replog_v1_entities_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1974,7 +2018,7 @@ func (x *App) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use App.ProtoReflect.Descriptor instead.
 func (*App) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{20}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *App) GetId() string {
@@ -2289,7 +2333,7 @@ type Executor struct {
 
 func (x *Executor) Reset() {
 	*x = Executor{}
-	mi := &file_replog_v1_entities_proto_msgTypes[21]
+	mi := &file_replog_v1_entities_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2301,7 +2345,7 @@ func (x *Executor) String() string {
 func (*Executor) ProtoMessage() {}
 
 func (x *Executor) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[21]
+	mi := &file_replog_v1_entities_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2314,7 +2358,7 @@ func (x *Executor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executor.ProtoReflect.Descriptor instead.
 func (*Executor) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{21}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Executor) GetApp() string {
@@ -2536,7 +2580,7 @@ type JobProgress struct {
 
 func (x *JobProgress) Reset() {
 	*x = JobProgress{}
-	mi := &file_replog_v1_entities_proto_msgTypes[22]
+	mi := &file_replog_v1_entities_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2548,7 +2592,7 @@ func (x *JobProgress) String() string {
 func (*JobProgress) ProtoMessage() {}
 
 func (x *JobProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[22]
+	mi := &file_replog_v1_entities_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2561,7 +2605,7 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
 func (*JobProgress) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{22}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JobProgress) GetNext() int32 {
@@ -2628,7 +2672,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	mi := &file_replog_v1_entities_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2640,7 +2684,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[23]
+	mi := &file_replog_v1_entities_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2653,7 +2697,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{23}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Gang) GetHosts() []string {
@@ -2711,7 +2755,7 @@ type JobIndex struct {
 
 func (x *JobIndex) Reset() {
 	*x = JobIndex{}
-	mi := &file_replog_v1_entities_proto_msgTypes[24]
+	mi := &file_replog_v1_entities_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2723,7 +2767,7 @@ func (x *JobIndex) String() string {
 func (*JobIndex) ProtoMessage() {}
 
 func (x *JobIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[24]
+	mi := &file_replog_v1_entities_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2736,7 +2780,7 @@ func (x *JobIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobIndex.ProtoReflect.Descriptor instead.
 func (*JobIndex) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{24}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *JobIndex) GetIndex() int32 {
@@ -2785,7 +2829,7 @@ type Suspect struct {
 
 func (x *Suspect) Reset() {
 	*x = Suspect{}
-	mi := &file_replog_v1_entities_proto_msgTypes[25]
+	mi := &file_replog_v1_entities_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2797,7 +2841,7 @@ func (x *Suspect) String() string {
 func (*Suspect) ProtoMessage() {}
 
 func (x *Suspect) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[25]
+	mi := &file_replog_v1_entities_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2810,7 +2854,7 @@ func (x *Suspect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suspect.ProtoReflect.Descriptor instead.
 func (*Suspect) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{25}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Suspect) GetWorker() string {
@@ -2846,7 +2890,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_replog_v1_entities_proto_msgTypes[26]
+	mi := &file_replog_v1_entities_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2858,7 +2902,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[26]
+	mi := &file_replog_v1_entities_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2871,7 +2915,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{26}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Artifact) GetUrl() string {
@@ -2903,20 +2947,14 @@ func (x *Artifact) GetExecutable() bool {
 }
 
 type DriverSpec struct {
-	state        protoimpl.MessageState `protogen:"open.v1"`
-	Name         string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	User         string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
-	Profile      *Profile               `protobuf:"bytes,3,opt,name=profile,proto3" json:"profile,omitempty"`
-	Supervise    bool                   `protobuf:"varint,4,opt,name=supervise,proto3" json:"supervise,omitempty"`
-	Command      *ProcessCommand        `protobuf:"bytes,5,opt,name=command,proto3" json:"command,omitempty"`
-	Files        []*File                `protobuf:"bytes,6,rep,name=files,proto3" json:"files,omitempty"`
-	Artifacts    []*Artifact            `protobuf:"bytes,7,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
-	Disconnect   string                 `protobuf:"bytes,8,opt,name=disconnect,proto3" json:"disconnect,omitempty"`                            // keep or singleton; empty: keep
-	MaxRuntimeMs int64                  `protobuf:"varint,9,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"` // measured from submission; 0: no limit
-	Require      []*Label               `protobuf:"bytes,10,rep,name=require,proto3" json:"require,omitempty"`
-	Spark        bool                   `protobuf:"varint,11,opt,name=spark,proto3" json:"spark,omitempty"`
-	Queue        string                 `protobuf:"bytes,12,opt,name=queue,proto3" json:"queue,omitempty"`                                   // empty: default
-	KillGraceMs  int64                  `protobuf:"varint,13,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"` // 0: the cluster's setting
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	User        string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	Profile     *Profile               `protobuf:"bytes,3,opt,name=profile,proto3" json:"profile,omitempty"`
+	Supervise   bool                   `protobuf:"varint,4,opt,name=supervise,proto3" json:"supervise,omitempty"`
+	ProcessSpec *ProcessSpec           `protobuf:"bytes,5,opt,name=process_spec,json=processSpec,proto3" json:"process_spec,omitempty"`
+	Spark       bool                   `protobuf:"varint,11,opt,name=spark,proto3" json:"spark,omitempty"`
+	Queue       string                 `protobuf:"bytes,12,opt,name=queue,proto3" json:"queue,omitempty"` // empty: default
 	// What a Spark driver is expected to request.
 	ExecutorProfile *Profile `protobuf:"bytes,14,opt,name=executor_profile,json=executorProfile,proto3" json:"executor_profile,omitempty"`
 	ExecutorRequire []*Label `protobuf:"bytes,15,rep,name=executor_require,json=executorRequire,proto3" json:"executor_require,omitempty"`
@@ -2926,7 +2964,7 @@ type DriverSpec struct {
 
 func (x *DriverSpec) Reset() {
 	*x = DriverSpec{}
-	mi := &file_replog_v1_entities_proto_msgTypes[27]
+	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2938,7 +2976,7 @@ func (x *DriverSpec) String() string {
 func (*DriverSpec) ProtoMessage() {}
 
 func (x *DriverSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[27]
+	mi := &file_replog_v1_entities_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2951,7 +2989,7 @@ func (x *DriverSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriverSpec.ProtoReflect.Descriptor instead.
 func (*DriverSpec) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{27}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DriverSpec) GetName() string {
@@ -2982,44 +3020,9 @@ func (x *DriverSpec) GetSupervise() bool {
 	return false
 }
 
-func (x *DriverSpec) GetCommand() *ProcessCommand {
+func (x *DriverSpec) GetProcessSpec() *ProcessSpec {
 	if x != nil {
-		return x.Command
-	}
-	return nil
-}
-
-func (x *DriverSpec) GetFiles() []*File {
-	if x != nil {
-		return x.Files
-	}
-	return nil
-}
-
-func (x *DriverSpec) GetArtifacts() []*Artifact {
-	if x != nil {
-		return x.Artifacts
-	}
-	return nil
-}
-
-func (x *DriverSpec) GetDisconnect() string {
-	if x != nil {
-		return x.Disconnect
-	}
-	return ""
-}
-
-func (x *DriverSpec) GetMaxRuntimeMs() int64 {
-	if x != nil {
-		return x.MaxRuntimeMs
-	}
-	return 0
-}
-
-func (x *DriverSpec) GetRequire() []*Label {
-	if x != nil {
-		return x.Require
+		return x.ProcessSpec
 	}
 	return nil
 }
@@ -3036,13 +3039,6 @@ func (x *DriverSpec) GetQueue() string {
 		return x.Queue
 	}
 	return ""
-}
-
-func (x *DriverSpec) GetKillGraceMs() int64 {
-	if x != nil {
-		return x.KillGraceMs
-	}
-	return 0
 }
 
 func (x *DriverSpec) GetExecutorProfile() *Profile {
@@ -3099,7 +3095,7 @@ type Driver struct {
 
 func (x *Driver) Reset() {
 	*x = Driver{}
-	mi := &file_replog_v1_entities_proto_msgTypes[28]
+	mi := &file_replog_v1_entities_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3111,7 +3107,7 @@ func (x *Driver) String() string {
 func (*Driver) ProtoMessage() {}
 
 func (x *Driver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[28]
+	mi := &file_replog_v1_entities_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3124,7 +3120,7 @@ func (x *Driver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Driver.ProtoReflect.Descriptor instead.
 func (*Driver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{28}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Driver) GetId() string {
@@ -3367,7 +3363,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3379,7 +3375,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[29]
+	mi := &file_replog_v1_entities_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3392,7 +3388,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{29}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *HistoryRecord) GetId() string {
@@ -3603,7 +3599,7 @@ type CachedResult struct {
 
 func (x *CachedResult) Reset() {
 	*x = CachedResult{}
-	mi := &file_replog_v1_entities_proto_msgTypes[30]
+	mi := &file_replog_v1_entities_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3615,7 +3611,7 @@ func (x *CachedResult) String() string {
 func (*CachedResult) ProtoMessage() {}
 
 func (x *CachedResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[30]
+	mi := &file_replog_v1_entities_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3628,7 +3624,7 @@ func (x *CachedResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CachedResult.ProtoReflect.Descriptor instead.
 func (*CachedResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CachedResult) GetRequestId() string {
@@ -3670,7 +3666,7 @@ type AuditLine struct {
 
 func (x *AuditLine) Reset() {
 	*x = AuditLine{}
-	mi := &file_replog_v1_entities_proto_msgTypes[31]
+	mi := &file_replog_v1_entities_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3682,7 +3678,7 @@ func (x *AuditLine) String() string {
 func (*AuditLine) ProtoMessage() {}
 
 func (x *AuditLine) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[31]
+	mi := &file_replog_v1_entities_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3695,7 +3691,7 @@ func (x *AuditLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditLine.ProtoReflect.Descriptor instead.
 func (*AuditLine) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AuditLine) GetIndex() uint64 {
@@ -3786,7 +3782,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_replog_v1_entities_proto_msgTypes[32]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3798,7 +3794,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[32]
+	mi := &file_replog_v1_entities_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3811,7 +3807,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{32}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Token) GetId() string {
@@ -3900,7 +3896,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_replog_v1_entities_proto_msgTypes[33]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3912,7 +3908,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[33]
+	mi := &file_replog_v1_entities_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3925,7 +3921,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{33}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -4027,7 +4023,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[34]
+	mi := &file_replog_v1_entities_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4039,7 +4035,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[34]
+	mi := &file_replog_v1_entities_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4052,7 +4048,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{34}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -4242,7 +4238,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_replog_v1_entities_proto_msgTypes[35]
+	mi := &file_replog_v1_entities_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4254,7 +4250,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[35]
+	mi := &file_replog_v1_entities_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4267,7 +4263,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{35}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -4296,7 +4292,7 @@ type UserLimits struct {
 
 func (x *UserLimits) Reset() {
 	*x = UserLimits{}
-	mi := &file_replog_v1_entities_proto_msgTypes[36]
+	mi := &file_replog_v1_entities_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4308,7 +4304,7 @@ func (x *UserLimits) String() string {
 func (*UserLimits) ProtoMessage() {}
 
 func (x *UserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[36]
+	mi := &file_replog_v1_entities_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4321,7 +4317,7 @@ func (x *UserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
 func (*UserLimits) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{36}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *UserLimits) GetName() string {
@@ -4359,7 +4355,7 @@ type Footprint struct {
 
 func (x *Footprint) Reset() {
 	*x = Footprint{}
-	mi := &file_replog_v1_entities_proto_msgTypes[37]
+	mi := &file_replog_v1_entities_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4371,7 +4367,7 @@ func (x *Footprint) String() string {
 func (*Footprint) ProtoMessage() {}
 
 func (x *Footprint) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[37]
+	mi := &file_replog_v1_entities_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4384,7 +4380,7 @@ func (x *Footprint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
 func (*Footprint) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{37}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Footprint) GetPeakExecutors() int64 {
@@ -4436,7 +4432,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_replog_v1_entities_proto_msgTypes[38]
+	mi := &file_replog_v1_entities_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4448,7 +4444,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[38]
+	mi := &file_replog_v1_entities_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4461,7 +4457,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{38}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Hold) GetProfile() int32 {
@@ -4513,7 +4509,7 @@ type UsageRecord struct {
 
 func (x *UsageRecord) Reset() {
 	*x = UsageRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[39]
+	mi := &file_replog_v1_entities_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4525,7 +4521,7 @@ func (x *UsageRecord) String() string {
 func (*UsageRecord) ProtoMessage() {}
 
 func (x *UsageRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[39]
+	mi := &file_replog_v1_entities_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4538,7 +4534,7 @@ func (x *UsageRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRecord.ProtoReflect.Descriptor instead.
 func (*UsageRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{39}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *UsageRecord) GetDay() int64 {
@@ -4589,7 +4585,7 @@ type ConnectServer struct {
 
 func (x *ConnectServer) Reset() {
 	*x = ConnectServer{}
-	mi := &file_replog_v1_entities_proto_msgTypes[40]
+	mi := &file_replog_v1_entities_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4601,7 +4597,7 @@ func (x *ConnectServer) String() string {
 func (*ConnectServer) ProtoMessage() {}
 
 func (x *ConnectServer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[40]
+	mi := &file_replog_v1_entities_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4614,7 +4610,7 @@ func (x *ConnectServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectServer.ProtoReflect.Descriptor instead.
 func (*ConnectServer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{40}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ConnectServer) GetUser() string {
@@ -4772,32 +4768,34 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xd2\x06\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xce\x02\n" +
+	"\vProcessSpec\x12:\n" +
+	"\acommand\x18\x01 \x01(\v2 .hearth.replog.v1.ProcessCommandR\acommand\x12,\n" +
+	"\x05files\x18\x02 \x03(\v2\x16.hearth.replog.v1.FileR\x05files\x128\n" +
+	"\tartifacts\x18\x03 \x03(\v2\x1a.hearth.replog.v1.ArtifactR\tartifacts\x121\n" +
+	"\arequire\x18\x04 \x03(\v2\x17.hearth.replog.v1.LabelR\arequire\x12\x1e\n" +
+	"\n" +
+	"disconnect\x18\x05 \x01(\tR\n" +
+	"disconnect\x12$\n" +
+	"\x0emax_runtime_ms\x18\x06 \x01(\x03R\fmaxRuntimeMs\x12\"\n" +
+	"\rkill_grace_ms\x18\a \x01(\x03R\vkillGraceMs\"\xd3\x04\n" +
 	"\aAppSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x1b\n" +
 	"\tcores_max\x18\x04 \x01(\x05R\bcoresMax\x123\n" +
 	"\aprofile\x18\x05 \x01(\v2\x19.hearth.replog.v1.ProfileR\aprofile\x12\x1c\n" +
-	"\texecutors\x18\x06 \x01(\x05R\texecutors\x12:\n" +
-	"\acommand\x18\a \x01(\v2 .hearth.replog.v1.ProcessCommandR\acommand\x12,\n" +
-	"\x05files\x18\b \x03(\v2\x16.hearth.replog.v1.FileR\x05files\x12 \n" +
-	"\vcompletions\x18\t \x01(\x05R\vcompletions\x12$\n" +
-	"\x0emax_runtime_ms\x18\v \x01(\x03R\fmaxRuntimeMs\x12\x1f\n" +
+	"\texecutors\x18\x06 \x01(\x05R\texecutors\x12@\n" +
+	"\fprocess_spec\x18\a \x01(\v2\x1d.hearth.replog.v1.ProcessSpecR\vprocessSpec\x12 \n" +
+	"\vcompletions\x18\t \x01(\x05R\vcompletions\x12\x1f\n" +
 	"\vdriver_addr\x18\f \x01(\tR\n" +
-	"driverAddr\x12\x1e\n" +
-	"\n" +
-	"disconnect\x18\r \x01(\tR\n" +
-	"disconnect\x12\x1f\n" +
+	"driverAddr\x12\x1f\n" +
 	"\vdriver_cert\x18\x0e \x01(\tR\n" +
 	"driverCert\x12\x14\n" +
 	"\x05queue\x18\x10 \x01(\tR\x05queue\x12#\n" +
-	"\rmin_executors\x18\x11 \x01(\x05R\fminExecutors\x121\n" +
-	"\arequire\x18\x12 \x03(\v2\x17.hearth.replog.v1.LabelR\arequire\x12/\n" +
+	"\rmin_executors\x18\x11 \x01(\x05R\fminExecutors\x12/\n" +
 	"\x06prefer\x18\x13 \x03(\v2\x17.hearth.replog.v1.LabelR\x06prefer\x12\x18\n" +
-	"\aretries\x18\x14 \x01(\x05R\aretries\x12\"\n" +
-	"\rkill_grace_ms\x18\x15 \x01(\x03R\vkillGraceMs\x128\n" +
-	"\tartifacts\x18\x16 \x03(\v2\x1a.hearth.replog.v1.ArtifactR\tartifacts\x12\x16\n" +
+	"\aretries\x18\x14 \x01(\x05R\aretries\x12\x16\n" +
 	"\x06driver\x18\x1e \x01(\tR\x06driver\x12%\n" +
 	"\x0edriver_attempt\x18\x1f \x01(\x05R\rdriverAttempt\x121\n" +
 	"\x05spark\x18  \x01(\v2\x1b.hearth.replog.v1.SparkSpecR\x05spark\"\xb3\x03\n" +
@@ -4957,25 +4955,16 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
 	"executable\x18\x04 \x01(\bR\n" +
-	"executable\"\xfe\x04\n" +
+	"executable\"\xff\x02\n" +
 	"\n" +
 	"DriverSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x123\n" +
 	"\aprofile\x18\x03 \x01(\v2\x19.hearth.replog.v1.ProfileR\aprofile\x12\x1c\n" +
-	"\tsupervise\x18\x04 \x01(\bR\tsupervise\x12:\n" +
-	"\acommand\x18\x05 \x01(\v2 .hearth.replog.v1.ProcessCommandR\acommand\x12,\n" +
-	"\x05files\x18\x06 \x03(\v2\x16.hearth.replog.v1.FileR\x05files\x128\n" +
-	"\tartifacts\x18\a \x03(\v2\x1a.hearth.replog.v1.ArtifactR\tartifacts\x12\x1e\n" +
-	"\n" +
-	"disconnect\x18\b \x01(\tR\n" +
-	"disconnect\x12$\n" +
-	"\x0emax_runtime_ms\x18\t \x01(\x03R\fmaxRuntimeMs\x121\n" +
-	"\arequire\x18\n" +
-	" \x03(\v2\x17.hearth.replog.v1.LabelR\arequire\x12\x14\n" +
+	"\tsupervise\x18\x04 \x01(\bR\tsupervise\x12@\n" +
+	"\fprocess_spec\x18\x05 \x01(\v2\x1d.hearth.replog.v1.ProcessSpecR\vprocessSpec\x12\x14\n" +
 	"\x05spark\x18\v \x01(\bR\x05spark\x12\x14\n" +
-	"\x05queue\x18\f \x01(\tR\x05queue\x12\"\n" +
-	"\rkill_grace_ms\x18\r \x01(\x03R\vkillGraceMs\x12D\n" +
+	"\x05queue\x18\f \x01(\tR\x05queue\x12D\n" +
 	"\x10executor_profile\x18\x0e \x01(\v2\x19.hearth.replog.v1.ProfileR\x0fexecutorProfile\x12B\n" +
 	"\x10executor_require\x18\x0f \x03(\v2\x17.hearth.replog.v1.LabelR\x0fexecutorRequire\"\xd8\a\n" +
 	"\x06Driver\x12\x0e\n" +
@@ -5153,7 +5142,7 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_replog_v1_entities_proto_goTypes = []any{
 	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
 	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
@@ -5168,100 +5157,99 @@ var file_replog_v1_entities_proto_goTypes = []any{
 	(*Profile)(nil),           // 10: hearth.replog.v1.Profile
 	(*ProcessCommand)(nil),    // 11: hearth.replog.v1.ProcessCommand
 	(*File)(nil),              // 12: hearth.replog.v1.File
-	(*AppSpec)(nil),           // 13: hearth.replog.v1.AppSpec
-	(*SparkSpec)(nil),         // 14: hearth.replog.v1.SparkSpec
-	(*NumberedProfile)(nil),   // 15: hearth.replog.v1.NumberedProfile
-	(*ProfileCount)(nil),      // 16: hearth.replog.v1.ProfileCount
-	(*Failure)(nil),           // 17: hearth.replog.v1.Failure
-	(*Exclusion)(nil),         // 18: hearth.replog.v1.Exclusion
-	(*CauseCount)(nil),        // 19: hearth.replog.v1.CauseCount
-	(*App)(nil),               // 20: hearth.replog.v1.App
-	(*Executor)(nil),          // 21: hearth.replog.v1.Executor
-	(*JobProgress)(nil),       // 22: hearth.replog.v1.JobProgress
-	(*Gang)(nil),              // 23: hearth.replog.v1.Gang
-	(*JobIndex)(nil),          // 24: hearth.replog.v1.JobIndex
-	(*Suspect)(nil),           // 25: hearth.replog.v1.Suspect
-	(*Artifact)(nil),          // 26: hearth.replog.v1.Artifact
-	(*DriverSpec)(nil),        // 27: hearth.replog.v1.DriverSpec
-	(*Driver)(nil),            // 28: hearth.replog.v1.Driver
-	(*HistoryRecord)(nil),     // 29: hearth.replog.v1.HistoryRecord
-	(*CachedResult)(nil),      // 30: hearth.replog.v1.CachedResult
-	(*AuditLine)(nil),         // 31: hearth.replog.v1.AuditLine
-	(*Token)(nil),             // 32: hearth.replog.v1.Token
-	(*SnapshotHeader)(nil),    // 33: hearth.replog.v1.SnapshotHeader
-	(*SnapshotRecord)(nil),    // 34: hearth.replog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),   // 35: hearth.replog.v1.SnapshotTrailer
-	(*UserLimits)(nil),        // 36: hearth.replog.v1.UserLimits
-	(*Footprint)(nil),         // 37: hearth.replog.v1.Footprint
-	(*Hold)(nil),              // 38: hearth.replog.v1.Hold
-	(*UsageRecord)(nil),       // 39: hearth.replog.v1.UsageRecord
-	(*ConnectServer)(nil),     // 40: hearth.replog.v1.ConnectServer
+	(*ProcessSpec)(nil),       // 13: hearth.replog.v1.ProcessSpec
+	(*AppSpec)(nil),           // 14: hearth.replog.v1.AppSpec
+	(*SparkSpec)(nil),         // 15: hearth.replog.v1.SparkSpec
+	(*NumberedProfile)(nil),   // 16: hearth.replog.v1.NumberedProfile
+	(*ProfileCount)(nil),      // 17: hearth.replog.v1.ProfileCount
+	(*Failure)(nil),           // 18: hearth.replog.v1.Failure
+	(*Exclusion)(nil),         // 19: hearth.replog.v1.Exclusion
+	(*CauseCount)(nil),        // 20: hearth.replog.v1.CauseCount
+	(*App)(nil),               // 21: hearth.replog.v1.App
+	(*Executor)(nil),          // 22: hearth.replog.v1.Executor
+	(*JobProgress)(nil),       // 23: hearth.replog.v1.JobProgress
+	(*Gang)(nil),              // 24: hearth.replog.v1.Gang
+	(*JobIndex)(nil),          // 25: hearth.replog.v1.JobIndex
+	(*Suspect)(nil),           // 26: hearth.replog.v1.Suspect
+	(*Artifact)(nil),          // 27: hearth.replog.v1.Artifact
+	(*DriverSpec)(nil),        // 28: hearth.replog.v1.DriverSpec
+	(*Driver)(nil),            // 29: hearth.replog.v1.Driver
+	(*HistoryRecord)(nil),     // 30: hearth.replog.v1.HistoryRecord
+	(*CachedResult)(nil),      // 31: hearth.replog.v1.CachedResult
+	(*AuditLine)(nil),         // 32: hearth.replog.v1.AuditLine
+	(*Token)(nil),             // 33: hearth.replog.v1.Token
+	(*SnapshotHeader)(nil),    // 34: hearth.replog.v1.SnapshotHeader
+	(*SnapshotRecord)(nil),    // 35: hearth.replog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),   // 36: hearth.replog.v1.SnapshotTrailer
+	(*UserLimits)(nil),        // 37: hearth.replog.v1.UserLimits
+	(*Footprint)(nil),         // 38: hearth.replog.v1.Footprint
+	(*Hold)(nil),              // 39: hearth.replog.v1.Hold
+	(*UsageRecord)(nil),       // 40: hearth.replog.v1.UsageRecord
+	(*ConnectServer)(nil),     // 41: hearth.replog.v1.ConnectServer
 }
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
-	36, // 1: hearth.replog.v1.Settings.users:type_name -> hearth.replog.v1.UserLimits
+	37, // 1: hearth.replog.v1.Settings.users:type_name -> hearth.replog.v1.UserLimits
 	3,  // 2: hearth.replog.v1.Offer.resources:type_name -> hearth.replog.v1.ResourceAddresses
 	5,  // 3: hearth.replog.v1.Offer.labels:type_name -> hearth.replog.v1.Label
 	6,  // 4: hearth.replog.v1.Worker.offer:type_name -> hearth.replog.v1.Offer
 	8,  // 5: hearth.replog.v1.Worker.drain:type_name -> hearth.replog.v1.Drain
 	4,  // 6: hearth.replog.v1.Profile.resources:type_name -> hearth.replog.v1.ResourceAmount
-	10, // 7: hearth.replog.v1.AppSpec.profile:type_name -> hearth.replog.v1.Profile
-	11, // 8: hearth.replog.v1.AppSpec.command:type_name -> hearth.replog.v1.ProcessCommand
-	12, // 9: hearth.replog.v1.AppSpec.files:type_name -> hearth.replog.v1.File
-	5,  // 10: hearth.replog.v1.AppSpec.require:type_name -> hearth.replog.v1.Label
-	5,  // 11: hearth.replog.v1.AppSpec.prefer:type_name -> hearth.replog.v1.Label
-	26, // 12: hearth.replog.v1.AppSpec.artifacts:type_name -> hearth.replog.v1.Artifact
-	14, // 13: hearth.replog.v1.AppSpec.spark:type_name -> hearth.replog.v1.SparkSpec
-	10, // 14: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
-	13, // 15: hearth.replog.v1.App.spec:type_name -> hearth.replog.v1.AppSpec
-	15, // 16: hearth.replog.v1.App.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	16, // 17: hearth.replog.v1.App.targets:type_name -> hearth.replog.v1.ProfileCount
-	16, // 18: hearth.replog.v1.App.live:type_name -> hearth.replog.v1.ProfileCount
-	17, // 19: hearth.replog.v1.App.failures:type_name -> hearth.replog.v1.Failure
-	18, // 20: hearth.replog.v1.App.excluded:type_name -> hearth.replog.v1.Exclusion
-	21, // 21: hearth.replog.v1.App.finished:type_name -> hearth.replog.v1.Executor
-	19, // 22: hearth.replog.v1.App.finished_count:type_name -> hearth.replog.v1.CauseCount
-	22, // 23: hearth.replog.v1.App.job:type_name -> hearth.replog.v1.JobProgress
-	38, // 24: hearth.replog.v1.App.holds:type_name -> hearth.replog.v1.Hold
-	37, // 25: hearth.replog.v1.App.footprint:type_name -> hearth.replog.v1.Footprint
-	3,  // 26: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	24, // 27: hearth.replog.v1.Executor.job:type_name -> hearth.replog.v1.JobIndex
-	24, // 28: hearth.replog.v1.JobProgress.waiting:type_name -> hearth.replog.v1.JobIndex
-	25, // 29: hearth.replog.v1.JobProgress.suspects:type_name -> hearth.replog.v1.Suspect
-	23, // 30: hearth.replog.v1.JobProgress.gang:type_name -> hearth.replog.v1.Gang
-	10, // 31: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
-	11, // 32: hearth.replog.v1.DriverSpec.command:type_name -> hearth.replog.v1.ProcessCommand
-	12, // 33: hearth.replog.v1.DriverSpec.files:type_name -> hearth.replog.v1.File
-	26, // 34: hearth.replog.v1.DriverSpec.artifacts:type_name -> hearth.replog.v1.Artifact
-	5,  // 35: hearth.replog.v1.DriverSpec.require:type_name -> hearth.replog.v1.Label
-	10, // 36: hearth.replog.v1.DriverSpec.executor_profile:type_name -> hearth.replog.v1.Profile
-	5,  // 37: hearth.replog.v1.DriverSpec.executor_require:type_name -> hearth.replog.v1.Label
-	27, // 38: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
-	21, // 39: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
-	38, // 40: hearth.replog.v1.Driver.holds:type_name -> hearth.replog.v1.Hold
-	37, // 41: hearth.replog.v1.Driver.footprint:type_name -> hearth.replog.v1.Footprint
-	21, // 42: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
-	19, // 43: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
-	37, // 44: hearth.replog.v1.HistoryRecord.footprint:type_name -> hearth.replog.v1.Footprint
-	0,  // 45: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	1,  // 46: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
-	9,  // 47: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
-	7,  // 48: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
-	20, // 49: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
-	21, // 50: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
-	28, // 51: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
-	30, // 52: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
-	31, // 53: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
-	32, // 54: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
-	40, // 55: hearth.replog.v1.SnapshotRecord.connect_server:type_name -> hearth.replog.v1.ConnectServer
-	29, // 56: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
-	39, // 57: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
-	5,  // 58: hearth.replog.v1.ConnectServer.properties:type_name -> hearth.replog.v1.Label
-	59, // [59:59] is the sub-list for method output_type
-	59, // [59:59] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	11, // 7: hearth.replog.v1.ProcessSpec.command:type_name -> hearth.replog.v1.ProcessCommand
+	12, // 8: hearth.replog.v1.ProcessSpec.files:type_name -> hearth.replog.v1.File
+	27, // 9: hearth.replog.v1.ProcessSpec.artifacts:type_name -> hearth.replog.v1.Artifact
+	5,  // 10: hearth.replog.v1.ProcessSpec.require:type_name -> hearth.replog.v1.Label
+	10, // 11: hearth.replog.v1.AppSpec.profile:type_name -> hearth.replog.v1.Profile
+	13, // 12: hearth.replog.v1.AppSpec.process_spec:type_name -> hearth.replog.v1.ProcessSpec
+	5,  // 13: hearth.replog.v1.AppSpec.prefer:type_name -> hearth.replog.v1.Label
+	15, // 14: hearth.replog.v1.AppSpec.spark:type_name -> hearth.replog.v1.SparkSpec
+	10, // 15: hearth.replog.v1.NumberedProfile.profile:type_name -> hearth.replog.v1.Profile
+	14, // 16: hearth.replog.v1.App.spec:type_name -> hearth.replog.v1.AppSpec
+	16, // 17: hearth.replog.v1.App.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	17, // 18: hearth.replog.v1.App.targets:type_name -> hearth.replog.v1.ProfileCount
+	17, // 19: hearth.replog.v1.App.live:type_name -> hearth.replog.v1.ProfileCount
+	18, // 20: hearth.replog.v1.App.failures:type_name -> hearth.replog.v1.Failure
+	19, // 21: hearth.replog.v1.App.excluded:type_name -> hearth.replog.v1.Exclusion
+	22, // 22: hearth.replog.v1.App.finished:type_name -> hearth.replog.v1.Executor
+	20, // 23: hearth.replog.v1.App.finished_count:type_name -> hearth.replog.v1.CauseCount
+	23, // 24: hearth.replog.v1.App.job:type_name -> hearth.replog.v1.JobProgress
+	39, // 25: hearth.replog.v1.App.holds:type_name -> hearth.replog.v1.Hold
+	38, // 26: hearth.replog.v1.App.footprint:type_name -> hearth.replog.v1.Footprint
+	3,  // 27: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	25, // 28: hearth.replog.v1.Executor.job:type_name -> hearth.replog.v1.JobIndex
+	25, // 29: hearth.replog.v1.JobProgress.waiting:type_name -> hearth.replog.v1.JobIndex
+	26, // 30: hearth.replog.v1.JobProgress.suspects:type_name -> hearth.replog.v1.Suspect
+	24, // 31: hearth.replog.v1.JobProgress.gang:type_name -> hearth.replog.v1.Gang
+	10, // 32: hearth.replog.v1.DriverSpec.profile:type_name -> hearth.replog.v1.Profile
+	13, // 33: hearth.replog.v1.DriverSpec.process_spec:type_name -> hearth.replog.v1.ProcessSpec
+	10, // 34: hearth.replog.v1.DriverSpec.executor_profile:type_name -> hearth.replog.v1.Profile
+	5,  // 35: hearth.replog.v1.DriverSpec.executor_require:type_name -> hearth.replog.v1.Label
+	28, // 36: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
+	22, // 37: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
+	39, // 38: hearth.replog.v1.Driver.holds:type_name -> hearth.replog.v1.Hold
+	38, // 39: hearth.replog.v1.Driver.footprint:type_name -> hearth.replog.v1.Footprint
+	22, // 40: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
+	20, // 41: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
+	38, // 42: hearth.replog.v1.HistoryRecord.footprint:type_name -> hearth.replog.v1.Footprint
+	0,  // 43: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	1,  // 44: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
+	9,  // 45: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
+	7,  // 46: hearth.replog.v1.SnapshotRecord.worker:type_name -> hearth.replog.v1.Worker
+	21, // 47: hearth.replog.v1.SnapshotRecord.app:type_name -> hearth.replog.v1.App
+	22, // 48: hearth.replog.v1.SnapshotRecord.executor:type_name -> hearth.replog.v1.Executor
+	29, // 49: hearth.replog.v1.SnapshotRecord.driver:type_name -> hearth.replog.v1.Driver
+	31, // 50: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
+	32, // 51: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
+	33, // 52: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
+	41, // 53: hearth.replog.v1.SnapshotRecord.connect_server:type_name -> hearth.replog.v1.ConnectServer
+	30, // 54: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
+	40, // 55: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
+	5,  // 56: hearth.replog.v1.ConnectServer.properties:type_name -> hearth.replog.v1.Label
+	57, // [57:57] is the sub-list for method output_type
+	57, // [57:57] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
@@ -5269,7 +5257,7 @@ func file_replog_v1_entities_proto_init() {
 	if File_replog_v1_entities_proto != nil {
 		return
 	}
-	file_replog_v1_entities_proto_msgTypes[34].OneofWrappers = []any{
+	file_replog_v1_entities_proto_msgTypes[35].OneofWrappers = []any{
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Worker)(nil),
 		(*SnapshotRecord_App)(nil),
@@ -5288,7 +5276,7 @@ func file_replog_v1_entities_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_entities_proto_rawDesc), len(file_replog_v1_entities_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   41,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

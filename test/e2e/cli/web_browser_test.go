@@ -143,7 +143,8 @@ func submitShell(t *testing.T, c *e2e.Cluster, name string, executors int, memor
 	t.Helper()
 	resp, err := c.Client.RegisterApp(t.Context(), model.AppSpec{
 		Name: name, Kind: model.KindService, Executors: executors,
-		Profile: model.Profile{Cores: 1, MemoryMiB: memoryMiB}, Command: model.Command{Argv: []string{"sh", "-c", script}},
+		Profile:     model.Profile{Cores: 1, MemoryMiB: memoryMiB},
+		ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"sh", "-c", script}}},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -24,7 +24,8 @@ func TestHistory_ResultsOutliveNewerJobsAndTheLeader(t *testing.T) {
 	for range model.MaxEndedApps + 5 {
 		r, err := cl.RegisterApp(t.Context(), model.AppSpec{
 			Name: "too large", Kind: model.KindService, Executors: 1,
-			Profile: model.Profile{Cores: 99, MemoryMiB: 1}, Command: model.Command{Argv: []string{"true"}},
+			Profile:     model.Profile{Cores: 99, MemoryMiB: 1},
+			ProcessSpec: model.ProcessSpec{Command: model.Command{Argv: []string{"true"}}},
 		})
 		if err == nil {
 			err = cl.KillApp(t.Context(), r.App, "")

@@ -149,11 +149,11 @@ func submitCanaries(t *testing.T, c *e2e.Cluster, proxy *e2e.Node, token string)
 	artifact := model.Artifact{Name: "a", URL: files.URL + "/" + canary + "?sig=" + password, SHA256: strings.Repeat("0", 64)}
 	var apps, drivers []string
 	for _, spec := range []model.DriverSpec{
-		{Command: fails},
-		{Command: fails, Supervise: true},
-		{Command: runs},
-		{Command: absent},
-		{Command: runs, Artifacts: []model.Artifact{artifact}},
+		{ProcessSpec: model.ProcessSpec{Command: fails}},
+		{Supervise: true, ProcessSpec: model.ProcessSpec{Command: fails}},
+		{ProcessSpec: model.ProcessSpec{Command: runs}},
+		{ProcessSpec: model.ProcessSpec{Command: absent}},
+		{ProcessSpec: model.ProcessSpec{Command: runs, Artifacts: []model.Artifact{artifact}}},
 	} {
 		spec.Name, spec.Cores, spec.MemoryMiB = "job", 1, 64
 		spec.User = "bob" // the token overrides this claim
@@ -165,10 +165,10 @@ func submitCanaries(t *testing.T, c *e2e.Cluster, proxy *e2e.Node, token string)
 		drivers = append(drivers, string(resp.Driver))
 	}
 	for _, spec := range []model.AppSpec{
-		{Kind: model.KindJob, Command: fails, Completions: 1},
-		{Kind: model.KindService, Command: fails},
-		{Kind: model.KindJob, Command: runs, Completions: 1},
-		{Kind: model.KindJob, Command: absent, Completions: 1},
+		{Kind: model.KindJob, Completions: 1, ProcessSpec: model.ProcessSpec{Command: fails}},
+		{Kind: model.KindService, ProcessSpec: model.ProcessSpec{Command: fails}},
+		{Kind: model.KindJob, Completions: 1, ProcessSpec: model.ProcessSpec{Command: runs}},
+		{Kind: model.KindJob, Completions: 1, ProcessSpec: model.ProcessSpec{Command: absent}},
 		{Kind: model.KindSpark, DriverAddr: ui.Listener.Addr().String(), Spark: &model.SparkSpec{
 			MainClass: "Main", Identity: "a", UIURL: ui.URL, JavaOpts: []string{"-Dspark.x=" + unprinted},
 		}},

@@ -236,8 +236,12 @@ func (x *tenants) repeatRequestID(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), e2e.CommandTimeout)
 	defer cancel()
 	spec := model.AppSpec{
-		Name: "repeated", Kind: model.KindService, Executors: 1, Require: map[string]string{"host": "none"},
-		Profile: model.Profile{Cores: 1, MemoryMiB: 64}, Command: model.Command{Argv: []string{"true"}},
+		Name: "repeated", Kind: model.KindService, Executors: 1,
+		Profile: model.Profile{Cores: 1, MemoryMiB: 64},
+		ProcessSpec: model.ProcessSpec{
+			Require: map[string]string{"host": "none"},
+			Command: model.Command{Argv: []string{"true"}},
+		},
 	}
 	var apps []model.AppID
 	for _, user := range []string{ann, bob, ann} {

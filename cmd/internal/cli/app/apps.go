@@ -87,7 +87,7 @@ func appTable(w io.Writer, v api.AppView) error {
 	}
 	if j := v.Job; j != nil {
 		scope := "per index"
-		if v.MinExecutors >= v.Completions {
+		if j.Gang {
 			scope = "for the gang"
 		}
 		_, _ = fmt.Fprintf(w, "retries     %d %s\n", j.Retries, scope)

@@ -40,7 +40,7 @@ func TestArtifact_ErrorsRedactURL(t *testing.T) {
 	} {
 		url := base + "?sig=sesame"
 		_, parsed := parseArtifact(t.Context(), url)
-		for _, err := range []error{parsed, (&model.DriverSpec{Artifacts: []model.Artifact{{URL: url}}}).Validate()} {
+		for _, err := range []error{parsed, (&model.DriverSpec{ProcessSpec: model.ProcessSpec{Artifacts: []model.Artifact{{URL: url}}}}).Validate()} {
 			if err == nil || strings.Contains(err.Error(), "sesame") {
 				t.Errorf("%s: got %v", base, err)
 			}

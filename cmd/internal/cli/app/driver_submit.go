@@ -94,8 +94,11 @@ func (f *driverFlags) spec(ctx context.Context, s cmdutil.Streams, argv []string
 	ps.add(err)
 	spec := model.DriverSpec{
 		Name: w.name, User: client.UserName(), Cores: f.cores, MemoryMiB: w.memory, Resources: resources, Supervise: f.supervise,
-		Command: w.command, Files: f.local.inline, Artifacts: append(artifacts, f.local.artifacts...), Require: require, Queue: f.queue,
-		Disconnect: model.DisconnectPolicy(f.disconnect), MaxRuntimeMs: f.maxRuntime.Milliseconds(), KillGraceMs: w.graceMs,
+		Queue: f.queue,
+		ProcessSpec: model.ProcessSpec{
+			Command: w.command, Files: f.local.inline, Artifacts: append(artifacts, f.local.artifacts...), Require: require,
+			Disconnect: model.DisconnectPolicy(f.disconnect), MaxRuntimeMs: f.maxRuntime.Milliseconds(), KillGraceMs: w.graceMs,
+		},
 	}
 	if err := ps.usageError(spec.Validate); err != nil {
 		return model.DriverSpec{}, err

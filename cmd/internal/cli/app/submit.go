@@ -141,8 +141,10 @@ func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string)
 		Name: w.name, User: client.UserName(), Kind: model.KindService,
 		CoresMax: f.maxCores, Executors: f.target(cmd),
 		Profile: model.Profile{Cores: cores, MemoryMiB: w.memory, Resources: resources},
-		Command: w.command, Files: f.local.inline, Artifacts: f.local.artifacts,
-		MaxRuntimeMs: f.maxRuntime.Milliseconds(), KillGraceMs: w.graceMs, Disconnect: model.DisconnectPolicy(f.disconnect),
+		ProcessSpec: model.ProcessSpec{
+			Command: w.command, Files: f.local.inline, Artifacts: f.local.artifacts,
+			MaxRuntimeMs: f.maxRuntime.Milliseconds(), KillGraceMs: w.graceMs, Disconnect: model.DisconnectPolicy(f.disconnect),
+		},
 	}
 	place.Apply(&spec)
 	ps.add(f.applyJob(fs, &spec))

@@ -43,9 +43,12 @@ func TestSubmit_Spec(t *testing.T) {
 	want := model.AppSpec{
 		Name: "n", User: client.UserName(), Kind: model.KindJob, CoresMax: 8, Executors: got.Executors,
 		Profile:     model.Profile{Cores: 2, MemoryMiB: 1024, Resources: map[string]int{"gpu": 1}},
-		Command:     model.Command{Argv: []string{"prog", "--flag"}, Env: []string{"MINE=1", "A=b"}},
-		Files:       []model.File{{Name: "in", Mode: 0o600, Data: []byte("x")}},
-		Completions: 5, Retries: 2, MaxRuntimeMs: 1000, KillGraceMs: 30_000, Disconnect: model.DisconnectSingleton,
+		Completions: 5, Retries: 2,
+		ProcessSpec: model.ProcessSpec{
+			Command:      model.Command{Argv: []string{"prog", "--flag"}, Env: []string{"MINE=1", "A=b"}},
+			Files:        []model.File{{Name: "in", Mode: 0o600, Data: []byte("x")}},
+			MaxRuntimeMs: 1000, KillGraceMs: 30_000, Disconnect: model.DisconnectSingleton,
+		},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

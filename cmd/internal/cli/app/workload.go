@@ -71,7 +71,7 @@ func appWorkload() workload[api.AppView] {
 			return progress{
 				id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.StartedAt != "", terminal: v.Terminal,
 				executors: v.Executors, evicted: evicted(v), job: v.Job != nil, serial: v.Target == 1,
-				gang: v.Job != nil && v.MinExecutors >= v.Completions,
+				gang: v.Job != nil && v.Job.Gang,
 			}
 		},
 	}

@@ -1,0 +1,112 @@
+package model
+
+import (
+	"maps"
+	"slices"
+)
+
+// ProcessSpec describes the processes of a workload: the executors of an application, or the attempts
+// of a cluster-mode driver. Both specs embed it, and the launch request carries it to the worker.
+type ProcessSpec struct {
+	// Command has no Argv for an application with a driver, whose executors the worker provides.
+	Command Command
+	Files   []File
+	// Artifacts are downloaded before each process starts. Applications with a driver register none.
+	Artifacts []Artifact
+	// Require lists the labels that a worker must have.
+	Require map[string]string
+	// Disconnect applies on a disconnected worker. Empty means DisconnectKeep.
+	Disconnect DisconnectPolicy
+	// MaxRuntimeMs fails the workload this long after submission, measured on the cluster clock. Zero
+	// means no limit.
+	MaxRuntimeMs int64
+	// KillGraceMs is the time between SIGTERM and SIGKILL. Zero means Settings.KillGraceMs.
+	KillGraceMs int64
+}
+
+func (s ProcessSpec) clone() ProcessSpec {
+	s.Command.Argv, s.Command.Env = slices.Clone(s.Command.Argv), slices.Clone(s.Command.Env)
+	s.Files = slices.Clone(s.Files)
+	s.Artifacts = slices.Clone(s.Artifacts)
+	s.Require = maps.Clone(s.Require)
+	return s
+}
+
+func (s ProcessSpec) validate() []error {
+	errs := append(s.Command.validate(), validateInputs(s.Files, s.Artifacts)...)
+	bad := appendInvalid(&errs)
+	validateLabels(bad, "require", s.Require)
+	if !s.Disconnect.Valid() {
+		bad("disconnect %q: must be %q or %q", s.Disconnect, DisconnectKeep, DisconnectSingleton)
+	}
+	if s.MaxRuntimeMs < 0 {
+		bad("max_runtime_ms %d: must not be negative", s.MaxRuntimeMs)
+	}
+	if s.KillGraceMs < 0 || s.KillGraceMs > MaxKillGraceMs {
+		bad("kill grace %s: must be between 1ms and %s", FormatMs(s.KillGraceMs), FormatMs(MaxKillGraceMs))
+	}
+	return errs
+}
+
+// bytes returns the size that counts against MaxSpecBytes.
+func (s ProcessSpec) bytes() int {
+	n := len(s.Command.Dir)
+	for _, a := range s.Command.Argv {
+		n += len(a)
+	}
+	for _, e := range s.Command.Env {
+		n += len(e)
+	}
+	for _, f := range s.Files {
+		n += len(f.Name) + len(f.Data)
+	}
+	for _, a := range s.Artifacts {
+		n += len(a.URL) + len(a.SHA256) + len(a.Name)
+	}
+	return n
+}
+
+// Command is a process to run: argv is executed directly, never by a shell.
+type Command struct {
+	Argv []string
+	Env  []string // "NAME=value", added to the worker's minimal base environment
+	Dir  string   // "" = the executor's own directory
+}
+
+// File is a small file embedded in a spec. The worker writes it to each executor's directory before
+// starting the process.
+type File struct {
+	Name string // relative, clean, no ".."
+	Mode uint32 // permission bits
+	Data []byte
+}
+
+// DisconnectPolicy determines what a worker does with an executor when it loses contact with the
+// leader.
+type DisconnectPolicy string
+
+// Disconnect policies. The default is DisconnectKeep.
+const (
+	// DisconnectKeep keeps the executor running. Its state is reconciled when the worker
+	// reconnects. A supervised driver is the exception: it is killed if its host is also cut off from
+	// all other hosts.
+	DisconnectKeep DisconnectPolicy = "keep"
+	// DisconnectSingleton prevents an executor from overlapping with its replacement. The
+	// leader replaces it only after it has exited or singleton_lease has passed. A disconnected
+	// worker kills it before then.
+	DisconnectSingleton DisconnectPolicy = "singleton"
+)
+
+// Singleton reports whether the policy is DisconnectSingleton.
+func (p DisconnectPolicy) Singleton() bool { return p == DisconnectSingleton }
+
+// Valid reports whether p is a known policy or empty.
+func (p DisconnectPolicy) Valid() bool { return p.Effective() == DisconnectKeep || p.Singleton() }
+
+// Effective returns p, or the default policy if p is empty.
+func (p DisconnectPolicy) Effective() DisconnectPolicy {
+	if p == "" {
+		return DisconnectKeep
+	}
+	return p
+}
