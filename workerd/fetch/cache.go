@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"golang.org/x/sync/singleflight"
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
@@ -53,8 +52,6 @@ type Cache struct {
 	budget int64
 	log    hclog.Logger
 	client func(Owner) *http.Client // replaced in tests
-	// verifying lets concurrent launches share one digest check, by key.
-	verifying singleflight.Group
 
 	ctx       context.Context //nolint:containedctx // transfers outlive the launch that starts them
 	cancel    context.CancelFunc
@@ -62,6 +59,22 @@ type Cache struct {
 	mu        sync.Mutex
 	transfers map[string]*transfer // by key
 	pins      map[string]int       // pin counts by key
+	checks    map[string]check     // by key
+}
+
+// check is the verification of a cached file. It holds for as long as the file keeps its version.
+type check struct {
+	version version
+	result  func() error // hashes the file at most once
+}
+
+// version changes with a file's content. A process can restore the mtime, but not the ctime.
+type version struct{ mtime, ctime syscall.Timespec }
+
+func versionOf(path string) version {
+	var st syscall.Stat_t
+	_ = syscall.Lstat(path, &st) // the next use of the file reports the error
+	return version{st.Mtim, st.Ctim}
 }
 
 // Open opens a cache of budget bytes in dir, creating it if necessary, and removes
@@ -84,7 +97,7 @@ func Open(dir string, budget int64, log hclog.Logger) (*Cache, error) {
 	}
 	c := &Cache{
 		dir: dir, budget: budget, log: log, client: Owner.client,
-		transfers: make(map[string]*transfer), pins: make(map[string]int),
+		transfers: make(map[string]*transfer), pins: make(map[string]int), checks: make(map[string]check),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c, nil
@@ -148,18 +161,15 @@ func (c *Cache) Artifact(ctx context.Context, a model.Artifact, owner Owner, fet
 func (c *Cache) get(ctx context.Context, a request, fetching func()) (path string, release func(), err error) {
 	path = filepath.Join(c.dir, a.key)
 	for missed := false; ; {
-		pending, err := c.acquire(a) //nolint:contextcheck // the transfer is shared with other launches
+		pending, verify, err := c.acquire(a) //nolint:contextcheck // the transfer is shared with other launches
 		if err != nil {
 			return "", nil, fmt.Errorf("artifact %s: %w", a.Name, err)
 		}
 		if pending == nil {
-			if !missed { // otherwise the download has just verified it
-				_, err, _ = c.verifying.Do(a.key, func() (any, error) { return nil, c.verify(path, a.SHA256) })
+			if err = verify(); err == nil {
+				return path, sync.OnceFunc(func() { c.unpin(a.key, true) }), nil
 			}
-			if err == nil {
-				return path, sync.OnceFunc(func() { c.unpin(a.key) }), nil
-			}
-			c.unpin(a.key)
+			c.unpin(a.key, false)
 			if !errors.Is(err, fs.ErrNotExist) {
 				return "", nil, fmt.Errorf("artifact %s: verify the cached copy: %w", a.Name, err)
 			}
@@ -197,38 +207,43 @@ func (c *Cache) verify(path, digest string) error {
 	return fs.ErrNotExist
 }
 
-// acquire pins the file and returns nil if it is cached. Otherwise it joins or starts a transfer,
-// which the caller must pass to await.
-func (c *Cache) acquire(a request) (*transfer, error) {
+// acquire pins the file and returns its verification if it is cached. Otherwise it joins or starts a
+// transfer, which the caller must pass to await.
+func (c *Cache) acquire(a request) (_ *transfer, verify func() error, _ error) {
 	if err := model.ValidDigest(a.SHA256); err != nil { // used as a file name
-		return nil, err
+		return nil, nil, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if f := c.transfers[a.key]; f != nil {
 		f.countLocked(a, 1)
-		return f, nil
+		return f, nil, nil
 	}
 	path := filepath.Join(c.dir, a.key)
 	st, err := os.Lstat(path)
 	switch {
 	case err == nil && st.Mode().IsRegular():
+		known, ok := c.checks[a.key]
+		if !ok || known.version != versionOf(path) {
+			known.result = sync.OnceValue(func() error { return c.verify(path, a.SHA256) })
+		}
 		now := time.Now()
 		if err := os.Chtimes(path, now, now); err != nil {
-			return nil, fmt.Errorf("update access time: %w", err)
+			return nil, nil, fmt.Errorf("update access time: %w", err)
 		}
 		c.pins[a.key]++
-		return nil, nil //nolint:nilnil // documented
+		c.checks[a.key] = check{versionOf(path), known.result}
+		return nil, known.result, nil
 	case err == nil:
-		return nil, fmt.Errorf("%w: %s is not a regular file; remove it", model.ErrInvalid, path)
+		return nil, nil, fmt.Errorf("%w: %s is not a regular file; remove it", model.ErrInvalid, path)
 	case !errors.Is(err, fs.ErrNotExist):
-		return nil, err
+		return nil, nil, err
 	}
 	if c.ctx.Err() != nil {
-		return nil, errClosed
+		return nil, nil, errClosed
 	}
 	if err := c.evictLocked(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	ctx, end := context.WithCancel(c.ctx)
 	f := &transfer{source: a.source, cancel: end, done: make(chan struct{}), own: 1}
@@ -241,15 +256,20 @@ func (c *Cache) acquire(a request) (*transfer, error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.transfers, a.key)
-		f.err = err
+		if f.err = err; err == nil { // the download has verified it
+			c.checks[a.key] = check{versionOf(path), func() error { return nil }}
+		}
 		close(f.done)
 	})
-	return f, nil
+	return f, nil, nil
 }
 
-func (c *Cache) unpin(key string) {
+func (c *Cache) unpin(key string, verified bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if !verified {
+		delete(c.checks, key)
+	}
 	if c.pins[key]--; c.pins[key] <= 0 {
 		delete(c.pins, key)
 	}
@@ -340,6 +360,7 @@ func (c *Cache) evictLocked() error {
 		if err := os.Remove(path); err != nil {
 			return fmt.Errorf("evict cached artifact: %w", err)
 		}
+		delete(c.checks, info.Name())
 		used -= info.Size()
 		c.log.Info("evicted unused artifact", "sha256", info.Name(), "bytes", info.Size())
 	}

@@ -92,6 +92,39 @@ func TestCache_SurvivesRestart(t *testing.T) {
 	release()
 }
 
+func TestCache_ReadsFileAgainOnlyAfterChange(t *testing.T) {
+	data := []byte("artifact")
+	a := artifactAt("http://files/job", data)
+	c := servedCache(t, 1<<20, func(*http.Request) ([]byte, error) { return data, nil })
+	path := filepath.Join(c.dir, a.SHA256)
+	events, err := syscall.InotifyInit1(syscall.IN_NONBLOCK | syscall.IN_CLOEXEC)
+	if err := errors.Join(err, os.WriteFile(path, data, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = syscall.Close(events) }()
+	if _, err := syscall.InotifyAddWatch(events, path, syscall.IN_OPEN); err != nil {
+		t.Fatal(err)
+	}
+	use := func(when string, wantRead bool) {
+		t.Helper()
+		buf := make([]byte, 4096)
+		_, _ = syscall.Read(events, buf)
+		_, _, err := c.Artifact(t.Context(), a, anyone, func() {})
+		if n, _ := syscall.Read(events, buf); err != nil || (n > 0) != wantRead {
+			t.Errorf("%s: read = %v, %v; want %v", when, n > 0, err, wantRead)
+		}
+	}
+	use("first use", true)
+	use("second use", false)
+	if err := os.WriteFile(path, []byte("tampered"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	use("after a change", true)
+	if got, err := os.ReadFile(path); !bytes.Equal(got, data) {
+		t.Errorf("got %q, %v; want %q", got, err, data)
+	}
+}
+
 func TestCache_RetriesUnreachableServerUntilStallTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := servedCache(t, 1<<20, func(*http.Request) ([]byte, error) { return nil, syscall.ECONNREFUSED })
