@@ -66,7 +66,6 @@ type agent struct {
 	metrics        *metrics // may be nil
 	artifacts      *fetch.Cache
 	masterDial     rpc.DialConfig  // for downloads of uploaded files
-	placed         sync.Map        // the []model.Artifact in each process's directory, by model.ExecutorRef
 	shuffle        *shuffleManager // may be nil
 	dialAs         func(*workdir.Account) rpc.DialFunc
 	initialEffects []reconcile.Effect // performed when run starts
@@ -131,7 +130,7 @@ func (a *agent) run(ctx context.Context, runSessions func(context.Context)) erro
 	sess.Go(func() { runSessions(background) })
 	a.watchSupervisor()
 	a.background.Go(func() { a.renewLeases(background) })
-	a.background.Go(func() { a.removeStaleTemps(background) })
+	a.background.Go(func() { a.cleanUpStaleLaunches(background) })
 	a.perform(a.initialEffects)
 	defer func() {
 		cancel()

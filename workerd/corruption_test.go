@@ -166,7 +166,8 @@ func TestWorkerDataDir_ByteFlips(t *testing.T) {
 		// Written for each launch and never read back by the worker.
 		"work/app-*/*/.hearth-secret":        nil,
 		"work/app-*/*/hearth-resources.json": nil,
-		"work/app-*/*/program":               nil,
+		// Never used by a later worker process.
+		"work/app-*/.hearth-artifacts/*": nil,
 	})
 	if err != nil {
 		t.Error(err)

@@ -267,8 +267,12 @@ func (w *Worker) openWorkDir(_ context.Context, p *parts) (err error) {
 
 func closeWorkDir(p *parts) error {
 	if a := p.agent; a != nil && !a.handedOver { // the supervisor has killed all processes
-		err, _ := hang.Call(a.dirGuard, p.dir.RemoveTemps)
-		a.logTempError(err)
+		hang.Call(a.dirGuard, func() (none struct{}) {
+			for id := range p.dir.Launches() {
+				a.cleanUpLaunch(id)
+			}
+			return none
+		})
 	}
 	return p.dir.Close()
 }

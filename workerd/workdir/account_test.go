@@ -120,7 +120,7 @@ func (m machine) prepare(l *Launcher, owner string, app int) (*Account, launch.E
 	o := &wire.LaunchRequest{Ref: model.ExecutorRef{App: appN(app)}, Spec: wire.LaunchSpec{Kind: model.KindSpark, Spark: &model.SparkSpec{}}}
 	req, err := l.Prepare(o, u, nil)
 	if err == nil {
-		err = l.Assign(o, u, &req)
+		err = errors.Join(l.Dir.CreateTemp(o.Ref.String(), u), l.Assign(o, u, &req))
 	}
 	if err != nil {
 		m.Fatal(err)

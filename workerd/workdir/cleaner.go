@@ -27,8 +27,8 @@ const (
 	cleanupRetryDelay = time.Second
 )
 
-// removeScratch removes a finished application's scratch directory. The executor directories hold
-// logs and stay until they are pruned.
+// removeScratch removes a finished application's scratch directory and staged artifacts. The executor
+// directories hold logs and stay until they are pruned.
 func (w *Dir) removeScratch(app model.AppID) error {
 	if err := checkApp(app); err != nil {
 		return err
@@ -43,6 +43,9 @@ func (w *Dir) removeScratch(app model.AppID) error {
 	// The scratch directory goes last: it marks the application as not yet cleaned.
 	if err := w.removeLocalDirs(app); err != nil {
 		return fmt.Errorf("remove Spark local directories of %s: %w", app, err)
+	}
+	if err := dirtree.Remove(w.root(), filepath.Join(string(app), stagedDir)); err != nil {
+		return err
 	}
 	if err := errors.Join(w.revokeShuffle(app), dirtree.Remove(w.root(), filepath.Join(string(app), scratchDir))); err != nil {
 		return fmt.Errorf("remove scratch directory of %s: %w", app, err)

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/model"
@@ -38,6 +39,11 @@ type Dir struct {
 
 	apps       sync.Mutex // serializes createApp and linkLocalDir
 	localRoots sync.Map   // a *hang.Guard for each directory in SPARK_LOCAL_DIRS
+
+	staging sync.Map // for each copy that StageArtifact works on, a channel that it closes afterwards
+	// stagedAt is the mtime of an intact staged copy. A write changes a copy's mtime. A restart changes
+	// stagedAt, so copies need no fsync.
+	stagedAt time.Time
 }
 
 // Open creates path with mode 0700 if necessary and locks it.
@@ -46,7 +52,7 @@ func Open(path string) (*Dir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open work directory: %w", err)
 	}
-	w := &Dir{path: path}
+	w := &Dir{path: path, stagedAt: time.Unix(time.Now().Unix()-1, 0)}
 	if err := w.Reopen(); err != nil {
 		return nil, err
 	}

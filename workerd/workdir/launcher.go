@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -124,9 +123,6 @@ func (l *Launcher) Prepare(o *wire.LaunchRequest, user *Account, masters []strin
 	}
 	c, err := l.command(o, user, dir)
 	if err != nil {
-		return supervisor.StartRequest{}, err
-	}
-	if err := l.Dir.createTemp(o.Ref.String(), user); err != nil {
 		return supervisor.StartRequest{}, err
 	}
 	c.inherited = append(slices.Clip(user.Environ(c.inherited)), "TMPDIR="+l.Dir.tempPath(o.Ref.String(), user))
@@ -339,62 +335,6 @@ func header(argv []string, env ...string) string {
 	}
 	b.WriteString("\n" + api.LogHeaderRule + "\n")
 	return b.String()
-}
-
-// PlaceArtifacts copies the cached files at paths into the directory that contains stdout. Each
-// process gets its own copy, which it may modify.
-func PlaceArtifacts(stdout string, list []model.Artifact, paths []string) error {
-	root, err := os.OpenRoot(filepath.Dir(stdout))
-	if err != nil {
-		return err
-	}
-	defer func() { _ = root.Close() }()
-	for i, x := range list {
-		if err := placeArtifact(root, x, paths[i]); err != nil {
-			return fmt.Errorf("place artifact %s: %w", x.Name, err)
-		}
-	}
-	return nil
-}
-
-// RemoveArtifacts removes the copies that PlaceArtifacts made for a process that has finished.
-func (w *Dir) RemoveArtifacts(ref model.ExecutorRef, list []model.Artifact) error {
-	rel, err := RefPath(ref)
-	if err != nil {
-		return err
-	}
-	root, err := w.root().OpenRoot(rel)
-	if err != nil {
-		return err
-	}
-	var errs []error
-	for _, x := range list {
-		errs = append(errs, root.Remove(x.Name))
-	}
-	return errors.Join(append(errs, root.Close())...)
-}
-
-func placeArtifact(root *os.Root, x model.Artifact, path string) error {
-	if x.Name == "stdout" || x.Name == "stderr" || !filepath.IsLocal(x.Name) {
-		return fmt.Errorf("%w: name is reserved or outside the process's directory", model.ErrInvalid)
-	}
-	in, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	if err := root.MkdirAll(filepath.Dir(x.Name), 0o700); err != nil {
-		return err
-	}
-	out, err := root.OpenFile(x.Name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(out, in)
-	if err == nil && x.Executable {
-		err = out.Chmod(0o700)
-	}
-	return errors.Join(err, out.Close())
 }
 
 // Component names in Spark's resources file format.

@@ -222,35 +222,6 @@ func TestDir_ConcurrentCreate(t *testing.T) {
 	}
 }
 
-func TestPlaceArtifacts_CopiesPerDriver(t *testing.T) {
-	from := filepath.Join(t.TempDir(), "cached")
-	if err := os.WriteFile(from, []byte("program"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	list := []model.Artifact{{Name: "bin/driver", Executable: true}, {Name: "data"}}
-	if err := PlaceArtifacts(filepath.Join(dir, "stdout"), list, []string{from, from}); err != nil {
-		t.Fatal(err)
-	}
-	for name, want := range map[string]os.FileMode{"bin/driver": 0o700, "data": 0o600} {
-		st, err := os.Stat(filepath.Join(dir, name))
-		if err != nil || st.Mode().Perm() != want {
-			t.Errorf("%s: %v, %v", name, st, err)
-		}
-	}
-	if err := os.WriteFile(filepath.Join(dir, "data"), []byte("changed"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := os.ReadFile(from); err != nil || string(got) != "program" {
-		t.Errorf("the cache has %q, %v", got, err)
-	}
-	for _, name := range []string{"../out", "/etc/out", "stdout", "data"} {
-		if err := PlaceArtifacts(filepath.Join(dir, "stdout"), []model.Artifact{{Name: name}}, []string{from}); err == nil {
-			t.Errorf("%q was written", name)
-		}
-	}
-}
-
 func TestLauncher_DriverEnvironment(t *testing.T) {
 	w := testWorkDir(t)
 	l := &Launcher{Worker: "worker-20261130061500-00000000", Dir: w, Environ: []string{"HEARTH_DRIVER_ID=forged"}}

@@ -260,7 +260,7 @@ func (w *Dir) restoreAccess(dir string) {
 	}
 }
 
-// leftover is the directory of a terminated executor.
+// leftover is the directory of a terminated executor, or a stagedDir, which the next launch fills again.
 type leftover struct {
 	dir       string
 	uid       int
@@ -275,7 +275,7 @@ func (w *Dir) leftovers(now time.Time, running func(model.ExecutorRef) bool) (li
 		protected, _ := w.ProtectedExecutor(a.name, now)
 		uid := w.ownerOf(a.name)
 		for _, name := range w.names(a.name) {
-			if ref, err := model.ParseExecutorRef(a.name + "/" + name); err == nil && !running(ref) {
+			if ref, err := model.ParseExecutorRef(a.name + "/" + name); err == nil && !running(ref) || name == stagedDir {
 				list = append(list, &leftover{dir: filepath.Join(a.name, name), uid: uid, protected: name == protected})
 			}
 		}

@@ -58,7 +58,7 @@ func (s *ShuffleService) Prepare() error {
 	root := s.dir.root()
 	errs := []error{
 		s.accounts.provision(s.user), root.MkdirAll(ShuffleName, 0o700), root.Chmod(ShuffleName, TraverseMode),
-		s.dir.RemoveTemp(ShuffleName), s.dir.createTemp(ShuffleName, s.user),
+		s.dir.RemoveTemp(LaunchOf(ShuffleName)), s.dir.CreateTemp(ShuffleName, s.user),
 	}
 	if s.user != nil { // the service cannot use what it wrote under another account
 		for _, name := range []string{shuffleStateDir, "stdout", "stderr"} {

@@ -11,7 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
+	"strings"
 
 	"github.com/hearthd/hearth/internal/dirtree"
 )
@@ -82,8 +82,8 @@ func (w *Dir) tempPath(key string, user *Account) string {
 	return filepath.Join(w.path, tempsDir, tempOf(key, user))
 }
 
-// createTemp creates the directory at tempPath, which only user can reach.
-func (w *Dir) createTemp(key string, user *Account) error {
+// CreateTemp creates the directory at tempPath, which only user can reach.
+func (w *Dir) CreateTemp(key string, user *Account) error {
 	root, name := w.root(), filepath.Join(tempsDir, shortName(key))
 	err := root.Mkdir(name, 0o700)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -98,35 +98,26 @@ func (w *Dir) createTemp(key string, user *Account) error {
 	return nil
 }
 
-// RemoveTemp removes the temporary directory of a process that has exited, if it has one.
-func (w *Dir) RemoveTemp(key string) error {
-	return dirtree.Remove(w.root(), filepath.Join(tempsDir, shortName(key)))
+// RemoveTemp undoes CreateTemp.
+func (w *Dir) RemoveTemp(id LaunchID) error {
+	return dirtree.Remove(w.root(), filepath.Join(tempsDir, string(id)))
 }
 
-// RemoveStaleTemps removes the temporary directories of all processes but those whose keys live returns.
-// Processes may be launched concurrently.
-func (w *Dir) RemoveStaleTemps(live func() ([]string, error)) error {
-	names := w.names(tempsDir) // first, so that it has no process that is newer than the keys
-	keys, err := live()
-	if err != nil {
-		return err
-	}
-	for _, key := range keys {
-		if i := slices.Index(names, shortName(key)); i >= 0 {
-			names = slices.Delete(names, i, i+1)
-		}
-	}
-	for _, name := range names {
-		if tempName.MatchString(name) { // the work directory may have had other uses
-			err = errors.Join(err, dirtree.Remove(w.root(), filepath.Join(tempsDir, name)))
-		}
-	}
-	return err
-}
+// LaunchID names what a launch keeps on disk until it is cleaned up.
+type LaunchID string
 
-// RemoveTemps removes all temporary directories. No process may be running.
-func (w *Dir) RemoveTemps() error {
-	return w.RemoveStaleTemps(func() ([]string, error) { return nil, nil })
+// LaunchOf returns the ID of a process's launch. key is its executor reference, or ShuffleName.
+func LaunchOf(key string) LaunchID { return LaunchID(shortName(key)) }
+
+// Launches returns the launches that have not been cleaned up, including those of earlier workers.
+func (w *Dir) Launches() map[LaunchID]bool {
+	ids := map[LaunchID]bool{}
+	for _, name := range w.names(tempsDir) {
+		if id := strings.TrimSuffix(name, placedSuffix); tempName.MatchString(id) { // the directory may have had other uses
+			ids[LaunchID(id)] = true
+		}
+	}
+	return ids
 }
 
 // unlinkTemps undoes LinkTemps, unless a process that outlives the worker needs the link.

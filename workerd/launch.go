@@ -1,0 +1,369 @@
+//go:build linux
+
+package workerd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/hearthd/hearth/internal/hang"
+	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/fetch"
+	"github.com/hearthd/hearth/workerd/reconcile"
+	"github.com/hearthd/hearth/workerd/supervisor"
+	"github.com/hearthd/hearth/workerd/workdir"
+)
+
+// launchStep is one step from a launch request to a running process.
+type launchStep struct {
+	run func(*launching, context.Context) error
+	// cleanUp, if set, undoes run once the leader has acknowledged the exit or the failed launch. A later
+	// worker process may call it, so it works only from the disk. It must succeed if there is nothing to undo.
+	cleanUp func(*workdir.Dir, workdir.LaunchID) error
+}
+
+// launchSteps lists the steps of every executor and driver. Clean-ups run in reverse order. What outlives
+// the process is left to workdir.Cleaner.
+func launchSteps() []launchStep {
+	return []launchStep{
+		{run: (*launching).checkFreeSpace},
+		{run: (*launching).resolveAccount},
+		{run: (*launching).probeDriver},
+		{run: (*launching).fetchArtifacts}, // the copies stay until the application ends
+		{run: (*launching).takeSlot},
+		{run: (*launching).createTemp, cleanUp: (*workdir.Dir).RemoveTemp},
+		{run: (*launching).prepareDirectory}, // it has the logs, and stays until it is pruned
+		{run: (*launching).placeArtifacts, cleanUp: (*workdir.Dir).RemoveArtifacts},
+		{run: (*launching).assignToUser}, // no later step may write to the directory
+		{run: (*launching).renewLease},
+		{run: (*launching).startProcess},
+	}
+}
+
+// launching holds what the steps pass on. They run in the background, and reach the table through do.
+type launching struct {
+	*agent
+	ref     model.ExecutorRef
+	request *wire.LaunchRequest
+
+	user         *workdir.Account        // set by resolveAccount
+	queued       time.Time               // set by takeSlot
+	runner       Runner                  // set by takeSlot
+	stopWatching func()                  // set by takeSlot
+	start        supervisor.StartRequest // set by prepareDirectory
+}
+
+// errLaunchSettled ends a launch whose outcome is reported elsewhere.
+var errLaunchSettled = errors.New("the launch needs no report")
+
+// runLaunch runs the steps until one fails. It has no timeout, because on an overloaded host a slow
+// start is better than another one. The leader enforces the deadline.
+func (a *agent) runLaunch(ctx context.Context, request *wire.LaunchRequest) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	l := &launching{agent: a, ref: request.Ref, request: request}
+	for _, step := range launchSteps() {
+		if err := step.run(l, ctx); errors.Is(err, errLaunchSettled) {
+			return
+		} else if err != nil {
+			a.startFailed(context.WithoutCancel(ctx), l.ref, err)
+			return
+		}
+	}
+}
+
+func (a *agent) cleanUpLaunch(id workdir.LaunchID) {
+	for _, step := range slices.Backward(launchSteps()) {
+		if step.cleanUp == nil {
+			continue
+		}
+		if err := step.cleanUp(a.dir, id); err != nil {
+			a.log.Warn("failed to clean up after a process; the next start of the worker tries again", "err", err)
+		}
+	}
+}
+
+// cleanUpStaleLaunches completes the clean-ups of an earlier worker process. It must run in the background.
+func (a *agent) cleanUpStaleLaunches(ctx context.Context) {
+	stale := a.dir.Launches() // first, so that none is newer than the inventory
+	if a.launcher.Spark.ShuffleService {
+		delete(stale, workdir.LaunchOf(workdir.ShuffleName))
+	}
+	if a.do(context.WithoutCancel(ctx), func() {
+		for _, r := range a.table.Inventory() { // EffectForget cleans up theirs
+			delete(stale, workdir.LaunchOf(r.Ref.String()))
+		}
+	}) != nil {
+		return
+	}
+	for id := range stale {
+		a.cleanUpLaunch(id)
+	}
+}
+
+func (l *launching) checkFreeSpace(ctx context.Context) error {
+	err := l.checkDisks(checkSpace)
+	if err == nil {
+		return nil
+	}
+	_ = l.do(context.WithoutCancel(ctx), func() {
+		l.setDiskFault(err)
+		l.perform(l.table.StartFailed(l.ref, diskFaultError(err.Error()), true))
+	})
+	return errLaunchSettled
+}
+
+func (l *launching) resolveAccount(ctx context.Context) (err error) {
+	if l.user, err = l.launcher.Account(ctx, l.request); errors.Is(err, workdir.ErrRefused) {
+		return reconcile.OwnerRefusedError{Err: err}
+	}
+	return err
+}
+
+// probeDriver fails if the application has a driver that the user cannot reach from here. The
+// executor itself would take up to minutes to give up, and only its log would say why.
+func (l *launching) probeDriver(ctx context.Context) error {
+	spec := &l.request.Spec
+	if spec.DriverAddr == "" {
+		return nil
+	}
+	dialCtx, cancel := context.WithTimeout(ctx, driverDialTimeout)
+	defer cancel()
+	conn, err := l.dialAs(l.user)(dialCtx, spec.DriverAddr)
+	if err == nil {
+		_ = conn.Close()
+		return nil
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	// The cause is not wrapped, because a timeout would then count as the worker's fault.
+	cause := err.Error()
+	if sys, ok := errors.AsType[*os.SyscallError](err); ok {
+		cause = sys.Err.Error()
+	} else if op, ok := errors.AsType[*net.OpError](err); ok {
+		cause = op.Err.Error()
+	}
+	fix := "the driver's --advertise and --bind"
+	if spec.Spark != nil {
+		fix = "spark.driver.host"
+	}
+	return fmt.Errorf("%w at %s: %s (check %s)", reconcile.ErrDriverUnreachable, spec.DriverAddr, cause, fix)
+}
+
+// fetchArtifacts downloads the artifacts into the cache, and copies them for the application. That can
+// take an hour, so it holds no start slot, and a planned restart hands the launch over.
+func (l *launching) fetchArtifacts(ctx context.Context) error {
+	if len(l.request.Spec.Artifacts) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, fetch.ArtifactTimeout, fetch.ErrArtifactTimeout)
+	defer cancel()
+	ctx, kill := context.WithCancelCause(ctx)
+	defer kill(nil)
+	var current atomic.Pointer[model.Artifact] // nil while a file is copied
+	l.background.Go(func() { l.reportProgress(ctx, &current) })
+	l.background.Go(func() { l.watchKill(ctx, func() { kill(reconcile.ErrKilledDuringFetch) }) })
+	for _, x := range l.request.Spec.Artifacts {
+		current.Store(&x)
+		cached, unpin, err := l.download(ctx, x)
+		if err != nil {
+			return err
+		}
+		defer unpin()
+		current.Store(nil)
+		if err := l.dir.StageArtifact(ctx, l.request, x, cached); err != nil {
+			return fmt.Errorf("copy artifact %s: %w", x.Name, err)
+		}
+	}
+	proceed := false
+	if _ = l.do(context.WithoutCancel(ctx), func() { proceed = l.table.Proceed(l.ref) }); !proceed {
+		return errLaunchSettled
+	}
+	return nil
+}
+
+func (l *launching) download(ctx context.Context, x model.Artifact) (path string, unpin func(), err error) {
+	// The leader's deadline is longer for LAUNCHING than for an unreported placement.
+	onMiss := func() { _ = l.do(ctx, func() { l.table.Fetching(l.ref) }) }
+	owner := fetch.Owner{Name: l.request.Owner, Open: l.user.Open, Dial: l.dialAs(l.user), Env: launch.ParseEnv(l.launcher.Environ)}
+	if !x.Uploaded() {
+		return l.artifacts.Artifact(ctx, x, owner, onMiss)
+	}
+	masters := fetch.Masters{Addrs: l.masters.List, Dial: l.masterDial, Ref: l.ref, Secret: l.request.Secret}
+	return l.artifacts.Upload(ctx, x, owner, masters, onMiss)
+}
+
+// reportProgress reports progress every progressInterval, which extends the leader's launch deadline.
+// Verifying and copying large files count as progress, but a stalled download does not.
+func (l *launching) reportProgress(ctx context.Context, current *atomic.Pointer[model.Artifact]) {
+	for reported := ""; retry.Sleep(ctx, progressInterval) == nil; {
+		text := "copying artifacts"
+		if x := current.Load(); x != nil {
+			got, size, inFlight := l.artifacts.Progress(*x, l.request.Owner)
+			text = fetchingText(x.Name, got, size)
+			if !inFlight {
+				text = "verifying artifact " + x.Name
+			} else if got == 0 || text == reported {
+				continue
+			}
+		}
+		reported = text
+		if l.do(ctx, func() { l.table.FetchProgress(l.ref, text) }) != nil {
+			return
+		}
+	}
+}
+
+// fetchingText formats download progress for users. size is 0 if unknown.
+func fetchingText(name string, got, size int64) string {
+	if size > got {
+		return fmt.Sprintf("fetching artifact %s: %d of %d bytes received", name, got, size)
+	}
+	return fmt.Sprintf("fetching artifact %s: %d bytes received", name, got)
+}
+
+// takeSlot waits for one of maxStartsInFlight slots, which watchStart frees.
+func (l *launching) takeSlot(ctx context.Context) error {
+	l.queued = time.Now()
+	select {
+	case l.slots <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if l.runner = l.supervisor.get(); l.runner == nil {
+		<-l.slots
+		return supervisor.ErrDisconnected
+	}
+	ctx, l.stopWatching = context.WithCancel(ctx)
+	l.background.Go(func() { l.watchStart(ctx) })
+	return l.endIfKilled(ctx)
+}
+
+// watchStart frees the slot when ctx is canceled or the start is slow. It reports a slow start as
+// LAUNCHING, so that the leader's launch deadline applies, and passes on a kill request.
+func (l *launching) watchStart(ctx context.Context) {
+	slow := retry.Sleep(ctx, slowStart) == nil
+	<-l.slots
+	if slow {
+		_ = l.do(ctx, func() {
+			l.table.FetchProgress(l.ref, "the process is slow to start; check for overload or a hung mount")
+		})
+		l.watchKill(ctx, func() { _ = l.runner.Kill(ctx, l.ref.String(), defaultGrace) })
+	}
+}
+
+func (l *launching) createTemp(context.Context) error {
+	return l.dir.CreateTemp(l.ref.String(), l.user)
+}
+
+// prepareDirectory creates the process's directory with its files, and builds its command and environment.
+func (l *launching) prepareDirectory(context.Context) (err error) {
+	l.start, err = l.launcher.Prepare(l.request, l.user, l.masters.List())
+	return err
+}
+
+func (l *launching) placeArtifacts(context.Context) error { return l.dir.PlaceArtifacts(l.request) }
+
+func (l *launching) assignToUser(context.Context) error {
+	return l.launcher.Assign(l.request, l.user, &l.start)
+}
+
+// renewLease gives the supervisor the lease without which it starts no singleton.
+func (l *launching) renewLease(ctx context.Context) error {
+	if !l.start.Leased {
+		return nil
+	}
+	l.leases.Need()
+	if err := l.leases.Renew(ctx, l.runner); err != nil {
+		return err
+	}
+	return l.endIfKilled(ctx) // the preparation may have outlasted a lease
+}
+
+func (l *launching) startProcess(ctx context.Context) error {
+	l.supervisor.used.Store(true)
+	started, err := l.runner.Start(ctx, l.start)
+	l.stopWatching()
+	if errors.Is(err, supervisor.ErrDisconnected) {
+		return errLaunchSettled // replaceSupervisor reports it, once it has killed whatever was started
+	}
+	if err != nil {
+		if ctx.Err() != nil { // the process may have started anyway
+			_ = l.runner.Kill(context.WithoutCancel(ctx), l.ref.String(), 0)
+		}
+		if reason := supervisor.ReasonOf(err); reason == "" || reason == supervisor.ReasonDuplicateKey {
+			err = reconcile.UncertainStartError{Err: err}
+		}
+		return withDirHint(l.request, l.user, err)
+	}
+	l.metrics.launched(time.Since(l.queued))
+	_ = l.do(context.WithoutCancel(ctx), func() { l.perform(l.table.Started(l.ref, started, time.Now())) })
+	return nil
+}
+
+// withDirHint adds the user and the fix to an error about the working directory that a submitter chose.
+func withDirHint(o *wire.LaunchRequest, user *workdir.Account, err error) error {
+	if o.Spec.Command.Dir == "" || supervisor.ReasonOf(err) != supervisor.ReasonBadDirectory {
+		return err
+	}
+	if user != nil {
+		err = fmt.Errorf("%w for user %s", err, user.Name)
+	}
+	if o.Spec.Kind == model.KindDriver {
+		return fmt.Errorf("%w (change or omit --chdir)", err)
+	}
+	return fmt.Errorf("%w (pass --chdir DIR or --private-dir)", err)
+}
+
+// endIfKilled ends a launch that has been killed. Its replacement may already be running.
+func (l *launching) endIfKilled(ctx context.Context) (err error) {
+	_ = l.do(context.WithoutCancel(ctx), func() {
+		if l.table.Killed(l.ref) {
+			l.perform(l.table.StartFailed(l.ref, context.Canceled, false))
+			err = errLaunchSettled
+		}
+	})
+	return err
+}
+
+// watchKill calls kill once the launch is killed. It repeats that until ctx is canceled, because the
+// supervisor may not have the start request yet.
+func (l *launching) watchKill(ctx context.Context, kill func()) {
+	for retry.Sleep(ctx, fetchKillPoll) == nil {
+		killed := false
+		if _ = l.do(ctx, func() { killed = l.table.Killed(l.ref) }); killed {
+			kill()
+		}
+	}
+}
+
+func (a *agent) startFailed(ctx context.Context, ref model.ExecutorRef, err error) {
+	var fault error
+	outage := reconcile.IsWorkerFault(err) || errors.Is(err, launch.ErrChanged) || errors.Is(err, workdir.ErrReclaimed)
+	if !outage {
+		// A disk fault surfaces as many different errors, so ask the disk instead of the error.
+		removed, _ := hang.Call(a.dirGuard, a.dir.Removed) // before the check recreates it
+		fault = a.checkDisks(checkWritable)
+		outage = removed || fault != nil
+	}
+	_ = a.do(ctx, func() {
+		if fault != nil {
+			a.setDiskFault(fault)
+		}
+		a.metrics.launchFailed(outage)
+		if !outage {
+			a.recordFailure(ref)
+		}
+		a.perform(a.table.StartFailed(ref, err, outage))
+	})
+}

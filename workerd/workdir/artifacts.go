@@ -1,0 +1,159 @@
+//go:build linux
+
+package workdir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/hearthd/hearth/internal/statefile"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/wire"
+)
+
+const (
+	// stagedDir, in an application's directory, has the copies of artifacts to which its processes get
+	// hard links. Links into the cache would not do: Spark must own a file to chmod and link it, and an
+	// owner could change it for later applications.
+	stagedDir = ".hearth-artifacts"
+	// placedSuffix follows a LaunchID in the name of its placed record, in tempsDir.
+	placedSuffix = ".artifacts"
+	// copyChunk is the number of bytes that are copied between two checks for cancellation.
+	copyChunk = 32 << 20
+)
+
+// ErrReclaimed fails a launch whose staged artifact is gone. The application is not at fault.
+var ErrReclaimed = errors.New("the worker removed its copy to free disk space")
+
+// placed records the artifacts in a process's directory.
+type placed struct {
+	Dir   string   `json:"dir"`
+	Names []string `json:"names"`
+}
+
+// stagedCopy returns the path and mode of o's copy of x. A workload with a single process has nothing
+// to share, so only its copy is writable.
+func stagedCopy(o *wire.LaunchRequest, x model.Artifact) (path string, mode fs.FileMode, shared bool) {
+	key, mode, shared := x.Name, fs.FileMode(0o400), o.Spec.Kind != model.KindDriver && o.Spec.Completions != 1
+	if !shared {
+		key, mode = o.Ref.String()+"/"+key, 0o600
+	}
+	if x.Executable {
+		mode |= 0o100
+	}
+	return filepath.Join(string(o.Ref.App), stagedDir, shortName(x.SHA256+key)), mode, shared
+}
+
+// StageArtifact copies x from the file cached into the application's directory, unless an intact copy
+// is there. Concurrent calls for one copy take turns.
+func (w *Dir) StageArtifact(ctx context.Context, o *wire.LaunchRequest, x model.Artifact, cached string) error {
+	path, mode, _ := stagedCopy(o, x)
+	done := make(chan struct{})
+	for other, busy := w.staging.LoadOrStore(path, done); busy; other, busy = w.staging.LoadOrStore(path, done) {
+		select {
+		case <-other.(chan struct{}):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	defer close(done)
+	defer w.staging.Delete(path)
+	root, part := w.root(), path+".part"
+	// Spark adds read and execute permissions, which does no harm.
+	if info, err := root.Lstat(path); err == nil && info.ModTime().Equal(w.stagedAt) && info.Mode()&(mode|0o200) == mode {
+		return nil
+	}
+	if err := w.createApp(string(o.Ref.App)); err != nil {
+		return err
+	}
+	defer func() { _ = root.Remove(part) }() // otherwise it goes with the application
+	if err := copyFile(ctx, cached, root, part); err != nil {
+		return err
+	}
+	if err := root.Rename(part, path); err != nil {
+		return err
+	}
+	return errors.Join(root.Chmod(path, mode), root.Chtimes(path, w.stagedAt, w.stagedAt))
+}
+
+func copyFile(ctx context.Context, from string, root *os.Root, to string) error {
+	in, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	if err := root.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+		return err
+	}
+	out, err := root.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	for n := int64(copyChunk); n == copyChunk && err == nil; {
+		if err = context.Cause(ctx); err == nil {
+			n, err = io.Copy(out, io.LimitReader(in, copyChunk))
+		}
+	}
+	return errors.Join(err, out.Close())
+}
+
+// PlaceArtifacts links the staged artifacts of o into its directory. It must follow CreateTemp and Prepare.
+func (w *Dir) PlaceArtifacts(o *wire.LaunchRequest) error {
+	dir, err := RefPath(o.Ref)
+	if err != nil || len(o.Spec.Artifacts) == 0 {
+		return err
+	}
+	root, record := w.root(), placed{Dir: dir}
+	for _, x := range o.Spec.Artifacts {
+		if x.Name == "stdout" || x.Name == "stderr" || !filepath.IsLocal(x.Name) {
+			return fmt.Errorf("place artifact %s: %w: name is reserved or outside the process's directory", x.Name, model.ErrInvalid)
+		}
+		record.Names = append(record.Names, x.Name)
+	}
+	data, err := statefile.Marshal(record)
+	if err == nil { // before the links, so that a crash cannot leak one
+		err = root.WriteFile(filepath.Join(tempsDir, shortName(o.Ref.String())+placedSuffix), data, 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("record the artifacts of %s: %w", o.Ref, err)
+	}
+	for _, x := range o.Spec.Artifacts {
+		staged, _, shared := stagedCopy(o, x)
+		link := filepath.Join(dir, x.Name)
+		if err = errors.Join(root.MkdirAll(filepath.Dir(link), 0o700), root.Link(staged, link)); err == nil && !shared {
+			err = root.Remove(staged)
+		} else if errors.Is(err, fs.ErrNotExist) {
+			err = ErrReclaimed
+		}
+		if err != nil {
+			return fmt.Errorf("place artifact %s: %w", x.Name, err)
+		}
+	}
+	return nil
+}
+
+// RemoveArtifacts undoes PlaceArtifacts. What the process has moved or protected, or a corrupt record
+// has lost, stays until the directory is pruned.
+func (w *Dir) RemoveArtifacts(id LaunchID) error {
+	path := filepath.Join(tempsDir, string(id)+placedSuffix)
+	data, err := w.root().ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if record := new(placed); statefile.Unmarshal(data, record) == nil {
+		if dir, err := w.root().OpenRoot(record.Dir); err == nil { // no symlink can lead out of it
+			defer func() { _ = dir.Close() }()
+			for _, name := range record.Names {
+				_ = dir.Remove(name)
+			}
+		}
+	}
+	return w.root().RemoveAll(path)
+}
