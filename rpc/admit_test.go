@@ -182,8 +182,8 @@ func TestAdmit_BoundsSessionMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := simnet.New(rand.New(rand.NewSource(1))).Host("m")
 		lis, _ := host.Listen(":7070")
-		s := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, ss grpc.ServerStream) error {
-			if _, err := readSessionMessage(ss.Context()); err != nil {
+		s := grpc.NewServer(grpc.ForceServerCodecV2(newCodec()), grpc.UnknownServiceHandler(func(_ any, ss grpc.ServerStream) error {
+			if _, err := readSessionMessage(ss); err != nil {
 				return toStatus(err)
 			}
 			return ss.SendMsg(&pb.Empty{})

@@ -38,7 +38,7 @@ const (
 	// maxArriving requests, each of up to MaxMessageBytes, are read at a time. Others wait for arrivalWait.
 	maxArriving = 64
 	arrivalWait = 5 * time.Second
-	// maxUserSessions is shared by the driver sessions of users. Each can buffer streamWindow.
+	// maxUserSessions is shared by the driver sessions of users. Each can buffer MaxMessageBytes.
 	maxUserSessions = 1024
 	// maxSessionMessage has room for MaxConfirm IDs.
 	maxSessionMessage = 8 << 10

@@ -2,8 +2,6 @@ package rpc
 
 import (
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"runtime"
 	"sync"
@@ -53,27 +51,15 @@ func (s share) awaitTurn(ctx context.Context) (release func(), err error) {
 	return s.arriving.Wait(ctx, s.user)
 }
 
-// readSessionMessage reads the next message of ctx's stream, and refuses a large one by its header. It
-// bypasses RecvMsg, which has one limit for all methods and would buffer MaxMessageBytes.
-func readSessionMessage(ctx context.Context) ([]byte, error) {
-	stream, ok := grpc.ServerTransportStreamFromContext(ctx).(interface {
-		ReadMessageHeader(header []byte) error
-		Read(n int) (mem.BufferSlice, error)
-	})
-	if !ok {
-		return nil, errors.New("read session message: this build has an unsupported version of gRPC")
+// readSessionMessage reads the next message of a user's session. gRPC has one size limit for all methods,
+// so it has buffered a message that is refused here.
+func readSessionMessage(ss grpc.ServerStream) ([]byte, error) {
+	var f userFrame
+	err := ss.RecvMsg(&f)
+	if f.size > maxSessionMessage {
+		return nil, fmt.Errorf("%w: a session message of %d bytes: the limit is %d", model.ErrTooLarge, f.size, maxSessionMessage)
 	}
-	var header [5]byte // a compression flag and the length
-	if err := stream.ReadMessageHeader(header[:]); err != nil {
-		return nil, err
-	}
-	size := binary.BigEndian.Uint32(header[1:])
-	if size > maxSessionMessage {
-		return nil, fmt.Errorf("%w: a session message of %d bytes: the limit is %d", model.ErrTooLarge, size, maxSessionMessage)
-	}
-	data, err := stream.Read(int(size))
-	defer data.Free()
-	return data.Materialize(), err
+	return f.data, err
 }
 
 // decode decodes data into m, which counts until release.
@@ -152,7 +138,7 @@ func (s *userStream) RecvMsg(m any) (err error) {
 	case s.session:
 		s.hold(nil)
 		var data []byte
-		if data, err = readSessionMessage(s.Context()); err == nil {
+		if data, err = readSessionMessage(s.ServerStream); err == nil {
 			release, err = s.decode(data, m)
 		}
 	default:
