@@ -72,7 +72,7 @@ func FileServerWarning(what string, versions ...string) string {
 		strings.Join(slices.Compact(open), " or "), what, fix)
 }
 
-// UploadsDir is where an executor has its own copy of the files that were submitted with its driver.
+// UploadsDir is where an executor has the files that were submitted with its driver.
 // HearthDriver.java makes Spark read them there, and not from an OpenFileServer.
 const UploadsDir = ".hearth-uploads"
 
