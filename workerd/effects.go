@@ -1,6 +1,5 @@
 //go:build linux
 
-//nolint:contextcheck // background goroutines deliberately outlive the request that starts them
 package workerd
 
 import (

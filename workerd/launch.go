@@ -1,5 +1,6 @@
 //go:build linux
 
+//nolint:contextcheck // background goroutines deliberately outlive the request that starts them
 package workerd
 
 import (
