@@ -23,8 +23,9 @@ func (t *tx) startGang(a *model.App) {
 	})
 	a.Job.Gang = &model.Gang{
 		Attempt: a.Gang().Attempt + 1, First: a.NextExecutor - model.ExecutorID(len(hosts)),
-		Hosts: hosts, Port: t.freeGangPort(),
+		Hosts: hosts, Port: t.freeGangPort(a),
 	}
+	t.gangPorts.put(gangPortKey(a), struct{}{})
 }
 
 // hostOf returns the host of a "host:port" address. The FSM must not import package net.
@@ -35,22 +36,20 @@ func hostOf(addr string) string {
 	return strings.Trim(addr, "[]")
 }
 
-// freeGangPort returns a port that no gang with executors has, unless all are taken. That rules out
-// the caller's previous port, which a lost member may still use. The search starts from the command's
-// time, so that ports are not reused soon.
-func (t *tx) freeGangPort() int {
-	taken := make(map[int]bool)
-	t.apps.walk(nil, func(a *model.App) bool {
-		if g := a.Gang(); g != nil && a.CoresGranted > 0 {
-			taken[g.Port] = true
-		}
-		return true
-	})
-	var port int
-	for i := range int64(model.GangPorts) {
-		if port = model.GangPortFirst + int((t.wall+i)%model.GangPorts); !taken[port] {
-			break
-		}
+func gangPortKey(a *model.App) []byte {
+	return append(numKey(uint64(a.Gang().Port)), numKey(a.Number)...)
+}
+
+// freeGangPort returns a port that no gang with executors has, unless all are taken. It skips a's
+// previous port, which a lost member may still use. The start of the search depends on the time, so
+// that ports are not reused soon.
+func (t *tx) freeGangPort(a *model.App) (port int) {
+	const stride = 6181 // coprime with GangPorts; spreads out the gangs of one command
+	start := uint64(t.wall) + a.Number*stride
+	for i, taken := uint64(0), true; taken && i < model.GangPorts; i++ {
+		port = model.GangPortFirst + int((start+i)%model.GangPorts)
+		taken = port == a.Gang().Port
+		t.gangPorts.walkPrefix(numKey(uint64(port)), func(string, struct{}) bool { taken = true; return false })
 	}
 	return port
 }

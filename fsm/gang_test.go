@@ -134,6 +134,33 @@ func TestGang_PortsDiffer(t *testing.T) {
 	}
 }
 
+func TestGang_SkipsAPortInUse(t *testing.T) {
+	t.Parallel()
+	j := newJob(t, 1, gangSpec(1, 0))
+	taken, other := j.startGang("w1").Port, j.app(j.must(regApp(gangSpec(1, 0))).App)
+	batch := begin(j.v().s, j.index+1, rollbackBatch)
+	for batch.wall = range model.GangPorts {
+		if batch.freeGangPort(other) == taken {
+			t.Fatalf("at time %d, port %d is given out twice", batch.wall, taken)
+		}
+	}
+}
+
+func TestGang_PortSearchDoesNotVisitOtherGangs(t *testing.T) {
+	w := newWorld(t).withWorkers(1, 32)
+	var allocations []float64
+	for range 32 {
+		j := jobRig{w, w.must(regApp(gangSpec(1, 0))).App}
+		j.startGang("w1")
+		batch := begin(w.v().s, w.index+1, rollbackBatch)
+		a := batch.editApp(j.app(j.id).Number)
+		allocations = append(allocations, testing.AllocsPerRun(10, func() { batch.freeGangPort(a) }))
+	}
+	if first, last := allocations[0], allocations[31]; last > first {
+		t.Errorf("finding a port beside 31 gangs made %v allocations, and alone %v", last, first)
+	}
+}
+
 func TestGang_IsNeitherPreemptedNorResized(t *testing.T) {
 	t.Parallel()
 	w, gang, bens := contended(t, gangSpec(4, 0))

@@ -214,6 +214,11 @@ func (c *checker) checkJob(a *model.App) {
 	if (j != nil) != (a.Spec.Kind == model.KindJob) || (a.Gang() != nil) != a.Spec.Policy().Gang {
 		c.bad("application %s: kind %q does not match its job record", a.ID, a.Spec.Kind)
 	}
+	if a.Gang() != nil {
+		if _, indexed := c.s.gangPorts.tree.get(gangPortKey(a)); indexed != (a.CoresGranted > 0) {
+			c.bad("application %s: the index of gang ports differs from its record", a.ID)
+		}
+	}
 	if j == nil || a.State.Terminal() {
 		return
 	}

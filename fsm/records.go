@@ -221,6 +221,9 @@ func (t *tx) executorEnded(app *model.App, e *model.Executor, before model.Execu
 	}
 	app.CoresGranted -= e.Cores
 	app.MemoryGrantedMiB -= e.MemoryMiB
+	if app.Gang() != nil && app.CoresGranted == 0 {
+		t.gangPorts.remove(gangPortKey(app))
+	}
 	t.countWaitingApp(app, 1)
 	if e.Leaving {
 		app.CoresLeaving -= e.Cores

@@ -248,6 +248,9 @@ func (b *builder) addApp(a *model.App) error {
 		return fmt.Errorf("application %q %w", a.ID, errTwice)
 	}
 	b.t.addApp(a)
+	if a.Gang() != nil && a.CoresGranted > 0 {
+		b.t.gangPorts.put(gangPortKey(a), struct{}{})
+	}
 	if a.RequestID != "" {
 		b.t.byReq.put([]byte(appRequest(a)), a.Number) // removed if addRequest finds a cached result
 	}

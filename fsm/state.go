@@ -44,6 +44,7 @@ type state struct {
 	allocated    index[model.Amount]         // by model.Scope; kept while countsAllocated
 	holds        index[model.Amount]         // by worker id, 0, owner; see holds.go
 	victims      index[model.Amount]         // by worker id
+	gangPorts    index[struct{}]             // (port, number) of the gang jobs that have executors
 	byReq        index[uint64]               // requestKey -> app number, after the cached result is evicted
 	spark        index[uint64]               // sparkKey -> application number; see inSparkIndex
 	ended        index[uint64]               // (ended tick, number) -> number
@@ -95,7 +96,7 @@ func newState() *state {
 		reqOrder:     newIndex[string](),
 		refusals:     newIndex[struct{}](),
 		driverReq:    newIndex[uint64](), waiting: newIndex[struct{}](), endedDrivers: newIndex[uint64](), byDriver: newIndex[uint64](),
-		deadlines: newIndex[struct{}](), backlogs: newIndex[backlog](),
+		deadlines: newIndex[struct{}](), backlogs: newIndex[backlog](), gangPorts: newIndex[struct{}](),
 	}
 	s.hash = new(hasher).meta(&s.meta)
 	return s

@@ -42,7 +42,7 @@ type tx struct {
 	history   tableTx[model.HistoryRecord]
 	ledger    tableTx[model.UsageRecord]
 
-	byWorker                          indexTx[struct{}]
+	byWorker, gangPorts               indexTx[struct{}]
 	usage                             indexTx[*model.Usage]
 	ownUsage                          map[model.WorkerID]*model.Usage
 	allocated, holds, victims         indexTx[model.Amount]
@@ -75,7 +75,7 @@ func begin(s *state, index, batch uint64) *tx {
 		driverReq: s.driverReq.begin(), endedDrivers: s.endedDrivers.begin(), byDriver: s.byDriver.begin(),
 		waiting: s.waiting.begin(), reqOrder: s.reqOrder.begin(), refusals: s.refusals.begin(), backlogs: s.backlogs.begin(),
 		deadlines: s.deadlines.begin(), historyOrder: s.historyOrder.begin(), ledgerDays: s.ledgerDays.begin(),
-		holds: s.holds.begin(), victims: s.victims.begin(),
+		holds: s.holds.begin(), victims: s.victims.begin(), gangPorts: s.gangPorts.begin(),
 	}
 	t.masters = s.masters.begin(t, (*model.Master).Clone, t.hasher.master)
 	t.workers = s.workers.begin(t, cloneWorker, t.hasher.worker)
@@ -120,7 +120,7 @@ func (t *tx) commit() *state {
 		driverReq: t.driverReq.commit(), endedDrivers: t.endedDrivers.commit(), byDriver: t.byDriver.commit(),
 		waiting: t.waiting.commit(), reqOrder: t.reqOrder.commit(), refusals: t.refusals.commit(), backlogs: t.backlogs.commit(),
 		historyOrder: t.historyOrder.commit(), ledger: t.ledger.commit(), ledgerDays: t.ledgerDays.commit(),
-		holds: t.holds.commit(), victims: t.victims.commit(),
+		holds: t.holds.commit(), victims: t.victims.commit(), gangPorts: t.gangPorts.commit(),
 	}
 	// Committing the tables updates the deadline index and totals, so these come last.
 	next.deadlines, next.sums = t.deadlines.commit(), t.sums
