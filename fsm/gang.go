@@ -74,11 +74,26 @@ func (t *tx) settleGangs() {
 			for _, e := range t.executors.collect(numKey(a.Number)) {
 				t.killProcess(e.Ref(), reason)
 			}
-		case a.Stopping == 0:
+		case a.Stopping == 0 || t.failsWhileStuck(a):
 			t.restartGang(t.editApp(a.Number))
 		}
 	}
 	t.abortedGangs = nil
+}
+
+// failsWhileStuck reports whether an aborted attempt has only STUCK members and no retry left. They may
+// never exit, and only a restart has to wait for them.
+func (t *tx) failsWhileStuck(a *model.App) (stuck bool) {
+	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
+		stuck = e.State == model.ExecutorStuck
+		return stuck
+	})
+	if !stuck || exitedCulprit(a) == nil {
+		return false
+	}
+	trial := cloneApp(a)
+	t.retryIndex(trial, exitedCulprit(a))
+	return trial.Job.Failed > 0
 }
 
 // restartGang queues all indexes again, including those that have succeeded, or fails the job.
@@ -86,12 +101,7 @@ func (t *tx) restartGang(a *model.App) {
 	j, e := a.Job, exitedCulprit(a)
 	// The attempt counts as one index, which either ends up in j.Waiting or fails.
 	j.Gang.Aborted, a.Completed = false, 0
-	if e.Cause == model.CauseApp || e.Cause == model.CauseStart {
-		t.failAttempt(a, e)
-	} else {
-		requeue(a, e)
-	}
-	if j.Failed > 0 {
+	if t.retryIndex(a, e); j.Failed > 0 {
 		t.endApp(a, model.AppFailed, a.ExitCode, fmt.Sprintf("the gang failed; rank %d: %s", e.Job.Index, describe(e)))
 		return
 	}

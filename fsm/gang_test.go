@@ -161,6 +161,28 @@ func TestGang_PortSearchDoesNotVisitOtherGangs(t *testing.T) {
 	}
 }
 
+func TestGang_StuckMemberDelaysOnlyARestart(t *testing.T) {
+	t.Parallel()
+	for retries, want := range []model.AppState{model.AppFailed, model.AppRunning} {
+		for _, stuckFirst := range []bool{false, true} {
+			j := newJob(t, 1, gangSpec(3, retries))
+			j.startGang("w1", "w1", "w1")
+			j.exit(0, model.CauseApp)
+			reports := []*replogv1.ExecutorReport{ended(j.id, 1, model.ExecutorKilled, model.CauseKill, -1, 9), stateReport(j.id, 2, model.ExecutorStuck)}
+			if stuckFirst {
+				slices.Reverse(reports)
+			}
+			j.report1("w1", reports[0])
+			j.wantEnd(model.AppRunning, 0, "")
+			j.report1("w1", reports[1])
+			if a := j.app(j.id); a.State != want || model.Wanted(a, model.ProfileDefault) > 0 {
+				t.Errorf("with %d retries, the job is %s and wants %d executors; want %s and 0", retries, a.State, model.Wanted(a, model.ProfileDefault), want)
+			}
+			j.exit(2, model.CauseKill)
+		}
+	}
+}
+
 func TestGang_IsNeitherPreemptedNorResized(t *testing.T) {
 	t.Parallel()
 	w, gang, bens := contended(t, gangSpec(4, 0))

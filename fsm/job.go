@@ -47,14 +47,11 @@ func (t *tx) handleJobExit(a *model.App, e *model.Executor) {
 			return
 		}
 	}
-	switch e.Cause {
-	case model.CauseClean:
+	if e.Cause == model.CauseClean {
 		a.Completed++
 		acquit(j, e.Worker)
-	case model.CauseApp, model.CauseStart:
-		t.failAttempt(a, e)
-	case model.CauseNone, model.CauseInfra, model.CauseKill, model.CausePreempted:
-		requeue(a, e)
+	} else {
+		t.retryIndex(a, e)
 	}
 	switch total := a.Spec.Completions; {
 	case a.Completed+j.Failed < total:
@@ -70,9 +67,13 @@ func (t *tx) handleJobExit(a *model.App, e *model.Executor) {
 	}
 }
 
-// requeue runs e's index again without using a retry. Supervisor crashes are bounded, because the
-// index may be their cause.
-func requeue(a *model.App, e *model.Executor) {
+// retryIndex queues e's index again, or fails it. Only the command's own failures use a retry. Supervisor
+// crashes are bounded too, because the index may be their cause.
+func (t *tx) retryIndex(a *model.App, e *model.Executor) {
+	if e.Cause == model.CauseApp || e.Cause == model.CauseStart {
+		t.failAttempt(a, e)
+		return
+	}
 	x := *e.Job
 	if e.ReasonCode == model.ReasonSupervisorCrashed {
 		x.Crashes++

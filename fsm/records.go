@@ -195,6 +195,8 @@ func (t *tx) executorMoved(a *model.App, e *model.Executor, before model.Executo
 		if a.Gang() != nil { // a job's executor never becomes live again
 			t.abortGang(a, e)
 		}
+	} else if e.State == model.ExecutorStuck && a.Gang() != nil {
+		t.abortedGangs = append(t.abortedGangs, a.ID)
 	}
 	switch e.State { //nolint:exhaustive // other states do not affect Leaving
 	case model.ExecutorDecommissioning:
