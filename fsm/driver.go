@@ -195,8 +195,8 @@ func (t *tx) countDriverFailure(d *model.Driver, e *model.Executor) {
 	if e.Cause == model.CauseStart {
 		state = model.DriverError
 	}
-	switch {
-	case policy.Exit == model.ExitEndsDriver, e.ReasonCode == model.ReasonOwnerRefused && e.ID == 1:
+	switch onlyWorker := t.workers.n-t.gone.n == 1; {
+	case policy.Exit == model.ExitEndsDriver, e.ReasonCode == model.ReasonOwnerRefused && e.ID == 1 && onlyWorker:
 		t.concludeDriver(d, state, d.ExitCode, describe(e))
 		return
 	case len(d.Failures) >= policy.Failure.Limit:

@@ -12,8 +12,7 @@ import (
 // handleExit applies the failure policy to an active application after executor e exits. before is
 // e's last non-terminal state.
 func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorState) {
-	// Other workers would refuse the owner too. After the first executor, a refusal may be one worker's fault.
-	if e.ReasonCode == model.ReasonOwnerRefused && e.ID == 0 && !t.anyRunning(a) {
+	if e.ReasonCode == model.ReasonOwnerRefused && t.refusedEverywhere(a) {
 		t.failApp(a, exitCodeOf(e), describe(e))
 		return
 	}
@@ -50,6 +49,19 @@ func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorSt
 		}
 	case model.CauseNone, model.CauseKill, model.CausePreempted:
 	}
+}
+
+// refusedEverywhere reports whether nothing has run, and all suitable workers have refused the owner. One
+// refusal is only a failure to start, because UIDs and min_uid differ between workers.
+func (t *tx) refusedEverywhere(a *model.App) bool {
+	refused := make(map[model.WorkerID]bool)
+	for _, e := range a.Finished {
+		if e.ReasonCode != model.ReasonOwnerRefused {
+			return false
+		}
+		refused[e.Worker] = true
+	}
+	return !t.anyRunning(a) && !t.fitsExcept(a, a.Spec.Profile, refused, noUsage)
 }
 
 // countsAgainstApp reports whether the failure of a task executor counts. After the executor has

@@ -492,3 +492,29 @@ func TestSetTargets_ExcludesWorkers(t *testing.T) {
 	w.must(exclude())
 	want(true, false) // the driver cannot lift the leader's own exclusion
 }
+
+func TestFailurePolicy_OwnerRefused(t *testing.T) {
+	t.Parallel()
+	refusal := func(owner model.AppID, id int) *replogv1.ExecutorReport {
+		r := ended(owner, id, model.ExecutorFailed, model.CauseStart, -1, 0)
+		r.ReasonCode = string(model.ReasonOwnerRefused)
+		return r
+	}
+	for _, spec := range []model.AppSpec{jobSpec(4, 3), serviceSpec(2), sparkSpec()} {
+		w := newWorld(t).withWorkers(2, 4)
+		app := w.must(regApp(spec)).App
+		for _, worker := range []string{"w1", "w2"} {
+			w.report1(worker, refusal(app, w.after(model.BackoffFirstMs).placed(app, worker, 1)))
+			if got := w.app(app).State; got.Terminal() != (worker == "w2") {
+				t.Fatalf("a %s is %s after the refusal of %s, want it to fail only once both have refused", spec.Kind, got, worker)
+			}
+		}
+	}
+	for workers, want := range map[int]model.DriverState{1: model.DriverError, 2: model.DriverRelaunching} {
+		w := newWorld(t).withWorkers(workers, 4)
+		d := w.must(submitDriver(driverOf(true))).Driver
+		w.must(placeDrivers(driverPlacement(d, "w1", 1)))
+		w.report1("w1", refusal(d.Owner(), 1))
+		w.driverIs(d, want, 1)
+	}
+}
