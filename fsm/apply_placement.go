@@ -69,7 +69,7 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 		app.State, app.StartedWall = model.AppRunning, t.wall
 	}
 	if app.Job != nil {
-		e.Job = takeIndex(app, w.ID)
+		e.Job = t.takeIndex(app, w.ID)
 	}
 	t.placeProcess(e, w)
 	app.Live[e.Profile]++
@@ -242,7 +242,7 @@ func (t *tx) checkGang(gang []model.Placement) (model.Rejection, string) {
 		plan.CoresGranted += p.Cores
 		plan.NextExecutor++
 		if plan.Job != nil {
-			takeIndex(plan, w.ID)
+			t.takeIndex(plan, w.ID)
 		}
 	}
 	return model.RejectNone, ""

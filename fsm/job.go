@@ -16,10 +16,11 @@ const reasonIndexes = 20
 
 // takeIndex chooses the index for an executor on w: a retry that has not failed there, then a new
 // index, then any retry. model.Wanted guarantees that there is one.
-func takeIndex(a *model.App, w model.WorkerID) *model.JobIndex {
+func (t *tx) takeIndex(a *model.App, w model.WorkerID) *model.JobIndex {
 	j := a.Job
 	i := slices.IndexFunc(j.Waiting, func(x model.JobIndex) bool { return !slices.Contains(x.FailedOn, w) })
-	if i < 0 && startsNewIndex(a) {
+	// If the command starts on no worker, new indexes would only delay the job's failure.
+	if i < 0 && startsNewIndex(a) && (len(j.Waiting) == 0 || j.Waiting[0].Failures == 0 || !t.startedNowhere(a)) {
 		j.Next++
 		return &model.JobIndex{Index: j.Next - 1}
 	}
@@ -54,6 +55,8 @@ func (t *tx) handleJobExit(a *model.App, e *model.Executor) {
 		t.retryIndex(a, e)
 	}
 	switch total := a.Spec.Completions; {
+	case j.Failed >= maxUnstarted && j.Failed < total && e.Cause == model.CauseStart && t.startedNowhere(a):
+		t.endApp(a, model.AppFailed, a.ExitCode, fmt.Sprintf("%d indexes failed and none has started; index %s", j.Failed, j.FirstFailure))
 	case a.Completed+j.Failed < total:
 		t.steer(a)
 	case j.Failed == 0:

@@ -291,7 +291,7 @@ func TestJob_OutwaitsOneBrokenWorker(t *testing.T) {
 	j.wantEnd(model.AppFinished, 0, "all 3")
 }
 
-func TestJob_StartElsewhereClearsTheCommand(t *testing.T) {
+func TestJob_KeepsWaitingIfAnotherIndexHasStarted(t *testing.T) {
 	t.Parallel()
 	for name, onW3 := range map[string]func(jobRig, int){
 		"is launching": func(jobRig, int) {},
@@ -322,4 +322,24 @@ func TestJob_TriesAFreeWorkerBeforeGivingUp(t *testing.T) {
 	j.wantExcluded("w1", "w2")
 	j.exit(j.start("w3", 0), model.CauseClean)
 	j.wantEnd(model.AppFinished, 0, "")
+}
+
+func TestJob_UnstartableArrayFailsEarly(t *testing.T) {
+	t.Parallel()
+	for _, workers := range []int{1, 3} {
+		r := newRig(t, workers, 4, func(*model.Executor) behavior { return behavior{missing: true} })
+		j := jobRig{r.world, r.must(regApp(jobSpec(500, 3))).App}
+		r.until("the job ends", 3000, func() bool { return r.app(j.id).State.Terminal() })
+		j.wantEnd(model.AppFailed, 1, "none has started")
+	}
+}
+
+func TestJob_ArrayThatHasStartedTriesEveryIndex(t *testing.T) {
+	t.Parallel()
+	for _, runsMs := range []int64{100, 3000} {
+		r := newRig(t, 1, 2, func(e *model.Executor) behavior { return behavior{missing: e.ID > 0, after: runsMs, code: 1} })
+		j := jobRig{r.world, r.must(regApp(jobSpec(20, 0))).App}
+		r.until("the job ends", 5000, func() bool { return r.app(j.id).State.Terminal() })
+		j.wantEnd(model.AppFailed, 1, "20 of 20 indexes failed")
+	}
 }

@@ -9,11 +9,15 @@ import (
 // A job that fails to start on a worker tries the others, however long they are busy. That protects it from
 // a broken worker, but would keep a mistyped command in the queue. This file limits the wait to
 // model.RetryWaitMs for a job that has failed to start on several workers and has started on none.
+// An array that has started nowhere also ends once maxUnstarted indexes have used their retries.
 
-// unstartable returns the workers on which such a job has failed and the tick of its latest failure, or nil
-// for any other job. Only the failures of executors that were placed up to the given tick count.
+const maxUnstarted = 10
+
+// unstartable returns the workers on which a job has failed to start and the tick of its latest failure. It
+// returns nil if the job has started, or is trying another worker. Only the failures of executors that were
+// placed up to the given tick count. The scan of a.Finished ends at the first executor that has started.
 func (t *tx) unstartable(a *model.App, placedUpTo int64) (failedOn map[model.WorkerID]bool, latest int64) {
-	if a.Completed > 0 {
+	if a.Completed > 0 || a.FinishedCount[model.CauseApp] > 0 {
 		return nil, 0
 	}
 	failedOn = map[model.WorkerID]bool{}
@@ -25,7 +29,7 @@ func (t *tx) unstartable(a *model.App, placedUpTo int64) (failedOn map[model.Wor
 			failedOn[e.Worker], latest = true, max(latest, e.StateTick)
 		}
 	}
-	mayStart := len(failedOn) < 2
+	mayStart := len(failedOn) == 0
 	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
 		mayStart = mayStart || e.PID != 0 || e.RunningTick != 0 || !failedOn[e.Worker]
 		return !mayStart
@@ -36,12 +40,17 @@ func (t *tx) unstartable(a *model.App, placedUpTo int64) (failedOn map[model.Wor
 	return failedOn, latest
 }
 
+func (t *tx) startedNowhere(a *model.App) bool {
+	failedOn, _ := t.unstartable(a, t.tick)
+	return failedOn != nil
+}
+
 // shortenExclusions lets an unstartable job return to its workers after the wait. a must be writable.
 func (t *tx) shortenExclusions(a *model.App) {
 	if len(a.Excluded) == 0 {
 		return
 	}
-	if failedOn, latest := t.unstartable(a, t.tick); failedOn != nil {
+	if failedOn, latest := t.unstartable(a, t.tick); len(failedOn) > 1 {
 		for i := range a.Excluded {
 			a.Excluded[i].UntilTick = min(a.Excluded[i].UntilTick, latest+model.RetryWaitMs)
 		}
@@ -52,7 +61,7 @@ func (t *tx) shortenExclusions(a *model.App) {
 // and the other workers still have no room.
 func (t *tx) failUnstartable(a *model.App, e *model.Executor) bool {
 	failedOn, latest := t.unstartable(a, e.PlacedTick-1)
-	if !failedOn[e.Worker] || e.PlacedTick < latest+model.RetryWaitMs || t.fitsExcept(a, a.Spec.Profile, failedOn, t.usedOn) {
+	if len(failedOn) < 2 || !failedOn[e.Worker] || e.PlacedTick < latest+model.RetryWaitMs || t.fitsExcept(a, a.Spec.Profile, failedOn, t.usedOn) {
 		return false
 	}
 	t.endApp(a, model.AppFailed, exitCodeOf(e),
