@@ -58,9 +58,9 @@ type file struct {
 
 // reservation is the space promised to an upload in flight.
 type reservation struct {
-	owner   string
 	size    int64
 	written atomic.Int64
+	done    chan struct{}
 }
 
 // Store holds one master's copies of uploaded files. A file gets its name only once it is verified and
@@ -77,14 +77,15 @@ type Store struct {
 
 	mu       sync.Mutex
 	files    map[fileID]file
-	inFlight map[*reservation]bool
-	swept    time.Time // when Sweep last marked all referenced files as used
+	inFlight map[fileID]*reservation
+	swept    time.Time      // when Sweep last marked all referenced files as used
+	missing  []model.Upload // the result of that Sweep
 }
 
 // OpenStore loads the files in dir and removes incomplete ones. The first upload creates dir. quota is
 // in bytes per owner; 0 means no limit.
 func OpenStore(dir string, quota int64, log hclog.Logger) (*Store, error) {
-	s := &Store{dir: dir, quota: quota, log: log, space: datadir.SpaceOf, files: map[fileID]file{}, inFlight: map[*reservation]bool{}}
+	s := &Store{dir: dir, quota: quota, log: log, space: datadir.SpaceOf, files: map[fileID]file{}, inFlight: map[fileID]*reservation{}}
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -141,13 +142,14 @@ func (s *Store) removeLocked(id fileID, reason string) {
 }
 
 // Sweep marks the referenced files as used, removes those unused for retention, and returns the
-// referenced files that are not stored. Only files that a sweep has passed over can be evicted.
+// referenced files that are not stored. No quota applies to those, because the cluster has accepted them.
+// Only files that a sweep has passed over can be evicted.
 func (s *Store) Sweep(referenced []model.Upload, retention time.Duration) (missing []model.Upload) {
 	began := time.Now()
 	missing = slices.DeleteFunc(slices.Clone(referenced), s.Touch)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.swept = began
+	s.swept, s.missing = began, missing
 	for id, f := range s.files {
 		if began.Sub(f.used) > retention {
 			s.removeLocked(id, "expired")
@@ -156,8 +158,8 @@ func (s *Store) Sweep(referenced []model.Upload, retention time.Duration) (missi
 	return missing
 }
 
-// Put stores size bytes from data, unless the file is already stored. It returns model.ErrTooLarge if
-// there is no room, and model.ErrInvalid if the data does not match the size or the digest.
+// Put stores size bytes from data, unless the file is already stored or in flight. It returns
+// model.ErrTooLarge if there is no room, and model.ErrInvalid if the data does not match the size or the digest.
 func (s *Store) Put(key model.Upload, size int64, data io.Reader) error {
 	if err := model.ValidDigest(key.SHA256); err != nil {
 		return err
@@ -171,15 +173,26 @@ func (s *Store) Put(key model.Upload, size int64, data io.Reader) error {
 	if err := datadir.Prepare(s.dir); err != nil {
 		return diskError(err)
 	}
-	r, err := s.reserve(key, size)
+	r, first, err := s.reserve(key, size)
 	if err != nil {
 		return err
 	}
+	if !first {
+		_, err := io.CopyN(io.Discard, data, size) // the sender would take a wait for a stall
+		if err == nil {
+			<-r.done
+		}
+		if s.Touch(key) {
+			return nil
+		}
+		return diskError(cmp.Or(err, errors.New("a concurrent upload of the same file failed: send it again")))
+	}
+	defer close(r.done)
 	id := idOf(key)
 	err = s.write(id, r, data)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.inFlight, r)
+	delete(s.inFlight, id)
 	if err == nil {
 		s.bytes.Add(size - s.files[id].size) // a concurrent Put may have stored it
 		s.files[id] = file{size, time.Now()}
@@ -250,52 +263,55 @@ func (s *Store) quotaOn(v datadir.Space) (quota int64, fix string) {
 }
 
 // reserve claims room for a file. It evicts idle files, least recently used first, but only if that
-// makes enough room.
-func (s *Store) reserve(key model.Upload, size int64) (*reservation, error) {
+// makes enough room. If the file is already in flight, it returns that reservation and false.
+func (s *Store) reserve(key model.Upload, size int64) (r *reservation, first bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := &reservation{owner: idOf(key).owner, size: size}
+	own := idOf(key)
+	if r = s.inFlight[own]; r != nil {
+		return r, false, nil
+	}
 	owned, needed := s.charge(size), size
-	for other := range s.inFlight {
+	for id, other := range s.inFlight {
 		needed += other.size - other.written.Load()
-		if other.owner == r.owner {
+		if id.owner == own.owner {
 			owned += s.charge(other.size)
 		}
 	}
 	for id, f := range s.files {
-		if id.owner == r.owner {
+		if id.owner == own.owner {
 			owned += s.charge(f.size)
 		}
 	}
 	v, err := s.space(s.dir)
 	if err != nil {
-		return nil, diskError(err)
+		return nil, false, diskError(err)
 	}
 	if v.FreeInodes < min(reservedInodes, v.Inodes/4) {
-		return nil, fmt.Errorf("%w: the master's volume has only %d free inodes: free some or change its uploads.dir", model.ErrTooLarge, v.FreeInodes)
+		return nil, false, fmt.Errorf("%w: the master's volume has only %d free inodes: free some or change its uploads.dir", model.ErrTooLarge, v.FreeInodes)
 	}
 	var overQuota, overDisk int64
 	quota, fix := s.quotaOn(v)
-	if quota > 0 {
+	if quota > 0 && !slices.Contains(s.missing, key) {
 		overQuota = owned - quota
 	}
 	if v.Bytes > 0 {
 		overDisk = needed + keepFree(v) - v.FreeBytes
 	}
-	evict, overQuota, overDisk := s.victimsLocked(r.owner, overQuota, overDisk)
+	evict, overQuota, overDisk := s.victimsLocked(own.owner, overQuota, overDisk)
 	switch {
 	case overQuota > 0:
-		return nil, fmt.Errorf("%w: a file of %d MiB exceeds the upload quota of user %q (%d MiB) by %d MiB: "+
+		return nil, false, fmt.Errorf("%w: a file of %d MiB exceeds the upload quota of user %q (%d MiB) by %d MiB: "+
 			"files count until an hour after their last use; wait, or %s",
 			model.ErrTooLarge, mib(size), key.Owner, mib(quota), mib(overQuota), fix)
 	case overDisk > 0:
-		return nil, errNoSpace(size, v)
+		return nil, false, errNoSpace(size, v)
 	}
 	for _, id := range evict {
 		s.removeLocked(id, "evicted")
 	}
-	s.inFlight[r] = true
-	return r, nil
+	s.inFlight[own] = &reservation{size: size, done: make(chan struct{})}
+	return s.inFlight[own], true, nil
 }
 
 // victimsLocked selects idle files that free the given bytes of the owner's quota and of the disk. It

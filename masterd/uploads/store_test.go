@@ -182,3 +182,29 @@ func TestStore_OneUserCannotFillSharedVolume(t *testing.T) {
 	want(t, "more", put(s, "bob", "y"), model.ErrTooLarge)
 	want(t, "another user", put(s, "ann", "y"), nil)
 }
+
+func TestStore_ChargesConcurrentUploadsOfAFileOnce(t *testing.T) {
+	for first, result := range map[string]error{"data": nil, "da": model.ErrUnavailable} {
+		leaktest.Bubble(t, func(t *testing.T) {
+			s, later := testStore(t, 4, 8), make(chan error)
+			r, w := io.Pipe()
+			go func() { _ = s.Put(keyOf("ann", "data"), 4, r) }()
+			synctest.Wait()
+			go func() { later <- put(s, "ann", "data") }()
+			synctest.Wait()
+			_, err := io.WriteString(w, first)
+			want(t, "the first upload", errors.Join(err, w.Close()), nil)
+			want(t, "the later upload", <-later, result)
+			want(t, "a retry", put(s, "ann", "data"), nil)
+			wantFiles(t, s, 1, 4)
+		})
+	}
+}
+
+func TestStore_RepairObeysOnlyTheDiskReserve(t *testing.T) {
+	s := testStore(t, 2, 8) // 6 bytes of room
+	s.Sweep([]model.Upload{keyOf("ann", "1111"), keyOf("ann", "2222")}, time.Hour)
+	want(t, "an unreferenced file", put(s, "ann", "3333"), model.ErrTooLarge)
+	want(t, "over the quota", put(s, "ann", "1111"), nil)
+	want(t, "over the disk", put(s, "ann", "2222"), model.ErrTooLarge)
+}

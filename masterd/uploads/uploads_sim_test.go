@@ -301,10 +301,22 @@ func TestSimUpload_StalledClientLosesItsReservation(t *testing.T) {
 		data, stalled := io.Pipe()
 		defer stalled.Close()
 		svc := rpc.UploadClient(r.Dial("client", r.Master(0)))
-		go func() { _ = svc.Upload(context.Background(), model.Upload{SHA256: r.file.SHA256}, fileBytes, data) }()
+		other := model.Upload{SHA256: strings.Repeat("0", 64)}
+		go func() { _ = svc.Upload(context.Background(), other, fileBytes, data) }()
 		time.Sleep(time.Second)
 		r.want("upload", r.Client().Upload(r.t.Context(), r.file, nil), model.ErrTooLarge)
 		time.Sleep(30 * time.Second)
+		r.want("upload", r.Client().Upload(r.t.Context(), r.file, nil), nil)
+	})
+}
+
+func TestSimUpload_OutlastsAStalledUploadOfTheSameFile(t *testing.T) {
+	simulate(t, 1, func(_ string, cfg *masterd.Config) { cfg.Uploads.UserQuotaMiB = 2 }, func(r rig) {
+		data, stalled := io.Pipe()
+		defer stalled.Close()
+		svc := rpc.UploadClient(r.Dial("client", r.Master(0)))
+		go func() { _ = svc.Upload(context.Background(), model.Upload{SHA256: r.file.SHA256}, fileBytes, data) }()
+		time.Sleep(time.Second)
 		r.want("upload", r.Client().Upload(r.t.Context(), r.file, nil), nil)
 	})
 }
