@@ -225,7 +225,7 @@ func RegisterUploads(reg prometheus.Registerer, bytes, missing func() int64) {
 	reg.MustRegister(
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hearth_upload_bytes", Help: "Size of the uploaded files on this master."},
 			func() float64 { return float64(bytes()) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hearth_uploads_missing", Help: "Uploaded files of active work that this master lacks."},
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hearth_uploads_missing", Help: "Uploaded files of active work that this master lacks; -1 if unknown."},
 			func() float64 { return float64(missing()) }),
 	)
 }

@@ -52,6 +52,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Raft commits are slow. Check the masters' disks and network.
+      - alert: HearthUploadsMissing
+        expr: hearth_uploads_missing > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A master lacks uploaded files of active work. Check its log and disk before you replace another.
       - alert: HearthSnapshotFailed
         expr: increase(hearth_snapshots_total{outcome="failed"}[1h]) > 0
         labels: {severity: warning}

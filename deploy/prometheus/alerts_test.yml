@@ -62,6 +62,7 @@ tests:
       - {series: 'hearth_commit_seconds_bucket{job="hearth", instance="a", le="1"}', values: 0+9x40}
       - {series: 'hearth_commit_seconds_bucket{job="hearth", instance="a", le="+Inf"}', values: 0+9x40}
       - {series: 'hearth_snapshots_total{job="hearth", instance="a", outcome="failed"}', values: 0x20 1x20}
+      - {series: 'hearth_uploads_missing{job="hearth", instance="a"}', values: 1x40}
       - {series: 'hearth_workers{job="hearth", instance="a", state="DEAD"}', values: 4x30 5x10}
       - {series: 'hearth_executors{job="hearth", instance="a", state="STUCK"}', values: 1x40}
       - {series: 'hearth_apps{job="hearth", instance="a", state="WAITING"}', values: 1x40}
@@ -81,6 +82,7 @@ tests:
           - {labels: '{alertname="HearthAlarm"}', value: 1}
           - {labels: '{alertname="HearthCommitsSlow"}', value: 1}
           - {labels: '{alertname="HearthSnapshotFailed"}', value: 1}
+          - {labels: '{alertname="HearthUploadsMissing"}', value: 1}
           - {labels: '{alertname="HearthWorkersDied"}', value: 1}
           - {labels: '{alertname="HearthWorkerDisconnected"}', value: 1}
           - {labels: '{alertname="HearthWorkerDiskFault"}', value: 1}

@@ -56,4 +56,5 @@ type Gossip interface {
 // *uploads.Service implements it.
 type Uploads interface {
 	Check(ctx context.Context, owner string, artifacts []model.Artifact) error
+	Evacuate(ctx context.Context, leaving model.MasterID) error
 }

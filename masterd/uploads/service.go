@@ -72,6 +72,7 @@ var errStopping = fmt.Errorf("%w: this master is stopping", model.ErrUnavailable
 // NewService returns a Service. Call Run to repair and expire files.
 func NewService(deps Deps) *Service {
 	s := &Service{Deps: deps, pulls: map[model.Upload]*pull{}}
+	s.missing.Store(-1)
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -277,11 +278,7 @@ func (s *Service) pull(ctx context.Context, key model.Upload) error {
 		if server.ID == s.ID {
 			continue
 		}
-		peer, err := s.Peer(server.ID)
-		if err != nil {
-			continue
-		}
-		f, err := peer.ReadUpload(ctx, key)
+		f, err := s.readFrom(ctx, server.ID, key)
 		if err != nil {
 			continue
 		}
@@ -296,7 +293,34 @@ func (s *Service) pull(ctx context.Context, key model.Upload) error {
 	return result
 }
 
-// Missing returns how many files of active work this master lacked at its last sweep.
+func (s *Service) readFrom(ctx context.Context, id model.MasterID, key model.Upload) (rpc.UploadedFile, error) {
+	peer, err := s.Peer(id)
+	if err != nil {
+		return rpc.UploadedFile{}, err
+	}
+	return peer.ReadUpload(ctx, key)
+}
+
+// Evacuate blocks until this master has the files of active work that a leaving master has. An
+// unreachable master has none.
+func (s *Service) Evacuate(ctx context.Context, leaving model.MasterID) error {
+	for _, key := range slices.DeleteFunc(referenced(s.View()), s.Store.Touch) {
+		f, err := s.readFrom(ctx, leaving, key)
+		if errors.Is(err, model.ErrNotFound) {
+			continue
+		} else if err != nil {
+			break
+		}
+		_ = f.Close() // only a probe: ReplicateUpload outlives a call that times out
+		if err := s.ReplicateUpload(ctx, key); err != nil {
+			return fmt.Errorf("copy the uploaded files of master %s before its removal: %w", leaving, err)
+		}
+	}
+	return ctx.Err()
+}
+
+// Missing returns how many files of active work this master lacked at its last sweep, or -1 before
+// the first.
 func (s *Service) Missing() int64 { return s.missing.Load() }
 
 // Run copies the files that active work references and expires the others, until ctx is canceled.

@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/leaktest"
@@ -207,4 +208,12 @@ func TestStore_RepairObeysOnlyTheDiskReserve(t *testing.T) {
 	want(t, "an unreferenced file", put(s, "ann", "3333"), model.ErrTooLarge)
 	want(t, "over the quota", put(s, "ann", "1111"), nil)
 	want(t, "over the disk", put(s, "ann", "2222"), model.ErrTooLarge)
+}
+
+func TestService_MissingIsUnknownUntilSwept(t *testing.T) {
+	s := NewService(Deps{Store: testStore(t, 0, 0), View: fsm.New().View})
+	before := s.Missing()
+	if s.sweep(t.Context()); before != -1 || s.Missing() != 0 {
+		t.Errorf("got %d before the first sweep and %d after it, want -1 and 0", before, s.Missing())
+	}
 }

@@ -320,3 +320,22 @@ func TestSimUpload_OutlastsAStalledUploadOfTheSameFile(t *testing.T) {
 		r.want("upload", r.Client().Upload(r.t.Context(), r.file, nil), nil)
 	})
 }
+
+func TestSimUpload_RemovingAMasterKeepsItsOnlyCopy(t *testing.T) {
+	simulate(t, 3, nil, func(r rig) {
+		leader := r.AwaitLeader(time.Second)
+		leaving := r.Masters(leader)[0]
+		r.sendTo(leaving, "")
+		app := r.submit(r.service())
+		r.awaitCopies(3, time.Second)
+		for _, m := range r.Masters(leaving) {
+			r.want("lose a copy", os.RemoveAll(filepath.Join(m.DataDir(), "uploads")), nil)
+		}
+		r.want("remove", r.Client(leader).RemoveMaster(r.t.Context(), leaving.ID()), nil)
+		if !leader.Files.Touch(model.Upload{Owner: model.QualifiedName("", false), SHA256: r.file.SHA256}) {
+			r.Fatalf("the leader lacks the file of %s", app)
+		}
+		r.DropMaster(leaving)
+		r.Expect = 2
+	})
+}
