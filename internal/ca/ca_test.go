@@ -329,3 +329,21 @@ func TestOpen_RejectsLoosePermissions(t *testing.T) {
 		t.Error("no directory: got no error")
 	}
 }
+
+func TestRenew_DoesNotDuplicateASAN(t *testing.T) {
+	a, err := Init(filepath.Join(t.TempDir(), "ca"), "prod", DefaultCALifetime)
+	if err != nil {
+		t.Fatal(err)
+	}
+	node := filepath.Join(t.TempDir(), "m1")
+	if _, err := a.Issue(node, Request{Role: tlsconf.RoleMaster, Name: "m1", SANs: []string{"m1", "fd00::1"}, Lifetime: time.Hour}); err != nil {
+		t.Fatal(err)
+	}
+	cert, err := a.Renew(node, 0, "M1", "FD00:0::1", "m2")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(cert.DNSNames) != 2 || len(cert.IPAddresses) != 1 {
+		t.Errorf("got %v and %v, want m1, m2 and fd00::1", cert.DNSNames, cert.IPAddresses)
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/internal/atomicfile"
@@ -99,7 +100,10 @@ func (a *Authority) Renew(dir string, lifetime time.Duration, moreSANs ...string
 		req.SANs = append(req.SANs, ip.String())
 	}
 	for _, san := range moreSANs {
-		if !slices.Contains(req.SANs, san) {
+		if ip := net.ParseIP(san); ip != nil {
+			san = ip.String()
+		}
+		if !slices.ContainsFunc(req.SANs, func(have string) bool { return strings.EqualFold(have, san) }) {
 			req.SANs = append(req.SANs, san)
 		}
 	}
