@@ -58,7 +58,7 @@ func exitNote(e api.ExecutorView) string {
 	if e.Cause == model.CauseClean {
 		return ""
 	}
-	return strings.TrimPrefix(e.Reason, "killed: ")
+	return e.Reason
 }
 
 // DescribeExits formats the counts of terminated executors by cause, as in "2 failed, 11 succeeded".

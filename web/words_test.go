@@ -16,7 +16,7 @@ func TestAppPage_StoppedExecutorsAreNotFailures(t *testing.T) {
 	a.State = model.AppFinished
 	a.EndedExecutors = map[model.Cause]int{model.CauseKill: 2, model.CausePreempted: 1, model.CauseClean: 11}
 	a.Executors = []api.ExecutorView{
-		{ID: 0, Terminal: true, State: model.ExecutorKilled, Cause: model.CauseKill, Signal: 15, Reason: "killed: released"},
+		{ID: 0, Terminal: true, State: model.ExecutorKilled, Cause: model.CauseKill, Signal: 15, Reason: "released"},
 		{ID: 1, Terminal: true, State: model.ExecutorFailed, Cause: model.CauseKill, ExitCode: 143},
 		{ID: 2, Terminal: true, State: model.ExecutorFailed, Cause: model.CausePreempted, ExitCode: 56},
 	}

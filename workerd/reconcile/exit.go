@@ -28,7 +28,7 @@ func (e *executor) exitReport(x supervisor.Exit) model.ExecutorReport {
 	case e.kill != nil && e.kill.infra && (x.KillRequested || x.Signal != 0):
 		r.State, r.Cause, r.Reason = model.ExecutorLost, model.CauseInfra, e.kill.reason
 	case e.kill != nil && !e.kill.infra:
-		r.State, r.Cause, r.Reason = model.ExecutorKilled, model.CauseKill, withReason("killed", e.kill.reason)
+		r.State, r.Cause, r.Reason = model.ExecutorKilled, model.CauseKill, clip(e.kill.reason)
 	case x.LeaseOver:
 		r.State, r.Cause, r.Reason = model.ExecutorLost, model.CauseInfra, ReasonSingleton
 	case x.KillRequested:

@@ -391,3 +391,10 @@ func TestExitReport_CarriesUsage(t *testing.T) {
 		t.Errorf("got %+v, want 1500 ms and 70 MiB", got)
 	}
 }
+
+func TestExitReport_ReasonDoesNotRepeatTheState(t *testing.T) {
+	e := executor{kill: &killIntent{reason: "killed by ann"}}
+	if got := e.exitReport(supervisor.Exit{KillRequested: true}).Reason; got != e.kill.reason {
+		t.Errorf("reason = %q, want %q", got, e.kill.reason)
+	}
+}

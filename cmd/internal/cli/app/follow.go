@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -201,7 +200,7 @@ func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, ta
 		}
 		f.out.missing(x.final, err)
 		if x.final.Cause != model.CauseClean && x.final.Worker != "" && !x.last {
-			f.out.noticef("%s: %s", p.describe(x.final), strings.TrimPrefix(x.final.Reason, "killed: "))
+			f.out.noticef("%s: %s", p.describe(x.final), x.final.Reason)
 		}
 		return nil
 	})
