@@ -42,7 +42,7 @@ func ReadToken(path string) (model.Secret, error) {
 	}
 	token, err := model.ParseBearer(strings.TrimSpace(string(text)))
 	if err != nil {
-		return "", fmt.Errorf("client.token_file %s: %w", path, err)
+		return "", fmt.Errorf("client.token_file %s: %w: %w", path, model.ErrInvalid, err)
 	}
 	return token, nil
 }

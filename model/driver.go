@@ -60,7 +60,7 @@ func ParseDriverRefName(name string) (ExecutorRef, error) {
 	attempt, err := strconv.Atoi(number)
 	ref := DriverID(id).Ref(attempt)
 	if _, nerr := DriverID(id).Number(); err != nil || nerr != nil || attempt < 1 || DriverRefName(ref) != name {
-		return ExecutorRef{}, fmt.Errorf("%w: %q: want a driver attempt name, driver-YYYYMMDDhhmmss-N.ATTEMPT", ErrInvalid, name)
+		return ExecutorRef{}, fmt.Errorf("%q: want a driver attempt name, driver-YYYYMMDDhhmmss-N.ATTEMPT", name)
 	}
 	return ref, nil
 }

@@ -58,3 +58,13 @@ func TestAdmit_SparkSecret(t *testing.T) {
 		}
 	}
 }
+
+func TestAdmit_MalformedCredentialHasOneErrorKind(t *testing.T) {
+	_, ofToken := resolveUser(t.Context(), driverPolicy{}, Caller{}, "typo")
+	_, ofDriver := Authorizer{}.admitDriver(t.Context(), "Method", Rule{}, Caller{}, "typo")
+	for _, err := range []error{ofToken, ofDriver} {
+		if !errors.Is(err, model.ErrUnauthenticated) || errors.Is(err, model.ErrInvalid) {
+			t.Errorf("got %v, want only ErrUnauthenticated", err)
+		}
+	}
+}

@@ -132,7 +132,11 @@ func askToken(s cmdutil.Streams) (model.Secret, error) {
 	if line = strings.TrimSpace(line); line == "" {
 		return "", cmdutil.Usagef("no token given: pass --token-file, or write it to standard input")
 	}
-	return model.ParseBearer(line)
+	token, err := model.ParseBearer(line)
+	if err != nil {
+		return "", fmt.Errorf("%w: %w", model.ErrInvalid, err)
+	}
+	return token, nil
 }
 
 // NewLogout returns the `hearth logout` command.
