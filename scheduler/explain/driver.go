@@ -45,21 +45,22 @@ func (x *Explainer) Driver(d *model.Driver) api.Why {
 		out.Waiting = true
 		out.AgeMs = max(0, x.v.Tick()-d.WaitingSince())
 		reasons, demand := x.queued(d), fairshare.DriverDemand(d)
-		return finish(out, append(reasons, x.preemption(&demand, d.WaitingSince(), reasons)...))
+		return finish(out, slices.Concat(reasons, x.preemption(&demand, d.WaitingSince(), reasons), x.oversizedExecutors(d)))
 	}
 	out.Live, out.Cores = 1, d.Spec.Cores
-	reasons := x.process(d)
+	reasons, expected := x.process(d), x.oversizedExecutors(d)
 	if len(reasons) > 0 {
-		return finish(out, reasons)
+		return finish(out, append(reasons, expected...))
 	}
 	x.v.DriverApps(d.ID, func(a *model.App) bool {
+		expected = nil
 		if app := x.App(a); app.Waiting && len(app.Reasons) > 0 {
 			app.Reasons[0].Text = fmt.Sprintf("application %s: %s", a.ID, app.Reasons[0].Text)
 			out.Waiting, out.AgeMs, reasons = true, max(out.AgeMs, app.AgeMs), append(reasons, app.Reasons...)
 		}
 		return len(reasons) < maxReasons
 	})
-	return finish(out, reasons)
+	return finish(out, append(reasons, expected...))
 }
 
 // process reports a placed driver that is starting or terminating.

@@ -46,8 +46,7 @@ func (x *Explainer) driverHeadroom(d *model.Driver, n *need) []api.WhyReason {
 	if x.headroom == nil {
 		x.headroom = x.newHeadroom()
 	}
-	p := d.Spec.ExecutorProfile
-	executor := need{cores: max(p.Cores, 1), memoryMiB: p.MemoryMiB, resources: p.Resources, require: d.Spec.ExecutorRequire}
+	executor := needOfExecutors(d)
 	key := n.key() + executor.key()
 	reasons, known := x.headroom.reasons[key]
 	if !known {
@@ -94,4 +93,22 @@ func (x *Explainer) lackOfHeadroom(d *model.Driver, n, executor *need) []api.Why
 	}
 	r.Text += ": wait, " + textHeadroomFix
 	return []api.WhyReason{r}
+}
+
+func needOfExecutors(d *model.Driver) need {
+	p := d.Spec.ExecutorProfile
+	return need{
+		cores: max(p.Cores, 1), memoryMiB: p.MemoryMiB, resources: p.Resources,
+		require: d.Spec.ExecutorRequire, what: "executor", spark: true,
+	}
+}
+
+// oversizedExecutors warns a driver without an application if its declared executors fit on no worker.
+func (x *Explainer) oversizedExecutors(d *model.Driver) []api.WhyReason {
+	if f := x.fit(needOfExecutors(d)); d.Spec.Spark && f.labelled > 0 && len(f.eligible) == 0 {
+		r := x.tooLarge(f)[0]
+		r.Text = "its application " + r.Text
+		return []api.WhyReason{r}
+	}
+	return nil
 }

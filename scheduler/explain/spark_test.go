@@ -140,3 +140,18 @@ func TestExplain_SparkDriverTooLarge(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestExplain_DriverWhoseExecutorsNeverFit(t *testing.T) {
+	t.Parallel()
+	for _, worker := range []model.WorkerID{"", "w1"} {
+		s := newState()
+		s.worker("w1", 4, 8192, 0)
+		s.sparkDriver("driver-1", worker)
+		s.drivers[0].Spec.ExecutorProfile.MemoryMiB = 16384
+		got := explain(t, s, "driver-1", Options{})
+		want := "its application needs 16 GiB per executor; the largest worker offers 8 GiB: lower spark.executor.memory"
+		if n := len(got.Reasons); got.Never || n == 0 || !got.Reasons[n-1].Never || got.Reasons[n-1].Text != want {
+			t.Errorf("on worker %q: got %+v, want a driver that can start and the reason %q", worker, got, want)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/workerd"
 )
 
 func TestSimSparkConnect_SavesProperties(t *testing.T) {
@@ -43,6 +44,10 @@ func TestSimSparkConnect_SavesProperties(t *testing.T) {
 		c.StartWorkers(1) // without Spark
 		c.AwaitWorkers(1, 10*time.Second)
 		s.want("spark connect restart", cmdutil.ExitOK, "cannot start on the current cluster", "--spark-home")
+
+		c.StartWorkerOn("spark", workerd.Config{Cores: 4, MemoryMiB: 8192, Labels: map[string]string{"spark/any": "true", "spark/4.0": "true"}})
+		c.AwaitWorkers(2, 10*time.Second)
+		s.want("spark connect restart --executor-memory 500g", cmdutil.ExitOK, "cannot start on the current cluster", "spark.executor.memory")
 	})
 }
 

@@ -124,8 +124,9 @@ a saved property. Paths in properties refer to the workers.`,
 		if err != nil {
 			return nil, nil, err
 		}
-		if why, err := c.Why(ctx, string(resp.Driver)); err == nil && why.Never {
-			_, _ = fmt.Fprintf(s.Err, "hearth: warning: %s cannot start on the current cluster: %s\n", resp.Driver, why.Text)
+		why, _ := c.Why(ctx, string(resp.Driver)) // empty on error
+		if i := slices.IndexFunc(why.Reasons, func(r api.WhyReason) bool { return r.Never }); i >= 0 {
+			_, _ = fmt.Fprintf(s.Err, "hearth: warning: %s cannot start on the current cluster: %s\n", resp.Driver, why.Reasons[i].Text)
 		}
 		return cmdutil.Done("starting %s", resp.Driver)
 	})
