@@ -13,8 +13,8 @@ type Why struct {
 	User      string    `json:"user"`
 	Queue     string    `json:"queue"`
 	State     string    `json:"state"`
-	// Waiting is set if there is unmet demand. An application with no target and no core limit
-	// stops waiting once it has an executor. A running driver waits while one of its applications does.
+	// Waiting is set if there is unmet demand. An application that asks for the whole cluster waits
+	// only for its first executor. A running driver waits while one of its applications does.
 	Waiting bool `json:"waiting"`
 	// Never is set if the demand cannot be met unless the cluster, a setting or the application
 	// changes.

@@ -50,7 +50,8 @@ type Config struct {
 	TLS     *tls.Config
 	Cluster Cluster
 	Dial    func(ctx context.Context, addr string) (net.Conn, error)
-	// StartTimeout limits how long a call waits for its server to listen, and the Server.Age until which calls wait.
+	// StartTimeout limits how long a call waits for its server to listen. Calls do not wait for a
+	// server whose Age is already greater.
 	StartTimeout time.Duration
 	Limited      limit.Observer
 	Log          hclog.Logger

@@ -51,8 +51,8 @@ func (c Caller) Owner() string { return model.QualifiedName(c.User, c.Token != "
 
 // Server is the state of a server's driver.
 type Server struct {
-	// Addr is the host:port of the running attempt, or empty until its application has registered and got
-	// the first of its initial executors, if it has any. Spark would let a query wait for that silently.
+	// Addr is the host:port of the running attempt. It is empty until the application has registered. A server
+	// with initial executors also needs one of them, because Spark would let a query wait for it silently.
 	Addr string
 	// Age is how long the server has been queued or, once placed, on its worker.
 	Age time.Duration

@@ -324,7 +324,7 @@ func (e *engine) result(ctx context.Context, r *tasksched.Result) error {
 	if code != 0 && !e.closing && j.tries <= e.p.Retries {
 		e.sum.Retried++
 		outputOf(r).close()
-		// Bypass the submitter, which may be blocked on a later item.
+		// Submit the retry here: the goroutine that submits new items may be blocked.
 		j.task.Retry, j.task.FailedOn = true, r.FailedOn
 		if _, err := e.drv.Submit(ctx, j.task); err != nil {
 			return errDriverEnded
