@@ -27,7 +27,7 @@ var (
 // the first release, delete the hash file and run with -update instead.
 func TestApply_GoldenLog(t *testing.T) { // not parallel: it writes the files that the next test reads
 	if _, err := os.Stat(goldenLog); err != nil {
-		writeMissing(t, goldenLog, randomLog(t))
+		writeMissing(t, goldenLog, append(randomLog(t), scriptedLog(t)...))
 	}
 	kinds := map[model.Kind]bool{}
 	got := replayGoldenLog(t, func(*replogv1.Command) {}, func(v *View) {
@@ -41,6 +41,22 @@ func TestApply_GoldenLog(t *testing.T) { // not parallel: it writes the files th
 	for _, kind := range []model.Kind{model.KindJob, model.KindService, model.KindTasks, model.KindSpark, model.KindDriver} {
 		if !kinds[kind] {
 			t.Errorf("no workload of kind %s runs and terminates in the golden log", kind)
+		}
+	}
+}
+
+// A command counts only if it changes the state: Preempt succeeds even if all of its claims are rejected.
+func TestApply_GoldenLogAcceptsEveryCommand(t *testing.T) {
+	t.Parallel()
+	var lines []*replogv1.Command // nil between clusters
+	hashes := replayGoldenLog(t, func(c *replogv1.Command) { lines = append(lines, c) }, func(*View) { lines = append(lines, nil) })
+	for i := range kinds().Len() {
+		kind, accepted := kinds().Get(i), false
+		for n := 1; n < len(lines); n++ {
+			accepted = accepted || lines[n-1] != nil && lines[n].ProtoReflect().Has(kind) && hashes[n] != hashes[n-1]
+		}
+		if !accepted {
+			t.Errorf("%s has no accepted %s command; see docs/checklists/new-command.md", goldenLog, kind.Name())
 		}
 	}
 }
@@ -134,10 +150,68 @@ func randomLog(t *testing.T) []byte {
 					continue
 				}
 				w.do(c)
-				lines = fmt.Appendf(lines, "%s\n", strings.Join(strings.Fields(prototext.MarshalOptions{}.Format(c)), " "))
+				lines = appendLine(lines, c)
 			}
 			return append(lines, '\n')
 		}).Example(seed)...)
 	}
 	return log
+}
+
+func appendLine(log []byte, c *replogv1.Command) []byte {
+	return fmt.Appendf(log, "%s\n", strings.Join(strings.Fields(prototext.MarshalOptions{}.Format(c)), " "))
+}
+
+// scriptedLog returns the clusters of a new golden log that random commands do not reach.
+func scriptedLog(t *testing.T) (log []byte) {
+	for _, script := range []func(*world){scriptPreemption, scriptOperations, scriptGang} {
+		w := newWorld(t)
+		w.log = &log
+		script(w)
+		log = append(log, '\n')
+	}
+	return log
+}
+
+func scriptPreemption(w *world) {
+	c := w.splitting(2)
+	anns, bens := c.Victims[0].Ref.App, c.Claimant
+	w.must(claims(takes(bens, 3, anns, 0), takes(bens, 1, anns), takes(bens, 1, anns, 9))) // all rejected
+	w.claimed(c)
+	w.report1("w1", ended(anns, 0, model.ExecutorKilled, model.CauseKill, -1, 15))
+	w.must(place(placement(bens, "w1", 1, 1), placement(bens, "w1", 1, 1), placement(anns, "w1", 1, 2)))
+	d := w.must(fromUser("cy", submitDriver(driverOf(false)))).Driver
+	w.must(setting("queue.default.preemptible", "false"))
+	w.must(claims(takes(d.Owner(), 1, bens, 1))) // exempt
+	w.must(setting("queue.default.preemptible", "true"))
+	w.must(claims(takes(d.Owner(), 1, bens, 0, 1))) // one victim too many
+	w.claimed(takes(d.Owner(), 1, bens, 1))
+	w.after(10 * rigMinute).must(expireDrivers(d))
+}
+
+func scriptOperations(w *world) {
+	w.withWorkers(1, 4).must(regMaster("m1", "a:1"))
+	w.must(removeMaster("m1"))
+	w.must(createToken("ann", model.RoleSubmitter, 0))
+	w.must(revokeToken(hashOf("ann")))
+	w.must(startConnect("bob", false, ""))
+	w.must(startConnect("bob", false, ""))
+	w.must(killDriver(w.must(startConnect("bob", true, "1")).Driver))
+	app := w.must(withID(regApp(driverSpec()), "request-1", 0)).App
+	w.must(withID(regApp(driverSpec()), "request-1", 0))
+	w.must(confirm(app, int32(w.placed(app, "w1", 1))))
+	w.must(drain(model.Drain{}, "w1"))
+	w.must(stopDrained("w1", w.index, "replaced", model.ExecutorRef{App: app}))
+	w.must(noteApp(app, "quarantined"))
+	w.must(raiseLevel(2))
+}
+
+func scriptGang(w *world) {
+	j := jobRig{w, w.withWorkers(2, 4).must(regApp(gangSpec(2, 1))).App}
+	j.startGang("w1", "w2")
+	j.exit(0, model.CauseApp)
+	j.exit(1, model.CauseKill)
+	j.startGang("w2", "w2")
+	j.exit(2, model.CauseApp)
+	j.report1("w2", stateReport(j.id, 3, model.ExecutorStuck))
 }

@@ -33,6 +33,8 @@ type world struct {
 	last  Outcome
 	// changes, if set, collects what a leader would pass to the scheduler.
 	changes *scheduler.Changes
+	// log, if set, collects the commands in the format of the golden log.
+	log *[]byte
 }
 
 func newWorld(t testing.TB) *world {
@@ -54,6 +56,9 @@ func (w *world) do(cmds ...*replogv1.Command) []Result {
 		}
 		if c.GetWall() == 0 {
 			c.Wall = startWall + w.tick
+		}
+		if w.log != nil {
+			*w.log = appendLine(*w.log, c)
 		}
 	}
 	entry, err := EncodeBatch(cmds)
