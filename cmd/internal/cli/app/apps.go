@@ -79,6 +79,7 @@ func appTable(w io.Writer, v api.AppView) error {
 		_, _ = fmt.Fprintf(w, "executors   %d live, %d running, target %s, %d MiB each\n", v.Live, v.Running, formatTarget(v.Target), v.MemoryMiB)
 		_, _ = fmt.Fprintf(w, "disconnect  %s\n", cmdutil.OrDash(v.Disconnect))
 	}
+	printProcess(w, v.ProcessView)
 	for _, line := range appExtras(v) {
 		_, _ = fmt.Fprintln(w, line)
 	}
@@ -132,6 +133,19 @@ func workerCell(id model.WorkerID, name string) string {
 	return fmt.Sprintf("%s (%s)", id, name)
 }
 
+// printProcess prints the optional fields that applications and drivers share.
+func printProcess(w io.Writer, v api.ProcessView) {
+	if len(v.Require) > 0 {
+		_, _ = fmt.Fprintf(w, "requires    %s\n", safetext.Line(formatLabels(v.Require)))
+	}
+	if v.MaxRuntimeMs > 0 {
+		_, _ = fmt.Fprintf(w, "max runtime %s\n", model.FormatMs(v.MaxRuntimeMs))
+	}
+	if v.KillGraceMs > 0 {
+		_, _ = fmt.Fprintf(w, "kill grace  %s\n", model.FormatMs(v.KillGraceMs))
+	}
+}
+
 // appExtras formats the optional fields of an application.
 func appExtras(v api.AppView) []string {
 	var out []string
@@ -143,9 +157,6 @@ func appExtras(v api.AppView) []string {
 	}
 	if v.MinExecutors > 1 {
 		add("gang", "minimum %d executors", v.MinExecutors)
-	}
-	if len(v.Require) > 0 {
-		add("requires", "%s", formatLabels(v.Require))
 	}
 	if len(v.Prefer) > 0 {
 		add("prefers", "%s", formatLabels(v.Prefer))
@@ -161,12 +172,6 @@ func appExtras(v api.AppView) []string {
 	}
 	if v.HistoryURL != "" {
 		add("history ui", "%s", v.HistoryURL)
-	}
-	if v.MaxRuntimeMs > 0 {
-		add("max runtime", "%s", model.FormatMs(v.MaxRuntimeMs))
-	}
-	if v.KillGraceMs > 0 {
-		add("kill grace", "%s", model.FormatMs(v.KillGraceMs))
 	}
 	if len(v.EndedExecutors) > 0 {
 		add("exits", "%s", web.DescribeExits(v.EndedExecutors))

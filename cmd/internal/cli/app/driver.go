@@ -109,12 +109,7 @@ func driverTable(w io.Writer, v api.DriverView) error {
 	if v.HistoryURL != "" {
 		_, _ = fmt.Fprintf(w, "history ui  %s\n", v.HistoryURL)
 	}
-	if v.MaxRuntimeMs > 0 {
-		_, _ = fmt.Fprintf(w, "max runtime %s\n", model.FormatMs(v.MaxRuntimeMs))
-	}
-	if v.KillGraceMs > 0 {
-		_, _ = fmt.Fprintf(w, "kill grace  %s\n", model.FormatMs(v.KillGraceMs))
-	}
+	printProcess(w, v.ProcessView)
 	if v.Queue != model.QueueDefault {
 		_, _ = fmt.Fprintf(w, "queue       %s\n", cmdutil.OrDash(v.Queue))
 	}

@@ -11,9 +11,6 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-const driverDisconnectUsage = "policy if the worker loses the leader: keep (a supervised driver stops only if its host is cut off) " +
-	"or singleton (always stop, so that attempts never overlap)"
-
 // driverFlags are the flags of `hearth driver submit`.
 type driverFlags struct {
 	workFlags
@@ -59,14 +56,9 @@ func (f *driverFlags) bind(cmd *cobra.Command) {
 	fs.StringVar(&f.queue, "queue", "", "queue of the driver and its applications (default: "+model.QueueDefault+")")
 	fs.StringArrayVar(&f.resources, "resource", nil, "custom resource for the driver, as NAME=AMOUNT (repeatable)")
 	fs.StringArrayVar(&f.require, "require", nil, "required worker label as NAME=VALUE (repeatable)")
-	fs.StringArrayVar(&f.env, "env", nil, "environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
-	fs.StringVar(&f.chdir, "chdir", "", "working directory on the worker (default: a private directory)")
-	fs.StringArrayVar(&f.files, "file", nil, "local file to copy to the driver's directory, as PATH[:NAME] (repeatable)")
 	fs.StringArrayVar(&f.artifacts, "artifact", nil, "file for the worker to download, as URL[#sha256=DIGEST&name=PATH] (repeatable)")
 	fs.BoolVar(&f.supervise, "supervise", false, "restart the driver if it fails or its worker is lost")
-	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep), driverDisconnectUsage)
-	fs.DurationVar(&f.maxRuntime, "max-runtime", 0, "fail the driver this long after submission (default: no limit)")
-	fs.StringVar(&f.killGrace, "kill-grace", "", killGraceUsage)
+	f.bindProcess(cmd, "driver", "a private directory")
 }
 
 // submit submits a driver that runs argv.
@@ -85,7 +77,7 @@ func (f *driverFlags) submit(cmd *cobra.Command, s cmdutil.Streams, argv []strin
 func (f *driverFlags) spec(ctx context.Context, s cmdutil.Streams, argv []string) (model.DriverSpec, error) {
 	var ps problems
 	w := f.read(s, argv, &ps)
-	ps.add(checkUTF8(w.command))
+	ps.add(checkUTF8(w.process.Command))
 	resources, err := parseResources(f.resources)
 	ps.add(err)
 	require, err := config.ParseLabels("--require", f.require)
@@ -94,12 +86,10 @@ func (f *driverFlags) spec(ctx context.Context, s cmdutil.Streams, argv []string
 	ps.add(err)
 	spec := model.DriverSpec{
 		Name: w.name, User: client.UserName(), Cores: f.cores, MemoryMiB: w.memory, Resources: resources, Supervise: f.supervise,
-		Queue: f.queue,
-		ProcessSpec: model.ProcessSpec{
-			Command: w.command, Files: f.local.inline, Artifacts: append(artifacts, f.local.artifacts...), Require: require,
-			Disconnect: model.DisconnectPolicy(f.disconnect), MaxRuntimeMs: f.maxRuntime.Milliseconds(), KillGraceMs: w.graceMs,
-		},
+		Queue:       f.queue,
+		ProcessSpec: w.process,
 	}
+	spec.Require, spec.Artifacts = require, append(artifacts, spec.Artifacts...)
 	if err := ps.usageError(spec.Validate); err != nil {
 		return model.DriverSpec{}, err
 	}

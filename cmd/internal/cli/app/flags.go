@@ -15,8 +15,8 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-// workFlags are shared by `hearth submit` and `hearth driver submit`. Each command binds the flags
-// whose help text or default differs.
+// workFlags are shared by `hearth submit` and `hearth driver submit`. `hearth spark submit` binds only
+// some, because it takes the others from Spark properties.
 type workFlags struct {
 	cluster    cmdutil.ClusterFlags
 	out        cmdutil.Output
@@ -51,14 +51,27 @@ func (f *workFlags) bind(cmd *cobra.Command, kind string) {
 	fs.BoolVar(&f.killOnInterrupt, "kill-on-interrupt", false, "kill the "+kind+" if this command gets SIGINT or SIGTERM")
 }
 
+// bindProcess registers the flags of model.ProcessSpec. defaultDir describes the default of --chdir.
+func (f *workFlags) bindProcess(cmd *cobra.Command, kind, defaultDir string) {
+	fs := cmd.Flags()
+	fs.StringArrayVar(&f.env, "env", nil, "environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
+	fs.StringVar(&f.chdir, "chdir", "", "working directory on the worker (default: "+defaultDir+")")
+	fs.StringArrayVar(&f.files, "file", nil, "local file to copy to the directory of each process, as PATH[:NAME] (repeatable)")
+	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep), disconnectUsage)
+	fs.DurationVar(&f.maxRuntime, "max-runtime", 0, "fail the "+kind+" this long after submission (default: no limit)")
+	fs.StringVar(&f.killGrace, "kill-grace", "", killGraceUsage)
+}
+
 const killGraceUsage = "`duration` between SIGTERM and SIGKILL (default: the setting kill_grace)"
+
+const disconnectUsage = "policy if a worker loses the leader: keep (continue, except a supervised driver whose host is cut off) " +
+	"or singleton (stop before a replacement starts)"
 
 // work holds the parsed workFlags.
 type work struct {
 	name    string
 	memory  int64
-	graceMs int64
-	command model.Command
+	process model.ProcessSpec
 }
 
 // check adds any errors in the output and wait flags to ps.
@@ -89,9 +102,12 @@ func (f *workFlags) read(s cmdutil.Streams, argv []string, ps *problems) work {
 		dir, err = filepath.Abs(dir)
 		ps.add(wrapFlag("--chdir", err))
 	}
-	w := work{name: f.name, memory: memory, command: model.Command{Argv: argv, Env: env, Dir: dir}}
+	w := work{name: f.name, memory: memory, process: model.ProcessSpec{
+		Command: model.Command{Argv: argv, Env: env, Dir: dir}, Files: f.local.inline, Artifacts: f.local.artifacts,
+		Disconnect: model.DisconnectPolicy(f.disconnect), MaxRuntimeMs: f.maxRuntime.Milliseconds(),
+	}}
 	if f.killGrace != "" {
-		w.graceMs, err = config.ParseKillGrace(f.killGrace)
+		w.process.KillGraceMs, err = config.ParseKillGrace(f.killGrace)
 		ps.add(wrapFlag("--kill-grace", err))
 	}
 	if w.name == "" {

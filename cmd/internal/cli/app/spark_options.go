@@ -65,7 +65,7 @@ func sparkOptions() []sparkOption {
 		{"files", "spark.files", "comma-separated files for each executor's directory", filesOption},
 		{"archives", "spark.archives", "comma-separated archives to unpack in each executor's directory", filesOption},
 		{"queue", submit.QueueProperty, "queue of the driver and its executors (default: " + model.QueueDefault + ")", plainOption},
-		{"disconnect", submit.DisconnectProperty, driverDisconnectUsage + " (default: keep)", plainOption},
+		{"disconnect", submit.DisconnectProperty, disconnectUsage + " (default: keep)", plainOption},
 		{"max-runtime", submit.MaxRuntimeProperty, "fail the driver this `duration` after submission (default: no limit)", plainOption},
 		{"kill-grace", submit.KillGraceProperty, "`duration` between the driver's SIGTERM and SIGKILL (default: the cluster's kill_grace)", plainOption},
 		{"spark-version", submit.VersionProperty, "Spark release or series, such as 3.5 (default: closest to the one in $SPARK_HOME)", plainOption},

@@ -98,15 +98,8 @@ func (f *submitFlags) bind(cmd *cobra.Command) {
 	fs.IntVar(&f.maxCores, "max-cores", 0, "maximum total cores (default: the cluster's default_cores)")
 	fs.StringVar(&f.memory, "memory", config.DefaultSubmitMemory, "memory per executor")
 	f.placing = config.BindPlacementFlags(fs, "executor")
-	fs.StringArrayVar(&f.env, "env", nil, "environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
-	fs.StringVar(&f.chdir, "chdir", "", "working directory on the worker (default: the current directory)")
 	fs.BoolVar(&f.privateDir, "private-dir", false, "run each executor in a new directory on its worker (implied by --file)")
-	fs.StringArrayVar(&f.files, "file", nil, "local file to copy to each executor's directory, as PATH[:NAME] (repeatable)")
-	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep),
-		"policy if a worker is disconnected: keep (leave executors running) or singleton (stop them before starting "+
-			"replacements)")
-	fs.DurationVar(&f.maxRuntime, "max-runtime", 0, "fail the application if it runs longer than this (default: no limit)")
-	fs.StringVar(&f.killGrace, "kill-grace", "", killGraceUsage)
+	f.bindProcess(cmd, "application", "the current directory")
 	f.deploy.bind(fs)
 }
 
@@ -140,15 +133,12 @@ func (f *submitFlags) spec(cmd *cobra.Command, s cmdutil.Streams, argv []string)
 	spec := model.AppSpec{
 		Name: w.name, User: client.UserName(), Kind: model.KindService,
 		CoresMax: f.maxCores, Executors: f.target(cmd),
-		Profile: model.Profile{Cores: cores, MemoryMiB: w.memory, Resources: resources},
-		ProcessSpec: model.ProcessSpec{
-			Command: w.command, Files: f.local.inline, Artifacts: f.local.artifacts,
-			MaxRuntimeMs: f.maxRuntime.Milliseconds(), KillGraceMs: w.graceMs, Disconnect: model.DisconnectPolicy(f.disconnect),
-		},
+		Profile:     model.Profile{Cores: cores, MemoryMiB: w.memory, Resources: resources},
+		ProcessSpec: w.process,
 	}
 	place.Apply(&spec)
 	ps.add(f.applyJob(fs, &spec))
-	dir, err := f.workingDir(w.command.Dir)
+	dir, err := f.workingDir(spec.Command.Dir)
 	ps.add(err)
 	spec.Command.Dir = dir
 	ps.add(checkUTF8(spec.Command))
