@@ -110,7 +110,8 @@ func (s *Server) reserve(req *StartRequest) (*entry, error) {
 		return nil, invalid("%s: its environment names the same executor or driver as %s", req.Key, other.key)
 	}
 	e := newEntry(req.Key, id)
-	e.user, e.leased, e.limit, e.manages = req.RunAs, req.Leased, limitOf(req), req.managesChildren()
+	e.user, e.leased, e.manages = req.RunAs, req.Leased, req.ManagesChildren
+	e.limit.MiB, e.limit.KillOne = req.MemoryLimitMiB, req.SurvivesOOM
 	s.entries[req.Key], s.byID[id] = e, e
 	s.active.Add(1)
 	return e, nil

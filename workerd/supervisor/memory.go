@@ -6,8 +6,6 @@ import (
 	"errors"
 	"io/fs"
 	"net"
-	"slices"
-	"strings"
 
 	"github.com/hearthd/hearth/internal/unixsocket"
 	"github.com/hearthd/hearth/workerd/supervisor/memlimit"
@@ -47,14 +45,4 @@ func (s *Server) resumeLimits(a *agentConn) error {
 		}
 	}
 	return nil
-}
-
-// limitOf returns the memory limit for req. An executor with a driver reports OOM-killed tasks
-// itself, so it must survive them.
-func limitOf(req *StartRequest) memlimit.Limit {
-	hasDriver := slices.ContainsFunc(req.Env, func(kv string) bool {
-		addr, ok := strings.CutPrefix(kv, EnvDriverAddr+"=")
-		return ok && addr != ""
-	})
-	return memlimit.Limit{MiB: req.MemoryLimitMiB, KillOne: hasDriver || req.managesChildren()}
 }

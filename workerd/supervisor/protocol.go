@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -15,14 +14,6 @@ import (
 // ProtocolVersion is the socket protocol version. It is negotiated in the hello, so that an
 // upgraded agent can attach to an older supervisor.
 const ProtocolVersion = 1
-
-// EnvDriverAddr is set for an executor that gets tasks from a driver.
-const EnvDriverAddr = "HEARTH_DRIVER_ADDR"
-
-// EnvManagesChildren is set to 1 for a process that stops its own children, such as a Spark JVM. It
-// alone receives SIGTERM, and it survives an OOM kill of a child. This is not a StartRequest field
-// because an older supervisor, kept across an upgrade, rejects unknown fields.
-const EnvManagesChildren = "HEARTH_MANAGES_CHILDREN"
 
 // Marker variables, which attribute a process to its worker and entry.
 const (
@@ -189,8 +180,6 @@ func checkStart(r *StartRequest, workerID string) error {
 func invalid(format string, args ...any) error {
 	return &Error{ReasonInvalid, fmt.Sprintf(format, args...)}
 }
-
-func (r *StartRequest) managesChildren() bool { return slices.Contains(r.Env, EnvManagesChildren+"=1") }
 
 func (r *StartRequest) texts() []string {
 	texts := make([]string, 0, len(r.Argv)+len(r.Env)+5)

@@ -20,7 +20,7 @@ type entry struct {
 	id      identity
 	user    *User // nil for the supervisor's own
 	leased  bool
-	manages bool // see EnvManagesChildren
+	manages bool // see StartRequest.ManagesChildren
 	limit   memlimit.Limit
 	exited  chan struct{} // closed when the main process was reaped
 	killed  chan struct{} // signalled when killAt is set or moved earlier

@@ -62,6 +62,10 @@ type StartRequest struct {
 	Rotation Rotation `json:"rotation"`
 	// MemoryLimitMiB is enforced by a cgroup if Info.MemoryLimits is set; 0 means no limit.
 	MemoryLimitMiB int64 `json:"memory_limit_mib,omitempty"`
+	// SurvivesOOM makes the OOM killer take one process instead of all, so that an executor can report its task.
+	SurvivesOOM bool `json:"survives_oom,omitempty"`
+	// ManagesChildren sends SIGTERM only to the main process, which stops its own children, as a Spark JVM does.
+	ManagesChildren bool `json:"manages_children,omitempty"`
 	// Leased kills the process when the Lease expires. Start fails without a valid lease.
 	Leased bool `json:"leased,omitempty"`
 	// RunAs is the user to run as; nil means the supervisor's user.

@@ -27,7 +27,7 @@ const (
 	EnvCores          = "HEARTH_CORES"
 	EnvMemoryMiB      = "HEARTH_MEMORY_MIB"
 	EnvKillGraceMs    = "HEARTH_KILL_GRACE_MS"
-	EnvDriverAddr     = supervisor.EnvDriverAddr
+	EnvDriverAddr     = "HEARTH_DRIVER_ADDR"
 	EnvDriverCert     = "HEARTH_DRIVER_CERT" // SHA-256 of the driver's certificate
 	EnvMasters        = "HEARTH_MASTERS"
 	EnvSecretFile     = "HEARTH_SECRET_FILE"
@@ -150,16 +150,18 @@ func (l *Launcher) Prepare(o *wire.LaunchRequest, user *Account, masters []strin
 		rotation = l.Spark.Rotation
 	}
 	return supervisor.StartRequest{
-		Key:            o.Ref.String(),
-		Rotation:       rotation,
-		Argv:           c.argv,
-		Env:            l.environment(o, c, dir, tlsDir, masters),
-		Dir:            cwd,
-		Stdout:         filepath.Join(dir, "stdout"),
-		Stderr:         filepath.Join(dir, "stderr"),
-		Header:         c.preamble(o),
-		MemoryLimitMiB: c.limitMiB,
-		Leased:         o.Spec.Disconnect.Singleton(),
+		Key:             o.Ref.String(),
+		Rotation:        rotation,
+		Argv:            c.argv,
+		Env:             l.environment(o, c, dir, tlsDir, masters),
+		Dir:             cwd,
+		Stdout:          filepath.Join(dir, "stdout"),
+		Stderr:          filepath.Join(dir, "stderr"),
+		Header:          c.preamble(o),
+		MemoryLimitMiB:  c.limitMiB,
+		SurvivesOOM:     o.Spec.Kind.HasDriver() || o.Spec.UsesSpark(),
+		ManagesChildren: o.Spec.UsesSpark(),
+		Leased:          o.Spec.Disconnect.Singleton(),
 	}, nil
 }
 

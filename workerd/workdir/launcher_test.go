@@ -69,7 +69,8 @@ func TestLauncher_EnvironmentAndFiles(t *testing.T) {
 	if diff := cmp.Diff(want, got.Env); diff != "" {
 		t.Errorf("environment (-want +got):\n%s", diff)
 	}
-	if got.Dir != dir || !slices.Equal(got.Argv, l.Executor) || got.Key != ref(3).String() || got.MemoryLimitMiB != 512 {
+	if got.Dir != dir || !slices.Equal(got.Argv, l.Executor) || got.Key != ref(3).String() || got.MemoryLimitMiB != 512 ||
+		!got.SurvivesOOM || got.ManagesChildren {
 		t.Errorf("request %+v", got)
 	}
 	for path, mode := range map[string]os.FileMode{

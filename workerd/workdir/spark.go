@@ -76,7 +76,6 @@ func (l *Launcher) sparkCommand(o *wire.LaunchRequest, user *Account, dir string
 			return command{}, err
 		}
 	}
-	p.Env[supervisor.EnvManagesChildren] = "1"
 	return command{
 		argv: p.Argv, inherited: in.Env.List(), env: p.Env.List(), files: p.Files, limitMiB: o.Spec.Spark.MemoryLimitMiB, warnings: p.Warnings,
 	}, nil
