@@ -86,6 +86,8 @@ const (
 	WhyNoWorkers WhyCode = "NO_WORKERS"
 	// WhyNoLabel means no worker has the required labels.
 	WhyNoLabel WhyCode = "NO_LABEL"
+	// WhyNoCapability means no worker with the other required labels has a required capability.
+	WhyNoCapability WhyCode = "NO_CAPABILITY"
 	// WhyNoSpark means no worker has a matching Spark installation.
 	WhyNoSpark WhyCode = "NO_SPARK"
 	// WhyDriverUnreachable means workers cannot connect to the application's driver.

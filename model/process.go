@@ -13,7 +13,7 @@ type ProcessSpec struct {
 	Files   []File
 	// Artifacts are downloaded before each process starts. Applications with a driver register none.
 	Artifacts []Artifact
-	// Require lists the labels that a worker must have.
+	// Require lists the labels that a worker must have, including capabilities.
 	Require map[string]string
 	// Disconnect applies on a disconnected worker. Empty means DisconnectKeep.
 	Disconnect DisconnectPolicy
@@ -36,6 +36,11 @@ func (s ProcessSpec) validate() []error {
 	errs := append(s.Command.validate(), validateInputs(s.Files, s.Artifacts)...)
 	bad := appendInvalid(&errs)
 	validateLabels(bad, "require", s.Require)
+	for _, name := range slices.Sorted(maps.Keys(s.Require)) {
+		if IsCapability(name) && s.Require[name] != CapabilityValue {
+			bad("require: capability %.64q: its value must be %s", name, CapabilityValue)
+		}
+	}
 	if !s.Disconnect.Valid() {
 		bad("disconnect %q: must be %q or %q", s.Disconnect, DisconnectKeep, DisconnectSingleton)
 	}

@@ -57,10 +57,11 @@ type agent struct {
 
 	// disks repairs and checks the work and data directories.
 	disks        func(diskCheck) error
-	diskFaulty   atomic.Bool // offer.DiskFault is set; for other goroutines
-	dirGuard     *hang.Guard // for each use of dir that would block the agent or the session
-	helloOffer   model.Offer // the offer in the last Hello
-	journalStale bool        // appends may have failed during a disk fault
+	diskFaulty   atomic.Bool       // offer.DiskFault is set; for other goroutines
+	dirGuard     *hang.Guard       // for each use of dir that would block the agent or the session
+	helloOffer   model.Offer       // the offer in the last Hello
+	capabilities map[string]string // the part of offer.Labels that offerCapabilities sets
+	journalStale bool              // appends may have failed during a disk fault
 
 	supervisor     *supervisorConn
 	metrics        *metrics // may be nil

@@ -43,6 +43,7 @@ func launchSteps() []launchStep {
 		{run: (*launching).takeSlot},
 		{run: (*launching).createTemp, cleanUp: (*workdir.Dir).RemoveTemp},
 		{run: (*launching).prepareDirectory}, // it has the logs, and stays until it is pruned
+		{run: (*launching).checkCapabilities},
 		{run: (*launching).placeArtifacts, cleanUp: (*workdir.Dir).RemoveArtifacts},
 		{run: (*launching).assignToUser}, // no later step may write to the directory
 		{run: (*launching).renewLease},
@@ -350,7 +351,7 @@ func (l *launching) watchKill(ctx context.Context, kill func()) {
 
 func (a *agent) startFailed(ctx context.Context, ref model.ExecutorRef, err error) {
 	var fault error
-	outage := reconcile.IsWorkerFault(err) || errors.Is(err, launch.ErrChanged) || errors.Is(err, workdir.ErrReclaimed)
+	outage := reconcile.IsWorkerFault(err) || errors.Is(err, launch.ErrChanged) || errors.Is(err, errCapabilityLost) || errors.Is(err, workdir.ErrReclaimed)
 	if !outage {
 		// A disk fault surfaces as many different errors, so ask the disk instead of the error.
 		removed, _ := hang.Call(a.dirGuard, a.dir.Removed) // before the check recreates it

@@ -109,6 +109,7 @@ func (w *Worker) watchSpark(ctx context.Context, p *parts) error {
 		}
 		labels := w.labels(p, unchanged)
 		_ = a.do(ctx, func() {
+			maps.Copy(labels, a.capabilities)
 			if changes != nil && !maps.Equal(labels, a.offer.Labels) {
 				w.log.Error("no longer offering a Spark installation", "err", changes)
 			}

@@ -5,6 +5,7 @@ package workerd
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"os"
@@ -244,6 +245,7 @@ func TestSparkHome_WorkerRunsWhatItOffers(t *testing.T) {
 		t.Fatal(err)
 	}
 	s = leader.welcomed(3)
+	maps.DeleteFunc(s.hello.Offer.Labels, func(name, _ string) bool { return model.IsCapability(name) }) // they depend on the host
 	if got := s.hello.Offer.Labels; len(got) != len(r.cfg.Labels) {
 		t.Errorf("after Spark was replaced in place, got labels %v, want %v", got, r.cfg.Labels)
 	}

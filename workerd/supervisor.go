@@ -83,6 +83,7 @@ func (k *supervisorConn) take() Runner {
 // watchSupervisor forwards the supervisor's events to the agent until the connection closes.
 func (a *agent) watchSupervisor() {
 	c := a.supervisor.get()
+	a.offerCapabilities(c.Info())
 	a.leases.Notify() // a new supervisor has no lease yet
 	a.background.Go(func() {
 		for {

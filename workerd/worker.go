@@ -365,8 +365,8 @@ func (w *Worker) makeOffer(ctx context.Context, p *parts) error {
 		hostname = w.cfg.Advertise
 	}
 	labels := w.labels(p, p.spark.Installed)
-	if len(labels) > model.MaxLabels {
-		return fmt.Errorf("%d labels including those of Spark installations, at most %d", len(labels), model.MaxLabels)
+	if most := model.MaxLabels - len(model.Capabilities()); len(labels) > most {
+		return fmt.Errorf("%d labels including those of Spark installations, at most %d", len(labels), most)
 	}
 	p.offer = model.Offer{
 		Hostname: hostname, Name: w.cfg.Name,

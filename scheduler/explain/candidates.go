@@ -1,7 +1,9 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/hearthd/hearth/api"
@@ -22,12 +24,33 @@ func (x *Explainer) place(n *need, a *model.App) (room bool, reasons []api.WhyRe
 	return f.room, slices.Clone(f.reasons)
 }
 
+// noCapability names the first capability that rules out the last workers with the other required labels.
+func (x *Explainer) noCapability(require map[string]string) (api.WhyReason, bool) {
+	wanted := maps.Clone(require)
+	maps.DeleteFunc(wanted, func(name, _ string) bool { return model.IsCapability(name) })
+	matches := func(w worker) bool { return model.HasLabels(w.rec, wanted) }
+	if !slices.ContainsFunc(x.workers, matches) {
+		return api.WhyReason{}, false
+	}
+	for _, name := range slices.Sorted(maps.Keys(require)) {
+		if wanted[name] = require[name]; !slices.ContainsFunc(x.workers, matches) {
+			fix := cmp.Or(model.Capabilities()[name], "check its name, or upgrade the cluster")
+			text := fmt.Sprintf("needs the capability %s, which no matching worker has: %s", name, fix)
+			return api.WhyReason{Code: api.WhyNoCapability, Never: true, Workers: len(x.workers), Text: text}, true
+		}
+	}
+	return api.WhyReason{}, false
+}
+
 func (x *Explainer) evaluate(f *fitting, a *model.App) (room bool, reasons []api.WhyReason) {
 	switch {
 	case len(x.workers) == 0:
 		return false, []api.WhyReason{{Code: api.WhyNoWorkers, Text: "no workers are registered"}}
 	case f.labelled == 0:
 		if r, ok := x.noSpark(f.need.require); ok {
+			return false, []api.WhyReason{r}
+		}
+		if r, ok := x.noCapability(f.need.require); ok {
 			return false, []api.WhyReason{r}
 		}
 		return false, []api.WhyReason{{

@@ -66,6 +66,13 @@ var cases = []struct {
 		s.app("a", 1, 1, 1024).Spec.Require = map[string]string{"zone": "a", "disk": "ssd"}
 		return "a", Options{}
 	}, true, []string{"NO_LABEL the only worker does not have the required labels: disk=ssd, zone=a"}},
+	{"missing capability", func(s *state) (string, Options) {
+		s.worker("w1", 8, 8192, 0).Offer.Labels = map[string]string{"zone": "a", model.CapabilityMemoryLimit: "true"}
+		s.worker("w2", 8, 8192, 0).Offer.Labels = map[string]string{model.CapabilityOwnerAccount: "true"}
+		s.app("a", 1, 1, 1024).Spec.Require = map[string]string{"zone": "a", model.CapabilityMemoryLimit: "true", model.CapabilityOwnerAccount: "true"}
+		return "a", Options{}
+	}, true, []string{"NO_CAPABILITY needs the capability hearth/owner-account, which no matching worker has: " +
+		"run workers as root, with TLS and without worker.shared_account"}},
 	{"memory exceeds every worker", func(s *state) (string, Options) {
 		s.worker("w1", 8, 8192, 0)
 		s.worker("w2", 8, 4096, 0)

@@ -30,6 +30,7 @@ Use it when Spark logs "Initial job has not accepted any resources".
   BACKOFF             relaunch is delayed after an exit
   NO_WORKERS          no workers are registered
   NO_LABEL            no worker has the required labels
+  NO_CAPABILITY       no worker has a required capability
   NO_SPARK            no worker has a matching Spark installation
   SPARK_RELEASE       executors may run another Spark release than the driver
   DRIVER_UNREACHABLE  workers cannot connect to the driver

@@ -1,0 +1,25 @@
+package model
+
+import "strings"
+
+// A capability is a label that a worker sets for itself if it and its supervisor can honor a part of
+// a spec. An older worker does not know the label, so it gets no work that requires it.
+const (
+	CapabilityPrefix = "hearth/"
+	CapabilityValue  = "true"
+	// CapabilityMemoryLimit means that a cgroup enforces the memory limit of each process.
+	CapabilityMemoryLimit = CapabilityPrefix + "memory-limit"
+	// CapabilityOwnerAccount means that the work of an authenticated user runs under that user's Unix account.
+	CapabilityOwnerAccount = CapabilityPrefix + "owner-account"
+)
+
+// Capabilities maps each capability to what gives it to a worker.
+func Capabilities() map[string]string {
+	return map[string]string{
+		CapabilityMemoryLimit:  "run workers in a delegated cgroup v2, as the systemd unit does",
+		CapabilityOwnerAccount: "run workers as root, with TLS and without worker.shared_account",
+	}
+}
+
+// IsCapability reports whether a label's name is reserved for capabilities.
+func IsCapability(label string) bool { return strings.HasPrefix(label, CapabilityPrefix) }

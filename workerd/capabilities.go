@@ -1,0 +1,58 @@
+//go:build linux
+
+package workerd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/workerd/supervisor"
+)
+
+// errCapabilityLost is not the workload's fault, so it uses no retry.
+var errCapabilityLost = errors.New("the worker no longer has the capability")
+
+// capabilitiesWith returns the worker's capability labels with the given supervisor, which may be
+// older than the worker. It is safe for concurrent use.
+func (a *agent) capabilitiesWith(info supervisor.Info) map[string]string {
+	labels := map[string]string{}
+	if info.MemoryLimits {
+		labels[model.CapabilityMemoryLimit] = model.CapabilityValue
+	}
+	if !a.offer.SharedAccount {
+		labels[model.CapabilityOwnerAccount] = model.CapabilityValue
+	}
+	return labels
+}
+
+// offerCapabilities updates the offer for a newly attached supervisor.
+func (a *agent) offerCapabilities(info supervisor.Info) {
+	a.capabilities = a.capabilitiesWith(info)
+	labels := maps.Clone(a.capabilities)
+	for name, value := range a.offer.Labels {
+		if !model.IsCapability(name) {
+			labels[name] = value
+		}
+	}
+	a.offer.Labels = labels
+	a.announceOffer()
+}
+
+// checkCapabilities refuses a process whose capability the worker has lost since the placement. It adds
+// a warning to stderr if it ignores a limit that the spec sets explicitly, but does not require.
+func (l *launching) checkCapabilities(context.Context) error {
+	spec, info := &l.request.Spec, l.runner.Info()
+	for name := range spec.Require {
+		if model.IsCapability(name) && l.capabilitiesWith(info)[name] == "" {
+			return fmt.Errorf("%w %s", errCapabilityLost, name)
+		}
+	}
+	if spec.UsesSpark() && l.start.MemoryLimitMiB > 0 && !info.MemoryLimits {
+		l.start.Header += "WARNING: Hearth: this worker cannot enforce HEARTH_MEMORY_LIMIT; to avoid such workers, add " +
+			model.CapabilityMemoryLimit + "=true to HEARTH_REQUIRE\n"
+	}
+	return nil
+}
