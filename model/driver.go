@@ -174,7 +174,7 @@ func (s DriverSpec) Validate() error {
 	sized := s.Profile()
 	sized.Cores, sized.MemoryMiB = 1, 1 // already validated above
 	errs = append(errs, sized.validate()...)
-	errs = append(errs, s.validate()...)
+	errs = append(errs, s.validate(s.Spark)...)
 	if len(s.Command.Argv) == 0 {
 		bad("command: must not be empty")
 	}

@@ -22,6 +22,18 @@ type ProcessSpec struct {
 	MaxRuntimeMs int64
 	// KillGraceMs is the time between SIGTERM and SIGKILL. Zero means Settings.KillGraceMs.
 	KillGraceMs int64
+	// EnforceMemory requires CapabilityMemoryLimit. Otherwise only the workers that can enforce the limit do.
+	EnforceMemory bool
+}
+
+// RequireCapabilities adds the capabilities that the other fields need to a copy of Require. The leader
+// calls it at submission, so that the scheduler and the FSM see only labels.
+func (s *ProcessSpec) RequireCapabilities() {
+	if s.EnforceMemory {
+		require := map[string]string{CapabilityMemoryLimit: CapabilityValue}
+		maps.Copy(require, s.Require)
+		s.Require = require
+	}
 }
 
 func (s ProcessSpec) clone() ProcessSpec {
@@ -32,7 +44,7 @@ func (s ProcessSpec) clone() ProcessSpec {
 	return s
 }
 
-func (s ProcessSpec) validate() []error {
+func (s ProcessSpec) validate(spark bool) []error {
 	errs := append(s.Command.validate(), validateInputs(s.Files, s.Artifacts)...)
 	bad := appendInvalid(&errs)
 	validateLabels(bad, "require", s.Require)
@@ -43,6 +55,9 @@ func (s ProcessSpec) validate() []error {
 	}
 	if !s.Disconnect.Valid() {
 		bad("disconnect %q: must be %q or %q", s.Disconnect, DisconnectKeep, DisconnectSingleton)
+	}
+	if s.EnforceMemory && spark {
+		bad("enforce_memory: not supported for Spark, whose memory is a heap size; set HEARTH_MEMORY_LIMIT for its executors")
 	}
 	if s.MaxRuntimeMs < 0 {
 		bad("max_runtime_ms %d: must not be negative", s.MaxRuntimeMs)

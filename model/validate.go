@@ -32,7 +32,7 @@ func (s AppSpec) Validate() error {
 	s.validatePlace(bad)
 	s.validateJob(bad)
 	errs = append(errs, s.Profile.validate()...)
-	errs = append(errs, s.validate()...)
+	errs = append(errs, s.validate(s.Kind == KindSpark)...)
 	switch s.Kind {
 	case KindTasks:
 		if s.DriverAddr == "" {

@@ -26,7 +26,7 @@ func TestSubmit_AllFields(t *testing.T) {
 		"command": ["sh", "run.sh"], "name": "n", "completions": 9, "executors": 4, "retries": 0, "cores": 2, "memory": "1g",
 		"resources": {"gpu": 1}, "max_cores": 6, "min_executors": 2, "env": {"B": "2", "A": "1"}, "chdir": "/data",
 		"files": {"run.sh": "date"}, "queue": "q", "require": {"a": "b"}, "prefer": {"c": "d"}, "max_runtime": "1m",
-		"kill_grace": "30s", "disconnect": "singleton"}`))
+		"kill_grace": "30s", "disconnect": "singleton", "enforce_memory": true}`))
 	wants(t, w.Body.String(), `"id": "`+someApp)
 	want := model.AppSpec{
 		Name: "n", User: "http", Kind: model.KindJob, Completions: 9, Executors: 4, CoresMax: 6, MinExecutors: 2,
@@ -36,7 +36,7 @@ func TestSubmit_AllFields(t *testing.T) {
 			Command: model.Command{Argv: []string{"sh", "run.sh"}, Env: []string{"A=1", "B=2"}, Dir: "/data"},
 			Files:   []model.File{{Name: "run.sh", Mode: 0o644, Data: []byte("date")}},
 			Require: map[string]string{"a": "b"}, MaxRuntimeMs: 60_000, Disconnect: model.DisconnectSingleton,
-			KillGraceMs: 30_000,
+			KillGraceMs: 30_000, EnforceMemory: true,
 		},
 	}
 	if diff := cmp.Diff(want, k.spec); diff != "" {

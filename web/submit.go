@@ -88,6 +88,7 @@ type processFields interface {
 	GetCommand() []string
 	GetRequire() map[string]string
 	GetDisconnect() string
+	GetEnforceMemory() bool
 	GetCores() int32
 	GetMemory() string
 	GetMaxRuntime() string
@@ -110,7 +111,7 @@ func processOf(in processFields, defaultMemory string) (model.ProcessSpec, model
 	}
 	profile := model.Profile{Cores: int(cmp.Or(in.GetCores(), 1)), MemoryMiB: memory, Resources: make(map[string]int)}
 	p := model.ProcessSpec{
-		Command: model.Command{Argv: in.GetCommand()}, Require: in.GetRequire(),
+		Command: model.Command{Argv: in.GetCommand()}, Require: in.GetRequire(), EnforceMemory: in.GetEnforceMemory(),
 		Disconnect: model.DisconnectPolicy(in.GetDisconnect()).Effective(), MaxRuntimeMs: runtime.Milliseconds(),
 	}
 	if in.GetKillGrace() != "" {

@@ -62,6 +62,7 @@ func sparkSpecOf(in *apiv1.SubmitDriverRequest, files []model.File, cluster api.
 		return spec, "", err
 	}
 	maps.Copy(spec.Require, in.GetRequire())
+	spec.EnforceMemory = in.GetEnforceMemory() // for Validate to reject
 	warning := req.Warning()
 	if cluster.Access != api.AccessOpen {
 		warning = strings.Trim(warning+"; "+req.ExposureWarning(spec, release.WorkersOf(cluster)), "; ")

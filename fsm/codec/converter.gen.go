@@ -1064,6 +1064,7 @@ func modelProcessSpecToPReplogv1ProcessSpec(source model.ProcessSpec) *v1.Proces
 	replogv1ProcessSpec.Disconnect = string(source.Disconnect)
 	replogv1ProcessSpec.MaxRuntimeMs = source.MaxRuntimeMs
 	replogv1ProcessSpec.KillGraceMs = source.KillGraceMs
+	replogv1ProcessSpec.EnforceMemory = source.EnforceMemory
 	return &replogv1ProcessSpec
 }
 
@@ -1408,6 +1409,7 @@ func pReplogv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.Proces
 		modelProcessSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
 		modelProcessSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
 		modelProcessSpec.KillGraceMs = (*source).KillGraceMs
+		modelProcessSpec.EnforceMemory = (*source).EnforceMemory
 	}
 	return modelProcessSpec
 }

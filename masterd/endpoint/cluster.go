@@ -69,6 +69,7 @@ func registerCommand(call rpc.CallInfo, spec model.AppSpec) (*replogv1.Command, 
 		spec.Spark = spec.Spark.Clone()
 		spec.Spark.PeerHost = call.From
 	}
+	spec.RequireCapabilities()
 	if err := spec.Validate(); err != nil {
 		return nil, fmt.Errorf("register application %q: %w", spec.Name, err)
 	}

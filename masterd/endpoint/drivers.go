@@ -34,6 +34,7 @@ var _ rpc.DriversService = (*DriversService)(nil)
 // SubmitDriver queues a driver for placement.
 func (s *DriversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, spec model.DriverSpec) (api.SubmitDriverResponse, error) {
 	spec.User = userOf(call, spec.User)
+	spec.RequireCapabilities()
 	if err := spec.Validate(); err != nil {
 		return api.SubmitDriverResponse{}, err
 	}

@@ -2803,6 +2803,7 @@ func modelProcessSpecToPClusterv1ProcessSpec(source model.ProcessSpec) *v1.Proce
 	clusterv1ProcessSpec.Disconnect = string(source.Disconnect)
 	clusterv1ProcessSpec.MaxRuntimeMs = source.MaxRuntimeMs
 	clusterv1ProcessSpec.KillGraceMs = source.KillGraceMs
+	clusterv1ProcessSpec.EnforceMemory = source.EnforceMemory
 	return &clusterv1ProcessSpec
 }
 
@@ -3199,6 +3200,7 @@ func pClusterv1ProcessSpecToModelProcessSpec(source *v1.ProcessSpec) model.Proce
 		modelProcessSpec.Disconnect = model.DisconnectPolicy((*source).Disconnect)
 		modelProcessSpec.MaxRuntimeMs = (*source).MaxRuntimeMs
 		modelProcessSpec.KillGraceMs = (*source).KillGraceMs
+		modelProcessSpec.EnforceMemory = (*source).EnforceMemory
 	}
 	return modelProcessSpec
 }

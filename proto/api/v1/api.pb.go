@@ -69,7 +69,9 @@ type SubmitRequest struct {
 	// Policy if a worker is disconnected: keep or singleton. Default: keep.
 	Disconnect string `protobuf:"bytes,20,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
 	// Time between SIGTERM and SIGKILL, such as 30s. Default: the cluster's kill_grace.
-	KillGrace     string `protobuf:"bytes,21,opt,name=kill_grace,json=killGrace,proto3" json:"kill_grace,omitempty"`
+	KillGrace string `protobuf:"bytes,21,opt,name=kill_grace,json=killGrace,proto3" json:"kill_grace,omitempty"`
+	// Run only on workers that enforce the memory limit.
+	EnforceMemory bool `protobuf:"varint,22,opt,name=enforce_memory,json=enforceMemory,proto3" json:"enforce_memory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -251,6 +253,13 @@ func (x *SubmitRequest) GetKillGrace() string {
 	return ""
 }
 
+func (x *SubmitRequest) GetEnforceMemory() bool {
+	if x != nil {
+		return x.EnforceMemory
+	}
+	return false
+}
+
 // The fields correspond to the flags of `hearth driver submit` and `hearth spark submit`. Either
 // command or spark is required.
 type SubmitDriverRequest struct {
@@ -283,7 +292,9 @@ type SubmitDriverRequest struct {
 	// Time between SIGTERM and SIGKILL, such as 30s. Default: the cluster's kill_grace.
 	KillGrace string `protobuf:"bytes,14,opt,name=kill_grace,json=killGrace,proto3" json:"kill_grace,omitempty"`
 	// Policy if the worker is disconnected: keep or singleton. Default: keep.
-	Disconnect    string `protobuf:"bytes,15,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
+	Disconnect string `protobuf:"bytes,15,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
+	// Run only on workers that enforce the memory limit.
+	EnforceMemory bool `protobuf:"varint,16,opt,name=enforce_memory,json=enforceMemory,proto3" json:"enforce_memory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -421,6 +432,13 @@ func (x *SubmitDriverRequest) GetDisconnect() string {
 		return x.Disconnect
 	}
 	return ""
+}
+
+func (x *SubmitDriverRequest) GetEnforceMemory() bool {
+	if x != nil {
+		return x.EnforceMemory
+	}
+	return false
 }
 
 type SparkApplication struct {
@@ -1277,7 +1295,7 @@ var File_api_v1_api_proto protoreflect.FileDescriptor
 
 const file_api_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x10api/v1/api.proto\x12\rhearth.api.v1\"\xaf\t\n" +
+	"\x10api/v1/api.proto\x12\rhearth.api.v1\"\xd6\t\n" +
 	"\rSubmitRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x03(\tR\acommand\x12\x1d\n" +
 	"\n" +
@@ -1305,7 +1323,8 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"disconnect\x18\x14 \x01(\tR\n" +
 	"disconnect\x12\x1d\n" +
 	"\n" +
-	"kill_grace\x18\x15 \x01(\tR\tkillGrace\x1a<\n" +
+	"kill_grace\x18\x15 \x01(\tR\tkillGrace\x12%\n" +
+	"\x0eenforce_memory\x18\x16 \x01(\bR\renforceMemory\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\x1a6\n" +
@@ -1330,7 +1349,7 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"\x06_coresB\f\n" +
 	"\n" +
 	"_max_coresB\x10\n" +
-	"\x0e_min_executors\"\xf6\x06\n" +
+	"\x0e_min_executors\"\x9d\a\n" +
 	"\x13SubmitDriverRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x03(\tR\acommand\x125\n" +
 	"\x05spark\x18\x02 \x01(\v2\x1f.hearth.api.v1.SparkApplicationR\x05spark\x12\x1d\n" +
@@ -1352,7 +1371,8 @@ const file_api_v1_api_proto_rawDesc = "" +
 	"kill_grace\x18\x0e \x01(\tR\tkillGrace\x12\x1e\n" +
 	"\n" +
 	"disconnect\x18\x0f \x01(\tR\n" +
-	"disconnect\x1a<\n" +
+	"disconnect\x12%\n" +
+	"\x0eenforce_memory\x18\x10 \x01(\bR\renforceMemory\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\x1a6\n" +

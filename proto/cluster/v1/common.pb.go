@@ -611,6 +611,7 @@ type ProcessSpec struct {
 	Disconnect    string                 `protobuf:"bytes,5,opt,name=disconnect,proto3" json:"disconnect,omitempty"`
 	MaxRuntimeMs  int64                  `protobuf:"varint,6,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"`
 	KillGraceMs   int64                  `protobuf:"varint,7,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`
+	EnforceMemory bool                   `protobuf:"varint,8,opt,name=enforce_memory,json=enforceMemory,proto3" json:"enforce_memory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -692,6 +693,13 @@ func (x *ProcessSpec) GetKillGraceMs() int64 {
 		return x.KillGraceMs
 	}
 	return 0
+}
+
+func (x *ProcessSpec) GetEnforceMemory() bool {
+	if x != nil {
+		return x.EnforceMemory
+	}
+	return false
 }
 
 // The ProcessSpec options that any viewer may see.
@@ -1481,7 +1489,7 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\x9a\x03\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xc1\x03\n" +
 	"\vProcessSpec\x124\n" +
 	"\acommand\x18\x01 \x01(\v2\x1a.hearth.cluster.v1.CommandR\acommand\x12-\n" +
 	"\x05files\x18\x02 \x03(\v2\x17.hearth.cluster.v1.FileR\x05files\x129\n" +
@@ -1491,7 +1499,8 @@ const file_cluster_v1_common_proto_rawDesc = "" +
 	"disconnect\x18\x05 \x01(\tR\n" +
 	"disconnect\x12$\n" +
 	"\x0emax_runtime_ms\x18\x06 \x01(\x03R\fmaxRuntimeMs\x12\"\n" +
-	"\rkill_grace_ms\x18\a \x01(\x03R\vkillGraceMs\x1a:\n" +
+	"\rkill_grace_ms\x18\a \x01(\x03R\vkillGraceMs\x12%\n" +
+	"\x0eenforce_memory\x18\b \x01(\bR\renforceMemory\x1a:\n" +
 	"\fRequireEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfa\x01\n" +

@@ -1261,6 +1261,7 @@ type ProcessSpec struct {
 	Disconnect    string                 `protobuf:"bytes,5,opt,name=disconnect,proto3" json:"disconnect,omitempty"`                            // keep or singleton; empty: keep
 	MaxRuntimeMs  int64                  `protobuf:"varint,6,opt,name=max_runtime_ms,json=maxRuntimeMs,proto3" json:"max_runtime_ms,omitempty"` // measured from submission; 0: no limit
 	KillGraceMs   int64                  `protobuf:"varint,7,opt,name=kill_grace_ms,json=killGraceMs,proto3" json:"kill_grace_ms,omitempty"`    // 0: the cluster's setting
+	EnforceMemory bool                   `protobuf:"varint,8,opt,name=enforce_memory,json=enforceMemory,proto3" json:"enforce_memory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1342,6 +1343,13 @@ func (x *ProcessSpec) GetKillGraceMs() int64 {
 		return x.KillGraceMs
 	}
 	return 0
+}
+
+func (x *ProcessSpec) GetEnforceMemory() bool {
+	if x != nil {
+		return x.EnforceMemory
+	}
+	return false
 }
 
 type AppSpec struct {
@@ -4768,7 +4776,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xce\x02\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xf5\x02\n" +
 	"\vProcessSpec\x12:\n" +
 	"\acommand\x18\x01 \x01(\v2 .hearth.replog.v1.ProcessCommandR\acommand\x12,\n" +
 	"\x05files\x18\x02 \x03(\v2\x16.hearth.replog.v1.FileR\x05files\x128\n" +
@@ -4778,7 +4786,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"disconnect\x18\x05 \x01(\tR\n" +
 	"disconnect\x12$\n" +
 	"\x0emax_runtime_ms\x18\x06 \x01(\x03R\fmaxRuntimeMs\x12\"\n" +
-	"\rkill_grace_ms\x18\a \x01(\x03R\vkillGraceMs\"\xd3\x04\n" +
+	"\rkill_grace_ms\x18\a \x01(\x03R\vkillGraceMs\x12%\n" +
+	"\x0eenforce_memory\x18\b \x01(\bR\renforceMemory\"\xd3\x04\n" +
 	"\aAppSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +

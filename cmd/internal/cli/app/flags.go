@@ -33,6 +33,7 @@ type workFlags struct {
 	detach     bool
 	follow     bool
 
+	enforceMemory   bool
 	killOnInterrupt bool
 
 	local localFiles // filled in while the spec is built
@@ -60,6 +61,7 @@ func (f *workFlags) bindProcess(cmd *cobra.Command, kind, defaultDir string) {
 	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep), disconnectUsage)
 	fs.DurationVar(&f.maxRuntime, "max-runtime", 0, "fail the "+kind+" this long after submission (default: no limit)")
 	fs.StringVar(&f.killGrace, "kill-grace", "", killGraceUsage)
+	fs.BoolVar(&f.enforceMemory, "enforce-memory", false, "run only on workers that enforce --memory")
 }
 
 const killGraceUsage = "`duration` between SIGTERM and SIGKILL (default: the setting kill_grace)"
@@ -104,7 +106,7 @@ func (f *workFlags) read(s cmdutil.Streams, argv []string, ps *problems) work {
 	}
 	w := work{name: f.name, memory: memory, process: model.ProcessSpec{
 		Command: model.Command{Argv: argv, Env: env, Dir: dir}, Files: f.local.inline, Artifacts: f.local.artifacts,
-		Disconnect: model.DisconnectPolicy(f.disconnect), MaxRuntimeMs: f.maxRuntime.Milliseconds(),
+		Disconnect: model.DisconnectPolicy(f.disconnect), MaxRuntimeMs: f.maxRuntime.Milliseconds(), EnforceMemory: f.enforceMemory,
 	}}
 	if f.killGrace != "" {
 		w.process.KillGraceMs, err = config.ParseKillGrace(f.killGrace)

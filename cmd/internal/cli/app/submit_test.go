@@ -36,7 +36,7 @@ func TestSubmit_Spec(t *testing.T) {
 	got, err := specOf(t, []string{"MINE=1", "OTHER=2"},
 		"--name", "n", "--executor-cores", "2", "--max-cores", "8", "--memory", "1g", "--resource", "gpu=1",
 		"--env", "MINE", "--env", "A=b", "--file", file+":in", "--completions", "5", "--retries", "2", "--max-runtime", "1s", "--disconnect", "singleton",
-		"--kill-grace", "30s", "--", "prog", "--flag")
+		"--kill-grace", "30s", "--enforce-memory", "--", "prog", "--flag")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestSubmit_Spec(t *testing.T) {
 		ProcessSpec: model.ProcessSpec{
 			Command:      model.Command{Argv: []string{"prog", "--flag"}, Env: []string{"MINE=1", "A=b"}},
 			Files:        []model.File{{Name: "in", Mode: 0o600, Data: []byte("x")}},
-			MaxRuntimeMs: 1000, KillGraceMs: 30_000, Disconnect: model.DisconnectSingleton,
+			MaxRuntimeMs: 1000, KillGraceMs: 30_000, EnforceMemory: true, Disconnect: model.DisconnectSingleton,
 		},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -1,0 +1,44 @@
+package session_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testcluster"
+)
+
+func TestSimEnforceMemory_WaitsForCapableWorker(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
+		c.StartMasters(1)
+		c.Settled(20 * time.Second)
+		c.StartFakeWorker("unprivileged")
+		spec := testcluster.Sleepers("limited", 1)
+		spec.EnforceMemory = true
+		driver := model.DriverSpec{Name: "d", Cores: 1, MemoryMiB: 64, ProcessSpec: spec.ProcessSpec}
+		app, appErr := c.Client().RegisterApp(t.Context(), spec)
+		submitted, err := c.Client().SubmitDriver(t.Context(), driver)
+		if err := errors.Join(appErr, err); err != nil {
+			t.Fatal(err)
+		}
+		for _, id := range []string{string(app.App), string(submitted.Driver)} {
+			why, err := c.Client().Why(t.Context(), id)
+			if err != nil || len(why.Reasons) != 1 || why.Reasons[0].Code != api.WhyNoCapability {
+				t.Errorf("%s: got reasons %+v (%v), want %s", id, why.Reasons, err, api.WhyNoCapability)
+			}
+		}
+		w := c.NewFakeWorker("capable")
+		w.Hello.Offer.Labels = map[string]string{model.CapabilityMemoryLimit: model.CapabilityValue}
+		w.Connect()
+		if a, b := w.Next("launch", testcluster.IsLaunch), w.Next("launch", testcluster.IsLaunch); a.Launch.Ref == b.Launch.Ref {
+			t.Errorf("got only %s, want the executor and the driver", a.Launch.Ref)
+		}
+
+		driver.Spark = true
+		if _, err := c.Client().SubmitDriver(t.Context(), driver); !errors.Is(err, model.ErrInvalid) {
+			t.Errorf("Spark driver: got %v, want %v", err, model.ErrInvalid)
+		}
+	})
+}
