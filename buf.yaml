@@ -18,6 +18,6 @@ lint:
     - SERVICE_SUFFIX
 breaking:
   # The strictest level. The replicated log in proto/replog may never break; the
-  # API in proto/cluster may, but only on purpose (make proto-image BREAK=1).
+  # API in proto/cluster may, but only on purpose (make -C deploy proto-image BREAK=1).
   use:
     - FILE

@@ -251,7 +251,8 @@ func (s *sharing) checkSettled() {
 func TestPreemption_InvariantsAndTermination(t *testing.T) {
 	t.Parallel()
 	victims := 0
-	for seed := range uint64(testtier.Scale(testtier.Size(20, 500), 20_000)) {
+	for i := range uint64(testtier.Scale(testtier.Size(20, 500), 20_000)) {
+		seed := uint64(testtier.FirstSeed(t)) + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newSharing(t, seed)
 			for range 40 {

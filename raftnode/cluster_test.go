@@ -23,6 +23,7 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // testIdentity is an Identity that never changes.
@@ -337,10 +338,11 @@ func simulate(t *testing.T, scenario func(t *testing.T, seed int64)) {
 		}
 		seeds = n
 	}
-	for seed := range seeds {
+	for i := range int64(seeds) {
+		seed := testtier.FirstSeed(t) + i
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			t.Logf("seed %d", seed)
-			leaktest.Bubble(t, func(t *testing.T) { scenario(t, int64(seed)) })
+			leaktest.Bubble(t, func(t *testing.T) { scenario(t, seed) })
 		})
 	}
 }

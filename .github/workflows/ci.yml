@@ -14,8 +14,6 @@ jobs:
     timeout-minutes: 40
     steps:
       - uses: actions/checkout@v4
-        with:
-          fetch-depth: 101 # make repeat selects the tests of the last 100 commits
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod

@@ -23,7 +23,7 @@ jobs:
         with:
           go-version-file: go.mod
           cache: false # a release must not depend on what other runs have cached
-      - run: make release
+      - run: make -C deploy release
       - run: make test
       - uses: actions/upload-artifact@v4
         with:

@@ -24,7 +24,7 @@ import (
 // rewrite them.
 const releasesDir = "../testdata/releases"
 
-var record = flag.String("record", "", "write the fixture of this tag first; see make release-fixture")
+var record = flag.String("record", "", "write the fixture of this tag first; see make -C deploy release-fixture")
 
 // eachRelease runs check on the directory of each fixture. With -record, it first runs write on a new one.
 func eachRelease(t *testing.T, write, check func(t *testing.T, dir string)) {

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds a reproducible archive whose top directory is laid out like /usr/local or ~/.local.
-# "make package" runs it, and sets SOURCE_DATE_EPOCH.
+# "make -C deploy package" runs it, and sets SOURCE_DATE_EPOCH.
 set -euo pipefail
 
 archive=${3:?usage: $0 BINARY GENERATED ARCHIVE} binary=$1 generated=$2

@@ -1,4 +1,4 @@
-# Run by make lint SUITE=alerts. Each case compares the complete list of firing alerts.
+# Run by make -C deploy alerts. Each case compares the complete list of firing alerts.
 rule_files: [alerts.yml]
 tests:
   - name: a healthy cluster, with a failover and long-dead workers

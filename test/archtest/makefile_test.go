@@ -15,12 +15,23 @@ import (
 
 // go test succeeds when -run matches nothing, so a rename could silently disable a make target.
 func TestMakefile_PatternsMatchTests(t *testing.T) {
-	makefile, err := os.ReadFile(filepath.Join(root, "Makefile"))
-	if err != nil {
-		t.Fatal(err)
+	tests := testsByDir(t)
+	for _, name := range []string{"Makefile", "deploy/Makefile", "test/bench/Makefile", "test/e2e/Makefile", "tools/hunt.sh"} {
+		text, err := os.ReadFile(filepath.Join(root, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, pattern := range stalePatterns(strings.ReplaceAll(string(text), ".TestGoFiles", ""), tests) {
+			t.Errorf("%s: %s matches no test", name, pattern)
+		}
 	}
+}
+
+// testsByDir returns the names of all tests, by directory.
+func testsByDir(t *testing.T) map[string][]string {
+	t.Helper()
 	tests := map[string][]string{}
-	err = fs.WalkDir(os.DirFS(root), ".", func(dir string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(os.DirFS(root), ".", func(dir string, d fs.DirEntry, err error) error {
 		if err != nil || !d.IsDir() {
 			return err
 		}
@@ -35,17 +46,14 @@ func TestMakefile_PatternsMatchTests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, pattern := range stalePatterns(string(makefile), tests) {
-		t.Errorf("Makefile: %s matches no test", pattern)
-	}
+	return tests
 }
 
 func TestMakefile_RejectsWrongParameters(t *testing.T) {
 	for args, want := range map[string]string{
-		"test SUITE=lnog":  "SUITE=lnog: make test takes one of: short long",
-		"chaos SUITE=long": "make chaos takes no SUITE",
-		"sim SEDS=3":       "SEDS is not a parameter",
-		"sim SEEDS=many":   "SEEDS=many: must be a whole number",
+		"hunt BUDGT=1m":                "BUDGT is not a parameter",
+		"-C test/e2e short SECURE=no":  "SECURE=no: must be 1 or empty",
+		"-C test/bench run PAIRS=many": "PAIRS=many: must be a whole number",
 	} {
 		cmd := exec.Command("make", append([]string{"-n", "-C", root}, strings.Fields(args)...)...)
 		cmd.Env = []string{"PATH=" + os.Getenv("PATH")} // without the parameters of the make that runs this test

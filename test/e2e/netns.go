@@ -89,7 +89,7 @@ func NewNamespaces(t *testing.T) *NetnsMasters {
 	}
 	for _, name := range []string{"ip", "nft", "ss"} {
 		if _, err := exec.LookPath(name); err != nil {
-			t.Skipf("%v: make e2e installs it", err)
+			t.Skipf("%v: make -C test/e2e all installs it", err)
 		}
 	}
 	i := &NetnsMasters{Prefix: fmt.Sprintf("hearth-e2e-%d-%d-", os.Getpid(), networks.Add(1)), Dir: t.TempDir()}

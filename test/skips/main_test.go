@@ -31,9 +31,9 @@ func TestRun_FailsOnUnlistedSkip(t *testing.T) {
 	}{
 		{"test", "needs root", false, false},
 		{"test-long", "needs root", true, true},
-		{"e2e-short", "", true, true},
-		{"e2e-short", "runs in make e2e SUITE=soak", true, false},
-		{"spark-test-short", "runs in make e2e SUITE=soak", true, true},
+		{"short", "", true, true},
+		{"short", "runs in make -C test/e2e soak", true, false},
+		{"spark-short", "runs in make -C test/e2e soak", true, true},
 		{"race-packages", "virtual time outgrows the race detector", true, false},
 		{"test-long", "virtual time outgrows the race detector", true, true},
 	} {

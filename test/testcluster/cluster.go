@@ -18,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd"
 )
 
@@ -126,7 +127,7 @@ func RunSeed(t *testing.T, seed int64, scenario func(t *testing.T, c *Cluster), 
 // Seeds returns the first seed and the number of seeds from the environment.
 func Seeds(t *testing.T, otherwise int) (first, n int) {
 	t.Helper()
-	return number(t, "HEARTH_SIM_FIRST_SEED", 0, 0), number(t, "HEARTH_SIM_SEEDS", otherwise, 1)
+	return int(testtier.FirstSeed(t)), number(t, "HEARTH_SIM_SEEDS", otherwise, 1)
 }
 
 func number(t *testing.T, name string, otherwise, low int) int {

@@ -216,16 +216,6 @@ func TestSimWorkers_AsymmetricPartition(t *testing.T) {
 	}
 }
 
-func TestSimWorkers_SurviveLeaderCrash(t *testing.T) {
-	testcluster.Run(t, func(t *testing.T, c *testcluster.Cluster) {
-		leader, app, refs := busy(c)
-		c.KillMaster(leader)
-		c.AwaitLeader(5*time.Second, leader)
-		c.AwaitWorkers(3, 5*time.Second)
-		same(t, c, app, refs)
-	})
-}
-
 // Isolates a singleton's worker, with up to 10% clock drift. Check already verifies that instances
 // never overlap. This test adds that a replacement starts and is kept.
 func TestSimSingleton_ExitsBeforeReplacement(t *testing.T) {

@@ -1,7 +1,9 @@
 package testtier
 
 import (
+	"cmp"
 	"os"
+	"strconv"
 	"testing"
 )
 
@@ -9,8 +11,28 @@ import (
 func Long(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("runs in make test SUITE=long or make e2e")
+		t.Skip("runs in make ci or make check-all")
 	}
+}
+
+// Real keeps a test out of make test because it waits for real processes, sockets or timers. A busy machine
+// could make it miss a deadline.
+func Real(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("runs in make ci, because it uses real time")
+	}
+}
+
+// FirstSeed returns HEARTH_SIM_FIRST_SEED, which make hunt varies, or 0.
+func FirstSeed(t testing.TB) int64 {
+	t.Helper()
+	text := cmp.Or(os.Getenv("HEARTH_SIM_FIRST_SEED"), "0")
+	seed, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || seed < 0 {
+		t.Fatalf("HEARTH_SIM_FIRST_SEED=%q: must be a whole number", text)
+	}
+	return seed
 }
 
 // Elsewhere skips a test that only make with the given arguments sets up, because it takes minutes or
@@ -28,7 +50,7 @@ func Size[T any](short, long T) T {
 	return long
 }
 
-// Full reports whether HEARTH_TEST_FULL is set, as in make stress. Tests may then take many minutes
+// Full reports whether HEARTH_TEST_FULL is set, as in make -C test/e2e stress. Tests may then take many minutes
 // and assume an idle machine.
 func Full() bool { return os.Getenv("HEARTH_TEST_FULL") != "" }
 

@@ -102,7 +102,7 @@ func (im image) build(root []byte) (v1.Image, error) {
 		return nil, err
 	}
 	base = mutate.ConfigMediaType(mutate.MediaType(base, types.OCIManifestSchema1), types.OCIConfigJSON)
-	return mutate.Append(base, mutate.Addendum{Layer: layer, History: v1.History{Created: v1.Time{Time: im.at}, CreatedBy: "make package"}})
+	return mutate.Append(base, mutate.Addendum{Layer: layer, History: v1.History{Created: v1.Time{Time: im.at}, CreatedBy: "make -C deploy package"}})
 }
 
 // ociArchive returns the image as a tar file in the OCI image layout.

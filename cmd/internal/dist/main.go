@@ -1,4 +1,4 @@
-// Command dist generates release files for "make package": man pages, shell completions, OCI images
+// Command dist generates release files for "make -C deploy package": man pages, shell completions, OCI images
 // and checksums. Its output is reproducible.
 //
 // nfpm builds the deb and rpm packages from deploy/package. Tests with the build tag "packages"

@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// packagesVariable names the output directory of "make package".
+// packagesVariable names the output directory of "make -C deploy package".
 const packagesVariable = "HEARTH_PACKAGES"
 
 // built returns the only package that matches pattern.
@@ -24,7 +24,7 @@ func built(t *testing.T, pattern string) string {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(os.Getenv(packagesVariable), pattern))
 	if err != nil || len(found) != 1 {
-		t.Fatalf("%s in %q: %v, %v, want one file: run make package", pattern, os.Getenv(packagesVariable), found, err)
+		t.Fatalf("%s in %q: %v, %v, want one file: run make -C deploy package", pattern, os.Getenv(packagesVariable), found, err)
 	}
 	return found[0]
 }

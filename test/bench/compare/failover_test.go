@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	// peerVariable holds the path of the etcd binary that make bench SUITE=failover builds.
+	// peerVariable holds the path of the etcd binary that make -C test/bench failover builds.
 	peerVariable = "HEARTH_BENCH_ETCD"
 	// pairsVariable sets the number of trial pairs per fault.
 	pairsVariable = "HEARTH_BENCH_PAIRS"
@@ -196,7 +196,7 @@ func fresh(t *testing.T, r *e2e.Reservation) string {
 func TestFailover_ComparedWithEtcd(t *testing.T) {
 	binary := os.Getenv(peerVariable)
 	if binary == "" {
-		testtier.Elsewhere(t, "bench SUITE=failover")
+		testtier.Elsewhere(t, "-C test/bench failover")
 	}
 	if _, err := os.Stat(binary); err != nil {
 		t.Fatalf("etcd binary missing: %v", err)

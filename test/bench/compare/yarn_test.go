@@ -33,7 +33,7 @@ type sharedNode struct {
 func TestYARN_Benchmark(t *testing.T) {
 	jars := os.Getenv("HEARTH_BENCH_YARN")
 	if jars == "" {
-		t.Skip("HEARTH_BENCH_YARN is not set: run make bench SUITE=yarn")
+		t.Skip("HEARTH_BENCH_YARN is not set: run make -C test/bench yarn")
 	}
 	s := e2e.FindSpark(t, os.Getenv("HEARTH_BENCH_SPARK"))
 	samples, order := map[string][]float64{}, []string{"yarn", "hearth"}

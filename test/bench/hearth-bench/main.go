@@ -1,5 +1,5 @@
 // Command hearth-bench benchmarks a hearth binary against comparable tools. Run it through
-// make bench.
+// make -C test/bench.
 package main
 
 import (

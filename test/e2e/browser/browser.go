@@ -50,7 +50,7 @@ func New(t *testing.T, trusted *x509.Certificate, more ...chromedp.ExecAllocator
 		}
 	}
 	if path == "" {
-		t.Skip("no Chromium on this machine: `make e2e` installs it as root on Debian")
+		t.Skip("no Chromium on this machine: `make -C test/e2e all` installs it as root on Debian")
 	}
 	opts := append(slices.Clone(chromedp.DefaultExecAllocatorOptions[:]), chromedp.ExecPath(path), chromedp.NoSandbox,
 		chromedp.DisableGPU, chromedp.UserDataDir(t.TempDir()), chromedp.WSURLReadTimeout(timeout))

@@ -68,7 +68,7 @@ type chaosRun struct {
 // docs/reliability.md after each. The seed determines the schedule, not the timing of the daemons.
 func TestChaos_RandomFaults(t *testing.T) {
 	if os.Getenv("HEARTH_E2E_ISOLATED") == "" {
-		t.Skip("changes the network of its own process: make chaos runs it in a namespace")
+		t.Skip("changes the network of its own process: make -C test/e2e chaos runs it in a namespace")
 	}
 	total, err := time.ParseDuration(os.Getenv("HEARTH_CHAOS"))
 	if err != nil || total < 30*time.Second {
@@ -79,7 +79,7 @@ func TestChaos_RandomFaults(t *testing.T) {
 		t.Fatalf("CHAOS_SEED: want a non-negative integer: %v", err)
 	}
 	policy := model.SchedulingPolicy(os.Getenv("HEARTH_CHAOS_POLICY"))
-	t.Logf("make chaos CHAOS=%s CHAOS_SEED=%d CHAOS_POLICY=%s", total, seed, policy)
+	t.Logf("make -C test/e2e chaos CHAOS=%s CHAOS_SEED=%d CHAOS_POLICY=%s", total, seed, policy)
 	install := e2e.FindSpark(t, os.Getenv("HEARTH_CHAOS_SPARK"))
 	c := &chaosRun{chaosCluster: newChaosCluster(t, chaosLogs(t, seed), install), seen: map[string]int{}}
 	c.awaitRecovery(t)

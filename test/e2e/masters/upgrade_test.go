@@ -24,7 +24,7 @@ func previousBinary(t *testing.T) string {
 	t.Helper()
 	path := os.Getenv(previousVariable)
 	if path == "" {
-		testtier.Elsewhere(t, "e2e SUITE=upgrade")
+		testtier.Elsewhere(t, "-C test/e2e upgrade")
 	}
 	return path
 }

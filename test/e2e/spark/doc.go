@@ -1,5 +1,5 @@
 // Package spark tests Hearth with real Spark. It also needs the spark build tag; run it with
-// "make spark-test".
+// "make -C test/e2e spark".
 //
 // Loopback hides faults of addresses, credentials and file permissions. The rig (rig_test.go) is a
 // deployment instead: three hosts in network and mount namespaces, each with a master and a worker

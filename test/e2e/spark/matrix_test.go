@@ -62,7 +62,7 @@ func sparkInstalls(t testing.TB) []e2e.SparkInstall {
 		out = append(out, e2e.FindSpark(t, version))
 	}
 	if len(out) == 0 {
-		t.Fatalf("%s lists no Spark release: run make spark-test", sparkVariable)
+		t.Fatalf("%s lists no Spark release: run make -C test/e2e spark", sparkVariable)
 	}
 	return out
 }

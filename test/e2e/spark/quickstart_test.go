@@ -18,7 +18,7 @@ import (
 const installGuide = "docs/quickstart.md"
 
 // Runs the commands and configuration files of docs/quickstart.md as they are. The test does what the
-// prose asks for, and stands in for dpkg and systemd, which make e2e SUITE=vm covers.
+// prose asks for, and stands in for dpkg and systemd, which make -C test/e2e vm covers.
 func TestSparkDeployment_Quickstart(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newGuideRig(t, s)

@@ -42,7 +42,7 @@ func newNATNetwork(t *testing.T, names ...string) *natNetwork {
 	}
 	for _, name := range []string{"ip", "nft", "unshare", "curl"} {
 		if _, err := exec.LookPath(name); err != nil {
-			t.Skipf("%v: make e2e installs it", err)
+			t.Skipf("%v: make -C test/e2e all installs it", err)
 		}
 	}
 	h := &natNetwork{prefix: fmt.Sprintf("hearth-e2e-%d-", os.Getpid()), dir: t.TempDir()}

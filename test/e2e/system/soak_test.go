@@ -12,12 +12,12 @@ import (
 	"github.com/hearthd/hearth/test/testtier"
 )
 
-// soakDuration returns how long a soak test runs. Only "make e2e SUITE=soak" sets it.
+// soakDuration returns how long a soak test runs. Only "make -C test/e2e soak" sets it.
 func soakDuration(t *testing.T) time.Duration {
 	t.Helper()
 	text := os.Getenv("HEARTH_SOAK")
 	if text == "" {
-		testtier.Elsewhere(t, "e2e SUITE=soak")
+		testtier.Elsewhere(t, "-C test/e2e soak")
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil {

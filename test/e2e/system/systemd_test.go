@@ -20,7 +20,7 @@ import (
 )
 
 // These tests install the deb and run its systemd units on cgroup v2. They modify the machine, so
-// "make e2e SUITE=vm" runs them in a disposable VM.
+// "make -C test/e2e vm" runs them in a disposable VM.
 
 const (
 	// disposableMark appears on the VM's kernel command line.
@@ -69,7 +69,7 @@ type installation struct{ env []string }
 func install(t *testing.T) installation {
 	t.Helper()
 	if line, _ := os.ReadFile("/proc/cmdline"); !slices.Contains(strings.Fields(string(line)), disposableMark) {
-		testtier.Elsewhere(t, "e2e SUITE=vm") // it installs packages and starts services
+		testtier.Elsewhere(t, "-C test/e2e vm") // it installs packages and starts services
 	}
 	since := fmt.Sprintf("@%d", time.Now().Unix())
 	t.Cleanup(func() {

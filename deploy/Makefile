@@ -1,0 +1,78 @@
+# Packages and releases. Run make -C deploy for a list of targets.
+
+include ../tools/common.mk
+
+# Timestamps come from the commit, which makes packages reproducible.
+PACKAGES_FOR ?= amd64 arm64
+PACKAGE_DIR  ?= $(ROOT)/dist
+export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
+
+package: $(TOOLS)/nfpm ## build archives, deb, rpm and OCI images in dist/ (PACKAGES_FOR=architectures)
+	@rm -rf $(PACKAGE_DIR) $(CACHE)/package && mkdir -p $(PACKAGE_DIR) $(CACHE)/package
+	@for arch in $(PACKAGES_FOR); do \
+		echo "build for $$arch"; \
+		CGO_ENABLED=0 GOOS=linux GOARCH=$$arch $(GO) build -trimpath -buildvcs=true -ldflags '-s -w' -o $(CACHE)/package/hearth-$$arch ./cmd/hearth; \
+	done
+	@GO=$(GO) deploy/package/licenses.sh >$(CACHE)/package/THIRD-PARTY-LICENSES
+	@$(GO) build -o $(CACHE)/package/dist ./cmd/internal/dist
+	@version="$$($(GO) version -m $(CACHE)/package/hearth-$(firstword $(PACKAGES_FOR)) | awk '$$1 == "mod" { print $$3 }')"; \
+	version="$${version#v}"; \
+	$(CACHE)/package/dist manual -version "$$version" -configuration docs/configuration.md $(CACHE)/package; \
+	for arch in $(PACKAGES_FOR); do \
+		deploy/package/archive.sh $(CACHE)/package/hearth-$$arch $(CACHE)/package "$(PACKAGE_DIR)/hearth_$${version}_linux_$$arch.tar.gz"; \
+		for kind in deb rpm; do \
+			VERSION="$$version" ARCH=$$arch BINARY=$(CACHE)/package/hearth-$$arch GENERATED=$(CACHE)/package \
+				$(TOOLS)/nfpm package --config deploy/package/nfpm.yaml --packager $$kind --target $(PACKAGE_DIR)/; \
+		done; \
+		$(CACHE)/package/dist image -version "$$version" -arch $$arch -binary $(CACHE)/package/hearth-$$arch \
+			-licenses $(CACHE)/package/THIRD-PARTY-LICENSES $(PACKAGE_DIR)/image-$$arch; \
+		mv $(PACKAGE_DIR)/image-$$arch/image.tar "$(PACKAGE_DIR)/hearth_$${version//+/-}_$$arch.oci.tar"; \
+	done
+	@$(CACHE)/package/dist sums $(PACKAGE_DIR)
+	@cat $(PACKAGE_DIR)/SHA256SUMS
+
+check: package ## check that the packages are reproducible and installable
+	umask 077; $(MAKE) -C deploy package PACKAGE_DIR=$(CACHE)/package-again
+	cmp $(PACKAGE_DIR)/SHA256SUMS $(CACHE)/package-again/SHA256SUMS
+	HEARTH_PACKAGES=$(PACKAGE_DIR) $(GO) test -tags packages -count=1 ./cmd/internal/dist
+
+alerts: $(TOOLS)/promtool ## test the Prometheus alert rules
+	$(TOOLS)/promtool check rules deploy/prometheus/alerts.yml
+	$(TOOLS)/promtool test rules deploy/prometheus/alerts_test.yml
+
+vuln: ## check for known vulnerabilities; needs network access
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0 ./...
+
+# --- release -----------------------------------------------------------------
+# See docs/checklists/release.md.
+
+TAG ?=
+RELEASES := cmd/testdata/releases
+
+.PHONY: valid-tag
+valid-tag:
+	@[[ "$$TAG" =~ ^v[0-9]+\.[0-9]+\.[0-9]+$$ ]] || { echo "TAG=$$TAG: must be a version such as v0.1.0" >&2; exit 1; }
+valid-tag: export TAG := $(TAG)
+
+release-fixture: valid-tag ## store the data and interfaces that later versions must support (TAG=v0.1.0)
+	@[ -z "$$(git tag --list $(TAG))" ] || { echo "$(TAG) is released, so its fixture must not change" >&2; exit 1; }
+	$(GO) test -count=1 -run '^TestReleases_' ./cmd/hearth -record $(TAG)
+
+# Go takes the binary's version from the tag, and package names the files after the binary's version.
+release: valid-tag ## build the files and notes of a tagged release in dist/ (TAG=v0.1.0)
+	@[ "$$(git describe --tags --exact-match)" = $(TAG) ] || { echo "HEAD is not $(TAG): check out the tag" >&2; exit 1; }
+	@[ -z "$$(git status --porcelain)" ] || { echo "the work tree has changes: build from a clean clone" >&2; exit 1; }
+	@[ -d $(RELEASES)/$(TAG) ] || { echo "$(TAG) has no fixture: run make -C deploy release-fixture before tagging" >&2; exit 1; }
+	@grep -qxF '## $(TAG:v%=%)' CHANGELOG.md || { echo "CHANGELOG.md needs a section $(TAG:v%=%)" >&2; exit 1; }
+	@$(MAKE) -C deploy package
+	@grep -qF ' hearth_$(TAG:v%=%)_' $(PACKAGE_DIR)/SHA256SUMS || { echo "Go did not stamp $(TAG): see go version -m" >&2; exit 1; }
+	@awk '/^## / { on = $$2 == "$(TAG:v%=%)"; next } on' CHANGELOG.md >$(PACKAGE_DIR)/NOTES.md
+
+BREAK ?=
+
+proto-image: $(TOOLS)/buf ## update the protobuf baseline (BREAK=1 allows breaking changes)
+	@if [ -e proto/image.binpb ] && [ -z "$(BREAK)" ]; then $(BUF) breaking --against proto/image.binpb; fi
+	$(BUF) build --exclude-source-info -o proto/image.binpb
+
+record-demo: build ## record the README's terminal demo; needs Python
+	tools/record-demo.sh docs/images/demo.svg

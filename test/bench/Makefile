@@ -1,0 +1,55 @@
+# Run make -C test/bench for a list of targets.
+
+include ../../tools/common.mk
+
+## The benchmarks of docs/performance.md. PAIRS=n sets the number of rounds.
+
+E2E         = ./test/bench/compare
+PACKAGES   ?= ./...
+COUNT      ?=
+PAIRS      ?=
+BENCH_DIR  ?= /var/tmp
+SPARK_ROWS ?= 20000000
+ETCD       := $(CACHE)/peers/etcd
+POLICY     ?= fifo
+BENCH       = ./test/bench/hearth-bench $@ --dir $(BENCH_DIR) --policy $(POLICY)
+pairs       = $(or $(PAIRS),9)
+
+go: $(TOOLS)/benchstat ## run Go's benchmarks (RUN=regexp, PACKAGES, COUNT=6)
+	$(GO) test -run '^$$' -bench '$(or $(value RUN),.)' -benchmem -count $(or $(COUNT),6) $(PACKAGES) | tee $(CACHE)/bench.txt
+	$(TOOLS)/benchstat $(CACHE)/bench.txt
+
+.PHONY: $(ETCD)
+$(ETCD):
+	@rm -f $@
+	-$(GO) -C test/bench/peers build -o $@ ./etcd
+
+failover: build $(ETCD) ## leader failover, against etcd
+	HEARTH_BENCH_ETCD=$(ETCD) HEARTH_BENCH_PAIRS=$(pairs) $(E2E_TEST) -v -run '^TestFailover_ComparedWithEtcd$$'
+
+place: build $(ETCD) ## placements, against etcd
+	$(GO) run $(BENCH) --pairs $(pairs) --etcd "$$(ls $(ETCD) 2>/dev/null)"
+
+run: build ## shell tasks, against GNU parallel
+	$(GO) run $(BENCH) --pairs $(pairs)
+
+# Slurm has fixed ports, so this runs in its own network namespace. It needs root.
+array: build netns-tools ## job arrays, against Slurm; needs root
+	@$(call need,slurmctld slurmd sbatch munged,slurmctld slurmd slurm-client munge)
+	$(GO) run -exec $(ROOT)/tools/isolate.sh $(BENCH) --pairs $(pairs)
+
+scale: build ## 50 to 5,000 workers
+	$(GO) run $(BENCH) --plot docs/images/scale.svg
+
+spark: build netns-tools install-spark ## against Standalone; needs root (ONLY=job, recovery or relaunch)
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) HEARTH_BENCH_ROWS=$(SPARK_ROWS) \
+		$(SPARK_TEST) -run '^TestStandalone_Benchmark$$/$(ONLY)'
+
+connect: build rig-tools install-spark ## Spark Connect through a master; needs root
+	@HEARTH_E2E_STANDALONE=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),5) $(SPARK_TEST) -run '^TestConnect_Benchmark$$/$(ONLY)'
+
+yarn: build install-spark ## preemption, against YARN
+	@$(call need,mvn,maven)
+	@tools/install-yarn.sh $(CACHE)/peers/yarn
+	@HEARTH_BENCH_YARN=$(CACHE)/peers/yarn HEARTH_BENCH_SPARK=$(SPARK_VERSION) HEARTH_BENCH_PAIRS=$(or $(PAIRS),3) \
+		$(SPARK_TEST) -run '^TestYARN_Benchmark$$'
