@@ -14,9 +14,11 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestClient_SingleStandbySeed(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc := newFakeCluster()
 	leader, standby := fc.master(t, nil), fc.master(t, nil)
@@ -29,6 +31,7 @@ func TestClient_SingleStandbySeed(t *testing.T) {
 }
 
 func TestClient_LostResponsesApplyOnce(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc := newFakeCluster()
 	var masters []*fakeMaster
@@ -174,6 +177,7 @@ func TestClient_ReadSkipsFrozenMaster(t *testing.T) {
 }
 
 func TestClient_DoesNotRetryRejection(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc := newFakeCluster()
 	m := fc.master(t, func(m *fakeMaster) { m.afterCommit = func() error { return model.RejectUnknownApp.Err("nope") } })
@@ -194,6 +198,7 @@ func TestClient_DoesNotRetryRejection(t *testing.T) {
 }
 
 func TestClient_RenewsExpiredBase(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc := newFakeCluster()
 	m := fc.master(t, nil)
@@ -212,6 +217,7 @@ func TestClient_RenewsExpiredBase(t *testing.T) {
 }
 
 func TestClient_ExpiredRetryStaysUnknown(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc := newFakeCluster()
 	m := fc.master(t, func(m *fakeMaster) {
@@ -231,6 +237,7 @@ func TestClient_ExpiredRetryStaysUnknown(t *testing.T) {
 }
 
 func TestTransferLeadership_NoAmbiguousRetry(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc := newFakeCluster()
 	m := fc.master(t, func(m *fakeMaster) {
@@ -250,6 +257,7 @@ func TestTransferLeadership_NoAmbiguousRetry(t *testing.T) {
 }
 
 func TestClient_ReadsStickUntilFailure(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc := newFakeCluster()
 	a, b := fc.master(t, nil), fc.master(t, nil)
@@ -279,6 +287,7 @@ func TestClient_ReadsStickUntilFailure(t *testing.T) {
 }
 
 func TestWaitEnded_SurvivesConnectionLoss(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc := newFakeCluster()
 	inside := make(chan struct{}, 2)
@@ -315,6 +324,7 @@ func TestWaitEnded_SurvivesConnectionLoss(t *testing.T) {
 }
 
 func TestClient_NotFoundFallsBackToLeader(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc := newFakeCluster()
 	leader := fc.master(t, nil)
@@ -341,6 +351,7 @@ func TestClient_NotFoundFallsBackToLeader(t *testing.T) {
 }
 
 func TestReadLog_NotFoundFallsBackToLeader(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc := newFakeCluster()
 	leader := fc.master(t, func(m *fakeMaster) {
@@ -370,6 +381,7 @@ func TestReadLog_NotFoundFallsBackToLeader(t *testing.T) {
 }
 
 func TestReadLog_Resumes(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc := newFakeCluster()
 	const whole = "the quick brown fox jumps over the lazy dog"
@@ -402,6 +414,7 @@ func TestReadLog_Resumes(t *testing.T) {
 }
 
 func TestReadLog_GivesUpOnLostWorker(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc := newFakeCluster()
 	m := fc.master(t, func(m *fakeMaster) {
@@ -417,6 +430,7 @@ func TestReadLog_GivesUpOnLostWorker(t *testing.T) {
 }
 
 func TestClient_InvalidConfigAndUseAfterClose(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	for _, masters := range [][]string{nil, {""}, make([]string, MaxSeeds+1)} {
 		for i := range masters {

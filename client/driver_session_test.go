@@ -12,6 +12,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -155,6 +156,7 @@ func await[T any](t *testing.T, ch <-chan T, what string) T {
 }
 
 func TestDriverSession_Failover(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc, a, rec := newFakeCluster(), newApp(), newRecorder()
 	m1, m2 := fc.master(t, a.serve), fc.master(t, a.serve)
@@ -216,6 +218,7 @@ func TestDriverSession_Failover(t *testing.T) {
 }
 
 func TestDriverSession_ProxiesToUnreachableLeader(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc, a, rec := newFakeCluster(), newApp(), newRecorder()
 	leader, standby := fc.master(t, a.serve), fc.master(t, nil)
@@ -241,6 +244,7 @@ func TestDriverSession_ProxiesToUnreachableLeader(t *testing.T) {
 }
 
 func TestDriverSession_HeartbeatTimeout(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc, a, rec := newFakeCluster(), newApp(), newRecorder()
 	m1, m2 := fc.master(t, a.serve), fc.master(t, a.serve)
@@ -257,6 +261,7 @@ func TestDriverSession_HeartbeatTimeout(t *testing.T) {
 }
 
 func TestDriverSession_StopsOnlyOnRejection(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		err  error
@@ -299,6 +304,7 @@ func TestDriverSession_StopsOnlyOnRejection(t *testing.T) {
 }
 
 func TestDriverSession_ContextCanceled(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc, a := newFakeCluster(), newApp()
 	m := fc.master(t, a.serve)
@@ -324,6 +330,7 @@ func TestDriverSession_ContextCanceled(t *testing.T) {
 // A newer leader may send unknown states, so the driver relies on the Terminal flag. Only a
 // non-terminal executor is reported as lost when the next list omits it.
 func TestDriverSession_UnknownStateUsesTerminalFlag(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc, a, rec := newFakeCluster(), newApp(), newRecorder()
 	m1, m2 := fc.master(t, a.serve), fc.master(t, a.serve)
@@ -358,6 +365,7 @@ func TestDriverSession_UnknownStateUsesTerminalFlag(t *testing.T) {
 // An unknown state must not be treated as RUNNING, or the driver would stop sending its
 // confirmation.
 func TestDriverSession_ConfirmsUnknownState(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	fc, a, rec := newFakeCluster(), newApp(), newRecorder()
 	m1, m2 := fc.master(t, a.serve), fc.master(t, a.serve)

@@ -7,10 +7,12 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
 func TestTaskDirectory_AlwaysFresh(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
 	startExecutor(t, h, "")
@@ -39,6 +41,7 @@ func TestTaskDirectory_AlwaysFresh(t *testing.T) {
 }
 
 func TestTaskDirectory_IsolatedFromEarlierOrphans(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
 	p := startExecutor(t, h, "sweep=1h")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -110,6 +111,7 @@ func everyResultIsHeld(r *registry) bool {
 
 // The registry must stay consistent under any sequence of driver messages.
 func FuzzDriverMessages(f *testing.F) {
+	testtier.Real(f)
 	f.Add([]byte{0, 1, 0, 1, 1, 1, 2, 1, 3, 1, 4, 1})
 	f.Add([]byte{0, 1, 16, 1, 4, 0, 0, 2, 4, 2, 1, 2, 3, 2})
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -17,10 +17,12 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
 func TestSession_HelloAndHeartbeats(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
 	p := startExecutor(t, h, "")
@@ -43,6 +45,7 @@ func TestSession_HelloAndHeartbeats(t *testing.T) {
 }
 
 func TestSession_RejectionIsFatal(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	for _, refusal := range []error{model.ErrUnauthenticated, model.ErrRejected, model.ErrNotFound, model.ErrEnded} {
 		t.Run(refusal.Error(), func(t *testing.T) {
@@ -105,6 +108,7 @@ func TestSession_HeartbeatsExtendWelcomeWait(t *testing.T) {
 }
 
 func TestSession_ResendsUnackedResults(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
 	startExecutor(t, h, "")
@@ -133,6 +137,7 @@ func TestSession_ResendsUnackedResults(t *testing.T) {
 }
 
 func TestSession_TasksSurviveReconnect(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
 	p := startExecutor(t, h, "")
@@ -165,6 +170,7 @@ func TestSession_TasksSurviveReconnect(t *testing.T) {
 }
 
 func TestSession_DuplicateAndNewerAttempts(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
 	p := startExecutor(t, h, "")
@@ -196,6 +202,7 @@ func TestSession_DuplicateAndNewerAttempts(t *testing.T) {
 }
 
 func TestSession_ReconnectsWhenIdle(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
 	h.dropHeartbeats = true
@@ -228,6 +235,7 @@ func TestSession_ReconnectsWhenIdle(t *testing.T) {
 
 // No task outlives the executor. Unless the executor itself is killed, tasks get SIGTERM first.
 func TestRun_ExitKillsTasks(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	for _, tc := range []struct {
 		name     string
@@ -273,6 +281,7 @@ func TestRun_ExitKillsTasks(t *testing.T) {
 }
 
 func TestRun_UnreachableDriver(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
 	h.stop()
@@ -283,6 +292,7 @@ func TestRun_UnreachableDriver(t *testing.T) {
 }
 
 func TestRun_ManySmallTasks(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
 	startExecutor(t, h, "")

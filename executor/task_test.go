@@ -13,12 +13,14 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
 var ignoreRuntime = cmpopts.IgnoreFields(wire.TaskResult{}, "RuntimeMicro")
 
 func TestTask_Results(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
 	p := startExecutor(t, h, "")
@@ -112,6 +114,7 @@ func TestTask_Results(t *testing.T) {
 }
 
 func TestTask_Environment(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
 	p := startExecutor(t, h, "", "LANG=C", "HEARTH_TOKEN=x", "HEARTH_LOG_URL=http://x", "CUDA_VISIBLE_DEVICES=1", "OMP_NUM_THREADS=2")
@@ -138,6 +141,7 @@ func TestTask_Environment(t *testing.T) {
 }
 
 func TestTask_TimeoutKillsGroup(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
 	p := startExecutor(t, h, "", "HEARTH_KILL_GRACE_MS=100")
@@ -160,6 +164,7 @@ func TestTask_TimeoutKillsGroup(t *testing.T) {
 }
 
 func TestTask_CancelIgnoresFinished(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
 	p := startExecutor(t, h, "")
@@ -180,6 +185,7 @@ func TestTask_CancelIgnoresFinished(t *testing.T) {
 }
 
 func TestTask_LargeOutputIsSpilled(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
 	p := startExecutor(t, h, "")
@@ -227,6 +233,7 @@ func TestTask_LargeOutputIsSpilled(t *testing.T) {
 
 // A finished task's orphans are killed however they detached. Those of other tasks are untouched.
 func TestTask_OrphansAreKilled(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	for _, tc := range []struct{ name, script string }{
 		{"a background child", "sleep 1000 & echo $! > $OUT"},
@@ -262,6 +269,7 @@ func TestTask_OrphansAreKilled(t *testing.T) {
 }
 
 func TestSweep_KillsUnknownOrphanWhenIdle(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	h := newFakeDriver(t)
 	p := startExecutor(t, h, "sweep=10ms")
@@ -281,6 +289,7 @@ func TestSweep_KillsUnknownOrphanWhenIdle(t *testing.T) {
 // A wrapper shell exits immediately on SIGTERM. The program it started must still get the full
 // grace period.
 func TestTask_GraceAppliesToWholeGroup(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	for _, tc := range []struct {
 		name, grace, trap string

@@ -13,12 +13,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // realLimit bounds waits on loopback; they usually take a tenth of it.
 const realLimit = 20 * time.Second
 
 func TestGossip_MemberLifecycle(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	a := start(t, worker("a", clusterA))
 	b := start(t, worker("b", clusterA, a.LocalAddr()))
@@ -72,6 +74,7 @@ func TestGossip_MemberLifecycle(t *testing.T) {
 }
 
 func TestGossip_RejoinOnNewPort(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	a := start(t, worker("a", clusterA))
 	seeds := []string{a.LocalAddr()}
@@ -118,6 +121,7 @@ func (b *lockedBuffer) String() string {
 }
 
 func TestGossip_RejectsForeignCluster(t *testing.T) {
+	testtier.Real(t)
 	var logs lockedBuffer
 	cfg := worker("a", clusterA)
 	cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: &logs, Level: hclog.Warn})
@@ -146,6 +150,7 @@ func TestGossip_RejectsForeignCluster(t *testing.T) {
 }
 
 func TestGossip_RejectsNodeWithoutKey(t *testing.T) {
+	testtier.Real(t)
 	cfg := worker("a", clusterA)
 	cfg.Keys = [][]byte{bytes.Repeat([]byte{1}, 32)}
 	a := start(t, cfg)

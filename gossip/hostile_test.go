@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/memberlist"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // hostileLimit bounds one exchange with the member under attack.
@@ -54,6 +56,7 @@ func attack(t *testing.T, addr string, data []byte) {
 // FuzzHostileFrames sends arbitrary bytes over UDP and TCP, with and without the pool label. The
 // member must not panic or change its member list.
 func FuzzHostileFrames(f *testing.F) {
+	testtier.Real(f)
 	for _, seed := range [][]byte{
 		{},
 		{0},
@@ -98,6 +101,7 @@ func FuzzHostileFrames(f *testing.F) {
 }
 
 func TestTransport_LimitsInboundStreams(t *testing.T) {
+	testtier.Real(t)
 	a := start(t, worker("a", clusterA))
 	var idle []net.Conn
 	defer func() {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func testKey(b byte) []byte { return bytes.Repeat([]byte{b}, 32) }
@@ -67,6 +69,7 @@ func askUntil(t *testing.T, what string, ask func() (KeyReport, error), want str
 }
 
 func TestKeys_Rotation(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	var logs lockedBuffer
 	nodes := keyedPool(t, &logs, "w1", "w2", "w3")
@@ -117,6 +120,7 @@ func TestKeys_Rotation(t *testing.T) {
 
 // A forced rotation succeeds, and the member can then rejoin with a new key file.
 func TestKeys_FailedMemberBlocksRotation(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	var logs lockedBuffer
 	nodes := keyedPool(t, &logs, "w1", "w2", "w3")
@@ -147,6 +151,7 @@ func TestKeys_FailedMemberBlocksRotation(t *testing.T) {
 }
 
 func TestInstallKey_ReportsUnsavedKeyring(t *testing.T) {
+	testtier.Real(t)
 	var logs lockedBuffer
 	n := keyedPool(t, &logs, "w1")[0]
 	if err := os.RemoveAll(filepath.Dir(n.cfg.KeyringFile)); err != nil {

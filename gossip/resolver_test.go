@@ -10,6 +10,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/memberlist"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // knows returns a LookupFunc backed by a map.
@@ -25,6 +27,7 @@ func knows(names map[string]string) LookupFunc {
 // A member behind NAT advertises a name that resolves only outside. A peer that cannot resolve it
 // must report that within 5 s.
 func TestNames_ResolvedByPeers(t *testing.T) {
+	testtier.Real(t)
 	inside := worker("inside", clusterA)
 	inside.AdvertiseHost, inside.Tags.GRPCAddr = "inside.example", "inside.example:7073"
 	inside.Lookup = knows(nil)

@@ -9,6 +9,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func awaitHealth(t *testing.T, m *masterd.Master, want healthpb.HealthCheckResponse_ServingStatus) {
@@ -29,6 +30,7 @@ func awaitHealth(t *testing.T, m *masterd.Master, want healthpb.HealthCheckRespo
 }
 
 func TestHealth_ServingOnlyWithLeader(t *testing.T) {
+	testtier.Real(t)
 	waiting := startMaster(t, masterd.Config{BootstrapExpect: 3}) // its two peers never start
 	awaitHealth(t, waiting, healthpb.HealthCheckResponse_NOT_SERVING)
 	leader := startLeader(t)

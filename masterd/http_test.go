@@ -14,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func get(t *testing.T, url string) (int, []byte) {
@@ -36,6 +37,7 @@ func get(t *testing.T, url string) (int, []byte) {
 }
 
 func TestHTTP_HealthAndStatus(t *testing.T) {
+	testtier.Real(t)
 	m := startLeader(t)
 	base := "http://" + m.HTTPAddr()
 	if code, _ := get(t, base+"/healthz"); code != http.StatusOK {
@@ -61,6 +63,7 @@ func TestHTTP_HealthAndStatus(t *testing.T) {
 }
 
 func TestHTTP_RejectsDNSRebinding(t *testing.T) {
+	testtier.Real(t)
 	m := startLeader(t)
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+m.HTTPAddr()+"/v1/apps", nil)
 	if err != nil {
@@ -79,6 +82,7 @@ func TestHTTP_RejectsDNSRebinding(t *testing.T) {
 
 // FuzzHTTP sends arbitrary bytes to a running master's HTTP listener.
 func FuzzHTTP(f *testing.F) {
+	testtier.Real(f)
 	for _, seed := range []string{
 		"GET /json HTTP/1.1\r\nHost: x\r\n\r\n",
 		"GET /apps?q=%00%ff&page=-1&rows=99999999999999999999&sort=%3Cscript%3E HTTP/1.1\r\nHost: x\r\nAccept: text/html\r\n\r\n",

@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/test/testca"
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // testTimeout bounds every real-time wait.
@@ -81,6 +82,7 @@ func eventually(t *testing.T, what string, ok func() error) {
 }
 
 func TestCluster_MutualTLS(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	ca := testca.New(t)
 	src, user := ca.Source(t, tlsconf.RoleMaster, "m1"), ca.Source(t, tlsconf.RoleClient, "alice")

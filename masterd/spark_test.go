@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sparktest"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func startWithSpark(t *testing.T, secret model.Secret) *masterd.Master {
@@ -37,6 +38,7 @@ func restStatus(t *testing.T, addr, host string) int {
 }
 
 func TestSparkPort_RequiresSecret(t *testing.T) {
+	testtier.Real(t)
 	m := startWithSpark(t, "correct-horse-battery-staple")
 	conn, err := net.Dial("tcp", m.SparkAddr())
 	if err != nil {
@@ -56,6 +58,7 @@ func TestSparkPort_RequiresSecret(t *testing.T) {
 }
 
 func TestSparkAddr_HasHostThatSparkAccepts(t *testing.T) {
+	testtier.Real(t)
 	m := startMaster(t, masterd.Config{Advertise: "spark_master-", Spark: masterd.SparkConfig{RPC: masterd.SparkPort{Open: true}}})
 	if got := m.SparkAddr(); !strings.HasPrefix(got, "127.0.0.1:") {
 		t.Errorf("got %s, want the bind address", got)
@@ -63,6 +66,7 @@ func TestSparkAddr_HasHostThatSparkAccepts(t *testing.T) {
 }
 
 func TestSparkREST_RejectsDNSRebinding(t *testing.T) {
+	testtier.Real(t)
 	m := startWithSpark(t, "")
 	for _, addr := range []string{m.SparkRESTAddr(), m.SparkAddr()} {
 		for host, want := range map[string]int{"localhost": http.StatusOK, "evil.example": http.StatusMisdirectedRequest} {

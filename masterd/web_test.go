@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // securedWeb is a two-master TLS cluster whose web UI needs no client certificate.
@@ -82,6 +83,7 @@ func (s securedWeb) browse(ctx context.Context, t *testing.T, user, method, path
 }
 
 func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
@@ -154,6 +156,7 @@ func TestHTTP_StandbyKillsAndProxiesAsTheViewer(t *testing.T) {
 }
 
 func TestHTTP_RoleOfEachCredential(t *testing.T) {
+	testtier.Real(t)
 	ca := testca.New(t)
 	master := ca.Source(t, tlsconf.RoleMaster, "m1")
 	clients := map[string]*tls.Config{

@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/model"
 
 	"github.com/hashicorp/raft"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // failWrites makes one kind of write fail with ENOSPC on one member, and keeps its disk full.
@@ -138,6 +139,7 @@ func TestSimFullDisk_CausesOneElection(t *testing.T) {
 }
 
 func TestSpaceGuard_RefusesSnapshotThatDoesNotFit(t *testing.T) {
+	testtier.Real(t)
 	g := &spaceGuard{dir: t.TempDir()}
 	if err := g.admit(&raft.InstallSnapshotRequest{Size: 1 << 60}); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("got %v, want ENOSPC", err)

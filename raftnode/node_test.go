@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // openSingle starts a single-node cluster and waits for it to become the leader.
@@ -52,6 +53,7 @@ func testContext(t *testing.T) context.Context {
 }
 
 func TestNode_RestoresAfterRestart(t *testing.T) {
+	testtier.Real(t)
 	cfg := Config{DataDir: t.TempDir()}
 	n, state := openSingle(t, cfg, nil)
 	ctx := testContext(t)
@@ -94,6 +96,7 @@ func TestNode_RestoresAfterRestart(t *testing.T) {
 }
 
 func TestOpen_DirectoryInUse(t *testing.T) {
+	testtier.Real(t)
 	dir := t.TempDir()
 	openSingle(t, Config{DataDir: dir}, nil)
 	_, _, err := openLoopback(t, Config{ID: "m1", DataDir: dir}, nil)
@@ -103,6 +106,7 @@ func TestOpen_DirectoryInUse(t *testing.T) {
 }
 
 func TestPropose_StampsACopy(t *testing.T) {
+	testtier.Real(t)
 	n, state := openSingle(t, Config{}, nil)
 	cmd := command("r1")
 	if _, err := n.Propose(testContext(t), cmd); err != nil {
@@ -124,6 +128,7 @@ func TestPropose_StampsACopy(t *testing.T) {
 }
 
 func TestPropose_RejectsInvalidCommands(t *testing.T) {
+	testtier.Real(t)
 	n, _ := openSingle(t, Config{MaxBatchBytes: 4096}, nil)
 	tooLarge := command(strings.Repeat("x", 5000))
 	if _, err := n.Propose(testContext(t), tooLarge); !errors.Is(err, model.ErrTooLarge) {
@@ -146,6 +151,7 @@ func TestPropose_RejectsInvalidCommands(t *testing.T) {
 }
 
 func TestEncode_DropsOnlyInvalidProposal(t *testing.T) {
+	testtier.Real(t)
 	n, _ := openSingle(t, Config{}, nil)
 	good := &proposal{cmds: []*replogv1.Command{command("good")}, done: make(chan proposalResult, 1)}
 	bad := &proposal{cmds: []*replogv1.Command{command("bad \xff")}, done: make(chan proposalResult, 1)}
@@ -159,6 +165,7 @@ func TestEncode_DropsOnlyInvalidProposal(t *testing.T) {
 }
 
 func TestNode_StopsOnUnknownCommand(t *testing.T) {
+	testtier.Real(t)
 	n, state := openSingle(t, Config{}, nil)
 	if _, err := n.Propose(testContext(t), command("r1")); err != nil {
 		t.Fatal(err)

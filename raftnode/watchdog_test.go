@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/hearthd/hearth/raftnode/store"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // brokenLog is a log store with an injectable append.
@@ -142,6 +143,7 @@ func TestWatchdog_StallFailsNewlyElectedLeader(t *testing.T) {
 
 // A paused process receives one tick for all those it missed.
 func TestWatchdog_IgnoresProcessPause(t *testing.T) {
+	testtier.Real(t)
 	var f failures
 	w := testWatch(leads(true), f.add)
 	l := watchedLog{LogStore: brokenLog{raft.NewInmemStore(), func() error {

@@ -18,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // guarded serves f on a simulated network, and returns a function that connects with a role's token.
@@ -201,6 +202,7 @@ func TestAdmit_BoundsSessionMessages(t *testing.T) {
 }
 
 func TestAdmit_TokenSelectsShareOfSharedCertificate(t *testing.T) {
+	testtier.Real(t)
 	ca := newPKI(t, "prod")
 	cfg := ServerConfig{TLS: ca.issue(tlsconf.RoleMaster, "m1").Server(), Access: newFakePolicy(t, true)}
 	s, _ := serve(t, cfg, allServices(&fakeServices{}))

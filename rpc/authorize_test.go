@@ -22,6 +22,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // eachMethod visits every registered method.
@@ -148,6 +149,7 @@ func parsePolicy() map[string][]string {
 }
 
 func TestAuthorize_EveryCallerAndMethod(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	p, stranger := newPKI(t, "prod"), newPKI(t, "staging")
 	server := p.issue(tlsconf.RoleMaster, "m1")
@@ -222,6 +224,7 @@ func TestAuthorize_EveryCallerAndMethod(t *testing.T) {
 }
 
 func TestAuthorize_RequiresCertificate(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	master := newPKI(t, "prod").issue(tlsconf.RoleMaster, "m1")
 	s, _ := serve(t, ServerConfig{TLS: tlsconf.Drivers(master.Server(), attempts), Access: newFakePolicy(t, false)}, allServices(&fakeServices{}))
@@ -287,6 +290,7 @@ func recordCallInfo() (*fakeServices, func() CallInfo) {
 }
 
 func TestForward_PreservesCallerAndToken(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	p := newPKI(t, "prod")
 	f, last := recordCallInfo()
@@ -311,6 +315,7 @@ func TestForward_PreservesCallerAndToken(t *testing.T) {
 }
 
 func TestForward_LeaderRechecksToken(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	p := newPKI(t, "prod")
 	revoked := &fakePolicy{required: true}
@@ -326,6 +331,7 @@ func TestForward_LeaderRechecksToken(t *testing.T) {
 }
 
 func TestAuthorize_OnlyMastersAssertIdentity(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	p := newPKI(t, "prod")
 	f, last := recordCallInfo()
@@ -378,6 +384,7 @@ func TestAuthorize_OnlyMastersAssertIdentity(t *testing.T) {
 }
 
 func TestAuthorize_Plaintext(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	f, last := recordCallInfo()
 	open, _ := serve(t, ServerConfig{Access: newFakePolicy(t, false)}, allServices(f))
@@ -433,6 +440,7 @@ func TestDialConfig_RedactsToken(t *testing.T) {
 }
 
 func TestAudit_RecordsServiceDenials(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	access := newFakePolicy(t, false)
 	results := map[string]error{
@@ -491,6 +499,7 @@ func TestAuthorizeHTTP_Roles(t *testing.T) {
 
 // "hearth logs -f" must not outlive its token.
 func TestAuthorize_RevocationStopsStream(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	policy := newFakePolicy(t, true)
 	f := &fakeServices{readLog: func(_ context.Context, _ api.LogRequest, send func(api.LogChunk) error) error {
@@ -519,6 +528,7 @@ func TestAuthorize_RevocationStopsStream(t *testing.T) {
 // A driver acts as its submitter, directly or through a standby. An operator token found on its
 // worker must not raise its privileges.
 func TestAuthorize_DriverActsAsSubmitter(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	p := newPKI(t, "prod")
 	f, last := recordCallInfo()
@@ -566,6 +576,7 @@ func TestAuthorize_DriverActsAsSubmitter(t *testing.T) {
 }
 
 func TestAuthorize_NilPolicyRejectsDrivers(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	p := newPKI(t, "prod")
 	s, _ := serve(t, ServerConfig{TLS: tlsconf.Drivers(p.issue(tlsconf.RoleMaster, "m1").Server(), attempts)}, allServices(&fakeServices{}))

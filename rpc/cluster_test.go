@@ -7,10 +7,12 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // Truncated to 32 bits, executor 2^32+5 would become executor 5.
 func TestCluster_RejectsOutOfRangeNumbers(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	const big = 1<<32 + 5
 	leader, _, _ := pair(t, &fakeServices{})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -35,6 +36,7 @@ func echoTasks(_ context.Context, s ExecutorSessionStream) error {
 }
 
 func TestExecutorSession_SplitsLargeBatches(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	es, err := OpenExecutorSession(testContext(t), serveSecured(t, echoTasks))
 	if err != nil {
@@ -71,6 +73,7 @@ func TestExecutorSession_SplitsLargeBatches(t *testing.T) {
 }
 
 func TestExecutorSession_RejectionReachesBusySender(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		end  error
@@ -108,6 +111,7 @@ func TestExecutorSession_RejectionReachesBusySender(t *testing.T) {
 }
 
 func TestExecutorSession_RecoversFromPanic(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	conn := serveSecured(t, func(context.Context, ExecutorSessionStream) error { panic("a mistake") })
 	for range 2 {
@@ -123,6 +127,7 @@ func TestExecutorSession_RecoversFromPanic(t *testing.T) {
 }
 
 func TestExecutorSession_ReportsWrongCertificate(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	conn := serveSecured(t, echoTasks)
 	_, other, err := tlsconf.Ephemeral("another driver")
@@ -136,6 +141,7 @@ func TestExecutorSession_ReportsWrongCertificate(t *testing.T) {
 }
 
 func TestExecutorSession_RejectsOversizedMessage(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	es, err := OpenExecutorSession(testContext(t), serveSecured(t, echoTasks))
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -62,6 +63,7 @@ var commandSpec = model.AppSpec{
 }
 
 func TestForward_PreservesRequestAndMetadata(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	var info CallInfo
 	var spec model.AppSpec
@@ -86,6 +88,7 @@ func TestForward_PreservesRequestAndMetadata(t *testing.T) {
 }
 
 func TestForward_ReturnsLeaderError(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	_, _, standby := pair(t, &fakeServices{killApp: func(context.Context, CallInfo, model.AppID, string) error {
 		return model.RejectUnknownApp.Err("no such application")
@@ -98,6 +101,7 @@ func TestForward_ReturnsLeaderError(t *testing.T) {
 }
 
 func TestForward_SingleHop(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	second, _ := serve(t, ServerConfig{Leader: leaderAt("third:1")}, allServices(&fakeServices{}))
 	first, _ := serve(t, ServerConfig{Leader: leaderAt(second.Addr().String())}, allServices(&fakeServices{}))
@@ -135,6 +139,7 @@ func TestForward_RefusedConnectionIsUnambiguous(t *testing.T) {
 }
 
 func TestForward_LostResponseIsOutcomeUnknown(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	var cutLeader func()
 	f := &fakeServices{killApp: func(ctx context.Context, _ CallInfo, _ model.AppID, _ string) error {
@@ -153,6 +158,7 @@ func TestForward_LostResponseIsOutcomeUnknown(t *testing.T) {
 }
 
 func TestForward_FollowsLeaderChange(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	var served [2]int
 	addrs := make([]string, 2)
@@ -177,6 +183,7 @@ func TestForward_FollowsLeaderChange(t *testing.T) {
 }
 
 func TestProxy_OnlyOnRequest(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader, _, standby := pair(t, &fakeServices{driverSession: func(ctx context.Context, s DriverSessionStream) error {
 		m, err := s.Recv()
@@ -226,6 +233,7 @@ func TestProxy_OnlyOnRequest(t *testing.T) {
 }
 
 func TestProxy_ClosesWithEitherSide(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	left := make(chan struct{}, 2)
 	_, cut, standby := pair(t, &fakeServices{workerSession: func(_ context.Context, s WorkerSessionStream) error {
@@ -261,6 +269,7 @@ func TestProxy_ClosesWithEitherSide(t *testing.T) {
 }
 
 func TestForward_TransferSurvivesItsOwnLeaderChange(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	standbys := make(chan *Server, 1)
 	_, _, standby := pair(t, &fakeServices{onTransfer: func() { (<-standbys).fwd.leaderChanged("127.0.0.1:1") }})
@@ -272,6 +281,7 @@ func TestForward_TransferSurvivesItsOwnLeaderChange(t *testing.T) {
 
 // The call would otherwise hang at a partitioned leader until its deadline.
 func TestForward_LeaderChangeAbortsCall(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	arrived := make(chan struct{})
 	old, _ := serve(t, ServerConfig{Leader: ready()}, allServices(&fakeServices{

@@ -18,6 +18,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/convert"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -185,6 +186,7 @@ func fuzzListener(f *testing.F, service string, seeds ...proto.Message) {
 }
 
 func FuzzClusterListener(f *testing.F) {
+	testtier.Real(f)
 	fuzzListener(f, "Cluster",
 		&pb.RegisterAppRequest{Spec: convert.AppSpecToProto(commandSpec)},
 		convert.SetTargetsRequestToProto(api.SetTargetsRequest{App: "a", Totals: map[int]int{0: -1}, Profiles: map[int]model.Profile{1: {Cores: -5}}}),
@@ -192,6 +194,7 @@ func FuzzClusterListener(f *testing.F) {
 }
 
 func FuzzWorkerSessionsListener(f *testing.F) {
+	testtier.Real(f)
 	fuzzListener(f, "WorkerSessions",
 		convert.WorkerUpToProto(wire.WorkerUp{Hello: &wire.WorkerHello{Worker: "w", Inventory: []model.ExecutorReport{{PID: -1}}}}),
 		convert.WorkerUpToProto(wire.WorkerUp{Heartbeat: &wire.Heartbeat{Number: 1}}),
@@ -199,22 +202,26 @@ func FuzzWorkerSessionsListener(f *testing.F) {
 }
 
 func FuzzDriverSessionsListener(f *testing.F) {
+	testtier.Real(f)
 	fuzzListener(f, "DriverSessions",
 		convert.DriverUpToProto(wire.DriverUp{Hello: &wire.DriverHello{App: "a", Token: "t"}}),
 		convert.DriverUpToProto(wire.DriverUp{Confirm: []model.ExecutorID{-1, 1 << 62}}))
 }
 
 func FuzzPeerListener(f *testing.F) {
+	testtier.Real(f)
 	fuzzListener(f, "Peer",
 		convert.PromiseRequestToProto(wire.PromiseRequest{From: "m", Expect: -1}),
 		convert.HashReportToProto(wire.HashReport{From: "m"}), &pb.HashReport{Hash: []byte{1}})
 }
 
 func FuzzWorkerListener(f *testing.F) {
+	testtier.Real(f)
 	fuzzListener(f, "Worker", convert.LogRequestToProto(api.LogRequest{Stream: api.LogStderr, Follow: true}))
 }
 
 func FuzzExecutorsListener(f *testing.F) {
+	testtier.Real(f)
 	fuzzListener(f, "Executors",
 		convert.ExecutorUpToProto(wire.ExecutorUp{Hello: &wire.ExecutorHello{App: "a", Executor: -1}}),
 		convert.ExecutorUpToProto(wire.ExecutorUp{Results: []wire.TaskResult{{ID: 1, Stdout: []byte("x")}}, Heartbeat: &wire.Heartbeat{}}))

@@ -18,6 +18,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 const clusterServiceName = "hearth.cluster.v1.Cluster"
@@ -57,6 +58,7 @@ func TestHealth_FollowsReadiness(t *testing.T) {
 }
 
 func TestReflection_ListsAndDescribesServices(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	s, _ := serve(t, ServerConfig{}, allServices(&fakeServices{}))
 	stream, err := reflectionpb.NewServerReflectionClient(dial(t, s.Addr().String(), DialConfig{}).cc).ServerReflectionInfo(testContext(t))
@@ -87,6 +89,7 @@ func TestReflection_ListsAndDescribesServices(t *testing.T) {
 }
 
 func TestStandardServices_WorkerAndDriverRejectClients(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	p := newPKI(t, "prod")
 	worker, _ := serve(t, ServerConfig{TLS: p.issue(tlsconf.RoleWorker, "w1").Server()}, Services{})

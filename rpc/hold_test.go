@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -68,6 +69,7 @@ func counted(n *atomic.Int32) *fakeServices {
 }
 
 func TestHold_UntilLeaderElected(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	var served atomic.Int32
 	leader, _ := serve(t, ServerConfig{Leader: ready()}, allServices(counted(&served)))
@@ -83,6 +85,7 @@ func TestHold_UntilLeaderElected(t *testing.T) {
 }
 
 func TestHold_ServedLocallyAfterElection(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	known := leaderAt("127.0.0.1:1")
 	standby, _ := serve(t, ServerConfig{Leader: known}, allServices(&fakeServices{}))
@@ -97,6 +100,7 @@ func TestHold_ServedLocallyAfterElection(t *testing.T) {
 }
 
 func TestHold_ForwardedCallWaitsForReadiness(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	self := leaderAt("")
 	self.set(func() { self.elected = true })
@@ -113,6 +117,7 @@ func TestHold_ForwardedCallWaitsForReadiness(t *testing.T) {
 // The FSM validates a command after applying all earlier entries, so the leader need not catch up
 // first.
 func TestHold_ProposalSkipsReadiness(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	var served atomic.Int32
 	self := leaderAt("")
@@ -126,6 +131,7 @@ func TestHold_ProposalSkipsReadiness(t *testing.T) {
 }
 
 func TestForward_UsesWarmConnection(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader, lis := serve(t, ServerConfig{Leader: ready()}, allServices(&fakeServices{}))
 	warm := dial(t, leader.Addr().String(), DialConfig{})
@@ -152,6 +158,7 @@ func TestForward_UsesWarmConnection(t *testing.T) {
 }
 
 func TestHold_RetriesUnknownOutcomeAtNewLeader(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	var served atomic.Int32
 	var cutLeader func()
@@ -179,6 +186,7 @@ func TestHold_RetriesUnknownOutcomeAtNewLeader(t *testing.T) {
 }
 
 func TestHold_StrongRead(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader, _ := serve(t, ServerConfig{Leader: ready()}, allServices(&fakeServices{}))
 	known := leaderAt("")
@@ -266,6 +274,7 @@ func TestHold_ExpiredRetryStaysUnknown(t *testing.T) {
 }
 
 func TestHold_Session(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := leaderAt("")
 	standby, _ := serve(t, ServerConfig{Leader: leader}, allServices(&fakeServices{}))

@@ -14,10 +14,12 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
 func TestServer_ReceivesCallInfo(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	var got CallInfo
 	f := &fakeServices{killApp: func(_ context.Context, c CallInfo, _ model.AppID, _ string) error {
@@ -35,6 +37,7 @@ func TestServer_ReceivesCallInfo(t *testing.T) {
 }
 
 func TestServer_RequiresRequestID(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	s, _ := serve(t, ServerConfig{}, allServices(&fakeServices{}))
 	c := ClusterClient(dial(t, s.Addr().String(), DialConfig{}))
@@ -46,6 +49,7 @@ func TestServer_RequiresRequestID(t *testing.T) {
 }
 
 func TestServer_RecoversFromPanic(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	f := &fakeServices{
 		status:        func(context.Context) (api.ClusterView, error) { panic("boom") },
@@ -75,6 +79,7 @@ func TestServer_RecoversFromPanic(t *testing.T) {
 }
 
 func TestExecutorSession_ClosesWithClient(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	ended := make(chan error, 1)
 	f := &fakeServices{}
@@ -121,6 +126,7 @@ func TestExecutorSession_ClosesWithClient(t *testing.T) {
 }
 
 func TestReadLog_SplitsChunks(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	data := []byte(strings.Repeat("0123456789", api.MaxLogChunk/4))
 	f := &fakeServices{readLog: func(_ context.Context, _ api.LogRequest, send func(api.LogChunk) error) error {
@@ -149,6 +155,7 @@ func TestReadLog_SplitsChunks(t *testing.T) {
 }
 
 func TestServer_RejectsOversizedRequest(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	s, _ := serve(t, ServerConfig{}, allServices(&fakeServices{}))
 	c := ClusterClient(dial(t, s.Addr().String(), DialConfig{}))
@@ -166,6 +173,7 @@ func TestServer_RejectsOversizedRequest(t *testing.T) {
 }
 
 func TestServer_StopCancelsBlockingCalls(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	inside := make(chan struct{}, 2)
 	f := &fakeServices{}
@@ -217,6 +225,7 @@ func TestServer_StopCancelsBlockingCalls(t *testing.T) {
 }
 
 func TestServer_StopAbortsStuckHandler(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -249,6 +258,7 @@ func TestServer_StopAbortsStuckHandler(t *testing.T) {
 }
 
 func TestServer_TLS(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	p := newPKI(t, "prod")
 	s, _ := serve(t, ServerConfig{TLS: p.issue(tlsconf.RoleMaster, "m1").Server()}, allServices(&fakeServices{}))
@@ -263,6 +273,7 @@ func TestServer_TLS(t *testing.T) {
 }
 
 func TestDial_IPv6AndHostnames(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	lis, err := net.Listen("tcp", "[::1]:0")
 	if err != nil {

@@ -6,10 +6,12 @@ import (
 
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // The TLS alert has no details, so the client must add them.
 func TestTLS_ErrorNamesRejectedCertificate(t *testing.T) {
+	testtier.Real(t)
 	ours := testca.New(t)
 	s, _ := serve(t, ServerConfig{TLS: tlsconf.Only(ours.Source(t, tlsconf.RoleMaster, "m1").Server(), tlsconf.RoleMaster)}, allServices(&fakeServices{}))
 	client := ours.Source(t, tlsconf.RoleClient, "ann").Client()

@@ -12,9 +12,11 @@ import (
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestAuthorize_WithoutCertificateOnlyTheTokenCounts(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	master := newPKI(t, "prod").issue(tlsconf.RoleMaster, "m1")
 	anonymous := master.Client()
@@ -57,6 +59,7 @@ func TestAuthorize_WithoutCertificateOnlyTheTokenCounts(t *testing.T) {
 }
 
 func TestDial_ExplainsMissingTLSOrCertificate(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	master := newPKI(t, "prod").issue(tlsconf.RoleMaster, "m1")
 	s, _ := serve(t, ServerConfig{TLS: master.Server()}, allServices(&fakeServices{}))

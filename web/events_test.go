@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // viewer opens an in-memory event stream.
@@ -150,6 +151,7 @@ func TestSnapshotCache_LimitsRefreshRate(t *testing.T) {
 }
 
 func TestEvents_DisconnectFreesSlot(t *testing.T) {
+	testtier.Real(t)
 	s := newFake()
 	h := handlerOf(s)
 	srv := httptest.NewServer(h)

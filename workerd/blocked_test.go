@@ -8,10 +8,12 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/hungfile"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // More launches block than the worker starts concurrently.
 func TestLaunch_BlockedExecAffectsOnlyItself(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	newRig(t, leader.addr)

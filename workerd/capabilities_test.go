@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
@@ -40,6 +41,7 @@ func TestCapabilities_FollowTheSupervisor(t *testing.T) {
 }
 
 func TestWorker_RefusesLaunchWithoutCapability(t *testing.T) {
+	testtier.Real(t)
 	leader := newFakeLeader(t)
 	newRig(t, leader.addr)
 	s := leader.welcomed(3)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/unixsocket"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/session"
@@ -24,6 +25,7 @@ import (
 )
 
 func TestControl_SocketLifecycle(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	r := &rig{t: t, logger: testLogger(t), cfg: rigConfig(t, leader.addr)}

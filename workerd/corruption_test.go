@@ -98,6 +98,7 @@ func startError(t *testing.T, cfg Config, keys [][]byte) error {
 }
 
 func TestWorkerDataDir_ByteFlips(t *testing.T) {
+	testtier.Real(t)
 	r, leader, _ := pausedWorker(t)
 	r.start() // adopts the supervisor, so that stop terminates it
 	leader.welcomed(3)
@@ -176,6 +177,7 @@ func TestWorkerDataDir_ByteFlips(t *testing.T) {
 
 // Follows the repair instructions of the corruption errors.
 func TestWorkerDataDir_DeletingCorruptFilesRepairsWorker(t *testing.T) {
+	testtier.Real(t)
 	r, leader, pid := pausedWorker(t)
 	for _, name := range []string{"journal", state.FenceFile, keyringFile, "supervisor/exits.log"} {
 		if err := os.Remove(filepath.Join(r.cfg.DataDir, name)); err != nil {

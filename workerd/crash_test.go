@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // workerProcess starts a worker in a child process and logs its output if the test fails.
@@ -72,6 +73,7 @@ func waitExited(t *testing.T, pid int) {
 }
 
 func TestWorker_CrashKillsExecutors(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	data := filepath.Join(t.TempDir(), "data")
@@ -105,6 +107,7 @@ func TestWorker_CrashKillsExecutors(t *testing.T) {
 }
 
 func TestWorker_KillsOrphansOnStartup(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	data := filepath.Join(t.TempDir(), "data")

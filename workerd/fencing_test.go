@@ -16,6 +16,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/state"
@@ -49,6 +50,7 @@ func threeSleepers(s *fakeSession) []int {
 }
 
 func TestFencing_LaggingMasterKillsNothing(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	rejections := &lineCounter{text: "request rejected"}
@@ -85,6 +87,7 @@ func TestFencing_LaggingMasterKillsNothing(t *testing.T) {
 }
 
 func TestFencing_IgnoresOldTerm(t *testing.T) {
+	testtier.Real(t)
 	leader := newFakeLeader(t)
 	r := newRig(t, leader.addr)
 	started := filepath.Join(t.TempDir(), "started")
@@ -148,6 +151,7 @@ func TestFencing_IgnoresOldTerm(t *testing.T) {
 }
 
 func TestRejoin_RunningWorker(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	first, second := newFakeLeader(t), newFakeLeader(t)
 	foreign := model.ClusterIdentity{ID: "hearth-b", Epoch: 4}
@@ -210,6 +214,7 @@ func TestRejoin_RunningWorker(t *testing.T) {
 }
 
 func TestRejoin_StoppedWorker(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	if _, err := state.OpenStopped(t.TempDir()); err == nil {
 		t.Error("a directory without a worker was opened")

@@ -20,6 +20,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 	"github.com/hearthd/hearth/workerd/reconcile"
@@ -28,6 +29,7 @@ import (
 )
 
 func TestRestart_AdoptsExecutors(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	r := newRig(t, leader.addr)
@@ -103,6 +105,7 @@ func TestRestart_AdoptsExecutors(t *testing.T) {
 }
 
 func TestRestart_NeedsForceWithoutLeader(t *testing.T) {
+	testtier.Real(t)
 	leader := newFakeLeader(t)
 	r := newRig(t, leader.addr)
 	s := leader.welcomed(3)
@@ -133,6 +136,7 @@ func TestRestart_NeedsForceWithoutLeader(t *testing.T) {
 
 // If the worker does not return, the supervisor kills the executors.
 func TestRestart_WindowExpires(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	r := newRig(t, leader.addr)
@@ -167,6 +171,7 @@ func TestRestart_WindowExpires(t *testing.T) {
 // A singleton may run for part of the restart window, but must exit before the window closes even
 // if the new worker finds no leader.
 func TestRestart_SingletonExitsWithinWindow(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	r := newRig(t, leader.addr)
@@ -196,6 +201,7 @@ func TestRestart_SingletonExitsWithinWindow(t *testing.T) {
 }
 
 func TestRestart_FailedCheckChangesNothing(t *testing.T) {
+	testtier.Real(t)
 	leader := newFakeLeader(t)
 	r := &rig{t: t, logger: testLogger(t), cfg: rigConfig(t, leader.addr)}
 	r.check = func(context.Context) error { return errors.New("the binary does not run") }
@@ -280,6 +286,7 @@ func TestHandover_AbortedByStop(t *testing.T) {
 }
 
 func TestRestart_CrashAfterHandover(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	data := filepath.Join(t.TempDir(), "data")
@@ -301,6 +308,7 @@ func TestRestart_CrashAfterHandover(t *testing.T) {
 // The restart does not wait for the download. The new worker repeats the launch with its secret,
 // and the leader sees it as LAUNCHING throughout.
 func TestRestart_DuringArtifactDownload(t *testing.T) {
+	testtier.Real(t)
 	script := []byte("#!/bin/sh\necho \"$WORD $(cat \"$HEARTH_SECRET_FILE\")\"\nexec sleep 1000\n")
 	var asked atomic.Int32
 	url := startServer(t, func(w http.ResponseWriter, r *http.Request) {

@@ -12,11 +12,13 @@ import (
 
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 // Opening a FIFO blocks like a call to a hung volume.
 func TestAgent_DoesNotWaitForHungWorkDir(t *testing.T) {
+	testtier.Real(t)
 	dir, err := workdir.Open(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

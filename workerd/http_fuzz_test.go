@@ -9,10 +9,13 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // FuzzHTTP sends arbitrary bytes to a running worker's HTTP listener.
 func FuzzHTTP(f *testing.F) {
+	testtier.Real(f)
 	for _, seed := range []string{
 		"GET /json HTTP/1.1\r\nHost: x\r\n\r\n",
 		"GET /logs/app-20261130061500-0001/0/stdout?offset=-9223372036854775808&follow=1 HTTP/1.0\r\n\r\n",

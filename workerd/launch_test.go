@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -16,6 +17,7 @@ func programOf(r *rig, executor int) string {
 }
 
 func TestLaunch_ProcessesShareOneCopyOfAnArtifact(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	r := newRig(t, leader.addr)
@@ -36,6 +38,7 @@ func TestLaunch_ProcessesShareOneCopyOfAnArtifact(t *testing.T) {
 }
 
 func TestLaunch_CleanUpSurvivesRestart(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	for _, name := range []string{"adopted", "forgotten"} {
 		t.Run(name, func(t *testing.T) {

@@ -13,10 +13,12 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/internal/unixsocket"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
 func TestSupervisor_UnresponsiveIsNotReplaced(t *testing.T) {
+	testtier.Real(t)
 	data := t.TempDir()
 	dir := filepath.Join(data, supervisorDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/supervisor"
@@ -28,6 +29,7 @@ const ignoreTerm = `trap 'echo $$ > termed' TERM; while :; do sleep 0.02; done`
 
 // The fake leader grants a 2 s lease, so SIGTERM is due after 1 s and SIGKILL after 1.4 s.
 func TestSingleton_KilledOnPartition(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	r := newRig(t, leader.addr)
@@ -64,6 +66,7 @@ func TestSingleton_KilledOnPartition(t *testing.T) {
 }
 
 func TestSingleton_SurvivesFailover(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	first, second := newFakeLeader(t), newFakeLeader(t)
 	second.set(func() { second.leads, second.hint = false, first.addr })
@@ -87,6 +90,7 @@ func TestSingleton_SurvivesFailover(t *testing.T) {
 // The lease starts when a heartbeat is sent, because the leader starts counting before the ack
 // arrives.
 func TestSingleton_LateAcksDoNotRenew(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	newRig(t, leader.addr)
@@ -119,6 +123,7 @@ func TestSingleton_LateAcksDoNotRenew(t *testing.T) {
 
 // The supervisor enforces the lease even if the worker process is suspended.
 func TestSingleton_KilledWhileWorkerSuspended(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	data := filepath.Join(t.TempDir(), "data")
@@ -154,6 +159,7 @@ func TestSingleton_KilledWhileWorkerSuspended(t *testing.T) {
 // The leader may have replaced the singleton during the partition. Its kill request comes after the
 // Welcome, which renews the lease.
 func TestSingleton_LaunchDoesNotOutliveLease(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	script, download := []byte("#!/bin/sh\nexec sleep 1000\n"), make(chan struct{})
 	url := startServer(t, func(w http.ResponseWriter, r *http.Request) {

@@ -22,6 +22,7 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/sparkconf"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 )
@@ -83,6 +84,7 @@ func (r *rig) awaitOutput(t *testing.T, e model.ExecutorRef) (out string) {
 }
 
 func TestSparkExecutor_Lifecycle(t *testing.T) {
+	testtier.Real(t)
 	disk := t.TempDir()
 	leader, driver := newFakeLeader(t), listenLoopback(t).Addr().String()
 	home := newSparkHome(t, "SPARK_WORKER_CORES=37\nSPARK_LOCAL_DIRS=/dev/null/broken,"+disk)
@@ -120,6 +122,7 @@ func TestSparkExecutor_Lifecycle(t *testing.T) {
 }
 
 func TestSparkExecutor_DecommissionSparesOnlyThoseThatHandleIt(t *testing.T) {
+	testtier.Real(t)
 	leader, driver := newFakeLeader(t), listenLoopback(t).Addr().String()
 	r := newSparkRig(t, leader, config.WorkerSpark{Homes: []string{newSparkHome(t, "")}})
 	s := leader.welcomed(3)
@@ -138,6 +141,7 @@ func TestSparkExecutor_DecommissionSparesOnlyThoseThatHandleIt(t *testing.T) {
 }
 
 func TestShuffleService_IsSupervised(t *testing.T) {
+	testtier.Real(t)
 	leader, home, taken := newFakeLeader(t), newSparkHome(t, ""), listenLoopback(t)
 	spark := config.WorkerSpark{Homes: []string{home}, ShuffleService: true, ShufflePort: taken.Addr().(*net.TCPAddr).Port}
 	cfg := rigConfig(t, leader.addr)
@@ -191,6 +195,7 @@ func TestShuffleService_IsSupervised(t *testing.T) {
 }
 
 func TestStandaloneSettings_ApplyToExecutors(t *testing.T) {
+	testtier.Real(t)
 	disk, leader := t.TempDir(), newFakeLeader(t)
 	home := newSparkHome(t, `SPARK_WORKER_OPTS="-Dspark.local.dir=`+disk+` -Dspark.executor.logs.rolling.strategy=size
 		-Dspark.executor.logs.rolling.maxSize=1024 -Dspark.executor.logs.rolling.maxRetainedFiles=1"`)
@@ -226,6 +231,7 @@ func TestStandaloneSettings_FlagsWinAndEachInstallationWarns(t *testing.T) {
 }
 
 func TestSparkHome_WorkerRunsWhatItOffers(t *testing.T) {
+	testtier.Real(t)
 	leader, driver := newFakeLeader(t), listenLoopback(t).Addr().String()
 	home, link := newSparkHome(t, ""), filepath.Join(t.TempDir(), "spark")
 	if err := os.Symlink(home, link); err != nil {
@@ -256,6 +262,7 @@ func TestSparkHome_WorkerRunsWhatItOffers(t *testing.T) {
 }
 
 func TestSparkDriver_AdvertisesHostThatSparkAccepts(t *testing.T) {
+	testtier.Real(t)
 	leader := newFakeLeader(t)
 	r := &rig{t: t, logger: testLogger(t), cfg: rigConfig(t, leader.addr)}
 	r.cfg.Spark.Homes, r.cfg.Advertise = []string{newSparkHome(t, "")}, "spark_worker-" // invalid in DNS, so that nothing is queried

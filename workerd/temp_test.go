@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd/admin"
 )
 
@@ -31,6 +32,7 @@ func waitRemoved(t *testing.T, path string) {
 }
 
 func TestTempDir_LivesAsLongAsItsProcess(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	r := &rig{t: t, logger: testLogger(t), cfg: rigConfig(t, leader.addr)}
@@ -61,6 +63,7 @@ func TestTempDir_LivesAsLongAsItsProcess(t *testing.T) {
 }
 
 func TestTempDir_IsRemovedAfterCrash(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader, data := newFakeLeader(t), filepath.Join(t.TempDir(), "data")
 	worker := workerProcess(t, data, leader.addr)

@@ -28,6 +28,7 @@ import (
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/admin"
 )
@@ -162,6 +163,7 @@ func isRunning(pid int) bool {
 }
 
 func TestWorker_LaunchAndKill(t *testing.T) {
+	testtier.Real(t)
 	leader := newFakeLeader(t)
 	r := newRig(t, leader.addr)
 	s := leader.welcomed(3)
@@ -239,6 +241,7 @@ func TestWorker_LaunchAndKill(t *testing.T) {
 }
 
 func TestWorker_StatusEndpoints(t *testing.T) {
+	testtier.Real(t)
 	leader := newFakeLeader(t)
 	leader.set(func() { leader.leads = false })
 	r := newRig(t, leader.addr)
@@ -281,6 +284,7 @@ func TestWorker_StatusEndpoints(t *testing.T) {
 }
 
 func TestWorker_DuplicateAndKilledLaunches(t *testing.T) {
+	testtier.Real(t)
 	leader := newFakeLeader(t)
 	newRig(t, leader.addr)
 	s := leader.welcomed(3)
@@ -300,6 +304,7 @@ func TestWorker_DuplicateAndKilledLaunches(t *testing.T) {
 }
 
 func TestWorker_ExecutorsSurviveFailover(t *testing.T) {
+	testtier.Real(t)
 	first, second := newFakeLeader(t), newFakeLeader(t)
 	second.set(func() { second.leads, second.hint = false, first.addr })
 	newRig(t, second.addr) // a standby that redirects to the leader
@@ -334,6 +339,7 @@ func TestWorker_ExecutorsSurviveFailover(t *testing.T) {
 }
 
 func TestWorker_ReconnectsAndReregisters(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	newRig(t, leader.addr)
@@ -365,6 +371,7 @@ func TestWorker_ReconnectsAndReregisters(t *testing.T) {
 }
 
 func TestWorker_ResendsReportsUntilAcked(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	newRig(t, leader.addr)
@@ -395,6 +402,7 @@ func TestWorker_ResendsReportsUntilAcked(t *testing.T) {
 }
 
 func TestWorker_GracefulStop(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	r := newRig(t, leader.addr)
@@ -433,6 +441,7 @@ func TestWorker_StopDuringStartup(t *testing.T) {
 }
 
 func TestWorker_ReplacesCrashedSupervisor(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	leader := newFakeLeader(t)
 	r := newRig(t, leader.addr)
@@ -474,6 +483,7 @@ func processesWith(word string) ([]int, error) {
 }
 
 func TestHealth_ServingOnlyWithLeaderSession(t *testing.T) {
+	testtier.Real(t)
 	leader := newFakeLeader(t)
 	leader.set(func() { leader.leads = false })
 	r := newRig(t, leader.addr)
@@ -506,6 +516,7 @@ func (l knownLeader) LeaderAddr() string { return string(l) }
 func (knownLeader) Changed() <-chan struct{} { return nil }
 
 func TestSession_ProxiedThroughStandby(t *testing.T) {
+	testtier.Real(t)
 	leader := newFakeLeader(t)
 	var lc net.ListenConfig
 	l, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")

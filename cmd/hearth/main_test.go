@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/hearthd/hearth/cmd/internal/demo"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // leakChecked runs the tests and then checks for leaked goroutines.
@@ -39,6 +40,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestCLI_Scripts(t *testing.T) {
+	testtier.Real(t)
 	p := scriptParams(t)
 	p.Dir = "../testdata"
 	testscript.Run(t, p)

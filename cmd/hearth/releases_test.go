@@ -18,6 +18,7 @@ import (
 
 	"github.com/hearthd/hearth/cmd/internal/cli"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // releasesDir has one fixture per release. They enforce docs/compatibility.md, so make golden must not
@@ -52,6 +53,7 @@ func eachRelease(t *testing.T, write, check func(t *testing.T, dir string)) {
 }
 
 func TestReleases_DataOpens(t *testing.T) {
+	testtier.Real(t)
 	script := func(name string) func(*testing.T, string) {
 		return func(t *testing.T, dir string) {
 			p := scriptParams(t, "ARCHIVE="+filepath.Join(dir, "data.tar.gz"))

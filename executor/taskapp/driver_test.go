@@ -19,10 +19,12 @@ import (
 	"github.com/hearthd/hearth/executor/taskapp/tasksched"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
 func TestDriver_RetriesRegistrationWithSameID(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	cl := newCluster(t)
 	cl.cut = 3
@@ -58,6 +60,7 @@ type rpcFinish struct {
 }
 
 func TestDriver_DispatchesInOrderInOneBatch(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, func(c *Config) { c.CoresPerTask = 2 })
 	addr := r.address()
@@ -95,6 +98,7 @@ func TestDriver_DispatchesInOrderInOneBatch(t *testing.T) {
 }
 
 func TestDriver_StopsWhenAppIsKilled(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, nil)
 	r.event(tasksched.EventRegistered)
@@ -151,6 +155,7 @@ func TestDriver_RejectsInvalidTasksAndConfig(t *testing.T) {
 }
 
 func TestDriver_SuspectsThenKillsUnresponsiveExecutor(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, func(c *Config) {
 		c.SuspectAfter, c.ExecutorTimeout = 100*time.Millisecond, 4*time.Second
@@ -194,6 +199,7 @@ func TestDriver_SuspectsThenKillsUnresponsiveExecutor(t *testing.T) {
 }
 
 func TestDriver_SurvivesLeaderChange(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, nil)
 	addr := r.address()
@@ -231,6 +237,7 @@ func (r *rig) awaitDisconnect() {
 // An executor launched just before a master outage is not announced until a leader returns.
 // Rejecting it would count as a failure of its application.
 func TestDriver_ParksExecutorDuringOutage(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	const announceWait = 100 * time.Millisecond
 	r := start(t, func(c *Config) { c.AnnounceWait = announceWait })
@@ -266,6 +273,7 @@ func TestDriver_ParksExecutorDuringOutage(t *testing.T) {
 }
 
 func TestDriver_RunsProcessesOnRealExecutors(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, nil)
 	addr := r.address()
@@ -319,6 +327,7 @@ func TestDriver_RunsProcessesOnRealExecutors(t *testing.T) {
 // Short tasks widen the prefetch window. Tasks prefetched behind a long one must then move to the
 // other executor and run only once.
 func TestDriver_RecallsTasksBehindLongTask(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, func(c *Config) { c.plain = false })
 	addr, dir := r.address(), t.TempDir()
@@ -369,6 +378,7 @@ func TestDriver_RecallsTasksBehindLongTask(t *testing.T) {
 }
 
 func TestDriver_ScalesOnDemand(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, func(c *Config) { c.OnDemand, c.IdleTimeout = true, 200*time.Millisecond })
 	addr := r.address()

@@ -26,6 +26,7 @@ const (
 // The leader declares the worker dead while the executor is still connected to the driver. Its task
 // has a background child, which must be killed too.
 func TestExecutorLoss_StopsAndFencesExecutor(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	runs := testtier.Size(10, 100)
 	r := start(t, nil)

@@ -13,9 +13,11 @@ import (
 
 	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestHealth_RequiresExecutorSecretAndLeaderSession(t *testing.T) {
+	testtier.Real(t)
 	r := start(t, nil)
 	conn, err := grpc.NewClient(r.address(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -84,6 +85,7 @@ func handshake(t *testing.T, server, client *tls.Config) error {
 }
 
 func TestIssue_AcceptedByPeers(t *testing.T) {
+	testtier.Real(t)
 	a := newAuthority(t)
 	master, worker, client := load(t, issue(t, a, tlsconf.RoleMaster, "m1")),
 		load(t, issue(t, a, tlsconf.RoleWorker, "w1")), load(t, issue(t, a, tlsconf.RoleClient, "ops"))
@@ -106,6 +108,7 @@ func TestIssue_AcceptedByPeers(t *testing.T) {
 
 // Both certificates are valid for the same host, so only the role is wrong.
 func TestIssue_WorkerCannotActAsMaster(t *testing.T) {
+	testtier.Real(t)
 	a := newAuthority(t)
 	master, worker := load(t, issue(t, a, tlsconf.RoleMaster, "m1")), load(t, issue(t, a, tlsconf.RoleWorker, "w1"))
 	if err := handshake(t, tlsconf.Only(master.Server(), tlsconf.RoleMaster), worker.Client()); !errors.Is(err, tlsconf.ErrWrongRole) {
@@ -212,6 +215,7 @@ func TestRenew_KeepsIdentityAndReplacesKey(t *testing.T) {
 
 // Nodes renew one at a time after each step. Every pair must connect after every renewal.
 func TestRotation_NoDowntime(t *testing.T) {
+	testtier.Real(t)
 	a := newAuthority(t)
 	dirs := []string{issue(t, a, tlsconf.RoleMaster, "m1"), issue(t, a, tlsconf.RoleMaster, "m2"), issue(t, a, tlsconf.RoleWorker, "w1")}
 	sources := make([]*tlsconf.Source, len(dirs))

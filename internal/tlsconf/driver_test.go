@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // driverFiles writes a driver attempt's TLS files, as a worker does.
@@ -28,6 +30,7 @@ func driverFiles(t *testing.T, trusted []byte, cluster, name, secret string) Fil
 const attemptName = "driver-20261130061500-0003.2"
 
 func TestDrivers_AuthenticatesBySecret(t *testing.T) {
+	testtier.Real(t)
 	ours, theirs := newAuthority(t, "ours"), newAuthority(t, "theirs")
 	past, hour := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
 	issue := func(a *authority, id Identity) *Source { return load(t, a.issue(t, t.TempDir(), "m1", id, past, hour)) }

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestPinned_AcceptsOnlyPinnedCert(t *testing.T) {
+	testtier.Real(t)
 	server, pin, err := Ephemeral("driver")
 	if err != nil {
 		t.Fatal(err)

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -154,6 +156,7 @@ func handshake(t *testing.T, server, client *tls.Config, name string) (serverErr
 }
 
 func TestHandshake_SameCluster(t *testing.T) {
+	testtier.Real(t)
 	ca := newAuthority(t, "one")
 	server := load(t, ca.write(t, t.TempDir(), "m1", time.Now().Add(time.Hour)))
 	client := load(t, ca.write(t, t.TempDir(), "w1", time.Now().Add(time.Hour)))
@@ -163,6 +166,7 @@ func TestHandshake_SameCluster(t *testing.T) {
 }
 
 func TestHandshake_OwnPKIWithIntermediate(t *testing.T) {
+	testtier.Real(t)
 	root, issuing := newAuthority(t, "root"), newAuthority(t, "issuing")
 	der, err := x509.CreateCertificate(rand.Reader, issuing.cert, root.cert, issuing.key.Public(), root.key)
 	if err != nil {
@@ -182,6 +186,7 @@ func TestHandshake_OwnPKIWithIntermediate(t *testing.T) {
 }
 
 func TestHandshake_RejectsUntrustedPeers(t *testing.T) {
+	testtier.Real(t)
 	one, two := newAuthority(t, "one"), newAuthority(t, "two")
 	hour := time.Now().Add(time.Hour)
 	server := load(t, one.write(t, t.TempDir(), "m1", hour))
@@ -216,6 +221,7 @@ func TestHandshake_RejectsUntrustedPeers(t *testing.T) {
 }
 
 func TestReload_KeepsOldMaterialOnError(t *testing.T) {
+	testtier.Real(t)
 	one, two := newAuthority(t, "one"), newAuthority(t, "two")
 	hour := time.Now().Add(time.Hour)
 	dir := t.TempDir()

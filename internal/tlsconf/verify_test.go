@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // clockAt shifts a Source's clock by d.
@@ -25,6 +27,7 @@ func clockAt(s *Source, d time.Duration) *Source {
 
 // Each bad certificate is tried as client and as server. Both sides must report a useful error.
 func TestVerify_RejectsBadCertificates(t *testing.T) {
+	testtier.Real(t)
 	ours, theirs := newAuthority(t, "ours"), newAuthority(t, "theirs")
 	past, hour := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
 	issue := func(a *authority, host string, id Identity, from, until time.Time) *Source {
@@ -130,6 +133,7 @@ func TestLoad_RejectsUntrustedLocalCert(t *testing.T) {
 
 // Trust both CAs, replace the certificates one at a time, then drop the old CA.
 func TestReload_CARotation(t *testing.T) {
+	testtier.Real(t)
 	one, two := newAuthority(t, "one"), newAuthority(t, "two")
 	hour := time.Now().Add(time.Hour)
 	aDir, bDir := t.TempDir(), t.TempDir()

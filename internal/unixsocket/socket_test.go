@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -28,6 +30,7 @@ func dial(t *testing.T, path string) (*net.UnixConn, error) {
 }
 
 func TestListen_PrivateAtAnyPathLength(t *testing.T) {
+	testtier.Real(t)
 	for name, dir := range map[string]string{
 		"short": t.TempDir(),
 		"long":  filepath.Join(t.TempDir(), strings.Repeat("deep/", 60)),

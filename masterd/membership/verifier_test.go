@@ -9,6 +9,7 @@ import (
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 type mastersFunc func() []gossip.Member
@@ -17,6 +18,7 @@ func (f mastersFunc) Members() []gossip.Member { return f() }
 func (f mastersFunc) Masters() []gossip.Member { return f() }
 
 func TestRefreshDirectory_SlowRefreshDoesNotUndoALaterOne(t *testing.T) {
+	testtier.Real(t)
 	var (
 		v     *Verifier
 		calls atomic.Int32

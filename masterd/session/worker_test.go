@@ -10,6 +10,7 @@ import (
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -29,6 +30,7 @@ func requestFence(d wire.WorkerDown) (wire.Fence, bool) {
 // A worker ignores requests from an older view. If two goroutines reordered theirs, messages that
 // are sent only once (AppEnded, orphan kills) would be lost.
 func TestWorkerSession_RequestsFollowViewOrder(t *testing.T) {
+	testtier.Real(t)
 	m := newTestManager(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()

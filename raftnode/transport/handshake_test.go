@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode/store"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestHello_RoundTrip(t *testing.T) {
@@ -228,6 +229,7 @@ func FuzzHello(f *testing.F) {
 
 // FuzzListener sends arbitrary bytes after a valid hello. The transport must keep serving.
 func FuzzListener(f *testing.F) {
+	testtier.Real(f)
 	for kind := range byte(6) {
 		f.Add(append([]byte{kind}, 0x80))
 		f.Add(append([]byte{kind}, 0x81, 0xa4, 'T', 'e', 'r', 'm', 0x01))

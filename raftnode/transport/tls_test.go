@@ -10,6 +10,7 @@ import (
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // openSecured listens on loopback with the given TLS configuration.
@@ -56,6 +57,7 @@ func TestTLS_RequiredOnBothEnds(t *testing.T) {
 
 // Both ends report the reason, and the master logs it only once.
 func TestTLS_RejectsNonMasterCertificates(t *testing.T) {
+	testtier.Real(t)
 	ours, stranger, sister := testca.New(t), testca.New(t), testca.Of(t, "test")
 	master := ours.Source(t, tlsconf.RoleMaster, "m1")
 	for _, test := range []struct {

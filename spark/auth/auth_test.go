@@ -20,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
@@ -77,6 +78,7 @@ func echo(c net.Conn, size int) error {
 }
 
 func TestAccept_DetectsMode(t *testing.T) {
+	testtier.Real(t)
 	secret, cert := Config{Secret: "s"}, selfSigned()
 	for mode, cfg := range map[Mode]Config{
 		None: {}, SASL: secret, CTRV1: secret, CTRV2: secret, GCMV1: secret, GCMV2: secret,
@@ -97,6 +99,7 @@ func TestAccept_DetectsMode(t *testing.T) {
 }
 
 func TestAccept_FindsTheClientsSecret(t *testing.T) {
+	testtier.Real(t)
 	for mode, cert := range map[Mode]*tls.Config{SASL: nil, CTRV1: nil, CTRV2: nil, GCMV1: nil, GCMV2: nil, TLSSASL: selfSigned()} {
 		conn, wait := dialEcho(t, Config{Secrets: slices.Values([]string{"ann", "bob", "eve"}), TLS: cert, Master: true})
 		c, err := Connect(conn, Config{Secret: "bob", TLS: cert}, mode)
@@ -110,6 +113,7 @@ func TestAccept_FindsTheClientsSecret(t *testing.T) {
 }
 
 func TestAccept_TellsClientWhy(t *testing.T) {
+	testtier.Real(t)
 	secret, wrong, cert := Config{Secret: "s"}, Config{Secret: "x"}, selfSigned()
 	for _, tc := range []struct {
 		server, client Config
@@ -140,6 +144,7 @@ func TestAccept_TellsClientWhy(t *testing.T) {
 }
 
 func TestAccept_SASLFallback(t *testing.T) {
+	testtier.Real(t)
 	cert := selfSigned()
 	for _, tc := range []struct {
 		tls       *tls.Config
@@ -225,6 +230,7 @@ func TestConnect_Rejects(t *testing.T) {
 }
 
 func TestConnect_VerifiesCertificate(t *testing.T) {
+	testtier.Real(t)
 	driver, master := selfSigned(), selfSigned()
 	for _, trust := range []bool{false, true} {
 		if trust {

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestMain(m *testing.M) { Main(m) }
@@ -20,6 +22,7 @@ func leak(*testing.T) {
 
 // The scenarios fail on purpose, so they run in a child process.
 func TestBubble_ReportsFailuresBriefly(t *testing.T) {
+	testtier.Real(t)
 	const childEnv = "LEAKTEST_CHILD"
 	if os.Getenv(childEnv) != "" {
 		t.Run("fatal", func(t *testing.T) { Bubble(t, func(t *testing.T) { leak(t); t.Fatal("original failure") }) })

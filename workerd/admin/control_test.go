@@ -11,9 +11,11 @@ import (
 
 	"github.com/hearthd/hearth/internal/unixsocket"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestClient_TimesOut(t *testing.T) {
+	testtier.Real(t)
 	dir := t.TempDir()
 	l, err := unixsocket.Listen(SocketPath(dir))
 	if err != nil {

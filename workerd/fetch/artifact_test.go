@@ -28,6 +28,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/simnet"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd/reconcile"
 )
 
@@ -60,6 +61,7 @@ func fetchArtifact(t *testing.T, c *Cache, a model.Artifact) ([]byte, error) {
 }
 
 func TestArtifact_SharedDownload(t *testing.T) {
+	testtier.Real(t)
 	data := bytes.Repeat([]byte("artifact"), 50_000)
 	var asked atomic.Int32
 	url := startServer(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -85,6 +87,7 @@ func TestArtifact_SharedDownload(t *testing.T) {
 }
 
 func TestArtifact_DigestMismatch(t *testing.T) {
+	testtier.Real(t)
 	url := startServer(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("another")) })
 	c := testCache(t, 64<<20)
 	_, err := fetchArtifact(t, c, artifactAt(url, []byte("wanted")))
@@ -94,6 +97,7 @@ func TestArtifact_DigestMismatch(t *testing.T) {
 }
 
 func TestArtifact_NotFound(t *testing.T) {
+	testtier.Real(t)
 	url := startServer(t, http.NotFound)
 	_, err := fetchArtifact(t, testCache(t, 64<<20), artifactAt(url, nil))
 	if !errors.Is(err, model.ErrNotFound) || !strings.Contains(err.Error(), url) {
@@ -102,6 +106,7 @@ func TestArtifact_NotFound(t *testing.T) {
 }
 
 func TestArtifact_ResumesWithRange(t *testing.T) {
+	testtier.Real(t)
 	data := bytes.Repeat([]byte("0123456789"), 100_000)
 	var ranges []string
 	url := startServer(t, func(w http.ResponseWriter, r *http.Request) {
@@ -128,6 +133,7 @@ func TestArtifact_ResumesWithRange(t *testing.T) {
 }
 
 func TestArtifact_RestartsWithoutRangeSupport(t *testing.T) {
+	testtier.Real(t)
 	data := bytes.Repeat([]byte("0123456789"), 50_000)
 	asked := 0
 	url := startServer(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -144,6 +150,7 @@ func TestArtifact_RestartsWithoutRangeSupport(t *testing.T) {
 }
 
 func TestArtifact_ExceedsCacheSize(t *testing.T) {
+	testtier.Real(t)
 	data := bytes.Repeat([]byte("x"), 300_000)
 	for name, h := range map[string]http.HandlerFunc{
 		"announced": func(w http.ResponseWriter, _ *http.Request) {
@@ -163,6 +170,7 @@ func TestArtifact_ExceedsCacheSize(t *testing.T) {
 }
 
 func TestArtifact_FileURL(t *testing.T) {
+	testtier.Real(t)
 	data := []byte("#!/bin/sh\n")
 	path := filepath.Join(t.TempDir(), "driver")
 	if err := os.WriteFile(path, data, 0o600); err != nil {
@@ -179,6 +187,7 @@ func TestArtifact_FileURL(t *testing.T) {
 
 // net/http must not decompress a gzip-encoded response before it is hashed.
 func TestArtifact_HashesEncodedBytes(t *testing.T) {
+	testtier.Real(t)
 	var packed bytes.Buffer
 	if err := gzip.NewWriter(&packed).Close(); err != nil {
 		t.Fatal(err)
@@ -195,6 +204,7 @@ func TestArtifact_HashesEncodedBytes(t *testing.T) {
 
 // The query may hold credentials, and net/http includes the full URL in its errors.
 func TestArtifact_RedactsQuery(t *testing.T) {
+	testtier.Real(t)
 	data := []byte("artifact")
 	var asked atomic.Int32
 	url := startServer(t, func(w http.ResponseWriter, r *http.Request) {

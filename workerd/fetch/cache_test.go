@@ -21,6 +21,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/workdir"
 )
@@ -74,6 +75,7 @@ func servedCache(t *testing.T, budget int64, serve serverFunc) *Cache {
 }
 
 func TestCache_SurvivesRestart(t *testing.T) {
+	testtier.Real(t)
 	data := []byte("artifact")
 	a := artifactAt("http://files/job", data)
 	c := servedCache(t, 1<<20, func(*http.Request) ([]byte, error) { return data, nil })
@@ -139,6 +141,7 @@ func TestCache_RetriesUnreachableServerUntilStallTimeout(t *testing.T) {
 }
 
 func TestCache_DoesNotRememberFailure(t *testing.T) {
+	testtier.Real(t)
 	served := []byte("another")
 	c := servedCache(t, 1<<20, func(*http.Request) ([]byte, error) { return served, nil })
 	a := artifactAt("http://files/job", []byte("wanted"))
@@ -173,6 +176,7 @@ func TestCache_DiskFull(t *testing.T) {
 }
 
 func TestCache_EvictsLeastRecentlyUsed(t *testing.T) {
+	testtier.Real(t)
 	artifact := func(name string) model.Artifact {
 		return artifactAt("http://"+name, bytes.Repeat([]byte(name), 1000))
 	}
@@ -242,6 +246,7 @@ func TestCache_RemovesPartialFilesOnOpen(t *testing.T) {
 }
 
 func TestCache_FetchesAgainAfterKill(t *testing.T) {
+	testtier.Real(t)
 	data, slow := []byte("slow"), make(chan struct{})
 	a := artifactAt("http://files/job", data)
 	c := servedCache(t, 1<<20, func(*http.Request) ([]byte, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // script writes an executable shell script.
@@ -84,6 +85,7 @@ func TestDiscover_ScriptErrors(t *testing.T) {
 }
 
 func TestDiscover_TimeoutKillsProcessGroup(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	pidFile := filepath.Join(t.TempDir(), "pid")
 	path := script(t, "sleep 600 & echo $! > "+pidFile+"; wait")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/test/hungfile"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // startBlocked starts a hung program. The channel gets the result of Start.
@@ -30,6 +31,7 @@ func (r *rig) startBlocked(key string, program *hungfile.File, change func(*Star
 }
 
 func TestStart_BlockedExecAffectsOnlyItself(t *testing.T) {
+	testtier.Real(t)
 	users := map[string]*User{"own user": nil}
 	if os.Geteuid() == 0 {
 		users["run as"] = &User{UID: 65534, GID: 65534}
@@ -83,6 +85,7 @@ func TestStart_BlockedExecAffectsOnlyItself(t *testing.T) {
 }
 
 func TestStart_BlockedExecDiesWithSupervisor(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	result := r.startBlocked("hung/0", hungfile.New(t, "#!/bin/sh\n"), func(*StartRequest) {})
 	var below []proc.Stat
@@ -105,6 +108,7 @@ func TestStart_BlockedExecDiesWithSupervisor(t *testing.T) {
 }
 
 func TestKill_NotBlockedByScan(t *testing.T) {
+	testtier.Real(t)
 	dir := t.TempDir()
 	s := newServer(Config{StateDir: dir}, nil)
 	unblock := make(chan struct{})

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func (r *rig) startLeased(key, script string) (Started, error) {
@@ -50,6 +52,7 @@ func TestLease_Due(t *testing.T) {
 // The agent stays connected but stops renewing, as if hung. See
 // https://github.com/hashicorp/nomad/issues/2185.
 func TestLease_ExpiryKillsOnlyLeased(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	if _, err := r.startLeased("a/0", "exec sleep 300"); ReasonOf(err) != ReasonLeaseOver {
 		t.Fatalf("leased start without a lease: %v, want %s", err, ReasonLeaseOver)
@@ -98,6 +101,7 @@ func TestLease_ExpiryKillsOnlyLeased(t *testing.T) {
 
 // A planned agent restart must not let a process outlive its lease.
 func TestLease_NotExtendedByKeep(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	r.lease(Lease{TermAt: SinceBoot() + time.Hour, KillAt: SinceBoot() + 2*time.Hour})
 	leased, err := r.startLeased("a/0", "exec sleep 300")

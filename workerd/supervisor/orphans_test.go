@@ -123,6 +123,7 @@ func reuse(t *testing.T, asGroup bool) (unrelatedProcess, Proc) {
 
 // See https://github.com/hashicorp/nomad/issues/23969.
 func TestKillOrphans_IgnoresReusedPID(t *testing.T) {
+	testtier.Real(t)
 	if !inOwnPIDNamespace(t) {
 		return
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func frameOf(t testing.TB, message any) []byte {
@@ -215,6 +217,7 @@ func TestAdmit_LimitsPendingConnections(t *testing.T) {
 }
 
 func TestList_Paginates(t *testing.T) {
+	testtier.Real(t)
 	s := stubServer(t, t.TempDir())
 	const count = 2*listPageEntries + 1
 	for i := range count {

@@ -110,6 +110,7 @@ var agentCrashes = map[string]func(*testing.T, *agentProcess){
 
 // See https://github.com/apache/spark/pull/11746.
 func TestAgentCrash_KillsAllProcesses(t *testing.T) {
+	testtier.Real(t)
 	for name, die := range agentCrashes {
 		t.Run(name, func(t *testing.T) {
 			a := startAgent(t)
@@ -130,6 +131,7 @@ func TestAgentCrash_KillsAllProcesses(t *testing.T) {
 }
 
 func TestAgentCrash_KeptProcessesAreAdopted(t *testing.T) {
+	testtier.Real(t)
 	for name, die := range agentCrashes {
 		t.Run(name, func(t *testing.T) {
 			a := startAgent(t, envKeep+"=1m")
@@ -222,6 +224,7 @@ func TestPdeathsig_SurvivesThreadChurn(t *testing.T) {
 
 // Descendants that Pdeathsig does not reach are found by their environment.
 func TestKillOrphans_AfterSupervisorCrash(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	unrelated := startUnrelated(t, EnvWorkerID+"="+r.worker+"-other")
 	r.start("a/0", familyScript)
@@ -266,6 +269,7 @@ func wantRunning(t *testing.T, p Proc) {
 }
 
 func TestKeep_AgentRestart(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	lives := r.start("a/0", "exec sleep 300")
 	r.start("a/1", "exit 11")
@@ -298,6 +302,7 @@ func TestKeep_AgentRestart(t *testing.T) {
 }
 
 func TestKeep_Expires(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	p := r.start("a/0", "exec sleep 300")
 	if err := r.c.Keep(r.ctx(), 200*time.Millisecond); err != nil {
@@ -309,6 +314,7 @@ func TestKeep_Expires(t *testing.T) {
 }
 
 func TestKeep_Cancel(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	p := r.start("a/0", "exec sleep 300")
 	for _, d := range []time.Duration{time.Hour, 0} {
@@ -321,6 +327,7 @@ func TestKeep_Cancel(t *testing.T) {
 }
 
 func TestForget_ExitsPersistUntilCalled(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	p := r.start("app-20261130061500-0003/3", "exit 33")
 	r.exit("app-20261130061500-0003/3")
@@ -341,6 +348,7 @@ func TestForget_ExitsPersistUntilCalled(t *testing.T) {
 }
 
 func TestAttach_ReplacesPreviousAgent(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	p := r.start("a/0", "exec sleep 300")
 	older := r.c
@@ -358,6 +366,7 @@ func TestAttach_ReplacesPreviousAgent(t *testing.T) {
 }
 
 func TestAttach_RejectsWrongWorker(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	r.start("a/0", "exec sleep 300")
 	_, err := Attach(r.ctx(), SocketPath(r.dir), "worker-other")
@@ -366,6 +375,7 @@ func TestAttach_RejectsWrongWorker(t *testing.T) {
 }
 
 func TestServer_SurvivesGarbage(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	r.start("a/0", "exec sleep 300")
 	for _, garbage := range []string{"GET / HTTP/1.1\r\n\r\n", "\x00\x00\x00\x02{}", "\xff\xff\xff\xff", "\x00\x00\x00\x00"} {
@@ -384,6 +394,7 @@ func TestServer_SurvivesGarbage(t *testing.T) {
 }
 
 func TestShutdown_ReportsAllExits(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	for i := range 5 {
 		r.start(fmt.Sprintf("a/%d", i), "trap 'exit 4' TERM; touch up; while :; do sleep 0.02; done")
@@ -403,6 +414,7 @@ func TestShutdown_ReportsAllExits(t *testing.T) {
 }
 
 func TestServer_GracefulOnSIGTERM(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	r.start("a/0", "trap 'exit 4' TERM; touch up; while :; do sleep 0.02; done")
 	r.waitFiles("a/0", "up")
@@ -412,6 +424,7 @@ func TestServer_GracefulOnSIGTERM(t *testing.T) {
 }
 
 func TestServer_StateDirLocked(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	s, err := New(Config{StateDir: r.dir, WorkerID: r.worker})
 	if err != nil {
@@ -447,6 +460,7 @@ func TestLaunch_ReportsStartupFailure(t *testing.T) {
 }
 
 func TestLaunch_LongStateDir(t *testing.T) {
+	testtier.Real(t)
 	dir := filepath.Join(t.TempDir(), strings.Repeat("long/", 40))
 	r := &rig{t: t, dir: dir, worker: uniqueWorker(t)}
 	r.launch()
@@ -457,6 +471,7 @@ func TestLaunch_LongStateDir(t *testing.T) {
 }
 
 func TestServer_RotatesOwnLog(t *testing.T) {
+	testtier.Real(t)
 	const limit = 4 << 10
 	r := newRig(t, withTimes(t, testTimes{LogBytes: limit}))
 	path := logPath(r.dir)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/internal/cgroup"
 	"github.com/hearthd/hearth/internal/proc"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd/supervisor/memlimit"
 	"github.com/hearthd/hearth/workerd/supervisor/shim"
 )
@@ -37,6 +38,7 @@ func cgroup2(t *testing.T) string {
 }
 
 func TestLaunch_ShimWithoutResponse(t *testing.T) {
+	testtier.Real(t)
 	for script, want := range map[string]Reason{"exit 2": ReasonSpawnFailed, "kill -KILL $$": "", "while :; do kill -STOP $$; done": ""} {
 		s := stubServer(t, t.TempDir())
 		req := startRequest(t.TempDir(), 0).Start
@@ -68,6 +70,7 @@ func TestLaunch_ShimWithoutResponse(t *testing.T) {
 }
 
 func TestSpawn_IntoCgroup(t *testing.T) {
+	testtier.Real(t)
 	dir := cgroup2(t)
 	tree := memlimit.TreeAt(cgroup.Dir(dir))
 	cg, err := tree.Create("app/0", memlimit.Limit{})

@@ -15,9 +15,11 @@ import (
 
 	"github.com/hearthd/hearth/internal/cgroup"
 	"github.com/hearthd/hearth/internal/proc"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestExit_CodesAndSignals(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	for key, c := range map[string]struct {
 		name   string
@@ -46,6 +48,7 @@ func TestExit_CodesAndSignals(t *testing.T) {
 }
 
 func TestExit_SignalToParentAffectsOnlyTheSender(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	r.start("other/0", "exec sleep 300")
 	r.start("a/0", "kill -KILL $PPID; exec sleep 300")
@@ -64,6 +67,7 @@ func TestExit_SignalToParentAffectsOnlyTheSender(t *testing.T) {
 }
 
 func TestStart_EnvironmentAndFiles(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	req := r.request("a/0", `cat; env; pwd; echo "to stderr" >&2`)
 	req.Argv = []string{"/bin/sh", "-c", req.Argv[2]}
@@ -96,6 +100,7 @@ func TestStart_EnvironmentAndFiles(t *testing.T) {
 }
 
 func TestStart_FailureReasons(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	text := filepath.Join(r.dir, "text")
 	garbage := filepath.Join(r.dir, "garbage")
@@ -155,6 +160,7 @@ func TestStart_FailureReasons(t *testing.T) {
 }
 
 func TestServer_RejectsInvalidRequests(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	r.start("a/0", "sleep 60")
 	diff(t, "kill", ReasonOf(r.c.Kill(r.ctx(), "no", 0)), ReasonUnknownKey)
@@ -171,6 +177,7 @@ func TestServer_RejectsInvalidRequests(t *testing.T) {
 }
 
 func TestSignal_ReachesMainProcess(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	r.start("a/0", `trap 'exit 9' USR1; touch up; while :; do sleep 0.02; done`)
 	r.waitFiles("a/0", "up")
@@ -182,6 +189,7 @@ func TestSignal_ReachesMainProcess(t *testing.T) {
 
 // See https://github.com/hashicorp/nomad/issues/1110.
 func TestKill_TerminatesWholeTree(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	r.start("a/0", familyScript)
 	r.start("a/1", familyScript)
@@ -216,6 +224,7 @@ func TestKill_TerminatesWholeTree(t *testing.T) {
 
 // The helper cleans up until the orphan that it leaves gets SIGTERM, which takes another scan.
 func TestKill_SparesCommandsOfSignalHandler(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	r.start("a/0", `
 cat > orphan.sh <<'END'
@@ -239,6 +248,7 @@ wait`)
 }
 
 func TestKill_EscalatesToSIGKILL(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	r.start("a/0", `trap '' TERM; (setsid sleep 300 &); touch up; while :; do sleep 1; done`)
 	r.waitFiles("a/0", "up")
@@ -256,6 +266,7 @@ func TestKill_EscalatesToSIGKILL(t *testing.T) {
 }
 
 func TestKill_ResumesStoppedProcess(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	p := r.start("a/0", `trap 'exit 3' TERM; touch up; while :; do sleep 0.02; done`)
 	r.waitFiles("a/0", "up")
@@ -265,6 +276,7 @@ func TestKill_ResumesStoppedProcess(t *testing.T) {
 }
 
 func TestExit_KillsLeftovers(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	r.start("a/0", `trap '' TERM; sleep 300 & (setsid sleep 300 &) ; env -i sleep 300 & sleep 0.1; exit 5`)
 	diff(t, "exit", r.exit("a/0"), Exit{Code: 5}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB"))
@@ -274,6 +286,7 @@ func TestExit_KillsLeftovers(t *testing.T) {
 
 // A child that clears its environment and leaves its session is still attributed by ancestry.
 func TestKill_ChildWithClearedEnvironment(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	r.start("a/0", `env -i setsid sh -c 'echo $$ > pid; touch up; exec sleep 300' & wait`)
 	r.waitFiles("a/0", "up")
@@ -305,6 +318,7 @@ func below(t *testing.T, pid int) []proc.Stat {
 }
 
 func TestExit_ManyShortProcesses(t *testing.T) {
+	testtier.Real(t)
 	const count = 200
 	r := newRig(t)
 	for i := range count {
@@ -331,6 +345,7 @@ func TestExit_ManyShortProcesses(t *testing.T) {
 
 // The pipe is held by a process outside the supervisor's tree, here the test itself.
 func TestExit_NotBlockedByOpenPipe(t *testing.T) {
+	testtier.Real(t)
 	const outputWait = 200 * time.Millisecond
 	r := newRig(t, withTimes(t, testTimes{OutputWait: outputWait}))
 	p := r.start("a/0", "echo before; touch up; while [ ! -e go ]; do sleep 0.02; done")
@@ -350,6 +365,7 @@ func TestExit_NotBlockedByOpenPipe(t *testing.T) {
 }
 
 func TestOutput_Rotates(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	req := r.request("a/0", `i=0; while [ $i -lt 1000 ]; do echo "line $i"; i=$((i+1)); done`)
 	req.Rotation = Rotation{MaxBytes: MinRotateBytes, KeepFiles: 3}
@@ -370,6 +386,7 @@ func TestOutput_Rotates(t *testing.T) {
 }
 
 func TestOutput_DirectWithoutRotation(t *testing.T) {
+	testtier.Real(t)
 	r := newRig(t)
 	req := r.request("a/0", `readlink /proc/$$/fd/1; echo more`)
 	req.Rotation.Disabled = true
@@ -381,6 +398,7 @@ func TestOutput_DirectWithoutRotation(t *testing.T) {
 }
 
 func TestStart_RunAs(t *testing.T) {
+	testtier.Real(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
@@ -397,6 +415,7 @@ func TestStart_RunAs(t *testing.T) {
 
 // The cgroup v1 freezer makes a process unkillable until it is thawed.
 func TestKill_ReportsStuckProcess(t *testing.T) {
+	testtier.Real(t)
 	freezer := fmt.Sprintf("/sys/fs/cgroup/freezer/hearth-supervisor-test-%d", os.Getpid())
 	if err := os.Mkdir(freezer, 0o755); err != nil {
 		t.Skipf("no cgroup v1 freezer: %v", err)
@@ -421,6 +440,7 @@ func TestKill_ReportsStuckProcess(t *testing.T) {
 }
 
 func TestExit_MeasuresChildren(t *testing.T) {
+	testtier.Real(t)
 	// The child holds 24 MB, and spins until it has used 5 clock ticks of 10 ms.
 	const child = `sh -c 'big=$(head -c 24000000 /dev/zero | tr "\0" x); u=0 s=0
 		while [ $((u + s)) -lt 5 ]; do read -r _ _ _ _ _ _ _ _ _ _ _ _ _ u s _ < /proc/$$/stat; done

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/internal/proc"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 var (
@@ -75,6 +76,7 @@ func runWorkload(role string) (err error) {
 }
 
 func TestRunAs_ReusesShimAndInheritsNothing(t *testing.T) {
+	testtier.Real(t)
 	needRoot(t)
 	leaked, err := unix.FcntlInt(os.Stdin.Fd(), unix.F_DUPFD, 100)
 	if err != nil {
@@ -105,6 +107,7 @@ func TestRunAs_ReusesShimAndInheritsNothing(t *testing.T) {
 }
 
 func TestRunAs_ExitAndUsage(t *testing.T) {
+	testtier.Real(t)
 	needRoot(t)
 	r := newRig(t)
 	r.startAs(ann, "a/0", `big=$(head -c 24000000 /dev/zero | tr "\0" x); u=0 s=0
@@ -122,6 +125,7 @@ func TestRunAs_ExitAndUsage(t *testing.T) {
 }
 
 func TestRunAs_SiblingIsKilled(t *testing.T) {
+	testtier.Real(t)
 	needRoot(t)
 	r := newRig(t)
 	r.outputAs(bob, "b/0", "role "+roleSibling)
@@ -129,6 +133,7 @@ func TestRunAs_SiblingIsKilled(t *testing.T) {
 }
 
 func TestRunAs_DiesWithShimOrSupervisor(t *testing.T) {
+	testtier.Real(t)
 	needRoot(t)
 	r := newRig(t)
 	r.outputAs(ann, "a/0", "true")
@@ -145,6 +150,7 @@ func TestRunAs_DiesWithShimOrSupervisor(t *testing.T) {
 }
 
 func TestRunAs_OwnKeyring(t *testing.T) {
+	testtier.Real(t)
 	needRoot(t)
 	if _, err := unix.KeyctlGetKeyringID(unix.KEY_SPEC_SESSION_KEYRING, false); err != nil {
 		t.Skipf("no keyrings: %v", err)
@@ -156,6 +162,7 @@ func TestRunAs_OwnKeyring(t *testing.T) {
 }
 
 func TestRunAs_ManyGroups(t *testing.T) {
+	testtier.Real(t)
 	needRoot(t)
 	u := bob
 	for i := range uint32(2000) {
@@ -165,6 +172,7 @@ func TestRunAs_ManyGroups(t *testing.T) {
 }
 
 func TestRunAs_ForgedMarkersAreIgnored(t *testing.T) {
+	testtier.Real(t)
 	needRoot(t)
 	r := newRig(t)
 	pid := r.startAs(bob, "b/0", "while :; do sleep 300; done").PID
@@ -185,6 +193,7 @@ func writePasswd(t *testing.T) string {
 }
 
 func TestRunAs_PrivatePasswd(t *testing.T) {
+	testtier.Real(t)
 	// The supervisor inherits this thread's mounts, which are shared as under systemd, but not with the host.
 	runtime.LockOSThread()
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
@@ -227,6 +236,7 @@ func TestRunAs_PrivatePasswd(t *testing.T) {
 }
 
 func TestRunAs_CannotProbeThroughProc(t *testing.T) {
+	testtier.Real(t)
 	needRoot(t)
 	r := newRig(t)
 	hers := fmt.Sprintf("/proc/%d/cwd/", r.startAs(ann, "a/0", "exec sleep 300").PID)

@@ -20,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/state"
@@ -129,6 +130,7 @@ func TestLogReader_RejectsOtherFiles(t *testing.T) {
 
 // The test rotates the log like the supervisor, sometimes faster than the reader polls.
 func TestLogReader_FollowsRotation(t *testing.T) {
+	testtier.Real(t)
 	w := testWorkDir(t)
 	dir := logFiles(t, w, map[string]string{"stdout": "start\n"})
 	path := filepath.Join(dir, "stdout")

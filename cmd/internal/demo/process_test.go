@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/internal/localcluster"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // shell starts a node that runs script instead of a daemon. $1 is its data directory.
@@ -44,6 +45,7 @@ func TestNode_EarlyExitShowsLog(t *testing.T) {
 }
 
 func TestNode_AwaitAndKill(t *testing.T) {
+	testtier.Real(t)
 	n := shell(t, testConfig(t), "worker-1", `printf '{"id":"w","pid":%d}' $$ >"$1"/tmp; mv "$1"/tmp "$1"/ready.json; exec sleep 60`)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
@@ -74,6 +76,7 @@ func TestNode_EnvOmitsHearthVariables(t *testing.T) {
 }
 
 func TestMarks_KillLeftovers(t *testing.T) {
+	testtier.Real(t)
 	c := testConfig(t)
 	m := marks{c.mark()}
 	// The child has its own session and outlives the shell.

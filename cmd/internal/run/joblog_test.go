@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -67,6 +68,7 @@ func TestJoblog_SelectsRemainingTasks(t *testing.T) {
 }
 
 func TestJoblog_ResumesAfterFault(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	path := writeFile(t, "log", "overwritten\n")
 	o := Options{

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // started runs script sequentially on the inputs 1 to n and returns those that started.
@@ -24,6 +26,7 @@ func started(t *testing.T, n int, script string, o Options) []string {
 
 // The driver must not refill the slot before the engine has seen the result.
 func TestRun_NoTaskStartsAfterHalt(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	for _, tc := range []struct{ halt, script, want string }{
 		{"soon,fail=1", "test {} != 2", "1 2"},
@@ -43,6 +46,7 @@ func TestRun_NoTaskStartsAfterHalt(t *testing.T) {
 }
 
 func TestRun_RetryPrecedesQueuedTasks(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	got := started(t, 300, "test {} != 1", Options{Retries: 2, Halt: Halt{When: HaltNow, Fail: 1}})
 	if strings.Join(got, " ") != "1 1 1" {

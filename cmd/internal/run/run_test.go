@@ -20,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/executor/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -40,6 +41,7 @@ func lists(all ...[]string) (sources []Source) {
 }
 
 func TestRun_KeepOrder(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	c := newCluster(t, 2, 3)
 	o := Options{
@@ -90,6 +92,7 @@ func writeFile(t *testing.T, name, text string) string {
 }
 
 func TestRun_ExitCodeCountsFailures(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	c := newCluster(t, 4)
 	var ends []TaskEnd
@@ -113,6 +116,7 @@ func TestRun_ExitCodeCountsFailures(t *testing.T) {
 }
 
 func TestRun_RetriesUntilSuccess(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	marks := t.TempDir()
 	r := runOn(t.Context(), t, newCluster(t, 1), Options{
@@ -124,6 +128,7 @@ func TestRun_RetriesUntilSuccess(t *testing.T) {
 }
 
 func TestRun_ReportsTimeoutsAndSignals(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	// The inputs are quoted, so each is the name of a program: use eval.
 	r := runOn(t.Context(), t, newCluster(t, 2), Options{
@@ -136,6 +141,7 @@ func TestRun_ReportsTimeoutsAndSignals(t *testing.T) {
 }
 
 func TestRun_HaltNowKillsRunningTasks(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	halt, err := ParseHalt("now,fail=1")
 	if err != nil {
@@ -154,6 +160,7 @@ func TestRun_HaltNowKillsRunningTasks(t *testing.T) {
 }
 
 func TestRun_HaltSoonWaitsForRunningTasks(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	halt, err := ParseHalt("soon,fail=1")
 	if err != nil {
@@ -179,6 +186,7 @@ func TestRun_HaltSoonWaitsForRunningTasks(t *testing.T) {
 }
 
 func TestRun_LongOutput(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	const size = 3 * wire.MaxTaskOutput
 	r := runOn(t.Context(), t, newCluster(t, 2), Options{
@@ -194,6 +202,7 @@ func TestRun_LongOutput(t *testing.T) {
 }
 
 func TestRun_RerunsLostTasks(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	c := newCluster(t, 2, 2)
 	var reruns int
@@ -222,6 +231,7 @@ func TestRun_RerunsLostTasks(t *testing.T) {
 }
 
 func TestRun_InterruptFinishesApp(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	c := newCluster(t, 2)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -238,6 +248,7 @@ func TestRun_InterruptFinishesApp(t *testing.T) {
 }
 
 func TestRun_AbortSkipsCleanup(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	c := newCluster(t, 1)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -272,6 +283,7 @@ func TestFinishContext_InterruptShortensTimeout(t *testing.T) {
 }
 
 func TestRun_InterruptBeforeRegistration(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	cl, err := client.New(client.Config{Masters: []string{"127.0.0.1:1"}})
 	if err != nil {
@@ -287,6 +299,7 @@ func TestRun_InterruptBeforeRegistration(t *testing.T) {
 }
 
 func TestRun_KilledAppIsFault(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	c := newCluster(t, 1)
 	r := runOn(t.Context(), t, c, Options{Command: "test {} = 1 || sleep 600", Sources: lists([]string{"1", "2"})}, func(d *Deps) {
@@ -314,6 +327,7 @@ func (w *whenWritten) Write(p []byte) (int, error) {
 }
 
 func TestRun_ExplainsMissingExecutors(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	c := newCluster(t)
 	c.why = api.Why{Waiting: true, Never: true, Text: "needs 99 cores per executor"}
@@ -328,6 +342,7 @@ func TestRun_ExplainsMissingExecutors(t *testing.T) {
 }
 
 func TestRun_RejectedSpecIsUsageError(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	c := newCluster(t, 1)
 	c.registerErr = fmt.Errorf("%w: queue \"none\"", model.ErrInvalid)
@@ -338,6 +353,7 @@ func TestRun_RejectedSpecIsUsageError(t *testing.T) {
 }
 
 func TestRun_StreamsStdin(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	in, feed := io.Pipe()
 	go func() {
@@ -355,6 +371,7 @@ func TestRun_StreamsStdin(t *testing.T) {
 }
 
 func TestRun_BadInputIsUsageError(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := runOn(t.Context(), t, newCluster(t, 1), Options{Command: "echo"}, func(d *Deps) { d.Stdin = strings.NewReader("a\nb\x00\nc\n") })
 	if r.code != CodeUsage || !errors.Is(r.err, model.ErrInvalid) {
@@ -363,6 +380,7 @@ func TestRun_BadInputIsUsageError(t *testing.T) {
 }
 
 func TestRun_TransfersPerTaskFiles(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	here := writeFile(t, "here", "text\n")
 	r := runOn(t.Context(), t, newCluster(t, 1), Options{
@@ -374,6 +392,7 @@ func TestRun_TransfersPerTaskFiles(t *testing.T) {
 }
 
 func TestRun_ProgressBar(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := runOn(t.Context(), t, newCluster(t, 1), Options{Command: "echo {}; echo e{} >&2", Sources: lists(numbers(3)), KeepOrder: true}, func(d *Deps) {
 		d.IsTerminal = true
@@ -389,6 +408,7 @@ func TestRun_ProgressBar(t *testing.T) {
 }
 
 func TestRun_WriteErrorIsFault(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	c := newCluster(t, 1)
 	r := runOn(t.Context(), t, c, Options{Command: "echo {}", Sources: lists(numbers(100))}, func(d *Deps) { d.Stdout = brokenPipe{} })
@@ -404,6 +424,7 @@ func (brokenPipe) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
 // Lost tasks are rerun without a result, so repeated executor failures would otherwise be
 // invisible.
 func TestRun_ReportsExecutorLoss(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	c := newCluster(t, 2)
 	o := Options{Command: "test {}$HEARTH_TASK_ATTEMPT != 11 || sleep 600", Sources: lists(numbers(2))}
@@ -434,6 +455,7 @@ func TestRun_LimitsLossMessages(t *testing.T) {
 
 // Two tasks with the same slot would collide in mkdir.
 func TestRun_SlotsAreUnique(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := runOn(t.Context(), t, newCluster(t, 2, 2), Options{
 		Command: "mkdir {%} && test {%} -le 3 -a {%} = $PARALLEL_JOBSLOT && sleep 0.01 && rmdir {%}",
@@ -445,6 +467,7 @@ func TestRun_SlotsAreUnique(t *testing.T) {
 }
 
 func TestRun_Tag(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := runOn(t.Context(), t, newCluster(t, 1), Options{Command: `printf '1\n2'; echo 3 >&2; :`, Sources: lists([]string{"a,b"}), Colsep: ",", Tag: true}, nil)
 	if r.stdout != "a b\t1\na b\t2" || r.stderr != "a b\t3\n" {

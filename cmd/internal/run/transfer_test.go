@@ -8,9 +8,11 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestRun_UsesCurrentDirectory(t *testing.T) {
+	testtier.Real(t)
 	t.Chdir(t.TempDir())
 	o := Options{Command: "echo x > {}.out", Sources: lists([]string{"a"})}
 	if r := runOn(t.Context(), t, newCluster(t, 1), o, nil); r.code != 0 || contents(t, "a.out") != "x\n" {
@@ -23,6 +25,7 @@ func TestRun_UsesCurrentDirectory(t *testing.T) {
 }
 
 func TestRun_MissingDirectoryStopsRun(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "missing")
 	r := runOn(t.Context(), t, newCluster(t, 1), Options{Command: "true", Sources: lists(numbers(50)), Chdir: dir}, nil)
@@ -37,6 +40,7 @@ func TestRun_MissingDirectoryStopsRun(t *testing.T) {
 }
 
 func TestRun_ReturnsFiles(t *testing.T) {
+	testtier.Real(t)
 	t.Chdir(t.TempDir())
 	outside := t.TempDir()
 	if err := errors.Join(os.WriteFile("in", []byte("input\n"), 0o600), os.Symlink(outside, "link")); err != nil {

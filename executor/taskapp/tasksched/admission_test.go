@@ -11,10 +11,12 @@ import (
 
 	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
 func TestAdmission_RejectsBadCredentials(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, func(c *Config) { c.AnnounceWait = 50 * time.Millisecond })
 	addr := r.addr
@@ -77,6 +79,7 @@ func TestAdmission_ParksUntilAnnounced(t *testing.T) {
 }
 
 func TestReconnect_AdoptsTasks(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, nil)
 	addr := r.addr
@@ -125,6 +128,7 @@ func TestReconnect_AdoptsTasks(t *testing.T) {
 }
 
 func TestAuthenticate_RejectsBadCredentials(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, func(c *Config) { c.AnnounceWait = 300 * time.Millisecond })
 	r.cluster.place(0, 1)

@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -89,6 +90,7 @@ func (x *flakyExecutor) session(ctx context.Context, conn *rpc.Conn) error {
 }
 
 func TestScheduler_OneResultPerTaskUnderChaos(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	for _, seed := range []uint64{1, 2, 3} {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {

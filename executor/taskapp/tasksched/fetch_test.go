@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -35,6 +36,7 @@ func (f *memoryFile) Close() error {
 }
 
 func TestSpill_FetchesBeforeAck(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	var opened []*memoryFile
 	var mu sync.Mutex
@@ -100,6 +102,7 @@ func TestSpill_FetchesBeforeAck(t *testing.T) {
 }
 
 func TestSpill_RerunsTaskOnExecutorLoss(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, func(c *Config) {
 		c.Spill = func(Spill) (io.WriteCloser, error) { return &memoryFile{}, nil }
@@ -134,6 +137,7 @@ func TestSpill_RerunsTaskOnExecutorLoss(t *testing.T) {
 }
 
 func TestReturn_RejectsBadArchives(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, func(*Config) {})
 	r.cluster.place(0, 1)

@@ -12,6 +12,7 @@ import (
 	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -147,6 +148,7 @@ func checkCounters(t *testing.T, l *loop) {
 
 // FuzzListener checks that malformed input affects only its own connection.
 func FuzzListener(f *testing.F) {
+	testtier.Real(f)
 	preface := "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 	f.Add([]byte("GET / HTTP/1.1\r\n\r\n"))
 	f.Add([]byte(preface))

@@ -12,9 +12,11 @@ import (
 
 	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestKillList_RetriesThroughOutage(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	cl := &cluster{}
 	k := newKillList()

@@ -20,6 +20,7 @@ func decommissioning(id model.ExecutorID) wire.DriverExecutor {
 }
 
 func TestDecommission_WaitsForReplacementAndIdle(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, nil)
 	addr := r.addr
@@ -101,6 +102,7 @@ func TestPreemption_ReleasesOnlyExecutorOnceIdle(t *testing.T) {
 }
 
 func TestPreemption_RerunsWithoutLimit(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, nil)
 	r.submit("unlucky")

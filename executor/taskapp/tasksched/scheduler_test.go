@@ -11,6 +11,7 @@ import (
 
 	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -35,6 +36,7 @@ func TestDispatch_SpreadsAcrossExecutors(t *testing.T) {
 }
 
 func TestExecutorLoss_RerunsTasksFirst(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, nil)
 	addr := r.addr
@@ -75,6 +77,7 @@ func TestExecutorLoss_RerunsTasksFirst(t *testing.T) {
 }
 
 func TestExecutorLoss_StopsAfterMaxReruns(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, nil)
 	addr := r.addr
@@ -93,6 +96,7 @@ func TestExecutorLoss_StopsAfterMaxReruns(t *testing.T) {
 }
 
 func TestResult_DuplicateIsAckedAndDropped(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, nil)
 	addr := r.addr
@@ -116,6 +120,7 @@ func TestResult_DuplicateIsAckedAndDropped(t *testing.T) {
 }
 
 func TestResult_IgnoresStaleAttempt(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, nil)
 	addr := r.addr
@@ -136,6 +141,7 @@ func TestResult_IgnoresStaleAttempt(t *testing.T) {
 }
 
 func TestCancel_ReportsEachTaskOnce(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, nil)
 	addr := r.addr
@@ -173,6 +179,7 @@ func TestCancel_ReportsEachTaskOnce(t *testing.T) {
 }
 
 func TestSubmit_BlocksWhenFull(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, nil)
 	addr := r.addr
@@ -190,6 +197,7 @@ func TestSubmit_BlocksWhenFull(t *testing.T) {
 }
 
 func TestDispatch_PausesOnUnreadResults(t *testing.T) {
+	testtier.Real(t)
 	t.Parallel()
 	r := start(t, nil)
 	addr := r.addr

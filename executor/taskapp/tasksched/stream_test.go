@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/executor/taskapp/executortest"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -25,6 +26,7 @@ func TestOutbox_BatchesTasksBetweenAcksAndCancels(t *testing.T) {
 }
 
 func TestExecutorSession_DisconnectsExecutorThatDoesNotRead(t *testing.T) {
+	testtier.Real(t)
 	r := start(t, nil)
 	r.cluster.place(0, 1)
 	p := newPipe(t.Context(), 0)

@@ -15,6 +15,7 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/localcluster"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestReloader_LogLevel(t *testing.T) {
@@ -35,6 +36,7 @@ func TestReloader_LogLevel(t *testing.T) {
 }
 
 func TestReadyFile_Lifecycle(t *testing.T) {
+	testtier.Real(t)
 	dir := t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
