@@ -72,6 +72,7 @@ func TestSparkDeployment_Exposure(t *testing.T) {
 		conf["spark.hearth.driver.require"], conf["spark.executorEnv.HEARTH_REQUIRE"] = "host=host1", "host=host3"
 		r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}, largeFirstWorker: true}).withConnect(t, conf)
 		x := &exposure{rig: r, version: s.Version}
+		x.awaitShuffleService(t)
 		x.hosts[0].shell(t, "root", "useradd -m -U -K HOME_MODE=0700 "+ann) // she has no account on the others
 		daemons := map[*rigHost]map[string]string{}
 		for _, h := range x.machines() {

@@ -37,6 +37,7 @@ func newTenants(t *testing.T, s e2e.SparkInstall) *tenants {
 	t.Helper()
 	r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}, largeFirstWorker: true})
 	x := &tenants{rig: r, target: r.hosts[0], gate: r.tempDir(t)}
+	x.awaitShuffleService(t)
 	x.target.shell(t, "root", "groupadd analysts; useradd -m -U -G analysts "+ann)
 	x.client.shell(t, "root", "useradd -m -U -K HOME_MODE=0700 "+bob+"; install -m 644 /home/admin/tls/ca.pem /tmp")
 	for _, user := range []string{ann, bob} {
@@ -45,14 +46,6 @@ func newTenants(t *testing.T, s e2e.SparkInstall) *tenants {
 		x.cli(t, user, "login", "--masters", addrs(x.hosts, "7070"), "--ca-file", "/tmp/ca.pem", "--token-file", "token").WantCode(t, 0)
 		x.cli(t, user, "spark", "properties", "--out", "spark.conf").WantCode(t, 0)
 	}
-	e2e.Eventually(t, e2e.SparkWithin, "the shuffle service listens", func() string {
-		conn, err := x.client.Dial(t.Context(), x.target.public+":7337")
-		if err != nil {
-			return err.Error()
-		}
-		conn.Close()
-		return ""
-	})
 	x.service = x.detach(t, ann, "submit", "--service", "--private-dir", "--require", x.label(), "--env", "SECRET="+annsSecret,
 		"--", "sh", "-c", "umask 0; echo $SECRET | tee private; exec sleep 3600")
 	x.driver = x.detach(t, ann, "driver", "submit", "--require", x.label(), "--", "sh", "-c", "echo $HEARTH_TLS_DIR; exec sleep 3600")
@@ -68,6 +61,20 @@ func newTenants(t *testing.T, s e2e.SparkInstall) *tenants {
 		return ""
 	})
 	return x
+}
+
+// awaitShuffleService waits for the first worker's. Until its JVM has looked up its user, useradd on that host
+// would make it fail and restart.
+func (r *rig) awaitShuffleService(t *testing.T) {
+	t.Helper()
+	e2e.Eventually(t, e2e.SparkWithin, "the shuffle service listens", func() string {
+		conn, err := r.client.Dial(t.Context(), r.hosts[0].public+":7337")
+		if err != nil {
+			return err.Error()
+		}
+		conn.Close()
+		return ""
+	})
 }
 
 // label selects the target.
