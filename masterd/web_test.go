@@ -72,7 +72,9 @@ func (s securedWeb) browse(ctx context.Context, t *testing.T, user, method, path
 	conf := tlsconf.ForHost(s.alice, "127.0.0.1").Clone()
 	if user != "certificate" {
 		conf.Certificates, conf.GetClientCertificate = nil, nil
-		req.Header.Set("Authorization", "Bearer "+s.tokens[user])
+	}
+	if token := s.tokens[user]; token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	resp, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true}}).Do(req)
 	if err != nil {
