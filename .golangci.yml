@@ -87,6 +87,7 @@ linters:
             - $all
             - "!$test"
             - "!**/test/e2e/*.go"
+            - "!**/test/e2e/browser/*.go"
             - "!**/test/testcluster/*.go"
             - "!**/test/testca/*.go"
             - "!**/test/enumtest/*.go"
@@ -258,7 +259,7 @@ linters:
     warn-unused: false
     rules:
       # Relaxed rules for tests and the end-to-end harness.
-      - path: _test\.go$|^test/e2e/[^/]+\.go$
+      - path: _test\.go$|^test/e2e/(browser/)?[^/]+\.go$
         linters:
           - contextcheck
           - containedctx
