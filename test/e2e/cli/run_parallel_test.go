@@ -111,7 +111,7 @@ func TestRun_ExecutesLikeGNUParallel(t *testing.T) {
 		p -j1 --joblog log {} "$@"; echo $?
 		p -j1 --joblog log --resume {} "$@" 'echo new'; echo $?
 		touch fixed; p -j1 --joblog log --resume-failed {} "$@" 'echo new'`,
-		`parallel --joblog log echo ::: "it's" a:b; p --joblog log --resume echo ::: "it's" a:b c`,
+		`parallel -j1 --joblog log echo ::: "it's" a:b; p --joblog log --resume echo ::: "it's" a:b c`,
 	)
 }
 
