@@ -39,14 +39,14 @@ type placed struct {
 // stagedCopy returns the path and mode of o's copy of x. A workload with a single process has nothing
 // to share, so only its copy is writable.
 func stagedCopy(o *wire.LaunchRequest, x model.Artifact) (path string, mode fs.FileMode, shared bool) {
-	key, mode, shared := x.Name, fs.FileMode(0o400), o.Spec.Kind != model.KindDriver && o.Spec.Completions != 1
+	mode, shared = 0o400, o.Spec.Kind != model.KindDriver && o.Spec.Completions != 1
 	if !shared {
-		key, mode = o.Ref.String()+"/"+key, 0o600
+		mode = 0o600
 	}
 	if x.Executable {
 		mode |= 0o100
 	}
-	return filepath.Join(string(o.Ref.App), stagedDir, shortName(x.SHA256+key)), mode, shared
+	return filepath.Join(string(o.Ref.App), stagedDir, shortName(x.SHA256+x.Name)), mode, shared
 }
 
 // StageArtifact copies x from the file cached into the application's directory, unless an intact copy

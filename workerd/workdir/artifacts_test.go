@@ -129,3 +129,14 @@ func TestStagedCopy_IsSharedOnlyInAnArray(t *testing.T) {
 		}
 	}
 }
+
+func TestStageArtifact_RetryUsesCopyOfFailedLaunch(t *testing.T) {
+	l, from, x := &Launcher{Dir: testWorkDir(t)}, cachedFile(t), model.Artifact{Name: "data"}
+	if err := l.Dir.StageArtifact(t.Context(), withArtifacts(ref(0), model.KindDriver, x), x, from); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := place(t.Context(), l, nil, withArtifacts(ref(1), model.KindDriver, x), from); err != nil {
+		t.Fatal(err)
+	}
+	wantNothingStaged(t, l.Dir)
+}
