@@ -309,6 +309,7 @@ func (s *Service) Evacuate(ctx context.Context, leaving model.MasterID) error {
 		if errors.Is(err, model.ErrNotFound) {
 			continue
 		} else if err != nil {
+			s.Log.Warn("cannot read uploaded files from a leaving master; check hearth_uploads_missing", "master", leaving, "err", err)
 			break
 		}
 		_ = f.Close() // only a probe: ReplicateUpload outlives a call that times out
