@@ -116,14 +116,25 @@ func checkBundleFile(f *os.File) error {
 	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o077 != 0 {
 		return fmt.Errorf("%w: a bundle has private keys, but %s has mode %04o: run chmod 600 %[2]s", model.ErrInvalid, path, info.Mode().Perm())
 	}
-	// Under sudo the bundle belongs to the operator, so another owner is suspect only in a directory such as /tmp.
+	path, err := filepath.Abs(path)
+	for ; err == nil && path != "/"; path = filepath.Dir(path) {
+		err = checkNotPlanted(path)
+	}
+	return err
+}
+
+// checkNotPlanted refuses a stranger's entry in a directory such as /tmp. Elsewhere another owner is normal,
+// because the account that copies a bundle is seldom root.
+func checkNotPlanted(path string) error {
 	var entry, dir unix.Stat_t
 	if err := errors.Join(unix.Lstat(path, &entry), unix.Stat(filepath.Dir(path), &dir)); err != nil {
-		return err
+		return fmt.Errorf("check the owner of %s: %w", path, err)
 	}
-	if dir.Mode&unix.S_IWOTH != 0 && int(entry.Uid) != os.Geteuid() && entry.Uid != dir.Uid {
+	owner := int(entry.Uid)
+	isOperator := owner == 0 || owner == os.Geteuid() || strconv.Itoa(owner) == os.Getenv("SUDO_UID")
+	if dir.Mode&unix.S_IWOTH != 0 && !isOperator && entry.Uid != dir.Uid {
 		return fmt.Errorf("%w: %s belongs to UID %d, and any account could have put it there: copy the bundle to your home directory instead",
-			model.ErrInvalid, path, entry.Uid)
+			model.ErrInvalid, path, owner)
 	}
 	return nil
 }

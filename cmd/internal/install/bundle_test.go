@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 
 	"github.com/hearthd/hearth/model"
@@ -13,15 +14,21 @@ func TestReadBundle_RefusesPlantedFile(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
-	path := newCluster(t, masterHost).BundlePath(masterHost)
-	for _, c := range []struct {
-		owner   int
-		dirMode os.FileMode
-		want    error
-	}{{1000, 0o700, nil}, {0, 0o777, nil}, {1000, 0o777, model.ErrInvalid}} {
-		check(errors.Join(os.Chown(path, c.owner, 0), os.Chmod(filepath.Dir(path), c.dirMode)))
-		if _, err := ReadBundle(path, nil); !errors.Is(err, c.want) {
-			t.Errorf("owner %d, directory %s: got %v, want %v", c.owner, c.dirMode, err, c.want)
+	const operator, stranger = 1000, 1001
+	t.Setenv("SUDO_UID", strconv.Itoa(operator))
+	path := filepath.Join(t.TempDir(), "bundles", "host.bundle")
+	check(os.Mkdir(filepath.Dir(path), 0o700))
+	check(os.Rename(newCluster(t, masterHost).BundlePath(masterHost), path))
+	for _, entry := range []string{path, filepath.Dir(path)} {
+		for _, c := range []struct {
+			owner   int
+			dirMode os.FileMode
+			want    error
+		}{{0, 0o777, nil}, {operator, 0o777, nil}, {stranger, 0o777, model.ErrInvalid}, {stranger, 0o700, nil}} {
+			check(errors.Join(os.Chown(entry, c.owner, 0), os.Chmod(filepath.Dir(entry), c.dirMode)))
+			if _, err := ReadBundle(path, nil); !errors.Is(err, c.want) {
+				t.Errorf("%s of UID %d in a directory with mode %s: got %v, want %v", entry, c.owner, c.dirMode, err, c.want)
+			}
 		}
 	}
 }
