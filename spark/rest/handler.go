@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 
@@ -108,7 +107,7 @@ func (h Handler) admit(r *http.Request, token model.Secret) {
 }
 
 func (h Handler) create(r *http.Request) response {
-	body, err := io.ReadAll(r.Body)
+	body, err := limit.ReadAll(r.Body)
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return failure(fmt.Errorf("%w: the request body exceeds %d bytes", model.ErrTooLarge, maxBodyBytes))
 	} else if err != nil {

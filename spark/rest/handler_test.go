@@ -5,11 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
+	"testing/iotest"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -268,4 +272,22 @@ func TestHandler_BySubmissionID(t *testing.T) {
 		}
 	}()
 	do(t, h, "POST create", minimal+`, "sparkProperties": {"spark.authenticate.secret": "hearth-spark:token-1:0"}}`)
+}
+
+func TestCreate_EvictedBodiesReuseMemory(t *testing.T) {
+	const requests = 32
+	h, sent := new(fakeCluster).handler(), strings.Repeat(" ", maxBodyBytes-1)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for range requests {
+		w, body := httptest.NewRecorder(), io.MultiReader(strings.NewReader(sent), iotest.ErrReader(net.ErrClosed))
+		h.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/v1/submissions/create", body))
+		if !strings.Contains(w.Body.String(), net.ErrClosed.Error()) {
+			t.Fatalf("got %s, want the read error", w.Body)
+		}
+	}
+	runtime.ReadMemStats(&after)
+	if each := (after.TotalAlloc - before.TotalAlloc) / requests; each >= maxBodyBytes {
+		t.Errorf("allocated %d bytes for each body, want less than its %d", each, maxBodyBytes)
+	}
 }
