@@ -18,7 +18,7 @@ const FilterJarName = ".hearth-ui-filter.jar"
 //go:embed filter/filter.jar
 var filterJar string
 
-// FilterJar returns a JWSFilter for Spark 3, which has none. filter/build.py compiles it.
+// FilterJar returns a JWSFilter for Spark 3, which has none. tools/build-agent.py compiles it.
 func FilterJar() []byte { return []byte(filterJar) }
 
 // NeedsFilterJar reports whether a release or series lacks JWSFilter.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -89,6 +90,7 @@ func (in *Installation) Process(o *wire.LaunchRequest, node Node, paths Paths) (
 	if paths.Bytecode != "" {
 		in.useBytecode(p.Env, paths.Bytecode)
 	}
+	p.Files = append(slices.Clip(p.Files), model.File{Name: codecsJarName, Mode: 0o600, Data: codecsJar})
 	p.Env["SPARK_HOME"] = in.Home
 	p.Env[logVar+"STDOUT"], p.Env[logVar+"STDERR"] = paths.LogURL+"/stdout", paths.LogURL+"/stderr"
 	return p, nil

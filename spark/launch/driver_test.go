@@ -60,7 +60,7 @@ func TestDriver_Process(t *testing.T) {
 	}, "SPARK_LOCAL_IP=10.1.1.1", "APP_ENV=prod")
 	before := maps.Clone(o.Spec.SparkProperties)
 	p, written := driverOf(t, in, o, Node{Host: "node7", Bind: "10.0.0.7", Secret: " a\\ é"})
-	diff(t, "command", p.Argv, strings.Fields("/jdk/bin/java -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t "+
+	diff(t, "command", p.Argv, strings.Fields("/jdk/bin/java -javaagent:.hearth-codecs.jar -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t "+
 		"-cp /mine.jar:/conf/:/spark/jars/*:/hadoop/:/x.jar:/dist/* -Xmx600M "+raisedThresholds+
 		"--add-opens=x -Dderby.connection.requireAuthentication=false -Dmy.key=1 -Dfirst -Dsecond "+
 		Janino+" .hearth-driver.java HearthDriver run .hearth-spark.properties job.py"))
@@ -187,7 +187,7 @@ func TestDriver_PreparesFirstIfJVMNeedsFiles(t *testing.T) {
 		key, text, _ := strings.Cut(value, "=")
 		p, _ := driverOf(t, testInstallation(), driverRequest(props{"spark.driver.extra" + key: text}), Node{})
 		diff(t, value, slices.Contains(p.Argv, "prepare"), want)
-		if n := strings.Count(strings.Join(p.Argv, " "), "-javaagent"); n > 1 {
+		if n := strings.Count(strings.Join(p.Argv, " "), text); key == "JavaOptions" && n != 1 {
 			t.Errorf("%s: the agent is loaded %d times", value, n)
 		}
 	}

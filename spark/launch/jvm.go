@@ -2,6 +2,7 @@ package launch
 
 import (
 	"archive/zip"
+	_ "embed"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,13 @@ import (
 
 // maxConfBytes bounds a file in the configuration directory.
 const maxConfBytes = 1 << 20
+
+// codecsJar is the Java agent codecs/HearthCodecs.java. tools/build-agent.py compiles it.
+//
+//go:embed codecs/codecs.jar
+var codecsJar []byte
+
+const codecsJarName = ".hearth-codecs.jar"
 
 // jvm holds what an application chooses for the JVM of an executor or a driver.
 type jvm struct {
@@ -45,7 +53,7 @@ func (in *Installation) javaCommand(j jvm, paths Paths) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	argv, first := slices.Concat([]string{java}, tempOptions(paths.TempDir), j.defaults, siteOptions), j.classPath
+	argv, first := slices.Concat([]string{java, "-javaagent:" + codecsJarName}, tempOptions(paths.TempDir), j.defaults, siteOptions), j.classPath
 	sameSetup := java == in.Java && env["SPARK_CONF_DIR"] == in.Env["SPARK_CONF_DIR"]
 	if paths.Archive != "" && sameSetup && canShareClasses(j, siteOptions) {
 		argv, first = append(argv, archiveOptions(paths.Archive)...), []string{in.allJars()}

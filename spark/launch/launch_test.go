@@ -176,7 +176,7 @@ func TestProcess_Executor(t *testing.T) {
 		t.Fatal(err)
 	}
 	diff(t, "process", got, Process{
-		Argv: strings.Fields("/jdk21/bin/java -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t " +
+		Argv: strings.Fields("/jdk21/bin/java -javaagent:.hearth-codecs.jar -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t " +
 			"-Dspark.decommission.enabled=true -Dspark.storage.decommission.enabled=true " +
 			"-Dspark.storage.decommission.rddBlocks.enabled=true -Dspark.storage.decommission.shuffleBlocks.enabled=true " +
 			"-Dspark.storage.decommission.replicationReattemptInterval=1s " +
@@ -186,6 +186,7 @@ func TestProcess_Executor(t *testing.T) {
 			"SPARK_HOME": "/spark", "JAVA_HOME": "/jdk21", "LD_LIBRARY_PATH": "/lib:/env:/worker", "_SPARK_AUTH_SECRET": "s3",
 			"SPARK_EXECUTOR_DIRS": "/d1:/d2", "SPARK_LOG_URL_STDOUT": "http://w/logs/stdout", "SPARK_LOG_URL_STDERR": "http://w/logs/stderr",
 		},
+		Files: []model.File{{Name: ".hearth-codecs.jar", Mode: 0o600, Data: codecsJar}},
 	})
 }
 
@@ -209,7 +210,7 @@ func TestProcess_AppliesJavaOptsFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := slices.Concat(tempOptions("/t"), migrationOptions(), []string{"-Da=b c", "-Dd", "-cp"}) // the last value of a property counts
-	diff(t, "options", p.Argv[1:1+len(want)], want)
+	diff(t, "options", p.Argv[2:2+len(want)], want)
 }
 
 func TestShuffleService_AuthenticatesWithTLSOrSecret(t *testing.T) {
@@ -235,7 +236,7 @@ func TestProcess_UsesArchiveOnlyWhereItMatches(t *testing.T) {
 		o := &wire.LaunchRequest{Spec: wire.LaunchSpec{Spark: &model.SparkSpec{}}}
 		c.change(o)
 		p, err := testInstallation().Process(o, Node{}, Paths{Archive: "/a.jsa", Open: os.Open})
-		if err != nil || !strings.HasPrefix(strings.Join(p.Argv[1+len(tempOptions(""))+len(migrationOptions()):], " "), c.want) {
+		if err != nil || !strings.HasPrefix(strings.Join(p.Argv[2+len(tempOptions(""))+len(migrationOptions()):], " "), c.want) {
 			t.Errorf("%s: got %q, %v; want options that start with %q", name, p.Argv, err, c.want)
 		}
 	}

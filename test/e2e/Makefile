@@ -73,7 +73,7 @@ spark: build rig-tools postgres ## test with real Spark; deployments need root (
 	@HEARTH_E2E_SPARK='$(SPARK_VERSIONS)' HEARTH_E2E_SPARK_SMOKE='$(SPARK_SMOKE)' $(SPARK_TEST) $(call run,^TestSpark)
 
 # Two deployments, the install guide, attacks between users, a failover and Spark Connect, with one release.
-SPARK_SHORT := ^TestSpark(Deployment_(Matrix|Quickstart|Isolation|Exposure)|Security_(ShuffleServiceSeparatesApplications|FilterJarIsCurrent)|Failover_DriversMasterKilled|Connect_RestartEndsSessions)$$
+SPARK_SHORT := ^TestSpark(Deployment_(Matrix|Quickstart|Isolation|Exposure)|Security_(ShuffleServiceSeparatesApplications|JarsAreCurrent)|Failover_DriversMasterKilled|Connect_RestartEndsSessions)$$
 
 spark-short: build rig-tools install-spark $(TOOLS)/gotestsum ## run those of make ci (SPARK_VERSION=x)
 	@HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(E2E_BINARY) \

@@ -17,12 +17,17 @@ import (
 	"github.com/hearthd/hearth/test/e2e"
 )
 
-func TestSparkSecurity_FilterJarIsCurrent(t *testing.T) {
+func TestSparkSecurity_JarsAreCurrent(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
-		jar := filepath.Join(t.TempDir(), "filter.jar")
-		e2e.RunTool(t, "", e2e.RepoPath("spark/guard/filter/build.py"), s.Home, jar)
-		if e2e.ReadText(t, jar) != string(guard.FilterJar()) {
-			t.Error("filter.jar does not match its sources: run spark/guard/filter/build.py")
+		for source, jar := range map[string]string{
+			"spark/guard/filter/HearthAgent.java":   "spark/guard/filter/filter.jar",
+			"spark/launch/codecs/HearthCodecs.java": "spark/launch/codecs/codecs.jar",
+		} {
+			built := filepath.Join(t.TempDir(), "agent.jar")
+			e2e.RunTool(t, "", e2e.RepoPath("tools/build-agent.py"), s.Home, e2e.RepoPath(source), built)
+			if e2e.ReadText(t, built) != e2e.ReadText(t, e2e.RepoPath(jar)) {
+				t.Errorf("a jar does not match its sources: run tools/build-agent.py %s %s %s", s.Home, source, jar)
+			}
 		}
 	})
 }
