@@ -36,6 +36,7 @@ func (c *chaosRun) ailments(t *testing.T, round int) {
 	c.checkSurvivors(t)
 	before := c.survivors(t)
 	host, user := c.victim(t, fault{role: aSparkWorker, tieBreaker: round}), c.NewUser(t, fmt.Sprint("hog-", round))
+	defer closeClients(t, user)
 	hogs := map[string]string{"filled the volume": "for i in $(seq 130); do head -c 2M /dev/zero >>f; sleep 0.05; done; sleep 60"}
 	if host.Wrapper == nil {
 		t.Log("no CPU, memory or process hogs: they need cgroup v1")
@@ -61,6 +62,16 @@ func (c *chaosRun) ailments(t *testing.T, round int) {
 		t.Errorf("the hogs' neighbors were restarted (-before +after):\n%s", diff)
 	}
 	c.awaitRecovery(t)
+}
+
+// closeClients closes a round's clients. The leak check would count their connections against the masters.
+func closeClients(t *testing.T, clients ...*client.Client) {
+	t.Helper()
+	for _, cl := range clients {
+		if err := cl.Close(); err != nil {
+			t.Error(err)
+		}
+	}
 }
 
 // survivors returns the processes of the long-running applications, and the attempts of the drivers.
@@ -99,6 +110,7 @@ func submitJob(t *testing.T, user *client.Client, host *chaosHost, cores int, sc
 func (c *chaosRun) sickWorker(t *testing.T, round int) {
 	t.Helper()
 	users := []*client.Client{c.NewUser(t, fmt.Sprint("ann-", round)), c.NewUser(t, fmt.Sprint("bob-", round))}
+	defer closeClients(t, users...)
 	sick := c.AwaitEnded(t, submitJob(t, c.Client, nil, 1, "true"), recoverWithin).Executors[0].Worker
 	failed := 0
 	for n := range 30 {
