@@ -37,7 +37,8 @@ func (c *chaosRun) ailments(t *testing.T, round int) {
 	before := c.survivors(t)
 	host, user := c.victim(t, fault{role: aSparkWorker, tieBreaker: round}), c.NewUser(t, fmt.Sprint("hog-", round))
 	defer closeClients(t, user)
-	hogs := map[string]string{"filled the volume": "for i in $(seq 130); do head -c 2M /dev/zero >>f; sleep 0.05; done; sleep 60"}
+	// It writes more than the volume holds, because the worker first frees what terminated executors have left.
+	hogs := map[string]string{"filled the volume": "for i in $(seq 260); do head -c 2M /dev/zero >>f; sleep 0.05; done; sleep 60"}
 	if host.Wrapper == nil {
 		t.Log("no CPU, memory or process hogs: they need cgroup v1")
 	} else {
