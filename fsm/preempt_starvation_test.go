@@ -78,6 +78,26 @@ func TestPreemption_DriversThatFillAShareGetOneExecutor(t *testing.T) {
 	}
 }
 
+func TestPreemption_ReservationsDoNotTradeADriversLastExecutor(t *testing.T) {
+	t.Parallel()
+	s := fairCluster(t, 1, 5)
+	for range 2 {
+		s.must(fromUser("ben", submitDriver(driverOf(false))))
+	}
+	for range 5 { // two wait, and take turns to reserve
+		s.must(regApp(serviceSpec(1)))
+	}
+	s.expect(30, "ann", 3)
+	s.must(fromUser("ben", regApp(serviceSpec(1))))
+	for range 120 {
+		s.second()
+	}
+	if s.victims != 1 {
+		t.Errorf("%d victims, want 1: ann must not take the executor back", s.victims)
+	}
+	s.expect(0, "ben", 3)
+}
+
 func TestPreemption_CappedQueueTakesVictimsOnAnyWorker(t *testing.T) {
 	t.Parallel()
 	s := fairCluster(t, 4, 4)
