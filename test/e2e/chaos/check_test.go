@@ -16,6 +16,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/raftnode/transport"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/history"
 )
@@ -60,25 +61,67 @@ func checkBatch(ops []history.Operation, apps []api.AppView, ledger string) (vio
 	return append(violations, history.Compare(ops, named)...)
 }
 
-// footprint is what an idle daemon holds. Connections are counted apart, because daemons dial their
-// peers on first use and keep a few connections to each.
-type footprint struct{ goroutines, files, connGoroutines, sockets int }
+// footprint is what an idle daemon holds. Its goroutines and sockets exclude those of the connections.
+type footprint struct {
+	goroutines, files, sockets int
+	connections
+}
 
-var connGoroutine = regexp.MustCompile(`CallbackSerializer|http2Client\)\.(reader|keepalive)|` +
-	`http2Server\)\.(HandleStreams|keepalive)|loopyWriter|NetworkTransport\)\.handleConn`)
+// connections have no baseline, because daemons dial their peers on first use and keep the result.
+type connections struct {
+	dialed   int // open rpc.Conns, whether connected or not
+	accepted int // gRPC
+	raft     int // accepted
+}
+
+// fullPools returns the most that an idle daemon can need, with three masters and three workers.
+func fullPools(role string) connections {
+	const masters, peers, workers = 3, 2, 3
+	if role == "worker" {
+		return connections{dialed: 1, accepted: masters}
+	}
+	const (
+		toEveryMaster = 2 // the general pool and the Spark gateway, which also dial their own master
+		toEveryPeer   = 2 // failover requests and forwarded calls
+		forFiles      = 1 // to every peer, and disconnected when idle
+		toLeader      = 1 // the forwarder's own, if the pooled one had failed
+		testClients   = 4 // the operator, the monitor and the two users of chaosRun.share
+	)
+	mesh := masters*toEveryMaster + peers*toEveryPeer + workers
+	return connections{
+		dialed:   mesh + peers*forFiles + toLeader,
+		accepted: mesh + peers*toLeader + testClients,
+		raft:     peers * (transport.PoolSize + 1), // and a pipeline
+	}
+}
+
+// serializersPerConn is how many goroutines a grpc.ClientConn has without a socket.
+const serializersPerConn = 3
+
+// connHelper matches the goroutines that accompany the reader of a gRPC socket.
+var connHelper = regexp.MustCompile(`http2(Client|Server)\)\.keepalive|loopyWriter`)
 
 // newFootprint reads a goroutine profile in the format debug=1, and the targets of /proc/PID/fd/*.
 func newFootprint(profile string, descriptors []string) (f footprint) {
+	var serializers, connected int
 	_, stacks, _ := strings.Cut(profile, "\n")
 	for stack := range strings.SplitSeq(stacks, "\n\n") {
 		var n int
 		_, _ = fmt.Sscan(stack, &n) // the last one is empty
-		if connGoroutine.MatchString(stack) {
-			f.connGoroutines += n
-		} else {
+		switch {
+		case strings.Contains(stack, "CallbackSerializer"):
+			serializers += n
+		case strings.Contains(stack, "http2Client).reader"):
+			connected += n
+		case strings.Contains(stack, "http2Server).HandleStreams+"):
+			f.accepted += n
+		case strings.Contains(stack, "NetworkTransport).handleConn"):
+			f.raft += n
+		case !connHelper.MatchString(stack):
 			f.goroutines += n
 		}
 	}
+	f.dialed = max(serializers/serializersPerConn, connected)
 	for _, target := range descriptors {
 		if strings.HasPrefix(target, "socket:") {
 			f.sockets++
@@ -86,13 +129,14 @@ func newFootprint(profile string, descriptors []string) (f footprint) {
 			f.files++
 		}
 	}
+	f.sockets -= connected + f.accepted + f.raft
 	return f
 }
 
-// exceeds allows for full connection pools in a cluster of three masters and three workers.
-func (f footprint) exceeds(baseline footprint) bool {
-	return f.goroutines > baseline.goroutines+2 || f.files > baseline.files+1 ||
-		f.connGoroutines > baseline.connGoroutines+90 || f.sockets > baseline.sockets+25
+// exceeds reports a leak. Dialed Raft connections have no goroutine, so they count as sockets.
+func (f footprint) exceeds(baseline footprint, most connections) bool {
+	return f.goroutines > baseline.goroutines+2 || f.files > baseline.files+1 || f.sockets > baseline.sockets+1+most.raft ||
+		f.dialed > most.dialed || f.accepted > most.accepted || f.raft > most.raft
 }
 
 func TestChaos_DetectsSingletonOverlap(t *testing.T) {
@@ -161,19 +205,35 @@ func TestChaos_DetectsOrphans(t *testing.T) {
 }
 
 func TestChaos_DetectsLeaks(t *testing.T) {
-	measure := func(loops, conns, files, sockets int) footprint {
-		profile := fmt.Sprintf("goroutine profile:\n%d @ 0x1\n#\tmain.loop\n\n%d @ 0x2\n#\ttransport.(*loopyWriter).run\n\n", loops, conns)
-		return newFootprint(profile, append(slices.Repeat([]string{"/log"}, files), slices.Repeat([]string{"socket:[1]"}, sockets)...))
+	type counts struct{ loops, serializers, readers, accepted, raft, files, sockets int }
+	measure := func(c counts) footprint {
+		profile := "goroutine profile:\n"
+		for frame, n := range map[string]int{
+			"main.loop": c.loops, "(*CallbackSerializer).run": c.serializers, "(*http2Client).reader": c.readers,
+			"(*http2Server).HandleStreams": c.accepted, "(*NetworkTransport).handleConn": c.raft,
+			"(*loopyWriter).run": c.readers + c.accepted, "(*http2Client).keepalive": c.readers, "(*http2Server).keepalive": c.accepted,
+		} {
+			profile += fmt.Sprintf("%d @ 0x1\n#\t%s+0x2\n\n", n, frame)
+		}
+		return newFootprint(profile, append(slices.Repeat([]string{"/log"}, c.files), slices.Repeat([]string{"socket:[1]"}, c.sockets)...))
 	}
-	for now, want := range map[footprint]bool{
-		measure(50, 90, 10, 30):  false,
-		measure(55, 50, 10, 20):  true,
-		measure(50, 200, 10, 20): true,
-		measure(50, 50, 15, 20):  true,
-		measure(50, 50, 10, 60):  true,
+	baseline := measure(counts{accepted: 3, raft: 1, sockets: 11}) // before the master has dialed its peers
+	for _, tc := range []struct {
+		name, role string
+		now        counts
+		want       bool
+	}{
+		{"pools after seed 520595394", "standby", counts{serializers: 42, readers: 10, accepted: 9, raft: 3, sockets: 31}, false},
+		{"goroutines", "standby", counts{loops: 3}, true},
+		{"files", "standby", counts{files: 2}, true},
+		{"sockets", "standby", counts{sockets: 17}, true},
+		{"disconnected clients", "standby", counts{serializers: 51}, true},
+		{"accepted gRPC connections", "leader", counts{accepted: 20}, true},
+		{"Raft connections", "standby", counts{raft: 9}, true},
+		{"a worker's second client", "worker", counts{serializers: 6}, true},
 	} {
-		if got := now.exceeds(measure(50, 50, 10, 20)); got != want {
-			t.Errorf("%+v exceeds the baseline: %t, want %t", now, got, want)
+		if now := measure(tc.now); now.exceeds(baseline, fullPools(tc.role)) != tc.want {
+			t.Errorf("%s: %+v is a leak: %t, want %t", tc.name, now, !tc.want, tc.want)
 		}
 	}
 }

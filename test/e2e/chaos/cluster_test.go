@@ -288,9 +288,9 @@ func (c *chaosCluster) awaitBaseline(t *testing.T, baseline map[string]footprint
 		leaks := false
 		for _, h := range c.hosts {
 			role, f := c.footprint(t, h, ".after")
-			leaks = leaks || f.exceeds(baseline[role])
-			report += fmt.Sprintf("\n%s (%s, up %s): %+v, baseline %+v", h.node.Name, role,
-				time.Since(h.started).Round(time.Second), f, baseline[role])
+			leaks = leaks || f.exceeds(baseline[role], fullPools(role))
+			report += fmt.Sprintf("\n%s (%s, up %s): %+v, baseline %+v, full pools %+v", h.node.Name, role,
+				time.Since(h.started).Round(time.Second), f, baseline[role], fullPools(role))
 		}
 		if leaks {
 			return report
