@@ -108,7 +108,6 @@ func TestClient_LostResponsesApplyOnce(t *testing.T) {
 
 // Attempts are nearly instantaneous in virtual time, so the deadline falls between two of them.
 func TestClient_DeadlineErrors(t *testing.T) {
-	t.Parallel()
 	const unreachable = "master:1"
 	for name, tc := range map[string]struct {
 		prepare func(t *testing.T, fc *fakeCluster) string
@@ -130,7 +129,6 @@ func TestClient_DeadlineErrors(t *testing.T) {
 		"no master reachable": {func(*testing.T, *fakeCluster) string { return unreachable }, model.ErrUnavailable},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				fc := newFakeCluster()
 				fc.sim = simnet.New(rand.New(rand.NewSource(1)))
@@ -152,7 +150,6 @@ func TestClient_DeadlineErrors(t *testing.T) {
 
 // The kernel still accepts connections for a stopped process.
 func TestClient_ReadSkipsFrozenMaster(t *testing.T) {
-	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fc := newFakeCluster()
 		fc.sim = simnet.New(rand.New(rand.NewSource(1)))

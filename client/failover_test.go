@@ -12,10 +12,10 @@ import (
 // noPause is longer than a simulated round trip and shorter than any backoff.
 const noPause = time.Millisecond
 
-// simulated runs test in virtual time, where a round trip takes microseconds.
+// simulated runs test in virtual time, where a round trip takes microseconds. A simulation never
+// waits, so in parallel it would starve the tests that use real time.
 func simulated(t *testing.T, test func(t *testing.T, fc *fakeCluster)) {
 	t.Helper()
-	t.Parallel()
 	leaktest.Bubble(t, func(t *testing.T) {
 		fc := newFakeCluster()
 		fc.sim = simnet.New(rand.New(rand.NewSource(1)))
