@@ -208,7 +208,7 @@ func TestRejoin_RunningWorker(t *testing.T) {
 		t.Errorf("hello after the rejoin %+v", h)
 	}
 	s2.fence = wire.Fence{Cluster: foreign, Term: 1, Incarnation: s2.hello.Incarnation, ViewIndex: 5}
-	s2.send(wire.WorkerDown{Welcome: &wire.WorkerWelcome{Fence: s2.fence, Leader: "m1", HeartbeatMs: 50, LeaseMs: 2000}})
+	s2.send(wire.WorkerDown{Welcome: &wire.WorkerWelcome{Fence: s2.fence, Leader: "m1", HeartbeatMs: 50, LeaseMs: s2.leader.lease.Milliseconds()}})
 	s2.kill(ref(0), time.Second)
 	s2.reported(ref(0), model.ExecutorKilled)
 }

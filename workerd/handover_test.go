@@ -174,8 +174,7 @@ func TestRestart_WindowExpires(t *testing.T) {
 // if the new worker finds no leader.
 func TestRestart_SingletonExitsWithinWindow(t *testing.T) {
 	testtier.Real(t)
-	t.Parallel()
-	leader := newFakeLeader(t)
+	leader := newShortLeaseLeader(t)
 	r := newRig(t, leader.addr)
 	s := leader.welcomed(3)
 	s.singleton(ref(0), "/bin/sh", "-c", ignoreTerm)

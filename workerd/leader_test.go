@@ -21,6 +21,7 @@ type fakeLeader struct {
 	t        *testing.T
 	addr     string
 	sessions chan *fakeSession
+	lease    time.Duration // also sets how long the worker waits for a silent leader
 
 	mu     sync.Mutex
 	hint   string // leader address returned while leads is false
@@ -37,7 +38,7 @@ type fakeLeader struct {
 func newFakeLeader(t *testing.T) *fakeLeader {
 	t.Helper()
 	l := testport.Listen(t)
-	f := &fakeLeader{t: t, addr: l.Addr().String(), sessions: make(chan *fakeSession, 16), leads: true}
+	f := &fakeLeader{t: t, addr: l.Addr().String(), sessions: make(chan *fakeSession, 16), lease: time.Hour, leads: true}
 	srv := rpc.NewServer(rpc.ServerConfig{Listener: l}, rpc.Services{Workers: f, Cluster: clusterOf{leader: f}})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -48,6 +49,15 @@ func newFakeLeader(t *testing.T) *fakeLeader {
 			t.Errorf("fake leader: %v", err)
 		}
 	})
+	return f
+}
+
+// newShortLeaseLeader is only for tests of expiry: a stall of under a second ends its sessions.
+// Such a test must not be parallel, because make race gives all tests one thread.
+func newShortLeaseLeader(t *testing.T) *fakeLeader {
+	t.Helper()
+	f := newFakeLeader(t)
+	f.lease = 2 * time.Second
 	return f
 }
 
@@ -129,7 +139,7 @@ func (f *fakeLeader) welcomedAt(term, index uint64) *fakeSession {
 	s := f.next()
 	s.fence = wire.Fence{Cluster: clusterA1, Term: term, Incarnation: s.hello.Incarnation, ViewIndex: index}
 	s.send(wire.WorkerDown{Welcome: &wire.WorkerWelcome{
-		Fence: s.fence, Leader: "m1", Masters: []string{f.addr}, HeartbeatMs: 50, LeaseMs: 2000,
+		Fence: s.fence, Leader: "m1", Masters: []string{f.addr}, HeartbeatMs: 50, LeaseMs: f.lease.Milliseconds(),
 	}})
 	return s
 }

@@ -30,8 +30,7 @@ const ignoreTerm = `trap 'echo $$ > termed' TERM; while :; do sleep 0.02; done`
 // The fake leader grants a 2 s lease, so SIGTERM is due after 1 s and SIGKILL after 1.4 s.
 func TestSingleton_KilledOnPartition(t *testing.T) {
 	testtier.Real(t)
-	t.Parallel()
-	leader := newFakeLeader(t)
+	leader := newShortLeaseLeader(t)
 	r := newRig(t, leader.addr)
 	s := leader.welcomed(3)
 	s.singleton(ref(0), "/bin/sh", "-c", ignoreTerm)
@@ -67,8 +66,7 @@ func TestSingleton_KilledOnPartition(t *testing.T) {
 
 func TestSingleton_SurvivesFailover(t *testing.T) {
 	testtier.Real(t)
-	t.Parallel()
-	first, second := newFakeLeader(t), newFakeLeader(t)
+	first, second := newShortLeaseLeader(t), newShortLeaseLeader(t)
 	second.set(func() { second.leads, second.hint = false, first.addr })
 	newRig(t, first.addr, second.addr)
 	s := first.welcomed(3)
@@ -91,8 +89,7 @@ func TestSingleton_SurvivesFailover(t *testing.T) {
 // arrives.
 func TestSingleton_LateAcksDoNotRenew(t *testing.T) {
 	testtier.Real(t)
-	t.Parallel()
-	leader := newFakeLeader(t)
+	leader := newShortLeaseLeader(t)
 	newRig(t, leader.addr)
 	s := leader.welcomed(3)
 	s.singleton(ref(0), "/bin/sleep", "1000")
@@ -124,8 +121,7 @@ func TestSingleton_LateAcksDoNotRenew(t *testing.T) {
 // The supervisor enforces the lease even if the worker process is suspended.
 func TestSingleton_KilledWhileWorkerSuspended(t *testing.T) {
 	testtier.Real(t)
-	t.Parallel()
-	leader := newFakeLeader(t)
+	leader := newShortLeaseLeader(t)
 	data := filepath.Join(t.TempDir(), "data")
 	w := workerProcess(t, data, leader.addr)
 	s := leader.welcomed(3)
@@ -160,7 +156,6 @@ func TestSingleton_KilledWhileWorkerSuspended(t *testing.T) {
 // Welcome, which renews the lease.
 func TestSingleton_LaunchDoesNotOutliveLease(t *testing.T) {
 	testtier.Real(t)
-	t.Parallel()
 	script, download := []byte("#!/bin/sh\nexec sleep 1000\n"), make(chan struct{})
 	url := startServer(t, func(w http.ResponseWriter, r *http.Request) {
 		select {
@@ -169,7 +164,7 @@ func TestSingleton_LaunchDoesNotOutliveLease(t *testing.T) {
 		case <-r.Context().Done():
 		}
 	})
-	leader := newFakeLeader(t)
+	leader := newShortLeaseLeader(t)
 	newRig(t, leader.addr)
 	s := leader.welcomed(3)
 	o := s.launch(ref(0), "./bin/driver")

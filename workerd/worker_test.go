@@ -341,8 +341,7 @@ func TestWorker_ExecutorsSurviveFailover(t *testing.T) {
 
 func TestWorker_ReconnectsAndReregisters(t *testing.T) {
 	testtier.Real(t)
-	t.Parallel()
-	leader := newFakeLeader(t)
+	leader := newShortLeaseLeader(t)
 	newRig(t, leader.addr)
 	s := leader.welcomed(3)
 	s.run(ref(0), "/bin/sleep", "1000")
