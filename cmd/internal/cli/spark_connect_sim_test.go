@@ -9,7 +9,9 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
 )
@@ -50,9 +52,15 @@ func TestSimSparkConnect_SavesProperties(t *testing.T) {
 		s.want("spark connect restart", cmdutil.ExitOK, "cannot start on the current cluster", "--spark-home")
 		s.want("spark connect start", cmdutil.ExitOK, "cannot start on the current cluster")
 
-		c.StartWorkerOn("spark", workerd.Config{Cores: 4, MemoryMiB: 8192, Labels: map[string]string{"spark/any": "true", "spark/4.0": "true"}})
+		// With only the labels of an installation, the server could fail before the command asks about it.
+		spark := config.WorkerSpark{Homes: []string{sparktest.Home(t, "2.13-4.0.5")}}
+		c.Environ = []string{"JAVA_HOME=" + spark.Homes[0]}
+		c.StartWorkerOn("spark", workerd.Config{Cores: 4, MemoryMiB: 8192, Spark: spark})
 		c.AwaitWorkers(2, 10*time.Second)
 		s.want("spark connect restart --executor-memory 500g", cmdutil.ExitOK, "cannot start on the current cluster", "spark.executor.memory")
+		time.Sleep(time.Second)
+		s.want("spark connect start", cmdutil.ExitOK, "cannot start on the current cluster", "spark.executor.memory")
+		wantServer(1024, "spark.executor.memory=500g")
 	})
 }
 
