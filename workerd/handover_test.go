@@ -179,23 +179,24 @@ func TestRestart_SingletonExitsWithinWindow(t *testing.T) {
 	s := leader.welcomed(3)
 	s.singleton(ref(0), "/bin/sh", "-c", ignoreTerm)
 	pid := s.reported(ref(0), model.ExecutorRunning).PID
+	const window = 2 * shortLease
 	asked := supervisor.SinceBoot()
-	if _, err := r.control().Restart(t.Context(), admin.Handover{Window: admin.MinRestartWindow}); err != nil {
+	if _, err := r.control().Restart(t.Context(), admin.Handover{Window: window}); err != nil {
 		t.Fatal(err)
 	}
 	_ = r.wait()
 	leader.set(func() { leader.leads = false })
 	r.start()
-	// Without the restart it would be dead 1.4 s after the last heartbeat.
-	eventually(t, "two seconds have passed", func() bool {
+	// Without the restart it would be dead 7 s after the last heartbeat.
+	eventually(t, "the session's lease has expired", func() bool {
 		if !isRunning(pid) {
 			t.Fatal("the singleton was killed before its restart lease expired")
 		}
-		return supervisor.SinceBoot()-asked > 2*time.Second
+		return supervisor.SinceBoot()-asked > shortLease
 	})
 	waitExited(t, pid)
-	if took := supervisor.SinceBoot() - asked; took > admin.MinRestartWindow {
-		t.Errorf("the singleton was gone %s after the restart began, want less than the window of %s", took, admin.MinRestartWindow)
+	if took := supervisor.SinceBoot() - asked; took > window {
+		t.Errorf("the singleton was gone %s after the restart began, want less than the window of %s", took, window)
 	}
 	leader.set(func() { leader.leads = true })
 	leader.welcomed(3).reported(ref(0), model.ExecutorLost)

@@ -52,12 +52,16 @@ func newFakeLeader(t *testing.T) *fakeLeader {
 	return f
 }
 
-// newShortLeaseLeader is only for tests of expiry: a stall of under a second ends its sessions.
+// shortLease makes the worker reconnect after 3 s, send SIGTERM after 5 s and send SIGKILL after 7 s.
+// The gaps must exceed the stalls of a busy machine, which reach a second.
+const shortLease = 10 * time.Second
+
+// newShortLeaseLeader is only for tests of expiry.
 // Such a test must not be parallel, because make race gives all tests one thread.
 func newShortLeaseLeader(t *testing.T) *fakeLeader {
 	t.Helper()
 	f := newFakeLeader(t)
-	f.lease = 2 * time.Second
+	f.lease = shortLease
 	return f
 }
 

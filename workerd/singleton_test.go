@@ -23,11 +23,10 @@ func (s *fakeSession) singleton(r model.ExecutorRef, argv ...string) {
 	s.send(wire.WorkerDown{Launch: o})
 }
 
-// ignoreTerm records SIGTERM in a file and keeps running. The trap uses a shell builtin because a
-// loaded machine may not start a program in the 0.4 s before SIGKILL.
-const ignoreTerm = `trap 'echo $$ > termed' TERM; while :; do sleep 0.02; done`
+// ignoreTerm records SIGTERM in a file and keeps running. A signal interrupts wait, whereas a
+// foreground command would delay the trap.
+const ignoreTerm = `trap 'echo $$ > termed' TERM; echo $$ > ready; while :; do sleep 1000 & wait; done`
 
-// The fake leader grants a 2 s lease, so SIGTERM is due after 1 s and SIGKILL after 1.4 s.
 func TestSingleton_KilledOnPartition(t *testing.T) {
 	testtier.Real(t)
 	leader := newShortLeaseLeader(t)
@@ -39,15 +38,17 @@ func TestSingleton_KilledOnPartition(t *testing.T) {
 	stubborn := s.reported(ref(0), model.ExecutorRunning).PID
 	graceful := s.reported(ref(1), model.ExecutorRunning).PID
 	kept := s.reported(ref(2), model.ExecutorRunning).PID
+	dir := filepath.Join(r.cfg.DataDir, "work", string(app1), "0")
+	pidIn(t, filepath.Join(dir, "ready"))
 
 	leader.set(func() { leader.silent, leader.leads = true, false })
 	cut := supervisor.SinceBoot() // later than the last acknowledged heartbeat
 	waitExited(t, graceful)
 	waitExited(t, stubborn)
-	if took := supervisor.SinceBoot() - cut; took > 2*time.Second {
+	if took := supervisor.SinceBoot() - cut; took > shortLease {
 		t.Errorf("singletons exited %s after the last ack, want within the lease", took)
 	}
-	pidIn(t, filepath.Join(r.cfg.DataDir, "work", string(app1), "0", "termed"))
+	pidIn(t, filepath.Join(dir, "termed"))
 	if !isRunning(kept) {
 		t.Error("an executor with the keep policy was killed")
 	}
@@ -76,10 +77,8 @@ func TestSingleton_SurvivesFailover(t *testing.T) {
 	second.set(func() { second.leads, second.hint = true, "" })
 	first.set(func() { first.silent, first.leads, first.hint = true, false, second.addr })
 	s2 := second.welcomed(4)
-	for i := range 4 { // outlast the first leader's lease
-		s2.run(ref(10+i), "/bin/sleep", "0.5")
-		s2.reported(ref(10+i), model.ExecutorExited)
-	}
+	s2.run(ref(1), "/bin/sleep", "7") // outlast the first leader's lease
+	s2.reported(ref(1), model.ExecutorExited)
 	if !isRunning(pid) {
 		t.Error("the failover killed a singleton")
 	}
@@ -96,15 +95,14 @@ func TestSingleton_LateAcksDoNotRenew(t *testing.T) {
 	s.run(ref(1), "/bin/sleep", "1000")
 	s.reported(ref(0), model.ExecutorRunning)
 	kept := s.reported(ref(1), model.ExecutorRunning).PID
-	// SIGTERM is due after a second. Raise the lag in two steps so that acks are never a second
-	// apart.
-	leader.set(func() { leader.lag = 600 * time.Millisecond })
-	s.run(ref(2), "/bin/sleep", "1")
+	// SIGTERM is due after 5 s. Raise the lag in two steps so that acks are never that far apart.
+	leader.set(func() { leader.lag = 3 * time.Second })
+	s.run(ref(2), "/bin/sleep", "5")
 	s.reported(ref(2), model.ExecutorExited)
 	if s.report(ref(0)).State != model.ExecutorRunning {
 		t.Errorf("timely acks did not renew the lease: %+v", s.report(ref(0)))
 	}
-	leader.set(func() { leader.lag = 1200 * time.Millisecond })
+	leader.set(func() { leader.lag = 6 * time.Second })
 	if got := s.reported(ref(0), model.ExecutorLost); got.Reason != reconcile.ReasonSingleton {
 		t.Errorf("report %+v", got)
 	}
@@ -134,7 +132,7 @@ func TestSingleton_KilledWhileWorkerSuspended(t *testing.T) {
 	}
 	stopped := supervisor.SinceBoot()
 	waitExited(t, pid)
-	if took := supervisor.SinceBoot() - stopped; took > 2*time.Second {
+	if took := supervisor.SinceBoot() - stopped; took > shortLease {
 		t.Errorf("the singleton exited %s after SIGSTOP, want within the lease", took)
 	}
 	if !isRunning(kept) {

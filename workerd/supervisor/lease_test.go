@@ -70,7 +70,7 @@ func TestLease_ExpiryKillsOnlyLeased(t *testing.T) {
 	other := r.start("a/3", "exec sleep 300").Proc
 	r.waitFiles("a/2", "stubborn")
 
-	short := Lease{TermAt: SinceBoot() + 300*time.Millisecond, KillAt: SinceBoot() + 900*time.Millisecond}
+	short := Lease{TermAt: SinceBoot() + 300*time.Millisecond, KillAt: SinceBoot() + 3*time.Second}
 	r.lease(short)
 	if x := r.exit("a/1"); !x.LeaseOver || x.Signal != int(unix.SIGTERM) {
 		t.Errorf("exit %+v, want SIGTERM from lease expiry", x)
