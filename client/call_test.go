@@ -4,16 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/test/simnet"
 	"github.com/hearthd/hearth/test/testtier"
 )
 
@@ -129,9 +126,7 @@ func TestClient_DeadlineErrors(t *testing.T) {
 		"no master reachable": {func(*testing.T, *fakeCluster) string { return unreachable }, model.ErrUnavailable},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				fc := newFakeCluster()
-				fc.sim = simnet.New(rand.New(rand.NewSource(1)))
+			simulated(t, func(t *testing.T, fc *fakeCluster) {
 				c := newClient(t, Config{Masters: []string{tc.prepare(t, fc)}, Dialer: fc.dialer(), Rand: seeded()})
 				ctx := within(t, 5*time.Second)
 				err := c.KillApp(ctx, "app-1", "")
@@ -150,9 +145,7 @@ func TestClient_DeadlineErrors(t *testing.T) {
 
 // The kernel still accepts connections for a stopped process.
 func TestClient_ReadSkipsFrozenMaster(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fc := newFakeCluster()
-		fc.sim = simnet.New(rand.New(rand.NewSource(1)))
+	simulated(t, func(t *testing.T, fc *fakeCluster) {
 		frozen, err := fc.listen(t)
 		if err != nil {
 			t.Fatal(err)
