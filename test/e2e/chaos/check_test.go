@@ -101,9 +101,11 @@ const serializersPerConn = 3
 // connHelper matches the goroutines that accompany the reader of a gRPC socket.
 var connHelper = regexp.MustCompile(`http2(Client|Server)\)\.keepalive|loopyWriter`)
 
+const helpersPerSocket = 2
+
 // newFootprint reads a goroutine profile in the format debug=1, and the targets of /proc/PID/fd/*.
 func newFootprint(profile string, descriptors []string) (f footprint) {
-	var serializers, connected int
+	var serializers, connected, helpers int
 	_, stacks, _ := strings.Cut(profile, "\n")
 	for stack := range strings.SplitSeq(stacks, "\n\n") {
 		var n int
@@ -117,10 +119,13 @@ func newFootprint(profile string, descriptors []string) (f footprint) {
 			f.accepted += n
 		case strings.Contains(stack, "NetworkTransport).handleConn"):
 			f.raft += n
-		case !connHelper.MatchString(stack):
+		case connHelper.MatchString(stack):
+			helpers += n
+		default:
 			f.goroutines += n
 		}
 	}
+	f.goroutines += max(0, helpers-helpersPerSocket*(connected+f.accepted))
 	f.dialed = max(serializers/serializersPerConn, connected)
 	for _, target := range descriptors {
 		if strings.HasPrefix(target, "socket:") {
@@ -205,13 +210,14 @@ func TestChaos_DetectsOrphans(t *testing.T) {
 }
 
 func TestChaos_DetectsLeaks(t *testing.T) {
-	type counts struct{ loops, serializers, readers, accepted, raft, files, sockets int }
+	type counts struct{ loops, strayWriters, serializers, readers, accepted, raft, files, sockets int }
 	measure := func(c counts) footprint {
 		profile := "goroutine profile:\n"
 		for frame, n := range map[string]int{
 			"main.loop": c.loops, "(*CallbackSerializer).run": c.serializers, "(*http2Client).reader": c.readers,
 			"(*http2Server).HandleStreams": c.accepted, "(*NetworkTransport).handleConn": c.raft,
-			"(*loopyWriter).run": c.readers + c.accepted, "(*http2Client).keepalive": c.readers, "(*http2Server).keepalive": c.accepted,
+			"(*loopyWriter).run":       c.readers + c.accepted + c.strayWriters,
+			"(*http2Client).keepalive": c.readers, "(*http2Server).keepalive": c.accepted,
 		} {
 			profile += fmt.Sprintf("%d @ 0x1\n#\t%s+0x2\n\n", n, frame)
 		}
@@ -225,6 +231,7 @@ func TestChaos_DetectsLeaks(t *testing.T) {
 	}{
 		{"pools after seed 520595394", "standby", counts{serializers: 42, readers: 10, accepted: 9, raft: 3, sockets: 31}, false},
 		{"goroutines", "standby", counts{loops: 3}, true},
+		{"writers without a reader", "standby", counts{strayWriters: 3, readers: 2}, true},
 		{"files", "standby", counts{files: 2}, true},
 		{"sockets", "standby", counts{sockets: 17}, true},
 		{"disconnected clients", "standby", counts{serializers: 51}, true},
