@@ -72,14 +72,14 @@ hunt: cc ## search for bugs with new seeds, shuffling, fuzzing and the race dete
 # A team's first week. The whole Spark suite alone would take most of the two hours that check-all may take.
 FIRST_WEEK := ^TestSpark(Deployment_(Quickstart|Install|ConnectTwoUsers|Python|Secrets|UserComesAndGoes)|Tools_ExampleETL|UI_LastNightsJob)
 
-# The likeliest to fail come first: new seeds, then what make ci does not cover. Tiers must not overlap: on two
+# The likeliest to fail come first: make ci, then new seeds. Tiers must not overlap: on two
 # cores, they starve each other's masters.
 check-all: ## run what a release must pass, and print the duration of each tier
-	@tools/run-tiers.sh '-C test/e2e chaos CHAOS=10m' 'hunt BUDGET=10m' \
+	@tools/run-tiers.sh ci '-C test/e2e chaos CHAOS=10m' 'hunt BUDGET=10m' \
 		'-C test/e2e all SECURE=1' '-C test/e2e upgrade' '-C deploy check' \
 		'-C test/e2e spark-short SPARK_VERSION=$(firstword $(SPARK_VERSIONS))' \
 		'-C test/e2e spark SPARK_VERSIONS=$(SPARK_VERSION) SPARK_SMOKE= RUN=$(FIRST_WEEK)' \
-		'-C test/e2e short' ci
+		'-C test/e2e short'
 
 ##
 ## For end-to-end tests, benchmarks and packages: make -C test/e2e, make -C test/bench, make -C deploy
