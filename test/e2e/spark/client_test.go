@@ -59,7 +59,7 @@ func TestSparkClientMode_SeveralVersions(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		all := sparkInstalls(t)
 		if len(all) == 1 {
-			t.Skip("only one release is selected")
+			all = append(all, smokeInstalls(t)[0])
 		}
 		c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, all...)
 		i := slices.IndexFunc(all, func(other e2e.SparkInstall) bool { return other.Version == s.Version })

@@ -303,7 +303,8 @@ func TestSparkConnect_LaterQueryReportsMissingExecutor(t *testing.T) {
 
 // The worker restarts in place, so the old server keeps running.
 func TestSparkConnect_FollowsReplacedRelease(t *testing.T) {
-	installs := slices.DeleteFunc(sparkInstalls(t), func(s e2e.SparkInstall) bool { return strings.HasPrefix(s.Version, "3.") })
+	installs := slices.Concat(smokeInstalls(t), sparkInstalls(t))
+	installs = slices.DeleteFunc(installs, func(s e2e.SparkInstall) bool { return strings.HasPrefix(s.Version, "3.") })
 	if len(installs) < 2 {
 		t.Skip("needs two releases of Spark 4")
 	}

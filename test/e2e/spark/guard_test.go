@@ -4,8 +4,8 @@ package spark
 
 import (
 	"net/http"
-	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,10 +34,7 @@ func TestSparkSecurity_JarsAreCurrent(t *testing.T) {
 
 // One properties file serves all releases.
 func TestSparkSecurity_FileServerOfEachRelease(t *testing.T) {
-	installs := sparkInstalls(t)
-	for version := range strings.FieldsSeq(os.Getenv(smokeVariable)) {
-		installs = append(installs, e2e.FindSpark(t, version))
-	}
+	installs := slices.Concat(sparkInstalls(t), smokeInstalls(t))
 	c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, installs...)
 	requireSparkSecret(t, c)
 	token, dir := c.CreateToken(t, model.RoleSubmitter, ann), t.TempDir()

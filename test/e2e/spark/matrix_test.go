@@ -57,12 +57,24 @@ var sparkResults = struct {
 // sparkInstalls returns the releases under test.
 func sparkInstalls(t testing.TB) []e2e.SparkInstall {
 	t.Helper()
+	return installsListedIn(t, sparkVariable)
+}
+
+// smokeInstalls returns the releases that get only a smoke test. They are also the second release of
+// the tests that need two.
+func smokeInstalls(t testing.TB) []e2e.SparkInstall {
+	t.Helper()
+	return installsListedIn(t, smokeVariable)
+}
+
+func installsListedIn(t testing.TB, variable string) []e2e.SparkInstall {
+	t.Helper()
 	var out []e2e.SparkInstall
-	for version := range strings.FieldsSeq(os.Getenv(sparkVariable)) {
+	for version := range strings.FieldsSeq(os.Getenv(variable)) {
 		out = append(out, e2e.FindSpark(t, version))
 	}
 	if len(out) == 0 {
-		t.Fatalf("%s lists no Spark release: run make -C test/e2e spark", sparkVariable)
+		t.Fatalf("%s lists no Spark release: run make -C test/e2e spark", variable)
 	}
 	return out
 }

@@ -4,7 +4,7 @@ package spark
 
 import (
 	"fmt"
-	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,13 +17,7 @@ const smokeVariable = "HEARTH_E2E_SPARK_SMOKE"
 // One worker has all releases, so its first one for a Scala version is wrong for most drivers. None of
 // them names its version. Traffic is encrypted, because masters must be able to ask through that.
 func TestSparkReleases_Smoke(t *testing.T) {
-	installs := sparkInstalls(t)[:1]
-	for version := range strings.FieldsSeq(os.Getenv(smokeVariable)) {
-		installs = append(installs, e2e.FindSpark(t, version))
-	}
-	if len(installs) == 1 {
-		t.Skipf("%s lists no release", smokeVariable)
-	}
+	installs := slices.Concat(sparkInstalls(t)[:1], smokeInstalls(t))
 	c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, installs...)
 	requireSparkSecret(t, c)
 	url, conf := e2e.SparkURL(c.Masters...), e2e.SparkAuthenticated(e2e.SparkConf{"spark.network.crypto.enabled": "true"})
