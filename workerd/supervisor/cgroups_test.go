@@ -27,7 +27,6 @@ type smallHost struct {
 
 func newSmallHost(t *testing.T) smallHost {
 	t.Helper()
-	testtier.Real(t)
 	t.Parallel()
 	host := testcgroup.New(t, 256, 400)
 	return smallHost{newWrappedRig(t, host.Wrapper(), "GOMAXPROCS=2"), host}
@@ -86,6 +85,7 @@ func (h smallHost) wantUnharmed(keys ...string) {
 }
 
 func TestLimits_ShortageKillsLargestExcess(t *testing.T) {
+	testtier.Real(t)
 	h := newSmallHost(t)
 	const cache = "f=$(mktemp -p /var/tmp); exec 3>$f; rm $f; head -c 80M /dev/zero >&3; sync /dev/fd/3; " // /tmp may be a tmpfs
 	h.reserve("hog/0", 8, hold(30)+" & "+hold(30))
@@ -103,6 +103,7 @@ func TestLimits_ShortageKillsLargestExcess(t *testing.T) {
 
 // The kernel alone would choose the neighbor, because no process of these hogs is large.
 func TestLimits_HogFasterThanPoll(t *testing.T) {
+	testtier.Real(t)
 	for name, script := range map[string]string{
 		"processes": "for i in $(seq 20); do " + hold(10) + " & done; wait",
 		"shmem":     `f=$(mktemp -p /dev/shm); exec >$f; rm $f; head -c 200M /dev/zero; sleep 60`,
@@ -134,6 +135,7 @@ func TestLimits_HogFasterThanPoll(t *testing.T) {
 }
 
 func TestLimits_HardLimit(t *testing.T) {
+	testtier.Real(t)
 	h := newSmallHost(t)
 	limit := func(r *StartRequest) { r.MemoryLimitMiB = 16 }
 	h.reserve("job/0", 8, hold(32), limit)
@@ -145,6 +147,7 @@ func TestLimits_HardLimit(t *testing.T) {
 }
 
 func TestLimits_OnlyForkingJobsFail(t *testing.T) {
+	testtier.Real(t)
 	h := newSmallHost(t)
 	forks := func(n int) string { return fmt.Sprintf("for i in $(seq %d); do sleep 60 & done; touch held; wait", n) }
 	h.reserve("neighbor/0", 64, "while sleep 0.05; do :; done")
@@ -162,6 +165,7 @@ func TestLimits_OnlyForkingJobsFail(t *testing.T) {
 }
 
 func TestLimits_ApplyFromStartAndSurviveRestart(t *testing.T) {
+	testtier.Real(t)
 	h := newSmallHost(t)
 	const key = "app/0"
 	p := h.reserve(key, 64, "cat /proc/self/cgroup /proc/self/oom_score_adj >seen; exec sleep 60 >held", func(r *StartRequest) { r.Cores = 3 })
@@ -189,6 +193,7 @@ func TestLimits_ApplyFromStartAndSurviveRestart(t *testing.T) {
 }
 
 func TestLimits_CgroupsDoNotLeak(t *testing.T) {
+	testtier.Real(t)
 	h := newSmallHost(t) // stays idle while other workers start
 	killed := newWrappedRig(t, h.host.Wrapper())
 	p := killed.start("app/0", "exec sleep 60")

@@ -18,8 +18,6 @@ import (
 	"github.com/hearthd/hearth/test/testtier"
 )
 
-func reuseRuns() int { return testtier.Size(3, 100) }
-
 // clockTick is the unit of start times.
 const clockTick = 10 * time.Millisecond
 
@@ -129,7 +127,7 @@ func TestKillOrphans_IgnoresReusedPID(t *testing.T) {
 	}
 	for name, asGroup := range map[string]bool{"PID": false, "process group ID": true} {
 		t.Run(name, func(t *testing.T) {
-			for run := range reuseRuns() {
+			for run := range testtier.Size(3, 100) {
 				f, stored := reuse(t, asGroup)
 				if group, err := unix.Getpgid(f.PID); err != nil || group != stored.PID {
 					t.Fatalf("run %d: unrelated process is in group %d, want %d (%v)", run, group, stored.PID, err)
@@ -146,7 +144,7 @@ func TestKillOrphans_IgnoresReusedPID(t *testing.T) {
 
 // After a reboot, both the PID and the start time may match.
 func TestKillOrphans_IgnoresOtherBoot(t *testing.T) {
-	for run := range reuseRuns() {
+	for run := range testtier.Size(3, 100) {
 		unrelated := startUnrelated(t)
 		rebooted := unrelated
 		rebooted.BootID = "another"

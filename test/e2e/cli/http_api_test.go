@@ -68,7 +68,7 @@ func TestDocs_HTTPAPI(t *testing.T) {
 		})
 	})
 
-	if leader := c.Leader(t); leader != standby && !testing.Short() {
+	if leader := c.Leader(t); leader != standby {
 		const submit = `api /v1/apps -d '{"command": ["true"], "request_id": "once"}' --retry 9 -o id.json && cat id.json`
 		before := shell(ann, submit).WantCode(t, 0).Stdout
 		leader.Proc.Kill9(t)

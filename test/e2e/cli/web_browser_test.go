@@ -97,7 +97,7 @@ func TestWeb_Browser(t *testing.T) {
 	painted(t, b, "cores", "ember")
 	painted(t, b, "memory", "ember")
 	shots(t, b, "overview")
-	if leader := c.Leader(t); leader != shown && !testing.Short() {
+	if leader := c.Leader(t); leader != shown {
 		leader.Proc.Kill9(t)
 		b.Until(t, "another leader is shown", fmt.Sprintf(
 			`[...document.querySelectorAll('tr[data-v^="leader"]')].length === 1 && `+

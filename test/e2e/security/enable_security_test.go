@@ -37,7 +37,6 @@ type hardening struct {
 
 func newHardening(t *testing.T) *hardening {
 	t.Helper()
-	testtier.Long(t)
 	t.Setenv(e2e.SecureVariable, "")
 	h := &hardening{
 		Deployment: e2e.NewDeployment(t, "enable-security.md", e2e.Binary, e2e.Size{Workers: 2, Cores: 32}),
@@ -122,6 +121,7 @@ func (h *hardening) httpStatus(t *testing.T, with e2e.Access) int {
 }
 
 func TestEnableSecurity_GossipKeyAndTokens(t *testing.T) {
+	testtier.Long(t)
 	h := newHardening(t)
 	finishTask := h.StartTask(t) // its driver has no token
 	h.createToken(t)
@@ -155,6 +155,7 @@ func TestEnableSecurity_GossipKeyAndTokens(t *testing.T) {
 }
 
 func TestEnableSecurity_TLSAndSpark(t *testing.T) {
+	testtier.Long(t)
 	h := newHardening(t)
 	h.enableTLS(t)
 	l := e2e.StartLoad(t, h.Cluster, h.rec, 1, 2)
@@ -221,6 +222,7 @@ func (h *hardening) enableTLS(t *testing.T) {
 }
 
 func TestEnableSecurity_RunAs(t *testing.T) {
+	testtier.Long(t)
 	if _, err := user.Lookup("nobody"); err != nil || os.Geteuid() != 0 {
 		t.Skip("needs root, and the user nobody")
 	}

@@ -29,7 +29,6 @@ type netnsCluster struct {
 
 func newNetnsCluster(t *testing.T) *netnsCluster {
 	t.Helper()
-	testtier.Long(t)
 	t.Setenv(e2e.SecureVariable, "1")
 	c := &netnsCluster{NetnsMasters: e2e.NewNetnsMasters(t), startLog: filepath.Join(t.TempDir(), "starts")}
 	for n := range 3 {
@@ -174,6 +173,7 @@ const (
 )
 
 func TestSerf_PoweredOffWorkerIsReplacedWithinFiveSeconds(t *testing.T) {
+	testtier.Long(t)
 	c := newNetnsCluster(t)
 	w := c.workers[0]
 	dropTraffic(t, w, allPackets) // first, so the leader sees no reset or refused port
@@ -188,6 +188,7 @@ func TestSerf_PoweredOffWorkerIsReplacedWithinFiveSeconds(t *testing.T) {
 }
 
 func TestSerf_WorkerThatPeersReachKeepsExecutorsForAMinute(t *testing.T) {
+	testtier.Long(t)
 	c := newNetnsCluster(t)
 	w := c.workers[0]
 	// Standbys would proxy the stream, so it is blocked to them too.
@@ -203,6 +204,7 @@ func TestSerf_WorkerThatPeersReachKeepsExecutorsForAMinute(t *testing.T) {
 }
 
 func TestSerf_GossipAloneNeverTerminatesWork(t *testing.T) {
+	testtier.Long(t)
 	c := newNetnsCluster(t)
 	w := c.workers[0]
 	dropTraffic(t, w, serfPackets)
