@@ -56,7 +56,7 @@ func TestLogs_DeniedWithoutCertificate(t *testing.T) {
 	}
 }
 
-func TestHTTP_RejectsDNSRebinding(t *testing.T) {
+func TestAdmin_RejectsDNSRebinding(t *testing.T) {
 	s := NewHTTPServer(HTTPConfig{Logger: hclog.NewNullLogger(), Worker: tokenPolicy{optional: true}, Metrics: http.NotFoundHandler()})
 	ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	for host, want := range map[string]int{"localhost": http.StatusOK, "evil.example": http.StatusMisdirectedRequest} {
