@@ -102,10 +102,11 @@ const (
 func churnThreads(note string) {
 	var ended atomic.Int64
 	work := make(chan struct{}, churnersAtWork)
-	for range churners {
+	for n := range uint64(churners) {
 		go func() {
+			rnd := rand.New(rand.NewPCG(n, 0))
 			for {
-				<-time.After(time.Duration(rand.Int64N(int64(2 * churnPause))))
+				<-time.After(time.Duration(rnd.Int64N(int64(2 * churnPause))))
 				work <- struct{}{}
 				gone := make(chan struct{})
 				go func() {

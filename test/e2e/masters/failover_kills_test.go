@@ -4,7 +4,6 @@ package masters
 
 import (
 	"testing"
-	"time"
 
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/history"
@@ -14,7 +13,7 @@ import (
 // Repeatedly kills the leader under load and checks that no acknowledged write is lost.
 func TestFailover_LeaderKilledUnderLoad(t *testing.T) {
 	kills, full := testtier.Scale(testtier.Size(4, 12), 100), testtier.Full()
-	seed := uint64(time.Now().UnixNano())
+	seed := uint64(testtier.FirstSeed(t))
 	t.Logf("seed %d of the load", seed)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 3, Cores: 16})
 	e, ports, rec := e2e.NewMonitor(t), e2e.NewReservation(t), history.NewRecorder()

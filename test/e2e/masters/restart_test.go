@@ -94,7 +94,7 @@ const endedKept = 200
 func TestRestart_RandomCrashes(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 3, Cores: 8})
-	seed := uint64(time.Now().UnixNano())
+	seed := uint64(testtier.FirstSeed(t))
 	t.Logf("seed %d", seed)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	ctx, cancel := context.WithCancel(context.Background())
