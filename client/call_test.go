@@ -21,7 +21,7 @@ func TestClient_SingleStandbySeed(t *testing.T) {
 	leader, standby := fc.master(t, nil), fc.master(t, nil)
 	fc.setLeader(leader.addr)
 	c := newClient(t, Config{Masters: []string{standby.addr}})
-	got, err := c.RegisterApp(within(t, 10*time.Second), spec)
+	got, err := c.RegisterApp(within(t, testTimeout), spec)
 	if err != nil || got.App == "" || got.Token != "token" {
 		t.Fatalf("got %+v, %v", got, err)
 	}
@@ -47,7 +47,7 @@ func TestClient_LostResponsesApplyOnce(t *testing.T) {
 	fc.setLeader(masters[0].addr)
 	addrs := []string{masters[0].addr, masters[1].addr, masters[2].addr}
 	const clients = 40
-	ctx, cancel := context.WithCancel(within(t, 30*time.Second))
+	ctx, cancel := context.WithCancel(within(t, testTimeout))
 	defer cancel()
 	var moving sync.WaitGroup
 	moving.Go(func() { // rotate the leader, with leaderless gaps
@@ -173,7 +173,7 @@ func TestClient_DoesNotRetryRejection(t *testing.T) {
 	m := fc.master(t, func(m *fakeMaster) { m.afterCommit = func() error { return model.RejectUnknownApp.Err("nope") } })
 	fc.setLeader(m.addr)
 	c := newClient(t, Config{Masters: []string{m.addr}})
-	err := c.KillApp(within(t, 10*time.Second), "app-1", "")
+	err := c.KillApp(within(t, testTimeout), "app-1", "")
 	var rej *model.RejectedError
 	if !errors.As(err, &rej) || !errors.Is(err, model.ErrNotFound) {
 		t.Fatalf("got %v", err)
@@ -194,7 +194,7 @@ func TestClient_RenewsExpiredBase(t *testing.T) {
 	m := fc.master(t, nil)
 	fc.setLeader(m.addr)
 	c := newClient(t, Config{Masters: []string{m.addr}})
-	ctx := within(t, 10*time.Second)
+	ctx := within(t, testTimeout)
 	if err := c.KillApp(ctx, "app-1", ""); err != nil {
 		t.Fatal(err)
 	}
@@ -221,7 +221,7 @@ func TestClient_ExpiredRetryStaysUnknown(t *testing.T) {
 	})
 	fc.setLeader(m.addr)
 	c := newClient(t, Config{Masters: []string{m.addr}})
-	if err := c.KillApp(within(t, 10*time.Second), "app-1", ""); !errors.Is(err, model.ErrOutcomeUnknown) {
+	if err := c.KillApp(within(t, testTimeout), "app-1", ""); !errors.Is(err, model.ErrOutcomeUnknown) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -235,7 +235,7 @@ func TestTransferLeadership_NoAmbiguousRetry(t *testing.T) {
 	})
 	fc.setLeader(m.addr)
 	c := newClient(t, Config{Masters: []string{m.addr}})
-	if err := c.TransferLeadership(within(t, 10*time.Second), ""); !errors.Is(err, model.ErrOutcomeUnknown) {
+	if err := c.TransferLeadership(within(t, testTimeout), ""); !errors.Is(err, model.ErrOutcomeUnknown) {
 		t.Fatalf("got %v", err)
 	}
 	// The handler may still be running.
@@ -252,7 +252,7 @@ func TestClient_ReadsStickUntilFailure(t *testing.T) {
 	fc := newFakeCluster()
 	a, b := fc.master(t, nil), fc.master(t, nil)
 	c := newClient(t, Config{Masters: []string{deadAddr(t), a.addr, b.addr}})
-	ctx := within(t, 20*time.Second)
+	ctx := within(t, testTimeout)
 	read := func() {
 		t.Helper()
 		if _, err := c.Settings(ctx); err != nil {
@@ -299,7 +299,7 @@ func TestWaitEnded_SurvivesConnectionLoss(t *testing.T) {
 	c := newClient(t, Config{Masters: []string{a.addr, b.addr}})
 	got := make(chan error, 1)
 	go func() {
-		v, err := c.WaitEnded(within(t, 15*time.Second), "app-1")
+		v, err := c.WaitEnded(within(t, testTimeout), "app-1")
 		if err == nil && (!v.Terminal || v.ChangeIndex != 5) {
 			err = fmt.Errorf("view %+v", v)
 		}
@@ -322,7 +322,7 @@ func TestClient_NotFoundFallsBackToLeader(t *testing.T) {
 	fc.setLeader(leader.addr)
 	fc.setApp(api.AppView{ID: "app-1", ChangeIndex: 3})
 	c := newClient(t, Config{Masters: []string{standby.addr}})
-	ctx := within(t, 10*time.Second)
+	ctx := within(t, testTimeout)
 	if v, err := c.App(ctx, api.AppRequest{ID: "app-1"}); err != nil || v.ChangeIndex != 3 {
 		t.Fatalf("got %+v, %v", v, err)
 	}
@@ -361,11 +361,11 @@ func TestReadLog_NotFoundFallsBackToLeader(t *testing.T) {
 	var output []byte
 	keep := func(chunk api.LogChunk) error { output = append(output, chunk.Data...); return nil }
 	req := api.LogRequest{Ref: model.ExecutorRef{App: "app-1"}, Stream: api.LogStdout}
-	if err := c.ReadLog(within(t, 10*time.Second), req, keep); err != nil || string(output) != "said" {
+	if err := c.ReadLog(within(t, testTimeout), req, keep); err != nil || string(output) != "said" {
 		t.Fatalf("got %q, %v", output, err)
 	}
 	req.Ref.App = "app-2"
-	if err := c.ReadLog(within(t, 10*time.Second), req, keep); !errors.Is(err, model.ErrNotFound) {
+	if err := c.ReadLog(within(t, testTimeout), req, keep); !errors.Is(err, model.ErrNotFound) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -394,7 +394,7 @@ func TestReadLog_Resumes(t *testing.T) {
 	a, b := fc.master(t, flakyLog), fc.master(t, flakyLog)
 	c := newClient(t, Config{Masters: []string{a.addr, b.addr}})
 	var got string
-	err := c.ReadLog(within(t, 10*time.Second), api.LogRequest{Stream: api.LogStdout, Offset: -39}, func(chunk api.LogChunk) error {
+	err := c.ReadLog(within(t, testTimeout), api.LogRequest{Stream: api.LogStdout, Offset: -39}, func(chunk api.LogChunk) error {
 		got += string(chunk.Data)
 		return nil
 	})
@@ -413,7 +413,7 @@ func TestReadLog_GivesUpOnLostWorker(t *testing.T) {
 		}
 	})
 	c := newClient(t, Config{Masters: []string{m.addr}})
-	err := c.ReadLog(within(t, 15*time.Second), api.LogRequest{Stream: api.LogStdout}, func(api.LogChunk) error { return nil })
+	err := c.ReadLog(within(t, testTimeout), api.LogRequest{Stream: api.LogStdout}, func(api.LogChunk) error { return nil })
 	if !errors.Is(err, model.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("got %v", err)
 	}
@@ -436,7 +436,7 @@ func TestClient_InvalidConfigAndUseAfterClose(t *testing.T) {
 	if err := c.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Status(within(t, 5*time.Second)); !errors.Is(err, model.ErrRejected) {
+	if _, err := c.Status(within(t, testTimeout)); !errors.Is(err, model.ErrRejected) {
 		t.Fatalf("got %v", err)
 	}
 }

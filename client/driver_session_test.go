@@ -34,7 +34,7 @@ func (r *recorder) next(t *testing.T) wire.DriverExecutor {
 	select {
 	case e := <-r.changes:
 		return e
-	case <-time.After(10 * time.Second):
+	case <-time.After(testTimeout):
 		t.Fatal("timed out waiting for an executor update")
 		return wire.DriverExecutor{}
 	}
@@ -133,7 +133,7 @@ func run(t *testing.T, c *Client, cfg DriverConfig) (*DriverSession, <-chan erro
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 25*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*testTimeout)
 	ended := make(chan error, 1)
 	var wg sync.WaitGroup
 	wg.Go(func() { ended <- d.Run(ctx) })
@@ -149,7 +149,7 @@ func await[T any](t *testing.T, ch <-chan T, what string) T {
 	select {
 	case v := <-ch:
 		return v
-	case <-time.After(10 * time.Second):
+	case <-time.After(testTimeout):
 		t.Fatalf("timed out waiting for %s", what)
 		panic("unreachable")
 	}

@@ -297,6 +297,9 @@ func newClient(t *testing.T, cfg Config) *Client {
 	return c
 }
 
+// testTimeout guards real-time waits against hanging.
+const testTimeout = 30 * time.Second
+
 func within(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), d)

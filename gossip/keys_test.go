@@ -49,7 +49,7 @@ func keyedPool(t *testing.T, out *lockedBuffer, ids ...string) []*node {
 	}
 	for _, n := range nodes {
 		for _, id := range ids {
-			waitStatus(t, 10*time.Second, n, id, StatusAlive)
+			waitStatus(t, realLimit, n, id, StatusAlive)
 		}
 	}
 	return nodes

@@ -39,7 +39,7 @@ func openSingle(t *testing.T, cfg Config, change func(*Deps)) (*Node, *fsm.FSM) 
 		if !term.Leading {
 			t.Fatalf("first term: got %+v, want one that leads", term)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(30 * time.Second):
 		t.Fatal("no leadership within 10 s")
 	}
 	return n, state
@@ -47,7 +47,7 @@ func openSingle(t *testing.T, cfg Config, change func(*Deps)) (*Node, *fsm.FSM) 
 
 func testContext(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -181,7 +181,7 @@ func TestNode_StopsOnUnknownCommand(t *testing.T) {
 		if !errors.Is(err, fsm.ErrBroken) {
 			t.Errorf("failure: got %v, want ErrBroken", err)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(30 * time.Second):
 		t.Fatal("the node did not fail within 10 s")
 	}
 	if err := n.raft.Apply(nil, time.Second).Error(); err != nil {

@@ -40,7 +40,7 @@ func eachMethod(visit func(name string, m grpc.MethodInfo)) {
 // call sends an empty request and reports whether it was authorized.
 func call(ctx context.Context, t testing.TB, c *Conn, name string, m grpc.MethodInfo) bool {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, testTimeout)
 	defer cancel()
 	var err error
 	if m.IsClientStream || m.IsServerStream {

@@ -395,7 +395,7 @@ func serve(t testing.TB, cfg ServerConfig, v Services) (*Server, *cuttable) {
 			if err != nil {
 				t.Errorf("server ended with %v", err)
 			}
-		case <-time.After(StopGrace + 5*time.Second):
+		case <-time.After(StopGrace + testTimeout):
 			t.Error("the server did not stop")
 		}
 	})
@@ -416,9 +416,12 @@ func dial(t testing.TB, addr string, cfg DialConfig) *Conn {
 	return c
 }
 
+// testTimeout guards real-time waits against hanging.
+const testTimeout = 20 * time.Second
+
 func testContext(t testing.TB) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -150,7 +150,8 @@ func TestForward_LostResponseIsOutcomeUnknown(t *testing.T) {
 	leader, cut, standby := pair(t, f)
 	cutLeader = cut
 	for name, addr := range map[string]string{"directly": leader.Addr().String(), "through a standby": standby.Addr().String()} {
-		err := ClusterClient(dial(t, addr, DialConfig{})).KillApp(shortContext(t), CallInfo{RequestID: "r"}, "a", "")
+		ctx := testContext(t)
+		err := ClusterClient(dial(t, addr, DialConfig{})).KillApp(ctx, CallInfo{RequestID: "r"}, "a", "")
 		if !errors.Is(err, model.ErrOutcomeUnknown) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -297,7 +298,8 @@ func TestForward_LeaderChangeAbortsCall(t *testing.T) {
 		<-arrived
 		known.follow("127.0.0.1:1")
 	}()
-	err := ClusterClient(dial(t, standby.Addr().String(), DialConfig{})).KillApp(shortContext(t), CallInfo{RequestID: "r"}, "a", "")
+	conn := dial(t, standby.Addr().String(), DialConfig{})
+	err := ClusterClient(conn).KillApp(testContext(t), CallInfo{RequestID: "r"}, "a", "")
 	if !errors.Is(err, model.ErrOutcomeUnknown) {
 		t.Fatalf("got %v, want outcome unknown", err)
 	}

@@ -22,7 +22,8 @@ import (
 	"github.com/hearthd/hearth/wire"
 )
 
-const fuzzTimeout = 2 * time.Second
+// replyWait is how long to wait for a reply to raw bytes. The server need not send one.
+const replyWait = 2 * time.Second
 
 // fuzzTarget is a server and a connection that must survive every input.
 type fuzzTarget struct {
@@ -46,12 +47,12 @@ func newFuzzTarget(f *testing.F, service string) *fuzzTarget {
 
 // rawBytes writes data directly to the TCP listener.
 func (x *fuzzTarget) rawBytes(t *testing.T, data []byte) {
-	c, err := net.DialTimeout("tcp", x.addr, fuzzTimeout)
+	c, err := net.DialTimeout("tcp", x.addr, testTimeout)
 	if err != nil {
 		t.Fatalf("the listener is gone: %v", err)
 	}
 	defer c.Close()
-	if err := c.SetDeadline(time.Now().Add(fuzzTimeout)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(replyWait)); err != nil {
 		t.Fatal(err)
 	}
 	// The server may close the connection during the write.
@@ -63,7 +64,7 @@ func (x *fuzzTarget) rawBytes(t *testing.T, data []byte) {
 
 // body sends data as a request message. An out-of-range index selects a nonexistent method.
 func (x *fuzzTarget) body(t *testing.T, index int, data []byte) {
-	ctx, cancel := context.WithTimeout(context.Background(), fuzzTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	ctx = withCall(ctx, x.conn, CallInfo{RequestID: "fuzz"})
 	m := grpc.MethodInfo{Name: "Nonesuch"}
@@ -100,7 +101,7 @@ func (x *fuzzTarget) body(t *testing.T, index int, data []byte) {
 }
 
 func (x *fuzzTarget) stillServes(t *testing.T) {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if _, err := ClusterClient(x.conn).Staleness(ctx); err != nil {
 		t.Fatalf("server stopped responding: %v", err)

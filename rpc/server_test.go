@@ -260,8 +260,7 @@ func TestServer_TLS(t *testing.T) {
 	if _, err := ClusterClient(dial(t, s.Addr().String(), DialConfig{TLS: p.issue(tlsconf.RoleClient, "ann").Client()})).Staleness(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
+	ctx := testContext(t)
 	if _, err := ClusterClient(dial(t, s.Addr().String(), DialConfig{})).Staleness(ctx); !errors.Is(err, model.ErrUnavailable) {
 		t.Fatalf("a plain call to a TLS server: %v", err)
 	}

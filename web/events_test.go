@@ -174,7 +174,7 @@ func TestEvents_DisconnectFreesSlot(t *testing.T) {
 	if err := c.Close(); err != nil {
 		t.Fatal(err)
 	}
-	deadline := time.After(10 * time.Second)
+	deadline := time.After(30 * time.Second)
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for h.viewers.Held(limit.Operator) > 0 {

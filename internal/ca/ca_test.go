@@ -70,7 +70,7 @@ func handshake(t *testing.T, server, client *tls.Config) error {
 			served <- err
 			return
 		}
-		_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
+		_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
 		_, err = tls.Server(conn, server).Write([]byte{1})
 		served <- errors.Join(err, conn.Close())
 	}()
@@ -79,7 +79,7 @@ func handshake(t *testing.T, server, client *tls.Config) error {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
+	_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
 	_, err = io.ReadFull(tls.Client(conn, tlsconf.ForHost(client, "127.0.0.1")), make([]byte, 1))
 	return errors.Join(err, <-served)
 }

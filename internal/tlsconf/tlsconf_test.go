@@ -119,7 +119,7 @@ func connect(t *testing.T) (a, b net.Conn) {
 	if a, err = l.Accept(); err != nil {
 		t.Fatal(err)
 	}
-	deadline := time.Now().Add(10 * time.Second)
+	deadline := time.Now().Add(30 * time.Second)
 	for _, conn := range []net.Conn{a, b} {
 		if err := conn.SetDeadline(deadline); err != nil {
 			t.Fatal(err)

@@ -73,24 +73,24 @@ func TestTLS_RejectsNonMasterCertificates(t *testing.T) {
 			bad.Server.VerifyConnection, bad.Client.VerifyConnection = nil, nil // accept any peer
 			other, _ := openSecured(t, "m2", bad)
 			for range 3 {
-				_, err := other.Dial(Route("m1", good.Addr().String()), 5*time.Second)
+				_, err := other.Dial(Route("m1", good.Addr().String()), 30*time.Second)
 				if err == nil || !strings.Contains(err.Error(), "rejected our certificate ("+test.bad.Identity().String()) {
 					t.Fatalf("as a dialler: got error %v, want one that names the certificate", err)
 				}
 			}
-			_, err := good.Dial(Route("m2", other.Addr().String()), 5*time.Second)
+			_, err := good.Dial(Route("m2", other.Addr().String()), 30*time.Second)
 			if err == nil || !strings.Contains(err.Error(), "raft peer") {
 				t.Errorf("as a listener: got error %v, want a rejection", err)
 			}
 			// The listener logs asynchronously.
-			poll, limit := time.NewTicker(time.Millisecond), time.After(5*time.Second)
+			poll, limit := time.NewTicker(time.Millisecond), time.After(30*time.Second)
 			defer poll.Stop()
 			for !strings.Contains(said.String(), "connection rejected") {
 				select {
 				case <-poll.C:
 					continue
 				case <-limit:
-					t.Fatal("the rejection was not logged within 5 s")
+					t.Fatal("the rejection was not logged")
 				}
 			}
 			text := said.String()

@@ -400,7 +400,7 @@ func TestShutdown_ReportsAllExits(t *testing.T) {
 		r.start(fmt.Sprintf("a/%d", i), "trap 'exit 4' TERM; touch up; while :; do sleep 0.02; done")
 		r.waitFiles(fmt.Sprintf("a/%d", i), "up")
 	}
-	if err := r.c.Shutdown(r.ctx(), 10*time.Second); err != nil {
+	if err := r.c.Shutdown(r.ctx(), testTimeout); err != nil {
 		t.Fatal(err)
 	}
 	r.take("all exits", func() bool { return len(r.exits) == 5 })

@@ -196,7 +196,7 @@ func TestKill_TerminatesWholeTree(t *testing.T) {
 	r.waitFiles("a/0", family...)
 	r.waitFiles("a/1", family...)
 	begun := time.Now()
-	r.kill("a/0", 10*time.Second)
+	r.kill("a/0", time.Hour)
 	got := r.exit("a/0")
 	diff(t, "exit", got, Exit{Code: 7, KillRequested: true}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB"))
 	if took := time.Since(begun); took > 5*time.Second {
@@ -271,7 +271,7 @@ func TestKill_ResumesStoppedProcess(t *testing.T) {
 	p := r.start("a/0", `trap 'exit 3' TERM; touch up; while :; do sleep 0.02; done`)
 	r.waitFiles("a/0", "up")
 	signalIt(t, p.Proc, unix.SIGSTOP)
-	r.kill("a/0", 10*time.Second)
+	r.kill("a/0", time.Hour)
 	diff(t, "code", r.exit("a/0").Code, 3)
 }
 

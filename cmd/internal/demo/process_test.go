@@ -47,7 +47,7 @@ func TestNode_EarlyExitShowsLog(t *testing.T) {
 func TestNode_AwaitAndKill(t *testing.T) {
 	testtier.Real(t)
 	n := shell(t, testConfig(t), "worker-1", `printf '{"id":"w","pid":%d}' $$ >"$1"/tmp; mv "$1"/tmp "$1"/ready.json; exec sleep 60`)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	if err := n.await(ctx, localcluster.ReadyFile); err != nil {
 		t.Fatal(err)
@@ -161,7 +161,7 @@ func waitFor(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	deadline := time.After(10 * time.Second)
+	deadline := time.After(30 * time.Second)
 	for !ok() {
 		select {
 		case <-tick.C:

@@ -132,7 +132,8 @@ func TestRun_ReportsTimeoutsAndSignals(t *testing.T) {
 	t.Parallel()
 	// The inputs are quoted, so each is the name of a program: use eval.
 	r := runOn(t.Context(), t, newCluster(t, 2), Options{
-		Command: "eval {}", Sources: lists([]string{"sleep 60", "kill -KILL $$"}), KeepOrder: true, Timeout: time.Second,
+		Command: "eval {}", Sources: lists([]string{"sleep 60", "kill -KILL $$"}), KeepOrder: true,
+		Timeout: 5 * time.Second, // the second task must start and die within it
 	}, nil)
 	if r.code != 2 || !strings.Contains(r.stderr, `task 1 ("sleep 60"): timed out after`) ||
 		!strings.Contains(r.stderr, "task 2") || !strings.Contains(r.stderr, "signal 9") {

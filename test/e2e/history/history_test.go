@@ -87,7 +87,7 @@ func TestCheck_Linearizability(t *testing.T) {
 		{"a read finds an unregistered application", []Operation{at(2, 3, Read, Done).target(1)}, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			err := Check(tc.ops, 10*time.Second)
+			err := Check(tc.ops, time.Minute)
 			if tc.legal != (err == nil) {
 				t.Errorf("legal: want %t, got error %v", tc.legal, err)
 			}
@@ -109,7 +109,7 @@ func TestCheck_ReportsOffendingKey(t *testing.T) {
 			ops = append(ops, op)
 		}
 	}
-	err := Check(ops, 10*time.Second)
+	err := Check(ops, time.Minute)
 	if err == nil || !strings.Contains(err.Error(), "key-150:") || !strings.Contains(err.Error(), "target 151") {
 		t.Errorf("error %v, want one that names key-150 and its read", err)
 	}

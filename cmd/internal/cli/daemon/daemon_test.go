@@ -38,7 +38,7 @@ func TestReloader_LogLevel(t *testing.T) {
 func TestReadyFile_Lifecycle(t *testing.T) {
 	testtier.Real(t)
 	dir := t.TempDir()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	ready := make(chan struct{})
 	endpoints := func() localcluster.Endpoints { return localcluster.Endpoints{ID: "w", PID: os.Getpid()} }
