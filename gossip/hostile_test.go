@@ -34,12 +34,13 @@ func attack(t *testing.T, addr string, data []byte) {
 			t.Fatalf("send packet: %v", err)
 		}
 	}
-	conn, err := net.DialTimeout("tcp", addr, hostileLimit)
+	conn, err := net.DialTimeout("tcp", addr, realLimit)
 	if err != nil {
 		t.Fatalf("the member does not accept streams any more: %v", err)
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(hostileLimit)); err != nil {
+	began := time.Now()
+	if err := conn.SetDeadline(began.Add(realLimit)); err != nil {
 		t.Fatal(err)
 	}
 	// The member may close the connection early, but must not keep it open.
@@ -48,8 +49,11 @@ func attack(t *testing.T, addr string, data []byte) {
 	}
 	if _, err := io.Copy(io.Discard, io.LimitReader(conn, 16<<20)); err != nil {
 		if isTimeout(err) {
-			t.Fatalf("the member kept the stream open for %v", hostileLimit)
+			t.Fatalf("the member kept the stream open for %v", realLimit)
 		}
+	}
+	if took := time.Since(began); took > hostileLimit {
+		testtier.Timed(t).Errorf("the member kept the stream open for %v, want at most %v", took, hostileLimit)
 	}
 }
 
@@ -100,6 +104,27 @@ func FuzzHostileFrames(f *testing.F) {
 	})
 }
 
+// In virtual time, a stream that closes before StreamTimeout was certainly evicted.
+func TestTransport_EvictsOldestStream(t *testing.T) {
+	inPool(t, clusterA, []string{"a"}, func(t *testing.T, p *simPool) {
+		var idle []net.Conn
+		for range MaxInboundStreams + 1 {
+			c, err := p.net.Host("attacker").Dial(t.Context(), p.addr("a"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = c.Close() })
+			idle = append(idle, c)
+		}
+		for n, wantOpen := range []bool{false, true} {
+			_ = idle[n].SetReadDeadline(time.Now().Add(StreamTimeout / 3))
+			if _, err := idle[n].Read(make([]byte, 1)); isTimeout(err) != wantOpen {
+				t.Errorf("stream %d: got %v, want open = %t", n, err, wantOpen)
+			}
+		}
+	})
+}
+
 func TestTransport_LimitsInboundStreams(t *testing.T) {
 	testtier.Real(t)
 	a := start(t, worker("a", clusterA))
@@ -110,7 +135,7 @@ func TestTransport_LimitsInboundStreams(t *testing.T) {
 		}
 	}()
 	for range MaxInboundStreams + 1 {
-		c, err := net.DialTimeout("tcp", a.LocalAddr(), hostileLimit)
+		c, err := net.DialTimeout("tcp", a.LocalAddr(), realLimit)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -118,7 +143,7 @@ func TestTransport_LimitsInboundStreams(t *testing.T) {
 	}
 	_ = idle[0].SetReadDeadline(time.Now().Add(StreamTimeout * 2 / 3))
 	if _, err := idle[0].Read(make([]byte, 1)); isTimeout(err) {
-		t.Error("the oldest stream stays open")
+		testtier.Timed(t).Errorf("the oldest stream stays open")
 	}
 	start(t, worker("b", clusterA, a.LocalAddr()))
 	waitStatus(t, realLimit, a, "b", StatusAlive)

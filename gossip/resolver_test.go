@@ -39,11 +39,19 @@ func TestNames_ResolvedByPeers(t *testing.T) {
 	unable.Lookup = knows(nil)
 	a, c := start(t, able), start(t, unable)
 
+	promptly := func(what string, holds func() bool, state func() any) {
+		t.Helper()
+		began := time.Now()
+		eventually(t, realLimit, what, holds, state)
+		if took := time.Since(began); took > 5*time.Second {
+			testtier.Timed(t).Errorf("%s: took %s, want at most 5s", what, took)
+		}
+	}
 	want := []Unresolved{{ID: "inside", Role: RoleWorker, Host: "inside.example", Err: "lookup inside.example: no such host"}}
-	eventually(t, 5*time.Second, "the peer that cannot resolve the name reports it",
+	promptly("the peer that cannot resolve the name reports it",
 		func() bool { return cmp.Equal(c.Unresolved(), want) }, func() any { return c.Unresolved() })
 	gossiped := memberlist.Address{Name: "inside", Addr: "172.31.0.2:7074"}
-	eventually(t, 5*time.Second, "the peer that can resolve the name sends there",
+	promptly("the peer that can resolve the name sends there",
 		func() bool { return a.names.find(gossiped) == "127.0.0.7:7074" }, func() any { return a.names.find(gossiped) })
 	if got := a.Unresolved(); len(got) > 0 {
 		t.Errorf("the peer that can resolve it reports %v", got)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"math/rand"
 	"net"
 	"strings"
 	"testing"
@@ -14,6 +15,8 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/simnet"
 	"github.com/hearthd/hearth/test/testport"
 	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
@@ -173,9 +176,13 @@ func TestServer_RejectsOversizedRequest(t *testing.T) {
 	}
 }
 
+// The calls would also end when StopGrace expires. Virtual time tells the two apart on any machine.
 func TestServer_StopCancelsBlockingCalls(t *testing.T) {
-	testtier.Real(t)
 	t.Parallel()
+	leaktest.Bubble(t, testStopCancelsBlockingCalls)
+}
+
+func testStopCancelsBlockingCalls(t *testing.T) {
 	inside := make(chan struct{}, 2)
 	f := &fakeServices{}
 	f.waitApp = func(ctx context.Context, _ api.WaitAppRequest) (api.AppView, error) {
@@ -188,12 +195,16 @@ func TestServer_StopCancelsBlockingCalls(t *testing.T) {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	lis := testport.Listen(t)
+	network := simnet.New(rand.New(rand.NewSource(1)))
+	lis, err := network.Host("master").Listen(":7070")
+	if err != nil {
+		t.Fatal(err)
+	}
 	s := NewServer(ServerConfig{Listener: lis}, allServices(f))
 	ctx, stop := context.WithCancel(context.Background())
 	ran := make(chan error, 1)
 	go func() { ran <- s.Run(ctx) }()
-	conn := dial(t, lis.Addr().String(), DialConfig{})
+	conn := dial(t, "master:7070", DialConfig{Dial: network.Host("client").Dial})
 	ds, err := OpenDriverSession(testContext(t), conn, false)
 	if err != nil {
 		t.Fatal(err)

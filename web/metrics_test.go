@@ -110,7 +110,7 @@ func TestMetrics_BoundedCardinality(t *testing.T) {
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	if grown := int64(after.HeapAlloc) - int64(before.HeapAlloc); grown > 20<<20 {
-		t.Errorf("metrics grew by %d bytes without a scraper; the bound is 20 MiB", grown)
+		testtier.Timed(t).Errorf("metrics grew by %d bytes without a scraper; the bound is 20 MiB", grown)
 	}
 	few := gather(t, reg)
 	s.snap.Cluster.Apps = nil

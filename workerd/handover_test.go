@@ -153,7 +153,7 @@ func TestRestart_WindowExpires(t *testing.T) {
 		t.Fatalf("worker exited with %v, want nil", err)
 	}
 	if !isRunning(pid) {
-		t.Error("the executor did not outlive its worker")
+		testtier.Timed(t).Errorf("the executor did not outlive its worker") // the window may have passed
 	}
 	waitExited(t, pid)
 	if took := time.Since(begun); took < admin.MinRestartWindow-time.Second {
@@ -196,7 +196,8 @@ func TestRestart_SingletonExitsWithinWindow(t *testing.T) {
 	})
 	waitExited(t, pid)
 	if took := supervisor.SinceBoot() - asked; took > window {
-		t.Errorf("the singleton was gone %s after the restart began, want less than the window of %s", took, window)
+		testtier.Timed(t).Errorf("the singleton was gone %s after the restart began, want less than the window of %s",
+			took, window)
 	}
 	leader.set(func() { leader.leads = true })
 	leader.welcomed(3).reported(ref(0), model.ExecutorLost)
@@ -344,7 +345,7 @@ func TestRestart_DuringArtifactDownload(t *testing.T) {
 		t.Fatalf("worker exited with %v, want ErrRestart", err)
 	}
 	if took := time.Since(began); took > handoverTimeout/2 {
-		t.Errorf("restart took %s; it must not wait for the download", took)
+		testtier.Timed(t).Errorf("restart took %s; it must not wait for the download", took)
 	}
 	r.start()
 	s2 := leader.welcomed(3)

@@ -46,7 +46,7 @@ func TestSingleton_KilledOnPartition(t *testing.T) {
 	waitExited(t, graceful)
 	waitExited(t, stubborn)
 	if took := supervisor.SinceBoot() - cut; took > shortLease {
-		t.Errorf("singletons exited %s after the last ack, want within the lease", took)
+		testtier.Timed(t).Errorf("singletons exited %s after the last ack, want within the lease", took)
 	}
 	pidIn(t, filepath.Join(dir, "termed"))
 	if !isRunning(kept) {
@@ -133,7 +133,7 @@ func TestSingleton_KilledWhileWorkerSuspended(t *testing.T) {
 	stopped := supervisor.SinceBoot()
 	waitExited(t, pid)
 	if took := supervisor.SinceBoot() - stopped; took > shortLease {
-		t.Errorf("the singleton exited %s after SIGSTOP, want within the lease", took)
+		testtier.Timed(t).Errorf("the singleton exited %s after SIGSTOP, want within the lease", took)
 	}
 	if !isRunning(kept) {
 		t.Error("an executor with the keep policy was killed")

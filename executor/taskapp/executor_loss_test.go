@@ -63,17 +63,21 @@ func TestExecutorLoss_StopsAndFencesExecutor(t *testing.T) {
 			e = r.event(tasksched.EventExecutorEnded)
 		}
 		if took := time.Since(lost); took > removedWithin {
-			t.Errorf("run %d: the driver acted %s after the leader, want at most %s", run, took, removedWithin)
+			testtier.Timed(t).Errorf("run %d: the driver acted %s after the leader, want at most %s",
+				run, took, removedWithin)
 		}
 		select {
 		case err := <-ended:
 			if !errors.Is(err, model.ErrEnded) {
 				t.Errorf("run %d: the executor ended with %v, want %v", run, err, model.ErrEnded)
 			}
-		case <-time.After(exitedWithin - time.Since(lost)):
-			t.Errorf("run %d: executor still running %s after it was declared lost", run, exitedWithin)
+		case <-time.After(exitedWithin + executortest.Timeout):
+			t.Errorf("run %d: executor still running %s after it was declared lost", run, time.Since(lost))
 			cancel()
 			<-ended
+		}
+		if took := time.Since(lost); took > exitedWithin {
+			testtier.Timed(t).Errorf("run %d: the executor exited after %s, want at most %s", run, took, exitedWithin)
 		}
 		cancel()
 		if link, err := os.Readlink("/proc/" + strconv.Itoa(child) + "/cwd"); err == nil && strings.HasPrefix(link, dir) {

@@ -119,7 +119,7 @@ func TestAgentCrash_KillsAllProcesses(t *testing.T) {
 			waitGone(t, a.supervisor)
 			diff(t, "left", workerProcs(t, a.worker), []Proc(nil))
 			if took := time.Since(died); took > 5*time.Second {
-				t.Errorf("took %v, want at most 5 s", took)
+				testtier.Timed(t).Errorf("took %v, want at most 5 s", took)
 			}
 			// The exits are saved for the next supervisor.
 			entries, note := savedExits(t, a.dir)
@@ -213,7 +213,7 @@ func TestPdeathsig_SurvivesThreadChurn(t *testing.T) {
 		r.gone(p)
 	}
 	if took := time.Since(begun); took > 2*time.Second {
-		t.Errorf("children exited after %v, want at most 2s", took)
+		testtier.Timed(t).Errorf("children exited after %v, want at most 2s", took)
 	}
 	<-r.c.Done()
 	_, err := r.c.List(r.ctx())

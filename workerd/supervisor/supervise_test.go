@@ -200,7 +200,7 @@ func TestKill_TerminatesWholeTree(t *testing.T) {
 	got := r.exit("a/0")
 	diff(t, "exit", got, Exit{Code: 7, KillRequested: true}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB"))
 	if took := time.Since(begun); took > 5*time.Second {
-		t.Errorf("graceful exit took %v", took)
+		testtier.Timed(t).Errorf("graceful exit took %v", took)
 	}
 	for _, name := range family {
 		if _, err := os.Stat(r.file("a/0", name+".term")); err != nil {
@@ -259,8 +259,11 @@ func TestKill_EscalatesToSIGKILL(t *testing.T) {
 	got := r.exit("a/0")
 	took := time.Since(begun)
 	diff(t, "exit", got, Exit{Code: -1, Signal: 9, KillRequested: true}, cmpopts.IgnoreFields(Exit{}, "Time", "CPUMs", "MaxRSSMiB"))
-	if took < grace || took > grace+2*time.Second {
-		t.Errorf("gone after %v, want %v to %v", took, grace, grace+2*time.Second)
+	if took < grace {
+		t.Errorf("gone after %v, want at least %v", took, grace)
+	}
+	if took > grace+2*time.Second {
+		testtier.Timed(t).Errorf("gone after %v, want at most %v", took, grace+2*time.Second)
 	}
 	diff(t, "left", workerProcs(t, r.worker), []Proc(nil))
 }
@@ -338,8 +341,12 @@ func TestExit_ManyShortProcesses(t *testing.T) {
 		}
 	}
 	diff(t, "list", r.list(), []Entry(nil))
-	if fds, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", r.c.Info().Proc.PID)); err != nil || len(fds) > 30 {
-		t.Errorf("the supervisor has %d descriptors open, %v", len(fds), err)
+	fds, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", r.c.Info().Proc.PID))
+	if err != nil || len(fds) >= count {
+		t.Errorf("the supervisor has %d descriptors open, error %v, want fewer than one per process", len(fds), err)
+	}
+	if len(fds) > 30 {
+		testtier.Timed(t).Errorf("the supervisor has %d descriptors open, want at most 30", len(fds))
 	}
 }
 

@@ -263,8 +263,11 @@ func TestRun_AbortSkipsCleanup(t *testing.T) {
 			close(abort)
 		}
 	})
-	if took := time.Since(began); r.code != CodeInterrupted || took > cancelGrace {
-		t.Errorf("code %d after %s", r.code, took)
+	if took := time.Since(began); took > cancelGrace {
+		testtier.Timed(t).Errorf("Run returned after %s, want at most %s", took, cancelGrace)
+	}
+	if r.code != CodeInterrupted {
+		t.Errorf("got code %d, want %d", r.code, CodeInterrupted)
 	}
 }
 
