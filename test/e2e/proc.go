@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// GoneWithin is how long a process may take to disappear after kill -9.
-const GoneWithin = 10 * time.Second
+// GoneWithin guards the wait for a process's exit against hanging.
+const GoneWithin = SettleWithin
 
 // Proc is a process that need not be a child of the test. The handle is a pidfd, so signals are
 // safe from PID reuse.

@@ -19,9 +19,11 @@ import (
 const RequestTimeout = 20 * time.Second
 
 // View reads the replica of one master.
-func (n *Node) View() (api.ClusterView, error) {
+func (n *Node) View() (api.ClusterView, error) { return n.viewWithin(RequestTimeout) }
+
+func (n *Node) viewWithin(timeout time.Duration) (api.ClusterView, error) {
 	var v api.ClusterView
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	resp, err := n.Of.Access.Get(ctx, n.HTTP, "/v1/cluster")
 	if err != nil {
@@ -42,7 +44,7 @@ func (c *Cluster) Leader(t testing.TB) *Node {
 		leader = nil
 		var term uint64
 		for _, m := range Living(c.Masters) {
-			v, err := m.View()
+			v, err := m.viewWithin(2 * time.Second) // a stalled master must not hide the leader
 			if err == nil && string(v.Staleness.Leader) == m.ID && v.Staleness.Term > term {
 				leader, term = m, v.Staleness.Term
 			}

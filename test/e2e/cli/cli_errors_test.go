@@ -109,7 +109,7 @@ func TestCLI_UsageErrors(t *testing.T) {
 			// Port 1 is closed. The temporary data directory contains the damage if a daemon starts
 			// despite its flags.
 			cmd := e2e.StartHearth(t, []string{"HEARTH_MASTERS=127.0.0.1:1", "HEARTH_CONFIG_DATA_DIR=" + t.TempDir()}, "", tc.args...)
-			kill := time.AfterFunc(10*time.Second, func() { _ = cmd.Cmd.Process.Kill() })
+			kill := time.AfterFunc(e2e.SettleWithin, func() { _ = cmd.Cmd.Process.Kill() })
 			defer kill.Stop()
 			r := cmd.Wait(t)
 			if r.Code != want {

@@ -33,7 +33,7 @@ func TestClusterMode_ExitCodes(t *testing.T) {
 		c.Run(t, wait("--", "sh", "-c", "kill -9 $$")...).WantCode(t, 137)
 	})
 	t.Run("placement timeout", func(t *testing.T) {
-		c.Run(t, wait("--cores", "64", "--timeout", "1s", "--", "true")...).WantCode(t, 124)
+		c.Run(t, wait("--cores", "64", "--timeout", shortTimeout, "--", "true")...).WantCode(t, 124)
 	})
 	t.Run("Python", func(t *testing.T) {
 		if _, err := exec.LookPath("python3"); err != nil {

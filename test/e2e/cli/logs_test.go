@@ -17,8 +17,9 @@ import (
 func TestLogs_FollowThroughStandby(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2, Cores: 4})
 	standby := c.Standbys(t)[0]
-	script := "echo first; echo complaint >&2; sleep 2; echo last"
-	app := c.Run(t, "submit", "--", "sh", "-c", script).WantCode(t, 0).App(t)
+	gate := filepath.Join(t.TempDir(), "gate")
+	script := `echo first; echo complaint >&2; until [ -e "$0" ]; do sleep 0.05; done; sleep 2; echo last`
+	app := c.Run(t, "submit", "--", "sh", "-c", script, gate).WantCode(t, 0).App(t)
 	ref := string(app) + "/0"
 	e2e.Eventually(t, e2e.SettleWithin, "the first line is in the log", func() string {
 		// The standby may not have applied the submission yet.
@@ -28,6 +29,9 @@ func TestLogs_FollowThroughStandby(t *testing.T) {
 		}
 		return ""
 	})
+	if err := os.WriteFile(gate, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	follow := c.Via(t, standby, "logs", "-f", ref).WantCode(t, 0)
 	t.Logf("following took %s", follow.Took.Round(time.Millisecond))
 	if follow.Stdout != "first\nlast\n" || !strings.Contains(follow.Stderr, "complaint") {

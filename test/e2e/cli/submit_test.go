@@ -18,10 +18,13 @@ import (
 	"github.com/hearthd/hearth/test/testtier"
 )
 
+// shortTimeout is a --timeout that is meant to expire. It includes the submission, which must succeed first.
+const shortTimeout = "5s"
+
 func TestSubmit_ExitCodes(t *testing.T) {
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 1, Cores: 4})
-	big := []string{"--cores", "64"}
+	unplaceable := []string{"--timeout", shortTimeout, "--cores", "64", "--", "true"}
 	for _, tc := range []struct {
 		name   string
 		args   []string
@@ -34,9 +37,9 @@ func TestSubmit_ExitCodes(t *testing.T) {
 		{"signal", []string{"--wait", "--", "sh", "-c", "kill -9 $$"}, 137, "signal"},
 		{"command not found", []string{"--wait", "--", "no-such-command-here"}, 127, "no-such-command-here"},
 		{"command not executable", []string{"--wait", "--", "/etc/passwd"}, 126, "/etc/passwd"},
-		{"placement timeout", append(append([]string{"--wait", "--timeout", "1s"}, big...), "--", "true"), 124, "app-"},
-		{"completion timeout", []string{"--wait", "--timeout", "2s", "--", "sleep", "600"}, 124, "app-"},
-		{"placement timeout without --wait", append(append([]string{"--timeout", "1s"}, big...), "--", "true"), 124, "app-"},
+		{"placement timeout", append([]string{"--wait"}, unplaceable...), 124, "app-"},
+		{"completion timeout", []string{"--wait", "--timeout", shortTimeout, "--", "sleep", "600"}, 124, "app-"},
+		{"placement timeout without --wait", unplaceable, 124, "app-"},
 		{"max runtime", []string{"--wait", "--max-runtime", "2s", "--", "sleep", "600"}, 124, "long"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -65,7 +65,7 @@ func TestSubmit_WaitReturnsPromptly(t *testing.T) {
 	if v := c.Describe(t, big); v.State != model.AppWaiting {
 		t.Errorf("the oversized application is %s, want WAITING", v.State)
 	}
-	c.Run(t, "submit", "--wait", "--timeout", "1s", "--cores", "64", "--", "true").WantCode(t, 124)
+	c.Run(t, "submit", "--wait", "--timeout", shortTimeout, "--cores", "64", "--", "true").WantCode(t, 124)
 	c.Run(t, "kill", string(big)).WantCode(t, 0)
 }
 

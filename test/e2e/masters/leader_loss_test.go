@@ -152,6 +152,9 @@ func TestMaster_TransfersLeadershipOnShutdown(t *testing.T) {
 	}
 	took := leader.Proc.AwaitEnd(t, e2e.GoneWithin)
 	t.Logf("the old leader ended within %s", took.Round(time.Millisecond))
+	if took > 10*time.Second {
+		testtier.Timed(t).Errorf("the old leader exited after %s, want at most 10s", took)
+	}
 	c.AwaitRunning(t, r.App(t), 1)
 	if diff := cmp.Diff(before, e2e.PIDs(c.AwaitRunning(t, app, 2))); diff != "" {
 		t.Errorf("executors changed (-before +after):\n%s", diff)

@@ -232,7 +232,7 @@ func TestHostile_InvalidRPCs(t *testing.T) {
 			{"/hearth.cluster.v1.Cluster/RegisterApp", make([]byte, oversizedBytes), nil},
 			{"/hearth.cluster.v1.Worker/ReadLog", []byte("\x0a\xff\xff\xff\x7f"), nil},
 		} {
-			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+			ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 			var reply []byte
 			err := conn.Invoke(ctx, tc.method, tc.body, &reply, grpc.ForceCodecV2(rawCodec{}))
 			cancel()

@@ -275,7 +275,7 @@ func TestTLS_ListenersCheckCertificateRole(t *testing.T) {
 // waiting for it.
 func accepts(t *testing.T, addr string, cfg *tls.Config) (bool, error) {
 	t.Helper()
-	conn, err := net.DialTimeout("tcp", addr, 10*time.Second)
+	conn, err := net.DialTimeout("tcp", addr, e2e.RequestTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -285,7 +285,7 @@ func accepts(t *testing.T, addr string, cfg *tls.Config) (bool, error) {
 		cfg.InsecureSkipVerify, cfg.VerifyConnection = true, nil // only the server's check is under test
 		cfg.NextProtos = []string{"h2"}
 		secured := tls.Client(conn, cfg)
-		_ = secured.SetDeadline(time.Now().Add(10 * time.Second))
+		_ = secured.SetDeadline(time.Now().Add(e2e.RequestTimeout))
 		if err := secured.Handshake(); err != nil {
 			return false, err
 		}

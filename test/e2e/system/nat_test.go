@@ -316,7 +316,13 @@ func TestNAT_UnresolvableNameIsReported(t *testing.T) {
 		return ""
 	})
 	for _, m := range h.containers[:3] {
-		text := m.ReadLog(t)
+		var text string
+		e2e.Eventually(t, e2e.SettleWithin, m.Name+" reports the name", func() string {
+			if text = m.ReadLog(t); !strings.Contains(text, "cannot resolve a member's advertised name") {
+				return "it has not"
+			}
+			return ""
+		})
 		joined, reported := loggedAt(t, text, "gossip member join", "role=worker"),
 			loggedAt(t, text, "cannot resolve a member's advertised name", "w1.example", "network.advertise")
 		if took := reported.Sub(joined); took > 5*time.Second {

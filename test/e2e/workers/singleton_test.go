@@ -60,6 +60,21 @@ func lives(t testing.TB, path string) []life {
 	return out
 }
 
+// awaitLives waits until count processes have logged a heartbeat. A process is RUNNING before that.
+func awaitLives(t testing.TB, path string, count int) (all []life) {
+	t.Helper()
+	e2e.Eventually(t, e2e.SettleWithin, "the instance logs a heartbeat", func() string {
+		if _, err := os.Stat(path); err != nil {
+			return err.Error()
+		}
+		if all = lives(t, path); len(all) < count {
+			return fmt.Sprintf("%d of %d have", len(all), count)
+		}
+		return ""
+	})
+	return all
+}
+
 // heartbeatScript logs a timestamp every 50 ms. It logs SIGTERM and keeps running.
 const heartbeatScript = `trap 'echo term $$ $(date +%s%N) >> "$0"' TERM
 while :; do echo heartbeat $$ $(date +%s%N) >> "$0"; sleep 0.05; done`
@@ -75,11 +90,13 @@ func TestSingleton_KillAndDrainWaitForExit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "lives")
 	app := c.Run(t, "submit", "--service", "--disconnect", "singleton", "--", "sh", "-c", slowExitScript, path).WantCode(t, 0).App(t)
 	c.AwaitRunning(t, app, 1)
+	awaitLives(t, path, 1)
 	c.Run(t, "kill", fmt.Sprintf("%s/0", app)).WantCode(t, 0)
 	second := e2e.LiveExecutors(c.AwaitRunning(t, app, 1))[0]
+	awaitLives(t, path, 2)
 	c.Run(t, "drain", string(second.Worker)).WantCode(t, 0)
 	c.AwaitRunning(t, app, 1)
-	all := lives(t, path)
+	all := awaitLives(t, path, 3)
 	if len(all) != 3 {
 		t.Fatalf("lives %+v, want three", all)
 	}
@@ -116,7 +133,7 @@ func TestSingleton_ExitsBeforeReplacement(t *testing.T) {
 		return ""
 	})
 	second := e2e.RunningExecutors(v)[0]
-	both := lives(t, path)
+	both := awaitLives(t, path, 2)
 	if len(both) != 2 || both[0].pid != first.PID || both[1].pid != second.PID {
 		t.Fatalf("lives %+v, want those of processes %d and %d", both, first.PID, second.PID)
 	}
