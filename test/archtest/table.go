@@ -312,7 +312,7 @@ func exclusives() []Exclusive {
 		{"spark/sparktest", nil, testsOnly},
 		{"test/testcluster", nil, testsOnly},
 		{"test/fliptest", nil, testsOnly},
-		{"test/testtier", []string{"test/testcluster"}, testsOnly},
+		{"test/testtier", []string{"test/testcluster", "test/e2e"}, testsOnly},
 		{"test/testca", nil, testsOnly},
 		{"test/testport", []string{"test/e2e"}, testsOnly},
 		{"test/hungfile", nil, testsOnly},

@@ -34,10 +34,10 @@ const (
 	// Limits on the time from killing the leader until a client of the standbys gets a response.
 	KillP50 = 30 * time.Millisecond
 	KillP99 = 150 * time.Millisecond
-	// KillMedian applies to every run. It is well below the 1 s heartbeat timeout, so only fast
-	// failover can meet it.
+	// KillMedian applies to every timed run. It is well below the 1 s heartbeat timeout, so only
+	// fast failover can meet it.
 	KillMedian = 200 * time.Millisecond
-	// Tail limits that also apply to every run.
+	// Tail limits that also apply to every timed run.
 	KillP95 = 3 * time.Second
 	KillMax = 8 * time.Second
 

@@ -5,6 +5,8 @@ package e2e
 import (
 	"testing"
 	"time"
+
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 const pollEvery = 20 * time.Millisecond
@@ -29,6 +31,17 @@ func Eventually(t testing.TB, within time.Duration, what string, missing func() 
 			t.Fatalf("%s: not within %s: %s", what, within, why)
 		}
 	}
+}
+
+// Promptly is Eventually for a promised time. Missing the limit fails the test only in make nightly. Every tier
+// fails if the condition does not hold SettleWithin later.
+func Promptly(t testing.TB, limit time.Duration, what string, missing func() string) time.Duration {
+	t.Helper()
+	took := Eventually(t, max(limit, 0)+SettleWithin, what, missing)
+	if took > limit {
+		testtier.Timed(t).Errorf("%s: took %s, want at most %s", what, took, limit)
+	}
+	return took
 }
 
 // Steady fails the test if violated returns a message at any poll during the given period.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 func TestCLI_UsageErrors(t *testing.T) {
@@ -189,8 +190,12 @@ func TestCLI_NotFoundErrors(t *testing.T) {
 		t.Errorf("the application is %s", v.State)
 	}
 	none := e2e.StartHearth(t, []string{"HEARTH_MASTERS=127.0.0.1:1"}, "", "status", "--timeout", "1s").Wait(t)
-	if none.Code == 0 || none.Took > 5*time.Second {
+	const defaultTimeout = 30 * time.Second // applies if the flag is ignored
+	if none.Code == 0 || none.Took >= defaultTimeout {
 		t.Errorf("status with no reachable master: code %d after %s", none.Code, none.Took)
+	}
+	if none.Took > 5*time.Second {
+		testtier.Timed(t).Errorf("status with no reachable master took %s, want at most 5s", none.Took)
 	}
 	none.WantStderr(t, "127.0.0.1:1")
 }

@@ -55,7 +55,7 @@ func TestSubmit_WaitReturnsPromptly(t *testing.T) {
 			t.Fatal(err)
 		}
 		if late := time.Since(info.ModTime()); late > 2*time.Second {
-			t.Errorf("code %d came %s after the end of the work, want at most 2 s", code, late)
+			testtier.Timed(t).Errorf("code %d came %s after the end of the work, want at most 2 s", code, late)
 		}
 		if strings.Contains(r.Stderr, "complete") {
 			t.Errorf("stderr mentions completion: %s", r.Stderr)
@@ -78,9 +78,14 @@ func TestSubmit_ReportsWaitReason(t *testing.T) {
 	c.AwaitWorker(t, c.Workers[0], model.WorkerUnreachable)
 	r := c.Run(t, "submit", "--timeout", "14s", "--", "true").WantCode(t, 124)
 	if r.Took > 16*time.Second {
-		t.Errorf("submit gave up after %s, want 14 s", r.Took)
+		testtier.Timed(t).Errorf("submit gave up after %s, want 14 s", r.Took)
 	}
-	r.WantStderr(t, "WAITING for 2s", "WAITING for 12s")
+	r.WantStderr(t, "WAITING for ")
+	for _, want := range []string{"WAITING for 2s", "WAITING for 12s"} {
+		if !strings.Contains(r.Stderr, want) {
+			testtier.Timed(t).Errorf("stderr does not contain %q: %s", want, r.Stderr)
+		}
+	}
 }
 
 func TestCLI_WorkerStopHelpMentionsExecutors(t *testing.T) {

@@ -44,8 +44,12 @@ func TestBootstrap_LeaderWithinTwoSeconds(t *testing.T) {
 			return ""
 		})
 		took := time.Since(began).Round(time.Millisecond)
-		if times = append(times, took); took >= limit { // stop now, so that the logs end with this round
-			t.Fatalf("start %d took %s, want under %s", len(times), took, limit)
+		times = append(times, took)
+		if took >= limit {
+			testtier.Timed(t).Errorf("start %d took %s, want under %s", len(times), took, limit)
+		}
+		if t.Failed() {
+			return // so that the logs end with this round
 		}
 	}
 	slices.Sort(times)

@@ -18,7 +18,7 @@ const (
 	heartbeatTimeout = time.Second
 	stopP50          = heartbeatTimeout * 15 / 10
 	stopP99          = heartbeatTimeout * 2
-	// stopMedian applies to every run.
+	// stopMedian applies to every timed run.
 	stopMedian = heartbeatTimeout * 3
 )
 
@@ -38,8 +38,8 @@ func TestFailover_FrozenLeader(t *testing.T) {
 	c.Verify(t, e, rec, "")
 	switch p50, p99 := e2e.Percentile(took.Responded, 50), e2e.Percentile(took.Responded, 99); {
 	case full && (p50 > stopP50 || p99 > stopP99):
-		t.Errorf("p50 %s and p99 %s, want at most %s and %s", p50, p99, stopP50, stopP99)
+		testtier.Timed(t).Errorf("p50 %s and p99 %s, want at most %s and %s", p50, p99, stopP50, stopP99)
 	case p50 > stopMedian:
-		t.Errorf("p50 %s, want at most %s", p50, stopMedian)
+		testtier.Timed(t).Errorf("p50 %s, want at most %s", p50, stopMedian)
 	}
 }

@@ -30,11 +30,11 @@ func TestFailover_LeaderKilledUnderLoad(t *testing.T) {
 	c.Verify(t, e, rec, flappers)
 	switch p50, p99 := e2e.Percentile(took.Responded, 50), e2e.Percentile(took.Responded, 99); {
 	case full && (p50 > e2e.KillP50 || p99 > e2e.KillP99):
-		t.Errorf("p50 %s and p99 %s, want at most %s and %s", p50, p99, e2e.KillP50, e2e.KillP99)
+		testtier.Timed(t).Errorf("p50 %s and p99 %s, want at most %s and %s", p50, p99, e2e.KillP50, e2e.KillP99)
 	case p50 > e2e.KillMedian:
-		t.Errorf("p50 %s, want at most %s", p50, e2e.KillMedian)
+		testtier.Timed(t).Errorf("p50 %s, want at most %s", p50, e2e.KillMedian)
 	}
 	if p95, most := e2e.Percentile(took.Responded, 95), e2e.Percentile(took.Responded, 100); p95 > e2e.KillP95 || most > e2e.KillMax {
-		t.Errorf("p95 %s and max %s, want at most %s and %s", p95, most, e2e.KillP95, e2e.KillMax)
+		testtier.Timed(t).Errorf("p95 %s and max %s, want at most %s and %s", p95, most, e2e.KillP95, e2e.KillMax)
 	}
 }

@@ -59,8 +59,12 @@ func TestFailover_CheckerCatchesEarlyAck(t *testing.T) {
 					break
 				}
 			}
-			if acknowledged != tc.found {
-				t.Fatalf("a leader without followers acknowledged a command: %t, want %t", acknowledged, tc.found)
+			if tc.found && !acknowledged {
+				testtier.Timed(t).Errorf("the mutant acknowledged nothing within %s in %d tries", aloneFor, aloneTries)
+				return
+			}
+			if acknowledged && !tc.found {
+				t.Fatal("a leader without followers acknowledged a command")
 			}
 			if !tc.found {
 				c.Verify(t, e, rec, "")

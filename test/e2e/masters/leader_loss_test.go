@@ -108,12 +108,16 @@ func TestLeaderLoss_StatusIsMarkedStale(t *testing.T) {
 	if len(v.Apps) != 1 || v.Apps[0].ID != app || len(v.Workers) != 1 {
 		t.Errorf("the stale view has applications %+v and %d workers", v.Apps, len(v.Workers))
 	}
+	age := v.Staleness.LeaderlessFor
+	if age <= 0 {
+		t.Errorf("leaderless for %d ms, want a positive time", age)
+	}
 	// A master checks for a leader once per second.
-	if age, most := v.Staleness.LeaderlessFor, (time.Since(lost) + 2*time.Second).Milliseconds(); age <= 0 || age > most {
-		t.Errorf("leaderless for %d ms, want at most %d ms", age, most)
+	if most := (time.Since(lost) + 2*time.Second).Milliseconds(); age > most {
+		testtier.Timed(t).Errorf("leaderless for %d ms, want at most %d ms", age, most)
 	}
 	if r.Took > 2*time.Second {
-		t.Errorf("status took %s", r.Took)
+		testtier.Timed(t).Errorf("status took %s", r.Took)
 	}
 	t.Logf("status took %s: %s", r.Took.Round(time.Millisecond), r.Stderr)
 	refused := c.Run(t, "submit", "--timeout", "2s", "--", "true")
@@ -148,7 +152,7 @@ func TestMaster_TransfersLeadershipOnShutdown(t *testing.T) {
 	accepted := time.Since(signaled)
 	t.Logf("a submission was placed %s after SIGTERM to the leader", accepted.Round(time.Millisecond))
 	if accepted > time.Second {
-		t.Errorf("the submission took %s, want at most 1s", accepted)
+		testtier.Timed(t).Errorf("the submission took %s, want at most 1s", accepted)
 	}
 	took := leader.Proc.AwaitEnd(t, e2e.GoneWithin)
 	t.Logf("the old leader ended within %s", took.Round(time.Millisecond))

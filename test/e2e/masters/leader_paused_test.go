@@ -187,7 +187,7 @@ func TestLeaderLoss_ResumedLeaderIsFenced(t *testing.T) {
 	})
 	t.Logf("a standby %s after it woke up", follows.Round(time.Millisecond))
 	if took := time.Since(woke); took > followsAfter {
-		t.Errorf("it followed after %s, want at most %s", took, followsAfter)
+		testtier.Timed(t).Errorf("it followed after %s, want at most %s", took, followsAfter)
 	}
 	// A write acknowledged by the old leader must exist on the new one.
 	if v := c.Describe(t, wrote); v.Name != "woken" {

@@ -103,7 +103,8 @@ func readsFresh(t *testing.T, e *e2e.Monitor, app string, masters ...*e2e.Node) 
 // poll is one round of concurrent status requests to all masters.
 type poll struct {
 	at        time.Duration // since the start
-	responded int           // responses within the timeout
+	responded int           // responses within e2e.RequestTimeout
+	prompt    int           // responses within pollStatusWithin
 	stale     int           // responses that report no leader
 	wrong     string        // describes an inconsistent response
 }
@@ -134,7 +135,9 @@ func TestLeaderLoss_StatusStaysAvailable(t *testing.T) {
 	for _, p := range polls {
 		stale += min(1, p.stale)
 		if p.responded == 0 {
-			t.Errorf("poll at %s: no response within %s", p.at.Round(time.Millisecond), pollStatusWithin)
+			t.Errorf("poll at %s: no response within %s", p.at.Round(time.Millisecond), e2e.RequestTimeout)
+		} else if p.prompt == 0 {
+			testtier.Timed(t).Errorf("poll at %s: no response within %s", p.at.Round(time.Millisecond), pollStatusWithin)
 		}
 		if p.wrong != "" {
 			t.Errorf("the poll after %s: %s", p.at.Round(time.Millisecond), p.wrong)
@@ -191,7 +194,8 @@ func (p *poll) query(masters []rpc.ClusterService) {
 	var wg sync.WaitGroup
 	for _, svc := range masters {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), pollStatusWithin)
+			began := time.Now()
+			ctx, cancel := context.WithTimeout(context.Background(), e2e.RequestTimeout)
 			defer cancel()
 			v, err := svc.Status(ctx)
 			if err != nil {
@@ -200,6 +204,9 @@ func (p *poll) query(masters []rpc.ClusterService) {
 			mu.Lock()
 			defer mu.Unlock()
 			p.responded++
+			if time.Since(began) <= pollStatusWithin {
+				p.prompt++
+			}
 			none, marked := v.Staleness.Leader == "", v.Staleness.LeaderlessFor > 0
 			if none {
 				p.stale++

@@ -49,7 +49,7 @@ func rejoinEmpty(t *testing.T, c *e2e.Cluster, wiped *e2e.Node) *e2e.Node {
 	if fresh.ID == old {
 		t.Fatalf("the wiped master reused its old ID %s", old)
 	}
-	e2e.Eventually(t, e2e.RejoinWithin-time.Since(began), "the new master replaces the old voter", func() string {
+	e2e.Promptly(t, e2e.RejoinWithin-time.Since(began), "the new master replaces the old voter", func() string {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()
 		members, err := c.Client.RaftServers(ctx)

@@ -49,7 +49,7 @@ func TestDriver_RelaunchGetsAllMasters(t *testing.T) {
 		t.Fatal(err)
 	}
 	killed := time.Now()
-	e2e.Eventually(t, 10*time.Second, "the relaunched driver has registered with the new leader", func() string {
+	e2e.Promptly(t, 10*time.Second, "the relaunched driver has registered with the new leader", func() string {
 		if work(first) == "" {
 			return "it has not"
 		}

@@ -99,7 +99,10 @@ func peakKiB(pid int) (kib int64) {
 func checkPeak(t *testing.T, who string, kib int64) {
 	t.Helper()
 	t.Logf("peak RSS of %s: %d MiB", who, kib>>10)
-	if kib == 0 || kib > maxPeakKiB {
-		t.Errorf("peak RSS of %s: got %d MiB, want 1 to %d", who, kib>>10, maxPeakKiB>>10)
+	if kib == 0 || kib<<10 >= uploadBytes {
+		t.Errorf("peak RSS of %s: got %d MiB, want more than 0 and less than the whole file", who, kib>>10)
+	}
+	if kib > maxPeakKiB {
+		testtier.Timed(t).Errorf("peak RSS of %s: got %d MiB, want at most %d", who, kib>>10, maxPeakKiB>>10)
 	}
 }

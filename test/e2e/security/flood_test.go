@@ -21,6 +21,7 @@ import (
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // The master has the lowest open file limit that it accepts, and the attacker shares the victims' address.
@@ -45,7 +46,7 @@ func TestFloods_LockNobodyOut(t *testing.T) {
 		after := e2e.PeakMiB(t, m.PID)
 		t.Logf("peak memory: %d MiB before, %d MiB after", before, after)
 		if after-before > 250 && !slices.Contains(e2e.BuildFlags, "-race") {
-			t.Error("the master grew by more than 250 MiB")
+			testtier.Timed(t).Errorf("the master grew by more than 250 MiB")
 		}
 	})
 	t.Run("log streams", func(t *testing.T) {

@@ -129,7 +129,7 @@ func TestHostile_GarbageOnEveryPort(t *testing.T) {
 		if !n.Proc.Alive() {
 			t.Errorf("%s died", n.Name)
 		} else if peak := e2e.PeakMiB(t, n.Proc.PID); peak > hostileMemoryMiB {
-			t.Errorf("%s needed %d MiB", n.Name, peak)
+			testtier.Timed(t).Errorf("%s needed %d MiB", n.Name, peak)
 		}
 	}
 	c.SameState(t)
@@ -137,12 +137,12 @@ func TestHostile_GarbageOnEveryPort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if after.StateHash != view.StateHash {
-		t.Errorf("the state changed: %+v, was %+v", after, view)
-	}
+	// A busy machine can cause an election, and a new leader may change the state.
 	if c.Leader(t) != leader || after.Staleness.Term != view.Staleness.Term {
-		t.Errorf("leadership moved from %s in term %d to %s in term %d", view.Staleness.Leader, view.Staleness.Term,
-			after.Staleness.Leader, after.Staleness.Term)
+		testtier.Timed(t).Errorf("leadership moved from %s in term %d to %s in term %d",
+			view.Staleness.Leader, view.Staleness.Term, after.Staleness.Leader, after.Staleness.Term)
+	} else if after.StateHash != view.StateHash {
+		t.Errorf("the state changed: %+v, was %+v", after, view)
 	}
 	for id, pid := range e2e.PIDs(c.AwaitRunning(t, app, 2)) {
 		if before[id] != pid {

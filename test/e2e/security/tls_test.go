@@ -8,6 +8,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"net/http"
@@ -144,7 +145,7 @@ func TestTLS_RenewalWithoutDowntime(t *testing.T) {
 	}
 	slept.Cont(t)
 	woken := time.Now()
-	e2e.Eventually(t, 10*time.Second, "the worker whose certificate expired reconnects", func() string {
+	e2e.Promptly(t, 10*time.Second, "the worker whose certificate expired reconnects", func() string {
 		for _, w := range statusNow(t, c).Workers {
 			if string(w.ID) == slept.ID && w.State == model.WorkerAlive {
 				return ""
@@ -159,12 +160,17 @@ func TestTLS_RenewalWithoutDowntime(t *testing.T) {
 		t.Errorf("%d of %d calls failed, the first with: %s", failed.Load(), asked.Load(), *first.Load())
 	}
 	if before.Staleness.Term != after.Staleness.Term || before.Staleness.Leader != after.Staleness.Leader {
-		t.Errorf("the leader changed from %s (term %d) to %s (term %d)", before.Staleness.Leader, before.Staleness.Term,
-			after.Staleness.Leader, after.Staleness.Term)
+		testtier.Timed(t).Errorf("the leader changed from %s (term %d) to %s (term %d)",
+			before.Staleness.Leader, before.Staleness.Term, after.Staleness.Leader, after.Staleness.Term)
 	}
 	for _, w := range after.Workers {
-		if string(w.ID) == c.Workers[0].ID && w.State != model.WorkerAlive {
+		if string(w.ID) != c.Workers[0].ID {
+			continue
+		}
+		if w.State.Gone() {
 			t.Errorf("worker %s is %s: %s", w.ID, w.State, w.Reason)
+		} else if w.State != model.WorkerAlive {
+			testtier.Timed(t).Errorf("worker %s is %s: %s", w.ID, w.State, w.Reason)
 		}
 	}
 	t.Logf("%d calls over %d certificates of %s; the worker was back %s after it woke", asked.Load(), rounds+1,
@@ -234,11 +240,11 @@ func TestTLS_ListenersCheckCertificateRole(t *testing.T) {
 	} {
 		for who, cfg := range configs {
 			want := strings.Contains(listener.opens, who)
-			if got, why := accepts(t, listener.addr, cfg); got != want {
+			if got, why := accepts(t, listener.addr, cfg, want); got != want {
 				t.Errorf("%s for %s: accepted %v, want %v (%v)", listener.name, who, got, want, why)
 			}
 		}
-		if plain, why := accepts(t, listener.addr, nil); plain {
+		if plain, why := accepts(t, listener.addr, nil, false); plain {
 			t.Errorf("%s accepted a plaintext connection (%v)", listener.name, why)
 		}
 	}
@@ -272,8 +278,8 @@ func TestTLS_ListenersCheckCertificateRole(t *testing.T) {
 }
 
 // accepts reports whether a listener keeps the connection open, either by sending data or by
-// waiting for it.
-func accepts(t *testing.T, addr string, cfg *tls.Config) (bool, error) {
+// waiting for it. If want is false, it waits longer for the rejection.
+func accepts(t *testing.T, addr string, cfg *tls.Config, want bool) (bool, error) {
 	t.Helper()
 	conn, err := net.DialTimeout("tcp", addr, e2e.RequestTimeout)
 	if err != nil {
@@ -293,9 +299,20 @@ func accepts(t *testing.T, addr string, cfg *tls.Config) (bool, error) {
 	} else if _, err := conn.Write([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00")); err != nil {
 		return false, err
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(2 * time.Second))
+	const rejectedWithin = 2 * time.Second
+	began, wait := time.Now(), e2e.RequestTimeout
+	if want {
+		wait = rejectedWithin
+	}
+	_ = conn.SetReadDeadline(began.Add(wait))
 	response := make([]byte, 1)
 	n, err := conn.Read(response)
+	if took := time.Since(began); !want && took > rejectedWithin {
+		if cfg != nil && errors.Is(err, io.EOF) {
+			return true, err // no TLS alert: the listener accepted the connection and closed it when it stayed idle
+		}
+		testtier.Timed(t).Errorf("%s responded after %s, want at most %s", addr, took, rejectedWithin)
+	}
 	if cfg == nil && n > 0 {
 		return response[0] == 0, fmt.Errorf("received %x", response) // an HTTP/2 frame, not a TLS alert
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // Bob attacks Ann's work and the cluster's keys in the packaged set-up. Her Spark jobs must still finish.
@@ -298,7 +299,8 @@ func (x *tenants) flood(t *testing.T) {
 		t.Errorf("Bob got %d log streams and then %v, want some and then the limit", streams.Open(), err)
 	}
 	if after := e2e.PeakMiB(t, leader[0].master.Cmd.Process.Pid); after-before > maxGrowthMiB {
-		t.Errorf("the leader grew from %d to %d MiB, want at most %d more", before, after, maxGrowthMiB)
+		testtier.Timed(t).Errorf("the leader grew from %d to %d MiB, want at most %d more",
+			before, after, maxGrowthMiB)
 	}
 
 	only := "--masters=" + addrs(leader, "7070")
@@ -308,7 +310,7 @@ func (x *tenants) flood(t *testing.T) {
 	x.annShell.Eval(t, "sc.stop()")
 	x.annShell.StartContext(t, "spark://"+addrs(leader, "7077"), nil)
 	if !slices.Contains(leader, x.leader(t)) {
-		t.Error("the floods caused an election")
+		testtier.Timed(t).Errorf("the floods caused an election")
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // relaunchWithin is the time that docs/reliability.md promises for a supervised driver.
@@ -202,7 +203,7 @@ func (s *stream) relaunchAfter(t *testing.T, what string, fault func(*rigHost, t
 	took := time.Since(began).Round(100 * time.Millisecond)
 	t.Logf("the next attempt started %s after %s %s", took, host.name, what)
 	if took > relaunchWithin {
-		t.Errorf("want the next attempt within %s", relaunchWithin)
+		testtier.Timed(t).Errorf("want the next attempt within %s", relaunchWithin)
 	}
 	return host
 }

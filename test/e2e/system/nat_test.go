@@ -326,7 +326,7 @@ func TestNAT_UnresolvableNameIsReported(t *testing.T) {
 		joined, reported := loggedAt(t, text, "gossip member join", "role=worker"),
 			loggedAt(t, text, "cannot resolve a member's advertised name", "w1.example", "network.advertise")
 		if took := reported.Sub(joined); took > 5*time.Second {
-			t.Errorf("%s reported the name %s after the worker joined", m.Name, took)
+			testtier.Timed(t).Errorf("%s reported the name %s after the worker joined", m.Name, took)
 		}
 	}
 }

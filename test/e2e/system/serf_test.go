@@ -91,9 +91,10 @@ func (c *netnsCluster) started(t *testing.T) []int {
 	return pids
 }
 
+// awaitStarts waits until want executors have started. Only make nightly enforces within.
 func (c *netnsCluster) awaitStarts(t *testing.T, want int, within time.Duration) {
 	t.Helper()
-	e2e.Eventually(t, within, "executors start", func() string {
+	e2e.Promptly(t, within, "executors start", func() string {
 		if got := len(c.started(t)); got != want {
 			return fmt.Sprintf("%d have started, want %d", got, want)
 		}

@@ -5,6 +5,7 @@ package workers
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -170,7 +171,10 @@ func TestDriver_CrashFailsAppQuickly(t *testing.T) {
 	took := time.Since(died)
 	t.Logf("ended after %s: %s", took.Round(time.Millisecond), v.Reason)
 	if took > 10*time.Second {
-		t.Errorf("the application ended after %s, want a few seconds", took)
+		testtier.Timed(t).Errorf("the application ended after %s, want a few seconds", took)
+	}
+	if !strings.Contains(v.Reason, "its port refuses connections") {
+		t.Errorf("got reason %q, want the refused port and not a timeout", v.Reason)
 	}
 	for _, o := range others[1:] {
 		if v := c.Describe(t, o.Apps[0]); v.State != model.AppRunning {

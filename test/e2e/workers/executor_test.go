@@ -37,10 +37,16 @@ func TestExecutor_FencedWhenWorkerIsDead(t *testing.T) {
 		return ""
 	})
 	dead := time.Now()
-	if e := d.Next(t, tasksched.EventExecutorEnded, 5*time.Second); e.Executor != ready.Executor {
+	if e := d.Next(t, tasksched.EventExecutorEnded, e2e.SettleWithin); e.Executor != ready.Executor {
 		t.Errorf("executor %d has ended, want %d", e.Executor, ready.Executor)
 	}
-	process.AwaitEnd(t, 15*time.Second-time.Since(dead))
+	if took := time.Since(dead); took > 5*time.Second {
+		testtier.Timed(t).Errorf("the driver removed the executor after %s, want at most 5s", took)
+	}
+	process.AwaitEnd(t, e2e.SettleWithin)
+	if took := time.Since(dead); took > 15*time.Second {
+		testtier.Timed(t).Errorf("the executor exited after %s, want at most 15s", took)
+	}
 	t.Logf("the executor exited %s after the worker was marked DEAD", time.Since(dead).Round(time.Millisecond))
 
 	late := exec.Command(e2e.Binary, "executor")

@@ -103,7 +103,7 @@ func TestLiveness_KilledWorkerReplacedQuickly(t *testing.T) {
 	e2e.ReportDelays(t, "kill -9 of a worker to the committed replacement", took)
 	slices.Sort(took)
 	if half := took[len(took)/2]; half > replacedWithin {
-		t.Errorf("median replacement time %s, want at most %s: %v", half, replacedWithin, took)
+		testtier.Timed(t).Errorf("median replacement time %s, want at most %s: %v", half, replacedWithin, took)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
 // perWorker counts executors on each worker.
@@ -76,7 +77,7 @@ func TestSchedule_FreedCoresAreReusedPromptly(t *testing.T) {
 	took := time.Since(started)
 	t.Logf("the fourth executor was launched %s after the first application was killed", took.Round(time.Millisecond))
 	if took > time.Second {
-		t.Errorf("the fourth executor took %s, want at most 1s", took)
+		testtier.Timed(t).Errorf("the fourth executor took %s, want at most 1s", took)
 	}
 	c.AwaitRunning(t, second, 4)
 }

@@ -71,7 +71,9 @@ func TestWorkerRestart_KeepsExecutors(t *testing.T) {
 	}
 
 	w.Proc.Kill9(t)
-	took := e2e.Eventually(t, 5*time.Second, "the killed worker's processes are gone", func() string { return e2e.ListProcs(processesOf(w.ID)) })
+	took := e2e.Promptly(t, 5*time.Second, "the killed worker's processes are gone", func() string {
+		return e2e.ListProcs(processesOf(w.ID))
+	})
 	t.Logf("the killed worker's processes were gone after %s", took.Round(time.Millisecond))
 	c.Restart(t, w)
 }
@@ -123,7 +125,7 @@ func TestWorkerRestart_KillReachesAdoptedExecutors(t *testing.T) {
 				c.Run(t, "kill", string(app)).WantCode(t, 0)
 			}
 			killed := time.Now()
-			e2e.Eventually(t, 15*time.Second, "no process remains", func() string {
+			e2e.Promptly(t, 15*time.Second, "no process remains", func() string {
 				for _, app := range apps {
 					for _, e := range c.Describe(t, app).Executors {
 						pid := pids[fmt.Sprint(app, "/", e.ID)]
@@ -278,7 +280,7 @@ func TestWorkerStop_TimeLimits(t *testing.T) {
 	}
 	began := time.Now()
 	w = c.Restart(t, w)
-	e2e.Eventually(t, 5*time.Second, "the executors are adopted", func() string {
+	e2e.Promptly(t, 5*time.Second, "the executors are adopted", func() string {
 		if r := c.Control(t, w, "status"); r.Code != 0 {
 			return r.Stderr // no session yet
 		}
@@ -290,8 +292,11 @@ func TestWorkerStop_TimeLimits(t *testing.T) {
 	t.Logf("adopted %s after the start", time.Since(began).Round(time.Millisecond))
 
 	r := c.Control(t, w, "stop").WantCode(t, 0)
-	if left := processesOf(w.ID); r.Took > 15*time.Second || len(left) > 0 {
-		t.Errorf("stop took %s, want at most 15 s, and left these processes:\n%s", r.Took, e2e.ListProcs(left))
+	if left := processesOf(w.ID); len(left) > 0 {
+		t.Errorf("stop left these processes:\n%s", e2e.ListProcs(left))
+	}
+	if r.Took > 15*time.Second {
+		testtier.Timed(t).Errorf("stop took %s, want at most 15 s", r.Took)
 	}
 	t.Logf("stopped in %s", r.Took.Round(time.Millisecond))
 }

@@ -42,7 +42,9 @@ func TestWorker_Killed(t *testing.T) {
 	}
 	victim.Proc.Kill9(t)
 	killed := time.Now()
-	gone := e2e.Eventually(t, 15*time.Second, "the dead worker's processes are gone", func() string { return e2e.ListProcs(processesOf(victim.ID)) })
+	gone := e2e.Promptly(t, 15*time.Second, "the dead worker's processes are gone", func() string {
+		return e2e.ListProcs(processesOf(victim.ID))
+	})
 	t.Logf("the dead worker's processes were gone after %s", gone.Round(time.Millisecond))
 	e2e.Eventually(t, e2e.SettleWithin, "replacements have processes", func() string {
 		v = c.Describe(t, app)
