@@ -94,6 +94,7 @@ func churn(t testing.TB, c *e2e.Cluster, n int) {
 
 // Masters, workers and supervisors must return to within 5% (at least 2) of their earlier counts.
 func TestChurn_NoFileOrGoroutineLeaks(t *testing.T) {
+	testtier.Nightly(t)
 	testtier.Long(t)
 	executors := testtier.Scale(churnDefault, churnFull)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2, Cores: churnConcurrency})

@@ -19,6 +19,7 @@ const busyClients = 2
 
 // With default settings, CPU starvation causes no election and no DEAD worker.
 func TestFailover_NoneUnderCPULoad(t *testing.T) {
+	testtier.Nightly(t) // it would starve the tests that run beside it
 	testtier.Long(t)
 	during := testtier.Scale(15*time.Second, time.Minute)
 	c := e2e.NewCluster(t, e2e.Size{Workers: 3})

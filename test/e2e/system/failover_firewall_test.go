@@ -26,6 +26,7 @@ const (
 // A firewall resets one standby's connections to both leader ports, so the leader looks dead to
 // that standby. Without a majority to confirm it, no election starts.
 func TestFailover_NoneWhenOneStandbyIsFirewalled(t *testing.T) {
+	testtier.Nightly(t)
 	testtier.Long(t)
 	i := e2e.NewNetnsMasters(t)
 	leader, before := i.AwaitHealthy(t)

@@ -189,6 +189,7 @@ func TestSerf_PoweredOffWorkerIsReplacedWithinFiveSeconds(t *testing.T) {
 }
 
 func TestSerf_WorkerThatPeersReachKeepsExecutorsForAMinute(t *testing.T) {
+	testtier.Nightly(t)
 	testtier.Long(t)
 	c := newNetnsCluster(t)
 	w := c.workers[0]

@@ -143,6 +143,7 @@ func TestLiveness_PausedWorkerTimesOut(t *testing.T) {
 
 // The leader gets 5% of a CPU for a minute while heartbeats keep arriving.
 func TestLiveness_StarvedLeaderKeepsWorkers(t *testing.T) {
+	testtier.Nightly(t)
 	testtier.Long(t)
 	c := e2e.NewCluster(t, e2e.Size{Masters: 1, Workers: 3})
 	leader := c.Leader(t)
