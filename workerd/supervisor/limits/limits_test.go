@@ -277,8 +277,9 @@ func TestResume_CountsMemoryFromBeforeTheControllerWasDisabled(t *testing.T) {
 	if err := errors.Join(err, own.Add(os.Getpid()), tree.Resume(0)); err != nil {
 		t.Fatal(err)
 	}
+	const testTimeout = 30 * time.Second
 	for began, tick := time.Now(), time.Tick(minPoll); g.usage.Peak == 0; <-tick {
-		if new(watcher).poll(tree, []*Group{g}); time.Since(began) > 30*time.Second {
+		if new(watcher).poll(tree, []*Group{g}); time.Since(began) > testTimeout {
 			t.Fatal("the Group uses no memory, want that of its process")
 		}
 	}
