@@ -18,25 +18,41 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/testtier"
 )
 
-// shortDeployments are the cases that run with -short, and therefore in CI.
-var shortDeployments = []deploymentCase{
+// sparkSample has one case for each way to submit to Spark. They also differ on the other axes.
+var sparkSample = []deploymentCase{
 	{sparkClientMode, tlsAndSecret, ipv4, leaderKilled},
 	{sparkClusterRPC, noSecurity, ipv4, leaderPoweredOff},
+	{sparkClusterREST, noSecurity, behindNAT, workerDrained},
+	{hearthSparkSubmit, requiredTokens, ipv6, leaderPoweredOff},
 }
+
+// inSample reports whether make check-all runs the case. The cases without a JVM are cheap.
+func (c deploymentCase) inSample() bool { return !c.usesSpark() || slices.Contains(sparkSample, c) }
 
 // Each case runs two tasks on two hosts, one of them the leader's, and holds them at a gate while the
 // event happens. Select cases with a pattern such as -run 'Deployment_Matrix/rpc.*ipv6'.
 func TestSparkDeployment_Matrix(t *testing.T) {
-	installs := sparkInstalls(t)
-	for _, c := range shortDeployments {
+	for _, c := range sparkSample {
 		if !slices.Contains(deploymentCases, c) {
-			t.Fatalf("%s is in shortDeployments, but not in deploymentCases", c)
+			t.Fatalf("%s is in sparkSample, but not in deploymentCases", c)
 		}
 	}
+	runDeploymentCases(t, deploymentCase.inSample)
+}
+
+func TestSparkDeployment_MatrixRemainder(t *testing.T) {
+	testtier.Nightly(t)
+	runDeploymentCases(t, func(c deploymentCase) bool { return !c.inSample() })
+}
+
+// runDeploymentCases runs the selected cases as subtests. Every third case uses the oldest release.
+func runDeploymentCases(t *testing.T, selected func(deploymentCase) bool) {
+	installs := sparkInstalls(t)
 	for n, c := range deploymentCases {
-		if testing.Short() && !slices.Contains(shortDeployments, c) {
+		if !selected(c) {
 			continue
 		}
 		s := installs[len(installs)-1]
