@@ -1,38 +1,33 @@
 package archtest
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 )
 
-// testNames finds names such as `raftnode.TestSimX` or
-// `workerd/supervisor.FuzzFrame` in documents.
-var testNames = regexp.MustCompile("`([a-z][a-z0-9/]*)\\.((?:Test|Fuzz|Benchmark)[A-Z][A-Za-z0-9_]*)`")
+// testNames finds names such as `raftnode.TestSimX_Y`, `workerd/supervisor.FuzzFrame` or
+// `TestApply_GoldenLog` in documents. The groups are the directory, if there is one, and the name.
+var testNames = regexp.MustCompile("`(?:([a-z][a-z0-9/-]*)\\.)?((?:Test|Fuzz|Benchmark)[A-Z]\\w*)`")
 
 func TestDocs_NamedTestsExist(t *testing.T) {
-	root, err := filepath.Abs(filepath.Join("..", ".."))
-	if err != nil {
-		t.Fatal(err)
-	}
-	documents, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defined := map[string]map[string]bool{}
-	for _, path := range documents {
+	tests := testsByDir(t)
+	tests[""] = slices.Concat(slices.Collect(maps.Values(tests))...)
+	tests[""] = append(tests[""], "TestSim") // the prefix of simulations
+	documents, _ := filepath.Glob(filepath.Join(root, "docs", "*.md")) // the patterns are valid
+	nested, _ := filepath.Glob(filepath.Join(root, "docs", "*", "*.md"))
+	for _, path := range append(documents, nested...) {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, m := range testNames.FindAllStringSubmatch(string(text), -1) {
 			dir, name := m[1], m[2]
-			if defined[dir] == nil {
-				defined[dir] = testsIn(t, filepath.Join(root, filepath.FromSlash(dir)))
-			}
-			if !defined[dir][name] {
-				t.Errorf("%s names %s.%s, which does not exist", filepath.Base(path), dir, name)
+			if !slices.Contains(tests[dir], name) {
+				t.Errorf("%s names %s, which does not exist", filepath.Base(path), m[0])
 			}
 		}
 	}
