@@ -44,52 +44,99 @@ golden: ## regenerate golden files and reference docs
 PACKAGES ?= ./test/testcluster ./workerd ./masterd/... ./raftnode ./...
 # Many tests wait for timers or child processes, so run more of them than there are cores.
 TEST_JOBS ?= $(shell echo $$(( $$(getconf _NPROCESSORS_ONLN) + 2 )))
-TEST_FLAGS = -p $(TEST_JOBS) -parallel $(TEST_JOBS) $(call run,.) $(call timeout,20m)
+TEST_FLAGS = -p $(TEST_JOBS) -parallel $(TEST_JOBS) $(call timeout,20m)
 # Only make hunt varies the seeds and the order.
 TEST_ENV = GOGC=400 HEARTH_SIM_SEEDS=1 RAPID_SEED=1
 
 test: $(TOOLS)/gotestsum ## run the tests that have fixed inputs and no real clock (PACKAGES=./fsm; RUN=regexp runs any test)
-	@$(TEST_ENV) $(call gotest,$(if $(value RUN),,-short -skip ^TestSim) $(TEST_FLAGS) $(PACKAGES))
+	@$(TEST_ENV) $(call gotest,$(if $(value RUN),,-short -skip ^TestSim) $(call run,.) $(TEST_FLAGS) $(PACKAGES))
 
-lint: $(TOOLS)/gofumpt $(TOOLS)/golangci-lint $(TOOLS)/deadcode ## check format, style and architecture
+lint: $(TOOLS)/gofumpt $(TOOLS)/golangci-lint $(TOOLS)/deadcode ## check format, style and unused code
 	@bad="$$($(GO_FILES) | xargs $(TOOLS)/gofumpt -l)"; \
 		if [ -n "$$bad" ]; then echo "not formatted, run make fmt:" >&2; echo "$$bad" >&2; exit 1; fi
 	GOGC=400 GOMEMLIMIT=4GiB GOLANGCI_LINT_CACHE=$(CACHE)/golangci-lint \
 		$(TOOLS)/golangci-lint run --allow-parallel-runners --timeout 15m ./...
 	@dead="$$($(TOOLS)/deadcode ./cmd/hearth | sed '/^client\//d')"; \
 		if [ -n "$$dead" ]; then echo "hearth never calls these; delete them or move them to tests:" >&2; echo "$$dead" >&2; exit 1; fi
-	$(GO) test -count=1 ./test/archtest
 
-ci: export STRICT_SKIPS = true
-ci: ## run everything that a change must pass
-	@tools/run-tiers.sh lint long race generated '-C deploy alerts' '-C test/e2e short SECURE=1' '-C test/e2e spark-short'
+# The three tiers. A step is a target of this file. Steps must not overlap: on two cores, they starve each
+# other's masters. test/archtest checks that every test is in a step, and that none is in two.
+CI_STEPS        := lint generated alerts test long e2e-short spark-short
+CHECK_ALL_STEPS := $(CI_STEPS) race e2e-long upgrade spark-long packages
+NIGHTLY_STEPS   := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat vm stress
 
-BUDGET ?= 20m
+STEPS  ?=
+FAILED ?=
+# $(call run_steps,ALL_STEPS) runs those of them that STEPS and FAILED select.
+run_steps = $(foreach step,$(filter-out $(1),$(STEPS)),$(error $(step) is not a step of make $@: choose from $(1)))\
+	tools/run-steps.sh $(if $(FAILED),--failed )$@ $(or $(STEPS),$(1))
+
+ci check-all nightly: export STRICT_SKIPS = true
+
+ci: ## run what every change must pass; needs root (STEPS='lint long'; FAILED=1 reruns what has not passed)
+	@$(call run_steps,$(CI_STEPS))
+
+check-all: ## run what a release must pass: ci, the race detector and every Spark test (STEPS, FAILED)
+	@$(call run_steps,$(CHECK_ALL_STEPS))
+
+nightly: ## search for bugs, assert timings and test other Spark releases; needs an idle machine (STEPS, FAILED)
+	@$(call run_steps,$(NIGHTLY_STEPS))
+
+BUDGET   ?= 20m
+FUZZTIME ?= 10s
 
 hunt: cc ## search for bugs with new seeds, shuffling, fuzzing and the race detector (BUDGET=20m, PACKAGES, RUN)
-	@GO=$(GO) RACE_FLAGS='$(RACE_FLAGS)' tools/hunt.sh '$(BUDGET)' '$(value RUN)' $(if $(filter file,$(origin PACKAGES)),,$(PACKAGES))
-
-# A team's first week. The whole Spark suite alone would take most of the two hours that check-all may take.
-FIRST_WEEK := ^TestSpark(Deployment_(Quickstart|Install|ConnectTwoUsers|Python|Secrets|UserComesAndGoes)|Tools_ExampleETL|UI_LastNightsJob)
-
-# The likeliest to fail come first: make ci, then new seeds. Tiers must not overlap: on two
-# cores, they starve each other's masters.
-check-all: ## run what a release must pass, and print the duration of each tier
-	@tools/run-tiers.sh ci '-C test/e2e chaos CHAOS=10m' 'hunt BUDGET=10m' \
-		'-C test/e2e all SECURE=1' '-C test/e2e upgrade' '-C deploy check' \
-		'-C test/e2e spark-short SPARK_VERSION=$(firstword $(SPARK_VERSIONS))' \
-		'-C test/e2e spark SPARK_VERSIONS=$(SPARK_VERSION) SPARK_SMOKE= RUN=$(FIRST_WEEK)' \
-		'-C test/e2e short'
+	@GO=$(GO) RACE_FLAGS='$(RACE_FLAGS)' FUZZTIME='$(FUZZTIME)' \
+		tools/hunt.sh '$(BUDGET)' '$(value RUN)' $(if $(filter file,$(origin PACKAGES)),,$(PACKAGES))
 
 ##
 ## For end-to-end tests, benchmarks and packages: make -C test/e2e, make -C test/bench, make -C deploy
 
-# --- steps of make ci --------------------------------------------------------
+# --- steps -------------------------------------------------------------------
 
-.PHONY: long race race-packages race-cluster generated
+.PHONY: $(CHECK_ALL_STEPS) $(NIGHTLY_STEPS) race-packages race-cluster nightly-steps
 
+# What make test leaves out.
 long: $(TOOLS)/gotestsum
-	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) $(PACKAGES))
+	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) $(call long_tests,$(PACKAGES)))
+
+# One package at a time, because tests assert speed and size here.
+timed: $(TOOLS)/gotestsum
+	@$(TEST_ENV) $(TIMED) $(call gotest,-p 1 $(call timeout,1h) $(PACKAGES))
+
+# The budget is enough for every fuzz target. Go keeps what it has learned in its build cache.
+fuzz:
+	@$(MAKE) hunt RUN=^Fuzz FUZZTIME=2m BUDGET=2h
+
+alerts vuln:
+	@$(MAKE) -C deploy $@
+
+packages:
+	@$(MAKE) -C deploy check
+
+e2e-short e2e-long:
+	@$(MAKE) -C test/e2e $(@:e2e-%=%) SECURE=1
+
+upgrade:
+	@$(MAKE) -C test/e2e upgrade SECURE=1
+
+# The other tiers use secured clusters, so these two also cover clusters without TLS.
+e2e-timed:
+	@$(MAKE) -C test/e2e all
+	@$(MAKE) -C test/e2e all SECURE=1
+
+upgrade-plain:
+	@$(MAKE) -C test/e2e upgrade
+
+spark-all:
+	@$(MAKE) -C test/e2e spark
+
+spark-short spark-long spark-compat chaos soak vm stress:
+	@$(MAKE) -C test/e2e $@
+
+# For the scheduled workflow, which gives each step its own machine.
+nightly-steps:
+	@echo $(NIGHTLY_STEPS)
 
 # Only concurrent packages benefit from the race detector, and each other one costs a link. The
 # slowest come first. Concurrent use of fsm is tested through masterd.
@@ -109,7 +156,7 @@ race: race-packages race-cluster
 
 # Simulations are slow under the race detector, which finds more in them with the new seeds of make hunt.
 race-packages: $(TOOLS)/gotestsum cc
-	@$(TEST_ENV) $(call race_test,-skip ^TestSim $(RACE_PACKAGES))
+	@$(TEST_ENV) $(call race_test,$(call run,.) -skip ^TestSim $(RACE_PACKAGES))
 
 # The gateway's sessions and hand-over run only in a whole cluster. Random faults preempt only with odd seeds.
 race-cluster: $(TOOLS)/gotestsum cc

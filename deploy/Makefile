@@ -34,7 +34,7 @@ package: $(TOOLS)/nfpm ## build archives, deb, rpm and OCI images in dist/ (PACK
 check: package ## check that the packages are reproducible and installable
 	umask 077; $(MAKE) -C deploy package PACKAGE_DIR=$(CACHE)/package-again
 	cmp $(PACKAGE_DIR)/SHA256SUMS $(CACHE)/package-again/SHA256SUMS
-	HEARTH_PACKAGES=$(PACKAGE_DIR) $(GO) test -tags packages -count=1 ./cmd/internal/dist
+	HEARTH_PACKAGES=$(PACKAGE_DIR) $(GO) test -tags packages -count=1 -run '^Test(Deb|Archive|SystemdUnits|RPM)_' ./cmd/internal/dist
 
 alerts: $(TOOLS)/promtool ## test the Prometheus alert rules
 	$(TOOLS)/promtool check rules deploy/prometheus/alerts.yml

@@ -38,7 +38,7 @@ given := $(foreach v,$(.VARIABLES),$(if $(findstring command line,$(origin $(v))
 known := $(shell sed -nE 's/^(export )?([A-Z_]+) *[?:]?=.*/\2/p' Makefile */Makefile test/*/Makefile tools/common.mk)
 $(foreach v,$(filter-out $(known) HEARTH_% GO% RAPID_%,$(given)),$(error $(v) is not a parameter: see make help))
 $(foreach v,$(filter COUNT PAIRS,$(given)),$(if $(shell tr -d 0-9 <<<'$($(v))'),$(error $(v)=$($(v)): must be a whole number)))
-$(foreach v,$(filter BREAK SECURE,$(given)),$(if $(filter-out 1,$($(v))),$(error $(v)=$($(v)): must be 1 or empty)))
+$(foreach v,$(filter BREAK FAILED SECURE,$(given)),$(if $(filter-out 1,$($(v))),$(error $(v)=$($(v)): must be 1 or empty)))
 
 # --- tools -------------------------------------------------------------------
 # Pinned in tools/ and built into .cache on first use.
@@ -132,7 +132,7 @@ build:
 
 # --- tests -------------------------------------------------------------------
 
-# STRICT_SKIPS=true fails on a skipped test that is not in test/skips/allowed.txt. make ci sets it.
+# STRICT_SKIPS=true fails on a skipped test that is not in test/skips/allowed.txt. The tiers set it.
 STRICT_SKIPS ?= false
 
 # $(call gotest,ARGS) runs go test, never from the result cache. It prints one line per package, the
@@ -146,9 +146,14 @@ gotest = $(TOOLS)/gotestsum --format pkgname --format-hide-empty-pkg --hide-summ
 # A filter that turns file names into package arguments.
 DIRECTORIES := xargs dirname | sort -u | sed 's|^|./|'
 # $(call packages_with,PREFIX) lists the packages that have a function whose name starts with PREFIX.
-packages_with = $$(git grep --untracked -l '^func $(1)' -- '*_test.go' | $(DIRECTORIES))
+packages_with = $(shell grep -rl --include='*_test.go' '^func $(1)' * | $(DIRECTORIES))
+# $(call long_tests,PACKAGES) are the arguments of go test for the tests that a short run leaves out.
+long_tests = $(or $(shell GO=$(GO) tools/long-tests.sh $(1)),$(error $(1) has no long tests))
 
-# Long end-to-end tests measure time and need the whole machine, hence -p 1. They all test one binary.
+# With this, a test fails if it misses a threshold of speed or size. See testtier.Timed.
+TIMED := HEARTH_TEST_TIMED=1
+
+# Tests that measure time need the whole machine, hence -p 1. They all test one binary.
 E2E_BINARY = $(ROOT)/bin/hearth
 E2E_TEST   = HEARTH_E2E_BINARY=$(E2E_BINARY) $(GO) test -tags e2e -p 1 -count=1 $(call timeout,45m) $(E2E)
-SPARK_TEST = HEARTH_E2E_BINARY=$(E2E_BINARY) $(GO) test -tags e2e,spark -vet=off -count=1 -v $(call timeout,2h) $(E2E)
+SPARK_TEST = HEARTH_E2E_BINARY=$(E2E_BINARY) $(GO) test -tags e2e,spark -vet=off -count=1 -v $(call timeout,5h) $(E2E)

@@ -52,16 +52,32 @@ func testsByDir(t *testing.T) map[string][]string {
 func TestMakefile_RejectsWrongParameters(t *testing.T) {
 	for args, want := range map[string]string{
 		"hunt BUDGT=1m":                "BUDGT is not a parameter",
+		"ci FAILED=yes":                "FAILED=yes: must be 1 or empty",
+		"ci STEPS=race":                "race is not a step of make ci",
 		"-C test/e2e short SECURE=no":  "SECURE=no: must be 1 or empty",
 		"-C test/bench run PAIRS=many": "PAIRS=many: must be a whole number",
 	} {
-		cmd := exec.Command("make", append([]string{"-n", "-C", root}, strings.Fields(args)...)...)
-		cmd.Env = []string{"PATH=" + os.Getenv("PATH")} // without the parameters of the make that runs this test
-		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
+		out, err := dryRun(strings.Fields(args)...)
+		if err == nil || !strings.Contains(out, want) {
 			t.Errorf("make %s: got %v, %q, want an error with %q", args, err, out, want)
 		}
 	}
 }
+
+// dryRun returns the output of make -n, without the parameters of the make that runs this test.
+func dryRun(args ...string) (string, error) {
+	cmd := exec.Command("make", append([]string{"-n", "--no-print-directory", "-C", root}, args...)...)
+	for _, entry := range os.Environ() {
+		if goEnvironment.MatchString(entry) {
+			cmd.Env = append(cmd.Env, entry)
+		}
+	}
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// goEnvironment matches the variables that go list needs to find itself, its modules and its cache.
+var goEnvironment = regexp.MustCompile(`^(PATH|HOME|XDG_\w+|GO\w+)=`)
 
 func TestMakefile_DetectsStalePatterns(t *testing.T) {
 	tests := map[string][]string{"a": {"TestA_One", "TestA_Two"}, "b": {"TestB_One"}}

@@ -2,26 +2,31 @@
 
 include ../../tools/common.mk
 
-E2E = ./test/e2e/... ./test/bench/compare
+# go test starts packages in this order, so the slowest come first.
+E2E = $(addprefix ./test/e2e/,masters workers system security cli chaos spark) ./test/bench/compare
 
 upgrade: E2E = ./test/e2e/masters
 soak: E2E = ./test/e2e/system
-spark spark-short spark-compat: E2E = ./test/e2e/spark
+spark spark-compat: E2E = ./test/e2e/spark
 chaos: E2E = ./test/e2e/chaos
 
 SECURE ?=
-all short: export HEARTH_E2E_SECURE := $(SECURE)
+all short long upgrade: export HEARTH_E2E_SECURE := $(SECURE)
 
-all: build e2e-tools ## run all tests without Spark (RUN=regexp; SECURE=1 for TLS and tokens)
-	$(E2E_TEST) $(if $(value RUN),-v $(call run,))
+# These tests have their own targets, here and in test/bench.
+SKIP_OTHERS := -skip '^Test(Soak_|Systemd_|Upgrade_|Failover_ComparedWithEtcd)'
 
-# The short tests mostly wait, so their packages run concurrently. Those of masters time a failover, and run alone.
-TIMED      = test/e2e/masters
-short_test = HEARTH_E2E_BINARY=$(E2E_BINARY) $(call gotest,-tags e2e -p 3 -short $(call run,.) $(call timeout,15m) $(1))
+all: build e2e-tools ## run all tests without Spark, and assert their timings (RUN=regexp; SECURE=1 for TLS and tokens)
+	$(TIMED) $(E2E_TEST) $(SKIP_OTHERS) $(if $(value RUN),-v $(call run,))
 
-short: build e2e-tools $(TOOLS)/gotestsum ## run the short ones
-	@$(call short_test,$$($(GO) list -tags e2e $(E2E) | grep -v $(TIMED)))
-	@$(call short_test,./$(TIMED))
+# The tests mostly wait, so their packages run concurrently.
+concurrent_test = HEARTH_E2E_BINARY=$(E2E_BINARY) $(call gotest,-p 3 $(call timeout,45m) $(SKIP_OTHERS) $(1))
+
+short: build e2e-tools $(TOOLS)/gotestsum ## run those of make ci
+	@$(call concurrent_test,-tags e2e -short $(call run,.) $(E2E))
+
+long: build e2e-tools $(TOOLS)/gotestsum ## run the others
+	@$(call concurrent_test,-tags e2e $(call long_tests,-tags e2e $(E2E)))
 
 SOAK ?= 5m
 
@@ -34,15 +39,13 @@ UPGRADE_FROM ?=
 PREVIOUS     := $(CACHE)/previous
 
 upgrade: E2E_BINARY = $(PREVIOUS)/newer
-upgrade: ## upgrade and roll back under load (UPGRADE_FROM=tag)
+upgrade: ## upgrade and roll back under load (UPGRADE_FROM=tag, SECURE=1)
 	@rm -rf $(PREVIOUS) && mkdir -p $(PREVIOUS)/src
 	$(if $(UPGRADE_FROM),git archive '$(UPGRADE_FROM)' | tar -x -C $(PREVIOUS)/src)
 	$(GO) -C $(if $(UPGRADE_FROM),$(PREVIOUS)/src,.) build -buildvcs=false -o $(PREVIOUS)/hearth ./cmd/hearth
 	@rm -rf $(PREVIOUS)/src # other targets search the tree for tests
 	$(GO) build -tags testlevel -o $(E2E_BINARY) ./cmd/hearth
-	for secure in '' 1; do \
-		HEARTH_E2E_SECURE=$$secure HEARTH_E2E_PREVIOUS=$(PREVIOUS)/hearth $(E2E_TEST) -v $(call run,^TestUpgrade_); \
-	done
+	HEARTH_E2E_PREVIOUS=$(PREVIOUS)/hearth $(E2E_TEST) -v $(call run,^TestUpgrade_)
 
 VM       := $(CACHE)/vm
 VM_TESTS := ^TestSystemd
@@ -59,25 +62,44 @@ vm-tools:
 vm: $(VM)/root.ext4 ## test the deb under systemd in QEMU; needs root (CGROUP=v1 as on RHEL 8)
 	@$(MAKE) -C deploy package PACKAGES_FOR=amd64 PACKAGE_DIR=$(VM)/dist >/dev/null
 	@mkdir -p $(VM)/payload && cp $(VM)/dist/*.deb $(VM)/payload/hearth.deb && cp docs/quickstart.md $(VM)/payload
-	GOARCH=amd64 $(GO) test -c -trimpath -tags e2e -o $(VM)/payload/e2e.test $(call packages_with,TestSystemd_)
-	@echo "HEARTH_E2E_BINARY=/usr/bin/hearth ./e2e.test -test.v -test.run '$(or $(value RUN),$(VM_TESTS))'" >$(VM)/payload/main
+	GOARCH=amd64 $(GO) test -c -trimpath -tags e2e -o $(VM)/payload/e2e.test ./test/e2e/system && \
+		echo "HEARTH_E2E_BINARY=/usr/bin/hearth ./e2e.test -test.v -test.run '$(or $(value RUN),$(VM_TESTS))'" >$(VM)/payload/main
 	test/e2e/vm/boot.sh $(VM) $(VM)/payload $(if $(filter v1,$(CGROUP)),$(CGROUP_V1))
 
-.PHONY: postgres
-postgres:
+.PHONY: spark-tools
+spark-tools: rig-tools
 	@ls /usr/lib/postgresql/*/bin/initdb /usr/share/java/postgresql.jar >/dev/null 2>&1 || $(call want,PostgreSQL,postgresql libpostgresql-jdbc-java)
-
-spark: build rig-tools postgres ## test with real Spark; deployments need root (SPARK_VERSIONS=list, RUN=regexp)
 	@$(call need,mvn,maven)
-	@for version in $(SPARK_VERSIONS) $(SPARK_SMOKE); do tools/install-spark.sh $$version; done
-	@HEARTH_E2E_SPARK='$(SPARK_VERSIONS)' HEARTH_E2E_SPARK_SMOKE='$(SPARK_SMOKE)' $(SPARK_TEST) $(call run,^TestSpark)
 
-# Two deployments, the install guide, attacks between users, a failover and Spark Connect, with one release.
-SPARK_SHORT := ^TestSpark(Deployment_(Matrix|Quickstart|Isolation|Exposure)|Security_(ShuffleServiceSeparatesApplications|JarsAreCurrent)|Failover_DriversMasterKilled|Connect_RestartEndsSessions)$$
+spark: build spark-tools ## test with real Spark; deployments need root (SPARK_VERSIONS=list, RUN=regexp)
+	@for version in $(SPARK_VERSIONS) $(SPARK_SMOKE); do tools/install-spark.sh $$version; done
+	@$(TIMED) HEARTH_E2E_SPARK='$(SPARK_VERSIONS)' HEARTH_E2E_SPARK_SMOKE='$(SPARK_SMOKE)' $(SPARK_TEST) $(call run,^TestSpark)
+
+# The install guide, a failover, Spark Connect and the committed jars.
+SPARK_SHORT := ^TestSpark(Deployment_Quickstart|Failover_DriversMasterKilled|Connect_RestartEndsSessions|Security_JarsAreCurrent)$$
+# For the tests that need two releases. The guides of Iceberg and dbt use it too.
+SPARK_SECOND := $(lastword $(SPARK_SMOKE))
+
+one_release_test = HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(E2E_BINARY) \
+	$(call gotest,-tags e2e$(comma)spark $(call timeout,2h) $(1) ./test/e2e/spark)
 
 spark-short: build rig-tools install-spark $(TOOLS)/gotestsum ## run those of make ci (SPARK_VERSION=x)
-	@HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(E2E_BINARY) \
-		$(call gotest,-tags e2e$(comma)spark -short $(call timeout,2h) $(call run,$(SPARK_SHORT)) $(E2E))
+	@$(call one_release_test,$(call run,$(SPARK_SHORT)))
+
+spark-long: export HEARTH_E2E_SPARK_SMOKE := $(SPARK_SECOND)
+spark-long: build spark-tools install-spark $(TOOLS)/gotestsum ## run the others on one release (SPARK_VERSION=x)
+	@tools/install-spark.sh $(SPARK_SECOND)
+	@$(MAKE) -C test/e2e --jobs 2 --keep-going spark-lane-1 spark-lane-2
+
+# One test keeps about one core busy, so two processes share the tests.
+FIRST_LANE := ^TestSpark(Deployment|Tools)_
+
+.PHONY: spark-lane-1 spark-lane-2
+spark-lane-1:
+	@$(call one_release_test,-run '$(FIRST_LANE)' -skip '$(SPARK_SHORT)')
+
+spark-lane-2:
+	@$(call one_release_test,-run '^TestSpark' -skip '$(FIRST_LANE)|$(SPARK_SHORT)')
 
 # ONLY is a subtest such as rpc, connect, examples/wordcount or doctests/RDD.map.
 # Spark's machine learning examples need NumPy. The oldest release runs only the probe.

@@ -3,7 +3,7 @@
 // each test, all live masters must have the same state hash and no process may be left behind.
 //
 // The tests are in the subdirectories, by subject, and in test/bench/compare. They need the e2e
-// build tag; run them with "make -C test/e2e all". The long ones measure time, so run one package at
-// a time (go test -p 1). Short ones outside masters must pass beside other packages. A helper
-// belongs here once a second package needs it.
+// build tag; run them with "make -C test/e2e all". They must pass beside other packages, so a
+// threshold of speed or size goes through testtier.Timed. A helper belongs here once a second
+// package needs it.
 package e2e

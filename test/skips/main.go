@@ -2,7 +2,7 @@
 //
 //	skips [-strict] TARGET FILE
 //
-// With -strict, it fails if allowed.txt does not permit a skip in that make target. make ci is
+// With -strict, it fails if allowed.txt does not permit a skip in that make target. The tiers are
 // strict, because a test that is skipped there never runs (ADR 0007).
 package main
 
@@ -71,7 +71,7 @@ func run(target, path string, strict bool, out io.Writer) error {
 		}
 	}
 	if strict && len(forbidden) > 0 {
-		return fmt.Errorf("make %s must not skip these tests in CI; provide what they need, or add a rule to "+
+		return fmt.Errorf("make %s must not skip these tests in a tier; provide what they need, or add a rule to "+
 			"test/skips/allowed.txt:\n  %s", target, strings.Join(forbidden, "\n  "))
 	}
 	return nil
@@ -87,16 +87,16 @@ func parseRules(list, target string) ([]*regexp.Regexp, error) {
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
-		name, pattern, _ := strings.Cut(line, " ")
+		targets, pattern, _ := strings.Cut(line, " ")
 		pattern = strings.TrimSpace(pattern)
 		if pattern == "" || !hasReason {
-			return nil, fmt.Errorf("allowed.txt: %q: want a target and a pattern, below a comment with the reason", line)
+			return nil, fmt.Errorf("allowed.txt: %q: want targets and a pattern, below a comment with the reason", line)
 		}
 		rule, err := regexp.Compile(pattern)
 		if err != nil {
 			return nil, fmt.Errorf("allowed.txt: %w", err)
 		}
-		if name == target {
+		if slices.Contains(strings.Split(targets, ","), target) {
 			rules = append(rules, rule)
 		}
 	}

@@ -30,12 +30,15 @@ func TestRun_FailsOnUnlistedSkip(t *testing.T) {
 		strict, fails   bool
 	}{
 		{"test", "needs root", false, false},
-		{"test-long", "needs root", true, true},
+		{"long", "needs root", true, true},
 		{"short", "", true, true},
-		{"short", "runs in make -C test/e2e soak", true, false},
-		{"spark-short", "runs in make -C test/e2e soak", true, true},
+		{"short", "runs in make ci or make check-all", true, false},
+		{"long", "runs in make ci or make check-all", true, true},
+		{"long", "runs in make nightly", true, false},
+		{"timed", "runs in make nightly", true, true},
+		{"short", "runs in make -C test/e2e soak", true, true},
 		{"race-packages", "virtual time outgrows the race detector", true, false},
-		{"test-long", "virtual time outgrows the race detector", true, true},
+		{"long", "virtual time outgrows the race detector", true, true},
 	} {
 		var out strings.Builder
 		err := run(tc.target, eventsOf(t, tc.message), tc.strict, &out)

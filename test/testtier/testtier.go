@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// Long skips a slow test in the short suites. It is not for unreliable tests.
+// Long skips a slow test under -short. It then runs in make ci, or in make check-all if it is an
+// end-to-end test. It is not for unreliable tests.
 func Long(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
@@ -36,13 +37,14 @@ func FirstSeed(t testing.TB) int64 {
 }
 
 // Elsewhere skips a test that only make with the given arguments sets up, because it takes minutes or
-// needs its own machine. It is not for a missing tool or privilege: CI must fail on those.
+// needs its own machine. Add the test to SKIP_OTHERS in test/e2e/Makefile. It is not for a missing tool
+// or privilege: CI must fail on those.
 func Elsewhere(t testing.TB, arguments string) {
 	t.Helper()
 	t.Skip("runs in make " + arguments)
 }
 
-// Size returns short in make test and long otherwise. Use it for iteration counts and durations.
+// Size returns short under -short and long otherwise. Use it for iteration counts and durations.
 func Size[T any](short, long T) T {
 	if testing.Short() {
 		return short
