@@ -105,6 +105,7 @@ netns-tools:
 e2e-tools: netns-tools
 	@$(call need,curl jq,curl jq)
 	@$(call want,parallel,parallel)
+	@$(call want,mkfs.ext4,e2fsprogs)
 	@python3 -c 'import ensurepip' 2>/dev/null || { $(call need,ensurepip,python3-venv); }
 	@command -v google-chrome >/dev/null || $(call want,chromium,chromium)
 
