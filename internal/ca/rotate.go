@@ -120,5 +120,9 @@ func (a *Authority) FinishRotation() error {
 	if err := a.pruneCRLs(); err != nil {
 		return fmt.Errorf("finish CA rotation: %w", err)
 	}
+	// Otherwise a power loss could bring back the old key, and the rotation would be in progress again.
+	if err := atomicfile.SyncDir(a.dir); err != nil {
+		return fmt.Errorf("finish CA rotation: %w", err)
+	}
 	return nil
 }
