@@ -29,14 +29,14 @@ const (
 	LeaderWithin = 20 * time.Second
 )
 
-// Size describes a cluster. Zero fields take the defaults in args.
+// Size describes a cluster. Zero fields take the values in withDefaults.
 type Size struct {
 	Masters, Workers, Cores int
 	Memory                  string
 	sparkHomes              []string
 }
 
-func (s Size) args() []string {
+func (s Size) withDefaults() Size {
 	if s.Masters == 0 {
 		s.Masters = 3
 	}
@@ -49,6 +49,11 @@ func (s Size) args() []string {
 	if s.Memory == "" {
 		s.Memory = "16g"
 	}
+	return s
+}
+
+func (s Size) args() []string {
+	s = s.withDefaults()
 	return append([]string{
 		"--masters", strconv.Itoa(s.Masters), "--workers", strconv.Itoa(s.Workers),
 		"--worker-cores", strconv.Itoa(s.Cores), "--worker-memory", s.Memory,
@@ -89,6 +94,7 @@ type Cluster struct {
 	NoQuorum   bool            // skip the final checks, which need a quorum
 	WorkerArgs []string        // extra flags for restarted workers
 	stopped    bool
+	hosts      map[string]*host // by node name; see NewClusterOnDisks
 }
 
 // NewCluster starts a cluster. Test cleanup checks and stops it.
@@ -238,7 +244,8 @@ func (c *Cluster) launchOn(t testing.TB, old *Node, at localcluster.Endpoints) *
 		args = append(args, "--masters", c.MasterList, "--join", strings.Join(join, ","), "--cores", s[5], "--memory", s[7])
 		args = slices.Concat(args, c.size.sparkArgs(), []string{"--spark-class-sharing=false", "--shared-account"}, c.WorkerArgs) // as in the demo
 	}
-	cmd := exec.Command(c.Binary, slices.Concat(args, c.TLSArgs(old), old.Flags)...)
+	argv := slices.Concat(c.hosts[old.Name].wrapper(), []string{c.Binary}, args, c.TLSArgs(old), old.Flags)
+	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Env = CleanEnv("DEMO_OF_HEARTH=" + c.Dir)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
@@ -332,6 +339,11 @@ func (c *Cluster) takeDown(t *testing.T) {
 	if c.Client != nil {
 		if err := c.Client.Close(); err != nil {
 			t.Errorf("close the client: %v", err)
+		}
+	}
+	if c.hosts != nil { // a graceful stop would take as long as the test of a power cut
+		for _, n := range Living(c.Nodes()) {
+			n.killWithChildren(t)
 		}
 	}
 	// demo --stop does not know about restarted daemons. Stop workers first so that they can notify

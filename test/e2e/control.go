@@ -17,6 +17,8 @@ type WorkerStatus struct {
 	Incarnation uint64 `json:"incarnation"`
 	Cluster     string `json:"cluster_id"`
 	Foreign     string `json:"foreign_cluster_id"`
+	Term        uint64 `json:"term"`
+	Archiving   bool   `json:"archiving"`
 	Process     struct {
 		PID int `json:"pid"`
 	} `json:"process"`

@@ -29,16 +29,22 @@ func (c *Cluster) ReplaceMasters(t *testing.T, dead []*Node) {
 		fresh = append(fresh, c.LaunchOnSamePorts(t, m))
 	}
 	for _, m := range fresh {
-		Eventually(t, RejoinWithin, m.Name+" is ready", func() string {
-			where, err := localcluster.ReadEndpoints(c.DataDir(m), localcluster.ReadyFile, m.Proc.PID)
-			if err != nil {
-				return err.Error()
-			}
-			m.Endpoints = where
-			return ""
-		})
+		c.awaitNew(t, m)
 	}
 	c.RefreshClient(t)
+}
+
+// awaitNew waits for a daemon that has started with an empty data directory, and records its new ID.
+func (c *Cluster) awaitNew(t testing.TB, n *Node) {
+	t.Helper()
+	Eventually(t, RejoinWithin, n.Name+" is ready", func() string {
+		where, err := localcluster.ReadEndpoints(c.DataDir(n), localcluster.ReadyFile, n.Proc.PID)
+		if err != nil {
+			return err.Error()
+		}
+		n.Endpoints = where
+		return ""
+	})
 }
 
 // KillMasters kills masters together and reserves their ports.

@@ -83,20 +83,27 @@ func (c *Cluster) MoveToVolume(t testing.TB, old *Node, mib int) (*Node, Volume)
 	t.Helper()
 	MountVolume(t, t.TempDir(), 1) // skip before the cluster is changed
 	dir := c.DataDir(old)
-	all, err := proc.Scan()
-	if err != nil {
-		t.Fatal(err)
-	}
-	old.Proc.Kill9(t)
-	for _, p := range all {
-		if p.PPID == old.Proc.PID { // a worker's supervisor removes its socket when it exits
-			OpenProc(t, p.PID).AwaitEnd(t, SettleWithin)
-		}
-	}
+	old.killWithChildren(t)
 	RunTool(t, "", "mv", dir, dir+".old")
 	v := MountVolume(t, dir, mib)
 	RunTool(t, "", "cp", "-a", dir+".old/.", dir)
 	n := c.LaunchOnSamePorts(t, old)
 	c.AwaitReady(t, n)
 	return n, v
+}
+
+// killWithChildren kills a daemon and waits until nothing uses its data directory. A worker's
+// supervisor kills the executors, and removes its socket when it exits.
+func (n *Node) killWithChildren(t testing.TB) {
+	t.Helper()
+	all, err := proc.Scan()
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.Proc.Kill9(t)
+	for _, p := range all {
+		if p.PPID == n.Proc.PID {
+			OpenProc(t, p.PID).AwaitEnd(t, SettleWithin)
+		}
+	}
 }
