@@ -72,6 +72,7 @@ run_steps = $(foreach step,$(filter-out $(1),$(STEPS)),$(error $(step) is not a 
 	tools/run-steps.sh $(if $(FAILED),--failed )$@ $(or $(STEPS),$(1))
 
 ci check-all nightly: export STRICT_SKIPS = true
+ci check-all nightly: disk-tools
 
 ci: ## run what every change must pass; needs root (STEPS='lint long'; FAILED=1 reruns what has not passed)
 	@$(call run_steps,$(CI_STEPS))

@@ -95,17 +95,19 @@ need = hash $(1) 2>/dev/null || \
 # $(call want,COMMANDS,PACKAGES) is need for tools without which some tests skip.
 want = { $(need); } || echo "the tests that need $(1) are skipped" >&2
 
-.PHONY: cc netns-tools e2e-tools rig-tools
+.PHONY: cc netns-tools disk-tools e2e-tools rig-tools
 cc: # for the race detector
 	@command -v clang >/dev/null || { $(call need,gcc,gcc libc6-dev); }
 
 netns-tools:
 	@$(call want,ip ss nft,iproute2 nftables)
 
-e2e-tools: netns-tools
+disk-tools: # for the tests of power loss
+	@$(call want,mkfs.ext4,e2fsprogs)
+
+e2e-tools: netns-tools disk-tools
 	@$(call need,curl jq,curl jq)
 	@$(call want,parallel,parallel)
-	@$(call want,mkfs.ext4,e2fsprogs)
 	@python3 -c 'import ensurepip' 2>/dev/null || { $(call need,ensurepip,python3-venv); }
 	@command -v google-chrome >/dev/null || $(call want,chromium,chromium)
 
