@@ -94,6 +94,7 @@ linters:
             - "!**/test/enumtest/*.go"
             - "!**/test/hungfile/*.go"
             - "!**/test/leaktest/*.go"
+            - "!**/test/powercut/*.go"
             - "!**/test/testport/*.go"
             - "!**/test/testtier/*.go"
             - "!**/spark/sparktest/*.go"
