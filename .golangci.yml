@@ -96,6 +96,7 @@ linters:
             - "!**/test/leaktest/*.go"
             - "!**/test/powercut/*.go"
             - "!**/test/testport/*.go"
+            - "!**/test/teststate/*.go"
             - "!**/test/testtier/*.go"
             - "!**/spark/sparktest/*.go"
           list-mode: lax
