@@ -1,0 +1,59 @@
+package endpoint
+
+import (
+	"errors"
+	"path/filepath"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/hearthd/hearth/internal/keyring"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/teststate"
+)
+
+// placeWithSecret stores the secret "db" and places a driver that needs it.
+func placeWithSecret(t *testing.T, state *teststate.State) (*SecretService, model.ExecutorRef) {
+	t.Helper()
+	s := &SecretService{KeyFile: filepath.Join(t.TempDir(), "key"), View: state.View, Log: hclog.NewNullLogger()}
+	if _, err := keyring.AddKey(s.KeyFile); err != nil {
+		t.Fatal(err)
+	}
+	ring, err := s.ring()
+	if err != nil {
+		t.Fatal(err)
+	}
+	owner := model.QualifiedName(teststate.Owner, !state.Unverified)
+	state.Commit(setSecretCommand(ring.Encrypt(owner, "db", "hunter2"), nil))
+	spec := teststate.DriverSpec()
+	spec.Secrets = map[string]string{"DB": "db"}
+	return s, state.Place(state.Submit(spec))
+}
+
+func TestProcessSecrets_NeedsCertificateOfTheProcessWorker(t *testing.T) {
+	s, ref := placeWithSecret(t, teststate.New(t))
+	s.Secured = true
+
+	values, err := s.ProcessSecrets(teststate.AsWorker(t, teststate.Worker), ref, teststate.ProcessSecret)
+	if err != nil || values["db"] != "hunter2" {
+		t.Errorf("its worker: got %q, %v; want hunter2", values["db"].Reveal(), err)
+	}
+	values, err = s.ProcessSecrets(teststate.AsWorker(t, teststate.OtherWorker), ref, teststate.ProcessSecret)
+	if !errors.Is(err, model.ErrUnauthenticated) || len(values) > 0 {
+		t.Errorf("another worker: got %d values, %v; want ErrUnauthenticated", len(values), err)
+	}
+}
+
+// Anyone can claim an unverified name. Its secrets may date from before the cluster was secured.
+func TestProcessSecrets_NoneForUnverifiedOwnerOnSecuredCluster(t *testing.T) {
+	state := teststate.New(t)
+	state.Unverified = true
+	s, ref := placeWithSecret(t, state)
+	for secured, want := range map[bool]error{false: nil, true: errUnverifiedOwner} {
+		s.Secured = secured
+		_, err := s.ProcessSecrets(teststate.AsWorker(t, teststate.Worker), ref, teststate.ProcessSecret)
+		if !errors.Is(err, want) {
+			t.Errorf("secured %t: got %v, want %v", secured, err, want)
+		}
+	}
+}
