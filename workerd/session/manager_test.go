@@ -160,3 +160,23 @@ func TestManager_TimeoutsGrowOnlyForSlowLeader(t *testing.T) {
 		})
 	}
 }
+
+// The leader counts the lease from when it received the Hello, however late its Welcome arrives.
+func TestManager_FirstLeaseStartsAtHello(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const helloAt = time.Hour
+		boot := time.Now().Add(-helloAt)
+		leases := NewLeaseTracker(func() time.Duration { return time.Since(boot) })
+		finder := client.NewLeaderFinder(nil, nil)
+		m := NewManager(hclog.NewNullLogger(), finder, rpc.DialConfig{}, &busyHandler{}, leases)
+		m.open = func(ctx context.Context, _ string, _ bool) (rpc.WorkerSessionClient, func() error, error) {
+			return &slowStream{ctx: ctx, delay: 4 * time.Second}, func() error { return nil }, nil
+		}
+		if welcomed, err := m.attempt(t.Context(), "m1:7070"); !welcomed {
+			t.Fatal(err)
+		}
+		if got := leases.LastAck(); got != helloAt {
+			t.Errorf("got a lease from %s, want from %s", got, helloAt)
+		}
+	})
+}
