@@ -64,3 +64,23 @@ func TestShipper_EarlierFailureDoesNotEndAStop(t *testing.T) {
 		}
 	})
 }
+
+func TestShipper_HoldsUnarchivedLogsWhileArchiveFails(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		s := withBacklog(t, 1)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		s.Run(ctx)
+		if !s.failing() {
+			t.Fatal("precondition failed: the archive is not failing")
+		}
+		time.Sleep(maxHold - time.Minute)
+		if held := s.Held(); len(held) != 1 {
+			t.Errorf("before maxHold: got %v held, want one application", held)
+		}
+		time.Sleep(time.Minute)
+		if held := s.Held(); len(held) != 0 {
+			t.Errorf("after maxHold: got %v held, want none", held)
+		}
+	})
+}
