@@ -16,6 +16,7 @@ awk '
 		if (!seen_test[test]++) tests = tests "|" test
 		if (!seen_dir[dir]++) packages = packages " " dir
 	}
+	{ gsub(/`[^`]*`|"[^"]*"/, "") } # a string is not a call
 	/^func / { test = "" }
 	/^func (Test|Fuzz)/ { test = substr($2, 1, index($2, "(") - 1) }
 	test ~ /^TestSim/ { select_test() }
