@@ -16,7 +16,7 @@ var testNames = regexp.MustCompile("`(?:([a-z][a-z0-9/-]*)\\.)?((?:Test|Fuzz|Ben
 func TestDocs_NamedTestsExist(t *testing.T) {
 	tests := testsByDir(t)
 	tests[""] = slices.Concat(slices.Collect(maps.Values(tests))...)
-	tests[""] = append(tests[""], "TestSim") // the prefix of simulations
+	tests[""] = append(tests[""], "TestSim")                           // the prefix of simulations
 	documents, _ := filepath.Glob(filepath.Join(root, "docs", "*.md")) // the patterns are valid
 	nested, _ := filepath.Glob(filepath.Join(root, "docs", "*", "*.md"))
 	for _, path := range append(documents, nested...) {
