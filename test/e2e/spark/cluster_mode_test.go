@@ -29,9 +29,16 @@ const (
 // submitSum runs spark-submit in cluster mode.
 func submitSum(t testing.TB, s e2e.SparkInstall, url, jar string, conf e2e.SparkConf, args ...string) *e2e.SparkProcess {
 	t.Helper()
-	return s.Start(t, conf, "spark-submit", slices.Concat(
-		[]string{"--master", url, "--deploy-mode", "cluster", "--driver-memory", "512m", "--class", "Sum"}, args, []string{jar})...)
+	options := []string{
+		"--master", url, "--deploy-mode", "cluster", "--driver-memory", "512m", "--class", "Sum",
+		"--conf", "spark.rpc.askTimeout=" + usualAskTimeout,
+	}
+	return s.Start(t, conf, "spark-submit", slices.Concat(options, args, []string{jar})...)
 }
+
+// usualAskTimeout is the RPC timeout of Spark's drivers. Its cluster-mode client defaults to 10 s, which
+// include loading its own network classes. On a busy machine, that alone can take longer.
+const usualAskTimeout = "120s"
 
 // awaitSparkDriver waits until a cluster-mode driver satisfies done.
 func awaitSparkDriver(t testing.TB, c *e2e.Cluster, id, what string, done func(api.DriverView) bool) (v api.DriverView) {
@@ -135,7 +142,9 @@ func TestSparkClusterMode_RPC(t *testing.T) {
 		second := awaitSparkDriver(t, c, id, "registers again", func(v api.DriverView) bool { return v.Attempt == 2 && len(v.Apps) == 1 })
 		c.WantEnded(t, first.Apps[0], model.AppFailed)
 
-		killer := s.Start(t, nil, "spark-class", "org.apache.spark.deploy.Client", "kill", e2e.SparkURL(c.Others(standby)...), id)
+		client := s
+		client.Env = []string{"JAVA_TOOL_OPTIONS=-Dspark.rpc.askTimeout=" + usualAskTimeout} // it reads no file
+		killer := client.Start(t, nil, "spark-class", "org.apache.spark.deploy.Client", "kill", e2e.SparkURL(c.Others(standby)...), id)
 		killer.AwaitLog(t, "Kill request for "+id)
 		awaitSparkDriver(t, c, id, "is killed", func(v api.DriverView) bool { return v.State == model.DriverKilled })
 		c.WantEnded(t, second.Apps[0], model.AppKilled)
