@@ -15,6 +15,7 @@ func TestSparkDeployment_OwnerWithoutAccount(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}})
 		h := r.hosts[0]
+		h.shell(t, "root", "mount --bind "+fakeNice(t, r.tempDir(t))+" /usr/bin/nice") // only on this host
 		h.shell(t, "root", `sed -i 's/class_sharing = false/shuffle_service = true/' /etc/hearth/worker.hcl
 			hearth worker restart --data-dir /var/lib/hearth-worker`)
 		e2e.Eventually(t, 2*e2e.SparkWithin, "the archive and the shuffle service are ready", func() string {

@@ -296,7 +296,19 @@ func awaitShuffleService(t *testing.T, c *e2e.Cluster, w *e2e.Node, n int) e2e.P
 	return e2e.OpenProc(t, pid)
 }
 
+// fakeNice returns the path of a nice that does not lower the priority. Workers build their class archive at
+// the lowest one, so a busy machine could delay it for ever.
+func fakeNice(t *testing.T, dir string) string {
+	t.Helper()
+	path := filepath.Join(dir, "nice")
+	if err := os.WriteFile(path, []byte("#!/bin/sh\nshift 2 # -n 19\nexec \"$@\"\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
 func TestSparkResources_ClassSharing(t *testing.T) {
+	t.Setenv("PATH", filepath.Dir(fakeNice(t, t.TempDir()))+":"+os.Getenv("PATH"))
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1}, withEnvScript(t, s, "# the directory is not empty\n"))
 		sharing := c.RestartWith(t, c.Workers[0], "--spark-class-sharing", "--label", "sharing=on")
