@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -29,6 +30,7 @@ func Main(m *testing.M) int {
 	if how := os.Getenv(driverVariable); how != "" {
 		return driverMain(how)
 	}
+	letChildrenReceiveSIGINT()
 	dir, err := os.MkdirTemp("", "hearth-e2e-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -48,6 +50,14 @@ func Main(m *testing.M) int {
 		return 1
 	}
 	return 0
+}
+
+// letChildrenReceiveSIGINT is for a test binary that a script has started in the background. The shell makes
+// it ignore SIGINT, and the programs that the tests interrupt would inherit that. A handler is not inherited.
+func letChildrenReceiveSIGINT() {
+	if signal.Ignored(os.Interrupt) {
+		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
+	}
 }
 
 // removeTempLinks removes the links that killed workers have left to their tests' directories.
