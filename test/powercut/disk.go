@@ -48,7 +48,7 @@ func New(t testing.TB) *Disk {
 			t.Error(err)
 		}
 	})
-	mkfs := exec.Command("mkfs.ext4", "-q", "-F", "-b", "4096", "-m", "0",
+	mkfs := exec.CommandContext(t.Context(), "mkfs.ext4", "-q", "-F", "-b", "4096", "-m", "0",
 		"-E", "lazy_itable_init=1,lazy_journal_init=1,nodiscard", "/proc/self/fd/3")
 	mkfs.ExtraFiles = []*os.File{d.image}
 	if out, err := mkfs.CombinedOutput(); err != nil {
@@ -140,7 +140,7 @@ func (d *Disk) mount(dir string) error {
 		return fmt.Errorf("mount %s on %s: %w", loop.Name(), dir, err)
 	}
 	const script = `read -r _; exec umount --lazy --no-canonicalize "$0"`
-	unmounter := exec.Command("sh", "-c", script, dir) //nolint:gosec // the test's own directory
+	unmounter := exec.Command("sh", "-c", script, dir) //nolint:noctx // it must outlive the test
 	unmounter.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	stdin, err := unmounter.StdinPipe()
 	if err == nil {
