@@ -3,7 +3,7 @@
 include ../../tools/common.mk
 
 # go test starts packages in this order, so the slowest come first.
-E2E = $(addprefix ./test/e2e/,masters workers system security cli chaos spark) ./test/bench/compare
+E2E = $(addprefix ./test/e2e/,cli masters workers security system chaos spark) ./test/bench/compare
 
 upgrade: E2E = ./test/e2e/masters
 soak: E2E = ./test/e2e/system
@@ -20,7 +20,7 @@ all: build e2e-tools ## run all tests without Spark, and assert their timings (R
 	$(TIMED) $(E2E_TEST) $(SKIP_OTHERS) $(if $(value RUN),-v $(call run,))
 
 # The tests mostly wait, so their packages run concurrently.
-concurrent_test = HEARTH_E2E_BINARY=$(E2E_BINARY) $(call gotest,-p 3 $(call timeout,45m) $(SKIP_OTHERS) $(1))
+concurrent_test = HEARTH_E2E_BINARY=$(E2E_BINARY) $(call gotest,-p 4 $(call timeout,45m) $(SKIP_OTHERS) $(1))
 
 short: build e2e-tools $(TOOLS)/gotestsum ## run those of make ci
 	@$(call concurrent_test,-tags e2e -short $(call run,.) $(E2E))
