@@ -10,8 +10,7 @@ import org.apache.spark.ExecutorAllocationManager;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.api.plugin.*;
-import org.apache.spark.internal.config.ConfigProvider;
-import org.apache.spark.internal.config.ConfigReader;
+import org.apache.spark.internal.config.ConfigEntry;
 import org.apache.spark.scheduler.*;
 import org.apache.spark.scheduler.dynalloc.ExecutorMonitor;
 import org.apache.spark.storage.BlockManagerId;
@@ -86,35 +85,55 @@ public class HearthAllocation implements SparkPlugin, DriverPlugin {
      * Spark refuses a barrier stage with dynamic allocation, because nothing would request its executors. This
      * class tells that one check that dynamic allocation is off, and requests them.
      */
-    static class BarrierGate implements ConfigProvider {
+    public static class BarrierGate extends SparkConf {
+        static final String ENABLED = "spark.dynamicAllocation.enabled";
         /** Longer than Spark takes to count the slots after its check. */
         static final long COUNT_MS = 500L;
 
         final SparkContext context;
         final Timer timer;
-        final ConfigProvider properties;
+        final SparkConf original;
 
-        BarrierGate(SparkContext context, Timer timer, ConfigProvider properties) {
+        BarrierGate(SparkContext context, Timer timer) {
+            super(false);
             this.context = context;
             this.timer = timer;
-            this.properties = properties;
+            this.original = context.conf();
         }
 
+        /** Replaces the context's SparkConf. The two share their properties, because Spark keeps the original too. */
         static void install(SparkContext context, Timer timer) throws Exception {
-            Field readerField = SparkConf.class.getDeclaredField("reader");
-            Field providerField = ConfigReader.class.getDeclaredField("conf");
-            readerField.setAccessible(true);
-            providerField.setAccessible(true);
-            Object reader = readerField.get(context.conf());
-            providerField.set(reader, new BarrierGate(context, timer, (ConfigProvider) providerField.get(reader)));
+            Field settings = SparkConf.class.getDeclaredField("settings");
+            Field conf = SparkContext.class.getDeclaredField("_conf");
+            settings.setAccessible(true);
+            conf.setAccessible(true);
+            BarrierGate gate = new BarrierGate(context, timer);
+            settings.set(gate, settings.get(gate.original));
+            conf.set(context, gate);
         }
 
-        public Option get(String key) {
-            if (!key.equals("spark.dynamicAllocation.enabled") || !calledByBarrierCheck()) {
-                return properties.get(key);
+        /** The check of newer releases reads the property here. */
+        public Object get(ConfigEntry entry) {
+            if (!entry.key().equals(ENABLED) || !calledByBarrierCheck()) {
+                return original.get(entry);
             }
             timer.schedule(new Growth(context), COUNT_MS);
-            return Option.apply("false");
+            return Boolean.FALSE;
+        }
+
+        /** The check of older releases, such as 3.5, reads it from a copy. */
+        public SparkConf clone() {
+            SparkConf copy = (SparkConf) original.clone();
+            if (!calledByBarrierCheck()) {
+                return copy;
+            }
+            timer.schedule(new Growth(context), COUNT_MS);
+            return copy.set(ENABLED, "false");
+        }
+
+        /** A task may capture the SparkConf, and executors do not have this class. */
+        Object writeReplace() {
+            return original;
         }
 
         static boolean calledByBarrierCheck() {
