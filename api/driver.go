@@ -24,7 +24,7 @@ type DriverView struct {
 	Resources  map[string]int    `json:"resources"`
 	Supervise  bool              `json:"supervise"`
 	ProcessView
-	Failures int `json:"failures"` // within the failure window
+	Failures int `json:"failures"` // failed attempts, without lost or displaced ones
 	// BackoffLeft is the remaining relaunch delay, or 0 for none.
 	BackoffLeft int64 `json:"backoff_left_ms"`
 	// QueuePosition is the 1-based position in the driver queue, or 0 if not queued.

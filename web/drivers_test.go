@@ -64,7 +64,7 @@ func TestDriverPage_Details(t *testing.T) {
 	h := handlerOf(s)
 	page := get(t, h, "/drivers/"+nightly)
 	wants(t, page,
-		"supervised, 0 recent failures", "1<small> core, 1 GiB</small>", "gpu × 1", "sorting", "done", ">Attempt</a>", "exit 3",
+		"supervised, 0 failures", "1<small> core, 1 GiB</small>", "gpu × 1", "sorting", "done", ">Attempt</a>", "exit 3",
 		"/logs/"+nightly+"/1/stdout", "/logs/"+nightly+"/2/stdout", "/workers/worker-1111111111")
 	if strings.Contains(page, "waiting for memory") {
 		t.Error("page lists an application of another owner")

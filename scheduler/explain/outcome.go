@@ -12,12 +12,16 @@ import (
 
 // This file explains work that has run. Workers find causes and remedies, which arrive in the reasons of processes.
 
-// terminatedDriver explains the last attempt of a driver, together with its applications.
+// terminatedDriver explains the last attempt of a driver, together with its applications. If an earlier attempt
+// failed, it names that one, because the driver's reason already describes the last.
 func (x *Explainer) terminatedDriver(d *model.Driver) (out []api.WhyReason) {
 	apps := x.appsOfAttempt(d)
 	if d.State != model.DriverFinished {
 		if _, retained := x.v.Driver(d.ID); !retained || !x.opt.Reader.Sees(api.DriverOwner(d)) {
 			return nil
+		}
+		if first := x.earlierFailure(d); first != nil {
+			return first
 		}
 		return x.failures(d.Reason, attemptOf(d, d.Attempt), apps...)
 	}
@@ -29,6 +33,22 @@ func (x *Explainer) terminatedDriver(d *model.Driver) (out []api.WhyReason) {
 		out = slices.Concat(appBorrowedMemory(rec.AsApp()), x.idleCores(rec.ID))
 	}
 	return slices.Concat(out, driverBorrowedMemory(d), x.idleCores(d.ID.Owner()))
+}
+
+// earlierFailure locates the first failure of a supervised driver, unless that ended its last attempt.
+func (x *Explainer) earlierFailure(d *model.Driver) []api.WhyReason {
+	i := slices.IndexFunc(d.Finished, func(e *model.Executor) bool {
+		return e.Cause == model.CauseApp || e.Cause == model.CauseStart
+	})
+	if i < 0 || int(d.Finished[i].ID) == d.Attempt {
+		return nil
+	}
+	e, first := d.Finished[i], "failed first"
+	if d.Finished[0].ID > 1 {
+		first = "is the first failure still on record"
+	}
+	what := fmt.Sprintf("%s, in attempt %d of %d, at %s: %s", first, e.ID, d.Attempt, model.RFC3339(e.EndedWall), e.Reason)
+	return []api.WhyReason{x.processReason(api.WhyFirstFailure, e, what)}
 }
 
 // attemptOf returns a terminated attempt, or nil.

@@ -66,6 +66,20 @@ func TestOutcome_NamesFirstFailure(t *testing.T) {
 	}
 }
 
+func TestOutcome_NamesTheFirstFailedAttempt(t *testing.T) {
+	s := newState()
+	d := s.driver("driver-1", 1, 512)
+	d.State, d.Attempt, d.Reason = model.DriverFailed, 4, "failed 3 times"
+	for i, cause := range []model.Cause{model.CauseKill, model.CauseApp, model.CauseApp, model.CauseApp} {
+		e := &model.Executor{App: d.ID.Owner(), ID: model.ExecutorID(i + 1), Worker: "w1", Cause: cause, Reason: "exit code 3"}
+		d.Finished = append(d.Finished, e)
+	}
+	got := join(New(s, Options{Reader: api.Reader{Role: model.RoleOperator}}).Driver(d).Reasons)
+	if want := `^the driver on w1 failed first, in attempt 2 of 4, .*hearth logs driver-1/2`; !regexp.MustCompile(want).MatchString(got) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 // The driver has seen a task fail in executor 1, but executor 0 has exited first.
 func TestOutcome_HeapRemedyFitsExecutor(t *testing.T) {
 	heap := diagnose.Finding{}.WithExitCode(52, false)

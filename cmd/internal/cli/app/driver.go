@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -109,7 +110,11 @@ func driverTable(w io.Writer, v api.DriverView) error {
 		if sum := v.Overhead.Explain(v.MemoryMiB); sum != "" {
 			_, _ = fmt.Fprintf(w, "memory      %s\n", sum)
 		}
-		_, _ = fmt.Fprintf(w, "supervise   %t, %d counted failures\n", v.Supervise, v.Failures)
+		failures := strconv.Itoa(v.Failures)
+		if v.Failures == model.MaxFailuresKept {
+			failures += " or more"
+		}
+		_, _ = fmt.Fprintf(w, "supervise   %t, %s counted failures\n", v.Supervise, failures)
 		_, _ = fmt.Fprintf(w, "disconnect  %s\n", cmdutil.OrDash(v.Disconnect))
 	}
 	if v.HistoryURL != "" {
