@@ -139,13 +139,10 @@ func (t *tx) killApp(c *replogv1.Command, p *replogv1.KillApp) Result {
 	case !t.mayKill(c, d.Principal, d.Verified, d.Spec.QueueName()):
 		return reject(model.RejectNotOwner, "killing %s also kills %s in queue %s; %s is in no group that may kill that: ask %s or an operator",
 			a.ID, d.ID, d.Spec.QueueName(), t.callerName(c), d.Principal)
-	case d.State != model.DriverKilling:
-		t.stopContext(a, reason)
-		t.stopDriver(c, d, reason)
-	case a.ContextStopped:
+	case d.State == model.DriverKilling && a.ContextStopped:
 		return Result{App: a.ID, Repeated: true}
 	default:
-		t.stopContext(a, reason)
+		t.killContext(c, d, a, reason)
 	}
 	t.auditLine(c, "kill app", string(a.ID))
 	return Result{App: a.ID}

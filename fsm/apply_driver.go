@@ -171,8 +171,8 @@ func (t *tx) stopDriver(c *replogv1.Command, d *model.Driver, reason string) {
 	t.halt(d, model.DriverKilled, exitKilled, reason)
 }
 
-// halt moves a queued driver directly to state end. A placed driver becomes KILLING, and haltedAs
-// picks its final state when the process exits.
+// halt moves a queued driver directly to state end. A placed driver is KILLING until its process
+// exits.
 func (t *tx) halt(d *model.Driver, end model.DriverState, exitCode int, reason string) {
 	own := t.editDriver(d.Number)
 	if _, placed := t.findProcess(d.Ref()); !placed {
@@ -182,16 +182,4 @@ func (t *tx) halt(d *model.Driver, end model.DriverState, exitCode int, reason s
 	own.ExitCode = exitCode
 	t.setDriver(own, model.DriverKilling, reason)
 	t.killProcess(d.Ref(), reason)
-}
-
-// haltedAs returns the final state and exit code of a KILLING driver whose process e has exited.
-// Exit code 0 counts as FINISHED unless the driver timed out.
-func haltedAs(d *model.Driver, e *model.Executor) (model.DriverState, int) {
-	switch {
-	case d.ExitCode == exitTimedOut:
-		return model.DriverFailed, exitTimedOut
-	case exitedGracefully(e):
-		return model.DriverFinished, 0
-	}
-	return model.DriverKilled, exitKilled
 }

@@ -105,7 +105,7 @@ func (t *tx) endDriver(d *model.Driver) {
 	t.driverTerminated(d)
 	t.recordDriver(d)
 	t.releaseConnectServer(d)
-	d.BackoffUntil, d.Backoff, d.Failures = 0, 0, nil
+	d.BackoffUntil, d.Backoff = 0, 0
 	t.endedDrivers.put(endedDriverKey(d), d.Number)
 	for t.endedDrivers.n > model.MaxEndedDrivers {
 		key, n, ok := t.endedDrivers.first()
@@ -137,7 +137,8 @@ func (t *tx) attemptEnded(d *model.Driver, e *model.Executor, before model.Execu
 }
 
 // handleDriverExit decides whether the driver terminates or is relaunched after an attempt exits.
-// The rules follow Spark's DriverRunner.
+// The rules follow Spark's DriverRunner, with one exception: if Hearth stopped the process, its exit
+// code decides nothing, because a program may handle SIGTERM by exiting with 0.
 func (t *tx) handleDriverExit(d *model.Driver, e *model.Executor, before model.ExecutorState, known evidence) {
 	ended, exited := describeAttemptExit(e), known != mayStillRun
 	policy := d.Spec.Policy()
@@ -145,11 +146,12 @@ func (t *tx) handleDriverExit(d *model.Driver, e *model.Executor, before model.E
 	filled, fillsOften := fillsVolumes(e, d.Finished)
 	mayRunAgain := known == neverStartedIfPlaced || exited && relaunched
 	switch {
-	case e.State == model.ExecutorExited: // even if a kill was requested
+	case e.State == model.ExecutorExited: // by itself, before a kill could reach it
 		t.concludeDriver(d, model.DriverFinished, 0, "exit code 0")
+	case d.State == model.DriverKilling && d.ExitCode == exitTimedOut:
+		t.concludeDriver(d, model.DriverFailed, exitTimedOut, d.Reason)
 	case d.State == model.DriverKilling:
-		end, code := haltedAs(d, e)
-		t.concludeDriver(d, end, code, d.Reason)
+		t.concludeDriver(d, model.DriverKilled, exitKilled, d.Reason)
 	case fillsOften:
 		t.concludeDriver(d, model.DriverFailed, exitCodeOf(e), filled)
 	case e.Cause == model.CausePreempted && !relaunched:
@@ -160,14 +162,8 @@ func (t *tx) handleDriverExit(d *model.Driver, e *model.Executor, before model.E
 		t.relaunch(d, e, t.tick)
 	case oftenOutOfMemory(e, d.Finished):
 		t.countDriverFailure(d, e)
-	case e.Cause == model.CauseKill && exitedGracefully(e):
-		t.concludeDriver(d, model.DriverFinished, 0, ended)
 	case e.Cause == model.CauseKill:
 		t.concludeDriver(d, model.DriverKilled, exitKilled, ended)
-	case e.Cause == model.CauseInfra && !relaunched && exitedGracefully(e):
-		// The worker shut down, but exit code 0 still counts as success. A supervised driver is
-		// relaunched instead, as in a drain.
-		t.concludeDriver(d, model.DriverFinished, 0, fmt.Sprintf("exit code 0 on worker %s: %s", e.Worker, e.Reason))
 	case e.Cause == model.CauseInfra && before == model.ExecutorPlaced && mayRunAgain:
 		t.relaunch(d, e, t.tick+model.BackoffFirstMs)
 	case e.Cause == model.CauseInfra && !relaunched:
@@ -181,10 +177,14 @@ func (t *tx) handleDriverExit(d *model.Driver, e *model.Executor, before model.E
 	}
 }
 
-// exitedGracefully reports whether a process handled a kill or worker shutdown by exiting with code
-// 0. A process with unknown status has code -1.
-func exitedGracefully(e *model.Executor) bool {
-	return (e.State == model.ExecutorKilled || e.State == model.ExecutorLost) && e.ExitCode == 0 && e.Signal == 0
+// displaced reports whether Hearth stopped a healthy attempt: for a drain, a claim or its worker's shutdown.
+func displaced(e *model.Executor) bool {
+	if e.Leaving || e.Cause == model.CausePreempted {
+		return true
+	}
+	// Only a worker that stopped the process knows the exit status of a loss without a ReasonCode.
+	statusKnown := e.ExitCode >= 0 || e.Signal > 0
+	return e.Cause == model.CauseInfra && e.ReasonCode == "" && statusKnown
 }
 
 // describeAttemptExit returns a human-readable description of an attempt's exit.
@@ -223,7 +223,7 @@ func (t *tx) countDriverFailure(d *model.Driver, e *model.Executor) {
 	t.relaunch(d, e, t.tick+d.Backoff)
 }
 
-// relaunch requeues a driver at its original position. The attempt's applications fail now, even if
+// relaunch requeues a driver at its original position. The attempt's applications end now, even if
 // its process may still run: their executors could leave no room for the next attempt.
 func (t *tx) relaunch(d *model.Driver, e *model.Executor, at int64) {
 	t.setDriver(d, model.DriverRelaunching, fmt.Sprintf("attempt %d: %s", e.ID, describeAttemptExit(e)))
@@ -232,11 +232,14 @@ func (t *tx) relaunch(d *model.Driver, e *model.Executor, at int64) {
 	} else {
 		d.BackoffUntil = at
 	}
-	code := model.ExitDriverLost
-	if e.ExitCode > 0 || e.Signal > 0 {
+	state, code := model.AppFailed, model.ExitDriverLost
+	switch {
+	case displaced(e):
+		state, code = model.AppKilled, exitKilled
+	case e.ExitCode > 0 || e.Signal > 0:
 		code = exitCodeOf(e)
 	}
-	t.endAppsOf(d, model.AppFailed, code, fmt.Sprintf("attempt %d of driver %s terminated: %s", e.ID, d.ID, describeAttemptExit(e)))
+	t.endAppsOf(d, state, code, fmt.Sprintf("attempt %d of driver %s terminated: %s", e.ID, d.ID, describeAttemptExit(e)))
 }
 
 // concludeDriver terminates a driver and its active applications.

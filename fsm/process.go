@@ -224,6 +224,9 @@ func classifyExit(e *model.Executor, rep model.ExecutorReport) exitStatus {
 	default:
 		end.state, end.cause = model.ExecutorLost, model.CauseInfra
 	}
+	if end.cause == model.CauseClean && lostItsContext(e) {
+		end.state, end.cause, end.reason = model.ExecutorKilled, model.CauseKill, e.Reason
+	}
 	if !e.State.Live() && end.cause != model.CauseClean && end.cause != model.CauseInfra {
 		end.cause = model.CauseKill
 		if e.Cause != model.CauseNone && e.Cause != model.CauseKill {

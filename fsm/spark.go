@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
 // A cluster-mode Spark driver and its application are one job, so they get one outcome. A program stops
@@ -43,6 +44,23 @@ func (t *tx) failApp(a *model.App, exitCode int, reason string) {
 	if e, ok := t.killProcess(d.Ref(), fmt.Sprintf("application %s failed: %s", a.ID, reason)); ok {
 		e.Cause = model.CauseApp
 	}
+}
+
+// killContext kills a Spark application together with its driver d.
+func (t *tx) killContext(c *replogv1.Command, d *model.Driver, a *model.App, reason string) {
+	t.stopContext(a, reason)
+	if d.State != model.DriverKilling {
+		t.stopDriver(c, d, reason)
+	}
+	if e, ok := t.findProcess(d.Ref()); ok && e.Cause == model.CauseNone {
+		t.editProcess(e).Cause = model.CauseKill
+	}
+}
+
+// lostItsContext reports whether e is a driver attempt that failApp or killContext is stopping. Its
+// program hears of that from Spark, and may exit with 0 before the signal arrives.
+func lostItsContext(e *model.Executor) bool {
+	return model.IsDriver(e.App) && (e.Cause == model.CauseApp || e.Cause == model.CauseKill)
 }
 
 // endStoppedContexts ends the applications that wait for d's exit, because d starts another one.

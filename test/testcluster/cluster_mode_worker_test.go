@@ -65,8 +65,8 @@ func TestSimClusterMode_WorkerRestart(t *testing.T) {
 	})
 }
 
-// When a worker stops, supervised drivers are relaunched elsewhere regardless of exit code. Others
-// become FINISHED on exit code 0 and ERROR otherwise.
+// When a worker stops, supervised drivers are relaunched elsewhere and others become ERROR, regardless
+// of the exit code.
 func TestSimClusterMode_WorkerStop(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		supervised, other := onWorker(t, c)
@@ -79,7 +79,7 @@ func TestSimClusterMode_WorkerStop(t *testing.T) {
 		awaitDriver(c, supervised, model.DriverRunning, 2, 2*time.Second)
 		awaitDriver(c, service, model.DriverRunning, 2, 2*time.Second)
 		awaitDriver(c, other, model.DriverError, 1, 0)
-		awaitDriver(c, polite, model.DriverFinished, 1, 0)
+		awaitDriver(c, polite, model.DriverError, 1, 0)
 		if d, _ := c.View().Driver(other); d.ExitCode != 255 || !strings.Contains(d.Reason, "the worker is stopping") {
 			t.Errorf("unsupervised driver: code %d, %q", d.ExitCode, d.Reason)
 		}
@@ -117,7 +117,7 @@ func TestSimClusterMode_WorkerDrain(t *testing.T) {
 				awaitDriver(c, supervised, model.DriverRunning, 2, 2*time.Second)
 				awaitDriver(c, polite, model.DriverRunning, 2, 2*time.Second) // exit code 0 was a response to the drain
 				killDriver(t, c, polite)
-				awaitDriver(c, polite, model.DriverFinished, 2, 2*time.Second)
+				awaitDriver(c, polite, model.DriverKilled, 2, 2*time.Second)
 				if d, _ := c.View().Driver(supervised); d.Worker != c.Worker(1).ID() || len(d.Failures) != 0 {
 					t.Errorf("it runs on %s after %d failures", d.Worker, len(d.Failures))
 				}

@@ -181,7 +181,7 @@ func TestWorkerRestart_NeedsLeaderUnlessForced(t *testing.T) {
 	}
 }
 
-// `worker stop` sends SIGTERM and waits. A driver that exits 0 in response is FINISHED.
+// `worker stop` sends SIGTERM and waits. A driver that exits 0 in response has not finished its work.
 func TestWorkerStop_WaitsForExit(t *testing.T) {
 	c := e2e.NewCluster(t, e2e.Size{Workers: 2})
 	polite := strings.TrimSpace(c.Run(t, "driver", "submit", "--memory", "64m",
@@ -199,8 +199,8 @@ func TestWorkerStop_WaitsForExit(t *testing.T) {
 		w = c.Workers[1]
 	}
 	c.Control(t, w, "stop").WantCode(t, 0)
-	if v := c.Driver(t, polite); v.State != model.DriverFinished || v.ExitCode != 0 || v.Attempt != 1 {
-		t.Errorf("the driver is %s with code %d after attempt %d (%s), want FINISHED, 0 and 1", v.State, v.ExitCode, v.Attempt, v.Reason)
+	if v := c.Driver(t, polite); v.State != model.DriverError || v.ExitCode != 255 || v.Attempt != 1 {
+		t.Errorf("the driver is %s with code %d after attempt %d (%s), want ERROR, 255 and 1", v.State, v.ExitCode, v.Attempt, v.Reason)
 	}
 	if w.Proc.Alive() {
 		t.Error("the worker is still running after stop returned")
