@@ -11,7 +11,7 @@ import (
 
 const (
 	// MaxAuditResponse is the maximum number of lines in an AuditResponse.
-	MaxAuditResponse = model.MaxAudit
+	MaxAuditResponse = 10_000
 	// MaxLogChunk is the maximum size of LogChunk.Data in bytes.
 	MaxLogChunk = 256 << 10
 	// maxNumber is the largest executor ID, profile ID or total that fits in the Raft log. The wire

@@ -156,9 +156,9 @@ func TestAudit_DenialsDoNotEvictChanges(t *testing.T) {
 	w.must(createToken("ann", model.RoleViewer, 0))
 	lines := make([]*model.AuditLine, model.MaxAuditLines)
 	for i := range lines {
-		lines[i] = &model.AuditLine{Action: "KillApp", Outcome: model.AuditRefused, Count: 1}
+		lines[i] = &model.AuditLine{Wall: startWall, Action: "KillApp", Outcome: model.AuditRefused, Count: 1}
 	}
-	for range 2*model.MaxAudit/len(lines) + 1 {
+	for range 2*model.MaxAuditChanges/len(lines) + 1 {
 		w.f.check = false
 		w.must(recordAudit(lines...))
 	}
@@ -171,7 +171,7 @@ func TestAudit_DenialsDoNotEvictChanges(t *testing.T) {
 			refused++
 		}
 	}
-	if refused != model.MaxAuditRefusals || len(all) != refused+2 {
+	if refused != model.MaxAuditDenials || len(all) != refused+2 {
 		t.Errorf("%d lines, %d about rejected calls", len(all), refused)
 	}
 	if last := all[len(all)-1]; last.Action != "create viewer token for ann" {
@@ -192,9 +192,11 @@ func TestAudit_RecordsCaller(t *testing.T) {
 	if got := w.v().Audit(1)[0]; got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	w.must(targets(app, 0, 3))
-	w.must(targets(app, 0, 3))
-	if got := w.v().Audit(0); len(got) != 2 || got[0].Action != "set targets" || !got[0].About(app) {
+	w.must(targets(app, 0, 3)) // by its driver
+	service := w.must(regApp(serviceSpec(1))).App
+	w.must(targets(service, 0, 3))
+	w.must(targets(service, 0, 3))
+	if got := w.v().Audit(0); len(got) != 3 || got[0].Action != "set targets" || !got[0].About(service) {
 		t.Errorf("audit: %+v", got)
 	}
 }
@@ -203,7 +205,8 @@ func TestAudit_Pagination(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	for range 4 {
-		w.do(recordAudit(&model.AuditLine{Action: "a", Outcome: model.AuditRefused}), recordAudit(&model.AuditLine{Action: "b", Outcome: model.AuditRefused}))
+		w.do(recordAudit(&model.AuditLine{Wall: startWall, Action: "a", Outcome: model.AuditRefused}),
+			recordAudit(&model.AuditLine{Wall: startWall, Action: "b", Outcome: model.AuditRefused}))
 	}
 	indexes := func(ls []model.AuditLine) (out []uint64) {
 		for _, l := range ls {
@@ -211,19 +214,10 @@ func TestAudit_Pagination(t *testing.T) {
 		}
 		return out
 	}
-	for _, c := range []struct {
-		after uint64
-		limit int
-		want  []uint64
-	}{
-		{0, 100, []uint64{1, 1, 2, 2, 3, 3, 4, 4}},
-		{2, 100, []uint64{3, 3, 4, 4}},
-		{2, 3, []uint64{3, 3}},
-		{2, 1, []uint64{3}},
-		{4, 10, nil},
-	} {
-		if got := indexes(w.v().AuditAfter(c.after, c.limit)); !slices.Equal(got, c.want) {
-			t.Errorf("after %d, at most %d: %v, want %v", c.after, c.limit, got, c.want)
+	for after, want := range map[uint64][]uint64{0: {1, 2, 3, 4}, 2: {3, 4}, 4: nil} {
+		got := indexes(w.v().AuditAfter(after, func(l *model.AuditLine) bool { return l.Action == "a" }))
+		if !slices.Equal(got, want) {
+			t.Errorf("after %d: %v, want %v", after, got, want)
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
@@ -143,78 +142,6 @@ func (t *tx) authorizeKill(c *replogv1.Command, a *model.App) (Result, bool) {
 	}
 	return reject(model.RejectNotOwner, "application %s belongs to %s; %s is in no group that may kill it: ask %s or an operator",
 		a.ID, a.Principal, t.callerName(c), a.Principal), false
-}
-
-// recordAudit appends the given lines. The proposer must truncate client-supplied text; an
-// oversized line rejects the whole command.
-func (t *tx) recordAudit(p *replogv1.RecordAudit) Result {
-	if n := len(p.GetLines()); n == 0 || n > model.MaxAuditLines {
-		return reject(model.RejectInvalid, "%d audit lines in one command: must be 1 to %d", n, model.MaxAuditLines)
-	}
-	for _, l := range p.GetLines() {
-		if err := checkAuditLine(codec.AuditFromProto(l)); err != nil {
-			return reject(model.RejectInvalid, "%v", err)
-		}
-	}
-	for _, l := range p.GetLines() {
-		line := codec.AuditFromProto(l)
-		line.Index = t.index
-		t.addAudit(line)
-	}
-	return Result{}
-}
-
-func checkAuditLine(l *model.AuditLine) error {
-	for _, s := range []string{l.Principal, l.Credential, l.From, l.Action} {
-		if len(s) > model.MaxNameBytes {
-			return fmt.Errorf("%w: audit line: a name has %d bytes, the limit is %d", model.ErrInvalid, len(s), model.MaxNameBytes)
-		}
-	}
-	switch {
-	case len(l.Object) > model.MaxReasonBytes || len(l.Reason) > model.MaxReasonBytes:
-		return fmt.Errorf("%w: audit line: object or reason has more than %d bytes", model.ErrInvalid, model.MaxReasonBytes)
-	case l.Outcome != model.AuditOK && l.Outcome != model.AuditRefused:
-		return fmt.Errorf("%w: audit line: outcome %q, want %s or %s", model.ErrInvalid, l.Outcome, model.AuditOK, model.AuditRefused)
-	case l.Count < 0 || l.Wall < 0 || l.Wall > maxWall || l.Action == "":
-		return fmt.Errorf("%w: audit line: count %d, wall clock %d, action %q", model.ErrInvalid, l.Count, l.Wall, l.Action)
-	}
-	return nil
-}
-
-// auditLine records a successful mutation.
-func (t *tx) auditLine(c *replogv1.Command, action, object string) {
-	t.addAudit(&model.AuditLine{
-		Index: t.index, Wall: c.GetWall(), Principal: c.GetPrincipal(), Credential: c.GetCredential(), From: c.GetFrom(),
-		Action: action, Object: object, Outcome: model.AuditOK,
-	})
-}
-
-// addAudit appends a line and evicts the oldest lines beyond the limits.
-func (t *tx) addAudit(l *model.AuditLine) {
-	t.seq++
-	t.audit.insert(numKey(t.seq), l)
-	if l.Refused() {
-		t.refusals.put(numKey(t.seq), struct{}{})
-	}
-	for t.refusals.n > model.MaxAuditRefusals {
-		key, _, ok := t.refusals.first()
-		if !ok {
-			return
-		}
-		t.dropAudit(key)
-	}
-	for t.audit.n > model.MaxAudit {
-		key, ok := t.audit.first()
-		if !ok {
-			return
-		}
-		t.dropAudit(key)
-	}
-}
-
-func (t *tx) dropAudit(key []byte) {
-	t.refusals.remove(key)
-	t.audit.remove(key)
 }
 
 // verified reports whether the command's principal is authenticated. A driver's credential is only as

@@ -214,13 +214,11 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 	app.Profiles, app.Targets = maps.Clone(app.Profiles), targets
 	maps.Copy(app.Profiles, added)
 	t.dropIdleProfiles(app)
-	if changed {
+	if changed && !app.Spec.Kind.HasDriver() { // a driver scales its application all the time
 		t.auditLine(c, "set targets", string(app.ID))
 	}
 	for _, id := range p.GetKill() {
-		if e, ok := t.killProcess(refOf(p.GetApp(), id), "released by the driver"); ok {
-			t.auditLine(c, "kill executor", e.Ref().String())
-		}
+		t.killProcess(refOf(p.GetApp(), id), "released by the driver")
 	}
 	return Result{App: app.ID}
 }

@@ -79,7 +79,8 @@ func TestDedup_Eviction(t *testing.T) {
 	if err := w.v().CheckInvariants(); err != nil {
 		t.Error(err)
 	}
-	if w.v().s.requests.n != model.MaxCachedResults || w.v().s.audit.n != model.MaxAudit {
+	const linesAboutWork = 3
+	if w.v().s.requests.n != model.MaxCachedResults || w.v().s.audit.n != model.MaxAuditChanges+linesAboutWork {
 		t.Errorf("%d requests, %d audit lines; want both at their limits", w.v().s.requests.n, w.v().s.audit.n)
 	}
 }

@@ -425,7 +425,9 @@ func TestHistory_DocumentedLimits(t *testing.T) {
 		"ended executors of an ended application": {model.MaxFinishedExecutorsEnded, 200},
 		"ended applications":                      {model.MaxEndedApps, 200},
 		"ended drivers":                           {model.MaxEndedDrivers, 200},
-		"lines of the audit trail":                {model.MaxAudit, 10_000},
+		"audited changes of a principal":          {model.MaxAuditChanges, 2000},
+		"audited work of a principal":             {model.MaxAuditWork, 1000},
+		"audited denials of a principal":          {model.MaxAuditDenials, 500},
 	} {
 		wants(t, what, n[0], n[1])
 	}

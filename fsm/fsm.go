@@ -42,6 +42,8 @@ type Outcome struct {
 	Changes []Change // each changed record once, in order of its first change
 	// Terminations lists what reached a final state, in order.
 	Terminations []Termination
+	// Audit lists the new audit lines, in order.
+	Audit []model.AuditLine
 }
 
 // Result is the result of one command. Only the fields relevant to the command are set.
@@ -121,7 +123,7 @@ func (f *FSM) Apply(index uint64, entry []byte) (Outcome, error) {
 			return Outcome{}, fmt.Errorf("apply entry %d: %w", index, err)
 		}
 	}
-	out.Changes, out.Terminations = t.changes, t.terminations
+	out.Changes, out.Terminations, out.Audit = t.changes, t.terminations, t.audited
 	f.cur.Store(next)
 	return out, nil
 }

@@ -222,12 +222,7 @@ func (b *builder) add(rec *replogv1.SnapshotRecord) error {
 	case *replogv1.SnapshotRecord_Request:
 		return b.addRequest(k.Request)
 	case *replogv1.SnapshotRecord_Audit:
-		t.seq++
-		line := codec.AuditFromProto(k.Audit)
-		t.audit.insert(numKey(t.seq), line)
-		if line.Refused() {
-			t.refusals.put(numKey(t.seq), struct{}{})
-		}
+		t.insertAudit(codec.AuditFromProto(k.Audit))
 	case *replogv1.SnapshotRecord_Driver:
 		return b.addDriver(codec.DriverFromProto(k.Driver))
 	case *replogv1.SnapshotRecord_Token:

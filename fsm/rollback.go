@@ -203,7 +203,7 @@ func (t *tx) replaceAudit(from *state) {
 	}
 	from.audit.walk(nil, func(l *model.AuditLine) bool {
 		line := *l
-		t.addAudit(&line)
+		t.insertAudit(&line)
 		return true
 	})
 }

@@ -149,7 +149,7 @@ func (t *tx) admitAppSecrets(c *replogv1.Command, spec *model.AppSpec) (Result, 
 }
 
 // auditSecrets records which secrets a workload gets. A line for each launch would let one job array
-// displace the whole audit log.
+// displace its owner's other lines.
 func (t *tx) auditSecrets(c *replogv1.Command, secrets map[string]string, workload string) {
 	if len(secrets) == 0 {
 		return

@@ -55,7 +55,6 @@ type state struct {
 	idle         index[uint64]               // subset of ended whose executors have all exited
 	gone         index[string]               // (state tick, id) -> worker id
 	reqOrder     index[string]               // sequence number -> requestKey
-	refusals     index[struct{}]             // sequence numbers of audit lines for denied calls
 	historyOrder index[*model.HistoryRecord] // by historyOrderKey
 	ledgerDays   index[int]                  // day -> number of ledger records
 	// Driver indexes.
@@ -64,6 +63,10 @@ type state struct {
 	endedDrivers index[uint64]   // (ended tick, number) -> number
 	byDriver     index[uint64]   // (driver, application) -> active application
 	seq          uint64          // last sequence number of a request or audit line
+	// Audit indexes.
+	auditByQuota  index[uint64] // (auditQuotaKey, sequence number) -> sequence number
+	auditCounts   index[int]    // by auditQuotaKey
+	auditExpiring index[int64]  // sequence number -> wall clock, for the lines that expire
 	// See indexes.go.
 	deadlines index[struct{}]
 	backlogs  index[backlog] // by user; see admission.go
@@ -99,9 +102,9 @@ func newState() *state {
 		idle:         newIndex[uint64](),
 		gone:         newIndex[string](),
 		reqOrder:     newIndex[string](),
-		refusals:     newIndex[struct{}](),
 		driverReq:    newIndex[uint64](), waiting: newIndex[struct{}](), endedDrivers: newIndex[uint64](), byDriver: newIndex[uint64](),
 		deadlines: newIndex[struct{}](), backlogs: newIndex[backlog](), gangPorts: newIndex[struct{}](),
+		auditByQuota: newIndex[uint64](), auditCounts: newIndex[int](), auditExpiring: newIndex[int64](),
 	}
 	s.hash = new(hasher).meta(&s.meta)
 	return s

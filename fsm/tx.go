@@ -52,7 +52,9 @@ type tx struct {
 	idle                              indexTx[uint64]
 	gone                              indexTx[string]
 	reqOrder                          indexTx[string]
-	refusals                          indexTx[struct{}]
+	auditByQuota                      indexTx[uint64]
+	auditCounts                       indexTx[int]
+	auditExpiring                     indexTx[int64]
 	driverReq, endedDrivers, byDriver indexTx[uint64]
 	waiting                           indexTx[struct{}]
 	historyOrder                      indexTx[*model.HistoryRecord]
@@ -64,6 +66,7 @@ type tx struct {
 
 	changes      []Change
 	terminations []Termination
+	audited      []model.AuditLine
 	unsettled    unsettled
 	abortedGangs []model.AppID // by the current command; may have duplicates
 }
@@ -74,9 +77,10 @@ func begin(s *state, index, batch uint64) *tx {
 		byWorker: s.byWorker.begin(), usage: s.usage.begin(), allocated: s.allocated.begin(), gone: s.gone.begin(),
 		byReq: s.byReq.begin(), spark: s.spark.begin(), ended: s.ended.begin(), idle: s.idle.begin(),
 		driverReq: s.driverReq.begin(), endedDrivers: s.endedDrivers.begin(), byDriver: s.byDriver.begin(),
-		waiting: s.waiting.begin(), reqOrder: s.reqOrder.begin(), refusals: s.refusals.begin(), backlogs: s.backlogs.begin(),
+		waiting: s.waiting.begin(), reqOrder: s.reqOrder.begin(), backlogs: s.backlogs.begin(),
 		deadlines: s.deadlines.begin(), historyOrder: s.historyOrder.begin(), ledgerDays: s.ledgerDays.begin(),
 		holds: s.holds.begin(), victims: s.victims.begin(), gangPorts: s.gangPorts.begin(),
+		auditByQuota: s.auditByQuota.begin(), auditCounts: s.auditCounts.begin(), auditExpiring: s.auditExpiring.begin(),
 	}
 	t.masters = s.masters.begin(t, (*model.Master).Clone, t.hasher.master)
 	t.workers = s.workers.begin(t, cloneWorker, t.hasher.worker)
@@ -121,9 +125,10 @@ func (t *tx) commit() *state {
 		byWorker: t.byWorker.commit(), usage: t.usage.commit(), allocated: t.allocated.commit(), gone: t.gone.commit(),
 		byReq: t.byReq.commit(), spark: t.spark.commit(), ended: t.ended.commit(), idle: t.idle.commit(),
 		driverReq: t.driverReq.commit(), endedDrivers: t.endedDrivers.commit(), byDriver: t.byDriver.commit(),
-		waiting: t.waiting.commit(), reqOrder: t.reqOrder.commit(), refusals: t.refusals.commit(), backlogs: t.backlogs.commit(),
+		waiting: t.waiting.commit(), reqOrder: t.reqOrder.commit(), backlogs: t.backlogs.commit(),
 		historyOrder: t.historyOrder.commit(), ledger: t.ledger.commit(), ledgerDays: t.ledgerDays.commit(),
 		holds: t.holds.commit(), victims: t.victims.commit(), gangPorts: t.gangPorts.commit(),
+		auditByQuota: t.auditByQuota.commit(), auditCounts: t.auditCounts.commit(), auditExpiring: t.auditExpiring.commit(),
 	}
 	// Committing the tables updates the deadline index and totals, so these come last.
 	next.deadlines, next.sums = t.deadlines.commit(), t.sums

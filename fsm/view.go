@@ -183,26 +183,19 @@ func (v *View) Audit(limit int) []model.AuditLine {
 	return out
 }
 
-// AuditAfter returns up to limit audit lines after log index index, oldest first. It does not split
-// the lines of one log entry unless they alone exceed limit.
-func (v *View) AuditAfter(index uint64, limit int) []model.AuditLine {
-	newest := v.Audit(0)
-	from := slices.IndexFunc(newest, func(l model.AuditLine) bool { return l.Index <= index })
-	if from >= 0 {
-		newest = newest[:from]
-	}
-	slices.Reverse(newest)
-	if len(newest) <= limit {
-		return newest
-	}
-	end := limit
-	for end > 0 && newest[end-1].Index == newest[end].Index {
-		end--
-	}
-	if end == 0 {
-		end = limit
-	}
-	return newest[:end]
+// AuditAfter returns the audit lines after log index index that match, oldest first.
+func (v *View) AuditAfter(index uint64, match func(*model.AuditLine) bool) (lines []model.AuditLine) {
+	v.s.audit.tree.reverse(func(_ string, e *entry[model.AuditLine]) bool {
+		if e.rec.Index <= index {
+			return false
+		}
+		if match(e.rec) {
+			lines = append(lines, *e.rec)
+		}
+		return true
+	})
+	slices.Reverse(lines)
+	return lines
 }
 
 // Token looks up a token by hash. The token may have expired.

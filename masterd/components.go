@@ -153,7 +153,7 @@ func (m *Master) wireLeader() {
 		},
 	})
 	// A term outlives Raft leadership briefly, which covers the entries applied while stepping down.
-	m.terminations.Follow(m.node.LastIndex(), func() bool { return m.leader.Elected() || m.leader.RunningTerm() != 0 })
+	m.outcomes.Follow(m.node.LastIndex(), func() bool { return m.leader.Elected() || m.leader.RunningTerm() != 0 })
 	m.announcer = &membership.Announcer{
 		Local: m.local, Verifier: m.verifier, Node: m.node, View: m.fsm.View, Hub: m.hub,
 		Gossip: m.goss, Seeds: m.cfg.Seeds, Log: m.log,

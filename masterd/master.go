@@ -71,7 +71,7 @@ type Master struct {
 	limited       limit.Observer
 	leaderChanged *watch.Signal
 	applied       *watch.Signal
-	terminations  *leader.TerminationLog
+	outcomes      *leader.OutcomeLog
 	exits         leader.Exits
 
 	components
@@ -100,7 +100,7 @@ func New(cfg Config, deps Deps) (*Master, error) {
 		metrics:       newMetrics(cfg.Version, deps.Certificate),
 		leaderChanged: watch.NewSignal(),
 		applied:       watch.NewSignal(),
-		terminations:  leader.NewTerminationLog(),
+		outcomes:      leader.NewOutcomeLog(),
 		ready:         ready,
 		markReady:     sync.OnceFunc(func() { close(ready) }),
 	}
@@ -223,9 +223,9 @@ func (m *Master) openReplica() (err error) {
 		Identity:  m.id,
 		Resolve:   m.directory.RaftAddr,
 		OnApplied: m.onApplied,
-		OnTerminated: func(index uint64, list []fsm.Termination) {
-			m.exits.Add(list)
-			m.terminations.Add(index, list)
+		OnOutcome: func(index uint64, outcome fsm.Outcome) {
+			m.exits.Add(outcome.Terminations)
+			m.outcomes.Add(index, outcome)
 		},
 		OnLeader: m.leaderChanged.Fire,
 		Failover: &failover.Network{Peers: m.voters, Ports: m.directory.Ports, Dial: m.deps.dial},
@@ -295,7 +295,7 @@ func (m *Master) Run(ctx context.Context) error {
 	g.Add("bootstrap", m.bootstrapper.Run, nil)
 	g.Add("hash reports", m.hashChecker.Run, nil)
 	g.Add("alarms", m.monitor.Run, nil)
-	g.Add("termination log", func(ctx context.Context) error { return m.terminations.Run(ctx, m.log) }, nil)
+	g.Add("outcome log", func(ctx context.Context) error { return m.outcomes.Run(ctx, m.log) }, nil)
 	g.Add("audit", m.audit.Run, nil)
 	g.Add("http", m.serveHTTP, nil)
 	g.Add("leader metrics", m.leader.CountChanges, nil)

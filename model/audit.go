@@ -8,6 +8,9 @@ const (
 	AuditRefused = "refused"
 )
 
+// CredentialCertificate is the credential of a caller that a TLS certificate has authenticated.
+const CredentialCertificate = "certificate"
+
 // AuditLine records a mutating or denied call. Its strings are limited by MaxNameBytes and
 // MaxReasonBytes.
 type AuditLine struct {
@@ -26,6 +29,20 @@ type AuditLine struct {
 
 // Refused reports whether the line records denied calls.
 func (l *AuditLine) Refused() bool { return l.Outcome == AuditRefused }
+
+// Owner names whose share of the audit log the line uses. Clients without a credential have one share together,
+// because each can declare any name. A user's drivers have their own, because the user's name may be declared too.
+func (l *AuditLine) Owner() string {
+	switch {
+	case IsTokenID(l.Credential), l.Credential == CredentialCertificate:
+		return "user " + l.Principal
+	case IsDriver(AppID(l.Credential)):
+		return "drivers of " + l.Principal
+	case l.Credential == "" && l.From == "":
+		return "masters"
+	}
+	return "anonymous"
+}
 
 // About reports whether the line is about the application or one of its
 // executors.

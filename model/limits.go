@@ -54,11 +54,15 @@ const (
 	MaxCachedResults = 65536
 	// MaxCachedResultBytes bounds one cached result.
 	MaxCachedResultBytes = 256
-	// MaxAudit is the number of audit lines retained.
-	MaxAudit = 10000
-	// MaxAuditRefusals bounds the audit lines for denied calls, so that an unauthorized client
-	// cannot evict the record of real changes.
-	MaxAuditRefusals = 2500
+	// MaxAuditChanges is the number of audit lines retained for each AuditLine.Owner about changes to the
+	// cluster, such as tokens, secrets and settings.
+	MaxAuditChanges = 2000
+	// MaxAuditWork is the same for lines about workloads.
+	MaxAuditWork = 1000
+	// MaxAuditDenials is the same for denied calls.
+	MaxAuditDenials = 500
+	// AuditRetentionMs is the age at which lines about workloads and denied calls expire.
+	AuditRetentionMs int64 = 90 * 24 * 60 * 60 * 1000
 	// MaxAuditLines bounds the lines in one RecordAudit command.
 	MaxAuditLines = 64
 	// MaxTokens bounds the stored access tokens, including expired ones.

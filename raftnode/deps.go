@@ -32,8 +32,8 @@ type Deps struct {
 	// changes is nil after a snapshot restore, when anything may have changed, and non-nil
 	// otherwise. It may be called before Open returns.
 	OnApplied func(index uint64, changes []fsm.Change)
-	// OnTerminated, if set, is like OnApplied for the entries that terminate something.
-	OnTerminated func(index uint64, list []fsm.Termination)
+	// OnOutcome, if set, is like OnApplied for the entries that terminate or audit something.
+	OnOutcome func(index uint64, outcome fsm.Outcome)
 	// OnLeader is called on Raft's goroutine when the leader or the local state changes. It must
 	// not block.
 	OnLeader func()

@@ -18,12 +18,12 @@ var errStateBroken = errors.New("an earlier entry could not be applied; the node
 // adapter implements raft.FSM. After an entry fails to apply, it rejects further entries and
 // snapshots, so that compaction cannot discard the failed entry. Raft calls it from one goroutine.
 type adapter struct {
-	fsm          *fsm.FSM
-	onApplied    func(index uint64, changes []fsm.Change)
-	onTerminated func(index uint64, list []fsm.Termination) // may be nil
-	fail         func(error)
-	snapshots    raft.SnapshotStore
-	observer     Observer
+	fsm       *fsm.FSM
+	onApplied func(index uint64, changes []fsm.Change)
+	onOutcome func(index uint64, outcome fsm.Outcome) // may be nil
+	fail      func(error)
+	snapshots raft.SnapshotStore
+	observer  Observer
 
 	clock       clock
 	applied     atomic.Uint64
@@ -76,8 +76,8 @@ func (a *adapter) Apply(entry *raft.Log) any {
 	if changes == nil {
 		changes = []fsm.Change{} // nil would signal a restore
 	}
-	if len(outcome.Terminations) > 0 && a.onTerminated != nil {
-		a.onTerminated(entry.Index, outcome.Terminations)
+	if len(outcome.Terminations)+len(outcome.Audit) > 0 && a.onOutcome != nil {
+		a.onOutcome(entry.Index, outcome)
 	}
 	a.onApplied(entry.Index, changes) // last, so that the loops that it wakes see the terminations
 	return applied{results: outcome.Results}

@@ -74,7 +74,7 @@ func Open(cfg Config, deps Deps) (*Node, error) {
 		appending: make(chan struct{}, 1),
 	}
 	n.transfer = &transferCheck{fail: n.fail}
-	n.state = &adapter{fsm: deps.FSM, onApplied: deps.OnApplied, onTerminated: deps.OnTerminated, fail: n.fail, snapshots: st, observer: deps.Observer}
+	n.state = &adapter{fsm: deps.FSM, onApplied: deps.OnApplied, onOutcome: deps.OnOutcome, fail: n.fail, snapshots: st, observer: deps.Observer}
 	if err := n.state.readConfigIndex(); err != nil {
 		return nil, errors.Join(err, st.Close())
 	}

@@ -29,8 +29,8 @@ const (
 	auditUsers    = 48
 	auditPause    = time.Second
 	auditPauseMax = time.Minute
-	// auditChanges limits queued events for authorized changes, which are not aggregated.
-	auditChanges = 1024
+	// auditChanges limits the queued events for the authorized calls of each model.AuditLine.Owner.
+	auditChanges = 256
 )
 
 // auditKind is the key by which denied calls are aggregated.
@@ -69,9 +69,7 @@ func (b *AuditQueue) add(l model.AuditLine, now time.Time) {
 func (b *AuditQueue) addLocked(l model.AuditLine) {
 	l.Count = max(l.Count, 1)
 	if !l.Refused() {
-		if len(b.changes) < auditChanges {
-			b.changes = append(b.changes, l)
-		}
+		b.addChange(l)
 		return
 	}
 	kind := auditKind{l.Principal, l.Credential, l.From, l.Action, l.Object}
@@ -91,6 +89,28 @@ func (b *AuditQueue) addLocked(l model.AuditLine) {
 	}
 	b.overflow.Count += l.Count
 	b.overflow.Reason = fmt.Sprintf("%d more denied calls; only the first %d distinct ones were recorded", b.overflow.Count, auditKinds)
+}
+
+// addChange queues an authorized call. If its owner has too many queued, it counts the call in their
+// latest event with the same action.
+func (b *AuditQueue) addChange(l model.AuditLine) {
+	owner, queued := l.Owner(), 0
+	var sameAction *model.AuditLine
+	for i := range b.changes {
+		other := &b.changes[i]
+		if other.Owner() != owner {
+			continue
+		}
+		queued++
+		if other.Action == l.Action {
+			sameAction = other
+		}
+	}
+	if queued < auditChanges || sameAction == nil {
+		b.changes = append(b.changes, l)
+		return
+	}
+	sameAction.Count += l.Count
 }
 
 // ClipAudit truncates an event to the FSM's size limits, since callers control some of its fields.

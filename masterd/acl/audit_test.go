@@ -20,3 +20,19 @@ func TestAuditQueue_FloodHidesNoOtherUser(t *testing.T) {
 		t.Errorf("ann's denial is not among %d events", len(lines))
 	}
 }
+
+func TestAuditQueue_FloodOfAuthorizedCallsLosesNone(t *testing.T) {
+	q := NewAuditQueue()
+	const flood = 8 * auditChanges
+	for range flood {
+		q.add(model.AuditLine{Principal: "bob", Credential: "token-b", Action: "spark secret", Outcome: model.AuditOK}, time.Now())
+	}
+	q.add(model.AuditLine{Principal: "op", Credential: "token-o", Action: "save snapshot", Outcome: model.AuditOK}, time.Now())
+	calls := map[string]int64{}
+	for _, l := range q.changes {
+		calls[l.Principal] += l.Count
+	}
+	if calls["bob"] != flood || calls["op"] != 1 || len(q.changes) != auditChanges+1 {
+		t.Errorf("%d events count %v, want %d events with all calls", len(q.changes), calls, auditChanges+1)
+	}
+}

@@ -92,7 +92,8 @@ func (f *FirstToken) Exists() bool {
 // the same, and revoked.
 func (f *FirstToken) seed() (name string, hash model.TokenHash, ok bool) {
 	lines := f.View().Audit(0)
-	if len(lines) >= model.MaxAudit || slices.ContainsFunc(lines, func(l model.AuditLine) bool { return !l.Refused() && model.IsTokenID(l.Object) }) {
+	aboutToken := func(l model.AuditLine) bool { return !l.Refused() && model.IsTokenID(l.Object) }
+	if len(lines) >= model.MaxAuditChanges || slices.ContainsFunc(lines, aboutToken) {
 		return "", hash, false
 	}
 	var s Seed

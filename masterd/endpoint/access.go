@@ -81,9 +81,10 @@ func (s *AccessService) Audit(_ context.Context, req api.AuditRequest) (api.Audi
 	if limit <= 0 || limit > api.MaxAuditResponse {
 		limit = api.MaxAuditResponse
 	}
-	all := v.AuditAfter(req.After, api.MaxAuditResponse)
-	lines := slices.DeleteFunc(all, func(l model.AuditLine) bool {
-		return l.Wall < req.SinceMs || req.Principal != "" && l.Principal != req.Principal || req.App != "" && !l.About(req.App)
+	lines := v.AuditAfter(req.After, func(l *model.AuditLine) bool {
+		byPrincipal := req.Principal == "" || l.Principal == req.Principal
+		aboutApp := req.App == "" || l.About(req.App)
+		return l.Wall >= req.SinceMs && byPrincipal && aboutApp
 	})
 	resp := api.AuditResponse{Lines: lines, Index: v.Index()}
 	switch {
@@ -91,10 +92,20 @@ func (s *AccessService) Audit(_ context.Context, req api.AuditRequest) (api.Audi
 	case req.After == 0:
 		resp.Lines = lines[len(lines)-limit:]
 	default:
-		resp.Lines = lines[:limit]
-		resp.Index = lines[limit-1].Index
+		resp.Lines = wholeEntries(lines, limit)
+		resp.Index = resp.Lines[len(resp.Lines)-1].Index
 	}
 	return resp, nil
+}
+
+// wholeEntries returns the first of more than limit lines. The next request continues after a log index, so it
+// does not split the lines of one entry, even if they alone exceed limit.
+func wholeEntries(lines []model.AuditLine, limit int) []model.AuditLine {
+	split := lines[limit].Index
+	if split != lines[0].Index {
+		return lines[:slices.IndexFunc(lines, func(l model.AuditLine) bool { return l.Index == split })]
+	}
+	return slices.DeleteFunc(lines, func(l model.AuditLine) bool { return l.Index != split })
 }
 
 // RecordAudit commits audit events forwarded by a standby.

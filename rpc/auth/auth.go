@@ -83,7 +83,7 @@ type Caller struct {
 	// Principal is the token name, else the certificate name, else an unverified self-reported
 	// name.
 	Principal  string
-	Credential string     // token ID, driver attempt or CredentialCertificate; empty if unverified
+	Credential string     // token ID, driver attempt or model.CredentialCertificate; empty if unverified
 	Role       model.Role // RoleNone for calls that need no user role
 	From       string     // host
 	// Gateway is set if a master's Spark gateway makes the call for one of Spark's clients. The
@@ -116,9 +116,6 @@ func (c Caller) Reader() api.Reader {
 		Credential: c.Credential, From: c.From, ExpiresInMs: c.ExpiresInMs, Groups: c.groups,
 	}
 }
-
-// CredentialCertificate is the Credential of a caller authenticated by certificate.
-const CredentialCertificate = "certificate"
 
 // credentialSubmission is the Credential of a caller that presents a model.SubmissionID.
 const credentialSubmission = "submission-id"
@@ -177,7 +174,7 @@ func (a Authorizer) identify(ctx context.Context, r Rule) (Caller, error) {
 	if err != nil {
 		return caller, fmt.Errorf("%w: %w", model.ErrUnauthenticated, err)
 	}
-	caller.CertRole, caller.CertName, caller.Principal, caller.Credential = id.Role, id.Name, id.Name, CredentialCertificate
+	caller.CertRole, caller.CertName, caller.Principal, caller.Credential = id.Role, id.Name, id.Name, model.CredentialCertificate
 	if !Forwarded(ctx) && !assertsCaller(ctx) {
 		return caller, nil
 	}
@@ -192,7 +189,7 @@ func (a Authorizer) identify(ctx context.Context, r Rule) (Caller, error) {
 		return caller, fmt.Errorf("%w: master %s forwarded a call without a valid caller identity: %w", model.ErrUnauthenticated, id.Name, err)
 	}
 	return Caller{
-		CertRole: original.Role, CertName: original.Name, Principal: original.Name, Credential: CredentialCertificate,
+		CertRole: original.Role, CertName: original.Name, Principal: original.Name, Credential: model.CredentialCertificate,
 		From: HeaderValue(Header(ctx, HeaderCallerFrom)),
 	}, nil
 }

@@ -77,7 +77,7 @@ func httpCaller(policy Policy, r *http.Request) (Caller, error) {
 	if err != nil {
 		return c, fmt.Errorf("%w: %w", model.ErrUnauthenticated, err)
 	}
-	c.CertRole, c.CertName, c.Principal, c.Credential = id.Role, id.Name, id.Name, CredentialCertificate
+	c.CertRole, c.CertName, c.Principal, c.Credential = id.Role, id.Name, id.Name, model.CredentialCertificate
 	if id.Role != tlsconf.RoleClient && id.Role != tlsconf.RoleMaster {
 		return c, fmt.Errorf("%w: HTTP access is not allowed with a %s certificate (%s)", model.ErrRejected, id.Role, id.Name)
 	}

@@ -173,7 +173,6 @@ func TestSimSpark_IdentityIsTheSameThroughEveryMaster(t *testing.T) {
 		want := []string{
 			"register app ok " + a.Spec.User + "  " + driver,
 			"register app refused " + a.Spec.User + "  " + driver,
-			"set targets ok spark-client  " + driver,
 			"submit driver ok spark-client  " + c.Addr("client"),
 		}
 		if got := auditOf(t, operator, "register app", "set targets", "submit driver"); !slices.Equal(got, want) {

@@ -68,7 +68,7 @@ func (s *State) Commit(cmd *replogv1.Command) fsm.Result {
 	cmd.RequestId = fmt.Sprintf("request-%d", index)
 	cmd.Principal = Owner
 	if !s.Unverified {
-		cmd.Credential = auth.CredentialCertificate
+		cmd.Credential = model.CredentialCertificate
 	}
 	entry, err := fsm.EncodeBatch([]*replogv1.Command{cmd})
 	if err != nil {

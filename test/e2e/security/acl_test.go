@@ -86,6 +86,12 @@ func TestACL_RolesAndAuditLogSurviveFailover(t *testing.T) {
 	for _, m := range e2e.Living(c.Masters) {
 		e2e.Eventually(t, e2e.SettleWithin, "the audit log is complete on "+m.Name+" after the leader's death",
 			func() string { return e2e.MissingAudit(c.AuditLog(t, m), want) })
+		e2e.Eventually(t, e2e.SettleWithin, m.Name+" has logged an event", func() string {
+			if !strings.Contains(e2e.ReadText(t, c.DataDir(m)+".log"), "default_cores=3") {
+				return "its log lacks olga's change"
+			}
+			return ""
+		})
 	}
 	back := c.Restart(t, leader)
 	e2e.Eventually(t, e2e.SettleWithin, "the restarted master's audit log is complete",

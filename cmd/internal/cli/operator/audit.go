@@ -44,8 +44,10 @@ func NewAudit(s cmdutil.Streams) *cobra.Command {
 changed the cluster or was denied, with its principal, credential type, source
 host and target. Similar denied requests are merged into one event.
 
-The log is replicated, so any master can serve it. It keeps the latest 10000
-events, of which at most 2500 are denials.`,
+The log is replicated, so any master can serve it. For each principal, it keeps
+the latest 2000 changes to the cluster, such as tokens and secrets. It also
+keeps their latest 1000 events about workloads and 500 denials, for 90 days.
+Every master writes each event to its own log too.`,
 		Example: "  hearth audit --since 2h --user ann\n  hearth audit --app app-20261130061500-0003 -o json\n  hearth audit -f",
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd, s) },
@@ -78,7 +80,7 @@ func (f *auditFlags) run(cmd *cobra.Command, s cmdutil.Streams) error {
 	}
 	defer func() { _ = c.Close() }()
 	req := api.AuditRequest{SinceMs: since, Principal: f.principal, App: model.AppID(f.app), Limit: f.lines}
-	resp, err := f.call(cmd, c, req)
+	resp, err := f.newest(cmd, c, req)
 	if err != nil {
 		return err
 	}
@@ -87,6 +89,29 @@ func (f *auditFlags) run(cmd *cobra.Command, s cmdutil.Streams) error {
 		return f.out.Print(s.Out, v, func(w io.Writer) error { return auditTable(w, v.Lines, true) })
 	}
 	return f.followFrom(cmd, s, c, req, resp)
+}
+
+// newest returns the newest req.Limit events, or all of them, even if they exceed one response.
+func (f *auditFlags) newest(cmd *cobra.Command, c *cmdutil.Session, req api.AuditRequest) (api.AuditResponse, error) {
+	if req.Limit > 0 && req.Limit <= api.MaxAuditResponse {
+		return f.call(cmd, c, req)
+	}
+	all := api.AuditResponse{Index: 1} // Raft's first entry is its configuration
+	for {
+		req.After = all.Index
+		page, err := f.call(cmd, c, req)
+		if err != nil {
+			return all, err
+		}
+		if len(page.Lines) == 0 {
+			break
+		}
+		all.Lines, all.Index = append(all.Lines, page.Lines...), page.Index
+	}
+	if req.Limit > 0 {
+		all.Lines = all.Lines[max(len(all.Lines)-req.Limit, 0):]
+	}
+	return all, nil
 }
 
 func (f *auditFlags) call(cmd *cobra.Command, c *cmdutil.Session, req api.AuditRequest) (api.AuditResponse, error) {

@@ -8,62 +8,69 @@ import (
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/masterd/watch"
+	"github.com/hearthd/hearth/model"
 )
 
 // maxQueuedTerminations bounds memory, at about 40 MB, while the log's reader is stalled. It holds
 // 100,000 executors and as many applications.
 const maxQueuedTerminations = 250_000
 
-// TerminationLog logs each termination that this master applies as the leader. A queue keeps
-// formatting and I/O off the Raft apply goroutine. It is safe for concurrent use.
+// OutcomeLog logs each termination that this master applies as the leader, and each audit line in any
+// role. A queue keeps formatting and I/O off the Raft apply goroutine. It is safe for concurrent use.
 //
 // A new leader repeats the lines of entries that it had not applied before the election, because its
 // predecessor may have died before it logged them.
-type TerminationLog struct {
+type OutcomeLog struct {
 	wake watch.Notifier
 
 	mu      sync.Mutex
 	leading func() bool // nil until Follow
 	after   uint64
-	queue   []appliedTerminations
+	queue   []appliedOutcome
 	queued  int
 	dropped int
 }
 
-type appliedTerminations struct {
-	index uint64
-	list  []fsm.Termination
+type appliedOutcome struct {
+	index        uint64
+	terminations []fsm.Termination
+	audit        []model.AuditLine
 }
 
-// NewTerminationLog returns a log that ignores all entries until Follow is called.
-func NewTerminationLog() *TerminationLog { return &TerminationLog{wake: watch.NewNotifier()} }
+// NewOutcomeLog returns a log that ignores all entries until Follow is called.
+func NewOutcomeLog() *OutcomeLog { return &OutcomeLog{wake: watch.NewNotifier()} }
 
-// Follow accepts the entries that are applied while leading, which must not block, returns true.
-// Entries up to after are ignored, because a restarted master replays them.
-func (l *TerminationLog) Follow(after uint64, leading func() bool) {
+// Follow accepts audit lines, and the terminations that are applied while leading returns true. That must not
+// block. Entries up to after are ignored, because a restarted master replays them.
+func (l *OutcomeLog) Follow(after uint64, leading func() bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.after, l.leading = after, leading
 }
 
-// Add queues the terminations of one log entry in constant time. It keeps list.
-func (l *TerminationLog) Add(index uint64, list []fsm.Termination) {
+// Add queues the lines of one log entry in constant time. It keeps the slices of outcome.
+func (l *OutcomeLog) Add(index uint64, outcome fsm.Outcome) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.leading == nil || index <= l.after || !l.leading() {
+	if l.leading == nil || index <= l.after {
 		return
 	}
-	if l.queued >= maxQueuedTerminations {
-		l.dropped += len(list)
+	entry := appliedOutcome{index: index, audit: outcome.Audit}
+	if l.leading() {
+		entry.terminations = outcome.Terminations
+	}
+	lines := len(entry.terminations) + len(entry.audit)
+	if lines == 0 || l.queued >= maxQueuedTerminations {
+		l.dropped += lines
 		return
 	}
-	l.queue = append(l.queue, appliedTerminations{index, list})
-	l.queued += len(list)
+	l.queue = append(l.queue, entry)
+	l.queued += lines
 	l.wake.Notify()
 }
 
 // Run writes to log until ctx is canceled, and then flushes the queue.
-func (l *TerminationLog) Run(ctx context.Context, log hclog.Logger) error {
+func (l *OutcomeLog) Run(ctx context.Context, log hclog.Logger) error {
 	for {
 		select {
 		case <-l.wake:
@@ -75,19 +82,36 @@ func (l *TerminationLog) Run(ctx context.Context, log hclog.Logger) error {
 	}
 }
 
-func (l *TerminationLog) flush(log hclog.Logger) {
+func (l *OutcomeLog) flush(log hclog.Logger) {
 	l.mu.Lock()
 	queue, dropped := l.queue, l.dropped
 	l.queue, l.queued, l.dropped = nil, 0, 0
 	l.mu.Unlock()
 	for _, entry := range queue {
-		for _, t := range entry.list {
+		for _, line := range entry.audit {
+			log.Info("audit", auditFields(line)...)
+		}
+		for _, t := range entry.terminations {
 			log.Info(string(t.Kind)+" terminated", append(terminationFields(t), "index", entry.index)...)
 		}
 	}
 	if dropped > 0 {
-		log.Warn("log output is too slow; some terminations were not logged", "dropped", dropped)
+		log.Warn("log output is too slow; some terminations or audit events were not logged", "dropped", dropped)
 	}
+}
+
+// auditFields quotes what a client may have chosen, so that it cannot forge a line.
+func auditFields(l model.AuditLine) []any {
+	out := []any{"principal", hclog.Quote(l.Principal), "action", hclog.Quote(l.Action), "outcome", l.Outcome}
+	for _, field := range [][2]string{{"object", l.Object}, {"credential", l.Credential}, {"from", l.From}, {"reason", l.Reason}} {
+		if field[1] != "" {
+			out = append(out, field[0], hclog.Quote(field[1]))
+		}
+	}
+	if l.Count > 1 {
+		out = append(out, "count", l.Count)
+	}
+	return append(out, "index", l.Index)
 }
 
 func terminationFields(t fsm.Termination) []any {
