@@ -396,14 +396,15 @@ const (
 	maxTailRunes = 200
 )
 
-// tail returns the last n bytes of a log file without the header, or "" on error.
+// tail returns the last n bytes of a log without the header, or "" on error. They may span a rotation.
 func (w *Dir) tail(name string, n int64) string {
-	f, info, err := openRegular(w.root(), name)
-	if err != nil {
+	log := Log{&tail{root: w.root(), path: name}}
+	if log.t.openAll() != nil {
 		return ""
 	}
-	defer func() { _ = f.Close() }()
-	data, err := io.ReadAll(io.NewSectionReader(f, max(0, info.Size()-n), n))
+	defer log.Close()
+	_, end := log.Range()
+	data, err := log.ReadRange(end-n, end)
 	if err != nil {
 		return ""
 	}

@@ -288,6 +288,14 @@ func TestStderrTail_InFailureReason(t *testing.T) {
 	}
 }
 
+func TestStderrTail_SpansRotation(t *testing.T) {
+	w := testWorkDir(t)
+	logFiles(t, w, map[string]string{"stderr.1": "first\nno such table\n", "stderr": "\n"})
+	if got, want := w.StderrTail(ref(0)), "no such table"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestStderrTail_DoesNotBlockOnFIFO(t *testing.T) {
 	w := testWorkDir(t)
 	dir, err := w.create(ref(1), "")
