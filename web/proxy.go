@@ -161,9 +161,10 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy stri
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), writeTimeout)
 		defer cancel()
-		clear(w.Header())           // Spark's pages do not work under the web UI's policy
-		transport := target.history // its log links are relative
-		if transport == nil {
+		clear(w.Header()) // Spark's pages do not work under the web UI's policy
+
+		var transport http.RoundTripper = historyNotice{target.history} // its log links are relative
+		if target.history == nil {
 			transport = publicLogLinks{target, cmp.Or(h.cfg.PublicURL, h.cfg.Proxy.WebURL)}
 		}
 		(&httputil.ReverseProxy{
@@ -333,7 +334,7 @@ func (t proxyTarget) rewriteRequest(r *httputil.ProxyRequest) {
 func (t proxyTarget) rewriteResponse(resp *http.Response, policy string) error {
 	// The list excludes headers that affect the whole host, such as Set-Cookie and Clear-Site-Data.
 	keepHeaders(resp.Header, "Content-Disposition", "Content-Encoding", "Content-Length", "Content-Security-Policy", "Content-Type",
-		"Etag", "Last-Modified", "Location")
+		"Etag", "Last-Modified", "Location", noticeHeader)
 	resp.Header.Add("Content-Security-Policy", policy)
 	resp.Header.Set("Cache-Control", "private, no-cache")
 	resp.Header.Set("X-Content-Type-Options", "nosniff")

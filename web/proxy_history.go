@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/hearthd/hearth/model"
@@ -48,6 +49,33 @@ func redirectToHistoryPage(w http.ResponseWriter, r *http.Request) bool {
 	to := url.URL{Path: ProxyPath(model.AppID(id)) + "/history/" + id + "/" + cmp.Or(path, "jobs/"), RawQuery: r.URL.RawQuery}
 	http.Redirect(w, r, to.String(), http.StatusFound)
 	return true
+}
+
+// noticeHeader is where a History Server says what its event log lacks.
+const noticeHeader = "Hearth-Notice"
+
+// noticeBanner uses classes of Bootstrap, which Spark's pages load.
+const noticeBanner = `<div id="hearth-notice" class="alert alert-warning mb-0" role="status">%s</div>`
+
+var bodyTag = regexp.MustCompile(`<body[^>]*>`)
+
+// historyNotice shows noticeHeader at the top of each page of a History Server.
+type historyNotice struct{ server http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper.
+func (n historyNotice) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !strings.HasPrefix(r.URL.Path, "/history/") {
+		return n.server.RoundTrip(r)
+	}
+	return roundTripAndRewrite(n.server, r, func(h http.Header, page []byte) []byte {
+		notice, tag := h.Get(noticeHeader), bodyTag.FindIndex(page)
+		isPage := tag != nil && strings.HasPrefix(h.Get("Content-Type"), "text/html")
+		if notice == "" || !isPage {
+			return page
+		}
+		banner := fmt.Appendf(nil, noticeBanner, html.EscapeString(notice))
+		return slices.Insert(page, tag[1], banner...)
+	})
 }
 
 var proxiedHistory = regexp.MustCompile(`/proxy/[^/]+/$`)

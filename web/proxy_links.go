@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// maxRelinked bounds the part of a response that publicLogLinks buffers and rewrites.
-const maxRelinked = 4 << 20
+// maxRewritten bounds the part of a response that roundTripAndRewrite buffers.
+const maxRewritten = 4 << 20
 
 var (
 	// withLogLinks matches the resources from which Spark's pages take their links to logs.
@@ -29,18 +29,27 @@ func (p publicLogLinks) RoundTrip(r *http.Request) (*http.Response, error) {
 	if p.publicURL == "" || !withLogLinks.MatchString(r.URL.Path) {
 		return p.next.RoundTrip(r)
 	}
+	return roundTripAndRewrite(p.next, r, func(_ http.Header, head []byte) []byte {
+		return workerLogLink.ReplaceAllLiteral(head, []byte(`"`+strings.TrimSuffix(p.publicURL, "/")+"/logs/"))
+	})
+}
+
+// roundTripAndRewrite requests an uncompressed response, and passes the beginning of its body through rewrite.
+func roundTripAndRewrite(
+	next http.RoundTripper, r *http.Request, rewrite func(h http.Header, head []byte) []byte,
+) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.Header.Del("Accept-Encoding")
-	resp, err := p.next.RoundTrip(r)
+	resp, err := next.RoundTrip(r)
 	if err != nil {
 		return nil, err
 	}
-	head, err := io.ReadAll(io.LimitReader(resp.Body, maxRelinked))
+	head, err := io.ReadAll(io.LimitReader(resp.Body, maxRewritten))
 	if err != nil {
 		_ = resp.Body.Close()
 		return nil, err
 	}
-	head = workerLogLink.ReplaceAllLiteral(head, []byte(`"`+strings.TrimSuffix(p.publicURL, "/")+"/logs/"))
+	head = rewrite(resp.Header, head)
 	resp.Header.Del("Content-Length")
 	resp.ContentLength, resp.Body = -1, struct {
 		io.Reader
