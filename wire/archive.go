@@ -14,7 +14,7 @@ const (
 	MaxLogPieceBytes = 512 << 10
 	// MaxLogPieces bounds LogBatch.Pieces.
 	MaxLogPieces = 256
-	// MaxEventLogBytes is how much of the beginning of an event log is archived.
+	// MaxEventLogBytes is how much of the end of an event log the worker and the archive keep.
 	MaxEventLogBytes = 1 << 30
 )
 
@@ -46,8 +46,11 @@ type ArchiveLimits struct {
 	ExecutorTail, DriverTail int64
 }
 
-// Tail returns the limit for the processes of an application or driver.
-func (l ArchiveLimits) Tail(id model.AppID) int64 {
+// Tail returns the limit for a stream (an api.LogStream) of the processes of an application or driver.
+func (l ArchiveLimits) Tail(id model.AppID, stream string) int64 {
+	if stream == "events" {
+		return MaxEventLogBytes
+	}
 	if model.IsDriver(id) {
 		return l.DriverTail
 	}

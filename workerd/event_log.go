@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -56,8 +57,20 @@ func (l *launching) eventLogFrom(ctx context.Context, addr string) error {
 				l.table.FetchProgress(l.ref, fmt.Sprintf("fetching the event log: %d bytes received", c.Offset))
 			})
 		}
-		_, err := f.Write(c.Data)
-		return err
+		return writeEvents(f, c)
 	})
 	return errors.Join(err, f.Close())
+}
+
+// writeEvents writes a chunk of an event log, and marks where events are missing. A gap can split a line.
+func writeEvents(w io.Writer, c api.LogChunk) error {
+	var before, after string
+	if c.Truncated {
+		before = "\n" + launch.EventLogGap + "\n"
+	}
+	if c.Unfinished {
+		after = "\n" + launch.EventLogUnfinished + "\n"
+	}
+	_, err := fmt.Fprintf(w, "%s%s%s", before, c.Data, after)
+	return err
 }

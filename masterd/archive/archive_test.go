@@ -45,8 +45,15 @@ func TestPolicy_Keep(t *testing.T) {
 			kept:    []object{chunk(driver, "ann", 0, 1, 11), chunk("b", "bob", 0, 8, 11), chunk("a", "ann", 6, 12, 13), chunk("a", "ann", 12, 13, 14)},
 			dropped: []object{chunk("a", "ann", 0, 6, 12)},
 		},
-		"an event log keeps its beginning": {
-			kept: []object{of("events", chunk(driver, "ann", 0, 6, 11))}, dropped: []object{of("events", chunk(driver, "ann", 6, 12, 12))},
+		"an event log keeps its end under the quota": {
+			kept:    []object{of("events", chunk(driver, "ann", 6, 12, 12))},
+			dropped: []object{of("events", chunk(driver, "ann", 0, 6, 11))},
+		},
+		"an event log keeps its last GiB": {
+			kept: []object{
+				of("events", chunk(driver, "ann", 1, 2, 12)), of("events", chunk(driver, "ann", 1024, 1025, 13)),
+			},
+			dropped: []object{of("events", chunk(driver, "ann", 0, 1, 11))},
 		},
 		"the largest user pays for a small volume": {
 			kept: []object{chunk("a", "ann", 0, 1, 11), chunk("c", "bob", 0, 3, 13)}, dropped: []object{chunk("b", "bob", 0, 3, 12)}, budget: 5 * mib,

@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
 )
@@ -53,7 +52,7 @@ func (p policy) keep(objects []object) (kept map[object]bool, full bool) {
 	for a, list := range accounts {
 		room := fairShare(min(p.quota, share), []int64{used[a], used[account{a.owner, !a.bulk}]})
 		slices.SortFunc(list, func(x, y object) int { // the most valuable first
-			return cmp.Or(cmp.Compare(lastOutput[y.app], lastOutput[x.app]), cmp.Compare(y.app, x.app), cmp.Compare(y.value(), x.value()),
+			return cmp.Or(cmp.Compare(lastOutput[y.app], lastOutput[x.app]), cmp.Compare(y.app, x.app), cmp.Compare(y.wallMs, x.wallMs),
 				cmp.Compare(y.from, x.from), cmp.Compare(y.first, x.first), cmp.Compare(x.stream, y.stream))
 		})
 		for _, o := range list {
@@ -63,14 +62,6 @@ func (p policy) keep(objects []object) (kept map[object]bool, full bool) {
 		}
 	}
 	return kept, share < p.quota
-}
-
-// value ranks the objects of one application. An event log is useless without its beginning.
-func (o object) value() int64 {
-	if o.stream == string(api.LogEvents) {
-		return -o.from
-	}
-	return o.wallMs
 }
 
 // accounts groups the objects, without chunks that are redundant or precede the tail of their stream.
@@ -86,7 +77,7 @@ func (p policy) accounts(objects []object) map[account][]object {
 	for _, chunks := range streams {
 		chunks = uncovered(chunks)
 		for _, c := range chunks {
-			if after := chunks[len(chunks)-1].to - c.to; after < p.Tail(c.app) || c.stream == string(api.LogEvents) {
+			if after := chunks[len(chunks)-1].to - c.to; after < p.Tail(c.app, c.stream) {
 				a := account{c.owner, !model.IsDriver(c.app) && after >= essentialTail}
 				accounts[a] = append(accounts[a], c)
 			}

@@ -2,12 +2,14 @@ import java.io.*;
 import java.net.InetAddress;
 import java.net.URI;
 import java.security.MessageDigest;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Timer;
 import java.util.TimerTask;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 import com.fasterxml.jackson.core.JsonFactory;
@@ -41,6 +43,8 @@ public class HistoryUI {
     private static final long MIN_START_TIMEOUT_MS = 600000L;
 
     static volatile String token;
+    /** Says what the log lacks, or is empty. The masters show it on each page. */
+    static volatile String notice;
 
     // Guarded by the class.
     private static int requests;
@@ -104,10 +108,12 @@ public class HistoryUI {
                 events.copy(EventLogFileReader.openEventLog(((FileStatus) files.next()).getPath(), fs));
             }
         }
-        events.out.close();
-        if (new File(dir, app).length() == 0L) {
-            throw new IOException("the event log has no events of " + app + ": it was lost or reached its limit before them");
+        if (events.out == null) {
+            throw new IOException("the event log has no events of " + app
+                + ": they were lost, or deleted to stay within the size limits");
         }
+        events.out.close();
+        notice = events.describeMissing();
     }
 
     /** Tries the names that Spark gives a log. The directory may be too large to list, or forbid it. */
@@ -175,6 +181,9 @@ public class HistoryUI {
             } else if (request.getHeader("Hearth-Heartbeat") != null) {
                 response.setHeader("Hearth-Idle", HistoryUI.idleMs() + "ms");
             } else {
+                if (!HistoryUI.notice.isEmpty()) {
+                    response.setHeader("Hearth-Notice", HistoryUI.notice); // noticeHeader in proxy_history.go
+                }
                 HistoryUI.addRequests(1);
                 try {
                     chain.doFilter(in, out);
@@ -185,47 +194,126 @@ public class HistoryUI {
         }
     }
 
-    /** Copies one application's events from an untrusted log, which may have those of several SparkContexts. */
+    /**
+     * Copies one application's events from an untrusted log, which may have those of several SparkContexts.
+     * After a gap, it starts again at the next snapshot. See docs/formats/event-log.md.
+     */
     static class Events {
         /** The worker in a link to a log may be gone. Without its address, the link leads to the viewer's master. */
         static final Pattern LOG_LINK = Pattern.compile("(\"std(?:out|err)\":\")[^\"]*?/logs/");
+        static final Pattern SNAPSHOT_START =
+            Pattern.compile("\\{\"Event\":\"HearthSnapshotStart\",\"Timestamp\":(\\d{1,15})}");
+        /** launch.EventLogGap. */
+        static final String GAP = "{\"Event\":\"HearthGap\"}";
+        /** launch.EventLogUnfinished. */
+        static final String UNFINISHED = "{\"Event\":\"HearthUnfinished\"}";
 
         final JsonFactory json = new JsonFactory();
         final Map allowed = new HashMap();
         final String app;
-        final Writer out;
+        final File file;
+        /** Null until the application is found. */
+        Writer out;
         /** The events of a SparkContext that has not given its ID yet, or null. */
         List held;
         boolean wanted;
 
-        Events(String app, File file) throws IOException {
+        /** Set if nothing is missing since the last SparkListenerLogStart. A snapshot then only repeats events. */
+        boolean continuous;
+        boolean skipping;
+        /** The time of the snapshot that is being read, or null. */
+        Instant snapshotTime;
+
+        /** The time of the snapshot with which the copy starts, or null if it has the beginning. */
+        Instant keptFrom;
+        boolean hasEnd;
+        boolean archiveLacksEnd;
+
+        Events(String app, File file) {
             this.app = app;
-            out = new BufferedWriter(new OutputStreamWriter(new FileOutputStream(file), "UTF-8"));
+            this.file = file;
         }
 
         void copy(InputStream in) throws IOException {
             BufferedReader lines = new BufferedReader(new InputStreamReader(in, "UTF-8"));
             for (String line = read(lines); line != null; line = read(lines)) {
-                String type = typeOf(line);
-                if (type == null) {
-                    continue;
+                if (line.startsWith("{\"Event\":\"Hearth")) {
+                    readMarker(line);
+                } else if (!skipping) {
+                    readEvent(line);
                 }
-                if (type.equals("SparkListenerLogStart")) {
-                    held = new ArrayList();
-                } else if (type.equals("SparkListenerExecutorAdded") || type.equals("SparkListenerApplicationStart")) {
-                    line = LOG_LINK.matcher(line).replaceAll("$1/logs/");
-                }
-                if (held != null && type.equals("SparkListenerApplicationStart")) {
-                    wanted = line.contains("\"App ID\":\"" + app + "\"");
-                    List earlier = held;
-                    held = null;
-                    for (Object event : earlier) {
-                        write((String) event);
-                    }
-                }
-                write(line);
             }
             lines.close();
+        }
+
+        /** Each of Hearth's own lines ends a snapshot. */
+        void readMarker(String line) {
+            Matcher start = SNAPSHOT_START.matcher(line);
+            snapshotTime = null;
+            skipping = false;
+            if (start.matches()) {
+                snapshotTime = Instant.ofEpochSecond(Long.parseLong(start.group(1)) / 1000L);
+                skipping = continuous;
+            } else if (line.equals(GAP)) {
+                continuous = false;
+                wanted = false;
+                held = null;
+            } else if (line.equals(UNFINISHED)) {
+                archiveLacksEnd = true;
+            }
+        }
+
+        void readEvent(String line) throws IOException {
+            String type = typeOf(line);
+            if (type == null) {
+                return;
+            }
+            if (type.equals("SparkListenerLogStart")) {
+                held = new ArrayList();
+                continuous = true;
+            } else if (type.equals("SparkListenerExecutorAdded") || type.equals("SparkListenerApplicationStart")) {
+                line = LOG_LINK.matcher(line).replaceAll("$1/logs/");
+            } else if (wanted && type.equals("SparkListenerApplicationEnd")) {
+                hasEnd = true;
+            }
+            if (held != null && type.equals("SparkListenerApplicationStart")) {
+                wanted = line.contains("\"App ID\":\"" + app + "\"");
+                if (wanted) {
+                    startCopy();
+                }
+                List earlier = held;
+                held = null;
+                for (Object event : earlier) {
+                    write((String) event);
+                }
+            }
+            write(line);
+        }
+
+        /** Discards what precedes a gap. Spark would show the jobs that ended in the gap as running. */
+        void startCopy() throws IOException {
+            if (out != null) {
+                out.close();
+            }
+            out = new BufferedWriter(new OutputStreamWriter(new FileOutputStream(file), "UTF-8"));
+            keptFrom = snapshotTime;
+        }
+
+        String describeMissing() {
+            String text = "";
+            if (keptFrom != null) {
+                text = "Events before " + keptFrom + " were deleted to stay within the size limits. "
+                    + "Earlier jobs and tasks are missing here, also from the totals. ";
+            }
+            if (!hasEnd) {
+                String cause = "the driver was killed, or the rest was lost";
+                if (archiveLacksEnd) {
+                    cause = "the worker became unavailable before it had archived everything";
+                }
+                text += "The event log lacks its end: " + cause + ". "
+                    + "Later jobs may be missing, and those shown as active are no longer running.";
+            }
+            return text.trim();
         }
 
         void write(String line) throws IOException {

@@ -11,13 +11,10 @@ import java.util.List;
 import java.util.Properties;
 
 import org.apache.spark.SparkConf;
-import org.apache.spark.SparkContext;
-import org.apache.spark.SparkContext$;
 import org.apache.spark.SparkUserAppException;
 import org.apache.spark.deploy.SparkHadoopUtil$;
 import org.apache.spark.deploy.SparkSubmit;
 import org.apache.spark.deploy.SparkSubmitArguments;
-import org.apache.spark.scheduler.SparkListenerInterface;
 import org.apache.spark.util.DependencyUtils;
 import org.apache.spark.util.Utils;
 import org.codehaus.janino.SimpleCompiler;
@@ -57,9 +54,6 @@ public class HearthDriver extends SparkSubmit {
             prepareDirectory(driver.parseArguments(submitArgs));
             System.exit(0); // a file system may have started threads
         }
-        Thread limit = new Thread(new EventLogLimit(), "hearth-event-log-limit");
-        limit.setDaemon(true);
-        limit.start();
         try {
             driver.doSubmit(submitArgs);
         } catch (Exception e) {
@@ -74,42 +68,6 @@ public class HearthDriver extends SparkSubmit {
     private static void chooseIvyHome() {
         if (System.getProperty("ivy.home") == null && !new File(System.getProperty("user.home")).canWrite()) {
             System.setProperty("ivy.home", new File(DOWNLOADS, "ivy").getAbsolutePath());
-        }
-    }
-
-    /** Ends the event log in model.EventLogDir at its limit. A stream or a server would otherwise fill the disk. */
-    static class EventLogLimit implements Runnable {
-        static final String BYTES = System.getenv("_HEARTH_EVENT_LOG_LIMIT");
-
-        public void run() {
-            try {
-                for (Object ended = null; ; Thread.sleep(2000L)) {
-                    Option active = size() < Long.parseLong(BYTES) ? Option.empty() : SparkContext$.MODULE$.getActive();
-                    if (active.isDefined() && active.get() != ended) {
-                        ended = active.get();
-                        end((SparkContext) ended);
-                    }
-                }
-            } catch (InterruptedException e) {
-                Thread.currentThread().interrupt();
-            }
-        }
-
-        static long size() {
-            long bytes = 0L;
-            File[] logs = new File(".hearth-events").listFiles();
-            for (int i = 0; logs != null && i < logs.length; i++) {
-                bytes += logs[i].length();
-            }
-            return bytes;
-        }
-
-        static void end(SparkContext context) {
-            if (context.eventLogger().isDefined()) {
-                context.removeSparkListener((SparkListenerInterface) context.eventLogger().get());
-                System.err.println("WARNING: Hearth: the event log has reached its limit of " + BYTES
-                    + " bytes, and omits later jobs; set spark.eventLog.dir to keep them all");
-            }
         }
     }
 

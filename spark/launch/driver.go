@@ -73,11 +73,17 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	return p, nil
 }
 
-// eventLogLimitVar has the size at which HearthDriver.java ends the default event log.
+// eventLogLimitVar has the size above which HearthEventLog.java deletes the oldest part of the default event log.
 const eventLogLimitVar = "_HEARTH_EVENT_LOG_LIMIT"
 
 // EventLogCopy is the file in a History Server's directory to which the worker writes an archived event log.
 const EventLogCopy = ".hearth-events-copy"
+
+// The worker adds these lines to EventLogCopy where events are missing. HistoryUI.java reads them.
+const (
+	EventLogGap        = `{"Event":"HearthGap"}`        // see api.LogChunk.Truncated
+	EventLogUnfinished = `{"Event":"HearthUnfinished"}` // see api.LogChunk.Unfinished
+)
 
 func isSparkProperty(key string) bool { return strings.HasPrefix(key, "spark.") }
 

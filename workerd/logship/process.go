@@ -65,7 +65,7 @@ func (p *process) offsets() workdir.LogOffsets {
 func (p *process) read(dir *workdir.Dir, limits wire.ArchiveLimits, exited bool) (pieces []wire.LogPiece) {
 	p.backlog = false
 	p.streams = slices.DeleteFunc(p.streams, func(st *stream) (abandon bool) {
-		piece, more, err := st.read(dir, p.ref, limits.Tail(p.ref.App), exited)
+		piece, more, err := st.read(dir, p.ref, limits.Tail(p.ref.App, string(st.name)), exited)
 		if err != nil && exited {
 			st.failures++
 			return errors.Is(err, fs.ErrNotExist) || st.failures >= maxReadFailures
@@ -99,7 +99,7 @@ func (st *stream) read(dir *workdir.Dir, ref model.ExecutorRef, tail int64, exit
 	}
 	defer log.Close()
 	from, end := log.Range()
-	if st.name != api.LogEvents && tail > 0 {
+	if tail > 0 {
 		from = max(from, end-tail)
 	}
 	p = wire.LogPiece{Ref: ref, Stream: string(st.name), Offset: max(from, st.from)}
@@ -123,6 +123,6 @@ func (p *process) acknowledge(pieces []wire.LogPiece) {
 		if st.archived-st.from >= minPieceBytes {
 			st.from = st.archived
 		}
-		return pieces[i].Final || st.name == api.LogEvents && st.archived >= wire.MaxEventLogBytes
+		return pieces[i].Final
 	})
 }

@@ -68,7 +68,7 @@ func TestProcess_SendsNothing(t *testing.T) {
 		"links and FIFOs": func(dir string) {
 			os.WriteFile(dir+"/secret", []byte("secret"), 0o600)
 			os.Symlink("secret", dir+"/stdout")
-			os.Symlink("../secret", filepath.Join(dir, model.EventLogDir, "log"))
+			os.Symlink("../secret", filepath.Join(dir, model.EventLogDir, "0"))
 			syscall.Mkfifo(dir+"/stderr", 0o600)
 			syscall.Mkfifo(dir+"/stderr"+logfile.MarkSuffix, 0o600)
 		},
@@ -86,14 +86,28 @@ func TestProcess_SendsNothing(t *testing.T) {
 	}
 }
 
-func TestProcess_CutsOutputButNotTheEventLog(t *testing.T) {
+func TestProcess_DriverTailDoesNotCutTheEventLog(t *testing.T) {
 	p, work, dir := newDriver(t)
 	os.WriteFile(dir+"/stdout", []byte("abcdef"), 0o600)
-	for _, name := range []string{"one", "two", ".crc"} {
-		os.WriteFile(filepath.Join(dir, model.EventLogDir, name), []byte(name), 0o600)
+	for name, content := range map[string]string{"7": "one", "10": "two", ".keep": "other"} {
+		os.WriteFile(filepath.Join(dir, model.EventLogDir, name), []byte(content), 0o600)
 	}
 	got := p.read(work, wire.ArchiveLimits{DriverTail: 2}, true)
 	if len(got) != 2 || got[0].Offset != 4 || string(got[0].Data) != "ef" || string(got[1].Data) != "onetwo" {
 		t.Errorf("got %v, want ef at 4 and onetwo", got)
+	}
+}
+
+func TestProcess_ShipsEventLogPastItsLimit(t *testing.T) {
+	p, work, dir := newDriver(t)
+	for i := range int64(3) { // the driver deletes each file after it has started the next
+		offset, events := wire.MaxEventLogBytes+i*minPieceBytes, strings.Repeat(fmt.Sprint(i), minPieceBytes)
+		os.WriteFile(filepath.Join(dir, model.EventLogDir, fmt.Sprint(offset)), []byte(events), 0o600)
+		os.Remove(filepath.Join(dir, model.EventLogDir, fmt.Sprint(offset-minPieceBytes)))
+		got := p.read(work, wire.ArchiveLimits{}, false)
+		if len(got) != 1 || got[0].Offset != offset || string(got[0].Data) != events {
+			t.Fatalf("file %d: got %.40v, want its content at %d", i, got, offset)
+		}
+		p.acknowledge(got)
 	}
 }

@@ -26,6 +26,7 @@ const (
 	maxLogReaders      = 160 // 70 for one user
 	maxRotatedSegments = 100
 	maxSegmentBytes    = 1 << 50 // keeps sparse files from overflowing offsets
+	eventOffsetBits    = 50      // the same for a forged name
 	followPoll         = 100 * time.Millisecond
 )
 
@@ -114,6 +115,7 @@ type tail struct {
 
 	// The segments and their range, as openAll found them.
 	infos      []fs.FileInfo
+	firstEvent int64 // the offset of an event log's oldest file, which has no logfile.Mark
 	start, end int64
 }
 
@@ -188,7 +190,7 @@ func (t *tail) openAll() error {
 			t.infos, err = append(t.infos, info), errors.Join(err, statErr)
 		}
 		if err == nil && mark == t.mark() {
-			t.start = mark.Start(t.infos)
+			t.start = t.firstEvent + mark.Start(t.infos)
 			t.end = t.start
 			for _, info := range t.infos {
 				t.end += min(info.Size(), maxSegmentBytes)
@@ -208,7 +210,7 @@ func (t *tail) mark() logfile.Mark {
 	return logfile.ParseMark(text)
 }
 
-// openEvents skips hidden files, which are Hadoop's checksums.
+// openEvents opens the newest files of an event log, whose names are their offsets. See docs/formats/event-log.md.
 func (t *tail) openEvents() error {
 	path := filepath.Join(filepath.Dir(t.path), model.EventLogDir)
 	dir, err := openSubdir(t.root, path)
@@ -216,18 +218,31 @@ func (t *tail) openEvents() error {
 		return err
 	}
 	defer dir.Close()
-	names, _ := dir.Readdirnames(maxRotatedSegments)
-	names = slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, ".") })
-	if len(names) == 0 {
-		return fs.ErrNotExist
-	}
-	slices.Sort(names)
+	names, _ := dir.Readdirnames(2 * maxRotatedSegments) // the driver keeps half as many, and a few other files
+	var offsets []int64
 	for _, name := range names {
-		f, _, err := openRegular(t.root, filepath.Join(path, name))
+		if offset, err := strconv.ParseUint(name, 10, eventOffsetBits); err == nil {
+			offsets = append(offsets, int64(offset))
+		}
+	}
+	slices.Sort(offsets)
+	for _, offset := range offsets[max(0, len(offsets)-maxRotatedSegments):] {
+		f, _, err := openRegular(t.root, filepath.Join(path, strconv.FormatInt(offset, 10)))
+		if errors.Is(err, fs.ErrNotExist) { // the driver has just deleted it, and all older ones
+			t.close()
+			t.segments = nil
+			continue
+		}
 		if err != nil {
 			return err
 		}
+		if len(t.segments) == 0 {
+			t.firstEvent = offset
+		}
 		t.segments = append(t.segments, f)
+	}
+	if len(t.segments) == 0 {
+		return fs.ErrNotExist
 	}
 	return nil
 }

@@ -44,6 +44,31 @@ func logFiles(t *testing.T, w *Dir, files map[string]string) string {
 
 func dead(context.Context, model.ExecutorRef) bool { return false }
 
+func TestLogReader_EventLogHasItsNewestFiles(t *testing.T) {
+	w := testWorkDir(t)
+	dir := filepath.Join(logFiles(t, w, nil), model.EventLogDir)
+	if err := os.MkdirAll(filepath.Join(dir, "eventlog_v2_app"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	var want []api.LogChunk
+	for offset := range int64(maxRotatedSegments + 5) {
+		data := []byte{byte(offset)}
+		if err := os.WriteFile(filepath.Join(dir, fmt.Sprint(offset)), data, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		want = append(want, api.LogChunk{Offset: offset, Data: data, Truncated: offset == 5})
+	}
+	var got []api.LogChunk
+	req := api.LogRequest{Ref: ref(0), Stream: api.LogEvents}
+	err := NewLogReader(w, dead, nil).Read(t.Context(), req, func(c api.LogChunk) error {
+		got = append(got, c)
+		return nil
+	})
+	if diff := cmp.Diff(want[5:], got); err != nil || diff != "" {
+		t.Errorf("got the error %v and the chunks (-want +got):\n%s", err, diff)
+	}
+}
+
 func TestLogReader_OffsetsAcrossSegments(t *testing.T) {
 	w := testWorkDir(t)
 	logFiles(t, w, map[string]string{"stdout": "ghi", "stdout.1": "def", "stdout.2": "abc", "stderr": ""})

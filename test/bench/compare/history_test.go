@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -38,8 +39,11 @@ func TestHistory_Benchmark(t *testing.T) {
 	compare("SQL job", "archiving off", 1.03, func() time.Duration { return timeReport(t, on) },
 		func() time.Duration { return timeReport(t, off, "-c", "spark.eventLog.enabled=false") })
 
-	log, dir := e2e.Glob(t, on.DataDir(on.Workers[0]), "work/driver-*/1/.hearth-events/app-*")[0], t.TempDir()
-	app := path.Base(e2e.CopyInto(t, dir, log))
+	events, dir := e2e.Glob(t, on.DataDir(on.Workers[0]), "work/driver-*/1/.hearth-events/eventlog_v2_*")[0], t.TempDir()
+	app := strings.TrimPrefix(path.Base(events), "eventlog_v2_")
+	if err := os.Rename(e2e.CopyInto(t, dir, path.Join(events, "../0")), path.Join(dir, app)); err != nil {
+		t.Fatal(err)
+	}
 	compare("to the Spark UI", "start-history-server.sh", 1, func() time.Duration {
 		took := timePage(t, time.Now(), "http://"+on.Masters[0].HTTP+"/proxy/"+app+"/")
 		server := regexp.MustCompile(`driver-\d+-\d+`).FindString(on.Run(t, "driver", "list").Stdout)

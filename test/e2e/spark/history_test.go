@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -19,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/connect"
+	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/browser"
 )
@@ -153,6 +155,41 @@ func historyPage(t *testing.T, master *e2e.Node, app model.AppID, path string) (
 	return body
 }
 
+// stopHistoryServer kills the only running driver.
+func stopHistoryServer(t *testing.T, c *e2e.Cluster) {
+	t.Helper()
+	server := regexp.MustCompile(`driver-\d+-\d+`).FindString(c.Run(t, "driver", "list").Stdout)
+	c.Run(t, "kill", server).WantCode(t, 0)
+	c.Run(t, "driver", "wait", server)
+}
+
+// shownLog returns the events that an application's History Server has read.
+func shownLog(t *testing.T, master *e2e.Node, app model.AppID) string {
+	t.Helper()
+	zipped := historyPage(t, master, app, fmt.Sprintf("/api/v1/applications/%s/logs", app))
+	files, err := zip.NewReader(strings.NewReader(zipped), int64(len(zipped)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	log, err := fs.ReadFile(files, string(app))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(log)
+}
+
+// wantNotice matches what the pages of an application's History Server say about its log.
+func wantNotice(t *testing.T, master *e2e.Node, app model.AppID, pattern string) {
+	t.Helper()
+	page, got := historyPage(t, master, app, "/history/"+string(app)+"/jobs/"), ""
+	if m := regexp.MustCompile(`id="hearth-notice"[^>]*>([^<]*)`).FindStringSubmatch(page); m != nil {
+		got = m[1]
+	}
+	if !regexp.MustCompile(pattern).MatchString(got) {
+		t.Errorf("%s has the notice %q, want %s", app, got, pattern)
+	}
+}
+
 // The client is killed, so its log is incomplete.
 func TestSparkUI_HistoryOfClientMode(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
@@ -167,6 +204,7 @@ func TestSparkUI_HistoryOfClientMode(t *testing.T) {
 		if page := historyPage(t, master, d.App, "/history/"+string(d.App)+"/jobs/"); !strings.Contains(page, "laptop") {
 			t.Errorf("the page lacks the application's name: %s", page)
 		}
+		wantNotice(t, master, d.App, "^The event log lacks its end: the driver was killed")
 		server := regexp.MustCompile(`driver-\d+-\d+`).FindString(master.Page(t, "/v1/drivers"))
 		c.Run(t, "driver", "wait", server).WantCode(t, 0) // it stops when idle
 		if out := c.Run(t, "logs", server).Stdout; connect.HistoryPort([]byte(out)) == "" {
@@ -176,18 +214,18 @@ func TestSparkUI_HistoryOfClientMode(t *testing.T) {
 }
 
 // hostileDriver has two contexts. It appends to the first one's log a class that is no event and half a
-// line, and crashes in the second after its log has reached the limit.
-const hostileDriver = `import glob, os, pyspark, time
+// line, and crashes in the second. It makes that one's log look like an archived one with a gap and no end.
+const hostileDriver = `import os, pyspark
 pyspark.SparkContext(appName="first").stop()
-with open(glob.glob(".hearth-events/app-*")[0], "a") as log:
+with open(".hearth-events/0", "a") as log:
     print('{"Event":"SparkListenerJobEnd","Event":"org.apache.spark.SparkConf"}', file=log)
     print('{"Event":"truncat', file=log)
 sc = pyspark.SparkContext(appName="second")
-bus, logger = sc._jsc.sc().listenerBus(), sc._jsc.sc().eventLogger().get()
-bus.waitUntilEmpty()
-open(".hearth-events/.padding", "w").truncate(2 << 30)
-while bus.listeners().contains(logger):
-    time.sleep(0.1)
+sc._jsc.sc().listenerBus().waitUntilEmpty()
+with open(f".hearth-events/{os.path.getsize('.hearth-events/0')}", "r+") as log:
+    print("", '` + launch.EventLogGap + `', '{"Event":"SparkListenerJobEnd","after":"the gap"}',
+          '{"Event":"HearthSnapshotStart","Timestamp":86400000}', log.read(), '{"Event":"HearthSnapshotEnd"}',
+          '` + launch.EventLogUnfinished + `', sep="\n", file=log)
 os.kill(os.getppid(), 9)
 `
 
@@ -204,25 +242,102 @@ func TestSparkUI_HistoryShowsOneApplicationOfUntrustedLog(t *testing.T) {
 		if c.Run(t, "apps", "--all", "-o", "json").Decode(t, &list); len(list.Apps) != 2 {
 			t.Fatalf("got %+v, want two applications", list.Apps)
 		}
+		notices := map[string]string{
+			"first":  "^$",
+			"second": "^Events before 1970-01-02T00:00:00Z were deleted .* lacks its end: the worker became unavailable",
+		}
 		for i, a := range list.Apps {
-			zipped := historyPage(t, master, a.ID, fmt.Sprintf("/api/v1/applications/%s/logs", a.ID))
-			files, err := zip.NewReader(strings.NewReader(zipped), int64(len(zipped)))
-			if err != nil {
-				t.Fatal(err)
+			log := shownLog(t, master, a.ID)
+			if strings.Count(log, `"App Name":"`+a.Name) != 1 {
+				t.Errorf("the server of %s has the log %s", a.Name, e2e.Clip(log))
 			}
-			log, err := fs.ReadFile(files, string(a.ID))
-			if err != nil || !strings.Contains(string(log), `"App Name":"`+a.Name) {
-				t.Errorf("the server of %s has the log %s (%v)", a.Name, e2e.Clip(string(log)), err)
-			}
-			for _, text := range []string{string(list.Apps[1-i].ID), `"org.apache.spark.SparkConf"`, `"truncat`} {
-				if strings.Contains(string(log), text) {
+			otherApp := string(list.Apps[1-i].ID)
+			for _, text := range []string{otherApp, `"org.apache.spark.SparkConf"`, `"truncat`, `"the gap"`} {
+				if strings.Contains(log, text) {
 					t.Errorf("the server of %s has read %s", a.Name, text)
 				}
 			}
-			server := regexp.MustCompile(`driver-\d+-\d+`).FindString(c.Run(t, "driver", "list").Stdout)
-			c.Run(t, "kill", server).WantCode(t, 0)
-			c.Run(t, "driver", "wait", server)
+			wantNotice(t, master, a.ID, notices[a.Name])
+			stopHistoryServer(t, c)
 		}
+	})
+}
+
+// longStream lowers the limit of its event log to 1 MiB, and runs until the log has lost its beginning. A stream
+// and one job span all files.
+const longStream = `import glob, os, threading, time, pyspark.sql
+spark = pyspark.sql.SparkSession.builder.appName("long").config("spark.shop.password", "sesame").getOrCreate()
+sc, done = spark.sparkContext, os.path.abspath("done")
+sc._jvm.java.lang.Class.forName("HearthEventLog").getField("limitBytes").setLong(None, 1 << 20)
+def wait(_):
+    while not os.path.exists(done):
+        time.sleep(0.1)
+def spanning():
+    sc.setLocalProperty("spark.shop.password", "sesame")
+    sc.setJobDescription("spanning-job")
+    sc.parallelize([0], 1).foreach(wait)
+job = threading.Thread(target=spanning)
+job.start()
+while not sc.statusTracker().getActiveStageIds():
+    time.sleep(0.1)
+sc.setJobDescription("oldest-job")
+spark.range(1).collect()
+source = spark.readStream.format("rate-micro-batch").option("rowsPerBatch", 1).option("numPartitions", 1).load()
+query = source.writeStream.format("noop").queryName("ticks").start()
+def oldest():
+    return min(int(os.path.basename(path)) for path in glob.glob(".hearth-events/[0-9]*"))
+while oldest() < 1 << 20:
+    time.sleep(0.1)
+query.stop()
+open(done, "w").close()
+job.join()
+sc.setJobDescription("newest-job")
+spark.range(1).collect()
+spark.stop()
+print("kept", sum(map(os.path.getsize, glob.glob(".hearth-events/[0-9]*"))), "bytes")
+`
+
+func TestSparkUI_HistoryOfLongStreamHasNewestEvents(t *testing.T) {
+	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
+		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
+		master, script := c.Masters[0], filepath.Join(t.TempDir(), "job.py")
+		if err := os.WriteFile(script, []byte(longStream), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		job := e2e.StartLogged(t, "job", c.Env(c.MasterList), e2e.Binary, "spark", "submit", "--follow",
+			"-c", "spark.ui.enabled=false", "-c", "spark.executor.cores=2", "-c", "spark.cores.max=2",
+			"-c", "spark.driver.defaultJavaOptions="+e2e.QuickJVM,
+			"-c", "spark.executor.defaultJavaOptions="+e2e.QuickJVM, script)
+		job.Wait(t)
+		// At this limit, the newest file with its snapshot is not negligible.
+		if kept, _ := strconv.Atoi(job.AwaitLog(t, `kept (\d+) bytes`)[1]); kept > 3<<19 {
+			t.Errorf("the worker has %d bytes of events, want about 1 MiB", kept)
+		}
+		var list struct{ Apps []api.AppView }
+		c.Run(t, "apps", "--all", "-o", "json").Decode(t, &list)
+		app := list.Apps[0].ID
+		wantNotice(t, master, app, `^Events before 20\S+Z were deleted .* totals\.$`)
+		rest := "/api/v1/applications/" + string(app)
+		for _, tc := range []struct{ path, want, unwanted string }{
+			{rest + "/jobs", "newest-job", "oldest-job"},
+			{rest + "/jobs?status=succeeded", "spanning-job", `"numActiveTasks" : -`},
+			{rest + "/executors", `"totalCores" : 2`, `"activeTasks" : -`},
+			{rest + "/environment", "spark.shop.password", "sesame"},
+			{"/history/" + string(app) + "/StreamingQuery/", "ticks", "Active Streaming Queries"},
+		} {
+			page := historyPage(t, master, app, tc.path)
+			if !strings.Contains(page, tc.want) || strings.Contains(page, tc.unwanted) {
+				t.Errorf("%s: got %s, want %q and not %q", tc.path, e2e.Clip(page), tc.want, tc.unwanted)
+			}
+		}
+		log := shownLog(t, master, app)
+		counts := map[string]int{`"SparkListenerApplicationStart"`: 1, "QueryStartedEvent": 1, "sesame": 0}
+		for text, want := range counts {
+			if got := strings.Count(log, text); got != want {
+				t.Errorf("the server has read %s %d times, want %d", text, got, want)
+			}
+		}
+		stopHistoryServer(t, c)
 	})
 }
 
@@ -234,7 +349,7 @@ def logs(**chosen):
         assert {k: v for k, v in sc._conf.getAll() if "eventLog" in k or "plugins" in k} == props
         return [path.replace(sc.applicationId, "ID") for path in glob.glob(f".*-events/*{sc.applicationId}*")]
 os.mkdir(".own-events")
-assert logs() == logs(compress="true") == [".hearth-events/ID.inprogress"]
+assert logs() == logs(compress="true") == [".hearth-events/eventlog_v2_ID"]
 assert logs(dir="/missing") == logs(enabled="False") == []
 assert logs(enabled="true", dir=".own-events") == [".own-events/" + ("ID.inprogress" if pyspark.__version__ < "4" else "eventlog_v2_ID")]
 `
