@@ -183,16 +183,14 @@ func (l *launching) runUV(ctx context.Context, c uv.Command, succeeded func(*wor
 	defer b.Close()
 	secrets := l.indexSecrets()
 	b.Request.Env = secrets.AddTo(b.Request.Env)
-	switch exit, err := l.runBuild(ctx, b.Request); {
-	case err != nil:
+	exit, err := l.runBuild(ctx, b.Request)
+	if err == nil {
+		err = checkBuildExit(exit, b.Request.MemoryMiB)
+	}
+	if err != nil {
 		return err
-	case exit.KillRequested:
-		return supervisor.ErrDisconnected
-	case exit.OOMKilled || exit.TooManyProcesses > 0:
-		return reconcile.RequirementsError{Err: errors.New("uv needs more memory or processes than the job has; raise its memory or cores")}
-	case exit.Signal != 0:
-		return fmt.Errorf("uv was terminated by signal %d", exit.Signal)
-	case exit.Code == 0:
+	}
+	if exit.Code == 0 {
 		return succeeded(b)
 	}
 	message, permanent := uv.Failure(secrets.Mask(b.Output("stderr")))
@@ -207,6 +205,22 @@ func (l *launching) runUV(ctx context.Context, c uv.Command, succeeded func(*wor
 		return cmp.Or[error](l.launcher.Python.CheckIndex(), reconcile.RequirementsError{Err: err})
 	}
 	return err
+}
+
+// checkBuildExit returns an error unless uv has exited by itself.
+func checkBuildExit(exit supervisor.Exit, reservedMiB int64) error {
+	switch shortage := reconcile.HostShortage(exit, reservedMiB); {
+	case exit.KillRequested:
+		return supervisor.ErrDisconnected
+	case shortage != nil:
+		return fmt.Errorf("uv was %w", shortage)
+	case exit.OOMKilled || exit.TooManyProcesses > 0:
+		const text = "uv needs more memory or processes than the job has; raise its memory or cores"
+		return reconcile.RequirementsError{Err: errors.New(text)}
+	case exit.Signal != 0:
+		return fmt.Errorf("uv was terminated by signal %d", exit.Signal)
+	}
+	return nil
 }
 
 // indexSecrets returns the secret variables that are meant for uv. Source packages do not see the others.

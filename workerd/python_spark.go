@@ -47,7 +47,7 @@ func (l *launching) supplementPython(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case errors.Is(err, supervisor.ErrDisconnected):
+	case interrupted(err):
 		return err
 	case err != nil:
 		l.warning = err.Error()
@@ -92,10 +92,14 @@ func (p *pythonBuilds) unlessFailed(key string, build func() error) error {
 	}
 	p.failures.Delete(key)
 	err := build()
-	interrupted := errors.Is(err, context.Canceled) || errors.Is(err, reconcile.ErrKilledDuringFetch) ||
-		errors.Is(err, supervisor.ErrDisconnected)
-	if err != nil && !interrupted {
+	if err != nil && !interrupted(err) {
 		p.failures.Store(key, failedBuild{err, time.Now()})
 	}
 	return err
+}
+
+// interrupted reports whether a build has failed for a reason that says nothing about the next one.
+func interrupted(err error) bool {
+	return errors.Is(err, context.Canceled) || errors.Is(err, reconcile.ErrKilledDuringFetch) ||
+		errors.Is(err, supervisor.ErrDisconnected) || errors.Is(err, reconcile.ErrHostOutOfMemory)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/reconcile"
+	"github.com/hearthd/hearth/workerd/supervisor"
 )
 
 func TestPythonBuilds_FailureStaysInItsApplication(t *testing.T) {
@@ -34,9 +35,10 @@ func TestPythonBuilds_OptionalFailureIsNotRepeatedSoon(t *testing.T) {
 			wantRuns int
 		}{
 			{0, reconcile.ErrKilledDuringFetch, 1},
-			{0, errSupplementTimeout, 2},
-			{supplementRetryDelay - time.Second, errSupplementTimeout, 2},
-			{time.Second, nil, 3},
+			{0, reconcile.ErrHostOutOfMemory, 2},
+			{0, errSupplementTimeout, 3},
+			{supplementRetryDelay - time.Second, errSupplementTimeout, 3},
+			{time.Second, nil, 4},
 		} {
 			time.Sleep(step.wait)
 			err := builds.unlessFailed("key", func() error { runs++; return step.err })
@@ -45,4 +47,21 @@ func TestPythonBuilds_OptionalFailureIsNotRepeatedSoon(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestPythonBuilds_HostShortageDoesNotBlameRequirements(t *testing.T) {
+	for name, c := range map[string]struct {
+		exit        supervisor.Exit
+		workerFault bool
+	}{
+		"within its reservation": {supervisor.Exit{OOMKilled: true, OOMUsedMiB: 100}, true},
+		"above its reservation":  {supervisor.Exit{OOMKilled: true, OOMUsedMiB: 600}, false},
+		"at its own limit":       {supervisor.Exit{OOMKilled: true, OOMUsedMiB: 100, OOMLimitMiB: 100}, false},
+	} {
+		err := checkBuildExit(c.exit, 512)
+		blamed := errors.As(err, new(reconcile.RequirementsError))
+		if reconcile.IsWorkerFault(err) != c.workerFault || blamed == c.workerFault {
+			t.Errorf("%s: got %v, want the worker's fault: %t", name, err, c.workerFault)
+		}
+	}
 }

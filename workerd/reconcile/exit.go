@@ -20,10 +20,23 @@ const ReasonSingleton = "terminated by disconnect policy (singleton): the worker
 // ErrDriverUnreachable is the start error of an executor whose worker cannot connect to its driver.
 var ErrDriverUnreachable = errors.New("cannot connect to driver")
 
+// ErrHostOutOfMemory means that the kernel killed a process that was within its reservation.
+var ErrHostOutOfMemory = errors.New("killed by the kernel: the host ran out of memory")
+
+// HostShortage returns an error that wraps ErrHostOutOfMemory if that explains the exit, and otherwise nil.
+func HostShortage(x supervisor.Exit, reservedMiB int64) error {
+	if !x.OOMKilled || x.OOMLimitMiB > 0 || x.OOMUsedMiB >= reservedMiB {
+		return nil
+	}
+	return fmt.Errorf("%w, although it used only %d MiB and reserved %d MiB; lower worker.memory",
+		ErrHostOutOfMemory, x.OOMUsedMiB, reservedMiB)
+}
+
 // exitReport converts a process exit to the executor's final report. A process that exited before
 // the shutdown signal keeps its exit status.
 func (e *executor) exitReport(x supervisor.Exit) model.ExecutorReport {
 	r := model.ExecutorReport{Ref: e.ref, ExitCode: x.Code, Signal: x.Signal, CPUMs: x.CPUMs, MaxRSSMiB: x.MaxRSSMiB}
+	shortage := HostShortage(x, e.memoryMiB)
 	switch {
 	case e.kill != nil && e.kill.blame != "" && (x.Signal != 0 || x.Code != 0 || x.KillRequested):
 		r.State, r.Cause, r.ReasonCode, r.Reason = model.ExecutorFailed, model.CauseApp, e.kill.blame, e.kill.reason
@@ -36,10 +49,9 @@ func (e *executor) exitReport(x supervisor.Exit) model.ExecutorReport {
 	case x.KillRequested:
 		// The supervisor killed it after losing the worker.
 		r.State, r.Cause, r.Reason = model.ExecutorLost, model.CauseInfra, "terminated because the worker process exited"
-	case x.OOMKilled && x.OOMLimitMiB == 0 && x.OOMUsedMiB < e.memoryMiB:
+	case shortage != nil:
 		r.State, r.Cause, r.ReasonCode = model.ExecutorLost, model.CauseInfra, model.ReasonHostOutOfMemory
-		r.Reason = fmt.Sprintf("killed by the kernel: the host ran out of memory, although it used only %d MiB and reserved %d MiB; lower worker.memory",
-			x.OOMUsedMiB, e.memoryMiB)
+		r.Reason = shortage.Error()
 	case x.OOMKilled:
 		r.State, r.Cause, r.ReasonCode, r.Reason = model.ExecutorFailed, model.CauseApp, model.ReasonOverLimit, e.memoryReason(x)
 	case x.TooManyProcesses > 0:
@@ -112,6 +124,9 @@ func (e UncertainStartError) Unwrap() error { return e.Err }
 func lostLaunch(ref model.ExecutorRef, reason string, err error) model.ExecutorReport {
 	r := lost(ref, reason)
 	r.NeverStarted = !errors.As(err, new(UncertainStartError))
+	if errors.Is(err, ErrHostOutOfMemory) {
+		r.ReasonCode = model.ReasonHostOutOfMemory
+	}
 	return r
 }
 
@@ -146,5 +161,6 @@ func IsWorkerFault(err error) bool {
 	}, supervisor.ReasonOf(err)) {
 		return true
 	}
-	return errors.Is(err, supervisor.ErrDisconnected) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+	return errors.Is(err, supervisor.ErrDisconnected) || errors.Is(err, ErrHostOutOfMemory) ||
+		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }

@@ -70,3 +70,14 @@ func TestTable_HandOverPendingFetch(t *testing.T) {
 		}
 	})
 }
+
+// The code bounds the free retries of a build that the host kills again and again.
+func TestTable_HostShortageDuringLaunchIsLoss(t *testing.T) {
+	tab := testTable()
+	tab.Launch(launchOf(ref(0)))
+	tab.StartFailed(ref(0), ErrHostOutOfMemory, IsWorkerFault(ErrHostOutOfMemory))
+	got := tab.Inventory()[0]
+	if got.State != model.ExecutorLost || got.ReasonCode != model.ReasonHostOutOfMemory || !got.NeverStarted {
+		t.Errorf("got %+v, want a launch that was lost to the host's shortage", got)
+	}
+}
