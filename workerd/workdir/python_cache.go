@@ -165,19 +165,39 @@ func (c *Cleaner) runPython(ctx context.Context) {
 	}
 }
 
-// unusedPythonBytes omits the entries in use. Otherwise one user's large environment would displace all others.
-func (w *Dir) unusedPythonBytes(ctx context.Context) (bytes int64) {
+// unusedPython returns the bytes of each entry that is not in use. If the others counted too, one user's large
+// environment would displace all others.
+func (w *Dir) unusedPython(ctx context.Context) map[string]int64 {
+	sizes := map[string]int64{}
 	for _, name := range w.names(pythonDir) {
-		if entry := filepath.Join(pythonDir, name); w.pythonBuilder(entry) == nil && len(w.names(filepath.Join(entry, usersDir))) == 0 {
-			bytes += w.size(ctx, entry)
+		entry := filepath.Join(pythonDir, name)
+		if w.pythonBuilder(entry) == nil && len(w.names(filepath.Join(entry, usersDir))) == 0 {
+			sizes[entry] = w.size(ctx, entry)
 		}
 	}
-	return bytes
+	return sizes
 }
 
-// prunePython enforces PythonBudget. Entries share files, so it measures again after each removal.
+// prunePython enforces PythonBudget. Entries share files, so a removal can enlarge the others. It therefore
+// measures again, but only once the last measurement says that it has removed enough.
 func (c *Cleaner) prunePython(ctx context.Context) {
-	c.evictPython(ctx, func() bool { return c.dir.unusedPythonBytes(ctx) <= c.PythonBudget })
+	var sizes map[string]int64
+	withinBudget := func() bool {
+		var bytes int64
+		for entry, size := range sizes {
+			if _, err := c.dir.root().Lstat(entry); err == nil {
+				bytes += size
+			}
+		}
+		return bytes <= c.PythonBudget
+	}
+	c.evictPython(ctx, func() bool {
+		if !withinBudget() {
+			return false
+		}
+		sizes = c.dir.unusedPython(ctx)
+		return withinBudget()
+	})
 }
 
 // PythonBuilt makes the cleaner enforce PythonBudget now. It never blocks.

@@ -63,3 +63,34 @@ func TestCleaner_PythonBudgetOmitsEnvironmentsInUse(t *testing.T) {
 	cleaner.prunePython(t.Context())
 	run("test -e idle/ready -a -e used/ready")
 }
+
+// stepCounter counts the steps of directory walks, each of which checks the context.
+type stepCounter struct {
+	context.Context //nolint:containedctx // it is one
+	steps           int
+}
+
+func (c *stepCounter) Err() error {
+	c.steps++
+	return nil
+}
+
+// The oldest entry has a link to each file of the newest, which doubles in size when that is removed.
+func TestCleaner_PythonBudgetIsNotMeasuredForEachRemoval(t *testing.T) {
+	testtier.Real(t)
+	w := smallWorkDir(t)
+	machine{T: t, dir: w.path}.run(nil, `mkdir python-envs; cd python-envs
+		for n in $(seq 10 39); do mkdir $n; head -c 100K /dev/zero >$n/ready; done
+		ln -f 39/ready 10/ready; for n in *; do touch -d @$n $n; done`)
+	cleaner := NewCleaner(hclog.NewNullLogger(), w, 0, 0, &fakeJobs{}, nil, nil)
+	cleaner.PythonBudget = 250 << 10
+	once, all := &stepCounter{Context: t.Context()}, &stepCounter{Context: t.Context()}
+	w.size(once, pythonDir)
+	cleaner.prunePython(all)
+	if all.steps > 2*once.steps {
+		t.Errorf("got %d steps, want at most twice the %d of one measurement", all.steps, once.steps)
+	}
+	if got := slices.Sorted(slices.Values(w.names(pythonDir))); !slices.Equal(got, []string{"38", "39"}) {
+		t.Errorf("got the entries %v, want the newest two", got)
+	}
+}
