@@ -31,10 +31,12 @@ var errPythonTimeout = fmt.Errorf("not ready after %s; use wheels instead of sou
 
 // pythonBuilds tracks the runs of uv (ADR 0033). It is safe for concurrent use.
 type pythonBuilds struct {
-	flights  sync.Map // a *flight for each application that is being resolved and each environment that is being built
-	exits    sync.Map // for each key in the supervisor, a chan supervisor.Exit with capacity 1
-	failures sync.Map // a failedBuild for the key of each optional environment
-	built    func()   // workdir.Cleaner.PythonBuilt
+	flights sync.Map // a *flight for each application that is being resolved and each environment that is being built
+	exits   sync.Map // for each key in the supervisor, a chan supervisor.Exit with capacity 1
+	built   func()   // workdir.Cleaner.PythonBuilt
+
+	failures expiringMap[error]          // by the key of an optional environment
+	listings expiringMap[packageListing] // by owner and interpreter
 }
 
 type flight struct {

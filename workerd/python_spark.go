@@ -22,6 +22,8 @@ const (
 	supplementTimeout = 5 * time.Minute
 	// supplementRetryDelay is how long an owner's processes start without the packages after a failed build.
 	supplementRetryDelay = 5 * time.Minute
+	// listingTTL bounds the life of a packageListing. A wrapper such as pyenv's can change interpreters unnoticed.
+	listingTTL = time.Hour
 )
 
 var errSupplementTimeout = fmt.Errorf("not ready after %s; use a closer index", supplementTimeout)
@@ -61,11 +63,7 @@ func (l *launching) supplementPython(ctx context.Context) error {
 func (l *launching) installMissing(ctx context.Context, host workdir.SparkPython) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, supplementTimeout, errSupplementTimeout)
 	defer cancel()
-	missing := ""
-	err := l.runUV(ctx, uv.FindMissing(host.Path, host.Release), func(b *workdir.PythonBuild) error {
-		missing = b.Output("stdout")
-		return nil
-	})
+	missing, err := l.findMissing(ctx, host)
 	if err != nil {
 		return fmt.Errorf("cannot list the packages of %s: %w", host.Path, err)
 	}
@@ -79,21 +77,49 @@ func (l *launching) installMissing(ctx context.Context, host workdir.SparkPython
 	return nil
 }
 
-// failedBuild is the last attempt at an optional environment.
-type failedBuild struct {
-	err error
-	at  time.Time
+// packageListing is the result of uv.FindMissing, which holds while none of its sources changes.
+type packageListing struct {
+	missing string
+	sources []string // the interpreter, and the directories in its search path
+	stamp   string   // see workdir.Account.Stamp
+}
+
+// findMissing returns the output of uv.FindMissing. It starts Python only if the packages may have changed.
+// Owners share no results, because each can install packages in their home.
+func (l *launching) findMissing(ctx context.Context, host workdir.SparkPython) (string, error) {
+	c := uv.FindMissing(host.Path, host.Release)
+	key := fmt.Sprintf("%s %q", l.launcher.PythonKey(l.request, l.user, c), host.Env)
+	if last, found := l.python.listings.get(key); found {
+		if stamp, _ := l.user.Stamp(last.sources); stamp == last.stamp {
+			return last.missing, nil
+		}
+	}
+	var listing packageListing
+	began := time.Now()
+	err := l.runUV(ctx, c, func(b *workdir.PythonBuild) error {
+		listing.missing = b.Output("stdout")
+		listing.sources = append(uv.SearchPath(b.Output(uv.SearchPathFile)), host.Path)
+		return nil
+	})
+	if err != nil {
+		return "", err
+	}
+	stamp, changed := l.user.Stamp(listing.sources)
+	if changed.Before(began) { // otherwise Python may have seen an earlier state
+		listing.stamp = stamp
+		l.python.listings.put(key, listing, listingTTL)
+	}
+	return listing.missing, nil
 }
 
 // unlessFailed runs build, or returns its recent error. An index that is down thus delays few launches.
 func (p *pythonBuilds) unlessFailed(key string, build func() error) error {
-	if last, ok := p.failures.Load(key); ok && time.Since(last.(failedBuild).at) < supplementRetryDelay {
-		return last.(failedBuild).err
+	if err, found := p.failures.get(key); found {
+		return err
 	}
-	p.failures.Delete(key)
 	err := build()
 	if err != nil && !interrupted(err) {
-		p.failures.Store(key, failedBuild{err, time.Now()})
+		p.failures.put(key, err, supplementRetryDelay)
 	}
 	return err
 }

@@ -4,13 +4,20 @@ package workerd
 
 import (
 	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testport"
+	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/supervisor"
+	"github.com/hearthd/hearth/workerd/uv"
+	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 func TestPythonBuilds_FailureStaysInItsApplication(t *testing.T) {
@@ -62,6 +69,51 @@ func TestPythonBuilds_HostShortageDoesNotBlameRequirements(t *testing.T) {
 		blamed := errors.As(err, new(reconcile.RequirementsError))
 		if reconcile.IsWorkerFault(err) != c.workerFault || blamed == c.workerFault {
 			t.Errorf("%s: got %v, want the worker's fault: %t", name, err, c.workerFault)
+		}
+	}
+}
+
+func TestPythonBuilds_ForgetOldFailures(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var builds pythonBuilds
+		for _, key := range []string{"a", "b", "c"} {
+			time.Sleep(supplementRetryDelay)
+			_ = builds.unlessFailed(key, func() error { return errSupplementTimeout })
+		}
+		if got := len(builds.failures.entries); got != 1 {
+			t.Errorf("got %d failures, want only the last", got)
+		}
+	})
+}
+
+// The interpreter counts its starts, and takes the place of uv too. It lacks nothing, so uv never runs.
+func TestSparkExecutor_ListsPythonPackagesOnlyAfterChange(t *testing.T) {
+	testtier.Real(t)
+	dir, packages := t.TempDir(), t.TempDir()
+	python := filepath.Join(dir, "python3")
+	writeScript(t, python, fmt.Sprintf(`[ "$2" = compare ] || exit 1; echo >>%s/starts; echo %s >%s`,
+		dir, packages, uv.SearchPathFile))
+	leader, driver := newFakeLeader(t), testport.Listen(t).Addr().String()
+	r := &rig{t: t, logger: testLogger(t), cfg: rigConfig(t, leader.addr)}
+	r.cfg.Spark.Homes, r.cfg.Python.UV = []string{newSparkHome(t, "PYSPARK_PYTHON="+python)}, python
+	r.start()
+	t.Cleanup(r.stop)
+	s := leader.welcomed(3)
+	for n, step := range []struct {
+		install    string
+		wantStarts int
+	}{{"", 1}, {"", 1}, {"pandas", 2}, {"", 2}} {
+		if err := os.MkdirAll(filepath.Join(packages, step.install), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the coarse clock of file times has passed the change", func() bool {
+			_, changed := (*workdir.Account)(nil).Stamp([]string{python, packages})
+			return changed.Before(time.Now())
+		})
+		s.runSpark(ref(n), driver, "exit 0")
+		s.reported(ref(n), model.ExecutorExited)
+		if starts, _ := os.ReadFile(filepath.Join(dir, "starts")); len(starts) != step.wantStarts {
+			t.Fatalf("executor %d: Python has started %d times, want %d", n, len(starts), step.wantStarts)
 		}
 	}
 }

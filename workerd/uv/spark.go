@@ -108,6 +108,14 @@ func FindMissing(python, spark string) Command {
 	}
 }
 
+// SearchPathFile is written by FindMissing, in its working directory.
+const SearchPathFile = "search-path.txt"
+
+// SearchPath returns the directories that SearchPathFile lists. Installing or removing a package changes one of them.
+func SearchPath(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' })
+}
+
 // MissingNames returns the names of the packages in the output of FindMissing.
 func MissingNames(missing string) (names []string) {
 	for line := range strings.Lines(missing) {

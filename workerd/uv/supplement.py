@@ -23,7 +23,12 @@ def site_packages(venv):
 def compare(basic, connect):
     """Prints missing.txt, or nothing if this interpreter has all requirements."""
     import re
+    import site
     from importlib import metadata
+
+    # sys.path omits directories that do not exist yet, and includes that of this script.
+    searched = set(sys.path + site.getsitepackages() + [site.getusersitepackages()])
+    write("search-path.txt", sorted(path for path in searched if path and os.path.realpath(path) != os.getcwd()))
 
     def installed(name):
         try:

@@ -14,6 +14,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/model"
@@ -77,6 +80,23 @@ func (l *Launcher) SparkPython(o *wire.LaunchRequest, user *Account) (p SparkPyt
 		}
 	}
 	return p, p.Path != ""
+}
+
+// Stamp returns a text that changes when one of the files or directories does, as far as the account can see.
+// changed is the latest time at which that may have happened.
+func (u *Account) Stamp(paths []string) (stamp string, changed time.Time) {
+	var text strings.Builder
+	for _, path := range paths {
+		var st unix.Stat_t // stays zero for a missing path
+		if f, err := u.Open(path); err == nil {
+			_, _ = unix.Fstat(int(f.Fd()), &st), f.Close()
+		}
+		fmt.Fprintln(&text, st.Ino, st.Ctim)
+		if at := time.Unix(st.Ctim.Unix()).Add(ctimeLag); at.After(changed) {
+			changed = at
+		}
+	}
+	return text.String(), changed
 }
 
 // PythonKey identifies the environment that c builds for the owner of o.
@@ -165,7 +185,7 @@ func (l *Launcher) PreparePython(o *wire.LaunchRequest, user *Account, c uv.Comm
 	return b, nil
 }
 
-// Output returns the end of "stdout" or "stderr". It is long enough to show that a lock is too large.
+// Output returns the end of a file of the build, such as "stdout". It is long enough to show that a lock is too large.
 func (b *PythonBuild) Output(stream string) string {
 	return b.dir.tail(filepath.Join(b.entry, ownersDir, stream), model.MaxPythonLockBytes+1)
 }
