@@ -77,6 +77,10 @@ func (w *Worker) firstHealthCheck(ctx context.Context, p *parts) error {
 	if p.health.command = w.healthCommand()(ctx); p.health.command != "" {
 		w.log.Error("health check failed", "err", p.health.command)
 	}
+	firstLocalDirsCheck(p)
+	if p.health.spark != "" {
+		w.log.Error("health check failed", "err", p.health.spark)
+	}
 	return ctx.Err()
 }
 

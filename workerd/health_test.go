@@ -9,9 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/testport"
 	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )
@@ -99,7 +102,7 @@ func TestHealth_SparkNeedsJavaLocalDirsAndShuffleService(t *testing.T) {
 	for _, step := range []struct{ file, want string }{{"a", ""}, {"b", "SPARK_LOCAL_DIRS"}, {"bin/java", "java is no longer executable"}} {
 		os.Remove(filepath.Join(home, step.file))
 		os.WriteFile(filepath.Join(home, step.file), nil, 0o600)
-		err := a.checkSpark(a.launcher.Spark.Installed[0], hang.NewGuard(time.Minute))
+		_, err := a.checkSpark(a.launcher.Spark.Installed[0], hang.NewGuard(time.Minute))
 		if (err == nil) != (step.want == "") || err != nil && !strings.Contains(err.Error(), step.want) {
 			t.Errorf("without %s: got %v, want %q", step.file, err, step.want)
 		}
@@ -112,4 +115,30 @@ func TestHealth_SparkNeedsJavaLocalDirsAndShuffleService(t *testing.T) {
 		o := leader.welcomed(3).hello.Offer
 		return strings.Contains(o.Withdrawn, "shuffle service") && o.Labels[model.SparkLabelAny] == "" && o.Fault == ""
 	})
+}
+
+func TestHealth_FullLocalDirIsLeftOutUntilItHasRoom(t *testing.T) {
+	testtier.Real(t)
+	full, other := t.TempDir(), t.TempDir()
+	if err := unix.Mount("test", full, "tmpfs", 0, "size=1m"); err != nil {
+		t.Skipf("mounting a tmpfs needs root: %v", err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(full, unix.MNT_DETACH) })
+	filler := filepath.Join(full, "filler")
+	if err := os.WriteFile(filler, make([]byte, 1<<20), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	leader, driver := newFakeLeader(t), testport.Listen(t).Addr().String()
+	r := newSparkRig(t, leader, config.WorkerSpark{Homes: []string{newSparkHome(t, "SPARK_LOCAL_DIRS="+full+","+other)}})
+	for n, want := range []string{"Spark's local directory " + full + ": no space left on device", ""} {
+		s := leader.welcomed(3)
+		if o := s.hello.Offer; o.Withdrawn != want || o.Labels[model.SparkLabelAny] == "" {
+			t.Fatalf("got the offer %+v, want Spark, and %q withdrawn", o, want)
+		}
+		s.runSpark(ref(n), driver, "echo $SPARK_EXECUTOR_DIRS; exec sleep 1000")
+		if dirs := r.awaitOutput(t, ref(n)); strings.Contains(dirs, full) != (want == "") || !strings.Contains(dirs, other) {
+			t.Errorf("executor %d got %s while the worker reported %q", n, dirs, want)
+		}
+		os.Remove(filler)
+	}
 }

@@ -376,7 +376,8 @@ func (a *agent) watchKill(ctx context.Context, ref model.ExecutorRef, kill func(
 
 func (a *agent) startFailed(ctx context.Context, ref model.ExecutorRef, err error) {
 	var fault error
-	outage := reconcile.IsWorkerFault(err) || errors.Is(err, launch.ErrChanged) || errors.Is(err, errCapabilityLost) || errors.Is(err, workdir.ErrReclaimed)
+	outage := reconcile.IsWorkerFault(err) || errors.Is(err, launch.ErrChanged) || errors.Is(err, errCapabilityLost) ||
+		errors.Is(err, workdir.ErrReclaimed) || errors.Is(err, workdir.ErrNoLocalRoot)
 	if !outage {
 		// A disk fault surfaces as many different errors, so ask the disk instead of the error.
 		removed, _ := hang.Call(a.dirGuard, a.dir.Removed) // before the check recreates it

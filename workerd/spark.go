@@ -102,13 +102,18 @@ func (w *Worker) watchSpark(ctx context.Context, p *parts) error {
 	}
 	for retry.Sleep(ctx, sparkCheckInterval) == nil {
 		var failures []string
+		leftOut := workdir.LocalRootProblems{}
 		usable := slices.DeleteFunc(slices.Clone(p.spark.Installed), func(in *launch.Installation) bool {
-			err := a.checkSpark(in, guards[in])
+			roots, err := a.checkSpark(in, guards[in])
+			maps.Copy(leftOut, roots)
 			if err != nil {
 				failures = append(failures, fmt.Sprintf("Spark %s: %v", in.Version, err))
 			}
 			return err != nil
 		})
+		if len(leftOut) > 0 {
+			failures = append(failures, leftOutText(leftOut))
+		}
 		labels := w.labels(p, usable)
 		_ = a.do(ctx, func() {
 			maps.Copy(labels, a.capabilities)
@@ -119,17 +124,35 @@ func (w *Worker) watchSpark(ctx context.Context, p *parts) error {
 	return nil
 }
 
-// checkSpark may block, so the event loop must not call it.
-func (a *agent) checkSpark(in *launch.Installation, guard *hang.Guard) error {
+func leftOutText(roots workdir.LocalRootProblems) string {
+	return "Spark's local directory " + roots.String()
+}
+
+// firstLocalDirsCheck lets the first offer name the local directories that are left out.
+func firstLocalDirsCheck(p *parts) {
+	leftOut := workdir.LocalRootProblems{}
+	for _, in := range p.spark.Installed {
+		_, roots, _ := p.dir.UsableLocalRoots(in.LocalDirs()) // watchSpark withdraws an installation without any
+		maps.Copy(leftOut, roots)
+	}
+	if len(leftOut) > 0 {
+		p.health.spark = leftOutText(leftOut)
+	}
+}
+
+// checkSpark returns an error if the installation cannot run an executor, and otherwise the local directories that
+// it must do without. It may block, so the event loop must not call it.
+func (a *agent) checkSpark(in *launch.Installation, guard *hang.Guard) (workdir.LocalRootProblems, error) {
 	switch err, ok := hang.Call(guard, in.Check); {
 	case !ok:
-		return fmt.Errorf("%s is unresponsive; check for a hung mount", in.Home)
+		return nil, fmt.Errorf("%s is unresponsive; check for a hung mount", in.Home)
 	case err != nil:
-		return err
+		return nil, err
 	case a.shuffle != nil && a.shuffle.failing():
-		return errors.New("the shuffle service keeps failing; see the worker's log")
+		return nil, errors.New("the shuffle service keeps failing; see the worker's log")
 	}
-	return a.dir.CheckLocalRoots(in.LocalDirs())
+	_, leftOut, err := a.dir.UsableLocalRoots(in.LocalDirs())
+	return leftOut, err
 }
 
 // decommissionJVM reports whether a Spark executor decommissions itself, and makes sure that it has

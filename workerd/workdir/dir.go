@@ -40,6 +40,7 @@ type Dir struct {
 
 	apps       sync.Mutex // serializes createApp and linkLocalDir
 	localRoots sync.Map   // a *hang.Guard for each directory in SPARK_LOCAL_DIRS
+	lowRoots   sync.Map   // those of them that are nearly full
 	evictions  sync.Map   // for an application whose files the Cleaner is removing, a channel that it closes afterwards
 
 	python       sync.Mutex                     // orders the use and the eviction of entries in pythonDir

@@ -12,8 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
@@ -65,7 +63,11 @@ func (l *Launcher) sparkCommand(o *wire.LaunchRequest, user *Account, dir string
 		LogURL: l.LogURL + "/link/logs/" + o.Ref.String(), Open: user.Open, Dir: dir,
 	}
 	mkdir := func(dir string) error { return l.mkdirLocal(dir, o, user) }
-	scratch, err := l.Dir.localDirs(o.Ref.App, in.LocalDirs(), mkdir)
+	roots, _, err := l.Dir.UsableLocalRoots(in.LocalDirs())
+	if err != nil {
+		return command{}, err
+	}
+	scratch, err := l.Dir.localDirs(o.Ref.App, roots, mkdir)
 	if err != nil {
 		return command{}, err
 	}
@@ -138,26 +140,6 @@ func (w *Dir) localDirs(app model.AppID, roots []string, mkdir func(string) erro
 		return nil, fmt.Errorf("no directory in SPARK_LOCAL_DIRS is writable: %w", errors.Join(errs...))
 	}
 	return dirs, nil
-}
-
-// CheckLocalRoots returns an error if localDirs could use none of the roots.
-func (w *Dir) CheckLocalRoots(roots []string) (err error) {
-	for _, root := range roots {
-		if err = w.onLocalRoot(root, func() error { return canCreateIn(root) }); err == nil {
-			break
-		}
-		err = fmt.Errorf("no directory in SPARK_LOCAL_DIRS is writable: %s: %w", root, err)
-	}
-	return err
-}
-
-// canCreateIn checks dir or, if a launch would have to create it, its closest existing parent.
-func canCreateIn(dir string) error {
-	err := unix.Access(dir+"/.", unix.W_OK)
-	if errors.Is(err, unix.ENOENT) && dir != filepath.Dir(dir) {
-		return canCreateIn(filepath.Dir(dir))
-	}
-	return err
 }
 
 // linkLocalDir returns the path of the application's directory below root, without touching root.
