@@ -19,7 +19,7 @@ tls {
 worker {
   work_dir = "/var/lib/hearth-work"
 
-  # Work gets a private /tmp, /var/tmp and /dev/shm, and does not see other users' processes.
+  # Each user's work gets a private /tmp, /var/tmp and /dev/shm, and does not see other users' processes.
   sandbox = true
 }
 

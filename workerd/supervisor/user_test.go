@@ -319,6 +319,11 @@ func TestRunAs_Sandbox(t *testing.T) {
 	diff(t, "IPC namespace with a shared /dev/shm", r.outputAs(u, "e/2", readIPC), hostIPC)
 	runScript(t, u.Mounts.Shm, `test -L anns -a -d job -a -f sh; test -z "$(find . ! -uid 70001)"`)
 
+	runScript(t, "/dev/shm", "ln -sfn other link")
+	diff(t, "a link that has changed since the last process", r.outputAs(u, "e/3", "readlink /dev/shm/link"), "other")
+	u.Mounts.Keep = nil
+	r.outputAs(u, "e/4", "test -d /dev/shm/job -a ! -r /dev/shm/job")
+
 	u, req := sandboxed(t, "/dev/shm/job"), r.request("d/0", "true")
 	u.Mounts.Shm, req.Dir, req.RunAs = t.TempDir(), "/", &u
 	runScript(t, u.Mounts.Shm, "ln -s /etc job")

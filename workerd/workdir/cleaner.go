@@ -194,6 +194,9 @@ func (c *Cleaner) Run(ctx context.Context) error {
 		case <-tick.C:
 			c.apps.RequeueCleanups(ctx)
 			c.prune(ctx)
+			if err := c.dir.expireUserTemps(ctx, time.Now()); err != nil {
+				c.log.Warn("failed to remove old temporary files", "err", err)
+			}
 		case <-c.full:
 			c.checkVolumes(ctx, true)
 		case <-poll:

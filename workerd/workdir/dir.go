@@ -37,6 +37,7 @@ type Dir struct {
 	open atomic.Pointer[openDir] // replaced by Reopen
 
 	tempsLink atomic.Pointer[string] // set by LinkTemps
+	userTemps sync.Mutex             // orders the use and the removal of entries in userTempsDir
 
 	apps       sync.Mutex // serializes createApp and linkLocalDir
 	localRoots sync.Map   // a *hang.Guard for each directory in SPARK_LOCAL_DIRS

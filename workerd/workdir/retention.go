@@ -140,11 +140,11 @@ func (w *Dir) ownerOf(app string) int {
 }
 
 // measure returns the bytes of each entry of the work directory, and of each user. What belongs to no
-// application counts as the worker's. The caches have their own budgets, and homes have none.
+// application counts as the worker's. The caches have their own budgets. Homes and users' /tmp have none.
 func (w *Dir) measure(ctx context.Context) (entries map[string]int64, users usage) {
 	entries, users = map[string]int64{}, usage{}
 	for _, name := range w.names(".") {
-		if name != ArtifactsDir && name != pythonDir && name != homesDir {
+		if !slices.Contains([]string{ArtifactsDir, pythonDir, homesDir, userTempsDir}, name) {
 			entries[name] = w.size(ctx, name)
 			users[w.ownerOf(name)] += entries[name]
 		}
@@ -260,15 +260,17 @@ func (w *Dir) restoreAccess(dir string) {
 	}
 }
 
-// leftover is the directory of a terminated executor, or a stagedDir, which the next launch fills again.
+// leftover is the directory of a terminated executor, a stagedDir, which the next launch fills again, or the /tmp
+// of an owner without processes.
 type leftover struct {
 	dir       string
 	uid       int
 	bytes     int64
 	protected bool // see RecordFailure
+	temp      bool // the directory itself must stay, because a launch may be about to mount it
 }
 
-// leftovers lists the directories of terminated executors, without sizes, oldest application first.
+// leftovers lists them without sizes, oldest application first. Each /tmp follows, because its owner may return to it.
 func (w *Dir) leftovers(now time.Time, running func(model.ExecutorRef) bool) (list []*leftover, err error) {
 	apps, err := w.listApps(func(model.AppID) bool { return false })
 	for _, a := range slices.Backward(apps) {
@@ -278,6 +280,11 @@ func (w *Dir) leftovers(now time.Time, running func(model.ExecutorRef) bool) (li
 			if ref, err := model.ParseExecutorRef(a.name + "/" + name); err == nil && !running(ref) || name == stagedDir {
 				list = append(list, &leftover{dir: filepath.Join(a.name, name), uid: uid, protected: name == protected})
 			}
+		}
+	}
+	for _, temp := range w.listUserTemps() {
+		if !temp.inUse {
+			list = append(list, &leftover{dir: temp.dir, uid: temp.uid, temp: true})
 		}
 	}
 	return list, err
@@ -313,6 +320,9 @@ func (w *Dir) reclaim(
 			return err
 		case measured && bytes <= kept:
 			continue
+		case l.temp:
+			isMountPoint := func(name string) bool { return w.isMountPoint(filepath.Join(l.dir, name)) }
+			err = cmp.Or(err, w.removeBut(l.dir, isMountPoint))
 		case keepLogs || l.protected:
 			err = cmp.Or(err, w.removeBut(l.dir, isOutput))
 		default:

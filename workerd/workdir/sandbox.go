@@ -53,10 +53,9 @@ func (l *Launcher) runAs(o *wire.LaunchRequest, user *Account, c command, env []
 	}
 	m := &as.Mounts
 	m.HideProcesses = l.Accounts.hideProcesses
-	m.Tmp = filepath.Join(l.Dir.path, tempsDir, tempOf(o.Ref.String(), user))
-	m.VarTmp = filepath.Join(filepath.Dir(m.Tmp), "var")
 	m.Keep = l.keptPaths(user, c.paths, env)
-	err := errors.Join(os.Mkdir(m.VarTmp, 0o700), os.Lchown(m.VarTmp, user.UID, user.gid))
+	temps, err := l.Dir.useUserTemps(o.Ref.String(), o.Owner, user)
+	m.Tmp, m.VarTmp = filepath.Join(temps, userTmp), filepath.Join(temps, userVarTmp)
 	// MPI and NCCL reach their peers on the same host through /dev/shm.
 	if err == nil && (o.Spec.Gang != nil || o.Spec.Kind == model.KindSpark && len(o.Resources[gpuResource]) > 0) {
 		m.Shm, err = l.mkdirShm(o.Ref.App, user)

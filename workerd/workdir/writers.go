@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -30,8 +31,8 @@ const (
 	evictionPoll = 20 * time.Millisecond
 )
 
-// writer is an application, a driver or a home directory, and what it holds on one volume. An entry of
-// pythonDir counts as a home, because its owner can write to it.
+// writer is an application, a driver or a home directory, and what it holds on one volume. An owner's /tmp
+// and an entry of pythonDir count as homes, because the owner can write to them.
 type writer struct {
 	dir     string      // relative to the work directory
 	app     model.AppID // empty for a home
@@ -88,6 +89,9 @@ func (w *Dir) writers(ctx context.Context, g *gauge, running map[model.ExecutorR
 		if uid, err := strconv.Atoi(name); err == nil {
 			list = append(list, &writer{dir: filepath.Join(homesDir, name, "home"), uid: uid, user: cmp.Or(users[uid], name)})
 		}
+	}
+	for _, temp := range w.listUserTemps() {
+		list = append(list, &writer{dir: temp.dir, uid: temp.uid, user: cmp.Or(users[temp.uid], strconv.Itoa(temp.uid))})
 	}
 	for _, name := range w.names(pythonDir) {
 		dir := filepath.Join(pythonDir, name)
@@ -165,6 +169,9 @@ func homeWriter(g *gauge, home *writer, writers []*writer) *writer {
 // evict stops app and frees the space of x, which is app itself or its user's home.
 func (c *Cleaner) evict(ctx context.Context, g *gauge, x, app *writer) error {
 	l, what := g.read(), cmp.Or(string(x.app), "the home directory "+x.dir)
+	if strings.HasPrefix(x.dir, userTempsDir+"/") {
+		what = "its user's /" + strings.ReplaceAll(filepath.Base(x.dir), "-", "/")
+	}
 	reason := fmt.Sprintf("filled the volume of %s: %s held %s of %s, and %s were free; write less, or to other storage",
 		g.roots[0], what, g.format(x.held), g.format(l.total), g.format(l.free))
 	c.log.Warn("stopping the largest writer and removing its files", "app", app.app, "uid", x.uid, "reason", reason)

@@ -104,10 +104,10 @@ func TestWorker_Sandbox(t *testing.T) {
 	t.Setenv("TMPDIR", "/tmp") // for the binary and the work directory
 	c := newUnprivileged(t, "--run-as", "nobody", "--shared-account", "--sandbox")
 	c.Run(t, "run", "--private-dir", "--require", model.CapabilitySandbox+"=true",
-		`touch /tmp/{} /var/tmp/{} /dev/shm/{} $HEARTH_LOCAL_DIRS/{} && test -e $TMPDIR/{} && test ! -e /proc/1`, ":::", "own").WantCode(t, 0)
+		`touch /tmp/{} /var/tmp/{} /dev/shm/{} $HEARTH_LOCAL_DIRS/{} && test ! -e $TMPDIR/{} && test ! -e /proc/1`, ":::", "own").WantCode(t, 0)
 
 	gang := c.Run(t, "submit", "--executors", "2", "--min-executors", "2", "--private-dir", "--memory", "64m", "--", "timeout", "30", "sh", "-ec",
-		`cd /dev/shm; test ! -e own; mkdir /tmp/own $HEARTH_GANG_RANK; until [ -e 0 -a -e 1 ]; do sleep 0.05; done`).WantCode(t, 0).App(t)
+		`cd /dev/shm; test ! -e own -a -e /tmp/own -a -e /var/tmp/own; mkdir $HEARTH_GANG_RANK; until [ -e 0 -a -e 1 ]; do sleep 0.05; done`).WantCode(t, 0).App(t)
 	c.Run(t, "wait", string(gang)).WantCode(t, 0)
 	e2e.Eventually(t, e2e.SettleWithin, "the temporary directories are removed", func() string {
 		shm, _ := filepath.Glob("/dev/shm/" + string(gang) + "-*")

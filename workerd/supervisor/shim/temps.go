@@ -16,6 +16,10 @@ import (
 // openPath is O_PATH of open(2), for the file itself even if it is a symlink.
 const openPath = 0x200000 | syscall.O_NOFOLLOW | syscall.O_CLOEXEC
 
+// MountPointMode marks the empty files and directories on which kept entries are mounted. They outlive the process.
+// A later one that does not keep the entry gets an error there, and does not mistake it for an empty input.
+const MountPointMode = 0
+
 // tempDir is a world-writable directory of the host, and its replacement. Other processes of the user can
 // modify both at any time. Root therefore mounts only descriptors, and follows no symlink in either.
 type tempDir struct {
@@ -101,7 +105,8 @@ func (d *tempDir) replace(user *syscall.Credential) error {
 	}
 	for name, entry := range d.kept {
 		if err := restore(entry, fdPath(host)+"/"+name, user); err != nil {
-			return &fs.PathError{Op: "make visible", Path: entry.Name(), Err: err}
+			const op = "the sandbox cannot show the host's entry (a job can remove the user's own of that name)"
+			return &fs.PathError{Op: op, Path: entry.Name(), Err: err}
 		}
 	}
 	return nil
@@ -121,9 +126,9 @@ func restore(entry *os.File, hidden string, user *syscall.Credential) error {
 	case kind == syscall.S_IFLNK:
 		return copySymlink(hidden, entry.Name(), user)
 	case kind == syscall.S_IFDIR:
-		err = createAs(user, func() error { return syscall.Mkdir(entry.Name(), 0o700) })
+		err = createAs(user, func() error { return syscall.Mkdir(entry.Name(), MountPointMode) })
 	default:
-		err = createAs(user, func() error { return syscall.Mknod(entry.Name(), syscall.S_IFREG, 0) })
+		err = createAs(user, func() error { return syscall.Mknod(entry.Name(), syscall.S_IFREG|MountPointMode, 0) })
 	}
 	if err != nil {
 		return err
@@ -141,7 +146,12 @@ func copySymlink(from, to string, user *syscall.Credential) error {
 	if err != nil {
 		return err
 	}
-	return createAs(user, func() error { return os.Symlink(target, to) })
+	return createAs(user, func() error {
+		if old, err := os.Readlink(to); err == nil && old != target {
+			_ = os.Remove(to) // an earlier process's copy; a concurrent launch may have replaced it
+		}
+		return os.Symlink(target, to)
+	})
 }
 
 // createAs accepts an entry that exists, because processes can share a replacement.
