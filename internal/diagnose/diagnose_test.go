@@ -173,3 +173,21 @@ func TestLastLine_SkipsNoise(t *testing.T) {
 		}
 	}
 }
+
+func TestProgram_NamesWhatWorkersHide(t *testing.T) {
+	for line, want := range map[string]string{
+		"java.io.FileNotFoundException: File file:/tmp/spark-events does not exist":         "worker.sandbox",
+		"AnalysisException: [PATH_NOT_FOUND] Path does not exist: file:///var/tmp/in.csv.":  "worker.sandbox",
+		"python3: can't open file '/tmp/job.py': [Errno 2] No such file or directory":       "worker.sandbox",
+		"sh: 1: /dev/shm/run.sh: not found":                                                 "worker.sandbox",
+		"java.io.IOException: Mkdirs failed to create file:/w/driver-1/1/out (exists=false": "all hosts share",
+		"OSError: [Errno 30] Read-only file system: '/usr/local/out'":                       "systemd unit",
+		"cat: /data/tmp/in: No such file or directory":                                      "",
+		"File hdfs://name/tmp/in does not exist":                                            "",
+		"cannot parse /tmp/in":                                                              "",
+	} {
+		if got := Program(line).Remedy; !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got the remedy %q, want %q", line, got, want)
+		}
+	}
+}

@@ -14,6 +14,10 @@ const (
 	linkageError = `(NoSuchMethod|NoSuchField|AbstractMethod|IncompatibleClassChange|Verify)Error: .*|` +
 		`NoClassDefFoundError: (scala|org/apache/spark)/\S+$`
 	missingClass = `ClassNotFoundException: .*|NoClassDefFoundError: \S+$`
+	// missingFile matches how Hadoop, Spark, the C library and dash report one.
+	missingFile = `does not exist|No such file|NoSuchFileException|: not found`
+	// temporaryPath matches the start of a path or URL that a worker's sandbox replaces.
+	temporaryPath = `(^|[\s'"(:]|file://)/(tmp|var/tmp|dev/shm)/`
 )
 
 // rule recognizes one cause. The history keeps 256 bytes of a reason, so its texts are short.
@@ -169,6 +173,23 @@ var rules = []rule{ //nolint:gochecknoglobals // a constant table
 		pattern:  regexp.MustCompile(`UnsupportedClassVersionError: .*`),
 		cause:    "a class needs a newer Java",
 		executor: "compile for the workers' Java, or set JAVA_HOME",
+	},
+	{
+		pattern:  regexp.MustCompile(`Mkdirs failed to create file:\S+`),
+		cause:    "a local output directory cannot be created",
+		executor: "write to storage that all hosts share; a relative path or warehouse is on the driver's host",
+	},
+	{
+		pattern: regexp.MustCompile(`^.*` + temporaryPath + `.*(` + missingFile + `).*|` +
+			`^.*(` + missingFile + `).*` + temporaryPath + `.*`),
+		cause:    "a file in /tmp is missing",
+		executor: "if worker.sandbox hides the host's, send it with --files or use shared storage",
+		program:  "if worker.sandbox hides the host's, send it with --file, or pass its directory as --chdir",
+	},
+	{
+		pattern:  regexp.MustCompile(`^.*Read-only file system.*`),
+		cause:    "a file system is read-only",
+		executor: "write elsewhere; the worker's systemd unit protects /usr, /boot and /etc",
 	},
 	{
 		pattern:  regexp.MustCompile(`Executor heartbeat timed out after \d+ ms`),

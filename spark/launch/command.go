@@ -74,6 +74,8 @@ type Process struct {
 	Files []model.File
 	// Warnings are to be written to the start of stderr.
 	Warnings []string
+	// Inputs are the absolute paths that its settings name, such as jars and the directory of the event log.
+	Inputs []string
 }
 
 // Process returns the executor or cluster-mode driver that o asks for. It reads the configuration
@@ -139,7 +141,8 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 	if paths.ResourcesFile != "" {
 		argv = append(argv, "--resourcesFile", paths.ResourcesFile)
 	}
-	return Process{Argv: argv, Env: j.env, Files: o.Spec.Files}, nil
+	inputs := localPaths(slices.Concat(spec.ClassPath, spec.LibraryPath))
+	return Process{Argv: argv, Env: j.env, Files: o.Spec.Files, Inputs: inputs}, nil
 }
 
 // executorArgs replaces the placeholders in the executor's arguments. It drops --worker-url, with

@@ -40,7 +40,7 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 		return Process{}, err
 	}
 	j := jvm{heapMiB: o.HeapMiB(), heapLimitMiB: o.HeapLimitMiB}
-	var p Process
+	p := Process{Inputs: driverPaths(props, submit[1:])}
 	j.env, p.Warnings = driverEnv(o.Spec.Command.Env, paths)
 	if o.Spec.Python != nil {
 		const python = sparkconf.PythonInPath

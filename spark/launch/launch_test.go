@@ -176,6 +176,7 @@ func TestProcess_Executor(t *testing.T) {
 		t.Fatal(err)
 	}
 	diff(t, "process", got, Process{
+		Inputs: []string{"/x.jar", "/lib"},
 		Argv: strings.Fields("/jdk21/bin/java -javaagent:.hearth-codecs.jar -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t " +
 			"-Dspark.decommission.enabled=true -Dspark.storage.decommission.enabled=true " +
 			"-Dspark.storage.decommission.rddBlocks.enabled=true -Dspark.storage.decommission.shuffleBlocks.enabled=true " +

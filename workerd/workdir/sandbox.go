@@ -21,8 +21,9 @@ import (
 
 var (
 	// pathVariable matches the variables whose paths stay visible in a sandbox.
-	pathVariable = regexp.MustCompile(`^(HOME|TMPDIR|PATH|(JAVA|SPARK|HADOOP)_HOME|(SPARK|HADOOP|YARN)_CONF_DIR|PYSPARK_(DRIVER_)?PYTHON)$`)
-	hiddenPath   = regexp.MustCompile(`^/(tmp|var/tmp|dev/shm)/`)
+	pathVariable = regexp.MustCompile(`^(HOME|TMPDIR|(PYTHON|CLASS|LD_LIBRARY_)?PATH|(JAVA|SPARK|HADOOP)_HOME|` +
+		`(SPARK|HADOOP|YARN)_CONF_DIR|PYSPARK_(DRIVER_)?PYTHON)$`)
+	hiddenPath = regexp.MustCompile(`^/(tmp|var/tmp|dev/shm)/`)
 )
 
 // probeMounts tries the mounts of a sandbox in a namespace that it then discards. Any directory can stand in for /tmp.
@@ -69,14 +70,19 @@ func (l *Launcher) keptPaths(user *Account, paths, env []string) []string {
 	return slices.DeleteFunc(paths, func(path string) bool { return !filepath.IsAbs(path) })
 }
 
-// hiddenPaths returns the paths in env that a sandbox would hide. It omits the others, because resolving one
-// could block on a mount that the process never uses.
+// hiddenPaths returns the paths in env that a sandbox would hide.
 func hiddenPaths(env []string) (paths []string) {
 	for _, kv := range env {
 		if name, value, _ := strings.Cut(kv, "="); pathVariable.MatchString(name) {
 			paths = append(paths, filepath.SplitList(value)...)
 		}
 	}
+	return onlyHidden(paths)
+}
+
+// onlyHidden deletes the paths that a sandbox does not hide, because resolving one could block on a mount that the
+// process never uses.
+func onlyHidden(paths []string) []string {
 	return slices.DeleteFunc(paths, func(path string) bool { return !hiddenPath.MatchString(path) })
 }
 

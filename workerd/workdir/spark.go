@@ -87,7 +87,7 @@ func (l *Launcher) sparkCommand(o *wire.LaunchRequest, user *Account, dir string
 		}
 	}
 	return command{
-		paths: append([]string{in.Home, in.Env["SPARK_CONF_DIR"]}, scratch...),
+		paths: slices.Concat([]string{in.Home, in.Env["SPARK_CONF_DIR"]}, scratch, onlyHidden(p.Inputs)),
 		argv:  p.Argv, inherited: in.Env.List(), env: p.Env.List(), files: p.Files, limitMiB: o.Spec.Spark.MemoryLimitMiB, warnings: p.Warnings,
 	}, nil
 }

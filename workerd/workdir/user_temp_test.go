@@ -143,3 +143,11 @@ func TestUserTemp_FullVolume(t *testing.T) {
 		}
 	}
 }
+
+func TestSandbox_KeepsInputsOfSpark(t *testing.T) {
+	m := newMachine(t)
+	_, req := m.prepareSandbox(m.sandboxLauncher(), "ann", 1, "/tmp/lib/a.jar", "/net/slow/b.jar")
+	if keep := req.RunAs.Mounts.Keep; !slices.Contains(keep, "/tmp/lib/a.jar") || slices.Contains(keep, "/net/slow/b.jar") {
+		t.Errorf("got the kept paths %v, want only the first jar among them", keep)
+	}
+}
