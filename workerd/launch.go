@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"slices"
 	"sync/atomic"
@@ -49,7 +50,8 @@ func launchSteps() []launchStep {
 		{run: (*launching).takeSlot},
 		{run: (*launching).createTemp, cleanUp: (*workdir.Dir).RemoveTemp},
 		{run: (*launching).prepareDirectory}, // it has the logs, and stays until it is pruned
-		{run: (*launching).fetchEventLog},    // the server deletes it
+		{run: (*launching).locateDriver},
+		{run: (*launching).fetchEventLog}, // the server deletes it
 		{run: (*launching).activatePython},
 		{run: (*launching).checkCapabilities},
 		{run: (*launching).recordBlocks, cleanUp: (*workdir.Dir).RemoveBlocks},
@@ -69,6 +71,8 @@ type launching struct {
 	request *wire.LaunchRequest
 
 	user         *workdir.Account        // set by resolveAccount
+	driverAddr   netip.AddrPort          // set by probeDriver
+	ownAddr      netip.AddrPort          // set by probeDriver
 	lock, venv   string                  // set by preparePython
 	pythonPath   string                  // set by supplementPython
 	warning      string                  // set by supplementPython
@@ -157,6 +161,9 @@ func (l *launching) probeDriver(ctx context.Context) error {
 	defer cancel()
 	conn, err := l.dialAs(l.user)(dialCtx, spec.DriverAddr)
 	if err == nil {
+		// A simulated network may have other kinds of address.
+		l.driverAddr, _ = netip.ParseAddrPort(conn.RemoteAddr().String())
+		l.ownAddr, _ = netip.ParseAddrPort(conn.LocalAddr().String())
 		_ = conn.Close()
 		return nil
 	}

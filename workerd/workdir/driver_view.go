@@ -1,0 +1,53 @@
+//go:build linux
+
+package workdir
+
+import (
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/hearthd/hearth/internal/proc"
+	"github.com/hearthd/hearth/workerd/supervisor"
+	"github.com/hearthd/hearth/workerd/supervisor/shim"
+)
+
+// ShareDriversTemps gives a sandboxed Spark executor the /tmp and /var/tmp that its driver sees. The driver
+// listens at addr, on this host. It commits the files that executors write, and finds none in another directory.
+//
+// This reveals nothing new, because any job can ask for the host's entries with its working directory.
+func ShareDriversTemps(req *supervisor.StartRequest, addr netip.AddrPort) {
+	if req.RunAs == nil || req.RunAs.Mounts.Tmp == "" {
+		return
+	}
+	if drivers := proc.ListenerMounts(addr); drivers != nil {
+		copyTemps(&req.RunAs.Mounts, drivers)
+	}
+}
+
+func copyTemps(m *shim.Mounts, drivers []*proc.Mount) {
+	for path, source := range map[string]*string{"/tmp": &m.Tmp, "/var/tmp": &m.VarTmp} {
+		hosts, err := filepath.EvalSymlinks(path)
+		if err != nil {
+			continue // the shim skips it too
+		}
+		i := slices.IndexFunc(drivers, func(d *proc.Mount) bool {
+			return d.MountPoint == hosts && strings.Contains(d.Root, "/"+userTempsDir+"/")
+		})
+		if i < 0 { // as in client mode
+			*source = hosts
+			continue
+		}
+		for _, d := range drivers {
+			if d.ParentID == drivers[i].MountID && filepath.Dir(d.MountPoint) == hosts {
+				m.Keep = append(m.Keep, unescapeMountPoint(d.MountPoint))
+			}
+		}
+	}
+}
+
+// unescapeMountPoint undoes the escapes of /proc/PID/mountinfo.
+func unescapeMountPoint(path string) string {
+	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(path)
+}
