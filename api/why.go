@@ -134,7 +134,8 @@ const (
 	// WhySparkRelease means that several Spark releases match the application, so a worker may have
 	// chosen the wrong one.
 	WhySparkRelease WhyCode = "SPARK_RELEASE"
-	// WhyEnding means terminating processes still hold the required resources.
+	// WhyEnding means terminating processes still hold the required resources. For a terminated Spark driver, it
+	// means that executors on other workers have not exited yet, so WhyStrandedOutput may follow.
 	WhyEnding WhyCode = "ENDING"
 	// WhyStarting means the process is placed but not yet running.
 	WhyStarting WhyCode = "STARTING"
@@ -144,6 +145,8 @@ const (
 	WhyFirstFailure WhyCode = "FIRST_FAILURE"
 	// WhyTaskFailed names a Spark executor in which a task failed, and its host.
 	WhyTaskFailed WhyCode = "TASK_FAILED"
+	// WhyStrandedOutput names a Spark executor that wrote output where its driver cannot see it, and its host.
+	WhyStrandedOutput WhyCode = "STRANDED_OUTPUT"
 	// WhyIdleCores means that finished work used less than half of the CPU time that it reserved.
 	WhyIdleCores WhyCode = "IDLE_CORES"
 	// WhyBorrowedMemory means that a process used idle memory beyond its reservation.

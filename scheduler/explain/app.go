@@ -70,7 +70,7 @@ func (x *Explainer) app(a *model.App) api.Why {
 	stopped.Stopping = 0
 	out.Wanted, out.Live = totals(&stopped)
 	if a.State.Terminal() {
-		out = finish(out, slices.Concat(x.appFailures(a), appBorrowedMemory(a), x.idleCores(a.ID)))
+		out = finish(out, slices.Concat(x.strandedOutput(a), x.appFailures(a), appBorrowedMemory(a), x.idleCores(a.ID)))
 		out.Text = fmt.Sprintf("%s: %s", a.State, cmp.Or(x.opt.Reader.Reason(api.AppOwner(a), a.Reason), "terminated"))
 		return out
 	}
@@ -103,7 +103,7 @@ func (x *Explainer) app(a *model.App) api.Why {
 	if out.Waiting {
 		out.AgeMs = max(0, x.v.Tick()-x.waitingSince(a))
 	} else if a.Spec.Kind == model.KindSpark {
-		reasons = slices.Concat(reasons, x.appFailures(a), appBorrowedMemory(a))
+		reasons = slices.Concat(reasons, x.strandedOutput(a), x.appFailures(a), appBorrowedMemory(a))
 	}
 	return finish(out, reasons)
 }

@@ -68,7 +68,7 @@ func (x *Explainer) driver(d *model.Driver) api.Why {
 			app.Reasons[0].Text = fmt.Sprintf("application %s: %s", a.ID, app.Reasons[0].Text)
 			out.Waiting, out.AgeMs, reasons = true, max(out.AgeMs, app.AgeMs), append(reasons, app.Reasons...)
 		} else if a.Spec.Kind == model.KindSpark {
-			reasons = append(reasons, x.appFailures(a)...)
+			reasons = slices.Concat(reasons, x.strandedOutput(a), x.appFailures(a))
 		}
 		return len(reasons) < maxReasons
 	})

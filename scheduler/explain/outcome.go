@@ -14,8 +14,13 @@ import (
 
 // terminatedDriver explains the last attempt of a driver, together with its applications. If an earlier attempt
 // failed, it names that one, because the driver's reason already describes the last.
-func (x *Explainer) terminatedDriver(d *model.Driver) (out []api.WhyReason) {
+func (x *Explainer) terminatedDriver(d *model.Driver) []api.WhyReason {
 	apps := x.appsOfAttempt(d)
+	return slices.Concat(x.strandedOutput(apps...), x.attemptOutcome(d, apps), x.endingExecutors(d, apps))
+}
+
+// attemptOutcome explains a driver's failure, or else its use of resources.
+func (x *Explainer) attemptOutcome(d *model.Driver, apps []*model.App) (out []api.WhyReason) {
 	if d.State != model.DriverFinished {
 		if _, retained := x.v.Driver(d.ID); !retained || !x.opt.Reader.Sees(api.DriverOwner(d)) {
 			return nil

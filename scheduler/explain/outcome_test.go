@@ -154,3 +154,32 @@ func TestOutcome_IdleCores(t *testing.T) {
 		}
 	}
 }
+
+func TestOutcome_NamesStrandedOutput(t *testing.T) {
+	s := newState()
+	s.worker("w2", 4, 8192, 0).Offer.Hostname = "node2"
+	a, d := s.app("app-1", 1, 1, 512), s.driver("driver-1", 1, 512)
+	a.Spec.Kind, a.Spec.Driver, a.Spec.Attempt, d.Attempt, d.Worker = model.KindSpark, d.ID, 1, 1, "w1"
+	reason := "exit code 0; it " + diagnose.Stranded("/tmp/out").String()
+	for id := range model.ExecutorID(2) {
+		a.Finished = append(a.Finished, &model.Executor{App: a.ID, ID: id, Worker: "w2", Cause: model.CauseClean, Reason: reason})
+	}
+	s.run(a, "w2", 1, model.ExecutorRunning)
+	const stranded = `executor 0 on node2 \(w2\) wrote output that its driver cannot see; [^;]*: /tmp/out; see [^;]*`
+	want := func(role model.Role, forApp, forDriver string) {
+		t.Helper()
+		x := New(s, Options{Reader: api.Reader{Principal: "stranger", Role: role}})
+		wantMatch := func(why api.Why, pattern string) {
+			if got := join(why.Reasons); !regexp.MustCompile(pattern).MatchString(got) {
+				t.Errorf("%s, which is %s, for the %s: got %q, want %q", why.ID, why.State, role, got, pattern)
+			}
+		}
+		wantMatch(x.App(a), forApp)
+		wantMatch(x.Driver(d), forDriver)
+	}
+	d.State = model.DriverRunning
+	want(model.RoleOperator, stranded+"$", stranded+"$")
+	a.State, d.State = model.AppFinished, model.DriverFinished
+	want(model.RoleOperator, "^"+stranded+"$", "^"+stranded+"; other workers have yet to report")
+	want(model.RoleSubmitter, "^$", "^other workers have yet to report")
+}

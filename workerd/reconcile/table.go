@@ -59,6 +59,7 @@ type executor struct {
 	progress  uint64               // counts the calls of FetchProgress
 
 	stopIfIsolated bool
+	exitNote       string // see NoteExit
 }
 
 // launchRecord returns the journal record that restores the executor.
@@ -325,7 +326,25 @@ func (t *Table) Exited(ref model.ExecutorRef, pid int, x supervisor.Exit) []Effe
 	if found.InTask && r.ReasonCode == "" {
 		r.ReasonCode = model.ReasonTaskFailed
 	}
+	if e.exitNote != "" {
+		r.Reason = clip(r.Reason + "; it " + e.exitNote)
+	}
 	return t.finish(e, r)
+}
+
+// NoteExit makes Exited end the reason with what the process has done, such as "wrote output". note may be empty.
+func (t *Table) NoteExit(ref model.ExecutorRef, note string) {
+	if e := t.execs[ref]; e != nil {
+		e.exitNote = note
+	}
+}
+
+// Kind returns the kind of ref's workload, or "" if ref is unknown.
+func (t *Table) Kind(ref model.ExecutorRef) model.Kind {
+	if e := t.execs[ref]; e != nil {
+		return e.kind
+	}
+	return ""
 }
 
 // sparkCause diagnoses a Spark executor or driver that has failed. known is what Hearth knows about its exit.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/state"
 )
@@ -44,6 +45,8 @@ type Dir struct {
 	lowRoots   sync.Map   // those of them that are nearly full
 	evictions  sync.Map   // for an application whose files the Cleaner is removing, a channel that it closes afterwards
 
+	outputGuard *hang.Guard // for the paths to which executors have written
+
 	python       sync.Mutex                     // orders the use and the eviction of entries in pythonDir
 	pythonBuilds map[string][]model.ExecutorRef // see holdPython
 
@@ -60,6 +63,7 @@ func Open(path string) (*Dir, error) {
 		return nil, fmt.Errorf("open work directory: %w", err)
 	}
 	w := &Dir{path: path, pythonBuilds: map[string][]model.ExecutorRef{}, stagedAt: time.Unix(time.Now().Unix()-1, 0)}
+	w.outputGuard = hang.NewGuard(strandedTimeout)
 	if err := w.Reopen(); err != nil {
 		return nil, err
 	}

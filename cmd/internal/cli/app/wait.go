@@ -60,6 +60,7 @@ func (w workload[V]) waitCommand(s cmdutil.Streams, cmd *cobra.Command) *cobra.C
 		if err != nil {
 			return faultCode(!errors.Is(err, model.ErrNotFound), err)
 		}
+		warnOfStrandedOutput(ctx, c, s.Err, w.progress(v))
 		return w.report(s, out, v)
 	}
 	flags.Bind(cmd)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -53,6 +54,7 @@ type progress struct {
 	job       bool // the executors have job indexes
 	gang      bool // they restart together
 	serial    bool // at most one executor runs at a time
+	spark     bool // it is a Spark driver that nobody has killed
 }
 
 func appWorkload() workload[api.AppView] {
@@ -101,7 +103,11 @@ func driverWorkload() workload[api.DriverView] {
 			return c.WaitDriver(ctx, model.DriverID(id), after)
 		},
 		progress: func(v api.DriverView) progress {
-			return progress{id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.Attempt > 0, terminal: v.Terminal, executors: v.Attempts, serial: true}
+			return progress{
+				id: string(v.ID), changeIndex: v.ChangeIndex, placed: v.Attempt > 0, terminal: v.Terminal,
+				executors: v.Attempts, serial: true,
+				spark: slices.Index(v.Command, "spark-submit") == 0 && v.State != model.DriverKilled,
+			}
 		},
 	}
 }
@@ -206,6 +212,7 @@ func (w workload[V]) submit(
 	if !wait && w.progress(v).placed {
 		w.exit = func(io.Writer, V) error { return nil } // the result must not depend on how quickly the command exits
 	}
+	warnOfStrandedOutput(ctx, c, s.Err, w.progress(v))
 	return w.report(s, f.out, v)
 }
 
