@@ -14,7 +14,9 @@ import (
 // Three cores hold two servers and one executor.
 func TestSparkConnect_IdleServersYield(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
-		c, url := newConnectClusterOf(t, 3, s, quickServers(t), "--spark-connect-yield-after", "10s")
+		conf := quickServers(t)
+		conf["spark.executor.cores"] = "1"
+		c, url := newConnectClusterOf(t, 3, s, conf, "--spark-connect-yield-after", "10s")
 		c.Run(t, "settings", "set", "queue.urgent.priority=10").WantCode(t, 0)
 		servers := map[string]string{}
 		wantServers := func(want string) {
