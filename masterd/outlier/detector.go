@@ -40,13 +40,18 @@ type Detector struct {
 // streak is a run of quick failures on one worker. UntilTick is 0 until it is long enough for an exclusion.
 type streak struct {
 	model.WorkerExclusion
-	apps       []model.AppID // the latest that have failed
-	class      string        // of the latest failure; "" if an earlier leader saw it
+	failed     []run  // the latest failures
+	passed     []run  // the user's latest successes on other workers
+	retestAt   int    // the value of Failures that ends a retest, or 0 if there was none; see contrast
+	class      string // of the latest failure; "" if an earlier leader saw it
 	failedTick int64
 	unrefuted  int  // failures since any user's success on the worker
 	paused     bool // the work in flight could complete the streak
 	replicated bool
 }
+
+// limit returns the value of Failures that excludes the streak's user.
+func (d *Detector) limit(s *streak) int { return max(d.users[s.User].limit(), s.retestAt) }
 
 func allUsers() model.ExclusionScope { return model.ExclusionScope{AllUsers: true} }
 
@@ -134,7 +139,7 @@ func (d *Detector) decide(v *fsm.View, id model.WorkerID) []*replogv1.Command {
 			d.end(id, s)
 		case s.UntilTick > 0:
 			s.OnTrial = d.now >= s.UntilTick
-		case s.Failures >= d.users[s.User].limit():
+		case s.Failures >= d.limit(s):
 			s.UntilTick, s.paused = d.now+firstPeriodMs, false
 		default:
 			s.paused = d.allowance(v, id, s) <= 0
@@ -150,10 +155,10 @@ func (d *Detector) decide(v *fsm.View, id model.WorkerID) []*replogv1.Command {
 // allowance returns how many more of its user's applications could fail before a streak is complete.
 func (d *Detector) allowance(v *fsm.View, id model.WorkerID, s *streak) int {
 	inFlight := placedSince(v, id, s.User, max(s.SinceTick, d.now-model.SparkQuickExitMs))
-	for _, app := range s.apps {
-		delete(inFlight, app)
+	for _, f := range s.failed {
+		delete(inFlight, f.app)
 	}
-	return d.users[s.User].limit() - s.Failures - len(inFlight)
+	return d.limit(s) - s.Failures - len(inFlight)
 }
 
 // decideForAll excludes all users from a worker if several have failed there since anyone succeeded.
@@ -162,7 +167,7 @@ func (d *Detector) decideForAll(v *fsm.View, id model.WorkerID) {
 	users, witnesses, failures := 0, 0, 0
 	var latest *streak
 	for _, s := range d.workers[id] {
-		if s.unrefuted == 0 {
+		if s.unrefuted == 0 || s.awaitsRetest() {
 			continue
 		}
 		users, failures = users+1, failures+s.unrefuted

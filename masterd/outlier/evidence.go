@@ -3,6 +3,7 @@ package outlier
 import (
 	"cmp"
 	"fmt"
+	"hash/maphash"
 	"maps"
 	"math"
 	"slices"
@@ -27,19 +28,19 @@ type work struct {
 	id      model.AppID
 	user    string
 	profile model.Profile
-	require map[string]string
+	spec    *model.ProcessSpec
 	quickMs int64 // an earlier failure counts against the worker, and a longer run is a success
 }
 
 func workOf(v *fsm.View, id model.AppID) (w work, ok bool) {
 	if a, ok := v.App(id); ok {
-		return work{id, model.AppUser(a), a.Spec.Profile, a.Spec.Require, a.Spec.Policy().Failure.QuickExitMs}, true
+		return work{id, model.AppUser(a), a.Spec.Profile, &a.Spec.ProcessSpec, a.Spec.Policy().Failure.QuickExitMs}, true
 	}
 	d, ok := v.Driver(model.DriverID(id))
 	if !ok {
 		return w, false
 	}
-	w = work{id, d.Tenant().User, d.Spec.Profile(), d.Spec.Require, model.QuickExitMs}
+	w = work{id, d.Tenant().User, d.Spec.Profile(), &d.Spec.ProcessSpec, model.QuickExitMs}
 	if d.Spec.Spark {
 		w.quickMs = model.SparkQuickExitMs
 	}
@@ -49,10 +50,38 @@ func workOf(v *fsm.View, id model.AppID) (w work, ok bool) {
 // class is equal for work that needs the same kind of worker. A job that succeeds without a GPU says
 // nothing about the worker on which a GPU job has failed.
 func (w work) class() string {
-	return fmt.Sprint(w.require, slices.Sorted(maps.Keys(w.profile.Resources)))
+	return fmt.Sprint(w.spec.Require, slices.Sorted(maps.Keys(w.profile.Resources)))
 }
 
 func (w work) scope() model.ExclusionScope { return model.ExclusionScope{User: w.user} }
+
+// run is a process that has failed or succeeded.
+type run struct {
+	app     model.AppID
+	command uint64 // a hash of what it has run
+	placed  int64
+}
+
+var commandSeed = maphash.MakeSeed()
+
+func (w work) run(placed int64) run {
+	var h maphash.Hash
+	h.SetSeed(commandSeed)
+	_, _ = fmt.Fprintf(&h, "%q %v %v", w.spec.Command.Argv, w.spec.Artifacts, w.spec.Python) // a Hash never fails
+	for _, f := range w.spec.Files {
+		_, _ = h.Write(f.Data)
+	}
+	return run{w.id, h.Sum64(), placed}
+}
+
+// blamesWorker reports whether a failure and a success on another worker differ only in the worker. If the
+// success came later, the user may have fixed the command, its script or its input in between.
+func blamesWorker(failure, success run) bool {
+	return failure.app == success.app || failure.command == success.command && success.placed <= failure.placed
+}
+
+// appendRun keeps the latest runs.
+func appendRun(runs []run, r run) []run { return append(runs[max(0, len(runs)-maxStreak):], r) }
 
 // user is the record of a user who has had a failure.
 type user struct {
@@ -114,15 +143,20 @@ func (d *Detector) failed(v *fsm.View, w work, id model.WorkerID, placed int64) 
 	if a, ok := v.App(w.id); ok && len(a.Failures) > 0 && a.Failures[0].Tick < placed {
 		return // a crash loop would begin and end exclusions with each restart
 	}
-	if !v.At(d.now).FitsExcept(1, w.profile, w.require, map[model.WorkerID]bool{id: true}) {
+	if !v.At(d.now).FitsExcept(1, w.profile, w.spec.Require, map[model.WorkerID]bool{id: true}) {
 		return // there is no worker to compare this one with
 	}
 	s := d.open(id, w.scope(), placed)
-	// An application has its own exclusions, so it counts once. A driver has none.
-	if s == nil || slices.Contains(s.apps, w.id) && !model.IsDriver(w.id) {
+	if s == nil {
 		return
 	}
-	s.apps = append(s.apps[max(0, len(s.apps)-maxStreak):], w.id)
+	// An application has its own exclusions, so it counts once. A driver has none.
+	if !model.IsDriver(w.id) && slices.ContainsFunc(s.failed, func(f run) bool { return f.app == w.id }) {
+		return
+	}
+	failure := w.run(placed)
+	s.Confirmed = s.Confirmed || s.confirmedBy(failure)
+	s.failed = appendRun(s.failed, failure)
 	s.Failures, s.Latest, s.SinceTick = s.Failures+1, w.id, min(s.SinceTick, placed)
 	s.unrefuted, s.class, s.failedTick = s.unrefuted+1, w.class(), d.now
 	d.dirty[id] = true
@@ -133,12 +167,38 @@ func (d *Detector) failed(v *fsm.View, w work, id model.WorkerID, placed int64) 
 	}
 }
 
+// confirmedBy reports whether a further failure shows that the worker is to blame. Some users never run a
+// command twice. For them, a new command must fail its trial while their other work succeeds elsewhere.
+func (s *streak) confirmedBy(failure run) bool {
+	repeated := slices.ContainsFunc(s.failed, func(f run) bool { return f.command == failure.command })
+	if s.Trials > 0 && len(s.passed) > 0 && !repeated {
+		return true
+	}
+	return slices.ContainsFunc(s.passed, func(success run) bool { return blamesWorker(failure, success) })
+}
+
+// contrast records a success on another worker. If that does not confirm a complete streak, the user has
+// probably fixed a mistake. The exclusion then ends once, for a retest: one more failure renews it.
+func (s *streak) contrast(success run) {
+	s.passed = appendRun(s.passed, success)
+	s.Confirmed = slices.ContainsFunc(s.failed, func(failure run) bool { return blamesWorker(failure, success) })
+	firstExclusion := s.UntilTick > 0 && s.Trials == 0 && s.retestAt == 0
+	if firstExclusion && !s.Confirmed {
+		s.retestAt, s.UntilTick, s.OnTrial = s.Failures+1, 0, false
+	}
+}
+
+func (s *streak) awaitsRetest() bool { return s.Failures < s.retestAt }
+
+// uncontrasted reports whether the user has had no success elsewhere since the streak began.
+func (s *streak) uncontrasted() bool { return !s.Confirmed && len(s.passed) == 0 }
+
 // failsEverywhere reports whether work like w fails on so many workers that they are not to blame. In a
 // small cluster that is most of them, unless one of the others may yet show a success.
 func failsEverywhere(v *fsm.View, u *user, w work) bool {
 	failing, others, pending := 0, 0, false
 	for _, s := range u.streaks {
-		if !s.Confirmed {
+		if s.uncontrasted() {
 			failing++
 		}
 	}
@@ -149,7 +209,7 @@ func failsEverywhere(v *fsm.View, u *user, w work) bool {
 		return model.Fits(model.FreeOf(worker.Offer, used), max(1, w.profile.Cores), w.profile.MemoryMiB, w.profile.Resources)
 	}
 	for worker, used := range v.At(v.Tick()).SchedulableWorkers {
-		if u.streaks[worker.ID] != nil || !model.HasLabels(worker, w.require) || !fits(worker, model.Usage{}) {
+		if u.streaks[worker.ID] != nil || !model.HasLabels(worker, w.spec.Require) || !fits(worker, model.Usage{}) {
 			continue
 		}
 		if others++; others >= 3*failing {
@@ -174,10 +234,10 @@ func placedSince(v *fsm.View, id model.WorkerID, user string, tick int64) map[mo
 	return owners
 }
 
-// acquit ends the unconfirmed streaks that include the user's failures.
+// acquit ends the uncontrasted streaks that include the user's failures.
 func (d *Detector) acquit(u *user) {
 	for id, s := range u.streaks {
-		if s.Confirmed {
+		if !s.uncontrasted() {
 			continue
 		}
 		d.end(id, s)
@@ -187,7 +247,7 @@ func (d *Detector) acquit(u *user) {
 	}
 }
 
-// succeeded ends the streaks that a success on a worker refutes, and confirms those on other workers. A
+// succeeded ends the streaks that a success on a worker refutes, and contrasts those on other workers. A
 // process that was placed before a streak began may predate the fault, so it does neither.
 func (d *Detector) succeeded(w work, id model.WorkerID, placed int64) {
 	u := d.users[w.user]
@@ -213,7 +273,8 @@ func (d *Detector) succeeded(w work, id model.WorkerID, placed int64) {
 	}
 	for other, s := range u.streaks {
 		if !s.Confirmed && placed >= s.SinceTick && (s.class == "" || s.class == w.class()) {
-			s.Confirmed, d.dirty[other] = true, true
+			s.contrast(w.run(placed))
+			d.dirty[other] = true
 		}
 	}
 }

@@ -238,3 +238,82 @@ func TestSimFaultOnAllWorkers_SetsNoneAside(t *testing.T) {
 		}
 	})
 }
+
+// variant returns a job that takes a second, and has a different command line for each n.
+func variant(n int) model.AppSpec { return job("sleep", strings.Repeat("0", n)+"1") }
+
+func TestSimUsersMistakes_ExcludeNoWorker(t *testing.T) {
+	late := job("sleep", "60")
+	late.MaxRuntimeMs = 2000
+	typo := func(r *rig, user string) { r.submit(user, job("fail", "127")) } // inside a shell
+	for name, tc := range map[string]struct {
+		users   int
+		mistake func(r *rig, user string)
+	}{
+		"typo":           {2, typo},
+		"five users":     {5, typo},
+		"no such binary": {2, func(r *rig, user string) { r.submit(user, job("missing")) }},
+		"three typos":    {2, func(r *rig, user string) { r.submit(user, job("fail", fmt.Sprint(r.jobs+1))) }},
+		"max runtime":    {2, func(r *rig, user string) { r.submit(user, late) }},
+		"missing input": {2, func(r *rig, user string) { // the right command, before its file exists
+			r.replaceEverywhere("fail", "1")
+			r.submit(user, variant(0))
+			r.awaitIdle()
+			r.replaceEverywhere()
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 1, 4, func(t *testing.T, r *rig) {
+				for i := range tc.users {
+					user := fmt.Sprint("user", i)
+					for range 3 {
+						tc.mistake(r, user)
+						r.awaitIdle()
+					}
+					r.submit(user, variant(0))
+					r.awaitIdle()
+					time.Sleep(time.Second)
+					for w := range r.View().Workers {
+						if w.Health() != "" {
+							t.Errorf("after the right command of %s, %s is %q", user, w.ID, w.Health())
+						}
+					}
+				}
+				r.wantNeverSetAside()
+			})
+		})
+	}
+}
+
+func (r *rig) replaceEverywhere(argv ...string) {
+	for _, w := range r.Workers() {
+		w.ReplaceCommands(argv...)
+	}
+}
+
+func TestSimUsersMistakes_AFurtherOneSetsNoWorkerAside(t *testing.T) {
+	run(t, 1, 4, func(t *testing.T, r *rig) {
+		r.failures(6, 2, false, job("fail", "1"))
+		r.failures(2, 2, false, variant(0))
+		r.failures(2, 2, false, job("fail", "2"))
+		r.failures(2, 2, false, variant(0))
+		time.Sleep(time.Minute)
+		r.failures(2, 2, false, job("fail", "2")) // the trials
+		r.failures(2, 2, false, variant(0))
+		r.wantNeverSetAside()
+	})
+}
+
+func TestSimSickWorker_IsSetAsideIfNoTwoJobsAreAlike(t *testing.T) {
+	run(t, 1, 4, func(t *testing.T, r *rig) {
+		r.sick.ReplaceCommands("fail", "1")
+		failed := 0
+		for i := range 12 {
+			failed += r.failures(2, 2, false, variant(i))
+			time.Sleep(10 * time.Second)
+		}
+		if failed > 10 || !strings.Contains(fmt.Sprint(r.View().Audit(1000)), "set worker aside") {
+			t.Errorf("%d jobs failed and the worker is %q, want at most 10 and set aside", failed, r.record().Health())
+		}
+	})
+}
