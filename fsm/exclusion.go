@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -54,31 +55,116 @@ func (v *Scheduling) HasWorkerExclusions() bool {
 	return false
 }
 
-// Excluded returns the workers that the application must not use for now.
+// Excluded returns the workers that the application must not use for now. Work with the same exclusions
+// gets the same set, which must not be modified.
 func (v *Scheduling) Excluded(a *model.App) map[model.WorkerID]bool {
-	own, all := a.ExcludedAt(v.tick), v.barring(model.AppUser(a))
-	if all == nil {
-		return own
+	var own []byte
+	for _, x := range a.Excluded {
+		if v.tick < x.UntilTick {
+			own = append(append(own, x.Worker...), 0)
+		}
 	}
-	maps.Copy(all, own)
+	key := barredKey{own: string(own), user: model.AppUser(a), ofUser: true}
+	if len(v.barredSet(barredKey{user: key.user, ofUser: true}, nil)) == 0 || !v.appCanSpare(key, a) {
+		key = barredKey{own: key.own}
+	}
+	return v.barredSet(key, a)
+}
+
+// DriverExcluded is like Excluded for a driver.
+func (v *Scheduling) DriverExcluded(d *model.Driver) map[model.WorkerID]bool {
+	key := barredKey{user: d.Tenant().User, ofUser: true}
+	all := v.barredSet(key, nil)
+	if len(all) == 0 || !v.canSpare(key, all, 1, d.Spec.Profile(), d.Spec.Require) {
+		return nil
+	}
+	return all
+}
+
+// barredKey names a set of excluded workers.
+type barredKey struct {
+	own    string // lists an application's own exclusions
+	ofUser bool   // the set includes the workers that exclude user
+	user   string
+}
+
+// barredSet builds a set once, because thousands of waiting jobs may share it. a is the source of key.own.
+func (v *Scheduling) barredSet(key barredKey, a *model.App) map[model.WorkerID]bool {
+	set, known := v.barred[key]
+	if known || key == (barredKey{}) {
+		return set
+	}
+	switch {
+	case key.own == "":
+		set = v.barring(key.user)
+	case key.ofUser:
+		set = maps.Clone(v.barredSet(barredKey{user: key.user, ofUser: true}, nil))
+		maps.Copy(set, a.ExcludedAt(v.tick))
+	default:
+		set = a.ExcludedAt(v.tick)
+	}
+	if v.barred == nil {
+		v.barred = make(map[barredKey]map[model.WorkerID]bool)
+	}
+	v.barred[key] = set
+	return set
+}
+
+// appCanSpare reports whether every profile of an application could run without a set of workers.
+func (v *Scheduling) appCanSpare(key barredKey, a *model.App) bool {
 	for id, p := range a.Profiles {
 		need := 1
 		if id == model.ProfileDefault {
 			need = max(1, a.Spec.MinExecutors)
 		}
-		if !v.FitsExcept(need, p, a.Spec.Require, all) {
-			return own
+		if !v.canSpare(key, v.barredSet(key, a), need, p, a.Spec.Require) {
+			return false
 		}
 	}
-	return all
+	return true
 }
 
-// DriverExcluded is like Excluded for a driver.
-func (v *Scheduling) DriverExcluded(d *model.Driver) map[model.WorkerID]bool {
-	if all := v.barring(d.Tenant().User); all != nil && v.FitsExcept(1, d.Spec.Profile(), d.Spec.Require, all) {
-		return all
+// spareKey is what the result of canSpare depends on.
+type spareKey struct {
+	barredKey
+	need, cores int
+	memoryMiB   int64
+	rest        string
+}
+
+// canSpare is FitsExcept with a cache. key names set.
+func (v *Scheduling) canSpare(
+	key barredKey, set map[model.WorkerID]bool, need int, p model.Profile, require map[string]string,
+) bool {
+	if v.tooLarge(p) {
+		return false
 	}
-	return nil
+	request := spareKey{barredKey: key, need: need, cores: p.Cores, memoryMiB: p.MemoryMiB}
+	if len(p.Resources)+len(require) > 0 {
+		request.rest = fmt.Sprintf("%v%q", p.Resources, require)
+	}
+	fits, known := v.spares[request]
+	if known {
+		return fits
+	}
+	if v.spares == nil {
+		v.spares = make(map[spareKey]bool)
+	}
+	v.spares[request] = v.FitsExcept(need, p, require, set)
+	return v.spares[request]
+}
+
+// tooLarge reports whether no worker has the cores or the memory for p. It spares a backlog of different
+// sizes one visit of all workers for each.
+func (v *Scheduling) tooLarge(p model.Profile) bool {
+	if v.largest == nil {
+		v.largest = &model.Amount{}
+		for w := range (&View{s: v.s}).Workers {
+			v.largest.Cores = max(v.largest.Cores, w.Offer.Cores)
+			v.largest.MemoryMiB = max(v.largest.MemoryMiB, w.Offer.MemoryMiB)
+		}
+	}
+	return p.Cores > v.largest.Cores || p.MemoryMiB > v.largest.MemoryMiB
 }
 
 // barring returns the schedulable workers that exclude a user, or nil.

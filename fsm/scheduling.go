@@ -5,10 +5,14 @@ import (
 )
 
 // Scheduling is an immutable View at a fixed tick. It implements scheduler.View and evaluates
-// deadlines, so the scheduler needs no clock.
+// deadlines, so the scheduler needs no clock. It caches exclusions, so it is not safe for concurrent use.
 type Scheduling struct {
 	s    *state
 	tick int64
+
+	barred  map[barredKey]map[model.WorkerID]bool
+	spares  map[spareKey]bool
+	largest *model.Amount // the most cores and the most memory of any worker
 }
 
 // Settings returns the scheduler settings.

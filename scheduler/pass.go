@@ -17,6 +17,14 @@ type pass struct {
 	scopes  map[model.Scope]*scope
 	lanes   []*lane
 	offered model.Amount // only with model.PolicyFair
+	refused map[refusal]bool
+}
+
+// refusal says that a size fits only on excluded workers. Free capacity only shrinks during a pass, so later
+// waiters with the same exclusions need not visit those workers again.
+type refusal struct {
+	size     sizeKey
+	excluded SetID
 }
 
 // run serves waiters in order until capacity or demand is exhausted.
@@ -182,7 +190,7 @@ func (ps *pass) placeNext(g *group, w waiter, gang uint32) bool {
 // assign selects workers for d. It returns no shares if fewer than need executors fit. did is
 // meaningful only if there are no shares.
 func (ps *pass) assign(d *Demand, w waiter, room, need int) (shares []share, did outcome) {
-	shares, fits := ps.ix.pool.assign(d, room, w.claim.excluded, ps.opt.WorkerBlocked)
+	shares, fits := ps.assignOutside(d, w, room)
 	if fits && need > ps.ix.pool.now.started && d.oneEach() && !d.SpreadOut {
 		// Consolidation may have put all cores into too few executors for the gang.
 		spread := *d
@@ -198,6 +206,27 @@ func (ps *pass) assign(d *Demand, w waiter, room, need int) (shares []share, did
 		shares, did = nil, served
 	}
 	return shares, did
+}
+
+// assignOutside is Pool.assign with the waiter's exclusions.
+func (ps *pass) assignOutside(d *Demand, w waiter, room int) (shares []share, fits bool) {
+	excluded := w.claim.excluded
+	if len(excluded) == 0 {
+		return ps.ix.pool.assign(d, room, nil, ps.opt.WorkerBlocked)
+	}
+	key := refusal{w.claim.want(w.profile).bucket.size, IDOf(excluded)}
+	if ps.refused[key] {
+		ps.ix.pool.now.reset(d, room)
+		return nil, true
+	}
+	shares, fits = ps.ix.pool.assign(d, room, excluded, ps.opt.WorkerBlocked)
+	if fits && len(shares) == 0 {
+		if ps.refused == nil {
+			ps.refused = make(map[refusal]bool)
+		}
+		ps.refused[key] = true
+	}
+	return shares, fits
 }
 
 // demand returns the waiter's current demand. If a limit or the target allows no more executors, it

@@ -80,6 +80,7 @@ type bucket struct {
 	waiting []waiter
 	pos     int // next waiter to visit in this pass
 	group   *group
+	size    sizeKey // without the gang
 }
 
 // waiter is a bucket entry. Waiters are ordered by application number, then profile ID.
@@ -148,7 +149,8 @@ func (q *queue) bucket(a *model.App, profile int, p *model.Profile) *bucket {
 	key := q.sizeOf(a, profile, p)
 	l := q.sizes[key]
 	if l == nil {
-		l = &bucket{group: q.group(key.tenant)}
+		l = &bucket{group: q.group(key.tenant), size: key}
+		l.size.gang = 0
 		q.sizes[key] = l
 	}
 	return l

@@ -20,6 +20,7 @@ type View interface {
 	// AppBlocked reports whether the application is in backoff.
 	AppBlocked(app model.AppID) bool
 	// Excluded returns the workers that the application must not use for now. The set may be nil.
+	// Work with the same exclusions should get the same set; see SetID.
 	Excluded(a *model.App) map[model.WorkerID]bool
 	// DriverExcluded is like Excluded for a driver.
 	DriverExcluded(d *model.Driver) map[model.WorkerID]bool

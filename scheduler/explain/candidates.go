@@ -8,6 +8,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler"
 )
 
 // requester is the application or driver that needs a worker.
@@ -24,8 +25,8 @@ func (x *Explainer) appRequester(a *model.App) requester {
 // place reports whether n fits now and explains the result.
 func (x *Explainer) place(n *need, c requester) (room bool, reasons []api.WhyReason) {
 	f := x.fit(*n)
-	if len(c.barred) > 0 { // exclusions differ between requesters, so bypass the cache
-		f = &fitting{need: *n, labelled: f.labelled, eligible: f.eligible}
+	if len(c.barred) > 0 {
+		f = f.without(c)
 	}
 	if !f.evaluated {
 		f.evaluated = true
@@ -35,6 +36,27 @@ func (x *Explainer) place(n *need, c requester) (room bool, reasons []api.WhyRea
 		}
 	}
 	return f.room, slices.Clone(f.reasons)
+}
+
+// exclusionsKey is equal for the requesters whose exclusions have the same explanation.
+type exclusionsKey struct {
+	user   string
+	barred scheduler.SetID
+}
+
+// without returns the fitting for a requester with exclusions. Those of an application are explained by its
+// own failures, so only those of a user are cached.
+func (f *fitting) without(c requester) *fitting {
+	fresh := &fitting{need: f.need, labelled: f.labelled, eligible: f.eligible}
+	if c.app != nil && len(c.app.Excluded) > 0 {
+		return fresh
+	}
+	if f.excluding == nil {
+		f.excluding = make(map[exclusionsKey]*fitting)
+	}
+	key := exclusionsKey{c.user, scheduler.IDOf(c.barred)}
+	f.excluding[key] = cmp.Or(f.excluding[key], fresh)
+	return f.excluding[key]
 }
 
 // noCapability names the first capability that rules out the last workers with the other required labels.

@@ -121,6 +121,7 @@ type fitting struct {
 	evaluated bool
 	room      bool
 	reasons   []api.WhyReason
+	excluding map[exclusionsKey]*fitting
 }
 
 // fit returns the eligible workers for n. It scans the workers once per distinct request.

@@ -67,15 +67,18 @@ func (cs Closures) Against(v View, id model.AppID, claim bool) Closures {
 	})
 }
 
-// bar returns barred plus the workers of Against.
-func (cs Closures) bar(v View, id model.AppID, barred map[model.WorkerID]bool, claim bool) map[model.WorkerID]bool {
-	for _, c := range cs.Against(v, id, claim) {
-		more := c.workers
-		if len(barred) > 0 {
-			more = maps.Clone(more)
-			maps.Copy(more, barred)
+// unions caches the unions of sets of workers, so that work with the same exclusions shares one set.
+type unions map[[2]scheduler.SetID]map[model.WorkerID]bool
+
+// with returns barred plus the workers of some closures.
+func (u unions) with(barred map[model.WorkerID]bool, cs Closures) map[model.WorkerID]bool {
+	for _, c := range cs {
+		key := [2]scheduler.SetID{scheduler.IDOf(barred), scheduler.IDOf(c.workers)}
+		if u[key] == nil {
+			u[key] = maps.Clone(c.workers)
+			maps.Copy(u[key], barred)
 		}
-		barred = more
+		barred = u[key]
 	}
 	return barred
 }
@@ -83,8 +86,9 @@ func (cs Closures) bar(v View, id model.AppID, barred map[model.WorkerID]bool, c
 // Restrict returns the options for a pass that obeys the closures.
 func (cs Closures) Restrict(v View, opt scheduler.Options) scheduler.Options {
 	if len(cs) > 0 {
+		cache := make(unions)
 		opt.Withhold = func(id model.AppID, barred map[model.WorkerID]bool) map[model.WorkerID]bool {
-			return cs.bar(v, id, barred, false)
+			return cache.with(barred, cs.Against(v, id, false))
 		}
 	}
 	return opt

@@ -25,6 +25,7 @@ type Reservation struct {
 // site is a schedulable worker.
 type site struct {
 	*model.Worker
+	offer     model.Amount
 	processes []process // that no claim has taken; loaded on first use
 }
 
@@ -52,10 +53,12 @@ func (s *Search) sitesFor(r *request, stay func(*process) bool) (out []*site) {
 	size, need := r.Size.Amount(max(r.Size.Cores, 1)), r.Gang
 	for i := range s.sites {
 		w := &s.sites[i]
-		if r.barred[w.ID] || !model.HasLabels(w.Worker, r.Require) {
+		s.visits++
+		tooSmall := w.offer.Cores < size.Cores || w.offer.MemoryMiB < size.MemoryMiB
+		if tooSmall || r.bars(w.ID) || !model.HasLabels(w.Worker, r.Require) {
 			continue
 		}
-		room := w.Offer.Amount()
+		room := w.offer
 		for j := 0; stay != nil && j < len(s.processesOn(w)) && room.Covers(size); j++ {
 			if p := &w.processes[j]; stay(p) {
 				room = room.Plus(-1, p.Amount())
@@ -75,7 +78,7 @@ func (s *Search) sitesFor(r *request, stay func(*process) bool) (out []*site) {
 
 // fitsIdle reports whether a request would fit on an idle cluster, and within its limits.
 func (s *Search) fitsIdle(r *request) bool {
-	key := fmt.Sprint(r.Size, r.Gang, r.Require, r.barred)
+	key := r.shape()
 	fits, known := s.idle[key]
 	if !known {
 		fits = s.sitesFor(r, nil) != nil

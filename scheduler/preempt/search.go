@@ -1,7 +1,6 @@
 package preempt
 
 import (
-	"fmt"
 	"iter"
 	"slices"
 	"sort"
@@ -43,8 +42,10 @@ type Search struct {
 	scans  map[scanKey]*scan
 
 	sites    []site
-	idle     map[string]bool // results of fitsIdle
+	idle     map[shape]bool // results of fitsIdle
 	closed   Closures
+	unions   unions
+	visits   int               // of workers and processes that were not weighed; see visitsPerStep
 	youngest []*model.Executor // by descending Seniority; loaded on first use
 }
 
@@ -59,12 +60,10 @@ type owner struct {
 
 // scanKey is what the result of a search depends on.
 type scanKey struct {
-	tenant      model.Tenant
-	driver      bool
-	cores, gang int
-	memoryMiB   int64
-	reserved    int64
-	rest        string
+	shape
+	tenant   model.Tenant
+	driver   bool
+	reserved int64
 }
 
 // scan is the progress of the searches with one key. They never return to a worker that has failed,
@@ -86,10 +85,12 @@ func NewSearch(v View, opt Options) *Search {
 	s := &Search{
 		v: v, opt: opt, settings: v.Settings(), trial: fairshare.NewTrial(v),
 		drivers: drivers{headroom: make(map[int]*scheduler.Headroom)}, served: make(map[model.AppID]bool),
-		taken: make(map[*model.Executor]bool), scans: make(map[scanKey]*scan), idle: make(map[string]bool),
+		taken: make(map[*model.Executor]bool), scans: make(map[scanKey]*scan), idle: make(map[shape]bool),
+		unions: make(unions),
 	}
 	v.SchedulableWorkers(func(w *model.Worker, _ model.Usage) bool {
-		if s.sites = append(s.sites, site{Worker: w}); v.Room(w.ID).Cores > 0 {
+		s.sites = append(s.sites, site{Worker: w, offer: w.Offer.Amount()})
+		if v.Room(w.ID).Cores > 0 {
 			s.roomy = append(s.roomy, w.ID)
 		}
 		return true
@@ -222,13 +223,8 @@ func (s *Search) trim(r *request, c draft) (draft, *fairshare.Effect) {
 
 // find returns the next claim for a request, without applying it.
 func (s *Search) find(r *request) (c draft, ok bool) {
-	r.barred = s.closed.bar(s.v, r.Claimant, r.barred, true)
-	key := scanKey{
-		tenant: r.Tenant, reserved: r.ReservedTick, driver: model.IsDriver(r.Claimant), cores: r.Size.Cores, gang: r.Gang, memoryMiB: r.Size.MemoryMiB,
-	}
-	if len(r.Size.Resources)+len(r.Require)+len(r.barred) > 0 {
-		key.rest = fmt.Sprint(r.Size.Resources, r.Require, r.barred)
-	}
+	r.barred = s.unions.with(r.barred, s.closed.Against(s.v, r.Claimant, true))
+	key := scanKey{shape: r.shape(), tenant: r.Tenant, reserved: r.ReservedTick, driver: model.IsDriver(r.Claimant)}
 	sc := s.scans[key]
 	if r.Count == 0 || s.v.Tick() < r.NotBefore || sc != nil && sc.failed {
 		return draft{}, false
@@ -237,7 +233,7 @@ func (s *Search) find(r *request) (c draft, ok bool) {
 		sc = newScan()
 		s.scans[key] = sc
 	}
-	if r.Gang == 1 || s.fitsIdle(r) {
+	if s.fitsIdle(r) {
 		c, ok = s.assemble(r, func(int) (draft, bool) { return s.extend(r, sc) }, func(_ int, c draft) (draft, bool) {
 			return s.holdOn(r, c, c.holds[0].Worker, c.holds[0].Cores)
 		})
@@ -284,13 +280,17 @@ func (s *Search) candidates(r *request, sc *scan) iter.Seq[model.WorkerID] {
 	if r.sealed.effect != nil {
 		room = r.sealed.effect.Room
 	}
-	enough := func(id model.WorkerID) (model.WorkerID, bool) { return id, !sc.useless[id] && room(id).Covers(size) }
+	open := func(id model.WorkerID) bool {
+		s.visits++
+		return !sc.useless[id] && !r.bars(id)
+	}
+	enough := func(id model.WorkerID) (model.WorkerID, bool) { return id, open(id) && room(id).Covers(size) }
 	some := func(id model.WorkerID) (model.WorkerID, bool) {
-		return id, !sc.useless[id] && room(id).Cores > 0 && room(id).Cores < size.Cores
+		return id, open(id) && room(id).Cores > 0 && room(id).Cores < size.Cores
 	}
 	freed := func(e *model.Executor) (model.WorkerID, bool) { return enough(e.Worker) }
 	victim := func(e *model.Executor) (model.WorkerID, bool) {
-		return e.Worker, !sc.useless[e.Worker] && s.available(r, e)
+		return e.Worker, open(e.Worker) && s.available(r, e)
 	}
 	return func(yield func(model.WorkerID) bool) {
 		if !resume(r.sealed.victims, &r.sealed.used, yield, freed) || !resume(s.roomy, &sc.whole, yield, enough) {

@@ -70,7 +70,7 @@ func (s *Search) sortVictims(list []*model.Executor, d *fairshare.Demand) {
 // holdOn adds a hold on one worker to a claim, with the victims that it needs there.
 func (s *Search) holdOn(r *request, c draft, id model.WorkerID, cores int) (draft, bool) {
 	w, _, ok := s.v.SchedulableWorker(id)
-	if !ok || r.barred[id] || !model.HasLabels(w, r.Require) || s.opt.WorkerBlocked != nil && s.opt.WorkerBlocked(id) ||
+	if !ok || r.bars(id) || !model.HasLabels(w, r.Require) || s.opt.WorkerBlocked != nil && s.opt.WorkerBlocked(id) ||
 		!w.Offer.Amount().Covers(r.Size.Amount(cores)) {
 		return draft{}, false
 	}

@@ -2,6 +2,7 @@ package preempt
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -36,10 +37,16 @@ func firstIf(a, b bool) int {
 // maxSteps bounds the work of a wave, in fairshare.Trial.Steps. It is checked between claims.
 const maxSteps = 1 << 17
 
+// visitsPerStep is how many workers or processes a search passes over in the time of one step.
+const visitsPerStep = 8
+
+func (s *Search) outOfSteps() bool { return s.trial.Steps+s.visits/visitsPerStep > maxSteps }
+
 // serve plans one claim at a time: within a priority for the oldest reservation, and then for the tenant that
 // a scheduling pass would serve next. It marks the waits that it is done with. complete is false if it ran
 // out of steps.
 func (s *Search) serve(due map[model.Tenant][]*wait) (wave []model.Claim, complete bool) {
+	s.visits = 0 // Review cannot resume, so it must not use up the budget
 	var lines []*line
 	for t, waits := range due {
 		waits = slices.DeleteFunc(slices.Clone(waits), func(w *wait) bool { return w.searched })
@@ -49,7 +56,7 @@ func (s *Search) serve(due map[model.Tenant][]*wait) (wave []model.Claim, comple
 		}
 	}
 	for holds := 0; len(lines) > 0 && (s.opt.MaxHolds == 0 || holds < s.opt.MaxHolds); {
-		if s.trial.Steps > maxSteps {
+		if s.outOfSteps() {
 			return wave, false
 		}
 		for _, l := range lines {
@@ -77,7 +84,7 @@ func (s *Search) turn(w *wait) int64 {
 
 // serveLine applies the next claim of a line. It stops after a reservation, which was served out of order.
 func (s *Search) serveLine(l *line) (model.Claim, bool) {
-	for len(l.waits) > 0 && s.trial.Steps <= maxSteps {
+	for len(l.waits) > 0 && !s.outOfSteps() {
 		w := l.waits[0]
 		if c, ok := s.claim(w.id); ok {
 			return c, true
@@ -146,12 +153,32 @@ func (s *Search) ForDriver(d *model.Driver) (victims []*model.Executor, ok bool)
 // request is a demand and the workers that it must not use.
 type request struct {
 	fairshare.Demand
-	barred map[model.WorkerID]bool
+	barred map[model.WorkerID]bool // shared with other requests
+	// crowded has the few workers on which a driver would leave no room for executors.
+	crowded map[model.WorkerID]bool
 	// capped is the size in cores for which no victims relieved the queue's limit, or 0. The search does
 	// not try them again for each worker.
 	capped  int
 	sealed  sealed
 	weighed map[model.AppID]int // see maxWeighedMembers
+}
+
+func (r *request) bars(id model.WorkerID) bool { return r.barred[id] || r.crowded[id] }
+
+// shape is what decides where a request fits.
+type shape struct {
+	cores, gang int
+	memoryMiB   int64
+	barred      scheduler.SetID
+	rest        string
+}
+
+func (r *request) shape() shape {
+	out := shape{cores: r.Size.Cores, gang: r.Gang, memoryMiB: r.Size.MemoryMiB, barred: scheduler.IDOf(r.barred)}
+	if len(r.Size.Resources)+len(r.Require)+len(r.crowded) > 0 {
+		out.rest = fmt.Sprint(r.Size.Resources, r.Require, r.crowded)
+	}
+	return out
 }
 
 func (s *Search) appRequest(a *model.App, profile int) request {
@@ -185,14 +212,11 @@ func (s *Search) driverRequest(d *model.Driver) request {
 			return request{}
 		}
 	}
-	barred, all := s.room(s.settings.Queue(r.Tenant.Queue).Priority).Barred(&d.Spec)
+	crowded, all := s.room(s.settings.Queue(r.Tenant.Queue).Priority).Barred(&d.Spec)
 	if all {
 		return request{}
 	}
-	if barred != nil {
-		maps.Copy(barred, r.barred)
-		r.barred = barred
-	}
+	r.crowded = crowded
 	return r
 }
 
