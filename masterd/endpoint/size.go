@@ -20,17 +20,14 @@ func sizeExecutors(v *fsm.View, spec *model.DriverSpec, user string) (summary st
 }
 
 // SizingSite returns what a tenant's new executors can use. applies is false unless the policy gives executors a
-// default size. It takes O(workers + drivers).
+// default size. It takes O(workers + placed drivers).
 func SizingSite(v *fsm.View, t model.Tenant) (site sizing.Site, applies bool) {
 	if v.Settings().Policy != model.PolicyFair {
 		return sizing.Site{}, false
 	}
 	site = sizing.NewSite(v.Settings(), t)
 	onWorker := map[model.WorkerID]model.Amount{}
-	v.ActiveDrivers(func(d *model.Driver) bool {
-		if d.State.Queued() {
-			return true
-		}
+	v.At(v.Tick()).HoldingDrivers(func(d *model.Driver) bool {
 		held := d.Spec.Profile().Amount(d.Spec.Cores)
 		onWorker[d.Worker] = onWorker[d.Worker].Plus(1, held)
 		if d.Tenant().Queue == t.Queue {
