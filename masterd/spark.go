@@ -117,6 +117,7 @@ func (m *Master) serveSpark(ctx context.Context) error {
 		Secrets: m.access, TLS: m.cfg.Spark.TLS, ClusterTLS: m.deps.ServerTLS != nil,
 		Dial: m.deps.dial, Connect: m.localClient, Apps: m.sparkApps, Log: m.log.Named("spark"),
 		Drivers: m.sparkDrivers(m.cfg.TokensRequired), REST: m.sparkREST(), Limited: m.limited,
+		App:  func(id model.AppID) (*model.App, bool) { return m.fsm.View().App(id) },
 		Site: func(t model.Tenant) (sizing.Site, bool) { return endpoint.SizingSite(m.fsm.View(), t) },
 	}).Run(ctx)
 }

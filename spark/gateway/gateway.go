@@ -52,6 +52,8 @@ type Config struct {
 	// Apps lists the active Spark applications in the local replica, which may be stale. The
 	// gateway does not modify them.
 	Apps func() []*model.App
+	// App looks up one application in the same replica.
+	App func(model.AppID) (*model.App, bool)
 	// Site returns what a tenant's executors can use, from the same replica. ok is false if executors get no
 	// default size.
 	Site func(model.Tenant) (site sizing.Site, ok bool)

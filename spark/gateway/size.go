@@ -91,10 +91,8 @@ func (l *link) sizeHint() string {
 // storedProfile returns the application's default profile as the leader has it. The link's own copy may differ
 // if another master's registration came first.
 func (l *link) storedProfile() model.Profile {
-	for _, a := range l.g.cfg.Apps() {
-		if a.ID == l.id {
-			return a.Spec.Profile
-		}
+	if a, ok := l.g.cfg.App(l.id); ok {
+		return a.Spec.Profile
 	}
 	return l.spec.Profile
 }
