@@ -148,7 +148,8 @@ func (s *sharing) pass() scheduler.Outcome {
 	changed.All = s.wakeAt > 0 && s.wakeAt <= s.tick
 	*s.changes, s.wakeAt = scheduler.Changes{}, v.NextWake()
 	out := s.planner.Pass(s.index, v, changed, scheduler.Options{})
-	if want := (&preempt.Planner{Closed: s.planner.Closed}).Pass(scheduler.NewIndex(), v, changed, scheduler.Options{}); !reflect.DeepEqual(out, want) {
+	full := preempt.Planner{Closed: s.planner.Closed, Uncontested: s.planner.Uncontested}
+	if want := full.Pass(scheduler.NewIndex(), v, changed, scheduler.Options{}); !reflect.DeepEqual(out, want) {
 		s.t.Fatalf("the incremental pass gave %+v, a full one %+v", out, want)
 	}
 	var drivers []*replogv1.DriverPlacement
@@ -237,17 +238,41 @@ func (s *sharing) checkShares(c model.Claim, before *Scheduling, claimant, victi
 	v, set := s.v().At(s.tick), s.v().Settings()
 	from, to := set.Queue(victim.Queue), set.Queue(claimant.Queue)
 	gainer, loser := model.QueueScope(to.Name), model.QueueScope(from.Name)
+	ignored := s.planner.Uncontested.Queues
 	if from.Name == to.Name {
-		gainer, loser = model.MemberScope(claimant), model.MemberScope(victim)
+		gainer, loser, ignored = model.MemberScope(claimant), model.MemberScope(victim), s.planner.Uncontested.Users
 	}
 	counted := v.Allocated(gainer)
 	if drivers := v.AllocatedToDrivers(gainer); drivers.Equal(before.Allocated(gainer)) { // their first executor
-		counted = counted.Plus(-1, drivers)
+		counted = idleFor(c, before, v).Strip(counted.Plus(-1, drivers))
+	} else if before.Allocated(gainer).Cores == 0 { // their first driver
+		counted = idleFor(c, before, v).Strip(counted)
 	}
-	own, other := counted.Share(v.Offered(), to.Weight), v.Allocated(loser).Share(v.Offered(), from.Weight)
+	own := ignored.Strip(counted).Share(v.Offered(), to.Weight)
+	other := ignored.Strip(v.Allocated(loser)).Share(v.Offered(), from.Weight)
 	if own.Compare(other) > 0 || v.Allocated(loser).Equal(v.AllocatedToDrivers(loser)) {
 		s.t.Fatalf("%+v leaves the claimant at %v and %v at %v", c, own, victim, other)
 	}
+}
+
+// idleFor returns the resources for which a claim needed no victim.
+func idleFor(c model.Claim, before, after *Scheduling) scheduler.Ignored {
+	var size model.Profile
+	if a, ok := after.App(c.Claimant); ok {
+		size = a.Profiles[model.ProfileDefault]
+	} else if d, ok := after.Driver(model.DriverID(c.Claimant)); ok {
+		size = d.Spec.Profile()
+	}
+	idle, held := scheduler.Ignored{Memory: true, Named: []string{"gpu"}}, map[model.WorkerID]int{}
+	for _, h := range c.Holds {
+		held[h.Worker]++
+		room := before.Room(h.Worker).Plus(-held[h.Worker], size.Amount(0))
+		idle.Memory = idle.Memory && room.MemoryMiB >= 0
+		if room.Resources["gpu"] < 0 {
+			idle.Named = nil
+		}
+	}
+	return idle
 }
 
 // checkSettled checks that preemption has penalized nobody, and that no claim with one victim remains.

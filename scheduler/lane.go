@@ -46,8 +46,8 @@ func (ps *pass) arrange() {
 // measure updates the shares of a group and its lane.
 func (ps *pass) measure(g *group) {
 	if ps.fair() {
-		g.share = g.scope.allocated.Share(ps.offered, 1)
-		g.lane.share = g.lane.scope.allocated.Share(ps.offered, g.lane.conf.Weight)
+		g.share = ps.opt.Uncontested.Users.Strip(g.scope.allocated).Share(ps.offered, 1)
+		g.lane.share = ps.opt.Uncontested.Queues.Strip(g.lane.scope.allocated).Share(ps.offered, g.lane.conf.Weight)
 	}
 }
 

@@ -67,6 +67,8 @@ type Options struct {
 	// Withhold, if set, returns barred plus the workers that reservations withhold from an application or
 	// driver. It must not modify barred.
 	Withhold func(id model.AppID, barred map[model.WorkerID]bool) map[model.WorkerID]bool
+	// Uncontested lists the resources that the shares of model.PolicyFair leave out.
+	Uncontested Uncontested
 }
 
 func (o *Options) barred(id model.AppID, barred map[model.WorkerID]bool) map[model.WorkerID]bool {

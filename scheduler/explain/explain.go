@@ -3,6 +3,7 @@ package explain
 import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler"
 	"github.com/hearthd/hearth/scheduler/preempt"
 )
 
@@ -67,7 +68,8 @@ type Explainer struct {
 	drivers     []*model.Driver
 	headroom    *headroom // built lazily
 
-	search       *preempt.Search // built lazily
+	ignored      *scheduler.Uncontested // built lazily
+	search       *preempt.Search        // built lazily
 	prospects    map[string]prospect
 	reservations []preempt.Reservation
 	reviewed     bool // reservations and closed are set

@@ -79,6 +79,17 @@ func (x *Explainer) waiting() *waitQueue {
 
 func (x *Explainer) fair() bool { return x.settings.Policy == model.PolicyFair }
 
+// uncontested returns what the leader leaves out of shares once work has waited for preempt_after.
+func (x *Explainer) uncontested() scheduler.Uncontested {
+	if x.ignored == nil {
+		x.ignored = &scheduler.Uncontested{}
+		if x.settings.Preempts() {
+			*x.ignored = scheduler.FindUncontested(x.v)
+		}
+	}
+	return *x.ignored
+}
+
 // rank is what the order of a tenant depends on.
 type rank struct {
 	queue         model.Queue
@@ -89,8 +100,8 @@ type rank struct {
 func (x *Explainer) rankOf(t model.Tenant) *rank {
 	r, queue := &rank{queue: x.settings.Queue(t.Queue)}, model.QueueScope(t.Queue)
 	if x.fair() {
-		r.share = x.v.Allocated(queue).Share(x.v.Offered(), r.queue.Weight)
-		r.member = x.v.Allocated(model.MemberScope(t)).Share(x.v.Offered(), 1)
+		r.share = x.uncontested().Queues.Strip(x.v.Allocated(queue)).Share(x.v.Offered(), r.queue.Weight)
+		r.member = x.uncontested().Users.Strip(x.v.Allocated(model.MemberScope(t))).Share(x.v.Offered(), 1)
 	} else {
 		r.executorCores = x.v.Allocated(queue).Cores - x.v.AllocatedToDrivers(queue).Cores
 	}
@@ -155,7 +166,7 @@ func (x *Explainer) next(id string, ahead, room []api.WhyReason) []api.WhyReason
 func (x *Explainer) plan() {
 	x.planned = make(map[string]bool)
 	x.review()
-	opt := x.closed.Restrict(x.v, scheduler.Options{WorkerBlocked: x.opt.WorkerBlocked})
+	opt := x.closed.Restrict(x.v, scheduler.Options{WorkerBlocked: x.opt.WorkerBlocked, Uncontested: x.uncontested()})
 	out := scheduler.NewIndex().Pass(unquarantined{x.v}, scheduler.Changes{}, opt)
 	for _, p := range out.Drivers {
 		x.planned[string(p.Driver)] = true

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler"
 )
 
 // Problem says why a claim is not allowed. The empty Problem allows it.
@@ -127,16 +128,12 @@ func (tr *Trial) WeighAfter(base *Effect, d *Demand, holds []model.Hold, victims
 		trial: tr, base: base, taken: make(map[appProfile]int),
 		scopes: make(map[model.Scope]model.Amount), rooms: make(map[model.WorkerID]model.Amount),
 	}
+	g := f.hold(d, holds)
 	f.keep(-1, victims)
 	units, whole := f.units(victims)
 	if !whole || slices.ContainsFunc(victims, func(e *model.Executor) bool { return !tr.Eligible(d, e) }) {
 		f.Problem = Exempted
 		return f
-	}
-	gain := model.Amount{}.Plus(max(d.Gang-len(holds), 0), d.Size.Amount(max(d.Size.Cores, 1)))
-	for _, h := range holds {
-		gain = gain.Plus(1, d.Size.Amount(h.Cores))
-		f.charge(d.Tenant, h.Worker, 1, d.Size.Amount(h.Cores))
 	}
 	switch {
 	case slices.ContainsFunc(holds, func(h model.Hold) bool { return f.Room(h.Worker).Overdrawn() }):
@@ -152,10 +149,31 @@ func (tr *Trial) WeighAfter(base *Effect, d *Demand, holds []model.Hold, victims
 			f.giveBack(e, returned)
 		}
 	}
-	if slices.ContainsFunc(victims, func(e *model.Executor) bool { return !f.allows(d, gain, e) }) {
+	if slices.ContainsFunc(victims, func(e *model.Executor) bool { return !f.allows(d, g, e) }) {
 		f.Problem = Unfair
 	}
 	return f
+}
+
+// hold charges the holds to an effect that has no victims yet, and returns the claimant's gain.
+func (f *Effect) hold(d *Demand, holds []model.Hold) gain {
+	amount := model.Amount{}.Plus(max(d.Gang-len(holds), 0), d.Size.Amount(max(d.Size.Cores, 1)))
+	for _, h := range holds {
+		amount = amount.Plus(1, d.Size.Amount(h.Cores))
+		f.charge(d.Tenant, h.Worker, 1, d.Size.Amount(h.Cores))
+	}
+	_, belowLimitMiB := f.left(d.Tenant)
+	lacksMemory := slices.ContainsFunc(holds, func(h model.Hold) bool { return f.Room(h.Worker).MemoryMiB < 0 })
+	idle := scheduler.Ignored{Memory: belowLimitMiB >= 0 && !lacksMemory}
+	for name := range amount.Resources {
+		if !slices.ContainsFunc(holds, func(h model.Hold) bool { return f.Room(h.Worker).Resources[name] < 0 }) {
+			idle.Named = append(idle.Named, name)
+		}
+	}
+	return gain{
+		amount: amount, lacking: idle.Strip(amount),
+		minimal: amount.Cores == d.Least().Cores, driver: model.IsDriver(d.Claimant),
+	}
 }
 
 // Eligible reports whether a process could be a victim of the demand if the shares allowed it.
@@ -203,25 +221,22 @@ func (f *Effect) findSpare(d *Demand, units [][]*model.Executor) {
 	}
 }
 
-// allows reports whether the shares let the demand gain an amount at the cost of an eligible victim.
-func (f *Effect) allows(d *Demand, gain model.Amount, e *model.Executor) bool {
+// allows reports whether the shares let the demand have a gain at the cost of an eligible victim.
+func (f *Effect) allows(d *Demand, g gain, e *model.Executor) bool {
 	tr, o := f.trial, f.trial.Owner(e.App)
-	least := gain.Cores == d.Least().Cores
-	fair := func(after func(model.Scope) model.Amount) bool {
-		return tr.fair(d.Tenant, gain, least && !model.IsDriver(d.Claimant), o.Tenant, after)
-	}
+	fair := func(after func(model.Scope) model.Amount) bool { return tr.fair(d.Tenant, g, o.Tenant, after) }
 	running := func(a model.Scope) model.Amount { return f.allocated(a).Plus(-1, f.allocated(stoppingPart(a))) }
 	switch {
-	case least && d.LendsTo(e) && tr.mayRecall(d, o.Tenant, running):
+	case g.minimal && d.LendsTo(e) && tr.mayRecall(d, o.Tenant, running):
 		return true
 	case !e.State.Live(): // it can lose only the part of its kill grace that exceeds the cluster's
-		return least && o.KillGraceMs <= tr.settings.KillGraceMs || fair(f.allocated)
+		return g.minimal && o.KillGraceMs <= tr.settings.KillGraceMs || fair(f.allocated)
 	case !fair(running):
 		return false
 	}
 	switch a, isApp := tr.App(e.App); {
 	case !isApp: // a driver loses all its work, so it yields only to let other work start
-		return d.Starved && least
+		return d.Starved && g.minimal
 	case a.Job != nil && model.BreaksGang(a, e.Profile, f.Taken(e)): // it ends, and would lose too much
 		return o.Queue.Priority < tr.settings.Queue(d.Tenant.Queue).Priority
 	case e.ReservedTick == 0 || Splits(a, e.Profile):

@@ -20,12 +20,11 @@ func (d *Demand) LendsTo(e *model.Executor) bool {
 // size of a request cannot starve it. It does count older work, so reservations cannot accumulate.
 func (tr *Trial) mayRecall(d *Demand, victim model.Tenant, after func(model.Scope) model.Amount) bool {
 	gainer, loser := Rivals(d.Tenant, victim)
-	own := tr.Senior(d, gainer).Share(tr.total, tr.settings.Queue(d.Tenant.Queue).Weight)
 	left := after(loser)
 	if !KeepsExecutor(left, tr.AllocatedToDrivers(loser)) {
 		left = model.Amount{} // as fair would count it, when it claims the executor back
 	}
-	return gainer == loser || own.Compare(left.Share(tr.total, tr.settings.Queue(victim.Queue).Weight)) <= 0
+	return gainer == loser || tr.atMost(d.Tenant, tr.Senior(d, gainer), victim, left)
 }
 
 // Senior returns what a scope holds besides the borrowers of a demand. As in fair, drivers alone do not count

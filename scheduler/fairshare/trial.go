@@ -4,19 +4,14 @@ import (
 	"maps"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/scheduler"
 )
 
 // State is the part of the cluster that the rules read.
 type State interface {
-	Settings() model.Settings
-	// Allocated returns the total of a scope, and Offered the capacity of the schedulable workers.
-	Allocated(model.Scope) model.Amount
-	Offered() model.Amount
-	// AllocatedToDrivers returns the part of Allocated that belongs to drivers.
-	AllocatedToDrivers(model.Scope) model.Amount
-	// App looks up an application, and Excluded returns the workers that it must not use.
+	scheduler.View
+	// App looks up an application.
 	App(model.AppID) (*model.App, bool)
-	Excluded(*model.App) map[model.WorkerID]bool
 	// Driver looks up a driver, including retained terminated ones.
 	Driver(id model.DriverID) (*model.Driver, bool)
 	// HoldingExecutors visits all non-terminal processes.
@@ -31,6 +26,8 @@ type Trial struct {
 	Steps int
 	// Stopping lists the processes that were being killed, but were no victims, when the trial began.
 	Stopping []*model.Executor
+	// Uncontested lists the resources that count in no share.
+	Uncontested scheduler.Uncontested
 
 	state    State
 	settings model.Settings
@@ -47,7 +44,7 @@ type Trial struct {
 // NewTrial returns a trial without claims. The state must not change while it is in use.
 func NewTrial(s State) *Trial {
 	tr := &Trial{
-		state: s, settings: s.Settings(), total: s.Offered(),
+		state: s, settings: s.Settings(), total: s.Offered(), Uncontested: scheduler.FindUncontested(s),
 		scopes: make(map[model.Scope]model.Amount), drivers: make(map[model.Scope]model.Amount),
 		rooms: make(map[model.WorkerID]model.Amount), apps: make(map[model.AppID]*model.App),
 		owners: make(map[model.AppID]Owner), gained: make(map[model.Scope]model.Amount),
@@ -146,8 +143,9 @@ type Standing struct {
 func (tr *Trial) Standing(t model.Tenant) Standing {
 	q := tr.settings.Queue(t.Queue)
 	return Standing{
-		Priority: q.Priority, Queue: tr.Allocated(model.QueueScope(t.Queue)).Share(tr.total, q.Weight),
-		User: tr.Allocated(model.MemberScope(t)).Share(tr.total, 1),
+		Priority: q.Priority,
+		Queue:    tr.Uncontested.Queues.Strip(tr.Allocated(model.QueueScope(t.Queue))).Share(tr.total, q.Weight),
+		User:     tr.Uncontested.Users.Strip(tr.Allocated(model.MemberScope(t))).Share(tr.total, 1),
 	}
 }
 
@@ -163,29 +161,54 @@ func (s Standing) Compare(o Standing) int {
 }
 
 // MayTake reports whether any claim could gain one amount while the victim loses another.
-func (tr *Trial) MayTake(claimant model.Tenant, gain model.Amount, victim model.Tenant, loss model.Amount) bool {
-	return tr.fair(claimant, gain, true, victim, func(a model.Scope) model.Amount { return tr.Allocated(a).Plus(-1, loss) })
+func (tr *Trial) MayTake(claimant model.Tenant, amount model.Amount, victim model.Tenant, loss model.Amount) bool {
+	best := gain{amount: amount, lacking: model.Amount{Cores: amount.Cores}, minimal: true}
+	return tr.fair(claimant, best, victim, func(a model.Scope) model.Amount { return tr.Allocated(a).Plus(-1, loss) })
 }
 
-// fair reports whether the claimant may gain an amount, where after returns what the victim's scopes
+// gain is what a claim adds to the scopes of its claimant.
+type gain struct {
+	amount model.Amount
+	// lacking is amount without the resources that are idle, for which the claim needs no victim. It has the cores.
+	lacking model.Amount
+	// minimal is set if amount is the least that lets the claimant run.
+	minimal, driver bool
+}
+
+// fair reports whether the claimant may have a gain, where after returns what the victim's scopes
 // then hold. Between priorities, the higher one always may. Otherwise it compares the shares of the Rivals
 // after the move: the victim must not end up below the claimant, or it could take the capacity back.
 //
 // Drivers without an executor never finish, so the victim must keep one; see KeepsExecutor. For the same
-// reason, a claimant that holds only drivers counts as empty if gain is minimal, the least that lets an
-// application run. It can then end up above the victim, and KeepsExecutor prevents the reverse claim.
-func (tr *Trial) fair(claimant model.Tenant, gain model.Amount, minimal bool, victim model.Tenant, after func(model.Scope) model.Amount) bool {
+// reason, a claimant that holds only drivers counts as empty for its first executor. An empty claimant
+// counts only what it lacks, or two users who want the same idle GPUs would both wait for a core. It can then
+// end up above the victim, and KeepsExecutor prevents the reverse claim.
+func (tr *Trial) fair(claimant model.Tenant, g gain, victim model.Tenant, after func(model.Scope) model.Amount) bool {
 	from, to := tr.settings.Queue(victim.Queue), tr.settings.Queue(claimant.Queue)
 	if from.Priority != to.Priority {
 		return from.Priority < to.Priority
 	}
 	gainer, loser := Rivals(claimant, victim)
 	own, left := tr.Allocated(gainer), after(loser)
-	if minimal && own.Cores == tr.AllocatedToDrivers(gainer).Cores {
-		own = model.Amount{}
+	empty := own.Cores == 0 || !g.driver && !KeepsExecutor(own, tr.AllocatedToDrivers(gainer))
+	if g.minimal && empty {
+		own = g.lacking
+	} else {
+		own = own.Plus(1, g.amount)
 	}
-	return gainer != loser && KeepsExecutor(left, tr.AllocatedToDrivers(loser)) &&
-		own.Plus(1, gain).Share(tr.total, to.Weight).Compare(left.Share(tr.total, from.Weight)) <= 0
+	return gainer != loser && KeepsExecutor(left, tr.AllocatedToDrivers(loser)) && tr.atMost(claimant, own, victim, left)
+}
+
+// atMost reports whether the claimant's share is at most the victim's, if their Rivals hold own and left.
+func (tr *Trial) atMost(claimant model.Tenant, own model.Amount, victim model.Tenant, left model.Amount) bool {
+	ignored := tr.Uncontested.Queues
+	if claimant.Queue == victim.Queue {
+		ignored = tr.Uncontested.Users
+	}
+	share := func(t model.Tenant, a model.Amount) model.Share {
+		return ignored.Strip(a).Share(tr.total, tr.settings.Queue(t.Queue).Weight)
+	}
+	return share(claimant, own).Compare(share(victim, left)) <= 0
 }
 
 // Rivals returns the scopes whose shares decide a claim at equal priority: those of the two queues, or

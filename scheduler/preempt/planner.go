@@ -10,7 +10,6 @@ import (
 
 // View extends scheduler.View with holds and executors. *fsm.Scheduling implements it.
 type View interface {
-	scheduler.View
 	fairshare.State
 	// Tick returns the view's cluster clock reading in ms.
 	Tick() int64
@@ -42,8 +41,10 @@ const waveIntervalMs = 1000
 type Planner struct {
 	// NotBefore is the tick before which Plan does nothing. Plan sets it, and the caller may change it.
 	NotBefore int64
-	// Closed is set by Plan and obeyed by Pass.
-	Closed Closures
+	// Closed and Uncontested are set by Plan and obeyed by Pass. If a pass measured shares differently, it
+	// would give free cores to work that the next wave preempts.
+	Closed      Closures
+	Uncontested scheduler.Uncontested
 
 	granted map[model.Tenant]int64 // tick of the latest reservation; outlives the waits, which an array renews
 	waits   map[model.AppID]*wait  // nil until the first full read
@@ -71,6 +72,7 @@ type wait struct {
 // outcome has only the placements for holds, and the caller should run another pass.
 func (p *Planner) Pass(ix *scheduler.Index, v View, changed scheduler.Changes, opt scheduler.Options) scheduler.Outcome {
 	p.observe(v, changed)
+	opt.Uncontested = p.Uncontested
 	out := ix.Pass(v, changed, p.Closed.Restrict(v, opt))
 	if held := ready(v, opt.WorkerBlocked); len(held.Drivers)+len(held.Executors) > 0 {
 		out.Drivers, out.Executors = held.Drivers, held.Executors
@@ -82,6 +84,7 @@ func (p *Planner) observe(v View, changed scheduler.Changes) {
 	s := v.Settings()
 	if !s.Preempts() {
 		p.waits, p.tenants, p.Closed = nil, nil, nil
+		p.Uncontested = scheduler.Uncontested{}
 		return
 	}
 	if p.waits != nil && !changed.All {
@@ -159,6 +162,7 @@ func (p *Planner) Plan(v View, opt Options) (wave []model.Claim, wakeAt int64) {
 	now := v.Tick()
 	switch {
 	case len(p.waits) == 0:
+		p.Uncontested = scheduler.Uncontested{}
 		return nil, 0
 	case now < p.NotBefore:
 		return nil, p.NotBefore
@@ -170,6 +174,7 @@ func (p *Planner) Plan(v View, opt Options) (wave []model.Claim, wakeAt int64) {
 	due, wakeAt := p.due(v, s)
 	wasClosed := len(p.Closed) > 0
 	if len(due) == 0 && !wasClosed {
+		p.Uncontested = scheduler.Uncontested{}
 		p.NotBefore = sooner(now+waveIntervalMs, wakeAt)
 		return nil, wakeAt
 	}
@@ -181,6 +186,7 @@ func (p *Planner) Plan(v View, opt Options) (wave []model.Claim, wakeAt int64) {
 		}
 	}
 	search := NewSearch(v, opt)
+	p.Uncontested = search.trial.Uncontested
 	reservations, released := search.Review(reserved)
 	wave, complete := search.serve(due)
 	if complete {

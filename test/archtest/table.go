@@ -62,6 +62,7 @@ func HearthRules() Rules {
 			{"wire", "model", "messages carry domain types"},
 			{"masterd", "masterd/endpoint", "the daemon serves the API, which sits above web"},
 			{"executor/taskapp/dynalloc", "executor/taskapp/tasksched", "allocation follows the task load"},
+			{"scheduler/fairshare", "scheduler", "claims and placements measure shares alike"},
 			{"scheduler/explain", "scheduler/preempt", "an explanation searches for victims"},
 			{"spark/launch", "spark/guard", "cluster-mode drivers are guarded"},
 			{"spark/launch", "spark/sizing", "an installation's properties override the default size"},

@@ -1,0 +1,161 @@
+package fsm
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
+	"github.com/hearthd/hearth/scheduler/explain"
+)
+
+// sized returns spec with another profile. Each worker of these tests has 16 GiB and two GPUs.
+func sized(spec model.AppSpec, memoryMiB int64, gpus int) model.AppSpec {
+	spec.Profile = model.Profile{Cores: 1, MemoryMiB: memoryMiB}
+	if gpus > 0 {
+		spec.Profile.Resources = map[string]int{"gpu": gpus}
+	}
+	return spec
+}
+
+// occupied returns workers of four cores, which all belong to ann's service.
+func occupied(t *testing.T, workers int) *sharing {
+	t.Helper()
+	s := fairCluster(t, workers, 4)
+	s.must(regApp(serviceSpec(4 * workers)))
+	s.expect(2, "ann", 4*workers)
+	return s
+}
+
+// whyPreempts reports whether `hearth why` announces a preemption for an application or driver.
+func (s *sharing) whyPreempts(id model.AppID) bool {
+	why := explain.New(s.v().At(s.tick), explain.Options{}).Waiting()
+	at := slices.IndexFunc(why, func(w api.Why) bool { return w.ID == string(id) })
+	return slices.ContainsFunc(why[at].Reasons, func(r api.WhyReason) bool { return r.Code == api.WhyPreempting })
+}
+
+func TestPreemption_UncontestedResourcesDoNotCount(t *testing.T) {
+	t.Parallel()
+	gpuDriver := driverOf(false)
+	gpuDriver.Resources = map[string]int{"gpu": 2}
+	small, bothGPUs, muchMemory := serviceSpec(1), sized(jobSpecOf(1, 1), 512, 2), sized(jobSpecOf(1, 1), 14<<10, 0)
+	type work struct {
+		user, queue string
+		spec        model.AppSpec
+	}
+	for name, tc := range map[string]struct {
+		workers int
+		earlier []work
+		claim   *replogv1.Command // of ben
+		want    int               // cores that he gains
+	}{
+		"job":                   {1, nil, regApp(bothGPUs), 1},
+		"driver":                {1, nil, submitDriver(gpuDriver), 1},
+		"gang":                  {2, nil, regApp(gangOf(sized(jobSpecOf(2, 2), 512, 2))), 2},
+		"Spark":                 {2, nil, regApp(sized(sparkSpec(), 512, 1)), 4},
+		"array":                 {2, nil, regApp(sized(jobSpecOf(9, 9), 512, 2)), 2},
+		"memory":                {1, nil, regApp(muchMemory), 1},
+		"array with memory":     {2, nil, regApp(sized(jobSpecOf(9, 9), 14<<10, 0)), 2},
+		"second job":            {1, []work{{"ben", "", small}}, regApp(bothGPUs), 1},
+		"second job for memory": {1, []work{{"ben", "", small}}, regApp(muchMemory), 1},
+		"second driver":         {1, []work{{"ben", "", small}}, submitDriver(gpuDriver), 1},
+		"queue":                 {1, []work{{"cy", "x", small}}, regApp(inQueue(bothGPUs, "x")), 1},
+		"rival in its queue": {
+			2, []work{{"cy", "x", bothGPUs}}, regApp(inQueue(bothGPUs, "x")), 1,
+		},
+		"rival that fits nowhere": {
+			1, []work{{"ben", "", small}, {"cy", "", sized(serviceSpec(1), 512, 3)}}, regApp(bothGPUs), 1,
+		},
+		"first job, and a rival that waits": {
+			1, []work{{"cy", "", inZone(bothGPUs, "z")}}, regApp(bothGPUs), 1,
+		},
+		"second job, and a rival that waits": {
+			1, []work{{"ben", "", small}, {"cy", "", inZone(bothGPUs, "z")}}, regApp(bothGPUs), 0,
+		},
+		"memory that the service needs": {1, nil, regApp(sized(serviceSpec(1), 15<<10, 0)), 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := occupied(t, tc.workers)
+			s.must(setting("queue.x.weight", "1"))
+			for _, w := range tc.earlier {
+				s.must(fromUser(w.user, regApp(inQueue(w.spec, w.queue))))
+			}
+			s.seconds(30)
+			victims, held := s.victims, s.v().At(s.tick).Allocated(model.UserScope("ben")).Cores
+			submitted := s.must(fromUser("ben", tc.claim))
+			id := submitted.App
+			if id == "" {
+				id = submitted.Driver.Owner()
+			}
+			if got := s.whyPreempts(id); got != (tc.want > 0) {
+				t.Errorf("why announces a preemption: %t", got)
+			}
+			s.expect(60, "ben", held+tc.want)
+			if got := s.victims - victims; got != tc.want {
+				t.Errorf("%d victims, want %d: nobody may take the cores back", got, tc.want)
+			}
+		})
+	}
+}
+
+func inQueue(spec model.AppSpec, queue string) model.AppSpec {
+	spec.Queue = queue
+	return spec
+}
+
+func inZone(spec model.AppSpec, zone string) model.AppSpec {
+	spec.Require = map[string]string{"zone": zone}
+	return spec
+}
+
+func (s *sharing) seconds(n int) {
+	for range n {
+		s.second()
+	}
+}
+
+func TestPreemption_TwoUsersTakeTurnsOnIdleGPUs(t *testing.T) {
+	t.Parallel()
+	s := occupied(t, 1)
+	var jobs []model.AppID
+	for _, user := range []string{"ben", "cy"} {
+		id := s.must(fromUser(user, regApp(sized(jobSpecOf(1, 1), 512, 2)))).App
+		jobs, s.runMs[id] = append(jobs, id), 20_000
+	}
+	s.seconds(90)
+	for _, id := range jobs {
+		if !s.finished(id) {
+			t.Errorf("%s has not finished", id)
+		}
+	}
+}
+
+// The core of a finished index must go to the next one. If the service got it, each index would preempt.
+func TestPreemption_PlacementIgnoresWhatAClaimIgnores(t *testing.T) {
+	t.Parallel()
+	s := occupied(t, 3)
+	s.f.check = false // for speed
+	array := s.must(fromUser("ben", regApp(sized(jobSpecOf(6, 60), 512, 1)))).App
+	s.runMs[array] = 20_000
+	s.seconds(150)
+	if done := s.app(array).Completed; done < 30 || s.victims != 6 {
+		t.Errorf("%d indexes have finished with %d victims, want at least 30 with 6", done, s.victims)
+	}
+}
+
+// The cluster has enough memory for both users, but no worker has, or their queue's limit does not allow it.
+func TestPreemption_MemoryThatRunsOutStillCounts(t *testing.T) {
+	t.Parallel()
+	for limit, memoryMiB := range map[string]int64{"0": 10 << 10, "6g": 2 << 10} {
+		s := fairCluster(t, 3, 16)
+		s.must(setting("queue.default.max_memory", limit))
+		s.must(regApp(sized(serviceSpec(3), memoryMiB, 0)))
+		s.expect(2, "ann", 3)
+		wide := serviceSpec(1)
+		wide.Profile = model.Profile{Cores: 3, MemoryMiB: memoryMiB}
+		s.must(fromUser("ben", regApp(wide)))
+		s.expect(30, "ben", 3)
+	}
+}
