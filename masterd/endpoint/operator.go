@@ -98,10 +98,7 @@ func (s *ClusterService) RemoveMaster(ctx context.Context, call rpc.CallInfo, id
 		}
 		return s.Leader.NotLeader()
 	}
-	if err := s.Uploads.Evacuate(ctx, id); err != nil {
-		return err
-	}
-	if err := s.Archive.Evacuate(ctx, id); err != nil {
+	if err := s.evacuate(ctx, id); err != nil {
 		return err
 	}
 	if _, err := s.Committer.commit(ctx, call, command.RemoveMaster(id)); err != nil {
