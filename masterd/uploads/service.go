@@ -28,7 +28,7 @@ const (
 	sweepInterval = 10 * time.Second
 	// stragglerWait lets a commit's requests reach the masters that its majority did not include.
 	stragglerWait = 5 * time.Second
-	// probeTimeout lets the removal of an unreachable master finish within one attempt of the client.
+	// probeTimeout lets Evacuate explain itself within one attempt of the client.
 	probeTimeout = 2 * time.Second
 	// maxChecks limits the concurrent commits for one submission.
 	maxChecks = 16
@@ -305,7 +305,7 @@ func (s *Service) readFrom(ctx context.Context, id model.MasterID, key model.Upl
 }
 
 // Evacuate blocks until a remaining master has each file of active work that a leaving master may have.
-// An unreachable master has none.
+// It fails if that master does not respond and no other has the file.
 func (s *Service) Evacuate(ctx context.Context, leaving model.MasterID) error {
 	servers, _, err := s.Servers()
 	if err != nil {
@@ -317,30 +317,30 @@ func (s *Service) Evacuate(ctx context.Context, leaving model.MasterID) error {
 		cancel() // closes the file; ReplicateUpload makes the copy, because it outlives a call that times out
 		if errors.Is(readErr, model.ErrNotFound) {
 			continue
-		} else if readErr != nil && !rpc.FromService(readErr) {
-			s.Log.Warn("cannot reach a leaving master to copy its uploaded files; check hearth_uploads_missing", "master", leaving, "err", readErr)
-			break
 		}
 		stores := func(m raftnode.Server) bool {
 			return m.ID != leaving && m.ID != s.ID && s.replicateOn(ctx, m.ID, key) == nil
 		}
 		if err := s.ReplicateUpload(ctx, key); err != nil && !slices.ContainsFunc(servers, stores) {
-			return fmt.Errorf("copy the uploaded files of master %s (stop it to remove it without them): %w", leaving, cmp.Or(readErr, err))
+			return fmt.Errorf("%w: copy the uploaded files of master %s (stop it to remove it without them): %s",
+				model.ErrUnavailable, leaving, cmp.Or(readErr, err).Error())
 		}
 	}
 	return ctx.Err()
 }
 
-// Missing returns how many files of active work this master lacked at its last sweep, or -1 before
-// the first.
+// Missing returns how many files of active work this master lacked at its last sweep, or -1 if its
+// replica is too stale to tell.
 func (s *Service) Missing() int64 { return s.missing.Load() }
 
 // Run copies the files that active work references and expires the others, until ctx is canceled.
 func (s *Service) Run(ctx context.Context) error {
 	for retry.Sleep(ctx, sweepInterval) == nil {
-		if s.Unready() == "" { // a stale replica does not know all references
-			s.sweep(ctx)
+		if s.Unready() != "" { // a stale replica does not know all references
+			s.missing.Store(-1)
+			continue
 		}
+		s.sweep(ctx)
 	}
 	s.mu.Lock()
 	s.stop()

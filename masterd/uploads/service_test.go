@@ -84,3 +84,48 @@ func TestService_StaleReplicaExpiresNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestMissing_UnknownWhileReplicaIsStale(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		staleFrom := time.Now().Add(time.Minute)
+		s := NewService(Deps{Store: testStore(t, 0, 1<<30), View: fsm.New().View, Unready: func() string {
+			if time.Now().After(staleFrom) {
+				return "no leader"
+			}
+			return ""
+		}})
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		want(t, "run", s.Run(ctx), nil)
+		if got := s.Missing(); got != -1 {
+			t.Errorf("got %d missing files, want -1", got)
+		}
+	})
+}
+
+// slowPeer is a master that has every file, but takes too long to open one.
+type slowPeer struct{ rpc.UploadService }
+
+func (slowPeer) ReadUpload(ctx context.Context, _ model.Upload) (rpc.UploadedFile, error) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(time.Minute):
+	}
+	return rpc.UploadedFile{}, context.DeadlineExceeded
+}
+
+func TestEvacuate_SlowMasterKeepsItsPlace(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		state := teststate.New(t)
+		spec := teststate.DriverSpec()
+		spec.Artifacts = []model.Artifact{{Name: "data", SHA256: keyOf(teststate.Owner, "data").SHA256}}
+		state.Submit(spec)
+		servers := []raftnode.Server{{ID: "new", Voter: true}, {ID: "old", Voter: true}}
+		s := NewService(Deps{
+			ID: "new", Store: testStore(t, 0, 1<<30), View: state.View, Log: hclog.NewNullLogger(),
+			Servers: func() ([]raftnode.Server, uint64, error) { return servers, 0, nil },
+			Peer:    func(model.MasterID) (rpc.UploadService, error) { return slowPeer{}, nil },
+		})
+		want(t, "evacuate", s.Evacuate(t.Context(), "old"), model.ErrUnavailable)
+	})
+}
