@@ -13,7 +13,7 @@ type Archive struct {
 	// has a copy in its data directory.
 	Store      string
 	S3Endpoint string
-	// Retention is how long logs are kept after their application's last output.
+	// Retention is how long the logs of a process are kept after its exit.
 	Retention time.Duration
 	// UserQuotaMiB limits the compressed logs of one user. Zero means no limit.
 	UserQuotaMiB int64
@@ -49,7 +49,7 @@ func archiveKeys(a *Archive) []key {
 		},
 		{
 			section: "archive", name: "retention", flag: "archive-retention", value: durationValue(&a.Retention, time.Minute, maxRetention),
-			usage: "how long archived logs are kept after their application's last output",
+			usage: "how long the archived logs of a process are kept after its exit",
 		},
 		{
 			section: "archive", name: "user_quota", flag: "archive-user-quota", value: memoryValue(&a.UserQuotaMiB),

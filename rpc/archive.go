@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"slices"
 
 	"google.golang.org/grpc"
@@ -29,8 +30,26 @@ type ObjectStore interface {
 	PutObjects(ctx context.Context, objects []wire.ArchiveObject) error
 	// GetObject returns the content of an object.
 	GetObject(ctx context.Context, name string) ([]byte, error)
-	// ListObjects returns the names of the objects of an application or driver, or all if app is empty.
-	ListObjects(ctx context.Context, app string) ([]string, error)
+	// ListObjects returns the names of the objects in a shard, or all if shard is empty. A shard is the
+	// part of a name before the slash.
+	ListObjects(ctx context.Context, shard string) ([]string, error)
+	// ListChanges returns the shards that this master has written to since the call that returned the cursor.
+	ListChanges(ctx context.Context, since ArchiveCursor) (ArchiveChanges, error)
+}
+
+// ArchiveCursor is a position in a master's sequence of writes. Use the zero value in the first call.
+type ArchiveCursor struct {
+	Epoch    string // changes when the master restarts
+	Sequence uint64
+}
+
+// ArchiveChanges is the result of ObjectStore.ListChanges.
+type ArchiveChanges struct {
+	Next ArchiveCursor
+	// Restarted is set if the master does not remember the cursor. It then lists all shards of its own copy.
+	Restarted bool
+	// Shards has the digest of the names in each shard, or 0 if it is unknown.
+	Shards map[string]uint64
 }
 
 type archiveServer struct {
@@ -65,6 +84,28 @@ func (s *archiveServer) ListObjects(in *pb.ArchiveName, ss grpc.ServerStreamingS
 	return nil
 }
 
+func (s *archiveServer) ListChanges(in *pb.ArchiveCursor, ss grpc.ServerStreamingServer[pb.ArchiveChanges]) error {
+	changes, err := s.svc.ListChanges(ss.Context(), ArchiveCursor{Epoch: in.GetEpoch(), Sequence: in.GetSequence()})
+	if err != nil {
+		return err
+	}
+	next := &pb.ArchiveCursor{Epoch: changes.Next.Epoch, Sequence: changes.Next.Sequence}
+	newPart := func() *pb.ArchiveChanges {
+		return &pb.ArchiveChanges{Next: next, Restarted: changes.Restarted, Shards: map[string]uint64{}}
+	}
+	part := newPart()
+	for shard, digest := range changes.Shards {
+		if len(part.Shards) == namesPerMessage {
+			if err := ss.Send(part); err != nil {
+				return err
+			}
+			part = newPart()
+		}
+		part.Shards[shard] = digest
+	}
+	return ss.Send(part)
+}
+
 type archiveClient struct{ pb pb.ArchiveClient }
 
 // ArchiveClient returns an ArchiveService that calls c. See ClusterClient for timeouts and errors.
@@ -85,23 +126,49 @@ func (c *archiveClient) GetObject(ctx context.Context, name string) ([]byte, err
 	return out.GetData(), err
 }
 
-func (c *archiveClient) ListObjects(ctx context.Context, app string) ([]string, error) {
-	return receiveNames(ctx, c.pb.ListObjects, app)
-}
-
-type listFunc func(context.Context, *pb.ArchiveName, ...grpc.CallOption) (grpc.ServerStreamingClient[pb.ArchiveNames], error)
-
-func receiveNames(ctx context.Context, list listFunc, app string) (names []string, err error) {
-	ctx, cancel := withDeadline(ctx)
-	defer cancel()
-	stream, err := list(ctx, &pb.ArchiveName{Name: app})
-	for err == nil {
-		var part *pb.ArchiveNames
-		part, err = stream.Recv()
+func (c *archiveClient) ListObjects(ctx context.Context, shard string) ([]string, error) {
+	var names []string
+	err := receiveListing(ctx, c.pb.ListObjects, &pb.ArchiveName{Name: shard}, func(part *pb.ArchiveNames) {
 		names = append(names, part.GetNames()...)
-	}
-	if !errors.Is(err, io.EOF) {
-		return nil, fromStatus(err)
+	})
+	if err != nil {
+		return nil, err
 	}
 	return names, nil
+}
+
+func (c *archiveClient) ListChanges(ctx context.Context, since ArchiveCursor) (ArchiveChanges, error) {
+	changes := ArchiveChanges{Shards: map[string]uint64{}}
+	request := &pb.ArchiveCursor{Epoch: since.Epoch, Sequence: since.Sequence}
+	err := receiveListing(ctx, c.pb.ListChanges, request, func(part *pb.ArchiveChanges) {
+		changes.Next = ArchiveCursor{Epoch: part.GetNext().GetEpoch(), Sequence: part.GetNext().GetSequence()}
+		changes.Restarted = part.GetRestarted()
+		maps.Copy(changes.Shards, part.GetShards())
+	})
+	if err != nil {
+		return ArchiveChanges{}, err
+	}
+	return changes, nil
+}
+
+type listFunc[Q, A any] = func(context.Context, Q, ...grpc.CallOption) (grpc.ServerStreamingClient[A], error)
+
+// receiveListing passes each message of a listing to add. The listing is complete only if it returns nil.
+func receiveListing[Q, A any](ctx context.Context, list listFunc[Q, A], request Q, add func(*A)) error {
+	ctx, cancel := withDeadline(ctx)
+	defer cancel()
+	stream, err := list(ctx, request)
+	if err != nil {
+		return fromStatus(err)
+	}
+	for {
+		part, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return fromStatus(err)
+		}
+		add(part)
+	}
 }

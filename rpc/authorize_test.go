@@ -120,6 +120,7 @@ Archive/ArchiveLogs            w
 Archive/PutObjects           m
 Archive/GetObject            m
 Archive/ListObjects          m
+Archive/ListChanges          m
 Drivers/SubmitDriver         m       s o C
 Drivers/StartConnectServer   m       s o C
 Drivers/ConnectServers       m     v s o C

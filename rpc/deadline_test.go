@@ -153,7 +153,7 @@ var guards = map[string]string{
 	"openStream": "", // relies on keepalive; see TestKeepalive_DetectsPartition
 
 	"receiveSnapshot": "withDeadline",
-	"receiveNames":    "withDeadline",
+	"receiveListing":  "withDeadline",
 	"receiveEventLog": "receiveLog",
 	"sendSnapshot":    "withDeadline",
 	"openFile":        "within",

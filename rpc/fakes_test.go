@@ -436,6 +436,10 @@ func (fakeArchive) PutObjects(context.Context, []wire.ArchiveObject) error { ret
 func (fakeArchive) GetObject(context.Context, string) ([]byte, error)      { return nil, nil }
 func (fakeArchive) ListObjects(context.Context, string) ([]string, error)  { return nil, nil }
 
+func (fakeArchive) ListChanges(context.Context, ArchiveCursor) (ArchiveChanges, error) {
+	return ArchiveChanges{}, nil
+}
+
 // fakeUploads discards uploads and has no files.
 type fakeUploads struct{}
 

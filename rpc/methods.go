@@ -158,6 +158,7 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Archive_PutObjects_FullMethodName:  {route: blocking, rule: master},
 		pb.Archive_GetObject_FullMethodName:   {route: blocking, rule: master},
 		pb.Archive_ListObjects_FullMethodName: {route: blocking, rule: master},
+		pb.Archive_ListChanges_FullMethodName: {route: blocking, rule: master},
 
 		pb.WorkerSessions_Session_FullMethodName: {route: leaderSession, rule: worker},
 		pb.DriverSessions_Session_FullMethodName: {route: leaderSession, rule: sessionToken},

@@ -1,6 +1,7 @@
 package archive_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -263,5 +264,50 @@ func TestSimArchive_OnlyItsWorkerWritesForEvictedExecutor(t *testing.T) {
 		os.MkdirAll(filepath.Join(work, r.ref.String()), 0o700)
 		os.WriteFile(filepath.Join(work, r.ref.String(), "stdout"), []byte("forged"), 0o600)
 		r.wantOutput(false)
+	})
+}
+
+func TestSimArchive_RemovedMasterKeepsItsPlaceUntilItsLogsAreCopied(t *testing.T) {
+	simulate(t, 3, "", func(t *testing.T, r *rig) {
+		r.print(5)
+		r.StopWorker(r.w)
+		time.Sleep(time.Second)
+		leader := r.AwaitLeader(time.Minute)
+		leaving := r.Masters(leader)[0]
+		for _, m := range r.Masters(leaving) {
+			os.RemoveAll(filepath.Join(m.DataDir(), "archive"))
+		}
+		only := filepath.Join(leaving.DataDir(), "archive")
+		os.Rename(only, only+".old")
+		os.Symlink(only, only) // reads fail
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		if err := r.Client(leader).RemoveMaster(ctx, leaving.ID()); err == nil || !strings.Contains(err.Error(), "stop it") {
+			t.Fatalf("got %v, want a refusal that names the fix", err)
+		}
+
+		os.Remove(only)
+		os.Rename(only+".old", only)
+		if err := r.Client(leader).RemoveMaster(t.Context(), leaving.ID()); err != nil {
+			t.Fatal(err)
+		}
+		r.DropMaster(leaving)
+		r.Expect = 2
+		r.wantOutput(false)
+	})
+}
+
+func TestSimArchive_DeadMasterCanBeRemoved(t *testing.T) {
+	simulate(t, 3, "", func(t *testing.T, r *rig) {
+		leader := r.AwaitLeader(time.Minute)
+		dead := r.Masters(leader)[0]
+		r.PowerOff(dead.Host)
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // the CLI's default
+		defer cancel()
+		if err := r.Client(leader).RemoveMaster(ctx, dead.ID()); err != nil {
+			t.Fatal(err)
+		}
+		r.DropMaster(dead)
+		r.Expect = 2
 	})
 }

@@ -22,6 +22,24 @@ import (
 
 const mib = 1 << 20
 
+// applyPolicy returns what a sweep keeps of the objects, but looks at all of them together.
+func applyPolicy(p policy, budget int64, objects []object) (kept map[object]bool, full bool) {
+	kept = map[object]bool{}
+	accounts, used := map[account][]entry{}, map[account]int64{}
+	for _, e := range p.keep(objects) {
+		kept[e.object] = true
+		accounts[e.account()] = append(accounts[e.account()], e)
+		used[e.account()] += e.charge()
+	}
+	excess, full := p.excess(used, budget)
+	for a, bytes := range excess {
+		for _, e := range leastValuable(accounts[a], bytes) {
+			delete(kept, e.object)
+		}
+	}
+	return kept, full
+}
+
 func TestPolicy_Keep(t *testing.T) {
 	const driver = "driver-20260101000000-0001"
 	chunk := func(app model.AppID, owner string, from, to, wallMs int64) object {
@@ -59,11 +77,15 @@ func TestPolicy_Keep(t *testing.T) {
 			kept: []object{chunk("a", "ann", 0, 1, 11), chunk("c", "bob", 0, 3, 13)}, dropped: []object{chunk("b", "bob", 0, 3, 12)}, budget: 5 * mib,
 		},
 	} {
-		p := policy{ArchiveLimits: wire.ArchiveLimits{ExecutorTail: 16 * mib, DriverTail: 64 * mib}, expiredMs: 10, quota: 8 * mib, budget: math.MaxInt64}
-		if c.budget > 0 {
-			p.budget = c.budget
+		p := policy{
+			ArchiveLimits: wire.ArchiveLimits{ExecutorTail: 16 * mib, DriverTail: 64 * mib},
+			expiredMs:     10, quota: 8 * mib, ranUntilMs: func(model.ExecutorRef) int64 { return 0 },
 		}
-		got, full := p.keep(slices.Concat(c.kept, c.dropped))
+		budget := int64(math.MaxInt64)
+		if c.budget > 0 {
+			budget = c.budget
+		}
+		got, full := applyPolicy(p, budget, slices.Concat(c.kept, c.dropped))
 		if len(got) != len(c.kept) || slices.ContainsFunc(c.kept, func(o object) bool { return !got[o] }) || full != (c.budget > 0) {
 			t.Errorf("%s: kept %v, full %t; want %v", name, got, full, c.kept)
 		}
@@ -101,7 +123,7 @@ func TestEncoder_PacksSmallLogs(t *testing.T) {
 }
 
 func TestRead_PackPinsTheWriter(t *testing.T) {
-	s := &Service{store: newDirStore(t.TempDir(), false)}
+	s := &Service{store: newDirStore(t.TempDir(), false), index: newIndex()}
 	s.Config.Store = "shared"
 	ref := model.ExecutorRef{App: "driver-20260101000000-0001"}
 	for i, stream := range []string{"stdout", "events"} {

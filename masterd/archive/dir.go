@@ -11,11 +11,11 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/internal/datadir"
-	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -26,6 +26,8 @@ const (
 	tempPrefix   = ".hearth-part-"
 	tempLifetime = time.Hour
 )
+
+var errCorrupt = errors.New("corrupt")
 
 // dirStore keeps objects in a directory. Calls return when their context ends, even if the volume hangs.
 type dirStore struct {
@@ -120,44 +122,74 @@ func (d *dirStore) GetObject(ctx context.Context, name string) ([]byte, error) {
 		data, err := os.ReadFile(path)
 		if err == nil && d.private {
 			if _, err := decompress(data); err != nil {
-				return nil, errors.Join(fmt.Errorf("%s is corrupt: %w", path, err), os.Remove(path))
+				return nil, errors.Join(fmt.Errorf("%s is %w: %w", path, errCorrupt, err), os.Remove(path))
 			}
 		}
 		return data, err
 	})
 }
 
-func (d *dirStore) ListObjects(ctx context.Context, app string) ([]string, error) {
-	return onVolume(ctx, d, func() ([]string, error) {
-		if _, err := os.Stat(d.dir); err != nil && !d.private {
-			return nil, err
+func (d *dirStore) ListObjects(ctx context.Context, shard string) ([]string, error) {
+	names, err := d.readDir(ctx, shard)
+	for i, name := range names {
+		names[i] = shard + "/" + name
+	}
+	return names, err
+}
+
+// scan also deletes the temporary files that a crash has left.
+func (d *dirStore) scan(ctx context.Context, visit func(shard string, names []string)) error {
+	entries, err := d.readDir(ctx, ".")
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		if strings.HasPrefix(entry, tempPrefix) {
+			_, _ = onVolume(ctx, d, func() (any, error) { return nil, d.removeIfAbandoned(entry) }) // the next scan retries
+		} else if shardName.MatchString(entry) {
+			names, err := d.ListObjects(ctx, entry)
+			if err != nil {
+				return err
+			}
+			visit(entry, names)
 		}
-		return d.list(app)
+	}
+	return nil
+}
+
+func (d *dirStore) removeIfAbandoned(temp string) error {
+	path := filepath.Join(d.dir, temp)
+	info, err := os.Lstat(path)
+	if err != nil || time.Since(info.ModTime()) <= tempLifetime {
+		return err
+	}
+	return os.Remove(path)
+}
+
+// readDir returns the entries of a directory in the store. A missing one is empty, unless a shared store
+// is missing as a whole.
+func (d *dirStore) readDir(ctx context.Context, dir string) ([]string, error) {
+	return onVolume(ctx, d, func() ([]string, error) {
+		names, err := readDirNames(filepath.Join(d.dir, dir))
+		absent := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+		if !absent {
+			return names, err
+		}
+		if d.private {
+			return nil, nil
+		}
+		_, err = os.Stat(d.dir)
+		return nil, err
 	})
 }
 
-// list also deletes the temporary files that a crash has left.
-func (d *dirStore) list(app string) (names []string, err error) {
-	entries, err := os.ReadDir(filepath.Join(d.dir, app))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+func readDirNames(path string) ([]string, error) {
+	f, err := os.Open(path)
+	if err != nil {
 		return nil, err
 	}
-	for _, e := range entries {
-		if app != "" {
-			names = append(names, app+"/"+e.Name())
-		} else if strings.HasPrefix(e.Name(), tempPrefix) {
-			if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > tempLifetime {
-				_ = os.Remove(filepath.Join(d.dir, e.Name()))
-			}
-		} else if _, err := model.AppID(e.Name()).Number(); err == nil && e.IsDir() {
-			more, err := d.list(e.Name())
-			if err != nil {
-				return nil, err
-			}
-			names = append(names, more...)
-		}
-	}
-	return names, nil
+	defer f.Close()
+	return f.Readdirnames(-1)
 }
 
 func (d *dirStore) remove(ctx context.Context, names []string) error {
@@ -166,9 +198,11 @@ func (d *dirStore) remove(ctx context.Context, names []string) error {
 			if err := os.Remove(filepath.Join(d.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				failure = err
 			}
-			if app := filepath.Dir(name); app != "." && (i+1 == len(names) || filepath.Dir(names[i+1]) != app) {
+			shard := filepath.Dir(name)
+			lastOfShard := i+1 == len(names) || filepath.Dir(names[i+1]) != shard
+			if shard != "." && lastOfShard {
 				d.dirs.Lock()
-				_ = os.Remove(filepath.Join(d.dir, app)) // fails unless it is empty
+				_ = os.Remove(filepath.Join(d.dir, shard)) // fails unless it is empty
 				d.dirs.Unlock()
 			}
 		}

@@ -29,10 +29,13 @@ const (
 	maxObjectBytes = 8 << 20
 	// maxOffset keeps offsets within objectName.
 	maxOffset = 1 << 59
+	// shardProcesses is how many consecutive processes of an application share a shard. It bounds the
+	// listing that a read or a write causes, however many executors the application has had.
+	shardProcesses = 256
 )
 
 // object is a parsed name. An object is a chunk, which is a byte range of one stream, or a pack, which
-// is a tar file of small, complete logs of one application. Both are compressed with gzip.
+// is a tar file of small, complete logs of one shard. Both are compressed with gzip.
 type object struct {
 	app         model.AppID
 	first, last model.ExecutorID // equal in a chunk
@@ -45,8 +48,32 @@ type object struct {
 	stream      string
 }
 
+const shardPattern = `((?:app|driver)-\d{14}-\d+)(?:\.\d{1,7})?`
+
+// shardName matches the result of shardOf.
+var shardName = regexp.MustCompile(`^` + shardPattern + `$`)
+
+// shardOf returns the directory of a process: APP for the first shardProcesses, then APP.1, and so on.
+func shardOf(app model.AppID, id model.ExecutorID) string {
+	if id < shardProcesses {
+		return string(app)
+	}
+	return fmt.Sprintf("%s.%d", app, id/shardProcesses)
+}
+
+// shardOfName returns the directory of a name, and whether that is a shard.
+func shardOfName(name string) (shard string, ok bool) {
+	shard, _, found := strings.Cut(name, "/")
+	return shard, found && shardName.MatchString(shard)
+}
+
+func (o object) shard() string { return shardOf(o.app, o.first) }
+
+// process returns the writer of a chunk.
+func (o object) process() model.ExecutorRef { return model.ExecutorRef{App: o.app, Executor: o.first} }
+
 // objectName matches the result of object.String. Other files in a store are not the archive's.
-var objectName = regexp.MustCompile(`^((?:app|driver)-\d{14}-\d+)/(\d{1,9})-(\d{1,9})\.(\d{1,18})-(\d{1,18})\.(part|end)\.` +
+var objectName = regexp.MustCompile(`^` + shardPattern + `/(\d{1,9})-(\d{1,9})\.(\d{1,18})-(\d{1,18})\.(part|end)\.` +
 	`(\d{1,18})\.(\d{1,9})\.([0-9a-f]{16})\.([0-9a-f]{16})\.(stdout|stderr|events|tar)\.gz$`)
 
 func (o object) String() string {
@@ -54,7 +81,8 @@ func (o object) String() string {
 	if o.final {
 		state = "end"
 	}
-	return fmt.Sprintf("%s/%d-%d.%d-%d.%s.%d.%d.%s.%s.%s.gz", o.app, o.first, o.last, o.from, o.to, state, o.wallMs, o.size, o.owner, o.worker, o.stream)
+	return fmt.Sprintf("%s/%d-%d.%d-%d.%s.%d.%d.%s.%s.%s.gz",
+		o.shard(), o.first, o.last, o.from, o.to, state, o.wallMs, o.size, o.owner, o.worker, o.stream)
 }
 
 // parseNames sorts names and returns the distinct objects among them.
@@ -69,10 +97,13 @@ func parseNames(names []string) (objects []object) {
 			n, _ := strconv.ParseInt(m[i], 10, 64) // the pattern bounds it
 			return n
 		}
-		objects = append(objects, object{
+		o := object{
 			app: model.AppID(m[1]), first: model.ExecutorID(number(2)), last: model.ExecutorID(number(3)), from: number(4), to: number(5),
 			final: m[6] == "end", wallMs: number(7), size: number(8), owner: m[9], worker: m[10], stream: m[11],
-		})
+		}
+		if strings.HasPrefix(name, o.shard()+"/") {
+			objects = append(objects, o)
+		}
 	}
 	return objects
 }
@@ -107,7 +138,7 @@ func uncovered(chunks []object) []object {
 // which cannot fail.
 type encoder struct{ zip *gzip.Writer }
 
-// encode turns the pieces of one application into objects. common has the fields that they share.
+// encode turns the pieces of one shard into objects. common has the fields that they share.
 func (e *encoder) encode(common object, pieces []wire.LogPiece) (objects []wire.ArchiveObject) {
 	var packed bytes.Buffer
 	pack, files := common, tar.NewWriter(&packed)

@@ -21,9 +21,9 @@ type listing struct {
 	err error
 }
 
-// list asks all replicas, because a new master in the first majority may still be empty. It gives the
-// others grace to respond.
-func (s *Service) list(ctx context.Context, app model.AppID, grace time.Duration) (l listing) {
+// list returns the shard of a process. It asks all replicas, because a new master in the first majority
+// may still be empty, but gives the slower half only peerTimeout. That is not enough for a repair.
+func (s *Service) list(ctx context.Context, ref model.ExecutorRef) (l listing) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type response struct {
@@ -38,7 +38,7 @@ func (s *Service) list(ctx context.Context, app model.AppID, grace time.Duration
 		go func() {
 			var r response
 			if r.store, r.err = s.storeOf(id); r.err == nil {
-				r.names, r.err = r.store.ListObjects(ctx, string(app))
+				r.names, r.err = r.store.ListObjects(ctx, shardOf(ref.App, ref.Executor))
 			}
 			responses <- r
 		}()
@@ -52,7 +52,7 @@ func (s *Service) list(ctx context.Context, app model.AppID, grace time.Duration
 			continue
 		}
 		if names, l.stores = append(names, r.names...), append(l.stores, r.store); len(l.stores) == enough {
-			defer time.AfterFunc(grace, cancel).Stop()
+			defer time.AfterFunc(peerTimeout, cancel).Stop()
 		}
 	}
 	if len(l.stores) >= max(1, enough) {
@@ -62,12 +62,16 @@ func (s *Service) list(ctx context.Context, app model.AppID, grace time.Duration
 	return l
 }
 
+func getObject(ctx context.Context, from rpc.ObjectStore, o object) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	return from.GetObject(ctx, o.String())
+}
+
 // get returns a compressed object from any store.
 func (l listing) get(ctx context.Context, o object) (data []byte, err error) {
 	for _, from := range l.stores {
-		limited, cancel := context.WithTimeout(ctx, storeTimeout)
-		data, err = from.GetObject(limited, o.String())
-		cancel()
+		data, err = getObject(ctx, from, o)
 		if err == nil {
 			break
 		}
@@ -94,7 +98,7 @@ func (s *Service) Read(ctx context.Context, req api.LogRequest, worker model.Wor
 	}
 	limited, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	l, id, writer := s.list(limited, req.Ref.App, peerTimeout), req.Ref.Executor, ""
+	l, id, writer := s.list(limited, req.Ref), req.Ref.Executor, ""
 	if worker != "" {
 		writer = nameHash(string(worker))
 	}
@@ -148,7 +152,7 @@ func (s *Service) Read(ctx context.Context, req api.LogRequest, worker model.Wor
 func (s *Service) Writers(ctx context.Context, ref model.ExecutorRef) func(model.WorkerID) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*peerTimeout)
 	defer cancel()
-	l := s.list(ctx, ref.App, peerTimeout)
+	l := s.list(ctx, ref)
 	for _, o := range l.objects {
 		if ref.Executor < o.first || ref.Executor > o.last {
 			continue

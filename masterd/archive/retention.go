@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/wire"
 )
@@ -13,60 +14,116 @@ import (
 const (
 	// minCharge is the least that an object counts, so that a quota also bounds inodes and listings.
 	minCharge = 16 << 10
-	// essentialTail is the end of an executor's log that is as valuable as a driver's log.
+	// essentialTail is the end of a log, which is the last part that a quota deletes.
 	essentialTail = 64 << 10
 )
 
-// policy decides what the archive keeps. It depends only on names, so masters agree without talking.
+// policy decides what the archive keeps. It depends only on names and on the replicated state, so masters
+// agree without talking.
 type policy struct {
 	wire.ArchiveLimits
-	expiredMs     int64 // applications with no later output have expired
-	quota, budget int64 // bytes for one owner, and for all
+	expiredMs int64 // processes that were not active after this time have expired
+	quota     int64 // bytes for one owner
+	// ranUntilMs returns the present for a running process, the time of its exit, or 0 if it has no record.
+	ranUntilMs func(model.ExecutorRef) int64
 }
 
-// account is the essential logs of one owner, or the bulk of its executors' logs. The two share the
-// owner's quota fairly, so that noisy executors cannot displace drivers' logs and tails.
+// class is a kind of output. The classes share an owner's quota fairly, so that neither noisy executors
+// nor a stream's event log can displace the reason for a failure.
+type class int
+
+const (
+	classEssential class = iota // drivers' logs, and the tails of the others
+	classBulk                   // the rest of executors' logs
+	classEvents                 // event logs
+	classCount
+)
+
 type account struct {
 	owner string
-	bulk  bool
+	class class
 }
+
+// entry is an object that is kept unless its account is too large.
+type entry struct {
+	object
+	class    class
+	activeMs int64 // when its process last ran or wrote; the retention counts from then
+	rankMs   int64 // a quota deletes the earliest first
+}
+
+func (e entry) account() account { return account{e.owner, e.class} }
 
 func (o object) charge() int64 { return max(o.size, minCharge) }
 
-// keep returns the objects to keep, and whether the budget has displaced some that the quota allows.
-func (p policy) keep(objects []object) (kept map[object]bool, full bool) {
-	lastOutput := map[model.AppID]int64{}
-	for _, o := range objects {
-		lastOutput[o.app] = max(lastOutput[o.app], o.wallMs)
-	}
-	accounts := p.accounts(slices.DeleteFunc(slices.Clone(objects), func(o object) bool { return lastOutput[o.app] <= p.expiredMs }))
-	used, demand := map[account]int64{}, map[string]int64{}
-	for a, list := range accounts {
-		for _, o := range list {
-			used[a] += o.charge()
+// byValue sorts the least valuable entry first.
+func byValue(x, y entry) int {
+	return cmp.Or(
+		cmp.Compare(x.rankMs, y.rankMs), cmp.Compare(x.app, y.app), cmp.Compare(x.wallMs, y.wallMs),
+		cmp.Compare(x.from, y.from), cmp.Compare(x.first, y.first), cmp.Compare(y.stream, x.stream),
+	)
+}
+
+// keep returns the objects of a shard, without those that have expired, are redundant or precede the
+// tail of their stream.
+func (p policy) keep(objects []object) (kept []entry) {
+	activity := p.activity(objects)
+	for _, chunks := range streamsOf(objects) {
+		chunks = uncovered(chunks)
+		last := chunks[len(chunks)-1]
+		activeMs := activity[last.process()]
+		if last.stream == packStream {
+			activeMs = last.wallMs // its streams had all ended by then
 		}
-		demand[a.owner] = min(p.quota, demand[a.owner]+used[a])
-	}
-	share := fairShare(p.budget, slices.Collect(maps.Values(demand)))
-	kept = map[object]bool{}
-	for a, list := range accounts {
-		room := fairShare(min(p.quota, share), []int64{used[a], used[account{a.owner, !a.bulk}]})
-		slices.SortFunc(list, func(x, y object) int { // the most valuable first
-			return cmp.Or(cmp.Compare(lastOutput[y.app], lastOutput[x.app]), cmp.Compare(y.app, x.app), cmp.Compare(y.wallMs, x.wallMs),
-				cmp.Compare(y.from, x.from), cmp.Compare(y.first, x.first), cmp.Compare(x.stream, y.stream))
-		})
-		for _, o := range list {
-			if room -= o.charge(); room >= 0 {
-				kept[o] = true
+		if activeMs <= p.expiredMs {
+			continue
+		}
+		for _, c := range chunks {
+			after := last.to - c.to
+			if after < p.Tail(c.app, c.stream) {
+				kept = append(kept, newEntry(c, after, activeMs))
 			}
 		}
 	}
-	return kept, share < p.quota
+	return kept
 }
 
-// accounts groups the objects, without chunks that are redundant or precede the tail of their stream.
-func (p policy) accounts(objects []object) map[account][]object {
-	accounts, streams := map[account][]object{}, map[object][]object{}
+// newEntry classifies a chunk that is followed by after bytes. The end of a log and an event log are as
+// recent as their process. Earlier output has its own age, or a process that has run for a month would
+// displace everything newer with it.
+func newEntry(c object, after, activeMs int64) entry {
+	e := entry{object: c, class: classEssential, activeMs: activeMs, rankMs: activeMs}
+	switch {
+	case c.stream == string(api.LogEvents):
+		e.class = classEvents
+	case after < essentialTail:
+	case model.IsDriver(c.app):
+		e.rankMs = c.wallMs
+	default:
+		e.class, e.rankMs = classBulk, c.wallMs
+	}
+	return e
+}
+
+// activity returns when each process that has a chunk last ran or wrote to any of its streams.
+func (p policy) activity(objects []object) map[model.ExecutorRef]int64 {
+	activity := map[model.ExecutorRef]int64{}
+	for _, o := range objects {
+		if o.stream == packStream {
+			continue
+		}
+		activeMs, seen := activity[o.process()]
+		if !seen {
+			activeMs = p.ranUntilMs(o.process())
+		}
+		activity[o.process()] = max(activeMs, o.wallMs)
+	}
+	return activity
+}
+
+// streamsOf groups the chunks of each stream, and the copies of each pack.
+func streamsOf(objects []object) map[object][]object {
+	streams := map[object][]object{}
 	for _, o := range objects {
 		id := object{app: o.app, first: o.first, last: o.last, stream: o.stream, worker: o.worker}
 		if o.stream == packStream {
@@ -74,16 +131,38 @@ func (p policy) accounts(objects []object) map[account][]object {
 		}
 		streams[id] = append(streams[id], o)
 	}
-	for _, chunks := range streams {
-		chunks = uncovered(chunks)
-		for _, c := range chunks {
-			if after := chunks[len(chunks)-1].to - c.to; after < p.Tail(c.app, c.stream) {
-				a := account{c.owner, !model.IsDriver(c.app) && after >= essentialTail}
-				accounts[a] = append(accounts[a], c)
-			}
+	return streams
+}
+
+// excess returns how many bytes each account must lose so that its owner stays within the quota, and all
+// owners within budget. full is set if the budget displaces logs that the quota allows.
+func (p policy) excess(used map[account]int64, budget int64) (excess map[account]int64, full bool) {
+	amounts, demand := map[string][]int64{}, map[string]int64{}
+	for a, bytes := range used {
+		amounts[a.owner] = append(amounts[a.owner], bytes)
+		demand[a.owner] = min(p.quota, demand[a.owner]+bytes)
+	}
+	share := fairShare(budget, slices.Collect(maps.Values(demand)))
+	excess = map[account]int64{}
+	for a, bytes := range used {
+		room := fairShare(min(p.quota, share), amounts[a.owner])
+		if bytes > room {
+			excess[a] = bytes - room
 		}
 	}
-	return accounts
+	return excess, share < p.quota
+}
+
+// leastValuable sorts entries and returns the first that together count for at least bytes, or all.
+func leastValuable(entries []entry, bytes int64) []entry {
+	slices.SortFunc(entries, byValue)
+	for i, e := range entries {
+		bytes -= e.charge()
+		if bytes <= 0 {
+			return entries[:i+1]
+		}
+	}
+	return entries
 }
 
 // fairShare returns the largest limit under which the amounts sum to at most total (max-min fairness).

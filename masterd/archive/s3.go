@@ -71,17 +71,42 @@ func (s *s3Store) GetObject(ctx context.Context, name string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(body, maxObjectBytes))
 }
 
-func (s *s3Store) ListObjects(ctx context.Context, app string) (names []string, err error) {
-	if app != "" {
-		app += "/"
-	}
-	for o := range s.client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + app, Recursive: true}) {
+// list calls add for each name with a prefix.
+func (s *s3Store) list(ctx context.Context, prefix string, add func(name string)) error {
+	options := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}
+	for o := range s.client.ListObjectsIter(ctx, s.bucket, options) {
 		if o.Err != nil {
-			return nil, o.Err
+			return o.Err
 		}
-		names = append(names, strings.TrimPrefix(o.Key, s.prefix))
+		add(strings.TrimPrefix(o.Key, s.prefix))
 	}
-	return names, ctx.Err()
+	return ctx.Err()
+}
+
+func (s *s3Store) ListObjects(ctx context.Context, shard string) (names []string, err error) {
+	err = s.list(ctx, shard+"/", func(name string) { names = append(names, name) })
+	return names, err
+}
+
+// scan takes one request for 1,000 objects. A listing is sorted, so the names of a shard are adjacent.
+func (s *s3Store) scan(ctx context.Context, visit func(shard string, names []string)) error {
+	var current string
+	var names []string
+	err := s.list(ctx, "", func(name string) {
+		shard, ok := shardOfName(name)
+		if !ok {
+			return
+		}
+		if shard != current && len(names) > 0 {
+			visit(current, names)
+			names = nil
+		}
+		current, names = shard, append(names, name)
+	})
+	if err == nil && len(names) > 0 {
+		visit(current, names)
+	}
+	return err
 }
 
 func (s *s3Store) remove(ctx context.Context, names []string) error {

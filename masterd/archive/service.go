@@ -37,7 +37,12 @@ const (
 
 // store is this master's copy of the archive, or the shared one.
 type store interface {
-	rpc.ObjectStore
+	PutObjects(ctx context.Context, objects []wire.ArchiveObject) error
+	GetObject(ctx context.Context, name string) ([]byte, error)
+	// ListObjects returns the names in one shard.
+	ListObjects(ctx context.Context, shard string) ([]string, error)
+	// scan calls visit with the names in each shard. visit may remove those.
+	scan(ctx context.Context, visit func(shard string, names []string)) error
 	remove(ctx context.Context, names []string) error
 	// budget returns the bytes that the archive may fill, of which it has used some.
 	budget(ctx context.Context, used int64) int64
@@ -62,11 +67,18 @@ type Deps struct {
 type Service struct {
 	Deps
 	store store
+	index *index
+	state chan *sweepState // capacity 1; empty while a pass runs
+
+	ctx         context.Context //nolint:containedctx // an evacuation outlives the call that starts it
+	stop        context.CancelFunc
+	evacuations sync.Map // model.MasterID to *evacuation
 
 	batches atomic.Int32 // in flight
 	written atomic.Int64 // bytes since the last sweep
 	bytes   atomic.Int64
 	missing atomic.Int64
+	corrupt atomic.Bool // a read has deleted a corrupt object since the last scan
 
 	writeErr, sweepErr atomic.Pointer[error] // the last results
 	refusedAt          atomic.Int64          // when a batch last exceeded maxBatches, in Unix ms
@@ -81,14 +93,16 @@ var errOverloaded = fmt.Errorf("%w: output arrives faster than the store takes i
 
 // NewService returns a Service without accessing the store. Call Run to repair and expire logs.
 func NewService(deps Deps) (s *Service, err error) {
-	s = &Service{Deps: deps}
+	s = &Service{Deps: deps, index: newIndex(), state: make(chan *sweepState, 1)}
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.state <- &sweepState{peers: map[model.MasterID]*peer{}, evicted: map[account]entry{}}
 	if bucket, prefix := s.Config.Bucket(); bucket != "" {
 		s.store, err = newS3Store(s.Config.S3Endpoint, bucket, prefix)
 	} else {
 		s.store = newDirStore(cmp.Or(s.Config.Store, filepath.Join(s.DataDir, privateDir)), !s.shared())
 	}
 	if !s.shared() {
-		s.missing.Store(-1)
+		s.missing.Store(unknown)
 	}
 	return s, err
 }
@@ -153,12 +167,13 @@ func ownerOn(v *fsm.View, worker model.WorkerID, p wire.LogPiece) (owner string,
 }
 
 func (s *Service) encode(v *fsm.View, batch wire.LogBatch) (objects []wire.ArchiveObject) {
-	apps, discarded := map[object][]wire.LogPiece{}, 0
+	shards, discarded := map[object][]wire.LogPiece{}, 0
 	common := object{worker: nameHash(string(batch.Worker)), wallMs: time.Now().UnixMilli()}
 	for _, p := range batch.Pieces {
 		if owner, ok := ownerOn(v, batch.Worker, p); ok {
 			common.app, common.owner = p.Ref.App, owner
-			apps[common] = append(apps[common], p)
+			common.first = p.Ref.Executor - p.Ref.Executor%shardProcesses // encode replaces it
+			shards[common] = append(shards[common], p)
 		} else {
 			discarded++
 		}
@@ -168,7 +183,7 @@ func (s *Service) encode(v *fsm.View, batch wire.LogBatch) (objects []wire.Archi
 	}
 	s.encoding.Lock()
 	defer s.encoding.Unlock()
-	for common, pieces := range apps {
+	for common, pieces := range shards {
 		objects = append(objects, s.encoder.encode(common, pieces)...)
 	}
 	return objects
@@ -251,11 +266,16 @@ func (s *Service) PutObjects(ctx context.Context, objects []wire.ArchiveObject) 
 	return unavailable(s.put(ctx, objects))
 }
 
-// put records its result for the alarm.
+// put records its result for the alarm, and the shards for the next sweep.
 func (s *Service) put(ctx context.Context, objects []wire.ArchiveObject) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	err := s.store.PutObjects(ctx, objects)
+	for _, o := range objects { // a failed call may have stored some
+		if shard, ok := shardOfName(o.Name); ok {
+			s.index.recordWrite(shard)
+		}
+	}
 	if !errors.Is(ctx.Err(), context.Canceled) {
 		s.writeErr.Store(&err)
 	}
@@ -268,14 +288,31 @@ func (s *Service) GetObject(ctx context.Context, name string) ([]byte, error) {
 		return nil, invalidName(name)
 	}
 	data, err := s.store.GetObject(ctx, name)
+	if errors.Is(err, errCorrupt) {
+		s.corrupt.Store(true)
+		s.missing.Store(unknown)
+	}
 	return data, unavailable(err)
 }
 
 // ListObjects implements rpc.ObjectStore.
-func (s *Service) ListObjects(ctx context.Context, app string) ([]string, error) {
-	if _, err := model.AppID(app).Number(); app != "" && (err != nil || filepath.Base(app) != app) {
-		return nil, invalidName(app)
+func (s *Service) ListObjects(ctx context.Context, shard string) (names []string, err error) {
+	switch {
+	case shard == "":
+		err = s.store.scan(ctx, func(_ string, more []string) { names = append(names, more...) })
+	case shardName.MatchString(shard):
+		names, err = s.store.ListObjects(ctx, shard)
+	default:
+		return nil, invalidName(shard)
 	}
-	names, err := s.store.ListObjects(ctx, app)
 	return names, unavailable(err)
+}
+
+// ListChanges implements rpc.ObjectStore.
+func (s *Service) ListChanges(_ context.Context, since rpc.ArchiveCursor) (rpc.ArchiveChanges, error) {
+	changes, scanned := s.index.changes(since)
+	if !scanned && !s.shared() {
+		return rpc.ArchiveChanges{}, unavailable(errors.New("this master has not scanned its copy yet"))
+	}
+	return changes, nil
 }

@@ -33,11 +33,11 @@ func newService(t *testing.T, m masters) (*Service, model.ExecutorRef) {
 		server := raftnode.Server{ID: model.MasterID(fmt.Sprint("m", i)), Voter: i < m.voters}
 		servers = append(servers, server)
 		if i < m.reachableVoters || !server.Voter {
-			reachable[server.ID] = emptyStore{}
+			reachable[server.ID] = &Service{store: emptyStore{}, index: newIndex()}
 		}
 	}
 	state := teststate.New(t)
-	s := &Service{store: emptyStore{}, Deps: Deps{
+	s := &Service{store: emptyStore{}, index: newIndex(), Deps: Deps{
 		ID: servers[0].ID, View: state.View, Log: hclog.NewNullLogger(),
 		Servers: func() ([]raftnode.Server, uint64, error) { return servers, 0, nil },
 		Peer: func(id model.MasterID) (rpc.ObjectStore, error) {

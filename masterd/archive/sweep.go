@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -16,42 +15,65 @@ import (
 
 const (
 	checkInterval = 10 * time.Second
-	// A sweep lists the whole archive. It starts after sweepInterval, or after sweepBytes were written.
+	// A sweep starts after sweepInterval, or after sweepBytes were written.
 	sweepInterval = 5 * time.Minute
 	sweepBytes    = 256 << 20
 	sweepTimeout  = 30 * time.Minute
 	// sweepPause is the least pause after a sweep, as a multiple of its duration, up to sweepInterval.
 	sweepPause = 10
-	// copyBatch is the number of objects that a repair writes together.
-	copyBatch = 16
+	// scanInterval is how often a sweep lists all shards, to find changes that no master has reported.
+	scanInterval = 24 * time.Hour
 	// probeName is the object that tests whether the store accepts writes.
 	probeName = ".hearth-probe"
-	// probeApp has no objects.
-	probeApp = "app-00000000000000-0"
 )
 
 var errFull = errors.New("its volume is too small for the users' quotas, so logs are deleted early")
 
 // Run checks the store, expires logs and copies those that this master lacks, until ctx is canceled.
 func (s *Service) Run(ctx context.Context) error {
-	var earliest, due time.Time
-	led := false
+	defer s.stop()
+	var earliest, next time.Time
+	var swept role
 	for retry.Sleep(ctx, checkInterval) == nil {
 		began := time.Now()
-		if failure := s.writeErr.Load(); failure != nil && *failure != nil || (s.shared() || failure != nil) && began.After(due) {
+		due := !began.Before(next)
+		if s.needsProbe(due) {
 			_ = s.put(ctx, []wire.ArchiveObject{{Name: probeName, Data: []byte("ok\n")}}) // raises or clears the alarm
 		}
-		urgent := s.written.Load() > sweepBytes || s.Missing() != 0 || s.Problem() != nil || s.shared() && s.Leading() != led
-		if began.Before(earliest) || began.Before(due) && !urgent {
+		current := s.role()
+		urgent := current != swept || s.written.Load() > sweepBytes || s.Missing() != 0 || s.Problem() != nil
+		wanted := due || urgent
+		if !wanted || began.Before(earliest) {
 			continue
 		}
 		s.written.Store(0)
-		led = s.Leading()
+		swept = current
 		err := s.sweep(ctx)
 		s.sweepErr.Store(&err)
-		earliest, due = time.Now().Add(min(sweepPause*time.Since(began), sweepInterval)), time.Now().Add(sweepInterval)
+		earliest = time.Now().Add(min(sweepPause*time.Since(began), sweepInterval))
+		next = time.Now().Add(sweepInterval)
 	}
 	return nil
+}
+
+// role is what a sweep depends on in Raft.
+type role struct {
+	configuration uint64 // its log index; a new member may have logs that this master lacks
+	sweepsShared  bool
+}
+
+func (s *Service) role() role {
+	_, configuration, _ := s.Servers() // a sweep reports the error
+	return role{configuration, s.shared() && s.Leading()}
+}
+
+// needsProbe reports whether to test the store with a write. A failing store is tested at every check.
+// A private one is not tested before its first write, which creates its directory.
+func (s *Service) needsProbe(sweepDue bool) bool {
+	lastWrite := s.writeErr.Load()
+	failing := lastWrite != nil && *lastWrite != nil
+	inUse := s.shared() || lastWrite != nil
+	return failing || (inUse && sweepDue)
 }
 
 // Problem returns the cause of api.AlarmLogArchive, or nil. It never blocks.
@@ -70,110 +92,265 @@ func (s *Service) Problem() error {
 // Bytes returns the size of the archive at the last sweep. Only the leader sweeps a shared store.
 func (s *Service) Bytes() int64 { return s.bytes.Load() }
 
-// Missing returns how many objects of other masters this one lacked at its last sweep, or -1 if unknown.
-func (s *Service) Missing() int64 { return s.missing.Load() }
+// sweepState is what a pass leaves for the next one.
+type sweepState struct {
+	nextScan time.Time
+	peers    map[model.MasterID]*peer
+	// evicted has the most valuable entry that each account has lost. Repairs do not copy it back.
+	evicted map[account]entry
+}
+
+// pass is a sweep or an evacuation. Only one runs at a time.
+type pass struct {
+	*Service
+	*sweepState
+	policy
+	full      bool  // the budget has displaced logs that the quota allows
+	removeErr error // the last failure to delete, which does not end the pass
+	copied    int64 // the charge of the objects that it has copied
+	trimmedAt int64 // copied at the last trim
+}
+
+// inPass waits for the pass that is running, and then runs work.
+func (s *Service) inPass(ctx context.Context, work func(context.Context, *pass) error) error {
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
+	defer cancel()
+	select {
+	case state := <-s.state:
+		defer func() { s.state <- state }()
+		return work(ctx, &pass{Service: s, sweepState: state, policy: s.currentPolicy(ctx)})
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (s *Service) currentPolicy(ctx context.Context) policy {
+	now := time.Now()
+	expiredMs := now.Add(-s.Config.Retention).UnixMilli()
+	if s.CatchUp(ctx) != nil {
+		expiredMs = math.MinInt64 // a stale replica does not know which processes run
+	}
+	v := s.View()
+	return policy{
+		ArchiveLimits: s.limits(), expiredMs: expiredMs, quota: cmp.Or(s.Config.UserQuotaMiB<<20, math.MaxInt64),
+		ranUntilMs: func(ref model.ExecutorRef) int64 {
+			e, recorded := v.Executor(ref)
+			switch {
+			case !recorded:
+				return 0
+			case e.State.Terminal():
+				return e.EndedWall
+			}
+			return now.UnixMilli()
+		},
+	}
+}
 
 // sweep judges this master's copy by itself, so it never deletes a chunk for one that only others have.
 func (s *Service) sweep(ctx context.Context) error {
-	if s.shared() && !s.Leading() {
-		s.bytes.Store(0)
+	return s.inPass(ctx, func(ctx context.Context, p *pass) error {
+		if !s.shared() {
+			return p.sweepOwnCopy(ctx)
+		}
+		return p.sweepSharedStore(ctx)
+	})
+}
+
+func (p *pass) sweepOwnCopy(ctx context.Context) error {
+	if err := p.trim(ctx); err != nil {
+		p.missing.Store(unknown)
+		return err
+	}
+	if err := p.repair(ctx); err != nil { // Missing shows it
+		p.Log.Debug("failed to copy archived logs from other masters", "err", err)
+	}
+	return p.result()
+}
+
+func (p *pass) sweepSharedStore(ctx context.Context) error {
+	if !p.Leading() {
+		_, sequence := p.index.unsettled()
+		p.index.settle(nil, sequence)
+		p.bytes.Store(0)
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
-	defer cancel()
-	own, p, err := s.inventory(ctx)
+	if err := p.followWriters(ctx); err != nil { // the next sweep or scan finds their writes
+		p.Log.Debug("failed to ask other masters for their writes to the log archive", "err", err)
+	}
+	if err := p.trim(ctx); err != nil {
+		return err
+	}
+	return p.result()
+}
+
+// result is the error of a sweep that has run to its end.
+func (p *pass) result() error {
+	if p.removeErr == nil && p.full {
+		return errFull
+	}
+	return p.removeErr
+}
+
+// trim updates the inventory, and deletes what has expired or exceeds a quota or the budget.
+func (p *pass) trim(ctx context.Context) error {
+	p.trimmedAt = p.copied
+	update := p.refresh
+	if p.needsScan(ctx) {
+		update = p.scan
+	}
+	if err := update(ctx); err != nil {
+		return err
+	}
+	v := p.index.inventory
+	excess, full := p.excess(v.used, p.store.budget(ctx, v.bytes))
+	p.full = p.full || full
+	if err := p.evict(ctx, excess); err != nil {
+		return err
+	}
+	p.bytes.Store(v.bytes)
+	return nil
+}
+
+// needsScan reports whether the inventory is absent, old or wrong.
+func (p *pass) needsScan(ctx context.Context) bool {
+	corrupt := p.corrupt.Swap(false)
+	return corrupt || p.index.inventory == nil || time.Now().After(p.nextScan) || p.emptied(ctx)
+}
+
+// emptied lists any one shard, to notice that the store was erased or is not mounted.
+func (p *pass) emptied(ctx context.Context) bool {
+	for shard := range p.index.inventory.shards {
+		objects, _ := p.objectsIn(ctx, shard) // the scan reports a failure
+		return len(objects) == 0
+	}
+	return false
+}
+
+// scan builds a new inventory. It holds the names of one shard at a time.
+func (p *pass) scan(ctx context.Context) error {
+	p.nextScan = time.Time{} // in case it fails
+	_, sequence := p.index.unsettled()
+	v := newInventory()
+	err := p.store.scan(ctx, func(shard string, names []string) {
+		v.set(shard, p.prune(ctx, parseNames(names)))
+	})
 	if err != nil {
 		return err
 	}
-	kept, full := p.keep(own)
-	var unwanted []string
-	var bytes int64
-	for _, o := range own {
-		if kept[o] {
-			bytes += o.size
-		} else {
-			unwanted = append(unwanted, o.String())
+	p.index.settle(v, sequence)
+	p.nextScan = time.Now().Add(scanInterval)
+	if !p.shared() { // this master may have lost objects that it had compared before
+		clear(p.evicted)
+		for _, other := range p.peers {
+			other.cursor.Epoch = ""
 		}
-	}
-	s.bytes.Store(bytes)
-	err = s.store.remove(ctx, unwanted)
-	if !s.shared() {
-		if err := s.repair(ctx, own, p); err != nil { // Missing shows it
-			s.Log.Debug("failed to copy archived logs from other masters", "err", err)
-		}
-	}
-	if err == nil && full {
-		return errFull
-	}
-	return err
-}
-
-// inventory returns the objects in this master's store, and the policy for it.
-func (s *Service) inventory(ctx context.Context) ([]object, policy, error) {
-	names, err := s.store.ListObjects(ctx, "")
-	own := parseNames(names)
-	var used int64
-	for _, o := range own {
-		used += o.size
-	}
-	return own, policy{
-		ArchiveLimits: s.limits(), expiredMs: time.Now().Add(-s.Config.Retention).UnixMilli(),
-		quota: cmp.Or(s.Config.UserQuotaMiB<<20, math.MaxInt64), budget: s.store.budget(ctx, used),
-	}, err
-}
-
-// repair copies the objects that p keeps and that are not among own.
-func (s *Service) repair(ctx context.Context, own []object, p policy) (err error) {
-	l := s.list(ctx, "", storeTimeout)
-	if l.err != nil {
-		s.missing.Store(-1)
-		return l.err
-	}
-	wanted, _ := p.keep(l.objects)
-	for _, o := range own {
-		delete(wanted, o)
-	}
-	missing := len(wanted)
-	s.missing.Store(int64(missing))
-	for part := range slices.Chunk(slices.DeleteFunc(l.objects, func(o object) bool { return !wanted[o] }), copyBatch) {
-		var copies []wire.ArchiveObject
-		for _, o := range part {
-			if data, getErr := l.get(ctx, o); getErr != nil {
-				err = getErr
-			} else {
-				copies = append(copies, wire.ArchiveObject{Name: o.String(), Data: data})
-			}
-		}
-		if err := s.put(ctx, copies); err != nil {
-			return err
-		}
-		missing -= len(copies)
-		s.missing.Store(int64(missing))
-	}
-	return err
-}
-
-// Evacuate blocks until this master has the logs of one that leaves. An unreachable master has none.
-func (s *Service) Evacuate(ctx context.Context, leaving model.MasterID) error {
-	if s.shared() || !s.reachable(ctx, leaving) {
-		return nil
-	}
-	own, p, err := s.inventory(ctx)
-	if err == nil {
-		err = s.repair(ctx, own, p)
-	}
-	if err != nil {
-		return unavailable(fmt.Errorf("copy the logs of master %s (stop it to remove it without them): %w", leaving, err))
 	}
 	return nil
 }
 
-func (s *Service) reachable(ctx context.Context, id model.MasterID) bool {
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
-	defer cancel()
-	peer, err := s.Peer(id)
-	if err == nil {
-		_, err = peer.ListObjects(ctx, probeApp)
+// refresh updates the summaries of the shards that were written to, or in which something has expired.
+func (p *pass) refresh(ctx context.Context) error {
+	shards, sequence := p.index.unsettled()
+	for shard, sum := range p.index.inventory.shards {
+		if sum.activeMs <= p.expiredMs {
+			shards[shard] = true
+		}
 	}
-	return err == nil
+	if err := p.resummarize(ctx, shards); err != nil {
+		return err
+	}
+	p.index.settle(p.index.inventory, sequence)
+	return nil
+}
+
+func (p *pass) resummarize(ctx context.Context, shards map[string]bool) error {
+	for shard := range shards {
+		objects, err := p.objectsIn(ctx, shard)
+		if err != nil {
+			return err
+		}
+		p.index.set(shard, p.prune(ctx, objects))
+	}
+	return nil
+}
+
+func (p *pass) objectsIn(ctx context.Context, shard string) ([]object, error) {
+	names, err := p.store.ListObjects(ctx, shard)
+	return parseNames(names), err
+}
+
+// prune deletes the objects of a shard that the policy does not keep, and summarizes the others.
+func (p *pass) prune(ctx context.Context, objects []object) summary {
+	entries := p.keep(objects)
+	sum := summarize(entries)
+	if len(entries) == len(objects) {
+		return sum
+	}
+	kept := map[object]bool{}
+	for _, e := range entries {
+		kept[e.object] = true
+	}
+	var unwanted []string
+	for _, o := range objects {
+		if !kept[o] {
+			unwanted = append(unwanted, o.String())
+		}
+	}
+	if err := p.store.remove(ctx, unwanted); err != nil {
+		p.removeErr = err
+		sum.activeMs = math.MinInt64 // the next sweep tries again
+	}
+	return sum
+}
+
+// evict deletes the excess of each account. It first chooses all victims, because the deletion of a log's
+// end changes the class of what precedes it.
+func (p *pass) evict(ctx context.Context, excess map[account]int64) error {
+	var names []string
+	shards := map[string]bool{}
+	for a, bytes := range excess {
+		victims, err := p.victims(ctx, a, bytes)
+		if err != nil {
+			return err
+		}
+		for _, e := range victims {
+			names = append(names, e.String())
+			shards[e.shard()] = true
+			p.evicted[a] = e // the last is the most valuable
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	if err := p.store.remove(ctx, names); err != nil {
+		p.removeErr = err
+	}
+	return p.resummarize(ctx, shards)
+}
+
+// victims returns the least valuable bytes of an account. It lists the account's shards, oldest first,
+// until the next one has only newer entries than it needs.
+func (p *pass) victims(ctx context.Context, a account, bytes int64) ([]entry, error) {
+	var victims []entry
+	var found int64
+	for _, next := range p.index.inventory.oldestFirst(a) {
+		if found >= bytes && next.rankMs > victims[len(victims)-1].rankMs {
+			break
+		}
+		objects, err := p.objectsIn(ctx, next.shard)
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range p.keep(objects) {
+			if e.class == a.class {
+				victims = append(victims, e)
+				found += e.charge()
+			}
+		}
+		if found >= bytes {
+			victims = leastValuable(victims, bytes)
+		}
+	}
+	return leastValuable(victims, bytes), nil
 }

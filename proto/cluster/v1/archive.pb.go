@@ -398,6 +398,123 @@ func (x *ArchiveNames) GetNames() []string {
 	return nil
 }
 
+// A position in a master's sequence of writes. It is empty in the first call.
+type ArchiveCursor struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Changes when the master restarts.
+	Epoch         string `protobuf:"bytes,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Sequence      uint64 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ArchiveCursor) Reset() {
+	*x = ArchiveCursor{}
+	mi := &file_cluster_v1_archive_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ArchiveCursor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ArchiveCursor) ProtoMessage() {}
+
+func (x *ArchiveCursor) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_archive_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ArchiveCursor.ProtoReflect.Descriptor instead.
+func (*ArchiveCursor) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_archive_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ArchiveCursor) GetEpoch() string {
+	if x != nil {
+		return x.Epoch
+	}
+	return ""
+}
+
+func (x *ArchiveCursor) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+// All messages of a stream have the same next and restarted.
+type ArchiveChanges struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Next  *ArchiveCursor         `protobuf:"bytes,1,opt,name=next,proto3" json:"next,omitempty"`
+	// The master does not remember the cursor, and lists all shards of its own copy.
+	Restarted bool `protobuf:"varint,2,opt,name=restarted,proto3" json:"restarted,omitempty"`
+	// The digest of the names in each shard, or 0 if it is unknown.
+	Shards        map[string]uint64 `protobuf:"bytes,3,rep,name=shards,proto3" json:"shards,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ArchiveChanges) Reset() {
+	*x = ArchiveChanges{}
+	mi := &file_cluster_v1_archive_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ArchiveChanges) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ArchiveChanges) ProtoMessage() {}
+
+func (x *ArchiveChanges) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_archive_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ArchiveChanges.ProtoReflect.Descriptor instead.
+func (*ArchiveChanges) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_archive_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ArchiveChanges) GetNext() *ArchiveCursor {
+	if x != nil {
+		return x.Next
+	}
+	return nil
+}
+
+func (x *ArchiveChanges) GetRestarted() bool {
+	if x != nil {
+		return x.Restarted
+	}
+	return false
+}
+
+func (x *ArchiveChanges) GetShards() map[string]uint64 {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
 var File_cluster_v1_archive_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_archive_proto_rawDesc = "" +
@@ -425,13 +542,24 @@ const file_cluster_v1_archive_proto_rawDesc = "" +
 	"\vArchiveName\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"$\n" +
 	"\fArchiveNames\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names2\xc3\x02\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"A\n" +
+	"\rArchiveCursor\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x12\x1a\n" +
+	"\bsequence\x18\x02 \x01(\x04R\bsequence\"\xe6\x01\n" +
+	"\x0eArchiveChanges\x124\n" +
+	"\x04next\x18\x01 \x01(\v2 .hearth.cluster.v1.ArchiveCursorR\x04next\x12\x1c\n" +
+	"\trestarted\x18\x02 \x01(\bR\trestarted\x12E\n" +
+	"\x06shards\x18\x03 \x03(\v2-.hearth.cluster.v1.ArchiveChanges.ShardsEntryR\x06shards\x1a9\n" +
+	"\vShardsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x06R\x05value:\x028\x012\x99\x03\n" +
 	"\aArchive\x12L\n" +
 	"\vArchiveLogs\x12\x1b.hearth.cluster.v1.LogBatch\x1a .hearth.cluster.v1.ArchiveLimits\x12I\n" +
 	"\n" +
 	"PutObjects\x12!.hearth.cluster.v1.ArchiveObjects\x1a\x18.hearth.cluster.v1.Empty\x12M\n" +
 	"\tGetObject\x12\x1e.hearth.cluster.v1.ArchiveName\x1a .hearth.cluster.v1.ArchiveObject\x12P\n" +
-	"\vListObjects\x12\x1e.hearth.cluster.v1.ArchiveName\x1a\x1f.hearth.cluster.v1.ArchiveNames0\x01B6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
+	"\vListObjects\x12\x1e.hearth.cluster.v1.ArchiveName\x1a\x1f.hearth.cluster.v1.ArchiveNames0\x01\x12T\n" +
+	"\vListChanges\x12 .hearth.cluster.v1.ArchiveCursor\x1a!.hearth.cluster.v1.ArchiveChanges0\x01B6Z4github.com/hearthd/hearth/proto/cluster/v1;clusterv1b\x06proto3"
 
 var (
 	file_cluster_v1_archive_proto_rawDescOnce sync.Once
@@ -445,7 +573,7 @@ func file_cluster_v1_archive_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_archive_proto_rawDescData
 }
 
-var file_cluster_v1_archive_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_cluster_v1_archive_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_cluster_v1_archive_proto_goTypes = []any{
 	(*LogBatch)(nil),       // 0: hearth.cluster.v1.LogBatch
 	(*LogPiece)(nil),       // 1: hearth.cluster.v1.LogPiece
@@ -454,26 +582,33 @@ var file_cluster_v1_archive_proto_goTypes = []any{
 	(*ArchiveObjects)(nil), // 4: hearth.cluster.v1.ArchiveObjects
 	(*ArchiveName)(nil),    // 5: hearth.cluster.v1.ArchiveName
 	(*ArchiveNames)(nil),   // 6: hearth.cluster.v1.ArchiveNames
-	(*ExecutorRef)(nil),    // 7: hearth.cluster.v1.ExecutorRef
-	(*Empty)(nil),          // 8: hearth.cluster.v1.Empty
+	(*ArchiveCursor)(nil),  // 7: hearth.cluster.v1.ArchiveCursor
+	(*ArchiveChanges)(nil), // 8: hearth.cluster.v1.ArchiveChanges
+	nil,                    // 9: hearth.cluster.v1.ArchiveChanges.ShardsEntry
+	(*ExecutorRef)(nil),    // 10: hearth.cluster.v1.ExecutorRef
+	(*Empty)(nil),          // 11: hearth.cluster.v1.Empty
 }
 var file_cluster_v1_archive_proto_depIdxs = []int32{
-	1, // 0: hearth.cluster.v1.LogBatch.pieces:type_name -> hearth.cluster.v1.LogPiece
-	7, // 1: hearth.cluster.v1.LogPiece.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	3, // 2: hearth.cluster.v1.ArchiveObjects.objects:type_name -> hearth.cluster.v1.ArchiveObject
-	0, // 3: hearth.cluster.v1.Archive.ArchiveLogs:input_type -> hearth.cluster.v1.LogBatch
-	4, // 4: hearth.cluster.v1.Archive.PutObjects:input_type -> hearth.cluster.v1.ArchiveObjects
-	5, // 5: hearth.cluster.v1.Archive.GetObject:input_type -> hearth.cluster.v1.ArchiveName
-	5, // 6: hearth.cluster.v1.Archive.ListObjects:input_type -> hearth.cluster.v1.ArchiveName
-	2, // 7: hearth.cluster.v1.Archive.ArchiveLogs:output_type -> hearth.cluster.v1.ArchiveLimits
-	8, // 8: hearth.cluster.v1.Archive.PutObjects:output_type -> hearth.cluster.v1.Empty
-	3, // 9: hearth.cluster.v1.Archive.GetObject:output_type -> hearth.cluster.v1.ArchiveObject
-	6, // 10: hearth.cluster.v1.Archive.ListObjects:output_type -> hearth.cluster.v1.ArchiveNames
-	7, // [7:11] is the sub-list for method output_type
-	3, // [3:7] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	1,  // 0: hearth.cluster.v1.LogBatch.pieces:type_name -> hearth.cluster.v1.LogPiece
+	10, // 1: hearth.cluster.v1.LogPiece.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	3,  // 2: hearth.cluster.v1.ArchiveObjects.objects:type_name -> hearth.cluster.v1.ArchiveObject
+	7,  // 3: hearth.cluster.v1.ArchiveChanges.next:type_name -> hearth.cluster.v1.ArchiveCursor
+	9,  // 4: hearth.cluster.v1.ArchiveChanges.shards:type_name -> hearth.cluster.v1.ArchiveChanges.ShardsEntry
+	0,  // 5: hearth.cluster.v1.Archive.ArchiveLogs:input_type -> hearth.cluster.v1.LogBatch
+	4,  // 6: hearth.cluster.v1.Archive.PutObjects:input_type -> hearth.cluster.v1.ArchiveObjects
+	5,  // 7: hearth.cluster.v1.Archive.GetObject:input_type -> hearth.cluster.v1.ArchiveName
+	5,  // 8: hearth.cluster.v1.Archive.ListObjects:input_type -> hearth.cluster.v1.ArchiveName
+	7,  // 9: hearth.cluster.v1.Archive.ListChanges:input_type -> hearth.cluster.v1.ArchiveCursor
+	2,  // 10: hearth.cluster.v1.Archive.ArchiveLogs:output_type -> hearth.cluster.v1.ArchiveLimits
+	11, // 11: hearth.cluster.v1.Archive.PutObjects:output_type -> hearth.cluster.v1.Empty
+	3,  // 12: hearth.cluster.v1.Archive.GetObject:output_type -> hearth.cluster.v1.ArchiveObject
+	6,  // 13: hearth.cluster.v1.Archive.ListObjects:output_type -> hearth.cluster.v1.ArchiveNames
+	8,  // 14: hearth.cluster.v1.Archive.ListChanges:output_type -> hearth.cluster.v1.ArchiveChanges
+	10, // [10:15] is the sub-list for method output_type
+	5,  // [5:10] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_archive_proto_init() }
@@ -488,7 +623,7 @@ func file_cluster_v1_archive_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_archive_proto_rawDesc), len(file_cluster_v1_archive_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

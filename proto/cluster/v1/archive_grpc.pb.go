@@ -25,6 +25,7 @@ const (
 	Archive_PutObjects_FullMethodName  = "/hearth.cluster.v1.Archive/PutObjects"
 	Archive_GetObject_FullMethodName   = "/hearth.cluster.v1.Archive/GetObject"
 	Archive_ListObjects_FullMethodName = "/hearth.cluster.v1.Archive/ListObjects"
+	Archive_ListChanges_FullMethodName = "/hearth.cluster.v1.Archive/ListChanges"
 )
 
 // ArchiveClient is the client API for Archive service.
@@ -38,8 +39,10 @@ type ArchiveClient interface {
 	// The other calls access this master's own copies. For masters only.
 	PutObjects(ctx context.Context, in *ArchiveObjects, opts ...grpc.CallOption) (*Empty, error)
 	GetObject(ctx context.Context, in *ArchiveName, opts ...grpc.CallOption) (*ArchiveObject, error)
-	// Lists the objects of one application or driver, or all if the name is empty.
+	// Lists the objects of one shard, or all if the name is empty.
 	ListObjects(ctx context.Context, in *ArchiveName, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ArchiveNames], error)
+	// Lists the shards that this master has written to since an earlier call.
+	ListChanges(ctx context.Context, in *ArchiveCursor, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ArchiveChanges], error)
 }
 
 type archiveClient struct {
@@ -99,6 +102,25 @@ func (c *archiveClient) ListObjects(ctx context.Context, in *ArchiveName, opts .
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Archive_ListObjectsClient = grpc.ServerStreamingClient[ArchiveNames]
 
+func (c *archiveClient) ListChanges(ctx context.Context, in *ArchiveCursor, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ArchiveChanges], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Archive_ServiceDesc.Streams[1], Archive_ListChanges_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ArchiveCursor, ArchiveChanges]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Archive_ListChangesClient = grpc.ServerStreamingClient[ArchiveChanges]
+
 // ArchiveServer is the server API for Archive service.
 // All implementations must embed UnimplementedArchiveServer
 // for forward compatibility.
@@ -110,8 +132,10 @@ type ArchiveServer interface {
 	// The other calls access this master's own copies. For masters only.
 	PutObjects(context.Context, *ArchiveObjects) (*Empty, error)
 	GetObject(context.Context, *ArchiveName) (*ArchiveObject, error)
-	// Lists the objects of one application or driver, or all if the name is empty.
+	// Lists the objects of one shard, or all if the name is empty.
 	ListObjects(*ArchiveName, grpc.ServerStreamingServer[ArchiveNames]) error
+	// Lists the shards that this master has written to since an earlier call.
+	ListChanges(*ArchiveCursor, grpc.ServerStreamingServer[ArchiveChanges]) error
 	mustEmbedUnimplementedArchiveServer()
 }
 
@@ -133,6 +157,9 @@ func (UnimplementedArchiveServer) GetObject(context.Context, *ArchiveName) (*Arc
 }
 func (UnimplementedArchiveServer) ListObjects(*ArchiveName, grpc.ServerStreamingServer[ArchiveNames]) error {
 	return status.Error(codes.Unimplemented, "method ListObjects not implemented")
+}
+func (UnimplementedArchiveServer) ListChanges(*ArchiveCursor, grpc.ServerStreamingServer[ArchiveChanges]) error {
+	return status.Error(codes.Unimplemented, "method ListChanges not implemented")
 }
 func (UnimplementedArchiveServer) mustEmbedUnimplementedArchiveServer() {}
 func (UnimplementedArchiveServer) testEmbeddedByValue()                 {}
@@ -220,6 +247,17 @@ func _Archive_ListObjects_Handler(srv interface{}, stream grpc.ServerStream) err
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Archive_ListObjectsServer = grpc.ServerStreamingServer[ArchiveNames]
 
+func _Archive_ListChanges_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ArchiveCursor)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ArchiveServer).ListChanges(m, &grpc.GenericServerStream[ArchiveCursor, ArchiveChanges]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Archive_ListChangesServer = grpc.ServerStreamingServer[ArchiveChanges]
+
 // Archive_ServiceDesc is the grpc.ServiceDesc for Archive service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -244,6 +282,11 @@ var Archive_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "ListObjects",
 			Handler:       _Archive_ListObjects_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "ListChanges",
+			Handler:       _Archive_ListChanges_Handler,
 			ServerStreams: true,
 		},
 	},
