@@ -16,6 +16,9 @@ const (
 	minCharge = 16 << 10
 	// essentialTail is the end of a log, which is the last part that a quota deletes.
 	essentialTail = 64 << 10
+	// eventLogTail is the same for an event log. It spans two of the driver's files, because a History Server
+	// can start reading only at the beginning of one.
+	eventLogTail = 64 << 20
 )
 
 // policy decides what the archive keeps. It depends only on names and on the replicated state, so masters
@@ -88,19 +91,20 @@ func (p policy) keep(objects []object) (kept []entry) {
 	return kept
 }
 
-// newEntry classifies a chunk that is followed by after bytes. The end of a log and an event log are as
-// recent as their process. Earlier output has its own age, or a process that has run for a month would
-// displace everything newer with it.
+// newEntry classifies a chunk that is followed by after bytes. The end of a stream is as recent as its
+// process. Earlier output has its own age, or a process that has run for a month would displace everything
+// newer with it.
 func newEntry(c object, after, activeMs int64) entry {
-	e := entry{object: c, class: classEssential, activeMs: activeMs, rankMs: activeMs}
+	e := entry{object: c, class: classBulk, activeMs: activeMs, rankMs: c.wallMs}
+	atEnd := after < essentialTail
 	switch {
 	case c.stream == string(api.LogEvents):
-		e.class = classEvents
-	case after < essentialTail:
-	case model.IsDriver(c.app):
-		e.rankMs = c.wallMs
-	default:
-		e.class, e.rankMs = classBulk, c.wallMs
+		e.class, atEnd = classEvents, after < eventLogTail
+	case atEnd || model.IsDriver(c.app):
+		e.class = classEssential
+	}
+	if atEnd {
+		e.rankMs = activeMs
 	}
 	return e
 }

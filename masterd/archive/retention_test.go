@@ -91,3 +91,18 @@ func TestRetention_RunningApplicationDoesNotDisplaceARecentFailure(t *testing.T)
 		})
 	}
 }
+
+func TestRetention_StreamLosesItsOldEventsBeforeAFinishedJobDoes(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *config.Archive) { cfg.UserQuotaMiB = 3 })
+		s, stream := c.masters[0], c.state.Place(c.state.Submit(teststate.DriverSpec()))
+		old := output(stream, api.LogEvents, 0, 5*day)
+		newest := []object{output(stream, api.LogEvents, 70, 3*day), output(stream, api.LogEvents, 100, 0)}
+		failed := output(processOf(2, 0), api.LogEvents, 0, time.Minute)
+		c.put(s, old, newest[0], newest[1], failed)
+		c.sweep(s)
+		c.wantStored(s, false, "the stream's old events", old)
+		c.wantStored(s, true, "its last two files", newest...)
+		c.wantStored(s, true, "the events of a job that failed a minute ago", failed)
+	})
+}
