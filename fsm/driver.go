@@ -145,6 +145,7 @@ func (t *tx) handleDriverExit(d *model.Driver, e *model.Executor, before model.E
 	relaunched := policy.Exit == model.ExitIsRelaunched
 	filled, fillsOften := fillsVolumes(e, d.Finished)
 	mayRunAgain := known == neverStartedIfPlaced || exited && relaunched
+	moving := relaunched && (e.Cause == model.CausePreempted || e.Leaving) // for a claim or a drain
 	switch {
 	case e.State == model.ExecutorExited: // by itself, before a kill could reach it
 		t.concludeDriver(d, model.DriverFinished, 0, "exit code 0")
@@ -156,9 +157,9 @@ func (t *tx) handleDriverExit(d *model.Driver, e *model.Executor, before model.E
 		t.concludeDriver(d, model.DriverFailed, exitCodeOf(e), filled)
 	case e.Cause == model.CausePreempted && !relaunched:
 		t.concludeDriver(d, model.DriverError, model.ExitDriverLost, ended)
-	case e.Cause == model.CausePreempted && !exited && !policy.Singleton:
+	case moving && !exited && !policy.Singleton:
 		t.relaunch(d, e, t.tick+model.DriverUnconfirmedExitMs)
-	case e.Cause == model.CausePreempted, e.Leaving && relaunched: // displaced by a claim or a drain
+	case moving:
 		t.relaunch(d, e, t.tick)
 	case oftenOutOfMemory(e, d.Finished):
 		t.countDriverFailure(d, e)

@@ -215,6 +215,10 @@ func TestDriver_RelaunchDelayAfterLoss(t *testing.T) {
 		wait   int64
 	}{
 		{"unresponsive worker", model.DisconnectKeep, dead(false), model.DriverUnconfirmedExitMs},
+		{"unresponsive worker in a drain", model.DisconnectKeep, func(w *world) {
+			w.must(drain(model.Drain{}, "w1"))
+			dead(false)(w)
+		}, model.DriverUnconfirmedExitMs},
 		{"worker process gone", model.DisconnectKeep, dead(true), 0},
 		{"singleton on unresponsive worker", model.DisconnectSingleton, dead(false), 0},
 		{"worker left", model.DisconnectKeep, func(w *world) { w.must(leave("w1", 1)) }, 0},
