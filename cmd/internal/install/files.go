@@ -17,6 +17,7 @@ import (
 
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/atomicfile"
+	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/internal/tlsconf"
@@ -41,6 +42,26 @@ type file struct {
 	text   string // empty if the file must not exist
 	role   tlsconf.Role
 	action action
+	// replaced is the shared key that text replaces, or empty. This host may have its last copy.
+	replaced string
+}
+
+// isSharedKey reports whether a file is a key that all hosts or users have, and that renewing does not change.
+func isSharedKey(name string) bool {
+	return name == sparkSecretFile || filepath.Base(name) == ca.GossipKeyFile
+}
+
+// backupName is different for each key, so that a second mistake does not overwrite the first backup.
+func (f file) backupName() string { return f.name + ".replaced-" + digest(f.replaced)[:8] }
+
+// hasKeys reports whether text has every key of current. Both have one key per line.
+func hasKeys(text, current string) bool {
+	for _, key := range strings.Fields(current) {
+		if !slices.Contains(strings.Fields(text), key) {
+			return false
+		}
+	}
+	return true
 }
 
 func (f file) isConfig() bool { return filepath.Ext(f.name) == ".hcl" }
@@ -95,19 +116,25 @@ func (in *installer) plan(ctx context.Context) (err error) {
 func (in *installer) planFile(role tlsconf.Role, name, text string) file {
 	f := file{name: name, text: text, role: role}
 	current, err := os.ReadFile(in.Layout.path(name))
-	switch written := in.previous.Digests[name]; {
+	written := in.previous.Digests[name]
+	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		in.fail("files", "%v", err)
 	case string(current) == text:
 		f.action = unchanged
-	case name == secretsKeyFile && digest(text) != written && !strings.Contains(text, strings.SplitN(string(current), "\n", 2)[0]):
-		in.fail("files", "the bundle lacks the key that encrypts users' secrets: "+
-			"add the lines of %s to %s in the cluster's directory, and run hearth cluster renew", in.Layout.path(name), name)
+	case name == secretsKeyFile && digest(text) != written && !hasKeys(text, string(current)):
+		in.fail("files", "the bundle lacks a key that may encrypt users' secrets: "+
+			"add the lines of %s to %s in the cluster's directory, and run hearth cluster renew; "+
+			"or, if hearth operator secrets rekey has succeeded, delete the old lines on this host",
+			in.Layout.path(name), name)
 	case err != nil || digest(string(current)) == written:
 		f.action = replace
+		if isSharedKey(name) {
+			f.replaced = string(current)
+		}
 	case digest(text) == written && (!f.isConfig() || !exists(in.Layout.path(name+".new"))):
 		f.action = edited
-	case name == secretsKeyFile && strings.Contains(text, string(current)): // the last step of a rotation removes lines
+	case name == secretsKeyFile: // the last step of a rotation removes lines, and the bundle has the others
 		f.action = replace
 	default:
 		f.action = conflict
@@ -179,6 +206,10 @@ func (in *installer) reportFiles() {
 		case replace:
 			top, _, _ := strings.Cut(f.name, "/")
 			written = append(written, top)
+			if f.replaced != "" {
+				in.warn("files", "the bundle changes the key in %s: the old one is kept in %s; "+
+					"delete that if you meant to change it", path, in.Layout.path(f.backupName()))
+			}
 		case edited:
 			in.report("keep", "files", "%s, which was edited%s", path, f.howToApply(path))
 		case conflict:
@@ -209,6 +240,11 @@ func (in *installer) makeDirs() error {
 }
 
 func (in *installer) writeFile(f file) error {
+	if f.replaced != "" {
+		if err := atomicfile.Write(in.Layout.path(f.backupName()), []byte(f.replaced), datadir.FileMode); err != nil {
+			return err
+		}
+	}
 	path := in.Layout.path(f.name)
 	switch {
 	case f.action == edited:

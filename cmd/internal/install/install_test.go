@@ -2,6 +2,7 @@ package install
 
 import (
 	"crypto/rand"
+	"encoding/base64"
 	"fmt"
 	"io/fs"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -224,6 +226,30 @@ func TestRun_RotatesSecretsKeyTwice(t *testing.T) {
 	}
 }
 
+func TestRun_KeepsReplacedKeys(t *testing.T) {
+	h := newHost(t)
+	h.run(t, succeeds)
+	for inDir, onHost := range map[string]string{sparkSecretFile: sparkSecretFile, "ca/" + ca.GossipKeyFile: "master-tls/" + ca.GossipKeyFile} {
+		var want, got []string
+		for range 2 {
+			want = append(want, read(h.Layout.path(onHost)))
+			key := make([]byte, 32)
+			must(rand.Read(key))
+			write(h.cluster.path(inDir), base64.StdEncoding.EncodeToString(key)+"\n")
+			h.renew()
+			h.run(t, "WARN +files +the bundle changes the key in [^\n]*"+onHost+succeeds)
+		}
+		for _, path := range must(filepath.Glob(h.Layout.path(onHost + ".replaced-*"))) {
+			got = append(got, read(path))
+		}
+		slices.Sort(want)
+		slices.Sort(got)
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("copies of %s (-want +got):\n%s", onHost, diff)
+		}
+	}
+}
+
 func TestRun_WarnsIfOthersCanChangeSpark(t *testing.T) {
 	h := newHost(t)
 	h.run(t, `ok +Spark[^\n]*\nok +Java`)
@@ -303,7 +329,15 @@ func TestRun_RefusalChangesNothing(t *testing.T) {
 			check(os.Remove(h.cluster.path(caDir, tlsconf.RevokedFile))) // as in an older backup
 			h.renew()
 		},
-		"lacks the key": func(t *testing.T, h *host) {
+		"lacks a key.*if hearth operator secrets rekey": func(t *testing.T, h *host) { // only an older key
+			path := h.cluster.path(secretsKeyFile)
+			must(keyring.AddKey(path))
+			h.renew()
+			h.run(t, succeeds)
+			write(path, strings.SplitAfter(read(path), "\n")[0])
+			h.renew()
+		},
+		"lacks a key": func(t *testing.T, h *host) {
 			h.run(t, succeeds)
 			check(os.Remove(h.cluster.path(secretsKeyFile)))
 			must(keyring.AddKey(h.cluster.path(secretsKeyFile)))
