@@ -176,6 +176,9 @@ func (c WorkerChoice) Validate() error {
 type DrainRequest struct {
 	Workers WorkerChoice
 	Terms   model.DrainTerms
+	// Dead also declares the workers DEAD, so that their work is replaced without waiting for a
+	// timeout. The request is rejected if one of them responds.
+	Dead bool
 }
 
 // Validate checks the selectors and drain options. Errors wrap ErrInvalid.

@@ -42,6 +42,7 @@ type Leader interface {
 	SinceLeaderSeen() time.Duration
 	Sessions() (workers, drivers int)
 	BlockedWorkers() func(model.WorkerID) bool
+	DeathOf(ctx context.Context, w *model.Worker, reason string) (*replogv1.Command, error)
 }
 
 // Gossip lists gossip members and manages their encryption keys.

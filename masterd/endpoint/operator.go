@@ -1,11 +1,14 @@
 package endpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
@@ -188,10 +191,44 @@ func (s *ClusterService) DrainWorkers(ctx context.Context, call rpc.CallInfo, re
 	if err != nil {
 		return api.DrainResponse{}, err
 	}
+	var deaths []*replogv1.Command
+	if req.Dead {
+		if deaths, err = s.deathsOf(ctx, call, ids); err != nil {
+			return api.DrainResponse{}, err
+		}
+	}
 	if _, err := s.Committer.commit(ctx, call, command.DrainWorkers(ids, req.Terms)); err != nil {
 		return api.DrainResponse{}, err
 	}
+	call.RequestID = "" // it belongs to the drain, and a repeated death changes nothing
+	for _, cmd := range deaths {
+		stamp(cmd, call)
+		if err := command.Commit(ctx, s.Node, cmd); err != nil {
+			return api.DrainResponse{}, err
+		}
+	}
 	return api.DrainResponse{Workers: ids}, nil
+}
+
+// deathsOf returns the commands that declare workers dead, or an error if one of them may be alive.
+func (s *ClusterService) deathsOf(
+	ctx context.Context, call rpc.CallInfo, ids []model.WorkerID,
+) ([]*replogv1.Command, error) {
+	reason := "declared dead by " + cmp.Or(call.Principal, "an operator")
+	deaths := make([]*replogv1.Command, len(ids))
+	var checks errgroup.Group // each can take a second
+	for i, id := range ids {
+		if w, ok := s.View().Worker(id); ok && !w.State.Gone() {
+			checks.Go(func() (err error) {
+				deaths[i], err = s.Leader.DeathOf(ctx, w, reason)
+				return err
+			})
+		}
+	}
+	if err := checks.Wait(); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(deaths, func(cmd *replogv1.Command) bool { return cmd == nil }), nil
 }
 
 // UndrainWorkers returns workers to service.

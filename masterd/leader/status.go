@@ -1,9 +1,11 @@
 package leader
 
 import (
+	"context"
 	"time"
 
 	"github.com/hearthd/hearth/model"
+	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
 )
 
@@ -65,4 +67,12 @@ func (r *Runner) BlockedWorkers() func(model.WorkerID) bool {
 		return t.Sessions.WorkerBlocked
 	}
 	return nil
+}
+
+// DeathOf is session.Manager.DeathOf on the leader.
+func (r *Runner) DeathOf(ctx context.Context, w *model.Worker, reason string) (*replogv1.Command, error) {
+	if t := r.Current(); t != nil {
+		return t.Sessions.DeathOf(ctx, w, reason)
+	}
+	return nil, r.NotLeader()
 }

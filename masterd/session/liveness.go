@@ -348,7 +348,7 @@ func (m *Manager) guardOverloadLocked(now time.Duration) {
 // checkWorkerLocked returns the state change for one worker, if there is one.
 func (m *Manager) checkWorkerLocked(v *fsm.View, s *workerState, w *model.Worker, now time.Duration) (decision, bool) {
 	d, overdue := m.evidenceLocked(s, w), m.overdueLocked(s)
-	if overdue && s.serfFailed(w) && s.probe == nil {
+	if overdue && s.suspect(w) && s.probe == nil {
 		m.probeWorkerLocked(s, 0) // it may only be starved of CPU, or its stream in retransmission backoff
 	}
 	if expired, ok := m.timeoutLocked(v, s, d, now); ok {
@@ -385,9 +385,12 @@ func (m *Manager) timeoutLocked(v *fsm.View, s *workerState, d decision, now tim
 	if now < m.overloadUntil && s.acceptsProbes() {
 		unreachable *= MaxExtension
 	}
+	failsProbes := now-s.lastContact() > cfg.WorkerFailedTimeout && s.probeFailed > s.lastContact() && !s.acceptsProbes()
 	switch {
-	case failed && now-s.lastContact() > cfg.WorkerFailedTimeout && s.probeFailed > s.lastContact() && !s.acceptsProbes():
+	case failed && failsProbes:
 		return d.withState(model.WorkerDead, "Serf reports it down and it sent no heartbeat for %s", cfg.WorkerFailedTimeout), true
+	case s.successor != "" && failsProbes && now-s.lastHeartbeat > reconnectGrace:
+		return d.withState(model.WorkerDead, "it was replaced: %s", s.successor), true
 	case now-s.lastHeartbeat > unreachable:
 		return d.withState(model.WorkerDead, "no heartbeat for %s", unreachable), true
 	case d.leaseExpired:

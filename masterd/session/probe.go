@@ -9,7 +9,6 @@ import (
 	"github.com/hearthd/hearth/masterd/panics"
 	"github.com/hearthd/hearth/masterd/watch"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/rpc"
 )
 
 // Timing and limits of dial-back probes.
@@ -103,7 +102,7 @@ func (m *Manager) dialBack(ctx context.Context, s *workerState) error {
 		return nil
 	}
 	m.mu.Lock()
-	dead, suspect := m.evidenceLocked(s, w), s.serfFailed(w)
+	dead := m.evidenceLocked(s, w)
 	s.handedOver = s.handedOver || w.State == model.WorkerRestarting
 	dead.processGone = !s.handedOver // after a handover, executors outlive the worker process
 	m.mu.Unlock()
@@ -122,10 +121,16 @@ func (m *Manager) dialBack(ctx context.Context, s *workerState) error {
 	if port == portprobe.Refused {
 		port = portprobe.Probe(probeCtx, m.Dial, w.Offer.SerfAddr)
 	}
-	// The identity matters only if Serf disagrees. A new leader probes thousands of workers.
-	alive := port == portprobe.Open && !(suspect && m.replaced(probeCtx, w))
+	var other string
+	if port == portprobe.Open && m.startIdentifying(s, w) {
+		_, other = m.identify(probeCtx, w)
+	}
 	m.mu.Lock()
-	if alive {
+	if other != "" && ctx.Err() == nil {
+		s.successor = other
+		s.probed = 0 // the other worker may have accepted the earlier dial-backs too
+	}
+	if port == portprobe.Open && other == "" {
 		m.lostWorkers.remove(w.ID)
 		s.probed, s.probeFailures = m.clock.now(), 0
 	} else if ctx.Err() == nil {
@@ -158,15 +163,4 @@ func (m *Manager) refusedWorker(ctx context.Context, s *workerState, dead decisi
 		return nil
 	}
 	return m.markWorker(ctx, dead)
-}
-
-// replaced reports whether another worker responds at w's address. A higher incarnation is the same
-// worker after a restart; its Hello will list the executors that survived.
-func (m *Manager) replaced(ctx context.Context, w *model.Worker) bool {
-	conn, err := m.Conn(w.Offer.GRPCAddr)
-	if err != nil {
-		return false
-	}
-	id, err := rpc.WorkerClient(conn).Identify(ctx)
-	return err == nil && (id.Worker != w.ID || id.Incarnation < w.Incarnation)
 }

@@ -36,6 +36,10 @@ type workerState struct {
 	serfDownAt time.Duration // when serfDown last changed
 	inPool     bool          // Serf has listed the worker, or mergeGossip has tried its address
 	masterDown bool          // Serf reports a master on the worker's host as failed or left
+	// successor describes a worker that has taken this one's address or certificate since its last
+	// heartbeat. It is empty if there is none.
+	successor  string
+	identified time.Duration // when a dial-back last asked who is listening
 	// probe cancels the running probe. It is nil if there is none.
 	probe context.CancelFunc
 }
@@ -123,6 +127,7 @@ func (m *Manager) attachWorker(id model.WorkerID, cancel context.CancelFunc) (de
 	gen := s.gen
 	s.session, s.stopping, s.handedOver, s.expiredChecks = cancel, false, false, 0
 	s.lastHeartbeat, s.heartbeat, s.heartbeatTick = m.clock.now(), 0, m.Node.ClusterTick()
+	s.successor = ""
 	m.lostWorkers.remove(id)
 	s.probe = stopped(s.probe)
 	m.Schedule.Notify()
@@ -210,6 +215,7 @@ func (m *Manager) recordWorkerHeartbeat(id model.WorkerID, heartbeat uint64) {
 		m.Schedule.Notify() // the worker is eligible for placements again
 	}
 	s.lastHeartbeat, s.heartbeat, s.heartbeatTick = m.clock.now(), heartbeat, m.Node.ClusterTick()
+	s.successor = ""
 	if s.session != nil {
 		s.probe = stopped(s.probe)
 	}

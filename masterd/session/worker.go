@@ -147,6 +147,9 @@ func (s *workerSession) register(ctx context.Context) (reregister string, err er
 	if command.IsRejected(err, model.RejectIncarnation) {
 		return fmt.Sprintf("declared dead: incarnation %d is no longer valid", s.hello.Incarnation), nil
 	}
+	if command.IsRejected(err, model.RejectCertificate) {
+		s.m.recordCertificateClaim(s.hello, auth.CertificateOf(ctx))
+	}
 	if err != nil {
 		return "", fmt.Errorf("register worker %s: %w", s.hello.Worker, err)
 	}

@@ -518,6 +518,7 @@ func DrainRequestFromProto(source *v1.DrainWorkersRequest) api.DrainRequest {
 	if source != nil {
 		apiDrainRequest.Workers = WorkerChoiceFromProto((*source).Workers)
 		apiDrainRequest.Terms = DrainTermsFromProto((*source).Terms)
+		apiDrainRequest.Dead = (*source).Dead
 	}
 	return apiDrainRequest
 }
@@ -526,6 +527,7 @@ func DrainRequestToProto(source api.DrainRequest) *v1.DrainWorkersRequest {
 	var clusterv1DrainWorkersRequest v1.DrainWorkersRequest
 	clusterv1DrainWorkersRequest.Workers = WorkerChoiceToProto(source.Workers)
 	clusterv1DrainWorkersRequest.Terms = DrainTermsToProto(source.Terms)
+	clusterv1DrainWorkersRequest.Dead = source.Dead
 	return &clusterv1DrainWorkersRequest
 }
 

@@ -1088,9 +1088,11 @@ func (x *WorkerChoice) GetHosts() []string {
 }
 
 type DrainWorkersRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Workers       *WorkerChoice          `protobuf:"bytes,1,opt,name=workers,proto3" json:"workers,omitempty"`
-	Terms         *DrainTerms            `protobuf:"bytes,2,opt,name=terms,proto3" json:"terms,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Workers *WorkerChoice          `protobuf:"bytes,1,opt,name=workers,proto3" json:"workers,omitempty"`
+	Terms   *DrainTerms            `protobuf:"bytes,2,opt,name=terms,proto3" json:"terms,omitempty"`
+	// Also declare the workers DEAD. Rejected if one of them responds.
+	Dead          bool `protobuf:"varint,3,opt,name=dead,proto3" json:"dead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1137,6 +1139,13 @@ func (x *DrainWorkersRequest) GetTerms() *DrainTerms {
 		return x.Terms
 	}
 	return nil
+}
+
+func (x *DrainWorkersRequest) GetDead() bool {
+	if x != nil {
+		return x.Dead
+	}
+	return false
 }
 
 type UndrainWorkersRequest struct {
@@ -3850,10 +3859,11 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\aworkers\x18\x02 \x03(\v2\x1d.hearth.cluster.v1.WorkerViewR\aworkers\"6\n" +
 	"\fWorkerChoice\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\x12\x14\n" +
-	"\x05hosts\x18\x02 \x03(\tR\x05hosts\"\x85\x01\n" +
+	"\x05hosts\x18\x02 \x03(\tR\x05hosts\"\x99\x01\n" +
 	"\x13DrainWorkersRequest\x129\n" +
 	"\aworkers\x18\x01 \x01(\v2\x1f.hearth.cluster.v1.WorkerChoiceR\aworkers\x123\n" +
-	"\x05terms\x18\x02 \x01(\v2\x1d.hearth.cluster.v1.DrainTermsR\x05terms\"R\n" +
+	"\x05terms\x18\x02 \x01(\v2\x1d.hearth.cluster.v1.DrainTermsR\x05terms\x12\x12\n" +
+	"\x04dead\x18\x03 \x01(\bR\x04dead\"R\n" +
 	"\x15UndrainWorkersRequest\x129\n" +
 	"\aworkers\x18\x01 \x01(\v2\x1f.hearth.cluster.v1.WorkerChoiceR\aworkers\")\n" +
 	"\rDrainResponse\x12\x18\n" +

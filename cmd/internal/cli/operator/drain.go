@@ -29,7 +29,7 @@ type DrainedView struct {
 func NewDrain(s cmdutil.Streams) *cobra.Command {
 	var terms cmdutil.DrainFlags
 	var hosts []string
-	var wait bool
+	var wait, dead bool
 	cmd := &cobra.Command{
 		Use:   "drain [ID...]",
 		Short: "Take workers out of service",
@@ -47,13 +47,19 @@ until it is empty, then DRAINED. The drain survives restarts and lasts until
 
 Anything left at --deadline is killed, and executors that are still needed are
 replaced. Draining a worker again updates its options. ID may be a worker's name
-or any unique prefix.`,
+or any unique prefix.
+
+If a worker's machine is off or destroyed, --dead replaces its work without
+waiting for a timeout. It is refused if the worker responds. If the machine is
+only cut off, work other than singletons then runs twice until it reconnects.`,
 		Example: "  hearth drain worker-20261130061500-1f2e --deadline 10m --reason \"new memory\" --wait --timeout 15m\n" +
-			"  hearth drain --host node7 --idle-only",
+			"  hearth drain --host node7 --idle-only\n" +
+			"  hearth drain --dead node8",
 	}
 	terms.Bind(cmd.Flags())
 	bindHosts(cmd.Flags(), &hosts)
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the workers are DRAINED, DEAD or LEFT, up to --timeout")
+	cmd.Flags().BoolVar(&dead, "dead", false, "declare the workers DEAD, because their machines are off or destroyed")
 	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		t, err := terms.Terms(cmd.Flags())
 		if err != nil {
@@ -63,11 +69,14 @@ or any unique prefix.`,
 		if err != nil {
 			return nil, nil, err
 		}
-		r, err := c.DrainWorkers(ctx, api.DrainRequest{Workers: choice, Terms: t})
+		r, err := c.DrainWorkers(ctx, api.DrainRequest{Workers: choice, Terms: t, Dead: dead})
 		if err != nil {
 			return nil, nil, err
 		}
 		return awaitWorkers(ctx, c, r.Workers, func(w api.WorkerView) bool {
+			if dead && w.Active {
+				return false
+			}
 			return w.Drain != nil && (!wait || drained(w))
 		})
 	})
@@ -127,13 +136,20 @@ func bindHosts(fs *pflag.FlagSet, hosts *[]string) {
 func awaitWorkers(ctx context.Context, c *cmdutil.Session, ids []model.WorkerID, done func(api.WorkerView) bool) (any, func(io.Writer) error, error) {
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
+	var open []string
+	incomplete := func() error {
+		return fmt.Errorf("request accepted but not yet complete: %s: %w", strings.Join(open, "; "), ctx.Err())
+	}
 	for {
 		r, err := c.Workers(ctx)
+		if err != nil && ctx.Err() != nil && len(open) > 0 {
+			return nil, nil, incomplete() // the time ran out during a poll
+		}
 		if err != nil {
 			return nil, nil, err
 		}
 		v := DrainedView{Version: api.ViewVersion, Workers: []api.WorkerView{}}
-		var open []string
+		open = nil
 		for _, w := range r.Workers {
 			if !slices.Contains(ids, w.ID) {
 				continue
@@ -152,7 +168,7 @@ func awaitWorkers(ctx context.Context, c *cmdutil.Session, ids []model.WorkerID,
 		}
 		select {
 		case <-ctx.Done():
-			return nil, nil, fmt.Errorf("request accepted but not yet complete: %s: %w", strings.Join(open, "; "), ctx.Err())
+			return nil, nil, incomplete()
 		case <-tick.C:
 		}
 	}
