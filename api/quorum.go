@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+
+	"github.com/hearthd/hearth/model"
 )
 
-// Quorum counts the voters that a master without a leader can reach, including itself.
+// Quorum counts the voters that a master can reach, including itself.
 type Quorum struct {
 	Voters, Reachable int
 	Unreachable       []string // IDs with addresses
@@ -29,6 +31,36 @@ func (v ClusterView) Quorum() Quorum {
 	return q
 }
 
+// Needed returns the number of voters that form a quorum.
+func (q Quorum) Needed() int { return q.Voters/2 + 1 }
+
+// CheckRemoval returns an error that wraps model.ErrRejected if the other masters have no quorum of
+// live voters once id is removed.
+func CheckRemoval(masters []MasterView, id model.MasterID) error {
+	var rest Quorum
+	for _, m := range masters {
+		if m.ID == id || !m.Voter {
+			continue
+		}
+		rest.Voters++
+		if m.Alive {
+			rest.Reachable++
+		} else {
+			rest.Unreachable = append(rest.Unreachable, fmt.Sprintf("%s at %s", m.ID, cmp.Or(m.GRPCAddr, m.RaftAddr)))
+		}
+	}
+	switch {
+	case rest.Voters == 0:
+		return fmt.Errorf("%w: cannot remove %s: it is the last master that votes; add another first",
+			model.ErrRejected, id)
+	case rest.Reachable < rest.Needed():
+		return fmt.Errorf("%w: cannot remove %s: the cluster would lose its quorum, "+
+			"which needs %d of the other %d voters; first start or remove %s",
+			model.ErrRejected, id, rest.Needed(), rest.Voters, strings.Join(rest.Unreachable, " and "))
+	}
+	return nil
+}
+
 // String explains why there is no leader and what to do.
 func (q Quorum) String() string {
 	if q.Voters == 0 {
@@ -38,7 +70,7 @@ func (q Quorum) String() string {
 	if len(q.Unreachable) > 0 {
 		text += " (unreachable: " + strings.Join(q.Unreachable, ", ") + ")"
 	}
-	if need := q.Voters/2 + 1; q.Reachable < need {
+	if need := q.Needed(); q.Reachable < need {
 		return fmt.Sprintf("%s, but a quorum needs %d; start the missing masters or, if they are lost for good, "+
 			"follow docs/runbooks/lost-quorum.md (hearth operator recover)", text, need)
 	}

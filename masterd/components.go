@@ -29,6 +29,7 @@ type components struct {
 	bootstrapper *membership.Bootstrapper
 	reconciler   *membership.Reconciler
 	announcer    *membership.Announcer
+	removal      *membership.Removal
 	leader       *leader.Runner
 	monitor      *health.Monitor
 	hashChecker  *health.HashChecker
@@ -111,6 +112,10 @@ func (m *Master) wireDiscovery() {
 		Dial: m.deps.masterDialConfig(), Log: m.log,
 	})
 	m.verifier.RefreshDirectory()
+	m.removal = membership.NewRemoval(membership.RemovalDeps{
+		Local: m.local, Directory: m.directory, View: m.fsm.View, Hub: m.hub, Gossip: m.goss,
+		Dial: m.deps.masterDialConfig(), Log: m.log,
+	})
 	m.bootstrapper = &membership.Bootstrapper{
 		Local: m.local, Directory: m.directory, Verifier: m.verifier, Node: m.node, Gossip: m.goss,
 		Conn: m.conns.Get, Log: m.log, Started: m.began, SeedsTried: m.goss.SeedsTried(),
@@ -165,6 +170,7 @@ func (m *Master) wireHealth() {
 	alarms, goss := health.NewAlarms(m.log, m.deps.Wall), m.goss
 	m.monitor = &health.Monitor{
 		ID: m.ID(), Node: m.node, Leader: m.leader, Alarms: alarms, Log: m.log,
+		Removed:    m.removal.Err,
 		Masters:    goss.Masters,
 		Unresolved: goss.Unresolved,
 		Quorum:     func() api.Quorum { return m.views.Quorum() }, // wireAPI runs later
@@ -222,7 +228,9 @@ func (m *Master) wireAPI() {
 		Cluster: cluster,
 		Workers: m.leader,
 		Drivers: m.leader,
-		Peer:    &endpoint.PeerService{Node: m.node, Local: m.local, Bootstrapper: m.bootstrapper, Hashes: m.hashChecker, Log: m.log},
+		Peer: &endpoint.PeerService{
+			Node: m.node, View: view, Local: m.local, Bootstrapper: m.bootstrapper, Hashes: m.hashChecker, Log: m.log,
+		},
 		Access: &endpoint.AccessService{
 			Node: m.node, View: view, Committer: committer, Leader: m.leader, Policy: m.access, SparkTLS: m.cfg.Spark.TLS != nil,
 			SecretService: secrets,

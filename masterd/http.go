@@ -105,7 +105,7 @@ func (m *Master) serveHTTP(ctx context.Context) error {
 
 // serveOn serves handler with the master's TLS settings until ctx is canceled.
 func (m *Master) serveOn(ctx context.Context, lis net.Listener, handler http.Handler) error {
-	handler = tlsconf.Reverify(handler, m.deps.ServerTLS)
+	handler = tlsconf.Reverify(m.redirectIfRemoved(handler), m.deps.ServerTLS)
 	if !m.cfg.TokensRequired {
 		handler = web.RequireLocalHost(handler, m.cfg.Advertise)
 	}

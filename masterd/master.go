@@ -292,6 +292,7 @@ func (m *Master) Run(ctx context.Context) error {
 	g.Add("gossip events", m.announcer.WatchEvents, nil)
 	g.Add("master authentication", m.verifier.Run, nil)
 	g.Add("identity", m.announcer.SyncIdentity, nil)
+	g.Add("removal", m.removal.Run, nil)
 	g.Add("bootstrap", m.bootstrapper.Run, nil)
 	g.Add("hash reports", m.hashChecker.Run, nil)
 	g.Add("alarms", m.monitor.Run, nil)
@@ -304,9 +305,9 @@ func (m *Master) Run(ctx context.Context) error {
 	g.Add("grpc", m.server.Run, nil)
 	g.Add("voter connections", func(ctx context.Context) error { return m.voters.KeepWarm(ctx, m.node) }, nil)
 	g.Add("terms", m.leader.Run, nil)
-	g.Add("Spark gateway", m.serveSpark, nil)
-	g.Add("Spark Connect", m.serveConnect, nil)
-	g.Add("History Servers", m.watchHistoryServers, nil)
+	g.Add("Spark gateway", m.whileMember(m.serveSpark), nil)
+	g.Add("Spark Connect", m.whileMember(m.serveConnect), nil)
+	g.Add("History Servers", m.whileMember(m.watchHistoryServers), nil)
 	g.Add("faults", m.waitFault, nil)
 	m.log.Info("master started",
 		"grpc", m.GRPCAddr(), "raft", m.RaftAddr(), "serf", m.SerfAddr(), "http", m.HTTPAddr(),

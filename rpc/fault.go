@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -13,15 +14,17 @@ import (
 // faultPollInterval is how often a blocking query checks ServerConfig.Fault.
 const faultPollInterval = time.Second
 
-// fault returns the error for a call that this server must not serve. Health checks, reflection,
-// backups and calls between masters are always served.
+// fault returns the error for a call that this server must not serve. Health checks, reflection
+// and calls between masters are always served. So are backups, unless the fault is a redirect.
 func (s *Server) fault(name string) error {
 	if s.cfg.Fault == nil {
 		return nil
 	}
 	err := s.cfg.Fault()
-	if err == nil || name == pb.Snapshots_SaveSnapshot_FullMethodName ||
-		strings.HasPrefix(name, "/grpc.") || strings.HasPrefix(name, "/"+pb.Peer_ServiceDesc.ServiceName+"/") {
+	switch {
+	case err == nil, strings.HasPrefix(name, "/grpc."), strings.HasPrefix(name, "/"+pb.Peer_ServiceDesc.ServiceName+"/"):
+		return nil
+	case name == pb.Snapshots_SaveSnapshot_FullMethodName && !errors.Is(err, model.ErrNotLeader):
 		return nil
 	}
 	return fmt.Errorf("%w: master %s: %w", model.ErrUnavailable, s.cfg.Listener.Addr(), err)

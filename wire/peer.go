@@ -61,6 +61,8 @@ type PeerStatsResponse struct {
 	AppliedIndex    uint64
 	LastContactMs   int64 // time since the last contact with the leader; 0 on the leader
 	MaxFeatureLevel uint32
+	// Removed lists the masters that were removed. One that was down at the time learns it here.
+	Removed []model.MasterID
 }
 
 // FeatureLevelRequest asks a master to record a feature level in its data directory.

@@ -76,43 +76,6 @@ func (s *ClusterService) isVoter(id model.MasterID) error {
 	return nil
 }
 
-// RemoveMaster removes a master from the cluster. To remove itself, the leader transfers leadership
-// and redirects the caller.
-func (s *ClusterService) RemoveMaster(ctx context.Context, call rpc.CallInfo, id model.MasterID) error {
-	if !s.Leader.Leading() {
-		return s.Leader.NotLeader()
-	}
-	servers, _, err := s.Node.Servers()
-	if err != nil {
-		return err
-	}
-	if !slices.ContainsFunc(servers, func(x raftnode.Server) bool { return x.ID == id }) {
-		if rec, ok := s.View().Master(id); ok && rec.Removed {
-			return nil // retry of a completed removal
-		}
-		return fmt.Errorf("%w: master %s is not in the raft configuration", model.ErrNotFound, id)
-	}
-	if len(servers) == 1 {
-		return fmt.Errorf("%w: cannot remove %s: it is the last master", model.ErrRejected, id)
-	}
-	if id == s.ID {
-		if err := s.Leader.Transfer(ctx, ""); err != nil {
-			return fmt.Errorf("transfer leadership before removal: %w", err)
-		}
-		return s.Leader.NotLeader()
-	}
-	if err := s.evacuate(ctx, id); err != nil {
-		return err
-	}
-	if _, err := s.Committer.commit(ctx, call, command.RemoveMaster(id)); err != nil {
-		return err
-	}
-	if err := s.Node.RemoveServer(ctx, id); err != nil {
-		return fmt.Errorf("remove master %s from raft: %w", id, err)
-	}
-	return nil
-}
-
 // FinalizeUpgrade raises the feature level if all masters support it, and returns the new level.
 func (s *ClusterService) FinalizeUpgrade(ctx context.Context) (uint32, error) {
 	if !s.Leader.Leading() {

@@ -6,8 +6,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/masterd/health"
 	"github.com/hearthd/hearth/masterd/membership"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode/failover"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/wire"
@@ -16,6 +18,7 @@ import (
 // PeerService serves requests from other masters.
 type PeerService struct {
 	Node         Node
+	View         func() *fsm.View
 	Local        *membership.Local
 	Bootstrapper *membership.Bootstrapper
 	Hashes       *health.HashChecker
@@ -72,6 +75,12 @@ func (s *PeerService) localStats() wire.PeerStatsResponse {
 	if !stats.HasContact {
 		stats.LastContact = noContact
 	}
+	var removed []model.MasterID
+	for m := range s.View().Masters {
+		if m.Removed {
+			removed = append(removed, m.ID)
+		}
+	}
 	return wire.PeerStatsResponse{
 		ID:            s.Local.Record.ID,
 		Term:          stats.Term,
@@ -81,5 +90,6 @@ func (s *PeerService) localStats() wire.PeerStatsResponse {
 		LastContactMs: stats.LastContact.Milliseconds(),
 
 		MaxFeatureLevel: s.Local.MaxFeatureLevel,
+		Removed:         removed,
 	}
 }

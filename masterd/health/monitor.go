@@ -58,6 +58,8 @@ type Monitor struct {
 	Masters    func() []gossip.Member
 	Unresolved func() []gossip.Unresolved
 	Quorum     func() api.Quorum
+	// Removed returns an error once this master was removed from the cluster.
+	Removed func() error
 	// CheckSecretKeys, if set, returns the cause of api.AlarmSecretsKey.
 	CheckSecretKeys func() error
 	// CheckArchive, if set, returns the cause of api.AlarmLogArchive.
@@ -69,17 +71,20 @@ type Monitor struct {
 	Workers        func(visit func(*model.Worker) bool)
 }
 
-// Stale returns an error while a full or unresponsive disk keeps this master from following the log,
-// so that it must not serve clients. A leader is never stale. If it is the only master, it must keep
+// Stale returns an error while its removal, or a full or unresponsive disk, keeps this master from following
+// the log, so that it must not serve clients. A leader is never stale. If it is the only master, it must keep
 // serving, or workers would lose their executors and nobody could kill the job that fills the disk.
 func (m *Monitor) Stale() error {
 	if m.Leader.Leading() {
 		return nil
 	}
-	return m.diskFault()
+	return m.fault()
 }
 
-func (m *Monitor) diskFault() error {
+func (m *Monitor) fault() error {
+	if err := m.Removed(); err != nil {
+		return err
+	}
 	if stall, ok := m.Node.Stall(); ok {
 		return errors.New(stallText(stall))
 	}
@@ -88,7 +93,7 @@ func (m *Monitor) diskFault() error {
 
 // Unready returns why this master is not ready, or "" if it is a voter that follows the leader's log.
 func (m *Monitor) Unready() string {
-	if err := m.diskFault(); err != nil {
+	if err := m.fault(); err != nil {
 		return err.Error()
 	}
 	id, _ := m.Node.Leader()

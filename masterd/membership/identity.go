@@ -42,6 +42,9 @@ type identityRecord struct {
 	Promise *Promise              `json:"promise,omitempty"`
 	// NewerEpoch is the highest epoch seen on a peer. The master is fenced while it exceeds its own.
 	NewerEpoch uint64 `json:"newer_epoch,omitempty"`
+	// RemovedInEpoch is the epoch in which this master learned of its removal, or 0. A recovery on
+	// this master starts a later one.
+	RemovedInEpoch uint64 `json:"removed_in_epoch,omitempty"`
 	// Seed derives the Ed25519 key that authenticates this master to its peers.
 	Seed []byte `json:"seed"`
 	// FeatureLevel is the highest level that the Raft log may use. It is absent at level 1.
@@ -192,6 +195,21 @@ func (i *Identity) fencedLocked() error {
 	return fmt.Errorf("%w: this master is in epoch %d, but the cluster was recovered without it and is in epoch %d; "+
 		"to rejoin, move %s aside and restart the master, or, if the recovery was a mistake, run `hearth operator recover` on it",
 		model.ErrStaleEpoch, i.rec.Cluster.Epoch, i.rec.NewerEpoch, filepath.Dir(i.path))
+}
+
+// Removed reports whether MarkRemoved was called in the current epoch.
+func (i *Identity) Removed() bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.rec.RemovedInEpoch != 0 && i.rec.RemovedInEpoch == i.rec.Cluster.Epoch
+}
+
+// MarkRemoved records that this master was removed from its cluster.
+func (i *Identity) MarkRemoved() error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.rec.RemovedInEpoch = i.rec.Cluster.Epoch
+	return i.saveLocked()
 }
 
 // NextEpoch returns c with an epoch above any that this master has seen.

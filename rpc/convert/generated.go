@@ -1661,6 +1661,12 @@ func PeerStatsResponseFromProto(source *v1.PeerStatsResponse) wire.PeerStatsResp
 		wirePeerStatsResponse.AppliedIndex = (*source).AppliedIndex
 		wirePeerStatsResponse.LastContactMs = (*source).LastContactMs
 		wirePeerStatsResponse.MaxFeatureLevel = (*source).MaxFeatureLevel
+		if (*source).Removed != nil {
+			wirePeerStatsResponse.Removed = make([]model.MasterID, len((*source).Removed))
+			for i := 0; i < len((*source).Removed); i++ {
+				wirePeerStatsResponse.Removed[i] = model.MasterID((*source).Removed[i])
+			}
+		}
 	}
 	return wirePeerStatsResponse
 }
@@ -1674,6 +1680,12 @@ func PeerStatsResponseToProto(source wire.PeerStatsResponse) *v1.PeerStatsRespon
 	clusterv1PeerStatsResponse.LastContactMs = source.LastContactMs
 	clusterv1PeerStatsResponse.LastTerm = source.LastTerm
 	clusterv1PeerStatsResponse.MaxFeatureLevel = source.MaxFeatureLevel
+	if source.Removed != nil {
+		clusterv1PeerStatsResponse.Removed = make([]string, len(source.Removed))
+		for i := 0; i < len(source.Removed); i++ {
+			clusterv1PeerStatsResponse.Removed[i] = modelMasterIDToString(source.Removed[i])
+		}
+	}
 	return &clusterv1PeerStatsResponse
 }
 

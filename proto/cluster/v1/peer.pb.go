@@ -154,8 +154,10 @@ type PeerStatsResponse struct {
 	LastTerm uint64 `protobuf:"varint,6,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
 	// Highest feature level that the master supports.
 	MaxFeatureLevel uint32 `protobuf:"varint,7,opt,name=max_feature_level,json=maxFeatureLevel,proto3" json:"max_feature_level,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// IDs of the masters that were removed from the cluster.
+	Removed       []string `protobuf:"bytes,8,rep,name=removed,proto3" json:"removed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PeerStatsResponse) Reset() {
@@ -235,6 +237,13 @@ func (x *PeerStatsResponse) GetMaxFeatureLevel() uint32 {
 		return x.MaxFeatureLevel
 	}
 	return 0
+}
+
+func (x *PeerStatsResponse) GetRemoved() []string {
+	if x != nil {
+		return x.Removed
+	}
+	return nil
 }
 
 type FeatureLevelRequest struct {
@@ -760,7 +769,7 @@ const file_cluster_v1_peer_proto_rawDesc = "" +
 	"\amembers\x18\x04 \x03(\tR\amembers\"C\n" +
 	"\x0fPromiseResponse\x12\x18\n" +
 	"\agranted\x18\x01 \x01(\bR\agranted\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xec\x01\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x86\x02\n" +
 	"\x11PeerStatsResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
@@ -769,7 +778,8 @@ const file_cluster_v1_peer_proto_rawDesc = "" +
 	"\rapplied_index\x18\x04 \x01(\x04R\fappliedIndex\x12&\n" +
 	"\x0flast_contact_ms\x18\x05 \x01(\x03R\rlastContactMs\x12\x1b\n" +
 	"\tlast_term\x18\x06 \x01(\x04R\blastTerm\x12*\n" +
-	"\x11max_feature_level\x18\a \x01(\rR\x0fmaxFeatureLevel\"C\n" +
+	"\x11max_feature_level\x18\a \x01(\rR\x0fmaxFeatureLevel\x12\x18\n" +
+	"\aremoved\x18\b \x03(\tR\aremoved\"C\n" +
 	"\x13FeatureLevelRequest\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x14\n" +
 	"\x05level\x18\x02 \x01(\rR\x05level\"J\n" +

@@ -73,7 +73,11 @@ func newRaftLeave(s cmdutil.Streams) *cobra.Command {
 		Short: "Permanently remove a master",
 		Long: `Remove a master from the Raft configuration. It cannot rejoin with the same ID.
 To reuse the machine, restart the master with an empty data directory.
-MASTER is an ID or a name.`,
+MASTER is an ID or a name.
+
+The leader first copies the master's files, and refuses if the others would have
+no quorum. Until you stop it, the master sends its clients to the others. To
+retire a host that was installed from a bundle, use "hearth cluster remove".`,
 		Args: cobra.ExactArgs(1),
 	}, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		id, err := resolveMaster(ctx, c, args[0])
