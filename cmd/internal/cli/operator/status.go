@@ -85,10 +85,8 @@ func statusTable(w io.Writer, v api.ClusterView) error {
 	if err := mastersTable(w, v.Masters); err != nil {
 		return err
 	}
-	for _, m := range v.Masters {
-		if m.Voter && !m.Alive && v.Staleness.Leader != "" { // otherwise checkLeader explains
-			_, _ = fmt.Fprintf(w, "warning: %s is down, so the cluster survives fewer failures; restart or replace it\n", m.ID)
-		}
+	if v.Staleness.Leader != "" { // otherwise checkLeader explains
+		warnAboutVoters(w, v)
 	}
 	_, _ = fmt.Fprintln(w)
 	if err := workersTable(w, v.Workers); err != nil {
@@ -108,6 +106,31 @@ func statusTable(w io.Writer, v api.ClusterView) error {
 		t.Row(a.Kind, a.Subject, a.Since, a.Text)
 	}
 	return t.Flush()
+}
+
+// warnAboutVoters names the voters that are down, and says if the cluster can lose no other.
+func warnAboutVoters(w io.Writer, v api.ClusterView) {
+	var q api.Quorum
+	for _, m := range v.Masters {
+		switch {
+		case !m.Voter:
+			continue
+		case m.Alive:
+			q.Reachable++
+		default:
+			_, _ = fmt.Fprintf(w, "warning: %s is down, so the cluster survives fewer failures; restart or replace it\n", m.ID)
+		}
+		q.Voters++
+	}
+	if q.Reachable > q.Needed() {
+		return
+	}
+	fix := ""
+	if q.Reachable == q.Voters {
+		fix = "; three masters survive one"
+	}
+	_, _ = fmt.Fprintf(w, "warning: the next failure of a master costs the quorum (voters up: %d of %d, needed: %d)%s\n",
+		q.Reachable, q.Voters, q.Needed(), fix)
 }
 
 func mastersTable(w io.Writer, masters []api.MasterView) error {
