@@ -106,7 +106,7 @@ func (a *Authority) issued() ([]Issued, error) {
 func (a *Authority) Revoke(what ...string) ([]Issued, error) {
 	var all []Issued
 	for _, w := range what {
-		found, err := a.find(w)
+		found, err := a.Find(w)
 		if err != nil {
 			return nil, fmt.Errorf("revoke %s: %w", w, err)
 		}
@@ -126,7 +126,8 @@ func (a *Authority) Revoke(what ...string) ([]Issued, error) {
 	return all, nil
 }
 
-func (a *Authority) find(what string) ([]Issued, error) {
+// Find returns the certificates that Revoke would revoke for one argument, or ErrUnknownCertificate.
+func (a *Authority) Find(what string) ([]Issued, error) {
 	path := what
 	if info, err := os.Stat(path); err == nil {
 		if info.IsDir() {

@@ -37,7 +37,7 @@ var jsonOutputs = []struct {
 	{"driver status, driver submit, driver wait", api.DriverView{}},
 	{"drivers", app.DriversView{}},
 	{"history", api.HistoryView{}},
-	{"kill, operator raft transfer, operator raft leave, queues set, queues delete", cmdutil.DoneView{}},
+	{"cluster remove, kill, operator raft transfer, operator raft leave, queues set, queues delete", cmdutil.DoneView{}},
 	{"operator gossip keys", operator.GossipKeysView{}},
 	{"operator gossip members", operator.GossipView{}},
 	{"operator raft list", operator.RaftView{}},

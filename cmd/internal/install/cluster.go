@@ -148,13 +148,18 @@ func (c *Cluster) Add(hosts []string, master bool) ([]string, error) {
 	return added, c.issue(added)
 }
 
+// CanonicalHost returns an IP address or a name as a Cluster spells it.
+func CanonicalHost(host string) string {
+	if addr, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil {
+		return addr.Unmap().String()
+	}
+	return strings.ToLower(host)
+}
+
 // include adds hosts in memory, and returns them in canonical form. The CA checks their syntax.
 func (c *Cluster) include(hosts []string, master bool) (added []string, err error) {
 	for _, host := range hosts {
-		if addr, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil {
-			host = addr.Unmap().String()
-		}
-		host = strings.ToLower(host)
+		host = CanonicalHost(host)
 		if master && !c.Dedicated {
 			c.Workers = slices.DeleteFunc(c.Workers, func(w string) bool { return w == host })
 		}

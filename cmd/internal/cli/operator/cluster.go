@@ -35,7 +35,7 @@ archive.`,
 			"  hearth login prod/operator.login",
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(newClusterInit(s), newClusterInstall(s), newClusterAdd(s), newClusterRenew(s))
+	cmd.AddCommand(newClusterInit(s), newClusterInstall(s), newClusterAdd(s), newClusterRemove(s), newClusterRenew(s))
 	return cmd
 }
 
