@@ -58,7 +58,10 @@ func (w *Dir) RemoveBlocks(id LaunchID) error {
 	if r := new(blocksRecord); err == nil && statefile.Unmarshal(data, r) == nil && checkApp(r.Ref.App) == nil {
 		for _, dir := range append(w.linkedDirs(r.Ref.App), filepath.Join(w.path, string(r.Ref.App))) {
 			err = errors.Join(err, w.inAppDir(dir, func(root *os.Root) error {
-				return dirtree.RemoveExcept(root, filepath.Join(scratchDir, blocksDir(r.Ref)), r.served)
+				blocks := filepath.Join(scratchDir, blocksDir(r.Ref))
+				err := dirtree.RemoveExcept(root, blocks, r.served)
+				_ = root.Remove(blocks) // fails unless it is empty
+				return err
 			}))
 		}
 	}

@@ -47,3 +47,21 @@ func TestRemoveBlocks_KeepsServedFilesAndThoseOfOthers(t *testing.T) {
 		}
 	}
 }
+
+// A stream would otherwise collect one directory for each executor that it has ever had.
+func TestRemoveBlocks_RemovesEmptyDirectory(t *testing.T) {
+	w := testWorkDir(t)
+	l := Launcher{Dir: w}
+	_, err := w.create(ref(0), "")
+	o := &wire.LaunchRequest{Ref: ref(0), Spec: wire.LaunchSpec{Kind: model.KindSpark, Spark: &model.SparkSpec{}}}
+	if err := errors.Join(err, w.CreateTemp(ref(0).String(), nil), l.RecordBlocks(o)); err != nil {
+		t.Fatal(err)
+	}
+	machine{T: t, dir: w.scratch(app1)}.run(nil, "mkdir -p executor-0/b; touch executor-0/b/temp_local_1")
+	if err := w.RemoveBlocks(LaunchOf(ref(0).String())); err != nil {
+		t.Fatal(err)
+	}
+	if got := entries(t, w.scratch(app1)); len(got) > 0 {
+		t.Errorf("got %q in the scratch directory, want nothing", got)
+	}
+}
