@@ -33,7 +33,10 @@ func (a *agent) perform(effects []reconcile.Effect) {
 			a.callSupervisor(func(ctx context.Context) { a.kill(ctx, e) })
 		case reconcile.EffectForget:
 			a.shipper.Wake()
-			a.background.Go(func() { a.cleanUpLaunch(workdir.LaunchOf(e.Ref.String())) })
+			a.background.Go(func() {
+				a.dir.RecordExit(e.Ref)
+				a.cleanUpLaunch(workdir.LaunchOf(e.Ref.String()))
+			})
 			a.callSupervisor(func(ctx context.Context) { a.forget(ctx, e) })
 		case reconcile.EffectClean:
 			a.clean(e.App)

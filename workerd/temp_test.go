@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testtier"
@@ -77,4 +78,30 @@ func TestTempDir_IsRemovedAfterCrash(t *testing.T) {
 	leader.welcomed(4)
 	waitRemoved(t, running)
 	waitRemoved(t, forgotten)
+}
+
+// Without this, the directory of a process that has run for a week would be pruned as soon as it exits.
+func TestExit_StartsRetentionOfDirectory(t *testing.T) {
+	testtier.Real(t)
+	t.Parallel()
+	leader := newFakeLeader(t)
+	r := &rig{t: t, logger: testLogger(t), cfg: rigConfig(t, leader.addr)}
+	r.cfg.WorkDir = filepath.Join(t.TempDir(), "work")
+	r.start()
+	t.Cleanup(r.stop)
+	s := leader.welcomed(3)
+	temp := s.runWithTemp(t, ref(0))
+	dir, started := filepath.Join(r.cfg.WorkDir, ref(0).String()), time.Now().AddDate(0, 0, -1)
+	if err := os.Chtimes(dir, started, started); err != nil {
+		t.Fatal(err)
+	}
+	s.kill(ref(0), 0)
+	waitRemoved(t, temp)
+	info, err := os.Stat(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if info.ModTime().Before(started.Add(time.Hour)) {
+		t.Errorf("got mtime %s, want the time of the exit", info.ModTime())
+	}
 }

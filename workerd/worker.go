@@ -480,7 +480,7 @@ func (w *Worker) webURL(p *parts) string {
 // assemble wires together the components that the startup steps opened.
 func (w *Worker) assemble(p *parts) {
 	p.agent.shipper, p.agent.noOutput = p.agent.newShipper(), w.deps.NoOutput
-	p.cleaner.Held = p.agent.shipper.Held
+	p.cleaner.Held, p.cleaner.Holds = p.agent.shipper.Held, p.agent.shipper.Holds
 	finder := client.NewLeaderFinder(w.cfg.Masters, nil)
 	finder.AddSeeds(p.masters.List())
 	p.sessions = session.NewManager(w.log, finder, p.agent.masterDial, p.agent, p.agent.leases)

@@ -121,12 +121,25 @@ func (s *Shipper) failing() bool { return s.failingSince.Load() != nil }
 // Held returns the applications whose directories must not be pruned yet.
 func (s *Shipper) Held() map[model.AppID]bool {
 	held := map[model.AppID]bool{}
-	if since := s.failingSince.Load(); since == nil || time.Since(*since) < maxHold {
+	if s.holding() {
 		for _, p := range s.list() {
 			held[p.ref.App] = true
 		}
 	}
 	return held
+}
+
+// Holds reports whether the directory of a process must not be pruned yet.
+func (s *Shipper) Holds(ref model.ExecutorRef) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.processes[ref] != nil && s.holding()
+}
+
+// holding reports whether unarchived output still delays pruning.
+func (s *Shipper) holding() bool {
+	since := s.failingSince.Load()
+	return since == nil || time.Since(*since) < maxHold
 }
 
 func (s *Shipper) list() []*process {

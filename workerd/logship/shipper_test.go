@@ -78,7 +78,15 @@ func TestShipper_HoldsUnarchivedLogsWhileArchiveFails(t *testing.T) {
 		if held := s.Held(); len(held) != 1 {
 			t.Errorf("before maxHold: got %v held, want one application", held)
 		}
+		ref := s.list()[0].ref
+		other := model.ExecutorRef{App: ref.App, Executor: ref.Executor + 1}
+		if !s.Holds(ref) || s.Holds(other) {
+			t.Errorf("before maxHold: got %t for %s and %t for %s, want only the first", s.Holds(ref), ref, s.Holds(other), other)
+		}
 		time.Sleep(time.Minute)
+		if s.Holds(ref) {
+			t.Errorf("after maxHold: %s is still held", ref)
+		}
 		if held := s.Held(); len(held) != 0 {
 			t.Errorf("after maxHold: got %v held, want none", held)
 		}

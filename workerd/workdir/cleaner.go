@@ -55,13 +55,13 @@ func (w *Dir) removeScratch(app model.AppID) error {
 
 // ScratchApps lists the applications that have a scratch directory, up to maxKeptApps.
 func (w *Dir) ScratchApps() ([]model.AppID, error) {
-	apps, err := w.listApps(func(model.AppID) bool { return false })
+	apps, err := w.listApps()
 	if err != nil {
 		return nil, err
 	}
 	var out []model.AppID
 	for _, a := range apps {
-		if _, err := w.root().Lstat(filepath.Join(a.name, scratchDir)); err == nil && len(out) < maxKeptApps {
+		if w.hasScratch(a.name) && len(out) < maxKeptApps {
 			out = append(out, model.AppID(a.name))
 		}
 	}
@@ -73,8 +73,8 @@ type appDir struct {
 	used time.Time // when an executor was last added, or scratch removed
 }
 
-// listApps returns the worker-created application directories that are not in use, newest first.
-func (w *Dir) listApps(inUse func(model.AppID) bool) ([]appDir, error) {
+// listApps returns the worker-created application directories, newest first.
+func (w *Dir) listApps() ([]appDir, error) {
 	f, err := w.root().Open(".")
 	if err != nil {
 		return nil, fmt.Errorf("list work directory: %w", err)
@@ -86,7 +86,7 @@ func (w *Dir) listApps(inUse func(model.AppID) bool) ([]appDir, error) {
 	}
 	var apps []appDir
 	for _, e := range entries {
-		if !e.IsDir() || checkApp(model.AppID(e.Name())) != nil || inUse(model.AppID(e.Name())) {
+		if !e.IsDir() || checkApp(model.AppID(e.Name())) != nil {
 			continue
 		}
 		w.restoreAccess(e.Name())
@@ -109,6 +109,8 @@ type Cleaner struct {
 	PythonBudget int64
 	// Held, if set before Run, returns the applications whose logs are not archived yet. Only a full volume removes those.
 	Held func() map[model.AppID]bool
+	// Holds is like Held for one process.
+	Holds func(model.ExecutorRef) bool
 
 	dir    *Dir
 	log    hclog.Logger
@@ -233,7 +235,9 @@ func (c *Cleaner) prune(ctx context.Context) {
 	if c.Held != nil {
 		held = c.Held()
 	}
-	k, err := c.dir.prune(ctx, time.Now(), c.keep, func(app model.AppID) bool { return held[app] || c.apps.InUse(ctx, app) })
+	inUse := func(app model.AppID) bool { return held[app] || c.apps.InUse(ctx, app) }
+	needed := func(ref model.ExecutorRef) bool { return c.apps.Running(ctx, ref) || c.Holds != nil && c.Holds(ref) }
+	k, err := c.dir.prune(ctx, time.Now(), c.keep, inUse, needed)
 	if err != nil {
 		c.log.Warn("failed to prune work directory", "err", err)
 	}

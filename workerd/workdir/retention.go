@@ -39,7 +39,7 @@ const (
 // mtime is the time of the failure.
 const failureFile = ".hearth-last-failure"
 
-// retention limits the directories kept for finished applications.
+// retention limits the directories kept for finished applications and terminated processes.
 type retention struct {
 	apps   int
 	age    time.Duration
@@ -152,55 +152,131 @@ func (w *Dir) measure(ctx context.Context) (entries map[string]int64, users usag
 	return entries, users
 }
 
-// prune removes the directories of finished applications, oldest first, that are too old or whose owners
-// exceed their fair share of the count or size limit. It keeps the logs of recent failures. It skips
-// directories that are in use, have no marker or still have a scratch directory, and never follows symlinks.
-func (w *Dir) prune(ctx context.Context, now time.Time, keep retention, inUse func(model.AppID) bool) (k PruneStats, err error) {
-	finished, err := w.listApps(inUse)
+// RecordExit starts the retention period of a terminated process's directory, if it has one.
+func (w *Dir) RecordExit(ref model.ExecutorRef) {
+	if dir, err := RefPath(ref); err == nil {
+		now := time.Now()
+		_ = w.root().Chtimes(dir, now, now) // otherwise its age counts from its last new file
+	}
+}
+
+// prunable is the directory of a finished application, or of one process of an active application.
+type prunable struct {
+	appDir // for a process, its own path and mtime
+	uid    int
+	ref    model.ExecutorRef // zero for an application
+}
+
+func (p prunable) isProcess() bool { return p.ref.App != "" }
+
+// prunables lists what prune considers, oldest first. The processes may still be running.
+func (w *Dir) prunables(now time.Time, inUse func(model.AppID) bool) (list []prunable, err error) {
+	apps, err := w.listApps()
+	for _, a := range slices.Backward(apps) {
+		uid := w.ownerOf(a.name)
+		if !inUse(model.AppID(a.name)) && !w.hasScratch(a.name) {
+			list = append(list, prunable{appDir: a, uid: uid})
+			continue
+		}
+		protected, _ := w.ProtectedExecutor(a.name, now)
+		for _, name := range w.names(a.name) {
+			dir := filepath.Join(a.name, name)
+			ref, err := model.ParseExecutorRef(dir)
+			if err != nil || name == protected {
+				continue
+			}
+			if info, err := w.root().Lstat(dir); err == nil {
+				list = append(list, prunable{appDir{dir, info.ModTime()}, uid, ref})
+			}
+		}
+	}
+	slices.SortStableFunc(list, func(a, b prunable) int { return a.used.Compare(b.used) })
+	return list, err
+}
+
+// hasScratch reports whether an application may still be running, although it has no process here.
+func (w *Dir) hasScratch(app string) bool {
+	_, err := w.root().Lstat(filepath.Join(app, scratchDir))
+	return err == nil
+}
+
+// prune removes directories, oldest first, that are too old or whose owners exceed their fair share of the
+// size limit: those of finished applications, and those of active applications' processes that are not
+// needed. The count limit applies only to applications. It keeps the logs of recent failures. It skips
+// directories without a marker, and never follows symlinks.
+func (w *Dir) prune(
+	ctx context.Context, now time.Time, keep retention, inUse func(model.AppID) bool, needed func(model.ExecutorRef) bool,
+) (k PruneStats, err error) {
+	list, err := w.prunables(now, inUse)
 	if err != nil {
 		return k, err
 	}
-	finished = slices.DeleteFunc(finished, func(a appDir) bool {
-		_, err := w.root().Lstat(filepath.Join(a.name, scratchDir))
-		return err == nil // the application may still be running
-	})
-	sizes, bytes, counts, owners := map[string]int64{}, usage{}, usage{}, make([]int, len(finished))
+	sizes, bytes, counts := map[string]int64{}, usage{}, usage{}
 	if keep.budget > 0 {
 		sizes, bytes = w.measure(ctx)
 	}
 	for _, size := range sizes {
 		k.Live += size
 	}
-	for i, a := range finished {
-		owners[i] = w.ownerOf(a.name)
-		counts[owners[i]]++
-		k.Ended += sizes[a.name]
+	for _, p := range list {
+		if !p.isProcess() {
+			counts[p.uid]++
+			k.Ended += sizes[p.name]
+		}
 	}
 	k.Live -= k.Ended
 	maxBytes, maxCount := bytes.fairShare(keep.budget), max(1, counts.fairShare(int64(keep.apps)))
 	var errs []error
-	for i := len(finished) - 1; i >= 0 && ctx.Err() == nil; i-- {
-		a, uid := finished[i], owners[i]
-		if counts[uid] <= maxCount && now.Sub(a.used) <= keep.age && bytes[uid] <= maxBytes {
-			continue
+	for _, p := range list {
+		if ctx.Err() != nil {
+			break
 		}
-		counts[uid]--
-		whole, err := w.removeApp(a, now)
+		due := now.Sub(p.used) > keep.age || bytes[p.uid] > maxBytes
+		var freed int64
+		var err error
+		switch {
+		case p.isProcess() && due && !needed(p.ref):
+			freed, err = w.pruneProcess(ctx, p.name, keep.budget > 0)
+			k.Live -= freed
+		case !p.isProcess() && (due || counts[p.uid] > maxCount):
+			counts[p.uid]--
+			var whole bool
+			freed, whole, err = w.pruneApp(ctx, p.appDir, now, sizes[p.name])
+			k.Ended -= freed
+			if whole {
+				k.Removed++
+			}
+		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("remove directory of %s: %w", a.name, err))
-			continue
+			errs = append(errs, fmt.Errorf("remove directory of %s: %w", p.name, err))
 		}
-		freed := sizes[a.name]
-		if whole {
-			k.Removed++
-		} else if keep.budget > 0 {
-			freed -= w.size(ctx, a.name)
-		}
-		bytes[uid] -= freed
-		k.Ended -= freed
+		bytes[p.uid] -= freed
 		k.Freed += freed
 	}
 	return k, errors.Join(errs...)
+}
+
+// pruneProcess removes a process's directory, and returns its size if measure is set.
+func (w *Dir) pruneProcess(ctx context.Context, dir string, measure bool) (freed int64, err error) {
+	if measure {
+		freed = w.size(ctx, dir)
+	}
+	if err := dirtree.Remove(w.root(), dir); err != nil {
+		return 0, err
+	}
+	return freed, nil
+}
+
+// pruneApp is like removeApp, but also returns how much of size it has freed.
+func (w *Dir) pruneApp(ctx context.Context, a appDir, now time.Time, size int64) (freed int64, whole bool, err error) {
+	whole, err = w.removeApp(a, now)
+	switch {
+	case err != nil:
+		return 0, false, err
+	case whole || size == 0:
+		return size, whole, nil
+	}
+	return size - w.size(ctx, a.name), false, nil
 }
 
 // removeApp removes an application's directory except for protected logs, and reports whether it
@@ -272,7 +348,7 @@ type leftover struct {
 
 // leftovers lists them without sizes, oldest application first. Each /tmp follows, because its owner may return to it.
 func (w *Dir) leftovers(now time.Time, running func(model.ExecutorRef) bool) (list []*leftover, err error) {
-	apps, err := w.listApps(func(model.AppID) bool { return false })
+	apps, err := w.listApps()
 	for _, a := range slices.Backward(apps) {
 		protected, _ := w.ProtectedExecutor(a.name, now)
 		uid := w.ownerOf(a.name)

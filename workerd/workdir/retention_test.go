@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -22,13 +23,15 @@ import (
 )
 
 func pruneApps(w *Dir, now time.Time, keep retention, inUse func(model.AppID) bool) (int, error) {
-	k, err := w.prune(context.Background(), now, keep, inUse)
+	k, err := w.prune(context.Background(), now, keep, inUse, allNeeded)
 	return k.Removed, err
 }
 
 const mib = 1 << 20
 
 func noneInUse(model.AppID) bool { return false }
+
+func allNeeded(model.ExecutorRef) bool { return true }
 
 // endedApp creates the directory of an application that finished age ago. Each executor has logs
 // and a 1 MiB file.
@@ -67,7 +70,7 @@ func TestPrune_OldestFirstOverBudget(t *testing.T) {
 	for n := range 5 {
 		endedApp(t, w, n, 1, now, time.Duration(n)*time.Hour) // 0 is the newest
 	}
-	k, err := w.prune(t.Context(), now, budgetOnly(3*mib+mib/2), noneInUse)
+	k, err := w.prune(t.Context(), now, budgetOnly(3*mib+mib/2), noneInUse, allNeeded)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +89,7 @@ func TestPrune_KeepsLiveApplications(t *testing.T) {
 		t.Fatal(err)
 	}
 	endedApp(t, w, 3, 1, now, time.Hour)
-	k, err := w.prune(t.Context(), now, budgetOnly(mib), func(a model.AppID) bool { return a == appN(1) })
+	k, err := w.prune(t.Context(), now, budgetOnly(mib), func(a model.AppID) bool { return a == appN(1) }, allNeeded)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +110,7 @@ func TestPrune_KeepsLastFailureLogs(t *testing.T) {
 		}
 	}
 	aged(t, w, 1, now, 50*time.Hour)
-	k, err := w.prune(t.Context(), now, budgetOnly(1), noneInUse)
+	k, err := w.prune(t.Context(), now, budgetOnly(1), noneInUse, allNeeded)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +127,7 @@ func TestPrune_KeepsLastFailureLogs(t *testing.T) {
 	if info, err := os.Stat(app); err != nil || !info.ModTime().Equal(now.Add(-50*time.Hour).Truncate(0)) && now.Sub(info.ModTime()) < 49*time.Hour {
 		t.Errorf("pruning changed the directory's mtime: %v", err)
 	}
-	if k, err = w.prune(t.Context(), now.Add(maxFailureAge+time.Minute), budgetOnly(1), noneInUse); err != nil || k.Removed != 1 {
+	if k, err = w.prune(t.Context(), now.Add(maxFailureAge+time.Minute), budgetOnly(1), noneInUse, allNeeded); err != nil || k.Removed != 1 {
 		t.Errorf("%+v, error %v: want it gone after a day", k, err)
 	}
 }
@@ -137,7 +140,7 @@ func TestPrune_CorruptFailureRecord(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(w.path, string(appN(1)), failureFile), []byte(left), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := w.prune(t.Context(), now, budgetOnly(1), noneInUse); err != nil {
+			if _, err := w.prune(t.Context(), now, budgetOnly(1), noneInUse, allNeeded); err != nil {
 				t.Fatal(err)
 			}
 			got := entries(t, filepath.Join(w.path, string(appN(1))))
@@ -176,7 +179,7 @@ func TestPrune_IgnoresSymlinksAndForeignFiles(t *testing.T) {
 		t.Errorf("size of %d bytes includes symlink targets", n)
 	}
 	aged(t, w, 1, now, time.Hour)
-	if _, err := w.prune(t.Context(), now, budgetOnly(1), noneInUse); err != nil {
+	if _, err := w.prune(t.Context(), now, budgetOnly(1), noneInUse, allNeeded); err != nil {
 		t.Fatal(err)
 	}
 	got := entries(t, w.path)
@@ -197,7 +200,7 @@ func TestPrune_ResumesInterruptedRemoval(t *testing.T) {
 		t.Fatal(err)
 	}
 	aged(t, w, 1, now, time.Hour)
-	if k, err := w.prune(t.Context(), now, budgetOnly(1), noneInUse); err != nil || k.Removed != 1 {
+	if k, err := w.prune(t.Context(), now, budgetOnly(1), noneInUse, allNeeded); err != nil || k.Removed != 1 {
 		t.Errorf("%+v, error %v: want the rest removed", k, err)
 	}
 	endedApp(t, w, 2, 2, now, time.Hour)
@@ -362,7 +365,7 @@ func TestPrune_OwnerDisplacesOnlyOwnLogs(t *testing.T) {
 			dir = ownedApp(t, w, n, uid)
 		}
 		machine{T: t, dir: dir}.run(nil, c.script)
-		if _, err := w.prune(t.Context(), time.Now(), c.keep, func(a model.AppID) bool { return a == appN(4) }); err != nil {
+		if _, err := w.prune(t.Context(), time.Now(), c.keep, func(a model.AppID) bool { return a == appN(4) }, allNeeded); err != nil {
 			t.Fatal(err)
 		}
 		got := slices.DeleteFunc([]int{0, 1, 2, 3, 4}, func(n int) bool { return len(w.names(string(appN(n)))) == 0 })
@@ -391,6 +394,8 @@ type idleApps struct{ Apps }
 
 func (idleApps) InUse(context.Context, model.AppID) bool { return false }
 
+func (idleApps) Running(_ context.Context, ref model.ExecutorRef) bool { return ref.Executor == 0 }
+
 func TestPrune_KeepsUnarchivedLogs(t *testing.T) {
 	w := testWorkDir(t)
 	for n := range 2 {
@@ -401,5 +406,63 @@ func TestPrune_KeepsUnarchivedLogs(t *testing.T) {
 	c.prune(t.Context())
 	if diff := cmp.Diff([]string{string(appN(1))}, entries(t, w.path)); diff != "" {
 		t.Errorf("directories (-want +got):\n%s", diff)
+	}
+}
+
+// activeApp creates the directory of application 1, which still runs. Each executor has a 1 MiB file, and
+// the age at its index.
+func activeApp(t *testing.T, w *Dir, ages ...time.Duration) {
+	t.Helper()
+	for i, age := range ages {
+		dir, err := w.create(model.ExecutorRef{App: appN(1), Executor: model.ExecutorID(i)}, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		then := time.Now().Add(-age)
+		err = errors.Join(os.WriteFile(filepath.Join(dir, "data"), make([]byte, mib), 0o600), os.Chtimes(dir, then, then))
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func executorDirs(w *Dir, app model.AppID) []string {
+	names := slices.DeleteFunc(w.names(string(app)), func(name string) bool { return name[0] < '0' || name[0] > '9' })
+	slices.Sort(names)
+	return names
+}
+
+func TestPrune_ExpiresTerminatedProcessesOfActiveApplication(t *testing.T) {
+	const old = maxKeptAge + time.Hour
+	const running, expired, recent, failed, unarchived, justExited = 0, 1, 2, 3, 4, 5
+	w := testWorkDir(t)
+	activeApp(t, w, old, old, maxKeptAge-time.Hour, old, old, old)
+	if err := w.RecordFailure(model.ExecutorRef{App: appN(1), Executor: failed}); err != nil {
+		t.Fatal(err)
+	}
+	w.RecordExit(model.ExecutorRef{App: appN(1), Executor: justExited})
+	c := NewCleaner(hclog.NewNullLogger(), w, 0, 0, idleApps{}, nil, nil)
+	c.Holds = func(ref model.ExecutorRef) bool { return ref.Executor == unarchived }
+	c.prune(t.Context())
+	want := strings.Fields(fmt.Sprint(running, recent, failed, unarchived, justExited))
+	if diff := cmp.Diff(want, executorDirs(w, appN(1))); diff != "" {
+		t.Errorf("only executor %d should go (-want +got):\n%s", expired, diff)
+	}
+}
+
+func TestPrune_OldProcessesOfAStreamGoBeforeNewerApplications(t *testing.T) {
+	w, now := testWorkDir(t), time.Now()
+	activeApp(t, w, 9*time.Hour, 8*time.Hour, 7*time.Hour, time.Minute)
+	endedApp(t, w, 2, 1, now, time.Hour)
+	needed := func(ref model.ExecutorRef) bool { return ref.Executor == 0 }
+	k, err := w.prune(t.Context(), now, budgetOnly(3*mib+mib/2), noneInUse, needed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff([]string{"0", "3"}, executorDirs(w, appN(1))); diff != "" {
+		t.Errorf("executors of the stream (-want +got):\n%s", diff)
+	}
+	if k.Removed != 0 || k.Freed/mib != 2 || k.Live/mib != 2 || k.Ended/mib != 1 {
+		t.Errorf("%+v: want no application removed, and 2 MiB freed, 2 live and 1 ended", k)
 	}
 }

@@ -63,7 +63,7 @@ func changedSince(st *unix.Stat_t, t time.Time) bool { return !time.Unix(st.Ctim
 func (w *Dir) writers(ctx context.Context, g *gauge, running map[model.ExecutorRef]int) (list []*writer) {
 	byApp := map[model.AppID]*writer{}
 	users := map[int]string{}
-	apps, _ := w.listApps(func(model.AppID) bool { return false }) // the disk check reports errors
+	apps, _ := w.listApps() // the disk check reports errors
 	for _, a := range apps {
 		x := &writer{dir: a.name, app: model.AppID(a.name), uid: w.ownerOf(a.name), finished: !w.complete(a.name), started: a.used}
 		if info, err := w.root().Lstat(filepath.Join(a.name, markerFile)); err == nil {
