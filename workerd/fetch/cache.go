@@ -40,13 +40,15 @@ const (
 	uploadSuffix = ".upload"
 	// syncBytes limits unsynced data, so that the last fsync does not look like a stall.
 	syncBytes = 64 << 20
+	// maxUnused bounds the number of files, which every download lists. Small ones would never fill the budget.
+	maxUnused = 7 * 24 * time.Hour
 )
 
 var errClosed = errors.New("the worker has stopped")
 
 // Cache stores artifacts by owner and SHA-256 digest. A file gets its final name only
 // after it is complete and verified. Concurrent requests for a digest share one transfer. Files
-// survive restarts, and unused ones are evicted in LRU order. Safe for concurrent use.
+// survive restarts, and unused ones are evicted in LRU order, or after maxUnused. Safe for concurrent use.
 type Cache struct {
 	dir    string
 	budget int64
@@ -330,6 +332,7 @@ func syncDir(dir string) error {
 }
 
 // evictLocked evicts the least recently used files until the rest and all transfers fit in the budget.
+// It also evicts those that have been unused for maxUnused.
 func (c *Cache) evictLocked() error {
 	entries, err := os.ReadDir(c.dir)
 	if err != nil {
@@ -350,7 +353,7 @@ func (c *Cache) evictLocked() error {
 	}
 	slices.SortFunc(files, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
 	for _, info := range files {
-		if used <= c.budget {
+		if used <= c.budget && time.Since(info.ModTime()) <= maxUnused {
 			return nil
 		}
 		if c.pins[info.Name()] > 0 {

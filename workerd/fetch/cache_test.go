@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -21,6 +22,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd/reconcile"
 	"github.com/hearthd/hearth/workerd/workdir"
@@ -300,5 +302,28 @@ func TestClose_DoesNotWaitForBlockedCopy(t *testing.T) {
 			t.Errorf("got %v, want a timeout", err)
 		}
 		c.Close() // synctest fails on a deadlock
+	})
+}
+
+func TestCache_ExpiresUnusedFilesWithinItsBudget(t *testing.T) {
+	leaktest.Bubble(t, func(t *testing.T) {
+		c := servedCache(t, 1<<20, func(r *http.Request) ([]byte, error) { return []byte(r.URL.Host), nil })
+		use := func(name string) string {
+			a := artifactAt("http://"+name, []byte(name))
+			if _, err := fetchArtifact(t, c, a); err != nil {
+				t.Fatal(err)
+			}
+			return keyOf(a, anyone.Name)
+		}
+		use("once")
+		use("often")
+		time.Sleep(maxUnused)
+		often := use("often")
+		time.Sleep(time.Minute)
+		want := []string{often, use("new")}
+		slices.Sort(want)
+		if got := c.files(t); !slices.Equal(got, want) {
+			t.Errorf("got files %q, want %q", got, want)
+		}
 	})
 }
