@@ -277,6 +277,7 @@ func (m *Manager) checkWorkers(all bool) []decision {
 		m.trackNewDriversLocked(v)
 		m.trackedAt = v.Index()
 	}
+	m.lostWorkers.expire(time.Now())
 	m.guardMassFailureLocked(v, now, tick)
 	m.guardOverloadLocked(now)
 	for id, s := range m.workers {

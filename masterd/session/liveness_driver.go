@@ -28,6 +28,7 @@ func (m *Manager) checkDrivers() []lostDriver {
 	var out []lostDriver
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.lostDrivers.expire(time.Now())
 	for app, s := range m.drivers {
 		if s.session != nil && now-s.lastHeartbeat <= timeout {
 			continue

@@ -277,3 +277,16 @@ func TestProbe_PacedWhenManyWorkersAccept(t *testing.T) {
 		}
 	})
 }
+
+// A host that loses power refuses no connection, so no check for a mass failure follows its departure.
+func TestLiveness_ForgetsDepartures(t *testing.T) {
+	m := newTestManager(t)
+	earlier := time.Now().Add(-2 * massWindow)
+	m.lostWorkers.record("worker-gone", earlier)
+	m.lostDrivers.record("app-gone", earlier)
+	m.checkWorkers(true)
+	m.checkDrivers()
+	if len(m.lostWorkers)+len(m.lostDrivers) > 0 {
+		t.Errorf("got departures %v and %v, want none", m.lostWorkers, m.lostDrivers)
+	}
+}

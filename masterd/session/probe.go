@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/hearthd/hearth/internal/portprobe"
@@ -43,21 +44,21 @@ func (d departures[K]) record(k K, now time.Time) {
 // remove drops a peer that turned out to be alive.
 func (d departures[K]) remove(k K) { delete(d, k) }
 
+// expire drops the departures that are older than massWindow.
+func (d departures[K]) expire(now time.Time) {
+	maps.DeleteFunc(d, func(_ K, g departure) bool { return now.Sub(g.last) > massWindow })
+}
+
 // mass reports whether more than floor peers, and more than a quarter of all peers, departed
 // together. That suggests a network fault.
 func (d departures[K]) mass(known func(K) bool, total, floor int, now time.Time) bool {
-	gone := 0
-	for k, g := range d {
-		if now.Sub(g.last) > massWindow {
-			delete(d, k)
-			continue
-		}
-		gone++
+	d.expire(now)
+	for k := range d {
 		if !known(k) {
 			total++
 		}
 	}
-	return gone > max(floor, total/4)
+	return len(d) > max(floor, total/4)
 }
 
 // held returns the remainder of massHold for k.
