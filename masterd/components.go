@@ -3,6 +3,7 @@ package masterd
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
@@ -22,6 +23,9 @@ import (
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/web"
 )
+
+// connIdleTimeout stops gRPC from redialing a worker or master that has gone.
+const connIdleTimeout = time.Minute
 
 // components are the parts of a master that are built on top of Raft and gossip.
 type components struct {
@@ -72,7 +76,8 @@ func (m *Master) parts() Parts {
 
 // openServices builds the components in dependency order.
 func (m *Master) openServices() error {
-	m.conns = peer.NewPool(rpc.DialConfig{TLS: m.deps.ClientTLS, Dial: m.dialSelfDirectly}, m.log)
+	dial := rpc.DialConfig{TLS: m.deps.ClientTLS, Dial: m.dialSelfDirectly, IdleTimeout: connIdleTimeout}
+	m.conns = peer.NewPool(dial, m.log)
 	m.wireDiscovery()
 	m.wireLeader()
 	m.wireHealth()
