@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -281,7 +282,7 @@ func pilotServer(id model.MasterID, addr string, status autopilot.NodeStatus, ve
 	}
 }
 
-// noteDead records when each dead server was first seen dead.
+// noteDead records when each dead server was first seen dead, and forgets the servers that were removed.
 func (p *pilot) noteDead(servers map[raft.ServerID]*autopilot.Server) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -291,6 +292,7 @@ func (p *pilot) noteDead(servers map[raft.ServerID]*autopilot.Server) {
 			delete(p.deadSince, id)
 		}
 	}
+	maps.DeleteFunc(p.heard, func(id model.MasterID, _ peerProgress) bool { return servers[raft.ServerID(id)] == nil })
 	for id, s := range servers {
 		if _, noted := p.deadSince[model.MasterID(id)]; !noted && s.NodeStatus != autopilot.NodeAlive {
 			p.deadSince[model.MasterID(id)] = now

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+	autopilot "github.com/hashicorp/raft-autopilot"
+
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testtier"
 )
@@ -186,4 +189,12 @@ func TestSimTransfer_RecoversFromInterruption(t *testing.T) {
 		}
 		r.converge()
 	})
+}
+
+func TestAutopilot_ForgetsRemovedServers(t *testing.T) {
+	p := &pilot{heard: map[model.MasterID]peerProgress{"member": {}, "removed": {}}}
+	p.noteDead(map[raft.ServerID]*autopilot.Server{"member": {NodeStatus: autopilot.NodeAlive}})
+	if _, kept := p.heard["member"]; !kept || len(p.heard) != 1 {
+		t.Errorf("got progress %v, want only that of the member", p.heard)
+	}
 }
