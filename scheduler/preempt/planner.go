@@ -1,6 +1,7 @@
 package preempt
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/hearthd/hearth/model"
@@ -35,6 +36,9 @@ type Options struct {
 
 // waveIntervalMs is the least time between two searches for claims.
 const waveIntervalMs = 1000
+
+// forgetGrantMs is how long a reservation delays its tenant's next turn. Users and queues come and go.
+const forgetGrantMs = 24 * 3600 * 1000
 
 // Planner tracks how long demand has been unmet, and plans claims for it. The times are not replicated,
 // so a failover restarts them. The zero Planner is ready for use. It is not safe for concurrent use.
@@ -117,6 +121,7 @@ func (p *Planner) observe(v View, changed scheduler.Changes) {
 			p.forget(id)
 		}
 	}
+	maps.DeleteFunc(p.granted, func(_ model.Tenant, tick int64) bool { return v.Tick()-tick > forgetGrantMs })
 }
 
 // observeApp keeps an application's wait while it has demand for which it may claim, or a reservation to
