@@ -97,13 +97,13 @@ func New(cfg Config, deps Deps) (*Master, error) {
 		fsm:           fsm.New(),
 		hub:           watch.NewHub(),
 		hash:          health.NewHashLog(),
-		metrics:       newMetrics(cfg.Version, deps.Certificate),
 		leaderChanged: watch.NewSignal(),
 		applied:       watch.NewSignal(),
 		outcomes:      leader.NewOutcomeLog(),
 		ready:         ready,
 		markReady:     sync.OnceFunc(func() { close(ready) }),
 	}
+	m.metrics = newMetrics(cfg.Version, deps.Certificate, m.fsm.View)
 	m.limited = web.ObserveLimits(m.metrics.reg, m.log)
 	steps := m.steps()
 	for n, s := range steps {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/web"
 )
@@ -18,9 +19,10 @@ type metrics struct {
 	activity *web.Activity
 }
 
-func newMetrics(version string, validity func() (from, until time.Time)) *metrics {
+func newMetrics(version string, validity func() (from, until time.Time), view func() *fsm.View) *metrics {
 	reg := web.NewRegistry("master", version)
-	x := &metrics{reg: reg, rpc: web.NewRPC(reg), activity: web.NewActivity(reg)}
+	queues := func() []string { return view().Settings().QueueNames() }
+	x := &metrics{reg: reg, rpc: web.NewRPC(reg), activity: web.NewActivity(reg, queues)}
 	if validity == nil {
 		validity = func() (from, until time.Time) { return time.Time{}, time.Time{} }
 	}

@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -148,4 +151,51 @@ func labelList[V any](m map[string]V) string {
 		list = append(list, fmt.Sprintf("%s=%v", name, m[name]))
 	}
 	return strings.Join(list, ",")
+}
+
+// queueCounter is a counter with one series for each current queue. A prometheus.CounterVec would keep those
+// of deleted queues. It is safe for concurrent use.
+type queueCounter struct {
+	desc   *prometheus.Desc
+	queues func() []string
+
+	mu     sync.Mutex
+	counts map[string]float64
+}
+
+func newQueueCounter(name, help string, queues func() []string) *queueCounter {
+	desc := prometheus.NewDesc(name, help, []string{"queue"}, nil)
+	return &queueCounter{desc: desc, queues: queues, counts: map[string]float64{}}
+}
+
+func (c *queueCounter) inc(queue string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, known := c.counts[queue]; !known {
+		c.syncLocked() // nothing may ever scrape this master
+	}
+	c.counts[queue]++
+}
+
+// syncLocked makes the keys of counts match the current queues.
+func (c *queueCounter) syncLocked() {
+	counts := map[string]float64{}
+	for _, queue := range c.queues() {
+		counts[queue] = c.counts[queue]
+	}
+	c.counts = counts
+}
+
+// Describe implements prometheus.Collector.
+func (c *queueCounter) Describe(ch chan<- *prometheus.Desc) { ch <- c.desc }
+
+// Collect implements prometheus.Collector.
+func (c *queueCounter) Collect(ch chan<- prometheus.Metric) {
+	c.mu.Lock()
+	c.syncLocked()
+	counts := maps.Clone(c.counts)
+	c.mu.Unlock()
+	for queue, n := range counts {
+		ch <- prometheus.MustNewConstMetric(c.desc, prometheus.CounterValue, n, queue)
+	}
 }

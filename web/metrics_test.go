@@ -27,7 +27,7 @@ import (
 func masterRegistry(s *fakeSource, node func() Node) (*prometheus.Registry, *RPC, *Activity) {
 	reg := NewRegistry("master", "v1")
 	ObserveLimits(reg, hclog.NewNullLogger())
-	calls, activity := NewRPC(reg), NewActivity(reg)
+	calls, activity := NewRPC(reg), NewActivity(reg, model.DefaultSettings().QueueNames)
 	RegisterCertificate(reg, func() (from, until time.Time) { return time.Time{}, time.Time{} })
 	RegisterCluster(reg, NewSnapshotCache(s.Snapshot), node, hclog.NewNullLogger())
 	RegisterUploads(reg, func() int64 { return 0 }, func() int64 { return 0 })
@@ -355,4 +355,19 @@ func queryLabels(expr string) []string {
 		out = append(out, chosen[1])
 	}
 	return out
+}
+
+func TestMetrics_PreemptionsFollowTheQueues(t *testing.T) {
+	reg, queues := prometheus.NewRegistry(), []string{"default", "etl", "trial"}
+	activity := NewActivity(reg, func() []string { return queues })
+	activity.Preempted("etl")
+	activity.Preempted("trial")
+	queues = []string{"default", "etl"}
+	got := map[string]float64{}
+	for _, m := range gather(t, reg)["hearth_preemptions_total"].GetMetric() {
+		got[m.GetLabel()[0].GetValue()] = m.GetCounter().GetValue()
+	}
+	if diff := cmp.Diff(map[string]float64{"default": 0, "etl": 1}, got); diff != "" {
+		t.Errorf("preemptions by queue (-want +got):\n%s", diff)
+	}
 }

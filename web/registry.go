@@ -11,7 +11,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/hearthd/hearth/internal/limit"
-	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 )
 
@@ -119,7 +118,7 @@ type Activity struct {
 	commands        *prometheus.CounterVec
 	passSeconds     prometheus.Histogram
 	placements      *prometheus.CounterVec
-	preemptions     *prometheus.CounterVec
+	preemptions     *queueCounter
 	snapshotSeconds prometheus.Histogram
 	snapshots       *prometheus.CounterVec
 	snapshotBytes   prometheus.Gauge
@@ -128,8 +127,9 @@ type Activity struct {
 	takeovers       *prometheus.CounterVec
 }
 
-// NewActivity registers the metrics with reg and initializes every series to zero.
-func NewActivity(reg *prometheus.Registry) *Activity {
+// NewActivity registers the metrics with reg and initializes every series to zero. queues returns the
+// names of the current queues.
+func NewActivity(reg *prometheus.Registry, queues func() []string) *Activity {
 	counter := func(name, help string, label string, values ...string) *prometheus.CounterVec {
 		c := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{label})
 		for _, v := range values {
@@ -149,8 +149,8 @@ func NewActivity(reg *prometheus.Registry) *Activity {
 		passSeconds:   histogram("hearth_scheduler_pass_seconds", "Duration of a scheduler pass, excluding the commit.", fastBuckets),
 		placements: counter("hearth_scheduler_placements_total",
 			"Placements committed by this master, by FSM result: accepted or refused.", "outcome", outcomeAccepted, outcomeRefused),
-		preemptions: counter("hearth_preemptions_total",
-			"Executors preempted by this master, by the queue of the victim.", "queue", model.QueueDefault),
+		preemptions: newQueueCounter("hearth_preemptions_total",
+			"Executors preempted by this master, by the queue of the victim.", queues),
 		snapshotSeconds: histogram("hearth_snapshot_seconds", "Time to write a snapshot.",
 			slowBuckets),
 		snapshots: counter("hearth_snapshots_total", "Snapshot attempts by outcome: ok or failed.", "outcome", outcomeOK, outcomeFailed),
@@ -165,7 +165,7 @@ func NewActivity(reg *prometheus.Registry) *Activity {
 		}),
 		elections: prometheus.NewCounter(prometheus.CounterOpts{Name: "hearth_elections_won_total", Help: "Elections this master has won."}),
 	}
-	reg.MustRegister(a.snapshotBytes, a.leaderChanges, a.elections)
+	reg.MustRegister(a.preemptions, a.snapshotBytes, a.leaderChanges, a.elections)
 	return a
 }
 
@@ -217,7 +217,7 @@ func (a *Activity) Placed(accepted, refused int) {
 }
 
 // Preempted records the preemption of an executor in a queue.
-func (a *Activity) Preempted(queue string) { a.preemptions.WithLabelValues(queue).Inc() }
+func (a *Activity) Preempted(queue string) { a.preemptions.inc(queue) }
 
 // LeaderChanged records a leader change. own is set if this master was elected.
 func (a *Activity) LeaderChanged(own bool) {
