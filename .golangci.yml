@@ -5,6 +5,7 @@ run:
   timeout: 15m
   build-tags:
     - e2e
+    - month
     - spark
     - stats
 

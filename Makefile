@@ -62,7 +62,7 @@ lint: $(TOOLS)/gofumpt $(TOOLS)/golangci-lint $(TOOLS)/deadcode ## check format,
 # The three tiers. A step is a target of this file. Steps must not overlap: on two cores, they starve each
 # other's masters. test/archtest checks that every test is in a step, and that none is in two.
 CI_STEPS        := lint generated alerts test long e2e-short spark-short
-CHECK_ALL_STEPS := $(CI_STEPS) race e2e-long upgrade spark-long packages
+CHECK_ALL_STEPS := $(CI_STEPS) month race e2e-long upgrade spark-long packages
 NIGHTLY_STEPS   := vuln timed e2e-timed upgrade-plain hunt fuzz chaos soak spark-all spark-compat vm stress
 
 STEPS  ?=
@@ -100,6 +100,10 @@ hunt: cc ## search for bugs with new seeds, shuffling, fuzzing and the race dete
 # What make test leaves out.
 long: $(TOOLS)/gotestsum
 	@$(TEST_ENV) $(call gotest,$(TEST_FLAGS) $(call long_tests,$(PACKAGES)))
+
+# Prints the size of every store. The build tag keeps this simulation out of make ci.
+month:
+	GOGC=400 $(GO) test -tags month -vet=off -count=1 -v $(call timeout,30m) -run ^TestMonth ./test/month
 
 # One package at a time, because tests assert speed and size here.
 timed: $(TOOLS)/gotestsum

@@ -212,6 +212,7 @@ func layers() map[string]Layer {
 		"test/testport":                 {0, "TCP ports that no other test can get"},
 		"test/hungfile":                 {0, "files whose open and exec block"},
 		"test/leaktest":                 {0, "goroutine leak checks"},
+		"test/month":                    {top, "30 simulated days of a team"},
 		"test/powercut":                 {0, "disks that lose unsynced writes"},
 		"test/simnet":                   {0, "in-memory network"},
 		"test/skips":                    {top, "checks the skipped tests of a run"},

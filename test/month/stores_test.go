@@ -1,0 +1,171 @@
+//go:build month && linux
+
+package month
+
+import (
+	"context"
+	"io/fs"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/gossip"
+	"github.com/hearthd/hearth/masterd/archive"
+	"github.com/hearthd/hearth/masterd/endpoint"
+	"github.com/hearthd/hearth/masterd/health"
+	"github.com/hearthd/hearth/masterd/uploads"
+	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/raftnode"
+	"github.com/hearthd/hearth/web"
+)
+
+// sweepTime is long enough for one sweep of the archive and of the uploads.
+const sweepTime = 15 * time.Second
+
+// stores are what a master keeps besides the replicated state.
+type stores struct {
+	dataDir    string
+	uploadsDir string
+	archive    *archive.Service
+	uploads    *uploads.Service
+	sweeping   atomic.Bool
+	registry   *prometheus.Registry
+	activity   *web.Activity
+	board      *web.SnapshotCache
+	usage      *web.UsageHistory
+	node       node
+}
+
+func newStores(m *master, dir string) *stores {
+	log := hclog.NewNullLogger()
+	s := &stores{dataDir: filepath.Join(dir, "master"), node: node{master: m}}
+	s.uploadsDir = filepath.Join(s.dataDir, "uploads")
+	defaults := config.DefaultMaster()
+	files, err := uploads.OpenStore(s.uploadsDir, defaults.Uploads.UserQuotaMiB<<20, log)
+	must(m.t, err)
+	upToDate := func(context.Context) error { return nil }
+	s.uploads = uploads.NewService(uploads.Deps{
+		ID: masterID, Store: files, Retention: defaults.Uploads.Retention, View: m.View, Servers: s.node.Servers,
+		CatchUp: upToDate, Unready: s.whyNotSweep, Log: log,
+	})
+	s.archive, err = archive.NewService(archive.Deps{
+		ID: masterID, Config: defaults.Archive, DataDir: s.dataDir, View: m.View, Servers: s.node.Servers,
+		CatchUp: upToDate, Leading: func() bool { return true }, Log: log,
+	})
+	must(m.t, err)
+
+	source := &endpoint.WebSource{View: m.View, Wall: time.Now, Views: &endpoint.Views{
+		ID: masterID, View: m.View, Node: s.node, Gossip: s.node, Alarms: health.NewAlarms(log, time.Now),
+		GRPCAddr: func(model.MasterID) string { return "master:7070" },
+	}}
+	s.board, s.usage = web.NewSnapshotCache(source.Snapshot), web.NewUsageHistory(hourly(source.Usage))
+	s.registry = prometheus.NewRegistry()
+	s.activity = web.NewActivity(s.registry, func() []string { return m.View().Settings().QueueNames() })
+	web.RegisterCluster(s.registry, s.board, func() web.Node { return web.Node{RaftState: "leader", Leading: true} }, log)
+
+	m.t.Cleanup(start(m.t, s.uploads.Run))
+	m.t.Cleanup(start(m.t, s.usage.Run))
+	return s
+}
+
+// hourly repeats each sample for an hour. Taking half a million would double the test's time.
+func hourly(sample func() web.Usage) func() web.Usage {
+	var last web.Usage
+	return func() web.Usage {
+		if time.Since(last.At) >= time.Hour {
+			last = sample()
+		}
+		repeated := last
+		repeated.At = time.Now()
+		return repeated
+	}
+}
+
+// whyNotSweep limits the sweeps of the uploads to cleanUp.
+func (s *stores) whyNotSweep() string {
+	if s.sweeping.Load() {
+		return ""
+	}
+	return "no clean-up is due"
+}
+
+func (s *stores) cleanUp() {
+	t := s.node.master.t
+	s.sweeping.Store(true)
+	stop := start(t, s.archive.Run)
+	time.Sleep(sweepTime)
+	stop()
+	s.sweeping.Store(false)
+	must(t, s.archive.Problem())
+}
+
+func (s *stores) count(c census) {
+	t := s.node.master.t
+	families, err := s.registry.Gather()
+	must(t, err)
+	for _, f := range families {
+		c["series of "+f.GetName()] = len(f.GetMetric())
+		c["series"] += len(f.GetMetric())
+	}
+	c.countMemory(s.archive, s.uploads, s.activity, s.board, s.usage)
+	c.countFiles(t, "master", s.dataDir)
+}
+
+// countFiles adds the files and directories below root, by its top-level entries. Those of all applications
+// count together, and so do those of all drivers.
+func (c census) countFiles(t *testing.T, name, root string) {
+	must(t, filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
+		below, ok := strings.CutPrefix(path, root+"/")
+		if !ok {
+			return err
+		}
+		top, _, _ := strings.Cut(below, "/")
+		if _, err := model.AppID(top).Number(); err == nil {
+			kind, _, _ := strings.Cut(top, "-")
+			top = kind + "-*"
+		}
+		c["files in "+name+"/"+top]++
+		return err
+	}))
+}
+
+// start runs a component in the background until stop is called.
+func start(t *testing.T, run func(context.Context) error) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := run(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// node stands in for Raft and gossip on the only master.
+type node struct {
+	simulated
+	endpoint.Node // nil; the views do not call its other methods
+	master        *master
+}
+
+func (n node) ClusterTick() int64             { return n.master.tick() }
+func (n node) LastIndex() uint64              { return n.master.View().Index() }
+func (node) Term() uint64                     { return 1 }
+func (node) Leader() (model.MasterID, string) { return masterID, "master:7071" }
+func (node) Health() []raftnode.ServerHealth  { return nil }
+func (node) Members() []gossip.Member         { return nil }
+func (node) Masters() []gossip.Member         { return nil }
+
+func (node) Servers() ([]raftnode.Server, uint64, error) {
+	return []raftnode.Server{{ID: masterID, Voter: true}}, 1, nil
+}
