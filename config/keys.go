@@ -165,7 +165,7 @@ func workerKeys(c *WorkerConfig) []key {
 		},
 		key{
 			section: "worker", name: "work_budget", flag: "work-budget",
-			usage: "work directory size above which finished applications' files are removed, oldest first; " +
+			usage: "work directory size above which terminated processes' files are removed, oldest first; " +
 				"0 means unlimited",
 			value: memoryValue(&c.Worker.WorkBudgetMiB),
 		},

@@ -48,7 +48,7 @@ type Config struct {
 	// defaults to DataDir/work. Both are locked while the worker runs.
 	DataDir string
 	WorkDir string
-	// WorkBudgetBytes is the work directory size above which finished applications are pruned; 0
+	// WorkBudgetBytes is the work directory size above which terminated processes are pruned; 0
 	// means no limit. ArtifactCacheBytes limits the download cache; 0 selects the
 	// default.
 	WorkBudgetBytes    int64
