@@ -21,6 +21,8 @@ const (
 	step = 5 * time.Minute
 	// cleanUpInterval replaces the intervals of the real clean-ups, which are minutes or less.
 	cleanUpInterval = 12 * time.Hour
+	// sweepTime is long enough for one sweep of the archive and of the uploads.
+	sweepTime = 15 * time.Second
 	// maxRounds ends a step that does not settle.
 	maxRounds = 100
 )
@@ -112,7 +114,9 @@ func (s *simulation) cleanUp() {
 	for _, w := range s.sortedWorkers() {
 		w.cleanUp()
 	}
-	s.master.cleanUp()
+	stop := s.master.startSweeps()
+	time.Sleep(sweepTime)
+	stop()
 	s.promises.checkAfterCleanUp()
 }
 

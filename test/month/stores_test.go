@@ -26,9 +26,6 @@ import (
 	"github.com/hearthd/hearth/web"
 )
 
-// sweepTime is long enough for one sweep of the archive and of the uploads.
-const sweepTime = 15 * time.Second
-
 // stores are what a master keeps besides the replicated state.
 type stores struct {
 	dataDir    string
@@ -88,7 +85,7 @@ func hourly(sample func() web.Usage) func() web.Usage {
 	}
 }
 
-// whyNotSweep limits the sweeps of the uploads to cleanUp.
+// whyNotSweep limits the sweeps of the uploads to those of startSweeps.
 func (s *stores) whyNotSweep() string {
 	if s.sweeping.Load() {
 		return ""
@@ -96,14 +93,16 @@ func (s *stores) whyNotSweep() string {
 	return "no clean-up is due"
 }
 
-func (s *stores) cleanUp() {
+// startSweeps lets the archive and the uploads sweep until stop is called.
+func (s *stores) startSweeps() (stop func()) {
 	t := s.node.master.t
 	s.sweeping.Store(true)
-	stop := start(t, s.archive.Run)
-	time.Sleep(sweepTime)
-	stop()
-	s.sweeping.Store(false)
-	must(t, s.archive.Problem())
+	stopArchive := start(t, s.archive.Run)
+	return func() {
+		stopArchive()
+		s.sweeping.Store(false)
+		must(t, s.archive.Problem())
+	}
 }
 
 func (s *stores) count(c census) {
