@@ -18,6 +18,7 @@ import (
 // The cost of a sweep includes the other two's responses, which a master also gives to their sweeps.
 func TestSweep_CostAtHalfAMillionObjects(t *testing.T) {
 	testtier.Nightly(t)
+	testtier.Real(t)
 	const processes = 250_000 // with two streams each
 	for name, nth := range map[string]func(n int) model.ExecutorRef{
 		"50,000 applications": func(n int) model.ExecutorRef { return processOf(n/5, n%5) },
