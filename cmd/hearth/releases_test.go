@@ -138,15 +138,21 @@ func commandLines(cmd *cobra.Command) []string {
 	return lines
 }
 
-// outputLines flattens the indented schema of -o json. A type is named after its first command.
+// outputLines flattens the indented schema of -o json, for each command that prints a type.
 func outputLines(schema string) (lines []string) {
-	var path []string
+	var commands, path []string
 	for line := range strings.Lines(schema) {
 		depth := (len(line) - len(strings.TrimLeft(line, " "))) / 2
-		line, _, _ = strings.Cut(strings.TrimSpace(line), ",")
+		line = strings.TrimSpace(line)
+		if depth == 0 {
+			commands = strings.Split(line, ", ")
+			continue
+		}
+		line, _, _ = strings.Cut(line, ",")
 		name, kind, _ := strings.Cut(line, ": ")
-		if path = append(path[:depth], name); depth > 0 {
-			lines = append(lines, fmt.Sprintf("json %s .%s %s", path[0], strings.Join(path[1:], "."), kind))
+		path = append(path[:depth-1], name)
+		for _, command := range commands {
+			lines = append(lines, fmt.Sprintf("json %s .%s %s", command, strings.Join(path, "."), kind))
 		}
 	}
 	return lines
