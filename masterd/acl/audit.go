@@ -24,7 +24,8 @@ const peerCallTimeout = 5 * time.Second
 // These limits bound the log writes that unauthorized callers can cause: one command of at most
 // auditUsers+1 events per pause. The pause grows to auditPauseMax while denials continue.
 const (
-	auditKinds = 32
+	// auditKinds is small enough that a minute's flood on three masters fits in model.MaxAuditDenials.
+	auditKinds = 16
 	// Up to auditUsers, each authenticated user still gets one event, so that a flood hides nobody.
 	auditUsers    = 48
 	auditPause    = time.Second
