@@ -10,7 +10,7 @@ import (
 // untilRemoved returns a context that is also canceled when this master is removed.
 func (m *Master) untilRemoved(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	stop := context.AfterFunc(m.removal.Member(), cancel) //nolint:contextcheck // a second reason to stop
+	stop := context.AfterFunc(m.removal.Member(), cancel) // a second reason to stop
 	return ctx, func() {
 		stop()
 		cancel()

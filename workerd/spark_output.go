@@ -31,7 +31,7 @@ func (l *launching) locateDriver(context.Context) error {
 func (a *agent) exitOfSparkExecutor(ctx context.Context, ref model.ExecutorRef, e supervisor.Entry) {
 	// Each exit has its own guard, so that the searches for an application's executors run concurrently.
 	stranded, _ := hang.Call(hang.NewGuard(outputSearchTimeout), func() string { return a.dir.StrandedOutput(ctx, ref) })
-	_ = a.do(context.WithoutCancel(ctx), func() {
+	_ = a.do(context.WithoutCancel(ctx), func() { //nolint:contextcheck // the effects have their own timeouts
 		a.table.NoteExit(ref, stranded)
 		a.perform(a.table.Exited(ref, e.Proc.PID, *e.Exit))
 	})

@@ -37,7 +37,7 @@ func (s *Service) Evacuate(ctx context.Context, leaving model.MasterID) error {
 	if running, found := s.evacuations.LoadOrStore(leaving, e); found {
 		e = running.(*evacuation)
 	} else {
-		go s.runEvacuation(leaving, e) //nolint:contextcheck // it outlives the call
+		go s.runEvacuation(leaving, e) // it outlives the call
 	}
 	var err error
 	select {

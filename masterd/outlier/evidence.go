@@ -62,7 +62,7 @@ type run struct {
 	placed  int64
 }
 
-var commandSeed = maphash.MakeSeed()
+var commandSeed = maphash.MakeSeed() //nolint:gochecknoglobals // constant for the life of the process
 
 func (w work) run(placed int64) run {
 	var h maphash.Hash

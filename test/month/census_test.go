@@ -51,7 +51,7 @@ func (w walker) firstVisit(v reflect.Value) bool {
 }
 
 func (w walker) walk(store string, v reflect.Value) {
-	switch v.Kind() { //nolint:exhaustive // the other kinds contain no entries
+	switch v.Kind() { // the other kinds contain no entries
 	case reflect.Pointer:
 		if !v.IsNil() && w.firstVisit(v) {
 			w.walk(store, v.Elem())
@@ -91,7 +91,7 @@ func (w walker) walkStruct(store string, v reflect.Value) {
 		v = addressable
 	}
 	t := v.Type()
-	_, skip := v.Addr().Interface().(interface{ skipInCensus() })
+	_, skip := reflect.TypeAssert[interface{ skipInCensus() }](v.Addr())
 	if skip || w.walkContainer(store, v.Addr()) {
 		return
 	}
@@ -112,7 +112,7 @@ func (w walker) walkStruct(store string, v reflect.Value) {
 
 // walkContainer handles pointers to the types whose fields do not show their entries.
 func (w walker) walkContainer(store string, p reflect.Value) (handled bool) {
-	if m, ok := p.Interface().(*sync.Map); ok {
+	if m, ok := reflect.TypeAssert[*sync.Map](p); ok {
 		for _, value := range m.Range {
 			w.census[store]++
 			w.walk(store, reflect.ValueOf(value))

@@ -66,8 +66,8 @@ func TestCleaner_PythonBudgetOmitsEnvironmentsInUse(t *testing.T) {
 
 // stepCounter counts the steps of directory walks, each of which checks the context.
 type stepCounter struct {
-	context.Context //nolint:containedctx // it is one
-	steps           int
+	context.Context
+	steps int
 }
 
 func (c *stepCounter) Err() error {
