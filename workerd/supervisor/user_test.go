@@ -324,6 +324,13 @@ func TestRunAs_Sandbox(t *testing.T) {
 	u.Mounts.Keep = nil
 	r.outputAs(u, "e/4", "test -d /dev/shm/job -a ! -r /dev/shm/job")
 
+	runScript(t, "/dev/shm", "mkdir lib; echo bob >lib/code; chown -R 70002 lib")
+	u = sandboxed(t, "/dev/shm/lib/code")
+	u.Mounts.Shm = sandboxed(t).Mounts.Tmp
+	diff(t, "another user's entry", r.outputAs(u, "f/0", "cat /dev/shm/lib/code"), "bob")
+	runScript(t, u.Mounts.Shm, "chmod 755 lib; echo ann >lib/code")
+	diff(t, "the user's own entry of that name", r.outputAs(u, "f/1", "cat /dev/shm/lib/code"), "ann")
+
 	u, req := sandboxed(t, "/dev/shm/job"), r.request("d/0", "true")
 	u.Mounts.Shm, req.Dir, req.RunAs = t.TempDir(), "/", &u
 	runScript(t, u.Mounts.Shm, "ln -s /etc job")

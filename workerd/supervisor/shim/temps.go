@@ -119,10 +119,13 @@ func (d *tempDir) replace(user *syscall.Credential) error {
 func restore(entry *os.File, hidden string, user *syscall.Credential) error {
 	var info syscall.Stat_t
 	err := syscall.Fstat(int(entry.Fd()), &info)
+	foreign := info.Uid != 0 && info.Uid != user.Uid
 	switch kind := info.Mode & syscall.S_IFMT; {
 	case err != nil:
-	case kind == syscall.S_IFLNK && info.Uid != 0 && info.Uid != user.Uid:
+	case foreign && kind == syscall.S_IFLNK:
 		return nil // a copy would escape fs.protected_symlinks
+	case foreign && hasOwnEntry(entry.Name()):
+		return nil // otherwise another user could replace the files that an earlier job has left there
 	case kind == syscall.S_IFLNK:
 		return copySymlink(hidden, entry.Name(), user)
 	case kind == syscall.S_IFDIR:
@@ -139,6 +142,12 @@ func restore(entry *os.File, hidden string, user *syscall.Credential) error {
 	}
 	defer point.Close()
 	return syscall.Mount(fdPath(entry), fdPath(point), "", bindTree, "")
+}
+
+// hasOwnEntry reports whether a replacement has more at path than the mount point of an earlier process.
+func hasOwnEntry(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode().Perm() != MountPointMode
 }
 
 func copySymlink(from, to string, user *syscall.Credential) error {
