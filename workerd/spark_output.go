@@ -20,8 +20,9 @@ func (l *launching) locateDriver(context.Context) error {
 	if l.request.Spec.Kind != model.KindSpark || !l.driverAddr.IsValid() {
 		return nil
 	}
-	if driver := l.driverAddr.Addr(); driver.IsLoopback() || driver == l.ownAddr.Addr() {
-		workdir.ShareDriversTemps(&l.start, l.driverAddr)
+	driver := l.driverAddr.Addr()
+	local := driver.IsLoopback() || driver == l.ownAddr.Addr()
+	if local && workdir.ShareDriversTemps(&l.start, l.driverAddr) {
 		return nil
 	}
 	return l.dir.RecordRemoteDriver(l.ref.App)

@@ -16,14 +16,18 @@ import (
 // ShareDriversTemps gives a sandboxed Spark executor the /tmp and /var/tmp that its driver sees. The driver
 // listens at addr, on this host. It commits the files that executors write, and finds none in another directory.
 //
-// This reveals nothing new, because any job can ask for the host's entries with its working directory.
-func ShareDriversTemps(req *supervisor.StartRequest, addr netip.AddrPort) {
+// This reveals nothing new, because any job can ask for the host's entries with its working directory. It returns
+// false if it cannot tell what the driver sees.
+func ShareDriversTemps(req *supervisor.StartRequest, addr netip.AddrPort) bool {
 	if req.RunAs == nil || req.RunAs.Mounts.Tmp == "" {
-		return
+		return true
 	}
-	if drivers := proc.ListenerMounts(addr); drivers != nil {
-		copyTemps(&req.RunAs.Mounts, drivers)
+	drivers := proc.ListenerMounts(addr)
+	if drivers == nil {
+		return false
 	}
+	copyTemps(&req.RunAs.Mounts, drivers)
+	return true
 }
 
 func copyTemps(m *shim.Mounts, drivers []*proc.Mount) {

@@ -27,6 +27,7 @@ func warnOfStrandedOutput(ctx context.Context, c waiter, out io.Writer, p progre
 	ctx, cancel := context.WithTimeout(ctx, executorExitWait)
 	defer cancel()
 	var reasons []api.WhyReason
+	complete := false
 	for {
 		why, err := c.Why(ctx, p.id)
 		if err != nil { // the job's result does not depend on this
@@ -35,10 +36,8 @@ func warnOfStrandedOutput(ctx context.Context, c waiter, out io.Writer, p progre
 		reasons = why.Reasons
 		ending := slices.ContainsFunc(reasons, func(r api.WhyReason) bool { return r.Code == api.WhyEnding })
 		current := model.DriverState(why.State).Terminal() // a standby may lag
-		if current && !ending {
-			break
-		}
-		if retry.Sleep(ctx, executorExitPoll) != nil {
+		complete = current && !ending
+		if complete || retry.Sleep(ctx, executorExitPoll) != nil {
 			break
 		}
 	}
@@ -46,5 +45,8 @@ func warnOfStrandedOutput(ctx context.Context, c waiter, out io.Writer, p progre
 		if r.Code == api.WhyStrandedOutput {
 			_, _ = fmt.Fprintln(out, "hearth: warning:", r.Text)
 		}
+	}
+	if !complete {
+		_, _ = fmt.Fprintf(out, "hearth: not all executors were checked for stranded output; see `hearth why %s`\n", p.id)
 	}
 }

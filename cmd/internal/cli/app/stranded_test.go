@@ -34,13 +34,13 @@ func TestWait_WarnsOfStrandedOutput(t *testing.T) {
 	}{
 		{"spark-submit", 0, 0, warning},
 		{"spark-submit", time.Second, time.Second, warning},
-		{"spark-submit", time.Hour, executorExitWait, ""},
+		{"spark-submit", time.Hour, executorExitWait, "hearth: not all executors were checked for stranded output; see `hearth why d`\n"},
 		{"python3", time.Second, 0, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
 			began := time.Now()
-			p := driverWorkload().progress(api.DriverView{Terminal: true, Command: []string{tc.program}})
+			p := driverWorkload().progress(api.DriverView{ID: "d", Terminal: true, Command: []string{tc.program}})
 			warnOfStrandedOutput(t.Context(), lateExecutor{exit: began.Add(tc.exit)}, &out, p)
 			if waited := time.Since(began); out.String() != tc.want || waited != tc.wantWait {
 				t.Errorf("got %q after %s, want %+v", out.String(), waited, tc)
