@@ -397,8 +397,7 @@ func (w *Dir) reclaim(
 		case measured && bytes <= kept:
 			continue
 		case l.temp:
-			isMountPoint := func(name string) bool { return w.isMountPoint(filepath.Join(l.dir, name)) }
-			err = cmp.Or(err, w.removeBut(l.dir, isMountPoint))
+			err = cmp.Or(err, w.emptyIdleUserTemp(l.dir))
 		case keepLogs || l.protected:
 			err = cmp.Or(err, w.removeBut(l.dir, isOutput))
 		default:

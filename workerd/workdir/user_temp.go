@@ -29,6 +29,8 @@ const (
 	userTempLink = "user-tmp"
 	// maxTempAge is how long an unused entry of such a /tmp is kept.
 	maxTempAge = 7 * 24 * time.Hour
+	// maxSweepTime is how long after the start of a sweep an atime can be that of a real read.
+	maxSweepTime = time.Hour
 )
 
 // userTemp is the /tmp or the /var/tmp of one owner.
@@ -86,7 +88,7 @@ func (w *Dir) expireUserTemps(ctx context.Context, now time.Time) error {
 	for _, temp := range w.listUserTemps() {
 		for _, name := range w.names(temp.dir) {
 			entry := filepath.Join(temp.dir, name)
-			if !w.isMountPoint(entry) && !w.usedRecently(ctx, entry, now) {
+			if !w.isMountPoint(entry) && !w.usedRecently(ctx, entry, now, temp.inUse) {
 				errs = append(errs, dirtree.Remove(w.root(), entry))
 			}
 		}
@@ -95,15 +97,18 @@ func (w *Dir) expireUserTemps(ctx context.Context, now time.Time) error {
 }
 
 // usedRecently ignores mtimes and future atimes, which a process can set. It also ignores the atimes of
-// directories, which the worker's own walks change. It returns true if ctx is canceled.
-func (w *Dir) usedRecently(ctx context.Context, entry string, now time.Time) bool {
+// directories, which the worker's own walks change. A socket or FIFO counts as used while its owner has a process,
+// because traffic changes none of its times. It returns true if ctx is canceled.
+func (w *Dir) usedRecently(ctx context.Context, entry string, now time.Time, ownerRuns bool) bool {
 	ctx, found := context.WithCancel(ctx)
 	defer found()
 	limit := now.Add(-maxTempAge)
 	dirtree.Visit(ctx, w.root(), entry, func(st *unix.Stat_t) {
-		readAt := time.Unix(st.Atim.Unix())
-		wasRead := readAt.After(limit) && readAt.Before(now) && st.Mode&unix.S_IFMT != unix.S_IFDIR
-		if wasRead || changedSince(st, limit) {
+		readAt, kind := time.Unix(st.Atim.Unix()), st.Mode&unix.S_IFMT
+		wasRead := readAt.After(limit) && readAt.Before(now.Add(maxSweepTime)) && kind != unix.S_IFDIR
+		isChannel := kind == unix.S_IFSOCK || kind == unix.S_IFIFO
+		mayBeOpen := ownerRuns && isChannel
+		if wasRead || mayBeOpen || changedSince(st, limit) {
 			found()
 		}
 	})
@@ -121,6 +126,32 @@ func (w *Dir) isMountPoint(entry string) bool {
 		return len(w.names(entry)) == 0
 	}
 	return info.Size() == 0
+}
+
+// isUserTemp reports whether dir is the dir of a userTemp.
+func isUserTemp(dir string) bool { return filepath.Dir(filepath.Dir(dir)) == userTempsDir }
+
+// removeNewTemps removes what was created in a userTemp since the given time, except for mount points.
+func (w *Dir) removeNewTemps(dir string, since time.Time) error {
+	var errs []error
+	for _, name := range w.names(dir) {
+		if entry := filepath.Join(dir, name); !w.isMountPoint(entry) {
+			errs = append(errs, dirtree.RemoveCreatedSince(w.root(), entry, since))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// emptyIdleUserTemp empties a userTemp, unless a launch has started to use it. Launches wait meanwhile.
+func (w *Dir) emptyIdleUserTemp(dir string) error {
+	w.userTemps.Lock()
+	defer w.userTemps.Unlock()
+	for _, temp := range w.listUserTemps() {
+		if temp.dir == dir && !temp.inUse {
+			return w.removeBut(dir, func(name string) bool { return w.isMountPoint(filepath.Join(dir, name)) })
+		}
+	}
+	return nil
 }
 
 // tidyIdleUserTemps removes the mount points of owners without processes, and then their empty directories.

@@ -77,7 +77,7 @@ func TestUserTemp_AgesOut(t *testing.T) {
 	tmp := req.RunAs.Mounts.Tmp
 	m.run(nil, fmt.Sprintf(`echo keep >open/victim; cd %s; mkdir old read; mkdir -m 0 mounted closed
 		touch old/part read/part-0 read/part-1 closed/file; touch -d '6 days' read/part-0; touch -d '9 years' future
-		ln -s %s/open link; ln -s %[2]s/open old/link`, tmp, m.dir))
+		mkfifo pipe; ln -s %s/open link; ln -s %[2]s/open old/link`, tmp, m.dir))
 	expire := func(days int, want ...string) {
 		t.Helper()
 		if err := l.Dir.expireUserTemps(t.Context(), time.Now().AddDate(0, 0, days)); err != nil {
@@ -88,14 +88,26 @@ func TestUserTemp_AgesOut(t *testing.T) {
 			t.Errorf("after %d days (-want +got):\n%s", days, diff)
 		}
 	}
-	expire(6, "closed", "future", "link", "mounted", "old", "read")
-	expire(8, "mounted", "read")
+	expire(6, "closed", "future", "link", "mounted", "old", "pipe", "read")
+	expire(8, "mounted", "pipe", "read")
 	m.run(nil, "test -s open/victim -a -e "+tmp+"/read/part-1")
-	expire(14, "mounted")
+	expire(14, "mounted", "pipe")
 	m.cleanUp(l, o)
 	expire(14)
 	if left := l.Dir.names(userTempsDir); len(left) > 0 {
 		t.Errorf("got the entries %v after their owners have left", left)
+	}
+}
+
+// The owner may launch a process between the listing of a full volume and the removal.
+func TestUserTemp_InUseIsNotEmptied(t *testing.T) {
+	m := newMachine(t)
+	l := m.sandboxLauncher()
+	_, req := m.prepareSandbox(l, "ann", 1)
+	m.run(nil, "touch "+req.RunAs.Mounts.Tmp+"/out")
+	rel, _ := filepath.Rel(l.Dir.path, req.RunAs.Mounts.Tmp)
+	if err := l.Dir.emptyIdleUserTemp(rel); err != nil || len(l.Dir.names(rel)) != 1 {
+		t.Errorf("got the entries %v and error %v, want the file to stay", l.Dir.names(rel), err)
 	}
 }
 
@@ -106,7 +118,7 @@ func TestUserTemp_FullVolume(t *testing.T) {
 		before, fill, check string
 		want                []model.AppID
 	}{
-		"writer":     {"", "w 96 $ann/f", "test -d $ann -a ! -e $ann/f", []model.AppID{appN(1)}},
+		"writer":     {"", "mkdir -m 0 $ann/mounted; w 96 $ann/f", "test -d $ann/mounted -a ! -e $ann/f", []model.AppID{appN(1)}},
 		"idle owner": {"w 90 $bob/stdout; echo >$carol/f", "w 6 $ann/f", "test -d $bob -a ! -e $bob/stdout -a -s $ann/f -a -s $carol/f", nil},
 	} {
 		w, ref := smallWorkDir(t), model.ExecutorRef{App: appN(1)}

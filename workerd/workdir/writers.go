@@ -189,10 +189,13 @@ func (c *Cleaner) evict(ctx context.Context, g *gauge, x, app *writer) error {
 	}
 	if x != app {
 		var err error
-		if filepath.Dir(x.dir) == pythonDir { // it goes as a whole, once it is unused
+		switch {
+		case filepath.Dir(x.dir) == pythonDir: // it goes as a whole, once it is unused
 			c.dir.discardPython(x.dir)
 			c.evictPython(ctx, func() bool { return g.read().ample() })
-		} else {
+		case isUserTemp(x.dir):
+			err = c.dir.removeNewTemps(x.dir, app.started)
+		default:
 			err = dirtree.RemoveCreatedSince(c.dir.root(), x.dir, app.started)
 		}
 		g.evicted[app.dir] = app.held
