@@ -167,6 +167,10 @@ type prunable struct {
 	ref    model.ExecutorRef // zero for an application
 }
 
+// minProcessAge protects the processes of an active application from the size limit. Their directories may hold the
+// results of a job array, which its owner collects when it has finished.
+const minProcessAge = 24 * time.Hour
+
 func (p prunable) isProcess() bool { return p.ref.App != "" }
 
 // prunables lists what prune considers, oldest first. The processes may still be running.
@@ -231,7 +235,9 @@ func (w *Dir) prune(
 		if ctx.Err() != nil {
 			break
 		}
-		due := now.Sub(p.used) > keep.age || bytes[p.uid] > maxBytes
+		age := now.Sub(p.used)
+		mayYield := !p.isProcess() || age > minProcessAge
+		due := age > keep.age || (mayYield && bytes[p.uid] > maxBytes)
 		var freed int64
 		var err error
 		switch {

@@ -452,7 +452,7 @@ func TestPrune_ExpiresTerminatedProcessesOfActiveApplication(t *testing.T) {
 
 func TestPrune_OldProcessesOfAStreamGoBeforeNewerApplications(t *testing.T) {
 	w, now := testWorkDir(t), time.Now()
-	activeApp(t, w, 9*time.Hour, 8*time.Hour, 7*time.Hour, time.Minute)
+	activeApp(t, w, 90*time.Hour, 80*time.Hour, 70*time.Hour, time.Minute)
 	endedApp(t, w, 2, 1, now, time.Hour)
 	needed := func(ref model.ExecutorRef) bool { return ref.Executor == 0 }
 	k, err := w.prune(t.Context(), now, budgetOnly(3*mib+mib/2), noneInUse, needed)
@@ -464,5 +464,17 @@ func TestPrune_OldProcessesOfAStreamGoBeforeNewerApplications(t *testing.T) {
 	}
 	if k.Removed != 0 || k.Freed/mib != 2 || k.Live/mib != 2 || k.Ended/mib != 1 {
 		t.Errorf("%+v: want no application removed, and 2 MiB freed, 2 live and 1 ended", k)
+	}
+}
+
+func TestPrune_KeepsTodaysResultsOfAnActiveApplication(t *testing.T) {
+	w := testWorkDir(t)
+	activeApp(t, w, minProcessAge+time.Hour, minProcessAge-time.Hour)
+	needed := func(model.ExecutorRef) bool { return false }
+	if _, err := w.prune(t.Context(), time.Now(), budgetOnly(1), noneInUse, needed); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff([]string{"1"}, executorDirs(w, appN(1))); diff != "" {
+		t.Errorf("executors (-want +got):\n%s", diff)
 	}
 }
