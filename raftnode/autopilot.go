@@ -71,7 +71,7 @@ type ServerHealth struct {
 	Server
 	Alive       bool
 	Healthy     bool
-	StableSince time.Time // when Healthy last changed
+	DeadSince   time.Time // when this leader first saw that it is not Alive; zero if it is
 	LastIndex   uint64
 	LastTerm    uint64
 	LastContact time.Duration
@@ -119,13 +119,16 @@ func (n *Node) Health() []ServerHealth {
 	if p == nil {
 		return nil
 	}
+	p.mu.Lock()
+	deadSince := maps.Clone(p.deadSince)
+	p.mu.Unlock()
 	var out []ServerHealth
 	for id, s := range p.auto.GetState().Servers {
 		_, addr := transport.SplitRoute(s.Server.Address)
 		out = append(out, ServerHealth{
 			Server:  Server{ID: model.MasterID(id), Addr: addr, Voter: s.HasVotingRights()},
 			Alive:   s.Server.NodeStatus == autopilot.NodeAlive,
-			Healthy: s.Health.Healthy, StableSince: s.Health.StableSince,
+			Healthy: s.Health.Healthy, DeadSince: deadSince[model.MasterID(id)],
 			LastIndex: s.Stats.LastIndex, LastTerm: s.Stats.LastTerm, LastContact: s.Stats.LastContact,
 			Version: s.Server.Version,
 		})
