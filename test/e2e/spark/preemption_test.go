@@ -140,15 +140,17 @@ func TestSparkPreemption_IdleShellYieldsToSecondUser(t *testing.T) {
 			})
 		}
 		shell := start("alice")
-		shell.AwaitExecutors(t, 2)
+		shell.AwaitExecutors(t, 4) // by default, a worker this small gets executors of one core
 		second := start("bob")
-		second.AwaitExecutors(t, 1)
-		if e := wantPreempted(t, c, shell.App, 1)[0]; e.ExitCode != 0 {
-			t.Errorf("the idle executor has the exit code %d, want 0", e.ExitCode)
+		second.AwaitExecutors(t, 2)
+		for _, e := range wantPreempted(t, c, shell.App, 2) {
+			if e.ExitCode != 0 {
+				t.Errorf("an idle executor has the exit code %d, want 0", e.ExitCode)
+			}
 		}
 		second.Want(t, "shuffle()", e2e.ShuffleResult)
 		second.Finish(t, c)
-		shell.AwaitExecutors(t, 2)
+		shell.AwaitExecutors(t, 4)
 		shell.Want(t, "shuffle()", e2e.ShuffleResult)
 		shell.Finish(t, c)
 	})
