@@ -1,9 +1,7 @@
 #!/usr/bin/env python3
-"""Compiles a Java agent reproducibly, with the Java compiler that ships with Spark.
+"""Compiles spark/jvm/agent reproducibly, with the Java compiler that ships with Spark.
 
-usage: build-agent.py SPARK_HOME DIR/Agent.java OUT.jar
-
-The jar has the classes of all sources in DIR.
+usage: build-agent.py SPARK_HOME OUT.jar
 """
 
 import os
@@ -13,16 +11,17 @@ import tempfile
 import zipfile
 from pathlib import Path
 
-spark_home, agent, out = map(Path, sys.argv[1:])
-jars = Path(spark_home, "jars")
+spark_home, out = map(Path, sys.argv[1:])
+sources = sorted(Path(__file__).parent.parent.glob("spark/jvm/agent/*.java"))
+jars = spark_home / "jars"
 java = Path(os.environ["JAVA_HOME"], "bin/java") if os.environ.get("JAVA_HOME") else "java"
 with tempfile.TemporaryDirectory() as classes:
     subprocess.run(
         [java, "-cp", jars / "*", "org.codehaus.commons.compiler.samples.CompilerDemo", "-g:none", "-d", classes]
-        + ["-classpath", ":".join(map(str, jars.glob("*.servlet-api-*.jar"))), *agent.parent.glob("*.java")],
+        + ["-classpath", ":".join(map(str, sorted(jars.glob("*.jar")))), *sources],
         check=True,
     )
     with zipfile.ZipFile(out, "w") as jar:
-        jar.writestr(zipfile.ZipInfo("META-INF/MANIFEST.MF"), f"Manifest-Version: 1.0\nPremain-Class: {agent.stem}\n")
+        jar.writestr(zipfile.ZipInfo("META-INF/MANIFEST.MF"), "Manifest-Version: 1.0\nPremain-Class: HearthAgent\n")
         for path in sorted(Path(classes).rglob("*.class")):
             jar.writestr(zipfile.ZipInfo(str(path.relative_to(classes))), path.read_bytes())

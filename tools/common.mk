@@ -119,10 +119,15 @@ rig-tools: e2e-tools # the rig's users cannot run a Python from root's home dire
 SPARK_VERSIONS ?= 3.5.10 4.0.5 4.3.0
 # These get only a smoke test, on one worker and in this order.
 SPARK_SMOKE    ?= 3.4.4 4.2.1 4.1.4
+# make ci also compiles spark/jvm with this one.
+SPARK_OLDEST   := 3.4.4
 # The release for targets that use only one.
 SPARK_VERSION  ?= $(lastword $(SPARK_VERSIONS))
 
-.PHONY: install-spark
+.PHONY: install-spark java-tools
+java-tools: | install-spark # which installs Java
+	@$(call need,mvn,maven)
+
 install-spark:
 	@tools/install-spark.sh $(SPARK_VERSION)
 

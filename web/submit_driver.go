@@ -11,7 +11,6 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/model/release"
 	apiv1 "github.com/hearthd/hearth/proto/api/v1"
 	"github.com/hearthd/hearth/spark/submit"
 )
@@ -63,11 +62,7 @@ func sparkSpecOf(in *apiv1.SubmitDriverRequest, files []model.File, cluster api.
 	}
 	maps.Copy(spec.Require, in.GetRequire())
 	spec.EnforceMemory = in.GetEnforceMemory() // for Validate to reject
-	warning := req.Warning()
-	if cluster.Access != api.AccessOpen {
-		warning = strings.Trim(warning+"; "+req.ExposureWarning(spec, release.WorkersOf(cluster)), "; ")
-	}
-	return spec, warning, spec.Validate()
+	return spec, req.Warning(), spec.Validate()
 }
 
 // sparkProperties returns the application's conf, overridden by the fields that are set.

@@ -18,7 +18,6 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
-	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -491,11 +490,6 @@ func (s *workerSession) launch(fence wire.Fence, spec wire.LaunchSpec, e *model.
 	var sparkSecret model.Secret
 	if spec.UsesSpark() {
 		sparkSecret = s.m.SparkSecret(e.Ref())
-	}
-	if a, ok := s.m.View().App(e.App); ok && sparkSecret != "" {
-		if d, ok := s.m.View().Driver(a.Spec.Driver); ok {
-			spec.ProcessSpec = guard.WithUploads(spec.ProcessSpec, &d.Spec)
-		}
 	}
 	return &wire.LaunchRequest{
 		Fence: fence, Ref: e.Ref(), Spec: spec, Index: index, Profile: e.Profile, SparkSecret: sparkSecret,

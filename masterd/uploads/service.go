@@ -104,13 +104,10 @@ func (s *Service) Download(ctx context.Context, ref model.ExecutorRef, secret mo
 	v := s.View()
 	var keys []model.Upload
 	if e, ok := v.Executor(ref); ok && !e.State.Terminal() && e.Secret.Is(secret) && calledBy(ctx, v, e.Worker) {
-		driver := model.DriverID(ref.App)
-		if a, ok := v.App(ref.App); ok && a.Spec.Kind == model.KindSpark {
-			driver = a.Spec.Driver // see guard.WithUploads
-		} else if ok {
+		if a, ok := v.App(ref.App); ok {
 			keys = keysOf(model.QualifiedName(a.Principal, a.Verified), a.Spec.Artifacts)
 		}
-		if d, ok := v.Driver(driver); ok {
+		if d, ok := v.Driver(model.DriverID(ref.App)); ok {
 			keys = keysOf(model.QualifiedName(d.Principal, d.Verified), d.Spec.Artifacts)
 		}
 	}

@@ -4,29 +4,22 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	_ "embed"
 	"fmt"
 	"maps"
 	"net"
 	"net/http"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
-	"github.com/hearthd/hearth/spark/guard"
-	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
-//go:embed HistoryUI.java
-var historySource string
-
 const (
-	historyFile = ".hearth-history.java"
 	// historyKeepAlive is shorter than the time after which Jetty closes an idle connection.
 	historyKeepAlive = 20 * time.Second
 	// browserConns is the number of requests that a browser makes in parallel.
@@ -48,25 +41,23 @@ func (t HistoryTemplate) Spec(rec *model.HistoryRecord, site Site) (model.Driver
 	if len(offered) == 0 {
 		return model.DriverSpec{}, fmt.Errorf("%w: no worker in service has Spark", model.ErrUnavailable)
 	}
-	version, queue, source := rec.EventLog.Release, rec.Queue, historySource
+	version, queue := rec.EventLog.Release, rec.Queue
 	if !slices.Contains(offered, version) {
 		version = slices.MaxFunc(offered, release.Compare) // Spark reads the logs of older releases
-	}
-	if strings.HasPrefix(version, "3.") {
-		source = strings.ReplaceAll(source, "jakarta.servlet", "javax.servlet")
 	}
 	if !site.Settings.HasQueue(queue) {
 		queue = queueOf(rec.Principal, site.Settings)
 	}
-	args := []string{historyFile, "HistoryUI", string(rec.ID), milliseconds(t.IdleTimeout)}
+	source := jvm.HistoryUI.Source(version)
+	args := []string{source.Name, string(jvm.HistoryUI), string(rec.ID), milliseconds(t.IdleTimeout)}
 	if !rec.EventLog.Archived() {
 		args = append(args, rec.EventLog.Dir)
 	}
 	defaults := maps.Clone(site.Settings.SparkDefaults)
 	maps.DeleteFunc(defaults, func(name, _ string) bool { return !historyDefault.MatchString(name) })
 	spec, err := submit.Request{
-		MainClass: launch.Janino, Args: args, User: rec.User,
-		Files: []model.File{{Name: historyFile, Mode: 0o600, Data: withRelay(source)}},
+		MainClass: jvm.Compiler, Args: args, User: rec.User,
+		Files: []model.File{source},
 		Properties: map[string]string{
 			"spark.app.name":                  "History Server of " + string(rec.ID),
 			"spark.driver.memory":             fmt.Sprintf("%dm", cmp.Or(t.HeapMiB, 1<<10)),
@@ -74,8 +65,7 @@ func (t HistoryTemplate) Spec(rec *model.HistoryRecord, site Site) (model.Driver
 			"spark.eventLog.enabled":          "false",
 			submit.VersionProperty:            version,
 			submit.QueueProperty:              queue,
-			submit.MaxRuntimeProperty:         "24h",  // ends one that hangs
-			guard.AllowExposureProperty:       "true", // it has no file server
+			submit.MaxRuntimeProperty:         "24h", // ends one that hangs
 		},
 	}.WithDefaults(defaults).Spec(site.Masters)
 	spec.ExecutorProfile, spec.ExecutorRequire = model.Profile{}, nil

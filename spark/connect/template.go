@@ -2,7 +2,6 @@ package connect
 
 import (
 	"cmp"
-	_ "embed"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,29 +11,11 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
-	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/submit"
 )
 
-//go:embed ConnectServer.java
-var serverSource string
-
-//go:embed FileServerGuard.java
-var guardSource []byte
-
-//go:embed Relay.java
-var relaySource string
-
-// withRelay returns a server's source and Relay.java as one file, because Janino compiles only one.
-func withRelay(source string) []byte {
-	imports, classes, _ := strings.Cut(relaySource, "/**")
-	return []byte(imports + source + "/**" + classes)
-}
-
 const (
-	serverFile = ".hearth-connect.java"
-	guardFile  = ".hearth-file-server.java" // for HearthDriver.java
-	warmUpFile = ".hearth-warm-up.java"
 	// oldestSeries is the first that includes the server and can authenticate its clients.
 	oldestSeries = "4.0"
 	// minHeapMiB is enforced by Spark's UnifiedMemoryManager.
@@ -113,7 +94,8 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Dri
 		all[submit.VersionProperty] = usualSeries(site.Workers)
 	}
 	maps.Copy(all, props)
-	switch version := all[submit.VersionProperty]; {
+	version := all[submit.VersionProperty]
+	switch {
 	case version == "":
 		return model.DriverSpec{}, fmt.Errorf("%w: no worker has Spark %s or later, which Spark Connect needs: add it with --spark-home",
 			model.ErrInvalid, oldestSeries)
@@ -124,17 +106,14 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Dri
 	if python := all["spark.pyspark.python"]; python != "" {
 		env["PYSPARK_PYTHON"] = python // the server ignores the property
 	}
-	args := []string{serverFile, launch.ConnectServerClass, milliseconds(t.IdleTimeout), milliseconds(t.StartTimeout)}
+	server := jvm.ConnectServer.Source(version)
+	args := []string{server.Name, string(jvm.ConnectServer), milliseconds(t.IdleTimeout), milliseconds(t.StartTimeout)}
 	if initialExecutors(all) > 0 {
 		args = append(args, initialExecutorsArg)
 	}
 	spec, err := submit.Request{
-		MainClass: launch.Janino, Args: args,
-		Files: []model.File{
-			{Name: serverFile, Mode: 0o600, Data: withRelay(serverSource)},
-			{Name: warmUpFile, Mode: 0o600, Data: launch.WarmUpSource()},
-			{Name: guardFile, Mode: 0o600, Data: guardSource},
-		},
+		MainClass: jvm.Compiler, Args: args,
+		Files:      []model.File{server, jvm.WarmUp.Source(version)},
 		Properties: all, Env: env, User: user,
 	}.WithShuffleService(site.Workers).Spec(site.Masters)
 	if err != nil {

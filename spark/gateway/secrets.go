@@ -9,9 +9,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/auth"
-	"github.com/hearthd/hearth/spark/guard"
+	"github.com/hearthd/hearth/spark/jvm"
 )
 
 // revokedReason ends an application whose secret may be in the wrong hands.
@@ -87,23 +86,20 @@ func (g *Gateway) closeIfRevoked(ctx context.Context, c *conn) {
 	c.close()
 }
 
-// exposureWarnings returns what the owner of an authenticated driver must know about its ports. Entries may
-// be empty.
-func (l *link) exposureWarnings() (warnings []string) {
-	if !l.g.cfg.Secrets.SparkAuthenticates() {
-		return nil
+// guardHint returns what the owner of an authenticated client-mode driver must know about its ports, or "".
+func (l *link) guardHint() string {
+	if !l.g.cfg.Secrets.SparkAuthenticates() || model.IsDriver(model.AppID(l.credential)) {
+		return ""
 	}
-	served := guard.ServedInClientMode()
-	switch {
-	case model.IsDriver(model.AppID(l.credential)):
-		served = guard.Served{Files: "the files of addFile, addJar and file: URLs"}
-	case !slices.Contains(l.spec.Spark.JavaOpts, "-D"+guard.StreamAuthProperty+"=true"):
-		warnings = append(warnings, "this driver's UI and files may be open to anyone who reaches its ports: "+
-			"use the whole file that `hearth spark properties` writes")
-	case l.g.cfg.ProxiesUIs && l.spec.Spark.UIURL != "" && model.IsTokenID(l.credential): // Spark has just logged an address that returns 403
-		warnings = append(warnings, fmt.Sprintf("the Spark UI is at %s/proxy/%s/", l.g.cfg.WebUIURL, l.id))
+	if !slices.Contains(l.spec.Spark.JavaOpts, "-D"+jvm.GuardedProperty+"=true") {
+		return "this driver has not loaded Hearth's agent, so its UI and files may be open to anyone who reaches its " +
+			"ports: run `hearth spark properties` on this machine, and pass the whole file to spark-submit"
 	}
-	return append(warnings, guard.FileServerWarning(served, release.Required(l.spec.Require)))
+	// Spark has just logged an address that returns 403.
+	if l.g.cfg.ProxiesUIs && l.spec.Spark.UIURL != "" && model.IsTokenID(l.credential) {
+		return fmt.Sprintf("the Spark UI is at %s/proxy/%s/", l.g.cfg.WebUIURL, l.id)
+	}
+	return ""
 }
 
 // secretHint names the executor variables that seem to hold a password. Cluster mode has done so at submission.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/guard"
+	"github.com/hearthd/hearth/spark/jvm"
 )
 
 // requiredSecrets turns authentication on.
@@ -13,13 +13,21 @@ type requiredSecrets struct{ Secrets }
 
 func (requiredSecrets) SparkAuthenticates() bool { return true }
 
-func TestExposureWarnings_NameTheProxyOnlyIfItIsOn(t *testing.T) {
+func TestGuardHint_NamesTheProxyOnlyIfItIsOn(t *testing.T) {
 	for _, on := range []bool{true, false} {
 		l := &link{g: &Gateway{cfg: Config{Secrets: requiredSecrets{}, ProxiesUIs: on}}, credential: "token-1"}
-		l.spec.Spark = &model.SparkSpec{UIURL: "http://driver:4040", JavaOpts: []string{"-D" + guard.StreamAuthProperty + "=true"}}
-		if got := strings.Join(l.exposureWarnings(), "\n"); strings.Contains(got, "/proxy/") != on {
+		l.spec.Spark = &model.SparkSpec{UIURL: "http://driver:4040", JavaOpts: []string{"-D" + jvm.GuardedProperty + "=true"}}
+		if got := l.guardHint(); strings.Contains(got, "/proxy/") != on {
 			t.Errorf("proxy on = %v: got %q", on, got)
 		}
+	}
+}
+
+func TestGuardHint_NamesTheMissingAgent(t *testing.T) {
+	l := &link{g: &Gateway{cfg: Config{Secrets: requiredSecrets{}}}, credential: "token-1"}
+	l.spec.Spark = &model.SparkSpec{}
+	if got := l.guardHint(); !strings.Contains(got, "has not loaded Hearth's agent") {
+		t.Errorf("got %q, want a warning", got)
 	}
 }
 

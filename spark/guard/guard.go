@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
@@ -17,17 +18,19 @@ const (
 	keyProperty       = "spark." + filterClass + ".param.secretKey"
 	optionsProperty   = "spark.driver.defaultJavaOptions"
 	redactionProperty = "spark.redaction.regex"
+	// streamAuthProperty makes Spark 3.5.10 authenticate downloads even in a JVM that has not loaded the agent.
+	streamAuthProperty = "spark.network.auth.requireAuthForStreamRequests"
 	// redacted extends a user's redactionProperty, which replaces the default that hides both secrets.
 	redacted = `|spark[.]authenticate[.]secret|JWSFilter[.]param`
 )
 
-// Configure adds to a driver's properties what guards its UI and its file server. secret is the driver's
-// own spark.authenticate.secret. Spark 3 also needs [FilterJar] on its class path.
+// Configure adds to a driver's properties what guards its UI. secret is the driver's own
+// spark.authenticate.secret. The driver must also load the agent, as with [UseAgent].
 func Configure(props map[string]string, secret model.Secret) {
 	Unconfigure(props)
 	props[filtersProperty] = strings.Join(append([]string{filterClass}, otherFilters(props)...), ",")
 	props[keyProperty] = uiKey(secret)
-	props[StreamAuthProperty] = "true"
+	props[streamAuthProperty] = "true"
 	props[sparkconf.UIKill] = cmp.Or(props[sparkconf.UIKill], "false")
 	if own, set := props[redactionProperty]; set {
 		props[redactionProperty] = strings.TrimSuffix(own, redacted) + redacted
@@ -53,7 +56,7 @@ func RedactSecrets(props, secrets map[string]string) {
 	props[redactionProperty] = strings.Join(patterns, "|")
 }
 
-// Unconfigure removes the properties of [Configure] and [UseFilterJar] that are valid only for one secret or
+// Unconfigure removes the properties of [Configure] and [UseAgent] that are valid only for one secret or
 // on one machine. It keeps a JWSFilter that the user has set up.
 func Unconfigure(props map[string]string) {
 	if !strings.HasPrefix(props[keyProperty], keyPrefix) {
@@ -75,14 +78,11 @@ func otherFilters(props map[string]string) []string {
 	return slices.DeleteFunc(all, func(class string) bool { return class == filterClass })
 }
 
-var agentOption = regexp.MustCompile(` ?"-javaagent:(\\.|[^"\\])*` + regexp.QuoteMeta(FilterJarName) + `"`)
+var agentOption = regexp.MustCompile(` ?"-javaagent:(\\.|[^"\\])*` + regexp.QuoteMeta(jvm.AgentJarName) + `=[a-z,]*"`)
 
-// UseFilterJar makes a client-mode driver load [FilterJar] from path, which must be absolute, end in
-// FilterJarName and contain no "=". Call it after Configure.
-//
-// The jar is named as a Java agent that does nothing. That is the only way to the class path that --jars
-// and --driver-class-path do not replace. It also leads to the end, so Spark 4 keeps its own filter.
-func UseFilterJar(props map[string]string, path string) {
-	path = strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(path)
-	props[optionsProperty] = strings.TrimSpace(props[optionsProperty] + ` "-javaagent:` + path + `"`)
+// UseAgent makes a client-mode driver load jvm.AgentJar from path, which must be absolute, end in
+// jvm.AgentJarName and contain no "=". Call it after Configure.
+func UseAgent(props map[string]string, path string) {
+	option := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(jvm.AgentOption(path, jvm.Guard))
+	props[optionsProperty] = strings.TrimSpace(props[optionsProperty] + ` "` + option + `"`)
 }

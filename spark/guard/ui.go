@@ -3,26 +3,12 @@ package guard
 import (
 	"crypto/hmac"
 	"crypto/sha256"
-	_ "embed"
 	"encoding/base64"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/hearthd/hearth/model"
 )
-
-// FilterJarName ends the file name of every copy of FilterJar.
-const FilterJarName = ".hearth-ui-filter.jar"
-
-//go:embed filter/filter.jar
-var filterJar string
-
-// FilterJar returns a JWSFilter for Spark 3, which has none. tools/build-agent.py compiles it.
-func FilterJar() []byte { return []byte(filterJar) }
-
-// NeedsFilterJar reports whether a release or series lacks JWSFilter.
-func NeedsFilterJar(version string) bool { return strings.HasPrefix(version, "3.") }
 
 // keyPrefix marks the keys that Hearth has derived. It is valid Base64.
 const keyPrefix = "hearthUI"

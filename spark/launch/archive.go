@@ -4,7 +4,6 @@ import (
 	"archive/zip"
 	"context"
 	"crypto/sha256"
-	"embed"
 	"fmt"
 	"maps"
 	"os"
@@ -16,18 +15,8 @@ import (
 
 	"github.com/hearthd/hearth/internal/diagnose"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/jvm"
 )
-
-// archiveInputs are the programs that CreateArchive and CreateBytecode run.
-//
-//go:embed Training.java training.py WarmUp.java sitecustomize.py
-var archiveInputs embed.FS
-
-// WarmUpSource returns WarmUp.java, which sends typical queries to the Spark Connect server in its JVM.
-func WarmUpSource() []byte {
-	source, _ := archiveInputs.ReadFile("WarmUp.java") // it is embedded
-	return source
-}
 
 // maxArchiveHeapMiB is about where the JVM stops compressing pointers and rejects the archive.
 const maxArchiveHeapMiB = 31 << 10
@@ -54,13 +43,11 @@ func (in *Installation) ArchiveName() (string, error) {
 	return in.nameAfter(files, ".jsa")
 }
 
-// nameAfter returns a file name that changes with the given files and with archiveInputs.
+// nameAfter returns a file name that changes with the given files and with jvm.StartupFiles.
 func (in *Installation) nameAfter(files []string, extension string) (string, error) {
 	digest := sha256.New()
-	inputs, _ := archiveInputs.ReadDir(".") // reading embedded files cannot fail
-	for _, input := range inputs {
-		data, _ := archiveInputs.ReadFile(input.Name())
-		_, _ = digest.Write(data)
+	for _, input := range jvm.StartupFiles(in.Version) {
+		_, _ = digest.Write(input.Data)
 	}
 	for _, file := range files {
 		info, err := os.Stat(file)
@@ -96,7 +83,15 @@ func (in *Installation) checkShadowing(jars []string) error {
 }
 
 // PrepareArchive writes the input of CreateArchive or CreateBytecode to the empty directory dir.
-func PrepareArchive(dir string) error { return os.CopyFS(dir, archiveInputs) }
+func (in *Installation) PrepareArchive(dir string) error {
+	for _, file := range jvm.StartupFiles(in.Version) {
+		path := filepath.Join(dir, file.Name)
+		if err := os.WriteFile(path, file.Data, 0o644); err != nil { //nolint:gosec // another account runs them
+			return err
+		}
+	}
+	return nil
+}
 
 // CreateArchive runs a local job with SQL, PySpark and Spark Connect in the prepared directory dir, and archives the
 // classes that it loaded. No application contributes to the archive. It takes about a minute of CPU time, at the
@@ -112,7 +107,7 @@ func (in *Installation) CreateArchive(ctx context.Context, dir string, configure
 		{
 			filepath.Join(in.Home, "bin", "spark-submit"), "--master", "local", "--conf", "spark.ui.enabled=false",
 			"--driver-java-options", "-XX:TieredStopAtLevel=1 -XX:DumpLoadedClassList=" + classes,
-			"--class", Janino, "spark-internal", "Training.java", "Training", "a", "b",
+			"--class", jvm.Compiler, "spark-internal", jvm.Training.FileName(), string(jvm.Training), "a", "b",
 		},
 		{in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:dump", "-XX:SharedClassListFile=" + classes, "-XX:SharedArchiveFile=" + archive},
 		slices.Concat([]string{in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:on"}, archiveOptions(archive), []string{"-version"}),
@@ -142,7 +137,7 @@ func archiveOptions(path string) []string {
 }
 
 // canShareClasses reports whether a JVM can use the installation's archive.
-func canShareClasses(j jvm, siteOptions []string) bool {
+func canShareClasses(j jvmSpec, siteOptions []string) bool {
 	return len(j.classPath) == 0 && j.heapMiB <= maxArchiveHeapMiB &&
 		!slices.ContainsFunc(slices.Concat(siteOptions, j.options), func(opt string) bool {
 			return strings.HasPrefix(opt, "-Xshare") || strings.HasPrefix(opt, "-XX:") && strings.Contains(opt, "Archive")

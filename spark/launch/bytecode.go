@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/wire"
 )
@@ -23,15 +24,12 @@ func (in *Installation) DefaultPython(open func(string) (*os.File, error)) strin
 	return lookPath(cmp.Or(defaults[sparkconf.Python], in.python()), in.Env)
 }
 
-// ConnectServerClass is the argument that marks the driver of a Spark Connect server.
-const ConnectServerClass = "ConnectServer"
-
 // MayRunPython reports whether a process is one of Spark's that could start Python. Nothing tells the executors of
 // a JVM application from those of PySpark.
 func MayRunPython(spec *wire.LaunchSpec) bool {
 	const classFlagIndex = 3 // after spark-submit --properties-file FILE
 	argv := spec.Command.Argv
-	jvmDriver := slices.Index(argv, "--class") == classFlagIndex && !slices.Contains(argv, ConnectServerClass)
+	jvmDriver := slices.Index(argv, "--class") == classFlagIndex && !slices.Contains(argv, string(jvm.ConnectServer))
 	return spec.UsesSpark() && !jvmDriver
 }
 
@@ -54,7 +52,7 @@ func (in *Installation) BytecodeName() (string, error) {
 // to use with any interpreter; see sitecustomize.py.
 func (in *Installation) CreateBytecode(ctx context.Context, dir string, configure func(*exec.Cmd)) (string, error) {
 	const output = "bytecode.zip"
-	argv := append([]string{in.python(), "-I", "sitecustomize.py", output}, in.pythonLibraries()...)
+	argv := append([]string{in.python(), "-I", jvm.BytecodeScript, output}, in.pythonLibraries()...)
 	return filepath.Join(dir, output), runNice(ctx, argv, in.Env, dir, configure)
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -17,9 +18,6 @@ const secretVar = "_SPARK_AUTH_SECRET" //nolint:gosec // the name of a variable
 
 // localDirsVar lists the directories for shuffle and spill files. Drivers read it too.
 const localDirsVar = "SPARK_EXECUTOR_DIRS"
-
-// Janino is the main class that compiles and runs a Java source file. It ships with Spark.
-const Janino = "org.codehaus.janino.SimpleCompiler"
 
 // migrationOptions make a drained or preempted executor move its blocks to its peers and exit once it
 // is idle. The executor overlays them with its driver's settings, so an application can turn them off.
@@ -92,7 +90,7 @@ func (in *Installation) Process(o *wire.LaunchRequest, node Node, paths Paths) (
 	if paths.Bytecode != "" {
 		in.useBytecode(p.Env, paths.Bytecode)
 	}
-	p.Files = append(slices.Clip(p.Files), model.File{Name: codecsJarName, Mode: 0o600, Data: codecsJar})
+	p.Files = append(slices.Clip(p.Files), model.File{Name: jvm.AgentJarName, Mode: 0o600, Data: jvm.AgentJar()})
 	p.Env["SPARK_HOME"] = in.Home
 	in.nameHost(p.Env, node)
 	p.Env[logVar+"STDOUT"], p.Env[logVar+"STDERR"] = paths.LogURL+"/stdout", paths.LogURL+"/stderr"
@@ -113,7 +111,7 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 	if spec == nil {
 		return Process{}, errors.New("the launch request has no Spark executor command")
 	}
-	j := jvm{
+	j := jvmSpec{
 		classPath: spec.ClassPath, libraryPath: spec.LibraryPath, env: ParseEnv(o.Spec.Command.Env),
 		heapMiB: o.HeapMiB(), heapLimitMiB: o.HeapLimitMiB,
 	}
@@ -121,6 +119,7 @@ func (in *Installation) executor(o *wire.LaunchRequest, node Node, paths Paths) 
 	j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")
 	secret := node.SecretOf(o)
 	if secret != "" {
+		j.authenticates = true
 		j.env[secretVar] = secret.Reveal()
 	}
 	ids := strings.NewReplacer("{{APP_ID}}", string(o.Ref.App), "{{EXECUTOR_ID}}", strconv.Itoa(int(o.Ref.Executor)))

@@ -2,7 +2,6 @@ package launch
 
 import (
 	"cmp"
-	_ "embed"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,21 +12,11 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/guard"
+	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sizing"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/wire"
 )
-
-//go:embed HearthDriver.java
-var driverSource []byte
-
-//go:embed HearthEventLog.java
-var eventLogSource []byte
-
-//go:embed HearthAllocation.java
-var allocationSource []byte
-
-const driverSourceFile = ".hearth-driver.java"
 
 // driver returns a JVM that runs the request's spark-submit command through HearthDriver.java.
 func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (Process, error) {
@@ -39,7 +28,7 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	if err != nil {
 		return Process{}, err
 	}
-	j := jvm{heapMiB: o.HeapMiB(), heapLimitMiB: o.HeapLimitMiB}
+	j := jvmSpec{heapMiB: o.HeapMiB(), heapLimitMiB: o.HeapLimitMiB, authenticates: node.SecretOf(o) != ""}
 	p := Process{Inputs: driverPaths(props, submit[1:])}
 	j.env, p.Warnings = driverEnv(o.Spec.Command.Env, paths)
 	if o.Spec.Python != nil {
@@ -50,17 +39,10 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	if submitted["spark.local.dir"] == "" || in.Env["SPARK_LOCAL_DIRS"] != "" { // otherwise the job's choice applies, as on Standalone
 		j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")
 	}
-	if o.SparkSecret != "" && guard.NeedsFilterJar(in.Version) {
-		j.lastJar = guard.FilterJarName
-		files = append(files, model.File{Name: j.lastJar, Mode: 0o600, Data: guard.FilterJar()})
-	}
-	if o.SparkSecret != "" && guard.OpenFileServer(in.Version) {
-		files = append(files, guard.UploadsList(o.Spec.ProcessSpec))
-	}
-	files = append(files, model.File{Name: ".hearth-event-log.java", Mode: 0o600, Data: eventLogSource},
+	files = append(files, jvm.EventLog.Source(in.Version),
 		model.File{Name: model.EventLogDir + "/.keep", Mode: 0o600}) // Spark does not create the directory
 	if props[sizing.Property] != "" { // only policy=fair departs from Standalone
-		files = append(files, model.File{Name: ".hearth-allocation.java", Mode: 0o600, Data: allocationSource})
+		files = append(files, jvm.Allocation.Source(in.Version))
 	}
 	j.env[eventLogLimitVar] = strconv.Itoa(wire.MaxEventLogBytes)
 	j.limitProcessors(props[limitDriverProcessors], o.Cores)
@@ -69,7 +51,7 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	}
 	maps.DeleteFunc(props, func(key, _ string) bool { return !isSparkProperty(key) })
 	files = slices.Insert(files, 0, model.File{Name: sparkconf.DriverFile, Mode: 0o600, Data: sparkconf.Encode(props)})
-	p.Env, p.Files = j.env, append(files, model.File{Name: driverSourceFile, Mode: 0o600, Data: driverSource})
+	p.Env, p.Files = j.env, append(files, jvm.Driver.Source(in.Version))
 	return p, nil
 }
 
@@ -130,11 +112,7 @@ func (in *Installation) driverProperties(o *wire.LaunchRequest, node Node, paths
 		return props, nil
 	}
 	props["spark.authenticate"], props[sparkconf.Secret] = "true", secret.Reveal()
-	props[guard.StreamAuthProperty] = "true"
 	if o.SparkSecret != "" {
-		if err := guard.CheckRelease(in.Version, props); err != nil {
-			return nil, err
-		}
 		guard.Configure(props, o.SparkSecret)
 	}
 	overTLS := strings.EqualFold(props["spark.ssl.rpc.enabled"], "true")
@@ -160,7 +138,7 @@ func (in *Installation) withSizeVariables(props map[string]string, o *wire.Launc
 
 // driverCommand completes j from the properties and returns the driver's command line. args are those of
 // spark-submit.
-func (in *Installation) driverCommand(j jvm, props map[string]string, args []string, paths Paths) ([]string, error) {
+func (in *Installation) driverCommand(j jvmSpec, props map[string]string, args []string, paths Paths) ([]string, error) {
 	j.classPath = filepath.SplitList(strings.Trim(props["spark.driver.extraClassPath"]+":"+props["spark.driver.defaultExtraClassPath"], ":"))
 	j.libraryPath = filepath.SplitList(props["spark.driver.extraLibraryPath"])
 	j.options = append(slices.Clone(in.ModuleOptions), "-Dderby.connection.requireAuthentication=false") // as spark-submit does
@@ -176,9 +154,10 @@ func (in *Installation) driverCommand(j jvm, props map[string]string, args []str
 	if err != nil {
 		return nil, err
 	}
-	command := func(j jvm, mode string) ([]string, error) {
+	command := func(j jvmSpec, mode string) ([]string, error) {
 		java, err := in.javaCommand(j, paths)
-		return slices.Concat(java, []string{Janino, driverSourceFile, "HearthDriver", mode, sparkconf.DriverFile}, args), err
+		main := []string{jvm.Compiler, jvm.Driver.FileName(), string(jvm.Driver), mode, sparkconf.DriverFile}
+		return slices.Concat(java, main, args), err
 	}
 	plain := j
 	plain.env = maps.Clone(j.env)
@@ -195,7 +174,7 @@ func (in *Installation) driverCommand(j jvm, props map[string]string, args []str
 
 // opensFilesAtStartup reports whether the JVM looks for jars in its working directory before it runs any
 // code. Another JVM must then fetch them first.
-func opensFilesAtStartup(j jvm) bool {
+func opensFilesAtStartup(j jvmSpec) bool {
 	return slices.ContainsFunc(j.classPath, func(entry string) bool { return !filepath.IsAbs(entry) }) ||
 		slices.ContainsFunc(j.options, func(opt string) bool {
 			agent, ok := strings.CutPrefix(opt, "-javaagent:")

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/guard"
+	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sizing"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/wire"
@@ -61,10 +61,10 @@ func TestDriver_Process(t *testing.T) {
 	}, "SPARK_LOCAL_IP=10.1.1.1", "APP_ENV=prod")
 	before := maps.Clone(o.Spec.SparkProperties)
 	p, written := driverOf(t, in, o, Node{Host: "node7", Bind: "10.0.0.7", Secret: " a\\ é"})
-	diff(t, "command", p.Argv, strings.Fields("/jdk/bin/java -javaagent:.hearth-codecs.jar -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t "+
+	diff(t, "command", p.Argv, strings.Fields("/jdk/bin/java -javaagent:.hearth-agent.jar=guard,codecs -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t "+
 		"-cp /mine.jar:/conf/:/spark/jars/*:/hadoop/:/x.jar:/dist/* -Xmx600M "+raisedThresholds+
 		"--add-opens=x -Dderby.connection.requireAuthentication=false -Dmy.key=1 -Dfirst -Dsecond "+
-		Janino+" .hearth-driver.java HearthDriver run .hearth-spark.properties job.py"))
+		jvm.Compiler+" .hearth-driver.java HearthDriver run .hearth-spark.properties job.py"))
 	diff(t, "environment", p.Env, Env{
 		"SPARK_HOME": "/spark", "APP_ENV": "prod", "PYTHONHASHSEED": "0", "SPARK_EXECUTOR_DIRS": "/d1:/d2", "LD_LIBRARY_PATH": "/lib:/worker",
 		"SPARK_LOCAL_HOSTNAME":        "node7",
@@ -76,7 +76,7 @@ func TestDriver_Process(t *testing.T) {
 		"spark.driver.defaultJavaOptions": "-Dfirst", "spark.driver.extraJavaOptions": "-Dsecond",
 		"spark.driver.host": "node7", "spark.driver.bindAddress": "10.0.0.7", "spark.driver.resourcesFile": "/run/gpu.json",
 		"spark.submit.deployMode": "client", "spark.authenticate": "true", "spark.authenticate.secret": " a\\ é",
-		"spark.executorEnv.HEARTH_SPARK_VERSION": "3.5.10", "spark.network.auth.requireAuthForStreamRequests": "true",
+		"spark.executorEnv.HEARTH_SPARK_VERSION": "3.5.10",
 	})
 	diff(t, "the request's properties", o.Spec.SparkProperties, before)
 
@@ -227,24 +227,18 @@ func TestDriver_OwnSecretDisablesKillsFromTheUI(t *testing.T) {
 	}
 }
 
-func TestDriver_RefusesReleaseThatExposesAllFiles(t *testing.T) {
-	const allow = guard.AllowExposureProperty
+func TestDriver_IsGuardedIfItHasAnySecret(t *testing.T) {
 	for name, tc := range map[string]struct {
-		version, defaults string
-		submitted         props
-		secret            model.Secret
-		refused           bool
+		own, shared model.Secret
+		want        string
 	}{
-		"by default":              {"4.0.5", "", nil, "own", true},
-		"allowed by the user":     {"4.0.5", "", props{allow: "true"}, "own", false},
-		"allowed by the operator": {"4.0.5", allow + " true", nil, "own", false},
-		"without security":        {"4.0.5", "", nil, "", false},
-		"a fixed release":         {"4.1.4", "", nil, "own", false},
+		"its own":    {own: "s", want: "guard,codecs"},
+		"the shared": {shared: "s", want: "guard,codecs"},
+		"none":       {want: "codecs"},
 	} {
-		in, o := withDefaults(t, tc.defaults), driverRequest(tc.submitted)
-		in.Version, o.SparkSecret = tc.version, tc.secret
-		if _, err := in.Process(o, Node{}, testPaths()); (err != nil) != tc.refused {
-			t.Errorf("%s: got %v, want a refusal: %t", name, err, tc.refused)
-		}
+		o := driverRequest(nil)
+		o.SparkSecret = tc.own
+		p, _ := driverOf(t, testInstallation(), o, Node{Secret: tc.shared})
+		diff(t, name, p.Argv[1], "-javaagent:.hearth-agent.jar="+tc.want)
 	}
 }

@@ -30,7 +30,7 @@ var tunesHeap = regexp.MustCompile(`-Xm[snx]|(^|\s)@|-XX:\+?(` +
 
 // heapOptions size the heap. chosen holds the options of the application and the installation. If they tune the
 // heap, it stays fixed. heapOptions adds heapBytesVar to j.env.
-func (j jvm) heapOptions(chosen []string) []string {
+func (j jvmSpec) heapOptions(chosen []string) []string {
 	j.env[heapBytesVar] = strconv.FormatInt(j.heapMiB<<20, 10) // also for a fixed heap, whose driver may borrow
 	ceilingMiB := j.heapCeilingMiB()
 	if ceilingMiB <= j.heapMiB || slices.ContainsFunc(chosen, tunesHeap.MatchString) {
@@ -56,7 +56,7 @@ func youngMiB(heapMiB int64) int64 {
 }
 
 // heapCeilingMiB returns the size to which the heap may grow.
-func (j jvm) heapCeilingMiB() int64 {
+func (j jvmSpec) heapCeilingMiB() int64 {
 	ceiling := min(heapGrowth*j.heapMiB, j.heapLimitMiB)
 	if j.heapMiB <= maxArchiveHeapMiB { // beyond it, every object would be larger, and classes would not be shared
 		ceiling = min(ceiling, maxArchiveHeapMiB)

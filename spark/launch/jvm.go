@@ -2,7 +2,6 @@ package launch
 
 import (
 	"archive/zip"
-	_ "embed"
 	"errors"
 	"fmt"
 	"io"
@@ -13,31 +12,25 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
 // maxConfBytes bounds a file in the configuration directory.
 const maxConfBytes = 1 << 20
 
-// codecsJar is the Java agent codecs/HearthCodecs.java. tools/build-agent.py compiles it.
-//
-//go:embed codecs/codecs.jar
-var codecsJar []byte
-
-const codecsJarName = ".hearth-codecs.jar"
-
-// jvm holds what an application chooses for the JVM of an executor or a driver.
-type jvm struct {
+// jvmSpec holds what an application chooses for the JVM of an executor or a driver.
+type jvmSpec struct {
 	classPath, libraryPath, options []string
 	heapMiB, heapLimitMiB           int64    // as in wire.LaunchRequest
 	env                             Env      // on top of Installation.Env
 	defaults                        []string // options that the java-opts file and options override
-	lastJar                         string   // ends the class path, where it does not prevent class sharing
+	authenticates                   bool     // the process has a Spark secret
 }
 
 // javaCommand returns the command line up to the main class, like Spark's WorkerCommandBuilder. It adds
 // the library path and heapBytesVar to j.env.
-func (in *Installation) javaCommand(j jvm, paths Paths) ([]string, error) {
+func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 	if len(j.libraryPath) > 0 {
 		const name = "LD_LIBRARY_PATH"
 		dirs := slices.Concat(j.libraryPath, []string{j.env[name], in.Env[name]})
@@ -53,15 +46,25 @@ func (in *Installation) javaCommand(j jvm, paths Paths) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	argv, first := slices.Concat([]string{java, "-javaagent:" + codecsJarName}, tempOptions(paths.TempDir), j.defaults, siteOptions), j.classPath
+	argv := slices.Concat([]string{java, j.agentOption()}, tempOptions(paths.TempDir), j.defaults, siteOptions)
+	first := j.classPath
 	sameSetup := java == in.Java && env["SPARK_CONF_DIR"] == in.Env["SPARK_CONF_DIR"]
 	if paths.Archive != "" && sameSetup && canShareClasses(j, siteOptions) {
 		argv, first = append(argv, archiveOptions(paths.Archive)...), []string{in.allJars()}
 	}
-	classPath := strings.TrimSuffix(in.classPath(first, env)+":"+j.lastJar, ":")
+	classPath := in.classPath(first, env)
 	fromEnv := []string{env["JAVA_TOOL_OPTIONS"], env["JDK_JAVA_OPTIONS"], env["_JAVA_OPTIONS"]}
 	chosen := slices.Concat(siteOptions, j.options, fromEnv)
 	return slices.Concat(argv, []string{"-cp", classPath}, j.heapOptions(chosen), jitOptions(chosen), j.options), nil
+}
+
+// agentOption loads the agent from the working directory. Without authentication it has nothing to guard, and
+// must not refuse a release that it does not know.
+func (j jvmSpec) agentOption() string {
+	if j.authenticates {
+		return jvm.AgentOption(jvm.AgentJarName, jvm.Guard, jvm.Codecs)
+	}
+	return jvm.AgentOption(jvm.AgentJarName, jvm.Codecs)
 }
 
 // tunesJIT matches the options that decide when HotSpot compiles a method, and files that could hold some.
@@ -86,7 +89,7 @@ const (
 )
 
 // limitProcessors applies the value of such a property.
-func (j *jvm) limitProcessors(enabled string, cores int) {
+func (j *jvmSpec) limitProcessors(enabled string, cores int) {
 	if strings.EqualFold(strings.TrimSpace(enabled), "true") {
 		j.defaults = append(j.defaults, fmt.Sprint("-XX:ActiveProcessorCount=", cores))
 	}

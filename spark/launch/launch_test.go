@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -177,7 +178,7 @@ func TestProcess_Executor(t *testing.T) {
 	}
 	diff(t, "process", got, Process{
 		Inputs: []string{"/x.jar", "/lib"},
-		Argv: strings.Fields("/jdk21/bin/java -javaagent:.hearth-codecs.jar -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t " +
+		Argv: strings.Fields("/jdk21/bin/java -javaagent:.hearth-agent.jar=guard,codecs -Djava.io.tmpdir=/t -Dhadoop.tmp.dir=/t " +
 			"-Dspark.decommission.enabled=true -Dspark.storage.decommission.enabled=true " +
 			"-Dspark.storage.decommission.rddBlocks.enabled=true -Dspark.storage.decommission.shuffleBlocks.enabled=true " +
 			"-Dspark.storage.decommission.replicationReattemptInterval=1s " +
@@ -188,7 +189,7 @@ func TestProcess_Executor(t *testing.T) {
 			"SPARK_EXECUTOR_DIRS": "/d1:/d2", "SPARK_LOG_URL_STDOUT": "http://w/logs/stdout", "SPARK_LOG_URL_STDERR": "http://w/logs/stderr",
 			heapBytesVar: "629145600", "SPARK_LOCAL_HOSTNAME": "node7",
 		},
-		Files: []model.File{{Name: ".hearth-codecs.jar", Mode: 0o600, Data: codecsJar}},
+		Files: []model.File{{Name: ".hearth-agent.jar", Mode: 0o600, Data: jvm.AgentJar()}},
 	})
 }
 

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/hearthd/hearth/spark/jvm"
 )
 
 // driverPaths returns the absolute paths on the worker that a driver's settings name. args are those of spark-submit.
@@ -20,7 +22,7 @@ func driverPaths(props map[string]string, args []string) []string {
 	}
 	ownProgram := false // the arguments of a History Server name its event log
 	for len(args) > 1 && strings.HasPrefix(args[0], "--") {
-		ownProgram = ownProgram || args[1] == Janino
+		ownProgram = ownProgram || args[1] == jvm.Compiler
 		args = args[2:]
 	}
 	if !ownProgram {

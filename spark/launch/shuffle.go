@@ -2,17 +2,14 @@ package launch
 
 import (
 	"cmp"
-	_ "embed"
 	"fmt"
 	"path/filepath"
 	"strconv"
 	"strings"
 
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/jvm"
 )
-
-//go:embed ShuffleService.java
-var shuffleSource string
 
 // GrantFile tells the shuffle service about one application, which must not be able to change it. The
 // service forgets the application when the file is removed.
@@ -36,7 +33,8 @@ type Shuffle struct {
 // ShuffleService returns the external shuffle service. It keeps its recovery database in its working
 // directory. Like Spark's, it reads spark-defaults.conf and the SPARK_DAEMON_ variables.
 func (in *Installation) ShuffleService(s Shuffle, node Node) Process {
-	const source = "ShuffleService.java"
+	source := jvm.ShuffleService.Source(in.Version)
+	source.Mode = 0o644 // the service's account does not own it
 	env := Env{
 		"TMPDIR": s.TempDir,
 		// spark-class applies the daemon variables only to the classes that it knows.
@@ -49,10 +47,10 @@ func (in *Installation) ShuffleService(s Shuffle, node Node) Process {
 	authenticate := node.Secure || node.Secret != ""
 	return Process{
 		Argv: []string{
-			filepath.Join(in.Home, "bin", "spark-class"), Janino,
-			filepath.Join(s.Dir, source), "ShuffleService", node.Bind, strconv.Itoa(s.Port), s.WorkDir, strconv.FormatBool(authenticate),
+			filepath.Join(in.Home, "bin", "spark-class"), jvm.Compiler, filepath.Join(s.Dir, source.Name), string(jvm.ShuffleService),
+			node.Bind, strconv.Itoa(s.Port), s.WorkDir, strconv.FormatBool(authenticate),
 		},
 		Env:   env,
-		Files: []model.File{{Name: source, Mode: 0o644, Data: []byte(shuffleSource)}},
+		Files: []model.File{source},
 	}
 }

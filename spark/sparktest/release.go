@@ -11,7 +11,6 @@ import (
 
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/frame"
-	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/javaser"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/spark/message"
@@ -38,12 +37,9 @@ func Workers(lists ...string) (ws release.Workers) {
 func Home(t testing.TB, build string) string {
 	t.Helper()
 	home := t.TempDir()
-	for name, text := range map[string]string{
-		"jars/spark-core_" + build + ".jar": "", "bin/java": "",
-		"conf/spark-defaults.conf": guard.AllowExposureProperty + " true", // secured workers would refuse 4.0
-	} {
+	for _, name := range []string{"jars/spark-core_" + build + ".jar", "bin/java"} {
 		path := filepath.Join(home, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o755)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o755)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
-	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/sparkconf"
 )
 
@@ -188,7 +187,7 @@ func (r Request) readSize(spec *model.DriverSpec) error {
 // readPolicy sets the driver's disconnect policy and kill grace. It also rejects unknown properties of
 // Hearth's, because a misspelled policy would silently allow overlapping attempts.
 func (r Request) readPolicy(spec *model.DriverSpec) (err error) {
-	known := []string{guard.AllowExposureProperty, DisconnectProperty, KillGraceProperty, MaxFailuresProperty, MaxRuntimeProperty, requireProperty}
+	known := []string{DisconnectProperty, KillGraceProperty, MaxFailuresProperty, MaxRuntimeProperty, requireProperty}
 	for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
 		if strings.HasPrefix(key, "spark.hearth.") && !slices.Contains(known, key) {
 			return fmt.Errorf("%w: unknown property %.64q: use one of %s", model.ErrInvalid, key, strings.Join(known, ", "))

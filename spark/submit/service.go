@@ -78,15 +78,12 @@ func Unavailable(err error) bool {
 // the requests of one spark-submit process.
 func (s Service) Submit(ctx context.Context, token model.Secret, sender string, r Request) (id, message string, err error) {
 	sent, workers := r, s.Workers()
-	var exposure, size string
+	var size string
 	r, otherSpark := r.WithDefaults(s.Defaults()).SelectSpark(workers)
 	err = s.call(ctx, token, model.PrintableName(r.User), func(ctx context.Context, c Cluster) error {
 		spec, err := r.Spec(s.Masters())
 		if err != nil {
 			return err
-		}
-		if s.Secured {
-			exposure = r.ExposureWarning(spec, workers)
 		}
 		requestID, err := sent.requestID(token, sender) // replicas may differ in their defaults
 		if err != nil {
@@ -106,7 +103,7 @@ func (s Service) Submit(ctx context.Context, token model.Secret, sender string, 
 	if size != "" {
 		message += " (" + size + ")"
 	}
-	for _, warning := range []string{otherSpark, r.Warning(), exposure} {
+	for _, warning := range []string{otherSpark, r.Warning()} {
 		if warning != "" {
 			message += " (warning: " + warning + ")"
 		}

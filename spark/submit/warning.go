@@ -2,15 +2,11 @@ package submit
 
 import (
 	"maps"
-	"net/url"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/model/release"
-	"github.com/hearthd/hearth/spark/guard"
 )
 
 // placeholder is a value that the REST server of Spark 4 replaces with a variable of the master.
@@ -41,32 +37,6 @@ func (r Request) Warning() string {
 		warnings = append(warnings, hint)
 	}
 	return strings.Join(warnings, "; ")
-}
-
-// ExposureWarning names the files that the driver of spec would put on a file server that does not
-// authenticate. It is empty if there are none.
-func (r Request) ExposureWarning(spec model.DriverSpec, workers release.Workers) string {
-	var entries, served []string
-	if strings.HasSuffix(r.Resource, ".jar") { // executors do not fetch a Python script
-		entries = append(entries, r.Resource)
-	}
-	for _, key := range []string{"spark.files", "spark.submit.pyFiles", "spark.jars", "spark.archives"} {
-		entries = append(entries, strings.Split(r.Properties[key], ",")...)
-	}
-	for _, entry := range entries {
-		// A relative path names an uploaded file.
-		if u, err := url.Parse(strings.TrimSpace(entry)); err == nil && (u.Scheme == "" || u.Scheme == "file") && path.IsAbs(u.Path) {
-			served = append(served, path.Base(u.Path))
-		}
-	}
-	if r.Properties["spark.jars.packages"] != "" {
-		served = append(served, "the jars of --packages")
-	}
-	if len(served) == 0 {
-		return ""
-	}
-	slices.Sort(served)
-	return guard.FileServerWarning(guard.Served{Files: strings.Join(slices.Compact(served), ", ")}, workers.Matching(spec.Require)...)
 }
 
 // keysWhere returns the sorted keys of the entries that match.

@@ -67,23 +67,24 @@ vm: $(VM)/root.ext4 ## test the deb under systemd in QEMU; needs root (CGROUP=v1
 	test/e2e/vm/boot.sh $(VM) $(VM)/payload $(if $(filter v1,$(CGROUP)),$(CGROUP_V1))
 
 .PHONY: spark-tools
-spark-tools: rig-tools
+spark-tools: rig-tools java-tools
 	@ls /usr/lib/postgresql/*/bin/initdb /usr/share/java/postgresql.jar >/dev/null 2>&1 || $(call want,PostgreSQL,postgresql libpostgresql-jdbc-java)
-	@$(call need,mvn,maven)
 
 spark: build spark-tools ## test with real Spark; deployments need root (SPARK_VERSIONS=list, RUN=regexp)
 	@for version in $(SPARK_VERSIONS) $(SPARK_SMOKE); do tools/install-spark.sh $$version; done
 	@$(TIMED) HEARTH_E2E_SPARK='$(SPARK_VERSIONS)' HEARTH_E2E_SPARK_SMOKE='$(SPARK_SMOKE)' $(SPARK_TEST) $(call run,^TestSpark)
 
-# The install guide, a failover, Spark Connect and the committed jars.
-SPARK_SHORT := ^TestSpark(Deployment_Quickstart|Failover_DriversMasterKilled|Connect_RestartEndsSessions|Security_JarsAreCurrent)$$
+# The install guide, a failover, Spark Connect and the code in spark/jvm.
+SPARK_SHORT := ^TestSpark(Deployment_Quickstart|Failover_DriversMasterKilled|Connect_RestartEndsSessions|Java_.*)$$
 # For the tests that need two releases. The guides of Iceberg and dbt use it too.
 SPARK_SECOND := $(lastword $(SPARK_SMOKE))
 
 one_release_test = HEARTH_E2E_SPARK=$(SPARK_VERSION) HEARTH_E2E_BINARY=$(E2E_BINARY) \
 	$(call gotest,-tags e2e$(comma)spark $(call timeout,2h) $(1) ./test/e2e/spark)
 
-spark-short: build rig-tools install-spark $(TOOLS)/gotestsum ## run those of make ci (SPARK_VERSION=x)
+spark-short: export HEARTH_E2E_SPARK_SMOKE := $(SPARK_OLDEST)
+spark-short: build rig-tools java-tools install-spark $(TOOLS)/gotestsum ## run those of make ci (SPARK_VERSION=x)
+	@tools/install-spark.sh $(SPARK_OLDEST)
 	@$(call one_release_test,$(call run,$(SPARK_SHORT)))
 
 spark-long: export HEARTH_E2E_SPARK_SMOKE := $(SPARK_SECOND)

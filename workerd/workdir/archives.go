@@ -103,7 +103,7 @@ func (l *Launcher) createArchive(ctx context.Context, b archiveBuilder, path str
 		return err
 	}
 	defer func() { _ = os.RemoveAll(build) }() // the next start removes what is left
-	if err := errors.Join(launch.PrepareArchive(build), user.give(build)); err != nil {
+	if err := errors.Join(b.in.PrepareArchive(build), user.give(build)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)

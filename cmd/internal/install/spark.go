@@ -16,7 +16,6 @@ import (
 	"github.com/hearthd/hearth/internal/diagnose"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/spark/standalone"
 	workerhost "github.com/hearthd/hearth/workerd/host"
@@ -51,15 +50,12 @@ func (in *installer) checkSpark(ctx context.Context, home string) *launch.Instal
 	if java == 0 || !in.checkStart(ctx, spark, java) {
 		return nil
 	}
-	switch {
-	case guard.ExposesAllFiles(spark.Version):
-		in.warn("Spark", "%s exposes its users' files, so workers refuse cluster mode and Spark Connect with it: "+
-			"install a newer release", spark.Version)
-	case !slices.ContainsFunc(in.worker.Spark.Homes, func(home string) bool { return !isSpark3(launch.VersionIn(home)) }):
+	isSpark4 := func(home string) bool { return !isSpark3(launch.VersionIn(home)) }
+	if slices.ContainsFunc(in.worker.Spark.Homes, isSpark4) {
+		in.ok("Spark", "%s in %s", spark.Version, home)
+	} else {
 		in.warn("Spark", "%s in %s cannot run Spark Connect: for notebooks, add Spark 4 with another --spark-home",
 			spark.Version, home)
-	default:
-		in.ok("Spark", "%s in %s", spark.Version, home)
 	}
 	in.checkOwner(spark.Home)
 	if isSpark3(spark.Version) && java > commonJava {

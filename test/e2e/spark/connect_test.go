@@ -20,7 +20,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/test/e2e"
 )
@@ -382,7 +381,7 @@ func TestSparkConnect_ArtifactsNeedAuthentication(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		conf["spark.files"], conf[sparkconf.Encrypt], conf[guard.AllowExposureProperty] = dir+"/initial", "true", "true"
+		conf["spark.files"], conf[sparkconf.Encrypt] = dir+"/initial", "true"
 		c := e2e.NewSparkCluster(t, e2e.Size{Masters: 1, Workers: 1}, s)
 		requireSparkSecret(t, c, "--spark-connect-port", "0")
 		c.AwaitWorker(t, c.Workers[0], model.WorkerAlive)
@@ -398,12 +397,12 @@ func TestSparkConnect_ArtifactsNeedAuthentication(t *testing.T) {
 		client.Want(t, fmt.Sprintf(`spark.addArtifact(%q, file=True)
 from pyspark.sql.functions import udf
 spark.range(1).select(udf(lambda: open(__import__("pyspark").SparkFiles.get("added")).read())()).first()[0]`, dir+"/added"), `"b"`)
-		// A StreamRequest has type 6, and a StreamFailure type 8.
+		// A StreamRequest has type 6. The server closes the connection without a response.
 		client.Want(t, `import socket, struct, urllib.parse
 def download(url):
     with socket.create_connection((url.hostname, url.port), 60) as s:
         s.sendall(struct.pack(">qbi", 13 + len(url.path), 6, len(url.path)) + url.path.encode())
-        return s.makefile("rb").read(9)[8]
-[download(urllib.parse.urlparse(row[0])) for row in spark.sql("LIST FILES").collect()]`, "[8,8]")
+        return len(s.recv(9))
+[download(urllib.parse.urlparse(row[0])) for row in spark.sql("LIST FILES").collect()]`, "[0,0]")
 	})
 }

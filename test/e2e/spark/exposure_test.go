@@ -15,7 +15,6 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/test/e2e"
 )
 
@@ -273,14 +272,8 @@ func (x *exposure) attackSockets(t *testing.T, daemons map[*rigHost]map[string]s
 			t.Errorf("no listening process matches %s", row.command)
 		}
 	}
-	// The threat model's one exception, of which the submitter must have been told.
-	known := map[string]bool{}
-	if guard.OpenFileServer(x.version) {
-		known["client Spark"] = true
-		x.clientMode.AwaitLog(t, "anyone who reaches the driver's port may be able to download .*--files")
-	}
-	if !maps.Equal(leaks, known) {
-		t.Errorf("these ports give away Ann's inputs: %v, want %v", leaks, known)
+	if len(leaks) > 0 {
+		t.Errorf("these ports give away Ann's inputs: %v", leaks)
 	}
 }
 

@@ -3,10 +3,16 @@
 package spark
 
 import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"maps"
+	"net"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,69 +21,147 @@ import (
 	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/testport"
 )
 
-func TestSparkSecurity_JarsAreCurrent(t *testing.T) {
-	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
-		for source, jar := range map[string]string{
-			"spark/guard/filter/HearthAgent.java":   "spark/guard/filter/filter.jar",
-			"spark/launch/codecs/HearthCodecs.java": "spark/launch/codecs/codecs.jar",
-		} {
-			built := filepath.Join(t.TempDir(), "agent.jar")
-			e2e.RunTool(t, "", e2e.RepoPath("tools/build-agent.py"), s.Home, e2e.RepoPath(source), built)
-			if e2e.ReadText(t, built) != e2e.ReadText(t, e2e.RepoPath(jar)) {
-				t.Errorf("a jar does not match its sources: run tools/build-agent.py %s %s %s", s.Home, source, jar)
+// The types of Spark's messages, from org.apache.spark.network.protocol.Message.
+const (
+	chunkFetchRequest = 0
+	streamRequest     = 6
+)
+
+func sparkFrame(messageType byte, fields []byte) []byte {
+	const headerBytes = 9
+	header := binary.BigEndian.AppendUint64(nil, uint64(headerBytes+len(fields)))
+	return slices.Concat(header, []byte{messageType}, fields)
+}
+
+func fileRequest(name string) []byte {
+	length := binary.BigEndian.AppendUint32(nil, uint32(len(name)))
+	return sparkFrame(streamRequest, append(length, name...))
+}
+
+// blockRequest asks for chunk 0 of stream 0.
+func blockRequest() []byte { return sparkFrame(chunkFetchRequest, make([]byte, 12)) }
+
+// askAsStranger sends a request without a handshake. It returns the start of the response, which is empty if the
+// server closes the connection. It fails only if it cannot connect.
+func askAsStranger(address string, request []byte) (string, error) {
+	conn, err := net.DialTimeout("tcp", address, e2e.SparkWithin)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(e2e.SparkWithin))
+	_, _ = conn.Write(request) // the read fails too
+	response := make([]byte, 200)
+	n, _ := conn.Read(response)
+	return string(response[:n]), nil
+}
+
+// probeDriverPort returns a port for a driver that has not started yet. A stranger asks that port for files and
+// blocks from the moment that it opens. check stops him, and fails the test if he got any response.
+func probeDriverPort(t *testing.T) (port string, check func()) {
+	address := testport.Unused(t)
+	requests := [][]byte{blockRequest()}
+	for _, name := range inputStreams {
+		requests = append(requests, fileRequest(name))
+	}
+	var refused, sent int
+	var responses []string
+	var stranger sync.WaitGroup
+	ctx, stop := context.WithCancel(t.Context())
+	t.Cleanup(stranger.Wait)
+	stranger.Go(func() {
+		ticker := time.NewTicker(10 * time.Millisecond)
+		defer ticker.Stop()
+		for ; ctx.Err() == nil; <-ticker.C {
+			response, err := askAsStranger(address.String(), requests[sent%len(requests)])
+			if err != nil {
+				refused++
+				continue
+			}
+			sent++
+			if response != "" {
+				responses = append(responses, response)
 			}
 		}
 	})
+	return fmt.Sprint(address.Port()), func() {
+		t.Helper()
+		stop()
+		stranger.Wait()
+		t.Logf("a stranger got %d responses to %d requests", len(responses), sent)
+		if refused == 0 || sent < len(requests) {
+			t.Errorf("the probe missed the opening of the port: %d refused connections, %d requests", refused, sent)
+		}
+		if len(responses) > 0 {
+			t.Errorf("a stranger got responses, such as %q", responses[0])
+		}
+	}
 }
 
-// One properties file serves all releases.
-func TestSparkSecurity_FileServerOfEachRelease(t *testing.T) {
+// One properties file serves all releases. Each program uses its files on an executor, and runs a query: in Spark 4
+// that adds a directory to the file server, as starting spark-shell does.
+func TestSparkSecurity_DriverPortIsGuardedFromTheStart(t *testing.T) {
 	installs := slices.Concat(sparkInstalls(t), smokeInstalls(t))
 	c := e2e.NewSparkCluster(t, e2e.Size{Workers: 1}, installs...)
 	requireSparkSecret(t, c)
 	token, dir := c.CreateToken(t, model.RoleSubmitter, ann), t.TempDir()
 	e2e.RunTool(t, "", "bash", "-ec", "cd "+dir+"\n"+makeInputs)
-	conf := c.SparkConfOf(t, token, e2e.SparkConf{"spark.ui.enabled": "true", "spark.ui.port": "0", "spark.executor.memory": "1t"})
-	leaks := func(t *testing.T, app model.AppID) bool {
-		t.Helper()
-		browse(t, http.MethodGet, "http://"+c.Leader(t).HTTP+"/proxy/"+string(app)+"/")
-		address := c.Describe(t, app).DriverAddr
-		return scan(t, []string{address}, nil, func(plan string) string {
-			return e2e.StartIn(t, "", "sh", "-c", `echo "$1" | python3 "$0" /dev/stdin`, e2e.SparkTestdata(t, "scan.py"), plan).Wait(t).WantCode(t, 0).Stdout
-		})[address].leaked()
+	file := c.SparkConfOf(t, token, e2e.SparkConf{"spark.ui.port": "0"})
+	confWith := func(more e2e.SparkConf) e2e.SparkConf {
+		conf := maps.Clone(file)
+		maps.Copy(conf, more)
+		return conf
 	}
-	for _, s := range installs {
-		t.Run(s.Version, func(t *testing.T) {
-			t.Cleanup(func() { recordSpark(t, "Security", s.Version) })
-			s.Env = []string{"JAVA_TOOL_OPTIONS=" + e2e.QuickJVM}
-			d := s.StartDriver(t, e2e.SparkURL(c.Masters...), conf, "--files", dir+"/creds.conf")
-			wantGuardedUI(t, d, model.Secret(conf[sparkconf.Secret]))
-			got, told := leaks(t, d.App), strings.Contains(d.Log(t), "may be able to download")
-			if want := guard.OpenFileServer(s.Version); got != want || told != want {
-				t.Errorf("in client mode, a stranger gets --files: %t; the submitter is told: %t; want %t", got, told, want)
-			}
-			d.Finish(t, c)
 
-			env := []string{config.EnvMasters + "=" + c.Leader(t).GRPC, config.EnvTokenFile + "=" + token, "JAVA_TOOL_OPTIONS=" + e2e.QuickJVM}
-			submit := func(allow string) *e2e.SparkProcess {
-				return e2e.StartLogged(t, "cluster mode", env, "bash", "-c", "cd "+dir+`; exec "$0" spark submit --follow --env JAVA_TOOL_OPTIONS`+inputFlags+`"$@"`,
-					e2e.Binary, "--spark-version", s.Version, "-c", "spark.ui.port=0", "-c", "spark.executor.defaultJavaOptions="+e2e.QuickJVM,
-					"-c", guard.AllowExposureProperty+"="+allow, e2e.SparkTestdata(t, "inputs.py"))
-			}
-			job, exposesAll := submit("false"), guard.ExposesAllFiles(s.Version)
-			if exposesAll {
-				job.AwaitLog(t, "accept that with "+guard.AllowExposureProperty+"=true")
-				job = submit("true")
-			}
-			app := job.AwaitLog(t, `inputs read by (app-\S+)\n`)[1]
-			if got := leaks(t, model.AppID(app)); got != exposesAll {
-				t.Errorf("in cluster mode, a stranger gets files: %t, want %t", got, exposesAll)
-			}
-			c.Run(t, "kill", app).WantCode(t, 0)
-			job.Wait(t)
-		})
+	clientMode := func(t *testing.T, s e2e.SparkInstall, port string) {
+		conf := confWith(e2e.SparkConf{"spark.driver.port": port, "spark.ui.enabled": "true"})
+		d := s.StartDriver(t, e2e.SparkURL(c.Masters...), conf, "--files", dir+"/creds.conf")
+		d.Want(t, `spark.range(1).count()`, "1")
+		d.Want(t, `sc.range(1, numSlices=1).map(lambda _: open(__import__("pyspark").SparkFiles.get("creds.conf")).read().strip()).first()`,
+			`"`+inputCanary+`"`)
+		browse(t, http.MethodGet, "http://"+c.Leader(t).HTTP+"/proxy/"+string(d.App)+"/")
+		wantGuardedUI(t, d, model.Secret(conf[sparkconf.Secret]))
+		if strings.Contains(d.Log(t), "has not loaded Hearth's agent") {
+			t.Error("the masters do not recognize a guarded driver")
+		}
+		d.Finish(t, c)
+	}
+	clusterMode := func(t *testing.T, s e2e.SparkInstall, port string) {
+		env := append([]string{config.EnvMasters + "=" + c.Leader(t).GRPC, config.EnvTokenFile + "=" + token}, s.Env...)
+		job := e2e.StartLogged(t, "cluster mode", env,
+			"bash", "-c", "cd "+dir+`; exec "$0" spark submit --follow --env JAVA_TOOL_OPTIONS`+inputFlags+`"$@"`,
+			e2e.Binary, "--spark-version", s.Version, "-c", "spark.ui.port=0", "-c", "spark.driver.port="+port,
+			"-c", "spark.executor.defaultJavaOptions="+e2e.QuickJVM, e2e.SparkTestdata(t, "inputs.py"))
+		app := job.AwaitLog(t, `inputs read by (app-\S+)\n`)[1]
+		c.Run(t, "kill", app).WantCode(t, 0)
+		job.Wait(t)
+	}
+	sparkShell := func(t *testing.T, s e2e.SparkInstall, port string) {
+		shell := s.Start(t, confWith(e2e.SparkConf{"spark.driver.port": port}), "spark-shell", "--files", dir+"/creds.conf")
+		const read = `scala.io.Source.fromFile(org.apache.spark.SparkFiles.get("creds.conf")).mkString`
+		const program = `println("read " + sc.range(0, spark.range(1).count, 1, 1).map(_ => ` + read + ").first)\n:quit\n"
+		if _, err := io.WriteString(shell.Stdin, program); err != nil {
+			t.Fatal(err)
+		}
+		shell.AwaitLog(t, "read "+inputCanary)
+		shell.Succeed(t)
+	}
+
+	for _, s := range installs {
+		s.Env = []string{"JAVA_TOOL_OPTIONS=" + e2e.QuickJVM}
+		for mode, run := range map[string]func(*testing.T, e2e.SparkInstall, string){
+			"client": clientMode, "cluster": clusterMode, "spark-shell": sparkShell,
+		} {
+			t.Run(s.Version+"/"+mode, func(t *testing.T) {
+				t.Cleanup(func() { recordSpark(t, "Security", s.Version) })
+				port, check := probeDriverPort(t)
+				run(t, s, port)
+				check()
+			})
+		}
 	}
 }
 

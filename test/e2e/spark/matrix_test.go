@@ -40,6 +40,7 @@ var sparkTopics = []sparkTopic{
 	{"Failures", "executor, worker and driver failures", false},
 	{"UI", "web UI, reverse proxy, monitoring", false},
 	{"Security", "SASL, AES, TLS, tokens", false},
+	{"Java", "the code that runs inside Spark", true},
 	{"Connect", "Spark Connect: start, failure, idle stop", true},
 	{"Tools", "spark-shell, Connect, streaming, the integration guides", false},
 	{"Deployment", "three hosts: the cases below, install guide, streaming", false},

@@ -15,7 +15,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
@@ -280,9 +279,6 @@ func submitSpark(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, re
 	spec, err := req.WithShuffleService(workers).Spec(sparkMasters(cluster))
 	if err != nil {
 		return "", err
-	}
-	if warning := req.ExposureWarning(spec, workers); warning != "" && cluster.Access != api.AccessOpen {
-		warnf(cmd, "%s", warning)
 	}
 	resp, err := c.SubmitDriver(ctx, spec)
 	printSizing(cmd, resp.Sizing)

@@ -22,7 +22,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/guard"
-	"github.com/hearthd/hearth/spark/launch"
+	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sizing"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/submit"
@@ -36,8 +36,8 @@ func newSparkProperties(s cmdutil.Streams) *cobra.Command {
 		Long: `Write the properties with which spark-submit uses this cluster as you: the master
 URL, your Spark secret, encryption, and a filter that admits only the masters'
 proxy to your Spark UI. Keep the file private, because the secret lets anyone run
-Spark applications under your name. If you or the workers have Spark 3, the file
-needs a small jar, which is written beside it and must stay there.
+Spark applications under your name. With a secret, the file needs a small jar
+that guards your driver's ports. It is written beside the file and must stay there.
 
 The secret belongs to your token and ends with it. Run this command again when
 you get a new token. It keeps the other properties of an existing file, but not
@@ -75,11 +75,7 @@ allocation. Each run updates the defaults, unless you have edited them.`,
 			return nil, nil, err
 		}
 		defaults := sparkConfFile(s.Env, sparkconf.DefaultsFile)
-		versions, local := release.WorkersOf(cluster).Matching(nil), launch.VersionIn(getenv(s.Env, "SPARK_HOME"))
-		site := propertiesSite{
-			settings: settings, cluster: cluster,
-			spark3: guard.NeedsFilterJar(local) || slices.ContainsFunc(versions, guard.NeedsFilterJar),
-		}
+		site := propertiesSite{settings: settings, cluster: cluster}
 		changes := connectionProperties(masters, access)
 		maps.Copy(changes, python)
 		size, err := updateProperties(out, defaults, changes, s.Env, site)
@@ -87,12 +83,6 @@ allocation. Each run updates the defaults, unless you have edited them.`,
 			return nil, nil, cmdutil.Usagef("--out %s: %w", out, err)
 		}
 		printSizing(cmd, size)
-		if local != "" {
-			versions = []string{local}
-		}
-		if warning := guard.FileServerWarning(guard.ServedInClientMode(), versions...); warning != "" && access.Secret != "" {
-			warnf(cmd, "%s", warning)
-		}
 		return cmdutil.Done("wrote %s; pass it to spark-submit as --properties-file", out)
 	})
 }
@@ -128,7 +118,6 @@ func connectionProperties(masters []string, access api.SparkSecretResponse) map[
 type propertiesSite struct {
 	settings model.Settings
 	cluster  api.ClusterView
-	spark3   bool // the user or a worker has Spark 3
 }
 
 // updateProperties replaces the file at path, because others may have the old one open. If there is
@@ -163,10 +152,8 @@ func updateProperties(path, defaults string, changes map[string]string, env []st
 	props = submit.Request{Properties: props}.WithShuffleService(release.WorkersOf(site.cluster)).Properties
 	if secret := changes[sparkconf.Secret]; secret != "" {
 		guard.Configure(props, model.Secret(secret))
-		if site.spark3 {
-			if err := writeFilterJar(path+guard.FilterJarName, props); err != nil {
-				return "", err
-			}
+		if err := writeAgent(path+jvm.AgentJarName, props); err != nil {
+			return "", err
 		}
 	}
 	for _, name := range copied {
@@ -245,8 +232,8 @@ func selectPython(props map[string]string, env []string) {
 	props[replaced], props[sparkconf.Python] = props[sparkconf.Python], sparkconf.PythonInPath
 }
 
-// writeFilterJar writes the UI filter of Spark 3 and adds it to props.
-func writeFilterJar(path string, props map[string]string) error {
+// writeAgent writes the jar of the Java agent and adds it to props.
+func writeAgent(path string, props map[string]string) error {
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return err
@@ -254,6 +241,6 @@ func writeFilterJar(path string, props map[string]string) error {
 	if strings.ContainsAny(path, "=:") {
 		return errors.New(`the path must not contain "=" or ":", because Java could not load the jar beside it`)
 	}
-	guard.UseFilterJar(props, path)
-	return atomicfile.Write(path, guard.FilterJar(), 0o600)
+	guard.UseAgent(props, path)
+	return atomicfile.Write(path, jvm.AgentJar(), 0o600)
 }

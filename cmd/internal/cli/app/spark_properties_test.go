@@ -10,12 +10,14 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/spark/sparktest"
 )
 
 func TestSparkProperties_UpdatesFileAndMakesItPrivate(t *testing.T) {
 	const common = "spark.a=1\nspark.authenticate=true\nspark.authenticate.secret=new\n" +
+		`spark.driver.defaultJavaOptions="-javaagent:JAR=guard"` + "\n" +
 		"spark.master=spark://m1:7077,m2:7077\nspark.master.rest.enabled=false\nspark.network.auth.requireAuthForStreamRequests=true\n"
 	const key = "spark.org.apache.spark.ui.JWSFilter.param.secretKey=hearthUItZ6CgM6f_oXgyeL9MjSXZ25RoxeUHttkuL2Bf7l6EgQ\n"
 	const ui = "spark.ui.filters=org.apache.spark.ui.JWSFilter\nspark.ui.killEnabled=false\n"
@@ -31,8 +33,13 @@ func TestSparkProperties_UpdatesFileAndMakesItPrivate(t *testing.T) {
 		if _, err := updateProperties(path, "", props, nil, propertiesSite{}); err != nil {
 			t.Fatal(err)
 		}
+		jar := path + jvm.AgentJarName
+		want = strings.Replace(want, "JAR", jar, 1)
 		if got, err := os.ReadFile(path); string(got) != want {
 			t.Errorf("got %q (error %v), want %q", got, err, want)
+		}
+		if got, err := os.ReadFile(jar); string(got) != string(jvm.AgentJar()) {
+			t.Errorf("the agent is not beside the file (error %v)", err)
 		}
 		if info, err := os.Stat(path); err != nil || info.Mode() != 0o600 {
 			t.Errorf("got %v (error %v), want mode 0600", info, err)

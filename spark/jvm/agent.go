@@ -1,0 +1,32 @@
+package jvm
+
+import "strings"
+
+// AgentJarName ends the file name of every copy of AgentJar.
+const AgentJarName = ".hearth-agent.jar"
+
+// AgentJar returns the Java agent, which serves all supported releases. `make java` compiles it.
+func AgentJar() []byte { return read("agent/agent.jar") }
+
+// Feature names a part of the agent that is off unless AgentOption lists it.
+type Feature string
+
+const (
+	// Guard closes unauthenticated connections that ask for a file or a block. If it cannot attach to
+	// a release, the JVM prints the reason and exits with 1.
+	Guard Feature = "guard"
+	// Codecs loads the native compression libraries while the disk has room for them.
+	Codecs Feature = "codecs"
+)
+
+// GuardedProperty is "true" in a JVM that Guard has attached to. A driver's registration includes it.
+const GuardedProperty = "spark.network.hearth.guarded"
+
+// AgentOption returns the JVM option that loads the agent from path, which must not contain "=".
+func AgentOption(path string, features ...Feature) string {
+	names := make([]string, len(features))
+	for i, feature := range features {
+		names[i] = string(feature)
+	}
+	return "-javaagent:" + path + "=" + strings.Join(names, ",")
+}

@@ -1,0 +1,36 @@
+import java.lang.instrument.Instrumentation;
+import java.util.Arrays;
+import java.util.List;
+
+/**
+ * The Java agent of drivers and executors. It runs before any of Spark's code. The JVM also appends
+ * its jar to the class path, which gives Spark 3 the JWSFilter.
+ */
+public class HearthAgent {
+  /** The options are a comma-separated list of features: see jvm.Feature. */
+  public static void premain(String options, Instrumentation jvm) {
+    List features = Arrays.asList((Object[]) String.valueOf((Object) options).split(","));
+    if (features.contains("guard")) {
+      guardPorts(jvm);
+    }
+    if (features.contains("codecs")) {
+      HearthCodecs.load();
+    }
+  }
+
+  private static void guardPorts(Instrumentation jvm) {
+    try {
+      HearthGuardInstaller.install(jvm);
+    } catch (Throwable e) { // also a LinkageError
+      // The worker reports this line as the reason.
+      System.err.println(
+          "Error: Hearth cannot guard the ports of this Spark release, so anyone could download "
+              + "its files: use a release that docs/spark.md lists, or upgrade Hearth ("
+              + e
+              + ")");
+      System.exit(1);
+    }
+    // Spark sends the properties below spark.network to the masters: see jvm.GuardedProperty.
+    System.setProperty("spark.network.hearth.guarded", "true");
+  }
+}

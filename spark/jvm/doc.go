@@ -1,0 +1,12 @@
+// Package jvm holds the Java and Python code that runs inside Spark's processes. CONTRIBUTING.md says how to
+// change it.
+//
+//   - agent: the Java agent of drivers and executors, which guards their ports. It is committed as [AgentJar].
+//   - driver: the main class and the plugins of a cluster-mode driver.
+//   - server: the main classes of Spark Connect servers and History Servers.
+//   - shuffle: the main class of the external shuffle service.
+//   - startup: the programs that make Spark start faster.
+//
+// All but the agent travel as source, because Spark's internal signatures differ between releases and Scala
+// versions. [Compiler] compiles each [Class] in the process that runs it.
+package jvm

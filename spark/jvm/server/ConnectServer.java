@@ -1,0 +1,451 @@
+import java.io.File;
+import java.net.InetAddress;
+import java.net.URI;
+import java.net.URLDecoder;
+import java.nio.charset.StandardCharsets;
+import java.security.MessageDigest;
+import java.util.Arrays;
+import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.TimeUnit;
+import org.apache.spark.ExecutorAllocationClient;
+import org.apache.spark.SparkConf;
+import org.apache.spark.SparkContext;
+import org.apache.spark.api.java.JavaRDD;
+import org.apache.spark.api.java.JavaSparkContext;
+import org.apache.spark.sql.SparkSession;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.connect.service.SessionHolderInfo;
+import org.apache.spark.sql.connect.service.SparkConnectService;
+import org.apache.spark.sql.connect.service.SparkConnectService$;
+import org.apache.spark.sql.connect.service.SparkConnectSessionManager;
+import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
+import org.apache.spark.sql.streaming.StreamingQuery;
+import org.codehaus.janino.SimpleCompiler;
+import org.sparkproject.connect.grpc.Context;
+import org.sparkproject.connect.grpc.Metadata;
+import org.sparkproject.connect.grpc.ServerCall;
+import org.sparkproject.connect.grpc.ServerCallHandler;
+import org.sparkproject.connect.grpc.ServerInterceptor;
+import org.sparkproject.connect.grpc.Status;
+import scala.jdk.javaapi.CollectionConverters;
+import scala.runtime.AbstractFunction1;
+import scala.runtime.BoxedUnit;
+
+/**
+ * Runs Spark's own Connect server on loopback, relays the masters' connections to it, and exits
+ * with 0 once it is idle. The first two arguments are the idle timeout and the start timeout, in
+ * ms.
+ */
+public class ConnectServer {
+  /**
+   * The idle timeout of a server that should leave. It spans the gaps between the queries of one
+   * cell.
+   */
+  private static final long LEAVE_IDLE_MS = 3000L;
+
+  /** How long a server that has yielded waits for the leader's kill, which records the reason. */
+  private static final long KILL_WAIT_MS = 15000L;
+
+  private static final String INTERCEPTORS = "spark.connect.grpc.interceptor.classes";
+  private static final String REDACTION = "spark.redaction.regex";
+
+  static volatile String token;
+  static volatile SparkContext context;
+  private static volatile SparkSession spark;
+  private static volatile long startDeadlineNanos;
+
+  /** Whether executors could run on another host, according to the latest call from a master. */
+  static volatile boolean otherHosts;
+
+  // Guarded by the class.
+  private static int calls;
+  private static boolean used;
+  private static long lastBusyNanos;
+  private static String leaveReason;
+  private static boolean stopping;
+  private static String yieldReason;
+  private static long yieldNanos;
+
+  public static void main(String[] args) throws Exception {
+    startDeadlineNanos = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(Long.parseLong(args[1]));
+    try {
+      start();
+      new Warmer().start();
+      serve(Long.parseLong(args[0]));
+    } catch (Throwable e) {
+      // The relay's thread would keep the JVM alive. The worker reports this line as the reason.
+      System.err.print("Exception in thread \"main\" ");
+      e.printStackTrace();
+      System.exit(1);
+    }
+    System.exit(0);
+  }
+
+  private static void start() throws Exception {
+    token = Relay.deriveToken();
+    SparkConf conf = new SparkConf();
+    conf.setExecutorEnv(
+        "HEARTH_SPARK_CONNECT_PORT",
+        String.valueOf(new Relay().listen(conf.get("spark.driver.bindAddress"))));
+    conf.set(
+        "spark.connect.grpc.binding.address", InetAddress.getLoopbackAddress().getHostAddress());
+    conf.set("spark.connect.grpc.binding.port", "0");
+    conf.set("spark.connect.authenticate.token", token);
+    if (conf.contains(REDACTION)) { // Spark's default keeps the token out of the UI and event logs
+      conf.set(REDACTION, conf.get(REDACTION) + "|connect.authenticate.token");
+    }
+    // The last one runs first, so the others see no heartbeats.
+    conf.set(
+        INTERCEPTORS,
+        (conf.contains(INTERCEPTORS) ? conf.get(INTERCEPTORS) + "," : "") + Calls.class.getName());
+    spark = SparkSession.builder().config(conf).getOrCreate();
+    ((org.apache.spark.sql.classic.SparkSession) spark)
+        .extensions()
+        .injectCheckRule(
+            new AbstractFunction1() {
+              public Object apply(Object session) {
+                return new LocalWriteCheck((SparkSession) session);
+              }
+            });
+    // Rejects an invalid SQL property now; in a call, that leaves the client hanging.
+    spark.sessionState();
+    context = spark.sparkContext();
+    // Where Spark finds Calls.
+    Thread.currentThread().setContextClassLoader(ConnectServer.class.getClassLoader());
+    SparkConnectService.start(context);
+    synchronized (ConnectServer.class) {
+      lastBusyNanos = System.nanoTime();
+    }
+    Relay.sparkPort = SparkConnectService$.MODULE$.localPort();
+  }
+
+  /** Returns once the server is stopping. */
+  private static void serve(long idleMs) throws Exception {
+    while (true) {
+      Thread.sleep(500L);
+      if (context.isStopped()) {
+        throw new IllegalStateException("the SparkContext has stopped");
+      }
+      pollQueries();
+      if (stopIfIdle(idleMs)) {
+        return;
+      }
+    }
+  }
+
+  static void pollQueries() {
+    // A query has no call while its client reattaches.
+    if (SparkConnectService.listActiveExecutions().isRight()) {
+      markBusy();
+    }
+    for (Object query : spark.sharedState().activeStreamingQueries().values()) {
+      markBusy();
+      renewSession((StreamingQuery) query);
+    }
+  }
+
+  /** Keeps a session from expiring, which would stop its streaming query. */
+  private static void renewSession(StreamingQuery query) {
+    String id = ((org.apache.spark.sql.classic.SparkSession) query.sparkSession()).sessionUUID();
+    SparkConnectSessionManager sessions = SparkConnectService$.MODULE$.sessionManager();
+    for (Object session :
+        CollectionConverters.asJava((scala.collection.Seq) sessions.listActiveSessions())) {
+      if (((SessionHolderInfo) session).serverSessionId().equals(id)) {
+        // Counts as an access.
+        sessions.getIsolatedSessionIfPresent(((SessionHolderInfo) session).key());
+      }
+    }
+  }
+
+  private static long msSince(long nanos) {
+    return TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - nanos);
+  }
+
+  private static synchronized void markBusy() {
+    lastBusyNanos = System.nanoTime();
+  }
+
+  /** Until the start deadline, a master may hold the first call for want of an executor. */
+  private static synchronized boolean stopIfIdle(long idleMs) {
+    if (yieldReason != null) {
+      return msSince(yieldNanos) >= KILL_WAIT_MS;
+    }
+    String reason = leaveReason;
+    leaveReason = null; // the leader repeats it for as long as it applies
+    if (reason == null
+        && msSince(lastBusyNanos) >= idleMs
+        && (used || msSince(startDeadlineNanos) >= idleMs)) {
+      reason = "it has been idle for " + idleMs / 1000L + " s";
+    }
+    stopping =
+        reason != null && calls == 0 && msSince(lastBusyNanos) >= Math.min(idleMs, LEAVE_IDLE_MS);
+    if (stopping) {
+      System.err.println("Stopping the Spark Connect server: " + reason);
+    }
+    return stopping;
+  }
+
+  /** Activity.Idle in heartbeat.go. */
+  private static synchronized long idleForMs() {
+    long ms = msSince(lastBusyNanos);
+    return calls == 0 && ms >= LEAVE_IDLE_MS && (used || msSince(startDeadlineNanos) >= 0L)
+        ? ms
+        : 0L;
+  }
+
+  private static boolean hasSessions() {
+    return !CollectionConverters.asJava(
+            (scala.collection.Seq)
+                SparkConnectService$.MODULE$.sessionManager().listActiveSessions())
+        .isEmpty();
+  }
+
+  static synchronized Metadata activity() {
+    Metadata out = new Metadata();
+    out.put(Calls.key("hearth-idle"), idleForMs() + "ms");
+    out.put(Calls.key("hearth-sessions"), String.valueOf(hasSessions()));
+    if (yieldReason != null) {
+      out.put(Calls.key("hearth-yielded"), yieldReason);
+    }
+    return out;
+  }
+
+  static synchronized boolean mayYield(long afterMs) {
+    return !stopping && idleForMs() >= (hasSessions() ? Math.max(afterMs, 1L) : 1L);
+  }
+
+  /** Shares its lock with beginCall, so a call either keeps the server or is refused. */
+  static synchronized void yieldServer(String reason, long afterMs) {
+    if (mayYield(afterMs)) {
+      stopping = true;
+      yieldReason = reason;
+      yieldNanos = System.nanoTime();
+      System.err.println("Stopping the Spark Connect server: " + reason);
+    }
+  }
+
+  /**
+   * Releases executors as dynamic allocation does, which spares one that has got a task meanwhile.
+   */
+  static void yieldExecutors(String reason, long afterMs, String ids) {
+    if (mayYield(afterMs)) {
+      System.err.println("Releasing executors " + ids + " of the Spark Connect server: " + reason);
+      scala.collection.IterableOnceOps list =
+          CollectionConverters.asScala(Arrays.asList((Object[]) ids.split(",")));
+      ((ExecutorAllocationClient) context.schedulerBackend())
+          .killExecutors(list.toList(), false, false, false);
+    }
+  }
+
+  static synchronized void leave(String reason) {
+    leaveReason = reason;
+  }
+
+  static synchronized boolean beginCall() {
+    calls++;
+    used = true;
+    return !stopping;
+  }
+
+  static synchronized boolean isUsed() {
+    return used;
+  }
+
+  static synchronized void endCall() {
+    calls--;
+    markBusy();
+  }
+
+  /**
+   * Prepares a server that was started ahead of its first call, and its executor, with WarmUp.java.
+   */
+  static class Warmer extends Thread {
+    /** Longer than a master takes to send a call that it has held. */
+    static final long POLL_MS = 1000L;
+
+    /** The first round loads classes, and the others give the JIT compiler its counts. */
+    static final int ROUNDS = 3;
+
+    /** How long the warm executor is kept for a first job. Many users log in and run none. */
+    static final long KEEP_MS = 300000L;
+
+    public void run() {
+      try {
+        do {
+          Thread.sleep(POLL_MS);
+        } while (!ConnectServer.isUsed() && !hasHadExecutor(ConnectServer.context));
+        if (!ConnectServer.isUsed()) {
+          warmUp(ConnectServer.context);
+        }
+      } catch (Exception e) {
+        System.err.println("Cannot warm up the Spark Connect server: " + e);
+      }
+    }
+
+    /**
+     * After a slow start, dynamic allocation may have released the first one. The list includes the
+     * driver.
+     */
+    boolean hasHadExecutor(SparkContext context) {
+      return CollectionConverters.asJava(
+                  (scala.collection.Seq) context.statusStore().executorList(false))
+              .size()
+          > 1;
+    }
+
+    void warmUp(SparkContext context) throws Exception {
+      Runnable queries =
+          (Runnable)
+              new SimpleCompiler(".hearth-warm-up.java")
+                  .getClassLoader()
+                  .loadClass("WarmUp")
+                  .newInstance();
+      for (int i = 0; i < ROUNDS; i++) {
+        queries.run();
+        if (ConnectServer.isUsed()) {
+          return;
+        }
+      }
+      // Dynamic allocation keeps an executor that has a cached block.
+      JavaRDD block =
+          new JavaSparkContext(context)
+              .parallelize(Arrays.asList(new Object[] {""}), 1)
+              .setName("warm-up")
+              .cache();
+      block.count();
+      int jobs = context.dagScheduler().numTotalJobs();
+      System.err.println("The Spark Connect server is warm");
+      for (long ms = 0L;
+          ms < KEEP_MS && context.dagScheduler().numTotalJobs() == jobs;
+          ms += POLL_MS) {
+        Thread.sleep(POLL_MS);
+      }
+      Thread.sleep(POLL_MS); // until that job has a task on the executor
+      block.unpersist(false);
+    }
+  }
+
+  /** Counts the calls to Spark's listener, and handles the masters' heartbeats (heartbeat.go). */
+  public static class Calls implements ServerInterceptor, Context.CancellationListener {
+    public ServerCall.Listener interceptCall(
+        ServerCall call, Metadata headers, ServerCallHandler next) {
+      // Spark checks the token too, but may do so only after this interceptor.
+      if (!MessageDigest.isEqual(
+          ("Bearer " + ConnectServer.token).getBytes(),
+          header(headers, "authorization").getBytes())) {
+        return end(call, Status.UNAUTHENTICATED.withDescription("connect through a Hearth master"));
+      }
+      String otherHosts = header(headers, "hearth-other-hosts");
+      if (!otherHosts.isEmpty()) { // foreachBatch functions call directly
+        ConnectServer.otherHosts = Boolean.parseBoolean(otherHosts);
+      }
+      if (!header(headers, "hearth-heartbeat").isEmpty()) {
+        ConnectServer.pollQueries();
+        handleNotice(headers);
+        // For OK without a message, gRPC resets the stream.
+        call.close(Status.ABORTED, ConnectServer.activity());
+        return new ServerCall.Listener() {};
+      }
+      if (!header(headers, "hearth-warm-up").isEmpty()) {
+        return next.startCall(call, headers);
+      }
+      if (!ConnectServer.beginCall()) { // the client retries, and that starts the next server
+        return end(
+            call, Status.UNAVAILABLE.withDescription("the idle Spark Connect server is stopping"));
+      }
+      Context.current().addListener(this, ForkJoinPool.commonPool());
+      return next.startCall(call, headers);
+    }
+
+    /** gRPC cancels a call's context when the call ends in any way. */
+    public void cancelled(Context context) {
+      ConnectServer.endCall();
+    }
+
+    static void handleNotice(Metadata headers) {
+      String leave = URLDecoder.decode(header(headers, "hearth-leave"), StandardCharsets.UTF_8);
+      if (!leave.isEmpty()) {
+        ConnectServer.leave(leave);
+      }
+      String reason = URLDecoder.decode(header(headers, "hearth-yield"), StandardCharsets.UTF_8);
+      if (!reason.isEmpty()) {
+        long afterMs = Long.parseLong(header(headers, "hearth-yield-after-ms"));
+        String executors = header(headers, "hearth-yield-executors");
+        if (executors.isEmpty()) {
+          ConnectServer.yieldServer(reason, afterMs);
+        } else {
+          ConnectServer.yieldExecutors(reason, afterMs, executors);
+        }
+      }
+      String failJobs =
+          URLDecoder.decode(header(headers, "hearth-fail-jobs"), StandardCharsets.UTF_8);
+      if (!failJobs.isEmpty()) {
+        for (int job : ConnectServer.context.statusTracker().getActiveJobIds()) {
+          ConnectServer.context.cancelJob(job, "because " + failJobs);
+        }
+      }
+    }
+
+    static Metadata.Key key(String name) {
+      return Metadata.Key.of(name, Metadata.ASCII_STRING_MARSHALLER);
+    }
+
+    static String header(Metadata headers, String name) {
+      Object value = headers.get(key(name));
+      return value == null ? "" : (String) value;
+    }
+
+    static ServerCall.Listener end(ServerCall call, Status status) {
+      call.close(status, new Metadata());
+      return new ServerCall.Listener() {};
+    }
+  }
+
+  /**
+   * Rejects a plan that writes to the server's working directory, which holds Spark's default
+   * warehouse. An executor on another host would fail to create that directory, or leave its rows
+   * there.
+   */
+  static class LocalWriteCheck extends AbstractFunction1 {
+    final SparkSession session;
+
+    LocalWriteCheck(SparkSession session) {
+      this.session = session;
+    }
+
+    public Object apply(Object plan) {
+      URI target = ConnectServer.otherHosts ? targetOf((LogicalPlan) plan) : null;
+      if (target != null
+          && "file".equals(target.getScheme())
+          && target.getPath().startsWith(new File("").getAbsolutePath() + "/")) {
+        throw new UnsupportedOperationException(
+            "hearth: executors on other hosts cannot write to "
+                + target
+                + ", in the directory of your Spark Connect server. Use storage that all workers"
+                + " share: for tables, run `hearth spark connect restart -c"
+                + " spark.sql.warehouse.dir=URL`, or have an operator set that property with"
+                + " `hearth settings set`");
+      }
+      return BoxedUnit.UNIT;
+    }
+
+    /** Returns where a plan writes files or creates a managed table, or null. */
+    URI targetOf(LogicalPlan plan) {
+      if (plan instanceof InsertIntoHadoopFsRelationCommand) {
+        return ((InsertIntoHadoopFsRelationCommand) plan).outputPath().toUri();
+      }
+      // Several commands create tables, and Hive's may not be on the class path.
+      Object first =
+          plan.nodeName().startsWith("Create") ? ((scala.Product) plan).productElement(0) : null;
+      if (first instanceof CatalogTable
+          && ((CatalogTable) first).tableType().name().equals("MANAGED")) {
+        return session
+            .sessionState()
+            .catalog()
+            .defaultTablePath(((CatalogTable) first).identifier());
+      }
+      return null;
+    }
+  }
+}

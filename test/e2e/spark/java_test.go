@@ -1,0 +1,117 @@
+//go:build e2e && spark
+
+package spark
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hearthd/hearth/internal/diagnose"
+	"github.com/hearthd/hearth/spark/jvm"
+	"github.com/hearthd/hearth/test/e2e"
+)
+
+// forEveryRelease is forEachSpark, but includes the releases that otherwise get only a smoke test.
+func forEveryRelease(t *testing.T, test func(*testing.T, e2e.SparkInstall)) {
+	for _, s := range slices.Concat(sparkInstalls(t), smokeInstalls(t)) {
+		t.Run(s.Version, func(t *testing.T) {
+			t.Cleanup(func() { recordSpark(t, "Java", s.Version) })
+			test(t, s)
+		})
+	}
+}
+
+// startJava starts a JVM with Spark's jars. The directory first, if set, precedes them on the class path.
+func startJava(t *testing.T, s e2e.SparkInstall, first string, args ...string) *e2e.SparkProcess {
+	classPath := strings.TrimPrefix(first+":"+s.Home+"/jars/*", ":")
+	return e2e.StartLogged(t, "java", nil, slices.Concat([]string{"java", e2e.QuickJIT, "-cp", classPath}, args)...)
+}
+
+func guardOption(t *testing.T) string {
+	path := filepath.Join(t.TempDir(), jvm.AgentJarName)
+	if err := os.WriteFile(path, jvm.AgentJar(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return jvm.AgentOption(path, jvm.Guard)
+}
+
+func TestSparkJava_IsFormatted(t *testing.T) {
+	e2e.RunTool(t, "", e2e.RepoPath("tools/format-java.sh"), "--check")
+}
+
+func TestSparkJava_AgentIsCurrent(t *testing.T) {
+	installs := sparkInstalls(t)
+	built := filepath.Join(t.TempDir(), "agent.jar")
+	e2e.RunTool(t, "", e2e.RepoPath("tools/build-agent.py"), installs[len(installs)-1].Home, built)
+	if e2e.ReadText(t, built) != string(jvm.AgentJar()) {
+		t.Error("spark/jvm/agent/agent.jar does not match its sources: run make java")
+	}
+}
+
+func TestSparkJava_Compiles(t *testing.T) {
+	paths, _ := filepath.Glob(e2e.RepoPath("spark/jvm/*/*.java")) // the pattern is valid
+	forEveryRelease(t, func(t *testing.T, s e2e.SparkInstall) {
+		dir := t.TempDir()
+		var files []string
+		for _, path := range paths {
+			class := jvm.Class(strings.TrimSuffix(filepath.Base(path), ".java"))
+			needsSpark4 := class == jvm.ConnectServer || class == jvm.WarmUp
+			if class.FileName() == "" || needsSpark4 && strings.HasPrefix(s.Version, "3.") {
+				continue
+			}
+			file := filepath.Join(dir, class.FileName())
+			if err := os.WriteFile(file, class.Source(s.Version).Data, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			files = append(files, file)
+		}
+		if len(files) == 0 {
+			t.Fatal("found no Java files")
+		}
+		main := []string{jvm.Compiler, e2e.SparkTestdata(t, "Compile.java"), "Compile"}
+		startJava(t, s, "", append(main, files...)...).Succeed(t)
+	})
+}
+
+func TestSparkJava_GuardClosesUnauthenticatedConnections(t *testing.T) {
+	forEveryRelease(t, func(t *testing.T, s e2e.SparkInstall) {
+		servers := startJava(t, s, "", guardOption(t), jvm.Compiler, e2e.SparkTestdata(t, "Servers.java"), "Servers")
+		ports := servers.AwaitLog(t, `ports (\d+) (\d+) (\d+)\n`)[1:]
+		for i, server := range []string{"without authentication", "of files", "of blocks"} {
+			for what, request := range map[string][]byte{"file": fileRequest("/files/a"), "block": blockRequest()} {
+				response, err := askAsStranger("127.0.0.1:"+ports[i], request)
+				if wantResponse := i == 0; err != nil || (response != "") != wantResponse {
+					t.Errorf("the server %s, asked for a %s: got %q, error %v", server, what, response, err)
+				}
+			}
+		}
+	})
+}
+
+func TestSparkJava_DriverDoesNotStartUnguarded(t *testing.T) {
+	s := sparkInstalls(t)[0]
+	for change, members := range map[string]string{
+		"channelActive": "io.netty.channel.Channel channel; RpcHandler rpcHandler;",
+		"rpcHandler":    "io.netty.channel.Channel channel; public void channelActive() {}",
+	} {
+		dir := t.TempDir()
+		source := filepath.Join(dir, "TransportRequestHandler.java")
+		text := "package org.apache.spark.network.server; public class TransportRequestHandler {" + members + "}"
+		if err := os.WriteFile(source, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		jars, _ := filepath.Glob(s.Home + "/jars/*net*.jar") // the pattern is valid
+		startJava(t, s, "", "org.codehaus.commons.compiler.samples.CompilerDemo",
+			"-d", dir, "-classpath", strings.Join(jars, ":"), source).Succeed(t)
+
+		driver := startJava(t, s, dir, guardOption(t), "org.apache.spark.deploy.SparkSubmit", "--version")
+		code := driver.Wait(t)
+		reason := diagnose.LastLine(driver.Log(t))
+		if code != 1 || !strings.Contains(reason, "cannot guard the ports") || !strings.Contains(reason, change) {
+			t.Errorf("a release without %s: got exit code %d and the reason %q", change, code, reason)
+		}
+	}
+}

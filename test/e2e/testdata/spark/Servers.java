@@ -1,0 +1,54 @@
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.Collections;
+import org.apache.spark.network.TransportContext;
+import org.apache.spark.network.buffer.ManagedBuffer;
+import org.apache.spark.network.buffer.NioManagedBuffer;
+import org.apache.spark.network.client.RpcResponseCallback;
+import org.apache.spark.network.client.TransportClient;
+import org.apache.spark.network.crypto.AuthServerBootstrap;
+import org.apache.spark.network.server.RpcHandler;
+import org.apache.spark.network.server.StreamManager;
+import org.apache.spark.network.util.MapConfigProvider;
+import org.apache.spark.network.util.TransportConf;
+
+/** Starts Spark's servers without the rest of Spark. Each has every file and block. */
+public class Servers extends RpcHandler {
+  public static void main(String[] args) throws Exception {
+    int open = listen("rpc", false);
+    int files = listen("rpc", true);
+    int blocks = listen("shuffle", true);
+    System.out.println("ports " + open + " " + files + " " + blocks);
+    Thread.sleep(Long.MAX_VALUE);
+  }
+
+  static int listen(String module, boolean authenticate) {
+    // On the shuffle server, requests for blocks then bypass the handler of other requests.
+    String separateHandler = "spark.shuffle.server.chunkFetchHandlerThreadsPercent";
+    String percent = module.equals("shuffle") ? "100" : "0";
+    MapConfigProvider properties =
+        new MapConfigProvider(Collections.singletonMap(separateHandler, percent));
+    TransportConf conf = new TransportConf(module, properties);
+    ArrayList bootstraps = new ArrayList();
+    if (authenticate) {
+      bootstraps.add(new AuthServerBootstrap(conf, null));
+    }
+    return new TransportContext(conf, new Servers())
+        .createServer("127.0.0.1", 0, bootstraps)
+        .getPort();
+  }
+
+  public void receive(TransportClient client, ByteBuffer message, RpcResponseCallback callback) {}
+
+  public StreamManager getStreamManager() {
+    return new StreamManager() {
+      public ManagedBuffer getChunk(long stream, int index) {
+        return openStream("");
+      }
+
+      public ManagedBuffer openStream(String name) {
+        return new NioManagedBuffer(ByteBuffer.allocate(1));
+      }
+    };
+  }
+}
