@@ -65,9 +65,10 @@ func (w *Worker) prepareForAccounts(p *parts) error {
 	return p.accounts.CheckPaths()
 }
 
-// admitAccounts lets other accounts traverse the work directory.
+// admitAccounts lets other accounts traverse the work directory, or tells it that there are none.
 func admitAccounts(p *parts) error {
 	if p.accounts == nil {
+		p.dir.RunAsWorker()
 		return nil
 	}
 	return os.Chmod(p.dir.Path(), workdir.TraverseMode)

@@ -25,7 +25,7 @@ func (l *launching) locateDriver(context.Context) error {
 	if local && workdir.ShareDriversTemps(&l.start, l.driverAddr) {
 		return nil
 	}
-	return l.dir.RecordRemoteDriver(l.ref.App)
+	return l.dir.RecordRemoteDriver(l.ref.App, l.user)
 }
 
 // exitOfSparkExecutor searches for stranded output before it reports an exit. It must run in the background.

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd/admin"
@@ -61,6 +62,30 @@ func TestTempDir_LivesAsLongAsItsProcess(t *testing.T) {
 	r.stop()
 	waitRemoved(t, file)
 	waitRemoved(t, filepath.Dir(second))
+}
+
+// A process that runs as root can unpack an archive with its owners.
+func TestTempDir_OfRootIsRemovedWithAllOwners(t *testing.T) {
+	testtier.Real(t)
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	t.Parallel()
+	leader := newFakeLeader(t)
+	r := &rig{t: t, logger: testLogger(t), cfg: rigConfig(t, leader.addr)}
+	r.cfg.WorkDir = filepath.Join(t.TempDir(), "work")
+	r.start()
+	t.Cleanup(r.stop)
+	s := leader.welcomed(3)
+	temp := s.runWithTemp(t, ref(0))
+	if err := errors.Join(os.MkdirAll(temp+"/unpacked/a/b", 0o700), os.Chown(temp+"/unpacked", 5001, -1)); err != nil {
+		t.Fatal(err)
+	}
+	s.kill(ref(0), 0)
+	waitRemoved(t, temp)
+	if _, err := os.Lstat(filepath.Join(r.cfg.WorkDir, dirtree.ForeignDir)); err == nil {
+		t.Error("a directory was set aside")
+	}
 }
 
 func TestTempDir_IsRemovedAfterCrash(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -12,8 +11,8 @@ import (
 )
 
 // RemoveCreatedSince removes the files and empty directories below name whose birth time is t or later. It
-// removes nothing from a file system that records no birth times.
-func RemoveCreatedSince(root *os.Root, name string, t time.Time) error {
+// removes nothing from a file system that records no birth times, or from a foreign directory.
+func RemoveCreatedSince(root Root, name string, t time.Time) error {
 	unlink := func(dir int, name string, flags int) error {
 		var st unix.Statx_t
 		err := unix.Statx(dir, name, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BTIME, &st)

@@ -12,16 +12,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Remove removes name and everything below it. A missing name is not an error. After an error it
-// removes what it can and returns the first error.
-func Remove(root *os.Root, name string) error { return remove(root, name, nil) }
+// Remove removes name and everything below it, but moves foreign directories to ForeignDir. A missing name is
+// not an error. After an error it removes what it can and returns the first error.
+func Remove(root Root, name string) error { return remove(root, name, nil) }
 
 // RemoveExcept is like Remove, but leaves the directory name itself, and the files for which keep returns true.
-func RemoveExcept(root *os.Root, name string, keep func(base string, st *unix.Stat_t) bool) error {
+func RemoveExcept(root Root, name string, keep func(base string, st *unix.Stat_t) bool) error {
 	return remove(root, name, keep)
 }
 
-func remove(root *os.Root, name string, keep func(string, *unix.Stat_t) bool) error {
+func remove(root Root, name string, keep func(string, *unix.Stat_t) bool) error {
 	err := walker{
 		enter: func(dir int, name string, st *unix.Stat_t) error {
 			if !isDir(st) {
@@ -46,6 +46,7 @@ func remove(root *os.Root, name string, keep func(string, *unix.Stat_t) bool) er
 			}
 			return nil
 		},
+		foreign: root.setAside,
 	}.walk(root, name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove %s: %w", filepath.Join(root.Name(), name), err)
@@ -53,19 +54,19 @@ func remove(root *os.Root, name string, keep func(string, *unix.Stat_t) bool) er
 	return nil
 }
 
-// RemovePath is Remove for a path whose parent directory is trusted.
+// RemovePath is Remove for a path whose parent directory is trusted, and whose workloads run as the caller's user.
 func RemovePath(path string) error {
 	root, err := os.OpenRoot(filepath.Dir(path))
 	if err != nil {
 		return err
 	}
-	return errors.Join(Remove(root, filepath.Base(path)), root.Close())
+	return errors.Join(Remove(Root{Root: root, SameUser: true}, filepath.Base(path)), root.Close())
 }
 
 // Size returns the bytes on disk of name and everything below it. Each inode counts as at least
 // inodeBytes, and a file's hard links share its size. It skips what it cannot read, and returns early
 // if ctx is done.
-func Size(ctx context.Context, root *os.Root, name string, inodeBytes int64) (bytes int64) {
+func Size(ctx context.Context, root Root, name string, inodeBytes int64) (bytes int64) {
 	Visit(ctx, root, name, func(st *unix.Stat_t) { bytes += Bytes(st, inodeBytes) })
 	return bytes
 }
@@ -80,7 +81,7 @@ func Bytes(st *unix.Stat_t, inodeBytes int64) int64 {
 }
 
 // Visit calls visit for name and everything below it that it can read, until ctx is done.
-func Visit(ctx context.Context, root *os.Root, name string, visit func(*unix.Stat_t)) {
+func Visit(ctx context.Context, root Root, name string, visit func(*unix.Stat_t)) {
 	_ = walker{
 		enter: func(_ int, _ string, st *unix.Stat_t) error { visit(st); return nil },
 		leave: func(int, string, bool) error { return nil },
@@ -90,7 +91,7 @@ func Visit(ctx context.Context, root *os.Root, name string, visit func(*unix.Sta
 
 // Find returns the first file below name for which match returns true, or "" if it finds none before ctx is done.
 // The result and the path that match gets are relative to name.
-func Find(ctx context.Context, root *os.Root, name string, match func(string, *unix.Stat_t) bool) (found string) {
+func Find(ctx context.Context, root Root, name string, match func(string, *unix.Stat_t) bool) (found string) {
 	var parents []string // starts with name itself
 	_ = walker{
 		enter: func(_ int, base string, st *unix.Stat_t) error {
@@ -121,6 +122,8 @@ type walker struct {
 	opened func(name string)                          // before a directory's contents; optional
 	leave  func(dir int, name string, top bool) error // after a directory's contents
 	stop   func() bool                                // ends the walk early; optional
+	// foreign follows enter for a directory that the walk skips; optional.
+	foreign func(dir int, name string, st *unix.Stat_t) error
 }
 
 // level is a directory on the path from the top of the walk.
@@ -130,8 +133,8 @@ type level struct {
 	pending []string
 }
 
-func (w walker) walk(root *os.Root, top string) (first error) {
-	dir, err := root.OpenFile(filepath.Dir(top), os.O_RDONLY|unix.O_DIRECTORY, 0)
+func (w walker) walk(root Root, top string) (first error) {
+	dir, err := root.OpenDir(filepath.Dir(top))
 	if err != nil {
 		return err
 	}
@@ -151,7 +154,7 @@ func (w walker) walk(root *os.Root, top string) (first error) {
 		case len(at.pending) > 0:
 			next := level{name: at.pending[0]}
 			at.pending = at.pending[1:]
-			child, err := w.descend(dir, at, &next)
+			child, err := w.descend(root, dir, at, &next)
 			note(next.name, err)
 			if child != nil {
 				_ = dir.Close()
@@ -176,7 +179,7 @@ func (w walker) walk(root *os.Root, top string) (first error) {
 }
 
 // descend visits next, an entry of dir. If it is a directory, descend lists it and returns it open.
-func (w walker) descend(dir *os.File, at, next *level) (*os.File, error) {
+func (w walker) descend(root Root, dir *os.File, at, next *level) (*os.File, error) {
 	fd := int(dir.Fd())
 	if err := unix.Fstatat(fd, next.name, &next.stat, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return nil, err
@@ -186,6 +189,12 @@ func (w walker) descend(dir *os.File, at, next *level) (*os.File, error) {
 	}
 	if err := w.enter(fd, next.name, &next.stat); err != nil || !isDir(&next.stat) {
 		return nil, err
+	}
+	if root.foreign(&at.stat, &next.stat) {
+		if w.foreign == nil {
+			return nil, nil //nolint:nilnil // as for a file
+		}
+		return nil, w.foreign(fd, next.name, &next.stat)
 	}
 	child, err := open(dir, next.name, &next.stat)
 	if err != nil {
@@ -204,7 +213,9 @@ func open(dir *os.File, name string, want *unix.Stat_t) (*os.File, error) {
 	}
 	var got unix.Stat_t
 	// Unlike Fstat, this needs the search permission that the way back through ".." needs too.
-	if err = unix.Fstatat(fd, ".", &got, 0); err == nil && (got.Dev != want.Dev || got.Ino != want.Ino) {
+	err = unix.Fstatat(fd, ".", &got, 0)
+	same := got.Dev == want.Dev && got.Ino == want.Ino && got.Uid == want.Uid // inode numbers are reused
+	if err == nil && !same {
 		err = errors.New("a directory was moved")
 	}
 	if err != nil {

@@ -19,7 +19,7 @@ func must(t *testing.T, errs ...error) {
 }
 
 // unprivileged returns a directory and makes permissions apply until the test ends.
-func unprivileged(t *testing.T) *os.Root {
+func unprivileged(t *testing.T) Root {
 	t.Helper()
 	dir := t.TempDir()
 	root, err := os.OpenRoot(dir)
@@ -32,10 +32,10 @@ func unprivileged(t *testing.T) *os.Root {
 		}
 		t.Cleanup(func() { must(t, syscall.Seteuid(0)) })
 	}
-	return root
+	return Root{Root: root}
 }
 
-func wantRemoved(t *testing.T, root *os.Root, name string) {
+func wantRemoved(t *testing.T, root Root, name string) {
 	t.Helper()
 	must(t, Remove(root, name))
 	if _, err := root.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
@@ -67,9 +67,10 @@ func TestRemove_DeeperThanOpenFileLimit(t *testing.T) {
 
 func TestRemove_StaysInsideTheTree(t *testing.T) {
 	dir := t.TempDir()
-	root, err := os.OpenRoot(dir)
+	opened, err := os.OpenRoot(dir)
 	must(t, err)
-	defer root.Close()
+	defer opened.Close()
+	root := Root{Root: opened}
 	must(t, root.Mkdir("job", 0o700), root.Mkdir("other", 0o700), root.WriteFile("other/file", make([]byte, 1<<20), 0o600),
 		root.Symlink("../other", "job/link"), root.Symlink("loop", "job/loop"), unix.Mkfifo(filepath.Join(dir, "job", "fifo"), 0o600))
 	if got := Size(t.Context(), root, "job", 0); got >= 1<<20 {
@@ -100,5 +101,21 @@ func TestWalk_StopsWhenDirectoryIsMoved(t *testing.T) {
 	}.walk(root, "job")
 	if err == nil {
 		t.Error("got no error")
+	}
+}
+
+// A workload that runs as root can unpack an archive with its owners.
+func TestRemove_SameUserHasNoForeignDirectories(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	opened, err := os.OpenRoot(t.TempDir())
+	must(t, err)
+	defer opened.Close()
+	root := Root{Root: opened, SameUser: true}
+	must(t, root.MkdirAll("job/unpacked/a/b", 0o700), root.Chown("job/unpacked", 5001, -1))
+	wantRemoved(t, root, "job")
+	if _, err := root.Lstat(ForeignDir); err == nil {
+		t.Error("a directory was set aside")
 	}
 }

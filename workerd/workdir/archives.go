@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/spark/launch"
 )
 
@@ -99,10 +100,11 @@ func (l *Launcher) ensureArchive(ctx context.Context, b archiveBuilder, log hclo
 
 func (l *Launcher) createArchive(ctx context.Context, b archiveBuilder, path string) error {
 	user, build := l.Accounts.Setup(), path+".build"
-	if err := errors.Join(l.Accounts.MkdirTrusted(filepath.Dir(path)), os.RemoveAll(build), os.Mkdir(build, 0o700)); err != nil {
+	remove := func() error { return dirtree.Remove(l.Dir.root(), filepath.Join(archivesDir, filepath.Base(build))) }
+	if err := errors.Join(l.Accounts.MkdirTrusted(filepath.Dir(path)), remove(), os.Mkdir(build, 0o700)); err != nil {
 		return err
 	}
-	defer func() { _ = os.RemoveAll(build) }() // the next start removes what is left
+	defer func() { _ = remove() }() // the next start removes what is left
 	if err := errors.Join(b.in.PrepareArchive(build), user.give(build)); err != nil {
 		return err
 	}

@@ -72,7 +72,7 @@ func (w *Dir) StageArtifact(ctx context.Context, o *wire.LaunchRequest, x model.
 		return err
 	}
 	defer func() { _ = root.Remove(part) }() // otherwise it goes with the application
-	if err := copyFile(ctx, cached, root, part); err != nil {
+	if err := copyFile(ctx, cached, root.Root, part); err != nil {
 		return err
 	}
 	if err := root.Rename(part, path); err != nil {
@@ -148,11 +148,8 @@ func (w *Dir) RemoveArtifacts(id LaunchID) error {
 		return err
 	}
 	if record := new(placed); statefile.Unmarshal(data, record) == nil {
-		if dir, err := w.root().OpenRoot(record.Dir); err == nil { // no symlink can lead out of it
-			defer func() { _ = dir.Close() }()
-			for _, name := range record.Names {
-				_ = dir.Remove(name)
-			}
+		for _, name := range record.Names {
+			_ = w.root().Unlink(filepath.Join(record.Dir, name))
 		}
 	}
 	return w.root().RemoveAll(path)

@@ -57,7 +57,7 @@ func (w *Dir) RemoveBlocks(id LaunchID) error {
 	}
 	if r := new(blocksRecord); err == nil && statefile.Unmarshal(data, r) == nil && checkApp(r.Ref.App) == nil {
 		for _, dir := range append(w.linkedDirs(r.Ref.App), filepath.Join(w.path, string(r.Ref.App))) {
-			err = errors.Join(err, w.inAppDir(dir, func(root *os.Root) error {
+			err = errors.Join(err, w.inAppDir(dir, func(root dirtree.Root) error {
 				blocks := filepath.Join(scratchDir, blocksDir(r.Ref))
 				err := dirtree.RemoveExcept(root, blocks, r.served)
 				_ = root.Remove(blocks) // fails unless it is empty
@@ -77,13 +77,19 @@ func (r *blocksRecord) served(name string, _ *unix.Stat_t) bool {
 }
 
 // inAppDir calls f with one of an application's directories, if it exists. It fails if the volume hangs.
-func (w *Dir) inAppDir(dir string, f func(*os.Root) error) error {
+func (w *Dir) inAppDir(dir string, f func(dirtree.Root) error) error {
 	var root *os.Root
+	var checked fs.FileInfo
 	err := w.onLocalRoot(filepath.Dir(dir), func() error {
 		// localDirs may have failed to create it, and others may be able to write to its parent.
-		if info, err := os.Lstat(dir); err != nil || !info.IsDir() || owner(info) != os.Geteuid() {
+		info, err := os.Lstat(dir)
+		if err != nil || !info.IsDir() || owner(info) != os.Geteuid() {
 			return fs.ErrNotExist
 		}
+		if w.switchesUsers() && info.Mode()&0o022 != 0 { // a job can have moved it here
+			return fs.ErrNotExist
+		}
+		checked = info
 		return nil
 	})
 	if err == nil {
@@ -94,5 +100,9 @@ func (w *Dir) inAppDir(dir string, f func(*os.Root) error) error {
 	} else if err != nil {
 		return err
 	}
-	return errors.Join(f(root), root.Close())
+	opened, err := root.Stat(".")
+	if err == nil && os.SameFile(checked, opened) {
+		err = f(w.below(root))
+	}
+	return errors.Join(err, root.Close())
 }

@@ -122,6 +122,7 @@ type Cleaner struct {
 	built  chan struct{}    // capacity 1; see PythonBuilt
 
 	pruned     time.Time // start of the last prune
+	foreign    int       // entries of dirtree.ForeignDir at the last prune
 	watch      bool      // see WatchVolumes
 	localRoots []string
 	gauges     map[gaugeID]*gauge
@@ -248,7 +249,18 @@ func (c *Cleaner) prune(ctx context.Context) {
 		c.log.Warn("work directory exceeds its budget and nothing can be removed yet",
 			"budget_bytes", c.keep.budget, "running_bytes", k.Live, "ended_bytes", k.Ended)
 	}
+	c.warnOfForeign()
 	if c.report != nil {
 		c.report(k)
 	}
+}
+
+// warnOfForeign logs once for each growth of dirtree.ForeignDir, which only an operator can empty.
+func (c *Cleaner) warnOfForeign() {
+	count := len(c.dir.names(dirtree.ForeignDir))
+	if count > c.foreign {
+		c.log.Warn("jobs have left other users' directories in their own; return them to their owners or remove them",
+			"dir", filepath.Join(c.dir.path, dirtree.ForeignDir), "count", count)
+	}
+	c.foreign = count
 }

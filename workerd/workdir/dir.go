@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/internal/datadir"
+	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/internal/hang"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/workerd/state"
@@ -36,6 +37,8 @@ const (
 type Dir struct {
 	path string
 	open atomic.Pointer[openDir] // replaced by Reopen
+
+	sameUser atomic.Bool // set by RunAsWorker
 
 	tempsLink atomic.Pointer[string] // set by LinkTemps
 	userTemps sync.Mutex             // orders the use and the removal of entries in userTempsDir
@@ -77,7 +80,18 @@ type openDir struct {
 	locked fs.FileInfo // of the lock file
 }
 
-func (w *Dir) root() *os.Root { return w.open.Load().root }
+func (w *Dir) root() dirtree.Root { return w.below(w.open.Load().root) }
+
+func (w *Dir) below(root *os.Root) dirtree.Root {
+	return dirtree.Root{Root: root, SameUser: w.sameUser.Load()}
+}
+
+// RunAsWorker declares that all processes run as the worker's own user. If that is root, they can create
+// directories with any owner, and the worker must remove them all.
+func (w *Dir) RunAsWorker() { w.sameUser.Store(true) }
+
+// switchesUsers reports whether processes may have fewer rights than the worker.
+func (w *Dir) switchesUsers() bool { return os.Geteuid() == 0 && !w.sameUser.Load() }
 
 // Removed reports whether the directory or its lock file was removed or replaced since it was opened.
 func (w *Dir) Removed() bool {
@@ -217,6 +231,12 @@ func (w *Dir) checkOurs(app string) error {
 		}
 	}
 	return nil
+}
+
+// Owner returns the authenticated owner of an application that has a directory, or "".
+func (w *Dir) Owner(app model.AppID) string {
+	name, _ := w.root().ReadFile(filepath.Join(string(app), markerFile))
+	return string(name)
 }
 
 func (w *Dir) scratch(app model.AppID) string {

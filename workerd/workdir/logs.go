@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
@@ -103,7 +104,7 @@ func (l Log) Close() { l.t.close() }
 // tail reads a rotated log from PATH.N, the oldest segment, through PATH.1 to PATH. The supervisor
 // rotates by renaming, so open files remain valid.
 type tail struct {
-	root  *os.Root
+	root  dirtree.Root
 	path  string
 	send  func(api.LogChunk) error
 	alive func() bool
@@ -213,7 +214,7 @@ func (t *tail) mark() logfile.Mark {
 // openEvents opens the newest files of an event log, whose names are their offsets. See docs/formats/event-log.md.
 func (t *tail) openEvents() error {
 	path := filepath.Join(filepath.Dir(t.path), model.EventLogDir)
-	dir, err := openSubdir(t.root, path)
+	dir, err := t.root.OpenDir(path)
 	if err != nil {
 		return err
 	}
@@ -282,8 +283,8 @@ func (t *tail) openRotated() error {
 
 // openRegular opens name only if it is a regular file of the directory's user. The executor controls its
 // directory and could substitute a symlink, a FIFO, or a file that it can move but not read.
-func openRegular(root *os.Root, name string) (*os.File, fs.FileInfo, error) {
-	dir, err := openSubdir(root, filepath.Dir(name))
+func openRegular(root dirtree.Root, name string) (*os.File, fs.FileInfo, error) {
+	dir, err := root.OpenDir(filepath.Dir(name))
 	if err != nil {
 		return nil, nil, err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/workerd/supervisor/shim"
 )
 
@@ -49,19 +50,9 @@ func openNoFollow(dir *os.File, path string, flags int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// openSubdir opens a directory below root without following symlinks.
-func openSubdir(root *os.Root, name string) (*os.File, error) {
-	top, err := root.Open(".")
-	if err != nil {
-		return nil, err
-	}
-	defer top.Close()
-	return openNoFollow(top, name, unix.O_RDONLY|unix.O_DIRECTORY)
-}
-
 // replaceFile atomically replaces a file in a directory that a job controls. The directory's owner gets it.
-func replaceFile(root *os.Root, name string, data []byte) error {
-	dir, err := openSubdir(root, filepath.Dir(name))
+func replaceFile(root dirtree.Root, name string, data []byte) error {
+	dir, err := root.OpenDir(filepath.Dir(name))
 	if err != nil {
 		return err
 	}

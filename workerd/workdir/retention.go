@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/hearthd/hearth/internal/datadir"
@@ -102,7 +101,7 @@ func (w *Dir) ProtectedExecutor(app string, now time.Time) (executor string, ok 
 
 // names lists a directory, ignoring errors. It does not block if dir is a FIFO.
 func (w *Dir) names(dir string) []string {
-	f, err := w.root().OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	f, err := w.root().OpenDir(dir)
 	if err != nil {
 		return nil
 	}
@@ -144,7 +143,7 @@ func (w *Dir) ownerOf(app string) int {
 func (w *Dir) measure(ctx context.Context) (entries map[string]int64, users usage) {
 	entries, users = map[string]int64{}, usage{}
 	for _, name := range w.names(".") {
-		if !slices.Contains([]string{ArtifactsDir, pythonDir, homesDir, userTempsDir}, name) {
+		if !slices.Contains([]string{ArtifactsDir, pythonDir, homesDir, userTempsDir, dirtree.ForeignDir}, name) {
 			entries[name] = w.size(ctx, name)
 			users[w.ownerOf(name)] += entries[name]
 		}

@@ -19,6 +19,9 @@ import (
 	"github.com/hearthd/hearth/workerd/supervisor/shim"
 )
 
+// shmDir is the name of a shared /dev/shm in its application's directory below the host's.
+const shmDir = "shm"
+
 var (
 	// pathVariable matches the variables whose paths stay visible in a sandbox.
 	pathVariable = regexp.MustCompile(`^(HOME|TMPDIR|(PYTHON|CLASS|LD_LIBRARY_)?PATH|(JAVA|SPARK|HADOOP)_HOME|` +
@@ -95,7 +98,7 @@ func (l *Launcher) mkdirShm(app model.AppID, user *Account) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	dir := filepath.Join(parent, "shm")
+	dir := filepath.Join(parent, shmDir)
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", err
 	}

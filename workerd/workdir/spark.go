@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -185,13 +186,45 @@ func (w *Dir) linkedDirs(app model.AppID) []string {
 func (w *Dir) removeLocalDirs(app model.AppID) error {
 	var errs []error
 	for _, dir := range w.linkedDirs(app) {
-		// localDirs may have failed to create it.
-		switch err := w.onLocalRoot(filepath.Dir(dir), func() error { _, err := os.Lstat(dir); return err }); {
-		case err == nil:
-			errs = append(errs, dirtree.RemovePath(dir))
-		case errors.Is(err, errNoResponse):
-			errs = append(errs, err)
-		}
+		errs = append(errs, w.removeLocalDir(app, dir))
 	}
 	return errors.Join(errs...)
+}
+
+func (w *Dir) removeLocalDir(app model.AppID, dir string) error {
+	if !w.switchesUsers() { // the processes could also change dir itself
+		// localDirs may have failed to create it.
+		err := w.onLocalRoot(filepath.Dir(dir), func() error { _, err := os.Lstat(dir); return err })
+		if err == nil {
+			return dirtree.RemovePath(dir)
+		} else if errors.Is(err, errNoResponse) {
+			return err
+		}
+		return nil
+	}
+	return w.inAppDir(dir, func(root dirtree.Root) error {
+		if scratch, err := os.Lstat(w.scratch(app)); err == nil {
+			// While it is root's, all directories in it count as foreign.
+			_ = root.Lchown(shmDir, owner(scratch), -1) // most applications have none
+		}
+		if err := errors.Join(dirtree.Remove(root, scratchDir), dirtree.Remove(root, shmDir)); err != nil {
+			return err
+		}
+		if _, err := root.Lstat(dirtree.ForeignDir); err == nil {
+			return w.linkForeign(dir)
+		}
+		return os.Remove(dir)
+	})
+}
+
+// linkForeign lists a directory on another volume among the foreign ones, so that the operator finds it.
+func (w *Dir) linkForeign(dir string) error {
+	if err := w.root().MkdirAll(dirtree.ForeignDir, 0o700); err != nil {
+		return err
+	}
+	err := w.root().Symlink(dir, filepath.Join(dirtree.ForeignDir, filepath.Base(dir)))
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	return err
 }

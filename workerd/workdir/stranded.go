@@ -4,7 +4,9 @@ package workdir
 
 import (
 	"context"
-	"os"
+	"encoding/json"
+	"errors"
+	"io/fs"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -20,7 +22,7 @@ import (
 )
 
 // remoteDriverFile, in an application's directory, means that its driver is on another host. Its mtime is the
-// first launch of the application here.
+// first launch of the application here. It holds the UID, GID and groups of that launch as a JSON array, or null.
 const remoteDriverFile = ".hearth-remote-driver"
 
 // strandedTimeout bounds each search for stranded output, which delays the report of an exit.
@@ -31,12 +33,28 @@ const strandedTimeout = time.Second
 var outputChecksum = regexp.MustCompile(`^\.(part-.*|.*\.(parquet|orc|avro|delta))\.crc$`)
 
 // RecordRemoteDriver makes StrandedOutput search for the output of app. It must follow Prepare.
-func (w *Dir) RecordRemoteDriver(app model.AppID) error {
-	f, err := w.root().OpenFile(filepath.Join(string(app), remoteDriverFile), os.O_WRONLY|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
+func (w *Dir) RecordRemoteDriver(app model.AppID, user *Account) error {
+	var ids []int
+	if user != nil {
+		ids = append([]int{user.UID, user.gid}, user.groups...)
 	}
-	return f.Close()
+	data, _ := json.Marshal(ids) // cannot fail
+	err := writeNew(w.root().Root, filepath.Join(string(app), remoteDriverFile), data, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	return err
+}
+
+// recordedAccount returns the account that RecordRemoteDriver was given. ok is false if the record is corrupt.
+func (w *Dir) recordedAccount(app model.AppID) (user *Account, ok bool) {
+	var ids []int
+	data, _ := w.root().ReadFile(filepath.Join(string(app), remoteDriverFile))
+	err := json.Unmarshal(data, &ids)
+	if len(ids) < 2 {
+		return nil, err == nil && ids == nil
+	}
+	return &Account{UID: ids[0], gid: ids[1], groups: ids[2:]}, err == nil
 }
 
 // StrandedOutput describes output that a terminated Spark executor has left where its driver cannot see it, or
@@ -61,8 +79,8 @@ func (w *Dir) StrandedOutput(ctx context.Context, ref model.ExecutorRef) string 
 		if sandboxed {
 			dir = w.findOutput(ctx, temps, record.ModTime())
 		}
-		if dir == "" {
-			dir, _ = hang.Call(w.outputGuard, func() string { return firstUncommitted(tasks) })
+		if user, ok := w.recordedAccount(ref.App); ok && dir == "" {
+			dir, _ = hang.Call(w.outputGuard, func() string { return firstUncommitted(user, tasks) })
 		}
 	}
 	if dir == "" {
@@ -98,7 +116,13 @@ func (w *Dir) findOutput(ctx context.Context, temps string, since time.Time) (fo
 // of its parents as complete. dir is relative to top.
 func (w *Dir) committed(ctx context.Context, top, dir string) bool {
 	for ; dir != "." && ctx.Err() == nil; dir = filepath.Dir(dir) {
-		if _, err := w.root().Lstat(filepath.Join(top, dir, "_SUCCESS")); err == nil {
+		f, err := w.root().OpenDir(filepath.Join(top, dir))
+		if err != nil {
+			continue
+		}
+		err = unix.Fstatat(int(f.Fd()), "_SUCCESS", new(unix.Stat_t), unix.AT_SYMLINK_NOFOLLOW)
+		_ = f.Close()
+		if err == nil {
 			return true
 		}
 	}
@@ -109,15 +133,21 @@ func (w *Dir) committed(ctx context.Context, top, dir string) bool {
 const zfsMagic = 0x2fc12fc1
 
 // firstUncommitted returns the first of tasks that still exists on a local file system, or "". On a shared one, the
-// driver may yet commit it.
-func firstUncommitted(tasks []string) string {
+// driver may yet commit it. The paths come from a job's log, so it looks only where user can.
+func firstUncommitted(user *Account, tasks []string) string {
 	local := []uint32{
 		unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, zfsMagic,
 		unix.TMPFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC,
 	}
 	for _, task := range tasks {
+		f, err := user.Open(task)
+		if err != nil {
+			continue
+		}
 		var volume unix.Statfs_t
-		if unix.Statfs(task, &volume) == nil && slices.Contains(local, uint32(volume.Type)) {
+		err = unix.Fstatfs(int(f.Fd()), &volume)
+		_ = f.Close()
+		if err == nil && slices.Contains(local, uint32(volume.Type)) {
 			return task
 		}
 	}

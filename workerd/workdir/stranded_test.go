@@ -32,6 +32,7 @@ func TestStrandedOutput_OnlyWhatDriverCannotSee(t *testing.T) {
 		"another job's table":     {during: "part out/day=1; touch out/_SUCCESS"},
 		"an earlier job's":        {before: "part out/$task"},
 		"other files":             {during: "touch cache part-0"},
+		"where ann cannot look":   {during: "part $host/$task; chmod 700 $host; saved $host"},
 		"behind a link":           {during: "part $host/$task; ln -s $host out"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -40,14 +41,15 @@ func TestStrandedOutput_OnlyWhatDriverCannotSee(t *testing.T) {
 			o, req := m.prepareSandbox(l, "ann", 1)
 			host := m.dir + "/out"
 			prelude := fmt.Sprintf("cd %s; log=%s host=%s; %s", req.RunAs.Mounts.Tmp, req.Stderr, host, helpers)
-			m.run(nil, prelude+c.before)
+			const giveToAnn = "\nfind .. -mindepth 2 -type d -exec chown 5001 {} +"
+			m.run(nil, prelude+c.before+giveToAnn)
 			m.run(nil, `: >tick; until : >tock; find tock -newer tick | grep -q .; do :; done`) // file times are coarse
 			if !c.localDriver {
-				if err := l.Dir.RecordRemoteDriver(o.Ref.App); err != nil {
+				if err := l.Dir.RecordRemoteDriver(o.Ref.App, m.account(l.Accounts, "ann")); err != nil {
 					t.Fatal(err)
 				}
 			}
-			m.run(nil, prelude+c.during)
+			m.run(nil, prelude+c.during+giveToAnn)
 			want := ""
 			if c.want != "" {
 				want = diagnose.Stranded(strings.Replace(c.want, "HOST", host, 1)).String()

@@ -50,6 +50,7 @@ func (w *Dir) useUserTemps(key, owner string, user *Account) (string, error) {
 	for _, base := range []string{userTmp, userVarTmp} {
 		dir := filepath.Join(userTempsDir, name, base)
 		errs = append(errs, root.MkdirAll(dir, 0o700), root.Chmod(dir, fs.ModeSticky|0o777))
+		errs = append(errs, root.Lchown(dir, user.UID, user.gid)) // tells dirtree whose directories it may enter
 	}
 	return filepath.Join(w.path, userTempsDir, name), errors.Join(errs...)
 }

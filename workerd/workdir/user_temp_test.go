@@ -77,7 +77,7 @@ func TestUserTemp_AgesOut(t *testing.T) {
 	tmp := req.RunAs.Mounts.Tmp
 	m.run(nil, fmt.Sprintf(`echo keep >open/victim; cd %s; mkdir old read; mkdir -m 0 mounted closed
 		touch old/part read/part-0 read/part-1 closed/file; touch -d '6 days' read/part-0; touch -d '9 years' future
-		mkfifo pipe; ln -s %s/open link; ln -s %[2]s/open old/link`, tmp, m.dir))
+		mkfifo pipe; ln -s %s/open link; ln -s %[2]s/open old/link; chown -hR 5001 *`, tmp, m.dir))
 	expire := func(days int, want ...string) {
 		t.Helper()
 		if err := l.Dir.expireUserTemps(t.Context(), time.Now().AddDate(0, 0, days)); err != nil {

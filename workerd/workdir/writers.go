@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -69,8 +68,7 @@ func (w *Dir) writers(ctx context.Context, g *gauge, running map[model.ExecutorR
 		if info, err := w.root().Lstat(filepath.Join(a.name, markerFile)); err == nil {
 			x.started = info.ModTime()
 		}
-		user, _ := w.root().ReadFile(filepath.Join(a.name, markerFile))
-		x.user = cmp.Or(string(user), strconv.Itoa(x.uid))
+		x.user = cmp.Or(w.Owner(x.app), strconv.Itoa(x.uid))
 		users[x.uid] = x.user
 		x.running = map[model.ExecutorRef]int64{}
 		list, byApp[x.app] = append(list, x), x
@@ -118,7 +116,7 @@ func (w *Dir) measureWriter(ctx context.Context, g *gauge, x *writer) {
 
 // tree is a directory that a workload controls.
 type tree struct {
-	root *os.Root
+	root dirtree.Root
 	name string
 	ref  model.ExecutorRef // zero if processes share it
 }
@@ -143,7 +141,8 @@ func (w *Dir) eachTree(g *gauge, x *writer, visit func(tree) error) (err error) 
 	}
 	for _, dir := range w.linkedDirs(x.app) {
 		if slices.Contains(g.roots, filepath.Dir(dir)) {
-			err = cmp.Or(err, w.inAppDir(dir, func(root *os.Root) error { return visit(tree{root: root, name: scratchDir}) }))
+			visitScratch := func(root dirtree.Root) error { return visit(tree{root: root, name: scratchDir}) }
+			err = cmp.Or(err, w.inAppDir(dir, visitScratch))
 		}
 	}
 	return err
