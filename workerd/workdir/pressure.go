@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -32,8 +31,8 @@ const (
 	lowInodes = 1 << 14
 	// surveyShare is the fraction by which free space changes between two surveys.
 	surveyShare = 8
-	// A writer counts as idle if another has grown idleRatio times as much. Even an idle job writes logs.
-	idleRatio = 10
+	// regrowthShare is the part of its size, one tenth, by which a home must grow between two evictions.
+	regrowthShare = 10
 	// ctimeLag covers the coarse clock of file times.
 	ctimeLag = 20 * time.Millisecond
 )
@@ -128,42 +127,33 @@ func (g *gauge) setBaseline(writers []*writer, growth int64) {
 
 func (g *gauge) written(x *writer) int64 { return max(0, x.held-g.baseline[x.dir]) }
 
-// culprit returns the worst writer of the worst user, or nil unless workloads have caused two thirds of the growth.
+// size returns the amount for which x can be blamed. A home is meant to keep files, so its older ones are free.
+func (g *gauge) size(x *writer) int64 {
+	if x.app != "" || isUserTemp(x.dir) {
+		return x.held
+	}
+	return max(g.written(x), x.recent)
+}
+
+// culprit returns a writer of the user who holds the most, or nil unless workloads have caused two thirds of the
+// growth. It is that user's largest, or the fastest-growing of those with at least half its size.
 func (g *gauge) culprit(writers []*writer, growth int64) *writer {
 	var written int64
+	users := map[string]int64{}
 	for _, x := range writers {
 		written += g.written(x)
+		users[x.user] += g.size(x)
 	}
 	if growth <= 0 || 3*written < 2*growth {
 		return nil
 	}
-	ofUser := g.worst(writers, func(x *writer) string { return x.user })
-	return g.worst(ofUser, func(x *writer) string { return x.dir })[0]
-}
-
-// worst groups writers by key and ignores idle groups. It returns the largest group, or the most active of
-// those with at least half its size.
-func (g *gauge) worst(writers []*writer, key func(*writer) string) []*writer {
-	type group struct {
-		members       []*writer
-		size, written int64
-	}
-	byKey := map[string]group{}
-	for _, x := range writers {
-		sum, size := byKey[key(x)], x.held
-		if x.app == "" { // a home is meant to keep files
-			size = g.written(x)
-		}
-		byKey[key(x)] = group{append(sum.members, x), sum.size + size, sum.written + g.written(x)}
-	}
-	bySize := func(a, b group) int { return cmp.Compare(a.size, b.size) }
-	byGrowth := func(a, b group) int { return cmp.Or(cmp.Compare(a.written, b.written), bySize(a, b)) }
-	groups := slices.Collect(maps.Values(byKey))
-	most := slices.MaxFunc(groups, byGrowth).written
-	groups = slices.DeleteFunc(groups, func(x group) bool { return idleRatio*x.written < most })
-	largest := slices.MaxFunc(groups, bySize).size
-	groups = slices.DeleteFunc(groups, func(x group) bool { return 2*x.size < largest })
-	return slices.MaxFunc(groups, byGrowth).members
+	user := slices.MaxFunc(writers, func(a, b *writer) int { return cmp.Compare(users[a.user], users[b.user]) }).user
+	own := slices.DeleteFunc(slices.Clone(writers), func(x *writer) bool { return x.user != user })
+	bySize := func(a, b *writer) int { return cmp.Compare(g.size(a), g.size(b)) }
+	byGrowth := func(a, b *writer) int { return cmp.Or(cmp.Compare(g.written(a), g.written(b)), bySize(a, b)) }
+	largest := g.size(slices.MaxFunc(own, bySize))
+	own = slices.DeleteFunc(own, func(x *writer) bool { return 2*g.size(x) < largest })
+	return slices.MaxFunc(own, byGrowth)
 }
 
 // checkVolumes relieves the volumes that are full. During a disk fault, that includes a work volume with less

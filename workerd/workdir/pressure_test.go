@@ -4,6 +4,7 @@ package workdir
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"testing"
@@ -26,7 +27,7 @@ func TestGauge_Culprit(t *testing.T) {
 		"one hog":                     {a: [2]int64{90, 90}, b: [2]int64{2, 2}, growth: 92, want: "a"},
 		"two hogs":                    {a: [2]int64{45, 45}, b: [2]int64{50, 50}, growth: 95, want: "b"},
 		"idle and a little larger":    {a: [2]int64{45, 45}, b: [2]int64{50, 0}, growth: 45, want: "a"},
-		"a small job writes the rest": {a: [2]int64{6, 6}, b: [2]int64{89, 0}, growth: 6, want: "a"},
+		"a small job writes the rest": {a: [2]int64{6, 6}, b: [2]int64{89, 0}, growth: 6, want: "b"},
 		"a small job writes faster":   {a: [2]int64{6, 4}, b: [2]int64{89, 2}, growth: 6, want: "b"},
 		"outside, fast":               {a: [2]int64{60, 0}, b: [2]int64{1, 1}, growth: 39},
 		"outside, beside an appender": {a: [2]int64{60, 60}, growth: 1, later: [2]int64{1, 5}},
@@ -77,6 +78,45 @@ func smallWorkDir(t *testing.T) *Dir {
 	}
 	t.Cleanup(func() { _ = w.Close() })
 	return w
+}
+
+// Bob fills most of the volume and sleeps. Ann's job then writes the rest.
+func TestCleaner_StopsUserWhoSitsOnVolume(t *testing.T) {
+	testtier.Real(t)
+	for name, script := range map[string]string{
+		"working directory":      "w 87 $bob/f",
+		"more than half":         "w 55 $bob/f; w 32 $ann/f",
+		"beside a secret":        "mkdir -p $secrets/files; w 87 $secrets/files/f",
+		"/tmp":                   "w 87 $tmp/f",
+		"an earlier job's /tmp":  "w 87 $tmp/f; tick; touch $bob/../.hearth",
+		"home, since it started": "mkdir -p homes/5002/home; w 87 homes/5002/home/f",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w, jobs := smallWorkDir(t), &fakeJobs{running: map[model.ExecutorRef]int{}}
+			prelude := `w() { head -c ${1}00K /dev/zero >>$2; }
+				tick() { : >tick; until : >tock; find tock -newer tick | grep -q .; do :; done; }; ` // file times are coarse
+			for n, owner := range []string{"ann", "bob"} {
+				ref, user := model.ExecutorRef{App: appN(n + 1)}, &Account{UID: 5001 + n}
+				dir, createErr := w.create(ref, owner)
+				tempErr := w.CreateTemp(ref.String(), user)
+				temps, err := w.useUserTemps(ref.String(), owner, user)
+				if err := errors.Join(createErr, tempErr, err, user.give(dir)); err != nil {
+					t.Fatal(err)
+				}
+				jobs.running[ref] = -1
+				prelude += fmt.Sprintf("%s=%s tmp=%s/tmp secrets=%s; ", owner, dir, temps, secretsDir(LaunchOf(ref.String())))
+			}
+			cleaner := NewCleaner(hclog.NewNullLogger(), w, 0, 0, jobs, nil, nil)
+			for _, script := range []string{script, "w 9 $ann/f", "test $(du -sk . | cut -f1) -lt 5000"} {
+				machine{T: t, dir: w.path}.run(nil, prelude+script)
+				cleaner.checkVolumes(t.Context(), false)
+			}
+			if diff := cmp.Diff([]model.AppID{appN(2)}, jobs.stopped); diff != "" {
+				t.Errorf("stopped (-want +got):\n%s", diff)
+			}
+		})
+	}
 }
 
 // Job 1 is Ann's and the others are Bob's, under one account. $own is its home. The volume fills within one poll.

@@ -143,13 +143,18 @@ func (w *Dir) removeNewTemps(dir string, since time.Time) error {
 	return errors.Join(errs...)
 }
 
+// emptyUserTemp removes everything in a userTemp, except for mount points.
+func (w *Dir) emptyUserTemp(dir string) error {
+	return w.removeBut(dir, func(name string) bool { return w.isMountPoint(filepath.Join(dir, name)) })
+}
+
 // emptyIdleUserTemp empties a userTemp, unless a launch has started to use it. Launches wait meanwhile.
 func (w *Dir) emptyIdleUserTemp(dir string) error {
 	w.userTemps.Lock()
 	defer w.userTemps.Unlock()
 	for _, temp := range w.listUserTemps() {
 		if temp.dir == dir && !temp.inUse {
-			return w.removeBut(dir, func(name string) bool { return w.isMountPoint(filepath.Join(dir, name)) })
+			return w.emptyUserTemp(dir)
 		}
 	}
 	return nil

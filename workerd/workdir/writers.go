@@ -39,6 +39,10 @@ type writer struct {
 	user    string // the authenticated owner, or else the UID
 	held    int64
 	changed int64 // the part of held that has changed since the gauge's mark
+	// For a home, recent is the part of held that has changed since busySince. That is the start of its user's oldest
+	// running application, or zero without one.
+	recent    int64
+	busySince time.Time
 
 	started  time.Time
 	finished bool                        // its scratch directory is removed
@@ -51,6 +55,9 @@ func (x *writer) add(g *gauge, st *unix.Stat_t) {
 	x.held += g.weigh(st)
 	if changedSince(st, g.mark) {
 		x.changed += g.weigh(st)
+	}
+	if !x.busySince.IsZero() && changedSince(st, x.busySince) {
+		x.recent += g.weigh(st)
 	}
 }
 
@@ -85,7 +92,8 @@ func (w *Dir) writers(ctx context.Context, g *gauge, running map[model.ExecutorR
 	}
 	for _, name := range w.names(homesDir) {
 		if uid, err := strconv.Atoi(name); err == nil {
-			list = append(list, &writer{dir: filepath.Join(homesDir, name, "home"), uid: uid, user: cmp.Or(users[uid], name)})
+			dir := filepath.Join(homesDir, name, "home")
+			list = append(list, &writer{dir: dir, uid: uid, user: cmp.Or(users[uid], name), busySince: busySince(list, uid)})
 		}
 	}
 	for _, temp := range w.listUserTemps() {
@@ -101,6 +109,17 @@ func (w *Dir) writers(ctx context.Context, g *gauge, running map[model.ExecutorR
 		w.measureWriter(ctx, g, x)
 	}
 	return list
+}
+
+// busySince returns when the oldest running application of a user started, or zero if there is none.
+func busySince(writers []*writer, uid int) (since time.Time) {
+	for _, x := range writers {
+		runs := x.uid == uid && len(x.running) > 0
+		if runs && (since.IsZero() || x.started.Before(since)) {
+			since = x.started
+		}
+	}
+	return since
 }
 
 func (w *Dir) measureWriter(ctx context.Context, g *gauge, x *writer) {
@@ -137,6 +156,7 @@ func (w *Dir) eachTree(g *gauge, x *writer, visit func(tree) error) (err error) 
 		if ref, err := model.ParseExecutorRef(x.dir + "/" + name); err == nil {
 			onWork(filepath.Join(x.dir, name), ref)
 			onWork(filepath.Join(tempsDir, shortName(ref.String())), ref)
+			onWork(secretsDir(LaunchOf(ref.String())), ref)
 		}
 	}
 	for _, dir := range w.linkedDirs(x.app) {
@@ -156,12 +176,12 @@ func homeWriter(g *gauge, home *writer, writers []*writer) *writer {
 		_, evicted := g.evicted[x.dir]
 		return x.app == "" || x.uid != home.uid || len(x.running) == 0 && (x.changed == 0 || evicted)
 	})
-	if len(apps) == 0 || idleRatio*(home.held-g.evicted[home.dir]) < g.written(home) {
+	if len(apps) == 0 || regrowthShare*(home.held-g.evicted[home.dir]) < g.size(home) {
 		return nil
 	}
 	slices.SortFunc(apps, func(a, b *writer) int { return b.started.Compare(a.started) })
 	return apps[max(0, slices.IndexFunc(apps, func(x *writer) bool {
-		return len(x.pids) == 0 || !g.inodes && 2*proc.BytesWritten(x.pids) >= g.written(home)
+		return len(x.pids) == 0 || !g.inodes && 2*proc.BytesWritten(x.pids) >= g.size(home)
 	}))]
 }
 
@@ -194,6 +214,9 @@ func (c *Cleaner) evict(ctx context.Context, g *gauge, x, app *writer) error {
 			c.evictPython(ctx, func() bool { return g.read().ample() })
 		case isUserTemp(x.dir):
 			err = c.dir.removeNewTemps(x.dir, app.started)
+			if 2*remaining() > x.held {
+				err = errors.Join(err, c.dir.emptyUserTemp(x.dir))
+			}
 		default:
 			err = dirtree.RemoveCreatedSince(c.dir.root(), x.dir, app.started)
 		}
