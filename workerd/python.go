@@ -305,8 +305,11 @@ func (l *launching) activatePython(context.Context) error {
 // setUpPython looks for uv, which gives the worker model.CapabilityPython.
 func (w *Worker) setUpPython(_ context.Context, p *parts) error {
 	conf, launcher := w.cfg.Python, p.agent.launcher
-	launcher.Python = workdir.Python{Tool: uv.Tool{Path: launcher.FindUV(cmp.Or(conf.UV, "uv")), Index: conf.Index}, BootID: p.id.BootID}
-	if launcher.Python.Path == "" && conf.UV+conf.Index != "" {
+	path, err := launcher.FindUV(cmp.Or(conf.UV, "uv"))
+	launcher.Python = workdir.Python{Tool: uv.Tool{Path: path, Index: conf.Index}, BootID: p.id.BootID}
+	if err != nil {
+		w.log.Warn("not using uv", "missing_capability", model.CapabilityPython, "err", err)
+	} else if launcher.Python.Path == "" && conf.UV+conf.Index != "" {
 		w.log.Warn("found no uv that jobs can run; install it or set worker.uv", "missing_capability", model.CapabilityPython)
 	}
 	p.cleaner.PythonBudget, p.agent.python.built = conf.CacheMiB<<20, p.cleaner.PythonBuilt

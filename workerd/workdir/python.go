@@ -33,8 +33,9 @@ type Python struct {
 	BootID string
 }
 
-// FindUV returns the path of the program name if jobs can run it, and otherwise "".
-func (l *Launcher) FindUV(name string) string {
+// FindUV returns the path of the program name if jobs can run it but not replace it. Otherwise it returns "",
+// with an error if it has found one that they could replace.
+func (l *Launcher) FindUV(name string) (found string, untrusted error) {
 	dirs := filepath.SplitList(launch.ParseEnv(l.Environ)["PATH"])
 	if filepath.IsAbs(name) {
 		dirs = []string{"/"}
@@ -44,11 +45,18 @@ func (l *Launcher) FindUV(name string) string {
 		if err != nil || !filepath.IsAbs(path) || l.Accounts != nil && l.Accounts.jobs.cannotEnter(filepath.Dir(path)) {
 			continue
 		}
-		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
-			return path
+		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Mode()&0o111 == 0 {
+			continue
 		}
+		if l.Accounts != nil {
+			err = l.Accounts.checkTrusted(filepath.Join(dir, name))
+		}
+		if err == nil {
+			return path, nil
+		}
+		untrusted = cmp.Or(untrusted, err)
 	}
-	return ""
+	return "", untrusted
 }
 
 // SparkRelease returns the release of Spark that o runs, or "".
@@ -132,6 +140,11 @@ func IsPythonBuild(key string) bool { return strings.HasPrefix(key, pythonDir+"/
 
 // PreparePython prepares to run c with the account, sandbox and limits of o.
 func (l *Launcher) PreparePython(o *wire.LaunchRequest, user *Account, c uv.Command) (*PythonBuild, error) {
+	if slices.Contains(c.Argv, l.Python.Path) { // otherwise it only lists the host's packages
+		if err := l.Accounts.checkWheels(l.Python.Index); err != nil {
+			return nil, err
+		}
+	}
 	b := &PythonBuild{
 		dir:   l.Dir,
 		entry: filepath.Join(pythonDir, l.PythonKey(o, user, c)+"-"+rand.Text()[:8]), // an interrupted build may still be writing

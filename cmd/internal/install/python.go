@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/workerd/uv"
+	"github.com/hearthd/hearth/workerd/workdir"
 )
 
 const installUV = "put a current uv in /usr/local/bin, then run hearth cluster install"
@@ -39,8 +41,24 @@ func (in *installer) checkPython(ctx context.Context, sparks []*launch.Installat
 	if hasUV {
 		in.ok("uv", "%s", uvVersion)
 		in.checkWheels(ctx)
+		in.checkUVIsTrusted(ctx)
 	} else {
 		in.warn("uv", "jobs cannot run it, so --requirements will not work: %s", installUV)
+	}
+}
+
+// checkUVIsTrusted warns of a uv or of wheels that a root worker will refuse.
+func (in *installer) checkUVIsTrusted(ctx context.Context) {
+	if in.Layout.jobs == nil {
+		return
+	}
+	tool := in.uvTool()
+	if !filepath.IsAbs(tool.Path) {
+		tool.Path = in.findUV(ctx)
+	}
+	err := workdir.CheckPythonTool(tool, in.worker.Worker.MinUID)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // checkWheels has reported that
+		in.warn("uv", "--requirements will not work, because all users run these files: %v", err)
 	}
 }
 

@@ -91,6 +91,17 @@ func TestRun_RefusesSparkThatUsersCannotRead(t *testing.T) {
 	h.run(t, "FAIL +disk .*jobs cannot enter "+private)
 }
 
+func TestRun_WarnsOfUVThatAUserOwns(t *testing.T) {
+	needRoot(t)
+	h := newHost(t)
+	h.Layout.jobs, h.DryRun = &syscall.Credential{Uid: 64123, Gid: 64123}, true
+	write(h.software+"/uv", "#!/bin/sh")
+	check(os.Chmod(filepath.Dir(h.software), 0o755))
+	check(filepath.WalkDir(h.software, func(path string, _ os.DirEntry, _ error) error { return os.Chmod(path, 0o755) }))
+	check(os.Chown(h.software+"/uv", 5001, -1))
+	h.run(t, "WARN +uv .*a job could replace "+h.software+"/uv")
+}
+
 func TestRun_RefusesWorkDirWithoutExec(t *testing.T) {
 	needRoot(t)
 	h, dir := newHost(t), t.TempDir()
