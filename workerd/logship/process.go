@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
+	"time"
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
@@ -27,9 +28,11 @@ const (
 type process struct {
 	ref       model.ExecutorRef
 	ticket    string
+	owner     string    // empty unless it is authenticated
+	lastTurn  time.Time // zero before the first
 	streams   []*stream // those that are not fully archived
 	hasOutput bool      // besides the worker's header
-	backlog   bool      // the last read did not reach the end
+	backlog   bool      // it may have output that no read has reached
 }
 
 type stream struct {

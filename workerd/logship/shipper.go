@@ -30,6 +30,8 @@ const (
 	// A batch is sent once it has batchBytes. With batchPause, a worker sends about 10 MiB/s at most.
 	batchBytes = 512 << 10
 	batchPause = 50 * time.Millisecond
+	// maxPassTime is how long a backlog can keep a process that has just exited waiting, besides the batch in flight.
+	maxPassTime = time.Second
 	// maxHold is how long a failing archive keeps directories from being pruned.
 	maxHold = 24 * time.Hour
 )
@@ -74,7 +76,9 @@ func New(deps Deps) *Shipper {
 		processes: map[model.ExecutorRef]*process{}, master: crc32.ChecksumIEEE([]byte(deps.Worker)),
 	}
 	for source, offsets := range s.Dir.Unarchived() {
-		s.processes[source.Ref] = newProcess(source.Ref, source.Ticket, offsets)
+		p := newProcess(source.Ref, source.Ticket, offsets)
+		p.owner = s.Dir.Owner(p.ref.App)
+		s.processes[p.ref] = p
 	}
 	s.Wake()
 	return s
@@ -83,6 +87,7 @@ func New(deps Deps) *Shipper {
 // Track adds a process that is about to start. It writes to the work directory.
 func (s *Shipper) Track(ref model.ExecutorRef, ticket string) {
 	p := newProcess(ref, ticket, nil)
+	p.owner = s.Dir.Owner(ref.App)
 	if err := s.Dir.MarkUnarchived(p.source(), nil); err != nil {
 		s.Log.Warn("failed to record a process for the log archive", "executor", ref.String(), "err", err)
 	}
@@ -189,56 +194,102 @@ func (s *Shipper) await(ctx context.Context, tick <-chan time.Time, backlog bool
 		return true
 	case <-soon:
 	case <-s.wake:
-		if !s.hurry.Load() {
+		if !s.hurry.Load() && !backlog {
 			_ = retry.Sleep(ctx, exitDelay) // Run checks ctx
 		}
 	}
 	return s.failing()
 }
 
-// pass sends at most one piece of each stream, so that a noisy process cannot starve the others.
-func (s *Shipper) pass(ctx context.Context, all bool, send func(context.Context, []wire.LogPiece) error) (backlog bool, failure error) {
+// sender archives one batch.
+type sender func(context.Context, []wire.LogPiece) error
+
+// batch is the pieces that are sent together.
+type batch struct {
+	pieces  []wire.LogPiece
+	senders []*process
+	bytes   int
+}
+
+// pass sends the output of the processes that have exited or have a backlog. If all is set, it includes the others.
+// It leaves a backlog after maxPassTime, so that the next pass finds new processes.
+func (s *Shipper) pass(ctx context.Context, all bool, send sender) (backlog bool, failure error) {
 	list := s.list()
 	running, err := s.Running(ctx) // after the list and before the reads, so that no output is missed
 	if err != nil {
 		return false, nil //nolint:nilerr // the worker is stopping
 	}
-	slices.SortFunc(list, func(a, b *process) int { return a.ref.Compare(b.ref) })
-	var pieces []wire.LogPiece
-	var senders []*process
-	bytes := 0
-	for i, p := range list {
-		// After a failure, only look for processes that have nothing to send.
-		if exited := !running[p.ref]; exited && (failure == nil || !p.hasOutput) || failure == nil && (all || p.backlog) {
-			own := p.read(s.Dir, s.limits, exited)
-			if p.done() {
-				s.save(p)
-			} else if len(own) > 0 && failure == nil {
-				pieces, senders = append(pieces, own...), append(senders, p)
-			}
-			for _, piece := range own {
-				bytes += len(piece.Data)
-			}
-			backlog = backlog || p.backlog
+	for _, p := range list {
+		p.backlog = p.backlog || all
+	}
+	q := newQueue(slices.DeleteFunc(list, func(p *process) bool { return running[p.ref] && !p.backlog }))
+	for began := time.Now(); !q.empty(); {
+		b := s.fill(q, running)
+		if len(b.pieces) == 0 {
+			break
 		}
-		last := i == len(list)-1
-		if len(pieces) == 0 || !last && bytes < batchBytes && len(pieces)+maxStreams <= s.maxPieces {
+		if err := send(ctx, b.pieces); err != nil {
+			s.maxPieces /= 2
+			s.finishSilent(q, running)
+			return false, err
+		}
+		s.maxPieces = min(s.maxPieces+maxStreams, wire.MaxLogPieces)
+		s.acknowledge(b, q)
+		if q.empty() || time.Since(began) >= maxPassTime && q.allServed() {
+			break
+		}
+		_ = retry.Sleep(ctx, batchPause) // the next send fails
+	}
+	return !q.empty(), nil
+}
+
+// fill reads processes until a batch is full or q is empty. Each adds at most one piece of each stream.
+func (s *Shipper) fill(q *queue, running map[model.ExecutorRef]bool) (b batch) {
+	for !q.empty() {
+		p := q.pop()
+		p.lastTurn = time.Now()
+		own := p.read(s.Dir, s.limits, !running[p.ref])
+		if p.done() {
+			s.save(p)
+		}
+		if p.done() || len(own) == 0 {
 			continue
 		}
-		if failure = send(ctx, pieces); failure != nil {
-			s.maxPieces /= 2
-		} else {
-			s.maxPieces = min(s.maxPieces+maxStreams, wire.MaxLogPieces)
-			for _, p := range senders {
-				p.acknowledge(pieces)
-				s.save(p)
-			}
+		b.pieces, b.senders = append(b.pieces, own...), append(b.senders, p)
+		for _, piece := range own {
+			b.bytes += len(piece.Data)
+			q.charge(p, len(piece.Data))
 		}
-		if pieces, senders, bytes = nil, nil, 0; !last {
-			_ = retry.Sleep(ctx, batchPause) // the next send fails
+		if b.bytes >= batchBytes || len(b.pieces)+maxStreams > s.maxPieces {
+			break
 		}
 	}
-	return backlog && failure == nil, failure
+	return b
+}
+
+// acknowledge records that b is archived, and queues the processes that have more to send.
+func (s *Shipper) acknowledge(b batch, q *queue) {
+	for _, p := range b.senders {
+		p.acknowledge(b.pieces)
+		s.save(p)
+		if p.backlog && !p.done() {
+			q.push(p)
+		}
+	}
+}
+
+// finishSilent empties q after a failure. It finishes the exited processes that have nothing to send.
+func (s *Shipper) finishSilent(q *queue, running map[model.ExecutorRef]bool) {
+	for !q.empty() {
+		p := q.pop()
+		if running[p.ref] || p.hasOutput {
+			continue
+		}
+		p.read(s.Dir, s.limits, true)
+		if p.done() {
+			s.save(p)
+		}
+	}
 }
 
 // save ignores errors, after which a restarted worker only sends some output again.

@@ -4,6 +4,7 @@ package logship
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -47,6 +48,59 @@ func TestShipper_SlowStoreGetsSmallerBatches(t *testing.T) {
 			t.Errorf("%d processes are not archived", len(s.list()))
 		}
 	})
+}
+
+// Ann's job exits while Bob has a backlog of several minutes.
+func TestShipper_BacklogDoesNotDelayOtherOwners(t *testing.T) {
+	for name, c := range map[string]struct {
+		annsProcesses int
+		sendTime      time.Duration
+	}{
+		"one log":    {1, 0},
+		"an array":   {100, 0},
+		"slow store": {1, 2 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			leaktest.Bubble(t, func(t *testing.T) {
+				s := withBacklog(t, 0)
+				track(t, s, "app-20260101000000-0001", "bob", 200, 16<<20)
+				const anns = model.AppID("app-20260101000000-0002")
+				exited, began := false, time.Now()
+				send := func(context.Context, []wire.LogPiece) error {
+					if !exited {
+						track(t, s, anns, "ann", c.annsProcesses, 100)
+						exited = true
+					}
+					time.Sleep(c.sendTime)
+					return nil
+				}
+				waiting := func() bool { return !exited || s.Held()[anns] }
+				limit := 3*maxPassTime + 3*c.sendTime
+				for waiting() && time.Since(began) < limit {
+					s.pass(t.Context(), false, send)
+				}
+				if took := time.Since(began); waiting() || took > limit {
+					t.Errorf("after %s, Ann's logs are waiting: %t; want them archived within %s", took, waiting(), limit)
+				}
+			})
+		})
+	}
+}
+
+// track adds exited processes whose stdout has the given size.
+func track(t *testing.T, s *Shipper, app model.AppID, owner string, processes int, size int64) {
+	for i := range processes {
+		ref := model.ExecutorRef{App: app, Executor: model.ExecutorID(i)}
+		dir := filepath.Join(s.Dir.Path(), ref.String())
+		err := errors.Join(
+			os.MkdirAll(dir, 0o700), os.WriteFile(dir+"/../.hearth", []byte(owner), 0o600),
+			os.WriteFile(dir+"/stdout", nil, 0o600), os.Truncate(dir+"/stdout", size),
+		)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Track(ref, "")
+	}
 }
 
 func TestShipper_EarlierFailureDoesNotEndAStop(t *testing.T) {
