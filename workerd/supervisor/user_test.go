@@ -286,7 +286,8 @@ func TestRunAs_Sandbox(t *testing.T) {
 	// The three directories follow the same rules. The test's own files are not in this one.
 	runScript(t, "/", `mount -t tmpfs test /dev/shm; cd /dev/shm; mkdir -p job other closed/open; chmod 700 closed
 		touch job/input closed/open/secret; cp /bin/sh sh; ln -s job link; ln -s ../../other closed/open/hint
-		ln -s closed/open anns; ln -s job bobs; chown -h 70001 anns; chown -h 70002 bobs`)
+		ln -s closed/open anns; ln -s job bobs; chown -h 70001 anns; chown -h 70002 bobs
+		ln -s ../job other/.link; ln -s .. other/.top; chown -h 70002 other/.link other/.top`)
 	r, u := newRig(t), sandboxed(t)
 	his := fmt.Sprint("/proc/", r.startAs(bob, "b/0", "exec sleep 300").PID)
 	diff(t, "the host's files", r.outputAs(u, "a/0",
@@ -298,8 +299,10 @@ func TestRunAs_Sandbox(t *testing.T) {
 		{"/dev/shm/link", "sh", "/dev/shm/missing", "job job/input link"},
 		{"/", "/dev/shm/sh", "/dev/shm", "sh"},
 		{"/", "sh", "/dev/shm/anns/hint", "anns closed"},
-		{"/", "sh", "/dev/shm/bobs", "job job/input"},
-		{"/dev/shm", "sh", "/", "anns bobs closed job job/input link other sh"},
+		{"/", "sh", "/dev/shm/bobs", ""}, // Bob's links select nothing
+		{"/", "sh", "/dev/shm/other/.link", "other other/.link other/.top"},
+		{"/dev/shm/other/.top", "sh", "/", "other other/.link other/.top"},
+		{"/dev/shm", "sh", "/", "anns bobs closed job job/input link other other/.link other/.top sh"},
 	} {
 		u, req := sandboxed(t, tc.keep), r.request(fmt.Sprint("c/", i), "")
 		req.Argv = []string{tc.program, "-c", "cd /dev/shm; echo $(find * | sort; ls anns/)"}

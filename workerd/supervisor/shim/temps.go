@@ -68,9 +68,16 @@ func replaceTemps(c Command) error {
 
 // findKept opens the entries of dirs through which the paths of c lead, and returns c.Dir without symlinks.
 // It ignores errors, which the process gets when it uses the path.
+//
+// It stops at another user's symlink in dirs. With a link to /tmp/out, that user could otherwise put their own
+// directory where the process expects a private one.
 func findKept(c Command, dirs []*tempDir) (cwd string) {
-	keep := func(at string, _ fs.FileInfo) error {
+	keep := func(at string, info fs.FileInfo) error {
+		foreignLink := info.Mode()&fs.ModeSymlink != 0 && isForeign(info.Sys().(*syscall.Stat_t), c.User)
 		for _, d := range dirs {
+			if foreignLink && strings.HasPrefix(at, d.path+"/") {
+				return fs.ErrPermission
+			}
 			if name := path.Base(at); path.Dir(at) == d.path && d.kept[name] == nil {
 				entry, err := os.OpenFile(at, openPath, 0)
 				if err != nil {
@@ -87,6 +94,11 @@ func findKept(c Command, dirs []*tempDir) (cwd string) {
 	}
 	cwd, _ = ResolvePath(c.Dir, keep)
 	return cwd
+}
+
+// isForeign reports whether a file belongs to neither user nor root.
+func isForeign(info *syscall.Stat_t, user *syscall.Credential) bool {
+	return info.Uid != 0 && info.Uid != user.Uid
 }
 
 func (d *tempDir) replace(user *syscall.Credential) error {
@@ -119,7 +131,7 @@ func (d *tempDir) replace(user *syscall.Credential) error {
 func restore(entry *os.File, hidden string, user *syscall.Credential) error {
 	var info syscall.Stat_t
 	err := syscall.Fstat(int(entry.Fd()), &info)
-	foreign := info.Uid != 0 && info.Uid != user.Uid
+	foreign := isForeign(&info, user)
 	switch kind := info.Mode & syscall.S_IFMT; {
 	case err != nil:
 	case foreign && kind == syscall.S_IFLNK:
