@@ -16,6 +16,7 @@ func TestSparkConnect_IdleServersYield(t *testing.T) {
 	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
 		conf := quickServers(t)
 		conf["spark.executor.cores"] = "1"
+		conf["spark.dynamicAllocation.maxExecutors"] = "1" // or a slow query would claim a second one
 		c, url := newConnectClusterOf(t, 3, s, conf, "--spark-connect-yield-after", "10s")
 		c.Run(t, "settings", "set", "queue.urgent.priority=10").WantCode(t, 0)
 		servers := map[string]string{}
