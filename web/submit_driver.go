@@ -16,7 +16,7 @@ import (
 )
 
 // driverSpecOf converts a request to a valid spec, with the defaults of `hearth driver submit` or
-// `hearth spark submit`. warning names the Spark settings that have no effect, and exposed files.
+// `hearth spark submit`. warning names the Spark settings that have no effect.
 func driverSpecOf(in *apiv1.SubmitDriverRequest, cluster api.ClusterView, defaults map[string]string) (spec model.DriverSpec, warning string, err error) {
 	if (len(in.GetCommand()) == 0) == (in.GetSpark() == nil) {
 		return spec, "", invalid(`set either command or spark; send a body such as %s or {"spark": {"resource": "URL"}}`, exampleBody)

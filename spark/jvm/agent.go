@@ -12,7 +12,7 @@ func AgentJar() []byte { return read("agent/agent.jar") }
 type Feature string
 
 const (
-	// Guard closes unauthenticated connections that ask for a file or a block. If it cannot attach to
+	// Guard closes connections whose peer sends a request before it has authenticated. If it cannot attach to
 	// a release, the JVM prints the reason and exits with 1.
 	Guard Feature = "guard"
 	// Codecs loads the native compression libraries while the disk has room for them.

@@ -42,7 +42,7 @@ type Service struct {
 	// TokenRequired rejects calls without a token. A user's own Spark secret counts as one.
 	TokenRequired bool
 	// Secured makes Submit return a model.SubmissionID, which Status and Kill accept in place of a
-	// token, and warn about exposed files.
+	// token.
 	Secured bool
 	// Masters returns the host:port of every master's Spark RPC port.
 	Masters func() []string

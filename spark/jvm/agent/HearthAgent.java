@@ -19,18 +19,27 @@ public class HearthAgent {
   }
 
   private static void guardPorts(Instrumentation jvm) {
+    if (ClassLoader.getSystemResource("org/apache/spark/SparkConf.class") == null) {
+      exit(
+          "Hearth's agent needs Spark's jars on the JVM's own class path: use spark-submit, or add"
+              + " them to -cp");
+    }
     try {
       HearthGuardInstaller.install(jvm);
     } catch (Throwable e) { // also a LinkageError
-      // The worker reports this line as the reason.
-      System.err.println(
-          "Error: Hearth cannot guard the ports of this Spark release, so anyone could download "
+      exit(
+          "Hearth cannot guard the ports of this Spark release, so anyone could download "
               + "its files: use a release that docs/spark.md lists, or upgrade Hearth ("
               + e
               + ")");
-      System.exit(1);
     }
     // Spark sends the properties below spark.network to the masters: see jvm.GuardedProperty.
     System.setProperty("spark.network.hearth.guarded", "true");
+  }
+
+  /** The worker reports this line as the reason. */
+  private static void exit(String reason) {
+    System.err.println("Error: " + reason);
+    System.exit(1);
   }
 }

@@ -1,51 +1,114 @@
+import io.netty.buffer.ByteBuf;
 import io.netty.channel.Channel;
 import io.netty.channel.ChannelHandlerContext;
 import io.netty.channel.ChannelInboundHandlerAdapter;
-import io.netty.channel.ChannelPipeline;
+import java.lang.reflect.Field;
+import org.apache.spark.network.TransportContext;
+import org.apache.spark.network.client.TransportClient;
 import org.apache.spark.network.protocol.Message;
+import org.apache.spark.network.protocol.RequestMessage;
 import org.apache.spark.network.protocol.RpcRequest;
 import org.apache.spark.network.server.AbstractAuthRpcHandler;
 import org.apache.spark.network.server.RpcHandler;
 import org.apache.spark.network.server.TransportChannelHandler;
 
 /**
- * Closes a connection to one of Spark's servers that sends anything but the handshake before it has
- * authenticated. Several releases check only RPCs, and serve files and blocks to anyone.
+ * Closes a connection whose peer sends anything but the handshake before it has authenticated.
+ *
+ * <p>On inbound connections, several releases check only RPCs, and serve files and blocks to
+ * anyone. On outbound connections, Spark serves every request, so whoever listens on a stopped
+ * master's port could send one.
  */
 public class HearthGuard extends ChannelInboundHandlerAdapter {
-  private final AbstractAuthRpcHandler auth;
+  /** Spark's side of the handshake on an inbound connection, or null on an outbound one. */
+  private final AbstractAuthRpcHandler server;
 
-  private HearthGuard(AbstractAuthRpcHandler auth) {
-    this.auth = auth;
+  private final TransportClient client;
+
+  private HearthGuard(AbstractAuthRpcHandler server, TransportClient client) {
+    this.server = server;
+    this.client = client;
   }
 
   /**
    * Spark calls this for each new connection, before it reads from it: see HearthGuardInstaller.
    */
   public static void attach(Channel channel, RpcHandler handler) {
-    if (!(handler instanceof AbstractAuthRpcHandler)) {
-      return; // an outbound connection, or a server without spark.authenticate
-    }
     try {
-      ChannelPipeline pipeline = channel.pipeline();
-      String firstOfSpark = pipeline.context(TransportChannelHandler.class).name();
-      pipeline.addBefore(
-          firstOfSpark, "HearthGuard", new HearthGuard((AbstractAuthRpcHandler) handler));
-    } catch (RuntimeException e) {
+      ChannelHandlerContext sparks = channel.pipeline().context(TransportChannelHandler.class);
+      TransportChannelHandler transport = (TransportChannelHandler) sparks.handler();
+      boolean outbound = channel.parent() == null;
+      HearthGuard guard;
+      if (handler instanceof AbstractAuthRpcHandler) {
+        guard = new HearthGuard((AbstractAuthRpcHandler) handler, null);
+      } else if (outbound && authenticates(transport)) {
+        guard = new HearthGuard(null, transport.getClient());
+      } else {
+        return;
+      }
+      channel.pipeline().addBefore(sparks.name(), "HearthGuard", guard);
+      channel.pipeline().addFirst("HearthGuardLimit", new ByteLimit(guard));
+    } catch (Exception e) {
       channel.close(); // Spark would only log the exception
-      throw e;
+      throw new IllegalStateException("cannot guard a connection", e);
     }
   }
 
+  private static boolean authenticates(TransportChannelHandler transport) throws Exception {
+    Field field = TransportChannelHandler.class.getDeclaredField("transportContext");
+    field.setAccessible(true);
+    TransportContext context = (TransportContext) field.get(transport);
+    return Boolean.parseBoolean(context.getConf().get("spark.authenticate", "false").trim());
+  }
+
+  boolean isAuthenticated() {
+    if (server != null) {
+      return server.isAuthenticated();
+    }
+    return client.getClientId() != null; // set once the peer has shown that it has the secret
+  }
+
+  private boolean isHandshake(Object message) {
+    if (server != null) {
+      return message
+          instanceof RpcRequest; // until authentication, Spark passes each to the handshake
+    }
+    return !(message instanceof RequestMessage);
+  }
+
   public void channelRead(ChannelHandlerContext ctx, Object message) {
-    // Until authentication, Spark passes each RpcRequest to the handshake.
-    if (auth.isAuthenticated() || message instanceof RpcRequest) {
+    if (isAuthenticated() || isHandshake(message)) {
       ctx.fireChannelRead(message);
       return;
     }
-    ctx.close(); // without a log line, with which anyone could fill the log
+    ctx.close();
     if (message instanceof Message && ((Message) message).body() != null) {
       ((Message) message).body().release();
+    }
+  }
+
+  /** Spark buffers a frame of up to 2 GiB before HearthGuard sees it. */
+  static class ByteLimit extends ChannelInboundHandlerAdapter {
+    /** Far more than Spark's handshake and that of TLS need. */
+    static final long MAX_UNAUTHENTICATED_BYTES = 256L << 10;
+
+    final HearthGuard guard;
+    long received;
+
+    ByteLimit(HearthGuard guard) {
+      this.guard = guard;
+    }
+
+    public void channelRead(ChannelHandlerContext ctx, Object bytes) {
+      if (!guard.isAuthenticated()) {
+        received += ((ByteBuf) bytes).readableBytes();
+      }
+      if (received > MAX_UNAUTHENTICATED_BYTES) {
+        ctx.close();
+        ((ByteBuf) bytes).release();
+        return;
+      }
+      ctx.fireChannelRead(bytes);
     }
   }
 }

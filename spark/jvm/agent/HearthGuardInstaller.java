@@ -31,6 +31,10 @@ class HearthGuardInstaller implements ClassFileTransformer {
     }
     requireField(target, "channel", CHANNEL);
     requireField(target, "rpcHandler", RPC_HANDLER);
+    requireField(
+        load("org/apache/spark/network/server/TransportChannelHandler"),
+        "transportContext",
+        "Lorg/apache/spark/network/TransportContext;");
     load("org/apache/spark/network/crypto/AuthRpcHandler").asSubclass(AbstractAuthRpcHandler.class);
     AbstractAuthRpcHandler.class.getMethod("isAuthenticated", new Class[0]);
   }

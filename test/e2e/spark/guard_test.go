@@ -51,12 +51,17 @@ func askAsStranger(address string, request []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return ask(conn, request), nil
+}
+
+// ask is askAsStranger for a connection, which it closes.
+func ask(conn net.Conn, request []byte) string {
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(e2e.SparkWithin))
 	_, _ = conn.Write(request) // the read fails too
 	response := make([]byte, 200)
 	n, _ := conn.Read(response)
-	return string(response[:n]), nil
+	return string(response[:n])
 }
 
 // probeDriverPort returns a port for a driver that has not started yet. A stranger asks that port for files and
@@ -119,7 +124,7 @@ func TestSparkSecurity_DriverPortIsGuardedFromTheStart(t *testing.T) {
 	clientMode := func(t *testing.T, s e2e.SparkInstall, port string) {
 		conf := confWith(e2e.SparkConf{"spark.driver.port": port, "spark.ui.enabled": "true"})
 		d := s.StartDriver(t, e2e.SparkURL(c.Masters...), conf, "--files", dir+"/creds.conf")
-		d.Want(t, `spark.range(1).count()`, "1")
+		d.Want(t, `sql().range(1).count()`, "1")
 		d.Want(t, `sc.range(1, numSlices=1).map(lambda _: open(__import__("pyspark").SparkFiles.get("creds.conf")).read().strip()).first()`,
 			`"`+inputCanary+`"`)
 		browse(t, http.MethodGet, "http://"+c.Leader(t).HTTP+"/proxy/"+string(d.App)+"/")

@@ -3,6 +3,7 @@
 package spark
 
 import (
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/hearthd/hearth/internal/diagnose"
 	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/testport"
 )
 
 // forEveryRelease is forEachSpark, but includes the releases that otherwise get only a smoke test.
@@ -78,7 +80,10 @@ func TestSparkJava_Compiles(t *testing.T) {
 
 func TestSparkJava_GuardClosesUnauthenticatedConnections(t *testing.T) {
 	forEveryRelease(t, func(t *testing.T, s e2e.SparkInstall) {
-		servers := startJava(t, s, "", guardOption(t), jvm.Compiler, e2e.SparkTestdata(t, "Servers.java"), "Servers")
+		plain, impostor := testport.Listen(t), testport.Listen(t)
+		portOf := func(l net.Listener) string { return strings.TrimPrefix(l.Addr().String(), "127.0.0.1:") }
+		servers := startJava(t, s, "", guardOption(t), jvm.Compiler, e2e.SparkTestdata(t, "Servers.java"), "Servers",
+			portOf(plain), portOf(impostor))
 		ports := servers.AwaitLog(t, `ports (\d+) (\d+) (\d+)\n`)[1:]
 		for i, server := range []string{"without authentication", "of files", "of blocks"} {
 			for what, request := range map[string][]byte{"file": fileRequest("/files/a"), "block": blockRequest()} {
@@ -86,6 +91,22 @@ func TestSparkJava_GuardClosesUnauthenticatedConnections(t *testing.T) {
 				if wantResponse := i == 0; err != nil || (response != "") != wantResponse {
 					t.Errorf("the server %s, asked for a %s: got %q, error %v", server, what, response, err)
 				}
+			}
+		}
+
+		const rpcRequest = 3 // which Spark would buffer, and then reject with a response
+		if response, err := askAsStranger("127.0.0.1:"+ports[1], sparkFrame(rpcRequest, make([]byte, 1<<20))); err != nil || response != "" {
+			t.Errorf("after a request of 1 MiB: got %q, error %v", response, err)
+		}
+
+		servers.AwaitLog(t, "connected\n")
+		for listener, wantResponse := range map[net.Listener]bool{plain: true, impostor: false} {
+			conn, err := listener.Accept()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if response := ask(conn, fileRequest("/files/a")); (response != "") != wantResponse {
+				t.Errorf("on an outbound connection: got %q, want a response: %t", response, wantResponse)
 			}
 		}
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/test/e2e"
 )
 
@@ -422,7 +423,16 @@ func (r *rig) ownSparkConf(t testing.TB, more e2e.SparkConf) e2e.SparkConf {
 	t.Helper()
 	home := "/home/" + rigSubmitter
 	r.hearth(t, rigSubmitter, "spark", "properties", "--token-file", home+"/token", "--out", home+"/spark.conf").WantCode(t, 0)
-	return e2e.ReadSparkConf(t, r.client.path(home+"/spark.conf"), more)
+	conf := e2e.ReadSparkConf(t, r.client.path(home+"/spark.conf"), more)
+
+	// Tests also use the properties on other hosts, and under other accounts.
+	const options = "spark.driver.defaultJavaOptions"
+	jar := home + "/spark.conf" + jvm.AgentJarName
+	if strings.Contains(conf[options], jar) {
+		shared := e2e.CopyInto(t, r.spark().TempDir(t), r.client.path(jar))
+		conf[options] = strings.Replace(conf[options], jar, shared, 1)
+	}
+	return conf
 }
 
 func (r *rig) submitterToken(t testing.TB) string {
