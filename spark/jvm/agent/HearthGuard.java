@@ -11,6 +11,7 @@ import org.apache.spark.network.protocol.RpcRequest;
 import org.apache.spark.network.server.AbstractAuthRpcHandler;
 import org.apache.spark.network.server.RpcHandler;
 import org.apache.spark.network.server.TransportChannelHandler;
+import org.apache.spark.network.util.TransportConf;
 
 /**
  * Closes a connection whose peer sends anything but the handshake before it has authenticated.
@@ -57,8 +58,11 @@ public class HearthGuard extends ChannelInboundHandlerAdapter {
   private static boolean authenticates(TransportChannelHandler transport) throws Exception {
     Field field = TransportChannelHandler.class.getDeclaredField("transportContext");
     field.setAccessible(true);
-    TransportContext context = (TransportContext) field.get(transport);
-    return Boolean.parseBoolean(context.getConf().get("spark.authenticate", "false").trim());
+    TransportConf conf = ((TransportContext) field.get(transport)).getConf();
+    if (conf.getModuleName().startsWith("streaming-shuffle")) {
+      return false; // Spark 4.3 makes no handshake there
+    }
+    return Boolean.parseBoolean(conf.get("spark.authenticate", "false").trim());
   }
 
   boolean isAuthenticated() {

@@ -80,10 +80,10 @@ func TestSparkJava_Compiles(t *testing.T) {
 
 func TestSparkJava_GuardClosesUnauthenticatedConnections(t *testing.T) {
 	forEveryRelease(t, func(t *testing.T, s e2e.SparkInstall) {
-		plain, impostor := testport.Listen(t), testport.Listen(t)
+		plain, streaming, impostor := testport.Listen(t), testport.Listen(t), testport.Listen(t)
 		portOf := func(l net.Listener) string { return strings.TrimPrefix(l.Addr().String(), "127.0.0.1:") }
 		servers := startJava(t, s, "", guardOption(t), jvm.Compiler, e2e.SparkTestdata(t, "Servers.java"), "Servers",
-			portOf(plain), portOf(impostor))
+			portOf(plain), portOf(streaming), portOf(impostor))
 		ports := servers.AwaitLog(t, `ports (\d+) (\d+) (\d+)\n`)[1:]
 		for i, server := range []string{"without authentication", "of files", "of blocks"} {
 			for what, request := range map[string][]byte{"file": fileRequest("/files/a"), "block": blockRequest()} {
@@ -100,7 +100,7 @@ func TestSparkJava_GuardClosesUnauthenticatedConnections(t *testing.T) {
 		}
 
 		servers.AwaitLog(t, "connected\n")
-		for listener, wantResponse := range map[net.Listener]bool{plain: true, impostor: false} {
+		for listener, wantResponse := range map[net.Listener]bool{plain: true, streaming: true, impostor: false} {
 			conn, err := listener.Accept()
 			if err != nil {
 				t.Fatal(err)

@@ -14,7 +14,7 @@ import org.apache.spark.network.util.TransportConf;
 
 /**
  * Starts Spark's servers without the rest of Spark. Each has every file and block. So have the
- * connections that it opens to the two ports in its arguments.
+ * connections that it opens to the ports in its arguments.
  */
 public class Servers extends RpcHandler {
   public static void main(String[] args) throws Exception {
@@ -22,19 +22,20 @@ public class Servers extends RpcHandler {
     int files = listen("rpc", true);
     int blocks = listen("shuffle", true);
     System.out.println("ports " + open + " " + files + " " + blocks);
-    dial(Integer.parseInt(args[0]), false);
-    dial(Integer.parseInt(args[1]), true);
+    dial(args[0], "rpc", false);
+    dial(args[1], "streaming-shuffle-reader-0-0", true);
+    dial(args[2], "rpc", true);
     System.out.println("connected");
     Thread.sleep(Long.MAX_VALUE);
   }
 
   /** Opens a connection that is still to be authenticated, if it needs to be. */
-  static void dial(int port, boolean authenticate) throws Exception {
+  static void dial(String port, String module, boolean authenticate) throws Exception {
     MapConfigProvider properties =
         new MapConfigProvider(Collections.singletonMap("spark.authenticate", "" + authenticate));
-    new TransportContext(new TransportConf("rpc", properties), new Servers())
+    new TransportContext(new TransportConf(module, properties), new Servers())
         .createClientFactory()
-        .createClient("127.0.0.1", port);
+        .createClient("127.0.0.1", Integer.parseInt(port));
   }
 
   static int listen(String module, boolean authenticate) {
