@@ -19,6 +19,7 @@ import (
 
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/model"
 )
@@ -112,6 +113,7 @@ func NewClusterOf(t *testing.T, binary string, s Size) *Cluster {
 	}
 	c := &Cluster{Binary: binary, Dir: filepath.Join(dir, "cluster"), size: s, Markers: map[string]bool{}}
 	c.Markers["DEMO_OF_HEARTH="+c.Dir] = true
+	t.Cleanup(func() { _ = dirtree.RemovePath(c.Dir) }) // TempDir cannot remove a read-only Python environment
 	t.Cleanup(func() { c.end(t) })
 	args := append([]string{"demo", "--keep", "--no-job", "--dir", c.Dir, "-o", "json"}, s.args()...)
 	if Secure() {

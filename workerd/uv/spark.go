@@ -130,7 +130,7 @@ func MissingNames(missing string) (names []string) {
 // Supplement returns the command that installs the packages in the output of FindMissing. If the index has no
 // solution with those of Spark Connect, it installs the others.
 func (t Tool) Supplement(python, missing string) Command {
-	c := t.supplement(python, missing, installSupplement)
+	c := t.supplement(python, missing, installSupplement+seal)
 	c.Optional = true
 	return c
 }

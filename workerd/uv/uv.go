@@ -44,6 +44,12 @@ export VIRTUAL_ENV="$PWD/venv" UV_PYTHON="$PWD/venv/bin/python"
 	installHashed = `"$uv" pip install -q "$@" --no-deps --excludes excludes.txt -c constraints.txt -r requirements.txt
 `
 	installLock = `"$uv" pip install -q "$@" --no-deps -r lock.txt`
+	// seal makes an environment read-only. Python then cannot cache bytecode, so this compiles all modules but the
+	// packages' tests, which are most of the code of pandas. Some packages have files that do not compile.
+	seal = `
+venv/bin/python -IS -m compileall -qq -j "${UV_CONCURRENT_BUILDS:-1}" -x 'site-packages/.*/tests/' "$PWD/venv/lib" \
+	>/dev/null 2>&1 || true
+chmod -R a-w venv`
 )
 
 // sparkPackages come from the worker's Spark installation, whose JVM they must match.
@@ -133,7 +139,7 @@ func (t Tool) Install(p *model.Python, spark, lock string) Command {
 	if m := lockedVersion.FindStringSubmatch(lock); m != nil {
 		version = m[1]
 	}
-	return t.command(cmp.Or(p.Version, version), pip, script, files)
+	return t.command(cmp.Or(p.Version, version), pip, script+seal, files)
 }
 
 func (t Tool) command(python string, pip pipFile, script string, files map[string]string) Command {

@@ -58,6 +58,11 @@ func (l *Launcher) runAs(o *wire.LaunchRequest, user *Account, c command, env []
 	m := &as.Mounts
 	m.HideProcesses = l.Accounts.hideProcesses
 	m.Keep = l.keptPaths(user, c.paths, env)
+	// An owner could undo the modes of an environment, or write through its hard links in uv's cache.
+	m.ReadOnly = filepath.Join(l.Dir.path, pythonDir)
+	if err := l.Accounts.MkdirTrusted(m.ReadOnly); err != nil {
+		return nil, err
+	}
 	temps, err := l.Dir.useUserTemps(o.Ref.String(), o.Owner, user)
 	m.Tmp, m.VarTmp = filepath.Join(temps, userTmp), filepath.Join(temps, userVarTmp)
 	// MPI and NCCL reach their peers on the same host through /dev/shm.

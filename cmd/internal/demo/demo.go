@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"runtime"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/hearthd/hearth/internal/dirtree"
 )
 
 // Master describes a running master.
@@ -76,7 +77,7 @@ func Run(ctx context.Context, cfg Config) (left *Cluster, dir string, err error)
 		return nil, cfg.Dir, fmt.Errorf("%w\nlogs and data are in %s", err, cfg.Dir)
 	}
 	if temporary {
-		err = errors.Join(err, os.RemoveAll(cfg.Dir))
+		err = errors.Join(err, dirtree.RemovePath(cfg.Dir))
 	}
 	if err != nil {
 		return nil, "", err

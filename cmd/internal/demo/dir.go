@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hearthd/hearth/internal/dirtree"
 	"github.com/hearthd/hearth/internal/localcluster"
 )
 
@@ -62,7 +63,7 @@ func clean(dir string) error {
 	}
 	for _, e := range entries {
 		if isDemoFile(e.Name()) {
-			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
+			if err := dirtree.RemovePath(filepath.Join(dir, e.Name())); err != nil { // Python environments are read-only
 				return fmt.Errorf("clean %s: %w", dir, err)
 			}
 		}

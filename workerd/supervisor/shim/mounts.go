@@ -23,6 +23,8 @@ const (
 type Mounts struct {
 	// Etc, if set, replaces /etc. Only root may be able to write it.
 	Etc string `json:"etc,omitempty"`
+	// ReadOnly, if set, is a directory below which the process can change nothing, not even its own files.
+	ReadOnly string `json:"read_only,omitempty"`
 	// If Tmp is set, these replace /tmp, /var/tmp and /dev/shm. An empty one stands for a new tmpfs.
 	// A new /dev/shm comes with a new IPC namespace.
 	Tmp    string `json:"tmp,omitempty"`
@@ -34,8 +36,10 @@ type Mounts struct {
 	HideProcesses bool `json:"hide_processes,omitempty"`
 }
 
-// Paths returns Etc, Tmp, VarTmp, Shm and Keep, in that order.
-func (m Mounts) Paths() []string { return append([]string{m.Etc, m.Tmp, m.VarTmp, m.Shm}, m.Keep...) }
+// Paths returns Etc, Tmp, VarTmp, Shm, ReadOnly and Keep, in that order.
+func (m Mounts) Paths() []string {
+	return append([]string{m.Etc, m.Tmp, m.VarTmp, m.Shm, m.ReadOnly}, m.Keep...)
+}
 
 // Confine gives the calling thread no_new_privs and, in a new namespace, c.Mounts. The goroutine must stay
 // locked to the thread until it exits.
@@ -46,7 +50,7 @@ func Confine(c Command) error {
 		return os.NewSyscallError("set no_new_privs", errno)
 	}
 	m := c.Mounts
-	if m.Etc == "" && m.Tmp == "" && !m.HideProcesses {
+	if m.Etc == "" && m.Tmp == "" && m.ReadOnly == "" && !m.HideProcesses {
 		return nil
 	}
 	if err := syscall.Unshare(syscall.CLONE_NEWNS); err != nil {
@@ -62,6 +66,9 @@ func Confine(c Command) error {
 	if err == nil && m.Etc != "" {
 		err = replaceEtc(m.Etc)
 	}
+	if err == nil && m.ReadOnly != "" { // while the path cannot lead through the user's /tmp
+		err = mountReadOnly(m.ReadOnly)
+	}
 	if err == nil && m.Tmp != "" {
 		err = replaceTemps(c)
 	}
@@ -76,6 +83,19 @@ func mount(source, target, kind string, flags uintptr, options string) error {
 		return &fs.PathError{Op: "mount", Path: target, Err: err}
 	}
 	return nil
+}
+
+func mountReadOnly(dir string) error {
+	var volume syscall.Statfs_t
+	if err := syscall.Statfs(dir, &volume); err != nil {
+		return &fs.PathError{Op: "statfs", Path: dir, Err: err}
+	}
+	// A remount clears the flags that it omits. statfs reports these three with the same values.
+	kept := uintptr(volume.Flags) & (syscall.MS_NOSUID | syscall.MS_NODEV | syscall.MS_NOEXEC) //nolint:gosec // flags
+	if err := mount(dir, dir, "", syscall.MS_BIND, ""); err != nil {
+		return err
+	}
+	return mount("", dir, "", syscall.MS_BIND|syscall.MS_REMOUNT|syscall.MS_RDONLY|kept, "")
 }
 
 func replaceEtc(dir string) error {

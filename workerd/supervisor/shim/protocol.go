@@ -130,10 +130,12 @@ func readMounts(r io.Reader) (Mounts, error) {
 	if err != nil {
 		return Mounts{}, err
 	}
-	if len(f) < 5 {
+	if len(f) < 6 {
 		return Mounts{}, errMalformed
 	}
-	return Mounts{HideProcesses: f[0] == "true", Etc: f[1], Tmp: f[2], VarTmp: f[3], Shm: f[4], Keep: f[5:]}, nil
+	return Mounts{
+		HideProcesses: f[0] == "true", Etc: f[1], Tmp: f[2], VarTmp: f[3], Shm: f[4], ReadOnly: f[5], Keep: f[6:],
+	}, nil
 }
 
 // Reasons why a command cannot be started.
