@@ -220,34 +220,3 @@ func TestSimToken_NotRejectedByRestartedStandby(t *testing.T) {
 		})
 	})
 }
-
-func TestSimFirstToken_SeedIsUsedOnce(t *testing.T) {
-	const secret = "the operator's"
-	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
-		c.Tune = func(_ string, cfg *masterd.Config, _ *masterd.Deps) {
-			cfg.TokensRequired = true
-			path := filepath.Join(cfg.DataDir, acl.SeedFile)
-			if err := errors.Join(os.MkdirAll(cfg.DataDir, 0o700), statefile.Write(path, acl.NewSeed("ann", secret))); err != nil {
-				t.Fatal(err)
-			}
-		}
-		c.StartMasters(3)
-		leader, hash := c.Settled(time.Minute), model.HashBearer(secret)
-		c.Until("the seed is valid", 5*time.Second, func() error { _, err := leader.Access.Token(t.Context(), hash); return err })
-		if tok, _ := leader.View().Token(hash); tok.Name != "ann" || tok.Role != model.RoleOperator {
-			t.Errorf("got %+v, want the operator ann", tok)
-		}
-		if _, err := secretIn(leader.DataDir()); err == nil {
-			t.Error("the leader has also written a token")
-		}
-		call := rpc.CallInfo{RequestID: "revoke-1", Base: leader.View().Index() - 1, Principal: "root"}
-		if err := errors.Join(leader.Services.Access.RevokeToken(t.Context(), call, hash.ID()), leader.Transfer(t.Context(), "")); err != nil {
-			t.Fatal(err)
-		}
-		leader = c.Settled(time.Minute)
-		time.Sleep(2 * firstTokenInterval)
-		if _, valid := leader.View().Token(hash); valid || !leader.FirstToken.Exists() {
-			t.Errorf("the revoked seed is valid: %t; want another operator token", valid)
-		}
-	})
-}

@@ -3,13 +3,11 @@ package acl
 import (
 	"context"
 	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -17,7 +15,6 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/internal/atomicfile"
-	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 )
@@ -26,20 +23,8 @@ import (
 // token, with mode 0600.
 const FirstTokenFile = "operator.token"
 
-// SeedFile is an optional state file with a Seed in a master's data directory.
-const SeedFile = "first-operator.json"
-
-// Seed is the first operator token of a new cluster, whose secret the operator already has.
-type Seed struct {
-	Name string `json:"name"`
-	Hash string `json:"token_sha256"`
-}
-
-// NewSeed returns the Seed for a user's token.
-func NewSeed(name string, token model.Secret) Seed {
-	hash := model.HashBearer(token)
-	return Seed{Name: name, Hash: hex.EncodeToString(hash[:])}
-}
+// FirstTokenUser is the principal of the initial operator token.
+const FirstTokenUser = "first-operator"
 
 // firstTokenInterval is how often the leader checks that an operator token exists.
 const firstTokenInterval = time.Minute
@@ -88,37 +73,9 @@ func (f *FirstToken) Exists() bool {
 	return found
 }
 
-// seed returns the token of the SeedFile, unless the cluster may have had a token before. That one could be
-// the same, and revoked.
-func (f *FirstToken) seed() (name string, hash model.TokenHash, ok bool) {
-	lines := f.View().Audit(0)
-	aboutToken := func(l model.AuditLine) bool { return !l.Refused() && model.IsTokenID(l.Object) }
-	if len(lines) >= model.MaxAuditChanges || slices.ContainsFunc(lines, aboutToken) {
-		return "", hash, false
-	}
-	var s Seed
-	err := statefile.Read(filepath.Join(f.DataDir, SeedFile), &s)
-	if sum, _ := hex.DecodeString(s.Hash); len(sum) == len(hash) && model.ValidTokenName(s.Name) == nil {
-		return s.Name, model.TokenHash(sum), true
-	}
-	if !errors.Is(err, fs.ErrNotExist) {
-		f.Log.Error("ignoring invalid file; the operator's login will not work", "file", SeedFile, "err", err)
-	}
-	return "", hash, false
-}
-
-func (f *FirstToken) commit(ctx context.Context, name string, hash model.TokenHash) error {
-	cmd := command.CreateToken(api.CreateTokenRequest{Name: name, Role: model.RoleOperator, Hash: hash})
-	cmd.Principal, cmd.GetCreateToken().First = "master", true
-	return command.Commit(ctx, f.Node, cmd)
-}
-
-// create commits the seed, or else writes a secret to the data directory and then commits its hash. It never
-// reuses an existing FirstTokenFile, which may hold a revoked token.
+// create writes a secret to the data directory and then commits its hash. It never reuses an existing
+// FirstTokenFile, which may hold a revoked token.
 func (f *FirstToken) create(ctx context.Context) error {
-	if name, hash, ok := f.seed(); ok {
-		return f.commit(ctx, name, hash)
-	}
 	secret, err := model.NewBearer(rand.Reader)
 	if err != nil {
 		return err
@@ -128,7 +85,9 @@ func (f *FirstToken) create(ctx context.Context) error {
 		return fmt.Errorf("write initial operator token: %w", err)
 	}
 	hash := model.HashBearer(secret)
-	err = f.commit(ctx, "first-operator", hash)
+	cmd := command.CreateToken(api.CreateTokenRequest{Name: FirstTokenUser, Role: model.RoleOperator, Hash: hash})
+	cmd.Principal, cmd.GetCreateToken().First = "master", true
+	err = command.Commit(ctx, f.Node, cmd)
 	if command.IsRejected(err, model.RejectTokenExists) {
 		// An operator token was created concurrently, so this secret is invalid.
 		if rmErr := os.Remove(path); rmErr != nil && !errors.Is(rmErr, fs.ErrNotExist) {

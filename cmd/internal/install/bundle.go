@@ -17,7 +17,6 @@ import (
 	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/internal/tlsconf"
-	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -68,9 +67,8 @@ func hostPort(host string, port int) string { return net.JoinHostPort(host, strc
 // Bundle is all that one host needs. It has private keys, but neither the CA's key nor a token.
 type Bundle struct {
 	Shared
-	Host     string    `json:"host"`
-	Issued   time.Time `json:"issued"`
-	Operator *acl.Seed `json:"operator,omitempty"` // only for masters
+	Host   string    `json:"host"`
+	Issued time.Time `json:"issued"`
 	// Files holds the text of the credentialFiles.
 	Files map[string]string `json:"files,omitempty"`
 }

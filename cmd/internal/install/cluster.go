@@ -24,7 +24,6 @@ import (
 	"github.com/hearthd/hearth/internal/loopback"
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/internal/tlsconf"
-	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -36,8 +35,8 @@ const (
 // Cluster is a cluster's directory on the operator's machine.
 type Cluster struct {
 	Shared
-	Workers  []string `json:"workers"` // hosts without a master
-	Operator acl.Seed `json:"operator"`
+	Workers  []string `json:"workers"`  // hosts without a master
+	Operator string   `json:"operator"` // the user of "hearth cluster login"
 
 	dir string
 }
@@ -50,11 +49,11 @@ type Spec struct {
 	Dedicated   bool
 	DNSName     string
 	PythonIndex string
-	Operator    string // the name of the first token
+	Operator    string // as in Cluster
 }
 
-// Init creates dir, whose name becomes the cluster's, with a CA, the masters' keys, all bundles and the
-// operator's login. If it fails, it removes dir again.
+// Init creates dir, whose name becomes the cluster's, with a CA, the masters' keys and all bundles. If it
+// fails, it removes dir again.
 func Init(dir string, spec Spec) (*Cluster, error) {
 	count := cmp.Or(spec.MasterCount, 3)
 	if spec.MasterCount == 0 && len(spec.Hosts) < count {
@@ -63,13 +62,9 @@ func Init(dir string, spec Spec) (*Cluster, error) {
 	if count%2 != 1 || count > len(spec.Hosts) {
 		return nil, fmt.Errorf("%w: --master-count %d: must be odd, and at most the number of hosts", model.ErrInvalid, count)
 	}
-	token, err := model.NewBearer(rand.Reader)
-	if err != nil {
-		return nil, err
-	}
 	c := &Cluster{
 		Shared:   Shared{ID: rand.Text(), Name: filepath.Base(dir), DNSName: spec.DNSName, Dedicated: spec.Dedicated, PythonIndex: spec.PythonIndex},
-		Operator: acl.NewSeed(spec.Operator, token), dir: dir,
+		Operator: spec.Operator, dir: dir,
 	}
 	_, errMasters := c.include(spec.Hosts[:count], true)
 	_, errWorkers := c.include(spec.Hosts[count:], false)
@@ -81,13 +76,13 @@ func Init(dir string, spec Spec) (*Cluster, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	if err := c.create(token); err != nil {
+	if err := c.create(); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
 	return c, nil
 }
 
-func (c *Cluster) create(token model.Secret) error {
+func (c *Cluster) create() error {
 	if _, err := ca.Init(c.path(caDir), c.Name, ca.DefaultCALifetime); err != nil {
 		return err
 	}
@@ -99,10 +94,7 @@ func (c *Cluster) create(token model.Secret) error {
 			return err
 		}
 	}
-	if err := c.issue(c.Hosts()); err != nil {
-		return err
-	}
-	return c.writeLogin(token)
+	return c.Renew()
 }
 
 // Open reads a directory that Init has created.
@@ -127,8 +119,8 @@ func (c *Cluster) Hosts() []string { return slices.Concat(c.Masters, c.Workers) 
 // BundlePath returns the path of a host's bundle.
 func (c *Cluster) BundlePath(host string) string { return c.path(fileName(host) + ".bundle") }
 
-// LoginPath returns the path of the operator's login file.
-func (c *Cluster) LoginPath() string { return c.path("operator.login") }
+// Dir returns the path of the directory.
+func (c *Cluster) Dir() string { return c.dir }
 
 func (c *Cluster) path(names ...string) string { return filepath.Join(c.dir, filepath.Join(names...)) }
 
@@ -178,24 +170,8 @@ func (c *Cluster) include(hosts []string, master bool) (added []string, err erro
 	return added, nil
 }
 
-// Renew replaces all bundles, and updates the operator's login unless it was removed. If that file was replaced,
-// masters that start without data accept its token instead of the earlier one, which may be lost or revoked.
-func (c *Cluster) Renew() error {
-	login, err := loginfile.Read(c.LoginPath())
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return c.issue(c.Hosts())
-	case err != nil:
-		return err
-	case login.Role != model.RoleOperator:
-		return fmt.Errorf("%w: %s must be the login of an operator: replace or delete it", model.ErrInvalid, c.LoginPath())
-	}
-	c.Operator = acl.NewSeed(login.User, login.Token)
-	if err := c.issue(c.Hosts()); err != nil {
-		return err
-	}
-	return c.writeLogin(login.Token)
-}
+// Renew replaces all bundles.
+func (c *Cluster) Renew() error { return c.issue(c.Hosts()) }
 
 // issue writes the hosts' bundles and the cluster's description. If a host is invalid, it writes neither.
 func (c *Cluster) issue(hosts []string) error {
@@ -229,11 +205,8 @@ func (c *Cluster) bundle(authority *ca.Authority, host string) (Bundle, error) {
 	defer func() { _ = os.RemoveAll(temp) }()
 	for _, role := range c.Roles(host) {
 		req := ca.Request{Role: role, Name: fileName(host), SANs: []string{host}, Lifetime: ca.DefaultLifetime}
-		if role == tlsconf.RoleMaster {
-			b.Operator = &c.Operator
-			if c.DNSName != "" {
-				req.SANs = append(req.SANs, c.DNSName)
-			}
+		if role == tlsconf.RoleMaster && c.DNSName != "" {
+			req.SANs = append(req.SANs, c.DNSName)
 		}
 		if _, err := authority.Issue(filepath.Join(temp, tlsDir(role)), req); err != nil {
 			return b, err
@@ -260,22 +233,37 @@ func readCredential(path string) (string, error) {
 	return string(data), err
 }
 
-func (c *Cluster) writeLogin(token model.Secret) (err error) {
+// Login returns the operator's login, without a token. Neither the directory nor a bundle has one, because masters
+// that have lost their data could not tell whether it was revoked.
+func (c *Cluster) Login() (f loginfile.File, err error) {
 	name := cmp.Or(c.DNSName, c.Masters[0])
-	f := loginfile.File{
-		User: c.Operator.Name, Role: model.RoleOperator, Token: token, Masters: c.grpcAddrs(),
+	f = loginfile.File{
+		User: c.Operator, Role: model.RoleOperator, Masters: c.grpcAddrs(),
 		Connect: hostPort(name, connectPort), Web: "https://" + hostPort(name, config.DefaultMasterHTTPPort),
 	}
 	if f.CA, err = readCredential(c.path(caDir, ca.BundleFile)); err != nil {
+		return f, err
+	}
+	f.Revoked, err = readCredential(c.path(caDir, tlsconf.RevokedFile))
+	return f, err
+}
+
+// WithAdminCertificate calls use with a temporary directory whose certificate may create tokens.
+func (c *Cluster) WithAdminCertificate(use func(tlsDir string) error) error {
+	authority, err := ca.Open(c.path(caDir))
+	if err != nil {
 		return err
 	}
-	if f.Revoked, err = readCredential(c.path(caDir, tlsconf.RevokedFile)); err != nil {
+	temp, err := os.MkdirTemp(c.dir, ".issue-")
+	if err != nil {
 		return err
 	}
-	temp := c.LoginPath() + atomicfile.TempSuffix
-	_ = os.Remove(temp) // left by a crash
-	if err := f.Write(temp); err != nil {
+	defer func() { _ = os.RemoveAll(temp) }()
+	// Only a master's certificate is an operator without a token. The name .invalid never resolves.
+	req := ca.Request{Role: tlsconf.RoleMaster, Name: "cluster-login", SANs: []string{"login.invalid"}, Lifetime: time.Hour}
+	dir := filepath.Join(temp, tlsDir(req.Role))
+	if _, err := authority.Issue(dir, req); err != nil {
 		return err
 	}
-	return os.Rename(temp, c.LoginPath())
+	return use(dir)
 }

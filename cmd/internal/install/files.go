@@ -21,7 +21,6 @@ import (
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/internal/tlsconf"
-	"github.com/hearthd/hearth/masterd/acl"
 )
 
 //go:embed config.hcl.tmpl
@@ -196,7 +195,7 @@ func (in *installer) write() error {
 		}
 		r.Digests[f.name] = digest(f.text)
 	}
-	return errors.Join(statefile.Write(in.Layout.path(recordFile), r), in.seedMaster())
+	return statefile.Write(in.Layout.path(recordFile), r)
 }
 
 func (in *installer) reportFiles() {
@@ -267,21 +266,4 @@ func (in *installer) writeFile(f file) error {
 	default:
 		return os.Lchown(path, int(owner.Uid), int(owner.Gid))
 	}
-}
-
-// seedMaster gives a master that has never run the hash of the operator's token.
-func (in *installer) seedMaster() error {
-	dir := in.Layout.dataDir(tlsconf.RoleMaster)
-	if in.Bundle.Operator == nil || exists(filepath.Join(dir, datadir.MasterIdentity)) {
-		return nil
-	}
-	if err := os.MkdirAll(dir, datadir.Mode); err != nil {
-		return err
-	}
-	path := filepath.Join(dir, acl.SeedFile)
-	err := statefile.Write(path, in.Bundle.Operator)
-	if owner := in.Layout.master; err == nil && owner != nil {
-		err = errors.Join(os.Lchown(path, int(owner.Uid), int(owner.Gid)), os.Chown(dir, int(owner.Uid), int(owner.Gid)))
-	}
-	return err
 }

@@ -18,12 +18,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/hearthd/hearth/cmd/internal/loginfile"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/keyring"
 	"github.com/hearthd/hearth/internal/tlsconf"
-	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -113,8 +111,8 @@ func TestInit_BundlesHoldOnlyTheirOwnKeys(t *testing.T) {
 	c := newCluster(t, masterHost, workerHost)
 	line := func(name string, n int) string { return strings.Split(read(c.path(name)), "\n")[n] }
 	for secret, onMaster := range map[string]bool{
-		line("ca/"+ca.KeyFile, 1): false, must(loginfile.Read(c.LoginPath())).Token.Reveal(): false,
-		line(secretsKeyFile, 0): true, line(sparkSecretFile, 0): true, c.Operator.Hash: true, "master-tls": true,
+		line("ca/"+ca.KeyFile, 1): false,
+		line(secretsKeyFile, 0):   true, line(sparkSecretFile, 0): true, "master-tls": true,
 	} {
 		for host, want := range map[string]bool{masterHost: onMaster, workerHost: false} {
 			if got := strings.Contains(read(c.BundlePath(host)), secret); got != want {
@@ -259,21 +257,6 @@ func TestRun_WarnsIfOthersCanChangeSpark(t *testing.T) {
 		check(os.Chmod(h.software+"/jars", 0o755))
 		check(os.Chown(h.software+"/jars", 1000, 1000))
 		h.run(t, "WARN +Spark +another account"+succeeds)
-	}
-}
-
-func TestRenew_SeedFollowsReplacedLogin(t *testing.T) {
-	c := newCluster(t, masterHost)
-	login := must(loginfile.Read(c.LoginPath()))
-	login.User, login.Token = "olga", must(model.NewBearer(rand.Reader))
-	for _, login.Role = range []model.Role{model.RoleViewer, model.RoleOperator} {
-		check(os.Remove(c.LoginPath()))
-		check(login.Write(c.LoginPath()))
-		err := c.Renew()
-		seeded := *bundleOf(c, masterHost).Operator == acl.NewSeed("olga", login.Token)
-		if want := login.Role == model.RoleOperator; seeded != want || (err == nil) != want {
-			t.Errorf("%s: got error %v and seeded %t, want seeded %t", login.Role, err, seeded, want)
-		}
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/hearthd/hearth/cmd/internal/loginfile"
 	"github.com/hearthd/hearth/internal/ca"
 )
 
@@ -35,7 +34,7 @@ func TestRemove_LeavesNoTraceInBundles(t *testing.T) {
 	if text := read(h.Layout.path("master.hcl")); !strings.Contains(text, "bootstrap_expect = 2") || strings.Contains(text, third) {
 		t.Errorf("got the settings\n%s", text)
 	}
-	login := must(loginfile.Read(h.cluster.LoginPath()))
+	login := must(h.cluster.Login())
 	if len(login.Masters) != 2 {
 		t.Errorf("the login has the masters %v", login.Masters)
 	}

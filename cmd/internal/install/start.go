@@ -1,7 +1,6 @@
 package install
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,9 +13,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
-	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/localcluster"
@@ -188,25 +184,12 @@ func (in *installer) awaitCluster(ctx context.Context) error {
 	return nil
 }
 
-// joined returns nil once a daemon is ready. For a master, the operator must also be able to log in.
+// joined returns nil once a daemon is ready.
 func (in *installer) joined(ctx context.Context, role tlsconf.Role) error {
 	e, ok := in.running(role)
 	if !ok {
 		return errors.New("it has exited")
 	}
-	if _, err := in.get(ctx, e.HTTP, "/readyz"); err != nil || role != tlsconf.RoleMaster {
-		return err
-	}
-	conf := config.ClientConfig{Masters: []string{e.GRPC}, TLS: in.master.TLS}
-	c, err := client.OpenWithToken(conf, "", nil, hclog.NewNullLogger(), nil) //nolint:contextcheck // lasts until Close
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Close() }()
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	if tokens, err := c.Tokens(ctx); len(tokens) == 0 {
-		return cmp.Or(err, errors.New("the leader has not stored the operator's token"))
-	}
-	return nil
+	_, err := in.get(ctx, e.HTTP, "/readyz")
+	return err
 }

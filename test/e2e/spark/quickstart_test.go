@@ -129,7 +129,7 @@ func installOnOtherAddresses(t *testing.T, s e2e.SparkInstall) {
 			}
 			out := r.hosts[2].shell(t, "root", "hearth cluster install --spark-home "+rigSparkHome(s))
 			wantMatches(t, out, "(?s)reload worker.*has joined")
-			r.operate(t, "login", dir+"/operator.login")
+			r.operate(t, "cluster", "login", dir)
 			r.awaitHealthy(t)
 			r.operate(t, "submit", "--wait", "--", "true")
 		})

@@ -32,10 +32,10 @@ shares, Spark Connect, the UI proxy, the shuffle service, secrets and the log
 archive.`,
 		Example: "  hearth cluster init prod 10.0.0.1 10.0.0.2 10.0.0.3\n" +
 			"  sudo hearth cluster install 10.0.0.1.bundle   # on each host\n" +
-			"  hearth login prod/operator.login",
+			"  hearth cluster login prod",
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(newClusterInit(s), newClusterInstall(s), newClusterAdd(s), newClusterRemove(s), newClusterRenew(s))
+	cmd.AddCommand(newClusterInit(s), newClusterInstall(s), newClusterLogin(s), newClusterAdd(s), newClusterRemove(s), newClusterRenew(s))
 	return cmd
 }
 
@@ -43,10 +43,10 @@ func newClusterInit(s cmdutil.Streams) *cobra.Command {
 	var spec install.Spec
 	cmd := &cobra.Command{
 		Use:   "init DIR HOST...",
-		Short: "Create a CA, a bundle for each host, and your login",
-		Long: `Create DIR, whose name becomes the cluster's, with a CA, the masters' keys, one
-bundle for each host and the operator's login. Keep DIR private, off the cluster
-and backed up. This command contacts no host.
+		Short: "Create a CA and a bundle for each host",
+		Long: `Create DIR, whose name becomes the cluster's, with a CA, the masters' keys and
+one bundle for each host. Keep DIR private, off the cluster and backed up. This
+command contacts no host.
 
 A HOST is the IP address or name at which the others reach it. Every host runs
 a worker, and the first three also run a master.`,
@@ -64,7 +64,8 @@ a worker, and the first three also run a master.`,
 			if err := printBundles(s, c, c.Hosts()); err != nil {
 				return err
 			}
-			return printLine(s, "Then log in as %s: hearth login %s\nKeep %s private, off the cluster and backed up.", spec.Operator, c.LoginPath(), args[0])
+			return printLine(s, "Then log in as %s: hearth cluster login %s\nKeep %[2]s private, off the cluster and backed up.",
+				spec.Operator, args[0])
 		},
 	}
 	cmd.Flags().StringVar(&spec.DNSName, "dns-name", "", dnsNameUsage)

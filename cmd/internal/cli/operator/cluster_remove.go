@@ -121,8 +121,8 @@ func (r *hostRemoval) findDaemons() (masters []model.MasterID, workers []model.W
 	}
 	inDir := func(m api.MasterView) bool { return slices.Contains(r.dir.Masters, hostOf(m.RaftAddr)) }
 	if !slices.ContainsFunc(status.Masters, inDir) {
-		return nil, nil, cmdutil.Usagef("the cluster that responds has none of the masters %s: run hearth login %s",
-			strings.Join(r.dir.Masters, ", "), r.dir.LoginPath())
+		return nil, nil, cmdutil.Usagef("the cluster that responds has none of the masters %s: run hearth cluster login %s",
+			strings.Join(r.dir.Masters, ", "), r.dir.Dir())
 	}
 	for _, m := range status.Masters {
 		if hostOf(m.RaftAddr) != r.host {
@@ -192,7 +192,7 @@ func (r *hostRemoval) nextSteps() string {
 2. Install the new bundle on each other host. Until then it accepts the revoked certificates.
      sudo hearth cluster install HOST.bundle
 3. Log in again, to get the revocations and the current masters:
-     hearth login %[3]s`, r.host, r.dir.Name, r.dir.LoginPath())
+     hearth cluster login %[3]s`, r.host, r.dir.Name, r.dir.Dir())
 	if r.dir.DNSName != "" {
 		text += fmt.Sprintf("\n4. Make sure that %s does not resolve to %s.", r.dir.DNSName, r.host)
 	}

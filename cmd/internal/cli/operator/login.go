@@ -83,9 +83,9 @@ type candidate struct {
 }
 
 func (f *loginFlags) run(ctx context.Context, s cmdutil.Streams, args []string) error {
-	dir := config.LoginDir(s.Env)
-	if dir == "" {
-		return cmdutil.Usagef("login: no directory to store it in: set HOME or XDG_CONFIG_HOME")
+	dir, err := loginDir(s)
+	if err != nil {
+		return err
 	}
 	if len(args) == 0 {
 		l, err := f.fromFlags(s, dir)
@@ -94,16 +94,11 @@ func (f *loginFlags) run(ctx context.Context, s cmdutil.Streams, args []string) 
 		}
 		return f.logIn(ctx, s, dir, l)
 	}
-	temp, err := os.MkdirTemp("", "hearth-login-")
-	if err != nil {
-		return fmt.Errorf("login: %w", err)
-	}
-	defer func() { _ = os.RemoveAll(temp) }()
-	l, err := f.fromFile(args[0], temp)
+	file, err := loginfile.Read(args[0])
 	if err != nil {
 		return cmdutil.Usagef("login: %w", err)
 	}
-	if err := f.logIn(ctx, s, dir, l); err != nil {
+	if err := f.logInWith(ctx, s, dir, file); err != nil {
 		return err
 	}
 	if info, err := os.Stat(args[0]); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o044 != 0 {
@@ -112,12 +107,30 @@ func (f *loginFlags) run(ctx context.Context, s cmdutil.Streams, args []string) 
 	return nil
 }
 
-// fromFile reads a login file. It writes the certificates to temp, because a client loads them from files.
-func (f *loginFlags) fromFile(path, temp string) (l candidate, err error) {
-	file, err := loginfile.Read(path)
-	if err != nil {
-		return l, err
+func loginDir(s cmdutil.Streams) (string, error) {
+	dir := config.LoginDir(s.Env)
+	if dir == "" {
+		return "", cmdutil.Usagef("login: no directory to store it in: set HOME or XDG_CONFIG_HOME")
 	}
+	return dir, nil
+}
+
+// logInWith is logIn for the content of a login file.
+func (f *loginFlags) logInWith(ctx context.Context, s cmdutil.Streams, dir string, file loginfile.File) error {
+	temp, err := os.MkdirTemp("", "hearth-login-")
+	if err != nil {
+		return fmt.Errorf("login: %w", err)
+	}
+	defer func() { _ = os.RemoveAll(temp) }()
+	l, err := f.fromFile(file, temp)
+	if err != nil {
+		return cmdutil.Usagef("login: %w", err)
+	}
+	return f.logIn(ctx, s, dir, l)
+}
+
+// fromFile writes the certificates of a login file to temp, because a client loads them from files.
+func (f *loginFlags) fromFile(file loginfile.File, temp string) (l candidate, err error) {
 	caFile := filepath.Join(temp, "ca.pem")
 	if err = os.WriteFile(caFile, []byte(file.CA), 0o600); err == nil && file.Revoked != "" {
 		err = os.WriteFile(filepath.Join(temp, tlsconf.RevokedFile), []byte(file.Revoked), 0o600)

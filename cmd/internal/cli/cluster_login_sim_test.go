@@ -1,0 +1,77 @@
+//go:build linux
+
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/install"
+	"github.com/hearthd/hearth/internal/ca"
+	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/test/testca"
+	"github.com/hearthd/hearth/test/testcluster"
+)
+
+// withEmptyMaster runs a new master without data, whose certificate is from the CA in a cluster's directory.
+func withEmptyMaster(t *testing.T, dir string, test func(*simCLI)) {
+	t.Helper()
+	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
+		if _, err := os.Stat(dir); err != nil { // in virtual time, like the certificates
+			if _, err := install.Init(dir, install.Spec{Hosts: []string{c.Addr("m1")}, Operator: "olga"}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		tlsDir := filepath.Join(t.TempDir(), "tls")
+		authority, err := ca.Open(filepath.Join(dir, "ca"))
+		if err == nil {
+			_, err = authority.Issue(tlsDir, ca.Request{Role: tlsconf.RoleMaster, Name: "m1", SANs: []string{c.Addr("m1")}, Lifetime: time.Hour})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		src := testca.Load(t, tlsDir)
+		c.Tune = func(_ string, cfg *masterd.Config, deps *masterd.Deps) {
+			deps.ServerTLS, deps.ClientTLS, cfg.TokensRequired = src.Server(), src.Client(), true
+		}
+		c.StartMasters(1)
+		test(newSimCLI(t, c, c.Settled(20*time.Second)))
+	})
+}
+
+func TestSimClusterLogin_RevokedTokenStaysInvalidAfterDataLoss(t *testing.T) {
+	dir, home, stolen := filepath.Join(t.TempDir(), "prod"), t.TempDir(), t.TempDir()
+	logIn := func(x *simCLI) (token string) {
+		x.s.Env = []string{"HOME=" + home}
+		line, _, _ := strings.Cut(x.run("cluster", "login", dir), "\n")
+		_, token, _ = strings.Cut(line, "as olga (operator) with ")
+		return token
+	}
+	withEmptyMaster(t, dir, func(x *simCLI) {
+		first := logIn(x)
+		if again := logIn(x); again != first {
+			x.t.Errorf("got %s after %s, want the valid token kept", again, first)
+		}
+		if out := x.run("user", "list"); strings.Contains(out, "first-operator") {
+			x.t.Errorf("the token on the leader's disk is still valid:\n%s", out)
+		}
+		if err := os.CopyFS(stolen, os.DirFS(home)); err != nil {
+			x.t.Fatal(err)
+		}
+		x.want("token revoke "+first, 0)
+	})
+	if err := os.Chmod(filepath.Join(stolen, ".config/hearth/login/token"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	withEmptyMaster(t, dir, func(x *simCLI) {
+		logIn(x)
+		x.want("token list", 0, "olga")
+		x.s.Env = []string{"HOME=" + stolen}
+		x.want("token list", cmdutil.ExitRejected)
+	})
+}

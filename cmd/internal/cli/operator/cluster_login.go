@@ -1,0 +1,110 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/internal/install"
+	"github.com/hearthd/hearth/config"
+	"github.com/hearthd/hearth/masterd/acl"
+	"github.com/hearthd/hearth/model"
+)
+
+func newClusterLogin(s cmdutil.Streams) *cobra.Command {
+	var f loginFlags
+	cmd := &cobra.Command{
+		Use:   "login DIR",
+		Short: "Log in as the cluster's operator",
+		Long: `Log in as the operator that "hearth cluster init" has named, with the current
+masters, CA and revocations of DIR. If you have no valid token of that user, the
+CA's key creates one that does not expire. This also works after you have lost
+or revoked your token, and after all masters have lost their data.
+
+Give other operators a login of their own, with "hearth user add --role operator".`,
+		Example: "  hearth cluster login prod",
+		Args:    cobra.ExactArgs(1),
+		RunE:    func(cmd *cobra.Command, args []string) error { return f.logInAsOperator(cmd.Context(), s, args[0]) },
+	}
+	cmd.Flags().StringVar(&f.masters, "masters", "", "gRPC addresses of the masters, separated by commas (default: those of DIR)")
+	cmd.Flags().DurationVar(&f.timeout, "timeout", cmdutil.DefaultTimeout, "maximum time to wait")
+	return cmd
+}
+
+func (f *loginFlags) logInAsOperator(ctx context.Context, s cmdutil.Streams, clusterDir string) error {
+	dir, err := loginDir(s)
+	if err != nil {
+		return err
+	}
+	cluster, err := install.Open(clusterDir)
+	if err != nil {
+		return err
+	}
+	file, err := cluster.Login()
+	if err != nil {
+		return err
+	}
+	stored, _ := config.ReadLogin(dir) // a login that cannot be read is replaced
+	file.Token, _ = config.ReadToken(stored.TokenFile)
+	err = cluster.WithAdminCertificate(func(tlsDir string) error {
+		tls := config.TLS{Dir: tlsDir}
+		caFile, _, _ := tls.Paths()
+		conf, err := f.cluster(config.ClientConfig{Masters: file.Masters, TLS: config.TLS{CAFile: caFile}})
+		if err != nil {
+			return err
+		}
+		conf.TLS = tls
+		c, err := cmdutil.NewSession(s, conf, "") //nolint:contextcheck // the session lasts until Close
+		if err != nil {
+			return err
+		}
+		defer func() { _ = c.Close() }()
+		ctx, cancel := context.WithTimeout(ctx, f.timeout)
+		defer cancel()
+		file.Token, err = ensureOperatorToken(ctx, c, file.User, file.Token)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("cluster login: %w", err)
+	}
+	return f.logInWith(ctx, s, dir, file)
+}
+
+// ensureOperatorToken returns token if it is a valid operator token of user, and otherwise a new one. It revokes the
+// token that a leader has written to its disk while there was no operator.
+func ensureOperatorToken(ctx context.Context, c *cmdutil.Session, user string, token model.Secret) (model.Secret, error) {
+	var tokens []api.TokenView
+	list := func() (err error) {
+		tokens, err = c.Tokens(ctx)
+		return err
+	}
+	if err := c.ReadCurrent(ctx, list); err != nil {
+		return "", err
+	}
+	id := model.HashBearer(token).ID()
+	valid := slices.ContainsFunc(tokens, func(t api.TokenView) bool { return t.ID == id && t.Name == user && isOperator(t) })
+	if !valid {
+		req, secret, err := newToken(user, string(model.RoleOperator), 0)
+		if err != nil {
+			return "", err
+		}
+		if err := c.CreateToken(ctx, req); err != nil {
+			return "", err
+		}
+		token = secret
+	}
+	for _, t := range tokens {
+		if t.Name != acl.FirstTokenUser || t.Name == user {
+			continue
+		}
+		if err := c.RevokeToken(ctx, t.ID); err != nil && !errors.Is(err, model.ErrNotFound) {
+			return "", err
+		}
+	}
+	return token, nil
+}
