@@ -24,6 +24,23 @@ func (c *Client) RevokeToken(ctx context.Context, id model.TokenID) error {
 		})
 }
 
+// RemoveUser atomically revokes a user's tokens, kills their work, and deletes their secrets and saved Spark Connect
+// properties. It leaves groups, queues and limits, and does not wait for the workers; see UnpurgedWorkers.
+func (c *Client) RemoveUser(ctx context.Context, name string) error {
+	return c.mutate(ctx, "remove user "+name, c.NewRequestID(),
+		func(ctx context.Context, m rpc.MasterClient, info rpc.CallInfo) error {
+			return m.RemoveUser(ctx, info, name)
+		})
+}
+
+// UnpurgedWorkers lists the workers that may still have processes or files from before a user's latest removal. It
+// includes those that are DEAD or LEFT.
+func (c *Client) UnpurgedWorkers(ctx context.Context, name string) ([]model.WorkerID, error) {
+	return read(ctx, c, "check the removal of "+name, func(ctx context.Context, m rpc.MasterClient) ([]model.WorkerID, error) {
+		return m.UnpurgedWorkers(ctx, name)
+	})
+}
+
 // Tokens lists access tokens.
 func (c *Client) Tokens(ctx context.Context) ([]api.TokenView, error) {
 	return read(ctx, c, "list tokens", func(ctx context.Context, m rpc.MasterClient) ([]api.TokenView, error) {

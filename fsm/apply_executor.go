@@ -68,6 +68,9 @@ func (t *tx) reportExecutors(p *replogv1.ReportExecutors) Result {
 	}
 	w = t.recordContact(id)
 	w.ReportSeq, w.Archiving = p.GetSeq(), p.GetArchiving()
+	if p.GetPurged() <= t.meta.lastGeneration { // otherwise a rollback has lost that removal
+		w.Purged = max(w.Purged, p.GetPurged())
+	}
 	for _, r := range p.GetExecutors() {
 		t.applyReport(id, p.GetIncarnation(), codec.ReportFromProto(r))
 	}

@@ -129,7 +129,7 @@ func TestCommands_StableFieldNumbers(t *testing.T) {
 		"init_cluster": 20, "register_master": 21, "remove_master": 22, "set_settings": 23, "raise_feature_level": 24,
 		"register_worker": 30, "leave_worker": 31, "mark_worker": 32, "exclude_worker": 33,
 		"register_app": 40, "finish_app": 41, "kill_app": 42, "set_targets": 43, "note_app": 44,
-		"create_token": 45, "revoke_token": 46, "record_audit": 47,
+		"create_token": 45, "revoke_token": 46, "record_audit": 47, "remove_user": 48,
 		"set_secret": 80, "delete_secrets": 81,
 		"place_executors": 50, "kill_executors": 51, "report_executors": 52,
 		"confirm_executors": 53, "expire_executors": 54, "settle_apps": 55, "preempt": 56,
@@ -218,6 +218,8 @@ func samples() map[string]*replogv1.Command {
 	out["register_worker"].GetRegisterWorker().NewJournal = true
 	out["register_worker"].GetRegisterWorker().Archiving = true
 	out["report_executors"].GetReportExecutors().Archiving = true
+	out["report_executors"].GetReportExecutors().Purged = startWall
+	out["remove_user"] = removeUser("ann")
 	out["preempt"] = claims(model.Claim{
 		Claimant: sampleApp, Victims: []model.Victim{{Ref: model.ExecutorRef{App: sampleApp, Executor: 2}, ReturnedCores: 1}},
 		Holds: []model.Hold{{Profile: 1, Worker: "w1", Incarnation: 1, Cores: 2, UntilTick: 9}},

@@ -43,6 +43,9 @@ func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartConnectSer
 	if !ok || rec.ID != app || rec.EventLog == nil {
 		return reject(model.RejectUnknownApp, "the history has no application %.64q with an event log", app)
 	}
+	if r, removed := t.removals.get([]byte(rec.Principal)); removed && r.Covers(app) {
+		return reject(model.RejectUnknownApp, "application %s has no History Server, because %s", app, model.RemovedReason(r.User))
+	}
 	next := &model.ConnectServer{User: rec.Principal, Verified: rec.Verified, HistoryOf: app}
 	if old, running := t.connectDriver(next.Key()); running {
 		return Result{Driver: old.ID}

@@ -231,6 +231,7 @@ func scriptOperations(w *world) {
 	w.must(noteApp(app, "quarantined"))
 	w.must(excludeWorker("w1", "", false))
 	w.must(raiseLevel(2))
+	w.must(removeUser("ann"))
 }
 
 func scriptGang(w *world) {

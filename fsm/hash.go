@@ -64,6 +64,7 @@ const (
 	tagLedger
 	tagConnectServer
 	tagSecret
+	tagRemoval
 )
 
 // hasher hashes records, reusing one encoding buffer.
@@ -141,6 +142,8 @@ func (h *hasher) secret(s *model.StoredSecret) Hash {
 	return h.sum(tagSecret, codec.StoredSecretToProto(s))
 }
 
+func (h *hasher) removal(r *model.Removal) Hash { return h.sum(tagRemoval, codec.RemovalToProto(r)) }
+
 func (h *hasher) driver(d *model.Driver) Hash {
 	p := codec.DriverToProto(d)
 	p.Reason = ""
@@ -176,5 +179,6 @@ func (h *hasher) meta(m *meta) Hash {
 		Predecessor:      m.predecessor,
 		PredecessorIndex: m.predecessorIndex,
 		TicketKey:        m.ticketKey,
+		LastGeneration:   m.lastGeneration,
 	})
 }

@@ -299,7 +299,9 @@ func (g gen) rare() *replogv1.Command {
 		first.GetCreateToken().First = true
 		return first
 	case 9:
-		switch g.num("secret command", 0, 3) {
+		switch g.num("secret command", 0, 4) {
+		case 4:
+			return removeUser(g.pick("user", "ann", "bob", ""))
 		case 2:
 			return setSecret(g.pick("owner", "ann", "bob"), g.pick("secret", "a", "b"), g.pick("value", "1", "2"), g.pick("old", "", "1"))
 		case 3:

@@ -158,7 +158,7 @@ func newBuilder(head *replogv1.SnapshotHeader, batch uint64) *builder {
 		cluster: codec.ClusterFromProto(head.GetCluster()), settings: &settings,
 		featureLevel: head.GetFeatureLevel(), nextApp: head.GetNextApp(), evictedThrough: head.GetEvictedThrough(),
 		lastDriver: head.GetLastDriver(), driverCursor: model.WorkerID(head.GetDriverCursor()), predecessor: head.GetPredecessor(),
-		predecessorIndex: head.GetPredecessorIndex(), ticketKey: head.GetTicketKey(),
+		predecessorIndex: head.GetPredecessorIndex(), ticketKey: head.GetTicketKey(), lastGeneration: head.GetLastGeneration(),
 	}
 	base.tick = head.GetTick()
 	base.hash = new(hasher).meta(&base.meta)
@@ -229,6 +229,8 @@ func (b *builder) add(rec *replogv1.SnapshotRecord) error {
 		return b.addToken(k.Token)
 	case *replogv1.SnapshotRecord_Secret:
 		return b.addSecret(codec.StoredSecretFromProto(k.Secret))
+	case *replogv1.SnapshotRecord_Removal:
+		return b.addRemoval(codec.RemovalFromProto(k.Removal))
 	case *replogv1.SnapshotRecord_ConnectServer:
 		return b.addConnectServer(codec.ConnectServerFromProto(k.ConnectServer))
 	case *replogv1.SnapshotRecord_History:

@@ -38,9 +38,9 @@ func (v *View) LastEvent() (model.AuditLine, bool) {
 }
 
 // Restored returns the state that replaces v when backup is restored.
-// The cluster keeps its identity, masters, feature level, tokens, groups and secrets. If the backup is from
-// another cluster, this one also takes over that cluster's workers, tokens, groups, secrets and audit log. Errors
-// wrap model.ErrRejected.
+// The cluster keeps its identity, masters, feature level, tokens, groups, secrets and removals. If the backup
+// is from another cluster, this one also takes over that cluster's workers, tokens, groups, secrets and audit log.
+// Errors wrap model.ErrRejected.
 func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 	now := v.s
 	if need := backup.FeatureLevel(); need > v.FeatureLevel() {
@@ -76,6 +76,7 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 	}
 	t.meta.settings = &settings
 	t.mergeSecrets(v, backup)
+	t.repeatRemovals(v)
 	now.tokens.walk(nil, func(tok *model.Token) bool {
 		own := tok.Clone()
 		if own.ExpiresTick != 0 {

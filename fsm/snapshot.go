@@ -78,7 +78,7 @@ func headerOf(s *state) *replogv1.SnapshotHeader {
 		Cluster: codec.ClusterToProto(s.meta.cluster), Settings: codec.SettingsToProto(*s.meta.settings),
 		FeatureLevel: s.meta.featureLevel, NextApp: s.meta.nextApp, EvictedThrough: s.meta.evictedThrough,
 		LastDriver: s.meta.lastDriver, DriverCursor: string(s.meta.driverCursor), Predecessor: s.meta.predecessor,
-		PredecessorIndex: s.meta.predecessorIndex, TicketKey: s.meta.ticketKey,
+		PredecessorIndex: s.meta.predecessorIndex, TicketKey: s.meta.ticketKey, LastGeneration: s.meta.lastGeneration,
 	}
 }
 
@@ -175,6 +175,9 @@ func (f *frameWriter) records(s *state) {
 	})
 	s.secrets.walk(nil, func(x *model.StoredSecret) bool {
 		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Secret{Secret: codec.StoredSecretToProto(x)}})
+	})
+	s.removals.walk(nil, func(r *model.Removal) bool {
+		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Removal{Removal: codec.RemovalToProto(r)}})
 	})
 	s.connect.walk(nil, func(c *model.ConnectServer) bool {
 		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_ConnectServer{ConnectServer: codec.ConnectServerToProto(c)}})

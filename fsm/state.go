@@ -21,6 +21,7 @@ type meta struct {
 	// predecessorIndex is the log index of the newest of its snapshots that was restored.
 	predecessorIndex uint64
 	ticketKey        string // see View.TicketKey
+	lastGeneration   int64  // of the latest model.Removal
 }
 
 // state is one immutable version of the replicated state.
@@ -39,6 +40,7 @@ type state struct {
 	connect   table[model.ConnectServer] // by owner
 	tokens    table[model.Token]         // by id
 	secrets   table[model.StoredSecret]  // by secretKey
+	removals  table[model.Removal]       // by user
 	drivers   table[model.Driver]        // by number
 	history   table[model.HistoryRecord] // the history, by historyKey
 	ledger    table[model.UsageRecord]   // by ledgerKey
@@ -86,6 +88,7 @@ func newState() *state {
 		connect:      newTable[model.ConnectServer](),
 		tokens:       newTable[model.Token](),
 		secrets:      newTable[model.StoredSecret](),
+		removals:     newTable[model.Removal](),
 		drivers:      newTable[model.Driver](),
 		history:      newTable[model.HistoryRecord](),
 		historyOrder: newIndex[*model.HistoryRecord](),

@@ -39,6 +39,7 @@ type tx struct {
 	connect   tableTx[model.ConnectServer]
 	tokens    tableTx[model.Token]
 	secrets   tableTx[model.StoredSecret]
+	removals  tableTx[model.Removal]
 	drivers   tableTx[model.Driver]
 	history   tableTx[model.HistoryRecord]
 	ledger    tableTx[model.UsageRecord]
@@ -92,6 +93,7 @@ func begin(s *state, index, batch uint64) *tx {
 	t.drivers = s.drivers.begin(t, (*model.Driver).Clone, t.hasher.driver)
 	t.connect = s.connect.begin(t, nil, t.hasher.connectServer)
 	t.secrets = s.secrets.begin(t, nil, t.hasher.secret)
+	t.removals = s.removals.begin(t, nil, t.hasher.removal)
 	t.history = s.history.begin(t, nil, t.hasher.history)
 	t.ledger = s.ledger.begin(t, cloneUsageRecord, t.hasher.usageRecord)
 	t.workers.reindex, t.apps.reindex, t.drivers.reindex = t.indexWorker, t.indexApp, t.indexDriver
@@ -121,7 +123,7 @@ func (t *tx) commit() *state {
 		masters: t.masters.commit(), workers: t.workers.commit(), apps: t.apps.commit(),
 		executors: t.executors.commit(), requests: t.requests.commit(), audit: t.audit.commit(),
 		tokens: t.tokens.commit(), drivers: t.drivers.commit(), history: t.history.commit(), connect: t.connect.commit(),
-		secrets:  t.secrets.commit(),
+		secrets: t.secrets.commit(), removals: t.removals.commit(),
 		byWorker: t.byWorker.commit(), usage: t.usage.commit(), allocated: t.allocated.commit(), gone: t.gone.commit(),
 		byReq: t.byReq.commit(), spark: t.spark.commit(), ended: t.ended.commit(), idle: t.idle.commit(),
 		driverReq: t.driverReq.commit(), endedDrivers: t.endedDrivers.commit(), byDriver: t.byDriver.commit(),
@@ -154,6 +156,9 @@ func (t *tx) apply(c *replogv1.Command) Result {
 		return res
 	}
 	res := checkLevel(c, t.meta.featureLevel)
+	if res.Rejection == model.RejectNone {
+		res = t.checkNotRemoved(c)
+	}
 	if res.Rejection == model.RejectNone {
 		res = t.dispatch(c)
 	}
@@ -226,6 +231,8 @@ func (t *tx) dispatch(c *replogv1.Command) Result { //nolint:funlen // one case 
 		return t.createToken(c, k.CreateToken)
 	case *replogv1.Command_RevokeToken:
 		return t.revokeToken(c, k.RevokeToken)
+	case *replogv1.Command_RemoveUser:
+		return t.removeUser(c, k.RemoveUser)
 	case *replogv1.Command_SetSecret:
 		return t.setSecret(c, k.SetSecret)
 	case *replogv1.Command_DeleteSecrets:

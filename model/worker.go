@@ -44,6 +44,9 @@ type Worker struct {
 	Overcommitted bool
 	// Archiving is set while the worker has output that is not in the log archive.
 	Archiving bool
+	// Purged is the Removal.Generation up to which the worker has killed the processes of removed users, and
+	// discarded their files.
+	Purged int64
 	// Certificate is the certificate name that the worker first registered with, or empty without
 	// TLS. Later registrations must use the same name.
 	Certificate string

@@ -19,6 +19,11 @@ type AccessService interface {
 	CreateToken(ctx context.Context, call CallInfo, req api.CreateTokenRequest) error
 	// RevokeToken invalidates a token. Leader only.
 	RevokeToken(ctx context.Context, call CallInfo, id model.TokenID) error
+	// RemoveUser atomically revokes a user's tokens, kills their work, and deletes their secrets and saved
+	// properties. Leader only.
+	RemoveUser(ctx context.Context, call CallInfo, name string) error
+	// UnpurgedWorkers lists the workers that have not confirmed a user's latest removal, from the local replica.
+	UnpurgedWorkers(ctx context.Context, name string) ([]model.WorkerID, error)
 	// Tokens lists the tokens in the local replica.
 	Tokens(ctx context.Context) ([]api.TokenView, error)
 	// SparkSecret returns the Spark secret of the caller's token.
@@ -46,6 +51,18 @@ func (s *accessServer) CreateToken(ctx context.Context, in *pb.CreateTokenReques
 
 func (s *accessServer) RevokeToken(ctx context.Context, in *pb.RevokeTokenRequest) (*pb.Empty, error) {
 	return &pb.Empty{}, s.svc.RevokeToken(ctx, callInfo(ctx), model.TokenID(in.GetId()))
+}
+
+func (s *accessServer) RemoveUser(ctx context.Context, in *pb.UserRequest) (*pb.Empty, error) {
+	if err := model.ValidTokenName(in.GetName()); err != nil {
+		return nil, err
+	}
+	return &pb.Empty{}, s.svc.RemoveUser(ctx, callInfo(ctx), in.GetName())
+}
+
+func (s *accessServer) UnpurgedWorkers(ctx context.Context, in *pb.UserRequest) (*pb.UnpurgedWorkersResponse, error) {
+	ids, err := s.svc.UnpurgedWorkers(ctx, in.GetName())
+	return &pb.UnpurgedWorkersResponse{Workers: each(ids, func(id model.WorkerID) string { return string(id) })}, err
 }
 
 func (s *accessServer) Tokens(ctx context.Context, _ *pb.Empty) (*pb.TokensResponse, error) {
@@ -94,6 +111,16 @@ func (c *accessClient) CreateToken(ctx context.Context, call CallInfo, req api.C
 func (c *accessClient) RevokeToken(ctx context.Context, call CallInfo, id model.TokenID) error {
 	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.RevokeToken, &pb.RevokeTokenRequest{Id: string(id)})
 	return err
+}
+
+func (c *accessClient) RemoveUser(ctx context.Context, call CallInfo, name string) error {
+	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.RemoveUser, &pb.UserRequest{Name: name})
+	return err
+}
+
+func (c *accessClient) UnpurgedWorkers(ctx context.Context, name string) ([]model.WorkerID, error) {
+	out, err := callRead(ctx, c.pb.UnpurgedWorkers, &pb.UserRequest{Name: name})
+	return each(out.GetWorkers(), func(id string) model.WorkerID { return model.WorkerID(id) }), err
 }
 
 func (c *accessClient) Tokens(ctx context.Context) ([]api.TokenView, error) {

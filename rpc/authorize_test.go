@@ -97,6 +97,8 @@ Cluster/TransferLeadership   m         o C
 Access/CreateToken           m         o C
 Access/RevokeToken           m         o C
 Access/Tokens                m         o C
+Access/RemoveUser            m         o C
+Access/UnpurgedWorkers       m         o C
 Access/SparkSecret           m       s o C
 Access/Audit                 m         o C
 Access/RecordAudit           m

@@ -236,6 +236,12 @@ func (f *fakeServices) CreateToken(context.Context, CallInfo, api.CreateTokenReq
 
 func (f *fakeServices) RevokeToken(context.Context, CallInfo, model.TokenID) error { return nil }
 
+func (f *fakeServices) RemoveUser(context.Context, CallInfo, string) error { return nil }
+
+func (f *fakeServices) UnpurgedWorkers(context.Context, string) ([]model.WorkerID, error) {
+	return nil, nil
+}
+
 func (f *fakeServices) SetSecret(context.Context, CallInfo, string, model.Secret) error { return nil }
 
 func (f *fakeServices) DeleteSecrets(context.Context, CallInfo, api.DeleteSecretsRequest) error {

@@ -133,6 +133,9 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Access_Audit_FullMethodName:       {route: local, rule: operator},
 		pb.Access_RecordAudit_FullMethodName: {route: local, rule: master}, // the sender retries
 
+		pb.Access_RemoveUser_FullMethodName:      {route: proposal, rule: operator},
+		pb.Access_UnpurgedWorkers_FullMethodName: {route: local, rule: operator},
+
 		pb.Access_SetSecret_FullMethodName:      {route: leaderWrite, rule: submitter},
 		pb.Access_DeleteSecrets_FullMethodName:  {route: proposal, rule: submitter},
 		pb.Access_Secrets_FullMethodName:        {route: leaderRead, rule: submitter},

@@ -50,7 +50,8 @@ type WorkerReport struct {
 	Incarnation uint64
 	Seq         uint64
 	Executors   []model.ExecutorReport
-	Archiving   bool // as in model.Worker
+	Archiving   bool  // as in model.Worker
+	Purged      int64 // as in model.Worker, or 0 for no change
 }
 
 // WorkerLeave announces that the worker is leaving the cluster.
@@ -74,6 +75,7 @@ type WorkerDown struct {
 	Launch       *LaunchRequest
 	Kill         *KillRequest
 	AppEnded     *AppEndedNotice
+	Purge        *PurgeRequest
 	// Reregister is sent to a dead or unknown worker, which must open a new session with a new
 	// incarnation.
 	Reregister *Reregister
@@ -121,6 +123,8 @@ type LaunchRequest struct {
 	StopIfIsolated bool
 	// Owner is the authenticated user who submitted the work. It is empty for an unverified name.
 	Owner string
+	// Generation is that of the latest model.Removal of Owner, or 0.
+	Generation int64
 	// SparkSecret is the process's spark.authenticate.secret. If it is empty, the worker's own applies.
 	SparkSecret model.Secret
 	// OverheadMiB is the part of MemoryMiB that a Spark process reserves besides its heap.
@@ -173,6 +177,14 @@ type KillRequest struct {
 	// Decommission spares a Spark executor that runs with spark.decommission.enabled, which exits by
 	// itself when its tasks have finished and its blocks have migrated. Only the worker can tell.
 	Decommission bool
+}
+
+// PurgeRequest makes a worker kill the processes of removed users without grace, and discard the files that their
+// later work would use. The worker then reports the highest generation in WorkerReport.Purged.
+type PurgeRequest struct {
+	Fence Fence
+	// Generations has the model.Removal.Generation of each user whose removal the worker has not confirmed.
+	Generations map[string]int64
 }
 
 // AppEndedNotice allows a worker to delete a terminated application's scratch directories once its

@@ -111,6 +111,8 @@ type agent struct {
 	handedOver bool // stops run
 	// drainReq is the unacknowledged drain request, if any.
 	drainReq *drainRequest
+	// stopPurge cancels the work on the last purge request, if any.
+	stopPurge context.CancelFunc
 	// reconnect closes the session so that a new one is opened. It never blocks.
 	reconnect func()
 	// extendStop tells the worker how long a graceful stop may take. It never blocks.
@@ -423,6 +425,8 @@ func (a *agent) handleRequest(d wire.WorkerDown) {
 		if a.admit("end of "+string(d.AppEnded.App), d.AppEnded.Fence, model.ExecutorRef{App: d.AppEnded.App}) {
 			a.perform(a.table.AppEnded(d.AppEnded.App))
 		}
+	case d.Purge != nil:
+		a.handlePurge(d.Purge)
 	case d.LeaveAck != nil:
 		a.stop.left = a.stop.begun
 	case d.RestartAck != nil:

@@ -38,6 +38,7 @@ type launchStep struct {
 func launchSteps() []launchStep {
 	return []launchStep{
 		{run: (*launching).checkFreeSpace},
+		{run: (*launching).purgeOwner},
 		{run: (*launching).resolveAccount},
 		{run: (*launching).probeDriver},
 		{run: (*launching).fetchSecrets},

@@ -696,6 +696,32 @@ func PlacementToProto(source model.Placement) *v1.Placement {
 	return &replogv1Placement
 }
 
+func RemovalFromProto(source *v1.Removal) *model.Removal {
+	var pModelRemoval *model.Removal
+	if source != nil {
+		var modelRemoval model.Removal
+		modelRemoval.User = (*source).User
+		modelRemoval.Generation = (*source).Generation
+		modelRemoval.LastApp = (*source).LastApp
+		modelRemoval.LastDriver = (*source).LastDriver
+		pModelRemoval = &modelRemoval
+	}
+	return pModelRemoval
+}
+
+func RemovalToProto(source *model.Removal) *v1.Removal {
+	var pReplogv1Removal *v1.Removal
+	if source != nil {
+		var replogv1Removal v1.Removal
+		replogv1Removal.User = (*source).User
+		replogv1Removal.Generation = (*source).Generation
+		replogv1Removal.LastApp = (*source).LastApp
+		replogv1Removal.LastDriver = (*source).LastDriver
+		pReplogv1Removal = &replogv1Removal
+	}
+	return pReplogv1Removal
+}
+
 func ReportFromProto(source *v1.ExecutorReport) model.ExecutorReport {
 	var modelExecutorReport model.ExecutorReport
 	if source != nil {
@@ -1024,6 +1050,7 @@ func WorkerFromProto(source *v1.Worker) *model.Worker {
 		modelWorker.LastContactTick = (*source).LastContactTick
 		modelWorker.Overcommitted = (*source).Overcommitted
 		modelWorker.Archiving = (*source).Archiving
+		modelWorker.Purged = (*source).Purged
 		modelWorker.Certificate = (*source).Certificate
 		modelWorker.Drain = pReplogv1DrainToPModelDrain((*source).Drain)
 		if (*source).Exclusions != nil {
@@ -1064,6 +1091,7 @@ func WorkerStatusToProto(source *model.Worker) *v1.Worker {
 			}
 		}
 		replogv1Worker.Archiving = (*source).Archiving
+		replogv1Worker.Purged = (*source).Purged
 		pReplogv1Worker = &replogv1Worker
 	}
 	return pReplogv1Worker

@@ -104,6 +104,9 @@ type Converter interface {
 	TokenToProto(*model.Token) *replogv1.Token
 	TokenFromProto(*replogv1.Token) *model.Token
 
+	RemovalToProto(*model.Removal) *replogv1.Removal
+	RemovalFromProto(*replogv1.Removal) *model.Removal
+
 	StoredSecretToProto(*model.StoredSecret) *replogv1.StoredSecret
 	StoredSecretFromProto(*replogv1.StoredSecret) *model.StoredSecret
 }

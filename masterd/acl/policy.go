@@ -167,6 +167,8 @@ func attemptOwner(v *fsm.View, ref model.ExecutorRef) (string, error) {
 		return "", fmt.Errorf("%w: driver %s is not known to this master", model.ErrUnauthenticated, ref.App)
 	case d.HistoryOf != "": // it reads an untrusted file
 		return "", fmt.Errorf("%w: driver %s is a History Server, which cannot act for its owner", model.ErrUnauthenticated, d.ID)
+	case v.RemovedSince(d.Principal, ref.App):
+		return "", fmt.Errorf("%w: driver %s was killed: %s", model.ErrUnauthenticated, d.ID, model.RemovedReason(d.Principal))
 	case d.State.Terminal():
 		return "", fmt.Errorf("%w: driver %s is %s: %s", model.ErrUnauthenticated, d.ID, d.State, d.Reason)
 	case ref != d.Ref():

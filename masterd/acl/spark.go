@@ -26,7 +26,8 @@ func (a *Policy) ownSparkSecret(v *fsm.View, credential string) model.Secret {
 		return model.NewSparkSecret(a.SparkKey, credential, t.Hash[:])
 	}
 	if ref, err := model.ParseExecutorRef(credential); err == nil {
-		if e, ok := v.AttemptAt(ref); ok && e.Secret != "" {
+		removed := v.RemovedSince(v.VerifiedOwner(ref.App), ref.App)
+		if e, ok := v.AttemptAt(ref); ok && e.Secret != "" && !removed {
 			return model.NewSparkSecret(a.SparkKey, credential, []byte(e.Secret))
 		}
 	}

@@ -72,7 +72,7 @@ func ReportExecutors(id model.WorkerID, r wire.WorkerReport) *replogv1.Command {
 		Principal: string(id),
 		Kind: &replogv1.Command_ReportExecutors{ReportExecutors: &replogv1.ReportExecutors{
 			Worker: string(id), Incarnation: r.Incarnation, Seq: r.Seq,
-			Executors: codec.ReportsToProto(r.Executors), Archiving: r.Archiving,
+			Executors: codec.ReportsToProto(r.Executors), Archiving: r.Archiving, Purged: r.Purged,
 		}},
 	}
 }

@@ -42,6 +42,25 @@ func (s *AccessService) RevokeToken(ctx context.Context, call rpc.CallInfo, id m
 	return err
 }
 
+// RemoveUser commits the removal of a user.
+func (s *AccessService) RemoveUser(ctx context.Context, call rpc.CallInfo, name string) error {
+	remove := &replogv1.Command_RemoveUser{RemoveUser: &replogv1.RemoveUser{Name: name}}
+	_, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: remove})
+	return err
+}
+
+// UnpurgedWorkers lists the workers that have not confirmed a user's latest removal, from the local replica.
+func (s *AccessService) UnpurgedWorkers(_ context.Context, name string) (ids []model.WorkerID, _ error) {
+	v := s.View()
+	generation := v.Generation(name)
+	for w := range v.Workers {
+		if w.Purged < generation {
+			ids = append(ids, w.ID)
+		}
+	}
+	return ids, nil
+}
+
 // Tokens lists tokens from the local replica.
 func (s *AccessService) Tokens(context.Context) ([]api.TokenView, error) {
 	tick := s.Node.ClusterTick()

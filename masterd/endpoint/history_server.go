@@ -43,6 +43,9 @@ func (vs *Views) shownOnDemand(v *fsm.View, app model.AppID) (*model.HistoryReco
 	if !ok || rec.EventLog == nil || vs.HistoryProxyURL == "" || v.Settings().HistoryServerURL != "" && !rec.EventLog.Archived() {
 		return rec, errNoHistoryUI
 	}
+	if v.RemovedSince(rec.Principal, app) { // the server would load a file that a thief may have written
+		return rec, fmt.Errorf("%w: application %s has no History Server, because %s", model.ErrNotFound, app, model.RemovedReason(rec.Principal))
+	}
 	return rec, nil
 }
 

@@ -182,6 +182,9 @@ func launchingWorker(ctx context.Context, v *fsm.View, ref model.ExecutorRef, cr
 	if !ok || e.State.Terminal() || e.RunningTick != 0 || !e.Secret.Is(credential) {
 		return "", false
 	}
+	if v.RemovedSince(v.VerifiedOwner(ref.App), ref.App) { // the worker may not know yet
+		return "", false
+	}
 	w, ok := v.Worker(e.Worker)
 	name := auth.CertificateOf(ctx)
 	return e.Worker, ok && (name == "" || w.Certificate == name)

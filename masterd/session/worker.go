@@ -44,7 +44,7 @@ func (m *Manager) WorkerSession(ctx context.Context, stream rpc.WorkerSessionStr
 
 // workerSession is the leader's side of a worker session. Launch and kill requests are
 // level-triggered: the session compares the replicated state with what it has sent. syncLoop owns
-// apps, open, scan and unsettled.
+// apps, open, scan, purging and unsettled.
 type workerSession struct {
 	m       *Manager
 	stream  rpc.WorkerSessionStream
@@ -65,6 +65,8 @@ type workerSession struct {
 	// apps holds the applications that still need an AppEnded notice, with their counts in open.
 	apps map[model.AppID]int
 	scan uint64 // number of the last full scan
+	// purging is the highest generation in the purge requests that the session has sent.
+	purging int64
 	// unsettled means that the session must poll: a request may need resending, or an application
 	// with no executors here may terminate.
 	unsettled bool
@@ -342,6 +344,7 @@ func (s *workerSession) sync(ctx context.Context, touched []model.ExecutorRef, a
 		return errors.Join(err, fmt.Errorf("%w: worker %s", model.ErrDeclaredDead, s.hello.Worker))
 	}
 	o := syncPass{s: s, v: v, worker: w, fence: s.fence(v), now: time.Now()}
+	o.purge()
 	if all {
 		o.diffAll()
 	} else {
@@ -363,6 +366,22 @@ type syncPass struct {
 	fence  wire.Fence
 	now    time.Time
 	list   []wire.WorkerDown
+}
+
+// purge adds a request for the removals of users that the worker has not confirmed, once per session and removal.
+func (o *syncPass) purge() {
+	last := o.v.LastGeneration()
+	if last <= max(o.worker.Purged, o.s.purging) {
+		return
+	}
+	o.s.purging = last
+	req := &wire.PurgeRequest{Fence: o.fence, Generations: map[string]int64{}}
+	for r := range o.v.Removals {
+		if r.Generation > o.worker.Purged {
+			req.Generations[r.User] = r.Generation
+		}
+	}
+	o.list = append(o.list, wire.WorkerDown{Purge: req})
 }
 
 // diffAll checks all the worker's unfinished executors and tracked applications.
@@ -422,7 +441,9 @@ func (o *syncPass) request(e *model.Executor) {
 		case o.worker.State != model.WorkerRestarting && o.launchDue(e, had):
 			if spec, ok := launchSpec(o.v, e.App); ok {
 				had.launched, had.locked = o.now, spec.PythonLock != ""
-				o.list = append(o.list, wire.WorkerDown{Launch: s.launch(o.fence, spec, e)})
+				launch := s.launch(o.fence, spec, e)
+				launch.Generation = o.v.Generation(launch.Owner) // a later view could have the owner's removal
+				o.list = append(o.list, wire.WorkerDown{Launch: launch})
 			}
 		case e.State == model.ExecutorKilling && o.now.Sub(had.killed) >= resendInterval:
 			had.killed = o.now

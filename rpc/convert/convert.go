@@ -234,6 +234,8 @@ type Converters interface {
 	ReportAckFromProto(*pb.ReportAck) wire.ReportAck
 	KillRequestToProto(wire.KillRequest) *pb.KillRequest
 	KillRequestFromProto(*pb.KillRequest) wire.KillRequest
+	PurgeRequestToProto(wire.PurgeRequest) *pb.PurgeRequest
+	PurgeRequestFromProto(*pb.PurgeRequest) wire.PurgeRequest
 	AppEndedNoticeToProto(wire.AppEndedNotice) *pb.AppEndedNotice
 	AppEndedNoticeFromProto(*pb.AppEndedNotice) wire.AppEndedNotice
 	ReregisterToProto(wire.Reregister) *pb.Reregister

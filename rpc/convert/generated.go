@@ -1468,6 +1468,7 @@ func LaunchRequestFromProto(source *v1.LaunchRequest) wire.LaunchRequest {
 		wireLaunchRequest.MasterAddr = (*source).MasterAddrs
 		wireLaunchRequest.StopIfIsolated = (*source).StopIfIsolated
 		wireLaunchRequest.Owner = (*source).Owner
+		wireLaunchRequest.Generation = (*source).Generation
 		wireLaunchRequest.SparkSecret = model.Secret((*source).SparkSecret)
 		wireLaunchRequest.OverheadMiB = (*source).OverheadMib
 		wireLaunchRequest.HeapLimitMiB = (*source).HeapLimitMib
@@ -1494,6 +1495,7 @@ func LaunchRequestToProto(source wire.LaunchRequest) *v1.LaunchRequest {
 	clusterv1LaunchRequest.OverheadMib = source.OverheadMiB
 	clusterv1LaunchRequest.LogTicket = source.LogTicket
 	clusterv1LaunchRequest.HeapLimitMib = source.HeapLimitMiB
+	clusterv1LaunchRequest.Generation = source.Generation
 	return &clusterv1LaunchRequest
 }
 
@@ -1745,6 +1747,22 @@ func PromiseResponseToProto(source wire.PromiseResponse) *v1.PromiseResponse {
 	clusterv1PromiseResponse.Granted = source.Granted
 	clusterv1PromiseResponse.Reason = source.Reason
 	return &clusterv1PromiseResponse
+}
+
+func PurgeRequestFromProto(source *v1.PurgeRequest) wire.PurgeRequest {
+	var wirePurgeRequest wire.PurgeRequest
+	if source != nil {
+		wirePurgeRequest.Fence = FenceFromProto((*source).Fence)
+		wirePurgeRequest.Generations = (*source).Generations
+	}
+	return wirePurgeRequest
+}
+
+func PurgeRequestToProto(source wire.PurgeRequest) *v1.PurgeRequest {
+	var clusterv1PurgeRequest v1.PurgeRequest
+	clusterv1PurgeRequest.Fence = FenceToProto(source.Fence)
+	clusterv1PurgeRequest.Generations = source.Generations
+	return &clusterv1PurgeRequest
 }
 
 func QueueViewFromProto(source *v1.QueueView) api.QueueView {
@@ -2529,6 +2547,7 @@ func WorkerReportFromProto(source *v1.WorkerReport) wire.WorkerReport {
 			}
 		}
 		wireWorkerReport.Archiving = (*source).Archiving
+		wireWorkerReport.Purged = (*source).Purged
 	}
 	return wireWorkerReport
 }
@@ -2544,6 +2563,7 @@ func WorkerReportToProto(source wire.WorkerReport) *v1.WorkerReport {
 		}
 	}
 	clusterv1WorkerReport.Archiving = source.Archiving
+	clusterv1WorkerReport.Purged = source.Purged
 	return &clusterv1WorkerReport
 }
 

@@ -70,6 +70,8 @@ func WorkerDownToProto(m wire.WorkerDown) *pb.WorkerDown {
 		out.Kind = &pb.WorkerDown_Launch{Launch: LaunchRequestToProto(*m.Launch)}
 	case m.Kill != nil:
 		out.Kind = &pb.WorkerDown_Kill{Kill: KillRequestToProto(*m.Kill)}
+	case m.Purge != nil:
+		out.Kind = &pb.WorkerDown_Purge{Purge: PurgeRequestToProto(*m.Purge)}
 	case m.AppEnded != nil:
 		out.Kind = &pb.WorkerDown_AppEnded{AppEnded: AppEndedNoticeToProto(*m.AppEnded)}
 	case m.Reregister != nil:
@@ -98,6 +100,8 @@ func WorkerDownFromProto(m *pb.WorkerDown) (wire.WorkerDown, bool) {
 		out.Launch = new(LaunchRequestFromProto(k.Launch))
 	case *pb.WorkerDown_Kill:
 		out.Kill = new(KillRequestFromProto(k.Kill))
+	case *pb.WorkerDown_Purge:
+		out.Purge = new(PurgeRequestFromProto(k.Purge))
 	case *pb.WorkerDown_AppEnded:
 		out.AppEnded = new(AppEndedNoticeFromProto(k.AppEnded))
 	case *pb.WorkerDown_Reregister:

@@ -23,6 +23,9 @@ type Reports struct {
 	announced bool   // the leader may have Archiving as true
 	revokedIn uint64 // the unacknowledged message of this session that corrects that, or 0
 
+	// Purged, unless it is 0, is sent once. If that message is lost, the next session repeats the request.
+	Purged int64
+
 	incarnation uint64
 	seq         uint64 // last used
 
@@ -81,15 +84,18 @@ func (q *Reports) Peek(now time.Time) (message *wire.WorkerReport, wake time.Tim
 			break
 		}
 	}
-	if revoke := q.announced && !q.Archiving && q.revokedIn == 0; len(batch) == 0 && !revoke {
+	revoke := q.announced && !q.Archiving && q.revokedIn == 0
+	if len(batch) == 0 && !revoke && q.Purged == 0 {
 		return nil, wake
 	}
-	return &wire.WorkerReport{Incarnation: q.incarnation, Seq: q.seq + 1, Executors: batch, Archiving: q.Archiving}, wake
+	return &wire.WorkerReport{
+		Incarnation: q.incarnation, Seq: q.seq + 1, Executors: batch, Archiving: q.Archiving, Purged: q.Purged,
+	}, wake
 }
 
 // Sent records that the message from the last Peek is in flight.
 func (q *Reports) Sent(message *wire.WorkerReport, now time.Time) {
-	q.seq = message.Seq
+	q.seq, q.Purged = message.Seq, 0
 	if message.Archiving {
 		q.announced, q.revokedIn = true, 0
 	} else if q.announced {

@@ -22,6 +22,7 @@ func (t *Table) Restore(records []state.Record) {
 				report := model.ExecutorReport{Ref: r.Ref, State: model.ExecutorLaunching, ExitCode: -1}
 				e = &executor{ref: r.Ref, kind: r.Run, spark: r.Spark, memoryMiB: r.MemoryMiB, stopIfIsolated: r.StopIfIsolated, report: report}
 				e.graceMs, e.resources = r.GraceMS, r.Resources
+				e.owner, e.generation = r.Owner, r.Generation
 				t.execs[r.Ref] = e
 			}
 			if e != nil && r.Request != nil {

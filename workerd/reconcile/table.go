@@ -59,6 +59,8 @@ type executor struct {
 	progress  uint64               // counts the calls of FetchProgress
 
 	stopIfIsolated bool
+	owner          string // as in wire.LaunchRequest
+	generation     int64  // as in wire.LaunchRequest
 	exitNote       string // see NoteExit
 }
 
@@ -66,7 +68,7 @@ type executor struct {
 func (e *executor) launchRecord() state.Record {
 	return state.Record{
 		Kind: state.RecordLaunch, Ref: e.ref, Run: e.kind, Spark: e.spark, MemoryMiB: e.memoryMiB, StopIfIsolated: e.stopIfIsolated,
-		GraceMS: e.graceMs, Resources: e.resources,
+		GraceMS: e.graceMs, Resources: e.resources, Owner: e.owner, Generation: e.generation,
 	}
 }
 
@@ -148,6 +150,7 @@ func (t *Table) Launch(o *wire.LaunchRequest) []Effect {
 	}
 	e := &executor{ref: o.Ref, kind: o.Spec.Kind, memoryMiB: o.MemoryMiB, resources: o.Resources, stopIfIsolated: o.StopIfIsolated, starting: true}
 	e.singleton, e.spark, e.graceMs = o.Spec.Disconnect.Singleton(), o.Spec.UsesSpark(), o.Spec.KillGraceMs
+	e.owner, e.generation = o.Owner, o.Generation
 	e.report = model.ExecutorReport{Ref: o.Ref, State: model.ExecutorLaunching, ExitCode: -1}
 	if NeedsFetch(o) {
 		e.fetch = &pendingFetch{request: o}
@@ -465,6 +468,18 @@ func (t *Table) FilledVolume(blamed model.ExecutorRef, reason string) []Effect {
 	}
 	others := func(e *executor) bool { return e.ref.App == blamed.App && e.ref != blamed }
 	return append(out, t.killAll(clip("its application "+reason), 0, others)...)
+}
+
+// Purge kills without grace the unfinished executors of a removed user, except those of the given generation. It
+// returns how many there are.
+func (t *Table) Purge(user string, generation int64) (out []Effect, left int) {
+	for _, e := range t.execs {
+		if e.owner == user && e.generation != generation && !e.report.State.Terminal() {
+			left++
+			out = append(out, t.requestKill(e, killIntent{reason: model.RemovedReason(user)})...)
+		}
+	}
+	return out, left
 }
 
 // killAll kills the unfinished executors that match, for a reason that is not their application's fault.

@@ -65,6 +65,9 @@ type Record struct {
 	Reason    string                `json:"reason,omitempty"`
 	MemoryMiB int64                 `json:"memory_mib,omitempty"`
 	Resources model.Resources       `json:"resources,omitempty"`
+	// Owner and Generation are copied from the launch request.
+	Owner      string `json:"owner,omitempty"`
+	Generation int64  `json:"generation,omitempty"`
 	// GraceMS is the delay between SIGTERM and SIGKILL. In a launch record, it applies when the worker stops.
 	GraceMS int64 `json:"grace_ms,omitempty"`
 	// StopIfIsolated is copied from the launch request.

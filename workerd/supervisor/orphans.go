@@ -82,6 +82,70 @@ func KillOrphans(ctx context.Context, workerID string, known []Proc) ([]Proc, er
 	}
 }
 
+// KillStrays sends SIGKILL to the processes of a UID that descend from a supervisor, including those that it can
+// attribute to no entry. If only Hearth uses the UID, set exclusive to include those that an earlier supervisor has
+// left to init. It blocks until they have exited or ctx is done.
+func KillStrays(ctx context.Context, supervisorPID, uid int, exclusive bool) error {
+	tick := time.NewTicker(orphanPoll)
+	defer tick.Stop()
+	for emptyScans := 0; emptyScans < scansForGone; {
+		procs, err := proc.Scan()
+		if err != nil {
+			return err
+		}
+		strays := straysAmong(procs, supervisorPID, uint32(uid), exclusive) //nolint:gosec // ids have 32 bits
+		for _, p := range strays {
+			_ = p.Signal(unix.SIGKILL) // retried in the next round
+		}
+		if len(strays) == 0 && !mayHaveChildOf(supervisorPID, uint32(uid)) { //nolint:gosec // ids have 32 bits
+			emptyScans++
+			continue
+		}
+		emptyScans = 0
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return fmt.Errorf("processes of UID %d are still running: %w", uid, ctx.Err())
+		}
+	}
+	return nil
+}
+
+func straysAmong(procs []proc.Stat, supervisorPID int, uid uint32, exclusive bool) (strays []proc.Stat) {
+	parents := make(map[int]int, len(procs))
+	for _, p := range procs {
+		parents[p.PID] = p.PPID
+	}
+	isBelow := func(pid int) bool {
+		for range procs { // PID reuse could produce a cycle
+			if pid = parents[pid]; pid == 0 || pid == supervisorPID {
+				return pid != 0
+			}
+		}
+		return false
+	}
+	for _, p := range procs {
+		leftToInit := exclusive && p.PPID == 1 // the next scan finds its children there
+		if !p.Dead() && (leftToInit || isBelow(p.PID)) && proc.RunsAs(p.PID, uid) {
+			strays = append(strays, p)
+		}
+	}
+	return strays
+}
+
+// mayHaveChildOf detects a process that forks and exits faster than a scan reads it. Each of its incarnations
+// becomes a child of the supervisor, and either has the UID or is gone by the time that it is checked.
+func mayHaveChildOf(supervisorPID int, uid uint32) bool {
+	children, _ := proc.Children(supervisorPID) // not every kernel lists them
+	return slices.ContainsFunc(children, func(pid int) bool {
+		if proc.RunsAs(pid, uid) {
+			return true
+		}
+		_, err := proc.ReadStat(pid)
+		return proc.IsGone(err)
+	})
+}
+
 // ProcOf identifies the process that currently has the given PID.
 func ProcOf(pid int) (Proc, error) {
 	boot, err := BootID()

@@ -186,9 +186,9 @@ func (c *Cleaner) Run(ctx context.Context) error {
 		poll = time.Tick(volumePollInterval)
 		c.checkVolumes(ctx, false)
 	}
-	var python sync.WaitGroup
-	defer python.Wait()
-	python.Go(func() { c.runPython(ctx) })
+	var slow sync.WaitGroup
+	defer slow.Wait()
+	slow.Go(func() { c.runSlow(ctx) })
 	c.prune(ctx)
 	for {
 		select {

@@ -53,6 +53,9 @@ type Dir struct {
 	python       sync.Mutex                     // orders the use and the eviction of entries in pythonDir
 	pythonBuilds map[string][]model.ExecutorRef // see holdPython
 
+	purges sync.Map      // for each removed user, a channel of capacity 1 that serializes Purge
+	purged chan struct{} // capacity 1; purgedDir has new entries
+
 	staging sync.Map // for each copy that StageArtifact works on, a channel that it closes afterwards
 	// stagedAt is the mtime of an intact staged copy. A write changes a copy's mtime. A restart changes
 	// stagedAt, so copies need no fsync.
@@ -66,7 +69,7 @@ func Open(path string) (*Dir, error) {
 		return nil, fmt.Errorf("open work directory: %w", err)
 	}
 	w := &Dir{path: path, pythonBuilds: map[string][]model.ExecutorRef{}, stagedAt: time.Unix(time.Now().Unix()-1, 0)}
-	w.outputGuard = hang.NewGuard(strandedTimeout)
+	w.outputGuard, w.purged = hang.NewGuard(strandedTimeout), make(chan struct{}, 1)
 	if err := w.Reopen(); err != nil {
 		return nil, err
 	}

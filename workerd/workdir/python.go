@@ -122,8 +122,12 @@ func (l *Launcher) ownersKey(o *wire.LaunchRequest, user *Account, what string) 
 	if user != nil {
 		uid = user.UID
 	}
-	return fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendf(nil, "%q %q %d %s", l.Python.BootID, o.Owner, uid, what)))
+	digest := sha256.Sum256(fmt.Appendf(nil, "%q %q %d %d %s", l.Python.BootID, o.Owner, o.Generation, uid, what))
+	return fmt.Sprintf("%s%.12x", pythonPrefix(o.Owner), digest)
 }
+
+// pythonPrefix starts the names of an owner's entries in pythonDir.
+func pythonPrefix(owner string) string { return ownerDigest(owner)[:16] }
 
 // PythonBuild is one run of uv in a new directory. The caller starts Request, and must call Close.
 type PythonBuild struct {

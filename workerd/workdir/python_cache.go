@@ -153,13 +153,15 @@ func (c *Cleaner) evictPython(ctx context.Context, enough func() bool) {
 	}
 }
 
-// runPython has its own goroutine, because measuring environments would delay the polls of volumes.
-func (c *Cleaner) runPython(ctx context.Context) {
+// runSlow has its own goroutine, because measuring environments or deleting a home would delay the polls of volumes.
+func (c *Cleaner) runSlow(ctx context.Context) {
 	for ctx.Err() == nil {
+		c.deletePurged()
 		c.prunePython(ctx)
 		select {
 		case <-ctx.Done():
 		case <-c.built:
+		case <-c.dir.purged:
 		case <-time.After(cleanupInterval):
 		}
 	}

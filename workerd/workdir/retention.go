@@ -143,7 +143,7 @@ func (w *Dir) ownerOf(app string) int {
 func (w *Dir) measure(ctx context.Context) (entries map[string]int64, users usage) {
 	entries, users = map[string]int64{}, usage{}
 	for _, name := range w.names(".") {
-		if !slices.Contains([]string{ArtifactsDir, pythonDir, homesDir, userTempsDir, dirtree.ForeignDir}, name) {
+		if !slices.Contains([]string{ArtifactsDir, pythonDir, homesDir, userTempsDir, purgedDir, dirtree.ForeignDir}, name) {
 			entries[name] = w.size(ctx, name)
 			users[w.ownerOf(name)] += entries[name]
 		}

@@ -51,6 +51,14 @@ var errUIDTaken = errors.New("belongs to another user")
 func (a *Accounts) record(owner string, r uidRecord) error {
 	a.records.Lock()
 	defer a.records.Unlock()
+	if err := a.checkUnclaimed(owner, r.UID); err != nil {
+		return err
+	}
+	return statefile.Write(a.recordPath(owner), r)
+}
+
+// checkUnclaimed returns an error that wraps errUIDTaken if another owner has uid.
+func (a *Accounts) checkUnclaimed(owner string, uid int) error {
 	own := a.recordPath(owner)
 	if err := datadir.Prepare(filepath.Dir(own)); err != nil {
 		return err
@@ -68,11 +76,45 @@ func (a *Accounts) record(owner string, r uidRecord) error {
 		if err := statefile.Read(path, &other); err != nil {
 			return err
 		}
-		if other.UID == r.UID {
-			return fmt.Errorf("UID %d %w; if that user is gone, remove %s on the worker", r.UID, errUIDTaken, path)
+		if other.UID == uid {
+			return fmt.Errorf("UID %d %w; if that user is gone, remove %s on the worker", uid, errUIDTaken, path)
 		}
 	}
-	return statefile.Write(own, r)
+	return nil
+}
+
+// uidsOf returns the UIDs that an owner's work has had to itself on this worker. It does not ask the name service,
+// where the account may be gone. The owner of a home may lack a record, because the data directory was replaced.
+func (a *Accounts) uidsOf(owner string) (uids []uidRecord, err error) {
+	if a == nil {
+		return nil, nil
+	}
+	var last uidRecord
+	if err := statefile.Read(a.recordPath(owner), &last); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	if last.UID != 0 && last.UID != a.jobs.UID {
+		uids = append(uids, last)
+	}
+	for probe := range maxUIDProbes + 1 {
+		uid := hashedUID(owner, probe)
+		_, err := os.Lstat(filepath.Join(a.conf.WorkDir, homesDir, strconv.Itoa(uid)))
+		if uid == last.UID || errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err := a.checkUnclaimed(owner, uid); err == nil {
+			uids = append(uids, uidRecord{UID: uid, Allocated: true})
+		} else if !errors.Is(err, errUIDTaken) {
+			return nil, err
+		}
+	}
+	return uids, nil
+}
+
+// hashedUID returns a candidate for an owner's allocated UID.
+func hashedUID(owner string, probe int) int {
+	digest := sha256.Sum256(fmt.Appendf(nil, "%d:%s", probe, owner))
+	return firstOwnerUID + int(binary.BigEndian.Uint64(digest[:])%ownerUIDs)
 }
 
 // claim records that the name service gave uid to owner.
@@ -99,8 +141,7 @@ func (a *Accounts) allocate(ctx context.Context, owner string) (*Account, error)
 		return nil, err
 	}
 	for probe := 0; ; probe++ {
-		digest := sha256.Sum256(fmt.Appendf(nil, "%d:%s", probe, owner))
-		u, err := a.unusedAccount(ctx, owner, firstOwnerUID+int(binary.BigEndian.Uint64(digest[:])%ownerUIDs))
+		u, err := a.unusedAccount(ctx, owner, hashedUID(owner, probe))
 		if err == nil {
 			err = a.record(owner, uidRecord{UID: u.UID, Allocated: true})
 		}

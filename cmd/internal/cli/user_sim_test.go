@@ -4,6 +4,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"os"
@@ -19,14 +20,17 @@ import (
 	"github.com/hearthd/hearth/internal/keyring"
 	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd"
+	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/testca"
 	"github.com/hearthd/hearth/test/testcluster"
+	"github.com/hearthd/hearth/workerd"
 )
 
 // team is a secured cluster without workers. Its own CLI has a master's certificate, and names a standby if there is one.
 type team struct {
 	*simCLI
 	master *testcluster.Master
+	ca     *testca.Authority
 }
 
 func runTeam(t *testing.T, masters int, test func(*testing.T, team)) {
@@ -44,7 +48,7 @@ func runTeam(t *testing.T, masters int, test func(*testing.T, team)) {
 		c.StartMasters(masters)
 		leader := c.Settled(20 * time.Second)
 		m := append(c.Masters(leader), leader)[0]
-		x := team{newSimCLI(t, c, m), m}
+		x := team{newSimCLI(t, c, m), m, ca}
 		x.s.Env = []string{config.EnvTLSDir + "=" + ca.Issue(t, tlsconf.RoleMaster, "admin", time.Hour)}
 		test(t, x)
 	})
@@ -151,7 +155,8 @@ func TestSimUser_RemoveTakesEverythingOfOneUser(t *testing.T) {
 		if got := x.run("user", "remove", "bob", "--dry-run"); got != want {
 			t.Errorf("Bob has changed: got\n%s\nwant\n%s", got, want)
 		}
-		x.want("user remove zoe --yes", cmdutil.ExitFailed, "nothing left")
+		x.want("user remove zeo --yes", cmdutil.ExitFailed, "nothing to remove")
+		x.want("user remove zoe --yes", 0, "Python environments") // a name without tokens can still have files
 		x.want("user add zoe", cmdutil.ExitRejected, "--reuse-name")
 		x.invite("add zoe --reuse-name")
 	})
@@ -177,9 +182,60 @@ func TestSimUser_InterruptedRemovalResumes(t *testing.T) {
 			t.Errorf("got exit code %d, want a failure with the fix:\n%s", code, &out)
 		}
 		zoe.want("apps", cmdutil.ExitRejected)
-		x.want("user add zoe", cmdutil.ExitRejected, "hearth user remove zoe")
+		x.want("user add zoe", cmdutil.ExitRejected, "--reuse-name")
 		x.want("user remove zoe --yes", 0)
 		x.wantNoTrace("zoe")
+	})
+}
+
+// The processes on a worker that is cut off keep running, but must get nothing from the masters.
+func TestSimUser_RemoveWhileWorkerIsCutOff(t *testing.T) {
+	runTeam(t, 1, func(t *testing.T, x team) {
+		x.c.TuneWorker = func(host string, deps *workerd.Deps) {
+			src := x.ca.Source(t, tlsconf.RoleWorker, host, x.c.Addr(host))
+			deps.ServerTLS, deps.ClientTLS, deps.CABundle = src.Server(), src.Client(), src.Authorities
+		}
+		worker := x.c.StartWorkerOn("w1", workerd.Config{Cores: 4, MemoryMiB: 8192, SharedSecrets: true})
+		x.c.AwaitWorkers(1, 10*time.Second)
+		store := func(user *simCLI) {
+			user.s.In = strings.NewReader("hunter2")
+			user.want("secret set db", 0)
+		}
+		thief := x.invite("add zoe")
+		store(thief)
+		x.c.Net.Partition("w1", x.master.Host)
+		thief.want("driver submit --detach --secret DB=db -- sleep 600", 0)
+		var attempt *model.Executor
+		x.c.Until("the driver is placed", time.Second, func() error {
+			x.master.View().WorkerExecutors(worker.ID(), func(e *model.Executor) bool { attempt = e; return false })
+			if attempt == nil {
+				return model.ErrNotFound
+			}
+			return nil
+		})
+		credentials := func() []error {
+			_, _, certificate := x.master.Access.Driver(t.Context(), model.DriverRefName(attempt.Ref()))
+			_, spark := x.master.Access.AwaitSparkSecret(t.Context(), attempt.Ref().String())
+			_, secrets := x.master.Services.Access.ProcessSecrets(t.Context(), attempt.Ref(), attempt.Secret)
+			return []error{certificate, spark, secrets}
+		}
+		if err := errors.Join(credentials()...); err != nil {
+			t.Fatal(err)
+		}
+
+		x.want("user remove zoe --yes --timeout 100ms", cmdutil.ExitTimeout, "may still run", string(worker.ID()))
+		store(x.invite("add zoe --reuse-name"))
+		if errs := credentials(); slices.Contains(errs, nil) {
+			t.Errorf("the driver's certificate, Spark secret and secrets: got %v, want three errors", errs)
+		}
+		x.want("user remove zoe --yes", 0, "waiting for "+string(worker.ID()), "removed zoe, except on "+string(worker.ID()))
+		x.c.Net.Heal()
+		x.c.Until("the worker confirms the removal", time.Minute, func() error {
+			if left, _ := x.master.Services.Access.UnpurgedWorkers(t.Context(), "zoe"); len(left) > 0 {
+				return model.ErrUnavailable
+			}
+			return nil
+		})
 	})
 }
 

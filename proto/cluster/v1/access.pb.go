@@ -9,11 +9,12 @@
 package clusterv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -137,6 +138,94 @@ func (x *RevokeTokenRequest) GetId() string {
 	return ""
 }
 
+type UserRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UserRequest) Reset() {
+	*x = UserRequest{}
+	mi := &file_cluster_v1_access_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UserRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UserRequest) ProtoMessage() {}
+
+func (x *UserRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_access_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UserRequest.ProtoReflect.Descriptor instead.
+func (*UserRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *UserRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type UnpurgedWorkersResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Workers       []string               `protobuf:"bytes,1,rep,name=workers,proto3" json:"workers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnpurgedWorkersResponse) Reset() {
+	*x = UnpurgedWorkersResponse{}
+	mi := &file_cluster_v1_access_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnpurgedWorkersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnpurgedWorkersResponse) ProtoMessage() {}
+
+func (x *UnpurgedWorkersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_access_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnpurgedWorkersResponse.ProtoReflect.Descriptor instead.
+func (*UnpurgedWorkersResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *UnpurgedWorkersResponse) GetWorkers() []string {
+	if x != nil {
+		return x.Workers
+	}
+	return nil
+}
+
 type TokensResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tokens        []*TokenView           `protobuf:"bytes,1,rep,name=tokens,proto3" json:"tokens,omitempty"`
@@ -146,7 +235,7 @@ type TokensResponse struct {
 
 func (x *TokensResponse) Reset() {
 	*x = TokensResponse{}
-	mi := &file_cluster_v1_access_proto_msgTypes[2]
+	mi := &file_cluster_v1_access_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -158,7 +247,7 @@ func (x *TokensResponse) String() string {
 func (*TokensResponse) ProtoMessage() {}
 
 func (x *TokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[2]
+	mi := &file_cluster_v1_access_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -171,7 +260,7 @@ func (x *TokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokensResponse.ProtoReflect.Descriptor instead.
 func (*TokensResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TokensResponse) GetTokens() []*TokenView {
@@ -197,7 +286,7 @@ type TokenView struct {
 
 func (x *TokenView) Reset() {
 	*x = TokenView{}
-	mi := &file_cluster_v1_access_proto_msgTypes[3]
+	mi := &file_cluster_v1_access_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -209,7 +298,7 @@ func (x *TokenView) String() string {
 func (*TokenView) ProtoMessage() {}
 
 func (x *TokenView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[3]
+	mi := &file_cluster_v1_access_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -222,7 +311,7 @@ func (x *TokenView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenView.ProtoReflect.Descriptor instead.
 func (*TokenView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TokenView) GetId() string {
@@ -293,7 +382,7 @@ type SparkSecretResponse struct {
 
 func (x *SparkSecretResponse) Reset() {
 	*x = SparkSecretResponse{}
-	mi := &file_cluster_v1_access_proto_msgTypes[4]
+	mi := &file_cluster_v1_access_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -305,7 +394,7 @@ func (x *SparkSecretResponse) String() string {
 func (*SparkSecretResponse) ProtoMessage() {}
 
 func (x *SparkSecretResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[4]
+	mi := &file_cluster_v1_access_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -318,7 +407,7 @@ func (x *SparkSecretResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SparkSecretResponse.ProtoReflect.Descriptor instead.
 func (*SparkSecretResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SparkSecretResponse) GetSecret() string {
@@ -349,7 +438,7 @@ type AuditRequest struct {
 
 func (x *AuditRequest) Reset() {
 	*x = AuditRequest{}
-	mi := &file_cluster_v1_access_proto_msgTypes[5]
+	mi := &file_cluster_v1_access_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -361,7 +450,7 @@ func (x *AuditRequest) String() string {
 func (*AuditRequest) ProtoMessage() {}
 
 func (x *AuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[5]
+	mi := &file_cluster_v1_access_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -374,7 +463,7 @@ func (x *AuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRequest.ProtoReflect.Descriptor instead.
 func (*AuditRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AuditRequest) GetSinceUnixMs() int64 {
@@ -423,7 +512,7 @@ type AuditResponse struct {
 
 func (x *AuditResponse) Reset() {
 	*x = AuditResponse{}
-	mi := &file_cluster_v1_access_proto_msgTypes[6]
+	mi := &file_cluster_v1_access_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -435,7 +524,7 @@ func (x *AuditResponse) String() string {
 func (*AuditResponse) ProtoMessage() {}
 
 func (x *AuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[6]
+	mi := &file_cluster_v1_access_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -448,7 +537,7 @@ func (x *AuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditResponse.ProtoReflect.Descriptor instead.
 func (*AuditResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AuditResponse) GetLines() []*AuditLine {
@@ -483,7 +572,7 @@ type AuditLine struct {
 
 func (x *AuditLine) Reset() {
 	*x = AuditLine{}
-	mi := &file_cluster_v1_access_proto_msgTypes[7]
+	mi := &file_cluster_v1_access_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -495,7 +584,7 @@ func (x *AuditLine) String() string {
 func (*AuditLine) ProtoMessage() {}
 
 func (x *AuditLine) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[7]
+	mi := &file_cluster_v1_access_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -508,7 +597,7 @@ func (x *AuditLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditLine.ProtoReflect.Descriptor instead.
 func (*AuditLine) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AuditLine) GetIndex() uint64 {
@@ -591,7 +680,7 @@ type RecordAuditRequest struct {
 
 func (x *RecordAuditRequest) Reset() {
 	*x = RecordAuditRequest{}
-	mi := &file_cluster_v1_access_proto_msgTypes[8]
+	mi := &file_cluster_v1_access_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +692,7 @@ func (x *RecordAuditRequest) String() string {
 func (*RecordAuditRequest) ProtoMessage() {}
 
 func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[8]
+	mi := &file_cluster_v1_access_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +705,7 @@ func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditRequest.ProtoReflect.Descriptor instead.
 func (*RecordAuditRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RecordAuditRequest) GetMaster() string {
@@ -644,7 +733,7 @@ type SetSecretRequest struct {
 
 func (x *SetSecretRequest) Reset() {
 	*x = SetSecretRequest{}
-	mi := &file_cluster_v1_access_proto_msgTypes[9]
+	mi := &file_cluster_v1_access_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -656,7 +745,7 @@ func (x *SetSecretRequest) String() string {
 func (*SetSecretRequest) ProtoMessage() {}
 
 func (x *SetSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[9]
+	mi := &file_cluster_v1_access_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -669,7 +758,7 @@ func (x *SetSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSecretRequest.ProtoReflect.Descriptor instead.
 func (*SetSecretRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SetSecretRequest) GetName() string {
@@ -699,7 +788,7 @@ type DeleteSecretsRequest struct {
 
 func (x *DeleteSecretsRequest) Reset() {
 	*x = DeleteSecretsRequest{}
-	mi := &file_cluster_v1_access_proto_msgTypes[10]
+	mi := &file_cluster_v1_access_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -711,7 +800,7 @@ func (x *DeleteSecretsRequest) String() string {
 func (*DeleteSecretsRequest) ProtoMessage() {}
 
 func (x *DeleteSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[10]
+	mi := &file_cluster_v1_access_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -724,7 +813,7 @@ func (x *DeleteSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSecretsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DeleteSecretsRequest) GetUser() string {
@@ -757,7 +846,7 @@ type SecretsResponse struct {
 
 func (x *SecretsResponse) Reset() {
 	*x = SecretsResponse{}
-	mi := &file_cluster_v1_access_proto_msgTypes[11]
+	mi := &file_cluster_v1_access_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -769,7 +858,7 @@ func (x *SecretsResponse) String() string {
 func (*SecretsResponse) ProtoMessage() {}
 
 func (x *SecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[11]
+	mi := &file_cluster_v1_access_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -782,7 +871,7 @@ func (x *SecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretsResponse.ProtoReflect.Descriptor instead.
 func (*SecretsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SecretsResponse) GetSecrets() []*SecretView {
@@ -804,7 +893,7 @@ type SecretView struct {
 
 func (x *SecretView) Reset() {
 	*x = SecretView{}
-	mi := &file_cluster_v1_access_proto_msgTypes[12]
+	mi := &file_cluster_v1_access_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -816,7 +905,7 @@ func (x *SecretView) String() string {
 func (*SecretView) ProtoMessage() {}
 
 func (x *SecretView) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[12]
+	mi := &file_cluster_v1_access_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -829,7 +918,7 @@ func (x *SecretView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretView.ProtoReflect.Descriptor instead.
 func (*SecretView) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SecretView) GetUser() string {
@@ -869,7 +958,7 @@ type RekeySecretsResponse struct {
 
 func (x *RekeySecretsResponse) Reset() {
 	*x = RekeySecretsResponse{}
-	mi := &file_cluster_v1_access_proto_msgTypes[13]
+	mi := &file_cluster_v1_access_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -881,7 +970,7 @@ func (x *RekeySecretsResponse) String() string {
 func (*RekeySecretsResponse) ProtoMessage() {}
 
 func (x *RekeySecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[13]
+	mi := &file_cluster_v1_access_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -894,7 +983,7 @@ func (x *RekeySecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RekeySecretsResponse.ProtoReflect.Descriptor instead.
 func (*RekeySecretsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RekeySecretsResponse) GetKeyId() string {
@@ -915,7 +1004,7 @@ type ProcessSecretsRequest struct {
 
 func (x *ProcessSecretsRequest) Reset() {
 	*x = ProcessSecretsRequest{}
-	mi := &file_cluster_v1_access_proto_msgTypes[14]
+	mi := &file_cluster_v1_access_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -927,7 +1016,7 @@ func (x *ProcessSecretsRequest) String() string {
 func (*ProcessSecretsRequest) ProtoMessage() {}
 
 func (x *ProcessSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[14]
+	mi := &file_cluster_v1_access_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -940,7 +1029,7 @@ func (x *ProcessSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ProcessSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ProcessSecretsRequest) GetRef() *ExecutorRef {
@@ -967,7 +1056,7 @@ type ProcessSecretsResponse struct {
 
 func (x *ProcessSecretsResponse) Reset() {
 	*x = ProcessSecretsResponse{}
-	mi := &file_cluster_v1_access_proto_msgTypes[15]
+	mi := &file_cluster_v1_access_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -979,7 +1068,7 @@ func (x *ProcessSecretsResponse) String() string {
 func (*ProcessSecretsResponse) ProtoMessage() {}
 
 func (x *ProcessSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_access_proto_msgTypes[15]
+	mi := &file_cluster_v1_access_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -992,7 +1081,7 @@ func (x *ProcessSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ProcessSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_access_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_access_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ProcessSecretsResponse) GetValues() map[string][]byte {
@@ -1014,7 +1103,11 @@ const file_cluster_v1_access_proto_rawDesc = "" +
 	"\vlifetime_ms\x18\x04 \x01(\x03R\n" +
 	"lifetimeMs\"$\n" +
 	"\x12RevokeTokenRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"F\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"!\n" +
+	"\vUserRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"3\n" +
+	"\x17UnpurgedWorkersResponse\x12\x18\n" +
+	"\aworkers\x18\x01 \x03(\tR\aworkers\"F\n" +
 	"\x0eTokensResponse\x124\n" +
 	"\x06tokens\x18\x01 \x03(\v2\x1c.hearth.cluster.v1.TokenViewR\x06tokens\"\xdc\x01\n" +
 	"\tTokenView\x12\x0e\n" +
@@ -1086,11 +1179,14 @@ const file_cluster_v1_access_proto_rawDesc = "" +
 	"\x06values\x18\x01 \x03(\v25.hearth.cluster.v1.ProcessSecretsResponse.ValuesEntryR\x06values\x1a9\n" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x012\xff\x06\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x012\xa6\b\n" +
 	"\x06Access\x12N\n" +
 	"\vCreateToken\x12%.hearth.cluster.v1.CreateTokenRequest\x1a\x18.hearth.cluster.v1.Empty\x12N\n" +
 	"\vRevokeToken\x12%.hearth.cluster.v1.RevokeTokenRequest\x1a\x18.hearth.cluster.v1.Empty\x12E\n" +
-	"\x06Tokens\x12\x18.hearth.cluster.v1.Empty\x1a!.hearth.cluster.v1.TokensResponse\x12O\n" +
+	"\x06Tokens\x12\x18.hearth.cluster.v1.Empty\x1a!.hearth.cluster.v1.TokensResponse\x12F\n" +
+	"\n" +
+	"RemoveUser\x12\x1e.hearth.cluster.v1.UserRequest\x1a\x18.hearth.cluster.v1.Empty\x12]\n" +
+	"\x0fUnpurgedWorkers\x12\x1e.hearth.cluster.v1.UserRequest\x1a*.hearth.cluster.v1.UnpurgedWorkersResponse\x12O\n" +
 	"\vSparkSecret\x12\x18.hearth.cluster.v1.Empty\x1a&.hearth.cluster.v1.SparkSecretResponse\x12J\n" +
 	"\x05Audit\x12\x1f.hearth.cluster.v1.AuditRequest\x1a .hearth.cluster.v1.AuditResponse\x12N\n" +
 	"\vRecordAudit\x12%.hearth.cluster.v1.RecordAuditRequest\x1a\x18.hearth.cluster.v1.Empty\x12J\n" +
@@ -1112,59 +1208,68 @@ func file_cluster_v1_access_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_access_proto_rawDescData
 }
 
-var file_cluster_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
-var file_cluster_v1_access_proto_goTypes = []any{
-	(*CreateTokenRequest)(nil),     // 0: hearth.cluster.v1.CreateTokenRequest
-	(*RevokeTokenRequest)(nil),     // 1: hearth.cluster.v1.RevokeTokenRequest
-	(*TokensResponse)(nil),         // 2: hearth.cluster.v1.TokensResponse
-	(*TokenView)(nil),              // 3: hearth.cluster.v1.TokenView
-	(*SparkSecretResponse)(nil),    // 4: hearth.cluster.v1.SparkSecretResponse
-	(*AuditRequest)(nil),           // 5: hearth.cluster.v1.AuditRequest
-	(*AuditResponse)(nil),          // 6: hearth.cluster.v1.AuditResponse
-	(*AuditLine)(nil),              // 7: hearth.cluster.v1.AuditLine
-	(*RecordAuditRequest)(nil),     // 8: hearth.cluster.v1.RecordAuditRequest
-	(*SetSecretRequest)(nil),       // 9: hearth.cluster.v1.SetSecretRequest
-	(*DeleteSecretsRequest)(nil),   // 10: hearth.cluster.v1.DeleteSecretsRequest
-	(*SecretsResponse)(nil),        // 11: hearth.cluster.v1.SecretsResponse
-	(*SecretView)(nil),             // 12: hearth.cluster.v1.SecretView
-	(*RekeySecretsResponse)(nil),   // 13: hearth.cluster.v1.RekeySecretsResponse
-	(*ProcessSecretsRequest)(nil),  // 14: hearth.cluster.v1.ProcessSecretsRequest
-	(*ProcessSecretsResponse)(nil), // 15: hearth.cluster.v1.ProcessSecretsResponse
-	nil,                            // 16: hearth.cluster.v1.ProcessSecretsResponse.ValuesEntry
-	(*ExecutorRef)(nil),            // 17: hearth.cluster.v1.ExecutorRef
-	(*Empty)(nil),                  // 18: hearth.cluster.v1.Empty
-}
+var (
+	file_cluster_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+	file_cluster_v1_access_proto_goTypes  = []any{
+		(*CreateTokenRequest)(nil),      // 0: hearth.cluster.v1.CreateTokenRequest
+		(*RevokeTokenRequest)(nil),      // 1: hearth.cluster.v1.RevokeTokenRequest
+		(*UserRequest)(nil),             // 2: hearth.cluster.v1.UserRequest
+		(*UnpurgedWorkersResponse)(nil), // 3: hearth.cluster.v1.UnpurgedWorkersResponse
+		(*TokensResponse)(nil),          // 4: hearth.cluster.v1.TokensResponse
+		(*TokenView)(nil),               // 5: hearth.cluster.v1.TokenView
+		(*SparkSecretResponse)(nil),     // 6: hearth.cluster.v1.SparkSecretResponse
+		(*AuditRequest)(nil),            // 7: hearth.cluster.v1.AuditRequest
+		(*AuditResponse)(nil),           // 8: hearth.cluster.v1.AuditResponse
+		(*AuditLine)(nil),               // 9: hearth.cluster.v1.AuditLine
+		(*RecordAuditRequest)(nil),      // 10: hearth.cluster.v1.RecordAuditRequest
+		(*SetSecretRequest)(nil),        // 11: hearth.cluster.v1.SetSecretRequest
+		(*DeleteSecretsRequest)(nil),    // 12: hearth.cluster.v1.DeleteSecretsRequest
+		(*SecretsResponse)(nil),         // 13: hearth.cluster.v1.SecretsResponse
+		(*SecretView)(nil),              // 14: hearth.cluster.v1.SecretView
+		(*RekeySecretsResponse)(nil),    // 15: hearth.cluster.v1.RekeySecretsResponse
+		(*ProcessSecretsRequest)(nil),   // 16: hearth.cluster.v1.ProcessSecretsRequest
+		(*ProcessSecretsResponse)(nil),  // 17: hearth.cluster.v1.ProcessSecretsResponse
+		nil,                             // 18: hearth.cluster.v1.ProcessSecretsResponse.ValuesEntry
+		(*ExecutorRef)(nil),             // 19: hearth.cluster.v1.ExecutorRef
+		(*Empty)(nil),                   // 20: hearth.cluster.v1.Empty
+	}
+)
+
 var file_cluster_v1_access_proto_depIdxs = []int32{
-	3,  // 0: hearth.cluster.v1.TokensResponse.tokens:type_name -> hearth.cluster.v1.TokenView
-	7,  // 1: hearth.cluster.v1.AuditResponse.lines:type_name -> hearth.cluster.v1.AuditLine
-	7,  // 2: hearth.cluster.v1.RecordAuditRequest.lines:type_name -> hearth.cluster.v1.AuditLine
-	12, // 3: hearth.cluster.v1.SecretsResponse.secrets:type_name -> hearth.cluster.v1.SecretView
-	17, // 4: hearth.cluster.v1.ProcessSecretsRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	16, // 5: hearth.cluster.v1.ProcessSecretsResponse.values:type_name -> hearth.cluster.v1.ProcessSecretsResponse.ValuesEntry
+	5,  // 0: hearth.cluster.v1.TokensResponse.tokens:type_name -> hearth.cluster.v1.TokenView
+	9,  // 1: hearth.cluster.v1.AuditResponse.lines:type_name -> hearth.cluster.v1.AuditLine
+	9,  // 2: hearth.cluster.v1.RecordAuditRequest.lines:type_name -> hearth.cluster.v1.AuditLine
+	14, // 3: hearth.cluster.v1.SecretsResponse.secrets:type_name -> hearth.cluster.v1.SecretView
+	19, // 4: hearth.cluster.v1.ProcessSecretsRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	18, // 5: hearth.cluster.v1.ProcessSecretsResponse.values:type_name -> hearth.cluster.v1.ProcessSecretsResponse.ValuesEntry
 	0,  // 6: hearth.cluster.v1.Access.CreateToken:input_type -> hearth.cluster.v1.CreateTokenRequest
 	1,  // 7: hearth.cluster.v1.Access.RevokeToken:input_type -> hearth.cluster.v1.RevokeTokenRequest
-	18, // 8: hearth.cluster.v1.Access.Tokens:input_type -> hearth.cluster.v1.Empty
-	18, // 9: hearth.cluster.v1.Access.SparkSecret:input_type -> hearth.cluster.v1.Empty
-	5,  // 10: hearth.cluster.v1.Access.Audit:input_type -> hearth.cluster.v1.AuditRequest
-	8,  // 11: hearth.cluster.v1.Access.RecordAudit:input_type -> hearth.cluster.v1.RecordAuditRequest
-	9,  // 12: hearth.cluster.v1.Access.SetSecret:input_type -> hearth.cluster.v1.SetSecretRequest
-	10, // 13: hearth.cluster.v1.Access.DeleteSecrets:input_type -> hearth.cluster.v1.DeleteSecretsRequest
-	18, // 14: hearth.cluster.v1.Access.Secrets:input_type -> hearth.cluster.v1.Empty
-	18, // 15: hearth.cluster.v1.Access.RekeySecrets:input_type -> hearth.cluster.v1.Empty
-	14, // 16: hearth.cluster.v1.Access.ProcessSecrets:input_type -> hearth.cluster.v1.ProcessSecretsRequest
-	18, // 17: hearth.cluster.v1.Access.CreateToken:output_type -> hearth.cluster.v1.Empty
-	18, // 18: hearth.cluster.v1.Access.RevokeToken:output_type -> hearth.cluster.v1.Empty
-	2,  // 19: hearth.cluster.v1.Access.Tokens:output_type -> hearth.cluster.v1.TokensResponse
-	4,  // 20: hearth.cluster.v1.Access.SparkSecret:output_type -> hearth.cluster.v1.SparkSecretResponse
-	6,  // 21: hearth.cluster.v1.Access.Audit:output_type -> hearth.cluster.v1.AuditResponse
-	18, // 22: hearth.cluster.v1.Access.RecordAudit:output_type -> hearth.cluster.v1.Empty
-	18, // 23: hearth.cluster.v1.Access.SetSecret:output_type -> hearth.cluster.v1.Empty
-	18, // 24: hearth.cluster.v1.Access.DeleteSecrets:output_type -> hearth.cluster.v1.Empty
-	11, // 25: hearth.cluster.v1.Access.Secrets:output_type -> hearth.cluster.v1.SecretsResponse
-	13, // 26: hearth.cluster.v1.Access.RekeySecrets:output_type -> hearth.cluster.v1.RekeySecretsResponse
-	15, // 27: hearth.cluster.v1.Access.ProcessSecrets:output_type -> hearth.cluster.v1.ProcessSecretsResponse
-	17, // [17:28] is the sub-list for method output_type
-	6,  // [6:17] is the sub-list for method input_type
+	20, // 8: hearth.cluster.v1.Access.Tokens:input_type -> hearth.cluster.v1.Empty
+	2,  // 9: hearth.cluster.v1.Access.RemoveUser:input_type -> hearth.cluster.v1.UserRequest
+	2,  // 10: hearth.cluster.v1.Access.UnpurgedWorkers:input_type -> hearth.cluster.v1.UserRequest
+	20, // 11: hearth.cluster.v1.Access.SparkSecret:input_type -> hearth.cluster.v1.Empty
+	7,  // 12: hearth.cluster.v1.Access.Audit:input_type -> hearth.cluster.v1.AuditRequest
+	10, // 13: hearth.cluster.v1.Access.RecordAudit:input_type -> hearth.cluster.v1.RecordAuditRequest
+	11, // 14: hearth.cluster.v1.Access.SetSecret:input_type -> hearth.cluster.v1.SetSecretRequest
+	12, // 15: hearth.cluster.v1.Access.DeleteSecrets:input_type -> hearth.cluster.v1.DeleteSecretsRequest
+	20, // 16: hearth.cluster.v1.Access.Secrets:input_type -> hearth.cluster.v1.Empty
+	20, // 17: hearth.cluster.v1.Access.RekeySecrets:input_type -> hearth.cluster.v1.Empty
+	16, // 18: hearth.cluster.v1.Access.ProcessSecrets:input_type -> hearth.cluster.v1.ProcessSecretsRequest
+	20, // 19: hearth.cluster.v1.Access.CreateToken:output_type -> hearth.cluster.v1.Empty
+	20, // 20: hearth.cluster.v1.Access.RevokeToken:output_type -> hearth.cluster.v1.Empty
+	4,  // 21: hearth.cluster.v1.Access.Tokens:output_type -> hearth.cluster.v1.TokensResponse
+	20, // 22: hearth.cluster.v1.Access.RemoveUser:output_type -> hearth.cluster.v1.Empty
+	3,  // 23: hearth.cluster.v1.Access.UnpurgedWorkers:output_type -> hearth.cluster.v1.UnpurgedWorkersResponse
+	6,  // 24: hearth.cluster.v1.Access.SparkSecret:output_type -> hearth.cluster.v1.SparkSecretResponse
+	8,  // 25: hearth.cluster.v1.Access.Audit:output_type -> hearth.cluster.v1.AuditResponse
+	20, // 26: hearth.cluster.v1.Access.RecordAudit:output_type -> hearth.cluster.v1.Empty
+	20, // 27: hearth.cluster.v1.Access.SetSecret:output_type -> hearth.cluster.v1.Empty
+	20, // 28: hearth.cluster.v1.Access.DeleteSecrets:output_type -> hearth.cluster.v1.Empty
+	13, // 29: hearth.cluster.v1.Access.Secrets:output_type -> hearth.cluster.v1.SecretsResponse
+	15, // 30: hearth.cluster.v1.Access.RekeySecrets:output_type -> hearth.cluster.v1.RekeySecretsResponse
+	17, // 31: hearth.cluster.v1.Access.ProcessSecrets:output_type -> hearth.cluster.v1.ProcessSecretsResponse
+	19, // [19:32] is the sub-list for method output_type
+	6,  // [6:19] is the sub-list for method input_type
 	6,  // [6:6] is the sub-list for extension type_name
 	6,  // [6:6] is the sub-list for extension extendee
 	0,  // [0:6] is the sub-list for field type_name
@@ -1182,7 +1287,7 @@ func file_cluster_v1_access_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_access_proto_rawDesc), len(file_cluster_v1_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

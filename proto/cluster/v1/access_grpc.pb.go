@@ -10,6 +10,7 @@ package clusterv1
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -21,17 +22,19 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Access_CreateToken_FullMethodName    = "/hearth.cluster.v1.Access/CreateToken"
-	Access_RevokeToken_FullMethodName    = "/hearth.cluster.v1.Access/RevokeToken"
-	Access_Tokens_FullMethodName         = "/hearth.cluster.v1.Access/Tokens"
-	Access_SparkSecret_FullMethodName    = "/hearth.cluster.v1.Access/SparkSecret"
-	Access_Audit_FullMethodName          = "/hearth.cluster.v1.Access/Audit"
-	Access_RecordAudit_FullMethodName    = "/hearth.cluster.v1.Access/RecordAudit"
-	Access_SetSecret_FullMethodName      = "/hearth.cluster.v1.Access/SetSecret"
-	Access_DeleteSecrets_FullMethodName  = "/hearth.cluster.v1.Access/DeleteSecrets"
-	Access_Secrets_FullMethodName        = "/hearth.cluster.v1.Access/Secrets"
-	Access_RekeySecrets_FullMethodName   = "/hearth.cluster.v1.Access/RekeySecrets"
-	Access_ProcessSecrets_FullMethodName = "/hearth.cluster.v1.Access/ProcessSecrets"
+	Access_CreateToken_FullMethodName     = "/hearth.cluster.v1.Access/CreateToken"
+	Access_RevokeToken_FullMethodName     = "/hearth.cluster.v1.Access/RevokeToken"
+	Access_Tokens_FullMethodName          = "/hearth.cluster.v1.Access/Tokens"
+	Access_RemoveUser_FullMethodName      = "/hearth.cluster.v1.Access/RemoveUser"
+	Access_UnpurgedWorkers_FullMethodName = "/hearth.cluster.v1.Access/UnpurgedWorkers"
+	Access_SparkSecret_FullMethodName     = "/hearth.cluster.v1.Access/SparkSecret"
+	Access_Audit_FullMethodName           = "/hearth.cluster.v1.Access/Audit"
+	Access_RecordAudit_FullMethodName     = "/hearth.cluster.v1.Access/RecordAudit"
+	Access_SetSecret_FullMethodName       = "/hearth.cluster.v1.Access/SetSecret"
+	Access_DeleteSecrets_FullMethodName   = "/hearth.cluster.v1.Access/DeleteSecrets"
+	Access_Secrets_FullMethodName         = "/hearth.cluster.v1.Access/Secrets"
+	Access_RekeySecrets_FullMethodName    = "/hearth.cluster.v1.Access/RekeySecrets"
+	Access_ProcessSecrets_FullMethodName  = "/hearth.cluster.v1.Access/ProcessSecrets"
 )
 
 // AccessClient is the client API for Access service.
@@ -41,6 +44,10 @@ type AccessClient interface {
 	CreateToken(ctx context.Context, in *CreateTokenRequest, opts ...grpc.CallOption) (*Empty, error)
 	RevokeToken(ctx context.Context, in *RevokeTokenRequest, opts ...grpc.CallOption) (*Empty, error)
 	Tokens(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*TokensResponse, error)
+	// Revokes a user's tokens, kills their work, and deletes their secrets and saved properties.
+	RemoveUser(ctx context.Context, in *UserRequest, opts ...grpc.CallOption) (*Empty, error)
+	// Lists the workers that may still have processes or files from before a user's latest removal.
+	UnpurgedWorkers(ctx context.Context, in *UserRequest, opts ...grpc.CallOption) (*UnpurgedWorkersResponse, error)
 	// Returns the Spark secret of the caller's token.
 	SparkSecret(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*SparkSecretResponse, error)
 	Audit(ctx context.Context, in *AuditRequest, opts ...grpc.CallOption) (*AuditResponse, error)
@@ -89,6 +96,26 @@ func (c *accessClient) Tokens(ctx context.Context, in *Empty, opts ...grpc.CallO
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(TokensResponse)
 	err := c.cc.Invoke(ctx, Access_Tokens_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *accessClient) RemoveUser(ctx context.Context, in *UserRequest, opts ...grpc.CallOption) (*Empty, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Empty)
+	err := c.cc.Invoke(ctx, Access_RemoveUser_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *accessClient) UnpurgedWorkers(ctx context.Context, in *UserRequest, opts ...grpc.CallOption) (*UnpurgedWorkersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UnpurgedWorkersResponse)
+	err := c.cc.Invoke(ctx, Access_UnpurgedWorkers_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -182,6 +209,10 @@ type AccessServer interface {
 	CreateToken(context.Context, *CreateTokenRequest) (*Empty, error)
 	RevokeToken(context.Context, *RevokeTokenRequest) (*Empty, error)
 	Tokens(context.Context, *Empty) (*TokensResponse, error)
+	// Revokes a user's tokens, kills their work, and deletes their secrets and saved properties.
+	RemoveUser(context.Context, *UserRequest) (*Empty, error)
+	// Lists the workers that may still have processes or files from before a user's latest removal.
+	UnpurgedWorkers(context.Context, *UserRequest) (*UnpurgedWorkersResponse, error)
 	// Returns the Spark secret of the caller's token.
 	SparkSecret(context.Context, *Empty) (*SparkSecretResponse, error)
 	Audit(context.Context, *AuditRequest) (*AuditResponse, error)
@@ -209,33 +240,51 @@ type UnimplementedAccessServer struct{}
 func (UnimplementedAccessServer) CreateToken(context.Context, *CreateTokenRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateToken not implemented")
 }
+
 func (UnimplementedAccessServer) RevokeToken(context.Context, *RevokeTokenRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeToken not implemented")
 }
+
 func (UnimplementedAccessServer) Tokens(context.Context, *Empty) (*TokensResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Tokens not implemented")
 }
+
+func (UnimplementedAccessServer) RemoveUser(context.Context, *UserRequest) (*Empty, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveUser not implemented")
+}
+
+func (UnimplementedAccessServer) UnpurgedWorkers(context.Context, *UserRequest) (*UnpurgedWorkersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UnpurgedWorkers not implemented")
+}
+
 func (UnimplementedAccessServer) SparkSecret(context.Context, *Empty) (*SparkSecretResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SparkSecret not implemented")
 }
+
 func (UnimplementedAccessServer) Audit(context.Context, *AuditRequest) (*AuditResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Audit not implemented")
 }
+
 func (UnimplementedAccessServer) RecordAudit(context.Context, *RecordAuditRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method RecordAudit not implemented")
 }
+
 func (UnimplementedAccessServer) SetSecret(context.Context, *SetSecretRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetSecret not implemented")
 }
+
 func (UnimplementedAccessServer) DeleteSecrets(context.Context, *DeleteSecretsRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteSecrets not implemented")
 }
+
 func (UnimplementedAccessServer) Secrets(context.Context, *Empty) (*SecretsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Secrets not implemented")
 }
+
 func (UnimplementedAccessServer) RekeySecrets(context.Context, *Empty) (*RekeySecretsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RekeySecrets not implemented")
 }
+
 func (UnimplementedAccessServer) ProcessSecrets(context.Context, *ProcessSecretsRequest) (*ProcessSecretsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ProcessSecrets not implemented")
 }
@@ -310,6 +359,42 @@ func _Access_Tokens_Handler(srv interface{}, ctx context.Context, dec func(inter
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AccessServer).Tokens(ctx, req.(*Empty))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Access_RemoveUser_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UserRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AccessServer).RemoveUser(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Access_RemoveUser_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AccessServer).RemoveUser(ctx, req.(*UserRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Access_UnpurgedWorkers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UserRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AccessServer).UnpurgedWorkers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Access_UnpurgedWorkers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AccessServer).UnpurgedWorkers(ctx, req.(*UserRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -476,6 +561,14 @@ var Access_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Tokens",
 			Handler:    _Access_Tokens_Handler,
+		},
+		{
+			MethodName: "RemoveUser",
+			Handler:    _Access_RemoveUser_Handler,
+		},
+		{
+			MethodName: "UnpurgedWorkers",
+			Handler:    _Access_UnpurgedWorkers_Handler,
 		},
 		{
 			MethodName: "SparkSecret",

@@ -9,11 +9,12 @@
 package clusterv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -253,6 +254,7 @@ type WorkerDown struct {
 	//	*WorkerDown_RestartAck
 	//	*WorkerDown_DrainAck
 	//	*WorkerDown_Launches
+	//	*WorkerDown_Purge
 	Kind          isWorkerDown_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -394,6 +396,15 @@ func (x *WorkerDown) GetLaunches() *LaunchRequests {
 	return nil
 }
 
+func (x *WorkerDown) GetPurge() *PurgeRequest {
+	if x != nil {
+		if x, ok := x.Kind.(*WorkerDown_Purge); ok {
+			return x.Purge
+		}
+	}
+	return nil
+}
+
 type isWorkerDown_Kind interface {
 	isWorkerDown_Kind()
 }
@@ -442,6 +453,10 @@ type WorkerDown_Launches struct {
 	Launches *LaunchRequests `protobuf:"bytes,11,opt,name=launches,proto3,oneof"`
 }
 
+type WorkerDown_Purge struct {
+	Purge *PurgeRequest `protobuf:"bytes,12,opt,name=purge,proto3,oneof"`
+}
+
 func (*WorkerDown_Welcome) isWorkerDown_Kind() {}
 
 func (*WorkerDown_HeartbeatAck) isWorkerDown_Kind() {}
@@ -463,6 +478,8 @@ func (*WorkerDown_RestartAck) isWorkerDown_Kind() {}
 func (*WorkerDown_DrainAck) isWorkerDown_Kind() {}
 
 func (*WorkerDown_Launches) isWorkerDown_Kind() {}
+
+func (*WorkerDown_Purge) isWorkerDown_Kind() {}
 
 type Fence struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -969,7 +986,9 @@ type WorkerReport struct {
 	Seq         uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
 	Executors   []*ExecutorReport      `protobuf:"bytes,3,rep,name=executors,proto3" json:"executors,omitempty"`
 	// The worker has output that is not archived yet.
-	Archiving     bool `protobuf:"varint,4,opt,name=archiving,proto3" json:"archiving,omitempty"`
+	Archiving bool `protobuf:"varint,4,opt,name=archiving,proto3" json:"archiving,omitempty"`
+	// If not 0, the worker has completed all removals up to this generation.
+	Purged        int64 `protobuf:"varint,5,opt,name=purged,proto3" json:"purged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1030,6 +1049,13 @@ func (x *WorkerReport) GetArchiving() bool {
 		return x.Archiving
 	}
 	return false
+}
+
+func (x *WorkerReport) GetPurged() int64 {
+	if x != nil {
+		return x.Purged
+	}
+	return 0
 }
 
 type WorkerLeave struct {
@@ -1246,7 +1272,9 @@ type LaunchRequest struct {
 	// Lets this worker archive the output after the record of the process is evicted.
 	LogTicket string `protobuf:"bytes,16,opt,name=log_ticket,json=logTicket,proto3" json:"log_ticket,omitempty"`
 	// Bounds a Spark process's heap while it borrows idle memory. Zero keeps the heap fixed.
-	HeapLimitMib  int64 `protobuf:"varint,17,opt,name=heap_limit_mib,json=heapLimitMib,proto3" json:"heap_limit_mib,omitempty"`
+	HeapLimitMib int64 `protobuf:"varint,17,opt,name=heap_limit_mib,json=heapLimitMib,proto3" json:"heap_limit_mib,omitempty"`
+	// That of the owner's latest removal, or 0.
+	Generation    int64 `protobuf:"varint,18,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1389,6 +1417,13 @@ func (x *LaunchRequest) GetLogTicket() string {
 func (x *LaunchRequest) GetHeapLimitMib() int64 {
 	if x != nil {
 		return x.HeapLimitMib
+	}
+	return 0
+}
+
+func (x *LaunchRequest) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
 	}
 	return 0
 }
@@ -1710,6 +1745,60 @@ func (x *KillRequest) GetDecommission() bool {
 	return false
 }
 
+// Kills the processes of removed users, and discards their files.
+type PurgeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Fence *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	// The new generation of each user.
+	Generations   map[string]int64 `protobuf:"bytes,2,rep,name=generations,proto3" json:"generations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgeRequest) Reset() {
+	*x = PurgeRequest{}
+	mi := &file_cluster_v1_worker_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgeRequest) ProtoMessage() {}
+
+func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_worker_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
+func (*PurgeRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *PurgeRequest) GetFence() *Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *PurgeRequest) GetGenerations() map[string]int64 {
+	if x != nil {
+		return x.Generations
+	}
+	return nil
+}
+
 type AppEndedNotice struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Fence         *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
@@ -1720,7 +1809,7 @@ type AppEndedNotice struct {
 
 func (x *AppEndedNotice) Reset() {
 	*x = AppEndedNotice{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[16]
+	mi := &file_cluster_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1732,7 +1821,7 @@ func (x *AppEndedNotice) String() string {
 func (*AppEndedNotice) ProtoMessage() {}
 
 func (x *AppEndedNotice) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[16]
+	mi := &file_cluster_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1745,7 +1834,7 @@ func (x *AppEndedNotice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppEndedNotice.ProtoReflect.Descriptor instead.
 func (*AppEndedNotice) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AppEndedNotice) GetFence() *Fence {
@@ -1772,7 +1861,7 @@ type Reregister struct {
 
 func (x *Reregister) Reset() {
 	*x = Reregister{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[17]
+	mi := &file_cluster_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1784,7 +1873,7 @@ func (x *Reregister) String() string {
 func (*Reregister) ProtoMessage() {}
 
 func (x *Reregister) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[17]
+	mi := &file_cluster_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1797,7 +1886,7 @@ func (x *Reregister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reregister.ProtoReflect.Descriptor instead.
 func (*Reregister) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Reregister) GetFence() *Fence {
@@ -1822,7 +1911,7 @@ type LeaveAck struct {
 
 func (x *LeaveAck) Reset() {
 	*x = LeaveAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[18]
+	mi := &file_cluster_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1834,7 +1923,7 @@ func (x *LeaveAck) String() string {
 func (*LeaveAck) ProtoMessage() {}
 
 func (x *LeaveAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[18]
+	mi := &file_cluster_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1847,7 +1936,7 @@ func (x *LeaveAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAck.ProtoReflect.Descriptor instead.
 func (*LeaveAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 type WorkerRestart struct {
@@ -1859,7 +1948,7 @@ type WorkerRestart struct {
 
 func (x *WorkerRestart) Reset() {
 	*x = WorkerRestart{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[19]
+	mi := &file_cluster_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1871,7 +1960,7 @@ func (x *WorkerRestart) String() string {
 func (*WorkerRestart) ProtoMessage() {}
 
 func (x *WorkerRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[19]
+	mi := &file_cluster_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1884,7 +1973,7 @@ func (x *WorkerRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerRestart.ProtoReflect.Descriptor instead.
 func (*WorkerRestart) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WorkerRestart) GetWindowMs() int64 {
@@ -1902,7 +1991,7 @@ type WorkerStopping struct {
 
 func (x *WorkerStopping) Reset() {
 	*x = WorkerStopping{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[20]
+	mi := &file_cluster_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +2003,7 @@ func (x *WorkerStopping) String() string {
 func (*WorkerStopping) ProtoMessage() {}
 
 func (x *WorkerStopping) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[20]
+	mi := &file_cluster_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +2016,7 @@ func (x *WorkerStopping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStopping.ProtoReflect.Descriptor instead.
 func (*WorkerStopping) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 type RestartAck struct {
@@ -1938,7 +2027,7 @@ type RestartAck struct {
 
 func (x *RestartAck) Reset() {
 	*x = RestartAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[21]
+	mi := &file_cluster_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1950,7 +2039,7 @@ func (x *RestartAck) String() string {
 func (*RestartAck) ProtoMessage() {}
 
 func (x *RestartAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[21]
+	mi := &file_cluster_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1963,7 +2052,7 @@ func (x *RestartAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartAck.ProtoReflect.Descriptor instead.
 func (*RestartAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 type DrainAck struct {
@@ -1976,7 +2065,7 @@ type DrainAck struct {
 
 func (x *DrainAck) Reset() {
 	*x = DrainAck{}
-	mi := &file_cluster_v1_worker_proto_msgTypes[22]
+	mi := &file_cluster_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1988,7 +2077,7 @@ func (x *DrainAck) String() string {
 func (*DrainAck) ProtoMessage() {}
 
 func (x *DrainAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_worker_proto_msgTypes[22]
+	mi := &file_cluster_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2001,7 +2090,7 @@ func (x *DrainAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainAck.ProtoReflect.Descriptor instead.
 func (*DrainAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_cluster_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DrainAck) GetRefused() string {
@@ -2027,7 +2116,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\arestart\x18\x05 \x01(\v2 .hearth.cluster.v1.WorkerRestartH\x00R\arestart\x12?\n" +
 	"\bstopping\x18\x06 \x01(\v2!.hearth.cluster.v1.WorkerStoppingH\x00R\bstopping\x125\n" +
 	"\x05drain\x18\a \x01(\v2\x1d.hearth.cluster.v1.DrainTermsH\x00R\x05drainB\x06\n" +
-	"\x04kind\"\xc6\x05\n" +
+	"\x04kind\"\xff\x05\n" +
 	"\n" +
 	"WorkerDown\x12<\n" +
 	"\awelcome\x18\x01 \x01(\v2 .hearth.cluster.v1.WorkerWelcomeH\x00R\awelcome\x12C\n" +
@@ -2045,7 +2134,8 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"restartAck\x12:\n" +
 	"\tdrain_ack\x18\n" +
 	" \x01(\v2\x1b.hearth.cluster.v1.DrainAckH\x00R\bdrainAck\x12?\n" +
-	"\blaunches\x18\v \x01(\v2!.hearth.cluster.v1.LaunchRequestsH\x00R\blaunchesB\x06\n" +
+	"\blaunches\x18\v \x01(\v2!.hearth.cluster.v1.LaunchRequestsH\x00R\blaunches\x127\n" +
+	"\x05purge\x18\f \x01(\v2\x1f.hearth.cluster.v1.PurgeRequestH\x00R\x05purgeB\x06\n" +
 	"\x04kind\"\xbc\x01\n" +
 	"\x05Fence\x12<\n" +
 	"\acluster\x18\x01 \x01(\v2\".hearth.cluster.v1.ClusterIdentityR\acluster\x12\x12\n" +
@@ -2110,12 +2200,13 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x06cpu_ms\x18\v \x01(\x03R\x05cpuMs\x12\x1e\n" +
 	"\vmax_rss_mib\x18\f \x01(\x03R\tmaxRssMib\x12\x1f\n" +
 	"\vpython_lock\x18\r \x01(\tR\n" +
-	"pythonLock\"\xa1\x01\n" +
+	"pythonLock\"\xb9\x01\n" +
 	"\fWorkerReport\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12?\n" +
 	"\texecutors\x18\x03 \x03(\v2!.hearth.cluster.v1.ExecutorReportR\texecutors\x12\x1c\n" +
-	"\tarchiving\x18\x04 \x01(\bR\tarchiving\"%\n" +
+	"\tarchiving\x18\x04 \x01(\bR\tarchiving\x12\x16\n" +
+	"\x06purged\x18\x05 \x01(\x03R\x06purged\"%\n" +
 	"\vWorkerLeave\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\"\xa3\x02\n" +
 	"\rWorkerWelcome\x12.\n" +
@@ -2129,7 +2220,7 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\x0ftokens_required\x18\a \x01(\bR\x0etokensRequired\x12*\n" +
 	"\x11failed_timeout_ms\x18\b \x01(\x03R\x0ffailedTimeoutMs\"\x1d\n" +
 	"\tReportAck\x12\x10\n" +
-	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xba\x05\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xda\x05\n" +
 	"\rLaunchRequest\x12.\n" +
 	"\x05fence\x18\x01 \x01(\v2\x18.hearth.cluster.v1.FenceR\x05fence\x120\n" +
 	"\x03ref\x18\x02 \x01(\v2\x1e.hearth.cluster.v1.ExecutorRefR\x03ref\x121\n" +
@@ -2149,7 +2240,10 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\foverhead_mib\x18\x0f \x01(\x03R\voverheadMib\x12\x1d\n" +
 	"\n" +
 	"log_ticket\x18\x10 \x01(\tR\tlogTicket\x12$\n" +
-	"\x0eheap_limit_mib\x18\x11 \x01(\x03R\fheapLimitMib\x1aZ\n" +
+	"\x0eheap_limit_mib\x18\x11 \x01(\x03R\fheapLimitMib\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x12 \x01(\x03R\n" +
+	"generation\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\"\xf1\x02\n" +
@@ -2181,7 +2275,13 @@ const file_cluster_v1_worker_proto_rawDesc = "" +
 	"\bgrace_ms\x18\x03 \x01(\x03R\agraceMs\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bovertime\x18\x05 \x01(\bR\bovertime\x12\"\n" +
-	"\fdecommission\x18\x06 \x01(\bR\fdecommission\"R\n" +
+	"\fdecommission\x18\x06 \x01(\bR\fdecommission\"\xd2\x01\n" +
+	"\fPurgeRequest\x12.\n" +
+	"\x05fence\x18\x01 \x01(\v2\x18.hearth.cluster.v1.FenceR\x05fence\x12R\n" +
+	"\vgenerations\x18\x02 \x03(\v20.hearth.cluster.v1.PurgeRequest.GenerationsEntryR\vgenerations\x1a>\n" +
+	"\x10GenerationsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"R\n" +
 	"\x0eAppEndedNotice\x12.\n" +
 	"\x05fence\x18\x01 \x01(\v2\x18.hearth.cluster.v1.FenceR\x05fence\x12\x10\n" +
 	"\x03app\x18\x02 \x01(\tR\x03app\"T\n" +
@@ -2216,99 +2316,107 @@ func file_cluster_v1_worker_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_worker_proto_rawDescData
 }
 
-var file_cluster_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
-var file_cluster_v1_worker_proto_goTypes = []any{
-	(*WorkerIdentity)(nil),  // 0: hearth.cluster.v1.WorkerIdentity
-	(*WorkerUp)(nil),        // 1: hearth.cluster.v1.WorkerUp
-	(*WorkerDown)(nil),      // 2: hearth.cluster.v1.WorkerDown
-	(*Fence)(nil),           // 3: hearth.cluster.v1.Fence
-	(*Offer)(nil),           // 4: hearth.cluster.v1.Offer
-	(*WorkerHello)(nil),     // 5: hearth.cluster.v1.WorkerHello
-	(*ExecutorReport)(nil),  // 6: hearth.cluster.v1.ExecutorReport
-	(*WorkerReport)(nil),    // 7: hearth.cluster.v1.WorkerReport
-	(*WorkerLeave)(nil),     // 8: hearth.cluster.v1.WorkerLeave
-	(*WorkerWelcome)(nil),   // 9: hearth.cluster.v1.WorkerWelcome
-	(*ReportAck)(nil),       // 10: hearth.cluster.v1.ReportAck
-	(*LaunchRequest)(nil),   // 11: hearth.cluster.v1.LaunchRequest
-	(*LaunchSpec)(nil),      // 12: hearth.cluster.v1.LaunchSpec
-	(*Gang)(nil),            // 13: hearth.cluster.v1.Gang
-	(*LaunchRequests)(nil),  // 14: hearth.cluster.v1.LaunchRequests
-	(*KillRequest)(nil),     // 15: hearth.cluster.v1.KillRequest
-	(*AppEndedNotice)(nil),  // 16: hearth.cluster.v1.AppEndedNotice
-	(*Reregister)(nil),      // 17: hearth.cluster.v1.Reregister
-	(*LeaveAck)(nil),        // 18: hearth.cluster.v1.LeaveAck
-	(*WorkerRestart)(nil),   // 19: hearth.cluster.v1.WorkerRestart
-	(*WorkerStopping)(nil),  // 20: hearth.cluster.v1.WorkerStopping
-	(*RestartAck)(nil),      // 21: hearth.cluster.v1.RestartAck
-	(*DrainAck)(nil),        // 22: hearth.cluster.v1.DrainAck
-	nil,                     // 23: hearth.cluster.v1.Offer.ResourcesEntry
-	nil,                     // 24: hearth.cluster.v1.Offer.LabelsEntry
-	nil,                     // 25: hearth.cluster.v1.LaunchRequest.ResourcesEntry
-	(*Heartbeat)(nil),       // 26: hearth.cluster.v1.Heartbeat
-	(*DrainTerms)(nil),      // 27: hearth.cluster.v1.DrainTerms
-	(*ClusterIdentity)(nil), // 28: hearth.cluster.v1.ClusterIdentity
-	(*ExecutorRef)(nil),     // 29: hearth.cluster.v1.ExecutorRef
-	(*ProcessSpec)(nil),     // 30: hearth.cluster.v1.ProcessSpec
-	(*SparkSpec)(nil),       // 31: hearth.cluster.v1.SparkSpec
-	(*Addresses)(nil),       // 32: hearth.cluster.v1.Addresses
-	(*Empty)(nil),           // 33: hearth.cluster.v1.Empty
-	(*LogRequest)(nil),      // 34: hearth.cluster.v1.LogRequest
-	(*LogChunk)(nil),        // 35: hearth.cluster.v1.LogChunk
-}
+var (
+	file_cluster_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+	file_cluster_v1_worker_proto_goTypes  = []any{
+		(*WorkerIdentity)(nil),  // 0: hearth.cluster.v1.WorkerIdentity
+		(*WorkerUp)(nil),        // 1: hearth.cluster.v1.WorkerUp
+		(*WorkerDown)(nil),      // 2: hearth.cluster.v1.WorkerDown
+		(*Fence)(nil),           // 3: hearth.cluster.v1.Fence
+		(*Offer)(nil),           // 4: hearth.cluster.v1.Offer
+		(*WorkerHello)(nil),     // 5: hearth.cluster.v1.WorkerHello
+		(*ExecutorReport)(nil),  // 6: hearth.cluster.v1.ExecutorReport
+		(*WorkerReport)(nil),    // 7: hearth.cluster.v1.WorkerReport
+		(*WorkerLeave)(nil),     // 8: hearth.cluster.v1.WorkerLeave
+		(*WorkerWelcome)(nil),   // 9: hearth.cluster.v1.WorkerWelcome
+		(*ReportAck)(nil),       // 10: hearth.cluster.v1.ReportAck
+		(*LaunchRequest)(nil),   // 11: hearth.cluster.v1.LaunchRequest
+		(*LaunchSpec)(nil),      // 12: hearth.cluster.v1.LaunchSpec
+		(*Gang)(nil),            // 13: hearth.cluster.v1.Gang
+		(*LaunchRequests)(nil),  // 14: hearth.cluster.v1.LaunchRequests
+		(*KillRequest)(nil),     // 15: hearth.cluster.v1.KillRequest
+		(*PurgeRequest)(nil),    // 16: hearth.cluster.v1.PurgeRequest
+		(*AppEndedNotice)(nil),  // 17: hearth.cluster.v1.AppEndedNotice
+		(*Reregister)(nil),      // 18: hearth.cluster.v1.Reregister
+		(*LeaveAck)(nil),        // 19: hearth.cluster.v1.LeaveAck
+		(*WorkerRestart)(nil),   // 20: hearth.cluster.v1.WorkerRestart
+		(*WorkerStopping)(nil),  // 21: hearth.cluster.v1.WorkerStopping
+		(*RestartAck)(nil),      // 22: hearth.cluster.v1.RestartAck
+		(*DrainAck)(nil),        // 23: hearth.cluster.v1.DrainAck
+		nil,                     // 24: hearth.cluster.v1.Offer.ResourcesEntry
+		nil,                     // 25: hearth.cluster.v1.Offer.LabelsEntry
+		nil,                     // 26: hearth.cluster.v1.LaunchRequest.ResourcesEntry
+		nil,                     // 27: hearth.cluster.v1.PurgeRequest.GenerationsEntry
+		(*Heartbeat)(nil),       // 28: hearth.cluster.v1.Heartbeat
+		(*DrainTerms)(nil),      // 29: hearth.cluster.v1.DrainTerms
+		(*ClusterIdentity)(nil), // 30: hearth.cluster.v1.ClusterIdentity
+		(*ExecutorRef)(nil),     // 31: hearth.cluster.v1.ExecutorRef
+		(*ProcessSpec)(nil),     // 32: hearth.cluster.v1.ProcessSpec
+		(*SparkSpec)(nil),       // 33: hearth.cluster.v1.SparkSpec
+		(*Addresses)(nil),       // 34: hearth.cluster.v1.Addresses
+		(*Empty)(nil),           // 35: hearth.cluster.v1.Empty
+		(*LogRequest)(nil),      // 36: hearth.cluster.v1.LogRequest
+		(*LogChunk)(nil),        // 37: hearth.cluster.v1.LogChunk
+	}
+)
+
 var file_cluster_v1_worker_proto_depIdxs = []int32{
 	5,  // 0: hearth.cluster.v1.WorkerUp.hello:type_name -> hearth.cluster.v1.WorkerHello
-	26, // 1: hearth.cluster.v1.WorkerUp.heartbeat:type_name -> hearth.cluster.v1.Heartbeat
+	28, // 1: hearth.cluster.v1.WorkerUp.heartbeat:type_name -> hearth.cluster.v1.Heartbeat
 	7,  // 2: hearth.cluster.v1.WorkerUp.report:type_name -> hearth.cluster.v1.WorkerReport
 	8,  // 3: hearth.cluster.v1.WorkerUp.leave:type_name -> hearth.cluster.v1.WorkerLeave
-	19, // 4: hearth.cluster.v1.WorkerUp.restart:type_name -> hearth.cluster.v1.WorkerRestart
-	20, // 5: hearth.cluster.v1.WorkerUp.stopping:type_name -> hearth.cluster.v1.WorkerStopping
-	27, // 6: hearth.cluster.v1.WorkerUp.drain:type_name -> hearth.cluster.v1.DrainTerms
+	20, // 4: hearth.cluster.v1.WorkerUp.restart:type_name -> hearth.cluster.v1.WorkerRestart
+	21, // 5: hearth.cluster.v1.WorkerUp.stopping:type_name -> hearth.cluster.v1.WorkerStopping
+	29, // 6: hearth.cluster.v1.WorkerUp.drain:type_name -> hearth.cluster.v1.DrainTerms
 	9,  // 7: hearth.cluster.v1.WorkerDown.welcome:type_name -> hearth.cluster.v1.WorkerWelcome
-	26, // 8: hearth.cluster.v1.WorkerDown.heartbeat_ack:type_name -> hearth.cluster.v1.Heartbeat
+	28, // 8: hearth.cluster.v1.WorkerDown.heartbeat_ack:type_name -> hearth.cluster.v1.Heartbeat
 	10, // 9: hearth.cluster.v1.WorkerDown.report_ack:type_name -> hearth.cluster.v1.ReportAck
 	11, // 10: hearth.cluster.v1.WorkerDown.launch:type_name -> hearth.cluster.v1.LaunchRequest
 	15, // 11: hearth.cluster.v1.WorkerDown.kill:type_name -> hearth.cluster.v1.KillRequest
-	16, // 12: hearth.cluster.v1.WorkerDown.app_ended:type_name -> hearth.cluster.v1.AppEndedNotice
-	17, // 13: hearth.cluster.v1.WorkerDown.reregister:type_name -> hearth.cluster.v1.Reregister
-	18, // 14: hearth.cluster.v1.WorkerDown.leave_ack:type_name -> hearth.cluster.v1.LeaveAck
-	21, // 15: hearth.cluster.v1.WorkerDown.restart_ack:type_name -> hearth.cluster.v1.RestartAck
-	22, // 16: hearth.cluster.v1.WorkerDown.drain_ack:type_name -> hearth.cluster.v1.DrainAck
+	17, // 12: hearth.cluster.v1.WorkerDown.app_ended:type_name -> hearth.cluster.v1.AppEndedNotice
+	18, // 13: hearth.cluster.v1.WorkerDown.reregister:type_name -> hearth.cluster.v1.Reregister
+	19, // 14: hearth.cluster.v1.WorkerDown.leave_ack:type_name -> hearth.cluster.v1.LeaveAck
+	22, // 15: hearth.cluster.v1.WorkerDown.restart_ack:type_name -> hearth.cluster.v1.RestartAck
+	23, // 16: hearth.cluster.v1.WorkerDown.drain_ack:type_name -> hearth.cluster.v1.DrainAck
 	14, // 17: hearth.cluster.v1.WorkerDown.launches:type_name -> hearth.cluster.v1.LaunchRequests
-	28, // 18: hearth.cluster.v1.Fence.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	23, // 19: hearth.cluster.v1.Offer.resources:type_name -> hearth.cluster.v1.Offer.ResourcesEntry
-	24, // 20: hearth.cluster.v1.Offer.labels:type_name -> hearth.cluster.v1.Offer.LabelsEntry
-	28, // 21: hearth.cluster.v1.WorkerHello.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
-	4,  // 22: hearth.cluster.v1.WorkerHello.offer:type_name -> hearth.cluster.v1.Offer
-	6,  // 23: hearth.cluster.v1.WorkerHello.inventory:type_name -> hearth.cluster.v1.ExecutorReport
-	29, // 24: hearth.cluster.v1.ExecutorReport.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	6,  // 25: hearth.cluster.v1.WorkerReport.executors:type_name -> hearth.cluster.v1.ExecutorReport
-	3,  // 26: hearth.cluster.v1.WorkerWelcome.fence:type_name -> hearth.cluster.v1.Fence
-	3,  // 27: hearth.cluster.v1.LaunchRequest.fence:type_name -> hearth.cluster.v1.Fence
-	29, // 28: hearth.cluster.v1.LaunchRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	12, // 29: hearth.cluster.v1.LaunchRequest.spec:type_name -> hearth.cluster.v1.LaunchSpec
-	25, // 30: hearth.cluster.v1.LaunchRequest.resources:type_name -> hearth.cluster.v1.LaunchRequest.ResourcesEntry
-	30, // 31: hearth.cluster.v1.LaunchSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
-	13, // 32: hearth.cluster.v1.LaunchSpec.gang:type_name -> hearth.cluster.v1.Gang
-	31, // 33: hearth.cluster.v1.LaunchSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
-	3,  // 34: hearth.cluster.v1.LaunchRequests.fence:type_name -> hearth.cluster.v1.Fence
-	11, // 35: hearth.cluster.v1.LaunchRequests.requests:type_name -> hearth.cluster.v1.LaunchRequest
-	3,  // 36: hearth.cluster.v1.KillRequest.fence:type_name -> hearth.cluster.v1.Fence
-	29, // 37: hearth.cluster.v1.KillRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
-	3,  // 38: hearth.cluster.v1.AppEndedNotice.fence:type_name -> hearth.cluster.v1.Fence
-	3,  // 39: hearth.cluster.v1.Reregister.fence:type_name -> hearth.cluster.v1.Fence
-	32, // 40: hearth.cluster.v1.Offer.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	32, // 41: hearth.cluster.v1.LaunchRequest.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
-	1,  // 42: hearth.cluster.v1.WorkerSessions.Session:input_type -> hearth.cluster.v1.WorkerUp
-	33, // 43: hearth.cluster.v1.Worker.Identify:input_type -> hearth.cluster.v1.Empty
-	34, // 44: hearth.cluster.v1.Worker.ReadLog:input_type -> hearth.cluster.v1.LogRequest
-	2,  // 45: hearth.cluster.v1.WorkerSessions.Session:output_type -> hearth.cluster.v1.WorkerDown
-	0,  // 46: hearth.cluster.v1.Worker.Identify:output_type -> hearth.cluster.v1.WorkerIdentity
-	35, // 47: hearth.cluster.v1.Worker.ReadLog:output_type -> hearth.cluster.v1.LogChunk
-	45, // [45:48] is the sub-list for method output_type
-	42, // [42:45] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	16, // 18: hearth.cluster.v1.WorkerDown.purge:type_name -> hearth.cluster.v1.PurgeRequest
+	30, // 19: hearth.cluster.v1.Fence.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	24, // 20: hearth.cluster.v1.Offer.resources:type_name -> hearth.cluster.v1.Offer.ResourcesEntry
+	25, // 21: hearth.cluster.v1.Offer.labels:type_name -> hearth.cluster.v1.Offer.LabelsEntry
+	30, // 22: hearth.cluster.v1.WorkerHello.cluster:type_name -> hearth.cluster.v1.ClusterIdentity
+	4,  // 23: hearth.cluster.v1.WorkerHello.offer:type_name -> hearth.cluster.v1.Offer
+	6,  // 24: hearth.cluster.v1.WorkerHello.inventory:type_name -> hearth.cluster.v1.ExecutorReport
+	31, // 25: hearth.cluster.v1.ExecutorReport.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	6,  // 26: hearth.cluster.v1.WorkerReport.executors:type_name -> hearth.cluster.v1.ExecutorReport
+	3,  // 27: hearth.cluster.v1.WorkerWelcome.fence:type_name -> hearth.cluster.v1.Fence
+	3,  // 28: hearth.cluster.v1.LaunchRequest.fence:type_name -> hearth.cluster.v1.Fence
+	31, // 29: hearth.cluster.v1.LaunchRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	12, // 30: hearth.cluster.v1.LaunchRequest.spec:type_name -> hearth.cluster.v1.LaunchSpec
+	26, // 31: hearth.cluster.v1.LaunchRequest.resources:type_name -> hearth.cluster.v1.LaunchRequest.ResourcesEntry
+	32, // 32: hearth.cluster.v1.LaunchSpec.process_spec:type_name -> hearth.cluster.v1.ProcessSpec
+	13, // 33: hearth.cluster.v1.LaunchSpec.gang:type_name -> hearth.cluster.v1.Gang
+	33, // 34: hearth.cluster.v1.LaunchSpec.spark:type_name -> hearth.cluster.v1.SparkSpec
+	3,  // 35: hearth.cluster.v1.LaunchRequests.fence:type_name -> hearth.cluster.v1.Fence
+	11, // 36: hearth.cluster.v1.LaunchRequests.requests:type_name -> hearth.cluster.v1.LaunchRequest
+	3,  // 37: hearth.cluster.v1.KillRequest.fence:type_name -> hearth.cluster.v1.Fence
+	31, // 38: hearth.cluster.v1.KillRequest.ref:type_name -> hearth.cluster.v1.ExecutorRef
+	3,  // 39: hearth.cluster.v1.PurgeRequest.fence:type_name -> hearth.cluster.v1.Fence
+	27, // 40: hearth.cluster.v1.PurgeRequest.generations:type_name -> hearth.cluster.v1.PurgeRequest.GenerationsEntry
+	3,  // 41: hearth.cluster.v1.AppEndedNotice.fence:type_name -> hearth.cluster.v1.Fence
+	3,  // 42: hearth.cluster.v1.Reregister.fence:type_name -> hearth.cluster.v1.Fence
+	34, // 43: hearth.cluster.v1.Offer.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	34, // 44: hearth.cluster.v1.LaunchRequest.ResourcesEntry.value:type_name -> hearth.cluster.v1.Addresses
+	1,  // 45: hearth.cluster.v1.WorkerSessions.Session:input_type -> hearth.cluster.v1.WorkerUp
+	35, // 46: hearth.cluster.v1.Worker.Identify:input_type -> hearth.cluster.v1.Empty
+	36, // 47: hearth.cluster.v1.Worker.ReadLog:input_type -> hearth.cluster.v1.LogRequest
+	2,  // 48: hearth.cluster.v1.WorkerSessions.Session:output_type -> hearth.cluster.v1.WorkerDown
+	0,  // 49: hearth.cluster.v1.Worker.Identify:output_type -> hearth.cluster.v1.WorkerIdentity
+	37, // 50: hearth.cluster.v1.Worker.ReadLog:output_type -> hearth.cluster.v1.LogChunk
+	48, // [48:51] is the sub-list for method output_type
+	45, // [45:48] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_worker_proto_init() }
@@ -2338,6 +2446,7 @@ func file_cluster_v1_worker_proto_init() {
 		(*WorkerDown_RestartAck)(nil),
 		(*WorkerDown_DrainAck)(nil),
 		(*WorkerDown_Launches)(nil),
+		(*WorkerDown_Purge)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2345,7 +2454,7 @@ func file_cluster_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_worker_proto_rawDesc), len(file_cluster_v1_worker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -9,11 +9,12 @@
 package replogv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -111,6 +112,7 @@ type Command struct {
 	//	*Command_CreateToken
 	//	*Command_RevokeToken
 	//	*Command_RecordAudit
+	//	*Command_RemoveUser
 	//	*Command_PlaceExecutors
 	//	*Command_KillExecutors
 	//	*Command_ReportExecutors
@@ -394,6 +396,15 @@ func (x *Command) GetRecordAudit() *RecordAudit {
 	return nil
 }
 
+func (x *Command) GetRemoveUser() *RemoveUser {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RemoveUser); ok {
+			return x.RemoveUser
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetPlaceExecutors() *PlaceExecutors {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_PlaceExecutors); ok {
@@ -628,6 +639,10 @@ type Command_RecordAudit struct {
 	RecordAudit *RecordAudit `protobuf:"bytes,47,opt,name=record_audit,json=recordAudit,proto3,oneof"`
 }
 
+type Command_RemoveUser struct {
+	RemoveUser *RemoveUser `protobuf:"bytes,48,opt,name=remove_user,json=removeUser,proto3,oneof"`
+}
+
 type Command_PlaceExecutors struct {
 	PlaceExecutors *PlaceExecutors `protobuf:"bytes,50,opt,name=place_executors,json=placeExecutors,proto3,oneof"`
 }
@@ -733,6 +748,8 @@ func (*Command_CreateToken) isCommand_Kind() {}
 func (*Command_RevokeToken) isCommand_Kind() {}
 
 func (*Command_RecordAudit) isCommand_Kind() {}
+
+func (*Command_RemoveUser) isCommand_Kind() {}
 
 func (*Command_PlaceExecutors) isCommand_Kind() {}
 
@@ -2002,6 +2019,51 @@ func (x *DeleteSecrets) GetAll() bool {
 	return false
 }
 
+// Revokes a user's tokens, kills their work, and deletes their secrets and saved properties.
+type RemoveUser struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveUser) Reset() {
+	*x = RemoveUser{}
+	mi := &file_replog_v1_command_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveUser) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveUser) ProtoMessage() {}
+
+func (x *RemoveUser) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_command_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveUser.ProtoReflect.Descriptor instead.
+func (*RemoveUser) Descriptor() ([]byte, []int) {
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *RemoveUser) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // Creates an access token.
 type CreateToken struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -2017,7 +2079,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_replog_v1_command_proto_msgTypes[22]
+	mi := &file_replog_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2029,7 +2091,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[22]
+	mi := &file_replog_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2042,7 +2104,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CreateToken) GetName() string {
@@ -2089,7 +2151,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_replog_v1_command_proto_msgTypes[23]
+	mi := &file_replog_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2101,7 +2163,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[23]
+	mi := &file_replog_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2114,7 +2176,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -2135,7 +2197,7 @@ type RecordAudit struct {
 
 func (x *RecordAudit) Reset() {
 	*x = RecordAudit{}
-	mi := &file_replog_v1_command_proto_msgTypes[24]
+	mi := &file_replog_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2147,7 +2209,7 @@ func (x *RecordAudit) String() string {
 func (*RecordAudit) ProtoMessage() {}
 
 func (x *RecordAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[24]
+	mi := &file_replog_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2160,7 +2222,7 @@ func (x *RecordAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAudit.ProtoReflect.Descriptor instead.
 func (*RecordAudit) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RecordAudit) GetLines() []*AuditLine {
@@ -2186,7 +2248,7 @@ type SetTargets struct {
 
 func (x *SetTargets) Reset() {
 	*x = SetTargets{}
-	mi := &file_replog_v1_command_proto_msgTypes[25]
+	mi := &file_replog_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2198,7 +2260,7 @@ func (x *SetTargets) String() string {
 func (*SetTargets) ProtoMessage() {}
 
 func (x *SetTargets) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[25]
+	mi := &file_replog_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2211,7 +2273,7 @@ func (x *SetTargets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTargets.ProtoReflect.Descriptor instead.
 func (*SetTargets) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetTargets) GetApp() string {
@@ -2272,7 +2334,7 @@ type PlaceExecutors struct {
 
 func (x *PlaceExecutors) Reset() {
 	*x = PlaceExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[26]
+	mi := &file_replog_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2284,7 +2346,7 @@ func (x *PlaceExecutors) String() string {
 func (*PlaceExecutors) ProtoMessage() {}
 
 func (x *PlaceExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[26]
+	mi := &file_replog_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2297,7 +2359,7 @@ func (x *PlaceExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceExecutors.ProtoReflect.Descriptor instead.
 func (*PlaceExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PlaceExecutors) GetPlacements() []*Placement {
@@ -2324,7 +2386,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_replog_v1_command_proto_msgTypes[27]
+	mi := &file_replog_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2336,7 +2398,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[27]
+	mi := &file_replog_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2349,7 +2411,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Placement) GetApp() string {
@@ -2425,7 +2487,7 @@ type Preempt struct {
 
 func (x *Preempt) Reset() {
 	*x = Preempt{}
-	mi := &file_replog_v1_command_proto_msgTypes[28]
+	mi := &file_replog_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2437,7 +2499,7 @@ func (x *Preempt) String() string {
 func (*Preempt) ProtoMessage() {}
 
 func (x *Preempt) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[28]
+	mi := &file_replog_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2512,7 @@ func (x *Preempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preempt.ProtoReflect.Descriptor instead.
 func (*Preempt) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Preempt) GetClaims() []*Claim {
@@ -2475,7 +2537,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2549,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[29]
+	mi := &file_replog_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2500,7 +2562,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Claim) GetClaimant() string {
@@ -2548,7 +2610,7 @@ type Victim struct {
 
 func (x *Victim) Reset() {
 	*x = Victim{}
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2560,7 +2622,7 @@ func (x *Victim) String() string {
 func (*Victim) ProtoMessage() {}
 
 func (x *Victim) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[30]
+	mi := &file_replog_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2573,7 +2635,7 @@ func (x *Victim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Victim.ProtoReflect.Descriptor instead.
 func (*Victim) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Victim) GetRef() *ExecutorName {
@@ -2603,7 +2665,7 @@ type KillExecutors struct {
 
 func (x *KillExecutors) Reset() {
 	*x = KillExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2615,7 +2677,7 @@ func (x *KillExecutors) String() string {
 func (*KillExecutors) ProtoMessage() {}
 
 func (x *KillExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[31]
+	mi := &file_replog_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2628,7 +2690,7 @@ func (x *KillExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillExecutors.ProtoReflect.Descriptor instead.
 func (*KillExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *KillExecutors) GetApp() string {
@@ -2682,7 +2744,7 @@ type ExecutorReport struct {
 
 func (x *ExecutorReport) Reset() {
 	*x = ExecutorReport{}
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2694,7 +2756,7 @@ func (x *ExecutorReport) String() string {
 func (*ExecutorReport) ProtoMessage() {}
 
 func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[32]
+	mi := &file_replog_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2707,7 +2769,7 @@ func (x *ExecutorReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorReport.ProtoReflect.Descriptor instead.
 func (*ExecutorReport) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExecutorReport) GetApp() string {
@@ -2816,14 +2878,16 @@ type ReportExecutors struct {
 	Seq         uint64                 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
 	Executors   []*ExecutorReport      `protobuf:"bytes,4,rep,name=executors,proto3" json:"executors,omitempty"`
 	// The worker has output that is not archived yet.
-	Archiving     bool `protobuf:"varint,5,opt,name=archiving,proto3" json:"archiving,omitempty"`
+	Archiving bool `protobuf:"varint,5,opt,name=archiving,proto3" json:"archiving,omitempty"`
+	// If not 0, the worker has completed all removals up to this generation.
+	Purged        int64 `protobuf:"varint,6,opt,name=purged,proto3" json:"purged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportExecutors) Reset() {
 	*x = ReportExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2835,7 +2899,7 @@ func (x *ReportExecutors) String() string {
 func (*ReportExecutors) ProtoMessage() {}
 
 func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[33]
+	mi := &file_replog_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2848,7 +2912,7 @@ func (x *ReportExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportExecutors.ProtoReflect.Descriptor instead.
 func (*ReportExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReportExecutors) GetWorker() string {
@@ -2886,6 +2950,13 @@ func (x *ReportExecutors) GetArchiving() bool {
 	return false
 }
 
+func (x *ReportExecutors) GetPurged() int64 {
+	if x != nil {
+		return x.Purged
+	}
+	return 0
+}
+
 // Marks executors RUNNING after they have registered with their driver.
 type ConfirmExecutors struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2897,7 +2968,7 @@ type ConfirmExecutors struct {
 
 func (x *ConfirmExecutors) Reset() {
 	*x = ConfirmExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2909,7 +2980,7 @@ func (x *ConfirmExecutors) String() string {
 func (*ConfirmExecutors) ProtoMessage() {}
 
 func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[34]
+	mi := &file_replog_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2922,7 +2993,7 @@ func (x *ConfirmExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmExecutors.ProtoReflect.Descriptor instead.
 func (*ConfirmExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ConfirmExecutors) GetApp() string {
@@ -2949,7 +3020,7 @@ type ExpireExecutors struct {
 
 func (x *ExpireExecutors) Reset() {
 	*x = ExpireExecutors{}
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2961,7 +3032,7 @@ func (x *ExpireExecutors) String() string {
 func (*ExpireExecutors) ProtoMessage() {}
 
 func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[35]
+	mi := &file_replog_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2974,7 +3045,7 @@ func (x *ExpireExecutors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireExecutors.ProtoReflect.Descriptor instead.
 func (*ExpireExecutors) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExpireExecutors) GetExecutors() []*Expiry {
@@ -2996,7 +3067,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3008,7 +3079,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[36]
+	mi := &file_replog_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3021,7 +3092,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Expiry) GetApp() string {
@@ -3063,7 +3134,7 @@ type SettleApps struct {
 
 func (x *SettleApps) Reset() {
 	*x = SettleApps{}
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3075,7 +3146,7 @@ func (x *SettleApps) String() string {
 func (*SettleApps) ProtoMessage() {}
 
 func (x *SettleApps) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[37]
+	mi := &file_replog_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3088,7 +3159,7 @@ func (x *SettleApps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleApps.ProtoReflect.Descriptor instead.
 func (*SettleApps) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SettleApps) GetApps() []string {
@@ -3114,7 +3185,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3126,7 +3197,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[38]
+	mi := &file_replog_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3139,7 +3210,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Result) GetRejection() string {
@@ -3194,7 +3265,7 @@ type PlacementResult struct {
 
 func (x *PlacementResult) Reset() {
 	*x = PlacementResult{}
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3206,7 +3277,7 @@ func (x *PlacementResult) String() string {
 func (*PlacementResult) ProtoMessage() {}
 
 func (x *PlacementResult) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[39]
+	mi := &file_replog_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3219,7 +3290,7 @@ func (x *PlacementResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResult.ProtoReflect.Descriptor instead.
 func (*PlacementResult) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PlacementResult) GetRejection() string {
@@ -3246,7 +3317,7 @@ type PlaceDrivers struct {
 
 func (x *PlaceDrivers) Reset() {
 	*x = PlaceDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3258,7 +3329,7 @@ func (x *PlaceDrivers) String() string {
 func (*PlaceDrivers) ProtoMessage() {}
 
 func (x *PlaceDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[40]
+	mi := &file_replog_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3271,7 +3342,7 @@ func (x *PlaceDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceDrivers.ProtoReflect.Descriptor instead.
 func (*PlaceDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PlaceDrivers) GetPlacements() []*DriverPlacement {
@@ -3294,7 +3365,7 @@ type DriverPlacement struct {
 
 func (x *DriverPlacement) Reset() {
 	*x = DriverPlacement{}
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3306,7 +3377,7 @@ func (x *DriverPlacement) String() string {
 func (*DriverPlacement) ProtoMessage() {}
 
 func (x *DriverPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[41]
+	mi := &file_replog_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3319,7 +3390,7 @@ func (x *DriverPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriverPlacement.ProtoReflect.Descriptor instead.
 func (*DriverPlacement) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DriverPlacement) GetDriver() string {
@@ -3367,7 +3438,7 @@ type SubmitDriver struct {
 
 func (x *SubmitDriver) Reset() {
 	*x = SubmitDriver{}
-	mi := &file_replog_v1_command_proto_msgTypes[42]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3379,7 +3450,7 @@ func (x *SubmitDriver) String() string {
 func (*SubmitDriver) ProtoMessage() {}
 
 func (x *SubmitDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[42]
+	mi := &file_replog_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3392,7 +3463,7 @@ func (x *SubmitDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitDriver.ProtoReflect.Descriptor instead.
 func (*SubmitDriver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SubmitDriver) GetSpec() *DriverSpec {
@@ -3422,7 +3493,7 @@ type StartConnectServer struct {
 
 func (x *StartConnectServer) Reset() {
 	*x = StartConnectServer{}
-	mi := &file_replog_v1_command_proto_msgTypes[43]
+	mi := &file_replog_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3434,7 +3505,7 @@ func (x *StartConnectServer) String() string {
 func (*StartConnectServer) ProtoMessage() {}
 
 func (x *StartConnectServer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[43]
+	mi := &file_replog_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3447,7 +3518,7 @@ func (x *StartConnectServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartConnectServer.ProtoReflect.Descriptor instead.
 func (*StartConnectServer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *StartConnectServer) GetSpec() *DriverSpec {
@@ -3488,7 +3559,7 @@ type KillDriver struct {
 
 func (x *KillDriver) Reset() {
 	*x = KillDriver{}
-	mi := &file_replog_v1_command_proto_msgTypes[44]
+	mi := &file_replog_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3500,7 +3571,7 @@ func (x *KillDriver) String() string {
 func (*KillDriver) ProtoMessage() {}
 
 func (x *KillDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[44]
+	mi := &file_replog_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3513,7 +3584,7 @@ func (x *KillDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDriver.ProtoReflect.Descriptor instead.
 func (*KillDriver) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *KillDriver) GetDriver() string {
@@ -3540,7 +3611,7 @@ type KillDrivers struct {
 
 func (x *KillDrivers) Reset() {
 	*x = KillDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[45]
+	mi := &file_replog_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3552,7 +3623,7 @@ func (x *KillDrivers) String() string {
 func (*KillDrivers) ProtoMessage() {}
 
 func (x *KillDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[45]
+	mi := &file_replog_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3565,7 +3636,7 @@ func (x *KillDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillDrivers.ProtoReflect.Descriptor instead.
 func (*KillDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *KillDrivers) GetReason() string {
@@ -3585,7 +3656,7 @@ type ExpireDrivers struct {
 
 func (x *ExpireDrivers) Reset() {
 	*x = ExpireDrivers{}
-	mi := &file_replog_v1_command_proto_msgTypes[46]
+	mi := &file_replog_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3597,7 +3668,7 @@ func (x *ExpireDrivers) String() string {
 func (*ExpireDrivers) ProtoMessage() {}
 
 func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_command_proto_msgTypes[46]
+	mi := &file_replog_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3610,7 +3681,7 @@ func (x *ExpireDrivers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireDrivers.ProtoReflect.Descriptor instead.
 func (*ExpireDrivers) Descriptor() ([]byte, []int) {
-	return file_replog_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_replog_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ExpireDrivers) GetDrivers() []string {
@@ -3626,7 +3697,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"\x17replog/v1/command.proto\x12\x10hearth.replog.v1\x1a\x18replog/v1/entities.proto\">\n" +
 	"\x05Batch\x125\n" +
-	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xba\x15\n" +
+	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xfb\x15\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
@@ -3661,7 +3732,9 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\bnote_app\x18, \x01(\v2\x19.hearth.replog.v1.NoteAppH\x00R\anoteApp\x12B\n" +
 	"\fcreate_token\x18- \x01(\v2\x1d.hearth.replog.v1.CreateTokenH\x00R\vcreateToken\x12B\n" +
 	"\frevoke_token\x18. \x01(\v2\x1d.hearth.replog.v1.RevokeTokenH\x00R\vrevokeToken\x12B\n" +
-	"\frecord_audit\x18/ \x01(\v2\x1d.hearth.replog.v1.RecordAuditH\x00R\vrecordAudit\x12K\n" +
+	"\frecord_audit\x18/ \x01(\v2\x1d.hearth.replog.v1.RecordAuditH\x00R\vrecordAudit\x12?\n" +
+	"\vremove_user\x180 \x01(\v2\x1c.hearth.replog.v1.RemoveUserH\x00R\n" +
+	"removeUser\x12K\n" +
 	"\x0fplace_executors\x182 \x01(\v2 .hearth.replog.v1.PlaceExecutorsH\x00R\x0eplaceExecutors\x12H\n" +
 	"\x0ekill_executors\x183 \x01(\v2\x1f.hearth.replog.v1.KillExecutorsH\x00R\rkillExecutors\x12N\n" +
 	"\x10report_executors\x184 \x01(\v2!.hearth.replog.v1.ReportExecutorsH\x00R\x0freportExecutors\x12Q\n" +
@@ -3771,7 +3844,10 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\rDeleteSecrets\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +
-	"\x03all\x18\x03 \x01(\bR\x03all\"\x80\x01\n" +
+	"\x03all\x18\x03 \x01(\bR\x03all\" \n" +
+	"\n" +
+	"RemoveUser\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x80\x01\n" +
 	"\vCreateToken\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -3840,13 +3916,14 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x06cpu_ms\x18\f \x01(\x03R\x05cpuMs\x12\x1e\n" +
 	"\vmax_rss_mib\x18\r \x01(\x03R\tmaxRssMib\x12\x1f\n" +
 	"\vpython_lock\x18\x0e \x01(\tR\n" +
-	"pythonLock\"\xbb\x01\n" +
+	"pythonLock\"\xd3\x01\n" +
 	"\x0fReportExecutors\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x10\n" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x12>\n" +
 	"\texecutors\x18\x04 \x03(\v2 .hearth.replog.v1.ExecutorReportR\texecutors\x12\x1c\n" +
-	"\tarchiving\x18\x05 \x01(\bR\tarchiving\"B\n" +
+	"\tarchiving\x18\x05 \x01(\bR\tarchiving\x12\x16\n" +
+	"\x06purged\x18\x06 \x01(\x03R\x06purged\"B\n" +
 	"\x10ConfirmExecutors\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1c\n" +
 	"\texecutors\x18\x02 \x03(\x05R\texecutors\"I\n" +
@@ -3914,70 +3991,74 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
-var file_replog_v1_command_proto_goTypes = []any{
-	(*Batch)(nil),              // 0: hearth.replog.v1.Batch
-	(*Command)(nil),            // 1: hearth.replog.v1.Command
-	(*InitCluster)(nil),        // 2: hearth.replog.v1.InitCluster
-	(*RaiseFeatureLevel)(nil),  // 3: hearth.replog.v1.RaiseFeatureLevel
-	(*RegisterMaster)(nil),     // 4: hearth.replog.v1.RegisterMaster
-	(*RemoveMaster)(nil),       // 5: hearth.replog.v1.RemoveMaster
-	(*SetSettings)(nil),        // 6: hearth.replog.v1.SetSettings
-	(*Setting)(nil),            // 7: hearth.replog.v1.Setting
-	(*RegisterWorker)(nil),     // 8: hearth.replog.v1.RegisterWorker
-	(*LeaveWorker)(nil),        // 9: hearth.replog.v1.LeaveWorker
-	(*MarkWorker)(nil),         // 10: hearth.replog.v1.MarkWorker
-	(*ExcludeWorker)(nil),      // 11: hearth.replog.v1.ExcludeWorker
-	(*DrainWorkers)(nil),       // 12: hearth.replog.v1.DrainWorkers
-	(*UndrainWorkers)(nil),     // 13: hearth.replog.v1.UndrainWorkers
-	(*StopDrained)(nil),        // 14: hearth.replog.v1.StopDrained
-	(*ExecutorName)(nil),       // 15: hearth.replog.v1.ExecutorName
-	(*RegisterApp)(nil),        // 16: hearth.replog.v1.RegisterApp
-	(*FinishApp)(nil),          // 17: hearth.replog.v1.FinishApp
-	(*KillApp)(nil),            // 18: hearth.replog.v1.KillApp
-	(*NoteApp)(nil),            // 19: hearth.replog.v1.NoteApp
-	(*SetSecret)(nil),          // 20: hearth.replog.v1.SetSecret
-	(*DeleteSecrets)(nil),      // 21: hearth.replog.v1.DeleteSecrets
-	(*CreateToken)(nil),        // 22: hearth.replog.v1.CreateToken
-	(*RevokeToken)(nil),        // 23: hearth.replog.v1.RevokeToken
-	(*RecordAudit)(nil),        // 24: hearth.replog.v1.RecordAudit
-	(*SetTargets)(nil),         // 25: hearth.replog.v1.SetTargets
-	(*PlaceExecutors)(nil),     // 26: hearth.replog.v1.PlaceExecutors
-	(*Placement)(nil),          // 27: hearth.replog.v1.Placement
-	(*Preempt)(nil),            // 28: hearth.replog.v1.Preempt
-	(*Claim)(nil),              // 29: hearth.replog.v1.Claim
-	(*Victim)(nil),             // 30: hearth.replog.v1.Victim
-	(*KillExecutors)(nil),      // 31: hearth.replog.v1.KillExecutors
-	(*ExecutorReport)(nil),     // 32: hearth.replog.v1.ExecutorReport
-	(*ReportExecutors)(nil),    // 33: hearth.replog.v1.ReportExecutors
-	(*ConfirmExecutors)(nil),   // 34: hearth.replog.v1.ConfirmExecutors
-	(*ExpireExecutors)(nil),    // 35: hearth.replog.v1.ExpireExecutors
-	(*Expiry)(nil),             // 36: hearth.replog.v1.Expiry
-	(*SettleApps)(nil),         // 37: hearth.replog.v1.SettleApps
-	(*Result)(nil),             // 38: hearth.replog.v1.Result
-	(*PlacementResult)(nil),    // 39: hearth.replog.v1.PlacementResult
-	(*PlaceDrivers)(nil),       // 40: hearth.replog.v1.PlaceDrivers
-	(*DriverPlacement)(nil),    // 41: hearth.replog.v1.DriverPlacement
-	(*SubmitDriver)(nil),       // 42: hearth.replog.v1.SubmitDriver
-	(*StartConnectServer)(nil), // 43: hearth.replog.v1.StartConnectServer
-	(*KillDriver)(nil),         // 44: hearth.replog.v1.KillDriver
-	(*KillDrivers)(nil),        // 45: hearth.replog.v1.KillDrivers
-	(*ExpireDrivers)(nil),      // 46: hearth.replog.v1.ExpireDrivers
-	(*ClusterIdentity)(nil),    // 47: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),           // 48: hearth.replog.v1.Settings
-	(*Master)(nil),             // 49: hearth.replog.v1.Master
-	(*Offer)(nil),              // 50: hearth.replog.v1.Offer
-	(*WorkerExclusion)(nil),    // 51: hearth.replog.v1.WorkerExclusion
-	(*AppSpec)(nil),            // 52: hearth.replog.v1.AppSpec
-	(*StoredSecret)(nil),       // 53: hearth.replog.v1.StoredSecret
-	(*AuditLine)(nil),          // 54: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),       // 55: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),    // 56: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil),  // 57: hearth.replog.v1.ResourceAddresses
-	(*Hold)(nil),               // 58: hearth.replog.v1.Hold
-	(*DriverSpec)(nil),         // 59: hearth.replog.v1.DriverSpec
-	(*Label)(nil),              // 60: hearth.replog.v1.Label
-}
+var (
+	file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+	file_replog_v1_command_proto_goTypes  = []any{
+		(*Batch)(nil),              // 0: hearth.replog.v1.Batch
+		(*Command)(nil),            // 1: hearth.replog.v1.Command
+		(*InitCluster)(nil),        // 2: hearth.replog.v1.InitCluster
+		(*RaiseFeatureLevel)(nil),  // 3: hearth.replog.v1.RaiseFeatureLevel
+		(*RegisterMaster)(nil),     // 4: hearth.replog.v1.RegisterMaster
+		(*RemoveMaster)(nil),       // 5: hearth.replog.v1.RemoveMaster
+		(*SetSettings)(nil),        // 6: hearth.replog.v1.SetSettings
+		(*Setting)(nil),            // 7: hearth.replog.v1.Setting
+		(*RegisterWorker)(nil),     // 8: hearth.replog.v1.RegisterWorker
+		(*LeaveWorker)(nil),        // 9: hearth.replog.v1.LeaveWorker
+		(*MarkWorker)(nil),         // 10: hearth.replog.v1.MarkWorker
+		(*ExcludeWorker)(nil),      // 11: hearth.replog.v1.ExcludeWorker
+		(*DrainWorkers)(nil),       // 12: hearth.replog.v1.DrainWorkers
+		(*UndrainWorkers)(nil),     // 13: hearth.replog.v1.UndrainWorkers
+		(*StopDrained)(nil),        // 14: hearth.replog.v1.StopDrained
+		(*ExecutorName)(nil),       // 15: hearth.replog.v1.ExecutorName
+		(*RegisterApp)(nil),        // 16: hearth.replog.v1.RegisterApp
+		(*FinishApp)(nil),          // 17: hearth.replog.v1.FinishApp
+		(*KillApp)(nil),            // 18: hearth.replog.v1.KillApp
+		(*NoteApp)(nil),            // 19: hearth.replog.v1.NoteApp
+		(*SetSecret)(nil),          // 20: hearth.replog.v1.SetSecret
+		(*DeleteSecrets)(nil),      // 21: hearth.replog.v1.DeleteSecrets
+		(*RemoveUser)(nil),         // 22: hearth.replog.v1.RemoveUser
+		(*CreateToken)(nil),        // 23: hearth.replog.v1.CreateToken
+		(*RevokeToken)(nil),        // 24: hearth.replog.v1.RevokeToken
+		(*RecordAudit)(nil),        // 25: hearth.replog.v1.RecordAudit
+		(*SetTargets)(nil),         // 26: hearth.replog.v1.SetTargets
+		(*PlaceExecutors)(nil),     // 27: hearth.replog.v1.PlaceExecutors
+		(*Placement)(nil),          // 28: hearth.replog.v1.Placement
+		(*Preempt)(nil),            // 29: hearth.replog.v1.Preempt
+		(*Claim)(nil),              // 30: hearth.replog.v1.Claim
+		(*Victim)(nil),             // 31: hearth.replog.v1.Victim
+		(*KillExecutors)(nil),      // 32: hearth.replog.v1.KillExecutors
+		(*ExecutorReport)(nil),     // 33: hearth.replog.v1.ExecutorReport
+		(*ReportExecutors)(nil),    // 34: hearth.replog.v1.ReportExecutors
+		(*ConfirmExecutors)(nil),   // 35: hearth.replog.v1.ConfirmExecutors
+		(*ExpireExecutors)(nil),    // 36: hearth.replog.v1.ExpireExecutors
+		(*Expiry)(nil),             // 37: hearth.replog.v1.Expiry
+		(*SettleApps)(nil),         // 38: hearth.replog.v1.SettleApps
+		(*Result)(nil),             // 39: hearth.replog.v1.Result
+		(*PlacementResult)(nil),    // 40: hearth.replog.v1.PlacementResult
+		(*PlaceDrivers)(nil),       // 41: hearth.replog.v1.PlaceDrivers
+		(*DriverPlacement)(nil),    // 42: hearth.replog.v1.DriverPlacement
+		(*SubmitDriver)(nil),       // 43: hearth.replog.v1.SubmitDriver
+		(*StartConnectServer)(nil), // 44: hearth.replog.v1.StartConnectServer
+		(*KillDriver)(nil),         // 45: hearth.replog.v1.KillDriver
+		(*KillDrivers)(nil),        // 46: hearth.replog.v1.KillDrivers
+		(*ExpireDrivers)(nil),      // 47: hearth.replog.v1.ExpireDrivers
+		(*ClusterIdentity)(nil),    // 48: hearth.replog.v1.ClusterIdentity
+		(*Settings)(nil),           // 49: hearth.replog.v1.Settings
+		(*Master)(nil),             // 50: hearth.replog.v1.Master
+		(*Offer)(nil),              // 51: hearth.replog.v1.Offer
+		(*WorkerExclusion)(nil),    // 52: hearth.replog.v1.WorkerExclusion
+		(*AppSpec)(nil),            // 53: hearth.replog.v1.AppSpec
+		(*StoredSecret)(nil),       // 54: hearth.replog.v1.StoredSecret
+		(*AuditLine)(nil),          // 55: hearth.replog.v1.AuditLine
+		(*ProfileCount)(nil),       // 56: hearth.replog.v1.ProfileCount
+		(*NumberedProfile)(nil),    // 57: hearth.replog.v1.NumberedProfile
+		(*ResourceAddresses)(nil),  // 58: hearth.replog.v1.ResourceAddresses
+		(*Hold)(nil),               // 59: hearth.replog.v1.Hold
+		(*DriverSpec)(nil),         // 60: hearth.replog.v1.DriverSpec
+		(*Label)(nil),              // 61: hearth.replog.v1.Label
+	}
+)
+
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
 	2,  // 1: hearth.replog.v1.Command.init_cluster:type_name -> hearth.replog.v1.InitCluster
@@ -3992,61 +4073,62 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	16, // 10: hearth.replog.v1.Command.register_app:type_name -> hearth.replog.v1.RegisterApp
 	17, // 11: hearth.replog.v1.Command.finish_app:type_name -> hearth.replog.v1.FinishApp
 	18, // 12: hearth.replog.v1.Command.kill_app:type_name -> hearth.replog.v1.KillApp
-	25, // 13: hearth.replog.v1.Command.set_targets:type_name -> hearth.replog.v1.SetTargets
+	26, // 13: hearth.replog.v1.Command.set_targets:type_name -> hearth.replog.v1.SetTargets
 	19, // 14: hearth.replog.v1.Command.note_app:type_name -> hearth.replog.v1.NoteApp
-	22, // 15: hearth.replog.v1.Command.create_token:type_name -> hearth.replog.v1.CreateToken
-	23, // 16: hearth.replog.v1.Command.revoke_token:type_name -> hearth.replog.v1.RevokeToken
-	24, // 17: hearth.replog.v1.Command.record_audit:type_name -> hearth.replog.v1.RecordAudit
-	26, // 18: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
-	31, // 19: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
-	33, // 20: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
-	34, // 21: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
-	35, // 22: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
-	37, // 23: hearth.replog.v1.Command.settle_apps:type_name -> hearth.replog.v1.SettleApps
-	28, // 24: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
-	40, // 25: hearth.replog.v1.Command.place_drivers:type_name -> hearth.replog.v1.PlaceDrivers
-	42, // 26: hearth.replog.v1.Command.submit_driver:type_name -> hearth.replog.v1.SubmitDriver
-	44, // 27: hearth.replog.v1.Command.kill_driver:type_name -> hearth.replog.v1.KillDriver
-	45, // 28: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
-	46, // 29: hearth.replog.v1.Command.expire_drivers:type_name -> hearth.replog.v1.ExpireDrivers
-	43, // 30: hearth.replog.v1.Command.start_connect_server:type_name -> hearth.replog.v1.StartConnectServer
-	12, // 31: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
-	13, // 32: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
-	14, // 33: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
-	20, // 34: hearth.replog.v1.Command.set_secret:type_name -> hearth.replog.v1.SetSecret
-	21, // 35: hearth.replog.v1.Command.delete_secrets:type_name -> hearth.replog.v1.DeleteSecrets
-	47, // 36: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
-	48, // 37: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
-	49, // 38: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
-	7,  // 39: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
-	50, // 40: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
-	32, // 41: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
-	51, // 42: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
-	15, // 43: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
-	52, // 44: hearth.replog.v1.RegisterApp.spec:type_name -> hearth.replog.v1.AppSpec
-	53, // 45: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
-	54, // 46: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
-	55, // 47: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
-	56, // 48: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
-	27, // 49: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
-	57, // 50: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	29, // 51: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
-	58, // 52: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
-	30, // 53: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
-	15, // 54: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
-	32, // 55: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
-	36, // 56: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
-	39, // 57: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
-	41, // 58: hearth.replog.v1.PlaceDrivers.placements:type_name -> hearth.replog.v1.DriverPlacement
-	57, // 59: hearth.replog.v1.DriverPlacement.resources:type_name -> hearth.replog.v1.ResourceAddresses
-	59, // 60: hearth.replog.v1.SubmitDriver.spec:type_name -> hearth.replog.v1.DriverSpec
-	59, // 61: hearth.replog.v1.StartConnectServer.spec:type_name -> hearth.replog.v1.DriverSpec
-	60, // 62: hearth.replog.v1.StartConnectServer.properties:type_name -> hearth.replog.v1.Label
-	63, // [63:63] is the sub-list for method output_type
-	63, // [63:63] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	23, // 15: hearth.replog.v1.Command.create_token:type_name -> hearth.replog.v1.CreateToken
+	24, // 16: hearth.replog.v1.Command.revoke_token:type_name -> hearth.replog.v1.RevokeToken
+	25, // 17: hearth.replog.v1.Command.record_audit:type_name -> hearth.replog.v1.RecordAudit
+	22, // 18: hearth.replog.v1.Command.remove_user:type_name -> hearth.replog.v1.RemoveUser
+	27, // 19: hearth.replog.v1.Command.place_executors:type_name -> hearth.replog.v1.PlaceExecutors
+	32, // 20: hearth.replog.v1.Command.kill_executors:type_name -> hearth.replog.v1.KillExecutors
+	34, // 21: hearth.replog.v1.Command.report_executors:type_name -> hearth.replog.v1.ReportExecutors
+	35, // 22: hearth.replog.v1.Command.confirm_executors:type_name -> hearth.replog.v1.ConfirmExecutors
+	36, // 23: hearth.replog.v1.Command.expire_executors:type_name -> hearth.replog.v1.ExpireExecutors
+	38, // 24: hearth.replog.v1.Command.settle_apps:type_name -> hearth.replog.v1.SettleApps
+	29, // 25: hearth.replog.v1.Command.preempt:type_name -> hearth.replog.v1.Preempt
+	41, // 26: hearth.replog.v1.Command.place_drivers:type_name -> hearth.replog.v1.PlaceDrivers
+	43, // 27: hearth.replog.v1.Command.submit_driver:type_name -> hearth.replog.v1.SubmitDriver
+	45, // 28: hearth.replog.v1.Command.kill_driver:type_name -> hearth.replog.v1.KillDriver
+	46, // 29: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
+	47, // 30: hearth.replog.v1.Command.expire_drivers:type_name -> hearth.replog.v1.ExpireDrivers
+	44, // 31: hearth.replog.v1.Command.start_connect_server:type_name -> hearth.replog.v1.StartConnectServer
+	12, // 32: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
+	13, // 33: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
+	14, // 34: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
+	20, // 35: hearth.replog.v1.Command.set_secret:type_name -> hearth.replog.v1.SetSecret
+	21, // 36: hearth.replog.v1.Command.delete_secrets:type_name -> hearth.replog.v1.DeleteSecrets
+	48, // 37: hearth.replog.v1.InitCluster.cluster:type_name -> hearth.replog.v1.ClusterIdentity
+	49, // 38: hearth.replog.v1.InitCluster.settings:type_name -> hearth.replog.v1.Settings
+	50, // 39: hearth.replog.v1.RegisterMaster.master:type_name -> hearth.replog.v1.Master
+	7,  // 40: hearth.replog.v1.SetSettings.settings:type_name -> hearth.replog.v1.Setting
+	51, // 41: hearth.replog.v1.RegisterWorker.offer:type_name -> hearth.replog.v1.Offer
+	33, // 42: hearth.replog.v1.RegisterWorker.inventory:type_name -> hearth.replog.v1.ExecutorReport
+	52, // 43: hearth.replog.v1.ExcludeWorker.exclusion:type_name -> hearth.replog.v1.WorkerExclusion
+	15, // 44: hearth.replog.v1.StopDrained.executors:type_name -> hearth.replog.v1.ExecutorName
+	53, // 45: hearth.replog.v1.RegisterApp.spec:type_name -> hearth.replog.v1.AppSpec
+	54, // 46: hearth.replog.v1.SetSecret.secret:type_name -> hearth.replog.v1.StoredSecret
+	55, // 47: hearth.replog.v1.RecordAudit.lines:type_name -> hearth.replog.v1.AuditLine
+	56, // 48: hearth.replog.v1.SetTargets.totals:type_name -> hearth.replog.v1.ProfileCount
+	57, // 49: hearth.replog.v1.SetTargets.profiles:type_name -> hearth.replog.v1.NumberedProfile
+	28, // 50: hearth.replog.v1.PlaceExecutors.placements:type_name -> hearth.replog.v1.Placement
+	58, // 51: hearth.replog.v1.Placement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	30, // 52: hearth.replog.v1.Preempt.claims:type_name -> hearth.replog.v1.Claim
+	59, // 53: hearth.replog.v1.Claim.holds:type_name -> hearth.replog.v1.Hold
+	31, // 54: hearth.replog.v1.Claim.victims:type_name -> hearth.replog.v1.Victim
+	15, // 55: hearth.replog.v1.Victim.ref:type_name -> hearth.replog.v1.ExecutorName
+	33, // 56: hearth.replog.v1.ReportExecutors.executors:type_name -> hearth.replog.v1.ExecutorReport
+	37, // 57: hearth.replog.v1.ExpireExecutors.executors:type_name -> hearth.replog.v1.Expiry
+	40, // 58: hearth.replog.v1.Result.placements:type_name -> hearth.replog.v1.PlacementResult
+	42, // 59: hearth.replog.v1.PlaceDrivers.placements:type_name -> hearth.replog.v1.DriverPlacement
+	58, // 60: hearth.replog.v1.DriverPlacement.resources:type_name -> hearth.replog.v1.ResourceAddresses
+	60, // 61: hearth.replog.v1.SubmitDriver.spec:type_name -> hearth.replog.v1.DriverSpec
+	60, // 62: hearth.replog.v1.StartConnectServer.spec:type_name -> hearth.replog.v1.DriverSpec
+	61, // 63: hearth.replog.v1.StartConnectServer.properties:type_name -> hearth.replog.v1.Label
+	64, // [64:64] is the sub-list for method output_type
+	64, // [64:64] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_command_proto_init() }
@@ -4073,6 +4155,7 @@ func file_replog_v1_command_proto_init() {
 		(*Command_CreateToken)(nil),
 		(*Command_RevokeToken)(nil),
 		(*Command_RecordAudit)(nil),
+		(*Command_RemoveUser)(nil),
 		(*Command_PlaceExecutors)(nil),
 		(*Command_KillExecutors)(nil),
 		(*Command_ReportExecutors)(nil),
@@ -4098,7 +4181,7 @@ func file_replog_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_command_proto_rawDesc), len(file_replog_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

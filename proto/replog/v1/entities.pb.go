@@ -10,11 +10,12 @@
 package replogv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -864,7 +865,9 @@ type Worker struct {
 	Drain       *Drain             `protobuf:"bytes,16,opt,name=drain,proto3" json:"drain,omitempty"` // absent: in service
 	Exclusions  []*WorkerExclusion `protobuf:"bytes,17,rep,name=exclusions,proto3" json:"exclusions,omitempty"`
 	// The worker has output that is not archived yet.
-	Archiving     bool `protobuf:"varint,18,opt,name=archiving,proto3" json:"archiving,omitempty"`
+	Archiving bool `protobuf:"varint,18,opt,name=archiving,proto3" json:"archiving,omitempty"`
+	// The worker has completed all removals up to this generation.
+	Purged        int64 `protobuf:"varint,19,opt,name=purged,proto3" json:"purged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1023,6 +1026,13 @@ func (x *Worker) GetArchiving() bool {
 		return x.Archiving
 	}
 	return false
+}
+
+func (x *Worker) GetPurged() int64 {
+	if x != nil {
+		return x.Purged
+	}
+	return 0
 }
 
 // Keeps work off a worker on which it has failed.
@@ -4508,9 +4518,11 @@ type SnapshotHeader struct {
 	// Log index of the newest of its snapshots that was restored.
 	PredecessorIndex uint64 `protobuf:"varint,33,opt,name=predecessor_index,json=predecessorIndex,proto3" json:"predecessor_index,omitempty"`
 	// See InitCluster.
-	TicketKey     string `protobuf:"bytes,34,opt,name=ticket_key,json=ticketKey,proto3" json:"ticket_key,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TicketKey string `protobuf:"bytes,34,opt,name=ticket_key,json=ticketKey,proto3" json:"ticket_key,omitempty"`
+	// Generation of the latest removal of a user.
+	LastGeneration int64 `protobuf:"varint,35,opt,name=last_generation,json=lastGeneration,proto3" json:"last_generation,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SnapshotHeader) Reset() {
@@ -4634,6 +4646,13 @@ func (x *SnapshotHeader) GetTicketKey() string {
 	return ""
 }
 
+func (x *SnapshotHeader) GetLastGeneration() int64 {
+	if x != nil {
+		return x.LastGeneration
+	}
+	return 0
+}
+
 type SnapshotRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
@@ -4648,6 +4667,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Token
 	//	*SnapshotRecord_ConnectServer
 	//	*SnapshotRecord_Secret
+	//	*SnapshotRecord_Removal
 	//	*SnapshotRecord_History
 	//	*SnapshotRecord_Usage
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
@@ -4782,6 +4802,15 @@ func (x *SnapshotRecord) GetSecret() *StoredSecret {
 	return nil
 }
 
+func (x *SnapshotRecord) GetRemoval() *Removal {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_Removal); ok {
+			return x.Removal
+		}
+	}
+	return nil
+}
+
 func (x *SnapshotRecord) GetHistory() *HistoryRecord {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotRecord_History); ok {
@@ -4844,6 +4873,10 @@ type SnapshotRecord_Secret struct {
 	Secret *StoredSecret `protobuf:"bytes,13,opt,name=secret,proto3,oneof"`
 }
 
+type SnapshotRecord_Removal struct {
+	Removal *Removal `protobuf:"bytes,14,opt,name=removal,proto3,oneof"`
+}
+
 type SnapshotRecord_History struct {
 	History *HistoryRecord `protobuf:"bytes,40,opt,name=history,proto3,oneof"`
 }
@@ -4872,9 +4905,80 @@ func (*SnapshotRecord_ConnectServer) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Secret) isSnapshotRecord_Kind() {}
 
+func (*SnapshotRecord_Removal) isSnapshotRecord_Kind() {}
+
 func (*SnapshotRecord_History) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Usage) isSnapshotRecord_Kind() {}
+
+// model.Removal documents the fields.
+type Removal struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	Generation    int64                  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	LastApp       uint64                 `protobuf:"varint,3,opt,name=last_app,json=lastApp,proto3" json:"last_app,omitempty"`
+	LastDriver    uint64                 `protobuf:"varint,4,opt,name=last_driver,json=lastDriver,proto3" json:"last_driver,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Removal) Reset() {
+	*x = Removal{}
+	mi := &file_replog_v1_entities_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Removal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Removal) ProtoMessage() {}
+
+func (x *Removal) ProtoReflect() protoreflect.Message {
+	mi := &file_replog_v1_entities_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Removal.ProtoReflect.Descriptor instead.
+func (*Removal) Descriptor() ([]byte, []int) {
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *Removal) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *Removal) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *Removal) GetLastApp() uint64 {
+	if x != nil {
+		return x.LastApp
+	}
+	return 0
+}
+
+func (x *Removal) GetLastDriver() uint64 {
+	if x != nil {
+		return x.LastDriver
+	}
+	return 0
+}
 
 // Trailer of a snapshot file.
 type SnapshotTrailer struct {
@@ -4887,7 +4991,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_replog_v1_entities_proto_msgTypes[42]
+	mi := &file_replog_v1_entities_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4899,7 +5003,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[42]
+	mi := &file_replog_v1_entities_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4912,7 +5016,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{42}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -4941,7 +5045,7 @@ type UserLimits struct {
 
 func (x *UserLimits) Reset() {
 	*x = UserLimits{}
-	mi := &file_replog_v1_entities_proto_msgTypes[43]
+	mi := &file_replog_v1_entities_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4953,7 +5057,7 @@ func (x *UserLimits) String() string {
 func (*UserLimits) ProtoMessage() {}
 
 func (x *UserLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[43]
+	mi := &file_replog_v1_entities_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4966,7 +5070,7 @@ func (x *UserLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
 func (*UserLimits) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{43}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *UserLimits) GetName() string {
@@ -5005,7 +5109,7 @@ type Footprint struct {
 
 func (x *Footprint) Reset() {
 	*x = Footprint{}
-	mi := &file_replog_v1_entities_proto_msgTypes[44]
+	mi := &file_replog_v1_entities_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5017,7 +5121,7 @@ func (x *Footprint) String() string {
 func (*Footprint) ProtoMessage() {}
 
 func (x *Footprint) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[44]
+	mi := &file_replog_v1_entities_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5030,7 +5134,7 @@ func (x *Footprint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
 func (*Footprint) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{44}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Footprint) GetPeakExecutors() int64 {
@@ -5089,7 +5193,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_replog_v1_entities_proto_msgTypes[45]
+	mi := &file_replog_v1_entities_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5101,7 +5205,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[45]
+	mi := &file_replog_v1_entities_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5114,7 +5218,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{45}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Hold) GetProfile() int32 {
@@ -5166,7 +5270,7 @@ type UsageRecord struct {
 
 func (x *UsageRecord) Reset() {
 	*x = UsageRecord{}
-	mi := &file_replog_v1_entities_proto_msgTypes[46]
+	mi := &file_replog_v1_entities_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5178,7 +5282,7 @@ func (x *UsageRecord) String() string {
 func (*UsageRecord) ProtoMessage() {}
 
 func (x *UsageRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[46]
+	mi := &file_replog_v1_entities_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5191,7 +5295,7 @@ func (x *UsageRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRecord.ProtoReflect.Descriptor instead.
 func (*UsageRecord) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{46}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *UsageRecord) GetDay() int64 {
@@ -5243,7 +5347,7 @@ type ConnectServer struct {
 
 func (x *ConnectServer) Reset() {
 	*x = ConnectServer{}
-	mi := &file_replog_v1_entities_proto_msgTypes[47]
+	mi := &file_replog_v1_entities_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5255,7 +5359,7 @@ func (x *ConnectServer) String() string {
 func (*ConnectServer) ProtoMessage() {}
 
 func (x *ConnectServer) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[47]
+	mi := &file_replog_v1_entities_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5268,7 +5372,7 @@ func (x *ConnectServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectServer.ProtoReflect.Descriptor instead.
 func (*ConnectServer) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{47}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ConnectServer) GetUser() string {
@@ -5318,7 +5422,7 @@ type EventLog struct {
 
 func (x *EventLog) Reset() {
 	*x = EventLog{}
-	mi := &file_replog_v1_entities_proto_msgTypes[48]
+	mi := &file_replog_v1_entities_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5330,7 +5434,7 @@ func (x *EventLog) String() string {
 func (*EventLog) ProtoMessage() {}
 
 func (x *EventLog) ProtoReflect() protoreflect.Message {
-	mi := &file_replog_v1_entities_proto_msgTypes[48]
+	mi := &file_replog_v1_entities_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5343,7 +5447,7 @@ func (x *EventLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventLog.ProtoReflect.Descriptor instead.
 func (*EventLog) Descriptor() ([]byte, []int) {
-	return file_replog_v1_entities_proto_rawDescGZIP(), []int{48}
+	return file_replog_v1_entities_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *EventLog) GetDir() string {
@@ -5447,7 +5551,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x05fault\x18\f \x01(\tR\x05fault\x12\x1c\n" +
 	"\twithdrawn\x18\x1f \x01(\tR\twithdrawn\x12\x12\n" +
 	"\x04name\x18( \x01(\tR\x04name\x12%\n" +
-	"\x0eshared_account\x18) \x01(\bR\rsharedAccount\"\x8d\x05\n" +
+	"\x0eshared_account\x18) \x01(\bR\rsharedAccount\"\xa5\x05\n" +
 	"\x06Worker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x17\n" +
@@ -5472,7 +5576,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\n" +
 	"exclusions\x18\x11 \x03(\v2!.hearth.replog.v1.WorkerExclusionR\n" +
 	"exclusions\x12\x1c\n" +
-	"\tarchiving\x18\x12 \x01(\bR\tarchiving\"\xb5\x02\n" +
+	"\tarchiving\x18\x12 \x01(\bR\tarchiving\x12\x16\n" +
+	"\x06purged\x18\x13 \x01(\x03R\x06purged\"\xb5\x02\n" +
 	"\x0fWorkerExclusion\x12I\n" +
 	"\x0fexclusion_scope\x18\x01 \x01(\v2 .hearth.replog.v1.ExclusionScopeR\x0eexclusionScope\x12\x1c\n" +
 	"\tconfirmed\x18\x02 \x01(\bR\tconfirmed\x12\x19\n" +
@@ -5857,7 +5962,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"ciphertext\x12!\n" +
 	"\fupdated_wall\x18\x05 \x01(\x03R\vupdatedWall\x12!\n" +
 	"\fcreate_index\x18\x06 \x01(\x04R\vcreateIndex\x12\x1c\n" +
-	"\tinherited\x18\a \x01(\bR\tinherited\"\xe4\x03\n" +
+	"\tinherited\x18\a \x01(\bR\tinherited\"\x8d\x04\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
@@ -5873,7 +5978,8 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\vpredecessor\x18  \x01(\tR\vpredecessor\x12+\n" +
 	"\x11predecessor_index\x18! \x01(\x04R\x10predecessorIndex\x12\x1d\n" +
 	"\n" +
-	"ticket_key\x18\" \x01(\tR\tticketKey\"\xb3\x05\n" +
+	"ticket_key\x18\" \x01(\tR\tticketKey\x12'\n" +
+	"\x0flast_generation\x18# \x01(\x03R\x0elastGeneration\"\xea\x05\n" +
 	"\x0eSnapshotRecord\x122\n" +
 	"\x06master\x18\x01 \x01(\v2\x18.hearth.replog.v1.MasterH\x00R\x06master\x122\n" +
 	"\x06worker\x18\x02 \x01(\v2\x18.hearth.replog.v1.WorkerH\x00R\x06worker\x12)\n" +
@@ -5884,10 +5990,19 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x05audit\x18\a \x01(\v2\x1b.hearth.replog.v1.AuditLineH\x00R\x05audit\x12/\n" +
 	"\x05token\x18\b \x01(\v2\x17.hearth.replog.v1.TokenH\x00R\x05token\x12H\n" +
 	"\x0econnect_server\x18\t \x01(\v2\x1f.hearth.replog.v1.ConnectServerH\x00R\rconnectServer\x128\n" +
-	"\x06secret\x18\r \x01(\v2\x1e.hearth.replog.v1.StoredSecretH\x00R\x06secret\x12;\n" +
+	"\x06secret\x18\r \x01(\v2\x1e.hearth.replog.v1.StoredSecretH\x00R\x06secret\x125\n" +
+	"\aremoval\x18\x0e \x01(\v2\x19.hearth.replog.v1.RemovalH\x00R\aremoval\x12;\n" +
 	"\ahistory\x18( \x01(\v2\x1f.hearth.replog.v1.HistoryRecordH\x00R\ahistory\x125\n" +
 	"\x05usage\x18) \x01(\v2\x1d.hearth.replog.v1.UsageRecordH\x00R\x05usageB\x06\n" +
-	"\x04kind\"J\n" +
+	"\x04kind\"y\n" +
+	"\aRemoval\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x03R\n" +
+	"generation\x12\x19\n" +
+	"\blast_app\x18\x03 \x01(\x04R\alastApp\x12\x1f\n" +
+	"\vlast_driver\x18\x04 \x01(\x04R\n" +
+	"lastDriver\"J\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x1d\n" +
 	"\n" +
@@ -5944,61 +6059,65 @@ func file_replog_v1_entities_proto_rawDescGZIP() []byte {
 	return file_replog_v1_entities_proto_rawDescData
 }
 
-var file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
-var file_replog_v1_entities_proto_goTypes = []any{
-	(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),          // 1: hearth.replog.v1.Settings
-	(*Queue)(nil),             // 2: hearth.replog.v1.Queue
-	(*Group)(nil),             // 3: hearth.replog.v1.Group
-	(*Grant)(nil),             // 4: hearth.replog.v1.Grant
-	(*ResourceAddresses)(nil), // 5: hearth.replog.v1.ResourceAddresses
-	(*ResourceAmount)(nil),    // 6: hearth.replog.v1.ResourceAmount
-	(*Label)(nil),             // 7: hearth.replog.v1.Label
-	(*Offer)(nil),             // 8: hearth.replog.v1.Offer
-	(*Worker)(nil),            // 9: hearth.replog.v1.Worker
-	(*WorkerExclusion)(nil),   // 10: hearth.replog.v1.WorkerExclusion
-	(*ExclusionScope)(nil),    // 11: hearth.replog.v1.ExclusionScope
-	(*Drain)(nil),             // 12: hearth.replog.v1.Drain
-	(*Master)(nil),            // 13: hearth.replog.v1.Master
-	(*Profile)(nil),           // 14: hearth.replog.v1.Profile
-	(*ProcessCommand)(nil),    // 15: hearth.replog.v1.ProcessCommand
-	(*File)(nil),              // 16: hearth.replog.v1.File
-	(*ProcessSpec)(nil),       // 17: hearth.replog.v1.ProcessSpec
-	(*Python)(nil),            // 18: hearth.replog.v1.Python
-	(*AppSpec)(nil),           // 19: hearth.replog.v1.AppSpec
-	(*SparkSpec)(nil),         // 20: hearth.replog.v1.SparkSpec
-	(*NumberedProfile)(nil),   // 21: hearth.replog.v1.NumberedProfile
-	(*ProfileCount)(nil),      // 22: hearth.replog.v1.ProfileCount
-	(*Failure)(nil),           // 23: hearth.replog.v1.Failure
-	(*Exclusion)(nil),         // 24: hearth.replog.v1.Exclusion
-	(*CauseCount)(nil),        // 25: hearth.replog.v1.CauseCount
-	(*App)(nil),               // 26: hearth.replog.v1.App
-	(*Executor)(nil),          // 27: hearth.replog.v1.Executor
-	(*JobProgress)(nil),       // 28: hearth.replog.v1.JobProgress
-	(*Gang)(nil),              // 29: hearth.replog.v1.Gang
-	(*JobIndex)(nil),          // 30: hearth.replog.v1.JobIndex
-	(*Suspect)(nil),           // 31: hearth.replog.v1.Suspect
-	(*Artifact)(nil),          // 32: hearth.replog.v1.Artifact
-	(*DriverSpec)(nil),        // 33: hearth.replog.v1.DriverSpec
-	(*Driver)(nil),            // 34: hearth.replog.v1.Driver
-	(*HistoryRecord)(nil),     // 35: hearth.replog.v1.HistoryRecord
-	(*CachedResult)(nil),      // 36: hearth.replog.v1.CachedResult
-	(*AuditLine)(nil),         // 37: hearth.replog.v1.AuditLine
-	(*Token)(nil),             // 38: hearth.replog.v1.Token
-	(*StoredSecret)(nil),      // 39: hearth.replog.v1.StoredSecret
-	(*SnapshotHeader)(nil),    // 40: hearth.replog.v1.SnapshotHeader
-	(*SnapshotRecord)(nil),    // 41: hearth.replog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),   // 42: hearth.replog.v1.SnapshotTrailer
-	(*UserLimits)(nil),        // 43: hearth.replog.v1.UserLimits
-	(*Footprint)(nil),         // 44: hearth.replog.v1.Footprint
-	(*Hold)(nil),              // 45: hearth.replog.v1.Hold
-	(*UsageRecord)(nil),       // 46: hearth.replog.v1.UsageRecord
-	(*ConnectServer)(nil),     // 47: hearth.replog.v1.ConnectServer
-	(*EventLog)(nil),          // 48: hearth.replog.v1.EventLog
-}
+var (
+	file_replog_v1_entities_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+	file_replog_v1_entities_proto_goTypes  = []any{
+		(*ClusterIdentity)(nil),   // 0: hearth.replog.v1.ClusterIdentity
+		(*Settings)(nil),          // 1: hearth.replog.v1.Settings
+		(*Queue)(nil),             // 2: hearth.replog.v1.Queue
+		(*Group)(nil),             // 3: hearth.replog.v1.Group
+		(*Grant)(nil),             // 4: hearth.replog.v1.Grant
+		(*ResourceAddresses)(nil), // 5: hearth.replog.v1.ResourceAddresses
+		(*ResourceAmount)(nil),    // 6: hearth.replog.v1.ResourceAmount
+		(*Label)(nil),             // 7: hearth.replog.v1.Label
+		(*Offer)(nil),             // 8: hearth.replog.v1.Offer
+		(*Worker)(nil),            // 9: hearth.replog.v1.Worker
+		(*WorkerExclusion)(nil),   // 10: hearth.replog.v1.WorkerExclusion
+		(*ExclusionScope)(nil),    // 11: hearth.replog.v1.ExclusionScope
+		(*Drain)(nil),             // 12: hearth.replog.v1.Drain
+		(*Master)(nil),            // 13: hearth.replog.v1.Master
+		(*Profile)(nil),           // 14: hearth.replog.v1.Profile
+		(*ProcessCommand)(nil),    // 15: hearth.replog.v1.ProcessCommand
+		(*File)(nil),              // 16: hearth.replog.v1.File
+		(*ProcessSpec)(nil),       // 17: hearth.replog.v1.ProcessSpec
+		(*Python)(nil),            // 18: hearth.replog.v1.Python
+		(*AppSpec)(nil),           // 19: hearth.replog.v1.AppSpec
+		(*SparkSpec)(nil),         // 20: hearth.replog.v1.SparkSpec
+		(*NumberedProfile)(nil),   // 21: hearth.replog.v1.NumberedProfile
+		(*ProfileCount)(nil),      // 22: hearth.replog.v1.ProfileCount
+		(*Failure)(nil),           // 23: hearth.replog.v1.Failure
+		(*Exclusion)(nil),         // 24: hearth.replog.v1.Exclusion
+		(*CauseCount)(nil),        // 25: hearth.replog.v1.CauseCount
+		(*App)(nil),               // 26: hearth.replog.v1.App
+		(*Executor)(nil),          // 27: hearth.replog.v1.Executor
+		(*JobProgress)(nil),       // 28: hearth.replog.v1.JobProgress
+		(*Gang)(nil),              // 29: hearth.replog.v1.Gang
+		(*JobIndex)(nil),          // 30: hearth.replog.v1.JobIndex
+		(*Suspect)(nil),           // 31: hearth.replog.v1.Suspect
+		(*Artifact)(nil),          // 32: hearth.replog.v1.Artifact
+		(*DriverSpec)(nil),        // 33: hearth.replog.v1.DriverSpec
+		(*Driver)(nil),            // 34: hearth.replog.v1.Driver
+		(*HistoryRecord)(nil),     // 35: hearth.replog.v1.HistoryRecord
+		(*CachedResult)(nil),      // 36: hearth.replog.v1.CachedResult
+		(*AuditLine)(nil),         // 37: hearth.replog.v1.AuditLine
+		(*Token)(nil),             // 38: hearth.replog.v1.Token
+		(*StoredSecret)(nil),      // 39: hearth.replog.v1.StoredSecret
+		(*SnapshotHeader)(nil),    // 40: hearth.replog.v1.SnapshotHeader
+		(*SnapshotRecord)(nil),    // 41: hearth.replog.v1.SnapshotRecord
+		(*Removal)(nil),           // 42: hearth.replog.v1.Removal
+		(*SnapshotTrailer)(nil),   // 43: hearth.replog.v1.SnapshotTrailer
+		(*UserLimits)(nil),        // 44: hearth.replog.v1.UserLimits
+		(*Footprint)(nil),         // 45: hearth.replog.v1.Footprint
+		(*Hold)(nil),              // 46: hearth.replog.v1.Hold
+		(*UsageRecord)(nil),       // 47: hearth.replog.v1.UsageRecord
+		(*ConnectServer)(nil),     // 48: hearth.replog.v1.ConnectServer
+		(*EventLog)(nil),          // 49: hearth.replog.v1.EventLog
+	}
+)
+
 var file_replog_v1_entities_proto_depIdxs = []int32{
 	2,  // 0: hearth.replog.v1.Settings.queues:type_name -> hearth.replog.v1.Queue
-	43, // 1: hearth.replog.v1.Settings.users:type_name -> hearth.replog.v1.UserLimits
+	44, // 1: hearth.replog.v1.Settings.users:type_name -> hearth.replog.v1.UserLimits
 	3,  // 2: hearth.replog.v1.Settings.groups:type_name -> hearth.replog.v1.Group
 	7,  // 3: hearth.replog.v1.Settings.spark_defaults:type_name -> hearth.replog.v1.Label
 	4,  // 4: hearth.replog.v1.Group.users:type_name -> hearth.replog.v1.Grant
@@ -6031,8 +6150,8 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	27, // 31: hearth.replog.v1.App.finished:type_name -> hearth.replog.v1.Executor
 	25, // 32: hearth.replog.v1.App.finished_count:type_name -> hearth.replog.v1.CauseCount
 	28, // 33: hearth.replog.v1.App.job:type_name -> hearth.replog.v1.JobProgress
-	45, // 34: hearth.replog.v1.App.holds:type_name -> hearth.replog.v1.Hold
-	44, // 35: hearth.replog.v1.App.footprint:type_name -> hearth.replog.v1.Footprint
+	46, // 34: hearth.replog.v1.App.holds:type_name -> hearth.replog.v1.Hold
+	45, // 35: hearth.replog.v1.App.footprint:type_name -> hearth.replog.v1.Footprint
 	5,  // 36: hearth.replog.v1.Executor.resources:type_name -> hearth.replog.v1.ResourceAddresses
 	30, // 37: hearth.replog.v1.Executor.job:type_name -> hearth.replog.v1.JobIndex
 	30, // 38: hearth.replog.v1.JobProgress.waiting:type_name -> hearth.replog.v1.JobIndex
@@ -6044,12 +6163,12 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	7,  // 44: hearth.replog.v1.DriverSpec.executor_require:type_name -> hearth.replog.v1.Label
 	33, // 45: hearth.replog.v1.Driver.spec:type_name -> hearth.replog.v1.DriverSpec
 	27, // 46: hearth.replog.v1.Driver.finished:type_name -> hearth.replog.v1.Executor
-	45, // 47: hearth.replog.v1.Driver.holds:type_name -> hearth.replog.v1.Hold
-	44, // 48: hearth.replog.v1.Driver.footprint:type_name -> hearth.replog.v1.Footprint
+	46, // 47: hearth.replog.v1.Driver.holds:type_name -> hearth.replog.v1.Hold
+	45, // 48: hearth.replog.v1.Driver.footprint:type_name -> hearth.replog.v1.Footprint
 	27, // 49: hearth.replog.v1.HistoryRecord.last:type_name -> hearth.replog.v1.Executor
 	25, // 50: hearth.replog.v1.HistoryRecord.finished_count:type_name -> hearth.replog.v1.CauseCount
-	44, // 51: hearth.replog.v1.HistoryRecord.footprint:type_name -> hearth.replog.v1.Footprint
-	48, // 52: hearth.replog.v1.HistoryRecord.event_log:type_name -> hearth.replog.v1.EventLog
+	45, // 51: hearth.replog.v1.HistoryRecord.footprint:type_name -> hearth.replog.v1.Footprint
+	49, // 52: hearth.replog.v1.HistoryRecord.event_log:type_name -> hearth.replog.v1.EventLog
 	0,  // 53: hearth.replog.v1.SnapshotHeader.cluster:type_name -> hearth.replog.v1.ClusterIdentity
 	1,  // 54: hearth.replog.v1.SnapshotHeader.settings:type_name -> hearth.replog.v1.Settings
 	13, // 55: hearth.replog.v1.SnapshotRecord.master:type_name -> hearth.replog.v1.Master
@@ -6060,16 +6179,17 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	36, // 60: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
 	37, // 61: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
 	38, // 62: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
-	47, // 63: hearth.replog.v1.SnapshotRecord.connect_server:type_name -> hearth.replog.v1.ConnectServer
+	48, // 63: hearth.replog.v1.SnapshotRecord.connect_server:type_name -> hearth.replog.v1.ConnectServer
 	39, // 64: hearth.replog.v1.SnapshotRecord.secret:type_name -> hearth.replog.v1.StoredSecret
-	35, // 65: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
-	46, // 66: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
-	7,  // 67: hearth.replog.v1.ConnectServer.properties:type_name -> hearth.replog.v1.Label
-	68, // [68:68] is the sub-list for method output_type
-	68, // [68:68] is the sub-list for method input_type
-	68, // [68:68] is the sub-list for extension type_name
-	68, // [68:68] is the sub-list for extension extendee
-	0,  // [0:68] is the sub-list for field type_name
+	42, // 65: hearth.replog.v1.SnapshotRecord.removal:type_name -> hearth.replog.v1.Removal
+	35, // 66: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
+	47, // 67: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
+	7,  // 68: hearth.replog.v1.ConnectServer.properties:type_name -> hearth.replog.v1.Label
+	69, // [69:69] is the sub-list for method output_type
+	69, // [69:69] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_replog_v1_entities_proto_init() }
@@ -6088,6 +6208,7 @@ func file_replog_v1_entities_proto_init() {
 		(*SnapshotRecord_Token)(nil),
 		(*SnapshotRecord_ConnectServer)(nil),
 		(*SnapshotRecord_Secret)(nil),
+		(*SnapshotRecord_Removal)(nil),
 		(*SnapshotRecord_History)(nil),
 		(*SnapshotRecord_Usage)(nil),
 	}
@@ -6097,7 +6218,7 @@ func file_replog_v1_entities_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replog_v1_entities_proto_rawDesc), len(file_replog_v1_entities_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   49,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

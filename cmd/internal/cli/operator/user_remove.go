@@ -2,7 +2,6 @@ package operator
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -22,8 +21,10 @@ import (
 const (
 	// noUser replaces the last submitter of a queue, which an empty list would open to everyone.
 	noUser = "nobody"
-	// removalPoll is the pause between passes. It also lets requests commit that preceded a revocation.
-	removalPoll = 500 * time.Millisecond
+	// removalPoll is the pause between two checks of the workers.
+	removalPoll = 250 * time.Millisecond
+	// quietRemoval is how long the command waits before it says for what.
+	quietRemoval = 2 * time.Second
 )
 
 // RemovalView is the output of `hearth user remove -o json`.
@@ -33,6 +34,8 @@ type RemovalView struct {
 	Steps   []string `json:"steps"`
 	Notes   []string `json:"notes"`   // what the removal does not cover
 	Removed bool     `json:"removed"` // false for a dry run
+	// DeadWorkers have not confirmed the removal. If one is only cut off, the user's processes still run there.
+	DeadWorkers []model.WorkerID `json:"dead_workers"`
 }
 
 type removeFlags struct {
@@ -50,9 +53,12 @@ func newUserRemove(s cmdutil.Streams) *cobra.Command {
 browser sessions and Spark secrets, all applications and drivers, secrets, saved
 Spark Connect properties, and their entries in groups, queues and limits.
 
-Tokens go first. The command then waits for the user's drivers to exit. If it is
-interrupted, run it again. The history, logs and files on the workers are kept.
-You cannot remove yourself or the last operator.`,
+Their processes get no kill grace. Workers delete their Python environments, their
+/tmp and an allocated home. The history, logs and a Unix account's home are kept.
+
+The command waits, by default without a timeout, until each worker has confirmed
+this or is DEAD. If it is interrupted, run it again. You cannot remove yourself
+or the last operator.`,
 		Example: "  hearth user remove ann --dry-run\n  hearth user remove ann --yes",
 		Args:    oneUser,
 		RunE:    func(cmd *cobra.Command, args []string) error { return f.run(cmd, s, args[0]) },
@@ -73,12 +79,13 @@ func (f *removeFlags) run(cmd *cobra.Command, s cmdutil.Streams, name string) er
 		if err := u.checkRemovable(c); err != nil {
 			return nil, nil, err
 		}
-		v := RemovalView{Version: api.ViewVersion, User: name, Notes: u.notes()}
-		for _, step := range u.removal(c) {
-			v.Steps = append(v.Steps, step.text)
+		hasRun, err := u.hasRunWork(ctx, c)
+		if err != nil {
+			return nil, nil, err
 		}
+		v := RemovalView{Version: api.ViewVersion, User: name, Steps: u.removalSteps(hasRun), Notes: u.notes()}
 		if len(v.Steps) == 0 { // a typo must not pass for a removal
-			return nil, nil, fmt.Errorf("%w: user %s has nothing left to remove: see hearth user list", model.ErrNotFound, name)
+			return nil, nil, fmt.Errorf("%w: user %s has nothing to remove: see hearth user list", model.ErrNotFound, name)
 		}
 		if f.dryRun {
 			return v, v.print, nil
@@ -87,15 +94,39 @@ func (f *removeFlags) run(cmd *cobra.Command, s cmdutil.Streams, name string) er
 		if err := cmdutil.Confirm(s, f.yes, "user remove", "Remove "+name+"?"); err != nil {
 			return nil, nil, err
 		}
-		afterPrompt, cancel := f.cluster.RequestContext(cmd)
-		defer cancel()
-		if err := removeUser(afterPrompt, c, name); err != nil { //nolint:contextcheck // the prompt must not count against --timeout
+		dead, err := f.remove(cmd, s, c, name) //nolint:contextcheck // the prompt must not count against --timeout
+		if err != nil {
 			return nil, nil, fmt.Errorf("%w\nthe removal is incomplete: run hearth user remove %s again", err, name)
 		}
-		v.Removed = true
-		_, table, err := cmdutil.Done("removed %s", name)
+		v.Removed, v.DeadWorkers = true, []model.WorkerID{}
+		for _, w := range dead {
+			v.DeadWorkers = append(v.DeadWorkers, w.ID)
+		}
+		_, table, err := cmdutil.Done("%s", removedText(name, dead))
 		return v, table, err
 	})
+}
+
+func removedText(name string, dead []api.WorkerView) string {
+	if len(dead) == 0 {
+		return "removed " + name
+	}
+	return fmt.Sprintf("removed %s, except on %s.\n"+
+		"If such a host is only cut off, their processes run until it reconnects: power it off to end them now.\n"+
+		"A worker that returns completes the removal before it runs any work of that name.", name, describeWorkers(dead))
+}
+
+// describeWorkers names the first few workers, with their states.
+func describeWorkers(workers []api.WorkerView) string {
+	const shown = 5
+	var names []string
+	for _, w := range workers[:min(len(workers), shown)] {
+		names = append(names, fmt.Sprintf("%s (%s, %s)", w.ID, safetext.Line(w.Name), w.State))
+	}
+	if len(workers) > shown {
+		names = append(names, fmt.Sprintf("%d more", len(workers)-shown))
+	}
+	return strings.Join(names, ", ")
 }
 
 func (v RemovalView) print(w io.Writer) error {
@@ -107,29 +138,97 @@ func (v RemovalView) print(w io.Writer) error {
 	return err
 }
 
-// removeUser repeats the removal until nothing is left, because the user can act until their tokens are
-// revoked, and their drivers until they exit.
-func removeUser(ctx context.Context, c *cmdutil.Session, name string) error {
-	for cleared := false; ; {
-		u, err := readUser(ctx, c, name)
-		if err != nil {
-			return err
-		}
-		u.properties = u.properties && !cleared // any that remain belong to an unverified client of that name
-		cleared = cleared || u.properties && len(u.tokens) == 0
-		steps := u.removal(c)
-		if len(steps) == 0 {
-			return nil
-		}
-		for _, step := range steps {
-			if err := step.do(ctx); err != nil && !errors.Is(err, model.ErrNotFound) {
-				return err
-			}
-		}
-		if err := retry.Sleep(ctx, removalPoll); err != nil {
-			return fmt.Errorf("%s has no token left, but their work may still be stopping: %w", name, err)
+// remove returns the DEAD workers, which cannot confirm the removal. An interruption leaves less access, never more.
+func (f *removeFlags) remove(cmd *cobra.Command, s cmdutil.Streams, c *cmdutil.Session, name string) ([]api.WorkerView, error) {
+	ctx, cancel := f.cluster.RequestContext(cmd)
+	defer cancel()
+	if err := c.RemoveUser(ctx, name); err != nil {
+		return nil, err
+	}
+	u, err := readUser(ctx, c, name)
+	if err != nil {
+		return nil, err
+	}
+	for _, change := range u.settingChanges() {
+		if err := c.SetSettings(ctx, map[string]string{change.name: change.value}); err != nil {
+			return nil, err
 		}
 	}
+	wait, stop := f.cluster.WaitContext(cmd)
+	defer stop()
+	return awaitRemoval(wait, s.Err, c, name)
+}
+
+// awaitRemoval waits until no worker that may be running has a process of the user, and returns the DEAD ones.
+func awaitRemoval(ctx context.Context, progress io.Writer, c *cmdutil.Session, name string) ([]api.WorkerView, error) {
+	began, awaited, shown := time.Now(), "the masters", ""
+	for {
+		var left leftovers
+		err := c.ReadCurrent(ctx, func() (err error) {
+			left, err = readLeftovers(ctx, c, name)
+			return err
+		})
+		if err == nil {
+			if awaited = left.awaited(); awaited == "" {
+				return left.dead, nil
+			}
+			if awaited != shown && time.Since(began) >= quietRemoval {
+				shown = awaited
+				_, _ = fmt.Fprintf(progress, "%s has no access any more; waiting for %s\n", name, awaited)
+			}
+			err = retry.Sleep(ctx, removalPoll)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s has no access any more, but their processes may still run: wait for %s: %w", name, awaited, err)
+		}
+	}
+}
+
+// leftovers are the places where a removed user may still have processes.
+type leftovers struct {
+	workers, dead []api.WorkerView
+	drivers       []string
+}
+
+func readLeftovers(ctx context.Context, c *cmdutil.Session, name string) (left leftovers, err error) {
+	unpurged, err := c.UnpurgedWorkers(ctx, name)
+	if err != nil {
+		return left, err
+	}
+	cluster, err := c.Status(ctx)
+	if err != nil {
+		return left, err
+	}
+	for _, w := range cluster.Workers {
+		switch {
+		case !slices.Contains(unpurged, w.ID), w.State == model.WorkerLeft: // it has stopped all processes
+		case w.State == model.WorkerDead:
+			left.dead = append(left.dead, w)
+		default:
+			left.workers = append(left.workers, w)
+		}
+	}
+	work, err := c.WorkOf(ctx, name)
+	for _, w := range work {
+		if w.Stopping {
+			left.drivers = append(left.drivers, w.ID)
+		}
+	}
+	return left, err
+}
+
+// awaited says what the removal waits for, or returns "".
+func (l leftovers) awaited() string {
+	isUnreachable := func(w api.WorkerView) bool { return w.State == model.WorkerUnreachable }
+	switch {
+	case slices.ContainsFunc(l.workers, isUnreachable):
+		return describeWorkers(l.workers) + " to kill their processes, or to be declared DEAD"
+	case len(l.workers) > 0:
+		return describeWorkers(l.workers) + " to kill their processes; the worker's log has any error"
+	case len(l.drivers) > 0:
+		return "the exit of " + strings.Join(l.drivers, ", ")
+	}
+	return ""
 }
 
 func isOperator(t api.TokenView) bool { return t.Active && t.Role == model.RoleOperator }
@@ -150,7 +249,7 @@ func (u *userState) tokensRequired() bool {
 }
 
 func (u *userState) notes() []string {
-	notes := []string{"Their history, their logs and their files on the workers are kept."}
+	notes := []string{"Their history, their logs, and the home of a Unix account are kept."}
 	if !u.tokensRequired() {
 		notes = append(notes, "They can still connect, because the masters lack --tokens required. "+
 			"If they have a certificate, run hearth ca revoke client/"+u.name+".")
@@ -163,64 +262,27 @@ func (u *userState) notes() []string {
 	return notes
 }
 
-type removalStep struct {
-	text string
-	do   func(context.Context) error
-}
-
-// removal returns the steps that remove u. An interruption after any of them leaves less access, never more.
-func (u *userState) removal(c *cmdutil.Session) (steps []removalStep) {
-	add := func(text string, do func(context.Context) error) { steps = append(steps, removalStep{text, do}) }
+// removalSteps describes the removal of u. hasRun is the result of hasRunWork.
+func (u *userState) removalSteps(hasRun bool) (steps []string) {
 	for _, t := range u.tokens {
-		add(fmt.Sprintf("revoke %s (%s) and end its sessions", t.ID, t.Role), func(ctx context.Context) error { return c.RevokeToken(ctx, t.ID) })
-	}
-	for _, change := range u.settingChanges() {
-		add(change.text, func(ctx context.Context) error {
-			return c.SetSettings(ctx, map[string]string{change.name: change.value})
-		})
+		steps = append(steps, fmt.Sprintf("revoke %s (%s) and end its sessions", t.ID, t.Role))
 	}
 	for _, w := range u.work {
-		action := "kill"
-		if w.Stopping {
-			action = "wait for the exit of"
-		}
-		add(fmt.Sprintf("%s %s (%s)", action, w.ID, w.Name), func(ctx context.Context) error {
-			return c.KillWork(ctx, w, "user "+u.name+" was removed")
-		})
-	}
-	if slices.ContainsFunc(u.settings.Users, func(l model.UserLimits) bool { return l.Name == u.name }) {
-		add("delete their limits", func(ctx context.Context) error {
-			if len(u.work) > 0 { // they apply until a later pass finds no work
-				return nil
-			}
-			return c.SetSettings(ctx, map[string]string{model.UserSetting(u.name, model.OptionExists): "false"})
-		})
+		steps = append(steps, fmt.Sprintf("kill %s (%s)", w.ID, w.Name))
 	}
 	if len(u.secrets) > 0 {
-		add("delete their secrets: "+strings.Join(u.secrets, ", "), func(ctx context.Context) error {
-			return c.DeleteSecrets(ctx, api.DeleteSecretsRequest{User: u.name, All: true})
-		})
+		steps = append(steps, "delete their secrets: "+strings.Join(u.secrets, ", "))
 	}
 	if u.properties {
-		add("delete their saved Spark Connect properties", func(ctx context.Context) error { return u.deleteProperties(ctx, c) })
+		steps = append(steps, "delete their saved Spark Connect properties")
+	}
+	if hasRun || len(u.work) > 0 {
+		steps = append(steps, "delete their Python environments, their /tmp and an allocated home on each worker")
+	}
+	for _, change := range u.settingChanges() {
+		steps = append(steps, change.text)
 	}
 	return steps
-}
-
-// deleteProperties relies on the masters, which delete them when a user's last token is revoked. If that token
-// has expired and was evicted, it revokes a new one whose secret nobody has.
-func (u *userState) deleteProperties(ctx context.Context, c *cmdutil.Session) error {
-	if len(u.tokens) > 0 {
-		return nil
-	}
-	req, _, err := newToken(u.name, string(model.RoleViewer), time.Minute)
-	if err != nil {
-		return err
-	}
-	if err := c.CreateToken(ctx, req); err != nil {
-		return err
-	}
-	return c.RevokeToken(ctx, req.Hash.ID())
 }
 
 type settingChange struct{ text, name, value string }
@@ -244,6 +306,9 @@ func (u *userState) settingChanges() (changes []settingChange) {
 		if slices.Contains(q.Users, u.name) && rest != u.name {
 			add(text, model.QueueSetting(q.Name, model.OptionUsers), rest)
 		}
+	}
+	if slices.ContainsFunc(u.settings.Users, func(l model.UserLimits) bool { return l.Name == u.name }) {
+		add("delete their limits", model.UserSetting(u.name, model.OptionExists), "false")
 	}
 	return changes
 }

@@ -31,7 +31,6 @@ func readUser(ctx context.Context, c *cmdutil.Session, name string) (u *userStat
 	return u, err
 }
 
-// read goes from credentials to what they can create, so that an empty result is final.
 func (u *userState) read(ctx context.Context, c *cmdutil.Session) error {
 	tokens, err := c.Tokens(ctx)
 	if err != nil {
@@ -75,14 +74,20 @@ func (u *userState) checkUnused(ctx context.Context, c *cmdutil.Session) error {
 		return fmt.Errorf("%w: an earlier user %s still has work, secrets or saved properties: "+
 			"run hearth user remove %[2]s, or pass --reuse-name if this is the same person", model.ErrRejected, u.name)
 	}
-	history, err := c.History(ctx, api.HistoryRequest{User: u.name, Limit: 1})
-	if err != nil {
-		return err
-	}
-	usage, err := c.Usage(ctx, api.UsageRequest{ByUser: true}) // outlives the history
-	if len(history.Records) > 0 || slices.ContainsFunc(usage.Rows, func(r api.UsageRow) bool { return r.User == u.name }) {
+	hasRun, err := u.hasRunWork(ctx, c)
+	if hasRun {
 		return fmt.Errorf("%w: an earlier user %s has run work here, whose logs and files a new one could read: "+
 			"choose another name, or pass --reuse-name if this is the same person", model.ErrRejected, u.name)
 	}
 	return err
+}
+
+// hasRunWork reports whether the cluster remembers terminated work under the name.
+func (u *userState) hasRunWork(ctx context.Context, c *cmdutil.Session) (bool, error) {
+	history, err := c.History(ctx, api.HistoryRequest{User: u.name, Limit: 1})
+	if err != nil || len(history.Records) > 0 {
+		return err == nil, err
+	}
+	usage, err := c.Usage(ctx, api.UsageRequest{ByUser: true}) // outlives the history
+	return slices.ContainsFunc(usage.Rows, func(r api.UsageRow) bool { return r.User == u.name }), err
 }

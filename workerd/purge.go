@@ -1,0 +1,115 @@
+//go:build linux
+
+package workerd
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/wire"
+	"github.com/hearthd/hearth/workerd/supervisor"
+)
+
+const (
+	// purgeTimeout bounds one attempt. It takes that long only if a process survives SIGKILL.
+	purgeTimeout   = 10 * time.Second
+	firstPurgePoll = 10 * time.Millisecond
+	lastPurgePoll  = time.Second
+	// maxPurges is how many users are purged concurrently, so that a stuck process of one does not delay the others.
+	maxPurges = 16
+)
+
+// handlePurge purges removed users in the background, and reports that once it has succeeded for all (ADR 0038).
+func (a *agent) handlePurge(req *wire.PurgeRequest) {
+	if err := a.fence.Admit(req.Fence); err != nil {
+		a.fence.LogRejection("purge of removed users", err)
+		return
+	}
+	if a.stopPurge != nil {
+		a.stopPurge() // req includes whatever is not confirmed yet
+	}
+	ctx, cancel := context.WithCancel(a.backgroundCtx)
+	a.stopPurge = cancel
+	var highest int64
+	for _, generation := range req.Generations {
+		highest = max(highest, generation)
+	}
+	a.background.Go(func() {
+		defer cancel()
+		var users errgroup.Group
+		users.SetLimit(maxPurges)
+		for user, generation := range req.Generations {
+			users.Go(func() error { return a.keepPurging(ctx, user, generation) })
+		}
+		if users.Wait() != nil {
+			return
+		}
+		_ = a.do(ctx, func() {
+			if !a.stop.begun { // the leader rejects a report that a Leave has overtaken
+				a.reports.Purged = max(a.reports.Purged, highest)
+			}
+		})
+	})
+}
+
+// keepPurging returns once purge has succeeded or ctx is canceled.
+func (a *agent) keepPurging(ctx context.Context, user string, generation int64) error {
+	for backoff := retry.New(lastPurgePoll, time.Minute); ; {
+		err := a.purge(ctx, user, generation)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		a.log.Error("failed to purge a removed user; will retry", "user", user, "err", err)
+		if err := backoff.Wait(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// purgeOwner keeps a launch from meeting the processes and files of an earlier holder of its owner's name. It does
+// not rely on the purge request, because a launch can be resumed before the worker has a session.
+func (l *launching) purgeOwner(ctx context.Context) error {
+	if l.request.Generation == 0 {
+		return nil
+	}
+	if err := l.purge(ctx, l.request.Owner, l.request.Generation); err != nil {
+		return fmt.Errorf("cannot clear what %s left on this worker before their removal: %w", l.request.Owner, err)
+	}
+	return nil
+}
+
+// purge kills a user's processes of other generations, and then discards their files. It does so once for each
+// generation. Any goroutine but the agent's may call it.
+func (a *agent) purge(ctx context.Context, user string, generation int64) error {
+	if a.dir.Generation(user) == generation {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, purgeTimeout)
+	defer cancel()
+	for backoff := retry.New(firstPurgePoll, lastPurgePoll); ; {
+		left := 0
+		err := a.do(ctx, func() {
+			kills, n := a.table.Purge(user, generation)
+			left = n
+			a.perform(kills)
+		})
+		if err != nil {
+			return err
+		}
+		if left == 0 {
+			break
+		}
+		if err := backoff.Wait(ctx); err != nil {
+			return fmt.Errorf("%d of their executors have not exited: %w", left, err)
+		}
+	}
+	runner := a.supervisor.get()
+	if runner == nil {
+		return supervisor.ErrDisconnected
+	}
+	return a.launcher.Purge(ctx, user, generation, runner.Info().Proc.PID)
+}
