@@ -11,9 +11,7 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/masterd"
-	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/test/testcluster"

@@ -22,7 +22,6 @@ import (
 	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/keyring"
 	"github.com/hearthd/hearth/internal/tlsconf"
-	"github.com/hearthd/hearth/model"
 )
 
 // No other test uses these addresses, so probing their ports disturbs none.
