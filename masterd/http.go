@@ -96,24 +96,29 @@ func (m *Master) serveHTTP(ctx context.Context) error {
 		}
 		return usage.Run(ctx)
 	})
-	g.Go(func() error { return m.serveOn(ctx, m.httpLis, handler) })
+	g.Go(func() error { return m.serveOn(ctx, m.withTLS(m.httpLis), handler) })
 	if m.uiLis != nil {
-		g.Go(func() error { return m.serveOn(ctx, m.uiLis, handler.IsolatedProxy()) })
+		g.Go(func() error { return m.serveOn(ctx, noBareErrors{m.withTLS(m.uiLis)}, handler.IsolatedProxy()) })
 	}
 	return g.Wait()
 }
 
-// serveOn serves handler with the master's TLS settings until ctx is canceled.
+// withTLS applies the master's TLS settings, if it has any, to an HTTP port.
+func (m *Master) withTLS(lis net.Listener) net.Listener {
+	if m.deps.ServerTLS == nil {
+		return lis
+	}
+	return tls.NewListener(lis, cmp.Or(m.deps.HTTPTLS, tlsconf.Optional(m.deps.ServerTLS)))
+}
+
+// serveOn serves handler on a listener of withTLS until ctx is canceled.
 func (m *Master) serveOn(ctx context.Context, lis net.Listener, handler http.Handler) error {
 	handler = tlsconf.Reverify(m.redirectIfRemoved(handler), m.deps.ServerTLS)
 	if !m.cfg.TokensRequired {
 		handler = web.RequireLocalHost(handler, m.cfg.Advertise)
 	}
-	if m.deps.ServerTLS != nil {
-		lis = tls.NewListener(lis, cmp.Or(m.deps.HTTPTLS, tlsconf.Optional(m.deps.ServerTLS)))
-		if !m.cfg.HTTPCertOptional {
-			handler = tlsconf.RequireClientCert(handler, healthPaths()...)
-		}
+	if m.deps.ServerTLS != nil && !m.cfg.HTTPCertOptional {
+		handler = tlsconf.RequireClientCert(handler, healthPaths()...)
 	}
 	srv := &http.Server{
 		Handler: handler, ReadHeaderTimeout: httpHeaderTimeout, ReadTimeout: httpReadTimeout, IdleTimeout: httpIdleTimeout,

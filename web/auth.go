@@ -107,8 +107,11 @@ func bearerOf(r *http.Request) (token string, ok bool) {
 
 // wantsPage reports whether the client expects HTML.
 func wantsPage(r *http.Request) bool {
-	return strings.Contains(r.Header.Get("Accept"), "text/html") && !strings.HasPrefix(r.URL.Path, "/v1/")
+	return acceptsHTML(r) && !strings.HasPrefix(r.URL.Path, "/v1/")
 }
+
+// acceptsHTML is true for every navigation of a browser.
+func acceptsHTML(r *http.Request) bool { return strings.Contains(r.Header.Get("Accept"), "text/html") }
 
 type loginBody struct{ Next, Error string }
 

@@ -72,7 +72,7 @@ func TestPages_BehindLoadBalancer(t *testing.T) {
 		lacks(t, get(t, public, path), `href="http`)
 		lacks(t, request(direct, http.MethodGet, path, balanced).Body.String(), `href="http`)
 	}
-	got := request(public, http.MethodGet, "/proxy/a/jobs/", balanced).Header().Get("Location")
+	got := request(public, http.MethodGet, "/proxy/a/jobs/", balanced, fetchSite("same-origin")).Header().Get("Location")
 	if want := "https://hearth.example.org:8090/proxy/a/jobs/"; got != want {
 		t.Errorf("redirect to %q, want %q", got, want)
 	}

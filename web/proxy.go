@@ -74,10 +74,12 @@ func ProxyPath(id model.AppID) string { return "/proxy/" + string(id) }
 func (h *Handler) proxyOnMainPort(w http.ResponseWriter, r *http.Request) {
 	switch _, bearer := bearerOf(r); {
 	case h.cfg.Proxy == nil || h.cfg.Proxy.Port == "":
-		h.serveProxy(w, r, framePolicy)
+		h.serveProxy(w, r, http.Header{policyHeader: {framePolicy}})
 	case bearer:
 		// API clients drop their token on a redirect. They run no scripts, and the sandbox ensures it.
-		h.serveProxy(w, r, "sandbox; "+framePolicy)
+		h.serveProxy(w, r, inertHeaders())
+	case acceptsHTML(r) && !hasFetchMetadata(r):
+		h.admit(http.HandlerFunc(h.linkToNewWindow)).ServeHTTP(w, r)
 	default:
 		h.admit(h.redirectToPort(h.cfg.Proxy.Port)).ServeHTTP(w, r) // that port has no login form
 	}
@@ -85,56 +87,58 @@ func (h *Handler) proxyOnMainPort(w http.ResponseWriter, r *http.Request) {
 
 func (h *Handler) redirectToPort(port string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		to := *r.URL
-		to.Scheme, to.Host = "http", net.JoinHostPort((&url.URL{Host: r.Host}).Hostname(), port)
-		if h.cfg.Secure {
-			to.Scheme = "https"
-		}
-		// A load balancer may have replaced the Host header, terminated TLS or moved the web UI's port.
-		if public, err := url.Parse(h.cfg.PublicURL); err == nil && public.Host != "" &&
-			(forwarded(r) || public.Hostname() == to.Hostname()) {
-			if to.Scheme, to.Host = public.Scheme, public.Host; port == h.cfg.Proxy.Port {
-				to.Host = net.JoinHostPort(public.Hostname(), port)
-			}
-		}
-		http.Redirect(w, r, to.String(), http.StatusTemporaryRedirect)
+		http.Redirect(w, r, h.urlOnPort(r, port).String(), http.StatusTemporaryRedirect)
 	}
 }
 
+// urlOnPort returns r's URL on the proxy's port or the web UI's, as the browser would name it.
+func (h *Handler) urlOnPort(r *http.Request, port string) *url.URL {
+	to := *r.URL
+	to.Scheme, to.Host = "http", net.JoinHostPort((&url.URL{Host: r.Host}).Hostname(), port)
+	if h.cfg.Secure {
+		to.Scheme = "https"
+	}
+	// A load balancer may have replaced the Host header, terminated TLS or moved the web UI's port.
+	if public, err := url.Parse(h.cfg.PublicURL); err == nil && public.Host != "" &&
+		(forwarded(r) || public.Hostname() == to.Hostname()) {
+		to.Scheme, to.Host = public.Scheme, public.Host
+		if port == h.cfg.Proxy.Port {
+			to.Host = net.JoinHostPort(public.Hostname(), port)
+		}
+	}
+	return &to
+}
+
 // IsolatedProxy returns the handler for [ProxyConfig.Port]. It serves nothing but /proxy/, because
-// proxied scripts can read everything on their origin, including a login form.
+// proxied scripts can read everything on their origin, including a login form. The server must not add
+// responses of its own, which would lack the headers of [Harden].
 func (h *Handler) IsolatedProxy() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /proxy/{id}/{path...}", func(w http.ResponseWriter, r *http.Request) {
-		h.serveProxy(w, r, confinedPolicy(model.AppID(r.PathValue("id"))))
+		if acceptsHTML(r) {
+			h.serveProxy(w, r, confinedHeaders(model.AppID(r.PathValue("id"))))
+		} else {
+			h.serveProxy(w, r, inertHeaders())
+		}
 	})
 	mux.Handle("GET /logs/", h.redirectToPort(h.cfg.Proxy.WebPort)) // the links of a History Server
 	return h.hardened(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if leavesDirectory(r.URL) { // mux would redirect
+		switch {
+		case acceptsHTML(r) && !h.fromIsolatedWindow(r):
+			h.isolateWindow(w, r)
+		case leavesDirectory(r.URL): // mux would redirect
 			plain(w, http.StatusBadRequest, "the path must not contain ..")
-			return
+		default:
+			mux.ServeHTTP(w, r)
 		}
-		mux.ServeHTTP(w, r)
 	}))
-}
-
-// confinedPolicy keeps an application's pages from reading the other UIs on their origin. They may load only
-// what is below their own path, and may open no window, frame or worker. It consists of two policies, which
-// both apply, because a source with a path cannot name an IPv6 host or 'self'.
-//
-// Browsers ignore the path after a redirect, so the proxy must never redirect to another application.
-func confinedPolicy(id model.AppID) string {
-	const inline = " 'unsafe-inline' 'unsafe-eval' data:"
-	return "default-src *:*" + ProxyPath(id) + "/" + inline + ", default-src 'self'" + inline +
-		"; child-src 'none'; object-src 'none'; form-action 'self'; " + framePolicy +
-		"; sandbox allow-scripts allow-same-origin allow-forms allow-downloads"
 }
 
 // leavesDirectory reports whether a path has the segment "..", even an escaped one.
 func leavesDirectory(u *url.URL) bool { return slices.Contains(strings.Split(u.Path, "/"), "..") }
 
-// serveProxy forwards a viewer's request to a driver. policy is the response's Content-Security-Policy.
-func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy string) {
+// serveProxy forwards a viewer's request to a driver. It adds the headers in policy to the response.
+func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy http.Header) {
 	r, err := h.identify(r)
 	if err != nil {
 		if errors.Is(err, model.ErrUnauthenticated) {
@@ -331,13 +335,15 @@ func (t proxyTarget) rewriteRequest(r *httputil.ProxyRequest) {
 	r.Out.Header.Set("X-Forwarded-Context", t.prefix)
 }
 
-func (t proxyTarget) rewriteResponse(resp *http.Response, policy string) error {
+func (t proxyTarget) rewriteResponse(resp *http.Response, policy http.Header) error {
 	// The list excludes headers that affect the whole host, such as Set-Cookie and Clear-Site-Data.
 	keepHeaders(resp.Header, "Content-Disposition", "Content-Encoding", "Content-Length", "Content-Security-Policy", "Content-Type",
 		"Etag", "Last-Modified", "Location", noticeHeader)
-	resp.Header.Add("Content-Security-Policy", policy)
 	resp.Header.Set("Cache-Control", "private, no-cache")
 	resp.Header.Set("X-Content-Type-Options", "nosniff")
+	for name, values := range policy {
+		resp.Header[name] = append(resp.Header[name], values...)
+	}
 	to, err := resp.Location()
 	switch {
 	case errors.Is(err, http.ErrNoLocation):

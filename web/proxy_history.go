@@ -18,12 +18,22 @@ type WaitingError string
 
 func (e WaitingError) Error() string { return string(e) }
 
-// historyWaitingPage has no assets, because the proxy's own port serves none.
-const historyWaitingPage = `<!doctype html>
+// openingPage precedes a Spark UI. It has no assets, because the proxy's own port serves none.
+const openingPage = `<!doctype html>
 <html lang="en"><meta charset="utf-8"><meta name="color-scheme" content="light dark"><title>Spark UI – Hearth</title>
 <body style="font: 1rem/1.5 system-ui, sans-serif; max-width: 46rem; margin: 20vh auto; padding: 1rem">
-<h2>Opening the Spark UI of %s</h2><p id="waiting" role="status">%s</p><p>This page reloads until the UI is ready.</p>
 `
+
+const waitingText = `<h2>Opening the Spark UI of %s</h2><p id="waiting" role="status">%s</p>
+<p>This page reloads until the UI is ready.</p>`
+
+// showOpeningPage writes openingPage with body, which is HTML.
+func showOpeningPage(w http.ResponseWriter, code int, body string) {
+	w.Header().Set(policyHeader, "default-src 'none'; style-src 'unsafe-inline'; "+framePolicy)
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(code)
+	_, _ = fmt.Fprintln(w, openingPage+body)
+}
 
 func showWaiting(w http.ResponseWriter, r *http.Request, why WaitingError) {
 	w.Header().Set("Retry-After", "1")
@@ -33,10 +43,8 @@ func showWaiting(w http.ResponseWriter, r *http.Request, why WaitingError) {
 		return
 	}
 	w.Header().Set("Refresh", "1")
-	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; "+framePolicy)
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.WriteHeader(http.StatusServiceUnavailable)
-	_, _ = fmt.Fprintf(w, historyWaitingPage, html.EscapeString(r.PathValue("id")), html.EscapeString(why.Error()))
+	body := fmt.Sprintf(waitingText, html.EscapeString(r.PathValue("id")), html.EscapeString(why.Error()))
+	showOpeningPage(w, http.StatusServiceUnavailable, body)
 }
 
 // redirectToHistoryPage sends a request for a page of the driver's UI to the same page on the application's History

@@ -162,7 +162,7 @@ func TestProxy_Access(t *testing.T) {
 		{isolated, "GET", "/proxy/a/stages/stage/%256bill/?id=1", "right", 403},
 		{secured, "POST", "/proxy/a/", "right", 403},
 	} {
-		w := request(tc.h, tc.method, tc.target, bearer(tc.token))
+		w := request(tc.h, tc.method, tc.target, bearer(tc.token), fetchSite("same-origin"))
 		if w.Code != tc.code || strings.Contains(w.Body.String(), `name="token"`) {
 			t.Errorf("%s %s with token %q: status %d, want %d and no login form: %s", tc.method, tc.target, tc.token, w.Code, tc.code, w.Body)
 		}
@@ -171,7 +171,7 @@ func TestProxy_Access(t *testing.T) {
 
 func TestProxy_ScriptsNeverRunOnTheMainOrigin(t *testing.T) {
 	h, _ := proxyTo(t, "8090")
-	w := request(h, http.MethodGet, "http://m1:8080/proxy/a/jobs/?id=1", session(logIn(t)))
+	w := request(h, http.MethodGet, "http://m1:8080/proxy/a/jobs/?id=1", session(logIn(t)), fetchSite("same-origin"))
 	if got, want := w.Header().Get("Location"), "http://m1:8090/proxy/a/jobs/?id=1"; got != want {
 		t.Errorf("a browser is sent to %q, want %q", got, want)
 	}

@@ -1,7 +1,6 @@
 package tlsconf
 
 import (
-	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -62,7 +61,7 @@ func (l *RejectionLog) first(peer net.Addr, err error) bool {
 
 // ConnState is an http.Server hook that adds failed handshakes.
 func (l *RejectionLog) ConnState(conn net.Conn, state http.ConnState) {
-	secured, ok := conn.(*tls.Conn)
+	secured, ok := conn.(interface{ Handshake() error }) // a *tls.Conn, which may be wrapped
 	if !ok || state != http.StateClosed {
 		return
 	}

@@ -28,6 +28,8 @@ import (
 // timeout allows for a busy machine.
 const timeout = time.Minute
 
+const pollInterval = 50 * time.Millisecond
+
 // Browser is a headless Chromium that records console errors and network requests.
 type Browser struct {
 	ctx context.Context
@@ -124,7 +126,30 @@ func (b *Browser) Do(t *testing.T, actions ...chromedp.Action[chromedp.Void]) {
 // Open loads a page and waits until element is visible.
 func (b *Browser) Open(t *testing.T, address, element string) {
 	t.Helper()
-	b.Do(t, chromedp.Navigate(address), chromedp.WaitVisible(chromedp.CSS(element)))
+	b.Do(t, chromedp.Navigate(address))
+	b.await(t, element, "e.getClientRects().length > 0")
+}
+
+// await waits until the page has an element e that meets a condition. It asks the page itself, and not chromedp's
+// copy of the document, because a page may immediately be replaced by another.
+func (b *Browser) await(t *testing.T, element, condition string) {
+	t.Helper()
+	js := fmt.Sprintf(`document.readyState !== "loading" && [...document.querySelectorAll(%q)].some((e) => %s)`,
+		element, condition)
+	ctx, cancel := context.WithTimeout(b.ctx, timeout)
+	defer cancel()
+	for {
+		found, err := chromedp.Run(ctx, chromedp.Evaluate[bool](js)) // fails during a navigation
+		if found {
+			return
+		}
+		select {
+		case <-time.After(pollInterval):
+		case <-ctx.Done():
+			errors, requests := b.Recorded()
+			t.Fatalf("the page has no %s (%v); errors: %q, requests: %q", element, err, errors, requests)
+		}
+	}
 }
 
 // Eval evaluates JavaScript in the page.
@@ -146,7 +171,7 @@ func (b *Browser) Until(t *testing.T, what, js string) {
 	ctx, cancel := context.WithTimeout(b.ctx, timeout)
 	defer cancel()
 	if _, err := chromedp.Run(ctx, chromedp.Poll[bool](js, chromedp.WithPollingTimeout(timeout),
-		chromedp.WithPollingInterval(50*time.Millisecond))); err != nil {
+		chromedp.WithPollingInterval(pollInterval))); err != nil {
 		t.Fatalf("waiting until %s: %v", what, err)
 	}
 	t.Logf("%s after %s", what, time.Since(began).Round(time.Millisecond))
@@ -177,7 +202,7 @@ func (b *Browser) Shot(t *testing.T, name string) {
 func (b *Browser) Follow(t *testing.T, link, element string) {
 	t.Helper()
 	Eval[bool](t, b, fmt.Sprintf(`document.querySelector(%q).click(); true`, link))
-	b.Do(t, chromedp.WaitReady(chromedp.CSS(element)))
+	b.await(t, element, "true")
 }
 
 // Press clicks the button of the form that posts to a path ending in action, and waits until the
@@ -185,7 +210,7 @@ func (b *Browser) Follow(t *testing.T, link, element string) {
 func (b *Browser) Press(t *testing.T, action, element string) {
 	t.Helper()
 	Eval[bool](t, b, fmt.Sprintf(`window.confirm = () => true; document.querySelector('form[action$=%q] button').click(); true`, action))
-	b.Do(t, chromedp.WaitVisible(chromedp.CSS(element)))
+	b.await(t, element, "e.getClientRects().length > 0")
 }
 
 // LogIn submits a token on the login form, and waits until the next page shows element.

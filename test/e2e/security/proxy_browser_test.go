@@ -33,40 +33,63 @@ const attacks = {
   "frame": () => frame({src: victim}).then((w) => w.document.body.textContent),
   "blank frame": () => frame({srcdoc: ""}).then((w) => w.fetch(victim)).then((r) => r.text()),
   "window": () => new Promise((done) => { open(victim).onload = (e) => done(e.target.body.textContent); }),
+  "cache": () => caches.open("c").then((c) => c.add(victim).then(() => c.match(victim))).then((r) => r.text()),
+  "HTTP cache": () => fetch(victim, {cache: "only-if-cached", mode: "same-origin"}).then((r) => r.text()),
   "service worker": () => navigator.serviceWorker.register("worker.js").then(() => "registered"),
 };
 Promise.all(Object.entries(attacks).map(([name, run]) => run().catch(() => "").then((text) => [name, text])))
   .then((all) => { window.loot = Object.fromEntries(all); });
 </script>`
 
-// An operator follows the link to Bob's Spark UI, whose scripts then run on the origin of Ann's.
-func TestProxy_HostilePageReadsNoOtherUI(t *testing.T) {
-	t.Setenv(e2e.SecureVariable, "1")
-	c, secret := e2e.NewCluster(t, e2e.Size{Masters: 1}), filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(secret, []byte("correct-horse-battery-staple"), 0o600); err != nil {
+// proxyCluster has one master that proxies Spark UIs.
+type proxyCluster struct {
+	*e2e.Cluster
+	site string // the address of the web UI
+}
+
+func sparkSecretFile(t *testing.T) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(path, []byte("correct-horse-battery-staple"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	master := c.RestartWith(t, c.Masters[0], "--spark-secret-file", secret)
-	register := func(user string, page http.HandlerFunc) (link string) {
-		token := c.CreateToken(t, model.RoleSubmitter, user)
-		ui := httptest.NewServer(sparktest.GuardedUI(sparkSecretOf(t, c, master, token), page))
-		t.Cleanup(ui.Close)
-		resp, err := clientAs(t, c, token).RegisterApp(t.Context(), model.AppSpec{
-			Name: user, Kind: model.KindSpark, Profile: model.Profile{MemoryMiB: 64}, DriverAddr: ui.Listener.Addr().String(),
-			Spark: &model.SparkSpec{MainClass: "Main", Identity: user, UIURL: ui.URL},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		link = "/proxy/" + string(resp.App) + "/"
-		if out := c.Run(t, "app", string(resp.App)).Stdout; strings.Contains(out, ui.URL) || !strings.Contains(out, "https://"+master.HTTP+link) {
-			t.Errorf("want a link only to the proxy in:\n%s", out)
-		}
-		return link
+	return path
+}
+
+func newProxyCluster(t *testing.T) proxyCluster {
+	t.Helper()
+	t.Setenv(e2e.SecureVariable, "1")
+	c := e2e.NewCluster(t, e2e.Size{Masters: 1})
+	master := c.RestartWith(t, c.Masters[0], "--spark-secret-file", sparkSecretFile(t))
+	return proxyCluster{c, "https://" + master.HTTP}
+}
+
+// register starts an application whose UI is page, and returns the path of that UI.
+func (c proxyCluster) register(t *testing.T, user string, page http.HandlerFunc) (link string) {
+	t.Helper()
+	token := c.CreateToken(t, model.RoleSubmitter, user)
+	ui := httptest.NewServer(sparktest.GuardedUI(sparkSecretOf(t, c.Cluster, c.Masters[0], token), page))
+	t.Cleanup(ui.Close)
+	resp, err := clientAs(t, c.Cluster, token).RegisterApp(t.Context(), model.AppSpec{
+		Name: user, Kind: model.KindSpark, Profile: model.Profile{MemoryMiB: 64}, DriverAddr: ui.Listener.Addr().String(),
+		Spark: &model.SparkSpec{MainClass: "Main", Identity: user, UIURL: ui.URL, PeerHost: "127.0.0.1"},
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
-	b := browser.New(t, c.Access.ServerCertificate(t, master.HTTP))
-	anns := register("ann", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<body><h2>"+canary) })
-	bobs := register("bob", func(w http.ResponseWriter, r *http.Request) {
+	link = "/proxy/" + string(resp.App) + "/"
+	if out := c.Run(t, "app", string(resp.App)).Stdout; strings.Contains(out, ui.URL) || !strings.Contains(out, c.site+link) {
+		t.Errorf("want a link only to the proxy in:\n%s", out)
+	}
+	return link
+}
+
+// An operator follows the link to Bob's Spark UI, whose scripts then run on the origin of Ann's.
+func TestProxy_HostilePageReadsNoOtherUI(t *testing.T) {
+	c := newProxyCluster(t)
+	b := browser.New(t, c.Access.ServerCertificate(t, c.Masters[0].HTTP))
+	anns := c.register(t, "ann", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<body><h2>"+canary) })
+	bobs := c.register(t, "bob", func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/":
 			fmt.Fprintf(w, hostileUI, anns)
@@ -78,9 +101,9 @@ func TestProxy_HostilePageReadsNoOtherUI(t *testing.T) {
 		}
 	})
 
-	b.Open(t, "https://"+master.HTTP+anns, ".login")
+	b.Open(t, c.site+anns, ".login")
 	b.LogIn(t, e2e.ReadToken(t, c.CreateToken(t, model.RoleOperator, "olga")), "body > h2")
-	b.Open(t, "https://"+master.HTTP+bobs, "h1")
+	b.Open(t, c.site+bobs+"#fragment", "h1")
 	b.Until(t, "all attacks have ended", "!!window.loot")
 	for attack, got := range browser.Eval[map[string]string](t, b, "loot") {
 		if strings.Contains(got, canary) || got == "registered" || attack == "own page" && got != "// Bob's" {

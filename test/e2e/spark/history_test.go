@@ -29,6 +29,7 @@ import (
 func TestSparkUI_LastNightsJob(t *testing.T) {
 	forEachSpark(t, func(t *testing.T, s e2e.SparkInstall) {
 		const reason, uiLink = "the ledger does not balance", `a[href^="/proxy/"]`
+		const finalPage = "body:not(:has(#opening))"
 		r := newRig(t, rigOptions{security: requiredTokens, installs: []e2e.SparkInstall{s}})
 		token := func(user, role string) model.Secret {
 			r.operate(t, "token", "create", "--role", role, "--name", user, "--out", user)
@@ -85,7 +86,7 @@ func TestSparkUI_LastNightsJob(t *testing.T) {
 		b.Follow(t, executorLog, `form[action="/logout"]`)
 		b.Until(t, "the executor's log is shown", `document.body.innerText.includes("Finished task")`)
 		for _, page := range []string{"/environment/", "/history/" + app + "/environment/", "/api/v1/applications/" + app + "/logs"} {
-			b.Open(t, site+"/proxy/"+app+page, "body")
+			b.Open(t, site+"/proxy/"+app+page, finalPage)
 			wantText("it can show secrets", true)
 		}
 
@@ -96,7 +97,7 @@ func TestSparkUI_LastNightsJob(t *testing.T) {
 		wantText(driver, true)
 		wantText(reason, false)
 		for _, page := range []string{site + "/logs/" + driver + "/1/stdout", site + "/logs/" + app + "/0/stderr", sqlPage} {
-			b.Open(t, page, "body")
+			b.Open(t, page, finalPage)
 			wantText("only the owner", true)
 		}
 		wantGuardedJVM(t, master)
