@@ -20,7 +20,9 @@ func TestProxy_GroupGetsNoEnvironmentOrDumps(t *testing.T) {
 			/stages/taskThreadDump/ /stages/stage/kill/ /plugin/ /history/a/environment/ /history/a/1/environment/
 			/static/%2e%2e/environment/ /static/x%2f..%2f..%2fenvironment/ /api/v1/applications/a/environment
 			/api/v1/applications/a/logs /api/v1/applications/a/1/logs /api/v1/applications/a/executors/driver/threads
-			/api/v1/applications/a/threads /api/v1/applications/a/sql/environment /api/v1/applications/a/streaming/logs`,
+			/api/v1/applications/a/threads /api/v1/applications/a/sql/environment /api/v1/applications/a/streaming/logs
+			/connect/ /connect/session/?id=1 /history/a/connect/ /history/a/1/connect/session/ /logs/
+			/sqlserver/ /sqlserver/session/?id=1 /history/a/sqlserver/ /api/v1/applications/a/connect/operations`,
 	} {
 		for path := range strings.FieldsSeq(paths) {
 			if w := request(h, http.MethodGet, "/proxy/a"+path, bearer("right")); w.Code != want {

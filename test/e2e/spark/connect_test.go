@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -284,6 +285,34 @@ func TestSparkConnect_RedactsServerToken(t *testing.T) {
 		conf["spark.redaction.regex"] = "password"
 		_, url := newConnectCluster(t, s, conf)
 		s.StartConnectClient(t, url).Want(t, `"redacted" in spark.sql("SET spark.connect.authenticate.token").collect()[0].value`, "true")
+	})
+}
+
+// A group can open the pages of jobs and stages, but not the Connect tab.
+func TestSparkConnect_OnlyItsTabQuotesRequests(t *testing.T) {
+	forEachConnect(t, func(t *testing.T, s e2e.SparkInstall) {
+		conf := quickServers(t)
+		conf["spark.ui.enabled"], conf["spark.redaction.string.regex"] = "true", "own-pattern"
+		c, url := newConnectCluster(t, s, conf, "--spark-reverse-proxy")
+		client := s.StartConnectClient(t, url)
+		client.Eval(t, `spark.range(1).write.format("noop").mode("append").options(password="sesame", a="own-pattern").save()`)
+		app := regexp.MustCompile(`app-\d+-\d+`).FindString(c.Run(t, "apps").Stdout)
+		ui, rest := "/proxy/"+app, "/api/v1/applications/"+app
+		e2e.Eventually(t, e2e.SparkWithin, "the UI shows the request and its stage", func() string {
+			stages := c.Masters[0].Page(t, ui+rest+"/stages")
+			if !strings.Contains(c.Masters[0].Page(t, ui+"/connect/"), "sesame") || !strings.Contains(stages, "Spark Connect - ") {
+				return stages
+			}
+			return ""
+		})
+		if strings.Contains(c.Masters[0].Page(t, ui+"/connect/"), "own-pattern") {
+			t.Error("the operator's pattern is lost")
+		}
+		for _, path := range []string{"/jobs/", "/stages/", "/SQL/", rest + "/jobs", rest + "/stages", rest + "/sql"} {
+			if strings.Contains(c.Masters[0].Page(t, ui+path), "sesame") {
+				t.Errorf("%s shows the password", path)
+			}
+		}
 	})
 }
 
