@@ -10,9 +10,9 @@ import (
 // Workers may resolve a workload's Python requirements concurrently. The first result in the log becomes the
 // lock of all its processes (ADR 0033).
 
-// lockPython stores the lock that the worker of e proposes, unless e's owner has one.
+// lockPython stores the lock that the worker of e proposes, unless it is invalid or e's owner has one.
 func (t *tx) lockPython(e *model.Executor, lock string) {
-	if lock == "" || len(lock) > model.MaxPythonLockBytes {
+	if lock == "" || model.CheckPythonLock(lock) != nil {
 		return
 	}
 	t.editProcess(e) // wakes the worker's session, which responds with the lock that counts

@@ -6,6 +6,8 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
+const lockHead = "# python 3.11\n"
+
 func (w *world) proposesLock(owner model.AppID, id int, lock string) {
 	w.t.Helper()
 	r := stateReport(owner, id, model.ExecutorLaunching)
@@ -19,15 +21,15 @@ func TestPython_RelaunchAndExecutorsGetDriversFirstLock(t *testing.T) {
 	driver.Spark, driver.Python = true, model.NewPython("lib", "")
 	id := w.must(submitDriver(driver)).Driver
 	w.launch(id, "w1")
-	w.proposesLock(id.Owner(), 1, "lib==1")
+	w.proposesLock(id.Owner(), 1, lockHead+"lib==1\n")
 	w.report1("w1", ended(id.Owner(), 1, model.ExecutorFailed, model.CauseApp, 1, 0))
 	w.after(model.BackoffFirstMs).launch(id, "w1")
-	w.proposesLock(id.Owner(), 2, "lib==2")
+	w.proposesLock(id.Owner(), 2, lockHead+"lib==2\n")
 	spec := sparkSpec()
 	spec.Driver, spec.Attempt = id, 2
 	app := w.must(regApp(spec)).App
 	for _, owner := range []model.AppID{id.Owner(), app} {
-		if python, lock := w.v().Python(owner); python == nil || lock != "lib==1" {
+		if python, lock := w.v().Python(owner); python == nil || lock != lockHead+"lib==1\n" {
 			t.Errorf("%s: got %+v and the lock %q, want lib==1", owner, python, lock)
 		}
 	}
@@ -47,6 +49,23 @@ func TestPython_BadRequirementsSpareApplicationThatHasStarted(t *testing.T) {
 		w.report1("w1", other, failed)
 		if got := w.app(app).State; got.Terminal() != want {
 			t.Errorf("other PID %d: got %s, want terminal: %t", pid, got, want)
+		}
+	}
+}
+
+func TestPython_LockNamesNoURLOrOption(t *testing.T) {
+	t.Parallel()
+	w, driver := newWorld(t).withWorkers(1, 8), driverOf(true)
+	driver.Python = model.NewPython("lib", "")
+	id := w.must(submitDriver(driver)).Driver
+	w.launch(id, "w1")
+	for _, line := range []string{
+		"lib @ https://evil/lib.whl", "https://evil/lib.whl", "/tmp/lib.whl", "-e /tmp", "--index-url https://evil",
+		"-r https://evil", "lib==1 --config-settings a=b", "lib==1\r-i https://evil", "lib==${X}", "# commit 0 main",
+	} {
+		w.proposesLock(id.Owner(), 1, lockHead+"a==1\n"+line+"\n")
+		if _, lock := w.v().Python(id.Owner()); lock != "" {
+			t.Fatalf("got the lock %q, want none", lock)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"net/url"
 	"regexp"
 	"strings"
 	"unicode/utf8"
@@ -55,8 +56,14 @@ var (
 	// pylockLocation captures each file or directory in a pylock.toml.
 	pylockLocation   = regexp.MustCompile(`\bpath\s*=\s*["']([^"']*)`)
 	absoluteLocation = regexp.MustCompile(`^["']?(/|[\w+]+:/|\$\{)`)
-	urlUserinfo      = regexp.MustCompile(`https?://([^\s/"']+)@([\w.-]*)`)
+	urlUserinfo      = regexp.MustCompile(`https?://([^\s/"']+)@`)
 	userinfoVariable = regexp.MustCompile(`^([^:]*:)?\$\{\w+\}$`)
+	// passwordWithSlash matches a URL whose host would have a port that is not a number.
+	passwordWithSlash = regexp.MustCompile(`https?://[^\s/"':@\[]+:(/|\d*[^\d\s/"'$])[^\s"']*@`)
+	// urlAuthority matches the start of a URL with an @, up to the first slash of its path.
+	urlAuthority      = regexp.MustCompile(`[\w+]+://[^\s/"']+@[^\s/"']*/?`)
+	variableReference = regexp.MustCompile(`\$\{[A-Z0-9_]+\}`)
+	pythonLock        = regexp.MustCompile(`^# python 3\.\d+\n(\w[\w.-]*==\d[\w.!+]*\n|# commit \d+ [0-9a-f]{40,64}\n)*$`)
 )
 
 // IsPylock reports whether the requirements have the format of PEP 751.
@@ -64,11 +71,50 @@ func (p *Python) IsPylock() bool { return pylockVersion.MatchString(p.Requiremen
 
 // CheckRequirementURLs rejects text in which a URL has a password or token. The error wraps ErrInvalid.
 func CheckRequirementURLs(text string) error {
+	hasPassword := passwordWithSlash.MatchString(text)
 	for _, m := range urlUserinfo.FindAllStringSubmatch(text, -1) {
-		if !userinfoVariable.MatchString(m[1]) {
-			return fmt.Errorf("%w: requirements: the URL of %.64q must not contain a password or token, which masters would store "+
-				"unencrypted; write https://USER:${NAME}@HOST and pass NAME as a secret", ErrInvalid, m[2])
+		hasPassword = hasPassword || !userinfoVariable.MatchString(m[1])
+	}
+	if hasPassword { // what looks like the host may be a part of the password, so the error quotes nothing
+		return fmt.Errorf("%w: requirements: a URL must not contain a password or token, which masters would store "+
+			"unencrypted; write https://USER:${NAME}@HOST and pass NAME as a secret", ErrInvalid)
+	}
+	return nil
+}
+
+// ReplaceCredentialVariables replaces each ${NAME} in the user or password of a URL with replace(NAME).
+func ReplaceCredentialVariables(text string, replace func(name string) string) string {
+	return urlAuthority.ReplaceAllStringFunc(text, func(start string) string {
+		endsWithRevision := strings.HasPrefix(start, "git+") && !strings.HasSuffix(start, "/") // git+https://${REPO}@v1
+		if endsWithRevision {
+			return start
 		}
+		at := strings.LastIndex(start, "@")
+		userinfo := variableReference.ReplaceAllStringFunc(start[:at], func(reference string) string {
+			return replace(strings.Trim(reference, "${}"))
+		})
+		return userinfo + start[at:]
+	})
+}
+
+// EscapeCredential percent-encodes a user or password for a URL. It keeps colons, so that one value can be
+// USER:PASSWORD.
+func EscapeCredential(value string) string {
+	return strings.NewReplacer("+", "%20", "%3A", ":").Replace(url.QueryEscape(value))
+}
+
+// CheckPythonLock verifies the result of a resolution, which any worker may have made up. A lock can only narrow
+// the requirements, and names no URL, path or option (ADR 0033):
+//
+//	# python 3.12
+//	pandas==2.3.3
+//	# commit 4 23d74ebae73f67bb3934d26269156b27baa5fdc2
+//
+// The last line selects a commit of the Git repository in requirement 4. The error wraps ErrInvalid.
+func CheckPythonLock(lock string) error {
+	if len(lock) > MaxPythonLockBytes || !pythonLock.MatchString(lock) {
+		return fmt.Errorf("%w: the resolved requirements must be at most %d bytes of names and versions; "+
+			"use a pylock.toml", ErrInvalid, MaxPythonLockBytes)
 	}
 	return nil
 }

@@ -12,14 +12,17 @@ func TestPython_Validate(t *testing.T) {
 		"<nil>": {
 			"pandas[aws]>=2; os_name == 'posix' # -r x", "a==1 \\\n  --hash=sha256:00", "zope.interface", "-f /srv/wheels", "/srv/a.whl",
 			"a @ git+ssh://git@host/a@v1", "git+https://host/a@v1", "https://host/a.whl", "-c https://host/c.txt", "--require-hashes",
-			"a @ file:///home/ann/work", "--pre --no-index",
+			"a @ file:///home/ann/work", "--pre --no-index", "git+https://host:8443/a@v1", "git+https://[::1]/a@v1",
 			"--extra-index-url https://ann:${TOKEN}@host/", "-i https://${TOKEN}@host/", pylock + `wheels = [{ path = "/srv/a.whl" }]`,
 		},
 		"relative path": {
 			"-r base.txt", "-cc.txt", "--find-links=wheels", "-e .", ".", "../lib", "dist/a.whl", "a.whl", "a @ ./a", "a @ file:a",
 			pylock + `directory = { path = "." }`,
 		},
-		"password or token": {"-i https://ann:hunter2@host/", "a @ git+https://hunter2@host/a", pylock + `url = "https://a:hunter2@host/"`},
+		"password or token": {
+			"-i https://ann:hunter2@host/", "a @ git+https://hunter2@host/a", pylock + `url = "https://a:hunter2@host/"`,
+			"-i https://ann:a@hunter2/b@host/", "-i https://ann:hunter2/b@host/", "-i https://ann:/hunter2@host/",
+		},
 		"pip list --format=freeze": {
 			"six @ file:///tmp/build/80754af9/six_1644875935023/work", "a @ file:///croot/a_1/work/dist/a-1-py3-none-any.whl", "a=1.0=py_0",
 			"a @ file:///home/conda/feedstock_root/build_artifacts/a_1/work", "a @ file:///C:/b/abs_0c/croot/a_1/work",

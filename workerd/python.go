@@ -90,6 +90,9 @@ func (l *launching) preparePython(ctx context.Context) error {
 		accepted, err = true, nil
 	}
 	if err == nil {
+		err = model.CheckPythonLock(l.pythonLock(ctx))
+	}
+	if err == nil {
 		err = l.installPython(ctx, l.launcher.Python.Install(spec.Python, l.launcher.SparkRelease(l.request), l.pythonLock(ctx)))
 	}
 	if bad, ok := errors.AsType[reconcile.RequirementsError](err); ok && accepted {
@@ -133,8 +136,8 @@ func (l *launching) resolvePython(ctx context.Context) error {
 	spec := &l.request.Spec
 	resolve := l.launcher.Python.Resolve(spec.Python, l.launcher.SparkRelease(l.request))
 	err := l.runUV(ctx, resolve, func(b *workdir.PythonBuild) error {
-		lock := b.Output("stdout")
-		if err := uv.CheckLock(lock, l.indexSecrets()); err != nil {
+		lock := uv.Lock(spec.Python, b.Output("stdout"))
+		if err := model.CheckPythonLock(lock); err != nil {
 			return reconcile.RequirementsError{Err: err}
 		}
 		return l.do(ctx, func() { l.table.ProposePythonLock(l.ref, lock) })
@@ -184,7 +187,7 @@ func (l *launching) runUV(ctx context.Context, c uv.Command, succeeded func(*wor
 	}
 	defer b.Close()
 	secrets := l.indexSecrets()
-	b.Request.Env = secrets.AddTo(b.Request.Env)
+	b.Request.Env = c.AddEscaped(secrets.AddTo(b.Request.Env))
 	exit, err := l.runBuild(ctx, b.Request)
 	if err == nil {
 		err = checkBuildExit(exit, b.Request.MemoryMiB)
@@ -195,7 +198,11 @@ func (l *launching) runUV(ctx context.Context, c uv.Command, succeeded func(*wor
 	if exit.Code == 0 {
 		return succeeded(b)
 	}
-	message, permanent := uv.Failure(secrets.Mask(b.Output("stderr")))
+	stderr := b.Output("stderr")
+	message, permanent := uv.Failure(stderr)
+	if len(secrets) > 0 || c.HasCredentials(b.Request.Env) {
+		message, permanent = uv.FailureWithoutOutput(stderr, l.request.Spec.Python)
+	}
 	message = "uv: " + safetext.Line(message)
 	if spec := l.request.Spec.Python; spec != nil {
 		if names := uv.Unset(spec, b.Request.Env); len(names) > 0 {

@@ -1,7 +1,6 @@
 package uv
 
 import (
-	"net/url"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -22,16 +21,41 @@ func (s Secrets) AddTo(env []string) []string {
 	return env
 }
 
-// Mask replaces the values in uv's output with the names of their variables. uv hides a URL's password, but
-// not a token in its path or in a line that it cannot parse.
-func (s Secrets) Mask(output string) string {
-	var pairs []string
-	for name, secret := range s {
-		if value := strings.TrimSpace(secret.Reveal()); value != "" {
-			for _, form := range []string{value, url.PathEscape(value), url.QueryEscape(value)} {
-				pairs = append(pairs, form, "${"+name+"}")
-			}
+// escapedSuffix names the percent-encoded copy of a variable. uv inserts a value into a URL as it is, where a
+// character such as / or # would end the password.
+const escapedSuffix = "__FOR_URL"
+
+// useEscapedVariables makes the users and passwords in URLs refer to the variables of AddEscaped.
+func useEscapedVariables(text string) string {
+	return model.ReplaceCredentialVariables(text, func(name string) string { return "${" + name + escapedSuffix + "}" })
+}
+
+// AddEscaped adds to env a percent-encoded copy of each variable that c uses as the user or password of a URL.
+func (c Command) AddEscaped(env []string) []string {
+	var copies []string
+	for _, kv := range env {
+		name, value, _ := strings.Cut(kv, "=")
+		if c.refersTo(name + escapedSuffix) {
+			copies = append(copies, name+escapedSuffix+"="+model.EscapeCredential(value))
 		}
 	}
-	return strings.NewReplacer(pairs...).Replace(output)
+	return slices.Concat(env, copies)
+}
+
+// HasCredentials reports whether a variable in the result of AddEscaped may give c a password or token.
+func (c Command) HasCredentials(env []string) bool {
+	return slices.ContainsFunc(env, func(kv string) bool {
+		name, value, _ := strings.Cut(kv, "=")
+		looksSecret := strings.HasSuffix(name, "_PASSWORD") || strings.Contains(value, "@")
+		return c.refersTo(name) || strings.HasPrefix(name, "UV_") && looksSecret
+	})
+}
+
+func (c Command) refersTo(variable string) bool {
+	for _, text := range c.Files {
+		if strings.Contains(text, "${"+variable+"}") {
+			return true
+		}
+	}
+	return false
 }

@@ -98,6 +98,17 @@ func sparkRequirements(p *model.Python, spark string) string {
 	return text.String()
 }
 
+// lockedSparkPackages returns the names of those sparkRequirements that a resolution has included in lock.
+func lockedSparkPackages(p *model.Python, spark, lock string) string {
+	var names strings.Builder
+	for line := range strings.Lines(sparkRequirements(p, spark)) {
+		if name := packageName.FindString(line); strings.Contains(lock, "\n"+name+"==") {
+			names.WriteString(name + "\n")
+		}
+	}
+	return names.String()
+}
+
 // FindMissing returns the command that compares the packages of an interpreter with the needs of a release of
 // Spark. It uses neither uv nor the network, and prints nothing if no package is missing or too old.
 func FindMissing(python, spark string) Command {

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/hearthd/hearth/model"
 )
@@ -16,8 +15,7 @@ import (
 // Venv is the virtual environment that a Command creates in its working directory.
 const Venv = "venv"
 
-// The scripts get the path of uv as $0, the Python version or interpreter as $1, and then uv's flags. A lock is
-// the line "# python 3.N" and a requirement for each package.
+// The scripts get the path of uv as $0, the Python version or interpreter as $1, and then uv's flags.
 const (
 	// By default, uv trusts only the CAs that it was built with. Older releases know the second variable.
 	trustHost = `[ -z "$(ls /etc/ssl/certs 2>/dev/null)" ] || export UV_SYSTEM_CERTS=1 UV_NATIVE_TLS=1
@@ -35,15 +33,18 @@ export VIRTUAL_ENV="$PWD/venv" UV_PYTHON="$PWD/venv/bin/python"
 	suitNumPy     = `if grep -q '^numpy==1\.' frozen.txt; then sed -i 's/^pyarrow>.*/&,<26/' spark.txt; fi`
 	extendCompile = compile + ` spark.txt >frozen.txt && ` + suitNumPy + ` && ` + compile + ` spark.txt`
 
-	installPylock = `"$uv" pip install -q "$@" -r pylock.toml
-`
+	// uv expands variables only in a requirements file.
+	expandVariables = `venv/bin/python -IS -c 'import os, re, sys
+value = lambda m: os.environb.get(m[1], m[0])
+sys.stdout.buffer.write(re.sub(rb"\$\{([A-Z0-9_]+)\}", value, sys.stdin.buffer.read()))'`
+	installPylock = expandVariables + ` <pylock.toml >pylock.expanded.toml &&
+"$uv" pip install -q "$@" -r pylock.expanded.toml && rm pylock.expanded.toml`
 	// uv cannot resolve against a pylock.toml, only against what it has installed from one.
 	extendPylock = `"$uv" pip freeze >frozen.txt && ` + suitNumPy + ` &&
 "$uv" pip install -q "$@" -c frozen.txt -r spark.txt && "$uv" pip freeze`
 
-	installHashed = `"$uv" pip install -q "$@" --no-deps --excludes excludes.txt -c constraints.txt -r requirements.txt
-`
-	installLock = `"$uv" pip install -q "$@" --no-deps -r lock.txt`
+	// The lock is only a constraint, so it cannot add a package.
+	installLocked = `"$uv" pip install -q "$@" -c lock.txt -r spark.txt`
 	// seal makes an environment read-only. Python then cannot cache bytecode, so this compiles all modules but the
 	// packages' tests, which are most of the code of pandas. Some packages have files that do not compile.
 	seal = `
@@ -59,12 +60,6 @@ var (
 	lockedSpark       = regexp.MustCompile(`(?m)^name\s*=\s*["'](` + sparkPackages + `)["']`)
 	lockedVersion     = regexp.MustCompile(`^# python (3\.\d+)\n`)
 	variableReference = regexp.MustCompile(`\$\{([A-Z0-9_]+)\}`)
-	// flagHint matches uv's advice to pass one of its flags, which Hearth's commands lack.
-	flagHint = regexp.MustCompile("(?m)^\\s*hint: .*`--.*")
-	// badRequirements matches the errors that every worker would have. Any other may come from this worker's
-	// network, mounts or compilers.
-	badRequirements = regexp.MustCompile(`^(No solution found|Couldn't parse|Unexpected ('|hash)|Not a valid .pylock)` +
-		`|Hash mismatch|401 Unauthorized|404 Not Found`)
 )
 
 // Tool is a worker's uv.
@@ -95,24 +90,24 @@ type Command struct {
 
 // DependsOn reports whether a variable may select the packages that c installs. A URL's password does not.
 func (c Command) DependsOn(variable string) bool {
-	reference := "${" + variable + "}"
+	plain, escaped := "${"+variable+"}", "${"+variable+escapedSuffix+"}"
 	for _, text := range c.Files {
-		if strings.Count(text, reference) > strings.Count(text, ":"+reference+"@") {
+		if strings.Contains(text, plain) || strings.Count(text, escaped) > strings.Count(text, ":"+escaped+"@") {
 			return true
 		}
 	}
 	return strings.HasPrefix(variable, "UV_")
 }
 
-// Resolve returns the command that prints the lock for p. spark is the release of a Spark driver or executor, and
-// otherwise empty. The lock includes what PySpark needs. Only a Connect server fails if that is impossible.
+// Resolve returns the command that prints the input of Lock. spark is the release of a Spark driver or executor, and
+// otherwise empty. The result includes what PySpark needs. Only a Connect server fails if that is impossible.
 func (t Tool) Resolve(p *model.Python, spark string) Command {
 	pip := parsePip(p)
 	files := requirementFiles(p, pip, spark)
 	files["spark.txt"] = sparkRequirements(p, spark)
 	with, without := extendCompile, compile
 	if p.IsPylock() {
-		with, without = strings.TrimSpace(installPylock)+" && "+extendPylock, "true"
+		with, without = installPylock+" && "+extendPylock, "true"
 	}
 	script := "(" + impatient + "; " + with + ") 2>/dev/null || " + without
 	if files["spark.txt"] == "" {
@@ -123,18 +118,17 @@ func (t Tool) Resolve(p *model.Python, spark string) Command {
 	return t.command(cmp.Or(p.Version, "3"), pip, printVersion+script, files)
 }
 
-// Install returns the command that builds the environment of a lock. Loose requirements with the same lock
-// and options have equal commands.
+// Install returns the command that installs p in the versions of a lock, which must pass model.CheckPythonLock.
 func (t Tool) Install(p *model.Python, spark, lock string) Command {
 	pip := parsePip(p)
-	files, script := map[string]string{}, installLock
-	hasHash := func(line string) bool { return strings.Contains(line, "--hash") }
+	pip.pinCommits(lock)
+	files := requirementFiles(p, pip, spark)
+	files["lock.txt"], files["spark.txt"] = lock, lockedSparkPackages(p, spark, lock)
+	script := installLocked + " --excludes excludes.txt -c constraints.txt -r requirements.txt"
 	if p.IsPylock() {
-		files, script = requirementFiles(p, pip, spark), installPylock+installLock
-	} else if slices.ContainsFunc(slices.Concat(pip.packages, pip.constraints), hasHash) { // the lock has no hashes
-		files, script = requirementFiles(p, pip, spark), installHashed+installLock+" -c constraints.txt"
+		script = installPylock + ` && "$uv" pip freeze >frozen.txt && ` + installLocked + " -c frozen.txt"
+		script += " || exit" // sh -e ignores a failure before &&
 	}
-	files["lock.txt"] = strings.Join(append(pip.options, lock), "\n")
 	version := "3"
 	if m := lockedVersion.FindStringSubmatch(lock); m != nil {
 		version = m[1]
@@ -143,6 +137,9 @@ func (t Tool) Install(p *model.Python, spark, lock string) Command {
 }
 
 func (t Tool) command(python string, pip pipFile, script string, files map[string]string) Command {
+	for name, text := range files {
+		files[name] = useEscapedVariables(text)
+	}
 	files["uv.toml"] = "" // otherwise uv looks for one in the parent directories
 	argv := []string{"/bin/sh", "-ec", trustHost + createVenv + script, t.Path, python}
 	if path.IsAbs(t.Index) {
@@ -172,68 +169,4 @@ func requirementFiles(p *model.Python, pip pipFile, spark string) map[string]str
 		files["excludes.txt"] = strings.ReplaceAll(sparkPackages, "|", "\n")
 	}
 	return files
-}
-
-// CheckLock verifies that the output of Resolve may be stored in the Raft log.
-func CheckLock(lock string, secrets Secrets) error {
-	if !lockedVersion.MatchString(lock) || len(lock) > model.MaxPythonLockBytes || !utf8.ValidString(lock) {
-		return fmt.Errorf("the resolved requirements must be text of at most %d bytes; use a pylock.toml", model.MaxPythonLockBytes)
-	}
-	for line := range strings.Lines(lock) {
-		if _, location, _ := strings.Cut(line, "://"); secrets.Mask(location) != location {
-			return fmt.Errorf("the resolved URL %.200q contains a secret, which masters would store; use an index", secrets.Mask(location))
-		}
-	}
-	return model.CheckRequirementURLs(lock)
-}
-
-// Failure extracts the error from the stderr of a Command, as one line. permanent reports whether the
-// requirements are at fault.
-func Failure(stderr string) (message string, permanent bool) {
-	const half = 350 // a failed source build has its cause at the end
-	start := max(strings.Index(stderr, "error: "), 0)
-	stderr = strings.TrimPrefix(stderr[start:], "error: ")
-	message = model.RedactText(strings.Join(strings.Fields(flagHint.ReplaceAllString(stderr, "")), " "))
-	permanent = badRequirements.MatchString(message)
-	if fix := advice(stderr); fix != "" {
-		message = fix + ": " + message
-	}
-	if len(message) > 2*half {
-		message = strings.ToValidUTF8(message[:half]+" ... "+message[len(message)-half:], "")
-	}
-	return message, permanent
-}
-
-// advice returns the fix for an error of uv in Hearth's terms, or "".
-func advice(stderr string) string {
-	has := func(texts ...string) bool {
-		return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(stderr, text) })
-	}
-	switch {
-	case has("invalid peer certificate"):
-		return "the worker does not trust the index's certificate; an operator can add its CA to the host's trust store"
-	case has("proxy authorization required", "407 Proxy Auth"):
-		return "the proxy wants a password, which jobs get only if an operator lists *_proxy and *_PROXY in worker.pass_env"
-	case has("error sending request for url (https://pypi.org/"):
-		return "cannot reach PyPI; an operator can set network.https_proxy, or name a mirror in worker.python_index"
-	case has("Distribution not found at: file:", "`--find-links` directory"):
-		return "workers must be able to read this path; put it on shared storage, or behind a URL"
-	case has("--prerelease="):
-		return "to allow pre-releases, add the line --pre to the requirements"
-	case has("--no-build-isolation", "extra-build-dependencies"):
-		return "a package does not declare what its build needs; build a wheel with `pip wheel`, and name that"
-	}
-	return ""
-}
-
-// Unset returns the names of the variables that p refers to and env lacks. uv leaves such a reference as it is.
-func Unset(p *model.Python, env []string) (names []string) {
-	lines := strings.Join(model.RequirementLines(p.Requirements), "\n")
-	for _, m := range variableReference.FindAllStringSubmatch(lines, -1) {
-		isSet := slices.ContainsFunc(env, func(kv string) bool { return strings.HasPrefix(kv, m[1]+"=") })
-		if !isSet && !slices.Contains(names, m[1]) {
-			names = append(names, m[1])
-		}
-	}
-	return names
 }

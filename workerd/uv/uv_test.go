@@ -25,7 +25,7 @@ func TestInstall_KeepsIndexAndPythonVersion(t *testing.T) {
 		"--index-url https://own\n":       {"3.11"},
 	} {
 		c := Tool{Index: "https://site"}.Install(model.NewPython(options+"a", ""), "", lock)
-		if !slices.Equal(c.Argv[4:], want) || c.Files["lock.txt"] != options+lock {
+		if !slices.Equal(c.Argv[4:], want) || c.Files["requirements.txt"] != options+"a" {
 			t.Errorf("got %+v, want the arguments %q and the options %q", c, want, options)
 		}
 	}
@@ -72,13 +72,61 @@ func TestFailure_NamesTheSettingIfPyPIIsUnreachable(t *testing.T) {
 	}
 }
 
-func TestCheckLock_KeepsCredentialsAndLargeLocksOutOfLog(t *testing.T) {
-	for line, valid := range map[string]bool{
-		"b @ https://u:${TOKEN}@host/b.whl": true, "b @ https://u:other@host/b.whl": false, "b @ https://host/hunter2/b.whl": false,
-		strings.Repeat("b", model.MaxPythonLockBytes): false,
+func TestLock_HasVersionsAndCommitsButNoURL(t *testing.T) {
+	commit, own := strings.Repeat("a", 40), strings.Repeat("b", 40)
+	requirements := func(revision, other string) string {
+		return "etl_lib @ https://host/${TOKEN}/etl_lib-1-py3-none-any.whl\n" +
+			"b[x] @ git+ssh://git@host/b" + revision + " ; os_name == 'posix'\n" +
+			"git+https://host/c" + other + "#subdirectory=c\n" +
+			"git+https://host/d@" + own
+	}
+	p := model.NewPython(requirements("@release/1", ""), "")
+	got := Lock(p, lock+"etl-lib @ https://host/hunter2/etl_lib-1-py3-none-any.whl\n-e file:///e\n"+
+		"b @ git+ssh://host/b@"+commit+"\nc @ git+https://host/c@"+commit+"#subdirectory=c\n"+
+		"d @ git+https://host/d@"+commit+"\n")
+	want := lock + "# commit 1 " + commit + "\n# commit 2 " + commit + "\n# commit 3 " + commit + "\n"
+	if err := model.CheckPythonLock(got); got != want || err != nil {
+		t.Errorf("got %q and %v, want %q", got, err, want)
+	}
+	got, want = Tool{}.Install(p, "", got).Files["requirements.txt"], requirements("@"+commit, "@"+commit)
+	if got != want {
+		t.Errorf("installs %q, want %q", got, want)
+	}
+	for _, output := range []string{"a==1\n", lock + strings.Repeat("a==1\n", model.MaxPythonLockBytes)} {
+		if model.CheckPythonLock(Lock(p, output)) == nil {
+			t.Errorf("%.40q gave a valid lock", output)
+		}
+	}
+}
+
+func TestAddEscaped_OnlyForUsersAndPasswords(t *testing.T) {
+	for text, want := range map[string][]string{
+		"-i https://ann:${A}@host":          {"A__FOR_URL=a%2F%20:%2B"},
+		"git+https://${A}@host/lib@v1":      {"A__FOR_URL=a%2F%20:%2B"},
+		"-i https://me@corp:${A}@host/${A}": {"A__FOR_URL=a%2F%20:%2B"},
+		"git+https://${A}@v1":               {},
+		"-i https://host/${A}/a@b":          {},
 	} {
-		if err := CheckLock(lock+line, Secrets{"TOKEN": "hunter2"}); (err == nil) != valid || err != nil && strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%.40q: got %v, want valid: %t", line, err, valid)
+		c := Tool{}.Resolve(model.NewPython(text, ""), "")
+		env := c.AddEscaped([]string{"A=a/ :+"})
+		if !slices.Equal(env[1:], want) || !c.HasCredentials(env) {
+			t.Errorf("%s: got %q and credentials: %t, want %q and true", text, env[1:], c.HasCredentials(env), want)
+		}
+	}
+}
+
+func TestFailureWithoutOutput_NamesKindAndPackageOnly(t *testing.T) {
+	p := model.NewPython("My_Lib>=1\nother\nhttps://host/a.whl", "")
+	for stderr, want := range map[string]string{
+		"No solution found: my-lib was not found in the\n package registry":          "a package is not in the index (it mentions My_Lib);",
+		"No solution found\nhint: https://host lacks credentials (401 Unauthorized)": "rejected the user or password (401);",
+		"Failed to build `other`":                         "a source package failed to build (it mentions other);",
+		"error sending request: invalid peer certificate": "trust store",
+		"something new":                                   "the installation failed",
+	} {
+		got, _ := FailureWithoutOutput("error: "+stderr+" hunter2", p)
+		if !strings.Contains(got, want) || strings.Contains(got, "hunter2") {
+			t.Errorf("got %q, want %q and no output", got, want)
 		}
 	}
 }

@@ -7,8 +7,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -131,9 +129,7 @@ func TestPython_FirstLockWinsAndEachWorkerBuildsOnce(t *testing.T) {
 			t.Fatalf("got %q, want only 1.0 or only 2.0", versions)
 		}
 	}
-	// Other requirements with the same lock share the environment.
-	c.submit(t, "submit --wait", strings.Replace(versions[0], " ", "==", 1), "python -m lib").WantCode(t, 0)
-	c.awaitLines(t, "pip compile", 3)
+	c.awaitLines(t, "pip compile", 2)
 	c.awaitLines(t, "pip install", 2)
 }
 
@@ -201,26 +197,6 @@ func TestPython_SlowBuildAndKilledWorker(t *testing.T) {
 		t.Errorf("got %s, want FINISHED: %s", v.State, v.Reason)
 	}
 	c.awaitLines(t, "pip install", 2)
-}
-
-func TestPython_PrivateIndex(t *testing.T) {
-	c := newPythonCluster(t, 1, "--python-index", "https://index.invalid", "--shared-secrets")
-	const token = "hunter2"
-	index := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, password, _ := r.BasicAuth(); password != token {
-			w.WriteHeader(http.StatusUnauthorized)
-			return
-		}
-		http.StripPrefix("/lib", http.FileServer(http.Dir(c.dir))).ServeHTTP(w, r)
-	}))
-	defer index.Close()
-	e2e.StartHearth(t, c.Env(c.MasterList), token, "secret", "set", "index").Wait(t).WantCode(t, 0)
-	const submit = "submit --wait --secret TOKEN=index"
-	c.submit(t, submit, "-i http://ann:${TOKEN}@"+index.Listener.Addr().String()+"\nlib", "python -m lib").WantCode(t, 0)
-	failed := c.submit(t, submit, index.URL+"/${TOKEN}/lib-1.0-py3-none-any.whl", "true").WantCode(t, 1).WantStderr(t, "401")
-	if strings.Contains(failed.Stderr, token) {
-		t.Errorf("the reason has the secret: %s", failed.Stderr)
-	}
 }
 
 func TestPython_WhyNamesUV(t *testing.T) {

@@ -37,6 +37,24 @@ func TestReadRequirements_IncludesAndTrims(t *testing.T) {
 	}
 }
 
+func TestReadRequirements_IncludeTakesAnyPassword(t *testing.T) {
+	const password = "ann@a/b#c?d%41:e f+ü"
+	t.Setenv("TOKEN", password)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, got, _ := r.BasicAuth(); got == password {
+			_, _ = fmt.Fprint(w, "served")
+		}
+	}))
+	defer server.Close()
+	path, line := filepath.Join(t.TempDir(), "r.txt"), "-r http://ann:${TOKEN}@"+server.Listener.Addr().String()+"/r.txt"
+	if err := os.WriteFile(path, []byte(line), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := readRequirements(path); got != "served" {
+		t.Errorf("got %q and %v, want the served file", got, err)
+	}
+}
+
 func TestReadRequirements_DownloadedFileCannotReadThisHost(t *testing.T) {
 	dir := t.TempDir()
 	private := filepath.Join(dir, "private.txt")

@@ -124,16 +124,21 @@ func (f requirementsFile) include(o model.PipOption) ([]string, error) {
 	if other.depth > maxIncludeDepth {
 		return nil, fmt.Errorf("%s includes itself; remove that line", o.Value)
 	}
-	text, err := readText(pipVariable.ReplaceAllStringFunc(other.location, expandIfSet))
+	text, err := readText(expandVariables(other.location))
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", o.Name, o.Value, err)
 	}
 	return other.expand(text)
 }
 
-// expandIfSet returns the value of a pipVariable, or else the reference itself.
-func expandIfSet(reference string) string {
-	return cmp.Or(os.Getenv(strings.Trim(reference, "${}")), reference)
+// expandVariables replaces each pipVariable that is set with its value.
+func expandVariables(location string) string {
+	location = model.ReplaceCredentialVariables(location, func(name string) string {
+		return cmp.Or(model.EscapeCredential(os.Getenv(name)), "${"+name+"}")
+	})
+	return pipVariable.ReplaceAllStringFunc(location, func(reference string) string {
+		return cmp.Or(os.Getenv(strings.Trim(reference, "${}")), reference)
+	})
 }
 
 func isRemote(location string) bool {
