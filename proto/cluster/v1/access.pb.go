@@ -9,12 +9,11 @@
 package clusterv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -1208,33 +1207,30 @@ func file_cluster_v1_access_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_access_proto_rawDescData
 }
 
-var (
-	file_cluster_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
-	file_cluster_v1_access_proto_goTypes  = []any{
-		(*CreateTokenRequest)(nil),      // 0: hearth.cluster.v1.CreateTokenRequest
-		(*RevokeTokenRequest)(nil),      // 1: hearth.cluster.v1.RevokeTokenRequest
-		(*UserRequest)(nil),             // 2: hearth.cluster.v1.UserRequest
-		(*UnpurgedWorkersResponse)(nil), // 3: hearth.cluster.v1.UnpurgedWorkersResponse
-		(*TokensResponse)(nil),          // 4: hearth.cluster.v1.TokensResponse
-		(*TokenView)(nil),               // 5: hearth.cluster.v1.TokenView
-		(*SparkSecretResponse)(nil),     // 6: hearth.cluster.v1.SparkSecretResponse
-		(*AuditRequest)(nil),            // 7: hearth.cluster.v1.AuditRequest
-		(*AuditResponse)(nil),           // 8: hearth.cluster.v1.AuditResponse
-		(*AuditLine)(nil),               // 9: hearth.cluster.v1.AuditLine
-		(*RecordAuditRequest)(nil),      // 10: hearth.cluster.v1.RecordAuditRequest
-		(*SetSecretRequest)(nil),        // 11: hearth.cluster.v1.SetSecretRequest
-		(*DeleteSecretsRequest)(nil),    // 12: hearth.cluster.v1.DeleteSecretsRequest
-		(*SecretsResponse)(nil),         // 13: hearth.cluster.v1.SecretsResponse
-		(*SecretView)(nil),              // 14: hearth.cluster.v1.SecretView
-		(*RekeySecretsResponse)(nil),    // 15: hearth.cluster.v1.RekeySecretsResponse
-		(*ProcessSecretsRequest)(nil),   // 16: hearth.cluster.v1.ProcessSecretsRequest
-		(*ProcessSecretsResponse)(nil),  // 17: hearth.cluster.v1.ProcessSecretsResponse
-		nil,                             // 18: hearth.cluster.v1.ProcessSecretsResponse.ValuesEntry
-		(*ExecutorRef)(nil),             // 19: hearth.cluster.v1.ExecutorRef
-		(*Empty)(nil),                   // 20: hearth.cluster.v1.Empty
-	}
-)
-
+var file_cluster_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_cluster_v1_access_proto_goTypes = []any{
+	(*CreateTokenRequest)(nil),      // 0: hearth.cluster.v1.CreateTokenRequest
+	(*RevokeTokenRequest)(nil),      // 1: hearth.cluster.v1.RevokeTokenRequest
+	(*UserRequest)(nil),             // 2: hearth.cluster.v1.UserRequest
+	(*UnpurgedWorkersResponse)(nil), // 3: hearth.cluster.v1.UnpurgedWorkersResponse
+	(*TokensResponse)(nil),          // 4: hearth.cluster.v1.TokensResponse
+	(*TokenView)(nil),               // 5: hearth.cluster.v1.TokenView
+	(*SparkSecretResponse)(nil),     // 6: hearth.cluster.v1.SparkSecretResponse
+	(*AuditRequest)(nil),            // 7: hearth.cluster.v1.AuditRequest
+	(*AuditResponse)(nil),           // 8: hearth.cluster.v1.AuditResponse
+	(*AuditLine)(nil),               // 9: hearth.cluster.v1.AuditLine
+	(*RecordAuditRequest)(nil),      // 10: hearth.cluster.v1.RecordAuditRequest
+	(*SetSecretRequest)(nil),        // 11: hearth.cluster.v1.SetSecretRequest
+	(*DeleteSecretsRequest)(nil),    // 12: hearth.cluster.v1.DeleteSecretsRequest
+	(*SecretsResponse)(nil),         // 13: hearth.cluster.v1.SecretsResponse
+	(*SecretView)(nil),              // 14: hearth.cluster.v1.SecretView
+	(*RekeySecretsResponse)(nil),    // 15: hearth.cluster.v1.RekeySecretsResponse
+	(*ProcessSecretsRequest)(nil),   // 16: hearth.cluster.v1.ProcessSecretsRequest
+	(*ProcessSecretsResponse)(nil),  // 17: hearth.cluster.v1.ProcessSecretsResponse
+	nil,                             // 18: hearth.cluster.v1.ProcessSecretsResponse.ValuesEntry
+	(*ExecutorRef)(nil),             // 19: hearth.cluster.v1.ExecutorRef
+	(*Empty)(nil),                   // 20: hearth.cluster.v1.Empty
+}
 var file_cluster_v1_access_proto_depIdxs = []int32{
 	5,  // 0: hearth.cluster.v1.TokensResponse.tokens:type_name -> hearth.cluster.v1.TokenView
 	9,  // 1: hearth.cluster.v1.AuditResponse.lines:type_name -> hearth.cluster.v1.AuditLine

@@ -10,7 +10,6 @@ package clusterv1
 
 import (
 	context "context"
-
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -240,51 +239,39 @@ type UnimplementedAccessServer struct{}
 func (UnimplementedAccessServer) CreateToken(context.Context, *CreateTokenRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateToken not implemented")
 }
-
 func (UnimplementedAccessServer) RevokeToken(context.Context, *RevokeTokenRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeToken not implemented")
 }
-
 func (UnimplementedAccessServer) Tokens(context.Context, *Empty) (*TokensResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Tokens not implemented")
 }
-
 func (UnimplementedAccessServer) RemoveUser(context.Context, *UserRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveUser not implemented")
 }
-
 func (UnimplementedAccessServer) UnpurgedWorkers(context.Context, *UserRequest) (*UnpurgedWorkersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UnpurgedWorkers not implemented")
 }
-
 func (UnimplementedAccessServer) SparkSecret(context.Context, *Empty) (*SparkSecretResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SparkSecret not implemented")
 }
-
 func (UnimplementedAccessServer) Audit(context.Context, *AuditRequest) (*AuditResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Audit not implemented")
 }
-
 func (UnimplementedAccessServer) RecordAudit(context.Context, *RecordAuditRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method RecordAudit not implemented")
 }
-
 func (UnimplementedAccessServer) SetSecret(context.Context, *SetSecretRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetSecret not implemented")
 }
-
 func (UnimplementedAccessServer) DeleteSecrets(context.Context, *DeleteSecretsRequest) (*Empty, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteSecrets not implemented")
 }
-
 func (UnimplementedAccessServer) Secrets(context.Context, *Empty) (*SecretsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Secrets not implemented")
 }
-
 func (UnimplementedAccessServer) RekeySecrets(context.Context, *Empty) (*RekeySecretsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RekeySecrets not implemented")
 }
-
 func (UnimplementedAccessServer) ProcessSecrets(context.Context, *ProcessSecretsRequest) (*ProcessSecretsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ProcessSecrets not implemented")
 }

@@ -9,12 +9,11 @@
 package clusterv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -2316,50 +2315,47 @@ func file_cluster_v1_worker_proto_rawDescGZIP() []byte {
 	return file_cluster_v1_worker_proto_rawDescData
 }
 
-var (
-	file_cluster_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
-	file_cluster_v1_worker_proto_goTypes  = []any{
-		(*WorkerIdentity)(nil),  // 0: hearth.cluster.v1.WorkerIdentity
-		(*WorkerUp)(nil),        // 1: hearth.cluster.v1.WorkerUp
-		(*WorkerDown)(nil),      // 2: hearth.cluster.v1.WorkerDown
-		(*Fence)(nil),           // 3: hearth.cluster.v1.Fence
-		(*Offer)(nil),           // 4: hearth.cluster.v1.Offer
-		(*WorkerHello)(nil),     // 5: hearth.cluster.v1.WorkerHello
-		(*ExecutorReport)(nil),  // 6: hearth.cluster.v1.ExecutorReport
-		(*WorkerReport)(nil),    // 7: hearth.cluster.v1.WorkerReport
-		(*WorkerLeave)(nil),     // 8: hearth.cluster.v1.WorkerLeave
-		(*WorkerWelcome)(nil),   // 9: hearth.cluster.v1.WorkerWelcome
-		(*ReportAck)(nil),       // 10: hearth.cluster.v1.ReportAck
-		(*LaunchRequest)(nil),   // 11: hearth.cluster.v1.LaunchRequest
-		(*LaunchSpec)(nil),      // 12: hearth.cluster.v1.LaunchSpec
-		(*Gang)(nil),            // 13: hearth.cluster.v1.Gang
-		(*LaunchRequests)(nil),  // 14: hearth.cluster.v1.LaunchRequests
-		(*KillRequest)(nil),     // 15: hearth.cluster.v1.KillRequest
-		(*PurgeRequest)(nil),    // 16: hearth.cluster.v1.PurgeRequest
-		(*AppEndedNotice)(nil),  // 17: hearth.cluster.v1.AppEndedNotice
-		(*Reregister)(nil),      // 18: hearth.cluster.v1.Reregister
-		(*LeaveAck)(nil),        // 19: hearth.cluster.v1.LeaveAck
-		(*WorkerRestart)(nil),   // 20: hearth.cluster.v1.WorkerRestart
-		(*WorkerStopping)(nil),  // 21: hearth.cluster.v1.WorkerStopping
-		(*RestartAck)(nil),      // 22: hearth.cluster.v1.RestartAck
-		(*DrainAck)(nil),        // 23: hearth.cluster.v1.DrainAck
-		nil,                     // 24: hearth.cluster.v1.Offer.ResourcesEntry
-		nil,                     // 25: hearth.cluster.v1.Offer.LabelsEntry
-		nil,                     // 26: hearth.cluster.v1.LaunchRequest.ResourcesEntry
-		nil,                     // 27: hearth.cluster.v1.PurgeRequest.GenerationsEntry
-		(*Heartbeat)(nil),       // 28: hearth.cluster.v1.Heartbeat
-		(*DrainTerms)(nil),      // 29: hearth.cluster.v1.DrainTerms
-		(*ClusterIdentity)(nil), // 30: hearth.cluster.v1.ClusterIdentity
-		(*ExecutorRef)(nil),     // 31: hearth.cluster.v1.ExecutorRef
-		(*ProcessSpec)(nil),     // 32: hearth.cluster.v1.ProcessSpec
-		(*SparkSpec)(nil),       // 33: hearth.cluster.v1.SparkSpec
-		(*Addresses)(nil),       // 34: hearth.cluster.v1.Addresses
-		(*Empty)(nil),           // 35: hearth.cluster.v1.Empty
-		(*LogRequest)(nil),      // 36: hearth.cluster.v1.LogRequest
-		(*LogChunk)(nil),        // 37: hearth.cluster.v1.LogChunk
-	}
-)
-
+var file_cluster_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_cluster_v1_worker_proto_goTypes = []any{
+	(*WorkerIdentity)(nil),  // 0: hearth.cluster.v1.WorkerIdentity
+	(*WorkerUp)(nil),        // 1: hearth.cluster.v1.WorkerUp
+	(*WorkerDown)(nil),      // 2: hearth.cluster.v1.WorkerDown
+	(*Fence)(nil),           // 3: hearth.cluster.v1.Fence
+	(*Offer)(nil),           // 4: hearth.cluster.v1.Offer
+	(*WorkerHello)(nil),     // 5: hearth.cluster.v1.WorkerHello
+	(*ExecutorReport)(nil),  // 6: hearth.cluster.v1.ExecutorReport
+	(*WorkerReport)(nil),    // 7: hearth.cluster.v1.WorkerReport
+	(*WorkerLeave)(nil),     // 8: hearth.cluster.v1.WorkerLeave
+	(*WorkerWelcome)(nil),   // 9: hearth.cluster.v1.WorkerWelcome
+	(*ReportAck)(nil),       // 10: hearth.cluster.v1.ReportAck
+	(*LaunchRequest)(nil),   // 11: hearth.cluster.v1.LaunchRequest
+	(*LaunchSpec)(nil),      // 12: hearth.cluster.v1.LaunchSpec
+	(*Gang)(nil),            // 13: hearth.cluster.v1.Gang
+	(*LaunchRequests)(nil),  // 14: hearth.cluster.v1.LaunchRequests
+	(*KillRequest)(nil),     // 15: hearth.cluster.v1.KillRequest
+	(*PurgeRequest)(nil),    // 16: hearth.cluster.v1.PurgeRequest
+	(*AppEndedNotice)(nil),  // 17: hearth.cluster.v1.AppEndedNotice
+	(*Reregister)(nil),      // 18: hearth.cluster.v1.Reregister
+	(*LeaveAck)(nil),        // 19: hearth.cluster.v1.LeaveAck
+	(*WorkerRestart)(nil),   // 20: hearth.cluster.v1.WorkerRestart
+	(*WorkerStopping)(nil),  // 21: hearth.cluster.v1.WorkerStopping
+	(*RestartAck)(nil),      // 22: hearth.cluster.v1.RestartAck
+	(*DrainAck)(nil),        // 23: hearth.cluster.v1.DrainAck
+	nil,                     // 24: hearth.cluster.v1.Offer.ResourcesEntry
+	nil,                     // 25: hearth.cluster.v1.Offer.LabelsEntry
+	nil,                     // 26: hearth.cluster.v1.LaunchRequest.ResourcesEntry
+	nil,                     // 27: hearth.cluster.v1.PurgeRequest.GenerationsEntry
+	(*Heartbeat)(nil),       // 28: hearth.cluster.v1.Heartbeat
+	(*DrainTerms)(nil),      // 29: hearth.cluster.v1.DrainTerms
+	(*ClusterIdentity)(nil), // 30: hearth.cluster.v1.ClusterIdentity
+	(*ExecutorRef)(nil),     // 31: hearth.cluster.v1.ExecutorRef
+	(*ProcessSpec)(nil),     // 32: hearth.cluster.v1.ProcessSpec
+	(*SparkSpec)(nil),       // 33: hearth.cluster.v1.SparkSpec
+	(*Addresses)(nil),       // 34: hearth.cluster.v1.Addresses
+	(*Empty)(nil),           // 35: hearth.cluster.v1.Empty
+	(*LogRequest)(nil),      // 36: hearth.cluster.v1.LogRequest
+	(*LogChunk)(nil),        // 37: hearth.cluster.v1.LogChunk
+}
 var file_cluster_v1_worker_proto_depIdxs = []int32{
 	5,  // 0: hearth.cluster.v1.WorkerUp.hello:type_name -> hearth.cluster.v1.WorkerHello
 	28, // 1: hearth.cluster.v1.WorkerUp.heartbeat:type_name -> hearth.cluster.v1.Heartbeat

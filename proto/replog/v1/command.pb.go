@@ -9,12 +9,11 @@
 package replogv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -3991,74 +3990,71 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 	return file_replog_v1_command_proto_rawDescData
 }
 
-var (
-	file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
-	file_replog_v1_command_proto_goTypes  = []any{
-		(*Batch)(nil),              // 0: hearth.replog.v1.Batch
-		(*Command)(nil),            // 1: hearth.replog.v1.Command
-		(*InitCluster)(nil),        // 2: hearth.replog.v1.InitCluster
-		(*RaiseFeatureLevel)(nil),  // 3: hearth.replog.v1.RaiseFeatureLevel
-		(*RegisterMaster)(nil),     // 4: hearth.replog.v1.RegisterMaster
-		(*RemoveMaster)(nil),       // 5: hearth.replog.v1.RemoveMaster
-		(*SetSettings)(nil),        // 6: hearth.replog.v1.SetSettings
-		(*Setting)(nil),            // 7: hearth.replog.v1.Setting
-		(*RegisterWorker)(nil),     // 8: hearth.replog.v1.RegisterWorker
-		(*LeaveWorker)(nil),        // 9: hearth.replog.v1.LeaveWorker
-		(*MarkWorker)(nil),         // 10: hearth.replog.v1.MarkWorker
-		(*ExcludeWorker)(nil),      // 11: hearth.replog.v1.ExcludeWorker
-		(*DrainWorkers)(nil),       // 12: hearth.replog.v1.DrainWorkers
-		(*UndrainWorkers)(nil),     // 13: hearth.replog.v1.UndrainWorkers
-		(*StopDrained)(nil),        // 14: hearth.replog.v1.StopDrained
-		(*ExecutorName)(nil),       // 15: hearth.replog.v1.ExecutorName
-		(*RegisterApp)(nil),        // 16: hearth.replog.v1.RegisterApp
-		(*FinishApp)(nil),          // 17: hearth.replog.v1.FinishApp
-		(*KillApp)(nil),            // 18: hearth.replog.v1.KillApp
-		(*NoteApp)(nil),            // 19: hearth.replog.v1.NoteApp
-		(*SetSecret)(nil),          // 20: hearth.replog.v1.SetSecret
-		(*DeleteSecrets)(nil),      // 21: hearth.replog.v1.DeleteSecrets
-		(*RemoveUser)(nil),         // 22: hearth.replog.v1.RemoveUser
-		(*CreateToken)(nil),        // 23: hearth.replog.v1.CreateToken
-		(*RevokeToken)(nil),        // 24: hearth.replog.v1.RevokeToken
-		(*RecordAudit)(nil),        // 25: hearth.replog.v1.RecordAudit
-		(*SetTargets)(nil),         // 26: hearth.replog.v1.SetTargets
-		(*PlaceExecutors)(nil),     // 27: hearth.replog.v1.PlaceExecutors
-		(*Placement)(nil),          // 28: hearth.replog.v1.Placement
-		(*Preempt)(nil),            // 29: hearth.replog.v1.Preempt
-		(*Claim)(nil),              // 30: hearth.replog.v1.Claim
-		(*Victim)(nil),             // 31: hearth.replog.v1.Victim
-		(*KillExecutors)(nil),      // 32: hearth.replog.v1.KillExecutors
-		(*ExecutorReport)(nil),     // 33: hearth.replog.v1.ExecutorReport
-		(*ReportExecutors)(nil),    // 34: hearth.replog.v1.ReportExecutors
-		(*ConfirmExecutors)(nil),   // 35: hearth.replog.v1.ConfirmExecutors
-		(*ExpireExecutors)(nil),    // 36: hearth.replog.v1.ExpireExecutors
-		(*Expiry)(nil),             // 37: hearth.replog.v1.Expiry
-		(*SettleApps)(nil),         // 38: hearth.replog.v1.SettleApps
-		(*Result)(nil),             // 39: hearth.replog.v1.Result
-		(*PlacementResult)(nil),    // 40: hearth.replog.v1.PlacementResult
-		(*PlaceDrivers)(nil),       // 41: hearth.replog.v1.PlaceDrivers
-		(*DriverPlacement)(nil),    // 42: hearth.replog.v1.DriverPlacement
-		(*SubmitDriver)(nil),       // 43: hearth.replog.v1.SubmitDriver
-		(*StartConnectServer)(nil), // 44: hearth.replog.v1.StartConnectServer
-		(*KillDriver)(nil),         // 45: hearth.replog.v1.KillDriver
-		(*KillDrivers)(nil),        // 46: hearth.replog.v1.KillDrivers
-		(*ExpireDrivers)(nil),      // 47: hearth.replog.v1.ExpireDrivers
-		(*ClusterIdentity)(nil),    // 48: hearth.replog.v1.ClusterIdentity
-		(*Settings)(nil),           // 49: hearth.replog.v1.Settings
-		(*Master)(nil),             // 50: hearth.replog.v1.Master
-		(*Offer)(nil),              // 51: hearth.replog.v1.Offer
-		(*WorkerExclusion)(nil),    // 52: hearth.replog.v1.WorkerExclusion
-		(*AppSpec)(nil),            // 53: hearth.replog.v1.AppSpec
-		(*StoredSecret)(nil),       // 54: hearth.replog.v1.StoredSecret
-		(*AuditLine)(nil),          // 55: hearth.replog.v1.AuditLine
-		(*ProfileCount)(nil),       // 56: hearth.replog.v1.ProfileCount
-		(*NumberedProfile)(nil),    // 57: hearth.replog.v1.NumberedProfile
-		(*ResourceAddresses)(nil),  // 58: hearth.replog.v1.ResourceAddresses
-		(*Hold)(nil),               // 59: hearth.replog.v1.Hold
-		(*DriverSpec)(nil),         // 60: hearth.replog.v1.DriverSpec
-		(*Label)(nil),              // 61: hearth.replog.v1.Label
-	}
-)
-
+var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_replog_v1_command_proto_goTypes = []any{
+	(*Batch)(nil),              // 0: hearth.replog.v1.Batch
+	(*Command)(nil),            // 1: hearth.replog.v1.Command
+	(*InitCluster)(nil),        // 2: hearth.replog.v1.InitCluster
+	(*RaiseFeatureLevel)(nil),  // 3: hearth.replog.v1.RaiseFeatureLevel
+	(*RegisterMaster)(nil),     // 4: hearth.replog.v1.RegisterMaster
+	(*RemoveMaster)(nil),       // 5: hearth.replog.v1.RemoveMaster
+	(*SetSettings)(nil),        // 6: hearth.replog.v1.SetSettings
+	(*Setting)(nil),            // 7: hearth.replog.v1.Setting
+	(*RegisterWorker)(nil),     // 8: hearth.replog.v1.RegisterWorker
+	(*LeaveWorker)(nil),        // 9: hearth.replog.v1.LeaveWorker
+	(*MarkWorker)(nil),         // 10: hearth.replog.v1.MarkWorker
+	(*ExcludeWorker)(nil),      // 11: hearth.replog.v1.ExcludeWorker
+	(*DrainWorkers)(nil),       // 12: hearth.replog.v1.DrainWorkers
+	(*UndrainWorkers)(nil),     // 13: hearth.replog.v1.UndrainWorkers
+	(*StopDrained)(nil),        // 14: hearth.replog.v1.StopDrained
+	(*ExecutorName)(nil),       // 15: hearth.replog.v1.ExecutorName
+	(*RegisterApp)(nil),        // 16: hearth.replog.v1.RegisterApp
+	(*FinishApp)(nil),          // 17: hearth.replog.v1.FinishApp
+	(*KillApp)(nil),            // 18: hearth.replog.v1.KillApp
+	(*NoteApp)(nil),            // 19: hearth.replog.v1.NoteApp
+	(*SetSecret)(nil),          // 20: hearth.replog.v1.SetSecret
+	(*DeleteSecrets)(nil),      // 21: hearth.replog.v1.DeleteSecrets
+	(*RemoveUser)(nil),         // 22: hearth.replog.v1.RemoveUser
+	(*CreateToken)(nil),        // 23: hearth.replog.v1.CreateToken
+	(*RevokeToken)(nil),        // 24: hearth.replog.v1.RevokeToken
+	(*RecordAudit)(nil),        // 25: hearth.replog.v1.RecordAudit
+	(*SetTargets)(nil),         // 26: hearth.replog.v1.SetTargets
+	(*PlaceExecutors)(nil),     // 27: hearth.replog.v1.PlaceExecutors
+	(*Placement)(nil),          // 28: hearth.replog.v1.Placement
+	(*Preempt)(nil),            // 29: hearth.replog.v1.Preempt
+	(*Claim)(nil),              // 30: hearth.replog.v1.Claim
+	(*Victim)(nil),             // 31: hearth.replog.v1.Victim
+	(*KillExecutors)(nil),      // 32: hearth.replog.v1.KillExecutors
+	(*ExecutorReport)(nil),     // 33: hearth.replog.v1.ExecutorReport
+	(*ReportExecutors)(nil),    // 34: hearth.replog.v1.ReportExecutors
+	(*ConfirmExecutors)(nil),   // 35: hearth.replog.v1.ConfirmExecutors
+	(*ExpireExecutors)(nil),    // 36: hearth.replog.v1.ExpireExecutors
+	(*Expiry)(nil),             // 37: hearth.replog.v1.Expiry
+	(*SettleApps)(nil),         // 38: hearth.replog.v1.SettleApps
+	(*Result)(nil),             // 39: hearth.replog.v1.Result
+	(*PlacementResult)(nil),    // 40: hearth.replog.v1.PlacementResult
+	(*PlaceDrivers)(nil),       // 41: hearth.replog.v1.PlaceDrivers
+	(*DriverPlacement)(nil),    // 42: hearth.replog.v1.DriverPlacement
+	(*SubmitDriver)(nil),       // 43: hearth.replog.v1.SubmitDriver
+	(*StartConnectServer)(nil), // 44: hearth.replog.v1.StartConnectServer
+	(*KillDriver)(nil),         // 45: hearth.replog.v1.KillDriver
+	(*KillDrivers)(nil),        // 46: hearth.replog.v1.KillDrivers
+	(*ExpireDrivers)(nil),      // 47: hearth.replog.v1.ExpireDrivers
+	(*ClusterIdentity)(nil),    // 48: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),           // 49: hearth.replog.v1.Settings
+	(*Master)(nil),             // 50: hearth.replog.v1.Master
+	(*Offer)(nil),              // 51: hearth.replog.v1.Offer
+	(*WorkerExclusion)(nil),    // 52: hearth.replog.v1.WorkerExclusion
+	(*AppSpec)(nil),            // 53: hearth.replog.v1.AppSpec
+	(*StoredSecret)(nil),       // 54: hearth.replog.v1.StoredSecret
+	(*AuditLine)(nil),          // 55: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),       // 56: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),    // 57: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil),  // 58: hearth.replog.v1.ResourceAddresses
+	(*Hold)(nil),               // 59: hearth.replog.v1.Hold
+	(*DriverSpec)(nil),         // 60: hearth.replog.v1.DriverSpec
+	(*Label)(nil),              // 61: hearth.replog.v1.Label
+}
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
 	2,  // 1: hearth.replog.v1.Command.init_cluster:type_name -> hearth.replog.v1.InitCluster
