@@ -85,8 +85,8 @@ func (l *launching) purgeOwner(ctx context.Context) error {
 // purge kills a user's processes of other generations, and then discards their files. It does so once for each
 // generation. Any goroutine but the agent's may call it.
 func (a *agent) purge(ctx context.Context, user string, generation int64) error {
-	if a.dir.Generation(user) == generation {
-		return nil
+	if done, err := a.dir.Purged(user, generation); done || err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, purgeTimeout)
 	defer cancel()

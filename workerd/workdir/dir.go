@@ -53,8 +53,9 @@ type Dir struct {
 	python       sync.Mutex                     // orders the use and the eviction of entries in pythonDir
 	pythonBuilds map[string][]model.ExecutorRef // see holdPython
 
-	purges sync.Map      // for each removed user, a channel of capacity 1 that serializes Purge
-	purged chan struct{} // capacity 1; purgedDir has new entries
+	purges      sync.Map      // for each removed user, a channel of capacity 1 that serializes Purge
+	generations sync.Map      // for each removed user, the int64 in generationsDir
+	purged      chan struct{} // capacity 1; purgedDir has new entries
 
 	staging sync.Map // for each copy that StageArtifact works on, a channel that it closes afterwards
 	// stagedAt is the mtime of an intact staged copy. A write changes a copy's mtime. A restart changes

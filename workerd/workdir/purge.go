@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/internal/dirtree"
@@ -24,11 +25,36 @@ const (
 	purgedDir = "purged"
 )
 
-// Generation returns the argument of the last successful Purge of a user, or 0.
-func (w *Dir) Generation(user string) int64 {
-	text, _ := w.root().ReadFile(filepath.Join(generationsDir, ownerDigest(user)))
-	generation, _ := strconv.ParseInt(string(text), 10, 64) // after an error, the user is purged again
-	return generation
+// Purged reports whether a user's files belong to generation, or to a later one. Masters that were restored from a
+// backup can name an earlier generation than the worker knows.
+func (w *Dir) Purged(user string, generation int64) (bool, error) {
+	text, err := w.root().ReadFile(filepath.Join(generationsDir, ownerDigest(user)))
+	if errors.Is(err, fs.ErrNotExist) {
+		known, ok := w.generations.Load(user)
+		if !ok {
+			return false, nil
+		}
+		// The work directory was removed. A second purge would kill the user's new work.
+		return known.(int64) >= generation, w.recordGeneration(user, known.(int64))
+	}
+	if err != nil {
+		return false, err
+	}
+	recorded, _ := strconv.ParseInt(string(text), 10, 64) // if it is corrupt, the user is purged again
+	w.generations.Store(user, recorded)
+	return recorded >= generation, nil
+}
+
+func (w *Dir) recordGeneration(user string, generation int64) error {
+	if err := w.root().MkdirAll(generationsDir, 0o700); err != nil {
+		return err
+	}
+	path := filepath.Join(w.path, generationsDir, ownerDigest(user))
+	if err := atomicfile.Write(path, strconv.AppendInt(nil, generation, 10), 0o600); err != nil {
+		return err
+	}
+	w.generations.Store(user, generation)
+	return nil
 }
 
 // Purge kills the processes that have escaped from a removed user's executors, and discards the files that later
@@ -43,8 +69,8 @@ func (l *Launcher) Purge(ctx context.Context, user string, generation int64, sup
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if w.Generation(user) == generation {
-		return nil
+	if done, err := w.Purged(user, generation); done || err != nil {
+		return err
 	}
 	uids, err := l.Accounts.uidsOf(user)
 	if err != nil {
@@ -62,11 +88,7 @@ func (l *Launcher) Purge(ctx context.Context, user string, generation int64, sup
 	if err := w.discardFiles(user, homes); err != nil {
 		return err
 	}
-	if err := w.root().MkdirAll(generationsDir, 0o700); err != nil {
-		return err
-	}
-	path := filepath.Join(w.path, generationsDir, ownerDigest(user))
-	return atomicfile.Write(path, strconv.AppendInt(nil, generation, 10), 0o600)
+	return w.recordGeneration(user, generation)
 }
 
 // discardFiles moves dirs and a user's other directories to purgedDir. A job can make a deletion slow or make it
@@ -93,12 +115,8 @@ func (w *Dir) discardFiles(user string, dirs []string) error {
 	if len(dirs) == 0 {
 		return nil
 	}
-	if err := w.root().MkdirAll(purgedDir, 0o700); err != nil {
-		return err
-	}
 	for _, dir := range dirs {
-		err := w.root().Rename(dir, filepath.Join(purgedDir, rand.Text()))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := w.discard(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("discard %s: %w", dir, err)
 		}
 	}
@@ -106,7 +124,23 @@ func (w *Dir) discardFiles(user string, dirs []string) error {
 	case w.purged <- struct{}{}:
 	default:
 	}
-	return atomicfile.SyncDir(filepath.Join(w.path, purgedDir)) // before the new generation is recorded
+	err := atomicfile.SyncDir(filepath.Join(w.path, purgedDir)) // before the new generation is recorded
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// discard moves dir to purgedDir. On a full volume it deletes dir instead, which may hold what has filled it.
+func (w *Dir) discard(dir string) error {
+	err := w.root().MkdirAll(purgedDir, 0o700)
+	if err == nil {
+		err = w.root().Rename(dir, filepath.Join(purgedDir, rand.Text()))
+	}
+	if errors.Is(err, syscall.ENOSPC) {
+		return dirtree.Remove(w.root(), dir)
+	}
+	return err
 }
 
 // deletePurged deletes what Purge has discarded.

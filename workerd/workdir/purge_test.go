@@ -63,6 +63,13 @@ func TestPurge_DiscardsOneUsersFilesOncePerGeneration(t *testing.T) {
 	own := m.leaveFiles(l, "purged", 3)
 	m.purge(l, "purged", 7)
 	m.wantFiles(own, true)
+	m.purge(l, "purged", 6) // the masters were restored from a backup
+	m.wantFiles(own, true)
+	if err := os.RemoveAll(l.Dir.path + "/" + generationsDir); err != nil {
+		t.Fatal(err)
+	}
+	m.purge(l, "purged", 7)
+	m.wantFiles(own, true)
 	m.purge(l, "purged", 8)
 	m.wantFiles(own, false)
 
