@@ -75,3 +75,19 @@ func TestSimClusterLogin_RevokedTokenStaysInvalidAfterDataLoss(t *testing.T) {
 		x.want("token list", cmdutil.ExitRejected)
 	})
 }
+
+func TestSimClusterLogin_KeepsAnotherOperatorsToken(t *testing.T) {
+	dir, home := filepath.Join(t.TempDir(), "prod"), t.TempDir()
+	withEmptyMaster(t, dir, func(x *simCLI) {
+		x.s.Env = []string{"HOME=" + home}
+		x.run("cluster", "login", dir)
+		token := filepath.Join(t.TempDir(), "token")
+		x.run("token", "create", "--role", "operator", "--name", "pia", "--out", token)
+		if err := os.Rename(token, filepath.Join(home, ".config/hearth/login/token")); err != nil {
+			x.t.Fatal(err)
+		}
+		if out := x.run("cluster", "login", dir); !strings.Contains(out, "as pia (operator)") {
+			x.t.Errorf("want Pia to stay logged in:\n%s", out)
+		}
+	})
+}

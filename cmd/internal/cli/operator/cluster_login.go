@@ -11,6 +11,7 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/install"
+	"github.com/hearthd/hearth/cmd/internal/loginfile"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/model"
@@ -22,9 +23,10 @@ func newClusterLogin(s cmdutil.Streams) *cobra.Command {
 		Use:   "login DIR",
 		Short: "Log in as the cluster's operator",
 		Long: `Log in as the operator that "hearth cluster init" has named, with the current
-masters, CA and revocations of DIR. If you have no valid token of that user, the
-CA's key creates one that does not expire. This also works after you have lost
-or revoked your token, and after all masters have lost their data.
+masters, CA and revocations of DIR. If you are logged in as another operator,
+you keep that token. If you have no valid operator token, the CA's key creates
+one that does not expire. This also works after you have lost or revoked your
+token, and after all masters have lost their data.
 
 Give other operators a login of their own, with "hearth user add --role operator".`,
 		Example: "  hearth cluster login prod",
@@ -66,8 +68,7 @@ func (f *loginFlags) logInAsOperator(ctx context.Context, s cmdutil.Streams, clu
 		defer func() { _ = c.Close() }()
 		ctx, cancel := context.WithTimeout(ctx, f.timeout)
 		defer cancel()
-		file.Token, err = ensureOperatorToken(ctx, c, file.User, file.Token)
-		return err
+		return ensureOperatorToken(ctx, c, &file)
 	})
 	if err != nil {
 		return fmt.Errorf("cluster login: %w", err)
@@ -75,36 +76,39 @@ func (f *loginFlags) logInAsOperator(ctx context.Context, s cmdutil.Streams, clu
 	return f.logInWith(ctx, s, dir, file)
 }
 
-// ensureOperatorToken returns token if it is a valid operator token of user, and otherwise a new one. It revokes the
-// token that a leader has written to its disk while there was no operator.
-func ensureOperatorToken(ctx context.Context, c *cmdutil.Session, user string, token model.Secret) (model.Secret, error) {
+// ensureOperatorToken gives a login a new token, unless it has a valid one of any operator. It revokes the token
+// that a leader has written to its disk while there was no operator.
+func ensureOperatorToken(ctx context.Context, c *cmdutil.Session, login *loginfile.File) error {
 	var tokens []api.TokenView
 	list := func() (err error) {
 		tokens, err = c.Tokens(ctx)
 		return err
 	}
 	if err := c.ReadCurrent(ctx, list); err != nil {
-		return "", err
+		return err
 	}
-	id := model.HashBearer(token).ID()
-	valid := slices.ContainsFunc(tokens, func(t api.TokenView) bool { return t.ID == id && t.Name == user && isOperator(t) })
-	if !valid {
-		req, secret, err := newToken(user, string(model.RoleOperator), 0)
+	fromDisk := func(t api.TokenView) bool { return t.Name == acl.FirstTokenUser && t.Name != login.User }
+	id := model.HashBearer(login.Token).ID()
+	own := slices.IndexFunc(tokens, func(t api.TokenView) bool { return t.ID == id && isOperator(t) && !fromDisk(t) })
+	if own >= 0 {
+		login.User = tokens[own].Name
+	} else {
+		req, secret, err := newToken(login.User, string(model.RoleOperator), 0)
 		if err != nil {
-			return "", err
+			return err
 		}
 		if err := c.CreateToken(ctx, req); err != nil {
-			return "", err
+			return err
 		}
-		token = secret
+		login.Token = secret
 	}
 	for _, t := range tokens {
-		if t.Name != acl.FirstTokenUser || t.Name == user {
+		if !fromDisk(t) {
 			continue
 		}
 		if err := c.RevokeToken(ctx, t.ID); err != nil && !errors.Is(err, model.ErrNotFound) {
-			return "", err
+			return err
 		}
 	}
-	return token, nil
+	return nil
 }
