@@ -56,19 +56,23 @@ func (w *Dir) RemoveBlocks(id LaunchID) error {
 		return nil
 	}
 	if r := new(blocksRecord); err == nil && statefile.Unmarshal(data, r) == nil && checkApp(r.Ref.App) == nil {
-		for _, dir := range append(w.linkedDirs(r.Ref.App), filepath.Join(w.path, string(r.Ref.App))) {
-			err = errors.Join(err, w.inAppDir(dir, func(root dirtree.Root) error {
-				blocks := filepath.Join(scratchDir, blocksDir(r.Ref))
-				err := dirtree.RemoveExcept(root, blocks, r.served)
-				_ = root.Remove(blocks) // fails unless it is empty
-				return err
-			}))
+		blocks := filepath.Join(scratchDir, blocksDir(r.Ref))
+		// The root is the work directory, so that a foreign directory is set aside where pruning does not reach it.
+		err = r.remove(w.root(), filepath.Join(string(r.Ref.App), blocks))
+		for _, dir := range w.linkedDirs(r.Ref.App) {
+			err = errors.Join(err, w.inAppDir(dir, func(root dirtree.Root) error { return r.remove(root, blocks) }))
 		}
 	}
 	if err != nil {
 		return err
 	}
 	return w.root().RemoveAll(path)
+}
+
+func (r *blocksRecord) remove(root dirtree.Root, blocks string) error {
+	err := dirtree.RemoveExcept(root, blocks, r.served)
+	_ = root.Remove(blocks) // fails unless it is empty
+	return err
 }
 
 func (r *blocksRecord) served(name string, _ *unix.Stat_t) bool {

@@ -90,11 +90,12 @@ func TestForeignDirectory_IsSetAside(t *testing.T) {
 		dir     string
 		cleanUp func(mover) error
 	}{
-		"TMPDIR":          {"$TMPDIR", func(m mover) error { return m.l.Dir.RemoveTemp(LaunchOf(m.o.Ref.String())) }},
-		"scratch":         {"$HEARTH_LOCAL_DIRS", removeScratch},
-		"local directory": {"$SPARK_EXECUTOR_DIRS", removeScratch},
-		"blocks":          {"$SPARK_EXECUTOR_DIRS", removeBlocks},
-		"old /tmp":        {"$tmp", expire},
+		"TMPDIR":                    {"$TMPDIR", func(m mover) error { return m.l.Dir.RemoveTemp(LaunchOf(m.o.Ref.String())) }},
+		"scratch":                   {"$HEARTH_LOCAL_DIRS", removeScratch},
+		"local directory":           {"$SPARK_EXECUTOR_DIRS", removeScratch},
+		"blocks":                    {"$SPARK_EXECUTOR_DIRS", removeBlocks},
+		"blocks on the work volume": {"$cwd/../scratch/executor-0", removeBlocks},
+		"old /tmp":                  {"$tmp", expire},
 		"pruning": {"$cwd", func(m mover) error {
 			_, err := m.l.Dir.removeApp(appDir{name: string(m.o.Ref.App)}, time.Now())
 			return err
