@@ -136,18 +136,27 @@ func (g *gauge) size(x *writer) int64 {
 }
 
 // culprit returns a writer of the user who holds the most, or nil unless workloads have caused two thirds of the
-// growth. It is that user's largest, or the fastest-growing of those with at least half its size.
-func (g *gauge) culprit(writers []*writer, growth int64) *writer {
-	var written int64
-	users := map[string]int64{}
+// growth. It is that user's largest, or the fastest-growing of those with at least half its size. volume is the
+// size of the volume.
+func (g *gauge) culprit(writers []*writer, growth, volume int64) *writer {
+	var total, fastest int64
+	holds, wrote := map[string]int64{}, map[string]int64{}
 	for _, x := range writers {
-		written += g.written(x)
-		users[x.user] += g.size(x)
+		total += g.written(x)
+		holds[x.user] += g.size(x)
+		wrote[x.user] += g.written(x)
+		fastest = max(fastest, wrote[x.user])
 	}
-	if growth <= 0 || 3*written < 2*growth {
+	if growth <= 0 || 3*total < 2*growth {
 		return nil
 	}
-	user := slices.MaxFunc(writers, func(a, b *writer) int { return cmp.Compare(users[a.user], users[b.user]) }).user
+	// Stopping a small, idle user would only delay stopping the one who is writing.
+	suspects := slices.DeleteFunc(slices.Clone(writers), func(x *writer) bool {
+		small := 3*holds[x.user] <= volume
+		idle := 4*wrote[x.user] < fastest
+		return small && idle
+	})
+	user := slices.MaxFunc(suspects, func(a, b *writer) int { return cmp.Compare(holds[a.user], holds[b.user]) }).user
 	own := slices.DeleteFunc(slices.Clone(writers), func(x *writer) bool { return x.user != user })
 	bySize := func(a, b *writer) int { return cmp.Compare(g.size(a), g.size(b)) }
 	byGrowth := func(a, b *writer) int { return cmp.Or(cmp.Compare(g.written(a), g.written(b)), bySize(a, b)) }
@@ -227,13 +236,7 @@ func (c *Cleaner) relieve(ctx context.Context, g *gauge, full func() bool) (evic
 	writers := c.dir.writers(ctx, g, c.apps.Processes(ctx))
 	growth = max(growth, g.growth(g.read()))
 	g.setBaseline(writers, growth)
-	x := g.culprit(writers, growth)
-	app := x
-	if x != nil && x.app == "" {
-		if app = c.dir.pythonBuilder(x.dir); app == nil {
-			app = homeWriter(g, x, writers)
-		}
-	}
+	x, app := c.blame(g, writers, growth)
 	var finished int64
 	for _, other := range writers {
 		if other.finished && other != x {
@@ -250,6 +253,25 @@ func (c *Cleaner) relieve(ctx context.Context, g *gauge, full func() bool) (evic
 		return false, err
 	}
 	return true, errors.Join(err, c.evict(ctx, g, x, app))
+}
+
+// blame returns the culprit and the application to stop for it, or two nils. It passes over a home that no job can
+// be blamed for, which must not shield the next writer.
+func (c *Cleaner) blame(g *gauge, writers []*writer, growth int64) (x, app *writer) {
+	for suspects := slices.Clone(writers); ; {
+		x = g.culprit(suspects, growth, g.read().total)
+		if x == nil || x.app != "" {
+			return x, x
+		}
+		app = c.dir.pythonBuilder(x.dir)
+		if app == nil {
+			app = homeWriter(g, x, writers)
+		}
+		if app != nil {
+			return x, app
+		}
+		suspects = slices.DeleteFunc(suspects, func(other *writer) bool { return other == x })
+	}
 }
 
 // reclaim removes what terminated executors have left, if g measures the work volume.

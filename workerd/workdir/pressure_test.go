@@ -38,12 +38,39 @@ func TestGauge_Culprit(t *testing.T) {
 		g.setBaseline(writers, c.growth)
 		writers[0].held += c.later[0]
 		got := ""
-		if x := g.culprit(writers, c.growth+c.later[0]+c.later[1]); x != nil {
+		if x := g.culprit(writers, c.growth+c.later[0]+c.later[1], 100); x != nil {
 			got = x.dir
 		}
 		if got != c.want {
 			t.Errorf("%s: got culprit %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestGauge_CulpritIsIdleOnlyIfLarge(t *testing.T) {
+	for held, want := range map[int64]string{6: "bob", 40: "ann"} {
+		var g gauge
+		writers := []*writer{
+			{dir: "a", app: "a", user: "ann", held: held},
+			{dir: "b", app: "b", user: "bob", held: 5, changed: 5},
+		}
+		g.setBaseline(writers, 5)
+		if got := g.culprit(writers, 5, 100).user; got != want {
+			t.Errorf("Ann is idle with %d: got the culprit %s, want %s", held, got, want)
+		}
+	}
+}
+
+func TestCleaner_HomeWithoutAJobShieldsNobody(t *testing.T) {
+	w := smallWorkDir(t)
+	g := &gauge{roots: []string{w.path}, baseline: map[string]int64{"home": 6 << 20}}
+	writers := []*writer{
+		{dir: "home", uid: 5002, user: "bob", held: 6 << 20, recent: 6 << 20},
+		{dir: "a", app: "a", uid: 5001, user: "ann", held: 3 << 20},
+	}
+	cleaner := NewCleaner(hclog.NewNullLogger(), w, 0, 0, &fakeJobs{}, nil, nil)
+	if _, app := cleaner.blame(g, writers, 3<<20); app != writers[1] {
+		t.Errorf("got %+v, want Ann's application", app)
 	}
 }
 
