@@ -252,7 +252,7 @@ func (c *Cleaner) relieve(ctx context.Context, g *gauge, full func() bool) (evic
 	if !full() || ctx.Err() != nil {
 		return false, err
 	}
-	return true, errors.Join(err, c.evict(ctx, g, x, app))
+	return true, errors.Join(err, c.evict(ctx, g, x, app, writers))
 }
 
 // blame returns the culprit and the application to stop for it, or two nils. It passes over a home that no job can

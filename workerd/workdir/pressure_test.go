@@ -146,6 +146,33 @@ func TestCleaner_StopsUserWhoSitsOnVolume(t *testing.T) {
 	}
 }
 
+func TestCleaner_StopsAllUsersOfATmpBeforeEmptyingIt(t *testing.T) {
+	testtier.Real(t)
+	w, jobs := smallWorkDir(t), &fakeJobs{running: map[model.ExecutorRef]int{}}
+	run := func(script string) { machine{T: t, dir: w.path}.run(nil, script) }
+	for n, owner := range []string{"bob", "bob", "ann"} {
+		ref, user := model.ExecutorRef{App: appN(n + 1)}, &Account{UID: 5001 + n/2}
+		dir, createErr := w.create(ref, owner)
+		tempErr := w.CreateTemp(ref.String(), user)
+		temps, err := w.useUserTemps(ref.String(), owner, user)
+		if err := errors.Join(createErr, tempErr, err, user.give(dir)); err != nil {
+			t.Fatal(err)
+		}
+		jobs.running[ref] = -1
+		if n == 0 {
+			run("head -c 8700K /dev/zero >" + temps + "/tmp/table")
+			run(": >tick; until : >tock; find tock -newer tick | grep -q .; do :; done") // file times are coarse
+		}
+	}
+	cleaner := NewCleaner(hclog.NewNullLogger(), w, 0, 0, jobs, nil, nil)
+	cleaner.checkVolumes(t.Context(), false)
+	run("head -c 900K /dev/zero >" + string(appN(3)) + "/0/f")
+	cleaner.checkVolumes(t.Context(), false)
+	if diff := cmp.Diff([]model.AppID{appN(2), appN(1)}, jobs.stopped); diff != "" {
+		t.Errorf("stopped (-want +got):\n%s", diff)
+	}
+}
+
 // Job 1 is Ann's and the others are Bob's, under one account. $own is its home. The volume fills within one poll.
 func TestCleaner_FullVolume(t *testing.T) {
 	testtier.Real(t)

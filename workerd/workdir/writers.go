@@ -186,7 +186,7 @@ func homeWriter(g *gauge, home *writer, writers []*writer) *writer {
 }
 
 // evict stops app and frees the space of x, which is app itself or its user's home.
-func (c *Cleaner) evict(ctx context.Context, g *gauge, x, app *writer) error {
+func (c *Cleaner) evict(ctx context.Context, g *gauge, x, app *writer, writers []*writer) error {
 	l, what := g.read(), cmp.Or(string(x.app), "the home directory "+x.dir)
 	if strings.HasPrefix(x.dir, userTempsDir+"/") {
 		what = "its user's /" + strings.ReplaceAll(filepath.Base(x.dir), "-", "/")
@@ -215,7 +215,7 @@ func (c *Cleaner) evict(ctx context.Context, g *gauge, x, app *writer) error {
 		case isUserTemp(x.dir):
 			err = c.dir.removeNewTemps(x.dir, app.started)
 			if 2*remaining() > x.held {
-				err = errors.Join(err, c.dir.emptyUserTemp(x.dir))
+				err = errors.Join(err, c.stopOthers(ctx, app, writers, reason), c.dir.emptyUserTemp(x.dir))
 			}
 		default:
 			err = dirtree.RemoveCreatedSince(c.dir.root(), x.dir, app.started)
@@ -256,6 +256,17 @@ func (c *Cleaner) stop(ctx context.Context, app *writer, reason string) error {
 	running := func(ref model.ExecutorRef) bool { return c.apps.Running(ctx, ref) }
 	for began := time.Now(); err == nil && slices.ContainsFunc(killed, running) && time.Since(began) < evictionWait; {
 		err = retry.Sleep(ctx, evictionPoll)
+	}
+	return err
+}
+
+// stopOthers stops the other running applications of app's user. They share its /tmp, and could take what remains
+// of a table there for all of it.
+func (c *Cleaner) stopOthers(ctx context.Context, app *writer, writers []*writer, reason string) (err error) {
+	for _, other := range writers {
+		if other.app != app.app && other.user == app.user && len(other.running) > 0 {
+			err = errors.Join(err, c.stop(ctx, other, reason))
+		}
 	}
 	return err
 }
