@@ -19,7 +19,8 @@ func TestPythonKey_HasVariablesThatSelectPackages(t *testing.T) {
 	key := func(secrets map[string]string, env ...string) string {
 		var o wire.LaunchRequest
 		o.Spec.Secrets, o.Spec.Command.Env = secrets, env
-		return new(Launcher).PythonKey(&o, nil, uv.Command{Files: map[string]string{"lock.txt": "-i https://ann:${TOKEN}@host/${STAGE}"}})
+		python := &model.Python{Requirements: "-i https://ann:${TOKEN}@host/${STAGE}\nsix"}
+		return new(Launcher).PythonKey(&o, nil, uv.Tool{}.Resolve(python, ""))
 	}
 	for name, want := range map[string]bool{"STAGE": true, "UV_INDEX": true, "TOKEN": false, "OTHER": false} {
 		plain, secret := key(nil, name+"=a") != key(nil, name+"=b"), key(map[string]string{name: "a"}) != key(map[string]string{name: "b"})
