@@ -92,7 +92,7 @@ func (a *agent) purge(ctx context.Context, user string, generation int64) error 
 	defer cancel()
 	for backoff := retry.New(firstPurgePoll, lastPurgePoll); ; {
 		left := 0
-		err := a.do(ctx, func() {
+		err := a.do(ctx, func() { //nolint:contextcheck // kills are background goroutines
 			kills, n := a.table.Purge(user, generation)
 			left = n
 			a.perform(kills)

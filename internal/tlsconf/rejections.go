@@ -65,7 +65,7 @@ func (l *RejectionLog) ConnState(conn net.Conn, state http.ConnState) {
 	if !ok || state != http.StateClosed {
 		return
 	}
-	if err := secured.Handshake(); err != nil { //nolint:noctx // returns the result of the server's handshake
+	if err := secured.Handshake(); err != nil { // returns the result of the server's handshake
 		l.Add(conn.RemoteAddr(), err)
 	}
 }
