@@ -78,6 +78,16 @@ var fencedMessages = map[string]func(*testing.T, *agent, wire.Fence) bool{
 	"AppEnded": func(_ *testing.T, a *agent, f wire.Fence) bool {
 		return hasEffect(a, wire.WorkerDown{AppEnded: &wire.AppEndedNotice{Fence: f, App: ref(0).App}})
 	},
+	"Purge": func(t *testing.T, a *agent, f wire.Fence) bool {
+		a.backgroundCtx = t.Context()
+		a.handleRequest(wire.WorkerDown{Purge: &wire.PurgeRequest{Fence: f}})
+		if a.stopPurge == nil {
+			return false
+		}
+		a.stopPurge()
+		a.background.Wait()
+		return true
+	},
 }
 
 func TestAgent_FencesEveryLeaderMessage(t *testing.T) {
