@@ -66,17 +66,6 @@ func (t Template) defaultProperties(policy model.SchedulingPolicy) map[string]st
 	return props
 }
 
-// redactRequests keeps requests, which include the options of a JDBC source, out of the descriptions of jobs and
-// stages. A group can read those. The Connect tab has another format, and still shows them to the owner.
-func redactRequests(props map[string]string) {
-	const property, fallback = "spark.sql.redaction.string.regex", "spark.redaction.string.regex"
-	pattern := `(?s:^session_id: .*)` // the first field of an ExecutePlanRequest
-	if own := cmp.Or(props[property], props[fallback]); own != "" {
-		pattern += "|" + own
-	}
-	props[property] = pattern
-}
-
 // Validate reports a template from which no server could start.
 func (t Template) Validate() error {
 	if t.Properties[submit.VersionProperty] == "" {
@@ -105,7 +94,6 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Dri
 		all[submit.VersionProperty] = usualSeries(site.Workers)
 	}
 	maps.Copy(all, props)
-	redactRequests(all)
 	version := all[submit.VersionProperty]
 	switch {
 	case version == "":

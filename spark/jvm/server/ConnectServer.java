@@ -95,6 +95,7 @@ public class ConnectServer {
     if (conf.contains(REDACTION)) { // Spark's default keeps the token out of the UI and event logs
       conf.set(REDACTION, conf.get(REDACTION) + "|connect.authenticate.token");
     }
+    redactRequests(conf);
     // The last one runs first, so the others see no heartbeats.
     conf.set(
         INTERCEPTORS,
@@ -118,6 +119,18 @@ public class ConnectServer {
       lastBusyNanos = System.nanoTime();
     }
     Relay.sparkPort = SparkConnectService$.MODULE$.localPort();
+  }
+
+  /**
+   * Keeps requests, which include the options of a JDBC source, out of the descriptions of jobs and
+   * stages. A group can read those. The Connect tab has another format, and still shows them to the
+   * owner.
+   */
+  private static void redactRequests(SparkConf conf) {
+    String property = "spark.sql.redaction.string.regex";
+    String request = "(?s:^session_id: .*)"; // the first field of an ExecutePlanRequest
+    String own = conf.get(property, conf.get("spark.redaction.string.regex", ""));
+    conf.set(property, own.isEmpty() ? request : request + "|" + own);
   }
 
   /** Returns once the server is stopping. */
