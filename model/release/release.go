@@ -30,16 +30,6 @@ func Compare(a, b string) int {
 	return cmp.Or(order, cmp.Compare(a, b))
 }
 
-// Required returns the release that an application's required labels name, or "".
-func Required(require map[string]string) string {
-	for _, label := range slices.Sorted(maps.Keys(require)) {
-		if version, ok := model.SparkRelease(label); ok {
-			return version
-		}
-	}
-	return ""
-}
-
 // Workers holds the labels of each worker. Its methods do not modify them.
 type Workers []map[string]string
 
