@@ -96,6 +96,7 @@ func restoreOntoRebuiltHosts(t *testing.T, _ e2e.SparkInstall) {
 	lost := r.status(t).Workers
 	r.operate(t, "operator", "snapshot", "save", "backup.snap")
 	r.rebuild(t, r.hosts...)
+	r.step(t, "3. Log in") // the new cluster knows no token
 	r.operate(t, "operator", "snapshot", "restore", "--yes", "backup.snap")
 	restored := time.Now()
 	r.awaitStreams(t, streams, lost)
