@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // Per-attempt timeouts.

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
 
-	"github.com/hearthd/hearth/internal/limit"
+	"github.com/hearthd/hearth/security/limit"
 )
 
 // Failure detector settings. Masters detect a failure in 1 to 2 s in a small pool, compared with 7 to

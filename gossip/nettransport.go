@@ -12,8 +12,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/security/limit"
 )
 
 // Network limits.

@@ -8,7 +8,6 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/gossip"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd/acl"
 	"github.com/hearthd/hearth/masterd/archive"
 	"github.com/hearthd/hearth/masterd/endpoint"
@@ -21,6 +20,7 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/web"
 )
 

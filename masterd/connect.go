@@ -11,10 +11,10 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
-	"github.com/hearthd/hearth/internal/limit"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/connect"
 )
 

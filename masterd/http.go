@@ -14,10 +14,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/hearthd/hearth/internal/limit"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd/endpoint"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/web"
 )
 

@@ -16,7 +16,6 @@ import (
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/internal/lifecycle"
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/masterd/health"
 	"github.com/hearthd/hearth/masterd/leader"
 	"github.com/hearthd/hearth/masterd/membership"
@@ -28,6 +27,7 @@ import (
 	"github.com/hearthd/hearth/raftnode/failover"
 	"github.com/hearthd/hearth/raftnode/store"
 	"github.com/hearthd/hearth/raftnode/transport"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/web"
 )
 

@@ -6,9 +6,9 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/hearthd/hearth/internal/limit"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // Each port gets this fraction of the open files. gRPC takes a half, and gossip 256. The rest is for

@@ -11,11 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/internal/limit"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd/endpoint"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/connect"
 	"github.com/hearthd/hearth/spark/gateway"
 	"github.com/hearthd/hearth/spark/rest"

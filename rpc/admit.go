@@ -10,10 +10,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
 
-	"github.com/hearthd/hearth/internal/limit"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // limitListener applies the connection limits of a master, a worker or a driver.

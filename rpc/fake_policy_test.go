@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/internal/ca"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/ca"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // fakePolicy is an in-memory auth.Policy.

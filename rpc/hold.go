@@ -9,9 +9,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/limit"
 )
 
 // holdLimiter bounds the calls and sessions that are waiting for a leader.

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/attributes"
 	"google.golang.org/grpc/resolver"
 
-	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // targetScheme selects the renewal resolver, which leaves DNS lookups to the dialer. gRPC's default

@@ -16,10 +16,10 @@ import (
 	"google.golang.org/grpc/reflection"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/security/limit"
 )
 
 // ServerConfig configures a Server.

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
 
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/limit"
 )
 
 // share accounts for the memory of one user's messages.

@@ -7,10 +7,10 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/internal/limit"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/rpc/auth"
 	"github.com/hearthd/hearth/rpc/convert"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/wire"
 )
 

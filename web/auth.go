@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/limit"
 )
 
 // contentPolicy forbids inline scripts and styles, external resources and framing.

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/retry"
+	"github.com/hearthd/hearth/security/limit"
 )
 
 // events serves a server-sent event stream with at most one "change" event per liveGap. Events

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/test/testtier"
 )
 

@@ -11,9 +11,9 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/hearthd/hearth/internal/limit"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // PprofPath is the prefix of the paths that [Pprof] serves.

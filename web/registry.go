@@ -10,8 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/security/limit"
 )
 
 // maxScrapes limits concurrent scrapes.

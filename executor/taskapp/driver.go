@@ -16,9 +16,9 @@ import (
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/executor/taskapp/dynalloc"
 	"github.com/hearthd/hearth/executor/taskapp/tasksched"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/atomicfile"
-	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 const (

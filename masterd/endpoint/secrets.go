@@ -11,12 +11,12 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/fsm/codec"
-	"github.com/hearthd/hearth/internal/keyring"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/security/secretkeys"
 )
 
 // SecretService encrypts users' secrets, and decrypts them for workers. See ADR 0034.
@@ -33,30 +33,30 @@ type SecretService struct {
 
 var errUnverifiedOwner = fmt.Errorf("%w: on a secured cluster, only an authenticated user has secrets: use an access token", model.ErrRejected)
 
-func (s *SecretService) ring() (*keyring.Ring, error) {
+func (s *SecretService) loadKeys() (*secretkeys.Set, error) {
 	if s.KeyFile == "" {
 		return nil, errors.New("secrets.key_file is not set; an operator must give all masters the file from `hearth operator secrets keygen`")
 	}
-	ring, err := keyring.Load(s.KeyFile)
+	keys, err := secretkeys.Load(s.KeyFile)
 	if err != nil {
 		return nil, fmt.Errorf("secrets.key_file: %w", err)
 	}
-	return ring, nil
+	return keys, nil
 }
 
-// completeRing fails unless this master has the key of every secret. A master with the wrong file would
+// allKeys fails unless this master has the key of every secret. A master with the wrong file would
 // otherwise store values that no other can decrypt.
-func (s *SecretService) completeRing() (*keyring.Ring, error) {
-	ring, err := s.ring()
+func (s *SecretService) allKeys() (*secretkeys.Set, error) {
+	keys, err := s.loadKeys()
 	if err != nil {
 		return nil, err
 	}
 	for secret := range s.View().Secrets {
-		if !ring.Has(secret.KeyID) {
+		if !keys.Has(secret.KeyID) {
 			return nil, fmt.Errorf("secrets.key_file lacks key %s; an operator must restore it, or delete the secrets that need it", secret.KeyID)
 		}
 	}
-	return ring, nil
+	return keys, nil
 }
 
 // CheckKeys returns an error if the key file is unusable, or lacks the key of a stored secret.
@@ -67,7 +67,7 @@ func (s *SecretService) CheckKeys() (err error) {
 		return false
 	})
 	if needed {
-		_, err = s.completeRing()
+		_, err = s.allKeys()
 	}
 	return err
 }
@@ -89,11 +89,11 @@ func (s *SecretService) SetSecret(ctx context.Context, call rpc.CallInfo, name s
 	if !s.Committer.Leader.Leading() {
 		return s.Committer.Leader.NotLeader()
 	}
-	ring, err := s.completeRing()
+	keys, err := s.allKeys()
 	if err != nil {
 		return fmt.Errorf("%w: on the leader, %w", model.ErrRejected, err)
 	}
-	_, err = s.Committer.commit(ctx, call, setSecretCommand(ring.Encrypt(auth.CallerOf(ctx).QualifiedName(), name, value), nil))
+	_, err = s.Committer.commit(ctx, call, setSecretCommand(keys.Encrypt(auth.CallerOf(ctx).QualifiedName(), name, value), nil))
 	return err
 }
 
@@ -121,23 +121,23 @@ func (s *SecretService) RekeySecrets(ctx context.Context) (string, error) {
 	if !s.Committer.Leader.Leading() {
 		return "", s.Committer.Leader.NotLeader()
 	}
-	ring, err := s.completeRing()
+	keys, err := s.allKeys()
 	if err != nil {
 		return "", fmt.Errorf("%w: on the leader, %w", model.ErrRejected, err)
 	}
 	for old := range s.View().Secrets {
-		if old.KeyID == ring.Primary {
+		if old.KeyID == keys.Primary {
 			continue
 		}
-		value, err := ring.Decrypt(old)
+		value, err := keys.Decrypt(old)
 		if err != nil {
 			return "", err
 		}
-		if err := command.Commit(ctx, s.Committer.Node, setSecretCommand(ring.Encrypt(old.Owner, old.Name, value), old.Ciphertext)); err != nil {
+		if err := command.Commit(ctx, s.Committer.Node, setSecretCommand(keys.Encrypt(old.Owner, old.Name, value), old.Ciphertext)); err != nil {
 			return "", err
 		}
 	}
-	return ring.Primary, nil
+	return keys.Primary, nil
 }
 
 // ProcessSecrets decrypts the secrets of a process for its worker. Any master may serve it: one that has
@@ -156,7 +156,7 @@ func (s *SecretService) ProcessSecrets(ctx context.Context, ref model.ExecutorRe
 	if s.Secured && v.VerifiedOwner(ref.App) == "" {
 		return nil, errUnverifiedOwner
 	}
-	ring, err := s.ring()
+	keys, err := s.loadKeys()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", model.ErrUnavailable, err)
 	}
@@ -167,7 +167,7 @@ func (s *SecretService) ProcessSecrets(ctx context.Context, ref model.ExecutorRe
 		if !ok {
 			return nil, fmt.Errorf("%w: secret %s was deleted; create it with `hearth secret set`", model.ErrNotFound, name)
 		}
-		if values[name], err = ring.Decrypt(secret); err != nil {
+		if values[name], err = keys.Decrypt(secret); err != nil {
 			return nil, err
 		}
 	}

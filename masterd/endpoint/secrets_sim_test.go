@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/internal/keyring"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/secretkeys"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
 )
@@ -26,12 +26,12 @@ func TestSimSecrets_WorkWaitsForAnyMasterWithTheKey(t *testing.T) {
 		c.StartMasters(3)
 		leader, cl := c.Settled(time.Minute), c.Client()
 		c.StartWorkers(1) // it does not separate users
-		keyring.AddKey(keyOf(leader))
+		secretkeys.AddKey(keyOf(leader))
 		if err := cl.SetSecret(t.Context(), "db", "hunter2"); err != nil {
 			t.Fatal(err)
 		}
 		os.Rename(keyOf(leader), filepath.Join(dir, "right"))
-		keyring.AddKey(keyOf(leader))
+		secretkeys.AddKey(keyOf(leader))
 		if err := cl.SetSecret(t.Context(), "s3", "x"); !errors.Is(err, model.ErrRejected) {
 			t.Errorf("set with the wrong key: got %v, want ErrRejected", err)
 		}
@@ -84,7 +84,7 @@ func TestSimSecrets_DifferentKeysRaiseAlarmBeforeFirstSecret(t *testing.T) {
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		dir := t.TempDir()
 		right := filepath.Join(dir, "right")
-		keyring.AddKey(right)
+		secretkeys.AddKey(right)
 		c.Tune = func(host string, cfg *masterd.Config, _ *masterd.Deps) {
 			cfg.SecretsKeyFile = filepath.Join(dir, host)
 			os.Link(right, cfg.SecretsKeyFile)
@@ -104,7 +104,7 @@ func TestSimSecrets_DifferentKeysRaiseAlarmBeforeFirstSecret(t *testing.T) {
 		wantAlarm("same key", false)
 		os.Remove(standby)
 		wantAlarm("no key", true)
-		keyring.AddKey(standby)
+		secretkeys.AddKey(standby)
 		wantAlarm("wrong key", true)
 		os.Rename(right, standby)
 		wantAlarm("repaired", false)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/hearthd/hearth/internal/keyring"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/secretkeys"
 	"github.com/hearthd/hearth/test/teststate"
 )
 
@@ -16,15 +16,15 @@ import (
 func placeWithSecret(t *testing.T, state *teststate.State) (*SecretService, model.ExecutorRef) {
 	t.Helper()
 	s := &SecretService{KeyFile: filepath.Join(t.TempDir(), "key"), View: state.View, Log: hclog.NewNullLogger()}
-	if _, err := keyring.AddKey(s.KeyFile); err != nil {
+	if _, err := secretkeys.AddKey(s.KeyFile); err != nil {
 		t.Fatal(err)
 	}
-	ring, err := s.ring()
+	keys, err := s.loadKeys()
 	if err != nil {
 		t.Fatal(err)
 	}
 	owner := model.QualifiedName(teststate.Owner, !state.Unverified)
-	state.Commit(setSecretCommand(ring.Encrypt(owner, "db", "hunter2"), nil))
+	state.Commit(setSecretCommand(keys.Encrypt(owner, "db", "hunter2"), nil))
 	spec := teststate.DriverSpec()
 	spec.Secrets = map[string]string{"DB": "db"}
 	return s, state.Place(state.Submit(spec))

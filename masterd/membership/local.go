@@ -12,10 +12,10 @@ import (
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/gossip"
-	"github.com/hearthd/hearth/internal/keyring"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/raftnode"
+	"github.com/hearthd/hearth/security/secretkeys"
 	"github.com/hearthd/hearth/wire"
 )
 
@@ -71,8 +71,8 @@ func (l *Local) Tags() gossip.Tags {
 
 // secretsKeyID returns "" for an unusable file, which has its own alarm.
 func (l *Local) secretsKeyID() string {
-	if ring, err := keyring.Load(l.SecretsKeyFile); err == nil {
-		return ring.Primary
+	if keys, err := secretkeys.Load(l.SecretsKeyFile); err == nil {
+		return keys.Primary
 	}
 	return ""
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/raftnode/store"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/test/testport"
 	"github.com/hearthd/hearth/test/testtier"
 )

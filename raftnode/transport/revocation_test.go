@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/test/simnet"
 	"github.com/hearthd/hearth/test/testca"

@@ -7,8 +7,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/hearthd/hearth/internal/limit"
-	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/security/limit"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // StreamLayer provides connections between masters. Addr returns the advertised address. Accept and

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/testca"
 	"github.com/hearthd/hearth/test/testport"
 	"github.com/hearthd/hearth/test/testtier"

@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // AuthorizeHTTP checks that an HTTP request has the role want, using the same credentials as gRPC.

@@ -12,9 +12,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/submit"
 )

@@ -9,9 +9,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/limit"
 )
 
 // pollInterval is how often a waiting call checks the local replica.

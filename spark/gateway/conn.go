@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/auth"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"

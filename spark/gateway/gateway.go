@@ -12,9 +12,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/auth"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sizing"

@@ -7,9 +7,9 @@ import (
 	"io"
 	"time"
 
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/frame"
 )
 

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/spark/auth"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/wire"

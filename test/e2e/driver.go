@@ -19,8 +19,8 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/executor/taskapp"
 	"github.com/hearthd/hearth/executor/taskapp/tasksched"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // driverMain replaces the tests when driverVariable is set to "MASTERS|COUNT|NAME". It runs COUNT

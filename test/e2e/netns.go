@@ -23,8 +23,8 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/ca"
-	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/security/ca"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // NetnsMasters is three masters in separate network namespaces, joined by a bridge in a fourth. The

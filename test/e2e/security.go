@@ -19,11 +19,11 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/localcluster"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/security/ca"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // SecureVariable enables mTLS, gossip encryption and tokens in every test cluster.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/internal/ca"
-	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/security/ca"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // Cluster is the cluster name that New uses.

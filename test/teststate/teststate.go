@@ -13,11 +13,11 @@ import (
 
 	"github.com/hearthd/hearth/fsm"
 	"github.com/hearthd/hearth/fsm/codec"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd/command"
 	"github.com/hearthd/hearth/model"
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 	"github.com/hearthd/hearth/rpc/auth"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/wire"
 )
 

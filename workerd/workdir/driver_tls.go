@@ -14,8 +14,8 @@ import (
 	"strings"
 
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/wire"
 )
 

@@ -17,9 +17,9 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/internal/dirtree"
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/workerd/supervisor/logfile"
 )
 

@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/internal/limit"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/limit"
 	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 	"github.com/hearthd/hearth/workerd/reconcile"

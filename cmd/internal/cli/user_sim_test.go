@@ -17,10 +17,10 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/cmd/internal/cli/operator"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/keyring"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/secretkeys"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/testca"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/workerd"
@@ -37,7 +37,7 @@ func runTeam(t *testing.T, masters int, test func(*testing.T, team)) {
 	t.Helper()
 	testcluster.RunSeed(t, 1, func(t *testing.T, c *testcluster.Cluster) {
 		ca, key := testca.New(t), filepath.Join(t.TempDir(), "key")
-		keyring.AddKey(key)
+		secretkeys.AddKey(key)
 		c.Tune = func(host string, cfg *masterd.Config, deps *masterd.Deps) {
 			src := ca.Source(t, tlsconf.RoleMaster, host, c.Addr(host))
 			deps.ServerTLS, deps.ClientTLS = src.Server(), src.Client()

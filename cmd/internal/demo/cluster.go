@@ -14,9 +14,9 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/internal/keyring"
 	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/secretkeys"
 )
 
 // startTimeout limits the startup of the whole cluster.
@@ -46,7 +46,7 @@ func (c *cluster) start(ctx context.Context) error {
 	if c.sec, err = c.cfg.secure(); err != nil {
 		return err
 	}
-	if _, err := keyring.AddKey(filepath.Join(c.cfg.Dir, secretsKeyFile)); err != nil {
+	if _, err := secretkeys.AddKey(filepath.Join(c.cfg.Dir, secretsKeyFile)); err != nil {
 		return err
 	}
 	args := c.masterArgs()

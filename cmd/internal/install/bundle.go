@@ -14,10 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/statefile"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/ca"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // The masters' keys, in a cluster's directory, in bundles and on hosts.

@@ -22,12 +22,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/cgroup"
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/loopback"
 	"github.com/hearthd/hearth/internal/proc"
-	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/security/ca"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/sparkconf"
 	"github.com/hearthd/hearth/workerd/supervisor"
 )

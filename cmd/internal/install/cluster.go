@@ -17,14 +17,14 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/atomicfile"
-	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/datadir"
-	"github.com/hearthd/hearth/internal/keyring"
 	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/internal/loopback"
 	"github.com/hearthd/hearth/internal/statefile"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/ca"
+	"github.com/hearthd/hearth/security/secretkeys"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 const (
@@ -86,7 +86,7 @@ func (c *Cluster) create() error {
 	if _, err := ca.Init(c.path(caDir), c.Name, ca.DefaultCALifetime); err != nil {
 		return err
 	}
-	if _, err := keyring.AddKey(c.path(secretsKeyFile)); err != nil {
+	if _, err := secretkeys.AddKey(c.path(secretsKeyFile)); err != nil {
 		return err
 	}
 	for name, text := range map[string]string{sparkSecretFile: rand.Text() + rand.Text(), ".gitignore": "*"} {

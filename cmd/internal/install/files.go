@@ -17,10 +17,10 @@ import (
 
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/atomicfile"
-	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/statefile"
-	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/security/ca"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 //go:embed config.hcl.tmpl

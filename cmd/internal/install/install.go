@@ -17,8 +17,8 @@ import (
 	"github.com/hearthd/hearth/internal/datadir"
 	"github.com/hearthd/hearth/internal/safetext"
 	"github.com/hearthd/hearth/internal/statefile"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/sparkconf"
 )
 

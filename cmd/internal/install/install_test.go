@@ -19,9 +19,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/ca"
-	"github.com/hearthd/hearth/internal/keyring"
-	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/security/ca"
+	"github.com/hearthd/hearth/security/secretkeys"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // No other test uses these addresses, so probing their ports disturbs none.
@@ -174,7 +174,7 @@ func TestRun_KeepsEdits(t *testing.T) {
 	write(h.Layout.path(revoked), read(h.cluster.path(caDir, tlsconf.RevokedFile)))
 	h.wantNoChange(t, "keep .*revoked.pem.*keep .*worker.hcl.*hearth worker restart"+succeeds)
 
-	must(keyring.AddKey(h.cluster.path(secretsKeyFile)))
+	must(secretkeys.AddKey(h.cluster.path(secretsKeyFile)))
 	h.renew()
 	write(h.software+"/uv", "#!/bin/sh")
 	h.run(t, "merge .*worker.hcl.new"+succeeds)
@@ -215,7 +215,7 @@ func TestRun_AppliesFilesOfEarlierRun(t *testing.T) {
 func TestRun_RotatesSecretsKeyTwice(t *testing.T) {
 	h := newHost(t)
 	for range 2 {
-		must(keyring.AddKey(h.cluster.path(secretsKeyFile)))
+		must(secretkeys.AddKey(h.cluster.path(secretsKeyFile)))
 		h.renew()
 		h.run(t, "write .*secrets.key"+succeeds)
 		path := h.Layout.path(secretsKeyFile)
@@ -313,7 +313,7 @@ func TestRun_RefusalChangesNothing(t *testing.T) {
 		},
 		"lacks a key.*if hearth operator secrets rekey": func(t *testing.T, h *host) { // only an older key
 			path := h.cluster.path(secretsKeyFile)
-			must(keyring.AddKey(path))
+			must(secretkeys.AddKey(path))
 			h.renew()
 			h.run(t, succeeds)
 			write(path, strings.SplitAfter(read(path), "\n")[0])
@@ -322,7 +322,7 @@ func TestRun_RefusalChangesNothing(t *testing.T) {
 		"lacks a key": func(t *testing.T, h *host) {
 			h.run(t, succeeds)
 			check(os.Remove(h.cluster.path(secretsKeyFile)))
-			must(keyring.AddKey(h.cluster.path(secretsKeyFile)))
+			must(secretkeys.AddKey(h.cluster.path(secretsKeyFile)))
 			h.renew()
 		},
 	} {

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hearthd/hearth/internal/ca"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/ca"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // CheckRemove returns the error with which Remove would refuse a host. A host that was removed before

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/hearthd/hearth/internal/ca"
+	"github.com/hearthd/hearth/security/ca"
 )
 
 func TestRemove_LeavesNoTraceInBundles(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"os"
 	"slices"
 
-	"github.com/hearthd/hearth/internal/ca"
-	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/security/ca"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // checkRevocations refuses a bundle that would make a revoked certificate valid again. A backup or a second

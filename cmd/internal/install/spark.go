@@ -14,8 +14,8 @@ import (
 	"syscall"
 
 	"github.com/hearthd/hearth/internal/diagnose"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/spark/standalone"
 	workerhost "github.com/hearthd/hearth/workerd/host"

@@ -18,7 +18,7 @@ import (
 	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/internal/retry"
-	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 const (

@@ -18,9 +18,9 @@ import (
 	"github.com/opencontainers/cgroups"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/localcluster"
-	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/security/ca"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testcgroup"
 	"github.com/hearthd/hearth/workerd/supervisor/shim"

@@ -16,8 +16,8 @@ import (
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/executor/taskapp/tasksched"
 	"github.com/hearthd/hearth/internal/localcluster"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/e2e"
 )
 

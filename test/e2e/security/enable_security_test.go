@@ -18,10 +18,10 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/internal/localcluster"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/ca"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/history"
 	"github.com/hearthd/hearth/test/testtier"

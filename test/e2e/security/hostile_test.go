@@ -24,7 +24,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
 
-	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"
 )

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/ca"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/ca"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/e2e"
 )
 

@@ -23,10 +23,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/hearthd/hearth/internal/ca"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/internal/unixsocket"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/ca"
+	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testca"
 	"github.com/hearthd/hearth/test/testtier"

@@ -19,7 +19,7 @@ import (
 	"github.com/hearthd/hearth/gossip"
 	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/internal/logline"
-	"github.com/hearthd/hearth/internal/tlsconf"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // newLogger creates the root logger of a process. It truncates long lines.

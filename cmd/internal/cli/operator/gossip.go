@@ -12,8 +12,8 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/gossip"
-	"github.com/hearthd/hearth/internal/ca"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/ca"
 )
 
 const maxKeyInput = 4 << 10

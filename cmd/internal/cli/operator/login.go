@@ -22,8 +22,8 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/safetext"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 type loginFlags struct {

@@ -17,9 +17,9 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/safetext"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
-	"github.com/hearthd/hearth/internal/keyring"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/secretkeys"
 )
 
 // SecretsView is the output of `hearth secret list -o json`.
@@ -149,7 +149,7 @@ Keep another copy apart from your backups, whose secrets are lost without it.`,
 		Example: "  hearth operator secrets keygen secrets.key",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			id, err := keyring.AddKey(args[0])
+			id, err := secretkeys.AddKey(args[0])
 			if err == nil {
 				_, err = fmt.Fprintf(s.Out, "added key %s to %s\n", id, args[0])
 			}

@@ -21,8 +21,8 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/loopback"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // UsersView is the output of `hearth user list -o json`.

@@ -1,4 +1,4 @@
-package keyring
+package secretkeys
 
 import (
 	"errors"
@@ -10,17 +10,17 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-func withNewKey(t *testing.T, path string) *Ring {
+func withNewKey(t *testing.T, path string) *Set {
 	t.Helper()
 	id, addErr := AddKey(path)
-	r, err := Load(path)
-	if err := errors.Join(addErr, err); err != nil || r.Primary != id {
+	set, err := Load(path)
+	if err := errors.Join(addErr, err); err != nil || set.Primary != id {
 		t.Fatalf("key %s is not the primary key: %v", id, err)
 	}
-	return r
+	return set
 }
 
-func TestRing_DecryptsOnlyForOwnerNameAndKey(t *testing.T) {
+func TestSet_DecryptsOnlyForOwnerNameAndKey(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
 	old, rotated := withNewKey(t, path), withNewKey(t, path)
 	s := old.Encrypt("ann", "db", "hunter2")

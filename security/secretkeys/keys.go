@@ -1,4 +1,4 @@
-package keyring
+package secretkeys
 
 import (
 	"crypto/aes"
@@ -22,8 +22,8 @@ const (
 	maxFileBytes = 64 << 10
 )
 
-// Ring holds the keys of one file. It is safe for concurrent use.
-type Ring struct {
+// Set holds the keys of one file. It is safe for concurrent use.
+type Set struct {
 	// Primary is the ID of the key that encrypts.
 	Primary string
 
@@ -31,7 +31,7 @@ type Ring struct {
 }
 
 // Load reads a private file with one base64 key per line. The first is the primary key.
-func Load(path string) (*Ring, error) {
+func Load(path string) (*Set, error) {
 	text, err := read(path)
 	if err != nil {
 		return nil, err
@@ -48,11 +48,11 @@ func AddKey(path string) (string, error) {
 	key := make([]byte, keyBytes)
 	_, _ = rand.Read(key) // never fails
 	text := base64.StdEncoding.EncodeToString(key) + "\n" + old
-	r, err := parse(path, text)
+	set, err := parse(path, text)
 	if err != nil {
 		return "", err
 	}
-	return r.Primary, atomicfile.Write(path, []byte(text), 0o600)
+	return set.Primary, atomicfile.Write(path, []byte(text), 0o600)
 }
 
 func read(path string) (string, error) {
@@ -68,8 +68,8 @@ func read(path string) (string, error) {
 	return string(text), err
 }
 
-func parse(path, text string) (*Ring, error) {
-	r := &Ring{keys: map[string]cipher.AEAD{}}
+func parse(path, text string) (*Set, error) {
+	set := &Set{keys: map[string]cipher.AEAD{}}
 	for i, line := range strings.Split(strings.TrimSpace(text), "\n") {
 		key, err := base64.StdEncoding.DecodeString(line)
 		if err != nil || len(key) != keyBytes {
@@ -81,33 +81,33 @@ func parse(path, text string) (*Ring, error) {
 		}
 		sum := sha256.Sum256(key)
 		id := hex.EncodeToString(sum[:6])
-		if r.keys[id], err = cipher.NewGCMWithRandomNonce(block); err != nil {
+		if set.keys[id], err = cipher.NewGCMWithRandomNonce(block); err != nil {
 			return nil, err
 		}
 		if i == 0 {
-			r.Primary = id
+			set.Primary = id
 		}
 	}
-	return r, nil
+	return set, nil
 }
 
-// Has reports whether the ring has the key with this ID.
-func (r *Ring) Has(id string) bool { return r.keys[id] != nil }
+// Has reports whether the set has the key with this ID.
+func (set *Set) Has(id string) bool { return set.keys[id] != nil }
 
 // Encrypt returns the record of a value, under the primary key.
-func (r *Ring) Encrypt(owner, name string, value model.Secret) *model.StoredSecret {
-	s := &model.StoredSecret{Owner: owner, Name: name, KeyID: r.Primary}
-	s.Ciphertext = r.keys[r.Primary].Seal(nil, nil, []byte(value), associatedData(s))
+func (set *Set) Encrypt(owner, name string, value model.Secret) *model.StoredSecret {
+	s := &model.StoredSecret{Owner: owner, Name: name, KeyID: set.Primary}
+	s.Ciphertext = set.keys[set.Primary].Seal(nil, nil, []byte(value), associatedData(s))
 	return s
 }
 
 // Decrypt returns the value of a record. The error wraps model.ErrUnavailable if the key is missing, and
 // model.ErrRejected if the record was altered.
-func (r *Ring) Decrypt(s *model.StoredSecret) (model.Secret, error) {
-	if !r.Has(s.KeyID) {
+func (set *Set) Decrypt(s *model.StoredSecret) (model.Secret, error) {
+	if !set.Has(s.KeyID) {
 		return "", fmt.Errorf("%w: secrets.key_file lacks key %s; an operator must restore it", model.ErrUnavailable, s.KeyID)
 	}
-	value, err := r.keys[s.KeyID].Open(nil, nil, s.Ciphertext, associatedData(s))
+	value, err := set.keys[s.KeyID].Open(nil, nil, s.Ciphertext, associatedData(s))
 	if err != nil {
 		return "", fmt.Errorf("%w: secret %s of %s is corrupt; set it again", model.ErrRejected, s.Name, s.Owner)
 	}

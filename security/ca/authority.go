@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/internal/datadir"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // File names in a CA directory.

@@ -20,8 +20,8 @@ import (
 
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/internal/datadir"
-	"github.com/hearthd/hearth/internal/tlsconf"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/security/tlsconf"
 )
 
 // File names in a node directory, in addition to BundleFile and GossipKeyFile.
