@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 )
 
@@ -32,14 +31,6 @@ func Compare(a, b string) int {
 
 // Workers holds the labels of each worker. Its methods do not modify them.
 type Workers []map[string]string
-
-// WorkersOf returns the workers of a cluster that are in service.
-func WorkersOf(cluster api.ClusterView) (ws Workers) {
-	for _, w := range cluster.Workers {
-		ws = ws.With(w.State, w.Labels)
-	}
-	return ws
-}
 
 // With returns ws and one more worker, unless that worker is gone or is being taken out of service.
 func (ws Workers) With(state model.WorkerState, labels map[string]string) Workers {

@@ -136,7 +136,7 @@ func layers() map[string]Layer {
 		"security/secretkeys":              {1, "encrypts users' secrets"},
 		"internal/lifecycle":            {0, "actor group"},
 		"security/limit":                {1, "limits on listeners and shared pools"},
-		"internal/localcluster":         {2, "daemons as local processes, and their endpoint files"},
+		"cmd/localcluster":         {2, "daemons as local processes, and their endpoint files"},
 		"internal/logline":              {1, "safe, size-limited log lines"},
 		"internal/loopback":             {0, "loopback address detection"},
 		"internal/portprobe":            {0, "TCP port probes"},
@@ -248,12 +248,13 @@ func bans() []Ban {
 		{
 			"internal/...",
 			[]string{
-				"api", "wire", "client", "rpc/...", "fsm/...", "scheduler/...", "spark/...", "gossip", "web",
-				"masterd/...", "workerd/...", "raftnode/...", "executor/...", "cmd/...",
+				"api", "wire", "model/...", "config", "security/...", "client", "rpc/...", "fsm/...", "scheduler/...",
+				"spark/...", "gossip", "web", "masterd/...", "workerd/...", "raftnode/...", "executor/...", "cmd/...",
 			},
 			false, "internal holds only leaves",
 		},
 
+		{"model/...", []string{"api", "wire", "proto/...", "config", "security/..."}, false, "everything else is built on model"},
 		{
 			"model",
 			[]string{"google.golang.org/protobuf/...", "google.golang.org/grpc/..."},

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hearthd/hearth/internal/localcluster"
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/internal/retry"
 )
 

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/hearthd/hearth/internal/localcluster"
+	"github.com/hearthd/hearth/cmd/localcluster"
 )
 
 // issueCertificates creates a directory NAME-tls for each daemon and for the user. $0 is hearth.

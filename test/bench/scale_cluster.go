@@ -16,7 +16,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/internal/localcluster"
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/model"

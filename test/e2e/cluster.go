@@ -18,9 +18,9 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/dirtree"
-	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/model"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/hearthd/hearth/internal/localcluster"
+	"github.com/hearthd/hearth/cmd/localcluster"
 )
 
 // RejoinWithin is the time allowed for a wiped master to become a voter again.

@@ -18,8 +18,8 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
 	"github.com/hearthd/hearth/security/ca"

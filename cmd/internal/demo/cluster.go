@@ -14,7 +14,7 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/internal/localcluster"
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/secretkeys"
 )

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/internal/dirtree"
-	"github.com/hearthd/hearth/internal/localcluster"
 )
 
 // prepareDir returns an empty demo directory, creating a temporary one if dir is "". It removes the

@@ -5,7 +5,7 @@ import (
 	"os/exec"
 	"slices"
 
-	"github.com/hearthd/hearth/internal/localcluster"
+	"github.com/hearthd/hearth/cmd/localcluster"
 )
 
 // node is a master or worker process of the demo.

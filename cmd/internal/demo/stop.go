@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hearthd/hearth/internal/localcluster"
+	"github.com/hearthd/hearth/cmd/localcluster"
 )
 
 const (

@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/cmd/internal/loginfile"
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/internal/datadir"
-	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/internal/loopback"
 	"github.com/hearthd/hearth/internal/statefile"
 	"github.com/hearthd/hearth/model"

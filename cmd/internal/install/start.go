@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/internal/datadir"
-	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/internal/proc"
 	"github.com/hearthd/hearth/internal/retry"
 	"github.com/hearthd/hearth/security/tlsconf"

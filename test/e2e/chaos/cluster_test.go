@@ -18,7 +18,7 @@ import (
 	"github.com/opencontainers/cgroups"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/internal/localcluster"
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/security/ca"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/e2e"

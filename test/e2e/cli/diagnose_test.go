@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/test/e2e"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/internal/localcluster"
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/testtier"

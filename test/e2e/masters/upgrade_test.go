@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/fsm"
-	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/test/e2e"
 	"github.com/hearthd/hearth/test/e2e/history"
 	"github.com/hearthd/hearth/test/fliptest"

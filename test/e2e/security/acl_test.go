@@ -13,9 +13,9 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/api"
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/executor/taskapp/tasksched"
-	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/e2e"

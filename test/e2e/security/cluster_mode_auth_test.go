@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/test/e2e"

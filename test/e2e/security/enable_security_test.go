@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/ca"
 	"github.com/hearthd/hearth/security/tlsconf"

@@ -19,7 +19,6 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/spark/submit"
 )
@@ -271,7 +270,7 @@ func submitSpark(ctx context.Context, cmd *cobra.Command, c *cmdutil.Session, re
 	if err != nil {
 		return "", err
 	}
-	workers := release.WorkersOf(cluster)
+	workers := cmdutil.WorkersInService(cluster)
 	req, warning := req.WithDefaults(settings.SparkDefaults).SelectSpark(workers)
 	if warning != "" {
 		warnf(cmd, "%s", warning)

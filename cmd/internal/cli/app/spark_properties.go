@@ -20,7 +20,6 @@ import (
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
 	"github.com/hearthd/hearth/internal/atomicfile"
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/guard"
 	"github.com/hearthd/hearth/spark/jvm"
 	"github.com/hearthd/hearth/spark/sizing"
@@ -149,7 +148,7 @@ func updateProperties(path, defaults string, changes map[string]string, env []st
 	}
 	copied = append(copied, copyDefaults(props, sized)...)
 	selectPython(props, env)
-	props = submit.Request{Properties: props}.WithShuffleService(release.WorkersOf(site.cluster)).Properties
+	props = submit.Request{Properties: props}.WithShuffleService(cmdutil.WorkersInService(site.cluster)).Properties
 	if secret := changes[sparkconf.Secret]; secret != "" {
 		guard.Configure(props, model.Secret(secret))
 		if err := writeAgent(path+jvm.AgentJarName, props); err != nil {

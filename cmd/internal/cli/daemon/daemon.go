@@ -15,9 +15,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
 	"github.com/hearthd/hearth/gossip"
-	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/internal/logline"
 	"github.com/hearthd/hearth/security/tlsconf"
 )

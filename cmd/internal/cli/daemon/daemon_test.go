@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/test/testtier"
 )
 

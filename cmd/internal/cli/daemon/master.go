@@ -11,8 +11,8 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/internal/priority"
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"

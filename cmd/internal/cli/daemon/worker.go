@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hearthd/hearth/cmd/internal/cli/cmdutil"
+	"github.com/hearthd/hearth/cmd/localcluster"
 	"github.com/hearthd/hearth/config"
-	"github.com/hearthd/hearth/internal/localcluster"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/launch"

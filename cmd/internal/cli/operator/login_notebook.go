@@ -71,7 +71,7 @@ func printNextSteps(ctx context.Context, s cmdutil.Streams, dir string, cluster 
 
 // clientAdvice names the Python package for the Spark series that servers use by default.
 func clientAdvice(cluster api.ClusterView) string {
-	for _, series := range release.WorkersOf(cluster).MatchingSeries(map[string]string{model.SparkLabelAny: model.SparkLabelValue}) {
+	for _, series := range cmdutil.WorkersInService(cluster).MatchingSeries(map[string]string{model.SparkLabelAny: model.SparkLabelValue}) {
 		if release.Compare(series, "4.0") >= 0 {
 			return "For a notebook, run pip install 'pyspark-client==" + series + ".*' and paste:"
 		}
