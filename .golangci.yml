@@ -99,7 +99,7 @@ linters:
             - "!**/test/testport/*.go"
             - "!**/test/teststate/*.go"
             - "!**/test/testtier/*.go"
-            - "!**/spark/sparktest/*.go"
+            - "!**/test/sparktest/*.go"
           list-mode: lax
           deny:
             - pkg: testing

@@ -15,10 +15,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/hearthd/hearth/executor"
-	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/executor/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/security/tlsconf"
+	"github.com/hearthd/hearth/test/executortest"
 	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )

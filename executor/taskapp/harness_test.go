@@ -9,10 +9,10 @@ import (
 
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/client"
-	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/executor/taskapp/tasksched"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/test/executortest"
 	"github.com/hearthd/hearth/test/testport"
 	"github.com/hearthd/hearth/wire"
 )

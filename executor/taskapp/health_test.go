@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/executortest"
 	"github.com/hearthd/hearth/test/testtier"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/hearthd/hearth/model/release"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
-	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/spark/submit"
+	"github.com/hearthd/hearth/test/sparktest"
 )
 
 const driverID = "driver-20261130065539-0007"

@@ -15,8 +15,8 @@ import (
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sizing"
-	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/test/leaktest"
+	"github.com/hearthd/hearth/test/sparktest"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

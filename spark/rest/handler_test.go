@@ -20,8 +20,8 @@ import (
 	"github.com/hearthd/hearth/api"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/model/release"
-	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/spark/submit"
+	"github.com/hearthd/hearth/test/sparktest"
 )
 
 const (

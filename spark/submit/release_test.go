@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hearthd/hearth/spark/sparktest"
+	"github.com/hearthd/hearth/test/sparktest"
 )
 
 func TestSelectSpark_TreatsVersionAsPreference(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/hearthd/hearth/model"
-	"github.com/hearthd/hearth/spark/sparktest"
+	"github.com/hearthd/hearth/test/sparktest"
 )
 
 func TestWithShuffleService_NeedsAllEligibleWorkers(t *testing.T) {

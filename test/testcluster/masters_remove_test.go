@@ -15,7 +15,7 @@ import (
 
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
-	"github.com/hearthd/hearth/spark/sparktest"
+	"github.com/hearthd/hearth/test/sparktest"
 	"github.com/hearthd/hearth/test/testcluster"
 	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/workerd"

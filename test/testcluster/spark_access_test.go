@@ -19,7 +19,7 @@ import (
 	"github.com/hearthd/hearth/security/tlsconf"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
-	"github.com/hearthd/hearth/spark/sparktest"
+	"github.com/hearthd/hearth/test/sparktest"
 	"github.com/hearthd/hearth/test/testca"
 	"github.com/hearthd/hearth/test/testcluster"
 )

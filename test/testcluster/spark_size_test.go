@@ -13,8 +13,8 @@ import (
 	"github.com/hearthd/hearth/spark/launch"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sizing"
-	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/spark/submit"
+	"github.com/hearthd/hearth/test/sparktest"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 

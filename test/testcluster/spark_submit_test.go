@@ -15,8 +15,8 @@ import (
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
-	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/spark/submit"
+	"github.com/hearthd/hearth/test/sparktest"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 

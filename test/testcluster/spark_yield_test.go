@@ -21,7 +21,7 @@ import (
 	"github.com/hearthd/hearth/masterd"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/spark/message"
-	"github.com/hearthd/hearth/spark/sparktest"
+	"github.com/hearthd/hearth/test/sparktest"
 	"github.com/hearthd/hearth/test/testcluster"
 )
 

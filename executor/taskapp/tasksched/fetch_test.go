@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/executortest"
 	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
 	"github.com/hearthd/hearth/rpc"
+	"github.com/hearthd/hearth/test/executortest"
 	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )

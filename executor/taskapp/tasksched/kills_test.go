@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/executortest"
 	"github.com/hearthd/hearth/test/testtier"
 )
 

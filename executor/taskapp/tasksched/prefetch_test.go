@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 
 	"github.com/hearthd/hearth/executor"
-	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/executortest"
 	"github.com/hearthd/hearth/wire"
 )
 

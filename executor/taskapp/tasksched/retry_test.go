@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/hearthd/hearth/api"
-	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/executortest"
 	"github.com/hearthd/hearth/test/leaktest"
 	"github.com/hearthd/hearth/wire"
 )

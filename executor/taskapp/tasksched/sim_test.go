@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hearthd/hearth/executor/taskapp/executortest"
 	"github.com/hearthd/hearth/model"
+	"github.com/hearthd/hearth/test/executortest"
 	"github.com/hearthd/hearth/test/testtier"
 	"github.com/hearthd/hearth/wire"
 )

@@ -19,8 +19,8 @@ import (
 	"github.com/hearthd/hearth/spark/frame"
 	"github.com/hearthd/hearth/spark/message"
 	"github.com/hearthd/hearth/spark/sparkconf"
-	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/sparktest"
 	"github.com/hearthd/hearth/test/testtier"
 )
 

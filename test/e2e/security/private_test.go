@@ -29,8 +29,8 @@ import (
 	"github.com/hearthd/hearth/model"
 	pb "github.com/hearthd/hearth/proto/cluster/v1"
 	"github.com/hearthd/hearth/security/tlsconf"
-	"github.com/hearthd/hearth/spark/sparktest"
 	"github.com/hearthd/hearth/test/e2e"
+	"github.com/hearthd/hearth/test/sparktest"
 )
 
 const (
