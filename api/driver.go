@@ -36,8 +36,8 @@ type DriverView struct {
 	Attempts      []ExecutorView `json:"attempts,omitempty"`
 	Apps          []model.AppID  `json:"apps"` // active applications
 	ChangeIndex   uint64         `json:"change_index"`
-	// Archived, CoreMs and MemoryMiBMs are as in AppView.
-	Archived    bool          `json:"archived"`
+	// Evicted, CoreMs and MemoryMiBMs are as in AppView.
+	Evicted     bool          `json:"evicted"`
 	CoreMs      int64         `json:"core_ms"`
 	MemoryMiBMs int64         `json:"memory_mib_ms"`
 	Footprint   FootprintView `json:"footprint"`

@@ -170,7 +170,7 @@ type WorkerView struct {
 	// Zero means unknown.
 	CoresTotal        int   `json:"cores_total"`
 	MemoryTotalMiB    int64 `json:"memory_total_mib"`
-	MemoryReservedMiB int64 `json:"memory_reserved_mib"`
+	MemorySystemMiB   int64 `json:"memory_system_mib"`
 	MemoryHostUsedMiB int64 `json:"memory_host_used_mib"`
 }
 
@@ -218,8 +218,8 @@ type AppView struct {
 	EndedExecutors map[model.Cause]int `json:"ended_executors,omitempty"`
 	Executors      []ExecutorView      `json:"executors,omitempty"`
 	ChangeIndex    uint64              `json:"change_index"`
-	// Archived is set if only the HistoryRecord is left. The view then has at most the last executor.
-	Archived bool `json:"archived"`
+	// Evicted is set if only the HistoryRecord is left. The view then has at most the last executor.
+	Evicted bool `json:"evicted"`
 	// CoreMs and MemoryMiBMs are as in HistoryRecord. Only `hearth app ID` fills them, once terminal.
 	CoreMs      int64         `json:"core_ms"`
 	MemoryMiBMs int64         `json:"memory_mib_ms"`

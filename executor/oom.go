@@ -17,8 +17,8 @@ const killedInShell = 128 + int(syscall.SIGKILL)
 // so each one is assigned to the next task that dies from SIGKILL. The zero value is ready, and it
 // is safe for concurrent use.
 type oomTracker struct {
-	root        string // overrides "/" in tests
-	reservedMiB int64
+	root         string // overrides "/" in tests
+	allocatedMiB int64
 
 	mu         sync.Mutex
 	attributed int64
@@ -47,13 +47,13 @@ func (m *oomTracker) explain(res *wire.TaskResult) {
 	if kills > m.attributed {
 		m.attributed++
 		res.Error = fmt.Sprintf("out of memory: the task exceeded its memory limit of %d MiB; raise --memory", limit>>20)
-		if limit>>20 > m.reservedMiB {
+		if limit>>20 > m.allocatedMiB {
 			peak, known := dir.Int(peakFile)
 			if !known {
 				peak = limit
 			}
 			res.Error = fmt.Sprintf("out of memory: the host ran short, and the task used up to %d MiB and reserved %d MiB; raise --memory",
-				min(peak, limit)>>20, m.reservedMiB)
+				min(peak, limit)>>20, m.allocatedMiB)
 		}
 	}
 }

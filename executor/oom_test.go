@@ -10,7 +10,7 @@ import (
 )
 
 func TestOOMTracker_AttributesEachKillOnce(t *testing.T) {
-	m := oomTracker{root: t.TempDir(), reservedMiB: 64}
+	m := oomTracker{root: t.TempDir(), allocatedMiB: 64}
 	if err := os.CopyFS(m.root, fstest.MapFS{
 		"proc/self/cgroup":                {Data: []byte("0::/w/x\n")},
 		"sys/fs/cgroup/w/x/memory.max":    {Data: []byte("67108864\n")},
@@ -34,7 +34,7 @@ func TestOOMTracker_AttributesEachKillOnce(t *testing.T) {
 		}
 	}
 	res := wire.TaskResult{Outcome: wire.TaskDone, Signal: 9}
-	(&oomTracker{root: m.root, reservedMiB: 16}).explain(&res)
+	(&oomTracker{root: m.root, allocatedMiB: 16}).explain(&res)
 	if want := "64 MiB and reserved 16 MiB"; !strings.Contains(res.Error, want) {
 		t.Errorf("without a hard limit: error = %q, want %q in it", res.Error, want)
 	}

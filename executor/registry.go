@@ -29,7 +29,7 @@ type heldTask struct {
 	sent     bool // sent on the current session
 	result   wire.TaskResult
 	output   [2]*capture // stdout, stderr; set with the result
-	archive  *capture    // returned files; set before the result
+	tarball  *capture    // returned files; set before the result
 
 	prev, next *heldTask // in registry.results
 }
@@ -196,7 +196,7 @@ func (r *registry) dropLocked(t *heldTask) {
 }
 
 func (r *registry) discardOutput(t *heldTask) {
-	for _, c := range append(t.output[:], t.archive) {
+	for _, c := range append(t.output[:], t.tarball) {
 		if c != nil {
 			r.discard(c)
 		}
@@ -262,8 +262,8 @@ func (r *registry) fetch(f wire.OutputFetch) wire.OutputChunk {
 	if f.Stderr {
 		c = t.output[1]
 	}
-	if f.Archive {
-		c = t.archive
+	if f.Tarball {
+		c = t.tarball
 	}
 	if c == nil {
 		return out // never ran: no output

@@ -60,7 +60,7 @@ func Run(ctx context.Context, cfg Config) error {
 			logger.Warn("failed to remove spilled output", "err", err)
 		}
 	})
-	x.memory.reservedMiB = cfg.MemoryMiB
+	x.memory.allocatedMiB = cfg.MemoryMiB
 	x.tasks.grace = cmp.Or(cfg.KillGrace, DefaultKillGrace)
 
 	lifetime, cancel := context.WithCancelCause(ctx)

@@ -30,8 +30,8 @@ func (x *executor) runTask(t *heldTask) (res wire.TaskResult, output [2]*capture
 	}
 	onThread(func() { output = x.execute(t, dir, &res) })
 	if len(t.spec.Return) > 0 && res.Outcome == wire.TaskDone {
-		t.archive = &capture{path: filepath.Join(x.cfg.WorkDir, outputDir, attemptName(&t.spec)+".tar")}
-		returnFiles(t.archive, dir, t.spec.Return, &res)
+		t.tarball = &capture{path: filepath.Join(x.cfg.WorkDir, outputDir, attemptName(&t.spec)+".tar")}
+		returnFiles(t.tarball, dir, t.spec.Return, &res)
 	}
 	if spec.Dir == "" {
 		if err := removeTree(dir); err != nil {

@@ -43,7 +43,7 @@ func (t *tx) registerApp(c *replogv1.Command, p *replogv1.RegisterApp) Result {
 	if res, ok := t.admitAppSecrets(c, &spec); !ok {
 		return res
 	}
-	spec.Profile = t.meta.settings.Reservation(spec.Profile)
+	spec.Profile = t.meta.settings.Allocation(spec.Profile)
 	a := &model.App{
 		ID: model.AppIDFor(t.wall, t.meta.nextApp), Number: t.meta.nextApp,
 		RequestID: c.GetRequestId(), Principal: c.GetPrincipal(), Token: model.Secret(p.GetToken()),
@@ -122,7 +122,7 @@ func (t *tx) finishApp(c *replogv1.Command, p *replogv1.FinishApp) Result {
 }
 
 func (t *tx) killApp(c *replogv1.Command, p *replogv1.KillApp) Result {
-	a, ok := t.findAppOrArchived(model.AppID(p.GetApp()))
+	a, ok := t.findAppOrEvicted(model.AppID(p.GetApp()))
 	if !ok {
 		return reject(model.RejectUnknownApp, "application %q not found", p.GetApp())
 	}
@@ -243,7 +243,7 @@ func (t *tx) newProfiles(a *model.App, list []*replogv1.NumberedProfile) (map[in
 			return nil, fmt.Errorf("%w: profile %d already exists with different resources", model.ErrInvalid, id)
 		}
 		if !known {
-			added[id] = t.meta.settings.Reservation(prof)
+			added[id] = t.meta.settings.Allocation(prof)
 		}
 	}
 	return added, nil

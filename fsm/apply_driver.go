@@ -29,9 +29,9 @@ func (t *tx) submitDriver(c *replogv1.Command, p *replogv1.SubmitDriver) Result 
 
 // queueDriver completes d, which names its owner, with a valid spec. It adds d if that is admitted.
 func (t *tx) queueDriver(d *model.Driver, spec model.DriverSpec) Result {
-	reserved := t.meta.settings.Reservation(spec.Profile())
+	reserved := t.meta.settings.Allocation(spec.Profile())
 	spec.MemoryMiB, spec.Overhead = reserved.MemoryMiB, reserved.Overhead
-	spec.ExecutorProfile = t.meta.settings.Reservation(spec.ExecutorProfile)
+	spec.ExecutorProfile = t.meta.settings.Allocation(spec.ExecutorProfile)
 	number := t.meta.lastDriver + 1
 	d.ID, d.Number, d.Spec, d.State = model.DriverIDFor(t.wall, number), number, spec, model.DriverSubmitted
 	d.SubmittedWall, d.SubmittedTick, d.ChangeIndex = t.wall, t.tick, t.index
@@ -121,7 +121,7 @@ func (t *tx) launchDriver(d *model.Driver, w *model.Worker, p model.DriverPlacem
 }
 
 func (t *tx) killDriver(c *replogv1.Command, p *replogv1.KillDriver) Result {
-	d, ok := t.findDriverOrArchived(model.DriverID(p.GetDriver()))
+	d, ok := t.findDriverOrEvicted(model.DriverID(p.GetDriver()))
 	switch {
 	case !ok:
 		return reject(model.RejectUnknownDriver, "driver %q not found", p.GetDriver())

@@ -133,7 +133,7 @@ func TestCommands_StableFieldNumbers(t *testing.T) {
 		"set_secret": 80, "delete_secrets": 81,
 		"place_executors": 50, "kill_executors": 51, "report_executors": 52,
 		"confirm_executors": 53, "expire_executors": 54, "settle_apps": 55, "preempt": 56,
-		"place_drivers": 60, "submit_driver": 61, "kill_driver": 62, "kill_drivers": 63, "expire_drivers": 64, "start_connect_server": 65,
+		"place_drivers": 60, "submit_driver": 61, "kill_driver": 62, "kill_drivers": 63, "expire_drivers": 64, "start_user_server": 65,
 		"drain_workers": 70, "undrain_workers": 71, "stop_drained": 72,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -224,8 +224,8 @@ func samples() map[string]*replogv1.Command {
 		Claimant: sampleApp, Victims: []model.Victim{{Ref: model.ExecutorRef{App: sampleApp, Executor: 2}, ReturnedCores: 1}},
 		Holds: []model.Hold{{Profile: 1, Worker: "w1", Incarnation: 1, Cores: 2, UntilTick: 9}},
 	})
-	out["start_connect_server"] = startConnect("ann", true, "1")
-	out["start_connect_server"].GetStartConnectServer().HistoryOf = string(sampleApp)
+	out["start_user_server"] = startConnect("ann", true, "1")
+	out["start_user_server"].GetStartUserServer().HistoryOf = string(sampleApp)
 	out["raise_feature_level"] = raiseLevel(2)
 	out["init_cluster"].GetInitCluster().TicketKey = "key"
 	out["set_secret"], out["delete_secrets"] = setSecret("ann", "db", "new", "old"), deleteSecrets("ann", "db", true)

@@ -104,7 +104,7 @@ func (t *tx) endDriver(d *model.Driver) {
 	d.EndedWall, d.EndedTick = t.wall, t.tick
 	t.driverTerminated(d)
 	t.recordDriver(d)
-	t.releaseConnectServer(d)
+	t.releaseUserServer(d)
 	d.BackoffUntil, d.Backoff = 0, 0
 	t.endedDrivers.put(endedDriverKey(d), d.Number)
 	for t.endedDrivers.n > model.MaxEndedDrivers {

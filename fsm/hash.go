@@ -62,7 +62,7 @@ const (
 	tagDriver
 	tagHistory
 	tagLedger
-	tagConnectServer
+	tagUserServer
 	tagSecret
 	tagRemoval
 )
@@ -163,8 +163,8 @@ func (h *hasher) usageRecord(r *model.UsageRecord) Hash {
 	return h.sum(tagLedger, codec.UsageRecordToProto(r))
 }
 
-func (h *hasher) connectServer(s *model.ConnectServer) Hash {
-	return h.sum(tagConnectServer, codec.ConnectServerToProto(s))
+func (h *hasher) connectServer(s *model.UserServer) Hash {
+	return h.sum(tagUserServer, codec.UserServerToProto(s))
 }
 
 func (h *hasher) meta(m *meta) Hash {

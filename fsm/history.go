@@ -143,8 +143,8 @@ func (t *tx) expireHistory() {
 	}
 }
 
-// findAppOrArchived is like findApp, but falls back to the history. The result is read-only.
-func (t *tx) findAppOrArchived(id model.AppID) (*model.App, bool) {
+// findAppOrEvicted is like findApp, but falls back to the history. The result is read-only.
+func (t *tx) findAppOrEvicted(id model.AppID) (*model.App, bool) {
 	if a, ok := t.findApp(id); ok || model.IsDriver(id) {
 		return a, ok
 	}
@@ -154,8 +154,8 @@ func (t *tx) findAppOrArchived(id model.AppID) (*model.App, bool) {
 	return nil, false
 }
 
-// findDriverOrArchived is like findDriver, but falls back to the history. The result is read-only.
-func (t *tx) findDriverOrArchived(id model.DriverID) (*model.Driver, bool) {
+// findDriverOrEvicted is like findDriver, but falls back to the history. The result is read-only.
+func (t *tx) findDriverOrEvicted(id model.DriverID) (*model.Driver, bool) {
 	if d, ok := t.findDriver(id); ok || !model.IsDriver(id.Owner()) {
 		return d, ok
 	}

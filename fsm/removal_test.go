@@ -35,7 +35,7 @@ func (w *world) wantRemoved(user string, b belongings, want bool) {
 	w.t.Helper()
 	_, hasToken := w.token(user)
 	_, hasSecret := w.v().Secret(user, "db")
-	_, hasServer := w.v().ConnectServer(user)
+	_, hasServer := w.v().UserServer(user)
 	for what, got := range map[string]bool{
 		"token": !hasToken, "secret": !hasSecret, "Spark Connect server": !hasServer,
 		"application":      w.app(b.app).State == model.AppKilled && w.v().RemovedSince(user, b.app),
@@ -109,7 +109,7 @@ func TestRemoveUser_StartsNoHistoryServerForEarlierWork(t *testing.T) {
 	tx.history.remove(historyKey(app))
 	tx.history.insert(historyKey(app), &withLog)
 	start := startConnect("bob", false, "")
-	start.GetStartConnectServer().HistoryOf = string(app)
+	start.GetStartUserServer().HistoryOf = string(app)
 	if res := tx.dispatch(start); !strings.Contains(res.Text, "user ann was removed") {
 		t.Errorf("got %+v, want a rejection", res)
 	}

@@ -231,8 +231,8 @@ func (b *builder) add(rec *replogv1.SnapshotRecord) error {
 		return b.addSecret(codec.StoredSecretFromProto(k.Secret))
 	case *replogv1.SnapshotRecord_Removal:
 		return b.addRemoval(codec.RemovalFromProto(k.Removal))
-	case *replogv1.SnapshotRecord_ConnectServer:
-		return b.addConnectServer(codec.ConnectServerFromProto(k.ConnectServer))
+	case *replogv1.SnapshotRecord_UserServer:
+		return b.addUserServer(codec.UserServerFromProto(k.UserServer))
 	case *replogv1.SnapshotRecord_History:
 		return b.addHistoryRecord(codec.HistoryRecordFromProto(k.History))
 	case *replogv1.SnapshotRecord_Usage:

@@ -102,7 +102,7 @@ func (t *tx) admitSecrets(c *replogv1.Command, secrets map[string]string) (Resul
 // command must not be appended to the log, because the name may be a misplaced value.
 func (v *View) CheckSecrets(c *replogv1.Command) error {
 	spec := cmp.Or(c.GetRegisterApp().GetSpec().GetProcessSpec(), c.GetSubmitDriver().GetSpec().GetProcessSpec(),
-		c.GetStartConnectServer().GetSpec().GetProcessSpec())
+		c.GetStartUserServer().GetSpec().GetProcessSpec())
 	if len(spec.GetSecrets()) == 0 {
 		return nil
 	}

@@ -179,8 +179,8 @@ func (f *frameWriter) records(s *state) {
 	s.removals.walk(nil, func(r *model.Removal) bool {
 		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Removal{Removal: codec.RemovalToProto(r)}})
 	})
-	s.connect.walk(nil, func(c *model.ConnectServer) bool {
-		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_ConnectServer{ConnectServer: codec.ConnectServerToProto(c)}})
+	s.servers.walk(nil, func(c *model.UserServer) bool {
+		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_UserServer{UserServer: codec.UserServerToProto(c)}})
 	})
 	s.history.walk(nil, func(j *model.HistoryRecord) bool {
 		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_History{History: codec.HistoryRecordToProto(j)}})

@@ -37,7 +37,7 @@ type state struct {
 	executors table[model.Executor]      // unfinished ones, by (app number, id)
 	requests  table[cachedResult]        // by requestKey
 	audit     table[model.AuditLine]     // by sequence number
-	connect   table[model.ConnectServer] // by owner
+	servers   table[model.UserServer]    // by owner
 	tokens    table[model.Token]         // by id
 	secrets   table[model.StoredSecret]  // by secretKey
 	removals  table[model.Removal]       // by user
@@ -85,7 +85,7 @@ func newState() *state {
 		executors:    newTable[model.Executor](),
 		requests:     newTable[cachedResult](),
 		audit:        newTable[model.AuditLine](),
-		connect:      newTable[model.ConnectServer](),
+		servers:      newTable[model.UserServer](),
 		tokens:       newTable[model.Token](),
 		secrets:      newTable[model.StoredSecret](),
 		removals:     newTable[model.Removal](),

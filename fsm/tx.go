@@ -36,7 +36,7 @@ type tx struct {
 	executors tableTx[model.Executor]
 	requests  tableTx[cachedResult]
 	audit     tableTx[model.AuditLine]
-	connect   tableTx[model.ConnectServer]
+	servers   tableTx[model.UserServer]
 	tokens    tableTx[model.Token]
 	secrets   tableTx[model.StoredSecret]
 	removals  tableTx[model.Removal]
@@ -91,7 +91,7 @@ func begin(s *state, index, batch uint64) *tx {
 	t.audit = s.audit.begin(t, nil, t.hasher.auditLine)
 	t.tokens = s.tokens.begin(t, (*model.Token).Clone, t.hasher.token)
 	t.drivers = s.drivers.begin(t, (*model.Driver).Clone, t.hasher.driver)
-	t.connect = s.connect.begin(t, nil, t.hasher.connectServer)
+	t.servers = s.servers.begin(t, nil, t.hasher.connectServer)
 	t.secrets = s.secrets.begin(t, nil, t.hasher.secret)
 	t.removals = s.removals.begin(t, nil, t.hasher.removal)
 	t.history = s.history.begin(t, nil, t.hasher.history)
@@ -122,7 +122,7 @@ func (t *tx) commit() *state {
 		index: t.index, tick: t.tick, meta: t.meta, seq: t.seq,
 		masters: t.masters.commit(), workers: t.workers.commit(), apps: t.apps.commit(),
 		executors: t.executors.commit(), requests: t.requests.commit(), audit: t.audit.commit(),
-		tokens: t.tokens.commit(), drivers: t.drivers.commit(), history: t.history.commit(), connect: t.connect.commit(),
+		tokens: t.tokens.commit(), drivers: t.drivers.commit(), history: t.history.commit(), servers: t.servers.commit(),
 		secrets: t.secrets.commit(), removals: t.removals.commit(),
 		byWorker: t.byWorker.commit(), usage: t.usage.commit(), allocated: t.allocated.commit(), gone: t.gone.commit(),
 		byReq: t.byReq.commit(), spark: t.spark.commit(), ended: t.ended.commit(), idle: t.idle.commit(),
@@ -257,8 +257,8 @@ func (t *tx) dispatch(c *replogv1.Command) Result { //nolint:funlen // one case 
 		return t.placeDrivers(k.PlaceDrivers)
 	case *replogv1.Command_SubmitDriver:
 		return t.submitDriver(c, k.SubmitDriver)
-	case *replogv1.Command_StartConnectServer:
-		return t.startConnectServer(c, k.StartConnectServer)
+	case *replogv1.Command_StartUserServer:
+		return t.startUserServer(c, k.StartUserServer)
 	case *replogv1.Command_KillDriver:
 		return t.killDriver(c, k.KillDriver)
 	case *replogv1.Command_KillDrivers:

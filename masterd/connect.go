@@ -98,7 +98,7 @@ func (c connectCluster) Authenticate(r *http.Request) (connect.Caller, error) {
 
 func (c connectCluster) Current(caller connect.Caller) model.DriverID {
 	v := c.m.fsm.View()
-	if s, ok := v.ConnectServer(caller.Owner()); ok {
+	if s, ok := v.UserServer(caller.Owner()); ok {
 		if d, ok := v.Driver(s.Driver); ok && d.State != model.DriverKilling {
 			return d.ID
 		}
@@ -107,7 +107,7 @@ func (c connectCluster) Current(caller connect.Caller) model.DriverID {
 }
 
 func (c connectCluster) Properties(caller connect.Caller) map[string]string {
-	if s, ok := c.m.fsm.View().ConnectServer(caller.Owner()); ok {
+	if s, ok := c.m.fsm.View().UserServer(caller.Owner()); ok {
 		return s.Properties
 	}
 	return nil

@@ -60,7 +60,7 @@ func (m *Master) retireConnectServers(ctx context.Context) error {
 
 // connectDrivers returns the drivers of all Connect and History Servers that are not being killed.
 func connectDrivers(v *fsm.View) (drivers []*model.Driver) {
-	v.ConnectServers(func(s *model.ConnectServer) bool {
+	v.UserServers(func(s *model.UserServer) bool {
 		if d, ok := v.Driver(s.Driver); ok && d.State != model.DriverKilling {
 			drivers = append(drivers, d)
 		}
@@ -93,7 +93,7 @@ func (m *Master) connectStranded(v *fsm.View, d *model.Driver) string {
 
 // connectSpecChanged reports whether a new server would need other workers than d.
 func (m *Master) connectSpecChanged(v *fsm.View, d *model.Driver) bool {
-	s, ok := v.ConnectServer(model.QualifiedName(d.Principal, d.Verified))
+	s, ok := v.UserServer(model.QualifiedName(d.Principal, d.Verified))
 	if !ok {
 		return false
 	}

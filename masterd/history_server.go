@@ -60,7 +60,7 @@ func (m *Master) historyUI(ctx context.Context, who api.Reader, app model.AppID)
 	}
 	v := m.fsm.View()
 	var d *model.Driver
-	if s, ok := v.ConnectServer(model.ServerKey(model.QualifiedName(rec.Principal, rec.Verified), app)); ok {
+	if s, ok := v.UserServer(model.ServerKey(model.QualifiedName(rec.Principal, rec.Verified), app)); ok {
 		d, _ = v.Driver(s.Driver)
 	}
 	if d == nil || d.State == model.DriverKilling {

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// ReservedEnv reports whether the cluster overrides a variable in the processes that it starts.
-func ReservedEnv(name string) bool {
+// OverriddenEnv reports whether the cluster overrides a variable in the processes that it starts.
+func OverriddenEnv(name string) bool {
 	name, ok := strings.CutPrefix(name, "HEARTH_")
 	return ok && (strings.HasPrefix(name, "RESOURCE_") || strings.HasPrefix(name, "GANG_") || slices.Contains([]string{
 		"APP_ID", "CORES", "DRIVER_ADDR", "DRIVER_ADVERTISE", "DRIVER_ATTEMPT", "DRIVER_BIND", "DRIVER_CERT", "DRIVER_ID",

@@ -53,9 +53,9 @@ const (
 	OverheadOff  = "off"
 )
 
-// Reservation returns what the cluster reserves for a request: all of it, or only the heap, like Spark
+// Allocation returns what the cluster reserves for a request: all of it, or only the heap, like Spark
 // Standalone. The FSM applies it once, at submission, so a change of the settings affects only new requests.
-func (s Settings) Reservation(p Profile) Profile {
+func (s Settings) Allocation(p Profile) Profile {
 	if s.SparkOverhead == OverheadOn || s.SparkOverhead != OverheadOff && s.Policy == PolicyFair {
 		return p
 	}

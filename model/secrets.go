@@ -112,7 +112,7 @@ func validateSecrets(secrets map[string]string, spark bool) (errs []error) {
 		case publicProperty.MatchString(target):
 			bad("secret for %s: Spark can expose this property to the masters, in logs or on command lines; "+
 				"use a variable, which the driver and the executors get", target)
-		case ReservedEnv(variable) || publicVariable.MatchString(variable):
+		case OverriddenEnv(variable) || publicVariable.MatchString(variable):
 			bad("secret for %s: Hearth sets this variable, or it appears in logs; use another name", target)
 		case file && secrets[variable] != "":
 			bad("secret for %s: another secret sets the same variable", target)

@@ -131,7 +131,7 @@ func processOf(in processFields, defaultMemory string) (model.ProcessSpec, model
 		switch {
 		case strings.Contains(name, "="):
 			errs = append(errs, invalid(`env: a name must not contain "="; write {"NAME": "value"}`))
-		case model.ReservedEnv(name):
+		case model.OverriddenEnv(name):
 			errs = append(errs, invalid("env %.64q: Hearth sets this variable; use another name", name))
 		}
 		p.Command.Env = append(p.Command.Env, name+"="+in.GetEnv()[name])

@@ -9,7 +9,7 @@ const (
 	MaxTaskOutput = 256 << 10
 	// MaxTransferBytes bounds one file sent with --transfer.
 	MaxTransferBytes = 64 << 20
-	// MaxReturnBytes bounds the archive of the files that one task returns.
+	// MaxReturnBytes bounds the tarball of the files that one task returns.
 	MaxReturnBytes = 64 << 20
 	// MaxTaskBytes bounds one task message.
 	MaxTaskBytes = 4 << 20
@@ -69,8 +69,8 @@ type TaskResult struct {
 	StderrBytes  int64
 	RuntimeMicro int64
 	Executor     model.ExecutorID
-	// ArchiveBytes is the size of the tar archive of returned files, which the driver fetches.
-	ArchiveBytes int64
+	// TarballBytes is the size of the tarball of returned files, which the driver fetches.
+	TarballBytes int64
 }
 
 // ExecutorHello registers an executor with its driver.
@@ -134,8 +134,8 @@ type OutputFetch struct {
 	Stderr bool
 	Offset int64
 	Limit  int
-	// Archive selects the archive of returned files instead of an output stream.
-	Archive bool
+	// Tarball selects the tarball of returned files instead of an output stream.
+	Tarball bool
 }
 
 // OutputChunk is the response to OutputFetch. Empty Data marks the end of the stream.

@@ -217,8 +217,8 @@ func (l *launching) runUV(ctx context.Context, c uv.Command, succeeded func(*wor
 }
 
 // checkBuildExit returns an error unless uv has exited by itself.
-func checkBuildExit(exit supervisor.Exit, reservedMiB int64) error {
-	switch shortage := reconcile.HostShortage(exit, reservedMiB); {
+func checkBuildExit(exit supervisor.Exit, allocatedMiB int64) error {
+	switch shortage := reconcile.HostShortage(exit, allocatedMiB); {
 	case exit.KillRequested:
 		return supervisor.ErrDisconnected
 	case shortage != nil:

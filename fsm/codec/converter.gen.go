@@ -233,34 +233,6 @@ func ClusterToProto(source model.ClusterIdentity) *v1.ClusterIdentity {
 	return &replogv1ClusterIdentity
 }
 
-func ConnectServerFromProto(source *v1.ConnectServer) *model.ConnectServer {
-	var pModelConnectServer *model.ConnectServer
-	if source != nil {
-		var modelConnectServer model.ConnectServer
-		modelConnectServer.User = (*source).User
-		modelConnectServer.Verified = (*source).Verified
-		modelConnectServer.Driver = model.DriverID((*source).Driver)
-		modelConnectServer.Properties = decodeLabels((*source).Properties)
-		modelConnectServer.HistoryOf = model.AppID((*source).HistoryOf)
-		pModelConnectServer = &modelConnectServer
-	}
-	return pModelConnectServer
-}
-
-func ConnectServerToProto(source *model.ConnectServer) *v1.ConnectServer {
-	var pReplogv1ConnectServer *v1.ConnectServer
-	if source != nil {
-		var replogv1ConnectServer v1.ConnectServer
-		replogv1ConnectServer.User = (*source).User
-		replogv1ConnectServer.Verified = (*source).Verified
-		replogv1ConnectServer.Driver = string((*source).Driver)
-		replogv1ConnectServer.Properties = encodeLabels((*source).Properties)
-		replogv1ConnectServer.HistoryOf = string((*source).HistoryOf)
-		pReplogv1ConnectServer = &replogv1ConnectServer
-	}
-	return pReplogv1ConnectServer
-}
-
 func DriverFromProto(source *v1.Driver) *model.Driver {
 	var pModelDriver *model.Driver
 	if source != nil {
@@ -1000,6 +972,34 @@ func UsageRecordToProto(source *model.UsageRecord) *v1.UsageRecord {
 		pReplogv1UsageRecord = &replogv1UsageRecord
 	}
 	return pReplogv1UsageRecord
+}
+
+func UserServerFromProto(source *v1.UserServer) *model.UserServer {
+	var pModelUserServer *model.UserServer
+	if source != nil {
+		var modelUserServer model.UserServer
+		modelUserServer.User = (*source).User
+		modelUserServer.Verified = (*source).Verified
+		modelUserServer.Driver = model.DriverID((*source).Driver)
+		modelUserServer.Properties = decodeLabels((*source).Properties)
+		modelUserServer.HistoryOf = model.AppID((*source).HistoryOf)
+		pModelUserServer = &modelUserServer
+	}
+	return pModelUserServer
+}
+
+func UserServerToProto(source *model.UserServer) *v1.UserServer {
+	var pReplogv1UserServer *v1.UserServer
+	if source != nil {
+		var replogv1UserServer v1.UserServer
+		replogv1UserServer.User = (*source).User
+		replogv1UserServer.Verified = (*source).Verified
+		replogv1UserServer.Driver = string((*source).Driver)
+		replogv1UserServer.Properties = encodeLabels((*source).Properties)
+		replogv1UserServer.HistoryOf = modelAppIDToString((*source).HistoryOf)
+		pReplogv1UserServer = &replogv1UserServer
+	}
+	return pReplogv1UserServer
 }
 
 func WorkerExclusionFromProto(source *v1.WorkerExclusion) model.WorkerExclusion {

@@ -98,8 +98,8 @@ type Converter interface {
 	AuditToProto(*model.AuditLine) *replogv1.AuditLine
 	AuditFromProto(*replogv1.AuditLine) *model.AuditLine
 
-	ConnectServerToProto(*model.ConnectServer) *replogv1.ConnectServer
-	ConnectServerFromProto(*replogv1.ConnectServer) *model.ConnectServer
+	UserServerToProto(*model.UserServer) *replogv1.UserServer
+	UserServerFromProto(*replogv1.UserServer) *model.UserServer
 
 	TokenToProto(*model.Token) *replogv1.Token
 	TokenFromProto(*replogv1.Token) *model.Token

@@ -53,11 +53,11 @@ func CheckWrite(dir string) error {
 // file system does not report them.
 type Space struct{ Bytes, FreeBytes, Inodes, FreeInodes int64 }
 
-// ReservedBytes is what uploads and archived logs leave free for Raft: 4 GiB, or a quarter if that is less.
-func (s Space) ReservedBytes() int64 { return min(4<<30, s.Bytes/4) }
+// MinFreeBytes is what uploads and archived logs leave free for Raft: 4 GiB, or a quarter if that is less.
+func (s Space) MinFreeBytes() int64 { return min(4<<30, s.Bytes/4) }
 
-// ReservedInodes is like ReservedBytes.
-func (s Space) ReservedInodes() int64 { return min(4096, s.Inodes/4) }
+// MinFreeInodes is like MinFreeBytes.
+func (s Space) MinFreeInodes() int64 { return min(4096, s.Inodes/4) }
 
 // SpaceOf returns the space of dir's volume.
 func SpaceOf(dir string) (Space, error) {

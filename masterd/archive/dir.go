@@ -83,8 +83,8 @@ func (d *dirStore) put(ctx context.Context, objects []wire.ArchiveObject) error 
 	}
 	for _, o := range objects {
 		v.FreeBytes, v.FreeInodes = v.FreeBytes-int64(len(o.Data)), v.FreeInodes-2
-		if v.Bytes > 0 && v.FreeBytes < v.ReservedBytes() || v.Inodes > 0 && v.FreeInodes < v.ReservedInodes() {
-			return fmt.Errorf("%s is full: the archive leaves %d MiB and %d inodes of the volume free", d.dir, v.ReservedBytes()>>20, v.ReservedInodes())
+		if v.Bytes > 0 && v.FreeBytes < v.MinFreeBytes() || v.Inodes > 0 && v.FreeInodes < v.MinFreeInodes() {
+			return fmt.Errorf("%s is full: the archive leaves %d MiB and %d inodes of the volume free", d.dir, v.MinFreeBytes()>>20, v.MinFreeInodes())
 		}
 		path := filepath.Join(d.dir, o.Name)
 		if err := errors.Join(d.write(path, o.Data), ctx.Err()); err != nil {
@@ -218,7 +218,7 @@ func (d *dirStore) budget(ctx context.Context, used int64) int64 {
 	if err != nil || v.Bytes == 0 {
 		return math.MaxInt64
 	}
-	room := used + v.FreeBytes - v.ReservedBytes()
+	room := used + v.FreeBytes - v.MinFreeBytes()
 	if d.private {
 		return max(room/2, v.Bytes/100)
 	}

@@ -178,7 +178,7 @@ func (s *ClusterService) App(ctx context.Context, req api.AppRequest) (api.AppVi
 
 // findApp resolves a full ID or a unique prefix. Only a full ID matches in the history.
 func findApp(v *fsm.View, id string) (*model.App, error) {
-	a, err := appOrArchived(v, model.AppID(id))
+	a, err := appOrEvicted(v, model.AppID(id))
 	if err == nil || id == "" {
 		return a, err
 	}
@@ -189,7 +189,7 @@ func findApp(v *fsm.View, id string) (*model.App, error) {
 	case len(ids) > 1:
 		return nil, fmt.Errorf("%w: prefix %q matches %d applications, including %s and %s: use a longer prefix", model.ErrInvalid, id, len(ids), ids[0], ids[1])
 	}
-	return appOrArchived(v, ids[0])
+	return appOrEvicted(v, ids[0])
 }
 
 // Workers lists workers from this replica.
@@ -202,7 +202,7 @@ func (s *ClusterService) Workers(context.Context) (api.WorkersResponse, error) {
 func (s *ClusterService) WaitApp(ctx context.Context, req api.WaitAppRequest) (api.AppView, error) {
 	return awaitChange(ctx, s.Hub, req.App, func() (api.AppView, bool, error) {
 		v := s.View()
-		a, err := appOrArchived(v, req.App)
+		a, err := appOrEvicted(v, req.App)
 		if err != nil || !a.State.Terminal() && a.ChangeIndex <= req.After {
 			return api.AppView{}, false, err
 		}
@@ -282,9 +282,9 @@ func (s *ClusterService) readLog(ctx context.Context, v *fsm.View, who api.Reade
 // wasPlaced reports whether the state shows that a process exists or has existed.
 func wasPlaced(v *fsm.View, ref model.ExecutorRef) bool {
 	var next model.ExecutorID
-	if a, err := appOrArchived(v, ref.App); err == nil {
+	if a, err := appOrEvicted(v, ref.App); err == nil {
 		next = a.NextExecutor
-	} else if d, err := driverOrArchived(v, model.DriverID(ref.App)); err == nil {
+	} else if d, err := driverOrEvicted(v, model.DriverID(ref.App)); err == nil {
 		next = d.Ref().Executor
 	}
 	_, recorded := executorOrLast(v, ref)
@@ -354,7 +354,7 @@ func readUnlessSilent(
 func (s *ClusterService) readFromWorkers(ctx context.Context, v *fsm.View, req api.LogRequest, send func(api.LogChunk) error) error {
 	e, recorded := executorOrLast(v, req.Ref)
 	if !recorded {
-		if a, err := appOrArchived(v, req.Ref.App); err == nil && wasPlaced(v, req.Ref) {
+		if a, err := appOrEvicted(v, req.Ref.App); err == nil && wasPlaced(v, req.Ref) {
 			return s.searchLog(ctx, v, a, req, send)
 		}
 		return fmt.Errorf("%w: executor %s", model.ErrNotFound, req.Ref)

@@ -23,7 +23,7 @@ func (s *DriversService) StartConnectServer(ctx context.Context, call rpc.CallIn
 		return api.SubmitDriverResponse{}, s.Leader.NotLeader()
 	}
 	props := map[string]string{}
-	saved, hadServer := s.View().ConnectServer(auth.CallerOf(ctx).QualifiedName())
+	saved, hadServer := s.View().UserServer(auth.CallerOf(ctx).QualifiedName())
 	if hadServer && !req.ResetProperties {
 		maps.Copy(props, saved.Properties)
 	}
@@ -37,9 +37,9 @@ func (s *DriversService) StartConnectServer(ctx context.Context, call rpc.CallIn
 	if err != nil {
 		return api.SubmitDriverResponse{}, err
 	}
-	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_StartConnectServer{StartConnectServer: &replogv1.StartConnectServer{
+	res, err := s.Committer.commit(ctx, call, &replogv1.Command{Kind: &replogv1.Command_StartUserServer{StartUserServer: &replogv1.StartUserServer{
 		Spec: codec.DriverSpecToProto(spec), Restart: req.Restart,
-		Properties: codec.ConnectServerToProto(&model.ConnectServer{Properties: props}).GetProperties(),
+		Properties: codec.UserServerToProto(&model.UserServer{Properties: props}).GetProperties(),
 	}}})
 	if hadServer && saved.Driver == res.Driver { // it is still running, with the size that it has
 		sizing = ""
@@ -51,7 +51,7 @@ func (s *DriversService) StartConnectServer(ctx context.Context, call rpc.CallIn
 func (s *DriversService) ConnectServers(ctx context.Context) (api.ConnectServersView, error) {
 	v, caller := s.View(), auth.CallerOf(ctx)
 	out := api.ConnectServersView{Version: api.ViewVersion, Staleness: s.Views.staleness(v)}
-	v.ConnectServers(func(server *model.ConnectServer) bool {
+	v.UserServers(func(server *model.UserServer) bool {
 		if server.HistoryOf != "" {
 			return true
 		}

@@ -60,7 +60,7 @@ func (s *DriversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, sp
 	}
 	resp := api.SubmitDriverResponse{Driver: res.Driver, Sizing: sizing, Index: res.Index, LeaderAddr: s.Addr}
 	// A repeated request gets the key of the first one.
-	if d, err := driverOrArchived(s.View(), res.Driver); err == nil && forSpark {
+	if d, err := driverOrEvicted(s.View(), res.Driver); err == nil && forSpark {
 		resp.Key = d.Key
 	}
 	return resp, nil
@@ -69,7 +69,7 @@ func (s *DriversService) SubmitDriver(ctx context.Context, call rpc.CallInfo, sp
 // bySubmissionID returns the driver id if submission is its model.SubmissionID. The error does not
 // reveal whether the driver exists.
 func bySubmissionID(v *fsm.View, submission model.Secret, id model.DriverID) (*model.Driver, error) {
-	if d, err := driverOrArchived(v, id); err == nil && d.Key != "" && submission.Is(model.SubmissionID(d.ID, d.Key)) {
+	if d, err := driverOrEvicted(v, id); err == nil && d.Key != "" && submission.Is(model.SubmissionID(d.ID, d.Key)) {
 		return d, nil
 	}
 	return nil, fmt.Errorf("%w: unknown submission ID for driver %.64q: use the whole ID that spark-submit printed", model.ErrUnauthenticated, id)
@@ -136,7 +136,7 @@ func (s *DriversService) Driver(ctx context.Context, req api.DriverRequest) (api
 func (s *DriversService) WaitDriver(ctx context.Context, req api.WaitDriverRequest) (api.DriverView, error) {
 	return awaitChange(ctx, s.Hub, req.ID.Owner(), func() (api.DriverView, bool, error) {
 		v := s.View()
-		d, err := driverOrArchived(v, req.ID)
+		d, err := driverOrEvicted(v, req.ID)
 		if err != nil || !d.State.Terminal() && d.ChangeIndex <= req.After {
 			return api.DriverView{}, false, err
 		}

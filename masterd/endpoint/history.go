@@ -95,8 +95,8 @@ func (vs *Views) appHistoryURL(v *fsm.View, a *model.App) string {
 	return vs.historyURL(v, a.EventLogApp())
 }
 
-// appOrArchived looks up an application by its full ID, and falls back to the history.
-func appOrArchived(v *fsm.View, id model.AppID) (*model.App, error) {
+// appOrEvicted looks up an application by its full ID, and falls back to the history.
+func appOrEvicted(v *fsm.View, id model.AppID) (*model.App, error) {
 	if a, ok := v.App(id); ok {
 		return a, nil
 	}
@@ -106,8 +106,8 @@ func appOrArchived(v *fsm.View, id model.AppID) (*model.App, error) {
 	return nil, model.RejectUnknownApp.Err(fmt.Sprintf("application %.64q not found: %s", id, whyUnknown(v, id, !model.IsDriver(id))))
 }
 
-// driverOrArchived is like appOrArchived for a driver.
-func driverOrArchived(v *fsm.View, id model.DriverID) (*model.Driver, error) {
+// driverOrEvicted is like appOrEvicted for a driver.
+func driverOrEvicted(v *fsm.View, id model.DriverID) (*model.Driver, error) {
 	if d, ok := v.Driver(id); ok {
 		return d, nil
 	}

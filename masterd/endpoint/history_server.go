@@ -77,8 +77,8 @@ func (s *DriversService) StartHistoryServer(ctx context.Context, app model.AppID
 	}
 	ctx, cancel := context.WithTimeout(ctx, command.Timeout)
 	defer cancel()
-	res, err := s.Node.Propose(ctx, &replogv1.Command{Principal: viewer, Kind: &replogv1.Command_StartConnectServer{
-		StartConnectServer: &replogv1.StartConnectServer{Spec: codec.DriverSpecToProto(spec), HistoryOf: string(app)},
+	res, err := s.Node.Propose(ctx, &replogv1.Command{Principal: viewer, Kind: &replogv1.Command_StartUserServer{
+		StartUserServer: &replogv1.StartUserServer{Spec: codec.DriverSpecToProto(spec), HistoryOf: string(app)},
 	}})
 	if err != nil {
 		return "", err

@@ -197,7 +197,7 @@ func workerViews(v *fsm.View) []api.WorkerView {
 			RegisteredWall: model.RFC3339(w.RegisteredWall), Version: w.Offer.Version,
 			RestartLeft: restartLeft(v, w), Drain: drainView(v, w),
 			CoresTotal: w.Offer.CoresTotal, MemoryTotalMiB: w.Offer.MemoryTotalMiB,
-			MemoryReservedMiB: max(0, w.Offer.MemoryTotalMiB-w.Offer.MemoryMiB),
+			MemorySystemMiB: max(0, w.Offer.MemoryTotalMiB-w.Offer.MemoryMiB),
 		}))
 		return true
 	})
@@ -340,7 +340,7 @@ func (vs *Views) appDetail(v *fsm.View, a *model.App, who api.Reader) api.AppVie
 		av.CoreMs, av.MemoryMiBMs = j.CoreMs, j.MemoryMiBMs
 	}
 	if _, full := v.App(a.ID); !full {
-		av.Archived, av.Disconnect = true, ""
+		av.Evicted, av.Disconnect = true, ""
 	}
 	return who.App(av)
 }
@@ -467,7 +467,7 @@ func (vs *Views) driverDetail(v *fsm.View, d *model.Driver, who api.Reader) api.
 		view.CoreMs, view.MemoryMiBMs = j.CoreMs, j.MemoryMiBMs
 	}
 	if _, full := v.Driver(d.ID); !full {
-		view.Archived, view.Disconnect = true, ""
+		view.Evicted, view.Disconnect = true, ""
 	}
 	return who.Driver(view)
 }
@@ -475,7 +475,7 @@ func (vs *Views) driverDetail(v *fsm.View, d *model.Driver, who api.Reader) api.
 // findDriver is like findApp for a driver. It also accepts the ID as Spark prints it.
 func findDriver(v *fsm.View, id string) (*model.Driver, error) {
 	id = model.WithoutSubmissionKeys(id)
-	d, err := driverOrArchived(v, model.DriverID(id))
+	d, err := driverOrEvicted(v, model.DriverID(id))
 	if err == nil || id == "" {
 		return d, err
 	}
@@ -486,7 +486,7 @@ func findDriver(v *fsm.View, id string) (*model.Driver, error) {
 	case len(ids) > 1:
 		return nil, fmt.Errorf("%w: prefix %q matches %d drivers, including %s and %s: use a longer prefix", model.ErrInvalid, id, len(ids), ids[0], ids[1])
 	}
-	return driverOrArchived(v, ids[0])
+	return driverOrEvicted(v, ids[0])
 }
 
 // NodeStats returns the metrics of this master process.

@@ -218,7 +218,7 @@ func (s *Store) write(id fileID, r *reservation, data io.Reader) error {
 		}
 		r.written.Add(n)
 		// Something else may be filling the volume.
-		if v, err := s.space(s.dir); err == nil && v.FreeBytes < v.ReservedBytes()/2 {
+		if v, err := s.space(s.dir); err == nil && v.FreeBytes < v.MinFreeBytes()/2 {
 			return errNoSpace(r.size, v)
 		}
 	}
@@ -247,7 +247,7 @@ func mib(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 
 func errNoSpace(size int64, v datadir.Space) error {
 	return fmt.Errorf("%w: no room for a file of %d MiB: the master's volume has %d MiB free and keeps %d MiB for Raft: "+
-		"free space on the master or change its uploads.dir", model.ErrTooLarge, mib(size), v.FreeBytes>>20, mib(v.ReservedBytes()))
+		"free space on the master or change its uploads.dir", model.ErrTooLarge, mib(size), v.FreeBytes>>20, mib(v.MinFreeBytes()))
 }
 
 // charge returns what a file counts against the quota.
@@ -255,7 +255,7 @@ func (s *Store) charge(size int64) int64 { return max(size, s.quota/maxFiles) }
 
 // quotaOn returns the bytes that one owner may store on v, or 0 for no limit, and how to raise that.
 func (s *Store) quotaOn(v datadir.Space) (quota int64, fix string) {
-	if half := (s.Bytes() + v.FreeBytes - v.ReservedBytes()) / 2; s.Shared && half > 0 && half < s.quota {
+	if half := (s.Bytes() + v.FreeBytes - v.MinFreeBytes()) / 2; s.Shared && half > 0 && half < s.quota {
 		return half, "free space on the masters, where one user may fill half of the room"
 	}
 	return s.quota, "raise uploads.user_quota on the masters"
@@ -275,7 +275,7 @@ func (s *Store) reserve(key model.Upload, size int64) (r *reservation, reserved 
 	if err != nil {
 		return nil, false, diskError(err)
 	}
-	if v.FreeInodes < v.ReservedInodes() {
+	if v.FreeInodes < v.MinFreeInodes() {
 		return nil, false, fmt.Errorf("%w: the master's volume has only %d free inodes: free some or change its uploads.dir", model.ErrTooLarge, v.FreeInodes)
 	}
 	var overQuota, overDisk int64
@@ -284,7 +284,7 @@ func (s *Store) reserve(key model.Upload, size int64) (r *reservation, reserved 
 		overQuota = s.ownedLocked(own, size) - quota
 	}
 	if v.Bytes > 0 {
-		overDisk = needed + v.ReservedBytes() - v.FreeBytes
+		overDisk = needed + v.MinFreeBytes() - v.FreeBytes
 	}
 	if n := len(s.inFlight[own]); n >= maxCopies || n > 0 && max(overQuota, overDisk) > 0 {
 		return s.inFlight[own][n-1], false, nil

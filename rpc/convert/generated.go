@@ -145,7 +145,7 @@ func AppViewFromProto(source *v1.AppView) api.AppView {
 			}
 		}
 		apiAppView.ChangeIndex = (*source).ChangeIndex
-		apiAppView.Archived = (*source).Archived
+		apiAppView.Evicted = (*source).Evicted
 		apiAppView.CoreMs = (*source).CoreMs
 		apiAppView.MemoryMiBMs = (*source).MemoryMibMs
 		apiAppView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
@@ -194,7 +194,7 @@ func AppViewToProto(source api.AppView) *v1.AppView {
 		}
 	}
 	clusterv1AppView.Job = pApiJobViewToPClusterv1JobView(source.Job)
-	clusterv1AppView.Archived = source.Archived
+	clusterv1AppView.Evicted = source.Evicted
 	clusterv1AppView.CoreMs = source.CoreMs
 	clusterv1AppView.MemoryMibMs = source.MemoryMiBMs
 	clusterv1AppView.Footprint = apiFootprintViewToPClusterv1Footprint(source.Footprint)
@@ -813,7 +813,7 @@ func DriverViewFromProto(source *v1.DriverView) api.DriverView {
 			}
 		}
 		apiDriverView.ChangeIndex = (*source).ChangeIndex
-		apiDriverView.Archived = (*source).Archived
+		apiDriverView.Evicted = (*source).Evicted
 		apiDriverView.CoreMs = (*source).CoreMs
 		apiDriverView.MemoryMiBMs = (*source).MemoryMibMs
 		apiDriverView.Footprint = pClusterv1FootprintToApiFootprintView((*source).Footprint)
@@ -866,7 +866,7 @@ func DriverViewToProto(source api.DriverView) *v1.DriverView {
 		}
 	}
 	clusterv1DriverView.ChangeIndex = source.ChangeIndex
-	clusterv1DriverView.Archived = source.Archived
+	clusterv1DriverView.Evicted = source.Evicted
 	clusterv1DriverView.CoreMs = source.CoreMs
 	clusterv1DriverView.MemoryMibMs = source.MemoryMiBMs
 	clusterv1DriverView.WorkerName = source.WorkerName
@@ -2169,7 +2169,7 @@ func TaskResultFromProto(source *v1.TaskResult) wire.TaskResult {
 		wireTaskResult.StderrBytes = (*source).StderrBytes
 		wireTaskResult.RuntimeMicro = (*source).RuntimeUs
 		wireTaskResult.Executor = decodeExecutorID((*source).Executor)
-		wireTaskResult.ArchiveBytes = (*source).ArchiveBytes
+		wireTaskResult.TarballBytes = (*source).TarballBytes
 	}
 	return wireTaskResult
 }
@@ -2189,7 +2189,7 @@ func TaskResultToProto(source wire.TaskResult) *v1.TaskResult {
 	clusterv1TaskResult.RuntimeUs = source.RuntimeMicro
 	clusterv1TaskResult.Executor = encodeExecutorID(source.Executor)
 	clusterv1TaskResult.ErrorCode = string(source.ErrorCode)
-	clusterv1TaskResult.ArchiveBytes = source.ArchiveBytes
+	clusterv1TaskResult.TarballBytes = source.TarballBytes
 	return &clusterv1TaskResult
 }
 
@@ -2610,7 +2610,7 @@ func WorkerViewFromProto(source *v1.WorkerView) api.WorkerView {
 		apiWorkerView.MemoryFreeMiB = (*source).MemoryFreeMib
 		apiWorkerView.CoresTotal = decodeInt((*source).CoresTotal)
 		apiWorkerView.MemoryTotalMiB = (*source).MemoryTotalMib
-		apiWorkerView.MemoryReservedMiB = (*source).MemoryReservedMib
+		apiWorkerView.MemorySystemMiB = (*source).MemorySystemMib
 		apiWorkerView.MemoryHostUsedMiB = (*source).MemoryHostUsedMib
 	}
 	return apiWorkerView
@@ -2653,7 +2653,7 @@ func WorkerViewToProto(source api.WorkerView) *v1.WorkerView {
 	clusterv1WorkerView.MemoryFreeMib = source.MemoryFreeMiB
 	clusterv1WorkerView.CoresTotal = encodeInt(source.CoresTotal)
 	clusterv1WorkerView.MemoryTotalMib = source.MemoryTotalMiB
-	clusterv1WorkerView.MemoryReservedMib = source.MemoryReservedMiB
+	clusterv1WorkerView.MemorySystemMib = source.MemorySystemMiB
 	clusterv1WorkerView.MemoryHostUsedMib = source.MemoryHostUsedMiB
 	clusterv1WorkerView.Name = source.Name
 	return &clusterv1WorkerView
@@ -3454,7 +3454,7 @@ func pClusterv1OutputFetchToPWireOutputFetch(source *v1.OutputFetch) *wire.Outpu
 		wireOutputFetch.Stderr = (*source).Stderr
 		wireOutputFetch.Offset = (*source).Offset
 		wireOutputFetch.Limit = decodeInt((*source).Limit)
-		wireOutputFetch.Archive = (*source).Archive
+		wireOutputFetch.Tarball = (*source).Tarball
 		pWireOutputFetch = &wireOutputFetch
 	}
 	return pWireOutputFetch
@@ -3740,7 +3740,7 @@ func pWireOutputFetchToPClusterv1OutputFetch(source *wire.OutputFetch) *v1.Outpu
 		clusterv1OutputFetch.Stderr = (*source).Stderr
 		clusterv1OutputFetch.Offset = (*source).Offset
 		clusterv1OutputFetch.Limit = encodeInt((*source).Limit)
-		clusterv1OutputFetch.Archive = (*source).Archive
+		clusterv1OutputFetch.Tarball = (*source).Tarball
 		pClusterv1OutputFetch = &clusterv1OutputFetch
 	}
 	return pClusterv1OutputFetch

@@ -28,14 +28,14 @@ func driverBorrowedMemory(d *model.Driver) []api.WhyReason {
 	return borrowedMemory("the driver", setting, d.Spec.MemoryMiB, d.Footprint)
 }
 
-func borrowedMemory(who, setting string, reservedMiB int64, used model.Footprint) []api.WhyReason {
-	if used.MaxBorrowedMiB < max(minBorrowedMiB, reservedMiB/10) {
+func borrowedMemory(who, setting string, allocatedMiB int64, used model.Footprint) []api.WhyReason {
+	if used.MaxBorrowedMiB < max(minBorrowedMiB, allocatedMiB/10) {
 		return nil
 	}
 	const step = 256
-	peakMiB := reservedMiB + used.MaxBorrowedMiB
+	peakMiB := allocatedMiB + used.MaxBorrowedMiB
 	enough := model.FormatMemory((peakMiB + step - 1) / step * step)
 	text := fmt.Sprintf("%s borrowed %d MiB of idle memory beyond its reservation of %d MiB, and would be killed if its host "+
-		"ran short; %s%s would guarantee it", who, used.MaxBorrowedMiB, reservedMiB, setting, enough)
-	return []api.WhyReason{{Code: api.WhyBorrowedMemory, Resource: api.ResourceMemory, Need: peakMiB, Have: reservedMiB, Text: text}}
+		"ran short; %s%s would guarantee it", who, used.MaxBorrowedMiB, allocatedMiB, setting, enough)
+	return []api.WhyReason{{Code: api.WhyBorrowedMemory, Resource: api.ResourceMemory, Need: peakMiB, Have: allocatedMiB, Text: text}}
 }

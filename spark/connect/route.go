@@ -57,7 +57,7 @@ type Caller struct {
 	Share limit.User
 }
 
-// Owner returns the key of the caller's model.ConnectServer.
+// Owner returns the key of the caller's model.UserServer.
 func (c Caller) Owner() string { return model.QualifiedName(c.User, c.Token != "") }
 
 // Server is the state of a server's driver.

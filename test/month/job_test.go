@@ -57,8 +57,8 @@ func (s *simulation) submit(owner caller, p program) {
 	}
 	cmd := &replogv1.Command{}
 	if p.notebook {
-		server := &replogv1.StartConnectServer{Spec: codec.DriverSpecToProto(spec)}
-		cmd.Kind = &replogv1.Command_StartConnectServer{StartConnectServer: server}
+		server := &replogv1.StartUserServer{Spec: codec.DriverSpecToProto(spec)}
+		cmd.Kind = &replogv1.Command_StartUserServer{StartUserServer: server}
 	} else {
 		spec.Artifacts = []model.Artifact{s.upload(owner, p.name)}
 		cmd.Kind = &replogv1.Command_SubmitDriver{SubmitDriver: &replogv1.SubmitDriver{Spec: codec.DriverSpecToProto(spec)}}

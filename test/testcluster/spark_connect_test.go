@@ -71,7 +71,7 @@ func (cc connectClient) call(m *testcluster.Master, token string) func(codes.Cod
 // awaitConnectServer waits until the first attempt of an anonymous client's server runs.
 func awaitConnectServer(c *testcluster.Cluster) (id model.DriverID) {
 	c.Until("the server runs", 5*time.Second, func() error {
-		s, ok := c.View().ConnectServer(model.QualifiedName("spark-client", false))
+		s, ok := c.View().UserServer(model.QualifiedName("spark-client", false))
 		if !ok {
 			return model.ErrNotFound
 		}

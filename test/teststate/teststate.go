@@ -140,8 +140,8 @@ func (s *State) FinishedSparkApp() model.AppID {
 // PlaceHistoryServer places the History Server of a terminated application on Worker.
 func (s *State) PlaceHistoryServer(app model.AppID) model.ExecutorRef {
 	s.t.Helper()
-	start := &replogv1.StartConnectServer{Spec: codec.DriverSpecToProto(DriverSpec()), HistoryOf: string(app)}
-	res := s.Commit(&replogv1.Command{Kind: &replogv1.Command_StartConnectServer{StartConnectServer: start}})
+	start := &replogv1.StartUserServer{Spec: codec.DriverSpecToProto(DriverSpec()), HistoryOf: string(app)}
+	res := s.Commit(&replogv1.Command{Kind: &replogv1.Command_StartUserServer{StartUserServer: start}})
 	return s.Place(res.Driver)
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	reservedMiB = 1024 // for the operating system and the worker
+	systemMiB   = 1024 // for the operating system and the worker
 	kibPerMiB   = 1024
 	bytesPerMiB = 1 << 20
 )
@@ -65,7 +65,7 @@ func (h Host) MemoryMiB(wanted int64) (Amount, error) {
 	if total < 1 {
 		return Amount{}, fmt.Errorf("%s is below 1 MiB: set the worker's memory explicitly", what)
 	}
-	if rest := total - reservedMiB; rest >= total/2 {
+	if rest := total - systemMiB; rest >= total/2 {
 		return Amount{rest, fmt.Sprintf("%s (%d MiB) less 1 GiB", what, total)}, nil
 	}
 	return Amount{max(1, total/2), fmt.Sprintf("half of %s (%d MiB)", what, total)}, nil

@@ -70,7 +70,7 @@ func (m *MemoryMonitor) poll(ctx context.Context) error {
 	case short && !m.short:
 		m.short = true
 		m.Log.Warn("free host memory is below the worker's unallocated memory; other processes are using it",
-			"total_mib", m.TotalMiB, "reserved_mib", max(0, m.TotalMiB-m.OfferedMiB), "offered_mib", m.OfferedMiB, "granted_mib", granted,
+			"total_mib", m.TotalMiB, "system_mib", max(0, m.TotalMiB-m.OfferedMiB), "offered_mib", m.OfferedMiB, "granted_mib", granted,
 			"host_used_mib", used, "host_free_mib", free, "free_offer_mib", open)
 	case !short && m.short && free >= open+step:
 		m.short = false

@@ -33,7 +33,7 @@ func TestMemoryMonitor_WarnsWhenOvercommitted(t *testing.T) {
 		t.Errorf("published %v, want 9216 once", reported)
 	}
 	for _, part := range []string{
-		"[WARN]", "total_mib=16384", "reserved_mib=4096", "offered_mib=12288", "granted_mib=0", "host_used_mib=9216", "host_free_mib=7168", "free_offer_mib=12288",
+		"[WARN]", "total_mib=16384", "system_mib=4096", "offered_mib=12288", "granted_mib=0", "host_used_mib=9216", "host_free_mib=7168", "free_offer_mib=12288",
 	} {
 		if !strings.Contains(log.String(), part) {
 			t.Errorf("%s is missing from:\n%s", part, log.String())

@@ -24,12 +24,12 @@ var ErrDriverUnreachable = errors.New("cannot connect to driver")
 var ErrHostOutOfMemory = errors.New("killed by the kernel: the host ran out of memory")
 
 // HostShortage returns an error that wraps ErrHostOutOfMemory if that explains the exit, and otherwise nil.
-func HostShortage(x supervisor.Exit, reservedMiB int64) error {
-	if !x.OOMKilled || x.OOMLimitMiB > 0 || x.OOMUsedMiB >= reservedMiB {
+func HostShortage(x supervisor.Exit, allocatedMiB int64) error {
+	if !x.OOMKilled || x.OOMLimitMiB > 0 || x.OOMUsedMiB >= allocatedMiB {
 		return nil
 	}
 	return fmt.Errorf("%w, although it used only %d MiB and reserved %d MiB; lower worker.memory",
-		ErrHostOutOfMemory, x.OOMUsedMiB, reservedMiB)
+		ErrHostOutOfMemory, x.OOMUsedMiB, allocatedMiB)
 }
 
 // exitReport converts a process exit to the executor's final report. A process that exited before

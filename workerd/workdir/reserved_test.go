@@ -18,7 +18,7 @@ func TestEnvironment_SetsOnlyReservedVariables(t *testing.T) {
 		o := &wire.LaunchRequest{Secret: "secret", Resources: model.Resources{"fpga": {"0"}}}
 		o.Spec.Kind, o.Spec.DriverAddr, o.Spec.DriverCert = kind, "driver:1", "digest"
 		for _, kv := range l.environment(o, command{}, "/work", "", nil) {
-			if name, _, _ := strings.Cut(kv, "="); strings.HasPrefix(name, envPrefix) && !model.ReservedEnv(name) {
+			if name, _, _ := strings.Cut(kv, "="); strings.HasPrefix(name, envPrefix) && !model.OverriddenEnv(name) {
 				t.Errorf("%s: %s is not reserved", kind, name)
 			}
 		}

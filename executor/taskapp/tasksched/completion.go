@@ -55,7 +55,7 @@ func (l *loop) drop(t *task, outcome wire.TaskOutcome, why string) {
 }
 
 func resultBytes(r *Result) int {
-	return len(r.Stdout) + len(r.Stderr) + int(r.ArchiveBytes)
+	return len(r.Stdout) + len(r.Stderr) + int(r.TarballBytes)
 }
 
 // result handles one result from a connected executor.
@@ -81,7 +81,7 @@ func (l *loop) result(ex *executorEntry, r *wire.TaskResult) {
 		return
 	}
 	long := r.StdoutBytes > int64(len(r.Stdout)) || r.StderrBytes > int64(len(r.Stderr))
-	if long && l.cfg.Spill != nil || r.ArchiveBytes > 0 {
+	if long && l.cfg.Spill != nil || r.TarballBytes > 0 {
 		t.pauses = t.pauses || l.pause(r) // pause now: the slot is freed before the result is delivered
 		ex.toFetching(t)
 		l.running--
@@ -109,7 +109,7 @@ func (l *loop) fetched(f fetchedMsg) {
 
 func (l *loop) complete(ex *executorEntry, t *task, res *wire.TaskResult) *Result {
 	// Ack spilled results immediately so that the executor deletes their files.
-	spilled := res.ArchiveBytes > 0 || res.StdoutBytes > int64(len(res.Stdout)) || res.StderrBytes > int64(len(res.Stderr))
+	spilled := res.TarballBytes > 0 || res.StdoutBytes > int64(len(res.Stdout)) || res.StderrBytes > int64(len(res.Stderr))
 	l.ack(ex, t.spec.ID, spilled, len(res.Stdout)+len(res.Stderr))
 	l.release(t)
 	r := l.deliver(t, res)

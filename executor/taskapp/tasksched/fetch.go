@@ -106,23 +106,23 @@ func (s *Scheduler) fetchStream(ctx context.Context, c *conn, j pendingFetch, st
 	return w, nil
 }
 
-// fetchReturned fetches and unpacks the archive of returned files.
+// fetchReturned fetches and unpacks the tarball of returned files.
 func (c *conn) fetchReturned(ctx context.Context, res *wire.TaskResult) (files []model.File, err error) {
-	if res.ArchiveBytes > wire.MaxReturnBytes {
+	if res.TarballBytes > wire.MaxReturnBytes {
 		return nil, fmt.Errorf("returned files: %w: the limit is %d bytes", model.ErrTooLarge, wire.MaxReturnBytes)
 	}
-	var archive bytes.Buffer
-	from := wire.OutputFetch{ID: res.ID, Archive: true, Limit: fetchBytes}
-	if err := c.copyOutput(ctx, &archive, from, res.ArchiveBytes); err != nil {
+	var tarball bytes.Buffer
+	from := wire.OutputFetch{ID: res.ID, Tarball: true, Limit: fetchBytes}
+	if err := c.copyOutput(ctx, &tarball, from, res.TarballBytes); err != nil {
 		return nil, fmt.Errorf("fetch returned files: %w", err)
 	}
-	for r, room := tar.NewReader(&archive), res.ArchiveBytes; ; {
+	for r, room := tar.NewReader(&tarball), res.TarballBytes; ; {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
 			return files, nil
 		}
-		if err != nil || h.Size < 0 || h.Size > room { // a sparse entry can exceed its archive
-			return nil, errors.Join(fmt.Errorf("returned files: %w: corrupt archive", model.ErrInvalid), err)
+		if err != nil || h.Size < 0 || h.Size > room { // a sparse entry can exceed its tarball
+			return nil, errors.Join(fmt.Errorf("returned files: %w: corrupt tarball", model.ErrInvalid), err)
 		}
 		room -= h.Size
 		f := model.File{Name: h.Name, Mode: uint32(h.FileInfo().Mode().Perm()), Data: make([]byte, h.Size)}

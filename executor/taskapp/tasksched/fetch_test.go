@@ -136,7 +136,7 @@ func TestSpill_RerunsTaskOnExecutorLoss(t *testing.T) {
 	}
 }
 
-func TestReturn_RejectsBadArchives(t *testing.T) {
+func TestReturn_RejectsBadTarballs(t *testing.T) {
 	testtier.Real(t)
 	t.Parallel()
 	r := start(t, func(*Config) {})
@@ -145,25 +145,25 @@ func TestReturn_RejectsBadArchives(t *testing.T) {
 
 	r.submit("oversized")
 	res := executortest.Done(a.Tasks(1)[0])
-	res.ArchiveBytes = wire.MaxReturnBytes + 1
+	res.TarballBytes = wire.MaxReturnBytes + 1
 	a.Report(res)
 	if got := r.result(); !errors.Is(got.OutputErr, model.ErrTooLarge) {
 		t.Errorf("result %+v, want ErrTooLarge", got)
 	}
 
-	// The header promises more than the archive holds, which must not be allocated.
-	var archive bytes.Buffer
-	if err := tar.NewWriter(&archive).WriteHeader(&tar.Header{Name: "f", Size: 1 << 50}); err != nil {
+	// The header promises more than the tarball holds, which must not be allocated.
+	var tarball bytes.Buffer
+	if err := tar.NewWriter(&tarball).WriteHeader(&tar.Header{Name: "f", Size: 1 << 50}); err != nil {
 		t.Fatal(err)
 	}
 	r.submit("corrupt")
 	res = executortest.Done(a.Tasks(1)[0])
-	res.ArchiveBytes = int64(archive.Len())
+	res.TarballBytes = int64(tarball.Len())
 	a.Report(res)
-	if m := a.Next(); m.Fetch == nil || !m.Fetch.Archive {
-		t.Fatalf("message %+v, want a fetch of the archive", m)
+	if m := a.Next(); m.Fetch == nil || !m.Fetch.Tarball {
+		t.Fatalf("message %+v, want a fetch of the tarball", m)
 	}
-	if err := a.Stream.Send(wire.ExecutorUp{Chunk: &wire.OutputChunk{ID: res.ID, Data: archive.Bytes()}}); err != nil {
+	if err := a.Stream.Send(wire.ExecutorUp{Chunk: &wire.OutputChunk{ID: res.ID, Data: tarball.Bytes()}}); err != nil {
 		t.Fatal(err)
 	}
 	if got := r.result(); !errors.Is(got.OutputErr, model.ErrInvalid) {

@@ -2703,12 +2703,12 @@ type WorkerView struct {
 	BuildVersion  string                 `protobuf:"bytes,19,opt,name=build_version,json=buildVersion,proto3" json:"build_version,omitempty"`
 	RestartLeftMs int64                  `protobuf:"varint,20,opt,name=restart_left_ms,json=restartLeftMs,proto3" json:"restart_left_ms,omitempty"`
 	// Unset while the worker is in service.
-	Drain             *DrainView `protobuf:"bytes,21,opt,name=drain,proto3" json:"drain,omitempty"`
-	CoresFree         int64      `protobuf:"varint,22,opt,name=cores_free,json=coresFree,proto3" json:"cores_free,omitempty"`
-	MemoryFreeMib     int64      `protobuf:"varint,23,opt,name=memory_free_mib,json=memoryFreeMib,proto3" json:"memory_free_mib,omitempty"`
-	CoresTotal        int64      `protobuf:"varint,24,opt,name=cores_total,json=coresTotal,proto3" json:"cores_total,omitempty"`
-	MemoryTotalMib    int64      `protobuf:"varint,25,opt,name=memory_total_mib,json=memoryTotalMib,proto3" json:"memory_total_mib,omitempty"`
-	MemoryReservedMib int64      `protobuf:"varint,26,opt,name=memory_reserved_mib,json=memoryReservedMib,proto3" json:"memory_reserved_mib,omitempty"`
+	Drain           *DrainView `protobuf:"bytes,21,opt,name=drain,proto3" json:"drain,omitempty"`
+	CoresFree       int64      `protobuf:"varint,22,opt,name=cores_free,json=coresFree,proto3" json:"cores_free,omitempty"`
+	MemoryFreeMib   int64      `protobuf:"varint,23,opt,name=memory_free_mib,json=memoryFreeMib,proto3" json:"memory_free_mib,omitempty"`
+	CoresTotal      int64      `protobuf:"varint,24,opt,name=cores_total,json=coresTotal,proto3" json:"cores_total,omitempty"`
+	MemoryTotalMib  int64      `protobuf:"varint,25,opt,name=memory_total_mib,json=memoryTotalMib,proto3" json:"memory_total_mib,omitempty"`
+	MemorySystemMib int64      `protobuf:"varint,26,opt,name=memory_system_mib,json=memorySystemMib,proto3" json:"memory_system_mib,omitempty"`
 	// 0 if unknown.
 	MemoryHostUsedMib int64  `protobuf:"zigzag64,27,opt,name=memory_host_used_mib,json=memoryHostUsedMib,proto3" json:"memory_host_used_mib,omitempty"`
 	Name              string `protobuf:"bytes,40,opt,name=name,proto3" json:"name,omitempty"`
@@ -2921,9 +2921,9 @@ func (x *WorkerView) GetMemoryTotalMib() int64 {
 	return 0
 }
 
-func (x *WorkerView) GetMemoryReservedMib() int64 {
+func (x *WorkerView) GetMemorySystemMib() int64 {
 	if x != nil {
-		return x.MemoryReservedMib
+		return x.MemorySystemMib
 	}
 	return 0
 }
@@ -2975,7 +2975,7 @@ type AppView struct {
 	// Absent unless the application is a batch job.
 	Job *JobView `protobuf:"bytes,28,opt,name=job,proto3" json:"job,omitempty"`
 	// Only the history still has it, with at most its last executor.
-	Archived bool `protobuf:"varint,40,opt,name=archived,proto3" json:"archived,omitempty"`
+	Evicted bool `protobuf:"varint,40,opt,name=evicted,proto3" json:"evicted,omitempty"`
 	// Allocation multiplied by time. Set once terminal.
 	CoreMs        int64      `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
 	MemoryMibMs   int64      `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
@@ -3212,9 +3212,9 @@ func (x *AppView) GetJob() *JobView {
 	return nil
 }
 
-func (x *AppView) GetArchived() bool {
+func (x *AppView) GetEvicted() bool {
 	if x != nil {
-		return x.Archived
+		return x.Evicted
 	}
 	return false
 }
@@ -4001,7 +4001,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\rbuild_version\x18\v \x01(\tR\fbuildVersion\x12\x1d\n" +
 	"\n" +
 	"spark_addr\x18\f \x01(\tR\tsparkAddr\x12\x12\n" +
-	"\x04name\x18( \x01(\tR\x04name\"\x9d\n" +
+	"\x04name\x18( \x01(\tR\x04name\"\x99\n" +
 	"\n" +
 	"\n" +
 	"WorkerView\x12\x0e\n" +
@@ -4034,8 +4034,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x0fmemory_free_mib\x18\x17 \x01(\x03R\rmemoryFreeMib\x12\x1f\n" +
 	"\vcores_total\x18\x18 \x01(\x03R\n" +
 	"coresTotal\x12(\n" +
-	"\x10memory_total_mib\x18\x19 \x01(\x03R\x0ememoryTotalMib\x12.\n" +
-	"\x13memory_reserved_mib\x18\x1a \x01(\x03R\x11memoryReservedMib\x12/\n" +
+	"\x10memory_total_mib\x18\x19 \x01(\x03R\x0ememoryTotalMib\x12*\n" +
+	"\x11memory_system_mib\x18\x1a \x01(\x03R\x0fmemorySystemMib\x12/\n" +
 	"\x14memory_host_used_mib\x18\x1b \x01(\x12R\x11memoryHostUsedMib\x12\x12\n" +
 	"\x04name\x18( \x01(\tR\x04name\x1aZ\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
@@ -4046,7 +4046,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1c.hearth.cluster.v1.AddressesR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xff\t\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfd\t\n" +
 	"\aAppView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -4077,8 +4077,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\fchange_index\x18\x19 \x01(\x04R\vchangeIndex\x122\n" +
 	"\x04spec\x18\x1a \x01(\v2\x1e.hearth.cluster.v1.AppSpecViewR\x04spec\x12W\n" +
 	"\x0fended_executors\x18\x1b \x03(\v2..hearth.cluster.v1.AppView.EndedExecutorsEntryR\x0eendedExecutors\x12,\n" +
-	"\x03job\x18\x1c \x01(\v2\x1a.hearth.cluster.v1.JobViewR\x03job\x12\x1a\n" +
-	"\barchived\x18( \x01(\bR\barchived\x12\x17\n" +
+	"\x03job\x18\x1c \x01(\v2\x1a.hearth.cluster.v1.JobViewR\x03job\x12\x18\n" +
+	"\aevicted\x18( \x01(\bR\aevicted\x12\x17\n" +
 	"\acore_ms\x18) \x01(\x03R\x06coreMs\x12\"\n" +
 	"\rmemory_mib_ms\x18* \x01(\x03R\vmemoryMibMs\x12:\n" +
 	"\tfootprint\x18+ \x01(\v2\x1c.hearth.cluster.v1.FootprintR\tfootprint\x12\x1f\n" +

@@ -606,7 +606,7 @@ type DriverView struct {
 	Apps          []string               `protobuf:"bytes,25,rep,name=apps,proto3" json:"apps,omitempty"`
 	ChangeIndex   uint64                 `protobuf:"varint,26,opt,name=change_index,json=changeIndex,proto3" json:"change_index,omitempty"`
 	// Only the history still has it, with at most its last attempt.
-	Archived bool `protobuf:"varint,40,opt,name=archived,proto3" json:"archived,omitempty"`
+	Evicted bool `protobuf:"varint,40,opt,name=evicted,proto3" json:"evicted,omitempty"`
 	// Allocation multiplied by time. Set once terminal.
 	CoreMs        int64      `protobuf:"varint,41,opt,name=core_ms,json=coreMs,proto3" json:"core_ms,omitempty"`
 	MemoryMibMs   int64      `protobuf:"varint,42,opt,name=memory_mib_ms,json=memoryMibMs,proto3" json:"memory_mib_ms,omitempty"`
@@ -837,9 +837,9 @@ func (x *DriverView) GetChangeIndex() uint64 {
 	return 0
 }
 
-func (x *DriverView) GetArchived() bool {
+func (x *DriverView) GetEvicted() bool {
 	if x != nil {
-		return x.Archived
+		return x.Evicted
 	}
 	return false
 }
@@ -1258,7 +1258,7 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\x06strong\x18\x02 \x01(\bR\x06strong\"9\n" +
 	"\x11WaitDriverRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x04R\x05after\"\xab\t\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\"\xa9\t\n" +
 	"\n" +
 	"DriverView\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x03R\aversion\x12\x0e\n" +
@@ -1290,8 +1290,8 @@ const file_cluster_v1_drivers_proto_rawDesc = "" +
 	"\bended_at\x18\x17 \x01(\tR\aendedAt\x12;\n" +
 	"\battempts\x18\x18 \x03(\v2\x1f.hearth.cluster.v1.ExecutorViewR\battempts\x12\x12\n" +
 	"\x04apps\x18\x19 \x03(\tR\x04apps\x12!\n" +
-	"\fchange_index\x18\x1a \x01(\x04R\vchangeIndex\x12\x1a\n" +
-	"\barchived\x18( \x01(\bR\barchived\x12\x17\n" +
+	"\fchange_index\x18\x1a \x01(\x04R\vchangeIndex\x12\x18\n" +
+	"\aevicted\x18( \x01(\bR\aevicted\x12\x17\n" +
 	"\acore_ms\x18) \x01(\x03R\x06coreMs\x12\"\n" +
 	"\rmemory_mib_ms\x18* \x01(\x03R\vmemoryMibMs\x12\x1f\n" +
 	"\vworker_name\x18+ \x01(\tR\n" +

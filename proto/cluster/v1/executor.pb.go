@@ -471,8 +471,8 @@ type TaskResult struct {
 	RuntimeUs   int64                  `protobuf:"varint,11,opt,name=runtime_us,json=runtimeUs,proto3" json:"runtime_us,omitempty"`
 	Executor    int64                  `protobuf:"varint,12,opt,name=executor,proto3" json:"executor,omitempty"`
 	ErrorCode   string                 `protobuf:"bytes,13,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`
-	// Size of the tar archive of returned files.
-	ArchiveBytes  int64 `protobuf:"varint,60,opt,name=archive_bytes,json=archiveBytes,proto3" json:"archive_bytes,omitempty"`
+	// Size of the tarball of returned files.
+	TarballBytes  int64 `protobuf:"varint,60,opt,name=tarball_bytes,json=tarballBytes,proto3" json:"tarball_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -598,9 +598,9 @@ func (x *TaskResult) GetErrorCode() string {
 	return ""
 }
 
-func (x *TaskResult) GetArchiveBytes() int64 {
+func (x *TaskResult) GetTarballBytes() int64 {
 	if x != nil {
-		return x.ArchiveBytes
+		return x.TarballBytes
 	}
 	return 0
 }
@@ -611,8 +611,8 @@ type OutputFetch struct {
 	Stderr bool                   `protobuf:"varint,2,opt,name=stderr,proto3" json:"stderr,omitempty"`
 	Offset int64                  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
 	Limit  int64                  `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Read the archive of returned files instead of an output stream.
-	Archive       bool `protobuf:"varint,60,opt,name=archive,proto3" json:"archive,omitempty"`
+	// Read the tarball of returned files instead of an output stream.
+	Tarball       bool `protobuf:"varint,60,opt,name=tarball,proto3" json:"tarball,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -675,9 +675,9 @@ func (x *OutputFetch) GetLimit() int64 {
 	return 0
 }
 
-func (x *OutputFetch) GetArchive() bool {
+func (x *OutputFetch) GetTarball() bool {
 	if x != nil {
-		return x.Archive
+		return x.Tarball
 	}
 	return false
 }
@@ -819,13 +819,13 @@ const file_cluster_v1_executor_proto_rawDesc = "" +
 	"\bexecutor\x18\f \x01(\x03R\bexecutor\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\r \x01(\tR\terrorCode\x12#\n" +
-	"\rarchive_bytes\x18< \x01(\x03R\farchiveBytes\"}\n" +
+	"\rtarball_bytes\x18< \x01(\x03R\ftarballBytes\"}\n" +
 	"\vOutputFetch\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06stderr\x18\x02 \x01(\bR\x06stderr\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x03R\x05limit\x12\x18\n" +
-	"\aarchive\x18< \x01(\bR\aarchive\"w\n" +
+	"\atarball\x18< \x01(\bR\atarball\"w\n" +
 	"\vOutputChunk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06stderr\x18\x02 \x01(\bR\x06stderr\x12\x16\n" +

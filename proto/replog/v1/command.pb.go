@@ -124,7 +124,7 @@ type Command struct {
 	//	*Command_KillDriver
 	//	*Command_KillDrivers
 	//	*Command_ExpireDrivers
-	//	*Command_StartConnectServer
+	//	*Command_StartUserServer
 	//	*Command_DrainWorkers
 	//	*Command_UndrainWorkers
 	//	*Command_StopDrained
@@ -512,10 +512,10 @@ func (x *Command) GetExpireDrivers() *ExpireDrivers {
 	return nil
 }
 
-func (x *Command) GetStartConnectServer() *StartConnectServer {
+func (x *Command) GetStartUserServer() *StartUserServer {
 	if x != nil {
-		if x, ok := x.Kind.(*Command_StartConnectServer); ok {
-			return x.StartConnectServer
+		if x, ok := x.Kind.(*Command_StartUserServer); ok {
+			return x.StartUserServer
 		}
 	}
 	return nil
@@ -690,8 +690,8 @@ type Command_ExpireDrivers struct {
 	ExpireDrivers *ExpireDrivers `protobuf:"bytes,64,opt,name=expire_drivers,json=expireDrivers,proto3,oneof"`
 }
 
-type Command_StartConnectServer struct {
-	StartConnectServer *StartConnectServer `protobuf:"bytes,65,opt,name=start_connect_server,json=startConnectServer,proto3,oneof"`
+type Command_StartUserServer struct {
+	StartUserServer *StartUserServer `protobuf:"bytes,65,opt,name=start_user_server,json=startUserServer,proto3,oneof"`
 }
 
 type Command_DrainWorkers struct {
@@ -774,7 +774,7 @@ func (*Command_KillDrivers) isCommand_Kind() {}
 
 func (*Command_ExpireDrivers) isCommand_Kind() {}
 
-func (*Command_StartConnectServer) isCommand_Kind() {}
+func (*Command_StartUserServer) isCommand_Kind() {}
 
 func (*Command_DrainWorkers) isCommand_Kind() {}
 
@@ -3480,7 +3480,7 @@ func (x *SubmitDriver) GetKey() string {
 }
 
 // Submits a driver as the caller's Spark Connect server, unless the caller has one.
-type StartConnectServer struct {
+type StartUserServer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *DriverSpec            `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	Restart       bool                   `protobuf:"varint,2,opt,name=restart,proto3" json:"restart,omitempty"`                      // kills and replaces an existing server
@@ -3490,20 +3490,20 @@ type StartConnectServer struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *StartConnectServer) Reset() {
-	*x = StartConnectServer{}
+func (x *StartUserServer) Reset() {
+	*x = StartUserServer{}
 	mi := &file_replog_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *StartConnectServer) String() string {
+func (x *StartUserServer) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*StartConnectServer) ProtoMessage() {}
+func (*StartUserServer) ProtoMessage() {}
 
-func (x *StartConnectServer) ProtoReflect() protoreflect.Message {
+func (x *StartUserServer) ProtoReflect() protoreflect.Message {
 	mi := &file_replog_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3515,33 +3515,33 @@ func (x *StartConnectServer) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use StartConnectServer.ProtoReflect.Descriptor instead.
-func (*StartConnectServer) Descriptor() ([]byte, []int) {
+// Deprecated: Use StartUserServer.ProtoReflect.Descriptor instead.
+func (*StartUserServer) Descriptor() ([]byte, []int) {
 	return file_replog_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
-func (x *StartConnectServer) GetSpec() *DriverSpec {
+func (x *StartUserServer) GetSpec() *DriverSpec {
 	if x != nil {
 		return x.Spec
 	}
 	return nil
 }
 
-func (x *StartConnectServer) GetRestart() bool {
+func (x *StartUserServer) GetRestart() bool {
 	if x != nil {
 		return x.Restart
 	}
 	return false
 }
 
-func (x *StartConnectServer) GetProperties() []*Label {
+func (x *StartUserServer) GetProperties() []*Label {
 	if x != nil {
 		return x.Properties
 	}
 	return nil
 }
 
-func (x *StartConnectServer) GetHistoryOf() string {
+func (x *StartUserServer) GetHistoryOf() string {
 	if x != nil {
 		return x.HistoryOf
 	}
@@ -3696,7 +3696,7 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"\x17replog/v1/command.proto\x12\x10hearth.replog.v1\x1a\x18replog/v1/entities.proto\">\n" +
 	"\x05Batch\x125\n" +
-	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xfb\x15\n" +
+	"\bcommands\x18\x01 \x03(\v2\x19.hearth.replog.v1.CommandR\bcommands\"\xf2\x15\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
@@ -3747,8 +3747,8 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\vkill_driver\x18> \x01(\v2\x1c.hearth.replog.v1.KillDriverH\x00R\n" +
 	"killDriver\x12B\n" +
 	"\fkill_drivers\x18? \x01(\v2\x1d.hearth.replog.v1.KillDriversH\x00R\vkillDrivers\x12H\n" +
-	"\x0eexpire_drivers\x18@ \x01(\v2\x1f.hearth.replog.v1.ExpireDriversH\x00R\rexpireDrivers\x12X\n" +
-	"\x14start_connect_server\x18A \x01(\v2$.hearth.replog.v1.StartConnectServerH\x00R\x12startConnectServer\x12E\n" +
+	"\x0eexpire_drivers\x18@ \x01(\v2\x1f.hearth.replog.v1.ExpireDriversH\x00R\rexpireDrivers\x12O\n" +
+	"\x11start_user_server\x18A \x01(\v2!.hearth.replog.v1.StartUserServerH\x00R\x0fstartUserServer\x12E\n" +
 	"\rdrain_workers\x18F \x01(\v2\x1e.hearth.replog.v1.DrainWorkersH\x00R\fdrainWorkers\x12K\n" +
 	"\x0fundrain_workers\x18G \x01(\v2 .hearth.replog.v1.UndrainWorkersH\x00R\x0eundrainWorkers\x12B\n" +
 	"\fstop_drained\x18H \x01(\v2\x1d.hearth.replog.v1.StopDrainedH\x00R\vstopDrained\x12<\n" +
@@ -3960,8 +3960,8 @@ const file_replog_v1_command_proto_rawDesc = "" +
 	"\x06secret\x18\x05 \x01(\tR\x06secret\"R\n" +
 	"\fSubmitDriver\x120\n" +
 	"\x04spec\x18\x01 \x01(\v2\x1c.hearth.replog.v1.DriverSpecR\x04spec\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\tR\x03key\"\xb8\x01\n" +
-	"\x12StartConnectServer\x120\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\"\xb5\x01\n" +
+	"\x0fStartUserServer\x120\n" +
 	"\x04spec\x18\x01 \x01(\v2\x1c.hearth.replog.v1.DriverSpecR\x04spec\x12\x18\n" +
 	"\arestart\x18\x02 \x01(\bR\arestart\x127\n" +
 	"\n" +
@@ -3992,68 +3992,68 @@ func file_replog_v1_command_proto_rawDescGZIP() []byte {
 
 var file_replog_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_replog_v1_command_proto_goTypes = []any{
-	(*Batch)(nil),              // 0: hearth.replog.v1.Batch
-	(*Command)(nil),            // 1: hearth.replog.v1.Command
-	(*InitCluster)(nil),        // 2: hearth.replog.v1.InitCluster
-	(*RaiseFeatureLevel)(nil),  // 3: hearth.replog.v1.RaiseFeatureLevel
-	(*RegisterMaster)(nil),     // 4: hearth.replog.v1.RegisterMaster
-	(*RemoveMaster)(nil),       // 5: hearth.replog.v1.RemoveMaster
-	(*SetSettings)(nil),        // 6: hearth.replog.v1.SetSettings
-	(*Setting)(nil),            // 7: hearth.replog.v1.Setting
-	(*RegisterWorker)(nil),     // 8: hearth.replog.v1.RegisterWorker
-	(*LeaveWorker)(nil),        // 9: hearth.replog.v1.LeaveWorker
-	(*MarkWorker)(nil),         // 10: hearth.replog.v1.MarkWorker
-	(*ExcludeWorker)(nil),      // 11: hearth.replog.v1.ExcludeWorker
-	(*DrainWorkers)(nil),       // 12: hearth.replog.v1.DrainWorkers
-	(*UndrainWorkers)(nil),     // 13: hearth.replog.v1.UndrainWorkers
-	(*StopDrained)(nil),        // 14: hearth.replog.v1.StopDrained
-	(*ExecutorName)(nil),       // 15: hearth.replog.v1.ExecutorName
-	(*RegisterApp)(nil),        // 16: hearth.replog.v1.RegisterApp
-	(*FinishApp)(nil),          // 17: hearth.replog.v1.FinishApp
-	(*KillApp)(nil),            // 18: hearth.replog.v1.KillApp
-	(*NoteApp)(nil),            // 19: hearth.replog.v1.NoteApp
-	(*SetSecret)(nil),          // 20: hearth.replog.v1.SetSecret
-	(*DeleteSecrets)(nil),      // 21: hearth.replog.v1.DeleteSecrets
-	(*RemoveUser)(nil),         // 22: hearth.replog.v1.RemoveUser
-	(*CreateToken)(nil),        // 23: hearth.replog.v1.CreateToken
-	(*RevokeToken)(nil),        // 24: hearth.replog.v1.RevokeToken
-	(*RecordAudit)(nil),        // 25: hearth.replog.v1.RecordAudit
-	(*SetTargets)(nil),         // 26: hearth.replog.v1.SetTargets
-	(*PlaceExecutors)(nil),     // 27: hearth.replog.v1.PlaceExecutors
-	(*Placement)(nil),          // 28: hearth.replog.v1.Placement
-	(*Preempt)(nil),            // 29: hearth.replog.v1.Preempt
-	(*Claim)(nil),              // 30: hearth.replog.v1.Claim
-	(*Victim)(nil),             // 31: hearth.replog.v1.Victim
-	(*KillExecutors)(nil),      // 32: hearth.replog.v1.KillExecutors
-	(*ExecutorReport)(nil),     // 33: hearth.replog.v1.ExecutorReport
-	(*ReportExecutors)(nil),    // 34: hearth.replog.v1.ReportExecutors
-	(*ConfirmExecutors)(nil),   // 35: hearth.replog.v1.ConfirmExecutors
-	(*ExpireExecutors)(nil),    // 36: hearth.replog.v1.ExpireExecutors
-	(*Expiry)(nil),             // 37: hearth.replog.v1.Expiry
-	(*SettleApps)(nil),         // 38: hearth.replog.v1.SettleApps
-	(*Result)(nil),             // 39: hearth.replog.v1.Result
-	(*PlacementResult)(nil),    // 40: hearth.replog.v1.PlacementResult
-	(*PlaceDrivers)(nil),       // 41: hearth.replog.v1.PlaceDrivers
-	(*DriverPlacement)(nil),    // 42: hearth.replog.v1.DriverPlacement
-	(*SubmitDriver)(nil),       // 43: hearth.replog.v1.SubmitDriver
-	(*StartConnectServer)(nil), // 44: hearth.replog.v1.StartConnectServer
-	(*KillDriver)(nil),         // 45: hearth.replog.v1.KillDriver
-	(*KillDrivers)(nil),        // 46: hearth.replog.v1.KillDrivers
-	(*ExpireDrivers)(nil),      // 47: hearth.replog.v1.ExpireDrivers
-	(*ClusterIdentity)(nil),    // 48: hearth.replog.v1.ClusterIdentity
-	(*Settings)(nil),           // 49: hearth.replog.v1.Settings
-	(*Master)(nil),             // 50: hearth.replog.v1.Master
-	(*Offer)(nil),              // 51: hearth.replog.v1.Offer
-	(*WorkerExclusion)(nil),    // 52: hearth.replog.v1.WorkerExclusion
-	(*AppSpec)(nil),            // 53: hearth.replog.v1.AppSpec
-	(*StoredSecret)(nil),       // 54: hearth.replog.v1.StoredSecret
-	(*AuditLine)(nil),          // 55: hearth.replog.v1.AuditLine
-	(*ProfileCount)(nil),       // 56: hearth.replog.v1.ProfileCount
-	(*NumberedProfile)(nil),    // 57: hearth.replog.v1.NumberedProfile
-	(*ResourceAddresses)(nil),  // 58: hearth.replog.v1.ResourceAddresses
-	(*Hold)(nil),               // 59: hearth.replog.v1.Hold
-	(*DriverSpec)(nil),         // 60: hearth.replog.v1.DriverSpec
-	(*Label)(nil),              // 61: hearth.replog.v1.Label
+	(*Batch)(nil),             // 0: hearth.replog.v1.Batch
+	(*Command)(nil),           // 1: hearth.replog.v1.Command
+	(*InitCluster)(nil),       // 2: hearth.replog.v1.InitCluster
+	(*RaiseFeatureLevel)(nil), // 3: hearth.replog.v1.RaiseFeatureLevel
+	(*RegisterMaster)(nil),    // 4: hearth.replog.v1.RegisterMaster
+	(*RemoveMaster)(nil),      // 5: hearth.replog.v1.RemoveMaster
+	(*SetSettings)(nil),       // 6: hearth.replog.v1.SetSettings
+	(*Setting)(nil),           // 7: hearth.replog.v1.Setting
+	(*RegisterWorker)(nil),    // 8: hearth.replog.v1.RegisterWorker
+	(*LeaveWorker)(nil),       // 9: hearth.replog.v1.LeaveWorker
+	(*MarkWorker)(nil),        // 10: hearth.replog.v1.MarkWorker
+	(*ExcludeWorker)(nil),     // 11: hearth.replog.v1.ExcludeWorker
+	(*DrainWorkers)(nil),      // 12: hearth.replog.v1.DrainWorkers
+	(*UndrainWorkers)(nil),    // 13: hearth.replog.v1.UndrainWorkers
+	(*StopDrained)(nil),       // 14: hearth.replog.v1.StopDrained
+	(*ExecutorName)(nil),      // 15: hearth.replog.v1.ExecutorName
+	(*RegisterApp)(nil),       // 16: hearth.replog.v1.RegisterApp
+	(*FinishApp)(nil),         // 17: hearth.replog.v1.FinishApp
+	(*KillApp)(nil),           // 18: hearth.replog.v1.KillApp
+	(*NoteApp)(nil),           // 19: hearth.replog.v1.NoteApp
+	(*SetSecret)(nil),         // 20: hearth.replog.v1.SetSecret
+	(*DeleteSecrets)(nil),     // 21: hearth.replog.v1.DeleteSecrets
+	(*RemoveUser)(nil),        // 22: hearth.replog.v1.RemoveUser
+	(*CreateToken)(nil),       // 23: hearth.replog.v1.CreateToken
+	(*RevokeToken)(nil),       // 24: hearth.replog.v1.RevokeToken
+	(*RecordAudit)(nil),       // 25: hearth.replog.v1.RecordAudit
+	(*SetTargets)(nil),        // 26: hearth.replog.v1.SetTargets
+	(*PlaceExecutors)(nil),    // 27: hearth.replog.v1.PlaceExecutors
+	(*Placement)(nil),         // 28: hearth.replog.v1.Placement
+	(*Preempt)(nil),           // 29: hearth.replog.v1.Preempt
+	(*Claim)(nil),             // 30: hearth.replog.v1.Claim
+	(*Victim)(nil),            // 31: hearth.replog.v1.Victim
+	(*KillExecutors)(nil),     // 32: hearth.replog.v1.KillExecutors
+	(*ExecutorReport)(nil),    // 33: hearth.replog.v1.ExecutorReport
+	(*ReportExecutors)(nil),   // 34: hearth.replog.v1.ReportExecutors
+	(*ConfirmExecutors)(nil),  // 35: hearth.replog.v1.ConfirmExecutors
+	(*ExpireExecutors)(nil),   // 36: hearth.replog.v1.ExpireExecutors
+	(*Expiry)(nil),            // 37: hearth.replog.v1.Expiry
+	(*SettleApps)(nil),        // 38: hearth.replog.v1.SettleApps
+	(*Result)(nil),            // 39: hearth.replog.v1.Result
+	(*PlacementResult)(nil),   // 40: hearth.replog.v1.PlacementResult
+	(*PlaceDrivers)(nil),      // 41: hearth.replog.v1.PlaceDrivers
+	(*DriverPlacement)(nil),   // 42: hearth.replog.v1.DriverPlacement
+	(*SubmitDriver)(nil),      // 43: hearth.replog.v1.SubmitDriver
+	(*StartUserServer)(nil),   // 44: hearth.replog.v1.StartUserServer
+	(*KillDriver)(nil),        // 45: hearth.replog.v1.KillDriver
+	(*KillDrivers)(nil),       // 46: hearth.replog.v1.KillDrivers
+	(*ExpireDrivers)(nil),     // 47: hearth.replog.v1.ExpireDrivers
+	(*ClusterIdentity)(nil),   // 48: hearth.replog.v1.ClusterIdentity
+	(*Settings)(nil),          // 49: hearth.replog.v1.Settings
+	(*Master)(nil),            // 50: hearth.replog.v1.Master
+	(*Offer)(nil),             // 51: hearth.replog.v1.Offer
+	(*WorkerExclusion)(nil),   // 52: hearth.replog.v1.WorkerExclusion
+	(*AppSpec)(nil),           // 53: hearth.replog.v1.AppSpec
+	(*StoredSecret)(nil),      // 54: hearth.replog.v1.StoredSecret
+	(*AuditLine)(nil),         // 55: hearth.replog.v1.AuditLine
+	(*ProfileCount)(nil),      // 56: hearth.replog.v1.ProfileCount
+	(*NumberedProfile)(nil),   // 57: hearth.replog.v1.NumberedProfile
+	(*ResourceAddresses)(nil), // 58: hearth.replog.v1.ResourceAddresses
+	(*Hold)(nil),              // 59: hearth.replog.v1.Hold
+	(*DriverSpec)(nil),        // 60: hearth.replog.v1.DriverSpec
+	(*Label)(nil),             // 61: hearth.replog.v1.Label
 }
 var file_replog_v1_command_proto_depIdxs = []int32{
 	1,  // 0: hearth.replog.v1.Batch.commands:type_name -> hearth.replog.v1.Command
@@ -4087,7 +4087,7 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	45, // 28: hearth.replog.v1.Command.kill_driver:type_name -> hearth.replog.v1.KillDriver
 	46, // 29: hearth.replog.v1.Command.kill_drivers:type_name -> hearth.replog.v1.KillDrivers
 	47, // 30: hearth.replog.v1.Command.expire_drivers:type_name -> hearth.replog.v1.ExpireDrivers
-	44, // 31: hearth.replog.v1.Command.start_connect_server:type_name -> hearth.replog.v1.StartConnectServer
+	44, // 31: hearth.replog.v1.Command.start_user_server:type_name -> hearth.replog.v1.StartUserServer
 	12, // 32: hearth.replog.v1.Command.drain_workers:type_name -> hearth.replog.v1.DrainWorkers
 	13, // 33: hearth.replog.v1.Command.undrain_workers:type_name -> hearth.replog.v1.UndrainWorkers
 	14, // 34: hearth.replog.v1.Command.stop_drained:type_name -> hearth.replog.v1.StopDrained
@@ -4118,8 +4118,8 @@ var file_replog_v1_command_proto_depIdxs = []int32{
 	42, // 59: hearth.replog.v1.PlaceDrivers.placements:type_name -> hearth.replog.v1.DriverPlacement
 	58, // 60: hearth.replog.v1.DriverPlacement.resources:type_name -> hearth.replog.v1.ResourceAddresses
 	60, // 61: hearth.replog.v1.SubmitDriver.spec:type_name -> hearth.replog.v1.DriverSpec
-	60, // 62: hearth.replog.v1.StartConnectServer.spec:type_name -> hearth.replog.v1.DriverSpec
-	61, // 63: hearth.replog.v1.StartConnectServer.properties:type_name -> hearth.replog.v1.Label
+	60, // 62: hearth.replog.v1.StartUserServer.spec:type_name -> hearth.replog.v1.DriverSpec
+	61, // 63: hearth.replog.v1.StartUserServer.properties:type_name -> hearth.replog.v1.Label
 	64, // [64:64] is the sub-list for method output_type
 	64, // [64:64] is the sub-list for method input_type
 	64, // [64:64] is the sub-list for extension type_name
@@ -4164,7 +4164,7 @@ func file_replog_v1_command_proto_init() {
 		(*Command_KillDriver)(nil),
 		(*Command_KillDrivers)(nil),
 		(*Command_ExpireDrivers)(nil),
-		(*Command_StartConnectServer)(nil),
+		(*Command_StartUserServer)(nil),
 		(*Command_DrainWorkers)(nil),
 		(*Command_UndrainWorkers)(nil),
 		(*Command_StopDrained)(nil),

@@ -4664,7 +4664,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Request
 	//	*SnapshotRecord_Audit
 	//	*SnapshotRecord_Token
-	//	*SnapshotRecord_ConnectServer
+	//	*SnapshotRecord_UserServer
 	//	*SnapshotRecord_Secret
 	//	*SnapshotRecord_Removal
 	//	*SnapshotRecord_History
@@ -4783,10 +4783,10 @@ func (x *SnapshotRecord) GetToken() *Token {
 	return nil
 }
 
-func (x *SnapshotRecord) GetConnectServer() *ConnectServer {
+func (x *SnapshotRecord) GetUserServer() *UserServer {
 	if x != nil {
-		if x, ok := x.Kind.(*SnapshotRecord_ConnectServer); ok {
-			return x.ConnectServer
+		if x, ok := x.Kind.(*SnapshotRecord_UserServer); ok {
+			return x.UserServer
 		}
 	}
 	return nil
@@ -4864,8 +4864,8 @@ type SnapshotRecord_Token struct {
 	Token *Token `protobuf:"bytes,8,opt,name=token,proto3,oneof"`
 }
 
-type SnapshotRecord_ConnectServer struct {
-	ConnectServer *ConnectServer `protobuf:"bytes,9,opt,name=connect_server,json=connectServer,proto3,oneof"`
+type SnapshotRecord_UserServer struct {
+	UserServer *UserServer `protobuf:"bytes,9,opt,name=user_server,json=userServer,proto3,oneof"`
 }
 
 type SnapshotRecord_Secret struct {
@@ -4900,7 +4900,7 @@ func (*SnapshotRecord_Audit) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Token) isSnapshotRecord_Kind() {}
 
-func (*SnapshotRecord_ConnectServer) isSnapshotRecord_Kind() {}
+func (*SnapshotRecord_UserServer) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Secret) isSnapshotRecord_Kind() {}
 
@@ -5333,7 +5333,7 @@ func (x *UsageRecord) GetMemoryMibMs() int64 {
 }
 
 // One user's Spark Connect server and saved properties.
-type ConnectServer struct {
+type UserServer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	Verified      bool                   `protobuf:"varint,2,opt,name=verified,proto3" json:"verified,omitempty"`
@@ -5344,20 +5344,20 @@ type ConnectServer struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ConnectServer) Reset() {
-	*x = ConnectServer{}
+func (x *UserServer) Reset() {
+	*x = UserServer{}
 	mi := &file_replog_v1_entities_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ConnectServer) String() string {
+func (x *UserServer) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ConnectServer) ProtoMessage() {}
+func (*UserServer) ProtoMessage() {}
 
-func (x *ConnectServer) ProtoReflect() protoreflect.Message {
+func (x *UserServer) ProtoReflect() protoreflect.Message {
 	mi := &file_replog_v1_entities_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -5369,40 +5369,40 @@ func (x *ConnectServer) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ConnectServer.ProtoReflect.Descriptor instead.
-func (*ConnectServer) Descriptor() ([]byte, []int) {
+// Deprecated: Use UserServer.ProtoReflect.Descriptor instead.
+func (*UserServer) Descriptor() ([]byte, []int) {
 	return file_replog_v1_entities_proto_rawDescGZIP(), []int{48}
 }
 
-func (x *ConnectServer) GetUser() string {
+func (x *UserServer) GetUser() string {
 	if x != nil {
 		return x.User
 	}
 	return ""
 }
 
-func (x *ConnectServer) GetVerified() bool {
+func (x *UserServer) GetVerified() bool {
 	if x != nil {
 		return x.Verified
 	}
 	return false
 }
 
-func (x *ConnectServer) GetDriver() string {
+func (x *UserServer) GetDriver() string {
 	if x != nil {
 		return x.Driver
 	}
 	return ""
 }
 
-func (x *ConnectServer) GetProperties() []*Label {
+func (x *UserServer) GetProperties() []*Label {
 	if x != nil {
 		return x.Properties
 	}
 	return nil
 }
 
-func (x *ConnectServer) GetHistoryOf() string {
+func (x *UserServer) GetHistoryOf() string {
 	if x != nil {
 		return x.HistoryOf
 	}
@@ -5978,7 +5978,7 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x11predecessor_index\x18! \x01(\x04R\x10predecessorIndex\x12\x1d\n" +
 	"\n" +
 	"ticket_key\x18\" \x01(\tR\tticketKey\x12'\n" +
-	"\x0flast_generation\x18# \x01(\x03R\x0elastGeneration\"\xea\x05\n" +
+	"\x0flast_generation\x18# \x01(\x03R\x0elastGeneration\"\xe1\x05\n" +
 	"\x0eSnapshotRecord\x122\n" +
 	"\x06master\x18\x01 \x01(\v2\x18.hearth.replog.v1.MasterH\x00R\x06master\x122\n" +
 	"\x06worker\x18\x02 \x01(\v2\x18.hearth.replog.v1.WorkerH\x00R\x06worker\x12)\n" +
@@ -5987,8 +5987,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x06driver\x18\x05 \x01(\v2\x18.hearth.replog.v1.DriverH\x00R\x06driver\x12:\n" +
 	"\arequest\x18\x06 \x01(\v2\x1e.hearth.replog.v1.CachedResultH\x00R\arequest\x123\n" +
 	"\x05audit\x18\a \x01(\v2\x1b.hearth.replog.v1.AuditLineH\x00R\x05audit\x12/\n" +
-	"\x05token\x18\b \x01(\v2\x17.hearth.replog.v1.TokenH\x00R\x05token\x12H\n" +
-	"\x0econnect_server\x18\t \x01(\v2\x1f.hearth.replog.v1.ConnectServerH\x00R\rconnectServer\x128\n" +
+	"\x05token\x18\b \x01(\v2\x17.hearth.replog.v1.TokenH\x00R\x05token\x12?\n" +
+	"\vuser_server\x18\t \x01(\v2\x1c.hearth.replog.v1.UserServerH\x00R\n" +
+	"userServer\x128\n" +
 	"\x06secret\x18\r \x01(\v2\x1e.hearth.replog.v1.StoredSecretH\x00R\x06secret\x125\n" +
 	"\aremoval\x18\x0e \x01(\v2\x19.hearth.replog.v1.RemovalH\x00R\aremoval\x12;\n" +
 	"\ahistory\x18( \x01(\v2\x1f.hearth.replog.v1.HistoryRecordH\x00R\ahistory\x125\n" +
@@ -6031,8 +6032,9 @@ const file_replog_v1_entities_proto_rawDesc = "" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x17\n" +
 	"\acore_ms\x18\x04 \x01(\x03R\x06coreMs\x12\"\n" +
-	"\rmemory_mib_ms\x18\x05 \x01(\x03R\vmemoryMibMs\"\xaf\x01\n" +
-	"\rConnectServer\x12\x12\n" +
+	"\rmemory_mib_ms\x18\x05 \x01(\x03R\vmemoryMibMs\"\xac\x01\n" +
+	"\n" +
+	"UserServer\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1a\n" +
 	"\bverified\x18\x02 \x01(\bR\bverified\x12\x16\n" +
 	"\x06driver\x18\x03 \x01(\tR\x06driver\x127\n" +
@@ -6108,7 +6110,7 @@ var file_replog_v1_entities_proto_goTypes = []any{
 	(*Footprint)(nil),         // 45: hearth.replog.v1.Footprint
 	(*Hold)(nil),              // 46: hearth.replog.v1.Hold
 	(*UsageRecord)(nil),       // 47: hearth.replog.v1.UsageRecord
-	(*ConnectServer)(nil),     // 48: hearth.replog.v1.ConnectServer
+	(*UserServer)(nil),        // 48: hearth.replog.v1.UserServer
 	(*EventLog)(nil),          // 49: hearth.replog.v1.EventLog
 }
 var file_replog_v1_entities_proto_depIdxs = []int32{
@@ -6175,12 +6177,12 @@ var file_replog_v1_entities_proto_depIdxs = []int32{
 	36, // 60: hearth.replog.v1.SnapshotRecord.request:type_name -> hearth.replog.v1.CachedResult
 	37, // 61: hearth.replog.v1.SnapshotRecord.audit:type_name -> hearth.replog.v1.AuditLine
 	38, // 62: hearth.replog.v1.SnapshotRecord.token:type_name -> hearth.replog.v1.Token
-	48, // 63: hearth.replog.v1.SnapshotRecord.connect_server:type_name -> hearth.replog.v1.ConnectServer
+	48, // 63: hearth.replog.v1.SnapshotRecord.user_server:type_name -> hearth.replog.v1.UserServer
 	39, // 64: hearth.replog.v1.SnapshotRecord.secret:type_name -> hearth.replog.v1.StoredSecret
 	42, // 65: hearth.replog.v1.SnapshotRecord.removal:type_name -> hearth.replog.v1.Removal
 	35, // 66: hearth.replog.v1.SnapshotRecord.history:type_name -> hearth.replog.v1.HistoryRecord
 	47, // 67: hearth.replog.v1.SnapshotRecord.usage:type_name -> hearth.replog.v1.UsageRecord
-	7,  // 68: hearth.replog.v1.ConnectServer.properties:type_name -> hearth.replog.v1.Label
+	7,  // 68: hearth.replog.v1.UserServer.properties:type_name -> hearth.replog.v1.Label
 	69, // [69:69] is the sub-list for method output_type
 	69, // [69:69] is the sub-list for method input_type
 	69, // [69:69] is the sub-list for extension type_name
@@ -6202,7 +6204,7 @@ func file_replog_v1_entities_proto_init() {
 		(*SnapshotRecord_Request)(nil),
 		(*SnapshotRecord_Audit)(nil),
 		(*SnapshotRecord_Token)(nil),
-		(*SnapshotRecord_ConnectServer)(nil),
+		(*SnapshotRecord_UserServer)(nil),
 		(*SnapshotRecord_Secret)(nil),
 		(*SnapshotRecord_Removal)(nil),
 		(*SnapshotRecord_History)(nil),

@@ -76,7 +76,7 @@ func appTable(w io.Writer, v api.AppView) error {
 	}
 	_, _ = fmt.Fprintf(w, "user        %s\nsubmitted   %s\nstarted     %s\nended       %s\n",
 		cmdutil.OrDash(v.User), cmdutil.OrDash(v.SubmittedAt), cmdutil.OrDash(v.StartedAt), cmdutil.OrDash(v.EndedAt))
-	if !v.Archived {
+	if !v.Evicted {
 		_, _ = fmt.Fprintf(w, "cores       %d granted, %s\n", v.Cores, formatCoreLimit(v.CoresMax))
 		_, _ = fmt.Fprintf(w, "executors   %d live, %d running, target %s, %d MiB each\n", v.Live, v.Running, formatTarget(v.Target), v.MemoryMiB)
 		if sum := v.Overhead.Explain(v.MemoryMiB); sum != "" {
@@ -106,7 +106,7 @@ func appTable(w io.Writer, v api.AppView) error {
 	}
 	accounting{
 		FootprintView: v.Footprint, coreMs: v.CoreMs, memoryMiBMs: v.MemoryMiBMs, memoryMiB: v.MemoryMiB,
-		processes: v.Executors, lost: v.EndedExecutors[model.CauseInfra] > 0, archived: v.Archived,
+		processes: v.Executors, lost: v.EndedExecutors[model.CauseInfra] > 0, archived: v.Evicted,
 	}.print(w)
 	_, _ = fmt.Fprintln(w)
 	t := cmdutil.NewTable(w, "EXECUTOR", "INDEX", "STATE", "WORKER", "CORES", "PID", "EXIT", "SIGNAL", "REASON")
@@ -124,7 +124,7 @@ func appTable(w io.Writer, v api.AppView) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	if n := evicted(v); n > 0 && !v.Archived {
+	if n := evicted(v); n > 0 && !v.Evicted {
 		_, _ = fmt.Fprintf(w, "%d more executors are no longer listed\n", n)
 	}
 	return nil

@@ -104,7 +104,7 @@ func driverTable(w io.Writer, v api.DriverView) error {
 	}
 	_, _ = fmt.Fprintf(w, "user        %s\nsubmitted   %s\nstarted     %s\nended       %s\n",
 		cmdutil.OrDash(v.User), cmdutil.OrDash(v.SubmittedAt), cmdutil.OrDash(v.StartedAt), cmdutil.OrDash(v.EndedAt))
-	if !v.Archived {
+	if !v.Evicted {
 		_, _ = fmt.Fprintf(w, "command     %s\n", safetext.Line(strings.Join(v.Command, " ")))
 		_, _ = fmt.Fprintf(w, "size        %d cores, %d MiB\n", v.Cores, v.MemoryMiB)
 		if sum := v.Overhead.Explain(v.MemoryMiB); sum != "" {
@@ -135,7 +135,7 @@ func driverTable(w io.Writer, v api.DriverView) error {
 	}
 	accounting{
 		FootprintView: v.Footprint, coreMs: v.CoreMs, memoryMiBMs: v.MemoryMiBMs, memoryMiB: v.MemoryMiB,
-		processes: v.Attempts, archived: v.Archived,
+		processes: v.Attempts, archived: v.Evicted,
 	}.print(w)
 	for _, a := range v.Apps {
 		_, _ = fmt.Fprintf(w, "application %s\n", a)

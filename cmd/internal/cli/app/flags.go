@@ -229,7 +229,7 @@ func passEnv(list, own []string) ([]string, error) {
 	}
 	for _, e := range out {
 		switch name, _, _ := strings.Cut(e, "="); {
-		case model.ReservedEnv(name):
+		case model.OverriddenEnv(name):
 			return nil, fmt.Errorf("--env %s: Hearth sets this variable; use another name", name)
 		case !utf8.ValidString(e):
 			return nil, fmt.Errorf("--env %q: name and value must be valid UTF-8", name)

@@ -112,7 +112,7 @@ func wideWorkersTable(w io.Writer, workers []api.WorkerView) error {
 			reason = "drained " + formatDrain(*x.Drain)
 		}
 		t.Row(x.ID, x.State, workerName(x), x.Hostname, fmt.Sprintf("%d/%d", x.CoresUsed, x.Cores),
-			total, x.MemoryReservedMiB, x.MemoryMiB, x.MemoryUsedMiB, used, x.Executors, formatResources(x), formatLabelColumn(x.Labels), x.Version, reason)
+			total, x.MemorySystemMiB, x.MemoryMiB, x.MemoryUsedMiB, used, x.Executors, formatResources(x), formatLabelColumn(x.Labels), x.Version, reason)
 	}
 	return t.Flush()
 }

@@ -13,31 +13,31 @@ import (
 	"github.com/hearthd/hearth/wire"
 )
 
-// tarOverhead exceeds the headers, padding and trailer of an archive with one file.
+// tarOverhead exceeds the headers, padding and trailer of a tarball with one file.
 const tarOverhead = 16 << 10
 
-// returnFiles writes the named files to a tar archive, skipping those that it cannot return. That
+// returnFiles writes the named files to a tarball, skipping those that it cannot return. That
 // fails a successful task. A failed task keeps its own exit status as the explanation.
-func returnFiles(archive *capture, dir string, names []string, res *wire.TaskResult) {
-	w := tar.NewWriter(archive)
+func returnFiles(tarball *capture, dir string, names []string, res *wire.TaskResult) {
+	w := tar.NewWriter(tarball)
 	var failure error
 	for _, name := range names {
-		if err := archiveFile(w, dir, name, wire.MaxReturnBytes-tarOverhead-archive.total); err != nil {
+		if err := addToTarball(w, dir, name, wire.MaxReturnBytes-tarOverhead-tarball.total); err != nil {
 			failure = cmp.Or(failure, fmt.Errorf("return %q: %w", name, err))
 		}
 	}
-	if err := errors.Join(w.Close(), archive.err); err != nil {
+	if err := errors.Join(w.Close(), tarball.err); err != nil {
 		failure = cmp.Or(failure, fmt.Errorf("return files: %w", err))
 	} else {
-		res.ArchiveBytes = archive.total
+		res.TarballBytes = tarball.total
 	}
 	if failure != nil && res.ExitCode == 0 {
 		res.Outcome, res.Error = wire.TaskFailed, failure.Error()
 	}
 }
 
-// archiveFile adds a regular file of at most room bytes. Symlinks cannot escape dir.
-func archiveFile(w *tar.Writer, dir, name string, room int64) error {
+// addToTarball adds a regular file of at most room bytes. Symlinks cannot escape dir.
+func addToTarball(w *tar.Writer, dir, name string, room int64) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err

@@ -12,16 +12,16 @@ import (
 
 // startConnect returns the command of an unverified user. It saves one property unless value is empty.
 func startConnect(user string, restart bool, value string) *replogv1.Command {
-	p := &replogv1.StartConnectServer{Spec: codec.DriverSpecToProto(driverOf(true)), Restart: restart}
+	p := &replogv1.StartUserServer{Spec: codec.DriverSpecToProto(driverOf(true)), Restart: restart}
 	if value != "" {
-		p.Properties = codec.ConnectServerToProto(&model.ConnectServer{Properties: map[string]string{"spark.a": value}}).GetProperties()
+		p.Properties = codec.UserServerToProto(&model.UserServer{Properties: map[string]string{"spark.a": value}}).GetProperties()
 	}
-	return &replogv1.Command{Principal: user, Kind: &replogv1.Command_StartConnectServer{StartConnectServer: p}}
+	return &replogv1.Command{Principal: user, Kind: &replogv1.Command_StartUserServer{StartUserServer: p}}
 }
 
 func (w *world) connectIs(user string, driver model.DriverID, value string) {
 	w.t.Helper()
-	s, ok := w.v().ConnectServer(model.QualifiedName(user, false))
+	s, ok := w.v().UserServer(model.QualifiedName(user, false))
 	if ok != (driver != "" || value != "") || ok && (s.Driver != driver || s.Properties["spark.a"] != value) {
 		w.t.Fatalf("the record of %s is %+v, want driver %q and property %q", user, s, driver, value)
 	}
@@ -48,7 +48,7 @@ func TestConnect_RestartReplacesAtomically(t *testing.T) {
 	w.launch(old, "w1")
 
 	bad := startConnect("ann", true, "1")
-	bad.GetStartConnectServer().Spec.Queue = "missing"
+	bad.GetStartUserServer().Spec.Queue = "missing"
 	w.rejected(bad, model.RejectInvalid)
 	w.rejected(startConnect("ann", true, strings.Repeat("x", model.MaxConnectPropertyBytes)), model.RejectInvalid)
 	w.driverIs(old, model.DriverRunning, 1)
@@ -72,7 +72,7 @@ func TestConnect_BoundsSavedProperties(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	var all []*replogv1.Command
-	for n := range model.MaxConnectServers {
+	for n := range model.MaxUserServers {
 		all = append(all, startConnect(fmt.Sprint("u", n), true, "1"))
 	}
 	w.do(all...)
@@ -97,18 +97,18 @@ func TestConnect_RevokingLastTokenRemovesProperties(t *testing.T) {
 	w.tick += 60_000
 
 	w.must(revokeToken(hashOf("old")))
-	if s, ok := w.v().ConnectServer(ann); !ok || s.Properties["spark.a"] != "1" {
+	if s, ok := w.v().UserServer(ann); !ok || s.Properties["spark.a"] != "1" {
 		t.Fatalf("with a token left, the record is %+v, want its property", s)
 	}
 	w.must(revokeToken(hashOf("new")))
-	if s, ok := w.v().ConnectServer(ann); !ok || s.Driver != driver || len(s.Properties) > 0 {
+	if s, ok := w.v().UserServer(ann); !ok || s.Driver != driver || len(s.Properties) > 0 {
 		t.Fatalf("without a valid token, the record is %+v, want only its driver", s)
 	}
 	if action := w.v().Audit(0)[0].Action; !strings.Contains(action, "Spark Connect properties") {
 		t.Errorf("the audit log ends with %q, want the removal", action)
 	}
 	w.must(killDriver(driver))
-	if s, ok := w.v().ConnectServer(ann); ok {
+	if s, ok := w.v().UserServer(ann); ok {
 		t.Errorf("a removed user has the record %+v", s)
 	}
 }

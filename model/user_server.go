@@ -4,18 +4,18 @@ package model
 const (
 	// MaxConnectPropertyBytes bounds the names and values of one user's properties.
 	MaxConnectPropertyBytes = 16 << 10
-	// MaxConnectServers is the number of ConnectServer records beyond which no further user can save
+	// MaxUserServers is the number of UserServer records beyond which no further user can save
 	// properties.
-	MaxConnectServers = 4096
+	MaxUserServers = 4096
 )
 
 // SparkConnectPortVar is the executor environment variable in which a Spark Connect server announces its
 // port when it registers its application.
 const SparkConnectPortVar = "HEARTH_SPARK_CONNECT_PORT"
 
-// ConnectServer is the replicated record of one user's Spark Connect server, or of one application's
+// UserServer is the replicated record of one user's Spark Connect server, or of one application's
 // History Server. It exists while it has a driver or properties, and is immutable.
-type ConnectServer struct {
+type UserServer struct {
 	// User and Verified are the Principal and Verified of the driver.
 	User     string
 	Verified bool
@@ -28,12 +28,12 @@ type ConnectServer struct {
 }
 
 // Owner returns the user's QualifiedName.
-func (s *ConnectServer) Owner() string { return QualifiedName(s.User, s.Verified) }
+func (s *UserServer) Owner() string { return QualifiedName(s.User, s.Verified) }
 
 // MaxHistoryServers bounds the History Servers of one user, which others may start.
 const MaxHistoryServers = 5
 
-// ServerKey returns the key of a ConnectServer. For a Spark Connect server, historyOf is empty and the key is owner.
+// ServerKey returns the key of a UserServer. For a Spark Connect server, historyOf is empty and the key is owner.
 func ServerKey(owner string, historyOf AppID) string {
 	if historyOf == "" {
 		return owner
@@ -42,4 +42,4 @@ func ServerKey(owner string, historyOf AppID) string {
 }
 
 // Key returns the record's ServerKey.
-func (s *ConnectServer) Key() string { return ServerKey(s.Owner(), s.HistoryOf) }
+func (s *UserServer) Key() string { return ServerKey(s.Owner(), s.HistoryOf) }

@@ -8,14 +8,14 @@ import (
 	replogv1 "github.com/hearthd/hearth/proto/replog/v1"
 )
 
-// startConnectServer submits a driver as the caller's Spark Connect server. If the caller already has
+// startUserServer submits a driver as the caller's Spark Connect server. If the caller already has
 // one, it returns that or, for a restart, kills it. One command does both, so that a client's next
 // request cannot start a server with the old properties in between.
-func (t *tx) startConnectServer(c *replogv1.Command, p *replogv1.StartConnectServer) Result {
+func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) Result {
 	if p.GetHistoryOf() != "" {
 		return t.startHistoryServer(c, p)
 	}
-	next := codec.ConnectServerFromProto(&replogv1.ConnectServer{User: c.GetPrincipal(), Verified: t.verified(c), Properties: p.GetProperties()})
+	next := codec.UserServerFromProto(&replogv1.UserServer{User: c.GetPrincipal(), Verified: t.verified(c), Properties: p.GetProperties()})
 	old, running := t.connectDriver(next.Owner())
 	if running && !p.GetRestart() {
 		return Result{Driver: old.ID}
@@ -28,7 +28,7 @@ func (t *tx) startConnectServer(c *replogv1.Command, p *replogv1.StartConnectSer
 		return res
 	}
 	next.Driver = res.Driver
-	t.putConnectServer(next)
+	t.putUserServer(next)
 	if running {
 		t.stopDriver(c, old, "replaced by "+string(next.Driver))
 	}
@@ -37,7 +37,7 @@ func (t *tx) startConnectServer(c *replogv1.Command, p *replogv1.StartConnectSer
 
 // startHistoryServer returns the History Server of an application, which it submits for the application's
 // owner if necessary. The command's principal is the viewer.
-func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartConnectServer) Result {
+func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartUserServer) Result {
 	app := model.AppID(p.GetHistoryOf())
 	rec, ok := t.history.get(historyKey(app))
 	if !ok || rec.ID != app || rec.EventLog == nil {
@@ -46,11 +46,11 @@ func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartConnectSer
 	if r, removed := t.removals.get([]byte(rec.Principal)); removed && r.Covers(app) {
 		return reject(model.RejectUnknownApp, "application %s has no History Server, because %s", app, model.RemovedReason(r.User))
 	}
-	next := &model.ConnectServer{User: rec.Principal, Verified: rec.Verified, HistoryOf: app}
+	next := &model.UserServer{User: rec.Principal, Verified: rec.Verified, HistoryOf: app}
 	if old, running := t.connectDriver(next.Key()); running {
 		return Result{Driver: old.ID}
 	}
-	if len(t.connect.collect(historyServersPrefix(next.Owner()))) >= model.MaxHistoryServers {
+	if len(t.servers.collect(historyServersPrefix(next.Owner()))) >= model.MaxHistoryServers {
 		return tooManyHistoryServers(rec.Principal)
 	}
 	spec := codec.DriverSpecFromProto(p.GetSpec())
@@ -59,7 +59,7 @@ func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartConnectSer
 	}
 	res := t.queueDriver(&model.Driver{Principal: rec.Principal, Verified: rec.Verified, HistoryOf: app}, spec)
 	if next.Driver = res.Driver; res.Rejection == model.RejectNone {
-		t.putConnectServer(next)
+		t.putUserServer(next)
 		t.auditLine(c, "start History Server", string(app))
 	}
 	return res
@@ -67,7 +67,7 @@ func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartConnectSer
 
 // connectDriver returns the driver of a user's server, unless it is being killed.
 func (t *tx) connectDriver(key string) (*model.Driver, bool) {
-	s, ok := t.connect.get([]byte(key))
+	s, ok := t.servers.get([]byte(key))
 	if !ok {
 		return nil, false
 	}
@@ -76,64 +76,64 @@ func (t *tx) connectDriver(key string) (*model.Driver, bool) {
 }
 
 // admitConnectProperties bounds saved properties, which no quota covers once their driver has ended.
-func (t *tx) admitConnectProperties(s *model.ConnectServer) (Result, bool) {
+func (t *tx) admitConnectProperties(s *model.UserServer) (Result, bool) {
 	bytes := 0
 	for name, value := range s.Properties {
 		if name != model.SparkRequirementsProperty { // the spec has its own limit for them
 			bytes += len(name) + len(value)
 		}
 	}
-	old, exists := t.connect.get([]byte(s.Key()))
+	old, exists := t.servers.get([]byte(s.Key()))
 	switch {
 	case bytes > model.MaxConnectPropertyBytes:
 		return reject(model.RejectInvalid, "the Spark properties have %d bytes, and the limit is %d: use --reset to remove the saved ones",
 			bytes, model.MaxConnectPropertyBytes), false
-	case len(s.Properties) > 0 && t.connect.n >= model.MaxConnectServers && (!exists || len(old.Properties) == 0):
+	case len(s.Properties) > 0 && t.servers.n >= model.MaxUserServers && (!exists || len(old.Properties) == 0):
 		return reject(model.RejectTooMany, "%d users have a Spark Connect server or saved properties, which is the limit: use the default properties",
-			t.connect.n), false
+			t.servers.n), false
 	}
 	return Result{}, true
 }
 
-// putConnectServer replaces a user's record, or removes it if s holds nothing.
-func (t *tx) putConnectServer(s *model.ConnectServer) {
-	t.connect.remove([]byte(s.Key()))
+// putUserServer replaces a user's record, or removes it if s holds nothing.
+func (t *tx) putUserServer(s *model.UserServer) {
+	t.servers.remove([]byte(s.Key()))
 	if s.Driver != "" || len(s.Properties) > 0 {
-		t.connect.insert([]byte(s.Key()), s)
+		t.servers.insert([]byte(s.Key()), s)
 	}
 }
 
-// releaseConnectServer removes a terminated driver from its owner's record, if it is there.
-func (t *tx) releaseConnectServer(d *model.Driver) {
-	if s, ok := t.connect.get([]byte(model.ServerKey(model.QualifiedName(d.Principal, d.Verified), d.HistoryOf))); ok && s.Driver == d.ID {
+// releaseUserServer removes a terminated driver from its owner's record, if it is there.
+func (t *tx) releaseUserServer(d *model.Driver) {
+	if s, ok := t.servers.get([]byte(model.ServerKey(model.QualifiedName(d.Principal, d.Verified), d.HistoryOf))); ok && s.Driver == d.ID {
 		stopped := *s
 		stopped.Driver = ""
-		t.putConnectServer(&stopped)
+		t.putUserServer(&stopped)
 	}
 }
 
 // removeConnectProperties removes what a verified user has saved. Properties can load code and hold keys, so
 // they must not pass from a stolen token to its replacement, or to the next holder of a name.
 func (t *tx) removeConnectProperties(c *replogv1.Command, user string) {
-	if s, ok := t.connect.get([]byte(model.QualifiedName(user, true))); ok && len(s.Properties) > 0 {
+	if s, ok := t.servers.get([]byte(model.QualifiedName(user, true))); ok && len(s.Properties) > 0 {
 		reset := *s
 		reset.Properties = nil
-		t.putConnectServer(&reset)
+		t.putUserServer(&reset)
 		t.auditLine(c, "remove saved Spark Connect properties", user)
 	}
 }
 
-func (b *builder) addConnectServer(s *model.ConnectServer) error {
-	if _, ok := b.t.connect.get([]byte(s.Key())); ok {
+func (b *builder) addUserServer(s *model.UserServer) error {
+	if _, ok := b.t.servers.get([]byte(s.Key())); ok {
 		return fmt.Errorf("duplicate Spark Connect server of %q", s.Owner())
 	}
-	b.t.connect.insert([]byte(s.Key()), s)
+	b.t.servers.insert([]byte(s.Key()), s)
 	return nil
 }
 
-// checkConnectServers verifies that each record leads only to an active driver of its own user.
-func (c *checker) checkConnectServers() {
-	c.s.connect.walk(nil, func(s *model.ConnectServer) bool {
+// checkUserServers verifies that each record leads only to an active driver of its own user.
+func (c *checker) checkUserServers() {
+	c.s.servers.walk(nil, func(s *model.UserServer) bool {
 		d, ok := c.s.driver(s.Driver)
 		switch {
 		case s.Driver == "" && len(s.Properties) > 0:
@@ -144,19 +144,19 @@ func (c *checker) checkConnectServers() {
 	})
 }
 
-// ConnectServer returns the record with the given model.ServerKey.
-func (v *View) ConnectServer(key string) (*model.ConnectServer, bool) {
-	return v.s.connect.get([]byte(key))
+// UserServer returns the record with the given model.ServerKey.
+func (v *View) UserServer(key string) (*model.UserServer, bool) {
+	return v.s.servers.get([]byte(key))
 }
 
-// ConnectServers visits the records by owner until visit returns false.
-func (v *View) ConnectServers(visit func(*model.ConnectServer) bool) { v.s.connect.walk(nil, visit) }
+// UserServers visits the records by owner until visit returns false.
+func (v *View) UserServers(visit func(*model.UserServer) bool) { v.s.servers.walk(nil, visit) }
 
 func historyServersPrefix(owner string) []byte { return []byte(model.ServerKey(owner, "app-")) }
 
 // CountHistoryServers counts the History Servers of the user with the given model.QualifiedName.
 func (v *View) CountHistoryServers(owner string) (n int) {
-	v.s.connect.walk(historyServersPrefix(owner), func(*model.ConnectServer) bool { n++; return true })
+	v.s.servers.walk(historyServersPrefix(owner), func(*model.UserServer) bool { n++; return true })
 	return n
 }
 
@@ -168,7 +168,7 @@ func tooManyHistoryServers(user string) Result {
 // page retries every second, and must not write a Raft entry each time.
 func (v *View) CheckHistoryServer(rec *model.HistoryRecord, spec model.DriverSpec) error {
 	owner := model.QualifiedName(rec.Principal, rec.Verified)
-	if s, ok := v.ConnectServer(model.ServerKey(owner, rec.ID)); ok {
+	if s, ok := v.UserServer(model.ServerKey(owner, rec.ID)); ok {
 		if d, ok := v.Driver(s.Driver); ok && d.State != model.DriverKilling {
 			return nil
 		}
