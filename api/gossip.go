@@ -31,10 +31,12 @@ type GossipKeyChange struct {
 // Validate checks the action and its required argument.
 func (o GossipKeyChange) Validate() error {
 	if !slices.Contains([]GossipKeyAction{GossipKeyInstall, GossipKeyUse, GossipKeyRemove}, o.Action) {
-		return fmt.Errorf("%w: gossip key action %q: must be install, use or remove", model.ErrInvalid, string(o.Action))
+		return fmt.Errorf("%w: gossip key action %q: must be install, use or remove",
+			model.ErrInvalid, string(o.Action))
 	}
 	if (o.Action == GossipKeyInstall) != (o.Key != "") || (o.Action != GossipKeyInstall) != (o.ID != "") {
-		return fmt.Errorf("%w: %s gossip key: install requires a key; use and remove require a key ID", model.ErrInvalid, o.Action)
+		return fmt.Errorf("%w: %s gossip key: install requires a key; use and remove require a key ID",
+			model.ErrInvalid, o.Action)
 	}
 	return nil
 }

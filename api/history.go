@@ -27,7 +27,8 @@ type HistoryRequest struct {
 func (r HistoryRequest) Validate() error {
 	if r.State != "" && !model.AppState(r.State).Terminal() && !model.DriverState(r.State).Terminal() {
 		final := slices.DeleteFunc(model.DriverStates(), func(s model.DriverState) bool { return !s.Terminal() })
-		return fmt.Errorf("%w: state %.64q: must be one of %v", model.ErrInvalid, r.State, append(final, model.DriverState(model.AppUnknown)))
+		return fmt.Errorf("%w: state %.64q: must be one of %v",
+			model.ErrInvalid, r.State, append(final, model.DriverState(model.AppUnknown)))
 	}
 	if r.Limit < 0 || r.Limit > model.MaxHistoryPage {
 		return fmt.Errorf("%w: limit %d: must be between 0 and %d", model.ErrInvalid, r.Limit, model.MaxHistoryPage)
@@ -37,8 +38,9 @@ func (r HistoryRequest) Validate() error {
 
 // Matches reports whether rec passes the filters.
 func (r HistoryRequest) Matches(rec *model.HistoryRecord) bool {
-	return (r.User == "" || r.User == rec.User) && (r.Queue == "" || r.Queue == rec.Queue) && (r.State == "" || r.State == rec.State) &&
-		strings.Contains(rec.Name, r.Name) && rec.EndedWall >= r.SinceMs
+	passes := func(filter, value string) bool { return filter == "" || filter == value }
+	sameFields := passes(r.User, rec.User) && passes(r.Queue, rec.Queue) && passes(r.State, rec.State)
+	return sameFields && strings.Contains(rec.Name, r.Name) && rec.EndedWall >= r.SinceMs
 }
 
 // HistoryView is one page of the history, and the output of `hearth history`.

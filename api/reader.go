@@ -66,12 +66,14 @@ func (r Reader) Sees(owner Owner) bool { return r.Owns(owner) || r.granted(model
 
 // MayKill reports whether to offer r a kill button. The FSM authorizes the kill itself.
 func (r Reader) MayKill(owner Owner) bool {
-	return r.Role.Includes(model.RoleSubmitter) && (r.Owns(owner) || r.granted(model.AccessKill, owner))
+	permitted := r.Owns(owner) || r.granted(model.AccessKill, owner)
+	return r.Role.Includes(model.RoleSubmitter) && permitted
 }
 
 // granted ignores the groups of workers, drivers and unverified names.
 func (r Reader) granted(access model.Access, owner Owner) bool {
-	return r.Groups != nil && r.Role != model.RoleNone && r.OnlyDriver == "" && !r.Unverified &&
+	verifiedUser := r.Role != model.RoleNone && r.OnlyDriver == "" && !r.Unverified
+	return r.Groups != nil && verifiedUser &&
 		r.Groups.Granted(r.Principal, access, model.Tenant{Queue: owner.Queue, User: owner.User})
 }
 
@@ -95,10 +97,12 @@ func (r Reader) Check(what string, owner Owner) error {
 		return nil
 	}
 	if r.OnlyDriver != "" {
-		return fmt.Errorf("%w: the credential of %s covers only that driver and its applications, not %s: use an access token",
+		return fmt.Errorf("%w: the credential of %s covers only that driver and its applications, not %s: "+
+			"use an access token",
 			model.ErrRejected, r.OnlyDriver, what)
 	}
-	return fmt.Errorf("%w: only the owner (%q), operators and groups with a grant may read %s: ask an operator for access",
+	return fmt.Errorf("%w: only the owner (%q), operators and groups with a grant may read %s: "+
+		"ask an operator for access",
 		model.ErrRejected, owner.User, what)
 }
 

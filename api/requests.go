@@ -76,14 +76,16 @@ type SetTargetsRequest struct {
 // exist. Errors wrap ErrInvalid.
 func (r SetTargetsRequest) Validate() error {
 	if n := max(len(r.Totals), len(r.Profiles), len(r.Kill), len(r.Excluded)); n > maxListed {
-		return fmt.Errorf("%w: %d profiles, executors or workers in one request: list at most %d", model.ErrInvalid, n, maxListed)
+		return fmt.Errorf("%w: %d profiles, executors or workers in one request: list at most %d",
+			model.ErrInvalid, n, maxListed)
 	}
 	for id, n := range r.Totals {
 		switch {
 		case id < 0 || id > maxNumber:
 			return fmt.Errorf("%w: profile %d: ID must be between 0 and %d", model.ErrInvalid, id, maxNumber)
 		case n < model.TargetUnlimited || n > maxNumber:
-			return fmt.Errorf("%w: total %d of profile %d: must be between 0 and %d", model.ErrInvalid, n, id, model.MaxExecutors)
+			return fmt.Errorf("%w: total %d of profile %d: must be between 0 and %d",
+				model.ErrInvalid, n, id, model.MaxExecutors)
 		}
 	}
 	for id, p := range r.Profiles {
@@ -167,7 +169,8 @@ type WorkerChoice struct {
 // Validate checks the number of selectors. Errors wrap ErrInvalid.
 func (c WorkerChoice) Validate() error {
 	if n := len(c.IDs) + len(c.Hosts); n == 0 || n > model.MaxWorkerChoices {
-		return fmt.Errorf("%w: %d workers and hosts specified: must be between 1 and %d", model.ErrInvalid, n, model.MaxWorkerChoices)
+		return fmt.Errorf("%w: %d workers and hosts specified: must be between 1 and %d",
+			model.ErrInvalid, n, model.MaxWorkerChoices)
 	}
 	return nil
 }

@@ -88,7 +88,8 @@ type AlarmView struct {
 }
 
 // SharedAccountAdvice explains AlarmSharedAccount.
-const SharedAccountAdvice = "all users' work runs under one Unix account, so a job can read the files and credentials " +
+const SharedAccountAdvice = "all users' work runs under one Unix account, " +
+	"so a job can read the files and credentials " +
 	"of other jobs and kill them, and without worker.run_as also read the worker's keys: " +
 	"run the worker as root with TLS and without worker.shared_account"
 
@@ -269,7 +270,7 @@ type GossipMemberView struct {
 	GRPCAddr string `json:"grpc_addr"`
 }
 
-// OverheadView lists the parts of a Spark process's reserved memory that are not heap.
+// OverheadView lists the parts of a Spark process's allocated memory that are not heap.
 type OverheadView struct {
 	BaseMiB    int64 `json:"base_mib"` // Spark's memoryOverhead
 	OffHeapMiB int64 `json:"off_heap_mib"`

@@ -111,7 +111,7 @@ const (
 	WhyReserved WhyCode = "RESERVED"
 	// WhyBorrowing means that running executors may be preempted for a reservation.
 	WhyBorrowing WhyCode = "BORROWING"
-	// WhyWithheld means free capacity is reserved, and is not lent to work that cannot be preempted.
+	// WhyWithheld means free capacity is needed by a reservation, and is not lent to work that cannot be preempted.
 	WhyWithheld WhyCode = "WITHHELD"
 	// WhyPreempting means that preemption is freeing capacity, or will do so after preempt_after.
 	WhyPreempting WhyCode = "PREEMPTING"
@@ -147,9 +147,9 @@ const (
 	WhyTaskFailed WhyCode = "TASK_FAILED"
 	// WhyStrandedOutput names a Spark executor that wrote output where its driver cannot see it, and its host.
 	WhyStrandedOutput WhyCode = "STRANDED_OUTPUT"
-	// WhyIdleCores means that finished work used less than half of the CPU time that it reserved.
+	// WhyIdleCores means that finished work used less than half of the CPU time allocated to it.
 	WhyIdleCores WhyCode = "IDLE_CORES"
-	// WhyBorrowedMemory means that a process used idle memory beyond its reservation.
+	// WhyBorrowedMemory means that a process used idle memory beyond its allocation.
 	WhyBorrowedMemory WhyCode = "BORROWED_MEMORY"
 )
 

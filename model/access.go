@@ -36,7 +36,8 @@ func (r Role) Includes(want Role) bool {
 // ParseRole parses a role name. Errors wrap ErrInvalid.
 func ParseRole(s string) (Role, error) {
 	if !slices.Contains(Roles(), Role(s)) {
-		return RoleNone, fmt.Errorf("%w: role %q: must be %s, %s or %s", ErrInvalid, s, RoleViewer, RoleSubmitter, RoleOperator)
+		return RoleNone, fmt.Errorf("%w: role %q: must be %s, %s or %s",
+			ErrInvalid, s, RoleViewer, RoleSubmitter, RoleOperator)
 	}
 	return Role(s), nil
 }
@@ -97,7 +98,8 @@ func NewBearer(random io.Reader) (Secret, error) {
 // encodeBearer appends a CRC-32, so that a client can tell a corrupt token file
 // from a revoked token.
 func encodeBearer(raw [bearerBytes]byte) string {
-	return bearerPrefix + base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(raw[:], crc32.ChecksumIEEE(raw[:])))
+	checked := binary.BigEndian.AppendUint32(raw[:], crc32.ChecksumIEEE(raw[:]))
+	return bearerPrefix + base64.RawURLEncoding.EncodeToString(checked)
 }
 
 // ParseBearer checks the format and checksum of a token's secret. The error
@@ -105,7 +107,8 @@ func encodeBearer(raw [bearerBytes]byte) string {
 func ParseBearer(s string) (Secret, error) {
 	raw, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(s, bearerPrefix))
 	if err != nil || len(raw) < bearerBytes || s != encodeBearer([bearerBytes]byte(raw)) {
-		return "", fmt.Errorf("token is corrupt: a token is %q and %d characters that end in a checksum; copy it again or replace it with `hearth token create`",
+		return "", fmt.Errorf("token is corrupt: a token is %q and %d characters that end in a checksum; "+
+			"copy it again or replace it with `hearth token create`",
 			bearerPrefix, base64.RawURLEncoding.EncodedLen(bearerBytes+crc32.Size))
 	}
 	return Secret(s), nil
@@ -166,7 +169,7 @@ func QualifiedName(principal string, verified bool) string {
 	return principal + " (unverified)"
 }
 
-// ValidTokenName validates a token's principal name. Names of cluster components are reserved to
+// ValidTokenName validates a token's principal name. Names of cluster components are refused, to
 // keep the audit log unambiguous.
 func ValidTokenName(s string) error {
 	if s == "" || len(s) > MaxTokenNameBytes {
@@ -174,11 +177,13 @@ func ValidTokenName(s string) error {
 	}
 	for _, r := range s {
 		if !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_@", r) {
-			return fmt.Errorf("%w: token name %q: may contain only letters, digits, '.', '-', '_' and '@'", ErrInvalid, s)
+			return fmt.Errorf("%w: token name %q: may contain only letters, digits, '.', '-', '_' and '@'",
+				ErrInvalid, s)
 		}
 	}
-	if s == "master" || strings.HasPrefix(s, "worker-") || strings.HasPrefix(s, "app-") || strings.HasPrefix(s, "driver-") {
-		return fmt.Errorf("%w: token name %q: reserved for cluster components", ErrInvalid, s)
+	isID := strings.HasPrefix(s, "worker-") || strings.HasPrefix(s, "app-") || strings.HasPrefix(s, "driver-")
+	if s == "master" || isID {
+		return fmt.Errorf("%w: token name %q: only cluster components have such names", ErrInvalid, s)
 	}
 	return nil
 }

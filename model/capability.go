@@ -7,7 +7,7 @@ import "strings"
 const (
 	CapabilityPrefix = "hearth/"
 	CapabilityValue  = "true"
-	// CapabilityMemoryLimit means that a cgroup enforces the memory reservation and limit of each process.
+	// CapabilityMemoryLimit means that a cgroup enforces the memory allocation and limit of each process.
 	CapabilityMemoryLimit = CapabilityPrefix + "memory-limit"
 	// CapabilityCPUWeight means that busy processes share the CPU in proportion to their cores.
 	CapabilityCPUWeight = CapabilityPrefix + "cpu-weight"
@@ -30,12 +30,14 @@ func Capabilities() map[string]string {
 		CapabilityMemoryLimit:  cgroups,
 		CapabilityCPUWeight:    cgroups,
 		CapabilityProcessLimit: cgroups,
-		CapabilitySecrets:      "run workers as root, with TLS and without worker.shared_account; or set worker.shared_secrets",
+		CapabilitySecrets: "run workers as root, with TLS and without worker.shared_account; " +
+			"or set worker.shared_secrets",
 		CapabilityOwnerAccount: "run workers as root, with TLS and without worker.shared_account",
-		CapabilityPython:       "install uv in the PATH of the workers, for example with `pipx install --global uv`, and run `hearth worker restart`",
-		CapabilitySandbox:      "set worker.sandbox on root workers with CAP_SYS_ADMIN and Linux 5.8 or later",
+		CapabilityPython: "install uv in the PATH of the workers, for example with `pipx install --global uv`, " +
+			"and run `hearth worker restart`",
+		CapabilitySandbox: "set worker.sandbox on root workers with CAP_SYS_ADMIN and Linux 5.8 or later",
 	}
 }
 
-// IsCapability reports whether a label's name is reserved for capabilities.
+// IsCapability reports whether a label's name belongs to a capability.
 func IsCapability(label string) bool { return strings.HasPrefix(label, CapabilityPrefix) }

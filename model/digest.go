@@ -17,8 +17,10 @@ const DigestBytes = 64
 // ValidDigest checks a SHA-256 digest in lower-case hexadecimal; wraps
 // ErrInvalid.
 func ValidDigest(digest string) error {
-	if _, err := hex.DecodeString(digest); err != nil || len(digest) != DigestBytes || strings.ToLower(digest) != digest {
-		return fmt.Errorf("%w: digest %q: must be SHA-256 as %d lower-case hexadecimal digits", ErrInvalid, digest, DigestBytes)
+	_, err := hex.DecodeString(digest)
+	if err != nil || len(digest) != DigestBytes || strings.ToLower(digest) != digest {
+		return fmt.Errorf("%w: digest %q: must be SHA-256 as %d lower-case hexadecimal digits",
+			ErrInvalid, digest, DigestBytes)
 	}
 	return nil
 }

@@ -183,7 +183,8 @@ func (s DriverSpec) Validate() error {
 		bad("command: must not be empty")
 	}
 	if n := len(s.Name) + len(s.User) + s.bytes(); n > MaxSpecBytes {
-		errs = append(errs, fmt.Errorf("%w: driver spec is %d bytes including files; the limit is %d: use artifacts for large files", ErrTooLarge, n, MaxSpecBytes))
+		errs = append(errs, fmt.Errorf("%w: driver spec is %d bytes including files; the limit is %d: "+
+			"use artifacts for large files", ErrTooLarge, n, MaxSpecBytes))
 	}
 	return errors.Join(errs...)
 }

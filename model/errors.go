@@ -92,7 +92,8 @@ func (e *RejectedError) Unwrap() error {
 		return ErrInvalid
 	case RejectRequestExpired:
 		return ErrRequestExpired
-	case RejectUnknownApp, RejectUnknownWorker, RejectUnknownExecutor, RejectUnknownMaster, RejectUnknownToken, RejectUnknownDriver, RejectUnknownSecret:
+	case RejectUnknownApp, RejectUnknownWorker, RejectUnknownExecutor, RejectUnknownMaster,
+		RejectUnknownToken, RejectUnknownDriver, RejectUnknownSecret:
 		return ErrNotFound
 	case RejectAppEnded, RejectDriverEnded:
 		return ErrEnded

@@ -33,7 +33,10 @@ type ExclusionScope struct {
 }
 
 // Bars reports whether the exclusion currently applies to a user.
-func (x WorkerExclusion) Bars(user string) bool { return !x.OnTrial && (x.AllUsers || x.User == user) }
+func (x WorkerExclusion) Bars(user string) bool {
+	covered := x.AllUsers || x.User == user
+	return covered && !x.OnTrial
+}
 
 // String describes the exclusion and its evidence.
 func (x WorkerExclusion) String() string {
@@ -49,7 +52,8 @@ func (x WorkerExclusion) String() string {
 	} else if x.AllUsers && x.Confirmed {
 		state = "set aside"
 	}
-	return fmt.Sprintf("%s after quick failures of %s%s (%d in a row, latest %s)", state, whose, elsewhere, x.Failures, x.Latest)
+	return fmt.Sprintf("%s after quick failures of %s%s (%d in a row, latest %s)",
+		state, whose, elsewhere, x.Failures, x.Latest)
 }
 
 // Exclusion looks up the worker's exclusion with the given scope.
@@ -77,8 +81,14 @@ func (w *Worker) Unhealthy() bool {
 			users++
 		}
 	}
-	return w.Offer.Fault != "" || w.Offer.Withdrawn != "" || users > 1 || slices.ContainsFunc(w.Exclusions, func(x WorkerExclusion) bool {
-		return x.AllUsers && x.Confirmed || (x.AllUsers || x.Confirmed) && x.Trials > 1
+	if w.Offer.Fault != "" || w.Offer.Withdrawn != "" || users > 1 {
+		return true
+	}
+	return slices.ContainsFunc(w.Exclusions, func(x WorkerExclusion) bool {
+		if x.Trials > 1 { // after failed trials, either piece of evidence suffices
+			return x.AllUsers || x.Confirmed
+		}
+		return x.AllUsers && x.Confirmed
 	})
 }
 

@@ -62,7 +62,8 @@ func (g Grant) Access() Access {
 
 // Equal compares groups.
 func (g Group) Equal(o Group) bool {
-	return g.Name == o.Name && slices.Equal(g.Members, o.Members) && slices.Equal(g.Users, o.Users) && slices.Equal(g.Queues, o.Queues)
+	return g.Name == o.Name && slices.Equal(g.Members, o.Members) &&
+		slices.Equal(g.Users, o.Users) && slices.Equal(g.Queues, o.Queues)
 }
 
 func (g Group) has(user string) bool {
@@ -83,10 +84,16 @@ func (s Settings) findGroup(name string) (int, bool) {
 func (s Settings) Granted(user string, access Access, work Tenant) bool {
 	allows := func(list []Grant, name string) bool {
 		i, ok := findGrant(list, name)
-		return ok && (access == AccessRead || list[i].Kill)
+		if !ok {
+			return false
+		}
+		return access == AccessRead || list[i].Kill
 	}
 	return slices.ContainsFunc(s.Groups, func(g Group) bool {
-		return g.has(user) && (allows(g.Users, work.User) || allows(g.Queues, work.Queue))
+		if !g.has(user) {
+			return false
+		}
+		return allows(g.Users, work.User) || allows(g.Queues, work.Queue)
 	})
 }
 
@@ -131,7 +138,8 @@ func (s Settings) validateGroups() error {
 	for _, g := range s.Groups {
 		errs = append(errs, ValidGroupName(g.Name))
 		if len(g.Members) > MaxUsers || len(g.Users)+len(g.Queues) > MaxUsers {
-			errs = append(errs, fmt.Errorf("%w: group %q: the limit is %d members, and as many grants", ErrInvalid, g.Name, MaxUsers))
+			errs = append(errs, fmt.Errorf("%w: group %q: the limit is %d members, and as many grants",
+				ErrInvalid, g.Name, MaxUsers))
 		}
 	}
 	return errors.Join(errs...)
@@ -141,7 +149,8 @@ func (s Settings) validateGroups() error {
 func (s Settings) requireGroups(names ...string) error {
 	for _, name := range names {
 		if _, ok := s.findGroup(name); !ok {
-			return fmt.Errorf("%w: there is no group %.64q: see `hearth group list`, or create it with `hearth group add`", ErrInvalid, name)
+			return fmt.Errorf("%w: there is no group %.64q: see `hearth group list`, "+
+				"or create it with `hearth group add`", ErrInvalid, name)
 		}
 	}
 	return nil
@@ -186,7 +195,8 @@ func validMember(name string) error {
 func (s Settings) checkGroupUnused(name string) error {
 	for _, q := range s.Queues {
 		if slices.Contains(q.Groups, name) {
-			return fmt.Errorf("%w: queue %s lists the group: change that first with `hearth queues set %[2]s --groups`", ErrInvalid, q.Name)
+			return fmt.Errorf("%w: queue %s lists the group: "+
+				"change that first with `hearth queues set %[2]s --groups`", ErrInvalid, q.Name)
 		}
 	}
 	return s.requireGroups(name)

@@ -80,7 +80,9 @@ func (rec *HistoryRecord) AsDriver() *Driver {
 	d := &Driver{
 		ID: DriverID(rec.ID), Key: rec.Key, Principal: rec.Principal, Verified: rec.Verified,
 		State: DriverState(rec.State), Reason: rec.Reason, ExitCode: rec.ExitCode,
-		Spec:     DriverSpec{Name: rec.Name, User: rec.User, Queue: rec.Queue, Cores: rec.Cores, MemoryMiB: rec.MemoryMiB},
+		Spec: DriverSpec{
+			Name: rec.Name, User: rec.User, Queue: rec.Queue, Cores: rec.Cores, MemoryMiB: rec.MemoryMiB,
+		},
 		Finished: rec.finished(), Footprint: rec.Footprint, EventLogApp: rec.EventLogApp, ChangeIndex: rec.ChangeIndex,
 		SubmittedWall: rec.SubmittedWall, StartedWall: rec.StartedWall, EndedWall: rec.EndedWall,
 	}
@@ -141,7 +143,9 @@ var historyServerURL = regexp.MustCompile(
 
 // validateHistoryServer does not quote the URL in its error, because it may contain a password.
 func (s Settings) validateHistoryServer() error {
-	if u := s.HistoryServerURL; u == "" || len(u) <= maxHistoryServerURLBytes && historyServerURL.MatchString(u) {
+	url := s.HistoryServerURL
+	valid := len(url) <= maxHistoryServerURLBytes && historyServerURL.MatchString(url)
+	if url == "" || valid {
 		return nil
 	}
 	return fmt.Errorf("%w: %s: must be empty or http[s]://HOST[:PORT][/PATH] in at most %d bytes, "+

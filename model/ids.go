@@ -78,7 +78,8 @@ func stampedID(kind string, wallMs int64, number uint64) string {
 func (a AppID) Number() (uint64, error) {
 	kind, rest, _ := strings.Cut(string(a), "-") // hot path: avoid allocating
 	stamp, number, ok := strings.Cut(rest, "-")
-	if !ok || (kind != "app" && kind != driverPrefix) || len(stamp) != 14 || strings.Contains(number, "-") {
+	knownKind := kind == "app" || kind == driverPrefix
+	if !ok || !knownKind || len(stamp) != 14 || strings.Contains(number, "-") {
 		return 0, fmt.Errorf("application id %q: want app-YYYYMMDDhhmmss-N", string(a))
 	}
 	n, err := strconv.ParseUint(number, 10, 64)
@@ -119,7 +120,8 @@ func (c ClusterIdentity) Accepts(other ClusterIdentity) error {
 	case other.Epoch < c.Epoch:
 		return fmt.Errorf("%w: this node is in epoch %d, the peer in %d", ErrStaleEpoch, c.Epoch, other.Epoch)
 	case other.Epoch == c.Epoch && other.EpochID != c.EpochID:
-		return fmt.Errorf("%w: both nodes are in epoch %d but their epoch IDs differ (local %x, peer %x)", ErrStaleEpoch, c.Epoch, c.EpochID, other.EpochID)
+		return fmt.Errorf("%w: both nodes are in epoch %d but their epoch IDs differ (local %x, peer %x)",
+			ErrStaleEpoch, c.Epoch, c.EpochID, other.EpochID)
 	}
 	return nil
 }

@@ -65,7 +65,9 @@ func (j *JobProgress) Clone() *JobProgress {
 		return nil
 	}
 	c := *j
-	c.Waiting, c.FailedIndexes, c.Suspects = slices.Clone(j.Waiting), slices.Clone(j.FailedIndexes), slices.Clone(j.Suspects)
+	c.Waiting = slices.Clone(j.Waiting)
+	c.FailedIndexes = slices.Clone(j.FailedIndexes)
+	c.Suspects = slices.Clone(j.Suspects)
 	if j.Gang != nil {
 		g := *j.Gang
 		c.Gang = &g

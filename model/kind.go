@@ -37,8 +37,9 @@ var policies = map[Kind]Policy{ //nolint:gochecknoglobals // a constant table
 		Session: SessionNone, Ready: ReadyAfterSettling, Exit: ExitIsReplaced,
 		Replace: ReplaceWhenStopping, Drain: DrainReplace, Stop: StopSignal,
 		Failure: FailurePolicy{
-			QuickExitMs: QuickExitMs, StableRunMs: StableRunMs, BackoffMaxMs: BackoffMaxMs, UnstartedLimit: FailuresLimit,
-			CountsCrashes: true,
+			QuickExitMs: QuickExitMs, StableRunMs: StableRunMs, BackoffMaxMs: BackoffMaxMs,
+			UnstartedLimit: FailuresLimit,
+			CountsCrashes:  true,
 		},
 	},
 	KindTasks: {
@@ -53,7 +54,8 @@ var policies = map[Kind]Policy{ //nolint:gochecknoglobals // a constant table
 		Session: SessionGateway, Ready: ReadyAfterSettling, Exit: ExitIsReplaced,
 		Replace: ReplaceWhenStopping, Drain: DrainDecommission, Stop: StopAnnounce,
 		Failure: FailurePolicy{
-			QuickExitMs: SparkQuickExitMs, StableRunMs: SparkStableRunMs, BackoffMaxMs: SparkBackoffMaxMs, Limit: FailuresLimit,
+			QuickExitMs: SparkQuickExitMs, StableRunMs: SparkStableRunMs, BackoffMaxMs: SparkBackoffMaxMs,
+			Limit:     FailuresLimit,
 			Immediate: 1,
 		},
 	},
@@ -74,10 +76,12 @@ func (k Kind) HasDriver() bool { return k.Policy().Session != SessionNone }
 // Policy returns the policy of the application.
 func (s *AppSpec) Policy() Policy {
 	p := s.Kind.Policy()
-	if s.Kind == KindJob && s.MinExecutors >= s.Completions && (s.Executors >= s.Completions || s.Executors == TargetUnlimited) {
+	allAtOnce := s.Executors >= s.Completions || s.Executors == TargetUnlimited
+	if s.Kind == KindJob && s.MinExecutors >= s.Completions && allAtOnce {
 		p = kindGangJob.Policy()
 	}
-	if p.Singleton = s.Disconnect.Singleton(); p.Singleton {
+	p.Singleton = s.Disconnect.Singleton()
+	if p.Singleton {
 		p.Replace = ReplaceAfterExit
 	}
 	if s.MaxFailures > 0 {

@@ -51,7 +51,7 @@ func parseMemory(text string) (mib int64, err error) {
 	case s[0] == '-':
 		return fail("must not be negative")
 	}
-	end := strings.IndexFunc(s, func(r rune) bool { return (r < '0' || r > '9') && r != '.' })
+	end := strings.IndexFunc(s, func(r rune) bool { return !strings.ContainsRune("0123456789.", r) })
 	if end < 0 {
 		end = len(s)
 	}

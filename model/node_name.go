@@ -13,7 +13,11 @@ const MaxNodeNameBytes = 64
 // ErrInvalid.
 func ValidNodeName(name string) error {
 	const alphanumeric = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
-	if name == "" || len(name) <= MaxNodeNameBytes && strings.Contains(alphanumeric, name[:1]) && strings.Trim(name, alphanumeric+"._-") == "" {
+	if name == "" {
+		return nil
+	}
+	validCharacters := strings.Contains(alphanumeric, name[:1]) && strings.Trim(name, alphanumeric+"._-") == ""
+	if len(name) <= MaxNodeNameBytes && validCharacters {
 		return nil
 	}
 	return fmt.Errorf(

@@ -47,7 +47,8 @@ type UserLimits struct {
 func (u UserLimits) Validate() error {
 	err := validUser(u.Name)
 	if u.MaxCores < Inherit || u.MaxCores > MaxTotalCores || u.MaxMemoryMiB < Inherit || u.MaxMemoryMiB > MaxMemoryMiB {
-		err = errors.Join(err, fmt.Errorf("%w: user %q: max_cores must be between 0 (no limit) and %d, and max_memory at most %s",
+		err = errors.Join(err, fmt.Errorf(
+			"%w: user %q: max_cores must be between 0 (no limit) and %d, and max_memory at most %s",
 			ErrInvalid, u.Name, MaxTotalCores, FormatMemory(MaxMemoryMiB)))
 	}
 	return err
@@ -61,7 +62,9 @@ func validUser(name string) (err error) {
 }
 
 func (s Settings) findUser(name string) (int, bool) {
-	return slices.BinarySearchFunc(s.Users, name, func(u UserLimits, name string) int { return cmp.Compare(u.Name, name) })
+	return slices.BinarySearchFunc(s.Users, name, func(u UserLimits, name string) int {
+		return cmp.Compare(u.Name, name)
+	})
 }
 
 // UserLimit returns the limit on a user's executors and drivers in all queues.
@@ -121,7 +124,8 @@ func (s *Settings) setQueue(name, option, value string) (err error) {
 		err = setBool(&preemptible, value)
 		q.Protected = !preemptible
 	default:
-		err = fmt.Errorf("%w: a queue has weight, priority, max_cores, max_memory, users, groups and preemptible", ErrUnknownSetting)
+		err = fmt.Errorf("%w: a queue has weight, priority, max_cores, max_memory, users, groups and preemptible",
+			ErrUnknownSetting)
 	}
 	if err != nil {
 		return err
@@ -129,7 +133,9 @@ func (s *Settings) setQueue(name, option, value string) (err error) {
 	if !exists && !s.HasQueue(name) {
 		return fmt.Errorf("%w: there is no such queue: must be one of %v", ErrInvalid, s.QueueNames())
 	}
-	i, found := slices.BinarySearchFunc(s.Queues, name, func(q Queue, name string) int { return cmp.Compare(q.Name, name) })
+	i, found := slices.BinarySearchFunc(s.Queues, name, func(q Queue, name string) int {
+		return cmp.Compare(q.Name, name)
+	})
 	s.Queues = replaced(s.Queues, i, found, q, exists)
 	return nil
 }
@@ -171,7 +177,8 @@ func (s *Settings) setUser(name, option, value string) (err error) {
 	if !exists && !found {
 		return fmt.Errorf("%w: the user has no limits of their own", ErrInvalid)
 	}
-	s.Users = replaced(s.Users, i, found, u, exists && (u.MaxCores != Inherit || u.MaxMemoryMiB != Inherit))
+	hasOwnLimit := u.MaxCores != Inherit || u.MaxMemoryMiB != Inherit
+	s.Users = replaced(s.Users, i, found, u, exists && hasOwnLimit)
 	return nil
 }
 

@@ -2,7 +2,7 @@ package model
 
 import "fmt"
 
-// Overhead is the memory that a Spark executor or driver reserves besides its heap. The parts are those
+// Overhead is the memory that a Spark executor or driver is allocated besides its heap. The parts are those
 // of Spark's ResourceProfile.getResourcesForClusterManager.
 type Overhead struct {
 	BaseMiB    int64 // memoryOverhead, or what its factor and minimum yield
@@ -13,7 +13,7 @@ type Overhead struct {
 // MiB returns the sum of the parts.
 func (o Overhead) MiB() int64 { return o.BaseMiB + o.OffHeapMiB + o.PySparkMiB }
 
-// Explain writes a reservation that includes o as a sum, such as "1g heap + 384m memoryOverhead". It
+// Explain writes an allocation that includes o as a sum, such as "1g heap + 384m memoryOverhead". It
 // returns "" if there is no overhead.
 func (o Overhead) Explain(totalMiB int64) string {
 	if o.MiB() == 0 {
@@ -31,8 +31,10 @@ func (o Overhead) Explain(totalMiB int64) string {
 
 func (o Overhead) validate(totalMiB int64) []error {
 	least, most := min(o.BaseMiB, o.OffHeapMiB, o.PySparkMiB), max(o.BaseMiB, o.OffHeapMiB, o.PySparkMiB)
-	if least < 0 || most > MaxMemoryMiB || most > 0 && o.MiB() >= totalMiB {
-		return []error{fmt.Errorf("%w: memory overhead %+v: must not be negative, and must leave a heap within %d MiB", ErrInvalid, o, totalMiB)}
+	leavesNoHeap := most > 0 && o.MiB() >= totalMiB
+	if least < 0 || most > MaxMemoryMiB || leavesNoHeap {
+		return []error{fmt.Errorf("%w: memory overhead %+v: must not be negative, and must leave a heap within %d MiB",
+			ErrInvalid, o, totalMiB)}
 	}
 	return nil
 }
@@ -53,10 +55,11 @@ const (
 	OverheadOff  = "off"
 )
 
-// Allocation returns what the cluster reserves for a request: all of it, or only the heap, like Spark
+// Allocation returns what the cluster allocates for a request: all of it, or only the heap, like Spark
 // Standalone. The FSM applies it once, at submission, so a change of the settings affects only new requests.
 func (s Settings) Allocation(p Profile) Profile {
-	if s.SparkOverhead == OverheadOn || s.SparkOverhead != OverheadOff && s.Policy == PolicyFair {
+	onByPolicy := s.SparkOverhead != OverheadOff && s.Policy == PolicyFair
+	if s.SparkOverhead == OverheadOn || onByPolicy {
 		return p
 	}
 	return p.WithOverhead(Overhead{})

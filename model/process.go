@@ -29,7 +29,7 @@ type ProcessSpec struct {
 	MaxRuntimeMs int64
 	// KillGraceMs is the time between SIGTERM and SIGKILL. Zero means Settings.KillGraceMs.
 	KillGraceMs int64
-	// EnforceMemory makes the reserved memory a hard limit, and requires CapabilityMemoryLimit.
+	// EnforceMemory makes the allocated memory a hard limit, and requires CapabilityMemoryLimit.
 	EnforceMemory bool
 	// MaxFailures fails a supervised driver after this many failed attempts, and a service after this many
 	// failures without a stable run. Zero means no limit.
@@ -80,12 +80,14 @@ func (s ProcessSpec) validate(spark bool) []error {
 		bad("disconnect %q: must be %q or %q", s.Disconnect, DisconnectKeep, DisconnectSingleton)
 	}
 	if s.EnforceMemory && spark {
-		bad("enforce_memory: not supported for Spark, whose memory is a heap size; set HEARTH_MEMORY_LIMIT for its executors")
+		bad("enforce_memory: not supported for Spark, whose memory is a heap size; " +
+			"set HEARTH_MEMORY_LIMIT for its executors")
 	}
 	if s.MaxFailures < 0 || s.MaxFailures > MaxFailuresKept {
 		bad("max_failures %d: must be between 0 (no limit) and %d", s.MaxFailures, MaxFailuresKept)
 	}
-	if len(s.SparkProperties) > 0 && (!spark || len(s.Command.Argv) == 0) {
+	sparkDriver := spark && len(s.Command.Argv) > 0
+	if len(s.SparkProperties) > 0 && !sparkDriver {
 		bad("spark_properties: only a Spark driver has them")
 	}
 	if s.MaxRuntimeMs < 0 {

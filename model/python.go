@@ -63,7 +63,8 @@ var (
 	// urlAuthority matches the start of a URL with an @, up to the first slash of its path.
 	urlAuthority      = regexp.MustCompile(`[\w+]+://[^\s/"']+@[^\s/"']*/?`)
 	variableReference = regexp.MustCompile(`\$\{[A-Z0-9_]+\}`)
-	pythonLock        = regexp.MustCompile(`^# python 3\.\d+\n(\w[\w.-]*==\d[\w.!+]*\n|# commit \d+ [0-9a-f]{40,64}\n)*$`)
+	pythonLock        = regexp.MustCompile(
+		`^# python 3\.\d+\n(\w[\w.-]*==\d[\w.!+]*\n|# commit \d+ [0-9a-f]{40,64}\n)*$`)
 )
 
 // IsPylock reports whether the requirements have the format of PEP 751.
@@ -127,7 +128,8 @@ func (p *Python) Validate() error {
 	case !pythonVersion.MatchString(p.Version):
 		return fmt.Errorf("%w: python %.64q: must be a version such as 3.12", ErrInvalid, p.Version)
 	case len(p.Requirements) > MaxRequirementsBytes:
-		return fmt.Errorf("%w: requirements: %d bytes, the limit is %d; lock for one platform, or use `uv export --no-hashes`",
+		return fmt.Errorf("%w: requirements: %d bytes, the limit is %d; "+
+			"lock for one platform, or use `uv export --no-hashes`",
 			ErrInvalid, len(p.Requirements), MaxRequirementsBytes)
 	case !utf8.ValidString(p.Requirements) || strings.ContainsRune(p.Requirements, 0):
 		return fmt.Errorf("%w: requirements: must be text in UTF-8", ErrInvalid)

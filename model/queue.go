@@ -49,8 +49,9 @@ func (q Queue) Limit() Limit { return Limit{q.MaxCores, q.MaxMemoryMiB} }
 
 // Equal compares queues.
 func (q Queue) Equal(o Queue) bool {
-	return q.Name == o.Name && q.Weight == o.Weight && q.Priority == o.Priority && q.Limit() == o.Limit() &&
-		q.Protected == o.Protected && slices.Equal(q.Users, o.Users) && slices.Equal(q.Groups, o.Groups)
+	sameAccess := slices.Equal(q.Users, o.Users) && slices.Equal(q.Groups, o.Groups)
+	sameRank := q.Weight == o.Weight && q.Priority == o.Priority && q.Protected == o.Protected
+	return q.Name == o.Name && q.Limit() == o.Limit() && sameRank && sameAccess
 }
 
 // Compare returns a negative number if PolicyFIFO serves q before o, given the cores each is using.
@@ -69,19 +70,24 @@ func (q Queue) Validate() error {
 		errs = append(errs, err)
 	}
 	if q.Weight < 1 || q.Weight > MaxQueueWeight {
-		errs = append(errs, fmt.Errorf("%w: queue %q: weight %d: must be between 1 and %d", ErrInvalid, q.Name, q.Weight, MaxQueueWeight))
+		errs = append(errs, fmt.Errorf("%w: queue %q: weight %d: must be between 1 and %d",
+			ErrInvalid, q.Name, q.Weight, MaxQueueWeight))
 	}
 	if q.Priority < -MaxQueuePriority || q.Priority > MaxQueuePriority {
-		errs = append(errs, fmt.Errorf("%w: queue %q: priority %d: must be between %d and %d", ErrInvalid, q.Name, q.Priority, -MaxQueuePriority, MaxQueuePriority))
+		errs = append(errs, fmt.Errorf("%w: queue %q: priority %d: must be between %d and %d",
+			ErrInvalid, q.Name, q.Priority, -MaxQueuePriority, MaxQueuePriority))
 	}
 	if q.MaxCores < 0 || q.MaxCores > MaxTotalCores {
-		errs = append(errs, fmt.Errorf("%w: queue %q: max_cores %d: must be between 0 (no limit) and %d", ErrInvalid, q.Name, q.MaxCores, MaxTotalCores))
+		errs = append(errs, fmt.Errorf("%w: queue %q: max_cores %d: must be between 0 (no limit) and %d",
+			ErrInvalid, q.Name, q.MaxCores, MaxTotalCores))
 	}
 	if q.MaxMemoryMiB < 0 || q.MaxMemoryMiB > MaxMemoryMiB {
-		errs = append(errs, fmt.Errorf("%w: queue %q: max_memory %d MiB: must be between 0 (no limit) and %d", ErrInvalid, q.Name, q.MaxMemoryMiB, MaxMemoryMiB))
+		errs = append(errs, fmt.Errorf("%w: queue %q: max_memory %d MiB: must be between 0 (no limit) and %d",
+			ErrInvalid, q.Name, q.MaxMemoryMiB, MaxMemoryMiB))
 	}
 	if len(q.Users) > MaxUsers {
-		errs = append(errs, fmt.Errorf("%w: queue %q: %d users: the limit is %d", ErrInvalid, q.Name, len(q.Users), MaxUsers))
+		errs = append(errs, fmt.Errorf("%w: queue %q: %d users: the limit is %d",
+			ErrInvalid, q.Name, len(q.Users), MaxUsers))
 	}
 	for _, user := range q.Users {
 		errs = append(errs, validUser(user))
@@ -141,8 +147,10 @@ func (s Settings) QueueNames() []string {
 // Thousandths converts a fraction between 0 and 1 to thousandths. Errors wrap ErrInvalid.
 func Thousandths(share float64) (int, error) {
 	milli := math.Round(share * 1000)
-	if !(share >= 0 && share <= 1) || math.Abs(share*1000-milli) > 1e-6 {
-		return 0, fmt.Errorf("%w: share %v: must be between 0 (no limit) and 1, with three decimals at most", ErrInvalid, share)
+	inRange := share >= 0 && share <= 1
+	if !inRange || math.Abs(share*1000-milli) > 1e-6 {
+		return 0, fmt.Errorf("%w: share %v: must be between 0 (no limit) and 1, with three decimals at most",
+			ErrInvalid, share)
 	}
 	return int(milli), nil
 }

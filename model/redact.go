@@ -19,7 +19,8 @@ var (
 		`|(pass|pwd|token|dsn)\b|\b(pw|creds?|sas|jwt|psk|bearer)\b` +
 		`|(key|auth|signature|cookie|\bsig|\bpass(in|out))$`)
 	// harmlessName matches names that describe a secret without holding it, and keys of data sets.
-	harmlessName = regexp.MustCompile(`^no-|(file|path|dir|stdin|name|type|class|provider|endpoint|length|size|timeout|bypass|through)$` +
+	harmlessName = regexp.MustCompile(`^no-|(file|path|dir|stdin|name|type|class|` +
+		`provider|endpoint|length|size|timeout|bypass|through)$` +
 		`|\b(sort|partition|primary|foreign|public|join|group|cache|row)-?key$`)
 	nameWord = regexp.MustCompile(`[A-Z]*[a-z]+|[A-Z]+`)
 )
@@ -133,7 +134,8 @@ func isSecret(name, value string) bool {
 	if value == "" || value == "true" || value == "false" {
 		return false
 	}
-	return secretNamed(name) || userFlag(name) && userAndPassword.MatchString(value)
+	curlLogin := userFlag(name) && userAndPassword.MatchString(value)
+	return secretNamed(name) || curlLogin
 }
 
 func userFlag(name string) bool { return name == "-u" || name == "--user" }

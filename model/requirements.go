@@ -32,7 +32,8 @@ func RequirementLines(text string) (lines []string) {
 	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
 	text = requirementComment.ReplaceAllString(text, "")
 	for line := range strings.Lines(strings.ReplaceAll(text, "\\\n", "")) {
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			lines = append(lines, line)
 		}
 	}
@@ -48,7 +49,8 @@ func PipOptions(line string) (options []PipOption, err error) {
 		rest = rest[len(m[0]):]
 		switch o.Name {
 		case "":
-			return nil, badRequirement(line, fmt.Sprintf("%.40s is not an option for requirements files; remove it", m[1]))
+			problem := fmt.Sprintf("%.40s is not an option for requirements files; remove it", m[1])
+			return nil, badRequirement(line, problem)
 		case "--no-index", "--pre", "--prefer-binary", "--require-hashes":
 		case "--editable", ConstrainOption: // a marker may follow
 			o.Value, rest = rest, ""
@@ -66,7 +68,8 @@ func longPipOption(name string) string {
 	aliases := map[string]string{
 		"-i": "--index-url", "--pypi-url": "--index-url", "-f": "--find-links",
 		"-r": "--requirement", "-c": "--constraint", "-e": "--editable",
-		"--pre": "--pre", ConstrainOption: ConstrainOption, "--config-settings": "--config-settings", "-C": "--config-settings",
+		"--pre": "--pre", ConstrainOption: ConstrainOption,
+		"--config-settings": "--config-settings", "-C": "--config-settings",
 	}
 	if long, ok := aliases[name]; ok {
 		return long

@@ -231,7 +231,8 @@ func Unmet(a *App, profile int) int {
 // Claimable reports whether the state of a process lets it be a victim. One that is already being killed
 // can be, so that a claim gets its capacity.
 func (e *Executor) Claimable() bool {
-	return e.State.Live() || e.State == ExecutorKilling && !e.Leaving && e.PreemptTick == 0
+	unclaimedKill := e.State == ExecutorKilling && !e.Leaving && e.PreemptTick == 0
+	return e.State.Live() || unclaimedKill
 }
 
 // BreaksGang reports whether taking executors of a profile would leave the application below its minimum.

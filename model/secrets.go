@@ -60,7 +60,8 @@ var (
 // misplaced value.
 func ValidSecretName(name string) error {
 	if !storedSecretName.MatchString(name) {
-		return fmt.Errorf("%w: a secret's name must be 1 to 64 letters, digits, '.', '-' or '_', and not start with '.' or '-'", ErrInvalid)
+		return fmt.Errorf("%w: a secret's name must be 1 to 64 letters, digits, '.', '-' or '_', "+
+			"and not start with '.' or '-'", ErrInvalid)
 	}
 	return nil
 }
@@ -74,7 +75,8 @@ func ParseSecrets(lists ...string) (secrets map[string]string, err error) {
 	for entry := range strings.FieldsFuncSeq(strings.Join(lists, ","), func(r rune) bool { return r == ',' }) {
 		target, name, ok := strings.Cut(strings.TrimSpace(entry), "=")
 		if !ok {
-			return nil, fmt.Errorf("%w: name a secret as VARIABLE=NAME, file:VARIABLE=NAME or spark.PROPERTY=NAME", ErrInvalid)
+			return nil, fmt.Errorf("%w: name a secret as VARIABLE=NAME, file:VARIABLE=NAME or spark.PROPERTY=NAME",
+				ErrInvalid)
 		}
 		if secrets == nil {
 			secrets = map[string]string{}
@@ -143,5 +145,6 @@ func SecretHint(env []string, properties map[string]string) string {
 		return ""
 	}
 	slices.Sort(names)
-	return strings.Join(names, ", ") + " may hold a password; to keep it encrypted, use `hearth secret set` and --secret"
+	return strings.Join(names, ", ") + " may hold a password; to keep it encrypted, " +
+		"use `hearth secret set` and --secret"
 }

@@ -31,7 +31,7 @@ type Settings struct {
 	KillGraceMs int64
 
 	Policy SchedulingPolicy
-	// SparkOverhead says whether Spark processes reserve their Overhead. Empty means OverheadAuto.
+	// SparkOverhead says whether Spark processes are allocated their Overhead. Empty means OverheadAuto.
 	SparkOverhead string
 	// PreemptAfterMs is how long demand stays unmet before PolicyFair preempts for it. Zero disables
 	// preemption.
@@ -77,16 +77,20 @@ func (s Settings) Preempts() bool { return s.Policy == PolicyFair && s.PreemptAf
 
 // Equal compares settings.
 func (s Settings) Equal(o Settings) bool {
-	return s.SpreadOutApps == o.SpreadOutApps && s.WorkerSelectionPolicy == o.WorkerSelectionPolicy &&
-		s.DefaultCores == o.DefaultCores && s.SpreadOutDrivers == o.SpreadOutDrivers && s.MaxDrivers == o.MaxDrivers &&
-		s.DriverShareMilli == o.DriverShareMilli && slices.EqualFunc(s.Queues, o.Queues, Queue.Equal) &&
-		s.Policy == o.Policy && s.PreemptAfterMs == o.PreemptAfterMs && s.PreemptGraceMs == o.PreemptGraceMs &&
-		s.UserMemoryMiB == o.UserMemoryMiB && slices.Equal(s.Users, o.Users) && slices.EqualFunc(s.Groups, o.Groups, Group.Equal) &&
-		s.UserWaiting == o.UserWaiting && s.UserWaitingMiB == o.UserWaitingMiB &&
-		s.DriverHeadroom == o.DriverHeadroom && s.KillGraceMs == o.KillGraceMs &&
-		s.UserCores == o.UserCores && s.SparkOverhead == o.SparkOverhead &&
-		s.HistoryRetentionMs == o.HistoryRetentionMs && s.HistoryMaxRecords == o.HistoryMaxRecords &&
-		s.HistoryServerURL == o.HistoryServerURL && maps.Equal(s.SparkDefaults, o.SparkDefaults)
+	order := s.Policy == o.Policy && slices.EqualFunc(s.Queues, o.Queues, Queue.Equal)
+	placement := s.SpreadOutApps == o.SpreadOutApps && s.SpreadOutDrivers == o.SpreadOutDrivers &&
+		s.WorkerSelectionPolicy == o.WorkerSelectionPolicy && s.DefaultCores == o.DefaultCores
+	drivers := s.MaxDrivers == o.MaxDrivers && s.DriverShareMilli == o.DriverShareMilli &&
+		s.DriverHeadroom == o.DriverHeadroom
+	delays := s.PreemptAfterMs == o.PreemptAfterMs && s.PreemptGraceMs == o.PreemptGraceMs &&
+		s.KillGraceMs == o.KillGraceMs
+	limits := s.UserCores == o.UserCores && s.UserMemoryMiB == o.UserMemoryMiB &&
+		s.UserWaiting == o.UserWaiting && s.UserWaitingMiB == o.UserWaitingMiB
+	users := slices.Equal(s.Users, o.Users) && slices.EqualFunc(s.Groups, o.Groups, Group.Equal)
+	history := s.HistoryRetentionMs == o.HistoryRetentionMs && s.HistoryMaxRecords == o.HistoryMaxRecords &&
+		s.HistoryServerURL == o.HistoryServerURL
+	spark := s.SparkOverhead == o.SparkOverhead && maps.Equal(s.SparkDefaults, o.SparkDefaults)
+	return !slices.Contains([]bool{order, placement, drivers, delays, limits, users, history, spark}, false)
 }
 
 // Setting names, as used in the CLI and in log commands.
@@ -144,7 +148,8 @@ func (s *Settings) Set(name, value string) error {
 		err = setInt(&s.MaxDrivers, value)
 	case SettingDriverShare:
 		var milli int
-		if milli, err = ParseShare(value); err == nil {
+		milli, err = ParseShare(value)
+		if err == nil {
 			s.DriverShareMilli = milli
 		}
 	case SettingDriverHeadroom:
@@ -180,7 +185,8 @@ func (s *Settings) Set(name, value string) error {
 		s.HistoryServerURL = value
 	default:
 		var known bool
-		if known, err = s.setOption(name, value); !known {
+		known, err = s.setOption(name, value)
+		if !known {
 			return fmt.Errorf("%w %q: must be queue.NAME.OPTION, user.NAME.OPTION, spark.PROPERTY or one of %v",
 				ErrUnknownSetting, name, SettingNames())
 		}
@@ -246,7 +252,8 @@ func (s *Settings) setSparkDefault(name, value string) error {
 	}
 	next := map[string]string{}
 	maps.Copy(next, s.SparkDefaults)
-	if next[name] = value; value == "" {
+	next[name] = value
+	if value == "" {
 		delete(next, name)
 	}
 	s.SparkDefaults = next
@@ -259,7 +266,8 @@ func (s Settings) validateSparkDefaults() error {
 		size += len(name) + len(value)
 	}
 	if size > MaxSparkDefaultsBytes {
-		return fmt.Errorf("%w: the Spark defaults take %d bytes, and the limit is %d: remove some", ErrInvalid, size, MaxSparkDefaultsBytes)
+		return fmt.Errorf("%w: the Spark defaults take %d bytes, and the limit is %d: remove some",
+			ErrInvalid, size, MaxSparkDefaultsBytes)
 	}
 	return nil
 }

@@ -33,7 +33,8 @@ func (a Amount) Plus(n int, b Amount) Amount {
 	sum.Resources = make(map[string]int, len(b.Resources))
 	maps.Copy(sum.Resources, a.Resources)
 	for name, count := range b.Resources {
-		if sum.Resources[name] += n * count; sum.Resources[name] == 0 {
+		sum.Resources[name] += n * count
+		if sum.Resources[name] == 0 {
 			delete(sum.Resources, name)
 		}
 	}
@@ -163,7 +164,7 @@ func (l Limit) Allows(used, more Amount) bool {
 	return more.Cores <= cores && more.MemoryMiB <= memoryMiB
 }
 
-// Hold reserves capacity on a worker for one executor or driver while preempted executors stop. It
+// Hold keeps capacity on a worker for one executor or driver while preempted executors stop. It
 // counts against its claimant's target and limits, and only the claimant may use the capacity.
 type Hold struct {
 	Profile     int
@@ -193,7 +194,7 @@ type Victim struct {
 	ReturnedCores int
 }
 
-// Footprint compares what an application or driver reserved with what its processes used.
+// Footprint compares what an application or driver was allocated with what its processes used.
 type Footprint struct {
 	// PeakExecutors, PeakCores and PeakMemoryMiB are the largest allocation at any one time.
 	PeakExecutors int
@@ -203,7 +204,7 @@ type Footprint struct {
 	// of them used. A process that was lost with its worker adds nothing.
 	CPUMs     int64
 	MaxRSSMiB int64
-	// MaxBorrowedMiB is the most memory that one of them used beyond its reservation.
+	// MaxBorrowedMiB is the most memory that one of them used beyond its allocation.
 	MaxBorrowedMiB int64
 }
 

@@ -196,13 +196,14 @@ const (
 	ReasonDriverUnreachable ReasonCode = "driver-unreachable"
 	// ReasonOwnerRefused means that the worker runs no work under the owner's name, such as root.
 	ReasonOwnerRefused ReasonCode = "owner-refused"
-	// ReasonBadRequirements means that uv could not resolve or install the Python requirements, and a retry would not help.
+	// ReasonBadRequirements means that uv could not resolve or install the Python requirements,
+	// and a retry would not help.
 	ReasonBadRequirements ReasonCode = "bad-requirements"
 	// ReasonFilledVolume means that the worker stopped the process as the largest writer on a full volume.
 	ReasonFilledVolume ReasonCode = "filled-volume"
 	// ReasonOverLimit means that the process was killed for using more memory or process IDs than it may.
 	ReasonOverLimit ReasonCode = "over-limit"
-	// ReasonHostOutOfMemory means that the kernel killed the process although it was within its reservation.
+	// ReasonHostOutOfMemory means that the kernel killed the process although it was within its allocation.
 	ReasonHostOutOfMemory ReasonCode = "host-out-of-memory"
 	// ReasonTaskFailed means that a Spark task failed in this executor, or ended this driver. It goes with any
 	// Cause, and only explanations use it.

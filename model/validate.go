@@ -21,7 +21,8 @@ func (s AppSpec) Validate() error {
 	if s.CoresMax < 0 || s.CoresMax > MaxCores {
 		bad("cores_max %d: must be between 0 (no limit) and %d", s.CoresMax, MaxCores)
 	}
-	if s.Executors != TargetUnlimited && (s.Executors < 0 || s.Executors > MaxExecutors) {
+	outOfRange := s.Executors < 0 || s.Executors > MaxExecutors
+	if s.Executors != TargetUnlimited && outOfRange {
 		bad("executors %d: must be between 0 and %d, or unlimited", s.Executors, MaxExecutors)
 	}
 	if len(s.Artifacts) > 0 && s.Kind.HasDriver() {
@@ -54,8 +55,10 @@ func (s AppSpec) Validate() error {
 	if s.Spark != nil && s.Kind != KindSpark {
 		bad("spark: supported only for kind %q", KindSpark)
 	}
-	if n := len(s.Name) + len(s.User) + len(s.DriverAddr) + len(s.DriverCert) + s.Spark.bytes() + s.bytes(); n > MaxSpecBytes {
-		errs = append(errs, fmt.Errorf("%w: application spec is %d bytes including files; the limit is %d", ErrTooLarge, n, MaxSpecBytes))
+	n := len(s.Name) + len(s.User) + len(s.DriverAddr) + len(s.DriverCert) + s.Spark.bytes() + s.bytes()
+	if n > MaxSpecBytes {
+		errs = append(errs, fmt.Errorf("%w: application spec is %d bytes including files; the limit is %d",
+			ErrTooLarge, n, MaxSpecBytes))
 	}
 	return errors.Join(errs...)
 }
@@ -84,7 +87,8 @@ func (s AppSpec) validatePlace(bad func(string, ...any)) {
 	case s.MinExecutors < 0 || s.MinExecutors > MaxGang:
 		bad("min_executors %d: must be between 0 (no gang) and %d", s.MinExecutors, MaxGang)
 	case s.MinExecutors > 0 && s.CoresMax > 0 && s.MinExecutors*max(s.Profile.Cores, 1) > s.CoresMax:
-		bad("min_executors %d: %d executors of %d cores need more than cores_max %d", s.MinExecutors, s.MinExecutors, max(s.Profile.Cores, 1), s.CoresMax)
+		bad("min_executors %d: %d executors of %d cores need more than cores_max %d",
+			s.MinExecutors, s.MinExecutors, max(s.Profile.Cores, 1), s.CoresMax)
 	}
 	validateLabels(bad, "prefer", s.Prefer)
 }
@@ -145,18 +149,23 @@ func (p Profile) Validate() error { return errors.Join(p.validate()...) }
 func (p Profile) validate() []error {
 	errs := p.Overhead.validate(p.MemoryMiB)
 	if p.Cores < 0 || p.Cores > MaxCores {
-		errs = append(errs, fmt.Errorf("%w: executor_cores %d: must be between 1 and %d, or unset", ErrInvalid, p.Cores, MaxCores))
+		errs = append(errs, fmt.Errorf("%w: executor_cores %d: must be between 1 and %d, or unset",
+			ErrInvalid, p.Cores, MaxCores))
 	}
 	if p.MemoryMiB < 1 || p.MemoryMiB > MaxMemoryMiB {
-		errs = append(errs, fmt.Errorf("%w: executor_memory_mib %d: must be between 1 and %d", ErrInvalid, p.MemoryMiB, MaxMemoryMiB))
+		errs = append(errs, fmt.Errorf("%w: executor_memory_mib %d: must be between 1 and %d",
+			ErrInvalid, p.MemoryMiB, MaxMemoryMiB))
 	}
 	if len(p.Resources) > MaxResourceNames {
-		errs = append(errs, fmt.Errorf("%w: executor_resources: %d names, the limit is %d", ErrInvalid, len(p.Resources), MaxResourceNames))
+		errs = append(errs, fmt.Errorf("%w: executor_resources: %d names, the limit is %d",
+			ErrInvalid, len(p.Resources), MaxResourceNames))
 	}
 	for name, n := range p.Resources {
-		if name == "" || len(name) > MaxNameBytes || strings.ContainsFunc(name, unprintable) || n < 1 || n > MaxAddresses {
+		badName := name == "" || len(name) > MaxNameBytes || strings.ContainsFunc(name, unprintable)
+		if badName || n < 1 || n > MaxAddresses {
 			errs = append(errs,
-				fmt.Errorf("%w: executor_resources %q=%d: needs a printable name of at most %d bytes and a number between 1 and %d",
+				fmt.Errorf("%w: executor_resources %q=%d: needs a printable name of at most %d bytes "+
+					"and a number between 1 and %d",
 					ErrInvalid, name, n, MaxNameBytes, MaxAddresses))
 		}
 	}
@@ -166,7 +175,8 @@ func (p Profile) validate() []error {
 func (c Command) validate() []error {
 	var errs []error
 	if len(c.Argv) > MaxArgs || len(c.Env) > MaxArgs {
-		errs = append(errs, fmt.Errorf("%w: command: %d arguments and %d environment entries, the limit is %d each", ErrInvalid, len(c.Argv), len(c.Env), MaxArgs))
+		errs = append(errs, fmt.Errorf("%w: command: %d arguments and %d environment entries, the limit is %d each",
+			ErrInvalid, len(c.Argv), len(c.Env), MaxArgs))
 	}
 	for _, a := range c.Argv {
 		if strings.ContainsRune(a, 0) {
@@ -191,9 +201,11 @@ func (c Command) validate() []error {
 
 func (f File) validate() error {
 	clean := path.Clean(f.Name)
-	if f.Name == "" || clean != f.Name || path.IsAbs(clean) || clean == "." ||
-		clean == ".." || strings.HasPrefix(clean, "../") || strings.ContainsRune(f.Name, 0) {
-		return fmt.Errorf("%w: file %q: must be a clean relative path inside the executor's directory", ErrInvalid, f.Name)
+	canonical := f.Name != "" && clean == f.Name && !strings.ContainsRune(f.Name, 0)
+	outside := path.IsAbs(clean) || clean == "." || clean == ".." || strings.HasPrefix(clean, "../")
+	if !canonical || outside {
+		return fmt.Errorf("%w: file %q: must be a clean relative path inside the executor's directory",
+			ErrInvalid, f.Name)
 	}
 	return nil
 }
@@ -217,7 +229,8 @@ func (o Offer) Validate() error {
 		bad("memory_mib %d: must be between 1 and %d", o.MemoryMiB, MaxMemoryMiB)
 	}
 	if o.CoresTotal < 0 || o.CoresTotal > MaxCores || o.MemoryTotalMiB < 0 || o.MemoryTotalMiB > MaxMemoryMiB {
-		bad("cores_total %d, memory_total_mib %d: must be between 0 (unknown) and %d, %d", o.CoresTotal, o.MemoryTotalMiB, MaxCores, MaxMemoryMiB)
+		bad("cores_total %d, memory_total_mib %d: must be between 0 (unknown) and %d, %d",
+			o.CoresTotal, o.MemoryTotalMiB, MaxCores, MaxMemoryMiB)
 	}
 	if len(o.Resources) > MaxResourceNames {
 		bad("resources: %d names, the limit is %d", len(o.Resources), MaxResourceNames)
@@ -253,29 +266,36 @@ func (s Settings) Validate() error {
 		known = known || p == s.WorkerSelectionPolicy
 	}
 	if !known {
-		errs = append(errs, fmt.Errorf("%w: worker_selection_policy %q: must be one of %v", ErrInvalid, s.WorkerSelectionPolicy, SelectionPolicies()))
+		errs = append(errs, fmt.Errorf("%w: worker_selection_policy %q: must be one of %v",
+			ErrInvalid, s.WorkerSelectionPolicy, SelectionPolicies()))
 	}
 	if s.DefaultCores < 0 || s.DefaultCores > MaxCores {
-		errs = append(errs, fmt.Errorf("%w: default_cores %d: must be between 0 (no limit) and %d", ErrInvalid, s.DefaultCores, MaxCores))
+		errs = append(errs, fmt.Errorf("%w: default_cores %d: must be between 0 (no limit) and %d",
+			ErrInvalid, s.DefaultCores, MaxCores))
 	}
 	if s.MaxDrivers < 0 || s.MaxDrivers > MaxDriversLimit {
-		errs = append(errs, fmt.Errorf("%w: max_drivers %d: must be between 0 (no limit) and %d", ErrInvalid, s.MaxDrivers, MaxDriversLimit))
+		errs = append(errs, fmt.Errorf("%w: max_drivers %d: must be between 0 (no limit) and %d",
+			ErrInvalid, s.MaxDrivers, MaxDriversLimit))
 	}
 	if s.DriverShareMilli < 0 || s.DriverShareMilli > 1000 {
-		errs = append(errs, fmt.Errorf("%w: driver_share %s: must be between 0 (no limit) and 1", ErrInvalid, FormatShare(s.DriverShareMilli)))
+		errs = append(errs, fmt.Errorf("%w: driver_share %s: must be between 0 (no limit) and 1",
+			ErrInvalid, FormatShare(s.DriverShareMilli)))
 	}
 	if s.UserCores < 0 || s.UserCores > MaxTotalCores {
-		errs = append(errs, fmt.Errorf("%w: user_cores %d: must be between 0 (no limit) and %d", ErrInvalid, s.UserCores, MaxTotalCores))
+		errs = append(errs, fmt.Errorf("%w: user_cores %d: must be between 0 (no limit) and %d",
+			ErrInvalid, s.UserCores, MaxTotalCores))
 	}
 	if s.KillGraceMs < 1 || s.KillGraceMs > MaxKillGraceMs {
-		errs = append(errs, fmt.Errorf("%w: kill_grace %s: must be between 1ms and %s", ErrInvalid, FormatMs(s.KillGraceMs), FormatMs(MaxKillGraceMs)))
+		errs = append(errs, fmt.Errorf("%w: kill_grace %s: must be between 1ms and %s",
+			ErrInvalid, FormatMs(s.KillGraceMs), FormatMs(MaxKillGraceMs)))
 	}
 	if ms := s.HistoryRetentionMs; ms < MinHistoryRetentionMs || ms > MaxHistoryRetentionMs {
 		errs = append(errs, fmt.Errorf("%w: history_retention %s: must be between %s and %s",
 			ErrInvalid, FormatMs(ms), FormatMs(MinHistoryRetentionMs), FormatMs(MaxHistoryRetentionMs)))
 	}
 	if n := s.HistoryMaxRecords; n < 1 || n > MaxHistoryRecords {
-		errs = append(errs, fmt.Errorf("%w: history_max_records %d: must be between 1 and %d", ErrInvalid, n, MaxHistoryRecords))
+		errs = append(errs, fmt.Errorf("%w: history_max_records %d: must be between 1 and %d",
+			ErrInvalid, n, MaxHistoryRecords))
 	}
 	errs = append(errs, s.validateHistoryServer(), s.validateGroups(), s.validateSparkDefaults())
 	return errors.Join(append(errs, s.validateSharing()...)...)
@@ -287,19 +307,24 @@ func (s Settings) validateSharing() (errs []error) {
 		errs = append(errs, fmt.Errorf("%w: policy %q: must be %s or %s", ErrInvalid, s.Policy, PolicyFIFO, PolicyFair))
 	}
 	if !slices.Contains([]string{"", OverheadAuto, OverheadOn, OverheadOff}, s.SparkOverhead) {
-		errs = append(errs, fmt.Errorf("%w: %s %q: must be auto, on or off", ErrInvalid, SettingSparkOverhead, s.SparkOverhead))
+		errs = append(errs, fmt.Errorf("%w: %s %q: must be auto, on or off",
+			ErrInvalid, SettingSparkOverhead, s.SparkOverhead))
 	}
 	if s.PreemptAfterMs < 0 || s.PreemptAfterMs > MaxPreemptMs {
-		errs = append(errs, fmt.Errorf("%w: preempt_after %s: must be between 0 (never) and %s", ErrInvalid, FormatMs(s.PreemptAfterMs), FormatMs(MaxPreemptMs)))
+		errs = append(errs, fmt.Errorf("%w: preempt_after %s: must be between 0 (never) and %s",
+			ErrInvalid, FormatMs(s.PreemptAfterMs), FormatMs(MaxPreemptMs)))
 	}
 	if s.PreemptGraceMs < 1 || s.PreemptGraceMs > MaxPreemptMs {
-		errs = append(errs, fmt.Errorf("%w: preempt_grace %s: must be between 1ms and %s", ErrInvalid, FormatMs(s.PreemptGraceMs), FormatMs(MaxPreemptMs)))
+		errs = append(errs, fmt.Errorf("%w: preempt_grace %s: must be between 1ms and %s",
+			ErrInvalid, FormatMs(s.PreemptGraceMs), FormatMs(MaxPreemptMs)))
 	}
 	if s.UserWaiting < 0 || s.UserWaitingMiB < 0 || s.UserMemoryMiB < 0 {
-		errs = append(errs, fmt.Errorf("%w: user_memory, user_waiting and user_waiting_size must not be negative; 0 means no limit", ErrInvalid))
+		errs = append(errs, fmt.Errorf("%w: user_memory, user_waiting and user_waiting_size must not be negative; "+
+			"0 means no limit", ErrInvalid))
 	}
 	if len(s.Users) > MaxUsers {
-		errs = append(errs, fmt.Errorf("%w: %d users have limits of their own: the limit is %d", ErrInvalid, len(s.Users), MaxUsers))
+		errs = append(errs, fmt.Errorf("%w: %d users have limits of their own: the limit is %d",
+			ErrInvalid, len(s.Users), MaxUsers))
 	}
 	for i, u := range s.Users {
 		errs = append(errs, u.Validate())

@@ -83,7 +83,8 @@ type DrainTerms struct {
 // Validate checks the deadline. Errors wrap ErrInvalid.
 func (t DrainTerms) Validate() error {
 	if t.DeadlineMs < 0 || t.DeadlineMs > MaxDrainMs {
-		return fmt.Errorf("%w: deadline of %d ms: must be between 0 (none) and %d", ErrInvalid, t.DeadlineMs, int64(MaxDrainMs))
+		return fmt.Errorf("%w: deadline of %d ms: must be between 0 (none) and %d",
+			ErrInvalid, t.DeadlineMs, int64(MaxDrainMs))
 	}
 	return nil
 }

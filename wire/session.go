@@ -127,7 +127,7 @@ type LaunchRequest struct {
 	Generation int64
 	// SparkSecret is the process's spark.authenticate.secret. If it is empty, the worker's own applies.
 	SparkSecret model.Secret
-	// OverheadMiB is the part of MemoryMiB that a Spark process reserves besides its heap.
+	// OverheadMiB is the part of MemoryMiB that a Spark process is allocated besides its heap.
 	OverheadMiB int64
 	// HeapLimitMiB bounds a Spark process's heap while it borrows idle memory. Zero keeps the heap at HeapMiB.
 	HeapLimitMiB int64

@@ -85,7 +85,8 @@ func satisfies(version string, labels, require map[string]string) bool {
 	}
 	for name, value := range require {
 		have, ok := labels[name]
-		if !ok || have != value || strings.HasPrefix(name, model.SparkLabelPrefix) && !slices.Contains(own, name) {
+		otherRelease := strings.HasPrefix(name, model.SparkLabelPrefix) && !slices.Contains(own, name)
+		if !ok || have != value || otherRelease {
 			return false
 		}
 	}
@@ -99,7 +100,8 @@ func (ws Workers) ShufflePort(require map[string]string) (port string) {
 			continue
 		}
 		own := labels[model.SparkLabelShufflePort]
-		if own == "" || port != "" && own != port {
+		differs := port != "" && own != port
+		if own == "" || differs {
 			return ""
 		}
 		port = own
@@ -133,7 +135,8 @@ func (ws Workers) Warning(require map[string]string) string {
 		return ""
 	}
 	matching := ws.Matching(known)
-	if len(matching) == 0 || len(matching) == 1 && hasSeries {
+	unambiguous := len(matching) == 1 && hasSeries
+	if len(matching) == 0 || unambiguous {
 		return ""
 	}
 	slices.SortFunc(matching, Compare)
