@@ -103,7 +103,8 @@ func (t *tx) checkQueuesKept(next *model.Settings) (Result, bool) {
 			list += fmt.Sprintf(" and %d more", len(ids)-examples)
 		}
 		return reject(model.RejectQueueInUse,
-			"queue %s still has active work (%s): wait for it to finish or stop it with `hearth kill`", q.Name, list), false
+			"queue %s still has active work (%s): wait for it to finish or stop it with `hearth kill`",
+			q.Name, list), false
 	}
 	return Result{}, true
 }

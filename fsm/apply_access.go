@@ -108,13 +108,21 @@ func (t *tx) revokeToken(c *replogv1.Command, p *replogv1.RevokeToken) Result {
 
 // hasToken reports whether a user has an unexpired token.
 func (t *tx) hasToken(user string) bool {
-	return slices.ContainsFunc(t.tokens.collect(nil), func(tok *model.Token) bool { return tok.Name == user && !tok.Expired(t.tick) })
+	return slices.ContainsFunc(t.tokens.collect(nil), func(tok *model.Token) bool {
+		return tok.Name == user && !tok.Expired(t.tick)
+	})
 }
 
 // mayManage reports whether the caller may act on the work of owner. An unverified name does not match
 // a verified owner. The reverse holds, so that users keep the work they submitted before they had tokens.
 func (t *tx) mayManage(c *replogv1.Command, owner string, verified bool) bool {
-	return !c.GetOwnOnly() || c.GetPrincipal() == owner && (!verified || t.verified(c))
+	if !c.GetOwnOnly() {
+		return true
+	}
+	if verified && !t.verified(c) {
+		return false
+	}
+	return c.GetPrincipal() == owner
 }
 
 // mayKill is like mayManage, but also admits the members of a group with kill access. A driver's
@@ -124,7 +132,8 @@ func (t *tx) mayKill(c *replogv1.Command, owner string, verified bool, queue str
 		return true
 	}
 	_, isDriver := callingAttempt(c)
-	return !isDriver && t.verified(c) && t.meta.settings.Granted(c.GetPrincipal(), model.AccessKill, model.Tenant{Queue: queue, User: owner})
+	work := model.Tenant{Queue: queue, User: owner}
+	return !isDriver && t.verified(c) && t.meta.settings.Granted(c.GetPrincipal(), model.AccessKill, work)
 }
 
 func (t *tx) callerName(c *replogv1.Command) string {
@@ -135,12 +144,14 @@ func (t *tx) callerName(c *replogv1.Command) string {
 // that it registered.
 func (t *tx) authorizeKill(c *replogv1.Command, a *model.App) (Result, bool) {
 	if ref, is := callingAttempt(c); is && ref != a.Spec.Driver.Ref(a.Spec.Attempt) {
-		return reject(model.RejectNotOwner, "application %s was not registered by %s; a driver may kill only its own applications", a.ID, ref), false
+		return reject(model.RejectNotOwner,
+			"application %s was not registered by %s; a driver may kill only its own applications", a.ID, ref), false
 	}
 	if t.mayKill(c, a.Principal, a.Verified, a.Spec.QueueName()) {
 		return Result{}, true
 	}
-	return reject(model.RejectNotOwner, "application %s belongs to %s; %s is in no group that may kill it: ask %s or an operator",
+	return reject(model.RejectNotOwner,
+		"application %s belongs to %s; %s is in no group that may kill it: ask %s or an operator",
 		a.ID, a.Principal, t.callerName(c), a.Principal), false
 }
 

@@ -137,7 +137,8 @@ func (t *tx) killApp(c *replogv1.Command, p *replogv1.KillApp) Result {
 	case !ok:
 		t.endApp(a, model.AppKilled, exitKilled, reason)
 	case !t.mayKill(c, d.Principal, d.Verified, d.Spec.QueueName()):
-		return reject(model.RejectNotOwner, "killing %s also kills %s in queue %s; %s is in no group that may kill that: ask %s or an operator",
+		return reject(model.RejectNotOwner,
+			"killing %s also kills %s in queue %s; %s is in no group that may kill that: ask %s or an operator",
 			a.ID, d.ID, d.Spec.QueueName(), t.callerName(c), d.Principal)
 	case d.State == model.DriverKilling && a.ContextStopped:
 		return Result{App: a.ID, Repeated: true}
@@ -204,7 +205,8 @@ func (t *tx) setTargets(c *replogv1.Command, p *replogv1.SetTargets) Result {
 		return reject(model.RejectInvalid, "application %s: %v", a.ID, err)
 	}
 	if p.GetSetExcluded() && !t.setExcluded(a, p.GetExcluded()) {
-		return reject(model.RejectDoesNotFit, "application %s: cannot exclude these workers, because no other worker can run it", a.ID)
+		return reject(model.RejectDoesNotFit,
+			"application %s: cannot exclude these workers, because no other worker can run it", a.ID)
 	}
 	app := t.editApp(a.Number)
 	changed := len(added) > 0
@@ -271,11 +273,12 @@ func newTargets(a *model.App, added map[int]model.Profile, totals []*replogv1.Pr
 		_, known := a.Profiles[id]
 		_, fresh := added[id]
 		unlimited := count == model.TargetUnlimited && a.Spec.Kind.HasDriver()
+		outOfRange := count < 0 || count > model.MaxExecutors
 		switch {
 		case !known && !fresh && count == 0:
 		case !known && !fresh:
 			return nil, fmt.Errorf("%w: unknown profile %d", model.ErrInvalid, id)
-		case !unlimited && (count < 0 || count > model.MaxExecutors):
+		case !unlimited && outOfRange:
 			return nil, fmt.Errorf("%w: target %d of profile %d: must be between 0 and %d",
 				model.ErrInvalid, count, id, model.MaxExecutors)
 		default:
@@ -363,7 +366,8 @@ func appDue(a *model.App, tick, stableSince int64) bool {
 
 func (t *tx) settle(a *model.App) {
 	if a.Overtime(t.tick) {
-		t.endApp(a, model.AppFailed, exitTimedOut, fmt.Sprintf("ran longer than %s", model.FormatMs(a.Spec.MaxRuntimeMs)))
+		reason := fmt.Sprintf("ran longer than %s", model.FormatMs(a.Spec.MaxRuntimeMs))
+		t.endApp(a, model.AppFailed, exitTimedOut, reason)
 		return
 	}
 	t.refresh(t.editApp(a.Number))

@@ -66,7 +66,8 @@ func (t *tx) registerMaster(c *replogv1.Command, p *replogv1.RegisterMaster) Res
 	}
 	for _, s := range []string{m.GRPCAddr, m.RaftAddr, m.SerfAddr, m.HTTPAddr, m.SparkAddr, m.Version} {
 		if len(s) > model.MaxNameBytes {
-			return reject(model.RejectInvalid, "master %s: an address or the version has more than %d bytes", m.ID, model.MaxNameBytes)
+			return reject(model.RejectInvalid,
+				"master %s: an address or the version has more than %d bytes", m.ID, model.MaxNameBytes)
 		}
 	}
 	if err := model.ValidNodeName(m.Name); err != nil {
@@ -74,14 +75,16 @@ func (t *tx) registerMaster(c *replogv1.Command, p *replogv1.RegisterMaster) Res
 	}
 	old, ok := t.masters.get([]byte(m.ID))
 	if ok && old.Removed {
-		return reject(model.RejectMasterRemoved, "master %s was removed from the cluster; restart it with an empty data directory to rejoin", m.ID)
+		return reject(model.RejectMasterRemoved,
+			"master %s was removed from the cluster; restart it with an empty data directory to rejoin", m.ID)
 	}
 	if n := len(m.Key); n != 0 && n != model.MasterKeyBytes {
 		return reject(model.RejectInvalid, "master %s: its key has %d bytes, want %d", m.ID, n, model.MasterKeyBytes)
 	}
 	if ok && old.Key != "" && m.Key != old.Key {
 		if m.Key != "" {
-			return reject(model.RejectInvalid, "master %s: identity key does not match the registered key; another node may be using this ID", m.ID)
+			return reject(model.RejectInvalid,
+				"master %s: identity key does not match the registered key; another node may be using this ID", m.ID)
 		}
 		m.Key = old.Key
 	}

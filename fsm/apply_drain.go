@@ -11,7 +11,8 @@ import (
 // drainWorkers atomically takes workers out of service.
 func (t *tx) drainWorkers(c *replogv1.Command, p *replogv1.DrainWorkers) Result {
 	if d := p.GetDeadlineMs(); d < 0 || d > model.MaxDrainMs {
-		return reject(model.RejectInvalid, "deadline of %d ms: must be between 0 (none) and %d", d, int64(model.MaxDrainMs))
+		return reject(model.RejectInvalid,
+			"deadline of %d ms: must be between 0 (none) and %d", d, int64(model.MaxDrainMs))
 	}
 	ids, res := t.namedWorkers(p.GetWorkers())
 	if res.Rejection != model.RejectNone {
@@ -38,7 +39,8 @@ func (t *tx) drainWorkers(c *replogv1.Command, p *replogv1.DrainWorkers) Result 
 // namedWorkers validates a list of worker IDs. DEAD and LEFT workers are allowed.
 func (t *tx) namedWorkers(names []string) ([]model.WorkerID, Result) {
 	if len(names) == 0 || len(names) > model.MaxDrainWorkers {
-		return nil, reject(model.RejectInvalid, "%d workers: must be between 1 and %d", len(names), model.MaxDrainWorkers)
+		return nil, reject(model.RejectInvalid,
+			"%d workers: must be between 1 and %d", len(names), model.MaxDrainWorkers)
 	}
 	ids := make([]model.WorkerID, 0, len(names))
 	for _, name := range names {
@@ -112,11 +114,15 @@ func (t *tx) undrainWorkers(c *replogv1.Command, p *replogv1.UndrainWorkers) Res
 	}
 	repeated := true
 	for _, id := range ids {
-		if w, ok := t.findWorker(id); !ok || w.Drain == nil && len(w.Exclusions) == 0 {
+		w, ok := t.findWorker(id)
+		if !ok {
+			continue
+		}
+		if w.Drain == nil && len(w.Exclusions) == 0 {
 			continue
 		}
 		repeated = false
-		w := t.editWorker(id)
+		w = t.editWorker(id)
 		w.Drain, w.Exclusions = nil, nil
 		t.recommission(id)
 		t.settleDrain(id)
@@ -139,7 +145,8 @@ func (t *tx) recommission(id model.WorkerID) {
 		}
 		rule := a.Spec.Policy().Drain
 		full := model.Unmet(a, e.Profile) <= 0 || t.overLimits(a, e.Amount())
-		if rule == model.DrainDecommission || rule == model.DrainRelease && full {
+		released := rule == model.DrainRelease && full
+		if rule == model.DrainDecommission || released {
 			continue
 		}
 		t.moveProcess(e, model.ExecutorRunning, "")
@@ -150,14 +157,19 @@ func (t *tx) recommission(id model.WorkerID) {
 	}
 	// Remove all replacements first, since that frees shared queue and user capacity.
 	for _, a := range copies {
-		back[a.ID] -= t.trimExecutors(a, "drain cancelled; replacement no longer needed", func(now *model.App, e *model.Executor, ended int) bool {
-			return now.Live[e.Profile] > model.Wanted(now, e.Profile) || ended < back[a.ID] && model.CoresLeft(now, *t.meta.settings) < 0
-		})
+		unneeded := func(now *model.App, e *model.Executor, ended int) bool {
+			if now.Live[e.Profile] > model.Wanted(now, e.Profile) {
+				return true
+			}
+			return ended < back[a.ID] && model.CoresLeft(now, *t.meta.settings) < 0
+		}
+		back[a.ID] -= t.trimExecutors(a, "drain cancelled; replacement no longer needed", unneeded)
 	}
 	for _, a := range slices.Backward(copies) {
-		t.trimExecutors(a, "drain cancelled; queue or user limit exceeded", func(now *model.App, _ *model.Executor, ended int) bool {
+		overLimit := func(now *model.App, _ *model.Executor, ended int) bool {
 			return ended < back[a.ID] && t.overLimits(now, model.Amount{})
-		})
+		}
+		t.trimExecutors(a, "drain cancelled; queue or user limit exceeded", overLimit)
 	}
 }
 
@@ -169,7 +181,9 @@ func (t *tx) overLimits(a *model.App, more model.Amount) bool {
 
 // trimExecutors kills the executors that tooMany selects, newest first, and returns their total
 // cores. tooMany receives the cores killed so far.
-func (t *tx) trimExecutors(a *model.App, reason string, tooMany func(now *model.App, e *model.Executor, ended int) bool) (ended int) {
+func (t *tx) trimExecutors(
+	a *model.App, reason string, tooMany func(now *model.App, e *model.Executor, ended int) bool,
+) (ended int) {
 	for _, e := range slices.Backward(t.executors.collect(numKey(a.Number))) {
 		if now, ok := t.findApp(a.ID); ok && e.State.Live() && tooMany(now, e, ended) {
 			// A KILLING executor normally counts against limits until it exits. One displaced by a

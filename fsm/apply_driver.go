@@ -29,8 +29,8 @@ func (t *tx) submitDriver(c *replogv1.Command, p *replogv1.SubmitDriver) Result 
 
 // queueDriver completes d, which names its owner, with a valid spec. It adds d if that is admitted.
 func (t *tx) queueDriver(d *model.Driver, spec model.DriverSpec) Result {
-	reserved := t.meta.settings.Allocation(spec.Profile())
-	spec.MemoryMiB, spec.Overhead = reserved.MemoryMiB, reserved.Overhead
+	allocated := t.meta.settings.Allocation(spec.Profile())
+	spec.MemoryMiB, spec.Overhead = allocated.MemoryMiB, allocated.Overhead
 	spec.ExecutorProfile = t.meta.settings.Allocation(spec.ExecutorProfile)
 	number := t.meta.lastDriver + 1
 	d.ID, d.Number, d.Spec, d.State = model.DriverIDFor(t.wall, number), number, spec, model.DriverSubmitted
@@ -75,16 +75,19 @@ func (t *tx) placeDriver(p model.DriverPlacement) PlacementResult {
 	case t.tick < d.BackoffUntil:
 		return rejectPlacement(model.RejectBlocked, "driver %s is backing off for %d ms", d.ID, d.BackoffUntil-t.tick)
 	case held && d.Holds[0].Worker != w.ID:
-		return rejectPlacement(model.RejectBlocked, "driver %s waits for preemption on worker %s", d.ID, d.Holds[0].Worker)
+		return rejectPlacement(model.RejectBlocked,
+			"driver %s waits for preemption on worker %s", d.ID, d.Holds[0].Worker)
 	case !held && limit > 0 && placed >= limit:
 		return rejectPlacement(model.RejectOverTarget, "%d drivers are placed, the limit is %d", placed, limit)
 	case p.Secret == "" || len(p.Secret) > maxTokenBytes:
-		return rejectPlacement(model.RejectInvalid, "driver %s: the secret has %d bytes, want 1 to %d", d.ID, len(p.Secret), maxTokenBytes)
+		return rejectPlacement(model.RejectInvalid,
+			"driver %s: the secret has %d bytes, want 1 to %d", d.ID, len(p.Secret), maxTokenBytes)
 	case d.Attempt >= maxExecutorID:
 		return rejectPlacement(model.RejectOverTarget, "driver %s has exhausted its attempt numbers", d.ID)
 	}
 	if over, cores, most := t.overDriverShare(d); over && !held {
-		return rejectPlacement(model.RejectOverCores, "drivers hold %d cores; %d more would exceed their share of %d", cores, d.Spec.Cores, most)
+		return rejectPlacement(model.RejectOverCores,
+			"drivers hold %d cores; %d more would exceed their share of %d", cores, d.Spec.Cores, most)
 	}
 	if !model.HasLabels(w, d.Spec.Require) {
 		return rejectPlacement(model.RejectDoesNotFit, "worker %s lacks labels required by driver %s", w.ID, d.ID)
@@ -93,9 +96,11 @@ func (t *tx) placeDriver(p model.DriverPlacement) PlacementResult {
 	if r, why := t.checkLimits(d.Tenant(), prof.Amount(prof.Cores)); !held && r != model.RejectNone {
 		return rejectPlacement(r, "driver %s: %s", d.ID, why)
 	}
-	if r, why := checkWorker(w, t.usedFor(w, held), prof, model.Placement{
-		App: d.ID.Owner(), Worker: p.Worker, Incarnation: p.Incarnation, Cores: prof.Cores, MemoryMiB: prof.MemoryMiB, Resources: p.Resources,
-	}); r != model.RejectNone {
+	placement := model.Placement{
+		App: d.ID.Owner(), Worker: p.Worker, Incarnation: p.Incarnation,
+		Cores: prof.Cores, MemoryMiB: prof.MemoryMiB, Resources: p.Resources,
+	}
+	if r, why := checkWorker(w, t.usedFor(w, held), prof, placement); r != model.RejectNone {
 		return rejectPlacement(r, "worker %s: %s", w.ID, why)
 	}
 	return PlacementResult{Executor: t.launchDriver(t.editDriver(d.Number), w, p)}
@@ -110,7 +115,8 @@ func (t *tx) launchDriver(d *model.Driver, w *model.Worker, p model.DriverPlacem
 	}
 	e := &model.Executor{
 		App: d.ID.Owner(), ID: model.ExecutorID(d.Attempt),
-		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB, Resources: p.Resources, Secret: p.Secret, ReservedTick: d.ReservedTick,
+		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB, Resources: p.Resources,
+		Secret: p.Secret, ReservedTick: d.ReservedTick,
 	}
 	d.Footprint.PeakCores, d.Footprint.PeakMemoryMiB = e.Cores, e.MemoryMiB
 	t.placeProcess(e, w)
@@ -126,7 +132,8 @@ func (t *tx) killDriver(c *replogv1.Command, p *replogv1.KillDriver) Result {
 	case !ok:
 		return reject(model.RejectUnknownDriver, "driver %q not found", p.GetDriver())
 	case !t.mayKill(c, d.Principal, d.Verified, d.Spec.QueueName()):
-		return reject(model.RejectNotOwner, "driver %s belongs to %s; %s is in no group that may kill it: ask %s or an operator",
+		return reject(model.RejectNotOwner,
+			"driver %s belongs to %s; %s is in no group that may kill it: ask %s or an operator",
 			d.ID, d.Principal, t.callerName(c), d.Principal)
 	case d.State == model.DriverKilled || d.State == model.DriverKilling:
 		return Result{Driver: d.ID, Repeated: true}
@@ -157,7 +164,8 @@ func (t *tx) expireDrivers(c *replogv1.Command, p *replogv1.ExpireDrivers) Resul
 			continue // the proposal is stale
 		}
 		t.auditLine(c, "expire driver", string(d.ID))
-		t.halt(d, model.DriverFailed, exitTimedOut, fmt.Sprintf("ran longer than %s", model.FormatMs(d.Spec.MaxRuntimeMs)))
+		reason := fmt.Sprintf("ran longer than %s", model.FormatMs(d.Spec.MaxRuntimeMs))
+		t.halt(d, model.DriverFailed, exitTimedOut, reason)
 	}
 	return Result{}
 }

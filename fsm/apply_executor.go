@@ -32,7 +32,8 @@ func (t *tx) mayKillExecutors(c *replogv1.Command, p *replogv1.KillExecutors) Re
 			return reject(model.RejectUnknownDriver, "driver %q not found", owner)
 		}
 		if c.GetRequestId() != "" || !p.GetFailedToStart() {
-			return reject(model.RejectInvalid, "cannot kill a single attempt of driver %s; kill the driver instead", owner)
+			return reject(model.RejectInvalid,
+				"cannot kill a single attempt of driver %s; kill the driver instead", owner)
 		}
 		return Result{}
 	}
@@ -58,7 +59,8 @@ func (t *tx) reportExecutors(p *replogv1.ReportExecutors) Result {
 		return reject(model.RejectUnknownWorker, "worker %q is not registered", p.GetWorker())
 	}
 	if w.Incarnation != p.GetIncarnation() {
-		return reject(model.RejectIncarnation, "worker %s is in incarnation %d; the report is from incarnation %d", id, w.Incarnation, p.GetIncarnation())
+		return reject(model.RejectIncarnation, "worker %s is in incarnation %d; the report is from incarnation %d",
+			id, w.Incarnation, p.GetIncarnation())
 	}
 	if w.State.Gone() {
 		return reject(model.RejectWorkerNotAlive, "worker %s is %s: %s", id, w.State, w.StateReason)

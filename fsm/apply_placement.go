@@ -61,7 +61,8 @@ func (t *tx) place(p model.Placement, together int) PlacementResult {
 	}
 	e := &model.Executor{
 		App: app.ID, ID: app.NextExecutor, Profile: p.Profile,
-		Cores: p.Cores, MemoryMiB: p.MemoryMiB, Resources: p.Resources, Secret: p.Secret, ReservedTick: app.ReservedTick,
+		Cores: p.Cores, MemoryMiB: p.MemoryMiB, Resources: p.Resources,
+		Secret: p.Secret, ReservedTick: app.ReservedTick,
 	}
 	if together == 1 {
 		app.ReservedTick = 0
@@ -99,8 +100,9 @@ func (t *tx) checkApp(a *model.App, p model.Placement, together int) (model.Reje
 		return model.RejectAppEnded, fmt.Sprintf("state is %s", a.State)
 	case !known:
 		return model.RejectInvalid, fmt.Sprintf("unknown profile %d", p.Profile)
-	case p.Cores < 1 || p.Cores > model.MaxCores || (prof.Cores > 0 && p.Cores != prof.Cores) || p.MemoryMiB != prof.MemoryMiB:
-		return model.RejectInvalid, fmt.Sprintf("%d cores and %d MiB do not match profile %d", p.Cores, p.MemoryMiB, p.Profile)
+	case !coresMatch(p.Cores, prof) || p.MemoryMiB != prof.MemoryMiB:
+		return model.RejectInvalid, fmt.Sprintf("%d cores and %d MiB do not match profile %d",
+			p.Cores, p.MemoryMiB, p.Profile)
 	case p.Secret == "" || len(p.Secret) > maxTokenBytes:
 		return model.RejectInvalid, fmt.Sprintf("the secret has %d bytes, want 1 to %d", len(p.Secret), maxTokenBytes)
 	case blocked(a, t.tick):
@@ -108,20 +110,32 @@ func (t *tx) checkApp(a *model.App, p model.Placement, together int) (model.Reje
 	case !held && excluded(a, p.Worker, t.tick):
 		return model.RejectBlocked, fmt.Sprintf("excluded from worker %s after failures", p.Worker)
 	case a.Live[p.Profile] >= model.Wanted(a, p.Profile), !held && model.Unmet(a, p.Profile) <= 0:
-		return model.RejectOverTarget, fmt.Sprintf("has %d executors of profile %d; the target is %d", a.Live[p.Profile], p.Profile, model.Wanted(a, p.Profile))
+		return model.RejectOverTarget, fmt.Sprintf("has %d executors of profile %d; the target is %d",
+			a.Live[p.Profile], p.Profile, model.Wanted(a, p.Profile))
 	case a.NextExecutor >= maxExecutorID:
 		return model.RejectOverTarget, "executor IDs exhausted"
 	}
 	if s := *t.meta.settings; !held && model.UnheldCores(a, s) < p.Cores {
-		return model.RejectOverCores, fmt.Sprintf("holds %d cores; %d more would exceed its limit of %d", a.CoresGranted, p.Cores, model.CoresLimit(a, s))
+		return model.RejectOverCores, fmt.Sprintf("holds %d cores; %d more would exceed its limit of %d",
+			a.CoresGranted, p.Cores, model.CoresLimit(a, s))
 	}
 	if r, why := t.checkLimits(a.Tenant(), prof.Amount(p.Cores)); !held && r != model.RejectNone {
 		return r, why
 	}
 	if need := model.GangNeeds(a); p.Profile == model.ProfileDefault && need > together {
-		return model.RejectGang, fmt.Sprintf("needs %d more executors for its gang of %d; the placement has %d", need, a.Spec.MinExecutors, together)
+		return model.RejectGang, fmt.Sprintf("needs %d more executors for its gang of %d; the placement has %d",
+			need, a.Spec.MinExecutors, together)
 	}
 	return model.RejectNone, ""
+}
+
+// coresMatch reports whether a process of a profile may have this many cores. A profile with unset cores
+// accepts any valid number.
+func coresMatch(cores int, prof model.Profile) bool {
+	if cores < 1 || cores > model.MaxCores {
+		return false
+	}
+	return prof.Cores <= 0 || cores == prof.Cores
 }
 
 // maxExecutorID is the largest ID that fits the log's int32 fields.
@@ -140,10 +154,12 @@ func checkWorker(w *model.Worker, used model.Usage, prof model.Profile, p model.
 		return model.RejectDoesNotFit, "overcommitted after its offer was reduced"
 	}
 	if !model.Fits(model.FreeOf(w.Offer, used), p.Cores, p.MemoryMiB, prof.Resources) {
-		return model.RejectDoesNotFit, fmt.Sprintf("%d cores and %d MiB are in use of %d and %d", used.Cores, used.MemoryMiB, w.Offer.Cores, w.Offer.MemoryMiB)
+		return model.RejectDoesNotFit, fmt.Sprintf("%d cores and %d MiB are in use of %d and %d",
+			used.Cores, used.MemoryMiB, w.Offer.Cores, w.Offer.MemoryMiB)
 	}
 	if len(p.Resources) != len(prof.Resources) {
-		return model.RejectInvalid, fmt.Sprintf("placement has %d resources, the profile needs %d", len(p.Resources), len(prof.Resources))
+		return model.RejectInvalid, fmt.Sprintf("placement has %d resources, the profile needs %d",
+			len(p.Resources), len(prof.Resources))
 	}
 	if len(prof.Resources) == 0 { // common case: avoid allocating
 		return model.RejectNone, ""
@@ -151,7 +167,8 @@ func checkWorker(w *model.Worker, used model.Usage, prof model.Profile, p model.
 	for _, name := range slices.Sorted(maps.Keys(prof.Resources)) {
 		addrs := p.Resources[name]
 		if len(addrs) != prof.Resources[name] {
-			return model.RejectInvalid, fmt.Sprintf("placement has %d addresses of %s, the profile needs %d", len(addrs), name, prof.Resources[name])
+			return model.RejectInvalid, fmt.Sprintf("placement has %d addresses of %s, the profile needs %d",
+				len(addrs), name, prof.Resources[name])
 		}
 		if bad, ok := firstTaken(w.Offer.Resources[name], used.Resources[name], addrs); ok {
 			return model.RejectDoesNotFit, fmt.Sprintf("%s %q is not offered or not free", name, bad)

@@ -18,7 +18,8 @@ func (t *tx) preempt(p *replogv1.Preempt) Result {
 		claim := codec.ClaimFromProto(c)
 		var out PlacementResult
 		if r, why := t.claim(claim); r != model.RejectNone {
-			out = PlacementResult{Rejection: r, Text: model.TrimReason(fmt.Sprintf("claim of %s: %s", claim.Claimant, why))}
+			text := model.TrimReason(fmt.Sprintf("claim of %s: %s", claim.Claimant, why))
+			out = PlacementResult{Rejection: r, Text: text}
 		}
 		res.Placements = append(res.Placements, out)
 	}
@@ -56,7 +57,8 @@ func (t *tx) claim(c model.Claim) (model.Rejection, string) {
 	for _, v := range slices.Concat(victims...) {
 		t.evict(v.Executor, fmt.Sprintf("preempted for %s of user %s in queue %s", o.id, o.tenant.User, o.tenant.Queue))
 		if v.returned > 0 { // settleHolds drops it if the owner no longer wants it
-			t.addHolds(v.App, model.Hold{Profile: v.Profile, Worker: v.Worker, Incarnation: v.Incarnation, Cores: v.returned})
+			smaller := model.Hold{Profile: v.Profile, Worker: v.Worker, Incarnation: v.Incarnation, Cores: v.returned}
+			t.addHolds(v.App, smaller)
 		}
 	}
 	return model.RejectNone, ""
@@ -90,26 +92,32 @@ func (t *tx) checkHolds(o *holder, holds []model.Hold) (model.Rejection, string)
 	for _, h := range holds {
 		cores += h.Cores
 		switch w, ok := t.findWorker(h.Worker); {
-		case h.Profile != profile || h.Cores < 1 || h.Cores > model.MaxCores || size.Cores > 0 && h.Cores != size.Cores:
+		case h.Profile != profile || !coresMatch(h.Cores, size):
 			return model.RejectInvalid, fmt.Sprintf("a hold of %d cores does not match profile %d", h.Cores, profile)
 		case !ok || !holdable(w, h, o.require):
-			return model.RejectWorkerNotAlive, fmt.Sprintf("worker %s is not schedulable, has restarted or lacks labels", h.Worker)
+			return model.RejectWorkerNotAlive,
+				fmt.Sprintf("worker %s is not schedulable, has restarted or lacks labels", h.Worker)
 		}
 	}
 	if d, ok := t.findDriver(model.DriverID(o.id)); ok {
-		switch over, _, _ := t.overDriverShare(d); {
+		overShare, _, _ := t.overDriverShare(d)
+		atMaxDrivers := s.MaxDrivers > 0 && t.admittedDrivers() >= s.MaxDrivers
+		switch {
 		case t.tick < d.BackoffUntil:
 			return model.RejectBlocked, "it is backing off"
-		case !d.State.Queued() || len(d.Holds)+len(holds) > 1 || over || s.MaxDrivers > 0 && t.admittedDrivers() >= s.MaxDrivers:
+		case !d.State.Queued() || len(d.Holds)+len(holds) > 1 || overShare || atMaxDrivers:
 			return model.RejectOverTarget, "it needs no further hold, or would exceed max_drivers or driver_share"
 		}
 		return model.RejectNone, ""
 	}
-	switch a, _ := t.findApp(o.id); {
-	case a.Quarantined || blocked(a, t.tick) || slices.ContainsFunc(holds, func(h model.Hold) bool { return excluded(a, h.Worker, t.tick) }):
+	a, _ := t.findApp(o.id)
+	onExcludedWorker := func(h model.Hold) bool { return excluded(a, h.Worker, t.tick) }
+	switch {
+	case a.Quarantined || blocked(a, t.tick) || slices.ContainsFunc(holds, onExcludedWorker):
 		return model.RejectBlocked, "it is quarantined, backing off or excluded from the worker"
 	case len(holds) > model.Unmet(a, profile) || cores > model.UnheldCores(a, *s):
-		return model.RejectOverTarget, fmt.Sprintf("it may not claim %d more executors with %d cores", len(holds), cores)
+		return model.RejectOverTarget, fmt.Sprintf("it may not claim %d more executors with %d cores",
+			len(holds), cores)
 	case profile == model.ProfileDefault && model.HoldCount(a, profile)+len(holds) < model.GangNeeds(a):
 		return model.RejectGang, fmt.Sprintf("its gang needs %d holds", model.GangNeeds(a))
 	}
@@ -129,15 +137,24 @@ func (t *tx) findVictims(list []model.Victim) (units [][]victim, r model.Rejecti
 		seen[v.Ref] = true
 		o := t.holder(e.App)
 		if !e.Claimable() || t.meta.settings.Queue(o.tenant.Queue).Protected {
-			return nil, model.RejectDoesNotFit, fmt.Sprintf("victim %s is already leaving, or exempt from preemption", v.Ref)
+			return nil, model.RejectDoesNotFit,
+				fmt.Sprintf("victim %s is already leaving, or exempt from preemption", v.Ref)
 		}
-		if n := v.ReturnedCores; n < 0 || n >= e.Cores || n > 0 && (o.profiles[e.Profile].Cores > 0 || !e.State.Live()) {
+		n := v.ReturnedCores
+		canShrink := o.profiles[e.Profile].Cores <= 0 && e.State.Live()
+		cannotReturn := n > 0 && !canShrink
+		if n < 0 || n >= e.Cores || cannotReturn {
 			return nil, model.RejectInvalid, fmt.Sprintf("victim %s cannot shrink to %d cores", v.Ref, n)
 		}
 		found := victim{e, o.tenant, v.ReturnedCores}
-		if a, ok := t.findApp(e.App); !ok || a.Spec.MinExecutors <= 1 || e.Profile != model.ProfileDefault || !e.State.Live() {
+		a, ok := t.findApp(e.App)
+		inGang := ok && a.Spec.MinExecutors > 1 && e.Profile == model.ProfileDefault && e.State.Live()
+		if !inGang {
 			units = append(units, []victim{found})
-		} else if members[a.ID] = append(members[a.ID], found); len(members[a.ID]) == 1 {
+			continue
+		}
+		members[a.ID] = append(members[a.ID], found)
+		if len(members[a.ID]) == 1 {
 			gangs = append(gangs, a)
 		}
 	}
@@ -166,7 +183,8 @@ func (t *tx) checkCapacity(o *holder, holds []model.Hold, units [][]victim) stri
 	}
 	s, queue, user := t.meta.settings, model.QueueScope(o.tenant.Queue), model.UserScope(o.tenant.User)
 	fits := func(w model.WorkerID) bool {
-		return t.room(w).Covers(onWorker[w]) && s.Queue(o.tenant.Queue).Limit().Allows(t.allocatedTo(queue), inScope[queue]) &&
+		return t.room(w).Covers(onWorker[w]) &&
+			s.Queue(o.tenant.Queue).Limit().Allows(t.allocatedTo(queue), inScope[queue]) &&
 			s.UserLimit(o.tenant.User).Allows(t.allocatedTo(user), inScope[user])
 	}
 	for _, h := range holds {
@@ -180,7 +198,8 @@ func (t *tx) checkCapacity(o *holder, holds []model.Hold, units [][]victim) stri
 	victims := slices.Concat(units...)
 	addAll(-1, victims)
 	for _, unit := range units {
-		if addAll(1, unit); !slices.ContainsFunc(unit, func(v victim) bool { return !fits(v.Worker) }) {
+		addAll(1, unit)
+		if !slices.ContainsFunc(unit, func(v victim) bool { return !fits(v.Worker) }) {
 			return fmt.Sprintf("it fits without victim %s", unit[0].Ref())
 		}
 		addAll(-1, unit)
@@ -219,7 +238,8 @@ func (t *tx) evict(e *model.Executor, reason string) {
 // preemptedExit overrides how a victim exited, so that its owner is not blamed. Only the success of a
 // job's index stands, and the cause of an earlier kill.
 func preemptedExit(e *model.Executor, how exitStatus) exitStatus {
-	if e.Job != nil && how.cause == model.CauseClean || e.Cause != model.CauseNone {
+	indexSucceeded := e.Job != nil && how.cause == model.CauseClean
+	if indexSucceeded || e.Cause != model.CauseNone {
 		return how
 	}
 	how.cause, how.reason, how.code = model.CausePreempted, "", ""

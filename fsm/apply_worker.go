@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"reflect"
+	"slices"
 
 	"github.com/hearthd/hearth/fsm/codec"
 	"github.com/hearthd/hearth/model"
@@ -23,16 +24,20 @@ func (t *tx) registerWorker(c *replogv1.Command, p *replogv1.RegisterWorker) Res
 	}
 	switch {
 	case known && p.GetIncarnation() < old.Incarnation:
-		return reject(model.RejectIncarnation, "worker %s is in incarnation %d; incarnation %d is stale", id, old.Incarnation, p.GetIncarnation())
+		return reject(model.RejectIncarnation, "worker %s is in incarnation %d; incarnation %d is stale",
+			id, old.Incarnation, p.GetIncarnation())
 	case known && p.GetIncarnation() == old.Incarnation && old.State.Gone():
-		return reject(model.RejectIncarnation, "worker %s is %s in incarnation %d (%s); it must register with a higher incarnation",
+		return reject(model.RejectIncarnation,
+			"worker %s is %s in incarnation %d (%s); it must register with a higher incarnation",
 			id, old.State, old.Incarnation, old.StateReason)
 	}
 	// The scan is skipped for the reconnections that follow every failover.
 	if !known || old.State.Gone() || old.Certificate == "" {
 		if other := t.liveWorkerWith(p.GetCertificate()); other != nil {
-			return reject(model.RejectCertificate, "certificate %q is in use by worker %s at %s, which is %s; a certificate admits one worker: "+
-				"issue another with `hearth ca issue --role worker`, or wait until that worker is DEAD or LEFT",
+			return reject(model.RejectCertificate,
+				"certificate %q is in use by worker %s at %s, which is %s; "+
+					"a certificate admits one worker: "+
+					"issue another with `hearth ca issue --role worker`, or wait until that worker is DEAD or LEFT",
 				other.Certificate, other.ID, other.Offer.GRPCAddr, other.State)
 		}
 	}
@@ -96,10 +101,12 @@ func checkRegistration(p *replogv1.RegisterWorker, offer model.Offer) Result {
 		return reject(model.RejectInvalid, "worker %s: incarnation must be at least 1", p.GetId())
 	}
 	if len(p.GetBootId()) > model.MaxNameBytes || len(p.GetCertificate()) > model.MaxNameBytes {
-		return reject(model.RejectInvalid, "worker %s: boot id or certificate name has more than %d bytes", p.GetId(), model.MaxNameBytes)
+		return reject(model.RejectInvalid,
+			"worker %s: boot id or certificate name has more than %d bytes", p.GetId(), model.MaxNameBytes)
 	}
 	if offer.Fault != model.TrimReason(offer.Fault) || offer.Withdrawn != model.TrimReason(offer.Withdrawn) {
-		return reject(model.RejectInvalid, "worker %s: the description of a fault is too long or not printable", p.GetId())
+		return reject(model.RejectInvalid,
+			"worker %s: the description of a fault is too long or not printable", p.GetId())
 	}
 	if err := offer.Validate(); err != nil {
 		return reject(model.RejectInvalid, "worker %s: %v", p.GetId(), err)
@@ -177,7 +184,8 @@ func (t *tx) leaveWorker(c *replogv1.Command, p *replogv1.LeaveWorker) Result {
 		return reject(model.RejectUnknownWorker, "worker %q is not registered", p.GetId())
 	}
 	if w.Incarnation != p.GetIncarnation() {
-		return reject(model.RejectIncarnation, "worker %s is in incarnation %d, not %d", id, w.Incarnation, p.GetIncarnation())
+		return reject(model.RejectIncarnation, "worker %s is in incarnation %d, not %d",
+			id, w.Incarnation, p.GetIncarnation())
 	}
 	if w.State == model.WorkerLeft {
 		return Result{Repeated: true}
@@ -212,9 +220,11 @@ func (t *tx) markWorker(c *replogv1.Command, p *replogv1.MarkWorker) Result {
 	case w.State == state && state != model.WorkerRestarting, state == model.WorkerAlive && w.State.Up():
 		return Result{Repeated: true}
 	case w.State.Gone():
-		return reject(model.RejectTransition, "worker %s is %s; only a new incarnation can become %s", id, w.State, state)
+		return reject(model.RejectTransition,
+			"worker %s is %s; only a new incarnation can become %s", id, w.State, state)
 	case w.State == model.WorkerRestarting && state != model.WorkerRestarting && t.tick < w.RestartUntil:
-		return reject(model.RejectTransition, "worker %s is restarting; its grace period expires in %d ms", id, w.RestartUntil-t.tick)
+		return reject(model.RejectTransition, "worker %s is restarting; its grace period expires in %d ms",
+			id, w.RestartUntil-t.tick)
 	}
 	switch state {
 	case model.WorkerRestarting:
@@ -237,10 +247,14 @@ func (t *tx) markWorker(c *replogv1.Command, p *replogv1.MarkWorker) Result {
 // checkMark validates the command's fields.
 func checkMark(p *replogv1.MarkWorker) Result {
 	state := model.WorkerState(p.GetState())
+	markable := []model.WorkerState{
+		model.WorkerAlive, model.WorkerUnreachable, model.WorkerRestarting, model.WorkerDead,
+	}
+	validWindow := p.GetRestartWindowMs() >= 1 && p.GetRestartWindowMs() <= model.MaxRestartMs
 	switch {
-	case state != model.WorkerAlive && state != model.WorkerUnreachable && state != model.WorkerRestarting && state != model.WorkerDead:
+	case !slices.Contains(markable, state):
 		return reject(model.RejectInvalid, "a worker cannot be marked %q", p.GetState())
-	case state == model.WorkerRestarting && (p.GetRestartWindowMs() < 1 || p.GetRestartWindowMs() > model.MaxRestartMs):
+	case state == model.WorkerRestarting && !validWindow:
 		return reject(model.RejectInvalid, "worker %s: restart window of %d ms: must be between 1 and %d",
 			p.GetId(), p.GetRestartWindowMs(), model.MaxRestartMs)
 	}

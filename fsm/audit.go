@@ -36,7 +36,11 @@ func auditClassOf(l *model.AuditLine) auditClass {
 }
 
 func (c auditClass) limit() int {
-	return [...]int{auditChange: model.MaxAuditChanges, auditWork: model.MaxAuditWork, auditDenial: model.MaxAuditDenials}[c]
+	return [...]int{
+		auditChange: model.MaxAuditChanges,
+		auditWork:   model.MaxAuditWork,
+		auditDenial: model.MaxAuditDenials,
+	}[c]
 }
 
 // auditQuotaKey identifies the quota that l counts against. No key is a prefix of another.
@@ -67,16 +71,20 @@ func (t *tx) recordAudit(p *replogv1.RecordAudit) Result {
 func checkAuditLine(l *model.AuditLine) error {
 	for _, s := range []string{l.Principal, l.Credential, l.From, l.Action} {
 		if len(s) > model.MaxNameBytes {
-			return fmt.Errorf("%w: audit line: a name has %d bytes, the limit is %d", model.ErrInvalid, len(s), model.MaxNameBytes)
+			return fmt.Errorf("%w: audit line: a name has %d bytes, the limit is %d",
+				model.ErrInvalid, len(s), model.MaxNameBytes)
 		}
 	}
 	switch {
 	case len(l.Object) > model.MaxReasonBytes || len(l.Reason) > model.MaxReasonBytes:
-		return fmt.Errorf("%w: audit line: object or reason has more than %d bytes", model.ErrInvalid, model.MaxReasonBytes)
+		return fmt.Errorf("%w: audit line: object or reason has more than %d bytes",
+			model.ErrInvalid, model.MaxReasonBytes)
 	case l.Outcome != model.AuditOK && l.Outcome != model.AuditRefused:
-		return fmt.Errorf("%w: audit line: outcome %q, want %s or %s", model.ErrInvalid, l.Outcome, model.AuditOK, model.AuditRefused)
+		return fmt.Errorf("%w: audit line: outcome %q, want %s or %s",
+			model.ErrInvalid, l.Outcome, model.AuditOK, model.AuditRefused)
 	case l.Count < 0 || l.Wall < 0 || l.Wall > maxWall || l.Action == "":
-		return fmt.Errorf("%w: audit line: count %d, wall clock %d, action %q", model.ErrInvalid, l.Count, l.Wall, l.Action)
+		return fmt.Errorf("%w: audit line: count %d, wall clock %d, action %q",
+			model.ErrInvalid, l.Count, l.Wall, l.Action)
 	}
 	return nil
 }
@@ -84,7 +92,8 @@ func checkAuditLine(l *model.AuditLine) error {
 // auditLine records a successful mutation.
 func (t *tx) auditLine(c *replogv1.Command, action, object string) {
 	t.addAudit(&model.AuditLine{
-		Index: t.index, Wall: c.GetWall(), Principal: c.GetPrincipal(), Credential: c.GetCredential(), From: c.GetFrom(),
+		Index: t.index, Wall: c.GetWall(),
+		Principal: c.GetPrincipal(), Credential: c.GetCredential(), From: c.GetFrom(),
 		Action: action, Object: object, Outcome: model.AuditOK,
 	})
 }

@@ -59,10 +59,14 @@ func (t *tx) deduplicate(c *replogv1.Command) (res Result, done bool) {
 	}
 	switch {
 	case c.GetBase() < t.meta.evictedThrough:
-		res = reject(model.RejectRequestExpired, "request %s was created at index %d, but results before %d have been evicted; it may already have been applied",
+		res = reject(model.RejectRequestExpired,
+			"request %s was created at index %d, but results before %d have been evicted; "+
+				"it may already have been applied",
 			id, c.GetBase(), t.meta.evictedThrough)
 	case c.GetBase() >= t.index:
-		res = reject(model.RejectRequestExpired, "request %s was created at index %d, which this cluster has not reached", id, c.GetBase())
+		res = reject(model.RejectRequestExpired,
+			"request %s was created at index %d, which this cluster has not reached",
+			id, c.GetBase())
 	default:
 		return Result{}, false
 	}
@@ -115,7 +119,8 @@ func (t *tx) indexByRequest(r *cachedResult) {
 func encodeResult(res Result) []byte {
 	p := &replogv1.Result{Index: res.Index, App: string(res.App), Token: res.Token.Reveal(), Driver: string(res.Driver)}
 	for _, v := range res.Placements {
-		p.Placements = append(p.Placements, &replogv1.PlacementResult{Rejection: string(v.Rejection), Executor: int32(v.Executor)})
+		result := &replogv1.PlacementResult{Rejection: string(v.Rejection), Executor: int32(v.Executor)}
+		p.Placements = append(p.Placements, result)
 	}
 	if proto.Size(p) > model.MaxCachedResultBytes {
 		p.Placements = nil

@@ -144,8 +144,11 @@ func (t *tx) handleDriverExit(d *model.Driver, e *model.Executor, before model.E
 	policy := d.Spec.Policy()
 	relaunched := policy.Exit == model.ExitIsRelaunched
 	filled, fillsOften := fillsVolumes(e, d.Finished)
-	mayRunAgain := known == neverStartedIfPlaced || exited && relaunched
-	moving := relaunched && (e.Cause == model.CausePreempted || e.Leaving) // for a claim or a drain
+	restartable := exited && relaunched
+	mayRunAgain := known == neverStartedIfPlaced || restartable
+	displaced := e.Cause == model.CausePreempted || e.Leaving // by a claim or a drain
+	moving := relaunched && displaced
+	noSecondCopy := exited || policy.Singleton
 	switch {
 	case e.State == model.ExecutorExited: // by itself, before a kill could reach it
 		t.concludeDriver(d, model.DriverFinished, 0, "exit code 0")
@@ -169,7 +172,7 @@ func (t *tx) handleDriverExit(d *model.Driver, e *model.Executor, before model.E
 		t.relaunch(d, e, t.tick+model.BackoffFirstMs)
 	case e.Cause == model.CauseInfra && !relaunched:
 		t.concludeDriver(d, model.DriverError, model.ExitDriverLost, ended)
-	case e.Cause == model.CauseInfra && (exited || policy.Singleton):
+	case e.Cause == model.CauseInfra && noSecondCopy:
 		t.relaunch(d, e, t.tick)
 	case e.Cause == model.CauseInfra:
 		t.relaunch(d, e, t.tick+model.DriverUnconfirmedExitMs)
@@ -240,7 +243,8 @@ func (t *tx) relaunch(d *model.Driver, e *model.Executor, at int64) {
 	case e.ExitCode > 0 || e.Signal > 0:
 		code = exitCodeOf(e)
 	}
-	t.endAppsOf(d, state, code, fmt.Sprintf("attempt %d of driver %s terminated: %s", e.ID, d.ID, describeAttemptExit(e)))
+	reason := fmt.Sprintf("attempt %d of driver %s terminated: %s", e.ID, d.ID, describeAttemptExit(e))
+	t.endAppsOf(d, state, code, reason)
 }
 
 // concludeDriver terminates a driver and its active applications.
@@ -251,7 +255,8 @@ func (t *tx) concludeDriver(d *model.Driver, state model.DriverState, exitCode i
 		app = model.AppFinished
 	case model.DriverKilled:
 		app = model.AppKilled
-	case model.DriverFailed, model.DriverError, model.DriverSubmitted, model.DriverRunning, model.DriverRelaunching, model.DriverKilling:
+	case model.DriverFailed, model.DriverError,
+		model.DriverSubmitted, model.DriverRunning, model.DriverRelaunching, model.DriverKilling:
 	}
 	t.endAppsOf(d, app, exitCode, fmt.Sprintf("driver %s is %s: %s", d.ID, state, reason))
 	d.ExitCode = exitCode
@@ -308,7 +313,8 @@ func callingAttempt(c *replogv1.Command) (model.ExecutorRef, bool) {
 // under that driver.
 func (t *tx) driverMayRegister(c *replogv1.Command, spec model.AppSpec) (Result, bool) {
 	if ref, is := callingAttempt(c); is && ref != spec.Driver.Ref(spec.Attempt) {
-		return reject(model.RejectAttempt, "%s cannot register an application for driver %q, attempt %d", ref, spec.Driver, spec.Attempt), false
+		return reject(model.RejectAttempt, "%s cannot register an application for driver %q, attempt %d",
+			ref, spec.Driver, spec.Attempt), false
 	}
 	if spec.Driver == "" {
 		return Result{}, true
@@ -318,12 +324,15 @@ func (t *tx) driverMayRegister(c *replogv1.Command, spec model.AppSpec) (Result,
 	case !ok:
 		return reject(model.RejectUnknownDriver, "driver %q not found", spec.Driver), false
 	case !t.mayManage(c, d.Principal, d.Verified): // killing the application can kill the driver
-		return reject(model.RejectNotOwner, "driver %s belongs to %s; %s may register applications only for their own drivers: "+
-			"use the driver's own credentials", d.ID, d.Principal, t.callerName(c)), false
+		return reject(model.RejectNotOwner,
+			"driver %s belongs to %s; "+
+				"%s may register applications only for their own drivers: "+
+				"use the driver's own credentials", d.ID, d.Principal, t.callerName(c)), false
 	case d.State.Terminal():
 		return reject(model.RejectDriverEnded, "driver %s is already %s: %s", d.ID, d.State, d.Reason), false
 	case spec.Attempt != d.Attempt || d.State != model.DriverRunning:
-		return reject(model.RejectAttempt, "driver %s is %s at attempt %d; attempt %d cannot register applications", d.ID, d.State, d.Attempt, spec.Attempt), false
+		return reject(model.RejectAttempt, "driver %s is %s at attempt %d; attempt %d cannot register applications",
+			d.ID, d.State, d.Attempt, spec.Attempt), false
 	}
 	return Result{}, true
 }

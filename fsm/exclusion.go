@@ -18,7 +18,8 @@ func (t *tx) excludeWorker(c *replogv1.Command, p *replogv1.ExcludeWorker) Resul
 		return reject(model.RejectUnknownWorker, "worker %q is not registered", p.GetId())
 	}
 	list, wasAside := slices.Clone(w.Exclusions), w.SetAside()
-	switch i := slices.IndexFunc(list, func(y model.WorkerExclusion) bool { return y.ExclusionScope == x.ExclusionScope }); {
+	i := slices.IndexFunc(list, func(y model.WorkerExclusion) bool { return y.ExclusionScope == x.ExclusionScope })
+	switch {
 	case p.GetLift() && i < 0, !p.GetLift() && i >= 0 && list[i] == x:
 		return Result{Repeated: true}
 	case p.GetLift():
@@ -31,7 +32,8 @@ func (t *tx) excludeWorker(c *replogv1.Command, p *replogv1.ExcludeWorker) Resul
 		list = append(list, x)
 	}
 	w = t.editWorker(w.ID)
-	if w.Exclusions = list; w.SetAside() && !wasAside {
+	w.Exclusions = list
+	if w.SetAside() && !wasAside {
 		t.auditLine(c, "set worker aside", string(w.ID))
 	}
 	return Result{}
@@ -170,7 +172,8 @@ func (v *Scheduling) tooLarge(p model.Profile) bool {
 // barring returns the schedulable workers that exclude a user, or nil.
 func (v *Scheduling) barring(user string) (set map[model.WorkerID]bool) {
 	for w := range v.ExcludingWorkers {
-		if w.Schedulable() && slices.ContainsFunc(w.Exclusions, func(x model.WorkerExclusion) bool { return x.Bars(user) }) {
+		barsUser := func(x model.WorkerExclusion) bool { return x.Bars(user) }
+		if w.Schedulable() && slices.ContainsFunc(w.Exclusions, barsUser) {
 			if set == nil {
 				set = make(map[model.WorkerID]bool)
 			}
@@ -181,6 +184,8 @@ func (v *Scheduling) barring(user string) (set map[model.WorkerID]bool) {
 }
 
 // FitsExcept reports whether the workers that are not in skip could run need processes when idle.
-func (v *Scheduling) FitsExcept(need int, p model.Profile, require map[string]string, skip map[model.WorkerID]bool) bool {
+func (v *Scheduling) FitsExcept(
+	need int, p model.Profile, require map[string]string, skip map[model.WorkerID]bool,
+) bool {
 	return hasRoom((&View{s: v.s}).Workers, need, p, require, skip, noUsage)
 }

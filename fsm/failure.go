@@ -14,7 +14,8 @@ import (
 // handleExit applies the failure policy to an active application after executor e exits. before is
 // e's last non-terminal state.
 func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorState) {
-	if e.ReasonCode == model.ReasonOwnerRefused && t.refusedEverywhere(a) || t.hasBadRequirements(a, e) {
+	refused := e.ReasonCode == model.ReasonOwnerRefused && t.refusedEverywhere(a)
+	if refused || t.hasBadRequirements(a, e) {
 		t.failApp(a, exitCodeOf(e), describe(e))
 		return
 	}
@@ -50,7 +51,8 @@ func (t *tx) handleExit(a *model.App, e *model.Executor, before model.ExecutorSt
 		}
 	case model.CauseInfra:
 		// A service that kills the supervisor must not be restarted without a delay or a limit.
-		if e.ReasonCode == model.ReasonSupervisorCrashed && policy.Failure.CountsCrashes || oftenOutOfMemory(e, a.Finished) {
+		crashedSupervisor := e.ReasonCode == model.ReasonSupervisorCrashed && policy.Failure.CountsCrashes
+		if crashedSupervisor || oftenOutOfMemory(e, a.Finished) {
 			t.countFailure(a, e)
 		}
 	case model.CauseNone, model.CauseKill, model.CausePreempted:
@@ -138,8 +140,9 @@ func (t *tx) countFailure(a *model.App, e *model.Executor) {
 		policy.Limit = policy.UnstartedLimit
 	}
 	if policy.Limit > 0 && len(a.Failures) >= policy.Limit && !t.anyRunning(a) {
-		t.failApp(a, a.ExitCode, fmt.Sprintf("%d executors failed within %d minutes and none is running; last failure: executor %d: %s",
-			len(a.Failures), max(model.FailureWindowMs, t.tick-a.Failures[0].Tick+59999)/60000, e.ID, describe(e)))
+		t.failApp(a, a.ExitCode,
+			fmt.Sprintf("%d executors failed within %d minutes and none is running; last failure: executor %d: %s",
+				len(a.Failures), max(model.FailureWindowMs, t.tick-a.Failures[0].Tick+59999)/60000, e.ID, describe(e)))
 	}
 }
 
@@ -222,7 +225,9 @@ func (t *tx) fitsElsewhere(a *model.App, p model.Profile) bool {
 func noUsage(model.WorkerID) model.Usage { return model.Usage{} }
 
 // fitsExcept is like fitsElsewhere for the workers that are not in skip, with the given usage.
-func (t *tx) fitsExcept(a *model.App, p model.Profile, skip map[model.WorkerID]bool, used func(model.WorkerID) model.Usage) bool {
+func (t *tx) fitsExcept(
+	a *model.App, p model.Profile, skip map[model.WorkerID]bool, used func(model.WorkerID) model.Usage,
+) bool {
 	need := 1
 	switch {
 	case a.Job != nil:
@@ -234,12 +239,16 @@ func (t *tx) fitsExcept(a *model.App, p model.Profile, skip map[model.WorkerID]b
 }
 
 // hasRoom reports whether need processes fit on the workers that have the required labels and are not in skip.
-func (t *tx) hasRoom(need int, p model.Profile, require map[string]string, skip map[model.WorkerID]bool, used func(model.WorkerID) model.Usage) bool {
+func (t *tx) hasRoom(
+	need int, p model.Profile, require map[string]string, skip map[model.WorkerID]bool,
+	used func(model.WorkerID) model.Usage,
+) bool {
 	return hasRoom(func(visit func(*model.Worker) bool) { t.workers.walk(nil, visit) }, need, p, require, skip, used)
 }
 
 func hasRoom(
-	workers iter.Seq[*model.Worker], need int, p model.Profile, require map[string]string, skip map[model.WorkerID]bool, used func(model.WorkerID) model.Usage,
+	workers iter.Seq[*model.Worker], need int, p model.Profile, require map[string]string,
+	skip map[model.WorkerID]bool, used func(model.WorkerID) model.Usage,
 ) bool {
 	workers(func(w *model.Worker) bool {
 		if w.Schedulable() && !skip[w.ID] && model.HasLabels(w, require) {
@@ -284,8 +293,8 @@ func backoff(failures []model.Failure, maxMs int64) (pause, since int64) {
 func (t *tx) anyRunning(a *model.App) bool {
 	found, registers := false, a.Spec.Policy().Ready == model.ReadyOnRegistration
 	t.executors.walk(numKey(a.Number), func(e *model.Executor) bool {
-		// An executor that has not registered yet may still do so.
-		found = e.State == model.ExecutorRunning || registers && e.State.Live()
+		mayStillRegister := registers && e.State.Live()
+		found = e.State == model.ExecutorRunning || mayStillRegister
 		return !found
 	})
 	return found
@@ -321,14 +330,16 @@ func stableSince(a *model.App, tick int64, executors func(prefix []byte, visit f
 
 // failureExpired reports whether a failure no longer counts.
 func failureExpired(a *model.App, f model.Failure, tick, stableSince int64) bool {
-	return f.Tick <= stableSince || a.Spec.MaxFailures == 0 && tick-f.Tick > model.FailureWindowMs
+	outOfWindow := a.Spec.MaxFailures == 0 && tick-f.Tick > model.FailureWindowMs
+	return f.Tick <= stableSince || outOfWindow
 }
 
 func (t *tx) refresh(a *model.App) { t.refreshSince(a, t.stableSince(a)) }
 
 // refreshSince drops expired failures and exclusions. a must be writable.
 func (t *tx) refreshSince(a *model.App, stableSince int64) {
-	a.Failures = slices.DeleteFunc(a.Failures, func(f model.Failure) bool { return failureExpired(a, f, t.tick, stableSince) })
+	expired := func(f model.Failure) bool { return failureExpired(a, f, t.tick, stableSince) }
+	a.Failures = slices.DeleteFunc(a.Failures, expired)
 	if len(a.Failures) == 0 {
 		a.Failures, a.Backoff = nil, 0
 	}

@@ -164,7 +164,8 @@ func EncodeBatch(cmds []*replogv1.Command) ([]byte, error) {
 		return nil, fmt.Errorf("%w: encode %d commands: %w", model.ErrInvalid, len(cmds), err)
 	}
 	if len(out) > MaxEntryBytes {
-		return nil, fmt.Errorf("%w: %d commands make an entry of %d bytes; the limit is %d", model.ErrTooLarge, len(cmds), len(out), MaxEntryBytes)
+		return nil, fmt.Errorf("%w: %d commands make an entry of %d bytes; the limit is %d",
+			model.ErrTooLarge, len(cmds), len(out), MaxEntryBytes)
 	}
 	return out, nil
 }

@@ -101,7 +101,8 @@ func (t *tx) restartGang(a *model.App) {
 	j, e := a.Job, exitedCulprit(a)
 	// The attempt counts as one index, which either ends up in j.Waiting or fails.
 	j.Gang.Aborted, a.Completed = false, 0
-	if t.retryIndex(a, e); j.Failed > 0 {
+	t.retryIndex(a, e)
+	if j.Failed > 0 {
 		t.endApp(a, model.AppFailed, a.ExitCode, fmt.Sprintf("the gang failed; rank %d: %s", e.Job.Index, describe(e)))
 		return
 	}
@@ -135,7 +136,8 @@ func (c *checker) checkGangJob(a *model.App) {
 	})
 	waits := !g.Aborted && a.Stopping == 0 && live+a.Completed == 0
 	runs := !g.Aborted && a.Stopping == 0 && live+a.Completed == size
-	stops := g.Aborted && a.Stopping > 0 && live == 0 && len(a.Job.Waiting) == 0 && hasCulprit
+	noneLeft := live == 0 && len(a.Job.Waiting) == 0
+	stops := g.Aborted && a.Stopping > 0 && noneLeft && hasCulprit
 	if !waits && !runs && !stops {
 		c.bad("application %s: gang of %d has %d live, %d stopping and %d completed members with aborted=%t",
 			a.ID, size, live, a.Stopping, a.Completed, g.Aborted)

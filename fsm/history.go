@@ -72,7 +72,8 @@ func (t *tx) recordApp(a *model.App) {
 		ID: a.ID, Name: a.Spec.Name, User: a.Spec.User, Principal: a.Principal, Verified: a.Verified,
 		Kind: a.Spec.Kind, Queue: a.Spec.QueueName(), Driver: a.Spec.Driver,
 		State: string(a.State), Reason: a.Reason, ExitCode: a.ExitCode,
-		Cores: a.Spec.Profile.Cores, MemoryMiB: a.Spec.Profile.MemoryMiB, Completed: a.Completed, Completions: a.Spec.Completions,
+		Cores: a.Spec.Profile.Cores, MemoryMiB: a.Spec.Profile.MemoryMiB,
+		Completed: a.Completed, Completions: a.Spec.Completions,
 		CoreMs: a.EvictedCoreMs, MemoryMiBMs: a.EvictedMemoryMiBMs, FinishedCount: others, NextExecutor: a.NextExecutor,
 		Footprint: a.Footprint, EventLogApp: a.EventLogApp(), EventLog: eventLogOf(a),
 		SubmittedWall: a.SubmittedWall, StartedWall: a.StartedWall, EndedWall: a.EndedWall, EndedTick: a.EndedTick,
@@ -91,7 +92,8 @@ func eventLogOf(a *model.App) *model.EventLog {
 		}
 	}
 	dir := strings.TrimSuffix(a.Spec.Spark.EventLogDir, "/") + "/"
-	if a.Spec.Driver == "" || !strings.HasSuffix(dir, fmt.Sprintf("/%s/%s/", a.Spec.Driver.Ref(a.Spec.Attempt), model.EventLogDir)) {
+	ownDir := fmt.Sprintf("/%s/%s/", a.Spec.Driver.Ref(a.Spec.Attempt), model.EventLogDir)
+	if a.Spec.Driver == "" || !strings.HasSuffix(dir, ownDir) {
 		log.Dir = model.TrimText(dir, model.MaxEventLogDirBytes)
 	}
 	return log
@@ -102,7 +104,8 @@ func (t *tx) recordDriver(d *model.Driver) {
 		return
 	}
 	t.recordHistory(d.Finished, model.HistoryRecord{
-		ID: d.ID.Owner(), Name: d.Spec.Name, User: d.Spec.User, Principal: d.Principal, Verified: d.Verified, Key: d.Key,
+		ID: d.ID.Owner(), Name: d.Spec.Name, User: d.Spec.User,
+		Principal: d.Principal, Verified: d.Verified, Key: d.Key,
 		Kind: model.KindDriver, Queue: d.Spec.QueueName(),
 		State: string(d.State), Reason: d.Reason, ExitCode: d.ExitCode,
 		Cores: d.Spec.Cores, MemoryMiB: d.Spec.MemoryMiB,
@@ -135,7 +138,12 @@ func (t *tx) addHistoryRecord(rec *model.HistoryRecord) {
 func (t *tx) expireHistory() {
 	for range maxExpiredRecords {
 		key, rec, ok := t.historyOrder.now().Min()
-		if !ok || t.history.n <= t.meta.settings.HistoryMaxRecords && t.tick-rec.EndedTick <= t.meta.settings.HistoryRetentionMs {
+		if !ok {
+			return
+		}
+		tooMany := t.history.n > t.meta.settings.HistoryMaxRecords
+		tooOld := t.tick-rec.EndedTick > t.meta.settings.HistoryRetentionMs
+		if !tooMany && !tooOld {
 			return
 		}
 		t.historyOrder.remove([]byte(key))
@@ -221,8 +229,10 @@ func (c *checker) checkHistory() {
 		c.bad("%d records, %d of them indexed", c.s.history.n, c.s.historyOrder.n)
 	}
 	c.s.history.walk(nil, func(rec *model.HistoryRecord) bool {
-		terminal := model.AppState(rec.State).Terminal() || rec.Kind == model.KindDriver && model.DriverState(rec.State).Terminal()
-		if indexed, _ := c.s.historyOrder.tree.get(historyOrderKey(rec)); indexed != rec || historyKey(rec.ID) == nil || !terminal || rec.EndedTick < 0 {
+		driverEnded := rec.Kind == model.KindDriver && model.DriverState(rec.State).Terminal()
+		terminal := model.AppState(rec.State).Terminal() || driverEnded
+		indexed, _ := c.s.historyOrder.tree.get(historyOrderKey(rec))
+		if indexed != rec || historyKey(rec.ID) == nil || !terminal || rec.EndedTick < 0 {
 			c.bad("record %q: id, state %q, tick or index entry is not valid", rec.ID, rec.State)
 		}
 		return true

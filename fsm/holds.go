@@ -32,12 +32,14 @@ func (t *tx) holder(id model.AppID) holder {
 	if !ok { // in a stale claim or a corrupt snapshot
 		return holder{id: id}
 	}
-	return holder{id, d.Tenant(), d.Holds, map[int]model.Profile{model.ProfileDefault: d.Spec.Profile()}, d.Spec.Require}
+	profiles := map[int]model.Profile{model.ProfileDefault: d.Spec.Profile()}
+	return holder{id, d.Tenant(), d.Holds, profiles, d.Spec.Require}
 }
 
 func addAmount(x *indexTx[model.Amount], key []byte, n int, amount model.Amount) {
 	sum, _ := x.get(key)
-	if sum = sum.Plus(n, amount); sum.Cores == 0 {
+	sum = sum.Plus(n, amount)
+	if sum.Cores == 0 {
 		x.remove(key)
 	} else {
 		x.put(key, sum)
@@ -165,7 +167,10 @@ func (t *tx) settleHolds() {
 		for _, id := range holdersOn(t.holds.now(), workerPrefix(worker)) {
 			require := t.holder(id).require
 			t.dropHolds(id, func(_ int, h model.Hold) bool {
-				return h.Worker == worker && (!known || !holdable(w, h, require) || t.room(worker).Overdrawn())
+				if h.Worker != worker {
+					return false
+				}
+				return !known || !holdable(w, h, require) || t.room(worker).Overdrawn()
 			})
 		}
 	}
@@ -242,8 +247,10 @@ func withHolds(holds, victims amounts, w *model.Worker, used model.Usage) model.
 		if n <= 0 {
 			continue
 		}
-		free := slices.DeleteFunc(slices.Clone(w.Offer.Resources[name]), func(a string) bool { return slices.Contains(used.Resources[name], a) })
-		if used.Resources = used.Resources.Clone(); used.Resources == nil {
+		inUse := func(a string) bool { return slices.Contains(used.Resources[name], a) }
+		free := slices.DeleteFunc(slices.Clone(w.Offer.Resources[name]), inUse)
+		used.Resources = used.Resources.Clone()
+		if used.Resources == nil {
 			used.Resources = model.Resources{}
 		}
 		used.Resources[name] = append(used.Resources[name], free[max(len(free)-n, 0):]...)
@@ -319,13 +326,15 @@ func (c *checker) checkHolds() {
 			switch w, ok := c.s.worker(h.Worker); {
 			case !c.s.meta.settings.Preempts(), !ok, !holdable(w, h, o.require), want.room(w.ID).Overdrawn():
 				c.bad("%s: hold %+v is disabled, or its worker cannot honor it", id, h)
-			case isApp && model.Unmet(a, h.Profile) < 0, isDriver && (!d.State.Queued() || len(d.Holds) > 1):
+			case isApp && model.Unmet(a, h.Profile) < 0, isDriver && !d.State.Queued(), isDriver && len(d.Holds) > 1:
 				c.bad("%s: hold %+v exceeds its demand", id, h)
 			}
 		}
 	}
 	c.s.executors.walk(nil, func(e *model.Executor) bool {
-		if e.PreemptTick != 0 && (e.State.Live() || !e.Leaving && !model.IsDriver(e.App)) {
+		leaving := e.Leaving || model.IsDriver(e.App)
+		stopping := leaving && !e.State.Live()
+		if e.PreemptTick != 0 && !stopping {
 			c.bad("process %s: is preempted, but is not leaving", e.Ref())
 		}
 		return true

@@ -192,7 +192,8 @@ func (c *checker) checkDerived() {
 		}
 		return true
 	})
-	if c.s.sums.driverCores != want.driverCores || c.s.sums.heldDrivers != want.heldDrivers || !c.s.sums.offered.Equal(want.offered) {
+	driversDiffer := c.s.sums.driverCores != want.driverCores || c.s.sums.heldDrivers != want.heldDrivers
+	if driversDiffer || !c.s.sums.offered.Equal(want.offered) {
 		c.bad("totals are %+v, recomputed %+v", c.s.sums, want)
 	}
 	if c.s.deadlines.n != len(due) {
@@ -208,7 +209,8 @@ func (c *checker) checkDerived() {
 
 // driverCores returns the driver's cores if it is placed or has a hold, and 0 otherwise.
 func driverCores(d *model.Driver) int {
-	if d.State.Terminal() || d.State.Queued() && len(d.Holds) == 0 {
+	waitsWithoutHold := d.State.Queued() && len(d.Holds) == 0
+	if d.State.Terminal() || waitsWithoutHold {
 		return 0
 	}
 	return d.Spec.Cores

@@ -103,16 +103,20 @@ func (c *checker) checkWorker(w *model.Worker, want model.Usage) {
 		c.bad("worker %s: recorded usage is %+v, its executors hold %+v", w.ID, got, want)
 	}
 	if fits := holds(w.Offer, want); fits == w.Overcommitted {
-		c.bad("worker %s: uses %+v of %d cores and %d MiB with overcommitted=%t", w.ID, want, w.Offer.Cores, w.Offer.MemoryMiB, w.Overcommitted)
+		c.bad("worker %s: uses %+v of %d cores and %d MiB with overcommitted=%t",
+			w.ID, want, w.Offer.Cores, w.Offer.MemoryMiB, w.Overcommitted)
 	}
 	if w.State.Gone() && want.Executors > 0 {
 		c.bad("worker %s: is %s and holds %d executors", w.ID, w.State, want.Executors)
 	}
-	if !slices.Contains(model.WorkerStates(), w.State) || w.State.Up() && w.State != w.UpState(want.Holds()) {
+	wrongUpState := w.State.Up() && w.State != w.UpState(want.Holds())
+	if !slices.Contains(model.WorkerStates(), w.State) || wrongUpState {
 		c.bad("worker %s: state %q, holding %d executors, under drain %+v", w.ID, w.State, want.Executors, w.Drain)
 	}
-	if w.State == model.WorkerRestarting && w.RestartUntil <= 0 || w.RestartUntil > w.StateTick+model.MaxRestartMs || w.LastContactTick < 0 {
-		c.bad("worker %s: is %s since %d with restart deadline %d, last contact at %d", w.ID, w.State, w.StateTick, w.RestartUntil, w.LastContactTick)
+	noDeadline := w.State == model.WorkerRestarting && w.RestartUntil <= 0
+	if noDeadline || w.RestartUntil > w.StateTick+model.MaxRestartMs || w.LastContactTick < 0 {
+		c.bad("worker %s: is %s since %d with restart deadline %d, last contact at %d",
+			w.ID, w.State, w.StateTick, w.RestartUntil, w.LastContactTick)
 	}
 	if validID("worker", string(w.ID)) != nil || w.Offer.Validate() != nil || w.Incarnation == 0 || w.StateTick < 0 {
 		c.bad("worker %q: id, offer, incarnation or tick is not valid", w.ID)
@@ -125,7 +129,8 @@ func (c *checker) checkWorker(w *model.Worker, want model.Usage) {
 }
 
 func sameUsage(a, b model.Usage) bool {
-	if a.Cores != b.Cores || a.MemoryMiB != b.MemoryMiB || a.Executors != b.Executors || len(a.Resources) != len(b.Resources) {
+	if a.Cores != b.Cores || a.MemoryMiB != b.MemoryMiB || a.Executors != b.Executors ||
+		len(a.Resources) != len(b.Resources) {
 		return false
 	}
 	for name, addrs := range a.Resources {
@@ -144,7 +149,9 @@ func (c *checker) checkApps() {
 }
 
 func (c *checker) checkApp(a *model.App) {
-	if n, err := a.ID.Number(); err != nil || model.IsDriver(a.ID) || n != a.Number || a.Number >= c.s.meta.nextApp || a.Number == 0 {
+	n, err := a.ID.Number()
+	numberMatches := err == nil && !model.IsDriver(a.ID) && n == a.Number
+	if !numberMatches || a.Number >= c.s.meta.nextApp || a.Number == 0 {
 		c.bad("application %q has number %d; the next is %d", a.ID, a.Number, c.s.meta.nextApp)
 	}
 	if !slices.Contains(model.AppStates(), a.State) {
@@ -178,11 +185,13 @@ func (c *checker) checkApp(a *model.App) {
 	if a.State.Terminal() && len(live) > 0 {
 		c.bad("application %s: is %s with live executors %v", a.ID, a.State, live)
 	}
-	if a.State == model.AppWaiting && (cores > 0 || len(a.Finished) > 0) {
+	hadExecutors := cores > 0 || len(a.Finished) > 0
+	if a.State == model.AppWaiting && hadExecutors {
 		c.bad("application %s: is %s but has had executors", a.ID, a.State)
 	}
 	if a.EndedTick < 0 || len(a.Failures) > model.MaxFailuresKept || profilesInUse(a.Targets) > model.MaxProfiles {
-		c.bad("application %s: %d failures, %d profiles, ended at tick %d", a.ID, len(a.Failures), len(a.Profiles), a.EndedTick)
+		c.bad("application %s: %d failures, %d profiles, ended at tick %d",
+			a.ID, len(a.Failures), len(a.Profiles), a.EndedTick)
 	}
 	c.checkFinished(a)
 	c.checkJob(a)
@@ -199,7 +208,8 @@ func (c *checker) checkFinished(a *model.App) {
 	seen := make(map[model.ExecutorID]bool, len(a.Finished))
 	for _, e := range a.Finished {
 		_, alive := c.s.executors.get(executorKey(a.Number, e.ID))
-		if alive || seen[e.ID] || e.App != a.ID || e.ID < 0 || e.ID >= a.NextExecutor || !e.State.Terminal() {
+		badID := seen[e.ID] || e.App != a.ID || e.ID < 0 || e.ID >= a.NextExecutor
+		if alive || badID || !e.State.Terminal() {
 			c.bad("application %s: terminated executor %s in state %s is inconsistent", a.ID, e.Ref(), e.State)
 		}
 		seen[e.ID] = true
@@ -226,10 +236,13 @@ func (c *checker) checkExecutors() {
 		if _, known := a.Profiles[e.Profile]; !known {
 			c.bad("executor %s: profile %d does not exist", e.Ref(), e.Profile)
 		}
-		if e.Leaving && e.State.Live() || e.State == model.ExecutorDecommissioning && !e.Leaving {
+		liveButLeaving := e.Leaving && e.State.Live()
+		decommissionedButStaying := e.State == model.ExecutorDecommissioning && !e.Leaving
+		if liveButLeaving || decommissionedButStaying {
 			c.bad("executor %s: is %s with leaving=%t", e.Ref(), e.State, e.Leaving)
 		}
-		if e.Leaving && a.Spec.Policy().Singleton && (e.PreemptTick == 0 || model.Unmet(a, e.Profile) > 0) {
+		replaceable := e.PreemptTick == 0 || model.Unmet(a, e.Profile) > 0
+		if e.Leaving && a.Spec.Policy().Singleton && replaceable {
 			c.bad("executor %s: is a singleton, but its cores are released for replacements", e.Ref())
 		}
 		if e.Cores < 1 || e.MemoryMiB < 0 {
@@ -250,7 +263,8 @@ func (c *checker) checkExecutors() {
 
 func (c *checker) checkRequests() {
 	if c.s.requests.n > model.MaxCachedResults || c.s.reqOrder.n != c.s.requests.n {
-		c.bad("%d cached results, %d in the eviction order, the limit is %d", c.s.requests.n, c.s.reqOrder.n, model.MaxCachedResults)
+		c.bad("%d cached results, %d in the eviction order, the limit is %d",
+			c.s.requests.n, c.s.reqOrder.n, model.MaxCachedResults)
 	}
 	var last uint64
 	c.s.reqOrder.tree.walk(func(_, id string) bool {
@@ -260,7 +274,8 @@ func (c *checker) checkRequests() {
 			return true
 		}
 		if r.index < last || r.index > c.s.index || len(r.result) > model.MaxCachedResultBytes {
-			c.bad("request %s: applied at index %d after %d, with a result of %d bytes", id, r.index, last, len(r.result))
+			c.bad("request %s: applied at index %d after %d, with a result of %d bytes",
+				id, r.index, last, len(r.result))
 		}
 		last = r.index
 		return true
@@ -276,8 +291,10 @@ func (c *checker) checkIndexes() {
 				c.bad("application %s: missing from the request index", a.ID)
 			}
 		}
-		if a.ContextStopped && (a.State.Terminal() || a.Spec.Driver == "" || len(a.Live) > 0) {
-			c.bad("application %s: waits for driver %q, but is %s with live executors %v", a.ID, a.Spec.Driver, a.State, a.Live)
+		cannotWait := a.State.Terminal() || a.Spec.Driver == "" || len(a.Live) > 0
+		if a.ContextStopped && cannotWait {
+			c.bad("application %s: waits for driver %q, but is %s with live executors %v",
+				a.ID, a.Spec.Driver, a.State, a.Live)
 		}
 		if !a.State.Terminal() {
 			if inSparkIndex(a) {
@@ -401,22 +418,28 @@ func (c *checker) checkDriver(d *model.Driver, e *model.Executor, present bool) 
 	if d.State == model.DriverSubmitted != (d.Attempt == 0 && !d.State.Terminal()) || d.Attempt < 0 {
 		c.bad("driver %s: is %s after %d attempts", d.ID, d.State, d.Attempt)
 	}
-	if present && (e.Worker != d.Worker || d.State == model.DriverKilling && e.State.Live()) {
+	missedKill := present && d.State == model.DriverKilling && e.State.Live()
+	elsewhere := present && e.Worker != d.Worker
+	if elsewhere || missedKill {
 		c.bad("driver %s: is %s on worker %s, its attempt is %s on %s", d.ID, d.State, d.Worker, e.State, e.Worker)
 	}
 	if len(d.Failures) > model.MaxFailuresKept || len(d.Finished) > model.MaxDriverAttempts || d.EndedTick < 0 {
-		c.bad("driver %s: %d failures, keeps %d attempts, ended at %d", d.ID, len(d.Failures), len(d.Finished), d.EndedTick)
+		c.bad("driver %s: %d failures, keeps %d attempts, ended at %d",
+			d.ID, len(d.Failures), len(d.Finished), d.EndedTick)
 	}
 	last := model.ExecutorID(0)
 	for _, old := range d.Finished {
-		if old.App != d.ID.Owner() || old.ID <= last || int(old.ID) > d.Attempt || !old.State.Terminal() || present && old.ID == e.ID {
+		outOfOrder := old.ID <= last || int(old.ID) > d.Attempt
+		stillActive := present && old.ID == e.ID
+		if old.App != d.ID.Owner() || outOfOrder || !old.State.Terminal() || stillActive {
 			c.bad("driver %s: terminated attempt %s in state %s is inconsistent", d.ID, old.Ref(), old.State)
 		}
 		last = old.ID
 	}
 	active := 0
 	c.s.executors.walk(attemptsPrefix(d.Number), func(*model.Executor) bool { active++; return true })
-	if active > 1 || active == 1 && !present {
+	wrongAttempt := active == 1 && !present
+	if active > 1 || wrongAttempt {
 		c.bad("driver %s: %d active processes at attempt %d", d.ID, active, d.Attempt)
 	}
 }
@@ -457,7 +480,8 @@ func (c *checker) checkDriverApps() {
 			c.bad("application %s: missing from the index of driver %s", a.ID, a.Spec.Driver)
 		}
 		if d, ok := c.s.driver(a.Spec.Driver); !ok || d.State.Terminal() || a.Spec.Attempt != d.Attempt {
-			c.bad("application %s: is %s but attempt %d of driver %s has terminated", a.ID, a.State, a.Spec.Attempt, a.Spec.Driver)
+			c.bad("application %s: is %s but attempt %d of driver %s has terminated",
+				a.ID, a.State, a.Spec.Attempt, a.Spec.Driver)
 		}
 		return true
 	})
@@ -475,7 +499,8 @@ func (c *checker) checkAccess() {
 	c.s.tokens.tree.walk(func(k string, en *entry[model.Token]) bool {
 		t := en.rec
 		_, err := model.ParseRole(string(t.Role))
-		if err != nil || model.ValidTokenName(t.Name) != nil || t.ID != t.Hash.ID() || k != string(t.ID) || t.ExpiresTick < 0 {
+		wrongID := t.ID != t.Hash.ID() || k != string(t.ID)
+		if err != nil || model.ValidTokenName(t.Name) != nil || wrongID || t.ExpiresTick < 0 {
 			c.bad("token %s: name %q, role %q, expiry or hash is not valid", t.ID, t.Name, t.Role)
 		}
 		return true

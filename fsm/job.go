@@ -19,10 +19,13 @@ const reasonIndexes = 20
 func (t *tx) takeIndex(a *model.App, w model.WorkerID) *model.JobIndex {
 	j := a.Job
 	i := slices.IndexFunc(j.Waiting, func(x model.JobIndex) bool { return !slices.Contains(x.FailedOn, w) })
-	// If the command starts on no worker, new indexes would only delay the job's failure.
-	if i < 0 && startsNewIndex(a) && (len(j.Waiting) == 0 || j.Waiting[0].Failures == 0 || !t.startedNowhere(a)) {
-		j.Next++
-		return &model.JobIndex{Index: j.Next - 1}
+	if i < 0 && startsNewIndex(a) {
+		// If the command starts on no worker, new indexes would only delay the job's failure.
+		hopeless := len(j.Waiting) > 0 && j.Waiting[0].Failures > 0 && t.startedNowhere(a)
+		if !hopeless {
+			j.Next++
+			return &model.JobIndex{Index: j.Next - 1}
+		}
 	}
 	i = max(i, 0)
 	x := j.Waiting[i]
@@ -42,7 +45,9 @@ func (t *tx) handleJobExit(a *model.App, e *model.Executor) {
 		return
 	}
 	j := a.Job
-	if j.Gang != nil && (j.Gang.Aborted || e.Cause != model.CauseClean) {
+	breaksGang := j.Gang != nil && e.Cause != model.CauseClean
+	gangAborted := j.Gang != nil && j.Gang.Aborted
+	if breaksGang || gangAborted {
 		t.abortGang(a, e)
 		if e.Cause != model.CauseClean { // otherwise it finished before the kill, and so may all others
 			return
@@ -56,7 +61,8 @@ func (t *tx) handleJobExit(a *model.App, e *model.Executor) {
 	}
 	switch total := a.Spec.Completions; {
 	case j.Failed >= maxUnstarted && j.Failed < total && e.Cause == model.CauseStart && t.startedNowhere(a):
-		t.endApp(a, model.AppFailed, a.ExitCode, fmt.Sprintf("%d indexes failed and none has started; index %s", j.Failed, j.FirstFailure))
+		reason := fmt.Sprintf("%d indexes failed and none has started; index %s", j.Failed, j.FirstFailure)
+		t.endApp(a, model.AppFailed, a.ExitCode, reason)
 	case a.Completed+j.Failed < total:
 		t.steer(a)
 	case j.Failed == 0:
@@ -91,21 +97,25 @@ func (t *tx) retryIndex(a *model.App, e *model.Executor) {
 // failAttempt queues e's index for a retry, or fails it.
 func (t *tx) failAttempt(a *model.App, e *model.Executor) {
 	j, x := a.Job, *e.Job
+	ranMs := e.StateTick - max(e.LaunchTick, e.PlacedTick)
 	// The failure of a retry says more about its index than about the worker.
-	if e.Cause == model.CauseStart || x.Failures == 0 && e.StateTick-max(e.LaunchTick, e.PlacedTick) < a.Spec.Policy().Failure.QuickExitMs {
+	quickFirstFailure := x.Failures == 0 && ranMs < a.Spec.Policy().Failure.QuickExitMs
+	if e.Cause == model.CauseStart || quickFirstFailure {
 		t.suspect(j, e.Worker)
 	}
 	x.FailedTick = t.tick
 	if !slices.Contains(x.FailedOn, e.Worker) {
 		x.FailedOn = append(slices.Clip(x.FailedOn), e.Worker)
 	}
-	untried := len(x.FailedOn) < model.MaxWorkersTried && t.fitsExcept(a, a.Spec.Profile, avoidedBy(j, x, t.tick), noUsage)
+	untried := len(x.FailedOn) < model.MaxWorkersTried &&
+		t.fitsExcept(a, a.Spec.Profile, avoidedBy(j, x, t.tick), noUsage)
 	// A command that never started can try the other workers without using a retry.
 	if e.Cause == model.CauseApp || !untried {
 		x.Failures++
 	}
 	final := x.Failures > a.Spec.Retries
-	if e.Cause == model.CauseApp && len(x.FailedOn) > 1 && (final || !untried) {
+	nowhereLeft := final || !untried
+	if e.Cause == model.CauseApp && len(x.FailedOn) > 1 && nowhereLeft {
 		acquit(j, x.FailedOn[0]) // the index fails elsewhere too
 	}
 	if final {
@@ -121,7 +131,8 @@ func (t *tx) failAttempt(a *model.App, e *model.Executor) {
 // failIndex gives up on e's index. The first such index determines the job's exit code.
 func failIndex(a *model.App, e *model.Executor) {
 	j := a.Job
-	if j.Failed++; j.Failed == 1 {
+	j.Failed++
+	if j.Failed == 1 {
 		a.ExitCode, j.FirstFailure = exitCodeOf(e), describe(e)
 		if a.Spec.Completions > 1 {
 			j.FirstFailure = fmt.Sprintf("%d: %s", e.Job.Index, j.FirstFailure)
@@ -141,7 +152,8 @@ func (t *tx) suspect(j *model.JobProgress, w model.WorkerID) {
 		j.Suspects = append(j.Suspects, model.Suspect{Worker: w})
 	}
 	s := &j.Suspects[i]
-	if s.Failures++; s.Failures >= model.QuickFailuresLimit {
+	s.Failures++
+	if s.Failures >= model.QuickFailuresLimit {
 		s.UntilTick = t.tick + model.ExclusionMs
 	}
 }
@@ -227,7 +239,8 @@ func (c *checker) checkJob(a *model.App) {
 		return
 	}
 	if j.Gang != nil {
-		if c.checkGangJob(a); j.Gang.Aborted {
+		c.checkGangJob(a)
+		if j.Gang.Aborted {
 			return
 		}
 	}
@@ -244,7 +257,9 @@ func (c *checker) checkJob(a *model.App) {
 		return true
 	})
 	slices.Sort(open)
-	if n := len(open); n+a.Completed+j.Failed != j.Next || j.Next > a.Spec.Completions || len(slices.Compact(open)) != n {
-		c.bad("application %s: %d indexes are started, but %d succeeded, %d failed and %d are open or duplicated", a.ID, j.Next, a.Completed, j.Failed, n)
+	n := len(open)
+	if n+a.Completed+j.Failed != j.Next || j.Next > a.Spec.Completions || len(slices.Compact(open)) != n {
+		c.bad("application %s: %d indexes are started, but %d succeeded, %d failed and %d are open or duplicated",
+			a.ID, j.Next, a.Completed, j.Failed, n)
 	}
 }

@@ -91,7 +91,8 @@ func (t *tx) addUsageRecord(r *model.UsageRecord) {
 // Ledger visits the usage since the start of firstDay: the ledger's records, and then what each unfinished
 // process has used until tick, which is at the time wall. A day and tenant may be visited many times.
 func (v *View) Ledger(firstDay, tick, wall int64, visit func(model.UsageRecord)) {
-	v.s.ledger.tree.m.Ascend(string(numKey(uint64(max(0, firstDay)))), func(_ string, e *entry[model.UsageRecord]) bool {
+	from := string(numKey(uint64(max(0, firstDay))))
+	v.s.ledger.tree.m.Ascend(from, func(_ string, e *entry[model.UsageRecord]) bool {
 		visit(*e.rec)
 		return true
 	})
@@ -127,12 +128,14 @@ func (c *checker) checkLedger() {
 	c.s.ledgerDays.tree.walk(func(day string, want int) bool {
 		n := 0
 		c.s.ledger.walk([]byte(day), func(r *model.UsageRecord) bool {
-			if n++; r.Day < 0 {
+			n++
+			if r.Day < 0 {
 				c.bad("ledger: negative day %d", r.Day)
 			}
 			return true
 		})
-		if indexed += n; n != want || n == 0 || n > maxLedgerTenants+1 {
+		indexed += n
+		if n != want || n == 0 || n > maxLedgerTenants+1 {
 			c.bad("ledger: day %x has %d records and counts %d; the limit is %d", day, n, want, maxLedgerTenants+1)
 		}
 		return true

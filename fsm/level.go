@@ -41,7 +41,8 @@ func (v *View) CheckLevel(c *replogv1.Command) error { return checkLevel(c, v.Fe
 // checkSupported returns an error for a feature level that this version cannot apply.
 func checkSupported(level uint32) error {
 	if level > MaxFeatureLevel {
-		return fmt.Errorf("it has feature level %d, but this version supports up to %d; upgrade Hearth", level, MaxFeatureLevel)
+		return fmt.Errorf("it has feature level %d, but this version supports up to %d; upgrade Hearth",
+			level, MaxFeatureLevel)
 	}
 	return nil
 }

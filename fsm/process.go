@@ -75,7 +75,8 @@ func (t *tx) moveProcess(e *model.Executor, state model.ExecutorState, reason st
 	if reason != "" || state == model.ExecutorRunning { // RUNNING clears the launch's progress
 		e.Reason = model.TrimReason(reason)
 	}
-	if (state == model.ExecutorLaunching || state == model.ExecutorRunning) && e.LaunchTick == 0 {
+	launched := state == model.ExecutorLaunching || state == model.ExecutorRunning
+	if launched && e.LaunchTick == 0 {
 		e.LaunchTick = t.tick
 	}
 	if state == model.ExecutorRunning && e.RunningTick == 0 {
@@ -158,7 +159,9 @@ func (t *tx) endProcess(e *model.Executor, how exitStatus) {
 
 // loseProcess marks a process LOST without counting a failure.
 func (t *tx) loseProcess(e *model.Executor, reason string, known evidence) {
-	t.endProcess(e, exitStatus{state: model.ExecutorLost, cause: model.CauseInfra, exitCode: -1, reason: reason, known: known})
+	t.endProcess(e, exitStatus{
+		state: model.ExecutorLost, cause: model.CauseInfra, exitCode: -1, reason: reason, known: known,
+	})
 }
 
 // applyReport applies a worker's report. Reports from another worker or incarnation, and illegal
@@ -184,8 +187,9 @@ func (t *tx) applyReport(worker model.WorkerID, incarnation uint64, rep model.Ex
 	}
 	t.lockPython(e, rep.PythonLock)
 	// Progress, such as that of a download, restarts the launch timeout.
-	progress := rep.State == model.ExecutorLaunching && e.State == rep.State && rep.Progress != 0 && rep.Progress != e.Progress &&
-		t.tick-e.PlacedTick <= model.MaxFetchMs
+	stillLaunching := rep.State == model.ExecutorLaunching && e.State == rep.State
+	advanced := rep.Progress != 0 && rep.Progress != e.Progress
+	progress := stillLaunching && advanced && t.tick-e.PlacedTick <= model.MaxFetchMs
 	if progress || e.State.CanBecome(state) {
 		t.moveProcess(e, state, rep.Reason).Progress = rep.Progress
 	}
@@ -197,7 +201,9 @@ const maxSignal = 127
 // classifyExit derives the final state and cause from a report. A failure of an executor that was
 // already being stopped is attributed to the kill.
 func classifyExit(e *model.Executor, rep model.ExecutorReport) exitStatus {
-	end := exitStatus{state: rep.State, exitCode: max(rep.ExitCode, -1), pid: rep.PID, reason: rep.Reason, known: processGone}
+	end := exitStatus{
+		state: rep.State, exitCode: max(rep.ExitCode, -1), pid: rep.PID, reason: rep.Reason, known: processGone,
+	}
 	end.cpuMs, end.maxRSSMiB = max(rep.CPUMs, 0), max(rep.MaxRSSMiB, 0)
 	if rep.ReasonCode == model.ReasonTaskFailed {
 		end.code = rep.ReasonCode

@@ -54,7 +54,11 @@ func (v *View) Python(owner model.AppID) (spec *model.Python, lock string) {
 		}
 		driver = a.Spec.Driver
 	}
-	if d, ok := v.Driver(driver); ok && (d.Spec.Spark || driver.Owner() == owner) {
+	d, ok := v.Driver(driver)
+	if !ok {
+		return nil, ""
+	}
+	if d.Spec.Spark || driver.Owner() == owner {
 		return d.Spec.Python, d.PythonLock
 	}
 	return nil, ""

@@ -262,7 +262,8 @@ func (t *tx) trimFinished(a *model.App, limit int) {
 		}
 		_, found := slices.BinarySearch(a.Job.FailedIndexes, e.Job.Index)
 		g := a.Gang()
-		return found || g != nil && g.Aborted && g.Culprit == e.ID
+		abortedGang := g != nil && g.Aborted && g.Culprit == e.ID
+		return found || abortedGang
 	}
 	evicted, kept := make([]*model.Executor, 0, drop), make([]*model.Executor, 0, limit)
 	for i, e := range a.Finished {

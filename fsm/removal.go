@@ -80,7 +80,8 @@ func (t *tx) checkNotRemoved(c *replogv1.Command) Result {
 	_, tokenExists := t.tokens.get([]byte(c.GetCredential()))
 	revoked := model.IsTokenID(c.GetCredential()) && !tokenExists
 	attempt, isDriver := callingAttempt(c)
-	if revoked || isDriver && r.Covers(attempt.App) {
+	removedDriver := isDriver && r.Covers(attempt.App)
+	if revoked || removedDriver {
 		return reject(model.RejectNotOwner, "%s is no longer valid: %s", c.GetCredential(), model.RemovedReason(r.User))
 	}
 	return Result{}

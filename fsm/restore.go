@@ -56,7 +56,8 @@ func readSnapshot(r io.Reader, batch uint64) (*state, error) {
 		return nil, err
 	}
 	if head.GetFormat() != snapshotFormat {
-		return nil, snapshotErrorf("unsupported format %d; this version reads format %d", head.GetFormat(), snapshotFormat)
+		return nil, snapshotErrorf("unsupported format %d; this version reads format %d",
+			head.GetFormat(), snapshotFormat)
 	}
 	if head.GetTick() < 0 || head.GetTick() > maxTick {
 		return nil, snapshotErrorf("header: invalid tick %d", head.GetTick())
@@ -157,8 +158,10 @@ func newBuilder(head *replogv1.SnapshotHeader, batch uint64) *builder {
 	base.meta = meta{
 		cluster: codec.ClusterFromProto(head.GetCluster()), settings: &settings,
 		featureLevel: head.GetFeatureLevel(), nextApp: head.GetNextApp(), evictedThrough: head.GetEvictedThrough(),
-		lastDriver: head.GetLastDriver(), driverCursor: model.WorkerID(head.GetDriverCursor()), predecessor: head.GetPredecessor(),
-		predecessorIndex: head.GetPredecessorIndex(), ticketKey: head.GetTicketKey(), lastGeneration: head.GetLastGeneration(),
+		lastDriver: head.GetLastDriver(), driverCursor: model.WorkerID(head.GetDriverCursor()),
+		predecessor:      head.GetPredecessor(),
+		predecessorIndex: head.GetPredecessorIndex(), ticketKey: head.GetTicketKey(),
+		lastGeneration: head.GetLastGeneration(),
 	}
 	base.tick = head.GetTick()
 	base.hash = new(hasher).meta(&base.meta)
@@ -285,9 +288,9 @@ func (b *builder) addExecutor(e *model.Executor) error {
 	a, ofApp := b.t.findApp(e.App)
 	_, ofDriver := b.t.findDriver(model.DriverID(e.App))
 	switch {
-	case !ofApp && !ofDriver || e.ID < 0:
+	case !ofApp && !ofDriver, e.ID < 0:
 		return fmt.Errorf("executor %s: not preceded by its application or driver", e.Ref())
-	case ofDriver && (e.ID < 1 || e.State.Terminal()):
+	case ofDriver && e.ID < 1, ofDriver && e.State.Terminal():
 		return fmt.Errorf("attempt %s: terminal, or not numbered from 1", e.Ref())
 	case e.State.Terminal():
 		own, _ := b.t.apps.edit(numKey(a.Number))
@@ -326,7 +329,8 @@ func (b *builder) addRequest(p *replogv1.CachedResult) error {
 		return fmt.Errorf("request %q: result: %w", p.GetRequestId(), err)
 	}
 	b.t.seq++
-	b.t.requests.insert([]byte(p.GetRequestId()), &cachedResult{id: p.GetRequestId(), index: p.GetIndex(), seq: b.t.seq, result: p.GetResult()})
+	cached := &cachedResult{id: p.GetRequestId(), index: p.GetIndex(), seq: b.t.seq, result: p.GetResult()}
+	b.t.requests.insert([]byte(p.GetRequestId()), cached)
 	b.t.reqOrder.put(numKey(b.t.seq), p.GetRequestId())
 	b.t.byReq.remove([]byte(p.GetRequestId()))
 	b.t.driverReq.remove([]byte(p.GetRequestId()))

@@ -44,7 +44,8 @@ func (v *View) LastEvent() (model.AuditLine, bool) {
 func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 	now := v.s
 	if need := backup.FeatureLevel(); need > v.FeatureLevel() {
-		return nil, fmt.Errorf("%w: this restore needs feature level %d, but the cluster is at level %d; upgrade all masters, "+
+		return nil, fmt.Errorf("%w: this restore needs feature level %d, but the cluster is at level %d; "+
+			"upgrade all masters, "+
 			"then run `hearth operator upgrade finalize`", model.ErrRejected, need, v.FeatureLevel())
 	}
 	t := beginRollback(backup, v, r)
@@ -67,7 +68,8 @@ func (v *View) Restored(backup *View, r Rollback) (*Snapshot, error) {
 		t.meta.predecessor = origin
 		t.dropTokens(func(tok *model.Token) bool {
 			_, current := now.tokens.get([]byte(tok.ID))
-			return current || tok.ExpiresWall != 0 && tok.ExpiresWall <= r.Wall
+			expired := tok.ExpiresWall != 0 && tok.ExpiresWall <= r.Wall
+			return current || expired
 		})
 	}
 	settings = settings.WithGroupsOf(v.Settings())
@@ -96,7 +98,8 @@ func (t *tx) mergeSecrets(now, backup *View) {
 		seen = now.s.meta.predecessorIndex
 	}
 	newer := backup.Cluster().ID == t.meta.predecessor && backup.Index() > seen
-	if t.meta.predecessorIndex = seen; newer {
+	t.meta.predecessorIndex = seen
+	if newer {
 		t.meta.predecessorIndex = backup.Index()
 	}
 	put := func(s model.StoredSecret, inherited bool) {
@@ -104,8 +107,10 @@ func (t *tx) mergeSecrets(now, backup *View) {
 		t.putSecret(&s)
 	}
 	for s := range backup.Secrets {
+		_, exists := now.Secret(s.Owner, s.Name)
 		// One that an earlier restore has brought, and that is missing now, was deleted here.
-		if _, exists := now.Secret(s.Owner, s.Name); newer && (exists || s.CreateIndex > seen) {
+		deletedHere := !exists && s.CreateIndex <= seen
+		if newer && !deletedHere {
 			put(*s, true)
 		} else {
 			t.secrets.remove(secretKey(s.Owner, s.Name))
@@ -122,7 +127,8 @@ func (t *tx) mergeSecrets(now, backup *View) {
 // Errors wrap model.ErrRejected.
 func (v *View) Recovered(survivor model.MasterID, cluster model.ClusterIdentity, r Rollback) (*Snapshot, error) {
 	if m, ok := v.Master(survivor); ok && m.Removed {
-		return nil, fmt.Errorf("%w: master %s was removed from the cluster; recover from another master", model.ErrRejected, survivor)
+		return nil, fmt.Errorf("%w: master %s was removed from the cluster; recover from another master",
+			model.ErrRejected, survivor)
 	}
 	t := beginRollback(v, v, r)
 	t.meta.cluster = cluster
@@ -133,7 +139,8 @@ func (v *View) Recovered(survivor model.MasterID, cluster model.ClusterIdentity,
 		}
 	}
 	t.addAudit(&model.AuditLine{
-		Index: t.index, Wall: r.Wall, Principal: principalMaster, Action: "recover cluster", Object: string(survivor), Outcome: model.AuditOK,
+		Index: t.index, Wall: r.Wall, Principal: principalMaster,
+		Action: "recover cluster", Object: string(survivor), Outcome: model.AuditOK,
 	})
 	return t.finishRollback()
 }

@@ -107,7 +107,10 @@ func (v *Scheduling) nextWake(a *model.App) int64 {
 
 // sooner returns the earlier of two ticks, treating 0 as unset.
 func sooner(a, b int64) int64 {
-	if a == 0 || b > 0 && b < a {
+	if a == 0 {
+		return b
+	}
+	if b > 0 && b < a {
 		return b
 	}
 	return a

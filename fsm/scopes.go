@@ -11,7 +11,8 @@ import (
 
 // countsAllocated reports whether the settings require the allocated index.
 func countsAllocated(s *model.Settings) bool {
-	return s.Policy == model.PolicyFair || len(s.Queues) > 0 || s.UserCores > 0 || s.UserMemoryMiB > 0 || len(s.Users) > 0
+	limitsUsers := s.UserCores > 0 || s.UserMemoryMiB > 0 || len(s.Users) > 0
+	return s.Policy == model.PolicyFair || len(s.Queues) > 0 || limitsUsers
 }
 
 // driversPart names the part of a scope that drivers hold.
@@ -115,9 +116,11 @@ func (t *tx) exceeds(a model.Scope, limit model.Limit, more model.Amount) string
 	allocated := t.allocatedTo(a)
 	switch cores, memoryMiB := limit.Left(allocated); {
 	case more.Cores > cores:
-		return fmt.Sprintf("holds %d cores; %d more would exceed the limit of %d", allocated.Cores, more.Cores, limit.Cores)
+		return fmt.Sprintf("holds %d cores; %d more would exceed the limit of %d",
+			allocated.Cores, more.Cores, limit.Cores)
 	case more.MemoryMiB > memoryMiB:
-		return fmt.Sprintf("holds %d MiB; %d more would exceed the limit of %d", allocated.MemoryMiB, more.MemoryMiB, limit.MemoryMiB)
+		return fmt.Sprintf("holds %d MiB; %d more would exceed the limit of %d",
+			allocated.MemoryMiB, more.MemoryMiB, limit.MemoryMiB)
 	}
 	return ""
 }

@@ -49,9 +49,11 @@ func (t *tx) setSecret(c *replogv1.Command, p *replogv1.SetSecret) Result {
 	}
 	switch {
 	case count > model.MaxUserSecrets || size > model.MaxUserSecretBytes:
-		return reject(model.RejectTooMany, "a user may have %d secrets with %d bytes in total; delete unused ones", model.MaxUserSecrets, model.MaxUserSecretBytes)
+		return reject(model.RejectTooMany, "a user may have %d secrets with %d bytes in total; delete unused ones",
+			model.MaxUserSecrets, model.MaxUserSecretBytes)
 	case !exists && t.secrets.n >= model.MaxSecrets:
-		return reject(model.RejectTooMany, "the cluster has %d secrets, which is the limit; delete unused ones", model.MaxSecrets)
+		return reject(model.RejectTooMany,
+			"the cluster has %d secrets, which is the limit; delete unused ones", model.MaxSecrets)
 	}
 	s.UpdatedWall, s.CreateIndex, s.Inherited = t.wall, t.index, false
 	if exists {
@@ -92,7 +94,9 @@ func (t *tx) admitSecrets(c *replogv1.Command, secrets map[string]string) (Resul
 	}
 	for _, target := range slices.Sorted(maps.Keys(secrets)) {
 		if _, ok := t.secrets.get(secretKey(t.callerName(c), secrets[target])); !ok {
-			return reject(model.RejectInvalid, "secret for %s: %s has no secret of that name; create it with `hearth secret set`", target, t.callerName(c)), false
+			return reject(model.RejectInvalid,
+				"secret for %s: %s has no secret of that name; create it with `hearth secret set`",
+				target, t.callerName(c)), false
 		}
 	}
 	return Result{}, true
@@ -125,7 +129,8 @@ func (t *tx) inheritSecretProperties(spec *model.AppSpec) {
 		return
 	}
 	properties := maps.Clone(d.Spec.Secrets)
-	if maps.DeleteFunc(properties, func(target, _ string) bool { return !model.IsPropertyTarget(target) }); len(properties) > 0 {
+	maps.DeleteFunc(properties, func(target, _ string) bool { return !model.IsPropertyTarget(target) })
+	if len(properties) > 0 {
 		spec.Secrets, spec.Require = properties, model.WithCapability(spec.Require, model.CapabilitySecrets)
 	}
 }
@@ -140,9 +145,13 @@ func (t *tx) admitAppSecrets(c *replogv1.Command, spec *model.AppSpec) (Result, 
 	for _, target := range slices.Sorted(maps.Keys(spec.Secrets)) {
 		switch {
 		case inCluster && !slices.Contains(slices.Sorted(maps.Values(d.Spec.Secrets)), spec.Secrets[target]):
-			return reject(model.RejectInvalid, "secret for %s: a driver may pass on only its own secrets; submit the driver with --secret", target), false
+			return reject(model.RejectInvalid,
+				"secret for %s: a driver may pass on only its own secrets; submit the driver with --secret",
+				target), false
 		case !inCluster && model.IsPropertyTarget(target):
-			return reject(model.RejectInvalid, "secret for %s: a client-mode driver gets no secrets; use a variable, or `hearth spark submit`", target), false
+			return reject(model.RejectInvalid,
+				"secret for %s: a client-mode driver gets no secrets; use a variable, or `hearth spark submit`",
+				target), false
 		}
 	}
 	return t.admitSecrets(c, spec.Secrets)

@@ -174,24 +174,30 @@ func (f *frameWriter) records(s *state) {
 		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Token{Token: codec.TokenToProto(t)}})
 	})
 	s.secrets.walk(nil, func(x *model.StoredSecret) bool {
-		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Secret{Secret: codec.StoredSecretToProto(x)}})
+		kind := &replogv1.SnapshotRecord_Secret{Secret: codec.StoredSecretToProto(x)}
+		return f.record(&replogv1.SnapshotRecord{Kind: kind})
 	})
 	s.removals.walk(nil, func(r *model.Removal) bool {
-		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Removal{Removal: codec.RemovalToProto(r)}})
+		kind := &replogv1.SnapshotRecord_Removal{Removal: codec.RemovalToProto(r)}
+		return f.record(&replogv1.SnapshotRecord{Kind: kind})
 	})
 	s.servers.walk(nil, func(c *model.UserServer) bool {
-		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_UserServer{UserServer: codec.UserServerToProto(c)}})
+		kind := &replogv1.SnapshotRecord_UserServer{UserServer: codec.UserServerToProto(c)}
+		return f.record(&replogv1.SnapshotRecord{Kind: kind})
 	})
 	s.history.walk(nil, func(j *model.HistoryRecord) bool {
-		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_History{History: codec.HistoryRecordToProto(j)}})
+		kind := &replogv1.SnapshotRecord_History{History: codec.HistoryRecordToProto(j)}
+		return f.record(&replogv1.SnapshotRecord{Kind: kind})
 	})
 	s.ledger.walk(nil, func(r *model.UsageRecord) bool {
-		return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Usage{Usage: codec.UsageRecordToProto(r)}})
+		kind := &replogv1.SnapshotRecord_Usage{Usage: codec.UsageRecordToProto(r)}
+		return f.record(&replogv1.SnapshotRecord{Kind: kind})
 	})
 }
 
 func (f *frameWriter) executor(e *model.Executor) bool {
-	return f.record(&replogv1.SnapshotRecord{Kind: &replogv1.SnapshotRecord_Executor{Executor: codec.ExecutorToProto(e)}})
+	kind := &replogv1.SnapshotRecord_Executor{Executor: codec.ExecutorToProto(e)}
+	return f.record(&replogv1.SnapshotRecord{Kind: kind})
 }
 
 // ErrSnapshot means that a snapshot is corrupt, truncated or in an unsupported format.

@@ -60,21 +60,24 @@ func (t *tx) killContext(c *replogv1.Command, d *model.Driver, a *model.App, rea
 // lostItsContext reports whether e is a driver attempt that failApp or killContext is stopping. Its
 // program hears of that from Spark, and may exit with 0 before the signal arrives.
 func lostItsContext(e *model.Executor) bool {
-	return model.IsDriver(e.App) && (e.Cause == model.CauseApp || e.Cause == model.CauseKill)
+	stopped := e.Cause == model.CauseApp || e.Cause == model.CauseKill
+	return model.IsDriver(e.App) && stopped
 }
 
 // endStoppedContexts ends the applications that wait for d's exit, because d starts another one.
 func (t *tx) endStoppedContexts(d *model.Driver) {
 	for _, a := range t.appsOf(d) {
 		if a.ContextStopped {
-			t.endApp(a, model.AppFinished, model.ExitUnknown, "the SparkContext was stopped, and the driver started another")
+			t.endApp(a, model.AppFinished, model.ExitUnknown,
+				"the SparkContext was stopped, and the driver started another")
 		}
 	}
 }
 
 // hasLaterContext reports whether d has registered a Spark application after a. That one gets d's outcome.
 func (t *tx) hasLaterContext(d *model.Driver, a *model.App) bool {
-	return slices.ContainsFunc(t.appsOf(d), func(b *model.App) bool { return b.Spec.Spark != nil && b.Number > a.Number })
+	later := func(b *model.App) bool { return b.Spec.Spark != nil && b.Number > a.Number }
+	return slices.ContainsFunc(t.appsOf(d), later)
 }
 
 // OverheadMiB returns the part of an active process's memory that is model.Overhead.

@@ -105,7 +105,8 @@ func newState() *state {
 		idle:         newIndex[uint64](),
 		gone:         newIndex[string](),
 		reqOrder:     newIndex[string](),
-		driverReq:    newIndex[uint64](), waiting: newIndex[struct{}](), endedDrivers: newIndex[uint64](), byDriver: newIndex[uint64](),
+		driverReq:    newIndex[uint64](), waiting: newIndex[struct{}](),
+		endedDrivers: newIndex[uint64](), byDriver: newIndex[uint64](),
 		deadlines: newIndex[struct{}](), backlogs: newIndex[backlog](), gangPorts: newIndex[struct{}](),
 		auditByQuota: newIndex[uint64](), auditCounts: newIndex[int](), auditExpiring: newIndex[int64](),
 	}

@@ -43,13 +43,15 @@ func (t *tx) processTerminated(kind TerminationKind, app model.AppID, driver mod
 
 func (t *tx) appTerminated(a *model.App) {
 	t.terminations = append(t.terminations, Termination{
-		Kind: TerminatedApp, App: a.ID, Driver: a.Spec.Driver, State: string(a.State), ExitCode: a.ExitCode, Reason: a.Reason,
+		Kind: TerminatedApp, App: a.ID, Driver: a.Spec.Driver,
+		State: string(a.State), ExitCode: a.ExitCode, Reason: a.Reason,
 	})
 }
 
 func (t *tx) driverTerminated(d *model.Driver) {
 	t.terminations = append(t.terminations, Termination{
-		Kind: TerminatedDriver, Driver: d.ID, Worker: d.Worker, State: string(d.State), ExitCode: d.ExitCode, Reason: d.Reason,
+		Kind: TerminatedDriver, Driver: d.ID, Worker: d.Worker,
+		State: string(d.State), ExitCode: d.ExitCode, Reason: d.Reason,
 	})
 }
 

@@ -81,7 +81,8 @@ func begin(s *state, index, batch uint64) *tx {
 		waiting: s.waiting.begin(), reqOrder: s.reqOrder.begin(), backlogs: s.backlogs.begin(),
 		deadlines: s.deadlines.begin(), historyOrder: s.historyOrder.begin(), ledgerDays: s.ledgerDays.begin(),
 		holds: s.holds.begin(), victims: s.victims.begin(), gangPorts: s.gangPorts.begin(),
-		auditByQuota: s.auditByQuota.begin(), auditCounts: s.auditCounts.begin(), auditExpiring: s.auditExpiring.begin(),
+		auditByQuota: s.auditByQuota.begin(), auditCounts: s.auditCounts.begin(),
+		auditExpiring: s.auditExpiring.begin(),
 	}
 	t.masters = s.masters.begin(t, (*model.Master).Clone, t.hasher.master)
 	t.workers = s.workers.begin(t, cloneWorker, t.hasher.worker)
@@ -122,7 +123,8 @@ func (t *tx) commit() *state {
 		index: t.index, tick: t.tick, meta: t.meta, seq: t.seq,
 		masters: t.masters.commit(), workers: t.workers.commit(), apps: t.apps.commit(),
 		executors: t.executors.commit(), requests: t.requests.commit(), audit: t.audit.commit(),
-		tokens: t.tokens.commit(), drivers: t.drivers.commit(), history: t.history.commit(), servers: t.servers.commit(),
+		tokens: t.tokens.commit(), drivers: t.drivers.commit(), history: t.history.commit(),
+		servers: t.servers.commit(),
 		secrets: t.secrets.commit(), removals: t.removals.commit(),
 		byWorker: t.byWorker.commit(), usage: t.usage.commit(), allocated: t.allocated.commit(), gone: t.gone.commit(),
 		byReq: t.byReq.commit(), spark: t.spark.commit(), ended: t.ended.commit(), idle: t.idle.commit(),
@@ -130,7 +132,8 @@ func (t *tx) commit() *state {
 		waiting: t.waiting.commit(), reqOrder: t.reqOrder.commit(), backlogs: t.backlogs.commit(),
 		historyOrder: t.historyOrder.commit(), ledger: t.ledger.commit(), ledgerDays: t.ledgerDays.commit(),
 		holds: t.holds.commit(), victims: t.victims.commit(), gangPorts: t.gangPorts.commit(),
-		auditByQuota: t.auditByQuota.commit(), auditCounts: t.auditCounts.commit(), auditExpiring: t.auditExpiring.commit(),
+		auditByQuota: t.auditByQuota.commit(), auditCounts: t.auditCounts.commit(),
+		auditExpiring: t.auditExpiring.commit(),
 	}
 	// Committing the tables updates the deadline index and totals, so these come last.
 	next.deadlines, next.sums = t.deadlines.commit(), t.sums
@@ -186,7 +189,8 @@ func checkEnvelope(c *replogv1.Command) error {
 	}
 	if len(c.GetPrincipal()) > model.MaxNameBytes || len(c.GetProposer()) > model.MaxNameBytes ||
 		len(c.GetFrom()) > model.MaxNameBytes || len(c.GetCredential()) > model.MaxNameBytes {
-		return fmt.Errorf("%w: principal, proposer, origin or credential has more than %d bytes", model.ErrInvalid, model.MaxNameBytes)
+		return fmt.Errorf("%w: principal, proposer, origin or credential has more than %d bytes",
+			model.ErrInvalid, model.MaxNameBytes)
 	}
 	return nil
 }

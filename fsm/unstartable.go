@@ -61,10 +61,12 @@ func (t *tx) shortenExclusions(a *model.App) {
 // and the other workers still have no room.
 func (t *tx) failUnstartable(a *model.App, e *model.Executor) bool {
 	failedOn, latest := t.unstartable(a, e.PlacedTick-1)
-	if len(failedOn) < 2 || !failedOn[e.Worker] || e.PlacedTick < latest+model.RetryWaitMs || t.fitsExcept(a, a.Spec.Profile, failedOn, t.usedOn) {
+	failedAgain := len(failedOn) >= 2 && failedOn[e.Worker] && e.PlacedTick >= latest+model.RetryWaitMs
+	if !failedAgain || t.fitsExcept(a, a.Spec.Profile, failedOn, t.usedOn) {
 		return false
 	}
 	t.endApp(a, model.AppFailed, exitCodeOf(e),
-		fmt.Sprintf("the command failed to start on %d workers and has started on none; last failure: %s", len(failedOn), describe(e)))
+		fmt.Sprintf("the command failed to start on %d workers and has started on none; last failure: %s",
+			len(failedOn), describe(e)))
 	return true
 }

@@ -15,7 +15,9 @@ func (t *tx) startUserServer(c *replogv1.Command, p *replogv1.StartUserServer) R
 	if p.GetHistoryOf() != "" {
 		return t.startHistoryServer(c, p)
 	}
-	next := codec.UserServerFromProto(&replogv1.UserServer{User: c.GetPrincipal(), Verified: t.verified(c), Properties: p.GetProperties()})
+	next := codec.UserServerFromProto(&replogv1.UserServer{
+		User: c.GetPrincipal(), Verified: t.verified(c), Properties: p.GetProperties(),
+	})
 	old, running := t.connectDriver(next.Owner())
 	if running && !p.GetRestart() {
 		return Result{Driver: old.ID}
@@ -44,7 +46,8 @@ func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartUserServer
 		return reject(model.RejectUnknownApp, "the history has no application %.64q with an event log", app)
 	}
 	if r, removed := t.removals.get([]byte(rec.Principal)); removed && r.Covers(app) {
-		return reject(model.RejectUnknownApp, "application %s has no History Server, because %s", app, model.RemovedReason(r.User))
+		return reject(model.RejectUnknownApp, "application %s has no History Server, because %s",
+			app, model.RemovedReason(r.User))
 	}
 	next := &model.UserServer{User: rec.Principal, Verified: rec.Verified, HistoryOf: app}
 	if old, running := t.connectDriver(next.Key()); running {
@@ -58,7 +61,8 @@ func (t *tx) startHistoryServer(c *replogv1.Command, p *replogv1.StartUserServer
 		return reject(model.RejectInvalid, "%v", err)
 	}
 	res := t.queueDriver(&model.Driver{Principal: rec.Principal, Verified: rec.Verified, HistoryOf: app}, spec)
-	if next.Driver = res.Driver; res.Rejection == model.RejectNone {
+	next.Driver = res.Driver
+	if res.Rejection == model.RejectNone {
 		t.putUserServer(next)
 		t.auditLine(c, "start History Server", string(app))
 	}
@@ -84,12 +88,15 @@ func (t *tx) admitConnectProperties(s *model.UserServer) (Result, bool) {
 		}
 	}
 	old, exists := t.servers.get([]byte(s.Key()))
+	hadProperties := exists && len(old.Properties) > 0
 	switch {
 	case bytes > model.MaxConnectPropertyBytes:
-		return reject(model.RejectInvalid, "the Spark properties have %d bytes, and the limit is %d: use --reset to remove the saved ones",
+		return reject(model.RejectInvalid,
+			"the Spark properties have %d bytes, and the limit is %d: use --reset to remove the saved ones",
 			bytes, model.MaxConnectPropertyBytes), false
-	case len(s.Properties) > 0 && t.servers.n >= model.MaxUserServers && (!exists || len(old.Properties) == 0):
-		return reject(model.RejectTooMany, "%d users have a Spark Connect server or saved properties, which is the limit: use the default properties",
+	case len(s.Properties) > 0 && !hadProperties && t.servers.n >= model.MaxUserServers:
+		return reject(model.RejectTooMany,
+			"%d users have a Spark Connect server or saved properties, which is the limit: use the default properties",
 			t.servers.n), false
 	}
 	return Result{}, true
@@ -105,7 +112,8 @@ func (t *tx) putUserServer(s *model.UserServer) {
 
 // releaseUserServer removes a terminated driver from its owner's record, if it is there.
 func (t *tx) releaseUserServer(d *model.Driver) {
-	if s, ok := t.servers.get([]byte(model.ServerKey(model.QualifiedName(d.Principal, d.Verified), d.HistoryOf))); ok && s.Driver == d.ID {
+	key := model.ServerKey(model.QualifiedName(d.Principal, d.Verified), d.HistoryOf)
+	if s, ok := t.servers.get([]byte(key)); ok && s.Driver == d.ID {
 		stopped := *s
 		stopped.Driver = ""
 		t.putUserServer(&stopped)
@@ -135,9 +143,10 @@ func (b *builder) addUserServer(s *model.UserServer) error {
 func (c *checker) checkUserServers() {
 	c.s.servers.walk(nil, func(s *model.UserServer) bool {
 		d, ok := c.s.driver(s.Driver)
+		sameOwner := ok && d.Principal == s.User && d.Verified == s.Verified
 		switch {
 		case s.Driver == "" && len(s.Properties) > 0:
-		case !ok || d.State.Terminal() || d.Principal != s.User || d.Verified != s.Verified || d.HistoryOf != s.HistoryOf:
+		case !sameOwner || d.State.Terminal() || d.HistoryOf != s.HistoryOf:
 			c.bad("Spark Connect server of %q: %q is not an active driver of that user", s.Owner(), s.Driver)
 		}
 		return true
@@ -161,7 +170,8 @@ func (v *View) CountHistoryServers(owner string) (n int) {
 }
 
 func tooManyHistoryServers(user string) Result {
-	return reject(model.RejectTooMany, "%s has %d History Servers, which is the limit: one must become idle", user, model.MaxHistoryServers)
+	return reject(model.RejectTooMany, "%s has %d History Servers, which is the limit: one must become idle",
+		user, model.MaxHistoryServers)
 }
 
 // CheckHistoryServer returns an error if the owner's limits leave no room for a History Server of rec. A waiting

@@ -15,7 +15,8 @@ func (v *Scheduling) Without(processes []model.ExecutorRef) *Scheduling {
 		t.killProcess(ref, "")
 		if e, ok := t.findProcess(ref); ok {
 			t.wall = e.PlacedWall + t.tick - e.PlacedTick
-			t.endProcess(e, exitStatus{state: model.ExecutorKilled, cause: model.CauseKill, exitCode: -1, known: processGone})
+			killed := exitStatus{state: model.ExecutorKilled, cause: model.CauseKill, exitCode: -1, known: processGone}
+			t.endProcess(e, killed)
 		}
 	}
 	for _, ref := range processes {

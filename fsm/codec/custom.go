@@ -52,7 +52,12 @@ func ProfileToProto(p model.Profile) *replogv1.Profile {
 
 // ProfileFromProto is the inverse of ProfileToProto.
 func ProfileFromProto(p *replogv1.Profile) model.Profile {
-	return model.Profile{Cores: int(p.GetCores()), MemoryMiB: p.GetMemoryMib(), Overhead: profileOverhead(p), Resources: profileResources(p)}
+	return model.Profile{
+		Cores:     int(p.GetCores()),
+		MemoryMiB: p.GetMemoryMib(),
+		Overhead:  profileOverhead(p),
+		Resources: profileResources(p),
+	}
 }
 
 func profileOverhead(p *replogv1.Profile) model.Overhead {
