@@ -43,7 +43,8 @@ type accessServer struct {
 func (s *accessServer) CreateToken(ctx context.Context, in *pb.CreateTokenRequest) (*pb.Empty, error) {
 	req := api.CreateTokenRequest{Name: in.GetName(), Role: model.Role(in.GetRole()), LifetimeMs: in.GetLifetimeMs()}
 	if len(in.GetHash()) != len(req.Hash) {
-		return nil, fmt.Errorf("create token: %w: hash has %d bytes, want %d", model.ErrInvalid, len(in.GetHash()), len(req.Hash))
+		return nil, fmt.Errorf("create token: %w: hash has %d bytes, want %d",
+			model.ErrInvalid, len(in.GetHash()), len(req.Hash))
 	}
 	copy(req.Hash[:], in.GetHash())
 	return &pb.Empty{}, s.svc.CreateToken(ctx, callInfo(ctx), req)
@@ -84,7 +85,8 @@ func (s *accessServer) Audit(ctx context.Context, in *pb.AuditRequest) (*pb.Audi
 
 func (s *accessServer) RecordAudit(ctx context.Context, in *pb.RecordAuditRequest) (*pb.Empty, error) {
 	if n := len(in.GetLines()); n > model.MaxAuditLines {
-		return nil, fmt.Errorf("record audit lines: %w: got %d lines, the limit is %d", model.ErrInvalid, n, model.MaxAuditLines)
+		return nil, fmt.Errorf("record audit lines: %w: got %d lines, the limit is %d",
+			model.ErrInvalid, n, model.MaxAuditLines)
 	}
 	return &pb.Empty{}, s.svc.RecordAudit(ctx, convert.RecordAuditRequestFromProto(in))
 }

@@ -46,11 +46,13 @@ func isDaemon(role tlsconf.Role) bool {
 
 // userOf returns the holder of an authorized caller's share.
 func (s *Server) userOf(c auth.Caller) limit.User {
-	if c.Submission != "" || c.Role == model.RoleSubmitter && c.Reader().Unverified {
+	unverifiedUser := c.Role == model.RoleSubmitter && c.Reader().Unverified
+	if c.Submission != "" || unverifiedUser {
 		return limit.Unverified
 	}
 	// A server without TLS cannot tell daemons from other callers that need no role.
-	if c.Role == model.RoleNone && (s.cfg.TLS == nil || isDaemon(c.CertRole)) {
+	mayBeDaemon := s.cfg.TLS == nil || isDaemon(c.CertRole)
+	if c.Role == model.RoleNone && mayBeDaemon {
 		return limit.Operator
 	}
 	return limit.UserOf(c.Principal, c.Credential, c.Role)
@@ -66,7 +68,8 @@ func (s *Server) admit(ctx context.Context, name string, m method) (context.Cont
 	}
 	s.catchUp(ctx, m)
 	ctx, err := s.authz.Authorize(ctx, name, m.rule)
-	if err != nil || m.rule.ExecutorSecret && !m.rule.ExecutorHeaders { // see executorStream
+	authenticatesLater := m.rule.ExecutorSecret && !m.rule.ExecutorHeaders
+	if err != nil || authenticatesLater { // see executorStream
 		return ctx, err
 	}
 	c := auth.CallerOf(ctx)
@@ -112,7 +115,9 @@ func (l lazyDecoder) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	lazy := *desc
 	lazy.Methods = slices.Clone(desc.Methods)
 	for i, m := range desc.Methods {
-		lazy.Methods[i].Handler = func(srv any, ctx context.Context, decode func(any) error, next grpc.UnaryServerInterceptor) (any, error) {
+		lazy.Methods[i].Handler = func(
+			srv any, ctx context.Context, decode func(any) error, next grpc.UnaryServerInterceptor,
+		) (any, error) {
 			return m.Handler(srv, context.WithValue(ctx, decodeKey{}, decode), func(any) error { return nil }, next)
 		}
 	}
@@ -161,7 +166,8 @@ func (s *Server) limitStream(
 	} else if session {
 		pool, cost = s.userSessions, 1
 	}
-	if release, err = pool.Take(user, cost); err != nil {
+	release, err = pool.Take(user, cost)
+	if err != nil {
 		return nil, nil, err
 	}
 	limited.cost = &streamCost{release: sync.OnceFunc(release)}

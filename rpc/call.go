@@ -94,7 +94,9 @@ func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 }
 
 // callRead makes a read-only unary call.
-func callRead[Q, A any](ctx context.Context, call func(context.Context, Q, ...grpc.CallOption) (A, error), req Q) (A, error) {
+func callRead[Q, A any](
+	ctx context.Context, call func(context.Context, Q, ...grpc.CallOption) (A, error), req Q,
+) (A, error) {
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
 	out, err := call(ctx, req)
@@ -103,7 +105,9 @@ func callRead[Q, A any](ctx context.Context, call func(context.Context, Q, ...gr
 
 // callWrite makes a mutating unary call. A transport failure after the request was sent is reported
 // as model.ErrOutcomeUnknown.
-func callWrite[Q, A any](ctx context.Context, call func(context.Context, Q, ...grpc.CallOption) (A, error), req Q) (A, error) {
+func callWrite[Q, A any](
+	ctx context.Context, call func(context.Context, Q, ...grpc.CallOption) (A, error), req Q,
+) (A, error) {
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
 	ctx, sent := trackSent(ctx)

@@ -214,7 +214,9 @@ func (s *clusterServer) GossipKeys(ctx context.Context, _ *pb.Empty) (*pb.Gossip
 	return convert.GossipKeysViewToProto(out), err
 }
 
-func (s *clusterServer) ChangeGossipKeys(ctx context.Context, in *pb.ChangeGossipKeysRequest) (*pb.GossipKeysView, error) {
+func (s *clusterServer) ChangeGossipKeys(
+	ctx context.Context, in *pb.ChangeGossipKeysRequest,
+) (*pb.GossipKeysView, error) {
 	o := convert.GossipKeyChangeFromProto(in)
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -241,8 +243,11 @@ func ClusterClient(c *Conn) ClusterService {
 	return &clusterClient{conn: c, pb: pb.NewClusterClient(c.cc)}
 }
 
-func (c *clusterClient) RegisterApp(ctx context.Context, call CallInfo, spec model.AppSpec) (api.RegisterAppResponse, error) {
-	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.RegisterApp, &pb.RegisterAppRequest{Spec: convert.AppSpecToProto(spec)})
+func (c *clusterClient) RegisterApp(
+	ctx context.Context, call CallInfo, spec model.AppSpec,
+) (api.RegisterAppResponse, error) {
+	in := &pb.RegisterAppRequest{Spec: convert.AppSpecToProto(spec)}
+	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.RegisterApp, in)
 	return convert.RegisterAppResponseFromProto(out), err
 }
 
@@ -311,13 +316,18 @@ func (c *clusterClient) SetSettings(ctx context.Context, call CallInfo, values m
 	return err
 }
 
-func (c *clusterClient) DrainWorkers(ctx context.Context, call CallInfo, req api.DrainRequest) (api.DrainResponse, error) {
+func (c *clusterClient) DrainWorkers(
+	ctx context.Context, call CallInfo, req api.DrainRequest,
+) (api.DrainResponse, error) {
 	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.DrainWorkers, convert.DrainRequestToProto(req))
 	return convert.DrainResponseFromProto(out), err
 }
 
-func (c *clusterClient) UndrainWorkers(ctx context.Context, call CallInfo, workers api.WorkerChoice) (api.DrainResponse, error) {
-	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.UndrainWorkers, &pb.UndrainWorkersRequest{Workers: convert.WorkerChoiceToProto(workers)})
+func (c *clusterClient) UndrainWorkers(
+	ctx context.Context, call CallInfo, workers api.WorkerChoice,
+) (api.DrainResponse, error) {
+	in := &pb.UndrainWorkersRequest{Workers: convert.WorkerChoiceToProto(workers)}
+	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.UndrainWorkers, in)
 	return convert.DrainResponseFromProto(out), err
 }
 

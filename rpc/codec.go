@@ -62,7 +62,8 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 // Unmarshal decodes into a message, a userFrame or a rawFrame.
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if f, ok := v.(*userFrame); ok {
-		if f.size = data.Len(); f.size <= maxUserMessage {
+		f.size = data.Len()
+		if f.size <= maxUserMessage {
 			f.data = data.Materialize()
 		}
 		return nil

@@ -56,7 +56,8 @@ func Dial(addr string, cfg DialConfig) (*Conn, error) {
 		return nil, fmt.Errorf("dial: %w: the address is empty", model.ErrInvalid)
 	}
 	if cfg.Token != "" && cfg.TLS == nil && !cfg.Gateway && !loopback.Addr(addr) {
-		return nil, fmt.Errorf("dial %s: %w: refusing to send a token in plaintext to a remote host: use TLS", addr, model.ErrRejected)
+		return nil, fmt.Errorf("dial %s: %w: refusing to send a token in plaintext to a remote host: use TLS",
+			addr, model.ErrRejected)
 	}
 	creds, renew := plaintextCredentials(), &renewal{addr: addr, cfg: cfg.TLS}
 	if cfg.TLS != nil {
@@ -81,7 +82,9 @@ func Dial(addr string, cfg DialConfig) (*Conn, error) {
 		grpc.WithIdleTimeout(cfg.IdleTimeout),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: BackoffFirst, Multiplier: 1.6, Jitter: 0.2, MaxDelay: BackoffMax},
+			Backoff: backoff.Config{
+				BaseDelay: BackoffFirst, Multiplier: 1.6, Jitter: 0.2, MaxDelay: BackoffMax,
+			},
 			MinConnectTimeout: DialTimeout,
 		}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{
@@ -149,5 +152,7 @@ type MasterClient struct {
 
 // NewMasterClient returns a MasterClient that calls c. See ClusterClient for timeouts and errors.
 func NewMasterClient(c *Conn) MasterClient {
-	return MasterClient{ClusterClient(c), DriversClient(c), AccessClient(c), ExplainClient(c), SnapshotClient(c), UploadClient(c)}
+	return MasterClient{
+		ClusterClient(c), DriversClient(c), AccessClient(c), ExplainClient(c), SnapshotClient(c), UploadClient(c),
+	}
 }

@@ -50,6 +50,7 @@ func OpenDriverSession(ctx context.Context, c *Conn, proxy bool) (DriverSessionC
 		return nil, fmt.Errorf("open driver session at %s: %w", c.addr, err)
 	}
 	return &session[pb.DriverUp, pb.DriverDown, wire.DriverUp, wire.DriverDown]{
-		raw: raw, toWire: convert.DriverUpToProto, from: convert.DriverDownFromProto, mapErr: fromStatus, cancel: cancel,
+		raw: raw, toWire: convert.DriverUpToProto, from: convert.DriverDownFromProto,
+		mapErr: fromStatus, cancel: cancel,
 	}, nil
 }

@@ -28,7 +28,9 @@ type DriversService interface {
 	WaitDriver(ctx context.Context, req api.WaitDriverRequest) (api.DriverView, error)
 	// StartConnectServer returns the driver of the caller's Spark Connect server, which it queues if
 	// necessary. Leader only.
-	StartConnectServer(ctx context.Context, call CallInfo, req api.StartConnectServerRequest) (api.SubmitDriverResponse, error)
+	StartConnectServer(
+		ctx context.Context, call CallInfo, req api.StartConnectServerRequest,
+	) (api.SubmitDriverResponse, error)
 	// ConnectServers lists the Spark Connect servers in the local replica.
 	ConnectServers(ctx context.Context) (api.ConnectServersView, error)
 	// StartHistoryServer returns the driver of an application's History Server, which it queues if necessary. The
@@ -36,7 +38,9 @@ type DriversService interface {
 	StartHistoryServer(ctx context.Context, app model.AppID, viewer string) (model.DriverID, error)
 	// ReadEventLog streams the archived event log for a History Server that the calling worker is launching.
 	// credential is the launch request's Secret.
-	ReadEventLog(ctx context.Context, server model.ExecutorRef, credential model.Secret, send func(api.LogChunk) error) error
+	ReadEventLog(
+		ctx context.Context, server model.ExecutorRef, credential model.Secret, send func(api.LogChunk) error,
+	) error
 }
 
 type driversServer struct {
@@ -44,7 +48,9 @@ type driversServer struct {
 	svc DriversService
 }
 
-func (s *driversServer) SubmitDriver(ctx context.Context, in *pb.SubmitDriverRequest) (*pb.SubmitDriverResponse, error) {
+func (s *driversServer) SubmitDriver(
+	ctx context.Context, in *pb.SubmitDriverRequest,
+) (*pb.SubmitDriverResponse, error) {
 	spec := convert.DriverSpecFromProto(in.GetSpec())
 	if err := spec.Validate(); err != nil {
 		return nil, fmt.Errorf("submit driver %s: %w", spec.Name, err)
@@ -79,7 +85,9 @@ func (s *driversServer) WaitDriver(ctx context.Context, in *pb.WaitDriverRequest
 	return convert.DriverViewToProto(out), err
 }
 
-func (s *driversServer) StartConnectServer(ctx context.Context, in *pb.StartConnectServerRequest) (*pb.SubmitDriverResponse, error) {
+func (s *driversServer) StartConnectServer(
+	ctx context.Context, in *pb.StartConnectServerRequest,
+) (*pb.SubmitDriverResponse, error) {
 	out, err := s.svc.StartConnectServer(ctx, callInfo(ctx), convert.StartConnectServerRequestFromProto(in))
 	return convert.SubmitDriverResponseToProto(out), err
 }
@@ -101,13 +109,17 @@ func DriversClient(c *Conn) DriversService {
 	return &driversClient{conn: c, pb: pb.NewDriversClient(c.cc)}
 }
 
-func (c *driversClient) SubmitDriver(ctx context.Context, call CallInfo, spec model.DriverSpec) (api.SubmitDriverResponse, error) {
-	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.SubmitDriver, &pb.SubmitDriverRequest{Spec: convert.DriverSpecToProto(spec)})
+func (c *driversClient) SubmitDriver(
+	ctx context.Context, call CallInfo, spec model.DriverSpec,
+) (api.SubmitDriverResponse, error) {
+	in := &pb.SubmitDriverRequest{Spec: convert.DriverSpecToProto(spec)}
+	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.SubmitDriver, in)
 	return convert.SubmitDriverResponseFromProto(out), err
 }
 
 func (c *driversClient) KillDriver(ctx context.Context, call CallInfo, id model.DriverID, reason string) error {
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.KillDriver, &pb.KillDriverRequest{Id: string(id), Reason: reason})
+	in := &pb.KillDriverRequest{Id: string(id), Reason: reason}
+	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.KillDriver, in)
 	return err
 }
 
@@ -131,12 +143,16 @@ func (c *driversClient) WaitDriver(ctx context.Context, req api.WaitDriverReques
 	return convert.DriverViewFromProto(out), err
 }
 
-func (c *driversClient) StartConnectServer(ctx context.Context, call CallInfo, req api.StartConnectServerRequest) (api.SubmitDriverResponse, error) {
-	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.StartConnectServer, convert.StartConnectServerRequestToProto(req))
+func (c *driversClient) StartConnectServer(
+	ctx context.Context, call CallInfo, req api.StartConnectServerRequest,
+) (api.SubmitDriverResponse, error) {
+	in := convert.StartConnectServerRequestToProto(req)
+	out, err := callWrite(withCall(ctx, c.conn, call), c.pb.StartConnectServer, in)
 	return convert.SubmitDriverResponseFromProto(out), err
 }
 
 func (c *driversClient) ConnectServers(ctx context.Context) (api.ConnectServersView, error) {
-	out, err := callRead(withCall(ctx, c.conn, CallInfo{}), c.pb.ConnectServers, &pb.Empty{}) // Own needs an unverified name too
+	ctx = withCall(ctx, c.conn, CallInfo{}) // Own needs an unverified name too
+	out, err := callRead(ctx, c.pb.ConnectServers, &pb.Empty{})
 	return convert.ConnectServersViewFromProto(out), err
 }

@@ -236,7 +236,8 @@ func outcomeError(err error, sent bool) error {
 	var re *RemoteError
 	if errors.As(err, &re) {
 		switch re.code { //nolint:exhaustive // with any other code the write may have taken effect
-		case codes.ResourceExhausted, codes.Unimplemented, codes.Unauthenticated, codes.PermissionDenied, codes.InvalidArgument:
+		case codes.ResourceExhausted, codes.Unimplemented,
+			codes.Unauthenticated, codes.PermissionDenied, codes.InvalidArgument:
 			return err // rejected before it reached the service
 		}
 	}

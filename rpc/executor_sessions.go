@@ -39,7 +39,8 @@ type executorsServer struct {
 }
 
 func (s *executorsServer) Session(ss grpc.BidiStreamingServer[pb.ExecutorUp, pb.ExecutorDown]) error {
-	return s.svc.ExecutorSession(ss.Context(), driverEnd{&session[pb.ExecutorDown, pb.ExecutorUp, wire.ExecutorDown, wire.ExecutorUp]{
+	type driverSession = session[pb.ExecutorDown, pb.ExecutorUp, wire.ExecutorDown, wire.ExecutorUp]
+	return s.svc.ExecutorSession(ss.Context(), driverEnd{&driverSession{
 		raw: ss, toWire: convert.ExecutorDownToProto, mapErr: fromStatus,
 		from: func(m *pb.ExecutorUp) (wire.ExecutorUp, bool) { return convert.ExecutorUpFromProto(m), true },
 	}})
@@ -99,7 +100,8 @@ func (s executorEnd) Send(m wire.ExecutorUp) error {
 func batchLen[T any](in []T, size func(*T) int) int {
 	sum := 0
 	for i := range in {
-		if sum += size(&in[i]); i > 0 && sum > batchBytes {
+		sum += size(&in[i])
+		if i > 0 && sum > batchBytes {
 			return i
 		}
 	}

@@ -23,7 +23,10 @@ func announceExpiry(ctx context.Context) {
 
 // watchExpiry passes what announceExpiry sends to warn.
 func watchExpiry(warn func(left time.Duration)) grpc.UnaryClientInterceptor {
-	return func(ctx context.Context, name string, req, resp any, cc *grpc.ClientConn, call grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	return func(
+		ctx context.Context, name string, req, resp any, cc *grpc.ClientConn, call grpc.UnaryInvoker,
+		opts ...grpc.CallOption,
+	) error {
 		var trailer metadata.MD
 		err := call(ctx, name, req, resp, cc, append([]grpc.CallOption{grpc.Trailer(&trailer)}, opts...)...)
 		for _, text := range trailer.Get(mdExpiresIn) {

@@ -22,7 +22,8 @@ func (s *Server) fault(name string) error {
 	}
 	err := s.cfg.Fault()
 	switch {
-	case err == nil, strings.HasPrefix(name, "/grpc."), strings.HasPrefix(name, "/"+pb.Peer_ServiceDesc.ServiceName+"/"):
+	case err == nil, strings.HasPrefix(name, "/grpc."),
+		strings.HasPrefix(name, "/"+pb.Peer_ServiceDesc.ServiceName+"/"):
 		return nil
 	case name == pb.Snapshots_SaveSnapshot_FullMethodName && !errors.Is(err, model.ErrNotLeader):
 		return nil

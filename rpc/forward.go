@@ -215,7 +215,9 @@ func (s *Server) forward(ctx context.Context, name string, m method, req any, ad
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	if !m.changesLeader {
-		defer context.AfterFunc(lc.tenure, func() { abort(context.Cause(lc.tenure)) })() //nolint:contextcheck // a leader change also cancels the call
+		//nolint:contextcheck // a leader change also cancels the call
+		stop := context.AfterFunc(lc.tenure, func() { abort(context.Cause(lc.tenure)) })
+		defer stop()
 	}
 	ctx, sent := trackSent(ctx)
 	resp := &rawFrame{} // relayed without decoding
@@ -243,7 +245,8 @@ func (s *Server) leaderStream(ctx context.Context, ss grpc.ServerStream, name st
 	for {
 		changed := lead.Changed()
 		leading, addr := lead.Leading(), lead.LeaderAddr()
-		known := leading || addr != "" && !lead.Elected()
+		otherLeads := addr != "" && !lead.Elected()
+		known := leading || otherLeads
 		switch {
 		case known && turn > 0:
 			s.await(ctx, nil, time.Now().Add(turn))

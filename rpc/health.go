@@ -47,10 +47,13 @@ func (h *healthServer) status(ctx context.Context, service string) healthpb.Heal
 }
 
 // Check returns the current status, or NotFound for an unknown service.
-func (h *healthServer) Check(ctx context.Context, req *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
+func (h *healthServer) Check(
+	ctx context.Context, req *healthpb.HealthCheckRequest,
+) (*healthpb.HealthCheckResponse, error) {
 	current := h.status(ctx, req.GetService())
 	if current == healthpb.HealthCheckResponse_SERVICE_UNKNOWN {
-		return nil, status.Errorf(codes.NotFound, "unknown service %.100q; omit the name to check the whole server", req.GetService())
+		return nil, status.Errorf(codes.NotFound,
+			"unknown service %.100q; omit the name to check the whole server", req.GetService())
 	}
 	return &healthpb.HealthCheckResponse{Status: current}, nil
 }

@@ -11,32 +11,45 @@ import (
 	"github.com/hearthd/hearth/rpc/convert"
 )
 
-func (s *driversServer) StartHistoryServer(ctx context.Context, in *pb.StartHistoryServerRequest) (*pb.SubmitDriverResponse, error) {
+func (s *driversServer) StartHistoryServer(
+	ctx context.Context, in *pb.StartHistoryServerRequest,
+) (*pb.SubmitDriverResponse, error) {
 	id, err := s.svc.StartHistoryServer(ctx, model.AppID(in.GetApp()), model.PrintableName(in.GetViewer()))
 	return &pb.SubmitDriverResponse{Driver: string(id)}, err
 }
 
 func (s *driversServer) ReadEventLog(in *pb.ReadEventLogRequest, ss grpc.ServerStreamingServer[pb.LogChunk]) error {
-	req := convert.LogRequestToProto(api.LogRequest{Ref: convert.ExecutorRefFromProto(in.GetServer()), Stream: api.LogEvents})
+	server := convert.ExecutorRefFromProto(in.GetServer())
+	req := convert.LogRequestToProto(api.LogRequest{Ref: server, Stream: api.LogEvents})
 	return serveLog(req, ss, func(ctx context.Context, req api.LogRequest, send func(api.LogChunk) error) error {
 		return s.svc.ReadEventLog(ctx, req.Ref, model.Secret(in.GetCredential()), send)
 	})
 }
 
-func (c *driversClient) StartHistoryServer(ctx context.Context, app model.AppID, viewer string) (model.DriverID, error) {
+func (c *driversClient) StartHistoryServer(
+	ctx context.Context, app model.AppID, viewer string,
+) (model.DriverID, error) {
 	out, err := callRead(ctx, c.pb.StartHistoryServer, &pb.StartHistoryServerRequest{App: string(app), Viewer: viewer})
 	return model.DriverID(out.GetDriver()), err
 }
 
-func (c *driversClient) ReadEventLog(ctx context.Context, server model.ExecutorRef, credential model.Secret, send func(api.LogChunk) error) error {
+func (c *driversClient) ReadEventLog(
+	ctx context.Context, server model.ExecutorRef, credential model.Secret, send func(api.LogChunk) error,
+) error {
 	in := &pb.ReadEventLogRequest{Server: convert.ExecutorRefToProto(server), Credential: credential.Reveal()}
 	return receiveEventLog(ctx, c.pb.ReadEventLog, in, send)
 }
 
-type openEventLogFunc func(context.Context, *pb.ReadEventLogRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[pb.LogChunk], error)
+type openEventLogFunc func(
+	context.Context, *pb.ReadEventLogRequest, ...grpc.CallOption,
+) (grpc.ServerStreamingClient[pb.LogChunk], error)
 
-func receiveEventLog(ctx context.Context, call openEventLogFunc, in *pb.ReadEventLogRequest, send func(api.LogChunk) error) error {
-	open := func(ctx context.Context, _ *pb.LogRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[pb.LogChunk], error) {
+func receiveEventLog(
+	ctx context.Context, call openEventLogFunc, in *pb.ReadEventLogRequest, send func(api.LogChunk) error,
+) error {
+	open := func(
+		ctx context.Context, _ *pb.LogRequest, opts ...grpc.CallOption,
+	) (grpc.ServerStreamingClient[pb.LogChunk], error) {
 		return call(ctx, in, opts...)
 	}
 	return receiveLog(ctx, open, api.LogRequest{Ref: convert.ExecutorRefFromProto(in.GetServer())}, send)

@@ -28,7 +28,7 @@ func newHoldLimiter(observe limit.Observer) holdLimiter {
 	}
 }
 
-// call reserves capacity for a request of the given size. done releases it.
+// call takes capacity for a request of the given size. done releases it.
 func (h *holdLimiter) call(user limit.User, bytes int) (done func(), ok bool) {
 	releaseCall, err := h.calls.Take(user, 1)
 	if err != nil {
@@ -42,7 +42,7 @@ func (h *holdLimiter) call(user limit.User, bytes int) (done func(), ok bool) {
 	return func() { releaseBytes(); releaseCall() }, true
 }
 
-// session reserves capacity for a session. rank is the number of the user's that are already waiting.
+// session takes capacity for a session. rank is the number of the user's that are already waiting.
 func (h *holdLimiter) session(user limit.User) (rank int, done func(), ok bool) {
 	h.ranking.Lock()
 	defer h.ranking.Unlock()

@@ -22,14 +22,17 @@ const maxStackBytes = 8 << 10
 
 // unary intercepts unary calls. It recovers panics, authorizes the caller, validates the request
 // ID, routes to the leader and encodes errors.
-func (s *Server) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
+func (s *Server) unary(
+	ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
+) (resp any, err error) {
 	m := s.methods[info.FullMethod]
 	defer func() {
 		if p := recover(); p != nil {
 			resp, err = nil, s.panicked(info.FullMethod, p, m.mutating)
 		}
 	}()
-	if ctx, err = s.admit(ctx, info.FullMethod, m); err != nil {
+	ctx, err = s.admit(ctx, info.FullMethod, m)
+	if err != nil {
 		s.auditDenial(ctx, info.FullMethod, req, err)
 		return nil, toStatus(err)
 	}
@@ -89,8 +92,10 @@ func (s *Server) serve(ctx context.Context, name string, m method, req any, hand
 // audit records a locally served call if the method table asks for it, or if the service rejected a
 // write, a session or a credential.
 func (s *Server) audit(ctx context.Context, name string, m method, req any, err error) {
-	denied := err != nil && auth.IsDenial(err) && (m.mutating || m.by == byLeaderStream || errors.Is(err, model.ErrUnauthenticated))
-	if denied || err == nil && m.audit {
+	sensitive := m.mutating || m.by == byLeaderStream || errors.Is(err, model.ErrUnauthenticated)
+	denied := err != nil && sensitive && auth.IsDenial(err)
+	auditedSuccess := err == nil && m.audit
+	if denied || auditedSuccess {
 		s.authz.Audit(auth.CallerOf(ctx), name, req, err)
 	}
 }
@@ -113,7 +118,9 @@ func (s *Server) auditDenial(ctx context.Context, name string, req any, err erro
 }
 
 // stream is the streaming counterpart of unary.
-func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
+func (s *Server) stream(
+	srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler,
+) (err error) {
 	m := s.methods[info.FullMethod]
 	defer func() {
 		if p := recover(); p != nil {
@@ -203,7 +210,8 @@ func (s *Server) needsLeader(m method, req any) bool {
 		return false
 	}
 	r, ok := req.(interface{ GetStrong() bool })
-	return m.by == byLeader || m.leaderIfStrong && ok && r.GetStrong()
+	strongRead := m.leaderIfStrong && ok && r.GetStrong()
+	return m.by == byLeader || strongRead
 }
 
 // annotateError adds a leader hint to ErrNotLeader and marks interrupted writes as
@@ -230,7 +238,8 @@ func (s *Server) annotateError(err error, m method) error {
 
 func (s *Server) panicked(name string, p any, mutating bool) error {
 	stack := debug.Stack()
-	s.log.Error("RPC handler panicked", "method", name, "panic", fmt.Sprint(p), "stack", string(stack[:min(len(stack), maxStackBytes)]))
+	stack = stack[:min(len(stack), maxStackBytes)]
+	s.log.Error("RPC handler panicked", "method", name, "panic", fmt.Sprint(p), "stack", string(stack))
 	if mutating {
 		return toStatus(fmt.Errorf("%w: internal error in %s; see the server's log", model.ErrOutcomeUnknown, name))
 	}

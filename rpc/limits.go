@@ -98,7 +98,7 @@ const (
 	// heldSessionPace staggers the release of held sessions to avoid a thundering herd at the new
 	// leader.
 	heldSessionPace = 100 * time.Microsecond
-	// holdMargin is the minimum time reserved for responding before the caller's deadline.
+	// holdMargin is the minimum time left for responding before the caller's deadline.
 	holdMargin = 50 * time.Millisecond
 	// forwardRetryFirst and forwardRetryMax bound the backoff for retrying the same leader, in case
 	// only the connection failed.

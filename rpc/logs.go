@@ -25,7 +25,8 @@ func serveLog(in *pb.LogRequest, ss grpc.ServerStreamingServer[pb.LogChunk], rea
 	}
 	return read(ss.Context(), req, func(c api.LogChunk) error {
 		for len(c.Data) > api.MaxLogChunk {
-			if err := ss.Send(convert.LogChunkToProto(api.LogChunk{Offset: c.Offset, Data: c.Data[:api.MaxLogChunk]})); err != nil {
+			first := api.LogChunk{Offset: c.Offset, Data: c.Data[:api.MaxLogChunk]}
+			if err := ss.Send(convert.LogChunkToProto(first)); err != nil {
 				return err
 			}
 			c.Offset, c.Data = c.Offset+api.MaxLogChunk, c.Data[api.MaxLogChunk:]
@@ -36,14 +37,17 @@ func serveLog(in *pb.LogRequest, ss grpc.ServerStreamingServer[pb.LogChunk], rea
 
 func checkLogRequest(r api.LogRequest) error {
 	if !r.Stream.Valid() {
-		return fmt.Errorf("read log of %s: %w: stream %q: must be %q or %q", r.Ref, model.ErrInvalid, r.Stream, api.LogStdout, api.LogStderr)
+		return fmt.Errorf("read log of %s: %w: stream %q: must be %q or %q",
+			r.Ref, model.ErrInvalid, r.Stream, api.LogStdout, api.LogStderr)
 	}
 	return nil
 }
 
 var errLogStalled = fmt.Errorf("%w: no log data received for %s", model.ErrUnavailable, UnaryTimeout)
 
-type openLogFunc func(context.Context, *pb.LogRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[pb.LogChunk], error)
+type openLogFunc func(
+	context.Context, *pb.LogRequest, ...grpc.CallOption,
+) (grpc.ServerStreamingClient[pb.LogChunk], error)
 
 // receiveLog reads a log stream to EOF. Each chunk must arrive within UnaryTimeout unless
 // req.Follow is set.

@@ -123,8 +123,9 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 
 		pb.Drivers_StartConnectServer_FullMethodName: {route: leaderWrite, rule: submitter},
 		pb.Drivers_StartHistoryServer_FullMethodName: {route: leaderIdempotent, rule: master},
-		pb.Drivers_ReadEventLog_FullMethodName:       {route: blocking, rule: worker}, // the service verifies the process's secret
-		pb.Drivers_ConnectServers_FullMethodName:     {route: local, rule: viewer},
+		// The service verifies the process's secret.
+		pb.Drivers_ReadEventLog_FullMethodName:   {route: blocking, rule: worker},
+		pb.Drivers_ConnectServers_FullMethodName: {route: local, rule: viewer},
 
 		pb.Access_CreateToken_FullMethodName: {route: proposal, rule: operator},
 		pb.Access_RevokeToken_FullMethodName: {route: proposal, rule: operator},
@@ -136,11 +137,12 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Access_RemoveUser_FullMethodName:      {route: proposal, rule: operator},
 		pb.Access_UnpurgedWorkers_FullMethodName: {route: local, rule: operator},
 
-		pb.Access_SetSecret_FullMethodName:      {route: leaderWrite, rule: submitter},
-		pb.Access_DeleteSecrets_FullMethodName:  {route: proposal, rule: submitter},
-		pb.Access_Secrets_FullMethodName:        {route: leaderRead, rule: submitter},
-		pb.Access_RekeySecrets_FullMethodName:   {route: leaderIdempotent, rule: operator, audit: true},
-		pb.Access_ProcessSecrets_FullMethodName: {route: local, rule: worker}, // the service verifies the process's secret
+		pb.Access_SetSecret_FullMethodName:     {route: leaderWrite, rule: submitter},
+		pb.Access_DeleteSecrets_FullMethodName: {route: proposal, rule: submitter},
+		pb.Access_Secrets_FullMethodName:       {route: leaderRead, rule: submitter},
+		pb.Access_RekeySecrets_FullMethodName:  {route: leaderIdempotent, rule: operator, audit: true},
+		// The service verifies the process's secret.
+		pb.Access_ProcessSecrets_FullMethodName: {route: local, rule: worker},
 
 		pb.Explain_Why_FullMethodName:     {route: local, rule: viewerOrDriver},
 		pb.Explain_Waiting_FullMethodName: {route: local, rule: viewerOrDriver},
@@ -151,13 +153,15 @@ func methodTable() map[string]method { //nolint:funlen // one row per RPC
 		pb.Snapshots_SaveSnapshot_FullMethodName:    {route: blocking, rule: operator, audit: true},
 		pb.Snapshots_RestoreSnapshot_FullMethodName: {route: localWrite, rule: operator, audit: true},
 
-		pb.Uploads_Upload_FullMethodName:          {route: blocking, rule: submitterOrDriver},
-		pb.Uploads_CommitUpload_FullMethodName:    {route: blocking, rule: submitterOrDriver},
-		pb.Uploads_Download_FullMethodName:        {route: blocking, rule: worker}, // the service verifies the process's secret
+		pb.Uploads_Upload_FullMethodName:       {route: blocking, rule: submitterOrDriver},
+		pb.Uploads_CommitUpload_FullMethodName: {route: blocking, rule: submitterOrDriver},
+		// The service verifies the process's secret.
+		pb.Uploads_Download_FullMethodName:        {route: blocking, rule: worker},
 		pb.Uploads_ReplicateUpload_FullMethodName: {route: blocking, rule: master},
 		pb.Uploads_ReadUpload_FullMethodName:      {route: blocking, rule: master},
 
-		pb.Archive_ArchiveLogs_FullMethodName: {route: blocking, rule: worker}, // the service verifies where each process ran
+		// The service verifies where each process ran.
+		pb.Archive_ArchiveLogs_FullMethodName: {route: blocking, rule: worker},
 		pb.Archive_PutObjects_FullMethodName:  {route: blocking, rule: master},
 		pb.Archive_GetObject_FullMethodName:   {route: blocking, rule: master},
 		pb.Archive_ListObjects_FullMethodName: {route: blocking, rule: master},

@@ -33,7 +33,9 @@ func observeStream(observe func(Served)) grpc.StreamServerInterceptor {
 	return func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 		began := time.Now()
 		err := handler(srv, ss)
-		observe(Served{Method: methodName(info.FullMethod), Code: status.Code(err).String(), Took: time.Since(began), Stream: true})
+		observe(Served{
+			Method: methodName(info.FullMethod), Code: status.Code(err).String(), Took: time.Since(began), Stream: true,
+		})
 		return err
 	}
 }

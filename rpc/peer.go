@@ -63,7 +63,8 @@ func (s *peerServer) Authenticate(ctx context.Context, in *pb.AuthenticateReques
 }
 
 func (s *peerServer) RequireFeatureLevel(ctx context.Context, in *pb.FeatureLevelRequest) (*pb.Empty, error) {
-	return &pb.Empty{}, s.svc.RequireFeatureLevel(ctx, wire.FeatureLevelRequest{Master: model.MasterID(in.GetMaster()), Level: in.GetLevel()})
+	req := wire.FeatureLevelRequest{Master: model.MasterID(in.GetMaster()), Level: in.GetLevel()}
+	return &pb.Empty{}, s.svc.RequireFeatureLevel(ctx, req)
 }
 
 type peerClient struct{ pb pb.PeerClient }
@@ -93,12 +94,15 @@ func (c *peerClient) LeaderGone(ctx context.Context, req wire.LeaderGoneRequest)
 	return convert.LeaderGoneResponseFromProto(out), err
 }
 
-func (c *peerClient) Authenticate(ctx context.Context, req wire.AuthenticateRequest) (wire.AuthenticateResponse, error) {
+func (c *peerClient) Authenticate(
+	ctx context.Context, req wire.AuthenticateRequest,
+) (wire.AuthenticateResponse, error) {
 	out, err := callRead(ctx, c.pb.Authenticate, convert.AuthenticateRequestToProto(req))
 	return convert.AuthenticateResponseFromProto(out), err
 }
 
 func (c *peerClient) RequireFeatureLevel(ctx context.Context, req wire.FeatureLevelRequest) error {
-	_, err := callWrite(ctx, c.pb.RequireFeatureLevel, &pb.FeatureLevelRequest{Master: string(req.Master), Level: req.Level})
+	in := &pb.FeatureLevelRequest{Master: string(req.Master), Level: req.Level}
+	_, err := callWrite(ctx, c.pb.RequireFeatureLevel, in)
 	return err
 }

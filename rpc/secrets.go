@@ -33,10 +33,12 @@ func (s *accessServer) SetSecret(ctx context.Context, in *pb.SetSecretRequest) (
 }
 
 func (s *accessServer) DeleteSecrets(ctx context.Context, in *pb.DeleteSecretsRequest) (*pb.Empty, error) {
-	if in.GetAll() && in.GetName() != "" || len(in.GetName())+len(in.GetUser()) > model.MaxReasonBytes {
+	both := in.GetAll() && in.GetName() != ""
+	if both || len(in.GetName())+len(in.GetUser()) > model.MaxReasonBytes {
 		return nil, fmt.Errorf("%w: give either the name of one secret or all", model.ErrInvalid)
 	}
-	return &pb.Empty{}, s.svc.DeleteSecrets(ctx, callInfo(ctx), api.DeleteSecretsRequest{User: in.GetUser(), Name: in.GetName(), All: in.GetAll()})
+	req := api.DeleteSecretsRequest{User: in.GetUser(), Name: in.GetName(), All: in.GetAll()}
+	return &pb.Empty{}, s.svc.DeleteSecrets(ctx, callInfo(ctx), req)
 }
 
 func (s *accessServer) Secrets(ctx context.Context, _ *pb.Empty) (*pb.SecretsResponse, error) {
@@ -49,8 +51,11 @@ func (s *accessServer) RekeySecrets(ctx context.Context, _ *pb.Empty) (*pb.Rekey
 	return &pb.RekeySecretsResponse{KeyId: id}, err
 }
 
-func (s *accessServer) ProcessSecrets(ctx context.Context, in *pb.ProcessSecretsRequest) (*pb.ProcessSecretsResponse, error) {
-	values, err := s.svc.ProcessSecrets(ctx, convert.ExecutorRefFromProto(in.GetRef()), model.Secret(in.GetCredential()))
+func (s *accessServer) ProcessSecrets(
+	ctx context.Context, in *pb.ProcessSecretsRequest,
+) (*pb.ProcessSecretsResponse, error) {
+	ref := convert.ExecutorRefFromProto(in.GetRef())
+	values, err := s.svc.ProcessSecrets(ctx, ref, model.Secret(in.GetCredential()))
 	out := &pb.ProcessSecretsResponse{Values: map[string][]byte{}}
 	for name, value := range values {
 		out.Values[name] = []byte(value)
@@ -59,12 +64,14 @@ func (s *accessServer) ProcessSecrets(ctx context.Context, in *pb.ProcessSecrets
 }
 
 func (c *accessClient) SetSecret(ctx context.Context, call CallInfo, name string, value model.Secret) error {
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.SetSecret, &pb.SetSecretRequest{Name: name, Value: []byte(value)})
+	in := &pb.SetSecretRequest{Name: name, Value: []byte(value)}
+	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.SetSecret, in)
 	return err
 }
 
 func (c *accessClient) DeleteSecrets(ctx context.Context, call CallInfo, req api.DeleteSecretsRequest) error {
-	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.DeleteSecrets, &pb.DeleteSecretsRequest{User: req.User, Name: req.Name, All: req.All})
+	in := &pb.DeleteSecretsRequest{User: req.User, Name: req.Name, All: req.All}
+	_, err := callWrite(withCall(ctx, c.conn, call), c.pb.DeleteSecrets, in)
 	return err
 }
 
@@ -78,8 +85,11 @@ func (c *accessClient) RekeySecrets(ctx context.Context) (string, error) {
 	return out.GetKeyId(), err
 }
 
-func (c *accessClient) ProcessSecrets(ctx context.Context, ref model.ExecutorRef, credential model.Secret) (map[string]model.Secret, error) {
-	out, err := callRead(ctx, c.pb.ProcessSecrets, &pb.ProcessSecretsRequest{Ref: convert.ExecutorRefToProto(ref), Credential: credential.Reveal()})
+func (c *accessClient) ProcessSecrets(
+	ctx context.Context, ref model.ExecutorRef, credential model.Secret,
+) (map[string]model.Secret, error) {
+	in := &pb.ProcessSecretsRequest{Ref: convert.ExecutorRefToProto(ref), Credential: credential.Reveal()}
+	out, err := callRead(ctx, c.pb.ProcessSecrets, in)
 	values := map[string]model.Secret{}
 	for name, value := range out.GetValues() {
 		values[name] = model.Secret(value)

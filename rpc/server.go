@@ -117,7 +117,9 @@ func NewServer(cfg ServerConfig, services Services) *Server {
 		grpc.ConnectionTimeout(HandshakeTimeout),
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connWindow),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: KeepaliveMinimum, PermitWithoutStream: true}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
+			MinTime: KeepaliveMinimum, PermitWithoutStream: true,
+		}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: KeepaliveInterval, Timeout: KeepaliveTimeout}),
 		grpc.ChainUnaryInterceptor(s.unary),
 		grpc.ChainStreamInterceptor(s.stream),
@@ -126,7 +128,10 @@ func NewServer(cfg ServerConfig, services Services) *Server {
 		opts = append(opts, grpc.ReadBufferSize(sessionBuffer), grpc.WriteBufferSize(sessionBuffer))
 	}
 	if cfg.Observe != nil { // outermost, so that it sees the final status
-		opts = append([]grpc.ServerOption{grpc.ChainUnaryInterceptor(observeUnary(cfg.Observe)), grpc.ChainStreamInterceptor(observeStream(cfg.Observe))}, opts...)
+		opts = append([]grpc.ServerOption{
+			grpc.ChainUnaryInterceptor(observeUnary(cfg.Observe)),
+			grpc.ChainStreamInterceptor(observeStream(cfg.Observe)),
+		}, opts...)
 	}
 	if cfg.TLS != nil {
 		opts = append(opts, grpc.Creds(serverCredentials(cfg.TLS, s.log)))

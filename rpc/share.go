@@ -57,14 +57,16 @@ func readSessionMessage(ss grpc.ServerStream) ([]byte, error) {
 	var f userFrame
 	err := ss.RecvMsg(&f)
 	if f.size > maxSessionMessage {
-		return nil, fmt.Errorf("%w: a session message of %d bytes: the limit is %d", model.ErrTooLarge, f.size, maxSessionMessage)
+		return nil, fmt.Errorf("%w: a session message of %d bytes: the limit is %d",
+			model.ErrTooLarge, f.size, maxSessionMessage)
 	}
 	return f.data, err
 }
 
 // decode decodes data into m, which counts until release.
 func (s share) decode(data []byte, m any) (release func(), err error) {
-	if release, err = s.pool.Take(s.user, callCost+decodeGrowth*len(data)); err != nil {
+	release, err = s.pool.Take(s.user, callCost+decodeGrowth*len(data))
+	if err != nil {
 		return nil, err
 	}
 	if err := newCodec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(data)}, m); err != nil {
@@ -138,7 +140,8 @@ func (s *userStream) RecvMsg(m any) (err error) {
 	case s.session:
 		s.hold(nil)
 		var data []byte
-		if data, err = readSessionMessage(s.ServerStream); err == nil {
+		data, err = readSessionMessage(s.ServerStream)
+		if err == nil {
 			release, err = s.decode(data, m)
 		}
 	default:
@@ -177,7 +180,8 @@ func (s *userStream) close() {
 	s.cost.drop()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed = true; s.release != nil {
+	s.closed = true
+	if s.release != nil {
 		s.release()
 	}
 }

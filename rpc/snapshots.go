@@ -28,7 +28,9 @@ type snapshotServer struct {
 	svc SnapshotService
 }
 
-func (s *snapshotServer) SaveSnapshot(in *pb.SaveSnapshotRequest, ss grpc.ServerStreamingServer[pb.SnapshotChunk]) error {
+func (s *snapshotServer) SaveSnapshot(
+	in *pb.SaveSnapshotRequest, ss grpc.ServerStreamingServer[pb.SnapshotChunk],
+) error {
 	snapshot, err := s.svc.SaveSnapshot(ss.Context(), in.GetStale())
 	if err != nil {
 		return err
@@ -61,8 +63,12 @@ func (c *snapshotClient) RestoreSnapshot(ctx context.Context, snapshot []byte) e
 }
 
 type (
-	openSaveFunc    func(context.Context, *pb.SaveSnapshotRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[pb.SnapshotChunk], error)
-	openRestoreFunc func(context.Context, ...grpc.CallOption) (grpc.ClientStreamingClient[pb.SnapshotChunk, pb.Empty], error)
+	openSaveFunc func(
+		context.Context, *pb.SaveSnapshotRequest, ...grpc.CallOption,
+	) (grpc.ServerStreamingClient[pb.SnapshotChunk], error)
+	openRestoreFunc func(
+		context.Context, ...grpc.CallOption,
+	) (grpc.ClientStreamingClient[pb.SnapshotChunk, pb.Empty], error)
 )
 
 func receiveSnapshot(ctx context.Context, open openSaveFunc, req *pb.SaveSnapshotRequest) ([]byte, error) {

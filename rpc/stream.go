@@ -65,7 +65,9 @@ func (s *session[Out, In, MOut, MIn]) Close() error {
 }
 
 // openStream opens a cancelable stream. With proxy set, a standby relays it to the leader.
-func openStream[S any](ctx context.Context, proxy bool, open func(context.Context, ...grpc.CallOption) (S, error)) (S, context.CancelFunc, error) {
+func openStream[S any](
+	ctx context.Context, proxy bool, open func(context.Context, ...grpc.CallOption) (S, error),
+) (S, context.CancelFunc, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	if proxy {
 		ctx = metadata.AppendToOutgoingContext(ctx, mdProxy, "1")

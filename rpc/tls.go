@@ -29,10 +29,16 @@ func clientCredentials(cfg *tls.Config, onHandshake func(peer *x509.Certificate)
 }
 
 func serverCredentials(cfg *tls.Config, log hclog.Logger) credentials.TransportCredentials {
-	return tlsCredentials{TransportCredentials: credentials.NewTLS(cfg), cfg: cfg, rejections: tlsconf.NewRejectionLog(log)}
+	return tlsCredentials{
+		TransportCredentials: credentials.NewTLS(cfg),
+		cfg:                  cfg,
+		rejections:           tlsconf.NewRejectionLog(log),
+	}
 }
 
-func (c tlsCredentials) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (c tlsCredentials) ClientHandshake(
+	ctx context.Context, authority string, raw net.Conn,
+) (net.Conn, credentials.AuthInfo, error) {
 	conn, info, err := c.TransportCredentials.ClientHandshake(ctx, authority, raw)
 	if err != nil {
 		return nil, nil, tlsconf.Explain(c.cfg, err)
@@ -80,7 +86,9 @@ func plaintextCredentials() credentials.TransportCredentials {
 	return plaintext{insecure.NewCredentials()}
 }
 
-func (c plaintext) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (c plaintext) ClientHandshake(
+	ctx context.Context, authority string, raw net.Conn,
+) (net.Conn, credentials.AuthInfo, error) {
 	return c.TransportCredentials.ClientHandshake(ctx, authority, tlsconf.ExplainConn(raw, nil))
 }
 

@@ -18,7 +18,7 @@ import (
 const (
 	// uploadChunkBytes keeps a message within gRPC's pooled 32 KiB buffers. The next size is 1 MiB.
 	uploadChunkBytes = 31 << 10
-	// uploadStall limits the wait for one message, so that a stalled peer cannot hold reserved space.
+	// uploadStall limits the wait for one message, so that a stalled peer cannot hold its space.
 	uploadStall = 30 * time.Second
 	// uploadOpen limits the wait for a download's first message. Another master may have the file.
 	uploadOpen = 5 * time.Second
@@ -61,18 +61,21 @@ func (s *uploadsServer) Upload(ss grpc.ClientStreamingServer[pb.UploadChunk, pb.
 		return err
 	}
 	key := model.Upload{Owner: auth.CallerOf(ss.Context()).QualifiedName(), SHA256: first.GetSha256()}
-	if err := s.svc.Upload(ss.Context(), key, first.GetSize(), &chunkReader{recv: ss.Recv, data: first.GetData()}); err != nil {
+	content := &chunkReader{recv: ss.Recv, data: first.GetData()}
+	if err := s.svc.Upload(ss.Context(), key, first.GetSize(), content); err != nil {
 		return err
 	}
 	return ss.SendAndClose(&pb.Empty{})
 }
 
 func (s *uploadsServer) CommitUpload(ctx context.Context, in *pb.CommitUploadRequest) (*pb.Empty, error) {
-	return &pb.Empty{}, s.svc.CommitUpload(ctx, model.Upload{Owner: auth.CallerOf(ctx).QualifiedName(), SHA256: in.GetSha256()})
+	key := model.Upload{Owner: auth.CallerOf(ctx).QualifiedName(), SHA256: in.GetSha256()}
+	return &pb.Empty{}, s.svc.CommitUpload(ctx, key)
 }
 
 func (s *uploadsServer) Download(in *pb.DownloadRequest, ss grpc.ServerStreamingServer[pb.UploadChunk]) error {
-	f, err := s.svc.Download(ss.Context(), convert.ExecutorRefFromProto(in.GetRef()), model.Secret(in.GetSecret()), in.GetSha256())
+	ref := convert.ExecutorRefFromProto(in.GetRef())
+	f, err := s.svc.Download(ss.Context(), ref, model.Secret(in.GetSecret()), in.GetSha256())
 	if err != nil {
 		return err
 	}
@@ -124,8 +127,11 @@ func (c *uploadsClient) CommitUpload(ctx context.Context, key model.Upload) erro
 	return err
 }
 
-func (c *uploadsClient) Download(ctx context.Context, ref model.ExecutorRef, secret model.Secret, sha256 string) (UploadedFile, error) {
-	return openFile(ctx, c.pb.Download, &pb.DownloadRequest{Ref: convert.ExecutorRefToProto(ref), Secret: secret.Reveal(), Sha256: sha256})
+func (c *uploadsClient) Download(
+	ctx context.Context, ref model.ExecutorRef, secret model.Secret, sha256 string,
+) (UploadedFile, error) {
+	in := &pb.DownloadRequest{Ref: convert.ExecutorRefToProto(ref), Secret: secret.Reveal(), Sha256: sha256}
+	return openFile(ctx, c.pb.Download, in)
 }
 
 func (c *uploadsClient) ReplicateUpload(ctx context.Context, key model.Upload) error {
@@ -140,7 +146,9 @@ func (c *uploadsClient) ReadUpload(ctx context.Context, key model.Upload) (Uploa
 }
 
 func openFile[Q any](
-	ctx context.Context, open func(context.Context, Q, ...grpc.CallOption) (grpc.ServerStreamingClient[pb.UploadChunk], error), req Q,
+	ctx context.Context,
+	open func(context.Context, Q, ...grpc.CallOption) (grpc.ServerStreamingClient[pb.UploadChunk], error),
+	req Q,
 ) (UploadedFile, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	stream, err := open(ctx, req)

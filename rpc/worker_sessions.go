@@ -55,7 +55,8 @@ func OpenWorkerSession(ctx context.Context, c *Conn) (WorkerSessionClient, error
 		return nil, fmt.Errorf("open worker session at %s: %w", c.addr, err)
 	}
 	return &session[pb.WorkerUp, pb.WorkerDown, wire.WorkerUp, wire.WorkerDown]{
-		raw: &launchReader{rawStream: raw}, toWire: convert.WorkerUpToProto, from: convert.WorkerDownFromProto, mapErr: fromStatus, cancel: cancel,
+		raw: &launchReader{rawStream: raw}, toWire: convert.WorkerUpToProto, from: convert.WorkerDownFromProto,
+		mapErr: fromStatus, cancel: cancel,
 	}, nil
 }
 
@@ -67,7 +68,8 @@ func OpenProxiedWorkerSession(ctx context.Context, c *Conn) (WorkerSessionClient
 		return nil, fmt.Errorf("open worker session through %s: %w", c.addr, err)
 	}
 	return &session[pb.WorkerUp, pb.WorkerDown, wire.WorkerUp, wire.WorkerDown]{
-		raw: &launchReader{rawStream: raw}, toWire: convert.WorkerUpToProto, from: convert.WorkerDownFromProto, mapErr: fromStatus, cancel: cancel,
+		raw: &launchReader{rawStream: raw}, toWire: convert.WorkerUpToProto, from: convert.WorkerDownFromProto,
+		mapErr: fromStatus, cancel: cancel,
 	}, nil
 }
 
@@ -121,7 +123,8 @@ func batchLaunches(list []wire.WorkerDown) *pb.LaunchRequests {
 		if i > 0 && reflect.DeepEqual(&l.Spec, &list[i-1].Launch.Spec) { // fast: equal specs share their slices
 			req.Spec = nil
 		}
-		if size += proto.Size(req); i > 0 && size > batchBytes {
+		size += proto.Size(req)
+		if i > 0 && size > batchBytes {
 			break
 		}
 		out.Requests = append(out.Requests, req)

@@ -133,7 +133,8 @@ func CertificateOf(ctx context.Context) string { return CallerOf(ctx).CertName }
 
 var (
 	errNeedsToken = fmt.Errorf("%w: this cluster requires an access token: "+
-		"run `hearth login`, or save it in a file with mode 0600 and set --token-file or HEARTH_TOKEN_FILE", model.ErrUnauthenticated)
+		"run `hearth login`, or save it in a file with mode 0600 and set --token-file or HEARTH_TOKEN_FILE",
+		model.ErrUnauthenticated)
 	errBadToken = fmt.Errorf("%w: unknown token: it was revoked, has expired, or belongs to another cluster; "+
 		"ask an operator for a new login", model.ErrUnauthenticated)
 	errNoDrivers = fmt.Errorf("%w: this server does not accept driver certificates", model.ErrUnauthenticated)
@@ -174,22 +175,29 @@ func (a Authorizer) identify(ctx context.Context, r Rule) (Caller, error) {
 	if err != nil {
 		return caller, fmt.Errorf("%w: %w", model.ErrUnauthenticated, err)
 	}
-	caller.CertRole, caller.CertName, caller.Principal, caller.Credential = id.Role, id.Name, id.Name, model.CredentialCertificate
+	caller.CertRole, caller.CertName = id.Role, id.Name
+	caller.Principal, caller.Credential = id.Name, model.CredentialCertificate
 	if !Forwarded(ctx) && !assertsCaller(ctx) {
 		return caller, nil
 	}
 	if id.Role != tlsconf.RoleMaster {
 		return caller, errSpoofed
 	}
-	original := tlsconf.Identity{Cluster: id.Cluster, Role: tlsconf.Role(Header(ctx, HeaderCallerRole)), Name: Header(ctx, HeaderCallerName)}
+	original := tlsconf.Identity{
+		Cluster: id.Cluster,
+		Role:    tlsconf.Role(Header(ctx, HeaderCallerRole)),
+		Name:    Header(ctx, HeaderCallerName),
+	}
 	if original.Role == tlsconf.RoleClient && original.Name == "" {
 		return Caller{CertRole: tlsconf.RoleClient, From: HeaderValue(Header(ctx, HeaderCallerFrom))}, nil
 	}
 	if err := original.ValidatePeer(); err != nil {
-		return caller, fmt.Errorf("%w: master %s forwarded a call without a valid caller identity: %w", model.ErrUnauthenticated, id.Name, err)
+		return caller, fmt.Errorf("%w: master %s forwarded a call without a valid caller identity: %w",
+			model.ErrUnauthenticated, id.Name, err)
 	}
 	return Caller{
-		CertRole: original.Role, CertName: original.Name, Principal: original.Name, Credential: model.CredentialCertificate,
+		CertRole: original.Role, CertName: original.Name,
+		Principal: original.Name, Credential: model.CredentialCertificate,
 		From: HeaderValue(Header(ctx, HeaderCallerFrom)),
 	}, nil
 }
@@ -209,7 +217,8 @@ func behindGateway(ctx context.Context, c Caller) (Caller, error) {
 }
 
 func assertsCaller(ctx context.Context) bool {
-	return Header(ctx, HeaderCallerRole) != "" || Header(ctx, HeaderCallerName) != "" || Header(ctx, HeaderCallerFrom) != ""
+	return Header(ctx, HeaderCallerRole) != "" || Header(ctx, HeaderCallerName) != "" ||
+		Header(ctx, HeaderCallerFrom) != ""
 }
 
 // Admit applies r to an identified caller and returns it with its user role resolved.
@@ -231,14 +240,16 @@ func (a Authorizer) Admit(ctx context.Context, name string, r Rule, c Caller) (C
 	case c.tokenOnly(): // needs a token even if the rule has no MinRole
 		r.MinRole = cmp.Or(r.MinRole, r.TokenOnlyRole)
 	case c.CertRole != "" && !slices.Contains(r.Certs, c.CertRole):
-		return c, fmt.Errorf("%w: %s is not allowed with a %s certificate (%s)", model.ErrRejected, method, c.CertRole, c.CertName)
+		return c, fmt.Errorf("%w: %s is not allowed with a %s certificate (%s)",
+			model.ErrRejected, method, c.CertRole, c.CertName)
 	case c.CertRole == tlsconf.RoleWorker, r.MinRole == model.RoleNone:
 		return c, nil // the certificate role is sufficient
 	}
 	bearer := bearerOf(Header(ctx, HeaderAuthorization))
 	if _, _, ok := model.ParseSubmissionID(model.Secret(bearer)); ok {
 		if !r.SubmissionID || !c.Gateway {
-			return c, fmt.Errorf("%w: a submission ID allows only Spark's status and kill requests, not %s: use an access token", model.ErrRejected, method)
+			return c, fmt.Errorf("%w: a submission ID allows only Spark's status and kill requests, not %s: "+
+				"use an access token", model.ErrRejected, method)
 		}
 		c.Submission, c.Credential = model.Secret(bearer), credentialSubmission
 		return c, nil
@@ -251,7 +262,8 @@ func (a Authorizer) Admit(ctx context.Context, name string, r Rule, c Caller) (C
 		return c, err
 	}
 	if !c.Role.Includes(r.MinRole) {
-		return c, fmt.Errorf("%w: %s requires the role %s; %s has the role %s", model.ErrRejected, method, r.MinRole, c.Principal, c.Role)
+		return c, fmt.Errorf("%w: %s requires the role %s; %s has the role %s",
+			model.ErrRejected, method, r.MinRole, c.Principal, c.Role)
 	}
 	return c, nil
 }
@@ -264,7 +276,9 @@ func (a Authorizer) ResolveUser(ctx context.Context, c Caller) (Caller, error) {
 
 // admitSparkSecret authorizes a Spark client by its secret. Every executor knows that secret, so it
 // works only through a gateway and gives even an operator only the role of a submitter.
-func (a Authorizer) admitSparkSecret(ctx context.Context, method string, r Rule, c Caller, secret model.Secret) (Caller, error) {
+func (a Authorizer) admitSparkSecret(
+	ctx context.Context, method string, r Rule, c Caller, secret model.Secret,
+) (Caller, error) {
 	if !c.Gateway || a.Policy == nil || !model.RoleSubmitter.Includes(r.MinRole) {
 		return c, fmt.Errorf("%w: a Spark secret allows only a submitter's requests to the Spark ports: "+
 			"use an access token for %s", model.ErrRejected, method)
@@ -310,7 +324,8 @@ func (a Authorizer) admitDriver(ctx context.Context, method string, r Rule, c Ca
 	c.driver, c.unverifiedOwner = model.DriverID(ref.App), !verified
 	if !r.Drivers {
 		return c, fmt.Errorf("%w: %s is not allowed for drivers in cluster mode (%s, submitted by %s): "+
-			"use a client certificate and token (--env HEARTH_TLS_DIR=DIR)", model.ErrRejected, method, c.Credential, owner)
+			"use a client certificate and token (--env HEARTH_TLS_DIR=DIR)",
+			model.ErrRejected, method, c.Credential, owner)
 	}
 	return c, nil
 }
@@ -320,7 +335,9 @@ func (a Authorizer) admitDriver(ctx context.Context, method string, r Rule, c Ca
 // Spark client on a cluster with TLS, which has no certificate of its own and is a submitter.
 func resolveUser(ctx context.Context, policy Policy, c Caller, text string) (Caller, error) {
 	if text == "" || policy == nil {
-		if c.tokenOnly() || policy != nil && policy.TokensRequired() && (c.CertRole != tlsconf.RoleMaster || c.Gateway) {
+		fromMaster := c.CertRole == tlsconf.RoleMaster && !c.Gateway
+		required := policy != nil && policy.TokensRequired() && !fromMaster
+		if c.tokenOnly() || required {
 			return c, errNeedsToken
 		}
 		c.Role = model.RoleOperator

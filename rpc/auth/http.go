@@ -19,7 +19,8 @@ import (
 func AuthorizeHTTP(policy Policy, r *http.Request, want model.Role) (Caller, error) {
 	c, err := httpCaller(policy, r)
 	if err == nil && !c.Role.Includes(want) {
-		err = fmt.Errorf("%w: this request requires the role %s; %s has the role %s", model.ErrRejected, want, c.Principal, c.Role)
+		err = fmt.Errorf("%w: this request requires the role %s; %s has the role %s",
+			model.ErrRejected, want, c.Principal, c.Role)
 	}
 	if err != nil && policy != nil && IsDenial(err) {
 		line := c.line(r.Method, nil)
@@ -79,7 +80,8 @@ func httpCaller(policy Policy, r *http.Request) (Caller, error) {
 	}
 	c.CertRole, c.CertName, c.Principal, c.Credential = id.Role, id.Name, id.Name, model.CredentialCertificate
 	if id.Role != tlsconf.RoleClient && id.Role != tlsconf.RoleMaster {
-		return c, fmt.Errorf("%w: HTTP access is not allowed with a %s certificate (%s)", model.ErrRejected, id.Role, id.Name)
+		return c, fmt.Errorf("%w: HTTP access is not allowed with a %s certificate (%s)",
+			model.ErrRejected, id.Role, id.Name)
 	}
 	return resolveUser(r.Context(), policy, c, bearer)
 }

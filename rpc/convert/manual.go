@@ -196,7 +196,8 @@ func HashReportToProto(r wire.HashReport) *pb.HashReport {
 func HashReportFromProto(r *pb.HashReport) (wire.HashReport, error) {
 	out := wire.HashReport{From: model.MasterID(r.GetFrom()), Index: r.GetIndex()}
 	if len(r.GetHash()) != len(out.Hash) {
-		return wire.HashReport{}, fmt.Errorf("hash report of %s: %w: %d bytes, want %d", out.From, model.ErrInvalid, len(r.GetHash()), len(out.Hash))
+		return wire.HashReport{}, fmt.Errorf("hash report of %s: %w: %d bytes, want %d",
+			out.From, model.ErrInvalid, len(r.GetHash()), len(out.Hash))
 	}
 	copy(out.Hash[:], r.GetHash())
 	return out, nil
@@ -215,7 +216,8 @@ func AuthenticateResponseToProto(r wire.AuthenticateResponse) *pb.AuthenticateRe
 func AuthenticateResponseFromProto(r *pb.AuthenticateResponse) wire.AuthenticateResponse {
 	return wire.AuthenticateResponse{
 		Master: model.Master{
-			ID: model.MasterID(r.GetId()), GRPCAddr: r.GetGrpcAddr(), RaftAddr: r.GetRaftAddr(), HTTPAddr: r.GetHttpAddr(),
+			ID: model.MasterID(r.GetId()), GRPCAddr: r.GetGrpcAddr(), RaftAddr: r.GetRaftAddr(),
+			HTTPAddr:  r.GetHttpAddr(),
 			SparkAddr: r.GetSparkAddr(), Version: r.GetVersion(), Name: r.GetName(), Key: string(r.GetKey()),
 		},
 		Cluster: ClusterIdentityFromProto(r.GetCluster()), Signature: r.GetSignature(),
