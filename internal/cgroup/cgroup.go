@@ -40,7 +40,8 @@ func Self(root, controller string) (dir Dir, v2 bool, err error) {
 		return "", false, err
 	}
 	if _, v1 := paths[controller]; v1 {
-		if _, err := os.Stat(filepath.Join(Mount, controller)); err != nil { // opencontainers/cgroups panics without Mount
+		// opencontainers/cgroups panics without Mount.
+		if _, err := os.Stat(filepath.Join(Mount, controller)); err != nil {
 			return "", false, fmt.Errorf("the %s controller is not mounted: %w", controller, err)
 		}
 		path, err := cgroups.GetOwnCgroupPath(controller)
@@ -67,7 +68,9 @@ func (d Dir) Parent() Dir { return Dir(filepath.Dir(string(d))) }
 // if Mount is missing, so those cases (test fixtures, some sandboxes) use a plain open.
 func (d Dir) Open(file string, flag int) (*os.File, error) {
 	var st unix.Statfs_t
-	if unix.Statfs(string(d), &st) == nil && (st.Type == unix.CGROUP2_SUPER_MAGIC || st.Type == unix.CGROUP_SUPER_MAGIC) {
+	err := unix.Statfs(string(d), &st)
+	isCgroup := st.Type == unix.CGROUP2_SUPER_MAGIC || st.Type == unix.CGROUP_SUPER_MAGIC
+	if err == nil && isCgroup {
 		// EXDEV means that the path crosses a bind mount or an absolute symlink, as it does in
 		// some containers.
 		if f, err := cgroups.OpenFile(string(d), file, flag); !errors.Is(err, unix.EXDEV) {

@@ -76,11 +76,13 @@ func Check(dir string) error {
 func check(dir string, mode fs.FileMode, owner, group, self int) error {
 	switch {
 	case owner != self && owner != 0:
-		return fmt.Errorf("directory %s: must be owned by the current user (%d), not %d: chown %d %s", dir, self, owner, self, dir)
+		return fmt.Errorf("directory %s: must be owned by the current user (%d), not %d: chown %d %s",
+			dir, self, owner, self, dir)
 	case mode&otherWrite != 0:
 		return fmt.Errorf("directory %s: must not be world-writable (mode %04o): chmod 700 %s", dir, mode, dir)
 	case mode&groupWrite != 0 && group != owner:
-		return fmt.Errorf("directory %s: must not be writable by the group %d (mode %04o): chmod 700 %s", dir, group, mode, dir)
+		return fmt.Errorf("directory %s: must not be writable by the group %d (mode %04o): chmod 700 %s",
+			dir, group, mode, dir)
 	}
 	return nil
 }

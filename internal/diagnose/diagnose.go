@@ -44,7 +44,8 @@ func (f Finding) String() string {
 
 var (
 	// lostTask matches the start of TaskSetManager's message about a failed task.
-	lostTask = regexp.MustCompile(`Lost task [\d.]+ in stage [\d.]+ \(TID \d+\) \(([\w.:\[\]-]{1,253}) executor (\d{1,6})\): `)
+	lostTask = regexp.MustCompile(
+		`Lost task [\d.]+ in stage [\d.]+ \(TID \d+\) \(([\w.:\[\]-]{1,253}) executor (\d{1,6})\): `)
 	// lostExecutor matches what Spark and the gateway put before the reason of an executor's exit.
 	lostExecutor = regexp.MustCompile(`^.*ExecutorLostFailure \(.*?\) Reason: (Command exited with code \d+: )?` +
 		`(terminated by signal \d+ \(\w+\): )?`)
@@ -70,7 +71,10 @@ func Driver(stdout, stderr string) Finding {
 				end = tasks[i+1][0]
 			}
 			if same, text := classify(recordError(log[at[1]:end])); same.cause == r.cause && text == quote {
-				return Finding{Cause: r.cause, Remedy: r.executor, Quote: quote, InTask: true, Host: log[at[2]:at[3]], Executor: log[at[4]:at[5]]}
+				return Finding{
+					Cause: r.cause, Remedy: r.executor, Quote: quote, InTask: true,
+					Host: log[at[2]:at[3]], Executor: log[at[4]:at[5]],
+				}
 			}
 		}
 	}
@@ -85,7 +89,8 @@ func DriverWithoutException(stdout, stderr string) Finding {
 		return f
 	}
 	if last := textAfter(stdout, caught[0]); last != "" {
-		return Finding{Quote: last + " (earlier, the program caught " + errorPrefix.ReplaceAllString(caught[0], "") + ")"}
+		earlier := errorPrefix.ReplaceAllString(caught[0], "")
+		return Finding{Quote: last + " (earlier, the program caught " + earlier + ")"}
 	}
 	f.Caught = true
 	return f
@@ -102,7 +107,8 @@ func Executor(stdout, stderr string) Finding {
 func (f Finding) WithExitCode(code int, driver bool) Finding {
 	i := slices.IndexFunc(rules, func(r rule) bool { return slices.Contains(r.codes, code) })
 	signaled := code > signalBase
-	if i < 0 || driver && !signaled { // a driver's program chooses its own codes
+	ownCode := driver && !signaled // a driver's program chooses its own codes
+	if i < 0 || ownCode {
 		return f
 	}
 	implied := Finding{Cause: rules[i].cause, Remedy: rules[i].executor}
@@ -142,7 +148,8 @@ func LastTask(stderr string) Finding {
 // none applies.
 func classify(chain []string) (rule, string) {
 	for i, line := range chain {
-		chain[i] = lostExecutor.ReplaceAllString(errorPrefix.ReplaceAllString(line[:min(len(line), maxLineBytes)], ""), "")
+		line = errorPrefix.ReplaceAllString(line[:min(len(line), maxLineBytes)], "")
+		chain[i] = lostExecutor.ReplaceAllString(line, "")
 	}
 	inPlugin := slices.ContainsFunc(chain, pluginFrame.MatchString)
 	for _, r := range rules {
@@ -151,7 +158,8 @@ func classify(chain []string) (rule, string) {
 			if quote, repeated := strings.CutPrefix(line, r.cause+"; "+r.executor); repeated {
 				return r, strings.TrimPrefix(quote, ": ")
 			}
-			if r.pattern == nil || r.inPlugin && !inPlugin {
+			wrongPlace := r.inPlugin && !inPlugin
+			if r.pattern == nil || wrongPlace {
 				continue
 			}
 			if quote := r.pattern.FindString(line); quote != "" {

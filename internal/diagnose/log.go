@@ -26,10 +26,12 @@ var (
 	textLine    = regexp.MustCompile(`^[\w\[{#]`)
 	// pluginFrame matches the stack frames in which Spark loads what its settings name: plugins, listeners, shuffle
 	// managers, session extensions and catalogs.
-	pluginFrame = regexp.MustCompile(`^\tat org\.apache\.spark\.(internal\.plugin\.|sql\.connector\.catalog\.Catalogs\$\.load|` +
+	pluginFrame = regexp.MustCompile(`^\tat org\.apache\.spark\.(internal\.plugin\.|` +
+		`sql\.connector\.catalog\.Catalogs\$\.load|` +
 		`\S*(loadExtensions|applyExtensions|ShuffleManager\$\.create|initializeShuffleManager))`)
 	// oneLineError matches errors of Python whose message does not continue on the next line.
-	oneLineError = regexp.MustCompile(`^(ModuleNotFound|Memory|OS|FileNotFound|Permission|Key|Index|Name|ZeroDivision)Error\b`)
+	oneLineError = regexp.MustCompile(
+		`^(ModuleNotFound|Memory|OS|FileNotFound|Permission|Key|Index|Name|ZeroDivision)Error\b`)
 )
 
 // fatalError returns the chain of errors that ended a JVM or its Python program. It has at least one element.
@@ -60,8 +62,11 @@ func reportedError(stdout, stderr string) []string {
 	if chain := jvmError(stderr); chain != nil {
 		return chain
 	}
-	if chain := lastTraceback(stdout); chain != nil && (!oneLineError.MatchString(chain[0]) || textAfter(stdout, chain[0]) == "") {
-		return chain
+	if chain := lastTraceback(stdout); chain != nil {
+		caught := oneLineError.MatchString(chain[0]) && textAfter(stdout, chain[0]) != ""
+		if !caught {
+			return chain
+		}
 	}
 	// The JVM prints its own startup errors to stdout.
 	return []string{cmp.Or(LastLine(stderr), LastLine(stdout))}
@@ -70,7 +75,8 @@ func reportedError(stdout, stderr string) []string {
 // jvmError returns the chain of errors that the JVM reports as uncaught, or nil.
 func jvmError(stderr string) []string {
 	// The errors that follow these are effects of the shutdown.
-	for _, marker := range []string{`Exception in thread "main"`, "SparkUncaughtExceptionHandler: ", "Executor self-exiting due to"} {
+	markers := []string{`Exception in thread "main"`, "SparkUncaughtExceptionHandler: ", "Executor self-exiting due to"}
+	for _, marker := range markers {
 		if i := strings.Index(stderr, marker); i >= 0 && !strings.HasPrefix(stderr[i+len(marker):], programExited) {
 			return recordError(stderr[i:])
 		}
@@ -107,8 +113,11 @@ var exitNoise = regexp.MustCompile(`\b(DEBUG|INFO|WARNING|\w+Warning)\b|Closing 
 func recordError(text string) []string {
 	var lines []string
 	for line := range strings.SplitSeq(text, "\n") {
-		if len(lines) > 0 && (logHeader.MatchString(line) || strings.HasPrefix(line, driverTrace) && !errorPrefix.MatchString(lines[0])) {
-			break
+		if len(lines) > 0 {
+			startsTrace := strings.HasPrefix(line, driverTrace) && !errorPrefix.MatchString(lines[0])
+			if startsTrace || logHeader.MatchString(line) {
+				break
+			}
 		}
 		lines = append(lines, line)
 	}
@@ -166,6 +175,7 @@ func routine(line string) bool {
 	}
 	return slices.ContainsFunc([]string{
 		"Error: Could not create the Java Virtual Machine", "Error: A fatal exception has occurred",
-		driverTrace, "WARNING: ", "Picked up ", "Using Spark's default log4j", "Setting default log level", "To adjust logging level",
+		driverTrace, "WARNING: ", "Picked up ", "Using Spark's default log4j",
+		"Setting default log level", "To adjust logging level",
 	}, func(prefix string) bool { return strings.HasPrefix(line, prefix) })
 }

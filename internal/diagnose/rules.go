@@ -38,7 +38,8 @@ type rule struct {
 // rules lists the specific before the general. docs/failures.md has the same table.
 var rules = []rule{ //nolint:gochecknoglobals // a constant table
 	{
-		pattern:  regexp.MustCompile(`Not enough memory to build and broadcast the table|Cannot broadcast the table that is larger.*`),
+		pattern: regexp.MustCompile(`Not enough memory to build and broadcast the table|` +
+			`Cannot broadcast the table that is larger.*`),
 		cause:    "a broadcast table is too large",
 		executor: "lower spark.sql.autoBroadcastJoinThreshold, or raise spark.driver.memory",
 	},
@@ -53,7 +54,8 @@ var rules = []rule{ //nolint:gochecknoglobals // a constant table
 		executor: "raise spark.kryoserializer.buffer.max",
 	},
 	{
-		pattern: regexp.MustCompile(`OutOfMemoryError: (Java heap space|GC overhead limit exceeded)|SparkOutOfMemoryError.*|` +
+		pattern: regexp.MustCompile(`OutOfMemoryError: (Java heap space|GC overhead limit exceeded)|` +
+			`SparkOutOfMemoryError.*|` +
 			`OutOfMemoryError thrown from the UncaughtExceptionHandler`),
 		codes:       []int{exitOutOfMemory},
 		outOfMemory: true,
@@ -77,7 +79,8 @@ var rules = []rule{ //nolint:gochecknoglobals // a constant table
 		executor:    "raise -XX:MaxMetaspaceSize or -XX:CompressedClassSpaceSize",
 	},
 	{
-		pattern:     regexp.MustCompile(`OutOfMemoryError: (Requested array size exceeds VM limit|Required array (length|size) .*)`),
+		pattern: regexp.MustCompile(`OutOfMemoryError: (Requested array size exceeds VM limit|` +
+			`Required array (length|size) .*)`),
 		outOfMemory: true,
 		cause:       "a value is larger than Java's arrays can be",
 		executor:    "split the record or the skewed key; more memory does not help",

@@ -136,7 +136,8 @@ func (g *Group) stop(a *actor, cause error) error {
 func (a *actor) collect(interrupted bool) error {
 	a.returned = true
 	a.cancel(errStopped)
-	if a.err == nil || (interrupted && errors.Is(a.err, context.Canceled)) {
+	canceled := interrupted && errors.Is(a.err, context.Canceled)
+	if a.err == nil || canceled {
 		return nil
 	}
 	return fmt.Errorf("%s: %w", a.name, a.err)

@@ -19,8 +19,8 @@ const (
 	keepFields = 12
 )
 
-// Writer escapes unsafe text and truncates lines to Max bytes. Each Write makes one call to the underlying writer, so it is
-// safe for concurrent use if that writer is.
+// Writer escapes unsafe text and truncates lines to Max bytes. Each Write makes one call to the underlying
+// writer, so it is safe for concurrent use if that writer is.
 type Writer struct {
 	out  io.Writer
 	json bool
@@ -87,7 +87,8 @@ func shortJSON(p []byte) []byte {
 	}
 	kept["bytes_cut"] = len(p)
 	line, err := json.Marshal(kept)
-	if line = safetext.JSON(line); err != nil || len(line) >= Max {
+	line = safetext.JSON(line)
+	if err != nil || len(line) >= Max {
 		line = []byte(`{"@level":"error","@message":"log line too long"}`)
 	}
 	return append(line, '\n')

@@ -81,7 +81,8 @@ func Walk(pid, maxThreads int) (below []Stat, ok bool) {
 		stat, err := ReadStat(queue[0])
 		// The parent check rejects a PID that was reused after it was listed.
 		related := stat.PPID == pid || slices.ContainsFunc(below, func(p Stat) bool { return p.PID == stat.PPID })
-		if maxThreads -= stat.Threads; err != nil || !related || stat.Zombie() || maxThreads < 0 {
+		maxThreads -= stat.Threads
+		if err != nil || !related || stat.Zombie() || maxThreads < 0 {
 			return nil, false
 		}
 		below, queue = append(below, stat), append(queue, children...)

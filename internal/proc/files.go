@@ -48,7 +48,8 @@ func DeletedFiles(pids []int, device uint64) map[uint64]unix.Stat_t {
 			for _, e := range entries {
 				var st unix.Stat_t
 				target, _ := os.Readlink(dir + e.Name()) // unlike stat, it does not block on a hung mount
-				if strings.HasSuffix(target, " (deleted)") && unix.Stat(dir+e.Name(), &st) == nil && st.Dev == device && st.Nlink == 0 {
+				deleted := strings.HasSuffix(target, " (deleted)")
+				if deleted && unix.Stat(dir+e.Name(), &st) == nil && st.Dev == device && st.Nlink == 0 {
 					files[st.Ino] = st
 				}
 			}

@@ -77,7 +77,8 @@ func findSockets(udp bool, ip net.IP, port int) (targets []string) {
 	}
 	for _, s := range sockets {
 		overlaps := ip.IsUnspecified() || s.LocalAddr.IsUnspecified() || s.LocalAddr.Equal(ip)
-		if overlaps && int(s.LocalPort) == port && (udp || s.St == tcpListen) {
+		listening := udp || s.St == tcpListen
+		if overlaps && int(s.LocalPort) == port && listening {
 			targets = append(targets, fmt.Sprintf("socket:[%d]", s.Inode))
 		}
 	}

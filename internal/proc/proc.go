@@ -42,7 +42,8 @@ func (s Stat) Zombie() bool { return s.State == StateZombie || s.State == StateD
 
 // Dead reports whether every thread has exited.
 func (s Stat) Dead() bool {
-	return s.State == StateDead || (s.State == StateZombie && s.Threads <= 1)
+	lastThreadExited := s.State == StateZombie && s.Threads <= 1
+	return s.State == StateDead || lastThreadExited
 }
 
 // IsGone reports whether err means that the process no longer exists.

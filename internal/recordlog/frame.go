@@ -52,8 +52,9 @@ func Decode(b []byte, limit int) (payload []byte, n int, err error) {
 	payload = b[FrameBytes:end]
 	intact := checksum(payload) == binary.BigEndian.Uint32(b[4:])
 	torn := allZero(b[end:])
+	ended := b[end] == terminator || torn // losing only the terminator is harmless
 	switch {
-	case intact && (b[end] == terminator || torn): // losing only the terminator is harmless
+	case intact && ended:
 		return payload, end + 1, nil
 	case torn:
 		return nil, 0, io.ErrUnexpectedEOF

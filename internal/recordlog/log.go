@@ -109,7 +109,8 @@ func (l *Log) Append(payloads ...[]byte) error {
 	var b []byte
 	for _, p := range payloads {
 		var err error
-		if b, err = AppendFrame(b, p, l.format.Limit); err != nil {
+		b, err = AppendFrame(b, p, l.format.Limit)
+		if err != nil {
 			return err
 		}
 	}
@@ -182,7 +183,8 @@ func datasync(f *os.File) error {
 		return err
 	}
 	var syncErr error
-	if err := raw.Control(func(fd uintptr) { syncErr = unix.Fdatasync(int(fd)) }); err != nil { //nolint:gosec // a descriptor
+	err = raw.Control(func(fd uintptr) { syncErr = unix.Fdatasync(int(fd)) }) //nolint:gosec // a descriptor
+	if err != nil {
 		return err
 	}
 	return syncErr
@@ -205,7 +207,8 @@ func (l *Log) Rewrite(payloads ...[]byte) error {
 	b := []byte(l.format.Header)
 	var err error
 	for _, p := range payloads {
-		if b, err = AppendFrame(b, p, l.format.Limit); err != nil {
+		b, err = AppendFrame(b, p, l.format.Limit)
+		if err != nil {
 			return err
 		}
 	}

@@ -11,8 +11,15 @@ import (
 // Unsafe reports whether r can control a terminal, break a line or reorder text. The FSM depends on it,
 // so it does not use the tables of package unicode, which change between Go releases.
 func Unsafe(r rune) bool {
-	return r < 0x20 || 0x7f <= r && r <= 0x9f || r == 0x061c || r == 0x200e || r == 0x200f ||
-		0x2028 <= r && r <= 0x202e || 0x2066 <= r && r <= 0x2069
+	switch {
+	case r < 0x20, 0x7f <= r && r <= 0x9f: // control characters
+		return true
+	case r == 0x061c, r == 0x200e, r == 0x200f: // marks of direction
+		return true
+	case 0x2028 <= r && r <= 0x202e, 0x2066 <= r && r <= 0x2069: // line separators, overrides and isolates
+		return true
+	}
+	return false
 }
 
 // Line escapes everything unsafe in s.
@@ -61,7 +68,9 @@ func escape(s, keep string, replace func(char string) string) string {
 	copied := 0
 	for i := 0; i < len(s); {
 		r, size := utf8.DecodeRuneInString(s[i:])
-		if Unsafe(r) && !strings.ContainsRune(keep, r) || r == utf8.RuneError && size == 1 {
+		unwanted := Unsafe(r) && !strings.ContainsRune(keep, r)
+		invalid := r == utf8.RuneError && size == 1
+		if unwanted || invalid {
 			out.WriteString(s[copied:i])
 			out.WriteString(replace(s[i : i+size]))
 			copied = i + size

@@ -102,9 +102,10 @@ func (a *Authority) newRoot(lifetime time.Duration) (*x509.Certificate, *ecdsa.P
 		return nil, nil, err
 	}
 	now := a.now()
+	name := fmt.Sprintf("Hearth CA for %s, %s", a.cluster, now.UTC().Format(time.DateOnly))
 	template := &x509.Certificate{
 		SerialNumber: serial,
-		Subject:      pkix.Name{Organization: []string{a.cluster}, CommonName: fmt.Sprintf("Hearth CA for %s, %s", a.cluster, now.UTC().Format(time.DateOnly))},
+		Subject:      pkix.Name{Organization: []string{a.cluster}, CommonName: name},
 		NotBefore:    now.Add(-backdate(lifetime)), NotAfter: now.Add(lifetime),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true,
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
@@ -144,9 +145,11 @@ func Open(dir string) (*Authority, error) {
 	}
 	switch {
 	case a.signer == nil:
-		return nil, fmt.Errorf("open CA: %s: must be the key of a certificate in %s", filepath.Join(dir, KeyFile), BundleFile)
+		return nil, fmt.Errorf("open CA: %s: must be the key of a certificate in %s",
+			filepath.Join(dir, KeyFile), BundleFile)
 	case !a.signer.IsCA || len(a.signer.Subject.Organization) != 1:
-		return nil, fmt.Errorf("open CA: %s: not created by hearth ca init (no cluster name)", filepath.Join(dir, BundleFile))
+		return nil, fmt.Errorf("open CA: %s: not created by hearth ca init (no cluster name)",
+			filepath.Join(dir, BundleFile))
 	}
 	a.cluster = a.signer.Subject.Organization[0]
 	return a, nil

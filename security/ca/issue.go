@@ -34,7 +34,8 @@ const maxSANs = 64
 
 // hostName matches a DNS name. Wildcards are not allowed, because a certificate identifies one
 // process.
-var hostName = regexp.MustCompile(`^([a-zA-Z0-9_]([a-zA-Z0-9_-]{0,61}[a-zA-Z0-9_])?\.)*[a-zA-Z0-9_]([a-zA-Z0-9_-]{0,61}[a-zA-Z0-9_])?$`)
+var hostName = regexp.MustCompile(
+	`^([a-zA-Z0-9_]([a-zA-Z0-9_-]{0,61}[a-zA-Z0-9_])?\.)*[a-zA-Z0-9_]([a-zA-Z0-9_-]{0,61}[a-zA-Z0-9_])?$`)
 
 // Request describes a certificate to issue.
 type Request struct {
@@ -130,7 +131,8 @@ func (a *Authority) Renew(dir string, lifetime time.Duration, moreSANs ...string
 func (a *Authority) check(req Request) (hosts []string, addrs []net.IP, err error) {
 	id := tlsconf.Identity{Cluster: a.cluster, Role: req.Role, Name: req.Name}
 	errs := []error{id.Validate(), checkLifetime(req.Lifetime)}
-	if len(req.SANs) == 0 && (req.Role == tlsconf.RoleMaster || req.Role == tlsconf.RoleWorker) {
+	isServer := req.Role == tlsconf.RoleMaster || req.Role == tlsconf.RoleWorker
+	if len(req.SANs) == 0 && isServer {
 		errs = append(errs, fmt.Errorf("a %s certificate needs at least one host name or IP address (--san)", req.Role))
 	}
 	if len(req.SANs) > maxSANs {
@@ -178,8 +180,10 @@ func (a *Authority) sign(req Request, hosts []string, addrs []net.IP) (*x509.Cer
 	now := a.now()
 	template := &x509.Certificate{
 		SerialNumber: serial,
-		Subject:      pkix.Name{Organization: []string{a.cluster}, OrganizationalUnit: []string{string(req.Role)}, CommonName: req.Name},
-		NotBefore:    now.Add(-backdate(req.Lifetime)), NotAfter: now.Add(req.Lifetime),
+		Subject: pkix.Name{
+			Organization: []string{a.cluster}, OrganizationalUnit: []string{string(req.Role)}, CommonName: req.Name,
+		},
+		NotBefore: now.Add(-backdate(req.Lifetime)), NotAfter: now.Add(req.Lifetime),
 		DNSNames: hosts, IPAddresses: addrs, URIs: []*url.URL{id.URI()},
 		BasicConstraintsValid: true,
 		KeyUsage:              x509.KeyUsageDigitalSignature,

@@ -75,7 +75,8 @@ func readCerts(path string) ([]*x509.Certificate, error) {
 	var out []*x509.Certificate
 	for {
 		var block *pem.Block
-		if block, text = pem.Decode(text); block == nil {
+		block, text = pem.Decode(text)
+		if block == nil {
 			break
 		}
 		if block.Type != certBlock {
@@ -85,7 +86,8 @@ func readCerts(path string) ([]*x509.Certificate, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: certificate %d: %w", path, len(out)+1, err)
 		}
-		if out = append(out, cert); len(out) > maxCerts {
+		out = append(out, cert)
+		if len(out) > maxCerts {
 			return nil, fmt.Errorf("%s: must hold at most %d certificates", path, maxCerts)
 		}
 	}
@@ -102,7 +104,8 @@ func readKey(path string) (*ecdsa.PrivateKey, error) {
 		return nil, err
 	}
 	if mode&0o077 != 0 {
-		return nil, fmt.Errorf("%s: must be readable only by its owner (mode %04o): chmod 600 %s, and treat the key as compromised", path, mode, path)
+		return nil, fmt.Errorf("%s: must be readable only by its owner (mode %04o): "+
+			"chmod 600 %s, and treat the key as compromised", path, mode, path)
 	}
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != keyBlock {

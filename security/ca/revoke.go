@@ -162,17 +162,20 @@ func (a *Authority) Find(what string) ([]Issued, error) {
 		}
 	}
 	if len(out) == 0 && untrusted > 0 {
-		return nil, fmt.Errorf("%w by a CA that is still trusted; older certificates are already rejected", ErrUnknownCertificate)
+		return nil, fmt.Errorf("%w by a CA that is still trusted; older certificates are already rejected",
+			ErrUnknownCertificate)
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("%w: want a certificate file or directory, ROLE/NAME, or a serial number from %s", ErrUnknownCertificate, a.path(issuedFile))
+		return nil, fmt.Errorf("%w: want a certificate file or directory, ROLE/NAME, or a serial number from %s",
+			ErrUnknownCertificate, a.path(issuedFile))
 	}
 	return out, nil
 }
 
 // trusts reports whether the bundle has a CA with the given key ID.
 func (a *Authority) trusts(issuer string) bool {
-	return slices.ContainsFunc(a.bundle, func(c *x509.Certificate) bool { return hex.EncodeToString(c.SubjectKeyId) == issuer })
+	isIssuer := func(c *x509.Certificate) bool { return hex.EncodeToString(c.SubjectKeyId) == issuer }
+	return slices.ContainsFunc(a.bundle, isIssuer)
 }
 
 // revoke adds serial numbers, grouped by issuer key ID, to the CRLs.
@@ -220,8 +223,10 @@ func (a *Authority) signCRL(authority *x509.Certificate, old *x509.RevocationLis
 		list.RevokedCertificateEntries = old.RevokedCertificateEntries
 	}
 	for _, serial := range add {
-		if !slices.ContainsFunc(list.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool { return e.SerialNumber.Cmp(serial) == 0 }) {
-			list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: serial, RevocationTime: now})
+		sameSerial := func(e x509.RevocationListEntry) bool { return e.SerialNumber.Cmp(serial) == 0 }
+		if !slices.ContainsFunc(list.RevokedCertificateEntries, sameSerial) {
+			entry := x509.RevocationListEntry{SerialNumber: serial, RevocationTime: now}
+			list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, entry)
 		}
 	}
 	der, err := x509.CreateRevocationList(rand.Reader, list, authority, key)
@@ -264,7 +269,8 @@ func (a *Authority) readCRLs() (map[string]*x509.RevocationList, error) {
 	}
 	for {
 		var block *pem.Block
-		if block, text = pem.Decode(text); block == nil {
+		block, text = pem.Decode(text)
+		if block == nil {
 			return out, nil
 		}
 		list, err := x509.ParseRevocationList(block.Bytes)

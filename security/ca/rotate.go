@@ -53,8 +53,8 @@ func (a *Authority) checkPhase(next, old bool, hint string) error {
 // StartRotation creates a second CA. Nodes trust both after their next renewal. The old CA still
 // signs.
 func (a *Authority) StartRotation(lifetime time.Duration) error {
-	if err := errors.Join(checkLifetime(lifetime),
-		a.checkPhase(false, false, "a rotation is already in progress: run hearth ca rotate switch or finish")); err != nil {
+	phaseErr := a.checkPhase(false, false, "a rotation is already in progress: run hearth ca rotate switch or finish")
+	if err := errors.Join(checkLifetime(lifetime), phaseErr); err != nil {
 		return fmt.Errorf("start CA rotation: %w", err)
 	}
 	cert, key, err := a.newRoot(lifetime)

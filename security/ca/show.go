@@ -56,7 +56,8 @@ func Show(path string) ([]CertInfo, error) {
 func show(file string, c *x509.Certificate) CertInfo {
 	sum := sha256.Sum256(c.Raw)
 	s := CertInfo{
-		File: file, Authority: c.IsCA, Name: c.Subject.CommonName, Hosts: []string{}, From: c.NotBefore, Until: c.NotAfter,
+		File: file, Authority: c.IsCA, Name: c.Subject.CommonName, Hosts: []string{},
+		From: c.NotBefore, Until: c.NotAfter,
 		Issuer: c.Issuer.CommonName, SHA256: hex.EncodeToString(sum[:]),
 	}
 	s.Hosts = append(s.Hosts, c.DNSNames...)

@@ -132,7 +132,10 @@ func (l *listener) takeVictim() (c *Conn, name string, size int) {
 
 func (l *listener) busiestLocked(load func(*host) int) (top *host) {
 	for _, h := range l.hosts {
-		if top == nil || load(h) > load(top) || load(h) == load(top) && h.oldest().arrival < top.oldest().arrival {
+		switch {
+		case top == nil, load(h) > load(top):
+			top = h
+		case load(h) == load(top) && h.oldest().arrival < top.oldest().arrival:
 			top = h
 		}
 	}
@@ -193,12 +196,14 @@ func (c *Conn) Admit(user User) error {
 		return nil
 	}
 	if l := c.l; user != Operator && l.open-l.anonymous >= l.port.Conns*7/8 {
-		return l.port.Observe.refuse(l.admitted.name, l.port.Conns, "the rest is kept for operators and masters; retry later")
+		return l.port.Observe.refuse(l.admitted.name, l.port.Conns,
+			"the rest is kept for operators and masters; retry later")
 	}
 	release := func() {}
 	if user != Operator && user != Workers {
 		var err error
-		if release, err = c.l.admitted.Take(user, 1); err != nil {
+		release, err = c.l.admitted.Take(user, 1)
+		if err != nil {
 			return err
 		}
 	}
@@ -229,7 +234,8 @@ func (c *Conn) CancelOnClose(cancel context.CancelFunc) {
 	}
 	c.l.mu.Lock()
 	defer c.l.mu.Unlock()
-	if c.onClose = cancel; c.closed {
+	c.onClose = cancel
+	if c.closed {
 		cancel()
 	}
 }
@@ -292,7 +298,8 @@ func (c *Conn) delistLocked() {
 	l, h := c.l, c.l.hosts[c.host]
 	l.anonymous--
 	l.bytes, h.bytes, c.bytes = l.bytes-c.bytes, h.bytes-c.bytes, 0
-	if h.conns.Remove(c.entry); h.conns.Len() == 0 {
+	h.conns.Remove(c.entry)
+	if h.conns.Len() == 0 {
 		delete(l.hosts, c.host)
 	}
 }

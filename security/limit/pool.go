@@ -60,7 +60,7 @@ func (o Observer) refuse(name string, size int, detail string) error {
 	return err
 }
 
-// Pool shares a resource among users. An eighth is reserved for Operator. Of the rest, a user may hold
+// Pool shares a resource among users. An eighth is kept for Operator. Of the rest, a user may hold
 // no more than is still free: one user gets half, the next half of what remains, and so on. This is the
 // dynamic threshold of Choudhury and Hahne (IEEE/ACM Transactions on Networking, 1998).
 // It is safe for concurrent use.
@@ -153,7 +153,8 @@ func (p *Pool) release(user User, n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.used -= n
-	if p.held[user] -= n; p.held[user] == 0 {
+	p.held[user] -= n
+	if p.held[user] == 0 {
 		delete(p.held, user)
 	}
 	waiting := p.waiters[:0]

@@ -73,7 +73,8 @@ func parse(path, text string) (*Set, error) {
 	for i, line := range strings.Split(strings.TrimSpace(text), "\n") {
 		key, err := base64.StdEncoding.DecodeString(line)
 		if err != nil || len(key) != keyBytes {
-			return nil, fmt.Errorf("%s, line %d: must be %d bytes in base64, as `hearth operator secrets keygen` writes", path, i+1, keyBytes)
+			return nil, fmt.Errorf("%s, line %d: must be %d bytes in base64, "+
+				"as `hearth operator secrets keygen` writes", path, i+1, keyBytes)
 		}
 		block, err := aes.NewCipher(key)
 		if err != nil {
@@ -81,7 +82,8 @@ func parse(path, text string) (*Set, error) {
 		}
 		sum := sha256.Sum256(key)
 		id := hex.EncodeToString(sum[:6])
-		if set.keys[id], err = cipher.NewGCMWithRandomNonce(block); err != nil {
+		set.keys[id], err = cipher.NewGCMWithRandomNonce(block)
+		if err != nil {
 			return nil, err
 		}
 		if i == 0 {
@@ -105,7 +107,8 @@ func (set *Set) Encrypt(owner, name string, value model.Secret) *model.StoredSec
 // model.ErrRejected if the record was altered.
 func (set *Set) Decrypt(s *model.StoredSecret) (model.Secret, error) {
 	if !set.Has(s.KeyID) {
-		return "", fmt.Errorf("%w: secrets.key_file lacks key %s; an operator must restore it", model.ErrUnavailable, s.KeyID)
+		return "", fmt.Errorf("%w: secrets.key_file lacks key %s; an operator must restore it",
+			model.ErrUnavailable, s.KeyID)
 	}
 	value, err := set.keys[s.KeyID].Open(nil, nil, s.Ciphertext, associatedData(s))
 	if err != nil {

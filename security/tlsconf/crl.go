@@ -46,7 +46,8 @@ func readRevoked(caFile string, authorities []*x509.Certificate) (revoked, error
 	lists := 0
 	for {
 		var block *pem.Block
-		if block, text = pem.Decode(text); block == nil {
+		block, text = pem.Decode(text)
+		if block == nil {
 			break
 		}
 		if block.Type != crlBlock {
@@ -56,8 +57,10 @@ func readRevoked(caFile string, authorities []*x509.Certificate) (revoked, error
 		if err != nil {
 			return nil, fmt.Errorf("%s: must hold CRLs from hearth ca revoke: %w", path, err)
 		}
-		if !slices.ContainsFunc(authorities, func(a *x509.Certificate) bool { return list.CheckSignatureFrom(a) == nil }) {
-			return nil, fmt.Errorf("%s: CRL must be signed by a CA in ca_file %s, not by %q", path, caFile, clip(list.Issuer.CommonName))
+		isSigner := func(a *x509.Certificate) bool { return list.CheckSignatureFrom(a) == nil }
+		if !slices.ContainsFunc(authorities, isSigner) {
+			return nil, fmt.Errorf("%s: CRL must be signed by a CA in ca_file %s, not by %q",
+				path, caFile, clip(list.Issuer.CommonName))
 		}
 		lists++
 		for _, e := range list.RevokedCertificateEntries {

@@ -77,7 +77,9 @@ func DriverPair(cluster, name, secret string) (certPEM, keyPEM []byte, err error
 	if err != nil {
 		return fail(err)
 	}
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}), nil
+	certText := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+	keyText := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})
+	return certText, keyText, nil
 }
 
 // Drivers returns a copy of a server config that also accepts driver certificates, or nil if cfg is
@@ -119,7 +121,9 @@ func ToDriver(secret string) *tls.Config {
 
 // verifyDriver checks that leaf's key is the one derived from the attempt's secret. The TLS
 // handshake checks that the peer holds the private key.
-func verifyDriver(leaf *x509.Certificate, id Identity, local *x509.Certificate, secretOf func(string) (string, bool)) error {
+func verifyDriver(
+	leaf *x509.Certificate, id Identity, local *x509.Certificate, secretOf func(string) (string, bool),
+) error {
 	if local == nil {
 		return fmt.Errorf("verify driver: %w: %s", ErrUnknownDriver, id)
 	}

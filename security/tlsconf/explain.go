@@ -62,7 +62,8 @@ func Explain(cfg *tls.Config, err error) error {
 	if leaf == nil {
 		return fmt.Errorf("%w: %w", errNeedsCert, err)
 	}
-	return fmt.Errorf("peer rejected our certificate (%s, valid from %s until %s, signed by %q); see the peer's log: %w",
+	return fmt.Errorf("peer rejected our certificate (%s, valid from %s until %s, signed by %q); "+
+		"see the peer's log: %w",
 		holder(leaf), formatTime(leaf.NotBefore), formatTime(leaf.NotAfter), clip(leaf.Issuer.CommonName), err)
 }
 
@@ -95,7 +96,8 @@ func (c *explainedConn) Read(p []byte) (int, error) {
 // Write implements net.Conn.
 func (c *explainedConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
-	if !c.received.Load() && (errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)) && LocalCert(c.cfg) == nil {
+	reset := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
+	if !c.received.Load() && reset && LocalCert(c.cfg) == nil {
 		return len(p), nil // the next Read fails too, and finds the alert if there is one
 	}
 	return n, c.explain(err)
@@ -109,8 +111,10 @@ func (c *explainedConn) explain(err error) error {
 		return Explain(c.cfg, err)
 	}
 	leaf := LocalCert(c.cfg)
-	if leaf != nil && (errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)) {
-		return fmt.Errorf("peer closed the connection and may have rejected our certificate (%s, valid until %s, signed by %q); see the peer's log: %w",
+	closed := errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
+	if leaf != nil && closed {
+		return fmt.Errorf("peer closed the connection and may have rejected our certificate "+
+			"(%s, valid until %s, signed by %q); see the peer's log: %w",
 			holder(leaf), formatTime(leaf.NotAfter), clip(leaf.Issuer.CommonName), err)
 	}
 	return err

@@ -45,13 +45,15 @@ func read(files Files, now time.Time) (*material, error) {
 	pool := poolOf(authorities)
 	m := &material{pool: pool, authorities: authorities, cert: cert, stamp: mark}
 	var err error
-	if m.revoked, err = readRevoked(files.CAFile, authorities); err != nil {
+	m.revoked, err = readRevoked(files.CAFile, authorities)
+	if err != nil {
 		return nil, err
 	}
 	if cert.Leaf == nil {
 		return m, nil
 	}
-	if m.self, err = IdentityOf(cert.Leaf); err != nil {
+	m.self, err = IdentityOf(cert.Leaf)
+	if err != nil {
 		return nil, fmt.Errorf("cert_file %s: %w", files.CertFile, err)
 	}
 	if m.self.Role == RoleDriver {
@@ -62,9 +64,11 @@ func read(files Files, now time.Time) (*material, error) {
 		return nil, fmt.Errorf("cert_file %s: %w", files.CertFile, err)
 	}
 	if _, err := cert.Leaf.Verify(x509.VerifyOptions{
-		Roots: pool, Intermediates: poolOf(chain[1:]), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+		Roots: pool, Intermediates: poolOf(chain[1:]), CurrentTime: now,
+		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	}); err != nil {
-		return nil, fmt.Errorf("cert_file %s: must be signed by a CA in ca_file %s: %w", files.CertFile, files.CAFile, err)
+		return nil, fmt.Errorf("cert_file %s: must be signed by a CA in ca_file %s: %w",
+			files.CertFile, files.CAFile, err)
 	}
 	return m, nil
 }
@@ -86,7 +90,8 @@ func readAuthorities(path string) ([]*x509.Certificate, error) {
 	var out []*x509.Certificate
 	for {
 		var block *pem.Block
-		if block, text = pem.Decode(text); block == nil {
+		block, text = pem.Decode(text)
+		if block == nil {
 			break
 		}
 		if block.Type != "CERTIFICATE" {
@@ -111,7 +116,8 @@ func checkPrivate(path string) error {
 		return fmt.Errorf("key_file: must be a readable file: %w", err)
 	}
 	if mode := info.Mode().Perm(); mode&0o077 != 0 {
-		return fmt.Errorf("key_file %s: must be readable only by its owner (mode %04o): chmod 600 %s, and reissue it if it may have been exposed", path, mode, path)
+		return fmt.Errorf("key_file %s: must be readable only by its owner (mode %04o): "+
+			"chmod 600 %s, and reissue it if it may have been exposed", path, mode, path)
 	}
 	return nil
 }
@@ -127,14 +133,17 @@ func readPair(certPath, keyPath string, now time.Time) (*tls.Certificate, error)
 	}
 	pair, err := tls.X509KeyPair(certText, keyText)
 	if err != nil {
-		return nil, fmt.Errorf("cert_file %s and key_file %s: must be a certificate and its private key in PEM form: %w", certPath, keyPath, err)
+		return nil, fmt.Errorf("cert_file %s and key_file %s: "+
+			"must be a certificate and its private key in PEM form: %w", certPath, keyPath, err)
 	}
 	// X509KeyPair has parsed the leaf.
 	switch leaf := pair.Leaf; {
 	case now.After(leaf.NotAfter):
-		return nil, fmt.Errorf("cert_file %s: expired on %s: renew it with hearth ca renew", certPath, formatTime(leaf.NotAfter))
+		return nil, fmt.Errorf("cert_file %s: expired on %s: renew it with hearth ca renew",
+			certPath, formatTime(leaf.NotAfter))
 	case now.Before(leaf.NotBefore):
-		return nil, fmt.Errorf("cert_file %s: not valid until %s (now %s): check the system clock", certPath, formatTime(leaf.NotBefore), formatTime(now))
+		return nil, fmt.Errorf("cert_file %s: not valid until %s (now %s): check the system clock",
+			certPath, formatTime(leaf.NotBefore), formatTime(now))
 	}
 	return &pair, nil
 }

@@ -103,14 +103,16 @@ func IdentityOf(cert *x509.Certificate) (Identity, error) {
 		}
 	}
 	if len(found) != 1 {
-		return Identity{}, fmt.Errorf("%w: certificate %q has %d hearth://CLUSTER/ROLE/NAME URIs, want 1; create it with hearth ca issue",
+		return Identity{}, fmt.Errorf("%w: certificate %q has %d hearth://CLUSTER/ROLE/NAME URIs, want 1; "+
+			"create it with hearth ca issue",
 			ErrNoIdentity, clip(cert.Subject.CommonName), len(found))
 	}
 	u := found[0]
 	role, name, _ := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
 	id := Identity{Cluster: u.Host, Role: Role(role), Name: name}
 	if err := id.ValidatePeer(); err != nil {
-		return Identity{}, fmt.Errorf("%w: certificate %q has %q: %w", ErrNoIdentity, clip(cert.Subject.CommonName), clip(u.String()), err)
+		return Identity{}, fmt.Errorf("%w: certificate %q has %q: %w",
+			ErrNoIdentity, clip(cert.Subject.CommonName), clip(u.String()), err)
 	}
 	if u.String() != id.String() { // rejects ports, queries and escapes
 		return Identity{}, fmt.Errorf("%w: certificate %q has %q: want hearth://CLUSTER/ROLE/NAME and nothing else",

@@ -70,7 +70,8 @@ func Pinned(pin string) *tls.Config {
 				return ErrNoCertificate
 			}
 			if got := pinOf(cs.PeerCertificates[0].Raw); subtle.ConstantTimeCompare([]byte(got), []byte(pin)) != 1 {
-				return fmt.Errorf("%w: got SHA-256 %s, want %s: another process may be listening on that address", ErrWrongPin, got, clip(pin))
+				return fmt.Errorf("%w: got SHA-256 %s, want %s: another process may be listening on that address",
+					ErrWrongPin, got, clip(pin))
 			}
 			return nil
 		},

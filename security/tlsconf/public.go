@@ -36,7 +36,8 @@ func (p *PublicCert) load() error {
 	p.stamp = stampOf(p.files)
 	cert, err := tls.LoadX509KeyPair(p.files.CertFile, p.files.KeyFile)
 	if err != nil {
-		return fmt.Errorf("http.cert_file %s and http.key_file %s: must be a certificate and its private key in PEM form: %w", p.files.CertFile, p.files.KeyFile, err)
+		return fmt.Errorf("http.cert_file %s and http.key_file %s: "+
+			"must be a certificate and its private key in PEM form: %w", p.files.CertFile, p.files.KeyFile, err)
 	}
 	if err := checkPrivate(p.files.KeyFile); err != nil {
 		return fmt.Errorf("http.%w", err)

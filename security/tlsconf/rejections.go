@@ -37,7 +37,8 @@ func NewRejectionLog(log hclog.Logger) *RejectionLog {
 func (l *RejectionLog) Add(peer net.Addr, err error) {
 	var network net.Error
 	level := hclog.Debug
-	if !errors.As(err, &network) && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) && l.first(peer, err) {
+	disconnected := errors.As(err, &network) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	if !disconnected && l.first(peer, err) {
 		level = hclog.Warn
 	}
 	l.log.Log(level, "connection rejected", "peer", peer.String(), "err", err)

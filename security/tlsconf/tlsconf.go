@@ -67,8 +67,11 @@ func (s *Source) Reload() error {
 	if err != nil {
 		return err
 	}
-	if old := s.state.Load(); old != nil && (old.self.Cluster != m.self.Cluster || old.self.Role != m.self.Role) {
-		return fmt.Errorf("cert_file %s: must remain a %s certificate for cluster %s, got %s", s.files.CertFile, old.self.Role, old.self.Cluster, m.self)
+	if old := s.state.Load(); old != nil {
+		if old.self.Cluster != m.self.Cluster || old.self.Role != m.self.Role {
+			return fmt.Errorf("cert_file %s: must remain a %s certificate for cluster %s, got %s",
+				s.files.CertFile, old.self.Role, old.self.Cluster, m.self)
+		}
 	}
 	s.state.Store(m)
 	return nil
@@ -89,7 +92,8 @@ func (s *Source) Require(role Role) error {
 		return nil
 	}
 	if m := s.state.Load(); m.cert.Leaf != nil && m.revoked.has(m.cert.Leaf) {
-		return fmt.Errorf("cert_file %s: is revoked in %s: create a new one with hearth ca issue --role %s", s.files.CertFile, revokedPath(s.files.CAFile), role)
+		return fmt.Errorf("cert_file %s: is revoked in %s: create a new one with hearth ca issue --role %s",
+			s.files.CertFile, revokedPath(s.files.CAFile), role)
 	}
 	if s.Identity().Role == role {
 		return nil

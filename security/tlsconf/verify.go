@@ -118,7 +118,8 @@ func (s *Source) verify(chain []*x509.Certificate, name string, usage x509.ExtKe
 		return verifyError(leaf, err, now)
 	}
 	if m.revoked.has(leaf) {
-		return fmt.Errorf("%w: certificate of %s (serial %x) is listed in %s", ErrRevoked, holder(leaf), leaf.SerialNumber, RevokedFile)
+		return fmt.Errorf("%w: certificate of %s (serial %x) is listed in %s",
+			ErrRevoked, holder(leaf), leaf.SerialNumber, RevokedFile)
 	}
 	id, err := IdentityOf(leaf)
 	if err != nil {
@@ -142,9 +143,11 @@ func verifyError(leaf *x509.Certificate, err error, now time.Time) error {
 	var host x509.HostnameError
 	switch {
 	case errors.As(err, &untrusted):
-		return fmt.Errorf("%w: certificate of %s is signed by %q, which is not in ca_file", ErrUnknownAuthority, who, clip(leaf.Issuer.CommonName))
+		return fmt.Errorf("%w: certificate of %s is signed by %q, which is not in ca_file",
+			ErrUnknownAuthority, who, clip(leaf.Issuer.CommonName))
 	case errors.As(err, &host):
-		return fmt.Errorf("%w: certificate of %s is for %s, not for %s: issue it with --san %s", ErrWrongName, who, sansText(leaf), clip(host.Host), clip(host.Host))
+		return fmt.Errorf("%w: certificate of %s is for %s, not for %s: issue it with --san %s",
+			ErrWrongName, who, sansText(leaf), clip(host.Host), clip(host.Host))
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		end := invalid.Cert
 		if end == nil {
@@ -155,9 +158,11 @@ func verifyError(leaf *x509.Certificate, err error, now time.Time) error {
 			whose = fmt.Sprintf("CA %q of %s", clip(end.Subject.CommonName), who)
 		}
 		if now.Before(end.NotBefore) {
-			return fmt.Errorf("%w: %s is valid from %s: check for clock skew", ErrNotYetValid, whose, formatTime(end.NotBefore))
+			return fmt.Errorf("%w: %s is valid from %s: check for clock skew",
+				ErrNotYetValid, whose, formatTime(end.NotBefore))
 		}
-		return fmt.Errorf("%w: %s expired on %s: renew it with hearth ca renew", ErrExpired, whose, formatTime(end.NotAfter))
+		return fmt.Errorf("%w: %s expired on %s: renew it with hearth ca renew",
+			ErrExpired, whose, formatTime(end.NotAfter))
 	case errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage:
 		return fmt.Errorf("%w: certificate of %s lacks the required extended key usage", ErrWrongUsage, who)
 	}
