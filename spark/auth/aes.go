@@ -147,7 +147,9 @@ func (s session) detect(prefix []byte) (Mode, error) {
 	plain := make([]byte, len(prefix))
 	for _, mode := range []Mode{CTRV1, CTRV2} {
 		s.ctr(mode, clientIV).XORKeyStream(plain, prefix)
-		if t := frame.Type(plain[8]); binary.BigEndian.Uint32(plain) == 0 && (t == frame.Request || t == frame.OneWay) {
+		t := frame.Type(plain[8])
+		opensCall := t == frame.Request || t == frame.OneWay
+		if binary.BigEndian.Uint32(plain) == 0 && opensCall {
 			return mode, nil
 		}
 	}
@@ -159,7 +161,9 @@ func (s session) wrap(c *stream, mode Mode, readIV, writeIV string) *stream {
 	if mode == GCMV1 || mode == GCMV2 {
 		return newStream(c, &gcmReader{r: c, key: s.key(mode)}, gcmWriter{w: c, key: s.key(mode)})
 	}
-	return newStream(c, cipher.StreamReader{S: s.ctr(mode, readIV), R: c}, cipher.StreamWriter{S: s.ctr(mode, writeIV), W: c})
+	reader := cipher.StreamReader{S: s.ctr(mode, readIV), R: c}
+	writer := cipher.StreamWriter{S: s.ctr(mode, writeIV), W: c}
+	return newStream(c, reader, writer)
 }
 
 func derive(secret, salt []byte, info string, size int) []byte {

@@ -60,11 +60,13 @@ var (
 	errNoTLS   = errors.New("the Spark client uses TLS, but this Hearth master has no --spark-tls-cert-file")
 
 	errNeedSecret = errors.New("this Hearth master requires authentication; " +
-		"use the file that `hearth spark properties` writes, or set spark.authenticate=true and spark.authenticate.secret")
+		"use the file that `hearth spark properties` writes, " +
+		"or set spark.authenticate=true and spark.authenticate.secret")
 	errNoSecret = errors.New("this Hearth master has no Spark secret; " +
 		"unset spark.authenticate, or start the masters with --spark-secret-file")
 	errWrongSecret = errors.New("authentication failed: Hearth does not accept this spark.authenticate.secret; " +
-		"get yours with `hearth spark properties` (it ends with your token, and a shared one works only if tokens are optional)")
+		"get yours with `hearth spark properties` " +
+		"(it ends with your token, and a shared one works only if tokens are optional)")
 	errRelayed = errors.New("authentication failed: the peer has relayed a master's own handshake")
 
 	errSASLEncryption = errors.New("SASL encryption is not supported by Hearth; " +
@@ -214,7 +216,8 @@ func (c *stream) peekTag() (byte, error) {
 	if err != nil || frame.Type(b[typeOffset]) != frame.Request || binary.BigEndian.Uint64(b) <= bodyOffset {
 		return 0, err
 	}
-	if b, err = c.r.Peek(bodyOffset + 1); err != nil {
+	b, err = c.r.Peek(bodyOffset + 1)
+	if err != nil {
 		return 0, err
 	}
 	return b[bodyOffset], nil
@@ -304,7 +307,8 @@ func decode(b []byte, tag byte, n int) ([][]byte, error) {
 	var parts [][]byte
 	for b = b[1:]; len(b) >= 4 && len(parts) <= n; {
 		size := binary.BigEndian.Uint32(b)
-		if b = b[4:]; uint64(size) > uint64(len(b)) {
+		b = b[4:]
+		if uint64(size) > uint64(len(b)) {
 			return nil, errMalformed
 		}
 		parts, b = append(parts, b[:size]), b[size:]

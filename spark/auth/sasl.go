@@ -35,7 +35,8 @@ func acceptSASL(c *stream, cfg Config) (string, error) {
 		return "", err
 	}
 
-	if req, err = c.request(); err != nil {
+	req, err = c.request()
+	if err != nil {
 		return "", err
 	}
 	parts, err := decode(req.Body, tagSASL, 1)
@@ -76,9 +77,11 @@ func connectSASL(c *stream, cfg Config) error {
 		cnonce = masterMark + cnonce
 	}
 	response, rspauth := digests(cfg.Secret, nonce, cnonce)
-	token := fmt.Appendf(nil, `charset=utf-8,username=%q,realm=%q,nonce=%q,nc=%s,cnonce=%q,digest-uri=%q,response=%s,qop=auth`,
+	token := fmt.Appendf(nil,
+		`charset=utf-8,username=%q,realm=%q,nonce=%q,nc=%s,cnonce=%q,digest-uri=%q,response=%s,qop=auth`,
 		nettyBase64(user), realm, nonce, nonceCount, cnonce, digestURI, response)
-	if body, err = c.call(2, encode(tagSASL, token)); err != nil {
+	body, err = c.call(2, encode(tagSASL, token))
+	if err != nil {
 		return err
 	}
 	if !equal(directives(body)["rspauth"], rspauth) {

@@ -49,8 +49,10 @@ var errOtherService = errors.New("this port serves only Spark Connect; Hearth's 
 // sessionChanged is the error class after which Spark's clients replace their session in getOrCreate.
 const sessionChanged = "INVALID_HANDLE.SESSION_CHANGED"
 
-var errSessionEnded = errors.New("[" + sessionChanged + "] this session has ended with your Spark Connect server, which was idle, " +
-	"had to leave its worker or Spark release, was stopped or has failed (see `hearth drivers --all`): call getOrCreate() for a new one")
+var errSessionEnded = errors.New("[" + sessionChanged + "] this session has ended with your Spark Connect server, " +
+	"which was idle, " +
+	"had to leave its worker or Spark release, was stopped or has failed (see `hearth drivers --all`): " +
+	"call getOrCreate() for a new one")
 
 // interrupted explains why a call to a server has ended with err.
 func interrupted(call *http.Request, err error) error {
@@ -103,7 +105,8 @@ func peek(r *http.Request) ([]byte, error) {
 		return nil, fmt.Errorf("read the request: %w", err)
 	}
 	if seen.Bytes()[0] != 0 {
-		return nil, errors.New("cannot find the user in a compressed request: use a token, or turn gRPC compression off")
+		return nil, errors.New("cannot find the user in a compressed request: " +
+			"use a token, or turn gRPC compression off")
 	}
 	return seen.Bytes()[prefixBytes:], nil
 }
@@ -132,7 +135,10 @@ func continuesSession(r *http.Request) bool {
 		return false
 	}
 	message, _ := peek(r)
-	return len(field(message, observedID)) > 0 || path.Base(r.URL.Path) == "ExecutePlan" && cleansMLCache(message)
+	if len(field(message, observedID)) > 0 {
+		return true
+	}
+	return path.Base(r.URL.Path) == "ExecutePlan" && cleansMLCache(message)
 }
 
 // cleansMLCache recognizes the plan that Python sends when it exits, even if no server has ever responded to it.

@@ -51,7 +51,11 @@ type Activity struct {
 // activityOf parses a response, which has only headers and the status ABORTED. The user's code can forge it.
 func activityOf(h http.Header) Activity {
 	idle, _ := time.ParseDuration(h.Get("Hearth-Idle"))
-	return Activity{Idle: idle, Sessions: h.Get("Hearth-Sessions") != "false", Yielded: model.TrimReason(safetext.ASCII(h.Get("Hearth-Yielded")))}
+	return Activity{
+		Idle:     idle,
+		Sessions: h.Get("Hearth-Sessions") != "false",
+		Yielded:  model.TrimReason(safetext.ASCII(h.Get("Hearth-Yielded"))),
+	}
 }
 
 // sendHeartbeats runs until ctx is done. A server that does not respond delays no other.

@@ -96,7 +96,8 @@ type HistoryClient struct {
 // the attempt's key.
 func NewHistoryClient(s Server, secure bool, dial func(context.Context, string) (net.Conn, error)) *HistoryClient {
 	return &HistoryClient{token: serverToken(s.Secret), transport: &http.Transport{
-		IdleConnTimeout: historyKeepAlive, MaxIdleConnsPerHost: browserConns, DisableCompression: true, MaxResponseHeaderBytes: maxHeaderBytes,
+		IdleConnTimeout: historyKeepAlive, MaxIdleConnsPerHost: browserConns, DisableCompression: true,
+		MaxResponseHeaderBytes: maxHeaderBytes,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 			defer cancel()

@@ -105,7 +105,8 @@ func (p *Proxy) Run(ctx context.Context) error {
 
 func http2Config(frameBytes int) *http.HTTP2Config {
 	return &http.HTTP2Config{
-		MaxReadFrameSize: frameBytes, MaxReceiveBufferPerStream: window, SendPingTimeout: pingAfter, PingTimeout: pingTimeout,
+		MaxReadFrameSize: frameBytes, MaxReceiveBufferPerStream: window,
+		SendPingTimeout: pingAfter, PingTimeout: pingTimeout,
 	}
 }
 
@@ -128,8 +129,10 @@ func forGRPC(cfg *tls.Config) *tls.Config {
 
 func (p *Proxy) handle(w http.ResponseWriter, r *http.Request) {
 	connOf(r).Charge(anonymousCallCost)
-	if r.ProtoMajor != 2 || r.Method != http.MethodPost || !strings.HasPrefix(r.Header.Get("Content-Type"), contentType) {
-		http.Error(w, "this is the Spark Connect port of a Hearth master: use a Spark client with an sc:// URL", http.StatusUnsupportedMediaType)
+	isGRPC := strings.HasPrefix(r.Header.Get("Content-Type"), contentType)
+	if r.ProtoMajor != 2 || r.Method != http.MethodPost || !isGRPC {
+		http.Error(w, "this is the Spark Connect port of a Hearth master: use a Spark client with an sc:// URL",
+			http.StatusUnsupportedMediaType)
 		return
 	}
 	if err := p.forward(w, r); err != nil {
@@ -161,8 +164,11 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
 	call := r.Clone(ctx)
 	if caller.Token != "" {
 		go p.watchToken(r, cancel)
-	} else if caller.User, err = peekUser(call); err != nil {
-		return err
+	} else {
+		caller.User, err = peekUser(call)
+		if err != nil {
+			return err
+		}
 	}
 	resp, err := p.send(call, caller)
 	if err != nil {

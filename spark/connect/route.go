@@ -81,7 +81,8 @@ func (p *Proxy) send(call *http.Request, c Caller) (*http.Response, error) {
 	deadline := time.Now().Add(p.cfg.StartTimeout)
 	for id := model.DriverID(""); ; {
 		var err error
-		if id, err = p.follow(call, c, id); err != nil {
+		id, err = p.follow(call, c, id)
+		if err != nil {
 			return nil, err
 		}
 		server, obstacle := p.cfg.Cluster.Server(id), ""
@@ -106,7 +107,8 @@ func (p *Proxy) send(call *http.Request, c Caller) (*http.Response, error) {
 			}
 		}
 		if overdue || !time.Now().Before(deadline) {
-			return nil, fmt.Errorf("your Spark Connect server %s is not ready after %s: %s (see `hearth why` and `hearth logs %[1]s`)",
+			return nil, fmt.Errorf("your Spark Connect server %s is not ready after %s: %s "+
+				"(see `hearth why` and `hearth logs %[1]s`)",
 				id, p.cfg.StartTimeout, cmp.Or(obstacle, p.cfg.Cluster.Why(c, id), "Spark is still starting"))
 		}
 		if retry.Sleep(call.Context(), pollInterval) != nil {
@@ -116,7 +118,8 @@ func (p *Proxy) send(call *http.Request, c Caller) (*http.Response, error) {
 }
 
 // follow returns the driver to wait for, given the one that the call has waited for so far, if any. It
-// replaces a server that has stopped because it was idle or had to move, but not one that has just failed or was killed.
+// replaces a server that has stopped because it was idle or had to move,
+// but not one that has just failed or was killed.
 func (p *Proxy) follow(call *http.Request, c Caller, previous model.DriverID) (model.DriverID, error) {
 	cluster := p.cfg.Cluster
 	if id := cluster.Current(c); id != "" {

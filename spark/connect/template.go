@@ -97,10 +97,12 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Dri
 	version := all[submit.VersionProperty]
 	switch {
 	case version == "":
-		return model.DriverSpec{}, fmt.Errorf("%w: no worker has Spark %s or later, which Spark Connect needs: add it with --spark-home",
+		return model.DriverSpec{}, fmt.Errorf("%w: no worker has Spark %s or later, which Spark Connect needs: "+
+			"add it with --spark-home",
 			model.ErrInvalid, oldestSeries)
 	case release.Compare(version, oldestSeries) < 0:
-		return model.DriverSpec{}, fmt.Errorf("%w: Spark version %.64q: Spark Connect needs %s or later", model.ErrInvalid, version, oldestSeries)
+		return model.DriverSpec{}, fmt.Errorf("%w: Spark version %.64q: Spark Connect needs %s or later",
+			model.ErrInvalid, version, oldestSeries)
 	}
 	env := map[string]string{}
 	if python := all["spark.pyspark.python"]; python != "" {
@@ -128,13 +130,18 @@ func (t Template) Spec(user string, own map[string]string, site Site) (model.Dri
 // AwaitsFirstExecutor reports whether a server's application has got none of its initial executors. It is
 // false for a server that asks for none: only a query makes that one request an executor.
 func AwaitsFirstExecutor(d *model.Driver, a *model.App) bool {
+	if a.NextExecutor != 0 {
+		return false
+	}
 	// With dynamic allocation, Spark always registers for 0 executors.
-	return a.NextExecutor == 0 && (a.Spec.Executors != 0 || slices.Contains(d.Spec.Command.Argv, initialExecutorsArg))
+	return a.Spec.Executors != 0 || slices.Contains(d.Spec.Command.Argv, initialExecutorsArg)
 }
 
 // initialExecutors is Spark's Utils.getDynamicAllocationInitialExecutors.
 func initialExecutors(props map[string]string) (most int) {
-	for _, name := range []string{"spark.dynamicAllocation.initialExecutors", "spark.dynamicAllocation.minExecutors", "spark.executor.instances"} {
+	for _, name := range []string{
+		"spark.dynamicAllocation.initialExecutors", "spark.dynamicAllocation.minExecutors", "spark.executor.instances",
+	} {
 		n, _ := strconv.Atoi(props[name]) // Spark rejects an invalid number
 		most = max(most, n)
 	}
@@ -144,7 +151,8 @@ func initialExecutors(props map[string]string) (most int) {
 // checkSize rejects sizes with which Spark cannot run, before they replace a server that works.
 func checkSize(spec *model.DriverSpec, props map[string]string) error {
 	if most, _ := strconv.Atoi(props["spark.cores.max"]); most > 0 && most < spec.ExecutorProfile.Cores {
-		return fmt.Errorf("%w: spark.cores.max=%d: must be at least spark.executor.cores=%d, or no executor could start",
+		return fmt.Errorf("%w: spark.cores.max=%d: must be at least spark.executor.cores=%d, "+
+			"or no executor could start",
 			model.ErrInvalid, most, spec.ExecutorProfile.Cores)
 	}
 	name, heapMiB := "spark.driver.memory", spec.Profile().HeapMiB()
@@ -152,7 +160,8 @@ func checkSize(spec *model.DriverSpec, props map[string]string) error {
 		name, heapMiB = "spark.executor.memory", spec.ExecutorProfile.HeapMiB()
 	}
 	if heapMiB < minHeapMiB && props["spark.testing.reservedMemory"] == "" { // which changes the minimum
-		return fmt.Errorf("%w: %s=%s: Spark needs at least %dm; use a size such as 2g", model.ErrInvalid, name, props[name], minHeapMiB)
+		return fmt.Errorf("%w: %s=%s: Spark needs at least %dm; use a size such as 2g",
+			model.ErrInvalid, name, props[name], minHeapMiB)
 	}
 	return nil
 }
@@ -164,9 +173,11 @@ func checkProperties(props map[string]string) error {
 		case !strings.HasPrefix(name, "spark."):
 			return fmt.Errorf("%w: property %.64q: the name must start with \"spark.\"", model.ErrInvalid, name)
 		case submit.ManagedProperty(name):
-			return fmt.Errorf("%w: property %s: Hearth decides how a Spark Connect server is started and reached; remove it", model.ErrInvalid, name)
+			return fmt.Errorf("%w: property %s: Hearth decides how a Spark Connect server is started and reached; "+
+				"remove it", model.ErrInvalid, name)
 		case submit.IsCredential(name, props[name]):
-			return fmt.Errorf("%w: property %.64q: masters do not store this credential; remove it, or use ${env:NAME} for a password",
+			return fmt.Errorf("%w: property %.64q: masters do not store this credential; "+
+				"remove it, or use ${env:NAME} for a password",
 				model.ErrInvalid, name)
 		}
 	}

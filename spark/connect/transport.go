@@ -45,7 +45,8 @@ func serverToken(secret model.Secret) string {
 // adds TLS, because each server has its own key.
 func newTransport(running context.Context) *http.Transport {
 	t := &http.Transport{
-		Protocols: new(http.Protocols), HTTP2: http2Config(copyBytes), IdleConnTimeout: idleTimeout, DisableCompression: true,
+		Protocols: new(http.Protocols), HTTP2: http2Config(copyBytes), IdleConnTimeout: idleTimeout,
+		DisableCompression:     true,
 		MaxResponseHeaderBytes: 4 * maxHeaderBytes, MaxConnsPerHost: maxServerConns,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			dial, _ := ctx.Value(dialerKey{}).(func() (net.Conn, error))
@@ -132,14 +133,16 @@ type reusableBody struct {
 }
 
 func (b *reusableBody) Read(p []byte) (int, error) {
-	if b.read.Store(true); b.closed.Load() {
+	b.read.Store(true)
+	if b.closed.Load() {
 		return 0, http.ErrBodyReadAfterClose
 	}
 	return b.ReadCloser.Read(p)
 }
 
 func (b *reusableBody) Close() error {
-	if b.closed.Store(true); b.read.Load() {
+	b.closed.Store(true)
+	if b.read.Load() {
 		return b.ReadCloser.Close() // interrupts a Read
 	}
 	return nil

@@ -25,7 +25,9 @@ const submitTimeout = 9 * time.Second
 const wrapperArgs = 3
 
 // submitDriver handles spark-submit in cluster mode, which sends the request to all its masters.
-func (g *Gateway) submitDriver(ctx context.Context, c *conn, sender message.Address, m message.RequestSubmitDriver) []byte {
+func (g *Gateway) submitDriver(
+	ctx context.Context, c *conn, sender message.Address, m message.RequestSubmitDriver,
+) []byte {
 	dialect := c.state().dialect
 	req, err := requestOf(m)
 	if err != nil {
@@ -49,7 +51,8 @@ func (g *Gateway) submitDriver(ctx context.Context, c *conn, sender message.Addr
 func requestOf(m message.RequestSubmitDriver) (submit.Request, error) {
 	args, env := m.Command.Args, m.Command.Env
 	if len(args) < wrapperArgs || m.Scala == "" {
-		return submit.Request{}, fmt.Errorf("%w: unrecognized submission: use spark-submit from Spark 3.4 or later", model.ErrInvalid)
+		return submit.Request{}, fmt.Errorf("%w: unrecognized submission: use spark-submit from Spark 3.4 or later",
+			model.ErrInvalid)
 	}
 	props := map[string]string{}
 	for _, opt := range m.Command.JavaOpts {
@@ -80,7 +83,8 @@ func (g *Gateway) driverStatus(ctx context.Context, c *conn, id string) []byte {
 	switch {
 	case err == nil:
 		out = message.DriverStatus{
-			Found: true, State: status.State, Worker: string(status.Worker), WorkerHostPort: status.WorkerAddr, Exception: status.Failure,
+			Found: true, State: status.State, Worker: string(status.Worker), WorkerHostPort: status.WorkerAddr,
+			Exception: status.Failure,
 		}
 		// Only an exception makes spark-submit exit with an error, and then it does not log the state.
 		if status.State == string(model.DriverKilled) && !p.sentKill {

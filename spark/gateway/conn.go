@@ -86,7 +86,9 @@ func open(ctx context.Context, nc net.Conn, handshake func(net.Conn) (net.Conn, 
 		_ = nc.Close()
 		return nil, err
 	}
-	return &conn{nc: secured, closed: make(chan struct{}), replies: make(chan frame.Frame, 1), acks: make(chan model.AppID, 1)}, nil
+	return &conn{
+		nc: secured, closed: make(chan struct{}), replies: make(chan frame.Frame, 1), acks: make(chan model.AppID, 1),
+	}, nil
 }
 
 // keepAlive makes the kernel close nc after unreachableAfter, whether or not it has data in flight.
@@ -143,7 +145,8 @@ func (c *conn) probe(ctx context.Context) error {
 	c.calling.Lock()
 	defer c.calling.Unlock()
 	check := c.state().dialect.CheckExistence(message.EndpointAppClient)
-	reply, err := roundTrip(ctx, c, c.replies, frame.Frame{Type: frame.Request, Body: c.envelope(message.EndpointVerifier, check)})
+	request := frame.Frame{Type: frame.Request, Body: c.envelope(message.EndpointVerifier, check)}
+	reply, err := roundTrip(ctx, c, c.replies, request)
 	if err != nil {
 		return err
 	}
@@ -164,7 +167,8 @@ func (c *conn) takeOver(ctx context.Context, webUIURL string) (model.AppID, erro
 	defer c.calling.Unlock()
 	p := c.state()
 	changed := p.dialect.MasterChanged(p.master, webUIURL)
-	return roundTrip(ctx, c, c.acks, frame.Frame{Type: frame.OneWay, Body: c.envelope(message.EndpointAppClient, changed)})
+	notice := frame.Frame{Type: frame.OneWay, Body: c.envelope(message.EndpointAppClient, changed)}
+	return roundTrip(ctx, c, c.acks, notice)
 }
 
 // roundTrip writes f and waits for the next response.

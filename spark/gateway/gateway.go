@@ -91,7 +91,8 @@ func New(cfg Config) *Gateway {
 // Run serves until ctx is canceled, then closes all connections. Applications keep running, and
 // another master takes them over.
 func (g *Gateway) Run(ctx context.Context) (err error) {
-	if g.cluster, err = g.cfg.Connect("", ""); err != nil {
+	g.cluster, err = g.cfg.Connect("", "")
+	if err != nil {
 		return fmt.Errorf("start Spark gateway: %w", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -136,7 +137,8 @@ func (g *Gateway) serveInbound(ctx context.Context, nc net.Conn) {
 		defer cancel()
 		limit.ConnOf(nc.LocalAddr()).CancelOnClose(cancel)
 		nc, first, err := sniff(nc)
-		if isREST = g.cfg.REST.OnRPCPort != nil && isHTTP(first); err == nil && !isREST {
+		isREST = g.cfg.REST.OnRPCPort != nil && isHTTP(first)
+		if err == nil && !isREST {
 			nc, who, err = auth.Accept(nc, g.inboundAuth(ctx))
 		}
 		return nc, err

@@ -54,7 +54,8 @@ func (g *Gateway) admit(ctx context.Context, c *conn) (release func(), err error
 		c.user = g.userOf(ctx, token)
 	}
 	if c.user != limit.Operator {
-		if release, err = g.drivers.Take(c.user, 1); err != nil {
+		release, err = g.drivers.Take(c.user, 1)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -94,11 +95,13 @@ func (g *Gateway) readFrame(c *conn) (f heldFrame, err error) {
 		return f, err
 	}
 	if size := binary.BigEndian.Uint64(length[:]); size > smallFrame && size <= maxFrameBytes {
-		if f.release, err = g.buffered.Take(c.user, int(size)); err != nil {
+		f.release, err = g.buffered.Take(c.user, int(size))
+		if err != nil {
 			return f, err
 		}
 	}
-	if f.Frame, err = frame.Read(io.MultiReader(bytes.NewReader(length[:]), c.nc), maxFrameBytes); err != nil {
+	f.Frame, err = frame.Read(io.MultiReader(bytes.NewReader(length[:]), c.nc), maxFrameBytes)
+	if err != nil {
 		f.release()
 	}
 	return f, err

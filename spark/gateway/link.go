@@ -55,7 +55,8 @@ func newLink(g *Gateway, a *model.App) *link {
 		owner = limit.User(a.Principal)
 	}
 	return &link{
-		g: g, id: a.ID, token: a.Token, spec: a.Spec, credential: a.Credential, log: g.cfg.Log.With("app", string(a.ID)),
+		g: g, id: a.ID, token: a.Token, spec: a.Spec, credential: a.Credential,
+		log:   g.cfg.Log.With("app", string(a.ID)),
 		owner: owner, next: make(chan *conn, 1), done: make(chan struct{}),
 	}
 }
@@ -91,7 +92,10 @@ func (l *link) connect(ctx context.Context) *conn {
 			return nil
 		case <-time.After(pause):
 		}
-		if l.unlisted.Load() || l.g.cfg.Secrets.Revoked(l.credential) && l.finishGone(ctx, model.AppFailed, revokedReason) {
+		if l.unlisted.Load() {
+			return nil
+		}
+		if l.g.cfg.Secrets.Revoked(l.credential) && l.finishGone(ctx, model.AppFailed, revokedReason) {
 			return nil
 		}
 		c, err := l.dial(ctx)
@@ -106,7 +110,8 @@ func (l *link) connect(ctx context.Context) *conn {
 			}
 		case !warned && ctx.Err() == nil:
 			warned = true
-			l.log.Warn("cannot connect to Spark driver; this master cannot take it over (check spark.driver.host)", "err", err)
+			l.log.Warn("cannot connect to Spark driver; this master cannot take it over (check spark.driver.host)",
+				"err", err)
 		}
 	}
 }
@@ -152,7 +157,8 @@ func (l *link) dialOnce(ctx context.Context, addr string) (*conn, error) {
 	}
 	who := auth.Peer{Mode: auth.Mode(l.spec.Spark.Security), Secret: l.g.cfg.Secrets.SparkSecret(l.credential)}
 	if who.Secret == "" && l.g.cfg.Secrets.SparkAuthenticates() {
-		return nil, errors.New("the application's Spark secret is no longer accepted; restart it with that of `hearth spark properties`")
+		return nil, errors.New("the application's Spark secret is no longer accepted; " +
+			"restart it with that of `hearth spark properties`")
 	}
 	release, err := l.g.drivers.Take(l.owner, 1) // until serve counts the connection
 	if err != nil {
@@ -248,7 +254,8 @@ func (g *Gateway) adopt(c *conn, id model.AppID) {
 		return
 	}
 	samePort := l.spec.DriverAddr == want.DriverAddr && l.spec.Spark.PeerHost == want.Spark.PeerHost
-	if l.spec.Spark.Identity == want.Spark.Identity || c.dialed && samePort {
+	calledBack := c.dialed && samePort
+	if l.spec.Spark.Identity == want.Spark.Identity || calledBack {
 		c.update(func(p *peer) { p.app = id })
 	}
 }

@@ -103,7 +103,8 @@ func specOf(m message.RegisterApplication) (model.AppSpec, string, error) {
 		return model.AppSpec{}, "", err
 	}
 	spec := model.AppSpec{
-		Name: cmp.Or(model.PrintableName(model.RedactText(m.Name)), "(unnamed)"), User: model.PrintableName(m.User), Kind: model.KindSpark,
+		Name: cmp.Or(model.PrintableName(model.RedactText(m.Name)), "(unnamed)"),
+		User: model.PrintableName(m.User), Kind: model.KindSpark,
 		CoresMax: min(m.MaxCores, model.MaxCores), Executors: m.InitialExecutors, DriverAddr: m.Driver.String(),
 		Profile: profile,
 		Spark: &model.SparkSpec{
@@ -130,7 +131,8 @@ func specOf(m message.RegisterApplication) (model.AppSpec, string, error) {
 	if s.version != "" {
 		installation = model.SparkVersionLabel(s.version)
 	} else if m.Build == "" {
-		errs = append(errs, errors.New("unrecognized Spark build: install it on the workers and name its version in spark.executorEnv.HEARTH_SPARK_VERSION"))
+		errs = append(errs, errors.New("unrecognized Spark build: "+
+			"install it on the workers and name its version in spark.executorEnv.HEARTH_SPARK_VERSION"))
 	}
 	if spec.Require == nil {
 		spec.Require = map[string]string{}
@@ -147,7 +149,8 @@ func specOf(m message.RegisterApplication) (model.AppSpec, string, error) {
 
 // defaultProfile returns the default profile of a registration, with the given heap.
 func defaultProfile(m message.RegisterApplication, heapMiB int64) (model.Profile, error) {
-	overhead, err := submit.DefaultOverhead(heapMiB, m.Command.Env, model.SparkOverheadFactorVar, model.SparkMinOverheadVar)
+	overhead, err := submit.DefaultOverhead(heapMiB, m.Command.Env,
+		model.SparkOverheadFactorVar, model.SparkMinOverheadVar)
 	m.Profile.MemoryMiB = heapMiB
 	return profileOf(m.Profile, model.Profile{MemoryMiB: heapMiB}.WithOverhead(model.Overhead{BaseMiB: overhead})), err
 }
@@ -173,7 +176,8 @@ func (s *settings) set(spec *model.AppSpec, name, value string) (err error) {
 		spec.Spark.ConnectPort, err = parseInt(value)
 	case model.SparkShufflePortVar:
 		s.shufflePort = value
-	case model.SparkOverheadFactorVar, model.SparkMinOverheadVar, model.SparkRequirementsVar, model.SparkPythonVar: // read by specOf
+	case model.SparkOverheadFactorVar, model.SparkMinOverheadVar, model.SparkRequirementsVar, model.SparkPythonVar:
+		// specOf reads these.
 	case sizing.Variable:
 		_, err = sizing.ParseDefaults(value)
 	case "HEARTH_SPARK_VERSION":
@@ -195,11 +199,13 @@ func (s *settings) set(spec *model.AppSpec, name, value string) (err error) {
 	case "HEARTH_MEMORY_LIMIT":
 		spec.Spark.MemoryLimitMiB, err = model.ParseMemory(value)
 		if err == nil && spec.Spark.MemoryLimitMiB <= spec.Profile.HeapMiB() {
-			err = fmt.Errorf("%s must exceed spark.executor.memory (%dm), because it covers more than the heap", value, spec.Profile.HeapMiB())
+			err = fmt.Errorf("%s must exceed spark.executor.memory (%dm), because it covers more than the heap",
+				value, spec.Profile.HeapMiB())
 		}
 	default:
 		err = errors.New("unknown setting: use HEARTH_ followed by " +
-			"QUEUE, REQUIRE, PREFER, MIN_EXECUTORS, MAX_RETRIES, MEMORY_LIMIT, OVERHEAD_FACTOR, MIN_OVERHEAD, KILL_GRACE, " +
+			"QUEUE, REQUIRE, PREFER, MIN_EXECUTORS, MAX_RETRIES, MEMORY_LIMIT, " +
+			"OVERHEAD_FACTOR, MIN_OVERHEAD, KILL_GRACE, " +
 			"SECRETS, REQUIREMENTS, PYTHON or SPARK_VERSION")
 	}
 	return err
@@ -222,11 +228,17 @@ func profileOf(p message.Profile, defaults model.Profile) model.Profile {
 	resources := maps.Clone(p.Resources)
 	maps.DeleteFunc(resources, func(_ string, amount int) bool { return amount == 0 })
 	o := defaults.Overhead
-	for name, part := range map[string]*int64{message.MemoryOverhead: &o.BaseMiB, message.OffHeap: &o.OffHeapMiB, message.PySparkMemory: &o.PySparkMiB} {
+	for name, part := range map[string]*int64{
+		message.MemoryOverhead: &o.BaseMiB, message.OffHeap: &o.OffHeapMiB, message.PySparkMemory: &o.PySparkMiB,
+	} {
 		if mib, set := p.NonHeapMiB[name]; set {
 			*part = int64(mib)
 		}
 	}
-	heap := model.Profile{Cores: cmp.Or(p.Cores, defaults.Cores), MemoryMiB: cmp.Or(p.MemoryMiB, defaults.HeapMiB()), Resources: resources}
+	heap := model.Profile{
+		Cores:     cmp.Or(p.Cores, defaults.Cores),
+		MemoryMiB: cmp.Or(p.MemoryMiB, defaults.HeapMiB()),
+		Resources: resources,
+	}
 	return heap.WithOverhead(o)
 }

@@ -51,7 +51,12 @@ type executor struct {
 }
 
 func newRelay(c *conn) *relay {
-	return &relay{c: c, dialect: c.state().dialect, executors: map[model.ExecutorID]executor{}, notices: map[model.ExecutorID]notice{}}
+	return &relay{
+		c:         c,
+		dialect:   c.state().dialect,
+		executors: map[model.ExecutorID]executor{},
+		notices:   map[model.ExecutorID]notice{},
+	}
 }
 
 func (r *relay) executorChanged(e wire.DriverExecutor) {
@@ -66,16 +71,18 @@ func (r *relay) executorChanged(e wire.DriverExecutor) {
 	if preempted && !r.notices[e.ID].preempted {
 		r.notices[e.ID] = notice{reason: e.Reason, preempted: true}
 	}
+	starting := e.State == model.ExecutorPlaced || e.State == model.ExecutorLaunching
+	stoppedOnPurpose := e.Cause == model.CauseKill || preempted
 	switch {
 	case e.State == known.state:
-	case !seen && (e.State == model.ExecutorPlaced || e.State == model.ExecutorLaunching):
+	case !seen && starting:
 		r.c.send(r.dialect.ExecutorAdded(int(e.ID), string(e.Worker), e.Host, e.Cores, e.MemoryMiB))
 	case seen && e.State == model.ExecutorRunning:
 		known.started = time.Now()
 		r.c.send(r.dialect.ExecutorUpdated(message.ExecutorUpdate{ID: int(e.ID), State: message.ExecutorRunning}))
 	case e.State == model.ExecutorDecommissioning && !preempted:
 		r.notices[e.ID] = notice{reason: "worker is draining", due: time.Now().Add(maxDecommissionWait)}
-	case e.State == model.ExecutorKilling && (e.Cause == model.CauseKill || preempted):
+	case e.State == model.ExecutorKilling && stoppedOnPurpose:
 		// Do not wait for the exit. The driver blames the running tasks if it has no explanation 5 s
 		// after the executor disconnects, and the process may take longer than that.
 		r.c.send(r.dialect.ExecutorUpdated(exitOf(e)))
@@ -108,7 +115,8 @@ func exitOf(e wire.DriverExecutor) message.ExecutorUpdate {
 	case e.Reason == "":
 		u.Message = fmt.Sprintf("Command exited with code %d", code)
 	default:
-		u.Message = fmt.Sprintf("Command exited with code %d: %s", code, strings.TrimPrefix(e.Reason, fmt.Sprintf("exit code %d: ", code)))
+		detail := strings.TrimPrefix(e.Reason, fmt.Sprintf("exit code %d: ", code))
+		u.Message = fmt.Sprintf("Command exited with code %d: %s", code, detail)
 	}
 	if code >= 0 {
 		u.ExitCode = &code
@@ -128,10 +136,12 @@ func (r *relay) decommission() {
 	}
 	peerReady := false
 	for _, e := range r.executors {
-		peerReady = peerReady || e.state == model.ExecutorRunning && time.Since(e.started) >= peerReadyAfter
+		ready := e.state == model.ExecutorRunning && time.Since(e.started) >= peerReadyAfter
+		peerReady = peerReady || ready
 	}
 	for id, n := range r.notices {
-		if time.Now().Before(n.due) && (n.preempted || !peerReady) {
+		mayWait := n.preempted || !peerReady
+		if time.Now().Before(n.due) && mayWait {
 			continue
 		}
 		r.c.send(r.dialect.ExecutorUpdated(message.ExecutorUpdate{

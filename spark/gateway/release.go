@@ -23,7 +23,9 @@ const (
 
 // executorLabels returns require, narrowed to the series of the driver on c and then to one release.
 // Masters can get different results, so neither may be part of the registration's identity.
-func (g *Gateway) executorLabels(ctx context.Context, c *conn, m message.RegisterApplication, require map[string]string) map[string]string {
+func (g *Gateway) executorLabels(
+	ctx context.Context, c *conn, m message.RegisterApplication, require map[string]string,
+) map[string]string {
 	workers, require := g.cfg.Drivers.Workers(), maps.Clone(require)
 	if require[model.SparkBuildLabel(m.Build)] != "" { // the user has named no version
 		series, certain := m.LikelySeries()
@@ -44,7 +46,8 @@ func (g *Gateway) executorLabels(ctx context.Context, c *conn, m message.Registe
 // submitterSeries returns the series of the spark-submit on c, or "" if it is unknown or would make
 // no difference. home is the submitter's SPARK_HOME, whose name often contains the version.
 func (g *Gateway) submitterSeries(ctx context.Context, c *conn, req submit.Request, home string) string {
-	offered := g.cfg.Drivers.Workers().MatchingSeries(map[string]string{model.SparkScalaLabel(req.Scala): model.SparkLabelValue})
+	sameScala := map[string]string{model.SparkScalaLabel(req.Scala): model.SparkLabelValue}
+	offered := g.cfg.Drivers.Workers().MatchingSeries(sameScala)
 	if len(offered) < 2 || req.Properties[release.Property] != "" {
 		return ""
 	}
@@ -66,7 +69,8 @@ func (c *conn) findSeries(ctx context.Context, guess string) string {
 		if reply.Type != frame.Failure {
 			return "", err
 		}
-		c.warn("the InvalidClassException above is harmless and reveals the Spark version; set " + release.Property + " to avoid it")
+		c.warn("the InvalidClassException above is harmless and reveals the Spark version; " +
+			"set " + release.Property + " to avoid it")
 		return string(reply.Body), nil
 	})
 }

@@ -134,9 +134,13 @@ func (g *Gateway) handle(ctx context.Context, c *conn, body []byte) (reply []byt
 		trySend(c.acks, model.AppID(m.App))
 		return nil, nil
 	case message.RequestExecutors:
-		return g.forApp(ctx, c, m.App, func(ctx context.Context, l *link) error { return l.requestExecutors(ctx, m.Targets) })
+		return g.forApp(ctx, c, m.App, func(ctx context.Context, l *link) error {
+			return l.requestExecutors(ctx, m.Targets)
+		})
 	case message.KillExecutors:
-		return g.forApp(ctx, c, m.App, func(ctx context.Context, l *link) error { return l.killExecutors(ctx, m.Executors) })
+		return g.forApp(ctx, c, m.App, func(ctx context.Context, l *link) error {
+			return l.killExecutors(ctx, m.Executors)
+		})
 	case message.UnregisterApplication:
 		return g.forApp(ctx, c, m.App, func(ctx context.Context, l *link) error {
 			return l.finish(ctx, model.AppFinished, "the SparkContext was stopped"+outcomeUnknown)
@@ -171,7 +175,9 @@ func (g *Gateway) checkExistence(c *conn, env message.Envelope, m message.CheckE
 
 // forApp runs a driver's request. Like Spark's master, it responds with false if the application is
 // unknown. A driver may control only its own application.
-func (g *Gateway) forApp(ctx context.Context, c *conn, app string, request func(context.Context, *link) error) ([]byte, error) {
+func (g *Gateway) forApp(
+	ctx context.Context, c *conn, app string, request func(context.Context, *link) error,
+) ([]byte, error) {
 	l := g.find(model.AppID(app))
 	if l == nil || c.state().app != l.id {
 		return message.Boolean(false), nil

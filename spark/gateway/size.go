@@ -16,7 +16,9 @@ const configTimeout = 10 * time.Second
 
 // withSize returns spec with the default size for its executors, as far as the driver on c has chosen none.
 // Masters can get different results, so the size is not part of the registration's identity.
-func (g *Gateway) withSize(ctx context.Context, c *conn, m message.RegisterApplication, spec model.AppSpec, attempt string) model.AppSpec {
+func (g *Gateway) withSize(
+	ctx context.Context, c *conn, m message.RegisterApplication, spec model.AppSpec, attempt string,
+) model.AppSpec {
 	site, applies := g.cfg.Site(model.Tenant{Queue: spec.QueueName(), User: g.tenantUser(ctx, c, spec, attempt)})
 	if !applies {
 		return spec
@@ -74,7 +76,9 @@ func (c *conn) lacksProperty(ctx context.Context, name string) bool {
 	defer cancel()
 	p := c.state()
 	c.expectsLongReply.Store(true)
-	env := message.Envelope{Receiver: p.addr, Endpoint: message.EndpointScheduler, Content: p.dialect.RetrieveSparkAppConfig()}
+	env := message.Envelope{
+		Receiver: p.addr, Endpoint: message.EndpointScheduler, Content: p.dialect.RetrieveSparkAppConfig(),
+	}
 	reply, err := roundTrip(ctx, c, c.replies, frame.Frame{Type: frame.Request, Body: env.Marshal()})
 	c.expectsLongReply.Store(false)
 	return err == nil && reply.Type == frame.Response && message.ConfigLacks(reply.Body, name)

@@ -67,7 +67,8 @@ func Unconfigure(props map[string]string) {
 		filtersProperty: strings.Join(otherFilters(props), ","),
 		optionsProperty: agentOption.ReplaceAllString(props[optionsProperty], ""),
 	} {
-		if props[key] = value; value == "" {
+		props[key] = value
+		if value == "" {
 			delete(props, key)
 		}
 	}

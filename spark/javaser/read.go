@@ -72,7 +72,8 @@ func (r *reader) uint(size uint64) uint64 {
 // utf reads a string whose length takes lengthSize bytes.
 func (r *reader) utf(lengthSize uint64) string {
 	b := r.take(r.uint(lengthSize))
-	if r.countText(len(b)); r.err != nil {
+	r.countText(len(b))
+	if r.err != nil {
 		return ""
 	}
 	s, err := DecodeUTF(b)
@@ -83,13 +84,15 @@ func (r *reader) utf(lengthSize uint64) string {
 }
 
 func (r *reader) countText(n int) {
-	if r.text += n; r.text > maxText {
+	r.text += n
+	if r.text > maxText {
 		r.fail("more than %d bytes of text", maxText)
 	}
 }
 
 func (r *reader) countValue() {
-	if r.values++; r.values > maxValues {
+	r.values++
+	if r.values > maxValues {
 		r.fail("more than %d values", maxValues)
 	}
 }

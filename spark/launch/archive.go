@@ -100,17 +100,25 @@ func (in *Installation) CreateArchive(ctx context.Context, dir string, configure
 	const classes, archive = "classes.txt", "classes.jsa"
 	// The site's configuration could make the job contact a metastore or write an event log.
 	env := maps.Clone(in.Env)
-	maps.Copy(env, Env{"SPARK_CONF_DIR": dir, "HADOOP_CONF_DIR": dir, "YARN_CONF_DIR": dir, "SPARK_LOCAL_DIRS": dir, "SPARK_LOCAL_IP": "127.0.0.1"})
+	maps.Copy(env, Env{
+		"SPARK_CONF_DIR": dir, "HADOOP_CONF_DIR": dir, "YARN_CONF_DIR": dir,
+		"SPARK_LOCAL_DIRS": dir, "SPARK_LOCAL_IP": "127.0.0.1",
+	})
 	delete(env, "PYSPARK_DRIVER_PYTHON") // it may name a notebook server
-	env["TMPDIR"], env["JAVA_TOOL_OPTIONS"] = dir, fmt.Sprintf(`%s -Djava.io.tmpdir="%s"`, env["JAVA_TOOL_OPTIONS"], dir)
+	env["TMPDIR"] = dir
+	env["JAVA_TOOL_OPTIONS"] = fmt.Sprintf(`%s -Djava.io.tmpdir="%s"`, env["JAVA_TOOL_OPTIONS"], dir)
 	for _, argv := range [][]string{
 		{
 			filepath.Join(in.Home, "bin", "spark-submit"), "--master", "local", "--conf", "spark.ui.enabled=false",
 			"--driver-java-options", "-XX:TieredStopAtLevel=1 -XX:DumpLoadedClassList=" + classes,
 			"--class", jvm.Compiler, "spark-internal", jvm.Training.FileName(), string(jvm.Training), "a", "b",
 		},
-		{in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:dump", "-XX:SharedClassListFile=" + classes, "-XX:SharedArchiveFile=" + archive},
-		slices.Concat([]string{in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:on"}, archiveOptions(archive), []string{"-version"}),
+		{
+			in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:dump",
+			"-XX:SharedClassListFile=" + classes, "-XX:SharedArchiveFile=" + archive,
+		},
+		slices.Concat([]string{in.Java, "-Xmx1g", "-cp", in.allJars(), "-Xshare:on"},
+			archiveOptions(archive), []string{"-version"}),
 	} {
 		if err := runNice(ctx, argv, env, dir, configure); err != nil {
 			return "", err
@@ -121,7 +129,8 @@ func (in *Installation) CreateArchive(ctx context.Context, dir string, configure
 
 // runNice runs a program at the lowest priority.
 func runNice(ctx context.Context, argv []string, env Env, dir string, configure func(*exec.Cmd)) error {
-	cmd := exec.CommandContext(ctx, "nice", append([]string{"-n", "19"}, argv...)...) //nolint:gosec // the operator's installation
+	args := append([]string{"-n", "19"}, argv...)
+	cmd := exec.CommandContext(ctx, "nice", args...) //nolint:gosec // the operator's installation
 	cmd.Env, cmd.Dir, cmd.WaitDelay = env.List(), dir, time.Second
 	configure(cmd)
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -140,6 +149,7 @@ func archiveOptions(path string) []string {
 func canShareClasses(j jvmSpec, siteOptions []string) bool {
 	return len(j.classPath) == 0 && j.heapMiB <= maxArchiveHeapMiB &&
 		!slices.ContainsFunc(slices.Concat(siteOptions, j.options), func(opt string) bool {
-			return strings.HasPrefix(opt, "-Xshare") || strings.HasPrefix(opt, "-XX:") && strings.Contains(opt, "Archive")
+			cacheOption := strings.HasPrefix(opt, "-XX:") && strings.Contains(opt, "Archive")
+			return strings.HasPrefix(opt, "-Xshare") || cacheOption
 		})
 }

@@ -20,7 +20,8 @@ func (in *Installation) python() string { return cmp.Or(in.Env["PYSPARK_PYTHON"]
 // DefaultPython returns the absolute path of the interpreter for applications that name none, or "" if the host
 // lacks it. It reads spark-defaults.conf with open.
 func (in *Installation) DefaultPython(open func(string) (*os.File, error)) string {
-	defaults, _ := readConf(Paths{Open: open}, in.Env, sparkconf.DefaultsFile, sparkconf.Parse) // a driver reports the error
+	// A driver reports the error.
+	defaults, _ := readConf(Paths{Open: open}, in.Env, sparkconf.DefaultsFile, sparkconf.Parse)
 	return lookPath(cmp.Or(defaults[sparkconf.Python], in.python()), in.Env)
 }
 

@@ -157,7 +157,8 @@ func executorArgs(o *wire.LaunchRequest, node Node) []string {
 	var out []string
 	args := o.Spec.Spark.Args
 	for i, arg := range args {
-		if arg != "--worker-url" && (i == 0 || args[i-1] != "--worker-url") {
+		isWorkerURL := i > 0 && args[i-1] == "--worker-url"
+		if arg != "--worker-url" && !isWorkerURL {
 			out = append(out, cmp.Or(values[arg], arg))
 		}
 	}

@@ -36,7 +36,8 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 		props[sparkconf.Python], props[sparkconf.DriverPython] = python, python
 		j.env["PYSPARK_PYTHON"], j.env["PYSPARK_DRIVER_PYTHON"] = python, python // for Spark Connect
 	}
-	if submitted["spark.local.dir"] == "" || in.Env["SPARK_LOCAL_DIRS"] != "" { // otherwise the job's choice applies, as on Standalone
+	// Otherwise the job's choice applies, as on Standalone.
+	if submitted["spark.local.dir"] == "" || in.Env["SPARK_LOCAL_DIRS"] != "" {
 		j.env[localDirsVar] = strings.Join(paths.LocalDirs, ":")
 	}
 	files = append(files, jvm.EventLog.Source(in.Version),
@@ -46,7 +47,8 @@ func (in *Installation) driver(o *wire.LaunchRequest, node Node, paths Paths) (P
 	}
 	j.env[eventLogLimitVar] = strconv.Itoa(wire.MaxEventLogBytes)
 	j.limitProcessors(props[limitDriverProcessors], o.Cores)
-	if p.Argv, err = in.driverCommand(j, props, submit[1:], paths); err != nil {
+	p.Argv, err = in.driverCommand(j, props, submit[1:], paths)
+	if err != nil {
 		return Process{}, err
 	}
 	maps.DeleteFunc(props, func(key, _ string) bool { return !isSparkProperty(key) })
@@ -91,7 +93,10 @@ func (in *Installation) driverProperties(o *wire.LaunchRequest, node Node, paths
 	props["spark.submit.deployMode"] = "client" // for SparkSubmit; the application reads "cluster"
 	// Executors must have the driver's patch release, which a registration does not reveal.
 	props["spark.executorEnv.HEARTH_SPARK_VERSION"] = in.Version
-	for name, variable := range map[string]string{"memoryOverheadFactor": model.SparkOverheadFactorVar, "minMemoryOverhead": model.SparkMinOverheadVar} {
+	for name, variable := range map[string]string{
+		"memoryOverheadFactor": model.SparkOverheadFactorVar,
+		"minMemoryOverhead":    model.SparkMinOverheadVar,
+	} {
 		if value := props["spark.executor."+name]; value != "" {
 			props["spark.executorEnv."+variable] = value
 		}
@@ -138,10 +143,14 @@ func (in *Installation) withSizeVariables(props map[string]string, o *wire.Launc
 
 // driverCommand completes j from the properties and returns the driver's command line. args are those of
 // spark-submit.
-func (in *Installation) driverCommand(j jvmSpec, props map[string]string, args []string, paths Paths) ([]string, error) {
-	j.classPath = filepath.SplitList(strings.Trim(props["spark.driver.extraClassPath"]+":"+props["spark.driver.defaultExtraClassPath"], ":"))
+func (in *Installation) driverCommand(
+	j jvmSpec, props map[string]string, args []string, paths Paths,
+) ([]string, error) {
+	extraClassPath := props["spark.driver.extraClassPath"] + ":" + props["spark.driver.defaultExtraClassPath"]
+	j.classPath = filepath.SplitList(strings.Trim(extraClassPath, ":"))
 	j.libraryPath = filepath.SplitList(props["spark.driver.extraLibraryPath"])
-	j.options = append(slices.Clone(in.ModuleOptions), "-Dderby.connection.requireAuthentication=false") // as spark-submit does
+	// spark-submit sets this option too.
+	j.options = append(slices.Clone(in.ModuleOptions), "-Dderby.connection.requireAuthentication=false")
 	if prefer := in.Env["SPARK_PREFER_IPV6"]; prefer != "" {
 		j.options = append(j.options, "-Djava.net.preferIPv6Addresses="+prefer)
 	}
@@ -197,7 +206,8 @@ func driverEnv(submitted []string, paths Paths) (env Env, warnings []string) {
 		} else if dir, err := paths.Open(env[name]); err == nil {
 			_ = dir.Close()
 		} else {
-			warnings = append(warnings, fmt.Sprintf("ignoring the submitted %s, which this worker cannot use: %v", name, err))
+			warning := fmt.Sprintf("ignoring the submitted %s, which this worker cannot use: %v", name, err)
+			warnings = append(warnings, warning)
 			delete(env, name)
 		}
 	}

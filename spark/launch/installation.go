@@ -70,7 +70,8 @@ func Load(ctx context.Context, home string, environ []string, configure func(*ex
 }
 
 func (in *Installation) load(ctx context.Context, home string, configure func(*exec.Cmd)) (err error) {
-	if in.Home, err = filepath.Abs(home); err != nil {
+	in.Home, err = filepath.Abs(home)
+	if err != nil {
 		return err
 	}
 	// Switching a link must change neither what the worker runs nor the files of running executors.
@@ -80,11 +81,13 @@ func (in *Installation) load(ctx context.Context, home string, configure func(*e
 	if err := in.readVersion(); err != nil {
 		return err
 	}
-	if in.ModuleOptions, err = in.readModuleOptions(); err != nil {
+	in.ModuleOptions, err = in.readModuleOptions()
+	if err != nil {
 		return err
 	}
 	in.Env["SPARK_HOME"] = in.Home
-	if in.Env["SPARK_CONF_DIR"], err = filepath.Abs(cmp.Or(in.Env["SPARK_CONF_DIR"], filepath.Join(in.Home, "conf"))); err != nil {
+	in.Env["SPARK_CONF_DIR"], err = filepath.Abs(cmp.Or(in.Env["SPARK_CONF_DIR"], filepath.Join(in.Home, "conf")))
+	if err != nil {
 		return err
 	}
 	if err := in.source(ctx, configure); err != nil {
@@ -139,7 +142,8 @@ func (in *Installation) readVersion() error {
 		in.Scala, in.Version = m[1], m[2]
 	}
 	if in.Version == "" {
-		return errors.New("jars/spark-core_*.jar not found; name an unpacked Spark distribution or the directory of the pyspark package")
+		return errors.New("jars/spark-core_*.jar not found; " +
+			"name an unpacked Spark distribution or the directory of the pyspark package")
 	}
 	return nil
 }
@@ -191,14 +195,16 @@ func findJava(env Env) (string, error) {
 	if home := env["JAVA_HOME"]; home != "" {
 		java, err := exec.LookPath(filepath.Join(home, "bin", "java"))
 		if err != nil {
-			return "", fmt.Errorf("JAVA_HOME is %s, which has no executable bin/java; set it to a Java installation", home)
+			return "", fmt.Errorf("JAVA_HOME is %s, which has no executable bin/java; "+
+				"set it to a Java installation", home)
 		}
 		return filepath.Abs(java)
 	}
 	if java := lookPath("java", env); java != "" {
 		return java, nil
 	}
-	return "", fmt.Errorf("java is not in PATH; install Java 17, or set JAVA_HOME in %s", filepath.Join(env["SPARK_CONF_DIR"], "spark-env.sh"))
+	return "", fmt.Errorf("java is not in PATH; install Java 17, or set JAVA_HOME in %s",
+		filepath.Join(env["SPARK_CONF_DIR"], "spark-env.sh"))
 }
 
 // lookPath returns the absolute path of a program in env's PATH, or "".
@@ -231,7 +237,8 @@ func (in *Installation) Labels() map[string]string {
 func (in *Installation) LocalDirs() []string {
 	var dirs []string
 	for dir := range strings.SplitSeq(cmp.Or(in.Env["SPARK_LOCAL_DIRS"], in.DefaultLocalDirs), ",") {
-		switch dir = strings.TrimSpace(dir); {
+		dir = strings.TrimSpace(dir)
+		switch {
 		case filepath.IsAbs(dir):
 			dirs = append(dirs, filepath.Clean(dir))
 		case dir != "":
@@ -245,7 +252,8 @@ func (in *Installation) LocalDirs() []string {
 func Select(installed []*Installation, require map[string]string) (*Installation, error) {
 	var wanted, versions []string
 	for _, name := range slices.Sorted(maps.Keys(require)) {
-		if strings.HasPrefix(name, model.SparkLabelPrefix) && name != model.SparkLabelShuffle && name != model.SparkLabelShufflePort {
+		isShuffle := name == model.SparkLabelShuffle || name == model.SparkLabelShufflePort
+		if strings.HasPrefix(name, model.SparkLabelPrefix) && !isShuffle {
 			wanted = append(wanted, name)
 		}
 	}

@@ -42,7 +42,8 @@ func (in *Installation) javaCommand(j jvmSpec, paths Paths) ([]string, error) {
 	if home := j.env["JAVA_HOME"]; home != "" {
 		java = filepath.Join(home, "bin", "java")
 	}
-	siteOptions, err := readConf(paths, env, "java-opts", func(data []byte) ([]string, error) { return sparkconf.SplitOptions(string(data)) })
+	split := func(data []byte) ([]string, error) { return sparkconf.SplitOptions(string(data)) }
+	siteOptions, err := readConf(paths, env, "java-opts", split)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +104,8 @@ func (in *Installation) executorProcessorLimit(options []string, paths Paths) st
 			return value
 		}
 	}
-	defaults, _ := readConf(paths, in.Env, sparkconf.DefaultsFile, sparkconf.Parse) // executors do not depend on the file
+	// Executors do not depend on the file.
+	defaults, _ := readConf(paths, in.Env, sparkconf.DefaultsFile, sparkconf.Parse)
 	return defaults[limitExecutorProcessors]
 }
 
@@ -126,13 +128,15 @@ func readConf[T any](paths Paths, env Env, name string, parse func([]byte) (T, e
 		if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() || info.Size() > maxConfBytes {
 			return parsed, fmt.Errorf("%s: must be a regular file of at most %d bytes", path, maxConfBytes)
 		}
-		if data, err = io.ReadAll(io.LimitReader(f, maxConfBytes)); err != nil {
+		data, err = io.ReadAll(io.LimitReader(f, maxConfBytes))
+		if err != nil {
 			return parsed, err
 		}
 	case !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission):
 		return parsed, err
 	}
-	if parsed, err = parse(data); err != nil {
+	parsed, err = parse(data)
+	if err != nil {
 		return parsed, fmt.Errorf("%s: %w", path, err)
 	}
 	return parsed, nil

@@ -47,7 +47,8 @@ func (in *Installation) ShuffleService(s Shuffle, node Node) Process {
 	authenticate := node.Secure || node.Secret != ""
 	return Process{
 		Argv: []string{
-			filepath.Join(in.Home, "bin", "spark-class"), jvm.Compiler, filepath.Join(s.Dir, source.Name), string(jvm.ShuffleService),
+			filepath.Join(in.Home, "bin", "spark-class"), jvm.Compiler,
+			filepath.Join(s.Dir, source.Name), string(jvm.ShuffleService),
 			node.Bind, strconv.Itoa(s.Port), s.WorkDir, strconv.FormatBool(authenticate),
 		},
 		Env:   env,

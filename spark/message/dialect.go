@@ -38,12 +38,14 @@ func DialectOf(driverRef []byte) (Dialect, error) {
 	}
 	var d decoder
 	ref := d.object(v)
-	if d.refAddress(ref); d.err != nil {
+	d.refAddress(ref)
+	if d.err != nil {
 		return Dialect{}, fmt.Errorf("driver endpoint reference: %w", d.err)
 	}
 	scala := scalaOf(d.child(ref, "endpointAddress").Class)
 	if scala == "" {
-		return Dialect{}, errors.New("the driver's Spark build is unknown; use an Apache Spark release for Scala 2.12 or 2.13")
+		return Dialect{}, errors.New("the driver's Spark build is unknown; " +
+			"use an Apache Spark release for Scala 2.12 or 2.13")
 	}
 	return Dialect{scala: scala, driverRef: ref}, nil
 }
@@ -133,7 +135,8 @@ func (d Dialect) singleton(o *javaser.Object) *javaser.Object {
 func (d Dialect) option(name string, v any, present bool) javaser.Member {
 	option := javaser.New("scala.Option", -114498752079829388)
 	if !present {
-		return javaser.Ref(name, "scala.Option", d.singleton(javaser.New("scala.None$", 5066590221178148012).Extend(option)))
+		none := javaser.New("scala.None$", 5066590221178148012).Extend(option)
+		return javaser.Ref(name, "scala.Option", d.singleton(none))
 	}
 	some := javaser.New("scala.Some", 1234815782226070388, javaser.Ref("value", "java.lang.Object", v))
 	return javaser.Ref(name, "scala.Option", some.Extend(option))

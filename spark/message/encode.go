@@ -49,7 +49,8 @@ func (d Dialect) ExecutorUpdated(u ExecutorUpdate) []byte {
 		javaser.Int("id", u.ID),
 		d.option("exitStatus", exitCode, exitCode != nil),
 		d.optionalString("message", u.Message),
-		javaser.Ref("state", "scala.Enumeration$Value", d.enumValue(executorStateClass, int(u.State), u.State.String())),
+		javaser.Ref("state", "scala.Enumeration$Value",
+			d.enumValue(executorStateClass, int(u.State), u.State.String())),
 		d.optionalString("workerHost", u.WorkerHost))
 }
 

@@ -50,13 +50,16 @@ type Envelope struct {
 func ParseEnvelope(body []byte) (Envelope, error) {
 	var e Envelope
 	var err error
-	if e.Sender, body, err = cutAddress(body); err != nil {
+	e.Sender, body, err = cutAddress(body)
+	if err != nil {
 		return Envelope{}, fmt.Errorf("RPC sender address: %w", err)
 	}
-	if e.Receiver, body, err = cutAddress(body); err != nil {
+	e.Receiver, body, err = cutAddress(body)
+	if err != nil {
 		return Envelope{}, fmt.Errorf("RPC receiver address: %w", err)
 	}
-	if e.Endpoint, e.Content, err = cutUTF(body); err != nil {
+	e.Endpoint, e.Content, err = cutUTF(body)
+	if err != nil {
 		return Envelope{}, fmt.Errorf("RPC endpoint name: %w", err)
 	}
 	return e, nil

@@ -31,7 +31,8 @@ func (d *decoder) fail(format string, args ...any) {
 
 // charge counts n decoded bytes and reports whether decoding may continue.
 func (d *decoder) charge(n int) bool {
-	if d.decoded += n; d.decoded > maxDecoded {
+	d.decoded += n
+	if d.decoded > maxDecoded {
 		d.fail("larger than %d bytes when decoded", maxDecoded)
 	}
 	return d.err == nil

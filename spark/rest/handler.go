@@ -59,12 +59,15 @@ func (h Handler) route(r *http.Request) response {
 	}
 	version, collection, action, id := splitPath(r)
 	if version != protocolVersion && version != "" {
-		resp := errorResponse(statusUnknownVersion, fmt.Sprintf("Unknown protocol version %.32q; use /v1/submissions.", version))
+		problem := fmt.Sprintf("Unknown protocol version %.32q; use /v1/submissions.", version)
+		resp := errorResponse(statusUnknownVersion, problem)
 		resp.fields["highestProtocolVersion"] = protocolVersion
 		return resp
 	}
-	if (action == "status" || action == "kill") && id == "" {
-		return errorResponse(http.StatusBadRequest, fmt.Sprintf("The submission ID is missing; use /v1/submissions/%s/ID.", action))
+	needsID := action == "status" || action == "kill"
+	if needsID && id == "" {
+		problem := fmt.Sprintf("The submission ID is missing; use /v1/submissions/%s/ID.", action)
+		return errorResponse(http.StatusBadRequest, problem)
 	}
 	if r.ContentLength == 0 {
 		h.admit(r, bearer(r))
@@ -91,7 +94,8 @@ func (h Handler) route(r *http.Request) response {
 		}
 		return result("ReadyzResponse", true, fields{"message": ""})
 	}
-	return errorResponse(http.StatusBadRequest, "Unknown request; under /v1/submissions, use POST create, kill/ID or killall, or GET status/ID or readyz.")
+	return errorResponse(http.StatusBadRequest,
+		"Unknown request; under /v1/submissions, use POST create, kill/ID or killall, or GET status/ID or readyz.")
 }
 
 // admit protects a complete request from eviction while it waits for the leader. Until then its body

@@ -66,7 +66,8 @@ func (d Defaults) Write(props map[string]string) {
 }
 
 func namesFirstExecutors(props map[string]string) bool {
-	return cmp.Or(props[initialProperty], props["spark.dynamicAllocation.minExecutors"], props["spark.executor.instances"]) != ""
+	instances := props["spark.executor.instances"]
+	return cmp.Or(props[initialProperty], props["spark.dynamicAllocation.minExecutors"], instances) != ""
 }
 
 // LeavesNumberOpen reports whether props leave it to Hearth how many executors there are.

@@ -37,7 +37,8 @@ type Request struct {
 	MinExecutors int
 	Resources    map[string]int
 	Require      map[string]string
-	// OverheadMiB returns what an executor with the given heap reserves besides it. It must not fall as the heap grows.
+	// OverheadMiB returns what an executor with the given heap needs besides it.
+	// It must not fall as the heap grows.
 	OverheadMiB func(heapMiB int64) int64
 	// OnePerTask is set if the driver asks for an executor for each task. Dynamic allocation does that unless it
 	// knows the cores.
@@ -154,7 +155,7 @@ func (s Site) totalCores(r Request) int { return cmp.Or(r.CoresMax, s.CoresMax) 
 // must not be mistaken for one that a user has typed, such as 1g.
 func unusual(mib int64) int64 { return mib/128*128 + 64 }
 
-// heapWithin returns the largest heap whose reservation is at most totalMiB.
+// heapWithin returns the largest heap whose allocation is at most totalMiB.
 func (r Request) heapWithin(totalMiB int64) int64 {
 	tooLarge := sort.Search(int(totalMiB)+1, func(heapMiB int) bool {
 		return int64(heapMiB)+r.OverheadMiB(int64(heapMiB)) > totalMiB

@@ -88,7 +88,9 @@ func Encode(props map[string]string) []byte {
 func escape(text, special string) string {
 	var b strings.Builder
 	for i, r := range text {
-		if unicode.IsControl(r) || strings.ContainsRune(special, r) || i == 0 && (r == ' ' || r == '\ufeff') {
+		dropped := r == ' ' || r == '\ufeff' // by a parser, at the start of the text
+		wouldBeDropped := i == 0 && dropped
+		if unicode.IsControl(r) || strings.ContainsRune(special, r) || wouldBeDropped {
 			fmt.Fprintf(&b, `\u%04x`, r)
 		} else {
 			b.WriteRune(r)
@@ -115,7 +117,7 @@ func SplitOptions(text string) ([]string, error) {
 			escaped, inWord = true, true
 		case r == quote:
 			quote = 0
-		case quote == 0 && (r == '"' || r == '\''):
+		case quote == 0 && strings.ContainsRune(`"'`, r):
 			quote, inWord = r, true
 		case quote != 0 || !unicode.IsSpace(r):
 			word.WriteRune(r)

@@ -64,7 +64,8 @@ func scanScript(env launch.Env) error {
 	words, err := sparkconf.SplitOptions(regexp.MustCompile(`(?m)(^|\s)#.*`).ReplaceAllString(string(script), ""))
 	for _, word := range words {
 		name, value, ok := strings.Cut(strings.TrimSpace(word), "=")
-		switch name = strings.TrimSuffix(name, "+"); {
+		name = strings.TrimSuffix(name, "+")
+		switch {
 		case !ok || !strings.HasPrefix(name, "SPARK_") || name == "SPARK_CONF_DIR":
 		case strings.HasSuffix(name, "_OPTS"): // usually built up in several steps
 			env[name] += " " + value

@@ -135,7 +135,8 @@ func (s *Settings) Warn(log hclog.Logger, have Equivalents) {
 					r.instead = "SPARK_SHUFFLE_OPTS"
 				}
 			}
-			if (known || s.daemonOnly[name]) && r.ignores(value, have) {
+			relevant := known || s.daemonOnly[name]
+			if relevant && r.ignores(value, have) {
 				ignored[r.instead] = append(ignored[r.instead], name)
 			}
 		}
@@ -151,5 +152,6 @@ func (s *Settings) Warn(log hclog.Logger, have Equivalents) {
 func (r row) ignores(value string, have Equivalents) bool {
 	key, _, _ := strings.Cut(r.names, " ")
 	actual := cmp.Or(have[key], r.harmless, "false")
-	return value != "" && actual != anyValue && !strings.EqualFold(value, actual) && !strings.HasPrefix(r.instead, honoured)
+	differs := actual != anyValue && !strings.EqualFold(value, actual)
+	return value != "" && differs && !strings.HasPrefix(r.instead, honoured)
 }

@@ -33,7 +33,10 @@ func sharedRows() []row {
 		{"spark.worker.timeout", "`--worker-failed-timeout`, `--worker-unreachable-timeout` on masters", "60"},
 		{"spark.metrics.conf* metrics.properties", "`/metrics`", ""},
 		{"spark.log.structuredLogging.enabled", "`--log-format json`", ""},
-		{"SPARK_LOG_DIR SPARK_LOG_MAX_FILES SPARK_PID_DIR SPARK_IDENT_STRING SPARK_NICENESS SPARK_SSH_*", "systemd; daemons log to stderr", ""},
+		{
+			"SPARK_LOG_DIR SPARK_LOG_MAX_FILES SPARK_PID_DIR SPARK_IDENT_STRING SPARK_NICENESS SPARK_SSH_*",
+			"systemd; daemons log to stderr", "",
+		},
 		{"SPARK_DAEMON_MEMORY SPARK_DAEMON_CLASSPATH SPARK_SHUFFLE_OPTS", honoured + " by the shuffle service", ""},
 	}
 }
@@ -80,13 +83,19 @@ func workerRows() []row {
 		{"spark.storage.cleanupFilesAfterExecutorExit spark.shuffle.service.fetch.rdd.enabled", honoured, ""},
 		{"spark.worker.cleanup.appDataTtl", honoured + ", within `--work-budget` and 200 applications", ""},
 		{"spark.worker.cleanup.enabled", "`--work-budget`; cleanup is always on", "true"},
-		{"spark.executor.logs.rolling.maxSize spark.executor.logs.rolling.maxRetainedFiles", honoured + ", up to 99 older files", ""},
+		{
+			"spark.executor.logs.rolling.maxSize spark.executor.logs.rolling.maxRetainedFiles",
+			honoured + ", up to 99 older files", "",
+		},
 		{"spark.executor.logs.rolling.strategy", "only `size`; the default is 4 files of 64 MiB", "size"},
 		{"spark.executor.logs.rolling.*", none, ""},
 		{"spark.worker.driverTerminateTimeout", "`cluster.kill_grace`", "10s"},
 		{"spark.worker.decommission.signal", "SIGPWR or `hearth drain`", "PWR"},
 		{"spark.ssl.rpc.*Password", "`_SPARK_SSL_RPC_KEY_PASSWORD` and the like in `spark-env.sh`", ""},
-		{"spark.worker.cleanup.interval spark.worker.*Retries spark.worker.preferConfiguredMasterAddress", notNeeded, ""},
+		{
+			"spark.worker.cleanup.interval spark.worker.*Retries spark.worker.preferConfiguredMasterAddress",
+			notNeeded, "",
+		},
 		{"spark.worker.*", none, ""},
 	}
 }

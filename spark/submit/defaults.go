@@ -29,7 +29,8 @@ func (r Request) decides(key string) bool {
 	case VersionProperty:
 		return set || r.Version != "" || r.Scala != ""
 	case "spark.jars":
-		return set && (value != r.Resource || r.MainClass == submitClass)
+		addedBySpark := value == r.Resource && r.MainClass != submitClass
+		return set && !addedBySpark
 	case "spark.submit.pyFiles":
 		return value != ""
 	}
@@ -39,7 +40,8 @@ func (r Request) decides(key string) bool {
 // ManagedProperty reports whether a property says how one driver is started or reached.
 func ManagedProperty(name string) bool {
 	return slices.Contains([]string{
-		"spark.master", "spark.remote", "spark.submit.deployMode", "spark.driver.host", "spark.driver.bindAddress", "spark.driver.supervise",
+		"spark.master", "spark.remote", "spark.submit.deployMode", "spark.driver.host",
+		"spark.driver.bindAddress", "spark.driver.supervise",
 		"spark.connect.grpc.binding.address", "spark.connect.grpc.binding.port", "spark.connect.authenticate.token",
 	}, name)
 }
@@ -48,14 +50,17 @@ func ManagedProperty(name string) bool {
 // proposed, because the log also keeps rejected commands. Errors wrap model.ErrInvalid or model.ErrTooLarge.
 func CheckDefaults(changes map[string]string) error {
 	props := map[string]string{}
-	for _, name := range keysWhere(changes, func(name, value string) bool { return strings.HasPrefix(name, "spark.") && value != "" }) {
+	isSet := func(name, value string) bool { return strings.HasPrefix(name, "spark.") && value != "" }
+	for _, name := range keysWhere(changes, isSet) {
 		value := changes[name]
 		switch {
 		case ManagedProperty(name), name == "spark.app.name":
-			return fmt.Errorf("%w: %s cannot have a default, because it describes one driver; remove it", model.ErrInvalid, name)
+			return fmt.Errorf("%w: %s cannot have a default, because it describes one driver; remove it",
+				model.ErrInvalid, name)
 		case IsCredential(name, value), model.SecretHint(nil, map[string]string{name: value}) != "":
 			return fmt.Errorf("%w: %.128q seems to hold a password, and every user can read the settings; "+
-				"have users pass it with --secret, or put it in the workers' spark-defaults.conf", model.ErrInvalid, name)
+				"have users pass it with --secret, or put it in the workers' spark-defaults.conf",
+				model.ErrInvalid, name)
 		}
 		props[name] = value
 	}

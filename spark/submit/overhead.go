@@ -17,7 +17,8 @@ func DefaultOverhead(heapMiB int64, props map[string]string, factorKey, minKey s
 	r := Request{Properties: props}
 	factor, err := strconv.ParseFloat(r.property(factorKey, "0.1"), 64)
 	if valid := err == nil && factor > 0 && factor*float64(heapMiB) <= model.MaxMemoryMiB; !valid {
-		return 0, fmt.Errorf("%w: %s=%.64q: must be a positive fraction of the heap, such as 0.2", model.ErrInvalid, factorKey, props[factorKey])
+		return 0, fmt.Errorf("%w: %s=%.64q: must be a positive fraction of the heap, such as 0.2",
+			model.ErrInvalid, factorKey, props[factorKey])
 	}
 	least, err := r.size(minKey, 384, "m")
 	return max(int64(factor*float64(heapMiB)), least), err
@@ -54,7 +55,8 @@ func (r Request) size(key string, fallbackMiB int64, unit string) (int64, error)
 	shifts := map[string]int{"": 0, "k": 10, "m": 20, "g": 30, "t": 40, "ki": 10, "mi": 20, "gi": 30, "ti": 40}
 	shift, known := shifts[strings.TrimSuffix(cmp.Or(suffix, unit), "b")]
 	if err != nil || !known || n > int64(model.MaxMemoryMiB)<<20>>shift {
-		return 0, fmt.Errorf("%w: %s=%.64q: must be a size such as 512m or 4g", model.ErrInvalid, key, r.Properties[key])
+		return 0, fmt.Errorf("%w: %s=%.64q: must be a size such as 512m or 4g",
+			model.ErrInvalid, key, r.Properties[key])
 	}
 	return n << shift >> 20, nil
 }

@@ -13,7 +13,8 @@ import (
 
 // credentialNames matches the properties and variables that hold credentials for Spark's or
 // Hearth's own connections.
-const credentialNames = `(spark\.authenticate\.secret|spark\.ssl\.[\w.]*Password|HEARTH_TOKEN|_SPARK_AUTH_SECRET|_SPARK_SSL_\w+)`
+const credentialNames = `(spark\.authenticate\.secret|spark\.ssl\.[\w.]*Password|` +
+	`HEARTH_TOKEN|_SPARK_AUTH_SECRET|_SPARK_SSL_\w+)`
 
 var (
 	credentialKey    = regexp.MustCompile(credentialNames + `$`)
@@ -25,7 +26,11 @@ var (
 // IsCredential reports whether a property or variable holds a credential of Spark or Hearth, which masters
 // must not store.
 func IsCredential(key, value string) bool {
-	return credentialKey.MatchString(key) && (!strings.HasPrefix(key, "spark.ssl.") || !envReference.MatchString(value))
+	if !credentialKey.MatchString(key) {
+		return false
+	}
+	onlyNamesVariable := strings.HasPrefix(key, "spark.ssl.") && envReference.MatchString(value)
+	return !onlyNamesVariable
 }
 
 // driverProperties returns the properties that are valid on a worker and safe to store.
@@ -35,7 +40,7 @@ func (r Request) driverProperties() map[string]string {
 		switch key {
 		case "spark.driver.host", "spark.launcher.port", "spark.launcher.secret": // describe the submitter
 		case VersionProperty: // the worker sets the exact release that the driver runs
-		case model.SparkRequirementsProperty, model.SparkPythonProperty: // executors inherit the environment of the driver
+		case model.SparkRequirementsProperty, model.SparkPythonProperty: // executors inherit the driver's environment
 		case "spark.jars": // spark-submit adds the application's jar again
 			jars := slices.DeleteFunc(strings.Split(value, ","), func(jar string) bool {
 				return jar == r.Resource && r.MainClass != submitClass
@@ -75,10 +80,12 @@ func InheritedEnv(env, props map[string]string) map[string]string {
 	out := maps.Clone(env)
 	maps.DeleteFunc(out, func(name, _ string) bool {
 		switch name {
-		case "SPARK_HOME", "SPARK_CONF_DIR", "PATH", "HOME", "PWD", "TMPDIR", "USER", "LOGNAME", "HOSTNAME", "LANG", "LC_ALL", "LC_CTYPE":
+		case "SPARK_HOME", "SPARK_CONF_DIR", "PATH", "HOME", "PWD", "TMPDIR", "USER", "LOGNAME",
+			"HOSTNAME", "LANG", "LC_ALL", "LC_CTYPE":
 			return true
 		}
-		return strings.HasPrefix(name, "HEARTH_") || filter && !strings.HasPrefix(name, "SPARK_")
+		filtered := filter && !strings.HasPrefix(name, "SPARK_")
+		return strings.HasPrefix(name, "HEARTH_") || filtered
 	})
 	return out
 }
@@ -88,7 +95,8 @@ func InheritedEnv(env, props map[string]string) map[string]string {
 func checkNoCredentials(argv []string, props map[string]string) error {
 	for _, text := range slices.Concat(argv, slices.Collect(maps.Values(props))) {
 		if m := credentialOption.FindStringSubmatch(text); m != nil {
-			return fmt.Errorf("%w: %s is set inside an argument or a JVM option, which masters store unencrypted; set it as a Spark property", model.ErrInvalid, m[1])
+			return fmt.Errorf("%w: %s is set inside an argument or a JVM option, which masters store unencrypted; "+
+				"set it as a Spark property", model.ErrInvalid, m[1])
 		}
 	}
 	return nil

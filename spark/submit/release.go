@@ -42,7 +42,8 @@ func (r Request) SelectSpark(workers release.Workers) (selected Request, warning
 func closest(sorted []string, series string) (found string) {
 	major, _, _ := strings.Cut(series, ".")
 	for _, s := range sorted {
-		if strings.HasPrefix(s, major+".") && (found == "" || release.Compare(found, series) < 0) {
+		needsNewer := found == "" || release.Compare(found, series) < 0
+		if strings.HasPrefix(s, major+".") && needsNewer {
 			found = s
 		}
 	}

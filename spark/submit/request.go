@@ -50,7 +50,8 @@ const (
 
 var (
 	// ErrNoSparkPort means that Spark cannot use the cluster.
-	ErrNoSparkPort = fmt.Errorf("%w: no master has an open Spark port; check --spark-port and --spark-secret-file on the masters", model.ErrInvalid)
+	ErrNoSparkPort = fmt.Errorf("%w: no master has an open Spark port; "+
+		"check --spark-port and --spark-secret-file on the masters", model.ErrInvalid)
 	// ErrTokenProperty explains why TokenProperty must not be set.
 	ErrTokenProperty = errors.New("not allowed, because PySpark gives it to every task: " +
 		"remove it, and use the file that `hearth spark properties` writes")
@@ -94,8 +95,10 @@ func (r Request) Spec(masters []string) (model.DriverSpec, error) {
 	if _, set := r.Properties[TokenProperty]; set {
 		return model.DriverSpec{}, fmt.Errorf("%w: %s: %w", model.ErrInvalid, TokenProperty, ErrTokenProperty)
 	}
+	file := path.Base(model.RedactURL(r.Resource))
+	name := cmp.Or(model.RedactText(r.Properties["spark.app.name"]), r.MainClass, file)
 	spec := model.DriverSpec{
-		Name:  model.PrintableName(cmp.Or(model.RedactText(r.Properties["spark.app.name"]), r.MainClass, path.Base(model.RedactURL(r.Resource)))),
+		Name:  model.PrintableName(name),
 		User:  model.PrintableName(r.User),
 		Queue: r.property(QueueProperty, ""),
 		Spark: true,
@@ -109,11 +112,14 @@ func (r Request) Spec(masters []string) (model.DriverSpec, error) {
 	props["spark.master"] = "spark://" + strings.Join(masters, ",")
 	props["spark.submit.deployMode"] = "cluster"
 	// The workers' defaults must not contradict what is scheduled.
-	props["spark.driver.cores"], props["spark.driver.memory"] = strconv.Itoa(spec.Cores), fmt.Sprintf("%dm", spec.Profile().HeapMiB())
+	props["spark.driver.cores"] = strconv.Itoa(spec.Cores)
+	props["spark.driver.memory"] = fmt.Sprintf("%dm", spec.Profile().HeapMiB())
 	spec.Command = model.Command{Argv: argv, Env: r.driverEnv()}
 	spec.SparkProperties, spec.Files, spec.Artifacts = props, r.Files, r.Artifacts
-	if spec.Python = model.PythonOf(r.Properties); spec.Python != nil {
-		spec.Require[model.CapabilityPython], spec.ExecutorRequire[model.CapabilityPython] = model.CapabilityValue, model.CapabilityValue
+	spec.Python = model.PythonOf(r.Properties)
+	if spec.Python != nil {
+		spec.Require[model.CapabilityPython] = model.CapabilityValue
+		spec.ExecutorRequire[model.CapabilityPython] = model.CapabilityValue
 	}
 	return spec, spec.Validate()
 }
@@ -125,7 +131,8 @@ func (r Request) argv() ([]string, error) {
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", model.ErrInvalid, err)
 	case slices.ContainsFunc(options, func(opt string) bool { return strings.HasPrefix(opt, "-Xmx") }):
-		return nil, fmt.Errorf("%w: the driver's Java options must not contain -Xmx, which is not scheduled; set spark.driver.memory", model.ErrInvalid)
+		return nil, fmt.Errorf("%w: the driver's Java options must not contain -Xmx, which is not scheduled; "+
+			"set spark.driver.memory", model.ErrInvalid)
 	case r.MainClass == submitClass:
 	case strings.HasPrefix(r.Resource, "-"):
 		return nil, fmt.Errorf("%w: application %q: must be a URL or a path", model.ErrInvalid, r.Resource)
@@ -134,7 +141,8 @@ func (r Request) argv() ([]string, error) {
 	case r.Resource != "":
 		argv = append(argv, r.Resource)
 	default:
-		return nil, fmt.Errorf("%w: the submission has neither an application resource nor a main class", model.ErrInvalid)
+		return nil, fmt.Errorf("%w: the submission has neither an application resource nor a main class",
+			model.ErrInvalid)
 	}
 	return append(argv, r.Args...), nil
 }
@@ -155,7 +163,8 @@ func (r Request) readSize(spec *model.DriverSpec) error {
 	profile := func(prefix string) model.Profile {
 		p := model.Profile{Cores: count(prefix+"cores", 1), Resources: map[string]int{}}
 		var err error
-		if p.MemoryMiB, err = model.ParseMemory(r.property(prefix+"memory", "1g")); err != nil || p.MemoryMiB == 0 {
+		p.MemoryMiB, err = model.ParseMemory(r.property(prefix+"memory", "1g"))
+		if err != nil || p.MemoryMiB == 0 {
 			bad(prefix+"memory", "a size such as 512m or 4g")
 		}
 		for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
@@ -171,14 +180,16 @@ func (r Request) readSize(spec *model.DriverSpec) error {
 		return p.WithOverhead(overhead)
 	}
 	driver := profile(driverPrefix)
-	spec.Cores, spec.MemoryMiB, spec.Overhead, spec.Resources = driver.Cores, driver.MemoryMiB, driver.Overhead, driver.Resources
+	spec.Cores, spec.Resources = driver.Cores, driver.Resources
+	spec.MemoryMiB, spec.Overhead = driver.MemoryMiB, driver.Overhead
 	spec.ExecutorProfile = profile(executorPrefix)
 	if r.property(MaxFailuresProperty, "") != "" {
 		spec.MaxFailures = count(MaxFailuresProperty, 0)
 	}
 	count("spark.cores.max", 0) // the driver would fail only after it has started
 	var err error
-	if spec.Supervise, err = strconv.ParseBool(r.property("spark.driver.supervise", "false")); err != nil {
+	spec.Supervise, err = strconv.ParseBool(r.property("spark.driver.supervise", "false"))
+	if err != nil {
 		bad("spark.driver.supervise", "true or false")
 	}
 	return errors.Join(errs...)
@@ -190,11 +201,13 @@ func (r Request) readPolicy(spec *model.DriverSpec) (err error) {
 	known := []string{DisconnectProperty, KillGraceProperty, MaxFailuresProperty, MaxRuntimeProperty, requireProperty}
 	for _, key := range slices.Sorted(maps.Keys(r.Properties)) {
 		if strings.HasPrefix(key, "spark.hearth.") && !slices.Contains(known, key) {
-			return fmt.Errorf("%w: unknown property %.64q: use one of %s", model.ErrInvalid, key, strings.Join(known, ", "))
+			return fmt.Errorf("%w: unknown property %.64q: use one of %s",
+				model.ErrInvalid, key, strings.Join(known, ", "))
 		}
 	}
 	if grace := r.property(KillGraceProperty, ""); grace != "" {
-		if spec.KillGraceMs, err = config.ParseKillGrace(grace); err != nil {
+		spec.KillGraceMs, err = config.ParseKillGrace(grace)
+		if err != nil {
 			return fmt.Errorf("%s: %w", KillGraceProperty, err)
 		}
 	}
@@ -208,7 +221,8 @@ func (r Request) readPolicy(spec *model.DriverSpec) (err error) {
 
 // readSecrets must follow readLabels.
 func (r Request) readSecrets(spec *model.DriverSpec) (err error) {
-	if spec.Secrets, err = model.ParseSecrets(r.Properties[model.SparkSecretsProperty]); len(spec.Secrets) > 0 {
+	spec.Secrets, err = model.ParseSecrets(r.Properties[model.SparkSecretsProperty])
+	if len(spec.Secrets) > 0 {
 		spec.RequireCapabilities()
 		spec.ExecutorRequire = model.WithCapability(spec.ExecutorRequire, model.CapabilitySecrets)
 	}
@@ -245,7 +259,8 @@ func (r Request) referencedSecret(key string, secrets map[string]string) string 
 
 func (r Request) readMaxRuntime(spec *model.DriverSpec) error {
 	limit, err := time.ParseDuration(r.property(MaxRuntimeProperty, "0"))
-	if err != nil || limit != 0 && limit < time.Millisecond {
+	tooShort := limit != 0 && limit < time.Millisecond
+	if err != nil || tooShort {
 		return fmt.Errorf("%w: %s=%.64q: must be a duration of at least 1ms, such as 90m, or 0 for no limit",
 			model.ErrInvalid, MaxRuntimeProperty, r.Properties[MaxRuntimeProperty])
 	}
@@ -260,16 +275,19 @@ func (r Request) property(key, fallback string) string {
 var versionPattern = regexp.MustCompile(`^\d+\.\d+(\.[\w.+-]+)?$`)
 
 func (r Request) readLabels(spec *model.DriverSpec) (err error) {
-	if spec.Require, err = config.ParseLabelList(requireProperty, r.Properties[requireProperty]); err != nil {
+	spec.Require, err = config.ParseLabelList(requireProperty, r.Properties[requireProperty])
+	if err != nil {
 		return err
 	}
-	if spec.ExecutorRequire, err = config.ParseLabelList(executorRequireProperty, r.Properties[executorRequireProperty]); err != nil {
+	spec.ExecutorRequire, err = config.ParseLabelList(executorRequireProperty, r.Properties[executorRequireProperty])
+	if err != nil {
 		return err
 	}
 	labels := r.installation()
 	if version := r.property(VersionProperty, ""); version != "" {
 		if !versionPattern.MatchString(version) {
-			return fmt.Errorf("%w: %s=%.64q: must be a version such as 3.5 or 3.5.10", model.ErrInvalid, VersionProperty, version)
+			return fmt.Errorf("%w: %s=%.64q: must be a version such as 3.5 or 3.5.10",
+				model.ErrInvalid, VersionProperty, version)
 		}
 		labels = []string{model.SparkVersionLabel(version)}
 	}

@@ -70,13 +70,16 @@ type Status struct {
 // Unavailable reports whether err means that this master could not get a response from the leader.
 // Another master may succeed.
 func Unavailable(err error) bool {
-	return errors.Is(err, model.ErrNoLeader) || errors.Is(err, model.ErrUnavailable) || errors.Is(err, model.ErrOutcomeUnknown)
+	return errors.Is(err, model.ErrNoLeader) || errors.Is(err, model.ErrUnavailable) ||
+		errors.Is(err, model.ErrOutcomeUnknown)
 }
 
 // Submit queues a driver, and returns its submission ID and a message for the user. sender is the address of
 // spark-submit's RPC endpoint, or empty for a REST request. All masters return the same driver for
 // the requests of one spark-submit process.
-func (s Service) Submit(ctx context.Context, token model.Secret, sender string, r Request) (id, message string, err error) {
+func (s Service) Submit(
+	ctx context.Context, token model.Secret, sender string, r Request,
+) (id, message string, err error) {
 	sent, workers := r, s.Workers()
 	var size string
 	r, otherSpark := r.WithDefaults(s.Defaults()).SelectSpark(workers)
@@ -117,14 +120,17 @@ func (s Service) Submit(ctx context.Context, token model.Secret, sender string, 
 func (r Request) requestID(token model.Secret, sender string) (string, error) {
 	ms, err := strconv.ParseInt(r.Properties[submitTimeProperty], 10, 64)
 	timed := err == nil
+	recent := timed && time.Since(time.UnixMilli(ms)).Abs() <= retryWindow
 	switch {
 	case sender != "" && !timed:
-		return "", fmt.Errorf("%w: the submission has no %s; use spark-submit from Spark 3.4 or later", model.ErrInvalid, submitTimeProperty)
-	case sender == "" && (!timed || time.Since(time.UnixMilli(ms)).Abs() > retryWindow):
+		return "", fmt.Errorf("%w: the submission has no %s; use spark-submit from Spark 3.4 or later",
+			model.ErrInvalid, submitTimeProperty)
+	case sender == "" && !recent:
 		return "spark-" + rand.Text(), nil // a handwritten request, or a copy of an old one
 	}
 	// The ID is stored, so it must not be derived from a password that could be guessed.
-	text := fmt.Appendf(nil, "%q %q %q %q %q %q %q", token.Reveal(), sender, r.Resource, r.MainClass, r.Args, r.driverProperties(), r.driverEnv())
+	text := fmt.Appendf(nil, "%q %q %q %q %q %q %q",
+		token.Reveal(), sender, r.Resource, r.MainClass, r.Args, r.driverProperties(), r.driverEnv())
 	return fmt.Sprintf("spark-%x", sha256.Sum256(text)), nil
 }
 
@@ -174,7 +180,9 @@ func (s Service) KillAll(ctx context.Context, token model.Secret) error {
 
 // callFor is call for a request about one driver, which id names with or without its key. A token
 // takes precedence over the key, so that the audit log names its user.
-func (s Service) callFor(ctx context.Context, token model.Secret, id string, f func(context.Context, Cluster, model.DriverID) error) error {
+func (s Service) callFor(
+	ctx context.Context, token model.Secret, id string, f func(context.Context, Cluster, model.DriverID) error,
+) error {
 	_, _, hasKey := model.ParseSubmissionID(model.Secret(id))
 	useKey := hasKey && token == ""
 	if useKey {
@@ -194,7 +202,9 @@ func (s Service) callFor(ctx context.Context, token model.Secret, id string, f f
 	return err
 }
 
-func (s Service) call(ctx context.Context, token model.Secret, user string, f func(context.Context, Cluster) error) error {
+func (s Service) call(
+	ctx context.Context, token model.Secret, user string, f func(context.Context, Cluster) error,
+) error {
 	if token == "" && s.TokenRequired {
 		return fmt.Errorf("%w: this cluster requires an access token or a user's Spark secret: "+
 			"submit with the file that `hearth spark properties` writes; in other requests, "+

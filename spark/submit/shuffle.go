@@ -31,7 +31,8 @@ func (r Request) WithShuffleService(workers release.Workers) Request {
 	delete(props, shuffleRequireProperty)
 	var spec model.DriverSpec
 	get := func(name string) string { return r.property(name, "") }
-	if get(shuffleProperty) != "" || sparkconf.CustomEncryption(get) || r.readLabels(&spec) != nil { // Spec reports the error
+	// Spec reports an error in the labels.
+	if get(shuffleProperty) != "" || sparkconf.CustomEncryption(get) || r.readLabels(&spec) != nil {
 		return r
 	}
 	if port := workers.ShufflePort(spec.ExecutorRequire); port != "" && r.property(shufflePortProperty, port) == port {

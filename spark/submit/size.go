@@ -64,7 +64,9 @@ func SizeProperties(props map[string]string, site sizing.Site) (added map[string
 
 // chooseSize returns the size of r's executors, and which values are defaults. The properties may already hold
 // defaults, from the file of `hearth spark properties`. driver is as in sizing.Request.
-func (r Request) chooseSize(site sizing.Site, require map[string]string, driver model.Amount) (sizing.Size, sizing.Defaults, error) {
+func (r Request) chooseSize(
+	site sizing.Site, require map[string]string, driver model.Amount,
+) (sizing.Size, sizing.Defaults, error) {
 	want, wantErr := r.sizeRequest()
 	earlier, earlierErr := sizing.ParseDefaults(r.Properties[sizing.Property])
 	if err := errors.Join(wantErr, earlierErr); err != nil {

@@ -27,11 +27,13 @@ func (r Request) Warning() string {
 	}), "; export each password in spark-env.sh on the workers and set the property to ${env:NAME}")
 
 	isPlaceholder := func(_, value string) bool { return placeholder.MatchString(value) }
-	warn("{{NAME}} is not expanded in ", append(keysWhere(r.Properties, isPlaceholder), keysWhere(r.Env, isPlaceholder)...),
+	unexpanded := append(keysWhere(r.Properties, isPlaceholder), keysWhere(r.Env, isPlaceholder)...)
+	warn("{{NAME}} is not expanded in ", unexpanded,
 		"; send the value, or export the variable in spark-env.sh on the workers")
 
 	if strings.EqualFold(r.property("spark.ssl.useNodeLocalConf", ""), "true") {
-		warnings = append(warnings, "spark.ssl.useNodeLocalConf has no effect; set the spark.ssl properties in the submission")
+		warnings = append(warnings,
+			"spark.ssl.useNodeLocalConf has no effect; set the spark.ssl properties in the submission")
 	}
 	if hint := model.SecretHint(r.driverEnv(), r.driverProperties()); hint != "" {
 		warnings = append(warnings, hint)

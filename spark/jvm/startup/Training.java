@@ -9,7 +9,7 @@ import org.codehaus.janino.SimpleCompiler;
 /** A local job that loads the classes which most executors and drivers need. */
 public class Training {
   public static void main(String[] args) {
-    // All users trust the archive, so none must be able to call this JVM.
+    // All users trust the class cache, so none must be able to call this JVM.
     System.setProperty("spark.authenticate", "true");
     System.setProperty("spark.connect.authenticate.token", UUID.randomUUID().toString());
     System.setProperty("spark.connect.grpc.binding.address", "127.0.0.1");
