@@ -107,7 +107,9 @@ func (h *Handler) drainHosts(w http.ResponseWriter, r *http.Request) error {
 }
 
 // changeWorker returns a handler that applies change to the worker in the path and shows its page.
-func (h *Handler) changeWorker(change func(Actions, *http.Request, string, api.WorkerChoice) error) func(http.ResponseWriter, *http.Request) error {
+func (h *Handler) changeWorker(
+	change func(Actions, *http.Request, string, api.WorkerChoice) error,
+) func(http.ResponseWriter, *http.Request) error {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		id := r.PathValue("id")
 		if err := change(h.cfg.Actions, r, h.tokenOf(r), api.WorkerChoice{IDs: []string{id}}); err != nil {

@@ -77,7 +77,9 @@ func (h *Handler) v1Cluster(w http.ResponseWriter, _ *http.Request, s *Snapshot)
 }
 
 func (h *Handler) v1Masters(w http.ResponseWriter, _ *http.Request, s *Snapshot) error {
-	return writeJSON(w, MastersView{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Masters: s.Cluster.Masters})
+	return writeJSON(w, MastersView{
+		Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Masters: s.Cluster.Masters,
+	})
 }
 
 func (h *Handler) v1Alarms(w http.ResponseWriter, _ *http.Request, s *Snapshot) error {
@@ -95,7 +97,9 @@ func apiQuery(r *http.Request, n int) query {
 
 func (h *Handler) v1Workers(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	t := workerPage(s.Cluster.Workers, apiQuery(r, len(s.Cluster.Workers)))
-	return writeJSON(w, WorkersView{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Workers: t.Rows})
+	return writeJSON(w, WorkersView{
+		Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Workers: t.Rows,
+	})
 }
 
 func (h *Handler) v1Worker(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
@@ -107,7 +111,9 @@ func (h *Handler) v1Worker(w http.ResponseWriter, r *http.Request, s *Snapshot) 
 	if executors == nil {
 		executors = []api.ExecutorView{}
 	}
-	return writeJSON(w, WorkerDetail{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Worker: v, Executors: executors})
+	return writeJSON(w, WorkerDetail{
+		Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Worker: v, Executors: executors,
+	})
 }
 
 // v1Apps lists active applications. ?ended=1 appends retained terminated ones, newest first.
@@ -117,7 +123,9 @@ func (h *Handler) v1Apps(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 		list = append(append([]api.AppView{}, list...), s.Ended...)
 	}
 	t := appPage(list, apiQuery(r, len(list)))
-	return writeJSON(w, AppsView{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Apps: t.Rows})
+	return writeJSON(w, AppsView{
+		Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Apps: t.Rows,
+	})
 }
 
 // findApp is like Source.App, but finds an application that was just submitted to another master.

@@ -36,7 +36,8 @@ func apiLogRequestOf(r *http.Request) (api.LogRequest, error) {
 		}
 	}
 	if query.Has("follow") {
-		if req.Follow, err = strconv.ParseBool(cmp.Or(query.Get("follow"), "true")); err != nil {
+		req.Follow, err = strconv.ParseBool(cmp.Or(query.Get("follow"), "true"))
+		if err != nil {
 			return req, invalid("follow %.64q: must be true or false", query.Get("follow"))
 		}
 	}
@@ -126,5 +127,7 @@ func (h *Handler) findOwner(r *http.Request, id model.AppID) (api.AppView, error
 		return h.findApp(r, string(id))
 	}
 	d, err := h.findDriver(r, string(id))
-	return api.AppView{User: d.User, AppSpecView: api.AppSpecView{Queue: d.Queue}, Terminal: d.Terminal, Executors: d.Attempts}, err
+	return api.AppView{
+		User: d.User, AppSpecView: api.AppSpecView{Queue: d.Queue}, Terminal: d.Terminal, Executors: d.Attempts,
+	}, err
 }

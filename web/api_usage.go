@@ -12,7 +12,8 @@ import (
 // v1Usage takes ?since=DATE and ?by=COLUMNS, with the defaults of `hearth usage`.
 func (h *Handler) v1Usage(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	q := r.URL.Query()
-	since, err := time.Parse(time.DateOnly, cmp.Or(q.Get("since"), s.Taken.UTC().AddDate(0, 0, -30).Format(time.DateOnly)))
+	monthAgo := s.Taken.UTC().AddDate(0, 0, -30).Format(time.DateOnly)
+	since, err := time.Parse(time.DateOnly, cmp.Or(q.Get("since"), monthAgo))
 	if err != nil {
 		return invalid("since %.64q: must be a date such as 2026-11-30", q.Get("since"))
 	}

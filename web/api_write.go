@@ -35,7 +35,8 @@ func (h *Handler) registerWrites() {
 func rejectBrowsers(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != "" {
-			plain(w, http.StatusForbidden, "browsers may not post to the API: send the request without the headers Origin and Sec-Fetch-Site")
+			plain(w, http.StatusForbidden,
+				"browsers may not post to the API: send the request without the headers Origin and Sec-Fetch-Site")
 			return
 		}
 		r = r.Clone(r.Context())
@@ -53,13 +54,15 @@ type submission interface {
 func readSubmission(w http.ResponseWriter, r *http.Request, in submission) error {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxSubmitBytes))
 	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
-		return fmt.Errorf("%w: the request body exceeds %d bytes; put large files on shared storage", model.ErrTooLarge, maxSubmitBytes)
+		return fmt.Errorf("%w: the request body exceeds %d bytes; put large files on shared storage",
+			model.ErrTooLarge, maxSubmitBytes)
 	}
 	if err == nil {
 		err = protojson.Unmarshal(body, in)
 	}
 	if err != nil {
-		return invalid("request body: %v; it must be a JSON object such as %s, with the fields of %s in /v1/openapi.json",
+		return invalid("request body: %v; it must be a JSON object such as %s, "+
+			"with the fields of %s in /v1/openapi.json",
 			err, exampleBody, proto.MessageName(in).Name())
 	}
 	return nil
@@ -114,7 +117,8 @@ func requestID(who api.Reader, token string, in submission) string {
 		return ""
 	}
 	data, _ := proto.MarshalOptions{Deterministic: true}.Marshal(in) // protojson has validated the strings
-	return fmt.Sprintf("http-%x", sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%s\x00%s", who.Principal, token, proto.MessageName(in), data)))
+	identity := fmt.Appendf(nil, "%s\x00%s\x00%s\x00%s", who.Principal, token, proto.MessageName(in), data)
+	return fmt.Sprintf("http-%x", sha256.Sum256(identity))
 }
 
 func checkNoBody(r *http.Request) error {

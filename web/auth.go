@@ -74,7 +74,8 @@ func (h *Handler) admit(next http.Handler) http.Handler {
 			w.Header().Set("WWW-Authenticate", `Bearer realm="hearth"`)
 		}
 		if wantsPage(r) && h.cfg.Gate.Login() {
-			h.render(w, r, code, "login", frame{Title: "Log in", Bare: true, Body: loginBody{Next: r.URL.RequestURI(), Error: h.loginError(r, err)}})
+			body := loginBody{Next: r.URL.RequestURI(), Error: h.loginError(r, err)}
+			h.render(w, r, code, "login", frame{Title: "Log in", Bare: true, Body: body})
 			return
 		}
 		plain(w, code, err.Error())
@@ -136,7 +137,8 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 		if err != nil {
 			text = err.Error()
 		}
-		h.render(w, r, http.StatusForbidden, "login", frame{Title: "Log in", Bare: true, Body: loginBody{Next: next, Error: text}})
+		body := loginBody{Next: next, Error: text}
+		h.render(w, r, http.StatusForbidden, "login", frame{Title: "Log in", Bare: true, Body: body})
 		return
 	}
 	session, err := h.newSession(r, token)

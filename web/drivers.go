@@ -31,9 +31,12 @@ type DriverDetail struct {
 
 // drivers lists active drivers, newest first, followed by terminated ones.
 func (h *Handler) drivers(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	h.render(w, r, http.StatusOK, "drivers", frame{Title: "Drivers", Nav: "drivers", Snap: s, Body: listBody[api.DriverView]{
-		Totals: s.totals(), Table: h.withDriverReasons(r, driverPage(s.newestDrivers, readQuery(r))), States: texts(model.DriverStates()),
-	}})
+	body := listBody[api.DriverView]{
+		Totals: s.totals(),
+		Table:  h.withDriverReasons(r, driverPage(s.newestDrivers, readQuery(r))),
+		States: texts(model.DriverStates()),
+	}
+	h.render(w, r, http.StatusOK, "drivers", frame{Title: "Drivers", Nav: "drivers", Snap: s, Body: body})
 	return nil
 }
 
@@ -92,7 +95,8 @@ func (h *Handler) driver(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 	// The query applies to attempts. Applications always show their first page.
 	whole := query{Page: 1, Rows: PageRows, path: "/apps"}
 	h.render(w, r, http.StatusOK, "driver", frame{Title: v.Name, Nav: "drivers", Snap: s, Body: driverBody{
-		Driver: v, Why: why, Killable: !v.Terminal && readerOf(r).MayKill(v.Owner()), Fields: fieldsOf(v), Apps: appPage(apps, whole),
+		Driver: v, Why: why, Killable: !v.Terminal && readerOf(r).MayKill(v.Owner()),
+		Fields: fieldsOf(v), Apps: appPage(apps, whole),
 		Attempts: executorPage(attempts, readQuery(r)), States: shownStates(), Tails: tails,
 	}})
 	return nil
@@ -106,7 +110,9 @@ func (h *Handler) v1Drivers(w http.ResponseWriter, r *http.Request, s *Snapshot)
 		list = slices.Concat(list, s.EndedDrivers)
 	}
 	t := driverPage(list, apiQuery(r, len(list)))
-	return writeJSON(w, DriversView{Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Drivers: t.Rows})
+	return writeJSON(w, DriversView{
+		Version: api.ViewVersion, Staleness: s.Cluster.Staleness, Total: t.Total, Matches: t.Matches, Drivers: t.Rows,
+	})
 }
 
 // findDriver is like findApp for a driver.

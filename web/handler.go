@@ -75,7 +75,9 @@ func New(cfg Config) *Handler {
 		actions:  limit.NewPool("HTTP changes", maxActions, cfg.Limited),
 		proxied:  limit.NewPool("proxied requests", maxProxied, cfg.Limited),
 	}
-	h.pages = sync.OnceValue(func() map[string]*template.Template { return loadPages(h.static, cfg.Secure, cfg.Proxy != nil) })
+	h.pages = sync.OnceValue(func() map[string]*template.Template {
+		return loadPages(h.static, cfg.Secure, cfg.Proxy != nil)
+	})
 	h.mux = http.NewServeMux()
 	h.registerPublic()
 	h.registerProtected()
@@ -164,7 +166,8 @@ func (h *Handler) hardened(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		Harden(w.Header())
 		// Disconnect slow clients. Event streams extend this deadline.
-		if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+		err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
+		if err != nil && !errors.Is(err, http.ErrNotSupported) {
 			h.cfg.Logger.Debug("failed to set write deadline", "err", err)
 		}
 		next.ServeHTTP(w, r)
@@ -221,8 +224,10 @@ func statusOf(err error) int {
 		return http.StatusConflict
 	case errors.Is(err, model.ErrRejected):
 		return http.StatusForbidden
-	case errors.Is(err, model.ErrUnavailable), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled),
-		errors.Is(err, model.ErrNoLeader), errors.Is(err, model.ErrNotLeader), errors.Is(err, model.ErrOutcomeUnknown), errors.Is(err, model.ErrRequestExpired):
+	case errors.Is(err, model.ErrUnavailable), errors.Is(err, context.DeadlineExceeded),
+		errors.Is(err, context.Canceled),
+		errors.Is(err, model.ErrNoLeader), errors.Is(err, model.ErrNotLeader),
+		errors.Is(err, model.ErrOutcomeUnknown), errors.Is(err, model.ErrRequestExpired):
 		return http.StatusServiceUnavailable
 	}
 	return http.StatusInternalServerError

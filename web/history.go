@@ -39,7 +39,9 @@ func (h *Handler) history(w http.ResponseWriter, r *http.Request, s *Snapshot) e
 		States: texts([]model.AppState{
 			model.AppFinished, model.AppFailed, model.AppKilled, model.AppState(model.DriverError), model.AppUnknown,
 		}),
-		Periods: []historyPeriod{{"1h", "hour", time.Hour}, {"24h", "day", day}, {"7d", "week", 7 * day}, {"30d", "30 days", 30 * day}},
+		Periods: []historyPeriod{
+			{"1h", "hour", time.Hour}, {"24h", "day", day}, {"7d", "week", 7 * day}, {"30d", "30 days", 30 * day},
+		},
 	}
 	for _, p := range body.Periods {
 		if p.Name == q.values.Get("since") {

@@ -19,9 +19,11 @@ func RequireLocalHost(next http.Handler, advertise string) http.Handler {
 		local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 		host := strings.TrimSuffix(strings.ToLower((&url.URL{Host: r.Host}).Hostname()), ".")
 		known := strings.EqualFold(host, advertise) || strings.EqualFold(host, machine)
-		if r.TLS == nil && local != nil && isLoopback(local) && isDomain(host) && !known {
+		plainLoopback := r.TLS == nil && local != nil && isLoopback(local)
+		if plainLoopback && isDomain(host) && !known {
 			plain(w, http.StatusMisdirectedRequest, fmt.Sprintf(
-				"host %q is not a name of this machine: use http://%s, and make a reverse proxy send that address as the Host header", host, local))
+				"host %q is not a name of this machine: use http://%s, "+
+					"and make a reverse proxy send that address as the Host header", host, local))
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -34,8 +36,9 @@ func isLoopback(addr net.Addr) bool {
 }
 
 // isDomain reports whether an attacker could own host. Nobody can register a name without a dot, or
-// one below a domain that is reserved for the local machine.
+// one below a domain that always means the local machine.
 func isDomain(host string) bool {
 	_, err := netip.ParseAddr(host)
-	return err != nil && strings.Contains(host, ".") && !strings.HasSuffix(host, ".localhost") && host != "localhost.localdomain"
+	isLocal := strings.HasSuffix(host, ".localhost") || host == "localhost.localdomain"
+	return err != nil && strings.Contains(host, ".") && !isLocal
 }

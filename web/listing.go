@@ -28,8 +28,10 @@ type query struct {
 func readQuery(r *http.Request, more ...string) query {
 	v := r.URL.Query()
 	q := query{
-		Text: strings.ToLower(trim(v.Get("q"), maxQuery)), State: strings.ToUpper(trim(v.Get("state"), maxQuery)), Sort: trim(v.Get("sort"), maxQuery),
-		Page: 1, Rows: PageRows, path: r.URL.Path, values: url.Values{},
+		Text:  strings.ToLower(trim(v.Get("q"), maxQuery)),
+		State: strings.ToUpper(trim(v.Get("state"), maxQuery)),
+		Sort:  trim(v.Get("sort"), maxQuery),
+		Page:  1, Rows: PageRows, path: r.URL.Path, values: url.Values{},
 	}
 	if n, err := strconv.Atoi(v.Get("page")); err == nil && n > 1 {
 		q.Page = n
@@ -100,7 +102,9 @@ type table[T any] struct {
 }
 
 // page filters, sorts and paginates list without modifying it.
-func page[T any](list []T, q query, state func(*T) string, texts func(*T) []string, columns map[string]func(a, b *T) int) table[T] {
+func page[T any](
+	list []T, q query, state func(*T) string, texts func(*T) []string, columns map[string]func(a, b *T) int,
+) table[T] {
 	matches := make([]*T, 0, len(list))
 	for i := range list {
 		if q.matches(state(&list[i]), func() []string { return texts(&list[i]) }) {
@@ -156,7 +160,9 @@ func workerPage(list []api.WorkerView, q query) table[api.WorkerView] {
 			return []string{string(w.ID), w.Name, w.Hostname, w.GRPCAddr, w.Reason, fieldText(w.Labels)}
 		},
 		map[string]func(a, b *W) int{
-			"host":      func(a, b *W) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Hostname, b.Hostname)) },
+			"host": func(a, b *W) int {
+				return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Hostname, b.Hostname))
+			},
 			"state":     func(a, b *W) int { return cmp.Compare(a.State, b.State) },
 			"cores":     func(a, b *W) int { return cmp.Compare(a.CoresUsed, b.CoresUsed) },
 			"memory":    func(a, b *W) int { return cmp.Compare(a.MemoryUsedMiB, b.MemoryUsedMiB) },

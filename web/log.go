@@ -44,7 +44,8 @@ func logRequestOf(r *http.Request) (api.LogRequest, error) {
 		return req, invalid("stream %q: must be %s or %s", req.Stream, api.LogStdout, api.LogStderr)
 	}
 	text := cmp.Or(r.URL.Query().Get("offset"), "0")
-	if req.Offset, err = strconv.ParseInt(text, 10, 64); err != nil {
+	req.Offset, err = strconv.ParseInt(text, 10, 64)
+	if err != nil {
 		return req, invalid("offset %q is not a number", trim(text, maxQuery))
 	}
 	return req, nil
@@ -59,7 +60,8 @@ func (h *Handler) readLog(r *http.Request, req api.LogRequest, limit int64) (log
 	err := h.cfg.Source.ReadLog(ctx, readerOf(r), req, func(c api.LogChunk) error {
 		if !begun {
 			begun, part.From, part.To, part.Truncated = true, c.Offset, c.Offset, c.Truncated
-		} else if part.Gap = c.Truncated; part.Gap {
+		} else if c.Truncated {
+			part.Gap = true
 			return errLimitReached
 		}
 		part.Unfinished = c.Unfinished
@@ -71,7 +73,8 @@ func (h *Handler) readLog(r *http.Request, req api.LogRequest, limit int64) (log
 		}
 		return nil
 	})
-	if err != nil && !errors.Is(err, errLimitReached) && (!begun || ctx.Err() == nil) {
+	timedOutWithText := begun && ctx.Err() != nil
+	if err != nil && !errors.Is(err, errLimitReached) && !timedOutWithText {
 		return logPart{}, err
 	}
 	return part, nil
@@ -93,7 +96,8 @@ func (h *Handler) logTails(r *http.Request, ref model.ExecutorRef) (tails []logT
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
 	for _, stream := range []api.LogStream{api.LogStdout, api.LogStderr} {
-		part, err := h.readLog(r.WithContext(ctx), api.LogRequest{Ref: ref, Stream: stream, Offset: -maxBytes}, maxBytes)
+		req := api.LogRequest{Ref: ref, Stream: stream, Offset: -maxBytes}
+		part, err := h.readLog(r.WithContext(ctx), req, maxBytes)
 		lines := strings.Split(strings.TrimRight(string(part.Text), "\n"), "\n")
 		if text := strings.Join(lines[max(0, len(lines)-maxLines):], "\n"); text != "" || err != nil {
 			tails = append(tails, logTail{stream, text, err})
@@ -148,13 +152,15 @@ func (h *Handler) logPage(w http.ResponseWriter, r *http.Request) error {
 	if part.From > 0 && !part.Truncated {
 		b.Older = fmt.Sprintf("%s?offset=%d", link, max(0, part.From-logPage))
 	}
-	if given && len(part.Text) == logPage || part.Gap {
+	fullPage := given && len(part.Text) == logPage
+	if fullPage || part.Gap {
 		b.Newer = fmt.Sprintf("%s?offset=%d", link, part.To)
 	}
 	nav := "apps"
 	if model.IsDriver(part.Ref.App) {
 		nav = "drivers"
 	}
-	h.render(w, r, http.StatusOK, "log", frame{Title: part.Ref.String() + " " + string(part.Stream), Nav: nav, Snap: snap, Body: b})
+	title := part.Ref.String() + " " + string(part.Stream)
+	h.render(w, r, http.StatusOK, "log", frame{Title: title, Nav: nav, Snap: snap, Body: b})
 	return nil
 }

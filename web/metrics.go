@@ -43,7 +43,9 @@ var (
 		api.AlarmStoreStalled, api.AlarmDiskFull, api.AlarmMasterStuck, api.AlarmStatesDiffer, api.AlarmNameUnresolved,
 		api.AlarmSecretsKey, api.AlarmLogArchive, api.AlarmSharedAccount, api.AlarmWorkerUnhealthy,
 	}
-	causes = []model.Cause{model.CauseClean, model.CauseApp, model.CauseStart, model.CauseInfra, model.CauseKill, model.CausePreempted}
+	causes = []model.Cause{
+		model.CauseClean, model.CauseApp, model.CauseStart, model.CauseInfra, model.CauseKill, model.CausePreempted,
+	}
 )
 
 // gauge is a metric family computed at scrape time.
@@ -90,7 +92,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-func family(name, help string, labels []string, emit func(s *Snapshot, n Node, set func(value float64, labels ...string))) gauge {
+func family(
+	name, help string, labels []string, emit func(s *Snapshot, n Node, set func(value float64, labels ...string)),
+) gauge {
 	return gauge{desc: prometheus.NewDesc(name, help, labels, nil), emit: emit}
 }
 
@@ -117,9 +121,11 @@ func nodeGauges() []gauge {
 			}),
 		single("hearth_master_leading", "1 if this master is the leader and ready to serve.",
 			func(_ *Snapshot, n Node) float64 { return bit(n.Leading) }),
-		single("hearth_master_ready", "1 if /readyz succeeds.", func(_ *Snapshot, n Node) float64 { return bit(n.Ready) }),
+		single("hearth_master_ready", "1 if /readyz succeeds.",
+			func(_ *Snapshot, n Node) float64 { return bit(n.Ready) }),
 		single("hearth_raft_term", "Current Raft term.", func(_ *Snapshot, n Node) float64 { return float64(n.Term) }),
-		single("hearth_raft_last_index", "Last index in the local Raft log.", func(_ *Snapshot, n Node) float64 { return float64(n.LastIndex) }),
+		single("hearth_raft_last_index", "Last index in the local Raft log.",
+			func(_ *Snapshot, n Node) float64 { return float64(n.LastIndex) }),
 		single("hearth_raft_commit_index", "Highest index known to be committed.",
 			func(_ *Snapshot, n Node) float64 { return float64(n.CommitIndex) }),
 		single("hearth_raft_applied_index", "Index of the last command entry applied locally.",
@@ -161,29 +167,33 @@ func clusterGauges() []gauge {
 					set(float64(count[kind]), string(kind))
 				}
 			}),
-		family("hearth_workers", "Workers by state.", []string{"state"}, func(s *Snapshot, _ Node, set func(float64, ...string)) {
-			each(set, model.WorkerStates(), s.totals().Workers)
-		}),
+		family("hearth_workers", "Workers by state.", []string{"state"},
+			func(s *Snapshot, _ Node, set func(float64, ...string)) {
+				each(set, model.WorkerStates(), s.totals().Workers)
+			}),
 		family("hearth_apps", "Applications by state, including retained terminated ones.", []string{"state"},
 			func(s *Snapshot, _ Node, set func(float64, ...string)) { each(set, model.AppStates(), s.totals().Apps) }),
-		family("hearth_drivers", "Cluster-mode drivers by state, including retained terminated ones.", []string{"state"},
+		family("hearth_drivers", "Cluster-mode drivers by state, including retained terminated ones.",
+			[]string{"state"},
 			func(s *Snapshot, _ Node, set func(float64, ...string)) {
 				each(set, model.DriverStates(), s.totals().Drivers)
 			}),
 		single("hearth_drivers_waiting", "Cluster-mode drivers waiting for a launch or relaunch.",
 			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Waiting) }),
-		family("hearth_executors", "Non-terminal executors by state.", []string{"state"}, func(s *Snapshot, _ Node, set func(float64, ...string)) {
-			for _, state := range model.ExecutorStates() {
-				if !state.Terminal() {
-					set(float64(s.Executors[state]), string(state))
+		family("hearth_executors", "Non-terminal executors by state.", []string{"state"},
+			func(s *Snapshot, _ Node, set func(float64, ...string)) {
+				for _, state := range model.ExecutorStates() {
+					if !state.Terminal() {
+						set(float64(s.Executors[state]), string(state))
+					}
 				}
-			}
-		}),
+			}),
 		family("hearth_executors_ended", "Retained terminated executors by cause.", []string{"cause"},
 			func(s *Snapshot, _ Node, set func(float64, ...string)) { each(set, causes, s.Causes) }),
 		single("hearth_cores", "Cores offered by workers that are not DEAD or LEFT.",
 			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Cores) }),
-		single("hearth_cores_used", "Cores allocated to executors.", func(s *Snapshot, _ Node) float64 { return float64(s.totals().Used) }),
+		single("hearth_cores_used", "Cores allocated to executors.",
+			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Used) }),
 		single("hearth_memory_bytes", "Memory offered by workers that are not DEAD or LEFT.",
 			func(s *Snapshot, _ Node) float64 { return float64(s.totals().Memory) * (1 << 20) }),
 		single("hearth_memory_used_bytes", "Memory allocated to executors.",
@@ -204,11 +214,14 @@ func masterGauges() []gauge {
 	return []gauge{
 		single("hearth_leader_known", "1 if this master knows a leader.",
 			func(s *Snapshot, _ Node) float64 { return bit(s.Cluster.Staleness.Leader != "") }),
-		masters("hearth_peer_alive", "1 if gossip reports the peer as alive.", func(m api.MasterView) float64 { return bit(m.Alive) }),
+		masters("hearth_peer_alive", "1 if gossip reports the peer as alive.",
+			func(m api.MasterView) float64 { return bit(m.Alive) }),
 		masters("hearth_peer_healthy", "1 if this master considers the peer healthy and caught up.",
 			func(m api.MasterView) float64 { return bit(m.Healthy) }),
-		masters("hearth_peer_voter", "1 if the peer is a voter.", func(m api.MasterView) float64 { return bit(m.Voter) }),
-		masters("hearth_peer_last_index", "Last Raft index of the peer; 0 if unknown. Only the leader tracks other masters.",
+		masters("hearth_peer_voter", "1 if the peer is a voter.",
+			func(m api.MasterView) float64 { return bit(m.Voter) }),
+		masters("hearth_peer_last_index",
+			"Last Raft index of the peer; 0 if unknown. Only the leader tracks other masters.",
 			func(m api.MasterView) float64 { return float64(m.LastIndex) }),
 	}
 }
@@ -223,9 +236,14 @@ func each[K ~string](set func(float64, ...string), values []K, count map[K]int) 
 // RegisterUploads exports the size of a master's uploaded files, and how many needed files it lacks.
 func RegisterUploads(reg prometheus.Registerer, bytes, missing func() int64) {
 	reg.MustRegister(
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hearth_upload_bytes", Help: "Size of the uploaded files on this master."},
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "hearth_upload_bytes", Help: "Size of the uploaded files on this master.",
+		},
 			func() float64 { return float64(bytes()) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hearth_uploads_missing", Help: "Uploaded files of active work that this master lacks; -1 if unknown."},
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "hearth_uploads_missing",
+			Help: "Uploaded files of active work that this master lacks; -1 if unknown.",
+		},
 			func() float64 { return float64(missing()) }),
 	)
 }
@@ -233,9 +251,14 @@ func RegisterUploads(reg prometheus.Registerer, bytes, missing func() int64) {
 // RegisterArchive exports the size of the log archive, and how many of its objects this master lacks.
 func RegisterArchive(reg prometheus.Registerer, bytes, missing func() int64) {
 	reg.MustRegister(
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hearth_archive_bytes", Help: "Size of the archived logs at this master's last sweep."},
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "hearth_archive_bytes", Help: "Size of the archived logs at this master's last sweep.",
+		},
 			func() float64 { return float64(bytes()) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hearth_archive_missing", Help: "Objects of the log archive that this master lacks; -1 if unknown."},
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "hearth_archive_missing",
+			Help: "Objects of the log archive that this master lacks; -1 if unknown.",
+		},
 			func() float64 { return float64(missing()) }),
 	)
 }

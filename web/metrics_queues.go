@@ -68,7 +68,9 @@ func userLoads(v *api.QueuesView) []labeledLoad {
 // loadGauges describe each queue or user. of names it, and labels identify it.
 func loadGauges(of string, labels []string, loads func(*api.QueuesView) []labeledLoad) []gauge {
 	scalar := func(name, help string, value func(l api.LoadView) float64) gauge {
-		return family("hearth_"+of+name, fmt.Sprintf(help, of), labels, func(s *Snapshot, _ Node, set func(float64, ...string)) {
+		fullName := "hearth_" + of + name
+		description := fmt.Sprintf(help, of)
+		return family(fullName, description, labels, func(s *Snapshot, _ Node, set func(float64, ...string)) {
 			for _, l := range loads(&s.Queues) {
 				set(value(l.LoadView), l.labels...)
 			}
@@ -76,7 +78,9 @@ func loadGauges(of string, labels []string, loads func(*api.QueuesView) []labele
 	}
 	amount := func(name, help string, value func(l api.LoadView) api.AmountView) gauge {
 		labels := append(slices.Clone(labels), "resource")
-		return family("hearth_"+of+name, fmt.Sprintf(help, of), labels, func(s *Snapshot, _ Node, set func(float64, ...string)) {
+		fullName := "hearth_" + of + name
+		description := fmt.Sprintf(help, of)
+		return family(fullName, description, labels, func(s *Snapshot, _ Node, set func(float64, ...string)) {
 			for _, l := range loads(&s.Queues) {
 				for resource, n := range byResource(value(l.LoadView), s.Queues.Total) {
 					set(n, append(slices.Clone(l.labels), resource)...)
@@ -115,9 +119,11 @@ func sharingGauges() []gauge {
 		loadGauges("queue", []string{"queue"}, queueLoads),
 		loadGauges("user", []string{"queue", "user"}, userLoads),
 		[]gauge{
-			family("hearth_unmet_demand", "Waiting executors and drivers that more workers would start, by size and required labels.",
+			family("hearth_unmet_demand",
+				"Waiting executors and drivers that more workers would start, by size and required labels.",
 				[]string{"cores", "memory_mib", "resources", "require"}, emitDemand),
-			family("hearth_host_removable", "1 if the host's workers have no process, no hold, no unarchived log and no shuffle output in use.",
+			family("hearth_host_removable",
+				"1 if the host's workers have no process, no hold, no unarchived log and no shuffle output in use.",
 				[]string{"host"}, func(s *Snapshot, _ Node, set func(float64, ...string)) {
 					for host, removable := range s.Removable {
 						set(bit(removable), host)

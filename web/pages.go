@@ -22,14 +22,16 @@ type overviewBody struct {
 // overview shows the totals and the first rows of each table.
 func (h *Handler) overview(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
 	all := func(path string) query { return query{Page: 1, Rows: overviewRows, path: path} }
-	h.render(w, r, http.StatusOK, "overview", frame{Title: "Overview", Nav: "overview", Snap: s, Charts: true, Body: overviewBody{
+	body := overviewBody{
 		Totals: s.totals(), Masters: s.Cluster.Masters,
 		Workers: workerPage(s.sortedWorkers, all("/workers")),
 		Apps:    h.withReasons(r, appPage(s.newest[:len(s.Cluster.Apps)], all("/apps"))),
 		Ended:   appPage(s.Ended, all("/apps")),
 		Drivers: h.withDriverReasons(r, driverPage(s.newestDrivers, all("/drivers"))),
 		Usage:   h.usageChart(r, nil),
-	}})
+	}
+	h.render(w, r, http.StatusOK, "overview",
+		frame{Title: "Overview", Nav: "overview", Snap: s, Charts: true, Body: body})
 	return nil
 }
 
@@ -77,9 +79,10 @@ type listBody[T any] struct {
 }
 
 func (h *Handler) workers(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	h.render(w, r, http.StatusOK, "workers", frame{Title: "Workers", Nav: "workers", Snap: s, Body: listBody[api.WorkerView]{
+	body := listBody[api.WorkerView]{
 		Totals: s.totals(), Table: workerPage(s.Cluster.Workers, readQuery(r)), States: texts(model.WorkerStates()),
-	}})
+	}
+	h.render(w, r, http.StatusOK, "workers", frame{Title: "Workers", Nav: "workers", Snap: s, Body: body})
 	return nil
 }
 
@@ -105,9 +108,10 @@ func (h *Handler) worker(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 
 // apps lists active applications, newest first, followed by terminated ones.
 func (h *Handler) apps(w http.ResponseWriter, r *http.Request, s *Snapshot) error {
-	h.render(w, r, http.StatusOK, "apps", frame{Title: "Applications", Nav: "apps", Snap: s, Body: listBody[api.AppView]{
+	body := listBody[api.AppView]{
 		Totals: s.totals(), Table: h.withReasons(r, appPage(s.newest, readQuery(r))), States: texts(model.AppStates()),
-	}})
+	}
+	h.render(w, r, http.StatusOK, "apps", frame{Title: "Applications", Nav: "apps", Snap: s, Body: body})
 	return nil
 }
 
@@ -137,7 +141,8 @@ func (h *Handler) app(w http.ResponseWriter, r *http.Request, s *Snapshot) error
 		list[0].Reason = unlessRepeated(list[0].Reason, v.Reason)
 	}
 	h.render(w, r, http.StatusOK, "app", frame{Title: v.Name, Nav: "apps", Snap: s, Charts: true, Body: appBody{
-		App: v, Why: why, Timeline: timelineOf(v, s), Killable: !v.Terminal && readerOf(r).MayKill(v.Owner()), Fields: fieldsOf(v),
+		App: v, Why: why, Timeline: timelineOf(v, s),
+		Killable: !v.Terminal && readerOf(r).MayKill(v.Owner()), Fields: fieldsOf(v),
 		Executors: executorPage(list, readQuery(r)), States: shownStates(),
 	}})
 	return nil

@@ -88,7 +88,8 @@ func (c *ProfileConfig) fetch(r *http.Request) (*http.Response, error) {
 		DisableKeepAlives: true,
 	}
 	if c.TLS != nil {
-		to.Scheme, transport.TLSClientConfig = "https", tlsconf.ForHost(tlsconf.Only(c.TLS, tlsconf.RoleWorker), to.Hostname())
+		to.Scheme = "https"
+		transport.TLSClientConfig = tlsconf.ForHost(tlsconf.Only(c.TLS, tlsconf.RoleWorker), to.Hostname())
 	}
 	req, err := http.NewRequestWithContext(r.Context(), http.MethodGet, to.String(), nil)
 	if err != nil {

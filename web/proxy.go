@@ -49,7 +49,7 @@ type ProxyConfig struct {
 // HTTPS URL.
 func driverUI(address string) *url.URL {
 	u, err := url.Parse(address)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+	if err != nil || !slices.Contains([]string{"http", "https"}, u.Scheme) || u.Hostname() == "" {
 		return nil
 	}
 	return &url.URL{Scheme: u.Scheme, Host: u.Host}
@@ -99,8 +99,10 @@ func (h *Handler) urlOnPort(r *http.Request, port string) *url.URL {
 		to.Scheme = "https"
 	}
 	// A load balancer may have replaced the Host header, terminated TLS or moved the web UI's port.
-	if public, err := url.Parse(h.cfg.PublicURL); err == nil && public.Host != "" &&
-		(forwarded(r) || public.Hostname() == to.Hostname()) {
+	public, err := url.Parse(h.cfg.PublicURL)
+	hasPublicURL := err == nil && public.Host != ""
+	direct := hasPublicURL && !forwarded(r) && public.Hostname() != to.Hostname()
+	if hasPublicURL && !direct {
 		to.Scheme, to.Host = public.Scheme, public.Host
 		if port == h.cfg.Proxy.Port {
 			to.Host = net.JoinHostPort(public.Hostname(), port)
@@ -178,7 +180,8 @@ func (h *Handler) serveProxy(w http.ResponseWriter, r *http.Request, policy http
 			ErrorLog:       h.cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 			ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 				Harden(w.Header())
-				plain(w, http.StatusBadGateway, fmt.Sprintf("cannot load the UI of application %s: %v", r.PathValue("id"), err))
+				problem := fmt.Sprintf("cannot load the UI of application %s: %v", r.PathValue("id"), err)
+				plain(w, http.StatusBadGateway, problem)
 			},
 		}).ServeHTTP(finalOnly{w}, r.WithContext(ctx))
 		return nil
@@ -232,11 +235,13 @@ func (h *Handler) proxyTarget(r *http.Request) (proxyTarget, error) {
 	}
 	if h.cfg.History != nil {
 		if server, err := h.cfg.History(r.Context(), readerOf(r), id); !errors.Is(err, model.ErrNotFound) {
-			return proxyTarget{ui: &url.URL{Scheme: "http", Host: "history"}, prefix: ProxyPath(id), path: path, history: server}, err
+			ui := &url.URL{Scheme: "http", Host: "history"}
+			return proxyTarget{ui: ui, prefix: ProxyPath(id), path: path, history: server}, err
 		}
 	}
 	if h.cfg.Proxy == nil {
-		return proxyTarget{}, fmt.Errorf("%w: the reverse proxy is disabled: start the masters with --spark-reverse-proxy", model.ErrNotFound)
+		return proxyTarget{}, fmt.Errorf("%w: the reverse proxy is disabled: "+
+			"start the masters with --spark-reverse-proxy", model.ErrNotFound)
 	}
 	spec, secret, err := h.cfg.Proxy.Driver(readerOf(r), id)
 	if err != nil {
@@ -245,7 +250,8 @@ func (h *Handler) proxyTarget(r *http.Request) (proxyTarget, error) {
 	ui := driverUI(spec.Spark.UIURL)
 	host, _, err := net.SplitHostPort(spec.DriverAddr)
 	if ui == nil || ui.Port() == "" || err != nil {
-		return proxyTarget{}, fmt.Errorf("%w: application %s has no web UI (see spark.ui.enabled)", model.ErrNotFound, id)
+		return proxyTarget{}, fmt.Errorf("%w: application %s has no web UI (see spark.ui.enabled)",
+			model.ErrNotFound, id)
 	}
 	if h.cfg.Proxy.Port != "" {
 		host = spec.Spark.PeerHost // the owner chooses DriverAddr, and could name another user's driver
@@ -259,8 +265,8 @@ func (h *Handler) proxyTarget(r *http.Request) (proxyTarget, error) {
 // readsOnly reports whether a request leaves the driver unchanged. Spark kills jobs and stages on
 // GET .../kill. Characters that Jetty might decode again or strip are refused.
 func readsOnly(method, path string) bool {
-	return (method == http.MethodGet || method == http.MethodHead) &&
-		!strings.Contains(strings.ToLower(path), "/kill") && !strings.ContainsAny(path, `%;\`)
+	isRead := method == http.MethodGet || method == http.MethodHead
+	return isRead && !strings.Contains(strings.ToLower(path), "/kill") && !strings.ContainsAny(path, `%;\`)
 }
 
 // RoundTrip sends r to the driver's UI.
@@ -298,7 +304,10 @@ func (t proxyTarget) send(r *http.Request, secret model.Secret) (*http.Response,
 	if secret != "" {
 		r.Header.Set("Authorization", "Bearer "+guard.UIToken(secret, time.Now()))
 	}
-	transport := &http.Transport{DialContext: t.dial, DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: maxProxiedHeader}
+	transport := &http.Transport{
+		DialContext: t.dial, DisableKeepAlives: true, DisableCompression: true,
+		MaxResponseHeaderBytes: maxProxiedHeader,
+	}
 	return transport.RoundTrip(r)
 }
 
@@ -320,7 +329,9 @@ func (t proxyTarget) checkAddress(_, address string, _ syscall.RawConn) error {
 		return err
 	}
 	peer, _ := netip.ParseAddr(t.peer) // the zero value is not loopback
-	if ip := to.Addr().Unmap(); ip.IsGlobalUnicast() || ip.IsLoopback() && peer.IsLoopback() {
+	ip := to.Addr().Unmap()
+	bothLocal := ip.IsLoopback() && peer.IsLoopback()
+	if ip.IsGlobalUnicast() || bothLocal {
 		return nil
 	}
 	return errors.New("the address is local to the master, but the driver is not (check spark.driver.host)")
@@ -330,14 +341,16 @@ func (t proxyTarget) rewriteRequest(r *httputil.ProxyRequest) {
 	r.Out.URL = &url.URL{Scheme: t.ui.Scheme, Host: t.ui.Host, Path: t.path, RawQuery: r.Out.URL.RawQuery}
 	r.Out.Host = ""
 	// The list excludes the viewer's credentials, including any that a load balancer has added.
-	keepHeaders(r.Out.Header, "Accept", "Accept-Encoding", "Accept-Language", "Content-Type", "If-Modified-Since", "If-None-Match", "Sec-Purpose")
+	keepHeaders(r.Out.Header, "Accept", "Accept-Encoding", "Accept-Language", "Content-Type",
+		"If-Modified-Since", "If-None-Match", "Sec-Purpose")
 	// Spark prefixes its links with this, so drivers need not set spark.ui.reverseProxy.
 	r.Out.Header.Set("X-Forwarded-Context", t.prefix)
 }
 
 func (t proxyTarget) rewriteResponse(resp *http.Response, policy http.Header) error {
 	// The list excludes headers that affect the whole host, such as Set-Cookie and Clear-Site-Data.
-	keepHeaders(resp.Header, "Content-Disposition", "Content-Encoding", "Content-Length", "Content-Security-Policy", "Content-Type",
+	keepHeaders(resp.Header, "Content-Disposition", "Content-Encoding", "Content-Length",
+		"Content-Security-Policy", "Content-Type",
 		"Etag", "Last-Modified", "Location", noticeHeader)
 	resp.Header.Set("Cache-Control", "private, no-cache")
 	resp.Header.Set("X-Content-Type-Options", "nosniff")

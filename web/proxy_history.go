@@ -54,7 +54,10 @@ func redirectToHistoryPage(w http.ResponseWriter, r *http.Request) bool {
 	if first, _, _ := strings.Cut(path, "/"); first == "history" || first == "static" || first == "api" {
 		return false
 	}
-	to := url.URL{Path: ProxyPath(model.AppID(id)) + "/history/" + id + "/" + cmp.Or(path, "jobs/"), RawQuery: r.URL.RawQuery}
+	to := url.URL{
+		Path:     ProxyPath(model.AppID(id)) + "/history/" + id + "/" + cmp.Or(path, "jobs/"),
+		RawQuery: r.URL.RawQuery,
+	}
 	http.Redirect(w, r, to.String(), http.StatusFound)
 	return true
 }

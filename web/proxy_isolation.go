@@ -80,8 +80,9 @@ func (h *Handler) isolateWindow(w http.ResponseWriter, r *http.Request) {
 	showOpeningPage(w, http.StatusOK, `<p id="opening">Opening the Spark UI</p>`)
 }
 
-const newWindowText = `<p><a id="open" href="%s" target="_blank" rel="noopener" referrerpolicy="origin">Open the Spark UI
-in a new tab</a></p><p>This step keeps other pages from reading it. With HTTPS and a current browser, it is automatic.</p>`
+const newWindowText = `<p><a id="open" href="%s" target="_blank" rel="noopener" referrerpolicy="origin">` +
+	"Open the Spark UI\nin a new tab</a></p>" +
+	"<p>This step keeps other pages from reading it. With HTTPS and a current browser, it is automatic.</p>"
 
 // linkToNewWindow replaces isolateWindow for browsers that may not enforce Cross-Origin-Opener-Policy. Only this link
 // sends the web UI's origin to the proxy's port as a Referer.

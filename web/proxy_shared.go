@@ -48,7 +48,8 @@ func (h *Handler) checkSharedPage(r *http.Request) error {
 	if h.cfg.Audit != nil {
 		h.cfg.Audit(model.AuditLine{
 			Principal: who.Principal, Credential: who.Credential, From: who.From,
-			Action: "read Spark UI", Object: r.PathValue("id"), Outcome: model.AuditRefused, Reason: err.Error(), Count: 1,
+			Action: "read Spark UI", Object: r.PathValue("id"),
+			Outcome: model.AuditRefused, Reason: err.Error(), Count: 1,
 		})
 	}
 	return err

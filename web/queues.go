@@ -31,7 +31,9 @@ func (h *Handler) queues(w http.ResponseWriter, r *http.Request, s *Snapshot) er
 		}
 	}
 	split := func(u *Usage) []holding { return u.queues }
-	if by := r.URL.Query().Get("by"); by == "user" || by != "queue" && len(body.Queues) < 2 {
+	by := r.URL.Query().Get("by")
+	usersByDefault := by != "queue" && len(body.Queues) < 2
+	if by == "user" || usersByDefault {
 		body.By, split = "user", func(u *Usage) []holding { return u.users }
 	}
 	body.Usage = h.usageChart(r, split)

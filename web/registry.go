@@ -18,9 +18,11 @@ import (
 const maxScrapes = 4
 
 // Histogram buckets in seconds. They are few because each adds a series per method.
+//
+//nolint:gochecknoglobals // constants
 var (
-	fastBuckets = []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, 1} //nolint:gochecknoglobals // a constant
-	slowBuckets = []float64{.001, .005, .01, .05, .1, .5, 1, 5, 30}               //nolint:gochecknoglobals // a constant
+	fastBuckets = []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, 1}
+	slowBuckets = []float64{.001, .005, .01, .05, .1, .5, 1, 5, 30}
 )
 
 // NewRegistry returns a registry with Go runtime, process and build metrics. The global registry is
@@ -53,10 +55,12 @@ func RegisterCertificate(reg *prometheus.Registry, validity func() (from, until 
 	}
 	reg.MustRegister(
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "hearth_tls_certificate_not_before_timestamp_seconds", Help: "Start of the local certificate's validity; 0 without TLS.",
+			Name: "hearth_tls_certificate_not_before_timestamp_seconds",
+			Help: "Start of the local certificate's validity; 0 without TLS.",
 		}, func() float64 { from, _ := validity(); return stamp(from) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "hearth_tls_certificate_not_after_timestamp_seconds", Help: "Expiry of the local certificate; 0 without TLS.",
+			Name: "hearth_tls_certificate_not_after_timestamp_seconds",
+			Help: "Expiry of the local certificate; 0 without TLS.",
 		}, func() float64 { _, until := validity(); return stamp(until) }),
 	)
 }
@@ -64,7 +68,8 @@ func RegisterCertificate(reg *prometheus.Registry, validity func() (from, until 
 // ObserveLimits returns an observer that counts refusals in reg, and logs one per limit and minute.
 func ObserveLimits(reg *prometheus.Registry, log hclog.Logger) limit.Observer {
 	refusals := prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "hearth_limit_refusals_total", Help: "Requests refused and connections closed because a limit was reached.",
+		Name: "hearth_limit_refusals_total",
+		Help: "Requests refused and connections closed because a limit was reached.",
 	}, []string{"limit"})
 	reg.MustRegister(refusals)
 	refusals.WithLabelValues("gRPC connections") // export the family before the first refusal
@@ -144,26 +149,36 @@ func NewActivity(reg *prometheus.Registry, queues func() []string) *Activity {
 		return h
 	}
 	a := &Activity{
-		commitSeconds: histogram("hearth_commit_seconds", "Time from proposing a Raft entry until it is applied locally.", fastBuckets),
-		commands:      counter("hearth_commands_total", "Commands proposed by this master, by outcome: ok or failed.", "outcome", outcomeOK, outcomeFailed),
-		passSeconds:   histogram("hearth_scheduler_pass_seconds", "Duration of a scheduler pass, excluding the commit.", fastBuckets),
+		commitSeconds: histogram("hearth_commit_seconds",
+			"Time from proposing a Raft entry until it is applied locally.", fastBuckets),
+		commands: counter("hearth_commands_total",
+			"Commands proposed by this master, by outcome: ok or failed.",
+			"outcome", outcomeOK, outcomeFailed),
+		passSeconds: histogram("hearth_scheduler_pass_seconds",
+			"Duration of a scheduler pass, excluding the commit.", fastBuckets),
 		placements: counter("hearth_scheduler_placements_total",
-			"Placements committed by this master, by FSM result: accepted or refused.", "outcome", outcomeAccepted, outcomeRefused),
+			"Placements committed by this master, by FSM result: accepted or refused.",
+			"outcome", outcomeAccepted, outcomeRefused),
 		preemptions: newQueueCounter("hearth_preemptions_total",
 			"Executors preempted by this master, by the queue of the victim.", queues),
 		snapshotSeconds: histogram("hearth_snapshot_seconds", "Time to write a snapshot.",
 			slowBuckets),
-		snapshots: counter("hearth_snapshots_total", "Snapshot attempts by outcome: ok or failed.", "outcome", outcomeOK, outcomeFailed),
+		snapshots: counter("hearth_snapshots_total", "Snapshot attempts by outcome: ok or failed.",
+			"outcome", outcomeOK, outcomeFailed),
 		takeovers: counter("hearth_failover_takeovers_total",
-			"Fast failovers started by this master, by evidence: refused (connection refused) or silent (leader unresponsive).",
+			"Fast failovers started by this master, by evidence: "+
+				"refused (connection refused) or silent (leader unresponsive).",
 			"evidence", "refused", "silent"),
 		snapshotBytes: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "hearth_snapshot_bytes", Help: "Size of the last snapshot this process wrote; 0 before the first.",
 		}),
 		leaderChanges: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "hearth_leader_changes_total", Help: "Leader changes observed by this master, including loss of the leader.",
+			Name: "hearth_leader_changes_total",
+			Help: "Leader changes observed by this master, including loss of the leader.",
 		}),
-		elections: prometheus.NewCounter(prometheus.CounterOpts{Name: "hearth_elections_won_total", Help: "Elections this master has won."}),
+		elections: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "hearth_elections_won_total", Help: "Elections this master has won.",
+		}),
 	}
 	reg.MustRegister(a.preemptions, a.snapshotBytes, a.leaderChanges, a.elections)
 	return a

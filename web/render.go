@@ -66,7 +66,8 @@ func loadPages(static staticFiles, secure, proxied bool) map[string]*template.Te
 	base = template.Must(base.ParseFS(templateFS, "templates/layout.html", "templates/parts.html"))
 	out := make(map[string]*template.Template)
 	for _, name := range []string{
-		"overview", "workers", "worker", "apps", "app", "drivers", "driver", "queue", "queues", "history", "log", "error", "login", "self",
+		"overview", "workers", "worker", "apps", "app", "drivers", "driver", "queue", "queues",
+		"history", "log", "error", "login", "self",
 	} {
 		out[name] = template.Must(template.Must(base.Clone()).ParseFS(templateFS, "templates/"+name+".html"))
 	}
@@ -77,7 +78,8 @@ func functions(static staticFiles, secure, proxied bool) template.FuncMap {
 	ids := regexp.MustCompile(`\b(app|driver|worker)-[0-9a-f-]+`)
 	return template.FuncMap{
 		"named": func(text any, s *Snapshot) string {
-			return ids.ReplaceAllStringFunc(fmt.Sprint(text), func(id string) string { return cmp.Or(s.names()[id], id) })
+			name := func(id string) string { return cmp.Or(s.names()[id], id) }
+			return ids.ReplaceAllStringFunc(fmt.Sprint(text), name)
 		},
 		"asset":     static.url,
 		"ago":       ago,
@@ -216,7 +218,8 @@ func tone(state string) string {
 	switch state {
 	case string(model.WorkerAlive), string(model.AppRunning), string(model.MasterLeader), "ready":
 		return "good"
-	case string(model.AppWaiting), string(model.ExecutorPlaced), string(model.ExecutorLaunching), string(model.WorkerRestarting),
+	case string(model.AppWaiting), string(model.ExecutorPlaced), string(model.ExecutorLaunching),
+		string(model.WorkerRestarting),
 		string(model.DriverSubmitted), string(model.DriverRelaunching):
 		return "busy"
 	case string(model.WorkerUnreachable), string(model.DriverKilling), stateStopping, string(model.ExecutorStuck),

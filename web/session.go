@@ -34,7 +34,8 @@ func cookieName(r *http.Request) string {
 
 func (h *Handler) cookie(r *http.Request, value string) *http.Cookie {
 	return &http.Cookie{ //nolint:gosec // Secure follows the listener: on loopback there may be no TLS
-		Name: cookieName(r), Value: value, Path: "/", HttpOnly: true, Secure: h.cfg.Secure, SameSite: http.SameSiteStrictMode,
+		Name: cookieName(r), Value: value, Path: "/",
+		HttpOnly: true, Secure: h.cfg.Secure, SameSite: http.SameSiteStrictMode,
 	}
 }
 

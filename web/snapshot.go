@@ -94,7 +94,8 @@ func mapped[T any](list []T, f func(T) T) []T {
 func (s *Snapshot) fingerprint() string {
 	var b strings.Builder
 	c := &s.Cluster
-	fmt.Fprintf(&b, "%d/%s/%d/%t", c.Staleness.AppliedIndex, c.Staleness.Leader, c.Staleness.Term, c.Staleness.LeaderlessFor > 0)
+	fmt.Fprintf(&b, "%d/%s/%d/%t",
+		c.Staleness.AppliedIndex, c.Staleness.Leader, c.Staleness.Term, c.Staleness.LeaderlessFor > 0)
 	for _, m := range c.Masters {
 		fmt.Fprintf(&b, "/%s,%s,%t,%t,%t", m.ID, m.Role, m.Voter, m.Alive, m.Healthy)
 	}
@@ -152,7 +153,11 @@ func (t Totals) App(state string) int { return t.Apps[model.AppState(state)] }
 func (s *Snapshot) totals() Totals { return s.sums }
 
 func (s *Snapshot) sumUp() Totals {
-	t := Totals{Workers: make(map[model.WorkerState]int), Apps: make(map[model.AppState]int), Drivers: make(map[model.DriverState]int)}
+	t := Totals{
+		Workers: make(map[model.WorkerState]int),
+		Apps:    make(map[model.AppState]int),
+		Drivers: make(map[model.DriverState]int),
+	}
 	for _, w := range s.Cluster.Workers {
 		t.Workers[w.State]++
 		if w.State.Gone() {

@@ -228,8 +228,10 @@ func sparkDrivers(drivers []api.DriverView) []sparkDriver {
 	for _, d := range drivers {
 		begun := milli(d.SubmittedAt)
 		x := sparkDriver{
-			ID: d.ID, StartTime: strconv.FormatInt(begun, 10), State: string(d.State), Cores: d.Cores, Memory: d.MemoryMiB,
-			Resources: sparkRequirements(d.Resources), SubmitDate: sparkDate(begun), Worker: "None", MainClass: mainClass(d.Command),
+			ID: d.ID, StartTime: strconv.FormatInt(begun, 10), State: string(d.State),
+			Cores: d.Cores, Memory: d.MemoryMiB,
+			Resources: sparkRequirements(d.Resources), SubmitDate: sparkDate(begun),
+			Worker: "None", MainClass: mainClass(d.Command),
 		}
 		if d.State == model.DriverKilling {
 			x.State = string(model.DriverRunning)

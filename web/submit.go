@@ -30,7 +30,8 @@ func specOf(in *apiv1.SubmitRequest) (model.AppSpec, error) {
 	process, profile, err := processOf(in, config.DefaultSubmitMemory)
 	process.Command.Dir = in.GetChdir()
 	spec := model.AppSpec{
-		Kind: model.KindService, User: anonymousUser, Name: cmp.Or(in.GetName(), model.ProgramName(in.GetCommand()[0], "command")),
+		Kind: model.KindService, User: anonymousUser,
+		Name:        cmp.Or(in.GetName(), model.ProgramName(in.GetCommand()[0], "command")),
 		ProcessSpec: process, Profile: profile, Queue: in.GetQueue(), Prefer: in.GetPrefer(),
 		CoresMax: int(in.GetMaxCores()), MinExecutors: int(in.GetMinExecutors()),
 	}
@@ -68,7 +69,8 @@ func setTarget(spec *model.AppSpec, in *apiv1.SubmitRequest) error {
 	switch {
 	case !in.GetService():
 		spec.Kind, spec.Completions = model.KindJob, int(cmp.Or(in.GetCompletions(), in.GetExecutors(), 1))
-		if spec.Retries = int(in.GetRetries()); in.Retries == nil && spec.Completions > 1 {
+		spec.Retries = int(in.GetRetries())
+		if in.Retries == nil && spec.Completions > 1 {
 			spec.Retries = config.DefaultArrayRetries
 		}
 	case in.Completions != nil || in.Retries != nil:
@@ -107,20 +109,26 @@ func processOf(in processFields, defaultMemory string) (model.ProcessSpec, model
 	var errs []error
 	memory, err := model.ParseMemory(cmp.Or(in.GetMemory(), defaultMemory))
 	if err != nil || memory < 1 {
-		errs = append(errs, invalid("memory %.64q: must be a size such as 512m or 4g, from 1m to %s", in.GetMemory(), model.FormatMemory(model.MaxMemoryMiB)))
+		errs = append(errs, invalid("memory %.64q: must be a size such as 512m or 4g, from 1m to %s",
+			in.GetMemory(), model.FormatMemory(model.MaxMemoryMiB)))
 	}
 	runtime, err := time.ParseDuration(cmp.Or(in.GetMaxRuntime(), "0"))
-	if err != nil || runtime != 0 && runtime < time.Millisecond {
-		errs = append(errs, invalid("max_runtime %.64q: must be a duration of at least 1ms, such as 30s or 2h", in.GetMaxRuntime()))
+	tooShort := runtime != 0 && runtime < time.Millisecond
+	if err != nil || tooShort {
+		errs = append(errs, invalid("max_runtime %.64q: must be a duration of at least 1ms, such as 30s or 2h",
+			in.GetMaxRuntime()))
 	}
 	profile := model.Profile{Cores: int(cmp.Or(in.GetCores(), 1)), MemoryMiB: memory, Resources: make(map[string]int)}
 	p := model.ProcessSpec{
-		Command: model.Command{Argv: in.GetCommand()}, Require: in.GetRequire(), EnforceMemory: in.GetEnforceMemory(), Secrets: in.GetSecrets(),
-		Disconnect: model.DisconnectPolicy(in.GetDisconnect()).Effective(), MaxRuntimeMs: runtime.Milliseconds(), MaxFailures: int(in.GetMaxFailures()),
+		Command: model.Command{Argv: in.GetCommand()}, Require: in.GetRequire(),
+		EnforceMemory: in.GetEnforceMemory(), Secrets: in.GetSecrets(),
+		Disconnect:   model.DisconnectPolicy(in.GetDisconnect()).Effective(),
+		MaxRuntimeMs: runtime.Milliseconds(), MaxFailures: int(in.GetMaxFailures()),
 		Python: model.NewPython(in.GetRequirements(), in.GetPython()),
 	}
 	if in.GetKillGrace() != "" {
-		if p.KillGraceMs, err = config.ParseKillGrace(in.GetKillGrace()); err != nil {
+		p.KillGraceMs, err = config.ParseKillGrace(in.GetKillGrace())
+		if err != nil {
 			errs = append(errs, fmt.Errorf("kill_grace: %w", err))
 		}
 	}

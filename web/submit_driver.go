@@ -17,9 +17,12 @@ import (
 
 // driverSpecOf converts a request to a valid spec, with the defaults of `hearth driver submit` or
 // `hearth spark submit`. warning names the Spark settings that have no effect.
-func driverSpecOf(in *apiv1.SubmitDriverRequest, cluster api.ClusterView, defaults map[string]string) (spec model.DriverSpec, warning string, err error) {
+func driverSpecOf(
+	in *apiv1.SubmitDriverRequest, cluster api.ClusterView, defaults map[string]string,
+) (spec model.DriverSpec, warning string, err error) {
 	if (len(in.GetCommand()) == 0) == (in.GetSpark() == nil) {
-		return spec, "", invalid(`set either command or spark; send a body such as %s or {"spark": {"resource": "URL"}}`, exampleBody)
+		return spec, "", invalid(`set either command or spark; `+
+			`send a body such as %s or {"spark": {"resource": "URL"}}`, exampleBody)
 	}
 	process, profile, err := processOf(in, config.DefaultDriverMemory)
 	if err := errors.Join(checkCounts(map[string]*int32{"cores": in.Cores}), err); err != nil {
@@ -36,7 +39,9 @@ func driverSpecOf(in *apiv1.SubmitDriverRequest, cluster api.ClusterView, defaul
 	return spec, model.SecretHint(spec.Command.Env, nil), spec.Validate()
 }
 
-func sparkSpecOf(in *apiv1.SubmitDriverRequest, files []model.File, cluster api.ClusterView, defaults map[string]string) (model.DriverSpec, string, error) {
+func sparkSpecOf(
+	in *apiv1.SubmitDriverRequest, files []model.File, cluster api.ClusterView, defaults map[string]string,
+) (model.DriverSpec, string, error) {
 	app := in.GetSpark()
 	for _, key := range slices.Sorted(maps.Keys(app.GetConf())) {
 		if !strings.HasPrefix(key, "spark.") {
@@ -72,7 +77,8 @@ func sparkProperties(in *apiv1.SubmitDriverRequest) map[string]string {
 	for key, value := range map[string]string{
 		"spark.app.name": in.GetName(), "spark.driver.memory": in.GetMemory(), submit.QueueProperty: in.GetQueue(),
 		submit.MaxRuntimeProperty: in.GetMaxRuntime(), submit.KillGraceProperty: in.GetKillGrace(),
-		submit.DisconnectProperty: in.GetDisconnect(), model.SparkRequirementsProperty: in.GetRequirements(), model.SparkPythonProperty: in.GetPython(),
+		submit.DisconnectProperty:       in.GetDisconnect(),
+		model.SparkRequirementsProperty: in.GetRequirements(), model.SparkPythonProperty: in.GetPython(),
 		model.SparkSecretsProperty: model.FormatSecrets(in.GetSecrets()),
 	} {
 		if value != "" {

@@ -72,9 +72,10 @@ func barOf(e api.ExecutorView, now time.Time) timelineBar {
 	if to.Before(from) { // the times come from the clocks of different masters
 		to = from
 	}
+	text := fmt.Sprintf("executor %d: %s, %s, %s", e.ID, shownState(e), span(to.Sub(from)), exitStatus(e))
 	return timelineBar{
 		From: unixSeconds(from), To: unixSeconds(to), Tone: tone(shownState(e)),
-		Text: strings.TrimSuffix(fmt.Sprintf("executor %d: %s, %s, %s", e.ID, shownState(e), span(to.Sub(from)), exitStatus(e)), ", "),
+		Text: strings.TrimSuffix(text, ", "),
 	}
 }
 

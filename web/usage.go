@@ -56,7 +56,9 @@ func (m holdings) largest() []holding {
 			list = append(list, h)
 		}
 	}
-	slices.SortFunc(list, func(a, b holding) int { return cmp.Or(cmp.Compare(b.cores, a.cores), cmp.Compare(a.name, b.name)) })
+	slices.SortFunc(list, func(a, b holding) int {
+		return cmp.Or(cmp.Compare(b.cores, a.cores), cmp.Compare(a.name, b.name))
+	})
 	rest, merged := m[others]
 	if merged || len(list) > maxBands {
 		keep := min(len(list), maxBands-1)
@@ -147,7 +149,8 @@ func (h *Handler) usageChart(r *http.Request, split func(*Usage) []holding) usag
 	window, _ := time.ParseDuration(chosen)
 	c := h.cfg.Usage.chart(window, split)
 	c.Window, c.Windows = chosen, windows
-	if covered := time.Duration(c.Seconds[len(c.Seconds)-1]-c.Seconds[0]) * time.Second; covered < window-2*usageInterval {
+	covered := time.Duration(c.Seconds[len(c.Seconds)-1]-c.Seconds[0]) * time.Second
+	if covered < window-2*usageInterval {
 		c.Covered = span(covered)
 	}
 	return c
@@ -186,8 +189,10 @@ func (c *usageChart) addMean(samples []Usage) {
 	}
 	n := len(samples)
 	c.Seconds = append(c.Seconds, unixSeconds(samples[0].At))
-	c.Cores, c.CoresUsed = append(c.Cores, mean(sum.Cores, n)), append(c.CoresUsed, mean(sum.CoresUsed, n))
-	c.MemoryMiB, c.MemoryUsedMiB = append(c.MemoryMiB, mean(sum.MemoryMiB, n)), append(c.MemoryUsedMiB, mean(sum.MemoryUsedMiB, n))
+	c.Cores = append(c.Cores, mean(sum.Cores, n))
+	c.CoresUsed = append(c.CoresUsed, mean(sum.CoresUsed, n))
+	c.MemoryMiB = append(c.MemoryMiB, mean(sum.MemoryMiB, n))
+	c.MemoryUsedMiB = append(c.MemoryUsedMiB, mean(sum.MemoryUsedMiB, n))
 }
 
 // bandsOf averages the holdings in the samples of each point.
@@ -208,7 +213,8 @@ func bandsOf(points [][]Usage, split func(*Usage) []holding) []band {
 	}
 	for i, sum := range sums {
 		for name, h := range sum {
-			at := slices.IndexFunc(bands, func(b band) bool { return b.Name == name || b.Name == others }) // others is last
+			// The band of the others is last.
+			at := slices.IndexFunc(bands, func(b band) bool { return b.Name == name || b.Name == others })
 			bands[at].Cores[i] += mean(h.cores, len(points[i]))
 			bands[at].MemoryMiB[i] += mean(h.memoryMiB, len(points[i]))
 		}

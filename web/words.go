@@ -66,7 +66,8 @@ func exitNote(e api.ExecutorView) string {
 func unlessRepeated(note, reason string) string {
 	const enough = 80
 	quotes := func(outer, inner string) bool { return strings.Contains(outer, inner[:min(len(inner), enough)]) }
-	if reason != "" && (quotes(note, reason) || quotes(reason, note)) {
+	repeated := quotes(note, reason) || quotes(reason, note)
+	if reason != "" && repeated {
 		return ""
 	}
 	return note

@@ -42,15 +42,15 @@ func TestPages_Footprint(t *testing.T) {
 	t.Parallel()
 	s := newFake()
 	const driver = "/drivers/driver-20261130120000-0000"
-	wants(t, get(t, handlerOf(s), driver), `CPU time</h2><p class="big">unknown`, "unknown<small> 1 GiB reserved")
+	wants(t, get(t, handlerOf(s), driver), `CPU time</h2><p class="big">unknown`, "unknown<small> 1 GiB allocated")
 	used := api.FootprintView{PeakExecutors: 3, PeakCores: 6, PeakMemoryMiB: 6144, CPUMs: 90_000, MaxRSSMiB: 700}
 	s.snap.Ended[0].Footprint, s.snap.Ended[0].CoreMs = used, 7_200_000
 	s.snap.EndedDrivers[0].Footprint, s.snap.EndedDrivers[0].CoreMs = used, 180_000
 	s.snap.EndedDrivers[0].Footprint.CPUMs = 40
 	h := handlerOf(s)
 	wants(t, get(t, h, endedApp),
-		"3<small> executors", "6 cores, 6 GiB", "1.5 min<small> of 2.0 h reserved", "700 MiB<small> of 2 GiB reserved each")
-	wants(t, get(t, h, driver), "40 ms<small> of 3.0 min reserved", "700 MiB<small> of 1 GiB reserved")
+		"3<small> executors", "6 cores, 6 GiB", "1.5 min<small> of 2.0 h allocated", "700 MiB<small> of 2 GiB allocated each")
+	wants(t, get(t, h, driver), "40 ms<small> of 3.0 min allocated", "700 MiB<small> of 1 GiB allocated")
 }
 
 func TestLists_QueueColumnAndUnlimitedTarget(t *testing.T) {
