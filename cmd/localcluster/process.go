@@ -37,7 +37,12 @@ type Process struct {
 // has set it, are appended to dir/name.log. The process gets its own session, so terminal signals
 // do not reach it and the caller must stop it.
 func Start(dir, name string, cmd *exec.Cmd) (*Process, error) {
-	p := &Process{Name: name, DataDir: filepath.Join(dir, name), LogPath: filepath.Join(dir, name+".log"), exited: make(chan struct{})}
+	p := &Process{
+		Name:    name,
+		DataDir: filepath.Join(dir, name),
+		LogPath: filepath.Join(dir, name+".log"),
+		exited:  make(chan struct{}),
+	}
 	if err := os.MkdirAll(p.DataDir, 0o700); err != nil {
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
@@ -82,7 +87,8 @@ func (p *Process) Await(ctx context.Context, file string) (Endpoints, error) {
 		case <-p.exited:
 			return e, fmt.Errorf("%s exited before it was ready; tail of %s:\n%s", p.Name, p.LogPath, p.LogTail())
 		case <-ctx.Done():
-			return e, fmt.Errorf("%s is not ready (no %s): %w; tail of %s:\n%s", p.Name, file, context.Cause(ctx), p.LogPath, p.LogTail())
+			return e, fmt.Errorf("%s is not ready (no %s): %w; tail of %s:\n%s",
+				p.Name, file, context.Cause(ctx), p.LogPath, p.LogTail())
 		}
 	}
 }

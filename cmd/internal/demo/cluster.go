@@ -43,7 +43,8 @@ func (c *cluster) start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, startTimeout, fmt.Errorf("timed out after %s", startTimeout))
 	defer cancel()
 	var err error
-	if c.sec, err = c.cfg.secure(); err != nil {
+	c.sec, err = c.cfg.secure()
+	if err != nil {
 		return err
 	}
 	if _, err := secretkeys.AddKey(filepath.Join(c.cfg.Dir, secretsKeyFile)); err != nil {
@@ -102,7 +103,7 @@ func (c *cluster) workerArgs() []string {
 	for _, home := range c.cfg.SparkHomes {
 		args = append(args, "--spark-home", home)
 	}
-	if len(c.cfg.SparkHomes) > 0 { // an archive takes longer to create than it would save in a temporary cluster
+	if len(c.cfg.SparkHomes) > 0 { // a class cache takes longer to create than it would save in a temporary cluster
 		args = append(args, "--spark-class-sharing=false")
 	}
 	return args
@@ -174,7 +175,8 @@ func (c *cluster) awaitReady(ctx context.Context) error {
 		leader, err := c.leader(ctx)
 		var missing string
 		if err == nil {
-			if missing, err = c.missing(ctx, leader); err == nil && missing == "" {
+			missing, err = c.missing(ctx, leader)
+			if err == nil && missing == "" {
 				return nil
 			}
 		}
@@ -218,7 +220,9 @@ func (c *cluster) missing(ctx context.Context, leader *node) (string, error) {
 // query sends one request to a specific master.
 func query[T any](ctx context.Context, n *node, call func(*client.Client, context.Context) (T, error)) (T, error) {
 	var zero T
-	c, err := client.New(client.Config{Masters: []string{n.endpoints.GRPC}, TLS: n.sec.clientTLS(), Token: n.sec.token(), Principal: "demo"})
+	c, err := client.New(client.Config{
+		Masters: []string{n.endpoints.GRPC}, TLS: n.sec.clientTLS(), Token: n.sec.token(), Principal: "demo",
+	})
 	if err != nil {
 		return zero, err
 	}
@@ -247,7 +251,9 @@ func (c *cluster) leader(ctx context.Context) (*node, error) {
 	_ = g.Wait()
 	best := -1
 	for n, a := range responses {
-		if a.Leader != "" && string(a.Leader) == c.masters[n].endpoints.ID && (best < 0 || a.Term > responses[best].Term) {
+		leads := a.Leader != "" && string(a.Leader) == c.masters[n].endpoints.ID
+		newest := best < 0 || a.Term > responses[best].Term
+		if leads && newest {
 			best = n
 		}
 	}

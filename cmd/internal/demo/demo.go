@@ -51,23 +51,27 @@ func Run(ctx context.Context, cfg Config) (left *Cluster, dir string, err error)
 	if err := cfg.Validate(); err != nil {
 		return nil, "", err
 	}
-	if cfg.SparkHomes, err = findSparkHomes(cfg.SparkHomes); err != nil {
+	cfg.SparkHomes, err = findSparkHomes(cfg.SparkHomes)
+	if err != nil {
 		return nil, "", err
 	}
 	tl := newTimeline(cfg.Out)
 	var in *input
 	if !cfg.NoJob {
 		// Validate the input before starting any process.
-		if in, err = findInput(ctx, cfg.Input, cfg.Env); err != nil {
+		in, err = findInput(ctx, cfg.Input, cfg.Env)
+		if err != nil {
 			return nil, "", err
 		}
 	}
 	temporary := cfg.Dir == ""
-	if cfg.Dir, err = prepareDir(cfg.Dir); err != nil {
+	cfg.Dir, err = prepareDir(cfg.Dir)
+	if err != nil {
 		return nil, "", err
 	}
 	c := &cluster{cfg: cfg}
-	if left, err = play(ctx, cfg, tl, c, in); left != nil {
+	left, err = play(ctx, cfg, tl, c, in)
+	if left != nil {
 		return left, cfg.Dir, nil
 	}
 	if stopErr := c.stop(context.WithoutCancel(ctx)); stopErr != nil {
@@ -152,14 +156,16 @@ func compare(in *input, got [][]Counts, want []Counts) (Counts, error) {
 	for t, files := range in.tasks {
 		for n, f := range files {
 			if got[t][n] != want[f] {
-				return total, fmt.Errorf("wrong result: %s has %+v, the cluster counted %+v", in.files[f], want[f], got[t][n])
+				return total, fmt.Errorf("wrong result: %s has %+v, the cluster counted %+v",
+					in.files[f], want[f], got[t][n])
 			}
 			seen[f]++
 		}
 	}
 	for f, times := range seen {
 		if times != in.passes {
-			return total, fmt.Errorf("wrong result: %s was counted %d times instead of %d", in.files[f], times, in.passes)
+			return total, fmt.Errorf("wrong result: %s was counted %d times instead of %d",
+				in.files[f], times, in.passes)
 		}
 	}
 	return total, nil

@@ -53,7 +53,9 @@ func prepareDir(dir string) (string, error) {
 func isDemoFile(name string) bool {
 	kind, number, _ := strings.Cut(strings.TrimSuffix(name, ".log"), "-")
 	_, err := strconv.Atoi(number)
-	return name == stateFile || name == secretsKeyFile || name == localcluster.CredentialsDir || err == nil && (kind == "master" || kind == "worker")
+	isDaemon := kind == "master" || kind == "worker"
+	numbered := isDaemon && err == nil
+	return numbered || name == stateFile || name == secretsKeyFile || name == localcluster.CredentialsDir
 }
 
 func clean(dir string) error {
@@ -63,7 +65,8 @@ func clean(dir string) error {
 	}
 	for _, e := range entries {
 		if isDemoFile(e.Name()) {
-			if err := dirtree.RemovePath(filepath.Join(dir, e.Name())); err != nil { // Python environments are read-only
+			// os.RemoveAll would fail on Python environments, which are read-only.
+			if err := dirtree.RemovePath(filepath.Join(dir, e.Name())); err != nil {
 				return fmt.Errorf("clean %s: %w", dir, err)
 			}
 		}

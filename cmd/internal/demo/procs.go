@@ -48,7 +48,10 @@ func (m marks) processes() []procID {
 	var out []procID
 	for _, pid := range pids {
 		s, err := proc.ReadStat(pid)
-		if err == nil && !s.Zombie() && pid != os.Getpid() && (m.in(proc.Environ(pid)) || m.in(proc.Cmdline(pid))) {
+		if err != nil || s.Zombie() || pid == os.Getpid() {
+			continue
+		}
+		if m.in(proc.Environ(pid)) || m.in(proc.Cmdline(pid)) {
 			out = append(out, procID(s.ID))
 		}
 	}
@@ -76,7 +79,8 @@ func (m marks) awaitExit(ctx context.Context) error {
 			for _, p := range left {
 				errs = append(errs, p.signal(syscall.SIGKILL))
 			}
-			return errors.Join(fmt.Errorf("killed %d processes that were left over (first PID %d)", len(left), left[0].PID), errors.Join(errs...))
+			killed := fmt.Errorf("killed %d processes that were left over (first PID %d)", len(left), left[0].PID)
+			return errors.Join(killed, errors.Join(errs...))
 		}
 	}
 }

@@ -77,10 +77,15 @@ func (c Config) cores(machine int) int {
 }
 
 // runWordCount submits the word count through standby, injects both failures and collects the results.
-func runWordCount(ctx context.Context, cfg Config, tl *timeline, c *cluster, in *input, standby *node, machine int) (*outcome, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, wordCountTimeout, fmt.Errorf("word count did not finish within %s", wordCountTimeout))
+func runWordCount(
+	ctx context.Context, cfg Config, tl *timeline, c *cluster, in *input, standby *node, machine int,
+) (*outcome, error) {
+	overdue := fmt.Errorf("word count did not finish within %s", wordCountTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, wordCountTimeout, overdue)
 	defer cancel()
-	cl, err := client.New(client.Config{Masters: []string{standby.endpoints.GRPC}, TLS: c.sec.clientTLS(), Token: c.sec.token(), Principal: "demo"})
+	cl, err := client.New(client.Config{
+		Masters: []string{standby.endpoints.GRPC}, TLS: c.sec.clientTLS(), Token: c.sec.token(), Principal: "demo",
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -89,8 +94,10 @@ func runWordCount(ctx context.Context, cfg Config, tl *timeline, c *cluster, in 
 		outcome: outcome{counts: make([][]Counts, len(in.tasks))}, tl: tl, cluster: c, in: in,
 		cores: cfg.cores(machine), elected: make(chan election, 1), inFlight: map[int]bool{},
 	}
-	tl.logf("hearth run is submitting %d tasks through the standby %s (%s)", len(in.tasks), standby.Name, standby.endpoints.GRPC)
-	if wc.runner, err = startRunner(ctx, tl, c, standby.endpoints.GRPC, wc.cores); err != nil {
+	tl.logf("hearth run is submitting %d tasks through the standby %s (%s)",
+		len(in.tasks), standby.Name, standby.endpoints.GRPC)
+	wc.runner, err = startRunner(ctx, tl, c, standby.endpoints.GRPC, wc.cores)
+	if err != nil {
 		return nil, err
 	}
 	views := make(chan api.AppView)
@@ -160,7 +167,8 @@ func (wc *wordCount) collect(ctx context.Context, views <-chan api.AppView) erro
 			if e.err != nil {
 				return fmt.Errorf("no new leader: %w", e.err)
 			}
-			wc.tl.at(e.at, "new leader %s (%s), %s after the kill", e.leader.Name, e.leader.endpoints.ID, millis(e.at.Sub(wc.killedAt)))
+			wc.tl.at(e.at, "new leader %s (%s), %s after the kill",
+				e.leader.Name, e.leader.endpoints.ID, millis(e.at.Sub(wc.killedAt)))
 			wc.phase = phaseVictim
 		}
 	}
@@ -223,7 +231,8 @@ func (wc *wordCount) killLeader(ctx context.Context) error {
 	if err := leader.kill(); err != nil {
 		return err
 	}
-	wc.tl.at(wc.killedAt, "kill -9 of the leader %s (%s, process %d) at %d%%", leader.Name, leader.endpoints.ID, leader.ID.PID, wc.percent())
+	wc.tl.at(wc.killedAt, "kill -9 of the leader %s (%s, process %d) at %d%%",
+		leader.Name, leader.endpoints.ID, leader.ID.PID, wc.percent())
 	wc.phase = phaseElection
 	go func() {
 		next, err := wc.cluster.awaitLeader(ctx)
@@ -240,7 +249,9 @@ func (wc *wordCount) killWorker() error {
 			running[string(e.Worker)]++
 		}
 	}
-	victim := slices.MaxFunc(wc.cluster.workers, func(a, b *node) int { return running[a.endpoints.ID] - running[b.endpoints.ID] })
+	victim := slices.MaxFunc(wc.cluster.workers, func(a, b *node) int {
+		return running[a.endpoints.ID] - running[b.endpoints.ID]
+	})
 	wc.killedAt = time.Now()
 	if err := victim.kill(); err != nil {
 		return err

@@ -77,7 +77,8 @@ func tlsDir(role tlsconf.Role) string { return string(role) + "-tls" }
 
 // credentialFiles lists what a bundle may have for a daemon, relative to the configuration directory.
 func credentialFiles(role tlsconf.Role) (names []string) {
-	for _, name := range []string{ca.BundleFile, tlsconf.RevokedFile, ca.NodeKeyFile, ca.NodeCertFile, ca.GossipKeyFile} {
+	files := []string{ca.BundleFile, tlsconf.RevokedFile, ca.NodeKeyFile, ca.NodeCertFile, ca.GossipKeyFile}
+	for _, name := range files {
 		names = append(names, tlsDir(role)+"/"+name)
 	}
 	if role == tlsconf.RoleMaster {
@@ -103,7 +104,8 @@ func ReadBundle(path string, stdin io.Reader) (*Bundle, error) {
 	var b Bundle
 	data, err := io.ReadAll(io.LimitReader(stdin, maxBundleBytes))
 	if err = errors.Join(err, statefile.Unmarshal(data, &b)); err != nil {
-		return nil, fmt.Errorf("%w: %s is not a bundle of this version (%w): copy HOST.bundle from the directory of hearth cluster init",
+		return nil, fmt.Errorf("%w: %s is not a bundle of this version (%w): "+
+			"copy HOST.bundle from the directory of hearth cluster init",
 			model.ErrInvalid, path, err)
 	}
 	return &b, nil
@@ -112,7 +114,8 @@ func ReadBundle(path string, stdin io.Reader) (*Bundle, error) {
 func checkBundleFile(f *os.File) error {
 	path := f.Name()
 	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o077 != 0 {
-		return fmt.Errorf("%w: a bundle has private keys, but %s has mode %04o: run chmod 600 %[2]s", model.ErrInvalid, path, info.Mode().Perm())
+		return fmt.Errorf("%w: a bundle has private keys, but %s has mode %04o: run chmod 600 %[2]s",
+			model.ErrInvalid, path, info.Mode().Perm())
 	}
 	path, err := filepath.Abs(path)
 	for ; err == nil && path != "/"; path = filepath.Dir(path) {
@@ -131,7 +134,8 @@ func checkNotPlanted(path string) error {
 	owner := int(entry.Uid)
 	isOperator := owner == 0 || owner == os.Geteuid() || strconv.Itoa(owner) == os.Getenv("SUDO_UID")
 	if dir.Mode&unix.S_IWOTH != 0 && !isOperator && entry.Uid != dir.Uid {
-		return fmt.Errorf("%w: %s belongs to UID %d, and any account could have put it there: copy the bundle to your home directory instead",
+		return fmt.Errorf("%w: %s belongs to UID %d, and any account could have put it there: "+
+			"copy the bundle to your home directory instead",
 			model.ErrInvalid, path, owner)
 	}
 	return nil

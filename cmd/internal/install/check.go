@@ -56,10 +56,12 @@ func (in *installer) check(ctx context.Context) {
 		in.checkSoftware(ctx)
 	}
 	if !in.Layout.root() {
-		in.warn("account", "all work will run as you, and can read this host's keys: to separate users, install as root")
+		in.warn("account", "all work will run as you, and can read this host's keys: "+
+			"to separate users, install as root")
 	}
 	if !in.Layout.systemd && !in.NoStart {
-		in.warn("systemd", "without its units, nothing restarts the daemons: run hearth cluster install again after a reboot")
+		in.warn("systemd", "without its units, nothing restarts the daemons: "+
+			"run hearth cluster install again after a reboot")
 	}
 }
 
@@ -81,14 +83,16 @@ func (in *installer) checkAddress(ctx context.Context) string {
 	case len(own) == 0:
 		in.fail("address", "%s does not resolve: add it to DNS or /etc/hosts", b.Host)
 	case tryListen(ctx, "tcp", bind, 0) != nil:
-		in.fail("address", "%s is not an address of this host: use this host's bundle or, behind NAT, add --bind 0.0.0.0", bind)
+		in.fail("address", "%s is not an address of this host: "+
+			"use this host's bundle or, behind NAT, add --bind 0.0.0.0", bind)
 	case !alias:
 		in.ok("address", "%s, in cluster %s", b.Host, b.Name)
 	case !net.ParseIP(bind).IsUnspecified():
 		in.fail("address", "%s has a loopback address here, so work on this host would not reach %s: "+
 			"pass --bind 0.0.0.0, or %s", b.Host, bind, giveAddress)
 	case loopback.Host(sparkconf.URLHost(ctx, in.lookup, b.Host, bind)):
-		in.fail("address", "Spark does not accept the name %s, and would advertise its loopback address: %s", b.Host, giveAddress)
+		in.fail("address", "Spark does not accept the name %s, and would advertise its loopback address: %s",
+			b.Host, giveAddress)
 	default:
 		in.ok("address", "%s, on all interfaces, because the name has a loopback address here", b.Host)
 	}
@@ -122,7 +126,8 @@ type port struct {
 
 func (in *installer) ports(role tlsconf.Role) (bind string, ports []port) {
 	n := in.worker.Network
-	ports = []port{{"tcp", "spark.shuffle_port", in.worker.Spark.ShufflePort, in.worker.Spark.ShuffleService && !in.supervisorRuns()}}
+	startsShuffle := in.worker.Spark.ShuffleService && !in.supervisorRuns()
+	ports = []port{{"tcp", "spark.shuffle_port", in.worker.Spark.ShufflePort, startsShuffle}}
 	if s := in.master.Spark; role == tlsconf.RoleMaster {
 		n, ports = in.master.Network.Network, []port{
 			{"tcp", "network.raft_port", in.master.Network.RaftPort, true},
@@ -132,7 +137,8 @@ func (in *installer) ports(role tlsconf.Role) (bind string, ports []port) {
 			{"tcp", "spark.connect_port", s.Connect.Port.Number, !s.Connect.Port.Off},
 		}
 	}
-	ports = append(ports, port{"tcp", "network.grpc_port", n.GRPCPort, true}, port{"tcp", "network.http_port", n.HTTPPort, true},
+	ports = append(ports,
+		port{"tcp", "network.grpc_port", n.GRPCPort, true}, port{"tcp", "network.http_port", n.HTTPPort, true},
 		port{"tcp", "network.serf_port", n.SerfPort, true}, port{"udp", "network.serf_port", n.SerfPort, true})
 	slices.SortStableFunc(ports, func(a, b port) int { return a.number - b.number })
 	return n.Bind, slices.DeleteFunc(ports, func(p port) bool { return !p.open })
@@ -160,7 +166,8 @@ func (in *installer) checkPorts(ctx context.Context, role tlsconf.Role) {
 		} else if errors.Is(err, unix.EADDRINUSE) && errors.As(err, &op) {
 			addr, _ := netip.ParseAddrPort(op.Addr.String()) // it was bound, so it is valid
 			problem("ports", "%s uses %s port %d: stop it, or install with --no-start and set %s in %s",
-				proc.PortHolder(p.network == "udp", addr.Addr().AsSlice(), p.number), p.network, p.number, p.key, in.Layout.configFile(role))
+				proc.PortHolder(p.network == "udp", addr.Addr().AsSlice(), p.number),
+				p.network, p.number, p.key, in.Layout.configFile(role))
 		}
 	}
 	if len(free) == len(ports) {
@@ -187,15 +194,18 @@ func (in *installer) checkClock(ctx context.Context) {
 		in.fail("files", "%s has no valid certificate: install this host's bundle", in.Layout.path(tlsDir(in.roles[0])))
 		return
 	case now.Before(cert.NotBefore):
-		in.fail("clock", "it is %s here, but the bundle is from %s: %s", now.Format(time.RFC3339), in.Bundle.Issued.Format(time.RFC3339), fixTheClock)
+		in.fail("clock", "it is %s here, but the bundle is from %s: %s",
+			now.Format(time.RFC3339), in.Bundle.Issued.Format(time.RFC3339), fixTheClock)
 		return
 	case now.After(cert.NotAfter):
-		in.fail("clock", "it is %s here, and the certificate expired on %s: run hearth cluster renew, or correct the clock",
+		in.fail("clock", "it is %s here, and the certificate expired on %s: "+
+			"run hearth cluster renew, or correct the clock",
 			now.Format(time.RFC3339), cert.NotAfter.Format(time.DateOnly))
 		return
 	}
 	for _, host := range in.otherMasters() {
-		header, _ := in.get(ctx, hostPort(host, config.DefaultMasterHTTPPort), "/healthz") // it may not be installed yet
+		// The master may not be installed yet.
+		header, _ := in.get(ctx, hostPort(host, config.DefaultMasterHTTPPort), "/healthz")
 		if theirs, err := http.ParseTime(header.Get("Date")); err == nil {
 			if skew := time.Since(theirs).Abs(); skew > maxSkew {
 				in.warn("clock", "differs by %s from %s: %s", skew.Round(time.Second), host, fixTheClock)
@@ -222,7 +232,8 @@ func (in *installer) get(ctx context.Context, addr, path string) (http.Header, e
 	if err != nil {
 		return nil, err
 	}
-	c := http.Client{Timeout: probeTimeout, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true}}
+	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true}
+	c := http.Client{Timeout: probeTimeout, Transport: transport}
 	resp, err := c.Do(req)
 	if err != nil {
 		return nil, err
@@ -284,11 +295,15 @@ func (in *installer) checkCgroups() {
 func (in *installer) checkController(name string) error {
 	dir, v2, err := cgroup.Self("/", name)
 	available, _ := cgroup.Dir(cgroup.Mount).Read("cgroup.controllers") // only v2 has it
+	disabled := v2 && !slices.Contains(strings.Fields(available), name)
+	// With v2, the worker cannot share the shell's cgroup.
+	canShare := !v2 && unix.Access(string(dir), unix.W_OK) == nil
 	switch {
-	case err != nil || v2 && !slices.Contains(strings.Fields(available), name):
+	case err != nil || disabled:
 		return fmt.Errorf("the %s controller is missing: enable it in the kernel or the container", name)
-	case !in.Layout.systemd && (v2 || unix.Access(string(dir), unix.W_OK) != nil): // with v2, it cannot share the shell's
-		return errors.New("it has no cgroup of its own: run it in a systemd unit with Delegate=yes, such as the package's")
+	case !in.Layout.systemd && !canShare:
+		return errors.New("it has no cgroup of its own: " +
+			"run it in a systemd unit with Delegate=yes, such as the package's")
 	}
 	return nil
 }

@@ -60,10 +60,14 @@ func Init(dir string, spec Spec) (*Cluster, error) {
 		count = 1
 	}
 	if count%2 != 1 || count > len(spec.Hosts) {
-		return nil, fmt.Errorf("%w: --master-count %d: must be odd, and at most the number of hosts", model.ErrInvalid, count)
+		return nil, fmt.Errorf("%w: --master-count %d: must be odd, and at most the number of hosts",
+			model.ErrInvalid, count)
 	}
 	c := &Cluster{
-		Shared:   Shared{ID: rand.Text(), Name: filepath.Base(dir), DNSName: spec.DNSName, Dedicated: spec.Dedicated, PythonIndex: spec.PythonIndex},
+		Shared: Shared{
+			ID: rand.Text(), Name: filepath.Base(dir),
+			DNSName: spec.DNSName, Dedicated: spec.Dedicated, PythonIndex: spec.PythonIndex,
+		},
 		Operator: spec.Operator, dir: dir,
 	}
 	_, errMasters := c.include(spec.Hosts[:count], true)
@@ -72,7 +76,8 @@ func Init(dir string, spec Spec) (*Cluster, error) {
 		return nil, err
 	}
 	if err := os.Mkdir(dir, datadir.Mode); errors.Is(err, fs.ErrExist) {
-		return nil, fmt.Errorf("%w: %s already exists: name a new directory, or use hearth cluster add or renew", model.ErrInvalid, dir)
+		return nil, fmt.Errorf("%w: %s already exists: "+
+			"name a new directory, or use hearth cluster add or renew", model.ErrInvalid, dir)
 	} else if err != nil {
 		return nil, err
 	}
@@ -159,7 +164,8 @@ func (c *Cluster) include(hosts []string, master bool) (added []string, err erro
 		case slices.Contains(c.Hosts(), host):
 			return nil, fmt.Errorf("%w: host %s is already in the cluster", model.ErrInvalid, host)
 		case len(c.Masters) > 0 && loopback.Host(host) != loopback.Host(c.Masters[0]):
-			return nil, fmt.Errorf("%w: hosts %s and %s cannot reach each other: use no loopback address", model.ErrInvalid, c.Masters[0], host)
+			return nil, fmt.Errorf("%w: hosts %s and %s cannot reach each other: use no loopback address",
+				model.ErrInvalid, c.Masters[0], host)
 		case master:
 			c.Masters = append(c.Masters, host)
 		default:
@@ -175,8 +181,10 @@ func (c *Cluster) Renew() error { return c.issue(c.Hosts()) }
 
 // issue writes the hosts' bundles and the cluster's description. If a host is invalid, it writes neither.
 func (c *Cluster) issue(hosts []string) error {
-	if _, _, err := config.LoadWorker("", []string{config.EnvPrefix + "WORKER_PYTHON_INDEX=" + c.PythonIndex}, nil); err != nil {
-		return fmt.Errorf("%w: --python-index must be an absolute path, or an HTTP(S) URL without credentials", model.ErrInvalid)
+	environ := []string{config.EnvPrefix + "WORKER_PYTHON_INDEX=" + c.PythonIndex}
+	if _, _, err := config.LoadWorker("", environ, nil); err != nil {
+		return fmt.Errorf("%w: --python-index must be an absolute path, or an HTTP(S) URL without credentials",
+			model.ErrInvalid)
 	}
 	authority, err := ca.Open(c.path(caDir))
 	if err != nil {
@@ -184,7 +192,8 @@ func (c *Cluster) issue(hosts []string) error {
 	}
 	bundles := make([]Bundle, len(hosts))
 	for i, host := range hosts {
-		if bundles[i], err = c.bundle(authority, host); err != nil {
+		bundles[i], err = c.bundle(authority, host)
+		if err != nil {
 			return err
 		}
 	}
@@ -216,7 +225,8 @@ func (c *Cluster) bundle(authority *ca.Authority, host string) (Bundle, error) {
 			if filepath.Dir(name) == tlsDir(role) {
 				path = filepath.Join(temp, name)
 			}
-			if b.Files[name], err = readCredential(path); err != nil {
+			b.Files[name], err = readCredential(path)
+			if err != nil {
 				return b, err
 			}
 		}
@@ -241,7 +251,8 @@ func (c *Cluster) Login() (f loginfile.File, err error) {
 		User: c.Operator, Role: model.RoleOperator, Masters: c.grpcAddrs(),
 		Connect: hostPort(name, connectPort), Web: "https://" + hostPort(name, config.DefaultMasterHTTPPort),
 	}
-	if f.CA, err = readCredential(c.path(caDir, ca.BundleFile)); err != nil {
+	f.CA, err = readCredential(c.path(caDir, ca.BundleFile))
+	if err != nil {
 		return f, err
 	}
 	f.Revoked, err = readCredential(c.path(caDir, tlsconf.RevokedFile))
@@ -260,7 +271,9 @@ func (c *Cluster) WithAdminCertificate(use func(tlsDir string) error) error {
 	}
 	defer func() { _ = os.RemoveAll(temp) }()
 	// Only a master's certificate is an operator without a token. The name .invalid never resolves.
-	req := ca.Request{Role: tlsconf.RoleMaster, Name: "cluster-login", SANs: []string{"login.invalid"}, Lifetime: time.Hour}
+	req := ca.Request{
+		Role: tlsconf.RoleMaster, Name: "cluster-login", SANs: []string{"login.invalid"}, Lifetime: time.Hour,
+	}
 	dir := filepath.Join(temp, tlsDir(req.Role))
 	if _, err := authority.Issue(dir, req); err != nil {
 		return err

@@ -88,7 +88,8 @@ func (in *installer) plan(ctx context.Context) (err error) {
 		values.PublicURL = "https://" + hostPort(name, config.DefaultMasterHTTPPort)
 	}
 	if in.runs(tlsconf.RoleWorker) {
-		if in.SparkHomes, err = in.findSpark(); err != nil {
+		in.SparkHomes, err = in.findSpark()
+		if err != nil {
 			return err
 		}
 		values.SparkHomes, values.UV = in.SparkHomes, in.findUV(ctx)
@@ -97,7 +98,8 @@ func (in *installer) plan(ctx context.Context) (err error) {
 		for _, name := range credentialFiles(role) {
 			if text, ok := in.Bundle.Files[name]; ok && in.planFile(role, name, text).action == conflict {
 				in.fail("files", "%s was changed by hand, and the bundle has another version: "+
-					"move it aside, or make the change in the cluster's directory and run hearth cluster renew", in.Layout.path(name))
+					"move it aside, or make the change in the cluster's directory and run hearth cluster renew",
+					in.Layout.path(name))
 			}
 		}
 		values.Role, values.DataDir = role, in.Layout.dataDir(role)
@@ -131,7 +133,7 @@ func (in *installer) planFile(role tlsconf.Role, name, text string) file {
 		if isSharedKey(name) {
 			f.replaced = string(current)
 		}
-	case digest(text) == written && (!f.isConfig() || !exists(in.Layout.path(name+".new"))):
+	case digest(text) == written && !in.awaitsMerge(f):
 		f.action = edited
 	case name == secretsKeyFile: // the last step of a rotation removes lines, and the bundle has the others
 		f.action = replace
@@ -140,6 +142,11 @@ func (in *installer) planFile(role tlsconf.Role, name, text string) file {
 	}
 	in.files = append(in.files, f)
 	return f
+}
+
+// awaitsMerge reports whether an earlier installation has left a new version beside a configuration file.
+func (in *installer) awaitsMerge(f file) bool {
+	return f.isConfig() && exists(in.Layout.path(f.name+".new"))
 }
 
 // configValues is the input of configTemplate.

@@ -127,9 +127,11 @@ func (in *installer) resume() error {
 	case b.ID != old.ID:
 		return fmt.Errorf("this host belongs to another cluster, named %s: %s", old.Name, in.startOver())
 	case b.Host != old.Host:
-		return fmt.Errorf("this host is installed as %s, but the bundle is for %s: use %s.bundle", old.Host, b.Host, fileName(old.Host))
+		return fmt.Errorf("this host is installed as %s, but the bundle is for %s: use %s.bundle",
+			old.Host, b.Host, fileName(old.Host))
 	case b.Issued.Before(old.Issued):
-		return fmt.Errorf("this host has a newer bundle, from %s: use that, or run hearth cluster renew", old.Issued.Format(time.RFC3339))
+		return fmt.Errorf("this host has a newer bundle, from %s: use that, or run hearth cluster renew",
+			old.Issued.Format(time.RFC3339))
 	}
 	return nil
 }
@@ -142,7 +144,9 @@ func (in *installer) checkUnused() error {
 	}
 	for _, role := range []tlsconf.Role{tlsconf.RoleMaster, tlsconf.RoleWorker} {
 		for _, path := range []string{
-			l.configFile(role), filepath.Join(l.dataDir(role), datadir.MasterIdentity), filepath.Join(l.dataDir(role), datadir.WorkerIdentity),
+			l.configFile(role),
+			filepath.Join(l.dataDir(role), datadir.MasterIdentity),
+			filepath.Join(l.dataDir(role), datadir.WorkerIdentity),
 		} {
 			if exists(path) {
 				return fmt.Errorf("%s belongs to another installation: %s", path, in.startOver())

@@ -39,19 +39,22 @@ type Layout struct {
 func LocalLayout(dir string, environ []string) (Layout, error) {
 	if os.Geteuid() == 0 {
 		if dir != "" {
-			return Layout{}, fmt.Errorf("%w: --dir is for users other than root, who installs in /etc/hearth and /var/lib", model.ErrInvalid)
+			return Layout{}, fmt.Errorf("%w: --dir is for users other than root, "+
+				"who installs in /etc/hearth and /var/lib", model.ErrInvalid)
 		}
 		return packageLayout()
 	}
 	if env := launch.ParseEnv(environ); dir == "" {
 		if exists(packageConfigDir) { // a forgotten sudo must not give every job the cluster's keys
-			return Layout{}, fmt.Errorf("%w: this host has the package: run this command as root, or pass --dir to run all work as you", model.ErrInvalid)
+			return Layout{}, fmt.Errorf("%w: this host has the package: "+
+				"run this command as root, or pass --dir to run all work as you", model.ErrInvalid)
 		}
 		host, err := os.Hostname()
 		if err != nil || env["HOME"] == "" {
 			return Layout{}, fmt.Errorf("%w: --dir is required without HOME or a host name", model.ErrInvalid)
 		}
-		dir = filepath.Join(cmp.Or(env["XDG_STATE_HOME"], filepath.Join(env["HOME"], ".local", "state")), "hearth", host)
+		state := cmp.Or(env["XDG_STATE_HOME"], filepath.Join(env["HOME"], ".local", "state"))
+		dir = filepath.Join(state, "hearth", host)
 	}
 	dir, err := filepath.Abs(dir)
 	return userLayout(dir), err
@@ -71,8 +74,10 @@ func packageLayout() (l Layout, err error) {
 	l = Layout{configDir: packageConfigDir, logDir: "/var/log/hearth", dataPrefix: "/var/lib/hearth-"}
 	l.environmentFile = "/etc/environment"
 	const unit = "/systemd/system/hearth-worker.service"
-	l.systemd = exists("/run/systemd/system") && (exists("/usr/lib"+unit) || exists("/etc"+unit))
-	if l.master, err = lookupAccount(masterUser); err == nil {
+	hasUnit := exists("/usr/lib"+unit) || exists("/etc"+unit)
+	l.systemd = exists("/run/systemd/system") && hasUnit
+	l.master, err = lookupAccount(masterUser)
+	if err == nil {
 		l.jobs, err = lookupAccount(jobsUser)
 	}
 	return l, err
@@ -81,7 +86,8 @@ func packageLayout() (l Layout, err error) {
 func lookupAccount(name string) (*syscall.Credential, error) {
 	u, err := user.Lookup(name)
 	if err != nil {
-		return nil, fmt.Errorf("%w: install the deb or rpm, or run: useradd --system --user-group %s; useradd --system --user-group %s", err, masterUser, jobsUser)
+		return nil, fmt.Errorf("%w: install the deb or rpm, or run: "+
+			"useradd --system --user-group %s; useradd --system --user-group %s", err, masterUser, jobsUser)
 	}
 	uid, errUID := strconv.ParseUint(u.Uid, 10, 32)
 	gid, errGID := strconv.ParseUint(u.Gid, 10, 32)

@@ -86,7 +86,8 @@ func (in *installer) checkPySpark(ctx context.Context, spark *launch.Installatio
 		in.warn("Python", "%s lacks %s, so Python UDFs will fail: %s", version, names, installUV)
 	default:
 		if _, err := in.runPython(ctx, env, in.uvTool().CheckSupplement(python, missing)); err != nil {
-			in.warn("Python", "%s lacks %s, and the worker cannot install them, so Python UDFs may fail: run this command with "+
+			in.warn("Python", "%s lacks %s, and the worker cannot install them, "+
+				"so Python UDFs may fail: run this command with "+
 				"https_proxy set, or pass --python-index to hearth cluster renew (%v)", version, names, err)
 		} else {
 			in.ok("Python", "%s; the worker adds %s for Spark %s", version, names, spark.Version)

@@ -22,7 +22,8 @@ func (in *installer) checkRevocations(role tlsconf.Role) {
 	kept := revokedSerials(in.Bundle.Files[name], trusted)
 	for serial := range revokedSerials(string(current), trusted) {
 		if !kept[serial] {
-			in.fail("files", "the bundle would make the revoked certificate %s valid again: copy %s to %s/ in the cluster's directory, "+
+			in.fail("files", "the bundle would make the revoked certificate %s valid again: "+
+				"copy %s to %s/ in the cluster's directory, "+
 				"repeat any newer revocations, and run hearth cluster renew", serial, in.Layout.path(name), caDir)
 			return
 		}

@@ -27,7 +27,8 @@ func (in *installer) findSpark() (homes []string, err error) {
 		}
 	}
 	for _, home := range named {
-		if home, err = filepath.Abs(home); err != nil {
+		home, err = filepath.Abs(home)
+		if err != nil {
 			return nil, err
 		}
 		homes = append(homes, home)
@@ -46,7 +47,9 @@ func (in *installer) findUV(ctx context.Context) string {
 // jobEnv returns the variables with which jobs find their programs.
 func (in *installer) jobEnv() (env []string) {
 	for name, value := range launch.ParseEnv(in.daemonEnv) {
-		inherited := slices.Contains([]string{"PATH", "JAVA_HOME", "PYSPARK_PYTHON", "SSL_CERT_FILE", "SSL_CERT_DIR"}, name)
+		inherited := slices.Contains([]string{
+			"PATH", "JAVA_HOME", "PYSPARK_PYTHON", "SSL_CERT_FILE", "SSL_CERT_DIR",
+		}, name)
 		if inherited || !in.Layout.root() {
 			env = append(env, name+"="+value)
 		}
@@ -76,7 +79,8 @@ func (in *installer) probe(ctx context.Context, env []string, script string, arg
 func (in *installer) checkSoftware(ctx context.Context) {
 	var usable []*launch.Installation
 	if len(in.worker.Spark.Homes) == 0 {
-		in.warn("Spark", "not found, so this worker runs only other work: install Java 17 and unpack Spark in %s or pass --spark-home, "+
+		in.warn("Spark", "not found, so this worker runs only other work: "+
+			"install Java 17 and unpack Spark in %s or pass --spark-home, "+
 			"then run hearth cluster install", defaultSparkHome)
 	}
 	for _, home := range in.worker.Spark.Homes {
@@ -90,7 +94,8 @@ func (in *installer) checkSoftware(ctx context.Context) {
 func (in *installer) checkWheels(ctx context.Context) {
 	if dir := in.worker.Worker.Python.Index; filepath.IsAbs(dir) {
 		if _, ok := in.probe(ctx, nil, `set -- "$1"/*.whl; test -r "$1"`, dir); !ok {
-			in.warn("uv", "jobs can read no wheel in %s, so --requirements will not work: copy the wheels there, for all users", dir)
+			in.warn("uv", "jobs can read no wheel in %s, so --requirements will not work: "+
+				"copy the wheels there, for all users", dir)
 		}
 	}
 }

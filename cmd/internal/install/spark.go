@@ -38,7 +38,8 @@ var (
 // checkSpark returns nil if the installation is unusable.
 func (in *installer) checkSpark(ctx context.Context, home string) *launch.Installation {
 	if path := in.firstUnreadable(ctx, home); path != "" {
-		in.fail("Spark", "jobs cannot read %s: run chmod -R a+rX %s, and keep it out of private directories", path, home)
+		in.fail("Spark", "jobs cannot read %s: run chmod -R a+rX %s, and keep it out of private directories",
+			path, home)
 		return nil
 	}
 	spark, err := launch.Load(ctx, home, in.jobEnv(), in.asJob)
@@ -59,7 +60,8 @@ func (in *installer) checkSpark(ctx context.Context, home string) *launch.Instal
 	}
 	in.checkOwner(spark.Home)
 	if isSpark3(spark.Version) && java > commonJava {
-		in.warn("Java", "%s is Java %d, which Spark %s does not support: %s", spark.Java, java, spark.Version, fixJava(spark))
+		in.warn("Java", "%s is Java %d, which Spark %s does not support: %s",
+			spark.Java, java, spark.Version, fixJava(spark))
 	} else {
 		in.ok("Java", "%d in %s", java, spark.Java)
 	}
@@ -101,7 +103,8 @@ func (in *installer) checkJava(ctx context.Context, spark *launch.Installation) 
 	}
 	major, _ := strconv.Atoi(match[1]) // it has only digits
 	if major < commonJava && !isSpark3(spark.Version) {
-		in.fail("Java", "%s is Java %d, which is too old for Spark %s: %s", spark.Java, major, spark.Version, fixJava(spark))
+		in.fail("Java", "%s is Java %d, which is too old for Spark %s: %s",
+			spark.Java, major, spark.Version, fixJava(spark))
 		return 0
 	}
 	return major
@@ -115,13 +118,15 @@ func (in *installer) checkStart(ctx context.Context, spark *launch.Installation,
 	switch {
 	case ok:
 	case strings.Contains(out, "getSubject"):
-		in.fail("Java", "%s is Java %d, which is too new for Spark %s: %s", spark.Java, java, spark.Version, fixJava(spark))
+		in.fail("Java", "%s is Java %d, which is too new for Spark %s: %s",
+			spark.Java, java, spark.Version, fixJava(spark))
 	case missingHadoop.MatchString(out):
 		in.fail("Spark", "%s lacks Hadoop's jars: "+
 			"unpack a release that has them, or set SPARK_DIST_CLASSPATH in spark-env.sh", spark.Home)
 	default:
 		in.fail("Spark", "jobs cannot run %s (%.200q): "+
-			"it needs bash, permission to execute, a complete release and valid Java options", script, diagnose.LastLine(out))
+			"it needs bash, permission to execute, a complete release and valid Java options",
+			script, diagnose.LastLine(out))
 	}
 	return ok
 }
@@ -143,7 +148,8 @@ func (in *installer) checkLocalDirs(ctx context.Context, dirs []string) {
 	}
 	for _, dir := range dirs {
 		if err := failures[dir]; err != nil {
-			report("disk", "Spark cannot use %s (%v): correct that, or change SPARK_LOCAL_DIRS or spark.local.dir", dir, err)
+			report("disk", "Spark cannot use %s (%v): correct that, or change SPARK_LOCAL_DIRS or spark.local.dir",
+				dir, err)
 		}
 	}
 }
@@ -156,7 +162,8 @@ func (in *installer) checkCapacity(settings *standalone.Settings) {
 	legacyMiB, _ := model.ParseMemory(settings.Get("SPARK_WORKER_MEMORY"))
 	cores := machine.Cores(cmp.Or(conf.Cores, legacyCores)).Value
 	memory, err := machine.MemoryMiB(cmp.Or(conf.MemoryMiB, legacyMiB))
-	if err == nil && (cores < 2 || memory.Value < 2*sparkProcessMiB) {
+	small := cores < 2 || memory.Value < 2*sparkProcessMiB
+	if err == nil && small {
 		in.warn("size", "a Spark driver and its executor each need a core and %d MiB by default, "+
 			"and this worker offers %d and %d MiB: use more or larger hosts, or set cores and memory in %s",
 			sparkProcessMiB, cores, memory.Value, in.Layout.configFile(tlsconf.RoleWorker))
@@ -164,11 +171,12 @@ func (in *installer) checkCapacity(settings *standalone.Settings) {
 }
 
 // checkOwner warns if an account can change the Spark that all users run. Root's tar keeps the UID in the
-// archive, which may be that of any user here.
+// tarball, which may be that of any user here.
 func (in *installer) checkOwner(home string) {
 	_ = filepath.Walk(home, func(path string, info fs.FileInfo, err error) error {
 		if err == nil && othersCanChange(info) {
-			in.warn("Spark", "another account can change %s, and so run code as every user: run chown -R %d %s && chmod -R o-w %[3]s",
+			in.warn("Spark", "another account can change %s, and so run code as every user: "+
+				"run chown -R %d %s && chmod -R o-w %[3]s",
 				path, os.Geteuid(), home)
 			return fs.SkipAll
 		}
@@ -178,5 +186,9 @@ func (in *installer) checkOwner(home string) {
 
 func othersCanChange(info fs.FileInfo) bool {
 	stat, ok := info.Sys().(*syscall.Stat_t)
-	return ok && info.Mode()&fs.ModeSymlink == 0 && (stat.Uid != 0 && int(stat.Uid) != os.Geteuid() || info.Mode()&0o002 != 0)
+	if !ok || info.Mode()&fs.ModeSymlink != 0 {
+		return false
+	}
+	foreignOwner := stat.Uid != 0 && int(stat.Uid) != os.Geteuid()
+	return foreignOwner || info.Mode()&0o002 != 0
 }

@@ -92,7 +92,8 @@ func (in *installer) start(ctx context.Context, role tlsconf.Role) error {
 	e, running := in.running(role)
 	// Daemons reload their other files.
 	changed := slices.ContainsFunc(in.files, func(f file) bool {
-		return f.role == role && (f.isConfig() || f.name == sparkSecretFile) && in.unapplied(f)
+		readAtStart := f.isConfig() || f.name == sparkSecretFile
+		return f.role == role && readAtStart && in.unapplied(f)
 	})
 	switch topic := string(role); {
 	case !running:
@@ -150,7 +151,8 @@ func (in *installer) detach(ctx context.Context, self string, role tlsconf.Role)
 		return nil, err
 	}
 	defer log.Close()
-	cmd := exec.CommandContext(context.WithoutCancel(ctx), self, append([]string{string(role)}, in.Layout.daemonFlags(role)...)...)
+	args := append([]string{string(role)}, in.Layout.daemonFlags(role)...)
+	cmd := exec.CommandContext(context.WithoutCancel(ctx), self, args...)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = "/", in.daemonEnv, log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: in.Layout.account(role)}
 	return func() bool {
@@ -162,18 +164,21 @@ func (in *installer) detach(ctx context.Context, self string, role tlsconf.Role)
 // awaitCluster waits until the daemons have joined, unless a master is missing: hosts are installed in any order.
 func (in *installer) awaitCluster(ctx context.Context) error {
 	missing := slices.DeleteFunc(in.otherMasters(), func(host string) bool {
-		conn, err := (&net.Dialer{Timeout: probeTimeout}).DialContext(ctx, "tcp", hostPort(host, config.DefaultMasterGRPCPort))
+		dialer := net.Dialer{Timeout: probeTimeout}
+		conn, err := dialer.DialContext(ctx, "tcp", hostPort(host, config.DefaultMasterGRPCPort))
 		return err == nil && conn.Close() == nil
 	})
 	deadline := time.Now().Add(startTimeout)
 	for _, role := range in.roles {
 		for err := in.joined(ctx, role); err != nil; err = in.joined(ctx, role) {
 			if len(missing) > 0 {
-				in.report("done", "cluster", "waiting for %s: install there too or, if you have, open the firewall", strings.Join(missing, " and "))
+				in.report("done", "cluster", "waiting for %s: install there too or, if you have, open the firewall",
+					strings.Join(missing, " and "))
 				return ctx.Err()
 			}
 			if time.Now().After(deadline) {
-				return in.withLog(ctx, role, fmt.Errorf("runs, but has not joined (%w): allow TCP and UDP between the hosts", err))
+				problem := fmt.Errorf("runs, but has not joined (%w): allow TCP and UDP between the hosts", err)
+				return in.withLog(ctx, role, problem)
 			}
 			if err := retry.Sleep(ctx, pollInterval); err != nil {
 				return err

@@ -72,7 +72,8 @@ func Read(path string) (File, error) {
 		e.Token, err = model.ParseBearer(e.Bearer)
 	}
 	if err != nil || e.Version != version || len(e.Masters) == 0 || e.CA == "" {
-		return File{}, fmt.Errorf("%s is not a complete login file: ask an operator for the one that `hearth user add` writes", path)
+		return File{}, fmt.Errorf("%s is not a complete login file: "+
+			"ask an operator for the one that `hearth user add` writes", path)
 	}
 	return e.File, nil
 }

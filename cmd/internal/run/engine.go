@@ -74,7 +74,9 @@ type submitter struct {
 
 func newSubmitter(ctx context.Context, d *taskapp.Driver) *submitter {
 	ctx, cancel := context.WithCancel(ctx)
-	s := &submitter{items: make(chan *item), failed: make(chan submission, 1), cancel: cancel, done: make(chan struct{})}
+	s := &submitter{
+		items: make(chan *item), failed: make(chan submission, 1), cancel: cancel, done: make(chan struct{}),
+	}
 	go func() {
 		defer close(s.done)
 		for j := range s.items {
@@ -169,14 +171,17 @@ func (e *engine) gates(records <-chan record, sub *submitter) (in <-chan record,
 	}
 	ahead := e.p.KeepOrder && e.sum.Tasks-e.print.due >= maxReadAhead
 	slotFree := e.p.slots == 0 || slices.Contains(e.slotBusy, false)
-	if !e.inputsDone && !ahead && slotFree && (e.fileBytes < maxTransferInFlight || e.inFlight == 0) {
+	mayTransfer := e.fileBytes < maxTransferInFlight || e.inFlight == 0
+	if !e.inputsDone && !ahead && slotFree && mayTransfer {
 		in = records
 	}
 	return in, nil
 }
 
 func (e *engine) finished() bool {
-	return e.inFlight == 0 && (e.closing || e.inputsDone && e.next == nil)
+	allSubmitted := e.inputsDone && e.next == nil
+	noMoreTasks := e.closing || allSubmitted
+	return e.inFlight == 0 && noMoreTasks
 }
 
 // input turns a record into the next item.
@@ -285,7 +290,8 @@ func (e *engine) handleResult(ctx context.Context, r *tasksched.Result, sub *sub
 	if err := e.result(ctx, r); err != nil {
 		return err
 	}
-	if e.haltNow() || e.dirErr != nil && !e.closing {
+	newDirError := e.dirErr != nil && !e.closing
+	if e.haltNow() || newDirError {
 		if err := e.close(sub, e.halted && e.p.Halt.When == HaltNow); err != nil {
 			return err
 		}
@@ -308,7 +314,8 @@ func (e *engine) haltNow() bool {
 const noDirectoryHint = `tasks run in the current directory by default; choose one that all workers can enter with
 --chdir DIR, or use a temporary one with --private-dir and copy files with --transfer and --return`
 
-const optionalDirWarning = "hearth: warning: a worker cannot enter the current directory, so its tasks run in temporary ones; " +
+const optionalDirWarning = "hearth: warning: a worker cannot enter the current directory, " +
+	"so its tasks run in temporary ones; " +
 	"copy files with --transfer and --return\n"
 
 // result retries or completes the item that r belongs to.
@@ -391,7 +398,8 @@ func exitStatus(r *tasksched.Result) (code int, text string) {
 
 // fail completes an item that could not be submitted.
 func (e *engine) fail(j *item, err error) error {
-	o := &taskOutput{notes: fmt.Sprintf("hearth: task %d (%s): could not be run: %v\n", j.seq, shortInputs(j.inputs), err)}
+	notes := fmt.Sprintf("hearth: task %d (%s): could not be run: %v\n", j.seq, shortInputs(j.inputs), err)
+	o := &taskOutput{notes: notes}
 	return e.complete(j, o, codeNotRun, &tasksched.Result{})
 }
 
@@ -400,7 +408,8 @@ func (e *engine) complete(j *item, o *taskOutput, code int, r *tasksched.Result)
 	if code == 0 {
 		e.sum.Succeeded++
 	} else {
-		if e.sum.Failed++; e.sum.Failed == 1 {
+		e.sum.Failed++
+		if e.sum.Failed == 1 {
 			e.code = code
 		}
 	}

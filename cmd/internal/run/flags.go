@@ -18,7 +18,8 @@ func ParseJobs(s string) (int, error) {
 	}
 	n, err := strconv.ParseUint(s, 10, 31)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %q: want a number of tasks; +N, -N, N%% and files are not supported", model.ErrInvalid, s)
+		return 0, fmt.Errorf("%w: %q: want a number of tasks; +N, -N, N%% and files are not supported",
+			model.ErrInvalid, s)
 	}
 	return int(n), nil
 }
@@ -36,5 +37,6 @@ func ParseTimeout(s string) (time.Duration, error) {
 			return 24*days + rest, nil
 		}
 	}
-	return 0, fmt.Errorf("%w: %q: want seconds or a duration such as 1h30m; a percentage of the median is not supported", model.ErrInvalid, s)
+	return 0, fmt.Errorf("%w: %q: want seconds or a duration such as 1h30m; "+
+		"a percentage of the median is not supported", model.ErrInvalid, s)
 }

@@ -34,20 +34,23 @@ func (h Halt) stops() bool { return h.When == HaltSoon || h.When == HaltNow }
 // fail=N% or success=N. Errors wrap model.ErrInvalid.
 func ParseHalt(s string) (Halt, error) {
 	bad := func() (Halt, error) {
-		return Halt{}, fmt.Errorf("halt %q: %w: want never, or soon or now with fail=N, fail=N%% or success=N, as in now,fail=1", s, model.ErrInvalid)
+		return Halt{}, fmt.Errorf("halt %q: %w: want never, "+
+			"or soon or now with fail=N, fail=N%% or success=N, as in now,fail=1", s, model.ErrInvalid)
 	}
 	if s == "" || s == string(HaltNever) {
 		return Halt{When: HaltNever}, nil
 	}
 	when, what, ok := strings.Cut(s, ",")
 	h := Halt{When: HaltWhen(when)}
-	if !ok || h.When != HaltSoon && h.When != HaltNow {
+	unknownWhen := h.When != HaltSoon && h.When != HaltNow
+	if !ok || unknownWhen {
 		return bad()
 	}
 	name, value, _ := strings.Cut(what, "=")
 	digits, percent := strings.CutSuffix(value, "%")
 	n, err := strconv.Atoi(digits)
-	if err != nil || n < 1 || digits[0] == '+' || percent && n > 100 {
+	over100 := percent && n > 100
+	if err != nil || n < 1 || digits[0] == '+' || over100 {
 		return bad()
 	}
 	switch {

@@ -100,7 +100,8 @@ func (r *recordSource) next() (string, error) {
 		case err == nil:
 			return "", io.EOF
 		case errors.Is(err, bufio.ErrTooLong):
-			return "", fmt.Errorf("read inputs from %s: %w: input exceeds %d bytes", r.name, model.ErrTooLarge, MaxInputBytes)
+			return "", fmt.Errorf("read inputs from %s: %w: input exceeds %d bytes",
+				r.name, model.ErrTooLarge, MaxInputBytes)
 		}
 		return "", fmt.Errorf("read inputs from %s: %w", r.name, err)
 	}
@@ -141,7 +142,8 @@ func openInputs(p *plan, stdin io.Reader) (in *inputs, err error) {
 		switch s.File {
 		case "":
 			if len(s.Args) == 0 { // GNU parallel would read standard input
-				return in, fmt.Errorf("%w: input source %d is empty; put inputs after :::, or omit ::: to read standard input", model.ErrInvalid, i+1)
+				return in, fmt.Errorf("%w: input source %d is empty; "+
+					"put inputs after :::, or omit ::: to read standard input", model.ErrInvalid, i+1)
 			}
 			list := &listSource{}
 			for _, arg := range s.Args { // as in GNU parallel, one argument can hold several lines
@@ -183,7 +185,10 @@ func (in *inputs) load(all []source) error {
 	for i, list := range slices.Backward(in.lists) {
 		if in.linked[i] {
 			in.lists[i-1] = in.lists[i-1][:min(len(list), len(in.lists[i-1]))]
-		} else if in.total *= len(list); in.total > MaxCombinations {
+			continue
+		}
+		in.total *= len(list)
+		if in.total > MaxCombinations {
 			return fmt.Errorf("%w: more than %d input combinations", model.ErrTooLarge, MaxCombinations)
 		}
 	}
@@ -203,7 +208,8 @@ func readAll(s source) ([]string, error) {
 		case err != nil:
 			return nil, err
 		case len(out) >= MaxSourceInputs:
-			return nil, fmt.Errorf("%w: more than %d inputs in a source that must be held in memory", model.ErrTooLarge, MaxSourceInputs)
+			return nil, fmt.Errorf("%w: more than %d inputs in a source that must be held in memory",
+				model.ErrTooLarge, MaxSourceInputs)
 		}
 		out = append(out, v)
 	}
@@ -253,7 +259,8 @@ func (in *inputs) combination() ([]string, error) {
 		if in.linked[i] {
 			continue
 		}
-		if in.index[i]++; in.index[i] < len(list) {
+		in.index[i]++
+		if in.index[i] < len(list) {
 			return out, nil
 		}
 		in.index[i] = 0

@@ -90,8 +90,9 @@ func (l *joblog) read() (size int64, err error) {
 	r := bufio.NewReader(l.file)
 	for n := 1; ; n++ {
 		line, err := r.ReadString('\n')
+		isJoblog := size > 0 || strings.HasPrefix(joblogHeader, line)
 		switch {
-		case errors.Is(err, io.EOF) && (size > 0 || strings.HasPrefix(joblogHeader, line)):
+		case errors.Is(err, io.EOF) && isJoblog:
 			return size, nil
 		case err != nil && !errors.Is(err, io.EOF):
 			return 0, err
@@ -105,7 +106,10 @@ func (l *joblog) read() (size int64, err error) {
 		if len(fields) < 9 || seq < 1 {
 			return 0, fmt.Errorf("line %d is not a job log entry; remove it or name another file", n)
 		}
-		l.entries[seq] = logged{command: strings.ReplaceAll(fields[8], "\x00", "\n"), failed: fields[6] != "0" || fields[7] != "0"}
+		l.entries[seq] = logged{
+			command: strings.ReplaceAll(fields[8], "\x00", "\n"),
+			failed:  fields[6] != "0" || fields[7] != "0",
+		}
 		l.lastSeq = max(l.lastSeq, seq)
 	}
 }
@@ -122,7 +126,8 @@ func (l *joblog) close() {
 // if one would now run a different command.
 func (l *joblog) skip(in *inputs, p *plan, stderr io.Writer) error {
 	changed := func(format string, args ...any) error {
-		return fmt.Errorf("joblog %s: %w: the command or the inputs have changed: %s; restore them, or start over without --resume and --resume-failed",
+		return fmt.Errorf("joblog %s: %w: the command or the inputs have changed: %s; "+
+			"restore them, or start over without --resume and --resume-failed",
 			l.file.Name(), model.ErrInvalid, fmt.Sprintf(format, args...))
 	}
 	var todo []record
@@ -138,9 +143,13 @@ func (l *joblog) skip(in *inputs, p *plan, stderr io.Writer) error {
 		if now := p.command.Expand(rec.inputs, seq, anySlot); ok && !sameCommand(entry.command, now) {
 			return changed("task %d was %q and is now %q", seq, entry.command, strings.ReplaceAll(now, anySlot, "{%}"))
 		}
-		if !ok || entry.failed && p.ResumeFailed {
+		runAgain := entry.failed && p.ResumeFailed
+		if !ok || runAgain {
 			todo = append(todo, rec)
-		} else if skipped++; entry.failed {
+			continue
+		}
+		skipped++
+		if entry.failed {
 			failed++
 		}
 	}

@@ -178,13 +178,16 @@ func (o Options) prepare() (*plan, error) {
 	if o.Timeout < 0 {
 		bad("timeout %s: must not be negative", o.Timeout)
 	}
-	if (o.Resume || o.ResumeFailed) && o.Joblog == "" {
+	resumes := o.Resume || o.ResumeFailed
+	if resumes && o.Joblog == "" {
 		bad("--resume and --resume-failed need --joblog FILE")
 	}
 	if o.Joblog == "-" {
 		bad("joblog -: standard output is not supported; name a file")
 	}
-	if dir := o.ResultsDir; dir == "-" || placeholders.MatchString(dir) || slices.Contains([]string{".csv", ".tsv", ".json"}, filepath.Ext(dir)) {
+	dir := o.ResultsDir
+	isTable := slices.Contains([]string{".csv", ".tsv", ".json"}, filepath.Ext(dir))
+	if dir == "-" || placeholders.MatchString(dir) || isTable {
 		bad("results %q: must be a directory; placeholders, CSV and JSON are not supported", dir)
 	}
 	if p.Name == "" {
@@ -228,7 +231,8 @@ func (p *plan) countSlots(ctx context.Context, c *client.Client) error {
 	if !slices.ContainsFunc(p.templates(), Template.usesSlot) && !strings.Contains(p.Command, "PARALLEL_JOBSLOT") {
 		return nil
 	}
-	if p.slots = p.Jobs; p.slots > 0 {
+	p.slots = p.Jobs
+	if p.slots > 0 {
 		return nil
 	}
 	reply, err := c.Workers(ctx)
@@ -239,7 +243,8 @@ func (p *plan) countSlots(ctx context.Context, c *client.Client) error {
 		p.slots += reply.Workers[i].Cores / p.Cores
 	}
 	if p.slots == 0 {
-		return fmt.Errorf("count the slots for {%%}: %w: no worker has %d cores; set --jobs", model.ErrUnavailable, p.Cores)
+		return fmt.Errorf("count the slots for {%%}: %w: no worker has %d cores; set --jobs",
+			model.ErrUnavailable, p.Cores)
 	}
 	return nil
 }
@@ -274,13 +279,16 @@ func (o *Options) directory() (string, error) {
 	case o.Chdir == PrivateDir, copies && o.Chdir == "":
 		return "", nil
 	case copies:
-		return "", fmt.Errorf("%w: --transfer and --return cannot be combined with --chdir, because they use a private directory per task", model.ErrInvalid)
+		return "", fmt.Errorf("%w: --transfer and --return cannot be combined with --chdir, "+
+			"because they use a private directory per task", model.ErrInvalid)
 	case placeholders.MatchString(o.Chdir):
-		return "", fmt.Errorf("chdir %q: %w: placeholders are not supported; start the command with cd", o.Chdir, model.ErrInvalid)
+		return "", fmt.Errorf("chdir %q: %w: placeholders are not supported; start the command with cd",
+			o.Chdir, model.ErrInvalid)
 	}
 	dir, err := filepath.Abs(o.Chdir)
 	if err != nil {
-		return "", fmt.Errorf("%w: find the current directory: %w; use --chdir with an absolute path", model.ErrInvalid, err)
+		return "", fmt.Errorf("%w: find the current directory: %w; use --chdir with an absolute path",
+			model.ErrInvalid, err)
 	}
 	return dir, nil
 }
@@ -322,7 +330,8 @@ func environment(wanted, environ []string) ([]string, error) {
 		default:
 			v, ok := lookup(environ, name)
 			if !ok {
-				errs = append(errs, fmt.Errorf("env %s: %w: not set in the local environment; use NAME=value", name, model.ErrInvalid))
+				errs = append(errs, fmt.Errorf("env %s: %w: not set in the local environment; use NAME=value",
+					name, model.ErrInvalid))
 				continue
 			}
 			out = append(out, name+"="+v)

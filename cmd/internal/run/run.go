@@ -136,8 +136,10 @@ type runner struct {
 func (r *runner) spec() model.AppSpec {
 	spec := model.AppSpec{
 		Name: r.p.Name, User: r.p.User, CoresMax: r.p.Jobs * r.p.Cores,
-		Profile:     model.Profile{Cores: r.p.Cores, MemoryMiB: r.p.MemoryMiB, Resources: r.p.Resources},
-		ProcessSpec: model.ProcessSpec{KillGraceMs: r.p.KillGraceMs, EnforceMemory: r.p.EnforceMemory, Secrets: r.p.Secrets},
+		Profile: model.Profile{Cores: r.p.Cores, MemoryMiB: r.p.MemoryMiB, Resources: r.p.Resources},
+		ProcessSpec: model.ProcessSpec{
+			KillGraceMs: r.p.KillGraceMs, EnforceMemory: r.p.EnforceMemory, Secrets: r.p.Secrets,
+		},
 	}
 	r.p.Placing.Apply(&spec)
 	return spec
@@ -191,7 +193,9 @@ func (r *runner) run(ctx context.Context) (Summary, int, error) {
 }
 
 // finish terminates the application and returns the run's exit code.
-func (r *runner) finish(ctx context.Context, e *engine, err error, stopDriver func(), driverErr <-chan error, stderr io.Writer) (int, error) {
+func (r *runner) finish(
+	ctx context.Context, e *engine, err error, stopDriver func(), driverErr <-chan error, stderr io.Writer,
+) (int, error) {
 	switch {
 	case errors.Is(err, errDriverEnded):
 		err := <-driverErr
@@ -230,7 +234,10 @@ func (r *runner) finish(ctx context.Context, e *engine, err error, stopDriver fu
 
 // end reports the application's exit and stops the driver. Failing to report is only a warning,
 // because the work is done and the cluster will time the application out.
-func (r *runner) end(ctx context.Context, stopDriver func(), driverErr <-chan error, stderr io.Writer, state model.AppState, reason string, code int) {
+func (r *runner) end(
+	ctx context.Context, stopDriver func(), driverErr <-chan error, stderr io.Writer,
+	state model.AppState, reason string, code int,
+) {
 	ctx, cancel := finishContext(ctx)
 	defer cancel()
 	stop := context.AfterFunc(ctx, stopDriver)
@@ -301,12 +308,15 @@ func (r *runner) observe(e tasksched.Event) {
 	line := ""
 	switch {
 	case e.Kind == tasksched.EventExecutorEnded && e.Tasks > 0:
-		line = fmt.Sprintf("executor %d on %s terminated with %d unfinished task(s): %s", e.Executor, e.Host, e.Tasks, e.Reason)
-	case e.Kind == tasksched.EventStartFailed, e.Kind == tasksched.EventWorkerExcluded, e.Kind == tasksched.EventTaskBlocked:
+		line = fmt.Sprintf("executor %d on %s terminated with %d unfinished task(s): %s",
+			e.Executor, e.Host, e.Tasks, e.Reason)
+	case e.Kind == tasksched.EventStartFailed, e.Kind == tasksched.EventWorkerExcluded,
+		e.Kind == tasksched.EventTaskBlocked:
 		line = e.Reason
 	}
 	if line != "" && r.lost < maxLossNotes {
-		if r.lost++; r.lost == maxLossNotes {
+		r.lost++
+		if r.lost == maxLossNotes {
 			line += "; further messages suppressed, see hearth app " + string(e.App)
 		}
 		r.losses <- line

@@ -73,13 +73,15 @@ func parsePlaceholders(s string) (Template, error) {
 	for _, m := range placeholders.FindAllStringSubmatchIndex(s, -1) {
 		p := part{text: s[m[0]:m[1]], kind: s[m[4]:m[5]]}
 		if strings.HasPrefix(p.kind, "=") {
-			return t, fmt.Errorf("%w: %s: Perl expressions are not supported; use the shell, as in x={}; echo ${x%%.*}", model.ErrInvalid, p.text)
+			return t, fmt.Errorf("%w: %s: Perl expressions are not supported; "+
+				"use the shell, as in x={}; echo ${x%%.*}", model.ErrInvalid, p.text)
 		}
 		if m[2] >= 0 {
 			var err error
 			p.position, err = strconv.Atoi(s[m[2]:m[3]])
 			if err != nil || p.position == 0 || p.kind == kindSeq || p.kind == kindSlot {
-				return t, fmt.Errorf("%w: %s is not supported: positions start at 1 and do not apply to {#} or {%%}", model.ErrInvalid, p.text)
+				return t, fmt.Errorf("%w: %s is not supported: positions start at 1 and do not apply to {#} or {%%}",
+					model.ErrInvalid, p.text)
 			}
 		}
 		t.parts = append(t.parts, part{kind: kindLiteral, text: s[end:m[0]]}, p)
@@ -97,7 +99,8 @@ func (t Template) checkPositions(n int, columns bool) error {
 		case columns && -p.position > n:
 			return fmt.Errorf("%w: %s needs %d columns, but the input has %d", model.ErrInvalid, p.text, -p.position, n)
 		case !columns && max(p.position, -p.position) > n:
-			return fmt.Errorf("%w: %s refers to input source %d, but only %d given; add a list after ::: or split inputs with --colsep",
+			return fmt.Errorf("%w: %s refers to input source %d, but only %d given; "+
+				"add a list after ::: or split inputs with --colsep",
 				model.ErrInvalid, p.text, p.position, n)
 		}
 	}
@@ -129,7 +132,8 @@ func (t Template) Expand(inputs []string, seq int, slot string) string {
 				if i > 0 {
 					b.WriteByte(' ')
 				}
-				if in = transform(p.kind, in); t.quote {
+				in = transform(p.kind, in)
+				if t.quote {
 					in = Quote(in)
 				}
 				b.WriteString(in)
@@ -193,9 +197,8 @@ func withoutExt(s string) string {
 // Quote quotes s as a single POSIX shell word. It spells the word as GNU parallel does, so that
 // either program can resume the other's job log.
 func Quote(s string) string {
-	special := func(r rune) bool {
-		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("_+./-", r))
-	}
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_+./-"
+	special := func(r rune) bool { return !strings.ContainsRune(plain, r) }
 	switch {
 	case s == "":
 		return "''"

@@ -41,7 +41,8 @@ func newTransfer(send, returns []string) (transfer, error) {
 		t.returns, errs = append(t.returns, tmpl), append(errs, err)
 	}
 	if n := fileBytes(t.shared); n > tasksched.MaxTaskFileBytes {
-		errs = append(errs, fmt.Errorf("transfer: %w: %d bytes for each task, the limit is %d", model.ErrInvalid, n, tasksched.MaxTaskFileBytes))
+		errs = append(errs, fmt.Errorf("transfer: %w: %d bytes for each task, the limit is %d",
+			model.ErrInvalid, n, tasksched.MaxTaskFileBytes))
 	}
 	return t, errors.Join(errs...)
 }
@@ -65,7 +66,8 @@ func (t *transfer) returnNames(inputs []string, seq int, slot string) ([]string,
 	for _, tmpl := range t.returns {
 		name := tmpl.Expand(inputs, seq, slot)
 		if !filepath.IsLocal(name) {
-			return nil, fmt.Errorf("return %q: %w: must be a relative path below the current directory", name, model.ErrInvalid)
+			return nil, fmt.Errorf("return %q: %w: must be a relative path below the current directory",
+				name, model.ErrInvalid)
 		}
 		names = append(names, filepath.Clean(name))
 	}
