@@ -122,7 +122,7 @@ public class HearthEventLog implements SparkPlugin, DriverPlugin {
 
     /**
      * Each SparkContext also starts a file. The worker reads this many: see maxRotatedSegments in
-     * logs.go.
+     * the Go code.
      */
     static final int MAX_FILES = 100;
 

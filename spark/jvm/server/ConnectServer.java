@@ -199,7 +199,7 @@ public class ConnectServer {
     return stopping;
   }
 
-  /** Activity.Idle in heartbeat.go. */
+  /** Activity.Idle in package spark/connect. */
   private static synchronized long idleForMs() {
     long ms = msSince(lastBusyNanos);
     return calls == 0 && ms >= LEAVE_IDLE_MS && (used || msSince(startDeadlineNanos) >= 0L)
@@ -339,7 +339,7 @@ public class ConnectServer {
     }
   }
 
-  /** Counts the calls to Spark's listener, and handles the masters' heartbeats (heartbeat.go). */
+  /** Counts the calls to Spark's listener, and handles the heartbeats of package spark/connect. */
   public static class Calls implements ServerInterceptor, Context.CancellationListener {
     public ServerCall.Listener interceptCall(
         ServerCall call, Metadata headers, ServerCallHandler next) {

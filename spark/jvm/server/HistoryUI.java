@@ -63,7 +63,7 @@ public class HistoryUI {
       int port = new Relay().listen(site.get("spark.driver.bindAddress"));
       watchdog.cancel();
       addRequests(0);
-      // For HistoryPort in history.go.
+      // For HistoryPort in package spark/connect.
       System.out.println("The History Server listens on port " + port);
       while (idleMs() < Long.parseLong(args[1])) {
         Thread.sleep(500L);
@@ -214,7 +214,7 @@ public class HistoryUI {
         response.setHeader("Hearth-Idle", HistoryUI.idleMs() + "ms");
       } else {
         if (!HistoryUI.notice.isEmpty()) {
-          response.setHeader("Hearth-Notice", HistoryUI.notice); // noticeHeader in proxy_history.go
+          response.setHeader("Hearth-Notice", HistoryUI.notice); // noticeHeader in package web
         }
         HistoryUI.addRequests(1);
         try {

@@ -21,7 +21,7 @@ class Relay extends ChannelInitializer {
   /** Ends the calls of a master that has lost power. The others send heartbeats. */
   static final int SILENCE_SECONDS = 45;
 
-  /** Sent in place of HTTP/2 until Spark has started, like stillStarting in transport.go. */
+  /** Sent in place of HTTP/2 until Spark has started, like stillStarting in spark/connect. */
   static final byte STILL_STARTING = (byte) 'S';
 
   /** The port of Spark's listener, or 0 until Spark has started. */
@@ -29,7 +29,7 @@ class Relay extends ChannelInitializer {
 
   SslContext tls;
 
-  /** Derives the masters' token from this attempt's secret, like serverToken in transport.go. */
+  /** Derives the masters' token from this attempt's secret, like serverToken in spark/connect. */
   static String deriveToken() throws Exception {
     String secret =
         new String(

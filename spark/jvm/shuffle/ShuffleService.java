@@ -35,7 +35,7 @@ import org.apache.spark.util.Utils;
 /**
  * Runs Spark's external shuffle service for users who do not trust each other. Spark's own main
  * method listens on all addresses, has one secret, opens the paths that clients name, and never
- * forgets an application. Here, the worker's grant (GrantFile in shuffle.go) gives each application
+ * forgets an application. Here, the worker's grant (launch.GrantFile in Go) gives each application
  * a secret and directories, and no path below those directories may contain a symbolic link.
  */
 public class ShuffleService {
