@@ -202,7 +202,7 @@ linters:
         - pattern: ^fmt\.Print(f|ln)?$
           msg: write to the stream that was handed in
     funlen:
-      lines: 70
+      lines: 100
       statements: -1
       ignore-comments: true
     godox:
@@ -241,6 +241,9 @@ linters:
         - name: errorf
         - name: increment-decrement
         - name: indent-error-flow
+        # For product code. Tests have the wider limit of lll.
+        - name: line-length-limit
+          arguments: [120]
         - name: range
         - name: receiver-naming
         - name: superfluous-else
@@ -277,6 +280,9 @@ linters:
         text: exported|unexported-return
       - path: _test\.go$
         linters: [exhaustive]
+      - path: _test\.go$|^test/
+        linters: [revive]
+        text: line-length-limit
       # Scope of the forbidigo rules.
       - path-except: (^|/)(fsm|scheduler)/
         linters: [forbidigo]

@@ -2,5 +2,5 @@
 // forbidden imports and exclusive imports. It also checks package comments, go.mod, fuzz coverage
 // of listeners, references to tests in the docs and the Makefile, and that every test is in a tier.
 //
-// Style is checked separately; see .golangci.yml.
+// It keeps conditions in product code plain. The rest of the style is in .golangci.yml.
 package archtest

@@ -19,7 +19,8 @@ func TestDocs_NamedTestsExist(t *testing.T) {
 	tests[""] = append(tests[""], "TestSim")                           // the prefix of simulations
 	documents, _ := filepath.Glob(filepath.Join(root, "docs", "*.md")) // the patterns are valid
 	nested, _ := filepath.Glob(filepath.Join(root, "docs", "*", "*.md"))
-	for _, path := range append(documents, nested...) {
+	designs, _ := filepath.Glob(filepath.Join(root, "*", "*", "DESIGN.md"))
+	for _, path := range slices.Concat(documents, nested, designs) {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
