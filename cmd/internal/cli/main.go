@@ -36,7 +36,8 @@ func execute(ctx context.Context, args []string, s cmdutil.Streams) int {
 	var helpErr error // cobra's help function cannot return one
 	help := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
-		if helpErr = unknownSubcommand(cmd); helpErr == nil {
+		helpErr = unknownSubcommand(cmd)
+		if helpErr == nil {
 			help(cmd, args)
 		}
 	})
@@ -54,7 +55,8 @@ func execute(ctx context.Context, args []string, s cmdutil.Streams) int {
 			_, _ = fmt.Fprintln(s.Err, "hearth: "+safetext.Lines(line))
 		}
 		if errors.Is(err, model.ErrUnavailable) && errors.Is(err, context.DeadlineExceeded) {
-			_, _ = fmt.Fprintln(s.Err, "hearth: no response from any master; check that they are running and reachable. "+
+			_, _ = fmt.Fprintln(s.Err, "hearth: no response from any master; "+
+				"check that they are running and reachable. "+
 				"To select a cluster, use `hearth login FILE`, or --masters and, with TLS, --tls-dir")
 		}
 	}
@@ -115,13 +117,18 @@ func addCommands(root *cobra.Command, s cmdutil.Streams) {
 	worker := daemon.NewWorker(s)
 	worker.AddCommand(operator.NewDrain(s), operator.NewUndrain(s))
 
-	group("start", "Start a cluster:", dev.NewDemo(s), operator.NewCluster(s), daemon.NewMaster(s), worker)
-	group("run", "Run applications:", app.NewRun(s), app.NewSubmit(s), app.NewDriver(s), app.NewSpark(s), app.NewWait(s), app.NewKill(s))
-	group("inspect", "Inspect applications:", app.NewApps(s), app.NewApp(s), app.NewDrivers(s), app.NewHistory(s), app.NewUsage(s),
+	group("start", "Start a cluster:",
+		dev.NewDemo(s), operator.NewCluster(s), daemon.NewMaster(s), worker)
+	group("run", "Run applications:",
+		app.NewRun(s), app.NewSubmit(s), app.NewDriver(s), app.NewSpark(s), app.NewWait(s), app.NewKill(s))
+	group("inspect", "Inspect applications:",
+		app.NewApps(s), app.NewApp(s), app.NewDrivers(s), app.NewHistory(s), app.NewUsage(s),
 		app.NewLogs(s), app.NewQueue(s), app.NewWhy(s))
-	group("operate", "Operate a cluster:", operator.NewStatus(s), operator.NewWorkers(s), operator.NewDrain(s), operator.NewUndrain(s),
+	group("operate", "Operate a cluster:",
+		operator.NewStatus(s), operator.NewWorkers(s), operator.NewDrain(s), operator.NewUndrain(s),
 		operator.NewQueues(s), operator.NewSettings(s), operator.NewOperator(s), dev.NewSimulate(s))
-	group("secure", "Secure a cluster:", operator.NewCA(s), operator.NewToken(s), operator.NewSecret(s), operator.NewAudit(s),
+	group("secure", "Secure a cluster:",
+		operator.NewCA(s), operator.NewToken(s), operator.NewSecret(s), operator.NewAudit(s),
 		operator.NewUser(s), operator.NewGroup(s), operator.NewLogin(s), operator.NewLogout(s))
 	root.AddCommand(newVersion(s), daemon.NewSupervisor(s), daemon.NewExecutor(s))
 }

@@ -78,7 +78,8 @@ func (im image) root() ([]byte, error) {
 	t.file("THIRD-PARTY-LICENSES", 0o644, licenses)
 	t.dir("etc/", 0o755, 0)
 	t.file("etc/group", 0o644, []byte("root:x:0:\n"+imageUser+":x:"+id+":\n"))
-	t.file("etc/passwd", 0o644, []byte("root:x:0:0:root:/:/nologin\n"+imageUser+":x:"+id+":"+id+":Hearth:"+imageHome+":/nologin\n"))
+	t.file("etc/passwd", 0o644, []byte("root:x:0:0:root:/:/nologin\n"+
+		imageUser+":x:"+id+":"+id+":Hearth:"+imageHome+":/nologin\n"))
 	t.dir("tmp/", 0o1777, 0)
 	t.dir("usr/", 0o755, 0)
 	t.dir("usr/bin/", 0o755, 0)
@@ -102,7 +103,8 @@ func (im image) build(root []byte) (v1.Image, error) {
 		return nil, err
 	}
 	base = mutate.ConfigMediaType(mutate.MediaType(base, types.OCIManifestSchema1), types.OCIConfigJSON)
-	return mutate.Append(base, mutate.Addendum{Layer: layer, History: v1.History{Created: v1.Time{Time: im.at}, CreatedBy: "make -C deploy package"}})
+	history := v1.History{Created: v1.Time{Time: im.at}, CreatedBy: "make -C deploy package"}
+	return mutate.Append(base, mutate.Addendum{Layer: layer, History: history})
 }
 
 // ociArchive returns the image as a tar file in the OCI image layout.
@@ -182,12 +184,14 @@ func (im image) labels() map[string]string {
 // dockerfile returns a Dockerfile that builds an equivalent image from rootfs.tar.
 func (im image) dockerfile() []byte {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "# docker build -t hearth:%s .\nFROM scratch\nADD rootfs.tar /\nENV PATH=/usr/bin\nUSER %d:%d\nWORKDIR %s\nVOLUME %s\n",
+	fmt.Fprintf(&b, "# docker build -t hearth:%s .\nFROM scratch\nADD rootfs.tar /\n"+
+		"ENV PATH=/usr/bin\nUSER %d:%d\nWORKDIR %s\nVOLUME %s\n",
 		im.version, imageUID, imageUID, imageHome, imageHome)
 	for _, p := range ports() {
 		fmt.Fprintf(&b, "EXPOSE %s\n", p)
 	}
-	fmt.Fprintf(&b, "LABEL org.opencontainers.image.version=%q\nENTRYPOINT [\"/usr/bin/hearth\"]\nCMD [\"--help\"]\n", im.version)
+	fmt.Fprintf(&b, "LABEL org.opencontainers.image.version=%q\n"+
+		"ENTRYPOINT [\"/usr/bin/hearth\"]\nCMD [\"--help\"]\n", im.version)
 	return b.Bytes()
 }
 
@@ -218,7 +222,8 @@ func (t *archive) add(h tar.Header, data []byte) {
 		return
 	}
 	h.ModTime, h.Format = t.at, tar.FormatUSTAR
-	if t.err = t.w.WriteHeader(&h); t.err == nil {
+	t.err = t.w.WriteHeader(&h)
+	if t.err == nil {
 		_, t.err = t.w.Write(data)
 	}
 }

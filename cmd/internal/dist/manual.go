@@ -91,7 +91,8 @@ func dashed(cmd *cobra.Command) string {
 
 // configurationPage converts the configuration reference to hearth.hcl(5).
 func configurationPage(markdown []byte, version string, at time.Time) []byte {
-	title := fmt.Sprintf("%% \"HEARTH.HCL\" \"5\" %q %q %q\n\n# NAME\n\nhearth.hcl - settings of Hearth's masters, workers and clients\n\n",
+	title := fmt.Sprintf("%% \"HEARTH.HCL\" \"5\" %q %q %q\n\n# NAME\n\n"+
+		"hearth.hcl - settings of Hearth's masters, workers and clients\n\n",
 		at.Format("Jan 2006"), "hearth "+version, "Hearth")
 	return md2man.Render(append([]byte(title), markdown...))
 }

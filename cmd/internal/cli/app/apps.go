@@ -33,9 +33,10 @@ func NewApps(s cmdutil.Streams) *cobra.Command {
 		Example: "  hearth apps --all -o json",
 		Args:    cobra.NoArgs,
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "include recently terminated applications, newest first; see also hearth history")
+	cmd.Flags().BoolVar(&all, "all", false,
+		"include recently terminated applications, newest first; see also hearth history")
 	user := cmdutil.BindUser(cmd, "only applications of this user")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		r, err := c.Apps(ctx, api.AppsRequest{Ended: all})
 		if err != nil {
 			return nil, nil, err
@@ -44,7 +45,8 @@ func NewApps(s cmdutil.Streams) *cobra.Command {
 		r.Apps = slices.DeleteFunc(r.Apps, func(x api.AppView) bool { return user.Excludes(x.User) })
 		v := AppsView{Version: api.ViewVersion, Staleness: r.Staleness, Apps: r.Apps}
 		return v, func(w io.Writer) error { return cmdutil.AppsTable(w, v.Apps) }, nil
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 // NewApp returns the `hearth app` command.
@@ -57,7 +59,7 @@ terminated ones. ID may be any unique prefix.`,
 		Example: "  hearth app app-20261130061500-0003",
 		Args:    cobra.ExactArgs(1),
 	}
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		if model.IsDriver(model.AppID(args[0])) {
 			return nil, nil, cmdutil.Usagef("%s is a driver; use hearth driver status %s", args[0], args[0])
 		}
@@ -66,7 +68,8 @@ terminated ones. ID may be any unique prefix.`,
 			return nil, nil, err
 		}
 		return v, func(w io.Writer) error { return appTable(w, v) }, nil
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 func appTable(w io.Writer, v api.AppView) error {
@@ -78,7 +81,8 @@ func appTable(w io.Writer, v api.AppView) error {
 		cmdutil.OrDash(v.User), cmdutil.OrDash(v.SubmittedAt), cmdutil.OrDash(v.StartedAt), cmdutil.OrDash(v.EndedAt))
 	if !v.Evicted {
 		_, _ = fmt.Fprintf(w, "cores       %d granted, %s\n", v.Cores, formatCoreLimit(v.CoresMax))
-		_, _ = fmt.Fprintf(w, "executors   %d live, %d running, target %s, %d MiB each\n", v.Live, v.Running, formatTarget(v.Target), v.MemoryMiB)
+		_, _ = fmt.Fprintf(w, "executors   %d live, %d running, target %s, %d MiB each\n",
+			v.Live, v.Running, formatTarget(v.Target), v.MemoryMiB)
 		if sum := v.Overhead.Explain(v.MemoryMiB); sum != "" {
 			_, _ = fmt.Fprintf(w, "memory      %s\n", sum)
 		}
@@ -98,7 +102,8 @@ func appTable(w io.Writer, v api.AppView) error {
 		}
 		_, _ = fmt.Fprintf(w, "retries     %d %s\n", j.Retries, scope)
 		if j.Failed > 0 {
-			_, _ = fmt.Fprintf(w, "failed      %d of %d: index %s\n", j.Failed, v.Completions, model.FormatIndexes(j.FailedIndexes, j.Failed))
+			_, _ = fmt.Fprintf(w, "failed      %d of %d: index %s\n",
+				j.Failed, v.Completions, model.FormatIndexes(j.FailedIndexes, j.Failed))
 		}
 	}
 	if v.Terminal {

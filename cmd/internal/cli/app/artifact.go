@@ -42,7 +42,8 @@ func parseArtifact(ctx context.Context, text string) (model.Artifact, error) {
 	}
 	for name := range options {
 		if name != "sha256" && name != "name" {
-			return model.Artifact{}, fmt.Errorf("%w: unknown URL fragment option %q; want sha256=DIGEST or name=PATH", model.ErrInvalid, name)
+			return model.Artifact{}, fmt.Errorf("%w: unknown URL fragment option %q; want sha256=DIGEST or name=PATH",
+				model.ErrInvalid, name)
 		}
 	}
 	u.Fragment = ""
@@ -56,7 +57,8 @@ func parseArtifact(ctx context.Context, text string) (model.Artifact, error) {
 	if a.SHA256 == "" {
 		ctx, cancel := context.WithTimeout(ctx, artifactTimeout)
 		defer cancel()
-		if a.SHA256, err = digestOf(ctx, u); err != nil {
+		a.SHA256, err = digestOf(ctx, u)
+		if err != nil {
 			return model.Artifact{},
 				fmt.Errorf("compute digest of %s (append #sha256=DIGEST if it is not readable from this machine): %w",
 					model.RedactURL(a.URL), model.RedactURLError(err))

@@ -35,7 +35,8 @@ before executors.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newDriverSubmit(s), newDriverList(s), newDriverStatus(s), newDriverWait(s), newDriverKill(s), newDriverKillAll(s), newDriverLogs(s))
+	cmd.AddCommand(newDriverSubmit(s), newDriverList(s), newDriverStatus(s), newDriverWait(s),
+		newDriverKill(s), newDriverKillAll(s), newDriverLogs(s))
 	return cmd
 }
 
@@ -48,9 +49,10 @@ func newDriverList(s cmdutil.Streams) *cobra.Command {
 		Example: "  hearth driver list --all -o json",
 		Args:    cobra.NoArgs,
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "include recently terminated drivers, newest first; see also hearth history")
+	cmd.Flags().BoolVar(&all, "all", false,
+		"include recently terminated drivers, newest first; see also hearth history")
 	user := cmdutil.BindUser(cmd, "only drivers of this user")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		r, err := c.Drivers(ctx, api.DriversRequest{Ended: all})
 		if err != nil {
 			return nil, nil, err
@@ -59,7 +61,8 @@ func newDriverList(s cmdutil.Streams) *cobra.Command {
 		r.Drivers = slices.DeleteFunc(r.Drivers, func(x api.DriverView) bool { return user.Excludes(x.User) })
 		v := DriversView{Version: api.ViewVersion, Staleness: r.Staleness, Drivers: r.Drivers}
 		return v, func(w io.Writer) error { return driversTable(w, v.Drivers) }, nil
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 // NewDrivers returns `hearth drivers`, a shortcut for `hearth driver list`.
@@ -71,7 +74,8 @@ func NewDrivers(s cmdutil.Streams) *cobra.Command {
 }
 
 func driversTable(w io.Writer, list []api.DriverView) error {
-	t := cmdutil.NewTable(w, "DRIVER", "NAME", "USER", "STATE", "ATTEMPT", "WORKER", "CORES", "MIB", "SUPERVISE", "SUBMITTED", "REASON")
+	t := cmdutil.NewTable(w, "DRIVER", "NAME", "USER", "STATE", "ATTEMPT", "WORKER",
+		"CORES", "MIB", "SUPERVISE", "SUBMITTED", "REASON")
 	for _, d := range list {
 		t.Row(d.ID, d.Name, cmdutil.OrDash(d.User), d.State, d.Attempt, workerCell(d.Worker, d.WorkerName),
 			d.Cores, d.MemoryMiB, d.Supervise, d.SubmittedAt, cmdutil.OrDash(d.Reason))
@@ -88,13 +92,14 @@ ID may be any unique prefix.`,
 		Example: "  hearth driver status driver-20261130061500-0003",
 		Args:    cobra.ExactArgs(1),
 	}
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		v, err := c.Driver(ctx, args[0])
 		if err != nil {
 			return nil, nil, err
 		}
 		return v, func(w io.Writer) error { return driverTable(w, v) }, nil
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 func driverTable(w io.Writer, v api.DriverView) error {
@@ -147,7 +152,8 @@ func driverTable(w io.Writer, v api.DriverView) error {
 		if e.Terminal && e.ExitCode >= 0 {
 			code = fmt.Sprint(e.ExitCode)
 		}
-		t.Row(e.ID, e.State, workerCell(e.Worker, e.WorkerName), e.PID, code, e.Signal, e.PlacedAt, cmdutil.OrDash(e.EndedAt), cmdutil.OrDash(e.Reason))
+		t.Row(e.ID, e.State, workerCell(e.Worker, e.WorkerName), e.PID, code, e.Signal,
+			e.PlacedAt, cmdutil.OrDash(e.EndedAt), cmdutil.OrDash(e.Reason))
 	}
 	return t.Flush()
 }

@@ -56,7 +56,8 @@ func (f *driverFlags) bind(cmd *cobra.Command) {
 	fs.StringVar(&f.queue, "queue", "", "queue of the driver and its applications (default: "+model.QueueDefault+")")
 	fs.StringArrayVar(&f.resources, "resource", nil, "custom resource for the driver, as NAME=AMOUNT (repeatable)")
 	fs.StringArrayVar(&f.require, "require", nil, "required worker label as NAME=VALUE (repeatable)")
-	fs.StringArrayVar(&f.artifacts, "artifact", nil, "file for the worker to download, as URL[#sha256=DIGEST&name=PATH] (repeatable)")
+	fs.StringArrayVar(&f.artifacts, "artifact", nil,
+		"file for the worker to download, as URL[#sha256=DIGEST&name=PATH] (repeatable)")
 	fs.BoolVar(&f.supervise, "supervise", false, "restart the driver if it fails or its worker is lost")
 	f.bindProcess(cmd, "driver", "a private directory")
 }
@@ -85,11 +86,17 @@ func (f *driverFlags) spec(ctx context.Context, s cmdutil.Streams, argv []string
 	artifacts, err := parseArtifacts(ctx, f.artifacts)
 	ps.add(err)
 	spec := model.DriverSpec{
-		Name: w.name, User: client.UserName(), Cores: f.cores, MemoryMiB: w.memory, Resources: resources, Supervise: f.supervise,
+		Name:        w.name,
+		User:        client.UserName(),
+		Cores:       f.cores,
+		MemoryMiB:   w.memory,
+		Resources:   resources,
+		Supervise:   f.supervise,
 		Queue:       f.queue,
 		ProcessSpec: w.process,
 	}
-	spec.Require, spec.Artifacts = require, append(artifacts, spec.Artifacts...)
+	spec.Require = require
+	spec.Artifacts = append(artifacts, spec.Artifacts...)
 	if err := ps.usageError(spec.Validate); err != nil {
 		return model.DriverSpec{}, err
 	}

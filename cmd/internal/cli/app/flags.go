@@ -55,26 +55,32 @@ func (f *workFlags) bind(cmd *cobra.Command, kind string) {
 	fs.BoolVarP(&f.follow, "follow", "f", false, "like --wait, and stream the output; the ID goes to stderr")
 	f.python = bindPython(fs)
 	fs.BoolVar(&f.detach, "detach", false, "return without waiting for placement")
-	fs.BoolVar(&f.killOnInterrupt, "kill-on-interrupt", false, "kill the "+kind+" if this command gets SIGINT or SIGTERM")
+	fs.BoolVar(&f.killOnInterrupt, "kill-on-interrupt", false,
+		"kill the "+kind+" if this command gets SIGINT or SIGTERM")
 }
 
 // bindProcess registers the flags of model.ProcessSpec. defaultDir describes the default of --chdir.
 func (f *workFlags) bindProcess(cmd *cobra.Command, kind, defaultDir string) {
 	fs := cmd.Flags()
-	fs.StringArrayVar(&f.env, "env", nil, "environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
+	fs.StringArrayVar(&f.env, "env", nil,
+		"environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
 	fs.StringArrayVar(&f.secrets, "secret", nil, secretUsage)
 	fs.StringVar(&f.chdir, "chdir", "", "working directory on the worker (default: "+defaultDir+")")
-	fs.StringArrayVar(&f.files, "file", nil, "local file to copy to the directory of each process, as PATH[:NAME] (repeatable)")
+	fs.StringArrayVar(&f.files, "file", nil,
+		"local file to copy to the directory of each process, as PATH[:NAME] (repeatable)")
 	fs.StringVar(&f.disconnect, "disconnect", string(model.DisconnectKeep), disconnectUsage)
 	fs.DurationVar(&f.maxRuntime, "max-runtime", 0, "fail the "+kind+" this long after submission (default: no limit)")
 	fs.StringVar(&f.killGrace, "kill-grace", "", killGraceUsage)
 	fs.BoolVar(&f.enforceMemory, "enforce-memory", false, enforceMemoryHelp)
-	fs.IntVar(&f.maxFailures, "max-failures", 0, "stop restarting a service or supervised driver after this many failures (default: no limit)")
+	fs.IntVar(&f.maxFailures, "max-failures", 0,
+		"stop restarting a service or supervised driver after this many failures (default: no limit)")
 }
 
 const (
-	secretUsage      = "secret to pass, as VARIABLE=NAME, or file:VARIABLE=NAME for the path of a private file (repeatable)"
-	sparkSecretUsage = "secret for the driver and executors, as VARIABLE=NAME, file:VARIABLE=NAME or spark.PROPERTY=NAME (repeatable)"
+	secretUsage = "secret to pass, as VARIABLE=NAME, " +
+		"or file:VARIABLE=NAME for the path of a private file (repeatable)"
+	sparkSecretUsage = "secret for the driver and executors, " +
+		"as VARIABLE=NAME, file:VARIABLE=NAME or spark.PROPERTY=NAME (repeatable)"
 )
 
 // hintSecrets warns about passwords that the masters would store unencrypted.
@@ -96,7 +102,8 @@ func addSecrets(props map[string]string, flags []string) error {
 
 const killGraceUsage = "`duration` between SIGTERM and SIGKILL (default: the setting kill_grace)"
 
-const disconnectUsage = "policy if a worker loses the leader: keep (continue, except a supervised driver whose host is cut off) " +
+const disconnectUsage = "policy if a worker loses the leader: " +
+	"keep (continue, except a supervised driver whose host is cut off) " +
 	"or singleton (stop before a replacement starts)"
 
 // work holds the parsed workFlags.
@@ -115,7 +122,9 @@ func (f *workFlags) check(ps *problems) {
 	if f.killOnInterrupt && f.detach {
 		ps.add(errors.New("--kill-on-interrupt and --detach are mutually exclusive"))
 	}
-	if f.follow && (f.detach || f.out.Format == cmdutil.FormatJSON) {
+	printsJSON := f.out.Format == cmdutil.FormatJSON
+	conflictsWithFollow := f.detach || printsJSON
+	if f.follow && conflictsWithFollow {
 		ps.add(errors.New("--follow cannot be combined with --detach or -o json"))
 	}
 }
@@ -135,9 +144,14 @@ func (f *workFlags) read(s cmdutil.Streams, argv []string, ps *problems) work {
 		ps.add(wrapFlag("--chdir", err))
 	}
 	w := work{name: f.name, memory: memory, process: model.ProcessSpec{
-		Command: model.Command{Argv: argv, Env: env, Dir: dir}, Files: f.local.inline, Artifacts: f.local.artifacts,
-		Disconnect: model.DisconnectPolicy(f.disconnect), MaxRuntimeMs: f.maxRuntime.Milliseconds(), EnforceMemory: f.enforceMemory,
-		MaxFailures: f.maxFailures, Python: f.python.spec(),
+		Command:       model.Command{Argv: argv, Env: env, Dir: dir},
+		Files:         f.local.inline,
+		Artifacts:     f.local.artifacts,
+		Disconnect:    model.DisconnectPolicy(f.disconnect),
+		MaxRuntimeMs:  f.maxRuntime.Milliseconds(),
+		EnforceMemory: f.enforceMemory,
+		MaxFailures:   f.maxFailures,
+		Python:        f.python.spec(),
 	}}
 	w.process.Secrets, err = model.ParseSecrets(f.secrets...)
 	ps.add(wrapFlag("--secret", err))
@@ -176,9 +190,9 @@ func (ps *problems) add(err error) {
 
 // usageError returns the collected errors as one usage error. It calls validate only if there are
 // none, because validate would repeat them.
-func (ps *problems) usageError(whole func() error) error {
+func (ps *problems) usageError(validate func() error) error {
 	if len(*ps) == 0 {
-		ps.add(whole())
+		ps.add(validate())
 	}
 	if err := errors.Join(*ps...); err != nil {
 		return &cmdutil.ExitError{Code: cmdutil.ExitUsage, Err: err}
@@ -188,7 +202,7 @@ func (ps *problems) usageError(whole func() error) error {
 
 // checkRuntime rejects negative durations and those that truncate to 0 ms, which means no limit.
 func checkRuntime(d time.Duration) error {
-	if d < 0 || d > 0 && d < time.Millisecond {
+	if d != 0 && d < time.Millisecond {
 		return fmt.Errorf("--max-runtime %s: must be at least 1ms, or 0 for no limit", d)
 	}
 	return nil
@@ -220,7 +234,8 @@ func passEnv(list, own []string) ([]string, error) {
 		found := false
 		for _, o := range own {
 			if name, _, _ := strings.Cut(o, "="); name == e {
-				out, found = append(out, o), true
+				out = append(out, o)
+				found = true
 			}
 		}
 		if !found {

@@ -36,13 +36,21 @@ type selection struct {
 	only  bool
 }
 
+func (s selection) includes(id model.ExecutorID) bool {
+	if s.only {
+		return id == s.first
+	}
+	return id >= s.first
+}
+
 // pick returns the selected executors that are not in seen, by ID, and adds them to it. Evicted
 // executors have no worker.
 func (s selection) pick(p progress, seen map[model.ExecutorID]bool) []api.ExecutorView {
 	var out []api.ExecutorView
 	add := func(e api.ExecutorView) {
-		if !seen[e.ID] && (e.ID == s.first || e.ID > s.first && !s.only) {
-			seen[e.ID], out = true, append(out, e)
+		if s.includes(e.ID) && !seen[e.ID] {
+			seen[e.ID] = true
+			out = append(out, e)
 		}
 	}
 	listed := make(map[model.ExecutorID]bool, len(p.executors))
@@ -91,7 +99,9 @@ func (w workload[V]) follow(ctx context.Context, c waiter, out *logPrinter, id s
 			if chosen.only && p.terminal && len(f.seen) == 0 {
 				return fmt.Errorf("%w: executor %s/%d", model.ErrNotFound, id, chosen.first)
 			}
-			if len(f.active) == 0 && (p.terminal || chosen.only && len(f.seen) > 0) {
+			foundTheOnlyOne := chosen.only && len(f.seen) > 0
+			noMoreToCome := p.terminal || foundTheOnlyOne
+			if noMoreToCome && len(f.active) == 0 {
 				return nil
 			}
 			if err := retry.Sleep(ctx, followPause); err != nil {
@@ -137,7 +147,8 @@ func (f *follower) update(ctx context.Context, p progress, tail int64) {
 	}
 	for id, x := range f.active {
 		e := api.ExecutorView{App: model.AppID(p.id), ID: id, Terminal: true} // evicted, unless listed
-		if i, ok := slices.BinarySearchFunc(p.executors, id, func(e api.ExecutorView, id model.ExecutorID) int { return cmp.Compare(e.ID, id) }); ok {
+		byID := func(e api.ExecutorView, id model.ExecutorID) int { return cmp.Compare(e.ID, id) }
+		if i, ok := slices.BinarySearchFunc(p.executors, id, byID); ok {
 			e = p.executors[i]
 		}
 		if !e.Terminal {
@@ -153,8 +164,10 @@ func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, ta
 	x := &followed{exited: make(chan struct{}), printed: make(chan struct{})}
 	f.active[e.ID] = x
 	var previous *followed // the attempt whose output comes first
-	if e.Worker != "" && (p.job || model.IsDriver(e.App)) {
-		previous, f.latest[e.JobIndex] = f.latest[e.JobIndex], x
+	hasAttempts := p.job || model.IsDriver(e.App)
+	if hasAttempts && e.Worker != "" {
+		previous = f.latest[e.JobIndex]
+		f.latest[e.JobIndex] = x
 	}
 	slots := f.slots[e.Worker]
 	if slots == nil {
@@ -177,7 +190,8 @@ func (f *follower) start(ctx context.Context, p progress, e api.ExecutorView, ta
 			case pool <- struct{}{}:
 			default:
 				if !p.job && !e.Terminal {
-					f.out.noticef("warning: already following %d executors%s; %s has to wait", cap(pool), where, refOf(e))
+					f.out.noticef("warning: already following %d executors%s; %s has to wait",
+						cap(pool), where, refOf(e))
 				}
 				pool <- struct{}{} // holders return when ctx is canceled
 			}

@@ -36,10 +36,11 @@ history. The commands app, wait, why and logs accept the full ID of a workload i
 	cmd.Flags().Var((*cmdutil.UserFlag)(&req.User), "user", "only workloads of this user")
 	cmd.Flags().StringVar(&req.Name, "name", "", "only workloads whose name contains this text")
 	cmd.Flags().StringVar(&req.Queue, "queue", "", "only applications and drivers in this queue")
-	cmd.Flags().StringVar(&req.State, "state", "", "only workloads in this state: finished, failed, killed, unknown or error")
+	cmd.Flags().StringVar(&req.State, "state", "",
+		"only workloads in this state: finished, failed, killed, unknown or error")
 	cmd.Flags().Var(&since, "since", "only workloads that terminated within this duration, such as 12h or 7d")
 	cmd.Flags().IntVar(&limit, "limit", 100, "maximum number of records; 0 means all")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		if limit < 0 {
 			return nil, nil, cmdutil.Usagef("--limit must not be negative")
 		}
@@ -56,7 +57,8 @@ history. The commands app, wait, why and logs accept the full ID of a workload i
 			defer noteTruncation(s.Err, v, req)
 			return historyTable(w, v.Records)
 		}, nil
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 const day = 24 * time.Hour
@@ -112,14 +114,17 @@ func readHistory(ctx context.Context, c *cmdutil.Session, req api.HistoryRequest
 func noteTruncation(w io.Writer, v api.HistoryView, req api.HistoryRequest) {
 	switch {
 	case v.More:
-		_, _ = fmt.Fprintf(w, "hearth: showing the latest %d records, and more match; use --limit 0 for all\n", len(v.Records))
+		_, _ = fmt.Fprintf(w, "hearth: showing the latest %d records, and more match; use --limit 0 for all\n",
+			len(v.Records))
 	case v.Full && model.RFC3339(req.SinceMs) < v.OldestAt:
-		_, _ = fmt.Fprintf(w, "hearth: the history is full and begins at %s; to keep more, raise the setting history_max_records\n", v.OldestAt)
+		_, _ = fmt.Fprintf(w, "hearth: the history is full and begins at %s; "+
+			"to keep more, raise the setting history_max_records\n", v.OldestAt)
 	}
 }
 
 func historyTable(w io.Writer, records []api.HistoryRecordView) error {
-	t := cmdutil.NewTable(w, "ID", "NAME", "USER", "STATE", "EXIT", "ENDED", "ELAPSED", "CORE SECONDS", "GIB SECONDS", "REASON")
+	t := cmdutil.NewTable(w, "ID", "NAME", "USER", "STATE", "EXIT", "ENDED", "ELAPSED",
+		"CORE SECONDS", "GIB SECONDS", "REASON")
 	for _, rec := range records {
 		t.Row(rec.ID, rec.Name, rec.User, rec.State, model.FormatExitCode(rec.ExitCode), rec.EndedAt,
 			age(rec.ElapsedMs), seconds(rec.CoreMs), seconds(rec.MemoryMiBMs/1024), rec.Reason)
@@ -142,9 +147,11 @@ type accounting struct {
 func (a accounting) print(w io.Writer) {
 	if a.coreMs > 0 {
 		if a.PeakExecutors > 0 {
-			_, _ = fmt.Fprintf(w, "peak size   %s, %s, %d MiB\n", count(a.PeakExecutors, "executor"), count(a.PeakCores, "core"), a.PeakMemoryMiB)
+			_, _ = fmt.Fprintf(w, "peak size   %s, %s, %d MiB\n",
+				count(a.PeakExecutors, "executor"), count(a.PeakCores, "core"), a.PeakMemoryMiB)
 		}
-		_, _ = fmt.Fprintf(w, "reserved    %s core-seconds, %s GiB-seconds\n", seconds(a.coreMs), seconds(a.memoryMiBMs/1024))
+		_, _ = fmt.Fprintf(w, "reserved    %s core-seconds, %s GiB-seconds\n",
+			seconds(a.coreMs), seconds(a.memoryMiBMs/1024))
 		if a.MaxRSSMiB > 0 { // otherwise no process was measured
 			a.printMeasured(w)
 		}
@@ -155,18 +162,24 @@ func (a accounting) print(w io.Writer) {
 }
 
 func (a accounting) printMeasured(w io.Writer) {
-	partial, reserved := a.lost, a.memoryMiB
+	partial := a.lost
+	reserved := a.memoryMiB
 	for _, e := range a.processes {
-		partial = partial || !e.Terminal || e.MaxRSSMiB == 0 && e.PID > 0
+		unmeasured := e.PID > 0 && e.MaxRSSMiB == 0
+		if unmeasured || !e.Terminal {
+			partial = true
+		}
 		if e.MaxRSSMiB == a.MaxRSSMiB {
 			reserved = e.MemoryMiB // resource profiles differ in size
 		}
 	}
-	cpu := fmt.Sprintf("%s seconds, %d%% of the reserved core-seconds", seconds(a.CPUMs), (100*a.CPUMs+a.coreMs/2)/a.coreMs)
+	cpu := fmt.Sprintf("%s seconds, %d%% of the reserved core-seconds",
+		seconds(a.CPUMs), (100*a.CPUMs+a.coreMs/2)/a.coreMs)
 	if partial {
 		cpu = fmt.Sprintf("at least %s seconds; processes that were lost or still run may be missing", seconds(a.CPUMs))
 	}
-	_, _ = fmt.Fprintf(w, "CPU time    %s\npeak memory %d MiB in the largest process, which reserved %d MiB\n", cpu, a.MaxRSSMiB, reserved)
+	_, _ = fmt.Fprintf(w, "CPU time    %s\npeak memory %d MiB in the largest process, which reserved %d MiB\n",
+		cpu, a.MaxRSSMiB, reserved)
 }
 
 func count(n int, noun string) string {

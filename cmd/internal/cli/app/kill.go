@@ -30,7 +30,9 @@ digit. If one has already terminated, the others are still killed.
 
 With --user, list all applications and drivers of that user, including their Spark
 Connect server, and kill them after a confirmation.`,
-		Example: "  hearth kill app-20261130061500-0003\n  hearth kill app-20261130061500-0003/2\n  hearth kill --user ann",
+		Example: "  hearth kill app-20261130061500-0003\n" +
+			"  hearth kill app-20261130061500-0003/2\n" +
+			"  hearth kill --user ann",
 	}
 	user := cmdutil.BindUser(cmd, "kill all work of this user")
 	yes := cmd.Flags().BoolP("yes", "y", false, "skip the confirmation prompt of --user")
@@ -43,7 +45,7 @@ Connect server, and kill them after a confirmation.`,
 		return nil
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record (default: names the calling user)")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		if *user == "" {
 			return killAll(ctx, c, args, reason, findTarget)
 		}
@@ -56,12 +58,16 @@ Connect server, and kill them after a confirmation.`,
 		timeout, _ := cmd.Flags().GetDuration("timeout")
 		afterPrompt, cancel := context.WithTimeout(cmd.Context(), timeout)
 		defer cancel()
-		return killTargets(afterPrompt, targets, reason) //nolint:contextcheck // the prompt must not count against --timeout
-	})
+		//nolint:contextcheck // the prompt must not count against --timeout
+		return killTargets(afterPrompt, targets, reason)
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 // confirmUserTargets lists a user's work, and asks whether to kill it.
-func confirmUserTargets(ctx context.Context, s cmdutil.Streams, c *cmdutil.Session, user string, yes bool) (targets []killTarget, err error) {
+func confirmUserTargets(
+	ctx context.Context, s cmdutil.Streams, c *cmdutil.Session, user string, yes bool,
+) (targets []killTarget, err error) {
 	var list []cmdutil.Work
 	err = c.ReadCurrent(ctx, func() (err error) {
 		list, err = c.WorkOf(ctx, user)
@@ -73,7 +79,8 @@ func confirmUserTargets(ctx context.Context, s cmdutil.Streams, c *cmdutil.Sessi
 	t := cmdutil.NewTable(s.Err, "ID", "NAME")
 	for _, w := range list {
 		t.Row(w.ID, w.Name)
-		targets = append(targets, killTarget{id: w.ID, kill: func(ctx context.Context, why string) error { return c.KillWork(ctx, w, why) }})
+		kill := func(ctx context.Context, why string) error { return c.KillWork(ctx, w, why) }
+		targets = append(targets, killTarget{id: w.ID, kill: kill})
 	}
 	_ = t.Flush()
 	return targets, cmdutil.Confirm(s, yes, "kill --user", "Kill this work?")
@@ -108,7 +115,8 @@ func killTargets(ctx context.Context, targets []killTarget, why string) (any, fu
 	var errs []error
 	for _, v := range targets {
 		if err := v.kill(ctx, why); err != nil {
-			if errs = append(errs, err); ctx.Err() != nil {
+			errs = append(errs, err)
+			if ctx.Err() != nil {
 				break
 			}
 			continue
@@ -158,7 +166,8 @@ func findTarget(ctx context.Context, c *cmdutil.Session, id string) (killTarget,
 			if e.Terminal {
 				return fmt.Errorf("executor %s: %w as %s", ref, model.ErrEnded, e.State)
 			}
-			return c.KillExecutors(ctx, api.KillExecutorsRequest{App: ref.App, Executors: []model.ExecutorID{ref.Executor}, Reason: why})
+			req := api.KillExecutorsRequest{App: ref.App, Executors: []model.ExecutorID{ref.Executor}, Reason: why}
+			return c.KillExecutors(ctx, req)
 		}}, nil
 	}
 	return killTarget{}, fmt.Errorf("%w: executor %s", model.ErrNotFound, ref)
@@ -192,9 +201,10 @@ grace (default: 10 seconds), and holds its resources until it exits.`,
 		Args:    cobra.MinimumNArgs(1),
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record (default: names the calling user)")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		return killAll(ctx, c, args, reason, findDriver)
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 func newDriverKillAll(s cmdutil.Streams) *cobra.Command {
@@ -214,12 +224,13 @@ confirmation.`,
 		return cmdutil.Confirm(s, yes, "driver kill-all", "Kill all drivers?")
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record (default: names the calling user)")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		if err := c.KillDrivers(ctx, reason); err != nil {
 			return nil, nil, err
 		}
 		return cmdutil.Done("killed all drivers")
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 // findDriver resolves a driver ID or prefix.

@@ -16,9 +16,9 @@ import (
 	"github.com/hearthd/hearth/config"
 )
 
-// dirIsOptional reports whether work may run on workers that lack the current directory, as they do that
-// of a laptop. If some worker should have it, the others must be skipped instead: one missing mount would
-// otherwise lose a part of the results.
+// dirIsOptional reports whether work may run on workers that lack the current directory. It may if no
+// worker is expected to have it, as when the user submits from a laptop. If some worker should have it,
+// the others must be skipped instead: one missing mount would otherwise lose a part of the results.
 func dirIsOptional(ctx context.Context, s cmdutil.Streams, c *cmdutil.Session) bool {
 	if !c.Config.Login || onSharedStorage() {
 		return false
@@ -30,7 +30,8 @@ func dirIsOptional(ctx context.Context, s cmdutil.Streams, c *cmdutil.Session) b
 	defer cancel()
 	host, _ := os.Hostname()
 	list, err := c.Workers(ctx) // the submission reports an error
-	return err == nil && !slices.ContainsFunc(list.Workers, func(w api.WorkerView) bool { return w.Hostname == host && !w.State.Gone() })
+	onThisHost := func(w api.WorkerView) bool { return w.Hostname == host && !w.State.Gone() }
+	return err == nil && !slices.ContainsFunc(list.Workers, onThisHost)
 }
 
 // Types of statfs(2) that package unix lacks.
@@ -51,8 +52,9 @@ func onSharedStorage() bool {
 		return true
 	}
 	switch uint32(volume.Type) {
-	case unix.NFS_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC, unix.FUSE_SUPER_MAGIC,
-		unix.AFS_SUPER_MAGIC, unix.OCFS2_SUPER_MAGIC, lustreMagic, gpfsMagic, beegfsMagic, panfsMagic, wekaMagic, gfs2Magic:
+	case unix.NFS_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC,
+		unix.FUSE_SUPER_MAGIC, unix.AFS_SUPER_MAGIC, unix.OCFS2_SUPER_MAGIC,
+		lustreMagic, gpfsMagic, beegfsMagic, panfsMagic, wekaMagic, gfs2Magic:
 		return true
 	}
 	exports, _ := os.ReadFile("/var/lib/nfs/etab")

@@ -26,7 +26,9 @@ var errLocalWrite = errors.New("write output")
 
 // fatal reports whether a read error would also occur for every other executor.
 func fatal(err error) bool {
-	return errors.Is(err, errLocalWrite) || errors.Is(err, model.ErrRejected) || errors.Is(err, model.ErrUnauthenticated)
+	return errors.Is(err, errLocalWrite) ||
+		errors.Is(err, model.ErrRejected) ||
+		errors.Is(err, model.ErrUnauthenticated)
 }
 
 // logReader is the part of client.Client that reads logs.
@@ -59,7 +61,8 @@ func (l *logPrinter) noticef(format string, args ...any) {
 
 // missing reports the error from reading e's logs, unless e never had a process.
 func (l *logPrinter) missing(e api.ExecutorView, err error) {
-	if err == nil || e.Worker != "" && e.PID == 0 && errors.Is(err, model.ErrNotFound) {
+	neverStarted := e.Worker != "" && e.PID == 0 && errors.Is(err, model.ErrNotFound)
+	if err == nil || neverStarted {
 		return
 	}
 	l.incomplete.Store(true)
@@ -84,10 +87,12 @@ type logCopy struct {
 func (l *logPrinter) copies(e api.ExecutorView, tail int64) []*logCopy {
 	var out []*logCopy
 	if l.stdout != nil {
-		out = append(out, &logCopy{l: l, w: l.stdout, req: api.LogRequest{Ref: refOf(e), Stream: api.LogStdout, Offset: -tail}})
+		req := api.LogRequest{Ref: refOf(e), Stream: api.LogStdout, Offset: -tail}
+		out = append(out, &logCopy{l: l, w: l.stdout, req: req})
 	}
 	if l.stderr != nil {
-		out = append(out, &logCopy{l: l, w: l.stderr, req: api.LogRequest{Ref: refOf(e), Stream: api.LogStderr, Offset: -tail}, bare: l.bare})
+		req := api.LogRequest{Ref: refOf(e), Stream: api.LogStderr, Offset: -tail}
+		out = append(out, &logCopy{l: l, w: l.stderr, req: req, bare: l.bare})
 	}
 	return out
 }
@@ -132,7 +137,8 @@ func (c *logCopy) add(chunk api.LogChunk) error {
 	}
 	if chunk.Unfinished {
 		c.l.incomplete.Store(true)
-		c.l.noticef("warning: %s of %s may lack its end: the worker became unavailable before it had archived everything", c.req.Stream, c.req.Ref)
+		c.l.noticef("warning: %s of %s may lack its end: "+
+			"the worker became unavailable before it had archived everything", c.req.Stream, c.req.Ref)
 	}
 	c.req.Offset = chunk.Offset + int64(len(chunk.Data))
 	c.held = append(c.held, chunk.Data...)

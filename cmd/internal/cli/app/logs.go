@@ -80,7 +80,9 @@ func logsCommand(s cmdutil.Streams, driver bool, cmd *cobra.Command) *cobra.Comm
 }
 
 // logs prints the output of target, which is ID or ID/N.
-func (w workload[V]) logs(ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, f *logFlags, target string) error {
+func (w workload[V]) logs(
+	ctx context.Context, c *cmdutil.Session, s cmdutil.Streams, f *logFlags, target string,
+) error {
 	id, number, single := strings.Cut(target, "/")
 	resolveCtx, cancel := context.WithTimeout(ctx, f.cluster.Timeout)
 	defer cancel()
@@ -112,8 +114,12 @@ func (w workload[V]) logs(ctx context.Context, c *cmdutil.Session, s cmdutil.Str
 		out.stderr = s.Err
 	}
 	if f.follow {
-		if v, err = w.follow(ctx, c, out, p.id, chosen); errors.Is(err, context.DeadlineExceeded) {
-			return &cmdutil.ExitError{Code: cmdutil.ExitTimeout, Err: fmt.Errorf("%s is still running after %s", target, f.cluster.Timeout)}
+		v, err = w.follow(ctx, c, out, p.id, chosen)
+		if errors.Is(err, context.DeadlineExceeded) {
+			return &cmdutil.ExitError{
+				Code: cmdutil.ExitTimeout,
+				Err:  fmt.Errorf("%s is still running after %s", target, f.cluster.Timeout),
+			}
 		}
 		if err == nil && !w.progress(v).placed {
 			return neverLaunched(p.id)
@@ -142,13 +148,16 @@ func neverLaunched(id string) error {
 
 // printAll prints the chosen executors one after the other, with a heading on headings if there are
 // several. timeout applies to each executor.
-func (l *logPrinter) printAll(ctx context.Context, headings io.Writer, p progress, chosen selection, timeout time.Duration) error {
+func (l *logPrinter) printAll(
+	ctx context.Context, headings io.Writer, p progress, chosen selection, timeout time.Duration,
+) error {
 	list := chosen.pick(p, map[model.ExecutorID]bool{})
 	switch {
 	case len(list) == 0 && chosen.only:
 		return fmt.Errorf("%w: executor %s/%d", model.ErrNotFound, p.id, chosen.first)
 	case len(list) == 0 && !p.terminal:
-		return fmt.Errorf("%w: %s has no logs yet; wait for them with --follow, or see hearth why %s", model.ErrNotFound, p.id, p.id)
+		return fmt.Errorf("%w: %s has no logs yet; wait for them with --follow, or see hearth why %s",
+			model.ErrNotFound, p.id, p.id)
 	case len(list) == 0:
 		return neverLaunched(p.id)
 	}
@@ -159,7 +168,8 @@ func (l *logPrinter) printAll(ctx context.Context, headings io.Writer, p progres
 		readCtx, cancel := context.WithTimeout(ctx, timeout)
 		err := l.print(readCtx, e)
 		cancel()
-		if err != nil && (len(list) == 1 || ctx.Err() != nil || fatal(err)) {
+		giveUp := len(list) == 1 || ctx.Err() != nil || fatal(err)
+		if err != nil && giveUp {
 			return err
 		}
 		l.missing(e, err)

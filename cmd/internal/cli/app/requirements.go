@@ -32,7 +32,8 @@ const (
 
 var (
 	// foreignWheel matches the lines of a pylock.toml that no worker needs. They are about half of uv's.
-	foreignWheel = regexp.MustCompile(`(?m)^[ \t]*\{[^{}\n]*-(macosx_|win|ios_|android_)[\w.]*\.whl"[^{}\n]*\{[^{}\n]*\} \},\r?\n`)
+	foreignWheel = regexp.MustCompile(`(?m)^[ \t]*\{[^{}\n]*-(macosx_|win|ios_|android_)[\w.]*\.whl"` +
+		`[^{}\n]*\{[^{}\n]*\} \},\r?\n`)
 	// relativePackage captures a package's relative path, its extras, and its marker and options.
 	relativePackage = regexp.MustCompile(`^(?:file:)?(\.[^\[;]*?|[\w.-]+/[^\[;]*?|[\w.+-]+\.(?:whl|zip|tar\.gz))` +
 		`(\[.*?\])?(\s*;.*|\s+-.*)?$`)
@@ -51,7 +52,8 @@ func readRequirements(path string) (string, error) {
 		return foreignWheel.ReplaceAllString(text, ""), nil
 	}
 	if ext := filepath.Ext(path); ext == ".toml" || filepath.Base(path) == "uv.lock" {
-		return "", fmt.Errorf("%s is neither a requirements file nor a pylock.toml; convert it with `uv export --no-emit-project`", path)
+		return "", fmt.Errorf("%s is neither a requirements file nor a pylock.toml; "+
+			"convert it with `uv export --no-emit-project`", path)
 	}
 	lines, err := requirementsFile{location: path}.expand(text)
 	text = cmp.Or(strings.Join(lines, "\n"), "# no packages")
@@ -119,7 +121,8 @@ func (f requirementsFile) include(o model.PipOption) ([]string, error) {
 	other := requirementsFile{location: f.sibling(o.Value), constraints: o.Name == "--constraint", depth: f.depth + 1}
 	readsThisHost := !isRemote(other.location) || strings.Contains(o.Value, "${")
 	if isRemote(f.location) && readsThisHost {
-		return nil, fmt.Errorf("%s %s: a downloaded file must not read your files or variables; include a local copy", o.Name, o.Value)
+		return nil, fmt.Errorf("%s %s: a downloaded file must not read your files or variables; "+
+			"include a local copy", o.Name, o.Value)
 	}
 	if other.depth > maxIncludeDepth {
 		return nil, fmt.Errorf("%s includes itself; remove that line", o.Value)

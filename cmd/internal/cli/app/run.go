@@ -73,7 +73,8 @@ timed out, 126 if it could not start or return a file). Other codes are 130
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, s, args) },
 	}
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
-		return &cmdutil.ExitError{Code: run.CodeUsage, Err: errors.Join(err, errors.New("see hearth run --help for the supported subset of GNU parallel's flags"))}
+		hint := errors.New("see hearth run --help for the supported subset of GNU parallel's flags")
+		return &cmdutil.ExitError{Code: run.CodeUsage, Err: errors.Join(err, hint)}
 	})
 	cmd.Flags().SetInterspersed(false)
 	cmd.Flags().SetNormalizeFunc(parallelAlias)
@@ -98,20 +99,24 @@ func (f *runFlags) bind(cmd *cobra.Command) {
 	config.BindClientFlags(cmd.Flags())
 	fs := cmd.Flags()
 	fs.StringVar(&f.file, "config", "", "HCL file with a client {} block")
-	fs.StringArrayVarP(&f.argFiles, "arg-file", "a", nil, "read inputs from this file, one per line; - is stdin (repeatable)")
+	fs.StringArrayVarP(&f.argFiles, "arg-file", "a", nil,
+		"read inputs from this file, one per line; - is stdin (repeatable)")
 	fs.BoolVarP(&f.opts.NullSeparated, "null", "0", false, "inputs are separated by NUL instead of newline")
-	fs.StringVarP(&f.opts.Colsep, "colsep", "C", "", "regular expression that splits each input into the columns {1}, {2}, ...")
+	fs.StringVarP(&f.opts.Colsep, "colsep", "C", "",
+		"regular expression that splits each input into the columns {1}, {2}, ...")
 	fs.BoolVar(&f.opts.DryRun, "dry-run", false, "print the commands instead of running them; needs no cluster")
 	fs.StringVar(&f.opts.Name, "name", "", "application name (default: the program name)")
 	fs.IntVar(&f.opts.Cores, "cores", 1, "cores per task")
-	fs.StringVarP(&f.jobs, "jobs", "j", "", "maximum `number` of concurrent tasks (default: as many as the cluster grants)")
+	fs.StringVarP(&f.jobs, "jobs", "j", "",
+		"maximum `number` of concurrent tasks (default: as many as the cluster grants)")
 	fs.StringVar(&f.memory, "memory", "512m", "memory per task")
 	fs.BoolVar(&f.opts.EnforceMemory, "enforce-memory", false, enforceMemoryHelp)
 	f.placing = config.BindPlacementFlags(fs, "task")
 	fs.BoolVarP(&f.opts.KeepOrder, "keep-order", "k", false, "print output in input order")
 	fs.BoolVar(&f.opts.Tag, "tag", false, "start each line of output with the input and a tab")
 	fs.IntVar(&f.tries, "retries", 1, "maximum number of tries per task, including the first")
-	fs.StringVar(&f.timeout, "timeout", "", "kill tasks that run longer than this `duration`, in seconds or as 1h30m (default: no limit)")
+	fs.StringVar(&f.timeout, "timeout", "",
+		"kill tasks that run longer than this `duration`, in seconds or as 1h30m (default: no limit)")
 	fs.StringVar(&f.killGrace, "kill-grace", "2s", "`duration` between SIGTERM and SIGKILL")
 	fs.StringVar(&f.opts.ResultsDir, "results", "", "save each task's stdout, stderr and exit code in `DIR`/1/INPUT/")
 	fs.StringVar(&f.opts.Joblog, "joblog", "", "log completed tasks to this `file`; +FILE appends")
@@ -119,13 +124,18 @@ func (f *runFlags) bind(cmd *cobra.Command) {
 	fs.BoolVar(&f.opts.ResumeFailed, "resume-failed", false, "skip the tasks in --joblog that succeeded")
 	fs.StringVar(&f.halt, "halt", "never", "when to stop early: never, or {soon|now},{fail=N|fail=N%|success=N}")
 	fs.BoolVar(&f.transfer, "transfer", false, "same as --transferfile {}")
-	fs.StringArrayVar(&f.opts.Transfer, "transferfile", nil, "`file` to copy to a private directory for each task; may contain {} (repeatable)")
-	fs.StringArrayVar(&f.opts.Return, "return", nil, "`file` to copy back from each task's private directory; may contain {} (repeatable)")
-	fs.StringArrayVar(&f.opts.Env, "env", nil, "environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
+	fs.StringArrayVar(&f.opts.Transfer, "transferfile", nil,
+		"`file` to copy to a private directory for each task; may contain {} (repeatable)")
+	fs.StringArrayVar(&f.opts.Return, "return", nil,
+		"`file` to copy back from each task's private directory; may contain {} (repeatable)")
+	fs.StringArrayVar(&f.opts.Env, "env", nil,
+		"environment variable, as NAME=VALUE, or NAME to copy the local value (repeatable)")
 	fs.StringArrayVar(&f.secrets, "secret", nil, secretUsage)
 	fs.StringVar(&f.opts.Chdir, "chdir", "", "working directory on the workers (default: the current directory)")
-	fs.BoolVar(&f.privateDir, "private-dir", false, `run each task in a new directory on its worker, like GNU parallel's "--workdir ..."`)
-	fs.StringVar(&f.opts.Bind, "bind", "", "address to listen on for executors (default: the local address used to reach the masters)")
+	fs.BoolVar(&f.privateDir, "private-dir", false,
+		`run each task in a new directory on its worker, like GNU parallel's "--workdir ..."`)
+	fs.StringVar(&f.opts.Bind, "bind", "",
+		"address to listen on for executors (default: the local address used to reach the masters)")
 	fs.StringVar(&f.opts.Advertise, "advertise", "", "host that executors connect to (default: the bind address)")
 }
 
@@ -136,7 +146,8 @@ func (f *runFlags) options(s cmdutil.Streams, args []string) error {
 	for _, file := range f.argFiles {
 		f.opts.Sources = append(f.opts.Sources, run.Source{File: file})
 	}
-	f.opts.Command, f.opts.Sources = command, append(f.opts.Sources, sources...)
+	f.opts.Command = command
+	f.opts.Sources = append(f.opts.Sources, sources...)
 	if slices.Contains(f.argFiles, "") {
 		errs = append(errs, errors.New("--arg-file: must not be empty"))
 	}
@@ -155,31 +166,26 @@ func (f *runFlags) options(s cmdutil.Streams, args []string) error {
 	if f.opts.Cores < 1 {
 		errs = append(errs, errors.New("--cores: must be at least 1"))
 	}
-	if f.opts.Retries = f.tries - 1; f.tries < 1 {
-		errs = append(errs, errors.New("--retries: must be at least 1, because it counts the first try; unlimited retries are not supported"))
+	f.opts.Retries = f.tries - 1
+	if f.tries < 1 {
+		errs = append(errs, errors.New("--retries: must be at least 1, because it counts the first try; "+
+			"unlimited retries are not supported"))
 	}
-	if f.opts.Jobs, err = run.ParseJobs(f.jobs); err != nil {
-		errs = append(errs, wrapFlag("--jobs", err))
-	}
-	if f.opts.Timeout, err = run.ParseTimeout(f.timeout); err != nil {
-		errs = append(errs, wrapFlag("--timeout", err))
-	}
-	if f.opts.MemoryMiB, err = parseMemory(f.memory); err != nil {
-		errs = append(errs, err)
-	}
-	if f.opts.KillGraceMs, err = config.ParseKillGrace(f.killGrace); err != nil {
-		errs = append(errs, wrapFlag("--kill-grace", err))
-	}
-	if f.opts.Secrets, err = model.ParseSecrets(f.secrets...); err != nil {
-		errs = append(errs, wrapFlag("--secret", err))
-	}
-	if f.opts.Halt, err = run.ParseHalt(f.halt); err != nil {
-		errs = append(errs, wrapFlag("--halt", err))
-	}
-	if err := f.placing.Apply(&f.opts.Placing, &f.opts.Resources); err != nil {
-		errs = append(errs, err)
-	}
-	f.opts.User, f.opts.Environ = client.UserName(), s.Env
+	f.opts.Jobs, err = run.ParseJobs(f.jobs)
+	errs = append(errs, wrapFlag("--jobs", err))
+	f.opts.Timeout, err = run.ParseTimeout(f.timeout)
+	errs = append(errs, wrapFlag("--timeout", err))
+	f.opts.MemoryMiB, err = parseMemory(f.memory)
+	errs = append(errs, err)
+	f.opts.KillGraceMs, err = config.ParseKillGrace(f.killGrace)
+	errs = append(errs, wrapFlag("--kill-grace", err))
+	f.opts.Secrets, err = model.ParseSecrets(f.secrets...)
+	errs = append(errs, wrapFlag("--secret", err))
+	f.opts.Halt, err = run.ParseHalt(f.halt)
+	errs = append(errs, wrapFlag("--halt", err))
+	errs = append(errs, f.placing.Apply(&f.opts.Placing, &f.opts.Resources))
+	f.opts.User = client.UserName()
+	f.opts.Environ = s.Env
 	if err := errors.Join(errs...); err != nil {
 		return &cmdutil.ExitError{Code: run.CodeUsage, Err: err}
 	}
@@ -205,7 +211,8 @@ func (f *runFlags) run(cmd *cobra.Command, s cmdutil.Streams, args []string) err
 	case err != nil:
 		return &cmdutil.ExitError{Code: code, Err: err}
 	case sum.NotDone > 0:
-		cmd.PrintErrf("hearth: %d of %d tasks failed and %d did not complete after %s\n", sum.Failed, sum.Tasks, sum.NotDone, sum.Elapsed.Round(time.Millisecond))
+		cmd.PrintErrf("hearth: %d of %d tasks failed and %d did not complete after %s\n",
+			sum.Failed, sum.Tasks, sum.NotDone, sum.Elapsed.Round(time.Millisecond))
 	case sum.Failed > 0:
 		cmd.PrintErrf("hearth: %d of %d tasks failed\n", sum.Failed, sum.Tasks)
 	}

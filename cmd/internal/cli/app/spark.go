@@ -69,10 +69,11 @@ like "hearth driver wait".`,
 			"  hearth spark submit --supervise --class com.example.Stream https://example.org/stream.jar",
 		Version: cmdutil.BuildVersion().String(),
 		Args: func(cmd *cobra.Command, args []string) error {
-			switch {
-			case f.kill == "" && f.status == "":
+			if f.kill == "" && f.status == "" {
 				return cobra.MinimumNArgs(1)(cmd, args)
-			case len(args) > 0 || f.kill != "" && f.status != "":
+			}
+			killAndStatus := f.kill != "" && f.status != ""
+			if killAndStatus || len(args) > 0 {
 				return errors.New("--kill, --status and APPLICATION are mutually exclusive")
 			}
 			return nil
@@ -89,10 +90,10 @@ like "hearth driver wait".`,
 				warnf(cmd, "%s", warning)
 			}
 			req.Version = launch.VersionIn(launch.ParseEnv(s.Env)["SPARK_HOME"])
-			err = driverWorkload().submit(cmd, s, &f.workFlags, func(ctx context.Context, c *cmdutil.Session) (string, error) {
+			register := func(ctx context.Context, c *cmdutil.Session) (string, error) {
 				return submitSpark(ctx, cmd, c, req)
-			})
-			return f.explain(err)
+			}
+			return f.explain(driverWorkload().submit(cmd, s, &f.workFlags, register))
 		},
 	}
 	f.bind(cmd)
@@ -105,13 +106,16 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 	fs.SetInterspersed(false)
 	fs.StringVar(&f.class, "class", "", "main class of a JVM application (default: from the jar's manifest)")
 	fs.VarP(confValue{list: &f.conf}, "conf", "c", "Spark property, as `KEY=VALUE` (repeatable)")
-	fs.StringVar(&f.propertiesFile, "properties-file", "", "file of Spark properties to read instead of spark-defaults.conf")
-	fs.StringArrayVar(&f.extraProperties, "extra-properties-file", nil, "file of Spark properties that overrides earlier files (repeatable)")
+	fs.StringVar(&f.propertiesFile, "properties-file", "",
+		"file of Spark properties to read instead of spark-defaults.conf")
+	fs.StringArrayVar(&f.extraProperties, "extra-properties-file", nil,
+		"file of Spark properties that overrides earlier files (repeatable)")
 	fs.BoolVar(&f.loadDefaults, "load-spark-defaults", false, "read spark-defaults.conf even with --properties-file")
 	fs.BoolVarP(&f.verbose, "verbose", "v", false, "print the Spark properties")
 	fs.StringVar(&f.kill, "kill", "", "kill the driver with this `ID` instead of submitting")
 	fs.StringVar(&f.status, "status", "", "show the driver with this `ID` instead of submitting")
-	fs.StringArrayVar(&f.env, "env", nil, "environment variable of the driver, as NAME=VALUE, or NAME to copy the local value (repeatable)")
+	fs.StringArrayVar(&f.env, "env", nil,
+		"environment variable of the driver, as NAME=VALUE, or NAME to copy the local value (repeatable)")
 	fs.StringArrayVar(&f.secrets, "secret", nil, sparkSecretUsage)
 	fs.BoolVar(&f.supervise, "supervise", false, "restart the driver if it fails or its worker is lost")
 	for _, o := range sparkOptions() {
@@ -141,13 +145,15 @@ func (f *sparkFlags) configure(cmd *cobra.Command, s cmdutil.Streams, ps *proble
 			cmd.PrintErrln(model.Redact([]string{key + "=" + props[key]})[0])
 		}
 	}
-	if strings.EqualFold(props["spark.standalone.submit.waitAppCompletion"], "true") && !f.detach && !cmd.Flags().Changed("wait") {
+	waitByDefault := strings.EqualFold(props["spark.standalone.submit.waitAppCompletion"], "true")
+	if waitByDefault && !f.detach && !cmd.Flags().Changed("wait") {
 		f.wait = true
 	}
 	masters, err := masterHosts(props[masterProperty])
 	if f.cluster.NamesMasters(cmd, s) {
 		if cmd.Flags().Changed("master") {
-			warnf(cmd, "--master has no effect, because --masters, %s, --config or hearth login names the masters", config.EnvMasters)
+			warnf(cmd, "--master has no effect, because --masters, %s, --config or hearth login names the masters",
+				config.EnvMasters)
 		}
 	} else {
 		ps.add(err)
@@ -162,7 +168,8 @@ func (f *sparkFlags) configure(cmd *cobra.Command, s cmdutil.Streams, ps *proble
 // explain adds the origin of the addresses to an error about masters that --master selected.
 func (f *sparkFlags) explain(err error) error {
 	if masters := f.cluster.FallbackMasters; len(masters) > 0 && errors.Is(err, model.ErrUnavailable) {
-		return fmt.Errorf("%w\ntried %s: the hosts of --master or %s, with the default gRPC port", err, strings.Join(masters, ", "), masterProperty)
+		return fmt.Errorf("%w\ntried %s: the hosts of --master or %s, with the default gRPC port",
+			err, strings.Join(masters, ", "), masterProperty)
 	}
 	return err
 }
@@ -175,13 +182,14 @@ func (f *sparkFlags) manage(cmd *cobra.Command, s cmdutil.Streams) error {
 		return err
 	}
 	id := model.WithoutSubmissionKeys(f.kill + f.status) // the ID may come from spark-submit
-	return f.cluster.Call(cmd, s, f.out, func(ctx context.Context, c *cmdutil.Session) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session) (any, func(io.Writer) error, error) {
 		if f.kill != "" {
 			return killAll(ctx, c, []string{id}, "", findDriver)
 		}
 		v, err := c.Driver(ctx, id)
 		return v, func(w io.Writer) error { return driverTable(w, v) }, err
-	})
+	}
+	return f.cluster.Call(cmd, s, f.out, call)
 }
 
 // request builds the submission. The error lists all invalid flags.
@@ -191,7 +199,8 @@ func (f *sparkFlags) request(cmd *cobra.Command, s cmdutil.Streams, args []strin
 		MainClass: f.class, Args: args[1:], User: client.UserName(),
 		Properties: f.configure(cmd, s, &ps), Env: map[string]string{},
 	}
-	if req.Resource = args[0]; req.Resource != submit.NoResource {
+	req.Resource = args[0]
+	if req.Resource != submit.NoResource {
 		req.Resource = f.ship(&req, "application", locate(cmd, args[0]), &ps)
 	}
 	for _, o := range sparkOptions() {

@@ -37,7 +37,7 @@ func newConnectList(s cmdutil.Streams) *cobra.Command {
 		Args:    cobra.NoArgs,
 	}
 	user := cmdutil.BindUser(cmd, "only the server of this user")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		v, err := c.ConnectServers(ctx)
 		if err != nil {
 			return nil, nil, err
@@ -47,12 +47,14 @@ func newConnectList(s cmdutil.Streams) *cobra.Command {
 		return v, func(w io.Writer) error {
 			t := cmdutil.NewTable(w, "USER", "DRIVER", "STATE", "QUEUE", "SUBMITTED", "PROPERTIES")
 			for _, server := range v.Servers {
-				t.Row(server.User, cmdutil.OrDash(string(server.Driver)), cmp.Or(server.State, "stopped"), cmdutil.OrDash(server.Queue),
-					cmdutil.OrDash(server.SubmittedAt), cmdutil.OrDash(strings.Join(server.Properties, " ")))
+				t.Row(server.User, cmdutil.OrDash(string(server.Driver)), cmp.Or(server.State, "stopped"),
+					cmdutil.OrDash(server.Queue), cmdutil.OrDash(server.SubmittedAt),
+					cmdutil.OrDash(strings.Join(server.Properties, " ")))
 			}
 			return t.Flush()
 		}, nil
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 func newConnectStart(s cmdutil.Streams) *cobra.Command {
@@ -66,7 +68,7 @@ The server uses the settings that "hearth spark connect restart" has saved.`,
 		Example: "  hearth spark connect start",
 		Args:    cobra.NoArgs,
 	}
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		resp, err := c.StartConnectServer(ctx, api.StartConnectServerRequest{})
 		if err != nil {
 			return nil, nil, err
@@ -74,13 +76,15 @@ The server uses the settings that "hearth spark connect restart" has saved.`,
 		printSizing(cmd, resp.Sizing)
 		warnIfCannotStart(ctx, s, c, string(resp.Driver))
 		return cmdutil.Done("your Spark Connect server is %s", resp.Driver)
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 func warnIfCannotStart(ctx context.Context, s cmdutil.Streams, c *cmdutil.Session, driver string) {
 	why, _ := c.Why(ctx, driver) // empty on error
 	if i := slices.IndexFunc(why.Reasons, func(r api.WhyReason) bool { return r.Never }); i >= 0 {
-		_, _ = fmt.Fprintf(s.Err, "hearth: warning: %s cannot start on the current cluster: %s\n", driver, why.Reasons[i].Text)
+		_, _ = fmt.Fprintf(s.Err, "hearth: warning: %s cannot start on the current cluster: %s\n",
+			driver, why.Reasons[i].Text)
 	}
 }
 
@@ -94,13 +98,14 @@ server with "hearth kill DRIVER".`,
 		Example: "  hearth spark connect stop",
 		Args:    cobra.NoArgs,
 	}
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		v, err := c.ConnectServers(ctx)
 		if err != nil {
 			return nil, nil, err
 		}
 		cmdutil.WarnIfStale(s.Err, v.Staleness)
-		i := slices.IndexFunc(v.Servers, func(server api.ConnectServerView) bool { return server.Own && server.Driver != "" })
+		isOwnAndStarted := func(server api.ConnectServerView) bool { return server.Own && server.Driver != "" }
+		i := slices.IndexFunc(v.Servers, isOwnAndStarted)
 		if i < 0 {
 			return cmdutil.Done("you have no running Spark Connect server")
 		}
@@ -108,7 +113,8 @@ server with "hearth kill DRIVER".`,
 			return nil, nil, err
 		}
 		return cmdutil.Done("stopping %s", v.Servers[i].Driver)
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 func newConnectRestart(s cmdutil.Streams) *cobra.Command {
@@ -124,7 +130,8 @@ sessions and queries. This command does not wait; your next request does.
 The masters save your properties and use them for all your later servers. They
 override the operator's defaults. An empty value, as in -c spark.jars=, removes
 a saved property. Paths in properties refer to the workers.`,
-		Example: "  hearth spark connect restart --executor-memory 8g --queue research\n  hearth spark connect restart --reset",
+		Example: "  hearth spark connect restart --executor-memory 8g --queue research\n" +
+			"  hearth spark connect restart --reset",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if file != "" {
 				if err := loadProperties(req.Properties, file); err != nil {
@@ -151,13 +158,16 @@ a saved property. Paths in properties refer to the workers.`,
 	fs.StringVar(&file, "properties-file", "", "file of Spark properties, which other flags override")
 	fs.BoolVar(&req.ResetProperties, "reset", false, "remove all saved properties first")
 	python := bindPython(fs)
-	shared := []string{"driver-cores", "driver-memory", "executor-cores", "executor-memory", "total-executor-cores", "packages", "queue", "spark-version"}
+	shared := []string{
+		"driver-cores", "driver-memory", "executor-cores", "executor-memory", "total-executor-cores",
+		"packages", "queue", "spark-version",
+	}
 	for _, o := range sparkOptions() {
 		if slices.Contains(shared, o.flag) {
 			fs.Var(confValue{&conf, o.property + "="}, o.flag, "set "+o.property)
 		}
 	}
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		maps.Copy(req.Properties, python)
 		resp, err := c.StartConnectServer(ctx, req)
 		if err != nil {
@@ -166,5 +176,6 @@ a saved property. Paths in properties refer to the workers.`,
 		printSizing(cmd, resp.Sizing)
 		warnIfCannotStart(ctx, s, c, string(resp.Driver))
 		return cmdutil.Done("starting %s", resp.Driver)
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }

@@ -45,41 +45,78 @@ type sparkOption struct {
 
 func sparkOptions() []sparkOption {
 	return []sparkOption{
-		{"master", masterProperty, "spark://HOST:PORT,...; only the hosts are used, and only if no masters are configured", plainOption},
+		{
+			"master", masterProperty,
+			"spark://HOST:PORT,...; only the hosts are used, and only if no masters are configured", plainOption,
+		},
 		{"deploy-mode", deployModeProperty, "must be cluster", plainOption},
 		{"remote", remoteProperty, "not supported; use spark-submit for Spark Connect", plainOption},
 		{"driver-cores", "spark.driver.cores", "cores for the driver (default: 1)", plainOption},
-		{"driver-memory", "spark.driver.memory", "JVM heap of the driver (default: " + config.DefaultDriverMemory + ")", confOption},
+		{
+			"driver-memory", "spark.driver.memory",
+			"JVM heap of the driver (default: " + config.DefaultDriverMemory + ")", confOption,
+		},
 		{"driver-java-options", "spark.driver.extraJavaOptions", "extra JVM options for the driver", confOption},
-		{"driver-class-path", "spark.driver.extraClassPath", "extra class path entries on the driver's worker", confOption},
-		{"driver-default-class-path", "spark.driver.defaultExtraClassPath", "class path entries after --driver-class-path (Spark 4)", confOption},
-		{"driver-library-path", "spark.driver.extraLibraryPath", "extra library directories on the driver's worker", confOption},
-		{"executor-cores", "spark.executor.cores", "cores per executor (default: all free cores of a worker)", plainOption},
+		{
+			"driver-class-path", "spark.driver.extraClassPath",
+			"extra class path entries on the driver's worker", confOption,
+		},
+		{
+			"driver-default-class-path", "spark.driver.defaultExtraClassPath",
+			"class path entries after --driver-class-path (Spark 4)", confOption,
+		},
+		{
+			"driver-library-path", "spark.driver.extraLibraryPath",
+			"extra library directories on the driver's worker", confOption,
+		},
+		{
+			"executor-cores", "spark.executor.cores",
+			"cores per executor (default: all free cores of a worker)", plainOption,
+		},
 		{"executor-memory", "spark.executor.memory", "JVM heap per executor (default: 1g)", plainOption},
 		{"total-executor-cores", "spark.cores.max", "maximum total cores of all executors", plainOption},
 		{"packages", "spark.jars.packages", "comma-separated Maven coordinates to download", plainOption},
-		{"exclude-packages", "spark.jars.excludes", "comma-separated GROUP:ARTIFACT to leave out of --packages", plainOption},
+		{
+			"exclude-packages", "spark.jars.excludes",
+			"comma-separated GROUP:ARTIFACT to leave out of --packages", plainOption,
+		},
 		{"repositories", "spark.jars.repositories", "comma-separated extra Maven repositories", plainOption},
 		{"py-files", "spark.submit.pyFiles", "comma-separated .py, .zip or .egg files for the PYTHONPATH", filesOption},
 		{"jars", "spark.jars", "comma-separated jars for the driver and executors", filesOption},
 		{"files", "spark.files", "comma-separated files for each executor's directory", filesOption},
 		{"archives", "spark.archives", "comma-separated archives to unpack in each executor's directory", filesOption},
-		{"queue", submit.QueueProperty, "queue of the driver and its executors (default: " + model.QueueDefault + ")", plainOption},
+		{
+			"queue", submit.QueueProperty,
+			"queue of the driver and its executors (default: " + model.QueueDefault + ")", plainOption,
+		},
 		{"disconnect", submit.DisconnectProperty, disconnectUsage + " (default: keep)", plainOption},
-		{"max-failures", submit.MaxFailuresProperty, "stop restarting a supervised driver after this `number` of failures (default: no limit)", plainOption},
-		{"max-runtime", submit.MaxRuntimeProperty, "fail the driver this `duration` after submission (default: no limit)", plainOption},
-		{"kill-grace", submit.KillGraceProperty, "`duration` between the driver's SIGTERM and SIGKILL (default: the cluster's kill_grace)", plainOption},
-		{"spark-version", submit.VersionProperty, "Spark release or series, such as 3.5 (default: closest to the one in $SPARK_HOME)", plainOption},
+		{
+			"max-failures", submit.MaxFailuresProperty,
+			"stop restarting a supervised driver after this `number` of failures (default: no limit)", plainOption,
+		},
+		{
+			"max-runtime", submit.MaxRuntimeProperty,
+			"fail the driver this `duration` after submission (default: no limit)", plainOption,
+		},
+		{
+			"kill-grace", submit.KillGraceProperty,
+			"`duration` between the driver's SIGTERM and SIGKILL (default: the cluster's kill_grace)", plainOption,
+		},
+		{
+			"spark-version", submit.VersionProperty,
+			"Spark release or series, such as 3.5 (default: closest to the one in $SPARK_HOME)", plainOption,
+		},
 	}
 }
 
-// ignoredSparkOptions maps the options that have no effect on Standalone either to the alternative.
+// ignoredSparkOptions maps each option that Standalone ignores too to advice on what to do instead.
 func ignoredSparkOptions() map[string]string {
 	const kerberos = "obtain Kerberos tickets on the workers"
 	return map[string]string{
 		"num-executors": "use --total-executor-cores and --executor-cores",
 		"proxy-user":    "submit with that user's token",
-		"principal":     kerberos, "keytab": kerberos,
+		"principal":     kerberos,
+		"keytab":        kerberos,
 	}
 }
 
@@ -142,10 +179,12 @@ func (f *sparkFlags) properties(cmd *cobra.Command, env []string, ps *problems) 
 func checkClusterMode(given map[string]string) error {
 	var errs []error
 	if master, ok := given[masterProperty]; ok && !strings.HasPrefix(master, "spark://") {
-		errs = append(errs, fmt.Errorf("--master %q: must be spark://HOST:PORT of a Hearth master; use spark-submit for other masters", master))
+		errs = append(errs, fmt.Errorf("--master %q: must be spark://HOST:PORT of a Hearth master; "+
+			"use spark-submit for other masters", master))
 	}
 	if mode, ok := given[deployModeProperty]; ok && mode != deployCluster {
-		errs = append(errs, fmt.Errorf("--deploy-mode %q: must be cluster, because the driver runs on a worker; use spark-submit for client mode", mode))
+		errs = append(errs, fmt.Errorf("--deploy-mode %q: must be cluster, because the driver runs on a worker; "+
+			"use spark-submit for client mode", mode))
 	}
 	if _, ok := given[remoteProperty]; ok {
 		errs = append(errs, errors.New("--remote: Spark Connect has no cluster mode; use spark-submit"))
@@ -176,7 +215,8 @@ func (f *sparkFlags) defaults(env []string, ps *problems) map[string]string {
 			props[key] = value
 		}
 	}
-	if path := sparkConfFile(env, sparkconf.DefaultsFile); path != "" && (f.propertiesFile == "" || f.loadDefaults) {
+	readsDefaultsFile := f.propertiesFile == "" || f.loadDefaults
+	if path := sparkConfFile(env, sparkconf.DefaultsFile); path != "" && readsDefaultsFile {
 		if err := loadProperties(props, path); !errors.Is(err, os.ErrNotExist) {
 			ps.add(err)
 		}

@@ -56,7 +56,7 @@ allocation. Each run updates the defaults, unless you have edited them.`,
 	}
 	cmd.Flags().StringVar(&out, "out", "", "file to create or update (mode 0600)")
 	python := bindPython(cmd.Flags())
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		cluster, err := c.Status(ctx)
 		if err != nil {
 			return nil, nil, err
@@ -83,7 +83,8 @@ allocation. Each run updates the defaults, unless you have edited them.`,
 		}
 		printSizing(cmd, size)
 		return cmdutil.Done("wrote %s; pass it to spark-submit as --properties-file", out)
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 // sparkMasters returns the addresses of the open Spark ports.
@@ -121,7 +122,9 @@ type propertiesSite struct {
 
 // updateProperties replaces the file at path, because others may have the old one open. If there is
 // none, it starts from the file defaults, which may be missing too. size says what it has chosen for executors.
-func updateProperties(path, defaults string, changes map[string]string, env []string, site propertiesSite) (size string, err error) {
+func updateProperties(
+	path, defaults string, changes map[string]string, env []string, site propertiesSite,
+) (size string, err error) {
 	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
 		return "", errors.New("must be a regular file")
 	}
@@ -163,7 +166,9 @@ func updateProperties(path, defaults string, changes map[string]string, env []st
 
 // executorDefaults is submit.SizeProperties for the cluster. It leaves the user's own limits to the master that
 // the driver registers with.
-func (p propertiesSite) executorDefaults(props map[string]string, env []string) (added map[string]string, summary string, err error) {
+func (p propertiesSite) executorDefaults(
+	props map[string]string, env []string,
+) (added map[string]string, summary string, err error) {
 	if p.settings.Policy != model.PolicyFair {
 		return nil, "", nil
 	}
@@ -212,7 +217,8 @@ func removeCopiedDefaults(props map[string]string) {
 func selectPython(props map[string]string, env []string) {
 	const replaced, added = sparkconf.Python + ".replaced", sparkconf.DriverPython + ".added"
 	if own, ok := props[replaced]; ok && props[sparkconf.Python] == sparkconf.PythonInPath {
-		if props[sparkconf.Python] = own; own == "" {
+		props[sparkconf.Python] = own
+		if own == "" {
 			delete(props, sparkconf.Python)
 		}
 	}

@@ -47,6 +47,7 @@ func warnOfStrandedOutput(ctx context.Context, c waiter, out io.Writer, p progre
 		}
 	}
 	if !complete {
-		_, _ = fmt.Fprintf(out, "hearth: not all executors were checked for stranded output; see `hearth why %s`\n", p.id)
+		_, _ = fmt.Fprintf(out, "hearth: not all executors were checked for stranded output; "+
+			"see `hearth why %s`\n", p.id)
 	}
 }

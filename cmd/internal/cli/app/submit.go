@@ -67,23 +67,28 @@ With --deploy-mode cluster, this is the same as "hearth driver submit".`,
 			"  hearth submit --service --executors 3 -- /usr/bin/server --port 9000",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if driver, err := f.asDriver(cmd); driver != nil || err != nil {
-				if err != nil {
-					return &cmdutil.ExitError{Code: cmdutil.ExitUsage, Err: err}
-				}
+			driver, err := f.asDriver(cmd)
+			if err != nil {
+				return &cmdutil.ExitError{Code: cmdutil.ExitUsage, Err: err}
+			}
+			if driver != nil {
 				return driver.submit(cmd, s, args)
 			}
 			spec, err := f.spec(cmd, s, args)
 			if err != nil {
 				return err
 			}
-			return appWorkload().submit(cmd, s, &f.workFlags, func(ctx context.Context, c *cmdutil.Session) (string, error) {
-				if command := &spec.Command; f.chdir == "" && command.Dir != "" && dirIsOptional(ctx, s, c) {
-					command.Env, command.Dir = append(command.Env, trydir.Entry(command.Dir)), ""
+			register := func(ctx context.Context, c *cmdutil.Session) (string, error) {
+				command := &spec.Command
+				inCurrentDir := f.chdir == "" && command.Dir != ""
+				if inCurrentDir && dirIsOptional(ctx, s, c) {
+					command.Env = append(command.Env, trydir.Entry(command.Dir))
+					command.Dir = ""
 				}
 				resp, err := c.RegisterApp(ctx, spec)
 				return string(resp.App), err
-			})
+			}
+			return appWorkload().submit(cmd, s, &f.workFlags, register)
 		},
 	}
 	cmd.Flags().SetInterspersed(false)
@@ -94,16 +99,19 @@ With --deploy-mode cluster, this is the same as "hearth driver submit".`,
 func (f *submitFlags) bind(cmd *cobra.Command) {
 	f.workFlags.bind(cmd, "application")
 	fs := cmd.Flags()
-	fs.IntVar(&f.executors, "executors", 0, "number of concurrent executors (default: --completions; for a service, as many as --max-cores allows, or 1)")
+	fs.IntVar(&f.executors, "executors", 0,
+		"number of concurrent executors (default: --completions; for a service, as many as --max-cores allows, or 1)")
 	fs.IntVar(&f.completions, "completions", 0, "number of indexes in the job array (default: --executors, or 1)")
-	fs.IntVar(&f.retries, "retries", 0, fmt.Sprintf("times to run a failed index again (default: %d for an array, otherwise 0)", config.DefaultArrayRetries))
+	fs.IntVar(&f.retries, "retries", 0, fmt.Sprintf(
+		"times to run a failed index again (default: %d for an array, otherwise 0)", config.DefaultArrayRetries))
 	fs.BoolVar(&f.service, "service", false, "keep the executors running instead of running to completion")
 	fs.IntVar(&f.cores, "cores", 1, "cores per executor")
 	fs.IntVar(&f.executorCores, "executor-cores", 1, "alias for --cores")
 	fs.IntVar(&f.maxCores, "max-cores", 0, "maximum total cores (default: the cluster's default_cores)")
 	fs.StringVar(&f.memory, "memory", config.DefaultSubmitMemory, "memory per executor")
 	f.placing = config.BindPlacementFlags(fs, "executor")
-	fs.BoolVar(&f.privateDir, "private-dir", false, "run each executor in a new directory on its worker (implied by --file)")
+	fs.BoolVar(&f.privateDir, "private-dir", false,
+		"run each executor in a new directory on its worker (implied by --file)")
 	f.bindProcess(cmd, "application", "the current directory")
 	f.deploy.bind(fs)
 }
@@ -164,7 +172,9 @@ func (f *submitFlags) applyJob(fs *pflag.FlagSet, spec *model.AppSpec) error {
 		}
 		return nil
 	}
-	spec.Kind, spec.Completions, spec.Retries = model.KindJob, cmp.Or(f.completions, f.executors, 1), f.retries
+	spec.Kind = model.KindJob
+	spec.Completions = cmp.Or(f.completions, f.executors, 1)
+	spec.Retries = f.retries
 	if !fs.Changed("retries") && spec.Completions > 1 {
 		spec.Retries = config.DefaultArrayRetries
 	}
@@ -216,15 +226,21 @@ type deployFlags struct {
 }
 
 func (d *deployFlags) bind(fs *pflag.FlagSet) {
-	fs.StringVar(&d.mode, "deploy-mode", deployClient, "client (run the command as executors) or cluster (run it as a driver on a worker)")
-	fs.BoolVar(&d.supervise, "supervise", false, "restart the driver if it fails or its worker is lost (cluster mode only)")
-	fs.StringArrayVar(&d.artifacts, "artifact", nil, "file for the worker to download, as URL[#sha256=DIGEST&name=PATH] (cluster mode only, repeatable)")
+	fs.StringVar(&d.mode, "deploy-mode", deployClient,
+		"client (run the command as executors) or cluster (run it as a driver on a worker)")
+	fs.BoolVar(&d.supervise, "supervise", false,
+		"restart the driver if it fails or its worker is lost (cluster mode only)")
+	fs.StringArrayVar(&d.artifacts, "artifact", nil,
+		"file for the worker to download, as URL[#sha256=DIGEST&name=PATH] (cluster mode only, repeatable)")
 }
 
 func clusterModeFlags() []string { return []string{"supervise", "artifact"} }
 
 func clientModeFlags() []string {
-	return []string{"executors", "completions", "executor-cores", "max-cores", "retries", "service", "private-dir", "min-executors", "prefer"}
+	return []string{
+		"executors", "completions", "executor-cores", "max-cores", "retries", "service", "private-dir",
+		"min-executors", "prefer",
+	}
 }
 
 // asDriver converts the flags to those of `hearth driver submit`. It returns nil in client mode.

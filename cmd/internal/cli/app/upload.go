@@ -63,7 +63,8 @@ func (l *localFiles) add(path, name string) error {
 		return err
 	}
 	data, err := os.ReadFile(path)
-	l.inline, l.inlineBytes = append(l.inline, model.File{Name: name, Mode: uint32(info.Mode().Perm()), Data: data}), l.inlineBytes+file.Size
+	l.inline = append(l.inline, model.File{Name: name, Mode: uint32(info.Mode().Perm()), Data: data})
+	l.inlineBytes += file.Size
 	return err
 }
 

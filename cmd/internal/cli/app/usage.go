@@ -39,10 +39,13 @@ day that --since reaches.`,
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		req := api.UsageRequest{
 			SinceMs: time.Now().Add(-time.Duration(since)).UnixMilli(),
-			ByUser:  slices.Contains(by, "user"), ByQueue: slices.Contains(by, "queue"), ByDay: slices.Contains(by, "day"),
+			ByUser:  slices.Contains(by, "user"),
+			ByQueue: slices.Contains(by, "queue"),
+			ByDay:   slices.Contains(by, "day"),
 		}
 		if len(by) == 0 || len(usageNames(req, api.UsageRow{})) != len(by) {
-			return cmdutil.Usagef("--by %q: must be user, queue or day, or several separated by commas", strings.Join(by, ","))
+			return cmdutil.Usagef("--by %q: must be user, queue or day, or several separated by commas",
+				strings.Join(by, ","))
 		}
 		req.ByUser = req.ByUser || *user != ""
 		out, write := cmdutil.Output{Format: format}, usageTable
@@ -51,7 +54,7 @@ day that --since reaches.`,
 		} else if out.Validate() != nil {
 			return cmdutil.Usagef("output format %q: must be table, json or csv", format)
 		}
-		return flags.Call(cmd, s, out, func(ctx context.Context, c *cmdutil.Session) (any, func(io.Writer) error, error) {
+		call := func(ctx context.Context, c *cmdutil.Session) (any, func(io.Writer) error, error) {
 			v, err := c.Usage(ctx, req)
 			if err != nil {
 				return nil, nil, err
@@ -62,11 +65,13 @@ day that --since reaches.`,
 				_, _ = fmt.Fprintf(s.Err, "hearth: usage since %s\n", v.Since)
 			}
 			return v, func(w io.Writer) error { return write(w, req, v) }, nil
-		})
+		}
+		return flags.Call(cmd, s, out, call)
 	}
 	flags.Bind(cmd)
 	cmd.Flags().Var(&since, "since", "how far back to sum, such as 12h or 7d")
-	cmd.Flags().StringSliceVar(&by, "by", []string{"user"}, "columns to group by: user, queue or day, separated by commas")
+	cmd.Flags().StringSliceVar(&by, "by", []string{"user"},
+		"columns to group by: user, queue or day, separated by commas")
 	cmd.Flags().StringVarP(&format, "output", "o", cmdutil.FormatTable, "output format: table, json or csv")
 	return cmd
 }
@@ -106,10 +111,12 @@ func usageTable(w io.Writer, req api.UsageRequest, v api.UsageView) error {
 }
 
 func usageCSV(w io.Writer, req api.UsageRequest, v api.UsageView) error {
-	lines := [][]string{append(usageNames(req, api.UsageRow{Day: "day", Queue: "queue", User: "user"}), "core_hours", "gib_hours")}
+	headings := usageNames(req, api.UsageRow{Day: "day", Queue: "queue", User: "user"})
+	lines := [][]string{append(headings, "core_hours", "gib_hours")}
 	for _, row := range v.Rows {
 		row.User, row.Queue = safetext.Cell(row.User), safetext.Cell(row.Queue)
-		lines = append(lines, append(usageNames(req, row), fmt.Sprintf("%.6f", row.CoreHours), fmt.Sprintf("%.6f", row.GiBHours)))
+		coreHours, gibHours := fmt.Sprintf("%.6f", row.CoreHours), fmt.Sprintf("%.6f", row.GiBHours)
+		lines = append(lines, append(usageNames(req, row), coreHours, gibHours))
 	}
 	if err := csv.NewWriter(w).WriteAll(lines); err != nil {
 		return fmt.Errorf("write CSV: %w", err)

@@ -55,7 +55,10 @@ func (w workload[V]) waitCommand(s cmdutil.Streams, cmd *cobra.Command) *cobra.C
 			return err
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
-			return &cmdutil.ExitError{Code: cmdutil.ExitTimeout, Err: fmt.Errorf("%s %s is not done within %s", w.kind, args[0], flags.Timeout)}
+			return &cmdutil.ExitError{
+				Code: cmdutil.ExitTimeout,
+				Err:  fmt.Errorf("%s %s is not done within %s", w.kind, args[0], flags.Timeout),
+			}
 		}
 		if err != nil {
 			return faultCode(!errors.Is(err, model.ErrNotFound), err)
@@ -121,9 +124,15 @@ func waitAborted(err error, forEnd bool, limit time.Duration, what, end string) 
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return &cmdutil.ExitError{Code: cmdutil.ExitTimeout, Err: fmt.Errorf("%s is still active: not %s within %s; stop it with %s", what, goal, limit, end)}
+		return &cmdutil.ExitError{
+			Code: cmdutil.ExitTimeout,
+			Err:  fmt.Errorf("%s is still active: not %s within %s; stop it with %s", what, goal, limit, end),
+		}
 	case errors.Is(err, context.Canceled):
-		return &cmdutil.ExitError{Code: cmdutil.ExitKilled, Err: fmt.Errorf("interrupted: %s is still active; stop it with %s", what, end)}
+		return &cmdutil.ExitError{
+			Code: cmdutil.ExitKilled,
+			Err:  fmt.Errorf("interrupted: %s is still active; stop it with %s", what, end),
+		}
 	}
 	return faultCode(forEnd, err)
 }

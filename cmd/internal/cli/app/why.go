@@ -68,14 +68,15 @@ For work that has run, it names the cause of a failure and the setting to change
 		Example: "  hearth why app-20261130061500-0003\n  hearth why app-20261130061500-0003 -o json",
 		Args:    cobra.ExactArgs(1),
 	}
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		id, _, _ := strings.Cut(args[0], "/")
 		v, err := c.Why(ctx, id)
 		if err != nil {
 			return nil, nil, err
 		}
 		return v, func(w io.Writer) error { return whyTable(w, v) }, nil
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 func whyTable(w io.Writer, v api.Why) error {
@@ -142,7 +143,7 @@ To see or configure the queues and their shares, use "hearth queues".`,
 		Args: cobra.NoArgs,
 	}
 	user := cmdutil.BindUser(cmd, "only workloads of this user")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		v, err := c.Waiting(ctx)
 		if err != nil {
 			return nil, nil, err
@@ -150,7 +151,8 @@ To see or configure the queues and their shares, use "hearth queues".`,
 		cmdutil.WarnIfStale(s.Err, v.Staleness)
 		v.Waiting = slices.DeleteFunc(v.Waiting, func(x api.Why) bool { return user.Excludes(x.User) })
 		return v, func(w io.Writer) error { return queueTable(w, v.Waiting) }, nil
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 func queueTable(w io.Writer, list []api.Why) error {

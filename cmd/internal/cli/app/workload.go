@@ -123,8 +123,10 @@ func (w workload[V]) awaitPlacement(ctx context.Context, c waiter, out io.Writer
 		v, err := w.watch(watchCtx, c, id, after)
 		due := watchCtx.Err() != nil
 		cancel()
-		switch p := w.progress(v); {
-		case err == nil && (p.placed || p.terminal):
+		p := w.progress(v)
+		doneWaiting := p.placed || p.terminal
+		switch {
+		case err == nil && doneWaiting:
 			return v, nil
 		case err == nil:
 			after = p.changeIndex
@@ -135,7 +137,8 @@ func (w workload[V]) awaitPlacement(ctx context.Context, c waiter, out io.Writer
 		}
 		if due {
 			notice = time.Now().Add(nextNotice)
-			_, _ = fmt.Fprintf(out, "hearth: %s %s is %s for %s: %s\n", w.kind, id, w.unplaced, time.Since(started).Round(time.Second), client.Reason(ctx, c, id))
+			_, _ = fmt.Fprintf(out, "hearth: %s %s is %s for %s: %s\n",
+				w.kind, id, w.unplaced, time.Since(started).Round(time.Second), client.Reason(ctx, c, id))
 		}
 	}
 }
@@ -145,7 +148,8 @@ func (w workload[V]) awaitTerminal(ctx context.Context, c waiter, v V) (V, error
 	for p := w.progress(v); !p.terminal; p = w.progress(v) {
 		var err error
 		// Skip the intermediate views: an array has one per exit, and each lists its executors.
-		if v, err = w.watch(ctx, c, p.id, math.MaxUint64); err != nil {
+		v, err = w.watch(ctx, c, p.id, math.MaxUint64)
+		if err != nil {
 			return v, err
 		}
 	}
@@ -166,7 +170,8 @@ func (w workload[V]) awaitSubmitted(ctx context.Context, c waiter, out io.Writer
 
 // submit calls register, prints the new ID and waits for the workload.
 func (w workload[V]) submit(
-	cmd *cobra.Command, s cmdutil.Streams, f *workFlags, register func(context.Context, *cmdutil.Session) (id string, err error),
+	cmd *cobra.Command, s cmdutil.Streams, f *workFlags,
+	register func(context.Context, *cmdutil.Session) (id string, err error),
 ) error {
 	c, err := f.cluster.Connect(cmd, s)
 	if err != nil {
@@ -196,7 +201,8 @@ func (w workload[V]) submit(
 	var v V
 	if f.follow {
 		_, _ = fmt.Fprintf(s.Err, "hearth: submitted %s\n", id)
-		v, err = w.follow(ctx, c, &logPrinter{c: c, stdout: s.Out, stderr: s.Err, notices: s.Err, bare: true}, id, selection{})
+		printer := &logPrinter{c: c, stdout: s.Out, stderr: s.Err, notices: s.Err, bare: true}
+		v, err = w.follow(ctx, c, printer, id, selection{})
 	} else {
 		if f.out.Format == cmdutil.FormatTable {
 			_, _ = fmt.Fprintln(s.Out, id)

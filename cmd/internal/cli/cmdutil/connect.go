@@ -82,7 +82,12 @@ func openSession(cmd *cobra.Command, s Streams, file string, fallbackMasters []s
 
 // NewSession creates a client from conf. It presents token if conf has no token file.
 func NewSession(s Streams, conf config.ClientConfig, token model.Secret) (*Session, error) {
-	log := hclog.New(&hclog.LoggerOptions{Name: "hearth", Output: logline.NewWriter(s.Err, false), Level: hclog.Warn, DisableTime: true})
+	log := hclog.New(&hclog.LoggerOptions{
+		Name:        "hearth",
+		Output:      logline.NewWriter(s.Err, false),
+		Level:       hclog.Warn,
+		DisableTime: true,
+	})
 	c, err := client.OpenWithToken(conf, token, s.Env, log, s.Dialer)
 	if err != nil {
 		return nil, &ExitError{Code: ExitUsage, Err: err}

@@ -20,8 +20,10 @@ type DrainFlags struct {
 
 // Bind registers the flags on fs.
 func (f *DrainFlags) Bind(fs *pflag.FlagSet) {
-	fs.DurationVar(&f.deadline, "deadline", DefaultDrainDeadline, "kill remaining executors after this long; 0 means no deadline")
-	fs.BoolVar(&f.idleOnly, "idle-only", false, "wait for executors to exit instead of migrating them (no deadline unless --deadline is set)")
+	fs.DurationVar(&f.deadline, "deadline", DefaultDrainDeadline,
+		"kill remaining executors after this long; 0 means no deadline")
+	fs.BoolVar(&f.idleOnly, "idle-only", false,
+		"wait for executors to exit instead of migrating them (no deadline unless --deadline is set)")
 	fs.StringVar(&f.reason, "reason", "", "reason to record for the drain")
 }
 
@@ -31,8 +33,11 @@ func (f *DrainFlags) Terms(fs *pflag.FlagSet) (model.DrainTerms, error) {
 	if f.idleOnly && !fs.Changed("deadline") {
 		deadline = 0
 	}
-	if deadline < 0 || deadline.Milliseconds() > model.MaxDrainMs || deadline > 0 && deadline < time.Millisecond {
-		return model.DrainTerms{}, Usagef("--deadline %s: must be 0 (none), or 1ms to %s", deadline, time.Duration(model.MaxDrainMs)*time.Millisecond)
+	tooShort := deadline != 0 && deadline < time.Millisecond
+	tooLong := deadline.Milliseconds() > model.MaxDrainMs
+	if tooShort || tooLong {
+		return model.DrainTerms{}, Usagef("--deadline %s: must be 0 (none), or 1ms to %s",
+			deadline, time.Duration(model.MaxDrainMs)*time.Millisecond)
 	}
 	return model.DrainTerms{Reason: f.reason, DeadlineMs: deadline.Milliseconds(), IdleOnly: f.idleOnly}, nil
 }

@@ -66,7 +66,6 @@ func CommandUsage(cmd *cobra.Command, err error) error {
 func ExitCode(err error) int {
 	var coded *ExitError
 	var conf *config.Error
-	var rejected *model.RejectedError
 	switch {
 	case errors.As(err, &coded):
 		return coded.Code
@@ -74,11 +73,13 @@ func ExitCode(err error) int {
 		return ExitUsage
 	case errors.Is(err, context.Canceled):
 		return ExitKilled // interrupted
-	case errors.As(err, &rejected) && (rejected.Reason == model.RejectUnknownApp || rejected.Reason == model.RejectUnknownDriver):
+	case namesUnknownWork(err):
 		return ExitUnknownJob
 	case errors.Is(err, model.ErrNoLeader), errors.Is(err, model.ErrUnavailable):
 		return ExitNoLeader
-	case errors.Is(err, model.ErrRejected), errors.Is(err, model.ErrUnauthenticated), errors.Is(err, model.ErrForeignCluster):
+	case errors.Is(err, model.ErrRejected),
+		errors.Is(err, model.ErrUnauthenticated),
+		errors.Is(err, model.ErrForeignCluster):
 		return ExitRejected
 	case errors.Is(err, model.ErrInvalid), errors.Is(err, model.ErrTooLarge):
 		return ExitUsage
@@ -86,4 +87,13 @@ func ExitCode(err error) int {
 		return ExitTimeout
 	}
 	return ExitFailed
+}
+
+// namesUnknownWork reports whether a request was rejected because its application or driver is unknown.
+func namesUnknownWork(err error) bool {
+	var rejected *model.RejectedError
+	if !errors.As(err, &rejected) {
+		return false
+	}
+	return rejected.Reason == model.RejectUnknownApp || rejected.Reason == model.RejectUnknownDriver
 }

@@ -172,8 +172,10 @@ func Done(format string, args ...any) (any, func(io.Writer) error, error) {
 func WarnIfStale(w io.Writer, st api.Staleness) {
 	switch {
 	case st.LeaderlessFor > 0:
-		_, _ = fmt.Fprintf(w, "hearth: warning: %s has no leader, so this may be out of date; see hearth status\n", st.Master)
+		_, _ = fmt.Fprintf(w, "hearth: warning: %s has no leader, so this may be out of date; "+
+			"see hearth status\n", st.Master)
 	case st.CatchingUp:
-		_, _ = fmt.Fprintf(w, "hearth: warning: %s is catching up with the leader, so this may be out of date\n", st.Master)
+		_, _ = fmt.Fprintf(w, "hearth: warning: %s is catching up with the leader, so this may be out of date\n",
+			st.Master)
 	}
 }

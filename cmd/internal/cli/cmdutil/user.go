@@ -58,11 +58,16 @@ func (c *Session) WorkOf(ctx context.Context, user string) (list []Work, err err
 			list = append(list, Work{string(d.ID), d.Name, d.State == model.DriverKilling})
 		}
 	}
-	own := list
+	ownDrivers := list
 	apps, err := c.Apps(ctx, api.AppsRequest{})
 	for _, a := range apps.Apps {
+		if a.User != user {
+			continue
+		}
 		// A Spark application ends with its driver, which needs the executors for a graceful stop.
-		if a.User == user && (a.Kind != model.KindSpark || !slices.ContainsFunc(own, func(d Work) bool { return d.ID == string(a.Driver) })) {
+		isItsDriver := func(d Work) bool { return d.ID == string(a.Driver) }
+		endsWithDriver := a.Kind == model.KindSpark && slices.ContainsFunc(ownDrivers, isItsDriver)
+		if !endsWithDriver {
 			list = append(list, Work{ID: string(a.ID), Name: a.Name})
 		}
 	}

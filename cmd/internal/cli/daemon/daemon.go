@@ -74,7 +74,8 @@ func daemonTLS(log hclog.Logger, c config.TLS, role tlsconf.Role, host string) (
 	}
 	if cert := tlsconf.LocalCert(src.Server()); cert != nil {
 		if err := cert.VerifyHostname(host); err != nil {
-			log.Warn("peers will reject this certificate; issue it with --san "+host+" or change --advertise", "err", err)
+			log.Warn("peers will reject this certificate; issue it with --san "+host+" or change --advertise",
+				"err", err)
 		}
 	}
 	return src, nil
@@ -87,7 +88,10 @@ func gossipKeys(path string) ([][]byte, error) {
 	}
 	keys, err := gossip.ReadKeyFile(path)
 	if err != nil {
-		return nil, &cmdutil.ExitError{Code: cmdutil.ExitUsage, Err: fmt.Errorf("%w; create a key with hearth operator gossip keys generate", err)}
+		return nil, &cmdutil.ExitError{
+			Code: cmdutil.ExitUsage,
+			Err:  fmt.Errorf("%w; create a key with hearth operator gossip keys generate", err),
+		}
 	}
 	return keys, nil
 }

@@ -23,8 +23,13 @@ func networkPorts(n config.Network) portFlags {
 }
 
 func masterPorts(c config.MasterConfig) portFlags {
-	ports := portFlags{c.Spark.Port.Number: "--spark-port", c.Spark.RESTPort.Number: "--spark-rest-port", c.Spark.Connect.Port.Number: "--spark-connect-port"}
-	ports[c.Spark.ReverseProxyPort.Number], ports[c.Network.RaftPort] = "--spark-reverse-proxy-port", "--raft-port"
+	ports := portFlags{
+		c.Spark.Port.Number:         "--spark-port",
+		c.Spark.RESTPort.Number:     "--spark-rest-port",
+		c.Spark.Connect.Port.Number: "--spark-connect-port",
+	}
+	ports[c.Spark.ReverseProxyPort.Number] = "--spark-reverse-proxy-port"
+	ports[c.Network.RaftPort] = "--raft-port"
 	maps.Copy(ports, networkPorts(c.Network.Network))
 	return ports
 }
@@ -44,7 +49,8 @@ func (p portFlags) explain(err error) error {
 	}
 	var unresolved *net.DNSError
 	if errors.As(op, &unresolved) {
-		return fmt.Errorf("%w\n--bind %s does not resolve: fix DNS, or use an IP address of this machine", err, unresolved.Name)
+		return fmt.Errorf("%w\n--bind %s does not resolve: fix DNS, or use an IP address of this machine",
+			err, unresolved.Name)
 	}
 	addr, parseErr := netip.ParseAddrPort(fmt.Sprint(op.Addr))
 	if parseErr != nil {
@@ -56,9 +62,11 @@ func (p portFlags) explain(err error) error {
 		holder := proc.PortHolder(op.Net == "udp", addr.Addr().AsSlice(), port)
 		return fmt.Errorf("%w\n%s uses %s port %d: stop it, or change %s", err, holder, op.Net, port, p[port])
 	case errors.Is(op, syscall.EADDRNOTAVAIL):
-		return fmt.Errorf("%w\n--bind must be an address of this machine, and %s is not: behind NAT, use --bind 0.0.0.0 with --advertise", err, addr.Addr())
+		return fmt.Errorf("%w\n--bind must be an address of this machine, and %s is not: "+
+			"behind NAT, use --bind 0.0.0.0 with --advertise", err, addr.Addr())
 	case errors.Is(op, syscall.EACCES):
-		return fmt.Errorf("%w\nport %d is privileged: set %s to 1024 or higher, or grant CAP_NET_BIND_SERVICE", err, port, p[port])
+		return fmt.Errorf("%w\nport %d is privileged: set %s to 1024 or higher, or grant CAP_NET_BIND_SERVICE",
+			err, port, p[port])
 	}
 	return err
 }
@@ -82,9 +90,11 @@ func explainPath(err error) error {
 	case errors.Is(failed, syscall.ENOTDIR):
 		return fmt.Errorf("%w\n%s is a file, but must be a directory: move it away, or choose another path", err, path)
 	case errors.Is(failed, syscall.EROFS):
-		return fmt.Errorf("%w\n%s is on a read-only file system: remount it, allow it with ReadWritePaths= under systemd, or choose another path", err, path)
+		return fmt.Errorf("%w\n%s is on a read-only file system: "+
+			"remount it, allow it with ReadWritePaths= under systemd, or choose another path", err, path)
 	case errors.Is(failed, fs.ErrPermission):
-		return fmt.Errorf("%w\n%s has owner %d and mode %04o, and hearth runs as user %d: give that user access to %s with chown or chmod",
+		return fmt.Errorf("%w\n%s has owner %d and mode %04o, and hearth runs as user %d: "+
+			"give that user access to %s with chown or chmod",
 			err, path, st.Uid, st.Mode&uint32(fs.ModePerm), os.Geteuid(), failed.Path)
 	}
 	return err

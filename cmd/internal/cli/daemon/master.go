@@ -81,7 +81,8 @@ directory, and to ready.json once it has joined a cluster.`,
 			}}
 			defer r.watch(cmd.Context())()
 			cfg := masterConfig(conf)
-			if cfg.Spark, err = sparkConfig(conf.Spark); err != nil {
+			cfg.Spark, err = sparkConfig(conf.Spark)
+			if err != nil {
 				return logFatal(log, conf.Log, err)
 			}
 			m, err := masterd.New(cfg, deps)
@@ -97,7 +98,9 @@ directory, and to ready.json once it has joined a cluster.`,
 					log.Warn("master restarted in-process", "node", string(again.ID()), "grpc", again.GRPCAddr())
 				})
 			}
-			return logFatal(log, conf.Log, runWithReadyFile(cmd.Context(), log, conf.DataDir, m.Ready(), func() localcluster.Endpoints { return endpoints }, serve))
+			ready := func() localcluster.Endpoints { return endpoints }
+			err = runWithReadyFile(cmd.Context(), log, conf.DataDir, m.Ready(), ready, serve)
+			return logFatal(log, conf.Log, err)
 		},
 	}
 	config.BindMasterFlags(cmd.Flags())
@@ -124,7 +127,8 @@ func raisePriority(log hclog.Logger) {
 	raised, err := priority.Raise(masterNice)
 	switch {
 	case err != nil:
-		log.Info("running at normal priority; grant CAP_SYS_NICE or set LimitNICE to avoid elections under CPU load", "nice", masterNice, "err", err)
+		log.Info("running at normal priority; grant CAP_SYS_NICE or set LimitNICE to avoid elections under CPU load",
+			"nice", masterNice, "err", err)
 	case raised:
 		log.Debug("running at raised priority", "nice", masterNice)
 	}
@@ -139,7 +143,13 @@ func masterDeps(log hclog.Logger, c config.MasterConfig, source *tlsconf.Source)
 	if err != nil {
 		return masterd.Deps{}, &cmdutil.ExitError{Code: cmdutil.ExitUsage, Err: err}
 	}
-	d := masterd.Deps{Logger: log, ServerTLS: source.Server(), ClientTLS: source.Client(), HTTPTLS: source.HTTPS(public), GossipKeys: keys}
+	d := masterd.Deps{
+		Logger:     log,
+		ServerTLS:  source.Server(),
+		ClientTLS:  source.Client(),
+		HTTPTLS:    source.HTTPS(public),
+		GossipKeys: keys,
+	}
 	if source != nil {
 		d.Certificate = source.Validity
 	}
@@ -164,9 +174,14 @@ func masterConfig(c config.MasterConfig) masterd.Config {
 		Join: c.Gossip.Join, BootstrapExpect: c.Raft.BootstrapExpect,
 		RaftPreset:        c.Raft.Preset,
 		SnapshotThreshold: uint64(c.Raft.SnapshotThreshold), SnapshotInterval: c.Raft.SnapshotInterval,
-		Seeds:           c.Cluster,
-		WorkerHeartbeat: c.Scheduler.WorkerHeartbeat, SingletonLease: c.Scheduler.SingletonLease, DriverTimeout: c.Scheduler.DriverTimeout,
-		WorkerFailedTimeout: c.Scheduler.WorkerFailedTimeout, WorkerUnreachableTimeout: c.Scheduler.WorkerUnreachableTimeout,
+		Seeds: c.Cluster,
+
+		WorkerHeartbeat:          c.Scheduler.WorkerHeartbeat,
+		SingletonLease:           c.Scheduler.SingletonLease,
+		DriverTimeout:            c.Scheduler.DriverTimeout,
+		WorkerFailedTimeout:      c.Scheduler.WorkerFailedTimeout,
+		WorkerUnreachableTimeout: c.Scheduler.WorkerUnreachableTimeout,
+
 		Uploads:          c.Uploads,
 		Archive:          c.Archive,
 		SecretsKeyFile:   c.Secrets.KeyFile,
@@ -175,7 +190,11 @@ func masterConfig(c config.MasterConfig) masterd.Config {
 		TokensRequired:   c.Access.Tokens == config.TokensRequired,
 		Version:          cmdutil.BuildVersion().Build,
 
-		SparkProxy: masterd.SparkPort{Open: c.Spark.ReverseProxy, Number: c.Spark.ReverseProxyPort.Number, Fallback: !c.Spark.ReverseProxyPort.Explicit},
+		SparkProxy: masterd.SparkPort{
+			Open:     c.Spark.ReverseProxy,
+			Number:   c.Spark.ReverseProxyPort.Number,
+			Fallback: !c.Spark.ReverseProxyPort.Explicit,
+		},
 	}
 }
 
@@ -196,7 +215,12 @@ func sparkConfig(c config.MasterSpark) (masterd.SparkConfig, error) {
 }
 
 func connectConfig(c config.SparkConnect) (masterd.ConnectConfig, error) {
-	servers := connect.Template{Version: c.Version, IdleTimeout: c.IdleTimeout, YieldAfter: c.YieldAfter, StartTimeout: c.StartTimeout}
+	servers := connect.Template{
+		Version:      c.Version,
+		IdleTimeout:  c.IdleTimeout,
+		YieldAfter:   c.YieldAfter,
+		StartTimeout: c.StartTimeout,
+	}
 	if c.PropertiesFile != "" {
 		data, err := os.ReadFile(c.PropertiesFile)
 		if err == nil {

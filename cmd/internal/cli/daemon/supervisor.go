@@ -27,7 +27,8 @@ func NewSupervisor(s cmdutil.Streams) *cobra.Command {
 			}
 			setGCPercent(s.Env, workerGCPercent)
 			log := newLogger("hearth.supervisor", config.DefaultWorker().Log, s.Err)
-			return supervisor.Main(cmd.Context(), supervisor.Config{StateDir: stateDir, WorkerID: workerID, Logger: log})
+			conf := supervisor.Config{StateDir: stateDir, WorkerID: workerID, Logger: log}
+			return supervisor.Main(cmd.Context(), conf)
 		},
 	}
 	cmd.Flags().StringVar(&stateDir, "state-dir", "", "directory for the socket, lock and exit files")

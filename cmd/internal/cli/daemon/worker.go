@@ -55,7 +55,8 @@ socket in --data-dir. Run them as the worker's user or root.`,
 	}
 	config.BindWorkerFlags(cmd.Flags())
 	cmd.Flags().StringVar(&file, "config", "", "HCL configuration file")
-	cmd.AddCommand(newWorkerStatus(s), newWorkerRestart(s), newWorkerStop(s), newWorkerRejoin(s), newWorkerDecommission(s))
+	cmd.AddCommand(newWorkerStatus(s), newWorkerRestart(s), newWorkerStop(s),
+		newWorkerRejoin(s), newWorkerDecommission(s))
 	return cmd
 }
 
@@ -89,7 +90,8 @@ func runWorker(cmd *cobra.Command, s cmdutil.Streams, file string) error {
 	if err != nil {
 		return err
 	}
-	d := workerDaemon{log: log, conf: conf, tls: source, keys: keys, env: s.Env, check: func(ctx context.Context) error {
+	d := workerDaemon{log: log, conf: conf, tls: source, keys: keys, env: s.Env}
+	d.check = func(ctx context.Context) error {
 		return next.check(ctx, func() error {
 			c, err := load()
 			if err != nil {
@@ -103,7 +105,7 @@ func runWorker(cmd *cobra.Command, s cmdutil.Streams, file string) error {
 			}
 			return workerd.FromConfig(c, "").Check(ctx, next.path, s.Env)
 		})
-	}}
+	}
 	err = d.serve(cmd.Context(), false)
 	if errors.Is(err, workerd.ErrRestart) && cmd.Context().Err() != nil {
 		// A stop signal arrived after the handover. Start once more to adopt the executors and stop
@@ -164,7 +166,10 @@ func (d workerDaemon) serve(ctx context.Context, stopWhenReady bool) error {
 		}()
 	}
 	return runWithReadyFile(ctx, d.log, d.conf.DataDir, w.Ready(), func() localcluster.Endpoints {
-		return localcluster.Endpoints{ID: string(w.ID()), PID: os.Getpid(), GRPC: w.GRPCAddr(), Serf: w.SerfAddr(), HTTP: w.HTTPAddr()}
+		return localcluster.Endpoints{
+			ID: string(w.ID()), PID: os.Getpid(),
+			GRPC: w.GRPCAddr(), Serf: w.SerfAddr(), HTTP: w.HTTPAddr(),
+		}
 	}, w.Run)
 }
 

@@ -118,9 +118,11 @@ func workerStatusTable(w io.Writer, v admin.Status) error {
 		state = "restarting"
 	}
 	_, _ = fmt.Fprintf(w, "%s  %s\nprocess     %d, incarnation %d\n", v.Worker, state, v.Process.PID, v.Incarnation)
-	_, _ = fmt.Fprintf(w, "cluster     %s, epoch %d, term %d\nleader      %s\n", cmdutil.OrDash(v.Cluster), v.Epoch, v.Term, cmdutil.OrDash(v.Leader))
+	_, _ = fmt.Fprintf(w, "cluster     %s, epoch %d, term %d\nleader      %s\n",
+		cmdutil.OrDash(v.Cluster), v.Epoch, v.Term, cmdutil.OrDash(v.Leader))
 	_, _ = fmt.Fprintf(w, "offer       %d cores, %d MiB\n", v.Offer.Cores, v.Offer.MemoryMiB)
-	_, _ = fmt.Fprintf(w, "addresses   gRPC %s, Serf %s, HTTP %s\n", v.Offer.GRPCAddr, v.Offer.SerfAddr, v.Offer.HTTPAddr)
+	_, _ = fmt.Fprintf(w, "addresses   gRPC %s, Serf %s, HTTP %s\n",
+		v.Offer.GRPCAddr, v.Offer.SerfAddr, v.Offer.HTTPAddr)
 	if v.Recovered != (admin.Recovered{}) {
 		_, _ = fmt.Fprintf(w, "last start  %s\n", formatAdoption(v.Recovered))
 	}
@@ -151,7 +153,8 @@ type handoverFlags struct {
 
 func (f *handoverFlags) bind(fs *pflag.FlagSet) {
 	fs.DurationVar(&f.window, "window", admin.DefaultRestartWindow,
-		"how long executors are kept without a worker, "+admin.MinRestartWindow.String()+" to "+admin.MaxRestartWindow.String())
+		fmt.Sprintf("how long executors are kept without a worker, %s to %s",
+			admin.MinRestartWindow, admin.MaxRestartWindow))
 	fs.BoolVar(&f.force, "force", false, "proceed even if there is no leader")
 }
 
@@ -207,7 +210,8 @@ elected leader may then declare the worker dead and replace its executors.`,
 			return err
 		}
 		return out.Print(s.Out, v, func(w io.Writer) error {
-			_, err := fmt.Fprintf(w, "%s restarted: incarnation %d, %s\n", v.Worker, v.Incarnation, formatAdoption(v.Recovered))
+			_, err := fmt.Fprintf(w, "%s restarted: incarnation %d, %s\n",
+				v.Worker, v.Incarnation, formatAdoption(v.Recovered))
 			return err
 		})
 	}
@@ -216,7 +220,9 @@ elected leader may then declare the worker dead and replace its executors.`,
 
 // awaitSuccessor waits for a new incarnation of the worker. If the old one had a leader session, it
 // also waits for the new session.
-func awaitSuccessor(ctx context.Context, control admin.Client, before admin.Status, window time.Duration) (admin.Status, error) {
+func awaitSuccessor(
+	ctx context.Context, control admin.Client, before admin.Status, window time.Duration,
+) (admin.Status, error) {
 	var last admin.Status
 	err := pollWorker(ctx, window, func(ctx context.Context) (bool, error) {
 		v, err := control.Status(ctx)
@@ -224,15 +230,19 @@ func awaitSuccessor(ctx context.Context, control admin.Client, before admin.Stat
 			return false, nil
 		}
 		last = v
-		return v.Incarnation > before.Incarnation && (v.Leader != "" || before.Leader == ""), err
+		restarted := v.Incarnation > before.Incarnation
+		awaitsLeader := before.Leader != "" && v.Leader == ""
+		return restarted && !awaitsLeader, err
 	})
 	switch {
 	case err == nil:
 		return last, nil
 	case last.Incarnation > before.Incarnation:
-		return last, fmt.Errorf("worker restarted (%s) but has no leader session yet: %w", formatAdoption(last.Recovered), err)
+		return last, fmt.Errorf("worker restarted (%s) but has no leader session yet: %w",
+			formatAdoption(last.Recovered), err)
 	}
-	return last, fmt.Errorf("worker did not come back (check its log); its executors are killed unless it starts within %s of the restart: %w", window, err)
+	return last, fmt.Errorf("worker did not come back (check its log); "+
+		"its executors are killed unless it starts within %s of the restart: %w", window, err)
 }
 
 // pollWorker calls done until it returns true or the timeout expires.
@@ -277,7 +287,8 @@ none starts within --window, they are killed and replaced.`,
 	handover.bind(cmd.Flags())
 	cmd.Flags().BoolVar(&keep, "keep", false, "leave executors running for the next worker process to adopt")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if !keep && (cmd.Flags().Changed("window") || handover.force) {
+		hasHandoverFlags := cmd.Flags().Changed("window") || handover.force
+		if hasHandoverFlags && !keep {
 			return cmdutil.Usagef("worker stop: --window and --force require --keep")
 		}
 		if err := handover.check(); err != nil {
@@ -340,7 +351,8 @@ worker does the same with the default deadline.`,
 	}
 	flags.bind(cmd)
 	terms.Bind(cmd.Flags())
-	cmd.Flags().BoolVar(&wait, "block-until-idle", false, "wait until the worker is empty and its logs are archived, up to --timeout")
+	cmd.Flags().BoolVar(&wait, "block-until-idle", false,
+		"wait until the worker is empty and its logs are archived, up to --timeout")
 	cmd.Flags().DurationVar(&timeout, "timeout", cmdutil.DefaultDrainDeadline+10*time.Minute, "maximum time to wait")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		t, err := terms.Terms(cmd.Flags())
@@ -361,10 +373,12 @@ worker does the same with the default deadline.`,
 				return len(liveExecutors(v)) == 0 && !v.Archiving, err
 			})
 			if err != nil && len(liveExecutors(v)) == 0 && v.Archiving {
-				return fmt.Errorf("%s has not archived its logs yet (see the alarms in hearth status): %w", v.Worker, err)
+				return fmt.Errorf("%s has not archived its logs yet (see the alarms in hearth status): %w",
+					v.Worker, err)
 			}
 			if err != nil {
-				return fmt.Errorf("%s is draining and still runs %s: %w", v.Worker, countExecutors(len(liveExecutors(v))), err)
+				return fmt.Errorf("%s is draining and still runs %s: %w",
+					v.Worker, countExecutors(len(liveExecutors(v))), err)
 			}
 		}
 		_, err = fmt.Fprintf(s.Out, "%s decommissioned: %s running\n", v.Worker, countExecutors(len(liveExecutors(v))))

@@ -58,7 +58,9 @@ stopped worker.`,
 }
 
 // rejoinRunning resets a running worker through its control socket.
-func rejoinRunning(ctx context.Context, control admin.Client, agree func(own, theirs string, running int) error) (string, error) {
+func rejoinRunning(
+	ctx context.Context, control admin.Client, agree func(own, theirs string, running int) error,
+) (string, error) {
 	v, err := control.Status(ctx)
 	switch {
 	case err != nil:
@@ -66,9 +68,11 @@ func rejoinRunning(ctx context.Context, control admin.Client, agree func(own, th
 	case v.Cluster == "":
 		return "", fmt.Errorf("%w: worker belongs to no cluster and will join one automatically", model.ErrRejected)
 	case v.Leader != "":
-		return "", fmt.Errorf("%w: worker is connected to its cluster %s: there is nothing to rejoin", model.ErrRejected, v.Cluster)
+		return "", fmt.Errorf("%w: worker is connected to its cluster %s: there is nothing to rejoin",
+			model.ErrRejected, v.Cluster)
 	case v.ForeignCluster == "":
-		return "", fmt.Errorf("%w: worker of cluster %s has not been rejected by another cluster; it is waiting for its masters", model.ErrRejected, v.Cluster)
+		return "", fmt.Errorf("%w: worker of cluster %s has not been rejected by another cluster; "+
+			"it is waiting for its masters", model.ErrRejected, v.Cluster)
 	}
 	if err := agree(v.Cluster, v.ForeignCluster, len(liveExecutors(v))); err != nil {
 		return "", err
@@ -78,7 +82,9 @@ func rejoinRunning(ctx context.Context, control admin.Client, agree func(own, th
 }
 
 // rejoinStopped resets the cluster ID in the data directory of a stopped worker.
-func rejoinStopped(ctx context.Context, conf config.WorkerConfig, agree func(own, theirs string, running int) error) (id string, err error) {
+func rejoinStopped(
+	ctx context.Context, conf config.WorkerConfig, agree func(own, theirs string, running int) error,
+) (id string, err error) {
 	st, err := state.OpenStopped(conf.DataDir)
 	if err != nil {
 		return "", err
@@ -93,7 +99,8 @@ func rejoinStopped(ctx context.Context, conf config.WorkerConfig, agree func(own
 		theirs = "unknown (" + err.Error() + ")"
 	}
 	if theirs == own.ID {
-		return "", fmt.Errorf("%w: masters and worker both belong to cluster %s: there is nothing to rejoin", model.ErrRejected, own.ID)
+		return "", fmt.Errorf("%w: masters and worker both belong to cluster %s: there is nothing to rejoin",
+			model.ErrRejected, own.ID)
 	}
 	if err := agree(own.ID, theirs, 0); err != nil {
 		return "", err
@@ -126,7 +133,8 @@ func clusterOf(ctx context.Context, conf config.WorkerConfig, remembered []strin
 func confirmRejoin(s cmdutil.Streams, yes bool, own, theirs string, running int) error {
 	_, _ = fmt.Fprintf(s.Err, "worker's cluster: %s\nmasters' cluster: %s\n", own, theirs)
 	if running > 0 {
-		_, _ = fmt.Fprintf(s.Err, "%s still running; the new leader kills executors it does not know\n", countExecutors(running))
+		_, _ = fmt.Fprintf(s.Err, "%s still running; the new leader kills executors it does not know\n",
+			countExecutors(running))
 	}
 	return cmdutil.Confirm(s, yes, "worker rejoin", "Leave cluster "+own+"?")
 }

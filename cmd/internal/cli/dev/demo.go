@@ -60,8 +60,10 @@ serves Spark Connect. With --secure, the CA is in DIR/tls/authority.`,
 
 func (f *demoFlags) bind(cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.StringVar(&f.conf.Dir, "dir", "", "directory for data and logs; must be empty or from an earlier demo (default: a temporary directory)")
-	fs.StringVar(&f.conf.Input, "input", "", "directory of files to count (default: the .go files of the Go distribution)")
+	fs.StringVar(&f.conf.Dir, "dir", "",
+		"directory for data and logs; must be empty or from an earlier demo (default: a temporary directory)")
+	fs.StringVar(&f.conf.Input, "input", "",
+		"directory of files to count (default: the .go files of the Go distribution)")
 	fs.IntVar(&f.conf.Masters, "masters", demo.DefaultMasters, "number of masters")
 	fs.IntVar(&f.conf.Workers, "workers", demo.DefaultWorkers, "number of workers")
 	fs.IntVar(&f.conf.WorkerCores, "worker-cores", demo.DefaultWorkerCores, "cores per worker")
@@ -79,10 +81,11 @@ func (f *demoFlags) check(cmd *cobra.Command) error {
 	if err := f.out.Validate(); err != nil {
 		return err
 	}
+	hasStartFlags := f.conf.Keep || f.conf.NoJob || cmd.Flags().Changed("input")
 	switch {
 	case f.stop && f.conf.Dir == "":
 		return cmdutil.Usagef("--stop requires --dir")
-	case f.stop && (f.conf.Keep || f.conf.NoJob || cmd.Flags().Changed("input")):
+	case f.stop && hasStartFlags:
 		return cmdutil.Usagef("--stop can only be combined with --dir")
 	case f.out.Format == cmdutil.FormatJSON && !f.conf.NoJob:
 		return cmdutil.Usagef("-o json requires --keep --no-job")
@@ -121,7 +124,8 @@ func (f *demoFlags) sparkHint(c *demo.Cluster) string {
 	submit := filepath.Join(f.conf.SparkHomes[0], "bin", "spark-submit")
 	connect := "\nSpark Connect, with Spark 4, is at each of:\n\n" + strings.Join(remotes, "")
 	if f.conf.Secure {
-		return fmt.Sprintf("  hearth spark properties --out spark.conf\n  %s --properties-file spark.conf APP\n%s\nPython then needs:\n\n"+
+		return fmt.Sprintf("  hearth spark properties --out spark.conf\n"+
+			"  %s --properties-file spark.conf APP\n%s\nPython then needs:\n\n"+
 			"  export GRPC_DEFAULT_SSL_ROOTS_FILE_PATH=$HEARTH_TLS_DIR/ca.pem\n"+
 			"  export SPARK_CONNECT_AUTHENTICATE_TOKEN=$(cat $HEARTH_TOKEN_FILE)\n", submit, connect)
 	}

@@ -23,7 +23,8 @@ type replayFlags struct {
 }
 
 func (f *replayFlags) bind(fs *pflag.FlagSet) {
-	fs.StringArrayVar(&f.workers, "workers", nil, "replay a trace on these workers, as COUNTxCORES[xMEMORY] (repeatable)")
+	fs.StringArrayVar(&f.workers, "workers", nil,
+		"replay a trace on these workers, as COUNTxCORES[xMEMORY] (repeatable)")
 	fs.StringArrayVar(&f.settings, "set", nil, "a setting for the replay, as NAME=VALUE (repeatable)")
 	fs.Float64Var(&f.load, "load", 0, "scale the submit times so that jobs ask for this fraction of all cores")
 }
@@ -32,9 +33,12 @@ func (f *replayFlags) given() bool { return len(f.workers)+len(f.settings) > 0 |
 
 func (f *replayFlags) options() (opt simulate.Options, err error) {
 	if len(f.workers) == 0 {
-		return opt, cmdutil.Usagef("--set and --load apply to the replay of a trace, which needs --workers, such as 8x16x64g")
+		return opt, cmdutil.Usagef("--set and --load apply to the replay of a trace, " +
+			"which needs --workers, such as 8x16x64g")
 	}
-	if opt.Load = f.load; f.load != 0 && !(f.load >= minLoad && f.load <= maxLoad) {
+	opt.Load = f.load
+	inRange := f.load >= minLoad && f.load <= maxLoad
+	if f.load != 0 && !inRange {
 		return opt, cmdutil.Usagef("--load %v: must be between %v and %v, such as 0.8", f.load, minLoad, maxLoad)
 	}
 	for _, text := range f.workers {
@@ -49,7 +53,9 @@ func (f *replayFlags) options() (opt simulate.Options, err error) {
 }
 
 // replay reads and replays a trace. An invalid trace or setting is a usage error.
-func (f *replayFlags) replay(ctx context.Context, r io.Reader, path string, warnings io.Writer) (*simulate.Report, error) {
+func (f *replayFlags) replay(
+	ctx context.Context, r io.Reader, path string, warnings io.Writer,
+) (*simulate.Report, error) {
 	opt, err := f.options()
 	if err != nil {
 		return nil, err
@@ -77,7 +83,8 @@ func replayTable(r *simulate.Report) func(io.Writer) error {
 		fmt.Fprintf(w, "jobs          %d finished in %s\n", r.Waits.Jobs, rounded(r.ElapsedMs))
 		fmt.Fprintf(w, "offered load  %.1f%%\nutilization   %.1f%%\n", 100*r.OfferedLoad, 100*r.Utilization)
 		fmt.Fprintf(w, "preemptions   %d\nwork lost     %.1f%%\n", r.Preemptions, 100*r.WorkLost)
-		err := errors.Join(waitsTable(w, "CORES", append([]simulate.Waits{r.Waits}, r.BySize...)), waitsTable(w, "USER", r.ByUser))
+		bySize := append([]simulate.Waits{r.Waits}, r.BySize...)
+		err := errors.Join(waitsTable(w, "CORES", bySize), waitsTable(w, "USER", r.ByUser))
 		if err != nil || len(r.Omitted) == 0 {
 			return err
 		}

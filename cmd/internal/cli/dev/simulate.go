@@ -111,7 +111,8 @@ func simulationTable(r *simulate.Result) func(io.Writer) error {
 				t.Row(st.Step, "", "", "", "", "", "")
 			}
 			for _, p := range st.Preemptions {
-				t.Row(st.Step, fmt.Sprintf("(%s/%d preempted for %s)", p.App, p.Executor, p.For), p.Worker, "", "", "", "")
+				what := fmt.Sprintf("(%s/%d preempted for %s)", p.App, p.Executor, p.For)
+				t.Row(st.Step, what, p.Worker, "", "", "", "")
 			}
 			for _, p := range st.Placements {
 				what, profile := "driver "+p.Driver, ""

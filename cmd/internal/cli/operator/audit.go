@@ -48,15 +48,19 @@ The log is replicated, so any master can serve it. For each principal, it keeps
 the latest 2000 changes to the cluster, such as tokens and secrets. It also
 keeps their latest 1000 events about workloads and 500 denials, for 90 days.
 Every master writes each event to its own log too.`,
-		Example: "  hearth audit --since 2h --user ann\n  hearth audit --app app-20261130061500-0003 -o json\n  hearth audit -f",
-		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd, s) },
+		Example: "  hearth audit --since 2h --user ann\n" +
+			"  hearth audit --app app-20261130061500-0003 -o json\n" +
+			"  hearth audit -f",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd, s) },
 	}
-	cmd.Flags().StringVar(&f.since, "since", "", "only show events since this duration ago (2h) or time (2026-11-30T06:15:00Z)")
+	cmd.Flags().StringVar(&f.since, "since", "",
+		"only show events since this duration ago (2h) or time (2026-11-30T06:15:00Z)")
 	cmd.Flags().StringVar(&f.principal, "principal", "", "only show events of this principal")
 	cmd.Flags().Var((*cmdutil.UserFlag)(&f.principal), "user", "same as --principal")
 	cmd.Flags().StringVar(&f.app, "app", "", "only show events for this application and its executors")
-	cmd.Flags().IntVar(&f.lines, "lines", defaultAuditLines, "maximum number of most recent events to show; 0 shows all")
+	cmd.Flags().IntVar(&f.lines, "lines", defaultAuditLines,
+		"maximum number of most recent events to show; 0 shows all")
 	cmd.Flags().BoolVarP(&f.follow, "follow", "f", false, "keep printing new events")
 	f.cluster.Bind(cmd)
 	f.out.Bind(cmd)
@@ -121,7 +125,9 @@ func (f *auditFlags) call(cmd *cobra.Command, c *cmdutil.Session, req api.AuditR
 }
 
 // followFrom prints resp and then polls for new events until the command is interrupted.
-func (f *auditFlags) followFrom(cmd *cobra.Command, s cmdutil.Streams, c *cmdutil.Session, req api.AuditRequest, resp api.AuditResponse) error {
+func (f *auditFlags) followFrom(
+	cmd *cobra.Command, s cmdutil.Streams, c *cmdutil.Session, req api.AuditRequest, resp api.AuditResponse,
+) error {
 	head := true
 	tick := time.NewTicker(auditPoll)
 	defer tick.Stop()

@@ -88,7 +88,8 @@ Existing files are never overwritten.`,
 			if _, err := ca.Init(args[0], cluster, lifetime); err != nil {
 				return err
 			}
-			return printLine(s, "created CA for cluster %s in %s; keep %s secret", cluster, args[0], filepath.Join(args[0], ca.KeyFile))
+			return printLine(s, "created CA for cluster %s in %s; keep %s secret",
+				cluster, args[0], filepath.Join(args[0], ca.KeyFile))
 		},
 	}
 	cmd.Flags().StringVar(&cluster, "cluster", "hearth", "cluster name; nodes reject certificates of other clusters")
@@ -130,7 +131,8 @@ Add a --san for every host name and address that the node is reached at.`,
 			if err != nil {
 				return err
 			}
-			return printLine(s, "issued %s in %s, valid until %s", cert.URIs[0], out, cert.NotAfter.UTC().Format(time.RFC3339))
+			return printLine(s, "issued %s in %s, valid until %s",
+				cert.URIs[0], out, cert.NotAfter.UTC().Format(time.RFC3339))
 		},
 	}
 	bindCA(cmd, &dir)
@@ -171,7 +173,8 @@ load the new files within seconds, or immediately on SIGHUP.`,
 				if err != nil {
 					return err
 				}
-				if err := printLine(s, "renewed %s in %s, valid until %s", cert.URIs[0], node, cert.NotAfter.UTC().Format(time.RFC3339)); err != nil {
+				until := cert.NotAfter.UTC().Format(time.RFC3339)
+				if err := printLine(s, "renewed %s in %s, valid until %s", cert.URIs[0], node, until); err != nil {
 					return err
 				}
 			}
@@ -219,7 +222,8 @@ nodes have loaded them.
 			if err := do(a); err != nil {
 				return err
 			}
-			return printLine(s, "%s: done; now renew every certificate (hearth ca renew --ca %s DIR...) and copy it to its machine", args[0], args[1])
+			return printLine(s, "%s: done; now renew every certificate (hearth ca renew --ca %s DIR...) "+
+				"and copy it to its machine", args[0], args[1])
 		},
 	}
 	life.bind(cmd, int(ca.DefaultCALifetime/day), "validity of the new CA in days")
@@ -295,7 +299,8 @@ func caTable(w io.Writer, shown []ca.CertInfo, now time.Time) error {
 		if c.Authority {
 			role = "CA"
 		}
-		t.Row(c.File, c.Cluster, role, c.Name, strings.Join(c.Hosts, ","), c.Until.UTC().Format(time.RFC3339), timeLeft(c, now), c.SHA256[:16])
+		t.Row(c.File, c.Cluster, role, c.Name, strings.Join(c.Hosts, ","),
+			c.Until.UTC().Format(time.RFC3339), timeLeft(c, now), c.SHA256[:16])
 	}
 	return t.Flush()
 }

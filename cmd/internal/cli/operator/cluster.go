@@ -35,7 +35,8 @@ archive.`,
 			"  hearth cluster login prod",
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(newClusterInit(s), newClusterInstall(s), newClusterLogin(s), newClusterAdd(s), newClusterRemove(s), newClusterRenew(s))
+	cmd.AddCommand(newClusterInit(s), newClusterInstall(s), newClusterLogin(s),
+		newClusterAdd(s), newClusterRemove(s), newClusterRenew(s))
 	return cmd
 }
 
@@ -54,7 +55,8 @@ a worker, and the first three also run a master.`,
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if _, err := netip.ParseAddr(args[0]); err == nil {
-				return cmdutil.Usagef("cluster init: the first argument is a new directory, such as prod, and the hosts follow it")
+				return cmdutil.Usagef("cluster init: the first argument is a new directory, " +
+					"such as prod, and the hosts follow it")
 			}
 			spec.Hosts, spec.Operator = args[1:], cmp.Or(spec.Operator, operatorName())
 			c, err := install.Init(args[0], spec)
@@ -64,21 +66,25 @@ a worker, and the first three also run a master.`,
 			if err := printBundles(s, c, c.Hosts()); err != nil {
 				return err
 			}
-			return printLine(s, "Then log in as %s: hearth cluster login %s\nKeep %[2]s private, off the cluster and backed up.",
+			return printLine(s, "Then log in as %s: hearth cluster login %s\n"+
+				"Keep %[2]s private, off the cluster and backed up.",
 				spec.Operator, args[0])
 		},
 	}
 	cmd.Flags().StringVar(&spec.DNSName, "dns-name", "", dnsNameUsage)
 	cmd.Flags().StringVar(&spec.PythonIndex, "python-index", "", pythonIndexUsage+" (default: PyPI)")
-	cmd.Flags().IntVar(&spec.MasterCount, "master-count", 0, "how many of the first hosts run a master (default: 3, or 1 with fewer hosts)")
+	cmd.Flags().IntVar(&spec.MasterCount, "master-count", 0,
+		"how many of the first hosts run a master (default: 3, or 1 with fewer hosts)")
 	cmd.Flags().BoolVar(&spec.Dedicated, "dedicated", false, "run no worker on the masters' hosts")
-	cmd.Flags().StringVar(&spec.Operator, "operator", "", "user name of the first operator (default: yours, or admin for a system account)")
+	cmd.Flags().StringVar(&spec.Operator, "operator", "",
+		"user name of the first operator (default: yours, or admin for a system account)")
 	return cmd
 }
 
 // operatorName avoids system accounts, whose work the workers refuse.
 func operatorName() string {
-	if u, err := user.Current(); err == nil && os.Getuid() >= config.DefaultMinUID && model.ValidTokenName(u.Username) == nil {
+	u, err := user.Current()
+	if err == nil && os.Getuid() >= config.DefaultMinUID && model.ValidTokenName(u.Username) == nil {
 		return u.Username
 	}
 	return "admin"
@@ -171,11 +177,13 @@ keys. If BUNDLE is -, it is read from standard input.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if len(args) > 0 {
-				if o.Bundle, err = install.ReadBundle(args[0], s.In); err != nil {
+				o.Bundle, err = install.ReadBundle(args[0], s.In)
+				if err != nil {
 					return err
 				}
 			}
-			if o.Layout, err = install.LocalLayout(dir, s.Env); err != nil {
+			o.Layout, err = install.LocalLayout(dir, s.Env)
+			if err != nil {
 				return err
 			}
 			return install.Run(cmd.Context(), o)
@@ -183,8 +191,11 @@ keys. If BUNDLE is -, it is read from standard input.`,
 	}
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "check the host and show the steps, but change nothing")
 	cmd.Flags().BoolVar(&o.NoStart, "no-start", false, "only write the files, so that you can edit them first")
-	cmd.Flags().StringVar(&o.Bind, "bind", "", "address to listen on, such as 0.0.0.0 behind NAT (default: the bundle's)")
-	cmd.Flags().StringArrayVar(&o.SparkHomes, "spark-home", nil, "Spark installation (repeatable; default: $SPARK_HOME or /opt/spark)")
-	cmd.Flags().StringVar(&dir, "dir", "", "without root, the directory for all files (default: ~/.local/state/hearth/HOSTNAME)")
+	cmd.Flags().StringVar(&o.Bind, "bind", "",
+		"address to listen on, such as 0.0.0.0 behind NAT (default: the bundle's)")
+	cmd.Flags().StringArrayVar(&o.SparkHomes, "spark-home", nil,
+		"Spark installation (repeatable; default: $SPARK_HOME or /opt/spark)")
+	cmd.Flags().StringVar(&dir, "dir", "",
+		"without root, the directory for all files (default: ~/.local/state/hearth/HOSTNAME)")
 	return cmd
 }

@@ -40,17 +40,20 @@ pass it.`,
 		if err := out.Validate(); err != nil {
 			return err
 		}
-		if r.terms, err = terms.Terms(cmd.Flags()); err != nil {
+		r.terms, err = terms.Terms(cmd.Flags())
+		if err != nil {
 			return err
 		}
-		if r.dir, err = install.Open(args[0]); err != nil {
+		r.dir, err = install.Open(args[0])
+		if err != nil {
 			return err
 		}
 		r.host = install.CanonicalHost(args[1])
 		if err := r.dir.CheckRemove(r.host); err != nil {
 			return err
 		}
-		if r.session, err = r.flags.Connect(cmd, s); err != nil {
+		r.session, err = r.flags.Connect(cmd, s)
+		if err != nil {
 			return err
 		}
 		defer func() { _ = r.session.Close() }()
@@ -111,9 +114,11 @@ func (r *hostRemoval) findDaemons() (masters []model.MasterID, workers []model.W
 	var status api.ClusterView
 	var members []api.GossipMemberView
 	err = r.session.ReadCurrent(ctx, func() (err error) {
-		if status, err = r.session.Status(ctx); err == nil {
-			members, err = r.session.GossipMembers(ctx)
+		status, err = r.session.Status(ctx)
+		if err != nil {
+			return err
 		}
+		members, err = r.session.GossipMembers(ctx)
 		return err
 	})
 	if err != nil {
@@ -121,7 +126,8 @@ func (r *hostRemoval) findDaemons() (masters []model.MasterID, workers []model.W
 	}
 	inDir := func(m api.MasterView) bool { return slices.Contains(r.dir.Masters, hostOf(m.RaftAddr)) }
 	if !slices.ContainsFunc(status.Masters, inDir) {
-		return nil, nil, cmdutil.Usagef("the cluster that responds has none of the masters %s: run hearth cluster login %s",
+		return nil, nil, cmdutil.Usagef("the cluster that responds has none of the masters %s: "+
+			"run hearth cluster login %s",
 			strings.Join(r.dir.Masters, ", "), r.dir.Dir())
 	}
 	for _, m := range status.Masters {

@@ -52,7 +52,8 @@ or any unique prefix.
 If a worker's machine is off or destroyed, --dead replaces its work without
 waiting for a timeout. It is refused if the worker responds. If the machine is
 only cut off, work other than singletons then runs twice until it reconnects.`,
-		Example: "  hearth drain worker-20261130061500-1f2e --deadline 10m --reason \"new memory\" --wait --timeout 15m\n" +
+		Example: "  hearth drain worker-20261130061500-1f2e --deadline 10m --reason \"new memory\" " +
+			"--wait --timeout 15m\n" +
 			"  hearth drain --host node7 --idle-only\n" +
 			"  hearth drain --dead node8",
 	}
@@ -60,7 +61,7 @@ only cut off, work other than singletons then runs twice until it reconnects.`,
 	bindHosts(cmd.Flags(), &hosts)
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the workers are DRAINED, DEAD or LEFT, up to --timeout")
 	cmd.Flags().BoolVar(&dead, "dead", false, "declare the workers DEAD, because their machines are off or destroyed")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		t, err := terms.Terms(cmd.Flags())
 		if err != nil {
 			return nil, nil, err
@@ -77,16 +78,23 @@ only cut off, work other than singletons then runs twice until it reconnects.`,
 			if dead && w.Active {
 				return false
 			}
-			return w.Drain != nil && (!wait || drained(w))
+			if w.Drain == nil {
+				return false
+			}
+			return !wait || drained(w)
 		})
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 // drained reports whether a drain is complete. It lists the states in which an empty worker may have
 // unarchived logs instead of requiring DRAINED, because newer masters may add states.
 func drained(w api.WorkerView) bool {
+	if !w.Active {
+		return true
+	}
 	unfinished := []model.WorkerState{model.WorkerDraining, model.WorkerRestarting, model.WorkerUnreachable}
-	return !w.Active || w.Executors == 0 && !slices.Contains(unfinished, w.State)
+	return w.Executors == 0 && !slices.Contains(unfinished, w.State)
 }
 
 // NewUndrain returns the `hearth undrain` command.
@@ -105,7 +113,7 @@ This also returns a worker that was set aside or avoided after failures.`,
 		Example: "  hearth undrain worker-20261130061500-1f2e\n  hearth undrain --host node7",
 	}
 	bindHosts(cmd.Flags(), &hosts)
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		choice, err := selectWorkers(cmd, args, hosts)
 		if err != nil {
 			return nil, nil, err
@@ -115,7 +123,8 @@ This also returns a worker that was set aside or avoided after failures.`,
 			return nil, nil, err
 		}
 		return awaitWorkers(ctx, c, r.Workers, func(w api.WorkerView) bool { return w.Drain == nil })
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 // selectWorkers builds and validates the worker selection.
@@ -133,7 +142,9 @@ func bindHosts(fs *pflag.FlagSet, hosts *[]string) {
 
 // awaitWorkers polls until done is true for every listed worker and returns their status. Workers
 // that the master no longer knows count as done.
-func awaitWorkers(ctx context.Context, c *cmdutil.Session, ids []model.WorkerID, done func(api.WorkerView) bool) (any, func(io.Writer) error, error) {
+func awaitWorkers(
+	ctx context.Context, c *cmdutil.Session, ids []model.WorkerID, done func(api.WorkerView) bool,
+) (any, func(io.Writer) error, error) {
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
 	var open []string
@@ -188,7 +199,9 @@ func drainTable(w io.Writer, workers []api.WorkerView) error {
 	}
 	err := t.Flush()
 	for _, x := range workers {
-		if err == nil && x.State == model.WorkerDrained && x.Drain != nil && x.Reason != "" && x.Reason != x.Drain.Reason {
+		isDrained := x.State == model.WorkerDrained && x.Drain != nil
+		hasOwnReason := isDrained && x.Reason != "" && x.Reason != x.Drain.Reason
+		if err == nil && hasOwnReason {
 			_, err = fmt.Fprintf(w, "%s: %s\n", x.ID, x.Reason)
 		}
 	}

@@ -110,8 +110,9 @@ func readKeyInput(s cmdutil.Streams, path string) (model.Secret, error) {
 		return "", fmt.Errorf("read gossip key: %w", err)
 	}
 	keys, err := gossip.ParseKeys(text)
+	wrongCount := err == nil && len(keys) != 1
 	switch {
-	case len(text) > maxKeyInput || err == nil && len(keys) != 1:
+	case len(text) > maxKeyInput || wrongCount:
 		return "", cmdutil.Usagef("%s: must contain exactly one gossip key", path)
 	case err != nil:
 		return "", cmdutil.Usagef("%s: %v", path, err)
@@ -133,11 +134,13 @@ func gossipKeysResult(got api.GossipKeysView, err error) (any, func(io.Writer) e
 		}
 		var notes []string
 		if got.Responded < got.Members {
-			notes = append(notes, fmt.Sprintf("%d of %d members did not respond; try again", got.Members-got.Responded, got.Members))
+			silent := got.Members - got.Responded
+			notes = append(notes, fmt.Sprintf("%d of %d members did not respond; try again", silent, got.Members))
 		}
 		notes = append(notes, got.Problems...)
 		for _, id := range got.Absent {
-			notes = append(notes, id+" has failed and was not updated; add the primary key to its key file before restarting it")
+			notes = append(notes, id+" has failed and was not updated; "+
+				"add the primary key to its key file before restarting it")
 		}
 		for _, n := range notes {
 			if _, err := fmt.Fprintln(w, n); err != nil {

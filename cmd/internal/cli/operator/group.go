@@ -92,7 +92,7 @@ No grant includes secrets, environments, uploads or a Spark Connect session.`,
 	}
 	users := cmd.Flags().StringSlice("user", nil, "owners of the work")
 	queues := cmd.Flags().StringSlice("queue", nil, "queues of the work")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		values := map[string]string{}
 		for kind, names := range map[string][]string{model.GroupUser: *users, model.GroupQueue: *queues} {
 			for _, name := range names {
@@ -106,7 +106,8 @@ No grant includes secrets, environments, uploads or a Spark Connect session.`,
 			return nil, nil, err
 		}
 		return cmdutil.Done("set the access of group %s to %s", args[0], args[1])
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 func newGroupList(s cmdutil.Streams) *cobra.Command {
@@ -139,7 +140,8 @@ func groupsTable(w io.Writer, groups []GroupView) error {
 		for _, grant := range g.Grants {
 			work[grant.Access] = append(work[grant.Access], grant.Kind+":"+grant.Name)
 		}
-		t.Row(g.Name, strings.Join(work[model.AccessRead], ","), strings.Join(work[model.AccessKill], ","), strings.Join(g.Members, ","))
+		t.Row(g.Name, strings.Join(work[model.AccessRead], ","), strings.Join(work[model.AccessKill], ","),
+			strings.Join(g.Members, ","))
 	}
 	return t.Flush()
 }
@@ -148,7 +150,8 @@ func newGroupDelete(s cmdutil.Streams) *cobra.Command {
 	return cmdutil.ClientCommand(s, &cobra.Command{
 		Use: "delete GROUP", Short: "Delete a group that no queue lists", Args: groupArgs(cobra.ExactArgs(1)),
 	}, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
-		if err := c.SetSettings(ctx, map[string]string{model.GroupSetting(args[0], model.OptionExists): "false"}); err != nil {
+		change := map[string]string{model.GroupSetting(args[0], model.OptionExists): "false"}
+		if err := c.SetSettings(ctx, change); err != nil {
 			return nil, nil, err
 		}
 		return cmdutil.Done("deleted group %s", args[0])

@@ -47,9 +47,11 @@ The token then comes from --token-file, standard input or a prompt.
 
 Commands ignore the login if they name other masters or have TLS settings of
 their own, and inside a cluster-mode driver.`,
-		Example: "  hearth login ann.login\n  hearth login --show\n  hearth login --masters 10.0.0.1,10.0.0.2,10.0.0.3 --ca-file ca.pem",
-		Args:    f.checkArgs,
-		RunE:    func(cmd *cobra.Command, args []string) error { return f.run(cmd.Context(), s, args) },
+		Example: "  hearth login ann.login\n" +
+			"  hearth login --show\n" +
+			"  hearth login --masters 10.0.0.1,10.0.0.2,10.0.0.3 --ca-file ca.pem",
+		Args: f.checkArgs,
+		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd.Context(), s, args) },
 	}
 	cmd.Flags().BoolVar(&f.show, "show", false, "verify and show the stored login instead of changing it")
 	cmd.Flags().StringVar(&f.masters, "masters", "", "gRPC addresses of the masters, separated by commas")
@@ -66,8 +68,10 @@ func (f *loginFlags) checkArgs(cmd *cobra.Command, args []string) error {
 			return errors.New("takes a login file; other users can see a token on the command line")
 		}
 	}
-	switch credentials := f.caFile+f.tokenFile != ""; {
-	case f.show && (credentials || len(args) > 0):
+	credentials := f.caFile != "" || f.tokenFile != ""
+	changesLogin := credentials || len(args) > 0
+	switch {
+	case f.show && changesLogin:
 		return errors.New("--show takes no login file, --ca-file or --token-file")
 	case credentials && len(args) > 0:
 		return errors.New("a login file has the CA and the token: omit --ca-file and --token-file")
@@ -102,7 +106,8 @@ func (f *loginFlags) run(ctx context.Context, s cmdutil.Streams, args []string) 
 		return err
 	}
 	if info, err := os.Stat(args[0]); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o044 != 0 {
-		_, _ = fmt.Fprintf(s.Err, "\nhearth: warning: %s has your token, and other users may be able to read it: delete it\n", args[0])
+		_, _ = fmt.Fprintf(s.Err, "\nhearth: warning: %s has your token, "+
+			"and other users may be able to read it: delete it\n", args[0])
 	}
 	return nil
 }
@@ -138,7 +143,8 @@ func (f *loginFlags) fromFile(file loginfile.File, temp string) (l candidate, er
 	if err != nil {
 		return l, err
 	}
-	l.token, l.profile = file.Token, loginfile.Profile{User: file.User, Role: file.Role, Connect: file.Connect, Web: file.Web}
+	l.token = file.Token
+	l.profile = loginfile.Profile{User: file.User, Role: file.Role, Connect: file.Connect, Web: file.Web}
 	l.conf, err = f.cluster(config.ClientConfig{Masters: file.Masters, TLS: config.TLS{CAFile: caFile}})
 	return l, err
 }
@@ -149,7 +155,8 @@ func (f *loginFlags) fromFlags(s cmdutil.Streams, dir string) (l candidate, err 
 	if err != nil {
 		return l, err
 	}
-	if l.conf, err = f.cluster(old); err != nil {
+	l.conf, err = f.cluster(old)
+	if err != nil {
 		return l, err
 	}
 	switch {
@@ -209,7 +216,8 @@ func (f *loginFlags) logIn(ctx context.Context, s cmdutil.Streams, dir string, l
 func (f *loginFlags) cluster(old config.ClientConfig) (config.ClientConfig, error) {
 	masters, caFile := cmp.Or(f.masters, strings.Join(old.Masters, ",")), cmp.Or(f.caFile, old.TLS.CAFile)
 	if masters == "" || caFile == "" {
-		return old, cmdutil.Usagef("login: ask an operator for a login file; without one, --masters and --ca-file are required")
+		return old, cmdutil.Usagef("login: ask an operator for a login file; " +
+			"without one, --masters and --ca-file are required")
 	}
 	flags := pflag.NewFlagSet("login", pflag.ContinueOnError)
 	config.BindClientFlags(flags)
@@ -237,7 +245,8 @@ func promptHidden(s cmdutil.Streams, prompt string) (line string, isTerminal boo
 		io.Writer
 	}{byteReader{in}, s.Err}, "").ReadPassword(prompt)
 	if discardPasted(in) || utf8.RuneCountInString(line) >= maxPromptRunes {
-		return "", true, cmdutil.Usagef("the prompt takes one line of under %d characters; add <FILE to the command instead", maxPromptRunes)
+		return "", true, cmdutil.Usagef("the prompt takes one line of under %d characters; "+
+			"add <FILE to the command instead", maxPromptRunes)
 	}
 	return line, true, nil
 }
@@ -278,7 +287,8 @@ func askToken(s cmdutil.Streams) (model.Secret, error) {
 	if !prompted {
 		line, _ = bufio.NewReader(io.LimitReader(s.In, model.MaxBearerBytes)).ReadString('\n')
 	}
-	if line = strings.TrimSpace(line); line == "" {
+	line = strings.TrimSpace(line)
+	if line == "" {
 		return "", cmdutil.Usagef("no token given: pass a login file or --token-file, or write it to standard input")
 	}
 	token, err := model.ParseBearer(line)

@@ -49,19 +49,24 @@ func printNextSteps(ctx context.Context, s cmdutil.Streams, dir string, cluster 
 	}
 	var text strings.Builder
 	p := loginfile.ReadProfile(dir)
-	if i := slices.IndexFunc(cluster.Masters, func(m api.MasterView) bool { return m.Alive && m.HTTPAddr != "" }); i >= 0 {
-		fmt.Fprintf(&text, "\nWeb UI: %s (paste the token in %s)\n", cmp.Or(p.Web, "https://"+cluster.Masters[i].HTTPAddr), login.TokenFile)
+	servesWebUI := func(m api.MasterView) bool { return m.Alive && m.HTTPAddr != "" }
+	if i := slices.IndexFunc(cluster.Masters, servesWebUI); i >= 0 {
+		url := cmp.Or(p.Web, "https://"+cluster.Masters[i].HTTPAddr)
+		fmt.Fprintf(&text, "\nWeb UI: %s (paste the token in %s)\n", url, login.TokenFile)
 	}
 	if p.Role != model.RoleViewer {
 		text.WriteString("A first job: hearth submit --private-dir --follow -- hostname\n\n")
 		addr, err := findConnect(ctx, s, login, p.Connect)
 		if addr == "" {
-			fmt.Fprintf(&text, "Notebooks need Spark Connect, which is off or unreachable: %v\nAsk an operator, then run hearth login --show.\n", err)
+			fmt.Fprintf(&text, "Notebooks need Spark Connect, which is off or unreachable: %v\n"+
+				"Ask an operator, then run hearth login --show.\n", err)
 		} else {
 			if err != nil && p.Connect != "" {
-				fmt.Fprintf(&text, "The notebook below uses one master, because %s does not work from here: %v\n", p.Connect, err)
+				fmt.Fprintf(&text, "The notebook below uses one master, because %s does not work from here: %v\n",
+					p.Connect, err)
 			}
-			fmt.Fprintf(&text, "%s\n\n"+notebook, clientAdvice(cluster), abbreviateHome(dir, s.Env), "sc://"+addr+"/;use_ssl=true")
+			fmt.Fprintf(&text, "%s\n\n"+notebook,
+				clientAdvice(cluster), abbreviateHome(dir, s.Env), "sc://"+addr+"/;use_ssl=true")
 			text.WriteString(pythonAdvice)
 		}
 	}
@@ -71,7 +76,8 @@ func printNextSteps(ctx context.Context, s cmdutil.Streams, dir string, cluster 
 
 // clientAdvice names the Python package for the Spark series that servers use by default.
 func clientAdvice(cluster api.ClusterView) string {
-	for _, series := range cmdutil.WorkersInService(cluster).MatchingSeries(map[string]string{model.SparkLabelAny: model.SparkLabelValue}) {
+	anySpark := map[string]string{model.SparkLabelAny: model.SparkLabelValue}
+	for _, series := range cmdutil.WorkersInService(cluster).MatchingSeries(anySpark) {
 		if release.Compare(series, "4.0") >= 0 {
 			return "For a notebook, run pip install 'pyspark-client==" + series + ".*' and paste:"
 		}

@@ -23,10 +23,20 @@ func NewOperator(s cmdutil.Streams) *cobra.Command {
 	help := func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	cmd := &cobra.Command{Use: "operator", Short: "Manage Raft, gossip and backups", Args: cobra.NoArgs, RunE: help}
 	raft := &cobra.Command{Use: "raft", Short: "Manage Raft peers", Args: cobra.NoArgs, RunE: help}
-	gossip := &cobra.Command{Use: "gossip", Short: "Inspect gossip members and manage encryption keys", Args: cobra.NoArgs, RunE: help}
+	gossip := &cobra.Command{
+		Use:   "gossip",
+		Short: "Inspect gossip members and manage encryption keys",
+		Args:  cobra.NoArgs,
+		RunE:  help,
+	}
 	raft.AddCommand(newRaftList(s), newRaftTransfer(s), newRaftLeave(s))
 	gossip.AddCommand(newGossipMembers(s), newGossipKeys(s))
-	snapshot := &cobra.Command{Use: "snapshot", Short: "Back up and restore the cluster's state", Args: cobra.NoArgs, RunE: help}
+	snapshot := &cobra.Command{
+		Use:   "snapshot",
+		Short: "Back up and restore the cluster's state",
+		Args:  cobra.NoArgs,
+		RunE:  help,
+	}
 	snapshot.AddCommand(newSnapshotSave(s), newSnapshotInspect(s), newSnapshotRestore(s))
 	cmd.AddCommand(raft, gossip, snapshot, newRecover(s), newSecretKeys(s), newUpgrade(s))
 	return cmd
@@ -56,7 +66,8 @@ master.`,
 		var to model.MasterID
 		if len(args) == 1 {
 			var err error
-			if to, err = resolveMaster(ctx, c, args[0]); err != nil {
+			to, err = resolveMaster(ctx, c, args[0])
+			if err != nil {
 				return nil, nil, err
 			}
 		}

@@ -94,7 +94,8 @@ func newQueuesSet(s cmdutil.Streams) *cobra.Command {
 	options.Int("max-cores", 0, "limit on the cores of executors and drivers; 0 means unlimited")
 	options.String("max-memory", "", "limit on their memory, such as 512g; 0 means unlimited")
 	users := options.String("users", "", "replace the comma-separated list of users who may submit")
-	groups := options.String("groups", "", "replace the list of groups that may submit; anyone may if both lists are empty")
+	groups := options.String("groups", "",
+		"replace the list of groups that may submit; anyone may if both lists are empty")
 	options.Bool("preemptible", true, "let policy=fair preempt the queue's executors")
 	cmd := cmdutil.ClientCommand(s, &cobra.Command{
 		Use:   "set NAME",

@@ -48,7 +48,8 @@ return with their old data. A copy of the previous state is kept in DIR.`,
 			return err
 		}
 		if dataDir == "" {
-			return cmdutil.Usagef("operator recover: --data-dir is required: pass the surviving master's data directory")
+			return cmdutil.Usagef("operator recover: --data-dir is required: " +
+				"pass the surviving master's data directory")
 		}
 		report, err := recovery.DryRun(dataDir, time.Now())
 		if err != nil {
@@ -58,7 +59,8 @@ return with their old data. A copy of the previous state is kept in DIR.`,
 			if err := cmdutil.Confirm(s, yes, "operator recover", describeRecovery(report)+"Continue?"); err != nil {
 				return err
 			}
-			if report, err = recovery.Recover(dataDir, time.Now()); err != nil {
+			report, err = recovery.Recover(dataDir, time.Now())
+			if err != nil {
 				return err
 			}
 		}
@@ -71,7 +73,8 @@ return with their old data. A copy of the previous state is kept in DIR.`,
 func (v RecoverView) print(w io.Writer) error {
 	result := "Dry run: nothing was changed."
 	if !v.DryRun {
-		result = fmt.Sprintf("Recovered. Start this master, then add new masters with empty data directories.\nThe previous state is in %s.", v.Recovery.Copy)
+		result = fmt.Sprintf("Recovered. Start this master, then add new masters with empty data directories.\n"+
+			"The previous state is in %s.", v.Recovery.Copy)
 	}
 	_, err := fmt.Fprintln(w, describeRecovery(v.Recovery)+result)
 	return err

@@ -61,12 +61,13 @@ Running processes keep the old value.`,
 			return err
 		},
 	}
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		if err := c.SetSecret(ctx, args[0], value); err != nil {
 			return nil, nil, err
 		}
 		return cmdutil.Done("set secret %s", args[0])
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 func askSecret(ctx context.Context, s cmdutil.Streams) (model.Secret, error) {
@@ -76,7 +77,9 @@ func askSecret(ctx context.Context, s cmdutil.Streams) (model.Secret, error) {
 		data, err = io.ReadAll(io.LimitReader(s.In, model.MaxSecretBytes+int64(len("\r\n."))))
 		value = string(data)
 	}
-	if line, rest, ok := strings.Cut(value, "\n"); ok && rest == "" && utf8.ValidString(line) && !strings.Contains(line, "\x00") {
+	line, rest, hasNewline := strings.Cut(value, "\n")
+	oneLineOfText := hasNewline && rest == "" && utf8.ValidString(line) && !strings.Contains(line, "\x00")
+	if oneLineOfText {
 		value = strings.TrimSuffix(line, "\r")
 	}
 	switch {
@@ -89,9 +92,14 @@ func askSecret(ctx context.Context, s cmdutil.Streams) (model.Secret, error) {
 }
 
 func newSecretList(s cmdutil.Streams) *cobra.Command {
-	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List your secrets, or as an operator those of all users", Args: cobra.NoArgs}
+	cmd := &cobra.Command{
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List your secrets, or as an operator those of all users",
+		Args:    cobra.NoArgs,
+	}
 	user := cmdutil.BindUser(cmd, "only secrets of this user")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		list, err := c.Secrets(ctx)
 		list = slices.DeleteFunc(list, func(x api.SecretView) bool { return user.Excludes(x.User) })
 		return SecretsView{Version: api.ViewVersion, Secrets: list}, func(w io.Writer) error {
@@ -101,7 +109,8 @@ func newSecretList(s cmdutil.Streams) *cobra.Command {
 			}
 			return t.Flush()
 		}, err
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 func newSecretDelete(s cmdutil.Streams) *cobra.Command {
@@ -124,7 +133,7 @@ func newSecretDelete(s cmdutil.Streams) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&req.User, "user", "", "owner of the secret; only an operator may name another user")
 	cmd.Flags().BoolVar(&req.All, "all", false, "delete all of the user's secrets")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		if err := c.DeleteSecrets(ctx, req); err != nil {
 			return nil, nil, err
 		}
@@ -132,7 +141,8 @@ func newSecretDelete(s cmdutil.Streams) *cobra.Command {
 			return cmdutil.Done("deleted all of the user's secrets")
 		}
 		return cmdutil.Done("deleted secret %s", req.Name)
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 func newSecretKeys(s cmdutil.Streams) *cobra.Command {
@@ -169,7 +179,8 @@ The command fails unless that key is KEY_ID, which keygen has printed.`,
 			return nil, nil, err
 		}
 		if id != args[0] {
-			return nil, nil, fmt.Errorf("the secrets are under key %s, which is the leader's first; install the new key file on all masters, and repeat", id)
+			return nil, nil, fmt.Errorf("the secrets are under key %s, which is the leader's first; "+
+				"install the new key file on all masters, and repeat", id)
 		}
 		return cmdutil.Done("all secrets are encrypted under key %s", id)
 	})

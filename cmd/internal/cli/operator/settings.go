@@ -57,15 +57,28 @@ type SettingsSetView struct {
 
 func settingsOf(v model.Settings) SettingsView {
 	out := SettingsView{
-		Version: api.ViewVersion, SpreadOutApps: v.SpreadOutApps,
-		WorkerSelectionPolicy: v.WorkerSelectionPolicy, DefaultCores: v.DefaultCores,
-		SpreadOutDrivers: v.SpreadOutDrivers, MaxDrivers: v.MaxDrivers, DriverShare: float64(v.DriverShareMilli) / 1000,
-		DriverHeadroom: v.DriverHeadroom, KillGraceMs: v.KillGraceMs,
-		Policy: v.Policy, PreemptAfterMs: v.PreemptAfterMs, PreemptGraceMs: v.PreemptGraceMs, SparkOverhead: v.Get(model.SettingSparkOverhead),
-		UserCores: v.UserCores, UserMemoryMiB: v.UserMemoryMiB, UserWaiting: v.UserWaiting, UserWaitingMiB: v.UserWaitingMiB,
-		Users:              make([]UserLimitView, 0, len(v.Users)),
-		HistoryRetentionMs: v.HistoryRetentionMs, HistoryMaxRecords: v.HistoryMaxRecords, HistoryServerURL: v.HistoryServerURL,
-		SparkDefaults: map[string]string{},
+		Version:               api.ViewVersion,
+		SpreadOutApps:         v.SpreadOutApps,
+		WorkerSelectionPolicy: v.WorkerSelectionPolicy,
+		DefaultCores:          v.DefaultCores,
+		SpreadOutDrivers:      v.SpreadOutDrivers,
+		MaxDrivers:            v.MaxDrivers,
+		DriverShare:           float64(v.DriverShareMilli) / 1000,
+		DriverHeadroom:        v.DriverHeadroom,
+		KillGraceMs:           v.KillGraceMs,
+		Policy:                v.Policy,
+		PreemptAfterMs:        v.PreemptAfterMs,
+		PreemptGraceMs:        v.PreemptGraceMs,
+		SparkOverhead:         v.Get(model.SettingSparkOverhead),
+		UserCores:             v.UserCores,
+		UserMemoryMiB:         v.UserMemoryMiB,
+		UserWaiting:           v.UserWaiting,
+		UserWaitingMiB:        v.UserWaitingMiB,
+		Users:                 make([]UserLimitView, 0, len(v.Users)),
+		HistoryRetentionMs:    v.HistoryRetentionMs,
+		HistoryMaxRecords:     v.HistoryMaxRecords,
+		HistoryServerURL:      v.HistoryServerURL,
+		SparkDefaults:         map[string]string{},
 	}
 	maps.Copy(out.SparkDefaults, v.SparkDefaults)
 	for _, u := range v.Users {

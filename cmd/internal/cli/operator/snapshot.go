@@ -35,7 +35,8 @@ workloads, so protect it like a master's data directory.`,
 		// The snapshot is renamed over FILE, which would destroy a path such as /dev/stdout.
 		PreRunE: func(_ *cobra.Command, args []string) error {
 			if info, err := os.Lstat(args[0]); err == nil && !info.Mode().IsRegular() {
-				return cmdutil.Usagef("operator snapshot save: %s is not a regular file; pass a file name such as backup.snap", args[0])
+				return cmdutil.Usagef("operator snapshot save: %s is not a regular file; "+
+					"pass a file name such as backup.snap", args[0])
 			}
 			return nil
 		},
@@ -50,7 +51,8 @@ workloads, so protect it like a master's data directory.`,
 		}
 		return v, v.print, atomicfile.Write(args[0], data, 0o600)
 	})
-	cmd.Flags().BoolVar(&stale, "stale", false, "let any master respond, even without a quorum; recent writes may be missing")
+	cmd.Flags().BoolVar(&stale, "stale", false,
+		"let any master respond, even without a quorum; recent writes may be missing")
 	return cmd
 }
 
@@ -96,11 +98,13 @@ that the snapshot came from, so that cluster must be gone.`,
 		Args:    cobra.ExactArgs(1),
 		// The prompt must not count against --timeout.
 		PreRunE: func(_ *cobra.Command, args []string) (err error) {
-			if data, v, err = readSnapshot(args[0]); err != nil {
+			data, v, err = readSnapshot(args[0])
+			if err != nil {
 				return err
 			}
 			return cmdutil.Confirm(s, yes, "operator snapshot restore",
-				fmt.Sprintf("Restore the state of %s from %s, and kill all work started since?", v.State.Cluster, v.State.LastEventAt))
+				fmt.Sprintf("Restore the state of %s from %s, and kill all work started since?",
+					v.State.Cluster, v.State.LastEventAt))
 		},
 	}, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		return v, func(w io.Writer) error {

@@ -65,16 +65,19 @@ func checkLeader(w io.Writer, st api.Staleness, q api.Quorum) error {
 		return nil
 	}
 	age := (time.Duration(st.LeaderlessFor) * time.Millisecond).Round(100 * time.Millisecond)
-	_, _ = fmt.Fprintf(w, "hearth: no leader for %s; showing possibly stale state from %s at index %d\n", age, st.Master, st.AppliedIndex)
+	_, _ = fmt.Fprintf(w, "hearth: no leader for %s; showing possibly stale state from %s at index %d\n",
+		age, st.Master, st.AppliedIndex)
 	_, _ = fmt.Fprintf(w, "hearth: %s\n", q)
 	return cmdutil.Exit(cmdutil.ExitNoLeader)
 }
 
 func statusTable(w io.Writer, v api.ClusterView) error {
 	_, _ = fmt.Fprintf(w, "cluster %s, epoch %d, served by %s at index %d, term %d, lag %d ms\n",
-		cmdutil.OrDash(v.Cluster), v.Epoch, v.Staleness.Master, v.Staleness.AppliedIndex, v.Staleness.Term, v.Staleness.LagMs)
+		cmdutil.OrDash(v.Cluster), v.Epoch,
+		v.Staleness.Master, v.Staleness.AppliedIndex, v.Staleness.Term, v.Staleness.LagMs)
 	if v.FeatureLevel < v.MaxFeatureLevel {
-		_, _ = fmt.Fprintf(w, "feature level: %d of %d; after upgrading all masters, run `hearth operator upgrade finalize`\n", v.FeatureLevel, v.MaxFeatureLevel)
+		_, _ = fmt.Fprintf(w, "feature level: %d of %d; "+
+			"after upgrading all masters, run `hearth operator upgrade finalize`\n", v.FeatureLevel, v.MaxFeatureLevel)
 	} else {
 		_, _ = fmt.Fprintf(w, "feature level: %d\n", v.FeatureLevel)
 	}
@@ -118,7 +121,8 @@ func warnAboutVoters(w io.Writer, v api.ClusterView) {
 		case m.Alive:
 			q.Reachable++
 		default:
-			_, _ = fmt.Fprintf(w, "warning: %s is down, so the cluster survives fewer failures; restart or replace it\n", m.ID)
+			_, _ = fmt.Fprintf(w, "warning: %s is down, so the cluster survives fewer failures; "+
+				"restart or replace it\n", m.ID)
 		}
 		q.Voters++
 	}
@@ -129,12 +133,14 @@ func warnAboutVoters(w io.Writer, v api.ClusterView) {
 	if q.Reachable == q.Voters {
 		fix = "; three masters survive one"
 	}
-	_, _ = fmt.Fprintf(w, "warning: the next failure of a master costs the quorum (voters up: %d of %d, needed: %d)%s\n",
+	_, _ = fmt.Fprintf(w, "warning: the next failure of a master costs the quorum "+
+		"(voters up: %d of %d, needed: %d)%s\n",
 		q.Reachable, q.Voters, q.Needed(), fix)
 }
 
 func mastersTable(w io.Writer, masters []api.MasterView) error {
-	t := cmdutil.NewTable(w, "MASTER", "ROLE", "VOTER", "ALIVE", "LAST INDEX", "GRPC", "RAFT", "SERF", "HTTP", "VERSION", "NAME")
+	t := cmdutil.NewTable(w, "MASTER", "ROLE", "VOTER", "ALIVE", "LAST INDEX",
+		"GRPC", "RAFT", "SERF", "HTTP", "VERSION", "NAME")
 	for _, m := range masters {
 		last := "" // only the leader knows its peers' indexes
 		if m.LastIndex > 0 {

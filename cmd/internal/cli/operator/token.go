@@ -80,7 +80,7 @@ stores its hash.`,
 	cmd.Flags().StringVar(&name, "name", "", "principal name, used in the audit log and as the owner of submissions")
 	cmd.Flags().DurationVar(&life, "expires", defaultTokenLife, expiresUsage)
 	cmd.Flags().StringVar(&out, "out", "", "write the secret to this new file (mode 0600) instead of stdout")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		req, secret, err := newToken(name, role, life)
 		if err != nil {
 			return nil, nil, err
@@ -93,7 +93,8 @@ stores its hash.`,
 			v.Token = secret.Reveal()
 		}
 		return v, func(w io.Writer) error { return tokenCreated(w, v) }, nil
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 // newToken validates the flags that describe a token, and generates its secret.
@@ -109,12 +110,15 @@ func newToken(name, role string, life time.Duration) (req api.CreateTokenRequest
 		return req, "", cmdutil.Usagef("--expires %s: must be 0 (never) or at least 1s", life)
 	}
 	secret, err = model.NewBearer(rand.Reader)
-	return api.CreateTokenRequest{Name: name, Role: r, Hash: model.HashBearer(secret), LifetimeMs: life.Milliseconds()}, secret, err
+	req = api.CreateTokenRequest{Name: name, Role: r, Hash: model.HashBearer(secret), LifetimeMs: life.Milliseconds()}
+	return req, secret, err
 }
 
 // createToken saves the secret before it registers the token, so that a failed write cannot leave a
 // valid token whose secret is lost.
-func createToken(ctx context.Context, c *cmdutil.Session, req api.CreateTokenRequest, out string, secret model.Secret) error {
+func createToken(
+	ctx context.Context, c *cmdutil.Session, req api.CreateTokenRequest, out string, secret model.Secret,
+) error {
 	if out != "" {
 		if err := writeToken(out, secret); err != nil {
 			return err
@@ -160,7 +164,7 @@ func newTokenList(s cmdutil.Streams) *cobra.Command {
 		Args:  cobra.NoArgs,
 	}
 	user := cmdutil.BindUser(cmd, "only tokens of this user")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		list, err := c.Tokens(ctx)
 		if err != nil {
 			return nil, nil, err
@@ -168,7 +172,8 @@ func newTokenList(s cmdutil.Streams) *cobra.Command {
 		list = slices.DeleteFunc(list, func(x api.TokenView) bool { return user.Excludes(x.Name) })
 		v := TokensView{Version: api.ViewVersion, Tokens: list}
 		return v, func(w io.Writer) error { return tokenTable(w, v.Tokens) }, nil
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 func tokenTable(w io.Writer, list []api.TokenView) error {
@@ -215,7 +220,7 @@ removed. To keep them, create the new token first.`,
 		Example: "  hearth token revoke token-0123456789ab",
 		Args:    cobra.MinimumNArgs(1),
 	}
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		list, err := c.Tokens(ctx)
 		if err != nil {
 			return nil, nil, err
@@ -234,7 +239,8 @@ removed. To keep them, create the new token first.`,
 			}
 		}
 		return cmdutil.Done("revoked %s", strings.Join(names, ", "))
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 // resolveToken resolves a token ID or unique prefix.
@@ -251,7 +257,8 @@ func resolveToken(list []api.TokenView, arg string) (model.TokenID, error) {
 	case len(found) == 0:
 		return "", fmt.Errorf("%w: token %q", model.ErrNotFound, arg)
 	case len(found) > 1:
-		return "", cmdutil.Usagef("prefix %q matches %d tokens, including %s and %s", arg, len(found), found[0], found[1])
+		return "",
+			cmdutil.Usagef("prefix %q matches %d tokens, including %s and %s", arg, len(found), found[0], found[1])
 	}
 	return found[0], nil
 }

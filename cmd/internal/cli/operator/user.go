@@ -74,18 +74,21 @@ because its holder can read the earlier logs and files.`,
 	var f issueFlags
 	f.bind(cmd, "submitter")
 	cmd.Flags().StringSliceVar(&f.groups, "group", nil, "groups to join, which are created if necessary")
-	reuse := cmd.Flags().Bool("reuse-name", false, "give the user all that is left under this name, such as logs and files")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+	reuse := cmd.Flags().Bool("reuse-name", false,
+		"give the user all that is left under this name, such as logs and files")
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		name := args[0]
-		if lower := strings.ToLower(name); lower == "root" || lower == noUser || lower == "hearth" || strings.HasPrefix(lower, "hearth-") {
-			return nil, nil, cmdutil.Usagef("%s is reserved for a system account, under which workers run no work: choose another name", name)
+		if isSystemAccount(name) {
+			return nil, nil, cmdutil.Usagef("%s is reserved for a system account, "+
+				"under which workers run no work: choose another name", name)
 		}
 		u, err := readUser(ctx, c, name)
 		if err != nil {
 			return nil, nil, err
 		}
 		if len(u.tokens) > 0 {
-			return nil, nil, fmt.Errorf("%w: user %s exists: for a new login file, run hearth user renew %[2]s", model.ErrRejected, name)
+			return nil, nil, fmt.Errorf("%w: user %s exists: for a new login file, run hearth user renew %[2]s",
+				model.ErrRejected, name)
 		}
 		if !*reuse {
 			if err := u.checkUnused(ctx, c); err != nil {
@@ -94,7 +97,8 @@ because its holder can read the earlier logs and files.`,
 		}
 		f.role = cmp.Or(f.role, string(model.RoleSubmitter))
 		return f.issue(ctx, s, c, u)
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 func newUserRenew(s cmdutil.Streams) *cobra.Command {
@@ -108,21 +112,24 @@ stay valid until they expire or you revoke them, so running work is not affected
 	}
 	var f issueFlags
 	f.bind(cmd, "that of the user's tokens")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		u, err := readUser(ctx, c, args[0])
 		if err != nil {
 			return nil, nil, err
 		}
 		roles := rolesOf(u.tokens)
 		if len(roles) == 0 {
-			return nil, nil, fmt.Errorf("%w: user %s: see hearth user list, or run hearth user add", model.ErrNotFound, u.name)
+			return nil, nil, fmt.Errorf("%w: user %s: see hearth user list, or run hearth user add",
+				model.ErrNotFound, u.name)
 		}
 		if len(roles) > 1 && f.role == "" {
-			return nil, nil, cmdutil.Usagef("%s has the roles %s: choose one with --role", u.name, strings.Join(roles, " and "))
+			return nil, nil, cmdutil.Usagef("%s has the roles %s: choose one with --role",
+				u.name, strings.Join(roles, " and "))
 		}
 		f.role = cmp.Or(f.role, roles[0])
 		return f.issue(ctx, s, c, u)
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 // rolesOf returns the roles of the valid tokens or, if there is none, of the expired ones.
@@ -158,11 +165,14 @@ func (f *issueFlags) bind(cmd *cobra.Command, defaultRole string) {
 	flags.StringVar(&f.role, "role", "", "viewer, submitter or operator (default: "+defaultRole+")")
 	flags.DurationVar(&f.life, "expires", defaultTokenLife, expiresUsage)
 	flags.StringVar(&f.out, "out", "", "new file to write (default: NAME.login)")
-	flags.StringVar(&f.connect, "connect", "", "`HOST:PORT` of Spark Connect (default: as in your login, or port "+usualConnectPort+" of a master)")
+	flags.StringVar(&f.connect, "connect", "",
+		"`HOST:PORT` of Spark Connect (default: as in your login, or port "+usualConnectPort+" of a master)")
 }
 
 // issue writes the file first and creates the token last, so that the command can be repeated after a failure.
-func (f *issueFlags) issue(ctx context.Context, s cmdutil.Streams, c *cmdutil.Session, u *userState) (any, func(io.Writer) error, error) {
+func (f *issueFlags) issue(
+	ctx context.Context, s cmdutil.Streams, c *cmdutil.Session, u *userState,
+) (any, func(io.Writer) error, error) {
 	req, secret, err := newToken(u.name, f.role, f.life)
 	if err != nil {
 		return nil, nil, err
@@ -212,19 +222,26 @@ func (f *issueFlags) print(w io.Writer, v TokenCreatedView, u *userState) error 
 	_, _ = fmt.Fprintf(w, "wrote %s for %s (%s)\n", v.File, v.Name, strings.Join(facts, "; "))
 	for _, t := range u.tokens {
 		if t.Active {
-			_, _ = fmt.Fprintf(w, "An earlier %s token is still valid. To end it: hearth token revoke %s\n", t.Role, t.ID)
+			_, _ = fmt.Fprintf(w, "An earlier %s token is still valid. To end it: hearth token revoke %s\n",
+				t.Role, t.ID)
 		}
 	}
-	_, err := fmt.Fprintf(w, "Send the file privately, and delete your copy. They run: hearth login %s\n", filepath.Base(v.File))
+	_, err := fmt.Fprintf(w, "Send the file privately, and delete your copy. They run: hearth login %s\n",
+		filepath.Base(v.File))
 	return err
 }
 
 // describeCluster returns a login file without a user.
-func (f *issueFlags) describeCluster(s cmdutil.Streams, c *cmdutil.Session, cluster api.ClusterView) (file loginfile.File, err error) {
+func (f *issueFlags) describeCluster(
+	s cmdutil.Streams, c *cmdutil.Session, cluster api.ClusterView,
+) (file loginfile.File, err error) {
 	if cluster.Access != api.AccessTLSToken {
-		return file, fmt.Errorf("%w: a login needs masters with TLS and --tokens required (now: %s)", model.ErrRejected, cluster.Access.Text())
+		return file, fmt.Errorf("%w: a login needs masters with TLS and --tokens required (now: %s)",
+			model.ErrRejected, cluster.Access.Text())
 	}
-	if host, port, _ := net.SplitHostPort(f.connect); f.connect != "" && (host == "" || port == "") {
+	host, port, _ := net.SplitHostPort(f.connect)
+	isHostPort := host != "" && port != ""
+	if f.connect != "" && !isHostPort {
 		return file, cmdutil.Usagef("--connect %q: must be HOST:PORT", f.connect)
 	}
 	caFile, _, _ := c.Config.TLS.Paths()
@@ -248,13 +265,28 @@ func (f *issueFlags) describeCluster(s cmdutil.Streams, c *cmdutil.Session, clus
 		}
 	}
 	return loginfile.File{
-		Masters: masters, Connect: cmp.Or(f.connect, own.Connect), Web: own.Web, CA: string(source.Authorities()), Revoked: string(revoked),
+		Masters: masters,
+		Connect: cmp.Or(f.connect, own.Connect),
+		Web:     own.Web,
+		CA:      string(source.Authorities()),
+		Revoked: string(revoked),
 	}, nil
 }
 
+// isSystemAccount reports whether name is that of an account under which workers run no work.
+func isSystemAccount(name string) bool {
+	name = strings.ToLower(name)
+	return name == "root" || name == noUser || name == "hearth" || strings.HasPrefix(name, "hearth-")
+}
+
 func newUserList(s cmdutil.Streams) *cobra.Command {
-	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List users with their roles, groups and expiry", Args: cobra.NoArgs}
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	cmd := &cobra.Command{
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List users with their roles, groups and expiry",
+		Args:    cobra.NoArgs,
+	}
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		tokens, err := c.Tokens(ctx)
 		if err != nil {
 			return nil, nil, err
@@ -262,7 +294,8 @@ func newUserList(s cmdutil.Streams) *cobra.Command {
 		settings, err := c.Settings(ctx)
 		// Each user's first token is the one that expires last.
 		slices.SortStableFunc(tokens, func(a, b api.TokenView) int {
-			return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(cmp.Or(b.ExpiresAt, "never"), cmp.Or(a.ExpiresAt, "never")))
+			latestFirst := cmp.Compare(cmp.Or(b.ExpiresAt, "never"), cmp.Or(a.ExpiresAt, "never"))
+			return cmp.Or(cmp.Compare(a.Name, b.Name), latestFirst)
 		})
 		v := UsersView{Version: api.ViewVersion}
 		for i, t := range tokens {
@@ -275,9 +308,11 @@ func newUserList(s cmdutil.Streams) *cobra.Command {
 		return v, func(w io.Writer) error {
 			t := cmdutil.NewTable(w, "USER", "ROLE", "GROUPS", "TOKENS", "EXPIRES")
 			for _, u := range v.Users {
-				t.Row(u.Name, strings.Join(rolesOf(u.Tokens), ","), strings.Join(u.Groups, ","), len(u.Tokens), expiry(u.Tokens[0]))
+				t.Row(u.Name, strings.Join(rolesOf(u.Tokens), ","), strings.Join(u.Groups, ","),
+					len(u.Tokens), expiry(u.Tokens[0]))
 			}
 			return t.Flush()
 		}, err
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }

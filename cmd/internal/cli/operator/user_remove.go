@@ -71,7 +71,7 @@ or the last operator.`,
 }
 
 func (f *removeFlags) run(cmd *cobra.Command, s cmdutil.Streams, name string) error {
-	return f.cluster.Call(cmd, s, f.out, func(ctx context.Context, c *cmdutil.Session) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session) (any, func(io.Writer) error, error) {
 		u, err := readUser(ctx, c, name)
 		if err != nil {
 			return nil, nil, err
@@ -85,7 +85,8 @@ func (f *removeFlags) run(cmd *cobra.Command, s cmdutil.Streams, name string) er
 		}
 		v := RemovalView{Version: api.ViewVersion, User: name, Steps: u.removalSteps(hasRun), Notes: u.notes()}
 		if len(v.Steps) == 0 { // a typo must not pass for a removal
-			return nil, nil, fmt.Errorf("%w: user %s has nothing to remove: see hearth user list", model.ErrNotFound, name)
+			return nil, nil, fmt.Errorf("%w: user %s has nothing to remove: see hearth user list",
+				model.ErrNotFound, name)
 		}
 		if f.dryRun {
 			return v, v.print, nil
@@ -104,7 +105,8 @@ func (f *removeFlags) run(cmd *cobra.Command, s cmdutil.Streams, name string) er
 		}
 		_, table, err := cmdutil.Done("%s", removedText(name, dead))
 		return v, table, err
-	})
+	}
+	return f.cluster.Call(cmd, s, f.out, call)
 }
 
 func removedText(name string, dead []api.WorkerView) string {
@@ -113,7 +115,8 @@ func removedText(name string, dead []api.WorkerView) string {
 	}
 	return fmt.Sprintf("removed %s, except on %s.\n"+
 		"If such a host is only cut off, their processes run until it reconnects: power it off to end them now.\n"+
-		"A worker that returns completes the removal before it runs any work of that name.", name, describeWorkers(dead))
+		"A worker that returns completes the removal before it runs any work of that name.",
+		name, describeWorkers(dead))
 }
 
 // describeWorkers names the first few workers, with their states.
@@ -139,7 +142,9 @@ func (v RemovalView) print(w io.Writer) error {
 }
 
 // remove returns the DEAD workers, which cannot confirm the removal. An interruption leaves less access, never more.
-func (f *removeFlags) remove(cmd *cobra.Command, s cmdutil.Streams, c *cmdutil.Session, name string) ([]api.WorkerView, error) {
+func (f *removeFlags) remove(
+	cmd *cobra.Command, s cmdutil.Streams, c *cmdutil.Session, name string,
+) ([]api.WorkerView, error) {
 	ctx, cancel := f.cluster.RequestContext(cmd)
 	defer cancel()
 	if err := c.RemoveUser(ctx, name); err != nil {
@@ -169,7 +174,8 @@ func awaitRemoval(ctx context.Context, progress io.Writer, c *cmdutil.Session, n
 			return err
 		})
 		if err == nil {
-			if awaited = left.awaited(); awaited == "" {
+			awaited = left.awaited()
+			if awaited == "" {
 				return left.dead, nil
 			}
 			if awaited != shown && time.Since(began) >= quietRemoval {
@@ -179,7 +185,8 @@ func awaitRemoval(ctx context.Context, progress io.Writer, c *cmdutil.Session, n
 			err = retry.Sleep(ctx, removalPoll)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s has no access any more, but their processes may still run: wait for %s: %w", name, awaited, err)
+			return nil, fmt.Errorf("%s has no access any more, but their processes may still run: wait for %s: %w",
+				name, awaited, err)
 		}
 	}
 }
@@ -235,11 +242,14 @@ func isOperator(t api.TokenView) bool { return t.Active && t.Role == model.RoleO
 
 func (u *userState) checkRemovable(c *cmdutil.Session) error {
 	own, err := config.ReadToken(c.Config.TokenFile)
+	isLastOperator := slices.ContainsFunc(u.tokens, isOperator) && !slices.ContainsFunc(u.otherTokens, isOperator)
 	switch {
 	case slices.ContainsFunc(u.tokens, func(t api.TokenView) bool { return t.ID == model.HashBearer(own).ID() }):
-		return fmt.Errorf("%w: you are %s, and could not finish without your token: ask another operator", model.ErrRejected, u.name)
-	case u.tokensRequired() && slices.ContainsFunc(u.tokens, isOperator) && !slices.ContainsFunc(u.otherTokens, isOperator):
-		return fmt.Errorf("%w: %s is the last operator: first run hearth user add NAME --role operator", model.ErrRejected, u.name)
+		return fmt.Errorf("%w: you are %s, and could not finish without your token: ask another operator",
+			model.ErrRejected, u.name)
+	case u.tokensRequired() && isLastOperator:
+		return fmt.Errorf("%w: %s is the last operator: first run hearth user add NAME --role operator",
+			model.ErrRejected, u.name)
 	}
 	return err
 }
@@ -256,7 +266,8 @@ func (u *userState) notes() []string {
 	}
 	for _, t := range u.otherTokens {
 		if t.Active && t.CreatedBy == u.name {
-			notes = append(notes, fmt.Sprintf("They created %s for %s (%s), which stays valid. Replace it if they may have a copy.", t.ID, t.Name, t.Role))
+			notes = append(notes, fmt.Sprintf("They created %s for %s (%s), which stays valid. "+
+				"Replace it if they may have a copy.", t.ID, t.Name, t.Role))
 		}
 	}
 	return notes
@@ -294,12 +305,14 @@ func (u *userState) settingChanges() (changes []settingChange) {
 			add("remove them from group "+g.Name, model.GroupSetting(g.Name, model.GroupMember, u.name), "false")
 		}
 		if slices.ContainsFunc(g.Users, func(grant model.Grant) bool { return grant.Name == u.name }) {
-			add("close their work to group "+g.Name, model.GroupSetting(g.Name, model.GroupUser, u.name), string(model.AccessNone))
+			setting := model.GroupSetting(g.Name, model.GroupUser, u.name)
+			add("close their work to group "+g.Name, setting, string(model.AccessNone))
 		}
 	}
 	for _, q := range u.settings.Queues {
 		text := "remove them from queue " + q.Name
-		rest := strings.Join(slices.DeleteFunc(slices.Clone(q.Users), func(name string) bool { return name == u.name }), ",")
+		others := slices.DeleteFunc(slices.Clone(q.Users), func(name string) bool { return name == u.name })
+		rest := strings.Join(others, ",")
 		if rest == "" && len(q.Groups) == 0 {
 			text, rest = text+", which then admits "+noUser, noUser
 		}

@@ -43,7 +43,8 @@ func (u *userState) read(ctx context.Context, c *cmdutil.Session) error {
 			u.otherTokens = append(u.otherTokens, t)
 		}
 	}
-	if u.work, err = c.WorkOf(ctx, u.name); err != nil {
+	u.work, err = c.WorkOf(ctx, u.name)
+	if err != nil {
 		return err
 	}
 	secrets, err := c.Secrets(ctx)
@@ -59,8 +60,11 @@ func (u *userState) read(ctx context.Context, c *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	u.properties = slices.ContainsFunc(connect.Servers, func(s api.ConnectServerView) bool { return s.User == u.name && len(s.Properties) > 0 })
-	if u.settings, err = c.Settings(ctx); err != nil {
+	u.properties = slices.ContainsFunc(connect.Servers, func(s api.ConnectServerView) bool {
+		return s.User == u.name && len(s.Properties) > 0
+	})
+	u.settings, err = c.Settings(ctx)
+	if err != nil {
 		return err
 	}
 	u.cluster, err = c.Status(ctx)

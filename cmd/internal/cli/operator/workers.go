@@ -42,7 +42,7 @@ func NewWorkers(s cmdutil.Streams) *cobra.Command {
 		Args:    cobra.NoArgs,
 	}
 	cmd.Flags().BoolVar(&wide, "wide", false, "also show memory details, resources, labels and drain status")
-	return cmdutil.ClientCommand(s, cmd, func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
+	call := func(ctx context.Context, c *cmdutil.Session, _ []string) (any, func(io.Writer) error, error) {
 		r, err := c.Workers(ctx)
 		if err != nil {
 			return nil, nil, err
@@ -56,7 +56,8 @@ func NewWorkers(s cmdutil.Streams) *cobra.Command {
 			}
 			return workersTable(w, v.Workers)
 		}, nil
-	})
+	}
+	return cmdutil.ClientCommand(s, cmd, call)
 }
 
 // noteMissingLimits names the live workers that cannot contain a greedy job.
@@ -65,7 +66,8 @@ func noteMissingLimits(w io.Writer, workers []api.WorkerView) {
 	names := map[string][]string{} // by what they lack
 	for _, x := range workers {
 		var missing []string
-		for _, c := range []string{model.CapabilityMemoryLimit, model.CapabilityCPUWeight, model.CapabilityProcessLimit} {
+		limits := []string{model.CapabilityMemoryLimit, model.CapabilityCPUWeight, model.CapabilityProcessLimit}
+		for _, c := range limits {
 			if x.Labels[c] == "" {
 				missing = append(missing, strings.TrimPrefix(c, model.CapabilityPrefix))
 			}
@@ -79,7 +81,8 @@ func noteMissingLimits(w io.Writer, workers []api.WorkerView) {
 		if len(list) > maxNames {
 			list = append(list[:maxNames], fmt.Sprintf("and %d more", len(list)-maxNames))
 		}
-		fmt.Fprintf(w, "\ncannot enforce %s: %s\n  %s\n", what, strings.Join(list, ", "), model.Capabilities()[model.CapabilityMemoryLimit])
+		fmt.Fprintf(w, "\ncannot enforce %s: %s\n  %s\n",
+			what, strings.Join(list, ", "), model.Capabilities()[model.CapabilityMemoryLimit])
 	}
 }
 
@@ -90,7 +93,8 @@ func workersTable(w io.Writer, workers []api.WorkerView) error {
 	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "GRPC", "CORES", "MEMORY MIB", "EXECUTORS", "REASON")
 	for _, x := range workers {
 		t.Row(x.ID, x.State, workerName(x), x.GRPCAddr,
-			fmt.Sprintf("%d/%d", x.CoresUsed, x.Cores), fmt.Sprintf("%d/%d", x.MemoryUsedMiB, x.MemoryMiB), x.Executors, x.Reason)
+			fmt.Sprintf("%d/%d", x.CoresUsed, x.Cores), fmt.Sprintf("%d/%d", x.MemoryUsedMiB, x.MemoryMiB),
+			x.Executors, x.Reason)
 	}
 	return t.Flush()
 }
@@ -112,7 +116,8 @@ func wideWorkersTable(w io.Writer, workers []api.WorkerView) error {
 			reason = "drained " + formatDrain(*x.Drain)
 		}
 		t.Row(x.ID, x.State, workerName(x), x.Hostname, fmt.Sprintf("%d/%d", x.CoresUsed, x.Cores),
-			total, x.MemorySystemMiB, x.MemoryMiB, x.MemoryUsedMiB, used, x.Executors, formatResources(x), formatLabelColumn(x.Labels), x.Version, reason)
+			total, x.MemorySystemMiB, x.MemoryMiB, x.MemoryUsedMiB, used,
+			x.Executors, formatResources(x), formatLabelColumn(x.Labels), x.Version, reason)
 	}
 	return t.Flush()
 }
