@@ -66,7 +66,7 @@ func TestSimHistoryServer_LinksTerminatedAppsWithEventLog(t *testing.T) {
 		wantLinks()
 		if !testing.Short() { // eviction takes 400 submissions
 			s.evictTerminated()
-			s.want("app "+logged, 0, "archived")
+			s.want("app "+logged, 0, "evicted")
 			wantLinks()
 		}
 		s.want("settings set history_server_url=", 0)

@@ -58,16 +58,16 @@ func TestSimHistory_CommandsWorkOnEvictedWorkloads(t *testing.T) {
 		s.evictTerminated()
 
 		s.want("wait "+app, 0)
-		s.want("app "+app, 0, "first  FINISHED", "exit code   0", "core-seconds", "archived")
+		s.want("app "+app, 0, "first  FINISHED", "exit code   0", "core-seconds", "evicted")
 		s.want("why "+app, 0, "FINISHED")
 		s.want("kill "+app, cmdutil.ExitFailed, "already FINISHED")
 		s.want("driver wait "+driver, 7, "FAILED")
-		s.want("driver status "+driver, 0, "exit code   7", "archived")
+		s.want("driver status "+driver, 0, "exit code   7", "evicted")
 		s.want("why "+driver, 0, "FAILED")
 		s.want("kill "+driver, cmdutil.ExitFailed, "already FAILED")
 		for _, path := range []string{"/apps/" + app, "/drivers/" + driver} {
 			if page := s.httpGet(m, path); !strings.Contains(page, "history") {
-				t.Errorf("%s does not show an archived job:\n%s", path, page)
+				t.Errorf("%s does not show an evicted job:\n%s", path, page)
 			}
 		}
 

@@ -39,7 +39,7 @@ func TestHistory_ResultsOutliveNewerJobsAndTheLeader(t *testing.T) {
 
 	c.Run(t, "wait", first).WantCode(t, 0)
 	for _, tc := range []struct{ args, want []string }{
-		{[]string{"app", first}, []string{"archived", "3 of 3", "core-seconds", "(worker-"}},
+		{[]string{"app", first}, []string{"evicted", "3 of 3", "core-seconds", "(worker-"}},
 		{[]string{"logs", first}, []string{"out-0", "out-1", "out-2"}},
 		{[]string{"logs", "-f", first}, []string{"out-0", "out-1", "out-2"}},
 		{[]string{"history", "--name", "first"}, []string{first, "FINISHED"}},

@@ -111,7 +111,7 @@ func appTable(w io.Writer, v api.AppView) error {
 	}
 	accounting{
 		FootprintView: v.Footprint, coreMs: v.CoreMs, memoryMiBMs: v.MemoryMiBMs, memoryMiB: v.MemoryMiB,
-		processes: v.Executors, lost: v.EndedExecutors[model.CauseInfra] > 0, archived: v.Evicted,
+		processes: v.Executors, lost: v.EndedExecutors[model.CauseInfra] > 0, evicted: v.Evicted,
 	}.print(w)
 	_, _ = fmt.Fprintln(w)
 	t := cmdutil.NewTable(w, "EXECUTOR", "INDEX", "STATE", "WORKER", "CORES", "PID", "EXIT", "SIGNAL", "REASON")

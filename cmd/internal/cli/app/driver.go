@@ -140,7 +140,7 @@ func driverTable(w io.Writer, v api.DriverView) error {
 	}
 	accounting{
 		FootprintView: v.Footprint, coreMs: v.CoreMs, memoryMiBMs: v.MemoryMiBMs, memoryMiB: v.MemoryMiB,
-		processes: v.Attempts, archived: v.Evicted,
+		processes: v.Attempts, evicted: v.Evicted,
 	}.print(w)
 	for _, a := range v.Apps {
 		_, _ = fmt.Fprintf(w, "application %s\n", a)

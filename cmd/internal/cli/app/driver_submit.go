@@ -34,9 +34,9 @@ By default, submit returns once the driver is placed, and periodically prints
 why it is waiting. With --wait it behaves like "hearth driver wait".
 
 Workers download artifacts from http, https or file URLs and cache them by
-digest. Archives are not unpacked. File URLs are read on the worker as the
-driver's user. If the URL has no #sha256=DIGEST, submit downloads the artifact
-first to compute it. Use #name=PATH to change the file name.`,
+digest. Tarballs and zip files are not unpacked. File URLs are read on the worker
+as the driver's user. If the URL has no #sha256=DIGEST, submit downloads the
+artifact first to compute it. Use #name=PATH to change the file name.`,
 		Example: "  hearth driver submit --file job.py -- python3 job.py --date 2026-11-30\n" +
 			"  hearth driver submit --supervise --artifact https://example.org/jobs/driver -- ./driver\n" +
 			"  hearth driver submit --wait -- /bin/sh -c 'seq 100 | hearth run --chdir /srv ./simulate'",

@@ -138,10 +138,10 @@ func seconds(milli int64) string { return fmt.Sprintf("%.1f", float64(milli)/100
 type accounting struct {
 	api.FootprintView
 	coreMs, memoryMiBMs int64
-	memoryMiB           int64 // reserved for one process
+	memoryMiB           int64 // allocated to one process
 	processes           []api.ExecutorView
 	lost                bool // a process was lost, perhaps one that is no longer listed
-	archived            bool
+	evicted             bool // the record has left the live state for the history
 }
 
 func (a accounting) print(w io.Writer) {
@@ -150,36 +150,36 @@ func (a accounting) print(w io.Writer) {
 			_, _ = fmt.Fprintf(w, "peak size   %s, %s, %d MiB\n",
 				count(a.PeakExecutors, "executor"), count(a.PeakCores, "core"), a.PeakMemoryMiB)
 		}
-		_, _ = fmt.Fprintf(w, "reserved    %s core-seconds, %s GiB-seconds\n",
+		_, _ = fmt.Fprintf(w, "allocated   %s core-seconds, %s GiB-seconds\n",
 			seconds(a.coreMs), seconds(a.memoryMiBMs/1024))
 		if a.MaxRSSMiB > 0 { // otherwise no process was measured
 			a.printMeasured(w)
 		}
 	}
-	if a.archived {
-		_, _ = fmt.Fprintln(w, "archived    the history keeps only this summary and the last process")
+	if a.evicted {
+		_, _ = fmt.Fprintln(w, "evicted     the history keeps only this summary and the last process")
 	}
 }
 
 func (a accounting) printMeasured(w io.Writer) {
 	partial := a.lost
-	reserved := a.memoryMiB
+	allocatedMiB := a.memoryMiB
 	for _, e := range a.processes {
 		unmeasured := e.PID > 0 && e.MaxRSSMiB == 0
 		if unmeasured || !e.Terminal {
 			partial = true
 		}
 		if e.MaxRSSMiB == a.MaxRSSMiB {
-			reserved = e.MemoryMiB // resource profiles differ in size
+			allocatedMiB = e.MemoryMiB // resource profiles differ in size
 		}
 	}
-	cpu := fmt.Sprintf("%s seconds, %d%% of the reserved core-seconds",
+	cpu := fmt.Sprintf("%s seconds, %d%% of the allocated core-seconds",
 		seconds(a.CPUMs), (100*a.CPUMs+a.coreMs/2)/a.coreMs)
 	if partial {
 		cpu = fmt.Sprintf("at least %s seconds; processes that were lost or still run may be missing", seconds(a.CPUMs))
 	}
-	_, _ = fmt.Fprintf(w, "CPU time    %s\npeak memory %d MiB in the largest process, which reserved %d MiB\n",
-		cpu, a.MaxRSSMiB, reserved)
+	_, _ = fmt.Fprintf(w, "CPU time    %s\npeak memory %d MiB in the largest process, which was allocated %d MiB\n",
+		cpu, a.MaxRSSMiB, allocatedMiB)
 }
 
 func count(n int, noun string) string {

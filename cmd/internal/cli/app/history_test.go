@@ -8,15 +8,15 @@ import (
 	"github.com/hearthd/hearth/model"
 )
 
-func TestAppTable_ComparesUseWithReservation(t *testing.T) {
+func TestAppTable_ComparesUseWithAllocation(t *testing.T) {
 	for name, tc := range map[string]struct {
 		edit       func(*api.AppView)
 		want, omit string
 	}{
 		"measured": {func(*api.AppView) {}, `peak size   1 executor, 2 cores, 1024 MiB
-reserved    10.0 core-seconds, 5.0 GiB-seconds
-CPU time    2.5 seconds, 25% of the reserved core-seconds
-peak memory 300 MiB in the largest process, which reserved 1024 MiB
+allocated   10.0 core-seconds, 5.0 GiB-seconds
+CPU time    2.5 seconds, 25% of the allocated core-seconds
+peak memory 300 MiB in the largest process, which was allocated 1024 MiB
 `, "at least"},
 		"unknown":       {func(v *api.AppView) { v.Footprint.CPUMs, v.Footprint.MaxRSSMiB = 0, 0 }, "peak size", "CPU time"},
 		"lost":          {func(v *api.AppView) { v.EndedExecutors = map[model.Cause]int{model.CauseInfra: 1} }, "at least 2.5", "%"},

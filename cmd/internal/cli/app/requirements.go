@@ -37,7 +37,8 @@ var (
 	// relativePackage captures a package's relative path, its extras, and its marker and options.
 	relativePackage = regexp.MustCompile(`^(?:file:)?(\.[^\[;]*?|[\w.-]+/[^\[;]*?|[\w.+-]+\.(?:whl|zip|tar\.gz))` +
 		`(\[.*?\])?(\s*;.*|\s+-.*)?$`)
-	archiveName = regexp.MustCompile(`^([\w.-]+?)-\d`)
+	// packageName captures the name at the start of a wheel's, zip file's or tarball's file name.
+	packageName = regexp.MustCompile(`^([\w.-]+?)-\d`)
 	// pipVariable is the only form of a variable that pip expands.
 	pipVariable = regexp.MustCompile(`\$\{[A-Z0-9_]+\}`)
 )
@@ -195,7 +196,7 @@ func absolutePackage(line string) (string, error) {
 		return "", fmt.Errorf("%.120q: %w; submit from the directory in which you run pip", line, err)
 	}
 	location, extras, rest := (&url.URL{Scheme: "file", Path: path}).String(), m[2], " "+strings.TrimSpace(m[3])
-	name := archiveName.FindStringSubmatch(filepath.Base(path))
+	name := packageName.FindStringSubmatch(filepath.Base(path))
 	switch {
 	case info.IsDir():
 		return strings.TrimSpace("-e " + location + extras + rest), nil

@@ -27,7 +27,7 @@ func NewUsage(s cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "usage",
 		Short: "Sum core-hours and GiB-hours by user, queue or day",
-		Long: `Sum the cores and memory that executors and drivers reserved, multiplied by time.
+		Long: `Sum the cores and memory allocated to executors and drivers, multiplied by time.
 Processes that still run are included.
 
 The cluster keeps daily sums for 400 days, so the period starts at 00:00 UTC on the
@@ -91,7 +91,7 @@ func usageNames(req api.UsageRequest, row api.UsageRow) (cells []string) {
 }
 
 func usageTable(w io.Writer, req api.UsageRequest, v api.UsageView) error {
-	_, _ = fmt.Fprintf(w, "Reserved since %s\n\n", v.Since)
+	_, _ = fmt.Fprintf(w, "Allocated since %s\n\n", v.Since)
 	head := usageNames(req, api.UsageRow{Day: "DAY", Queue: "QUEUE", User: "USER"})
 	t := cmdutil.NewTable(w, append(head, "CORE HOURS", "GIB HOURS")...)
 	line := func(names []string, row api.UsageRow) {

@@ -100,7 +100,7 @@ func (f *demoFlags) run(ctx context.Context, s cmdutil.Streams) error {
 	}
 	f.conf.Exe, f.conf.Env, f.conf.Out = self, s.Env, s.Out
 	if f.out.Format == cmdutil.FormatJSON {
-		f.conf.Out = s.Err // stdout is reserved for JSON
+		f.conf.Out = s.Err // stdout has only the JSON
 	}
 	left, dir, err := demo.Run(ctx, f.conf)
 	if err != nil {

@@ -117,7 +117,7 @@ configure queues, use "hearth queues set".
   preempt_after            how long work waits before policy=fair preempts for
                            it; 0 disables preemption
   preempt_grace            how long a preempted executor has to exit
-  spark_memory_overhead    reserve Spark's memory overhead besides its heap: on,
+  spark_memory_overhead    allocate Spark's memory overhead besides its heap: on,
                            off, or auto (on with policy=fair)
   spread_out_apps          spread executors (true) or pack them (false)
   worker_selection_policy  CORES_FREE_DESC, CORES_FREE_ASC, MEMORY_FREE_DESC,

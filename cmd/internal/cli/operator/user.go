@@ -79,7 +79,7 @@ because its holder can read the earlier logs and files.`,
 	call := func(ctx context.Context, c *cmdutil.Session, args []string) (any, func(io.Writer) error, error) {
 		name := args[0]
 		if isSystemAccount(name) {
-			return nil, nil, cmdutil.Usagef("%s is reserved for a system account, "+
+			return nil, nil, cmdutil.Usagef("%s is the protected name of a system account, "+
 				"under which workers run no work: choose another name", name)
 		}
 		u, err := readUser(ctx, c, name)

@@ -34,7 +34,7 @@ func NewWorkers(s cmdutil.Streams) *cobra.Command {
 		Long: `List workers. With --wide, memory is broken down in MiB:
 
   TOTAL MIB   memory of the machine
-  RESERVED    not offered to the cluster
+  SYSTEM      left to the operating system, and not offered to the cluster
   OFFERED     available for scheduling
   GRANTED     allocated to executors and drivers
   HOST USED   in use by all processes on the machine`,
@@ -101,7 +101,7 @@ func workersTable(w io.Writer, workers []api.WorkerView) error {
 
 // wideWorkersTable prints the output of `hearth workers --wide`.
 func wideWorkersTable(w io.Writer, workers []api.WorkerView) error {
-	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "HOST", "CORES", "TOTAL MIB", "RESERVED",
+	t := cmdutil.NewTable(w, "WORKER", "STATE", "NAME", "HOST", "CORES", "TOTAL MIB", "SYSTEM",
 		"OFFERED", "GRANTED", "HOST USED", "EXECUTORS", "RESOURCES", "LABELS", "VERSION", "REASON")
 	for _, x := range workers {
 		total, used := "", ""
