@@ -97,6 +97,7 @@ To get started, run "hearth demo". To install a cluster, see "hearth cluster".`,
 	root.SetOut(s.Out)
 	root.SetErr(s.Err)
 	root.SetVersionTemplate("{{.Version}}\n")
+	cmdutil.UseFlagGroups(root)
 	root.SetFlagErrorFunc(cmdutil.CommandUsage)
 	addCommands(root, s)
 	root.SetHelpCommand(newHelp(root))

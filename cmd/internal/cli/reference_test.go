@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -39,7 +40,7 @@ func reference() string {
 	var b strings.Builder
 	var common cobra.Command
 	new(cmdutil.ClusterFlags).Bind(&common)
-	fmt.Fprintf(&b, "\n## Connection flags\n\n```text\n%s```\n", common.Flags().FlagUsagesWrapped(100))
+	fmt.Fprintf(&b, "\n## Connection flags\n\n```text\n%s\n```\n", cmdutil.FlagGroups(&common)[0])
 	root := Tree(cmdutil.Streams{Out: io.Discard, Err: io.Discard})
 	for _, group := range append(root.Groups(), &cobra.Group{Title: "Other commands"}) {
 		fmt.Fprintf(&b, "\n## %s\n", strings.TrimSuffix(group.Title, ":"))
@@ -66,24 +67,38 @@ func writeCommand(b *strings.Builder, cmd *cobra.Command, common *pflag.FlagSet)
 		fmt.Fprintf(b, "Same as `hearth %s`.\n", cmd.Name())
 		return
 	}
-	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	sections := []string{cmd.Long}
+	if cmd.Example != "" {
+		sections = append(sections, "Examples:\n"+cmd.Example)
+	}
 	if path == "hearth master" || path == "hearth worker" {
 		b.WriteString("See [configuration.md](configuration.md) for its flags.\n")
 	} else {
-		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			if c := common.Lookup(f.Name); c == nil || c.Usage != f.Usage || c.DefValue != f.DefValue {
-				flags.AddFlag(f)
-			}
-		})
+		sections = append(sections, flagSections(cmd, common)...)
 	}
 	fmt.Fprintf(b, "\n```text\nUsage: %s\n", cmd.UseLine())
-	for _, section := range [][2]string{{"", cmd.Long}, {"Examples:\n", cmd.Example}, {"Flags:\n", flags.FlagUsagesWrapped(100)}} {
-		if section[1] != "" {
-			fmt.Fprintf(b, "\n%s%s\n", section[0], strings.TrimRight(section[1], "\n"))
+	for _, section := range sections {
+		if section != "" {
+			fmt.Fprintf(b, "\n%s\n", strings.TrimRight(section, "\n"))
 		}
 	}
 	b.WriteString("```\n")
 	for _, sub := range cmd.Commands() {
 		writeCommand(b, sub, common)
 	}
+}
+
+// flagSections returns the groups of flags as --help prints them, without the flags in common.
+func flagSections(cmd *cobra.Command, common *pflag.FlagSet) []string {
+	var sections []string
+	for _, group := range cmdutil.FlagGroups(cmd) {
+		group.Flags = slices.DeleteFunc(group.Flags, func(f *pflag.Flag) bool {
+			c := common.Lookup(f.Name)
+			return c != nil && c.Usage == f.Usage && c.DefValue == f.DefValue
+		})
+		if len(group.Flags) > 0 {
+			sections = append(sections, group.String())
+		}
+	}
+	return sections
 }

@@ -45,6 +45,7 @@ artifact first to compute it. Use #name=PATH to change the file name.`,
 	}
 	cmd.Flags().SetInterspersed(false)
 	f.bind(cmd)
+	groupDriverFlags(cmd)
 	return cmd
 }
 
@@ -60,6 +61,18 @@ func (f *driverFlags) bind(cmd *cobra.Command) {
 		"file for the worker to download, as URL[#sha256=DIGEST&name=PATH] (repeatable)")
 	fs.BoolVar(&f.supervise, "supervise", false, "restart the driver if it fails or its worker is lost")
 	f.bindProcess(cmd, "driver", "a private directory")
+}
+
+// groupDriverFlags arranges the help of `hearth driver submit`.
+func groupDriverFlags(cmd *cobra.Command) {
+	cmdutil.GroupFlags(cmd, "Driver flags", "name", "cores", "memory", "resource", "enforce-memory")
+	cmdutil.GroupFlags(cmd, "Waiting and output flags",
+		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output")
+	cmdutil.GroupFlags(cmd, "File and environment flags",
+		"env", "secret", "file", "artifact", "chdir", "requirements", "python")
+	cmdutil.GroupFlags(cmd, "Placement flags", "queue", "require")
+	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
+		"supervise", "max-failures", "max-runtime", "kill-grace", "disconnect")
 }
 
 // submit submits a driver that runs argv.

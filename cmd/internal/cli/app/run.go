@@ -79,6 +79,7 @@ timed out, 126 if it could not start or return a file). Other codes are 130
 	cmd.Flags().SetInterspersed(false)
 	cmd.Flags().SetNormalizeFunc(parallelAlias)
 	f.bind(cmd)
+	groupRunFlags(cmd)
 	return cmd
 }
 
@@ -96,9 +97,8 @@ func parallelAlias(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 }
 
 func (f *runFlags) bind(cmd *cobra.Command) {
-	config.BindClientFlags(cmd.Flags())
+	cmdutil.BindConnection(cmd, &f.file)
 	fs := cmd.Flags()
-	fs.StringVar(&f.file, "config", "", "HCL file with a client {} block")
 	fs.StringArrayVarP(&f.argFiles, "arg-file", "a", nil,
 		"read inputs from this file, one per line; - is stdin (repeatable)")
 	fs.BoolVarP(&f.opts.NullSeparated, "null", "0", false, "inputs are separated by NUL instead of newline")
@@ -137,6 +137,20 @@ func (f *runFlags) bind(cmd *cobra.Command) {
 	fs.StringVar(&f.opts.Bind, "bind", "",
 		"address to listen on for executors (default: the local address used to reach the masters)")
 	fs.StringVar(&f.opts.Advertise, "advertise", "", "host that executors connect to (default: the bind address)")
+}
+
+// groupRunFlags arranges the help of `hearth run`.
+func groupRunFlags(cmd *cobra.Command) {
+	cmdutil.GroupFlags(cmd, "Task flags",
+		"jobs", "cores", "memory", "enforce-memory", "resource", "name", "dry-run")
+	cmdutil.GroupFlags(cmd, "Input flags", "arg-file", "colsep", "null")
+	cmdutil.GroupFlags(cmd, "Output flags", "keep-order", "tag", "results")
+	cmdutil.GroupFlags(cmd, "Failure and resume flags",
+		"retries", "timeout", "halt", "kill-grace", "joblog", "resume", "resume-failed")
+	cmdutil.GroupFlags(cmd, "File and environment flags",
+		"env", "secret", "chdir", "private-dir", "transfer", "transferfile", "return")
+	cmdutil.GroupFlags(cmd, "Placement flags", "queue", "require", "prefer", "min-executors")
+	cmdutil.GroupFlags(cmd, cmdutil.ConnectionFlags, "bind", "advertise")
 }
 
 // options completes f.opts. The error lists all invalid flags.

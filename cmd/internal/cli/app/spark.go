@@ -97,6 +97,7 @@ like "hearth driver wait".`,
 		},
 	}
 	f.bind(cmd)
+	groupSparkFlags(cmd)
 	return cmd
 }
 
@@ -128,6 +129,28 @@ func (f *sparkFlags) bind(cmd *cobra.Command) {
 	for name, alternative := range ignoredSparkOptions() {
 		fs.String(name, "", "has no effect, as on Standalone; "+alternative)
 	}
+}
+
+// groupSparkFlags arranges the help of `hearth spark submit`.
+func groupSparkFlags(cmd *cobra.Command) {
+	cmdutil.GroupFlags(cmd, "Application flags", "class", "name", "conf", "spark-version", "env", "secret")
+	cmdutil.GroupFlags(cmd, "Resource flags",
+		"executor-memory", "executor-cores", "total-executor-cores", "driver-memory", "driver-cores", "queue")
+	cmdutil.GroupFlags(cmd, "Waiting and output flags",
+		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output", "verbose")
+	cmdutil.GroupFlags(cmd, "Dependency flags",
+		"py-files", "requirements", "python", "jars", "files", "archives", "packages", "exclude-packages",
+		"repositories")
+	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
+		"supervise", "max-failures", "max-runtime", "kill-grace", "disconnect")
+	cmdutil.GroupFlags(cmd, "Properties file flags",
+		"properties-file", "extra-properties-file", "load-spark-defaults")
+	cmdutil.GroupFlags(cmd, "Driver JVM flags",
+		"driver-java-options", "driver-class-path", "driver-default-class-path", "driver-library-path")
+	cmdutil.GroupFlags(cmd, "Existing driver flags", "status", "kill")
+	cmdutil.GroupFlags(cmd, cmdutil.ConnectionFlags, "master")
+	cmdutil.GroupFlags(cmd, cmdutil.CompatibilityFlags,
+		"deploy-mode", "num-executors", "proxy-user", "principal", "keytab", "remote")
 }
 
 // configure applies the properties that are meant for spark-submit itself, and returns the others.

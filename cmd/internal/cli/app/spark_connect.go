@@ -177,5 +177,16 @@ a saved property. Paths in properties refer to the workers.`,
 		warnIfCannotStart(ctx, s, c, string(resp.Driver))
 		return cmdutil.Done("starting %s", resp.Driver)
 	}
-	return cmdutil.ClientCommand(s, cmd, call)
+	cmdutil.ClientCommand(s, cmd, call)
+	groupConnectRestartFlags(cmd)
+	return cmd
+}
+
+// groupConnectRestartFlags arranges the help of `hearth spark connect restart`.
+func groupConnectRestartFlags(cmd *cobra.Command) {
+	cmdutil.GroupFlags(cmd, "Resource flags",
+		"executor-memory", "executor-cores", "total-executor-cores", "driver-memory", "driver-cores", "queue")
+	cmdutil.GroupFlags(cmd, "Property flags", "conf", "properties-file", "secret", "reset")
+	cmdutil.GroupFlags(cmd, "Dependency flags", "requirements", "python", "packages", "spark-version")
+	cmdutil.GroupFlags(cmd, "Output flags", "output")
 }

@@ -93,6 +93,7 @@ With --deploy-mode cluster, this is the same as "hearth driver submit".`,
 	}
 	cmd.Flags().SetInterspersed(false)
 	f.bind(cmd)
+	groupSubmitFlags(cmd)
 	return cmd
 }
 
@@ -114,6 +115,21 @@ func (f *submitFlags) bind(cmd *cobra.Command) {
 		"run each executor in a new directory on its worker (implied by --file)")
 	f.bindProcess(cmd, "application", "the current directory")
 	f.deploy.bind(fs)
+}
+
+// groupSubmitFlags arranges the help of `hearth submit`.
+func groupSubmitFlags(cmd *cobra.Command) {
+	cmdutil.GroupFlags(cmd, "Application flags", "name", "executors", "completions", "service")
+	cmdutil.GroupFlags(cmd, "Resource flags", "cores", "memory", "resource", "max-cores", "enforce-memory")
+	cmdutil.GroupFlags(cmd, "Waiting and output flags",
+		"wait", "follow", "detach", "timeout", "kill-on-interrupt", "output")
+	cmdutil.GroupFlags(cmd, "File and environment flags",
+		"env", "secret", "file", "chdir", "private-dir", "requirements", "python")
+	cmdutil.GroupFlags(cmd, "Placement flags", "queue", "require", "prefer", "min-executors")
+	cmdutil.GroupFlags(cmd, "Failure and time limit flags",
+		"retries", "max-failures", "max-runtime", "kill-grace", "disconnect")
+	cmdutil.GroupFlags(cmd, "Cluster mode flags", "deploy-mode", "supervise", "artifact")
+	cmdutil.GroupFlags(cmd, cmdutil.CompatibilityFlags, "executor-cores")
 }
 
 // spec builds the application spec. The error lists all invalid flags.

@@ -68,6 +68,7 @@ func (w workload[V]) waitCommand(s cmdutil.Streams, cmd *cobra.Command) *cobra.C
 	}
 	flags.Bind(cmd)
 	cmd.Flags().Lookup("timeout").DefValue = "no limit"
+	cmdutil.GroupFlags(cmd, cmdutil.Ungrouped, "timeout") // it limits the wait, not one request
 	out.Bind(cmd)
 	return cmd
 }

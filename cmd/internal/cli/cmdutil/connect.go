@@ -29,9 +29,18 @@ type ClusterFlags struct {
 
 // Bind registers the flags on cmd.
 func (f *ClusterFlags) Bind(cmd *cobra.Command) {
-	config.BindClientFlags(cmd.Flags())
-	cmd.Flags().StringVar(&f.file, "config", "", "HCL file with a client {} block")
+	BindConnection(cmd, &f.file)
 	cmd.Flags().DurationVar(&f.Timeout, "timeout", DefaultTimeout, "maximum time to wait")
+	GroupFlags(cmd, ConnectionFlags, "timeout")
+}
+
+// BindConnection is like ClusterFlags.Bind for commands without a request timeout. file receives the
+// value of --config.
+func BindConnection(cmd *cobra.Command, file *string) {
+	config.BindClientFlags(cmd.Flags())
+	cmd.Flags().StringVar(file, "config", "", "HCL file with a client {} block")
+	GroupFlags(cmd, ConnectionFlags,
+		"masters", "config", "token-file", "tls-dir", "tls-ca-file", "tls-cert-file", "tls-key-file")
 }
 
 // NamesMasters reports whether a flag, a variable, the configuration file or a login selects the masters.

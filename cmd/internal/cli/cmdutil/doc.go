@@ -1,3 +1,3 @@
-// Package cmdutil provides what hearth commands share: streams, exit codes, cluster connections
-// and output formatting.
+// Package cmdutil provides what hearth commands share: streams, exit codes, cluster connections,
+// output formatting and the groups of flags in help.
 package cmdutil

@@ -105,6 +105,7 @@ directory, and to ready.json once it has joined a cluster.`,
 	}
 	config.BindMasterFlags(cmd.Flags())
 	cmd.Flags().StringVar(&file, "config", "", "HCL configuration file")
+	groupMasterFlags(cmd)
 	return cmd
 }
 

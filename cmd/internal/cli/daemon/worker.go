@@ -55,6 +55,7 @@ socket in --data-dir. Run them as the worker's user or root.`,
 	}
 	config.BindWorkerFlags(cmd.Flags())
 	cmd.Flags().StringVar(&file, "config", "", "HCL configuration file")
+	groupWorkerFlags(cmd)
 	cmd.AddCommand(newWorkerStatus(s), newWorkerRestart(s), newWorkerStop(s),
 		newWorkerRejoin(s), newWorkerDecommission(s))
 	return cmd

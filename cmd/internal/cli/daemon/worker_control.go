@@ -29,14 +29,15 @@ const stopWait = 10 * time.Second
 // workerFlags locate the local worker using the same configuration as the daemon.
 type workerFlags struct{ file string }
 
-// bind registers --config, --data-dir and the named worker flags.
-func (f *workerFlags) bind(cmd *cobra.Command, names ...string) {
+// bind registers --config, --data-dir and the named connection flags of the worker.
+func (f *workerFlags) bind(cmd *cobra.Command, connection ...string) {
 	all := pflag.NewFlagSet("worker", pflag.ContinueOnError)
 	config.BindWorkerFlags(all)
-	for _, name := range append([]string{"data-dir"}, names...) {
+	for _, name := range append([]string{"data-dir"}, connection...) {
 		cmd.Flags().AddFlag(all.Lookup(name))
 	}
 	cmd.Flags().StringVar(&f.file, "config", "", "HCL configuration file of the worker (default: the installed one)")
+	cmdutil.GroupFlags(cmd, cmdutil.ConnectionFlags, connection...)
 }
 
 func (f *workerFlags) load(cmd *cobra.Command, s cmdutil.Streams) (config.WorkerConfig, error) {

@@ -74,6 +74,9 @@ func (f *demoFlags) bind(cmd *cobra.Command) {
 	fs.BoolVar(&f.conf.NoJob, "no-job", false, "start the cluster without running the word count (requires --keep)")
 	fs.BoolVar(&f.stop, "stop", false, "stop the demo cluster running in --dir")
 	f.out.Bind(cmd)
+	cmdutil.GroupFlags(cmd, "Demo flags", "keep", "no-job", "stop", "dir", "input", "output")
+	cmdutil.GroupFlags(cmd, "Cluster flags",
+		"spark-home", "secure", "masters", "workers", "worker-cores", "worker-memory")
 }
 
 // check validates the flags that demo.Config does not cover.

@@ -89,6 +89,7 @@ func amountText(a api.AmountView) string {
 func newQueuesSet(s cmdutil.Streams) *cobra.Command {
 	// Each flag is named after the option that it sets.
 	options := pflag.NewFlagSet("options", pflag.ContinueOnError)
+	options.SortFlags = false // help lists them in this order
 	options.Int("weight", 1, "share relative to other queues of the same priority")
 	options.Int("priority", 0, "queues of higher priority are served first")
 	options.Int("max-cores", 0, "limit on the cores of executors and drivers; 0 means unlimited")
